@@ -28,21 +28,21 @@ func (l *lineage) giveUp(self string) {
 
 // handlePromise decides whether this node will help req.From create req.Cluster.
 func (h *Host) handlePromise(req rpcRequest, resp *rpcResponse) {
-	h.creating.Lock()
-	defer h.creating.Unlock()
+	h.createMu.Lock()
+	defer h.createMu.Unlock()
 	l := h.cfg.Dir.current()
-	wanted := promise{ClusterID: req.Cluster, Owner: req.From}
+	requested := promise{ClusterID: req.Cluster, Owner: req.From}
 	switch {
 	case h.HasState() || h.SeesState():
 		resp.Status = &status{HasState: true, Boot: h.cfg.Dir.Identity().Boot}
 	case req.Expect != h.cfg.BootstrapExpect || req.Expect < 2:
 		resp.Err = "it was started with a different --bootstrap-expect"
-	case l.Promise == wanted:
+	case l.Promise == requested:
 		resp.Yes = true
 	case l.Promise == promise{}, l.Promise.Owner == h.id && !l.Creating && req.From < h.id:
 		err := h.cfg.Dir.update(func(l *lineage) {
 			l.giveUp(h.id)
-			l.Promise = wanted
+			l.Promise = requested
 		})
 		if err != nil {
 			resp.Err = err.Error()
@@ -108,8 +108,8 @@ func (h *Host) releasePromise(p promise) {
 	if err != nil || !resp.Yes {
 		return
 	}
-	h.creating.Lock()
-	defer h.creating.Unlock()
+	h.createMu.Lock()
+	defer h.createMu.Unlock()
 	if h.cfg.Dir.current().Promise != p {
 		return
 	}
@@ -120,9 +120,9 @@ func (h *Host) releasePromise(p promise) {
 
 // tryCreate collects promises and creates the cluster if it gets enough of them.
 func (h *Host) tryCreate(others []string) {
-	h.creating.Lock()
+	h.createMu.Lock()
 	cluster, err := h.recordIntent()
-	h.creating.Unlock()
+	h.createMu.Unlock()
 	if err != nil {
 		h.cfg.Logger.Warn("cannot create a cluster", "error", err)
 		return
@@ -144,8 +144,8 @@ func (h *Host) tryCreate(others []string) {
 	if promised < h.cfg.BootstrapExpect {
 		return
 	}
-	h.creating.Lock()
-	defer h.creating.Unlock()
+	h.createMu.Lock()
+	defer h.createMu.Unlock()
 	if l := h.cfg.Dir.current(); l.Promise != (promise{ClusterID: cluster, Owner: h.id}) || l.Held {
 		return // abandoned in the meantime
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// clusters returns the IDs of all clusters that the nodes belong to.
+// clusters returns the number of nodes in each cluster, by cluster ID.
 func (c *testCluster) clusters() map[string]int {
 	out := map[string]int{}
 	for _, n := range c.nodes {
@@ -26,14 +26,14 @@ func (c *testCluster) clusters() map[string]int {
 func TestBootstrapExpectNeverCreatesTwoClusters(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(20) {
-		synctest.Test(t, func(t *testing.T) { expectScenario(t, seed) })
+		synctest.Test(t, func(t *testing.T) { runBootstrapExpectScenario(t, seed) })
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
 	}
 }
 
-func expectScenario(t *testing.T, seed int64) {
+func runBootstrapExpectScenario(t *testing.T, seed int64) {
 	rng := rand.New(rand.NewSource(seed))
 	c := newCluster(t, 0, withConfig(func(cfg *Config) { cfg.BootstrapExpect = 3 }))
 	hide := func(a, b string, hidden bool) {
@@ -117,7 +117,7 @@ func TestCreationIsResumed(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		log bool // the log was already started
-	}{"before the log": {}, "after the log": {log: true}} {
+	}{"before log creation": {}, "after log creation": {log: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
@@ -222,7 +222,7 @@ func TestSwappedAddressesAreHarmless(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		for _, n := range []*testNode{l, others[0]} {
 			if n.host.isKnownPeer("x") {
-				t.Fatal("an unknown node is accepted as a peer")
+				t.Fatal("an unknown node was accepted as a peer")
 			}
 		}
 		swap()
@@ -287,9 +287,9 @@ func TestAbandonedClusterIsNotCreated(t *testing.T) {
 		synctest.Wait()
 		rpcClient := c.newRPCClient("n0")
 		defer rpcClient.Stop()
-		a, err := callPeer(t.Context(), rpcClient, "n1", rpcRequest{Kind: rpcPromise, Cluster: "C0", Expect: 3})
-		if err != nil || !a.Yes {
-			t.Fatalf("the lower candidate is refused: %+v, %v", a, err)
+		resp, err := callPeer(t.Context(), rpcClient, "n1", rpcRequest{Kind: rpcPromise, Cluster: "C0", Expect: 3})
+		if err != nil || !resp.Yes {
+			t.Fatalf("the lower candidate was refused: %+v, %v", resp, err)
 		}
 		c.net.Cut("n3", "n1", false)
 		<-done

@@ -53,7 +53,7 @@ func (h *Host) VotersTime(ctx context.Context) (Clocks, error) {
 				clocks = append(clocks, at)
 			}
 		case <-late:
-			return clocksOf(clocks, quorum, time.Since(start)), nil
+			return summarizeClocks(clocks, quorum, time.Since(start)), nil
 		}
 		if len(clocks) == quorum && late == nil {
 			late = time.After(lateClockTimeout)
@@ -62,12 +62,12 @@ func (h *Host) VotersTime(ctx context.Context) (Clocks, error) {
 	if len(clocks) < quorum {
 		return Clocks{}, ErrNoQuorum
 	}
-	return clocksOf(clocks, quorum, time.Since(start)), nil
+	return summarizeClocks(clocks, quorum, time.Since(start)), nil
 }
 
-// clocksOf computes Clocks for the given quorum size, and advances the result by the age of the
-// readings.
-func clocksOf(clocks []time.Time, quorum int, age time.Duration) Clocks {
+// summarizeClocks computes Clocks for the given quorum size, and advances the result by the age of
+// the readings.
+func summarizeClocks(clocks []time.Time, quorum int, age time.Duration) Clocks {
 	slices.SortFunc(clocks, time.Time.Compare)
 	return Clocks{Reached: clocks[len(clocks)-quorum].Add(age), NotPassed: clocks[quorum-1].Add(age)}
 }

@@ -22,7 +22,7 @@ func TestMajorityDeterminesTime(t *testing.T) {
 		for _, s := range tt.clocks {
 			clocks = append(clocks, time.Unix(int64(s), 0))
 		}
-		got := clocksOf(clocks, quorum, time.Second)
+		got := summarizeClocks(clocks, quorum, time.Second)
 		if got.Reached.Unix() != tt.reached+1 || got.NotPassed.Unix() != tt.notPassed+1 {
 			t.Errorf("%s: reached %d, not passed %d", name, got.Reached.Unix(), got.NotPassed.Unix())
 		}

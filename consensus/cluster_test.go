@@ -29,7 +29,7 @@ type listMachine struct {
 	list []string
 }
 
-func entryOn(base uint64, text string) []byte {
+func encodeEntry(base uint64, text string) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, base), text...)
 }
 
@@ -95,7 +95,7 @@ func (m *listMachine) Restore(r io.Reader) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.list = nil
-	if len(raw) > 0 { // the snapshot of no entries is empty
+	if len(raw) > 0 { // an empty list has an empty snapshot
 		m.list = strings.Split(string(raw), "\n")
 	}
 	return nil
@@ -222,7 +222,7 @@ var testSecret = transport.NewSecret()
 // credentials returns a node's credentials for the mesh that all tests share.
 func credentials(t testing.TB, node string) *transport.Credentials {
 	t.Helper()
-	c, err := transport.Only(testSecret).Credentials(node)
+	c, err := transport.SingleSecret(testSecret).Credentials(node)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -362,7 +362,7 @@ func (c *testCluster) write(text string) {
 		if slices.Contains(n.machine.snapshot(), text) {
 			return
 		}
-		if err := n.host.Propose(c.t.Context(), entryOn(n.machine.Index(), text)); err == nil {
+		if err := n.host.Propose(c.t.Context(), encodeEntry(n.machine.Index(), text)); err == nil {
 			return
 		}
 	}

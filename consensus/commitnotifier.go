@@ -12,7 +12,7 @@ import (
 type commitNotifier struct {
 	*termGuard
 
-	mu        sync.Mutex // guards the rest
+	mu        sync.Mutex // guards the fields below
 	commit    uint64     // the highest known commit index
 	followers map[raft.ServerID]*follower
 }
@@ -95,7 +95,7 @@ func (t *commitNotifier) sendCommit(id raft.ServerID, f *follower) {
 			return
 		}
 		if err != nil || !resp.Success {
-			delete(t.followers, id) // it has another leader, or is unreachable
+			delete(t.followers, id) // the follower has another leader, or is unreachable
 			return
 		}
 		if f.last.Term == args.Term {

@@ -106,7 +106,7 @@ func TestFormerLeaderSendsNoCommitNotifications(t *testing.T) {
 		cut(follower, true)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := old.host.Propose(ctx, entryOn(1, "lost")); err == nil {
+		if err := old.host.Propose(ctx, encodeEntry(1, "lost")); err == nil {
 			t.Fatal("two of five committed an entry")
 		}
 		c.write("second")

@@ -42,9 +42,9 @@ type Config struct {
 	// SameNode reports whether two IDs belong to nodes with the same name, so that one may replace
 	// the other. It reads the replicated state.
 	SameNode func(oldID, newID string) bool
-	// ReplaceID is called on the leader after a damaged node has rejoined with a new ID, to have
-	// its old ID removed. The call is repeated until Removed reports the removal. It must not
-	// block.
+	// ReplaceID is called on the leader after a damaged node has rejoined with a new ID, to request
+	// the removal of its old ID. The call is repeated until Removed reports the removal. It must
+	// not block.
 	ReplaceID func(oldID, newID string)
 	// Voters returns the desired number of voters. An even number is rounded down to an odd one.
 	Voters func() int
@@ -55,7 +55,7 @@ type Config struct {
 	// exit or, after a DamageError, try Quarantine.
 	Fatal func(error)
 
-	BootstrapExpect  int           // how many nodes without state bootstrap a cluster together; below 2: never
+	BootstrapExpect  int           // number of nodes without state that bootstrap a cluster together; disabled if less than 2
 	Multiplier       float64       // scales all Raft timing, for slow disks and machines; default 1
 	SnapshotBytes    int64         // minimum size of the entries between snapshots; default 2 MiB
 	SnapshotInterval time.Duration // how often SnapshotBytes is checked; default 1 s

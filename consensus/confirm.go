@@ -9,7 +9,7 @@ import (
 
 // Confirmation is the result of a term check with a majority of the voters.
 type Confirmation struct {
-	Term uint64 // this node led in Term after ConfirmTerm was called
+	Term uint64 // this node was the leader in Term after ConfirmTerm was called
 }
 
 // confirmer verifies with a majority of the voters that a term is still current (DESIGN.md 4). One
@@ -27,7 +27,7 @@ type confirmer struct {
 	wake chan struct{} // capacity 1
 	wg   sync.WaitGroup
 
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	waiting []chan confirmResult
 	closed  bool
 }

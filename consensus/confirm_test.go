@@ -85,8 +85,8 @@ func TestConfirmNeedsAMajority(t *testing.T) {
 				leading: func() (uint64, bool) { return 4, true },
 				voters:  func() []string { return tc.voters },
 				query: func(_ context.Context, id string, _ uint64) (rpcResponse, error) {
-					if a, ok := tc.responses[id]; ok {
-						return a, nil
+					if resp, ok := tc.responses[id]; ok {
+						return resp, nil
 					}
 					return rpcResponse{}, errors.New("unreachable")
 				},
@@ -142,7 +142,7 @@ func TestBufferedRepliesConfirmNothing(t *testing.T) {
 		}
 		c.net.Cut("n0", "n2", false)
 		if _, err := old.ConfirmTerm(t.Context()); !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrNoQuorum) {
-			t.Fatalf("ConfirmTerm of the old leader: %v", err)
+			t.Fatalf("ConfirmTerm on the old leader: %v", err)
 		}
 	})
 }

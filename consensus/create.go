@@ -31,8 +31,8 @@ func (h *Host) Bootstrap() error {
 	if _, ok := h.running(); !ok {
 		return fmt.Errorf("create a cluster: %w", ErrStopped)
 	}
-	h.creating.Lock()
-	defer h.creating.Unlock()
+	h.createMu.Lock()
+	defer h.createMu.Unlock()
 	if h.HasState() {
 		return fmt.Errorf("%w: this data directory belongs to cluster %s; start with --join to rejoin it", ErrHeldState, h.cfg.Dir.Identity().ClusterID)
 	}
@@ -104,7 +104,7 @@ func (h *Host) resumeCreation() error {
 	if !h.cfg.Dir.current().Creating {
 		return nil
 	}
-	stored, err := h.stored()
+	stored, err := h.storedProgress()
 	if err != nil || stored.Term == 0 {
 		return err
 	}

@@ -41,10 +41,10 @@ func classifyDigest(local uint64, voters int, known []uint64) verdict {
 	return consistentState
 }
 
-// watchDigests compares this replica with those of the voters while the host is running. If a
-// majority agrees on a different state, this replica is damaged, and the node leaves as after any
-// other damage. Without such a majority the correct replica cannot be determined, so all nodes stay
-// and log the divergence.
+// watchDigests compares this replica with the voters' replicas while the host is running. If a
+// majority agrees on a different state, this replica is damaged, and the node leaves as it does
+// after any other damage. Without such a majority the correct replica cannot be determined, so all
+// nodes stay and log the divergence.
 func (h *Host) watchDigests() {
 	ticker := time.NewTicker(h.cfg.scaled(digestCheckInterval))
 	defer ticker.Stop()

@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/transport"
 )
 
-func TestJudgeDigest(t *testing.T) {
+func TestClassifyDigest(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		local  uint64
@@ -23,7 +23,7 @@ func TestJudgeDigest(t *testing.T) {
 	}{
 		"single voter":                           {1, 1, []uint64{1}, consistentState},
 		"all agree":                              {1, 3, []uint64{1, 1, 1}, consistentState},
-		"no peer answers":                        {1, 3, []uint64{1}, consistentState},
+		"no peer responds":                       {1, 3, []uint64{1}, consistentState},
 		"another node is wrong":                  {1, 3, []uint64{1, 1, 2}, consistentState},
 		"this node is wrong":                     {2, 3, []uint64{1, 1, 2}, wrongState},
 		"a replica is wrong":                     {2, 3, []uint64{1, 1}, wrongState},
@@ -68,7 +68,7 @@ func TestDivergentReplicas(t *testing.T) {
 					var damage *logstore.DamageError
 					stopped := slices.ContainsFunc(n.fatals(), func(err error) bool { return errors.As(err, &damage) })
 					if stopped != (corrupted == 1 && i == 0) || n.host.Diverged() != (corrupted == 2) {
-						t.Errorf("%s: stopped %v, divided %v", n.name, n.fatals(), n.host.Diverged())
+						t.Errorf("%s: stopped %v, diverged %v", n.name, n.fatals(), n.host.Diverged())
 					}
 				}
 			})
@@ -103,7 +103,7 @@ func TestCorruptReplicaRejoinsClean(t *testing.T) {
 	c.nodes[victim].machine.corrupt(3, "wrong")
 	damage := <-damaged
 	c.kill(victim)
-	if err := Quarantine(context.Background(), QuarantineConfig{Secrets: transport.Only(testSecret), Path: c.dir(victim), Damage: damage, Network: transport.TCP()}); err != nil {
+	if err := Quarantine(context.Background(), QuarantineConfig{Secrets: transport.SingleSecret(testSecret), Path: c.dir(victim), Damage: damage, Network: transport.TCP()}); err != nil {
 		t.Fatal(err)
 	}
 	c.start(victim)

@@ -33,15 +33,15 @@ type Identity struct {
 //	raft/log.db      log and stable values
 //	raft/snapshots/
 //	raft.damaged-N/  raft/ of a former ID of this node: see Quarantine
-//	raft.replaced-N/ raft/ of a cluster that this node left: see Offline.Succeed
+//	raft.replaced-N/ raft/ of a cluster that this node left: see Offline.CreateSuccessor
 type Dir struct {
 	path string
 	lock *os.File
 	save func(lineage) error // writes the lineage durably
 
-	writing sync.Mutex // serializes updates of the lineage
+	writeMu sync.Mutex // serializes updates of the lineage
 
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	boot    string
 	lineage lineage
 }
@@ -55,14 +55,14 @@ type lineage struct {
 	Creating  bool     `json:"creating,omitempty"` // ClusterID is about to be bootstrapped by this node
 	Removed   bool     `json:"removed,omitempty"`  // the cluster has removed NodeID
 	Promise   promise  `json:"promise,omitzero"`   // the one cluster that this node helps to create
-	GivenUp   []string `json:"givenUp,omitempty"`  // its own clusters that it has abandoned and will never create
+	GivenUp   []string `json:"givenUp,omitempty"`  // clusters that this node planned to create but has permanently abandoned
 	Leaving   string   `json:"leaving,omitempty"`  // the ID whose log is about to be moved aside
-	Replaces  []string `json:"replaces,omitempty"` // clusters that ClusterID is the successor of
-	Replaced  string   `json:"replaced,omitempty"` // where the next start moves the previous cluster's raft/: see Offline.Succeed
+	Replaces  []string `json:"replaces,omitempty"` // predecessor clusters of ClusterID
+	Replaced  string   `json:"replaced,omitempty"` // where the next start moves the previous cluster's raft/: see Offline.CreateSuccessor
 	Former    []string `json:"former,omitempty"`   // IDs whose log was moved aside as damaged; never reused
 	Path      string   `json:"path,omitempty"`     // the path of this directory when it was last used
 
-	Seen  map[string]progress `json:"seen,omitempty"`  // the furthest progress seen of each server, including NodeID
+	Seen  map[string]progress `json:"seen,omitempty"`  // the furthest progress observed for each server, including NodeID
 	Peers map[string]string   `json:"peers,omitempty"` // last known addresses of the other servers
 }
 
@@ -168,7 +168,7 @@ func (d *Dir) load() error {
 	}
 	l.ensureID(hasLog)
 	if d.boot <= l.Boot {
-		d.boot = laterID(l.Boot) // the clock went back, but later boots must still sort higher
+		d.boot = laterID(l.Boot) // the clock went backward, but later boots must still sort higher
 	}
 	l.Boot, l.Path = d.boot, d.path
 	return d.save(*l)
@@ -250,8 +250,8 @@ func (d *Dir) Close() error {
 // update applies change to the lineage and persists the result before it returns. On error nothing
 // has changed. Readers do not wait for the disk. change must replace maps rather than modify them.
 func (d *Dir) update(change func(*lineage)) error {
-	d.writing.Lock()
-	defer d.writing.Unlock()
+	d.writeMu.Lock()
+	defer d.writeMu.Unlock()
 	next := d.current()
 	next.GivenUp, next.Former = slices.Clone(next.GivenUp), slices.Clone(next.Former)
 	change(&next)

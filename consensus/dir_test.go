@@ -68,7 +68,7 @@ func TestDamagedLineageIsReported(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
 	mustOpenDir(t, path).Close()
-	flip(t, filepath.Join(path, "lineage"), "")
+	flipBit(t, filepath.Join(path, "lineage"), "")
 	_, err := OpenDir(path)
 	checkDamage(t, err)
 }

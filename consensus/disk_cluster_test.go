@@ -89,7 +89,7 @@ func (c *diskCluster) stop() {
 }
 
 // leader waits for a confirmed leader and returns it.
-func (c *diskCluster) leader() (found string, n *diskNode) {
+func (c *diskCluster) leader() (leaderName string, n *diskNode) {
 	c.t.Helper()
 	eventually(c.t, "a leader", time.Minute, func() bool {
 		for name, m := range c.nodes {
@@ -97,13 +97,13 @@ func (c *diskCluster) leader() (found string, n *diskNode) {
 			_, err := m.host.ConfirmTerm(ctx)
 			cancel()
 			if err == nil && m.host.Barrier(context.Background()) == nil {
-				found, n = name, m
+				leaderName, n = name, m
 				return true
 			}
 		}
 		return false
 	})
-	return found, n
+	return leaderName, n
 }
 
 // write commits each entry once through the current leader. It tolerates elections under load.
@@ -113,7 +113,7 @@ func (c *diskCluster) write(from, to int) {
 		eventually(c.t, text, time.Minute, func() bool {
 			_, l := c.leader()
 			return slices.Contains(l.machine.snapshot(), text) ||
-				l.host.Propose(context.Background(), entryOn(l.machine.Index(), text)) == nil
+				l.host.Propose(context.Background(), encodeEntry(l.machine.Index(), text)) == nil
 		})
 	}
 }
@@ -192,7 +192,7 @@ func BenchmarkPropose(b *testing.B) {
 			var took []time.Duration
 			for i := 0; b.Loop(); i++ {
 				begin := time.Now()
-				if err := l.host.Propose(b.Context(), entryOn(l.machine.Index(), fmt.Sprintf("%0300d", i))); err != nil {
+				if err := l.host.Propose(b.Context(), encodeEntry(l.machine.Index(), fmt.Sprintf("%0300d", i))); err != nil {
 					b.Fatal(err)
 				}
 				took = append(took, time.Since(begin))

@@ -81,7 +81,7 @@ func (n *diskNode) awaitLeadership(t *testing.T) {
 func (n *diskNode) write(t testing.TB, from, to int) {
 	t.Helper()
 	for i := from; i < to; i++ {
-		if err := n.host.Propose(t.Context(), entryOn(n.machine.Index(), fmt.Sprintf("entry-%04d", i))); err != nil {
+		if err := n.host.Propose(t.Context(), encodeEntry(n.machine.Index(), fmt.Sprintf("entry-%04d", i))); err != nil {
 			t.Fatal(err)
 		}
 	}

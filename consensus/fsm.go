@@ -41,7 +41,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 		return applied{err: err}
 	}
 	if !f.haltIfTooOld(err) {
-		f.halt(&logstore.HaltError{What: "it cannot apply a committed entry", Err: err})
+		f.halt(&logstore.HaltError{Reason: "it cannot apply a committed entry", Err: err})
 	}
 	runtime.Goexit()
 	return nil
@@ -68,7 +68,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 // haltIfTooOld halts the node and returns true if err means that this version cannot read what
 // other nodes have written.
 func (f *fsm) haltIfTooOld(err error) bool {
-	var tooOldErr *state.TooOld
+	var tooOldErr *state.TooOldError
 	if !errors.As(err, &tooOldErr) {
 		return false
 	}

@@ -19,7 +19,7 @@ type Health struct {
 type ServerHealth struct {
 	ID                     string
 	Voter, Leader, Leaving bool
-	Alive                  bool // gossip reports it, though it may be far behind
+	Alive                  bool // gossip reports it as alive, though it may be far behind
 	Healthy                bool
 	Responded              bool          // it has responded to this leader
 	For                    time.Duration // how long it has been healthy or unhealthy
@@ -28,7 +28,7 @@ type ServerHealth struct {
 	Due time.Duration
 }
 
-// Health returns the health of the servers. The result is false if this node is not the leader or
+// Health returns the health of the servers. The boolean is false if this node is not the leader or
 // has not queried them yet.
 func (h *Host) Health() (Health, bool) {
 	if _, isLeader := h.leadingTerm(); !isLeader {
@@ -88,7 +88,7 @@ func (s Health) Voters() (total, healthy int) {
 type RemovalStatus int
 
 const (
-	// Removable means that the other servers do not need it.
+	// Removable means that the remaining servers do not need the server.
 	Removable RemovalStatus = iota
 	// AwaitsReplacement means that a replica will vote in its place.
 	AwaitsReplacement

@@ -145,10 +145,10 @@ func TestNewLeaderHasNotHeardFromDeadLeader(t *testing.T) {
 		dead.kill()
 		next := c.leader()
 		var s Health
-		eventually(t, "an answer", time.Minute, func() (ok bool) { s, ok = next.host.Health(); return ok })
+		eventually(t, "a health report", time.Minute, func() (ok bool) { s, ok = next.host.Health(); return ok })
 		for _, srv := range s.Servers {
 			if srv.Responded != (srv.ID != dead.name) {
-				t.Errorf("%s: heard %v", srv.ID, srv.Responded)
+				t.Errorf("%s: Responded = %v", srv.ID, srv.Responded)
 			}
 		}
 	})

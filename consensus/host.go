@@ -41,7 +41,7 @@ type Host struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	creating  sync.Mutex  // held while deciding which cluster this node belongs to
+	createMu  sync.Mutex  // held while deciding which cluster this node belongs to
 	verifying atomic.Bool // see verifyAsync
 
 	diverged        atomic.Bool // see watchDigests
@@ -50,7 +50,7 @@ type Host struct {
 	halted          chan struct{} // closed when the node must not continue
 	cause           error         // read only after halted is closed
 
-	mu        sync.RWMutex // guards the rest
+	mu        sync.RWMutex // guards the fields below
 	state     hostState
 	proposals sync.WaitGroup // proposals that Raft has not yet responded to
 	stopped   chan struct{}
@@ -112,7 +112,7 @@ func (h *Host) openStores() error {
 
 // openLog opens the log in file, creating it if this node has never had one.
 func (h *Host) openLog(file string) (*logstore.Store, error) {
-	if _, err := os.Stat(file); isNotExist(err) && h.seen.of(h.id) == (progress{}) {
+	if _, err := os.Stat(file); isNotExist(err) && h.seen.get(h.id) == (progress{}) {
 		if err := logstore.Create(file); err != nil {
 			return nil, err
 		}
@@ -208,7 +208,7 @@ func (h *Host) newRaft(trans raft.Transport) (r *raft.Raft, err error) {
 func (h *Host) startError(err error) error {
 	// Raft flattens causes into strings.
 	damaged := h.store.Damage()
-	var tooOldErr *state.TooOld
+	var tooOldErr *state.TooOldError
 	switch {
 	case damaged != nil:
 		return damaged
@@ -238,7 +238,7 @@ func (h *Host) Stop() {
 	h.store.Stop()
 	if previous == hostRunning {
 		h.awaitRaft(h.proposals.Wait)
-		h.awaitRaft(h.lastSnapshot)
+		h.awaitRaft(h.takeFinalSnapshot)
 		h.raft.Shutdown().Error()
 		h.rpcServer.Stop()
 		h.confirmer.wg.Wait()

@@ -157,7 +157,7 @@ func (h *Host) setHeartbeatTimeout(isLeader bool) {
 	if isLeader {
 		rc.HeartbeatTimeout = h.cfg.scaled(leaderTick)
 	}
-	rc.ElectionTimeout = rc.HeartbeatTimeout // it must not be shorter
+	rc.ElectionTimeout = rc.HeartbeatTimeout // must not be shorter than the heartbeat timeout
 	if err := h.raft.ReloadConfig(rc); err != nil {
 		h.cfg.Logger.Warn("failed to change the heartbeat interval", "error", err)
 	}
@@ -168,7 +168,7 @@ type eventQueue struct {
 	out  chan bool
 	wake chan struct{} // capacity 1
 
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	pending []bool
 }
 

@@ -11,7 +11,7 @@ import (
 // leaderContext holds the latest known leader and a context that lasts until another leader is
 // known.
 type leaderContext struct {
-	mu       sync.Mutex // guards the rest
+	mu       sync.Mutex // guards the fields below
 	leaderID string     // "" before the first leader
 	ctx      context.Context
 	cancel   context.CancelFunc

@@ -70,7 +70,7 @@ func TestSingleNodeDetectsLostLog(t *testing.T) {
 				if !errors.As(err, &damage) {
 					t.Fatalf("start returned %v, want a DamageError", err)
 				}
-				err = Quarantine(t.Context(), QuarantineConfig{Secrets: transport.Only(testSecret), Path: path, Damage: damage, Network: transport.TCP()})
+				err = Quarantine(t.Context(), QuarantineConfig{Secrets: transport.SingleSecret(testSecret), Path: path, Damage: damage, Network: transport.TCP()})
 				if err == nil || !strings.Contains(err.Error(), "if this was the only node, restore a backup") {
 					t.Fatal(err)
 				}

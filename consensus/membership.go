@@ -32,7 +32,7 @@ type membership struct {
 func newMembership(h *Host) *membership {
 	m := &membership{h: h, done: make(chan struct{})}
 	close(m.done)
-	m.promoter = &promoter{voters: h.cfg.Voters, leaving: h.cfg.Leaving, replaceAfter: h.cfg.ReplaceAfter, now: time.Now, alone: h.setAlone}
+	m.promoter = &promoter{voters: h.cfg.Voters, leaving: h.cfg.Leaving, replaceAfter: h.cfg.ReplaceAfter, now: time.Now, setAlone: h.setAlone}
 	m.pilot = autopilot.New(h.raft, &pilotDelegate{h: h},
 		autopilot.WithLogger(h.cfg.Logger),
 		autopilot.WithPromoter(m.promoter),
@@ -136,7 +136,7 @@ func (m *membership) add(ctx context.Context, info MemberInfo) bool {
 	return kind == rpcAdopt
 }
 
-var errFewHealthy = errors.New("fewer than a majority of the other voters are healthy")
+var errNoHealthyMajority = errors.New("fewer than a majority of the other voters are healthy")
 
 // remove drops a removed ID from the configuration, unless that would leave no healthy majority.
 func (m *membership) remove(ctx context.Context, s Server) {
@@ -147,7 +147,7 @@ func (m *membership) remove(ctx context.Context, s Server) {
 		return
 	}
 	if health, ok := m.h.Health(); s.Voter && !(ok && health.majorityWithout(s.ID)) {
-		m.warn(ctx, s.ID, "a removed voter remains in the configuration", errFewHealthy)
+		m.warn(ctx, s.ID, "a removed voter remains in the configuration", errNoHealthyMajority)
 		return
 	}
 	err := m.h.raft.RemoveServer(raft.ServerID(s.ID), 0, 0).Error()

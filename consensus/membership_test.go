@@ -68,7 +68,7 @@ func TestDeadVoterIsKeptUntilReplaced(t *testing.T) {
 			t.Fatalf("after the dead voter returned: %s", diff)
 		}
 		if diff := cmp.Diff([]string{"a", "b"}, dead.machine.snapshot()); diff != "" {
-			t.Fatalf("the returned node is not an up-to-date replica: %s", diff)
+			t.Fatalf("the restarted node is not an up-to-date replica: %s", diff)
 		}
 	})
 }
@@ -155,7 +155,7 @@ func TestFreshNodeGetsTheSnapshot(t *testing.T) {
 		})
 		fresh := c.add("n3")
 		fresh.start()
-		eventually(t, "the fresh node", time.Minute, func() bool { return fresh.machine.Index() == 300 })
+		eventually(t, "the new node has caught up", time.Minute, func() bool { return fresh.machine.Index() == 300 })
 		if diff := cmp.Diff(want, fresh.machine.snapshot()); diff != "" {
 			t.Fatal(diff)
 		}
@@ -247,16 +247,16 @@ func TestVoterChanges(t *testing.T) {
 		dead, spare, candidates      string
 		wantPromotions, wantDemotion string
 	}{
-		"one spare node waits for its pair":           {target: 5, voters: 1, healthy: 1, candidates: "b"},
+		"a single candidate waits for a second":       {target: 5, voters: 1, healthy: 1, candidates: "b"},
 		"a pair":                                      {target: 5, voters: 1, healthy: 1, candidates: "b c", wantPromotions: "b c"},
 		"one of three is left out":                    {target: 5, voters: 1, healthy: 1, candidates: "b c d", wantPromotions: "b c"},
-		"an interrupted pair is completed":            {target: 3, voters: 2, healthy: 2, spare: "b", candidates: "c", wantPromotions: "c"},
+		"only two of three candidates are promoted":   {target: 3, voters: 2, healthy: 2, spare: "b", candidates: "c", wantPromotions: "c"},
 		"enough voters":                               {target: 3, voters: 3, healthy: 3, spare: "b c", candidates: "d e"},
 		"dead without replacement":                    {target: 3, voters: 3, healthy: 2, dead: "c", spare: "b"},
 		"dead, the replacement is promoted first":     {target: 3, voters: 3, healthy: 2, dead: "c", spare: "b", candidates: "d", wantPromotions: "d"},
-		"dead, the replacement votes":                 {target: 3, voters: 4, healthy: 3, dead: "c", spare: "b d", wantDemotion: "c"},
+		"dead, the replacement is a voter":            {target: 3, voters: 4, healthy: 3, dead: "c", spare: "b d", wantDemotion: "c"},
 		"two dead of five are replaced one at a time": {target: 5, voters: 5, healthy: 3, dead: "d e", spare: "b c", candidates: "f g", wantPromotions: "f"},
-		"two dead, one replacement votes":             {target: 5, voters: 6, healthy: 4, dead: "d e", spare: "b c f", candidates: "g", wantDemotion: "d"},
+		"two dead, one replacement is a voter":        {target: 5, voters: 6, healthy: 4, dead: "d e", spare: "b c f", candidates: "g", wantDemotion: "d"},
 		"never below a healthy majority":              {target: 3, voters: 4, healthy: 2, dead: "c d", spare: "b"},
 		"too many: dead voters are demoted first":     {target: 3, voters: 5, healthy: 4, dead: "e", spare: "b c d", wantDemotion: "e"},
 		"too many: never the leader":                  {target: 3, voters: 5, healthy: 5, spare: "b c d e", wantDemotion: "d e"},
@@ -264,7 +264,7 @@ func TestVoterChanges(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			got := changes(tc.target, tc.voters, tc.healthy, ids(tc.dead), ids(tc.spare), ids(tc.candidates))
+			got := computeChanges(tc.target, tc.voters, tc.healthy, ids(tc.dead), ids(tc.spare), ids(tc.candidates))
 			want := autopilot.RaftChanges{Promotions: ids(tc.wantPromotions), Demotions: ids(tc.wantDemotion)}
 			if !slices.Equal(got.Promotions, want.Promotions) || !slices.Equal(got.Demotions, want.Demotions) {
 				t.Fatalf("got %+v, want %+v", got, want)

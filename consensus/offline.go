@@ -209,10 +209,10 @@ func (o *Offline) replay(log raft.LogStore, machine Machine) error {
 	return nil
 }
 
-// Unconfirmed loads this node's state into machine, including uncommitted entries, to serve reads
-// while there is no leader. The machine must not be the one that Raft applies entries to, because
-// the next leader may replace the last entries.
-func (h *Host) Unconfirmed(machine Machine) error {
+// LoadUnconfirmed loads this node's state into machine, including uncommitted entries, to serve
+// reads while there is no leader. The machine must not be the one that Raft applies entries to,
+// because the next leader may replace the last entries.
+func (h *Host) LoadUnconfirmed(machine Machine) error {
 	var o Offline
 	if err := o.restore(h.snaps, machine); err != nil {
 		return err
@@ -231,9 +231,9 @@ func (o *Offline) findAhead() {
 	}
 }
 
-// Answering returns the other voters that currently respond as members of the cluster at their last
-// known addresses.
-func (o *Offline) Answering(ctx context.Context, dialer transport.Dialer) []string {
+// RespondingVoters returns the other voters that currently respond as members of the cluster at
+// their last known addresses.
+func (o *Offline) RespondingVoters(ctx context.Context, dialer transport.Dialer) []string {
 	rpcClient := transport.NewRPCClient(dialer, func(id string) (string, bool) { addr, ok := o.lineage.Peers[id]; return addr, ok })
 	defer rpcClient.Stop()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)

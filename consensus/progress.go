@@ -28,10 +28,10 @@ func (p progress) merge(o progress) progress {
 	return p
 }
 
-// lacks describes the part of seen that p is missing, or returns "" if there is none. A log can
-// also lack entries because a newer leader truncated them and the process exited before storing
+// describeLoss describes the part of seen that p is missing, or returns "" if there is none. A log
+// can also lack entries because a newer leader truncated them and the process exited before storing
 // that leader's entries. Retiring the ID is safe in that case too.
-func (p progress) lacks(seen progress) string {
+func (p progress) describeLoss(seen progress) string {
 	switch {
 	case seen.Boot > p.Boot:
 		return "the node has been restarted since, and this log has no record of it"
@@ -49,7 +49,7 @@ func (p progress) lacks(seen progress) string {
 type progressTable struct {
 	dir *Dir
 
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	known   map[string]progress
 	savedAt time.Time // when it was last persisted
 }
@@ -63,7 +63,7 @@ func newProgressTable(d *Dir) *progressTable {
 	return t
 }
 
-func (t *progressTable) of(id string) progress {
+func (t *progressTable) get(id string) progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.known[id]

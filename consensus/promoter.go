@@ -88,7 +88,7 @@ type promoter struct {
 	leaving      func(id string) bool // reports whether an operator has requested its removal
 	replaceAfter time.Duration
 	now          func() time.Time
-	alone        func(bool) // called with whether the leader is the only voter and proposes no other; may be nil
+	setAlone     func(bool) // called with whether the leader is the only voter and proposes no other; may be nil
 }
 
 var _ autopilot.Promoter = (*promoter)(nil)
@@ -128,8 +128,8 @@ func (p *promoter) target() int { return max((p.voters()-1)|1, 1) }
 
 func (p *promoter) CalculatePromotionsAndDemotions(c *autopilot.Config, s *autopilot.State) autopilot.RaftChanges {
 	next := p.decide(c, s)
-	if p.alone != nil {
-		p.alone(len(s.Voters) == 1 && len(next.Promotions) == 0)
+	if p.setAlone != nil {
+		p.setAlone(len(s.Voters) == 1 && len(next.Promotions) == 0)
 	}
 	return next
 }
@@ -168,7 +168,7 @@ func (p *promoter) decide(c *autopilot.Config, s *autopilot.State) autopilot.Raf
 		}
 		return autopilot.RaftChanges{Promotions: candidates[:min(len(candidates), 1)]}
 	}
-	return changes(p.target(), voters, healthy, dead, spare, candidates)
+	return computeChanges(p.target(), voters, healthy, dead, spare, candidates)
 }
 
 // nextLeaders returns the voters that could take over from a leader that is being removed.
@@ -182,8 +182,8 @@ func nextLeaders(p *promoter, s *autopilot.State) (ids []raft.ServerID) {
 	return ids
 }
 
-// changes computes the promotions and demotions. target is odd.
-func changes(target, voters, healthy int, dead, spare, candidates []raft.ServerID) autopilot.RaftChanges {
+// computeChanges computes the promotions and demotions. target is odd.
+func computeChanges(target, voters, healthy int, dead, spare, candidates []raft.ServerID) autopilot.RaftChanges {
 	switch even := voters%2 == 0; {
 	case len(dead) > 0 && (even || voters > target):
 		if healthy >= voters/2+1 {

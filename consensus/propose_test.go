@@ -22,7 +22,7 @@ func TestEntryFromBeforeAFlapIsRefused(t *testing.T) {
 		c := newCluster(t, 3)
 		c.write("a")
 		first := c.leader()
-		stale := entryOn(first.machine.Index(), "decided before the flap")
+		stale := encodeEntry(first.machine.Index(), "decided before the flap")
 		if !<-first.host.LeadershipEvents() {
 			t.Fatal("the leader's first leadership event is not true")
 		}
@@ -58,10 +58,10 @@ func TestProposalWithoutQuorumIsUnknown(t *testing.T) {
 				c.net.CutBoth(old.name, n.name, true)
 			}
 		}
-		if err := old.host.Propose(t.Context(), entryOn(1, "lost")); !errors.Is(err, ErrUnknown) {
+		if err := old.host.Propose(t.Context(), encodeEntry(1, "lost")); !errors.Is(err, ErrUnknown) {
 			t.Fatalf("a proposal without a quorum: %v", err)
 		}
-		if err := old.host.Propose(t.Context(), entryOn(1, "late")); !errors.Is(err, ErrNotLeader) {
+		if err := old.host.Propose(t.Context(), encodeEntry(1, "late")); !errors.Is(err, ErrNotLeader) {
 			t.Fatalf("a proposal by a former leader: %v", err)
 		}
 		eventually(t, "a new leader", time.Minute, func() bool {
@@ -86,7 +86,7 @@ func TestUnknownEntryHaltsEveryNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		c.write("a")
-		if err := c.leader().host.Propose(t.Context(), entryOn(1, "unknown")); !errors.Is(err, ErrUnknown) {
+		if err := c.leader().host.Propose(t.Context(), encodeEntry(1, "unknown")); !errors.Is(err, ErrUnknown) {
 			t.Fatalf("Propose returned %v", err)
 		}
 		for _, n := range c.nodes {
@@ -140,7 +140,7 @@ func TestFullDiskStepsDownAndRecovers(t *testing.T) {
 		c.write("a")
 		full := c.leader()
 		full.store.(*faultyStore).err.Store(syscall.ENOSPC)
-		if err := full.host.Propose(t.Context(), entryOn(1, "refused")); !errors.Is(err, ErrUnknown) {
+		if err := full.host.Propose(t.Context(), encodeEntry(1, "refused")); !errors.Is(err, ErrUnknown) {
 			t.Fatalf("a proposal on a full disk: %v", err)
 		}
 		c.write("b")
@@ -155,7 +155,7 @@ func TestFullDiskStepsDownAndRecovers(t *testing.T) {
 	})
 }
 
-// After a failed write the content of the disk is unknown, so the node stops itself.
+// After a failed write the contents of the disk are unknown, so the node stops itself.
 func TestFailedWriteStopsTheNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -163,7 +163,7 @@ func TestFailedWriteStopsTheNode(t *testing.T) {
 		c.write("a")
 		bad := c.leader()
 		bad.store.(*faultyStore).err.Store(syscall.EIO)
-		if err := bad.host.Propose(t.Context(), entryOn(1, "b")); !errors.Is(err, ErrUnknown) {
+		if err := bad.host.Propose(t.Context(), encodeEntry(1, "b")); !errors.Is(err, ErrUnknown) {
 			t.Fatalf("a proposal on a failing disk: %v", err)
 		}
 		eventually(t, "the fatal error", time.Second, func() bool { return len(bad.fatals()) == 1 })
@@ -185,7 +185,7 @@ func TestStopUnblocksWaiters(t *testing.T) {
 		go func() {
 			var err error
 			for i := uint64(0); err == nil; i++ {
-				err = n.host.Propose(context.Background(), entryOn(i, "x"))
+				err = n.host.Propose(context.Background(), encodeEntry(i, "x"))
 				time.Sleep(time.Millisecond)
 			}
 			done <- err

@@ -19,9 +19,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// flip flips one bit in the middle of file, or where text occurs in it. It adds a byte to an empty
-// file (the snapshot of a machine that has applied no entry yet).
-func flip(t testing.TB, file, text string) {
+// flipBit flips one bit in the middle of file, or where text occurs in it. It adds a byte to an
+// empty file (the snapshot of a machine that has not applied any entries yet).
+func flipBit(t testing.TB, file, text string) {
 	t.Helper()
 	raw, err := os.ReadFile(file)
 	if err != nil {
@@ -63,7 +63,7 @@ func (c *diskCluster) expectDamage(name string) *logstore.DamageError {
 }
 
 func (c *diskCluster) quarantine(name string, damage *logstore.DamageError, timeout time.Duration, step func(string) error) error {
-	return Quarantine(context.Background(), QuarantineConfig{Secrets: transport.Only(testSecret), Path: c.dir(name), Damage: damage, Network: transport.TCP(), Timeout: timeout, step: step})
+	return Quarantine(context.Background(), QuarantineConfig{Secrets: transport.SingleSecret(testSecret), Path: c.dir(name), Damage: damage, Network: transport.TCP(), Timeout: timeout, step: step})
 }
 
 // awaitSavedPeers waits until a node has saved the addresses of the other nodes.
@@ -74,7 +74,7 @@ func (c *diskCluster) awaitSavedPeers(name string) {
 	})
 }
 
-var errCrash = errors.New("the process ends here")
+var errCrash = errors.New("simulated crash")
 
 // crashAt returns a hook that simulates one crash at the named step, or none for "".
 func crashAt(step string) func(string) error {
@@ -89,7 +89,7 @@ func crashAt(step string) func(string) error {
 func TestDamagedNodeRejoinsWithNewID(t *testing.T) {
 	t.Parallel()
 	corruptions := map[string]func(t testing.TB, dir string){
-		"a flipped bit in an entry":    func(t testing.TB, dir string) { flip(t, filepath.Join(dir, "raft", "log.db"), "entry-0010") },
+		"a flipped bit in an entry":    func(t testing.TB, dir string) { flipBit(t, filepath.Join(dir, "raft", "log.db"), "entry-0010") },
 		"a truncated log":              truncateLog,
 		"no snapshot can be read":      func(t testing.TB, dir string) { flipSnapshots(t, dir) },
 		"crash before it is recorded":  truncateLog,
@@ -121,7 +121,7 @@ func flipSnapshots(t testing.TB, dir string) {
 		t.Fatalf("snapshots: %v, %v", states, err)
 	}
 	for _, file := range states {
-		flip(t, file, "")
+		flipBit(t, file, "")
 	}
 }
 
@@ -236,20 +236,20 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 	}
 	for _, name := range []string{"n1", "n2"} {
 		damage := c.expectDamage(name)
-		before := tree(t, c.dir(name))
+		before := listDataDir(t, c.dir(name))
 		err := c.quarantine(name, damage, 3*time.Second, nil)
 		if !errors.As(err, new(*logstore.DamageError)) || !strings.Contains(err.Error(), damage.File) || !strings.Contains(err.Error(), "healthy quorum without this node was found") {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(before, tree(t, c.dir(name))); diff != "" {
+		if diff := cmp.Diff(before, listDataDir(t, c.dir(name))); diff != "" {
 			t.Fatalf("something was moved: %s", diff)
 		}
 		c.expectDamage(name)
 	}
 }
 
-// tree lists the contents of dir and of its raft subdirectory.
-func tree(t *testing.T, dir string) (out []string) {
+// listDataDir lists the contents of dir and of its raft subdirectory.
+func listDataDir(t *testing.T, dir string) (out []string) {
 	t.Helper()
 	for _, pattern := range []string{"*", "raft/*"} {
 		files, err := filepath.Glob(filepath.Join(dir, pattern))
@@ -301,10 +301,10 @@ func TestQuarantineIsRefused(t *testing.T) {
 		want    string
 	}{
 		"a single node":                        {file: "raft/log.db", want: "it has no address for any other node in its cluster"},
-		"no peer answers":                      {prepare: withPeers, file: "raft/log.db", want: "0 other nodes in the cluster responded"},
+		"no peer responds":                     {prepare: withPeers, file: "raft/log.db", want: "0 other nodes in the cluster responded"},
 		"the lineage is damaged":               {prepare: withPeers, file: "lineage", want: "outside the raft directory"},
 		"another directory":                    {prepare: withPeers, file: "../elsewhere/raft/log.db", want: "outside the raft directory"},
-		"the lineage is also damaged":          {prepare: func(t testing.TB, dir string) { flip(t, filepath.Join(dir, "lineage"), "boot") }, file: "raft/log.db", want: "cannot read this node's identity"},
+		"the lineage is also damaged":          {prepare: func(t testing.TB, dir string) { flipBit(t, filepath.Join(dir, "lineage"), "boot") }, file: "raft/log.db", want: "cannot read this node's identity"},
 		"node was removed":                     {prepare: withLineage(func(l *lineage) { l.Removed = true }), file: "raft/log.db", want: "has removed node"},
 		"the node never had state":             {prepare: withLineage(func(l *lineage) { l.Held = false }), file: "raft/identity", want: "belongs to no cluster"},
 		"the node is still creating a cluster": {prepare: withLineage(func(l *lineage) { l.Held, l.Creating = false, true }), file: "raft/identity", want: "belongs to no cluster"},
@@ -315,13 +315,13 @@ func TestQuarantineIsRefused(t *testing.T) {
 			if tc.prepare != nil {
 				tc.prepare(t, dir)
 			}
-			before := tree(t, dir)
-			damage := &logstore.DamageError{File: filepath.Join(dir, tc.file), Reason: "of the test"}
-			err := Quarantine(t.Context(), QuarantineConfig{Secrets: transport.Only(testSecret), Path: dir, Damage: damage, Network: transport.TCP(), Timeout: time.Second})
+			before := listDataDir(t, dir)
+			damage := &logstore.DamageError{File: filepath.Join(dir, tc.file), Reason: "simulated damage"}
+			err := Quarantine(t.Context(), QuarantineConfig{Secrets: transport.SingleSecret(testSecret), Path: dir, Damage: damage, Network: transport.TCP(), Timeout: time.Second})
 			if !errors.Is(err, damage) || !strings.Contains(err.Error(), tc.want) {
 				t.Fatalf("got %v, want %q", err, tc.want)
 			}
-			if diff := cmp.Diff(before, tree(t, dir)); diff != "" {
+			if diff := cmp.Diff(before, listDataDir(t, dir)); diff != "" {
 				t.Fatalf("something was moved: %s", diff)
 			}
 		})
@@ -335,7 +335,7 @@ func TestOnlyRecentDamagedLogsAreKept(t *testing.T) {
 		d := mustOpenDir(t, dir)
 		id := d.Identity().NodeID
 		d.Close()
-		q := &quarantine{path: dir, lineage: d.current(), cfg: QuarantineConfig{Secrets: transport.Only(testSecret), step: crashAt("")}}
+		q := &quarantine{path: dir, lineage: d.current(), cfg: QuarantineConfig{Secrets: transport.SingleSecret(testSecret), step: crashAt("")}}
 		q.cfg.Logger = hclog.NewNullLogger()
 		if err := q.leave(); err != nil {
 			t.Fatal(err)
@@ -365,9 +365,9 @@ func TestProofOfAHealthyQuorum(t *testing.T) {
 		requestProofs := func(without string) (proofs int, reasons string) {
 			for _, n := range c.nodes {
 				if n.up {
-					a := n.host.handleRequest(rpcRequest{Kind: rpcWithout, From: "x", Cluster: n.host.ClusterID(), Without: without})
-					reasons += a.Err
-					if a.Yes {
+					resp := n.host.handleRequest(rpcRequest{Kind: rpcQuorumWithout, From: "x", Cluster: n.host.ClusterID(), Without: without})
+					reasons += resp.Err
+					if resp.Yes {
 						proofs++
 					}
 				}

@@ -17,7 +17,7 @@ import (
 // what an operator needs to know.
 type raftLogger struct {
 	hclog.Logger
-	outages *sync.Map // outage by message about an unreachable peer
+	outages *sync.Map // maps each message about an unreachable peer to its outage
 }
 
 var _ hclog.Logger = raftLogger{}
@@ -33,9 +33,9 @@ var electionMessages = []string{"failed to make requestVote RPC", "Election time
 // restarting.
 var unreachableMessages = []string{"failed to heartbeat to", "failed to appendEntries to"}
 
-// firstElection reports whether a message is about an election by a node that has never had a
+// isFirstElection reports whether a message is about an election by a node that has never had a
 // leader, which is how every mesh starts.
-func firstElection(msg string, args []any) bool {
+func isFirstElection(msg string, args []any) bool {
 	return msg == "heartbeat timeout reached, starting election" && len(args) > 0 && fmt.Sprint(args[len(args)-1]) == ""
 }
 
@@ -43,7 +43,7 @@ func firstElection(msg string, args []any) bool {
 // node has just stopped and its connections are closing.
 const decodeFailedMessage = "failed to decode incoming command"
 
-func disconnected(arg any) bool {
+func isDisconnectError(arg any) bool {
 	err, ok := arg.(error)
 	return ok && (errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET))
 }
@@ -59,7 +59,7 @@ func (l raftLogger) Warn(msg string, args ...any)  { l.Log(hclog.Warn, msg, args
 func (l raftLogger) Info(msg string, args ...any) { l.Logger.Debug(msg, args...) }
 
 func (l raftLogger) Log(level hclog.Level, msg string, args ...any) {
-	if level == hclog.Info || firstElection(msg, args) || msg == decodeFailedMessage && slices.ContainsFunc(args, disconnected) || slices.Contains(electionMessages, msg) || slices.Contains(unreachableMessages, msg) && l.suppress(msg, args) {
+	if level == hclog.Info || isFirstElection(msg, args) || msg == decodeFailedMessage && slices.ContainsFunc(args, isDisconnectError) || slices.Contains(electionMessages, msg) || slices.Contains(unreachableMessages, msg) && l.suppress(msg, args) {
 		level = hclog.Debug
 	}
 	l.Logger.Log(level, msg, args...)

@@ -54,7 +54,7 @@ func TestClosedConnectionsAreNotLoggedAsErrors(t *testing.T) {
 	}
 }
 
-func TestOnlyTheLossOfALeaderIsAWarning(t *testing.T) {
+func TestOnlyLeaderLossIsLoggedAsWarning(t *testing.T) {
 	t.Parallel()
 	for leader, wantLogged := range map[string]bool{"": false, "n1": true} {
 		var out bytes.Buffer

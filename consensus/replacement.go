@@ -47,7 +47,7 @@ func (m *membership) isReplaced(ctx context.Context, old, replacement string, re
 		return false
 	}
 	st, queried := replies[old]
-	if !queried { // gossip does not report it
+	if !queried { // gossip does not report the old ID
 		resp, err := m.h.call(ctx, old, rpcRequest{Kind: rpcStatus, Cluster: m.h.ClusterID()})
 		if err == nil {
 			st = resp.Status

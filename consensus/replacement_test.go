@@ -58,7 +58,7 @@ func (c *testCluster) isRemoved(id string) bool {
 	return c.removed[id]
 }
 
-// An abandoned ID is removed immediately, the new ID votes in its place, and the old one never
+// An abandoned ID is removed immediately, the new ID replaces it as a voter, and the old one never
 // rejoins.
 func TestAbandonedVoterIsReplacedAndRemoved(t *testing.T) {
 	t.Parallel()

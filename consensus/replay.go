@@ -30,7 +30,7 @@ func (h *Host) claimLog() error {
 	if err != nil && err.Error() != "not found" {
 		return err
 	}
-	isNew := h.seen.of(h.id) == progress{}
+	isNew := h.seen.get(h.id) == progress{}
 	switch {
 	case string(owner) == h.id, isNew && len(owner) == 0:
 	case len(owner) == 0:
@@ -49,14 +49,14 @@ func (h *Host) claimLog() error {
 			return fmt.Errorf("write to %s: %w", h.store.File(), err)
 		}
 	}
-	if h.initialProgress, err = h.stored(); err != nil {
+	if h.initialProgress, err = h.storedProgress(); err != nil {
 		return err
 	}
 	return h.checkLog()
 }
 
-// stored returns the progress of the on-disk log.
-func (h *Host) stored() (p progress, err error) {
+// storedProgress returns the progress of the on-disk log.
+func (h *Host) storedProgress() (p progress, err error) {
 	last, err := h.store.LastIndex()
 	if err != nil {
 		return p, err
@@ -90,7 +90,7 @@ func (h *Host) stored() (p progress, err error) {
 // checkLog compares the log, as it was when opened, with the furthest progress ever observed for
 // this node.
 func (h *Host) checkLog() error {
-	if reason := h.initialProgress.lacks(h.seen.of(h.id)); reason != "" {
+	if reason := h.initialProgress.describeLoss(h.seen.get(h.id)); reason != "" {
 		return &logstore.DamageError{File: h.store.File(), Reason: "it is missing data that this node once had: " + reason}
 	}
 	return nil
@@ -118,7 +118,7 @@ func (h *Host) becomeActive() {
 		return
 	}
 	if err := h.recordBoot(); err != nil {
-		h.halt(&logstore.HaltError{What: "it cannot record its participation in the cluster", Err: err})
+		h.halt(&logstore.HaltError{Reason: "it cannot record its participation in the cluster", Err: err})
 		return
 	}
 	h.stream.Activate()
@@ -136,7 +136,7 @@ func (h *Host) passReplayCheck() bool {
 	defer ticker.Stop()
 	for {
 		for id, resp := range h.callAll(h.replayPeers(), rpcRequest{Kind: rpcSeen}) {
-			if h.initialProgress.lacks(resp.Seen) != "" {
+			if h.initialProgress.describeLoss(resp.Seen) != "" {
 				h.rejectLog(id, resp.Seen)
 				return false
 			}

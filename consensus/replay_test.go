@@ -26,15 +26,15 @@ func TestLacks(t *testing.T) {
 		want string // a substring; "" if nothing is missing
 	}{
 		{"nothing was seen", log, progress{}, ""},
-		{"just that progress", log, log, ""},
+		{"same progress", log, log, ""},
 		{"less progress", log, progress{Boot: "b1", Term: 4, logEnd: logEnd{LastTerm: 3, LastIndex: 200}}, ""},
-		{"a later start", log, progress{Boot: "b3"}, "started since"},
+		{"a later boot", log, progress{Boot: "b3"}, "started since"},
 		{"an empty log", progress{}, progress{Boot: "b1"}, "started since"},
 		{"a later term", log, progress{Boot: "b2", Term: 6}, "was in term 6, but this log is at term 5"},
 		{"more entries", log, progress{Boot: "b2", Term: 5, logEnd: logEnd{LastTerm: 4, LastIndex: 101}}, "reached entry 101 of term 4"},
 		{"an entry from a later term", log, progress{Boot: "b2", Term: 5, logEnd: logEnd{LastTerm: 5, LastIndex: 99}}, "reached entry 99 of term 5"},
 	} {
-		if got := c.log.lacks(c.seen); (c.want == "") != (got == "") || !strings.Contains(got, c.want) {
+		if got := c.log.describeLoss(c.seen); (c.want == "") != (got == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
@@ -56,7 +56,7 @@ func TestProgressTable(t *testing.T) {
 			if err := logstore.ReadSealed(filepath.Join(path, "lineage"), &l); err != nil {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff([]progress{live, saved}, []progress{table.of("x"), l.Seen["x"]}, cmp.AllowUnexported(progress{})); diff != "" {
+			if diff := cmp.Diff([]progress{live, saved}, []progress{table.get("x"), l.Seen["x"]}, cmp.AllowUnexported(progress{})); diff != "" {
 				t.Fatal(diff)
 			}
 		}
@@ -175,7 +175,7 @@ func TestTwoOfThreeBecomeActive(t *testing.T) {
 		time.Sleep(10 * replayGrace)
 		select {
 		case err := <-voteErr:
-			t.Fatalf("a passive voter answered a vote request: %v", err)
+			t.Fatalf("a passive voter responded to a vote request: %v", err)
 		default:
 		}
 		c.nodes[1].start()
@@ -208,7 +208,7 @@ func TestBecomesActiveAmongUnknownVoters(t *testing.T) {
 	})
 }
 
-// A passive node confirms no leader and gives no proof to a damaged node.
+// A passive node neither confirms a leader nor provides a quorum proof to a damaged node.
 func TestPassiveVoterConfirmsNothing(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 3)
@@ -217,10 +217,10 @@ func TestPassiveVoterConfirmsNothing(t *testing.T) {
 		c.kill(name)
 	}
 	n := c.start("n0")
-	for _, kind := range []string{rpcTerm, rpcWithout} {
-		a := n.host.handleRequest(rpcRequest{Kind: kind, From: "x", Cluster: n.host.ClusterID(), Term: n.host.raft.CurrentTerm()})
-		if a.Yes || a.Err != "" {
-			t.Errorf("%s: %+v", kind, a)
+	for _, kind := range []string{rpcTerm, rpcQuorumWithout} {
+		resp := n.host.handleRequest(rpcRequest{Kind: kind, From: "x", Cluster: n.host.ClusterID(), Term: n.host.raft.CurrentTerm()})
+		if resp.Yes || resp.Err != "" {
+			t.Errorf("%s: %+v", kind, resp)
 		}
 	}
 }

@@ -20,7 +20,7 @@ type olderMachine struct {
 
 func (m *olderMachine) Restore(r io.Reader) error {
 	if m.restored++; m.restored == 1 {
-		return &state.TooOld{Reason: "the mesh uses schema 2", Release: "0.2.0"}
+		return &state.TooOldError{Reason: "the mesh uses schema 2", Release: "0.2.0"}
 	}
 	return m.listMachine.Restore(r)
 }
@@ -48,7 +48,7 @@ func TestOlderBuildStopsWithoutDamage(t *testing.T) {
 		small(c)
 		c.Machine, c.Fatal = &olderMachine{listMachine: &listMachine{}}, func(err error) { halted <- err }
 	})
-	var tooOld *state.TooOld
+	var tooOld *state.TooOldError
 	var damage *logstore.DamageError
 	if !errors.As(err, &tooOld) || errors.As(err, &damage) {
 		t.Fatalf("start returned %v", err)

@@ -44,15 +44,15 @@ func TestSeededClusterKeepsState(t *testing.T) {
 	}
 }
 
-type noState struct{}
+type failingSnapshot struct{}
 
-func (noState) WriteTo(io.Writer) (int64, error) { return 0, errors.New("no state") }
+func (failingSnapshot) WriteTo(io.Writer) (int64, error) { return 0, errors.New("no state") }
 
 // If the state cannot be written, nothing is left behind that could be mistaken for valid state.
-func TestSeedingWithoutAStateFails(t *testing.T) {
+func TestSeedFailsIfStateCannotBeWritten(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	if err := Seed(dir, noState{}, hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), "no state") {
+	if err := Seed(dir, failingSnapshot{}, hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), "no state") {
 		t.Errorf("%v", err)
 	}
 	d, err := OpenDir(dir)

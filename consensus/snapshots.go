@@ -29,9 +29,9 @@ func (h *Host) takeSnapshots() {
 	}
 }
 
-// lastSnapshot takes a final snapshot, so that the next start need not replay the entries since the
-// previous one. It is skipped if there are only a few.
-func (h *Host) lastSnapshot() {
+// takeFinalSnapshot takes a final snapshot, so that the next start need not replay the entries
+// since the previous one. It is skipped if there are only a few such entries.
+func (h *Host) takeFinalSnapshot() {
 	if h.fsm.bytesSinceSnapshot.Load() >= h.cfg.SnapshotBytes/16 {
 		h.snapshot()
 	}

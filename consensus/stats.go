@@ -24,7 +24,7 @@ func (h *Host) Stats() Stats {
 	if !ok {
 		return Stats{Contact: -1}
 	}
-	s := Stats{Term: r.CurrentTerm(), LastIndex: r.LastIndex(), Applied: h.cfg.Machine.Index(), Contact: contact(r)}
+	s := Stats{Term: r.CurrentTerm(), LastIndex: r.LastIndex(), Applied: h.cfg.Machine.Index(), Contact: sinceLastContact(r)}
 	s.SnapshotIndex, _ = strconv.ParseUint(r.Stats()["last_snapshot_index"], 10, 64)
 	s.FirstIndex, s.LogBytes = h.store.Size()
 	return s
@@ -41,10 +41,10 @@ func (h *Host) Contact() time.Duration {
 	if !ok {
 		return -1
 	}
-	return contact(r)
+	return sinceLastContact(r)
 }
 
-func contact(r *raft.Raft) time.Duration {
+func sinceLastContact(r *raft.Raft) time.Duration {
 	if r.State() == raft.Leader {
 		return 0
 	}
@@ -77,7 +77,7 @@ func (h *Host) status() *status {
 		return s
 	}
 	s.logEnd = lastEntry(r)
-	if c := contact(r); c >= 0 {
+	if c := sinceLastContact(r); c >= 0 {
 		s.Contact = c.Milliseconds()
 	}
 	return s

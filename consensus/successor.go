@@ -21,12 +21,12 @@ import (
 // its first voter.
 const successorDir = "successor"
 
-// Succeed makes the directory's node the only voter of a new cluster with the given state. Files
-// outside raft/ are kept. It returns the directory to which the old raft/ was moved.
+// CreateSuccessor makes the directory's node the only voter of a new cluster with the given state.
+// Files outside raft/ are kept. It returns the directory to which the old raft/ was moved.
 //
 // Writing the new lineage is the point of no return: after a later crash, the node's next start
 // completes the remaining steps.
-func (o *Offline) Succeed(state io.WriterTo) (oldDir string, err error) {
+func (o *Offline) CreateSuccessor(state io.WriterTo) (oldDir string, err error) {
 	staging := filepath.Join(o.path, successorDir)
 	if err := os.RemoveAll(staging); err != nil {
 		return "", fmt.Errorf("clear the directory for the successor's state: %w", err)

@@ -46,7 +46,7 @@ func TestSurvivorContinuesAsSuccessor(t *testing.T) {
 	if o.ClusterID != oldClusterID || o.LastIndex == 0 || o.Damage != "" || len(o.Voters) == 0 {
 		t.Errorf("OpenOffline returned %+v", o)
 	}
-	archivedDir, err := o.Succeed(machine.Freeze())
+	archivedDir, err := o.CreateSuccessor(machine.Freeze())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestSurvivorContinuesAsSuccessor(t *testing.T) {
 func TestInterruptedSuccessionCompletesAtNextStart(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 0)
-	for _, crashPoint := range []string{"before the old log was moved", "before the new one was"} {
+	for _, crashPoint := range []string{"before the old log was moved", "before the new log was moved"} {
 		dir := c.dir(crashPoint)
 		if err := Seed(dir, frozenList(entries(0, 5)), hclog.NewNullLogger()); err != nil {
 			t.Fatal(err)
@@ -95,7 +95,7 @@ func TestInterruptedSuccessionCompletesAtNextStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		archivedDir, err := o.Succeed(machine.Freeze())
+		archivedDir, err := o.CreateSuccessor(machine.Freeze())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -135,7 +135,7 @@ func TestAbandonedSuccessionChangesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := o.Succeed(machine.Freeze()); err != nil {
+	if _, err := o.CreateSuccessor(machine.Freeze()); err != nil {
 		t.Fatal(err)
 	}
 	o.Close()

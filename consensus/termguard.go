@@ -31,7 +31,7 @@ func newTermGuard(ctx context.Context, base *raft.NetworkTransport, term uint64)
 		for {
 			select {
 			case rpc := <-base.Consumer():
-				if !g.refuses(rpc) {
+				if !g.refuseIfImplausible(rpc) {
 					select {
 					case g.calls <- rpc:
 					case <-ctx.Done():
@@ -53,13 +53,13 @@ func (g *termGuard) SetHeartbeatHandler(handle func(raft.RPC)) {
 		return
 	}
 	g.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		if !g.refuses(rpc) {
+		if !g.refuseIfImplausible(rpc) {
 			handle(rpc)
 		}
 	})
 }
 
-func (g *termGuard) refuses(rpc raft.RPC) bool {
+func (g *termGuard) refuseIfImplausible(rpc raft.RPC) bool {
 	var term uint64
 	switch c := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestAbsurdTermIsRefused(t *testing.T) {
+func TestImplausibleTermIsRefused(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)

@@ -4,7 +4,7 @@ To try it:
 
     coflux dev --nodes 3 --path examples --repo etl
     coflux submit etl/report 6                  # from another terminal
-    coflux assets download ASSET                # the chart, by the id that submit shows
+    coflux assets download ASSET                # the chart; submit prints its ID
 """
 
 import numpy as np

@@ -57,8 +57,8 @@ func (n *Node) firstTokenRequests() []scheduler.Request {
 	if err != nil || !n.cfg.secured() || n.store.View().TokenByHash(token.Hash()) != nil {
 		return nil
 	}
-	if willInvite := n.store.Index() == 0 && !Loopback(n.cfg.BindAddress()); !willInvite && n.cfg.Secured != nil {
-		n.cfg.Secured(n.URL(), token.Text())
+	if willInvite := n.store.Index() == 0 && !Loopback(n.cfg.BindAddress()); !willInvite && n.cfg.OnSecured != nil {
+		n.cfg.OnSecured(n.URL(), token.Text())
 	}
 	return []scheduler.Request{keys.FirstTokenRequest(token)}
 }
@@ -67,7 +67,7 @@ func (n *Node) firstTokenRequests() []scheduler.Request {
 // requires tokens, which is the case once the mesh has its first token.
 func (n *Node) refuseInsecure(ctx context.Context) {
 	n.log.Warn("because of --insecure, any machine that can reach the HTTP port can run any command as this node's user; to require tokens, stop all nodes and restart them without --insecure", "http", n.URL())
-	for synced := false; !synced && clock.Pause(ctx, 100*time.Millisecond); {
+	for synced := false; !synced && clock.Sleep(ctx, 100*time.Millisecond); {
 		_, err := n.router.Linear(ctx) // brings the state up to date, even on a node that just joined
 		synced = err == nil
 		if token, err := keys.FirstToken(n.keys.Current()); err == nil && n.store.View().TokenByHash(token.Hash()) != nil {
@@ -97,7 +97,7 @@ func (n *Node) clientListener() (net.Listener, error) {
 	if !n.cfg.secured() {
 		return n.httpLn, nil
 	}
-	return n.keys.ForClients(n.httpLn, n.cfg.BehindProxy, n.cfg.TLSCert, n.cfg.TLSKey, n.log)
+	return n.keys.ClientListener(n.httpLn, n.cfg.BehindProxy, n.cfg.TLSCert, n.cfg.TLSKey, n.log)
 }
 
 // warnUndecryptableSecrets logs which secrets cannot be decrypted, because the mesh was restored

@@ -17,7 +17,7 @@ func TestConfigSecured(t *testing.T) {
 		{Config{BehindProxy: []string{"127.0.0.1"}}, true}, // the proxy admits remote clients
 	} {
 		if got := tt.config.secured(); got != tt.want {
-			t.Errorf("%+v: secured is %v", tt.config, got)
+			t.Errorf("%+v: secured() = %v", tt.config, got)
 		}
 	}
 }

@@ -26,7 +26,7 @@ func TestProjectWideAlertsFindTheirWorkflow(t *testing.T) {
 		&state.Workflow{Workspace: "W4", Module: "ops", Name: "call"})
 	for target, want := range map[string]string{"page": "W2", "call": ""} {
 		got := ""
-		if w := workspaceWith(store.View(), "p", "ops", target); w != nil {
+		if w := findWorkflowWorkspace(store.View(), "p", "ops", target); w != nil {
 			got = w.ID
 		}
 		if got != want {
@@ -35,7 +35,7 @@ func TestProjectWideAlertsFindTheirWorkflow(t *testing.T) {
 	}
 }
 
-// A receiver that refuses notifications gets them again from the next leader, with the same ID.
+// If a receiver refuses a notification, the next leader resends it with the same ID.
 func TestNextLeaderDeliversNotifications(t *testing.T) {
 	t.Parallel()
 	refused, accepted := make(chan string, 100), make(chan string, 100)

@@ -30,14 +30,14 @@ func TestBlobCopiesFollowMembership(t *testing.T) {
 	t.Parallel()
 	shortGrace := func(c *Config) { c.repairGrace = 100 * time.Millisecond }
 	first := startNode(t, "a", shortGrace)
-	joins := func(c *Config) { shortGrace(c); c.Join = []string{first.GossipAddress()} }
-	nodes := []*Node{first, startNode(t, "b", joins), startNode(t, "c", joins)}
+	joinFirst := func(c *Config) { shortGrace(c); c.Join = []string{first.GossipAddress()} }
+	nodes := []*Node{first, startNode(t, "b", joinFirst), startNode(t, "c", joinFirst)}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	waitUntil := func(description string, condition func() bool) {
 		t.Helper()
 		for !condition() {
-			if !clock.Pause(ctx, 20*time.Millisecond) {
+			if !clock.Sleep(ctx, 20*time.Millisecond) {
 				t.Fatal(errors.Join(errors.New(description), ctx.Err()))
 			}
 		}
@@ -54,7 +54,7 @@ func TestBlobCopiesFollowMembership(t *testing.T) {
 	if err := nodes[1].Stop(ctx); err != nil {
 		t.Fatal(err)
 	}
-	late := startNode(t, "d", joins)
+	late := startNode(t, "d", joinFirst)
 	waitUntil("the late node has all blobs", func() bool {
 		for _, key := range keys {
 			if has, err := late.local.Has(ctx, key); err != nil || !has {
@@ -77,7 +77,7 @@ func TestBlobCollectionOverNetwork(t *testing.T) {
 		if complete && len(first.members.Others()) == 1 && len(first.host.Servers()) == 2 {
 			break
 		}
-		if !clock.Pause(ctx, 20*time.Millisecond) {
+		if !clock.Sleep(ctx, 20*time.Millisecond) {
 			t.Fatal(ctx.Err())
 		}
 	}
@@ -114,7 +114,7 @@ func TestLostBlobIsReadFromArchive(t *testing.T) {
 			_ = r.Close()
 			break
 		}
-		if !clock.Pause(ctx, 20*time.Millisecond) {
+		if !clock.Sleep(ctx, 20*time.Millisecond) {
 			t.Fatal(err)
 		}
 	}
@@ -187,12 +187,12 @@ func readBlob(t *testing.T, n *Node, key string) ([]byte, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	return blob.Content(ctx, n.blobs, key, 1<<20)
+	return blob.ReadAll(ctx, n.blobs, key, 1<<20)
 }
 
 // A value is uploaded to the store, and the nodes drop it once its leases expire. Each node can
 // still read it, and repair leaves it in the store.
-func TestValuesLiveInTheStore(t *testing.T) {
+func TestValuesAreOffloadedToStore(t *testing.T) {
 	store := s3test.New(t)
 	var nodes []*Node
 	for i := range 3 {

@@ -34,21 +34,21 @@ func newAPI(n *Node) *api.Server {
 		Log:        n.log,
 	}
 	return api.New(api.Config{
-		State:         replica{n},
-		Archive:       n.archive,
-		Nodes:         nodes{n},
-		Modules:       n.modules,
-		Logs:          n.logs,
-		Metrics:       n.metrics,
-		Blobs:         n.blobs,
-		Secrets:       n.keys.Vault,
-		Project:       n.cfg.Project,
-		HashSeed:      n.hashSeed,
-		StoreValue:    agent.Values{Blobs: n.blobs}.Text,
-		ReadsStream:   n.notifyStreamRead,
-		TriggerPoller: n.poller,
-		AttachWorker:  n.attachWorker,
-		Trace:         n.trace.Events,
+		State:                replica{n},
+		Archive:              n.archive,
+		Nodes:                nodes{n},
+		Modules:              n.modules,
+		Logs:                 n.logs,
+		Metrics:              n.metrics,
+		Blobs:                n.blobs,
+		Secrets:              n.keys.Vault,
+		Project:              n.cfg.Project,
+		HashSeed:             n.hashSeed,
+		StoreValue:           agent.Values{Blobs: n.blobs}.Text,
+		RegisterStreamReader: n.notifyStreamRead,
+		TriggerPoller:        n.poller,
+		AttachWorker:         n.attachWorker,
+		Trace:                n.trace.Events,
 		Backup: func(ctx context.Context, w io.Writer, q apitype.BackupQuery) error {
 			err := backup.Save(ctx, w, q)
 			if err == nil {
@@ -64,8 +64,8 @@ func newAPI(n *Node) *api.Server {
 		SuperTokenHash: n.cfg.SuperTokenHash,
 		AllowedHosts:   append([]string{n.cfg.Name, n.cfg.Bind, n.cfg.Advertise}, n.cfg.AllowHosts...),
 		NeedsToken:     n.cfg.secured(),
-		Signed:         n.keys.Signed,
-		Meshes:         n.keys.Meshes,
+		Signed:         n.keys.IsAdminToken,
+		Meshes:         n.keys.Fingerprints,
 		Authority:      n.keys.Authority,
 		AllowedOrigins: n.cfg.AllowOrigins,
 		UI:             uiHandler(),
@@ -93,13 +93,13 @@ func (r replica) Decide(ctx context.Context, q scheduler.Request) (scheduler.Rep
 
 // Read returns this node's current state if stale is set, and otherwise a state that includes
 // everything committed before the call.
-func (r replica) Read(ctx context.Context, stale bool) (api.Reading, error) {
+func (r replica) Read(ctx context.Context, stale bool) (api.ReadResult, error) {
 	if stale {
 		view, age, err := r.staleView()
-		return api.Reading{View: view, StaleFor: age}, err
+		return api.ReadResult{View: view, StaleFor: age}, err
 	}
 	view, err := r.router.Linear(ctx)
-	return api.Reading{View: view}, err
+	return api.ReadResult{View: view}, err
 }
 
 // notifyStreamRead notifies a stream's writer that a client of this node is waiting for an item.
@@ -107,7 +107,7 @@ func (r replica) Read(ctx context.Context, stale bool) (api.Reading, error) {
 func (n *Node) notifyStreamRead(stream string, item int64) (done func(), err error) {
 	l := n.coord.Leader()
 	if l == nil {
-		return nil, n.lag()
+		return nil, n.lagError()
 	}
 	reader := "client " + rand.Text()
 	l.Agents.Wanted(reader, nil, &wire.Wanted{Stream: stream, Item: item})
@@ -119,7 +119,7 @@ func (n *Node) poller() (api.Poller, error) {
 	if l := n.coord.Leader(); l != nil {
 		return l, nil
 	}
-	return nil, n.lag()
+	return nil, n.lagError()
 }
 
 // attachWorker serves the connection of an agent-only process until it ends.
@@ -133,5 +133,5 @@ func (n *Node) streams() streams.Source {
 	return streams.Source{Store: n.store, Fresh: n.router.Linear, Archive: n.archive}
 }
 
-// lag returns an error that explains why this node is behind the others.
-func (n *Node) lag() error { return api.Behind(n.disk.CheckSpace(false)) }
+// lagError returns an error that explains why this node is behind the others.
+func (n *Node) lagError() error { return api.Behind(n.disk.CheckSpace(false)) }

@@ -95,13 +95,14 @@ type Config struct {
 	LogJSON      bool
 	// Profile serves Go's profiles on the HTTP port.
 	Profile bool
-	// Created is called when this node has created a mesh that other machines can join. May be nil.
-	Created func(Invitation)
-	// Secured is called with the first token when the mesh starts to require tokens from clients.
+	// OnCreated is called when this node has created a mesh that other machines can join. May be
+	// nil.
+	OnCreated func(Invitation)
+	// OnSecured is called with the first token when the mesh starts to require tokens from clients.
 	// May be nil.
-	Secured func(url, token string)
-	// Started is called with the URL of the web UI once the node serves clients. May be nil.
-	Started func(url string)
+	OnSecured func(url, token string)
+	// OnStarted is called with the URL of the web UI once the node serves clients. May be nil.
+	OnStarted func(url string)
 	// Version is the program version reported to others.
 	Version string
 

@@ -14,7 +14,7 @@ import (
 func TestConfigValidationErrors(t *testing.T) {
 	t.Parallel()
 	if err := Default().Validate(); err != nil {
-		t.Fatalf("the default is refused: %v", err)
+		t.Fatalf("the default config is invalid: %v", err)
 	}
 	for want, change := range map[string]func(*Config){
 		"--http-port 70000":           func(c *Config) { c.HTTPPort = 70000 },
@@ -65,10 +65,10 @@ func TestBindAddress(t *testing.T) {
 		}
 	}
 	for _, test := range []struct {
-		known  string
-		change func(*Config)
-		want   string
-		fails  bool
+		known   string
+		change  func(*Config)
+		want    string
+		wantErr bool
 	}{
 		{"", func(*Config) {}, "127.0.0.1", false},
 		{`["127.0.0.1:7946"]`, func(*Config) {}, "127.0.0.1", false},
@@ -84,7 +84,7 @@ func TestBindAddress(t *testing.T) {
 			t.Fatal(err)
 		}
 		test.change(&c)
-		if err := c.checkRoute(); c.BindAddress() != test.want || (err != nil) != test.fails {
+		if err := c.checkRoute(); c.BindAddress() != test.want || (err != nil) != test.wantErr {
 			t.Errorf("known %s, join %q: %s, %v", test.known, c.Join, c.BindAddress(), err)
 		}
 	}

@@ -39,7 +39,7 @@ func (n *Node) createMesh(ctx context.Context) error {
 			if !n.noMeshAppears(ctx, discoveryPeriod) {
 				return
 			}
-			if n.gossip.Foreign() {
+			if n.gossip.SawForeignNodes() {
 				n.halt(errors.New("nodes of a mesh with a different secret are contacting this machine's address, so it is probably a former member whose disk was replaced, and no new mesh was created: join them with --join and a join token (create one there with 'coflux join-token'), or choose another --gossip-port for a new mesh"))
 				return
 			}
@@ -60,7 +60,7 @@ func (n *Node) noMeshAppears(ctx context.Context, within time.Duration) bool {
 			n.log.Warn("found nodes of an existing mesh: joining them instead of creating a new mesh")
 			return false
 		}
-		if !clock.Pause(ctx, 100*time.Millisecond) {
+		if !clock.Sleep(ctx, 100*time.Millisecond) {
 			return false
 		}
 	}
@@ -74,8 +74,8 @@ func (n *Node) createNow() error {
 		return err
 	}
 	n.log.Info("a new mesh was created", "cluster", n.host.ClusterID())
-	if n.cfg.Created != nil && !Loopback(n.cfg.BindAddress()) {
-		n.wg.Go(func() { n.invite(n.life) })
+	if n.cfg.OnCreated != nil && !Loopback(n.cfg.BindAddress()) {
+		n.wg.Go(func() { n.invite(n.lifetimeCtx) })
 	}
 	return nil
 }
@@ -87,26 +87,26 @@ type Invitation struct {
 	AdminToken string
 	// JoinAddress is for --join, and URL for browsers and clients.
 	JoinAddress, URL string
-	// Uses is how many machines may join with the token, and For is how long it is valid.
+	// Uses is how many machines may join with the token, and TTL is how long it is valid.
 	Uses int
-	For  time.Duration
+	TTL  time.Duration
 }
 
 // invite creates the first join token of a mesh.
 func (n *Node) invite(ctx context.Context) {
-	token := trust.NewToken(trust.JoinPrefix, n.keys.Mesh())
+	token := trust.NewToken(trust.JoinPrefix, n.keys.Fingerprint())
 	self, _ := n.gossip.Lookup(n.dir.Identity().NodeID)
-	invitation := Invitation{JoinToken: token.Text(), JoinAddress: self.GossipAddr, URL: n.URL(), Uses: api.DefaultJoinUses, For: api.DefaultJoinTTL}
+	invitation := Invitation{JoinToken: token.Text(), JoinAddress: self.GossipAddr, URL: n.URL(), Uses: api.DefaultJoinUses, TTL: api.DefaultJoinTTL}
 	if token, err := keys.FirstToken(n.keys.Current()); err == nil && n.cfg.secured() {
 		invitation.AdminToken = token.Text()
 	}
 	for {
-		reply, err := n.router.Decide(ctx, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: invitation.Uses, For: invitation.For.Milliseconds()})
+		reply, err := n.router.Decide(ctx, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: invitation.Uses, For: invitation.TTL.Milliseconds()})
 		if err == nil && reply.Err == nil {
-			n.cfg.Created(invitation)
+			n.cfg.OnCreated(invitation)
 			return
 		}
-		if !clock.Pause(ctx, time.Second) {
+		if !clock.Sleep(ctx, time.Second) {
 			return
 		}
 	}
@@ -116,7 +116,7 @@ func (n *Node) invite(ctx context.Context) {
 // existed. Runs submitted to it remain in its data directory.
 func (n *Node) yieldToOlderMesh(ctx context.Context) {
 	logged := false
-	for clock.Pause(ctx, time.Second) {
+	for clock.Sleep(ctx, time.Second) {
 		older, found := n.host.FindOlderCluster()
 		if !found {
 			continue

@@ -20,7 +20,7 @@ func TestSingleMeshAfterFirstMachineLosesDisk(t *testing.T) {
 		c.Secret, c.NewMesh, c.Join = secret.Text(), true, []string{old.GossipAddress()}
 	}
 	rejoined := startNode(t, "back", firstMachineConfig)
-	for rejoined.host.ClusterID() == "" && clock.Pause(t.Context(), 10*time.Millisecond) {
+	for rejoined.host.ClusterID() == "" && clock.Sleep(t.Context(), 10*time.Millisecond) {
 	}
 	if got, want := rejoined.host.ClusterID(), old.host.ClusterID(); got != want {
 		t.Errorf("the node belongs to mesh %s, want %s", got, want)
@@ -44,12 +44,12 @@ func TestSingleMeshAfterFirstMachineLosesDisk(t *testing.T) {
 func TestWhichMeshYields(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		runs   bool
-		voters int
-		want   bool
+		hasRuns bool
+		voters  int
+		want    bool
 	}{{false, 1, true}, {false, 3, true}, {true, 1, false}, {true, 3, true}} {
-		if got := shouldYield(c.runs, c.voters); got != c.want {
-			t.Errorf("runs %v, %d voters: %v", c.runs, c.voters, got)
+		if got := shouldYield(c.hasRuns, c.voters); got != c.want {
+			t.Errorf("shouldYield(%v, %d) = %v", c.hasRuns, c.voters, got)
 		}
 	}
 }

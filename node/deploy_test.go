@@ -57,17 +57,17 @@ func TestDeploymentErrors(t *testing.T) {
 		environment string
 		want        string
 	}{
-		"a path that leads out":        {rawBundle(t, tar.Header{Name: "../evil.py"}), "null", `the path \"../evil.py\", which points outside`},
-		"a link that leads out":        {rawBundle(t, tar.Header{Name: "link", Linkname: "/etc"}), "null", `the link \"link\" in the bundle points outside`},
-		"half a bundle":                {good[:len(good)/2], "null", "is corrupt"},
-		"not a bundle":                 {[]byte("import coflux"), "null", "is corrupt"},
-		"without the module":           {rawBundle(t, tar.Header{Name: "other.py"}), "null", "shop"},
-		"a syntax error in the code":   {code("def pay(:"), "null", "shop.py"},
-		"the import kills the process": {code("import os; os._exit(3)"), "null", "shop"},
-		"the import exits":             {code("raise SystemExit(3)"), "null", "shop"},
-		"no environment":               {good, "5", "environment"},
-		"an empty environment":         {good, "{}", "no packages for Python"},
-		"no wheel":                     {good, `{"targets":[{"python":"PYTHON","platform":"PLATFORM","tool":0}],"blobs":["x"],"names":["x"]}`, "not the name of a wheel"},
+		"a path outside the bundle":             {rawBundle(t, tar.Header{Name: "../evil.py"}), "null", `the path \"../evil.py\", which points outside`},
+		"a link that points outside the bundle": {rawBundle(t, tar.Header{Name: "link", Linkname: "/etc"}), "null", `the link \"link\" in the bundle points outside`},
+		"a truncated bundle":                    {good[:len(good)/2], "null", "is corrupt"},
+		"not a bundle":                          {[]byte("import coflux"), "null", "is corrupt"},
+		"a missing module":                      {rawBundle(t, tar.Header{Name: "other.py"}), "null", "shop"},
+		"a syntax error in the code":            {code("def pay(:"), "null", "shop.py"},
+		"the import kills the process":          {code("import os; os._exit(3)"), "null", "shop"},
+		"the import exits":                      {code("raise SystemExit(3)"), "null", "shop"},
+		"an invalid environment":                {good, "5", "environment"},
+		"an empty environment":                  {good, "{}", "no packages for Python"},
+		"an invalid wheel name":                 {good, `{"targets":[{"python":"PYTHON","platform":"PLATFORM","tool":0}],"blobs":["x"],"names":["x"]}`, "not the name of a wheel"},
 	} {
 		key := blob.KeyOf(tt.bundle)
 		send := func(method, path, body string) (int, string) {

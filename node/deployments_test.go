@@ -85,7 +85,7 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 	}
 	waitServed := func(c *client.Client) {
 		t.Helper()
-		testkit.Eventually(t, 60*time.Second, "all nodes offer the current version", func() bool {
+		testkit.Eventually(t, 60*time.Second, "all nodes serve the current version", func() bool {
 			doc, err := c.Deployments(t.Context(), workspaceOf(t, nodes[0]))
 			ready := 0
 			for _, reason := range doc.Value["shop"].Nodes {
@@ -134,7 +134,7 @@ func TestTrialImportRunsOnServingNode(t *testing.T) {
 	t.Parallel()
 	a := startNode(t, "a", func(*Config) {})
 	b := startNode(t, "b", func(c *Config) { c.Workspace, c.Join = "other", []string{a.GossipAddress()} })
-	testkit.Eventually(t, 30*time.Second, "b sees what a serves", func() bool {
+	testkit.Eventually(t, 30*time.Second, "b sees which workspace a serves", func() bool {
 		for _, n := range (nodes{b}).List(t.Context()).Nodes {
 			if n.Name == "a" && n.Python != "" {
 				return true
@@ -147,7 +147,7 @@ func TestTrialImportRunsOnServingNode(t *testing.T) {
 		return err == nil
 	}
 	if _, err := deployVersion(t, b, "1", ""); err != nil || ranImport(b) || !ranImport(a) {
-		t.Errorf("%v; tried by a: %v, by b: %v", err, ranImport(a), ranImport(b))
+		t.Errorf("%v; import ran on a: %v, on b: %v", err, ranImport(a), ranImport(b))
 	}
 	var refused *apitype.Error
 	if _, _, _, err := b.modules.TryCode(t.Context(), &state.Workspace{Project: "default", Name: "nobodys"}, apitype.DeploymentCode{}); !errors.As(err, &refused) || refused.ForwardTo != "" {
@@ -192,17 +192,17 @@ def flow(): pass
 	ctx, disconnect := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- deploy(ctx) }()
-	var process int
+	var pid int
 	testkit.Eventually(t, 30*time.Second, "the import has started", func() bool {
 		text, err := os.ReadFile(pidFile)
-		process, _ = strconv.Atoi(string(text))
-		return err == nil && process > 0
+		pid, _ = strconv.Atoi(string(text))
+		return err == nil && pid > 0
 	})
 	disconnect()
 	if err := <-done; err == nil {
 		t.Error("the module was deployed despite the cancellation")
 	}
-	testkit.Eventually(t, 30*time.Second, "the import has ended", func() bool { return errors.Is(syscall.Kill(process, 0), syscall.ESRCH) })
+	testkit.Eventually(t, 30*time.Second, "the import has ended", func() bool { return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) })
 	if err := os.WriteFile(gateFile, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -224,7 +224,7 @@ func TestLeftoverEnvironmentsAreRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	startNode(t, "a", withDataDir)
-	testkit.Eventually(t, 30*time.Second, "the wheels are gone", func() bool {
+	testkit.Eventually(t, 30*time.Second, "the leftover wheels are removed", func() bool {
 		_, err := os.Stat(leftover)
 		return errors.Is(err, os.ErrNotExist)
 	})

@@ -17,7 +17,7 @@ import (
 // diagnosticsTimeout is how long a node waits for the diagnostics of the others.
 const diagnosticsTimeout = 2 * readyTimeout
 
-const tooOld = "it runs an older version"
+const olderVersionMessage = "it runs an older version"
 
 // lastBackupFile is an empty file in the data directory that is touched after each backup.
 const lastBackupFile = "last-backup"
@@ -61,7 +61,7 @@ func (n *Node) localSupport(context.Context) apitype.NodeSupport {
 // Diagnostics collects the diagnostics of all nodes.
 func (n nodes) Diagnostics(ctx context.Context) []apitype.NodeDiagnostics {
 	return collect(ctx, n.Node, pathDiagnostics, n.localDiagnostics, func(d *apitype.NodeDiagnostics, m gossip.Member, err string) {
-		d.ID, d.Name, d.Error, d.Older = m.ID, m.Name, err, err == tooOld
+		d.ID, d.Name, d.Error, d.Older = m.ID, m.Name, err, err == olderVersionMessage
 	})
 }
 
@@ -92,7 +92,7 @@ func collect[T any](ctx context.Context, n *Node, path string, local func(contex
 			} else if m.State == gossip.Gone {
 				problem = "it has been offline since " + m.Since.UTC().Format(time.DateTime) + " UTC"
 			} else if err := n.peers.GetJSON(ctx, m.ID, path, &docs[i]); peers.IsNotFound(err) {
-				problem = tooOld
+				problem = olderVersionMessage
 			} else if err != nil {
 				problem = "it did not respond: " + err.Error()
 			}

@@ -22,14 +22,14 @@ func TestNewWorkIsRefusedWhenDiskIsFull(t *testing.T) {
 			if err == nil {
 				return reply.Err
 			}
-			if !clock.Pause(ctx, 20*time.Millisecond) {
+			if !clock.Sleep(ctx, 20*time.Millisecond) {
 				t.Fatal(err)
 			}
 		}
 	}
 	for _, r := range []scheduler.Request{&scheduler.SubmitRun{}, &scheduler.RerunStep{}, &scheduler.Authenticated{Request: &scheduler.SubmitRun{}}} {
 		for err := do(r); err == nil || err.Code != scheduler.CodeDiskFull; err = do(r) { // until the leader has checked the disks
-			if !clock.Pause(ctx, 20*time.Millisecond) {
+			if !clock.Sleep(ctx, 20*time.Millisecond) {
 				t.Fatalf("new work is not refused: %v", err)
 			}
 		}

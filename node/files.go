@@ -58,7 +58,7 @@ func (n *Node) openFiles() error {
 	}
 	n.machine = machine.New(n.dir.Path())
 	n.disk = disk.New(n.cfg.Name, n.dir.Path(), int64(reserve))
-	if warning := disk.Unsafe(n.dir.Path(), pyexec.RemoteDisk(n.dir.Path())); warning != "" {
+	if warning := disk.UnsafeReason(n.dir.Path(), pyexec.RemoteDisk(n.dir.Path())); warning != "" {
 		n.log.Warn(warning)
 	}
 	if err := n.openJournals(); err != nil {
@@ -82,7 +82,7 @@ func (n *Node) openFiles() error {
 	return nil
 }
 
-// metricsBytes is how much disk space a node uses for metrics.
+// metricsBytes is the maximum disk space that a node uses for metrics.
 const metricsBytes = 256 << 20
 
 // openJournals opens the journals of log lines and of metrics, and the audit log.
@@ -100,7 +100,7 @@ func (n *Node) openJournals() (err error) {
 		Node:       n.dir.Identity().NodeID,
 		Journal:    n.journal,
 		QueryPath:  peers.PathLogs,
-		StorePath:  peers.PathKeepLogs,
+		StorePath:  peers.PathStoreLogs,
 		BatchDelay: logs.LineBatchDelay,
 		Post:       n.peers.Post,
 		Others:     n.members.Others,
@@ -108,7 +108,7 @@ func (n *Node) openJournals() (err error) {
 		Logger:     n.log,
 	}
 	n.logs = logs.New(cfg)
-	cfg.Journal, cfg.QueryPath, cfg.StorePath, cfg.BatchDelay = n.points, peers.PathMetrics, peers.PathKeepMetrics, logs.MetricBatchDelay
+	cfg.Journal, cfg.QueryPath, cfg.StorePath, cfg.BatchDelay = n.points, peers.PathMetrics, peers.PathStoreMetrics, logs.MetricBatchDelay
 	n.metrics = logs.New(cfg)
 	return nil
 }
@@ -144,7 +144,7 @@ func (n *Node) openBlobJobs() {
 		Logged:       n.logs.References,
 		Forget:       n.forgetAssets,
 		RepairGrace:  n.cfg.repairGrace,
-		SyncEvery:    n.cfg.syncInterval,
+		SyncInterval: n.cfg.syncInterval,
 	})
 	n.blobs.findMissing = n.blobJobs.Hold
 }

@@ -39,7 +39,7 @@ func BenchmarkMillionRuns(b *testing.B) {
 		if err := n.Start(b.Context()); err != nil {
 			b.Fatal(err)
 		}
-		for clock.Pause(b.Context(), time.Millisecond) {
+		for clock.Sleep(b.Context(), time.Millisecond) {
 			if ready, _ := (nodes{n}).Ready(b.Context()); ready {
 				break
 			}
@@ -81,7 +81,7 @@ func BenchmarkRunLists(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer func() { _ = n.Stop(context.Background()) }()
-	for clock.Pause(b.Context(), time.Millisecond) {
+	for clock.Sleep(b.Context(), time.Millisecond) {
 		if ready, _ := (nodes{n}).Ready(b.Context()); ready {
 			break
 		}
@@ -102,7 +102,7 @@ func BenchmarkRunLists(b *testing.B) {
 	}
 }
 
-// responseMillis returns the latency in milliseconds of a request that was not made before.
+// responseMillis returns the latency of one GET request, in milliseconds.
 func responseMillis(b *testing.B, url string) float64 {
 	b.Helper()
 	start := time.Now()
@@ -133,10 +133,10 @@ func seedRuns(b *testing.B, dir string, runs, live int) (workspace string) {
 	workspace = "Wbench"
 	commit(b, store, &state.Workspace{ID: workspace, Project: "default", Name: "default", CreatedAt: 1})
 	start := time.Now().Add(-time.Duration(runs) * time.Second).UnixMilli()
-	for from := 0; from < runs; from += archive.FileRuns {
+	for from := 0; from < runs; from += archive.MaxFileRuns {
 		w := archive.NewWriter(nil)
 		var ids []string
-		for i := from; i < min(from+archive.FileRuns, runs); i++ {
+		for i := from; i < min(from+archive.MaxFileRuns, runs); i++ {
 			at := start + int64(i)*1000
 			summary := archive.Summary{Run: benchRun(i), Module: "m", Target: "flow", CreatedAt: at, CompletedAt: at + 9, Outcome: "value", Steps: 2}
 			if err := w.Add(b.Context(), summary, benchRows(b, workspace, benchRun(i), at)); err != nil {

@@ -44,11 +44,11 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 			})
 		}
 	}
-	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{TLSClientConfig: trust.Pinned(n.keys.Mesh())}}
+	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{TLSClientConfig: trust.Pinned(n.keys.Fingerprint())}}
 	for range 5 {
 		resp, err := client.Get("https://" + n.HTTPAddress() + "/healthz")
 		if err != nil {
-			t.Fatalf("a client is not served: %v", err)
+			t.Fatalf("a client request failed: %v", err)
 		}
 		resp.Body.Close()
 	}
@@ -71,7 +71,7 @@ func TestForgedWebSocket(t *testing.T) {
 		fmt.Fprintf(conn, "GET /api/worker HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n")
 		reader := bufio.NewReader(conn)
 		if status, err := reader.ReadString('\n'); err != nil || !strings.Contains(status, "101") {
-			t.Fatalf("no WebSocket: %q, %v", status, err)
+			t.Fatalf("WebSocket upgrade failed: %q, %v", status, err)
 		}
 		_, _ = conn.Write(append(append([]byte{0x82, 0xff}, length...), "maskand some bytes"...))
 		closed.Go(func() {

@@ -24,7 +24,7 @@ import (
 // joinToken creates a join token through n.
 func joinToken(t *testing.T, n *Node, uses int) string {
 	t.Helper()
-	token := trust.NewToken(trust.JoinPrefix, n.keys.Mesh())
+	token := trust.NewToken(trust.JoinPrefix, n.keys.Fingerprint())
 	if reply, err := decideWithRetry(t.Context(), n, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: 60_000}); err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
@@ -35,9 +35,9 @@ func joinToken(t *testing.T, n *Node, uses int) string {
 func TestJoinByToken(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()
-	secrets := transport.Only(secret)
+	secrets := transport.SingleSecret(secret)
 	for range 100 { // two years of weekly secret rotation
-		secrets.Past = append(secrets.Past, transport.NewSecret())
+		secrets.Previous = append(secrets.Previous, transport.NewSecret())
 	}
 	first := startNode(t, "first", func(c *Config) { c.Secret = secrets.Text() })
 	joinMachine := func(token string, edit func(*Config)) (Config, error) {
@@ -53,7 +53,7 @@ func TestJoinByToken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := joined.MeshSecrets(); err != nil || got.Now != secret {
+	if got, err := joined.MeshSecrets(); err != nil || got.Primary != secret {
 		t.Fatalf("the secret is %v, %v", got, err)
 	}
 	if err := Join(t.Context(), joined, hclog.NewNullLogger()); err != nil {
@@ -77,17 +77,17 @@ func TestJoinByToken(t *testing.T) {
 		want        string
 	}{
 		{"used up", token, nil, "has already been used by its maximum number of machines"},
-		{"unknown", trust.NewToken(trust.JoinPrefix, first.keys.Mesh()).Text(), nil, "is unknown or has expired; create a new token with 'coflux join-token'"},
-		{"of another mesh", foreign, nil, "belongs to a different mesh than the join token"},
-		{"for a node of another mesh", foreign, func(c *Config) { c.DataDir = joined.DataDir }, "is for a different mesh than the one that data directory"},
-		{"no token", "cflx_abc", nil, "COFLUX_JOIN_TOKEN does not contain a join token: it is a token for a user or program"},
+		{"unknown", trust.NewToken(trust.JoinPrefix, first.keys.Fingerprint()).Text(), nil, "is unknown or has expired; create a new token with 'coflux join-token'"},
+		{"token from another mesh", foreign, nil, "belongs to a different mesh than the join token"},
+		{"data directory from another mesh", foreign, func(c *Config) { c.DataDir = joined.DataDir }, "is for a different mesh than the one that data directory"},
+		{"not a join token", "cflx_abc", nil, "COFLUX_JOIN_TOKEN does not contain a join token: it is a token for a user or program"},
 		{"without --join", token, func(c *Config) { c.Join = nil }, "requires --join"},
 		{"from a file", "", func(c *Config) { c.JoinTokenFile = file }, ""},
 		{"from a missing file", "", func(c *Config) { c.JoinTokenFile = file + "x" }, "no such file"},
 	} {
 		c, err := joinMachine(tt.token, tt.edit)
 		if tt.want == "" {
-			if got, secretsErr := (keys.Settings{DataDir: c.DataDir}).Secrets(); err != nil || secretsErr != nil || got.Now != secret {
+			if got, secretsErr := (keys.Settings{DataDir: c.DataDir}).Secrets(); err != nil || secretsErr != nil || got.Primary != secret {
 				t.Errorf("%s: %v, %v", tt.name, err, secretsErr)
 			}
 		} else if err == nil || !strings.Contains(err.Error(), tt.want) {
@@ -133,7 +133,7 @@ func TestPortsRefuseUnauthenticatedClients(t *testing.T) {
 				config.InsecureSkipVerify = true
 				secure := tls.Client(conn, config)
 				if err := secure.Handshake(); err == nil && clientName == "TLS 1.2" && port != "HTTP" { // clients may be older
-					t.Errorf("%s, %s: admitted", port, clientName)
+					t.Errorf("%s, %s: handshake succeeded, want an error", port, clientName)
 				}
 				conn = secure
 			}

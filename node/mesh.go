@@ -71,7 +71,7 @@ func (n *Node) openMesh() (err error) {
 		Logger:          n.log,
 		OnConflict:      n.onConflict,
 		OnRefused:       n.onRefused,
-		OnJoining:       func(c net.Conn) { n.joinServer.ServeConn(n.life, c) },
+		OnJoining:       func(c net.Conn) { n.joinServer.ServeConn(n.lifetimeCtx, c) },
 		Fetch:           n.fetchManifest,
 	})
 	if err != nil {
@@ -129,7 +129,7 @@ func (n *Node) openLeader() {
 		},
 	})
 	n.members.Coord = n.coord
-	n.router = &peers.Router{Host: n.host, Local: n.coord, Client: n.peers, Store: n.store, Log: n.log, Lag: n.lag}
+	n.router = &peers.Router{Host: n.host, Local: n.coord, Client: n.peers, Store: n.store, Log: n.log, Lag: n.lagError}
 	n.openBlobJobs()
 	n.joinServer = keys.NewJoinServer(n.keys, n.router.Decide, n.log)
 	n.rotator = &keys.Rotator{
@@ -252,9 +252,9 @@ func (n *Node) useKeys(s transport.Secrets) error {
 	return nil
 }
 
-// updateSupervisorPeers gives the supervisor the statements to send to other nodes if this node
-// dies. They declare that no process of the current session is alive. A statement names the
-// session, because a delayed statement must not end the next session.
+// updateSupervisorPeers passes the supervisor the statements (presigned messages) to send to other
+// nodes if this node dies. They declare that no process of the current session is alive. A
+// statement names the session, because a delayed statement must not end the next session.
 func (n *Node) updateSupervisorPeers() {
 	if n.pool == nil {
 		return
@@ -263,7 +263,7 @@ func (n *Node) updateSupervisorPeers() {
 	for _, m := range n.gossip.Members() {
 		if m.State == gossip.Alive && !m.Self {
 			statements = append(statements, supervisor.Statement{Network: "tcp", Address: m.PeerAddr,
-				Data: n.keys.Current().Presign(m.ID, peers.GoneRequest(m.ID, n.agent.Session(), n.cfg.Name)), Want: peers.GoneResponsePrefix})
+				Data: n.keys.Current().Presign(m.ID, peers.SessionDeadRequest(m.ID, n.agent.Session(), n.cfg.Name)), Want: peers.SessionDeadResponsePrefix})
 		}
 	}
 	n.pool.SetPeers(statements)
@@ -290,7 +290,7 @@ func (n *Node) load() (l wire.Load) {
 	if n.agent != nil {
 		l.Used, l.Slots = n.agent.Used()
 	}
-	l.Full, l.Divided, l.Copying = n.disk.CheckSpace(false) != nil, n.host.Diverged(), n.blobJobs.CopiesDue()
+	l.Full, l.Divided, l.Copying = n.disk.CheckSpace(false) != nil, n.host.Diverged(), n.blobJobs.NeedsRepair()
 	l.Append, _ = n.host.AppendTime()
 	l.Stopping = n.stopping.Load()
 	l.Machine = n.machine.Usage()

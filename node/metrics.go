@@ -112,7 +112,7 @@ var metricDefs = []metricDef{
 		}},
 	{"coflux_node_journal_damaged_total", "Corrupt regions that this node found in its journals. Their contents are read from other nodes.", counter, []string{"journal"},
 		func(n *snapshot) []value {
-			return []value{{float64(n.journal.Stats().Damaged), []string{"logs"}}, {float64(n.points.Stats().Damaged), []string{"metrics"}}}
+			return []value{{float64(n.journal.Stats().CorruptRegions), []string{"logs"}}, {float64(n.points.Stats().CorruptRegions), []string{"metrics"}}}
 		}},
 	{"coflux_node_journal_dropped_total", "Entries recorded by executions on this node that were dropped because no node accepted them in time.", counter, []string{"journal"},
 		func(n *snapshot) []value {

@@ -115,7 +115,7 @@ func TestPrometheusMetrics(t *testing.T) {
 		"coflux_node_raft_applied_index", "coflux_node_raft_apply_seconds", "coflux_node_gossip_probe_seconds", "coflux_node_gossip_members",
 		"go_goroutines", "process_resident_memory_bytes"} {
 		if sums[name] == 0 {
-			t.Errorf("no %s", name)
+			t.Errorf("metric %s is missing or zero", name)
 		}
 	}
 	checkMetricsDoc(t, scrape(t, nodes[0]))

@@ -38,13 +38,13 @@ type Node struct {
 	mesh
 	python
 
-	life     context.Context // lifetime of the background work
-	stop     context.CancelFunc
-	stopping atomic.Bool    // Stop was called
-	wg       sync.WaitGroup // the background work
-	fatal    chan error
-	once     sync.Once // guards shutdown
-	ended    chan struct{}
+	lifetimeCtx context.Context // lifetime of the background work
+	stop        context.CancelFunc
+	stopping    atomic.Bool    // Stop was called
+	wg          sync.WaitGroup // the background work
+	fatal       chan error
+	once        sync.Once // guards shutdown
+	ended       chan struct{}
 }
 
 // New prepares a node. It locks the data directory and binds the ports, but starts nothing.
@@ -55,7 +55,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 	timezones.Refresh()
 	n := &Node{cfg: cfg, log: logger, store: state.New(), trace: trace.New(cfg.Name), fatal: make(chan error, 1), ended: make(chan struct{})}
 	n.executions = prom.NewExecutions(n.store)
-	n.life, n.stop = context.WithCancel(context.Background())
+	n.lifetimeCtx, n.stop = context.WithCancel(context.Background())
 	defer func() {
 		if err != nil {
 			n.stop()
@@ -100,7 +100,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 
 // Start runs the node. When it returns, the node serves requests, even if there is no quorum yet.
 func (n *Node) Start(ctx context.Context) error {
-	lifetime, isMember := n.life, n.dir.Held()
+	lifetime, isMember := n.lifetimeCtx, n.dir.Held()
 	n.mux.Start()
 	n.serve(n.rpc, n.mux.HTTP())
 	if err := n.gossip.Start(ctx); err != nil {
@@ -123,8 +123,8 @@ func (n *Node) Start(ctx context.Context) error {
 			}
 		},
 		n.machine.Watch,
-		func(ctx context.Context) { n.logs.RetireForgotten(ctx, n.router.Linear) },
-		func(ctx context.Context) { n.metrics.RetireForgotten(ctx, n.router.Linear) },
+		func(ctx context.Context) { n.logs.PruneDeletedRuns(ctx, n.router.Linear) },
+		func(ctx context.Context) { n.metrics.PruneDeletedRuns(ctx, n.router.Linear) },
 	}
 	if n.cfg.insecure() {
 		background = append(background, n.refuseInsecure)
@@ -151,8 +151,8 @@ func (n *Node) Start(ctx context.Context) error {
 	}
 	n.log.Info("node is up", "name", n.cfg.Name, "id", n.dir.Identity().NodeID, "http", n.httpLn.Addr(), "peer", n.peerLn.Addr(),
 		"gossip", n.GossipAddress(), "announced", n.advertisedAddr())
-	if n.cfg.Started != nil {
-		n.cfg.Started(n.URL())
+	if n.cfg.OnStarted != nil {
+		n.cfg.OnStarted(n.URL())
 	}
 	return nil
 }

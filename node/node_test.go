@@ -83,7 +83,7 @@ func retryUntilLeader[T any](ctx context.Context, call func(context.Context) (T,
 		result, err := call(ctx)
 		var refused *apitype.Error
 		transient := errors.As(err, &refused) && (refused.Code == apitype.CodeNoQuorum || refused.Code == apitype.CodeBehind)
-		if !transient || !clock.Pause(ctx, 20*time.Millisecond) {
+		if !transient || !clock.Sleep(ctx, 20*time.Millisecond) {
 			return result, err
 		}
 	}

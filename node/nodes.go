@@ -62,7 +62,7 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 		if localCluster := n.host.ClusterID(); role == "" && m.ClusterID != "" && m.ClusterID != localCluster && localCluster != "" {
 			role = apitype.RoleOther
 		}
-		out.Nodes = append(out.Nodes, describe(m, role, manifests[m.ID]))
+		out.Nodes = append(out.Nodes, describeNode(m, role, manifests[m.ID]))
 	}
 	for id, role := range roles {
 		if seen[id] {
@@ -130,7 +130,7 @@ func withResources(view *state.View, nodes []apitype.Node) []apitype.Node {
 	return nodes
 }
 
-func describe(m gossip.Member, role string, content []byte) apitype.Node {
+func describeNode(m gossip.Member, role string, content []byte) apitype.Node {
 	if role == "" {
 		role = "none"
 	}
@@ -168,7 +168,7 @@ func (n nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fau
 			l := n.load()
 			if !info.Self {
 				var err error
-				if l, err = members.LoadOf(ctx, n.peers, info.ID); err != nil {
+				if l, err = members.FetchLoad(ctx, n.peers, info.ID); err != nil {
 					return
 				}
 			}
@@ -187,7 +187,7 @@ func (n nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fau
 	return out
 }
 
-// Standing reports how many more nodes the mesh can lose.
+// Standing reports the mesh's fault tolerance: how many more nodes it can lose.
 func (n nodes) Standing(ctx context.Context) apitype.Standing { return n.health.Current(ctx) }
 
 // Forward forwards a client's request to another node's peer port, because its HTTP port may be

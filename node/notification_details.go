@@ -48,11 +48,11 @@ func (n *Node) withDetails(ctx context.Context, content []byte) []byte {
 			e.Output = strings.Join(n.lastOutput(ctx, origin), "\n")
 		}
 	}
-	text, err := json.Marshal(notification)
+	data, err := json.Marshal(notification)
 	if err != nil {
 		return content
 	}
-	return text
+	return data
 }
 
 // runURL returns the URL of a run in the web UI.

@@ -28,8 +28,8 @@ func (n *Node) deliverNotification(ctx context.Context, notification *state.Noti
 	detailed := *notification
 	detailed.Content = n.withDetails(ctx, notification.Content)
 	notification = &detailed
-	if a.Calls != "" {
-		destination, err := notify.Workflow(a.Calls)
+	if a.FailureHandler != "" {
+		destination, err := notify.Workflow(a.FailureHandler)
 		if err != nil {
 			return err
 		}
@@ -49,9 +49,9 @@ func (n *Node) deliverNotification(ctx context.Context, notification *state.Noti
 	return destination.Deliver(ctx, notification.Content)
 }
 
-// workspaceWith returns the first workspace, by name, in which a workflow is registered, or nil if
-// there is none. The result does not depend on which node is the leader.
-func workspaceWith(v *state.View, project, module, target string) *state.Workspace {
+// findWorkflowWorkspace returns the first workspace, by name, in which a workflow is registered, or
+// nil if there is none. The result does not depend on which node is the leader.
+func findWorkflowWorkspace(v *state.View, project, module, target string) *state.Workspace {
 	for w := range v.Workspaces(project) {
 		if v.Workflow(w.ID, module, target) != nil {
 			return w
@@ -65,7 +65,7 @@ func workspaceWith(v *state.View, project, module, target string) *state.Workspa
 func (n *Node) startForNotification(ctx context.Context, a *state.Alert, destination notify.Address, notification *state.Notification) error {
 	workspace := a.Workspace
 	if workspace == "" {
-		w := workspaceWith(n.store.View(), n.cfg.Project, destination.Module, destination.Target)
+		w := findWorkflowWorkspace(n.store.View(), n.cfg.Project, destination.Module, destination.Target)
 		if w == nil {
 			w = n.store.View().WorkspaceByName(n.cfg.Project, n.cfg.Workspace)
 		}
@@ -74,13 +74,13 @@ func (n *Node) startForNotification(ctx context.Context, a *state.Alert, destina
 		}
 		workspace = w.ID
 	}
-	texts, err := destination.Arguments(notification.Content)
+	rawArgs, err := destination.Arguments(notification.Content)
 	if err != nil {
 		return err
 	}
 	var arguments []state.Value
-	for _, text := range texts {
-		value, err := bind.ValueOf(text)
+	for _, rawArg := range rawArgs {
+		value, err := bind.ValueOf(rawArg)
 		if err != nil {
 			return err
 		}

@@ -23,22 +23,22 @@ type ports struct {
 	executions     *prom.Executions // for Prometheus
 }
 
-// listen binds the peer and the HTTP port; gossip binds its own when it starts.
+// listen binds the peer and HTTP ports; gossip binds its own port when it starts.
 func (n *Node) listen() (err error) {
 	bind := n.cfg.BindAddress()
 	addrFor := func(port int) string { return net.JoinHostPort(bind, strconv.Itoa(port)) }
 	if n.peerLn, err = transport.TCP().Listen(addrFor(n.cfg.PeerPort)); err != nil {
-		return fmt.Errorf("cannot open the peer port: %w; %s", err, remedyFor(err, "--peer-port"))
+		return fmt.Errorf("cannot open the peer port: %w; %s", err, listenErrorHint(err, "--peer-port"))
 	}
 	if n.httpLn, err = net.Listen("tcp", addrFor(n.cfg.HTTPPort)); err != nil {
-		return fmt.Errorf("cannot open the HTTP port: %w; %s", err, remedyFor(err, "--http-port"))
+		return fmt.Errorf("cannot open the HTTP port: %w; %s", err, listenErrorHint(err, "--http-port"))
 	}
 	n.mux = transport.NewMux(n.peerLn, n.keys.Credentials, n.log)
 	return nil
 }
 
-// remedyFor returns advice for a port that cannot be opened.
-func remedyFor(err error, flag string) string {
+// listenErrorHint returns advice for a port that cannot be opened.
+func listenErrorHint(err error, flag string) string {
 	if errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, syscall.EACCES) {
 		return "choose another port with " + flag
 	}
@@ -68,5 +68,5 @@ func (n *Node) openServers() {
 	n.api = newAPI(n)
 	log := n.log.Named("rpc")
 	n.rpc = peers.NewServer(n.members.Self, log, peers.LeaderRoutes(n.coord, n.router, log), peers.ServeBlobs(n.local, n.blobJobs),
-		peers.ServeLogs(n.logs, peers.PathLogs, peers.PathKeepLogs), peers.ServeLogs(n.metrics, peers.PathMetrics, peers.PathKeepMetrics), n.rotator.Routes(), n.removal.Routes(), n.health.Routes(), members.ServeLoad(n.load), n.routes())
+		peers.ServeLogs(n.logs, peers.PathLogs, peers.PathStoreLogs), peers.ServeLogs(n.metrics, peers.PathMetrics, peers.PathStoreMetrics), n.rotator.Routes(), n.removal.Routes(), n.health.Routes(), members.ServeLoad(n.load), n.routes())
 }

@@ -93,7 +93,7 @@ func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 	second := startNode(t, "b", joinFirst)
 	last := startNode(t, "c", joinFirst)
 	id := last.dir.Identity().NodeID
-	testkit.Eventually(t, time.Minute, "three voters", func() bool { return first.health.Current(t.Context()).Survives == 1 })
+	testkit.Eventually(t, time.Minute, "the mesh has three voters", func() bool { return first.health.Current(t.Context()).Survives == 1 })
 	key, size, err := last.local.Put(t.Context(), strings.NewReader("nobody else has this"))
 	if err != nil {
 		t.Fatal(err)
@@ -128,6 +128,6 @@ func TestRemovalIsCancelled(t *testing.T) {
 			return n.removal.Ready() && n.removal.Waiting()[id] != ""
 		})
 		mustDecide(t, n, &scheduler.KeepMember{ID: id})
-		testkit.Eventually(t, time.Minute, "its removal is cancelled", func() bool { return !n.removal.Ready() && n.removal.Waiting()[id] == "" })
+		testkit.Eventually(t, time.Minute, "the removal is cancelled", func() bool { return !n.removal.Ready() && n.removal.Waiting()[id] == "" })
 	}
 }

@@ -62,7 +62,7 @@ func restart(b *testing.B, dir string) (seconds float64) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	for clock.Pause(b.Context(), time.Millisecond) {
+	for clock.Sleep(b.Context(), time.Millisecond) {
 		if ready, _ := (nodes{n}).Ready(b.Context()); ready {
 			break
 		}

@@ -75,7 +75,7 @@ func TestRotateSecret(t *testing.T) {
 	}
 	current := nodes[0].keys.Current()
 	for _, n := range nodes {
-		if s := n.keys.Secrets(); s.Now != current || s.Now == old || len(s.Accepted()) != 1 {
+		if s := n.keys.Secrets(); s.Primary != current || s.Primary == old || len(s.Accepted()) != 1 {
 			t.Errorf("%s has a different secret, or still accepts the old one", n.cfg.Name)
 		}
 		if _, err := clientFor(n, first.Text()).Discover(t.Context()); !client.IsCode(err, client.CodeUnauthorized) {
@@ -85,7 +85,7 @@ func TestRotateSecret(t *testing.T) {
 			t.Errorf("the new first token is not accepted by %s: %v", n.cfg.Name, err)
 		}
 	}
-	staleDialer, err := transport.Only(old).Dialer(transport.TCP())
+	staleDialer, err := transport.SingleSecret(old).Dialer(transport.TCP())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -140,7 +140,7 @@ func TestInterruptedRotation(t *testing.T) {
 		if _, err := rotator.rotator.Rotate(t.Context()); err != nil {
 			t.Fatalf("round %d: %v", i, err)
 		}
-		if x, y := a.keys.Secrets(), b.keys.Secrets(); x.Text() != y.Text() || len(x.Accepted()) != 1 || x.Now == initial.Now {
+		if x, y := a.keys.Secrets(), b.keys.Secrets(); x.Text() != y.Text() || len(x.Accepted()) != 1 || x.Primary == initial.Primary {
 			t.Errorf("round %d: the nodes have different secrets, or did not finish", i)
 		}
 	}

@@ -31,7 +31,7 @@ func (n *Node) staleView() (*state.View, time.Duration, error) {
 	if contact < 0 && n.host.HasState() {
 		if u.copy == nil {
 			tables := state.New()
-			if err := n.host.Unconfirmed(consensus.StoreMachine(tables)); err != nil {
+			if err := n.host.LoadUnconfirmed(consensus.StoreMachine(tables)); err != nil {
 				return nil, 0, err
 			}
 			u.copy = tables

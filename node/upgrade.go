@@ -24,16 +24,16 @@ type Upgrade struct {
 	LegacyFormat bool
 	// Nodes is the number of nodes in the mesh.
 	Nodes int
-	// Converts reports that options that are currently only in workflow definitions will be added
-	// to the workflows.
-	Converts bool
-	// Needs describes what the operator must do first, or is nil.
-	Needs error
+	// MigratesOptions reports that options that are currently only in workflow definitions will be
+	// added to the workflows.
+	MigratesOptions bool
+	// Prerequisite describes what the operator must do first, or is nil.
+	Prerequisite error
 	// Schedules lists the schedules that will run on different days.
 	Schedules []ChangedSchedule
 }
 
-// ChangedSchedule is a schedule whose cron expression has another meaning in this version.
+// ChangedSchedule is a schedule whose cron expression has a different meaning in this version.
 type ChangedSchedule struct {
 	Project, Workspace, Name string
 	// Cron is the stored expression. Equivalent is an expression that keeps its old meaning.
@@ -62,9 +62,9 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 	}
 	defer os.RemoveAll(tmpDir)
 	for _, part := range []string{"lineage", keys.SecretFile} {
-		text, err := os.ReadFile(filepath.Join(c.DataDir, part))
+		data, err := os.ReadFile(filepath.Join(c.DataDir, part))
 		if err == nil {
-			err = os.WriteFile(filepath.Join(tmpDir, part), text, 0o600)
+			err = os.WriteFile(filepath.Join(tmpDir, part), data, 0o600)
 		}
 		if err != nil && !(part == keys.SecretFile && errors.Is(err, fs.ErrNotExist)) {
 			return u, err
@@ -84,14 +84,14 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 	}
 	view := tables.View()
 	live := slices.DeleteFunc(slices.Collect(view.Members()), func(m *state.Member) bool { return m.Removed })
-	u.Nodes, u.Converts = len(live), len(modules.AddOptions(view)) > 0
+	u.Nodes, u.MigratesOptions = len(live), len(modules.AddOptions(view)) > 0
 	u.LegacyFormat = !slices.ContainsFunc(live, func(m *state.Member) bool { return m.Version != "" })
 	// Of the baseline commits, only those without schema 2 have the old cron parser.
 	if slices.ContainsFunc(live, func(m *state.Member) bool { return !m.Supports(2) }) {
 		u.Schedules = changedSchedules(view)
 	}
 	if c.DataDir = tmpDir; !Loopback(c.BindAddress()) {
-		_, u.Needs = c.MeshSecrets()
+		_, u.Prerequisite = c.MeshSecrets()
 	}
 	return u, nil
 }

@@ -26,7 +26,7 @@ func (n *Node) voterDisks(ctx context.Context) leader.VoterDisks {
 			continue
 		}
 		wg.Go(func() {
-			if l, err := members.LoadOf(ctx, n.peers, s.ID); err == nil {
+			if l, err := members.FetchLoad(ctx, n.peers, s.ID); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				d.Others[s.ID] = l

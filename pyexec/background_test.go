@@ -13,9 +13,9 @@ import (
 
 // Background processes of a shell command keep running, as with cron, until the node exits. If the
 // execution is cancelled, they are all killed immediately.
-func TestBackground(t *testing.T) { forEachMode(t, background) }
+func TestBackground(t *testing.T) { forEachMode(t, testBackground) }
 
-func background(t *testing.T, setMode func(*Config)) {
+func testBackground(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = append(c.Modules, "coflux.shell") })
 	start := func(suffix string) (*testHost, []int) {
 		// One process keeps the command's output open, and the other leaves its process group.
@@ -49,13 +49,13 @@ func TestCancelledCommandGetsSIGTERM(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules, c.KillGrace = []string{"coflux.shell"}, 20*time.Second })
 	file := filepath.Join(t.TempDir(), "pids")
-	const command = `trap 'echo tidy > $FILE; exit' TERM; echo $$ > $FILE.new; mv $FILE.new $FILE; while :; do sleep 0.05; done`
+	const command = `trap 'echo cleaned > $FILE; exit' TERM; echo $$ > $FILE.new; mv $FILE.new $FILE; while :; do sleep 0.05; done`
 	h := e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command, map[string]string{"FILE": file})})
 	waitPids(t, file)
 	e.pool.Kill(h.id)
 	h.wait(t)
-	if text, err := os.ReadFile(file); err != nil || string(text) != "tidy\n" {
-		t.Errorf("the command left %q: %v", text, err)
+	if text, err := os.ReadFile(file); err != nil || string(text) != "cleaned\n" {
+		t.Errorf("the command wrote %q: %v", text, err)
 	}
 }
 
@@ -94,14 +94,14 @@ func TestBackgroundOutput(t *testing.T) {
 func TestConditionalCommand(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
-	for command, fails := range map[string]bool{
+	for command, wantErr := range map[string]bool{
 		"[ -d /no/such ] && echo there": false, "test -d / && false | exit 2": true, "test -d / && ls /no/such": true, "test -d / && { echo odd; exit 1; }": true,
 		"test -d /no/such || exit 1": true, "exit 1": true, "test -d / && grep -q x /dev/null": true, "[ -d /no/such ] && echo there; false": true,
 		"[ -d / ] && [ -d '/no && such' ] && find . -exec true \\;": false, "[ -d /no/such ] && if true; then false; fi": false, "test -d /no/such": true,
 		"[ -d /no/such ] && true & false": true, `test "a && b" = c && ls 2>&1`: false,
 	} {
 		h := e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, command)})
-		if h.wait(t); (h.res.Error != nil) != fails || strings.Contains(fmt.Sprint(h.logs), "nothing to do") == fails {
+		if h.wait(t); (h.res.Error != nil) != wantErr || strings.Contains(fmt.Sprint(h.logs), "nothing to do") == wantErr {
 			t.Errorf("%s: %+v, logs %s", command, h.res.Error, h.logs)
 		}
 	}

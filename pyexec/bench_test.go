@@ -71,7 +71,7 @@ func BenchmarkSaturated(b *testing.B) {
 			rate1, cost1 := e.bareForks(b, 8, "pass")
 			serial1, _ := e.bareForks(b, 1, "pass")
 			body1, _ := e.bareForks(b, 8, bareBody)
-			cpuBefore := e.cpu()
+			cpuBefore := e.cpuTimes()
 			b.ResetTimer()
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
@@ -81,7 +81,7 @@ func BenchmarkSaturated(b *testing.B) {
 			b.StopTimer()
 			rate := float64(b.N) / b.Elapsed().Seconds()
 			e.waitIdle(4)
-			cpuAfter := e.cpu()
+			cpuAfter := e.cpuTimes()
 			rate2, cost2 := e.bareForks(b, 8, "pass")
 			serial2, _ := e.bareForks(b, 1, "pass")
 			body2, _ := e.bareForks(b, 8, bareBody)
@@ -89,8 +89,8 @@ func BenchmarkSaturated(b *testing.B) {
 			b.ReportMetric(rate, "exec/s")
 			b.ReportMetric(bare, "bare-forks/s")
 			b.ReportMetric(100*rate/bare, "%-of-bare")
-			b.ReportMetric(serial, "one-by-one/s")
-			b.ReportMetric(100*rate/serial, "%-of-one-by-one")
+			b.ReportMetric(serial, "serial-forks/s")
+			b.ReportMetric(100*rate/serial, "%-of-serial")
 			b.ReportMetric(bodies, "bare-bodies/s")
 			b.ReportMetric(100*rate/bodies, "%-of-bodies")
 			b.ReportMetric((cost1+cost2)/2, "bare-cpu-µs/fork")
@@ -119,7 +119,7 @@ def body():
 line = _json.dumps({"method": "execute", "params": {
     "execution_id": "R:0:0", "module": _warmup.__name__, "target": "nothing", "arguments": [], "working_dir": ".", "values_dir": "/",
 }}) + b"\n"
-text, at_once = sys.argv[1], int(sys.argv[2])  # executions have a sys.argv of their own
+text, concurrency = sys.argv[1], int(sys.argv[2])  # each execution has its own sys.argv
 work = compile(text, "work", "exec")
 if text != "pass":
     _warmup.run()
@@ -127,7 +127,7 @@ gc.collect()
 gc.freeze()
 begin, used, n, running = time.monotonic(), os.times(), 0, 0
 while True:
-    while running < at_once and time.monotonic() < begin + 0.5:
+    while running < concurrency and time.monotonic() < begin + 0.5:
         if os.fork() == 0:
             exec(work)
             os._exit(0)
@@ -215,24 +215,24 @@ func BenchmarkPandas(b *testing.B) {
 				privateKB = max(privateKB, kb)
 			}
 			reportLatencies(b, latencies)
-			b.ReportMetric(float64(privateKB)/1024, "own-MiB")
+			b.ReportMetric(float64(privateKB)/1024, "private-MiB")
 		})
 	}
 }
 
-// cpu returns the CPU time used by this process, and that used by the supervisor, its fork servers
-// and all executors that have exited.
-func (e *engine) cpu() [2]time.Duration {
+// cpuTimes returns the CPU time used by this process, and the CPU time used by the supervisor, its
+// fork servers and all executors that have exited.
+func (e *engine) cpuTimes() [2]time.Duration {
 	sup := e.pool.supervisor.PID()
-	all := [2]time.Duration{cpuOf(os.Getpid()), cpuOf(sup)}
+	all := [2]time.Duration{processCPUTime(os.Getpid()), processCPUTime(sup)}
 	for _, pid := range forkServersOf(sup) {
-		all[1] += cpuOf(pid)
+		all[1] += processCPUTime(pid)
 	}
 	return all
 }
 
-// cpuOf returns the CPU time of a process and its reaped children.
-func cpuOf(pid int) time.Duration {
+// processCPUTime returns the CPU time of a process and its reaped children.
+func processCPUTime(pid int) time.Duration {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
 		return 0

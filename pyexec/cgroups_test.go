@@ -11,23 +11,23 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// needCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_GROUPS=must forbids
+// requireCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_GROUPS=must forbids
 // skipping.
-func needCgroups(t *testing.T) confine.Groups {
+func requireCgroups(t *testing.T) confine.Groups {
 	t.Helper()
 	g := confine.OpenGroups()
 	if g.Dir == "" {
 		if os.Getenv("COFLUX_TEST_GROUPS") == "must" {
-			t.Fatal(g.Why)
+			t.Fatal(g.Reason)
 		}
-		t.Skip("cgroups cannot be created here: " + g.Why)
+		t.Skip("cgroups cannot be created here: " + g.Reason)
 	}
 	return g
 }
 
 // The memory limit applies to the total of an execution's processes, wherever they have moved.
 func TestCombinedMemoryLimit(t *testing.T) {
-	needCgroups(t)
+	requireCgroups(t)
 	forEachMode(t, combinedMemoryLimit)
 }
 
@@ -45,13 +45,13 @@ func combinedMemoryLimit(t *testing.T, setMode func(*Config)) {
 		{2, 20, `terminated ["has it\n","has it\n"]`},
 		{4, 60, "terminated internal EOF: the process ended without a result (killed by signal 9, killed: together with its subprocesses, it exceeded its memory limit of 128 MiB)"},
 	} {
-		h := e.start(Job{Module: "limited", Target: "spreads", Arguments: []Value{Inline([]byte(strconv.Itoa(c.processes))), Inline([]byte(strconv.Itoa(c.size)))}})
+		h := e.start(Job{Module: "limited", Target: "allocate_in_children", Arguments: []Value{Inline([]byte(strconv.Itoa(c.processes))), Inline([]byte(strconv.Itoa(c.size)))}})
 		if got := h.wait(t).summary(); got != c.want {
 			t.Errorf("%d times %d MiB: %s\nwant %s", c.processes, c.size, got, c.want)
 		}
 	}
 	if remaining := e.groups(); len(remaining) > 0 {
-		t.Errorf("cgroups are left: %v", remaining)
+		t.Errorf("leftover cgroups: %v", remaining)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestNoCgroups(t *testing.T) {
 		groups confine.Groups
 		want   string
 	}{
-		"none":    {confine.Groups{Why: "there are none"}, `reason="there are none"`},
+		"none":    {confine.Groups{Reason: "there are none"}, `reason="there are none"`},
 		"refused": {confine.Groups{Dir: t.TempDir()}, `/memory.max: no such file or directory"`},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -20,7 +20,7 @@ type codeStore struct {
 	generation int
 	good       map[string]goodCode // configured module -> the code being served
 	byModule   map[string]string   // module with targets -> configured module that provides its code
-	uses       map[string]int      // snapshot -> number of executions using it
+	refCounts  map[string]int      // snapshot -> number of executions using it
 }
 
 // goodCode is a module as of its last successful import.
@@ -33,7 +33,7 @@ type goodCode struct {
 }
 
 func newCodeStore(dir string) codeStore {
-	return codeStore{dir: dir, good: map[string]goodCode{}, byModule: map[string]string{}, uses: map[string]int{}}
+	return codeStore{dir: dir, good: map[string]goodCode{}, byModule: map[string]string{}, refCounts: map[string]int{}}
 }
 
 // use adds a reference to the module's snapshot and returns the snapshot, or "" to use the live
@@ -41,7 +41,7 @@ func newCodeStore(dir string) codeStore {
 func (c *codeStore) use(module string) string {
 	s := c.good[c.byModule[module]].snapshot
 	if s != "" {
-		c.uses[s]++
+		c.refCounts[s]++
 	}
 	return s
 }
@@ -51,7 +51,7 @@ func (c *codeStore) release(snapshot string) string {
 	if snapshot == "" {
 		return ""
 	}
-	c.uses[snapshot]--
+	c.refCounts[snapshot]--
 	return c.drop(snapshot)
 }
 
@@ -114,7 +114,7 @@ func within(module, other string) bool {
 }
 
 func (c *codeStore) drop(snapshot string) string {
-	if c.uses[snapshot] > 0 {
+	if c.refCounts[snapshot] > 0 {
 		return ""
 	}
 	for _, code := range c.good {
@@ -122,6 +122,6 @@ func (c *codeStore) drop(snapshot string) string {
 			return ""
 		}
 	}
-	delete(c.uses, snapshot)
+	delete(c.refCounts, snapshot)
 	return snapshot
 }

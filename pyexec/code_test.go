@@ -22,11 +22,11 @@ func TestModuleFilesDigest(t *testing.T) {
 	}
 	first := digest(`"shop":["/a/shop.py",false,0,1]`, "x = 1")
 	if first == "" || digest(`"shop":["/b/shop.py",false,0,2]`, "x = 1") != first {
-		t.Error("the same file on another machine differs")
+		t.Error("the same file has a different digest on another machine")
 	}
 	for _, other := range []string{digest(`"shop":["/a/shop.py",false,0,1]`, "x = 2"), digest(`"shop":["/a/shop/__init__.py",true,0,1]`, "x = 1"), digest(`"sale":["/a/sale.py",false,0,1]`, "x = 1")} {
 		if other == first || other == "" {
-			t.Error("different code is treated as the same")
+			t.Error("different code has the same digest")
 		}
 	}
 }

@@ -182,8 +182,8 @@ func (p *Pool) codebases() []*codebase {
 	return all
 }
 
-// pythonOf returns the interpreter of a module: that of the closest configured module that equals
-// or contains it.
+// pythonOf returns a module's interpreter, which it inherits from the closest configured module
+// that equals or contains it.
 func (c *codebase) pythonOf(module string) *python {
 	for name := module; name != ""; {
 		if py := c.environments[name]; py != nil {

@@ -17,7 +17,7 @@ import (
 // maxManifest is the maximum size of the output of discover.
 const maxManifest = 64 << 20
 
-// manifest is the output of discover. All fields except Targets are additions of our SDK.
+// manifest is the output of discover. All fields except Targets are extensions added by our SDK.
 type manifest struct {
 	Targets []Target `json:"targets"`
 	Errors  []struct {

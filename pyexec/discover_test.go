@@ -46,14 +46,14 @@ func write(t *testing.T, file, text string) {
 
 const answerModule = "from coflux import task\nfrom helper import N\n\n@task()\ndef answer():\n    \"\"\"Says it.\"\"\"\n    return N\n"
 
-// allKinds holds valid modules, and modules that are broken in every way.
-var allKinds = map[string]string{
+// sampleModules holds valid modules, and modules that are broken in various ways.
+var sampleModules = map[string]string{
 	"good.py":             "from coflux import workflow\nprint('noise')\n\n@workflow(timeout=1.5)\ndef w(a: int, b='x', c=object()):\n    'Doc.'\n",
 	"missing.py":          "import nothing_like_this\n",
 	"syntax.py":           "def f(:\n",
 	"exits.py":            "import sys\nprint('say why')\nsys.exit(3)\n",
 	"dies.py":             "import os\nos._exit(3)\n",
-	"leaves.py":           "import os, coflux\nos._exit(0)\n",
+	"exits_zero.py":       "import os, coflux\nos._exit(0)\n",
 	"loops.py":            "while True: pass\n",
 	"pkg/__init__.py":     "",
 	"pkg/a.py":            "from coflux import task\n\n@task(name='other')\ndef t(): pass\n",
@@ -65,10 +65,10 @@ var allKinds = map[string]string{
 
 func TestDiscover(t *testing.T) {
 	t.Parallel()
-	dir := source(t, allKinds)
+	dir := source(t, sampleModules)
 	e := newEngine(t, func(c *Config) {
 		c.Path, c.Warm = []string{dir}, 0
-		c.Modules = []string{"good", "missing", "syntax", "exits", "dies", "leaves", "pkg", "absent"}
+		c.Modules = []string{"good", "missing", "syntax", "exits", "dies", "exits_zero", "pkg", "absent"}
 	})
 	d, err := e.pool.Discover(context.Background())
 	if err != nil {
@@ -90,7 +90,7 @@ func TestDiscover(t *testing.T) {
 		"syntax [] SyntaxError: invalid syntax (syntax.py, line 1)",
 		"exits [] SystemExit: 3 (" + dir + "/exits.py, line 3): say why",
 		"dies [] discovery failed (exit status 3)",
-		"leaves [] the importing process exited with status 0 before the import was complete: the code may be calling os._exit",
+		"exits_zero [] the importing process exited with status 0 before the import was complete: the code may be calling os._exit",
 		"pkg [pkg.a/other] pkg.sub.c: ZeroDivisionError: division by zero (" + dir + "/pkg/sub/c.py, line 1)",
 		"absent [] ModuleNotFoundError: No module named 'absent': it is not in " + dir + "; pass the directory that contains it with --path",
 	}
@@ -117,7 +117,7 @@ func TestDiscover(t *testing.T) {
 // timeout that is short enough for a test.
 func TestDiscoverTimesOutEndlessImport(t *testing.T) {
 	t.Parallel()
-	dir := source(t, allKinds)
+	dir := source(t, sampleModules)
 	e := newEngine(t, func(c *Config) {
 		c.Path, c.Warm, c.Modules, c.DiscoverTimeout = []string{dir}, 0, []string{"loops"}, 2*time.Second
 	})
@@ -149,13 +149,14 @@ func (r *reloadingEngine) watch() {
 	})
 }
 
-func newReloading(t *testing.T, modules []string, files map[string]string) *reloadingEngine {
+func newReloadingEngine(t *testing.T, modules []string, files map[string]string) *reloadingEngine {
 	t.Helper()
-	return newWatching(t, nil, modules, files)
+	return newReloadingEngineWithWatcher(t, nil, modules, files)
 }
 
-// newWatching is like newReloading with a custom watcher. If watcher is nil, it uses fsnotify's.
-func newWatching(t *testing.T, watcher func() (*fsnotify.Watcher, error), modules []string, files map[string]string) *reloadingEngine {
+// newReloadingEngineWithWatcher is like newReloadingEngine with a custom watcher. If watcher is
+// nil, it uses fsnotify's.
+func newReloadingEngineWithWatcher(t *testing.T, watcher func() (*fsnotify.Watcher, error), modules []string, files map[string]string) *reloadingEngine {
 	t.Helper()
 	r := &reloadingEngine{t: t, dir: source(t, files), discoveries: make(chan Discovery, 64)}
 	r.engine = newEngine(t, func(c *Config) {
@@ -174,14 +175,14 @@ func newWatching(t *testing.T, watcher func() (*fsnotify.Watcher, error), module
 		t.Fatal(err)
 	}
 	r.watch()
-	r.until("the first discovery", func(Discovery) bool { return true })
+	r.waitForDiscovery("the first discovery", func(Discovery) bool { return true })
 	return r
 }
 
 func (r *reloadingEngine) write(name, text string) { write(r.t, filepath.Join(r.dir, name), text) }
 
-// until waits for a discovery that satisfies ok.
-func (r *reloadingEngine) until(desc string, ok func(Discovery) bool) {
+// waitForDiscovery waits for a discovery that satisfies ok.
+func (r *reloadingEngine) waitForDiscovery(desc string, ok func(Discovery) bool) {
 	r.t.Helper()
 	timeout := time.After(20 * time.Second)
 	for {
@@ -191,7 +192,7 @@ func (r *reloadingEngine) until(desc string, ok func(Discovery) bool) {
 				return
 			}
 		case <-timeout:
-			r.t.Fatalf("no discovery: %s", desc)
+			r.t.Fatalf("timed out waiting for discovery: %s", desc)
 		}
 	}
 }
@@ -209,7 +210,7 @@ func (r *reloadingEngine) waitHealthy() {
 	r.pool.mu.Lock()
 	before := r.pool.code.generation
 	r.pool.mu.Unlock()
-	r.until("good code", func(d Discovery) bool {
+	r.waitForDiscovery("good code", func(d Discovery) bool {
 		for _, m := range d.Modules {
 			if m.Error != "" {
 				return false
@@ -221,13 +222,13 @@ func (r *reloadingEngine) waitHealthy() {
 
 func TestReload(t *testing.T) {
 	t.Parallel()
-	r := newReloading(t, []string{"m"}, map[string]string{"m.py": answerModule, "helper.py": "N = 1\n"})
+	r := newReloadingEngine(t, []string{"m"}, map[string]string{"m.py": answerModule, "helper.py": "N = 1\n"})
 	r.wantResult("m", "answer", "1")
 	r.write("helper.py", "N = 2\n")
 	r.waitHealthy()
 	r.wantResult("m", "answer", "2")
 	r.write("helper.py", "N = \n")
-	r.until("broken code", func(d Discovery) bool {
+	r.waitForDiscovery("broken code", func(d Discovery) bool {
 		m := d.Modules[0]
 		return strings.Contains(m.Error, "SyntaxError") && strings.Contains(m.Error, "last good code") && len(m.Targets) == 1
 	})
@@ -235,7 +236,7 @@ func TestReload(t *testing.T) {
 	if err := os.Remove(filepath.Join(r.dir, "m.py")); err != nil {
 		t.Fatal(err)
 	}
-	r.until("missing code", func(d Discovery) bool { return strings.Contains(d.Modules[0].Error, "No module named 'm'") })
+	r.waitForDiscovery("missing code", func(d Discovery) bool { return strings.Contains(d.Modules[0].Error, "No module named 'm'") })
 	r.wantResult("m", "answer", "2")
 	r.write("helper.py", "N = 3\n")
 	r.write("m.py", answerModule)
@@ -247,7 +248,7 @@ func TestReload(t *testing.T) {
 func TestReloadOfImportedModules(t *testing.T) {
 	t.Parallel()
 	const steps = "from coflux import task\n\n@task()\ndef clean(): return "
-	r := newReloading(t, []string{"flows"}, map[string]string{"flows.py": "import steps\n", "steps.py": steps + "1\n"})
+	r := newReloadingEngine(t, []string{"flows"}, map[string]string{"flows.py": "import steps\n", "steps.py": steps + "1\n"})
 	r.wantResult("steps", "clean", "1")
 	r.write("steps.py", steps+"2\n")
 	r.waitHealthy()
@@ -318,9 +319,9 @@ func TestModuleAssignment(t *testing.T) {
 
 // An execution keeps the code that it started with, including late imports and the source lines in
 // its traceback.
-func TestCodeIsKept(t *testing.T) {
+func TestCodeIsPinnedDuringExecution(t *testing.T) {
 	t.Parallel()
-	r := newReloading(t, []string{"slow", "p.flow"}, map[string]string{
+	r := newReloadingEngine(t, []string{"slow", "p.flow"}, map[string]string{
 		"p/__init__.py": "",
 		"p/flow.py":     "from coflux import task\n\n@task()\ndef lazy():\n    from p import later\n    return later.N\n",
 		"p/later.py":    "N = 'kept'\n",
@@ -331,7 +332,7 @@ func TestCodeIsKept(t *testing.T) {
 	r.write("slow.py", "# nothing is left\n")
 	r.write("p/flow.py", "1/0\n")
 	r.write("p/later.py", "N = 'broken'\n")
-	r.until("broken code", func(d Discovery) bool { return d.Modules[1].Error != "" && len(d.Modules[0].Targets) == 0 })
+	r.waitForDiscovery("broken code", func(d Discovery) bool { return d.Modules[1].Error != "" && len(d.Modules[0].Targets) == 0 })
 	r.wantResult("p.flow", "lazy", `"kept"`)
 	write(t, flag, "")
 	old.wait(t)
@@ -348,8 +349,8 @@ func TestCodeIsKept(t *testing.T) {
 // the content that was already being served. The next discovery detects the change.
 func TestChangedWhileImported(t *testing.T) {
 	t.Parallel()
-	const edits = "import os\nfrom coflux import task\nif os.path.exists(__file__ + '.edit'):\n    os.rename(__file__ + '.edit', __file__)\n\n@task()\ndef t(): pass\n"
-	dir := source(t, map[string]string{"m.py": edits})
+	const selfEditingModule = "import os\nfrom coflux import task\nif os.path.exists(__file__ + '.edit'):\n    os.rename(__file__ + '.edit', __file__)\n\n@task()\ndef t(): pass\n"
+	dir := source(t, map[string]string{"m.py": selfEditingModule})
 	// Fork servers import the module too, and would make the edit.
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = "spawn", []string{dir}, []string{"m"} })
 	discover := func(want int) {
@@ -361,14 +362,14 @@ func TestChangedWhileImported(t *testing.T) {
 	}
 	discover(1)
 	discover(1)
-	write(t, filepath.Join(dir, "m.py.edit"), edits+"# edited\n")
+	write(t, filepath.Join(dir, "m.py.edit"), selfEditingModule+"# edited\n")
 	discover(1)
 	discover(2)
 	discover(2)
 }
 
-// A module whose import hangs blocks no other modules, regardless of the number of CPUs, and blocks
-// nothing once it is fixed.
+// A module whose import hangs does not block other modules, regardless of the number of CPUs, and
+// is served once it is fixed.
 func TestSlowImports(t *testing.T) {
 	t.Parallel()
 	files := map[string]string{"good.py": constantModule("1")}
@@ -386,7 +387,7 @@ func TestSlowImports(t *testing.T) {
 	}, func(p *Pool) { p.slowImport = 300 * time.Millisecond })
 	r := &reloadingEngine{t: t, dir: dir, discoveries: make(chan Discovery, 64), engine: e}
 	r.watch()
-	r.until("the good module", func(d Discovery) bool {
+	r.waitForDiscovery("the good module", func(d Discovery) bool {
 		return len(d.Modules) == 1 && d.Modules[0].Name == "good" && d.Modules[0].Fresh && slices.Equal(d.Importing, modules[:len(modules)-1])
 	})
 	r.wantResult("good", "answer", "1")
@@ -398,7 +399,7 @@ func TestSlowImports(t *testing.T) {
 	for _, name := range modules {
 		r.write(name+".py", constantModule("2"))
 	}
-	r.until("the repaired modules", func(d Discovery) bool { return len(d.Importing) == 0 && len(d.Modules) == len(modules) })
+	r.waitForDiscovery("the repaired modules", func(d Discovery) bool { return len(d.Importing) == 0 && len(d.Modules) == len(modules) })
 	r.wantResult("hangs0", "answer", "2")
 }
 
@@ -422,9 +423,9 @@ func (b *lockedBuffer) String() string {
 // A target that is refused counts as an error of its module: the last good code keeps serving.
 func TestRefusedTarget(t *testing.T) {
 	t.Parallel()
-	r := newReloading(t, []string{"m"}, map[string]string{"m.py": answerModule, "helper.py": "N = 1\n"})
+	r := newReloadingEngine(t, []string{"m"}, map[string]string{"m.py": answerModule, "helper.py": "N = 1\n"})
 	r.write("m.py", strings.Replace(answerModule, "@task()", "@task(name='refused')", 1))
-	r.until("the refusal", func(d Discovery) bool {
+	r.waitForDiscovery("the refusal", func(d Discovery) bool {
 		m := d.Modules[0]
 		return strings.HasPrefix(m.Error, "m/refused: no; the last good code") && len(m.Targets) == 1
 	})

@@ -9,7 +9,7 @@ import (
 
 // findPythons finds the interpreter of each module. Modules without their own environment share
 // one.
-func findPythons(cfg Config, own area) (all []*python, byModule map[string]*python, err error) {
+func findPythons(cfg Config, scratchArea area) (all []*python, byModule map[string]*python, err error) {
 	found := map[string]*python{}
 	byModule = map[string]*python{}
 	names := cfg.Modules
@@ -29,7 +29,7 @@ func findPythons(cfg Config, own area) (all []*python, byModule map[string]*pyth
 				}
 				c.Logger = cfg.Logger.With("environment", env)
 			}
-			py, err := findPython(c, own)
+			py, err := findPython(c, scratchArea)
 			if err == nil {
 				err = py.setExecutor(cfg.Executor)
 			}

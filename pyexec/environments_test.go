@@ -91,7 +91,7 @@ func severalEnvironments(t *testing.T, setMode func(*Config)) {
 	}
 }
 
-func TestWrongEnvironment(t *testing.T) {
+func TestInvalidEnvironment(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for env, want := range map[string]string{

@@ -84,7 +84,7 @@ func (h *scriptHost) Select(r SelectRequest, reply func(*Outcome, error)) {
 	if r.Handles[0].ID != "never" {
 		v := Inline([]byte("42"))
 		reply(&Outcome{Status: StatusOK, Value: &v}, nil)
-		reply(nil, fmt.Errorf("a second answer is dropped"))
+		reply(nil, fmt.Errorf("a second reply is dropped"))
 	}
 }
 
@@ -123,7 +123,7 @@ func (h *scriptHost) Input(r InputRequest, reply func(InputReply, error)) {
 
 func (h *scriptHost) Suspend(r SuspendRequest, reply func(error)) {
 	h.record("suspend after=%d delay=%d", r.ExecuteAfter, r.Delay)
-	reply(fmt.Errorf("not just now"))
+	reply(fmt.Errorf("suspend refused"))
 }
 
 func (h *scriptHost) PersistAsset(r AssetRequest, reply func(AssetReply, error)) {
@@ -211,7 +211,7 @@ func (h *scriptHost) ReadStream(r ReadRequest, to Streams) {
 func (h *scriptHost) AckStream(subscription, item int64) {
 	h.record("acknowledge %d of %d", item, subscription)
 }
-func (h *scriptHost) LeaveStream(subscription int64) { h.record("leave %d", subscription) }
+func (h *scriptHost) UnsubscribeStream(subscription int64) { h.record("leave %d", subscription) }
 
 func (h *scriptHost) WarnOnce(text string) { h.record("warn %s", text) }
 
@@ -305,7 +305,7 @@ func TestExchange(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if diff := cmp.Diff(strings.Split(strings.TrimSpace(string(want)), "\n"), ordered(h.lines)); diff != "" {
+			if diff := cmp.Diff(strings.Split(strings.TrimSpace(string(want)), "\n"), orderLines(h.lines)); diff != "" {
 				t.Error(diff)
 			}
 			d, err := e.pool.Discover(context.Background())
@@ -316,8 +316,8 @@ func TestExchange(t *testing.T) {
 	}
 }
 
-// ordered moves stderr lines to just before the result, where the .want files expect them.
-func ordered(lines []string) []string {
+// orderLines moves stderr lines to just before the result, where the .want files expect them.
+func orderLines(lines []string) []string {
 	rank := func(s string) int {
 		switch {
 		case strings.HasPrefix(s, "log 3"):

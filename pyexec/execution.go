@@ -37,11 +37,11 @@ type execution struct {
 	timer      *time.Timer
 	startedAt  time.Time // when it got its process
 
-	mu           sync.Mutex
-	done         bool            // the host has the result
-	files        map[string]bool // working directory files not to log; see leftover_files.go
-	madeAssets   bool            // it has created assets from files
-	workDirClean bool            // its working directory is unchanged
+	mu            sync.Mutex
+	done          bool            // the host has the result
+	files         map[string]bool // working directory files not to log; see leftover_files.go
+	createdAssets bool            // it has created assets from files
+	workDirClean  bool            // its working directory is unchanged
 
 	streams openStreams
 
@@ -68,13 +68,14 @@ func (x *execution) output(level int, line string) {
 // exits on its own.
 //
 // Non-daemon threads and exit handlers keep running for a while, as in plain Python, so that they
-// can upload, flush and report. The SDK ends the process when their time is up (Config.Linger),
-// because it knows the names of the threads. The pool ends the process if that fails.
+// can upload, flush and report. The SDK terminates the process when their grace period
+// (Config.Linger) expires, because it has the names of the threads. If that fails, the pool kills
+// the process.
 func (x *execution) deliver(r Result) {
 	x.exec.drainOutput()
 	x.endLines()
 	x.conclude(r)
-	if !x.streams.outlive(r) && !x.exec.tryReuse(x, r.leftovers) {
+	if !x.streams.outlivesResult(r) && !x.exec.tryReuse(x, r.leftovers) {
 		x.exec.allowExit(x, r.linger)
 	}
 }

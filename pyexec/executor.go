@@ -27,21 +27,21 @@ const (
 // executor is one process with its pipes. It runs at most one execution at a time. mu guards the
 // fields below it.
 type executor struct {
-	pool       *Pool
-	name       string // also names its directories
-	work       workDir
-	temp       workDir // for temporary files
-	valuesDir  string  // for value files; created by the SDK on demand, removed at the end
-	generation int
-	installed  int // the generation of its packages; guarded by the pool's mu
-	server     *forkServer
-	proc       *supervisor.Process
-	proto      *tap
-	out, err   *tap
-	replies    *replies
-	readied    chan error                       // receives one value, nil if the executor can take a job
-	tryReuse   func(*execution, leftovers) bool // the reuse method; avoids an initialization cycle with frames
-	exited     chan struct{}
+	pool               *Pool
+	name               string // also names its directories
+	work               workDir
+	temp               workDir // for temporary files
+	valuesDir          string  // for value files; created by the SDK on demand, removed at the end
+	generation         int
+	packagesGeneration int // the generation of its packages; guarded by the pool's mu
+	server             *forkServer
+	proc               *supervisor.Process
+	proto              *tap
+	out, err           *tap
+	replies            *replies
+	readied            chan error                       // receives one value, nil if the executor can take a job
+	tryReuse           func(*execution, leftovers) bool // the reuse method; avoids an initialization cycle with frames
+	exited             chan struct{}
 
 	mu           sync.Mutex
 	ready        bool
@@ -53,7 +53,7 @@ type executor struct {
 	shared       []string // this program's files shared with it; see shared_files.go
 	tail         []byte
 	timer        *time.Timer
-	used         processHistory
+	history      processHistory
 }
 
 // startExecutor starts a process, forking it if from is a fork server, and returns before it is
@@ -97,7 +97,7 @@ func (e *executor) launch(sp *supervisor.Client, from uint64) error {
 		ps.closeAll()
 		return err
 	}
-	e.proto.onLine, e.proto.onLong = e.onLine, e.onLong
+	e.proto.onLine, e.proto.onLineTooLong = e.onLine, e.onLineTooLong
 	if e.err, err = newTap(ps.errR, maxOutputLine, true); err != nil {
 		ps.closeAll()
 		return err
@@ -163,7 +163,7 @@ func (e *executor) assign(x *execution) bool {
 		e.kill()
 		return true
 	}
-	if e.used.calls == 1 { // later calls are for the same target
+	if e.history.calls == 1 { // later calls are for the same target
 		e.confine(x)
 	}
 	if x.job.Timeout > 0 {
@@ -271,7 +271,7 @@ func (e *executor) handle(f frame, x *execution, id int64, m message) error {
 	return f.handle(x, id, m.Params)
 }
 
-func (e *executor) onLong() {
+func (e *executor) onLineTooLong() {
 	e.mu.Lock()
 	x := e.execution
 	e.mu.Unlock()
@@ -308,7 +308,7 @@ func (e *executor) signalReady(err error) {
 func (e *executor) onOutput(level int, line []byte) {
 	line, message, marked := cutMessage(line)
 	if marked {
-		defer e.onMarked(message)
+		defer e.onEmbeddedLog(message)
 	}
 	line = visibleLine(line)
 	if len(line) == 0 {
@@ -333,8 +333,8 @@ func (e *executor) onOutput(level int, line []byte) {
 	x.output(level, text)
 }
 
-// onMarked handles a log message that was embedded in the output.
-func (e *executor) onMarked(m logMessage) {
+// onEmbeddedLog handles a log message that was embedded in the output.
+func (e *executor) onEmbeddedLog(m logMessage) {
 	e.mu.Lock()
 	x := e.execution
 	e.mu.Unlock()
@@ -362,7 +362,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 	if x != nil && s.Gone {
 		x.outcome(s) // ignore everything from here on
 	}
-	jobUnread := x != nil && e.used.calls > 1 && !s.Gone && !x.timedOut.Load() && e.replies.jobUnread()
+	jobUnread := x != nil && e.history.calls > 1 && !s.Gone && !x.timedOut.Load() && e.replies.jobUnread()
 	e.proto.finish()
 	if e.out != nil {
 		e.out.finish()

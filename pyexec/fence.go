@@ -15,7 +15,7 @@ import (
 var ErrFenced = errors.New("the pool is fenced: every process was killed; call Revive before new work")
 
 // fenceTimeout is how long the supervisor may take to kill executions. After that the supervisor
-// itself is killed, which ends them too.
+// itself is killed, which kills them too.
 const fenceTimeout = time.Second
 
 // KillAll fences the pool: every execution is killed and reported Lost, and Run fails until Revive
@@ -44,8 +44,8 @@ func (p *Pool) KillAll() {
 	})
 }
 
-// loseAll marks every execution as lost before processes are killed, and ends those that never
-// started.
+// loseAll marks every execution as lost before processes are killed, and finalizes the executions
+// that never started.
 func (p *Pool) loseAll() {
 	p.mu.Lock()
 	for _, x := range p.executions {
@@ -110,7 +110,7 @@ func (p *Pool) Revive(ctx context.Context) error {
 		return fmt.Errorf("the old supervisor did not exit in time and was killed; try again: %w", ctx.Err())
 	}
 	// None of the old supervisor's processes is alive. It may still try to send its death report,
-	// which would arrive after the node is back and be false by then.
+	// which would arrive after the node is back and be stale by then.
 	sup.Kill()
 	newSup, err := p.startSupervisor()
 	if err != nil {
@@ -121,7 +121,7 @@ func (p *Pool) Revive(ctx context.Context) error {
 	if p.state != stateFenced || p.supervisor != sup {
 		revived := p.state == stateRunning // by another call
 		newSup.Quit()
-		<-newSup.Gone()
+		<-newSup.Exited()
 		if revived {
 			return nil
 		}
@@ -131,9 +131,9 @@ func (p *Pool) Revive(ctx context.Context) error {
 	return nil
 }
 
-// Lose ends executions whose leases have expired. They are killed immediately and reported Lost. If
-// the supervisor does not kill them in time, it is killed itself, along with everything it has
-// started.
+// Lose immediately kills executions whose leases have expired, and reports them as Lost. If the
+// supervisor does not kill them in time, the supervisor itself is killed, along with everything it
+// has started.
 func (p *Pool) Lose(executionIDs []string) {
 	var queued []*execution
 	running := map[*execution]*executor{}

@@ -13,17 +13,18 @@ import (
 	"unicode/utf8"
 )
 
-// heapBound is how much the node's memory may grow while executions flood it, whatever they write.
-const heapBound = 40 << 20
+// maxHeapGrowth is how much the node's memory may grow while executions flood it, whatever they
+// write.
+const maxHeapGrowth = 40 << 20
 
-// flood is the host of an execution that produces more output than should be kept.
-type flood struct {
+// floodHost is the host of an execution that produces more output than should be kept.
+type floodHost struct {
 	*testHost
 	lines, bytes, longest, bad atomic.Int64
 	hold                       chan struct{} // Log blocks until it is closed; nil = never blocks
 }
 
-func (f *flood) Log(level int, template *string, _ map[string]Value) {
+func (f *floodHost) Log(level int, template *string, _ map[string]Value) {
 	if f.hold != nil {
 		<-f.hold
 	}
@@ -36,8 +37,8 @@ func (f *flood) Log(level int, template *string, _ map[string]Value) {
 	}
 }
 
-func (e *engine) flood(target string, hold chan struct{}, args ...any) *flood {
-	f := &flood{hold: hold, testHost: &testHost{e: e, id: "flood-" + target, resultReady: make(chan struct{}), ended: make(chan struct{})}}
+func (e *engine) startFlood(target string, hold chan struct{}, args ...any) *floodHost {
+	f := &floodHost{hold: hold, testHost: &testHost{e: e, id: "flood-" + target, resultReady: make(chan struct{}), ended: make(chan struct{})}}
 	if err := e.pool.Run(Job{ExecutionID: f.id, Module: "flood", Target: target, Arguments: values(e.t, args...)}, f); err != nil {
 		e.t.Fatal(err)
 	}
@@ -61,7 +62,7 @@ func heapPeak() (stop func() uint64) {
 				return
 			case <-tick.C:
 				runtime.ReadMemStats(&m)
-				if m.HeapInuse > base+heapBound {
+				if m.HeapInuse > base+maxHeapGrowth {
 					runtime.GC() // on a busy machine GC runs late; garbage does not count
 					runtime.ReadMemStats(&m)
 				}
@@ -85,30 +86,30 @@ func TestFloodsAreBounded(t *testing.T) {
 		name, target string
 		args         []any
 		value        string
-		bytes        int64 // of output expected; -1 = any amount
+		bytes        int64 // expected bytes of output; -1 = any amount
 	}{
 		{"many prints", "prints", []any{n}, "", int64(4 * n)},
-		{"one line by print", "one_line", []any{"print", size}, `"heard"`, size},
+		{"one line via print", "one_line", []any{"print", size}, `"heard"`, size},
 		{"one line on descriptor 1", "one_line", []any{"stdout", size}, `"heard"`, size},
 		{"one line on descriptor 2", "one_line", []any{"stderr", size}, `"heard"`, size},
 		{"binary", "binary", []any{size}, `"heard"`, -1},
-		{"a child", "by_child", []any{size}, `"heard"`, size},
+		{"child process", "write_from_child", []any{size}, `"heard"`, size},
 		{"both descriptors and calls", "flooded", []any{2}, "", -1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			stop := heapPeak()
 			start := time.Now()
-			f := e.flood(c.target, nil, c.args...)
+			f := e.startFlood(c.target, nil, c.args...)
 			f.wait(t)
 			growth := stop()
 			if f.res == nil || f.res.Error != nil || c.value != "" && string(f.value) != c.value {
 				t.Fatalf("ended as %s", f.summary())
 			}
-			if growth > heapBound {
-				t.Errorf("the heap grew by %d MiB, at most %d are allowed", growth>>20, heapBound>>20)
+			if growth > maxHeapGrowth {
+				t.Errorf("the heap grew by %d MiB, at most %d are allowed", growth>>20, maxHeapGrowth>>20)
 			}
 			if c.bytes >= 0 && f.bytes.Load() != c.bytes || f.bytes.Load() == 0 {
-				t.Errorf("%d bytes of output arrived, want %d", f.bytes.Load(), c.bytes)
+				t.Errorf("got %d bytes of output, want %d", f.bytes.Load(), c.bytes)
 			}
 			// An invalid UTF-8 byte becomes a three-byte character.
 			if f.longest.Load() > 3*maxOutputLine || f.bad.Load() > 0 {
@@ -117,7 +118,7 @@ func TestFloodsAreBounded(t *testing.T) {
 			if c.target == "flooded" {
 				var got [2]int64
 				if json.Unmarshal(f.value, &got) != nil || got[1] == 0 || f.bytes.Load()+f.lines.Load() != got[0] {
-					t.Errorf("bytes written and calls made: %s; arrived: %d bytes in %d lines", f.value, f.bytes.Load(), f.lines.Load())
+					t.Errorf("bytes written and calls made: %s; received %d bytes in %d lines", f.value, f.bytes.Load(), f.lines.Load())
 				}
 			}
 			t.Logf("%s: %d lines, %d MiB in %s; the heap grew by %.1f MiB; %s", c.name, f.lines.Load(), f.bytes.Load()>>20, time.Since(start).Round(time.Millisecond), float64(growth)/(1<<20), f.value)
@@ -141,7 +142,7 @@ func backPressure(t *testing.T, setMode func(*Config)) {
 		return binary.LittleEndian.Uint64(b)
 	}
 	hold := make(chan struct{})
-	f := e.flood("counted", hold, file)
+	f := e.startFlood("counted", hold, file)
 	const maxCount = 64<<10 + readSize + 4096
 	// The writer is blocked once the count has not changed for a while.
 	last, since := uint64(0), time.Now()
@@ -159,7 +160,7 @@ func backPressure(t *testing.T, setMode func(*Config)) {
 	}
 	// Other executions are not blocked, and this one can be killed.
 	if h := e.start(Job{Module: "flood", Target: "echo", Arguments: values(t, 1)}).wait(t); h.summary() != "terminated 1" {
-		t.Errorf("another body: %s", h.summary())
+		t.Errorf("another execution: %s", h.summary())
 	}
 	e.pool.Kill(f.id)
 	close(hold)
@@ -203,7 +204,7 @@ func unusualExits(t *testing.T, setMode func(*Config)) {
 					t.Errorf("the thread did not finish: %q %v", b, err)
 				}
 			}
-			if c.target == "fork" && c.args[0] == "return" && !strings.Contains(strings.Join(h.logs, "|"), "1 said by the child") {
+			if c.target == "fork" && c.args[0] == "return" && !strings.Contains(strings.Join(h.logs, "|"), "1 child output") {
 				t.Errorf("output of the child: %q", h.logs)
 			}
 		})

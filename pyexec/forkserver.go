@@ -59,12 +59,12 @@ type forkServer struct {
 	unforkableReason string // why the module must not be forked
 	importError      string // why the last process ended during the import
 	backoff          time.Duration
-	timer            *time.Timer // next start in serverDown, timeout in serverStarting
+	timer            *time.Timer // restart timer in serverDown, timeout in serverStarting
 	idle             []*executor // ready, oldest first
 	starting         int         // number of executors starting
 
 	packages    *packages              // of the interpreter; only in a plain server
-	withTargets []string               // those of modules that have targets
+	withTargets []string               // the subset of modules that have targets
 	parts       map[string]*forkServer // by module; they replace a server that cannot be forked
 }
 
@@ -219,7 +219,7 @@ func (p *Pool) syncServers() {
 			p.closeServer(fs)
 		}
 	}
-	p.dropReusable(func(e *executor) bool { return !p.isCurrent(e.used.kind) })
+	p.dropReusable(func(e *executor) bool { return !p.isCurrent(e.history.kind) })
 	p.startRecent()
 	p.reassign()
 }
@@ -244,11 +244,11 @@ func (p *Pool) closeServer(fs *forkServer) {
 }
 
 // giveUp stops a fork server whose import cannot be forked. If it imported several modules, each
-// gets its own fork server, so that only those responsible are slow. p.mu must be held.
-func (p *Pool) giveUp(fs *forkServer, why string) {
+// gets its own fork server, so that only the offending modules are slow. p.mu must be held.
+func (p *Pool) giveUp(fs *forkServer, reason string) {
 	if len(fs.modules) == 1 {
-		p.warnNoServer(fs, why)
-		fs.unforkableReason, fs.importError = why, ""
+		p.warnNoServer(fs, reason)
+		fs.unforkableReason, fs.importError = reason, ""
 		p.stopServer(fs, serverOff)
 	} else {
 		p.closeServer(fs)

@@ -53,8 +53,9 @@ func waitForkServers(t *testing.T, n int, find func() []int) []int {
 	return nil
 }
 
-// plainServerOf returns the plain fork server of an engine that has discovered nothing.
-func plainServerOf(t *testing.T, e *engine) int {
+// plainServerPID returns the process id of the plain fork server of an engine that has discovered
+// nothing.
+func plainServerPID(t *testing.T, e *engine) int {
 	t.Helper()
 	return waitForkServers(t, 1, e.pids)[0]
 }
@@ -80,12 +81,12 @@ func countOpenFDs(pid int) int {
 }
 
 // A forked executor is equivalent to a spawned one.
-func TestForkedIsLikeSpawned(t *testing.T) {
+func TestForkedMatchesSpawned(t *testing.T) {
 	t.Parallel()
 	got := map[string]map[string]any{}
 	for _, mode := range []string{modePreloaded, "fork", "spawn"} {
 		e := newEngine(t, func(c *Config) { c.Executor, c.Boot, c.Warm = mode, "like-"+strconv.Itoa(os.Getpid()), 1 })
-		h := e.run("about")
+		h := e.run("process_info")
 		var items struct{ Items []any }
 		if err := json.Unmarshal(h.value, &items); err != nil {
 			t.Fatal(h.summary())
@@ -101,7 +102,7 @@ func TestForkedIsLikeSpawned(t *testing.T) {
 			t.Errorf("%s: %v", mode, about)
 		}
 		if mode != "spawn" && about["others"] != 1.0 { // the descriptor used for the listing
-			t.Errorf("descriptors that are not the executor's: %v", about["others"])
+			t.Errorf("%v descriptors do not belong to the executor", about["others"])
 		}
 		delete(about, "parent")
 		delete(about, "others") // the supervisor may have inherited some and pass them on to spawned ones
@@ -123,7 +124,7 @@ func TestForkedExecutorsHaveIndependentRandomness(t *testing.T) {
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path = "fork", []string{site, "testdata/mods"} })
 	seen := map[string]bool{}
 	for range 4 {
-		h := e.run("dice")
+		h := e.run("random_values")
 		var v []any
 		if err := json.Unmarshal(h.value, &v); err != nil {
 			t.Fatal(h.summary())
@@ -168,7 +169,7 @@ func TestForkServerDies(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "flag")
 	survivor := e.start(Job{Target: "await_", Arguments: values(t, file)})
 	e.waitIdle(2)
-	old := plainServerOf(t, e)
+	old := plainServerPID(t, e)
 	var inFlight []*testHost
 	for range 12 {
 		inFlight = append(inFlight, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
@@ -208,9 +209,9 @@ func TestForkServerDies(t *testing.T) {
 func TestForkServerCannotStart(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ site, want string }{
-		"threads": {"import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()\n", "Python startup starts threads (Thread-1"},
-		"dies":    {"import sys, os\nif sys.argv[-1] == 'fork': os._exit(7)\n", "exit status 7"},
-		"breaks":  {"import sys\nsys.modules['ctypes'] = None\n", "ctypes"},
+		"threads":   {"import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()\n", "Python startup starts threads (Thread-1"},
+		"dies":      {"import sys, os\nif sys.argv[-1] == 'fork': os._exit(7)\n", "exit status 7"},
+		"no ctypes": {"import sys\nsys.modules['ctypes'] = None\n", "ctypes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -240,7 +241,7 @@ func TestForkServerHangs(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Executor, c.Warm = "fork", 1 })
 	e.waitIdle(1)
-	syscall.Kill(plainServerOf(t, e), syscall.SIGSTOP)
+	syscall.Kill(plainServerPID(t, e), syscall.SIGSTOP)
 	var all []*testHost
 	for range 5 {
 		all = append(all, e.start(Job{Target: "echo", Arguments: values(t, 1)}))
@@ -252,7 +253,7 @@ func TestForkServerHangs(t *testing.T) {
 	}
 }
 
-func TestWrongExecutor(t *testing.T) {
+func TestInvalidExecutor(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		cfg  Config

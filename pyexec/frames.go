@@ -82,7 +82,7 @@ var frames = map[string]frame{
 	"stream_close":       {handle: onStreamClose},
 	"stream_subscribe":   {handle: onStreamRead},
 	"stream_ack":         {handle: onStreamAck},
-	"stream_unsubscribe": {handle: onStreamLeave},
+	"stream_unsubscribe": {handle: onStreamUnsubscribe},
 }
 
 // parse decodes params. Its error is a parse_error for every method.
@@ -120,7 +120,7 @@ func onError(x *execution, _ int64, params json.RawMessage) error {
 		x.deliver(Result{Error: internal(fmt.Sprintf("the error could not be read: %v", err))})
 		return nil
 	}
-	failure := p.Error.failure()
+	failure := p.Error.toError()
 	explainMemoryError(failure, x.limits)
 	x.measure(p.usage())
 	x.deliver(Result{Error: failure, linger: p.Linger.Duration()})
@@ -136,7 +136,7 @@ type exceptionWire struct {
 	Exact     string `json:"exact"`
 }
 
-func (e *exceptionWire) failure() *Error {
+func (e *exceptionWire) toError() *Error {
 	if e == nil {
 		return nil
 	}
@@ -326,7 +326,7 @@ type errorWire struct {
 	Type      string `json:"type"`
 	Message   string `json:"message"`
 	Traceback string `json:"traceback,omitempty"`
-	Exact     string `json:"exact,omitempty"` // this and the next field are our extensions
+	Exact     string `json:"exact,omitempty"` // the pickled exception data (see Error.Exact); this and the next field are our extensions
 	Where     string `json:"where,omitempty"`
 }
 

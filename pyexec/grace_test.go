@@ -16,14 +16,14 @@ func startWithGrace(t *testing.T, setMode func(*Config), grace time.Duration, be
 	t.Helper()
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules, c.KillGrace = []string{"flood"}, grace })
 	dir := t.TempDir()
-	h := e.start(Job{Module: "flood", Target: "asked_to_end", Arguments: values(t, dir, behavior), Timeout: timeout})
+	h := e.start(Job{Module: "flood", Target: "record_sigterm", Arguments: values(t, dir, behavior), Timeout: timeout})
 	return e, h, dir, waitPids(t, filepath.Join(dir, "pids"))
 }
 
 func signaled(dir string) (body, child bool) {
-	_, b := os.Stat(filepath.Join(dir, "body"))
-	_, c := os.Stat(filepath.Join(dir, "child"))
-	return b == nil, c == nil
+	_, bodyErr := os.Stat(filepath.Join(dir, "body"))
+	_, childErr := os.Stat(filepath.Join(dir, "child"))
+	return bodyErr == nil, childErr == nil
 }
 
 // Without a grace period, a task does not receive SIGTERM.
@@ -118,19 +118,19 @@ func leftRunning(t *testing.T, setMode func(*Config)) {
 		}
 	}
 	logs := strings.Join(h.logs, "\n")
-	for _, name := range []string{"near", "far"} {
+	for _, name := range []string{"near", "call_missing"} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
-			t.Errorf("%s was not asked to terminate: %v", name, err)
+			t.Errorf("%s did not receive SIGTERM: %v", name, err)
 		}
 		if !strings.Contains(logs, name+".ready") {
-			t.Errorf("%s is not named: %s", name, logs)
+			t.Errorf("%s is not listed in the log: %s", name, logs)
 		}
 	}
 	if !strings.Contains(logs, "a forked process") || strings.Contains(logs, "import") {
-		t.Errorf("the fork is not named: %s", logs)
+		t.Errorf("the forked process is not listed in the log: %s", logs)
 	}
 	if strings.Contains(logs, "sleep 0.05") {
-		t.Errorf("a process that exited on its own is named: %s", logs)
+		t.Errorf("a process that exited on its own is listed in the log: %s", logs)
 	}
 }
 
@@ -164,7 +164,7 @@ func fenceIgnoresGracePeriod(t *testing.T, setMode func(*Config)) {
 					t.Errorf("ended as %q", h.summary())
 				}
 				if _, ok := waitAllExited(pids, 5*time.Second); !ok {
-					t.Error("a process outlives the fence")
+					t.Error("a process survived the fence")
 				}
 				if body, _ := signaled(dir); body != inGracePeriod {
 					t.Errorf("signaled: %t", body)

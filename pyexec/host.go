@@ -38,7 +38,7 @@ type Caller interface {
 	// Streams that the process reads. Acknowledgments are cumulative.
 	ReadStream(req ReadRequest, to Streams)
 	AckStream(subscription, item int64)
-	LeaveStream(subscription int64)
+	UnsubscribeStream(subscription int64)
 	PersistAsset(req AssetRequest, reply func(AssetReply, error))
 	GetAsset(id string, reply func(AssetEntries, error))
 	UploadBlob(path string, reply func(key string, err error))
@@ -82,7 +82,7 @@ type Iteration struct {
 	Done string `json:"done"`
 }
 
-// SubmitReply identifies the execution that was created or found.
+// SubmitReply identifies the execution that was created or reused.
 type SubmitReply struct {
 	ExecutionID string `json:"execution_id"`
 	Module      string `json:"module"`
@@ -125,7 +125,7 @@ type InputRequest struct {
 	Iteration
 }
 
-// InputReply identifies the input that was created or found.
+// InputReply identifies the input that was created or reused.
 type InputReply struct {
 	InputID  string `json:"input_id"`
 	Unshared bool   `json:"unshared,omitempty"` // confirms InputRequest.Unshared
@@ -133,15 +133,15 @@ type InputReply struct {
 }
 
 // SuspendRequest suspends the execution (suspend): it ends without a result, and its target is
-// called again. Delay is our extension: the duration of the suspension, if the caller gave no point
-// in time.
+// called again. Delay is our extension: the duration of the suspension, if the caller did not
+// specify a timestamp.
 type SuspendRequest struct {
 	ExecuteAfter Millis `json:"execute_after"` // epoch; 0 means immediately
 	Delay        Millis `json:"delay"`         // takes precedence over ExecuteAfter
 	// Stream is the stream item that the next attempt waits for, or nil.
 	Stream *StreamWait `json:"stream_wait"`
-	// Replays makes the next attempt replay the observations of this one.
-	Replays bool `json:"replays"`
+	// Replay makes the next attempt replay this attempt's observations.
+	Replay bool `json:"replays"`
 }
 
 // StreamWait identifies an item of a stream.
@@ -154,8 +154,8 @@ type StreamWait struct {
 type CheckpointUpdate struct {
 	Set   map[string]Value `json:"set"`
 	Reset []string         `json:"reset"`
-	// Remember keeps the values that this update replaces. Revert swaps checkpoints with the values
-	// that were remembered for them.
+	// Remember saves the previous values that this update replaces. Revert swaps checkpoints with
+	// their saved previous values.
 	Remember bool     `json:"remember"`
 	Revert   []string `json:"take_back"`
 	// Observations are added to the step's history in the same commit. Only the node reads them.

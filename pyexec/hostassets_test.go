@@ -3,7 +3,7 @@ package pyexec
 import "errors"
 
 func (h *testHost) PersistAsset(_ AssetRequest, reply func(AssetReply, error)) {
-	reply(AssetReply{}, errors.New("nothing is kept here"))
+	reply(AssetReply{}, errors.New("storage is not available"))
 }
 
 func (h *testHost) GetAsset(id string, reply func(AssetEntries, error)) {
@@ -11,7 +11,7 @@ func (h *testHost) GetAsset(id string, reply func(AssetEntries, error)) {
 }
 
 func (h *testHost) UploadBlob(_ string, reply func(string, error)) {
-	reply("", errors.New("nothing is kept here"))
+	reply("", errors.New("storage is not available"))
 }
 
 func (h *testHost) DownloadBlob(key, _ string, _ Part, reply func(error)) {

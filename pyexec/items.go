@@ -1,7 +1,7 @@
 package pyexec
 
-// ItemRequest marks a call for a map item that was previously part of a batch. The fields are those
-// of scheduler.ItemCall.
+// ItemRequest marks a call for a map item that was previously part of a batch. Its fields mirror
+// scheduler.ItemCall.
 type ItemRequest struct {
 	Batch      string       `json:"batch"`
 	Index      int          `json:"index"`
@@ -20,7 +20,7 @@ type ItemFailure struct {
 
 // Result returns the failure as the result of an execution. For a timeout, Error has the message.
 func (f *ItemFailure) Result() Result {
-	failure := f.Error.failure()
+	failure := f.Error.toError()
 	failure.Where = f.Error.Where
 	return Result{Error: failure, Timeout: f.Status == StatusTimeout}
 }

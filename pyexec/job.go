@@ -28,9 +28,9 @@ type Job struct {
 	Checkpoints map[string]Value
 	// History is nil unless the run is durable.
 	History *History
-	// Items is the number of sequential calls of the target that the execution makes, or 0 for an
-	// ordinary call. If it is set, the arguments are a list of each call's arguments, followed by
-	// the SDK's additions.
+	// Items is the number of sequential calls of the target that the execution makes, or 0 for a
+	// regular call. If it is set, the arguments are a list of each call's arguments, followed by
+	// the SDK's extra arguments.
 	Items int
 	Run   string // executions with Items of different runs never share a process
 	Poll  bool   // run the target's trigger function instead of the target
@@ -48,8 +48,8 @@ type History struct {
 	Calls       int  `json:"calls,omitempty"`
 	Strict      bool `json:"strict,omitempty"`
 	Suspensions int  `json:"suspensions,omitempty"`
-	// Steered lists the checkpoints that have completed loop iterations.
-	Steered []string `json:"steered,omitempty"`
+	// LoopCheckpoints lists the checkpoints that have completed loop iterations.
+	LoopCheckpoints []string `json:"steered,omitempty"`
 	// Recurrent reports that the step runs again if it returns None.
 	Recurrent bool `json:"recurrent,omitempty"`
 	// Unavailable is the reason why observations cannot be recorded, or "" if they can.

@@ -15,8 +15,8 @@ func TestLeasesExpireIndividually(t *testing.T) { forEachMode(t, leasesExpireInd
 
 func leasesExpireIndividually(t *testing.T, setMode func(*Config)) {
 	for name, expire := range map[string]func(e *engine, short *testHost){
-		"the supervisor": func(*engine, *testHost) {},
-		"the node":       func(e *engine, short *testHost) { e.pool.Lose([]string{short.id}) },
+		"by the supervisor": func(*engine, *testHost) {},
+		"by the node":       func(e *engine, short *testHost) { e.pool.Lose([]string{short.id}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

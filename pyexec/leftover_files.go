@@ -89,7 +89,7 @@ func (l leftoverFiles) String() string {
 func (x *execution) recordFiles(createdAsset bool, paths ...string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.madeAssets = x.madeAssets || createdAsset
+	x.createdAssets = x.createdAssets || createdAsset
 	for _, path := range paths {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(x.exec.work.path, path)
@@ -105,7 +105,7 @@ func (x *execution) logLeftoverFiles() {
 	if x.exec == nil || x.killed.Load() {
 		return
 	}
-	if x.workDirClean = x.exec.work.cleanSince(x.startedAt); x.workDirClean {
+	if x.workDirClean = x.exec.work.isCleanSince(x.startedAt); x.workDirClean {
 		return
 	}
 	var leftover leftoverFiles
@@ -117,7 +117,7 @@ func (x *execution) logLeftoverFiles() {
 		return
 	}
 	level, text := logWarning, leftover.String()
-	if x.madeAssets {
+	if x.createdAssets {
 		level = logInfo
 	}
 	x.host.Log(level, &text, nil)

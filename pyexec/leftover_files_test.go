@@ -44,7 +44,7 @@ func leftoverFilesAreReported(t *testing.T, setMode func(*Config)) {
 	}
 }
 
-// Lookups of relative paths find nothing rather than fail. If the path exists in the project, the
+// Lookups of relative paths find nothing instead of failing. If the path exists in the project, the
 // log reports its location.
 func TestUnseenFiles(t *testing.T) { forEachMode(t, unseenFilesAreReported) }
 

@@ -19,13 +19,13 @@ const unlimited = "-1"
 // burners lists targets that saturate a CPU, each for one executor mode. The limit is set the same
 // way in all modes.
 var burners = map[string]func(*engine) bool{
-	"burns":            func(e *engine) bool { return !e.pool.py.fork },
-	"burns_stubbornly": func(e *engine) bool { return e.allImported() },
+	"burn_cpu":                  func(e *engine) bool { return !e.pool.py.fork },
+	"burn_cpu_ignoring_sigxcpu": func(e *engine) bool { return e.allImported() },
 }
 
-func TestLimits(t *testing.T) { forEachMode(t, limits) }
+func TestLimits(t *testing.T) { forEachMode(t, testLimits) }
 
-func limits(t *testing.T, setMode func(*Config)) {
+func testLimits(t *testing.T, setMode func(*Config)) {
 	uncapped := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"limited"} })
 	capped := newEngine(t, func(c *Config) {
 		setMode(c)
@@ -55,10 +55,10 @@ func limits(t *testing.T, setMode func(*Config)) {
 		{capped, "bounded", taskLimits},
 		{capped, "unbounded", nodeLimits},
 		{capped, "greedy", nodeLimits},
-		{uncapped, "fills", "terminated builtins.MemoryError out of memory: the limit is 128 MiB limited.py:fills"},
-		{uncapped, "opens", "terminated builtins.OSError [Errno 24] Too many open files: '/dev/null'"},
-		{uncapped, "burns", eof + "(killed by signal 24, CPU time limit exceeded: it exceeded its CPU time limit (cpu) of 1 s)"},
-		{uncapped, "burns_stubbornly", eof + "(killed by signal 9, killed: it exceeded its CPU time limit (cpu) of 1 s)"},
+		{uncapped, "exhaust_memory", "terminated builtins.MemoryError out of memory: the limit is 128 MiB limited.py:exhaust_memory"},
+		{uncapped, "exhaust_fds", "terminated builtins.OSError [Errno 24] Too many open files: '/dev/null'"},
+		{uncapped, "burn_cpu", eof + "(killed by signal 24, CPU time limit exceeded: it exceeded its CPU time limit (cpu) of 1 s)"},
+		{uncapped, "burn_cpu_ignoring_sigxcpu", eof + "(killed by signal 9, killed: it exceeded its CPU time limit (cpu) of 1 s)"},
 		{uncapped, "child", `terminated "64\n"`},
 	} {
 		t.Run(c.target, func(t *testing.T) {
@@ -130,7 +130,7 @@ func TestOutOfMemory(t *testing.T) {
 		t.Errorf("memory was not exhausted: %s", h.summary())
 	}
 	dir := t.TempDir()
-	h := e.start(Job{Module: "limited", Target: "eats", Arguments: values(t, dir)})
+	h := e.start(Job{Module: "limited", Target: "allocate_forever", Arguments: values(t, dir)})
 	addProcess(waitPids(t, filepath.Join(dir, "pids"))[0])
 	write(t, filepath.Join(dir, "gate"), "")
 	if got := h.wait(t).summary(); !strings.Contains(got, "(killed by signal 9, killed: the kernel OOM-killed a process at that time") {
@@ -140,10 +140,10 @@ func TestOutOfMemory(t *testing.T) {
 
 // A pool waits forever for a worker that was OOM-killed, so the log must say what happened.
 func TestSubprocessOutOfMemory(t *testing.T) {
-	put := memoryGroup(t, 96<<20)
+	addProcess := memoryGroup(t, 96<<20)
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"limited"} })
 	dir := t.TempDir()
-	h := e.start(Job{Module: "limited", Target: "loses_child", Arguments: values(t, dir)})
+	h := e.start(Job{Module: "limited", Target: "child_is_oom_killed", Arguments: values(t, dir)})
 	warned := make(chan struct{})
 	h.mu.Lock()
 	h.onLog = func(line string) {
@@ -152,7 +152,7 @@ func TestSubprocessOutOfMemory(t *testing.T) {
 		}
 	}
 	h.mu.Unlock()
-	put(waitPids(t, filepath.Join(dir, "pids"))[0])
+	addProcess(waitPids(t, filepath.Join(dir, "pids"))[0])
 	write(t, filepath.Join(dir, "gate"), "")
 	select {
 	case <-warned:

@@ -19,7 +19,7 @@ func logsOfForkedProcesses(t *testing.T, setMode func(*Config)) {
 import logging, multiprocessing, os, sys
 from coflux import log_info, task
 
-def say(i):
+def log_lines(i):
     print("line", i, "ends here")
     log_info("info {i}", i=i)
     logging.getLogger("pool").error("bad %d", i)
@@ -27,14 +27,14 @@ def say(i):
 @task()
 def pool():
     with multiprocessing.get_context("fork").Pool(4) as workers:
-        workers.map(say, range(40), 1)
+        workers.map(log_lines, range(40), 1)
 
 @task()
 def fork():
     print("parent")
     if os.fork() == 0:
         os.dup2(os.open("/dev/null", os.O_WRONLY), 1)
-        print("for nobody")
+        print("discarded")
         log_info("child")
         os._exit(0)
     os.wait()

@@ -31,7 +31,7 @@ func workAfterResult(t *testing.T, setMode func(*Config)) {
 			h := e.start(Job{Target: "leaves_work", Arguments: values(t, file, c.seconds, c.outcome), Timeout: c.timeout})
 			<-h.resultReady
 			if done, _ := os.ReadFile(file); len(done) > 0 {
-				t.Error("the result came after the work")
+				t.Error("the result was reported only after the background work had finished")
 			}
 			h.wait(t)
 			if done, _ := os.ReadFile(file); string(done) != c.done {
@@ -54,7 +54,7 @@ func TestSuspensionIsConfirmed(t *testing.T) { forEachMode(t, suspensionIsConfir
 func suspensionIsConfirmed(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, setMode)
 	file := filepath.Join(t.TempDir(), "answered")
-	if h := e.run("records_suspension", file); h.summary() != "terminated" || len(h.logs) != 1 || h.logs[0] != "1 good night" {
+	if h := e.run("records_suspension", file); h.summary() != "terminated" || len(h.logs) != 1 || h.logs[0] != "1 suspending" {
 		t.Error(h.summary(), h.logs)
 	}
 	if _, err := os.Stat(file); err != nil {

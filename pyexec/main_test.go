@@ -38,26 +38,26 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-// prepared holds the setup that every engine needs and that takes longer than most tests: the path
-// of the interpreter, and the embedded package, unpacked and compiled.
-type prepared struct{ python, sdk string }
+// sharedSetup holds the setup that every engine needs and that takes longer than most tests: the
+// path of the interpreter, and the embedded package, unpacked and compiled.
+type sharedSetup struct{ python, sdk string }
 
 // base prepares the interpreter and the package once. It is not used by TestPackage or by the other
 // tests of the interpreter search and of the package.
-var base = sync.OnceValues(func() (prepared, error) {
+var base = sync.OnceValues(func() (sharedSetup, error) {
 	found, _, err := interpreter.Choose(exec.CommandContext, os.Getenv("COFLUX_TEST_PYTHON"), nil)
 	if err != nil {
-		return prepared{}, err
+		return sharedSetup{}, err
 	}
 	dir, err := os.MkdirTemp("", "coflux-pyexec-test-")
 	if err != nil {
-		return prepared{}, err
+		return sharedSetup{}, err
 	}
 	sdk, err := unpackSDK(dir)
 	if err != nil {
-		return prepared{}, err
+		return sharedSetup{}, err
 	}
-	return prepared{found.Executable, sdk}, compileSDK(area{}, sdk, found)
+	return sharedSetup{found.Executable, sdk}, compileSDK(area{}, sdk, found)
 })
 
 // scratch returns a scratch directory that already contains the embedded package, and the
@@ -186,12 +186,12 @@ func newEngine(t testing.TB, configure func(*Config), poolOptions ...func(*Pool)
 // waitImported waits until every served module is imported by a fork server.
 func (e *engine) waitImported() {
 	e.t.Helper()
-	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		if e.allImported() {
 			return
 		}
 	}
-	e.t.Fatal("the modules are not imported by fork servers")
+	e.t.Fatal("timed out waiting for fork servers to import the modules")
 }
 
 func (e *engine) allImported() bool {

@@ -8,7 +8,7 @@ import (
 // Refresh serves code that was just saved, and Outdated reports what could not be imported.
 func TestRefresh(t *testing.T) {
 	t.Parallel()
-	r := newWatching(t, nil, []string{"m"}, map[string]string{"m.py": constantModule("0")})
+	r := newReloadingEngineWithWatcher(t, nil, []string{"m"}, map[string]string{"m.py": constantModule("0")})
 	file := filepath.Join(r.dir, "m.py")
 	for _, c := range []struct{ text, outdated, result string }{
 		{constantModule("1"), "", "1"},
@@ -17,13 +17,13 @@ func TestRefresh(t *testing.T) {
 	} {
 		r.write("m.py", c.text)
 		if got := r.pool.Outdated("m"); got != file {
-			t.Errorf("after the change, %q is outdated", got)
+			t.Errorf("after the change: Outdated() = %q", got)
 		}
 		if err := r.pool.Refresh(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if got := r.pool.Outdated("m"); got != c.outdated {
-			t.Errorf("after the import, %q is outdated, want %q", got, c.outdated)
+			t.Errorf("after the import: Outdated() = %q, want %q", got, c.outdated)
 		}
 		if h := r.start(Job{Module: "m", Target: "answer"}).wait(t); string(h.value) != c.result {
 			t.Errorf("%s: %s", c.text, h.summary())

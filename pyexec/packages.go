@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// installQuiet is how long the package directories must be unchanged before an installation
-	// counts as finished.
-	installQuiet = time.Second
+	// installQuietPeriod is how long the package directories must be unchanged before an
+	// installation counts as finished.
+	installQuietPeriod = time.Second
 	// installTimeout is the maximum time that executions wait for an installation.
-	installTimeout = time.Minute
-	installPoll    = 100 * time.Millisecond
+	installTimeout      = time.Minute
+	installPollInterval = 100 * time.Millisecond
 )
 
 // packages tracks the packages that are installed for an interpreter, so that new executions do not
@@ -28,7 +28,7 @@ type packages struct {
 	venv       string
 	modTimes   []int64   // of dirs, when they were last listed
 	listing    string    // see list
-	changedAt  time.Time // of the last change of listing
+	changedAt  time.Time // when listing last changed
 	installing bool      // executions wait until the installation has finished
 	generation int       // incremented by each installation
 }
@@ -63,8 +63,9 @@ func (s *packages) changed() bool {
 	return true
 }
 
-// list describes the entries of the directories, without what imports write there. The times of the
-// metadata directories reveal a reinstallation of the same version.
+// list returns a listing of the directories, excluding the bytecode caches that imports write
+// there. The modification times of the metadata directories reveal a reinstallation of the same
+// version.
 func (s *packages) list() string {
 	var b strings.Builder
 	for _, dir := range s.dirs {
@@ -86,7 +87,7 @@ func (s *packages) list() string {
 
 // installerIsActive reports whether an installation appears to be in progress.
 func (s *packages) installerIsActive() bool {
-	if time.Since(s.changedAt) < installQuiet {
+	if time.Since(s.changedAt) < installQuietPeriod {
 		return true
 	}
 	// pip keeps the old version under a name with a tilde until the new one is complete. An
@@ -127,7 +128,7 @@ func (p *Pool) checkPackages(py *python) {
 // then replaces its fork servers and idle processes. p.mu must be held.
 func (p *Pool) awaitInstallation(py *python, s *packages, deadline time.Time) {
 	if s.installing = s.installerIsActive() && time.Now().Before(deadline); s.installing {
-		time.AfterFunc(installPoll, func() {
+		time.AfterFunc(installPollInterval, func() {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			if p.state != stateStopped {
@@ -153,7 +154,7 @@ func (p *Pool) awaitInstallation(py *python, s *packages, deadline time.Time) {
 }
 
 // ImportErrors returns, by module, why code that was imported earlier fails to import now, for
-// example with upgraded packages. It knows only the modules that have a fork server.
+// example with upgraded packages. It covers only the modules that have a fork server.
 func (p *Pool) ImportErrors() map[string]string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -75,11 +75,11 @@ func mustRun(t *testing.T, argv ...string) {
 	}
 }
 
-func waitUntil(t *testing.T, what string, done func() bool) {
+func waitUntil(t *testing.T, condition string, done func() bool) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); !done(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting until %s", what)
+	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting until %s", condition)
 		}
 	}
 }
@@ -115,7 +115,7 @@ func TestUpgradedPackages(t *testing.T) {
 			start := func(target, gate string) *testHost {
 				return e.start(Job{Module: "m", Target: target, Arguments: values(t, gate)})
 			}
-			want := func(result string) {
+			checkVersions := func(result string) {
 				t.Helper()
 				for _, target := range []string{"versions", "reused", "reused"} {
 					if h := start(target, "").wait(t); string(h.value) != result {
@@ -123,7 +123,7 @@ func TestUpgradedPackages(t *testing.T) {
 					}
 				}
 			}
-			want("[1,1]")
+			checkVersions("[1,1]")
 			gate := filepath.Join(t.TempDir(), "gate")
 			mixing, warm := start("versions", gate), start("reused", gate+"2")
 			waitUntil(t, "both are running", func() bool {
@@ -131,7 +131,7 @@ func TestUpgradedPackages(t *testing.T) {
 				return len(reached) == 2
 			})
 			install(2)
-			want("[2,2]")
+			checkVersions("[2,2]")
 			mustRun(t, "touch", gate, gate+"2")
 			if failure := mixing.wait(t).res.Error; failure == nil || !strings.Contains(failure.Message, "mylib was upgraded or removed") {
 				t.Errorf("an execution that imports more after the upgrade: %s", mixing.summary())
@@ -139,7 +139,7 @@ func TestUpgradedPackages(t *testing.T) {
 			if string(warm.wait(t).value) != "[1,1]" {
 				t.Errorf("an execution that had imported everything: %s", warm.summary())
 			}
-			want("[2,2]") // not in the process that has just become idle
+			checkVersions("[2,2]") // not in the process that has just become idle
 
 			found, _ := filepath.Glob(filepath.Join(venv, "lib", "*", "site-packages", "mylib"))
 			stash := filepath.Join(filepath.Dir(found[0]), "~ylib")
@@ -151,7 +151,7 @@ func TestUpgradedPackages(t *testing.T) {
 				t.Errorf("an execution that started during the installation: %s", early.summary())
 			}
 			e.waitImported()
-			want("[3,3]")
+			checkVersions("[3,3]")
 		})
 	}
 }
@@ -178,7 +178,8 @@ func TestUnforkableModuleInPackage(t *testing.T) {
 	}
 }
 
-// Forked executions draw what they would draw after their own import.
+// Forked executions generate the same random numbers as they would if each imported the module
+// itself.
 func TestGeneratorsCreatedAtImport(t *testing.T) {
 	t.Parallel()
 	b, err := base()
@@ -187,7 +188,7 @@ func TestGeneratorsCreatedAtImport(t *testing.T) {
 	}
 	for _, c := range []struct {
 		library, draw string
-		results       int
+		wantDistinct  int
 	}{
 		{"random", "random.Random().random", 3},
 		{"random", "random.Random(42).random", 1},
@@ -220,8 +221,8 @@ func TestGeneratorsCreatedAtImport(t *testing.T) {
 				}
 				seen[string(h.value)] = true
 			}
-			if len(seen) != c.results {
-				t.Errorf("drew %v, want %d different numbers", seen, c.results)
+			if len(seen) != c.wantDistinct {
+				t.Errorf("got %v, want %d distinct numbers", seen, c.wantDistinct)
 			}
 		})
 	}
@@ -250,7 +251,7 @@ def noop():
 	e.pool.mu.Unlock()
 	waitUntil(t, "the error is reported", func() bool { return len(e.pool.ImportErrors()) > 0 })
 	if got := e.pool.ImportErrors()["m"]; !strings.Contains(got, "RuntimeError: broken on purpose") {
-		t.Errorf("the error is %q", got)
+		t.Errorf("import error = %q", got)
 	}
 	mustRun(t, "rm", broken)
 	waitUntil(t, "the error is cleared", func() bool { return len(e.pool.ImportErrors()) == 0 })

@@ -28,11 +28,11 @@ func TestPanicWhileHandlingMessage(t *testing.T) {
 	if h.res == nil || h.res.Error == nil || !strings.Contains(h.res.Error.Message, "(this is a bug): planted") {
 		t.Errorf("the execution ended with %+v", h.res)
 	}
-	if again := e.run("fan", 1); again.res == nil || again.res.Error != nil {
-		t.Errorf("the next execution ended with %+v", again.res)
+	if next := e.run("fan", 1); next.res == nil || next.res.Error != nil {
+		t.Errorf("the next execution ended with %+v", next.res)
 	}
 	if text := logged.String(); !strings.Contains(text, "buggyHost.Submit") {
-		t.Errorf("the log has no stack: %s", text)
+		t.Errorf("the log has no stack trace: %s", text)
 	}
 }
 
@@ -74,7 +74,7 @@ func FuzzMessages(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	defer func() { sup.Quit(); <-sup.Gone() }()
+	defer func() { sup.Quit(); <-sup.Exited() }()
 	proc, err := sup.Spawn(supervisor.Spec{Argv: []string{"/bin/sleep", "1000"}}, func(supervisor.ExitStatus) {}) // its messages come from this test
 	if err != nil {
 		f.Fatal(err)

@@ -58,7 +58,7 @@ type Pool struct {
 	starting     int
 	plainServers []*forkServer          // one for each interpreter
 	forkServers  map[string]*forkServer // by snapshot
-	recent       []*forkServer          // the same, or their parts, most recently used first
+	recent       []*forkServer          // those fork servers, or their parts, most recently used first
 	reusable     []*executor            // idle after a call, most recently used last
 	warmGroups   map[reuseKey]*warmGroup
 	waiting      []*execution          // waiting for an executor, oldest first
@@ -199,7 +199,7 @@ func (p *Pool) startSupervisor() (*supervisor.Client, error) {
 	return supervisor.Start(supervisor.Settings{Boot: p.cfg.Boot, Scratch: p.cfg.Scratch, Limits: p.cfg.Limits, User: p.cfg.User, Groups: p.groups, Grace: p.cfg.KillGrace})
 }
 
-// clean removes what executors of an earlier boot left in the scratch directory.
+// clean removes the files that executors from an earlier boot left in the scratch directory.
 func (p *Pool) clean() error {
 	var stale []string
 	for _, pattern := range []string{"x[0-9]*", "code", areaName + "/*"} {
@@ -230,7 +230,7 @@ func (p *Pool) useSupervisor(sup *supervisor.Client) {
 		lost := p.fenceLocked(sup)
 		p.mu.Unlock()
 		endLost(lost)
-		<-sup.Gone()
+		<-sup.Exited()
 	}()
 	p.refill()
 }

@@ -19,12 +19,12 @@ from coflux import Checkpoint, Streams, task, workflow
 server = os.getpid()
 page = Checkpoint("page", default=0)
 
-def note(event, arguments):
+def record_import(event, arguments):
     if event == "import" and os.getpid() != server:
         with open("REPORT", "a") as file:
             file.write(arguments[0] + "\n")
 
-sys.addaudithook(note)
+sys.addaudithook(record_import)
 
 @workflow()
 def plain():

@@ -91,7 +91,7 @@ func findPython(cfg Config, scratchArea area) (*python, error) {
 	reason, _, _ := strings.Cut(explanation, "; passed over")
 	py := &python{argv: []string{probe.Executable, "-c", launcher}, path: path, probe: probe}
 	py.env = append(environment(cfg.Boot, path, sdkDir), activationEnv(probe, os.Getenv("PATH"))...)
-	py.env = append(append(py.env, "COFLUX_PROTOCOL_FD=3,4", "COFLUX_NODE="+cfg.Node, "COFLUX_PYTHON_BECAUSE="+reason), cfg.User.Environment()...)
+	py.env = append(append(py.env, "COFLUX_PROTOCOL_FD=3,4", "COFLUX_NODE="+cfg.Node, "COFLUX_PYTHON_REASON="+reason), cfg.User.Environment()...)
 	cfg.Logger.Info("using python", "path", probe.Executable, "version", probe.Release(), "because", explanation, "package", packageInfo)
 	return py, nil
 }

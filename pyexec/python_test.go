@@ -52,8 +52,8 @@ func TestInstalledPackage(t *testing.T) {
 		name, version string
 		warned        bool
 	}{
-		{"another project's", `__version__ = API_VERSION = "0.12"`, true},
-		{"ours", "PROJECT = \"coflux-node\"\nAPI_VERSION = \"" + apiVersion + `"`, false},
+		{"another project's package", `__version__ = API_VERSION = "0.12"`, true},
+		{"our package", "PROJECT = \"coflux-node\"\nAPI_VERSION = \"" + apiVersion + `"`, false},
 	} {
 		dir, _ := scratch(t)
 		site := t.TempDir()

@@ -144,10 +144,10 @@ func (p *Pool) startExecutors(fs *forkServer, n int) {
 	}
 }
 
-func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, from uint64, hashSeed uint32, installed int) {
+func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, serverID uint64, hashSeed uint32, packagesGeneration int) {
 	defer p.wg.Done()
 	p.wg.Add(1) // until onExit
-	e, err := startExecutor(p, sup, seq, fs, from)
+	e, err := startExecutor(p, sup, seq, fs, serverID)
 	if err != nil {
 		p.wg.Done()
 	} else {
@@ -160,15 +160,15 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, from
 	var lost []*execution
 	switch {
 	case err == nil && p.state == stateRunning && p.supervisor == sup && !fs.closed && p.hashSeed.Load() == hashSeed &&
-		p.packagesOf(fs.py).generation == installed:
-		e.installed = installed
+		p.packagesOf(fs.py).generation == packagesGeneration:
+		e.packagesGeneration = packagesGeneration
 		fs.idle = append(fs.idle, e)
 		p.match()
 		p.trimPlain()
 	case err == nil:
 		e.kill()
 	case errors.Is(err, supervisor.ErrNotForked):
-		p.handleForkFailure(sup, fs, from)
+		p.handleForkFailure(sup, fs, serverID)
 	case errors.Is(err, supervisor.ErrGone):
 		lost = p.fenceLocked(sup)
 	default:

@@ -60,15 +60,15 @@ const batchesPerProcess, pollsPerProcess = 10_000, 100_000
 // one run share a process if they would otherwise have to import their module themselves. CPU time
 // limits apply to the lifetime of a process, so targets with such a limit get one process per call.
 func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
-	needs, calls := len(t.Needs) > 0, t.Reuse
+	needsResources, calls := len(t.Needs) > 0, t.Reuse
 	batches := calls < 2 && x.job.Items > 0 && x.server.snapshot == ""
 	if batches {
 		calls = batchesPerProcess
 	}
 	if calls < 2 || x.limits.CPU > 0 || x.codebase.pythonOf(x.job.Module).foreign || p.cfg.Keep == 0 {
-		return reuseKey{needsResources: needs}
+		return reuseKey{needsResources: needsResources}
 	}
-	r := reuseKey{calls: calls, batches: batches, codebase: x.codebase, snapshot: x.snapshot, module: x.job.Module, target: x.job.Target, needsResources: needs}
+	r := reuseKey{calls: calls, batches: batches, codebase: x.codebase, snapshot: x.snapshot, module: x.job.Module, target: x.job.Target, needsResources: needsResources}
 	if batches {
 		r.run = x.job.Run
 	}
@@ -85,13 +85,13 @@ func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
 // or nil. p.mu must be held.
 func (p *Pool) takeReusable(x *execution) *executor {
 	for i, e := range slices.Backward(p.reusable) {
-		if x.kind.calls > 0 && e.used.kind == x.kind {
+		if x.kind.calls > 0 && e.history.kind == x.kind {
 			p.reusable = slices.Delete(p.reusable, i, i+1)
 			return e
 		}
 	}
 	if x.kind.needsResources { // the scheduler considers these resources free, but idle processes may hold them (GPU memory, for example)
-		p.dropReusable(func(e *executor) bool { return e.used.kind.needsResources })
+		p.dropReusable(func(e *executor) bool { return e.history.kind.needsResources })
 	}
 	return nil
 }
@@ -121,16 +121,16 @@ func (p *Pool) isCurrent(r reuseKey) bool {
 func (e *executor) take(x *execution) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.dead || e.used.stopped {
+	if e.dead || e.history.stopped {
 		return false
 	}
 	if e.timer != nil {
 		e.timer.Stop()
 	}
-	if e.used.calls++; e.used.calls == 1 {
-		e.used.kind, e.used.since = x.kind, time.Now()
+	if e.history.calls++; e.history.calls == 1 {
+		e.history.kind, e.history.since = x.kind, time.Now()
 	}
-	e.used.baseline = e.used.total
+	e.history.baseline = e.history.total
 	x.exec, x.startedAt, e.execution, e.tail = e, time.Now(), x, nil
 	return true
 }
@@ -146,7 +146,7 @@ func (e *executor) hasExited() bool {
 func (e *executor) stop(x *execution, terminate func()) bool {
 	e.mu.Lock()
 	current := e.execution == x
-	e.used.stopped = e.used.stopped || current
+	e.history.stopped = e.history.stopped || current
 	e.mu.Unlock()
 	if current {
 		terminate()
@@ -159,10 +159,10 @@ func (e *executor) stop(x *execution, terminate func()) bool {
 func (e *executor) lease(x *execution, extra time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.execution != x || e.used.leased && e.used.extra == extra {
+	if e.execution != x || e.history.leased && e.history.extra == extra {
 		return
 	}
-	e.used.leased, e.used.extra = true, extra
+	e.history.leased, e.history.extra = true, extra
 	e.proc.Lease(extra) // the supervisor gets this message before the process gets a later job
 }
 
@@ -190,13 +190,13 @@ func (e *executor) release(x *execution) bool {
 	x.mu.Unlock()
 	if dirty {
 		var err error
-		if fresh, err = e.pool.dirs.take(fmt.Sprintf("%s-%d", e.name, e.used.calls)); err != nil {
+		if fresh, err = e.pool.dirs.take(fmt.Sprintf("%s-%d", e.name, e.history.calls)); err != nil {
 			return false
 		}
 	}
 	e.mu.Lock()
-	ok := !e.dead && !e.used.stopped && done && !x.timedOut.Load() && !x.killed.Load() &&
-		e.used.calls < x.kind.calls && time.Since(e.used.since) < maxProcessAge
+	ok := !e.dead && !e.history.stopped && done && !x.timedOut.Load() && !x.killed.Load() &&
+		e.history.calls < x.kind.calls && time.Since(e.history.since) < maxProcessAge
 	old := fresh
 	if ok {
 		e.execution = nil
@@ -226,16 +226,16 @@ func (p *Pool) keep(e *executor, x *execution) {
 	defer p.forget(x) // last, so that its warm group never appears to have lost the process
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if e.installed != p.packagesOf(e.server.py).generation {
+	if e.packagesGeneration != p.packagesOf(e.server.py).generation {
 		e.closeInput()
 		return
 	}
 	if x.group != nil {
-		x.group.record(e.used.calls, time.Since(x.startedAt))
+		x.group.record(e.history.calls, time.Since(x.startedAt))
 	}
 	p.reusable = append(p.reusable, e)
 	p.match()
-	if p.state != stateRunning || e.hasExited() || !p.isCurrent(e.used.kind) {
+	if p.state != stateRunning || e.hasExited() || !p.isCurrent(e.history.kind) {
 		p.dropReusable(func(o *executor) bool { return o == e })
 	}
 	for len(p.reusable) > p.cfg.Keep {

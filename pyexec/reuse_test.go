@@ -30,7 +30,7 @@ type processState struct {
 	Number   float64  `json:"number"`
 }
 
-func newReusing(t *testing.T, setMode func(*Config)) *engine {
+func newReuseEngine(t *testing.T, setMode func(*Config)) *engine {
 	return newEngine(t, func(c *Config) { c.Modules, c.Keep = []string{"again"}, 4; setMode(c) })
 }
 
@@ -38,15 +38,15 @@ func (e *engine) act(job Job, args ...any) (processState, *testHost) {
 	e.t.Helper()
 	job.Module, job.Target, job.Arguments = "again", "act", values(e.t, args...)
 	h := e.start(job).wait(e.t)
-	var a processState
+	var state processState
 	if h.value == nil || string(h.value) == "null" {
-		return a, h
+		return state, h
 	}
 	var text string
-	if err := errors.Join(json.Unmarshal(h.value, &text), json.Unmarshal([]byte(text), &a)); err != nil || a.PID < 2 {
+	if err := errors.Join(json.Unmarshal(h.value, &text), json.Unmarshal([]byte(text), &state)); err != nil || state.PID < 2 {
 		e.t.Fatalf("%s: %v", h.value, err)
 	}
-	return a, h
+	return state, h
 }
 
 // discovered discovers the targets of the module, unless that was already done, and returns e.
@@ -78,11 +78,11 @@ func reusedProcesses(t *testing.T, setMode func(*Config)) {
 	} {
 		t.Run(action, func(t *testing.T) {
 			t.Parallel()
-			e := newReusing(t, setMode).discovered()
+			e := newReuseEngine(t, setMode).discovered()
 			first, _ := e.act(Job{})
 			second, h := e.act(Job{}, action)
 			if second.PID != first.PID && h.res.Error == nil && action != "leave" || !strings.HasPrefix(h.logs[0], "1 call 2") {
-				t.Fatalf("the first call: %+v, the second: %+v, %q", first, second, h.logs)
+				t.Fatalf("first call: %+v, second call: %+v, %q", first, second, h.logs)
 			}
 			third, _ := e.act(Job{})
 			if action == "call" {
@@ -92,7 +92,7 @@ func reusedProcesses(t *testing.T, setMode func(*Config)) {
 				t.Errorf("after %q: %+v", action, third)
 			}
 			if !strings.Contains(strings.Join(h.logs, "\n"), c.reason) {
-				t.Errorf("its log: %q", h.logs)
+				t.Errorf("logs = %q", h.logs)
 			}
 		})
 	}
@@ -101,7 +101,7 @@ func reusedProcesses(t *testing.T, setMode func(*Config)) {
 // Processes that a call started and detached have exited before the next call starts.
 func TestReusedProcessesLeaveNoOrphans(t *testing.T) {
 	t.Parallel()
-	e := newReusing(t, func(c *Config) { c.Executor = modePreloaded })
+	e := newReuseEngine(t, func(c *Config) { c.Executor = modePreloaded })
 	file := filepath.Join(t.TempDir(), "pid")
 	first, _ := e.act(Job{}, "orphan", []any{file})
 	text, _ := os.ReadFile(file)
@@ -120,7 +120,7 @@ func TestReusedProcessesLeaveNoOrphans(t *testing.T) {
 // A late message about one execution does not affect another execution in the same process.
 func TestLateMessagesForReusedProcesses(t *testing.T) {
 	t.Parallel()
-	e := newReusing(t, func(c *Config) { c.Executor = modePreloaded })
+	e := newReuseEngine(t, func(c *Config) { c.Executor = modePreloaded })
 	x := e.start(Job{Module: "again", Target: "act", Arguments: values(t, "wait", []any{0.3})})
 	for x.pid(e.pool) == 0 {
 		time.Sleep(time.Millisecond)
@@ -134,7 +134,7 @@ func TestLateMessagesForReusedProcesses(t *testing.T) {
 	for y.pid(e.pool) == 0 || late.exec.isRunning(late) {
 		select {
 		case <-y.ended:
-			t.Fatalf("the execution has ended: %+v, the previous one: %+v", y.res.Error, x.res)
+			t.Fatalf("the execution ended early: %+v; previous execution: %+v", y.res.Error, x.res)
 		case <-time.After(time.Millisecond):
 		}
 	}
@@ -148,7 +148,7 @@ func TestLateMessagesForReusedProcesses(t *testing.T) {
 	late.expire()
 	late.exec.lease(late, time.Hour)
 	if y.pid(e.pool) != late.exec.proc.PID() {
-		t.Fatal("the executions have different processes")
+		t.Fatal("the executions ran in different processes")
 	}
 	select {
 	case <-y.ended:
@@ -157,7 +157,7 @@ func TestLateMessagesForReusedProcesses(t *testing.T) {
 	}
 	e.pool.AliveUntil(supervisor.Boottime() + int64(50*time.Millisecond))
 	if y.wait(t).summary() != "lost" {
-		t.Errorf("the execution has the previous one's lease: %s", y.summary())
+		t.Errorf("the execution inherited the previous execution's lease: %s", y.summary())
 	}
 }
 
@@ -170,7 +170,7 @@ func (e *executor) isRunning(x *execution) bool {
 // An execution is not lost if an idle process dies before reading its job.
 func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 	t.Parallel()
-	e := newReusing(t, func(c *Config) { c.Executor = modePreloaded })
+	e := newReuseEngine(t, func(c *Config) { c.Executor = modePreloaded })
 	first, h := e.act(Job{})
 	if first.PID == 0 { // pid 0 would stop this process
 		t.Fatalf("%+v", h.res)
@@ -202,7 +202,7 @@ func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 // process are freed for others that need them.
 func TestProcessSharingRules(t *testing.T) {
 	t.Parallel()
-	e := newReusing(t, func(c *Config) { c.Executor = modePreloaded })
+	e := newReuseEngine(t, func(c *Config) { c.Executor = modePreloaded })
 	secret := func(value string) Job { return Job{Secrets: map[string]string{"SECRET": value}} }
 	first, _ := e.act(secret("a"))
 	other, _ := e.act(secret("b"))
@@ -221,7 +221,7 @@ func TestProcessSharingRules(t *testing.T) {
 		t.Error("the CPU time of one call counts against the next one")
 	}
 	if a, b, c, d := pid("greedy"), pid("greedy"), pid("greedier"), pid("greedy"); a != b || b == c || d == a {
-		t.Errorf("needs: %s %s %s %s", a, b, c, d)
+		t.Errorf("PIDs of tasks with resource requirements: %s %s %s %s", a, b, c, d)
 	}
 }
 
@@ -245,8 +245,8 @@ func TestIdleProcessesExit(t *testing.T) {
 	}
 	waitExited := func(pid int) {
 		t.Helper()
-		for end := time.Now().Add(10 * time.Second); unix.Kill(pid, 0) != unix.ESRCH; time.Sleep(time.Millisecond) {
-			if time.Now().After(end) {
+		for deadline := time.Now().Add(10 * time.Second); unix.Kill(pid, 0) != unix.ESRCH; time.Sleep(time.Millisecond) {
+			if time.Now().After(deadline) {
 				t.Fatal("an idle process did not exit")
 			}
 		}
@@ -275,8 +275,8 @@ func TestBatchesShareAnImport(t *testing.T) {
 	e := newEngine(t, func(c *Config) {
 		c.Executor, c.Path, c.Modules, c.Keep = "fork", []string{dir}, []string{"unfit", "fit"}, 2
 	}).discovered()
-	for end := time.Now().Add(30 * time.Second); !e.serversSettled(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
+	for deadline := time.Now().Add(30 * time.Second); !e.serversSettled(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
 			t.Fatal("the modules are still being imported")
 		}
 	}
@@ -295,7 +295,7 @@ func TestBatchesShareAnImport(t *testing.T) {
 				}
 			}
 			if len(seen) != want {
-				t.Errorf("%s: 3 executions with %d items had %d processes, want %d", module, items, len(seen), want)
+				t.Errorf("%s: 3 executions with %d items used %d processes, want %d", module, items, len(seen), want)
 			}
 		}
 	}

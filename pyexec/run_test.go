@@ -90,10 +90,10 @@ func TestDeepRecursion(t *testing.T) {
 // vector is one entry of sdk/tests/vectors.json. A fragment holds its content instead of a file
 // path.
 type vector struct {
-	Python     string            `json:"python"`
-	Back       string            `json:"back"`
-	Value      json.RawMessage   `json:"value"`
-	References []json.RawMessage `json:"references"`
+	Python       string            `json:"python"`
+	RoundTripped string            `json:"back"`
+	Value        json.RawMessage   `json:"value"`
+	References   []json.RawMessage `json:"references"`
 }
 
 // The test vectors of the Python package pass through an execution unchanged, with the same text

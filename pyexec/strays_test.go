@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// A process in its own session that is in the middle of an exec, so that its mark and its
-// environment cannot be read, still ends with its execution. Without special handling, a few in a
-// thousand survive.
+// A process in its own session that is in the middle of an exec, so that its marker and its
+// environment cannot be read, is still killed when its execution ends. Without special handling, a
+// few in a thousand survive.
 func TestStraysInMidExec(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("takes half a minute: set COFLUX_SLOW=1")
@@ -31,7 +31,7 @@ func TestStraysInMidExec(t *testing.T) {
 					return
 				}
 				if pid, err := strconv.Atoi(string(text)); err != nil || running(pid) {
-					t.Errorf("process %q is alive after its execution (%v)", text, err)
+					t.Errorf("process %q outlived its execution (%v)", text, err)
 				}
 			}
 		})
@@ -39,8 +39,8 @@ func TestStraysInMidExec(t *testing.T) {
 	wg.Wait()
 }
 
-// Subprocesses end with their execution, however it ends, including those that share neither its
-// process group, session nor environment.
+// Subprocesses are killed when their execution ends for any reason, including subprocesses that do
+// not share its process group, session or environment.
 func TestNothingEscapes(t *testing.T) { forEachMode(t, nothingEscapes) }
 
 func nothingEscapes(t *testing.T, setMode func(*Config)) {
@@ -68,7 +68,7 @@ func nothingEscapes(t *testing.T, setMode func(*Config)) {
 			h.wait(t)
 			for _, pid := range pids {
 				if running(pid) {
-					t.Errorf("process %d of %v is alive after its execution", pid, pids)
+					t.Errorf("process %d of %v outlived its execution", pid, pids)
 				}
 			}
 		})

@@ -126,9 +126,9 @@ func (o *openStreams) any() bool {
 	return len(o.open) > 0
 }
 
-// outlive reports whether the process keeps running after its result because it has streams to
-// write.
-func (o *openStreams) outlive(r Result) bool {
+// outlivesResult reports whether the process keeps running after its result because it has streams
+// to write.
+func (o *openStreams) outlivesResult(r Result) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.draining, o.linger = r.Error == nil && len(o.open) > 0, r.linger
@@ -188,7 +188,7 @@ func onStreamClose(x *execution, _ int64, params json.RawMessage) error {
 	if err := parse(params, &p); err != nil {
 		return err
 	}
-	x.call(func(h Caller) { h.CloseStream(p.Index, p.Error.failure()) })
+	x.call(func(h Caller) { h.CloseStream(p.Index, p.Error.toError()) })
 	x.streams.closed(x, p.Index)
 	return nil
 }
@@ -217,13 +217,13 @@ func onStreamAck(x *execution, _ int64, params json.RawMessage) error {
 	return nil
 }
 
-func onStreamLeave(x *execution, _ int64, params json.RawMessage) error {
+func onStreamUnsubscribe(x *execution, _ int64, params json.RawMessage) error {
 	var p struct {
 		Subscription int64 `json:"subscription_id"`
 	}
 	if err := parse(params, &p); err != nil {
 		return err
 	}
-	x.call(func(h Caller) { h.LeaveStream(p.Subscription) })
+	x.call(func(h Caller) { h.UnsubscribeStream(p.Subscription) })
 	return nil
 }

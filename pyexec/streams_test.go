@@ -32,4 +32,4 @@ func (h *testHost) StreamItem(int, StreamItem, func()) {}
 func (h *testHost) CloseStream(int, *Error)            {}
 func (h *testHost) ReadStream(ReadRequest, Streams)    {}
 func (h *testHost) AckStream(int64, int64)             {}
-func (h *testHost) LeaveStream(int64)                  {}
+func (h *testHost) UnsubscribeStream(int64)            {}

@@ -148,12 +148,12 @@ func expectStatements(t *testing.T, received chan string) {
 	}
 }
 
-// The executions of a hung node end when their leases expire.
+// The executions of a hung node are killed when their leases expire.
 func TestHungNode(t *testing.T) {
 	t.Parallel()
 	const lease = 3 * time.Second
 	cmd, pids, received := startHelper(t, int(lease.Milliseconds()), "fork")
-	time.Sleep(lease * 3 / 2) // the node renews, so nothing must be killed
+	time.Sleep(lease * 3 / 2) // the node renews its lease, so nothing should be killed
 	for _, pid := range pids {
 		if !running(pid) {
 			t.Fatalf("process %d died while its node was alive", pid)
@@ -162,9 +162,9 @@ func TestHungNode(t *testing.T) {
 	cmd.Process.Signal(syscall.SIGSTOP)
 	elapsed, ok := waitAllExited(pids, lease+10*time.Second)
 	if !ok {
-		t.Fatal("executions outlive the deadline of a hung node")
+		t.Fatal("executions outlived the deadline of a hung node")
 	}
-	t.Logf("gone %s after SIGSTOP", elapsed)
+	t.Logf("processes exited %s after SIGSTOP", elapsed)
 	cmd.Process.Kill() // now the supervisor kills its warm processes
 	expectStatements(t, received)
 }
@@ -179,10 +179,10 @@ func TestKilledNode(t *testing.T) {
 			cmd.Process.Kill()
 			elapsed, ok := waitAllExited(pids, 5*time.Second)
 			if !ok {
-				t.Fatal("executions outlive their node")
+				t.Fatal("executions outlived their node")
 			}
 			expectStatements(t, received)
-			t.Logf("gone %s after SIGKILL", elapsed)
+			t.Logf("processes exited %s after SIGKILL", elapsed)
 		})
 	}
 }
@@ -212,10 +212,10 @@ func fenceAndRevive(t *testing.T, setMode func(*Config)) {
 				t.Errorf("ended as %q", h.summary())
 			}
 			if _, ok := waitAllExited(pids, 10*time.Second); !ok {
-				t.Error("reported lost, but alive")
+				t.Error("the execution was reported lost, but its processes are still alive")
 			}
 			refused := Result{}
-			for end := time.Now().Add(10 * time.Second); time.Now().Before(end) && refused.Error == nil; {
+			for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline) && refused.Error == nil; {
 				if o := e.run("sleep", 0.05); o.endState == "refused" {
 					refused = *o.res
 				}

@@ -21,12 +21,12 @@ var readBuffers = sync.Pool{New: func() any { b := make([]byte, readSize); retur
 // reads. mu makes reading and handling atomic, so that drain can be called from anywhere and
 // returns once everything that was in the pipe has been handled.
 type tap struct {
-	f         *os.File
-	raw       syscall.RawConn
-	onLine    func(line []byte)
-	limit     int  // longest line kept
-	splitLong bool // split longer lines instead of treating them as an error
-	onLong    func()
+	f             *os.File
+	raw           syscall.RawConn
+	onLine        func(line []byte)
+	limit         int  // longest line kept
+	splitLong     bool // split longer lines instead of treating them as an error
+	onLineTooLong func()
 
 	beforeRead func()       // called by pump before it reads available data
 	onBytes    func([]byte) // if set, receives raw data instead of onLine
@@ -54,7 +54,7 @@ func (t *tap) pump() {
 					t.beforeRead()
 				}
 			}
-			n, err = t.take(int(fd), readSize)
+			n, err = t.readOnce(int(fd), readSize)
 			return !errors.Is(err, unix.EAGAIN)
 		})
 		if err != nil || n <= 0 {
@@ -72,7 +72,7 @@ func (t *tap) drain() {
 		remaining, err := unix.IoctlGetInt(int(fd), unix.TIOCINQ)
 		for err == nil && remaining > 0 {
 			var n int
-			if n, err = t.take(int(fd), remaining); n <= 0 {
+			if n, err = t.readOnce(int(fd), remaining); n <= 0 {
 				return
 			}
 			remaining -= n
@@ -80,7 +80,7 @@ func (t *tap) drain() {
 	})
 }
 
-// finish handles what is in the pipe, then an unfinished line, and closes.
+// finish handles the data left in the pipe, flushes any unfinished line, and closes the pipe.
 func (t *tap) finish() {
 	t.drain()
 	t.flush()
@@ -97,8 +97,8 @@ func (t *tap) flush() {
 	t.partial = nil
 }
 
-// take reads once without blocking. n <= 0 means there is no more data (EOF or EAGAIN).
-func (t *tap) take(fd, maxBytes int) (int, error) {
+// readOnce reads once without blocking. n <= 0 means there is no more data (EOF or EAGAIN).
+func (t *tap) readOnce(fd, maxBytes int) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	b := readBuffers.Get().(*[]byte)
@@ -121,12 +121,12 @@ func (t *tap) split(b []byte) {
 	for len(b) > 0 {
 		i := bytes.IndexByte(b, '\n')
 		if i < 0 {
-			t.keep(b)
+			t.appendPartial(b)
 			return
 		}
 		if len(t.partial) == 0 && i <= t.limit {
 			t.onLine(b[:i])
-		} else if t.keep(b[:i]); len(t.partial) > 0 {
+		} else if t.appendPartial(b[:i]); len(t.partial) > 0 {
 			line := t.partial
 			t.partial = nil // do not retain a long line's memory
 			t.onLine(line)
@@ -135,14 +135,14 @@ func (t *tap) split(b []byte) {
 	}
 }
 
-func (t *tap) keep(b []byte) {
+func (t *tap) appendPartial(b []byte) {
 	if len(t.partial)+len(b) <= t.limit {
 		t.partial = append(t.partial, b...)
 		return
 	}
 	if !t.splitLong {
 		t.partial = nil
-		t.onLong()
+		t.onLineTooLong()
 		return
 	}
 	t.partial = append(t.partial, b...)

@@ -17,7 +17,7 @@ func TestTempDirs(t *testing.T) { // not parallel: it sets TMPDIR
 		t.Fatal(err)
 	}
 	defer live.Remove()
-	for _, name := range []string{"coflux-kind-dead", unlockedTempPrefix + "dead", unlockedTempPrefix + "born", "stranger"} {
+	for _, name := range []string{"coflux-kind-dead", unlockedTempPrefix + "dead", unlockedTempPrefix + "recent", "unrelated"} {
 		if err := os.MkdirAll(filepath.Join(tmp, name, "scratch"), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -39,9 +39,9 @@ func TestTempDirs(t *testing.T) { // not parallel: it sets TMPDIR
 	for _, e := range entries {
 		remaining = append(remaining, e.Name())
 	}
-	want := []string{filepath.Base(live.Path), filepath.Base(created.Path), unlockedTempPrefix + "born", "stranger"}
+	want := []string{filepath.Base(live.Path), filepath.Base(created.Path), unlockedTempPrefix + "recent", "unrelated"}
 	slices.Sort(want)
 	if !slices.Equal(remaining, want) {
-		t.Errorf("left: %v, want %v", remaining, want)
+		t.Errorf("remaining entries = %v, want %v", remaining, want)
 	}
 }

@@ -35,7 +35,7 @@ func TestTraceback(t *testing.T) {
 		}
 		if len(want) > 1 {
 			if diff := cmp.Diff(want, parseTraceback(formatTraceback(got))); diff != "" {
-				t.Errorf("%s does not survive formatting: %s", file, diff)
+				t.Errorf("%s does not round-trip through formatTraceback: %s", file, diff)
 			}
 		}
 	}
@@ -50,7 +50,7 @@ func TestTap(t *testing.T) {
 		in   []string
 		want []string
 	}{
-		{"pieces", false, []string{"a", "b\nc\n", "\n", "d"}, []string{"ab", "c", ""}},
+		{"split writes", false, []string{"a", "b\nc\n", "\n", "d"}, []string{"ab", "c", ""}},
 		{"unfinished output", true, []string{"ab\nc"}, []string{"ab", "c"}},
 		{"long output", true, []string{strings.Repeat("x", 15) + "éé" + "\n"}, []string{strings.Repeat("x", 8), "xxxxxxx", "éé"}},
 		{"long message", false, []string{"ok\n", "0123", "45678", "9\n"}, []string{"ok", "(long)", "9"}},
@@ -65,7 +65,7 @@ func TestTap(t *testing.T) {
 		}
 		var got []string
 		tp.onLine = func(b []byte) { got = append(got, string(b)) }
-		tp.onLong = func() { got = append(got, "(long)") }
+		tp.onLineTooLong = func() { got = append(got, "(long)") }
 		for _, s := range c.in {
 			if _, err := w.WriteString(s); err != nil {
 				t.Fatal(err)
@@ -81,7 +81,7 @@ func TestTap(t *testing.T) {
 }
 
 // The log line of a progress bar is the last state that it displayed.
-func TestShownLine(t *testing.T) {
+func TestVisibleLine(t *testing.T) {
 	for line, want := range map[string]string{
 		"plain": "plain", "": "", "  ": "  ", "windows\r": "windows", "\r 1%\r 2%": " 2%", "1%\r2%\r": "2%", "\r 50%\r    \r": "", "\r 50%\r    \rdone": "done",
 	} {

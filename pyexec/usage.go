@@ -48,7 +48,7 @@ func (e *executor) confine(x *execution) {
 	}
 	err := e.proc.Confine(x.limits.Memory, x.cpus)
 	e.mu.Lock()
-	e.used.hasCgroup = err == nil
+	e.history.hasCgroup = err == nil
 	e.mu.Unlock()
 	if err != nil && x.limits.Memory > 0 && e.pool.firstTime("bound") {
 		e.pool.log.Info("memory limits apply to each process of an execution separately, not to their total", "reason", err)
@@ -65,7 +65,7 @@ func (p *Pool) isQuick(job Job) bool {
 func (x *execution) measure(reported supervisor.Usage) {
 	e, elapsed := x.exec, time.Since(x.startedAt)
 	e.mu.Lock()
-	inCgroup := e.used.hasCgroup && e.used.calls == 1
+	inCgroup := e.history.hasCgroup && e.history.calls == 1
 	e.mu.Unlock()
 	if elapsed >= measureAfter || inCgroup || e.server.py.foreign {
 		reported = reported.Merge(e.proc.Measure())
@@ -79,8 +79,8 @@ func (x *execution) account(measured supervisor.Usage) {
 	e := x.exec
 	measured.Shared = max(measured.Shared, e.proc.Base())
 	e.mu.Lock()
-	e.used.total = e.used.total.Merge(measured)
-	total, baseline, first := e.used.total, e.used.baseline, e.used.calls == 1
+	e.history.total = e.history.total.Merge(measured)
+	total, baseline, first := e.history.total, e.history.baseline, e.history.calls == 1
 	e.mu.Unlock()
 	u := Usage{CPU: time.Duration(total.CPU-baseline.CPU) * time.Microsecond, Read: total.Read - baseline.Read, Written: total.Written - baseline.Written,
 		Limit: x.limits.Memory, OOMKilled: total.OOMKilled && !baseline.OOMKilled}
@@ -117,8 +117,8 @@ func (e *executor) onChildOOM(memoryFiles int64) {
 	}()
 }
 
-// Memory returns the bytes that an execution's processes hold, or false if they have not been
-// sampled yet. If refresh is set, they are sampled again within about a second, even if idle.
+// Memory returns the memory usage of an execution's processes in bytes, or false if they have not
+// been sampled yet. If refresh is set, they are sampled again within about a second, even if idle.
 func (p *Pool) Memory(executionID string, refresh bool) (int64, bool) {
 	p.mu.Lock()
 	e := p.running[p.executions[executionID]]

@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// usageOf runs a target of the "hungry" module, and returns the usage that the Host had received by
-// the time of the result.
-func (e *engine) usageOf(t *testing.T, target string, arguments ...any) Usage {
+// measureUsage runs a target of the "hungry" module and returns the usage that the Host had
+// received when the result arrived.
+func (e *engine) measureUsage(t *testing.T, target string, arguments ...any) Usage {
 	t.Helper()
 	h := e.start(Job{Module: "hungry", Target: target, Arguments: values(t, arguments...)})
 	<-h.resultReady
@@ -34,16 +34,16 @@ func newUsageEngine(t *testing.T, groups confine.Groups) *engine {
 
 func TestUsage(t *testing.T) {
 	t.Parallel()
-	usage(t, confine.Groups{Why: "there are none"})
+	checkUsage(t, confine.Groups{Reason: "there are none"})
 }
 
-func TestUsageInCgroups(t *testing.T) { usage(t, needCgroups(t)) }
+func TestUsageInCgroups(t *testing.T) { checkUsage(t, requireCgroups(t)) }
 
 // Memory that the module allocated at import time, and the page cache, are not charged to any
 // execution.
-func usage(t *testing.T, groups confine.Groups) {
+func checkUsage(t *testing.T, groups confine.Groups) {
 	const mib = 1 << 20
-	e, grouped := newUsageEngine(t, groups), groups.Dir != ""
+	e, hasCgroup := newUsageEngine(t, groups), groups.Dir != ""
 	for target, c := range map[string]struct {
 		minimum, maximum int64 // MiB
 		cpu              time.Duration
@@ -57,15 +57,15 @@ func usage(t *testing.T, groups confine.Groups) {
 		if target == "files" && inMemory(t) {
 			continue
 		}
-		u := e.usageOf(t, target)
-		if u.Memory < c.minimum*mib || u.Memory > c.maximum*mib || u.CPU < c.cpu || u.Exact != (c.exact && grouped) {
+		u := e.measureUsage(t, target)
+		if u.Memory < c.minimum*mib || u.Memory > c.maximum*mib || u.CPU < c.cpu || u.Exact != (c.exact && hasCgroup) {
 			t.Errorf("%s: %d MiB, %+v", target, u.Memory/mib, u)
 		}
 		if target == "files" && (u.Read/mib != 200 || u.Written/mib != 200) {
 			t.Errorf("%s read %d MiB and wrote %d", target, u.Read/mib, u.Written/mib)
 		}
 	}
-	first, second, third := e.usageOf(t, "again", 100, 0.5), e.usageOf(t, "again", 1, 0), e.usageOf(t, "again", 150, 0)
+	first, second, third := e.measureUsage(t, "again", 100, 0.5), e.measureUsage(t, "again", 1, 0), e.measureUsage(t, "again", 150, 0)
 	if first.Memory < 95*mib || second.Memory > 0 || third.Memory < 145*mib || third.Exact || second.CPU >= first.CPU {
 		t.Errorf("calls in one process: %+v, %+v, %+v", first, second, third)
 	}
@@ -78,7 +78,7 @@ func inMemory(t *testing.T) bool {
 }
 
 func TestCgroupWeights(t *testing.T) {
-	groups := needCgroups(t)
+	groups := requireCgroups(t)
 	controllers, _ := os.ReadFile(filepath.Join(groups.Dir, "cgroup.subtree_control"))
 	if !slices.Contains(strings.Fields(string(controllers)), "cpu") {
 		t.Skip("the cgroup has no CPU controller")
@@ -91,6 +91,6 @@ func TestCgroupWeights(t *testing.T) {
 // A cgroup that is used only for accounting does not kill the background processes of a shell
 // command.
 func TestBackgroundInCgroups(t *testing.T) {
-	needCgroups(t)
-	forEachMode(t, background)
+	requireCgroups(t)
+	forEachMode(t, testBackground)
 }

@@ -25,7 +25,7 @@ const asServiceEnv = "COFLUX_TEST_AS_SERVICE"
 func TestOtherUser(t *testing.T) {
 	if os.Getenv(asServiceEnv) == "" {
 		if os.Geteuid() != 0 {
-			t.Skip("only root can run something as another user")
+			t.Skip("requires root to run as another user")
 		}
 		t.Run("service", func(t *testing.T) {
 			slow(t)
@@ -70,7 +70,7 @@ func nobody(t *testing.T) (*confine.User, string) {
 			return u, python
 		}
 	}
-	t.Skip("there is no Python that the user nobody can run")
+	t.Skip("no Python interpreter is executable by user nobody")
 	return nil, ""
 }
 
@@ -137,7 +137,7 @@ func checkOtherUser(t *testing.T, mode string) {
 	o := newOtherUserPool(t, mode)
 	t.Run("identity", func(t *testing.T) { checkOtherUserIdentity(t, o) })
 	t.Run("values", func(t *testing.T) { checkOtherUserValues(t, o) })
-	t.Run("others", func(t *testing.T) { checkExecutionIsolation(t, o) })
+	t.Run("isolation", func(t *testing.T) { checkExecutionIsolation(t, o) })
 	for _, cause := range []string{"return", "cancel", "supervisor killed"} {
 		t.Run(cause, func(t *testing.T) {
 			file := filepath.Join(o.dir, "pids of "+cause)
@@ -152,7 +152,7 @@ func checkOtherUser(t *testing.T, mode string) {
 			h.wait(t)
 			for _, pid := range pids {
 				if running(pid) {
-					t.Errorf("process %d of %v is alive after its execution", pid, pids)
+					t.Errorf("process %d of %v outlived its execution", pid, pids)
 				}
 			}
 		})
@@ -160,33 +160,33 @@ func checkOtherUser(t *testing.T, mode string) {
 }
 
 func checkOtherUserIdentity(t *testing.T, o otherUserPool) {
-	var about struct {
+	var info struct {
 		UIDs, GIDs, Core, Open []int
 		Rights, Frozen         string
 		Home, Secrets, Mode    []string
 		Files, Nice            int
 	}
-	h := o.hostile(t, "about").wait(t)
+	h := o.hostile(t, "process_info").wait(t)
 	var text string
 	err := json.Unmarshal(h.value, &text)
 	if err == nil {
-		err = json.Unmarshal([]byte(text), &about)
+		err = json.Unmarshal([]byte(text), &info)
 	}
 	if err != nil {
 		t.Fatalf("%v: %+v", err, h.res)
 	}
 	u := o.user
-	if !slices.Equal(about.UIDs, []int{u.UID, u.UID, u.UID, u.UID}) || !slices.Equal(slices.Compact(about.GIDs), []int{u.GID}) {
-		t.Errorf("the process has the IDs %v and %v", about.UIDs, about.GIDs)
+	if !slices.Equal(info.UIDs, []int{u.UID, u.UID, u.UID, u.UID}) || !slices.Equal(slices.Compact(info.GIDs), []int{u.GID}) {
+		t.Errorf("UIDs = %v, GIDs = %v", info.UIDs, info.GIDs)
 	}
-	if strings.Trim(about.Rights, "0") != "" || about.Frozen != "1" || !slices.Equal(about.Core, []int{0, 0}) || about.Files != 500 || about.Nice < 5 {
-		t.Errorf("its capabilities and limits are %+v", about)
+	if strings.Trim(info.Rights, "0") != "" || info.Frozen != "1" || !slices.Equal(info.Core, []int{0, 0}) || info.Files != 500 || info.Nice < 5 {
+		t.Errorf("capabilities and limits = %+v", info)
 	}
-	if !slices.Equal(about.Home, []string{u.Home, u.Name, u.Name}) || len(about.Secrets) > 0 {
-		t.Errorf("its environment has %v and %v", about.Home, about.Secrets)
+	if !slices.Equal(info.Home, []string{u.Home, u.Name, u.Name}) || len(info.Secrets) > 0 {
+		t.Errorf("unexpected environment: %v, secrets %v", info.Home, info.Secrets)
 	}
-	if len(about.Open) > 0 || !slices.Equal(about.Mode, []string{"0o700", "0o700"}) {
-		t.Errorf("the process has descriptors %v, and directories with modes %v", about.Open, about.Mode)
+	if len(info.Open) > 0 || !slices.Equal(info.Mode, []string{"0o700", "0o700"}) {
+		t.Errorf("the process has descriptors %v, and directories with modes %v", info.Open, info.Mode)
 	}
 }
 

@@ -17,9 +17,9 @@ const (
 
 // warmGroup limits the processes of a task with reuse_process=True, so that a burst of calls waits
 // for warm processes instead of loading a model in one process per slot. The limit doubles whenever
-// calls have been waiting for as long as the setup of a process takes. A lasting backlog therefore
-// gets all slots, and calls that wait for each other cannot deadlock. It is guarded by the pool's
-// mu.
+// calls have been waiting for as long as the setup of a process takes. A sustained backlog
+// therefore gets all slots, and calls that wait for each other cannot deadlock. It is guarded by
+// the pool's mu.
 type warmGroup struct {
 	limit        int
 	first, later time.Duration // the latest durations of a process's first call and of a later one
@@ -32,7 +32,7 @@ func (p *Pool) warmGroupOf(key reuseKey) *warmGroup {
 	if p.warmGroups[key] == nil {
 		maps.DeleteFunc(p.warmGroups, func(k reuseKey, _ *warmGroup) bool {
 			return p.runningWith(k) == 0 &&
-				!slices.ContainsFunc(p.reusable, func(e *executor) bool { return e.used.kind == k }) &&
+				!slices.ContainsFunc(p.reusable, func(e *executor) bool { return e.history.kind == k }) &&
 				!slices.ContainsFunc(p.waiting, func(x *execution) bool { return x.kind == k })
 		})
 		p.warmGroups[key] = &warmGroup{limit: initialProcesses}
@@ -101,7 +101,7 @@ func (p *Pool) mustWaitForWarm(x *execution, starting int) bool {
 	return true
 }
 
-// endBacklogs resets the groups in which no call is held back any more. p.mu must be held.
+// endBacklogs resets the groups that no longer have any calls held back. p.mu must be held.
 func (p *Pool) endBacklogs() {
 	for _, g := range p.warmGroups {
 		if !g.backlogSince.IsZero() && !slices.ContainsFunc(p.waiting, func(x *execution) bool { return x.held && x.group == g }) {

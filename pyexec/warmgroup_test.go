@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A burst of calls waits for warm processes, but a lasting backlog gets more of them.
+// A burst of calls waits for warm processes, but a sustained backlog starts more processes.
 func TestCallsWaitForWarmProcesses(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{"m.py": `
@@ -15,9 +15,9 @@ import os, time
 from coflux import task
 
 @task(reuse_process=True)
-def meet(place, count):
-    open(os.path.join(place, str(os.getpid())), "w").close()
-    while len(os.listdir(place)) < count:
+def rendezvous(barrierDir, count):
+    open(os.path.join(barrierDir, str(os.getpid())), "w").close()
+    while len(os.listdir(barrierDir)) < count:
         time.sleep(0.01)
 `})
 	for _, c := range []struct {
@@ -28,12 +28,12 @@ def meet(place, count):
 			e := newEngine(t, func(c *Config) {
 				c.Executor, c.Path, c.Modules, c.Keep = modePreloaded, []string{dir}, []string{"m"}, 24
 			})
-			place := t.TempDir()
+			barrierDir := t.TempDir()
 			var calls []*testHost
 			for i := range c.calls {
 				// No call returns until the count is reached, so the setup time is not measured
 				// yet.
-				calls = append(calls, e.start(Job{Module: "m", Target: "meet", Arguments: values(t, place, c.processes+1)}))
+				calls = append(calls, e.start(Job{Module: "m", Target: "rendezvous", Arguments: values(t, barrierDir, c.processes+1)}))
 				if i == 0 {
 					e.pool.mu.Lock()
 					for _, g := range e.pool.warmGroups {
@@ -43,13 +43,13 @@ def meet(place, count):
 				}
 			}
 			waitUntil(t, "the processes are running", func() bool {
-				entries, _ := os.ReadDir(place)
+				entries, _ := os.ReadDir(barrierDir)
 				return len(entries) >= c.processes
 			})
 			if busy, _, _ := e.pool.Processes(); busy != c.processes {
 				t.Errorf("%d calls got %d processes, want %d", c.calls, busy, c.processes)
 			}
-			mustRun(t, "touch", filepath.Join(place, "last"))
+			mustRun(t, "touch", filepath.Join(barrierDir, "last"))
 			for _, h := range calls {
 				if h.wait(t).res.Error != nil {
 					t.Error(h.summary())

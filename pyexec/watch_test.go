@@ -14,9 +14,9 @@ import (
 
 // watchers lists the ways to detect changes: kernel notifications, or polling.
 var watchers = map[string]func() (*fsnotify.Watcher, error){
-	"told":       fsnotify.NewWatcher,
+	"fsnotify":   fsnotify.NewWatcher,
 	"no watcher": func() (*fsnotify.Watcher, error) { return nil, errors.New("too many open files") },
-	"no watches": func() (*fsnotify.Watcher, error) { // each Add fails, as when the limit of watches is reached
+	"no watches": func() (*fsnotify.Watcher, error) { // each Add fails, as when the watch limit is reached
 		w, err := fsnotify.NewWatcher()
 		if err == nil {
 			err = w.Close()
@@ -34,11 +34,11 @@ func TestWaysToSave(t *testing.T) {
 	t.Parallel()
 	for name, watcher := range watchers {
 		t.Run(name, func(t *testing.T) {
-			if name != "told" {
+			if name != "fsnotify" {
 				slow(t)
 			}
 			t.Parallel()
-			r := newWatching(t, watcher, []string{"m", "p"}, map[string]string{"m.py": constantModule("0"), "p/__init__.py": ""})
+			r := newReloadingEngineWithWatcher(t, watcher, []string{"m", "p"}, map[string]string{"m.py": constantModule("0"), "p/__init__.py": ""})
 			file := filepath.Join(r.dir, "m.py")
 			check := func(errs ...error) {
 				t.Helper()
@@ -72,10 +72,10 @@ func TestWaysToSave(t *testing.T) {
 			write(t, filepath.Join(r.dir, "p/sub/deep/late.py"), constantModule("7"))
 			r.waitServes("p.sub.deep.late", "answer", "7")
 			check(os.RemoveAll(filepath.Join(r.dir, "p/sub")))
-			r.until("nothing in p", func(d Discovery) bool { return d.Modules[1].Error == "" && len(d.Modules[1].Targets) == 0 })
+			r.waitForDiscovery("no targets in p", func(d Discovery) bool { return d.Modules[1].Error == "" && len(d.Modules[1].Targets) == 0 })
 			// The whole directory is replaced in one step.
 			check(os.Rename(r.dir, r.dir+".old"), os.Mkdir(r.dir, 0o755))
-			r.until("nothing", func(d Discovery) bool { return strings.Contains(d.Modules[0].Error, "last good code") })
+			r.waitForDiscovery("the import error", func(d Discovery) bool { return strings.Contains(d.Modules[0].Error, "last good code") })
 			write(t, file, constantModule("8"))
 			write(t, filepath.Join(r.dir, "p/__init__.py"), "")
 			r.waitServes("m", "answer", "8")
@@ -87,14 +87,14 @@ func TestWaysToSave(t *testing.T) {
 func (r *reloadingEngine) waitServes(module, target, want string) {
 	r.t.Helper()
 	got := ""
-	r.until(module+"/"+target+" = "+want, func(d Discovery) bool {
-		offered := slices.ContainsFunc(d.Modules, func(m Module) bool {
+	r.waitForDiscovery(module+"/"+target+" = "+want, func(d Discovery) bool {
+		served := slices.ContainsFunc(d.Modules, func(m Module) bool {
 			return m.Error == "" && slices.ContainsFunc(m.Targets, func(t Target) bool { return t.Module == module && t.Name == target })
 		})
-		if offered {
+		if served {
 			got = string(r.start(Job{Module: module, Target: target}).wait(r.t).value)
 		}
-		return offered && got == want
+		return served && got == want
 	})
 }
 
@@ -129,7 +129,7 @@ func TestIrrelevantEventsAreIgnored(t *testing.T) {
 	if dirFingerprint(dir) != before {
 		t.Error("a text file and a cache changed the directory's fingerprint")
 	}
-	write(t, filepath.Join(dir, "m.py"), "2") // of the same size
+	write(t, filepath.Join(dir, "m.py"), "2") // same size
 	if dirFingerprint(dir) == before {
 		t.Error("different content has the same fingerprint")
 	}
@@ -149,7 +149,7 @@ import helper
 @task()
 def versions(file):
     if file:
-        open(file + ".begun", "w").close()
+        open(file + ".started", "w").close()
     while file and not os.path.exists(file):
         time.sleep(0.01)
     import late, tools.deep, plain.late
@@ -172,23 +172,23 @@ def versions(file):
 	e := newEngine(t, func(c *Config) { setMode(c); c.Path, c.Modules = []string{link}, []string{"flow"} })
 	r := &reloadingEngine{t: t, dir: dir, discoveries: make(chan Discovery, 64), engine: e}
 	r.watch()
-	r.until("the first discovery", func(d Discovery) bool { return len(d.Importing) == 0 })
+	r.waitForDiscovery("the first discovery", func(d Discovery) bool { return len(d.Importing) == 0 })
 	waiting := e.start(Job{Module: "flow", Target: "versions", Arguments: values(t, filepath.Join(dir, "go"))})
-	for end := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-		if _, err := os.Stat(filepath.Join(dir, "go.begun")); err == nil {
+	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+		if _, err := os.Stat(filepath.Join(dir, "go.started")); err == nil {
 			break
 		}
-		if time.Now().After(end) {
+		if time.Now().After(deadline) {
 			t.Fatal("the execution of release 41 has not started")
 		}
 	}
 	release("42")
-	r.until("release 42", func(d Discovery) bool {
+	r.waitForDiscovery("release 42", func(d Discovery) bool {
 		h := e.start(Job{Module: "flow", Target: "versions", Arguments: values(t, "")}).wait(t)
 		return string(h.value) == `[42,42,42,42,"42"]`
 	})
 	write(t, filepath.Join(dir, "42", "late.py"), "N = 43\n") // the files of the new release are watched
-	r.until("release 43", func(d Discovery) bool {
+	r.waitForDiscovery("release 43", func(d Discovery) bool {
 		h := e.start(Job{Module: "flow", Target: "versions", Arguments: values(t, "")}).wait(t)
 		return string(h.value) == `[42,43,42,42,"42"]`
 	})

@@ -66,7 +66,7 @@ func (w *workDirs) take(name string) (workDir, error) {
 
 // put returns a directory that is no longer in use to the pool.
 func (w *workDirs) put(d workDir) {
-	if !d.clean() || !w.push(d) {
+	if !d.isClean() || !w.push(d) {
 		confine.RemoveTree(d.path)
 	}
 }
@@ -107,20 +107,20 @@ func (w *workDirs) drop() {
 // kernelTick is an upper bound on the granularity of the kernel's file timestamps.
 const kernelTick = 50 * time.Millisecond
 
-// cleanSince is like clean, for a directory that was empty at the given time. It is three times as
-// fast if that time was well after the directory was created, because any later modification would
-// have changed its timestamps.
-func (d workDir) cleanSince(emptyAt time.Time) bool {
+// isCleanSince is like isClean, for a directory that was empty at the given time. It is three times
+// as fast if that time was well after the directory was created, because any later modification
+// would have changed its timestamps.
+func (d workDir) isCleanSince(emptyAt time.Time) bool {
 	if emptyAt.UnixNano()-d.initial.ctim.Nano() < int64(kernelTick) {
-		return d.clean()
+		return d.isClean()
 	}
 	current, err := stateOf(d.path)
 	return err == nil && current == d.initial
 }
 
-// clean reports whether the directory was never modified. File timestamps have a granularity of
-// some milliseconds, so an unchanged state alone does not prove that it is empty.
-func (d workDir) clean() bool {
+// isClean reports whether the directory was never modified. File timestamps have a granularity of a
+// few milliseconds, so an unchanged state alone does not prove that it is empty.
+func (d workDir) isClean() bool {
 	current, err := stateOf(d.path)
 	return err == nil && current == d.initial && confine.AsOwner(d.path, func() error { return checkEmpty(d.path) }) == nil
 }

@@ -24,7 +24,7 @@ func workingDirectories(t *testing.T, setMode func(*Config)) {
 			t.Fatal(h.summary())
 		}
 		if leftovers := got[1].([]any); len(leftovers) > 0 {
-			t.Errorf("found %v", leftovers)
+			t.Errorf("the working directory has leftover files: %v", leftovers)
 		}
 		path := got[0].(string)
 		used[path] = true
@@ -34,7 +34,7 @@ func workingDirectories(t *testing.T, setMode func(*Config)) {
 		workingDir()
 	}
 	if len(used) > 4 {
-		t.Errorf("%d directories for 20 executions that did nothing to them", len(used))
+		t.Errorf("got %d directories for 20 executions that did not modify them", len(used))
 	}
 	changes := []string{
 		"file", "hidden", "nested", "link", "mode", "locked", "attribute", "gone", "another", "elsewhere", "come and gone",
@@ -77,7 +77,7 @@ func TestWorkingDirectoriesAfterCrash(t *testing.T) {
 		os.Chmod(stale, 0)
 	})
 	if found, _ := filepath.Glob(stale + "*"); len(found) > 0 {
-		t.Errorf("left: %v", found)
+		t.Errorf("directories left behind: %v", found)
 	}
 }
 
@@ -95,30 +95,30 @@ func TestWorkingDirectoryIsRecheckedBeforeReuse(t *testing.T) {
 	if err != nil || b.path == a.path {
 		t.Errorf("%v %v", b, err)
 	}
-	var many []workDir
+	var dirs []workDir
 	for i := range maxSpareDirs + 3 {
 		d, err := w.take("y" + strings.Repeat("i", i))
 		if err != nil {
 			t.Fatal(err)
 		}
-		many = append(many, d)
+		dirs = append(dirs, d)
 	}
-	for _, d := range many {
+	for _, d := range dirs {
 		w.put(d)
 	}
 	if kept, _ := filepath.Glob(w.root + "/y*"); len(kept) != maxSpareDirs {
-		t.Errorf("%d are kept", len(kept))
+		t.Errorf("%d spare directories were kept", len(kept))
 	}
 	w.drop()
 	if kept, _ := os.ReadDir(w.root); len(kept) != 1 { // x2 is in use
-		t.Errorf("left: %v", kept)
+		t.Errorf("remaining directories: %v", kept)
 	}
 }
 
 // waitRemoved waits until a file has been removed. The files of an execution are removed
 // asynchronously after it ends.
 func waitRemoved(path string) bool {
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		if _, err := os.Lstat(path); err != nil {
 			return true
 		}

@@ -21,7 +21,7 @@ const (
 	// arbitrary code where they are read.
 	RoleWorker = "worker"
 	// RoleOperate also allows pausing, renaming and archiving workspaces, and declaring that a
-	// machine is off.
+	// machine is powered off.
 	RoleOperate = "operate"
 	// RoleAdmin allows everything.
 	RoleAdmin = "admin"
@@ -43,15 +43,15 @@ const AllWorkspaces = "*"
 type Principal struct {
 	// Token is the ID of its token. It is empty if the principal has no token in the state.
 	Token string `codec:"t,omitempty"`
-	// Issuer is the ID of the OpenID provider that authenticated a user, and User the user's ID
-	// there (the sub claim). Both are empty for other tokens.
+	// Issuer is the ID of the OpenID provider that authenticated a user, and User is the user's ID
+	// at that provider (the sub claim). Both are empty for other tokens.
 	Issuer string `codec:"i,omitempty"`
 	User   string `codec:"u,omitempty"`
 	// Until is when an issuer's token expires, in milliseconds by the clock of the node that
-	// verified it, or 0 for other tokens. It does not leave that node.
+	// verified it, or 0 for other tokens. It is not sent to other nodes.
 	Until int64 `codec:"-"`
-	// Signed means that the mesh verifies the token by its signature alone. It does not leave the
-	// verifying node either.
+	// Signed means that the mesh verifies the token by its signature alone. It is not sent to other
+	// nodes either.
 	Signed bool `codec:"-"`
 	// Visitor distinguishes the browsers in which a link was opened. It is empty for other tokens.
 	Visitor string `codec:"v,omitempty"`
@@ -60,17 +60,18 @@ type Principal struct {
 	Role string `codec:"r"`
 	// Project is the project that the principal is restricted to, or "" if it is not restricted.
 	Project string `codec:"p,omitempty"`
-	// Workspaces are patterns: * for all, NAME for one, and PREFIX/* for those below a prefix.
+	// Workspaces are patterns: * matches all workspaces, NAME matches one, and PREFIX/* matches all
+	// workspaces under a prefix.
 	Workspaces []string `codec:"w"`
 }
 
-// Unlimited returns a principal that may do everything.
+// Unlimited returns a principal that has every permission.
 func Unlimited(name string) Principal {
 	return Principal{Name: name, Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}
 }
 
-// Holder returns the principal that holds a token.
-func Holder(t *state.Token) Principal {
+// TokenPrincipal returns the principal that a token represents.
+func TokenPrincipal(t *state.Token) Principal {
 	return Principal{Token: t.ID, Issuer: t.Issuer, User: t.User, Name: t.Name, Role: t.Role, Project: t.Project, Workspaces: t.Workspaces}
 }
 
@@ -152,7 +153,7 @@ func (p Principal) CheckRole(permission string) error {
 		return e
 	}
 	if permission == RoleDesk {
-		permission = RoleSubmit // unlike the desk role, it needs no group
+		permission = RoleSubmit // unlike the desk role, the submit role needs no group
 	}
 	e := refuse(CodeForbidden, "this requires the %s role, but %s has the %s role", permission, p, p.Role)
 	e.Hint = "ask a mesh administrator for a token with that role: coflux tokens create --role " + permission

@@ -23,8 +23,8 @@ const (
 	minFaultDuration = 5 * 60_000
 	// maxReportedConditions limits the conditions of each kind that a rule tracks.
 	maxReportedConditions = 1000
-	// maxRescannedRuns is how many finished runs are rescanned on each evaluation before the rule
-	// records that it has seen them.
+	// maxRescannedRuns is the maximum number of finished runs that are rescanned on each evaluation
+	// before the rule records that it has seen them.
 	maxRescannedRuns = 1000
 )
 
@@ -37,8 +37,8 @@ type EvaluateAlerts struct {
 	Faults []NodeFault `codec:",omitempty"`
 }
 
-// NodeFault is a problem with a node while the mesh still works. Text is a sentence that includes
-// the remedy.
+// NodeFault is a node problem that does not stop the mesh from working. Text is a sentence that
+// includes the remedy.
 type NodeFault struct {
 	Kind, Node, Name, Text string
 	Since                  int64
@@ -68,7 +68,7 @@ func (d *decision) evaluateAlert(old *state.Alert, req *EvaluateAlerts, flush bo
 		return nil // the next evaluation finds the same events
 	}
 	w.Reported = slices.Sorted(maps.Keys(w.reported))
-	if w.Seen = d.now; len(w.events) == 0 && w.scannedRuns < maxRescannedRuns && slices.Equal(w.Reported, old.Reported) {
+	if w.EvaluatedUntil = d.now; len(w.events) == 0 && w.scannedRuns < maxRescannedRuns && slices.Equal(w.Reported, old.Reported) {
 		return nil // nothing is written
 	}
 	d.Put(&w.Alert)
@@ -112,7 +112,7 @@ type alertEvaluator struct {
 	*decision
 	state.Alert
 	reported       map[string]bool
-	reportedByKind map[string]int // counts of reported, by first word
+	reportedByKind map[string]int // number of conditions in reported, keyed by their first word
 	req            *EvaluateAlerts
 	events         []AlertEvent
 	urgent         bool // a condition has already persisted for a while
@@ -171,8 +171,8 @@ func (w *alertEvaluator) collectEvents(includeConditions bool) {
 		kind string
 		find func(since int64, found map[string]AlertEvent)
 	}{
-		{AlertMissed, w.pausedSchedules}, {AlertMissed, w.strandedSchedules}, {AlertMissed, w.failingTriggers}, {AlertMissed, w.overdueTriggers},
-		{AlertQuestion, w.unansweredQuestions}, {AlertNode, w.unreachableNodes}, {AlertNode, w.faults}, {AlertDisk, w.fullDisks},
+		{AlertMissed, w.findPausedSchedules}, {AlertMissed, w.findStrandedSchedules}, {AlertMissed, w.failingTriggers}, {AlertMissed, w.overdueTriggers},
+		{AlertQuestion, w.findUnansweredQuestions}, {AlertNode, w.findUnreachableNodes}, {AlertNode, w.findFaults}, {AlertDisk, w.findFullDisks},
 	} {
 		if w.wants(finder.kind) {
 			finder.find(w.now-cmp.Or(w.After, AlertKinds[finder.kind]), active)
@@ -201,7 +201,7 @@ func (w *alertEvaluator) collectEvents(includeConditions bool) {
 // schedule. Many schedules may run the same workflow, as all jobs of a crontab do.
 const failingPrefix = "failing "
 
-func failingWorkflow(e *state.Execution) string {
+func failingCondition(e *state.Execution) string {
 	return failingPrefix + e.Workspace + " " + e.Module + "/" + e.Target
 }
 
@@ -209,7 +209,7 @@ func failingWorkflow(e *state.Execution) string {
 // reports whether the workflow's next success is a recovery: with several schedules, another one
 // may still be failing.
 func (w *alertEvaluator) clearLegacyCondition(e *state.Execution) bool {
-	if !w.clearCondition(failingWorkflow(e)) {
+	if !w.clearCondition(failingCondition(e)) {
 		return false
 	}
 	schedules := 0
@@ -238,7 +238,7 @@ func (w *alertEvaluator) belongsToDeletedSchedule(condition string) bool {
 // scanEndedRuns scans the runs that have ended since the last evaluation. Runs that ended in the
 // current millisecond are left for the next evaluation, because more may follow.
 func (w *alertEvaluator) scanEndedRuns() {
-	for e := range w.EndedRootsSince(w.Seen) {
+	for e := range w.EndedRootsSince(w.EvaluatedUntil) {
 		if e.CompletedAt >= w.now {
 			return
 		}
@@ -255,8 +255,8 @@ func (w *alertEvaluator) scanEndedRuns() {
 		}
 		event := w.event(AlertFailed, e)
 		recovered := w.clearLegacyCondition(e)
-		if condition := failingWorkflow(e) + " " + event.Schedule; result.Type.Failed() {
-			event.Text = describe(result)
+		if condition := failingCondition(e) + " " + event.Schedule; result.Type.Failed() {
+			event.Text = failureReason(result)
 			w.addCondition(condition)
 		} else if event.Kind = AlertRecovered; w.hasOtherBackfillFailures(e, event.Schedule) || !w.clearCondition(condition) && !recovered {
 			continue
@@ -275,8 +275,8 @@ func (w *alertEvaluator) scanSchedules() {
 			continue
 		}
 		event := AlertEvent{Kind: AlertMissed, Workspace: w.workspaceName(s.Workspace), Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name}
-		for _, o := range s.Past {
-			if o.Skipped == skippedMissed && o.DecidedAt >= w.Seen && o.DecidedAt < w.now {
+		for _, o := range s.History {
+			if o.Skipped == skippedMissed && o.DecidedAt >= w.EvaluatedUntil && o.DecidedAt < w.now {
 				event.At, event.Text = o.DecidedAt, "schedule "+s.Name+" missed "+time.UnixMilli(o.At).UTC().Format("2006-01-02 15:04 UTC")
 				if o.Before > 0 {
 					event.Text += " and later times"
@@ -287,9 +287,9 @@ func (w *alertEvaluator) scanSchedules() {
 	}
 }
 
-// pausedSchedules finds the schedules that the scheduler has paused because their runs cannot be
-// started, and the schedules that are blocked by their calendar.
-func (w *alertEvaluator) pausedSchedules(_ int64, found map[string]AlertEvent) {
+// findPausedSchedules finds the schedules that the scheduler has paused because their runs cannot
+// be started, and the schedules that are blocked by their calendar.
+func (w *alertEvaluator) findPausedSchedules(_ int64, found map[string]AlertEvent) {
 	for s := range w.AllSchedules() {
 		if s.Reason != "" && !s.Removed && w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			found["paused "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.workspaceName(s.Workspace),
@@ -316,8 +316,8 @@ func (w *alertEvaluator) workspaceName(workspace string) string {
 	return ""
 }
 
-// describe returns a one-line reason why a run failed.
-func describe(r *state.Result) string {
+// failureReason returns a one-line reason why a run failed.
+func failureReason(r *state.Result) string {
 	text := r.Reason
 	if r.Error != nil {
 		text = r.Error.Summary()
@@ -354,7 +354,7 @@ func (w *alertEvaluator) findLateRuns(found map[string]AlertEvent) {
 			timeoutsByClass[class] = limits
 		}
 		if limits == (runAlertTimeouts{}) {
-			continue // so a backlog of runs without a time limit costs next to nothing
+			continue // so that a backlog of runs without a time limit is cheap to scan
 		}
 		run := w.Run(e.Run)
 		if run == nil || run.Parent != "" {
@@ -396,7 +396,7 @@ func (w *alertEvaluator) timeoutsFor(e *state.Execution) runAlertTimeouts {
 	return timeouts
 }
 
-func (w *alertEvaluator) unansweredQuestions(since int64, found map[string]AlertEvent) {
+func (w *alertEvaluator) findUnansweredQuestions(since int64, found map[string]AlertEvent) {
 	for in := range w.AllOpenInputs() {
 		run := w.Run(in.Run)
 		if in.CreatedAt > since || run == nil || !w.covers(in.Workspace, run.Module, run.Target) || !Awaited(&w.View, in.ID()) {
@@ -411,8 +411,8 @@ func (w *alertEvaluator) unansweredQuestions(since int64, found map[string]Alert
 // before alerts report it, since such a node may be starting.
 const strandedGracePeriod = 5 * 60_000
 
-// strandedSchedules finds the schedules whose latest run is waiting for something that no node has.
-func (w *alertEvaluator) strandedSchedules(since int64, found map[string]AlertEvent) {
+// findStrandedSchedules finds the schedules whose latest run has requirements that no node meets.
+func (w *alertEvaluator) findStrandedSchedules(since int64, found map[string]AlertEvent) {
 	why := NewWhy(&w.View)
 	for s := range w.AllSchedules() {
 		if !w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
@@ -433,7 +433,7 @@ func (w *alertEvaluator) strandedSchedules(since int64, found map[string]AlertEv
 	}
 }
 
-func (w *alertEvaluator) unreachableNodes(since int64, found map[string]AlertEvent) {
+func (w *alertEvaluator) findUnreachableNodes(since int64, found map[string]AlertEvent) {
 	for m := range w.Members() {
 		// By the time the leader records that a node is away, it has already been silent for a
 		// minute.
@@ -456,8 +456,8 @@ func (w *alertEvaluator) reportNodeRecovery(condition string) {
 	}
 }
 
-// faults finds the faults that persist. Most faults clear on their own.
-func (w *alertEvaluator) faults(since int64, found map[string]AlertEvent) {
+// findFaults finds persistent faults. Most faults clear on their own.
+func (w *alertEvaluator) findFaults(since int64, found map[string]AlertEvent) {
 	for _, f := range w.req.Faults {
 		if f.Since <= min(since, w.now-minFaultDuration) {
 			found["fault "+f.Kind+" "+f.Node] = AlertEvent{Kind: AlertFault, At: f.Since, Node: f.Name, Text: f.Text}
@@ -465,7 +465,7 @@ func (w *alertEvaluator) faults(since int64, found map[string]AlertEvent) {
 	}
 }
 
-func (w *alertEvaluator) fullDisks(_ int64, found map[string]AlertEvent) {
+func (w *alertEvaluator) findFullDisks(_ int64, found map[string]AlertEvent) {
 	for _, name := range w.req.FullDisks {
 		found[AlertDisk+" "+name] = AlertEvent{Kind: AlertDisk, At: w.now, Node: name}
 	}

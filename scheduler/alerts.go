@@ -13,7 +13,7 @@ import (
 // The kinds of events that an alert can report.
 const (
 	AlertFailed      = "failed"       // a run has failed permanently, after its retries
-	AlertRecovered   = "recovered"    // a run succeeded after a failed one of its schedule or, if unscheduled, its workflow
+	AlertRecovered   = "recovered"    // a run succeeded after a failed run of its schedule or, if unscheduled, its workflow
 	AlertMissed      = "missed"       // a schedule started no run at a due time, and will not catch up
 	AlertTrigger     = "trigger"      // a trigger cannot poll; rules select it with "missed"
 	AlertNotStarted  = "not-started"  // a run has not started in time
@@ -40,7 +40,7 @@ var meshAlertKinds = []string{AlertNode, AlertDisk, AlertAlive}
 
 // PutAlert creates a rule.
 type PutAlert struct {
-	// RequestID is a ULID. A retry with the same one changes nothing. It may be empty.
+	// RequestID is a ULID. A retry with the same ID has no effect. It may be empty.
 	RequestID string
 	// Workspace is an ID, or "" for all workspaces.
 	Workspace, Name, Workflow string
@@ -72,7 +72,7 @@ func (r *PutAlert) decide(d *decision) (Answer, error) {
 	if d.Alert(r.Workspace, r.Name) != nil {
 		return Answer{}, &Error{Code: CodeBadRequest, Message: "an alert named " + r.Name + " is already defined", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
 	}
-	d.Put(&state.Alert{Workspace: r.Workspace, Name: r.Name, Workflow: r.Workflow, On: r.On, After: r.After, To: r.To, CreatedAt: d.now, Seen: d.now})
+	d.Put(&state.Alert{Workspace: r.Workspace, Name: r.Name, Workflow: r.Workflow, On: r.On, After: r.After, To: r.To, CreatedAt: d.now, EvaluatedUntil: d.now})
 	d.storeAnswer(r.RequestID, r.Name)
 	return Answer{}, nil
 }
@@ -109,7 +109,7 @@ func (r *DeleteAlert) decide(d *decision) (Answer, error) {
 	if old == nil {
 		return Answer{}, alertNotFound(r.Name)
 	}
-	if old.Calls != "" {
+	if old.FailureHandler != "" {
 		return Answer{}, &Error{Code: CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
 	}
 	d.removeAlert(old)
@@ -136,7 +136,7 @@ func (d *decision) declareAlerts(workspace string, m ModuleManifest) {
 		}
 	}
 	for _, old := range slices.Collect(d.Alerts()) {
-		if module, _, _ := strings.Cut(old.Workflow, "/"); old.Calls == "" || old.Workspace != workspace || module != m.Module {
+		if module, _, _ := strings.Cut(old.Workflow, "/"); old.FailureHandler == "" || old.Workspace != workspace || module != m.Module {
 			continue
 		}
 		if calls[old.Name] == "" {
@@ -144,12 +144,12 @@ func (d *decision) declareAlerts(workspace string, m ModuleManifest) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(calls)) {
-		a := state.Alert{Workspace: workspace, Name: name, Workflow: name, On: []string{AlertFailed}, CreatedAt: d.now, Seen: d.now}
+		a := state.Alert{Workspace: workspace, Name: name, Workflow: name, On: []string{AlertFailed}, CreatedAt: d.now, EvaluatedUntil: d.now}
 		if old := d.Alert(workspace, name); old != nil {
 			a = *old
 		}
-		if a.Calls != calls[name] {
-			a.Calls = calls[name]
+		if a.FailureHandler != calls[name] {
+			a.FailureHandler = calls[name]
 			d.Put(&a)
 		}
 	}
@@ -207,7 +207,7 @@ func (r *SettleNotification) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// NotificationContent is the JSON that the receiver of a notification gets.
+// NotificationContent is the JSON payload of a notification.
 type NotificationContent struct {
 	ID        string `json:"id"`
 	Alert     string `json:"alert"`

@@ -76,7 +76,7 @@ func TestFailuresAreBatchedAndReportedOnce(t *testing.T) {
 	r.wantNotifications(r.notifications(alertBatchWindow))
 }
 
-// write puts a row into the store that no request would write.
+// write stores a row directly, for states that no request would produce.
 func (r *rig) write(row state.Row) {
 	r.Helper()
 	scratch := r.store.Scratch()
@@ -105,19 +105,19 @@ func TestSchedulesRecoverIndependently(t *testing.T) {
 		r.drain()
 		return id
 	}
-	fails := func(schedule string) { t.Helper(); r.ok(failure(start(schedule), "no")) }
-	succeeds := func(schedule string) { t.Helper(); r.ok(valueOf("S1", start(schedule), "1")) }
-	fails("backup")
+	failRun := func(schedule string) { t.Helper(); r.ok(failure(start(schedule), "no")) }
+	succeedRun := func(schedule string) { t.Helper(); r.ok(valueOf("S1", start(schedule), "1")) }
+	failRun("backup")
 	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 failed m/flow backup ValueError: no")
-	succeeds("hello")
-	succeeds("")
+	succeedRun("hello")
+	succeedRun("")
 	r.wantNotifications(r.notifications(alertBatchWindow + 1))
-	fails("")
-	succeeds("hello")
+	failRun("")
+	succeedRun("hello")
 	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 failed m/flow ValueError: no")
-	succeeds("backup")
+	succeedRun("backup")
 	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 recovered m/flow backup")
-	succeeds("")
+	succeedRun("")
 	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 recovered m/flow")
 	late := start("hello")
 	r.wantNotifications(r.notifications(60_000), "1 not-finished m/flow hello")
@@ -258,14 +258,14 @@ func TestFailureOrigin(t *testing.T) {
 	t.Parallel()
 	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed}})
 	root := r.ok(submitRun(w, r.now)).ExecutionID
-	caught, read := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
-	for _, end := range []struct{ id, message string }{{caught, "caught"}, {read, "broken"}, {root, "broken"}} {
+	caught, uncaught := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
+	for _, failing := range []struct{ id, message string }{{caught, "caught"}, {uncaught, "broken"}, {root, "broken"}} {
 		r.now++
-		r.ok(&ReportResult{Session: "S1", Execution: end.id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError", Message: end.message}}})
+		r.ok(&ReportResult{Session: "S1", Execution: failing.id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError", Message: failing.message}}})
 	}
 	id, _ := state.ParseExecutionID(root)
-	if e := Origin(r.store.View(), id.Run); e == nil || e.ID().String() != read {
-		t.Errorf("the error was raised in %v, want %s", e, read)
+	if e := Origin(r.store.View(), id.Run); e == nil || e.ID().String() != uncaught {
+		t.Errorf("the error was raised in %v, want %s", e, uncaught)
 	}
 }
 
@@ -300,7 +300,7 @@ func TestPersistentFaultsAreReported(t *testing.T) {
 func TestLateRunNotificationsAreRateLimited(t *testing.T) {
 	t.Parallel()
 	r, w := newAlertRig(t, PutAlert{On: []string{AlertNotFinished}, After: 1000})
-	late := func(seconds int64) (sent int) {
+	submitLateRuns := func(seconds int64) (sent int) {
 		t.Helper()
 		for range seconds / 3 {
 			r.ok(submitRun(w, r.now))
@@ -312,13 +312,13 @@ func TestLateRunNotificationsAreRateLimited(t *testing.T) {
 		}
 		return sent
 	}
-	if n := late(60); n < 4 || n > 6 {
+	if n := submitLateRuns(60); n < 4 || n > 6 {
 		t.Errorf("%d notifications in a minute", n)
 	}
 	for n := range r.store.View().Notifications() {
 		r.ok(&SettleNotification{ID: n.ID, Trouble: "refused", GivenUp: true})
 	}
-	if n := late(1800); n < 2 || n > 3 {
+	if n := submitLateRuns(1800); n < 2 || n > 3 {
 		t.Errorf("%d notifications in half an hour of failed deliveries", n)
 	}
 }
@@ -371,7 +371,7 @@ func TestAlertsDeclaredInCode(t *testing.T) {
 	r.wantNotifications(r.notifications(1), "1 not-finished m/flow")
 	r.ok(failure(root, "no"))
 	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 failed m/flow ValueError: no")
-	if a := r.store.View().Alert(w, "m/flow"); a == nil || a.Calls != "m/page" {
+	if a := r.store.View().Alert(w, "m/flow"); a == nil || a.FailureHandler != "m/page" {
 		t.Errorf("the rule is %+v", a)
 	}
 	r.refused(CodeBadRequest, &DeleteAlert{Workspace: w, Name: "m/flow"})
@@ -444,9 +444,9 @@ func TestArchivedWorkspacesHaveNoAlerts(t *testing.T) {
 		remaining += a.Name
 	}
 	for n := range r.store.View().Notifications() {
-		remaining += " notice of " + n.Alert
+		remaining += " notification for " + n.Alert
 	}
-	if remaining != "a notice of a" {
+	if remaining != "a notification for a" {
 		t.Errorf("remaining: %q", remaining)
 	}
 }
@@ -457,10 +457,10 @@ func TestUndeliveredNotificationsAreKept(t *testing.T) {
 	id := r.ok(&TestAlert{Name: "a"}).Notice
 	r.ok(&SettleNotification{ID: id, Trouble: "refused"})
 	if a, n := r.store.View().Alert("", "a"), r.store.View().Notification(id); n == nil || n.LastError != "refused" || a.LastError != "refused" || a.SentAt != 0 {
-		t.Errorf("the alert is %+v, the notice %+v", a, n)
+		t.Errorf("alert = %+v, notification = %+v", a, n)
 	}
 	r.ok(&SettleNotification{ID: id})
 	if a := r.store.View().Alert("", "a"); r.store.View().Notification(id) != nil || a.LastError != "" || a.SentAt != r.now {
-		t.Errorf("the alert is %+v", a)
+		t.Errorf("alert = %+v", a)
 	}
 }

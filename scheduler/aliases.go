@@ -9,10 +9,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// A value may have two keys. The ordinary one can differ between processes, but every version
-// computes it. The canonical one is stable, but older agents do not send it and older leaders
-// ignore it. So steps and inputs are stored under their ordinary keys, where any version finds
-// them, and the canonical key is an alias.
+// A value may have two keys. The regular key can differ between processes, but every version
+// computes it. The canonical key is stable, but older agents do not send it and older leaders
+// ignore it. Steps and inputs are therefore stored under their regular keys, which every version
+// can look up, and the canonical key is an alias.
 
 func hasCanonical(v state.Value) bool { return v.Canonical != "" }
 
@@ -45,7 +45,7 @@ func stepScope(e *state.Execution) string {
 	return fmt.Sprintf("step %d %d", e.Step, e.RecurrenceStart)
 }
 
-// resolveAlias takes a call's ordinary memo key and returns the key under which the call is looked
+// resolveAlias takes a call's regular memo key and returns the key under which the call is looked
 // up and stored, along with its alias. If an earlier step has the same alias, that step's key is
 // returned.
 func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *SubmitStep, key string) (_, alias string) {
@@ -75,7 +75,7 @@ func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *Subm
 		scope = stepScope(parent)
 	}
 	if usesFiles {
-		scope += " " + d.homeOf(parent)
+		scope += " " + d.homeNode(parent)
 	}
 	content := argumentsKey(r.Module+":"+r.Target, scope, Params{All: true}, canonical(arguments, true)) + "#"
 	alias = content + strconv.Itoa(ordinal)
@@ -83,10 +83,10 @@ func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *Subm
 		return s.MemoKey, alias
 	}
 	if s := d.AliasedStep(run.ID, key); s != nil && strings.HasPrefix(s.Alias, content) {
-		// In an earlier attempt, this ordinary key belonged to a different call with equal
+		// In an earlier attempt, this regular key belonged to a different call with equal
 		// arguments.
 		if usesFiles {
-			return alias + " " + d.homeOf(parent), alias
+			return alias + " " + d.homeNode(parent), alias
 		}
 		return alias, alias
 	}

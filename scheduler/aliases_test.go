@@ -6,13 +6,14 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// keyed returns a value with an ordinary key and a canonical key, which is "" from an older agent.
-func keyed(ordinary, canonical string) state.Value {
-	return state.Value{Data: []byte("1"), Key: ordinary, Canonical: canonical}
+// keyed returns a value with a regular key and a canonical key. An older agent leaves the canonical
+// key empty.
+func keyed(regular, canonical string) state.Value {
+	return state.Value{Data: []byte("1"), Key: regular, Canonical: canonical}
 }
 
-func localPath(ordinary string) state.Value {
-	v := keyed(ordinary, "cwd")
+func localPath(regular string) state.Value {
+	v := keyed(regular, "cwd")
 	v.Local = true
 	return v
 }
@@ -39,7 +40,7 @@ func (r *rig) callEach(parent string, change func(*SubmitStep), values ...state.
 	return steps
 }
 
-func TestLaterAttemptsFindCallsByEitherKey(t *testing.T) {
+func TestLaterAttemptsMatchCallsByEitherKey(t *testing.T) {
 	t.Parallel()
 	type values = []state.Value
 	memo := func(c *SubmitStep) { c.Memo = &Memo{Params: Params{Indexes: []int{0, 3}}} }
@@ -53,10 +54,10 @@ func TestLaterAttemptsFindCallsByEitherKey(t *testing.T) {
 		first, second values
 		want          string
 	}{
-		{"different ordinary keys", true, nil, values{a, a}, values{b, c, b}, "23 234"},
+		{"different regular keys", true, nil, values{a, a}, values{b, c, b}, "23 234"},
 		{"different value", true, nil, values{a}, values{keyed("b", "Y")}, "2 3"},
-		{"ordinary keys in a different order", true, nil, values{a, b}, values{b, a}, "23 23"},
-		{"a new call has the ordinary key of an earlier one", true, nil, values{a}, values{b, a}, "2 23"},
+		{"regular keys in a different order", true, nil, values{a, b}, values{b, a}, "23 23"},
+		{"a new call has the regular key of an earlier call", true, nil, values{a}, values{b, a}, "2 23"},
 		{"after an upgrade", true, nil, values{oldA, oldB, oldA}, values{a, b, a, a}, "234 2345"},
 		{"on an older node", true, nil, values{a, b, a}, values{oldA, oldB, oldA}, "234 234"},
 		{"different canonical key for the same bytes", true, nil, values{a}, values{keyed("a", "Y")}, "2 2"},
@@ -82,7 +83,7 @@ func TestLaterAttemptsFindCallsByEitherKey(t *testing.T) {
 	}
 }
 
-func TestCacheFindsEntriesByEitherKey(t *testing.T) {
+func TestCacheMatchesEntriesByEitherKey(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name          string
@@ -98,13 +99,13 @@ func TestCacheFindsEntriesByEitherKey(t *testing.T) {
 		root := r.running()
 		r.callEach(root, func(c *SubmitStep) { c.Cache = &state.Cache{All: true} }, tt.first, tt.second)
 		if hit := r.execution(r.execution(root).Run+":3:1").Result != nil; hit != tt.hit {
-			t.Errorf("%s: hit is %t", tt.name, hit)
+			t.Errorf("%s: cache hit = %t", tt.name, hit)
 		}
 		r.wantSchema(state.Baseline)
 	}
 }
 
-func TestQuestionsAreFoundByTheirAlias(t *testing.T) {
+func TestQuestionsAreMatchedByAlias(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name          string
@@ -125,10 +126,10 @@ func TestQuestionsAreFoundByTheirAlias(t *testing.T) {
 			return r.ok(q).InputID
 		}
 		if same := submitInput(1, tt.first.Key, tt.first.Canonical, tt.first) == submitInput(2, tt.second.Key, tt.second.Canonical, tt.second); same != tt.same {
-			t.Errorf("%s: same question is %t", tt.name, same)
+			t.Errorf("%s: same question = %t", tt.name, same)
 		}
 		if submitInput(3, "own", "", tt.first) != submitInput(4, "own", "", tt.second) {
-			t.Errorf("%s: with_key asks twice", tt.name)
+			t.Errorf("%s: with_key asked the question twice", tt.name)
 		}
 	}
 }

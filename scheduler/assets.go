@@ -16,8 +16,8 @@ const (
 	maxAssetText = 16 << 10
 )
 
-// PersistAsset creates an asset for an execution from files whose list has been stored. The same
-// list always yields the same asset, so a retry changes nothing.
+// PersistAsset creates an asset for an execution from a stored file list. The same list always
+// yields the same asset, so the request is idempotent.
 type PersistAsset struct {
 	// Session is the fencing token of the agent that runs Execution.
 	Session, Execution string
@@ -96,12 +96,12 @@ func AssetID(blobKey string) (id string, ok bool) {
 		return "", false
 	}
 	n, base, digit := new(big.Int).SetBytes(raw), big.NewInt(int64(len(alphabet))), new(big.Int)
-	text := []byte{'A'}
+	buf := []byte{'A'}
 	for range 16 {
 		n.DivMod(n, base, digit)
-		text = append(text, alphabet[digit.Int64()])
+		buf = append(buf, alphabet[digit.Int64()])
 	}
-	return string(text), true
+	return string(buf), true
 }
 
 // UseAsset lets an execution read an asset, and records the dependency.
@@ -140,7 +140,8 @@ type ForgetAssets struct {
 	Before int64
 }
 
-// ForgetBefore returns the value of Before for a state that was read at the given log time.
+// ForgetBefore returns the value of ForgetAssets.Before for a state that was read at the given log
+// time.
 func ForgetBefore(readAt int64) int64 { return readAt - assetTouchInterval }
 
 func (r *ForgetAssets) decide(d *decision) (Answer, error) {

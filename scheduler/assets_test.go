@@ -73,7 +73,7 @@ func TestAssetMetadataIsFilledIn(t *testing.T) {
 }
 
 // An asset that the leader found unused is kept if it has been used since.
-func TestOnlyUnusedAssetsAreForgotten(t *testing.T) {
+func TestOnlyUnusedAssetsAreDeleted(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -107,15 +107,15 @@ func TestOnlyUnusedAssetsAreForgotten(t *testing.T) {
 	r.refused(CodeNotFound, &UseAsset{Session: "S", Execution: root, Asset: a.ID})
 	r.ok(&ForgetAssets{Assets: []string{b.ID}, Before: ForgetBefore(r.now)})
 	if r.store.View().Asset(b.ID) == nil {
-		t.Error("an asset used in the last few minutes was forgotten")
+		t.Error("an asset used in the last few minutes was deleted")
 	}
 	if again := r.persist("S", root, listKey("ab")); again.ID != a.ID || r.store.View().Asset(a.ID) == nil {
 		t.Error("the asset cannot be recreated")
 	}
 }
 
-// The first format did not record in which projects an asset exists.
-func TestAssetInFirstFormatExists(t *testing.T) {
+// The original format did not record which projects an asset exists in.
+func TestAssetInLegacyFormatExists(t *testing.T) {
 	t.Parallel()
 	if old := (&state.Asset{ID: "A"}); !old.In("p") {
 		t.Error("an asset without projects does not exist")

@@ -7,9 +7,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Authenticated is a client's request, together with the principal that made it. The node that received it
-// has checked the principal's permissions. They are checked again here, against the state that the
-// decision is based on, so that a revoked token can no longer change anything.
+// Authenticated is a client's request, together with the principal that made it. The node that
+// received it has checked the principal's permissions. They are checked again here, against the
+// state that the decision is based on, so that a revoked token can no longer change anything.
 type Authenticated struct {
 	By Principal
 	Request
@@ -27,8 +27,8 @@ func (r *Authenticated) decide(d *decision) (Answer, error) {
 	return r.Request.decide(d)
 }
 
-// Current returns the principal according to its token in the current state. It returns an error if
-// the token is not valid.
+// Current returns the principal as defined by its token in the current state. It returns an error
+// if the token is not valid.
 func (p Principal) Current(v *state.View, now int64) (Principal, error) {
 	if p.Token == "" {
 		return p, p.checkIssuerToken(v, now)
@@ -37,9 +37,9 @@ func (p Principal) Current(v *state.View, now int64) (Principal, error) {
 	if t == nil || !t.Valid(now) {
 		return p, Unauthorized(t)
 	}
-	holder := Holder(t)
-	holder.Visitor = p.Visitor
-	return holder, nil
+	current := TokenPrincipal(t)
+	current.Visitor = p.Visitor
+	return current, nil
 }
 
 // checkIssuerToken refuses a principal whose issuer has been removed, or whose token from that
@@ -78,16 +78,16 @@ func unwrapRequest(r Request) Request {
 	return r
 }
 
-// Unauthorized returns an error that explains why a token grants no access. t is nil for an unknown
+// Unauthorized returns an error that explains why a token is rejected. t is nil for an unknown
 // token.
 func Unauthorized(t *state.Token) error {
 	e := refuse(CodeUnauthorized, "this mesh does not recognize the token: it may belong to another mesh, or was not copied completely")
 	switch {
 	case t == nil:
 	case t.RevokedAt != 0:
-		e.Message = Holder(t).String() + " was revoked"
+		e.Message = TokenPrincipal(t).String() + " was revoked"
 	default:
-		e.Message = Holder(t).String() + " has expired"
+		e.Message = TokenPrincipal(t).String() + " has expired"
 	}
 	e.Hint = "log in with another token"
 	return e
@@ -161,11 +161,11 @@ func (p accessScope) String() string {
 }
 
 // requiredAccess returns the role that a client needs for a request, and the workspaces that the
-// request affects, including that of the run, step or input itself. Something that does not exist
-// has no workspace, and is refused by the decision. Requests that clients do not make need
-// RoleAdmin.
+// request affects, including the workspace of the run, step or input itself. An object that does
+// not exist has no workspace, and is refused by the decision. Requests that clients do not make
+// need RoleAdmin.
 func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope) {
-	scopesOf := func(ids ...string) (result []accessScope) {
+	workspaceScopes := func(ids ...string) (result []accessScope) {
 		for _, id := range ids {
 			if w := v.Workspace(id); w != nil {
 				result = append(result, accessScope{w.Project, w.Name})
@@ -175,91 +175,91 @@ func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope
 	}
 	switch q := r.(type) {
 	case *SubmitRun:
-		return RoleSubmit, scopesOf(q.Workspace)
+		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *KeepUpload:
-		return RoleDesk, scopesOf(q.Workspace)
+		return RoleDesk, workspaceScopes(q.Workspace)
 	case *StartAtDesk:
-		return RoleDesk, scopesOf(q.Workspace)
+		return RoleDesk, workspaceScopes(q.Workspace)
 	case *StopAtDesk:
-		return RoleDesk, scopesOf(v.WorkspaceOf(q.Run)) // the decision checks ownership
+		return RoleDesk, workspaceScopes(v.WorkspaceOf(q.Run)) // the decision checks ownership
 	case *RequestMail:
-		return RoleDesk, scopesOf(v.WorkspaceOf(q.Run))
+		return RoleDesk, workspaceScopes(v.WorkspaceOf(q.Run))
 	case *Cancel:
-		return RoleSubmit, scopesOf(q.Workspace) // an execution of another workspace is refused by the decision
+		return RoleSubmit, workspaceScopes(q.Workspace) // an execution of another workspace is refused by the decision
 	case *RerunStep:
-		return RoleSubmit, scopesOf(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step)))
+		return RoleSubmit, workspaceScopes(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step)))
 	case *RepairStep:
-		if scopes = scopesOf(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step))); q.manual() {
+		if scopes = workspaceScopes(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step))); q.manual() {
 			return RoleOperate, scopes // it calls a task with arguments that no workflow has checked
 		}
 		return RoleSubmit, scopes
 	case *PutSchedule:
-		return RoleSubmit, scopesOf(q.Workspace)
+		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *PauseSchedule:
-		return RoleSubmit, scopesOf(q.Workspace)
+		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *DeleteSchedule:
-		return RoleSubmit, scopesOf(q.Workspace)
+		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *RunSchedule:
-		return RoleSubmit, scopesOf(q.Workspace)
+		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *PauseTrigger:
-		return RoleSubmit, scopesOf(q.Workspace)
+		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *ForgetTrigger:
-		return RoleSubmit, scopesOf(q.Workspace)
+		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *RegisterManifests:
-		return RoleSubmit, scopesOf(q.Workspace)
+		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *ArchiveModule:
-		return RoleSubmit, scopesOf(q.Workspace)
+		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *RespondInput:
-		return RoleSubmit, scopesOf(inputWorkspace(v, q.Input))
+		return RoleSubmit, workspaceScopes(inputWorkspace(v, q.Input))
 	case *DismissInput:
-		return RoleSubmit, scopesOf(inputWorkspace(v, q.Input))
+		return RoleSubmit, workspaceScopes(inputWorkspace(v, q.Input))
 	case *SendEvent:
-		return RoleSubmit, scopesOf(q.Workspace)
+		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *DeleteEvent:
-		return RoleSubmit, scopesOf(q.Workspace)
+		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *CreateWorkspace:
-		return RoleSubmit, append(scopesOf(q.Base), accessScope{q.Project, q.Name})
+		return RoleSubmit, append(workspaceScopes(q.Base), accessScope{q.Project, q.Name})
 	case *UpdateWorkspace:
-		scopes = scopesOf(q.Workspace, q.Base)
+		scopes = workspaceScopes(q.Workspace, q.Base)
 		if q.Name != "" {
 			scopes = append(scopes, accessScope{v.Project(q.Workspace), q.Name})
 		}
 		return RoleOperate, scopes
 	case *PauseWorkspace:
-		return RoleOperate, scopesOf(q.Workspace)
+		return RoleOperate, workspaceScopes(q.Workspace)
 	case *ResumeWorkspace:
-		return RoleOperate, scopesOf(q.Workspace)
+		return RoleOperate, workspaceScopes(q.Workspace)
 	case *ArchiveWorkspace:
-		return RoleOperate, scopesOf(q.Workspace)
+		return RoleOperate, workspaceScopes(q.Workspace)
 	case *OpenSession:
-		return RoleWorker, append(scopesOf(q.WorkspaceID), accessScope{q.Project, q.Workspace})
+		return RoleWorker, append(workspaceScopes(q.WorkspaceID), accessScope{q.Project, q.Workspace})
 	case *LoseSession:
 		if s := v.Session(q.Session); s != nil {
-			return RoleWorker, scopesOf(s.Workspace)
+			return RoleWorker, workspaceScopes(s.Workspace)
 		}
 		return RoleWorker, nil
 	case *Deploy:
-		return RoleWorker, scopesOf(q.Workspace) // its code runs on the nodes
+		return RoleWorker, workspaceScopes(q.Workspace) // its code runs on the nodes
 	case *RemoveDeployment:
-		return RoleWorker, scopesOf(q.Workspace)
+		return RoleWorker, workspaceScopes(q.Workspace)
 	case *SetSecret:
-		return RoleOperate, scopesOf(q.Workspace)
+		return RoleOperate, workspaceScopes(q.Workspace)
 	case *DeleteSecret:
-		return RoleOperate, scopesOf(q.Workspace)
+		return RoleOperate, workspaceScopes(q.Workspace)
 	case *AddWebhook:
-		return RoleOperate, scopesOf(q.Workspace) // its secret outlives the token that created it
+		return RoleOperate, workspaceScopes(q.Workspace) // its secret outlives the token that created it
 	case *ChangeWebhook:
-		return RoleOperate, scopesOf(q.Workspace)
+		return RoleOperate, workspaceScopes(q.Workspace)
 	case *RemoveWebhook:
-		return RoleOperate, scopesOf(q.Workspace)
+		return RoleOperate, workspaceScopes(q.Workspace)
 	case *SetVariable:
-		return RoleOperate, scopesOf(q.Workspace) // workflows read a value that none of them has checked
+		return RoleOperate, workspaceScopes(q.Workspace) // workflows read a value that none of them has checked
 	case *DeleteVariable:
-		return RoleOperate, scopesOf(q.Workspace)
+		return RoleOperate, workspaceScopes(q.Workspace)
 	case *ForgetMemory:
-		return RoleOperate, scopesOf(q.Workspace)
+		return RoleOperate, workspaceScopes(q.Workspace)
 	case *SetLimit:
-		return RoleOperate, scopesOf(q.Workspace)
+		return RoleOperate, workspaceScopes(q.Workspace)
 	case *PutAlert:
 		return RoleAdmin, alertScope(v, q.Workspace)
 	case *DeleteAlert:
@@ -276,7 +276,7 @@ func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope
 		}
 		if _, scope, scoped := strings.Cut(q.Name, " "); scoped {
 			workspace, _, _ := strings.Cut(scope, " ")
-			return RoleAdmin, scopesOf(workspace)
+			return RoleAdmin, workspaceScopes(workspace)
 		}
 	}
 	return RoleAdmin, []accessScope{{"", AllWorkspaces}}

@@ -12,7 +12,7 @@ func TestEveryActionRecordsItsAuthor(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	token := r.ok(&CreateToken{Name: "ann", Hash: strings.Repeat("00", 32), Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}).TokenID
-	asAnn := func(q Request) Answer { return r.ok(&Authenticated{Holder(r.store.View().Token(token)), q}) }
+	asAnn := func(q Request) Answer { return r.ok(&Authenticated{TokenPrincipal(r.store.View().Token(token)), q}) }
 
 	root := r.running()
 	input := r.ok(question("S1", root, 1, "")).InputID
@@ -24,14 +24,14 @@ func TestEveryActionRecordsItsAuthor(t *testing.T) {
 	if reason := r.execution(root).Result.Reason; reason != "cancelled by ann" {
 		t.Errorf("the run was %s", reason)
 	}
-	again := asAnn(r.rerun(r.execution(root).ID().StepID().String())).ExecutionID
-	if by := r.execution(again).CreatedBy; by != token {
+	rerunID := asAnn(r.rerun(r.execution(root).ID().StepID().String())).ExecutionID
+	if by := r.execution(rerunID).CreatedBy; by != token {
 		t.Errorf("the step was rerun by %q", by)
 	}
 
 	w := r.workspace()
 	asAnn(&PutSchedule{Workspace: w, Name: "nightly", Create: true, Plan: state.Plan{Module: "m", Target: "flow", Cron: "0 2 * * *"}})
-	paused := func() string {
+	pausedBy := func() string {
 		s := r.store.View().Schedule(w, "nightly")
 		if s.Paused != (s.PausedAt > 0) {
 			t.Errorf("paused %t at %d", s.Paused, s.PausedAt)
@@ -39,11 +39,11 @@ func TestEveryActionRecordsItsAuthor(t *testing.T) {
 		return s.PausedBy
 	}
 	asAnn(&PauseSchedule{Workspace: w, Name: "nightly"})
-	if by := paused(); by != "ann" {
+	if by := pausedBy(); by != "ann" {
 		t.Errorf("the schedule was paused by %q", by)
 	}
 	r.ok(&PauseSchedule{Workspace: w, Name: "nightly", Resume: true})
-	if by := paused(); by != "" {
+	if by := pausedBy(); by != "" {
 		t.Errorf("a resumed schedule is still marked as paused by %q", by)
 	}
 }

@@ -29,8 +29,8 @@ func checkBackfill(p *state.Plan) error {
 	return nil
 }
 
-// scheduleNameTaken returns the error for a new schedule whose name is in use. The detail "exists"
-// tells a client that resubmits a backfill that the existing backfill is identical.
+// scheduleNameTaken returns the error for a new schedule whose name is in use. For a client that
+// resubmits a backfill, the detail "exists" indicates that the existing backfill is identical.
 func scheduleNameTaken(old *state.Schedule, p *state.Plan) error {
 	e := &Error{Code: CodeBadRequest, Message: "a schedule named " + old.Name + " is already defined", Details: map[string]string{"name": "exists"}}
 	if old.Plan.Each == nil || p.Each == nil {

@@ -17,8 +17,8 @@ func backfillPlan(change func(*state.Plan)) state.Plan {
 	return p
 }
 
-// runsOf counts the runs of each value.
-func (r *rig) runsOf(workspace string) string {
+// runCountsByValue returns the number of runs for each value.
+func (r *rig) runCountsByValue(workspace string) string {
 	counts := make([]int, 5)
 	for run := range r.store.View().RunsByWorkspace(workspace, 0, "") {
 		counts[r.store.View().Step(state.StepID{Run: run.ID, Number: 1}).Arguments[0].Data[0]-'0']++
@@ -45,7 +45,7 @@ func TestEachValueGetsOneRun(t *testing.T) {
 				}
 				break
 			}
-			Step(r.store.Scratch(), Input{Now: r.now, Random: rng, Soft: r.soft}) // by a leader that dies before its entry is committed
+			Step(r.store.Scratch(), Input{Now: r.now, Random: rng, Soft: r.soft}) // simulates a leader that dies before its entry is committed
 			r.drain()
 		}
 		if s := row(); len(s.Runs)+len(s.Waiting) > 0 || s.Started != 5 {
@@ -53,14 +53,14 @@ func TestEachValueGetsOneRun(t *testing.T) {
 		}
 	}
 	finish("3")
-	if got := r.runsOf(w); got != "[1 1 1 1 1]" || fmt.Sprint(row().Failed) != "[3]" {
+	if got := r.runCountsByValue(w); got != "[1 1 1 1 1]" || fmt.Sprint(row().Failed) != "[3]" {
 		t.Errorf("runs by value: %s, failed %v", got, row().Failed)
 	}
-	again := &RunSchedule{RequestID: ulidAt(r.now), Workspace: w, Name: "s"}
-	r.ok(again)
-	r.ok(again) // idempotent
+	rerunRequest := &RunSchedule{RequestID: ulidAt(r.now), Workspace: w, Name: "s"}
+	r.ok(rerunRequest)
+	r.ok(rerunRequest) // idempotent
 	finish("")
-	if got := r.runsOf(w); got != "[1 1 1 2 1]" || len(row().Failed) != 0 {
+	if got := r.runCountsByValue(w); got != "[1 1 1 2 1]" || len(row().Failed) != 0 {
 		t.Errorf("runs by value after the rerun: %s, failed %v", got, row().Failed)
 	}
 	r.refused(CodeBadRequest, &RunSchedule{Workspace: w, Name: "s"})
@@ -118,11 +118,11 @@ func TestBackfillNameConflict(t *testing.T) {
 		for i, change := range changes {
 			r, w := newScheduleRig(t, backfillPlan(nil))
 			plan := r.store.View().Schedule(w, "s").Plan
-			again := backfillPlan(nil)
-			if again.Module, again.Target = plan.Module, plan.Target; change != nil {
-				change(&again)
+			secondPlan := backfillPlan(nil)
+			if secondPlan.Module, secondPlan.Target = plan.Module, plan.Target; change != nil {
+				change(&secondPlan)
 			}
-			r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "s", Create: true, Plan: again})
+			r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "s", Create: true, Plan: secondPlan})
 			if got := r.last.Replies[0].Err.Details["name"]; got != want {
 				t.Errorf("%s, change %d: %s", want, i, got)
 			}

@@ -50,11 +50,11 @@ func TestBadRequestDoesNotAffectBatch(t *testing.T) {
 				t.Errorf("%d bugs logged", logged)
 			}
 			if scratch.View().Setting("trace", -1) != -1 || len(out.Events) != 0 {
-				t.Errorf("left a trace, events %v", out.Events)
+				t.Errorf("the bad request had side effects; events: %v", out.Events)
 			}
 			for _, effect := range scratch.Entry(r.now).Effects {
 				if effect.Table == state.TableSettings {
-					t.Error("its effect is in the entry")
+					t.Error("the entry contains an effect of the bad request")
 				}
 			}
 		})
@@ -72,7 +72,7 @@ func TestBatchLimits(t *testing.T) {
 		sizes []int
 		want  int // decided in the first batch
 	}{
-		"many small ones": {make([]int, 600), 0},
+		"many small requests": {make([]int, 600), 0},
 		"the request that crosses the target size is included": {[]int{60 << 10, 60 << 10, 1}, 2},
 		"a 500 KB request is allowed":                          {[]int{500 << 10, 1}, 1},
 		"a request that no longer fits waits":                  {[]int{60 << 10, 500 << 10, 1}, 1},
@@ -87,7 +87,7 @@ func TestBatchLimits(t *testing.T) {
 				batch = append(batch, sized(w, n))
 			}
 			first := len(r.step(batch...))
-			if name == "many small ones" {
+			if name == "many small requests" {
 				if first < 50 || r.entry > state.BatchBytes+2_000 || r.entry < state.BatchBytes-8_000 {
 					t.Errorf("%d decided in %d bytes", first, r.entry)
 				}

@@ -99,23 +99,23 @@ func BenchmarkPlaceAmongRuns(b *testing.B) {
 // calls wait behind a full limit.
 func BenchmarkBehindFullLimit(b *testing.B) {
 	for name, limits := range map[string][]state.DeclaredLimit{
-		"no backlog":        nil,
-		"per target":        {{Name: "db", Max: 1}},
-		"per customer":      {{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}},
-		"of all customers":  {{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}},
-		"of many customers": {{Name: "db", Max: 1}, {Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}},
+		"no backlog":     nil,
+		"per target":     {{Name: "db", Max: 1}},
+		"per customer":   {{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}},
+		"all customers":  {{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}},
+		"many customers": {{Name: "db", Max: 1}, {Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}},
 	} {
 		b.Run(name, func(b *testing.B) {
 			r := newRig(&testing.T{})
 			root := r.limited(9, limits...)
-			if name == "of all customers" {
+			if name == "all customers" {
 				r.ok(&SetLimit{Workspace: r.execution(root).Workspace, Name: "customer:{id}"})
 			}
 			for n := int64(0); n < 100_000 && limits != nil; n += 250 {
 				var calls []Request
 				for i := range int64(250) {
 					c := call("S1", root, n+i+1)
-					if c.Arguments = intArgs(7); name == "of many customers" || name == "of all customers" {
+					if c.Arguments = intArgs(7); name == "many customers" || name == "all customers" {
 						c.Arguments = intArgs(int(n + i))
 					}
 					calls = append(calls, c)

@@ -27,10 +27,10 @@ func cacheKey(s *state.Step) (string, error) {
 	if c.MaxAge != nil && *c.MaxAge < 0 {
 		return "", refuse(CodeBadRequest, "cache: the maximum age is %d ms: use at least 0, or omit it to allow any age", *c.MaxAge)
 	}
-	return cacheKeyOf(s, canonical(s.Arguments, false)), nil
+	return cacheKeyWithArguments(s, canonical(s.Arguments, false)), nil
 }
 
-func cacheKeyOf(s *state.Step, arguments []state.Value) string {
+func cacheKeyWithArguments(s *state.Step, arguments []state.Value) string {
 	c := s.Cache
 	return argumentsKey(cmp.Or(c.Namespace, s.Module+":"+s.Target), c.Version, Params{All: c.All, Indexes: c.Params}, arguments)
 }
@@ -49,14 +49,14 @@ func (d *decision) useCache(e *state.Execution) {
 	}
 	keys := []string{e.CacheKey}
 	if slices.ContainsFunc(step.Arguments, hasCanonical) {
-		// Older versions store their entries under the ordinary keys of the arguments.
-		keys = slices.Compact(append(keys, cacheKeyOf(step, step.Arguments)))
+		// Older versions store their entries under the regular keys of the arguments.
+		keys = slices.Compact(append(keys, cacheKeyWithArguments(step, step.Arguments)))
 	}
 	var result *state.Result
 	var newest int64
 	for _, key := range keys {
 		for w := range d.Lineage(e.Workspace) {
-			if x := d.candidate(e, w.ID, key, step.Cache.MaxAge); x != nil && (result == nil || x.CreatedAt > newest) {
+			if x := d.cacheCandidate(e, w.ID, key, step.Cache.MaxAge); x != nil && (result == nil || x.CreatedAt > newest) {
 				result, newest = &state.Result{Type: state.ResultCached, Link: x.ID().String()}, x.CreatedAt
 			}
 		}
@@ -69,10 +69,10 @@ func (d *decision) useCache(e *state.Execution) {
 	}
 }
 
-// candidate returns the newest execution in a workspace that e may reuse, or nil if there is none.
-// An execution that is out of contact is not reused here, although memo and durable-run lookups do
-// match it.
-func (d *decision) candidate(e *state.Execution, workspace, key string, maxAge *int64) *state.Execution {
+// cacheCandidate returns the newest execution in a workspace that e may reuse, or nil if there is
+// none. An execution that is out of contact is not reused here, although memo and durable-run
+// lookups do match it.
+func (d *decision) cacheCandidate(e *state.Execution, workspace, key string, maxAge *int64) *state.Execution {
 	examined := 0
 	for x := range d.Cached(workspace, key) {
 		if examined++; examined > maxCandidates {

@@ -86,9 +86,9 @@ func TestCancelledExecutionIsNotCacheHit(t *testing.T) {
 	root := r.running()
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	r.cached(child, 1, state.Cache{}, "1")
-	again := call("S1", root, 2)
-	again.Cache, again.Arguments = &state.Cache{}, []state.Value{{Data: []byte("1")}}
-	replies := r.step(&Cancel{Workspace: r.execution(root).Workspace, Execution: child}, again)
+	secondCall := call("S1", root, 2)
+	secondCall.Cache, secondCall.Arguments = &state.Cache{}, []state.Value{{Data: []byte("1")}}
+	replies := r.step(&Cancel{Workspace: r.execution(root).Workspace, Execution: child}, secondCall)
 	if replies[0].Err != nil || replies[1].Err != nil {
 		t.Fatal(replies)
 	}
@@ -175,15 +175,15 @@ func TestCacheWithDelaysRerunsAndDeferrals(t *testing.T) {
 		t.Error(diff, r.outcome(late))
 	}
 	id, _ := state.ParseExecutionID(first)
-	again := r.ok(r.rerun(id.StepID().String())).ExecutionID
-	if r.result(again) != "none" {
+	rerunID := r.ok(r.rerun(id.StepID().String())).ExecutionID
+	if r.result(rerunID) != "none" {
 		t.Error("a rerun used the cache")
 	}
-	if newest := r.cached(root, 4, state.Cache{}); r.execution(newest).Result == nil || r.execution(newest).Result.Link != again {
-		t.Errorf("not the newest: %v", r.links(newest))
+	if newest := r.cached(root, 4, state.Cache{}); r.execution(newest).Result == nil || r.execution(newest).Result.Link != rerunID {
+		t.Errorf("the call is not linked to the newest execution: %v", r.links(newest))
 	}
 	r.ok(r.cancel(last)) // a linked execution cannot cancel its cache source
-	if r.result(again) != "none" {
+	if r.result(rerunID) != "none" {
 		t.Error("a linked execution cancelled its cache source")
 	}
 }

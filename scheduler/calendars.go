@@ -30,14 +30,14 @@ const (
 
 // workingDayFormat is the format of a schedule such as "last working day", which older versions
 // cannot read.
-var workingDayFormat = state.Format{Schema: 2, Release: "0.1.0", What: "a schedule that counts working days"}
+var workingDayFormat = state.Format{Schema: 2, Release: "0.1.0", Feature: "a schedule that counts working days"}
 
 // SetCalendar creates a calendar, or updates the fields that the request sets. The next due times
 // of its schedules move accordingly.
 type SetCalendar struct {
 	RequestID, Name string // RequestID as in PutSchedule
 	// Country is a code or a name; "" removes the country. Weekend lists days of the week; 0 =
-	// Sunday. If nil, they are unchanged.
+	// Sunday. A nil field is left unchanged.
 	Country *string
 	Weekend []int
 	// NoWeekend makes all days of the week working days.
@@ -150,7 +150,7 @@ func normalizeDays(days []state.CalendarDay) ([]state.CalendarDay, error) {
 	return slices.SortedFunc(maps.Values(byDate), func(a, b state.CalendarDay) int { return strings.Compare(a.Date, b.Date) }), nil
 }
 
-// schedulesUsingCalendar returns the schedules of all workspaces that name a calendar.
+// schedulesUsingCalendar returns the schedules, in all workspaces, that use a calendar.
 func schedulesUsingCalendar(v *state.View, calendar string) (found []*state.Schedule) {
 	for s := range v.AllSchedules() {
 		if w := v.Workspace(s.Workspace); s.Plan.Calendar == calendar && !s.Removed && w != nil && w.Live() {
@@ -173,7 +173,7 @@ func (d *decision) reschedule(s *state.Schedule, old, c *state.Calendar) {
 		after = min(after, s.Due-1)
 	}
 	if f.next(table, after, ""); f.Due < s.Due && f.hasRunBefore(table, s.Due) {
-		if !slices.ContainsFunc(f.Past, func(o state.Outcome) bool { return o.At == f.Due }) {
+		if !slices.ContainsFunc(f.History, func(o state.Outcome) bool { return o.At == f.Due }) {
 			f.skip(f.Due, 0, skippedMoved)
 		}
 		f.next(table, f.Due, "")
@@ -199,7 +199,7 @@ func (d *decision) reschedule(s *state.Schedule, old, c *state.Calendar) {
 // due time is closer to the run's time than to following (the previously scheduled next time), and
 // no earlier due time is as close.
 func (f *firing) hasRunBefore(table *Timetable, following int64) bool {
-	for _, o := range slices.Backward(f.Past) {
+	for _, o := range slices.Backward(f.History) {
 		if o.Run == "" {
 			continue
 		}
@@ -209,7 +209,7 @@ func (f *firing) hasRunBefore(table *Timetable, following int64) bool {
 	return false
 }
 
-// DeleteCalendar removes a calendar that no schedule names.
+// DeleteCalendar removes a calendar that no schedule uses.
 type DeleteCalendar struct {
 	RequestID, Name string // RequestID as in PutSchedule
 }

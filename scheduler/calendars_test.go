@@ -27,11 +27,11 @@ func (r *rig) wantDays(workspace, name, want string) {
 	day := func(at int64) string { return time.UnixMilli(at).UTC().Format("2") }
 	s := r.store.View().Schedule(workspace, name)
 	var got []string
-	for _, o := range s.Past {
+	for _, o := range s.History {
 		got = append(got, strings.TrimSpace(day(o.At)+" "+o.Skipped))
 	}
 	for _, at := range s.Waiting {
-		got = append(got, day(at)+" waits")
+		got = append(got, day(at)+" waiting")
 	}
 	if s.Due > 0 {
 		got = append(got, "next "+day(s.Due))
@@ -65,7 +65,7 @@ func TestNonWorkingDaysAreNotMissed(t *testing.T) {
 	t.Parallel()
 	r, w := newCalendarRig(t, state.Plan{Cron: "0 6 * * *", CatchUp: state.CatchUpAll})
 	r.advanceTo("7 12:00:00")
-	r.wantDays(w, "s", "2, 5 waits, 7 waits, next 8")
+	r.wantDays(w, "s", "2, 5 waiting, 7 waiting, next 8")
 
 	r, w = newCalendarRig(t, state.Plan{Cron: "0 6 * * *", CatchUp: DefaultCatchUp})
 	r.advanceTo("2 06:00:00")
@@ -88,7 +88,7 @@ func TestMissingCalendarIsReported(t *testing.T) {
 	plan := state.Plan{Cron: "0 6 * * *", Calendar: "bank"}
 	r.refused(CodeNotFound, &PutSchedule{Workspace: w, Name: "s", Plan: plan, Given: []string{"Calendar"}})
 	register := &RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Schedule: &plan}}}}}
-	if f := formatOf(state.Introduced, register); f.What != "a calendar" {
+	if f := formatOf(state.Introduced, register); f.Feature != "a calendar" {
 		t.Errorf("an older leader would drop the calendar: %+v", f)
 	}
 	r.ok(register)
@@ -115,7 +115,7 @@ func TestNothingStartsAfterCalendarEnds(t *testing.T) {
 		t.Error(reason)
 	}
 	r.advanceTo("5 06:00:00")
-	if s := r.store.View().Schedule(w, "s"); !s.Paused || !strings.Contains(s.Reason, "import the file again") || len(s.Past) != 1 {
+	if s := r.store.View().Schedule(w, "s"); !s.Paused || !strings.Contains(s.Reason, "import the file again") || len(s.History) != 1 {
 		t.Errorf("%+v", s)
 	}
 }

@@ -28,7 +28,7 @@ func (r *Cancel) decide(d *decision) (Answer, error) {
 }
 
 // CancelHandles is a running execution's request to cancel executions, with their descendants, and
-// inputs in its project. Handles that are unknown there or have already ended are skipped.
+// inputs in its project. Handles that are unknown in the project or have already ended are skipped.
 type CancelHandles struct {
 	Session, Execution string
 	Handles            []string
@@ -83,8 +83,8 @@ func (d *decision) cancel(e *state.Execution, reason string) {
 	d.cancelDescendants(first.ID(), last.Attempt)
 }
 
-// cancelRun cancels the run of a called workflow's root, using a separate sweep. It ends whichever
-// attempt is unfinished in the root's workspace, and everything that any attempt called.
+// cancelRun cancels the run of a called workflow's root, using a separate sweep. It cancels
+// whichever attempt is unfinished in the root's workspace, and everything that any attempt called.
 func (d *decision) cancelRun(root *state.Execution, reason string) {
 	last := root.Attempt
 	for e := range d.Attempts(root.ID().StepID()) {

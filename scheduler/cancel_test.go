@@ -138,18 +138,18 @@ func TestCancelDeepRecursion(t *testing.T) {
 	r := newRig(t)
 	root := r.running()
 	s := r.soft.Sessions["S1"]
-	s.Running = -1000 // each one waits for the next: no slot is used
+	s.Running = -1000 // each execution waits for the next, so no slot is used
 	r.soft.Sessions["S1"] = s
 	ids := r.tree(root, 300, true)
 	r.ok(r.cancel(ids[0]))
 	r.drain()
 	for _, id := range ids {
 		if r.result(id) != "cancelled" {
-			t.Fatalf("%s ended %s", id, r.result(id))
+			t.Fatalf("%s ended as %s", id, r.result(id))
 		}
 	}
 	if r.result(root) != "none" {
-		t.Errorf("the caller ended %s", r.result(root))
+		t.Errorf("the caller ended as %s", r.result(root))
 	}
 }
 
@@ -162,7 +162,7 @@ func TestCancel10000StepsSweepsInBoundedEntries(t *testing.T) {
 	r.ok(r.cancel(root))
 	for batches := 0; ; batches++ {
 		if batches > 40 {
-			t.Fatal("the sweep does not finish")
+			t.Fatal("the sweep did not finish")
 		}
 		finished := 0
 		for _, e := range r.last.Events {
@@ -201,7 +201,7 @@ func TestUnsweptDescendantsCountAsCancelled(t *testing.T) {
 		assigned = e.ID().String()
 	}
 	if assigned == root || assigned == ids[0] {
-		t.Fatalf("holds %s", assigned)
+		t.Fatalf("unexpected assigned execution %s", assigned)
 	}
 	r.soft = Soft{}
 	queued := ids[len(ids)-1]
@@ -227,7 +227,7 @@ func TestUnsweptDescendantsCountAsCancelled(t *testing.T) {
 		}
 	}
 	if r.result(queued) != "cancelled" || r.result(grandchild) != "cancelled" {
-		t.Errorf("ended %s and %s", r.result(queued), r.result(grandchild))
+		t.Errorf("got results %s and %s, want both cancelled", r.result(queued), r.result(grandchild))
 	}
 }
 

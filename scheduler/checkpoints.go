@@ -16,7 +16,7 @@ const (
 // execution's step.
 type SaveCheckpoints struct {
 	Session, Execution string
-	// Writes names each checkpoint at most once. If it is empty, the answer confirms that all
+	// Writes names each checkpoint at most once. If it is empty, the response confirms that all
 	// earlier requests of the session are stored.
 	Writes []CheckpointWrite
 	// Observed is committed with the writes, because it records which calls a replay skips as a

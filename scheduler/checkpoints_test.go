@@ -99,14 +99,14 @@ func TestCheckpointsInDerivedWorkspace(t *testing.T) {
 	r.ok(saveRequest("S1", root, "cursor=3 total=30"))
 	r.ok(valueOf("S1", root, "1"))
 	derived := r.ok(&CreateWorkspace{Project: "p", Name: "derived", Base: r.execution(root).Workspace}).WorkspaceID
-	again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: derived, Step: strings.TrimSuffix(root, ":1")}).ExecutionID
-	r.wantInitialCheckpoints(again, "cursor=3 total=30")
+	rerunID := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: derived, Step: strings.TrimSuffix(root, ":1")}).ExecutionID
+	r.wantInitialCheckpoints(rerunID, "cursor=3 total=30")
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 1})
 	r.ready("S2", derived)
 	r.step()
-	r.ok(saveRequest("S2", again, "cursor"))
-	r.wantInitialCheckpoints(again, "total=30")
+	r.ok(saveRequest("S2", rerunID, "cursor"))
+	r.wantInitialCheckpoints(rerunID, "total=30")
 	r.wantInitialCheckpoints(root, "cursor=3 total=30")
-	r.ok(saveRequest("S2", again, "total"))
-	r.wantInitialCheckpoints(again, "")
+	r.ok(saveRequest("S2", rerunID, "total"))
+	r.wantInitialCheckpoints(rerunID, "")
 }

@@ -23,7 +23,7 @@ type Clock struct {
 	lead      time.Duration // the smallest lead of the voters' clocks since leadSince; 0 if they were not ahead
 	leadSince int64         // log time, nanoseconds
 
-	lag      time.Duration // the smallest lead of log time since lagSince; 0 when that was insignificant
+	lag      time.Duration // the smallest lead of log time since lagSince; 0 if it was insignificant
 	lagSince int64         // log time, nanoseconds
 }
 
@@ -84,8 +84,8 @@ func (c *Clock) Lag() time.Duration {
 	return 0
 }
 
-// TurnBack sets the clock back once the state has been prepared for that (TurnBack). If lag is 0,
-// it only restarts the wait.
+// TurnBack sets the clock back after a TurnBack request has prepared the state. If lag is 0, it
+// only restarts the waiting period.
 func (c *Clock) TurnBack(lag time.Duration) {
 	c.nanos -= int64(lag)
 	c.lag, c.ahead = 0, max(c.ahead-lag, 0)

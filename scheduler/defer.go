@@ -16,7 +16,7 @@ func deferKey(s *state.Step, p *Params) (string, error) {
 
 // collapse keeps only one of the unassigned executions with e's defer key: the one with the latest
 // start time or, on a tie, the newest, which is e. The others are linked to the survivor's outcome,
-// except for those that the survivor waits for.
+// unless the survivor waits for them.
 func (d *decision) collapse(e *state.Execution) {
 	var others []*state.Execution
 	survivor := e

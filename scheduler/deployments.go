@@ -37,13 +37,13 @@ type Deploy struct {
 	// BlobKey is the key of the bundle, and Size its size in bytes.
 	BlobKey string
 	Size    int64
-	// Imports are the modules to import. Modules are the manifests to register for those that have
-	// tasks and workflows.
+	// Imports are the modules to import. Modules are the manifests to register for the modules that
+	// have tasks and workflows.
 	Imports []string
 	Modules []ModuleManifest
 	// Environment is as in state.DeployedVersion; nil for none.
 	Environment []byte
-	// Replace takes over modules that something else serves.
+	// Replace takes over modules that another deployment or a node's local code serves.
 	Replace bool
 	By      string // the caller's name, "" if it has none
 	// Script is as in state.Deployment. It has no effect on a deployment that was created without
@@ -81,22 +81,22 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	next.Script = (old == nil || old.Script) && (r.Script || r.From != 0)
-	version := state.DeployedVersion{Number: r.Expects + 1, Code: state.CodeOf(r.Name, r.BlobKey, r.Imports, r.Environment), BlobKey: r.BlobKey, Size: r.Size,
+	version := state.DeployedVersion{Number: r.Expects + 1, Code: state.CodeID(r.Name, r.BlobKey, r.Imports, r.Environment), BlobKey: r.BlobKey, Size: r.Size,
 		Imports: r.Imports, Environment: r.Environment, Files: files, At: d.now, By: r.By, From: r.From, Repair: r.Repair}
 	for _, m := range r.Modules {
 		version.Modules = append(version.Modules, m.Module)
 	}
-	if old != nil && old.Script == next.Script && old.Current().Code == version.Code && !slices.ContainsFunc(version.Modules, func(m string) bool { return !slices.Contains(old.Serves, m) }) {
+	if old != nil && old.Script == next.Script && old.Current().Code == version.Code && !slices.ContainsFunc(version.Modules, func(m string) bool { return !slices.Contains(old.ServedModules, m) }) {
 		d.storeAnswer(r.RequestID, strconv.Itoa(r.Expects))
 		return Answer{Version: r.Expects}, nil // nothing would change, and it would evict an older version
 	}
 	if err := d.takeModules(&next, version.Modules, r.Replace); err != nil {
 		return Answer{}, err
 	}
-	removed := slices.DeleteFunc(slices.Clone(next.Serves), func(m string) bool { return slices.Contains(version.Modules, m) })
-	next.Serves, next.Versions = version.Modules, d.withoutUnused(r.Workspace, append(slices.Clone(next.Versions), version))
+	removed := slices.DeleteFunc(slices.Clone(next.ServedModules), func(m string) bool { return slices.Contains(version.Modules, m) })
+	next.ServedModules, next.Versions = version.Modules, d.withoutUnused(r.Workspace, append(slices.Clone(next.Versions), version))
 	d.Put(&next)
-	d.forgetReplacedCode(r.Workspace, version)
+	d.resetEstimatesForVersion(r.Workspace, version)
 	modules := slices.Clone(r.Modules)
 	if next.Script {
 		modules = withoutSchedules(modules)
@@ -132,11 +132,11 @@ func (r *Deploy) check() (files []state.DeployedFile, err error) {
 	case r.Environment == nil:
 		return nil, nil
 	}
-	var needs struct{ Blobs []string }
-	if err := json.Unmarshal(r.Environment, &needs); err != nil {
+	var env struct{ Blobs []string }
+	if err := json.Unmarshal(r.Environment, &env); err != nil {
 		return nil, refuse(CodeBadRequest, "the environment must be a JSON object whose blobs field is a list of strings")
 	}
-	for _, key := range needs.Blobs {
+	for _, key := range env.Blobs {
 		files = append(files, state.DeployedFile{BlobKey: key})
 	}
 	return files, nil
@@ -170,31 +170,31 @@ func (r *Deploy) checkExpectedVersion(old *state.Deployment) error {
 // unless a schedule runs the script, because the file was a first draft of the project.
 func (d *decision) takeModules(target *state.Deployment, modules []string, replace bool) error {
 	for _, module := range modules {
-		if slices.Contains(target.Serves, module) {
+		if slices.Contains(target.ServedModules, module) {
 			continue
 		}
-		other, owner := d.DeploymentOf(target.Workspace, module), ""
+		other, owner := d.DeploymentByModule(target.Workspace, module), ""
 		if other != nil {
 			owner = "deployment " + other.Name
-		} else if node := servedBy(&d.View, target.Workspace, module); node != "" {
+		} else if node := servingNode(&d.View, target.Workspace, module); node != "" {
 			owner = "node " + node + ", which has it in its local files"
 		}
 		switch {
 		case owner == "":
 		case !replace && !(other != nil && other.Script && !target.Script && !d.scheduledModules(target.Workspace)[module]):
-			return &Error{Code: CodeModuleServed, Message: "the module " + module + " is already served by " + owner, Details: map[string]string{"module": module},
+			return &Error{Code: CodeModuleServed, Message: "module " + module + " is already served by " + owner, Details: map[string]string{"module": module},
 				Hint: "deploy with --replace to take it over for new runs, or rename the module"}
 		case other != nil:
 			updated := *other
-			updated.Serves = slices.DeleteFunc(slices.Clone(other.Serves), func(m string) bool { return m == module })
+			updated.ServedModules = slices.DeleteFunc(slices.Clone(other.ServedModules), func(m string) bool { return m == module })
 			d.Put(&updated)
 		}
 	}
 	return nil
 }
 
-// servedBy returns the name of a node that has a module in its local code, or "" if none does.
-func servedBy(v *state.View, workspace, module string) string {
+// servingNode returns the name of a node that has a module in its local code, or "" if none does.
+func servingNode(v *state.View, workspace, module string) string {
 	for s := range v.SessionsByWorkspace(workspace) {
 		if s.State != state.SessionLost && slices.ContainsFunc(s.Targets, func(t state.DeclaredTarget) bool { return t.Module == module && t.Code == "" }) {
 			return s.NodeName
@@ -203,17 +203,17 @@ func servedBy(v *state.View, workspace, module string) string {
 	return ""
 }
 
-// withoutUnused returns versions without the old ones that no unfinished execution needs.
+// withoutUnused returns versions, omitting old versions that no unfinished execution needs.
 func (d *decision) withoutUnused(workspace string, versions []state.DeployedVersion) []state.DeployedVersion {
 	excess := len(versions) - keptVersions
 	if excess <= 0 {
 		return versions
 	}
-	uses := d.CodeInUse(workspace)
+	inUse := d.CodeInUse(workspace)
 	var kept []state.DeployedVersion
 	for i, v := range versions {
 		redeployed := slices.ContainsFunc(versions[i+1:], func(later state.DeployedVersion) bool { return later.Code == v.Code })
-		if i >= excess || uses[v.Code] > 0 && !redeployed {
+		if i >= excess || inUse[v.Code] > 0 && !redeployed {
 			kept = append(kept, v)
 		}
 	}
@@ -236,7 +236,7 @@ func (d *decision) codeFor(s *state.Step, workspace string, attempt int) string 
 	if parent := d.Execution(id); called && parent != nil && parent.Workspace == workspace && d.codeHasModule(parent, s.Module) {
 		return parent.Code
 	}
-	return d.CodeFor(workspace, s.Module)
+	return d.CodeForModule(workspace, s.Module)
 }
 
 // reactivateCode makes nodes serve the code of an execution again. It may belong to an old version
@@ -245,7 +245,7 @@ func (d *decision) reactivateCode(e *state.Execution) error {
 	if e.Code == "" {
 		return nil
 	}
-	deployment, _ := d.DeployedAs(e.Workspace, e.Code)
+	deployment, _ := d.DeploymentByCode(e.Workspace, e.Code)
 	if deployment == nil {
 		return &Error{Code: CodeNotFound, Message: "the version that it ran with was removed", Hint: "rerun it with the current version"}
 	}
@@ -257,9 +257,9 @@ func (d *decision) reactivateCode(e *state.Execution) error {
 // codeHasModule reports whether the code of an execution contains a module.
 func (d *decision) codeHasModule(e *state.Execution, module string) bool {
 	if e.Code == "" {
-		return d.DeploymentOf(e.Workspace, module) != nil && servedBy(&d.View, e.Workspace, module) != ""
+		return d.DeploymentByModule(e.Workspace, module) != nil && servingNode(&d.View, e.Workspace, module) != ""
 	}
-	_, v := d.DeployedAs(e.Workspace, e.Code)
+	_, v := d.DeploymentByCode(e.Workspace, e.Code)
 	return v != nil && slices.Contains(v.Modules, module)
 }
 
@@ -268,12 +268,12 @@ func (d *decision) codeHasModule(e *state.Execution, module string) bool {
 func (b *batch) takeOver() {
 	v := b.scratch.View()
 	for deployment := range v.AllDeployments() {
-		for _, module := range deployment.Serves {
-			for c, ok := v.ClassFrom(state.QueueOf(deployment.Workspace, module)); ok && c.Workspace == deployment.Workspace && c.Module == module; c, ok = v.ClassFrom(c.PastTarget()) {
+		for _, module := range deployment.ServedModules {
+			for c, ok := v.ClassFrom(state.QueuePosition(deployment.Workspace, module)); ok && c.Workspace == deployment.Workspace && c.Module == module; c, ok = v.ClassFrom(c.PastTarget()) {
 				if c.Code != "" {
 					continue
 				}
-				if servedBy(v, deployment.Workspace, module) != "" {
+				if servingNode(v, deployment.Workspace, module) != "" {
 					break
 				}
 				if b.takeOverClass(v, c, deployment.Current().Code) {
@@ -303,7 +303,7 @@ func (b *batch) takeOverClass(v *state.View, c state.Class, code string) (movedA
 // registers what new runs use.
 func (d *decision) checkNotDeployed(workspace string, modules []ModuleManifest) error {
 	for _, m := range modules {
-		if deployment := d.DeploymentOf(workspace, m.Module); deployment != nil {
+		if deployment := d.DeploymentByModule(workspace, m.Module); deployment != nil {
 			return &Error{Code: CodeModuleServed, Message: "new runs use module " + m.Module + " of deployment " + deployment.Name,
 				Hint: "redeploy it to change it, and omit it from --repo", Details: map[string]string{"module": m.Module}}
 		}
@@ -311,9 +311,9 @@ func (d *decision) checkNotDeployed(workspace string, modules []ModuleManifest) 
 	return nil
 }
 
-// versionText describes the version of the code that a class needs: "7 of shop".
-func versionText(v *state.View, c state.Class) string {
-	if deployment, version := v.DeployedAs(c.Workspace, c.Code); version != nil {
+// formatCodeVersion describes the version of the code that a class needs, such as "7 of shop".
+func formatCodeVersion(v *state.View, c state.Class) string {
+	if deployment, version := v.DeploymentByCode(c.Workspace, c.Code); version != nil {
 		return strconv.Itoa(version.Number) + " of " + deployment.Name
 	}
 	return c.Code

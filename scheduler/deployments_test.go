@@ -19,7 +19,7 @@ func deployment(workspace, bundle string, expects int) *Deploy {
 func (r *rig) offer(session, workspace string, bundles ...string) {
 	serves := map[state.Class]bool{}
 	for _, b := range bundles {
-		code := state.CodeOf("shop", b, []string{"m"}, nil)
+		code := state.CodeID("shop", b, []string{"m"}, nil)
 		serves[state.Class{Workspace: workspace, Module: "m", Target: "flow", Type: state.TypeWorkflow, Code: code}] = true
 		serves[state.Class{Workspace: workspace, Module: "m", Target: "task", Type: state.TypeTask, Code: code}] = true
 	}
@@ -30,7 +30,7 @@ func (r *rig) offer(session, workspace string, bundles ...string) {
 func (r *rig) bundle(execution string) string {
 	r.Helper()
 	e := r.execution(execution)
-	_, v := r.store.View().DeployedAs(e.Workspace, e.Code)
+	_, v := r.store.View().DeploymentByCode(e.Workspace, e.Code)
 	if v == nil {
 		return e.Code
 	}
@@ -83,7 +83,7 @@ func TestModuleIsServedFromOneSource(t *testing.T) {
 	r.refused(CodeModuleServed, other)
 	other.Replace = true
 	r.ok(other)
-	if owner := r.store.View().DeploymentOf(w, "m"); owner == nil || owner.Name != "other" {
+	if owner := r.store.View().DeploymentByModule(w, "m"); owner == nil || owner.Name != "other" {
 		t.Errorf("the module is served by %+v", owner)
 	}
 	r.refused(CodeModuleServed, deployment(w, "d", 2))
@@ -108,7 +108,7 @@ func TestRunsKeepTheirVersion(t *testing.T) {
 	r.ok(deployment(w, "b", 1))
 	fresh := r.ok(submitRun(w, r.now)).ExecutionID
 	if r.execution(old).Session != "S1" || r.bundle(old) != "a" || r.bundle(fresh) != "b" {
-		t.Fatalf("the first run has %s, the second %s", r.bundle(old), r.bundle(fresh))
+		t.Fatalf("the first run has version %s, the second has version %s", r.bundle(old), r.bundle(fresh))
 	}
 	if r.execution(fresh).Session != "" {
 		t.Error("version b was assigned to a session that has not imported it")
@@ -122,7 +122,7 @@ func TestRunsKeepTheirVersion(t *testing.T) {
 	called := r.execution(r.ok(nested).ExecutionID).Result.Link
 	suspended := next(old, 1)
 	r.ok(&Suspend{Session: "S1", Execution: old})
-	for name, id := range map[string]string{"a called run": child, "its retry": next(child, 1), "a run that was called": called, "the suspended workflow": suspended} {
+	for name, id := range map[string]string{"the called task": child, "the task's retry": next(child, 1), "the called workflow": called, "the suspended workflow": suspended} {
 		if got := r.bundle(id); got != "a" {
 			t.Errorf("%s has version %s", name, got)
 		}
@@ -139,7 +139,7 @@ func TestRunsKeepTheirVersion(t *testing.T) {
 	r.offer("S1", w, "a", "b")
 	r.drain()
 	if r.execution(fresh).Session != "S1" {
-		t.Error("version b is not placed where it was imported")
+		t.Error("version b was not placed on the session that imported it")
 	}
 }
 
@@ -160,9 +160,9 @@ func TestOldVersionsAreRemoved(t *testing.T) {
 	for i, bundle := range strings.Fields("b c d e f g h") {
 		r.ok(deployment(w, bundle, i+1))
 	}
-	again := r.rerun(strings.TrimSuffix(sleeping, ":1"))
-	again.SameVersion = true
-	if got := r.bundle(r.ok(again).ExecutionID); got != "a" {
+	rerunRequest := r.rerun(strings.TrimSuffix(sleeping, ":1"))
+	rerunRequest.SameVersion = true
+	if got := r.bundle(r.ok(rerunRequest).ExecutionID); got != "a" {
 		t.Errorf("a rerun with the first version has version %s", got)
 	}
 	sleeping = next(sleeping, 1)
@@ -176,9 +176,9 @@ func TestOldVersionsAreRemoved(t *testing.T) {
 	if got, want := kept(), []int{4, 5, 6, 7, 8, 9}; !slices.Equal(got, want) {
 		t.Errorf("kept versions %v, want %v", got, want)
 	}
-	again = r.rerun(strings.TrimSuffix(sleeping, ":2"))
-	again.SameVersion = true
-	r.refused(CodeNotFound, again)
+	rerunRequest = r.rerun(strings.TrimSuffix(sleeping, ":2"))
+	rerunRequest.SameVersion = true
+	r.refused(CodeNotFound, rerunRequest)
 	removedVersion := deployment(w, "a", 9)
 	removedVersion.From = 1
 	r.refused(CodeNotFound, removedVersion)
@@ -254,7 +254,7 @@ func TestRemoveDeployment(t *testing.T) {
 	running := r.ok(submitRun(w, r.now)).ExecutionID
 	r.ok(deployment(w, "b", 1))
 	remove := &RemoveDeployment{RequestID: ulidAt(r.now), Workspace: w, Name: "shop"}
-	if reply := r.step(remove)[0]; reply.Err == nil || reply.Err.Message != "the deployment shop is required by unfinished runs: "+strings.TrimSuffix(running, ":1:1") {
+	if reply := r.step(remove)[0]; reply.Err == nil || reply.Err.Message != "deployment shop is required by unfinished runs: "+strings.TrimSuffix(running, ":1:1") {
 		t.Errorf("while an old version is running, the reply is %+v", reply)
 	}
 	r.ok(valueOf("S1", running, "1"))
@@ -274,27 +274,27 @@ func TestUnusedScriptsAreEvicted(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
-	named := func(name string, script bool) *Deploy {
+	deployNamed := func(name string, script bool) *Deploy {
 		m := module(name, "flow 1")
 		m.Workflows[0].Schedule = &state.Plan{Every: 1000}
 		return &Deploy{Workspace: w, Name: name, BlobKey: "a", Size: 1, Imports: []string{name}, Modules: []ModuleManifest{m}, Script: script}
 	}
-	r.ok(named("project", false))
+	r.ok(deployNamed("project", false))
 	for i := range maxDeployments - 1 {
 		r.now++
-		r.ok(named("s"+strconv.Itoa(i), i < 3))
+		r.ok(deployNamed("s"+strconv.Itoa(i), i < 3))
 	}
 	inUse := submitRun(w, r.now)
 	inUse.Module = "s0"
 	r.ok(inUse)
-	again := named("s1", false) // now a project
-	again.Expects = 1
-	r.ok(again)
+	redeploy := deployNamed("s1", false) // now a project
+	redeploy.Expects = 1
+	r.ok(redeploy)
 	v := r.store.View()
 	if v.Schedule(w, "s0/flow") != nil || v.Schedule(w, "s1/flow") == nil {
 		t.Errorf("the script has schedule %+v, the project has %+v", v.Schedule(w, "s0/flow"), v.Schedule(w, "s1/flow"))
 	}
-	r.ok(named("more", true))
+	r.ok(deployNamed("more", true))
 	v = r.store.View()
 	if v.Deployment(w, "s2") != nil || v.Deployment(w, "s0") == nil || v.Deployment(w, "s1") == nil || v.Deployment(w, "project") == nil {
 		for dep := range v.Deployments(w) {
@@ -306,7 +306,7 @@ func TestUnusedScriptsAreEvicted(t *testing.T) {
 	inUse = submitRun(w, r.now)
 	inUse.Module = "more"
 	r.ok(inUse)
-	r.refused(CodeBadRequest, named("another", true))
+	r.refused(CodeBadRequest, deployNamed("another", true))
 }
 
 // A target that the deployed code lacks is not reported as waiting for a node to import it.
@@ -316,14 +316,14 @@ func TestUnservedDeployedTargetReason(t *testing.T) {
 	w := r.workspace()
 	r.ok(deployment(w, "a", 0))
 	r.openTagged("S1", "", "")
-	code := state.CodeOf("shop", "a", []string{"m"}, nil)
+	code := state.CodeID("shop", "a", []string{"m"}, nil)
 	wanted := state.Class{Workspace: w, Module: "m", Target: "folw", Type: state.TypeWorkflow, Code: code}
 	for _, c := range []struct{ served, want string }{
 		{"", "no node has imported version 1 of shop yet: 'coflux deployments' shows what is blocking it"},
 		{code, "the workflow m/folw is not in version 1 of shop"},
 	} {
 		r.ok(&UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: c.served}}})
-		if got := NoSession(r.store.View(), wanted); got != c.want {
+		if got := NoSessionReason(r.store.View(), wanted); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}

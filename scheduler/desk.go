@@ -72,7 +72,7 @@ func (d *decision) owner() string {
 
 // DeskRunsOf returns the runs that the desk has recorded for an owner, newest first.
 func DeskRunsOf(v *state.View, owner string) []*state.DeskRun {
-	return slices.SortedStableFunc(v.DeskRunsOf(owner), func(a, b *state.DeskRun) int { return cmp.Compare(b.CreatedAt, a.CreatedAt) })
+	return slices.SortedStableFunc(v.DeskRunsByOwner(owner), func(a, b *state.DeskRun) int { return cmp.Compare(b.CreatedAt, a.CreatedAt) })
 }
 
 // pruneDeskRuns makes room for one more run of the requesting client, and removes some expired runs
@@ -103,8 +103,8 @@ func (d *decision) ownedDeskRun(run string) (*state.DeskRun, error) {
 	return row, nil
 }
 
-// root returns the latest attempt of a run's root step, or nil if the run is archived.
-func (d *decision) root(row *state.DeskRun) (latest *state.Execution) {
+// deskRunRoot returns the latest attempt of a run's root step, or nil if the run is archived.
+func (d *decision) deskRunRoot(row *state.DeskRun) (latest *state.Execution) {
 	for e := range d.RunExecutions(row.Run, 1) {
 		if e.Step > 1 {
 			break
@@ -126,7 +126,7 @@ func (r *StopAtDesk) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	if e := d.root(row); e != nil && e.Result == nil { // an execution with a result may link to another user's run
+	if e := d.deskRunRoot(row); e != nil && e.Result == nil { // an execution with a result may link to another user's run
 		return (&Cancel{Workspace: row.Workspace, Execution: e.ID().String()}).decide(d)
 	}
 	return Answer{}, nil
@@ -161,7 +161,7 @@ func (r *RequestMail) decide(d *decision) (Answer, error) {
 func (d *decision) countMail() error {
 	count, end := 0, d.now+mailWindow
 	if k := d.Request(state.RequestMails, "", d.creator()); k != nil && k.ExpiresAt > d.now {
-		count, _ = strconv.Atoi(k.Answer) // written below as an integer
+		count, _ = strconv.Atoi(k.Result) // written below as an integer
 		end = k.ExpiresAt
 	}
 	if count >= maxDeskMails {
@@ -169,7 +169,7 @@ func (d *decision) countMail() error {
 		e.Hint = "the run continues: check this page again later"
 		return e
 	}
-	d.Put(&state.Request{Kind: state.RequestMails, ID: d.creator(), Answer: strconv.Itoa(count + 1), ExpiresAt: end})
+	d.Put(&state.Request{Kind: state.RequestMails, ID: d.creator(), Result: strconv.Itoa(count + 1), ExpiresAt: end})
 	return nil
 }
 
@@ -187,7 +187,7 @@ type DeskMail struct {
 func (d *decision) createDeskMails() error {
 	for _, old := range slices.Collect(d.MailRequestedDeskRuns()) {
 		mail := DeskMail{To: old.Mail, Workflow: old.Target, Ending: "has ended", Link: old.Link} // nothing more is available for an archived run
-		if e := d.root(old); e != nil {
+		if e := d.deskRunRoot(old); e != nil {
 			result := Outcome(&d.View, e.ID())
 			if result == nil {
 				continue

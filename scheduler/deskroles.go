@@ -14,8 +14,8 @@ import (
 // so allows nothing. If the scope were a separate field, an older node would ignore the
 // restriction.
 const (
-	// RoleDesk is the permission that desk requests need. The role desk:office,sales allows them
-	// for the workflows that are shared with one of those groups.
+	// RoleDesk is the permission that desk requests need. The role desk:office,sales allows desk
+	// requests for workflows that are shared with one of those groups.
 	RoleDesk = "desk"
 	// RoleLink is the prefix of the role link:MODULE/NAME, which allows desk requests for one
 	// workflow.
@@ -24,10 +24,10 @@ const (
 
 var (
 	deskRole       = regexp.MustCompile(`^(desk:[\w.-]{1,50}(,[\w.-]{1,50}){0,19}|link:[\w.]{1,200}/[\w-]{1,200})$`)
-	deskRoleFormat = state.Format{Schema: 2, Release: "0.1.0", What: "a desk role"}
+	deskRoleFormat = state.Format{Schema: 2, Release: "0.1.0", Feature: "a desk role"}
 )
 
-// permissionsOf returns the permissions of a role, or none if the role does not exist.
+// permissionsOf returns the permissions of a role, or nil if the role does not exist.
 func permissionsOf(role string) []string {
 	if permissions := roles[role]; permissions != nil || !deskRole.MatchString(role) {
 		return permissions

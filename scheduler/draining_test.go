@@ -121,9 +121,9 @@ func TestDrainingSessionAcceptsCallsFromCalledWorkflow(t *testing.T) {
 	r.ok(suspend("S1", called))
 	called = next(called, 1)
 	if got := r.placementOf(called); got != "S1" {
-		t.Fatalf("its next attempt: %q", got)
+		t.Fatalf("the workflow's next attempt: %q", got)
 	}
 	if got := r.placementOf(r.ok(call("S1", called, 1)).ExecutionID); got != "S1" {
-		t.Errorf("its call: %q", got)
+		t.Errorf("the workflow's call: %q", got)
 	}
 }

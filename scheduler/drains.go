@@ -11,7 +11,7 @@ import (
 type DrainNode struct {
 	// Node is the machine's name or ID.
 	Node string
-	// Back ends the drain.
+	// Back ends the drain (undrains the node).
 	Back bool
 }
 
@@ -72,8 +72,8 @@ func (d *decision) resolveMachineName(nameOrID string) (string, error) {
 }
 
 // Busy returns the executions that would delay stopping the nodes and workers with the given name.
-// Durable executions that are waiting for other executions or for user input do not, because they
-// resume elsewhere.
+// Durable executions that are waiting for other executions or for user input are excluded, because
+// they resume elsewhere.
 func (y *Why) Busy(name string) (busy []*state.Execution) {
 	for s := range y.view.Sessions() {
 		if s.NodeName != name || s.State == state.SessionLost {

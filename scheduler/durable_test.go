@@ -34,18 +34,18 @@ func vanished(session, execution string) *ReportResult {
 	return q
 }
 
-func TestDurableFindsItsSteps(t *testing.T) {
+func TestDurableReusesItsSteps(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()
 	first := r.durableCall(root, 1, "1", 0)
-	again := r.durableCall(root, 2, "1", 1)
-	if first == again {
+	second := r.durableCall(root, 2, "1", 1)
+	if first == second {
 		t.Fatal("two equal calls share one step")
 	}
 	other := r.durableCall(root, 3, "2", 0)
 	r.ok(valueOf("S1", first, `"a"`))
-	r.ok(valueOf("S1", again, `"b"`))
+	r.ok(valueOf("S1", second, `"b"`))
 	r.ok(failed("S1", other, state.ResultError))
 	r.now += 10
 	r.ok(failed("S1", root, state.ResultAbandoned))
@@ -59,16 +59,16 @@ func TestDurableFindsItsSteps(t *testing.T) {
 	}
 	// In a different order, and with different numbers.
 	if got := r.durableCall(root, 1, "2", 0); got != other {
-		t.Error("a step that failed is called again")
+		t.Error("a failed step was called again")
 	}
 	if got := r.durableCall(root, 2, "1", 0); got != first {
 		t.Errorf("the first of two equal calls is %s, want %s", got, first)
 	}
-	if got := r.durableCall(root, 3, "1", 1); got != again {
-		t.Errorf("the second of two equal calls is %s, want %s", got, again)
+	if got := r.durableCall(root, 3, "1", 1); got != second {
+		t.Errorf("the second of two equal calls is %s, want %s", got, second)
 	}
-	if got := r.durableCall(root, 4, "1", 2); got == first || got == again {
-		t.Error("a third equal call is not new")
+	if got := r.durableCall(root, 4, "1", 2); got == first || got == second {
+		t.Error("the third equal call reused an earlier step")
 	}
 	// Calls made by its steps are not matched with the workflow's calls.
 	step := r.durableCall(root, 5, "3", 0)
@@ -78,8 +78,8 @@ func TestDurableFindsItsSteps(t *testing.T) {
 	// A call with explicit memo options.
 	c := call("S1", root, 6)
 	c.Arguments, c.Memo = []state.Value{{Data: []byte("1")}}, &Memo{Off: true}
-	if got := r.ok(c).ExecutionID; got == first || got == again {
-		t.Error("memo=False is ignored")
+	if got := r.ok(c).ExecutionID; got == first || got == second {
+		t.Error("memo=False was ignored")
 	}
 }
 
@@ -90,7 +90,7 @@ func TestWhichOutcomesAreResumed(t *testing.T) {
 		durable bool
 		resumed bool
 	}{
-		"node lost": {failed("", "", state.ResultAbandoned), true, true}, "process gone": {vanished("", ""), true, true},
+		"node lost": {failed("", "", state.ResultAbandoned), true, true}, "process died": {vanished("", ""), true, true},
 		"error": {failed("", "", state.ResultError), true, false}, "timeout": {failed("", "", state.ResultTimeout), true, false},
 		"cancelled": {failed("", "", state.ResultCancelled), true, false}, "value": {valueOf("", "", "1"), true, false},
 		"not durable": {failed("", "", state.ResultAbandoned), false, false},
@@ -196,15 +196,15 @@ func TestDurableCall(t *testing.T) {
 	child := r.execution(r.ok(c).ExecutionID).Result.Link
 	r.ok(failed("S1", child, state.ResultAbandoned))
 	if e := r.execution(child); e.Result.Retry != 2 {
-		t.Errorf("the called workflow is not resumed: %+v", e.Result)
+		t.Errorf("the called workflow was not resumed: %+v", e.Result)
 	}
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	if e := r.execution(root); e.Result.Retry != 0 {
-		t.Errorf("its caller is resumed: %+v", e.Result)
+		t.Errorf("the non-durable caller was resumed: %+v", e.Result)
 	}
 }
 
-// Each recurrence starts afresh and does not reuse the calls of the previous one.
+// Each recurrence starts from scratch and does not reuse the calls of the previous one.
 func TestDurableRecurrence(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -214,15 +214,15 @@ func TestDurableRecurrence(t *testing.T) {
 	r.ok(valueOf("S1", root, "null"))
 	root = next(root, 1)
 	r.drain()
-	again := r.durableCall(root, 1, "1", 0)
-	if again == step {
+	secondStep := r.durableCall(root, 1, "1", 0)
+	if secondStep == step {
 		t.Fatal("the second recurrence reused the step of the first")
 	}
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	root = next(root, 1)
 	r.drain()
-	if got := r.durableCall(root, 1, "1", 0); got != again {
-		t.Errorf("after a loss the call is %s, want %s", got, again)
+	if got := r.durableCall(root, 1, "1", 0); got != secondStep {
+		t.Errorf("after a loss the call is %s, want %s", got, secondStep)
 	}
 }
 
@@ -246,11 +246,11 @@ func TestDurableHandles(t *testing.T) {
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	root = next(root, 1)
 	r.drain()
-	again := r.ok(call("S1", root, 1)).ExecutionID
-	if again != step {
-		t.Errorf("the call is %s, want %s", again, step)
+	replayed := r.ok(call("S1", root, 1)).ExecutionID
+	if replayed != step {
+		t.Errorf("the call is %s, want %s", replayed, step)
 	}
-	if got := callWithHandle(2, again); got != consumer {
+	if got := callWithHandle(2, replayed); got != consumer {
 		t.Errorf("the call with the handle is %s, want %s", got, consumer)
 	}
 }
@@ -271,12 +271,12 @@ func TestDurableRerun(t *testing.T) {
 		t.Errorf("the completed step is %s, want %s", got, first)
 	}
 	if got := r.durableCall(root, 2, "2", 0); got == second {
-		t.Error("the failed step is not called again")
+		t.Error("the failed step was not called again")
 	}
 }
 
-// A durable execution finds its unfinished step, no matter how often it has been suspended.
-func TestDurableFindsAnOpenStepAfterManySuspensions(t *testing.T) {
+// A durable execution reuses its unfinished step, no matter how often it has been suspended.
+func TestDurableReusesOpenStepAfterManySuspensions(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.durable()

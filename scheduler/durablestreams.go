@@ -9,12 +9,12 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// namedStream matches the streams in a value, as the Python package encodes them.
-var namedStream = regexp.MustCompile(`("type": ?"stream", ?"id": ?")([^"]+)"`)
+// streamRefPattern matches the stream references in a value, as the Python package encodes them.
+var streamRefPattern = regexp.MustCompile(`("type": ?"stream", ?"id": ?")([^"]+)"`)
 
 func streamsIn(values []state.Value) (ids []string) {
 	for i := range values {
-		for _, m := range namedStream.FindAllSubmatch(values[i].Data, -1) {
+		for _, m := range streamRefPattern.FindAllSubmatch(values[i].Data, -1) {
 			ids = append(ids, string(m[2]))
 		}
 	}
@@ -29,8 +29,8 @@ func (d *decision) keyStreamsByWriter(parent *state.Execution, arguments []state
 	}
 	arguments = slices.Clone(arguments)
 	for i := range arguments {
-		arguments[i].Data = namedStream.ReplaceAllFunc(arguments[i].Data, func(found []byte) []byte {
-			m := namedStream.FindSubmatch(found)
+		arguments[i].Data = streamRefPattern.ReplaceAllFunc(arguments[i].Data, func(found []byte) []byte {
+			m := streamRefPattern.FindSubmatch(found)
 			id, _ := state.ParseStreamID(string(m[2]))
 			s := d.Stream(id)
 			if s == nil {
@@ -66,9 +66,9 @@ func (d *decision) readsSameStreams(e *state.Execution, arguments []state.Value)
 	return len(ids) == 0 || slices.Equal(ids, streamsIn(d.Step(e.ID().StepID()).Arguments))
 }
 
-// mustRewriteStream reports whether a call must be made again because it returned a stream that
-// ended prematurely and not all of the stream's readers succeeded. e is the execution that the call
-// first resolved to, and last is the one that it finally resolved to. It returns false while the
+// mustRewriteStream reports whether a call must be repeated because it returned a stream that ended
+// prematurely and not all of the stream's readers succeeded. e is the execution that the call first
+// resolved to, and last is the execution that it finally resolved to. It returns false while the
 // caller is only resuming, because the readers may still be running.
 func (d *decision) mustRewriteStream(e, last, requester *state.Execution) bool {
 	r := last.Result
@@ -111,8 +111,8 @@ func (d *decision) hasUnreadStreams(e *state.Execution, streams []string) bool {
 	return !read
 }
 
-// inheritCheckpoints gives a new step of a durable run the checkpoints of the failed step that the
-// same caller created for the same call.
+// inheritCheckpoints initializes a new step of a durable run with the checkpoints of the failed
+// step that the same caller created for the same call.
 func (d *decision) inheritCheckpoints(s *state.Step, workspace string) {
 	var newest *state.Execution
 	for w := range d.Lineage(workspace) {

@@ -25,11 +25,11 @@ func TestLostStreamsAreRewritten(t *testing.T) {
 		read, resume bool
 		rewritten    bool
 	}{
-		"its node was lost":          {lose: func(r *rig, task string) { r.ok(&EndLease{Session: "S1", Execution: task, Reason: "node n1 was lost"}) }, rewritten: true},
-		"its generator failed":       {lose: func(r *rig, task string) { r.ok(writeItems("S1", task, 0, 0, 1, StreamErrored)) }, rewritten: true},
-		"it is complete":             {lose: func(r *rig, task string) { r.ok(writeItems("S1", task, 0, 0, 1, StreamComplete)) }},
-		"its reader did not need it": {lose: func(r *rig, task string) { r.ok(writeItems("S1", task, 0, 0, 1, StreamErrored)) }, read: true},
-		"the run only resumes":       {lose: func(r *rig, task string) { r.ok(writeItems("S1", task, 0, 0, 1, StreamErrored)) }, resume: true},
+		"node lost":                {lose: func(r *rig, task string) { r.ok(&EndLease{Session: "S1", Execution: task, Reason: "node n1 was lost"}) }, rewritten: true},
+		"generator failed":         {lose: func(r *rig, task string) { r.ok(writeItems("S1", task, 0, 0, 1, StreamErrored)) }, rewritten: true},
+		"stream complete":          {lose: func(r *rig, task string) { r.ok(writeItems("S1", task, 0, 0, 1, StreamComplete)) }},
+		"not needed by the reader": {lose: func(r *rig, task string) { r.ok(writeItems("S1", task, 0, 0, 1, StreamErrored)) }, read: true},
+		"run resumed, not rerun":   {lose: func(r *rig, task string) { r.ok(writeItems("S1", task, 0, 0, 1, StreamErrored)) }, resume: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -53,14 +53,14 @@ func TestLostStreamsAreRewritten(t *testing.T) {
 			}
 			r.drain()
 			if got := r.durableCall(root, 1, "1", 0); (got != task) != c.rewritten {
-				t.Fatalf("the task is called again: %v", got != task)
+				t.Fatalf("task called again = %v", got != task)
 			} else if c.rewritten {
 				value = `{"type":"stream","id":"` + r.openStreams("S1", got, 0)[0] + `"}`
 				r.ok(valueOf("S1", got, value))
 			}
 			found := r.durableCall(root, 3, value, 0)
 			if same := c.read || c.resume; (found == reader) != same {
-				t.Errorf("the reader is the same: %v", found == reader)
+				t.Errorf("reader reused = %v", found == reader)
 			}
 			if got := Checkpoints(r.store.View(), r.execution(found)); len(got) != 1 || string(got[0].Value.Data) != "10" {
 				t.Errorf("the reader starts with %+v", got)
@@ -69,7 +69,7 @@ func TestLostStreamsAreRewritten(t *testing.T) {
 	}
 }
 
-// A reader's error says whose stream was lost, and why.
+// A reader's error names the writer of the lost stream and the reason for the loss.
 func TestLostStreamNamesItsWriter(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

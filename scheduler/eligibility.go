@@ -17,18 +17,18 @@ import (
 // runs the caller. No tag can have this name.
 const SameNode = "@node"
 
-// onNodeOf returns tags plus the requirement that a call run on the node of its caller.
-func onNodeOf(caller *state.Execution, tags state.Tags) state.Tags {
+// requireCallerNode returns tags plus the requirement that a call run on its caller's node.
+func requireCallerNode(caller *state.Execution, tags state.Tags) state.Tags {
 	merged := state.Tags{SameNode: {caller.Node}}
 	maps.Copy(merged, tags)
 	return merged
 }
 
-// homeOf returns the node to which an execution's calls with same_node=True are attributed. If the
-// execution resumes on another node after a loss, the calls are repeated there because the files
-// are gone, unless they have restart=False. After a mere suspension they are not repeated, or the
-// execution could suspend for them forever.
-func (d *decision) homeOf(e *state.Execution) string {
+// homeNode returns the node to which an execution's calls with same_node=True are attributed. If
+// the execution resumes on another node after a loss, the calls are repeated there because the
+// files are lost, unless they have restart=False. After a suspension they are not repeated, or the
+// execution could keep suspending on them forever.
+func (d *decision) homeNode(e *state.Execution) string {
 	for {
 		prev := predecessorOf(&d.View, e)
 		if prev == nil || prev.Result.Type != state.ResultSuspended {
@@ -86,7 +86,7 @@ func drainingSessionFor(v *state.View, e *state.Execution) *state.Session {
 // onlyEligible reports whether s can run an execution that no open session can.
 func onlyEligible(v *state.View, s *state.Session, e *state.Execution) bool {
 	class := e.Class()
-	return s.Serves(class) && fits(s, state.ParseRequires(e.Requires)) && len(missingResources(s, class)) == 0 && NoSession(v, class) != ""
+	return s.Serves(class) && fits(s, state.ParseRequires(e.Requires)) && len(missingResources(s, class)) == 0 && NoSessionReason(v, class) != ""
 }
 
 // callerOf returns the latest attempt of the execution that called e, or nil if e was started
@@ -151,9 +151,10 @@ func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(value string) bool { return slices.Contains(b, value) })
 }
 
-// NoSession returns a sentence that explains why no session could run the executions of a class,
-// even with free slots, or "" if one could. It uses only replicated state, so any node can call it.
-func NoSession(v *state.View, c state.Class) string {
+// NoSessionReason returns a sentence that explains why no session could run the executions of a
+// class, even with free slots, or "" if one could. It uses only replicated state, so any node can
+// call it.
+func NoSessionReason(v *state.View, c state.Class) string {
 	if v.Paused() {
 		return "the mesh was recovered or restored and is paused until 'coflux resume'"
 	}
@@ -163,15 +164,15 @@ func NoSession(v *state.View, c state.Class) string {
 	}
 	suffix := sameNodeSuffix(c.Requires)
 	c.Requires = tags
-	if reason := noSession(v, c, node); reason != "" {
+	if reason := noSessionReason(v, c, node); reason != "" {
 		return reason + suffix
 	}
 	return ""
 }
 
-// noSession is NoSession for all nodes, or for one.
-func noSession(v *state.View, c state.Class, node string) string {
-	target := nameOfTarget(c)
+// noSessionReason implements NoSessionReason for a single node, or for all nodes if node is "".
+func noSessionReason(v *state.View, c state.Class, node string) string {
+	target := describeTarget(c)
 	var serving, stopping []*state.Session
 	moduleServed := false
 	for s := range v.SessionsByWorkspace(c.Workspace) {
@@ -190,16 +191,16 @@ func noSession(v *state.View, c state.Class, node string) string {
 	fitting := slices.DeleteFunc(slices.Clone(serving), unfit)
 	eligible := slices.DeleteFunc(slices.Clone(stopping), func(s *state.Session) bool { return unfit(s) || len(missingResources(s, c)) > 0 })
 	switch {
-	case len(fitting) > 0 && (len(eligible) == 0 || tooSmall(fitting, c, target) == ""):
-		return tooSmall(fitting, c, target)
+	case len(fitting) > 0 && (len(eligible) == 0 || insufficientResourcesMessage(fitting, c, target) == ""):
+		return insufficientResourcesMessage(fitting, c, target)
 	case len(serving) == 0 && len(stopping) > 0:
 		return "the only nodes that serve " + target + " " + drainingReason(stopping)
 	case len(eligible) > 0:
 		return "the only nodes that can run " + target + " " + drainingReason(eligible)
 	case len(serving) == 0 && c.Code != "" && moduleServed:
-		return target + " is not in version " + versionText(v, c)
+		return target + " is not in version " + formatCodeVersion(v, c)
 	case len(serving) == 0 && c.Code != "":
-		return "no node has imported version " + versionText(v, c) + " yet: 'coflux deployments' shows what is blocking it"
+		return "no node has imported version " + formatCodeVersion(v, c) + " yet: 'coflux deployments' shows what is blocking it"
 	case len(serving) == 0 && moduleServed:
 		return "no node serves " + target + ", although its module is served: 'coflux nodes' shows which targets are refused, and the code may be older or newer"
 	case len(serving) == 0:
@@ -211,7 +212,7 @@ func noSession(v *state.View, c state.Class, node string) string {
 	if len(required) == 0 {
 		return "the nodes that serve " + target + " accept only work that requires their tags (--accepts), but this requires none"
 	}
-	return "the nodes that serve " + target + " and provide " + tagsText(required) + " accept only work that requires other tags too (--accepts)"
+	return "the nodes that serve " + target + " and provide " + formatRequirements(required) + " accept only work that requires other tags too (--accepts)"
 }
 
 // unmetRequirement describes the requirement of a class's target that none of the serving nodes
@@ -225,14 +226,14 @@ func unmetRequirement(v *state.View, serving []*state.Session, c state.Class, ta
 	for _, r := range required {
 		lacks := func(s *state.Session) bool { return !provides(s, r) }
 		if !slices.ContainsFunc(serving, func(s *state.Session) bool { return !lacks(s) }) {
-			return "no node that serves " + target + " provides " + tagText(withNodeNames(v, r)) + providedTagsSuffix(serving, r.Name)
+			return "no node that serves " + target + " provides " + formatRequirement(withNodeNames(v, r)) + providedTagsSuffix(serving, r.Name)
 		}
 		providing = slices.DeleteFunc(providing, lacks)
 	}
 	if len(providing) == 0 {
-		return "no node that serves " + target + " provides all of " + tagsText(required)
+		return "no node that serves " + target + " provides all of " + formatRequirements(required)
 	}
-	return tooSmall(providing, c, target)
+	return insufficientResourcesMessage(providing, c, target)
 }
 
 // slots describes the nodes that could run an execution, returns the executions running there, and
@@ -243,7 +244,7 @@ func (y *Why) slots(e *state.Execution) (reason string, holders []string, ahead 
 	required := state.ParseRequires(e.Requires)
 	for s := range y.view.SessionsByWorkspace(e.Workspace) {
 		switch {
-		case !y.open(s, e) || !s.Serves(e.Class()) || !fits(s, required) || !y.hasRoom(s, e):
+		case !y.mayAccept(s, e) || !s.Serves(e.Class()) || !fits(s, required) || !y.hasRoom(s, e):
 		case s.SilentSince != 0:
 			unreachable = append(unreachable, s.NodeName)
 		default:
@@ -262,7 +263,7 @@ func (y *Why) hasRoom(s *state.Session, e *state.Execution) bool {
 	if y.capacity == nil {
 		y.capacity = newCapacity(y.view, y.view.Time())
 	}
-	needs, demand := needsOf(s)[e.Class().Untagged()], y.demand(e)
+	needs, demand := resourceNeeds(s)[e.Class().Untagged()], y.demand(e)
 	if _, ok := y.capacity.findGrant(s, needs); !ok || y.capacity.fits(s, needs, demand) {
 		return ok
 	}
@@ -272,24 +273,24 @@ func (y *Why) hasRoom(s *state.Session, e *state.Execution) bool {
 
 // resourcesInUse describes the resources that an execution waits for because others hold them, and
 // returns a predicate that matches those holds. The reason is "" if some session has room.
-func (y *Why) resourcesInUse(e *state.Execution) (reason string, holds func(*state.Hold) bool) {
+func (y *Why) resourcesInUse(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
 	var parts []string
 	needed, short := "", map[string][]string{} // by session
 	required := state.ParseRequires(e.Requires)
 	for s := range y.view.SessionsByWorkspace(e.Workspace) {
-		if !y.open(s, e) || !s.Serves(e.Class()) || !fits(s, required) || len(missingResources(s, e.Class())) > 0 {
+		if !y.mayAccept(s, e) || !s.Serves(e.Class()) || !fits(s, required) || len(missingResources(s, e.Class())) > 0 {
 			continue
 		}
 		if y.hasRoom(s, e) {
 			return "", nil
 		}
-		needs := needsOf(s)[e.Class().Untagged()]
+		needs := resourceNeeds(s)[e.Class().Untagged()]
 		for _, name := range slices.Sorted(maps.Keys(needs)) {
 			used := y.capacity.Used(s.ID, name)
 			if used+needs[name] > s.Resources[name] || name == state.ResourceGPU && y.capacity.gpus(s, needs[name]) == nil {
 				short[s.ID] = append(short[s.ID], name)
-				_, total, _ := strings.Cut(state.AmountText(name, s.Resources[name]), "=")
-				parts = append(parts, fmt.Sprintf("%s of %s on %s", state.AmountText(name, used), total, s.NodeName))
+				_, total, _ := strings.Cut(state.FormatAmount(name, s.Resources[name]), "=")
+				parts = append(parts, fmt.Sprintf("%s of %s on %s", state.FormatAmount(name, used), total, s.NodeName))
 			}
 		}
 		needed = formatAmounts(needs, short[s.ID])
@@ -302,13 +303,13 @@ func (y *Why) resourcesInUse(e *state.Execution) (reason string, holds func(*sta
 	}
 }
 
-// nameOfTarget returns a description such as "the workflow shop/report".
-func nameOfTarget(c state.Class) string {
+// describeTarget returns a description such as "the workflow shop/report".
+func describeTarget(c state.Class) string {
 	return fmt.Sprintf("the %s %s/%s", c.Type, c.Module, c.Target)
 }
 
-// maxProvided is the maximum number of tags listed in a message.
-const maxProvided = 10
+// maxListedTags is the maximum number of tags listed in a message.
+const maxListedTags = 10
 
 // providedTagsSuffix returns a message suffix that lists the tags that the sessions do provide,
 // since one of them may have been intended. Node tags are listed only if a node tag was wanted.
@@ -326,11 +327,11 @@ func providedTagsSuffix(serving []*state.Session, wanted string) string {
 	if len(tagSet) == 0 {
 		return ""
 	}
-	texts := slices.Sorted(maps.Keys(tagSet))
-	if excess := len(texts) - maxProvided; excess > 0 {
-		texts = append(texts[:maxProvided], strconv.Itoa(excess)+" more")
+	tags := slices.Sorted(maps.Keys(tagSet))
+	if excess := len(tags) - maxListedTags; excess > 0 {
+		tags = append(tags[:maxListedTags], strconv.Itoa(excess)+" more")
 	}
-	return "; available: " + strings.Join(texts, ", ")
+	return "; available: " + strings.Join(tags, ", ")
 }
 
 // withNodeNames returns a requirement with node names in place of node IDs.
@@ -346,14 +347,14 @@ func withNodeNames(v *state.View, r state.Requirement) state.Requirement {
 	return r
 }
 
-func tagText(r state.Requirement) string {
+func formatRequirement(r state.Requirement) string {
 	return r.Name + ":" + strings.Join(r.Values, " or "+r.Name+":")
 }
 
-func tagsText(required []state.Requirement) string {
-	var texts []string
+func formatRequirements(required []state.Requirement) string {
+	var parts []string
 	for _, r := range required {
-		texts = append(texts, tagText(r))
+		parts = append(parts, formatRequirement(r))
 	}
-	return strings.Join(texts, " and ")
+	return strings.Join(parts, " and ")
 }

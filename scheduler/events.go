@@ -86,7 +86,7 @@ func (d *decision) sendEvent(e state.Event, idempotencyKey string) (answer Answe
 	}
 	id := e.Key + "\n" + idempotencyKey
 	if k := d.Request(state.RequestEvent, e.Workspace, id); k != nil && k.ExpiresAt > d.now {
-		answer = parseEventAnswer(k.Answer)
+		answer = parseEventAnswer(k.Result)
 		answer.Repeated = true
 		return answer, nil
 	}
@@ -108,7 +108,7 @@ func (d *decision) sendEvent(e state.Event, idempotencyKey string) (answer Answe
 			Hint: "see them with 'coflux events list', and remove those that nothing will wait for with 'coflux events delete'"}
 	}
 	if idempotencyKey != "" {
-		d.Put(&state.Request{Kind: state.RequestEvent, Workspace: e.Workspace, ID: id, Answer: formatEventAnswer(answer), ExpiresAt: d.now + EventRetention})
+		d.Put(&state.Request{Kind: state.RequestEvent, Workspace: e.Workspace, ID: id, Result: formatEventAnswer(answer), ExpiresAt: d.now + EventRetention})
 	}
 	return answer, nil
 }

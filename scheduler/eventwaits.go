@@ -163,14 +163,14 @@ func (d *decision) closeEventWaits(e, next *state.Execution) {
 func eventReason(w *state.EventWait) string {
 	until := ""
 	if w.Deadline != 0 {
-		until = " until " + timeText(w.Deadline)
+		until = " until " + formatUTCTime(w.Deadline)
 	}
 	return fmt.Sprintf("is waiting for the event %q%s: send it with 'coflux events send KEY VALUE'", w.Key, until)
 }
 
 // writesStream reports whether an execution has an open stream.
 func writesStream(v *state.View, e *state.Execution) bool {
-	for s := range v.StreamsOf(e.ID().StepID()) {
+	for s := range v.StreamsByStep(e.ID().StepID()) {
 		if s.Ending == nil && s.Attempt == e.Attempt {
 			return true
 		}

@@ -10,7 +10,7 @@ import (
 
 // rank orders the lanes of one priority for the next free capacity. Lower values go first.
 type rank struct {
-	// ownerUse and jobUse count the working executions that use what the lane needs.
+	// ownerUse and jobUse count the active executions that use the capacity that the lane needs.
 	ownerUse, jobUse int
 	// ownerTurn and jobTurn are sort keys: whichever has gone longest without a start comes first.
 	ownerTurn, jobTurn int64
@@ -92,7 +92,7 @@ func (s *shares) rank(e *state.Execution, contested bool) (r rank) {
 		return r
 	}
 	// Usage no longer counts after a long time without a start, because the executions that account
-	// for the usage may be polling for e.
+	// for the usage may be polling for the result of e.
 	s.countUse()
 	if len(s.owners) > 1 && s.now-ownerSince < longRunningAfter {
 		r.ownerUse = s.use[useKey{target.pool, owner}]

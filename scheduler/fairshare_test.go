@@ -15,7 +15,7 @@ import (
 type farm struct {
 	*rig
 	w              string
-	ends           map[string]int64 // end times, by working execution
+	endTimes       map[string]int64 // keyed by the ID of each running task
 	duration       func(*state.Execution) int64
 	started        []*state.Execution // tasks, in order
 	lastCallNumber int64
@@ -45,7 +45,7 @@ var farmTasks = func() []state.DeclaredTarget {
 }()
 
 func newFarm(t *testing.T) *farm {
-	f := &farm{rig: newRig(t), ends: map[string]int64{}}
+	f := &farm{rig: newRig(t), endTimes: map[string]int64{}}
 	// The durations differ, so that tasks rarely end together.
 	f.duration = func(*state.Execution) int64 { return 10_000 + f.ids.Int64N(10_000) }
 	f.w = f.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: farmSlots,
@@ -54,9 +54,9 @@ func newFarm(t *testing.T) *farm {
 	for _, task := range farmTasks {
 		f.soft.Sessions["S1"].Serves[task.Class(f.w)] = true
 	}
-	f.soft.Holds = func(_, execution string) bool { return f.ends[execution] > 0 }
+	f.soft.Holds = func(_, execution string) bool { return f.endTimes[execution] > 0 }
 	f.soft.Working = func() (ids []state.ExecutionID) {
-		for name := range f.ends {
+		for name := range f.endTimes {
 			ids = append(ids, f.execution(name).ID())
 		}
 		return ids
@@ -69,11 +69,11 @@ func (f *farm) commit(requests ...Request) (replies []Reply) {
 	f.Helper()
 	for more := true; more; more = f.last.More || len(replies) < len(requests) {
 		f.now++
-		f.occupy("S1", len(f.ends), 0)
+		f.occupy("S1", len(f.endTimes), 0)
 		replies = append(replies, f.step(requests[len(replies):]...)...)
 		for _, event := range f.last.Events {
 			if e := f.store.View().Execution(event.Execution); event.Kind == EventAssigned && e.Type == state.TypeTask {
-				f.ends[e.ID().String()], f.started = f.now+f.duration(e), append(f.started, e)
+				f.endTimes[e.ID().String()], f.started = f.now+f.duration(e), append(f.started, e)
 			}
 		}
 	}
@@ -87,7 +87,7 @@ func (f *farm) tick() {
 	if f.last.RecheckAt > 0 {
 		at = f.last.RecheckAt
 	}
-	for id, end := range f.ends {
+	for id, end := range f.endTimes {
 		if end < at || end == at && id > next {
 			next, at = id, end
 		}
@@ -96,7 +96,7 @@ func (f *farm) tick() {
 		f.commit()
 		return
 	}
-	delete(f.ends, next)
+	delete(f.endTimes, next)
 	f.commit(valueOf("S1", next, "1"))
 }
 
@@ -133,7 +133,7 @@ func (f *farm) await(id string, ticks int) (before int) {
 	from := len(f.started)
 	for ; f.execution(id).Session == ""; f.tick() {
 		if ticks--; ticks < 0 {
-			f.Fatalf("%s %s starves: %s", id, f.execution(id).Target, f.waitReason(id))
+			f.Fatalf("%s %s is starved: %s", id, f.execution(id).Target, f.waitReason(id))
 		}
 	}
 	if i := slices.IndexFunc(f.started[from:], func(e *state.Execution) bool { return e.ID().String() == id }); i >= 0 {
@@ -151,7 +151,7 @@ func (f *farm) waitReason(id string) string {
 func (f *farm) working(roots ...string) (counts []int) {
 	for _, root := range roots {
 		n := 0
-		for id := range f.ends {
+		for id := range f.endTimes {
 			if f.execution(id).JobID() == f.execution(root).Run {
 				n++
 			}
@@ -194,7 +194,7 @@ func TestSingleCallGetsTheNextCapacity(t *testing.T) {
 	}
 }
 
-// Each sweep has one permit, so it uses nothing at the moment when that is free.
+// Each sweep holds one permit, so its usage is zero at the moment that permit is released.
 func TestSingleCallGoesBeforeSeveralSweeps(t *testing.T) {
 	t.Parallel()
 	f := newFarm(t)
@@ -227,7 +227,7 @@ func TestSlotsAreSharedByUserAndThenByRun(t *testing.T) {
 	f.run(20)
 	for range 50 {
 		if f.tick(); !slices.Equal(f.working(roots...), []int{1, 1, 1, 3}) {
-			t.Fatalf("the runs have %v working tasks, want one for each of the first user's and three for the other's", f.working(roots...))
+			t.Fatalf("running tasks per run = %v, want one for each of the first user's runs and three for the second user's run", f.working(roots...))
 		}
 	}
 }
@@ -251,7 +251,7 @@ func TestCalledWorkflowsShareTheJobOfTheirCaller(t *testing.T) {
 	}
 	f.sweep(small, "plain", 100)
 	if f.run(20); !slices.Equal(f.working(large, small), []int{3, 3}) {
-		t.Errorf("the jobs have %v working tasks, want three each", f.working(large, small))
+		t.Errorf("running tasks per job = %v, want three each", f.working(large, small))
 	}
 }
 
@@ -337,7 +337,7 @@ func TestReservationIsExplainedAndYieldsToLighterUsers(t *testing.T) {
 	annRoot, bobRoot := f.start(f.user()), f.start(f.user())
 	small := f.sweep(annRoot, "gpu", 3)[2]
 	large := f.sweep(bobRoot, "gpus", 1)[0]
-	for len(f.ends) == 2 {
+	for len(f.endTimes) == 2 {
 		f.tick()
 	}
 	want := fmt.Sprintf("is queued: the free resources on S1 are reserved for %[1]s:2 m/gpus, which is ahead in the queue and is waiting for more capacity; "+
@@ -355,7 +355,7 @@ func TestReservationIsExplainedAndYieldsToLighterUsers(t *testing.T) {
 }
 
 // A holder of one GPU calls a task that needs the other. Reserving both would deadlock.
-func TestReservationDoesNotBlockWhatItsHoldersWaitFor(t *testing.T) {
+func TestReservationDoesNotBlockCallsOfHolders(t *testing.T) {
 	t.Parallel()
 	for large, small := range map[string]string{"gpus": "gpu", "db_lock": "db"} {
 		f := newFarm(t)
@@ -364,7 +364,7 @@ func TestReservationDoesNotBlockWhatItsHoldersWaitFor(t *testing.T) {
 		f.sweep(f.start(nil), large, 1)
 		f.now += 2 * reserveAfter
 		if id := f.sweep(holder, small, 1)[0]; f.execution(id).Session == "" {
-			t.Errorf("next to %s, the holder's call %s", large, f.waitReason(id))
+			t.Errorf("while %s is queued, the holder's call %s", large, f.waitReason(id))
 		}
 	}
 }
@@ -412,10 +412,10 @@ func TestBacklogWithoutMemoryDoesNotHideOtherLanes(t *testing.T) {
 		r.ok(result)
 	}
 	holder := r.ok(submitRun(w, r.now)).ExecutionID
-	for range maxBehind + 10 {
+	for range maxGatedPerBatch + 10 {
 		r.ok(r.onBehalfOf(other, submitRun(w, r.now)))
 	}
-	r.now += 2 * state.NewRunsWait
+	r.now += 2 * state.NewRunDelay
 	c := call("S1", holder, 1)
 	c.Target, c.Type = "flow", state.TypeWorkflow
 	called := r.execution(r.ok(c).ExecutionID).Result.Link

@@ -10,10 +10,10 @@ import (
 // Nodes started with --repo load modules from local files, which may differ between nodes during a
 // rolling update (RULES.md 9).
 
-// filesFor returns the digest of the preferred files for a new attempt: the files of the previous
-// attempt, or else the files from which the caller's node runs the target. It returns "" if they
-// are unknown or the code was deployed.
-func (d *decision) filesFor(e *state.Execution, s *state.Step) string {
+// preferredFiles returns the digest of the preferred files for a new attempt: the files of the
+// previous attempt, or else the files from which the caller's node runs the target. It returns ""
+// if they are unknown or the code was deployed.
+func (d *decision) preferredFiles(e *state.Execution, s *state.Step) string {
 	if e.Code != "" {
 		return ""
 	}
@@ -29,8 +29,8 @@ func (d *decision) filesFor(e *state.Execution, s *state.Step) string {
 	if session == nil {
 		return ""
 	}
-	files := session.FilesOf(e.Class())
-	if files == session.FilesOf(parent.Class()) {
+	files := session.FilesDigest(e.Class())
+	if files == session.FilesDigest(parent.Class()) {
 		return parent.Files // the node may have newer files than the parent's process
 	}
 	return files
@@ -39,21 +39,21 @@ func (d *decision) filesFor(e *state.Execution, s *state.Step) string {
 // recordFiles records the files from which s runs e, and whether the run started with different
 // files.
 func recordFiles(e *state.Execution, s *state.Session) {
-	if files := s.FilesOf(e.Class()); files != "" {
+	if files := s.FilesDigest(e.Class()); files != "" {
 		e.Files, e.OtherFiles = files, e.Files != "" && e.Files != files
 	}
 }
 
 // useCurrentCode assigns the current code to an execution that starts new work.
 func (d *decision) useCurrentCode(e *state.Execution) {
-	e.Code, e.Files = d.CodeFor(e.Workspace, e.Module), ""
+	e.Code, e.Files = d.CodeForModule(e.Workspace, e.Module), ""
 }
 
 // hasFiles reports whether the agent has the preferred files of e, or e has no preference.
 func (c *candidate) hasFiles(e *state.Execution) bool {
-	return e.Files == "" || c.session.FilesOf(e.Class()) == e.Files
+	return e.Files == "" || c.session.FilesDigest(e.Class()) == e.Files
 }
 
-func rendezvous(e *state.Execution, session string) uint64 {
+func rendezvousHash(e *state.Execution, session string) uint64 {
 	return xxhash.Sum64String(e.ID().String() + "\x00" + session)
 }

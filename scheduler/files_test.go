@@ -35,6 +35,6 @@ func TestRunPrefersItsOriginalFiles(t *testing.T) {
 	}
 	next := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	if e := r.execution(next); e.Files != "new" || e.OtherFiles {
-		t.Errorf("a new run is %+v", e)
+		t.Errorf("the new run's execution = %+v", e)
 	}
 }

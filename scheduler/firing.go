@@ -19,10 +19,10 @@ const (
 	maxScheduled = 100
 )
 
-// schedules decides the due times that have been reached and starts runs that were waiting for
+// fireSchedules decides the due times that have been reached and starts runs that were waiting for
 // earlier runs. Each due time is decided once: its outcome and the next due time are written in one
 // change (RULES.md 6).
-func (b *batch) schedules() {
+func (b *batch) fireSchedules() {
 	if b.NoRuns || b.scratch.View().Paused() {
 		return
 	}
@@ -31,12 +31,12 @@ func (b *batch) schedules() {
 		if next == nil || next.Due+next.Delay() > b.Now {
 			break
 		}
-		if !b.schedule(next, (*firing).handleDue) {
+		if !b.decideSchedule(next, (*firing).handleDue) {
 			return
 		}
 	}
 	for _, s := range slices.Collect(b.scratch.View().WaitingSchedules()) {
-		if !b.schedule(s, (*firing).startWaiting) {
+		if !b.decideSchedule(s, (*firing).startWaiting) {
 			return
 		}
 		if current := b.scratch.View().Schedule(s.Workspace, s.Name); current != nil && current.Startable() {
@@ -45,14 +45,14 @@ func (b *batch) schedules() {
 	}
 }
 
-// schedule makes a decision about a schedule. It returns false if the batch is full. If the run
-// cannot be started, the schedule is paused so that it does not block other schedules.
-func (b *batch) schedule(s *state.Schedule, apply func(*firing) error) bool {
-	err := b.try(func(d *decision) error { return b.change(d, s, apply) })
+// decideSchedule makes a decision about a schedule. It returns false if the batch is full. If the
+// run cannot be started, the schedule is paused so that it does not block other schedules.
+func (b *batch) decideSchedule(s *state.Schedule, apply func(*firing) error) bool {
+	err := b.try(func(d *decision) error { return b.updateSchedule(d, s, apply) })
 	if err != nil && !errors.Is(err, state.ErrBatchFull) {
 		reason := asError(err).Message
 		err = b.try(func(d *decision) error {
-			return b.change(d, s, func(f *firing) error {
+			return b.updateSchedule(d, s, func(f *firing) error {
 				f.Paused, f.PausedAt, f.Reason, f.changed = true, d.now, "cannot start a run: "+reason, true
 				return nil
 			})
@@ -64,9 +64,9 @@ func (b *batch) schedule(s *state.Schedule, apply func(*firing) error) bool {
 	return err == nil
 }
 
-// change calls apply with a copy of the schedule and writes the copy if it changed. A schedule of
-// an archived workspace is deleted instead.
-func (b *batch) change(d *decision, old *state.Schedule, apply func(*firing) error) error {
+// updateSchedule calls apply with a copy of the schedule and writes the copy if it changed. A
+// schedule of an archived workspace is deleted instead.
+func (b *batch) updateSchedule(d *decision, old *state.Schedule, apply func(*firing) error) error {
 	if d.archived(old.Workspace) {
 		d.Delete(old)
 		return nil
@@ -91,7 +91,7 @@ type firing struct {
 // firing begins a decision about a schedule, with a copy of everything that it may change.
 func (d *decision) firing(old *state.Schedule) *firing {
 	f := &firing{decision: d, Schedule: *old}
-	f.Waiting, f.Runs, f.Past = slices.Clone(old.Waiting), slices.Clone(old.Runs), slices.Clone(old.Past)
+	f.Waiting, f.Runs, f.History = slices.Clone(old.Waiting), slices.Clone(old.Runs), slices.Clone(old.History)
 	f.Numbers, f.Failed = slices.Clone(old.Numbers), slices.Clone(old.Failed)
 	return f
 }
@@ -103,7 +103,7 @@ func (f *firing) handleDue() error {
 		return err
 	}
 	at, latest := f.Due, f.now-f.Delay()
-	if !table.Known(at) || !table.Known(latest) && !table.Known(table.Latest(at, latest)) {
+	if !table.Covers(at) || !table.Covers(latest) && !table.Covers(table.Latest(at, latest)) {
 		return refuse(CodeBadRequest, "%s", table.days.EndMessage)
 	}
 	late, catchUpAll := latest-at > maxLateness, f.Plan.CatchUp == state.CatchUpAll
@@ -134,7 +134,7 @@ func (f *firing) handleDue() error {
 
 // started reports whether a run was started for the due time.
 func (f *firing) started(at int64) bool {
-	return slices.ContainsFunc(f.Past, func(o state.Outcome) bool { return o.At == at && o.Run != "" })
+	return slices.ContainsFunc(f.History, func(o state.Outcome) bool { return o.At == at && o.Run != "" })
 }
 
 // fire starts the run for the current due time, unless the previous run has not finished.
@@ -151,7 +151,7 @@ func (f *firing) fire(at int64) error {
 		}
 		f.Waiting = nil
 		for _, run := range f.Runs {
-			f.cancelRunOf(run, "the next run of schedule "+f.Name+" is due")
+			f.cancelRunByID(run, "the next run of schedule "+f.Name+" is due")
 		}
 		f.wait(at)
 	case f.Plan.Overlap == state.OverlapQueue, freed, len(f.Waiting) == 0 && !f.unfinished():
@@ -162,7 +162,7 @@ func (f *firing) fire(at int64) error {
 	return nil
 }
 
-func (f *firing) cancelRunOf(run, reason string) {
+func (f *firing) cancelRunByID(run, reason string) {
 	if root := f.Execution(state.ExecutionID{Run: run, Step: 1, Attempt: 1}); root != nil {
 		f.cancel(root, reason)
 	}
@@ -216,16 +216,16 @@ func (f *firing) skip(at, before int64, reason string) {
 
 func (f *firing) recordOutcome(o state.Outcome) {
 	o.DecidedAt = f.now
-	f.Past = append(f.Past, o)
+	f.History = append(f.History, o)
 	early := 0 // runs started before log time moved backward
-	for _, o := range f.Past {
+	for _, o := range f.History {
 		if o.At > f.now {
 			early++
 		}
 	}
-	if len(f.Past)-early > maxPast {
-		oldest := slices.IndexFunc(f.Past, func(o state.Outcome) bool { return o.At <= f.now })
-		f.Past = slices.Delete(f.Past, oldest, oldest+1)
+	if len(f.History)-early > maxPast {
+		oldest := slices.IndexFunc(f.History, func(o state.Outcome) bool { return o.At <= f.now })
+		f.History = slices.Delete(f.History, oldest, oldest+1)
 	}
 	f.changed = true
 }
@@ -252,7 +252,7 @@ func (f *firing) alive(run string) bool {
 }
 
 // unfinished reports whether any execution of the tracked runs has no result. If all have results,
-// their processes may still be alive, either briefly or until they are known to have ended with
+// their processes may still be alive, either briefly or until they are confirmed to have died with
 // their node.
 func (f *firing) unfinished() bool {
 	return slices.ContainsFunc(f.Runs, func(run string) bool {
@@ -280,7 +280,7 @@ func (f *firing) anyExecution(run string, match func(*state.Execution) bool) boo
 func (f *firing) cancelOutdated() (cancelled bool) {
 	for _, run := range f.Runs {
 		if f.outdated(run) {
-			f.cancelRunOf(run, "it was waiting for a requirement that no node met. Its code or schedule has since changed, and the next run is due")
+			f.cancelRunByID(run, "it was waiting for a requirement that no node met. Its code or schedule has since changed, and the next run is due")
 			cancelled = true
 		}
 	}
@@ -313,7 +313,7 @@ func (f *firing) outdated(run string) bool {
 // completed work.
 func (f *firing) stillHasUnmetRequirement(c state.Class) bool {
 	c = c.Untagged()
-	c.Code = f.CodeFor(c.Workspace, c.Module)
+	c.Code = f.CodeForModule(c.Workspace, c.Module)
 	for s := range f.SessionsByWorkspace(c.Workspace) {
 		for _, t := range s.Targets {
 			if s.OpenOrDrained() && t.Class(c.Workspace) == c {
@@ -327,11 +327,11 @@ func (f *firing) stillHasUnmetRequirement(c state.Class) bool {
 
 // hasNewCode reports whether a waiting execution would use different code if its run started now.
 func (f *firing) hasNewCode(e *state.Execution) bool {
-	if e.Code != f.CodeFor(e.Workspace, e.Module) {
+	if e.Code != f.CodeForModule(e.Workspace, e.Module) {
 		return true
 	}
 	for s := range f.SessionsByWorkspace(e.Workspace) {
-		if s.OpenOrDrained() && s.FilesOf(e.Class()) == e.Files {
+		if s.OpenOrDrained() && s.FilesDigest(e.Class()) == e.Files {
 			return false
 		}
 	}

@@ -42,7 +42,7 @@ func (l *Limits) fingerprint(workspace string) int64 {
 // gate returns the gate behind which executions of a target wait for the named limit.
 func (l *Limits) gate(c state.Class, name string) *state.Gate {
 	g := &state.Gate{Workspace: c.Workspace, Module: c.Module, Target: c.Target, Type: c.Type, Code: c.Code, Name: name, LimitsVersion: l.fingerprint(c.Workspace)}
-	if g.OpensAt = max(l.NextStart(c.Workspace, name), l.now); l.Bound(c.Workspace, name).Most == 0 {
+	if g.OpensAt = max(l.NextStart(c.Workspace, name), l.now); l.Bound(c.Workspace, name).MaxConcurrency == 0 {
 		g.OpensAt = math.MaxInt64 // until the limits change
 	}
 	return g
@@ -105,7 +105,7 @@ func (p *placer) openGate(c state.Class, g *state.Gate) (opened bool) {
 	hasWaiters := false
 	for blocked := range p.view.ClassesBlockedBy(c, g.Name) {
 		hasWaiters = true
-		if eligible, _ := p.fitting(blocked); slices.ContainsFunc(eligible, (*candidate).free) && !p.limits.gateClosed(blocked) {
+		if eligible, _ := p.eligibleAgents(blocked); slices.ContainsFunc(eligible, (*candidate).free) && !p.limits.gateClosed(blocked) {
 			p.add(blocked, eligible)
 			opened = true
 		}
@@ -124,15 +124,15 @@ func (p *placer) openGate(c state.Class, g *state.Gate) (opened bool) {
 // createMissingGates creates the gates of a target that are missing from state written by an
 // earlier version. The first gate is created last, so its presence implies that all exist.
 func (p *placer) createMissingGates(first state.Class) {
-	gateOf := func(c state.Class) *state.Gate {
-		return &state.Gate{Workspace: c.Workspace, Module: c.Module, Target: c.Target, Type: c.Type, Code: c.Code, Name: c.Behind}
+	newGate := func(c state.Class) *state.Gate {
+		return &state.Gate{Workspace: c.Workspace, Module: c.Module, Target: c.Target, Type: c.Type, Code: c.Code, Name: c.BlockedBy}
 	}
-	if p.view.HasGate(gateOf(first)) {
+	if p.view.HasGate(newGate(first)) {
 		return
 	}
 	var missing []func(*decision) error
-	for c, ok := first, true; ok && c.Behind != "" && c.Untagged() == first.Untagged(); c, ok = p.view.ClassFrom(c.Next()) {
-		missing = append(missing, func(d *decision) error { d.Put(gateOf(c)); return nil })
+	for c, ok := first, true; ok && c.BlockedBy != "" && c.Untagged() == first.Untagged(); c, ok = p.view.ClassFrom(c.Next()) {
+		missing = append(missing, func(d *decision) error { d.Put(newGate(c)); return nil })
 	}
 	slices.Reverse(missing)
 	p.gates, p.more = append(p.gates, missing...), true

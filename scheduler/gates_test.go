@@ -43,7 +43,7 @@ func (r *rig) gates() (n int) {
 // limits change, all calls that wait for them start.
 func TestFullLimitNamesAreNotExamined(t *testing.T) { // not parallel: it counts allocations
 	customer := state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
-	step := func(customers int) float64 {
+	allocsPerStep := func(customers int) float64 {
 		r := newRig(t)
 		root := r.limited(9_999, customer)
 		w := r.execution(root).Workspace
@@ -66,7 +66,7 @@ func TestFullLimitNamesAreNotExamined(t *testing.T) { // not parallel: it counts
 		}
 		return allocs
 	}
-	if few, many := step(100), step(2_000); many > 2*few {
+	if few, many := allocsPerStep(100), allocsPerStep(2_000); many > 2*few {
 		t.Errorf("a step takes %.0f allocations with 2,000 names, %.0f with 100", many, few)
 	}
 }
@@ -189,7 +189,7 @@ func TestLimitChangeIsAppliedInBatches(t *testing.T) {
 		t.Error("all names were examined in one batch")
 	}
 	if r.drain(); countLimitVersions() != 1 || r.gates() != 3*maxGates {
-		t.Errorf("%d gates, found under %d different limits", r.gates(), countLimitVersions())
+		t.Errorf("got %d gates with %d different limit versions", r.gates(), countLimitVersions())
 	}
 }
 

@@ -22,7 +22,8 @@ type History struct {
 	Strict bool `codec:"s,omitempty"`
 	// Forgotten describes a failure that an earlier attempt handled and this one does not replay.
 	Forgotten string `codec:"f,omitempty"`
-	// Suspensions is how many attempts in a row have called suspend() without making a new call.
+	// Suspensions is the number of consecutive attempts that called suspend() without making a new
+	// call.
 	Suspensions int `codec:"u,omitempty"`
 	// Unavailable is the reason why this mesh cannot record observations, or "" if it can.
 	Unavailable string `codec:"x,omitempty"`
@@ -34,8 +35,8 @@ type RecordedCall struct {
 	Target string `codec:"t"`
 }
 
-// historyFormat is what a mesh must support to record observations.
-var historyFormat = state.Format{Schema: 3, Release: "0.2.0", What: "recording what a durable run observes"}
+// historyFormat is the storage format that a mesh must support to record observations.
+var historyFormat = state.Format{Schema: 3, Release: "0.2.0", Feature: "recording what a durable run observes"}
 
 // HistoryOf returns what an attempt replays, or nil if its run is not durable.
 func HistoryOf(v *state.View, e *state.Execution) *History {
@@ -45,7 +46,7 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 	}
 	if v.Schema() < historyFormat.Schema {
 		if outdated := outdatedNodes(v, historyFormat.Schema); len(outdated) > 0 {
-			return &History{Unavailable: upgradeNeeded(historyFormat.What, historyFormat.Release, outdated).Message}
+			return &History{Unavailable: upgradeNeeded(historyFormat.Feature, historyFormat.Release, outdated).Message}
 		}
 	}
 	if e.Attempt == 1 {
@@ -54,8 +55,8 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 	return replayFor(v, e).history()
 }
 
-// HistorySoFar returns what a step has recorded up to and including an attempt. Its Forgotten
-// describes what a rerun without KeepFailures would forget.
+// HistorySoFar returns what a step has recorded up to and including an attempt. Its Forgotten field
+// describes what a rerun without KeepFailures would discard.
 func HistorySoFar(v *state.View, e *state.Execution) *History {
 	r := replayFor(v, e)
 	r.add(e)
@@ -75,18 +76,18 @@ func (p position) compare(q position) int {
 	return cmp.Or(cmp.Compare(p.attempt, q.attempt), cmp.Compare(p.request, q.request))
 }
 
-type placedObservation struct {
+type positionedObservation struct {
 	state.Observation
 	at position
 }
 
-type placedCall struct {
+type positionedCall struct {
 	*state.Step
 	at position
 }
 
-// first returns the execution that was returned for the call.
-func (c placedCall) first() string {
+// firstExecution returns the ID of the execution that was returned for the call.
+func (c positionedCall) firstExecution() string {
 	return state.ExecutionID{Run: c.Run, Step: c.Number, Attempt: 1}.String()
 }
 
@@ -94,17 +95,17 @@ func (c placedCall) first() string {
 type replay struct {
 	v        *state.View
 	strict   bool
-	workflow bool // the step is the root of its run
-	observed []placedObservation
+	isRoot   bool // the step is the root of its run
+	observed []positionedObservation
 	done     []state.Observation // completed turns are kept, like the checkpoints that completed them
 	// turn holds the done and skip records since the latest ObservedTurn. undone holds the records
 	// reverted by an ObservedUndo.
-	turn, undone []placedObservation
+	turn, undone []positionedObservation
 	skipped      map[int64]bool
 	skippedBy    map[int64]string // the checkpoint that caused each skip
 	lastID       int64
-	calls        []placedCall // calls that the next attempt should repeat
-	effects      []position   // positions of all calls and prompts, in order
+	calls        []positionedCall // calls that the next attempt should repeat
+	effects      []position       // positions of all calls and prompts, in order
 	forgotten    string
 	suspensions  int
 	// asOf is the start time of the attempt whose history is being computed. Later events must not
@@ -112,9 +113,9 @@ type replay struct {
 	asOf int64
 }
 
-// replayFor returns the state at the start of an attempt.
+// replayFor returns the replay state at the start of an attempt.
 func replayFor(v *state.View, e *state.Execution) *replay {
-	r := &replay{v: v, strict: v.Run(e.Run).Strict, workflow: e.Step == 1, skipped: map[int64]bool{}, skippedBy: map[int64]string{}, asOf: math.MaxInt64}
+	r := &replay{v: v, strict: v.Run(e.Run).Strict, isRoot: e.Step == 1, skipped: map[int64]bool{}, skippedBy: map[int64]string{}, asOf: math.MaxInt64}
 	attempts := []*state.Execution{e}
 	for earlier := range v.AttemptsBefore(e.ID()) {
 		if earlier.RecurrenceStart != e.RecurrenceStart {
@@ -137,10 +138,10 @@ func (r *replay) add(e *state.Execution) {
 	start := len(r.effects)
 	for s := range r.v.Children(e.ID()) {
 		if at := (position{e.Attempt, s.Request}); s.Item == nil { // whether an item gets a step depends on timing
-			r.calls, r.effects = append(r.calls, placedCall{s, at}), append(r.effects, at)
+			r.calls, r.effects = append(r.calls, positionedCall{s, at}), append(r.effects, at)
 		}
 	}
-	for in := range r.v.InputsOf(e.ID()) {
+	for in := range r.v.InputsByExecution(e.ID()) {
 		r.effects = append(r.effects, position{e.Attempt, in.Request})
 	}
 	for sent := range r.v.SentEvents(e.ID()) {
@@ -155,15 +156,15 @@ func (r *replay) add(e *state.Execution) {
 	for row := range r.v.Observations(e.ID()) {
 		if batch = append(batch, row.List...); !row.More {
 			for _, o := range batch {
-				r.observe(placedObservation{o, position{e.Attempt, o.Request}})
+				r.observe(positionedObservation{o, position{e.Attempt, o.Request}})
 			}
 			batch = nil
 		}
 	}
-	slices.SortStableFunc(r.observed[start:], func(a, b placedObservation) int { return a.at.compare(b.at) })
+	slices.SortStableFunc(r.observed[start:], func(a, b positionedObservation) int { return a.at.compare(b.at) })
 }
 
-func (r *replay) observe(o placedObservation) {
+func (r *replay) observe(o positionedObservation) {
 	r.lastID = max(r.lastID, o.ID)
 	switch o.Kind {
 	case state.ObservedSkip:
@@ -201,7 +202,7 @@ func (r *replay) observe(o placedObservation) {
 
 // callsBefore counts the expected calls that were made before a position.
 func (r *replay) callsBefore(at position) int {
-	n, _ := slices.BinarySearchFunc(r.calls, at, func(c placedCall, at position) int { return c.at.compare(at) })
+	n, _ := slices.BinarySearchFunc(r.calls, at, func(c positionedCall, at position) int { return c.at.compare(at) })
 	return n
 }
 
@@ -213,7 +214,7 @@ func (r *replay) restart(prev, next *state.Execution) {
 	case next.ReplaysFrom > 0:
 	case prev.Result != nil && prev.Result.Type == state.ResultSuspended && prev.Result.Retry == next.Attempt:
 		r.suspensions++
-		r.forget(func(placedObservation) bool { return true })
+		r.forget(func(positionedObservation) bool { return true })
 		r.calls = nil
 	default:
 		r.suspensions = 0
@@ -231,19 +232,19 @@ func timedOut(e *state.Execution) bool {
 }
 
 // forget drops observations.
-func (r *replay) forget(drop func(placedObservation) bool) {
-	r.observed = slices.DeleteFunc(r.observed, func(o placedObservation) bool {
+func (r *replay) forget(drop func(positionedObservation) bool) {
+	r.observed = slices.DeleteFunc(r.observed, func(o positionedObservation) bool {
 		return r.skipped[o.ID] || drop(o)
 	})
 }
 
 // retry discards the history from the first unsuccessful step onward, so that the step runs again.
-// If keep is set, failures are kept if calls were made after them. If timeout is set and there is
-// no other failure, the last empty poll or timer counts as a failure.
+// If keep is set, failures that were followed by calls are kept. If timeout is set and there is no
+// other failure, the last empty poll or timer counts as a failure.
 func (r *replay) retry(keep, timeout bool) {
 	losers := map[string]bool{} // cancelling them was intentional, not a failure
 	uncaught := map[string]bool{}
-	r.forget(func(o placedObservation) bool {
+	r.forget(func(o positionedObservation) bool {
 		if o.Kind == state.ObservedUncaught {
 			uncaught[o.Key] = true
 			return true
@@ -256,25 +257,25 @@ func (r *replay) retry(keep, timeout bool) {
 	})
 	handled := map[string]bool{}
 	for _, o := range r.observed {
-		if o.Kind == state.ObservedFailure && r.influenced(o) && !uncaught[o.Key] {
+		if o.Kind == state.ObservedFailure && r.hasLaterEffect(o) && !uncaught[o.Key] {
 			handled[o.Key] = true
 		}
 	}
-	cut := slices.IndexFunc(r.observed, func(o placedObservation) bool {
+	cut := slices.IndexFunc(r.observed, func(o positionedObservation) bool {
 		handle := o.handle()
 		return r.unsuccessful(handle) && !losers[handle] && !(keep && handled[handle] && !wasRerun(r.v, handle, r.asOf))
 	})
 	for i := len(r.observed) - 1; i >= 0 && cut < 0 && timeout && !keep; i-- {
 		if o := r.observed[i]; o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer {
-			if cut = i; r.influenced(o) {
+			if cut = i; r.hasLaterEffect(o) {
 				r.forgotten = r.describe(o)
 			}
 		}
 	}
 	if cut >= 0 {
 		first := r.observed[cut]
-		if i := slices.IndexFunc(r.observed[cut:], func(o placedObservation) bool {
-			return r.unsuccessful(o.handle()) && !losers[o.handle()] && (handled[o.Key] || o.Kind == state.ObservedEmpty && r.influenced(o))
+		if i := slices.IndexFunc(r.observed[cut:], func(o positionedObservation) bool {
+			return r.unsuccessful(o.handle()) && !losers[o.handle()] && (handled[o.Key] || o.Kind == state.ObservedEmpty && r.hasLaterEffect(o))
 		}); i >= 0 {
 			r.forgotten = r.describe(r.observed[cut+i])
 		}
@@ -286,19 +287,19 @@ func (r *replay) retry(keep, timeout bool) {
 	// Replaying a timeout or a clock reading on which no call depends would only make the next
 	// attempt fail in the same way. A task also repeats its sleeps, but a workflow need not wait
 	// for days again.
-	r.forget(func(o placedObservation) bool {
+	r.forget(func(o positionedObservation) bool {
 		timed := o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow || o.Kind == state.ObservedPeek
-		return !r.influenced(o) && (timed || o.Kind == state.ObservedSleep && !r.workflow)
+		return !r.hasLaterEffect(o) && (timed || o.Kind == state.ObservedSleep && !r.isRoot)
 	})
 	// Failed calls and calls without a memo key are made again. They return new handles, so calls
 	// that take those handles get new arguments.
-	r.calls = slices.DeleteFunc(r.calls, func(c placedCall) bool {
-		return c.MemoKey == "" || refersToCalls(c.Step) || r.unsuccessful(c.first())
+	r.calls = slices.DeleteFunc(r.calls, func(c positionedCall) bool {
+		return c.MemoKey == "" || refersToCalls(c.Step) || r.unsuccessful(c.firstExecution())
 	})
 }
 
 // handle returns the execution, input or failed stream that an observation is about, or "".
-func (o placedObservation) handle() string {
+func (o positionedObservation) handle() string {
 	switch o.Kind {
 	case state.ObservedFailure, state.ObservedEmpty, state.ObservedWinner:
 		return o.Key
@@ -313,14 +314,15 @@ func (o placedObservation) handle() string {
 
 // unsuccessful reports whether a handle names something that a retry runs again.
 func (r *replay) unsuccessful(handle string) bool {
-	if _, stream := state.ParseStreamID(handle); stream {
+	if _, isStream := state.ParseStreamID(handle); isStream {
 		return true
 	}
 	outcome := r.outcome(handle)
 	return outcome != state.ResultNone && outcome != state.ResultValue
 }
 
-// outcome returns how an execution has ended. It is ResultNone while it runs, and for an input.
+// outcome returns the result type of an execution. It returns ResultNone for a running execution
+// and for an input.
 func (r *replay) outcome(handle string) state.ResultType {
 	if id, ok := state.ParseExecutionID(handle); ok {
 		if last := Last(r.v, id); last != nil && last.Result != nil && last.CompletedAt <= r.asOf {
@@ -330,15 +332,15 @@ func (r *replay) outcome(handle string) state.ResultType {
 	return state.ResultNone
 }
 
-// influenced reports whether a call or a prompt came after an observation.
-func (r *replay) influenced(o placedObservation) bool {
+// hasLaterEffect reports whether a call or a prompt came after an observation.
+func (r *replay) hasLaterEffect(o positionedObservation) bool {
 	return len(r.effects) > 0 && r.effects[len(r.effects)-1].compare(o.at) >= 0
 }
 
 // describe returns a description of the failure in an observation and of the calls made after it.
-func (r *replay) describe(o placedObservation) string {
+func (r *replay) describe(o positionedObservation) string {
 	text := "stream " + o.Key
-	if _, stream := state.ParseStreamID(o.Key); !stream {
+	if _, isStream := state.ParseStreamID(o.Key); !isStream {
 		text = "a wait"
 	}
 	if id, ok := state.ParseExecutionID(o.Key); ok {
@@ -387,7 +389,7 @@ func (r *replay) history() *History {
 		latest[c.MemoKey] = c.Number
 	}
 	for _, c := range r.calls {
-		if wasRerun(r.v, c.first(), r.asOf) {
+		if wasRerun(r.v, c.firstExecution(), r.asOf) {
 			break // it may have a different result now, which leads to different calls
 		}
 		// With same_node=True, the key names the node.

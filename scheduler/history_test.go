@@ -48,12 +48,12 @@ func TestObservationsReplayedByNextAttempt(t *testing.T) {
 	}
 	const all = "done now failure sleep empty"
 	for _, tt := range []struct {
-		name      string
-		strict    bool
-		interrupt func(r *rig, root string)
-		kinds     string
-		calls     int
-		forgets   bool
+		name          string
+		strict        bool
+		interrupt     func(r *rig, root string)
+		kinds         string
+		calls         int
+		wantForgotten bool
 	}{
 		{"a loss", false, func(r *rig, root string) { r.ok(vanished("S1", root)) }, all, 3, false},
 		{"a sleep", false, func(r *rig, root string) { r.ok(&Suspend{Session: "S1", Execution: root, Replays: true}) }, all, 3, false},
@@ -78,7 +78,7 @@ func TestObservationsReplayedByNextAttempt(t *testing.T) {
 			r.now += 10
 			tt.interrupt(r, root)
 			h, kinds := r.historyOf(next(root, 1))
-			if kinds != tt.kinds || len(h.Calls) != tt.calls || (h.Forgotten != "") != tt.forgets || h.NextID != 5 {
+			if kinds != tt.kinds || len(h.Calls) != tt.calls || (h.Forgotten != "") != tt.wantForgotten || h.NextID != 5 {
 				t.Errorf("the next attempt replays %q of %+v, want %q and %d calls", kinds, h, tt.kinds, tt.calls)
 			}
 		})
@@ -109,10 +109,10 @@ func TestOnlyRecordedRefusesNewCalls(t *testing.T) {
 	old := r.ok(recordedCall(root, 1, "1")).ExecutionID
 	r.ok(vanished("S1", root))
 	r.drain()
-	held, again := recordedCall(next(root, 1), 1, "2"), recordedCall(next(root, 1), 2, "1")
-	held.Replay.OnlyRecorded, again.Replay.OnlyRecorded = true, true
+	held, recorded := recordedCall(next(root, 1), 1, "2"), recordedCall(next(root, 1), 2, "1")
+	held.Replay.OnlyRecorded, recorded.Replay.OnlyRecorded = true, true
 	r.refused(CodeNewCall, held)
-	if got := r.ok(again); got.ExecutionID != old || got.New {
+	if got := r.ok(recorded); got.ExecutionID != old || got.New {
 		t.Errorf("the recorded call returned %+v, want %s", got, old)
 	}
 	held.Replay.OnlyRecorded = false
@@ -139,15 +139,15 @@ func TestRerunResumesTaskThatMadeCalls(t *testing.T) {
 		r.now += 10
 		root = r.ok(r.rerun(strings.TrimSuffix(root, ":1"))).ExecutionID
 		r.drain()
-		again := r.ok(recordedCall(root, 1, "1")).ExecutionID
+		retriedTask := r.ok(recordedCall(root, 1, "1")).ExecutionID
 		r.drain()
-		found := r.ok(recordedCall(again, 1, "2")).ExecutionID == paid
-		if warned := len(r.execution(root).Warnings) > 0; found == compensates || warned != compensates {
-			t.Errorf("compensates=%v: %s found its completed call: %v, with a warning: %v", compensates, again, found, warned)
+		reused := r.ok(recordedCall(retriedTask, 1, "2")).ExecutionID == paid
+		if warned := len(r.execution(root).Warnings) > 0; reused == compensates || warned != compensates {
+			t.Errorf("compensates=%v: %s reused its completed call = %v, warned = %v", compensates, retriedTask, reused, warned)
 		}
 		r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: root})
-		if r.drain(); r.result(again) != "cancelled" {
-			t.Errorf("compensates=%v: after the run was cancelled, %s is %s", compensates, again, r.result(again))
+		if r.drain(); r.result(retriedTask) != "cancelled" {
+			t.Errorf("compensates=%v: after the run was cancelled, %s is %s", compensates, retriedTask, r.result(retriedTask))
 		}
 	}
 }

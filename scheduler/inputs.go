@@ -129,7 +129,7 @@ func (r *SubmitInput) check() error {
 	for _, label := range r.Actions {
 		size += len(label)
 	}
-	placeholderBytes := sizeOf(valuesOf(r.Placeholders))
+	placeholderBytes := sizeOf(placeholderValues(r.Placeholders))
 	for _, p := range r.Placeholders {
 		placeholderBytes += len(p.Name)
 	}
@@ -153,7 +153,7 @@ func (r *SubmitInput) check() error {
 	return nil
 }
 
-func valuesOf(placeholders []state.Placeholder) []state.Value {
+func placeholderValues(placeholders []state.Placeholder) []state.Value {
 	values := make([]state.Value, 0, len(placeholders))
 	for _, p := range placeholders {
 		values = append(values, p.Value)

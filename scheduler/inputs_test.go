@@ -10,7 +10,7 @@ import (
 
 // question returns a request for an input from a running execution.
 func question(session, execution string, number int64, key string) *SubmitInput {
-	return &SubmitInput{Session: session, Execution: execution, Number: number, Key: key, Template: "Go on, {who}?",
+	return &SubmitInput{Session: session, Execution: execution, Number: number, Key: key, Template: "Continue, {who}?",
 		Placeholders: []state.Placeholder{{Name: "who", Value: state.Value{Data: []byte(`"Joe"`)}}}, Schema: `{"type":"boolean"}`}
 }
 
@@ -38,8 +38,8 @@ func TestInputsAreNumberedAndDeduplicated(t *testing.T) {
 	if first.InputID != run+"/i1" || second.InputID != run+"/i2" {
 		t.Errorf("created %s and %s", first.InputID, second.InputID)
 	}
-	if again := r.ok(question("S1", root, 1, "")); again != first {
-		t.Errorf("a duplicate request returned %+v, want %+v", again, first)
+	if duplicate := r.ok(question("S1", root, 1, "")); duplicate != first {
+		t.Errorf("a duplicate request returned %+v, want %+v", duplicate, first)
 	}
 	if n := r.store.View().Run(run).Inputs; n != 2 {
 		t.Errorf("%d inputs, want 2", n)
@@ -47,20 +47,20 @@ func TestInputsAreNumberedAndDeduplicated(t *testing.T) {
 	r.refused(CodeFenced, question("S2", root, 3, ""))
 	r.ok(valueOf("S1", root, "1"))
 	r.refused(CodeFenced, question("S1", root, 3, ""))
-	if again := r.ok(question("S1", root, 2, "")); again != second {
-		t.Errorf("a duplicate request after the execution ended returned %+v, want %+v", again, second)
+	if duplicate := r.ok(question("S1", root, 2, "")); duplicate != second {
+		t.Errorf("a duplicate request after the execution ended returned %+v, want %+v", duplicate, second)
 	}
 }
 
 // A durable run that asked a question under the first storage format, in which questions had a
 // different key, does not ask it again.
-func TestQuestionIsFoundByFormerKey(t *testing.T) {
+func TestQuestionIsMatchedByFormerKey(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
 	first := r.ok(question("S1", root, 1, "former"))
-	again := question("S1", root, 2, "today")
-	if again.FormerKey = "former"; r.ok(again) != first {
+	repeated := question("S1", root, 2, "today")
+	if repeated.FormerKey = "former"; r.ok(repeated) != first {
 		t.Error("the question was asked twice")
 	}
 	other := question("S1", root, 3, "today")
@@ -97,7 +97,7 @@ func TestEqualKeysShareOneQuestion(t *testing.T) {
 		r.refused(CodeInputMismatch, q)
 	}
 	if other := r.ok(question("S1", root, 20, "l")); other == first {
-		t.Error("a different key returns the same input")
+		t.Error("a different key returned the same input")
 	}
 	r.ok(&DismissInput{RequestID: ulidAt(start), Input: first.InputID})
 	if same := r.ok(question("S1", root, 21, "k")); same != first {
@@ -375,7 +375,7 @@ func TestUnsharedQuestionsBelongToTheirStepAndRecurrence(t *testing.T) {
 	r.step()
 	for i, want := range []state.ResponseType{state.ResponseDismissed, state.ResponseCancelled} {
 		if got := r.ok(unsharedQuestion(next(child, 1), int64(i+1), i+1)).InputID; got != asked[i] || r.input(got).Response.Type != want {
-			t.Errorf("after a suspension, question %d finds %s, want %s (%s)", i+1, got, asked[i], want)
+			t.Errorf("after a suspension, question %d resolved to %s, want %s (%s)", i+1, got, asked[i], want)
 		}
 	}
 	submitNew(unsharedQuestion(next(child, 1), 3, 3))
@@ -392,13 +392,13 @@ func TestOnlyFirstExecutionWarnsAboutReusedAnswer(t *testing.T) {
 	input := r.ok(question("S1", root, 1, "k")).InputID
 	for range 2 { // the request may be repeated
 		if r.ok(&SubmitInput{Session: "S1", Execution: root, Number: 2, Reused: input}).Repeated {
-			t.Error("the first execution does not warn")
+			t.Error("the first execution did not warn")
 		}
 	}
 	r.ok(suspend("S1", root))
 	r.step()
 	if !r.ok(&SubmitInput{Session: "S1", Execution: next(root, 1), Number: 2, Reused: input}).Repeated {
-		t.Error("the next attempt warns again")
+		t.Error("the next attempt warned again")
 	}
 	r.wantSchema(state.Baseline)
 }

@@ -15,15 +15,15 @@ import (
 // consequence when they do.
 var harmless = map[string]string{
 	"submit_input Reused": "the request is refused, and every attempt warns about the reused answer",
-	"submit_step Item":    "they refuse a failed item by its Type, and make an ordinary call of a retried one",
+	"submit_step Item":    "they refuse a failed item because of its Type, and treat a retried item as a regular call",
 	"deploy Repair":       "the next deployment does not warn that it undoes a repair",
 	"submit_step Replay":  "it is only set when every node supports the history",
 	"suspend Replays":     "the next attempt calls failed steps again, as it did in that version",
 
-	"deploy ConfirmRenames": "a renamed trigger starts afresh, as it did in that version",
+	"deploy ConfirmRenames": "a renamed trigger starts from scratch, as it did in that version",
 
-	"submit_input Alias":         "the question is found by its ordinary key alone, as before",
-	"submit_step CanonicalEqual": "the call is found by its ordinary key alone, as before",
+	"submit_input Alias":         "the question is matched by its regular key only, as before",
+	"submit_step CanonicalEqual": "the call is matched by its regular key only, as before",
 }
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later

@@ -44,7 +44,7 @@ func (r *AddIssuer) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeBadRequest, "there are already %d issuers: remove one first", n)
 	}
 	d.Put(&state.Issuer{ID: d.newID("I", 6, func(id string) bool { return d.Issuer(id) != nil }), URL: r.URL, Project: r.Project, ClientID: r.ClientID,
-		ClientSecret: r.ClientSecret, Audiences: r.Audiences, Grants: r.Grants, Keys: r.Keys, Fixed: r.Fixed, CreatedAt: d.now})
+		ClientSecret: r.ClientSecret, Audiences: r.Audiences, Grants: r.Grants, Keys: r.Keys, StaticKeys: r.Fixed, CreatedAt: d.now})
 	return Answer{}, nil
 }
 
@@ -52,7 +52,7 @@ func (r *AddIssuer) decide(d *decision) (Answer, error) {
 // supplied them, because a provider rotates its own keys.
 func (r *AddIssuer) matches(i *state.Issuer) bool {
 	return i.Project == r.Project && i.ClientID == r.ClientID && bytes.Equal(i.ClientSecret, r.ClientSecret) && slices.Equal(i.Audiences, r.Audiences) &&
-		reflect.DeepEqual(i.Grants, r.Grants) && i.Fixed == r.Fixed && (!r.Fixed || bytes.Equal(i.Keys, r.Keys))
+		reflect.DeepEqual(i.Grants, r.Grants) && i.StaticKeys == r.Fixed && (!r.Fixed || bytes.Equal(i.Keys, r.Keys))
 }
 
 func (r *AddIssuer) check() error {
@@ -77,7 +77,7 @@ func (r *AddIssuer) check() error {
 			return invalid("grants", "a grant must have 1 to %d workspace patterns", maxPatterns)
 		}
 		for _, p := range g.Workspaces {
-			if _, isClaim := claimOf(p); !isClaim && !validPattern(p) {
+			if _, isClaim := parseClaimPattern(p); !isClaim && !validPattern(p) {
 				return invalid("grants", "%q is not a valid workspace pattern: use NAME for one workspace, PREFIX/* for all under a prefix, * for all, or {CLAIM} for the workspaces listed in a claim", p)
 			}
 		}
@@ -85,9 +85,9 @@ func (r *AddIssuer) check() error {
 	return nil
 }
 
-// claimOf returns the claim named by a workspace pattern of the form {CLAIM}, which lists the
-// workspaces of a grant.
-func claimOf(pattern string) (claim string, ok bool) {
+// parseClaimPattern returns the claim named by a workspace pattern of the form {CLAIM}. The claim
+// lists the workspaces of a grant.
+func parseClaimPattern(pattern string) (claim string, ok bool) {
 	inner, hasOpen := strings.CutPrefix(pattern, "{")
 	claim, hasClose := strings.CutSuffix(inner, "}")
 	return claim, hasOpen && hasClose && claim != ""
@@ -126,7 +126,7 @@ type RenewIssuerKeys struct {
 
 func (r *RenewIssuerKeys) decide(d *decision) (Answer, error) {
 	old := d.Issuer(r.Issuer)
-	if old == nil || old.Fixed || bytes.Equal(old.Keys, r.Keys) {
+	if old == nil || old.StaticKeys || bytes.Equal(old.Keys, r.Keys) {
 		return Answer{}, nil
 	}
 	i := *old
@@ -145,7 +145,7 @@ func PrincipalFromClaims(i *state.Issuer, user, name string, claims func(string)
 		}
 		matched := false
 		for _, pattern := range g.Workspaces {
-			claim, isClaim := claimOf(pattern)
+			claim, isClaim := parseClaimPattern(pattern)
 			if !isClaim {
 				p.Workspaces, matched = append(p.Workspaces, pattern), true
 				continue

@@ -36,9 +36,9 @@ func TestIssuers(t *testing.T) {
 	}
 	manual := r.token(nil, RoleRead, "", AllWorkspaces)
 	first := login(0)
-	by := Holder(r.store.View().Token(first))
-	if by.Creator() != "user:ann" {
-		t.Errorf("the login belongs to %s", by.Creator())
+	principal := TokenPrincipal(r.store.View().Token(first))
+	if principal.Creator() != "user:ann" {
+		t.Errorf("the login belongs to %s", principal.Creator())
 	}
 	r.ok(&RevokeToken{Token: first})
 	second := login(0)

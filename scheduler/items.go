@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// TypeItem is the SubmitStep.Type of a call for an item that has failed in a batch. Its step is an
-// ordinary task. Older leaders refuse the type, so they never run the item a second time, and the
+// TypeItem is the SubmitStep.Type of a call for an item that has failed in a batch. Its step is a
+// regular task. Older leaders refuse the type, so they never run the item a second time, and the
 // call needs no schema number.
 const TypeItem state.TargetType = "item"
 
@@ -22,22 +22,22 @@ type ItemCall struct {
 	Batch string
 	// Index is the item's position in the map, from 0.
 	Index int
-	// Failure is how the item ended in the batch. It is nil for a retry, which always runs.
+	// Failure is the item's result in the batch. It is nil for a retry, which always runs.
 	Failure *state.Result `codec:",omitempty"`
 	// Unrecorded requests that no step be created while the failure still applies. The response
 	// then identifies the batch instead.
 	Unrecorded bool `codec:",omitempty"`
 }
 
-// batchItem is an ItemCall with its batch. The methods treat nil as an ordinary call.
+// batchItem is an ItemCall with its batch. Its methods treat a nil receiver as a regular call.
 type batchItem struct {
 	*ItemCall
 	// batch is the attempt that has the batch's result.
 	batch *state.Execution
 }
 
-// itemOf validates the Item of a call and returns the call as an ordinary task call.
-func (d *decision) itemOf(parent *state.Execution, r *SubmitStep) (*SubmitStep, *batchItem, error) {
+// resolveItem validates the Item of a call and returns the call as a regular task call.
+func (d *decision) resolveItem(parent *state.Execution, r *SubmitStep) (*SubmitStep, *batchItem, error) {
 	if r.Item == nil {
 		return r, nil, nil // an older node may have dropped the field: TypeItem is then refused
 	}
@@ -78,9 +78,9 @@ func (i *batchItem) row() *state.Item {
 // timeoutSetting matches the timeout in a batch's second argument, see _parallel/_map.py.
 var timeoutSetting = regexp.MustCompile(`, ?"timeout", ?[0-9.e+-]+`)
 
-// formerKey returns the memo key that a call of a durable map had before the task's retries or
-// timeout were changed, or "". Ordinary calls keep their key after such a change.
-func (d *decision) formerKey(parent *state.Execution, r *SubmitStep, item *batchItem, key string) string {
+// previousMemoKey returns the memo key that a call of a durable map had before the task's retries
+// or timeout were changed, or "". Regular calls keep their key after such a change.
+func (d *decision) previousMemoKey(parent *state.Execution, r *SubmitStep, item *batchItem, key string) string {
 	if item != nil && !item.failed() {
 		return item.key()
 	}

@@ -51,7 +51,7 @@ func TestFailedItemRunsAgainOnlyAfterRerun(t *testing.T) {
 	withRetries.Retries = &state.Retries{}
 	first, ran := r.submitAndCheckAssigned(withRetries)
 	if e := r.execution(first); ran || e.Result.Type != state.ResultError || e.Result.Retry != 0 || e.Node == "" {
-		t.Fatalf("the item's step has %+v", e)
+		t.Fatalf("the item's execution = %+v", e)
 	}
 	r.ok(vanished("S1", root))
 	root = next(root, 1)
@@ -130,7 +130,7 @@ func TestBadItemCallsAreRefused(t *testing.T) {
 	}
 }
 
-func TestRepairedItemIsFound(t *testing.T) {
+func TestRepairedItemIsReused(t *testing.T) {
 	t.Parallel()
 	for _, durable := range []bool{true, false} {
 		r := newRig(t)

@@ -18,7 +18,7 @@ type Params = state.Params
 // maxParams limits the number and range of the indexes in Params.
 const maxParams = 100
 
-// checkParams refuses indexes that no call can have.
+// checkParams refuses indexes that are out of range for any call.
 func checkParams(option string, p Params) error {
 	if len(p.Indexes) > maxParams || slices.ContainsFunc(p.Indexes, func(i int) bool { return i < 0 || i >= maxParams }) {
 		return refuse(CodeBadRequest, "%s: arguments must be selected by at most %d indexes from 0 to %d", option, maxParams, maxParams-1)
@@ -74,9 +74,9 @@ func writeValue(h hash.Hash, v *state.Value) {
 
 // writeString writes a length-prefixed string, so that distinct lists of strings have distinct
 // encodings.
-func writeString(h io.Writer, text string) {
-	writeNumber(h, len(text))
-	_, _ = io.WriteString(h, text)
+func writeString(h io.Writer, s string) {
+	writeNumber(h, len(s))
+	_, _ = io.WriteString(h, s)
 }
 
 func writeNumber(h io.Writer, n int) {

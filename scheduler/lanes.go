@@ -18,7 +18,7 @@ type openClass struct {
 	eligible []*candidate
 	// accepts reports whether an execution is considered at all. If it is nil, all are.
 	accepts func(*state.Execution) bool
-	// done is set when no more of the class can be placed in this batch.
+	// done is set when no more executions of the class can be placed in this batch.
 	done bool
 	// moved is the number of executions that were moved behind a limit.
 	moved int

@@ -66,16 +66,16 @@ func TestSuccessorsWaitForALease(t *testing.T) {
 	rerun := func(id string) string {
 		return r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: w, Step: r.execution(id).ID().StepID().String()}).ExecutionID
 	}
-	again := rerun(id)
+	successor := rerun(id)
 	if e := r.execution(rerun(short)); e.Session != "S2" {
 		t.Errorf("the successor of an attempt with a short lease waits: %+v", e)
 	}
-	if e := r.execution(again); e.Session != "" {
+	if e := r.execution(successor); e.Session != "" {
 		t.Errorf("the successor of an attempt with a long lease does not wait: %+v", e)
 	}
 	silence = LongLease
 	r.step()
-	if e := r.execution(again); e.Session != "S2" {
+	if e := r.execution(successor); e.Session != "S2" {
 		t.Errorf("the successor waits longer than the lease: %+v", e)
 	}
 }

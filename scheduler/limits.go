@@ -35,13 +35,13 @@ type Limits struct {
 
 // Bound is the effective concurrency and rate limit for a name.
 type Bound struct {
-	Most int // max concurrency; math.MaxInt if unlimited
-	Rate *state.Rate
+	MaxConcurrency int // max concurrency; math.MaxInt if unlimited
+	Rate           *state.Rate
 }
 
 // lower reduces b to the given concurrency and rate where those are lower.
 func (b *Bound) lower(maxRunning int, rate *state.Rate) {
-	b.Most = min(b.Most, maxRunning)
+	b.MaxConcurrency = min(b.MaxConcurrency, maxRunning)
 	if rate != nil && (b.Rate == nil || slower(rate, b.Rate)) {
 		b.Rate = rate
 	}
@@ -114,13 +114,13 @@ func (l *Limits) take(workspace string, names []string) {
 func (l *Limits) Bound(workspace, name string) *Bound {
 	key := limitKey{workspace, name}
 	if _, cached := l.bounds[key]; !cached {
-		l.bounds[key] = l.find(workspace, name)
+		l.bounds[key] = l.computeBound(workspace, name)
 	}
 	return l.bounds[key]
 }
 
-func (l *Limits) find(workspace, name string) *Bound {
-	declared, set := &Bound{Most: math.MaxInt}, &Bound{Most: math.MaxInt}
+func (l *Limits) computeBound(workspace, name string) *Bound {
+	declared, configured := &Bound{MaxConcurrency: math.MaxInt}, &Bound{MaxConcurrency: math.MaxInt}
 	for _, d := range l.declared[workspace] {
 		if Covers(d.Name, name) {
 			declared.lower(DeclaredConcurrency(d), d.Rate)
@@ -128,20 +128,20 @@ func (l *Limits) find(workspace, name string) *Bound {
 	}
 	for s := range l.view.Limits(workspace) {
 		if s.Name != name && Covers(s.Name, name) {
-			set.lower(ConfiguredConcurrency(s), s.Rate)
+			configured.lower(ConfiguredConcurrency(s), s.Rate)
 		}
 	}
 	if exact := l.view.Limit(workspace, name); exact != nil {
-		set = (&Bound{ConfiguredConcurrency(exact), exact.Rate}).or(set)
+		configured = (&Bound{ConfiguredConcurrency(exact), exact.Rate}).or(configured)
 	}
-	return set.or(declared)
+	return configured.or(declared)
 }
 
 // or returns a copy of b with its unset fields taken from other.
 func (b *Bound) or(other *Bound) *Bound {
 	merged := *b
-	if merged.Most == math.MaxInt {
-		merged.Most = other.Most
+	if merged.MaxConcurrency == math.MaxInt {
+		merged.MaxConcurrency = other.MaxConcurrency
 	}
 	merged.Rate = cmp.Or(merged.Rate, other.Rate)
 	return &merged
@@ -168,7 +168,7 @@ func ConfiguredConcurrency(s *state.Limit) int {
 // Full reports whether the named limit prevents another execution from starting now.
 func (l *Limits) Full(workspace, name string) bool {
 	key, bound := limitKey{workspace, name}, l.Bound(workspace, name)
-	if l.running[key]+l.reserved.permits[key] >= bound.Most {
+	if l.running[key]+l.reserved.permits[key] >= bound.MaxConcurrency {
 		return true
 	}
 	at := l.NextStart(workspace, name)
@@ -193,7 +193,7 @@ func (l *Limits) NamesFor(e *state.Execution) (names []string) {
 			if step == nil {
 				step = l.view.Step(e.ID().StepID())
 			}
-			name = nameFor(d, step.Arguments)
+			name = expandLimitName(d, step.Arguments)
 		}
 		if !slices.Contains(names, name) {
 			names = append(names, name)
@@ -215,8 +215,8 @@ func (l *Limits) closed(c state.Class) bool {
 
 // gateClosed reports whether a class waits behind a limit that still applies to it and is full.
 func (l *Limits) gateClosed(c state.Class) bool {
-	applies := func(d state.DeclaredLimit) bool { return Covers(d.Name, c.Behind) }
-	return c.Behind != "" && slices.ContainsFunc(l.targets[c.Untagged()], applies) && l.Full(c.Workspace, c.Behind)
+	applies := func(d state.DeclaredLimit) bool { return Covers(d.Name, c.BlockedBy) }
+	return c.BlockedBy != "" && slices.ContainsFunc(l.targets[c.Untagged()], applies) && l.Full(c.Workspace, c.BlockedBy)
 }
 
 // firstFull returns the first of names whose limit is full, or "" if there is none.
@@ -251,8 +251,8 @@ func Covers(template, name string) bool {
 	return strings.HasSuffix(rest, parts[last])
 }
 
-// nameFor substitutes argument values into a limit name.
-func nameFor(d state.DeclaredLimit, arguments []state.Value) string {
+// expandLimitName substitutes argument values into a limit name.
+func expandLimitName(d state.DeclaredLimit, arguments []state.Value) string {
 	n := 0
 	name := placeholderPattern.ReplaceAllStringFunc(d.Name, func(string) string {
 		if n++; n > len(d.Params) {
@@ -310,7 +310,7 @@ type SetLimit struct {
 	// Name may contain placeholders: customer:{id} matches the names of all customers that have no
 	// limit of their own.
 	Name string
-	Most int
+	Most int // max concurrency
 	// Rate, if non-nil, is set instead of Most.
 	Rate *state.Rate `codec:",omitempty"`
 	// Clear restores the declared concurrency and rate.

@@ -157,7 +157,7 @@ func TestCovers(t *testing.T) {
 				name = name[1:]
 			}
 			if Covers(template, name) != want {
-				t.Errorf("Covers(%q, %q) is %v", template, name, !want)
+				t.Errorf("Covers(%q, %q) = %v", template, name, !want)
 			}
 		}
 	}
@@ -169,7 +169,7 @@ func TestLimitNamePart(t *testing.T) {
 	for data, want := range map[string]string{`"a b"`: "a b", "1": "1", "null": "null", `[1,"a"]`: `[1,"a"]`, `"a\nb"`: "", long: ""} {
 		got := limitNamePart(state.Value{Data: []byte(data)})
 		if want == "" && len(got) != 16 || want != "" && got != want {
-			t.Errorf("%s is %q, want %q", data, got, want)
+			t.Errorf("limitNamePart(%s) = %q, want %q", data, got, want)
 		}
 	}
 }
@@ -190,11 +190,11 @@ func TestBacklogBehindLimitBlocksNothing(t *testing.T) {
 	}
 	r.now++
 	if other := r.ok(submitRun(r.execution(root).Workspace, r.now)).ExecutionID; r.execution(other).Session == "" {
-		t.Error("another target waits")
+		t.Error("another target was blocked")
 	}
 	r.drain()
 	if other := r.calls(root, 3000, 8); len(r.assignedIndexes(other)) == 0 {
-		t.Error("another customer waits")
+		t.Error("another customer was blocked")
 	}
 	v := r.store.View()
 	blocked := 0

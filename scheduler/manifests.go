@@ -122,6 +122,6 @@ type ArchiveModule struct {
 }
 
 func (r *ArchiveModule) decide(d *decision) (Answer, error) {
-	q := &RegisterManifests{RequestID: r.RequestID, Workspace: r.Workspace, Modules: []ModuleManifest{{Module: r.Module}}}
-	return q.decide(d)
+	req := &RegisterManifests{RequestID: r.RequestID, Workspace: r.Workspace, Modules: []ModuleManifest{{Module: r.Module}}}
+	return req.decide(d)
 }

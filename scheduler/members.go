@@ -50,12 +50,12 @@ func (r *SeeMember) decide(d *decision) (Answer, error) {
 }
 
 // RetireMember records that an operator has requested the removal of a node. The node gets no new
-// work, and leaves once the mesh no longer needs it. Repeating the request is safe, and may add Off
-// or Destroyed.
+// work, and leaves once the mesh no longer needs it. Repeating the request is safe, and a repeat
+// may add Off or Destroyed.
 type RetireMember struct {
 	ID string
-	// Off declares that the machine is off, so nothing runs on it. Destroyed also declares that its
-	// data is lost.
+	// Off declares that the machine is powered off, so nothing runs on it. Destroyed also declares
+	// that its data is lost.
 	Off, Destroyed bool
 }
 
@@ -111,8 +111,8 @@ func (d *decision) loseNode(id, reason string) {
 	}
 }
 
-// RemoveMember records that a node ID is permanently gone, along with everything that ran on it. It
-// is idempotent.
+// RemoveMember records that a node ID has been permanently removed, along with everything that ran
+// on the node. It is idempotent.
 type RemoveMember struct {
 	ID string
 	// Retired restricts the removal to a node that is still marked for retirement.

@@ -38,7 +38,7 @@ func TestSchedulePinnedToNodeID(t *testing.T) {
 	submit.Requires = state.Tags{"node": {"node-A"}}
 	e := r.execution(r.ok(submit).ExecutionID)
 	want := "no node that serves the workflow m/flow provides node:db.1 (node-A); available: node:db-1"
-	if got := NoSession(r.store.View(), e.Class()); e.Session != "" || got != want {
+	if got := NoSessionReason(r.store.View(), e.Class()); e.Session != "" || got != want {
 		t.Errorf("on %q: %s", e.Session, got)
 	}
 	r.ok(&RemoveMember{ID: "node-A"})

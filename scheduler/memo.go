@@ -70,11 +70,12 @@ func (d *decision) canReuse(e, caller *state.Execution, ownCall bool) bool {
 // request gets the same response.
 func (d *decision) recordHit(parent *state.Execution, r *SubmitStep, found *state.Execution) Answer {
 	d.Put(&state.Hit{Parent: parent.ID().String(), Request: r.Number, Execution: found.ID().String(), Group: r.Group})
-	return foundAnswer(found.ID().String(), r)
+	return existingExecutionAnswer(found.ID().String(), r)
 }
 
-// foundAnswer returns an Answer that identifies an existing execution of the called target.
-func foundAnswer(execution string, r *SubmitStep) Answer {
+// existingExecutionAnswer returns an Answer that identifies an existing execution of the called
+// target.
+func existingExecutionAnswer(execution string, r *SubmitStep) Answer {
 	id, _ := state.ParseExecutionID(execution)
 	return Answer{RunID: id.Run, StepID: id.StepID().String(), ExecutionID: execution, Module: r.Module, Target: r.Target}
 }

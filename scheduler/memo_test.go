@@ -56,15 +56,15 @@ func TestEqualCallReusesExecution(t *testing.T) {
 	}
 }
 
-func TestDuplicateHitGetsSameAnswer(t *testing.T) {
+func TestDuplicateHitGetsSameReply(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
 	first := r.ok(memoizedCall("S1", root, 1, `1`))
 	r.ok(memoizedCall("S1", root, 2, `1`))
 	r.ok(&ReportResult{Session: "S1", Execution: first.ExecutionID, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
-	if again := r.ok(memoizedCall("S1", root, 2, `1`)); again != first {
-		t.Errorf("the duplicate request returned %+v, want %+v", again, first)
+	if duplicate := r.ok(memoizedCall("S1", root, 2, `1`)); duplicate != first {
+		t.Errorf("the duplicate request returned %+v, want %+v", duplicate, first)
 	}
 	if fresh := r.ok(memoizedCall("S1", root, 3, `1`)); fresh == first {
 		t.Error("a new call got a failed execution")
@@ -77,10 +77,10 @@ func TestDuplicateHitGetsSameAnswer(t *testing.T) {
 	r.refused(CodeFenced, memoizedCall("S9", root, 2, `1`))
 }
 
-// Executions that ended without a value are skipped; the newest of the others is found.
-func TestWhichExecutionIsFound(t *testing.T) {
+// Executions that ended without a value are skipped; the newest of the others is reused.
+func TestWhichExecutionIsReused(t *testing.T) {
 	t.Parallel()
-	ends := map[string]func(r *rig, id string){
+	outcomes := map[string]func(r *rig, id string){
 		"open":  func(*rig, string) {},
 		"value": func(r *rig, id string) { r.ok(valueOf("S1", id, "1")) },
 		"error": func(r *rig, id string) {
@@ -94,7 +94,7 @@ func TestWhichExecutionIsFound(t *testing.T) {
 		},
 		"cancelled": func(r *rig, id string) { r.ok(&Cancel{Workspace: r.execution(id).Workspace, Execution: id}) },
 	}
-	for name, end := range ends {
+	for name, end := range outcomes {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
@@ -103,19 +103,19 @@ func TestWhichExecutionIsFound(t *testing.T) {
 			end(r, first.ExecutionID)
 			second := r.ok(memoizedCall("S1", root, 2, `1`))
 			if got, want := second == first, name == "open" || name == "value"; got != want {
-				t.Errorf("found %v, want %v", got, want)
+				t.Errorf("reused = %v, want %v", got, want)
 			}
 			// A rerun of the step is the newest execution.
 			r.now++
-			again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(root).Workspace, Step: first.StepID})
-			if third := r.ok(memoizedCall("S1", root, 3, `1`)); third.ExecutionID != again.ExecutionID {
-				t.Errorf("found %s, want the rerun %s", third.ExecutionID, again.ExecutionID)
+			rerun := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(root).Workspace, Step: first.StepID})
+			if third := r.ok(memoizedCall("S1", root, 3, `1`)); third.ExecutionID != rerun.ExecutionID {
+				t.Errorf("got %s, want the rerun %s", third.ExecutionID, rerun.ExecutionID)
 			}
 		})
 	}
 }
 
-func TestCallerRerunFindsCallsOfFirstAttempt(t *testing.T) {
+func TestCallerRerunReusesCallsOfFirstAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -123,14 +123,14 @@ func TestCallerRerunFindsCallsOfFirstAttempt(t *testing.T) {
 	r.ok(valueOf("S1", child.ExecutionID, "1"))
 	r.ok(valueOf("S1", root, "1"))
 	step, _ := state.ParseExecutionID(root)
-	again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(root).Workspace, Step: step.StepID().String()})
+	rerun := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(root).Workspace, Step: step.StepID().String()})
 	r.step()
-	if found := r.ok(memoizedCall("S1", again.ExecutionID, 1, `1`)); found != child {
-		t.Errorf("found %+v, want %+v", found, child)
+	if got := r.ok(memoizedCall("S1", rerun.ExecutionID, 1, `1`)); got != child {
+		t.Errorf("got %+v, want %+v", got, child)
 	}
 }
 
-func TestDerivedWorkspaceFindsCallsOfBase(t *testing.T) {
+func TestDerivedWorkspaceReusesCallsOfBase(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.running()
@@ -141,9 +141,9 @@ func TestDerivedWorkspaceFindsCallsOfBase(t *testing.T) {
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
 	r.ready("S2", derived)
 	step, _ := state.ParseExecutionID(root)
-	again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: derived, Step: step.StepID().String()})
-	if found := r.ok(memoizedCall("S2", again.ExecutionID, 1, `1`)); found != child {
-		t.Errorf("found %+v, want %+v", found, child)
+	rerun := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: derived, Step: step.StepID().String()})
+	if got := r.ok(memoizedCall("S2", rerun.ExecutionID, 1, `1`)); got != child {
+		t.Errorf("got %+v, want %+v", got, child)
 	}
 }
 
@@ -171,8 +171,8 @@ func TestCancellationFollowsTheFirstCaller(t *testing.T) {
 	root := r.running()
 	callerA, callerB := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
 	shared := r.ok(memoizedCall("S1", callerA, 1, `1`))
-	if found := r.ok(memoizedCall("S1", callerB, 1, `1`)); found != shared {
-		t.Fatalf("found %+v", found)
+	if got := r.ok(memoizedCall("S1", callerB, 1, `1`)); got != shared {
+		t.Fatalf("got %+v, want the shared execution", got)
 	}
 	r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: callerB})
 	r.drain()
@@ -193,14 +193,14 @@ func TestRunMemoAndCallMemo(t *testing.T) {
 		run                   bool
 		firstMemo, secondMemo *Memo
 		arguments             []string
-		found                 bool
+		wantHit               bool
 	}{
 		"neither":                       {false, nil, nil, []string{"1", "2"}, false},
 		"run memo":                      {true, nil, nil, []string{"1", "2"}, true},
 		"run memo, different arguments": {true, nil, nil, []string{"1", "3"}, false},
 		"off wins":                      {true, off, off, []string{"1", "2"}, false},
-		"off does not look up":          {true, nil, off, []string{"1", "2"}, false},
-		"off is not found":              {true, off, nil, []string{"1", "2"}, false},
+		"off skips the lookup":          {true, nil, off, []string{"1", "2"}, false},
+		"off is not reused":             {true, off, nil, []string{"1", "2"}, false},
 		"call memo":                     {false, all, all, []string{"1", "2"}, true},
 		"call memo on all arguments matches run memo": {true, all, nil, []string{"1", "2"}, true},
 		"by the first argument":                       {false, first, first, []string{"1", "3"}, true},
@@ -224,8 +224,8 @@ func TestRunMemoAndCallMemo(t *testing.T) {
 			firstCall, secondCall := call("S1", root, 1), call("S1", root, 2)
 			firstCall.Memo, firstCall.Arguments = c.firstMemo, valuesFromStrings("1", "2")
 			secondCall.Memo, secondCall.Arguments = c.secondMemo, valuesFromStrings(c.arguments...)
-			if got := r.ok(firstCall) == r.ok(secondCall); got != c.found {
-				t.Errorf("found %v, want %v", got, c.found)
+			if got := r.ok(firstCall) == r.ok(secondCall); got != c.wantHit {
+				t.Errorf("memo hit = %v, want %v", got, c.wantHit)
 			}
 		})
 	}
@@ -237,13 +237,13 @@ func TestMemoStaysWithinItsRunAndTarget(t *testing.T) {
 	root := r.running()
 	other := r.ok(submitRun(r.execution(root).Workspace, r.now)).ExecutionID
 	first := r.ok(memoizedCall("S1", root, 1, `1`))
-	if found := r.ok(memoizedCall("S1", other, 1, `1`)); found.RunID == first.RunID {
-		t.Error("found in another run")
+	if got := r.ok(memoizedCall("S1", other, 1, `1`)); got.RunID == first.RunID {
+		t.Error("an execution of another run was reused")
 	}
 	task := memoizedCall("S1", root, 2, `1`)
 	task.Target = "task2"
-	if found := r.ok(task); found == first {
-		t.Error("found for another target")
+	if got := r.ok(task); got == first {
+		t.Error("an execution of another target was reused")
 	}
 	r.refused(CodeBadRequest, &SubmitStep{Session: "S1", Parent: root, Number: 9, Module: "m", Target: "task", Type: state.TypeTask,
 		Memo: &Memo{Params: Params{Indexes: []int{-1}}}})
@@ -267,32 +267,32 @@ func TestArgumentsKey(t *testing.T) {
 	}
 	keys := map[string]string{}
 	for name, key := range map[string]string{
-		"a":                  argumentsKey("n", "", Params{All: true}, valuesFromStrings("a")),
-		"a, by index":        argumentsKey("n", "", Params{Indexes: []int{0}}, valuesFromStrings("a", "b")),
-		"a, b":               argumentsKey("n", "", Params{All: true}, valuesFromStrings("a", "b")),
-		"b, a":               argumentsKey("n", "", Params{Indexes: []int{1, 0}}, valuesFromStrings("a", "b")),
-		"ab":                 argumentsKey("n", "", Params{All: true}, valuesFromStrings("ab")),
-		"none":               argumentsKey("n", "", Params{Indexes: []int{}}, valuesFromStrings("a")),
-		"none of other":      argumentsKey("m", "", Params{Indexes: []int{}}, valuesFromStrings("a")),
-		"absent":             argumentsKey("n", "", Params{Indexes: []int{1}}, valuesFromStrings("a")),
-		"the text absent":    argumentsKey("n", "", Params{Indexes: []int{0}}, valuesFromStrings("absent")),
-		"version":            argumentsKey("n", "1", Params{Indexes: []int{}}, nil),
-		"namespace, version": argumentsKey("", "n", Params{Indexes: []int{}}, nil),
-		"1.0":                argumentsKey("n", "", Params{All: true}, valuesFromStrings("1.0")),
-		"1":                  argumentsKey("n", "", Params{All: true}, valuesFromStrings("1")),
-		"aaa":                argumentsKey("n", "", Params{All: true}, valuesFromStrings("aaa")),
-		"aaa in a blob":      argumentsKey("n", "", Params{All: true}, []state.Value{blob}),
-		"R:1:1":              argumentsKey("n", "", Params{All: true}, []state.Value{handle("R:1:1")}),
-		"R:1:1 renamed":      argumentsKey("n", "", Params{All: true}, []state.Value{renamed}),
-		"fragment":           argumentsKey("n", "", Params{All: true}, fragment("bytes", "ab", "{}")),
-		"other format":       argumentsKey("n", "", Params{All: true}, fragment("pickle", "ab", "{}")),
-		"other bytes":        argumentsKey("n", "", Params{All: true}, fragment("bytes", "cd", "{}")),
-		"other metadata":     argumentsKey("n", "", Params{All: true}, fragment("bytes", "ab", `{"a":1}`)),
-		"key of aaa":         argumentsKey("n", "", Params{All: true}, []state.Value{{Data: []byte("a"), Key: blob.BlobKey}}),
-		"exact":              argumentsKey("n", "", Params{All: true}, exactValue("12", "ab")),
-		"exact, other bytes": argumentsKey("n", "", Params{All: true}, exactValue("12", "cd")),
-		"exact, other key":   argumentsKey("n", "", Params{All: true}, exactValue("34", "ab")),
-		"R:1:2":              argumentsKey("n", "", Params{All: true}, []state.Value{handle("R:1:2")}),
+		"a":                     argumentsKey("n", "", Params{All: true}, valuesFromStrings("a")),
+		"a, by index":           argumentsKey("n", "", Params{Indexes: []int{0}}, valuesFromStrings("a", "b")),
+		"a, b":                  argumentsKey("n", "", Params{All: true}, valuesFromStrings("a", "b")),
+		"b, a":                  argumentsKey("n", "", Params{Indexes: []int{1, 0}}, valuesFromStrings("a", "b")),
+		"ab":                    argumentsKey("n", "", Params{All: true}, valuesFromStrings("ab")),
+		"none":                  argumentsKey("n", "", Params{Indexes: []int{}}, valuesFromStrings("a")),
+		"none, other namespace": argumentsKey("m", "", Params{Indexes: []int{}}, valuesFromStrings("a")),
+		"absent":                argumentsKey("n", "", Params{Indexes: []int{1}}, valuesFromStrings("a")),
+		"the string absent":     argumentsKey("n", "", Params{Indexes: []int{0}}, valuesFromStrings("absent")),
+		"version":               argumentsKey("n", "1", Params{Indexes: []int{}}, nil),
+		"namespace, version":    argumentsKey("", "n", Params{Indexes: []int{}}, nil),
+		"1.0":                   argumentsKey("n", "", Params{All: true}, valuesFromStrings("1.0")),
+		"1":                     argumentsKey("n", "", Params{All: true}, valuesFromStrings("1")),
+		"aaa":                   argumentsKey("n", "", Params{All: true}, valuesFromStrings("aaa")),
+		"aaa in a blob":         argumentsKey("n", "", Params{All: true}, []state.Value{blob}),
+		"R:1:1":                 argumentsKey("n", "", Params{All: true}, []state.Value{handle("R:1:1")}),
+		"R:1:1 renamed":         argumentsKey("n", "", Params{All: true}, []state.Value{renamed}),
+		"fragment":              argumentsKey("n", "", Params{All: true}, fragment("bytes", "ab", "{}")),
+		"other format":          argumentsKey("n", "", Params{All: true}, fragment("pickle", "ab", "{}")),
+		"other bytes":           argumentsKey("n", "", Params{All: true}, fragment("bytes", "cd", "{}")),
+		"other metadata":        argumentsKey("n", "", Params{All: true}, fragment("bytes", "ab", `{"a":1}`)),
+		"key of aaa":            argumentsKey("n", "", Params{All: true}, []state.Value{{Data: []byte("a"), Key: blob.BlobKey}}),
+		"exact":                 argumentsKey("n", "", Params{All: true}, exactValue("12", "ab")),
+		"exact, other bytes":    argumentsKey("n", "", Params{All: true}, exactValue("12", "cd")),
+		"exact, other key":      argumentsKey("n", "", Params{All: true}, exactValue("34", "ab")),
+		"R:1:2":                 argumentsKey("n", "", Params{All: true}, []state.Value{handle("R:1:2")}),
 	} {
 		keys[name] = key
 	}

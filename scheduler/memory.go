@@ -58,19 +58,19 @@ func ExpectedMemory(target state.Served) int64 {
 }
 
 // expectedMemoryAfter returns the memory estimate for the attempt after e, independent of the
-// estimate for its target. If e was OOM-killed, all that is known is that it needs more memory than
-// it had.
+// estimate for its target. If e was OOM-killed, its usage is only a lower bound on the memory that
+// it needs.
 func (d *decision) expectedMemoryAfter(e *state.Execution) int64 {
 	target := d.Served(e.Workspace, e.Module, e.Target)
 	if e.Used != nil && e.Used.OOMKilled && e.AssignedAt >= resetAt(target) {
-		return max(ownEstimate(e, target), 2*e.Used.Memory)
+		return max(inheritedEstimate(e, target), 2*e.Used.Memory)
 	}
-	return ownEstimate(e, target)
+	return inheritedEstimate(e, target)
 }
 
-// ownEstimate returns the estimate that e has inherited from earlier attempts, unless its target
-// has been reset since.
-func ownEstimate(e *state.Execution, target state.Served) int64 {
+// inheritedEstimate returns the estimate that e has inherited from earlier attempts, unless its
+// target has been reset since.
+func inheritedEstimate(e *state.Execution, target state.Served) int64 {
 	if e.CreatedAt <= resetAt(target) {
 		return 0
 	}
@@ -79,20 +79,20 @@ func ownEstimate(e *state.Execution, target state.Served) int64 {
 
 // memoryWaitReason returns the reason why an execution waits because of estimated memory use, and a
 // predicate that matches the holds it waits for. The reason is "" if it does not wait for memory.
-func (y *Why) memoryWaitReason(e *state.Execution) (reason string, holds func(*state.Hold) bool) {
+func (y *Why) memoryWaitReason(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
 	m, eligible := y.demand(e), eligibleSessions(y.view, e)
 	if len(eligible) == 0 || slices.ContainsFunc(eligible, func(s *state.Session) bool { return y.hasRoom(s, e) }) {
 		return "", nil
 	}
-	bytes, estimated := m.bytesFor(needsOf(eligible[0])[e.Class().Untagged()])
+	bytes, estimated := m.bytesFor(resourceNeeds(eligible[0])[e.Class().Untagged()])
 	largeEnough := slices.DeleteFunc(slices.Clone(eligible), func(s *state.Session) bool { return allocatableMemory(s) < bytes })
 	switch {
 	case !estimated:
-		reason = "it needs " + state.SizeText(bytes) + " of memory"
+		reason = "it needs " + state.FormatSize(bytes) + " of memory"
 	case bytes == e.ExpectedMemory:
-		reason = "an earlier attempt ran out of memory, so it is expected to need " + state.SizeText(bytes)
+		reason = "an earlier attempt ran out of memory, so it is expected to need " + state.FormatSize(bytes)
 	default:
-		reason = "calls of this " + string(e.Type) + " have needed " + state.SizeText(bytes) + " of memory before"
+		reason = "calls of this " + string(e.Type) + " have needed " + state.FormatSize(bytes) + " of memory before"
 	}
 	switch {
 	case len(largeEnough) == 0:
@@ -108,10 +108,10 @@ func (y *Why) memoryWaitReason(e *state.Execution) (reason string, holds func(*s
 	var parts []string
 	for _, s := range largeEnough[:min(3, len(largeEnough))] {
 		held := y.capacity.memory(s.ID)
-		if other := y.capacity.reservedAgainst(s, m); other != nil && held+bytes <= allocatableMemory(s) {
+		if other := y.capacity.reservedForOther(s, m); other != nil && held+bytes <= allocatableMemory(s) {
 			return fmt.Sprintf("%s, and %s is reserving its memory for %s, which has been waiting a long time", reason, s.NodeName, other.ID().StepID()), nil
 		}
-		parts = append(parts, fmt.Sprintf("%s of the %s available to tasks on %s", state.SizeText(held), state.SizeText(allocatableMemory(s)), s.NodeName))
+		parts = append(parts, fmt.Sprintf("%s of the %s available to tasks on %s", state.FormatSize(held), state.FormatSize(allocatableMemory(s)), s.NodeName))
 	}
 	if omitted := len(largeEnough) - len(parts); omitted > 0 {
 		parts = append(parts, fmt.Sprintf("too much on %d more", omitted))
@@ -129,7 +129,7 @@ func (y *Why) demand(e *state.Execution) demand {
 func oomMessage(v *state.View, e *state.Execution) string {
 	session := v.Session(e.Session)
 	total := session.Resources[state.ResourceMemory] / state.One
-	text := fmt.Sprintf("It was using %s of the %s on %s when the node ran out of memory", state.SizeText(e.Used.Memory), state.SizeText(total), session.NodeName)
+	text := fmt.Sprintf("It was using %s of the %s on %s when the node ran out of memory", state.FormatSize(e.Used.Memory), state.FormatSize(total), session.NodeName)
 	largest, name := total+total/20, ""
 	for s := range v.SessionsByWorkspace(e.Workspace) {
 		if n := s.Resources[state.ResourceMemory] / state.One; s.State == state.SessionOpen && n > largest && s.Serves(e.Class()) && fits(s, state.ParseRequires(e.Requires)) {
@@ -139,7 +139,7 @@ func oomMessage(v *state.View, e *state.Execution) string {
 	if name == "" {
 		text += ", and no node that can run it has more."
 	} else {
-		text += fmt.Sprintf(". %s has %s.", name, state.SizeText(largest))
+		text += fmt.Sprintf(". %s has %s.", name, state.FormatSize(largest))
 	}
 	if v.Step(e.ID().StepID()).Retries == nil {
 		text += " With retries=, it would have been retried with more memory."

@@ -13,8 +13,8 @@ const (
 	// overdueAfter is how long, in milliseconds, other executions may keep taking the memory that
 	// an execution is waiting for.
 	overdueAfter = 10 * 60 * 1000
-	// longRunningAfter is the age, in milliseconds, from which an execution is not expected to end
-	// soon.
+	// longRunningAfter is the age, in milliseconds, after which an execution is not expected to
+	// finish soon.
 	longRunningAfter = 60 * 60 * 1000
 	// maxCallsVisited is the maximum number of calls examined to determine whether an execution
 	// waits for the queue.
@@ -35,7 +35,7 @@ type demandKind struct {
 }
 
 func demandOf(v *state.View, e *state.Execution, target state.Served, now int64) demand {
-	m := demand{e, demandKind{max(ownEstimate(e, target), ExpectedMemory(target)), e.Tier != state.TierRoot || e.Attempt > 1, now-waitingSince(e) >= measuredAfter}}
+	m := demand{e, demandKind{max(inheritedEstimate(e, target), ExpectedMemory(target)), e.Tier != state.TierRoot || e.Attempt > 1, now-waitingSince(e) >= measuredAfter}}
 	if !m.awaited && e.CacheKey != "" {
 		for range v.Linked(e.ID()) {
 			m.awaited = true
@@ -83,7 +83,7 @@ func (r *capacity) fits(s *state.Session, needs state.Amounts, m demand) bool {
 	if bytes == 0 || !estimated && r.Expected(s.ID) == 0 || allocatableMemory(s) == 0 {
 		return true
 	}
-	return r.memory(s.ID)+bytes <= allocatableMemory(s) && (!estimated || r.reservedAgainst(s, m) == nil)
+	return r.memory(s.ID)+bytes <= allocatableMemory(s) && (!estimated || r.reservedForOther(s, m) == nil)
 }
 
 // memoryForecast describes a session's memory from the perspective of an execution that does not
@@ -92,8 +92,8 @@ type memoryForecast struct {
 	session  *state.Session
 	required int64
 	// eventual is the memory available to the execution once the session's executions that do not
-	// depend on the queue have ended. working is the memory of those executions, and longRunning
-	// the memory of the long-running ones among them.
+	// depend on the queue have finished. working is the memory of those executions, and longRunning
+	// is the part of it that long-running executions use.
 	eventual, working, longRunning int64
 	// crowded reports that a new run would also have to wait for executions that depend on the
 	// queue.
@@ -104,7 +104,7 @@ type memoryForecast struct {
 // if executions that depend on the queue hold another resource that the execution needs.
 func (r *capacity) forecasts(m demand) (result []memoryForecast) {
 	for _, s := range eligibleSessions(r.view, m.Execution) {
-		needs, stuck := needsOf(s)[m.Class().Untagged()], Allocations{}
+		needs, stuck := resourceNeeds(s)[m.Class().Untagged()], Allocations{}
 		forecast := memoryForecast{session: s, eventual: allocatableMemory(s)}
 		forecast.required, _ = m.bytesFor(needs)
 		for _, h := range r.holds(s.ID) {
@@ -128,12 +128,13 @@ func (r *capacity) forecasts(m demand) (result []memoryForecast) {
 	return result
 }
 
-// lastResort returns the session on which an execution starts although no session has room for it,
-// or nil if it must wait.
+// lastResort returns the session on which an execution starts even though no session has room for
+// it, or nil if it must wait.
 //
 // An execution waits as long as some session will eventually have room. If none will, it is placed
-// on a session with the most memory available to it, once the other executions working there use
-// less than 10% of the memory. shared reports that waiting executions hold memory on that session.
+// on a session with the most memory available to it, once the other active executions on that
+// session use less than 10% of the memory. shared reports that waiting executions hold memory on
+// that session.
 func (r *capacity) lastResort(m demand) (s *state.Session, shared bool) {
 	forecasts := r.forecasts(m)
 	if slices.ContainsFunc(forecasts, func(o memoryForecast) bool { return o.required <= o.eventual }) {
@@ -155,11 +156,11 @@ func withMostMemory(forecasts []memoryForecast) []memoryForecast {
 	})
 }
 
-// reservedAgainst returns the overdue execution, other than m, for which a session's memory is
-// reserved, or nil. Memory is reserved only while the session has working executions that are not
+// reservedForOther returns the overdue execution, other than m, for which a session's memory is
+// reserved, or nil. Memory is reserved only while the session has active executions that are not
 // long-running and whose completion will let the overdue execution start. A reservation therefore
-// delays nothing for more than longRunningAfter.
-func (r *capacity) reservedAgainst(s *state.Session, m demand) *state.Execution {
+// never delays an execution for more than longRunningAfter.
+func (r *capacity) reservedForOther(s *state.Session, m demand) *state.Execution {
 	if len(r.holds(s.ID)) == 0 {
 		return nil
 	}
@@ -176,7 +177,7 @@ func (r *capacity) findOverdue() {
 	r.reserved = map[string]*state.Execution{}
 	var limits *Limits
 	for c, ok := r.view.ClassFrom(""); ok; c, ok = r.view.ClassFrom(c.Next()) {
-		for c.Behind != "" { // blocked by a named limit
+		for c.BlockedBy != "" { // blocked by a named limit
 			if c, ok = r.view.ClassFrom(c.Past("")); !ok {
 				return
 			}

@@ -6,8 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Measurements of running executions correct the estimates, which only finished ones could
-// otherwise change (RULES.md 10).
+// Measurements of running executions correct the memory estimates, which would otherwise change
+// only when an execution finishes (RULES.md 10).
 
 // These durations are in milliseconds.
 const (
@@ -19,7 +19,7 @@ const (
 )
 
 // correctHolds makes a waiting execution hold its measured memory instead of its estimate, and
-// restores the estimate when it continues. Small differences are not worth a log entry.
+// restores the estimate when it resumes. Small differences are not worth a log entry.
 func (b *batch) correctHolds() {
 	v := b.scratch.View()
 	for h := range v.Holds() {
@@ -48,10 +48,11 @@ func (b *batch) correctHolds() {
 }
 
 // fitsMeasured reports whether an execution has been queued for long enough, and the memory that it
-// needs is really free on an agent.
+// needs is actually free on an agent.
 //
-// If no call of its target is running there, nothing would ever lower the estimate. One call is
-// then admitted with as little as its target's lowest recent peak, but at least half the estimate.
+// If no call of its target is running on the agent, nothing would ever lower the estimate. One call
+// is then admitted with as little as its target's lowest recent peak, but at least half the
+// estimate.
 func (p *placer) fitsMeasured(c *candidate, m demand) bool {
 	if c.soft.Memory == nil {
 		return false
@@ -75,9 +76,9 @@ func (p *placer) fitsMeasured(c *candidate, m demand) bool {
 		p.remeasure = p.remeasure || starting
 		alone = alone && (e == nil || use.Waiting || e.Module != m.Module || e.Target != m.Target)
 	}
-	bytes, expected := m.bytesFor(c.needsOf(m.Execution))
-	if target := p.view.Served(m.Workspace, m.Module, m.Target); expected && alone && len(target.Peaks) > 0 {
-		bytes = max(slices.Min(target.Peaks), bytes/2, ownEstimate(m.Execution, target))
+	bytes, estimated := m.bytesFor(c.needsOf(m.Execution))
+	if target := p.view.Served(m.Workspace, m.Module, m.Target); estimated && alone && len(target.Peaks) > 0 {
+		bytes = max(slices.Min(target.Peaks), bytes/2, inheritedEstimate(m.Execution, target))
 	}
-	return bytes <= free && (!expected || p.capacity.reservedAgainst(c.session, m) == nil)
+	return bytes <= free && (!estimated || p.capacity.reservedForOther(c.session, m) == nil)
 }

@@ -23,9 +23,9 @@ func TestWaitingExecutionHoldsItsMeasuredMemory(t *testing.T) {
 	_, next := r.withMemoryHistory(5 * gib)
 	first, second := next(), next()
 	for _, c := range []struct {
-		use     MemoryUse
-		holds   int64
-		started bool
+		use      MemoryUse
+		wantHeld int64
+		started  bool
 	}{
 		{MemoryUse{Bytes: 0}, 5 * gib, false},
 		{MemoryUse{Bytes: 6 * gib, Waiting: true}, 6 * gib, false},
@@ -33,8 +33,8 @@ func TestWaitingExecutionHoldsItsMeasuredMemory(t *testing.T) {
 		{MemoryUse{Bytes: 0}, 5 * gib, true},
 	} {
 		r.measure(map[string]MemoryUse{first: c.use})
-		if holds, started := r.store.View().Hold(r.execution(first)).Memory(), r.placementOf(second) == "S1"; holds != c.holds || started != c.started {
-			t.Errorf("after %+v: it holds %d, and the next call: %s", c.use, holds, r.placementOf(second))
+		if held, started := r.store.View().Hold(r.execution(first)).Memory(), r.placementOf(second) == "S1"; held != c.wantHeld || started != c.started {
+			t.Errorf("after %+v: held memory = %d, placement of the next call: %s", c.use, held, r.placementOf(second))
 		}
 	}
 }
@@ -46,29 +46,29 @@ func TestMeasuredMemoryAdmitsDelayedCalls(t *testing.T) {
 	r.openMachine("S1", 8, nil)
 	_, next := r.withMemoryHistory(5 * gib)
 	ids := []string{next(), next(), next()}
-	started := func(want int, when string) {
+	wantStarted := func(want int, when string) {
 		t.Helper()
 		if got := r.assignedIndexes(ids); len(got) != want {
 			t.Fatalf("%s: %d have started, want %d", when, len(got), want)
 		}
 	}
 	r.measure(map[string]MemoryUse{ids[0]: {Bytes: gib}})
-	started(1, "at first")
+	wantStarted(1, "at first")
 	if why := r.placementOf(ids[1]); r.last.RecheckAt == 0 || !strings.Contains(why, "After 30 seconds") || !strings.Contains(why, "'coflux costs forget m/task'") {
-		t.Errorf("checks again at %d, and says: %s", r.last.RecheckAt, why)
+		t.Errorf("RecheckAt = %d, wait reason: %s", r.last.RecheckAt, why)
 	}
 	r.now += measuredAfter
 	r.measure(nil)
-	started(1, "with an agent that does not measure")
+	wantStarted(1, "with an agent that does not measure")
 	r.measure(map[string]MemoryUse{ids[0]: {Bytes: gib}, "without an estimate": {Bytes: 2 * gib}})
-	started(1, "while the memory is in use")
+	wantStarted(1, "while the memory is in use")
 	r.measure(map[string]MemoryUse{ids[0]: {Bytes: gib}})
-	started(2, "once it is free")
+	wantStarted(2, "once it is free")
 	r.measure(map[string]MemoryUse{ids[0]: {Bytes: gib}, ids[1]: {}})
-	started(2, "while the second is starting")
+	wantStarted(2, "while the second is starting")
 	r.now += measuredAfter
 	r.step()
-	started(3, "when the second has stayed small")
+	wantStarted(3, "when the second has stayed small")
 }
 
 func TestOneCallMayCorrectTheEstimate(t *testing.T) {

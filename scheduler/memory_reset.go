@@ -17,8 +17,8 @@ type ForgetMemory struct {
 }
 
 func (r *ForgetMemory) decide(d *decision) (Answer, error) {
-	if known, err := d.previousAnswer(r.RequestID); known != "" || err != nil {
-		return Answer{WorkspaceID: known}, err
+	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
+		return Answer{WorkspaceID: previous}, err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
 		return Answer{}, err
@@ -46,8 +46,8 @@ func resetAt(target state.Served) int64 {
 	return target.Learned.ResetAt
 }
 
-// forgetReplacedCode discards the estimates of the targets in a newly deployed version.
-func (d *decision) forgetReplacedCode(workspace string, version state.DeployedVersion) {
+// resetEstimatesForVersion discards the estimates of the targets in a newly deployed version.
+func (d *decision) resetEstimatesForVersion(workspace string, version state.DeployedVersion) {
 	for _, row := range slices.Collect(d.AllServed(workspace)) {
 		if len(row.Peaks) > 0 && slices.Contains(version.Modules, row.Module) && !learnedFrom(*row, version.Code) {
 			d.resetEstimate(*row, version.Code)
@@ -55,18 +55,18 @@ func (d *decision) forgetReplacedCode(workspace string, version state.DeployedVe
 	}
 }
 
-// forgetOldFiles discards the estimates of the targets for which a session is about to declare new
-// local files. Files that some session already declares are not new, so nodes with different files
-// do not keep resetting each other's estimates.
-func (d *decision) forgetOldFiles(workspace string, targets []state.DeclaredTarget) {
+// resetEstimatesForFiles discards the estimates of the targets for which a session is about to
+// declare new local files. Files that some session already declares are not new, so nodes with
+// different files do not keep resetting each other's estimates.
+func (d *decision) resetEstimatesForFiles(workspace string, targets []state.DeclaredTarget) {
 	for _, t := range targets {
 		row := d.Served(workspace, t.Module, t.Name)
-		if len(row.Peaks) == 0 || t.Code != "" || t.Files == "" || learnedFrom(row, t.Files) || d.CodeFor(workspace, t.Module) != "" {
+		if len(row.Peaks) == 0 || t.Code != "" || t.Files == "" || learnedFrom(row, t.Files) || d.CodeForModule(workspace, t.Module) != "" {
 			continue
 		}
 		known := false
 		for s := range d.SessionsByWorkspace(workspace) {
-			known = known || s.FilesOf(t.Class(workspace)) == t.Files
+			known = known || s.FilesDigest(t.Class(workspace)) == t.Files
 		}
 		if !known {
 			d.resetEstimate(row, t.Files)
@@ -80,9 +80,9 @@ func learnedFrom(target state.Served, version string) bool {
 
 // ranCurrentCode reports whether an execution's code has not been replaced since it started.
 func (d *decision) ranCurrentCode(e *state.Execution) bool {
-	if e.Code != d.CodeFor(e.Workspace, e.Module) {
+	if e.Code != d.CodeForModule(e.Workspace, e.Module) {
 		return false
 	}
 	s := d.Session(e.Session)
-	return e.Code != "" || s == nil || s.FilesOf(e.Class()) == e.Files
+	return e.Code != "" || s == nil || s.FilesDigest(e.Class()) == e.Files
 }

@@ -69,7 +69,7 @@ func TestExpectedMemory(t *testing.T) {
 		"a tenth stays free":               {history: repeat(2, 4*gib), started: 1},
 		"too large runs alone":             {history: repeat(2, 11*gib), started: 1, reason: "no node has that much available, so it will run alone"},
 		"one outlier among many":           {history: repeat(9, gib, 7*gib), started: 5},
-		"old peaks are forgotten":          {history: append(repeat(5, 7*gib), repeat(19, 1<<20)...), started: 5},
+		"old peaks are discarded":          {history: append(repeat(5, 7*gib), repeat(19, 1<<20)...), started: 5},
 		"declared memory takes precedence": {needs: state.Amounts{state.ResourceMemory: 2 * gib * state.One}, history: repeat(2, 7*gib), started: 4, reason: "it needs memory=2G"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -94,7 +94,7 @@ func TestExpectedMemory(t *testing.T) {
 	}
 }
 
-func TestSmallTasksLeaveNoTrace(t *testing.T) {
+func TestSmallTasksAreNotTracked(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.openMachine("S1", 8, nil)
@@ -104,7 +104,7 @@ func TestSmallTasksLeaveNoTrace(t *testing.T) {
 	}
 	e := r.execution(next())
 	if v := r.store.View(); v.Hold(e) != nil || v.Served(e.Workspace, "m", "task").Peaks != nil {
-		t.Error("memory is reserved or a peak is recorded")
+		t.Error("memory was reserved or a peak was recorded")
 	}
 }
 
@@ -153,8 +153,8 @@ func TestOOMIsRetriedWithMoreMemory(t *testing.T) {
 	r.finishUsing(next(onBeta), 3*gib)
 	others := []string{next(onBeta), next(onBeta), next(onBeta)}
 	r.oomKill(retried, 3*gib)
-	again := state.RunOf(retried) + ":2:2"
-	if got := r.placementOf(again); !strings.Contains(got, "an earlier attempt ran out of memory, so it is expected to need 6 GiB, and only beta has that") {
+	secondAttempt := state.RunOf(retried) + ":2:2"
+	if got := r.placementOf(secondAttempt); !strings.Contains(got, "an earlier attempt ran out of memory, so it is expected to need 6 GiB, and only beta has that") {
 		t.Errorf("the next attempt: %s", got)
 	}
 	r.now++
@@ -163,7 +163,7 @@ func TestOOMIsRetriedWithMoreMemory(t *testing.T) {
 	}
 	r.finishUsing(others[0], gib)
 	r.finishUsing(others[1], gib)
-	if got := r.placementOf(again); got != "beta" {
+	if got := r.placementOf(secondAttempt); got != "beta" {
 		t.Errorf("once memory is free: %s", got)
 	}
 }
@@ -298,12 +298,12 @@ func TestOvercommitWaitsForThePreviousAttempt(t *testing.T) {
 	alive = false
 	r.step()
 	if got := r.placementOf(second); got != "S1" {
-		t.Errorf("the second attempt did not start after the first was gone: %s", got)
+		t.Errorf("the second attempt did not start after the first exited: %s", got)
 	}
 }
 
 // Callers do not pile up: an awaited call starts before the next caller, whether or not it fits in
-// memory next to its own caller.
+// memory alongside its own caller.
 func TestCallsComeBeforeMoreCallers(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int64{2 * gib, 4 * gib} {

@@ -17,19 +17,19 @@ func (d *decision) options(workspace, module, target string, request state.Optio
 	if registered == nil {
 		return request
 	}
-	chosen := registered.Options
-	from, to := reflect.ValueOf(request), reflect.ValueOf(&chosen).Elem()
+	merged := registered.Options
+	from, to := reflect.ValueOf(request), reflect.ValueOf(&merged).Elem()
 	for i := range from.NumField() {
 		if !from.Field(i).IsZero() || slices.Contains(given, from.Type().Field(i).Name) {
 			to.Field(i).Set(from.Field(i))
 		}
 	}
-	return chosen
+	return merged
 }
 
-// Given returns the names of the options among the fields of a request, for SubmitRun and
-// SubmitStep. Clients spell the names in camel case, Python in snake case.
-func Given(fields iter.Seq[string]) (options []string) {
+// ExplicitOptions returns the names of the options among the fields of a request, for the Given
+// field of SubmitRun and SubmitStep. Clients spell the names in camel case, Python in snake case.
+func ExplicitOptions(fields iter.Seq[string]) (options []string) {
 	optionsType := reflect.TypeFor[state.Options]()
 	for name := range fields {
 		plain := strings.ReplaceAll(name, "_", "")

@@ -73,7 +73,7 @@ func (r *PackRuns) decide(d *decision) (Answer, error) {
 		*pack = *old
 	}
 	for _, a := range slices.Collect(d.Alerts()) {
-		if a.Seen > r.Before {
+		if a.EvaluatedUntil > r.Before {
 			continue // already evaluated for all these runs
 		}
 		if err := d.evaluateAlert(a, nil, true); err != nil { // alerts do not evaluate archived runs
@@ -136,8 +136,8 @@ func (r *PackRuns) packable(d *decision) (out []PackedRun) {
 }
 
 // Packable reports whether a run can be removed from the tables along with the runs in together.
-// The whole run must have finished permanently by the log time given in before, and nothing that
-// remains in the tables may share its outcome or wait for it.
+// The whole run must have finished permanently by log time before, and nothing that remains in the
+// tables may share its outcome or wait for it.
 func Packable(v *state.View, run string, before int64, together map[string]bool) bool {
 	for s := range v.Sweeps() {
 		if state.RunOf(s.Subject) == run {
@@ -205,8 +205,8 @@ func (d *decision) sweepErase(s *state.Sweep, limit int) (used int, done bool) {
 	return len(rows), len(rows) < limit
 }
 
-// keepValue makes a value available under its cache key, unless a value that was created and
-// completed later exists. It replaces values that were created and completed earlier.
+// keepValue makes a value available under its cache key, unless the key already has a value that
+// was created and completed later. It replaces values that were created and completed earlier.
 func (d *decision) keepValue(k *KeptValue) {
 	var older []*state.CachedValue
 	for old := range d.CachedValues(k.Workspace, k.Key) {

@@ -85,8 +85,8 @@ func TestPackUnpackRoundTrip(t *testing.T) {
 	if diff := cmp.Diff(rows[run], r.rowsToPack(run)[run], encodedRows); diff != "" || r.packOf(run) != "" || r.packOf(other) != "P1" {
 		t.Errorf("the run changed after unpacking: %s", diff)
 	}
-	if again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.workspace(), Step: run + ":2"}); again.ExecutionID != run+":2:2" {
-		t.Errorf("rerun as %s", again.ExecutionID)
+	if rerun := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.workspace(), Step: run + ":2"}); rerun.ExecutionID != run+":2:2" {
+		t.Errorf("the rerun has ID %s", rerun.ExecutionID)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestNeededRunsAreNotPacked(t *testing.T) {
 	r.ok(valueOf("S1", child, "1"))
 	r.ok(r.packRequest("P1", state.RunOf(root), state.RunOf(child)))
 	if r.packOf(state.RunOf(root)) != "" || r.packOf(state.RunOf(child)) != "" {
-		t.Error("an unfinished run was packed, or the run that holds its outcome")
+		t.Error("an unfinished run, or the run that holds its outcome, was packed")
 	}
 	r.ok(valueOf("S1", root, "2"))
 	early := r.packRequest("P1", state.RunOf(root), state.RunOf(child))
@@ -193,7 +193,7 @@ func TestPackedValuesServeCacheHits(t *testing.T) {
 	}
 	out := Outcome(r.store.View(), r.execution(hit).ID())
 	if out == nil || out.Type != state.ResultValue || string(out.Value.Data) != "7" {
-		t.Errorf("its outcome is %+v", out)
+		t.Errorf("outcome of the cache hit = %+v", out)
 	}
 	r.now++
 	if miss := r.cached(root, 2, cached, "1"); r.result(miss) != "none" {
@@ -221,11 +221,11 @@ func TestKeptStreamsNeedTheirRun(t *testing.T) {
 	pack.Runs[0].Kept = []KeptValue{{Workspace: e.Workspace, Key: e.CacheKey, Execution: first, CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: *e.Result.Value}}
 	r.ok(pack)
 	if hit := r.cached(root, 1, cached, "1"); r.result(hit) != "cached" {
-		t.Errorf("an archived stream is not reused: %s", r.result(hit))
+		t.Errorf("an archived stream was not reused: %s", r.result(hit))
 	}
 	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{state.RunOf(source)}})
 	if miss := r.cached(root, 2, cached, "1"); r.result(miss) != "none" {
-		t.Errorf("a stream whose items were removed is reused: %s", r.links(miss)[0])
+		t.Errorf("a stream whose items were removed was reused: %s", r.links(miss)[0])
 	}
 }
 
@@ -259,7 +259,7 @@ func TestOnlyUsableValuesAreKept(t *testing.T) {
 		{41, 60, "6"},     // replaces all
 		{30, 60, "6"},     // same completion time, created earlier
 		{100, 100, "8"},   //
-		{100, 100, "8"},   // the same
+		{100, 100, "8"},   // identical to the previous value
 		{101, 90, "10 8"}, //
 	} {
 		keep(fmt.Sprint(i), step.created, step.completed)
@@ -273,7 +273,7 @@ func TestOnlyUsableValuesAreKept(t *testing.T) {
 	}
 }
 
-func TestForgottenRunsAndMergedPacks(t *testing.T) {
+func TestRemovedRunsAndMergedPacks(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()

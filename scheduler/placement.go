@@ -87,8 +87,8 @@ func (d *decision) assign(m move) error {
 	for _, starts := range m.starts {
 		d.Put(starts)
 	}
-	if m.served != nil {
-		d.Put(m.served) // moves this gate behind those of the other limit names
+	if m.passedGate != nil {
+		d.Put(m.passedGate) // moves this gate behind those of the other limit names
 	}
 	d.emit(EventAssigned, s.ID, e.ID())
 	return nil
@@ -145,25 +145,25 @@ type placer struct {
 // move is the placement decision for a queued execution: it is assigned to an agent or waits behind
 // a full limit.
 type move struct {
-	execution *state.Execution
-	to        *candidate
-	names     []string        // limits that apply to it
-	hold      *state.Hold     // nil if it needs nothing
-	starts    []*state.Starts // updated rows of its rate limits
-	gate      *state.Gate
-	served    *state.Gate // the gate it waited behind
-	backlog   bool        // its lane has more executions
+	execution  *state.Execution
+	to         *candidate
+	names      []string        // limits that apply to it
+	hold       *state.Hold     // nil if it needs nothing
+	starts     []*state.Starts // updated rows of its rate limits
+	gate       *state.Gate
+	passedGate *state.Gate // the gate it waited behind
+	backlog    bool        // its lane has more executions
 }
 
-// maxBehind is the maximum number of executions of a class that are moved behind full limits in one
-// batch, so that they do not delay other classes.
-const maxBehind = 200
+// maxGatedPerBatch is the maximum number of executions of a class that are moved behind full limits
+// in one batch, so that they do not delay other classes.
+const maxGatedPerBatch = 200
 
 func newPlacer(v *state.View, soft Soft, now int64) *placer {
 	p := &placer{view: v, soft: soft, candidates: map[string][]*candidate{}, now: now}
 	for _, id := range slices.Sorted(maps.Keys(soft.Sessions)) {
 		if s := v.Session(id); s != nil && s.State != state.SessionLost {
-			c := &candidate{s, soft.Sessions[id], needsOf(s)}
+			c := &candidate{s, soft.Sessions[id], resourceNeeds(s)}
 			p.candidates[s.Workspace] = append(p.candidates[s.Workspace], c)
 			if c.free() {
 				p.free++
@@ -181,7 +181,7 @@ func newPlacer(v *state.View, soft Soft, now int64) *placer {
 		p.queue.shares = newShares(v, now, p.limits, soft.working(v))
 	}
 	for c, ok := p.classFrom(""); ok; {
-		eligible, after := p.fitting(c)
+		eligible, after := p.eligibleAgents(c)
 		if len(eligible) > 0 && (!p.limits.closed(c) || p.limits.needsSeveral(c)) {
 			p.add(c, eligible)
 		}
@@ -210,7 +210,7 @@ func (p *placer) classFrom(from string) (state.Class, bool) {
 	for ok {
 		n, open := slices.BinarySearch(p.open, c.Workspace)
 		switch {
-		case open && c.Behind != "": // handled by openGates
+		case open && c.BlockedBy != "": // handled by openGates
 			p.createMissingGates(c)
 			c, ok = p.view.ClassFrom(c.Past(""))
 			continue
@@ -219,17 +219,17 @@ func (p *placer) classFrom(from string) (state.Class, bool) {
 		case n == len(p.open):
 			return state.Class{}, false
 		}
-		c, ok = p.view.ClassFrom(state.QueueOf(p.open[n]))
+		c, ok = p.view.ClassFrom(state.QueuePosition(p.open[n]))
 	}
 	return state.Class{}, false
 }
 
-// fitting returns the free agents that may run a class, and the queue position after the class. If
-// there are no such agents, the position is after all classes that fail for the same reason, so a
-// single seek skips any number of requirement sets with a tag that no agent has. For a class with
-// limits, busy agents are included, so that the class can reserve its permits while it waits for a
-// slot.
-func (p *placer) fitting(c state.Class) (eligible []*candidate, after string) {
+// eligibleAgents returns the free agents that may run a class, and the queue position after the
+// class. If there are no such agents, the position is after all classes that fail for the same
+// reason, so a single seek skips any number of requirement sets with a tag that no agent has. For a
+// class with limits, busy agents are included, so that the class can reserve its permits while it
+// waits for a slot.
+func (p *placer) eligibleAgents(c state.Class) (eligible []*candidate, after string) {
 	var serving []*candidate
 	limited := len(p.limits.targets[c.Untagged()]) > 0
 	for _, a := range p.candidates[c.Workspace] {
@@ -240,18 +240,18 @@ func (p *placer) fitting(c state.Class) (eligible []*candidate, after string) {
 	if len(serving) == 0 {
 		return nil, c.Past("")
 	}
-	required, text := state.ParseRequires(c.Requires), ""
+	required, prefix := state.ParseRequires(c.Requires), ""
 	for _, r := range required {
 		if r.Name == SameNode && nodeGone(p.view, c.Workspace, r.Values[0]) {
 			p.gates, p.more = append(p.gates, func(d *decision) error { d.abandonClass(c); return nil }), true
 			return nil, c.Next()
 		}
 		if !slices.ContainsFunc(serving, func(a *candidate) bool { return hasTag(a.session, r.Name) }) {
-			return nil, c.Past(text + r.Name + ":")
+			return nil, c.Past(prefix + r.Name + ":")
 		}
-		text += state.Tags{r.Name: r.Values}.Text()
+		prefix += state.Tags{r.Name: r.Values}.Text()
 		if !slices.ContainsFunc(serving, func(a *candidate) bool { return provides(a.session, r) }) {
-			return nil, c.Past(text)
+			return nil, c.Past(prefix)
 		}
 	}
 	for _, a := range serving {
@@ -259,7 +259,7 @@ func (p *placer) fitting(c state.Class) (eligible []*candidate, after string) {
 			eligible = append(eligible, a)
 		}
 	}
-	if slices.ContainsFunc(eligible, (*candidate).isDraining) && NoSession(p.view, c) == "" {
+	if slices.ContainsFunc(eligible, (*candidate).isDraining) && NoSessionReason(p.view, c) == "" {
 		eligible = slices.DeleteFunc(eligible, (*candidate).isDraining)
 	}
 	return eligible, c.Next()
@@ -271,7 +271,7 @@ func (d *decision) abandonClass(c state.Class) {
 	ended := 0
 	for e := range d.Queue(c) {
 		d.end(e, &state.Result{Type: state.ResultAbandoned, Reason: "its caller's node was lost before it could start there (same_node=True)"}, nil, 0)
-		if ended++; ended == maxBehind {
+		if ended++; ended == maxGatedPerBatch {
 			return
 		}
 	}
@@ -286,20 +286,20 @@ func (p *placer) next() (m move, ok bool) {
 			break
 		}
 		e, class := l.head, l.class
-		wants := demandOf(p.view, e, p.queue.target(e).Served, p.now)
+		memDemand := demandOf(p.view, e, p.queue.target(e).Served, p.now)
 		var a *candidate
 		closed := p.limits.closed(e.Class())
-		noMemory := !closed && slices.Contains(class.lacksMemory, wants.demandKind)
+		noMemory := !closed && slices.Contains(class.lacksMemory, memDemand.demandKind)
 		if !closed && !noMemory {
-			if a, noMemory = p.choose(class.eligible, wants, false); noMemory {
-				class.lacksMemory, p.unplaced = append(class.lacksMemory, wants.demandKind), append(p.unplaced, unplaced{wants, class.eligible})
+			if a, noMemory = p.choose(class.eligible, memDemand, false); noMemory {
+				class.lacksMemory, p.unplaced = append(class.lacksMemory, memDemand.demandKind), append(p.unplaced, unplaced{memDemand, class.eligible})
 			}
 		}
 		switch {
-		case class.moved == maxBehind:
+		case class.moved == maxGatedPerBatch:
 			class.done, p.more = true, true
 		case noMemory: // a later execution may need less memory, or have others waiting for it
-			if class.skipped++; class.skipped > maxBehind {
+			if class.skipped++; class.skipped > maxGatedPerBatch {
 				p.queue.drop(l) // the head of every other lane is still considered
 			} else {
 				p.queue.advance(l)
@@ -311,14 +311,14 @@ func (p *placer) next() (m move, ok bool) {
 		case !p.earlierAttemptsGone(e):
 			p.queue.advance(l)
 		default:
-			m = p.moveOf(wants, a)
+			m = p.newMove(memDemand, a)
 			// Moving to another gate would forfeit the execution's place at its current gate.
-			stays := m.gate != nil && e.BlockedBy != "" && p.reserve(l)
+			keepsGate := m.gate != nil && e.BlockedBy != "" && p.reserve(l)
 			p.queue.takeTurn(e)
 			if m.backlog = p.queue.advance(l); m.gate != nil {
 				class.moved++
 			}
-			if !stays {
+			if !keepsGate {
 				return m, true
 			}
 		}
@@ -337,7 +337,7 @@ func (p *placer) nextOvercommitted() (m move, ok bool) {
 		if a, _ := p.choose(u.eligible, u.demand, true); a != nil && !p.limits.closed(u.Class()) && p.earlierAttemptsGone(u.Execution) {
 			p.unplaced, p.more = nil, true // others may be next, on other nodes
 			p.queue.takeTurn(u.Execution)
-			return p.moveOf(u.demand, a), true
+			return p.newMove(u.demand, a), true
 		}
 	}
 	return move{}, false
@@ -349,9 +349,9 @@ type unplaced struct {
 	eligible []*candidate
 }
 
-// moveOf returns the move that assigns an execution to an agent, or queues it behind a gate if one
+// newMove returns the move that assigns an execution to an agent, or queues it behind a gate if one
 // of its limits is full.
-func (p *placer) moveOf(memDemand demand, a *candidate) move {
+func (p *placer) newMove(memDemand demand, a *candidate) move {
 	e := memDemand.Execution
 	m := move{execution: e, to: a, names: p.limits.NamesFor(e)}
 	var granted grant
@@ -368,7 +368,7 @@ func (p *placer) moveOf(memDemand demand, a *candidate) move {
 	}
 	m.starts = p.limits.start(e.Workspace, m.names)
 	if e.BlockedBy != "" {
-		m.served = p.limits.gate(e.Class().Untagged(), e.BlockedBy)
+		m.passedGate = p.limits.gate(e.Class().Untagged(), e.BlockedBy)
 	}
 	return m
 }
@@ -384,8 +384,8 @@ func (p *placer) earlierAttemptsGone(e *state.Execution) bool {
 		if earlier.Session == "" {
 			continue // it never ran
 		}
-		// Checking the latest attempt that ran suffices: it was placed only after those before it
-		// were gone.
+		// Checking the latest attempt that ran suffices: it was placed only after the earlier
+		// attempts had exited.
 		return processesGone(p.view, p.soft, earlier)
 	}
 	return true
@@ -465,7 +465,7 @@ func (c *candidate) preferredTo(other *candidate, e *state.Execution, avoid stri
 	if load != otherLoad {
 		return load < otherLoad
 	}
-	return rendezvous(e, c.session.ID) > rendezvous(e, other.session.ID)
+	return rendezvousHash(e, c.session.ID) > rendezvousHash(e, other.session.ID)
 }
 
 func (p *placer) recordMove(m move) {

@@ -37,7 +37,7 @@ func TestOneSlotRunsARecursion50Deep(t *testing.T) {
 		r.occupy("S1", 1, 1)
 		child := r.ok(call("S1", running, 1)).ExecutionID
 		if e := r.execution(child); e.Session != "" {
-			t.Fatalf("depth %d: a second body was placed on one slot", depth)
+			t.Fatalf("depth %d: a second execution was placed on the only slot", depth)
 		}
 		waiting = append(waiting, running)
 		r.occupy("S1", 0, 1) // the caller waits
@@ -181,21 +181,21 @@ func TestOnlyReadySessionsThatServeTheTarget(t *testing.T) {
 		change func(r *rig)
 		placed bool
 	}{
-		"ready":                          {func(*rig) {}, true},
-		"row without a stream":           {func(r *rig) { delete(r.soft.Sessions, "S1") }, false},
-		"stream without a row":           {func(r *rig) { r.soft.Sessions["S9"] = r.soft.Sessions["S1"]; delete(r.soft.Sessions, "S1") }, false},
-		"lost":                           {func(r *rig) { r.step(&LoseSession{Session: "S1"}) }, false},
-		"draining":                       {func(r *rig) { r.step(&UpdateSession{Session: "S1", Draining: true}) }, false},
-		"no free slot":                   {func(r *rig) { r.occupy("S1", 2, 0) }, false},
-		"over its slots":                 {func(r *rig) { r.occupy("S1", 3, 0) }, false},
-		"one free slot":                  {func(r *rig) { r.occupy("S1", 1, 0) }, true},
-		"serves nothing":                 {func(r *rig) { r.soft.Sessions["S1"] = SoftSession{} }, false},
-		"serves it in another workspace": {func(r *rig) { r.ready("S1", "Wother") }, false},
-		"serves it as another type":      {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "flow", Type: state.TypeTask}) }, false},
-		"serves another target":          {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "x", Type: state.TypeWorkflow}) }, false},
-		"serves it in another module":    {func(r *rig) { r.serveOnly(state.Class{Module: "x", Target: "flow", Type: state.TypeWorkflow}) }, false},
-		"serves this and nothing else":   {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "flow", Type: state.TypeWorkflow}) }, true},
-		"two streams, one of them lost":  {func(r *rig) { r.session("S2", 1); r.step(&LoseSession{Session: "S1"}) }, true},
+		"ready":                                  {func(*rig) {}, true},
+		"row without a stream":                   {func(r *rig) { delete(r.soft.Sessions, "S1") }, false},
+		"stream without a row":                   {func(r *rig) { r.soft.Sessions["S9"] = r.soft.Sessions["S1"]; delete(r.soft.Sessions, "S1") }, false},
+		"lost":                                   {func(r *rig) { r.step(&LoseSession{Session: "S1"}) }, false},
+		"draining":                               {func(r *rig) { r.step(&UpdateSession{Session: "S1", Draining: true}) }, false},
+		"no free slot":                           {func(r *rig) { r.occupy("S1", 2, 0) }, false},
+		"oversubscribed":                         {func(r *rig) { r.occupy("S1", 3, 0) }, false},
+		"one free slot":                          {func(r *rig) { r.occupy("S1", 1, 0) }, true},
+		"serves nothing":                         {func(r *rig) { r.soft.Sessions["S1"] = SoftSession{} }, false},
+		"serves the target in another workspace": {func(r *rig) { r.ready("S1", "Wother") }, false},
+		"serves the target as another type":      {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "flow", Type: state.TypeTask}) }, false},
+		"serves another target":                  {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "x", Type: state.TypeWorkflow}) }, false},
+		"serves the target in another module":    {func(r *rig) { r.serveOnly(state.Class{Module: "x", Target: "flow", Type: state.TypeWorkflow}) }, false},
+		"serves only the target":                 {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "flow", Type: state.TypeWorkflow}) }, true},
+		"two streams, one of them lost":          {func(r *rig) { r.session("S2", 1); r.step(&LoseSession{Session: "S1"}) }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -222,7 +222,7 @@ func (r *rig) serveOnly(c state.Class) {
 // Rules 2.2: the cost is proportional to the number of executions placed, not to the backlog. A
 // class that no agent serves costs one seek, and only the head of a served class is read.
 func TestPlacementDoesNotReadTheBacklog(t *testing.T) { // not parallel: it counts allocations
-	step := func(backlog int) float64 {
+	allocsPerStep := func(backlog int) float64 {
 		r := newRig(t)
 		root := r.running()
 		ready := r.soft
@@ -246,7 +246,7 @@ func TestPlacementDoesNotReadTheBacklog(t *testing.T) { // not parallel: it coun
 			}
 		})
 	}
-	few, many := step(100), step(5_000)
+	few, many := allocsPerStep(100), allocsPerStep(5_000)
 	if many > 2*few {
 		t.Errorf("placing one of 5,000 takes %.0f allocations, one of 100 takes %.0f", many, few)
 	}
@@ -334,7 +334,7 @@ func TestPriorities(t *testing.T) {
 // priority is higher.
 func TestManyCallsDoNotStarveNewRun(t *testing.T) {
 	t.Parallel()
-	for priority, want := range map[int]int{state.NormalPriority: state.NewRunsWait / 10_000, state.NormalPriority + 1: 0} {
+	for priority, want := range map[int]int{state.NormalPriority: state.NewRunDelay / 10_000, state.NormalPriority + 1: 0} {
 		r := newRig(t)
 		root := r.running()
 		r.soft.Working = func() []state.ExecutionID { return nil }

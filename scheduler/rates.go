@@ -57,14 +57,14 @@ func FormatRate(r *state.Rate) string {
 	if r == nil {
 		return ""
 	}
-	n, letter, _ := periodOf(r)
+	n, letter, _ := splitPeriod(r)
 	if n == 1 {
 		return fmt.Sprintf("%d/%s", r.Count, letter)
 	}
 	return fmt.Sprintf("%d/%d%s", r.Count, n, letter)
 }
 
-func periodOf(r *state.Rate) (n int64, letter, word string) {
+func splitPeriod(r *state.Rate) (n int64, letter, word string) {
 	for _, p := range periods {
 		if n = r.Period / p.ms; r.Period%p.ms == 0 {
 			return n, p.letter, p.word
@@ -161,8 +161,8 @@ func (b *batch) expireStarts() {
 // maxCounted is the maximum number of executions counted as waiting for a rate limit.
 const maxCounted = 10_000
 
-// waiting counts the executions that wait for the named limit, up to maxCounted.
-func (l *Limits) waiting(workspace, name string) (n int) {
+// countWaiting counts the executions that wait for the named limit, up to maxCounted.
+func (l *Limits) countWaiting(workspace, name string) (n int) {
 	for c, declared := range l.targets {
 		if c.Workspace != workspace || !slices.ContainsFunc(declared, func(d state.DeclaredLimit) bool { return Covers(d.Name, name) }) {
 			continue
@@ -192,16 +192,18 @@ func (y *Why) describeStarts(workspace, name string) string {
 	}
 	l := y.limits
 	rate, s, at := l.Bound(workspace, name).Rate, l.startsOf(workspace, name), l.now
-	text := timeText(nextAllowedStart(s, rate, at))
-	if n := l.waiting(workspace, name); n > 1 && n < maxCounted {
+	text := formatUTCTime(nextAllowedStart(s, rate, at))
+	if n := l.countWaiting(workspace, name); n > 1 && n < maxCounted {
 		for range n {
 			at = max(at, nextAllowedStart(s, rate, at))
 			s = withStart(s, rate, at)
 		}
-		text += fmt.Sprintf(", and the last of the %d waiting at about %s", n, timeText(at))
+		text += fmt.Sprintf(", and the last of the %d waiting at about %s", n, formatUTCTime(at))
 	}
 	y.started[key] = text
 	return text
 }
 
-func timeText(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05 UTC") }
+func formatUTCTime(ms int64) string {
+	return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05 UTC")
+}

@@ -21,7 +21,7 @@ func TestParseRate(t *testing.T) {
 		r, err := ParseRate(text)
 		if want == nil {
 			if err == nil {
-				t.Errorf("%q is accepted", text)
+				t.Errorf("%q was accepted", text)
 			}
 			continue
 		}
@@ -41,14 +41,14 @@ func TestRateLimitSlidingWindow(t *testing.T) {
 		now += int64(n * 7919 % 600)
 		at := nextAllowedStart(s, r, now)
 		if at > 0 && at <= now {
-			t.Fatalf("opens at %d, which is not after %d", at, now)
+			t.Fatalf("next allowed start is %d, which is not after %d", at, now)
 		}
 		if recent := len(times) >= 3 && times[len(times)-3] > now-1000; recent && at == 0 {
 			t.Fatalf("a start is allowed at %d after %v", now, times[len(times)-3:])
 		}
 		now = max(now, at)
 		if len(times) >= 3 && at > times[len(times)-3]+1000+10 {
-			t.Fatalf("opens at %d after %v: too late", at, times[len(times)-3:])
+			t.Fatalf("next allowed start is %d after starts at %v, which is too late", at, times[len(times)-3:])
 		}
 		s, times = withStart(s, r, now), append(times, now)
 	}
@@ -71,11 +71,11 @@ func TestRates(t *testing.T) {
 		want      []int // immediately
 		later     []int // after a minute
 	}{
-		"per target":          {[]state.DeclaredLimit{rateLimit("api", 2, 60_000)}, []int{1, 2, 3, 4, 5}, []int{0, 1}, []int{0, 1, 2, 3}},
-		"per argument":        {[]state.DeclaredLimit{customer}, []int{1, 1, 2, 1, 3}, []int{0, 2, 4}, []int{0, 1, 2, 4}},
-		"the lowest":          {[]state.DeclaredLimit{rateLimit("api", 2, 60_000), rateLimit("api", 60, 3_600_000)}, []int{1, 2, 3}, []int{0, 1, 2}, []int{0, 1, 2}},
-		"with a number":       {[]state.DeclaredLimit{rateLimit("api", 2, 60_000), {Name: "api", Max: 1}}, []int{1, 2, 3}, []int{0}, []int{0}},
-		"for a longer period": {[]state.DeclaredLimit{rateLimit("api", 1, 120_000)}, []int{1, 2}, []int{0}, []int{0}},
+		"per target":               {[]state.DeclaredLimit{rateLimit("api", 2, 60_000)}, []int{1, 2, 3, 4, 5}, []int{0, 1}, []int{0, 1, 2, 3}},
+		"per argument":             {[]state.DeclaredLimit{customer}, []int{1, 1, 2, 1, 3}, []int{0, 2, 4}, []int{0, 1, 2, 4}},
+		"lowest rate applies":      {[]state.DeclaredLimit{rateLimit("api", 2, 60_000), rateLimit("api", 60, 3_600_000)}, []int{1, 2, 3}, []int{0, 1, 2}, []int{0, 1, 2}},
+		"with a concurrency limit": {[]state.DeclaredLimit{rateLimit("api", 2, 60_000), {Name: "api", Max: 1}}, []int{1, 2, 3}, []int{0}, []int{0}},
+		"longer period":            {[]state.DeclaredLimit{rateLimit("api", 1, 120_000)}, []int{1, 2}, []int{0}, []int{0}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -86,7 +86,7 @@ func TestRates(t *testing.T) {
 			if diff := cmp.Diff(c.want, r.assignedIndexes(ids)); diff != "" {
 				t.Error("immediately:", diff)
 			}
-			if len(c.want) == len(ids) || name == "with a number" {
+			if len(c.want) == len(ids) || name == "with a concurrency limit" {
 				return
 			}
 			r.drain()

@@ -24,8 +24,8 @@ const (
 // the callers that receive those results, and on to the arguments of further calls. A value that
 // cannot be inspected, such as one in a blob, is assumed to refer to the streams.
 func ReadersOf(v *state.View, writer *state.Execution) Readers {
-	h := holders{view: v, writer: writer, results: map[string]bool{}, seen: map[state.ExecutionID]bool{}}
-	for s := range v.StreamsOf(writer.ID().StepID()) {
+	h := streamTracer{view: v, writer: writer, results: map[string]bool{}, seen: map[state.ExecutionID]bool{}}
+	for s := range v.StreamsByStep(writer.ID().StepID()) {
 		if s.Attempt == writer.Attempt {
 			h.names = append(h.names, []byte(s.ID().String()))
 		}
@@ -45,8 +45,8 @@ func ReadersOf(v *state.View, writer *state.Execution) Readers {
 	return ReadersNone
 }
 
-// holders finds the executions that hold a set of streams.
-type holders struct {
+// streamTracer finds the executions that hold a set of streams.
+type streamTracer struct {
 	view     *state.View
 	writer   *state.Execution
 	names    [][]byte        // stream names
@@ -58,7 +58,7 @@ type holders struct {
 
 // follow traces where an execution has passed the streams. It reports whether the execution may
 // still read them.
-func (h *holders) follow(e *state.Execution) (reads bool) {
+func (h *streamTracer) follow(e *state.Execution) (mayRead bool) {
 	last := Last(h.view, e.ID())
 	if last == nil {
 		h.returned = true // its link target has been removed
@@ -73,7 +73,7 @@ func (h *holders) follow(e *state.Execution) (reads bool) {
 	}
 	referenced := last.Result != nil && h.mayRefer(last.Result.Value)
 	for _, step := range steps {
-		for range h.view.StreamsOf(step) {
+		for range h.view.StreamsByStep(step) {
 			referenced = referenced || step != h.writer.ID().StepID() // an item may be a stream
 		}
 	}
@@ -93,13 +93,13 @@ func (h *holders) follow(e *state.Execution) (reads bool) {
 }
 
 // recordReceivers records which executions have received the result of last.
-func (h *holders) recordReceivers(last *state.Execution) {
+func (h *streamTracer) recordReceivers(last *state.Execution) {
 	for e := range Chain(h.view, last.ID()) {
 		h.results[e.ID().String()] = true
 		parent := parentOf(h.view, e.ID().StepID())
 		h.returned = h.returned || parent == nil
 		h.queue = append(h.queue, parent)
-		for hit := range h.view.HitsOf(e.ID()) {
+		for hit := range h.view.HitsByExecution(e.ID()) {
 			id, _ := state.ParseExecutionID(hit.Parent)
 			h.queue = append(h.queue, h.view.Execution(id))
 		}
@@ -107,7 +107,7 @@ func (h *holders) recordReceivers(last *state.Execution) {
 }
 
 // mayRefer reports whether a value may refer to one of the streams.
-func (h *holders) mayRefer(v *state.Value) bool {
+func (h *streamTracer) mayRefer(v *state.Value) bool {
 	if v == nil {
 		return false
 	}
@@ -119,7 +119,7 @@ func (h *holders) mayRefer(v *state.Value) bool {
 
 // writesStreams reports whether an execution has streams that have not ended.
 func writesStreams(v *state.View, e *state.Execution) bool {
-	for s := range v.StreamsOf(e.ID().StepID()) {
+	for s := range v.StreamsByStep(e.ID().StepID()) {
 		if s.Ending == nil && s.Attempt == e.Attempt {
 			return true
 		}

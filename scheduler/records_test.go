@@ -29,7 +29,7 @@ func TestPutSetting(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.ok(&PutSetting{Name: state.SettingVoters, Value: 3, Seed: true})
-	r.ok(&PutSetting{Name: state.SettingVoters, Value: 7, Seed: true}) // has a value already
+	r.ok(&PutSetting{Name: state.SettingVoters, Value: 7, Seed: true}) // already has a value
 	if v := r.store.View().Setting(state.SettingVoters, 0); v != 3 {
 		t.Errorf("voters %d, want 3", v)
 	}
@@ -58,7 +58,7 @@ func TestSeeMember(t *testing.T) {
 	_, before := r.store.Digest()
 	r.ok(&SeeMember{ID: "N1", Name: "b"})
 	if _, after := r.store.Digest(); after != before {
-		t.Error("the state changed although nothing was new")
+		t.Error("a no-op request changed the state")
 	}
 }
 
@@ -139,7 +139,7 @@ func TestRemoveMember(t *testing.T) {
 	_, before := r.store.Digest()
 	r.ok(&RemoveMember{ID: "N1"})
 	if _, after := r.store.Digest(); after != before {
-		t.Error("the state changed although nothing was new")
+		t.Error("a no-op request changed the state")
 	}
 	r.refused(CodeFenced, &SeeMember{ID: "N1", Name: "a"})
 }

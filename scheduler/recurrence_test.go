@@ -33,7 +33,7 @@ func TestNullIsFollowedByAnotherAttemptAfterTheDelay(t *testing.T) {
 			t.Errorf("%s ended as %+v", id, e.Result)
 		}
 		if following.ExecuteAfter != r.now+50 || following.Due || following.Workspace != e.Workspace {
-			t.Errorf("%+v follows at %d", following, r.now)
+			t.Errorf("next attempt = %+v, now = %d", following, r.now)
 		}
 		if got := r.outcome(first); got != "none" {
 			t.Errorf("waiters see outcome %s", got)
@@ -183,10 +183,10 @@ func TestRecurrentRoot(t *testing.T) {
 		t.Fatalf("the outcome is %s", got)
 	}
 	id, _ := state.ParseExecutionID(root)
-	again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: w, Step: id.StepID().String()}).ExecutionID
+	rerunID := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: w, Step: id.StepID().String()}).ExecutionID
 	r.step()
-	r.ok(valueOf("S1", again, "null"))
-	if e := r.execution(next(again, 1)); e.Tier != state.TierRoot || e.Session != "S1" {
-		t.Errorf("the rerun does not recur: %+v", e)
+	r.ok(valueOf("S1", rerunID, "null"))
+	if e := r.execution(next(rerunID, 1)); e.Tier != state.TierRoot || e.Session != "S1" {
+		t.Errorf("the rerun did not recur: %+v", e)
 	}
 }

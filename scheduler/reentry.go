@@ -76,7 +76,7 @@ func (d *decision) hasCalled(e *state.Execution) bool {
 		for range d.Children(attempt.ID()) {
 			return true
 		}
-		for range d.InputsOf(attempt.ID()) {
+		for range d.InputsByExecution(attempt.ID()) {
 			return true
 		}
 		for range d.SentEvents(attempt.ID()) {

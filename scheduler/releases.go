@@ -21,7 +21,7 @@ const (
 // which determines the module's schedules (RULES.md 7). A version is introduced by its first
 // registration, by a node that switches to it from the newest version, or by a user (node "").
 func (d *decision) isNewestVersion(workspace string, m ModuleManifest, node string) bool {
-	version := versionOf(m)
+	version := manifestVersion(m)
 	r := &state.Release{Workspace: workspace, Module: m.Module}
 	if old := d.Release(workspace, m.Module); old != nil {
 		*r = *old
@@ -52,8 +52,8 @@ func (d *decision) isNewestVersion(workspace string, m ModuleManifest, node stri
 	return introduces || version == latest
 }
 
-// versionOf returns a hash that identifies the version of a manifest.
-func versionOf(m ModuleManifest) string {
+// manifestVersion returns a hash that identifies the version of a manifest.
+func manifestVersion(m ModuleManifest) string {
 	hash := xxhash.New()
 	for _, w := range m.Workflows {
 		fmt.Fprintf(hash, "%s %d %s\n", w.Name, len(w.Definition), w.Definition)

@@ -69,7 +69,7 @@ func (r *RepairStep) decide(d *decision) (Answer, error) {
 		}
 		var repair *state.Repair
 		if i == 0 {
-			r.dropAdded(d, &step, old)
+			r.dropAddedArguments(d, &step, old)
 			repair = r.applyTo(&step)
 			d.excludeFromBatches(&step)
 		}
@@ -146,7 +146,7 @@ func (r *RepairStep) chain(d *decision) ([]*state.Execution, error) {
 func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 	first := chain[0]
 	step := d.Step(first.ID().StepID())
-	switch called := d.spawned(first); {
+	switch spawned := d.spawned(first); {
 	case len(r.Arguments) > 0 && r.Result != nil:
 		return refuse(CodeBadRequest, "specify either new arguments or a result, not both")
 	case utf8.RuneCountInString(r.Note) > maxNote:
@@ -154,8 +154,8 @@ func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 	case r.manual() && step.Items > 0:
 		return &Error{Code: CodeBadRequest, Message: fmt.Sprintf("step %s is a batch of %d calls, whose arguments or result cannot be set manually", r.Step, step.Items),
 			Hint: "each failed item in the batch has its own step: repair that step instead"}
-	case called != nil && Outcome(&d.View, first.ID()) == nil:
-		return refuse(CodeBadRequest, "step %s continues as run %s: repair %[2]s:1 instead", r.Step, called.Run)
+	case spawned != nil && Outcome(&d.View, first.ID()) == nil:
+		return refuse(CodeBadRequest, "step %s continues as run %s: repair %[2]s:1 instead", r.Step, spawned.Run)
 	}
 	count := len(step.Arguments)
 	for _, a := range r.Arguments {
@@ -190,8 +190,8 @@ func (r *RepairStep) repeated(d *decision, chain []*state.Execution) map[string]
 		if i == 0 && r.Result != nil {
 			continue
 		}
-		if called := d.spawned(e); i == 0 && called != nil { // it becomes a new run, which reuses nothing
-			for s := range d.Steps(called.Run) {
+		if spawned := d.spawned(e); i == 0 && spawned != nil { // it becomes a new run, which reuses nothing
+			for s := range d.Steps(spawned.Run) {
 				if last := d.LatestAttempt(s.ID()); last != nil && last.Result != nil && last.Result.Type == state.ResultValue {
 					counts[s.Target] += max(s.Items, 1)
 				}
@@ -228,9 +228,9 @@ func formatCounts(counts map[string]int) string {
 	return strings.Join(parts, ", ")
 }
 
-// dropAdded removes the arguments that earlier repairs added to a failed step, unless they are
-// passed again. Otherwise a surplus argument could never be removed.
-func (r *RepairStep) dropAdded(d *decision, s *state.Step, latest *state.Execution) {
+// dropAddedArguments removes the arguments that earlier repairs added to a failed step, unless they
+// are passed again. Otherwise a surplus argument could never be removed.
+func (r *RepairStep) dropAddedArguments(d *decision, s *state.Step, latest *state.Execution) {
 	if outcome := Outcome(&d.View, latest.ID()); len(r.Arguments) == 0 || outcome == nil || outcome.Type == state.ResultValue {
 		return
 	}
@@ -263,7 +263,7 @@ func (r *RepairStep) applyTo(s *state.Step) *state.Repair {
 			s.Arguments = append(s.Arguments, a.Value)
 		}
 		repair.Former = append(repair.Former, former)
-		s.Edited, s.Cache, s.CacheKey, s.DeferKey = true, nil, "", "" // the keys were derived from the former arguments
+		s.Edited, s.Cache, s.CacheKey, s.DeferKey = true, nil, "", "" // the keys were derived from the old arguments
 	}
 	return repair
 }
@@ -281,8 +281,8 @@ func (d *decision) newManualAttempt(s *state.Step, latest *state.Execution) *sta
 	return e
 }
 
-// supersede ends an unfinished attempt. In contrast to a cancellation, its callers keep waiting,
-// and receive the outcome of the next attempt.
+// supersede ends an unfinished attempt. Unlike with a cancellation, its callers keep waiting and
+// receive the outcome of the next attempt.
 func (d *decision) supersede(old, next *state.Execution) {
 	if old = d.Execution(old.ID()); old.Result != nil {
 		d.cancelStreams(old, "the step was repaired")
@@ -294,15 +294,15 @@ func (d *decision) supersede(old, next *state.Execution) {
 	}
 }
 
-const repairedMark = "repaired "
+const repairedKeyPrefix = "repaired "
 
 // repairedKey returns the memo key for a repaired step that had none. Later attempts of its callers
 // find the step by its original arguments.
 func repairedKey(module, target string, arguments []state.Value) string {
-	return repairedMark + argumentsKey(module+":"+target, "", Params{All: true}, arguments)
+	return repairedKeyPrefix + argumentsKey(module+":"+target, "", Params{All: true}, arguments)
 }
 
-func wasRepaired(s *state.Step) bool { return strings.HasPrefix(s.MemoKey, repairedMark) }
+func wasRepaired(s *state.Step) bool { return strings.HasPrefix(s.MemoKey, repairedKeyPrefix) }
 
 // refersToCalls reports whether the arguments of a step change each time its caller repeats its
 // calls.
@@ -312,9 +312,9 @@ func refersToCalls(s *state.Step) bool {
 	})
 }
 
-// repairedFor returns the execution of the repaired step that substitutes for a call that is not
+// findRepaired returns the execution of the repaired step that substitutes for a call that is not
 // memoized, or nil.
-func (d *decision) repairedFor(parent *state.Execution, r *SubmitStep, arguments []state.Value) *state.Execution {
+func (d *decision) findRepaired(parent *state.Execution, r *SubmitStep, arguments []state.Value) *state.Execution {
 	if parent.Attempt == 1 {
 		return nil
 	}
@@ -332,7 +332,7 @@ func (d *decision) repairedFor(parent *state.Execution, r *SubmitStep, arguments
 
 // failedRepair returns an execution with the memo key that was repaired for this attempt of its
 // caller and failed before the caller requested it. The caller gets that failure, just as if it had
-// made the request earlier. A new call would run the task a second time, with the former arguments.
+// made the request earlier. A new call would run the task a second time, with the old arguments.
 func (d *decision) failedRepair(parent *state.Execution, key string) *state.Execution {
 	if parent.Attempt == 1 {
 		return nil

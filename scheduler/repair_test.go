@@ -29,7 +29,7 @@ func (r *rig) failAll(executions ...string) {
 func (r *rig) wantValue(execution, want string) {
 	r.Helper()
 	if got := Outcome(r.store.View(), r.execution(execution).ID()); got == nil || got.Value == nil || string(got.Value.Data) != want {
-		r.Errorf("%s has %+v, want %s", execution, got, want)
+		r.Errorf("outcome of %s = %+v, want %s", execution, got, want)
 	}
 }
 
@@ -50,8 +50,8 @@ func TestDurableRunResumesWithProvidedResult(t *testing.T) {
 	if e := r.execution(resp.ExecutionID); resp.RunID != e.Run || e.CreatedBy != token || !e.Repair.ResultProvided || e.Repair.Note != "by phone" || e.Session != "" {
 		t.Errorf("%+v: %+v", resp, e)
 	}
-	if again := r.ok(q); again != resp {
-		t.Errorf("a duplicate request returned %+v", again)
+	if duplicate := r.ok(q); duplicate != resp {
+		t.Errorf("a duplicate request returned %+v", duplicate)
 	}
 	root, middle = next(root, 1), next(middle, 1)
 	if got := r.durableCall(root, 1, "1", 0) + " " + r.durableCall(root, 2, "2", 0); got != good+" "+middle {
@@ -77,7 +77,7 @@ func TestNonDurableRunReusesRepairedStepOnce(t *testing.T) {
 	q.Check = false
 	e := r.execution(r.ok(q).ExecutionID)
 	if s := r.store.View().Step(e.ID().StepID()); string(s.Arguments[0].Data) != "7" || !s.Edited || string(e.Repair.Former[0].Value.Data) != "2" || e.Session == "" {
-		t.Errorf("%+v of %+v", e, s)
+		t.Errorf("execution = %+v, step = %+v", e, s)
 	}
 	root = next(root, 1)
 	if got := r.durableCall(root, 1, "1", 0); got == good {
@@ -100,7 +100,7 @@ func TestWaitingCallerGetsRepairedOutcome(t *testing.T) {
 	r.ok(valueOf("S1", stuck, "6")) // its process reports too late
 	r.drain()
 	if r.wantValue(stuck, "5"); r.execution(root).Result != nil || r.execution(nested).Result.Type != state.ResultCancelled {
-		t.Errorf("the workflow has %+v, and the step's call has %+v", r.execution(root).Result, r.execution(nested).Result)
+		t.Errorf("workflow result = %+v, nested call result = %+v", r.execution(root).Result, r.execution(nested).Result)
 	}
 }
 
@@ -110,18 +110,18 @@ func TestRepairResumesCallingRun(t *testing.T) {
 	outer := r.durable()
 	c := call("S1", outer, 1)
 	c.Target, c.Type = "flow", state.TypeWorkflow
-	calling := r.ok(c).ExecutionID
-	inner := r.execution(calling).Result.Link
+	callID := r.ok(c).ExecutionID
+	inner := r.execution(callID).Result.Link
 	bad := r.durableCall(inner, 1, "1", 0)
-	r.refused(CodeBadRequest, r.repair(calling, "1"))
+	r.refused(CodeBadRequest, r.repair(callID, "1"))
 	r.failAll(bad, inner, outer)
 	if resp := r.ok(r.repair(bad, "")); resp.ExecutionID != next(inner, 1) || resp.RunID != state.RunOf(outer) {
 		t.Fatalf("%+v", resp)
 	}
 	c.Parent = next(outer, 1)
-	calling = r.ok(c).ExecutionID
+	callID = r.ok(c).ExecutionID
 	r.ok(valueOf("S1", next(inner, 1), "9"))
-	r.wantValue(calling, "9")
+	r.wantValue(callID, "9")
 }
 
 func TestStepOnlyRepairIsNotCached(t *testing.T) {
@@ -149,7 +149,7 @@ func TestStepOnlyRepairIsNotCached(t *testing.T) {
 
 func TestCallerSeesRepairThatAlreadyFailed(t *testing.T) {
 	t.Parallel()
-	for name, start := range map[string]func(*rig) string{"durable": func(r *rig) string { return r.durable() }, "ordinary": func(r *rig) string { return r.running() }} {
+	for name, start := range map[string]func(*rig) string{"durable": func(r *rig) string { return r.durable() }, "non-durable": func(r *rig) string { return r.running() }} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			root := start(r)

@@ -6,14 +6,14 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// replan corrects stored due times that were computed with different time zone rules or public
-// holidays than this node has. Otherwise the next run would start an hour off, or not at all.
+// replan corrects stored due times that were computed with time zone rules or public holidays that
+// differ from this node's. Otherwise the next run would start an hour off, or not at all.
 func (b *batch) replan() {
 	if !b.Replan {
 		return
 	}
 	for _, s := range slices.Collect(b.scratch.View().AllSchedules()) {
-		if s.Plan.Zone+s.Plan.Calendar != "" && s.Due+s.Delay() > b.Now && !b.schedule(s, (*firing).replan) {
+		if s.Plan.Zone+s.Plan.Calendar != "" && s.Due+s.Delay() > b.Now && !b.decideSchedule(s, (*firing).replan) {
 			return
 		}
 	}
@@ -38,7 +38,7 @@ func (f *firing) replan() error {
 			due = at
 		}
 	case table.Next(due-1) != due: // no longer a due time; once it is skipped, the schedule advances to a later one
-		if at := table.Next(after); at != 0 && at < due && !slices.ContainsFunc(f.Past, func(o state.Outcome) bool { return o.At >= at }) {
+		if at := table.Next(after); at != 0 && at < due && !slices.ContainsFunc(f.History, func(o state.Outcome) bool { return o.At >= at }) {
 			due = at
 		}
 	}

@@ -13,7 +13,7 @@ func TestReplanCorrectsStoredDueTimes(t *testing.T) {
 	sweden := state.Plan{Cron: "last working day at 18:00", Calendar: "bank"}
 	for name, c := range map[string]struct {
 		plan                  state.Plan
-		now, due, local, want string // all but local in UTC
+		now, due, local, want string // all in UTC, except local
 	}{
 		"already correct":         {vancouver, "2027-01-05T01:00", "2027-01-05T13:00", "2027-01-05T06:00", "2027-01-05T13:00"},
 		"an hour late":            {vancouver, "2027-01-05T01:00", "2027-01-05T14:00", "2027-01-05T06:00", "2027-01-05T13:00"},
@@ -35,8 +35,8 @@ func TestReplanCorrectsStoredDueTimes(t *testing.T) {
 		r.ok(&storeDue{w, c.plan, at(c.due), c.local})
 		r.now, r.replan = at(c.now), true
 		r.step()
-		if s := r.store.View().Schedule(w, "s"); s.Due != at(c.want) || len(s.Past) > 0 {
-			t.Errorf("%s: due at %v, want %s; past: %v", name, time.UnixMilli(s.Due).UTC(), c.want, s.Past)
+		if s := r.store.View().Schedule(w, "s"); s.Due != at(c.want) || len(s.History) > 0 {
+			t.Errorf("%s: due at %v, want %s; past: %v", name, time.UnixMilli(s.Due).UTC(), c.want, s.History)
 		}
 	}
 }

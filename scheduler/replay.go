@@ -42,7 +42,7 @@ func (d *decision) findReplayed(parent *state.Execution, r *SubmitStep, key stri
 	if !ownCall || parent.ReplaysFrom == 0 {
 		return nil
 	}
-	for e := range d.calledWith(parent, key) {
+	for e := range d.executionsWithMemoKey(parent, key) {
 		if outcome := Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue {
 			continue
 		}
@@ -53,8 +53,9 @@ func (d *decision) findReplayed(parent *state.Execution, r *SubmitStep, key stri
 	return nil
 }
 
-// calledWith yields the executions with a memo key that are visible to a caller, failed ones first.
-func (d *decision) calledWith(parent *state.Execution, key string) iter.Seq[*state.Execution] {
+// executionsWithMemoKey yields the executions with a memo key that are visible to a caller, failed
+// ones first.
+func (d *decision) executionsWithMemoKey(parent *state.Execution, key string) iter.Seq[*state.Execution] {
 	return func(yield func(*state.Execution) bool) {
 		for w := range d.Lineage(parent.Workspace) {
 			for _, newestFirst := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, w.ID, key), d.Memoized(parent.Run, w.ID, key)} {
@@ -79,7 +80,7 @@ func (d *decision) usedByReplayedAttempt(e, parent *state.Execution) bool {
 	if replayed(d.Step(e.ID().StepID()).Parent) {
 		return true
 	}
-	for h := range d.HitsOf(e.ID()) {
+	for h := range d.HitsByExecution(e.ID()) {
 		if replayed(h.Parent) {
 			return true
 		}
@@ -91,7 +92,7 @@ func (d *decision) usedByReplayedAttempt(e, parent *state.Execution) bool {
 // again, or 0 if the call is new.
 func (d *decision) replacedStep(parent *state.Execution, key string) (step int) {
 	if parent.Attempt > 1 && key != "" {
-		for e := range d.calledWith(parent, key) {
+		for e := range d.executionsWithMemoKey(parent, key) {
 			step = max(step, e.Step)
 		}
 	}
@@ -146,7 +147,7 @@ func (d *decision) record(e *state.Execution, o *Observed) {
 	}
 }
 
-// ReadCalls requests a recorded call that an attempt has not made. It changes nothing.
+// ReadCalls requests a recorded call that an attempt has not made. It is read-only.
 type ReadCalls struct {
 	Session, Execution string
 	// Step is the number of the recorded call.

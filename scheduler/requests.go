@@ -239,8 +239,8 @@ const (
 	CodeForbidden    = "forbidden"
 	// CodeInContact means that a node that was declared lost is in contact.
 	CodeInContact = "in_contact"
-	// CodeDeployedMeanwhile means that the current version of a deployment is not the one that the
-	// deployer has seen.
+	// CodeDeployedMeanwhile means a version conflict: the current version of a deployment is not
+	// the one that the deployer last saw.
 	CodeDeployedMeanwhile = "deployed_meanwhile"
 	// CodeOverloaded and CodeUnavailable mean that the leader cannot handle the request now. The
 	// request may be retried.
@@ -289,7 +289,7 @@ func EncodeRequest(r Request) ([]byte, error) {
 		}
 		e := envelope{Kind: k.kind, By: by}
 		if f := formatOf(state.Introduced, r); f.Schema > state.Baseline {
-			e.Schema, e.What, e.Release = f.Schema, f.What, f.Release
+			e.Schema, e.What, e.Release = f.Schema, f.Feature, f.Release
 		}
 		var err error
 		if e.Body, err = wireEncoders.Encode(r); err != nil {

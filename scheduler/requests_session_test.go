@@ -15,9 +15,9 @@ func TestSessionOf(t *testing.T) {
 		if field.IsValid() {
 			field.SetString("S1")
 		}
-		_, opens := r.(*OpenSession)
+		_, isOpenSession := r.(*OpenSession)
 		session := SessionOf(r)
-		if want := field.IsValid() && !opens; (session != nil) != want || want && *session != "S1" {
+		if want := field.IsValid() && !isOpenSession; (session != nil) != want || want && *session != "S1" {
 			t.Errorf("%s: %v", k.name, session)
 		}
 	}

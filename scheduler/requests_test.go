@@ -215,7 +215,7 @@ func TestGoldenRequests(t *testing.T) {
 func TestDecodeRequestRefusesUnknownInput(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
-		"nothing": "", "garbage": "c1c1", "unknown kind": "82a16bccffa162c0", "kind without body": "81a16b01",
+		"empty": "", "garbage": "c1c1", "unknown kind": "82a16bccffa162c0", "kind without body": "81a16b01",
 	} {
 		data, _ := hex.DecodeString(text)
 		if r, err := DecodeRequest(data); err == nil {
@@ -223,7 +223,7 @@ func TestDecodeRequestRefusesUnknownInput(t *testing.T) {
 		}
 	}
 	if _, err := EncodeRequest(&brokenRequest{}); err == nil {
-		t.Error("a request outside the table was encoded")
+		t.Error("an unregistered request type was encoded")
 	}
 }
 
@@ -240,11 +240,11 @@ func FuzzDecodeRequest(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := EncodeRequest(r)
+		reencoded, err := EncodeRequest(r)
 		if err != nil {
 			t.Fatal(err)
 		}
-		decoded, err := DecodeRequest(again)
+		decoded, err := DecodeRequest(reencoded)
 		if err != nil {
 			t.Fatal(err)
 		}

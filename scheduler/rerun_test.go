@@ -17,16 +17,16 @@ func TestRerunCreatesOneNewAttempt(t *testing.T) {
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	r.ok(valueOf("S1", child, "1"))
 	id, _ := state.ParseExecutionID(child)
-	again := r.rerun(id.StepID().String())
-	first := r.ok(again).ExecutionID
-	if second := r.ok(again).ExecutionID; second != first {
+	request := r.rerun(id.StepID().String())
+	first := r.ok(request).ExecutionID
+	if second := r.ok(request).ExecutionID; second != first {
 		t.Errorf("a duplicate request created %s in addition to %s", second, first)
 	}
 	if want := id.StepID().String() + ":2"; first != want {
 		t.Errorf("attempt %s, want %s", first, want)
 	}
 	if r.result(child) != "value" || r.result(root) != "none" {
-		t.Error("the earlier attempt or the parent was touched")
+		t.Error("the earlier attempt or the parent was modified")
 	}
 	r.refused(CodeNotFound, r.rerun("Rnone:1"))
 	r.refused(CodeBadRequest, r.rerun("nonsense"))
@@ -43,12 +43,12 @@ func TestRerunCancelsUnfinishedAttemptAndWaitsForExit(t *testing.T) {
 	alive := map[string]bool{root: true, child: true}
 	r.soft.Holds = func(_, execution string) bool { return alive[execution] }
 	id, _ := state.ParseExecutionID(root)
-	again := r.ok(r.rerun(id.StepID().String())).ExecutionID
+	rerunID := r.ok(r.rerun(id.StepID().String())).ExecutionID
 	r.drain()
 	if r.result(root) != "cancelled" || r.result(child) != "cancelled" {
 		t.Errorf("root %s, child %s", r.result(root), r.result(child))
 	}
-	placed := func() bool { r.drain(); return r.execution(again).Session != "" }
+	placed := func() bool { r.drain(); return r.execution(rerunID).Session != "" }
 	if placed() {
 		t.Fatal("placed while the earlier attempt may be alive")
 	}
@@ -61,7 +61,7 @@ func TestRerunCancelsUnfinishedAttemptAndWaitsForExit(t *testing.T) {
 	r.soft.Sessions = soft
 	alive = nil
 	if !placed() {
-		t.Error("not placed though the earlier attempt is gone")
+		t.Error("not placed although the earlier attempt has exited")
 	}
 }
 
@@ -71,11 +71,11 @@ func TestRerunStartsOncePreviousSessionIsLost(t *testing.T) {
 	root := r.running()
 	id, _ := state.ParseExecutionID(root)
 	r.soft.Sessions = map[string]SoftSession{}
-	again := r.ok(r.rerun(id.StepID().String())).ExecutionID
+	rerunID := r.ok(r.rerun(id.StepID().String())).ExecutionID
 	r.session("S2", 8)
 	r.ok(&LoseSession{Session: "S1", Reason: "lost"})
 	r.drain()
-	if e := r.execution(again); e.Session != "S2" {
+	if e := r.execution(rerunID); e.Session != "S2" {
 		t.Errorf("session %q, want S2", e.Session)
 	}
 }

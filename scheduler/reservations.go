@@ -16,7 +16,7 @@ const (
 	// reserveAfter is how long an execution waits before it gets a reservation. It is also how long
 	// permits and resources may stay idle while the execution waits for a rate limit.
 	reserveAfter = 60 * 1000
-	// serviceAfter is the age from which an execution is not expected to release what it holds.
+	// serviceAfter is the age after which an execution is not expected to release what it holds.
 	serviceAfter = 24 * 60 * 60 * 1000
 )
 
@@ -48,7 +48,7 @@ func (r *capacity) planReservation(limits *Limits, e *state.Execution, usable fu
 		}
 	}
 	if ready-r.now <= reserveAfter {
-		plan.permits, plan.needs = names, needsOf(plan.session)[e.Class().Untagged()]
+		plan.permits, plan.needs = names, resourceNeeds(plan.session)[e.Class().Untagged()]
 	}
 	return plan
 }
@@ -66,7 +66,7 @@ func (r *capacity) mayNotRelease(h *state.Hold) bool {
 
 // willHavePermit reports whether a concurrency limit will have room if nothing else starts.
 func (r *capacity) willHavePermit(limits *Limits, workspace, name string) bool {
-	remaining := limits.Bound(workspace, name).Most
+	remaining := limits.Bound(workspace, name).MaxConcurrency
 	if limits.running[limitKey{workspace, name}] < remaining {
 		return true
 	}
@@ -84,7 +84,7 @@ func (r *capacity) willHavePermit(limits *Limits, workspace, name string) bool {
 func (r *capacity) closestSession(e *state.Execution, usable func(*state.Session) bool) (closest *state.Session) {
 	var minShortfall float64
 	for _, s := range eligibleSessions(r.view, e) {
-		needs, retained, shortfall := needsOf(s)[e.Class().Untagged()], Allocations{}, 0.0
+		needs, retained, shortfall := resourceNeeds(s)[e.Class().Untagged()], Allocations{}, 0.0
 		for name, n := range needs {
 			shortfall = max(shortfall, float64(r.Used(s.ID, name)+n-s.Resources[name])/float64(max(n, 1)))
 		}

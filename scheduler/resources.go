@@ -15,17 +15,17 @@ import (
 
 // Allocations tracks the node resources held by executions that may be alive. It is valid for a
 // single state.
-type Allocations map[string]*inUse // by session
+type Allocations map[string]*sessionAllocation // by session
 
-// inUse is the resources held by the executions of a session.
-type inUse struct {
+// sessionAllocation is the resources held by the executions of a session.
+type sessionAllocation struct {
 	amounts        state.Amounts
 	gpus           map[int]int64 // in thousandths, by GPU index
 	expectedMemory int64         // bytes of memory
 	holds          []*state.Hold
 }
 
-// grant is the resources that an execution is allocated on its node.
+// grant is the set of resources allocated to an execution on its node.
 type grant struct {
 	uses           state.Amounts
 	gpus           []int
@@ -56,7 +56,7 @@ func (s Allocations) take(h *state.Hold) {
 	}
 	used := s[h.Session]
 	if used == nil {
-		used = &inUse{amounts: state.Amounts{}, gpus: map[int]int64{}}
+		used = &sessionAllocation{amounts: state.Amounts{}, gpus: map[int]int64{}}
 		s[h.Session] = used
 	}
 	for name, n := range h.Uses {
@@ -145,9 +145,9 @@ func (s Allocations) gpus(session *state.Session, n int64) (picked []int) {
 	return picked
 }
 
-// needsOf returns the resource requirements of a session's targets, by untagged class, or nil if
-// there are none.
-func needsOf(s *state.Session) (needs map[state.Class]state.Amounts) {
+// resourceNeeds returns the resource requirements of a session's targets, by untagged class, or nil
+// if there are none.
+func resourceNeeds(s *state.Session) (needs map[state.Class]state.Amounts) {
 	for _, t := range s.Targets {
 		if len(t.Needs) == 0 {
 			continue
@@ -163,7 +163,7 @@ func needsOf(s *state.Session) (needs map[state.Class]state.Amounts) {
 // missingResources returns the names of the resources for which a session's capacity is less than a
 // class needs, regardless of current use.
 func missingResources(s *state.Session, c state.Class) (names []string) {
-	needs := needsOf(s)[c.Untagged()]
+	needs := resourceNeeds(s)[c.Untagged()]
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
 		if s.Resources[name] < needs[name] {
 			names = append(names, name)
@@ -172,9 +172,9 @@ func missingResources(s *state.Session, c state.Class) (names []string) {
 	return names
 }
 
-// tooSmall returns a message saying that none of the sessions has enough resources for a class, or
-// "" if one does. target names the class's target.
-func tooSmall(sessions []*state.Session, c state.Class, target string) string {
+// insufficientResourcesMessage returns a message saying that none of the sessions has enough
+// resources for a class, or "" if one does. target names the class's target.
+func insufficientResourcesMessage(sessions []*state.Session, c state.Class, target string) string {
 	needed, unknown := "", []string{}
 	var parts []string
 	for _, s := range sessions {
@@ -183,7 +183,7 @@ func tooSmall(sessions []*state.Session, c state.Class, target string) string {
 			return ""
 		}
 		if needed == "" {
-			needed, unknown = formatAmounts(needsOf(s)[c.Untagged()], names), slices.Clone(names)
+			needed, unknown = formatAmounts(resourceNeeds(s)[c.Untagged()], names), slices.Clone(names)
 		}
 		unknown = slices.DeleteFunc(unknown, func(name string) bool { return s.Resources[name] > 0 })
 		parts = append(parts, s.NodeName+" has "+cmp.Or(formatAmounts(s.Resources, names), "none"))
@@ -213,7 +213,7 @@ func formatAmounts(a state.Amounts, names []string) string {
 	var parts []string
 	for _, name := range names {
 		if a[name] > 0 {
-			parts = append(parts, state.AmountText(name, a[name]))
+			parts = append(parts, state.FormatAmount(name, a[name]))
 		}
 	}
 	return strings.Join(parts, " and ")

@@ -36,13 +36,13 @@ func TestResources(t *testing.T) {
 		needs  state.Amounts
 		want   [][]int // GPUs of each of the five calls that has started
 	}{
-		"nothing is needed":                {nil, nil, [][]int{nil, nil, nil, nil, nil}},
-		"one of several":                   {[]string{"gpu=3"}, state.Amounts{"gpu": state.One}, [][]int{{0}, {1}, {2}}},
-		"two at a time":                    {[]string{"gpu=3"}, state.Amounts{"gpu": 2 * state.One}, [][]int{{0, 1}}},
-		"halves share one":                 {[]string{"gpu=2"}, state.Amounts{"gpu": half}, [][]int{{0}, {0}, {1}, {1}}},
+		"no resources needed":              {nil, nil, [][]int{nil, nil, nil, nil, nil}},
+		"one GPU per call":                 {[]string{"gpu=3"}, state.Amounts{"gpu": state.One}, [][]int{{0}, {1}, {2}}},
+		"two GPUs per call":                {[]string{"gpu=3"}, state.Amounts{"gpu": 2 * state.One}, [][]int{{0, 1}}},
+		"two halves share a GPU":           {[]string{"gpu=2"}, state.Amounts{"gpu": half}, [][]int{{0}, {0}, {1}, {1}}},
 		"a fraction never spans two GPUs":  {[]string{"gpu=2"}, state.Amounts{"gpu": 2 * state.One / 3}, [][]int{{0}, {1}}},
 		"none available":                   {nil, state.Amounts{"gpu": 1}, nil},
-		"another resource":                 {[]string{"licence=2"}, state.Amounts{"licence": state.One}, [][]int{nil, nil}},
+		"non-GPU resource":                 {[]string{"licence=2"}, state.Amounts{"licence": state.One}, [][]int{nil, nil}},
 		"limited by the scarcest resource": {[]string{"memory=10G", "gpu=9"}, state.Amounts{"memory": 4 << 30 * state.One, "gpu": state.One}, [][]int{{0}, {1}}},
 		"more than available":              {[]string{"gpu=2"}, state.Amounts{"gpu": 3 * state.One}, nil},
 		"exactly the available amount":     {[]string{"memory=1G"}, state.Amounts{"memory": 1 << 30 * state.One}, [][]int{nil}},
@@ -60,7 +60,7 @@ func TestResources(t *testing.T) {
 				if e := r.execution(id); e.Session != "" {
 					h := v.Hold(e)
 					if (h == nil) != (c.needs == nil) {
-						t.Errorf("holds %+v", h)
+						t.Errorf("hold is %+v", h)
 					}
 					if h == nil {
 						h = &state.Hold{}
@@ -115,7 +115,7 @@ func TestParseResources(t *testing.T) {
 		}
 	}
 	for want, a := range map[string][2]any{"gpu=0.5": {"gpu", 500}, "memory=64G": {"memory", 64 << 30 * state.One}, "memory=1.5G": {"memory", 3 << 29 * state.One}, "memory=12": {"memory", 12 * state.One}} {
-		if got := state.AmountText(a[0].(string), int64(a[1].(int))); got != want {
+		if got := state.FormatAmount(a[0].(string), int64(a[1].(int))); got != want {
 			t.Errorf("%s is formatted as %s", want, got)
 		}
 	}

@@ -62,7 +62,7 @@ func TestEffectOfParentResultOnChildren(t *testing.T) {
 			r.ok(&ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: result}})
 			r.drain()
 			if got := [2]string{r.result(root), r.result(child)}; got != [2]string{result.String(), want} {
-				t.Errorf("parent and child ended %v", got)
+				t.Errorf("parent and child results are %v", got)
 			}
 		})
 	}

@@ -33,9 +33,9 @@ func failed(session, execution string, kind state.ResultType) *ReportResult {
 }
 
 // next returns id with its attempt number increased by the given amount.
-func next(id string, by int) string {
+func next(id string, delta int) string {
 	e, _ := state.ParseExecutionID(id)
-	e.Attempt += by
+	e.Attempt += delta
 	return e.String()
 }
 
@@ -129,7 +129,7 @@ func TestUnlimitedRetriesStayWithinBackoffBounds(t *testing.T) {
 		e := r.execution(id)
 		wait := e.ExecuteAfter - r.now
 		if wait < 100 || wait > 300 || e.Due || e.Session != "" {
-			t.Fatalf("waits %d ms: %+v", wait, e)
+			t.Fatalf("delay is %d ms: %+v", wait, e)
 		}
 		seen[wait] = true
 		r.now += wait - 1
@@ -159,9 +159,9 @@ func TestRerunsAndRetries(t *testing.T) {
 	if r.outcome(id) != "error" {
 		t.Fatalf("outcome %s", r.outcome(id))
 	}
-	again := r.ok(r.rerun(step.String())).ExecutionID
-	r.ok(failed("S1", again, state.ResultError))
-	if e := r.execution(again); e.Result.Retry != 0 {
+	rerunID := r.ok(r.rerun(step.String())).ExecutionID
+	r.ok(failed("S1", rerunID, state.ResultError))
+	if e := r.execution(rerunID); e.Result.Retry != 0 {
 		t.Error("a rerun after exhausted retries was retried")
 	}
 	good := r.ok(r.rerun(step.String())).ExecutionID
@@ -171,7 +171,7 @@ func TestRerunsAndRetries(t *testing.T) {
 	if e := r.execution(fresh); e.Result.Retry == 0 {
 		t.Error("a success did not reset the count")
 	}
-	r.ok(r.rerun(step.String())) // ends the retry
+	r.ok(r.rerun(step.String())) // cancels the retry
 	if r.result(next(fresh, 1)) != "cancelled" || r.outcome(fresh) != "cancelled" || r.outcome(id) != "error" {
 		t.Errorf("retry %s, outcome %s, outcome of the old handle %s", r.result(next(fresh, 1)), r.outcome(fresh), r.outcome(id))
 	}
@@ -221,7 +221,7 @@ func TestRetryPrefersAnotherNode(t *testing.T) {
 
 func TestCancellingAnyAttemptEndsTheCall(t *testing.T) {
 	t.Parallel()
-	for name, pick := range map[string]int{"by the first": 0, "by the last": 1} {
+	for name, pick := range map[string]int{"first attempt": 0, "last attempt": 1} {
 		r := newRig(t)
 		root := r.running()
 		id := r.callWithRetries(root, 1, limitedRetries(1))

@@ -61,7 +61,7 @@ func (t rewinder) row(old state.Row) (state.Row, bool) {
 	if _, ok := old.(*state.Alert); ok {
 		last = t.to
 	}
-	next, changed := state.NotAfter(old, last)
+	next, changed := state.ClampTimes(old, last)
 	switch row := next.(type) {
 	case *state.Execution:
 		original := old.(*state.Execution)
@@ -127,13 +127,13 @@ func clamp(at *int64, to int64) bool {
 // future.
 func (t rewinder) schedule(s *state.Schedule) (changed bool) {
 	since := t.to - s.Delay()
-	s.Past = slices.DeleteFunc(slices.Clone(s.Past), func(o state.Outcome) bool {
+	s.History = slices.DeleteFunc(slices.Clone(s.History), func(o state.Outcome) bool {
 		early := o.Skipped == skippedMissed && o.DecidedAt >= t.to && max(o.At, o.Before) > since
 		changed = changed || early
 		return early
 	})
-	for i := range s.Past {
-		changed = clamp(&s.Past[i].DecidedAt, t.to-1) || changed
+	for i := range s.History {
+		changed = clamp(&s.History[i].DecidedAt, t.to-1) || changed
 	}
 	table, err := NewTimetable(t.View, s.Plan)
 	if err != nil || s.Due == 0 || s.Plan.Each != nil {
@@ -146,10 +146,10 @@ func (t rewinder) schedule(s *state.Schedule) (changed bool) {
 	s.Due, s.Local = next, table.Local(next)
 	s.Waiting = slices.DeleteFunc(slices.Clone(s.Waiting), func(at int64) bool { return at > since })
 	for _, o := range t.started[s.Workspace+" "+s.Name] {
-		if !slices.ContainsFunc(s.Past, func(existing state.Outcome) bool { return existing.Run == o.Run }) {
-			s.Past = append(s.Past, o)
+		if !slices.ContainsFunc(s.History, func(existing state.Outcome) bool { return existing.Run == o.Run }) {
+			s.History = append(s.History, o)
 		}
 	}
-	slices.SortStableFunc(s.Past, func(a, b state.Outcome) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(s.History, func(a, b state.Outcome) int { return cmp.Compare(a.At, b.At) })
 	return true
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// turnBack sets the rig's log time back, and returns the number of entries that this required.
-func (r *rig) turnBack(by int64) (entries int) {
+// turnBack rewinds the rig's log time and returns the number of entries that the rewind took.
+func (r *rig) turnBack(delta int64) (entries int) {
 	r.Helper()
-	for to := r.now - by; ; {
+	for to := r.now - delta; ; {
 		entries++
 		scratch := r.store.Scratch()
 		done, err := Rewind(scratch, r.now, to, rand.New(rand.NewPCG(1, 2)))
@@ -58,18 +58,18 @@ func TestDueTimesAfterClockCorrection(t *testing.T) {
 		return n
 	}
 	r.now += 2 * hour
-	r.step() // 13:30: the daily one is too late, the hourly one catches up
+	r.step() // 13:30: the daily schedule misses its due time, and the hourly schedule catches up
 	if r.now += 1000; runs("daily") != 0 || runs("hourly") != 1 {
-		t.Fatalf("ahead: %d daily, %d hourly", runs("daily"), runs("hourly"))
+		t.Fatalf("with the clock ahead: %d daily runs, %d hourly runs", runs("daily"), runs("hourly"))
 	}
-	often := runs("often")
+	intervalRunsBefore := runs("often")
 	r.turnBack(2 * hour)
 	for range 180 { // until 14:30
 		r.now += 60_000
 		r.step()
 	}
 	if runs("late") != 1 || runs("each") != 180 {
-		t.Errorf("at 14:30: %d late, %d each minute", runs("late"), runs("each"))
+		t.Errorf("at 14:30: %d jittered runs, %d per-minute runs", runs("late"), runs("each"))
 	}
 	started := map[string]bool{}
 	for row := range r.store.View().Rows() {
@@ -81,12 +81,12 @@ func TestDueTimesAfterClockCorrection(t *testing.T) {
 			}
 		}
 	}
-	if runs("daily") != 1 || runs("hourly") != 3 || runs("often") < often+17 || runs("often") > often+18 {
-		t.Errorf("at 14:30: %d daily, %d hourly, %d often after %d", runs("daily"), runs("hourly"), runs("often"), often)
+	if runs("daily") != 1 || runs("hourly") != 3 || runs("often") < intervalRunsBefore+17 || runs("often") > intervalRunsBefore+18 {
+		t.Errorf("at 14:30: %d daily runs, %d hourly runs, %d interval runs (%d before the rewind)", runs("daily"), runs("hourly"), runs("often"), intervalRunsBefore)
 	}
 }
 
-// Log time is not turned back for a clock that is wrong for only a minute, or only slightly wrong.
+// Log time is not rewound if the clock is wrong for only a minute, or is only slightly off.
 func TestLagMustPersist(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -106,7 +106,7 @@ func TestLagMustPersist(t *testing.T) {
 		}
 		lag := clock.Lag()
 		if (lag > 0) != c.want {
-			t.Errorf("%s: a lag of %v", name, lag)
+			t.Errorf("%s: lag is %v", name, lag)
 		}
 		clock.TurnBack(lag)
 		if offset := time.UnixMilli(clock.Advance(0)).Sub(wall); c.want && offset.Abs() > time.Second || clock.Lag() != 0 {
@@ -115,7 +115,7 @@ func TestLagMustPersist(t *testing.T) {
 	}
 }
 
-// Alerts have already processed the runs that ended before the time was turned back.
+// Alerts have already processed the runs that ended before the rewind.
 func TestAlertsAreSentOnceAfterClockCorrection(t *testing.T) {
 	t.Parallel()
 	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed, AlertMissed}})
@@ -125,7 +125,7 @@ func TestAlertsAreSentOnceAfterClockCorrection(t *testing.T) {
 	}
 	fail()
 	r.wantNotifications(r.notifications(alertBatchWindow), "1 failed m/flow E:")
-	fail() // notified when the time is turned back
+	fail() // notified during the rewind
 	r.now += 1000
 	r.turnBack(2 * 3_600_000)
 	r.wantNotifications(r.notifications(alertBatchWindow), "1 failed m/flow E:")
@@ -160,14 +160,14 @@ func TestRunsSubmittedWhileClockWasWrong(t *testing.T) {
 		}
 	}
 	for row := range r.store.View().Rows() {
-		if _, later := state.NotAfter(row, r.now); later {
-			t.Errorf("later than now: %+v", row)
+		if _, later := state.ClampTimes(row, r.now); later {
+			t.Errorf("row has a timestamp in the future: %+v", row)
 		}
 	}
 }
 
 // Each entry holds a limited number of changes, and the last entry sets the time.
-func TestTurningBackTakesSeveralEntries(t *testing.T) {
+func TestRewindSpansMultipleEntries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -178,6 +178,6 @@ func TestTurningBackTakesSeveralEntries(t *testing.T) {
 		r.ok(s)
 	}
 	if entries := r.turnBack(3_600_000); entries < 2 || entries > 50 {
-		t.Errorf("it took %d entries", entries)
+		t.Errorf("the rewind took %d entries", entries)
 	}
 }

@@ -58,7 +58,7 @@ func (r *rig) ok(request Request) Answer {
 	return reply.Answer
 }
 
-// refused commits one request that must be refused with the code.
+// refused commits one request that must be refused with the given code.
 func (r *rig) refused(code string, request Request) {
 	r.Helper()
 	reply := r.step(request)[0]
@@ -66,7 +66,7 @@ func (r *rig) refused(code string, request Request) {
 		r.Errorf("%s returned %+v %v, want refusal %s", Name(request), reply.Answer, reply.Err, code)
 	}
 	if reply.Answer != (Answer{}) {
-		r.Errorf("%s was refused but has an answer: %+v", Name(request), reply.Answer)
+		r.Errorf("%s was refused but returned a response: %+v", Name(request), reply.Answer)
 	}
 }
 

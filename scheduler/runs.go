@@ -119,7 +119,7 @@ func (r *SubmitRun) existingRun(d *decision) (run string, err error) {
 		return run, err
 	}
 	if k := d.Request(state.RequestIdempotency, r.Workspace, r.IdempotencyKey); k != nil && k.ExpiresAt > d.now {
-		return k.Answer, nil
+		return k.Result, nil
 	}
 	return "", nil
 }
@@ -127,7 +127,7 @@ func (r *SubmitRun) existingRun(d *decision) (run string, err error) {
 func (r *SubmitRun) recordRun(d *decision, run string) {
 	d.recordAnswer(r.RequestID, run)
 	if r.IdempotencyKey != "" {
-		d.Put(&state.Request{Kind: state.RequestIdempotency, Workspace: r.Workspace, ID: r.IdempotencyKey, Answer: run,
+		d.Put(&state.Request{Kind: state.RequestIdempotency, Workspace: r.Workspace, ID: r.IdempotencyKey, Result: run,
 			ExpiresAt: d.now + IdempotencyWindow})
 	}
 }
@@ -140,7 +140,7 @@ func (d *decision) recordedAnswer(requestID string) (answer string, err error) {
 		return "", refuse(CodeBadRequest, "request ID %q is not a ULID", requestID)
 	}
 	if k := d.Request(state.RequestULID, "", requestID); k != nil {
-		return k.Answer, nil
+		return k.Result, nil
 	}
 	if at := int64(id.Time()); at <= d.now-RequestWindow || at > d.now+RequestWindow {
 		return "", &Error{Code: CodeExpired, Message: "the request ID is older than the deduplication window, so the request was not executed",
@@ -153,7 +153,7 @@ func (d *decision) recordedAnswer(requestID string) (answer string, err error) {
 // recordAnswer stores the response to a request until the request's ID would be refused as expired.
 func (d *decision) recordAnswer(requestID, answer string) {
 	id, _ := ulid.ParseStrict(requestID)
-	d.Put(&state.Request{Kind: state.RequestULID, ID: requestID, Answer: answer,
+	d.Put(&state.Request{Kind: state.RequestULID, ID: requestID, Result: answer,
 		ExpiresAt: max(d.now, int64(id.Time())) + RequestWindow})
 }
 
@@ -187,7 +187,7 @@ func (d *decision) newAttempt(s *state.Step, workspace string, attempt int, tier
 		Code: d.codeFor(s, workspace, attempt), Job: state.Job{Owner: cmp.Or(run.CreatedBy, run.FirstBy)},
 	}
 	d.inheritJob(e, cmp.Or(s.Parent, run.Parent))
-	e.Files = d.filesFor(e, s)
+	e.Files = d.preferredFiles(e, s)
 	if len(s.WaitFor) > 0 {
 		e.Wait = state.WaitAll
 	}

@@ -49,12 +49,12 @@ func TestSubmitRunDeduplication(t *testing.T) {
 		"same id just inside the window": {later: RequestWindow - 1, sameID: true, same: true},
 		"same id after it has expired":   {later: RequestWindow, sameID: true, code: CodeExpired},
 		"same id a day later":            {later: 24 * hour, sameID: true, code: CodeExpired},
-		"another id":                     {},
+		"different id":                   {},
 		"same key":                       {key: "k", otherKey: "k", same: true},
 		"same key, other target":         {key: "k", otherKey: "k", target: "other", same: true},
 		"same key just inside 24 h":      {later: 24*hour - 1, key: "k", otherKey: "k", same: true},
 		"same key after 24 h":            {later: 24 * hour, key: "k", otherKey: "k"},
-		"another key":                    {key: "k", otherKey: "l"},
+		"different key":                  {key: "k", otherKey: "l"},
 		"no key":                         {key: "k"},
 		"same id, different key":         {sameID: true, key: "k", otherKey: "l", same: true},
 	} {
@@ -86,7 +86,7 @@ func TestSubmitRunDeduplication(t *testing.T) {
 	}
 }
 
-func TestSubmitRunWithOneKeyTwiceInABatch(t *testing.T) {
+func TestSubmitRunWithDuplicateKeyInBatch(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -126,7 +126,7 @@ func TestSubmitRunRefusals(t *testing.T) {
 	r.refused(CodeExpired, with(func(s *SubmitRun) { s.RequestID = ulidAt(r.now + RequestWindow + 1) }))
 	r.refused(CodeTooLarge, with(func(s *SubmitRun) { s.Arguments = []state.Value{{Data: make([]byte, state.MaxEntry)}} }))
 	if _, after := r.store.Digest(); after != before {
-		t.Error("a refused submission left a trace")
+		t.Error("a refused submission changed the state")
 	}
 }
 
@@ -151,7 +151,7 @@ func TestRequestExpiryIsSpreadOverBatches(t *testing.T) {
 	}
 	r.now += RequestWindow
 	countRetained := func() (n int) {
-		for range r.store.View().ExpiredRequests() {
+		for range r.store.View().RequestsByExpiry() {
 			n++
 		}
 		return n

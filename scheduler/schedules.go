@@ -120,7 +120,7 @@ func (d *decision) planTimes(s, old *state.Schedule) error {
 		case s.Due == 0 && p.Calendar == "":
 			return refuse(CodeBadRequest, "the schedule %q never fires", p.Cron)
 		case s.Due == 0 && !s.Declared:
-			return &Error{Code: CodeBadRequest, Message: "the schedule would never start: " + neverDue(*p), Hint: "move its runs to before or after non-working days, or choose other days"}
+			return &Error{Code: CodeBadRequest, Message: "the schedule would never start: " + neverDueReason(*p), Hint: "move its runs to before or after non-working days, or choose other days"}
 		}
 	}
 	d.Put(s)

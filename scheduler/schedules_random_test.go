@@ -85,7 +85,7 @@ func scheduleHistory(t *testing.T, rng *rand.Rand) {
 	}
 }
 
-// end ends the runs of the schedule. Unless exited is set, their processes stay alive.
+// end completes the schedule's runs. Unless exited is set, their processes stay alive.
 func (s *simSchedule) end(exited bool) {
 	for _, run := range s.store.View().Schedule(s.workspace, s.name).Runs {
 		id := run + ":1:1"
@@ -103,15 +103,15 @@ func (s *simSchedule) end(exited bool) {
 func (s *simSchedule) recordOutcomes() {
 	s.Helper()
 	row := s.store.View().Schedule(s.workspace, s.name)
-	from := slices.Index(row.Past, s.lastSeen) + 1
+	from := slices.Index(row.History, s.lastSeen) + 1
 	if from == 0 && s.lastSeen != (state.Outcome{}) {
-		s.Fatalf("%s: more new outcomes than the schedule retains: %+v", s.name, row.Past)
+		s.Fatalf("%s: more new outcomes than the schedule retains: %+v", s.name, row.History)
 	}
 	table, err := timetable(row.Plan, nil)
 	if err != nil {
 		s.Fatal(err)
 	}
-	for _, o := range row.Past[from:] {
+	for _, o := range row.History[from:] {
 		s.lastSeen = o
 		for at := o.At; at == o.At || at < o.Before; at = table.Next(at) {
 			if previous, duplicate := s.outcomes[at]; duplicate || table.Next(at-1) != at {

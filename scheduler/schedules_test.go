@@ -43,7 +43,7 @@ func (r *rig) past(workspace string) string {
 	var out []string
 	clock := func(ms int64) string { return time.UnixMilli(ms).UTC().Format("15:04") }
 	s := r.store.View().Schedule(workspace, "s")
-	for _, o := range s.Past {
+	for _, o := range s.History {
 		text := clock(o.At)
 		if o.Before > 0 {
 			text += "-" + clock(o.Before)
@@ -108,7 +108,7 @@ func TestMissedRunStartsIfOverlapIsAllowed(t *testing.T) {
 
 func TestOverlap(t *testing.T) {
 	t.Parallel()
-	for overlap, want := range map[string][3]string{ // while the first run runs, when it has ended, and at the next due time
+	for overlap, want := range map[string][3]string{ // while the first run is in progress, after it ends, and at the next due time
 		state.OverlapSkip:   {"12:10 run, 12:20 the previous run had not finished", "", "12:30 run"},
 		state.OverlapQueue:  {"12:10 run, 12:20 waits", "12:10 run, 12:20 run", "12:30 waits"},
 		state.OverlapCancel: {"12:10 run, 12:20 waits", "12:10 run, 12:20 run", "12:30 waits"},
@@ -168,11 +168,11 @@ func TestCatchUp(t *testing.T) {
 		until      string
 		want       string
 	}{
-		{"the latest", "0 * * * *", hour, "16:30:00", "13:00-16:00 missed, 16:00 run"},
+		{"latest only", "0 * * * *", hour, "16:30:00", "13:00-16:00 missed, 16:00 run"},
 		{"too old", "0 13 * * *", hour, "14:00:01", "13:00 missed"},
 		{"recent enough", "0 13 * * *", 6 * hour, "14:00:01", "13:00 run"},
 		{"disabled", "0 13 * * *", 0, "13:02:00", "13:00 missed"},
-		{"a new leader", "0 13 * * *", 0, "13:00:30", "13:00 run"},
+		{"new leader", "0 13 * * *", 0, "13:00:30", "13:00 run"},
 		{"all", "0 * * * *", state.CatchUpAll, "15:30:00", "13:00 run, 14:00 waits, 15:00 waits"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -230,7 +230,7 @@ func TestNoScheduledRunsInAPausedMesh(t *testing.T) {
 	r.wantPast(w, "13:00 run")
 }
 
-func TestChangingAScheduleFiresNoPastTime(t *testing.T) {
+func TestChangingScheduleDoesNotFirePastDueTimes(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "0 18 * * *"})
 	r.advanceTo("14:30:00")
@@ -318,7 +318,7 @@ func TestNewestVersionSetsSchedules(t *testing.T) {
 	want("0 2 * * *")
 	r.registerModule("S1", "2", "0 3 * * *")
 	want("0 3 * * *")
-	r.registerModule("S2", "1", "0 2 * * *") // it restarts with the old code
+	r.registerModule("S2", "1", "0 2 * * *") // the node restarts with the old code
 	want("0 3 * * *")
 	r.registerModule("S2", "2", "0 3 * * *")
 	want("0 3 * * *")
@@ -355,7 +355,7 @@ func TestRestartedWorkersDoNotRestoreOldSchedules(t *testing.T) {
 	r.registerModule("S1", "0", "0 1 * * *")
 	register("worker-a", "0 2 * * *", "0 2 * * *")
 	register("worker-b", "0 3 * * *", "0 3 * * *")
-	register("worker-c", "0 2 * * *", "0 3 * * *") // it restarts with the old code
+	register("worker-c", "0 2 * * *", "0 3 * * *") // the worker restarts with the old code
 	register("worker-b", "0 2 * * *", "0 2 * * *") // its code is reverted while it runs
 	register("", "0 3 * * *", "0 3 * * *")
 	for i := range 2 * maxNodes {
@@ -401,6 +401,6 @@ func TestInvalidStoredExpressionPausesSchedule(t *testing.T) {
 	r.advanceTo("12:10:00")
 	r.wantPast(w, "12:10 run")
 	if s := r.store.View().Schedule(w, "old"); !s.Paused || !strings.Contains(s.Reason, "write 5,6,0,1,2,3") {
-		t.Errorf("the schedule is paused: %v, because %q", s.Paused, s.Reason)
+		t.Errorf("paused is %v, reason is %q", s.Paused, s.Reason)
 	}
 }

@@ -6,17 +6,17 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// schemaAfter is how long, in milliseconds, every node must have supported a schema number before
-// the leader raises the committed number even though nothing uses the new formats. Until then the
-// mesh can be downgraded.
-const schemaAfter = 24 * 60 * 60 * 1000
+// schemaRaiseDelay is how long, in milliseconds, every node must have supported a schema number
+// before the leader raises the committed number even though nothing uses the new formats. Until
+// then the mesh can be downgraded.
+const schemaRaiseDelay = 24 * 60 * 60 * 1000
 
 // Formats for new values of fields that older versions already have. New fields, requests and
 // tables are listed in state.Introduced.
 var (
-	aliveAlertFormat        = state.Format{Schema: 2, Release: "0.1.0", What: "an alert on alive"}
-	nodeRecoveryAlertFormat = state.Format{Schema: 2, Release: "0.1.0", What: "reporting that a node is back"}
-	nodeIDFormat            = state.Format{Schema: 2, Release: "0.1.0", What: "a schedule that targets a node ID"}
+	aliveAlertFormat        = state.Format{Schema: 2, Release: "0.1.0", Feature: "an alert on alive"}
+	nodeRecoveryAlertFormat = state.Format{Schema: 2, Release: "0.1.0", Feature: "reporting that a node is back"}
+	nodeIDFormat            = state.Format{Schema: 2, Release: "0.1.0", Feature: "a schedule that targets a node ID"}
 )
 
 // RaiseSchema raises the committed schema number to the one that every node has supported for long
@@ -37,7 +37,7 @@ func SchemaDue(v *state.View, now int64) int {
 	for m := range v.Members() {
 		switch {
 		case m.Removed:
-		case m.Supports(v.Schema()+1) && m.SchemaAt+schemaAfter <= now:
+		case m.Supports(v.Schema()+1) && m.SchemaAt+schemaRaiseDelay <= now:
 			if to == 0 || m.Schema < to {
 				to = m.Schema
 			}
@@ -51,9 +51,9 @@ func SchemaDue(v *state.View, now int64) int {
 	return to
 }
 
-// outdatedNodes returns the names of the nodes and workers that do not support a schema number. A
-// node that is away is judged by what it last reported, because it would encounter the new formats
-// when it returns.
+// outdatedNodes returns the names of the nodes and workers that do not support a schema number. An
+// offline node is judged by what it last reported, because it would encounter the new formats when
+// it returns.
 func outdatedNodes(v *state.View, schema int) (names []string) {
 	for m := range v.Members() {
 		if !m.Removed && !m.Supports(schema) {
@@ -79,7 +79,7 @@ func (d *decision) allow(f state.Format) error {
 		return nil
 	}
 	if outdated := outdatedNodes(&d.View, f.Schema); len(outdated) > 0 {
-		return upgradeNeeded(f.What, f.Release, outdated)
+		return upgradeNeeded(f.Feature, f.Release, outdated)
 	}
 	d.putSchema(f.Schema)
 	return nil
@@ -113,7 +113,7 @@ func formatOf(formats state.Formats, r Request) state.Format {
 	if len(formats) == 0 {
 		return state.Format{}
 	}
-	return formats.OfRequest(Name(r), unwrapRequest(r))
+	return formats.ForRequest(Name(r), unwrapRequest(r))
 }
 
 // Unknown is a placeholder for a request from a newer version. It is always refused.

@@ -13,8 +13,8 @@ import (
 // futureFormats are the formats of a version that does not exist yet: a request kind and a row
 // field.
 var futureFormats = state.Formats{
-	{Schema: 2, Release: "0.2.0", What: "pausing a workspace", Request: "pause_workspace"},
-	{Schema: 3, Release: "0.3.0", What: "tags of a run", Table: state.TableRuns, Field: "Requires"},
+	{Schema: 2, Release: "0.2.0", Feature: "pausing a workspace", Request: "pause_workspace"},
+	{Schema: 3, Release: "0.3.0", Feature: "tags of a run", Table: state.TableRuns, Field: "Requires"},
 }
 
 // A row that names a nonexistent request would gate nothing.
@@ -26,7 +26,7 @@ func TestIntroducedRequestsExist(t *testing.T) {
 			found = found || k.name == f.Request && (f.Field == "" || hasField(reflect.TypeOf(k.newRequest()).Elem(), f.Field))
 		}
 		if !found {
-			t.Errorf("%s: there is no request %s with a field %q", f.What, f.Request, f.Field)
+			t.Errorf("%s: request %s with field %q does not exist", f.Feature, f.Request, f.Field)
 		}
 	}
 }
@@ -58,8 +58,8 @@ func (r *rig) wantSchema(want int) {
 	}
 }
 
-// A new feature also waits for a node that is away, because that node would shut down when it
-// returned. It does not wait for a removed node.
+// A new feature also waits for an offline node, because that node would otherwise shut down when it
+// rejoined. It does not wait for a removed node.
 func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	t.Parallel()
 	r := newFutureFormatsRig(t)
@@ -121,16 +121,16 @@ func TestSchemaIsRaisedAfterADay(t *testing.T) {
 	wantDue(0)
 	r.ok(&SeeMember{ID: "N1", Name: "a", Schema: 3})
 	r.ok(&SeeMember{ID: "N2", Name: "b", Schema: 1})
-	r.now += 2 * schemaAfter
+	r.now += 2 * schemaRaiseDelay
 	wantDue(0)
 	r.ok(&SeeMember{ID: "N2", Name: "b", Schema: 2})
-	r.now += schemaAfter - 1
+	r.now += schemaRaiseDelay - 1
 	wantDue(0)
 	r.ok(&SeeMember{ID: "N3", Name: "c", Schema: 2}) // a new node does not reset the one-day period
 	r.now++
 	wantDue(2)
 	if got := r.store.View().SchemaRelease(); got != "0.2.0" {
-		t.Errorf("needs release %q", got)
+		t.Errorf("required release is %q", got)
 	}
 }
 

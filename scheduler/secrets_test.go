@@ -2,7 +2,7 @@ package scheduler
 
 import "testing"
 
-// A workspace has its own secrets and those of its bases; the nearest one wins.
+// A workspace inherits secrets from its base workspaces; the nearest definition wins.
 func TestSecretsAreInherited(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

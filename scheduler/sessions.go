@@ -48,7 +48,7 @@ func (r *OpenSession) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeBadRequest, "a session requires an ID and a node")
 	}
 	if err := errors.Join(CheckTags(r.Provides), CheckTags(r.Accepts)); err != nil {
-		return Answer{}, refuse(CodeBadRequest, "the session's tags: %s", err)
+		return Answer{}, refuse(CodeBadRequest, "invalid session tags: %s", err)
 	}
 	if s := d.Session(r.Session); s != nil {
 		if s.State == state.SessionLost || d.archived(s.Workspace) {
@@ -71,10 +71,10 @@ func (r *OpenSession) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	d.forgetOldFiles(w.ID, r.Targets)
+	d.resetEstimatesForFiles(w.ID, r.Targets)
 	d.putOpen(state.Session{
 		ID: r.Session, Workspace: w.ID, Node: r.Node, NodeName: r.NodeName, Boot: r.Boot, Slots: r.Slots,
-		Targets: r.Targets, OpenedAt: d.now, Provides: withNode(r.Provides, r.NodeName), Accepts: r.Accepts, Schema: r.Schema, Resources: r.Resources,
+		Targets: r.Targets, OpenedAt: d.now, Provides: withNodeTag(r.Provides, r.NodeName), Accepts: r.Accepts, Schema: r.Schema, Resources: r.Resources,
 		Lease: d.Setting(state.SettingShortLease, ShortLease),
 	})
 	return Answer{WorkspaceID: w.ID}, nil
@@ -116,7 +116,7 @@ func (r *UpdateSession) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeFenced, "session %s was lost", r.Session)
 	}
 	s := *old
-	d.forgetOldFiles(s.Workspace, r.Targets)
+	d.resetEstimatesForFiles(s.Workspace, r.Targets)
 	s.Targets = r.Targets
 	if r.Draining {
 		s.State, s.Drained = state.SessionDraining, false

@@ -31,7 +31,7 @@ func TestOpenSession(t *testing.T) {
 	r := newRig(t)
 	a := r.ok(openRequest("S1", "N1", "1"))
 	if w := r.store.View().WorkspaceByName("p", "w"); w == nil || w.ID != a.WorkspaceID {
-		t.Errorf("workspace is %+v, the answer is %+v", w, a)
+		t.Errorf("workspace is %+v, response is %+v", w, a)
 	}
 	_, before := r.store.Digest()
 	if b := r.ok(openRequest("S1", "N1", "1")); a != b {
@@ -61,9 +61,9 @@ func TestOpenSessionsOnSameNode(t *testing.T) {
 	}{
 		"a newer boot displaces the older":  {[]Request{openRequest("S1", "N1", "1"), openRequest("S2", "N1", "2")}, "", map[string]string{"S1": "gone", "S2": "open"}},
 		"a new session from the same boot":  {[]Request{openRequest("S1", "N1", "1"), openRequest("S2", "N1", "1")}, "", map[string]string{"S1": "gone", "S2": "open"}},
-		"another node is left alone":        {[]Request{openRequest("S1", "N1", "1"), openRequest("S2", "N2", "2")}, "", map[string]string{"S1": "open", "S2": "open"}},
+		"another node is unaffected":        {[]Request{openRequest("S1", "N1", "1"), openRequest("S2", "N2", "2")}, "", map[string]string{"S1": "open", "S2": "open"}},
 		"a late open from an older boot":    {[]Request{openRequest("S2", "N1", "2"), openRequest("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "open"}},
-		"a lost session does not come back": {[]Request{openRequest("S1", "N1", "1"), &LoseSession{Session: "S1"}, openRequest("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone"}},
+		"a lost session cannot be reopened": {[]Request{openRequest("S1", "N1", "1"), &LoseSession{Session: "S1"}, openRequest("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone"}},
 		"an older boot after the newer one": {[]Request{openRequest("S2", "N1", "2"), &LoseSession{Session: "S2"}, openRequest("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "gone"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -75,7 +75,7 @@ func TestOpenSessionsOnSameNode(t *testing.T) {
 				code = err.Code
 			}
 			if code != c.code {
-				t.Errorf("last answer is %q, want %q", code, c.code)
+				t.Errorf("last error code is %q, want %q", code, c.code)
 			}
 			r.drain()
 			got := map[string]string{}
@@ -169,7 +169,7 @@ func TestLargeLostSessionIsSweptInBoundedEntries(t *testing.T) {
 	r := newRig(t)
 	root := r.running()
 	s := r.soft.Sessions["S1"]
-	s.Running = -10_000 // all of them wait for something
+	s.Running = -10_000 // all executions are waiting
 	r.soft.Sessions["S1"] = s
 	r.tree(root, 1_500, false)
 	r.step(&LoseSession{Session: "S1", Reason: string(make([]byte, 4<<10))}) // a long reason does not stop the sweep
@@ -184,7 +184,7 @@ func TestLargeLostSessionIsSweptInBoundedEntries(t *testing.T) {
 	}
 	for e := range r.store.View().RunExecutions(r.execution(root).Run, 0) {
 		if e.Session != "" && r.result(e.ID().String()) != "abandoned" {
-			t.Fatalf("%s ended %s", e.ID(), r.result(e.ID().String()))
+			t.Fatalf("%s has result %s", e.ID(), r.result(e.ID().String()))
 		}
 	}
 }
@@ -197,6 +197,6 @@ func TestSessionLostDuringCancellation(t *testing.T) {
 	r.step(r.cancel(root), &LoseSession{Session: "S1"})
 	r.drain()
 	if got := r.result(child); got != "cancelled" {
-		t.Errorf("ended %s, want cancelled", got)
+		t.Errorf("result is %s, want cancelled", got)
 	}
 }

@@ -36,7 +36,7 @@ func (r *PutSetting) Check() error {
 	name, _, scoped := strings.Cut(r.Name, " ")
 	limit, ok := bounds[name]
 	if !ok || scoped && !strings.HasPrefix(name, "keep_") {
-		return refuse(CodeBadRequest, "there is no setting %q", r.Name)
+		return refuse(CodeBadRequest, "unknown setting %q", r.Name)
 	}
 	if r.Value < limit[0] || r.Value > limit[1] {
 		return refuse(CodeBadRequest, "setting %s must be from %d to %d, not %d", name, limit[0], limit[1], r.Value)

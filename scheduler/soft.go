@@ -17,8 +17,8 @@ type Soft struct {
 	// Silence returns the time since the last message from a session, in milliseconds. If it is
 	// nil, all sessions are in contact.
 	Silence func(session string) int64
-	// Visibility reports whether a session sees the directories of a file trigger. If it is nil,
-	// all sessions do.
+	// Visibility reports whether a session can access the directories of a file trigger. If it is
+	// nil, all sessions can.
 	Visibility func(t *state.Trigger, session string) Visibility
 }
 

@@ -29,11 +29,11 @@ const maxSpawnArguments = state.MaxEntry * 3 / 4
 
 // sizeOf returns an upper bound on the size of values in a row, in bytes.
 func sizeOf(values []state.Value) (bytes int) {
-	const fields = 64 // field names and lengths of a value or reference
+	const overhead = 64 // field names and lengths of a value or reference
 	for i := range values {
-		bytes += len(values[i].Data) + len(values[i].BlobKey) + len(values[i].Key) + len(values[i].Canonical) + len(values[i].Exact) + fields
+		bytes += len(values[i].Data) + len(values[i].BlobKey) + len(values[i].Key) + len(values[i].Canonical) + len(values[i].Exact) + overhead
 		for _, r := range values[i].References {
-			bytes += len(r.Kind) + len(r.ID) + len(r.Module) + len(r.Target) + len(r.Format) + len(r.BlobKey) + len(r.Metadata) + len(r.Name) + fields
+			bytes += len(r.Kind) + len(r.ID) + len(r.Module) + len(r.Target) + len(r.Format) + len(r.BlobKey) + len(r.Metadata) + len(r.Name) + overhead
 		}
 	}
 	return bytes

@@ -100,7 +100,7 @@ func TestDelayDeferAndCacheApplyBeforeSpawn(t *testing.T) {
 	}
 	r.ok(valueOf("S1", root, "8"))
 	if r.outcome(first) != "value" {
-		t.Errorf("the deferred call sees %s", r.outcome(first))
+		t.Errorf("the outcome of the deferred call is %s", r.outcome(first))
 	}
 }
 
@@ -116,7 +116,7 @@ func TestCancellationReachesSpawnedRuns(t *testing.T) {
 		call := r.ok(workflowCall(caller, 1)).ExecutionID
 		root := r.spawnedRoot(call)
 		inner := r.spawnedRoot(r.ok(workflowCall(root, 1)).ExecutionID)
-		task := r.ok(r.callOf(inner)).ExecutionID
+		task := r.ok(r.firstCall(inner)).ExecutionID
 		delayed := workflowCall(inner, 2)
 		delayed.Delay = 10
 		late := r.ok(delayed).ExecutionID
@@ -135,7 +135,7 @@ func TestCancellationReachesSpawnedRuns(t *testing.T) {
 	}
 }
 
-func (r *rig) callOf(parent string) *SubmitStep { return call("S1", parent, 1) }
+func (r *rig) firstCall(parent string) *SubmitStep { return call("S1", parent, 1) }
 
 // Once a cancellation is committed, no descendant in any run spawns a run or is rerun.
 func TestCancelledCallSpawnsNoRun(t *testing.T) {
@@ -152,9 +152,9 @@ func TestCancelledCallSpawnsNoRun(t *testing.T) {
 	delayed.Delay = 10
 	late := r.ok(delayed).ExecutionID
 	id, _ := state.ParseExecutionID(root)
-	again := r.rerun(id.StepID().String())
+	rerunRequest := r.rerun(id.StepID().String())
 	r.now += 10
-	r.step(r.cancel(caller), workflowCall(root, 2), again)
+	r.step(r.cancel(caller), workflowCall(root, 2), rerunRequest)
 	for i, want := range []string{"", CodeCancelled, CodeCancelled} {
 		if reply := r.last.Replies[i]; reply.Err != nil && reply.Err.Code != want || reply.Err == nil && want != "" {
 			t.Errorf("request %d: %v, want %q", i, reply.Err, want)
@@ -173,12 +173,12 @@ func TestRerunOfCallSpawnsNewRun(t *testing.T) {
 	call := r.ok(workflowCall(caller, 1)).ExecutionID
 	root := r.spawnedRoot(call)
 	id, _ := state.ParseExecutionID(call)
-	again := r.ok(r.rerun(id.StepID().String())).ExecutionID
+	rerunID := r.ok(r.rerun(id.StepID().String())).ExecutionID
 	if r.result(root) != "cancelled" {
 		t.Errorf("the run of the first attempt is %s", r.result(root))
 	}
-	if other := r.spawnedRoot(again); other == root || r.outcome(call) != "cancelled" || r.outcome(again) != "none" {
-		t.Errorf("%s, then %s; outcomes %s and %s", root, other, r.outcome(call), r.outcome(again))
+	if other := r.spawnedRoot(rerunID); other == root || r.outcome(call) != "cancelled" || r.outcome(rerunID) != "none" {
+		t.Errorf("%s, then %s; outcomes %s and %s", root, other, r.outcome(call), r.outcome(rerunID))
 	}
 }
 
@@ -196,20 +196,20 @@ func TestMemoizedCallsFollowLinks(t *testing.T) {
 	first := memoizedFlow(caller, 1)
 	root := r.spawnedRoot(first)
 	if again := memoizedFlow(caller, 2); again != first {
-		t.Errorf("a call that has spawned a run is not found: %s", again)
+		t.Errorf("a call that has spawned a run was not reused: got %s", again)
 	}
 	r.ok(valueOf("S1", root, "1"))
 	if again := memoizedFlow(caller, 3); again != first {
-		t.Errorf("a call whose run returned a value is not found: %s", again)
+		t.Errorf("a call whose run returned a value was not reused: got %s", again)
 	}
 	id, _ := state.ParseExecutionID(first)
 	second := r.ok(r.rerun(id.StepID().String())).ExecutionID
 	if again := memoizedFlow(caller, 4); again != second {
-		t.Errorf("the newest is %s, but found %s", second, again)
+		t.Errorf("want the newest attempt %s, got %s", second, again)
 	}
 	r.ok(failed("S1", r.spawnedRoot(second), state.ResultError))
 	if again := memoizedFlow(caller, 5); again != first {
-		t.Errorf("a failure is not skipped: %s", again)
+		t.Errorf("the failed attempt was not skipped: got %s", again)
 	}
 	task := func(parent string, number int64) string {
 		q := call("S1", parent, number)
@@ -218,7 +218,7 @@ func TestMemoizedCallsFollowLinks(t *testing.T) {
 	}
 	outer := task(caller, 6)
 	if inner := task(outer, 1); inner == outer {
-		t.Error("a call was given its own caller")
+		t.Error("a call resolved to its own caller")
 	}
 }
 
@@ -241,7 +241,7 @@ func TestLargestAcceptedCallSpawnsRun(t *testing.T) {
 		return reply.Err != nil
 	})
 	if tooLarge == 0 || tooLarge == state.MaxEntry {
-		t.Fatal("the limit is not where it should be")
+		t.Fatal("no size limit found between 0 and MaxEntry")
 	}
 	r, root, reply := submitSized(tooLarge - 1)
 	large := reply.Answer.ExecutionID
@@ -256,6 +256,6 @@ func TestLargestAcceptedCallSpawnsRun(t *testing.T) {
 		t.Errorf("the large call is %s", got)
 	}
 	if e := r.execution(other); !e.Due {
-		t.Error("the timer behind it has not fired")
+		t.Error("the timer after the large call has not fired")
 	}
 }

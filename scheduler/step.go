@@ -137,7 +137,7 @@ func Step(scratch *state.Scratch, in Input) Output {
 	b.fireTimers()
 	b.fireEventTimers()
 	b.replan()
-	b.schedules()
+	b.fireSchedules()
 	b.expireRequests()
 	b.expireStarts()
 	b.expireVariables()
@@ -215,7 +215,7 @@ func (b *batch) tryOnce(decide func(*decision) error) error {
 // asError converts err to the refusal that the requester sees.
 func asError(err error) *Error {
 	var e *Error
-	var tooLargeErr *state.TooLarge
+	var tooLargeErr *state.TooLargeError
 	switch {
 	case err == nil:
 		return nil

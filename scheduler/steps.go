@@ -62,12 +62,12 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		return childAnswer(s), nil // a duplicate; checked after fencing so that a fenced execution gets no result
 	}
 	if h := d.Hit(parent.ID(), r.Number); h != nil {
-		return foundAnswer(h.Execution, r), nil
+		return existingExecutionAnswer(h.Execution, r), nil
 	}
 	if err != nil {
 		return Answer{}, err
 	}
-	r, item, err := d.itemOf(parent, r)
+	r, item, err := d.resolveItem(parent, r)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -107,9 +107,9 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		key = item.key()
 	}
 	if r.SameNode {
-		requires = onNodeOf(parent, requires)
+		requires = requireCallerNode(parent, requires)
 		if key != "" && !r.Once {
-			key += " " + d.homeOf(parent)
+			key += " " + d.homeNode(parent)
 		}
 	}
 	var alias string
@@ -126,8 +126,8 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 			found = d.findMemoized(parent, key, ownCall, arguments)
 		}
 		if found == nil && ownCall {
-			if former := d.formerKey(parent, r, item, key); former != "" {
-				found = d.findMemoized(parent, former, ownCall, arguments)
+			if legacyKey := d.previousMemoKey(parent, r, item, key); legacyKey != "" {
+				found = d.findMemoized(parent, legacyKey, ownCall, arguments)
 			}
 		}
 		if found != nil {
@@ -136,12 +136,12 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 			}
 			return d.recordCall(parent, r, d.recordHit(parent, r, found)), nil
 		}
-	} else if found := d.repairedFor(parent, r, arguments); found != nil {
+	} else if found := d.findRepaired(parent, r, arguments); found != nil {
 		return d.recordHit(parent, r, found), nil
 	}
 	applies := d.failureApplies(item, parent)
 	if applies && item.Unrecorded {
-		return foundAnswer(item.Batch, r), nil
+		return existingExecutionAnswer(item.Batch, r), nil
 	}
 	replaces := d.replacedStep(parent, key)
 	repeats := key == "" && parent.ReplaysFrom != 1 // memo=False runs again after a retry or suspend()

@@ -39,9 +39,9 @@ func TestSubmitStepIsDeduplicatedByNumber(t *testing.T) {
 	r := newRig(t)
 	root := r.running()
 	a := r.ok(call("S1", root, 1))
-	again := call("S1", root, 1)
-	again.Target = "other"
-	if b := r.ok(again); a != b {
+	duplicate := call("S1", root, 1)
+	duplicate.Target = "other"
+	if b := r.ok(duplicate); a != b {
 		t.Errorf("the duplicate request returned %+v, want %+v", b, a)
 	}
 	if replies := r.step(call("S1", root, 2), call("S1", root, 2)); replies[0].Answer != replies[1].Answer {
@@ -72,7 +72,7 @@ func TestSubmitStepRefusals(t *testing.T) {
 		"another session":     {setup: func(r *rig, _ string) { r.session("S2", 1) }, change: with(func(s *SubmitStep) { s.Session = "S2" }), code: CodeFenced},
 		"lost session":        {setup: func(r *rig, _ string) { r.step(&LoseSession{Session: "S1"}) }, code: CodeFenced},
 		"unknown parent":      {change: with(func(s *SubmitStep) { s.Parent = "Rnone:1:1" }), code: CodeFenced},
-		"nonsense parent":     {change: with(func(s *SubmitStep) { s.Parent = "nonsense" }), code: CodeBadRequest},
+		"malformed parent ID": {change: with(func(s *SubmitStep) { s.Parent = "nonsense" }), code: CodeBadRequest},
 		"finished parent":     {setup: func(r *rig, root string) { r.ok(valueOf("S1", root, "1")) }, code: CodeFenced},
 		"cancelled parent":    {setup: func(r *rig, root string) { r.ok(r.cancel(root)) }, code: CodeFenced},
 		"delay too long":      {change: with(func(s *SubmitStep) { s.Delay = maxBackoff + 1 }), code: CodeBadRequest},

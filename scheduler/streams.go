@@ -39,7 +39,7 @@ func (r *OpenStream) decide(d *decision) (Answer, error) {
 	}
 	s := &state.Stream{Run: e.Run, Step: e.Step, Workspace: e.Workspace, Attempt: e.Attempt, Position: r.Position}
 	exists, opened := false, 0
-	for other := range d.StreamsOf(e.ID().StepID()) {
+	for other := range d.StreamsByStep(e.ID().StepID()) {
 		if other.Attempt == e.Attempt && other.Position == r.Position {
 			*s, exists = *other, true
 			break
@@ -111,7 +111,7 @@ func (d *decision) endStream(s *state.Stream, ending *state.Ending) {
 
 // openStreams returns the streams that an execution is writing or may resume.
 func (d *decision) openStreams(e *state.Execution) (open []*state.Stream) {
-	for s := range d.StreamsOf(e.ID().StepID()) {
+	for s := range d.StreamsByStep(e.ID().StepID()) {
 		if s.Ending == nil && s.Attempt == e.Attempt {
 			open = append(open, s)
 		}
@@ -122,7 +122,7 @@ func (d *decision) openStreams(e *state.Execution) (open []*state.Stream) {
 // transferStreams transfers the streams of a suspended execution to the next attempt, which reopens
 // all of them, including those that have ended.
 func (d *decision) transferStreams(e, next *state.Execution) {
-	for _, s := range slices.Collect(d.StreamsOf(e.ID().StepID())) {
+	for _, s := range slices.Collect(d.StreamsByStep(e.ID().StepID())) {
 		if s.Attempt == e.Attempt {
 			transferred := *s
 			transferred.Attempt, transferred.Paused = next.Attempt, true
@@ -218,7 +218,7 @@ func (d *decision) cancelStreams(e *state.Execution, reason string) {
 		d.emit(EventAbort, e.Session, e.ID())
 		return
 	}
-	for s := range d.StreamsOf(e.ID().StepID()) {
+	for s := range d.StreamsByStep(e.ID().StepID()) {
 		if s.Ending == nil && s.Workspace == e.Workspace && s.Attempt > e.Attempt {
 			d.cancel(d.Execution(s.Writer()), reason)
 			return
@@ -233,7 +233,7 @@ func HasTruncatedStream(v *state.View, e *state.Execution) bool {
 	if e.Result == nil {
 		return false
 	}
-	for s := range v.StreamsOf(e.ID().StepID()) {
+	for s := range v.StreamsByStep(e.ID().StepID()) {
 		if s.Attempt >= e.Attempt && s.Workspace == e.Workspace && s.Ending != nil && s.Ending.Reason != StreamComplete {
 			return true
 		}
@@ -244,7 +244,7 @@ func HasTruncatedStream(v *state.View, e *state.Execution) bool {
 // hasOpenedStream reports whether an execution has opened a stream. The stream's readers would
 // never see the items of another attempt, so such an execution is not restarted if it is lost.
 func hasOpenedStream(v *state.View, e *state.Execution) bool {
-	for s := range v.StreamsOf(e.ID().StepID()) {
+	for s := range v.StreamsByStep(e.ID().StepID()) {
 		if s.Attempt == e.Attempt {
 			return true
 		}

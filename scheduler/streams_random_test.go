@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// A task opens, writes and ends streams while its process, session and step are ended in every
-// possible way, and requests are delayed and duplicated.
+// A task opens, writes and closes streams while its process, session and step are terminated in
+// every possible way, and requests are delayed and duplicated.
 func TestStreamsInRandomHistories(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(300) {
@@ -34,7 +34,7 @@ type streamHistory struct {
 	sessions   int
 	sent       []Request
 	requestLog []string
-	seen       map[string]string // by stream: its contents at the last check
+	seen       map[string]string // contents of each stream at the last check
 	ended      []string          // streams that had ended by the last check
 }
 
@@ -95,7 +95,7 @@ func (h *streamHistory) randomEvent() {
 
 func (h *streamHistory) check() {
 	v := h.store.View()
-	for s := range v.StreamsOf(h.step) {
+	for s := range v.StreamsByStep(h.step) {
 		id := s.ID().String()
 		current := strings.TrimSuffix(h.stream(id), " E")
 		items := strings.Fields(current)

@@ -84,8 +84,8 @@ func TestStreamHasNoGapsOrDuplicates(t *testing.T) {
 	r.refused(CodeFenced, writeItems("S1", root, 0, 5, 1, ""))
 	r.wantStream(ids[0], "0 1 2 3 4 complete")
 	r.wantStream(ids[1], "")
-	if again := r.ok(&OpenStream{Session: "S1", Execution: root}); !again.Ended || again.Length != 5 {
-		t.Errorf("a duplicate request returned %+v", again)
+	if resp := r.ok(&OpenStream{Session: "S1", Execution: root}); !resp.Ended || resp.Length != 5 {
+		t.Errorf("a duplicate request returned %+v", resp)
 	}
 	v := r.store.View()
 	id, _ := state.ParseStreamID(ids[0])
@@ -99,7 +99,7 @@ func TestStreamHasNoGapsOrDuplicates(t *testing.T) {
 	}
 	for c := range v.Chunks(id, 5) {
 		if c.Next() > 5 {
-			t.Errorf("there is an item after the last: %+v", c)
+			t.Errorf("found a chunk past the last item: %+v", c)
 		}
 	}
 }
@@ -111,14 +111,14 @@ func TestStreamsAfterTheResult(t *testing.T) {
 		end  func(r *rig, e string)
 		want string
 	}{
-		"the process has exited":  {func(r *rig, e string) { r.ok(&EndLease{Session: "S1", Execution: e}) }, "0 1 abandoned"},
-		"the session is lost":     {func(r *rig, e string) { r.ok(&LoseSession{Session: "S1"}); r.drain() }, "0 1 abandoned"},
-		"it ends its stream":      {func(r *rig, e string) { r.ok(writeItems("S1", e, 0, 2, 1, StreamComplete)) }, "0 1 2 complete"},
-		"it is cancelled":         {func(r *rig, e string) { r.cancelWriter(e) }, "0 1 cancelled"},
-		"its caller is cancelled": {func(r *rig, e string) { r.cancelCaller(e) }, "0 1 cancelled"},
-		"its step is rerun":       {func(r *rig, e string) { r.rerunStepOf(e) }, "0 1 cancelled"},
-		"nothing has happened":    {func(r *rig, e string) {}, "0 1"},
-		"its caller has a value":  {func(r *rig, e string) { r.ok(valueOf("S1", r.callerOf(e), "1")) }, "0 1"},
+		"the process has exited": {func(r *rig, e string) { r.ok(&EndLease{Session: "S1", Execution: e}) }, "0 1 abandoned"},
+		"the session is lost":    {func(r *rig, e string) { r.ok(&LoseSession{Session: "S1"}); r.drain() }, "0 1 abandoned"},
+		"writer ends its stream": {func(r *rig, e string) { r.ok(writeItems("S1", e, 0, 2, 1, StreamComplete)) }, "0 1 2 complete"},
+		"writer is cancelled":    {func(r *rig, e string) { r.cancelWriter(e) }, "0 1 cancelled"},
+		"caller is cancelled":    {func(r *rig, e string) { r.cancelCaller(e) }, "0 1 cancelled"},
+		"step is rerun":          {func(r *rig, e string) { r.rerunStepOf(e) }, "0 1 cancelled"},
+		"writer keeps running":   {func(r *rig, e string) {}, "0 1"},
+		"caller returns a value": {func(r *rig, e string) { r.ok(valueOf("S1", r.callerOf(e), "1")) }, "0 1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -148,7 +148,7 @@ func (r *rig) callerOf(e string) string {
 func (r *rig) cancelWriter(e string) {
 	r.ok(&Cancel{Workspace: r.execution(e).Workspace, Execution: e})
 	if !slices.Contains(r.events(), "abort S1 "+e) {
-		r.Errorf("its process is not killed: %v", r.events())
+		r.Errorf("the writer's process was not killed: %v", r.events())
 	}
 }
 
@@ -222,12 +222,12 @@ func TestSuspensionAfterTheResult(t *testing.T) {
 		r.ok(suspend)
 		r.ok(&EndLease{Session: "S1", Execution: attempt(int(n))})
 		r.step()
-		again := r.ok(&OpenStream{Session: "S1", Execution: attempt(int(n) + 1)})
-		if again.Stream != id || again.Length != n {
-			t.Errorf("after suspension %d the stream is %+v", n, again)
+		resumed := r.ok(&OpenStream{Session: "S1", Execution: attempt(int(n) + 1)})
+		if resumed.Stream != id || resumed.Length != n {
+			t.Errorf("after suspension %d the stream is %+v", n, resumed)
 		}
 		if other := r.ok(&OpenStream{Session: "S1", Execution: attempt(int(n) + 1), Position: 1}); !other.Ended {
-			t.Errorf("a complete stream was restarted: %+v", other)
+			t.Errorf("a completed stream was restarted: %+v", other)
 		}
 		r.ok(valueOf("S1", attempt(int(n)+1), `{"type":"stream"}`))
 	}
@@ -254,9 +254,9 @@ func TestStreamLimitIsPerAttempt(t *testing.T) {
 	r.ok(&ReportResult{Session: "S1", Execution: task, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 	r.ok(&EndLease{Session: "S1", Execution: task})
 	r.step()
-	again := r.ok(&OpenStream{Session: "S1", Execution: strings.TrimSuffix(task, "1") + "2"})
-	if want := fmt.Sprint(strings.TrimSuffix(task, ":1"), "_", maxStreams); again.Stream != want {
-		t.Errorf("the next attempt opens %s, want %s", again.Stream, want)
+	resp := r.ok(&OpenStream{Session: "S1", Execution: strings.TrimSuffix(task, "1") + "2"})
+	if want := fmt.Sprint(strings.TrimSuffix(task, ":1"), "_", maxStreams); resp.Stream != want {
+		t.Errorf("the next attempt opens %s, want %s", resp.Stream, want)
 	}
 }
 
@@ -275,7 +275,7 @@ func TestStreamWriterIsNotRetriedAfterLoss(t *testing.T) {
 		r.ok(&LoseSession{Session: "S1"})
 		r.drain()
 		if retried := r.execution(task).Result.Retry > 0; retried == streams {
-			t.Errorf("with a stream %v: retried %v", streams, retried)
+			t.Errorf("has a stream: %v, retried: %v", streams, retried)
 		}
 	}
 }
@@ -315,8 +315,8 @@ func TestStreamBrokenAfterSuspensionIsNotCached(t *testing.T) {
 	}
 }
 
-// After a loss, a durable workflow finds the task whose stream it passed on, instead of calling it
-// again.
+// After a lost attempt, a durable workflow reuses the task whose stream it forwarded, instead of
+// calling the task again.
 func TestDurableWorkflowKeepsStreams(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -361,7 +361,7 @@ func TestChunksAreMerged(t *testing.T) {
 	} {
 		r.ok(&MergeChunks{Stream: id.String(), First: step.first, Next: step.next, BlobKey: "ab", Size: step.size})
 		if got := rows(); got != step.want {
-			t.Errorf("after %d to %d the rows are %s, want %s", step.first, step.next, got, step.want)
+			t.Errorf("after merging %d to %d, the rows are %s, want %s", step.first, step.next, got, step.want)
 		}
 	}
 	r.ok(writeItems("S1", root, 0, 10, 1, StreamComplete))
@@ -379,13 +379,13 @@ func TestWaitingForAnItem(t *testing.T) {
 		action  func(r *rig, writer string)
 		resumes bool
 	}{
-		"the item is there":     {1, func(r *rig, w string) {}, true},
-		"the item is not there": {2, func(r *rig, w string) {}, false},
-		"the item arrives":      {2, func(r *rig, w string) { r.ok(writeItems("S1", w, 0, 2, 1, "")) }, true},
-		"another item arrives":  {3, func(r *rig, w string) { r.ok(writeItems("S1", w, 0, 2, 1, "")) }, false},
-		"the stream ends":       {9, func(r *rig, w string) { r.ok(writeItems("S1", w, 0, 2, 0, StreamComplete)) }, true},
-		"its writer is lost":    {9, func(r *rig, w string) { r.ok(&EndLease{Session: "S1", Execution: w}) }, true},
-		"its writer is paused":  {2, func(r *rig, w string) { r.ok(&Suspend{Session: "S1", Execution: w, Delay: 1000}) }, false},
+		"the item is available":     {1, func(r *rig, w string) {}, true},
+		"the item is not available": {2, func(r *rig, w string) {}, false},
+		"the item arrives":          {2, func(r *rig, w string) { r.ok(writeItems("S1", w, 0, 2, 1, "")) }, true},
+		"another item arrives":      {3, func(r *rig, w string) { r.ok(writeItems("S1", w, 0, 2, 1, "")) }, false},
+		"the stream ends":           {9, func(r *rig, w string) { r.ok(writeItems("S1", w, 0, 2, 0, StreamComplete)) }, true},
+		"the writer is lost":        {9, func(r *rig, w string) { r.ok(&EndLease{Session: "S1", Execution: w}) }, true},
+		"the writer is suspended":   {2, func(r *rig, w string) { r.ok(&Suspend{Session: "S1", Execution: w, Delay: 1000}) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

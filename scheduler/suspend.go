@@ -60,7 +60,7 @@ func (r *Suspend) decide(d *decision) (Answer, error) {
 	step := d.Step(e.ID().StepID())
 	next := d.newAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
 	next.Failures, next.RecurrenceStart = e.Failures, e.RecurrenceStart // it counts as neither failure nor success
-	next.ExpectedMemory = ownEstimate(e, d.Served(e.Workspace, e.Module, e.Target))
+	next.ExpectedMemory = inheritedEstimate(e, d.Served(e.Workspace, e.Module, e.Target))
 	if d.Run(e.Run).Durable && (r.Replays || len(r.Handles) > 0 || r.Stream != "") {
 		markReplay(e, next)
 	}

@@ -37,7 +37,7 @@ func TestSuspensionIsFollowedByAnotherAttempt(t *testing.T) {
 	r.ok(valueOf("S1", root, "1"))
 	r.refused(CodeFenced, call("S1", root, 2))
 	if e := r.execution(root); e.Result.Retry != 2 || e.Result.Type != state.ResultSuspended {
-		t.Errorf("after its suspension it ended as %+v", e.Result)
+		t.Errorf("the result of the suspended attempt changed to %+v", e.Result)
 	}
 	r.ok(valueOf("S1", next(root, 1), "2"))
 	if got := r.outcome(root); got != "value" {
@@ -45,7 +45,7 @@ func TestSuspensionIsFollowedByAnotherAttempt(t *testing.T) {
 	}
 }
 
-// An execution that makes a new call of a task after each suspension never gets its result.
+// An execution that calls a task again after each suspension never gets the task's result.
 func TestSuspensionLoopWithoutProgressIsRefused(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -53,12 +53,12 @@ func TestSuspensionLoopWithoutProgressIsRefused(t *testing.T) {
 		early   bool // the call finishes before the suspension
 		refused bool
 	}{
-		"new equal calls": {func(int, *SubmitStep) {}, false, true},
-		"memoised":        {func(_ int, call *SubmitStep) { call.Memo = &Memo{Params: Params{All: true}} }, false, false},
-		"other arguments": {func(attempt int, call *SubmitStep) {
+		"repeated identical calls": {func(int, *SubmitStep) {}, false, true},
+		"memoized":                 {func(_ int, call *SubmitStep) { call.Memo = &Memo{Params: Params{All: true}} }, false, false},
+		"different arguments": {func(attempt int, call *SubmitStep) {
 			call.Arguments = []state.Value{{Data: []byte(strconv.Itoa(attempt))}}
 		}, false, false},
-		"calls that were finished": {func(int, *SubmitStep) {}, true, false},
+		"calls that finish before the suspension": {func(int, *SubmitStep) {}, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -138,12 +138,12 @@ func TestSuspensionsCountAsNeitherFailureNorSuccess(t *testing.T) {
 			r.ok(suspend("S1", id))
 			id = next(id, 1)
 			if e := r.execution(id); e.Failures != round {
-				t.Fatalf("%s has %d failures before it, want %d", id, e.Failures, round)
+				t.Fatalf("%s has %d prior failures, want %d", id, e.Failures, round)
 			}
 		}
 		r.ok(failed("S1", id, state.ResultError))
 		if id = next(id, 1); r.execution(id).Failures != want {
-			t.Fatalf("%s has %d failures before it, want %d", id, r.execution(id).Failures, want)
+			t.Fatalf("%s has %d prior failures, want %d", id, r.execution(id).Failures, want)
 		}
 	}
 	r.ok(suspend("S1", id))
@@ -213,11 +213,11 @@ func TestSuspendedExecutionWaitsForAnyHandle(t *testing.T) {
 			root := r.running()
 			childA, childB := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
 			r.ok(suspend("S1", root, childA, childB))
-			again := next(root, 1)
-			if e := r.execution(again); e.Wait != state.WaitAny || e.Session != "" || e.Queued() {
+			successor := next(root, 1)
+			if e := r.execution(successor); e.Wait != state.WaitAny || e.Session != "" || e.Queued() {
 				t.Fatalf("not waiting: %+v", e)
 			}
-			if got := WaitsFor(r.store.View(), r.execution(again)); len(got) != 2 {
+			if got := WaitsFor(r.store.View(), r.execution(successor)); len(got) != 2 {
 				t.Errorf("waiting for %v", got)
 			}
 			for _, id := range []string{childA, childB} {
@@ -227,7 +227,7 @@ func TestSuspendedExecutionWaitsForAnyHandle(t *testing.T) {
 			}
 			end(r, childB)
 			r.drain()
-			if e := r.execution(again); e.Wait != state.WaitNone || e.Session != "S1" {
+			if e := r.execution(successor); e.Wait != state.WaitNone || e.Session != "S1" {
 				t.Errorf("still waiting: %+v", e)
 			}
 			r.ok(valueOf("S1", childA, "1"))
@@ -271,8 +271,8 @@ func TestSuspendedExecutionWaitsForAnswer(t *testing.T) {
 			s := suspend("S1", root, child)
 			s.Handles = append(s.Handles, state.Reference{Kind: state.KindInput, ID: input})
 			r.ok(s)
-			again, id := next(root, 1), must(state.ParseInputID(input))
-			if e := r.execution(again); e.Wait != state.WaitAny || e.Session != "" || !Awaited(r.store.View(), id) {
+			successor, id := next(root, 1), must(state.ParseInputID(input))
+			if e := r.execution(successor); e.Wait != state.WaitAny || e.Session != "" || !Awaited(r.store.View(), id) {
 				t.Fatalf("not waiting: %+v", e)
 			}
 			request := end(input)
@@ -281,12 +281,12 @@ func TestSuspendedExecutionWaitsForAnswer(t *testing.T) {
 			}
 			r.ok(request)
 			r.drain()
-			if e := r.execution(again); e.Session != "S1" {
+			if e := r.execution(successor); e.Session != "S1" {
 				t.Errorf("still waiting: %+v", e)
 			}
-			s.Execution = again
+			s.Execution = successor
 			r.ok(s)
-			if e := r.execution(next(again, 1)); e.Session != "S1" {
+			if e := r.execution(next(successor, 1)); e.Session != "S1" {
 				t.Errorf("waiting for an input that is already closed: %+v", e)
 			}
 		})
@@ -327,7 +327,7 @@ func TestResultWakesAnyNumberOfWaiters(t *testing.T) {
 	r.soft.Sessions["S1"] = s
 	r.ok(valueOf("S1", awaited, "1"))
 	if r.entry > state.MaxEntry/2 || !r.last.More {
-		t.Errorf("an entry of %d bytes, more %v", r.entry, r.last.More)
+		t.Errorf("entry is %d bytes, More is %v", r.entry, r.last.More)
 	}
 	r.drain()
 	for i := range many {
@@ -350,7 +350,7 @@ func remainingWaits(r *rig) (waits []string) {
 	return waits
 }
 
-// A timeout also ends the calls that an execution made before it was suspended, or lost and
+// A timeout also cancels the calls that an execution made before it was suspended, or lost and
 // resumed. The calls of a failed attempt are not affected.
 func TestTimeoutCancelsCallsMadeBeforeSuspension(t *testing.T) {
 	t.Parallel()

@@ -29,10 +29,10 @@ func (b *batch) sweep() {
 			}
 			used := 0
 			err := b.try(func(d *decision) error {
-				used, done = d.sweepSome(s.ID, min(remaining, chunk))
+				used, done = d.advanceSweep(s.ID, min(remaining, chunk))
 				return nil
 			})
-			var tooLargeErr *state.TooLarge
+			var tooLargeErr *state.TooLargeError
 			if errors.As(err, &tooLargeErr) && chunk > 1 { // waiters may become runs, which carry their arguments
 				chunk /= 2
 				continue
@@ -51,9 +51,9 @@ func (b *batch) sweep() {
 	}
 }
 
-// sweepSome processes at most limit rows of a sweep. It returns how much of the limit it used and
-// whether the sweep is done.
-func (d *decision) sweepSome(id string, limit int) (used int, done bool) {
+// advanceSweep processes at most limit rows of a sweep. It returns how much of the limit it used
+// and whether the sweep is done.
+func (d *decision) advanceSweep(id string, limit int) (used int, done bool) {
 	s := d.Sweep(id)
 	switch s.Kind {
 	case state.SweepCancel:

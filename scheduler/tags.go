@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Limits of tags.
+// Limits on tags.
 const (
 	maxTagNames  = 10
 	maxTagValues = 10
@@ -68,14 +68,14 @@ func NodeTag(name string) string {
 	return value[:min(len(value), 30)]
 }
 
-// NodesByID reports whether every node accepts a node ID as a value of the node tag, so that any of
-// them may be the leader.
-func NodesByID(v *state.View) bool { return len(outdatedNodes(v, nodeIDFormat.Schema)) == 0 }
+// SupportsNodeIDTags reports whether every node accepts a node ID as a value of the node tag, so
+// that any of them may be the leader.
+func SupportsNodeIDTags(v *state.View) bool { return len(outdatedNodes(v, nodeIDFormat.Schema)) == 0 }
 
 var invalidTagChars = regexp.MustCompile(`[^A-Za-z0-9_-]`)
 
-// withNode adds the node tag to the tags that a session provides.
-func withNode(provides state.Tags, name string) state.Tags {
+// withNodeTag adds the node tag to the tags that a session provides.
+func withNodeTag(provides state.Tags, name string) state.Tags {
 	if _, given := provides["node"]; given || name == "" {
 		return provides
 	}

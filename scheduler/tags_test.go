@@ -35,22 +35,22 @@ func TestTagMatching(t *testing.T) {
 		provides, accepts, run, step string
 		placed                       bool
 	}{
-		"nothing":                              {"", "", "", "", true},
+		"no tags":                              {"", "", "", "", true},
 		"more than is required":                {"gpu:a region:eu", "", "", "", true},
 		"the run's tag":                        {"gpu:a", "", "gpu:a", "", true},
 		"the step's tag":                       {"gpu:a", "", "", "gpu:a", true},
 		"one of the run's values":              {"gpu:b", "", "gpu:a gpu:b", "", true},
 		"one of the node's values":             {"gpu:c gpu:b", "", "gpu:a gpu:b", "", true},
 		"no tag":                               {"", "", "gpu:a", "", false},
-		"another value":                        {"gpu:b", "", "gpu:a", "", false},
-		"the same value of another tag":        {"region:a", "", "gpu:a", "", false},
+		"different value":                      {"gpu:b", "", "gpu:a", "", false},
+		"same value on a different tag":        {"region:a", "", "gpu:a", "", false},
 		"case matters":                         {"GPU:a", "", "gpu:a", "", false},
-		"a prefix is not the tag":              {"gp:a gpu:aa", "", "gpu:a", "", false},
-		"true is an ordinary value":            {"gpu:a", "", "gpu:true", "", false},
+		"a prefix does not match":              {"gp:a gpu:aa", "", "gpu:a", "", false},
+		"true is not a wildcard":               {"gpu:a", "", "gpu:true", "", false},
 		"one of two tags":                      {"gpu:a", "", "gpu:a region:eu", "", false},
 		"both tags":                            {"gpu:a region:eu", "", "gpu:a", "region:eu", true},
 		"the step's list replaces the run's":   {"gpu:b", "", "gpu:a", "gpu:b", true},
-		"it does not add to the run's list":    {"gpu:a", "", "gpu:a", "gpu:b", false},
+		"the lists are not merged":             {"gpu:a", "", "gpu:a", "gpu:b", false},
 		"an empty list removes the tag":        {"", "", "gpu:a", "gpu:", true},
 		"removes only that tag":                {"", "", "gpu:a region:eu", "gpu:", false},
 		"an accepted tag is required":          {"", "gpu:a", "gpu:a", "", true},
@@ -81,7 +81,7 @@ func TestTagMatching(t *testing.T) {
 			}
 			r.step(&LoseSession{Session: "S2"})
 			if e := r.execution(id); e.Session == "" {
-				if reason := NoSession(r.store.View(), e.Class()); (reason == "") != c.placed {
+				if reason := NoSessionReason(r.store.View(), e.Class()); (reason == "") != c.placed {
 					t.Errorf("the reason is %q", reason)
 				}
 			}
@@ -89,7 +89,7 @@ func TestTagMatching(t *testing.T) {
 	}
 }
 
-func TestWhyNoSessionFits(t *testing.T) {
+func TestNoSessionReasons(t *testing.T) {
 	t.Parallel()
 	const flow = "the workflow m/flow"
 	for want, c := range map[string]struct {
@@ -119,7 +119,7 @@ func TestWhyNoSessionFits(t *testing.T) {
 			submit := submitRun(w, r.now)
 			submit.Requires = tagsOf(c.run)
 			id := r.ok(submit).ExecutionID
-			if got := NoSession(r.store.View(), r.execution(id).Class()); got != want {
+			if got := NoSessionReason(r.store.View(), r.execution(id).Class()); got != want {
 				t.Errorf("got %q, want %q", got, want)
 			}
 		})
@@ -241,10 +241,10 @@ func TestSameNode(t *testing.T) {
 		before func(r *rig)
 		call   func(c *SubmitStep)
 		after  func(r *rig)
-		want   string // its final session, or a substring of why it waits or how it ended
+		want   string // the call's final session, its result, or a substring of the reason it is waiting
 	}{
 		"another node is free":      {before: func(r *rig) { r.occupy("S1", 7, 1) }, want: "S1"},
-		"the node has no slot":      {before: func(r *rig) { r.occupy("S1", 8, 1) }, want: "it will start when a slot is free on S1 (with same_node=True, only its caller's node is eligible)"},
+		"the node has no free slot": {before: func(r *rig) { r.occupy("S1", 8, 1) }, want: "it will start when a slot is free on S1 (with same_node=True, only its caller's node is eligible)"},
 		"a slot becomes free":       {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.occupy("S1", 7, 1) }, want: "S1"},
 		"the node lacks a tag":      {call: func(c *SubmitStep) { c.Requires = tagsOf("gpu:a") }, want: "provides gpu:a (with same_node=True"},
 		"the node is being stopped": {before: func(r *rig) { r.markDraining("S1") }, want: "S1"},
@@ -298,13 +298,13 @@ func (r *rig) restartNode(id string) {
 	r.ready(id+"b", resp.WorkspaceID)
 }
 
-// A step that ran on a lost node runs again where the run resumes, because its files are gone.
-// After a suspension it is reused, as is a step that may not be called again.
+// A step that ran on a lost node runs again on the node where the run resumes, because its files
+// are lost. After a suspension the step is reused, as is a step that must not run twice.
 func TestSameNodeInDurableRun(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		interrupt   func(r *rig, root string)
-		once, found bool
+		interrupt    func(r *rig, root string)
+		once, reused bool
 	}{
 		"lost":                {func(r *rig, _ string) { r.ok(&LoseSession{Session: "S1"}) }, false, false},
 		"lost, restart=False": {func(r *rig, _ string) { r.ok(&LoseSession{Session: "S1"}) }, true, true},
@@ -323,7 +323,7 @@ func TestSameNodeInDurableRun(t *testing.T) {
 		}
 		request = sameNodeCall("S2", root, 1)
 		request.Once = c.once
-		if again := r.ok(request).ExecutionID; (again == first) != c.found {
+		if again := r.ok(request).ExecutionID; (again == first) != c.reused {
 			t.Errorf("%s: the call returns %s, previously %s", name, again, first)
 		}
 	}

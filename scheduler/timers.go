@@ -41,7 +41,7 @@ func (b *batch) expireRequests() {
 	const maxPerBatch = 50
 	_ = b.try(func(d *decision) error {
 		n := 0
-		for r := range d.ExpiredRequests() {
+		for r := range d.RequestsByExpiry() {
 			if r.ExpiresAt > d.now || n == maxPerBatch {
 				break
 			}

@@ -23,7 +23,7 @@ func TestTimersFireInOrder(t *testing.T) {
 		t.Errorf("placed %v", got)
 	}
 	if r.store.View().NextDue() != nil {
-		t.Error("something is still waiting")
+		t.Error("a timer is still pending")
 	}
 }
 
@@ -84,7 +84,7 @@ func TestClock(t *testing.T) {
 	for name, c := range map[string]struct {
 		last      int64         // log time of the latest entry
 		start     int64         // the voters' time when the leader starts
-		jump      time.Duration // of the voters' clocks right after that
+		jump      time.Duration // change in the voters' clocks right after the leader starts
 		duration  time.Duration // how long they are wrong; 0 means forever
 		after     time.Duration // when log time is checked
 		want      int64
@@ -97,7 +97,7 @@ func TestClock(t *testing.T) {
 		"resumed after an hour: not yet":          {last: 1_000, start: 1_000, jump: time.Hour, after: 55 * time.Second, want: 56_000},
 		"resumed after an hour: has caught up":    {last: 1_000, start: 1_000, jump: time.Hour, after: 2 * time.Minute, want: hour + 121_000},
 		"an hour behind for 10 seconds":           {last: 1_000, start: 1_000, jump: -time.Hour, duration: 10 * time.Second, after: 5 * time.Minute, want: 301_000, tolerance: 1_000},
-		"an hour behind: a tenth slower":          {last: 1_000, start: 1_000, jump: -time.Hour, after: time.Hour, want: 1_000 + hour*9/10, tolerance: 1_000},
+		"an hour behind: runs 10% slower":         {last: 1_000, start: 1_000, jump: -time.Hour, after: time.Hour, want: 1_000 + hour*9/10, tolerance: 1_000},
 		"an hour behind: in sync after ten hours": {last: hour, start: hour, jump: -time.Hour, after: 12 * time.Hour, want: 12 * hour},
 	} {
 		wall := time.UnixMilli(c.start)
@@ -115,7 +115,7 @@ func TestClock(t *testing.T) {
 }
 
 // Log time never goes backwards and never stops, whatever the wall clocks show.
-func TestClockNeverGoesBack(t *testing.T) {
+func TestClockIsMonotonic(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(9, 9))
 	c := NewClock(10_000, time.UnixMilli(10_000))
@@ -132,8 +132,8 @@ func TestClockNeverGoesBack(t *testing.T) {
 		}
 		last = now
 		c.Observe(wall, wall)
-		if again := c.Advance(-time.Second); again < last {
-			t.Fatalf("went back from %d to %d", last, again)
+		if got := c.Advance(-time.Second); got < last {
+			t.Fatalf("log time went backwards from %d to %d", last, got)
 		}
 	}
 }

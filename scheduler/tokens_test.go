@@ -20,12 +20,12 @@ func TestPatterns(t *testing.T) {
 		{"prod/*", "prod/*", true}, {"prod/*", "prod/eu/*", true}, {"prod/eu/*", "prod/*", false}, {"prod/*", "*", false},
 	} {
 		if got := covers(tt.pattern, tt.name); got != tt.want {
-			t.Errorf("%s covers %s: %v", tt.pattern, tt.name, got)
+			t.Errorf("covers(%s, %s) = %v", tt.pattern, tt.name, got)
 		}
 	}
 	for pattern, want := range map[string]bool{"*": true, "a": true, "a/*": true, "a/b": true, "a/b/*": true, "": false, "/*": false, "a*": false, "*/a": false, "a/**": false, "a/*/b": false, "a//*": false} {
 		if validPattern(pattern) != want {
-			t.Errorf("pattern %q is valid: %v", pattern, !want)
+			t.Errorf("validPattern(%q) = %v", pattern, !want)
 		}
 	}
 }
@@ -34,7 +34,7 @@ func TestPatterns(t *testing.T) {
 func (r *rig) token(by *Principal, role, project string, workspaces ...string) *Principal {
 	r.Helper()
 	id := r.ok(r.onBehalfOf(by, r.newToken(role, project, workspaces...))).TokenID
-	p := Holder(r.store.View().Token(id))
+	p := TokenPrincipal(r.store.View().Token(id))
 	return &p
 }
 
@@ -80,7 +80,7 @@ func TestTokenCannotExceedCreatorPermissions(t *testing.T) {
 	short := r.newToken(RoleAdmin, "", "*")
 	short.ExpiresAt = r.now + 1000
 	id := r.ok(short).TokenID
-	by := Holder(r.store.View().Token(id))
+	by := TokenPrincipal(r.store.View().Token(id))
 	r.refused(CodeForbidden, &Authenticated{by, r.newToken(RoleRead, "", "*")})
 	later := r.newToken(RoleRead, "", "*")
 	later.ExpiresAt = short.ExpiresAt + 1
@@ -138,7 +138,7 @@ func TestRevokedTokenIsRefused(t *testing.T) {
 	shortLived := r.newToken(RoleSubmit, "", "*")
 	shortLived.ExpiresAt = r.now + 10
 	id := r.ok(shortLived).TokenID
-	holder := Holder(r.store.View().Token(id))
+	holder := TokenPrincipal(r.store.View().Token(id))
 	r.ok(&Authenticated{holder, submitRun(w, r.now)})
 	r.now += 10
 	r.refused(CodeUnauthorized, &Authenticated{holder, submitRun(w, r.now)})
@@ -146,7 +146,7 @@ func TestRevokedTokenIsRefused(t *testing.T) {
 
 // A request needs access to the workspace of the object itself, whichever workspace the request
 // names.
-func TestRequestsNeedTheirWorkspace(t *testing.T) {
+func TestRequestsRequireWorkspaceAccess(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	prod := r.ok(&CreateWorkspace{Project: "p", Name: "prod"}).WorkspaceID
@@ -171,9 +171,9 @@ func TestRequestsNeedTheirWorkspace(t *testing.T) {
 		"history": func(w string) Request {
 			return &PutSetting{Name: state.Scoped(state.SettingKeepRuns, prod, ""), Value: 1}
 		},
-		"setting": func(w string) Request { return &PutSetting{Name: state.SettingKeepRuns, Value: 1} },
-		"node":    func(w string) Request { return &RetireMember{ID: "N"} },
-		"inner":   func(w string) Request { return &EraseLeftovers{} },
+		"setting":  func(w string) Request { return &PutSetting{Name: state.SettingKeepRuns, Value: 1} },
+		"node":     func(w string) Request { return &RetireMember{ID: "N"} },
+		"internal": func(w string) Request { return &EraseLeftovers{} },
 	}
 	limited := r.token(nil, RoleAdmin, "p", "dev", "dev/*")
 	for name, newRequest := range requests {
@@ -195,7 +195,7 @@ func TestRequestsNeedTheirWorkspace(t *testing.T) {
 	reader := r.token(nil, RoleRead, "", "*")
 	for name, newRequest := range requests {
 		if reply := r.step(&Authenticated{*reader, newRequest(prod)})[0]; reply.Err == nil || reply.Err.Code != CodeForbidden {
-			t.Errorf("a reader may %s: %+v", name, reply)
+			t.Errorf("%s was not forbidden for a read-only token: %+v", name, reply)
 		}
 	}
 }

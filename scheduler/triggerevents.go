@@ -24,11 +24,11 @@ const (
 	// start. A queued run uses many times more memory than an event, and cannot be paused with its
 	// trigger.
 	triggerEventBurst = 1000
-	// maxCopied is the approximate maximum size, in bytes, of a result that its followers copy.
-	// Larger copies could make the result's own entry too large.
-	maxCopied = 8 << 10
-	// maxTriggered is how many of its latest runs a trigger records.
-	maxTriggered = 10
+	// maxCopiedResultBytes is the approximate maximum size, in bytes, of a result that its
+	// followers copy. Larger copies could make the result's own entry too large.
+	maxCopiedResultBytes = 8 << 10
+	// maxTriggerHistory is how many of its latest runs a trigger records.
+	maxTriggerHistory = 10
 )
 
 // NoteFound commits the result of a poll. A large result spans several requests, and none of it
@@ -138,10 +138,10 @@ func (d *decision) followRuns(last *state.Execution) {
 			event := &state.TriggerEvent{Workspace: t.Workspace, Trigger: t.Name(), Number: t.Started + int64(t.Waiting), Description: e.Run}
 			switch {
 			case t.Source.Failed:
-				event.Argument.Data, _ = json.Marshal(map[string]any{"type": "dict", "items": []string{"run", e.Run, "workflow", workflow, "error", describe(result)}})
+				event.Argument.Data, _ = json.Marshal(map[string]any{"type": "dict", "items": []string{"run", e.Run, "workflow", workflow, "error", failureReason(result)}})
 			case result.Value == nil || t.Source.Bare:
 				event.Argument.Data = []byte("null")
-			case len(result.Value.Data)+128*len(result.Value.References) > maxCopied:
+			case len(result.Value.Data)+128*len(result.Value.References) > maxCopiedResultBytes:
 				event.ResultOf = last.ID().String()
 			default:
 				event.Argument = *result.Value
@@ -174,13 +174,13 @@ func (b *batch) startTriggeredRuns() {
 
 // ReadyTriggers yields the triggers that have events to start or remove now.
 func ReadyTriggers(v *state.View) iter.Seq[*state.Trigger] {
-	started := func(p state.Triggered) bool {
+	started := func(p state.TriggeredRun) bool {
 		root := v.Execution(state.ExecutionID{Run: p.Run, Step: 1, Attempt: 1})
 		return root == nil || root.Result != nil || root.Session != "" || !root.Due
 	}
 	return func(yield func(*state.Trigger) bool) {
 		for t := range v.BusyTriggers() {
-			held := t.Waiting > 0 && t.Started > 0 && t.Started%triggerEventBurst == 0 && !slices.ContainsFunc(t.Past, started)
+			held := t.Waiting > 0 && t.Started > 0 && t.Started%triggerEventBurst == 0 && !slices.ContainsFunc(t.History, started)
 			if !held && !yield(t) {
 				return
 			}
@@ -208,8 +208,8 @@ func (d *decision) startPending(t state.Trigger, limit int) error {
 		limit = min(limit, t.Waiting, triggerEventBurst-int(t.Started%triggerEventBurst))
 	}
 	var events []*state.TriggerEvent
-	for a := range d.TriggerEvents(&t) {
-		if events = append(events, a); len(events) == limit {
+	for event := range d.TriggerEvents(&t) {
+		if events = append(events, event); len(events) == limit {
 			break
 		}
 	}
@@ -218,13 +218,13 @@ func (d *decision) startPending(t state.Trigger, limit int) error {
 	} else if len(events) == 0 {
 		panic("trigger " + t.Name() + " is waiting for events that do not exist")
 	}
-	for _, a := range events {
+	for _, event := range events {
 		if t.Waiting > 0 {
-			if err := d.startTriggerEvent(&t, a); err != nil {
+			if err := d.startTriggerEvent(&t, event); err != nil {
 				return err
 			}
 		}
-		d.Delete(a)
+		d.Delete(event)
 	}
 	d.Put(&t)
 	return nil
@@ -268,6 +268,6 @@ func (d *decision) startTriggerEvent(t *state.Trigger, event *state.TriggerEvent
 	root := *d.Execution(state.ExecutionID{Run: run, Step: 1, Attempt: 1})
 	root.Order = t.Started
 	d.Put(&root)
-	t.Past = append(slices.Clone(t.Past[max(0, len(t.Past)+1-maxTriggered):]), state.Triggered{At: d.now, Run: run, Description: event.Description})
+	t.History = append(slices.Clone(t.History[max(0, len(t.History)+1-maxTriggerHistory):]), state.TriggeredRun{At: d.now, Run: run, Description: event.Description})
 	return nil
 }

@@ -54,8 +54,8 @@ func findTriggerCycle(v *state.View, t *state.Trigger, path []string, seen map[s
 	return nil
 }
 
-// NoTrigger returns the error for a trigger that does not exist.
-func NoTrigger(name string) *Error {
+// TriggerNotFound returns the error for a trigger that does not exist.
+func TriggerNotFound(name string) *Error {
 	return &Error{Code: CodeNotFound, Message: "there is no trigger " + name, Hint: "'coflux triggers' lists the existing triggers"}
 }
 
@@ -64,7 +64,7 @@ func (d *decision) onTrigger(requestID, workspace, name string, change func(*sta
 	return d.changeWorkspace(requestID, workspace, func(*state.Workspace) error {
 		old := d.Trigger(workspace, name)
 		if old == nil || old.Removed {
-			return NoTrigger(name)
+			return TriggerNotFound(name)
 		}
 		t := *old
 		if err := change(&t); err != nil {
@@ -138,7 +138,7 @@ func (r *NotePollError) decide(d *decision) (Answer, error) {
 // same source and that have its tags. If there are none, reason explains why, and temporary reports
 // that this is only because the sessions are drained or stopping.
 func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session, reason string, temporary bool) {
-	class := state.Class{Workspace: t.Workspace, Module: t.Module, Target: t.Target, Type: state.TypeWorkflow, Code: v.CodeFor(t.Workspace, t.Module)}
+	class := state.Class{Workspace: t.Workspace, Module: t.Module, Target: t.Target, Type: state.TypeWorkflow, Code: v.CodeForModule(t.Workspace, t.Module)}
 	class.Requires = state.Tags(t.Source.Requires).Text()
 	required, digest := state.ParseRequires(class.Requires), t.Source.Digest()
 	declares := func(d state.DeclaredTarget) bool {
@@ -162,7 +162,7 @@ func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session,
 	case len(draining) > 0:
 		return nil, "the only nodes that can poll " + drainingReason(draining), true
 	}
-	if reason = NoSession(v, class); reason == "" {
+	if reason = NoSessionReason(v, class); reason == "" {
 		reason = "the nodes that could poll do not have the latest code for module " + t.Module + ", or run an older version of coflux-node"
 	}
 	return nil, reason, false

@@ -14,9 +14,9 @@ import (
 // to have been renamed. The details map the new names of the triggers to the old ones.
 const CodeTriggerRenamed = "trigger_renamed"
 
-// maxMoved is the maximum number of events that can move to a renamed trigger, because they move in
-// one transaction.
-const maxMoved = 200
+// maxMovedEvents is the maximum number of events that can move to a renamed trigger, because they
+// move in one transaction.
+const maxMovedEvents = 200
 
 // registration describes who registers modules, and how.
 type registration struct {
@@ -50,7 +50,7 @@ func (d *decision) declareTriggers(workspace string, modules []ModuleManifest, o
 		r.modules[m.Module] = true
 		r.compare(m)
 	}
-	if err := r.followNames(); err != nil {
+	if err := r.findCertainRenames(); err != nil {
 		return err
 	}
 	if err := r.guessRenames(); err != nil {
@@ -100,9 +100,9 @@ func (r *redeclaration) updatedTrigger(t *state.Trigger) *state.Trigger {
 	return cmp.Or(r.rows[t.Name()], t)
 }
 
-// followNames finds the renames that are certain: those of triggers with name=, and those that undo
-// an earlier rename, as a rollback does.
-func (r *redeclaration) followNames() error {
+// findCertainRenames finds the renames that are certain: those of triggers with name=, and those
+// that undo an earlier rename, as a rollback does.
+func (r *redeclaration) findCertainRenames() error {
 	claimed := map[string]string{}
 	for _, t := range r.declared() {
 		old, name := r.Trigger(r.workspace, t.Name()), t.Source.Name
@@ -172,7 +172,7 @@ func (r *redeclaration) guessRenames() error {
 	slices.SortStableFunc(others, func(a, b *state.Trigger) int { return cmp.Compare(latestRun(b), latestRun(a)) })
 	guesses := map[string]string{}
 	for _, current := range []bool{true, false} {
-		for minSimilarity := sameEverything; minSimilarity > dissimilar; minSimilarity-- {
+		for minSimilarity := sameInputAndTarget; minSimilarity > dissimilar; minSimilarity-- {
 			for _, t := range added {
 				if guesses[t.Name()] != "" {
 					continue
@@ -204,10 +204,10 @@ func (r *redeclaration) guessRenames() error {
 }
 
 func latestRun(t *state.Trigger) int64 {
-	if len(t.Past) == 0 {
+	if len(t.History) == 0 {
 		return 0
 	}
-	return t.Past[len(t.Past)-1].At
+	return t.History[len(t.History)-1].At
 }
 
 // Degrees of similarity between an added trigger and an existing one.
@@ -216,23 +216,23 @@ const (
 	sameKind
 	sameTarget
 	sameInput
-	sameEverything
+	sameInputAndTarget
 )
 
 func (r *redeclaration) similarity(t, other *state.Trigger) int {
 	a, b := &t.Source, &other.Source
 	removedNow := !other.Removed && r.updatedTrigger(other).Removed
-	input := slices.ContainsFunc(a.What, func(source string) bool { return slices.Contains(b.What, source) })
+	sharesInput := slices.ContainsFunc(a.What, func(source string) bool { return slices.Contains(b.What, source) })
 	switch {
 	case a.Kind != b.Kind || a.Failed != b.Failed || a.Name != "" && b.Name != "":
 		return dissimilar
 	case !removedNow && r.Trigger(r.workspace, t.Name()) != nil: // it is re-added with its own state
 		return dissimilar
-	case !removedNow && !other.Removed && (r.node == "" || t.Target != other.Target): // see followNames
+	case !removedNow && !other.Removed && (r.node == "" || t.Target != other.Target): // see findCertainRenames
 		return dissimilar
-	case input && t.Target == other.Target:
-		return sameEverything
-	case input:
+	case sharesInput && t.Target == other.Target:
+		return sameInputAndTarget
+	case sharesInput:
 		return sameInput
 	case !removedNow:
 		return dissimilar
@@ -304,14 +304,14 @@ func (d *decision) prepareHandover(from, to *state.Trigger) (handover, error) {
 	h := handover{from: from, to: to.Name()}
 	for t, list := range map[*state.Trigger]*[]*state.TriggerEvent{from: &h.events, to: &h.stale} {
 		for event := range d.TriggerEvents(t) {
-			if *list = append(*list, event); len(*list) > maxMoved {
+			if *list = append(*list, event); len(*list) > maxMovedEvents {
 				break
 			}
 		}
 	}
-	if len(h.events)+len(h.stale) > maxMoved {
+	if len(h.events)+len(h.stale) > maxMovedEvents {
 		return h, &Error{Code: CodeBadRequest,
-			Message: fmt.Sprintf("trigger %s cannot be renamed to %s yet: more than %d of its events are waiting for their runs", from.Name(), h.to, maxMoved),
+			Message: fmt.Sprintf("trigger %s cannot be renamed to %s yet: more than %d of its events are waiting for their runs", from.Name(), h.to, maxMovedEvents),
 			Hint:    "keep the old name until these runs have started; resume the trigger if it is paused"}
 	}
 	return h, nil
@@ -323,9 +323,9 @@ func (h handover) release(d *decision, source *state.Trigger) {
 	for _, event := range h.events {
 		d.Delete(event)
 	}
-	for _, a := range h.stale {
-		if a := d.TriggerEvent(a); a != nil { // unless another handover has taken it
-			d.Delete(a)
+	for _, staleEvent := range h.stale {
+		if stored := d.TriggerEvent(staleEvent); stored != nil { // unless another handover has taken it
+			d.Delete(stored)
 		}
 	}
 	invalidatePolls(source)
@@ -341,7 +341,7 @@ func (h handover) release(d *decision, source *state.Trigger) {
 
 func (h handover) complete(d *decision, t *state.Trigger) {
 	from := h.from
-	t.State, t.LastPoll, t.Waiting, t.Started, t.Past = from.State, from.LastPoll, from.Waiting, from.Started, from.Past
+	t.State, t.LastPoll, t.Waiting, t.Started, t.History = from.State, from.LastPoll, from.Waiting, from.Started, from.History
 	t.ExpectingSince, t.ArrivedAt, t.Late = from.ExpectingSince, from.ArrivedAt, from.Late
 	t.Paused, t.PausedBy, t.Reason = from.Paused, from.PausedBy, from.Reason
 	t.Successor, t.Resembles, t.HasOrphans = "", "", false

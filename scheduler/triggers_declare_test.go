@@ -102,7 +102,7 @@ func TestNamedTriggerKeepsState(t *testing.T) {
 	r.wantState("m/b=9 n/c=2,paused")
 	r.refused(CodeOutdated, &NoteFound{Session: "S1", Name: "m/a", Look: "late", Version: r.get("m/a").Version, Last: true})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "n/c", Resume: true})
-	if got := (&triggerRig{r.rig, r.w}).started("n"); got != "x y" || len(slices.Collect(r.store.View().AllTriggerEvents(r.w))) > 0 {
+	if got := (&triggerRig{r.rig, r.w}).runArguments("n"); got != "x y" || len(slices.Collect(r.store.View().AllTriggerEvents(r.w))) > 0 {
 		t.Errorf("the pending events started runs for %q", got)
 	}
 
@@ -120,7 +120,7 @@ func TestRenameWithLongBacklogIsRefused(t *testing.T) {
 	r := newRenameRig(t)
 	r.deploy(r.deployment(map[string]state.Source{"m/a": namedSource("drop")}))
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/a"})
-	r.commitPoll("m/a", "1", make([]string, maxMoved+1)...)
+	r.commitPoll("m/a", "1", make([]string, maxMovedEvents+1)...)
 	r.refused(CodeBadRequest, r.deployment(map[string]state.Source{"m/b": namedSource("drop")}))
 }
 
@@ -179,7 +179,7 @@ func TestTriggerRenameDetection(t *testing.T) {
 	}
 }
 
-func TestCarryingOverAndRollingBack(t *testing.T) {
+func TestCarryOverAndRollback(t *testing.T) {
 	t.Parallel()
 	r := newRenameRig(t)
 	r.deploy(r.deployment(map[string]state.Source{"m/a": dropSource}))

@@ -28,8 +28,8 @@ func (d *decision) resetDeadline(t *state.Trigger) {
 	if t.ExpectingSince, t.ArrivedAt, t.Late = 0, 0, false; t.Source.Expect == "" {
 		return
 	}
-	if t.ExpectingSince = d.now; len(t.Past) > 0 {
-		t.ArrivedAt = t.Past[len(t.Past)-1].At
+	if t.ExpectingSince = d.now; len(t.History) > 0 {
+		t.ArrivedAt = t.History[len(t.History)-1].At
 	}
 }
 
@@ -74,8 +74,8 @@ func ExpectedBy(v *state.View, t *state.Trigger, now int64) (deadline int64, pro
 	}
 	switch deadline = nextDeadline(table, t); {
 	case deadline == 0:
-		return 0, "expect= cannot be checked: " + neverDue(plan)
-	case !table.Known(deadline):
+		return 0, "expect= cannot be checked: " + neverDueReason(plan)
+	case !table.Covers(deadline):
 		return 0, "expect= cannot be checked: " + table.days.EndMessage
 	case deadline > now:
 		return deadline, ""

@@ -25,7 +25,7 @@ func TestExpect(t *testing.T) {
 		}
 		r.wantNotifications(r.notifications(0), want...)
 	}
-	arrive := func(local string) {
+	emitEvent := func(local string) {
 		setClock(local)
 		r.commitPoll("m/flow", local, "file")
 	}
@@ -38,7 +38,7 @@ func TestExpect(t *testing.T) {
 	r.ok(&SetCalendar{Name: "bank", Country: new("de-by")})
 	r.refused(CodeBadRequest, &DeleteCalendar{Name: "bank"})
 
-	arrive("02T07:00")
+	emitEvent("02T07:00")
 	check("02T08:01")
 	check("04T12:00")
 	r.commitPoll("m/flow", "a poll without files")
@@ -47,8 +47,8 @@ func TestExpect(t *testing.T) {
 	check("05T08:30")
 
 	// Monday's files are late, so they do not count for Wednesday.
-	arrive("05T09:00")
-	arrive("05T09:30")
+	emitEvent("05T09:00")
+	emitEvent("05T09:30")
 	check("06T12:00")
 	check("07T08:00", "no event was received by 2026-01-07 08:00 Europe/Berlin; the latest event was at 2026-01-05 09:30")
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow"})
@@ -56,7 +56,7 @@ func TestExpect(t *testing.T) {
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow", Resume: true})
 
 	// An event on the previous evening counts as on time.
-	arrive("09T07:00")
-	arrive("09T20:00")
+	emitEvent("09T07:00")
+	emitEvent("09T20:00")
 	check("12T08:01")
 }

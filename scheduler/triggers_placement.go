@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Visibility indicates whether a node sees the directory of a file trigger.
+// Visibility indicates whether the directory of a file trigger is visible to a node.
 type Visibility int
 
 const (

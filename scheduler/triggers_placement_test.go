@@ -21,13 +21,13 @@ func TestTriggerRunsStartInEventOrder(t *testing.T) {
 	for _, want := range items {
 		r.step()
 		if e := r.execution(r.last.Events[0].Execution.String()); r.store.View().Run(e.Run).Labels["file"] != want {
-			t.Fatalf("the run for %v starts instead of %s", r.store.View().Run(e.Run).Labels, want)
+			t.Fatalf("started the run for %v, want %s", r.store.View().Run(e.Run).Labels, want)
 		}
 	}
 }
 
 // The trigger's workflow may use File.origin, but does not have to.
-func TestCopyPrefersNodesThatSeeOriginal(t *testing.T) {
+func TestCopyPrefersNodesWithAccessToOriginal(t *testing.T) {
 	t.Parallel()
 	source := dropSource
 	source.Copy = true
@@ -40,13 +40,13 @@ func TestCopyPrefersNodesThatSeeOriginal(t *testing.T) {
 	delete(r.soft.Sessions, "S2")
 	r.ok(r.pollRequest("L2", 0, true, "c"))
 	for i, want := range []string{"S2", "S2", "S1"} {
-		if got := r.execution(r.trigger().Past[i].Run + ":1:1").Session; got != want {
+		if got := r.execution(r.trigger().History[i].Run + ":1:1").Session; got != want {
 			t.Errorf("run %d is on %q, want %q", i, got, want)
 		}
 	}
 }
 
-func TestRunsAvoidNodesThatDoNotSeeTheirFiles(t *testing.T) {
+func TestRunsAvoidNodesWithoutFileAccess(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, dropSource)
 	r.ready("S1", r.w)
@@ -60,11 +60,11 @@ func TestRunsAvoidNodesThatDoNotSeeTheirFiles(t *testing.T) {
 		}
 	}
 	r.ok(r.pollRequest("L1", 0, true, "a", "b", "c", "d"))
-	root := r.trigger().Past[0].Run + ":1:1"
+	root := r.trigger().History[0].Run + ":1:1"
 	wantOn(root, "")
 	visibility["S2"] = DirectoryVisible
 	r.drain()
-	for i, p := range r.trigger().Past {
+	for i, p := range r.trigger().History {
 		wantOn(p.Run+":1:1", "S2")
 		wantOn(r.ok(call("S2", root, int64(i+1))).ExecutionID, "S2")
 	}

@@ -46,8 +46,8 @@ func (r *triggerRig) pollRequest(id string, from int, last bool, items ...string
 	return q
 }
 
-// started returns the arguments of all runs of a module, sorted.
-func (r *triggerRig) started(module string) string {
+// runArguments returns the arguments of all runs of a module, sorted.
+func (r *triggerRig) runArguments(module string) string {
 	var all []string
 	v := r.store.View()
 	for run := range v.RunsByWorkspace(r.w, 0, "") {
@@ -64,7 +64,7 @@ func (r *triggerRig) started(module string) string {
 func (r *triggerRig) wantRuns(runs string) {
 	r.Helper()
 	r.drain()
-	if got := r.started("m"); got != runs {
+	if got := r.runArguments("m"); got != runs {
 		r.Errorf("runs for %q, want %q", got, runs)
 	}
 	if remaining := slices.Collect(r.store.View().TriggerEvents(r.trigger())); len(remaining) > 0 {
@@ -77,10 +77,10 @@ func TestRunsAndTriggerStateCommitInOneEntry(t *testing.T) {
 	r := newTriggerRig(t, dropSource)
 	poll := r.pollRequest("L1", 0, true, "a", "b")
 	r.ok(poll)
-	if got := r.trigger(); r.started("m") != "a b" || len(got.State) != 1 || got.Started != 2 {
-		t.Errorf("after one entry: runs for %q, %+v", r.started("m"), got)
+	if got := r.trigger(); r.runArguments("m") != "a b" || len(got.State) != 1 || got.Started != 2 {
+		t.Errorf("after one entry: runs for %q, %+v", r.runArguments("m"), got)
 	}
-	if labels := r.store.View().Run(r.trigger().Past[0].Run).Labels; labels["file"] != "a" || labels["trigger"] != "files" {
+	if labels := r.store.View().Run(r.trigger().History[0].Run).Labels; labels["file"] != "a" || labels["trigger"] != "files" {
 		t.Errorf("labels %v", labels)
 	}
 	r.ok(poll) // a duplicate request
@@ -95,8 +95,8 @@ func TestPollCommitsAtomically(t *testing.T) {
 	first, rest := r.pollRequest("L1", 0, false, "a", "b", "c"), r.pollRequest("L1", 3, true, "d")
 	r.ok(first)
 	r.ok(first)
-	if r.started("m") != "" {
-		t.Errorf("runs for %q before the poll is complete", r.started("m"))
+	if r.runArguments("m") != "" {
+		t.Errorf("runs for %q before the poll is complete", r.runArguments("m"))
 	}
 	late := r.pollRequest("L3", 0, true, "a")
 	r.ok(r.pollRequest("L2", 0, false, "a"))
@@ -123,17 +123,17 @@ func TestManyTriggerEventsStartInOrderAndCanBeStopped(t *testing.T) {
 	if started := r.trigger().Started; started != triggerEventBurst {
 		t.Errorf("%d runs were created although none is running yet", started)
 	}
-	r.ok(&Cancel{Workspace: r.w, Execution: r.trigger().Past[0].Run + ":1:1"})
+	r.ok(&Cancel{Workspace: r.w, Execution: r.trigger().History[0].Run + ":1:1"})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow"})
 	before := r.trigger()
 	r.drain()
 	if after := r.trigger(); before.Started <= triggerEventBurst || after.Waiting != before.Waiting || int(after.Started)+after.Waiting != total {
-		t.Fatalf("%d were waiting at the pause, now %+v", before.Waiting, after)
+		t.Fatalf("%d events were pending when the trigger was paused, now %+v", before.Waiting, after)
 	}
-	if want := fmt.Sprintf("%04d", before.Started-1); !strings.HasSuffix(r.started("m"), want) {
+	if want := fmt.Sprintf("%04d", before.Started-1); !strings.HasSuffix(r.runArguments("m"), want) {
 		t.Errorf("the last run is not for %s", want)
 	}
-	runs := r.started("m")
+	runs := r.runArguments("m")
 	r.ok(&ForgetTrigger{Workspace: r.w, Name: "m/flow"})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow", Resume: true})
 	r.wantRuns(runs)
@@ -171,17 +171,17 @@ func TestNodeLocalPathsPinRunsToNode(t *testing.T) {
 			t.Errorf("%d sessions may poll", len(candidates))
 		}
 		r.ok(r.pollRequest("L1", 0, true, "a"))
-		if got := strings.Join(r.store.View().Run(r.trigger().Past[0].Run).Requires["node"], ""); got != want {
+		if got := strings.Join(r.store.View().Run(r.trigger().History[0].Run).Requires["node"], ""); got != want {
 			t.Errorf("copied %v: the run requires node %q", copied, got)
 		}
 		r.ok(&DrainNode{Node: "S2"})
-		if _, reason, waits := PollCandidates(r.store.View(), r.trigger()); !waits {
+		if _, reason, waiting := PollCandidates(r.store.View(), r.trigger()); !waiting {
 			t.Errorf("a drain counts as a failure: %s", reason)
 		}
 	}
 }
 
-func TestFollowingRuns(t *testing.T) {
+func TestFinishedTriggerStartsDownstreamRuns(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, dropSource)
 	r.ready("S1", r.w)
@@ -211,17 +211,17 @@ func TestFollowingRuns(t *testing.T) {
 	retryLimit := 1
 	root = submit(state.Options{Retries: &state.Retries{Limit: &retryLimit}})
 	fail(root)
-	if got := r.started("bad"); got != "" {
+	if got := r.runArguments("bad"); got != "" {
 		t.Errorf("before the retry: %s", got)
 	}
 	fail(strings.TrimSuffix(root, "1") + "2")
 
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "good/next"})
 	r.ok(valueOf("S1", submit(state.Options{}), `"paused"`))
-	if got := r.started("good"); got != "1 2 2 2" {
+	if got := r.runArguments("good"); got != "1 2 2 2" {
 		t.Errorf("after successes: %s", got)
 	}
-	if got, want := r.started("bad"), `{"items":["run","`+state.RunOf(root)+`","workflow","m/flow","error","E: no"],"type":"dict"}`; got != want {
+	if got, want := r.runArguments("bad"), `{"items":["run","`+state.RunOf(root)+`","workflow","m/flow","error","E: no"],"type":"dict"}`; got != want {
 		t.Errorf("after failures: %s, want %s", got, want)
 	}
 	r.refused(CodeBadRequest, r.registration("m", "flow", &state.Source{Kind: state.SourceFinished, What: []string{"bad/next"}}))
@@ -270,7 +270,7 @@ func TestLargeResultStartsAllDownstreamRuns(t *testing.T) {
 	result.Result.Value.References = slices.Repeat([]state.Reference{{Kind: "fragment", BlobKey: strings.Repeat("ab", 32)}}, 2000)
 	r.ok(result)
 	r.drain()
-	if got := r.started("a") + r.started("b") + r.started("c"); got != "largelargelarge" {
+	if got := r.runArguments("a") + r.runArguments("b") + r.runArguments("c"); got != "largelargelarge" {
 		t.Errorf("runs for %q", got)
 	}
 }
@@ -286,8 +286,8 @@ func TestTriggerCycleFromNodeStartsNothing(t *testing.T) {
 	backEdge.Session = "S1"
 	r.ok(backEdge)
 	r.ok(valueOf("S1", r.ok(submitRun(r.w, r.now)).ExecutionID, `"1"`))
-	if reason := TriggerCycle(r.store.View(), r.trigger()); r.started("a") != "" || !strings.HasSuffix(reason, "m/flow after a/next after m/flow") {
-		t.Errorf("runs for %q, because %q", r.started("a"), reason)
+	if reason := TriggerCycle(r.store.View(), r.trigger()); r.runArguments("a") != "" || !strings.HasSuffix(reason, "m/flow after a/next after m/flow") {
+		t.Errorf("runs for %q, reason %q", r.runArguments("a"), reason)
 	}
 }
 
@@ -297,7 +297,7 @@ func TestManualResultFiresTriggerOnce(t *testing.T) {
 	r.ready("S1", r.w)
 	r.ok(r.registration("a", "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}}))
 	r.ok(&RepairStep{RequestID: ulidAt(r.now), Workspace: r.w, Step: r.ok(submitRun(r.w, r.now)).StepID, Result: &state.Value{Data: []byte("1")}})
-	if got := r.started("a"); got != "1" {
+	if got := r.runArguments("a"); got != "1" {
 		t.Errorf("runs for %q", got)
 	}
 }

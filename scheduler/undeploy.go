@@ -25,14 +25,14 @@ func (r *RemoveDeployment) decide(d *decision) (Answer, error) {
 	}
 	old := d.Deployment(r.Workspace, r.Name)
 	if old == nil {
-		return Answer{}, &Error{Code: CodeNotFound, Message: "there is no deployment " + r.Name + " in this workspace", Hint: "'coflux deployments' lists them"}
+		return Answer{}, &Error{Code: CodeNotFound, Message: "no deployment named " + r.Name + " in this workspace", Hint: "'coflux deployments' lists them"}
 	}
 	if runs := d.runsUsing(old); len(runs) > 0 {
-		listed, suffix := min(len(runs), maxNamed), ""
+		listed, suffix := min(len(runs), maxListedRuns), ""
 		if len(runs) > listed {
 			suffix = " and " + strconv.Itoa(len(runs)-listed) + " more"
 		}
-		return Answer{}, &Error{Code: CodeBadRequest, Message: "the deployment " + r.Name + " is required by unfinished runs: " + strings.Join(runs[:listed], ", ") + suffix,
+		return Answer{}, &Error{Code: CodeBadRequest, Message: "deployment " + r.Name + " is required by unfinished runs: " + strings.Join(runs[:listed], ", ") + suffix,
 			Hint: "wait until they have finished, or cancel them, for example with 'coflux runs cancel " + runs[0] + "'"}
 	}
 	if err := d.undeploy(old); err != nil {
@@ -42,8 +42,8 @@ func (r *RemoveDeployment) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// maxNamed is the maximum number of runs listed in a refusal.
-const maxNamed = 5
+// maxListedRuns is the maximum number of runs listed in a refusal.
+const maxListedRuns = 5
 
 // runsUsing returns the runs with unfinished executions that use any version of a deployment.
 func (d *decision) runsUsing(deployment *state.Deployment) (runs []string) {
@@ -60,7 +60,7 @@ func (d *decision) runsUsing(deployment *state.Deployment) (runs []string) {
 // drop the code and its blobs are no longer referenced.
 func (d *decision) undeploy(old *state.Deployment) error {
 	var modules []ModuleManifest
-	for _, m := range old.Serves {
+	for _, m := range old.ServedModules {
 		modules = append(modules, ModuleManifest{Module: m})
 	}
 	d.Delete(old)
@@ -78,7 +78,7 @@ func (d *decision) makeRoom(workspace string) error {
 	scheduled := d.scheduledModules(workspace)
 	var oldest *state.Deployment
 	for _, deployment := range all {
-		needed := slices.ContainsFunc(deployment.Versions, func(v state.DeployedVersion) bool { return uses[v.Code] > 0 }) || slices.ContainsFunc(deployment.Serves, func(m string) bool { return scheduled[m] })
+		needed := slices.ContainsFunc(deployment.Versions, func(v state.DeployedVersion) bool { return uses[v.Code] > 0 }) || slices.ContainsFunc(deployment.ServedModules, func(m string) bool { return scheduled[m] })
 		if deployment.Script && !needed && (oldest == nil || deployment.Current().At < oldest.Current().At) {
 			oldest = deployment
 		}

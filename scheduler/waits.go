@@ -263,7 +263,7 @@ func waitingFor(v *state.View, e *state.Execution) (waiting map[state.ExecutionI
 		if prev := predecessorOf(v, w); prev != nil {
 			stack = append(stack, prev)
 		}
-		for h := range v.HitsOf(w.ID()) {
+		for h := range v.HitsByExecution(w.ID()) {
 			add(h.Parent)
 		}
 		for h := range v.Waiters(state.KindExecution, w.ID().String()) {

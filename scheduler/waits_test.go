@@ -50,7 +50,7 @@ func TestCallWaitsForHandlesInArguments(t *testing.T) {
 			t.Errorf("awaited executions differ: %s", diff)
 		}
 		if e := r.execution(id); (e.Session != "") != (len(want) == 0) {
-			t.Errorf("%v waits; %+v", remainingWaits(r), e)
+			t.Errorf("remaining waits are %v; execution is %+v", remainingWaits(r), e)
 		}
 	}
 	wantPending(ids[0], ids[1], ids[2])
@@ -81,8 +81,8 @@ func TestCallWaitsForTransitiveReferences(t *testing.T) {
 		refs      []string
 	}{
 		{ids[0], []string{ids[1], ids[2]}},
-		{ids[2], []string{ids[0], ids[3]}}, // a cycle, and not the one currently awaited
-		{ids[1], []string{ids[1]}},         // to itself
+		{ids[2], []string{ids[0], ids[3]}}, // a cycle, from an execution that is not currently awaited
+		{ids[1], []string{ids[1]}},         // a self-reference
 		{ids[3], []string{ids[2], ids[4]}},
 		{ids[4], nil},
 		{ids[5], []string{ids[4]}},
@@ -164,7 +164,7 @@ func TestCallWithFinalHandlesDoesNotWait(t *testing.T) {
 
 func TestWaitAndDelayBothApply(t *testing.T) {
 	t.Parallel()
-	for _, first := range []string{"the time", "the end"} {
+	for _, first := range []string{"the delay", "the result"} {
 		r := newRig(t)
 		root := r.running()
 		awaited := r.ok(call("S1", root, 1)).ExecutionID
@@ -175,7 +175,7 @@ func TestWaitAndDelayBothApply(t *testing.T) {
 			if r.execution(id).Session != "" {
 				t.Errorf("the call started after only %s", first)
 			}
-			if (first == "the time") == (n == 0) {
+			if (first == "the delay") == (n == 0) {
 				r.now += 100
 				r.step()
 			} else {
@@ -198,10 +198,10 @@ func TestCacheHitDoesNotWait(t *testing.T) {
 		c.Arguments, c.WaitFor, c.Cache = []state.Value{refs(unfinished)}, waitFor, &state.Cache{All: true, Version: version}
 		return c
 	}
-	wantLinked := func(id, to string) {
+	wantLinked := func(id, target string) {
 		t.Helper()
-		if e := r.execution(id); r.result(id) != "cached" || e.Result.Link != to {
-			t.Errorf("%s is not linked to %s: %+v", id, to, e)
+		if e := r.execution(id); r.result(id) != "cached" || e.Result.Link != target {
+			t.Errorf("%s is not linked to %s: %+v", id, target, e)
 		}
 	}
 	withValue := r.ok(cached(2, "a")).ExecutionID
@@ -260,13 +260,13 @@ func TestLaterAttemptsWaitAgain(t *testing.T) {
 	unfinished := r.ok(call("S1", root, 1)).ExecutionID
 	id := r.callWaitingFor(root, 2, []int{0}, refs(unfinished))
 	step, _ := state.ParseExecutionID(id)
-	again := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(id).Workspace, Step: step.StepID().String()}).ExecutionID
-	if e := r.execution(again); r.result(id) != "cancelled" || e.Wait != state.WaitAll || e.Session != "" {
+	rerunID := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(id).Workspace, Step: step.StepID().String()}).ExecutionID
+	if e := r.execution(rerunID); r.result(id) != "cancelled" || e.Wait != state.WaitAll || e.Session != "" {
 		t.Errorf("%s; %+v", r.result(id), e)
 	}
 	r.ok(valueOf("S1", unfinished, "1"))
 	r.drain()
-	if e := r.execution(again); e.Session == "" {
+	if e := r.execution(rerunID); e.Session == "" {
 		t.Errorf("still waiting: %+v", e)
 	}
 	if len(remainingWaits(r)) != 0 {
@@ -319,11 +319,11 @@ func TestWaitEntrySizeIsConstant(t *testing.T) {
 		}
 	}
 	if sizes[300] > sizes[2]+20 {
-		t.Errorf("entries of %v bytes", fmt.Sprint(sizes))
+		t.Errorf("entry sizes in bytes: %v", fmt.Sprint(sizes))
 	}
 }
 
-// A call waits for all its handles, even if there are more than are recorded at once.
+// A call waits for all its handles, even if there are more than can be recorded at once.
 func TestWaitForMoreHandlesThanAreRecorded(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -334,7 +334,7 @@ func TestWaitForMoreHandlesThanAreRecorded(t *testing.T) {
 	}
 	id := r.callWaitingFor(root, 9999, []int{0}, refs(ids...))
 	if n := len(remainingWaits(r)); n != maxWaits {
-		t.Errorf("%d rows are written", n)
+		t.Errorf("%d wait rows were written", n)
 	}
 	for i, awaited := range ids {
 		if e := r.execution(id); e.Wait != state.WaitAll {
@@ -387,7 +387,7 @@ func TestWaiterSearchIsLinear(t *testing.T) { // not parallel: it counts allocat
 		v := r.store.View()
 		e := r.execution(root)
 		if waiting, all := waitingFor(v, e); len(waiting) != count+1 || !all {
-			t.Fatalf("%d of %d attempts are found", len(waiting), count+1)
+			t.Fatalf("found %d of %d attempts", len(waiting), count+1)
 		}
 		costs[count] = testing.AllocsPerRun(1, func() { waitingFor(v, e) })
 	}

@@ -44,8 +44,9 @@ const webhookCreatorPrefix = "webhook "
 // WebhookCreator returns the Creator of the runs that the named webhook starts.
 func WebhookCreator(name string) string { return webhookCreatorPrefix + name }
 
-// WebhookOf returns the name of the webhook in a Creator, and whether the creator is a webhook.
-func WebhookOf(creator string) (name string, ok bool) {
+// ParseWebhookCreator returns the name of the webhook in a Creator, and whether the creator is a
+// webhook.
+func ParseWebhookCreator(creator string) (name string, ok bool) {
 	return strings.CutPrefix(creator, webhookCreatorPrefix)
 }
 
@@ -179,7 +180,7 @@ func (r *CallWebhook) decide(d *decision) (Answer, error) {
 	}
 	h := *old
 	h.UsedAt = d.now
-	if run := Delivered(&d.View, old, r.Delivery, d.now); run != "" {
+	if run := RunForDelivery(&d.View, old, r.Delivery, d.now); run != "" {
 		h.Outcome, h.RepeatedAt, h.RepeatedRun = WebhookRepeated, d.now, run
 		d.Put(&h)
 		return Answer{RunID: run, Repeated: true}, nil
@@ -202,7 +203,7 @@ func (r *CallWebhook) decide(d *decision) (Answer, error) {
 	d.Put(&run)
 	d.recordAnswer(r.RequestID, id)
 	if r.Delivery != "" {
-		d.Put(&state.Request{Kind: state.RequestDelivery, Workspace: h.Workspace, ID: h.ID + r.Delivery, Answer: id, ExpiresAt: d.now + DeliveryWindow})
+		d.Put(&state.Request{Kind: state.RequestDelivery, Workspace: h.Workspace, ID: h.ID + r.Delivery, Result: id, ExpiresAt: d.now + DeliveryWindow})
 	}
 	d.countCall(&h)
 	h.Outcome, h.Run = WebhookStarted, id
@@ -230,10 +231,10 @@ func (d *decision) countCall(h *state.Webhook) {
 	h.Started++
 }
 
-// Delivered returns the run that a delivery has started, or "" if the delivery is new.
-func Delivered(v *state.View, h *state.Webhook, delivery string, now int64) string {
+// RunForDelivery returns the run that a delivery has started, or "" if the delivery is new.
+func RunForDelivery(v *state.View, h *state.Webhook, delivery string, now int64) string {
 	if k := v.Request(state.RequestDelivery, h.Workspace, h.ID+delivery); k != nil && k.ExpiresAt > now {
-		return k.Answer
+		return k.Result
 	}
 	return ""
 }
@@ -255,8 +256,8 @@ func CheckWebhookOpen(h *state.Webhook, now int64) error {
 // NoteRefusal records, for users, why a webhook refused a request.
 type NoteRefusal struct {
 	Webhook string // webhook ID
-	Why     string
-	Proven  bool // the sender is authenticated
+	Why     string // the reason
+	Proven  bool   // the sender is authenticated
 }
 
 // ShouldRecord reports whether the refusal should be recorded: after minRefusalInterval, or
@@ -288,7 +289,7 @@ func (r *NoteRefusal) decide(d *decision) (Answer, error) {
 func (w *alertEvaluator) refusedDeliveries() {
 	for h := range w.AllWebhooks() {
 		report := func(at int64, text string) {
-			if at != 0 && at >= w.Seen && at < w.now && w.covers(h.Workspace, h.Terms.Module, h.Terms.Target) {
+			if at != 0 && at >= w.EvaluatedUntil && at < w.now && w.covers(h.Workspace, h.Terms.Module, h.Terms.Target) {
 				w.events = append(w.events, AlertEvent{Kind: AlertMissed, At: at, Workspace: w.workspaceName(h.Workspace),
 					Workflow: strings.TrimPrefix(h.Terms.Module+"/"+h.Terms.Target, "/"), Text: truncateLine("webhook " + h.Name + " refused " + text)})
 			}

@@ -51,7 +51,7 @@ func (y *Why) Queued(e *state.Execution) string {
 }
 
 func (y *Why) queued(e *state.Execution) (reason, name string) {
-	if reason := y.classReasonOf(e.Class()); reason != "" && !y.runsDuringDrain(e) {
+	if reason := y.cachedClassReason(e.Class()); reason != "" && !y.runsDuringDrain(e) {
 		return reason, ""
 	}
 	if y.limits == nil {
@@ -68,12 +68,12 @@ func (y *Why) queued(e *state.Execution) (reason, name string) {
 func (y *Why) fullReason(workspace, name string) (reason, held string) {
 	b := y.limits.Bound(workspace, name)
 	switch {
-	case b.Most == 0:
+	case b.MaxConcurrency == 0:
 		return fmt.Sprintf("the limit of '%s' was set to 0, so nothing that needs it can start until it is changed with 'coflux concurrency set' or 'clear'", name), name
-	case y.limits.running[limitKey{workspace, name}] >= b.Most:
-		return fmt.Sprintf("the limit of '%s' is full: executions that need it can run at most %d at a time (change it with 'coflux concurrency set')", name, b.Most), name
+	case y.limits.running[limitKey{workspace, name}] >= b.MaxConcurrency:
+		return fmt.Sprintf("the limit of '%s' is full: executions that need it can run at most %d at a time (change it with 'coflux concurrency set')", name, b.MaxConcurrency), name
 	}
-	n, _, per := periodOf(b.Rate)
+	n, _, per := splitPeriod(b.Rate)
 	if n != 1 {
 		per = fmt.Sprintf("%d %ss", n, per)
 	}
@@ -87,8 +87,8 @@ func (y *Why) runsDuringDrain(e *state.Execution) bool {
 	return w != nil && w.State == state.WorkspaceActive && !y.view.Paused() && drainingSessionFor(y.view, e) != nil
 }
 
-// open reports whether a session may accept an execution, given enough capacity.
-func (y *Why) open(s *state.Session, e *state.Execution) bool {
+// mayAccept reports whether a session may accept an execution, given enough capacity.
+func (y *Why) mayAccept(s *state.Session, e *state.Execution) bool {
 	if s.State == state.SessionDraining {
 		draining := drainingSessionFor(y.view, e)
 		return draining != nil && draining.ID == s.ID
@@ -96,9 +96,9 @@ func (y *Why) open(s *state.Session, e *state.Execution) bool {
 	return s.State == state.SessionOpen
 }
 
-// classReasonOf is a cached classReason.
-func (y *Why) classReasonOf(c state.Class) string {
-	c.Behind = ""
+// cachedClassReason is a cached classReason.
+func (y *Why) cachedClassReason(c state.Class) string {
+	c.BlockedBy = ""
 	if _, cached := y.classes[c]; !cached {
 		y.classes[c] = y.classReason(c)
 	}
@@ -109,7 +109,7 @@ func (y *Why) classReason(c state.Class) string {
 	if w := y.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspacePaused {
 		return "the workspace is paused until 'coflux workspaces resume'"
 	}
-	return NoSession(y.view, c)
+	return NoSessionReason(y.view, c)
 }
 
 // earlierAttemptAlive returns a message if an earlier attempt may still be alive on a node that is
@@ -145,9 +145,9 @@ type Cause struct {
 	Reason    string // continues a sentence that starts with the execution's name
 	// Holders are the executions that hold what it waits for.
 	Holders []string
-	// Forever reports a deadlock: all Holders wait for the execution, or for another one with the
-	// same need, so none of them can proceed.
-	Forever bool
+	// Deadlocked reports a deadlock: all Holders wait for the execution, or for another one with
+	// the same need, so none of them can proceed.
+	Deadlocked bool
 	// Others is the number of other executions that wait for the same thing.
 	Others int
 	// Ahead estimates the number of queued executions that get a slot before it, up to maxSearch.
@@ -173,7 +173,7 @@ func (y *Why) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 		}
 		seen[e.ID()] = true
 		if e.Result != nil {
-			causes = append(causes, y.writes(e)...)
+			causes = append(causes, y.streamingCauses(e)...)
 			continue
 		}
 		awaitedIDs, questions := y.waitsFor(e)
@@ -197,7 +197,7 @@ func (y *Why) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 			causes = append(causes, c)
 		}
 		queue = append(queue, awaitedIDs...)
-		for _, s := range y.reads(e) {
+		for _, s := range y.awaitedStreams(e) {
 			queue = append(queue, s.Writer().String())
 		}
 	}
@@ -250,30 +250,30 @@ func (y *Why) waitsFor(e *state.Execution) (awaitedIDs, questions []string) {
 
 // cause returns what blocks an execution that waits for no other execution.
 func (y *Why) cause(e *state.Execution, now int64) Cause {
-	c, reads := Cause{Kind: CauseQueued, Execution: e}, y.reads(e)
+	c, streams := Cause{Kind: CauseQueued, Execution: e}, y.awaitedStreams(e)
 	switch {
 	case e.Session != "":
 		c.Kind, c.Reason = CauseRunning, "is running on "+y.nodeOf(e)
-		for i, s := range reads {
+		for i, s := range streams {
 			c.Reason += []string{" and reading", " and"}[min(i, 1)] + y.describeStream(s)
 		}
 		if s := y.view.Session(e.Session); s != nil && s.SilentSince != 0 {
 			c.Reason = fmt.Sprintf("is on %s, which is out of contact. If that machine is off, run 'coflux nodes lost %s'", s.NodeName, s.NodeName)
 		}
-	case len(reads) > 0:
-		c.Kind, c.Reason = CauseRunning, "is suspended until there are more items in"+y.describeStream(reads[0])
+	case len(streams) > 0:
+		c.Kind, c.Reason = CauseRunning, "is suspended until there are more items in"+y.describeStream(streams[0])
 	case !e.Due:
 		c.Kind = CauseTime
 		delay := time.Duration(e.ExecuteAfter-now) * time.Millisecond
-		c.Reason = fmt.Sprintf("starts in %s, at %s", max(delay, 0).Round(time.Second), timeText(e.ExecuteAfter))
+		c.Reason = fmt.Sprintf("starts in %s, at %s", max(delay, 0).Round(time.Second), formatUTCTime(e.ExecuteAfter))
 		if e.Failures > 0 {
 			c.Reason += fmt.Sprintf(", because attempt %d failed", e.Attempt-1)
 		}
 	default:
 		reason, name := y.queued(e)
-		holds := func(h *state.Hold) bool { return h.Workspace == e.Workspace && slices.Contains(h.Limits(), name) }
+		isHolder := func(h *state.Hold) bool { return h.Workspace == e.Workspace && slices.Contains(h.Limits(), name) }
 		if reason == "" {
-			reason, holds = y.resourcesInUse(e)
+			reason, isHolder = y.resourcesInUse(e)
 		}
 		if reason == "" {
 			reason = y.reservedReason(e)
@@ -283,30 +283,30 @@ func (y *Why) cause(e *state.Execution, now int64) Cause {
 			reason, c.Holders, c.Ahead = y.slots(e)
 		}
 		c.Reason, c.Order = "is queued: "+reason, y.Order(e)
-		if holds != nil {
-			c.Holders, c.Forever = y.holders(e, name, holds)
+		if isHolder != nil {
+			c.Holders, c.Deadlocked = y.holders(e, name, isHolder)
 		}
 	}
 	return c
 }
 
 // holders returns the started executions that hold what e waits for: the named limit, or resources.
-func (y *Why) holders(e *state.Execution, name string, holds func(*state.Hold) bool) (ids []string, forever bool) {
+func (y *Why) holders(e *state.Execution, name string, isHolder func(*state.Hold) bool) (ids []string, deadlocked bool) {
 	waiting, _ := waitingFor(y.view, e)
-	forever = true
+	deadlocked = true
 	for h := range y.view.Holds() {
-		if holds(h) {
+		if isHolder(h) {
 			ids = append(ids, h.Execution)
 			id, _ := state.ParseExecutionID(h.Execution)
-			forever = forever && y.blocked(id) && (waiting[id] || name != "" && y.waitsForName(id, name))
+			deadlocked = deadlocked && y.blocked(id) && (waiting[id] || name != "" && y.waitsForLimit(id, name))
 		}
 	}
-	return ids, forever && len(ids) > 0
+	return ids, deadlocked && len(ids) > 0
 }
 
-// waitsForName reports whether an execution transitively waits for a queued execution that is
+// waitsForLimit reports whether an execution transitively waits for a queued execution that is
 // subject to the named limit.
-func (y *Why) waitsForName(id state.ExecutionID, name string) bool {
+func (y *Why) waitsForLimit(id state.ExecutionID, name string) bool {
 	seen, queue := map[string]bool{}, []string{id.String()}
 	for len(queue) > 0 && len(seen) < maxSearch {
 		current := queue[0]

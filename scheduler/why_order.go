@@ -53,14 +53,14 @@ func (y *Why) rankedQueueOf(workspace string) *rankedQueue {
 	})}
 	y.queues[workspace] = l
 	queue, gates := fairQueue{shares: l.shares}, 0
-	for c, ok := v.ClassFrom(state.QueueOf(workspace)); ok && c.Workspace == workspace; {
+	for c, ok := v.ClassFrom(state.QueuePosition(workspace)); ok && c.Workspace == workspace; {
 		next := c.Next()
-		if c.Behind == "" {
+		if c.BlockedBy == "" {
 			gates = 0
 		} else if gates++; gates == maxGates {
 			next, gates = c.Past(""), 0
 		}
-		if y.classReasonOf(c) == "" {
+		if y.cachedClassReason(c) == "" {
 			queue.add(c, &openClass{})
 		}
 		c, ok = v.ClassFrom(next)
@@ -122,7 +122,7 @@ func (l *rankedQueue) crowdedOut(head *state.Execution) bool {
 // Order explains which run gets the next capacity that a queued execution needs, and why. It
 // returns "" if no other run competes for it.
 func (y *Why) Order(e *state.Execution) string {
-	if !e.Queued() || y.classReasonOf(e.Class()) != "" {
+	if !e.Queued() || y.cachedClassReason(e.Class()) != "" {
 		return ""
 	}
 	l := y.rankedQueueOf(e.Workspace)
@@ -191,7 +191,7 @@ func (y *Why) reservedReason(e *state.Execution) string {
 		if name := y.limits.firstFull(e.Workspace, names); name != "" {
 			subject = fmt.Sprintf("the free capacity of '%s' is", name)
 		} else if len(sessions) > 0 && !slices.ContainsFunc(sessions, func(s *state.Session) bool {
-			return !y.limits.reserved.blocks(y.capacity.Allocations, s, needsOf(s)[e.Class().Untagged()])
+			return !y.limits.reserved.blocks(y.capacity.Allocations, s, resourceNeeds(s)[e.Class().Untagged()])
 		}) {
 			subject = "the free resources on " + r.session.NodeName + " are"
 		}
@@ -222,7 +222,7 @@ func (y *Why) ahead(e *state.Execution, sessions []*state.Session) int {
 	for _, other := range l.lanes {
 		c, limit := other.head.Class(), turns
 		required := state.ParseRequires(c.Requires)
-		if other.head == ownLane.head || c.Behind != "" || !slices.ContainsFunc(sessions, func(s *state.Session) bool { return s.Serves(c) && fits(s, required) }) {
+		if other.head == ownLane.head || c.BlockedBy != "" || !slices.ContainsFunc(sessions, func(s *state.Session) bool { return s.Serves(c) && fits(s, required) }) {
 			continue
 		}
 		switch first := other.before(ownLane); {

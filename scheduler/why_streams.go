@@ -6,9 +6,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// reads returns the open streams whose items an execution is waiting for, or has waited for while
-// running.
-func (y *Why) reads(e *state.Execution) (open []*state.Stream) {
+// awaitedStreams returns the open streams whose items an execution is waiting for, or has waited
+// for while running.
+func (y *Why) awaitedStreams(e *state.Execution) (open []*state.Stream) {
 	add := func(name string) {
 		if id, ok := state.ParseStreamID(name); ok {
 			if s := y.view.Stream(id); s != nil && s.Ending == nil {
@@ -31,9 +31,9 @@ func (y *Why) describeStream(s *state.Stream) string {
 	return fmt.Sprintf(" stream %s (items so far: %d)", s.ID(), y.view.Length(s.ID()))
 }
 
-// writes returns a cause for each stream that an execution with a result is still writing.
-func (y *Why) writes(e *state.Execution) (causes []Cause) {
-	for s := range y.view.StreamsOf(e.ID().StepID()) {
+// streamingCauses returns a cause for each stream that an execution with a result is still writing.
+func (y *Why) streamingCauses(e *state.Execution) (causes []Cause) {
+	for s := range y.view.StreamsByStep(e.ID().StepID()) {
 		if s.Ending == nil && s.Attempt == e.Attempt {
 			causes = append(causes, Cause{Kind: CauseRunning, Execution: e, Reason: fmt.Sprintf("has returned on %s and is writing%s. "+
 				"Without a buffer, it produces the next item when a reader requests it", y.nodeOf(e), y.describeStream(s))})
@@ -42,12 +42,12 @@ func (y *Why) writes(e *state.Execution) (causes []Cause) {
 	return causes
 }
 
-// Writing returns causes for the executions of a run that have their results but are still writing
-// streams.
-func (y *Why) Writing(run string) (causes []Cause) {
+// RunStreamingCauses returns causes for the executions of a run that have their results but are
+// still writing streams.
+func (y *Why) RunStreamingCauses(run string) (causes []Cause) {
 	for e := range y.view.RunExecutions(run, 0) {
 		if e.Result != nil && e.Lease > 0 {
-			causes = append(causes, y.writes(e)...)
+			causes = append(causes, y.streamingCauses(e)...)
 		}
 		if len(causes) >= maxCauses {
 			break

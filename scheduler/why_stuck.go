@@ -15,8 +15,8 @@ const (
 	maxStuck, maxStuckClasses = 20, 50
 )
 
-// Stuck returns the causes for which queued executions have waited for a long time and will wait
-// until a user acts: no node can run them, a limit is 0, or they are deadlocked. A backlog, a
+// Stuck returns the causes that have blocked queued executions for a long time and will do so until
+// a user intervenes: no node can run them, a limit is 0, or they are deadlocked. A backlog, a
 // question and a paused workspace do not count.
 func (y *Why) Stuck(now int64, visible func(workspace string) bool) (causes []Cause) {
 	var target state.Class
@@ -47,10 +47,10 @@ func (y *Why) stuckIn(c state.Class, now int64) (cause Cause, stuck bool) {
 		}
 		cause = y.cause(e, now)
 		_, name := y.queued(e)
-		if cause.Forever {
+		if cause.Deadlocked {
 			cause.Reason += "; its holders are waiting for it, which is a deadlock"
 		}
-		if cause.Forever || y.classReasonOf(c) != "" && !y.runsDuringDrain(e) || name != "" && y.limits.Bound(e.Workspace, name).Most == 0 {
+		if cause.Deadlocked || y.cachedClassReason(c) != "" && !y.runsDuringDrain(e) || name != "" && y.limits.Bound(e.Workspace, name).MaxConcurrency == 0 {
 			return cause, true
 		}
 	}

@@ -21,8 +21,8 @@ func TestWhy(t *testing.T) {
 		after  func(r *rig, root, child string)
 		want   []string
 	}{
-		"it is running": {want: []string{"running R:2 is running on S1"}},
-		"its node is out of contact": {after: func(r *rig, _, _ string) { r.ok(&NoteContact{Session: "S1", Silent: 1}) },
+		"a running call": {want: []string{"running R:2 is running on S1"}},
+		"a node that is out of contact": {after: func(r *rig, _, _ string) { r.ok(&NoteContact{Session: "S1", Silent: 1}) },
 			want: []string{"running R:2 is on S1, which is out of contact", "coflux nodes lost S1"}},
 		"a full limit": {limits: []state.DeclaredLimit{db}, setup: func(r *rig, root string) { r.calls(root, 50, 1) },
 			want: []string{"queued R:3 is queued: the limit of 'db' is full: executions that need it can run at most 1 at a time", "coflux concurrency set", "held by R:2:1"}},
@@ -47,7 +47,7 @@ func TestWhy(t *testing.T) {
 				r.ok(&ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 			}, want: []string{"time R:2 starts in 1m0s", "because attempt 1 failed"}},
 		"all slots are taken": {setup: func(r *rig, _ string) { r.occupy("S1", 9, 1) }, want: []string{"slot R:2 is queued: it will start when a slot is free on S1"}},
-		"others come first": {setup: func(r *rig, root string) {
+		"other calls are ahead in the queue": {setup: func(r *rig, root string) {
 			r.occupy("S1", 9, 1)
 			r.calls(root, 50, 1, 2, 3)
 		}, want: []string{"slot R:5 is queued: it will start when a slot is free on S1, held by , others 3, forever false, ahead 3"}},
@@ -67,7 +67,7 @@ func TestWhy(t *testing.T) {
 			r.ok(writeItems("S1", child, 0, 0, 3, ""))
 			r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{id, "Rnone:1_0"}})
 		}, want: []string{"running R:1 is running on S1 and reading stream R:2_0 (items so far: 3)", "running R:2 has returned on S1 and is writing stream R:2_0 (items so far: 3). Without a buffer"}},
-		"it has finished": {after: func(r *rig, root, child string) {
+		"a finished call": {after: func(r *rig, root, child string) {
 			r.ok(valueOf("S1", child, "1"))
 			r.ok(valueOf("S1", root, "1"))
 		}},
@@ -102,7 +102,7 @@ func (r *rig) checkWhy(id string, want ...string) {
 	var got strings.Builder
 	parsed, _ := state.ParseExecutionID(id)
 	for _, c := range NewWhy(r.store.View()).Causes(parsed, r.now) {
-		fmt.Fprintf(&got, "%s %s %s, held by %s, others %d, forever %v, ahead %d\n", c.Kind, c.Execution.ID().StepID(), c.Reason, strings.Join(c.Holders, " "), c.Others, c.Forever, c.Ahead)
+		fmt.Fprintf(&got, "%s %s %s, held by %s, others %d, forever %v, ahead %d\n", c.Kind, c.Execution.ID().StepID(), c.Reason, strings.Join(c.Holders, " "), c.Others, c.Deadlocked, c.Ahead)
 	}
 	text := strings.ReplaceAll(got.String(), run, "R")
 	for _, part := range want {

@@ -37,7 +37,7 @@ func unmet(v *state.View, c state.Class) string {
 			serving = append(serving, s)
 		}
 	}
-	return unmetRequirement(v, serving, c, nameOfTarget(c))
+	return unmetRequirement(v, serving, c, describeTarget(c))
 }
 
 // Stranded determines whether the executions, and everything they wait for, are blocked only by
@@ -75,7 +75,7 @@ func (y *Why) unschedulable(c state.Class) string {
 	if w := y.view.Workspace(c.Workspace); y.view.Paused() || w != nil && w.State == state.WorkspacePaused {
 		return ""
 	}
-	c.Behind = ""
+	c.BlockedBy = ""
 	if _, cached := y.classes[c]; !cached {
 		y.classes[c] = y.classReason(c)
 	}

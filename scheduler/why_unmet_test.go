@@ -18,7 +18,7 @@ func newUnmetRig(t *testing.T, overlap string) (r *rig, workspace string, serve 
 			expects = d.Current().Number
 		}
 		r.ok(deployment(w, bundle, expects))
-		code := state.CodeOf("shop", bundle, []string{"m"}, nil)
+		code := state.CodeID("shop", bundle, []string{"m"}, nil)
 		targets := append(r.store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: code, Needs: flow},
 			state.DeclaredTarget{Module: "m", Name: "task", Type: state.TypeTask, Code: code, Needs: task})
 		r.ok(&UpdateSession{Session: "S1", Targets: targets})
@@ -40,11 +40,11 @@ func TestFixedScheduleStartsAgain(t *testing.T) {
 		want        string
 		secondNeeds state.Amounts // the task's needs in the second version
 	}{
-		"the workflow":              {state.OverlapSkip, typo, nil, "12:10 run, 12:20 the previous run had not finished, 12:30 run", nil},
-		"one of its tasks":          {state.OverlapSkip, nil, typo, "12:10 run, 12:20 the previous run had not finished, 12:30 run", nil},
-		"with a queue":              {state.OverlapQueue, nil, typo, "12:10 run, 12:20 run, 12:30 waits", nil},
-		"it is not fixed":           {state.OverlapSkip, nil, nil, "12:10 run, 12:20 the previous run had not finished, 12:30 the previous run had not finished", nil},
-		"something else is changed": {state.OverlapSkip, nil, typo, "12:10 run, 12:20 the previous run had not finished, 12:30 the previous run had not finished", typo},
+		"typo in the workflow": {state.OverlapSkip, typo, nil, "12:10 run, 12:20 the previous run had not finished, 12:30 run", nil},
+		"typo in a task":       {state.OverlapSkip, nil, typo, "12:10 run, 12:20 the previous run had not finished, 12:30 run", nil},
+		"with a queue":         {state.OverlapQueue, nil, typo, "12:10 run, 12:20 run, 12:30 waits", nil},
+		"typo is not fixed":    {state.OverlapSkip, nil, nil, "12:10 run, 12:20 the previous run had not finished, 12:30 the previous run had not finished", nil},
+		"unrelated change":     {state.OverlapSkip, nil, typo, "12:10 run, 12:20 the previous run had not finished, 12:30 the previous run had not finished", typo},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -114,10 +114,10 @@ func TestUnmet(t *testing.T) {
 		requires string
 		want     string
 	}{
-		"all available":  {"cpu=4", state.Amounts{"cpu": 4 * state.One}, "disk:ssd", ""},
-		"too much":       {"cpu=4", state.Amounts{"cpu": 5 * state.One}, "", "no node that serves the task m/task has cpu=5, which it needs: S1 has cpu=4"},
-		"a typo":         {"cpu=4", state.Amounts{"cpus": state.One}, "", "no node that serves the task m/task has cpus=1, which it needs: S1 has none; available: cpu"},
-		"a typo in tags": {"cpu=4", nil, "disc:ssd", "no node that serves the task m/task provides disc:ssd; available: disk:ssd"},
+		"all available":    {"cpu=4", state.Amounts{"cpu": 4 * state.One}, "disk:ssd", ""},
+		"exceeds capacity": {"cpu=4", state.Amounts{"cpu": 5 * state.One}, "", "no node that serves the task m/task has cpu=5, which it needs: S1 has cpu=4"},
+		"a typo":           {"cpu=4", state.Amounts{"cpus": state.One}, "", "no node that serves the task m/task has cpus=1, which it needs: S1 has none; available: cpu"},
+		"a typo in tags":   {"cpu=4", nil, "disc:ssd", "no node that serves the task m/task provides disc:ssd; available: disk:ssd"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -15,16 +15,16 @@ type Workdays struct {
 	// Place is nil if the calendar has no country.
 	Place   *holidays.Place
 	Weekend []time.Weekday
-	// Until is the last date that the calendar covers, or "" if it has no end. Ends is a message
-	// that states this, with the remedy.
+	// Until is the last date that the calendar covers, or "" if it has no end. EndMessage reports
+	// that date and how to extend the calendar.
 	Until, EndMessage string
 
 	// layers map dates to days. The first layer that has a date takes precedence.
 	layers []map[string]Workday
 }
 
-// Workday is a calendar's entry for a day. From is its source: "hand", a file name or a country
-// code.
+// Workday is a calendar's entry for a day. From is its source: "hand" (entered manually), a file
+// name or a country code.
 type Workday struct {
 	Name, From string
 	Working    bool
@@ -135,9 +135,9 @@ func ParseTiming(p state.Plan) (*cron.Timetable, error) {
 	return t, t.Follow(nil, p.FreeDay)
 }
 
-// Known reports whether a time is before the end of the calendar. Later due times are estimates and
-// start no runs.
-func (t *Timetable) Known(at int64) bool {
+// Covers reports whether a time is before the end of the calendar. Later due times are estimates
+// and start no runs.
+func (t *Timetable) Covers(at int64) bool {
 	return t.days == nil || t.days.Until == "" || t.Text(at)[:len(time.DateOnly)] <= t.days.Until
 }
 
@@ -150,13 +150,13 @@ func Blocked(v *state.View, s *state.Schedule) string {
 	case err != nil:
 		return asError(err).Message
 	case s.Due == 0:
-		return neverDue(s.Plan)
-	case !table.Known(s.Due):
+		return neverDueReason(s.Plan)
+	case !table.Covers(s.Due):
 		return table.days.EndMessage
 	}
 	return ""
 }
 
-func neverDue(p state.Plan) string {
+func neverDueReason(p state.Plan) string {
 	return "no working day of calendar " + p.Calendar + " matches it"
 }

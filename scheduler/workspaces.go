@@ -39,7 +39,7 @@ func (r *CreateWorkspace) decide(d *decision) (Answer, error) {
 		}
 		return Answer{WorkspaceID: w.ID}, nil
 	}
-	if r.Seed && d.everNamed(r.Project, r.Name) {
+	if r.Seed && d.workspaceNameUsed(r.Project, r.Name) {
 		return Answer{}, nil
 	}
 	w, err := d.newWorkspace(r.Project, r.Name, r.Base)
@@ -50,8 +50,8 @@ func (r *CreateWorkspace) decide(d *decision) (Answer, error) {
 	return Answer{WorkspaceID: w.ID}, nil
 }
 
-// everNamed reports whether any workspace of the project, archived or not, has the name.
-func (d *decision) everNamed(project, name string) bool {
+// workspaceNameUsed reports whether any workspace of the project, archived or not, has the name.
+func (d *decision) workspaceNameUsed(project, name string) bool {
 	for w := range d.AllWorkspaces(project) {
 		if w.Name == name {
 			return true
@@ -245,9 +245,10 @@ func (r *ArchiveWorkspace) decide(d *decision) (Answer, error) {
 }
 
 // sweepWorkspace cleans up an archived workspace. It marks its sessions as lost, so that their
-// processes end; deletes its manifests, alerts, secrets, limits, schedules and deployments; then
-// abandons unfinished executions that were assigned to a session and cancels the rest. Nothing is
-// added meanwhile, because no requests are accepted for an archived workspace.
+// processes are terminated; deletes its manifests, alerts, secrets, limits, schedules and
+// deployments; then abandons unfinished executions that were assigned to a session and cancels the
+// rest. Nothing is added in the meantime, because no requests are accepted for an archived
+// workspace.
 func (d *decision) sweepWorkspace(s *state.Sweep, limit int) (used int, done bool) {
 	for session := range d.SessionsByWorkspace(s.Subject) {
 		if session.State == state.SessionLost {

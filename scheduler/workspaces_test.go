@@ -58,7 +58,7 @@ func TestWorkspaceNamesAndBases(t *testing.T) {
 		&ArchiveWorkspace{Workspace: a}, submitRun(a, r.now), &Cancel{Workspace: a, Execution: "R:1:1"}} {
 		r.refused(CodeNotFound, request)
 	}
-	if again := r.newWorkspace("p", "a", ""); again == a {
+	if recreated := r.newWorkspace("p", "a", ""); recreated == a {
 		t.Error("the name of an archived workspace still resolves to it")
 	}
 }
@@ -131,7 +131,7 @@ func TestWorkspaceArchive(t *testing.T) {
 		t.Error("a session remains")
 	}
 	if v.Run(r.execution(root).Run) == nil {
-		t.Error("the history is gone")
+		t.Error("the run history was deleted")
 	}
 	// The node that served the workspace does not recreate it, but serves a new one with the same
 	// name.
@@ -140,15 +140,15 @@ func TestWorkspaceArchive(t *testing.T) {
 	if a := r.ok(&CreateWorkspace{Project: "p", Name: "w", Ensure: true, Seed: true}); a.WorkspaceID != "" {
 		t.Error("a node's ensure request recreated the archived workspace")
 	}
-	again := r.newWorkspace("p", "w", "")
-	if got := r.ok(open).WorkspaceID; got != again {
-		t.Errorf("the session serves %s, want %s", got, again)
+	recreated := r.newWorkspace("p", "w", "")
+	if got := r.ok(open).WorkspaceID; got != recreated {
+		t.Errorf("the session serves %s, want %s", got, recreated)
 	}
 	// Renaming a workspace does not detach its node.
-	r.ok(&UpdateWorkspace{Workspace: again, Name: "renamed"})
-	open.Session, open.WorkspaceID = "S3", again
-	if got := r.ok(open).WorkspaceID; got != again {
-		t.Errorf("after the rename the session serves %s, want %s", got, again)
+	r.ok(&UpdateWorkspace{Workspace: recreated, Name: "renamed"})
+	open.Session, open.WorkspaceID = "S3", recreated
+	if got := r.ok(open).WorkspaceID; got != recreated {
+		t.Errorf("after the rename the session serves %s, want %s", got, recreated)
 	}
 }
 
@@ -192,9 +192,9 @@ func TestRerunInDerivedWorkspace(t *testing.T) {
 	w := r.execution(root).Workspace
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	derived, other := r.newWorkspace("p", "derived", w), r.newWorkspace("p", "other", "")
-	stepOf := func(id string) string { e, _ := state.ParseExecutionID(id); return e.StepID().String() }
+	stepID := func(id string) string { e, _ := state.ParseExecutionID(id); return e.StepID().String() }
 	rerunIn := func(workspace, execution string) *RerunStep {
-		return &RerunStep{RequestID: ulidAt(r.now), Workspace: workspace, Step: stepOf(execution)}
+		return &RerunStep{RequestID: ulidAt(r.now), Workspace: workspace, Step: stepID(execution)}
 	}
 	r.refused(CodeNotFound, rerunIn(other, child))
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
@@ -239,7 +239,7 @@ func TestProjectsAreIsolated(t *testing.T) {
 }
 
 // Projects unrelated to the work being placed add no cost, whatever their backlog.
-func TestManyProjectsCostNothing(t *testing.T) { // not parallel: it counts allocations
+func TestManyProjectsAddNoOverhead(t *testing.T) { // not parallel: it counts allocations
 	r := newRig(t)
 	var batch []Request
 	const projects = 500

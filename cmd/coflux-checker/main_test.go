@@ -33,11 +33,11 @@ func TestRun(t *testing.T) {
 			}
 			for _, want := range c.stdout {
 				if !strings.Contains(stdout.String(), want) {
-					t.Errorf("output lacks %q:\n%s", want, stdout.String())
+					t.Errorf("stdout does not contain %q:\n%s", want, stdout.String())
 				}
 			}
 			if !strings.Contains(stderr.String(), c.stderr) {
-				t.Errorf("stderr lacks %q: %s", c.stderr, stderr.String())
+				t.Errorf("stderr does not contain %q: %s", c.stderr, stderr.String())
 			}
 		})
 	}

@@ -54,7 +54,7 @@ func execDevMesh() {
 	}
 	fmt.Println("Starting three nodes to try things out. 'coflux-node --help' explains how to start a real node.")
 	args := []string{"coflux", "dev", "--nodes", "3", "--repo", strings.TrimSuffix(helloFile, ".py")}
-	_ = syscall.Exec(program, args, os.Environ()) // returns only on failure; then run as an ordinary node
+	_ = syscall.Exec(program, args, os.Environ()) // returns only on failure, in which case the program runs as a regular node
 }
 
 func isTerminal() bool {

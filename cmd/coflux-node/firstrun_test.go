@@ -11,17 +11,17 @@ func TestIsFirstRun(t *testing.T) {
 		args        []string
 		environment []string
 		terminal    bool
-		state       bool
+		hasDataDir  bool
 		want        bool
 	}{
 		{"typed at a prompt", nil, []string{"HOME=/home/ann"}, true, false, true},
 		{"a service", nil, nil, false, false, false},
 		{"flags", []string{"--repo", "flow"}, nil, true, false, false},
 		{"settings", nil, []string{"COFLUX_NODE_REPO=flow"}, true, false, false},
-		{"started here before", nil, nil, true, true, false},
+		{"existing data directory", nil, nil, true, true, false},
 	} {
 		t.Chdir(t.TempDir())
-		if tt.state {
+		if tt.hasDataDir {
 			if err := os.Mkdir("coflux-data", 0o700); err != nil {
 				t.Fatal(err)
 			}

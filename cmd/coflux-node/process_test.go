@@ -45,13 +45,13 @@ func start(t *testing.T, dir string, extraArgs ...string) *exec.Cmd {
 		}
 	case <-time.After(30 * time.Second):
 		_ = cmd.Process.Kill()
-		t.Fatal("not up after 30 s")
+		t.Fatal("the node did not start within 30s")
 	}
 	return cmd
 }
 
-// TestSignalsStopNode stops a node once with each signal. The second process finds the state of the
-// first.
+// TestSignalsStopNode stops a node once with each signal. The second process reuses the data
+// directory of the first.
 func TestSignalsStopNode(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -77,7 +77,7 @@ func TestFirstStartOutput(t *testing.T) {
 		SysProcAttr: &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}}
 	out, err := cmd.StdoutPipe()
 	if cmd.Stderr = cmd.Stdout; err != nil || cmd.Start() != nil {
-		t.Fatal("the node was not started", err)
+		t.Fatal("failed to start the node:", err)
 	}
 	defer func() { _, _ = cmd.Process.Kill(), cmd.Wait() }()
 	for s := bufio.NewScanner(out); s.Scan(); {
@@ -91,7 +91,8 @@ func TestFirstStartOutput(t *testing.T) {
 	t.Error("the node exited without printing the URL of its web UI")
 }
 
-// TestDamagedLogExitStatus empties the log of a stopped node.
+// TestDamagedLogExitStatus truncates the log of a stopped node and checks the exit status on
+// restart.
 func TestDamagedLogExitStatus(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -116,13 +117,13 @@ func TestDamagedLogExitStatus(t *testing.T) {
 		t.Errorf("status %d, want 30: %v: %s", code, err, out)
 	}
 	if !strings.Contains(string(out), fmt.Sprintf("%s is damaged: it is empty", log)) {
-		t.Errorf("the file is not named: %s", out)
+		t.Errorf("the output does not name the damaged file: %s", out)
 	}
 }
 
 // A new node that cannot serve any module exits and reports why. With --reload it waits for a fix
 // instead, and a node that is already a mesh member stays up.
-func TestModulesThatCannotBeImported(t *testing.T) {
+func TestModuleImportFailure(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "broken.py"), []byte("import no_such_module\n"), 0o600); err != nil {

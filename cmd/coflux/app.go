@@ -37,7 +37,7 @@ type app struct {
 	file                 fileSettings
 	saved                savedContexts
 	activeClient         *client.Client // client for the configured nodes; nil until needed
-	paused               string         // message that the workspace is paused; "" if it is not
+	pauseMessage         string         // message that the workspace is paused; "" if it is not
 }
 
 // styled reports whether output is colored. NO_COLOR disables color (https://no-color.org).
@@ -64,7 +64,7 @@ func (a *app) client() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if tokenWorkspace := a.saved.workspaceOf(token); tokenWorkspace != "" && !a.opts.workspaceSet {
+	if tokenWorkspace := a.saved.workspaceForToken(token); tokenWorkspace != "" && !a.opts.workspaceSet {
 		a.opts.workspace = tokenWorkspace
 	}
 	a.activeClient = a.newClient(token, bases...)
@@ -123,13 +123,13 @@ func (a *app) workspace(ctx context.Context) (*client.Client, string, error) {
 	}
 	id, err := a.workspaceID(ctx, c)
 	if err == nil && id == "" {
-		err = noWorkspace(ctx, c, "workspace not found: %s", a.opts.workspace)
+		err = workspaceNotFoundError(ctx, c, "workspace not found: %s", a.opts.workspace)
 	}
 	return c, id, err
 }
 
-// noWorkspace returns the error for a workspace name that does not exist.
-func noWorkspace(ctx context.Context, c *client.Client, format, name string) error {
+// workspaceNotFoundError returns the error for a workspace name that does not exist.
+func workspaceNotFoundError(ctx context.Context, c *client.Client, format, name string) error {
 	var known []string
 	for _, w := range readWorkspaces(ctx, nil, c, "") {
 		known = append(known, w.text)
@@ -143,8 +143,8 @@ func (a *app) workspaceID(ctx context.Context, c *client.Client) (string, error)
 		return "", errors.New("the workspace name is empty: set --workspace, COFLUX_WORKSPACE or workspace in the configuration file")
 	}
 	id, w, err := findWorkspace(ctx, c, a.opts.workspace)
-	if a.paused = formatWorkspacePause(w); a.paused != "" {
-		a.paused = fmt.Sprintf("Workspace %s is %s: nothing new starts until you run 'coflux workspaces resume'.", w.Name, a.paused)
+	if a.pauseMessage = formatWorkspacePause(w); a.pauseMessage != "" {
+		a.pauseMessage = fmt.Sprintf("Workspace %s is %s: nothing new starts until you run 'coflux workspaces resume'.", w.Name, a.pauseMessage)
 	}
 	return id, err
 }

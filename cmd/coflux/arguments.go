@@ -12,13 +12,13 @@ import (
 )
 
 // parseArgument converts a value typed on the command line to JSON.
-func parseArgument(typed string, p client.Parameter) (string, error) {
-	return schema.ParseArgument(typed, string(p.Schema), typeAnnotation(p))
+func parseArgument(input string, p client.Parameter) (string, error) {
+	return schema.ParseArgument(input, string(p.Schema), typeAnnotation(p))
 }
 
 // positionalArguments converts command-line arguments to JSON, in parameter order.
 func positionalArguments(args []string, parameters []client.Parameter) ([]string, error) {
-	texts := make([]string, 0, len(args))
+	values := make([]string, 0, len(args))
 	for i, arg := range args {
 		var parameter client.Parameter
 		if i < len(parameters) {
@@ -26,11 +26,11 @@ func positionalArguments(args []string, parameters []client.Parameter) ([]string
 		}
 		text, err := parseArgument(arg, parameter)
 		if err != nil {
-			return nil, notJSON(fmt.Sprintf("argument %d", i+1), fmt.Sprintf("arguments.%d", i), arg, err)
+			return nil, invalidJSONError(fmt.Sprintf("argument %d", i+1), fmt.Sprintf("arguments.%d", i), arg, err)
 		}
-		texts = append(texts, text)
+		values = append(values, text)
 	}
-	return texts, nil
+	return values, nil
 }
 
 // namedArguments converts NAME=VALUE arguments to JSON, keyed by name.
@@ -46,7 +46,7 @@ func namedArguments(args []string, parameters []client.Parameter) (map[string]st
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		text, err := parseArgument(named[name], byName[name])
 		if err != nil {
-			return nil, notJSON("argument "+name, "namedArguments."+name, named[name], err)
+			return nil, invalidJSONError("argument "+name, "namedArguments."+name, named[name], err)
 		}
 		named[name] = text
 	}
@@ -73,12 +73,12 @@ func typeAnnotation(p client.Parameter) string {
 	return *p.Annotation
 }
 
-// notJSON returns the error that the node would return for an argument that is not JSON.
-func notJSON(subject, field, typed string, cause error) error {
+// invalidJSONError returns the error that the node would return for an argument that is not JSON.
+func invalidJSONError(subject, field, input string, cause error) error {
 	details, err := json.Marshal(map[string]string{field: "not_json"})
 	if err != nil {
 		return err
 	}
 	return fmt.Errorf("failed to submit workflow: %w", &client.Error{Status: 400, Code: client.CodeBadRequest,
-		Message: fmt.Sprintf("%s is not valid JSON: %s", subject, typed), Details: details, Hint: cause.Error()})
+		Message: fmt.Sprintf("%s is not valid JSON: %s", subject, input), Details: details, Hint: cause.Error()})
 }

@@ -25,13 +25,13 @@ func TestTypedArgumentsFollowTheSchema(t *testing.T) {
 	} {
 		got, err := parseArgument(c.input, client.Parameter{Name: "x", Schema: json.RawMessage(c.schema)})
 		if got != c.want || (err != nil) != (c.want == "") {
-			t.Errorf("%s for %s: %s, %v, want %s", c.input, c.schema, got, err, c.want)
+			t.Errorf("input %s, schema %s: got %s, %v, want %s", c.input, c.schema, got, err, c.want)
 		}
 	}
 }
 
-// Positional and named arguments are parsed alike: as JSON or as a string, and only as a string for
-// a parameter of type str.
+// Positional and named arguments are parsed the same way: as JSON or as a string, and only as a
+// string for a parameter of type str.
 func TestTypedArguments(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ annotation, input, want string }{ // "" = refused
@@ -45,11 +45,11 @@ func TestTypedArguments(t *testing.T) {
 		positional, err := positionalArguments([]string{c.input}, parameters)
 		named, nameErr := namedArguments([]string{"x=" + c.input}, parameters)
 		if (err != nil) != (c.want == "") || (nameErr != nil) != (c.want == "") {
-			t.Errorf("%s for %q: %v, %v", c.input, c.annotation, err, nameErr)
+			t.Errorf("input %s, annotation %q: positional error = %v, named error = %v", c.input, c.annotation, err, nameErr)
 			continue
 		}
 		if c.want != "" && (positional[0] != c.want || named["x"] != c.want) {
-			t.Errorf("%s for %q: %s by position, %s by name, want %s", c.input, c.annotation, positional[0], named["x"], c.want)
+			t.Errorf("input %s, annotation %q: got %s by position, %s by name, want %s", c.input, c.annotation, positional[0], named["x"], c.want)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func TestNamedArgumentsNeedAFlag(t *testing.T) {
 	for input, want := range map[string]string{"shops=3": "to pass an argument by name, use --arg shops=3", "x=3": "it is f(shops)", "3": "it is f(shops)"} {
 		refusal := &client.Error{Code: client.CodeBadRequest, Hint: "it is f(shops)"}
 		if got := hintFor(withArgumentHint(refusal, []string{input}, nil, parameters)); got != want {
-			t.Errorf("%s: %q, want %q", input, got, want)
+			t.Errorf("%s: got %q, want %q", input, got, want)
 		}
 	}
 	if err := withArgumentHint(nil, []string{"shops=3"}, nil, parameters); err != nil {

@@ -50,12 +50,12 @@ func (o *backfillOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
 	f.StringVar(&o.name, "name", "", "name the backfill `NAME`; by default, the name is derived from what it runs")
 	f.StringArrayVarP(&o.named, "arg", "a", nil, "pass another argument by name, as `NAME=VALUE` (repeatable)")
-	addLabels(f, &o.labels, "each run")
+	addLabelFlag(f, &o.labels, "each run")
 	f.BoolVar(&o.noWait, "no-wait", false, "return immediately")
 }
 
 func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error {
-	argument, texts, err := parseEach(o.each)
+	argument, rawValues, err := parseEach(o.each)
 	if err != nil {
 		return err
 	}
@@ -71,8 +71,8 @@ func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error 
 	if err != nil {
 		return err
 	}
-	values := make([]json.RawMessage, len(texts))
-	for i, text := range texts {
+	values := make([]json.RawMessage, len(rawValues))
+	for i, text := range rawValues {
 		value, err := namedArguments([]string{argument + "=" + text}, parameters)
 		if err != nil {
 			return err
@@ -80,7 +80,7 @@ func (o *backfillOptions) run(ctx context.Context, a *app, args []string) error 
 		values[i] = json.RawMessage(value[argument])
 	}
 	if strings.Contains(o.each, "..") && values[0][0] == '"' { // 08 and 09 are not valid JSON, so 10 is a string too
-		for i, text := range texts {
+		for i, text := range rawValues {
 			if values[i][0] != '"' {
 				values[i] = json.RawMessage(quoted(text))
 			}

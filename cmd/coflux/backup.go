@@ -29,7 +29,7 @@ to restore it.
   coflux backup save monday.backup
   coflux backup save tuesday.backup --base monday.backup
   coflux backup save s3://bucket/monday.backup
-  coflux backup save monday.backup --data-dir /var/lib/coflux/data        (of a stopped node, without a mesh)
+  coflux backup save monday.backup --data-dir /var/lib/coflux/data        (from a stopped node, offline)
   coflux backup save - | ssh elsewhere 'cat > monday.backup'
 
 S3 access is configured by AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and
@@ -91,7 +91,7 @@ func (a *app) saveBackup(ctx context.Context, stream io.Reader, file string) err
 		return err
 	}
 	write := a.writeBackupFile
-	if backup.Remote(file) {
+	if backup.IsRemote(file) {
 		write = a.uploadBackup
 	}
 	contents, err := write(ctx, stream, file)

@@ -49,7 +49,7 @@ func (o *benchOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringSliceVar(&o.Workloads, "workload", nil, "run only these workloads, `w1,w2,..`; by default, all except the numbered variants and the w6 workloads")
 	f.IntVar(&o.Queued, "queued", 100_000, "for w6: queue `N` runs that no node can run")
 	f.StringVar(&o.against, "against", "", "compare with the version whose binaries are in `DIRECTORY`")
-	f.BoolVar(&o.Trace, "trace", false, "show where the time of one child call goes, stage by stage")
+	f.BoolVar(&o.Trace, "trace", false, "show the latency of one child call, broken down by stage")
 	f.StringVar(&o.Python, "python", "", "run this `INTERPRETER`")
 	f.BoolVar(&o.printModule, "print-module", false, "print the Python module of the workloads and exit")
 }

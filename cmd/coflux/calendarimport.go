@@ -135,7 +135,7 @@ func (o *calendarsImportOptions) run(ctx context.Context, a *app, args []string)
 func importedRows(days []importedDay) [][]string {
 	rows := [][]string{{"Date", "Day", "Is", "Kind", "Name"}}
 	for _, day := range days {
-		rows = append(rows, []string{day.Date, weekdayName(day.CalendarDay), freeOrWorking(day.CalendarDay), cmp.Or(day.Kind, "-"), day.Name})
+		rows = append(rows, []string{day.Date, weekdayName(day.CalendarDay), formatDayType(day.CalendarDay), cmp.Or(day.Kind, "-"), day.Name})
 	}
 	return rows
 }
@@ -143,10 +143,10 @@ func importedRows(days []importedDay) [][]string {
 // warn warns about days that may not be intended as non-working days, and about where the file
 // appears to end.
 func (o *calendarsImportOptions) warn(a *app, name string, parsed ics.Result) {
-	ofKind := func(kind ics.Kind) []ics.Day {
+	filterByKind := func(kind ics.Kind) []ics.Day {
 		return slices.DeleteFunc(slices.Clone(parsed.Days), func(day ics.Day) bool { return day.Kind != kind })
 	}
-	switch days := ofKind(ics.Observance); {
+	switch days := filterByKind(ics.Observance); {
 	case o.skipObservances && len(days) == 0:
 		a.logf("warning: the file does not mark any day as an observance, so none was skipped: check the list")
 	case o.skipObservances:
@@ -155,7 +155,7 @@ func (o *calendarsImportOptions) warn(a *app, name string, parsed ics.Result) {
 		a.logf("warning: marked %s as non-working, such as %s %q. These are usually working days: to skip them, import the file again with --skip-observances",
 			human.Count(len(days), "observance"), days[0].Date, days[0].Name)
 	}
-	if days := ofKind(ics.Regional); len(days) > 0 && !o.working {
+	if days := filterByKind(ics.Regional); len(days) > 0 && !o.working {
 		a.logf("warning: marked %s as non-working, such as %s %q. For holidays of other regions, use 'coflux calendars set %s --working DATE', or use --country with your region instead of the file",
 			human.Count(len(days), "regional holiday"), days[0].Date, days[0].Name, printable(name))
 	}

@@ -103,7 +103,7 @@ func inspectCalendar(ctx context.Context, a *app, args []string) (err error) {
 	fmt.Fprintln(a.stdout)
 	rows = [][]string{{"Date", "Day", "Is", "From", "Name"}}
 	for _, day := range c.Days {
-		rows = append(rows, []string{day.Date, weekdayName(day), freeOrWorking(day), day.From, day.Name})
+		rows = append(rows, []string{day.Date, weekdayName(day), formatDayType(day), day.From, day.Name})
 	}
 	return a.table(rows)
 }
@@ -113,7 +113,7 @@ func weekdayName(day client.CalendarDay) string {
 	return date.Format("Mon")
 }
 
-func freeOrWorking(day client.CalendarDay) string {
+func formatDayType(day client.CalendarDay) string {
 	if day.Working {
 		return "working"
 	}

@@ -11,15 +11,15 @@ import (
 
 // command is an entry in the command table.
 type command struct {
-	name     string // space-separated words
-	args     string // arguments, as shown in the usage
-	short    string // one-line description
-	long     string // long description, or empty
-	min, max int    // number of arguments; max < 0 = any
-	hidden   bool
-	rawArgs  bool // the command parses everything after its name itself
-	lists    bool // 'NOUN list' is an alias
-	offline  bool // contacts no mesh, so errors in the configuration file are ignored
+	name         string // space-separated words
+	args         string // arguments, as shown in the usage
+	short        string // one-line description
+	long         string // long description, or empty
+	min, max     int    // number of arguments; max < 0 = any
+	hidden       bool
+	rawArgs      bool // the command parses everything after its name itself
+	hasListAlias bool // 'NOUN list' is an alias
+	offline      bool // contacts no mesh, so errors in the configuration file are ignored
 
 	// Exactly one of run and make is set.
 	run  runFunc        // a command without flags
@@ -75,7 +75,7 @@ func startCommands() []command {
 		{name: "backfill", args: "MODULE/TARGET [ARGUMENT...]", short: "Run a workflow once for each of many values, a few at a time", long: backfillHelp, min: 1, max: -1,
 			make: func() options { return &backfillOptions{} }},
 		{name: "deploy", args: "[DIR]", short: "Deploy a project's code to all nodes", long: deployHelp, max: 1, make: func() options { return &deployOptions{} }},
-		{name: "deployments", lists: true, short: "List deployments, their versions, and the executions that still use them", run: inWorkspace(listDeployments)},
+		{name: "deployments", hasListAlias: true, short: "List deployments, their versions, and the executions that still use them", run: inWorkspace(listDeployments)},
 		{name: "deployments inspect", args: "DEPLOYMENT", short: "Show the versions of a deployment", min: 1, max: 1, run: inWorkspace(inspectDeployment)},
 		{name: "deployments remove", args: "DEPLOYMENT", short: "Remove a deployment with all its versions", long: undeployHelp, min: 1, max: 1, run: inWorkspace(removeDeployment)},
 		{name: "rollback", args: "DEPLOYMENT", short: "Roll back to an older version of a deployment", min: 1, max: 1, long: rollbackHelp, make: func() options { return workspaceCommand{&rollbackOptions{}} }},
@@ -108,11 +108,11 @@ func viewCommands() []command {
 			run: inWorkspace(openWebUI)},
 		{name: "logs", args: "RUN[:STEP[:ATTEMPT]]", short: "Show what a run logged and printed", min: 1, max: 2, make: func() options { return &logsOptions{} }},
 		{name: "why", args: "RUN[:STEP]", short: "Explain what a run or a step is waiting for, and what would unblock it", min: 1, max: 1, long: whyHelp, run: inWorkspace(explainWait)},
-		{name: "costs", args: "[RUN]", short: "Show resource usage: CPU time and memory, by workflow, person and more", max: 1, long: costsHelp,
+		{name: "costs", args: "[RUN]", short: "Show resource usage (CPU time and memory) by workflow, person and more", max: 1, long: costsHelp,
 			make: func() options { return &costsOptions{} }},
 		{name: "costs forget", args: "MODULE/TASK", short: "Discard the memory estimate of a task or workflow", min: 1, max: 1, long: forgetMemoryHelp, run: inWorkspace(forgetMemory)},
-		{name: "queue", lists: true, short: "Show what is queued and running", make: func() options { return workspaceCommand{&queueOptions{}} }},
-		{name: "manifests inspect", lists: true, short: "List the registered workflows", make: func() options { return workspaceCommand{&manifestsInspectOptions{}} }},
+		{name: "queue", hasListAlias: true, short: "Show what is queued and running", make: func() options { return workspaceCommand{&queueOptions{}} }},
+		{name: "manifests inspect", hasListAlias: true, short: "List the registered workflows", make: func() options { return workspaceCommand{&manifestsInspectOptions{}} }},
 		{name: "inputs list", short: "List the questions that runs are waiting on", make: func() options { return workspaceCommand{&inputsListOptions{}} }},
 		{name: "inputs inspect", args: "INPUT", short: "Show a question and its answer", min: 1, max: 1, run: withClient(inspectInput)},
 		{name: "events list", args: "[KEY]", short: "List unconsumed events, and the keys that runs are waiting for", max: 1, make: func() options { return workspaceCommand{&eventsListOptions{}} }},
@@ -150,7 +150,7 @@ func controlCommands() []command {
 		{name: "workspaces resume", short: "Resume a paused workspace", run: changeWorkspace("Resumed", (*client.Client).ResumeWorkspace)},
 		{name: "workspaces archive", short: "Archive the workspace permanently: running work is abandoned, queued work is cancelled",
 			run: changeWorkspace("Archived", (*client.Client).ArchiveWorkspace)},
-		{name: "concurrency list", short: "List the limits on how many executions may run concurrently, by name", run: inWorkspace(listLimits)},
+		{name: "concurrency list", short: "List the named concurrency limits", run: inWorkspace(listLimits)},
 		{name: "concurrency set", args: "NAME LIMIT", short: "Set how many executions that use a named limit may run concurrently", long: concurrencySetHelp, min: 2, max: 2,
 			run: setLimit},
 		{name: "concurrency clear", args: "NAME", short: "Remove a limit override, so that the limit in the code applies again", min: 1, max: 1, run: inWorkspace(clearLimit)},
@@ -214,7 +214,7 @@ func scheduleCommands() []command {
 func machineCommands() []command {
 	return []command{
 		{name: "doctor", short: "Check the health of the mesh, and suggest remedies", long: doctorHelp, make: func() options { return clientCommand{&doctorOptions{}} }},
-		{name: "nodes", lists: true, short: "List the nodes of the mesh, and how many failures it tolerates", make: func() options { return clientCommand{&nodesOptions{}} }},
+		{name: "nodes", hasListAlias: true, short: "List the nodes of the mesh, and how many failures it tolerates", make: func() options { return clientCommand{&nodesOptions{}} }},
 		{name: "nodes inspect", args: "NODE", short: "Show a node: its state, its resources, and what it serves", min: 1, max: 1, make: func() options { return clientCommand{&nodesInspectOptions{}} }},
 		{name: "nodes drain", args: "NODE", short: "Stop assigning new work to a node, for example before maintenance", long: nodesDrainHelp, min: 1, max: 1,
 			make: func() options { return clientCommand{&nodesDrainOptions{}} }},
@@ -229,10 +229,10 @@ func machineCommands() []command {
 		{name: "rotate-secret", short: "Rotate the mesh secret, to lock out a machine that had the old one", long: rotateSecretHelp, run: withClient(rotateSecret)},
 		{name: "worker", args: "MODULE...", short: "Run tasks and workflows, attached to a node", max: -1, long: workerHelp,
 			make: func() options { return &workerOptions{} }},
-		{name: "agent.run", args: "MODULE...", short: "Same as worker; --watch is called --reload here", max: -1, long: workerHelp,
+		{name: "agent.run", args: "MODULE...", short: "Same as worker, but with --reload instead of --watch", max: -1, long: workerHelp,
 			make: func() options { return &workerOptions{agentRun: true} }},
 		{name: "sessions list", short: "List the agents that serve the workspace", make: func() options { return workspaceCommand{&sessionsListOptions{}} }},
-		{name: "history", lists: true, short: "Show how many finished runs are archived, and how long they are kept", run: withClient(showHistory)},
+		{name: "history", hasListAlias: true, short: "Show how many finished runs are archived, and how long they are kept", run: withClient(showHistory)},
 		{name: "history set", short: "Change when finished runs are archived, and how long they are kept",
 			make: func() options { return &historySetOptions{} }},
 		{name: "backup save", args: "FILE", short: "Back up the whole mesh while it is running, to a file or stdout (-)", long: backupSaveHelp, min: 1, max: 1,
@@ -254,7 +254,7 @@ func accessCommands() []command {
 	return []command{
 		{name: "login", args: "URL", short: "Save a token for a mesh, so that the other commands use it", long: loginHelp, max: -1, run: login},
 		{name: "logout", args: "[HOST:PORT]", short: "Remove a saved token", max: 1, run: logout},
-		{name: "contexts", lists: true, args: "[HOST:PORT]", short: "List the logins, or switch to one", max: 1, run: listOrSwitchContexts},
+		{name: "contexts", hasListAlias: true, args: "[HOST:PORT]", short: "List the logins, or switch to one", max: 1, run: listOrSwitchContexts},
 		{name: "tokens list", short: "List the access tokens of users and programs", run: withClient(listTokens)},
 		{name: "tokens inspect", args: "TOKEN-ID", short: "Show what a token allows", min: 1, max: 1, run: withClient(inspectToken)},
 		{name: "tokens create", short: "Create a token, and show it once", long: tokensHelp, make: func() options { return clientCommand{&tokensCreateOptions{}} }},
@@ -266,7 +266,7 @@ func accessCommands() []command {
 		{name: "secrets list", short: "List the names of the workspace's secrets", run: inWorkspace(listSecrets)},
 		{name: "secrets set", args: "NAME", short: "Set a secret, read from stdin, a file or the terminal", long: secretsSetHelp, min: 1, max: 2, make: func() options { return &secretsSetOptions{} }},
 		{name: "secrets delete", args: "NAME", short: "Remove a secret", min: 1, max: 1, run: inWorkspace(deleteSecret)},
-		{name: "audit", lists: true, short: "Show who did what, from where, through which node", long: auditHelp, make: func() options { return clientCommand{&auditOptions{}} }},
+		{name: "audit", hasListAlias: true, short: "Show who did what, from where, through which node", long: auditHelp, make: func() options { return clientCommand{&auditOptions{}} }},
 	}
 }
 
@@ -284,20 +284,20 @@ func programCommands() []command {
 // findCommand returns the command named by words. A second word that is not part of the name is
 // prepended to rest.
 func findCommand(words []string, rest *[]string) *command {
-	if cmd := commandNamed(strings.Join(words, " ")); cmd != nil || len(words) < 2 {
+	if cmd := lookupCommand(strings.Join(words, " ")); cmd != nil || len(words) < 2 {
 		return cmd
 	}
 	if cmd := listCommandFor(words[0]); cmd != nil && words[1] == "list" {
 		return cmd
 	}
-	cmd := commandNamed(words[0])
+	cmd := lookupCommand(words[0])
 	if cmd != nil {
 		*rest = append([]string{words[1]}, *rest...)
 	}
 	return cmd
 }
 
-func commandNamed(name string) *command {
+func lookupCommand(name string) *command {
 	table := commands()
 	i := slices.IndexFunc(table, func(c command) bool { return c.name == name })
 	if i < 0 {
@@ -309,7 +309,7 @@ func commandNamed(name string) *command {
 // listCommandFor returns the list command that a bare noun stands for, or nil.
 func listCommandFor(noun string) *command {
 	for _, name := range []string{noun, noun + " list", noun + " inspect"} {
-		if cmd := commandNamed(name); cmd != nil && (cmd.lists || strings.HasSuffix(name, " list")) {
+		if cmd := lookupCommand(name); cmd != nil && (cmd.hasListAlias || strings.HasSuffix(name, " list")) {
 			return cmd
 		}
 	}
@@ -318,7 +318,7 @@ func listCommandFor(noun string) *command {
 
 // isGroup reports whether word has subcommands.
 func isGroup(word string) bool {
-	return slices.ContainsFunc(commands(), func(c command) bool { return strings.HasPrefix(c.name, word+" ") || c.lists && c.name == word })
+	return slices.ContainsFunc(commands(), func(c command) bool { return strings.HasPrefix(c.name, word+" ") || c.hasListAlias && c.name == word })
 }
 
 func (c *command) checkArgs(n int) error {

@@ -51,16 +51,16 @@ func (c *completer) argument(cmd *command) string {
 }
 
 // values returns the candidates for the value of flag f.
-func (c *completer) values(ctx context.Context, f *pflag.Flag, typed string) []candidate {
+func (c *completer) values(ctx context.Context, f *pflag.Flag, prefix string) []candidate {
 	placeholder, _ := pflag.UnquoteUsage(f)
 	if placeholder == "NAME" && (f.Name == "workspace" || f.Name == "base") {
 		placeholder = "WORKSPACE"
 	}
-	return c.placeholderCandidates(ctx, placeholder, typed)
+	return c.placeholderCandidates(ctx, placeholder, prefix)
 }
 
 // placeholderCandidates returns the candidates for a usage placeholder.
-func (c *completer) placeholderCandidates(ctx context.Context, word, typed string) (found []candidate) {
+func (c *completer) placeholderCandidates(ctx context.Context, word, prefix string) (found []candidate) {
 	switch {
 	case slices.Contains(filePlaceholders, word):
 		return []candidate{filesCandidate}
@@ -72,7 +72,7 @@ func (c *completer) placeholderCandidates(ctx context.Context, word, typed strin
 		help := &completer{app: c.app, words: c.args}
 		return help.commandWords(strings.Join(c.args, " "))
 	case strings.HasPrefix(word, "RUN[:"):
-		return c.steps(ctx, typed)
+		return c.steps(ctx, prefix)
 	}
 	if word == "json" || strings.Contains(word, "|") && strings.ToLower(word) == word { // literal values
 		for text := range strings.SplitSeq(word, "|") {
@@ -100,8 +100,8 @@ func (c *completer) fetch(ctx context.Context, read meshReader) []candidate {
 }
 
 // steps completes RUN[:STEP] and similar placeholders: first the run, then its steps.
-func (c *completer) steps(ctx context.Context, typed string) []candidate {
-	run, _, hasRun := strings.Cut(typed, ":")
+func (c *completer) steps(ctx context.Context, prefix string) []candidate {
+	run, _, hasRun := strings.Cut(prefix, ":")
 	if len(c.args) > 0 {
 		run, hasRun = c.args[0], true
 	}
@@ -222,7 +222,7 @@ func nodeCandidates(ctx context.Context, api *client.Client, toCandidate func(cl
 		return nil
 	}
 	for _, n := range doc.Value.Nodes {
-		if c := toCandidate(n); c.text != "" { // a node that is gone may have no address
+		if c := toCandidate(n); c.text != "" { // a node that has left may have no address
 			found = append(found, c)
 		}
 	}

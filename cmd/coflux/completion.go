@@ -21,7 +21,7 @@ steps, questions, nodes and workspaces. Completion does not wait for a node that
 The Debian and Red Hat packages install the scripts. Otherwise, enable completion with one of these:
 
   bash   echo 'eval "$(coflux completion bash)"' >> ~/.bashrc
-  zsh    echo 'eval "$(coflux completion zsh)"' >> ~/.zshrc       # below compinit
+  zsh    echo 'eval "$(coflux completion zsh)"' >> ~/.zshrc       # after compinit
   fish   coflux completion fish > ~/.config/fish/completions/coflux.fish
 `
 
@@ -60,11 +60,11 @@ func (a *app) complete(ctx context.Context, words []string) []candidate {
 	if len(words) == 0 {
 		words = []string{""}
 	}
-	typed := words[len(words)-1]
+	prefix := words[len(words)-1]
 	c := &completer{app: a, globals: a.opts.flags()}
 	c.read(words[:len(words)-1])
-	return slices.DeleteFunc(c.find(ctx, typed), func(match candidate) bool {
-		return match != filesCandidate && (!strings.HasPrefix(match.text, typed) || strings.ContainsFunc(match.text, isShellSpecial))
+	return slices.DeleteFunc(c.find(ctx, prefix), func(match candidate) bool {
+		return match != filesCandidate && (!strings.HasPrefix(match.text, prefix) || strings.ContainsFunc(match.text, isShellSpecial))
 	})
 }
 
@@ -137,18 +137,18 @@ func (c *completer) set(f *pflag.Flag, value string) {
 }
 
 // find returns the candidates for the word being typed.
-func (c *completer) find(ctx context.Context, typed string) []candidate {
-	flag, _, hasValue := strings.Cut(typed, "=")
+func (c *completer) find(ctx context.Context, prefix string) []candidate {
+	flag, _, hasValue := strings.Cut(prefix, "=")
 	switch {
 	case c.flag != nil:
-		return c.values(ctx, c.flag, typed)
-	case c.flagsEnded || !strings.HasPrefix(typed, "-"):
+		return c.values(ctx, c.flag, prefix)
+	case c.flagsEnded || !strings.HasPrefix(prefix, "-"):
 	case hasValue:
 		f := c.flags().Lookup(strings.TrimPrefix(flag, "--"))
 		if f == nil {
 			return nil
 		}
-		found := c.values(ctx, f, strings.TrimPrefix(typed, flag+"="))
+		found := c.values(ctx, f, strings.TrimPrefix(prefix, flag+"="))
 		for i := range found {
 			if found[i] != filesCandidate {
 				found[i].text = flag + "=" + found[i].text
@@ -161,10 +161,10 @@ func (c *completer) find(ctx context.Context, typed string) []candidate {
 	found := c.commandWords(strings.Join(c.words, " "))
 	if cmd := c.command(); cmd != nil {
 		placeholder := c.argument(cmd)
-		if placeholder == "" && len(found) == 0 && typed == "" && !c.flagsEnded {
+		if placeholder == "" && len(found) == 0 && prefix == "" && !c.flagsEnded {
 			return c.flagNames()
 		}
-		found = append(found, c.placeholderCandidates(ctx, placeholder, typed)...)
+		found = append(found, c.placeholderCandidates(ctx, placeholder, prefix)...)
 	}
 	return found
 }
@@ -217,15 +217,15 @@ func (c *completer) commandWords(name string) (found []candidate) {
 			}
 			rest = suffix
 		}
-		word, subcommand, group := strings.Cut(rest, " ")
+		word, subcommand, hasSubcommand := strings.Cut(rest, " ")
 		i := slices.IndexFunc(found, func(f candidate) bool { return f.text == word })
 		switch {
 		case cmd.hidden:
-		case i < 0 && group:
+		case i < 0 && hasSubcommand:
 			found = append(found, candidate{word, subcommand})
 		case i < 0:
 			found = append(found, candidate{word, cmd.short})
-		case group && !c.isCommand(word):
+		case hasSubcommand && !c.isCommand(word):
 			found[i].description += ", " + subcommand
 		}
 	}

@@ -85,30 +85,30 @@ func TestCompletionWithUnresponsiveNode(t *testing.T) {
 	n := newFakeNode()
 	defer n.Close()
 	a, stdout, stderr := terminalApp(n, 24)
-	start := time.Now()
+	startTime := time.Now()
 	if code := a.main(t.Context(), []string{"__complete", "--host", unresponsive.Addr().String(), "runs", "inspect", ""}); code != 0 || stdout.Len()+stderr.Len() > 0 {
 		t.Errorf("status %d: %s%s", code, stdout, stderr)
 	}
-	if took := time.Since(start); took > 10*time.Second { // other commands have longer timeouts; a busy machine adds a few seconds
-		t.Errorf("completion took %s", took)
+	if elapsed := time.Since(startTime); elapsed > 10*time.Second { // other commands have longer timeouts; a busy machine adds a few seconds
+		t.Errorf("completion took %s", elapsed)
 	}
 }
 
 // Names from the mesh that a shell could execute are not offered as completions.
 func TestCompletionRejectsShellCode(t *testing.T) {
 	t.Parallel()
-	for text, bad := range map[string]bool{"$(reboot)": true, "a;b": true, "a b": true, "`x`": true, "--run=Rä/i1:2": false} {
-		if strings.ContainsFunc(text, isShellSpecial) != bad {
-			t.Errorf("%q: special %t", text, !bad)
+	for text, wantSpecial := range map[string]bool{"$(reboot)": true, "a;b": true, "a b": true, "`x`": true, "--run=Rä/i1:2": false} {
+		if strings.ContainsFunc(text, isShellSpecial) != wantSpecial {
+			t.Errorf("%q: contains special characters = %t", text, !wantSpecial)
 		}
 	}
 }
 
 // fakeCofluxScript replaces the CLI in tests of the completion scripts. It prints fixed completions
-// for given words.
+// for specific arguments.
 const fakeCofluxScript = `#!/bin/sh
 shift
-for word; do printf '[%s]' "$word"; done >> asked
+for word; do printf '[%s]' "$word"; done >> calls
 case "$*" in
 'runs insp') printf 'inspect\tShow a run\n' ;;
 'runs re') printf 'result\tShow the result\nrerun\tRun a step once more\n' ;;
@@ -124,7 +124,7 @@ esac
 // shells holds, for each shell, a script that requests completions and its expected output.
 var shells = map[string]struct{ script, want string }{
 	"bash": {`source ./script
-try() { # as readline does it, with the words split at COMP_WORDBREAKS
+try() { # like readline, with the words split at COMP_WORDBREAKS
     COMP_LINE=$1 COMP_POINT=${#1} COMP_TYPE=9 COMPREPLY=()
     shift
     COMP_WORDS=("$@") COMP_CWORD=$(($# - 1))
@@ -177,7 +177,7 @@ Rgood:2	shop/ship
 [runs][re][runs][rerun][Rgood:2][logs][--level=w][backup][inspect][./scr][queue][]`},
 }
 
-// The completion scripts pass the words on unchanged and offer the completions that the CLI
+// The completion scripts forward the words unchanged and offer the completions that the CLI
 // returns.
 func TestCompletionScripts(t *testing.T) {
 	t.Parallel()
@@ -198,13 +198,13 @@ func TestCompletionScripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			cmd := exec.Command(program, "-c", c.script+"cat asked")
+			cmd := exec.Command(program, "-c", c.script+"cat calls")
 			cmd.Dir, cmd.Env = dir, []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "HOME=" + dir}
-			var errs bytes.Buffer
-			cmd.Stderr = &errs
+			var stderr bytes.Buffer
+			cmd.Stderr = &stderr
 			out, err := cmd.Output()
 			if diff := cmp.Diff(c.want, string(out)); diff != "" || err != nil {
-				t.Errorf("%v %s\n%s", err, &errs, diff)
+				t.Errorf("%v %s\n%s", err, &stderr, diff)
 			}
 		})
 	}

@@ -31,8 +31,8 @@ type savedContext struct {
 	URL   string `json:"url"` // as given at login
 	Token string `json:"token"`
 	// Nodes holds the base URLs of the nodes. The first is the one that responded most recently.
-	Nodes   []string `json:"nodes,omitempty"`
-	Learned int64    `json:"learned,omitempty"` // when Nodes was fetched, in Unix seconds
+	Nodes     []string `json:"nodes,omitempty"`
+	FetchedAt int64    `json:"learned,omitempty"` // when Nodes was fetched, in Unix seconds
 	// Workspace is set if the token is restricted to a single workspace.
 	Workspace string `json:"workspace,omitempty"`
 }
@@ -69,7 +69,7 @@ func (a *app) readContexts() (s savedContexts, err error) {
 func (a *app) writeContexts(s savedContexts) error {
 	file := a.contextsFile()
 	if file == "" {
-		return errors.New("there is no directory to save the login in: set HOME or XDG_CONFIG_HOME, or use COFLUX_HOST and COFLUX_TOKEN instead")
+		return errors.New("no directory to save the login in: set HOME or XDG_CONFIG_HOME, or use COFLUX_HOST and COFLUX_TOKEN instead")
 	}
 	return jsonfile.Write(file, s)
 }
@@ -148,7 +148,7 @@ func login(ctx context.Context, a *app, args []string) error {
 	name := base[strings.Index(base, "://")+3:]
 	login := savedContext{URL: base, Token: text, Workspace: onlyWorkspace(doc.Value.Access["workspaces"])}
 	if nodes, err := c.Addresses(ctx); err == nil { // otherwise a later command fetches them
-		login.Nodes, login.Learned = nodes, a.now().Unix()
+		login.Nodes, login.FetchedAt = nodes, a.now().Unix()
 	}
 	saved.Current, saved.Contexts[name] = name, login
 	if err := a.writeContexts(saved); err != nil {

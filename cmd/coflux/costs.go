@@ -123,8 +123,8 @@ func formatTrend(percent *int) string {
 	return fmt.Sprintf(" %+d%%", *percent)
 }
 
-const forgetMemoryHelp = `Discards what the mesh has learned about the memory of a task or workflow, so that its calls no
-longer wait for that much. A new estimate is made from the next two calls. Usage reports are
+const forgetMemoryHelp = `Discards the memory estimate of a task or workflow, so that its calls no longer wait for that
+much memory. A new estimate is made from the next two calls. Usage reports are
 unaffected. Changing the code has the same effect.`
 
 // forgetMemory implements 'coflux costs forget'.

@@ -122,7 +122,7 @@ func (a *app) printNotes(out crontab.Result, tabs []crontab.Source) {
 		}
 	}
 	if hasZones {
-		a.note("The times below CRON_TZ are in that time zone. Debian's cron ignores this variable: use 'coflux schedules update NAME --timezone ZONE' to correct for that.")
+		a.note("The times on the lines after CRON_TZ are in that time zone. Debian's cron ignores this variable: use 'coflux schedules update NAME --timezone ZONE' to correct for that.")
 	}
 	if len(recipients) > 0 {
 		fmt.Fprintln(a.stdout, printable("cron sent the output to "+strings.Join(recipients, ", ")+". 'coflux help alerts create' explains how to get an email when a run fails."))

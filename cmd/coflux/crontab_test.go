@@ -58,7 +58,7 @@ func newCronNode(t *testing.T) *cronNode {
 	mux.HandleFunc("POST /api/submit_workflow", func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		if text := string(body); !strings.Contains(text, `"requires":{"node":["alpha"]}`) || !strings.Contains(text, `"target":"whoami"`) {
-			refuse(w, 400, `{"error":"bad_request","message":"this asks nothing of alpha"}`)
+			refuse(w, 400, `{"error":"bad_request","message":"expected a whoami request for alpha"}`)
 			return
 		}
 		_, _ = io.WriteString(w, `{"runId":"R","stepId":"R:1","executionId":"R:1:1","workspaceId":"W1"}`)
@@ -107,8 +107,8 @@ func (n *cronNode) updateSchedule(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// importTab imports a crontab from standard input and returns the exit status and all output.
-func (n *cronNode) importTab(t *testing.T, tab string, flags ...string) (status int, output string) {
+// importCrontab imports a crontab from standard input and returns the exit status and all output.
+func (n *cronNode) importCrontab(t *testing.T, tab string, flags ...string) (status int, output string) {
 	t.Helper()
 	a, stdout, stderr := terminalApp(n.fakeNode, 24)
 	a.stdin, a.stdoutTTY, a.stderrTTY = strings.NewReader(tab), false, false
@@ -135,7 +135,7 @@ func TestImportEditedCrontab(t *testing.T) {
 		{"0 4 * * * /opt/new\n", nil, true},
 	} {
 		countBefore := len(n.schedules)
-		status, output := n.importTab(t, step.tab)
+		status, output := n.importCrontab(t, step.tab)
 		if status != 0 || strings.Contains(output, duplicateWarning) != (step.wantOutdated != nil) || strings.Contains(output, "from earlier imports remain active") != step.wantOthers {
 			t.Errorf("%s: status %d\n%s", step.tab, status, output)
 		}
@@ -160,7 +160,7 @@ func TestImportMessages(t *testing.T) {
 		status           int
 		want             string // expected substrings, one per line; a leading ! negates
 	}{
-		{"a user in one of the lines", "0 1 * * * root\techo a1\n0 2 * * * deploy /opt/x\n", "", 2, "user names: root in line 1\nuse --user\n!cron still runs"},
+		{"user name in one line", "0 1 * * * root\techo a1\n0 2 * * * deploy /opt/x\n", "", 2, "user names: root in line 1\nuse --user\n!cron still runs"},
 		{"a user that does not exist on this machine", "0 2 * * * deploy /opt/x\n", "", 0, "Line 1 starts with deploy, which is neither"},
 		{"shell builtins and other commands", "0 2 * * * cd /srv && ls\n0 3 * * * nosuchprogram --all\n0 4 * * * /opt/x /opt/y\n", "", 0, "!neither"},
 		{"which lines to remove", "@reboot /opt/start\n0 2 * * * /opt/x\n", "", 0, "the lines listed above\nKeep the lines that were not imported"},
@@ -172,7 +172,7 @@ func TestImportMessages(t *testing.T) {
 		{"several addresses", "MAILTO=a@x\n0 2 * * * /opt/x\nMAILTO=b@x\n0 3 * * * /opt/y\n0 4 * * * /opt/z\nMAILTO=c@x\n", "", 0, "the output to a@x, b@x.\n!c@x"},
 	} {
 		n := newCronNode(t)
-		status, output := n.importTab(t, test.tab, strings.Fields(test.flags)...)
+		status, output := n.importCrontab(t, test.tab, strings.Fields(test.flags)...)
 		if status != test.status {
 			t.Errorf("%s: status %d\n%s", test.name, status, output)
 		}
@@ -192,19 +192,19 @@ func TestImportForNodesWithSameName(t *testing.T) {
 	n := newCronNode(t)
 	for _, step := range []struct {
 		name string
-		ids  []string // of the nodes named alpha
+		ids  []string // IDs of the nodes named alpha
 		node string
 		want map[string]int // number of schedules per required value of the node tag
 	}{
-		{"for a worker", nil, "alpha", map[string]int{"alpha": 1}},
-		{"then for a node", []string{"A"}, "alpha", map[string]int{"A": 1}},
+		{"worker", nil, "alpha", map[string]int{"alpha": 1}},
+		{"node after worker", []string{"A"}, "alpha", map[string]int{"A": 1}},
 		{"another node with the same name", []string{"A", "B"}, "B", map[string]int{"A": 1, "B": 1}},
 		{"the first node again", []string{"A", "B"}, "A", map[string]int{"A": 1, "B": 1}},
 		{"the second node again", []string{"A", "B"}, "B", map[string]int{"A": 1, "B": 1}},
 		{"a new node after the first was removed", []string{"B", "C"}, "C", map[string]int{"B": 1, "C": 1}},
 	} {
 		n.ids = step.ids
-		status, output := n.importTab(t, "0 2 * * * /opt/x\n", "--node="+step.node)
+		status, output := n.importCrontab(t, "0 2 * * * /opt/x\n", "--node="+step.node)
 		got := map[string]int{}
 		for _, s := range n.schedules {
 			requires, _ := s["requires"].(map[string][]string)
@@ -214,7 +214,7 @@ func TestImportForNodesWithSameName(t *testing.T) {
 			t.Errorf("%s: status %d %s\n%s", step.name, status, diff, output)
 		}
 	}
-	if status, output := n.importTab(t, "0 2 * * * /opt/x\n"); status != 2 || !strings.Contains(output, "2 nodes are named alpha") || !strings.Contains(output, "by its ID: B, C") {
+	if status, output := n.importCrontab(t, "0 2 * * * /opt/x\n"); status != 2 || !strings.Contains(output, "2 nodes are named alpha") || !strings.Contains(output, "by its ID: B, C") {
 		t.Errorf("two nodes with the same name: status %d\n%s", status, output)
 	}
 }
@@ -247,7 +247,7 @@ func TestImportReportsUser(t *testing.T) {
 	} {
 		n := newCronNode(t)
 		n.user = test.user
-		if status, output := n.importTab(t, test.tab, test.flag); status != 0 || !strings.Contains(output, test.want) {
+		if status, output := n.importCrontab(t, test.tab, test.flag); status != 0 || !strings.Contains(output, test.want) {
 			t.Errorf("%+v: status %d\n%s", test, status, output)
 		}
 	}

@@ -29,14 +29,14 @@ const maxShownRows = 100
 // printReadable prints a result on a terminal if it would be hard to read as JSON: a table, a
 // multi-line string, or a dict that contains either. It reports whether it printed the result.
 // Non-terminal output is always JSON.
-func (a *app) printReadable(ctx context.Context, c *client.Client, head string, r *client.Result) (shown bool, err error) {
+func (a *app) printReadable(ctx context.Context, c *client.Client, header string, r *client.Result) (shown bool, err error) {
 	for r.Result != nil {
 		r = r.Result
 	}
 	if !a.stdoutTTY || a.json() || r.Value == nil {
 		return false, nil
 	}
-	writer, data, err := human.NewRenderer(ctx, c, r.Value)
+	renderer, data, err := human.NewRenderer(ctx, c, r.Value)
 	if err != nil {
 		return true, err
 	}
@@ -46,17 +46,17 @@ func (a *app) printReadable(ctx context.Context, c *client.Client, head string, 
 		pairs = []any{"", value}
 	}
 	for i := 1; i < len(pairs); i += 2 {
-		shown = shown || asDataTable(writer, pairs[i]) != nil || isMultiline(pairs[i])
+		shown = shown || asDataTable(renderer, pairs[i]) != nil || isMultiline(pairs[i])
 	}
 	if !shown {
 		return false, nil
 	}
-	fmt.Fprint(a.stdout, head)
+	fmt.Fprint(a.stdout, header)
 	for i := 0; i < len(pairs) && err == nil; i += 2 {
-		name, part := printable(formatCell(writer, pairs[i])), pairs[i+1]
-		table := asDataTable(writer, part)
+		name, part := printable(formatCell(renderer, pairs[i])), pairs[i+1]
+		table := asDataTable(renderer, part)
 		if table == nil && !isMultiline(part) {
-			fmt.Fprintf(a.stdout, "%s: %s\n", name, writer.Any(part))
+			fmt.Fprintf(a.stdout, "%s: %s\n", name, renderer.Any(part))
 			continue
 		}
 		if name != "" {
@@ -71,7 +71,7 @@ func (a *app) printReadable(ctx context.Context, c *client.Client, head string, 
 			fmt.Fprintln(a.stdout)
 		}
 	}
-	return true, cmp.Or(err, writer.Err)
+	return true, cmp.Or(err, renderer.Err)
 }
 
 func isMultiline(v any) bool {

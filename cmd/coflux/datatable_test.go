@@ -32,7 +32,7 @@ func TestResultsOnATerminal(t *testing.T) {
 		result := &client.Result{Type: client.ResultCached, Result: &client.Result{Type: client.ResultValue, Value: &client.Value{Type: "raw", Data: json.RawMessage(data)}}}
 		a, stdout, _ := terminalApp(n, 24)
 		if shown, err := a.printReadable(t.Context(), nil, "", result); err != nil || shown != (want != "") {
-			t.Errorf("%.80s: shown %v, %v", data, shown, err)
+			t.Errorf("%.80s: printReadable() = %v, %v", data, shown, err)
 		}
 		if diff := cmp.Diff(want, plainText(stdout.String())); diff != "" {
 			t.Errorf("%.80s: %s", data, diff)

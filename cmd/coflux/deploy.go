@@ -50,7 +50,7 @@ If the current version is a repair made by 'coflux fix --done' that is missing f
 command warns you and, on a terminal, asks for confirmation.
 
 The command lists the triggers that it adds and removes. If a trigger appears to have been renamed,
-the command asks on a terminal whether to carry over its state and whether it is paused. Without a
+the command asks on a terminal whether to carry over its state and its paused status. Without a
 terminal it prints a warning, and the trigger starts from scratch unless you pass --carry-over.
 `
 
@@ -62,7 +62,7 @@ type deployOptions struct {
 	script        bool // set by 'coflux run'
 	repair        bool // set by 'coflux fix --done'
 	renameOptions
-	last int // the version that --watch last deployed
+	lastVersion int // the version that --watch last deployed
 }
 
 func (o *deployOptions) AddFlags(f *pflag.FlagSet) {
@@ -96,13 +96,13 @@ func (o *deployOptions) run(ctx context.Context, a *app, args []string) error {
 			a.printError(err)
 			lastMessage = err.Error()
 		}
-		_ = wait.Sleep(ctx, watchPoll) // the loop condition checks for cancellation
+		_ = wait.Sleep(ctx, watchPollInterval) // the loop condition checks for cancellation
 	}
 	return nil
 }
 
-// watchPoll is how often --watch checks for changed files.
-const watchPoll = 300 * time.Millisecond
+// watchPollInterval is how often --watch checks for changed files.
+const watchPollInterval = 300 * time.Millisecond
 
 // deployOnce deploys a project and prints the outcome.
 func (o *deployOptions) deployOnce(ctx context.Context, a *app, dir string) error {
@@ -129,7 +129,7 @@ func (o *deployOptions) deployOnce(ctx context.Context, a *app, dir string) erro
 	if err != nil {
 		return err
 	}
-	o.last = d.Version
+	o.lastVersion = d.Version
 	warnAboutCalendars(ctx, a, c, workspace)
 	if a.json() {
 		return a.printJSONValue(d)
@@ -174,15 +174,15 @@ func (a *app) progress() func(string) {
 // remind periodically prints what the command is waiting for, until stop is called.
 func (a *app) remind(text string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	var printing sync.WaitGroup
-	printing.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		for pause := firstReminder; wait.Sleep(ctx, pause) == nil; pause = reminderInterval {
 			a.logf("waiting: %s", text)
 		}
 	})
 	return func() {
 		cancel()
-		printing.Wait()
+		wg.Wait()
 	}
 }
 
@@ -215,7 +215,7 @@ func (a *app) printDeployment(d *deploy.Result, elapsed time.Duration) error {
 func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, workspace string, p *deploy.Project) (*deploy.Result, error) {
 	d := deploy.Deployer{
 		Client: c, WorkspaceID: workspace, WorkspaceName: a.opts.workspace,
-		Replace: o.replace, Script: o.script, Repair: o.repair, Last: o.last,
+		Replace: o.replace, Script: o.script, Repair: o.repair, ExpectedVersion: o.lastVersion,
 		Now: a.now, Progress: a.progress(), LoadSeen: a.seenVersions,
 		CheckRepairs: func(current client.Deployment) error { return o.checkRepairs(ctx, a, c, p, current) },
 		Activate: func(send func(client.Renames) error) (*deploy.TriggerChanges, error) {
@@ -241,7 +241,7 @@ func (o *deployOptions) checkRepairs(ctx context.Context, a *app, c *client.Clie
 	if o.repair || !current.Repair {
 		return nil
 	}
-	switch files, err := deploy.UndoneFiles(ctx, c, p, d); {
+	switch files, err := deploy.RevertedFiles(ctx, c, p, d); {
 	case err != nil:
 		a.logf("warning: version %d of %s is a repair made by 'coflux fix', which this deployment may undo. The files could not be compared: %v", d.Version, p.Name, err)
 	case len(files) == 0:

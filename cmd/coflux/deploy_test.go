@@ -12,7 +12,7 @@ import (
 func TestDeployProgressWithoutTerminal(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a, _, errs := plainApp()
+		a, _, stderr := plainApp()
 		show := a.progress()
 		show("sending")
 		time.Sleep(firstReminder / 2)
@@ -21,8 +21,8 @@ func TestDeployProgressWithoutTerminal(t *testing.T) {
 		show("importing shop")
 		show("")
 		time.Sleep(time.Hour)
-		if want := strings.Repeat("waiting: importing shop\n", 3); errs.String() != want {
-			t.Errorf("%q, want %q", errs, want)
+		if want := strings.Repeat("waiting: importing shop\n", 3); stderr.String() != want {
+			t.Errorf("got %q, want %q", stderr, want)
 		}
 	})
 }

@@ -82,7 +82,7 @@ func deploymentRows(deployments map[string]client.Deployment) [][]string {
 }
 
 func versionRow(name string, d client.Deployment, v client.DeploymentVersion) []string {
-	number, by := strconv.Itoa(v.Version), "-"
+	number, createdBy := strconv.Itoa(v.Version), "-"
 	if v.From != nil {
 		number += fmt.Sprintf(" (as %d)", *v.From)
 	}
@@ -90,9 +90,9 @@ func versionRow(name string, d client.Deployment, v client.DeploymentVersion) []
 		number += " *"
 	}
 	if v.CreatedBy != nil {
-		by = *v.CreatedBy
+		createdBy = *v.CreatedBy
 	}
-	return []string{name, number, human.FormatTime(v.CreatedAt), by, humanize.Bytes(uint64(v.Size)), strconv.Itoa(v.Executions), strings.Join(v.Modules, ", ")}
+	return []string{name, number, human.FormatTime(v.CreatedAt), createdBy, humanize.Bytes(uint64(v.Size)), strconv.Itoa(v.Executions), strings.Join(v.Modules, ", ")}
 }
 
 // rollbackOptions implements 'coflux rollback', which reverts to an older version.
@@ -113,7 +113,7 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	}
 	d, known := doc.Value[args[0]]
 	if !known {
-		return clierr.WithHint(errors.New("there is no deployment "+args[0]+" in this workspace"), "'coflux deployments' lists them")
+		return clierr.WithHint(errors.New("no deployment named "+args[0]+" in this workspace"), "'coflux deployments' lists them")
 	}
 	var deployed client.Deployed
 	_, err = o.activate(ctx, a, c, id, func(renames client.Renames) (err error) {

@@ -38,7 +38,7 @@ func TestDeployToRealNodes(t *testing.T) {
 	expectOutput := func(want string, args ...string) {
 		t.Helper()
 		if got := run(t, host, args...); !strings.Contains(got, want) {
-			t.Errorf("coflux %s: %q, want %q", strings.Join(args, " "), got, want)
+			t.Errorf("coflux %s: got %q, want %q", strings.Join(args, " "), got, want)
 		}
 	}
 	expectOutput("project 1 → 2 nodes: ", "deploy", filepath.Join(dir, "project"))
@@ -52,16 +52,16 @@ func TestDeployToRealNodes(t *testing.T) {
 	projectFile := write("tried/trial.py", "from coflux import workflow\n@workflow(name='daily-etl')\ndef f(): return 4\n")
 	expectOutput("tried 1 → ", "deploy", filepath.Dir(projectFile))
 	expectOutput("4\n", "submit", "--result", "trial/daily-etl")
-	a, _, refusal := plainApp()
-	if code := a.main(t.Context(), []string{"--host", host, "run", filepath.Join(dir, "trial", "trial.py")}); code == 0 || !strings.Contains(refusal.String(), "the schedules in that module's code stop") {
-		t.Errorf("running a file whose module now belongs to a project: status %d: %s", code, refusal.String())
+	a, _, stderr := plainApp()
+	if code := a.main(t.Context(), []string{"--host", host, "run", filepath.Join(dir, "trial", "trial.py")}); code == 0 || !strings.Contains(stderr.String(), "the schedules in that module's code stop") {
+		t.Errorf("running a file whose module now belongs to a project: status %d: %s", code, stderr.String())
 	}
-	a, _, refusal = plainApp()
-	if code := a.main(t.Context(), []string{"--host", host, "run", write("third.py", workflow+"third(n: int): return n // 3\n"), "1", "2"}); code == 0 || !strings.Contains(refusal.String(), "third takes one argument, but 2 were given") {
-		t.Errorf("status %d: %s", code, refusal.String())
+	a, _, stderr = plainApp()
+	if code := a.main(t.Context(), []string{"--host", host, "run", write("third.py", workflow+"third(n: int): return n // 3\n"), "1", "2"}); code == 0 || !strings.Contains(stderr.String(), "third takes one argument, but 2 were given") {
+		t.Errorf("status %d: %s", code, stderr.String())
 	}
 	if got := run(t, host, "deployments"); strings.Contains(got, "third") || !strings.Contains(got, "double") {
-		t.Errorf("after a refused run: %s", got)
+		t.Errorf("deployments after a refused run: %s", got)
 	}
 	write("project/src/shop/prices.txt", "43")
 	// A temporarily busy node is not counted, and receives the version later.

@@ -168,8 +168,8 @@ func warnAboutExpectations(ctx context.Context, a *app, c *client.Client, worksp
 	}
 }
 
-// warnAboutDownstream warns about each finished() that refers to a nonexistent workflow, for example
-// after a rename.
+// warnAboutDownstream warns about each finished() that refers to a nonexistent workflow, for
+// example after a rename.
 func warnAboutDownstream(ctx context.Context, a *app, c *client.Client, workspace string, triggers map[string]client.Trigger) {
 	downstream := slices.DeleteFunc(slices.Sorted(maps.Keys(triggers)), func(name string) bool { return triggers[name].Source.Kind != "finished" })
 	if len(downstream) == 0 {

@@ -36,7 +36,7 @@ func TestRenamedTriggerPrompt(t *testing.T) {
 		oldTriggers := map[string]client.Trigger{"m/old": {Source: client.Source{Kind: "files", SkipExisting: true}}}
 		carryOver, err := (&renameOptions{yes: c.yes}).promptCarryOver(a, map[string]string{"m/new": "m/old"}, oldTriggers)
 		if carryOver != c.carryOver || (err != nil) != c.wantErr || !strings.Contains(stderr.String(), "unprocessed files will be skipped") {
-			t.Errorf("%+v: %t, %v after:\n%s", c, carryOver, err, &stderr)
+			t.Errorf("%+v: got %t, %v; stderr:\n%s", c, carryOver, err, &stderr)
 		}
 	}
 }

@@ -32,8 +32,8 @@ then stops the mesh. The exit status is 0 if the workflow returned a value, and 
 `
 
 const (
-	readyTimeout = 60 * time.Second
-	devDrain     = 10 * time.Second
+	readyTimeout    = 60 * time.Second
+	devDrainTimeout = 10 * time.Second
 )
 
 // devOptions implements 'coflux dev', which starts a mesh on this machine.
@@ -73,7 +73,7 @@ func (o *devOptions) run(ctx context.Context, a *app, args []string) error {
 	if o.keep {
 		fmt.Fprintf(out, "State and logs are kept in %s\n", mesh.Dir)
 	}
-	stopCtx, cancel := context.WithTimeout(context.Background(), devDrain+10*time.Second)
+	stopCtx, cancel := context.WithTimeout(context.Background(), devDrainTimeout+10*time.Second)
 	defer cancel()
 	stopErr := mesh.Stop(stopCtx, o.keep)
 	if err == nil {
@@ -123,7 +123,7 @@ func (o *devOptions) start(a *app, defaultPorts bool) (*localmesh.Mesh, error) {
 	return localmesh.Start(localmesh.Config{
 		Nodes: o.nodes, Repos: repos, Required: required, Path: o.path, Python: o.python, Concurrency: o.concurrency,
 		Workspace: a.opts.workspace, Project: a.opts.project, Reload: o.reload, BasePort: o.basePort, DefaultPorts: defaultPorts,
-		Drain: devDrain, Progress: func(s string) { fmt.Fprintln(a.stderr, s) },
+		Drain: devDrainTimeout, Progress: func(s string) { fmt.Fprintln(a.stderr, s) },
 	})
 }
 
@@ -164,17 +164,17 @@ func printMesh(ctx context.Context, a *app, out io.Writer, mesh *localmesh.Mesh)
 			}
 		}
 	}
-	b := *a
-	b.stdout, b.stdoutTTY = out, false // the rows have no header, and all of them matter
-	if err := b.table(rows); err != nil {
+	plainApp := *a
+	plainApp.stdout, plainApp.stdoutTTY = out, false // the rows have no header, and all of them matter
+	if err := plainApp.table(rows); err != nil {
 		return err
 	}
 	fmt.Fprint(out, moduleErrors(doc.Value.Nodes))
 	return nil
 }
 
-// suggest prints commands to try with the mesh.
-func (o *devOptions) suggest(ctx context.Context, a *app, out io.Writer, mesh *localmesh.Mesh) {
+// printSuggestions prints commands to try with the mesh.
+func (o *devOptions) printSuggestions(ctx context.Context, a *app, out io.Writer, mesh *localmesh.Mesh) {
 	coflux := a.program(mesh.Nodes[0].Client)
 	submit := coflux + " manifests inspect"
 	if workflow := firstWorkflow(ctx, mesh); workflow != "" {
@@ -185,7 +185,7 @@ func (o *devOptions) suggest(ctx context.Context, a *app, out io.Writer, mesh *l
 		fmt.Fprintf(out, "  kill -9 %d        # kills %s; durable runs and the mesh keep running\n", mesh.Nodes[2].PID(), mesh.Nodes[2].Name)
 	}
 	if workspace, err := mesh.WorkspaceID(ctx); err == nil {
-		if text := pausedTriggers(ctx, mesh.Nodes[0].Client, workspace, coflux); text != "" {
+		if text := pausedTriggersHint(ctx, mesh.Nodes[0].Client, workspace, coflux); text != "" {
 			fmt.Fprintf(out, "\n%s\n", text)
 		}
 	}
@@ -223,7 +223,7 @@ func firstWorkflow(ctx context.Context, mesh *localmesh.Mesh) string {
 
 // keepRunning keeps the mesh up until Ctrl-C, and prints a message when a node exits.
 func (o *devOptions) keepRunning(ctx context.Context, a *app, out io.Writer, mesh *localmesh.Mesh) {
-	o.suggest(ctx, a, out, mesh)
+	o.printSuggestions(ctx, a, out, mesh)
 	exited := make(chan *localmesh.Node)
 	for _, n := range mesh.Nodes {
 		go func() {
@@ -269,11 +269,11 @@ func (o *devOptions) runOnce(ctx context.Context, a *app, out io.Writer, mesh *l
 	if err != nil {
 		return err
 	}
-	through := "through " + via.Name
+	route := "through " + via.Name
 	if via != leader {
-		through += fmt.Sprintf(", the leader is %s", leader.Name)
+		route += fmt.Sprintf(", the leader is %s", leader.Name)
 	}
-	fmt.Fprintf(out, "\nRun %s of %s/%s, %s\n", submitted.RunID, o.module, target, through)
+	fmt.Fprintf(out, "\nRun %s of %s/%s, %s\n", submitted.RunID, o.module, target, route)
 	defer awaitMeshIdle(ctx, a, mesh)
 	return a.showRun(ctx, out, via.Client, workspace, submitted.RunID)
 }

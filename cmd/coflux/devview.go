@@ -34,7 +34,7 @@ type devLines struct {
 }
 
 func (v *devLines) update(doc *client.Run, _ []string) {
-	v.output(doc)
+	v.printOutput(doc)
 	ids := runview.SortedSteps(doc)
 	slices.SortStableFunc(ids, func(x, y string) int { return cmp.Compare(lastChange(doc.Steps[x]), lastChange(doc.Steps[y])) })
 	for _, id := range ids {
@@ -42,24 +42,24 @@ func (v *devLines) update(doc *client.Run, _ []string) {
 		latest, _ := s.Latest()
 		for attempt := 1; attempt <= latest; attempt++ { // a retry arrives together with the preceding failure
 			if e := s.Executions[strconv.Itoa(attempt)]; e != nil {
-				v.attempt(s, attempt, e)
+				v.printAttempt(s, attempt, e)
 			}
 		}
 	}
 }
 
-// attempt prints the state of an attempt, unless it was already printed.
-func (v *devLines) attempt(s *client.Step, attempt int, e *client.Execution) {
+// printAttempt prints the state of an attempt, unless it was already printed.
+func (v *devLines) printAttempt(s *client.Step, attempt int, e *client.Execution) {
 	state := runview.State(e)
-	word := map[string]string{"running": "started", "done": "done", "failed": "failed"}[state]
+	label := map[string]string{"running": "started", "done": "done", "failed": "failed"}[state]
 	if state == "followed" {
-		word = e.Result.Type
+		label = e.Result.Type
 	}
-	if word == "" || v.printed[e.ExecutionID] == state {
+	if label == "" || v.printed[e.ExecutionID] == state {
 		return
 	}
 	v.printed[e.ExecutionID] = state
-	l := term.Line{term.Plain(fmt.Sprintf("%8s  %d:%d %s/%s  %s", human.FormatElapsed(time.Since(v.start)), s.StepNumber, attempt, s.Module, s.Target, word))}
+	l := term.Line{term.Plain(fmt.Sprintf("%8s  %d:%d %s/%s  %s", human.FormatElapsed(time.Since(v.start)), s.StepNumber, attempt, s.Module, s.Target, label))}
 	if e.Node != nil {
 		l = append(l, term.Plain(" on "+*e.Node))
 	}
@@ -90,7 +90,7 @@ func lastChange(s *client.Step) int64 {
 }
 
 func (v *devLines) tick(doc *client.Run, now time.Time) {
-	v.output(doc)
+	v.printOutput(doc)
 	for _, q := range v.live.questions.all() {
 		if v.printed[q.id] == "" {
 			v.printed[q.id] = "asked"
@@ -110,12 +110,12 @@ func (v *devLines) tick(doc *client.Run, now time.Time) {
 }
 
 func (v *devLines) finish(doc *client.Run, _ time.Time) {
-	if err := v.live.output.read(context.Background(), func() { v.output(doc) }); err != nil {
+	if err := v.live.output.read(context.Background(), func() { v.printOutput(doc) }); err != nil {
 		fmt.Fprintln(v.out, missingOutputWarning(v.live.output.query.Run, err))
 	}
 }
 
-func (v *devLines) output(doc *client.Run) {
+func (v *devLines) printOutput(doc *client.Run) {
 	for _, l := range v.live.output.take() {
 		fmt.Fprintln(v.out, l.line(doc).Render(0, false))
 	}

@@ -25,7 +25,7 @@ const doctorHelp = `The checks are quorum, nodes, modules, drains, network, disk
 certificates, runs, triggers and backups. Each finding comes with a remedy. The exit status is 0 if
 the mesh is healthy, 1 if there are findings, and 3 if it has no majority or no node responds.
 
---wait is for rolling upgrades. It waits until the checks quorum, nodes and modules pass, so that it
+--wait is for rolling upgrades. It waits until the quorum, nodes and modules checks pass, so that it
 is safe to restart the next node. It then exits with 0, and prints the other findings.
 
   coflux doctor
@@ -46,14 +46,14 @@ func (o *doctorOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.wait, "wait", false, "wait until all nodes are online and serve their modules")
 	f.Var(&o.timeout, "timeout", "with --wait, give up after this `DURATION`; by default, wait forever")
 	f.StringSliceVar(&o.skip, "skip", nil, "do not run these `CHECKS`, such as backups,versions")
-	f.Var(&o.maxBackupAge, "max-backup-age", "report a last backup that is older than this `DURATION`")
+	f.Var(&o.maxBackupAge, "max-backup-age", "report a finding if the last backup is older than this `DURATION`")
 	f.StringVar(&o.bundle, "bundle", "", "also write the versions, settings and recent logs of all nodes to this `FILE` (.tar.gz); requires the admin role")
 }
 
 func (o *doctorOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
 	for _, name := range o.skip {
 		if !slices.Contains(doctor.Names(), name) {
-			return clierr.WithHint(fmt.Errorf("--skip: there is no check %q", name), "the checks are "+strings.Join(doctor.Names(), ", "))
+			return clierr.WithHint(fmt.Errorf("--skip: unknown check %q", name), "the checks are "+strings.Join(doctor.Names(), ", "))
 		}
 	}
 	if o.timeout != 0 && !o.wait {
@@ -74,8 +74,8 @@ func (o *doctorOptions) run(ctx context.Context, a *app, c *client.Client, _ []s
 		if err != nil {
 			return fmt.Errorf("failed to write the bundle: %w", err)
 		}
-		for _, why := range missing {
-			a.logf("the bundle has no settings or log of %s", printable(why))
+		for _, reason := range missing {
+			a.logf("the bundle is missing the settings and log of %s", printable(reason))
 		}
 		a.logf("Wrote %s. Credentials in common formats are masked, but an error can quote anything: read it before you share it.", o.bundle)
 	}
@@ -92,7 +92,8 @@ func (o *doctorOptions) run(ctx context.Context, a *app, c *client.Client, _ []s
 	return nil
 }
 
-// check runs the checks, with --wait until another node can be restarted or the time is up.
+// check runs the checks. With --wait, it repeats them until it is safe to restart another node or
+// the timeout expires.
 func (o *doctorOptions) check(ctx context.Context, a *app, c *client.Client) (doctor.Facts, doctor.Report, error) {
 	deadline, shown := time.Now().Add(time.Duration(o.timeout)), ""
 	for {

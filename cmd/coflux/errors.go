@@ -41,8 +41,8 @@ type usageError struct {
 
 func (e *usageError) Error() string { return e.msg }
 
-// windowsRefused is WSAECONNREFUSED. No other system uses this error number.
-const windowsRefused = syscall.Errno(10061)
+// errWindowsConnRefused is WSAECONNREFUSED. No other system uses this error number.
+const errWindowsConnRefused = syscall.Errno(10061)
 
 // exitStatus returns the exit status for err. Most errors that a command itself creates are usage
 // errors.
@@ -129,7 +129,7 @@ func hintFor(err error) string {
 	case errors.As(err, &apiErr):
 		return apiErr.Hint
 	}
-	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, windowsRefused) {
+	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errWindowsConnRefused) {
 		return "is a node running there? 'coflux dev' starts one; 'coflux login' or --host selects one on another machine"
 	}
 	if strings.Contains(err.Error(), "server gave HTTP response to HTTPS client") {

@@ -15,8 +15,8 @@ import (
 
 func TestExitStatus(t *testing.T) {
 	t.Parallel()
-	_, missing := os.ReadFile(filepath.Join(t.TempDir(), "missing"))
-	_, unreadable := os.ReadFile(t.TempDir())
+	_, missingErr := os.ReadFile(filepath.Join(t.TempDir(), "missing"))
+	_, unreadableErr := os.ReadFile(t.TempDir())
 	for _, c := range []struct {
 		err  error
 		want int
@@ -29,8 +29,8 @@ func TestExitStatus(t *testing.T) {
 		{&client.Error{Status: 500, Code: "internal"}, 1},
 		{errors.New("--memo and --no-memo are mutually exclusive"), 2},
 		{&usageError{nil, "unknown flag"}, 2},
-		{missing, 2},
-		{unreadable, 1},
+		{missingErr, 2},
+		{unreadableErr, 1},
 		{fmt.Errorf("failed to submit workflow: %w", &client.Error{Status: 400, Code: client.CodeBadRequest}), 2},
 		{&client.Error{Status: 401, Code: client.CodeUnauthorized}, 2},
 		{&client.Error{Status: 503, Code: client.CodeNoQuorum}, 3},

@@ -12,8 +12,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The examples in the documentation run on a node and return the results that their marks specify.
-func TestExamplesInDocuments(t *testing.T) {
+// The examples in the documentation run on a node and return the results that their annotations
+// specify.
+func TestExamplesInDocs(t *testing.T) {
 	t.Parallel()
 	all, _ := examples(t)
 	dir := t.TempDir()
@@ -29,8 +30,8 @@ func TestExamplesInDocuments(t *testing.T) {
 	runExamples(t, all, "--path", dir, "--repo", "documents")
 }
 
-// The repository's examples run. COFLUX_TEST_PYTHON names an interpreter with the packages that
-// some of them need.
+// TestExamples runs the repository's examples. COFLUX_TEST_PYTHON names an interpreter with the
+// packages that some of them need.
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("COFLUX_SLOW") == "" {
@@ -94,7 +95,7 @@ func (e example) run(t *testing.T, host string) {
 		t.Fatalf("%s: %v", e.location, err)
 	}
 	for {
-		got, err := c.AwaitRun(t.Context(), workspace, submitted.RunID, firstPoll)
+		got, err := c.AwaitRun(t.Context(), workspace, submitted.RunID, initialPollTimeout)
 		if err != nil {
 			t.Fatalf("%s: %v", e.location, err)
 		}

@@ -43,7 +43,7 @@ func TestSubmitSurvivesNodeFailure(t *testing.T) {
 	}
 }
 
-// The first of several nodes may be down already.
+// The command works even if the first of several hosts is already down.
 func TestSeveralHosts(t *testing.T) {
 	t.Parallel()
 	n, dead := newFakeNode(), httptest.NewServer(nil)
@@ -60,8 +60,8 @@ func TestSeveralHosts(t *testing.T) {
 	}
 }
 
-// Without a majority no run can finish, so a waiting command reports the reason.
-func TestWaitingWithoutMajority(t *testing.T) {
+// Without quorum no run can finish, so a waiting command reports the reason.
+func TestWaitingWithoutQuorum(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()
 	defer n.Close()
@@ -84,9 +84,9 @@ type notifyingWriter struct {
 	onMatch func()
 }
 
-func (s *notifyingWriter) Write(p []byte) (int, error) {
-	if strings.Contains(string(p), s.match) {
-		defer s.onMatch()
+func (w *notifyingWriter) Write(p []byte) (int, error) {
+	if strings.Contains(string(p), w.match) {
+		defer w.onMatch()
 	}
-	return s.Writer.Write(p)
+	return w.Writer.Write(p)
 }

@@ -184,7 +184,7 @@ func newFakeNode() *fakeNode {
 			w.Header().Set("Coflux-Checks-Fields", "true")
 			page = `{"logs":[` + strings.Replace(fakeLogs[strings.LastIndex(fakeLogs, ` {"executionId"`):], `"cursor"`, `"earlier":"e","more":true,"later"`, 1)
 		}
-		if r.URL.Query().Get("after") != "" { // there is one page
+		if r.URL.Query().Get("after") != "" { // there is only one page
 			page = `{"logs":[],"cursor":":1795504000000:1"}`
 		}
 		text(page)(w, r)
@@ -221,11 +221,11 @@ func newFakeNode() *fakeNode {
 		text(`{"T2":{"id":"T2","externalId":"T2","name":"ci","role":"submit","project":null,"workspaces":["prod/*","dev"],"createdAt":1795417600,"expiresAt":1795504000,"createdBy":{"type":"token","externalId":"T1"}},"T1":{"id":"T1","externalId":"T1","name":null,"role":"admin","project":null,"workspaces":["*"],"createdAt":1795417523,"expiresAt":null,"createdBy":null}}`)(w, r)
 	})
 	mux.HandleFunc("POST /api/create_token", func(w http.ResponseWriter, r *http.Request) {
-		n.change(httptest.NewRecorder(), r)
+		n.recordChange(httptest.NewRecorder(), r)
 		_, _ = io.WriteString(w, `{"token":"cflx_new","tokenId":"T3","externalId":"T3"}`)
 	})
 	mux.HandleFunc("POST /api/create_join_token", func(w http.ResponseWriter, r *http.Request) {
-		n.change(httptest.NewRecorder(), r)
+		n.recordChange(httptest.NewRecorder(), r)
 		_, _ = io.WriteString(w, `{"token":"cflj_new","join":"10.0.0.1:7946","uses":3,"expiresAt":1795417560}`)
 	})
 	(&fakeDeploys{}).routes(mux)
@@ -237,20 +237,20 @@ func newFakeNode() *fakeNode {
 	mux.HandleFunc("POST /api/cancel_execution", n.cancel)
 	mux.HandleFunc("POST /api/create_workspace", n.create)
 	mux.HandleFunc("POST /api/get_input", n.input)
-	mux.HandleFunc("POST /api/respond_input", n.endInput)
-	mux.HandleFunc("POST /api/dismiss_input", n.endInput)
+	mux.HandleFunc("POST /api/respond_input", n.resolveInput)
+	mux.HandleFunc("POST /api/dismiss_input", n.resolveInput)
 	mux.HandleFunc("GET /topics/workspaces/{workspace}/deployments", text(`{"shop":{"version":3,"modules":["shop","example1.repo"],"versions":[
 		{"version":3,"bundle":"aa","size":1200000,"modules":["shop","shop.tasks"],"environment":null,"createdAt":1795417523000,"createdBy":"ann","from":1,"executions":0},
 		{"version":2,"bundle":"bb","size":1200000,"modules":["shop"],"environment":null,"createdAt":1795417500000,"createdBy":null,"from":null,"executions":20}],
 		"nodes":{"alpha":"","beta":"it is importing the modules"}}}`))
 	mux.HandleFunc("POST /api/rollback", func(w http.ResponseWriter, r *http.Request) {
-		n.change(httptest.NewRecorder(), r)
+		n.recordChange(httptest.NewRecorder(), r)
 		_, _ = io.WriteString(w, `{"name":"shop","version":4}`)
 	})
 	for _, path := range []string{"update_workspace", "pause_workspace", "resume_workspace", "archive_workspace", "rerun_step",
 		"register_manifests", "archive_module", "remove_deployment", "set_secret", "delete_secret", "revoke_token", "set_concurrency", "clear_concurrency", "forget_memory",
 		"create_schedule", "update_schedule", "pause_schedule", "resume_schedule", "delete_schedule"} {
-		mux.HandleFunc("POST /api/"+path, n.change)
+		mux.HandleFunc("POST /api/"+path, n.recordChange)
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { refuse(w, 404, `{"error":"not_found","message":""}`) })
 	n.Server = httptest.NewServer(mux)
@@ -329,7 +329,7 @@ func (n *fakeNode) submit(w http.ResponseWriter, r *http.Request) {
 	delete(n.submitted, "requestId")
 	if name := n.submitted["workspace"]; name != nil && (name != "default" || n.submitted["module"] == "slow" || n.submitted["target"] == "unknown" ||
 		strings.Contains(fmt.Sprint(n.submitted["arguments"]), "{'")) {
-		refuse(w, 400, `{"error":"bad_request","message":"the longer way finds out what is wrong"}`)
+		refuse(w, 400, `{"error":"bad_request","message":"submit stepwise to get the detailed error"}`)
 		return
 	}
 	id, ok := map[string]string{"my_workflow": "Rgood", "fails": "Rbad", "lost": "Rgone"}[fmt.Sprint(n.submitted["target"])]
@@ -369,9 +369,9 @@ func (n *fakeNode) create(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, `{"id":"W9"}`)
 }
 
-// change records a mutating request. The first workspace cannot be archived, because another
+// recordChange records a mutating request. The first workspace cannot be archived, because another
 // workspace is based on it. Only the first run's steps can be rerun.
-func (n *fakeNode) change(w http.ResponseWriter, r *http.Request) {
+func (n *fakeNode) recordChange(w http.ResponseWriter, r *http.Request) {
 	var body map[string]any
 	_ = json.NewDecoder(r.Body).Decode(&body)
 	if id, _ := body["requestId"].(string); len(id) != 26 && !strings.HasSuffix(r.URL.Path, "_token") {

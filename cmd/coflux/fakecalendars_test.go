@@ -12,7 +12,7 @@ const fakeCalendars = `{
 
 // calendarRoutes serves calendars. The calendar "bank" is used by a schedule, and the project
 // "empty" has no calendars.
-func (n *fakeNode) calendarRoutes(mux *http.ServeMux, text func(string) http.HandlerFunc) {
+func (n *fakeNode) calendarRoutes(mux *http.ServeMux, staticHandler func(string) http.HandlerFunc) {
 	mux.HandleFunc("GET /topics/calendars", func(w http.ResponseWriter, r *http.Request) {
 		doc := fakeCalendars
 		if year := r.URL.Query().Get("year"); year != "" {
@@ -21,10 +21,10 @@ func (n *fakeNode) calendarRoutes(mux *http.ServeMux, text func(string) http.Han
 		if r.Header.Get("X-Project") == "empty" {
 			doc = "{}"
 		}
-		text(doc)(w, r)
+		staticHandler(doc)(w, r)
 	})
-	mux.HandleFunc("POST /api/set_calendar", n.change)
-	mux.HandleFunc("POST /api/delete_calendar", n.changeNamed(func(w http.ResponseWriter, r namedRequest) {
+	mux.HandleFunc("POST /api/set_calendar", n.recordChange)
+	mux.HandleFunc("POST /api/delete_calendar", n.namedChangeHandler(func(w http.ResponseWriter, r namedRequest) {
 		switch r.Name {
 		case "shop":
 			w.WriteHeader(http.StatusNoContent)

@@ -15,7 +15,7 @@ const (
 )
 
 // costRoutes serves resource usage and records each query. The workspace "staging" has no usage.
-func (n *fakeNode) costRoutes(mux *http.ServeMux, text func(string) http.HandlerFunc) {
+func (n *fakeNode) costRoutes(mux *http.ServeMux, staticHandler func(string) http.HandlerFunc) {
 	mux.HandleFunc("GET /api/costs", func(w http.ResponseWriter, r *http.Request) {
 		query := r.URL.Query()
 		n.mu.Lock()
@@ -36,6 +36,6 @@ func (n *fakeNode) costRoutes(mux *http.ServeMux, text func(string) http.Handler
 		case query.Get("limit") == "1":
 			rows, more = fakeCostLarge, 1
 		}
-		text(fmt.Sprintf(`{"by":%q,"since":1792825523552,"until":1795417523552,"rows":[%s],"more":%d,"total":%s}`, query.Get("by"), rows, more, total))(w, r)
+		staticHandler(fmt.Sprintf(`{"by":%q,"since":1792825523552,"until":1795417523552,"rows":[%s],"more":%d,"total":%s}`, query.Get("by"), rows, more, total))(w, r)
 	})
 }

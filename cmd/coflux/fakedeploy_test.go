@@ -46,7 +46,7 @@ func (f *fakeDeploys) put(w http.ResponseWriter, r *http.Request) {
 	_, err := io.Copy(sum, r.Body)
 	key := r.PathValue("key")
 	if err != nil || hex.EncodeToString(sum.Sum(nil)) != key {
-		refuse(w, 400, `{"error":"bad_request","message":"the content is not that of the key"}`)
+		refuse(w, 400, `{"error":"bad_request","message":"the content does not match the key"}`)
 		return
 	}
 	f.mu.Lock()
@@ -89,12 +89,12 @@ func (f *fakeDeploys) list(w http.ResponseWriter, _ *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.listCalls++
-	beta := "imports the modules"
+	betaStatus := "imports the modules"
 	if f.listCalls > 1 {
-		beta = ""
+		betaStatus = ""
 	}
 	for name, d := range f.deployments {
-		d.Nodes = map[string]string{"alpha": "", "beta": beta, "gamma": "cannot import shop: no module named numpy"}
+		d.Nodes = map[string]string{"alpha": "", "beta": betaStatus, "gamma": "cannot import shop: no module named numpy"}
 		d.Unmet = []string{"no node that serves the task shop.flows/train has cpus=4, which it needs: alpha has none; there is cpu"}
 		if name == "slow" {
 			d.Nodes["beta"] = "it is importing the modules" // forever

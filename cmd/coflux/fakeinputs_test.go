@@ -32,9 +32,9 @@ func (n *fakeNode) input(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, doc)
 }
 
-// endInput accepts any response except a string for Rask/i1, and any response for Rask/i5. The
+// resolveInput accepts any response except a string for Rask/i1, and any response for Rask/i5. The
 // other inputs have already been answered or dismissed.
-func (n *fakeNode) endInput(w http.ResponseWriter, r *http.Request) {
+func (n *fakeNode) resolveInput(w http.ResponseWriter, r *http.Request) {
 	var body map[string]json.RawMessage
 	_ = json.NewDecoder(r.Body).Decode(&body)
 	if len(body["requestId"]) != 28 {

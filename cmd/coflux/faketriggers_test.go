@@ -44,16 +44,16 @@ const fakeWebhooks = `[
 // namedRequest holds the request fields that determine the fake node's response.
 type namedRequest struct{ Name, Secret string }
 
-// changeNamed returns a handler that records a change and then calls respond.
-func (n *fakeNode) changeNamed(respond func(http.ResponseWriter, namedRequest)) http.HandlerFunc {
+// namedChangeHandler returns a handler that records a change and then calls respond.
+func (n *fakeNode) namedChangeHandler(respond func(http.ResponseWriter, namedRequest)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		var request namedRequest
 		_ = json.Unmarshal(body, &request)
 		r.Body = io.NopCloser(bytes.NewReader(body))
-		recorded := httptest.NewRecorder()
-		if n.change(recorded, r); recorded.Code != http.StatusNoContent {
-			refuse(w, recorded.Code, recorded.Body.String())
+		recorder := httptest.NewRecorder()
+		if n.recordChange(recorder, r); recorder.Code != http.StatusNoContent {
+			refuse(w, recorder.Code, recorder.Body.String())
 			return
 		}
 		respond(w, request)
@@ -61,13 +61,13 @@ func (n *fakeNode) changeNamed(respond func(http.ResponseWriter, namedRequest)) 
 }
 
 // triggerRoutes serves triggers and webhooks. The workspace "staging" has none.
-func (n *fakeNode) triggerRoutes(mux *http.ServeMux, text func(string) http.HandlerFunc) {
-	mux.HandleFunc("GET /topics/workspaces/W1/triggers", text(fakeTriggers))
-	mux.HandleFunc("GET /topics/workspaces/W3/triggers", text("{}"))
-	mux.HandleFunc("GET /topics/workspaces/W1/webhooks", text(fakeWebhooks))
-	mux.HandleFunc("GET /topics/workspaces/W3/webhooks", text("[]"))
+func (n *fakeNode) triggerRoutes(mux *http.ServeMux, staticHandler func(string) http.HandlerFunc) {
+	mux.HandleFunc("GET /topics/workspaces/W1/triggers", staticHandler(fakeTriggers))
+	mux.HandleFunc("GET /topics/workspaces/W3/triggers", staticHandler("{}"))
+	mux.HandleFunc("GET /topics/workspaces/W1/webhooks", staticHandler(fakeWebhooks))
+	mux.HandleFunc("GET /topics/workspaces/W3/webhooks", staticHandler("[]"))
 
-	noTrigger := func(w http.ResponseWriter, name string) {
+	triggerNotFound := func(w http.ResponseWriter, name string) {
 		refuse(w, 404, `{"error":"not_found","message":"there is no trigger `+name+`","hint":"'coflux triggers' lists the existing triggers"}`)
 	}
 	mux.HandleFunc("POST /api/test_trigger", func(w http.ResponseWriter, r *http.Request) {
@@ -76,20 +76,20 @@ func (n *fakeNode) triggerRoutes(mux *http.ServeMux, text func(string) http.Hand
 		if poll, ok := fakePolls[request.Name]; ok {
 			_, _ = io.WriteString(w, poll)
 		} else {
-			noTrigger(w, request.Name)
+			triggerNotFound(w, request.Name)
 		}
 	})
 	for _, verb := range []string{"look", "pause", "resume", "forget"} {
-		mux.HandleFunc("POST /api/"+verb+"_trigger", n.changeNamed(func(w http.ResponseWriter, r namedRequest) {
+		mux.HandleFunc("POST /api/"+verb+"_trigger", n.namedChangeHandler(func(w http.ResponseWriter, r namedRequest) {
 			if _, ok := fakePolls[r.Name]; ok {
 				w.WriteHeader(http.StatusNoContent)
 			} else {
-				noTrigger(w, r.Name)
+				triggerNotFound(w, r.Name)
 			}
 		}))
 	}
 	for _, verb := range []string{"add", "update", "renew", "pause", "resume", "remove"} {
-		mux.HandleFunc("POST /api/"+verb+"_webhook", n.changeNamed(func(w http.ResponseWriter, r namedRequest) {
+		mux.HandleFunc("POST /api/"+verb+"_webhook", n.namedChangeHandler(func(w http.ResponseWriter, r namedRequest) {
 			switch exists := r.Name == "orders" || r.Name == "pushes"; {
 			case verb == "add" && exists:
 				refuse(w, 400, `{"error":"bad_request","message":"webhook `+r.Name+` already exists","hint":"use 'coflux webhooks update' to change it"}`)

@@ -115,7 +115,7 @@ func (a *app) warnIfOutdated(ctx context.Context, folder *fix.Folder) {
 	current := deployments.Value[folder.Deployment]
 	if key := deploy.FindVersion(current, current.Version).Bundle; key != "" && key != folder.Bundle {
 		a.logf("warning: version %d of %s was deployed in the meantime, so --done will not deploy different code from this folder. Move the folder away, and fetch that version with 'coflux fix %s --current'.",
-			current.Version, folder.Deployment, folder.Word)
+			current.Version, folder.Deployment, folder.StepArg)
 	}
 }
 
@@ -142,7 +142,7 @@ func (a *app) debugStep(folder *fix.Folder) error {
 	err := cmd.Run()
 	fixArgs := ""
 	if human.ShortPath(folder.Dir) != "." {
-		fixArgs = " " + folder.Word
+		fixArgs = " " + folder.StepArg
 	}
 	if parentDir := human.ShortPath(filepath.Dir(folder.Dir)); fixArgs != "" && parentDir != "." {
 		fixArgs += " --dir " + human.ShellQuote(parentDir)
@@ -227,10 +227,10 @@ func (a *app) deployFix(ctx context.Context, folder *fix.Folder, c *client.Clien
 	current := deployments.Value[folder.Deployment]
 	if key := deploy.FindVersion(current, current.Version).Bundle; key != folder.Bundle && key != p.Bundle.Key {
 		return clierr.WithHint(fmt.Errorf("version %d of %s differs from the code that was fetched into this folder, and your change would revert it", current.Version, folder.Deployment),
-			fmt.Sprintf("move the folder away, fetch the step with 'coflux fix %s --current', and change %s there", folder.Word, strings.Join(changed, ", ")))
+			fmt.Sprintf("move the folder away, fetch the step with 'coflux fix %s --current', and change %s there", folder.StepArg, strings.Join(changed, ", ")))
 	}
 	a.seenVersions().Record(workspace, folder.Deployment, current.Version)
-	d, err := (&deployOptions{last: current.Version, script: folder.Script, repair: true}).deploy(ctx, a, c, workspace, p)
+	d, err := (&deployOptions{lastVersion: current.Version, script: folder.Script, repair: true}).deploy(ctx, a, c, workspace, p)
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ def share(amount, parts: int):
 
 @workflow(durable=True)
 def split():
-    time.sleep(0.2)  # a repaired step usually ends first
+    time.sleep(0.2)  # a repaired step usually finishes first
     return share(12, 0)
 
 @workflow()
@@ -111,7 +111,7 @@ func TestRepairOnARealNode(t *testing.T) {
 	expectOutput(0, "repaired", "runs", "inspect", id)
 	expectOutput(0, "report returned 45.0", "fix", stale+":1", "--current", "--dir", dir)
 	if effects, _ := os.ReadFile(filepath.Join(dir, "effects")); len(effects) != 6 {
-		t.Errorf("fetch ran %d times for two runs", len(effects))
+		t.Errorf("fetch ran %d times across two runs, want 6", len(effects))
 	}
 	expectOutput(0, "version 2 of shop is now current", "fix", stale, "--dir", dir, "--no-run")
 	expectOutput(0, "warning: version 2 of shop was deployed in the meantime", "fix", stale, "--dir", dir, "--no-run")
@@ -121,7 +121,7 @@ func TestRepairOnARealNode(t *testing.T) {
 	id = gjson.Get(run(t, host, "submit", "--no-wait", "-o", "json", "shop/idle"), "runId").String()
 	expectOutput(0, "continues", "runs", "repair", id+":1", "--arg", "seconds=0")
 	if got := run(t, host, "runs", "inspect", id); !strings.Contains(got, "arguments added") || strings.Contains(got, "loss") {
-		t.Errorf("a run that was repaired before it ended: %s", got)
+		t.Errorf("unexpected output for a run that was repaired before it finished: %s", got)
 	}
 
 	id = submitFailing("shop/collect")

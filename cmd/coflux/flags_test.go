@@ -19,8 +19,8 @@ func TestFlagValuesAreConsistent(t *testing.T) {
 		commandFlags.VisitAll(func(f *pflag.Flag) {
 			word, _, _ := strings.Cut(c.name, " ")
 			for _, name := range []string{"--" + f.Name, "-" + f.Shorthand} {
-				if other, known := noOptDefaults[word+name]; known && name != "-" && other != f.NoOptDefVal {
-					t.Errorf("%s of %s takes a different kind of value than in other commands", name, c.name)
+				if other, seen := noOptDefaults[word+name]; seen && name != "-" && other != f.NoOptDefVal {
+					t.Errorf("flag %s of command %s takes a different kind of value than in other commands", name, c.name)
 				}
 				noOptDefaults[word+name] = f.NoOptDefVal
 			}

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/flaghelp"
 )
 
-const helpTail = `
+const helpFooter = `
 Flags may appear anywhere; "--" ends them, so that an argument can start with "-".
 Every global flag can also be set with COFLUX_<NAME> or in the file specified by --config.
 
@@ -53,7 +53,7 @@ func (a *app) printHelp(cmd *command) {
 		b.WriteString("\n" + g.title + ":\n" + commandList(g.commands, "", width))
 	}
 	b.WriteString("\nGlobal flags:\n" + flaghelp.Text(width, flaghelp.Visible((&globalOptions{}).flags())...))
-	b.WriteString("\n" + flaghelp.Prose(helpTail, width))
+	b.WriteString("\n" + flaghelp.Prose(helpFooter, width))
 	fmt.Fprint(a.stdout, b.String())
 }
 

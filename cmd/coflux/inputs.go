@@ -26,7 +26,7 @@ type inputsListOptions struct {
 
 func (o *inputsListOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.runID, "run", "", "show only the questions of this `RUN`")
-	f.BoolVar(&o.watch, "watch", false, "on a terminal, show them live until Ctrl-C")
+	f.BoolVar(&o.watch, "watch", false, "on a terminal, keep updating the list until Ctrl-C")
 }
 
 func (o *inputsListOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {
@@ -117,7 +117,7 @@ func printInput(out io.Writer, id, prompt string, in *client.Input) error {
 		key = *in.Key
 	}
 	if in.Schema != nil {
-		schema = indented(json.RawMessage(*in.Schema))
+		schema = indentJSON(json.RawMessage(*in.Schema))
 	}
 	if in.Response != nil {
 		status = in.Response.Type
@@ -143,15 +143,15 @@ func printInput(out io.Writer, id, prompt string, in *client.Input) error {
 			if value == nil {
 				value = json.RawMessage("null")
 			}
-			field("Value", indented(value))
+			field("Value", indentJSON(value))
 		}
 	}
 	_, err := io.WriteString(out, b.String())
 	return err
 }
 
-// indented returns text as indented JSON. Numbers keep their original form.
-func indented(text json.RawMessage) string {
+// indentJSON returns text as indented JSON. Numbers keep their original form.
+func indentJSON(text json.RawMessage) string {
 	var b bytes.Buffer
 	if json.Indent(&b, text, "", "  ") != nil {
 		return string(text)

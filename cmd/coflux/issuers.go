@@ -43,15 +43,15 @@ func (o *issuersAddOptions) AddFlags(f *pflag.FlagSet) {
 }
 
 func (o *issuersAddOptions) run(ctx context.Context, a *app, c *client.Client, args []string) error {
-	q := client.NewIssuer{URL: args[0], Audiences: o.audiences, ClientID: o.clientID}
+	req := client.NewIssuer{URL: args[0], Audiences: o.audiences, ClientID: o.clientID}
 	for _, text := range o.grants {
 		g, err := parseGrant(text)
 		if err != nil {
 			return err
 		}
-		q.Grants = append(q.Grants, g)
+		req.Grants = append(req.Grants, g)
 	}
-	if len(q.Grants) == 0 {
+	if len(req.Grants) == 0 {
 		return clierr.WithHint(errors.New("specify what the provider's users may do"), "for example --grant 'admin if email=you@example.com', or --grant read for all of them")
 	}
 	if o.secretFile != "" {
@@ -59,7 +59,7 @@ func (o *issuersAddOptions) run(ctx context.Context, a *app, c *client.Client, a
 		if err != nil {
 			return fmt.Errorf("--client-secret-file: %w", err)
 		}
-		q.ClientSecret = strings.TrimSpace(text)
+		req.ClientSecret = strings.TrimSpace(text)
 	}
 	if o.keyset != "" {
 		text, err := decode.File(o.keyset)
@@ -69,9 +69,9 @@ func (o *issuersAddOptions) run(ctx context.Context, a *app, c *client.Client, a
 		if !json.Valid([]byte(text)) {
 			return fmt.Errorf("--keys: %s is not valid JSON: save the document at the provider's jwks_uri", o.keyset)
 		}
-		q.Keys = json.RawMessage(text)
+		req.Keys = json.RawMessage(text)
 	}
-	if err := c.AddIssuer(ctx, q); err != nil {
+	if err := c.AddIssuer(ctx, req); err != nil {
 		return err
 	}
 	return a.printIssuerChange("Users of %s now have access.\n", args[0])

@@ -45,8 +45,8 @@ def plain(n):
     return total(n)
 `
 
-// TestRepairOfItemsInBatches checks which items the task is called with after each command.
-func TestRepairOfItemsInBatches(t *testing.T) {
+// TestRepairBatchItems checks which items the task is called with after each command.
+func TestRepairBatchItems(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	ledger := filepath.Join(dir, "ledger")
@@ -113,7 +113,7 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 	expectOutput(0, "charge, now has the result that you provided", "0 2", "runs", "repair", id, "--value", "20", "--yes")
 	expectOutput(0, "22", "", "runs", "result", id)
 
-	id, other := submitFailing("shop/bill"), submitFailing("shop/bill")
+	id, otherID := submitFailing("shop/bill"), submitFailing("shop/bill")
 	fixed := strings.NewReplacer("n in (1, 4)", "n == 4", "@task", "@task(timeout=600)").Replace(billing) // batches name their timeout
 	expectOutput(1, "charge(1)", "1", "fix", id, "--dir", dir)
 	expectOutput(2, "no local result", "", "fix", id, "--dir", dir, "--done", "--use-local-result")
@@ -126,8 +126,8 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 	answer = "u\n"
 	expectOutput(0, "has the result from this machine", "", "fix", id, "--dir", dir, "--done")
 	expectOutput(0, "3", "", "runs", "result", id)
-	expectOutput(0, "charge returned", "1", "fix", other, "--dir", dir, "--current")
-	expectOutput(0, "will run again in the mesh", "1", "fix", other, "--dir", dir, "--done")
+	expectOutput(0, "charge returned", "1", "fix", otherID, "--dir", dir, "--current")
+	expectOutput(0, "will run again in the mesh", "1", "fix", otherID, "--dir", dir, "--done")
 
 	answer = "n\n"
 	expectOutput(1, "undoes a repair", "", "deploy", shop)
@@ -139,7 +139,7 @@ func TestRepairOfItemsInBatches(t *testing.T) {
 }
 
 // A timeout has no traceback to identify the item that timed out.
-func TestParentBatchOfTimeout(t *testing.T) {
+func TestParentBatchAfterTimeout(t *testing.T) {
 	t.Parallel()
 	var doc client.Run
 	if err := json.Unmarshal([]byte(`{"steps": {

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// addLabels adds the --label flag, which labels runs.
-func addLabels(f *pflag.FlagSet, labels *[]string, subject string) {
+// addLabelFlag adds the --label flag, which labels runs.
+func addLabelFlag(f *pflag.FlagSet, labels *[]string, subject string) {
 	f.StringArrayVar(labels, "label", nil, "label "+subject+" with `NAME=VALUE`, for searching (repeatable)")
 }
 

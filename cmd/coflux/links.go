@@ -31,7 +31,7 @@ func (o *linksCreateOptions) run(ctx context.Context, a *app, args []string) err
 	if o.expires == "" {
 		return errors.New("a link needs an expiration: add --expires 14d or --expires 2027-01-31")
 	}
-	until, err := human.ParseFuture(o.expires, a.now())
+	expiresAt, err := human.ParseFuture(o.expires, a.now())
 	if err != nil {
 		return fmt.Errorf("--expires: %w", err)
 	}
@@ -46,18 +46,18 @@ func (o *linksCreateOptions) run(ctx context.Context, a *app, args []string) err
 	if _, err := registeredParameters(ctx, c, workspace, module, target); err != nil {
 		return err
 	}
-	text, id, err := c.CreateToken(ctx, client.NewToken{Name: o.name, Role: "link:" + module + "/" + target, Workspaces: []string{a.opts.workspace}, ExpiresAt: until.Unix()})
+	token, id, err := c.CreateToken(ctx, client.NewToken{Name: o.name, Role: "link:" + module + "/" + target, Workspaces: []string{a.opts.workspace}, ExpiresAt: expiresAt.Unix()})
 	if err != nil {
 		return err
 	}
-	link := c.Node() + "/do/" + url.PathEscape(strings.ReplaceAll(target, "_", "-")) + "#" + text
+	link := c.Node() + "/do/" + url.PathEscape(strings.ReplaceAll(target, "_", "-")) + "#" + token
 	if a.json() {
 		return a.printJSONValue(map[string]string{"id": id, "link": link})
 	}
 	if c.Token == "" {
 		a.logf("warning: this mesh does not require tokens, so anyone who can reach it has full access, with or without the link")
 	}
-	a.logf("This link is shown only once. It works until %s, or until you run: coflux tokens revoke %s", formatUnixSeconds(until.Unix()), id)
+	a.logf("This link is shown only once. It works until %s, or until you run: coflux tokens revoke %s", formatUnixSeconds(expiresAt.Unix()), id)
 	_, err = fmt.Fprintln(a.stdout, link)
 	return err
 }

@@ -30,20 +30,20 @@ func TestQueueStatus(t *testing.T) {
 		{client.Queued{Reason: &reason}, false, "queued: " + reason + " for -"},
 	} {
 		if status, waitingFor := queueStatus(tt.q, tt.paused, now); status+" for "+waitingFor != tt.want {
-			t.Errorf("%+v paused %v: %s for %s, want %s", tt.q, tt.paused, status, waitingFor, tt.want)
+			t.Errorf("%+v, paused = %v: got %s for %s, want %s", tt.q, tt.paused, status, waitingFor, tt.want)
 		}
 	}
 }
 
 // cancelAfterRedraw is a writer that cancels a command once it has drawn its output a second time.
 type cancelAfterRedraw struct {
-	drawn  bytes.Buffer // not embedded: its WriteString would bypass Write
+	buf    bytes.Buffer // not embedded: its WriteString would bypass Write
 	cancel context.CancelFunc
 }
 
 func (w *cancelAfterRedraw) Write(p []byte) (int, error) {
-	n, err := w.drawn.Write(p)
-	if strings.Count(w.drawn.String(), "\x1b[J") > 1 {
+	n, err := w.buf.Write(p)
+	if strings.Count(w.buf.String(), "\x1b[J") > 1 {
 		w.cancel()
 	}
 	return n, err
@@ -90,8 +90,8 @@ func TestLiveViews(t *testing.T) {
 		if code := a.main(ctx, strings.Fields(command)); code != 0 {
 			t.Errorf("%s: status %d: %s", command, code, stderr)
 		}
-		if text := out.drawn.String(); strings.Count(text, "\x1b[J") < 2 || !strings.Contains(text, want) {
-			t.Errorf("%s drew %q", command, text)
+		if text := out.buf.String(); strings.Count(text, "\x1b[J") < 2 || !strings.Contains(text, want) {
+			t.Errorf("%s printed %q", command, text)
 		}
 	}
 }

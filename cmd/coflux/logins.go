@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// addressMaxAge is how old the saved node URLs of a mesh may be before they are refreshed.
-	addressMaxAge = time.Hour
-	// addressRefreshTimeout is how long a command waits for the node URLs before it exits.
-	addressRefreshTimeout = time.Second
+	// nodeURLMaxAge is how old the saved node URLs of a mesh may be before they are refreshed.
+	nodeURLMaxAge = time.Hour
+	// nodeURLRefreshTimeout is how long a command waits for the node URLs before it exits.
+	nodeURLRefreshTimeout = time.Second
 )
 
 // nodes returns the base URLs at which the mesh may be reachable, in order of preference.
@@ -63,8 +63,8 @@ func onlyWorkspace(patterns []string) string {
 	return patterns[0]
 }
 
-// workspaceOf returns the single workspace that a saved token is restricted to, or "".
-func (s savedContexts) workspaceOf(token string) string {
+// workspaceForToken returns the single workspace that a saved token is restricted to, or "".
+func (s savedContexts) workspaceForToken(token string) string {
 	for _, login := range s.Contexts {
 		if token != "" && login.Token == token {
 			return login.Workspace
@@ -73,19 +73,19 @@ func (s savedContexts) workspaceOf(token string) string {
 	return ""
 }
 
-// refreshAddresses updates the node URLs of the current login after a command has used it. It does
+// refreshNodeURLs updates the node URLs of the current login after a command has used it. It does
 // so periodically, and whenever the first node did not respond, so that the next command starts
 // with another node. On failure the old URLs are kept.
-func (a *app) refreshAddresses(ctx context.Context) {
+func (a *app) refreshNodeURLs(ctx context.Context) {
 	name := a.saved.Current
 	login, found := a.saved.Contexts[name]
 	if !found || a.activeClient == nil || a.activeClient.Answered() == "" || a.opts.host != a.saved.host() || a.activeClient.Token != login.Token {
 		return
 	}
-	if a.activeClient.Answered() == login.nodes()[0] && a.now().Sub(time.Unix(login.Learned, 0)) < addressMaxAge {
+	if a.activeClient.Answered() == login.nodes()[0] && a.now().Sub(time.Unix(login.FetchedAt, 0)) < nodeURLMaxAge {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, addressRefreshTimeout)
+	ctx, cancel := context.WithTimeout(ctx, nodeURLRefreshTimeout)
 	defer cancel()
 	nodes, err := a.activeClient.Addresses(ctx)
 	if err != nil {
@@ -93,7 +93,7 @@ func (a *app) refreshAddresses(ctx context.Context) {
 	}
 	saved, err := a.readContexts() // another command may have changed them
 	if current, ok := saved.Contexts[name]; err == nil && ok && current.Token == login.Token {
-		current.Nodes, current.Learned = nodes, a.now().Unix()
+		current.Nodes, current.FetchedAt = nodes, a.now().Unix()
 		saved.Contexts[name] = current
 		_ = a.writeContexts(saved)
 	}

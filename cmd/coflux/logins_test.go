@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A command fails over to another node of the login when the first is down, and the next command
+// A command fails over to another of the login's nodes when the first is down, and the next command
 // starts with that node.
 func TestLoginSurvivesNodeFailure(t *testing.T) {
 	t.Parallel()
@@ -22,7 +22,7 @@ func TestLoginSurvivesNodeFailure(t *testing.T) {
 	now := time.Now()
 	a.now = func() time.Time { return now }
 	deadURL := "http://127.0.0.1:1"
-	login := savedContext{URL: deadURL, Token: "t", Nodes: []string{deadURL, n.URL}, Learned: now.Unix()}
+	login := savedContext{URL: deadURL, Token: "t", Nodes: []string{deadURL, n.URL}, FetchedAt: now.Unix()}
 	if err := a.writeContexts(savedContexts{Current: "a:7777", Contexts: map[string]savedContext{"a:7777": login}}); err != nil {
 		t.Fatal(err)
 	}
@@ -66,11 +66,11 @@ func TestLoginWorkspace(t *testing.T) {
 	t.Parallel()
 	config := t.TempDir()
 	login := savedContext{URL: "http://a:7777", Token: "t", Workspace: onlyWorkspace([]string{"team/joe"})}
-	for _, c := range []struct{ flag, variable, host, want string }{
+	for _, c := range []struct{ flag, envVar, host, want string }{
 		{"", "", "", "team/joe"}, {"staging", "dev", "", "staging"}, {"", "dev", "", "dev"}, {"default", "", "", "default"}, {"", "", "b:7777", "default"},
 	} {
 		a, _, _ := plainApp()
-		env := map[string]string{"XDG_CONFIG_HOME": config, "COFLUX_WORKSPACE": c.variable, "COFLUX_HOST": c.host}
+		env := map[string]string{"XDG_CONFIG_HOME": config, "COFLUX_WORKSPACE": c.envVar, "COFLUX_HOST": c.host}
 		a.env = func(name string) (string, bool) { return env[name], env[name] != "" }
 		if err := a.writeContexts(savedContexts{Current: "a:7777", Contexts: map[string]savedContext{"a:7777": login}}); err != nil {
 			t.Fatal(err)

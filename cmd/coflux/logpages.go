@@ -16,8 +16,8 @@ import (
 const (
 	// maxTail bounds the lines that --tail keeps in memory.
 	maxTail = 100_000
-	// tailPage is the maximum number of lines that a node returns per request.
-	tailPage = 1000
+	// tailPageSize is the maximum number of lines that a node returns per request.
+	tailPageSize = 1000
 	// searchProgressInterval is how long a search runs before it reports its progress.
 	searchProgressInterval = 5 * time.Second
 )
@@ -106,7 +106,7 @@ func (o *logsOptions) printTail(ctx context.Context, a *app, c *client.Client, q
 	var lines []client.LogEntry // newest first
 	nextCursor, unresponsive := "", 0
 	for backward := q; ; {
-		backward.Last = min(tailPage, o.tail-len(lines))
+		backward.Last = min(tailPageSize, o.tail-len(lines))
 		page, err := c.Logs(ctx, backward)
 		if err != nil {
 			return fmt.Errorf("failed to get logs: %w", err)

@@ -102,7 +102,7 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	p := &logPrinter{out: a.stdout, color: color, text: text, client: c, inLine: o.recursive, docs: map[string]*client.Run{},
+	p := &logPrinter{out: a.stdout, color: color, text: text, client: c, inline: o.recursive, docs: map[string]*client.Run{},
 		load: func(ctx context.Context, run string) (*client.Run, error) {
 			d, err := c.Run(ctx, workspace, run)
 			return &d.Value, err
@@ -139,9 +139,9 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 		if err := o.printTail(ctx, a, c, q, p); err != nil || o.follow || a.json() || o.grep != "" {
 			return err
 		}
-		return printEnd(a.stdout, doc, args[len(args)-1])
+		return printFinalFailure(a.stdout, doc, args[len(args)-1])
 	case o.recursive:
-		err = o.tree(ctx, a, &logTree{client: c, workspace: workspace, query: q, runs: map[string]*runLog{}}, p)
+		err = o.printTree(ctx, a, &logTree{client: c, workspace: workspace, query: q, runs: map[string]*runLog{}}, p)
 	case o.follow && a.json():
 		err = c.FollowLogs(ctx, q, func(page client.LogPage) error { return printCompact(a.stdout, page.Logs) })
 	case o.follow:
@@ -150,7 +150,7 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 		if err := o.printOnce(ctx, a, c, q, p); err != nil || a.json() || o.grep != "" {
 			return err
 		}
-		return printEnd(a.stdout, doc, args[len(args)-1])
+		return printFinalFailure(a.stdout, doc, args[len(args)-1])
 	}
 	if ctx.Err() != nil {
 		return nil
@@ -158,9 +158,9 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	return err
 }
 
-// printEnd prints the failure that ended a run or a step, if any. Without it, the log would end
-// with whatever was printed last.
-func printEnd(w io.Writer, doc *client.Run, id string) error {
+// printFinalFailure prints the failure that ended a run or a step, if any. Without it, the log
+// would end with whatever was printed last.
+func printFinalFailure(w io.Writer, doc *client.Run, id string) error {
 	e, err := parseExecution(id)
 	if err != nil {
 		return err
@@ -171,8 +171,8 @@ func printEnd(w io.Writer, doc *client.Run, id string) error {
 	return nil
 }
 
-// tree prints the lines of a run and of the workflows that it called.
-func (o *logsOptions) tree(ctx context.Context, a *app, t *logTree, p *logPrinter) error {
+// printTree prints the lines of a run and of the workflows that it called.
+func (o *logsOptions) printTree(ctx context.Context, a *app, t *logTree, p *logPrinter) error {
 	if _, err := t.discover(ctx, t.query.Run); err != nil {
 		return err
 	}
@@ -266,7 +266,7 @@ type logPrinter struct {
 	color             bool
 	text              func(string) string // prepares an entry's text for display
 	client            *client.Client
-	inLine            bool
+	inline            bool
 	docs              map[string]*client.Run // by id
 	load              func(ctx context.Context, run string) (*client.Run, error)
 	date, executionID string
@@ -284,7 +284,7 @@ func (p *logPrinter) print(ctx context.Context, entries []client.LogEntry) error
 			p.date = d
 			fmt.Fprintln(p.out, term.Line{term.Dim("-- " + d + " --")}.Render(0, p.color))
 		}
-		if e.ExecutionID != p.executionID && !p.inLine {
+		if e.ExecutionID != p.executionID && !p.inline {
 			p.executionID = e.ExecutionID
 			fmt.Fprintln(p.out, term.Line{term.Bold(p.title(ctx, e.ExecutionID))}.Render(0, p.color))
 		}
@@ -301,7 +301,7 @@ func (p *logPrinter) print(ctx context.Context, entries []client.LogEntry) error
 			mark = term.Span{Style: level.style, Text: "● "}
 		}
 		head := term.Line{term.Dim(at.Format("15:04:05.000") + " "), mark}.Render(0, p.color)
-		if p.inLine {
+		if p.inline {
 			run, _, _ := strings.Cut(e.ExecutionID, ":")
 			head += term.Line{term.Dim(run + " " + p.title(ctx, e.ExecutionID) + " │ ")}.Render(0, p.color)
 		}

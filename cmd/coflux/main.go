@@ -63,7 +63,7 @@ func Main() int {
 // main runs one command line.
 func (a *app) main(ctx context.Context, args []string) int {
 	err := a.dispatch(ctx, args)
-	a.refreshAddresses(ctx)
+	a.refreshNodeURLs(ctx)
 	if err != nil && !errors.Is(err, errQuiet) && !errors.As(err, new(*exitError)) {
 		a.printError(err)
 	}

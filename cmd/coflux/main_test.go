@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	}
 	if filepath.Base(os.Args[0]) != "coflux" { // running the tests, not a command invoked by a script
 		time.Local = time.UTC // makes output independent of the machine
-		// The tests wait for other processes most of the time.
+		// The tests spend most of their time waiting for other processes.
 		if err := flag.Set("test.parallel", "6"); err != nil {
 			panic(err)
 		}
@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 	testscript.Main(testpython.Wrap(m), map[string]func(){"coflux": main})
 }
 
-// TestScripts runs the command line against a fake node.
+// TestScripts runs the CLI against a fake node.
 func TestScripts(t *testing.T) {
 	t.Parallel()
 	type key struct{}
@@ -54,7 +54,7 @@ func TestScripts(t *testing.T) {
 			n := newFakeNode()
 			env.Defer(n.Close)
 			env.Values[key{}] = n
-			// The spec promises that nothing but PATH is needed.
+			// The spec guarantees that only PATH is required.
 			env.Vars = []string{"PATH=" + env.Getenv("PATH"), "WORK=" + env.WorkDir, "COFLUX_HOST=" + n.Listener.Addr().String(),
 				"GORACE=atexit_sleep_ms=0", "GOGC=400", "TZ=UTC"}
 			return nil
@@ -141,7 +141,7 @@ func TestFailedTreeOnTerminal(t *testing.T) {
 		t.Fatalf("status %d: %s", code, stderr)
 	}
 	if want := "✗ 1:1 example1.repo/fails [Rbad]  n1  143ms  ValueError: bad name\n  repo.py:4\n"; !strings.HasSuffix(plainText(stdout.String()), want) {
-		t.Errorf("stdout %q does not end in %q", plainText(stdout.String()), want)
+		t.Errorf("stdout %q does not end with %q", plainText(stdout.String()), want)
 	}
 	want := n.URL + "/#/run/Rbad?workspace=default\nTraceback (most recent call last):\n  File \"repo.py\", line 9, in my_workflow\n    check(name)\n" +
 		"  File \"repo.py\", line 4, in check\nValueError: bad name\n"
@@ -184,7 +184,7 @@ func TestTreeLines(t *testing.T) {
 }
 
 // A retry shows the failure that preceded it, and when it is due.
-func TestTreeOfRetries(t *testing.T) {
+func TestTreeWithRetries(t *testing.T) {
 	t.Parallel()
 	failure := strings.Replace(valueError, `"retry":null`, `"retry":2`, 1)
 	var got []string
@@ -215,7 +215,7 @@ func TestRetriesNote(t *testing.T) {
 	for kind, want := range map[string]string{"abandoned": "after the loss of a node", "timeout": "after a timeout"} {
 		doc := decodeRun(t, fakeRun(fakeStep("R1", 1, "retried", "null", "", `{"type":"`+kind+`","retry":2}`, valueOK)))
 		if got := runview.RetriesNote(doc.Steps["R1:1"], 2); got != want {
-			t.Errorf("%s: %q, want %q", kind, got, want)
+			t.Errorf("%s: got %q, want %q", kind, got, want)
 		}
 	}
 }
@@ -236,7 +236,7 @@ func TestInterruptedWaitPrintsHints(t *testing.T) {
 	if err := a.waitTree(ctx, c, "W1", "Rgood", nil); err != nil {
 		t.Fatal(err)
 	}
-	for _, msg := range []string{human.OneLine(stderr.String()), detached(ctx, "Rgood", ctx.Err()).Error()} {
+	for _, msg := range []string{human.OneLine(stderr.String()), detachedError(ctx, "Rgood", ctx.Err()).Error()} {
 		if !strings.Contains(msg, "'coflux runs inspect --wait Rgood'") || !strings.Contains(msg, "'coflux runs cancel Rgood' stops it") {
 			t.Error(msg)
 		}
@@ -275,12 +275,12 @@ func TestBaseURL(t *testing.T) {
 	} {
 		got, err := baseURL(tt.host, tt.secure)
 		if got != tt.want || (err != nil) != (tt.want == "") {
-			t.Errorf("%q: %q, %v; want %q", tt.host, got, err, tt.want)
+			t.Errorf("baseURL(%q) = %q, %v; want %q", tt.host, got, err, tt.want)
 		}
 	}
 }
 
-// A submission is one request.
+// Submitting a workflow takes a single request.
 func TestSubmitSendsOneRequest(t *testing.T) {
 	t.Parallel()
 	var mu sync.Mutex

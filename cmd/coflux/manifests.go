@@ -20,7 +20,7 @@ import (
 type manifestsInspectOptions struct{ watch bool }
 
 func (o *manifestsInspectOptions) AddFlags(f *pflag.FlagSet) {
-	f.BoolVar(&o.watch, "watch", false, "on a terminal, show them live until Ctrl-C")
+	f.BoolVar(&o.watch, "watch", false, "on a terminal, keep updating the list until Ctrl-C")
 }
 
 func (o *manifestsInspectOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {

@@ -68,7 +68,7 @@ func TestDevStaysUp(t *testing.T) {
 	if !strings.Contains(out.String(), "n1: module broken failed to load (not served):\n  ModuleNotFoundError: ") {
 		t.Errorf("the broken module is not reported: %s", out.String())
 	}
-	useMesh(t, host)
+	exerciseMesh(t, host)
 	cancel()
 	if code := <-exitCode; code != 0 {
 		t.Errorf("status %d: %s", code, errs.String())
@@ -76,32 +76,32 @@ func TestDevStaysUp(t *testing.T) {
 }
 
 // plainApp returns an app with no terminal and no environment variables.
-func plainApp() (a *app, out, errs *lockedBuffer) {
-	out, errs = &lockedBuffer{}, &lockedBuffer{}
-	return &app{stdout: out, stderr: errs, env: func(string) (string, bool) { return "", false }, now: time.Now,
-		size: func() (int, int) { return 80, 24 }}, out, errs
+func plainApp() (a *app, stdout, stderr *lockedBuffer) {
+	stdout, stderr = &lockedBuffer{}, &lockedBuffer{}
+	return &app{stdout: stdout, stderr: stderr, env: func(string) (string, bool) { return "", false }, now: time.Now,
+		size: func() (int, int) { return 80, 24 }}, stdout, stderr
 }
 
 // waitForHost waits until dev reports that the mesh is up, and returns the first node's address. If
 // the mesh does not start, dev exits on its own.
-func waitForHost(t *testing.T, exitCode <-chan int, out, errs *lockedBuffer) string {
+func waitForHost(t *testing.T, exitCode <-chan int, stdout, stderr *lockedBuffer) string {
 	t.Helper()
-	for !strings.Contains(out.String(), "Ctrl-C stops them.") {
+	for !strings.Contains(stdout.String(), "Ctrl-C stops them.") {
 		select {
 		case code := <-exitCode:
-			t.Fatalf("exited with status %d: %s%s", code, out.String(), errs.String())
+			t.Fatalf("exited with status %d: %s%s", code, stdout.String(), stderr.String())
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
-	host := regexp.MustCompile(`n1 +http://(127\.0\.0\.1:[0-9]+) `).FindStringSubmatch(out.String())
+	host := regexp.MustCompile(`n1 +http://(127\.0\.0\.1:[0-9]+) `).FindStringSubmatch(stdout.String())
 	if host == nil {
-		t.Fatalf("no address in %s", out.String())
+		t.Fatalf("no address in %s", stdout.String())
 	}
 	return host[1]
 }
 
-// useMesh runs each read-only command and submits one run.
-func useMesh(t *testing.T, host string) {
+// exerciseMesh runs each read-only command and submits one run.
+func exerciseMesh(t *testing.T, host string) {
 	t.Helper()
 	id := strings.TrimSpace(run(t, host, "submit", "flows/add", "1", "2.5"))
 	for _, tt := range []struct{ args, want string }{

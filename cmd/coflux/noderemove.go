@@ -27,8 +27,8 @@ keeps it in the mesh.
 
 Removing an unresponsive node declares that its machine is off: its running work counts as lost.`
 
-// removalPoll is how often the progress of a removal is polled.
-const removalPoll = 500 * time.Millisecond
+// removalPollInterval is how often the progress of a removal is polled.
+const removalPollInterval = 500 * time.Millisecond
 
 // nodesRemoveOptions implements 'coflux nodes remove'.
 type nodesRemoveOptions struct{ destroyed, cancel bool }
@@ -75,7 +75,7 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 			return fmt.Errorf("failed to remove node %s: %w", args[0], err)
 		}
 		select {
-		case <-time.After(removalPoll):
+		case <-time.After(removalPollInterval):
 		case <-ctx.Done():
 		}
 	}
@@ -92,7 +92,7 @@ func (a *app) printOrphans(ctx context.Context, c *client.Client, node string) {
 	for id, w := range workspaces.Value {
 		if schedules, err := c.Schedules(ctx, id); err == nil && w.State != "archived" {
 			for name, s := range schedules.Value {
-				if tags := s.Requires["node"]; len(tags) == 1 && isTagOf(tags[0], node) {
+				if tags := s.Requires["node"]; len(tags) == 1 && matchesNodeTag(tags[0], node) {
 					names = append(names, name)
 				}
 			}
@@ -104,9 +104,9 @@ func (a *app) printOrphans(ctx context.Context, c *client.Client, node string) {
 	}
 }
 
-// isTagOf reports whether the named node has the tag node:TAG. Tags replace dots and other
+// matchesNodeTag reports whether the named node has the tag node:TAG. Tags replace dots and other
 // characters with dashes, and have at most 30 characters.
-func isTagOf(tag, node string) bool {
+func matchesNodeTag(tag, node string) bool {
 	alphanumeric := func(name string) string {
 		return strings.Map(func(r rune) rune {
 			if r < 128 && (unicode.IsLetter(r) || unicode.IsDigit(r)) {

@@ -16,7 +16,7 @@ func fakeRemoval() http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var body struct{ Node, Action string }
 		_ = json.NewDecoder(r.Body).Decode(&body)
-		waitsFor := "another node must replace it as a voter first (about %d s)"
+		waitReason := "another node must replace it as a voter first (about %d s)"
 		switch n := requests.Add(1); {
 		case body.Action == "cancel":
 			requests.Add(-1)
@@ -27,13 +27,13 @@ func fakeRemoval() http.HandlerFunc {
 		case n > 3:
 			_, _ = io.WriteString(w, `{"id":"id2","name":"beta","removed":true,"survives":1,"standing":"survives the loss of any one node"}`)
 		case n == 3:
-			waitsFor = "alpha is replicating values"
+			waitReason = "alpha is replicating values"
 			fallthrough
 		default:
 			if n < 3 {
-				waitsFor = fmt.Sprintf(waitsFor, 9-n)
+				waitReason = fmt.Sprintf(waitReason, 9-n)
 			}
-			_, _ = fmt.Fprintf(w, `{"id":"id2","name":"beta","removed":false,"waitsFor":"%s"}`, waitsFor)
+			_, _ = fmt.Fprintf(w, `{"id":"id2","name":"beta","removed":false,"waitsFor":"%s"}`, waitReason)
 		}
 	}
 }
@@ -46,7 +46,7 @@ func TestIsTagOf(t *testing.T) {
 		"a-machine-with-a-very-long-nam": {"a-machine-with-a-very-long-name": true, "a-machine": false},
 	} {
 		for node, want := range nodes {
-			if isTagOf(tag, node) != want {
+			if matchesNodeTag(tag, node) != want {
 				t.Errorf("%s of %s: %v", tag, node, !want)
 			}
 		}

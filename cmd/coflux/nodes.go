@@ -230,7 +230,7 @@ func formatResources(n client.Node) string {
 	var parts []string
 	for _, name := range slices.Sorted(maps.Keys(n.Resources)) {
 		r := n.Resources[name]
-		if name == "memory" && r.Used < 1<<10 { // waiting executions hold a token amount
+		if name == "memory" && r.Used < 1<<10 { // waiting executions reserve a nominal amount
 			r.Used = 0
 		}
 		format := func(n float64) string {

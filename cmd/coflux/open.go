@@ -57,8 +57,8 @@ func startBrowser(browser *exec.Cmd) bool {
 }
 
 // webURLFor returns the web UI's URL for a run or a workflow.
-func (a *app) webURLFor(ctx context.Context, c *client.Client, workspace, word string) (string, error) {
-	run, _, _ := strings.Cut(word, ":")
+func (a *app) webURLFor(ctx context.Context, c *client.Client, workspace, arg string) (string, error) {
+	run, _, _ := strings.Cut(arg, ":")
 	if bareName.MatchString(run) {
 		_, err := c.Run(ctx, workspace, run)
 		if err == nil {
@@ -68,9 +68,9 @@ func (a *app) webURLFor(ctx context.Context, c *client.Client, workspace, word s
 			return "", fmt.Errorf("failed to get run: %w", err)
 		}
 	}
-	module, name, err := a.resolveWorkflow(ctx, word)
+	module, name, err := a.resolveWorkflow(ctx, arg)
 	if err != nil {
-		return "", clierr.WithHint(fmt.Errorf("there is no run or workflow %s", word), hintFor(err))
+		return "", clierr.WithHint(fmt.Errorf("no run or workflow named %s", arg), hintFor(err))
 	}
 	if _, err := registeredParameters(ctx, c, workspace, module, name); err != nil {
 		return "", err

@@ -20,7 +20,7 @@ func TestBrowser(t *testing.T) {
 	} {
 		a := &app{env: func(name string) (string, bool) { value, set := c.env[name]; return value, set }}
 		if got := a.browser(); !slices.Equal(got, c.want) && (runtime.GOOS == "linux" || c.env["BROWSER"] != "") {
-			t.Errorf("%v: %q, want %q", c.env, got, c.want)
+			t.Errorf("%v: got %q, want %q", c.env, got, c.want)
 		}
 	}
 }

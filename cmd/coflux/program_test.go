@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// A printed command names the node, unless the settings already select it.
-func TestPrintedCommandsNameTheNode(t *testing.T) {
+// A printed command includes --host, unless the settings already select that node.
+func TestPrintedCommandsIncludeHost(t *testing.T) {
 	t.Parallel()
 	login := savedContexts{Current: "a:7777", Contexts: map[string]savedContext{"a:7777": {URL: "https://a:7777"}}}
 	for _, tt := range []struct {

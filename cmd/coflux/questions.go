@@ -44,15 +44,15 @@ func parseAnswerForm(in *client.Input) (f answerForm) {
 func (f answerForm) example() string {
 	switch {
 	case len(f.Enum) > 0:
-		return unquoted(f.Enum[0])
+		return unquoteJSON(f.Enum[0])
 	case f.Type == "string":
 		return cmp.Or(map[string]string{"date": "2026-12-31", "time": "10:00:00", "date-time": "2026-12-31T10:00:00Z"}[f.Format], "text")
 	}
 	return map[string]string{"boolean": "true", "integer": "1", "number": "1.5"}[f.Type]
 }
 
-// unquoted returns a JSON string without its quotes, and any other JSON value unchanged.
-func unquoted(value json.RawMessage) string {
+// unquoteJSON returns a JSON string without its quotes, and any other JSON value unchanged.
+func unquoteJSON(value json.RawMessage) string {
 	var text *string
 	if json.Unmarshal(value, &text) == nil && text != nil {
 		return *text
@@ -61,12 +61,12 @@ func unquoted(value json.RawMessage) string {
 }
 
 // parse parses an answer that the user typed. Strings need no quotes.
-func (f answerForm) parse(typed string) (json.RawMessage, error) {
-	boolean := map[string]string{"y": "true", "yes": "true", "n": "false", "no": "false"}[strings.ToLower(typed)]
+func (f answerForm) parse(input string) (json.RawMessage, error) {
+	boolean := map[string]string{"y": "true", "yes": "true", "n": "false", "no": "false"}[strings.ToLower(input)]
 	if f.Type == "boolean" && boolean != "" {
 		return json.RawMessage(boolean), nil
 	}
-	text, err := parseArgument(typed, client.Parameter{Schema: f.schema})
+	text, err := parseArgument(input, client.Parameter{Schema: f.schema})
 	return json.RawMessage(text), err
 }
 
@@ -76,7 +76,7 @@ func (f answerForm) choices() string {
 	case len(f.Enum) > 0:
 		var choices []string
 		for _, v := range f.Enum {
-			choices = append(choices, unquoted(v))
+			choices = append(choices, unquoteJSON(v))
 		}
 		return strings.Join(choices, ", ")
 	case f.Type == "boolean":
@@ -149,8 +149,8 @@ func (q *questions) all() []question {
 
 // respond answers a question with the user's input. On failure it returns lines that describe the
 // error.
-func (q *questions) respond(o question, typed string) []term.Line {
-	value, err := o.form.parse(typed)
+func (q *questions) respond(o question, input string) []term.Line {
+	value, err := o.form.parse(input)
 	if err == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), wait.RequestTimeout)
 		defer cancel()
@@ -209,7 +209,8 @@ func (q *questions) lines() (lines []term.Line) {
 	return lines
 }
 
-// text returns a multi-line message that the run is waiting for an answer, and how to provide it.
+// text returns a multi-line message stating that the run is waiting for an answer and how to
+// provide it.
 func (q *questions) text(o question) string {
 	return "waiting for an answer: " + o.prompt + "\n  " + o.answerHint(q.program)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/docs/reference"
 )
 
-const referenceHead = `# Command line
+const referenceHeader = `# Command line
 
 ` + "`coflux`" + ` talks to any node of a mesh. This page lists every command, with the same text as ` + "`coflux help COMMAND`" + `. For the node daemon,
 ` + "`coflux-node`" + `, see [Configuration](configuration.md).
@@ -29,9 +29,9 @@ Every command accepts these flags. Each can also be set as an environment variab
 func TestReference(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	out.WriteString(referenceHead + reference.Flags(flaghelp.Visible((&globalOptions{}).flags())))
+	out.WriteString(referenceHeader + reference.Flags(flaghelp.Visible((&globalOptions{}).flags())))
 	var groups []string
-	shown := map[string]bool{} // long help texts already written
+	written := map[string]bool{} // long help texts already written
 	for _, c := range commands() {
 		if word, _, _ := strings.Cut(c.name, " "); !c.hidden && !slices.Contains(groups, word) {
 			groups = append(groups, word)
@@ -47,14 +47,14 @@ func TestReference(t *testing.T) {
 			if first, _, _ := strings.Cut(c.name, " "); first != word || c.hidden {
 				continue
 			}
-			if c.name != word || level == "##" { // otherwise the group has the heading already
+			if c.name != word || level == "##" { // otherwise the group's heading has already been written
 				fmt.Fprintf(&out, "\n%s coflux %s\n", level, c.name)
 			}
 			fmt.Fprintf(&out, "\n%s.\n\n```text\n%s\n```\n", reference.Sentence(c.short), strings.TrimSpace("coflux "+c.name+" "+c.args))
-			if c.long != "" && shown[c.long] {
+			if c.long != "" && written[c.long] {
 				continue // its help text is the same as another command's
 			}
-			if shown[c.long] = true; c.long != "" {
+			if written[c.long] = true; c.long != "" {
 				out.WriteString("\n" + reference.Prose(c.long))
 			}
 			commandFlags := newFlagSet(c.name)

@@ -104,8 +104,8 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 		return nil, err
 	}
 	parameters, _ := registeredParameters(ctx, c, workspace, step.Module, step.Target) // tasks have none
-	texts := map[string]string{}
-	for name, typed := range named {
+	values := map[string]string{}
+	for name, input := range named {
 		position, err := strconv.Atoi(name)
 		if err != nil {
 			position = 1 + slices.IndexFunc(parameters, func(p client.Parameter) bool { return p.Name == name })
@@ -122,11 +122,11 @@ func replacedArguments(ctx context.Context, c *client.Client, workspace string, 
 		} else if wasString(step, position) {
 			parameter.Annotation = new("str")
 		}
-		if texts[strconv.Itoa(position)], err = parseArgument(typed, parameter); err != nil {
+		if values[strconv.Itoa(position)], err = parseArgument(input, parameter); err != nil {
 			return nil, fmt.Errorf("--arg %s is not valid JSON: %w", name, err)
 		}
 	}
-	return texts, nil
+	return values, nil
 }
 
 // wasString reports whether a step's argument at position was originally a string. It ignores

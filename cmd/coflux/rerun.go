@@ -51,7 +51,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		return errNoRun
 	case len(args) == 0:
 		o.outermost = true // a workflow that is rerun calls its child workflows again
-		return o.bulkOptions.run(ctx, a, "start %s again", "started again", endedStatuses, []string{"failed"}, func(c *client.Client, workspace string, run client.RunSummary) error {
+		return o.bulkOptions.run(ctx, a, "rerun %s", "rerun", endedStatuses, []string{"failed"}, func(c *client.Client, workspace string, run client.RunSummary) error {
 			reqCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 			defer cancel()
 			_, err := o.rerun(reqCtx, c, workspace, run.RunID+":1")
@@ -148,7 +148,7 @@ func (a *app) waitStep(ctx context.Context, c *client.Client, workspace string, 
 		return attempt >= e.attempt && x.Result != nil && !x.Result.Open()
 	})
 	if err != nil {
-		return detached(ctx, e.run, fmt.Errorf("failed to get run: %w", err))
+		return detachedError(ctx, e.run, fmt.Errorf("failed to get run: %w", err))
 	}
 	if a.json() {
 		full, err := c.Run(ctx, workspace, e.run)

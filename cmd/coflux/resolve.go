@@ -80,12 +80,12 @@ var bareName = regexp.MustCompile(`^[\pL\pN_]+$`)
 
 // resolveWorkflow resolves a workflow name: MODULE/NAME, or just NAME if only one module defines
 // it.
-func (a *app) resolveWorkflow(ctx context.Context, word string) (module, name string, err error) {
-	if i := strings.LastIndexByte(word, '/'); i > 0 && i < len(word)-1 {
-		return word[:i], word[i+1:], nil
+func (a *app) resolveWorkflow(ctx context.Context, arg string) (module, name string, err error) {
+	if i := strings.LastIndexByte(arg, '/'); i > 0 && i < len(arg)-1 {
+		return arg[:i], arg[i+1:], nil
 	}
-	if !bareName.MatchString(word) {
-		return "", "", notATarget(word)
+	if !bareName.MatchString(arg) {
+		return "", "", invalidWorkflowName(arg)
 	}
 	c, workspace, err := a.workspace(ctx)
 	if err != nil {
@@ -98,44 +98,44 @@ func (a *app) resolveWorkflow(ctx context.Context, word string) (module, name st
 	var found, names []string
 	for _, module := range slices.Sorted(maps.Keys(doc.Value)) {
 		names = slices.AppendSeq(names, maps.Keys(doc.Value[module]))
-		if _, ok := doc.Value[module][word]; ok {
+		if _, ok := doc.Value[module][arg]; ok {
 			found = append(found, module)
 		}
 	}
 	switch len(found) {
 	case 1:
-		return found[0], word, nil
+		return found[0], arg, nil
 	case 0:
-		refusal, hint := notFound("there is no workflow "+word), "'coflux workflows' lists them"
-		if targets := slices.Sorted(maps.Keys(doc.Value[word])); len(targets) > 0 {
-			return "", "", clierr.WithHint(refusal, fmt.Sprintf("%s is a module: specify one of its workflows, such as %s/%s. %s", word, word, targets[0], hint))
+		refusal, hint := notFound("there is no workflow "+arg), "'coflux workflows' lists them"
+		if targets := slices.Sorted(maps.Keys(doc.Value[arg])); len(targets) > 0 {
+			return "", "", clierr.WithHint(refusal, fmt.Sprintf("%s is a module: specify one of its workflows, such as %s/%s. %s", arg, arg, targets[0], hint))
 		}
 		if reason := importFailure(ctx, c, ""); reason != "" {
 			hint += ", but " + reason
 		}
 		slices.Sort(names)
-		return "", "", didYouMean(refusal, word, names, hint)
+		return "", "", didYouMean(refusal, arg, names, hint)
 	}
-	return "", "", clierr.WithHint(fmt.Errorf("%d modules have a workflow named %s", len(found), word), "use "+strings.Join(found, "/"+word+" or ")+"/"+word)
+	return "", "", clierr.WithHint(fmt.Errorf("%d modules have a workflow named %s", len(found), arg), "use "+strings.Join(found, "/"+arg+" or ")+"/"+arg)
 }
 
 // dottedTarget matches a module and a target separated by a dot or a colon.
 var dottedTarget = regexp.MustCompile(`^([\w.]*\w)[.:](\w+)$`)
 
-// notATarget returns the error for a word that does not name a workflow, with a hint on what was
-// probably intended.
-func notATarget(word string) error {
+// invalidWorkflowName returns the error for an argument that is not a valid workflow name, with a
+// hint about what was probably intended.
+func invalidWorkflowName(arg string) error {
 	hint := "'coflux workflows' lists them"
-	if parts := dottedTarget.FindStringSubmatch(word); parts != nil {
+	if parts := dottedTarget.FindStringSubmatch(arg); parts != nil {
 		hint = fmt.Sprintf("did you mean %s/%s? %s", strings.TrimSuffix(parts[1], ".py"), parts[2], hint)
 	}
-	return clierr.WithHint(fmt.Errorf("%q is not a valid workflow name: use MODULE/NAME, or just the name", word), hint)
+	return clierr.WithHint(fmt.Errorf("%q is not a valid workflow name: use MODULE/NAME, or just the name", arg), hint)
 }
 
 // resolveExecution resolves a reference to a run, a step or an attempt: RUN, RUN:STEP or
 // RUN:STEP:ATTEMPT. STEP is a number, or the name of a task that the run called exactly once.
-func (a *app) resolveExecution(ctx context.Context, c *client.Client, workspace, word string) (execution, error) {
-	e, err := parseExecution(word)
+func (a *app) resolveExecution(ctx context.Context, c *client.Client, workspace, arg string) (execution, error) {
+	e, err := parseExecution(arg)
 	if err != nil || e.task == "" {
 		return e, err
 	}
@@ -147,10 +147,10 @@ func (a *app) resolveExecution(ctx context.Context, c *client.Client, workspace,
 }
 
 // resolveRunOrStep is resolveExecution for commands that do not accept an attempt.
-func (a *app) resolveRunOrStep(ctx context.Context, c *client.Client, workspace, word string) (execution, error) {
-	e, err := a.resolveExecution(ctx, c, workspace, word)
+func (a *app) resolveRunOrStep(ctx context.Context, c *client.Client, workspace, arg string) (execution, error) {
+	e, err := a.resolveExecution(ctx, c, workspace, arg)
 	if err == nil && e.attempt != 0 {
-		err = fmt.Errorf("%q is an attempt: use RUN or RUN:STEP", word)
+		err = fmt.Errorf("%q is an attempt: use RUN or RUN:STEP", arg)
 	}
 	return e, err
 }

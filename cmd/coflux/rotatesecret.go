@@ -17,33 +17,33 @@ remain valid. A machine with the old secret could still impersonate a node and b
 so create new tokens and revoke the old ones. Also change the workspace secrets, which the machine
 had access to.`
 
-// rotateSecret replaces the secret of the mesh.
+// rotateSecret replaces the mesh secret.
 func rotateSecret(ctx context.Context, a *app, c *client.Client, _ []string) error {
-	admin, err := c.RotateSecret(ctx)
+	adminToken, err := c.RotateSecret(ctx)
 	if err != nil {
 		return fmt.Errorf("the mesh secret has not been rotated yet: %w", err)
 	}
-	renewed, err := a.renewLogins(ctx, c, admin)
+	renewed, err := a.renewLogins(ctx, c, adminToken)
 	if err != nil { // the new token is printed below, since it is stored nowhere else
 		a.logf("warning: your login still has the old token: %v", err)
 	}
 	if a.json() {
-		return a.printJSONValue(map[string]any{"adminToken": admin, "loginRenewed": renewed})
+		return a.printJSONValue(map[string]any{"adminToken": adminToken, "loginRenewed": renewed})
 	}
 	a.logf("The mesh has a new secret, and the old one is no longer valid.")
 	switch {
 	case renewed:
 		a.logf("You were logged in with the initial admin token, which is no longer valid. Your login now uses the new one.")
-	case admin != "":
+	case adminToken != "":
 		a.logf("The initial admin token is no longer valid. This token replaces it, and is shown only once:")
-		fmt.Fprintln(a.stdout, admin)
+		fmt.Fprintln(a.stdout, adminToken)
 	}
 	return nil
 }
 
 // renewLogins replaces the initial admin token with the new one in the saved logins that used it.
-func (a *app) renewLogins(ctx context.Context, c *client.Client, admin string) (bool, error) {
-	if _, err := c.Discover(ctx); admin == "" || !client.IsCode(err, client.CodeUnauthorized) {
+func (a *app) renewLogins(ctx context.Context, c *client.Client, adminToken string) (bool, error) {
+	if _, err := c.Discover(ctx); adminToken == "" || !client.IsCode(err, client.CodeUnauthorized) {
 		return false, nil
 	}
 	saved, err := a.readContexts()
@@ -53,7 +53,7 @@ func (a *app) renewLogins(ctx context.Context, c *client.Client, admin string) (
 	renewed := false
 	for name, login := range maps.Clone(saved.Contexts) {
 		if login.Token == c.Token {
-			login.Token, renewed = admin, true
+			login.Token, renewed = adminToken, true
 			saved.Contexts[name] = login
 		}
 	}

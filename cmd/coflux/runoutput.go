@@ -105,7 +105,7 @@ func (o *output) readPage(ctx context.Context, q client.LogQuery) (more bool, er
 	return page.Value.Cursor != nil, o.add(ctx, page.Value)
 }
 
-// take removes and returns the lines that were not shown yet.
+// take removes and returns the lines that have not been shown yet.
 func (o *output) take() []outputLine {
 	o.mu.Lock()
 	defer o.mu.Unlock()

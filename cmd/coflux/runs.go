@@ -53,7 +53,7 @@ func (o *runsInspectOptions) run(ctx context.Context, a *app, args []string) err
 		return a.waitRun(ctx, c, workspace, e.run, nil)
 	case o.wait:
 		if _, err := a.awaitRoot(ctx, c, workspace, e.run, nil); err != nil {
-			return detached(ctx, e.run, err)
+			return detachedError(ctx, e.run, err)
 		}
 	}
 	err = a.inspect(ctx, c, workspace, e.run)
@@ -114,7 +114,7 @@ func (a *app) inspect(ctx context.Context, c *client.Client, workspace, run stri
 	case finished:
 		a.printTree(run, &doc.Value)
 		fmt.Fprintln(a.stdout, printable(formatStart(&doc.Value)))
-		return a.concludeTree(ctx, c, run, &doc.Value)
+		return a.printTreeOutcome(ctx, c, run, &doc.Value)
 	}
 	a.printTree(run, &doc.Value)
 	fmt.Fprintln(a.stdout, printable(formatStart(&doc.Value)))
@@ -162,7 +162,7 @@ func (a *app) printLines(lines []term.Line) {
 type execution struct {
 	run           string
 	step, attempt int
-	task          string // names the step until resolveStep has found its number
+	task          string // task name that identifies the step until resolveStep resolves it to a number
 }
 
 func parseExecution(s string) (execution, error) {

@@ -53,19 +53,19 @@ func (f failure) Unwrap() error { return f.error }
 func (f failure) MarshalText() ([]byte, error) { return []byte(f.Error()), nil }
 
 // run applies change to the selected runs whose status is one of statuses. action is a format such
-// as "cancel %s", and past is its past tense, such as "cancelled".
-func (b *bulkOptions) run(ctx context.Context, a *app, action, past string, statuses, fallback []string, change func(*client.Client, string, client.RunSummary) error) error {
+// as "cancel %s", and pastTense is its past tense, such as "cancelled".
+func (b *bulkOptions) run(ctx context.Context, a *app, action, pastTense string, statuses, defaultStatuses []string, change func(*client.Client, string, client.RunSummary) error) error {
 	query, err := b.query(a.now())
 	if err != nil {
 		return err
 	}
 	for _, status := range query.Statuses {
 		if !slices.Contains(statuses, status) {
-			return fmt.Errorf("runs that are %s cannot be %s: --status must be one of %s", status, past, strings.Join(statuses, ", "))
+			return fmt.Errorf("runs that are %s cannot be %s: --status must be one of %s", status, pastTense, strings.Join(statuses, ", "))
 		}
 	}
 	if len(query.Statuses) == 0 {
-		query.Statuses = fallback
+		query.Statuses = defaultStatuses
 	}
 	c, workspace, err := a.workspace(ctx)
 	if err != nil {
@@ -92,7 +92,7 @@ func (b *bulkOptions) run(ctx context.Context, a *app, action, past string, stat
 	case len(runs) == 0:
 		fmt.Fprintln(a.stdout, "No runs found.")
 	default:
-		fmt.Fprintf(a.stdout, "%s %s.\n", human.Count(len(result.Changed), "run"), past)
+		fmt.Fprintf(a.stdout, "%s %s.\n", human.Count(len(result.Changed), "run"), pastTense)
 	}
 	if len(result.Failed) == 0 {
 		return nil
@@ -102,7 +102,7 @@ func (b *bulkOptions) run(ctx context.Context, a *app, action, past string, stat
 			a.logf("%s: %s", run.RunID, clierr.Message(runErr))
 		}
 	}
-	return clierr.Failed(fmt.Errorf("%s could not be %s", human.Count(len(result.Failed), "run"), past))
+	return clierr.Failed(fmt.Errorf("%s could not be %s", human.Count(len(result.Failed), "run"), pastTense))
 }
 
 // listAllRuns fetches all pages of a query.

@@ -54,7 +54,7 @@ func (o *runScriptOptions) run(ctx context.Context, a *app, args []string) error
 	if err != nil {
 		return p.ExplainMissingModule(err)
 	}
-	workflow, arguments, err := o.choose(ctx, a, c, workspace, p.Name, args[1:])
+	workflow, arguments, err := o.selectWorkflow(ctx, a, c, workspace, p.Name, args[1:])
 	if err == nil {
 		err = o.submit.run(ctx, a, append([]string{p.Name + "/" + workflow}, arguments...))
 	}
@@ -64,9 +64,9 @@ func (o *runScriptOptions) run(ctx context.Context, a *app, args []string) error
 	return err
 }
 
-// choose selects the workflow to run. The first argument may name it, unless the only workflow
-// could take that word as an argument.
-func (o *runScriptOptions) choose(ctx context.Context, a *app, c *client.Client, workspace, module string, args []string) (workflow string, arguments []string, err error) {
+// selectWorkflow selects the workflow to run. The first argument may name it, unless the file has
+// only one workflow and that workflow could accept the name as an argument.
+func (o *runScriptOptions) selectWorkflow(ctx context.Context, a *app, c *client.Client, workspace, module string, args []string) (workflow string, arguments []string, err error) {
 	if o.workflow != "" {
 		return o.workflow, args, nil
 	}

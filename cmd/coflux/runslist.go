@@ -84,7 +84,7 @@ version of the code, and label: by its labels.
   coflux runs list label:customer=4711 version:shop@12
 `
 
-// searchKey matches the keys that a search recognizes. The colon in any other word, as in
+// searchKey matches the qualifiers that a search recognizes. A colon in any other word, as in
 // "ValueError: no store", is part of that word.
 var searchKey = regexp.MustCompile(`^(by|node|schedule|label|version):`)
 

@@ -70,7 +70,7 @@ func formatScheduledCall(ctx context.Context, c *client.Client, s client.Schedul
 	if s.Module == crontab.ShellModule {
 		arguments = arguments[:min(1, len(arguments))]
 	}
-	if s.Each != nil { // the timing column shows them
+	if s.Each != nil { // the "When" column shows the values
 		arguments = nil
 	}
 	for _, value := range arguments {
@@ -214,14 +214,14 @@ func (o *schedulesPutOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.every, "every", "", "start the workflow every `TIME` (15m, 6h, 1d), counted from midnight UTC")
 	f.StringVar(&o.timezone, "timezone", "", "the time `ZONE` for --cron, such as Europe/Berlin; defaults to UTC")
 	f.StringVar(&o.calendar, "calendar", "", "start the workflow only on the working days of this `CALENDAR`; '' removes the calendar")
-	f.StringVar(&o.freeDay, "free-day", "", "the `WAY` to handle a due time on a non-working day: skip it, or move it to the working day before or after; defaults to skip")
-	f.StringVar(&o.overlap, "overlap", "", "the `WAY` to proceed if the previous run has not finished: skip this run, queue it, cancel the previous run, or allow both; defaults to skip")
+	f.StringVar(&o.freeDay, "free-day", "", "the `POLICY` for a due time on a non-working day: skip it, or move it to the working day before or after; defaults to skip")
+	f.StringVar(&o.overlap, "overlap", "", "the `POLICY` to apply if the previous run has not finished: skip this run, queue it, cancel the previous run, or allow both; defaults to skip")
 	f.StringVar(&o.catchUp, "catch-up", "", "after an outage, catch up on the latest missed time if it is less than `TIME` old, or on all; defaults to 1h")
 	f.StringVar(&o.jitter, "jitter", "", "delay each start by a fixed fraction of `TIME`, which differs between schedules")
 	f.StringArrayVarP(&o.named, "arg", "a", nil, "pass an argument by name, as `NAME=VALUE` (repeatable)")
 	f.StringSliceVar(&o.requires, "requires", nil, "run only where this tag, `NAME:VALUE`, is provided (repeatable), regardless of the workflow's settings")
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
-	addLabels(f, &o.labels, "each run")
+	addLabelFlag(f, &o.labels, "each run")
 	if o.create {
 		f.BoolVar(&o.paused, "paused", false, "start nothing until 'coflux schedules resume'")
 	}
@@ -349,7 +349,7 @@ func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client,
 	return err
 }
 
-// listDueTimes lists due times.
+// listDueTimes lists the next due times of a schedule.
 func listDueTimes(ctx context.Context, a *app, args []string) error {
 	count := 10
 	if len(args) > 1 {

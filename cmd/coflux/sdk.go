@@ -37,7 +37,7 @@ func (o *sdkInstallOptions) run(_ context.Context, a *app, _ []string) error {
 		return a.printJSONValue(installed)
 	}
 	text := "Installed coflux %s for %s\n  in %s\n"
-	if installed.Already {
+	if installed.AlreadyInstalled {
 		text = "Nothing to do: coflux %s is installed for %s\n  in %s\n"
 	}
 	_, err = fmt.Fprintf(a.stdout, text, installed.Version, installed.Python, installed.Directory)

@@ -16,7 +16,7 @@ import (
 type sessionsListOptions struct{ watch bool }
 
 func (o *sessionsListOptions) AddFlags(f *pflag.FlagSet) {
-	f.BoolVar(&o.watch, "watch", false, "on a terminal, show them live until Ctrl-C")
+	f.BoolVar(&o.watch, "watch", false, "on a terminal, keep updating the list until Ctrl-C")
 }
 
 func (o *sessionsListOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, _ []string) error {

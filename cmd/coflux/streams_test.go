@@ -32,7 +32,7 @@ func TestStreamPrintsOneItemPerLine(t *testing.T) {
 		a := &app{stdout: &stdout, stderr: &stderr}
 		err := a.printStream(t.Context(), &client.Client{Base: node.URL, HTTPClient: node.Client()}, "W1", "R:1_0")
 		if want == "" && err != nil || want != "" && (err == nil || err.Error() != want) {
-			t.Errorf("%s: %v, want %s", end, err, want)
+			t.Errorf("%s: got %v, want %s", end, err, want)
 		}
 		if got := stdout.String(); got != "\"x\"\nnull\n{\"a\":[1,2]}\n" {
 			t.Errorf("printed %q", got)

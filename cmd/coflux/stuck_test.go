@@ -13,7 +13,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const noNode = "no node serves the task steps/clean in this workspace: deploy it, or start a node with --repo steps. If a node has the module, 'coflux nodes' shows why it cannot be imported"
+const noNodeReason = "no node serves the task steps/clean in this workspace: deploy it, or start a node with --repo steps. If a node has the module, 'coflux nodes' shows why it cannot be imported"
 
 // A step that no node can run is reported to the waiting user once, after a delay.
 func TestStuckSteps(t *testing.T) {
@@ -22,19 +22,19 @@ func TestStuckSteps(t *testing.T) {
 		return &client.Step{StepNumber: number, Module: "steps", Target: "clean", Executions: map[string]*client.Execution{
 			"1": {ExecutionID: fmt.Sprintf("R1:%d:1", number), CreatedAt: fakeCreated, Reason: reason}}}
 	}
-	doc := &client.Run{Steps: map[string]*client.Step{"R1:1": step(1, ""), "R1:2": step(2, noNode), "R1:3": step(3, noNode)}}
+	doc := &client.Run{Steps: map[string]*client.Step{"R1:1": step(1, ""), "R1:2": step(2, noNodeReason), "R1:3": step(3, noNodeReason)}}
 	var out bytes.Buffer
 	lines := &devLines{run: "R1", out: &out, live: &liveRun{questions: &questions{}, output: &output{}}, start: time.Now(), printed: map[string]string{}}
 	for _, c := range []struct {
 		after time.Duration
 		want  string
-	}{{runview.StuckAfter - time.Millisecond, "Queued"}, {runview.StuckAfter, "Queued: " + noNode}} {
+	}{{runview.StuckAfter - time.Millisecond, "Queued"}, {runview.StuckAfter, "Queued: " + noNodeReason}} {
 		now := time.UnixMilli(fakeCreated).Add(c.after)
 		if got := runview.Annotation(doc.Steps["R1:2"].Executions["1"], now); got != c.want {
 			t.Errorf("after %s: %q", c.after, got)
 		}
 		lines.tick(doc, now)
-		if count := strings.Count(out.String(), noNode); count != strings.Count(c.want, noNode) {
+		if count := strings.Count(out.String(), noNodeReason); count != strings.Count(c.want, noNodeReason) {
 			t.Errorf("after %s the reason was printed %d times: %s", c.after, count, &out)
 		}
 	}
@@ -46,7 +46,7 @@ func TestSubmitReportsStuckSteps(t *testing.T) {
 	routes := http.NewServeMux()
 	routes.HandleFunc("/api/await_run", func(w http.ResponseWriter, _ *http.Request) {
 		if polls++; polls < 3 {
-			fmt.Fprintf(w, `{"done":false,"index":1,"result":null,"reasons":[%q]}`, noNode)
+			fmt.Fprintf(w, `{"done":false,"index":1,"result":null,"reasons":[%q]}`, noNodeReason)
 			return
 		}
 		fmt.Fprintf(w, `{"done":true,"index":2,"result":%s}`, valueOK)
@@ -62,7 +62,7 @@ func TestSubmitReportsStuckSteps(t *testing.T) {
 	if got, err := a.awaitRoot(t.Context(), c, "W1", "R1", nil); err != nil || !got.OK() {
 		t.Errorf("%+v %v", got, err)
 	}
-	if stderr.String() != "queued: "+noNode+"\n" || stdout.Len() > 0 {
+	if stderr.String() != "queued: "+noNodeReason+"\n" || stdout.Len() > 0 {
 		t.Errorf("%s%s", stdout, stderr)
 	}
 }

@@ -68,7 +68,7 @@ func (o *submitOptions) AddFlags(f *pflag.FlagSet) {
 	f.Var((*human.SecondsFlag)(&o.delay), "delay", "start after this many `SECONDS`, or a duration such as 5m, instead of the workflow's own delay")
 	f.StringVar(&o.at, "at", "", "start at `TIME`, and return immediately: 18:30, 2h (from now), 'tomorrow 8:00', '2026-12-24 18:30' in local time, or with a time zone, 2026-12-24T18:30:00Z")
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the run and everything it calls, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
-	addLabels(f, &o.labels, "the run")
+	addLabelFlag(f, &o.labels, "the run")
 	f.IntVar(&o.retries, "retries", 0, "if the workflow fails, retry it up to `N` times, without delay; 0 disables retries")
 	f.StringSliceVar(&o.requires, "requires", nil, "run only on nodes that provide this tag, `NAME:VALUE`, instead of the workflow's own tags. NAME alone means NAME:true. Repeatable: if a name has several values, one of them must match")
 	f.BoolVar(&o.noRequires, "no-requires", false, "run on any node, regardless of the tags that the workflow requires")
@@ -272,7 +272,7 @@ func (o *submitOptions) submitStepwise(ctx context.Context, c *client.Client, wo
 	if err != nil {
 		return client.Submitted{}, err
 	}
-	texts, err := positionalArguments(args, parameters)
+	positional, err := positionalArguments(args, parameters)
 	if err != nil {
 		return client.Submitted{}, err
 	}
@@ -280,7 +280,7 @@ func (o *submitOptions) submitStepwise(ctx context.Context, c *client.Client, wo
 	if err != nil {
 		return client.Submitted{}, err
 	}
-	submitted, err := o.send(ctx, c, client.SubmitRequest{WorkspaceID: workspace, Module: module, Target: target, Arguments: texts, Named: named, Options: options})
+	submitted, err := o.send(ctx, c, client.SubmitRequest{WorkspaceID: workspace, Module: module, Target: target, Arguments: positional, Named: named, Options: options})
 	return submitted, withArgumentHint(err, args, o.named, parameters)
 }
 

@@ -23,7 +23,7 @@ func TestTargetSuggestions(t *testing.T) {
 		"shop.flows.echo": "did you mean shop.flows/echo? ", "shop.flows:echo": "did you mean shop.flows/echo? ", "shop.py:echo": "did you mean shop/echo? ",
 		"echo": "", "shop/": "", "/echo": "", ".echo": "",
 	} {
-		err := notATarget(input)
+		err := invalidWorkflowName(input)
 		if got, _, _ := strings.Cut(hintFor(err), "'coflux"); got != want {
 			t.Errorf("%s: got %q, want %q", input, got, want)
 		}

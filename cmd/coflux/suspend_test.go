@@ -28,7 +28,7 @@ func TestSuspendedSteps(t *testing.T) {
 	}
 	for number, want := range map[string]string{"R1:1": "followed", "R1:2": "followed"} {
 		if got := runview.State(doc.Steps[number].Executions["1"]); got != want {
-			t.Errorf("%s counts as %s", number, got)
+			t.Errorf("state of step %s = %s", number, got)
 		}
 	}
 }

@@ -24,8 +24,8 @@ func (a *app) table(rows [][]string) error {
 	if len(dropped) > 0 {
 		a.logf("%s", term.OmittedNote(dropped))
 	}
-	if a.paused != "" {
-		a.logf("%s", a.paused)
+	if a.pauseMessage != "" {
+		a.logf("%s", a.pauseMessage)
 	}
 	return nil
 }

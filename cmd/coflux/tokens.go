@@ -98,23 +98,23 @@ func (o *tokensCreateOptions) AddFlags(f *pflag.FlagSet) {
 }
 
 func (o *tokensCreateOptions) run(ctx context.Context, a *app, c *client.Client, _ []string) error {
-	q := client.NewToken{Name: o.name, Role: o.role, Workspaces: o.workspaces}
+	req := client.NewToken{Name: o.name, Role: o.role, Workspaces: o.workspaces}
 	if o.expires != "" {
 		at, err := human.ParseFuture(o.expires, a.now())
 		if err != nil {
 			return fmt.Errorf("--expires: %w", err)
 		}
-		q.ExpiresAt = at.Unix()
+		req.ExpiresAt = at.Unix()
 	}
-	text, id, err := c.CreateToken(ctx, q)
+	token, id, err := c.CreateToken(ctx, req)
 	if err != nil {
 		return err
 	}
 	if a.json() {
-		return a.printJSONValue(map[string]string{"id": id, "token": text})
+		return a.printJSONValue(map[string]string{"id": id, "token": token})
 	}
 	a.logf("This token is shown only once. Set it as COFLUX_TOKEN, or log in with it: coflux login")
-	_, err = fmt.Fprintf(a.stdout, "Token: %s\n", text)
+	_, err = fmt.Fprintf(a.stdout, "Token: %s\n", token)
 	return err
 }
 

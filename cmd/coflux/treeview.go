@@ -50,7 +50,7 @@ type treeView struct {
 
 	prompting *question // the question being prompted for; redrawing is paused meanwhile
 	typed     chan typedLine
-	skipped   map[string]bool // questions that the user left open
+	skipped   map[string]bool // questions that the user left unanswered
 }
 
 type typedLine struct {

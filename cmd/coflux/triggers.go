@@ -38,10 +38,10 @@ func triggerCommands() []command {
 		{name: "triggers inspect", args: "TRIGGER", short: "Show a trigger, what it is waiting for, and its latest and failed runs", min: 1, max: 1, run: inspectTrigger},
 		{name: "triggers test", args: "TRIGGER", short: "Show what a trigger would find now, without starting anything", min: 1, max: 1, run: testTrigger},
 		{name: "triggers poll", args: "TRIGGER", short: "Poll a trigger now, and start runs for what it finds", min: 1, max: 1, run: changeTriggers("look", "Requested a poll of")},
-		{name: "triggers look", args: "TRIGGER", short: "The same as 'triggers poll'", min: 1, max: 1, hidden: true, run: changeTriggers("look", "Requested a poll of")},
+		{name: "triggers look", args: "TRIGGER", short: "Alias for 'triggers poll'", min: 1, max: 1, hidden: true, run: changeTriggers("look", "Requested a poll of")},
 		{name: "triggers pause", args: "TRIGGER...", short: "Pause triggers, so that they neither poll nor start runs", min: 1, max: -1, run: changeTriggers("pause", "Paused")},
 		{name: "triggers resume", args: "TRIGGER...", short: "Resume triggers that are paused", min: 1, max: -1, run: changeTriggers("resume", "Resumed")},
-		{name: "triggers start", args: "TRIGGER...", short: "The same as 'triggers resume'", min: 1, max: -1, hidden: true, run: changeTriggers("resume", "Resumed")},
+		{name: "triggers start", args: "TRIGGER...", short: "Alias for 'triggers resume'", min: 1, max: -1, hidden: true, run: changeTriggers("resume", "Resumed")},
 		{name: "triggers forget", args: "TRIGGER", short: "Clear the state of a trigger, so that it treats everything as new", long: forgetHelp, min: 1, max: 1,
 			run: changeTriggers("forget", "Cleared the state of")},
 	}
@@ -118,17 +118,17 @@ func onNode(name string) string {
 
 // resolveTrigger finds a trigger by the name of its workflow, or else by its name= argument or the
 // name of its function.
-func (a *app) resolveTrigger(ctx context.Context, word string) (c *client.Client, workspace, name string, err error) {
+func (a *app) resolveTrigger(ctx context.Context, arg string) (c *client.Client, workspace, name string, err error) {
 	if c, workspace, err = a.workspace(ctx); err != nil {
 		return nil, "", "", err
 	}
-	module, target, err := a.resolveWorkflow(ctx, word)
+	module, target, err := a.resolveWorkflow(ctx, arg)
 	if err == nil {
 		return c, workspace, module + "/" + target, nil
 	}
 	doc, _ := c.Triggers(ctx, workspace, "") // on failure, the first error is returned
 	maps.DeleteFunc(doc.Value, func(_ string, t client.Trigger) bool {
-		return t.Source.Name != word && (t.Source.Kind != "function" || t.Source.What[0] != strings.TrimSuffix(word, "()"))
+		return t.Source.Name != arg && (t.Source.Kind != "function" || t.Source.What[0] != strings.TrimSuffix(arg, "()"))
 	})
 	if names := slices.Collect(maps.Keys(doc.Value)); len(names) == 1 {
 		return c, workspace, names[0], nil
@@ -320,8 +320,8 @@ func (a *app) printTestPoll(poll client.Look) {
 // changeTriggers returns a command that applies one change to each trigger in its arguments.
 func changeTriggers(verb, doneText string) runFunc {
 	return func(ctx context.Context, a *app, args []string) error {
-		for _, word := range args {
-			if err := a.changeTrigger(ctx, verb, doneText, word); err != nil {
+		for _, arg := range args {
+			if err := a.changeTrigger(ctx, verb, doneText, arg); err != nil {
 				return err
 			}
 		}
@@ -329,8 +329,8 @@ func changeTriggers(verb, doneText string) runFunc {
 	}
 }
 
-func (a *app) changeTrigger(ctx context.Context, verb, doneText, word string) error {
-	c, workspace, name, err := a.resolveTrigger(ctx, word)
+func (a *app) changeTrigger(ctx context.Context, verb, doneText, arg string) error {
+	c, workspace, name, err := a.resolveTrigger(ctx, arg)
 	if err != nil {
 		return err
 	}
@@ -347,9 +347,9 @@ func readTriggers(ctx context.Context, _ *completer, api *client.Client, workspa
 	return readNamed(doc, err, func(t client.Trigger) string { return t.Watches })
 }
 
-// pausedTriggers returns a hint on resuming the triggers that were created paused, or "" if there
-// are none.
-func pausedTriggers(ctx context.Context, c *client.Client, workspace, program string) string {
+// pausedTriggersHint returns a hint on resuming the triggers that were created paused, or "" if
+// there are none.
+func pausedTriggersHint(ctx context.Context, c *client.Client, workspace, program string) string {
 	doc, _ := c.Triggers(ctx, workspace, "") // on failure, omit the hint
 	maps.DeleteFunc(doc.Value, func(_ string, t client.Trigger) bool { return !t.Paused })
 	names := slices.Sorted(maps.Keys(doc.Value))

@@ -55,30 +55,30 @@ func (u uploader) arguments(ctx context.Context, parameters []client.Parameter, 
 			}
 		}
 		for j, arg := range named {
-			if typed, ok := strings.CutPrefix(arg, p.Name+"="); ok {
-				if typed, err = u.argument(ctx, p, typed); err != nil {
+			if value, ok := strings.CutPrefix(arg, p.Name+"="); ok {
+				if value, err = u.argument(ctx, p, value); err != nil {
 					return nil, nil, err
 				}
-				named[j] = p.Name + "=" + typed
+				named[j] = p.Name + "=" + value
 			}
 		}
 	}
 	return args, named, nil
 }
 
-func (u uploader) argument(ctx context.Context, p client.Parameter, typed string) (string, error) {
+func (u uploader) argument(ctx context.Context, p client.Parameter, arg string) (string, error) {
 	s := parseFileSchema(p)
 	if !s.acceptsFile() && !s.acceptsFileList() {
-		return typed, nil
+		return arg, nil
 	}
-	paths, single := []string{typed}, s.acceptsFile()
-	if _, err := os.Stat(typed); err != nil {
+	paths, single := []string{arg}, s.acceptsFile()
+	if _, err := os.Stat(arg); err != nil {
 		var list []string
 		switch {
-		case s.acceptsFileList() && json.Unmarshal([]byte(typed), &list) == nil && list != nil:
+		case s.acceptsFileList() && json.Unmarshal([]byte(arg), &list) == nil && list != nil:
 			paths, single = list, false
-		case typed == "None" || json.Valid([]byte(typed)):
-			return typed, nil // no file, or an earlier upload
+		case arg == "None" || json.Valid([]byte(arg)):
+			return arg, nil // no file, or an earlier upload
 		}
 	}
 	files := make([]client.File, len(paths))

@@ -79,26 +79,26 @@ func TestParseExecution(t *testing.T) {
 	}
 	for _, in := range []string{"", ":1", "R1:", "R1:0", "R1:x y", "R1:1:1:1", "R1:-1", "R1/2", "R1:load:x"} {
 		if got, err := parseExecution(in); err == nil {
-			t.Errorf("%q: %v without error", in, got)
+			t.Errorf("parseExecution(%q) = %v, want an error", in, got)
 		}
 	}
 }
 
 func TestPythonResultHint(t *testing.T) {
 	t.Parallel()
-	table := &client.Result{Value: &client.Value{References: []client.Reference{{Type: "fragment"}}}}
+	fragmentResult := &client.Result{Value: &client.Value{References: []client.Reference{{Type: "fragment"}}}}
 	want := `JSON cannot fully represent this value; in Python: coflux.Client("localhost:7777").run("R1").result()`
-	if got := pythonResultHint(&client.Result{Result: table}, "localhost:7777", "R1"); got != want {
+	if got := pythonResultHint(&client.Result{Result: fragmentResult}, "localhost:7777", "R1"); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if got := pythonResultHint(&client.Result{Value: &client.Value{}}, "localhost:7777", "R1"); got != "" {
-		t.Errorf("plain JSON: %q", got)
+		t.Errorf("got hint %q for plain JSON, want none", got)
 	}
 }
 
 func TestPrintable(t *testing.T) {
 	t.Parallel()
 	if got, want := printable("a\x1b[31m\tb\nc\x00"), "a\\x1b[31m\tb\nc\\x00"; got != want {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// firstPoll and awaitPoll are the initial and maximum long-poll durations of a wait without a
-	// terminal. The run's output and questions are checked between polls.
-	firstPoll    = time.Second
-	awaitPoll    = 10 * time.Second
-	redrawPeriod = 100 * time.Millisecond
+	// initialPollTimeout and maxPollTimeout are the initial and maximum long-poll timeouts when
+	// waiting without a terminal. The run's output and questions are checked between polls.
+	initialPollTimeout = time.Second
+	maxPollTimeout     = 10 * time.Second
+	redrawPeriod       = 100 * time.Millisecond
 )
 
 // runView displays a run that is being watched.
@@ -36,7 +36,7 @@ func (a *app) waitRun(ctx context.Context, c *client.Client, workspace, run stri
 	}
 	result, err := a.awaitRoot(ctx, c, workspace, run, output)
 	if err != nil {
-		return detached(ctx, run, err)
+		return detachedError(ctx, run, err)
 	}
 	if a.json() {
 		doc, err := c.Run(ctx, workspace, run)
@@ -59,7 +59,7 @@ func (a *app) printOutcome(ctx context.Context, c *client.Client, workspace, run
 	result, err := a.awaitRoot(ctx, c, workspace, run, newOutput(c, workspace, run))
 	switch {
 	case err != nil:
-		return detached(ctx, run, err)
+		return detachedError(ctx, run, err)
 	case !result.OK():
 		a.printFailure(result)
 		return errQuiet
@@ -87,7 +87,7 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 	discoverNodes(ctx, c)
 	reported, questions := map[string]bool{}, a.newQuestions(c)
 	waited := time.Duration(0)
-	for poll := firstPoll; ; poll = min(2*poll, awaitPoll) {
+	for poll := initialPollTimeout; ; poll = min(2*poll, maxPollTimeout) {
 		status, err := c.AwaitRun(ctx, workspace, run, poll)
 		waited += poll
 		if output != nil && ctx.Err() == nil {
@@ -128,9 +128,9 @@ func (a *app) awaitRoot(ctx context.Context, c *client.Client, workspace, run st
 	}
 }
 
-// detached returns an error explaining that the run continues, if the wait ended because of a
+// detachedError returns an error explaining that the run continues, if the wait ended because of a
 // signal or because no node responds. Otherwise it returns err.
-func detached(ctx context.Context, run string, err error) error {
+func detachedError(ctx context.Context, run string, err error) error {
 	if ctx.Err() == nil {
 		if apiErr := (*client.Error)(nil); errors.As(err, &apiErr) {
 			return err
@@ -151,18 +151,18 @@ func (a *app) waitTree(ctx context.Context, c *client.Client, workspace, run str
 		return nil
 	}
 	if err != nil {
-		return detached(ctx, run, fmt.Errorf("failed to get run: %w", err))
+		return detachedError(ctx, run, fmt.Errorf("failed to get run: %w", err))
 	}
-	return a.concludeTree(ctx, c, run, doc)
+	return a.printTreeOutcome(ctx, c, run, doc)
 }
 
 func (a *app) newTreeView(run string, live *liveRun) *treeView {
 	return &treeView{run: run, live: live, screen: a.newScreen(), readLine: a.readLine, skipped: map[string]bool{}}
 }
 
-// concludeTree prints the root step's result or failure below the tree. Failures that the workflow
-// caught are ignored.
-func (a *app) concludeTree(ctx context.Context, c *client.Client, run string, doc *client.Run) error {
+// printTreeOutcome prints the root step's result or failure below the tree. Failures that the
+// workflow caught are ignored.
+func (a *app) printTreeOutcome(ctx context.Context, c *client.Client, run string, doc *client.Run) error {
 	root := rootResult(doc, run)
 	if root == nil || root.Successor != nil {
 		return nil

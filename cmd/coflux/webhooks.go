@@ -99,7 +99,7 @@ func (o *webhooksPutOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.maxSize, "max-size", "", "refuse bodies larger than this `SIZE`, at most 25M"+defaultHelp("1M"))
 	f.StringVar(&o.sender.Preset, "sender", "", "expect the signature and delivery ID of this `SERVICE`: "+strings.Join(webhook.Presets(), ", ")+"; \"\" = none")
 	f.StringVar(&o.sender.Signature, "signature", "", "expect an HMAC-SHA256 of the body, in hex or base64, in this `HEADER`; \"\" = determined by --sender")
-	f.StringVar(&o.sender.ID, "id", "", "read the delivery ID from this `PLACE`, header:NAME or body:FIELD.FIELD; \"\" = determined by --sender")
+	f.StringVar(&o.sender.ID, "id", "", "read the delivery ID from this `LOCATION`, header:NAME or body:FIELD.FIELD; \"\" = determined by --sender")
 }
 
 // fields returns the request fields for the flags that were set.

@@ -13,7 +13,7 @@ free slot. It also lists the streams that are being read and written.
   coflux why RhT9xQz
   coflux why RhT9xQz:3`
 
-// explainWait reports what a run waits for.
+// explainWait reports what a run is waiting for.
 func explainWait(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
 	e, err := a.resolveExecution(ctx, c, workspace, args[0])
 	if err != nil {

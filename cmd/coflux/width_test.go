@@ -39,7 +39,7 @@ func TestOutputFitsTerminalWidth(t *testing.T) {
 			}
 			for row := range strings.Lines(text) {
 				if row = strings.TrimRight(row, "\n"); term.Width(row) > width && strings.Contains(strings.TrimSpace(row), " ") {
-					t.Errorf("coflux %s on %d columns: %d\n%s", line, width, term.Width(row), row)
+					t.Errorf("coflux %s in a %d-column terminal: line is %d columns wide\n%s", line, width, term.Width(row), row)
 				}
 			}
 		}
@@ -80,7 +80,7 @@ Workflow.
 			t.Errorf("%d columns: %s", width, diff)
 		}
 		if !strings.Contains(stdout.String(), "\x1b[31m") {
-			t.Errorf("a failure is not red: %q", stdout)
+			t.Errorf("the failed status is not red: %q", stdout)
 		}
 	}
 }

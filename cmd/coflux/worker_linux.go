@@ -69,7 +69,7 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	} else {
 		f.BoolVar(&o.watch, "watch", false, "watch the modules' files: new executions use the new code")
 		f.BoolVar(&o.register, "register", true, "register the workflows, so that they can be submitted; with --register=false, use 'coflux manifests register' instead")
-		f.BoolVar(&o.dev, "dev", false, "the same as --watch --register")
+		f.BoolVar(&o.dev, "dev", false, "equivalent to --watch --register")
 	}
 	f.IntVar(&o.concurrency, "concurrency", 0, "run at most `N` executions concurrently; defaults to the number of CPUs + 4, at most 32")
 	f.StringSliceVar(&o.provides, "provides", nil, "offer this tag, `NAME:VALUE` (NAME alone is NAME:true; repeatable or comma-separated), to tasks and workflows that require it")
@@ -77,14 +77,14 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringSliceVar(&o.resources, "resource", nil, "offer this amount of a resource to tasks that need it, `NAME=AMOUNT`: memory=64G, gpu=2, licence=1 (repeatable or comma-separated); defaults to all of the machine's memory, CPUs (cpu) and NVIDIA GPUs (gpu)")
 	o.moduleOptions.AddFlags(f)
 	f.StringSliceVar(&o.adapter, "adapter", nil, "run this `COMMAND` (comma-separated words), which speaks the adapter protocol, instead of Python")
-	f.StringVar(&o.executor, "executor", "", "the `WAY` to start an execution's process: fork, from a process that has imported its module, or spawn, a new interpreter; defaults to fork, or spawn with --adapter")
+	f.StringVar(&o.executor, "executor", "", "the `METHOD` used to start an execution's process: fork, from a process that has imported its module, or spawn, a new interpreter; defaults to fork, or spawn with --adapter")
 	f.StringVar(&o.runAs, "run-as", "", "run Python as this `USER`; the worker must be root, or have the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL")
 	f.StringVar(&o.name, "name", "", "display `NAME` of this worker; defaults to the hostname and the process ID")
 	f.StringSliceVar(&o.limits, "limit", nil, "limit what each process of an execution may use, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated)")
 	f.DurationVar(&o.grace, "kill-grace", 5*time.Second, "send SIGTERM to an execution that is cancelled or timed out, and to programs that a function has left running, and kill them after this `DURATION`; 0s kills them immediately")
 	f.DurationVar(&o.linger, "linger", 5*time.Minute, "let an execution's threads and exit handlers keep running for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot in the meantime")
 	f.DurationVar(&o.drain, "drain-timeout", 2*time.Minute, "when the worker stops, wait up to this `DURATION` for running work; 0s means forever")
-	f.StringVar(&o.logLevel, "log-level", "", "`LEVEL` of the log on stderr: debug, info, warn, error; defaults to info")
+	f.StringVar(&o.logLevel, "log-level", "", "log `LEVEL` for stderr: debug, info, warn, error; defaults to info")
 }
 
 func (o *workerOptions) run(ctx context.Context, a *app, args []string) error {

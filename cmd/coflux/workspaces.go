@@ -94,7 +94,7 @@ func formatPausedBy(by string, at int64) string {
 func baseWorkspace(ctx context.Context, c *client.Client, name string) (string, error) {
 	id, _, err := findWorkspace(ctx, c, name)
 	if err == nil && id == "" {
-		err = noWorkspace(ctx, c, "base workspace not found: %s", name)
+		err = workspaceNotFoundError(ctx, c, "base workspace not found: %s", name)
 	}
 	return id, err
 }

@@ -17,7 +17,7 @@ const (
 
 // appendTimes records the latency of recent appends to the log, including their syncs.
 type appendTimes struct {
-	mu        sync.Mutex // guards the rest
+	mu        sync.Mutex // guards the fields below
 	latencies [recentAppends]time.Duration
 	count     uint64
 }

@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-func TestTypicalAppends(t *testing.T) {
+func TestTypicalAppendLatency(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
 	for name, tt := range map[string]struct {
 		took []time.Duration // the latest appends, after 20 that took 2 ms
 		want time.Duration
 	}{
-		"fast":                    {nil, 2 * ms},
-		"one slow append":         {[]time.Duration{3000 * ms}, 2 * ms},
-		"two slow appends":        {[]time.Duration{3000 * ms, 3000 * ms}, 2 * ms},
-		"a very slow disk":        {[]time.Duration{3000 * ms, 900 * ms, 3000 * ms}, 900 * ms},
-		"the disk has recovered":  {[]time.Duration{3000 * ms, 3000 * ms, 3000 * ms, ms}, 2 * ms},
-		"slow, for three appends": {[]time.Duration{200 * ms, 200 * ms, 200 * ms}, 2 * ms},
+		"fast":                          {nil, 2 * ms},
+		"one slow append":               {[]time.Duration{3000 * ms}, 2 * ms},
+		"two slow appends":              {[]time.Duration{3000 * ms, 3000 * ms}, 2 * ms},
+		"a very slow disk":              {[]time.Duration{3000 * ms, 900 * ms, 3000 * ms}, 900 * ms},
+		"the disk has recovered":        {[]time.Duration{3000 * ms, 3000 * ms, 3000 * ms, ms}, 2 * ms},
+		"three moderately slow appends": {[]time.Duration{200 * ms, 200 * ms, 200 * ms}, 2 * ms},
 	} {
 		var a appendTimes
 		for range 20 {

@@ -35,9 +35,9 @@ func writeLog(t testing.TB, k int) (file string) {
 	return file
 }
 
-// readWhole reads a log created by writeLog. It returns any damage found, and fails the test on any
-// other error.
-func readWhole(t *testing.T, file string, k int) *DamageError {
+// detectDamage reads a log created by writeLog. It returns any damage found, and fails the test on
+// any other error.
+func detectDamage(t *testing.T, file string, k int) *DamageError {
 	t.Helper()
 	err := readAll(t, file, k)
 	var damage *DamageError
@@ -57,7 +57,7 @@ func readAll(t *testing.T, file string, k int) error {
 	if term, err := s.GetUint64(keyTerm); err != nil {
 		return err
 	} else if term != 1 {
-		t.Fatalf("the term is read as %d", term)
+		t.Fatalf("term = %d, want 1", term)
 	}
 	for i := range k {
 		var l raft.Log
@@ -65,7 +65,7 @@ func readAll(t *testing.T, file string, k int) error {
 			return err
 		}
 		if want := fmt.Sprintf("entry-%04d", i); string(l.Data) != want {
-			t.Fatalf("entry %d is read as %q", i, l.Data)
+			t.Fatalf("entry %d has unexpected data %q", i, l.Data)
 		}
 	}
 	return nil
@@ -84,7 +84,7 @@ func mustDetect(t *testing.T, k int, change func(raw []byte)) {
 	if err := os.WriteFile(file, raw, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if readWhole(t, file, k) == nil {
+	if detectDamage(t, file, k) == nil {
 		t.Error("the damage was not detected")
 	}
 }
@@ -104,7 +104,7 @@ func TestFlippedStableValueIsDetected(t *testing.T) {
 	if err := errors.Join(s.backend.Set(keyTerm, term), s.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if readWhole(t, file, 5) == nil {
+	if detectDamage(t, file, 5) == nil {
 		t.Error("the damage was not detected")
 	}
 }
@@ -120,7 +120,7 @@ func TestTruncatedLogIsDetected(t *testing.T) {
 		if err := os.Truncate(file, info.Size()/divisor); err != nil {
 			t.Fatal(err)
 		}
-		if readWhole(t, file, 200) == nil {
+		if detectDamage(t, file, 200) == nil {
 			t.Logf("a file truncated to 1/%d still contains all entries", divisor)
 		}
 	}
@@ -151,7 +151,7 @@ func TestRandomDamageIsDetectedOrHarmless(t *testing.T) {
 		if err := os.WriteFile(file, raw, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if readWhole(t, file, 100) != nil {
+		if detectDamage(t, file, 100) != nil {
 			detected++
 		}
 	}

@@ -24,12 +24,12 @@ func (e *DamageError) Unwrap() error { return e.Err }
 // HaltError reports why a node stopped itself: what failed and where. Nothing was skipped; a
 // restart resumes at the same entry.
 type HaltError struct {
-	What string
-	Err  error
+	Reason string
+	Err    error
 }
 
 func (e *HaltError) Error() string {
-	return fmt.Sprintf("this node stopped itself: %s: %v; fix the cause and restart it", e.What, e.Err)
+	return fmt.Sprintf("this node stopped itself: %s: %v; fix the cause and restart it", e.Reason, e.Err)
 }
 
 func (e *HaltError) Unwrap() error { return e.Err }

@@ -203,7 +203,7 @@ func (s *Store) guard(action string, op func() error) error {
 		return err
 	}
 	if damage == nil {
-		err = &HaltError{What: "it cannot " + action + " in " + s.file, Err: err}
+		err = &HaltError{Reason: "it cannot " + action + " in " + s.file, Err: err}
 	}
 	s.halt(err)
 	runtime.Goexit()

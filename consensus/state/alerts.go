@@ -19,11 +19,11 @@ type Alert struct {
 	// node/telemetry/notify.
 	To        []byte `codec:"t"`
 	CreatedAt int64  `codec:"c"`
-	// Calls is the workflow (module/target) that is run instead, if the rule comes from on_failure
-	// in a module's code.
-	Calls string `codec:"c2,omitempty"`
-	// Seen is the log time before which finished runs need not be evaluated again.
-	Seen int64 `codec:"s"`
+	// FailureHandler is the workflow (module/target) that is run instead, if the rule comes from
+	// on_failure in a module's code.
+	FailureHandler string `codec:"c2,omitempty"`
+	// EvaluatedUntil is the log time before which finished runs need not be evaluated again.
+	EvaluatedUntil int64 `codec:"s"`
 	// Reported lists the conditions that still hold and have been reported, or need not be.
 	Reported []string `codec:"h,omitempty"`
 	// SentAt is when a notification was last delivered. LastError is the delivery error of the
@@ -37,7 +37,7 @@ func (a *Alert) key() string { return join(a.Workspace, a.Name) }
 
 // Alert returns the named rule, or nil if there is none.
 func (v *View) Alert(workspace, name string) *Alert {
-	return one[*Alert](v, TableAlerts, "id", join(workspace, name))
+	return getRow[*Alert](v, TableAlerts, "id", join(workspace, name))
 }
 
 // Alerts walks all rules, mesh-wide rules first.
@@ -63,7 +63,7 @@ func (n *Notification) key() string { return n.ID }
 
 // Notification returns the undelivered notification with the given ID, or nil if there is none.
 func (v *View) Notification(id string) *Notification {
-	return one[*Notification](v, TableNotifications, "id", id)
+	return getRow[*Notification](v, TableNotifications, "id", id)
 }
 
 // Notifications walks the undelivered notifications, oldest first.

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Asset is an immutable set of files. Their list is stored as a blob, and the ID is derived from
+// Asset is an immutable set of files. The file list is stored as a blob, and the ID is derived from
 // the content. The row is kept while anything refers to the list.
 type Asset struct {
 	rowCommon
@@ -22,8 +22,8 @@ type Asset struct {
 	// written, or up to a few minutes earlier. For an upload it is in the future, so that the asset
 	// is kept until a run uses it.
 	UsedAt int64 `codec:"u"`
-	// Projects are the projects whose executions created the asset; it does not exist for others.
-	// The first format did not record them, so an empty list means all projects.
+	// Projects are the projects whose executions created the asset; it is not visible to other
+	// projects. The first format did not record them, so an empty list means all projects.
 	Projects []string `codec:"pr,omitempty"`
 	// Workspaces are the workspaces of those executions.
 	Workspaces []string `codec:"ws,omitempty"`
@@ -40,7 +40,7 @@ type AssetEntry struct {
 func (*Asset) table() Table  { return TableAssets }
 func (a *Asset) key() string { return a.ID }
 
-// In reports whether the asset exists for a project.
+// In reports whether the asset is visible to a project.
 func (a *Asset) In(project string) bool {
 	return len(a.Projects) == 0 || slices.Contains(a.Projects, project)
 }
@@ -52,7 +52,7 @@ func (a *Asset) Reference() Reference {
 }
 
 // Asset returns the asset with the given ID, or nil if there is none.
-func (v *View) Asset(id string) *Asset { return one[*Asset](v, TableAssets, "id", id) }
+func (v *View) Asset(id string) *Asset { return getRow[*Asset](v, TableAssets, "id", id) }
 
 // Assets walks all assets.
 func (v *View) Assets() iter.Seq[*Asset] { return walk[*Asset](v, TableAssets, "id", "", "") }

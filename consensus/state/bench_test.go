@@ -56,7 +56,7 @@ func BenchmarkPackedRuns(b *testing.B) {
 			}
 		}
 	})
-	b.Run("find none", func(b *testing.B) {
+	b.Run("find missing", func(b *testing.B) {
 		for range b.N {
 			if v.Packed("Rnobody") != nil {
 				b.Fatal("found a nonexistent run")

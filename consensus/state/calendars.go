@@ -17,7 +17,7 @@ type Calendar struct {
 	Days    []CalendarDay    `codec:"d,omitempty"`
 	Imports []CalendarImport `codec:"i,omitempty"`
 	// At is the log time of the latest change, in milliseconds. By is the name of the user, or ""
-	// if the client had none.
+	// if the client had no name.
 	At int64  `codec:"t"`
 	By string `codec:"b,omitempty"`
 }
@@ -43,7 +43,9 @@ func (*Calendar) table() Table  { return TableCalendars }
 func (c *Calendar) key() string { return c.Name }
 
 // Calendar returns the named calendar, or nil if there is none.
-func (v *View) Calendar(name string) *Calendar { return one[*Calendar](v, TableCalendars, "id", name) }
+func (v *View) Calendar(name string) *Calendar {
+	return getRow[*Calendar](v, TableCalendars, "id", name)
+}
 
 // Calendars walks all calendars by name.
 func (v *View) Calendars() iter.Seq[*Calendar] {

@@ -16,9 +16,9 @@ type Checkpoint struct {
 }
 
 func (*Checkpoint) table() Table  { return TableCheckpoints }
-func (c *Checkpoint) key() string { return checkpointsOf(c.StepID(), c.Workspace) + c.Name }
+func (c *Checkpoint) key() string { return checkpointKeyPrefix(c.StepID(), c.Workspace) + c.Name }
 
-func checkpointsOf(step StepID, workspace string) string {
+func checkpointKeyPrefix(step StepID, workspace string) string {
 	return step.Run + "\x00" + be4(step.Number) + join(workspace)
 }
 
@@ -28,5 +28,5 @@ func (c *Checkpoint) StepID() StepID { return StepID{Run: c.Run, Number: c.Step}
 // Checkpoints walks the checkpoints of a step that were written in a workspace, by name, including
 // those that were reset.
 func (v *View) Checkpoints(step StepID, workspace string) iter.Seq[*Checkpoint] {
-	return walk[*Checkpoint](v, TableCheckpoints, "id", checkpointsOf(step, workspace), "")
+	return walk[*Checkpoint](v, TableCheckpoints, "id", checkpointKeyPrefix(step, workspace), "")
 }

@@ -7,8 +7,8 @@ import "iter"
 type Dependency struct {
 	rowCommon
 	Execution string `codec:"e"`
-	// On is the id of the execution (with colons), the stream (with an underscore), the input (with
-	// a slash) or the asset (with neither).
+	// On is the ID of the execution (contains colons), the stream (contains an underscore), the
+	// input (contains a slash) or the asset (contains none of these).
 	On string `codec:"o"`
 	// BlobKey is the key of an asset's file list, which is kept as long as the row.
 	BlobKey string `codec:"b,omitempty"`
@@ -19,7 +19,7 @@ func (d *Dependency) key() string { return join(d.Execution, d.On) }
 
 // HasDependency reports whether the dependency is recorded.
 func (v *View) HasDependency(execution, on string) bool {
-	return one[*Dependency](v, TableDependencies, "id", join(execution, on)) != nil
+	return getRow[*Dependency](v, TableDependencies, "id", join(execution, on)) != nil
 }
 
 // Dependencies walks the dependencies of an execution.

@@ -14,8 +14,8 @@ type Deployment struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Name      string `codec:"n"`
-	// Serves lists the modules that new runs take from the current version.
-	Serves []string `codec:"s,omitempty"`
+	// ServedModules lists the modules that new runs load from the current version.
+	ServedModules []string `codec:"s,omitempty"`
 	// Versions are the retained versions, oldest first. The last one is current.
 	Versions []DeployedVersion `codec:"v"`
 	// Script marks a single file that was uploaded only to be run. Its schedules do not start, and
@@ -32,8 +32,8 @@ type DeployedVersion struct {
 	// BlobKey is the key of the bundle, and Size its size in bytes.
 	BlobKey string `codec:"b"`
 	Size    int64  `codec:"z"`
-	// Imports are the modules to import. Modules also includes those in which tasks and workflows
-	// were found.
+	// Imports are the modules to import. Modules also includes the modules in which tasks and
+	// workflows were found.
 	Imports []string `codec:"i"`
 	Modules []string `codec:"m"`
 	// Environment describes, as JSON, how to build the version's Python environment; nil = use the
@@ -54,8 +54,8 @@ type DeployedFile struct {
 	BlobKey string `codec:"b"`
 }
 
-// CodeOf returns the code ID of a version: the deployment's name followed by a hash of the content.
-func CodeOf(deployment, bundle string, imports []string, environment []byte) string {
+// CodeID returns the code ID of a version: the deployment's name followed by a hash of the content.
+func CodeID(deployment, bundle string, imports []string, environment []byte) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s\n%q\n%s", bundle, imports, environment))
 	return deployment + "@" + hex.EncodeToString(sum[:6])
 }
@@ -77,7 +77,7 @@ func (d *Deployment) Version(number int) *DeployedVersion {
 
 // Deployment returns the named deployment, or nil if there is none.
 func (v *View) Deployment(workspace, name string) *Deployment {
-	return one[*Deployment](v, TableDeployments, "id", join(workspace, name))
+	return getRow[*Deployment](v, TableDeployments, "id", join(workspace, name))
 }
 
 // Deployments walks the deployments of a workspace by name.
@@ -90,29 +90,29 @@ func (v *View) AllDeployments() iter.Seq[*Deployment] {
 	return walk[*Deployment](v, TableDeployments, "id", "", "")
 }
 
-// DeploymentOf returns the deployment that provides a module to new runs of a workspace, or nil if
-// nodes use their local code.
-func (v *View) DeploymentOf(workspace, module string) *Deployment {
+// DeploymentByModule returns the deployment that provides a module to new runs of a workspace, or
+// nil if nodes use their local code.
+func (v *View) DeploymentByModule(workspace, module string) *Deployment {
 	for d := range v.Deployments(workspace) {
-		if slices.Contains(d.Serves, module) {
+		if slices.Contains(d.ServedModules, module) {
 			return d
 		}
 	}
 	return nil
 }
 
-// CodeFor returns the ID of the code with which new runs of a workspace execute a module, or "" for
-// the nodes' local code.
-func (v *View) CodeFor(workspace, module string) string {
-	if d := v.DeploymentOf(workspace, module); d != nil {
+// CodeForModule returns the ID of the code with which new runs of a workspace execute a module, or
+// "" for the nodes' local code.
+func (v *View) CodeForModule(workspace, module string) string {
+	if d := v.DeploymentByModule(workspace, module); d != nil {
 		return d.Current().Code
 	}
 	return ""
 }
 
-// DeployedAs returns the newest version with the given code ID and its deployment, or nil if there
-// is none.
-func (v *View) DeployedAs(workspace, code string) (*Deployment, *DeployedVersion) {
+// DeploymentByCode returns the newest version with the given code ID and its deployment, or nil if
+// there is none.
+func (v *View) DeploymentByCode(workspace, code string) (*Deployment, *DeployedVersion) {
 	name, _, _ := strings.Cut(code, "@")
 	if d := v.Deployment(workspace, name); code != "" && d != nil {
 		for i := range slices.Backward(d.Versions) {
@@ -126,11 +126,11 @@ func (v *View) DeployedAs(workspace, code string) (*Deployment, *DeployedVersion
 
 // CodeInUse counts the unfinished executions of a workspace by the deployed code that they need.
 func (v *View) CodeInUse(workspace string) map[string]int {
-	uses := map[string]int{}
+	counts := map[string]int{}
 	for e := range v.Unfinished(workspace) {
 		if e.Code != "" {
-			uses[e.Code]++
+			counts[e.Code]++
 		}
 	}
-	return uses
+	return counts
 }

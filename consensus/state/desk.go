@@ -30,11 +30,11 @@ func (r *DeskRun) MailRequested() bool { return r.Mail != "" && r.NotificationID
 
 // DeskRun returns the owner's record of a run, or nil if the owner did not start it.
 func (v *View) DeskRun(owner, run string) *DeskRun {
-	return one[*DeskRun](v, TableDeskRuns, "id", join(owner, run))
+	return getRow[*DeskRun](v, TableDeskRuns, "id", join(owner, run))
 }
 
-// DeskRunsOf walks the desk runs of an owner by run ID.
-func (v *View) DeskRunsOf(owner string) iter.Seq[*DeskRun] {
+// DeskRunsByOwner walks the desk runs of an owner, ordered by run ID.
+func (v *View) DeskRunsByOwner(owner string) iter.Seq[*DeskRun] {
 	return walk[*DeskRun](v, TableDeskRuns, "id", join(owner), "")
 }
 

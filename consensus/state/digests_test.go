@@ -11,8 +11,8 @@ func TestDigestAt(t *testing.T) {
 	t.Parallel()
 	s, restored := New(), New()
 	want := map[uint64]uint64{}
-	for i := range uint64(keptDigests + 100) {
-		if i == keptDigests {
+	for i := range uint64(digestHistorySize + 100) {
+		if i == digestHistorySize {
 			var b bytes.Buffer
 			if _, err := s.Freeze().WriteTo(&b); err != nil {
 				t.Fatal(err)
@@ -30,7 +30,7 @@ func TestDigestAt(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, r := range []*Store{s, restored} {
-			if r == s || i >= keptDigests {
+			if r == s || i >= digestHistorySize {
 				if err := r.Apply(entry); err != nil {
 					t.Fatal(err)
 				}
@@ -44,13 +44,13 @@ func TestDigestAt(t *testing.T) {
 		index uint64
 		known bool
 	}{
-		"the latest index":             {s, keptDigests + 100, true},
+		"the latest index":             {s, digestHistorySize + 100, true},
 		"the oldest retained index":    {s, 101, true},
 		"an index that is too old":     {s, 100, false},
-		"a future index":               {s, keptDigests + 101, false},
-		"the index of the snapshot":    {restored, keptDigests, true},
-		"an index before the snapshot": {restored, keptDigests - 1, false},
-		"an index after the snapshot":  {restored, keptDigests + 7, true},
+		"a future index":               {s, digestHistorySize + 101, false},
+		"the index of the snapshot":    {restored, digestHistorySize, true},
+		"an index before the snapshot": {restored, digestHistorySize - 1, false},
+		"an index after the snapshot":  {restored, digestHistorySize + 7, true},
 	} {
 		if got, known := r.store.DigestAt(r.index); known != r.known || known && got != want[r.index] {
 			t.Errorf("%s: %s, want %s", name, fmt.Sprint(got, known), fmt.Sprint(want[r.index], r.known))

@@ -7,7 +7,8 @@ import "iter"
 type Drain struct {
 	rowCommon
 	Name string `codec:"n"`
-	// At is the log time in milliseconds. By is the name of the user, or "" if the client had none.
+	// At is the log time in milliseconds. By is the name of the user, or "" if the client had no
+	// name.
 	At int64  `codec:"t"`
 	By string `codec:"b,omitempty"`
 }
@@ -16,7 +17,7 @@ func (*Drain) table() Table  { return TableDrains }
 func (d *Drain) key() string { return d.Name }
 
 // Drain returns the drain for a name, or nil if it is not drained.
-func (v *View) Drain(name string) *Drain { return one[*Drain](v, TableDrains, "id", name) }
+func (v *View) Drain(name string) *Drain { return getRow[*Drain](v, TableDrains, "id", name) }
 
 // Drains walks all drains by name.
 func (v *View) Drains() iter.Seq[*Drain] { return walk[*Drain](v, TableDrains, "id", "", "") }

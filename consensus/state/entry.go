@@ -68,7 +68,7 @@ func (e *Entry) Encode() ([]byte, error) {
 // without advancing.
 func DecodeEntry(data []byte) (*Entry, error) {
 	if len(data) == 0 || data[0] != entryVersion {
-		return nil, &TooOld{Reason: "a log entry has a format that this version does not support"}
+		return nil, &TooOldError{Reason: "a log entry has a format that this version does not support"}
 	}
 	e := &Entry{}
 	if err := decode(data[1:], e); err != nil {
@@ -78,16 +78,16 @@ func DecodeEntry(data []byte) (*Entry, error) {
 }
 
 func unknownTable(t Table) error {
-	return &TooOld{Reason: fmt.Sprintf("the mesh writes to %v, which this version does not support", t)}
+	return &TooOldError{Reason: fmt.Sprintf("the mesh writes to %v, which this version does not support", t)}
 }
 
 // row decodes the row of an effect and sets its contribution to the digest.
 func (e Effect) row() (Row, error) {
-	s, ok := known.byNumber[e.Table]
+	s, ok := tableRegistry.byNumber[e.Table]
 	if !ok {
 		return nil, unknownTable(e.Table)
 	}
-	r := s.empty()
+	r := s.newRow()
 	if err := decode(e.Row, r); err != nil {
 		return nil, err
 	}

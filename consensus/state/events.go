@@ -35,7 +35,7 @@ func ParseEventID(id string) (number int64, ok bool) {
 
 // Event returns a pending event, or nil if there is none.
 func (v *View) Event(workspace string, number int64) *Event {
-	return one[*Event](v, TableEvents, "id", join(workspace)+be8(number))
+	return getRow[*Event](v, TableEvents, "id", join(workspace)+be8(number))
 }
 
 // Events walks the pending events of a workspace, oldest first.
@@ -49,7 +49,7 @@ func (v *View) EventsByKey(workspace, key string) iter.Seq[*Event] {
 }
 
 // NextExpiringEvent returns the pending event that expires first, or nil if there is none.
-func (v *View) NextExpiringEvent() *Event { return first[*Event](v, TableEvents, "expiry", "") }
+func (v *View) NextExpiringEvent() *Event { return firstRow[*Event](v, TableEvents, "expiry", "") }
 
 // EventCounters holds the counters for the events of a workspace.
 type EventCounters struct {
@@ -68,7 +68,7 @@ func (c *EventCounters) key() string { return c.Workspace }
 
 // EventCounters returns a copy of a workspace's counters.
 func (v *View) EventCounters(workspace string) EventCounters {
-	if c := one[*EventCounters](v, TableEventCounters, "id", workspace); c != nil {
+	if c := getRow[*EventCounters](v, TableEventCounters, "id", workspace); c != nil {
 		return *c
 	}
 	return EventCounters{Workspace: workspace}
@@ -117,7 +117,7 @@ func (v *View) EventWaitsOf(step StepID, workspace string) iter.Seq[*Input] {
 }
 
 // NextEventTimeout returns the open wait with the earliest deadline, or nil if none has a deadline.
-func (v *View) NextEventTimeout() *Input { return first[*Input](v, TableInputs, "deadline", "") }
+func (v *View) NextEventTimeout() *Input { return firstRow[*Input](v, TableInputs, "deadline", "") }
 
 // EventWaiter exists for each step that has waited for an event in a workspace.
 type EventWaiter struct {
@@ -135,7 +135,7 @@ func (w *EventWaiter) key() string { return join(w.Run, w.Workspace) + be4(w.Ste
 
 // EventWaiter returns the row of a step, or nil if it has never waited for an event.
 func (v *View) EventWaiter(step StepID, workspace string) *EventWaiter {
-	return one[*EventWaiter](v, TableEventWaiters, "id", join(step.Run, workspace)+be4(step.Number))
+	return getRow[*EventWaiter](v, TableEventWaiters, "id", join(step.Run, workspace)+be4(step.Number))
 }
 
 // SentEvent records that a step has sent an event, so that later attempts do not send it again.
@@ -159,7 +159,7 @@ func (s *SentEvent) key() string { return join(s.Run, s.Workspace, s.Call) }
 
 // SentEvent returns the record of a send, or nil if there is none.
 func (v *View) SentEvent(run, workspace, call string) *SentEvent {
-	return one[*SentEvent](v, TableSentEvents, "id", join(run, workspace, call))
+	return getRow[*SentEvent](v, TableSentEvents, "id", join(run, workspace, call))
 }
 
 // SentEvents walks the sends of an execution, in the order of its requests.

@@ -148,8 +148,8 @@ type Class struct {
 	Code string
 	// Requires is the canonical string of the required tags.
 	Requires string
-	// Behind is the name of the limit that the class is waiting for, or "" for none.
-	Behind string
+	// BlockedBy is the name of the limit that the class is waiting for, or "" for none.
+	BlockedBy string
 }
 
 // target returns the key prefix of the classes of c's target.
@@ -162,15 +162,15 @@ func (c Class) target() string {
 const blockedMark = "\xfe"
 
 func (c Class) key() string {
-	if c.Behind != "" {
-		return c.target() + blockedMark + join(c.Behind, c.Requires)
+	if c.BlockedBy != "" {
+		return c.target() + blockedMark + join(c.BlockedBy, c.Requires)
 	}
 	return c.target() + join(c.Requires)
 }
 
 // Untagged returns the class with only its target and code, which is what sessions declare.
 func (c Class) Untagged() Class {
-	c.Requires, c.Behind = "", ""
+	c.Requires, c.BlockedBy = "", ""
 	return c
 }
 
@@ -194,21 +194,21 @@ func (e *Execution) Class() Class {
 	return Class{e.Workspace, e.Module, e.Target, e.Type, e.Code, e.Requires, e.BlockedBy}
 }
 
-// priorityLead is the head start, in milliseconds of waiting time, that each level of priority is
-// worth.
-const priorityLead = 10 * 60 * 1000
+// priorityHeadStart is the head start, in milliseconds of waiting time, that each level of priority
+// is worth.
+const priorityHeadStart = 10 * 60 * 1000
 
-// NewRunsWait is how long, in milliseconds, a new run yields to calls that others are waiting for.
-// Runs therefore finish before new ones begin, and yet a very long run does not starve new ones.
-const NewRunsWait = 60 * 1000
+// NewRunDelay is how long, in milliseconds, a new run yields to calls that others are waiting for.
+// Runs therefore finish before new ones begin, but a very long run does not starve new ones.
+const NewRunDelay = 60 * 1000
 
 // SortKey returns the execution's sort key in the queue; the lowest goes first. The key is the time
 // at which the execution started waiting, or lastServed if that is later, minus a head start for
 // its priority.
 func (e *Execution) SortKey(lastServed int64) int64 {
-	sortKey := max(e.ExecuteAfter, e.CreatedAt, lastServed) - int64(e.Priority)*priorityLead
+	sortKey := max(e.ExecuteAfter, e.CreatedAt, lastServed) - int64(e.Priority)*priorityHeadStart
 	if e.Tier == TierRoot {
-		sortKey += NewRunsWait
+		sortKey += NewRunDelay
 	}
 	return sortKey
 }
@@ -221,8 +221,8 @@ type Served struct {
 	Target    string `codec:"t"`
 	// At is the log time at which an execution was last assigned to a session.
 	At int64 `codec:"a"`
-	// Peaks are the peak memory usages of its latest executions in bytes, newest last. It is empty
-	// if all of them were below NotableMemory.
+	// Peaks holds the peak memory usage of the target's latest executions in bytes, newest last. It
+	// is empty if all of them were below NotableMemory.
 	Peaks []int64 `codec:"p,omitempty"`
 	// Learned is nil until the first peak is recorded.
 	Learned *Learned `codec:"~l,omitempty"`
@@ -243,7 +243,7 @@ func (s *Served) key() string { return join(s.Workspace, s.Module, s.Target) }
 
 // Served returns a copy of a target's row, or a new row if the target has never been served.
 func (v *View) Served(workspace, module, target string) Served {
-	if s := one[*Served](v, TableServed, "id", join(workspace, module, target)); s != nil {
+	if s := getRow[*Served](v, TableServed, "id", join(workspace, module, target)); s != nil {
 		return *s
 	}
 	return Served{Workspace: workspace, Module: module, Target: target}
@@ -291,7 +291,7 @@ func (v *View) Failed(run, workspace, key string) iter.Seq[*Execution] {
 
 // Execution returns the execution with the given ID, or nil if there is none.
 func (v *View) Execution(id ExecutionID) *Execution {
-	return one[*Execution](v, TableExecutions, "id", executionKey(id))
+	return getRow[*Execution](v, TableExecutions, "id", executionKey(id))
 }
 
 // Attempts walks a step's executions, oldest first.
@@ -313,7 +313,7 @@ func (v *View) AttemptsBefore(id ExecutionID) iter.Seq[*Execution] {
 
 // LatestAttempt returns the latest execution of a step, or nil if the step is unknown.
 func (v *View) LatestAttempt(id StepID) *Execution {
-	return last[*Execution](v, TableExecutions, "id", id.Run+"\x00"+be4(id.Number))
+	return lastRow[*Execution](v, TableExecutions, "id", id.Run+"\x00"+be4(id.Number))
 }
 
 // RunExecutions walks a run's executions by step number, starting at fromStep. Only a walk from
@@ -371,9 +371,9 @@ func (v *View) Classes() iter.Seq[Class] {
 	}
 }
 
-// QueueOf returns the position in the queues at which the classes of a workspace, or of one of its
-// modules, begin. It is for use with ClassFrom.
-func QueueOf(workspace string, module ...string) string {
+// QueuePosition returns the position in the queues at which the classes of a workspace, or of one
+// of its modules, begin. It is for use with ClassFrom.
+func QueuePosition(workspace string, module ...string) string {
 	return join(append([]string{workspace}, module...)...)
 }
 
@@ -395,7 +395,7 @@ func (v *View) Cached(workspace, key string) iter.Seq[*Execution] {
 }
 
 // NextDue returns the waiting execution with the earliest due time, or nil if there is none.
-func (v *View) NextDue() *Execution { return first[*Execution](v, TableExecutions, "due", "") }
+func (v *View) NextDue() *Execution { return firstRow[*Execution](v, TableExecutions, "due", "") }
 
 // EndedRoots walks the executions of root steps that have a result, in order of completion.
 func (v *View) EndedRoots() iter.Seq[*Execution] {

@@ -41,7 +41,7 @@ func (g *Gate) Class() Class {
 }
 
 // HasGate reports whether a gate with the key of g exists.
-func (v *View) HasGate(g *Gate) bool { return one[*Gate](v, TableGates, "id", g.key()) != nil }
+func (v *View) HasGate(g *Gate) bool { return getRow[*Gate](v, TableGates, "id", g.key()) != nil }
 
 // Gates walks the gates of a workspace.
 func (v *View) Gates(workspace string) iter.Seq[*Gate] {
@@ -97,8 +97,8 @@ func (v *View) DueGates(c Class, limitsVersion, now int64, wakeAt func(at int64)
 // limit if name is "".
 func (v *View) ClassesBlockedBy(c Class, name string) iter.Seq[Class] {
 	return func(yield func(Class) bool) {
-		c.Requires, c.Behind = "", name
-		for next, ok := v.ClassFrom(c.key()); ok && next.Behind == name && next.Untagged() == c.Untagged() && yield(next); {
+		c.Requires, c.BlockedBy = "", name
+		for next, ok := v.ClassFrom(c.key()); ok && next.BlockedBy == name && next.Untagged() == c.Untagged() && yield(next); {
 			next, ok = v.ClassFrom(next.Next())
 		}
 	}

@@ -42,7 +42,7 @@ func goldenRows() []Row {
 				Frames: []Frame{{File: "f", Line: 3, Name: "n", Code: "c"}}}}},
 		&Dependency{Execution: "R1:1:1", On: "R1:2:1"},
 		&Group{Execution: "R1:1:1", ID: 3, Name: "g"},
-		&Request{Kind: RequestIdempotency, Workspace: "W1", ID: "k", Answer: "R1", ExpiresAt: 9},
+		&Request{Kind: RequestIdempotency, Workspace: "W1", ID: "k", Result: "R1", ExpiresAt: 9},
 		&Sweep{ID: "cancel R1:1:1", Kind: SweepCancel, Subject: "R1:1:1", Through: 3, NextStep: 2, Reason: "why", Held: true},
 		&Member{ID: "N1", Name: "n", Removed: true, JoinedAt: 10, Version: "0.1.0", Schema: 1, SchemaAt: 21},
 		&Hit{Parent: "R1:1:1", Request: 8, Execution: "R1:2:1", Group: &group, Input: "R1/i1"},
@@ -58,7 +58,7 @@ func goldenRows() []Row {
 		&Tally{Session: "S1", Executions: 9},
 		&CachedValue{Workspace: "W1", Key: "ab", Execution: "R8:1:1", CreatedAt: 17, CompletedAt: 18, Value: value},
 		&Asset{ID: "A1", Name: "n", Count: 1, Size: 19, BlobKey: "ab", Entry: &AssetEntry{Path: "a/b", BlobKey: "cd", Size: 19, Metadata: []byte(`{"type":"t"}`)}, UsedAt: 20},
-		&Alert{Workspace: "W1", Name: "a", Workflow: "m/t", On: []string{"failed"}, After: 1, To: []byte{1}, CreatedAt: 2, Seen: 3, Reported: []string{"c"}, SentAt: 4, LastError: "why"},
+		&Alert{Workspace: "W1", Name: "a", Workflow: "m/t", On: []string{"failed"}, After: 1, To: []byte{1}, CreatedAt: 2, EvaluatedUntil: 3, Reported: []string{"c"}, SentAt: 4, LastError: "why"},
 		&Notification{ID: "A1", Workspace: "W1", Alert: "a", CreatedAt: 2, Content: []byte("{}")},
 		&Persisted{Execution: "R1:1:1", Asset: "A1", BlobKey: "ab"},
 		&JoinToken{Hash: "hash", Uses: 2, Machines: []string{"m"}, ExpiresAt: 25},
@@ -71,12 +71,12 @@ func goldenRows() []Row {
 		&Secret{Workspace: "W1", Name: "N", Sealed: []byte{1, 2}, SetAt: 22, SetBy: "who"},
 		&Schedule{Workspace: "W1", Name: "s", Plan: Plan{Module: "m", Target: "t", Arguments: []Value{value}, Requires: Tags{"a": {"1"}}, Cron: "0 2 * * *", Every: 1,
 			Zone: "Europe/Berlin", Overlap: OverlapQueue, CatchUp: CatchUpAll, Jitter: 2}, Declared: true, Removed: true, Paused: true, Reason: "why", CreatedAt: 21, Due: 22,
-			Local: "2026-01-01T02:00", Waiting: []int64{23}, Runs: []string{"R1"}, Past: []Outcome{{At: 24, Before: 25, Skipped: "why", DecidedAt: 26}, {At: 27, Run: "R1", DecidedAt: 28}}},
+			Local: "2026-01-01T02:00", Waiting: []int64{23}, Runs: []string{"R1"}, History: []Outcome{{At: 24, Before: 25, Skipped: "why", DecidedAt: 26}, {At: 27, Run: "R1", DecidedAt: 28}}},
 		&Release{Workspace: "W1", Module: "m", Versions: []string{"a", "b"}, Nodes: []NodeRelease{{Node: "N1", Version: "b"}}},
 		&Run{ID: "R2", ScheduledAt: 29, Schedule: "s"},
 		&Run{ID: "R3", ScheduledAt: 29, Zone: "Europe/Berlin"},
 		&Issuer{ID: "I1", URL: "https://login.example.com", Audiences: []string{"mesh"}, ClientID: "coflux", ClientSecret: []byte("sealed"), Project: "p",
-			Grants: []Grant{{Role: "submit", Workspaces: []string{"a/*"}, Claim: "groups", Value: "dev"}}, Keys: []byte(`{"keys":[]}`), Fixed: true, CreatedAt: 30},
+			Grants: []Grant{{Role: "submit", Workspaces: []string{"a/*"}, Claim: "groups", Value: "dev"}}, Keys: []byte(`{"keys":[]}`), StaticKeys: true, CreatedAt: 30},
 		&Token{ID: "T2", Issuer: "I1", User: "ann"},
 		&Session{ID: "S3", Targets: []DeclaredTarget{{Module: "m", Name: "t", Type: TypeTask, Limits: []DeclaredLimit{{Name: "a:{b}", Max: 1, Params: []LimitParam{{Index: 1, Default: "2"}}}}}}},
 		&Execution{Run: "R2", Step: 1, Attempt: 1, BlockedBy: "a:2"},
@@ -86,7 +86,7 @@ func goldenRows() []Row {
 		&Execution{Run: "R3", Step: 1, Attempt: 1, Priority: -1},
 		&Served{Workspace: "W1", Module: "m", Target: "t", At: 32},
 		&Hold{Workspace: "W1", Execution: "R2:1:1", Session: "S1", Names: "a\nb"},
-		&Deployment{Workspace: "W1", Name: "d", Serves: []string{"m"}, Versions: []DeployedVersion{{Number: 2, Code: "d@ab", BlobKey: "ab", Size: 33, Imports: []string{"m"},
+		&Deployment{Workspace: "W1", Name: "d", ServedModules: []string{"m"}, Versions: []DeployedVersion{{Number: 2, Code: "d@ab", BlobKey: "ab", Size: 33, Imports: []string{"m"},
 			Modules: []string{"m", "n"}, Environment: []byte(`{"blobs":["cd"]}`), Files: []DeployedFile{{BlobKey: "cd"}}, At: 34, By: "who", From: 1}}},
 		&Execution{Run: "R3", Step: 1, Attempt: 2, Code: "d@ab"},
 		&Session{ID: "S4", Targets: []DeclaredTarget{{Module: "m", Name: "t", Type: TypeTask, Code: "d@ab"}}},
@@ -107,7 +107,7 @@ func goldenRows() []Row {
 	}
 }
 
-// schema3Rows returns the rows that follow laterRows.
+// schema3Rows returns the rows that follow schema2Rows.
 func schema3Rows() []Row {
 	return []Row{
 		&Observations{Run: "R1", Step: 1, Attempt: 2, Number: 3, More: true, List: []Observation{{ID: 4, Kind: ObservedFailure, Key: "R1:2:1", Value: 5, Call: "ab#0", Request: 6}}},
@@ -124,8 +124,8 @@ func schema3Rows() []Row {
 	}
 }
 
-// laterRows returns the rows that follow goldenRows. They may need schema 2.
-func laterRows() []Row {
+// schema2Rows returns the rows that follow goldenRows. They may need schema 2.
+func schema2Rows() []Row {
 	return []Row{
 		&Setting{Name: "schema", Value: 2, Release: "0.1.0"},
 		&Drain{Name: "beta", At: 1, By: "ann"},
@@ -135,7 +135,7 @@ func laterRows() []Row {
 			Imports: []CalendarImport{{File: "a.ics", Days: []CalendarDay{{Date: "2027-01-04"}}, Until: "2040-12-31"}}, At: 1, By: "ann"},
 		&Schedule{Workspace: "W2", Name: "close", Plan: Plan{Cron: "@daily", Calendar: "bank", FreeDay: "after"}},
 		&Trigger{Workspace: "W2", Module: "m", Target: "t", Paused: true, PausedBy: "ann", Reason: "r", LastError: "t", Removed: true, Version: 3, LastPoll: "L1", Waiting: 1, Staging: "L2",
-			Staged: 2, HasOrphans: true, Started: 4, State: []TriggerStatePart{{Name: "state", Value: Value{Data: []byte("1")}}}, Past: []Triggered{{At: 1, Run: "R5", Description: "a"}},
+			Staged: 2, HasOrphans: true, Started: 4, State: []TriggerStatePart{{Name: "state", Value: Value{Data: []byte("1")}}}, History: []TriggeredRun{{At: 1, Run: "R5", Description: "a"}},
 			Source: Source{Kind: SourceFiles, What: []string{"/a/*"}, Every: 1, Timeout: 2, Batch: 3, Bare: true, Requires: map[string][]string{"a": {"1"}}, Secrets: []string{"S"},
 				Node: "n", Rest: 4, Marker: ".done", Copy: true, SkipExisting: true, Failed: true}},
 		&TriggerEvent{Workspace: "W2", Trigger: "m/t", ResultOf: "R5:1:1", Number: 4, Argument: Value{Data: []byte("1")}, Description: "a"},
@@ -172,7 +172,7 @@ func TestGoldenRows(t *testing.T) {
 	t.Parallel()
 	var got strings.Builder
 	tables := map[Table]bool{TableMeta: true} // written only by Apply
-	for _, r := range slices.Concat(goldenRows(), laterRows(), schema3Rows()) {
+	for _, r := range slices.Concat(goldenRows(), schema2Rows(), schema3Rows()) {
 		body, err := encode(r)
 		if err != nil {
 			t.Fatal(err)
@@ -185,7 +185,7 @@ func TestGoldenRows(t *testing.T) {
 			t.Errorf("no golden row for %v", s.number)
 		}
 	}
-	rows := slices.Concat(goldenRows(), laterRows(), schema3Rows())
+	rows := slices.Concat(goldenRows(), schema2Rows(), schema3Rows())
 	for i, line := range strings.Split(strings.TrimSpace(golden(t, "rows.golden", got.String())), "\n") {
 		body, _ := hex.DecodeString(strings.Fields(line)[2])
 		r, err := Effect{Table: rows[i].table(), Row: body}.row()
@@ -220,7 +220,7 @@ func TestGoldenLogReplaysToTheSameDigest(t *testing.T) {
 		return nil
 	})
 	write(1_700_000_000_001, func(*Tx) error { return nil })
-	write(1_700_000_000_002, put(laterRows()...))
+	write(1_700_000_000_002, put(schema2Rows()...))
 	replay := New()
 	for _, line := range strings.Split(strings.TrimSpace(golden(t, "log.golden", got.String())), "\n") {
 		f := strings.Fields(line)
@@ -274,10 +274,10 @@ func FuzzDecodeEntry(f *testing.F) {
 		err := s.Apply(data)
 		indexAfter, digestAfter := s.Digest()
 		if err != nil && (indexAfter != indexBefore || digestAfter != digestBefore) {
-			t.Errorf("failed with %v and changed the state", err)
+			t.Errorf("Apply failed with %v but changed the state", err)
 		}
 		if err == nil && indexAfter != indexBefore+1 {
-			t.Errorf("applied, and the index went from %d to %d", indexBefore, indexAfter)
+			t.Errorf("Apply succeeded, but the index went from %d to %d", indexBefore, indexAfter)
 		}
 		if e, err := DecodeEntry(data); err == nil {
 			reencoded, err := e.Encode()

@@ -11,10 +11,10 @@ type Hit struct {
 	// Together they are the cause.
 	Parent  string `codec:"p"`
 	Request int64  `codec:"q"`
-	// Execution is the execution that was found, or "" if it was an input.
+	// Execution is the execution that was reused, or "" if an input was reused.
 	Execution string `codec:"e"`
 	Group     *int   `codec:"g,omitempty"`
-	// Input is the input that was found, or "" if it was an execution.
+	// Input is the input that was reused, or "" if an execution was reused.
 	Input string `codec:"i,omitempty"`
 }
 
@@ -23,11 +23,11 @@ func (h *Hit) key() string { return join(h.Parent) + be8(h.Request) }
 
 // Hit returns the hit for an execution's request number, or nil if that request was not a hit.
 func (v *View) Hit(parent ExecutionID, request int64) *Hit {
-	return one[*Hit](v, TableHits, "id", join(parent.String())+be8(request))
+	return getRow[*Hit](v, TableHits, "id", join(parent.String())+be8(request))
 }
 
-// HitsOf walks the hits that returned the given execution to their callers.
-func (v *View) HitsOf(id ExecutionID) iter.Seq[*Hit] {
+// HitsByExecution walks the hits that returned the given execution to their callers.
+func (v *View) HitsByExecution(id ExecutionID) iter.Seq[*Hit] {
 	return walk[*Hit](v, TableHits, "execution", join(id.String()), "")
 }
 

@@ -128,23 +128,23 @@ func (i *Input) ID() InputID { return InputID{Run: i.Run, Number: i.Number} }
 
 // Input returns the input with the given ID, or nil if there is none.
 func (v *View) Input(id InputID) *Input {
-	return one[*Input](v, TableInputs, "id", id.Run+"\x00"+be4(id.Number))
+	return getRow[*Input](v, TableInputs, "id", id.Run+"\x00"+be4(id.Number))
 }
 
 // InputByCause returns the input created by an execution's request number, or nil if there is none.
 func (v *View) InputByCause(execution ExecutionID, request int64) *Input {
-	return one[*Input](v, TableInputs, "cause", join(execution.String())+be8(request))
+	return getRow[*Input](v, TableInputs, "cause", join(execution.String())+be8(request))
 }
 
 // InputByKey returns the input of a run that was requested with the key in a workspace, or nil if
 // there is none.
 func (v *View) InputByKey(run, workspace, key string) *Input {
-	return first[*Input](v, TableInputs, "key", join(run, workspace, key))
+	return firstRow[*Input](v, TableInputs, "key", join(run, workspace, key))
 }
 
 // InputByAlias is like InputByKey, for the alias.
 func (v *View) InputByAlias(run, workspace, alias string) *Input {
-	return first[*Input](v, TableInputs, "alias", join(run, workspace, alias))
+	return firstRow[*Input](v, TableInputs, "alias", join(run, workspace, alias))
 }
 
 // RunInputs walks the inputs of a run, in the order of their numbers.
@@ -152,8 +152,8 @@ func (v *View) RunInputs(run string) iter.Seq[*Input] {
 	return walk[*Input](v, TableInputs, "id", run+"\x00", "")
 }
 
-// InputsOf walks the inputs that an execution created, in the order of its requests.
-func (v *View) InputsOf(execution ExecutionID) iter.Seq[*Input] {
+// InputsByExecution walks the inputs that an execution created, in the order of its requests.
+func (v *View) InputsByExecution(execution ExecutionID) iter.Seq[*Input] {
 	return walk[*Input](v, TableInputs, "cause", join(execution.String()), "")
 }
 

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// kept lists unreleased fields, as "table Field", on which no decision of an older version depends.
-// Older versions preserve fields that they do not know.
-var kept = []string{
+// preservedFields lists unreleased fields, as "table Field", on which no decision of an older
+// version depends. Older versions preserve unknown fields.
+var preservedFields = []string{
 	"inputs ReusedBy",
 	"inputs Alias",
 	"served Learned",
@@ -36,22 +36,22 @@ var kept = []string{
 	"triggers Successor",
 }
 
-// testdata/fields.baseline lists the fields of all rows as of the released schema. A later field
-// or table needs a row with a higher number in Introduced, unless it is listed in kept.
+// testdata/fields.baseline lists the fields of all rows as of the released schema. A later field or
+// table needs a row with a higher number in Introduced, unless it is listed in preservedFields.
 func TestNewFieldsAreIntroduced(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(filepath.Join("testdata", "fields.baseline"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	known := append(strings.Split(string(text), "\n"), kept...)
+	known := append(strings.Split(string(text), "\n"), preservedFields...)
 	for _, s := range specs {
-		for _, f := range reflect.VisibleFields(reflect.TypeOf(s.empty()).Elem()) {
+		for _, f := range reflect.VisibleFields(reflect.TypeOf(s.newRow()).Elem()) {
 			introduced := func(format Format) bool {
 				return format.Schema > Released && format.Table == s.number && (format.Field == "" || format.Field == f.Name)
 			}
 			if name := s.name + " " + f.Name; !f.Anonymous && f.IsExported() && !slices.Contains(known, name) && !slices.ContainsFunc(Introduced, introduced) {
-				t.Errorf("%s is not in a released schema: add a row with Schema: %d to Introduced, or list it in kept", name, Released+1)
+				t.Errorf("%s is not in a released schema: add a row with Schema: %d to Introduced, or list it in preservedFields", name, Released+1)
 			}
 		}
 	}

@@ -24,9 +24,9 @@ type Issuer struct {
 	Grants []Grant `codec:"g"`
 	// Keys are its public keys, as JSON (JWKS).
 	Keys []byte `codec:"k,omitempty"`
-	// Fixed means that the keys were supplied manually and are not fetched from the provider.
-	Fixed     bool  `codec:"f,omitempty"`
-	CreatedAt int64 `codec:"t"`
+	// StaticKeys means that the keys were supplied manually and are not fetched from the provider.
+	StaticKeys bool  `codec:"f,omitempty"`
+	CreatedAt  int64 `codec:"t"`
 }
 
 // Grant assigns a role to the users whose token has the given claim and value, or to all users if
@@ -43,7 +43,7 @@ func (*Issuer) table() Table  { return TableIssuers }
 func (i *Issuer) key() string { return i.ID }
 
 // Issuer returns the issuer with the given ID, or nil if there is none.
-func (v *View) Issuer(id string) *Issuer { return one[*Issuer](v, TableIssuers, "id", id) }
+func (v *View) Issuer(id string) *Issuer { return getRow[*Issuer](v, TableIssuers, "id", id) }
 
 // IssuerByURL returns the issuer with the given URL, or nil if there is none. It scans all issuers,
 // since there are few.

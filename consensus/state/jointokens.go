@@ -19,7 +19,7 @@ func (t *JoinToken) key() string { return t.Hash }
 
 // JoinToken returns the join token with the given hash, or nil if there is none.
 func (v *View) JoinToken(hash string) *JoinToken {
-	return one[*JoinToken](v, TableJoinTokens, "id", hash)
+	return getRow[*JoinToken](v, TableJoinTokens, "id", hash)
 }
 
 // JoinTokens returns all join tokens.

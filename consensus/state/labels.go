@@ -20,11 +20,11 @@ func (l Labels) Sorted() iter.Seq2[string, string] {
 	}
 }
 
-// With returns a copy of l overlaid with others. Labels with an empty value are removed.
-func (l Labels) With(others Labels) Labels {
+// With returns a copy of l with overrides applied. Labels with an empty value are removed.
+func (l Labels) With(overrides Labels) Labels {
 	merged := Labels{}
 	maps.Copy(merged, l)
-	maps.Copy(merged, others)
+	maps.Copy(merged, overrides)
 	maps.DeleteFunc(merged, func(_, value string) bool { return value == "" })
 	return merged
 }

@@ -47,7 +47,7 @@ func (e *Execution) queueKey() string {
 // Unlike a walk, it does not force a Scratch to copy the tree on its next write.
 func (v *View) queuedFrom(prefix, position string) (found *Execution) {
 	n := TableExecutions.tree("queue")
-	v.watch.add(topicOfAll(n, prefix))
+	v.watch.add(prefixTopic(n, prefix))
 	if tr := v.txn.trees[n]; tr != nil {
 		tr.Ascend(entry{key: max(prefix, position)}, func(e entry) bool {
 			if strings.HasPrefix(e.key, prefix) {
@@ -69,8 +69,8 @@ func (v *View) Owners(c Class) iter.Seq[*Execution] {
 	}
 }
 
-// NextLane returns the first execution of the owner's next younger job in e's class, tier and
-// priority, or nil if there is none.
+// NextLane returns the first execution of the owner's next job, oldest first, in e's class, tier
+// and priority, or nil if there is none.
 func (v *View) NextLane(e *Execution) *Execution {
 	return v.queuedFrom(e.ownerKey()+"\x00", e.laneKey()+"\x01")
 }
@@ -113,7 +113,7 @@ type Turn struct {
 	At     int64  `codec:"a"`
 }
 
-// These limits keep a Served row small. A forgotten sharer counts as never served.
+// These limits keep a Served row small. An evicted sharer counts as never served.
 const (
 	maxTurns   = 256
 	maxTurnAge = 24 * 60 * 60 * 1000
@@ -155,7 +155,7 @@ func (s *Served) ExtendTurn(e *Execution, now int64) bool {
 		return false
 	}
 	started := s.At
-	// The end must sort before the start that takes its place in the same entry.
+	// The end of an execution must sort before the start of its replacement in the same entry.
 	s.RecordTurn(e, true, max(now-1, s.LastTurn(owner)))
 	s.At = started
 	return true

@@ -58,7 +58,7 @@ func (l *Limit) key() string { return join(l.Workspace, l.Name) }
 
 // Limit returns the named limit that a user has set, or nil if there is none.
 func (v *View) Limit(workspace, name string) *Limit {
-	return one[*Limit](v, TableLimits, "id", join(workspace, name))
+	return getRow[*Limit](v, TableLimits, "id", join(workspace, name))
 }
 
 // Limits walks the limits that were set in a workspace, by name.
@@ -106,7 +106,7 @@ func (h *Hold) Limits() []string {
 
 // Hold returns the hold of an execution, or nil if it holds nothing.
 func (v *View) Hold(e *Execution) *Hold {
-	return one[*Hold](v, TableHolds, "id", join(e.Workspace, e.ID().String()))
+	return getRow[*Hold](v, TableHolds, "id", join(e.Workspace, e.ID().String()))
 }
 
 // Holds walks all holds by workspace.
@@ -134,7 +134,7 @@ func (s *Starts) key() string { return join(s.Workspace, s.Name) }
 
 // Starts returns the recorded starts for a named limit, or nil if there are none.
 func (v *View) Starts(workspace, name string) *Starts {
-	return one[*Starts](v, TableStarts, "id", join(workspace, name))
+	return getRow[*Starts](v, TableStarts, "id", join(workspace, name))
 }
 
 // StartsByExpiry walks the Starts rows in order of expiry.

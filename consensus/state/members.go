@@ -2,8 +2,8 @@ package state
 
 import "iter"
 
-// Member is a node that has ever joined the mesh. The row is kept, so that a removed ID is never
-// readmitted.
+// Member is a node that has joined the mesh at some point. The row is kept, so that a removed ID is
+// never readmitted.
 type Member struct {
 	rowCommon
 	ID       string `codec:"id"`
@@ -33,7 +33,7 @@ func (*Member) table() Table  { return TableMembers }
 func (m *Member) key() string { return m.ID }
 
 // Member returns the member with the given ID, or nil if there is none.
-func (v *View) Member(id string) *Member { return one[*Member](v, TableMembers, "id", id) }
+func (v *View) Member(id string) *Member { return getRow[*Member](v, TableMembers, "id", id) }
 
 // Members walks all members by ID.
 func (v *View) Members() iter.Seq[*Member] { return walk[*Member](v, TableMembers, "id", "", "") }

@@ -14,4 +14,4 @@ func (*Meta) table() Table  { return TableMeta }
 func (m *Meta) key() string { return "meta" }
 
 // Meta returns the state's metadata row.
-func (v *View) Meta() *Meta { return one[*Meta](v, TableMeta, "id", "meta") }
+func (v *View) Meta() *Meta { return getRow[*Meta](v, TableMeta, "id", "meta") }

@@ -80,16 +80,16 @@ func Lines(ids ...string) string {
 }
 
 // Pack returns the pack with the given ID, or nil if there is none.
-func (v *View) Pack(id string) *Pack { return one[*Pack](v, TablePacks, "id", id) }
+func (v *View) Pack(id string) *Pack { return getRow[*Pack](v, TablePacks, "id", id) }
 
 // Packs walks all packs.
 func (v *View) Packs() iter.Seq[*Pack] { return walk[*Pack](v, TablePacks, "id", "", "") }
 
 // AnyPack returns an arbitrary pack, or nil if there is none.
-func (v *View) AnyPack() *Pack { return first[*Pack](v, TablePacks, "id", "") }
+func (v *View) AnyPack() *Pack { return firstRow[*Pack](v, TablePacks, "id", "") }
 
-// PacksOf walks the packs of a workspace, starting with the one that has the newest run.
-func (v *View) PacksOf(workspace string) iter.Seq[*Pack] {
+// PacksByWorkspace walks the packs of a workspace, starting with the one that has the newest run.
+func (v *View) PacksByWorkspace(workspace string) iter.Seq[*Pack] {
 	return walkBack[*Pack](v, TablePacks, "last", join(workspace), 0, "")
 }
 

@@ -14,7 +14,7 @@ import (
 // overlooked when runs are packed.
 func TestEveryTableIsClassifiedForPacking(t *testing.T) {
 	t.Parallel()
-	others := map[Table]bool{TableMeta: true, TableSettings: true, TableWorkspaces: true, TableSessions: true, TableRuns: true, TableRequests: true,
+	nonRunTables := map[Table]bool{TableMeta: true, TableSettings: true, TableWorkspaces: true, TableSessions: true, TableRuns: true, TableRequests: true,
 		TableSweeps: true, TableMembers: true, TableWorkflows: true, TablePacks: true, TableCachedValues: true, TableTallies: true, TableAssets: true, TableSecrets: true, TableTokens: true, TableJoinTokens: true, TableAlerts: true, TableNotifications: true,
 		TableDeskRuns:  true,
 		TableWebhooks:  true,
@@ -28,7 +28,7 @@ func TestEveryTableIsClassifiedForPacking(t *testing.T) {
 		}) bool {
 			return r.table == s.number
 		})
-		if isRunTable == others[s.number] {
+		if isRunTable == nonRunTables[s.number] {
 			t.Errorf("%v: add its key prefix to runTables, or list it here if its rows belong to no run", s.number)
 		}
 	}

@@ -4,7 +4,8 @@ package state
 type Repair struct {
 	// ResultProvided means that the result was supplied manually, and no code ran.
 	ResultProvided bool `codec:"h,omitempty"`
-	// Former are the arguments that were replaced. An argument that was added has no value.
+	// Former holds the previous values of the arguments that were replaced. An argument that was
+	// added has no value.
 	Former []Argument `codec:"a,omitempty"`
 	Note   string     `codec:"n,omitempty"`
 }

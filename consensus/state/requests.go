@@ -15,7 +15,7 @@ const (
 	// RequestUpload is an owner (scheduler.Principal.Owner) and the asset that it has uploaded to a
 	// workspace.
 	RequestUpload RequestKind = "f"
-	// RequestMails is a creator (scheduler.Principal.Creator). Its Answer field holds the number of
+	// RequestMails is a creator (scheduler.Principal.Creator). Its Result field holds the number of
 	// emails that the creator has requested at the desk in the current hour.
 	RequestMails RequestKind = "m"
 	// RequestEvent is the key of an event, a newline and the idempotency key of its sender.
@@ -29,8 +29,8 @@ type Request struct {
 	Kind      RequestKind `codec:"k"`
 	Workspace string      `codec:"w,omitempty"`
 	ID        string      `codec:"i"`
-	// Answer is the run (for a submission), or whatever else the first response identified.
-	Answer string `codec:"a"`
+	// Result is the run (for a submission), or whatever else the first response identified.
+	Result string `codec:"a"`
 	// ExpiresAt is the log time in milliseconds.
 	ExpiresAt int64 `codec:"x"`
 }
@@ -45,10 +45,10 @@ func (r *Request) key() string { return join(string(r.Kind), r.Workspace, r.ID) 
 
 // Request returns a recorded request, or nil if there is none.
 func (v *View) Request(kind RequestKind, workspace, id string) *Request {
-	return one[*Request](v, TableRequests, "id", join(string(kind), workspace, id))
+	return getRow[*Request](v, TableRequests, "id", join(string(kind), workspace, id))
 }
 
-// ExpiredRequests walks the recorded requests, earliest expiry first.
-func (v *View) ExpiredRequests() iter.Seq[*Request] {
+// RequestsByExpiry walks the recorded requests, earliest expiry first.
+func (v *View) RequestsByExpiry() iter.Seq[*Request] {
 	return walk[*Request](v, TableRequests, "expiry", "", "")
 }

@@ -19,27 +19,27 @@ const One = 1000
 // a GPU is an integer.
 type Amounts map[string]int64
 
-// AmountText formats an amount of a resource as users write it: memory=8G, gpu=0.5.
-func AmountText(name string, n int64) string {
+// FormatAmount formats an amount of a resource as users write it: memory=8G, gpu=0.5.
+func FormatAmount(name string, n int64) string {
 	text := strconv.FormatFloat(float64(n)/One, 'f', -1, 64)
 	if name == ResourceMemory {
-		text = sizeText(n / One)
+		text = formatShortSize(n / One)
 	}
 	return name + "=" + text
 }
 
-// SizeText formats a number of bytes for use in a sentence, as the web UI and tables show it: 3.1
+// FormatSize formats a number of bytes for use in a sentence, as the web UI and tables show it: 3.1
 // GiB.
-func SizeText(bytes int64) string {
-	text := sizeText(bytes)
+func FormatSize(bytes int64) string {
+	text := formatShortSize(bytes)
 	if unit := text[len(text)-1]; unit > '9' {
 		return text[:len(text)-1] + " " + string(unit) + "iB"
 	}
 	return text + " bytes"
 }
 
-// sizeText formats a size with a one-letter binary unit and at most one decimal place.
-func sizeText(bytes int64) string {
+// formatShortSize formats a size with a one-letter binary unit and at most one decimal place.
+func formatShortSize(bytes int64) string {
 	for i, unit := range []string{"T", "G", "M", "K"} {
 		unitSize := int64(1) << (40 - 10*i)
 		if bytes >= unitSize {

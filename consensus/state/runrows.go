@@ -112,7 +112,7 @@ func without[T Row](v *View, t Table, rows iter.Seq[T]) iter.Seq[T] {
 	own := &View{txn: v.txn}
 	return func(yield func(T) bool) {
 		for r := range rows {
-			if one[Row](own, t, "id", r.key()) == nil && !yield(r) {
+			if getRow[Row](own, t, "id", r.key()) == nil && !yield(r) {
 				return
 			}
 		}

@@ -69,11 +69,11 @@ func (r *Run) intern(share func(*string)) {
 func (r *Run) key() string { return r.ID }
 
 // Run returns the run with the given ID, or nil if there is none.
-func (v *View) Run(id string) *Run { return one[*Run](v, TableRuns, "id", id) }
+func (v *View) Run(id string) *Run { return getRow[*Run](v, TableRuns, "id", id) }
 
 // AnyRun reports whether any run exists, archived or not.
 func (v *View) AnyRun() bool {
-	return first[*Run](v, TableRuns, "id", "") != nil || v.AnyPack() != nil
+	return firstRow[*Run](v, TableRuns, "id", "") != nil || v.AnyPack() != nil
 }
 
 // RunsByWorkspace walks a workspace's runs, newest first, starting with those created before

@@ -31,13 +31,13 @@ type Schedule struct {
 	// (cron.Timetable.Local).
 	Due   int64  `codec:"t,omitempty"`
 	Local string `codec:"l,omitempty"`
-	// Waiting are due times whose runs start sequentially, each once no process of the previous
-	// runs is alive.
+	// Waiting holds the due times whose runs start sequentially, each once no process of the
+	// previous runs is alive.
 	Waiting []int64 `codec:"wt,omitempty"`
 	// Runs are the started runs that may not have finished.
 	Runs []string `codec:"r,omitempty"`
-	// Past are the outcomes of the latest due times, newest last.
-	Past []Outcome `codec:"o,omitempty"`
+	// History holds the outcomes of the latest due times, newest last.
+	History []Outcome `codec:"o,omitempty"`
 	// Started is the number of values of a backfill for which a run has been started. Numbers are
 	// the indexes of the values in Runs, Failed the indexes of the values whose run failed, and
 	// Waiting the indexes of the values that are to be rerun.
@@ -74,8 +74,8 @@ type Plan struct {
 	Priority *int `codec:",omitempty"`
 	// Labels are applied to its runs.
 	Labels Labels `codec:",omitempty"`
-	// Calendar names the calendar on whose working days it runs. FreeDay determines what happens to
-	// other due times (cron.Skip if "").
+	// Calendar names the calendar on whose working days it runs. FreeDay is the policy for due
+	// times on non-working days (cron.Skip if "").
 	Calendar string `codec:",omitempty"`
 	FreeDay  string `codec:",omitempty"`
 }
@@ -151,7 +151,7 @@ func (s *Schedule) Delay() int64 {
 
 // Schedule returns the named schedule, or nil if there is none.
 func (v *View) Schedule(workspace, name string) *Schedule {
-	return one[*Schedule](v, TableSchedules, "id", join(workspace, name))
+	return getRow[*Schedule](v, TableSchedules, "id", join(workspace, name))
 }
 
 // Schedules walks the schedules of a workspace by name.
@@ -170,7 +170,7 @@ func (v *View) DeclaredSchedules(workspace, module string) iter.Seq[*Schedule] {
 }
 
 // NextSchedule returns the schedule that starts a run next, or nil if there is none.
-func (v *View) NextSchedule() *Schedule { return first[*Schedule](v, TableSchedules, "due", "") }
+func (v *View) NextSchedule() *Schedule { return firstRow[*Schedule](v, TableSchedules, "due", "") }
 
 // WaitingSchedules walks the schedules with due times that are waiting for runs to finish.
 func (v *View) WaitingSchedules() iter.Seq[*Schedule] {
@@ -200,7 +200,7 @@ func (r *Release) key() string { return join(r.Workspace, r.Module) }
 
 // Release returns the release of a module, or nil if there is none.
 func (v *View) Release(workspace, module string) *Release {
-	return one[*Release](v, TableReleases, "id", join(workspace, module))
+	return getRow[*Release](v, TableReleases, "id", join(workspace, module))
 }
 
 // Releases walks the releases of a workspace.

@@ -20,93 +20,93 @@ const Released = 2
 // committed schema number allows it, and raises that number once every node supports it
 // (scheduler/schema.go). Rows are permanent.
 var Introduced = Formats{
-	// A table: {Schema: 3, Release: "0.2.0", What: "alerts", Table: TableAlerts},
-	// A request: {Schema: 3, Release: "0.2.0", What: "muting a workflow's alerts", Request: "mute_alerts"},
-	// A field of a row, which has Table, or of a request: {Schema: 3, Release: "0.2.0", What: "the priority of a run", Request: "submit_run", Field: "Priority"},
-	{Schema: 2, Release: "0.1.0", What: "same_node=True", Request: "submit_step", Field: "SameNode"},
-	{Schema: 2, Release: "0.1.0", What: "a label", Request: "submit_run", Field: "Labels"},
-	{Schema: 2, Release: "0.1.0", What: "a label", Request: "put_schedule", Field: "Plan.Labels"},
-	{Schema: 2, Release: "0.1.0", What: "a label", Request: "label_run"},
-	{Schema: 2, Release: "0.1.0", What: "draining a node", Request: "drain_node"},
-	{Schema: 2, Release: "0.1.0", What: "draining a node", Table: TableDrains},
-	{Schema: 2, Release: "0.1.0", What: "draining a node", Table: TableSessions, Field: "Drained"},
-	{Schema: 2, Release: "0.1.0", What: "a webhook", Table: TableWebhooks},
-	{Schema: 2, Release: "0.1.0", What: "a webhook", Request: "add_webhook"},
-	{Schema: 2, Release: "0.1.0", What: "a webhook", Request: "change_webhook"},
-	{Schema: 2, Release: "0.1.0", What: "a webhook", Request: "remove_webhook"},
-	{Schema: 2, Release: "0.1.0", What: "a webhook", Request: "call_webhook"},
-	{Schema: 2, Release: "0.1.0", What: "a webhook", Request: "note_refusal"},
-	{Schema: 2, Release: "0.1.0", What: "a file as an argument", Request: "keep_upload"},
-	{Schema: 2, Release: "0.1.0", What: "a trigger", Table: TableTriggers},
-	{Schema: 2, Release: "0.1.0", What: "a trigger", Table: TableTriggerEvents},
-	{Schema: 2, Release: "0.1.0", What: "a trigger", Request: "pause_trigger"},
-	{Schema: 2, Release: "0.1.0", What: "a trigger", Request: "forget_trigger"},
-	{Schema: 2, Release: "0.1.0", What: "a trigger", Request: "note_trouble"},
-	{Schema: 2, Release: "0.1.0", What: "a trigger", Request: "note_found"},
-	{Schema: 2, Release: "0.1.0", What: "a trigger", Request: "register_manifests", Field: "Modules.Workflows.Trigger"},
-	{Schema: 2, Release: "0.1.0", What: "a trigger", Request: "deploy", Field: "Modules.Workflows.Trigger"},
-	{Schema: 2, Release: "0.1.0", What: "a calendar", Table: TableCalendars},
-	{Schema: 2, Release: "0.1.0", What: "a calendar", Table: TableSchedules, Field: "Plan.Calendar"},
-	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "set_calendar"},
-	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "delete_calendar"},
-	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "put_schedule", Field: "Plan.Calendar"},
-	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "put_schedule", Field: "Plan.FreeDay"},
-	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "register_manifests", Field: "Modules.Workflows.Schedule.Calendar"},
-	{Schema: 2, Release: "0.1.0", What: "a calendar", Request: "deploy", Field: "Modules.Workflows.Schedule.Calendar"},
-	{Schema: 2, Release: "0.1.0", What: "the desk", Request: "start_at_desk"},
-	{Schema: 2, Release: "0.1.0", What: "the desk", Request: "stop_at_desk"},
-	{Schema: 2, Release: "0.1.0", What: "the desk", Request: "wish_mail"},
-	{Schema: 2, Release: "0.1.0", What: "the desk", Table: TableDeskRuns},
-	{Schema: 2, Release: "0.1.0", What: "repairing a step", Request: "repair_step"},
-	{Schema: 2, Release: "0.1.0", What: "repairing a step", Table: TableSteps, Field: "Edited"},
-	{Schema: 2, Release: "0.1.0", What: "repairing a step", Table: TableExecutions, Field: "Repair"},
-	{Schema: 3, Release: "0.2.0", What: "exclude=", Request: "register_manifests", Field: "Modules.Workflows.Trigger.Exclude"},
-	{Schema: 3, Release: "0.2.0", What: "exclude=", Request: "deploy", Field: "Modules.Workflows.Trigger.Exclude"},
-	{Schema: 3, Release: "0.2.0", What: `identity="content"`, Request: "register_manifests", Field: "Modules.Workflows.Trigger.ByContent"},
-	{Schema: 3, Release: "0.2.0", What: `identity="content"`, Request: "deploy", Field: "Modules.Workflows.Trigger.ByContent"},
-	{Schema: 3, Release: "0.2.0", What: "name= of a trigger", Request: "register_manifests", Field: "Modules.Workflows.Trigger.Name"},
-	{Schema: 3, Release: "0.2.0", What: "name= of a trigger", Request: "deploy", Field: "Modules.Workflows.Trigger.Name"},
-	{Schema: 3, Release: "0.2.0", What: "expect=", Request: "register_manifests", Field: "Modules.Workflows.Trigger.Expect"},
-	{Schema: 3, Release: "0.2.0", What: "expect=", Request: "deploy", Field: "Modules.Workflows.Trigger.Expect"},
-	{Schema: 3, Release: "0.2.0", What: "carrying over the state of a trigger", Request: "deploy", Field: "CarryOver"},
-	{Schema: 3, Release: "0.2.0", What: "reuse_answer=False", Request: "submit_input", Field: "Ordinal"},
-	{Schema: 3, Release: "0.2.0", What: "recording what a durable run observes", Table: TableHistory},
-	{Schema: 3, Release: "0.2.0", What: "recording what a durable run observes", Request: "save_checkpoints", Field: "Observed"},
-	{Schema: 3, Release: "0.2.0", What: "recording what a durable run observes", Request: "read_calls"},
-	{Schema: 3, Release: "0.2.0", What: "a webhook with --sender", Table: TableWebhooks, Field: "Terms.Sender"},
-	{Schema: 3, Release: "0.2.0", What: "a webhook with --sender", Request: "add_webhook", Field: "Terms.Sender"},
-	{Schema: 3, Release: "0.2.0", What: "a webhook with --sender", Request: "change_webhook", Field: "Terms.Sender"},
-	{Schema: 3, Release: "0.2.0", What: "a webhook with --signature", Table: TableWebhooks, Field: "Terms.Signature"},
-	{Schema: 3, Release: "0.2.0", What: "a webhook with --signature", Request: "add_webhook", Field: "Terms.Signature"},
-	{Schema: 3, Release: "0.2.0", What: "a webhook with --signature", Request: "change_webhook", Field: "Terms.Signature"},
-	{Schema: 3, Release: "0.2.0", What: "a webhook with --id", Table: TableWebhooks, Field: "Terms.DeliveryID"},
-	{Schema: 3, Release: "0.2.0", What: "a webhook with --id", Request: "add_webhook", Field: "Terms.DeliveryID"},
-	{Schema: 3, Release: "0.2.0", What: "a webhook with --id", Request: "change_webhook", Field: "Terms.DeliveryID"},
-	{Schema: 3, Release: "0.2.0", What: "an event", Table: TableEvents},
-	{Schema: 3, Release: "0.2.0", What: "an event", Table: TableEventCounters},
-	{Schema: 3, Release: "0.2.0", What: "an event", Table: TableEventWaiters},
-	{Schema: 3, Release: "0.2.0", What: "an event", Table: TableSentEvents},
-	{Schema: 3, Release: "0.2.0", What: "an event", Table: TableInputs, Field: "Event"},
-	{Schema: 3, Release: "0.2.0", What: "an event", Request: "send_event"},
-	{Schema: 3, Release: "0.2.0", What: "an event", Request: "emit_event"},
-	{Schema: 3, Release: "0.2.0", What: "an event", Request: "await_event"},
-	{Schema: 3, Release: "0.2.0", What: "an event", Request: "delete_event"},
-	{Schema: 3, Release: "0.2.0", What: "a webhook with --event", Table: TableWebhooks, Field: "Terms.Event"},
-	{Schema: 3, Release: "0.2.0", What: "a webhook with --event", Request: "add_webhook", Field: "Terms.Event"},
-	{Schema: 3, Release: "0.2.0", What: "a webhook with --event", Request: "change_webhook", Field: "Terms.Event"},
-	{Schema: 3, Release: "0.2.0", What: "a webhook with --event", Request: "call_event_webhook"},
-	{Schema: 3, Release: "0.2.0", What: "strict=True", Table: TableRuns, Field: "Strict"},
-	{Schema: 3, Release: "0.2.0", What: "--keep-failures", Request: "rerun_step", Field: "KeepFailures"},
-	{Schema: 3, Release: "0.2.0", What: "--keep-failures", Table: TableExecutions, Field: "KeepsFailures"},
-	{Schema: 3, Release: "0.2.0", What: "--keep-failures", Table: TableExecutions, Field: "ForgetsFailures"},
-	{Schema: 3, Release: "0.2.0", What: "forgetting a memory estimate", Request: "forget_memory"},
-	{Schema: 3, Release: "0.2.0", What: "state between runs", Table: TableVariables},
-	{Schema: 3, Release: "0.2.0", What: "state between runs", Table: TableVariableLocks},
-	{Schema: 3, Release: "0.2.0", What: "state between runs", Table: TableVariableReads},
-	{Schema: 3, Release: "0.2.0", What: "state between runs", Request: "read_variable"},
-	{Schema: 3, Release: "0.2.0", What: "state between runs", Request: "write_variable"},
-	{Schema: 3, Release: "0.2.0", What: "state between runs", Request: "set_variable"},
-	{Schema: 3, Release: "0.2.0", What: "state between runs", Request: "delete_variable"},
+	// A table: {Schema: 3, Release: "0.2.0", Feature: "alerts", Table: TableAlerts},
+	// A request: {Schema: 3, Release: "0.2.0", Feature: "muting a workflow's alerts", Request: "mute_alerts"},
+	// A field of a row, which has Table, or of a request: {Schema: 3, Release: "0.2.0", Feature: "the priority of a run", Request: "submit_run", Field: "Priority"},
+	{Schema: 2, Release: "0.1.0", Feature: "same_node=True", Request: "submit_step", Field: "SameNode"},
+	{Schema: 2, Release: "0.1.0", Feature: "a label", Request: "submit_run", Field: "Labels"},
+	{Schema: 2, Release: "0.1.0", Feature: "a label", Request: "put_schedule", Field: "Plan.Labels"},
+	{Schema: 2, Release: "0.1.0", Feature: "a label", Request: "label_run"},
+	{Schema: 2, Release: "0.1.0", Feature: "draining a node", Request: "drain_node"},
+	{Schema: 2, Release: "0.1.0", Feature: "draining a node", Table: TableDrains},
+	{Schema: 2, Release: "0.1.0", Feature: "draining a node", Table: TableSessions, Field: "Drained"},
+	{Schema: 2, Release: "0.1.0", Feature: "a webhook", Table: TableWebhooks},
+	{Schema: 2, Release: "0.1.0", Feature: "a webhook", Request: "add_webhook"},
+	{Schema: 2, Release: "0.1.0", Feature: "a webhook", Request: "change_webhook"},
+	{Schema: 2, Release: "0.1.0", Feature: "a webhook", Request: "remove_webhook"},
+	{Schema: 2, Release: "0.1.0", Feature: "a webhook", Request: "call_webhook"},
+	{Schema: 2, Release: "0.1.0", Feature: "a webhook", Request: "note_refusal"},
+	{Schema: 2, Release: "0.1.0", Feature: "a file as an argument", Request: "keep_upload"},
+	{Schema: 2, Release: "0.1.0", Feature: "a trigger", Table: TableTriggers},
+	{Schema: 2, Release: "0.1.0", Feature: "a trigger", Table: TableTriggerEvents},
+	{Schema: 2, Release: "0.1.0", Feature: "a trigger", Request: "pause_trigger"},
+	{Schema: 2, Release: "0.1.0", Feature: "a trigger", Request: "forget_trigger"},
+	{Schema: 2, Release: "0.1.0", Feature: "a trigger", Request: "note_trouble"},
+	{Schema: 2, Release: "0.1.0", Feature: "a trigger", Request: "note_found"},
+	{Schema: 2, Release: "0.1.0", Feature: "a trigger", Request: "register_manifests", Field: "Modules.Workflows.Trigger"},
+	{Schema: 2, Release: "0.1.0", Feature: "a trigger", Request: "deploy", Field: "Modules.Workflows.Trigger"},
+	{Schema: 2, Release: "0.1.0", Feature: "a calendar", Table: TableCalendars},
+	{Schema: 2, Release: "0.1.0", Feature: "a calendar", Table: TableSchedules, Field: "Plan.Calendar"},
+	{Schema: 2, Release: "0.1.0", Feature: "a calendar", Request: "set_calendar"},
+	{Schema: 2, Release: "0.1.0", Feature: "a calendar", Request: "delete_calendar"},
+	{Schema: 2, Release: "0.1.0", Feature: "a calendar", Request: "put_schedule", Field: "Plan.Calendar"},
+	{Schema: 2, Release: "0.1.0", Feature: "a calendar", Request: "put_schedule", Field: "Plan.FreeDay"},
+	{Schema: 2, Release: "0.1.0", Feature: "a calendar", Request: "register_manifests", Field: "Modules.Workflows.Schedule.Calendar"},
+	{Schema: 2, Release: "0.1.0", Feature: "a calendar", Request: "deploy", Field: "Modules.Workflows.Schedule.Calendar"},
+	{Schema: 2, Release: "0.1.0", Feature: "the desk", Request: "start_at_desk"},
+	{Schema: 2, Release: "0.1.0", Feature: "the desk", Request: "stop_at_desk"},
+	{Schema: 2, Release: "0.1.0", Feature: "the desk", Request: "wish_mail"},
+	{Schema: 2, Release: "0.1.0", Feature: "the desk", Table: TableDeskRuns},
+	{Schema: 2, Release: "0.1.0", Feature: "repairing a step", Request: "repair_step"},
+	{Schema: 2, Release: "0.1.0", Feature: "repairing a step", Table: TableSteps, Field: "Edited"},
+	{Schema: 2, Release: "0.1.0", Feature: "repairing a step", Table: TableExecutions, Field: "Repair"},
+	{Schema: 3, Release: "0.2.0", Feature: "exclude=", Request: "register_manifests", Field: "Modules.Workflows.Trigger.Exclude"},
+	{Schema: 3, Release: "0.2.0", Feature: "exclude=", Request: "deploy", Field: "Modules.Workflows.Trigger.Exclude"},
+	{Schema: 3, Release: "0.2.0", Feature: `identity="content"`, Request: "register_manifests", Field: "Modules.Workflows.Trigger.ByContent"},
+	{Schema: 3, Release: "0.2.0", Feature: `identity="content"`, Request: "deploy", Field: "Modules.Workflows.Trigger.ByContent"},
+	{Schema: 3, Release: "0.2.0", Feature: "name= of a trigger", Request: "register_manifests", Field: "Modules.Workflows.Trigger.Name"},
+	{Schema: 3, Release: "0.2.0", Feature: "name= of a trigger", Request: "deploy", Field: "Modules.Workflows.Trigger.Name"},
+	{Schema: 3, Release: "0.2.0", Feature: "expect=", Request: "register_manifests", Field: "Modules.Workflows.Trigger.Expect"},
+	{Schema: 3, Release: "0.2.0", Feature: "expect=", Request: "deploy", Field: "Modules.Workflows.Trigger.Expect"},
+	{Schema: 3, Release: "0.2.0", Feature: "carrying over the state of a trigger", Request: "deploy", Field: "CarryOver"},
+	{Schema: 3, Release: "0.2.0", Feature: "reuse_answer=False", Request: "submit_input", Field: "Ordinal"},
+	{Schema: 3, Release: "0.2.0", Feature: "recording what a durable run observes", Table: TableHistory},
+	{Schema: 3, Release: "0.2.0", Feature: "recording what a durable run observes", Request: "save_checkpoints", Field: "Observed"},
+	{Schema: 3, Release: "0.2.0", Feature: "recording what a durable run observes", Request: "read_calls"},
+	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --sender", Table: TableWebhooks, Field: "Terms.Sender"},
+	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --sender", Request: "add_webhook", Field: "Terms.Sender"},
+	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --sender", Request: "change_webhook", Field: "Terms.Sender"},
+	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --signature", Table: TableWebhooks, Field: "Terms.Signature"},
+	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --signature", Request: "add_webhook", Field: "Terms.Signature"},
+	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --signature", Request: "change_webhook", Field: "Terms.Signature"},
+	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --id", Table: TableWebhooks, Field: "Terms.DeliveryID"},
+	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --id", Request: "add_webhook", Field: "Terms.DeliveryID"},
+	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --id", Request: "change_webhook", Field: "Terms.DeliveryID"},
+	{Schema: 3, Release: "0.2.0", Feature: "an event", Table: TableEvents},
+	{Schema: 3, Release: "0.2.0", Feature: "an event", Table: TableEventCounters},
+	{Schema: 3, Release: "0.2.0", Feature: "an event", Table: TableEventWaiters},
+	{Schema: 3, Release: "0.2.0", Feature: "an event", Table: TableSentEvents},
+	{Schema: 3, Release: "0.2.0", Feature: "an event", Table: TableInputs, Field: "Event"},
+	{Schema: 3, Release: "0.2.0", Feature: "an event", Request: "send_event"},
+	{Schema: 3, Release: "0.2.0", Feature: "an event", Request: "emit_event"},
+	{Schema: 3, Release: "0.2.0", Feature: "an event", Request: "await_event"},
+	{Schema: 3, Release: "0.2.0", Feature: "an event", Request: "delete_event"},
+	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --event", Table: TableWebhooks, Field: "Terms.Event"},
+	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --event", Request: "add_webhook", Field: "Terms.Event"},
+	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --event", Request: "change_webhook", Field: "Terms.Event"},
+	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --event", Request: "call_event_webhook"},
+	{Schema: 3, Release: "0.2.0", Feature: "strict=True", Table: TableRuns, Field: "Strict"},
+	{Schema: 3, Release: "0.2.0", Feature: "--keep-failures", Request: "rerun_step", Field: "KeepFailures"},
+	{Schema: 3, Release: "0.2.0", Feature: "--keep-failures", Table: TableExecutions, Field: "KeepsFailures"},
+	{Schema: 3, Release: "0.2.0", Feature: "--keep-failures", Table: TableExecutions, Field: "ForgetsFailures"},
+	{Schema: 3, Release: "0.2.0", Feature: "forgetting a memory estimate", Request: "forget_memory"},
+	{Schema: 3, Release: "0.2.0", Feature: "state between runs", Table: TableVariables},
+	{Schema: 3, Release: "0.2.0", Feature: "state between runs", Table: TableVariableLocks},
+	{Schema: 3, Release: "0.2.0", Feature: "state between runs", Table: TableVariableReads},
+	{Schema: 3, Release: "0.2.0", Feature: "state between runs", Request: "read_variable"},
+	{Schema: 3, Release: "0.2.0", Feature: "state between runs", Request: "write_variable"},
+	{Schema: 3, Release: "0.2.0", Feature: "state between runs", Request: "set_variable"},
+	{Schema: 3, Release: "0.2.0", Feature: "state between runs", Request: "delete_variable"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do
@@ -116,8 +116,8 @@ type Format struct {
 	// supports it.
 	Schema  int
 	Release string
-	// What describes the format's purpose, as the subject of a user-facing sentence.
-	What string
+	// Feature describes the format's purpose, as the subject of a user-facing sentence.
+	Feature string
 	// Table or Request (by its name in the scheduler's table) identifies the new format. If Field
 	// names a field of its Go type, or a nested field (Plan.Labels, also through slices), only rows
 	// and requests that set the field need the schema number.
@@ -153,13 +153,13 @@ func (f Formats) Release(schema int) string {
 	return ""
 }
 
-// OfRequest returns the format with the highest schema number that a request uses.
-func (f Formats) OfRequest(name string, request any) Format {
+// ForRequest returns the format with the highest schema number that a request uses.
+func (f Formats) ForRequest(name string, request any) Format {
 	return f.newestUsed(request, func(format Format) bool { return format.Request == name && name != "" })
 }
 
-// ofRow returns the format with the highest schema number that a row uses.
-func (f Formats) ofRow(row Row) Format {
+// forRow returns the format with the highest schema number that a row uses.
+func (f Formats) forRow(row Row) Format {
 	return f.newestUsed(row, func(format Format) bool { return format.Table == row.table() })
 }
 
@@ -198,7 +198,7 @@ func isSet(v reflect.Value, path string) bool {
 type SchemaNotCommittedError struct{ Format }
 
 func (e *SchemaNotCommittedError) Error() string {
-	return fmt.Sprintf("%s needs schema %d", e.What, e.Schema)
+	return fmt.Sprintf("%s needs schema %d", e.Feature, e.Schema)
 }
 
 // Schema returns the committed schema number. Newer formats may not be written yet.
@@ -207,21 +207,21 @@ func (v *View) Schema() int { return int(v.Setting(SettingSchema, Baseline)) }
 // SchemaRelease returns the first released version that supports the committed schema number, or ""
 // for the baseline.
 func (v *View) SchemaRelease() string {
-	if s := one[*Setting](v, TableSettings, "id", SettingSchema); s != nil {
+	if s := getRow[*Setting](v, TableSettings, "id", SettingSchema); s != nil {
 		return s.Release
 	}
 	return ""
 }
 
-// TooOld is the error that stops a node whose version cannot read what its mesh writes. Nothing was
-// changed: once upgraded, the node resumes where it stopped.
-type TooOld struct {
+// TooOldError is the error that stops a node whose version cannot read what its mesh writes.
+// Nothing was changed: once upgraded, the node resumes where it stopped.
+type TooOldError struct {
 	// Reason describes what this version cannot read. Release is the version that can, or "" if
 	// unknown.
 	Reason, Release string
 }
 
-func (t *TooOld) Error() string {
+func (t *TooOldError) Error() string {
 	install := "the version that the other nodes run"
 	if t.Release != "" {
 		install = "version " + t.Release + " or newer"
@@ -229,12 +229,12 @@ func (t *TooOld) Error() string {
 	return fmt.Sprintf("this program is too old for its mesh: %s. The node stopped without changing anything: install %s and restart it", t.Reason, install)
 }
 
-// checkSchema returns a TooOld error if row sets the mesh's schema number higher than these formats
+// checkSchema returns a TooOldError if row sets the mesh's schema number higher than these formats
 // support.
 func (f Formats) checkSchema(row Row) error {
 	s, ok := row.(*Setting)
 	if !ok || s.Name != SettingSchema || int(s.Value) <= f.Supports() {
 		return nil
 	}
-	return &TooOld{Reason: fmt.Sprintf("the mesh uses schema %d, but this version supports schema %d", s.Value, f.Supports()), Release: s.Release}
+	return &TooOldError{Reason: fmt.Sprintf("the mesh uses schema %d, but this version supports schema %d", s.Value, f.Supports()), Release: s.Release}
 }

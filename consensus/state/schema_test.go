@@ -11,8 +11,8 @@ import (
 
 // futureFormats lists the formats of a hypothetical future version.
 var futureFormats = Formats{
-	{Schema: 2, Release: "0.2.0", What: "hits", Table: TableHits},
-	{Schema: 3, Release: "0.3.0", What: "the memo of a run", Table: TableRuns, Field: "Memo"},
+	{Schema: 2, Release: "0.2.0", Feature: "hits", Table: TableHits},
+	{Schema: 3, Release: "0.3.0", Feature: "the memo of a run", Table: TableRuns, Field: "Memo"},
 }
 
 // A row of Introduced must name something that exists, or it would gate nothing.
@@ -20,14 +20,14 @@ func TestIntroducedIsComplete(t *testing.T) {
 	t.Parallel()
 	numbers := map[int]string{}
 	for i, f := range Introduced {
-		if f.Schema <= Baseline || f.What == "" || !regexp.MustCompile(`^\d+\.\d+\.\d+$`).MatchString(f.Release) {
+		if f.Schema <= Baseline || f.Feature == "" || !regexp.MustCompile(`^\d+\.\d+\.\d+$`).MatchString(f.Release) {
 			t.Errorf("row %d needs a schema number above %d, a description, and a release", i, Baseline)
 		}
 		if other, ok := numbers[f.Schema]; ok && other != f.Release {
 			t.Errorf("schema %d is introduced by both release %s and %s", f.Schema, other, f.Release)
 		}
 		numbers[f.Schema] = f.Release
-		if s, ok := known.byNumber[f.Table]; f.Table != 0 && (!ok || f.Field != "" && !hasField(s.empty(), f.Field)) {
+		if s, ok := tableRegistry.byNumber[f.Table]; f.Table != 0 && (!ok || f.Field != "" && !hasField(s.newRow(), f.Field)) {
 			t.Errorf("row %d: %v has no field %q", i, f.Table, f.Field)
 		}
 	}
@@ -55,7 +55,7 @@ func TestNewFormatsWaitForTheSchemaNumber(t *testing.T) {
 		sc := s.Scratch()
 		var notCommitted *SchemaNotCommittedError
 		if err := sc.Try(put(rows...)); !errors.As(err, &notCommitted) || notCommitted.Schema != schema || !sc.Empty() {
-			t.Errorf("%+v: %v, and effects: %v", rows, err, !sc.Empty())
+			t.Errorf("%+v: err = %v, has effects = %v", rows, err, !sc.Empty())
 		}
 	}
 	expectRefused(2, &Hit{Parent: "R1:1:1"})
@@ -85,7 +85,7 @@ func TestOlderVersionStopsBeforeTheNewFormats(t *testing.T) {
 	if err := apply(commit(t, current, 1, raiseSchema(2))); err != nil {
 		t.Fatal(err)
 	}
-	var tooOld *TooOld
+	var tooOld *TooOldError
 	data := commit(t, current, 1, func(tx *Tx) error { return errors.Join(raiseSchema(3)(tx), put(&Run{ID: "R1", Memo: true})(tx)) })
 	if err := apply(data); !errors.As(err, &tooOld) || tooOld.Release != "0.3.0" {
 		t.Errorf("an entry of schema 3: %v", err)

@@ -78,7 +78,7 @@ func (s *Scratch) try(decide func(*Tx) error) error {
 	if err := s.checkFormats(); err != nil {
 		return err
 	}
-	effects, err := effectsOf(s.txn.tracked.list)
+	effects, err := encodeChanges(s.txn.tracked.list)
 	if err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func (s *Scratch) try(decide func(*Tx) error) error {
 		size += e.Size()
 	}
 	if size > MaxEntry-maxEntryHeader {
-		return &TooLarge{Bytes: size}
+		return &TooLargeError{Bytes: size}
 	}
 	if s.bytes+size > MaxEntry-maxEntryHeader {
 		return ErrBatchFull
@@ -109,7 +109,7 @@ func (s *Scratch) checkFormats() error {
 		if c.after == nil {
 			continue
 		}
-		if format := s.formats.ofRow(c.after); format.Schema > committed {
+		if format := s.formats.forRow(c.after); format.Schema > committed {
 			return &SchemaNotCommittedError{format}
 		}
 	}
@@ -141,7 +141,7 @@ type idEffect struct {
 	created bool
 }
 
-func effectsOf(changes []change) ([]idEffect, error) {
+func encodeChanges(changes []change) ([]idEffect, error) {
 	out := make([]idEffect, 0, len(changes))
 	for _, c := range changes {
 		if c.before == nil && c.after == nil {
@@ -162,10 +162,10 @@ func effectsOf(changes []change) ([]idEffect, error) {
 	return out, nil
 }
 
-// TooLarge is the error for a decision whose effects would not fit in an entry.
-type TooLarge struct{ Bytes int }
+// TooLargeError is the error for a decision whose effects would not fit in an entry.
+type TooLargeError struct{ Bytes int }
 
-func (t *TooLarge) Error() string {
+func (t *TooLargeError) Error() string {
 	return fmt.Sprintf("the change is %d bytes, but the limit per change is %d", t.Bytes, MaxEntry)
 }
 

@@ -11,7 +11,8 @@ type Secret struct {
 	// Sealed is the encrypted value. The key is in neither the state nor its backups
 	// (node/secret/vault).
 	Sealed []byte `codec:"v"`
-	// SetAt is the log time in milliseconds. SetBy is the name of the caller, or "" if it had none.
+	// SetAt is the log time in milliseconds. SetBy is the name of the caller, or "" if the caller
+	// was anonymous.
 	SetAt int64  `codec:"t"`
 	SetBy string `codec:"b,omitempty"`
 }
@@ -21,7 +22,7 @@ func (s *Secret) key() string { return join(s.Workspace, s.Name) }
 
 // Secret returns a secret that was set in the workspace itself, or nil if there is none.
 func (v *View) Secret(workspace, name string) *Secret {
-	return one[*Secret](v, TableSecrets, "id", join(workspace, name))
+	return getRow[*Secret](v, TableSecrets, "id", join(workspace, name))
 }
 
 // Secrets walks the secrets that were set in the workspace itself, by name.

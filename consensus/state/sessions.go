@@ -45,9 +45,9 @@ func (t *DeclaredTarget) Class(workspace string) Class {
 	return Class{Workspace: workspace, Module: t.Module, Target: t.Name, Type: t.Type, Code: t.Code}
 }
 
-// FilesOf returns the digest of the files from which the session runs a class, or "" if it has no
-// local ones.
-func (s *Session) FilesOf(c Class) string {
+// FilesDigest returns the digest of the files from which the session runs a class, or "" if it has
+// no local files.
+func (s *Session) FilesDigest(c Class) string {
 	for i := range s.Targets {
 		if t := &s.Targets[i]; t.Name == c.Target && t.Class(s.Workspace) == c.Untagged() { // placement calls this for each free agent
 			return t.Files
@@ -121,10 +121,10 @@ func (*Tally) table() Table  { return TableTallies }
 func (t *Tally) key() string { return t.Session }
 
 // Tally returns the tally of a session, or nil if nothing has been assigned to it.
-func (v *View) Tally(session string) *Tally { return one[*Tally](v, TableTallies, "id", session) }
+func (v *View) Tally(session string) *Tally { return getRow[*Tally](v, TableTallies, "id", session) }
 
 // Session returns the session with the given ID, or nil if there is none.
-func (v *View) Session(id string) *Session { return one[*Session](v, TableSessions, "id", id) }
+func (v *View) Session(id string) *Session { return getRow[*Session](v, TableSessions, "id", id) }
 
 // Sessions walks all sessions by ID.
 func (v *View) Sessions() iter.Seq[*Session] { return walk[*Session](v, TableSessions, "id", "", "") }

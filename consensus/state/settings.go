@@ -62,14 +62,14 @@ func (v *View) ScopedSetting(name, workspace, workflow string, fallback int64) i
 // Paused reports whether the whole mesh is paused.
 func (v *View) Paused() bool { return v.Setting(SettingPaused, 0) != 0 }
 
-// SettingsOf walks the settings whose names begin with prefix.
-func (v *View) SettingsOf(prefix string) iter.Seq[*Setting] {
+// SettingsWithPrefix walks the settings whose names begin with prefix.
+func (v *View) SettingsWithPrefix(prefix string) iter.Seq[*Setting] {
 	return walk[*Setting](v, TableSettings, "id", prefix, "")
 }
 
 // Setting returns the value of a setting, or fallback if it has never been set.
 func (v *View) Setting(name string, fallback int64) int64 {
-	if s := one[*Setting](v, TableSettings, "id", name); s != nil {
+	if s := getRow[*Setting](v, TableSettings, "id", name); s != nil {
 		return s.Value
 	}
 	return fallback

@@ -68,8 +68,8 @@ type Step struct {
 	// Lease is the lease that its executions get once they have run for a while, in milliseconds; 0
 	// = the mesh's setting.
 	Lease int64 `codec:"ls,omitempty"`
-	// Items is the number of sequential calls of the target that each execution makes; 0 = an
-	// ordinary call.
+	// Items is the number of sequential calls of the target that each execution makes; 0 = a
+	// regular call.
 	Items int `codec:"it,omitempty"`
 	// Streams holds the options for writing its streams if its code specifies none, as JSON from
 	// the Python package. It is "" if the call specified none either.
@@ -128,7 +128,7 @@ func (s *Step) ID() StepID { return StepID{Run: s.Run, Number: s.Number} }
 
 // Step returns the step with the given ID, or nil if there is none.
 func (v *View) Step(id StepID) *Step {
-	return one[*Step](v, TableSteps, "id", id.Run+"\x00"+be4(id.Number))
+	return getRow[*Step](v, TableSteps, "id", id.Run+"\x00"+be4(id.Number))
 }
 
 // Steps walks a run's steps in the order of their numbers.
@@ -138,7 +138,7 @@ func (v *View) Steps(run string) iter.Seq[*Step] {
 
 // StepByCause returns the step created by an execution's request number.
 func (v *View) StepByCause(parent ExecutionID, request int64) *Step {
-	return one[*Step](v, TableSteps, "cause", join(parent.String())+be8(request))
+	return getRow[*Step](v, TableSteps, "cause", join(parent.String())+be8(request))
 }
 
 // Children walks the steps that an execution submitted, in the order of its requests.
@@ -149,10 +149,10 @@ func (v *View) Children(parent ExecutionID) iter.Seq[*Step] {
 // StepByAlias returns a step of the run with the alias, or nil. All such steps have the same
 // MemoKey.
 func (v *View) StepByAlias(run, alias string) *Step {
-	return first[*Step](v, TableSteps, "alias", join(run, alias))
+	return firstRow[*Step](v, TableSteps, "alias", join(run, alias))
 }
 
 // AliasedStep returns a step of the run that has the memo key and an alias, or nil.
 func (v *View) AliasedStep(run, memoKey string) *Step {
-	return first[*Step](v, TableSteps, "aliased", join(run, memoKey))
+	return firstRow[*Step](v, TableSteps, "aliased", join(run, memoKey))
 }

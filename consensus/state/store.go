@@ -35,7 +35,7 @@ func NewWith(formats Formats) *Store {
 
 // newTrees returns the trees of the state at index 0.
 func newTrees() *txn {
-	t := newWriteTxn(make([]*tree, known.trees))
+	t := newWriteTxn(make([]*tree, tableRegistry.trees))
 	t.put(&Meta{})
 	return t
 }
@@ -109,7 +109,7 @@ func (s *Store) apply(e *Entry) error {
 
 // applyEffect puts or deletes one row and returns the change to the digest.
 func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
-	if _, ok := known.byNumber[effect.Table]; !ok {
+	if _, ok := tableRegistry.byNumber[effect.Table]; !ok {
 		return 0, unknownTable(effect.Table)
 	}
 	if len(effect.Row) == 0 {

@@ -38,13 +38,13 @@ func put(rows ...Row) func(*Tx) error {
 	}
 }
 
-func exec(run string, step int) *Execution {
+func newExecution(run string, step int) *Execution {
 	return &Execution{Run: run, Step: step, Attempt: 1, Workspace: "W1", Module: "m", Target: "t", Type: TypeTask, CreatedAt: int64(step), Due: true}
 }
 
-func TestApplyPutsAndDeletesBlindly(t *testing.T) {
+func TestApplyPutsAndDeletesRows(t *testing.T) {
 	s := New()
-	commit(t, s, 5, put(exec("R1", 1), exec("R1", 2)))
+	commit(t, s, 5, put(newExecution("R1", 1), newExecution("R1", 2)))
 	if got := s.View().Time(); got != 5 {
 		t.Errorf("log time %d, want 5", got)
 	}
@@ -64,11 +64,11 @@ func TestApplyPutsAndDeletesBlindly(t *testing.T) {
 func TestApplyRefusesStaleBase(t *testing.T) {
 	s := New()
 	stale := s.Scratch()
-	if err := stale.Try(put(exec("R1", 1))); err != nil {
+	if err := stale.Try(put(newExecution("R1", 1))); err != nil {
 		t.Fatal(err)
 	}
 	data, _ := stale.Entry(1).Encode()
-	commit(t, s, 1, put(exec("R2", 1)))
+	commit(t, s, 1, put(newExecution("R2", 1)))
 	_, before := s.Digest()
 	if err := s.Apply(data); !errors.Is(err, ErrRefused) {
 		t.Fatalf("got %v, want ErrRefused", err)
@@ -86,7 +86,7 @@ func TestApplyHaltsOnUnknownEntries(t *testing.T) {
 	} {
 		s := New()
 		if err := s.Apply(data); err == nil || errors.Is(err, ErrRefused) {
-			t.Errorf("%s: got %v, want an error that halts", name, err)
+			t.Errorf("%s: got %v, want a fatal error", name, err)
 		}
 	}
 	s := New()
@@ -100,14 +100,14 @@ func TestTryRollsBackRefusedDecision(t *testing.T) {
 	s := New()
 	sc := s.Scratch()
 	refused := errors.New("no")
-	if err := sc.Try(func(tx *Tx) error { tx.Put(exec("R1", 1)); return refused }); !errors.Is(err, refused) {
+	if err := sc.Try(func(tx *Tx) error { tx.Put(newExecution("R1", 1)); return refused }); !errors.Is(err, refused) {
 		t.Fatal(err)
 	}
 	var p *Panic
-	if err := sc.Try(func(tx *Tx) error { tx.Put(exec("R1", 2)); panic("bug") }); !errors.As(err, &p) {
+	if err := sc.Try(func(tx *Tx) error { tx.Put(newExecution("R1", 2)); panic("bug") }); !errors.As(err, &p) {
 		t.Fatalf("got %v, want *Panic", err)
 	}
-	if err := sc.Try(put(exec("R1", 3))); err != nil {
+	if err := sc.Try(put(newExecution("R1", 3))); err != nil {
 		t.Fatal(err)
 	}
 	if n := len(sc.Entry(0).Effects); n != 1 || sc.View().Execution(ExecutionID{"R1", 1, 1}) != nil {
@@ -119,13 +119,13 @@ func TestScratchKeepsOneEffectPerRow(t *testing.T) {
 	s := New()
 	sc := s.Scratch()
 	for i := range 3 {
-		e := exec("R1", 1)
+		e := newExecution("R1", 1)
 		e.AssignedAt = int64(i)
 		if err := sc.Try(put(e)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	_ = sc.Try(put(exec("R1", 2)))
+	_ = sc.Try(put(newExecution("R1", 2)))
 	_ = sc.Try(func(tx *Tx) error { tx.Delete(tx.Execution(ExecutionID{"R1", 2, 1})); return nil })
 	if n := len(sc.Entry(0).Effects); n != 1 {
 		t.Errorf("%d effects, want 1", n)
@@ -161,7 +161,7 @@ func TestFullBatchStaysBelowMaxEntry(t *testing.T) {
 			}
 		})
 	}
-	var tooLarge *TooLarge
+	var tooLarge *TooLargeError
 	if err := New().Scratch().Try(put(&Setting{Name: strings.Repeat("x", MaxEntry)})); !errors.As(err, &tooLarge) {
 		t.Errorf("got %v, want *TooLarge", err)
 	}
@@ -170,7 +170,7 @@ func TestFullBatchStaysBelowMaxEntry(t *testing.T) {
 func TestSnapshotRestoresTheSameState(t *testing.T) {
 	s := New()
 	for i := range 300 {
-		commit(t, s, int64(i), put(exec(fmt.Sprint("R", i%7), i+1), &Setting{Name: "voters", Value: int64(i)}))
+		commit(t, s, int64(i), put(newExecution(fmt.Sprint("R", i%7), i+1), &Setting{Name: "voters", Value: int64(i)}))
 	}
 	var buf bytes.Buffer
 	if _, err := s.Freeze().WriteTo(&buf); err != nil {
@@ -185,7 +185,7 @@ func TestSnapshotRestoresTheSameState(t *testing.T) {
 	if i1 != i2 || d1 != d2 {
 		t.Errorf("restored (%d, %x), want (%d, %x)", i2, d2, i1, d1)
 	}
-	entry := commit(t, s, 999, put(exec("R0", 1000)))
+	entry := commit(t, s, 999, put(newExecution("R0", 1000)))
 	if err := r.Apply(entry); err != nil {
 		t.Fatal(err)
 	}
@@ -197,7 +197,7 @@ func TestSnapshotRestoresTheSameState(t *testing.T) {
 
 func TestRestoreDetectsEveryFlippedByte(t *testing.T) {
 	s := New()
-	commit(t, s, 1, put(exec("R1", 1)))
+	commit(t, s, 1, put(newExecution("R1", 1)))
 	var buf bytes.Buffer
 	_, _ = s.Freeze().WriteTo(&buf)
 	for i := range buf.Len() {
@@ -228,7 +228,7 @@ func TestRowKeepsFieldsOfNewerVersions(t *testing.T) {
 	if err := s.Apply(data); err != nil {
 		t.Fatal(err)
 	}
-	row := *one[*Setting](s.View(), TableSettings, "id", "voters")
+	row := *getRow[*Setting](s.View(), TableSettings, "id", "voters")
 	row.Value = 7
 	reencoded, err := encode(&row)
 	if err != nil {
@@ -247,13 +247,13 @@ func TestQueueOrderAndClasses(t *testing.T) {
 	s := New()
 	rows := []Row{}
 	for i, tier := range []Tier{TierRoot, TierChild, TierRoot, TierChild} {
-		e := exec("R1", i+1)
+		e := newExecution("R1", i+1)
 		e.Tier = tier
 		rows = append(rows, e)
 	}
-	other := exec("R2", 1)
+	other := newExecution("R2", 1)
 	other.Target = "u"
-	later := exec("R3", 1)
+	later := newExecution("R3", 1)
 	later.Due, later.ExecuteAfter = false, 50
 	commit(t, s, 1, put(append(rows, other, later)...))
 	v := s.View()
@@ -276,7 +276,7 @@ func TestQueueOrderAndClasses(t *testing.T) {
 	}
 }
 
-func TestRunsNewestFirstInPages(t *testing.T) {
+func TestRunsArePaginatedNewestFirst(t *testing.T) {
 	s := New()
 	for i := 1; i <= 5; i++ {
 		commit(t, s, 1, put(&Run{ID: fmt.Sprint("R", i), Workspace: "W1", Module: "m", Target: "t", CreatedAt: int64(i)}))
@@ -301,11 +301,11 @@ func TestRunsNewestFirstInPages(t *testing.T) {
 
 func TestWatchingFiresOnlyForRowsRead(t *testing.T) {
 	s := New()
-	commit(t, s, 1, put(exec("R1", 1), exec("R2", 1)))
+	commit(t, s, 1, put(newExecution("R1", 1), newExecution("R2", 1)))
 	v := s.View().Watching()
 	for range v.RunExecutions("R1", 0) {
 	}
-	commit(t, s, 2, put(exec("R2", 2)))
+	commit(t, s, 2, put(newExecution("R2", 2)))
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := v.Changed().Wait(cancelled); err == nil {
@@ -323,8 +323,8 @@ func TestWaitIndex(t *testing.T) {
 	s := New()
 	done := make(chan error)
 	go func() { done <- s.WaitIndex(t.Context(), 2) }()
-	commit(t, s, 1, put(exec("R1", 1)))
-	commit(t, s, 1, put(exec("R1", 2)))
+	commit(t, s, 1, put(newExecution("R1", 1)))
+	commit(t, s, 1, put(newExecution("R1", 2)))
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
@@ -339,14 +339,14 @@ func TestIDs(t *testing.T) {
 			t.Errorf("%q: %v %v", text, got, ok)
 		}
 		if ok && got.String() != text {
-			t.Errorf("%q written as %q", text, got)
+			t.Errorf("%q was formatted as %q", text, got)
 		}
 	}
 }
 
 func TestUpdateRemovesRowFromStaleIndexes(t *testing.T) {
 	s := New()
-	e := exec("R1", 1)
+	e := newExecution("R1", 1)
 	e.Due, e.ExecuteAfter = false, 50
 	commit(t, s, 1, put(e))
 	indexes := func() (out []string) {
@@ -405,14 +405,14 @@ func (o *recordingObserver) Restored(v *View) {
 func TestObserverSeesExecutions(t *testing.T) {
 	s, o := New(), &recordingObserver{}
 	s.Observe(o)
-	commit(t, s, 1, put(exec("R1", 1), &Run{ID: "R1"}))
-	commit(t, s, 2, put(exec("R1", 1)))
+	commit(t, s, 1, put(newExecution("R1", 1), &Run{ID: "R1"}))
+	commit(t, s, 2, put(newExecution("R1", 1)))
 	commit(t, s, 3, put(&Run{ID: "R2"}))
 	commit(t, s, 4, func(tx *Tx) error { tx.Delete(tx.Execution(ExecutionID{"R1", 1, 1})); return nil })
 	if diff := cmp.Diff([]string{"1: false -> true", "2: true -> true", "4: true -> false"}, o.changes); diff != "" {
 		t.Error(diff)
 	}
-	commit(t, s, 5, put(exec("R1", 1), exec("R1", 2)))
+	commit(t, s, 5, put(newExecution("R1", 1), newExecution("R1", 2)))
 	var snapshot bytes.Buffer
 	if _, err := s.Freeze().WriteTo(&snapshot); err != nil {
 		t.Fatal(err)

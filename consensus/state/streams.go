@@ -69,11 +69,11 @@ func (s *Stream) Writer() ExecutionID {
 
 // Stream returns the stream with the given ID, or nil if there is none.
 func (v *View) Stream(id StreamID) *Stream {
-	return one[*Stream](v, TableStreams, "id", join(id.String()))
+	return getRow[*Stream](v, TableStreams, "id", join(id.String()))
 }
 
-// StreamsOf walks the streams of a step in unspecified order.
-func (v *View) StreamsOf(step StepID) iter.Seq[*Stream] {
+// StreamsByStep walks the streams of a step in unspecified order.
+func (v *View) StreamsByStep(step StepID) iter.Seq[*Stream] {
 	return walk[*Stream](v, TableStreams, "id", step.String()+"_", "")
 }
 
@@ -110,7 +110,7 @@ func (c *Chunk) Next() int64 { return c.First + int64(len(c.Items)) + c.Count }
 
 // Length returns the number of items in a stream.
 func (v *View) Length(id StreamID) int64 {
-	if c := last[*Chunk](v, TableChunks, "id", join(id.String())); c != nil {
+	if c := lastRow[*Chunk](v, TableChunks, "id", join(id.String())); c != nil {
 		return c.Next()
 	}
 	return 0

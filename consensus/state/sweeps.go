@@ -41,7 +41,7 @@ func (*Sweep) table() Table  { return TableSweeps }
 func (s *Sweep) key() string { return s.ID }
 
 // Sweep returns the sweep with the given ID, or nil if there is none.
-func (v *View) Sweep(id string) *Sweep { return one[*Sweep](v, TableSweeps, "id", id) }
+func (v *View) Sweep(id string) *Sweep { return getRow[*Sweep](v, TableSweeps, "id", id) }
 
 // Sweeps walks the sweeps in progress.
 func (v *View) Sweeps() iter.Seq[*Sweep] { return walk[*Sweep](v, TableSweeps, "id", "", "") }

@@ -67,7 +67,7 @@ const (
 type spec struct {
 	number  Table
 	name    string
-	empty   func() Row
+	newRow  func() Row
 	indexes []index
 	// first is the number of the table's first tree, which is the "id" index. The trees of the
 	// secondary indexes follow.
@@ -273,12 +273,12 @@ func newTables() tables {
 	return t
 }
 
-// known is built once from specs and is then read-only.
-var known = newTables()
+// tableRegistry is built once from specs and is then read-only.
+var tableRegistry = newTables()
 
 // tree returns the number of the tree of an index. "id" is the primary index.
 func (t Table) tree(index string) int {
-	s := known.byNumber[t]
+	s := tableRegistry.byNumber[t]
 	if index == "id" {
 		return s.first
 	}
@@ -292,7 +292,7 @@ func (t Table) tree(index string) int {
 
 // String returns the table's name.
 func (t Table) String() string {
-	if s, ok := known.byNumber[t]; ok {
+	if s, ok := tableRegistry.byNumber[t]; ok {
 		return s.name
 	}
 	return fmt.Sprintf("table %d", uint8(t))

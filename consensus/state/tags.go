@@ -30,7 +30,7 @@ func (t Tags) Text() string {
 	return b.String()
 }
 
-// Requirement is one required tag name, with the values of which one is needed.
+// Requirement is a required tag name and its acceptable values, any one of which satisfies it.
 type Requirement struct {
 	Name   string
 	Values []string

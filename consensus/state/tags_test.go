@@ -33,11 +33,11 @@ func TestClassesDifferByRequirements(t *testing.T) {
 	s := New()
 	var rows []Row
 	for i, requires := range []string{"gpu:a;region:eu;", "", "gpu:b;", "gpu:a;", "", "gpux:1;"} {
-		e := exec("R1", i+1)
+		e := newExecution("R1", i+1)
 		e.Requires = requires
 		rows = append(rows, e)
 	}
-	other := exec("R2", 1)
+	other := newExecution("R2", 1)
 	other.Target = "u"
 	commit(t, s, 1, put(append(rows, other)...))
 	v := s.View()

@@ -6,7 +6,7 @@ import "reflect"
 var eventTimeFields = map[string]bool{
 	"ArrivedAt": true, "ExpectingSince": true,
 	"AssignedAt": true, "AwaySince": true, "CompletedAt": true, "CreatedAt": true, "JoinedAt": true, "LeavingAt": true, "OpenedAt": true, "PausedAt": true, "RegisteredAt": true,
-	"RefusedAt": true, "RevokedAt": true, "SchemaAt": true, "Seen": true, "SentAt": true, "SetAt": true, "SilentSince": true, "UsedAt": true,
+	"RefusedAt": true, "RevokedAt": true, "SchemaAt": true, "EvaluatedUntil": true, "SentAt": true, "SetAt": true, "SilentSince": true, "UsedAt": true,
 	"LimitedAt": true, "RejectedAt": true, "RepeatedAt": true,
 }
 
@@ -14,7 +14,7 @@ var eventTimeFields = map[string]bool{
 var eventTimeIndexes = func() map[reflect.Type][]int {
 	all := map[reflect.Type][]int{}
 	for _, s := range specs {
-		row := reflect.TypeOf(s.empty()).Elem()
+		row := reflect.TypeOf(s.newRow()).Elem()
 		for i := range row.NumField() {
 			if eventTimeFields[row.Field(i).Name] {
 				all[row] = append(all[row], i)
@@ -24,9 +24,9 @@ var eventTimeIndexes = func() map[reflect.Type][]int {
 	return all
 }()
 
-// NotAfter returns a copy of a row with its event times clamped to the given log time, and reports
-// whether any changed.
-func NotAfter(row Row, limit int64) (Row, bool) {
+// ClampTimes returns a copy of a row with its event times clamped to the given log time, and
+// reports whether any changed.
+func ClampTimes(row Row, limit int64) (Row, bool) {
 	old := reflect.ValueOf(row).Elem()
 	next := reflect.New(old.Type())
 	next.Elem().Set(old)

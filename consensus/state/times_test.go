@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Every new field that holds the time of a past event must be handled by NotAfter.
+// Every new field that holds the time of a past event must be handled by ClampTimes.
 func TestEveryTimeFieldIsClassified(t *testing.T) {
 	t.Parallel()
 	// Numbers that are not times, times that may be in the future, and times that the scheduler
@@ -16,7 +16,7 @@ func TestEveryTimeFieldIsClassified(t *testing.T) {
 		"Version": true, "Started": true, "Number": true, "Order": true, "Ticket": true, "Read": true, "Events": true, "Waits": true,
 	}
 	for _, s := range specs {
-		row := reflect.TypeOf(s.empty()).Elem()
+		row := reflect.TypeOf(s.newRow()).Elem()
 		for i := range row.NumField() {
 			if f := row.Field(i); f.IsExported() && f.Type.Kind() == reflect.Int64 && !eventTimeFields[f.Name] && !others[f.Name] {
 				t.Errorf("%s.%s: add it to eventTimeFields, or to others here", row.Name(), f.Name)
@@ -28,11 +28,11 @@ func TestEveryTimeFieldIsClassified(t *testing.T) {
 func TestNotAfter(t *testing.T) {
 	t.Parallel()
 	old := &Execution{Run: "R", Step: 1, CreatedAt: 50, AssignedAt: 120, ExecuteAfter: 200}
-	next, changed := NotAfter(old, 100)
+	next, changed := ClampTimes(old, 100)
 	if e := next.(*Execution); !changed || e.CreatedAt != 50 || e.AssignedAt != 100 || e.ExecuteAfter != 200 || old.AssignedAt != 120 {
-		t.Errorf("%v: %+v of %+v", changed, next, old)
+		t.Errorf("changed = %v, got %+v from %+v", changed, next, old)
 	}
-	if _, changed := NotAfter(old, 150); changed {
+	if _, changed := ClampTimes(old, 150); changed {
 		t.Error("NotAfter changed a row that has no later time")
 	}
 }

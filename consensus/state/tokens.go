@@ -37,10 +37,10 @@ func (t *Token) Valid(now int64) bool {
 }
 
 // Token returns the token with the given ID, or nil if there is none.
-func (v *View) Token(id string) *Token { return one[*Token](v, TableTokens, "id", id) }
+func (v *View) Token(id string) *Token { return getRow[*Token](v, TableTokens, "id", id) }
 
 // TokenByHash returns the token with the given hash, or nil if there is none.
-func (v *View) TokenByHash(hash string) *Token { return one[*Token](v, TableTokens, "hash", hash) }
+func (v *View) TokenByHash(hash string) *Token { return getRow[*Token](v, TableTokens, "hash", hash) }
 
 // Tokens walks all tokens by ID, including those that are no longer valid.
 func (v *View) Tokens() iter.Seq[*Token] { return walk[*Token](v, TableTokens, "id", "", "") }

@@ -45,9 +45,9 @@ func newReadTxn(trees []*tree) *txn { return &txn{trees: trees} }
 
 // newWriteTxn returns a transaction that modifies copies of the trees.
 func newWriteTxn(trees []*tree) *txn {
-	own := make([]*tree, len(trees))
-	copy(own, trees)
-	return &txn{trees: own, own: make([]bool, len(trees))}
+	copied := make([]*tree, len(trees))
+	copy(copied, trees)
+	return &txn{trees: copied, own: make([]bool, len(trees))}
 }
 
 // indexKey is a row's key in an index. ok is false if the row is not in the index.
@@ -69,10 +69,10 @@ func (s spec) indexKeys(r Row) (keys [maxIndexes]indexKey) {
 	for _, k := range keys[:1+len(s.indexes)] {
 		all = append(all, k.key...)
 	}
-	text := unsafe.String(unsafe.SliceData(all), len(all)) // all is never modified again
+	backing := unsafe.String(unsafe.SliceData(all), len(all)) // all is never modified again
 	for i := range keys[:1+len(s.indexes)] {
 		n := len(keys[i].key)
-		keys[i].key, text = text[:n], text[n:]
+		keys[i].key, backing = backing[:n], backing[n:]
 	}
 	return keys
 }
@@ -113,7 +113,7 @@ func (t *txn) treeForWrite(index int) *tree {
 // put inserts a row into all of its indexes, and returns the row with the same key that it
 // replaces, or nil.
 func (t *txn) put(r Row) (old Row) {
-	s := known.byNumber[r.table()]
+	s := tableRegistry.byNumber[r.table()]
 	keys := s.indexKeys(r)
 	previous := t.set(s.first, keys[0].key, r)
 	for i, ix := range s.indexes {
@@ -133,7 +133,7 @@ func (t *txn) put(r Row) (old Row) {
 // set inserts a row into one index and returns the row that it replaces.
 func (t *txn) set(index int, key string, r Row) (old Row) {
 	if t.touched != nil {
-		*t.touched = append(*t.touched, topicOf(index, key))
+		*t.touched = append(*t.touched, keyTopic(index, key))
 	}
 	previous, _ := t.treeForWrite(index).Set(entry{key, r})
 	t.tracked.recordUndo(index, key, previous.row)
@@ -142,7 +142,7 @@ func (t *txn) set(index int, key string, r Row) (old Row) {
 
 func (t *txn) unset(index int, key string) (old Row) {
 	if t.touched != nil {
-		*t.touched = append(*t.touched, topicOf(index, key))
+		*t.touched = append(*t.touched, keyTopic(index, key))
 	}
 	previous, _ := t.treeForWrite(index).Delete(entry{key: key})
 	t.tracked.recordUndo(index, key, previous.row)
@@ -165,7 +165,7 @@ func (t *txn) undo() {
 
 // remove removes a row from all of its indexes and reports whether it existed.
 func (t *txn) remove(r Row) bool {
-	s := known.byNumber[r.table()]
+	s := tableRegistry.byNumber[r.table()]
 	if t.get(s.first, r.key()) == nil {
 		return false
 	}

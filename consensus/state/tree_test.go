@@ -13,7 +13,7 @@ import (
 // dump returns the contents of all indexes of v, in order.
 func dump(v *View) (lines []string) {
 	for _, s := range specs {
-		for _, name := range append([]string{"id"}, names(s)...) {
+		for _, name := range append([]string{"id"}, indexNames(s)...) {
 			for r := range walk[Row](v, s.number, name, "", "") {
 				lines = append(lines, fmt.Sprintf("%v %s %q %p", s.number, name, r.key(), r))
 			}
@@ -22,7 +22,7 @@ func dump(v *View) (lines []string) {
 	return lines
 }
 
-func names(s spec) (names []string) {
+func indexNames(s spec) (names []string) {
 	for _, ix := range s.indexes {
 		names = append(names, ix.name)
 	}
@@ -38,7 +38,7 @@ func churn(tx *Tx, random *rand.Rand) {
 			tx.Delete(old)
 			continue
 		}
-		e := exec(id.Run, id.Step)
+		e := newExecution(id.Run, id.Step)
 		e.Workspace, e.MemoKey, e.Due = fmt.Sprint("W", random.IntN(2)), []string{"", "k"}[random.IntN(2)], random.IntN(2) == 0
 		if random.IntN(2) == 0 {
 			e.Result = &Result{Type: ResultValue}
@@ -61,9 +61,9 @@ func TestDecisionsCommitOrRollBack(t *testing.T) {
 			scratch := s.Scratch()
 			for range 8 {
 				before := dump(scratch.View())
-				var walked []string
+				var wantVisited []string
 				for e := range scratch.View().EndedRoots() {
-					walked = append(walked, e.ID().String())
+					wantVisited = append(wantVisited, e.ID().String())
 				}
 				var visited []string
 				err := scratch.Try(func(tx *Tx) error {
@@ -81,7 +81,7 @@ func TestDecisionsCommitOrRollBack(t *testing.T) {
 					}
 					return nil
 				})
-				if diff := cmp.Diff(walked, visited); diff != "" {
+				if diff := cmp.Diff(wantVisited, visited); diff != "" {
 					t.Fatalf("seed %d: an iterator saw later changes: %s", seed, diff)
 				}
 				if err == nil {
@@ -133,7 +133,7 @@ func checkIndexes(t *testing.T, v *View) {
 func TestViewsAreImmutable(t *testing.T) {
 	t.Parallel()
 	s := New()
-	commit(t, s, 1, put(exec("R1", 1), exec("R2", 1)))
+	commit(t, s, 1, put(newExecution("R1", 1), newExecution("R2", 1)))
 	stop := make(chan struct{})
 	done := make(chan error)
 	for range 4 {

@@ -36,15 +36,15 @@ type Trigger struct {
 	LastPoll string `codec:"l,omitempty"`
 	Waiting  int    `codec:"wt,omitempty"`
 	// Staging is the ID of a poll that has submitted only some of its events so far, and Staged is
-	// their number.
+	// the number of events submitted.
 	Staging string `codec:"sg,omitempty"`
 	Staged  int    `codec:"sd,omitempty"`
 	// HasOrphans means that there may be orphaned events from polls that were not committed.
 	HasOrphans bool `codec:"u,omitempty"`
 
-	// Started counts all its runs. Past holds the latest of them, newest last.
-	Started int64       `codec:"n,omitempty"`
-	Past    []Triggered `codec:"o,omitempty"`
+	// Started counts all its runs. History holds the most recent runs, newest last.
+	Started int64          `codec:"n,omitempty"`
+	History []TriggeredRun `codec:"o,omitempty"`
 
 	// ExpectingSince is the log time from which Source.Expect applies, and ArrivedAt the log time
 	// of the latest event. Late means that this event missed its deadline, so it does not satisfy
@@ -99,7 +99,7 @@ type Source struct {
 	// SkipExisting starts no runs for the files that the first poll finds.
 	SkipExisting bool `codec:",omitempty" json:",omitempty"`
 
-	// Failed follows the runs that fail, instead of those that succeed.
+	// Failed triggers on runs that fail, instead of runs that succeed.
 	Failed bool `codec:",omitempty" json:",omitempty"`
 
 	// Exclude lists patterns of files for which no runs are started.
@@ -127,8 +127,8 @@ const BatchAll = -1
 // Digest returns a hash that identifies the source. A node polls only sources that its own code
 // declares, so the digest must be hard to forge.
 func (s *Source) Digest() string {
-	text, _ := json.Marshal(s) // every field can be encoded as JSON
-	sum := sha256.Sum256(text)
+	data, _ := json.Marshal(s) // every field can be encoded as JSON
+	sum := sha256.Sum256(data)
 	return hex.EncodeToString(sum[:16])
 }
 
@@ -139,9 +139,9 @@ type TriggerStatePart struct {
 	Value Value  `codec:"v"`
 }
 
-// Triggered is a run that a trigger has started. At is the log time, and Description briefly
+// TriggeredRun is a run that a trigger has started. At is the log time, and Description briefly
 // describes the cause.
-type Triggered struct {
+type TriggeredRun struct {
 	At          int64  `codec:"a"`
 	Run         string `codec:"r"`
 	Description string `codec:"w,omitempty"`
@@ -163,7 +163,7 @@ func (t *Trigger) busy() bool {
 
 // Trigger returns the named trigger, or nil if there is none.
 func (v *View) Trigger(workspace, name string) *Trigger {
-	return one[*Trigger](v, TableTriggers, "id", join(workspace, name))
+	return getRow[*Trigger](v, TableTriggers, "id", join(workspace, name))
 }
 
 // Triggers walks the triggers of a workspace by name.
@@ -192,7 +192,7 @@ func (v *View) Followers(workspace string) iter.Seq[*Trigger] {
 }
 
 // AnyFollowers reports whether any workspace has an active trigger that waits for runs to finish.
-func (v *View) AnyFollowers() bool { return first[*Trigger](v, TableTriggers, "follows", "") != nil }
+func (v *View) AnyFollowers() bool { return firstRow[*Trigger](v, TableTriggers, "follows", "") != nil }
 
 // TriggerEvent is an item that a trigger has found. It is stored until its run starts.
 type TriggerEvent struct {
@@ -215,7 +215,7 @@ func (e *TriggerEvent) key() string { return join(e.Workspace, e.Trigger) + be8(
 
 // TriggerEvent returns the stored row with the same key as event, or nil if there is none.
 func (v *View) TriggerEvent(event *TriggerEvent) *TriggerEvent {
-	return one[*TriggerEvent](v, TableTriggerEvents, "id", event.key())
+	return getRow[*TriggerEvent](v, TableTriggerEvents, "id", event.key())
 }
 
 // AllTriggerEvents walks the events of all triggers of a workspace.

@@ -169,8 +169,8 @@ type Error struct {
 	Vanished bool `codec:"va,omitempty"`
 	// Exact is the base64-encoded Python pickle of the exception's arguments and attributes.
 	Exact string `codec:"x,omitempty"`
-	// Where names the step and node that raised the exception, for the tracebacks of the executions
-	// that wait for it.
+	// Where is the location of the exception: the step and node that raised it. It is used in the
+	// tracebacks of the executions that wait for the step.
 	Where string `codec:"w,omitempty"`
 }
 

@@ -28,7 +28,7 @@ func (x *Variable) key() string { return join(x.Workspace, x.Name) + be8(x.Versi
 
 // Variable returns the newest version of a variable in the workspace itself, or nil.
 func (v *View) Variable(workspace, name string) *Variable {
-	return last[*Variable](v, TableVariables, "id", join(workspace, name))
+	return lastRow[*Variable](v, TableVariables, "id", join(workspace, name))
 }
 
 // InheritedVariable returns the version that a workspace reads: its own value, or else that of the
@@ -70,7 +70,7 @@ func (v *View) Variables(workspace string) iter.Seq[*Variable] {
 
 // OldestVariableDeletion returns the oldest version that deleted a variable, or nil.
 func (v *View) OldestVariableDeletion() *Variable {
-	return first[*Variable](v, TableVariables, "deleted", "")
+	return firstRow[*Variable](v, TableVariables, "deleted", "")
 }
 
 // VariableLock is a run's use of a variable. While the run is in progress, the row is its place in
@@ -112,12 +112,12 @@ func (l *VariableLock) key() string { return join(l.Run, l.Workspace, l.Name) }
 
 // VariableLock returns a run's use of a variable, or nil if there is none.
 func (v *View) VariableLock(run, workspace, name string) *VariableLock {
-	return one[*VariableLock](v, TableVariableLocks, "id", join(run, workspace, name))
+	return getRow[*VariableLock](v, TableVariableLocks, "id", join(run, workspace, name))
 }
 
 // VariableLockByHandle returns the held or awaited lock with the handle, or nil.
 func (v *View) VariableLockByHandle(handle string) *VariableLock {
-	return one[*VariableLock](v, TableVariableLocks, "handle", join(RunOf(handle), handle))
+	return getRow[*VariableLock](v, TableVariableLocks, "handle", join(RunOf(handle), handle))
 }
 
 // ActiveVariableLocks walks the locks that a run holds or waits for.
@@ -138,12 +138,12 @@ func (v *View) VariableQueues(workspace string) iter.Seq[*VariableLock] {
 
 // VariableHolder returns the first in the queue of a variable, or nil if the queue is empty.
 func (v *View) VariableHolder(workspace, name string) *VariableLock {
-	return first[*VariableLock](v, TableVariableLocks, "queue", join(workspace, name))
+	return firstRow[*VariableLock](v, TableVariableLocks, "queue", join(workspace, name))
 }
 
 // LastInVariableQueue returns the last in the queue of a variable, or nil if the queue is empty.
 func (v *View) LastInVariableQueue(workspace, name string) *VariableLock {
-	return last[*VariableLock](v, TableVariableLocks, "queue", join(workspace, name))
+	return lastRow[*VariableLock](v, TableVariableLocks, "queue", join(workspace, name))
 }
 
 // VariableRead is a committed value that a run has read. It is a copy, because a replay may need it
@@ -165,12 +165,12 @@ func (r *VariableRead) key() string { return join(r.Run, r.Name) + be8(r.Number)
 
 // VariableRead returns one of a run's reads of a variable, or nil if there is none.
 func (v *View) VariableRead(run, name string, number int64) *VariableRead {
-	return one[*VariableRead](v, TableVariableReads, "id", join(run, name)+be8(number))
+	return getRow[*VariableRead](v, TableVariableReads, "id", join(run, name)+be8(number))
 }
 
 // LastVariableRead returns a run's latest read of a variable, or nil if there is none.
 func (v *View) LastVariableRead(run, name string) *VariableRead {
-	return last[*VariableRead](v, TableVariableReads, "id", join(run, name))
+	return lastRow[*VariableRead](v, TableVariableReads, "id", join(run, name))
 }
 
 // VariableReads walks the reads of a run, by name and oldest first.

@@ -35,12 +35,12 @@ func (v *View) Watching() *View {
 // Changed returns a Watch that fires once anything read through a Watching view has changed.
 func (v *View) Changed() *Watch { return v.watch }
 
-func one[T Row](v *View, t Table, index, key string) T {
+func getRow[T Row](v *View, t Table, index, key string) T {
 	n := t.tree(index)
-	v.watch.add(topicOf(n, key))
+	v.watch.add(keyTopic(n, key))
 	r := v.txn.get(n, key)
 	if r == nil && v.fallback != nil {
-		r = one[Row](v.fallback, t, index, key)
+		r = getRow[Row](v.fallback, t, index, key)
 	}
 	return as[T](r)
 }
@@ -53,14 +53,14 @@ func as[T Row](r Row) (row T) {
 	return row
 }
 
-func first[T Row](v *View, t Table, index, prefix string) (row T) {
+func firstRow[T Row](v *View, t Table, index, prefix string) (row T) {
 	for r := range walk[T](v, t, index, prefix, "") {
 		return r
 	}
 	return row
 }
 
-func last[T Row](v *View, t Table, index, prefix string) (row T) {
+func lastRow[T Row](v *View, t Table, index, prefix string) (row T) {
 	for r := range descend[T](v, t, index, prefix, prefix+"\xff") {
 		return r
 	}
@@ -72,7 +72,7 @@ func last[T Row](v *View, t Table, index, prefix string) (row T) {
 func walk[T Row](v *View, t Table, index, prefix, from string) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		n, more := t.tree(index), true
-		v.watch.add(topicOfAll(n, prefix))
+		v.watch.add(prefixTopic(n, prefix))
 		if tr := v.txn.treeForWalk(n); tr != nil {
 			tr.Ascend(entry{key: max(prefix, from)}, func(e entry) bool {
 				if !strings.HasPrefix(e.key, prefix) {
@@ -104,7 +104,7 @@ func walkBack[T Row](v *View, t Table, index, prefix string, before int64, id st
 func descend[T Row](v *View, t Table, index, prefix, below string) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		n, more := t.tree(index), true
-		v.watch.add(topicOfAll(n, prefix))
+		v.watch.add(prefixTopic(n, prefix))
 		if tr := v.txn.treeForWalk(n); tr != nil {
 			tr.Descend(entry{key: below}, func(e entry) bool {
 				if e.key == below {

@@ -34,7 +34,7 @@ func (*Wait) table() Table  { return TableWaits }
 func (w *Wait) key() string { return join(w.Execution, w.Kind, w.On) }
 
 // HasWait reports whether a wait with the key of w exists.
-func (v *View) HasWait(w *Wait) bool { return one[*Wait](v, TableWaits, "id", w.key()) != nil }
+func (v *View) HasWait(w *Wait) bool { return getRow[*Wait](v, TableWaits, "id", w.key()) != nil }
 
 // Waits walks the waits of an execution.
 func (v *View) Waits(e ExecutionID) iter.Seq[*Wait] {
@@ -52,4 +52,4 @@ func (v *View) AwaitedStreams() iter.Seq[*Wait] {
 }
 
 // AnyWaits reports whether any wait exists.
-func (v *View) AnyWaits() bool { return first[*Wait](v, TableWaits, "id", "") != nil }
+func (v *View) AnyWaits() bool { return firstRow[*Wait](v, TableWaits, "id", "") != nil }

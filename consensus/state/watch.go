@@ -18,14 +18,14 @@ type topic struct {
 	all   bool
 }
 
-// topicOf returns the topic of a key.
-func topicOf(index int, key string) topic {
+// keyTopic returns the topic of a key.
+func keyTopic(index int, key string) topic {
 	part, _, _ := strings.Cut(key, "\x00")
 	return topic{index: index, part: part}
 }
 
-// topicOfAll returns the topic that covers all keys with a prefix.
-func topicOfAll(index int, prefix string) topic {
+// prefixTopic returns the topic that covers all keys with a prefix.
+func prefixTopic(index int, prefix string) topic {
 	part, _, found := strings.Cut(prefix, "\x00")
 	if !found {
 		return topic{index: index, all: true}
@@ -62,10 +62,10 @@ func (w *Watch) Wait(ctx context.Context) error {
 // watches tracks the watches that are waiting for changes.
 type watches struct {
 	mu sync.Mutex // guards the rest
-	// past is a ring buffer of changes. Once it is full, the oldest is at next.
-	past []topicChange
-	next int
-	// evicted is the last index whose changes are not all in past.
+	// history is a ring buffer of changes. Once it is full, the oldest is at next.
+	history []topicChange
+	next    int
+	// evicted is the last index whose changes are not all in history.
 	evicted uint64
 	// The channels in subscribers have capacity 1, so that notifying never blocks.
 	subscribers map[topic]map[chan struct{}]bool
@@ -113,8 +113,8 @@ func (w *watches) changed(watch *Watch) bool {
 	if watch.since < w.evicted {
 		return true
 	}
-	for i := range w.past {
-		recent := w.past[(w.next-1-i+2*len(w.past))%len(w.past)]
+	for i := range w.history {
+		recent := w.history[(w.next-1-i+2*len(w.history))%len(w.history)]
 		if recent.index <= watch.since {
 			return false
 		}
@@ -130,12 +130,12 @@ func (w *watches) touch(index uint64, topics []topic) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, t := range topics {
-		if len(w.past) < watchHistory {
-			w.past = append(w.past, topicChange{t, index})
-			w.next = len(w.past) % watchHistory
+		if len(w.history) < watchHistory {
+			w.history = append(w.history, topicChange{t, index})
+			w.next = len(w.history) % watchHistory
 		} else {
-			w.evicted = w.past[w.next].index
-			w.past[w.next] = topicChange{t, index}
+			w.evicted = w.history[w.next].index
+			w.history[w.next] = topicChange{t, index}
 			w.next = (w.next + 1) % watchHistory
 		}
 		w.notify(t)
@@ -147,7 +147,7 @@ func (w *watches) touch(index uint64, topics []topic) {
 func (w *watches) reset(index uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.past, w.next, w.evicted = nil, 0, index
+	w.history, w.next, w.evicted = nil, 0, index
 	for t := range w.subscribers {
 		w.notify(t)
 	}

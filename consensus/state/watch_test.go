@@ -24,39 +24,39 @@ func fires(t *testing.T, w *Watch) bool {
 func TestWatchesFireOnChangesToReadSet(t *testing.T) {
 	t.Parallel()
 	s := New()
-	commit(t, s, 1, put(exec("R1", 1), exec("R2", 1)))
+	commit(t, s, 1, put(newExecution("R1", 1), newExecution("R2", 1)))
 	reads := map[string]func(*View){
 		"a row":         func(v *View) { v.Execution(ExecutionID{"R1", 1, 1}) },
-		"no row":        func(v *View) { v.Execution(ExecutionID{"R1", 7, 1}) },
+		"a missing row": func(v *View) { v.Execution(ExecutionID{"R1", 7, 1}) },
 		"rows of a run": func(v *View) { drain(v.RunExecutions("R1", 0)) },
 		"a whole index": func(v *View) { drain(v.EndedRoots()) },
-		"the last row":  func(v *View) { last[*Execution](v, TableExecutions, "id", "R1\x00") },
+		"the last row":  func(v *View) { lastRow[*Execution](v, TableExecutions, "id", "R1\x00") },
 	}
 	for name, read := range reads {
 		v := s.View().Watching()
 		read(v)
 		if fires(t, v.Changed()) {
-			t.Errorf("%s: fires before any change", name)
+			t.Errorf("%s: fired before any change", name)
 		}
-		commit(t, s, 2, put(exec("R3", 1)))
+		commit(t, s, 2, put(newExecution("R3", 1)))
 		if name != "a whole index" && fires(t, v.Changed()) {
-			t.Errorf("%s: fires for another run", name)
+			t.Errorf("%s: fired for another run", name)
 		}
-		e := exec("R1", 1)
+		e := newExecution("R1", 1)
 		e.Result = &Result{Type: ResultValue}
 		commit(t, s, 3, put(e))
 		if !fires(t, v.Changed()) {
-			t.Errorf("%s: does not fire", name)
+			t.Errorf("%s: did not fire", name)
 		}
-		commit(t, s, 4, put(exec("R1", 1)))
+		commit(t, s, 4, put(newExecution("R1", 1)))
 	}
 	v := s.View().Watching()
 	v.Run("R9")
 	for i := range watchHistory {
-		commit(t, s, 5, put(exec(fmt.Sprint("Q", i), 1)))
+		commit(t, s, 5, put(newExecution(fmt.Sprint("Q", i), 1)))
 	}
 	if !fires(t, v.Changed()) {
-		t.Error("the watch does not fire after its history was discarded")
+		t.Error("the watch did not fire after its history was discarded")
 	}
 	v = s.View().Watching()
 	v.Run("R9")
@@ -64,9 +64,9 @@ func TestWatchesFireOnChangesToReadSet(t *testing.T) {
 	if _, err := s.Freeze().WriteTo(&snapshot); err != nil {
 		t.Fatal(err)
 	}
-	commit(t, s, 6, put(exec("R4", 1)))
+	commit(t, s, 6, put(newExecution("R4", 1)))
 	if fires(t, v.Changed()) {
-		t.Error("fires for another run")
+		t.Error("fired for another run")
 	}
 	if err := s.Restore(&snapshot); err != nil {
 		t.Fatal(err)
@@ -93,20 +93,20 @@ func TestWaitersAreWoken(t *testing.T) {
 			}()
 		}
 		synctest.Wait()
-		commit(t, s, 1, put(exec("R3", 1)))
+		commit(t, s, 1, put(newExecution("R3", 1)))
 		synctest.Wait()
 		if len(woken) > 0 {
 			t.Errorf("%s was woken by a change to another run", <-woken)
 		}
-		commit(t, s, 2, put(exec("R2", 1)))
+		commit(t, s, 2, put(newExecution("R2", 1)))
 		if got := <-woken; got != "R2" {
 			t.Errorf("%s was woken", got)
 		}
-		var replaced bytes.Buffer
-		if _, err := New().Freeze().WriteTo(&replaced); err != nil {
+		var snapshot bytes.Buffer
+		if _, err := New().Freeze().WriteTo(&snapshot); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Restore(&replaced); err != nil {
+		if err := s.Restore(&snapshot); err != nil {
 			t.Fatal(err)
 		}
 		if got := <-woken; got != "R1" {

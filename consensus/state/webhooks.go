@@ -72,11 +72,13 @@ func (h *Webhook) key() string { return join(h.Workspace, h.Name) }
 
 // Webhook returns the named webhook, or nil if there is none.
 func (v *View) Webhook(workspace, name string) *Webhook {
-	return one[*Webhook](v, TableWebhooks, "id", join(workspace, name))
+	return getRow[*Webhook](v, TableWebhooks, "id", join(workspace, name))
 }
 
 // WebhookByID returns the webhook with the given ID in its URL, or nil if there is none.
-func (v *View) WebhookByID(id string) *Webhook { return one[*Webhook](v, TableWebhooks, "address", id) }
+func (v *View) WebhookByID(id string) *Webhook {
+	return getRow[*Webhook](v, TableWebhooks, "address", id)
+}
 
 // Webhooks walks the webhooks of a workspace by name.
 func (v *View) Webhooks(workspace string) iter.Seq[*Webhook] {

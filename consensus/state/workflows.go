@@ -65,7 +65,7 @@ func (w *Workflow) key() string { return join(w.Workspace, w.Module, w.Name) }
 
 // Workflow returns a registered workflow, or nil if there is none.
 func (v *View) Workflow(workspace, module, name string) *Workflow {
-	return one[*Workflow](v, TableWorkflows, "id", join(workspace, module, name))
+	return getRow[*Workflow](v, TableWorkflows, "id", join(workspace, module, name))
 }
 
 // Workflows walks the workflows registered in a workspace, by module and name.

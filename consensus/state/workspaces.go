@@ -42,13 +42,13 @@ func (w *Workspace) Live() bool { return w.State != WorkspaceArchived }
 
 // Workspace returns the workspace with the given ID, archived or not, or nil if there is none.
 func (v *View) Workspace(id string) *Workspace {
-	return one[*Workspace](v, TableWorkspaces, "id", id)
+	return getRow[*Workspace](v, TableWorkspaces, "id", id)
 }
 
 // WorkspaceByName returns the workspace of a project that currently has the name, or nil if there
-// is none. It does not find archived workspaces.
+// is none. It ignores archived workspaces.
 func (v *View) WorkspaceByName(project, name string) *Workspace {
-	return first[*Workspace](v, TableWorkspaces, "name", join(project, name))
+	return firstRow[*Workspace](v, TableWorkspaces, "name", join(project, name))
 }
 
 // Workspaces walks a project's workspaces that are not archived, by name.

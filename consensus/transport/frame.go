@@ -11,9 +11,9 @@ import (
 //
 //	uint32 length, big endian | that many bytes of JSON
 //
-// An RPC connection carries frames with questions in one direction and answers in the other. Both
-// are objects that start with "seq": an answer repeats the sequence number of its question. Answers
-// may arrive in any order.
+// An RPC connection carries frames with requests in one direction and responses in the other.
+// Both are objects that start with "seq": a response repeats the sequence number of its request.
+// Responses may arrive in any order.
 
 const maxFrame = 64 << 10
 

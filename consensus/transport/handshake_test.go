@@ -42,7 +42,7 @@ func TestUnauthenticatedClientsAreRejected(t *testing.T) {
 		defer m.Stop()
 		m.Refuse(func(node string) bool { return node == "removed" })
 		ownMesh := credentials(t, "b")
-		otherMesh, err := Only(NewSecret()).Credentials("b")
+		otherMesh, err := SingleSecret(NewSecret()).Credentials("b")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func TestUnauthenticatedClientsAreRejected(t *testing.T) {
 		}
 		good := issue(ownMesh, time.Now())
 		for _, c := range []struct {
-			who      string
+			name     string
 			cert     *tls.Certificate
 			change   func(*tls.Config)
 			admitted bool
@@ -72,7 +72,7 @@ func TestUnauthenticatedClientsAreRejected(t *testing.T) {
 			{"another protocol", good, func(c *tls.Config) { c.NextProtos = []string{"h2"} }, false},
 		} {
 			for _, proto := range []string{protoRaft, protoRPC, protoHTTP} {
-				if c.who == "a removed node" && proto == protoRPC {
+				if c.name == "a removed node" && proto == protoRPC {
 					continue // a removed node may still query whether it was removed
 				}
 				config := &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true, NextProtos: []string{proto}}
@@ -83,7 +83,7 @@ func TestUnauthenticatedClientsAreRejected(t *testing.T) {
 					c.change(config)
 				}
 				if admitted := isAdmitted(t, n, m, proto, config); admitted != c.admitted {
-					t.Errorf("%s, %s: admitted: %t", c.who, proto, admitted)
+					t.Errorf("%s, %s: admitted: %t", c.name, proto, admitted)
 				}
 			}
 		}
@@ -154,7 +154,7 @@ func TestDialerVerifiesNodeAndMesh(t *testing.T) {
 		if _, err := (Dialer{n.Host("b"), credentials(t, "b")}).HTTP(t.Context(), "another", addr); err == nil || !strings.Contains(err.Error(), "node a responded instead") {
 			t.Errorf("dial with the wrong node ID: %v", err)
 		}
-		other, err := Only(NewSecret()).Dialer(n.Host("b"))
+		other, err := SingleSecret(NewSecret()).Dialer(n.Host("b"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,7 +18,7 @@ var testSecret = NewSecret()
 
 func credentials(t testing.TB, node string) *Credentials {
 	t.Helper()
-	c, err := Only(testSecret).Credentials(node)
+	c, err := SingleSecret(testSecret).Credentials(node)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestMuxClosesUnrecognizedConnections(t *testing.T) {
 		n := memnet.New()
 		m := newTestMux(t, n.Host("a"))
 		defer m.Stop()
-		for name, greeting := range map[string]string{"an unknown first byte": "G", "silence": ""} {
+		for name, greeting := range map[string]string{"no data": "G", "silence": ""} {
 			c, err := n.Host("b").Dial(t.Context(), m.Addr().String())
 			if err != nil {
 				t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 func TestSecretsTextRoundTrip(t *testing.T) {
 	t.Parallel()
 	a, b := NewSecret(), NewSecret()
-	for _, s := range []Secrets{Only(a), Only(a).BeginRotation(b), Only(a).BeginRotation(b).Promote(), Only(a).BeginRotation(b).Promote().FinishRotation()} {
+	for _, s := range []Secrets{SingleSecret(a), SingleSecret(a).BeginRotation(b), SingleSecret(a).BeginRotation(b).Promote(), SingleSecret(a).BeginRotation(b).Promote().FinishRotation()} {
 		if got, err := ParseSecrets(s.Text()); err != nil || !cmp.Equal(got, s) {
 			t.Errorf("%v, %v", got, err)
 		}
@@ -33,7 +33,7 @@ func TestSecretsTextRoundTrip(t *testing.T) {
 func TestSecretRotation(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		network, old := memnet.New(), Only(testSecret)
+		network, old := memnet.New(), SingleSecret(testSecret)
 		m := newTestMux(t, network.Host("a"))
 		defer m.Stop()
 		other := credentials(t, "b")
@@ -81,7 +81,7 @@ func isTimeout(err error) bool {
 
 // Anything that can reach the peer port can send a presigned request. Only requests signed by a
 // node of the mesh are accepted.
-func FuzzNotice(f *testing.F) {
+func FuzzReadPresigned(f *testing.F) {
 	self := credentials(f, "a")
 	good := testSecret.Presign("a", []byte("POST /v1/gone"))
 	f.Add(good[1:])

@@ -90,7 +90,7 @@ func (a *Authority) PEM() []byte {
 }
 
 // Fingerprint returns the fingerprint that clients use to recognize the mesh.
-func (a *Authority) Fingerprint() Fingerprint { return fingerprintOf(a.cert) }
+func (a *Authority) Fingerprint() Fingerprint { return certFingerprint(a.cert) }
 
 // Issue creates a certificate for a node. hosts are the names and addresses at which others reach
 // it.
@@ -215,7 +215,7 @@ func pinned(f Fingerprint, fallback func(tls.ConnectionState) error) *tls.Config
 		NextProtos: []string{ClientProtocol, meshProtocol + f.String(), "http/1.1"}, InsecureSkipVerify: true, // VerifyConnection does a stricter check instead
 		VerifyConnection: func(state tls.ConnectionState) error {
 			for _, cert := range state.PeerCertificates {
-				if got := fingerprintOf(cert); bytes.Equal(got[:], f[:]) {
+				if got := certFingerprint(cert); bytes.Equal(got[:], f[:]) {
 					return verifyIssuedBy(state.PeerCertificates[0], cert, time.Now())
 				}
 			}
@@ -227,7 +227,7 @@ func pinned(f Fingerprint, fallback func(tls.ConnectionState) error) *tls.Config
 // ErrOtherMesh is returned by a pinned client for a server that does not belong to the mesh.
 var ErrOtherMesh = errors.New("the server does not belong to the mesh that this token is for")
 
-func fingerprintOf(cert *x509.Certificate) (f Fingerprint) {
+func certFingerprint(cert *x509.Certificate) (f Fingerprint) {
 	sum := sha256.Sum256(cert.Raw)
 	copy(f[:], sum[:])
 	return f

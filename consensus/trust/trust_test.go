@@ -13,7 +13,7 @@ import (
 
 var secret = bytes.Repeat([]byte{7}, 32)
 
-func authority(t *testing.T, secret []byte) *Authority {
+func mustAuthority(t *testing.T, secret []byte) *Authority {
 	t.Helper()
 	a, err := NewAuthority(secret)
 	if err != nil {
@@ -24,11 +24,11 @@ func authority(t *testing.T, secret []byte) *Authority {
 
 func TestSameSecretSameAuthority(t *testing.T) {
 	t.Parallel()
-	a, b := authority(t, secret), authority(t, secret)
+	a, b := mustAuthority(t, secret), mustAuthority(t, secret)
 	if !bytes.Equal(a.PEM(), b.PEM()) {
 		t.Error("two nodes derived different certificates from one secret")
 	}
-	if other := authority(t, bytes.Repeat([]byte{8}, 32)); other.Fingerprint() == a.Fingerprint() {
+	if other := mustAuthority(t, bytes.Repeat([]byte{8}, 32)); other.Fingerprint() == a.Fingerprint() {
 		t.Error("two secrets produced the same authority")
 	}
 }
@@ -51,14 +51,14 @@ func handshake(client, server *tls.Config) (clientErr, serverErr error) {
 
 func TestPinned(t *testing.T) {
 	t.Parallel()
-	a := authority(t, secret)
+	a := mustAuthority(t, secret)
 	for name, c := range map[string]struct {
 		server *Authority
 		at     time.Time
 		ok     bool
 	}{
 		"the mesh":        {a, time.Now(), true},
-		"another mesh":    {authority(t, bytes.Repeat([]byte{8}, 32)), time.Now(), false},
+		"another mesh":    {mustAuthority(t, bytes.Repeat([]byte{8}, 32)), time.Now(), false},
 		"expired":         {a, time.Now().Add(-CertLifetime - time.Hour), false},
 		"not yet valid":   {a, time.Now().Add(skew + time.Hour), false},
 		"clock is behind": {a, time.Now().Add(-skew + time.Hour), true},
@@ -82,7 +82,7 @@ func TestPinned(t *testing.T) {
 
 func TestHolderRenews(t *testing.T) {
 	t.Parallel()
-	h := authority(t, secret).Holder("n1", nil)
+	h := mustAuthority(t, secret).Holder("n1", nil)
 	now, renewed := time.Now(), 0
 	var last *tls.Certificate
 	for day := range 60 {
@@ -103,13 +103,13 @@ func TestHolderRenews(t *testing.T) {
 		t.Errorf("%d certificates in 60 days", renewed)
 	}
 	if cert, err := h.Certificate(now.Add(-10 * 24 * time.Hour)); err != nil || cert == last {
-		t.Errorf("the clock was set back, and the certificate is not valid yet: %v", err)
+		t.Errorf("the certificate was not reissued after the clock was set back: %v", err)
 	}
 }
 
 func TestNode(t *testing.T) {
 	t.Parallel()
-	a := authority(t, secret)
+	a := mustAuthority(t, secret)
 	state := func(issuer *Authority, at time.Time) tls.ConnectionState {
 		cert, err := issuer.Issue("n1", nil, at)
 		if err != nil {
@@ -118,11 +118,11 @@ func TestNode(t *testing.T) {
 		return tls.ConnectionState{PeerCertificates: []*x509.Certificate{cert.Leaf, issuer.cert}}
 	}
 	if id, err := a.Node(state(a, time.Now()), time.Now()); err != nil || id != "n1" {
-		t.Errorf("the node is %q, %v", id, err)
+		t.Errorf("Node() = %q, %v", id, err)
 	}
 	for name, s := range map[string]tls.ConnectionState{
 		"no certificate":              {},
-		"another mesh":                state(authority(t, bytes.Repeat([]byte{8}, 32)), time.Now()),
+		"another mesh":                state(mustAuthority(t, bytes.Repeat([]byte{8}, 32)), time.Now()),
 		"expired":                     state(a, time.Now().Add(-CertLifetime-time.Hour)),
 		"the authority's certificate": {PeerCertificates: state(a, time.Now()).PeerCertificates[1:]},
 	} {
@@ -149,23 +149,23 @@ func TestSignedTokens(t *testing.T) {
 		"for another mesh": other.SignedBy(secret, now), "when it is not signed": NewToken(APIPrefix, Fingerprint{7}).SignedBy(secret, now),
 	} {
 		if accepted {
-			t.Errorf("a token is accepted %s", name)
+			t.Errorf("the token was accepted %s", name)
 		}
 	}
 }
 
 func TestTokens(t *testing.T) {
 	t.Parallel()
-	token := NewToken(APIPrefix, authority(t, secret).Fingerprint())
+	token := NewToken(APIPrefix, mustAuthority(t, secret).Fingerprint())
 	got, err := ParseToken(APIPrefix, " "+token.Text()+"\n")
 	if err != nil || got != token || got.Hash() != token.Hash() {
-		t.Errorf("read back %+v, %v", got, err)
+		t.Errorf("ParseToken() = %+v, %v", got, err)
 	}
 	if len(token.Text()) != len(APIPrefix)+64 {
-		t.Errorf("%d characters", len(token.Text()))
+		t.Errorf("the token has %d characters", len(token.Text()))
 	}
 	for name, text := range map[string]string{
-		"another kind": JoinPrefix + token.Text()[5:], "too short": token.Text()[:40], "too long": token.Text() + "AAAA", "none": "", "a newline in it": token.Text()[:20] + "\n" + token.Text()[20:],
+		"wrong prefix": JoinPrefix + token.Text()[5:], "too short": token.Text()[:40], "too long": token.Text() + "AAAA", "empty": "", "inner newline": token.Text()[:20] + "\n" + token.Text()[20:],
 	} {
 		if _, err := ParseToken(APIPrefix, text); err == nil {
 			t.Errorf("%s was accepted", name)

@@ -29,12 +29,12 @@ type Runner interface {
 	Run(job pyexec.Job, host pyexec.Caller) error
 	Kill(executionID string)
 	KillAll()
-	// Lose ends executions whose leases have expired.
+	// Lose kills executions whose leases have expired, and reports them as lost.
 	Lose(executionIDs []string)
 	// AliveUntil sets the time at which executions are killed unless it is called again. Extend
 	// lets one execution outlive that deadline.
 	AliveUntil(boottimeNanos int64)
-	Extend(executionID string, by time.Duration)
+	Extend(executionID string, extension time.Duration)
 	Revive(ctx context.Context) error
 	// Memory returns the bytes that an execution holds, if known. refresh requests a new sample.
 	Memory(executionID string, refresh bool) (int64, bool)
@@ -70,7 +70,7 @@ type Config struct {
 	// Streams is the source of stream items. If nil, they are read from the node to which this
 	// process is attached.
 	Streams streamSource
-	// Announce gives the supervisor the statements to send if this process dies. It is called
+	// Announce passes the supervisor the statements to send if this process dies. It is called
 	// before a new supervisor takes over. May be nil.
 	Announce func()
 	// NoLeaderPossible reports whether no other node is left that could become the leader. May be
@@ -87,7 +87,7 @@ type Agent struct {
 	stop           context.CancelFunc
 	wg             sync.WaitGroup
 	vault          atomic.Pointer[vault.Vault] // encrypts values that contain a secret; set by the first welcome
-	watched        filePollState
+	filePolls      filePollState
 	mu             sync.Mutex // guards the rest
 	session        string
 	fresh          bool // no Welcome has been received for the session yet
@@ -412,16 +412,16 @@ func (a *Agent) handleFrame(f *wire.Frame) {
 		a.poll(f.Poll)
 	case f.Probe != nil:
 		a.probe(f.Probe)
-	case f.Answer != nil:
-		a.handleResponse(f.Answer)
+	case f.Response != nil:
+		a.handleResponse(f.Response)
 	case f.Outcome != nil:
 		a.handleOutcome(f.Outcome)
 	case f.Wanted != nil:
 		a.handleWanted(f.Wanted)
 	case f.StreamPart != nil && a.attached != nil:
 		a.attached.handlePart(f.StreamPart)
-	case f.Nothing != nil:
-		a.handleNothing(f.Nothing)
+	case f.SelectDone != nil:
+		a.handleNothing(f.SelectDone)
 	case f.Renewed != nil:
 		a.handleRenewed(f.Renewed.Seq, f.Renewed.SoleVoter)
 	case f.ValuesKeys != nil:

@@ -23,7 +23,7 @@ func withFakeLeaders(t *testing.T, test func(t *testing.T, a *Agent, conns <-cha
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		conns := make(chan wire.Conn)
-		a := New(Config{Open: scheduler.OpenSession{Node: "a", Slots: 1}, Runner: &slowRunner{bodies: map[string]pyexec.Caller{}}, Log: hclog.NewNullLogger(),
+		a := New(Config{Open: scheduler.OpenSession{Node: "a", Slots: 1}, Runner: &slowRunner{callers: map[string]pyexec.Caller{}}, Log: hclog.NewNullLogger(),
 			Clock: func() time.Duration { return time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
 				agentConn, leaderConn := wire.Pipe()
@@ -125,10 +125,10 @@ func TestAgentRenewsBlobLeasesOfDelayedResult(t *testing.T) {
 			t.Error("the result was sent before its blob leases were renewed")
 		}
 		if keys := <-store.held; len(keys) != 1 || keys[0] != "ab" {
-			t.Errorf("held %v", keys)
+			t.Errorf("renewed the leases of %v", keys)
 		}
 		if f := <-sent; f == nil || f.Request.ID != 1 {
-			t.Errorf("then %+v was sent", f)
+			t.Errorf("sent %+v after the renewal", f)
 		}
 	})
 }

@@ -49,7 +49,7 @@ func (l *leaderEnd) nextRequests(n int) (out []scheduler.Request) {
 				l.t.Fatal(err)
 			}
 			out = append(out, r)
-			l.conn.Send(&wire.Frame{Answer: &wire.Answer{ID: f.Request.ID}})
+			l.conn.Send(&wire.Frame{Response: &wire.Response{ID: f.Request.ID}})
 		}
 	}
 	return out
@@ -62,7 +62,7 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		l := &leaderEnd{t: t, streams: make(chan wire.Conn)}
-		a := New(Config{Runner: &slowRunner{bodies: map[string]pyexec.Caller{}}, Log: hclog.NewNullLogger(),
+		a := New(Config{Runner: &slowRunner{callers: map[string]pyexec.Caller{}}, Log: hclog.NewNullLogger(),
 			Clock: func() time.Duration { return time.Second + time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
 				agentConn, leaderConn := wire.Pipe()
@@ -106,7 +106,7 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 		l.conn.Send(&wire.Frame{Fenced: &wire.Fenced{Reason: "its workspace was archived"}})
 		second := l.hello()
 		if second.Open.WorkspaceID != "W1" || second.Open.Session == first.Open.Session {
-			t.Errorf("after the loss a session is opened with %+v", second.Open)
+			t.Errorf("after the agent was fenced, a session is opened with %+v", second.Open)
 		}
 		l.conn.Send(&wire.Frame{Refused: &wire.Refused{Reason: "it was archived"}})
 		refusedAt := time.Now()

@@ -138,7 +138,7 @@ func (e *execution) start() {
 		}
 		job.Arguments = append(job.Arguments, arg)
 	}
-	if e.assign.OtherFiles {
+	if e.assign.FilesDiffer {
 		e.WarnOnce("this run started with a different version of module " + job.Module + " than this node has. No node with the same code was available, so the run continues with this node's code")
 	}
 	var err error
@@ -235,8 +235,8 @@ func (a *Agent) abort(id string) {
 	}
 }
 
-// IdleNow reports whether the agent holds no executions.
-func (a *Agent) IdleNow() bool {
+// IsIdle reports whether the agent holds no executions.
+func (a *Agent) IsIdle() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.executions) == 0
@@ -277,7 +277,7 @@ func (e *execution) Result(r pyexec.Result) {
 			result = state.Result{Type: state.ResultError, Error: &state.Error{Type: pyexec.TypeInternal, Message: "result: " + err.Error()}}
 		}
 		if result.Error != nil {
-			result.Error.Where = e.where()
+			result.Error.Where = e.location()
 		}
 		if result.Type == state.ResultTimeout {
 			result.Reason = fmt.Sprintf("%s took longer than its timeout of %s", e.assign.Target, time.Duration(e.assign.TimeoutMS)*time.Millisecond)
@@ -302,8 +302,8 @@ func (e *execution) result(r pyexec.Result) (state.Result, error) {
 	return resultToState(r), nil
 }
 
-// where identifies the execution in the tracebacks of its callers.
-func (e *execution) where() string {
+// location identifies the execution in the tracebacks of its callers.
+func (e *execution) location() string {
 	location := "run " + e.run
 	if id, ok := state.ParseExecutionID(e.id); ok && id.Step > 1 {
 		location = fmt.Sprintf("step %s:%d", e.run, id.Step) // the form that commands accept

@@ -249,7 +249,7 @@ func (e *execution) GetAsset(id string, reply func(pyexec.AssetEntries, error)) 
 
 // storeAssetList stores an asset's file list and returns the request that creates its row.
 func (v Values) storeAssetList(ctx context.Context, list asset.List) (*scheduler.PersistAsset, error) {
-	text, err := asset.Encode(list)
+	data, err := asset.Encode(list)
 	if err != nil {
 		return nil, err
 	}
@@ -261,7 +261,7 @@ func (v Values) storeAssetList(ctx context.Context, list asset.List) (*scheduler
 		metadata, _ := json.Marshal(entry.Metadata) // cannot fail: decoded from JSON or built here
 		r.Entry = &state.AssetEntry{Path: path, BlobKey: entry.BlobKey, Size: entry.Size, Metadata: metadata}
 	}
-	r.BlobKey, _, err = v.Blobs.Put(ctx, bytes.NewReader(text))
+	r.BlobKey, _, err = v.Blobs.Put(ctx, bytes.NewReader(data))
 	return r, err
 }
 
@@ -271,11 +271,11 @@ func (v Values) entries(ctx context.Context, key string) (pyexec.AssetEntries, e
 	if err != nil {
 		return pyexec.AssetEntries{}, fmt.Errorf("cannot fetch the asset's file list: %w", err)
 	}
-	text, err := os.ReadFile(file)
+	data, err := os.ReadFile(file)
 	if err != nil {
 		return pyexec.AssetEntries{}, fmt.Errorf("read the asset's file list: %w", err)
 	}
 	var list pyexec.AssetEntries
-	err = json.Unmarshal(text, &list)
+	err = json.Unmarshal(data, &list)
 	return list, err
 }

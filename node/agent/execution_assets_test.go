@@ -28,7 +28,7 @@ func newTestExecution(t *testing.T) (*execution, string) {
 	return a.executions["R:1:1"], dir
 }
 
-func TestFilesAreStoredAndWritten(t *testing.T) {
+func TestFilesAreUploadedAndDownloaded(t *testing.T) {
 	t.Parallel()
 	e, _ := newTestExecution(t)
 	dir := t.TempDir()
@@ -115,9 +115,9 @@ func TestAssetList(t *testing.T) {
 		want string
 	}{
 		"the same name twice": {pyexec.AssetRequest{Files: map[string]string{"x": file}, Entries: map[string]json.RawMessage{"x": entry(key, 1)}}, "two files with the path x"},
-		"a way out":           {pyexec.AssetRequest{Files: map[string]string{"../x": file}}, "is not a valid path in an asset"},
-		"no entry":            {pyexec.AssetRequest{Entries: map[string]json.RawMessage{"x": []byte(`{}`)}}, "x: an asset entry must be"},
-		"no file":             {pyexec.AssetRequest{Files: map[string]string{"x": file + "x"}}, "no such file"},
+		"path traversal":      {pyexec.AssetRequest{Files: map[string]string{"../x": file}}, "is not a valid path in an asset"},
+		"invalid entry":       {pyexec.AssetRequest{Entries: map[string]json.RawMessage{"x": []byte(`{}`)}}, "x: an asset entry must be"},
+		"missing file":        {pyexec.AssetRequest{Files: map[string]string{"x": file + "x"}}, "no such file"},
 	} {
 		if _, err := e.assetList(c.req); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)

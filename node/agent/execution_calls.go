@@ -21,7 +21,7 @@ import (
 func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitReply, error)) {
 	received := time.Now()
 	r := &scheduler.SubmitStep{Parent: e.id, Number: req.Number, Module: req.Module, Target: req.Target, Type: state.TargetType(req.Type),
-		Given: scheduler.Given(slices.Values(req.Fields))}
+		Given: scheduler.ExplicitOptions(slices.Values(req.Fields))}
 	hints, optionsErr := readOptions(r, req.Options)
 	e.do(func() {
 		if optionsErr != nil {
@@ -73,8 +73,8 @@ func (e *execution) callCompleted() {
 	e.calls--
 }
 
-// numberCall numbers the equal calls of an execution in a durable run, so that each of them matches
-// its own earlier result.
+// numberCall numbers the identical calls of an execution in a durable run, so that each of them
+// matches its own earlier result.
 func (e *execution) numberCall(r *scheduler.SubmitStep, iteration pyexec.Iteration) {
 	if r.Type == scheduler.TypeItem && r.Item != nil && e.history != nil { // identified by its position in its batch
 		r.Replay.Call = fmt.Sprintf("item %s %d", r.Item.Batch, r.Item.Index)
@@ -219,8 +219,8 @@ func (e *execution) Log(level int, template *string, values map[string]pyexec.Va
 				stored, err = e.a.Values.toJournal(ctx, &v)
 			}
 			if err != nil { // keep the line even if the value is lost
-				text, _ := json.Marshal("(this value could not be stored: " + err.Error() + ")")
-				stored = journal.Value{Type: "raw", Data: text}
+				data, _ := json.Marshal("(this value could not be stored: " + err.Error() + ")")
+				stored = journal.Value{Type: "raw", Data: data}
 			}
 			line.Values[name] = stored
 		}
@@ -249,6 +249,6 @@ func (e *execution) storeMetric(m journal.Metric) {
 	e.a.Points.Add(journal.Entry{RunID: e.run, ExecutionID: e.id, WorkspaceID: e.assign.Workspace, Timestamp: time.Now().UnixMilli(), Metric: &m})
 }
 
-func (e *execution) warnMetric(text, key string) {
-	e.a.Log.Warn(text, "execution", e.id, "metric", key)
+func (e *execution) warnMetric(msg, key string) {
+	e.a.Log.Warn(msg, "execution", e.id, "metric", key)
 }

@@ -82,8 +82,8 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 		if err != nil {
 			e.saveFailed(err.Error())
 		}
-		for _, text := range update.Warnings {
-			e.warn(text)
+		for _, warning := range update.Warnings {
+			e.warn(warning)
 		}
 	})
 }

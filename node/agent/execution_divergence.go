@@ -179,7 +179,7 @@ func (e *execution) failIfHeld() bool {
 // failStrict ends the execution with an error that its code cannot catch and that is not retried.
 func (e *execution) failStrict(message string) {
 	e.report(state.Result{Type: state.ResultError,
-		Error: &state.Error{Type: typeNondeterminism, Message: e.mask.Load().Text(message), Retryable: new(false), Where: e.where()}})
+		Error: &state.Error{Type: typeNondeterminism, Message: e.mask.Load().Text(message), Retryable: new(false), Where: e.location()}})
 	e.a.Runner.Kill(e.id)
 }
 
@@ -216,7 +216,7 @@ func (e *execution) readCalls(step int) *scheduler.Calls {
 
 // describeDivergence shows two calls side by side.
 func (e *execution) describeDivergence(recorded, actual scheduler.Call) string {
-	text := fmt.Sprintf("%s is not deterministic: on replay, it made a new call in place of an earlier one.\n  before: %s\n  now:    %s\n",
+	msg := fmt.Sprintf("%s is not deterministic: on replay, it made a new call in place of an earlier one.\n  before: %s\n  now:    %s\n",
 		e.assign.Target, preview.Call(recorded.Target, recorded.Arguments), preview.Call(actual.Target, actual.Arguments))
 	if recorded.Target == actual.Target {
 		key := func(v state.Value) string {
@@ -224,10 +224,10 @@ func (e *execution) describeDivergence(recorded, actual scheduler.Call) string {
 		}
 		for i := range min(len(recorded.Arguments), len(actual.Arguments)) {
 			if key(recorded.Arguments[i]) != key(actual.Arguments[i]) {
-				text += fmt.Sprintf("Argument %d differs: it was %s, and is now %s.\n", i+1, preview.Arguments(recorded.Arguments[i:i+1]), preview.Arguments(actual.Arguments[i:i+1]))
+				msg += fmt.Sprintf("Argument %d differs: it was %s, and is now %s.\n", i+1, preview.Arguments(recorded.Arguments[i:i+1]), preview.Arguments(actual.Arguments[i:i+1]))
 				break
 			}
 		}
 	}
-	return text + "Get the time from coflux.now(), and get random numbers and external data from tasks."
+	return msg + "Get the time from coflux.now(), and get random numbers and external data from tasks."
 }

@@ -54,7 +54,7 @@ func newHistory(h *scheduler.History, checkpoints []scheduler.CheckpointWrite) *
 	for _, o := range h.Observations {
 		switch {
 		case o.Kind == state.ObservedDone || o.Kind == state.ObservedSite:
-			if known, ok := result.done[o.Call]; !ok || known.Key != "" { // a completed iteration stays completed
+			if existing, ok := result.done[o.Call]; !ok || existing.Key != "" { // a completed iteration stays completed
 				result.done[o.Call] = o
 			}
 		case o.Call != "":
@@ -94,8 +94,8 @@ func (e *execution) historyForPython() *pyexec.History {
 	out := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls),
 		Recurrent: e.assign.Recurrent}
 	for _, o := range h.Observations {
-		if o.Kind == state.ObservedDone && o.Key == "" && o.Checkpoint != "" && !slices.Contains(out.Steered, o.Checkpoint) {
-			out.Steered = append(out.Steered, o.Checkpoint)
+		if o.Kind == state.ObservedDone && o.Key == "" && o.Checkpoint != "" && !slices.Contains(out.LoopCheckpoints, o.Checkpoint) {
+			out.LoopCheckpoints = append(out.LoopCheckpoints, o.Checkpoint)
 		}
 	}
 	list := slices.DeleteFunc(slices.Clone(h.Observations), func(o state.Observation) bool {
@@ -117,12 +117,12 @@ func (e *execution) identify(request int64, subject, key string, ordinal *int, i
 	h := e.history
 	for ; ; *ordinal++ {
 		call = key + "#" + strconv.Itoa(*ordinal)
-		known, done := h.done[call]
+		record, done := h.done[call]
 		if !done {
 			break
 		}
-		if known.Key != "" && known.Key == iteration.Site {
-			if known.Kind == state.ObservedDone {
+		if record.Key != "" && record.Key == iteration.Site {
+			if record.Kind == state.ObservedDone {
 				e.warnAmbiguous(subject)
 			}
 			break
@@ -139,13 +139,13 @@ func (e *execution) identify(request int64, subject, key string, ordinal *int, i
 }
 
 func (e *execution) warnAmbiguous(subject string) {
-	text := subject + " preceded a checkpoint in an earlier attempt, and the function has reached it again with the same arguments. " +
+	msg := subject + " preceded a checkpoint in an earlier attempt, and the function has reached it again with the same arguments. " +
 		"This may be a replay or the next iteration of a loop. If each iteration needs its own call, wrap it in a 'while' loop on the checkpoint, " +
 		"or pass the checkpoint's value as an argument."
 	if e.history.strict {
-		e.failStrict(text)
+		e.failStrict(msg)
 	} else {
-		e.warn(text + " The earlier result was reused.")
+		e.warn(msg + " The earlier result was reused.")
 	}
 }
 
@@ -215,10 +215,10 @@ func (h *history) batchesLocked(list []state.Observation) (batches []*scheduler.
 }
 
 // warn logs a warning, and stores it with the execution if the mesh records histories.
-func (e *execution) warn(text string) {
-	text = e.mask.Load().Text(text)
-	e.Log(levelWarning, &text, nil)
+func (e *execution) warn(msg string) {
+	msg = e.mask.Load().Text(msg)
+	e.Log(levelWarning, &msg, nil)
 	if e.history != nil {
-		e.sendRequest(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Warning: text}}, nil)
+		e.sendRequest(&scheduler.SaveCheckpoints{Execution: e.id, Observed: &scheduler.Observed{Warning: msg}}, nil)
 	}
 }

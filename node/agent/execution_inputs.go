@@ -68,8 +68,8 @@ func (e *execution) countPrompt(req *pyexec.InputRequest) int {
 }
 
 // inputError returns the error for a refused prompt, worded as in Coflux 0.11.
-func inputError(text string) error {
-	return &pyexec.RequestError{Code: "input_error", Message: "server error: " + text}
+func inputError(msg string) error {
+	return &pyexec.RequestError{Code: "input_error", Message: "server error: " + msg}
 }
 
 // checkInput returns an error if the schema cannot validate answers or the initial value is
@@ -118,7 +118,7 @@ func (v Values) responseToPython(ctx context.Context, winner int, r *state.Respo
 	return out, nil
 }
 
-// selectHandles returns the IDs that a wait is for. Input IDs are recognized by their slash.
+// selectHandles returns the IDs to wait for. Input IDs are recognized by their slash.
 func selectHandles(handles []pyexec.Handle) (ids []string, err error) {
 	for _, h := range handles {
 		if !validHandle(h) {

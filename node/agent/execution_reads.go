@@ -83,8 +83,8 @@ func (e *execution) AckStream(subscription, item int64) {
 	})
 }
 
-// LeaveStream ends the subscription.
-func (e *execution) LeaveStream(subscription int64) {
+// UnsubscribeStream ends the subscription.
+func (e *execution) UnsubscribeStream(subscription int64) {
 	e.do(func() {
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
@@ -133,7 +133,7 @@ func (r *subscription) follow(ctx context.Context) {
 	for more {
 		capacity := r.awaitCapacity(ctx, next)
 		endWait := r.yieldSlot(next)
-		found, ending, err := r.e.a.Streams.Next(ctx, r.e.assign.Workspace, r.request.Stream, next, r.part.span(capacity))
+		fetched, ending, err := r.e.a.Streams.Next(ctx, r.e.assign.Workspace, r.request.Stream, next, r.part.span(capacity))
 		endWait()
 		if err != nil {
 			return // the function has stopped reading
@@ -143,8 +143,8 @@ func (r *subscription) follow(ctx context.Context) {
 			return
 		}
 		var items []pyexec.StreamItem
-		for first := next; more && next < first+int64(len(found)); next, more = r.part.firstFrom(next + 1) {
-			value, err := r.e.loadValue(ctx, &found[next-first])
+		for first := next; more && next < first+int64(len(fetched)); next, more = r.part.firstFrom(next + 1) {
+			value, err := r.e.loadValue(ctx, &fetched[next-first])
 			if err != nil {
 				r.sink.Closed(r.request.Subscription, scheduler.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
 				return

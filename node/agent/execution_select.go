@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// pendingSelect is one wait of an execution.
+// pendingSelect is an execution's pending wait.
 type pendingSelect struct {
 	e       *execution
 	request pyexec.SelectRequest
@@ -18,7 +18,7 @@ type pendingSelect struct {
 	polling bool
 	// suspending reports that the wait has timed out and the execution is being suspended.
 	suspending bool
-	found      map[int]*wire.Outcome // by index of the handle
+	found      map[int]*wire.Outcome // by handle index
 	timer      *time.Timer
 	reply      func(*pyexec.Outcome, error) // nil once the wait has ended
 }
@@ -83,7 +83,7 @@ func (e *execution) resendSelectsLocked() {
 	}
 }
 
-// blockedLocked reports whether the execution is only waiting. The caller must hold a.mu.
+// blockedLocked reports whether the execution is blocked in a wait. The caller must hold a.mu.
 func (e *execution) blockedLocked() bool { return len(e.selects)+len(e.idleWaits) > 0 }
 
 // resolveLocked completes the wait if the winning handle is known. The caller must hold a.mu.
@@ -240,7 +240,7 @@ func (q *pendingSelect) recordOutcomeLocked(o *wire.Outcome) {
 
 // handleNothing is called when the leader has sent all outcomes that were final. A non-blocking
 // wait then ends, or suspends the execution if it has that option. Any other wait starts blocking.
-func (a *Agent) handleNothing(n *wire.Nothing) {
+func (a *Agent) handleNothing(n *wire.SelectDone) {
 	a.mu.Lock()
 	var reply func(*pyexec.Outcome, error)
 	if e := a.executions[n.Execution]; e != nil {

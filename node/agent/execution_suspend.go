@@ -17,7 +17,7 @@ func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 			return
 		}
 		e.warnIfDiverged(false)
-		r := &scheduler.Suspend{Execution: e.id, Delay: int64(req.Delay), ExecuteAfter: int64(req.ExecuteAfter), Replays: req.Replays}
+		r := &scheduler.Suspend{Execution: e.id, Delay: int64(req.Delay), ExecuteAfter: int64(req.ExecuteAfter), Replays: req.Replay}
 		if r.Delay > 0 {
 			r.ExecuteAfter = 0 // it was computed with a different clock
 		}

@@ -29,7 +29,7 @@ func (e *execution) unreportedUsageLocked() *state.Usage {
 	if e.used == nil || e.reportedUsage != nil && e.used.CPU < e.reportedUsage.CPU+lateCPU && e.used.Memory < e.reportedUsage.Memory+state.NotableMemory {
 		return nil
 	}
-	late := *e.used
-	late.Took = (e.a.Clock() - e.acceptedAt).Milliseconds()
-	return &late
+	usage := *e.used
+	usage.Took = (e.a.Clock() - e.acceptedAt).Milliseconds()
+	return &usage
 }

@@ -27,8 +27,8 @@ type streamWriter struct {
 	sink  pyexec.Streams
 	id    string
 	index int
-	// items have not been sent yet. next is the number of the first one, and bytes is their share
-	// of the backlog.
+	// items holds the items that have not been sent yet. next is the number of the first one, and
+	// bytes is their share of the backlog.
 	next     int64
 	items    []state.Value
 	bytes    int
@@ -158,7 +158,7 @@ func (e *execution) CloseStream(index int, failure *pyexec.Error) {
 		ending := &state.Ending{Reason: scheduler.StreamComplete}
 		if failure != nil {
 			ending.Reason, ending.Error = scheduler.StreamErrored, resultToState(pyexec.Result{Error: redactError(e.mask.Load(), failure)}).Error
-			ending.Error.Where = e.where()
+			ending.Error.Where = e.location()
 		}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()

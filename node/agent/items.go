@@ -5,7 +5,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// itemCall returns SubmitStep.Item for a call that Python has sent, or nil for an ordinary call.
+// itemCall returns SubmitStep.Item for a call that Python has sent, or nil for a regular call.
 func (e *execution) itemCall(item *pyexec.ItemRequest) *scheduler.ItemCall {
 	if item == nil {
 		return nil

@@ -227,7 +227,7 @@ func (a *Agent) signalBusy() {
 // watchLeases kills executions whose leases expire. The supervisor does the same if this process
 // hangs.
 func (a *Agent) watchLeases(ctx context.Context) {
-	for a.waitBusy(ctx) && clock.Pause(ctx, leaseTick) {
+	for a.waitBusy(ctx) && clock.Sleep(ctx, leaseTick) {
 		a.mu.Lock()
 		var expired []string
 		a.persistResultsLocked(a.Clock())

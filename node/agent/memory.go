@@ -21,7 +21,7 @@ type memoryReporter struct {
 // observedWait is the oldest wait of an execution.
 type observedWait struct {
 	number   int64
-	renewals int // 0 if it does not wait
+	renewals int // 0 if the execution is not waiting
 }
 
 // next returns the report for a lease renewal, or nil if nothing has changed.
@@ -35,8 +35,8 @@ func (r *memoryReporter) next() *wire.MemoryReport {
 				w = observedWait{number, 1}
 			}
 		}
-		if before := r.waits[id]; w.renewals > 0 && before.number == w.number {
-			w.renewals += before.renewals
+		if prev := r.waits[id]; w.renewals > 0 && prev.number == w.number {
+			w.renewals += prev.renewals
 		}
 		waits[id] = w
 	}

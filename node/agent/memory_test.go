@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// idleRunner notices a change of memory only when it is asked for a new sample.
+// idleRunner detects a change in memory usage only when a new sample is requested.
 type idleRunner struct {
 	Runner
 	sampled, actual int64
@@ -27,7 +27,7 @@ func TestWaitIsReportedWithAFreshSample(t *testing.T) {
 	a.Runner = &idleRunner{sampled: 1, actual: 2}
 	r := memoryReporter{a: a}
 	for i, c := range []struct {
-		wait int64                // its number, or 0 for none
+		wait int64                // ID of the pending select, or 0 for none
 		want *scheduler.MemoryUse // nil for no report
 	}{
 		{0, &scheduler.MemoryUse{Bytes: 1}},

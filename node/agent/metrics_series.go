@@ -74,10 +74,10 @@ func (s *series) define(key string, d pyexec.MetricDefinition) {
 	if d.Throttle != nil && *d.Throttle > 0 {
 		metric.window = time.Duration(float64(time.Second) / *d.Throttle)
 	}
-	text, err := json.Marshal(apitype.MetricDefinition{Group: d.Group, GroupUnits: d.GroupUnits, GroupLower: d.GroupLower, GroupUpper: d.GroupUpper,
+	data, err := json.Marshal(apitype.MetricDefinition{Group: d.Group, GroupUnits: d.GroupUnits, GroupLower: d.GroupLower, GroupUpper: d.GroupUpper,
 		Scale: d.Scale, Units: d.Units, Progress: d.Progress, Lower: d.Lower, Upper: d.Upper}) // same form as in the run document
 	if err == nil { // cannot fail: only strings and numbers
-		s.emit(journal.Metric{Key: key, Definition: text})
+		s.emit(journal.Metric{Key: key, Definition: data})
 	}
 }
 

@@ -31,10 +31,10 @@ type options struct {
 }
 
 // readOptions decodes the options of a call into r. This is the only place where they are decoded.
-func readOptions(r *scheduler.SubmitStep, text json.RawMessage) (callHints, error) {
+func readOptions(r *scheduler.SubmitStep, raw json.RawMessage) (callHints, error) {
 	var o options
-	if len(text) > 0 {
-		if err := json.Unmarshal(text, &o); err != nil {
+	if len(raw) > 0 {
+		if err := json.Unmarshal(raw, &o); err != nil {
 			return callHints{}, &pyexec.RequestError{Code: "parse_error", Message: err.Error()}
 		}
 	}

@@ -29,8 +29,8 @@ func TestPanicFailsExecution(t *testing.T) {
 	testkit.Eventually(t, time.Minute, "the second execution is running", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return r.bodies["R2:1:1"] != nil
+		return r.callers["R2:1:1"] != nil
 	})
-	r.bodies["R2:1:1"].(*execution).do(func() { panic("planted") })
+	r.callers["R2:1:1"].(*execution).do(func() { panic("planted") })
 	testkit.Eventually(t, time.Minute, "the second execution has a result", func() bool { return reported("R2:1:1") })
 }

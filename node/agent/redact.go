@@ -20,13 +20,13 @@ func (f Values) redact(m *mask.Masker, v pyexec.Value) (redacted pyexec.Value, f
 	if m == nil {
 		return v, false, nil
 	}
-	text, err := f.textOf(&v)
+	data, err := f.readJSON(&v)
 	if err != nil {
 		return v, false, err
 	}
-	masked := m.JSON(text)
+	masked := m.JSON(data)
 	secretInPickle := pickleHasSecret(m, v.Exact)
-	if string(masked) == string(text) && !secretInPickle {
+	if string(masked) == string(data) && !secretInPickle {
 		return v, false, nil
 	}
 	redacted = pyexec.Inline(masked)
@@ -37,8 +37,8 @@ func (f Values) redact(m *mask.Masker, v pyexec.Value) (redacted pyexec.Value, f
 	return redacted, true, nil
 }
 
-// textOf reads the JSON text of a value.
-func (f Values) textOf(v *pyexec.Value) ([]byte, error) {
+// readJSON returns the JSON text of a value.
+func (f Values) readJSON(v *pyexec.Value) ([]byte, error) {
 	if v.Type != "file" {
 		return v.Value, nil
 	}
@@ -138,11 +138,11 @@ func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Valu
 	if !found {
 		return e.a.Values.toState(ctx, v)
 	}
-	text, err := e.a.Values.textOf(v)
+	valueJSON, err := e.a.Values.readJSON(v)
 	if err != nil {
 		return state.Value{}, err
 	}
-	payload := sealed{Text: text, Exact: v.Exact, Secrets: m.Secrets()}
+	payload := sealed{Text: valueJSON, Exact: v.Exact, Secrets: m.Secrets()}
 	if f, ok := exactFragment(v); ok {
 		pickled, err := e.a.Values.read(f.Path)
 		if err != nil {
@@ -160,7 +160,7 @@ func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Valu
 	}
 	vault := e.a.vault.Load()
 	inner, err := e.a.Values.Text(ctx, vault.Seal("", "value", string(data)))
-	out.Sealed, out.Key = &inner, vault.Digest(v.Key+string(text))
+	out.Sealed, out.Key = &inner, vault.Digest(v.Key+string(valueJSON))
 	if v.Canonical != "" {
 		out.Canonical, out.Local = vault.Digest(v.Canonical), v.Local
 	}
@@ -184,12 +184,12 @@ func (e *execution) loadValue(ctx context.Context, v *state.Value) (pyexec.Value
 			return out, fmt.Errorf("failed to download blob: %w", err)
 		}
 	}
-	text, err := e.a.vault.Load().Open("", "value", data)
+	plaintext, err := e.a.vault.Load().Open("", "value", data)
 	if err != nil {
 		return out, fmt.Errorf("cannot read a value that contains a secret: %w", err)
 	}
 	var payload sealed
-	if err := json.Unmarshal([]byte(text), &payload); err != nil {
+	if err := json.Unmarshal([]byte(plaintext), &payload); err != nil {
 		return out, fmt.Errorf("cannot read a value that contains a secret: %w", err)
 	}
 	e.addSecrets(payload.Secrets...)

@@ -65,7 +65,7 @@ func TestValuesWithSecrets(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			want, _ := producer.a.Values.textOf(&v)
+			want, _ := producer.a.Values.readJSON(&v)
 			if diff := cmp.Diff(string(want), string(got.Value)); diff != "" || got.Exact != v.Exact || len(got.References) != len(v.References) {
 				t.Error(diff, got.References)
 			}
@@ -86,7 +86,7 @@ func TestValuesWithSecrets(t *testing.T) {
 
 // A task's file is read with the permissions of the task's user, even when it is scanned for
 // secrets.
-func TestValuesInForeignFiles(t *testing.T) {
+func TestValuesInUnreadableFiles(t *testing.T) {
 	t.Parallel()
 	e := executionWithSecrets(t, "canary-7391")
 	checkRefused := func(path string) {

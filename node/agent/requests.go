@@ -25,8 +25,8 @@ type pendingRequest struct {
 	leasedAt  time.Duration
 	request   scheduler.Request // set only if the request refers to blobs
 	renewing  bool              // the blobs' leases are being renewed
-	isResult  bool              // it reports a result
-	persisted bool              // it is on disk
+	isResult  bool              // the request reports a result
+	persisted bool              // the request is on disk
 }
 
 // requestWindow tracks the requests sent on the current connection.
@@ -120,7 +120,7 @@ func (a *Agent) resendRequestsLocked() {
 }
 
 // handleResponse handles the response to a request.
-func (a *Agent) handleResponse(response *wire.Answer) {
+func (a *Agent) handleResponse(response *wire.Response) {
 	a.mu.Lock()
 	q := a.requests[response.ID]
 	if q != nil {

@@ -24,8 +24,8 @@ import (
 type slowRunner struct {
 	during func(id string)
 
-	mu     sync.Mutex // guards the rest
-	bodies map[string]pyexec.Caller
+	mu      sync.Mutex // guards the rest
+	callers map[string]pyexec.Caller
 }
 
 func (r *slowRunner) Run(job pyexec.Job, host pyexec.Caller) error {
@@ -34,14 +34,14 @@ func (r *slowRunner) Run(job pyexec.Job, host pyexec.Caller) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.bodies[job.ExecutionID] = host
+	r.callers[job.ExecutionID] = host
 	return nil
 }
 
 func (r *slowRunner) Kill(id string) {
 	r.mu.Lock()
-	host := r.bodies[id]
-	delete(r.bodies, id)
+	host := r.callers[id]
+	delete(r.callers, id)
 	r.mu.Unlock()
 	if host != nil {
 		host.Terminated()
@@ -58,9 +58,9 @@ func (r *slowRunner) Revive(context.Context) error      { return nil }
 
 func newDisconnectedAgent(t *testing.T) (*Agent, *slowRunner) {
 	t.Helper()
-	r := &slowRunner{bodies: map[string]pyexec.Caller{}}
+	r := &slowRunner{callers: map[string]pyexec.Caller{}}
 	a := New(Config{Runner: r, Log: hclog.NewNullLogger(), Clock: clock.Boot,
-		Dial: func(context.Context) (wire.Conn, error) { return nil, errors.New("nobody leads") }})
+		Dial: func(context.Context) (wire.Conn, error) { return nil, errors.New("no leader") }})
 	a.Start()
 	t.Cleanup(a.Stop)
 	return a, r
@@ -93,7 +93,7 @@ func TestManyRequestsReachNextLeader(t *testing.T) {
 				t.Fatalf("got request %d, want %d", f.Request.ID, next)
 			}
 			next++
-			a.handleResponse(&wire.Answer{ID: f.Request.ID})
+			a.handleResponse(&wire.Response{ID: f.Request.ID})
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestAbortWhileStarting(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	if !a.waitIdle(ctx) {
-		t.Fatal("the body of an aborted execution is still running")
+		t.Fatal("the process of an aborted execution is still running")
 	}
 }
 
@@ -120,12 +120,12 @@ func TestResultFileOutlivesTheProcess(t *testing.T) {
 	var e *execution
 	for deadline := time.Now().Add(10 * time.Second); e == nil; time.Sleep(time.Millisecond) {
 		r.mu.Lock()
-		if host := r.bodies["R:1:1"]; host != nil {
+		if host := r.callers["R:1:1"]; host != nil {
 			e = host.(*execution)
 		}
 		r.mu.Unlock()
 		if time.Now().After(deadline) {
-			t.Fatal("the body was not started")
+			t.Fatal("the process was not started")
 		}
 	}
 	path := filepath.Join(t.TempDir(), "value")

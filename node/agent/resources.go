@@ -61,8 +61,8 @@ func findGPUs(root, list string, isSet bool) (names []string) {
 	n := 0
 	devices, _ := filepath.Glob(filepath.Join(root, "dev/nvidia[0-9]*"))
 	if n = len(devices); n == 0 { // the device files may be created on first use
-		found, _ := os.ReadDir(filepath.Join(root, "proc/driver/nvidia/gpus"))
-		n = len(found)
+		entries, _ := os.ReadDir(filepath.Join(root, "proc/driver/nvidia/gpus"))
+		n = len(entries)
 	}
 	if !isSet {
 		for i := range n {

@@ -27,18 +27,18 @@ func TestFindGPUs(t *testing.T) {
 		list *string
 		want []string
 	}{
-		"none":                      {none, nil, nil},
-		"all":                       {four, nil, []string{"0", "1", "2", "3"}},
-		"devices are created later": {unused, nil, []string{"0", "1"}},
-		"some":                      {four, new("3, 1"), []string{"3", "1"}},
-		"ids":                       {four, new("GPU-8d1f,GPU-77aa"), []string{"GPU-8d1f", "GPU-77aa"}},
-		"parts of one GPU":          {fakeRoot("dev/nvidia0"), new("MIG-1a,MIG-2b,MIG-3c"), []string{"MIG-1a", "MIG-2b", "MIG-3c"}},
-		"none from a scheduler":     {four, new("NoDevFiles"), nil},
-		"none by name":              {four, new("none"), nil},
-		"hidden":                    {four, new(string), nil},
-		"one that does not exist":   {four, new("0,7,1"), []string{"0"}},
-		"hidden by a number":        {four, new("-1"), nil},
-		"a list without a device":   {none, new("0"), nil},
+		"none":                        {none, nil, nil},
+		"all":                         {four, nil, []string{"0", "1", "2", "3"}},
+		"devices are created later":   {unused, nil, []string{"0", "1"}},
+		"some":                        {four, new("3, 1"), []string{"3", "1"}},
+		"ids":                         {four, new("GPU-8d1f,GPU-77aa"), []string{"GPU-8d1f", "GPU-77aa"}},
+		"MIG instances of one GPU":    {fakeRoot("dev/nvidia0"), new("MIG-1a,MIG-2b,MIG-3c"), []string{"MIG-1a", "MIG-2b", "MIG-3c"}},
+		"NoDevFiles from a scheduler": {four, new("NoDevFiles"), nil},
+		"the word none":               {four, new("none"), nil},
+		"hidden":                      {four, new(string), nil},
+		"nonexistent index":           {four, new("0,7,1"), []string{"0"}},
+		"hidden by a negative index":  {four, new("-1"), nil},
+		"listed, but no devices":      {none, new("0"), nil},
 	} {
 		list := ""
 		if c.list != nil {
@@ -53,12 +53,12 @@ func TestFindGPUs(t *testing.T) {
 // Configured resources override detected ones.
 func TestMachineResources(t *testing.T) {
 	t.Setenv(visibleGPUs, "")
-	found, gpus, err := Resources(nil)
-	if err != nil || found["cpu"] < state.One || found["memory"] < 1<<26*state.One || found["gpu"] != 0 || gpus != nil {
-		t.Errorf("found %v, GPUs %v: %v", found, gpus, err)
+	detected, gpus, err := Resources(nil)
+	if err != nil || detected["cpu"] < state.One || detected["memory"] < 1<<26*state.One || detected["gpu"] != 0 || gpus != nil {
+		t.Errorf("detected %v, GPUs %v: %v", detected, gpus, err)
 	}
 	configured, gpus, err := Resources([]string{"gpu=2", "cpu=0", "licence=1"})
-	want := state.Amounts{"gpu": 2 * state.One, "cpu": 0, "licence": state.One, "memory": found["memory"]}
+	want := state.Amounts{"gpu": 2 * state.One, "cpu": 0, "licence": state.One, "memory": detected["memory"]}
 	if diff := cmp.Diff(want, configured); diff != "" || err != nil {
 		t.Error(diff, err)
 	}

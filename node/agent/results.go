@@ -77,7 +77,7 @@ func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(cont
 			var q scheduler.Request
 			if q, err = scheduler.DecodeRequest(body); err == nil {
 				hold(ctx, blobs, q, r.log)
-				for err = submit(ctx, q); err != nil && clock.Pause(ctx, time.Second); err = submit(ctx, q) {
+				for err = submit(ctx, q); err != nil && clock.Sleep(ctx, time.Second); err = submit(ctx, q) {
 				}
 			}
 		}
@@ -107,7 +107,7 @@ func hold(ctx context.Context, blobs BlobStore, q scheduler.Request, log hclog.L
 		if err != nil && !logged && ctx.Err() == nil {
 			log.Warn("too few nodes store an undelivered value: its result, and everything after it, is delayed until enough do", "error", err)
 		}
-		if err == nil || !clock.Pause(ctx, time.Second) {
+		if err == nil || !clock.Sleep(ctx, time.Second) {
 			return
 		}
 	}

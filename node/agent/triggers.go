@@ -67,10 +67,10 @@ func (a *Agent) poll(request *wire.Poll) {
 		tp.mu.Lock()
 		result := tp.pollResult
 		tp.mu.Unlock()
-		var refused *scheduler.Error
+		var refusal *scheduler.Error
 		switch {
-		case errors.As(err, &refused):
-			result = wire.PollResult{ID: request.ID, Error: refused.Message, Outdated: refused.Code == scheduler.CodeOutdated || refused.Code == scheduler.CodeFenced}
+		case errors.As(err, &refusal):
+			result = wire.PollResult{ID: request.ID, Error: refusal.Message, Outdated: refusal.Code == scheduler.CodeOutdated || refusal.Code == scheduler.CodeFenced}
 		case err != nil:
 			result = wire.PollResult{ID: request.ID, Error: err.Error(), Output: result.Output}
 		}
@@ -135,7 +135,7 @@ func (tp *triggerPoll) commit(session string) error {
 		}
 		for ; from < len(tp.found) && size < foundPerRequest; from++ {
 			f := tp.found[from]
-			r.Found, size = append(r.Found, f), size+128+len(f.What)+sizeOf(&f.Argument)
+			r.Found, size = append(r.Found, f), size+128+len(f.What)+estimateValueSize(&f.Argument)
 		}
 		if r.Last = from == len(tp.found) && len(tp.assets) == 0; r.Last {
 			r.Memory, r.Dropped = tp.newState, tp.dropped
@@ -146,12 +146,12 @@ func (tp *triggerPoll) commit(session string) error {
 	}
 }
 
-// sizeOf estimates how many bytes a value takes in a row.
-func sizeOf(v *state.Value) int {
+// estimateValueSize estimates how many bytes a value takes in a row.
+func estimateValueSize(v *state.Value) int {
 	if v == nil {
 		return 0
 	}
-	return len(v.Data) + len(v.Exact) + 256*len(v.References) + 128 + sizeOf(v.Sealed)
+	return len(v.Data) + len(v.Exact) + 256*len(v.References) + 128 + estimateValueSize(v.Sealed)
 }
 
 // decide sends a request and waits for the response.
@@ -161,9 +161,9 @@ func (tp *triggerPoll) decide(r scheduler.Request) error {
 	tp.a.sendRequestLocked(r, func(p scheduler.Reply) { response <- p.Err })
 	tp.a.mu.Unlock()
 	select {
-	case refused := <-response:
-		if refused != nil {
-			return refused
+	case refusal := <-response:
+		if refusal != nil {
+			return refusal
 		}
 		return nil
 	case <-tp.ctx.Done():

@@ -20,22 +20,22 @@ import (
 )
 
 const (
-	// A poll copies about copiedFiles files or copiedBytes bytes, and leaves the rest to the next
-	// poll, so that the first runs can start.
-	copiedFiles, copiedBytes = 200, 1 << 30
-	// maxCopied is the maximum number of copied files per run, because the references to them must
-	// fit in a row.
-	maxCopied = 500
+	// A poll copies about maxFilesPerPoll files or maxBytesPerPoll bytes, and leaves the rest to
+	// the next poll, so that the first runs can start.
+	maxFilesPerPoll, maxBytesPerPoll = 200, 1 << 30
+	// maxCopiesPerRun is the maximum number of copied files per run, because the references to them
+	// must fit in a row.
+	maxCopiesPerRun = 500
 )
 
-// runsOf splits groups of files so that each resulting group is the input of one run.
-func (f *filesPoll) runsOf(groups []filescan.Group) (runs []filescan.Group) {
+// splitIntoRuns splits groups of files so that each resulting group is the input of one run.
+func (f *filesPoll) splitIntoRuns(groups []filescan.Group) (runs []filescan.Group) {
 	perRun := max(f.source.Batch, 1)
 	if f.source.Batch == state.BatchAll {
 		perRun = filescan.MaxFiles
 	}
 	if f.source.Copy {
-		perRun = min(perRun, maxCopied)
+		perRun = min(perRun, maxCopiesPerRun)
 	}
 	for _, g := range groups {
 		for files := range slices.Chunk(g.Files, perRun) {
@@ -49,7 +49,7 @@ func (f *filesPoll) runsOf(groups []filescan.Group) (runs []filescan.Group) {
 func (f *filesPoll) runsThisPoll(runs []filescan.Group) int {
 	count, size := 0, int64(0)
 	for i, run := range runs {
-		if i == MaxRunsPerPoll || f.copies() && (count >= copiedFiles || size >= copiedBytes) {
+		if i == MaxRunsPerPoll || f.shouldCopy() && (count >= maxFilesPerPoll || size >= maxBytesPerPoll) {
 			return i
 		}
 		for _, file := range run.Files {
@@ -59,7 +59,7 @@ func (f *filesPoll) runsThisPoll(runs []filescan.Group) int {
 	return len(runs)
 }
 
-func (f *filesPoll) copies() bool { return f.source.Copy && !f.request.DryRun }
+func (f *filesPoll) shouldCopy() bool { return f.source.Copy && !f.request.DryRun }
 
 // fileArgument is a file as a run receives it: a path or an asset.
 type fileArgument struct {
@@ -77,7 +77,7 @@ func (f *filesPoll) arguments(runs []filescan.Group) ([][]fileArgument, error) {
 	for i, run := range runs {
 		all[i] = make([]fileArgument, len(run.Files))
 		for j, file := range run.Files {
-			if all[i][j].File = file; !f.copies() {
+			if all[i][j].File = file; !f.shouldCopy() {
 				continue
 			}
 			copies.Go(func() (err error) {
@@ -90,7 +90,7 @@ func (f *filesPoll) arguments(runs []filescan.Group) ([][]fileArgument, error) {
 	}
 	err := copies.Wait()
 	for i, run := range runs {
-		all[i] = slices.DeleteFunc(all[i], func(a fileArgument) bool { return f.copies() && a.asset == nil })
+		all[i] = slices.DeleteFunc(all[i], func(a fileArgument) bool { return f.shouldCopy() && a.asset == nil })
 		if run.Marked && len(all[i]) < len(run.Files) {
 			all[i] = nil
 		}
@@ -152,23 +152,23 @@ func (tp *triggerPoll) addAsset(list asset.List) (state.Reference, error) {
 
 // start requests a run for the files.
 func (f *filesPoll) start(files []fileArgument) error {
-	var texts, keys []string
+	var elems, keys []string
 	var references []state.Reference
 	for i, file := range files {
 		if file.asset == nil {
-			texts = append(texts, pathJSON(file.Path))
+			elems = append(elems, pathJSON(file.Path))
 			continue
 		}
-		texts = append(texts, fmt.Sprintf(`{"type":"ref","index":%d,"origin":%s}`, i, pathJSON(file.Path)))
+		elems = append(elems, fmt.Sprintf(`{"type":"ref","index":%d,"origin":%s}`, i, pathJSON(file.Path)))
 		keys, references = append(keys, fmt.Sprintf(`{"type":"ref","index":%d}`, i)), append(references, *file.asset)
 	}
-	join := func(texts []string) []byte {
+	join := func(items []string) []byte {
 		if f.source.Batch == 0 {
-			return []byte(texts[0])
+			return []byte(items[0])
 		}
-		return []byte("[" + strings.Join(texts, ",") + "]")
+		return []byte("[" + strings.Join(items, ",") + "]")
 	}
-	value, err := f.a.Values.Text(f.ctx, join(texts))
+	value, err := f.a.Values.Text(f.ctx, join(elems))
 	if err != nil {
 		return err
 	}
@@ -181,18 +181,18 @@ func (f *filesPoll) start(files []fileArgument) error {
 // pathJSON encodes a path as a JSON string. Bytes that are not valid UTF-8 become the surrogates
 // that Python uses to open such a file.
 func pathJSON(name string) string {
-	var text strings.Builder
+	var b strings.Builder
 	for name != "" {
 		r, n := utf8.DecodeRuneInString(name)
 		switch {
 		case r == utf8.RuneError && n == 1:
-			fmt.Fprintf(&text, `\udc%02x`, name[0])
+			fmt.Fprintf(&b, `\udc%02x`, name[0])
 		case r < ' ' || r == '"' || r == '\\':
-			fmt.Fprintf(&text, `\u%04x`, r)
+			fmt.Fprintf(&b, `\u%04x`, r)
 		default:
-			text.WriteRune(r)
+			b.WriteRune(r)
 		}
 		name = name[n:]
 	}
-	return `"` + text.String() + `"`
+	return `"` + b.String() + `"`
 }

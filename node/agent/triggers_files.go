@@ -35,7 +35,7 @@ type filePollState struct {
 // pollFiles polls for new files.
 func (tp *triggerPoll) pollFiles(secrets map[string]string) error {
 	name := tp.request.Module + "/" + tp.request.Target
-	if _, hung := tp.a.watched.hung.Load(name); hung {
+	if _, hung := tp.a.filePolls.hung.Load(name); hung {
 		return errors.New("the previous poll is still waiting for the folder to respond")
 	}
 	f := &filesPoll{triggerPoll: tp, source: &tp.request.Source, secrets: secrets, listed: make(chan struct{})}
@@ -53,8 +53,8 @@ func (tp *triggerPoll) pollFiles(secrets map[string]string) error {
 		case <-timeout:
 		case <-tp.ctx.Done():
 		}
-		tp.a.watched.hung.Store(name, true)
-		go func() { <-done; tp.a.watched.hung.Delete(name) }()
+		tp.a.filePolls.hung.Store(name, true)
+		go func() { <-done; tp.a.filePolls.hung.Delete(name) }()
 		return fmt.Errorf("%s is not responding or is too slow", strings.Join(f.source.What, " or "))
 	}
 }
@@ -85,10 +85,10 @@ func (f *filesPoll) run() error {
 	}
 	fileState.UpgradedAt = f.request.UpgradedAt
 	poll := fileState.Compare(listing, f.request.Now, f.a.Values.User.Open)
-	result := wire.PollResult{ID: f.request.ID, Waits: poll.Waits(), Notes: poll.Notes(), AgainMS: poll.Again.Milliseconds()}
-	remaining, failure := f.runsOf(poll.Ready), poll.Err
+	result := wire.PollResult{ID: f.request.ID, WaitingFor: poll.WaitReason(), Notes: poll.Notes(), NextPollMS: poll.NextPollDelay.Milliseconds()}
+	remaining, failure := f.splitIntoRuns(poll.Ready), poll.Err
 	if result.Held = f.request.Hold && len(remaining) > 0; result.Held {
-		remaining, result.AgainMS = nil, 1
+		remaining, result.NextPollMS = nil, 1
 	}
 	var runs [][]fileArgument
 	for len(remaining) > 0 && len(runs) == 0 && f.ctx.Err() == nil { // files that cannot be copied do not block others
@@ -97,7 +97,7 @@ func (f *filesPoll) run() error {
 		remaining, failure = remaining[n:], cmp.Or(failure, err)
 	}
 	if len(remaining) > 0 {
-		result.AgainMS = 1
+		result.NextPollMS = 1
 	}
 	if failure != nil { // the other files still get their runs
 		result.Error = failure.Error()
@@ -110,7 +110,7 @@ func (f *filesPoll) run() error {
 			return err
 		}
 		for _, a := range files {
-			poll.Started(a.File)
+			poll.MarkStarted(a.File)
 		}
 	}
 	poll.Finish()
@@ -122,9 +122,9 @@ func (f *filesPoll) list() (*filescan.Listing, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, text := range f.source.What {
-		p, err := filescan.Parse(text)
-		if err == nil && s3.IsURL(text) {
+	for _, pattern := range f.source.What {
+		p, err := filescan.Parse(pattern)
+		if err == nil && s3.IsURL(pattern) {
 			var bucket *s3.Bucket
 			if bucket, _, err = f.bucket(p.Folder); err == nil {
 				err = listing.AddBucket(f.ctx, p, bucket)
@@ -146,12 +146,12 @@ func (f *filesPoll) bucket(location string) (*s3.Bucket, string, error) {
 		return nil, "", err
 	}
 	id := fmt.Sprintf("%q %q", name, f.secrets)
-	if cached, ok := f.a.watched.buckets.Load(id); ok {
+	if cached, ok := f.a.filePolls.buckets.Load(id); ok {
 		return cached.(*s3.Bucket), key, nil
 	}
 	bucket, err := s3.OpenWith(name, "", f.secrets)
 	if err == nil {
-		f.a.watched.buckets.Store(id, bucket)
+		f.a.filePolls.buckets.Store(id, bucket)
 	}
 	return bucket, key, err
 }

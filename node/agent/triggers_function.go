@@ -104,8 +104,8 @@ func (f *functionPoll) PersistAsset(req pyexec.AssetRequest, reply func(pyexec.A
 		if err == nil {
 			ref, err = f.addAsset(list)
 		}
-		text, _ := encodeReference(ref) // cannot fail: only strings and numbers
-		reply(pyexec.AssetReply{AssetID: ref.ID, Reference: text}, err)
+		encoded, _ := encodeReference(ref) // cannot fail: only strings and numbers
+		reply(pyexec.AssetReply{AssetID: ref.ID, Reference: encoded}, err)
 	})
 }
 
@@ -200,7 +200,7 @@ func (*functionPoll) StreamItem(_ int, _ pyexec.StreamItem, done func()) { done(
 func (*functionPoll) CloseStream(int, *pyexec.Error)                     {}
 func (*functionPoll) ReadStream(pyexec.ReadRequest, pyexec.Streams)      {}
 func (*functionPoll) AckStream(int64, int64)                             {}
-func (*functionPoll) LeaveStream(int64)                                  {}
+func (*functionPoll) UnsubscribeStream(int64)                            {}
 func (*functionPoll) Group(int, string)                                  {}
 func (*functionPoll) DefineMetric(string, pyexec.MetricDefinition)       {}
 func (*functionPoll) Metric(string, float64, *float64)                   {}

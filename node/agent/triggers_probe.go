@@ -18,10 +18,10 @@ func (a *Agent) probe(request *wire.Probe) {
 	if conn == nil {
 		return
 	}
-	response := &wire.Probed{ID: request.ID, Workspace: request.Workspace, Trigger: request.Trigger}
-	if _, busy := a.watched.probing.LoadOrStore(request.Trigger, true); busy {
+	response := &wire.ProbeResult{ID: request.ID, Workspace: request.Workspace, Trigger: request.Trigger}
+	if _, busy := a.filePolls.probing.LoadOrStore(request.Trigger, true); busy {
 		response.Error = "the folder is not responding"
-		conn.Send(&wire.Frame{Probed: response})
+		conn.Send(&wire.Frame{ProbeResult: response})
 		return
 	}
 	go func() { // not in a.wg, because a file server that hangs must not keep the node from stopping
@@ -30,14 +30,14 @@ func (a *Agent) probe(request *wire.Probe) {
 		if err = errors.Join(err, panicErr); err != nil {
 			response.Samples, response.Error = nil, err.Error()
 		}
-		a.watched.probing.Delete(request.Trigger)
-		conn.Send(&wire.Frame{Probed: response})
+		a.filePolls.probing.Delete(request.Trigger)
+		conn.Send(&wire.Frame{ProbeResult: response})
 	}()
 }
 
 func (a *Agent) samples(request *wire.Probe) (samples [][]string, err error) {
-	for _, text := range slices.DeleteFunc(slices.Clone(request.Source.What), s3.IsURL) {
-		p, err := filescan.Parse(text)
+	for _, pattern := range slices.DeleteFunc(slices.Clone(request.Source.What), s3.IsURL) {
+		p, err := filescan.Parse(pattern)
 		if err != nil {
 			return nil, err
 		}

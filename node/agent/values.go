@@ -14,11 +14,11 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
 
-// inlineValue is the default maximum size, in bytes, of a value stored in the state; larger values
-// become blobs. AdapterInline is the size for third-party adapters, as in Coflux 0.11, and
+// defaultInline is the default maximum size, in bytes, of a value stored in the state; larger
+// values become blobs. AdapterInline is the size for third-party adapters, as in Coflux 0.11, and
 // MaxInline is the largest that can be configured.
 const (
-	inlineValue   = 4 << 10
+	defaultInline = 4 << 10
 	AdapterInline = 100
 	MaxInline     = 32 << 10
 )
@@ -45,12 +45,12 @@ type BlobStore interface {
 // Values converts values between Python's representation and the state's.
 type Values struct {
 	Blobs  BlobStore
-	Inline int           // bytes; 0 = inlineValue
+	Inline int           // bytes; 0 = defaultInline
 	User   *confine.User // whose permissions are used to access executions' files
 }
 
 // limit returns the maximum size, in bytes, of a value stored in the state.
-func (v Values) limit() int { return cmp.Or(v.Inline, inlineValue) }
+func (v Values) limit() int { return cmp.Or(v.Inline, defaultInline) }
 
 // Text stores JSON-encoded data as a value.
 func (v Values) Text(ctx context.Context, data []byte) (state.Value, error) {

@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// partOf returns a part of a stream. A stop of -1 means the end of the stream.
-func partOf(start, stop, step int64) part {
+// newPart returns a part of a stream. A stop of -1 means the end of the stream.
+func newPart(start, stop, step int64) part {
 	p := part{Start: start, Step: step}
 	if stop >= 0 {
 		p.Stop = &stop
@@ -23,13 +23,13 @@ func TestStreamParts(t *testing.T) {
 		part part
 		want string // the selection from the first 10 items
 	}{
-		{partOf(0, -1, 1), "[0 1 2 3 4 5 6 7 8 9]"},
-		{partOf(2, 5, 1), "[2 3 4]"},
-		{partOf(1, -1, 4), "[1 5 9]"},
-		{partOf(3, 4, 2), "[3]"},
-		{partOf(5, 5, 1), "[]"},
-		{partOf(6, 2, 1), "[]"},
-		{partOf(5, -1, math.MaxInt64), "[5]"},
+		{newPart(0, -1, 1), "[0 1 2 3 4 5 6 7 8 9]"},
+		{newPart(2, 5, 1), "[2 3 4]"},
+		{newPart(1, -1, 4), "[1 5 9]"},
+		{newPart(3, 4, 2), "[3]"},
+		{newPart(5, 5, 1), "[]"},
+		{newPart(6, 2, 1), "[]"},
+		{newPart(5, -1, math.MaxInt64), "[5]"},
 	} {
 		got := []int64{}
 		for item, more := c.part.firstFrom(0); more && item < 10; item, more = c.part.firstFrom(item + 1) {
@@ -51,10 +51,10 @@ func TestCreditFlowControl(t *testing.T) {
 	const items = 20
 	for _, buffer := range []int64{0, 1, 3, 100} {
 		for name, parts := range map[string][]part{
-			"one reader":           {partOf(0, -1, 1)},
-			"two partitions":       {partOf(0, -1, 2), partOf(1, -1, 2)},
-			"a slow reader":        {partOf(0, -1, 1), partOf(0, -1, 7)},
-			"the tail and a slice": {partOf(15, -1, 1), partOf(0, 3, 1)},
+			"one reader":           {newPart(0, -1, 1)},
+			"two partitions":       {newPart(0, -1, 2), newPart(1, -1, 2)},
+			"a slow reader":        {newPart(0, -1, 1), newPart(0, -1, 7)},
+			"the tail and a slice": {newPart(15, -1, 1), newPart(0, 3, 1)},
 		} {
 			w, c, produced := wire.Wants[int]{}, wire.Credit{Buffer: &buffer}, int64(0)
 			allowed := c.Grant(-1)

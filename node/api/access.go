@@ -74,7 +74,7 @@ func (s *Server) authorize(r *http.Request, required permission) (*http.Request,
 	if err != nil {
 		return nil, err
 	}
-	auditRecordOf(r).setPrincipal(principal)
+	requestAuditRecord(r).setPrincipal(principal)
 	if required != permSuper {
 		err = principal.CheckRole(required.role)
 	}
@@ -90,20 +90,20 @@ func (s *Server) authorize(r *http.Request, required permission) (*http.Request,
 // authenticate identifies the client that makes a request. An invalid token is refused even if no
 // token is required.
 func (s *Server) authenticate(r *http.Request) (principal scheduler.Principal, err error) {
-	text := s.bearer(r)
+	bearerToken := s.bearer(r)
 	allowAnonymous := !s.NeedsToken || forwarded(r) && r.Header.Get(anonymousHeader) != ""
 	switch {
-	case text == "" && r.Header.Get("Authorization") == "" && allowAnonymous:
+	case bearerToken == "" && r.Header.Get("Authorization") == "" && allowAnonymous:
 		return scheduler.Unlimited("anonymous"), nil
-	case text == "":
+	case bearerToken == "":
 		return principal, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this mesh needs a token", Hint: "log in with 'coflux login', or set COFLUX_TOKEN; programs send it as Authorization: Bearer TOKEN. Administrators create tokens with 'coflux tokens create', and the first one on a node with 'coflux-node admin-token'"}
-	case s.isSuperToken(text):
+	case s.isSuperToken(bearerToken):
 		return scheduler.Unlimited("the super token"), nil
-	case openid.IsJWT(text):
-		return s.authenticateOpenID(r, text)
+	case openid.IsJWT(bearerToken):
+		return s.authenticateOpenID(r, bearerToken)
 	}
-	text, visitor, _ := strings.Cut(text, visitorSeparator)
-	token, err := trust.ParseToken(trust.APIPrefix, text)
+	bearerToken, visitor, _ := strings.Cut(bearerToken, visitorSeparator)
+	token, err := trust.ParseToken(trust.APIPrefix, bearerToken)
 	if err != nil {
 		return principal, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "the token cannot be used: " + err.Error(), Hint: "copy the whole token again"}
 	}
@@ -117,24 +117,24 @@ func (s *Server) authenticate(r *http.Request) (principal scheduler.Principal, e
 	var row *state.Token
 	var now int64                               // mesh time; may be ahead of the local clock
 	for _, stale := range []bool{true, false} { // the token may have just been created on another node
-		reading, err := s.State.Read(ctx, stale)
+		snap, err := s.State.Read(ctx, stale)
 		if err != nil {
 			return principal, err
 		}
-		now = reading.View.Time()
-		if row = reading.View.TokenByHash(token.Hash()); row != nil {
+		now = snap.View.Time()
+		if row = snap.View.TokenByHash(token.Hash()); row != nil {
 			break
 		}
 	}
 	if row == nil || !row.Valid(max(now, time.Now().UnixMilli())) {
 		if row != nil {
-			auditRecordOf(r).setPrincipal(scheduler.Holder(row))
+			requestAuditRecord(r).setPrincipal(scheduler.TokenPrincipal(row))
 		}
 		return principal, scheduler.Unauthorized(row)
 	}
-	if principal = scheduler.Holder(row); principal.IsLink() {
+	if principal = scheduler.TokenPrincipal(row); principal.IsLink() {
 		if principal.Visitor = visitor; visitor == "" { // all such callers would share one identity
-			auditRecordOf(r).setPrincipal(principal)
+			requestAuditRecord(r).setPrincipal(principal)
 			return scheduler.Principal{}, linkTokenError()
 		}
 	}
@@ -146,13 +146,13 @@ func (s *Server) authenticate(r *http.Request) (principal scheduler.Principal, e
 func (s *Server) watchToken(ctx context.Context, principal scheduler.Principal, onInvalid func()) {
 	for ctx.Err() == nil {
 		waitCtx, cancel := context.WithTimeout(ctx, recheckInterval)
-		reading, err := s.State.Read(waitCtx, true)
+		snap, err := s.State.Read(waitCtx, true)
 		if err != nil {
 			<-waitCtx.Done()
 			cancel()
 			continue
 		}
-		v := reading.View.Watching()
+		v := snap.View.Watching()
 		if _, err := principal.Current(v, time.Now().UnixMilli()); err != nil {
 			onInvalid()
 		} else {
@@ -164,11 +164,11 @@ func (s *Server) watchToken(ctx context.Context, principal scheduler.Principal, 
 
 // watchSignedToken is like watchToken for a token that is verified by its signature. Such a token
 // becomes invalid when it expires or the mesh secret changes.
-func (s *Server) watchSignedToken(ctx context.Context, text string, onInvalid func()) {
+func (s *Server) watchSignedToken(ctx context.Context, bearerToken string, onInvalid func()) {
 	ticker := time.NewTicker(recheckInterval)
 	defer ticker.Stop()
 	for {
-		if token, err := trust.ParseToken(trust.APIPrefix, text); err != nil || !s.Signed(token) {
+		if token, err := trust.ParseToken(trust.APIPrefix, bearerToken); err != nil || !s.Signed(token) {
 			onInvalid()
 			return
 		}

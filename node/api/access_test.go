@@ -25,7 +25,7 @@ var unscopedRoutes = []string{
 	"GET /api/discover", "GET /api/nodes", "GET /api/diagnostics", "GET /topics/workspaces", "GET /api/history", "POST /api/create_token", "GET /topics/tokens",
 	"GET /blobs/{key...}", "HEAD /blobs/{key...}", "PUT /blobs/{key...}", "POST /api/hold_blobs", // knowing a blob's hash grants access to it
 	"GET /api/desk", "GET /api/desk/run", "GET /api/desk/file", "POST /api/desk/stop", "POST /api/desk/mail", // limited to the caller's own runs
-	"GET /api/worker",       // checks the workspace in the first frame: TestRelayRefuses, TestRequestsNeedTheirWorkspace
+	"GET /api/worker",       // checks the workspace in the first frame: TestRelayRefuses, TestRequestsRequireWorkspaceAccess
 	"GET /topics/calendars", // schedules in any workspace may reference calendars
 }
 
@@ -67,13 +67,13 @@ func (c caller) want(rt route) int {
 	name := rt.method + " " + rt.path
 	unscoped := slices.Contains(unscopedRoutes, name)
 	switch {
-	case rt.needs == permOpen:
+	case rt.required == permOpen:
 		return 0
-	case rt.needs == permSuper:
+	case rt.required == permSuper:
 		return 403
 	case c.role == "":
 		return 401
-	case !scheduler.Principal{Role: c.role}.Allows(rt.needs.role), c.otherWorkspace && (rt.needs.meshWide || !unscoped):
+	case !scheduler.Principal{Role: c.role}.Allows(rt.required.role), c.otherWorkspace && (rt.required.meshWide || !unscoped):
 		return 403
 	}
 	return 0
@@ -92,7 +92,7 @@ func TestAccess(t *testing.T) {
 				leader, lagging := twoNodes(m, open)
 				q := (&requestBuilder{route: rt, value: fixtures.value}).build()
 				for _, c := range callers(m) {
-					for nodeName, s := range map[string]*Server{"the leader": leader, "a node that is behind": lagging} {
+					for nodeName, s := range map[string]*Server{"a lagging node": leader, "a node that is behind": lagging} {
 						indexBefore := m.store.Index()
 						var header []string
 						if c.header != "" {
@@ -146,7 +146,7 @@ func TestOtherWorkspacesStayHidden(t *testing.T) {
 						seen.Add(1)
 					}
 					for _, q := range mixedRequests(rt, own, foreign) {
-						for nodeName, s := range map[string]*Server{"the leader": leader, "a node that is behind": lagging} {
+						for nodeName, s := range map[string]*Server{"a lagging node": leader, "a node that is behind": lagging} {
 							for _, live := range []bool{false, true} {
 								if live && rt.events == nil {
 									continue
@@ -305,7 +305,7 @@ func TestLogin(t *testing.T) {
 	token, id := m.token(scheduler.RoleRead, 0, "*")
 	checkRefusal(t, doRequest(s, "POST", "/api/login", `{"token":"cflx_x"}`), 401, "unauthorized", nil)
 	checkRefusal(t, doRequest(s, "POST", "/api/login", `{"token":"`+token+`"}`, "Origin", "http://evil.test"), 403, "forbidden_origin", nil)
-	for name, srv := range map[string]*Server{"the leader": s, "a node that is behind": lagging} {
+	for name, srv := range map[string]*Server{"a lagging node": s, "a node that is behind": lagging} {
 		resp := doRequest(srv, "POST", "/api/login", `{"token":"`+token+`"}`)
 		cookie := resp.Header().Get("Set-Cookie")
 		for _, want := range []string{"HttpOnly", "Secure", "SameSite=Strict", "Path=/"} {
@@ -368,7 +368,7 @@ func TestStreamsEndWithTheirSignature(t *testing.T) {
 	for name, tt := range map[string]struct {
 		lifetime time.Duration
 		rotated  bool
-	}{"its time expires": {time.Minute, false}, "a new secret": {time.Hour, true}} {
+	}{"token expires": {time.Minute, false}, "secret rotated": {time.Hour, true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

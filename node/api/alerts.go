@@ -17,12 +17,12 @@ import (
 // workspaces.
 func (s *Server) alerts(w http.ResponseWriter, r *http.Request) ([]apitype.Alert, error) {
 	id := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, id)
+	snap, err := s.readWorkspace(w, r, id)
 	if err != nil {
 		return nil, err
 	}
 	docs := []apitype.Alert{}
-	for a := range reading.View.Alerts() {
+	for a := range snap.View.Alerts() {
 		if a.Workspace != id && (a.Workspace != "" || !PrincipalOf(r.Context()).CanAccessAll("")) {
 			continue
 		}
@@ -33,14 +33,14 @@ func (s *Server) alerts(w http.ResponseWriter, r *http.Request) ([]apitype.Alert
 }
 
 func (s *Server) displayDestination(a *state.Alert) string {
-	if a.Calls != "" {
-		return "workflow:" + a.Calls
+	if a.FailureHandler != "" {
+		return "workflow:" + a.FailureHandler
 	}
-	text, err := s.Secrets.Open(a.Workspace, AlertSecret(a.Name), a.To)
+	plaintext, err := s.Secrets.Open(a.Workspace, AlertSecret(a.Name), a.To)
 	if err != nil {
 		return "(cannot be read: " + err.Error() + ")"
 	}
-	destination, err := notify.Parse(text)
+	destination, err := notify.Parse(plaintext)
 	if err != nil {
 		return "cannot be used"
 	}
@@ -81,19 +81,19 @@ func (s *Server) checkAlertWorkflow(ctx context.Context, workspace, workflow str
 	if workspace == "" || !single {
 		return nil
 	}
-	reading, err := s.State.Read(ctx, false)
+	snap, err := s.State.Read(ctx, false)
 	if err != nil {
 		return err
 	}
-	if reading.View.Workflow(workspace, module, target) == nil {
-		return s.noWorkflow(reading.View, workspace, module, target)
+	if snap.View.Workflow(workspace, module, target) == nil {
+		return s.workflowNotFound(snap.View, workspace, module, target)
 	}
 	return nil
 }
 
 func (s *Server) deleteAlert(w http.ResponseWriter, r *http.Request, req *apitype.DeleteAlertRequest) error {
 	q := &scheduler.DeleteAlert{Workspace: req.WorkspaceID, Name: req.Name}
-	return s.changeAlert(r, q.Workspace, func() error { _, err := s.decideFor(w, r, q); return err })
+	return s.changeAlert(r, q.Workspace, func() error { _, err := s.decideAsCaller(w, r, q); return err })
 }
 
 // maxTestWaitMs is the longest that test_alert waits, in milliseconds. A delivery attempt times out
@@ -108,7 +108,7 @@ func (s *Server) testAlert(w http.ResponseWriter, r *http.Request, req *apitype.
 	if err := s.checkAlertScope(r, q.Workspace); err != nil {
 		return nil, err
 	}
-	reply, err := s.decideFor(w, r, q)
+	reply, err := s.decideAsCaller(w, r, q)
 	if err != nil {
 		return nil, err
 	}
@@ -130,11 +130,11 @@ func (s *Server) awaitNotification(r *http.Request, id string, timeout time.Dura
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	reading, err := s.State.Read(ctx, false) // contains the notification, unless already delivered
+	snap, err := s.State.Read(ctx, false) // contains the notification, unless already delivered
 	if err != nil {
 		return doc
 	}
-	_, _, _ = s.waitUntil(ctx, reading.View, func(v *state.View) (bool, error) {
+	_, _, _ = s.waitUntil(ctx, snap.View, func(v *state.View) (bool, error) {
 		n := v.Notification(id)
 		switch {
 		case n == nil:

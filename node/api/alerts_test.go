@@ -28,7 +28,7 @@ func TestAlerts(t *testing.T) {
 	}
 	checkRefusal(t, doRequest(s, "POST", "/api/create_alert", create(`,"workspaceId":"`+w+`","workflow":"m/typo"`)), 404, "not_found", nil)
 	for name, body := range map[string]string{
-		"taken": create(""), "no such event": create(`,"on":["x"]`), "invalid destination": `{"name":"b","on":["failed"],"to":"ops"}`,
+		"duplicate name": create(""), "no such event": create(`,"on":["x"]`), "invalid destination": `{"name":"b","on":["failed"],"to":"ops"}`,
 	} {
 		if res := doRequest(s, "POST", "/api/create_alert", body); res.Code != 400 {
 			t.Errorf("%s: %d %s", name, res.Code, res.Body)

@@ -12,22 +12,22 @@ import (
 // local replica may have an old definition, so it rereads with a quorum before it refuses.
 func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Argument, error) {
 	for _, stale := range []bool{!sub.reloaded, false} {
-		reading, err := s.State.Read(ctx, stale)
+		snap, err := s.State.Read(ctx, stale)
 		if err != nil {
 			return nil, err
 		}
-		f, known := definition.Lookup(reading.View, sub.Workspace, sub.Module, sub.Target)
-		if !known && sub.named == nil {
+		f, registered := definition.Lookup(snap.View, sub.Workspace, sub.Module, sub.Target)
+		if !registered && sub.named == nil {
 			return sub.positional, nil // the scheduler decides whether the run may start
 		}
-		if !known && !stale {
-			return nil, s.noWorkflow(reading.View, sub.Workspace, sub.Module, sub.Target)
+		if !registered && !stale {
+			return nil, s.workflowNotFound(snap.View, sub.Workspace, sub.Module, sub.Target)
 		}
 		if sub.limited {
 			bind.ApplyLimits(f.Parameters)
 		}
 		bound, err := bind.Arguments(sub.Target, f.Parameters, sub.positional, sub.named)
-		if known && err == nil || !stale {
+		if registered && err == nil || !stale {
 			return bound, err
 		}
 	}

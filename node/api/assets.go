@@ -37,20 +37,20 @@ func newAssetReference(v *state.View, ref state.Reference) assetReference {
 	}
 	doc.Asset = apitype.AssetSummary{Name: apitype.OrNil(a.Name), TotalCount: a.Count, TotalSize: a.Size}
 	if e := a.Entry; e != nil {
-		doc.Asset.Entry = &apitype.AssetEntry{Path: e.Path, BlobKey: e.BlobKey, Size: e.Size, Metadata: metadataOf(e.Metadata)}
+		doc.Asset.Entry = &apitype.AssetEntry{Path: e.Path, BlobKey: e.BlobKey, Size: e.Size, Metadata: metadataJSON(e.Metadata)}
 	}
 	return doc
 }
 
-func metadataOf(text []byte) json.RawMessage {
-	if len(text) == 0 {
+func metadataJSON(data []byte) json.RawMessage {
+	if len(data) == 0 {
 		return json.RawMessage("{}")
 	}
-	return rawJSON(text)
+	return rawJSON(data)
 }
 
-// assetsOf returns the assets that an execution created.
-func assetsOf(v *state.View, e state.ExecutionID) map[string]apitype.AssetSummary {
+// executionAssets returns the assets that an execution created.
+func executionAssets(v *state.View, e state.ExecutionID) map[string]apitype.AssetSummary {
 	docs := map[string]apitype.AssetSummary{}
 	for p := range v.PersistedBy(e) {
 		docs[p.Asset] = newAssetReference(v, state.Reference{ID: p.Asset}).Asset
@@ -64,11 +64,11 @@ func (s *Server) asset(w http.ResponseWriter, r *http.Request) (*apitype.Asset, 
 	if err != nil {
 		return nil, err
 	}
-	reading, err := s.read(w, r)
+	snap, err := s.read(w, r)
 	if err != nil {
 		return nil, err
 	}
-	a, err := access.asset(reading.View, r.PathValue("asset"))
+	a, err := access.asset(snap.View, r.PathValue("asset"))
 	if err != nil {
 		return nil, err
 	}
@@ -85,11 +85,11 @@ func (s *Server) assetFiles(ctx context.Context, key string) (doc apitype.Asset,
 		return doc, err
 	}
 	defer content.Close()
-	text, err := io.ReadAll(io.LimitReader(content, asset.MaxList+1))
+	data, err := io.ReadAll(io.LimitReader(content, asset.MaxListBytes+1))
 	if err != nil {
 		return doc, err
 	}
-	list, err := asset.Decode(text)
+	list, err := asset.Decode(data)
 	doc.Name, doc.Entries = list.Name, make(map[string]apitype.AssetFile, len(list.Entries))
 	for path, e := range list.Entries {
 		if e.Metadata == nil {

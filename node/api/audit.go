@@ -49,7 +49,7 @@ type auditRecord struct {
 	done  bool
 }
 
-func auditRecordOf(r *http.Request) *auditRecord {
+func requestAuditRecord(r *http.Request) *auditRecord {
 	rec, _ := r.Context().Value(auditRecordKey{}).(*auditRecord)
 	return rec
 }
@@ -129,14 +129,14 @@ func (rec *auditRecord) addSubject(name, value string) {
 // addBodySubjects records the subjects named in a request body.
 func (rec *auditRecord) addBodySubjects(b *fields.Object) {
 	for _, name := range subjects {
-		var text string
-		if rec != nil && b.Has(name) && json.Unmarshal(b.Raw(name), &text) == nil {
-			rec.addSubject(name, text)
+		var value string
+		if rec != nil && b.Has(name) && json.Unmarshal(b.Raw(name), &value) == nil {
+			rec.addSubject(name, value)
 		}
 	}
 }
 
-// addReplySubjects records the ids of what the request created or found.
+// addReplySubjects records the ids of the objects that the request created or reused.
 func (rec *auditRecord) addReplySubjects(a scheduler.Answer) {
 	rec.addSubject("runId", a.RunID)
 	rec.addSubject("executionId", a.ExecutionID)

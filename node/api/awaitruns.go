@@ -75,13 +75,13 @@ func addPendingRuns(v *state.View, workspace string, ids []string, runs map[stri
 		}
 		if root := run.latest(v, 1); root != nil {
 			last := scheduler.Last(v, root.ID())
-			runs[id] = awaitedRun{Status: runStatus(last), ExecutionID: root.ID().String(), Reasons: reasons.ofRun(id)}
+			runs[id] = awaitedRun{Status: runStatus(last), ExecutionID: root.ID().String(), Reasons: reasons.forRun(id)}
 		}
 	}
 }
 
 func newAwaitedRun(v *state.View, result *state.Result) awaitedRun {
-	doc := awaitedRun{Status: statusOf(result.Type.String()), Result: newResultDoc(v, result)}
+	doc := awaitedRun{Status: outcomeStatus(result.Type.String()), Result: newResultDoc(v, result)}
 	if result.Value != nil {
 		doc.Exact = result.Value.Exact
 	}

@@ -13,22 +13,22 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// bindEach parses the values of a backfill and checks that the workflow accepts each of them. The
-// first value is left in the submission's arguments.
-func (s *Server) bindEach(ctx context.Context, b *fields.Object, q *scheduler.PutSchedule, sub *submission) error {
+// bindBackfill parses the values of a backfill and checks that the workflow accepts each of them.
+// The first value is left in the submission's arguments.
+func (s *Server) bindBackfill(ctx context.Context, b *fields.Object, q *scheduler.PutSchedule, sub *submission) error {
 	var in apitype.BackfillOptions
 	if b.Field("each", &in); b.Err() != nil || len(in.Values) == 0 || len(in.Values) > scheduler.MaxBackfillValues {
 		return invalid("each", "invalid", "each requires an argument, 1 to 1000 values, and atMost")
 	}
-	reading, err := s.State.Read(ctx, false)
+	snap, err := s.State.Read(ctx, false)
 	if err != nil {
 		return err
 	}
-	f, ok := definition.Lookup(reading.View, q.Workspace, q.Plan.Module, q.Plan.Target)
+	f, ok := definition.Lookup(snap.View, q.Workspace, q.Plan.Module, q.Plan.Target)
 	if !ok {
-		return s.noWorkflow(reading.View, q.Workspace, q.Plan.Module, q.Plan.Target)
+		return s.workflowNotFound(snap.View, q.Workspace, q.Plan.Module, q.Plan.Target)
 	}
-	each := &state.Each{Name: in.Argument, AtMost: in.AtMost, Index: slices.IndexFunc(f.Parameters, func(p apitype.Parameter) bool { return p.Name == in.Argument })}
+	backfill := &state.Each{Name: in.Argument, AtMost: in.AtMost, Index: slices.IndexFunc(f.Parameters, func(p apitype.Parameter) bool { return p.Name == in.Argument })}
 	for _, value := range slices.Backward(in.Values) {
 		value = bytes.TrimSpace(value)
 		if value[0] == '{' || value[0] == '[' {
@@ -41,9 +41,9 @@ func (s *Server) bindEach(ctx context.Context, b *fields.Object, q *scheduler.Pu
 		if err != nil {
 			return err
 		}
-		each.Values = append(each.Values, string(bound[each.Index].Text))
+		backfill.Values = append(backfill.Values, string(bound[backfill.Index].Text))
 	}
-	slices.Reverse(each.Values)
-	q.Plan.Each = each
+	slices.Reverse(backfill.Values)
+	q.Plan.Each = backfill
 	return nil
 }

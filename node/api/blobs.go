@@ -69,11 +69,11 @@ func (s *Server) headBlob(w http.ResponseWriter, r *http.Request) error {
 	if blob.CheckKey(key) != nil {
 		return notFound("blob", key)
 	}
-	has, err := s.Blobs.Has(r.Context(), key)
+	exists, err := s.Blobs.Has(r.Context(), key)
 	if err != nil {
 		return err
 	}
-	if !has {
+	if !exists {
 		return notFound("blob", key)
 	}
 	w.WriteHeader(http.StatusOK)

@@ -14,19 +14,19 @@ import (
 func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.WhyQuery) (*apitype.Why, error) {
 	workspace, run, step := params.WorkspaceID, params.RunID, params.Step
 	doc := apitype.Why{Causes: []apitype.Cause{}}
-	reading, err := s.readRuns(w, r, workspace, run)
+	snap, err := s.readRuns(w, r, workspace, run)
 	if e := asError(err); err != nil && e.Code == apitype.CodeNoQuorum {
 		// Fall back to the local replica, which is the best data available.
 		doc.Causes = append(doc.Causes, apitype.Cause{Kind: "quorum", Sentence: "This node cannot reach a majority of the voting nodes, so it cannot see any new work start. 'coflux nodes' shows which ones are missing."})
 		q := r.URL.Query()
 		q.Set("consistency", "stale")
 		r.URL.RawQuery = q.Encode()
-		reading, err = s.readRuns(w, r, workspace, run)
+		snap, err = s.readRuns(w, r, workspace, run)
 	}
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.Archive.WithRelated(r.Context(), reading.View, run)
+	v, err := s.Archive.WithRelated(r.Context(), snap.View, run)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 	if doc.Over = scheduler.Outcome(v, e.ID()) != nil; doc.Over {
 		doc.Causes = []apitype.Cause{}
 		if step == 1 {
-			causes = explainer.Writing(run)
+			causes = explainer.RunStreamingCauses(run)
 		}
 	}
 	for _, c := range causes {
@@ -57,19 +57,19 @@ const maxHolders = 5
 
 func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cause) apitype.Cause {
 	doc := apitype.Cause{Kind: c.Kind, ExecutionID: c.Execution.ID().String(), Others: c.Others, Holders: c.Holders}
-	text := executionLabel(c.Execution)
+	msg := executionLabel(c.Execution)
 	if c.Others > 0 {
-		text += fmt.Sprintf(" (and %d more)", c.Others)
+		msg += fmt.Sprintf(" (and %d more)", c.Others)
 	}
-	text += " " + c.Reason + "."
+	msg += " " + c.Reason + "."
 	if c.Ahead > 0 {
-		text += fmt.Sprintf(" Its position in the queue for a slot there is %d.", c.Ahead+1)
+		msg += fmt.Sprintf(" Its position in the queue for a slot there is %d.", c.Ahead+1)
 	}
 	if c.Order != "" {
-		text += " In the queue, " + c.Order + "."
+		msg += " In the queue, " + c.Order + "."
 	}
 	if c.Kind == scheduler.CauseQueued {
-		text += s.importErrors(ctx, c.Execution)
+		msg += s.importErrors(ctx, c.Execution)
 	}
 	if len(c.Holders) > 0 {
 		var names []string
@@ -86,12 +86,12 @@ func (s *Server) newCauseDoc(ctx context.Context, v *state.View, c scheduler.Cau
 		if c.Kind == scheduler.CauseSlot {
 			intro = " Currently running there: "
 		}
-		text += intro + strings.Join(names, ", ") + "."
+		msg += intro + strings.Join(names, ", ") + "."
 	}
-	if c.Forever {
-		text += " Each of them is waiting for something that needs the same resource, so they are deadlocked: cancel a run, or allow more to run concurrently."
+	if c.Deadlocked {
+		msg += " Each of them is waiting for something that needs the same resource, so they are deadlocked: cancel a run, or allow more to run concurrently."
 	}
-	doc.Sentence = text
+	doc.Sentence = msg
 	return doc
 }
 

@@ -17,16 +17,16 @@ var weekdays = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 
 // calendars lists the calendars of the mesh by name.
 func (s *Server) calendars(w http.ResponseWriter, r *http.Request, params *apitype.CalendarsQuery) (map[string]apitype.Calendar, error) {
-	reading, err := s.read(w, r)
+	snap, err := s.read(w, r)
 	if err != nil {
 		return nil, err
 	}
-	from := time.UnixMilli(reading.View.Time()).UTC()
+	from := time.UnixMilli(snap.View.Time()).UTC()
 	if params.Year != 0 {
 		from = time.Date(int(params.Year), time.January, 1, 0, 0, 0, 0, time.UTC)
 	}
 	doc := map[string]apitype.Calendar{}
-	for c := range reading.View.Calendars() {
+	for c := range snap.View.Calendars() {
 		doc[c.Name] = newCalendarDoc(c, from)
 	}
 	return doc, nil
@@ -52,8 +52,8 @@ func newCalendarDoc(c *state.Calendar, from time.Time) apitype.Calendar {
 		}
 	}
 	for day := from; day.Before(from.AddDate(1, 0, 0)); day = day.AddDate(0, 0, 1) {
-		if found, special := days.Day(day); special {
-			doc.Days = append(doc.Days, apitype.CalendarDay{Date: day.Format(time.DateOnly), Name: found.Name, Working: found.Working, From: found.From})
+		if entry, special := days.Day(day); special {
+			doc.Days = append(doc.Days, apitype.CalendarDay{Date: day.Format(time.DateOnly), Name: entry.Name, Working: entry.Working, From: entry.From})
 		}
 	}
 	return doc

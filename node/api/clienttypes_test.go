@@ -22,7 +22,7 @@ func TestClientTypesMatchServerTypes(t *testing.T) {
 		{apitype.Step{}, []any{stepDoc{}}},
 		{apitype.Execution{}, []any{executionDoc{}}},
 		{apitype.RunEvent{}, []any{runEvent{}}},
-		{apitype.Awaited{}, []any{awaited{}}},
+		{apitype.Awaited{}, []any{awaitRunResponse{}}},
 		{apitype.Input{}, []any{inputDoc{}}},
 		{apitype.LogPage{}, []any{logsPage{}}},
 		{apitype.LogEntry{}, []any{logEntry{}}},

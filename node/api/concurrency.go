@@ -15,11 +15,11 @@ import (
 
 func (s *Server) concurrency(w http.ResponseWriter, r *http.Request) (map[string]*apitype.Limit, error) {
 	id := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, id)
+	snap, err := s.readWorkspace(w, r, id)
 	if err != nil {
 		return nil, err
 	}
-	return newLimitsDoc(reading.View, id), nil
+	return newLimitsDoc(snap.View, id), nil
 }
 
 // maxWaitingShown is the maximum number of waiting executions that are counted.
@@ -31,7 +31,7 @@ func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 		if doc[name] == nil {
 			doc[name] = &apitype.Limit{Declared: []apitype.DeclaredLimit{}, Running: []apitype.RunningLimit{}}
 			bound := limits.Bound(workspace, name)
-			doc[name].Limit, doc[name].Rate = limitOrNil(bound.Most), apitype.OrNil(scheduler.FormatRate(bound.Rate))
+			doc[name].Limit, doc[name].Rate = limitOrNil(bound.MaxConcurrency), apitype.OrNil(scheduler.FormatRate(bound.Rate))
 		}
 		return doc[name]
 	}

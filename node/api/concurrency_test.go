@@ -34,7 +34,7 @@ func TestConcurrency(t *testing.T) {
 	}
 	check(1, 1, 2)
 	if l := newLimitsDoc(m.store.View(), w)["db"]; len(l.Declared) != 1 {
-		t.Errorf("two versions declare it as %+v", l.Declared)
+		t.Errorf("a limit that two versions declare is listed as %+v", l.Declared)
 	}
 	mustChange(t, s, "set_concurrency", `{"workspaceId":"`+w+`","name":"db","limit":2}`)
 	check(2, 2, 1)

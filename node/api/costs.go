@@ -50,17 +50,17 @@ func (s *Server) sumCosts(w http.ResponseWriter, r *http.Request, rows int64) (d
 		return doc, invalid("by", "invalid", err.Error())
 	}
 	id := r.URL.Query().Get("runId")
-	reading, err := s.readRuns(w, r, filter.workspace, id)
+	snap, err := s.readRuns(w, r, filter.workspace, id)
 	if err != nil {
 		return doc, err
 	}
-	until := cmp.Or(filter.before, max(time.Now().UnixMilli(), reading.View.Time()))
+	until := cmp.Or(filter.before, max(time.Now().UnixMilli(), snap.View.Time()))
 	if id == "" {
 		filter.since = cmp.Or(filter.since, until-defaultCostsPeriod.Milliseconds())
-		err = s.addRuns(r.Context(), reading.View, filter, sum)
+		err = s.addRuns(r.Context(), snap.View, filter, sum)
 		return sum.Document(filter.since, until, int(rows)), err
 	}
-	v, err := s.Archive.WithRun(r.Context(), reading.View, id)
+	v, err := s.Archive.WithRun(r.Context(), snap.View, id)
 	if err != nil {
 		return doc, err
 	}
@@ -73,7 +73,7 @@ func (s *Server) sumCosts(w http.ResponseWriter, r *http.Request, rows int64) (d
 }
 
 func (s *Server) addRuns(ctx context.Context, v *state.View, filter runFilter, sum *costs.Sum) error {
-	waiting := newWaiting(v, filter.workspace)
+	waiting := newWaitingRuns(v, filter.workspace)
 	for run := range filter.live(v) {
 		if status, _, _ := waiting.status(v, run); filter.matchesStatus(status) && (len(filter.search) == 0 || archive.MatchesSearch(archive.SearchText(v, v, run.ID), filter.search)) {
 			sum.Add(withCosts(v, run))
@@ -94,11 +94,11 @@ func (s *Server) addRuns(ctx context.Context, v *state.View, filter runFilter, s
 
 // withCosts converts a live run to its archive form, with only the fields needed for costs.
 func withCosts(v *state.View, run *state.Run) *archive.Run {
-	return &archive.Run{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Costs: archive.CostsOf(v, run.ID),
-		Person: archive.PersonOf(v, run), Brief: archive.Brief{Labels: run.Labels}}
+	return &archive.Run{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Costs: archive.RunCosts(v, run.ID),
+		Owner: archive.RunOwner(v, run), RunPreview: archive.RunPreview{Labels: run.Labels}}
 }
 
-func usageOf(e *state.Execution) *apitype.Usage {
+func newUsageDoc(e *state.Execution) *apitype.Usage {
 	u := e.Used
 	if u == nil {
 		return nil

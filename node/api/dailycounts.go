@@ -42,11 +42,11 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) 
 	if err != nil || zone == time.Local {
 		return nil, invalid("timezone", "invalid", fields.Quote(params.Timezone)+" is not a valid time zone: use a name such as Europe/Berlin")
 	}
-	reading, err := s.readWorkspace(w, r, filter.workspace)
+	snap, err := s.readWorkspace(w, r, filter.workspace)
 	if err != nil {
 		return nil, err
 	}
-	now := time.UnixMilli(max(time.Now().UnixMilli(), reading.View.Time())).In(zone)
+	now := time.UnixMilli(max(time.Now().UnixMilli(), snap.View.Time())).In(zone)
 	doc := daysDoc{Workflows: map[string][]map[string]int{}}
 	dayIndex := map[int]int{} // index in doc.Days, by year and day of year
 	for daysAgo := int(params.Days) - 1; daysAgo >= 0; daysAgo-- {
@@ -68,16 +68,16 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) 
 		doc.Workflows[name][i][status]++
 	}
 	filter.since = doc.Days[0]
-	waiting := newWaiting(reading.View, filter.workspace)
-	for run := range filter.live(reading.View) {
-		status, _, _ := waiting.status(reading.View, run)
+	waiting := newWaitingRuns(snap.View, filter.workspace)
+	for run := range filter.live(snap.View) {
+		status, _, _ := waiting.status(snap.View, run)
 		add(run.Module+"/"+run.Target, status, run.CreatedAt)
 	}
-	for run, err := range s.Archive.Each(r.Context(), reading.View, archive.Query{Workspace: filter.workspace, Module: filter.module, Target: filter.target, Since: filter.since}) {
+	for run, err := range s.Archive.Each(r.Context(), snap.View, archive.Query{Workspace: filter.workspace, Module: filter.module, Target: filter.target, Since: filter.since}) {
 		if err != nil {
 			return nil, err
 		}
-		add(run.Module+"/"+run.Target, statusOf(run.Outcome), run.CreatedAt)
+		add(run.Module+"/"+run.Target, outcomeStatus(run.Outcome), run.CreatedAt)
 	}
 	return &doc, nil
 }

@@ -34,21 +34,21 @@ type Modules interface {
 
 func (s *Server) deployments(w http.ResponseWriter, r *http.Request) (map[string]apitype.Deployment, error) {
 	workspace := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, workspace)
+	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
 	doc := map[string]apitype.Deployment{}
-	uses := reading.View.CodeInUse(workspace)
-	for d := range reading.View.Deployments(workspace) {
-		doc[d.Name] = newDeploymentDoc(reading.View, d, uses, s.Modules.CodeHosts(reading.View.Workspace(workspace), d.Current().Code))
+	uses := snap.View.CodeInUse(workspace)
+	for d := range snap.View.Deployments(workspace) {
+		doc[d.Name] = newDeploymentDoc(snap.View, d, uses, s.Modules.CodeHosts(snap.View.Workspace(workspace), d.Current().Code))
 	}
 	return doc, nil
 }
 
 func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, hosts []apitype.DeploymentHost) apitype.Deployment {
 	current := d.Current()
-	doc := apitype.Deployment{Version: current.Number, Modules: apitype.OrEmpty(d.Serves), TakenOver: len(d.Serves) < len(current.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
+	doc := apitype.Deployment{Version: current.Number, Modules: apitype.OrEmpty(d.ServedModules), TakenOver: len(d.ServedModules) < len(current.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
 	for _, version := range slices.Backward(d.Versions) {
 		entry := apitype.DeploymentVersion{Version: version.Number, Bundle: version.BlobKey, Size: version.Size, Modules: version.Modules,
 			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: apitype.OrNil(version.By), Executions: uses[version.Code], Repair: version.Repair}
@@ -61,7 +61,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, h
 		uses[version.Code] = 0 // count executions only for the newest version with this code
 		doc.Versions = append(doc.Versions, entry)
 	}
-	if len(d.Serves) == 0 { // other deployments took over its modules, so new runs do not need it
+	if len(d.ServedModules) == 0 { // other deployments took over its modules, so new runs do not need it
 		return doc
 	}
 	doc.Unmet = apitype.OrEmpty(scheduler.Unmet(v, d.Workspace, current.Code))
@@ -103,11 +103,11 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Obje
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	reading, err := s.readWorkspace(w, r, q.Workspace)
+	snap, err := s.readWorkspace(w, r, q.Workspace)
 	if err != nil {
 		return nil, err
 	}
-	d := reading.View.Deployment(q.Workspace, q.Name)
+	d := snap.View.Deployment(q.Workspace, q.Name)
 	if d == nil {
 		return nil, notFound("deployment", q.Name)
 	}
@@ -151,11 +151,11 @@ func olderVersion(d *state.Deployment, number int) *state.DeployedVersion {
 // deployVersion imports the code of a version on this node and, if that succeeds, makes the version
 // current.
 func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *scheduler.Deploy) (*apitype.Deployed, error) {
-	reading, err := s.readWorkspace(w, r, q.Workspace)
+	snap, err := s.readWorkspace(w, r, q.Workspace)
 	if err != nil {
 		return nil, err
 	}
-	if err := q.Outdated(reading.View); err != nil {
+	if err := q.Outdated(snap.View); err != nil {
 		return nil, err
 	}
 	ctx, done, err := s.beginLongRequest(r)
@@ -163,7 +163,7 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *schedu
 		return nil, err
 	}
 	defer done()
-	modules, size, release, err := s.Modules.TryCode(ctx, reading.View.Workspace(q.Workspace), apitype.DeploymentCode{Deployment: q.Name, Bundle: q.BlobKey, Imports: q.Imports, Environment: q.Environment})
+	modules, size, release, err := s.Modules.TryCode(ctx, snap.View.Workspace(q.Workspace), apitype.DeploymentCode{Deployment: q.Name, Bundle: q.BlobKey, Imports: q.Imports, Environment: q.Environment})
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(decideTimeout + replyTimeout)) // also needed to send an error
 	if err != nil {
 		return nil, err

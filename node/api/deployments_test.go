@@ -32,7 +32,7 @@ func TestDeployAndRollBack(t *testing.T) {
 	checkRefusal(t, doRequest(s, "POST", "/api/rollback", `{"workspaceId":"`+w+`","name":"shop","version":2}`), 404, "not_found", nil)
 	checkRefusal(t, doRequest(s, "POST", "/api/rollback", `{"workspaceId":"`+w+`","name":"other"}`), 404, "not_found", nil)
 
-	m.openSession("S1", "n1", "alpha", state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: m.store.View().CodeFor(w, "m")})
+	m.openSession("S1", "n1", "alpha", state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: m.store.View().CodeForModule(w, "m")})
 	read := func() (doc map[string]apitype.Deployment) {
 		t.Helper()
 		if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/deployments", "").Body.Bytes(), &doc); err != nil {
@@ -43,7 +43,7 @@ func TestDeployAndRollBack(t *testing.T) {
 	if diff := cmp.Diff(map[string]string{"alpha": "", "beta": "no numpy"}, read()["shop"].Nodes); diff != "" {
 		t.Error(diff)
 	}
-	m.openSession("S2", "n2", "beta", state.DeclaredTarget{Module: "m", Name: "train", Type: state.TypeTask, Code: m.store.View().CodeFor(w, "m"), Needs: state.Amounts{"cpus": state.One}})
+	m.openSession("S2", "n2", "beta", state.DeclaredTarget{Module: "m", Name: "train", Type: state.TypeTask, Code: m.store.View().CodeForModule(w, "m"), Needs: state.Amounts{"cpus": state.One}})
 	if diff := cmp.Diff([]string{"no node that serves the task m/train has cpus=1, which it needs: beta has none"}, read()["shop"].Unmet); diff != "" {
 		t.Error(diff)
 	}

@@ -30,11 +30,11 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, er
 	if err != nil {
 		return nil, err
 	}
-	reading, err := s.read(w, r)
+	snap, err := s.read(w, r)
 	if err != nil {
 		return nil, err
 	}
-	v := reading.View
+	v := snap.View
 	doc := apitype.Desk{Workflows: []apitype.DeskWorkflow{}, Runs: []apitype.DeskRun{}}
 	if !access.principal.IsLink() {
 		doc.Who = access.principal.Label()
@@ -89,8 +89,8 @@ func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request, b *fields.O
 	q := &scheduler.StartAtDesk{RequestID: req.RequestID, Workspace: req.WorkspaceID,
 		Module: req.Module, Target: req.Target}
 	named := map[string]bind.Argument{}
-	for name, text := range req.Values {
-		named[name] = bind.Parse(b, "values."+name, []string{"json", string(text)})
+	for name, raw := range req.Values {
+		named[name] = bind.Parse(b, "values."+name, []string{"json", string(raw)})
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
@@ -126,14 +126,14 @@ func (s *Server) deskDefinition(r *http.Request, q *scheduler.StartAtDesk) (f ap
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	reading, err := s.State.Read(ctx, false)
+	snap, err := s.State.Read(ctx, false)
 	if err != nil {
 		return f, err
 	}
-	if _, err := access.workspace(reading.View, q.Workspace); err != nil {
+	if _, err := access.workspace(snap.View, q.Workspace); err != nil {
 		return f, err
 	}
-	f, ok := access.deskWorkflow(reading.View, q.Workspace, q.Module, q.Target)
+	f, ok := access.deskWorkflow(snap.View, q.Workspace, q.Module, q.Target)
 	if !ok {
 		return f, &apitype.Error{Code: scheduler.CodeNotFound, Message: "there is no " + q.Target + " that you may start", Hint: "ask the person who gave you the URL"}
 	}
@@ -146,11 +146,11 @@ func (s *Server) ownRun(w http.ResponseWriter, r *http.Request, id string) (*sta
 	if err != nil {
 		return nil, nil, err
 	}
-	reading, err := s.read(w, r)
+	snap, err := s.read(w, r)
 	if err != nil {
 		return nil, nil, err
 	}
-	v := reading.View
+	v := snap.View
 	row := v.DeskRun(access.principal.Owner(), id)
 	if row == nil || deskRunExpired(v, row) {
 		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "this is not one of the runs that you started here"}
@@ -164,7 +164,7 @@ func (s *Server) stopAtDesk(w http.ResponseWriter, r *http.Request, req *apitype
 	if _, _, err := s.ownRun(w, r, q.Run); err != nil {
 		return err
 	}
-	_, err := s.decideFor(w, r, q)
+	_, err := s.decideAsCaller(w, r, q)
 	return err
 }
 
@@ -190,7 +190,7 @@ func (s *Server) requestMail(w http.ResponseWriter, r *http.Request, b *fields.O
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "email cannot be sent from here", Hint: "tell the person who gave you the URL: " + err.Error()}
 	}
 	q.To, q.Link = to.Address, s.deskLink(r, uiPath, row)
-	_, err = s.decideFor(w, r, q)
+	_, err = s.decideAsCaller(w, r, q)
 	return err
 }
 
@@ -219,11 +219,11 @@ func MailServer(v *state.View, secrets Secrets, workspace string) (notify.Addres
 	if row == nil {
 		return notify.Address{}, errors.New("secret " + notify.DeskSecret + " is not set")
 	}
-	text, err := secrets.Open(row.Workspace, row.Name, row.Sealed)
+	plaintext, err := secrets.Open(row.Workspace, row.Name, row.Sealed)
 	if err != nil {
 		return notify.Address{}, fmt.Errorf("secret %s cannot be read: %w", row.Name, err)
 	}
-	server, err := notify.ParseMailServer(text)
+	server, err := notify.ParseMailServer(plaintext)
 	if err != nil {
 		return server, fmt.Errorf("secret %s is invalid: %w", row.Name, err)
 	}

@@ -61,7 +61,7 @@ func TestDeskUsersAreConfinedToDesk(t *testing.T) {
 	t.Parallel()
 	for _, rt := range routes {
 		name := rt.method + " " + rt.path
-		if rt.needs == permOpen {
+		if rt.required == permOpen {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {

@@ -18,7 +18,7 @@ const visitorSeparator = "~"
 // try a link without being logged out.
 func linkCookie(token string) string { return "coflux-link-" + token }
 
-// linkTokenError returns the error for a link token that is used as an ordinary token.
+// linkTokenError returns the error for a link token that is used as a regular token.
 func linkTokenError() *apitype.Error {
 	return &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this is part of a link, not a login token", Hint: "open the whole link in a browser"}
 }
@@ -33,7 +33,7 @@ func (s *Server) openLink(w http.ResponseWriter, r *http.Request, req *apitype.O
 	if err != nil {
 		return nil, err
 	}
-	auditRecordOf(r).setPrincipal(principal)
+	requestAuditRecord(r).setPrincipal(principal)
 	if !principal.IsLink() {
 		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this is not a link token", Hint: "create one with 'coflux links create'"}
 	}

@@ -34,7 +34,7 @@ func newDeskRun(v *state.View, row *state.DeskRun) (apitype.DeskRun, *state.Resu
 	if run == nil {
 		return doc, nil
 	}
-	status, _, last := newWaiting(v, row.Workspace).status(v, run)
+	status, _, last := newWaitingRuns(v, row.Workspace).status(v, run)
 	doc.Status = strings.Replace(status, statusAbandoned, statusFailed, 1)
 	if step := v.Step(state.StepID{Run: row.Run, Number: 1}); step != nil {
 		doc.Arguments = preview.Arguments(step.Arguments)
@@ -52,9 +52,9 @@ func isUserFacing(e *state.Error, module string) bool {
 	return e.Type == "builtins.ValueError" || strings.HasPrefix(e.Type, top+".")
 }
 
-// deskRunOf builds the document for the caller's run named in the request. Warnings require a log
+// loadDeskRun builds the document for the caller's run named in the request. Warnings require a log
 // search, so they are optional.
-func (s *Server) deskRunOf(w http.ResponseWriter, r *http.Request, withWarnings bool) (doc apitype.DeskResult, err error) {
+func (s *Server) loadDeskRun(w http.ResponseWriter, r *http.Request, withWarnings bool) (doc apitype.DeskResult, err error) {
 	id, err := fields.RequiredParam(r.URL.Query(), "runId")
 	if err != nil {
 		return doc, err
@@ -127,7 +127,7 @@ func (s *Server) deskValue(ctx context.Context, v *state.View, in *state.Value) 
 }
 
 func (s *Server) deskRun(w http.ResponseWriter, r *http.Request) (*apitype.DeskResult, error) {
-	doc, err := s.deskRunOf(w, r, true)
+	doc, err := s.loadDeskRun(w, r, true)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func (s *Server) deskRun(w http.ResponseWriter, r *http.Request) (*apitype.DeskR
 
 // deskFile serves a blob that appears in the document of one of the caller's runs.
 func (s *Server) deskFile(w http.ResponseWriter, r *http.Request) error {
-	doc, err := s.deskRunOf(w, r, false)
+	doc, err := s.loadDeskRun(w, r, false)
 	if err != nil {
 		return err
 	}
@@ -167,8 +167,8 @@ func pdfHeaders(r *http.Request, name string) http.Header {
 		"Content-Disposition": {mime.FormatMediaType("inline", map[string]string{"filename": name})}}
 }
 
-// redirectToDesk redirects a user who opened the URL of someone's file to the desk, which prompts
-// for a login or explains the refusal. It reports whether it redirected.
+// redirectToDesk redirects a user who opened the URL of a desk file to the desk, which prompts for
+// a login or explains the refusal. It reports whether it redirected.
 func redirectToDesk(w http.ResponseWriter, r *http.Request, e *apitype.Error) bool {
 	if r.URL.Path != "/api/desk/file" || r.Header.Get("Sec-Fetch-Dest") != "document" || e.Code != scheduler.CodeUnauthorized && e.Code != scheduler.CodeNotFound {
 		return false

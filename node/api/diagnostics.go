@@ -18,12 +18,12 @@ func (s *Server) diagnostics(w http.ResponseWriter, r *http.Request) (*apitype.D
 	if ready, _ := s.Nodes.Ready(r.Context()); !ready {
 		return doc, nil
 	}
-	reading, err := s.read(w, r)
+	snap, err := s.read(w, r)
 	if err != nil {
 		return nil, err
 	}
-	visible := workspacesDoc(reading.View, access)
-	for _, c := range scheduler.NewWhy(reading.View).Stuck(max(reading.View.Time(), time.Now().UnixMilli()), func(id string) bool { _, ok := visible[id]; return ok }) {
+	visible := workspacesDoc(snap.View, access)
+	for _, c := range scheduler.NewWhy(snap.View).Stuck(max(snap.View.Time(), time.Now().UnixMilli()), func(id string) bool { _, ok := visible[id]; return ok }) {
 		e := c.Execution
 		doc.Stuck = append(doc.Stuck, apitype.StuckRun{Workspace: visible[e.Workspace].Name, RunID: e.Run, Since: max(e.CreatedAt, e.ExecuteAfter),
 			Reason: e.Module + "/" + e.Target + " " + c.Reason})

@@ -233,12 +233,12 @@ func TestRunStatus(t *testing.T) {
 		}
 	}
 	if runStatus(done(state.ResultTimeout)) != "failed" || runStatus(nil) != "queued" {
-		t.Error("timeout or no execution")
+		t.Error("wrong status for a timed-out or missing execution")
 	}
 }
 
 // The queue shows only the dependencies that an execution still waits for.
-func TestQueueShowsOpenDependencies(t *testing.T) {
+func TestQueueShowsPendingDependencies(t *testing.T) {
 	t.Parallel()
 	m := newClockedNode(t)
 	s, w := m.server(nil)

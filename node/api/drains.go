@@ -12,7 +12,7 @@ import (
 // drainNode stops or resumes the assignment of new work to a node or worker.
 func (s *Server) drainNode(w http.ResponseWriter, r *http.Request, req *apitype.DrainNodeRequest) error {
 	request := &scheduler.DrainNode{Node: req.Node, Back: req.Back}
-	_, err := s.decideFor(w, r, request)
+	_, err := s.decideAsCaller(w, r, request)
 	return err
 }
 

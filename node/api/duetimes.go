@@ -22,24 +22,24 @@ type upcomingDoc struct {
 
 type dueTimes struct {
 	Times []int64 `json:"times"`
-	More  bool    `json:"more,omitempty"` // there are more before the end of the period
+	More  bool    `json:"more,omitempty"` // more times are due before the end of the period
 }
 
 // dueTimes serves the due times of all schedules in the coming hours.
 func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request, params *apitype.DueTimesQuery) (*upcomingDoc, error) {
 	workspace := params.WorkspaceID
-	reading, err := s.readWorkspace(w, r, workspace)
+	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
-	now := reading.View.Time()
+	now := snap.View.Time()
 	doc := upcomingDoc{From: now, Until: now + params.Hours*hour, Schedules: map[string]dueTimes{}, Runs: map[string]dueTimes{}}
-	for row := range reading.View.Schedules(workspace) {
-		if due := dueUntil(reading.View, row, doc.Until); len(due.Times) > 0 {
+	for row := range snap.View.Schedules(workspace) {
+		if due := dueUntil(snap.View, row, doc.Until); len(due.Times) > 0 {
 			doc.Schedules[row.Name] = due
 		}
 	}
-	for e := range reading.View.Unfinished(workspace) {
+	for e := range snap.View.Unfinished(workspace) {
 		if e.Step == 1 && e.Attempt == 1 && !e.Due && e.ExecuteAfter < doc.Until {
 			name := e.Module + "/" + e.Target
 			doc.Runs[name] = doc.Runs[name].with(e.ExecuteAfter)
@@ -65,7 +65,7 @@ func dueUntil(v *state.View, s *state.Schedule, until int64) (d dueTimes) {
 	if err != nil {
 		return d // the schedule list reports the error
 	}
-	for at := s.Due; at > 0 && table.Known(at) && at+s.Delay() < until; at = table.Next(at) {
+	for at := s.Due; at > 0 && table.Covers(at) && at+s.Delay() < until; at = table.Next(at) {
 		if len(d.Times) == maxDueTimes {
 			d.More = true
 			break

@@ -36,20 +36,20 @@ func (s *Server) typicalDurations(w http.ResponseWriter, r *http.Request) (*dura
 		return nil, err
 	}
 	filter.statuses = []string{statusCompleted}
-	reading, err := s.readWorkspace(w, r, filter.workspace)
+	snap, err := s.readWorkspace(w, r, filter.workspace)
 	if err != nil {
 		return nil, err
 	}
 	q, _ := filter.query(maxSampledRuns + 1)
-	archived, err := s.Archive.List(r.Context(), reading.View, q)
+	archived, err := s.Archive.List(r.Context(), snap.View, q)
 	if err != nil {
 		return nil, err
 	}
 	times := map[string][]int64{}
-	page := newRunsPage(reading.View, filter, maxSampledRuns, archived, newWaiting(reading.View, filter.workspace))
+	page := newRunsPage(snap.View, filter, maxSampledRuns, archived, newWaitingRuns(snap.View, filter.workspace))
 	remaining := maxSampledSteps
 	for _, run := range page.Runs {
-		v, err := s.Archive.WithRelated(r.Context(), reading.View, run.RunID)
+		v, err := s.Archive.WithRelated(r.Context(), snap.View, run.RunID)
 		if err != nil {
 			return nil, err
 		}

@@ -90,18 +90,18 @@ func invalid(field, reason, message string) *apitype.Error {
 // errors.
 func asError(err error) *apitype.Error {
 	var e *apitype.Error
-	var refused *scheduler.Error
+	var refusal *scheduler.Error
 	var tooLarge *http.MaxBytesError
 	var patternErr *journal.BadPatternError
-	var bundleErr *bundle.FaultError
-	var envErr *environment.FaultError
+	var bundleErr *bundle.InvalidError
+	var envErr *environment.InvalidError
 	switch {
 	case errors.As(err, &e):
 		return e
-	case errors.As(err, &refused):
-		out := &apitype.Error{Code: refused.Code, Message: refused.Message, Hint: refused.Hint}
-		if len(refused.Details) > 0 {
-			out.Details = refused.Details
+	case errors.As(err, &refusal):
+		out := &apitype.Error{Code: refusal.Code, Message: refusal.Message, Hint: refusal.Hint}
+		if len(refusal.Details) > 0 {
+			out.Details = refusal.Details
 		}
 		return out
 	case errors.As(err, &tooLarge):

@@ -33,7 +33,7 @@ func (s *Server) sendEvent(w http.ResponseWriter, r *http.Request, b *fields.Obj
 	defer cancel()
 	var err error
 	if q.Workspace == "" {
-		if q.Workspace, err = s.workspaceNamed(ctx, r, req.Workspace); err != nil {
+		if q.Workspace, err = s.workspaceIDByName(ctx, r, req.Workspace); err != nil {
 			return nil, err
 		}
 	}
@@ -47,7 +47,7 @@ func (s *Server) sendEvent(w http.ResponseWriter, r *http.Request, b *fields.Obj
 	if q.Value, err = s.store(r.Context(), value); err != nil {
 		return nil, err
 	}
-	auditRecordOf(r).addSubject("key", req.Key)
+	requestAuditRecord(r).addSubject("key", req.Key)
 	reply, err := s.decideOnce(w, r, q, &q.RequestID)
 	if err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func (s *Server) deleteEvent(w http.ResponseWriter, r *http.Request, req *apityp
 	if err := s.checkWorkspace(ctx, r, req.WorkspaceID); err != nil {
 		return err
 	}
-	auditRecordOf(r).addSubject("eventId", req.EventID)
+	requestAuditRecord(r).addSubject("eventId", req.EventID)
 	q := &scheduler.DeleteEvent{RequestID: req.RequestID, Workspace: req.WorkspaceID, Event: number}
 	_, err := s.decideOnce(w, r, q, &q.RequestID)
 	return err
@@ -152,7 +152,7 @@ func eventInputsOf(v *state.View, e *state.Execution) (waits []*state.Input) {
 		if attempt.Attempt > e.Attempt || attempt.RecurrenceStart != e.RecurrenceStart || !v.Inherits(e.Workspace, attempt.Workspace) {
 			continue
 		}
-		waits = slices.AppendSeq(waits, v.InputsOf(attempt.ID()))
+		waits = slices.AppendSeq(waits, v.InputsByExecution(attempt.ID()))
 	}
 	return slices.DeleteFunc(waits, func(in *state.Input) bool {
 		return in.Event == nil || in.Response != nil && in.Response.Type == state.ResponseCancelled

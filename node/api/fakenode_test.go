@@ -66,7 +66,7 @@ func newMemoryNode(t testing.TB) *memoryNode {
 // serve returns the API of the node.
 func (m *memoryNode) serve(c Config) *Server {
 	c.State, c.Archive, c.Nodes, c.Modules, c.Logs, c.Metrics, c.Blobs, c.Secrets = m, m.archive, m.nodes, m.modules, m.logs, m.metrics, m.blobs, m.secrets
-	c.Project, c.StoreValue, c.ReadsStream = "default", m.storeValue, m.readsStream
+	c.Project, c.StoreValue, c.RegisterStreamReader = "default", m.storeValue, m.readsStream
 	c.TriggerPoller = func() (Poller, error) { return emptyPoller{}, nil }
 	c.ReplaceSecret = func(context.Context) (string, error) { return "cflx_new", nil }
 	c.Trace = func(id string) []apitype.TraceEvent {
@@ -93,9 +93,9 @@ func (m *memoryNode) serve(c Config) *Server {
 }
 
 // server returns the API of a node with the workspace "default", and that workspace's ID.
-func (m *memoryNode) server(page http.Handler) (*Server, string) {
+func (m *memoryNode) server(ui http.Handler) (*Server, string) {
 	a := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
-	return m.serve(Config{Logger: hclog.NewNullLogger(), Version: "test", AllowedHosts: []string{"node1", "10.1.2.3", "", "0.0.0.0", "::"}, UI: page}), a.WorkspaceID
+	return m.serve(Config{Logger: hclog.NewNullLogger(), Version: "test", AllowedHosts: []string{"node1", "10.1.2.3", "", "0.0.0.0", "::"}, UI: ui}), a.WorkspaceID
 }
 
 func (m *memoryNode) must(r scheduler.Request) scheduler.Answer {
@@ -133,16 +133,16 @@ func (m *memoryNode) Decide(_ context.Context, r scheduler.Request) (scheduler.R
 	return reply, nil
 }
 
-func (m *memoryNode) Read(ctx context.Context, stale bool) (Reading, error) {
+func (m *memoryNode) Read(ctx context.Context, stale bool) (ReadResult, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.noQuorum && !stale {
-		return Reading{}, apitype.NoQuorum()
+		return ReadResult{}, apitype.NoQuorum()
 	}
 	if m.behind && !stale {
-		return Reading{}, Behind(nil)
+		return ReadResult{}, Behind(nil)
 	}
-	r := Reading{View: m.store.View()}
+	r := ReadResult{View: m.store.View()}
 	if m.noQuorum {
 		r.StaleFor = 1500 * time.Millisecond
 	}

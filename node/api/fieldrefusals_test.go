@@ -193,8 +193,8 @@ var nestedExamples = fieldValues{
 	"trigger.every":  60_000,
 }
 
-// replaces maps a field to the field of the valid request that it cannot be combined with.
-var replaces = map[string]string{"each": "cron", "every": "cron", "rate": "limit"}
+// conflictingFields maps a field to the field of the valid request that it cannot be combined with.
+var conflictingFields = map[string]string{"each": "cron", "every": "cron", "rate": "limit"}
 
 // queryFaults returns the URL with each parameter missing, empty, and of the wrong type.
 func queryFaults(valid string, parameters []field) (out []fault) {
@@ -229,7 +229,7 @@ func (g *faultGenerator) objectFaults(prefix string, valid object, fields []fiel
 		out = append(out, wrapFaults(g.faults(prefix+f.name, f.schema), func(value any) any {
 			with := maps.Clone(valid)
 			with[f.name] = value
-			delete(with, replaces[f.name])
+			delete(with, conflictingFields[f.name])
 			return with
 		})...)
 	}

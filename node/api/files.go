@@ -57,7 +57,7 @@ func (s *Server) uploadFile(w http.ResponseWriter, r *http.Request) error {
 	if request.BlobKey, _, err = s.Blobs.Put(r.Context(), bytes.NewReader(list)); err != nil {
 		return err
 	}
-	reply, err := s.decideFor(w, r, request)
+	reply, err := s.decideAsCaller(w, r, request)
 	if err != nil {
 		return err
 	}

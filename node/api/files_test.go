@@ -13,7 +13,7 @@ import (
 
 const fileSchema = `{"title": "a file", "type": "object", "properties": {"asset": {"type": "string"}}, "required": ["asset"], "additionalProperties": false}`
 
-func TestAnUploadIsAnArgument(t *testing.T) {
+func TestUploadedFileAsArgument(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)

@@ -297,15 +297,15 @@ func newPopulatedNode(t testing.TB, word string) (*memoryNode, *Server, fieldVal
 // notAccepted lists the routes that refuse a request that matches their description, with the
 // reason for each.
 var notAccepted = map[string]string{
-	"GET /login/start":           "there is no provider",
+	"GET /login/start":           "no identity provider is configured",
 	"GET /login/done":            "it sends nobody back",
-	"GET /debug/pprof/{name...}": "there is no --pprof",
+	"GET /debug/pprof/{name...}": "--pprof is not set",
 	"GET /api/worker":            "for WebSockets: TestWorkerConnects",
-	"GET /api/audit":             "there is no log",
-	"POST /api/lose_node":        "the node is in contact",
-	"POST /api/open_link":        "it is not the token of a link",
+	"GET /api/audit":             "the node has no audit log",
+	"POST /api/lose_node":        "the node is reachable",
+	"POST /api/open_link":        "the token is not a link token",
 	"POST /api/rotate_epoch":     "needs the super token",
-	"POST /api/rotate_logs":      "likewise",
+	"POST /api/rotate_logs":      "needs the super token",
 }
 
 // Each route accepts a request with only the fields that its description requires.

@@ -90,7 +90,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, cause error) er
 		}
 		return cause
 	}
-	auditRecordOf(r).setErrorCode(w.Header().Get(errorCodeHeader))
+	requestAuditRecord(r).setErrorCode(w.Header().Get(errorCodeHeader))
 	w.Header().Del(errorCodeHeader)
 	return nil
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// FuzzStrangers sends complete requests without a valid token. They must not change the state, and
-// no handler may panic.
-func FuzzStrangers(f *testing.F) {
+// FuzzUnauthenticatedRequests sends complete requests without a valid token. They must not change
+// the state, and no handler may panic.
+func FuzzUnauthenticatedRequests(f *testing.F) {
 	m := newMemoryNode(f)
 	m.must(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true})
 	s := m.serve(Config{Logger: hclog.NewNullLogger(), NeedsToken: true})

@@ -19,20 +19,20 @@ func TestCompression(t *testing.T) {
 	for i := range 50 {
 		m.must(&scheduler.CreateWorkspace{Project: "default", Name: fmt.Sprintf("workspace%d", i)})
 	}
-	for _, c := range []struct{ path, accepts, want string }{
+	for _, c := range []struct{ path, acceptEncoding, want string }{
 		{long, "gzip, deflate, br", "gzip"}, {long, "", ""}, {long, "br", ""}, {short, "gzip", ""},
 	} {
 		plain := doRequest(s, "GET", c.path, "").Body.String()
 		r := httptest.NewRequest("GET", "http://localhost:7777"+c.path, nil)
-		r.Header.Set("Accept-Encoding", c.accepts)
+		r.Header.Set("Accept-Encoding", c.acceptEncoding)
 		w := httptest.NewRecorder()
 		s.Handler().ServeHTTP(w, r)
 		if got := w.Header().Get("Content-Encoding"); w.Code != 200 || got != c.want {
-			t.Errorf("%s for %q: %d, Content-Encoding %q", c.path, c.accepts, w.Code, got)
+			t.Errorf("%s for %q: %d, Content-Encoding %q", c.path, c.acceptEncoding, w.Code, got)
 			continue
 		}
 		if n := w.Header().Get("Content-Length"); n != fmt.Sprint(w.Body.Len()) {
-			t.Errorf("%s for %q: Content-Length %s, but the body has %d bytes", c.path, c.accepts, n, w.Body.Len())
+			t.Errorf("%s for %q: Content-Length %s, but the body has %d bytes", c.path, c.acceptEncoding, n, w.Body.Len())
 		}
 		var body io.Reader = w.Body
 		if c.want != "" {
@@ -46,7 +46,7 @@ func TestCompression(t *testing.T) {
 			body = z
 		}
 		if text, err := io.ReadAll(body); err != nil || string(text) != plain {
-			t.Errorf("%s for %q: %v %.200s", c.path, c.accepts, err, text)
+			t.Errorf("%s for %q: %v %.200s", c.path, c.acceptEncoding, err, text)
 		}
 	}
 }

@@ -24,8 +24,8 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
 	health := s.Nodes.Standing(r.Context())
 	writeJSON(w, http.StatusOK, struct {
 		Ready    bool   `json:"ready"`
-		Survives int    `json:"survives"`
-		Standing string `json:"standing"`
+		Survives int    `json:"survives"` // node failures that the mesh can tolerate
+		Standing string `json:"standing"` // summary of the mesh's fault tolerance
 	}{true, health.Survives, health.Text})
 	return nil
 }
@@ -48,9 +48,9 @@ func (s *Server) authority(w http.ResponseWriter, r *http.Request) error {
 	if err := fields.DecodeQuery(r.URL.Query(), &params); err != nil {
 		return err
 	}
-	known := s.Meshes()
-	i := slices.IndexFunc(known, func(f trust.Fingerprint) bool { return f.String() == params.Mesh })
+	meshes := s.Meshes()
+	i := slices.IndexFunc(meshes, func(f trust.Fingerprint) bool { return f.String() == params.Mesh })
 	w.Header().Set("Content-Type", "application/x-pem-file")
-	_, _ = w.Write(s.Authority(known[max(0, i)])) // a disconnected client retries
+	_, _ = w.Write(s.Authority(meshes[max(0, i)])) // a disconnected client retries
 	return nil
 }

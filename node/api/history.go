@@ -16,11 +16,11 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) (*apitype.Histo
 	if err != nil {
 		return nil, err
 	}
-	reading, err := s.read(w, r)
+	snap, err := s.read(w, r)
 	if err != nil {
 		return nil, err
 	}
-	return newHistoryDoc(reading.View, access), nil
+	return newHistoryDoc(snap.View, access), nil
 }
 
 func newHistoryDoc(v *state.View, access scope) *apitype.History {
@@ -37,7 +37,7 @@ func newHistoryDoc(v *state.View, access scope) *apitype.History {
 			continue
 		}
 		rec := &apitype.WorkspaceRecord{Name: w.Name, Keep: retention(w.ID), Workflows: map[string]*apitype.WorkflowKeep{}}
-		for p := range v.PacksOf(w.ID) {
+		for p := range v.PacksByWorkspace(w.ID) {
 			rec.Removed += len(p.RemovedRuns())
 			if p.Runs == "" {
 				continue
@@ -49,7 +49,7 @@ func newHistoryDoc(v *state.View, access scope) *apitype.History {
 		}
 		for _, name := range []string{state.SettingKeepAge, state.SettingKeepRuns} {
 			prefix := state.Scoped(name, w.ID, "") + " "
-			for setting := range v.SettingsOf(prefix) {
+			for setting := range v.SettingsWithPrefix(prefix) {
 				workflow := setting.Name[len(prefix):]
 				if rec.Workflows[workflow] == nil {
 					rec.Workflows[workflow] = &apitype.WorkflowKeep{}
@@ -121,7 +121,7 @@ func (s *Server) setHistory(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		}
 	}
 	for _, put := range puts {
-		if _, err := s.decideFor(w, r, put); err != nil {
+		if _, err := s.decideAsCaller(w, r, put); err != nil {
 			return nil, err
 		}
 	}

@@ -68,11 +68,11 @@ type inputDoc struct {
 // inputs lists the open inputs of a workspace that an execution is waiting for.
 func (s *Server) inputs(w http.ResponseWriter, r *http.Request) (map[string]apitype.InputSummary, error) {
 	workspace := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, workspace)
+	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
-	doc, omitted := newInputsDoc(reading.View, workspace, maxInputs)
+	doc, omitted := newInputsDoc(snap.View, workspace, maxInputs)
 	if omitted > 0 {
 		w.Header().Set("Coflux-Left-Off", decimal(omitted))
 	}
@@ -108,24 +108,24 @@ func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, to
 	if err != nil {
 		return nil, err
 	}
-	reading, err := s.read(w, r)
+	snap, err := s.read(w, r)
 	if err != nil {
 		return nil, err
 	}
-	reading.View, err = s.withInputRun(r.Context(), reading.View, id)
+	snap.View, err = s.withInputRun(r.Context(), snap.View, id)
 	if err != nil {
 		return nil, err
 	}
-	in, err := access.input(reading.View, id)
+	in, err := access.input(snap.View, id)
 	if err != nil {
 		return nil, err
 	}
-	doc := newInputDoc(reading.View, in)
+	doc := newInputDoc(snap.View, in)
 	if topic {
-		active := scheduler.Awaited(reading.View, in.ID())
+		active := scheduler.Awaited(snap.View, in.ID())
 		doc.Active = &active
 		if in.Response == nil {
-			doc.Files = filesFor(reading.View, in)
+			doc.Files = latestRunAssets(snap.View, in)
 		}
 	}
 	if doc.Response != nil && in.Response.Value != nil {
@@ -172,8 +172,9 @@ func newInputDoc(v *state.View, in *state.Input) *inputDoc {
 	return doc
 }
 
-// filesFor returns the latest assets of an input's run that were created in the input's workspace.
-func filesFor(v *state.View, in *state.Input) (files []assetReference) {
+// latestRunAssets returns the latest assets of an input's run that were created in the input's
+// workspace.
+func latestRunAssets(v *state.View, in *state.Input) (files []assetReference) {
 	for e := range v.RunExecutions(in.Run, 0) {
 		if e.Workspace != in.Workspace {
 			continue
@@ -198,9 +199,9 @@ func newInputStatus(v *state.View, in *state.Input) inputStatus {
 	return out
 }
 
-// answeredOf returns the questions of an execution that have been answered or dismissed.
-func answeredOf(v *state.View, e state.ExecutionID) (out []answeredInput) {
-	for in := range v.InputsOf(e) {
+// answeredInputs returns the questions of an execution that have been answered or dismissed.
+func answeredInputs(v *state.View, e state.ExecutionID) (out []answeredInput) {
+	for in := range v.InputsByExecution(e) {
 		if in.Event == nil && in.Response != nil && in.Response.Type != state.ResponseCancelled {
 			out = append(out, answeredInput{in.ID().String(), questionLine(in), newInputStatus(v, in)})
 		}
@@ -208,10 +209,11 @@ func answeredOf(v *state.View, e state.ExecutionID) (out []answeredInput) {
 	return out
 }
 
-// inputsOf returns the inputs that an execution submitted, including those that already existed.
-func inputsOf(v *state.View, e state.ExecutionID) map[string]inputStatus {
+// submittedInputs returns the inputs that an execution submitted, including those that already
+// existed.
+func submittedInputs(v *state.View, e state.ExecutionID) map[string]inputStatus {
 	doc := map[string]inputStatus{}
-	for in := range v.InputsOf(e) {
+	for in := range v.InputsByExecution(e) {
 		if in.Event == nil {
 			doc[in.ID().String()] = newInputStatus(v, in)
 		}
@@ -245,11 +247,11 @@ func (s *Server) findInput(r *http.Request, id string) (*state.Input, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	for _, stale := range []bool{true, false} {
-		reading, err := s.State.Read(ctx, stale)
+		snap, err := s.State.Read(ctx, stale)
 		if err != nil {
 			return nil, err
 		}
-		view, err := s.withInputRun(ctx, reading.View, id)
+		view, err := s.withInputRun(ctx, snap.View, id)
 		if err != nil {
 			return nil, err
 		}
@@ -271,15 +273,15 @@ func (s *Server) respondInput(w http.ResponseWriter, r *http.Request, req *apity
 		return nil, err
 	}
 	if in.Response == nil { // otherwise the request is either refused or a retry, and needs no validation
-		text := req.Value
-		if text == nil {
-			text = json.RawMessage("null")
+		value := req.Value
+		if value == nil {
+			value = json.RawMessage("null")
 		}
-		if err := checkAnswer(in, text); err != nil {
+		if err := checkAnswer(in, value); err != nil {
 			return nil, err
 		}
 		var compact bytes.Buffer
-		if err := json.Compact(&compact, text); err != nil {
+		if err := json.Compact(&compact, value); err != nil {
 			return nil, err
 		}
 		if q.Value, err = s.StoreValue(r.Context(), compact.Bytes()); err != nil {
@@ -293,11 +295,11 @@ func (s *Server) respondInput(w http.ResponseWriter, r *http.Request, req *apity
 // checkAnswer refuses an answer that does not match the input's schema. Package schema fetches
 // nothing, and bounds the size of numbers (its arithmetic is exact), the work done by patterns
 // (node/internal/regex) and the duration of a check.
-func checkAnswer(in *state.Input, text []byte) error {
+func checkAnswer(in *state.Input, value []byte) error {
 	if in.Schema == "" {
 		return nil
 	}
-	err := schema.Validate(in.Schema, text)
+	err := schema.Validate(in.Schema, value)
 	if err == nil {
 		return nil
 	}

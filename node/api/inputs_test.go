@@ -40,7 +40,7 @@ func nodeWithInputs(t testing.TB) (m *memoryNode, s *Server, workspace, run stri
 func TestInputDocuments(t *testing.T) {
 	t.Parallel()
 	m, s, w, run := nodeWithInputs(t)
-	show := func(name, method, path, body string) {
+	checkGolden := func(name, method, path, body string) {
 		t.Helper()
 		resp := doRequest(s, method, path, body)
 		if resp.Code != 200 {
@@ -50,11 +50,11 @@ func TestInputDocuments(t *testing.T) {
 	}
 	get := func(name, id string) {
 		t.Helper()
-		show(name, "POST", "/api/get_input", `{"inputId":"`+run+`/`+id+`"}`)
+		checkGolden(name, "POST", "/api/get_input", `{"inputId":"`+run+`/`+id+`"}`)
 	}
-	show("inputs", "GET", "/topics/workspaces/"+w+"/inputs", "")
+	checkGolden("inputs", "GET", "/topics/workspaces/"+w+"/inputs", "")
 	get("input", "i1")
-	show("input_topic", "GET", "/topics/inputs/"+url.PathEscape(run+"/i3"), "")
+	checkGolden("input_topic", "GET", "/topics/inputs/"+url.PathEscape(run+"/i3"), "")
 	for i, value := range []string{`{"a":3.0,"b":[1e2]}`, `false`} {
 		m.must(&scheduler.RespondInput{RequestID: ulidAt(m.now()), Input: run + "/i" + strconv.Itoa(i+1), Value: state.Value{Data: []byte(value)}})
 	}
@@ -63,7 +63,7 @@ func TestInputDocuments(t *testing.T) {
 	get("input_value", "i1")
 	get("input_false", "i2")
 	get("input_dismissed", "i3")
-	show("run_inputs", "GET", "/topics/workspaces/"+w+"/runs/"+run, "")
+	checkGolden("run_inputs", "GET", "/topics/workspaces/"+w+"/runs/"+run, "")
 }
 
 // ulidAt returns the ID of a request made at the given time, in milliseconds.

@@ -16,10 +16,10 @@ import (
 )
 
 // authenticateOpenID returns the principal identified by a token from an OpenID provider.
-func (s *Server) authenticateOpenID(r *http.Request, text string) (principal scheduler.Principal, err error) {
+func (s *Server) authenticateOpenID(r *http.Request, token string) (principal scheduler.Principal, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	url := openid.IssuerOf(text)
+	url := openid.IssuerOf(token)
 	issuer, err := s.issuer(ctx, func(v *state.View) *state.Issuer { return v.IssuerByURL(url) })
 	if err != nil {
 		return principal, err
@@ -27,7 +27,7 @@ func (s *Server) authenticateOpenID(r *http.Request, text string) (principal sch
 	if issuer == nil {
 		return principal, openIDError(fmt.Sprintf("this mesh does not accept tokens from issuer %s", fields.Quote(url)), "log in with another issuer, or ask an administrator to add this one: coflux issuers add")
 	}
-	claims, err := s.claims(ctx, issuer, text)
+	claims, err := s.claims(ctx, issuer, token)
 	if err != nil {
 		return principal, err
 	}
@@ -70,11 +70,11 @@ func openIDError(message, hint string) error {
 // there is none.
 func (s *Server) issuer(ctx context.Context, find func(*state.View) *state.Issuer) (*state.Issuer, error) {
 	for _, stale := range []bool{true, false} {
-		reading, err := s.State.Read(ctx, stale)
+		snap, err := s.State.Read(ctx, stale)
 		if err != nil {
 			return nil, err
 		}
-		if i := find(reading.View); i != nil {
+		if i := find(snap.View); i != nil {
 			return i, nil
 		}
 	}
@@ -83,19 +83,19 @@ func (s *Server) issuer(ctx context.Context, find func(*state.View) *state.Issue
 
 // claims verifies the issuer's signature on a token and returns its claims. An unknown key may be
 // new and a known key may have been revoked, so the issuer's keys are refreshed from time to time.
-func (s *Server) claims(ctx context.Context, i *state.Issuer, text string) (claims openid.Claims, err error) {
+func (s *Server) claims(ctx context.Context, i *state.Issuer, token string) (claims openid.Claims, err error) {
 	sources := []func() (openid.Keys, error){
 		func() (openid.Keys, error) { return i.Keys, nil },
 		func() (openid.Keys, error) {
-			reading, err := s.State.Read(ctx, false) // another node may have fetched the keys
-			if err != nil || reading.View.Issuer(i.ID) == nil {
+			snap, err := s.State.Read(ctx, false) // another node may have fetched the keys
+			if err != nil || snap.View.Issuer(i.ID) == nil {
 				return nil, err
 			}
-			return reading.View.Issuer(i.ID).Keys, nil
+			return snap.View.Issuer(i.ID).Keys, nil
 		},
 		func() (openid.Keys, error) { return s.renewKeys(ctx, i) },
 	}
-	if i.Fixed {
+	if i.StaticKeys {
 		sources = sources[:1]
 	}
 	for _, source := range sources {
@@ -106,14 +106,14 @@ func (s *Server) claims(ctx context.Context, i *state.Issuer, text string) (clai
 		if fetchErr != nil {
 			return nil, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the token cannot be verified: " + fetchErr.Error(), Hint: "try again when this node can reach the issuer, or use another node"}
 		}
-		if claims, err = keys.Verify(ctx, i.URL, text); !errors.Is(err, openid.ErrUnknownKey) {
+		if claims, err = keys.Verify(ctx, i.URL, token); !errors.Is(err, openid.ErrUnknownKey) {
 			break
 		}
 	}
 	if err != nil {
 		return nil, openIDError("the token from issuer "+fields.Quote(i.URL)+" cannot be used: "+err.Error(), "get a new one")
 	}
-	if !i.Fixed && s.providers.Due(i.URL) {
+	if !i.StaticKeys && s.providers.Due(i.URL) {
 		s.runInBackground(func(ctx context.Context) {
 			if _, err := s.renewKeys(ctx, i); err != nil {
 				s.Logger.Warn("failed to fetch an issuer's keys; keeping the old ones", "error", err)
@@ -168,13 +168,13 @@ func principalFromClaims(i *state.Issuer, claims openid.Claims) (scheduler.Princ
 }
 
 func (s *Server) issuers(w http.ResponseWriter, r *http.Request) ([]apitype.Issuer, error) {
-	reading, err := s.read(w, r)
+	snap, err := s.read(w, r)
 	if err != nil {
 		return nil, err
 	}
 	doc := []apitype.Issuer{}
-	for i := range reading.View.Issuers() {
-		entry := apitype.Issuer{URL: i.URL, Audiences: append([]string{}, i.Audiences...), ClientID: apitype.OrNil(i.ClientID), Project: apitype.OrNil(i.Project), FixedKeys: i.Fixed, CreatedAt: i.CreatedAt / 1000}
+	for i := range snap.View.Issuers() {
+		entry := apitype.Issuer{URL: i.URL, Audiences: append([]string{}, i.Audiences...), ClientID: apitype.OrNil(i.ClientID), Project: apitype.OrNil(i.Project), FixedKeys: i.StaticKeys, CreatedAt: i.CreatedAt / 1000}
 		for _, g := range i.Grants {
 			entry.Grants = append(entry.Grants, apitype.Grant(g))
 		}
@@ -226,11 +226,11 @@ func issuerSecret(url string) string { return "issuer " + url }
 
 func (s *Server) removeIssuer(w http.ResponseWriter, r *http.Request, req *apitype.RemoveIssuerRequest) error {
 	q := &scheduler.RemoveIssuer{URL: req.URL}
-	reading, err := s.read(w, r)
+	snap, err := s.read(w, r)
 	if err != nil {
 		return err
 	}
-	if reading.View.IssuerByURL(q.URL) == nil {
+	if snap.View.IssuerByURL(q.URL) == nil {
 		e := notFound("issuer", q.URL)
 		e.Hint = "'coflux issuers list' shows the existing issuers"
 		return e
@@ -239,7 +239,7 @@ func (s *Server) removeIssuer(w http.ResponseWriter, r *http.Request, req *apity
 }
 
 func (s *Server) changeIssuers(w http.ResponseWriter, r *http.Request, q scheduler.Request) error {
-	if _, err := s.decideFor(w, r, q); err != nil {
+	if _, err := s.decideAsCaller(w, r, q); err != nil {
 		return err
 	}
 	return s.waitApplied(r.Context(), w)

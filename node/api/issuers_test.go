@@ -99,9 +99,9 @@ func withTokens(t *testing.T) (m *memoryNode, s *Server, root string) {
 	return m, s, root
 }
 
-func (i *issuer) add(s *Server, root, rest string) {
+func (i *issuer) add(s *Server, root, extraFields string) {
 	i.t.Helper()
-	if resp := doRequest(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`",`+rest+`}`, bearerHeader(root)...); resp.Code != 204 {
+	if resp := doRequest(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`",`+extraFields+`}`, bearerHeader(root)...); resp.Code != 204 {
 		i.t.Fatalf("%d %s", resp.Code, resp.Body)
 	}
 }
@@ -130,7 +130,7 @@ func TestIssuerTokenValidation(t *testing.T) {
 		{"RSA", i.sign(private, "r", jose.RS256, nil), 200},
 		{"no key id", i.sign(ed.Key, "", jose.EdDSA, nil), 200},
 		{"one of several audiences", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": []string{"x", "mesh"}}), 200},
-		{"the host that is called", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": "team:localhost:7777"}), 200},
+		{"the requested host", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": "team:localhost:7777"}), 200},
 		{"another host", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": "team:localhost:7778"}), 401},
 		{"another audience", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": "mesh2"}), 401},
 		{"no audience", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": nil}), 401},
@@ -257,7 +257,7 @@ func TestIssuerUserPermissions(t *testing.T) {
 }
 
 // Users of an issuer that was added for one project see no other project.
-func TestIssuersOfProjects(t *testing.T) {
+func TestProjectScopedIssuers(t *testing.T) {
 	t.Parallel()
 	_, s, root := withTokens(t)
 	key := edKey(t, "a")

@@ -68,7 +68,7 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query
 	if err != nil {
 		return err
 	}
-	if page.Back { // the response is in chronological order
+	if page.Backward { // the response is in chronological order
 		slices.Reverse(page.Entries)
 	}
 	var cursor *string
@@ -95,8 +95,8 @@ func (s *Server) authorizeQuery(r *http.Request, q *journal.Query) error {
 }
 
 // splitCommas splits a comma-separated list, dropping empty elements.
-func splitCommas(text string) (out []string) {
-	for part := range strings.SplitSeq(text, ",") {
+func splitCommas(list string) (out []string) {
+	for part := range strings.SplitSeq(list, ",") {
 		if part != "" {
 			out = append(out, part)
 		}
@@ -206,11 +206,11 @@ func (s *Server) visibleWorkspaces(r *http.Request, requested []string) (ids []s
 	if err != nil || access.principal.CanAccessAll(access.project) {
 		return requested, err
 	}
-	reading, err := s.State.Read(r.Context(), true)
+	snap, err := s.State.Read(r.Context(), true)
 	if err != nil {
 		return nil, err
 	}
-	for w := range reading.View.AllWorkspaces(access.project) {
+	for w := range snap.View.AllWorkspaces(access.project) {
 		if access.principal.CanAccess(w.Project, w.Name) && (len(requested) == 0 || slices.Contains(requested, w.ID)) {
 			ids = append(ids, w.ID)
 		}
@@ -231,12 +231,12 @@ func (s *Server) isRunHidden(r *http.Request, run string) (bool, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	for _, stale := range []bool{true, false} {
-		reading, err := s.State.Read(ctx, stale)
+		snap, err := s.State.Read(ctx, stale)
 		if err != nil {
 			return false, err
 		}
-		if w := reading.View.WorkspaceOf(run); w != "" {
-			return reading.View.Project(w) != access.project, access.run(reading.View, run)
+		if w := snap.View.WorkspaceOf(run); w != "" {
+			return snap.View.Project(w) != access.project, access.run(snap.View, run)
 		}
 	}
 	return false, nil

@@ -12,20 +12,20 @@ import (
 // loseNode accepts an operator's assertion that a machine is off, so that nothing waits for the
 // work it was running.
 func (s *Server) loseNode(w http.ResponseWriter, r *http.Request, req *apitype.LoseNodeRequest) error {
-	_, err := s.decideFor(w, r, &scheduler.LoseNode{Node: req.Node})
+	_, err := s.decideAsCaller(w, r, &scheduler.LoseNode{Node: req.Node})
 	return err
 }
 
 // setLease changes how long executions may be out of contact, unless their tasks override it.
 func (s *Server) setLease(w http.ResponseWriter, r *http.Request, req *apitype.SetLeaseRequest) error {
 	lease := cmp.Or(req.Lease, scheduler.LongLease)
-	_, err := s.decideFor(w, r, &scheduler.PutSetting{Name: state.SettingLease, Value: lease})
+	_, err := s.decideAsCaller(w, r, &scheduler.PutSetting{Name: state.SettingLease, Value: lease})
 	return err
 }
 
-// silentSince returns when contact was lost with the agent that runs an execution, or nil if the
+// contactLostAt returns when contact was lost with the agent that runs an execution, or nil if the
 // agent is in contact.
-func silentSince(v *state.View, e *state.Execution) *int64 {
+func contactLostAt(v *state.View, e *state.Execution) *int64 {
 	if e.Result != nil || e.Session == "" {
 		return nil
 	}

@@ -23,8 +23,8 @@ func cookieName(mesh trust.Fingerprint) string { return "coflux-" + hex.EncodeTo
 // link.
 func (s *Server) bearer(r *http.Request) string {
 	if header := r.Header.Get("Authorization"); header != "" {
-		text, _ := strings.CutPrefix(header, "Bearer ")
-		return text
+		token, _ := strings.CutPrefix(header, "Bearer ")
+		return token
 	}
 	if id := r.URL.Query().Get("link"); id != "" {
 		if cookie, err := r.Cookie(linkCookie(id)); err == nil {
@@ -51,7 +51,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request, req *apitype.Logi
 	if err != nil {
 		return nil, err
 	}
-	auditRecordOf(r).setPrincipal(principal)
+	requestAuditRecord(r).setPrincipal(principal)
 	if principal.IsLink() {
 		return nil, linkTokenError()
 	}

@@ -25,8 +25,8 @@ type logsPage struct {
 	Later journal.Cursor `json:"later,omitempty"`
 	More  bool           `json:"more,omitempty"` // some existing lines were not scanned; continue with earlier or later
 	// Reached is the timestamp that an incomplete search has reached, in ms since 1970.
-	Reached int64 `json:"reached,omitempty"`
-	Silent  int   `json:"silent,omitempty"` // number of nodes that did not respond; lines that only they have are missing
+	Reached      int64 `json:"reached,omitempty"`
+	Unresponsive int   `json:"silent,omitempty"` // number of nodes that did not respond; lines that only they have are missing
 }
 
 type logEntry struct {
@@ -66,15 +66,15 @@ func (s *Server) logLines(r *http.Request) entrySource {
 }
 
 func newLogsPage(entries []logEntry, cursor *string, page journal.Page) logsPage {
-	doc := logsPage{Logs: entries, Cursor: cursor, More: page.More, Silent: page.Unresponsive}
+	doc := logsPage{Logs: entries, Cursor: cursor, More: page.More, Unresponsive: page.Unresponsive}
 	if page.More {
-		doc.Reached = page.Reached
+		doc.Reached = page.LastScanned
 	}
 	switch {
-	case page.Back && page.More:
-		doc.Cursor, doc.Earlier, doc.Later = nil, page.Cursor, page.Later
-	case page.Back:
-		doc.Cursor, doc.Later = nil, page.Later
+	case page.Backward && page.More:
+		doc.Cursor, doc.Earlier, doc.Later = nil, page.Cursor, page.NewerCursor
+	case page.Backward:
+		doc.Cursor, doc.Later = nil, page.NewerCursor
 	case cursor == nil:
 		doc.Later = page.Cursor
 	}
@@ -121,6 +121,7 @@ func logQuery(r *http.Request) (q journal.Query, err error) {
 }
 
 // parseTailQuery parses the parameters of a request that reads backward from the end of the log.
+// The "patience" parameter is a timeout in milliseconds.
 func parseTailQuery(r *http.Request, q *journal.Query) error {
 	last, err := fields.IntParam(r.URL.Query(), "last", 0, 1, journal.MaxPage)
 	if err != nil {
@@ -141,7 +142,7 @@ func parseTailQuery(r *http.Request, q *journal.Query) error {
 	case last == 0 && before != "":
 		return invalid("last", "required", "before reads backward, so last must specify the number of lines")
 	case last > 0:
-		q.Back, q.Limit, q.After = true, int(last), journal.Cursor(before)
+		q.Backward, q.Limit, q.After = true, int(last), journal.Cursor(before)
 	}
 	return nil
 }

@@ -17,8 +17,8 @@ func TestLogQueries(t *testing.T) {
 	m, s, _, run := nodeWithInputs(t) // step 1 has called shop.flows/pay, which is step 2
 	none := journal.Steps{{math.MaxInt, math.MaxInt}}
 	for query, want := range map[string]journal.Query{
-		"last=50":                              {Back: true, Limit: 50},
-		"last=50&before=7&until=9":             {Back: true, Limit: 50, After: "7", Until: 9},
+		"last=50":                              {Backward: true, Limit: 50},
+		"last=50&before=7&until=9":             {Backward: true, Limit: 50, After: "7", Until: 9},
 		"after=7&patience=500":                 {After: "7", Timeout: 500e6},
 		"steps=1":                              {Steps: journal.Steps{{1, 2}}},
 		"steps=2&level=3":                      {Steps: journal.Steps{{2, 2}}, Level: 3},

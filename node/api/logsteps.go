@@ -13,16 +13,16 @@ import (
 // stepsUnder returns the step with a given number and all of its descendants. The form
 // NUMBER/MODULE/TARGET selects only that step's calls to one target, and their descendants.
 func (s *Server) stepsUnder(ctx context.Context, run, selector string) (journal.Steps, error) {
-	text, target, byTarget := strings.Cut(selector, "/")
-	root, err := strconv.Atoi(text)
+	number, target, byTarget := strings.Cut(selector, "/")
+	root, err := strconv.Atoi(number)
 	if err != nil || root < 1 || byTarget && !strings.Contains(target, "/") {
 		return nil, invalid("steps", "invalid", "parameter steps takes a step number, or NUMBER/MODULE/TARGET for that step's calls to one target")
 	}
-	reading, err := s.State.Read(ctx, true)
+	snap, err := s.State.Read(ctx, true)
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.Archive.WithRun(ctx, reading.View, run)
+	v, err := s.Archive.WithRun(ctx, snap.View, run)
 	if err != nil {
 		return nil, err
 	}
@@ -33,21 +33,21 @@ func (s *Server) stepsUnder(ctx context.Context, run, selector string) (journal.
 		return step.Number == root
 	}
 	selected := map[int]bool{}
-	found := journal.Steps{}
+	ranges := journal.Steps{}
 	for step := range v.Steps(run) { // a step always follows its caller
 		parent, _ := state.ParseExecutionID(step.Parent)
 		if !matches(step, parent.Step) && !selected[parent.Step] {
 			continue
 		}
 		selected[step.Number] = true
-		if n := len(found); n > 0 && found[n-1][1] == step.Number-1 {
-			found[n-1][1]++
+		if n := len(ranges); n > 0 && ranges[n-1][1] == step.Number-1 {
+			ranges[n-1][1]++
 		} else {
-			found = append(found, [2]int{step.Number, step.Number})
+			ranges = append(ranges, [2]int{step.Number, step.Number})
 		}
 	}
-	if len(found) == 0 { // an empty list would select all steps
-		found = journal.Steps{{math.MaxInt, math.MaxInt}}
+	if len(ranges) == 0 { // an empty list would select all steps
+		ranges = journal.Steps{{math.MaxInt, math.MaxInt}}
 	}
-	return found, nil
+	return ranges, nil
 }

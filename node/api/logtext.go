@@ -24,7 +24,7 @@ func (s *Server) logText(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if q.Back {
+	if q.Backward {
 		return invalid("last", "invalid", "a text log starts with the first line: omit last")
 	}
 	if err := s.authorizeQuery(r, &q); err != nil {
@@ -42,16 +42,16 @@ func (s *Server) logText(w http.ResponseWriter, r *http.Request) error {
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", q.RunID+".log"))
-	text := logWriter{out: bufio.NewWriter(w), names: map[string]string{}}
+	lw := logWriter{out: bufio.NewWriter(w), names: map[string]string{}}
 	control := http.NewResponseController(w)
 	for {
 		_ = control.SetWriteDeadline(time.Now().Add(time.Minute)) // some test writers do not support deadlines
-		if err := s.writeLines(ctx, &text, page.Entries); err != nil {
+		if err := s.writeLines(ctx, &lw, page.Entries); err != nil {
 			panic(http.ErrAbortHandler)
 		}
 		if !page.More {
 			if len(r.URL.Query()) == 1 { // the unfiltered log of a failed run includes the failure
-				s.writeFailure(ctx, &text, q.RunID)
+				s.writeFailure(ctx, &lw, q.RunID)
 			}
 			return nil
 		}
@@ -70,8 +70,8 @@ type logWriter struct {
 
 func (s *Server) writeLines(ctx context.Context, lw *logWriter, entries []journal.Entry) error {
 	for _, e := range entries {
-		name, known := lw.names[e.ExecutionID]
-		if !known {
+		name, cached := lw.names[e.ExecutionID]
+		if !cached {
 			name = s.executionName(ctx, e.ExecutionID)
 			lw.names[e.ExecutionID] = name
 		}
@@ -91,11 +91,11 @@ func (s *Server) writeLines(ctx context.Context, lw *logWriter, entries []journa
 
 // writeFailure writes the cause of the run's failure, if it failed.
 func (s *Server) writeFailure(ctx context.Context, lw *logWriter, run string) {
-	reading, err := s.State.Read(ctx, true)
+	snap, err := s.State.Read(ctx, true)
 	if err != nil {
 		return
 	}
-	v, err := s.Archive.WithRun(ctx, reading.View, run)
+	v, err := s.Archive.WithRun(ctx, snap.View, run)
 	if err != nil {
 		return
 	}
@@ -122,11 +122,11 @@ func (s *Server) executionName(ctx context.Context, execution string) string {
 		return execution
 	}
 	name := fmt.Sprintf("%d:%d", id.Step, id.Attempt)
-	reading, err := s.State.Read(ctx, true)
+	snap, err := s.State.Read(ctx, true)
 	if err != nil {
 		return name
 	}
-	v, err := s.Archive.WithRun(ctx, reading.View, id.Run)
+	v, err := s.Archive.WithRun(ctx, snap.View, id.Run)
 	if err != nil {
 		return name
 	}

@@ -17,12 +17,12 @@ const maxWorkflowRuns = 50
 // served.
 func (s *Server) manifests(w http.ResponseWriter, r *http.Request) error {
 	workspace := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, workspace)
+	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return err
 	}
 	doc := map[string]map[string]json.RawMessage{}
-	for f := range reading.View.Workflows(workspace) {
+	for f := range snap.View.Workflows(workspace) {
 		if doc[f.Module] == nil {
 			doc[f.Module] = map[string]json.RawMessage{}
 		}
@@ -34,17 +34,17 @@ func (s *Server) manifests(w http.ResponseWriter, r *http.Request) error {
 
 func (s *Server) workflow(w http.ResponseWriter, r *http.Request) (*apitype.Workflow, error) {
 	workspace, module, target := r.PathValue("workspace"), r.PathValue("module"), r.PathValue("target")
-	reading, err := s.readWorkspace(w, r, workspace)
+	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
-	archived, err := s.Archive.List(r.Context(), reading.View, archive.Query{Workspace: workspace, Module: module, Target: target, Limit: maxWorkflowRuns})
+	archived, err := s.Archive.List(r.Context(), snap.View, archive.Query{Workspace: workspace, Module: module, Target: target, Limit: maxWorkflowRuns})
 	if err != nil {
 		return nil, err
 	}
-	doc := newWorkflowDoc(reading.View, workspace, module, target, archived)
+	doc := newWorkflowDoc(snap.View, workspace, module, target, archived)
 	if doc.Configuration == nil && len(doc.Runs) == 0 {
-		return nil, s.noWorkflow(reading.View, workspace, module, target)
+		return nil, s.workflowNotFound(snap.View, workspace, module, target)
 	}
 	return &doc, nil
 }

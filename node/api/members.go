@@ -32,36 +32,36 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	reading, err := s.State.Read(ctx, false)
+	snap, err := s.State.Read(ctx, false)
 	if err != nil {
 		return nil, err
 	}
-	m, err := findMember(reading.View, req.Node)
+	m, err := findMember(snap.View, req.Node)
 	if err != nil {
 		return nil, err
 	}
 	doc := s.Nodes.List(ctx)
 	i := slices.IndexFunc(doc.Nodes, func(n apitype.Node) bool { return n.ID == m.ID })
-	stays := m.LeavingAt == 0 && !m.Removed
+	staying := m.LeavingAt == 0 && !m.Removed
 	switch {
 	case action == removalCancel:
-		if _, err := s.decideFor(w, r, &scheduler.KeepMember{ID: m.ID}); err != nil {
+		if _, err := s.decideAsCaller(w, r, &scheduler.KeepMember{ID: m.ID}); err != nil {
 			return nil, err
 		}
-		stays = true
-	case action == "" && !m.Removed && (stays || destroyed && !m.Destroyed):
-		if err := checkRemoval(reading.View, m, destroyed && i >= 0 && doc.Nodes[i].State != "gone"); err != nil {
+		staying = true
+	case action == "" && !m.Removed && (staying || destroyed && !m.Destroyed):
+		if err := checkRemoval(snap.View, m, destroyed && i >= 0 && doc.Nodes[i].State != "gone"); err != nil {
 			return nil, err
 		}
 		poweredOff := i < 0 || doc.Nodes[i].State == "gone" // removing an unreachable node asserts that its machine is off
-		if _, err := s.decideFor(w, r, &scheduler.RetireMember{ID: m.ID, Off: poweredOff, Destroyed: destroyed}); err != nil {
+		if _, err := s.decideAsCaller(w, r, &scheduler.RetireMember{ID: m.ID, Off: poweredOff, Destroyed: destroyed}); err != nil {
 			return nil, err
 		}
-		stays = false
+		staying = false
 	}
-	out := apitype.Removal{ID: m.ID, Name: m.Name, Stays: stays, Survives: doc.Survives, Standing: doc.Standing}
+	out := apitype.Removal{ID: m.ID, Name: m.Name, Stays: staying, Survives: doc.Survives, Standing: doc.Standing}
 	inMesh := i >= 0 && doc.Nodes[i].Role != "none"
-	if out.Removed = m.Removed && !inMesh; !out.Removed && !stays && i >= 0 {
+	if out.Removed = m.Removed && !inMesh; !out.Removed && !staying && i >= 0 {
 		out.WaitsFor = doc.Nodes[i].Leaving
 	}
 	return &out, nil
@@ -105,9 +105,9 @@ func findMember(v *state.View, idOrName string) (*state.Member, error) {
 	slices.SortFunc(removed, func(a, b *state.Member) int { return int(b.LeavingAt - a.LeavingAt) })
 	switch {
 	case len(present) > 1:
-		return nil, ambiguous(fmt.Sprintf("%d nodes are named %s", len(present), fields.Quote(idOrName)), present)
+		return nil, ambiguousNodeError(fmt.Sprintf("%d nodes are named %s", len(present), fields.Quote(idOrName)), present)
 	case len(present) == 1 && len(removed) > 0 && v.Time()-removed[0].LeavingAt < nameReuseWindow.Milliseconds():
-		return nil, ambiguous("a node named "+fields.Quote(idOrName)+" was removed recently, and another node now has that name", present)
+		return nil, ambiguousNodeError("a node named "+fields.Quote(idOrName)+" was removed recently, and another node now has that name", present)
 	case len(present) == 1:
 		return present[0], nil
 	case len(removed) > 0:
@@ -116,7 +116,7 @@ func findMember(v *state.View, idOrName string) (*state.Member, error) {
 	return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "no node is named " + fields.Quote(idOrName), Hint: "'coflux nodes' lists them"}
 }
 
-func ambiguous(message string, candidates []*state.Member) error {
+func ambiguousNodeError(message string, candidates []*state.Member) error {
 	var ids []string
 	for _, m := range candidates {
 		id := m.ID

@@ -29,9 +29,9 @@ func TestMemoInTheRunDocument(t *testing.T) {
 	rerun := m.must(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: first.StepID})
 	watch := newRunWatch(visibleRun{Run: m.store.View().Run(got.RunID)})
 	watch.scan(m.store.View())
-	for range 3 { // the re-run, three times
+	for range 3 { // three memo hits on the rerun
 		if a := call("1", nil, &group); a.ExecutionID != rerun.ExecutionID {
-			t.Fatalf("found %+v", a)
+			t.Fatalf("the memo hit returned %+v, want the rerun", a)
 		}
 	}
 	if steps, _ := watch.scan(m.store.View()); len(steps) != 1 || steps[0].ID().String() != got.StepID {

@@ -131,7 +131,7 @@ func addMetricDefinitions(definitions []journal.Entry, steps map[string]*stepDoc
 		if e == nil || d.Metric == nil || !json.Valid(d.Metric.Definition) {
 			continue
 		}
-		if _, known := e.Metrics[d.Metric.Key]; !known { // the first one wins
+		if _, exists := e.Metrics[d.Metric.Key]; !exists { // the first one wins
 			e.Metrics[d.Metric.Key] = d.Metric.Definition
 		}
 	}

@@ -24,7 +24,7 @@ const (
 )
 
 // maxBody limits the size of JSON bodies, bodyTimeout the time to receive one, and replyTimeout the
-// time to write an ordinary response.
+// time to write a regular response.
 const (
 	maxBody      = 1 << 20
 	bodyTimeout  = 10 * time.Second
@@ -183,6 +183,6 @@ func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {
 		panic(p)
 	}
 	s.Logger.Error("request panicked", "method", r.Method, "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
-	auditRecordOf(r).setErrorCode(scheduler.CodeInternal)
+	requestAuditRecord(r).setErrorCode(scheduler.CodeInternal)
 	writeJSON(w, http.StatusInternalServerError, asError(fmt.Errorf("panic: %v", p)))
 }

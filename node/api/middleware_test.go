@@ -90,25 +90,25 @@ func TestOrigins(t *testing.T) {
 		status             int
 		code               string
 	}{
-		{"no browser", "POST", "/api/submit_workflow", nil, 200, ""},
-		{"own page", "POST", "/api/submit_workflow", []string{"Origin", "http://localhost:7777", "Sec-Fetch-Site", "same-origin"}, 200, ""},
-		{"own page, old browser", "POST", "/api/submit_workflow", []string{"Origin", "http://localhost:7777"}, 200, ""},
-		{"foreign page", "POST", "/api/submit_workflow", []string{"Sec-Fetch-Site", "cross-site"}, 403, "forbidden_origin"},
-		{"foreign page, old browser", "POST", "/api/submit_workflow", []string{"Origin", "http://evil.test"}, 403, "forbidden_origin"},
+		{"non-browser client", "POST", "/api/submit_workflow", nil, 200, ""},
+		{"same origin", "POST", "/api/submit_workflow", []string{"Origin", "http://localhost:7777", "Sec-Fetch-Site", "same-origin"}, 200, ""},
+		{"same origin, old browser", "POST", "/api/submit_workflow", []string{"Origin", "http://localhost:7777"}, 200, ""},
+		{"cross-site page", "POST", "/api/submit_workflow", []string{"Sec-Fetch-Site", "cross-site"}, 403, "forbidden_origin"},
+		{"cross-site page, old browser", "POST", "/api/submit_workflow", []string{"Origin", "http://evil.test"}, 403, "forbidden_origin"},
 		{"sandboxed page", "POST", "/api/submit_workflow", []string{"Origin", "null"}, 403, "forbidden_origin"},
-		{"foreign upload", "PUT", "/blobs/x", []string{"Sec-Fetch-Site", "cross-site"}, 403, "forbidden_origin"},
-		{"foreign image", "GET", "/api/backup", []string{"Sec-Fetch-Site", "cross-site"}, 403, "forbidden_origin"},
+		{"cross-site upload", "PUT", "/blobs/x", []string{"Sec-Fetch-Site", "cross-site"}, 403, "forbidden_origin"},
+		{"cross-site image", "GET", "/api/backup", []string{"Sec-Fetch-Site", "cross-site"}, 403, "forbidden_origin"},
 		{"image from another port", "GET", "/topics/workspaces", []string{"Sec-Fetch-Site", "same-site"}, 403, "forbidden_origin"},
-		{"foreign page reads without HTTPS", "GET", "/api/backup", []string{"Origin", "http://evil.test"}, 403, "forbidden_origin"},
-		{"own page reads without HTTPS", "GET", "/topics/workspaces", []string{"Origin", "http://localhost:7777"}, 200, ""},
-		{"own page reads", "GET", "/topics/workspaces", []string{"Sec-Fetch-Site", "same-origin"}, 200, ""},
+		{"cross-site read without HTTPS", "GET", "/api/backup", []string{"Origin", "http://evil.test"}, 403, "forbidden_origin"},
+		{"same-origin read without HTTPS", "GET", "/topics/workspaces", []string{"Origin", "http://localhost:7777"}, 200, ""},
+		{"same-origin read", "GET", "/topics/workspaces", []string{"Sec-Fetch-Site", "same-origin"}, 200, ""},
 		{"typed URL", "GET", "/topics/workspaces", []string{"Sec-Fetch-Site", "none"}, 200, ""},
 		{"form", "POST", "/api/submit_workflow", []string{"Content-Type", "text/plain"}, 400, "bad_request"},
 		{"charset", "POST", "/api/submit_workflow", []string{"Content-Type", "application/json; charset=utf-8"}, 200, ""},
-		{"no type", "POST", "/api/submit_workflow", []string{"Content-Type", ""}, 400, "bad_request"},
+		{"no content type", "POST", "/api/submit_workflow", []string{"Content-Type", ""}, 400, "bad_request"},
 		{"version", "POST", "/api/submit_workflow", []string{"X-API-Version", "0.11"}, 200, ""},
-		{"foreign version", "POST", "/api/submit_workflow", []string{"X-API-Version", "9.9"}, 409, "version_mismatch"},
-		{"foreign version elsewhere", "GET", "/topics/workspaces", []string{"X-API-Version", "9.9"}, 200, ""},
+		{"unsupported version", "POST", "/api/submit_workflow", []string{"X-API-Version", "9.9"}, 409, "version_mismatch"},
+		{"unsupported version outside the API", "GET", "/topics/workspaces", []string{"X-API-Version", "9.9"}, 200, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -200,11 +200,11 @@ func TestRoutes(t *testing.T) {
 	// Reads that take a body, because input IDs contain a slash and there can be many run IDs.
 	readOnlyPosts := map[string]bool{"/api/get_input": true, "/api/await_runs": true, "/api/login": true, "/api/logout": true, "/api/open_link": true}
 	for _, r := range routes {
-		if r.needs.role == "" || r.handle == nil || r.summary == "" || seen[r.method+r.path] {
+		if r.required.role == "" || r.handle == nil || r.summary == "" || seen[r.method+r.path] {
 			t.Errorf("%s %s has an incomplete or duplicate row in the route table", r.method, r.path)
 		}
-		if r.method != "GET" && r.method != "HEAD" && (r.needs == permRead || r.needs == permOpen) && !readOnlyPosts[r.path] && !strings.HasPrefix(r.path, hookPath) { // a webhook has its own secret
-			t.Errorf("%s %s changes state with permission %q", r.method, r.path, r.needs.role)
+		if r.method != "GET" && r.method != "HEAD" && (r.required == permRead || r.required == permOpen) && !readOnlyPosts[r.path] && !strings.HasPrefix(r.path, hookPath) { // a webhook has its own secret
+			t.Errorf("%s %s changes state with permission %q", r.method, r.path, r.required.role)
 		}
 		if !isRoute(strings.ReplaceAll(r.path, "{", "x")) {
 			t.Errorf("%s is mistaken for a web UI path", r.path)

@@ -18,24 +18,24 @@ type moduleWorkflowDoc struct {
 
 func (s *Server) modules(w http.ResponseWriter, r *http.Request) (map[string]moduleDoc, error) {
 	workspace := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, workspace)
+	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
-	return newModulesDoc(reading.View, workspace), nil
+	return newModulesDoc(snap.View, workspace), nil
 }
 
 func newModulesDoc(v *state.View, workspace string) map[string]moduleDoc {
 	doc := map[string]moduleDoc{}
 	for f := range v.Workflows(workspace) {
-		if _, known := doc[f.Module]; !known {
+		if _, ok := doc[f.Module]; !ok {
 			doc[f.Module] = moduleDoc{Workflows: map[string]moduleWorkflowDoc{}}
 		}
 		doc[f.Module].Workflows[f.Name] = moduleWorkflowDoc{ActiveRuns: []string{}}
 	}
 	for e := range v.Unfinished(workspace) {
-		workflow, known := doc[e.Module].Workflows[e.Target]
-		if known && e.Step == 1 && e.Type == state.TypeWorkflow {
+		workflow, ok := doc[e.Module].Workflows[e.Target]
+		if ok && e.Step == 1 && e.Type == state.TypeWorkflow {
 			workflow.ActiveRuns = append(workflow.ActiveRuns, e.Run)
 			doc[e.Module].Workflows[e.Target] = workflow
 		}

@@ -36,12 +36,12 @@ func (s *Server) mux() http.Handler {
 
 // withAuthorization wraps the handler of a route with its permission check.
 func withAuthorization(rt route) handler {
-	if rt.needs.role == "" {
+	if rt.required.role == "" {
 		panic("route " + rt.path + " does not specify who may use it") // a bug that every test would hit
 	}
 	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
-		auditRecordOf(r).setRoute(rt)
-		authorized, err := s.authorize(r, rt.needs)
+		requestAuditRecord(r).setRoute(rt)
+		authorized, err := s.authorize(r, rt.required)
 		if err == nil {
 			err = rt.handle(s, w, authorized)
 			r.Body = authorized.Body // lets forward reread a consumed body
@@ -93,7 +93,7 @@ func (s *Server) serve(h handler) http.Handler {
 // refuse writes an error reply. Internal errors are logged, because the reply hides their cause.
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	e := asError(err)
-	auditRecordOf(r).setErrorCode(e.Code)
+	requestAuditRecord(r).setErrorCode(e.Code)
 	if redirectToDesk(w, r, e) {
 		return
 	}

@@ -14,8 +14,8 @@ import (
 type Nodes interface {
 	// List returns this node's view of all nodes.
 	List(ctx context.Context) apitype.Nodes
-	// Standing returns how many more node failures the mesh can tolerate. It returns within about a
-	// second, with or without a leader.
+	// Standing returns the mesh's fault tolerance: how many more node failures it can tolerate. It
+	// returns within about a second, with or without a leader.
 	Standing(ctx context.Context) apitype.Standing
 	// Ready reports whether a leader is known and the replica has caught up, and if not, why.
 	Ready(ctx context.Context) (ready bool, reason string)

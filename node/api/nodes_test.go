@@ -79,7 +79,7 @@ func (n *fakeNodes) Forward(w http.ResponseWriter, r *http.Request, node string)
 		return ProxyTo("leader", leaderTransport{n.oldLeader}, w, r)
 	}
 	if n.leader == nil {
-		return errors.New("not reached")
+		return errors.New("the leader is unreachable")
 	}
 	return ProxyTo("leader", leaderTransport{n.leader.Handler()}, w, r)
 }

@@ -44,12 +44,12 @@ type providerDoc struct {
 func (s *Server) logins(w http.ResponseWriter, r *http.Request) ([]providerDoc, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	reading, err := s.State.Read(ctx, true)
+	snap, err := s.State.Read(ctx, true)
 	if err != nil {
 		return nil, err
 	}
 	doc := []providerDoc{}
-	for i := range reading.View.Issuers() {
+	for i := range snap.View.Issuers() {
 		if issuerURL, err := url.Parse(i.URL); err == nil && i.ClientID != "" && s.NeedsToken {
 			doc = append(doc, providerDoc{i.ID, issuerURL.Host})
 		}
@@ -105,9 +105,9 @@ func signinCookie(value string, maxAge int) *http.Cookie {
 	return &http.Cookie{Name: "__Host-coflux-signin", Value: value, Path: "/", MaxAge: maxAge, HttpOnly: true, Secure: true, SameSite: http.SameSiteLaxMode}
 }
 
-// finishLogin issues a new token to the browser of a user whom a provider has authenticated.
-// It is an ordinary mesh token that records the issuer, so revoking it, listing it and closing its
-// streams need no special handling.
+// finishLogin issues a new token to the browser of a user whom a provider has authenticated. It is
+// a regular mesh token that records the issuer, so revoking it, listing it and closing its streams
+// need no special handling.
 func (s *Server) finishLogin(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
@@ -115,7 +115,7 @@ func (s *Server) finishLogin(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return writeLoginError(w, r, err)
 	}
-	auditRecordOf(r).setPrincipal(principal)
+	requestAuditRecord(r).setPrincipal(principal)
 	token := trust.NewToken(trust.APIPrefix, s.Meshes()[0])
 	reply, err := s.State.Decide(ctx, &scheduler.CreateToken{Name: principal.Name, Hash: token.Hash(), Role: principal.Role, Project: principal.Project, Workspaces: principal.Workspaces,
 		ExpiresAt: time.Now().Add(providerLoginTTL).UnixMilli(), Issuer: issuer.ID, User: principal.User})
@@ -176,16 +176,16 @@ func (s *Server) verifyLoginCallback(ctx context.Context, r *http.Request) (i *s
 // display it.
 func writeLoginError(w http.ResponseWriter, r *http.Request, err error) error {
 	e := asError(err)
-	auditRecordOf(r).setErrorCode(e.Code)
+	requestAuditRecord(r).setErrorCode(e.Code)
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(cmp.Or(statuses[e.Code], http.StatusInternalServerError))
-	text := ""
+	msg := ""
 	for _, sentence := range []string{e.Message, e.Hint} {
 		if sentence != "" {
 			_, firstRuneLen := utf8.DecodeRuneInString(sentence)
-			text += strings.ToTitle(sentence[:firstRuneLen]) + sentence[firstRuneLen:] + ". "
+			msg += strings.ToTitle(sentence[:firstRuneLen]) + sentence[firstRuneLen:] + ". "
 		}
 	}
-	_, _ = fmt.Fprintf(w, "<!doctype html><title>Log in - Coflux</title><h1>Log in</h1><p>%s</p><p><a href=\"../\">Back to the web UI</a></p>", html.EscapeString(text))
+	_, _ = fmt.Fprintf(w, "<!doctype html><title>Log in - Coflux</title><h1>Log in</h1><p>%s</p><p><a href=\"../\">Back to the web UI</a></p>", html.EscapeString(msg))
 	return nil
 }

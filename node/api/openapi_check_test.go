@@ -129,7 +129,7 @@ func TestFieldsAreDescribed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	read := regexp.MustCompile(`\b(?:b\.(?:RequiredString|String|Field|Has|Millis)\(|Param\(r\.URL\.Query\(\), |(?:values|Query\(\))\.Get\()"(\w+)"`)
+	readPattern := regexp.MustCompile(`\b(?:b\.(?:RequiredString|String|Field|Has|Millis)\(|Param\(r\.URL\.Query\(\), |(?:values|Query\(\))\.Get\()"(\w+)"`)
 	found := 0
 	for _, file := range files {
 		text, err := os.ReadFile(file)
@@ -139,7 +139,7 @@ func TestFieldsAreDescribed(t *testing.T) {
 		if strings.HasSuffix(file, "_test.go") {
 			continue
 		}
-		for _, m := range read.FindAllStringSubmatch(string(text), -1) {
+		for _, m := range readPattern.FindAllStringSubmatch(string(text), -1) {
 			found++
 			if !known[m[1]] {
 				t.Errorf("%s reads the field or parameter %q, which no request type has", file, m[1])

@@ -91,12 +91,12 @@ func (r description) isInlined(t reflect.Type) bool {
 func (r description) route(out *strings.Builder, e route) {
 	fmt.Fprintf(out, "### %s %s\n\n%s", e.method, strings.ReplaceAll(e.path, "...", ""), sentence(e.summary))
 	switch {
-	case e.needs == permSuper:
+	case e.required == permSuper:
 		out.WriteString(" Requires the super token.")
-	case e.needs.meshWide:
-		fmt.Fprintf(out, " Requires the `%s` role for all workspaces.", e.needs.role)
-	case e.needs != permOpen:
-		fmt.Fprintf(out, " Requires the `%s` role.", e.needs.role)
+	case e.required.meshWide:
+		fmt.Fprintf(out, " Requires the `%s` role for all workspaces.", e.required.role)
+	case e.required != permOpen:
+		fmt.Fprintf(out, " Requires the `%s` role.", e.required.role)
 	}
 	out.WriteString(strings.TrimRight(" "+e.notes, " ") + "\n\n")
 	if e.query != nil {

@@ -91,7 +91,7 @@ var openAPI = sync.OnceValue(func() description {
 var wildcard = regexp.MustCompile(`\{(\w+)(\.\.\.)?\}`)
 
 func (s *schemas) operation(r route, tag string) object {
-	op := object{"operationId": operationID(r), "tags": []string{tag}, "summary": sentence(r.summary), "x-role": r.needs.role}
+	op := object{"operationId": operationID(r), "tags": []string{tag}, "summary": sentence(r.summary), "x-role": r.required.role}
 	if r.notes != "" {
 		op["description"] = r.notes
 	}
@@ -114,7 +114,7 @@ func (s *schemas) operation(r route, tag string) object {
 			parameters = append(parameters, p)
 		}
 	}
-	if r.needs == permOpen {
+	if r.required == permOpen {
 		op["security"] = []object{}
 	} else {
 		parameters = append(parameters, object{"$ref": "#/components/parameters/project"})
@@ -248,7 +248,7 @@ func (s *schemas) fields(t reflect.Type) (out []field) {
 		case tag == "-" || !f.IsExported():
 			continue
 		case tag == "":
-			panic(t.Name() + "." + f.Name + " has no name in JSON")
+			panic(t.Name() + "." + f.Name + " has no JSON name")
 		}
 		key := t.Name() + "." + f.Name
 		if other, ok := describedAs[key]; ok {
@@ -348,15 +348,15 @@ func nullable(schema object) object {
 func (s *schemas) component(t reflect.Type) object {
 	name := cmp.Or(renamed[t.Name()], strings.Replace(strings.TrimSuffix(t.Name(), "Doc"), "Request", "Body", 1))
 	if name == "" {
-		return s.structure(t)
+		return s.structSchema(t)
 	}
 	name = strings.ToUpper(name[:1]) + name[1:]
 	if other := s.types[name]; other != nil && other != t {
-		panic(fmt.Sprintf("%s and %s have the same name in the interface: rename one", other, t))
+		panic(fmt.Sprintf("%s and %s have the same name in the OpenAPI document: rename one", other, t))
 	}
 	if s.types[name] == nil {
 		s.types[name] = t // registered before its fields, which may refer to it
-		s.components[name] = s.structure(t)
+		s.components[name] = s.structSchema(t)
 	}
 	if !s.complete {
 		s.uses[t]++
@@ -364,7 +364,7 @@ func (s *schemas) component(t reflect.Type) object {
 	return object{"$ref": "#/components/schemas/" + name}
 }
 
-func (s *schemas) structure(t reflect.Type) object {
+func (s *schemas) structSchema(t reflect.Type) object {
 	properties, required := object{}, []string{}
 	for _, f := range s.fields(t) {
 		properties[f.name] = f.schema

@@ -76,7 +76,7 @@ var renamed = map[string]string{
 	"runRef":                   "NewestRun",
 }
 
-var result = union{"Result", []any{valueResult{}, errorResult{}, lostResult{}, followedResult{}, linkedResult{}, cancelledResult{}}}
+var result = union{"Result", []any{valueResult{}, errorResult{}, lostResult{}, continuedResult{}, linkedResult{}, cancelledResult{}}}
 
 // describedAs provides types for the fields whose Go type is less precise than the API.
 var describedAs = map[string]any{

@@ -55,8 +55,8 @@ func (s *Server) namedProject(r *http.Request) (string, error) {
 	return name, nil
 }
 
-// workspaceNamed returns the id of the named workspace in the request's project.
-func (s *Server) workspaceNamed(ctx context.Context, r *http.Request, name string) (string, error) {
+// workspaceIDByName returns the id of the named workspace in the request's project.
+func (s *Server) workspaceIDByName(ctx context.Context, r *http.Request, name string) (string, error) {
 	access, err := s.scope(r)
 	if err != nil {
 		return "", err
@@ -65,11 +65,11 @@ func (s *Server) workspaceNamed(ctx context.Context, r *http.Request, name strin
 		return "", access.principal.OutOfScope(name)
 	}
 	for _, stale := range []bool{true, false} {
-		reading, err := s.State.Read(ctx, stale)
+		snap, err := s.State.Read(ctx, stale)
 		if err != nil {
 			return "", err
 		}
-		if w := reading.View.WorkspaceByName(access.project, name); w != nil {
+		if w := snap.View.WorkspaceByName(access.project, name); w != nil {
 			return w.ID, nil
 		}
 	}
@@ -84,11 +84,11 @@ func (s *Server) checkWorkspace(ctx context.Context, r *http.Request, id string)
 		return err
 	}
 	for _, stale := range []bool{true, false} {
-		reading, err := s.State.Read(ctx, stale)
+		snap, err := s.State.Read(ctx, stale)
 		if err != nil {
 			return err
 		}
-		_, err = access.workspace(reading.View, id)
+		_, err = access.workspace(snap.View, id)
 		if err == nil || !stale {
 			return err
 		}

@@ -21,7 +21,7 @@ var projectlessRoutes = map[string]string{
 	"HEAD /blobs/{key...}":   "likewise",
 	"PUT /blobs/{key...}":    "likewise",
 	"POST /api/create_token": "applies to the whole mesh, unless a project is named: TestProjectScopedTokens", "POST /api/revoke_token": "likewise", "GET /topics/tokens": "likewise",
-	"POST /api/add_issuer": "likewise: TestIssuersOfProjects", "POST /api/remove_issuer": "likewise", "GET /topics/issuers": "likewise",
+	"POST /api/add_issuer": "likewise: TestProjectScopedIssuers", "POST /api/remove_issuer": "likewise", "GET /topics/issuers": "likewise",
 	"GET /api/logins": "requested before login", "GET /login/start": "likewise", "GET /login/done": "likewise",
 	"POST /hooks/{webhook}": "its URL identifies the project",
 	"POST /api/open_link":   "tokens belong to the whole mesh",

@@ -11,11 +11,11 @@ import (
 
 func (s *Server) queue(w http.ResponseWriter, r *http.Request, params *apitype.QueueQuery) (map[string]apitype.Queued, error) {
 	workspace := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, workspace)
+	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
-	doc, omitted := newQueueDoc(reading.View, workspace, int(params.Limit))
+	doc, omitted := newQueueDoc(snap.View, workspace, int(params.Limit))
 	if omitted > 0 {
 		w.Header().Set("Coflux-Left-Off", decimal(omitted))
 	}
@@ -34,7 +34,7 @@ func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]api
 		entry := apitype.Queued{Module: e.Module, Target: e.Target, RunID: e.Run, StepID: id.StepID().String(), StepNumber: e.Step,
 			Attempt: e.Attempt, ExecuteAfter: timeOrNil(e.ExecuteAfter), CreatedAt: e.CreatedAt,
 			AssignedAt: timeOrNil(e.AssignedAt), Node: nodeName(v, e.Node), Dependencies: []string{},
-			Reason: apitype.OrNil(reasons.of(e)), Order: reasons.explainer.Order(e)}
+			Reason: apitype.OrNil(reasons.forExecution(e)), Order: reasons.explainer.Order(e)}
 		required := state.Tags{}
 		for _, r := range state.ParseRequires(e.Requires) {
 			required[r.Name] = r.Values

@@ -21,9 +21,9 @@ func newReasons(v *state.View) reasons {
 	return reasons{v, scheduler.NewWhy(v), map[string][]string{}}
 }
 
-// of returns the reason that an execution is blocked or, if it called a workflow, a reason from the
-// run that it waits for. It returns "" if there is none.
-func (r reasons) of(e *state.Execution) string {
+// forExecution returns the reason that an execution is blocked or, if it called a workflow, a
+// reason from the run that it waits for. It returns "" if there is none.
+func (r reasons) forExecution(e *state.Execution) string {
 	switch {
 	case e.Queued():
 		return r.explainer.Queued(e)
@@ -35,32 +35,32 @@ func (r reasons) of(e *state.Execution) string {
 	case linked == nil || linked.Result != nil:
 		return ""
 	case linked.Run == e.Run:
-		return r.of(linked)
+		return r.forExecution(linked)
 	}
-	if found := r.ofRun(linked.Run); len(found) > 0 {
-		return found[0]
+	if runReasons := r.forRun(linked.Run); len(runReasons) > 0 {
+		return runReasons[0]
 	}
 	return ""
 }
 
-// ofRun returns the distinct reasons in a run.
-func (r reasons) ofRun(id string) []string {
-	if found, known := r.runs[id]; known {
-		return found
+// forRun returns the distinct reasons in a run.
+func (r reasons) forRun(id string) []string {
+	if cached, ok := r.runs[id]; ok {
+		return cached
 	}
 	r.runs[id] = nil // breaks cycles
-	found := map[string]bool{}
+	distinct := map[string]bool{}
 	for e := range r.view.RunExecutions(id, 0) {
-		found[r.of(e)] = true
+		distinct[r.forExecution(e)] = true
 	}
-	delete(found, "")
-	r.runs[id] = slices.Sorted(maps.Keys(found))
+	delete(distinct, "")
+	r.runs[id] = slices.Sorted(maps.Keys(distinct))
 	return r.runs[id]
 }
 
-// questionsOf returns the open inputs that a run is waiting for, including those of the workflows
+// awaitedInputs returns the open inputs that a run is waiting for, including those of the workflows
 // that it called. A user who is waiting for the run needs to see those too.
-func questionsOf(v *state.View, run string) (ids []string) {
+func awaitedInputs(v *state.View, run string) (ids []string) {
 	seen := map[string]bool{run: true}
 	for runs := []string{run}; len(runs) > 0; runs = runs[1:] {
 		for in := range v.RunInputs(runs[0]) {

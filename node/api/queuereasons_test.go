@@ -71,7 +71,7 @@ func TestQueueReasons(t *testing.T) {
 			t.Errorf("%q", got)
 		}
 		if got := await().Questions; got != nil {
-			t.Errorf("questions before there are any: %q", got)
+			t.Errorf("got questions %q before any were asked", got)
 		}
 		session := m.store.View().Execution(executionID(inner)).Session
 		question := m.must(&scheduler.SubmitInput{Session: session, Execution: inner, Number: 2, Template: "Go on?"}).InputID

@@ -50,7 +50,7 @@ func (s *Server) readStream(w http.ResponseWriter, r *http.Request, params *apit
 			return false, notFound("stream", name)
 		}
 		if release == nil {
-			if release, err = s.ReadsStream(name, page.Next); err != nil {
+			if release, err = s.RegisterStreamReader(name, page.Next); err != nil {
 				return false, err
 			}
 		}

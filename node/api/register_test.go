@@ -20,7 +20,7 @@ func TestBadManifests(t *testing.T) {
 	indexBefore := m.store.Index()
 	for name, manifests := range map[string]string{
 		"a list": `[]`, "a string": `"x"`, "module is not an object": `{"m":1}`, "module name": `{"a b":{}}`, "empty module name": `{"":{}}`,
-		"workflow name": `{"m":{"a b":{` + minimalDefinition + `}}}`, "definition is null": flow(`null`), "definition is a list": flow(`[]`), "nothing": flow(`{}`),
+		"no fields": `{"m":{"a b":{` + minimalDefinition + `}}}`, "definition is null": flow(`null`), "definition is a list": flow(`[]`), "nothing": flow(`{}`),
 		"no parameters": flow(`{"waitFor":[],"delay":0}`), "no waitFor": flow(`{"parameters":[],"delay":0}`), "no delay": flow(`{"parameters":[],"waitFor":[]}`),
 		"parameters": flow(`{"parameters":{},"waitFor":[],"delay":0}`), "parameter without name": flow(`{"parameters":[{}],"waitFor":[],"delay":0}`),
 		"many parameters": flow(`{"parameters":[` + strings.Repeat(`{"name":"x"},`, 20) + `{"name":"y"}],"waitFor":[],"delay":0}`),

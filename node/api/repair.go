@@ -108,7 +108,7 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) (*apitype.St
 	}
 	var latest *state.Execution
 	for e := range v.Attempts(step.ID()) {
-		if run.shows(e) {
+		if run.showsExecution(e) {
 			latest = e
 		}
 	}
@@ -141,7 +141,7 @@ func (s *Server) stepValues(w http.ResponseWriter, r *http.Request) (*apitype.St
 // because each missing batch would repeat many calls.
 func (c *valueCollector) addCall(id state.StepID) {
 	s, e := c.v.Step(id), c.v.LatestAttempt(id)
-	if s == nil || e == nil || !c.run.shows(e) {
+	if s == nil || e == nil || !c.run.showsExecution(e) {
 		return
 	}
 	result := scheduler.Outcome(c.v, e.ID())
@@ -199,10 +199,10 @@ func (c *valueCollector) values(all []state.Value) []apitype.ExactValue {
 func (c *valueCollector) value(value *state.Value) apitype.ExactValue {
 	for _, ref := range value.References {
 		id, ok := state.ParseExecutionID(ref.ID)
-		if _, known := c.doc.Results[ref.ID]; known || !ok || ref.Kind != state.KindExecution {
+		if _, seen := c.doc.Results[ref.ID]; seen || !ok || ref.Kind != state.KindExecution {
 			continue
 		}
-		if e := c.v.Execution(id); e == nil || !c.run.shows(e) {
+		if e := c.v.Execution(id); e == nil || !c.run.showsExecution(e) {
 			continue
 		}
 		if result := scheduler.Outcome(c.v, id); result != nil && result.Value != nil && c.hasRoom() {

@@ -60,56 +60,56 @@ func wantsStale(r *http.Request) (bool, error) {
 
 // read returns a view with the requested consistency, and reports its index and staleness in the
 // response headers.
-func (s *Server) read(w http.ResponseWriter, r *http.Request) (Reading, error) {
+func (s *Server) read(w http.ResponseWriter, r *http.Request) (ReadResult, error) {
 	stale, err := wantsStale(r)
 	if err != nil {
-		return Reading{}, err
+		return ReadResult{}, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	reading, err := s.State.Read(ctx, stale)
+	snap, err := s.State.Read(ctx, stale)
 	if err != nil {
-		return Reading{}, err
+		return ReadResult{}, err
 	}
-	w.Header().Set("Coflux-Index", strconv.FormatUint(reading.View.Index(), 10))
+	w.Header().Set("Coflux-Index", strconv.FormatUint(snap.View.Index(), 10))
 	if stale {
-		age := reading.StaleFor.Milliseconds()
-		if reading.StaleFor < 0 {
+		age := snap.StaleFor.Milliseconds()
+		if snap.StaleFor < 0 {
 			age = -1 // a smaller negative duration would round to 0, which means "just now"
 		}
 		w.Header().Set("Coflux-Stale-For", strconv.FormatInt(age, 10))
 	}
-	return reading, nil
+	return snap, nil
 }
 
 // readWorkspace is like read, and also checks access to a workspace of the request's project.
-func (s *Server) readWorkspace(w http.ResponseWriter, r *http.Request, id string) (Reading, error) {
+func (s *Server) readWorkspace(w http.ResponseWriter, r *http.Request, id string) (ReadResult, error) {
 	access, err := s.scope(r)
 	if err != nil {
-		return Reading{}, err
+		return ReadResult{}, err
 	}
-	reading, err := s.read(w, r)
+	snap, err := s.read(w, r)
 	if err != nil {
-		return Reading{}, err
+		return ReadResult{}, err
 	}
-	_, err = access.workspace(reading.View, id)
-	return reading, err
+	_, err = access.workspace(snap.View, id)
+	return snap, err
 }
 
 // readRuns is like readWorkspace, and also checks access to runs, which may belong to another
 // workspace.
-func (s *Server) readRuns(w http.ResponseWriter, r *http.Request, workspace string, runs ...string) (Reading, error) {
-	reading, err := s.readWorkspace(w, r, workspace)
+func (s *Server) readRuns(w http.ResponseWriter, r *http.Request, workspace string, runs ...string) (ReadResult, error) {
+	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
-		return reading, err
+		return snap, err
 	}
 	access, err := s.scope(r)
 	for _, id := range runs {
 		if err == nil {
-			err = access.run(reading.View, id)
+			err = access.run(snap.View, id)
 		}
 	}
-	return reading, err
+	return snap, err
 }
 
 func decimal(n int) string { return strconv.Itoa(n) }

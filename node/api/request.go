@@ -31,14 +31,14 @@ func readBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
 	r.Body = io.NopCloser(bytes.NewReader(data))                   // for forward
 	b, err := fields.Parse(data)
 	if err == nil {
-		auditRecordOf(r).addBodySubjects(b)
+		requestAuditRecord(r).addBodySubjects(b)
 	}
 	return b, err
 }
 
-// decideFor submits a request on behalf of the client, waits for the decision, and reports its log
-// index in the response headers.
-func (s *Server) decideFor(w http.ResponseWriter, r *http.Request, req scheduler.Request) (scheduler.Answer, error) {
+// decideAsCaller submits a request on behalf of the client, waits for the decision, and reports its
+// log index in the response headers.
+func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req scheduler.Request) (scheduler.Answer, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
 	if _, isWebhook := req.(*scheduler.CallWebhook); !isWebhook { // webhook calls have a secret instead of a principal
@@ -56,31 +56,31 @@ func (s *Server) decideFor(w http.ResponseWriter, r *http.Request, req scheduler
 		return scheduler.Answer{}, reply.Err
 	}
 	w.Header().Set("Coflux-Index", strconv.FormatUint(reply.Index, 10))
-	auditRecordOf(r).addReplySubjects(reply.Answer)
+	requestAuditRecord(r).addReplySubjects(reply.Answer)
 	return reply.Answer, nil
 }
 
-// decideOnce is like decideFor, for a request that must not be decided twice. If the client
+// decideOnce is like decideAsCaller, for a request that must not be decided twice. If the client
 // supplied no id, the node generates one. Log time can differ so much from the local clock that a
 // fresh id counts as expired; in that case the node generates another id from log time.
 func (s *Server) decideOnce(w http.ResponseWriter, r *http.Request, req scheduler.Request, id *string) (scheduler.Answer, error) {
 	if *id != "" {
-		return s.decideFor(w, r, req)
+		return s.decideAsCaller(w, r, req)
 	}
 	*id = ulid.Make().String()
-	auditRecordOf(r).addSubject("requestId", *id)
-	reply, err := s.decideFor(w, r, req)
-	var refused *scheduler.Error
-	if !errors.As(err, &refused) || refused.Code != scheduler.CodeExpired {
+	requestAuditRecord(r).addSubject("requestId", *id)
+	reply, err := s.decideAsCaller(w, r, req)
+	var refusal *scheduler.Error
+	if !errors.As(err, &refusal) || refusal.Code != scheduler.CodeExpired {
 		return reply, err
 	}
-	logTime, parseErr := strconv.ParseUint(refused.Details["logTime"], 10, 64)
+	logTime, parseErr := strconv.ParseUint(refusal.Details["logTime"], 10, 64)
 	if parseErr != nil {
 		return reply, err
 	}
 	*id = ulid.MustNew(min(logTime, ulid.MaxTime()), rand.Reader).String()
-	auditRecordOf(r).addSubject("requestId", *id)
-	return s.decideFor(w, r, req)
+	requestAuditRecord(r).addSubject("requestId", *id)
+	return s.decideAsCaller(w, r, req)
 }
 
 // valueOr returns the value of an optional field, or fallback if it is absent.

@@ -16,6 +16,6 @@ func (s *Server) resume(w http.ResponseWriter, r *http.Request, _ *struct{}) err
 				Hint: "first stop the nodes that 'coflux nodes' shows with the role 'other mesh'"}
 		}
 	}
-	_, err := s.decideFor(w, r, &scheduler.PutSetting{Name: state.SettingPaused, Value: 0})
+	_, err := s.decideAsCaller(w, r, &scheduler.PutSetting{Name: state.SettingPaused, Value: 0})
 	return err
 }

@@ -14,8 +14,8 @@ func TestRotationNeedsTheSuperToken(t *testing.T) {
 		header     []string
 		status     int
 	}{
-		{"the token", hex.EncodeToString(hash[:]), []string{"Authorization", "Bearer right"}, 204},
-		{"another token", hex.EncodeToString(hash[:]), []string{"Authorization", "Bearer wrong"}, 403},
+		{"correct token", hex.EncodeToString(hash[:]), []string{"Authorization", "Bearer right"}, 204},
+		{"wrong token", hex.EncodeToString(hash[:]), []string{"Authorization", "Bearer wrong"}, 403},
 		{"the hash itself", hex.EncodeToString(hash[:]), []string{"Authorization", "Bearer " + hex.EncodeToString(hash[:])}, 403},
 		{"another scheme", hex.EncodeToString(hash[:]), []string{"Authorization", "Basic right"}, 403},
 		{"no token", hex.EncodeToString(hash[:]), nil, 403},

@@ -13,7 +13,7 @@ type handler func(*Server, http.ResponseWriter, *http.Request) error
 // route is an entry in the route table.
 type route struct {
 	method, path string
-	needs        permission
+	required     permission
 	handle       handler
 
 	// The other fields describe the route in the OpenAPI document.
@@ -38,13 +38,13 @@ func (r route) withEvents(events any) route  { r.events = events; return r }
 
 // raw returns a route whose handler reads the request and writes the reply itself, as for streams,
 // blobs, browser logins and webhook calls.
-func raw(method, path string, needs permission, h handler, summary string) route {
-	return route{method: method, path: path, needs: needs, handle: h, summary: summary}
+func raw(method, path string, required permission, h handler, summary string) route {
+	return route{method: method, path: path, required: required, handle: h, summary: summary}
 }
 
 // get returns a GET route whose handler returns the reply.
-func get[Reply any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request) (Reply, error), summary string) route {
-	return raw(http.MethodGet, path, needs, func(s *Server, w http.ResponseWriter, r *http.Request) error {
+func get[Reply any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request) (Reply, error), summary string) route {
+	return raw(http.MethodGet, path, required, func(s *Server, w http.ResponseWriter, r *http.Request) error {
 		reply, err := h(s, w, r)
 		if err == nil {
 			writeJSON(w, http.StatusOK, reply)
@@ -54,8 +54,8 @@ func get[Reply any](path string, needs permission, h func(*Server, http.Response
 }
 
 // getQuery is like get for a route with parameters; see [fields.DecodeQuery].
-func getQuery[Query, Reply any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *Query) (Reply, error), summary string) route {
-	return get(path, needs, func(s *Server, w http.ResponseWriter, r *http.Request) (reply Reply, err error) {
+func getQuery[Query, Reply any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request, *Query) (Reply, error), summary string) route {
+	return get(path, required, func(s *Server, w http.ResponseWriter, r *http.Request) (reply Reply, err error) {
 		var params Query
 		if err := fields.DecodeQuery(r.URL.Query(), &params); err != nil {
 			return reply, err
@@ -66,8 +66,8 @@ func getQuery[Query, Reply any](path string, needs permission, h func(*Server, h
 
 // call returns a POST route with a JSON body and reply. The handler is called only if the body is
 // valid according to the tags of Req; see [fields.Object.Decode].
-func call[Req, Reply any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *Req) (Reply, error), summary string) route {
-	return callUnchecked(path, needs, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) (reply Reply, err error) {
+func call[Req, Reply any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request, *Req) (Reply, error), summary string) route {
+	return callUnchecked(path, required, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) (reply Reply, err error) {
 		if err := b.Err(); err != nil {
 			return reply, err
 		}
@@ -76,8 +76,8 @@ func call[Req, Reply any](path string, needs permission, h func(*Server, http.Re
 }
 
 // action is like call for a route that replies 204.
-func action[Req any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *Req) error, summary string) route {
-	return actionUnchecked(path, needs, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
+func action[Req any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request, *Req) error, summary string) route {
+	return actionUnchecked(path, required, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
 		if err := b.Err(); err != nil {
 			return err
 		}
@@ -88,8 +88,8 @@ func action[Req any](path string, needs permission, h func(*Server, http.Respons
 // callUnchecked is like call for a handler that validates more than tags can express. The handler
 // is also called for an invalid body, adds its own validation errors to b, and must return b.Err()
 // before it acts. A single refusal then names all invalid fields.
-func callUnchecked[Req, Reply any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) (Reply, error), summary string) route {
-	return post(path, needs, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
+func callUnchecked[Req, Reply any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) (Reply, error), summary string) route {
+	return post(path, required, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
 		reply, err := h(s, w, r, b, req)
 		if err == nil {
 			writeJSON(w, http.StatusOK, reply)
@@ -99,8 +99,8 @@ func callUnchecked[Req, Reply any](path string, needs permission, h func(*Server
 }
 
 // actionUnchecked is like callUnchecked for a route that replies 204.
-func actionUnchecked[Req any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) error, summary string) route {
-	return post(path, needs, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
+func actionUnchecked[Req any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) error, summary string) route {
+	return post(path, required, func(s *Server, w http.ResponseWriter, r *http.Request, b *fields.Object, req *Req) error {
 		err := h(s, w, r, b, req)
 		if err == nil {
 			w.WriteHeader(http.StatusNoContent)
@@ -110,8 +110,8 @@ func actionUnchecked[Req any](path string, needs permission, h func(*Server, htt
 }
 
 // post returns a route that decodes the body for a handler, which writes the reply.
-func post[Req any](path string, needs permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) error, summary string) route {
-	return raw(http.MethodPost, path, needs, func(s *Server, w http.ResponseWriter, r *http.Request) error {
+func post[Req any](path string, required permission, h func(*Server, http.ResponseWriter, *http.Request, *fields.Object, *Req) error, summary string) route {
+	return raw(http.MethodPost, path, required, func(s *Server, w http.ResponseWriter, r *http.Request) error {
 		b, err := readBody(w, r)
 		if err != nil {
 			return err

@@ -120,12 +120,12 @@ var sections = []section{
 			withNotes("Its runs continue."),
 		raw("POST", hookPath+"{webhook}", permOpen, (*Server).callWebhook,
 			"start the workflow of a webhook").
-			withQuery(apitype.CallWebhookQuery{}).withBody(content("*/*")).withReply(calledDoc{}).
+			withQuery(apitype.CallWebhookQuery{}).withBody(content("*/*")).withReply(webhookResponse{}).
 			withNotes("Requires the webhook's secret or a signature, and no token. The body is JSON, a form or plain text. The status is 202 if the response does not include the outcome of the run. " +
 				"With the sender slack or jira, the status is 200, and the response to a form from Slack is the result as a Slack message, or has no body."),
 		raw("GET", hookPath+"{webhook}", permOpen, (*Server).checkWebhook,
 			"check that a webhook exists, without starting a run").
-			withQuery(apitype.CallWebhookQuery{}).withReply(calledDoc{}).
+			withQuery(apitype.CallWebhookQuery{}).withReply(webhookResponse{}).
 			withNotes("Some senders test a URL this way before they save it. It works for a webhook with sender, signature or deliveryId. Other webhooks respond with 405. So does any request with a body, an Authorization header, or a query parameter other than the secret."),
 	}},
 	{"Deployments", []route{

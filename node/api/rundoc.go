@@ -130,7 +130,7 @@ func findVisibleRun(v *state.View, workspace, id string) (r visibleRun, ok bool)
 	return visibleRun{run, workspace}, true
 }
 
-func (r visibleRun) shows(e *state.Execution) bool {
+func (r visibleRun) showsExecution(e *state.Execution) bool {
 	return e.Workspace == r.Workspace || e.Workspace == r.viewedFrom
 }
 
@@ -141,7 +141,7 @@ func (r visibleRun) showsStream(s *state.Stream) bool {
 // latest returns the newest visible attempt of a step, or nil if there is none.
 func (r visibleRun) latest(v *state.View, step int) (latest *state.Execution) {
 	for e := range v.Attempts(state.StepID{Run: r.ID, Number: step}) {
-		if r.shows(e) {
+		if r.showsExecution(e) {
 			latest = e
 		}
 	}
@@ -186,17 +186,17 @@ func newStepDoc(v *state.View, run visibleRun, s *state.Step, queueReasons reaso
 	}
 	var last *state.Execution
 	for e := range v.Attempts(s.ID()) {
-		if run.shows(e) {
+		if run.showsExecution(e) {
 			execution := newExecutionDoc(v, e)
-			execution.Reason = queueReasons.of(e)
+			execution.Reason = queueReasons.forExecution(e)
 			doc.Executions[strconv.Itoa(e.Attempt)] = execution
 			last = e
 		}
 	}
 	if last != nil {
-		doc.Checkpoints, doc.Events = checkpointsOf(v, last), eventWaitsOf(v, last)
+		doc.Checkpoints, doc.Events = newCheckpointDocs(v, last), eventWaitsOf(v, last)
 	}
-	for stream := range v.StreamsOf(s.ID()) {
+	for stream := range v.StreamsByStep(s.ID()) {
 		if run.showsStream(stream) {
 			doc.Streams[stream.ID().String()] = newStreamFacts(v, stream)
 		}
@@ -231,12 +231,12 @@ func newRetries(r *state.Retries) *apitype.Retries {
 
 func newExecutionDoc(v *state.View, e *state.Execution) *executionDoc {
 	doc := &executionDoc{
-		ExecutionID: e.ID().String(), WorkspaceID: e.Workspace, Node: nodeName(v, e.Node), SilentSince: silentSince(v, e), CreatedAt: e.CreatedAt, CreatedBy: newActor(v, e.CreatedBy),
+		ExecutionID: e.ID().String(), WorkspaceID: e.Workspace, Node: nodeName(v, e.Node), SilentSince: contactLostAt(v, e), CreatedAt: e.CreatedAt, CreatedBy: newActor(v, e.CreatedBy),
 		ExecuteAfter: timeOrNil(e.ExecuteAfter), AssignedAt: timeOrNil(e.AssignedAt), CompletedAt: timeOrNil(e.CompletedAt),
-		Groups: map[string]*string{}, Assets: assetsOf(v, e.ID()), Dependencies: map[string]any{},
-		Children: []apitype.Child{}, Inputs: inputsOf(v, e.ID()), Result: newResultDoc(v, e.Result), Metrics: map[string]any{}, Used: usageOf(e), FailedItems: e.FailedItems, Warnings: e.Warnings, Repair: newRepairDoc(e.Repair),
+		Groups: map[string]*string{}, Assets: executionAssets(v, e.ID()), Dependencies: map[string]any{},
+		Children: []apitype.Child{}, Inputs: submittedInputs(v, e.ID()), Result: newResultDoc(v, e.Result), Metrics: map[string]any{}, Used: newUsageDoc(e), FailedItems: e.FailedItems, Warnings: e.Warnings, Repair: newRepairDoc(e.Repair),
 	}
-	if deployment, version := v.DeployedAs(e.Workspace, e.Code); version != nil {
+	if deployment, version := v.DeploymentByCode(e.Workspace, e.Code); version != nil {
 		doc.Deployment = &apitype.Deployed{Name: deployment.Name, Version: version.Number, By: version.By, At: version.At}
 	} else if e.Code == "" && e.Node != "" {
 		doc.Files = e.Files[:min(len(e.Files), 10)]

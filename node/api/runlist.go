@@ -55,7 +55,7 @@ func (f *runFilter) matchesStatus(status string) bool {
 func (f *runFilter) query(limit int) (q archive.Query, ok bool) {
 	q = archive.Query{Workspace: f.workspace, Module: f.module, Target: f.target, Since: f.since, Before: f.before, BeforeID: f.beforeID, Search: f.search, Limit: limit}
 	for outcome := state.ResultValue; outcome <= state.ResultSuspended && len(f.statuses) > 0; outcome++ {
-		if f.matchesStatus(statusOf(outcome.String())) {
+		if f.matchesStatus(outcomeStatus(outcome.String())) {
 			q.Outcomes = append(q.Outcomes, outcome.String())
 		}
 	}
@@ -136,21 +136,21 @@ func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) (*apitype.RunP
 	if err != nil {
 		return nil, err
 	}
-	reading, err := s.readWorkspace(w, r, filter.workspace)
+	snap, err := s.readWorkspace(w, r, filter.workspace)
 	if err != nil {
 		return nil, err
 	}
 	var archived []archive.Run
 	if q, ok := filter.query(int(limit) + 1); ok {
-		if archived, err = s.Archive.List(r.Context(), reading.View, q); err != nil {
+		if archived, err = s.Archive.List(r.Context(), snap.View, q); err != nil {
 			return nil, err
 		}
 	}
-	waiting := newWaiting(reading.View, filter.workspace)
-	page := newRunsPage(reading.View, filter, int(limit), archived, waiting)
+	waiting := newWaitingRuns(snap.View, filter.workspace)
+	page := newRunsPage(snap.View, filter, int(limit), archived, waiting)
 	page.Searched = r.URL.Query().Has("search")
 	if hours > 0 {
-		if page.Hours, err = s.countHours(r.Context(), reading.View, filter, int(hours), waiting); err != nil {
+		if page.Hours, err = s.countHours(r.Context(), snap.View, filter, int(hours), waiting); err != nil {
 			return nil, err
 		}
 	}
@@ -158,10 +158,10 @@ func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) (*apitype.RunP
 }
 
 // newRunsPage merges the live runs that match a filter with the archived ones, newest first.
-func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.Run, waiting waiting) apitype.RunPage {
+func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.Run, waiting waitingRuns) apitype.RunPage {
 	page := apitype.RunPage{Runs: []apitype.RunSummary{}}
 	for _, run := range archived {
-		page.Runs = append(page.Runs, summaryOf(run))
+		page.Runs = append(page.Runs, newRunSummary(run))
 	}
 	live, writing := 0, scheduler.WritingRuns(v)
 	for run := range filter.live(v) {
@@ -172,11 +172,11 @@ func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.
 		if live++; live > limit+1 {
 			break
 		}
-		row := archive.Run{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Steps: run.Steps, Brief: archive.BriefOf(v, run.ID, root, last)}
+		row := archive.Run{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Steps: run.Steps, RunPreview: archive.NewRunPreview(v, run.ID, root, last)}
 		if last != nil {
 			row.CompletedAt = last.CompletedAt
 		}
-		summary := summaryOf(row)
+		summary := newRunSummary(row)
 		summary.Status, summary.Writes, summary.Priority = status, writing[run.ID], priorityOf(run)
 		if root != nil {
 			summary.ExecutionID, summary.StartsAt = root.ID().String(), startsAt(root)
@@ -209,7 +209,7 @@ func startsAt(e *state.Execution) int64 {
 
 // countHours counts the runs of recent hours by status. It uses only the workspace and workflow of
 // the filter.
-func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter, hours int, waiting waiting) ([]apitype.Hour, error) {
+func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter, hours int, waiting waitingRuns) ([]apitype.Hour, error) {
 	now := max(time.Now().UnixMilli(), v.Time())
 	first := now - now%hour - int64(hours-1)*hour
 	out := make([]apitype.Hour, hours)
@@ -229,7 +229,7 @@ func (s *Server) countHours(ctx context.Context, v *state.View, filter runFilter
 		if err != nil {
 			return nil, err
 		}
-		count(run.CreatedAt, statusOf(run.Outcome))
+		count(run.CreatedAt, outcomeStatus(run.Outcome))
 	}
 	return out, nil
 }
@@ -247,12 +247,12 @@ func parseRunsCursor(cursor string) (before int64, id string, err error) {
 	return before, id, nil
 }
 
-// waiting maps each run that is waiting for user input, directly or through workflows that it
+// waitingRuns maps each run that is waiting for user input, directly or through workflows that it
 // called, to its oldest open question.
-type waiting map[string]*state.Input
+type waitingRuns map[string]*state.Input
 
-func newWaiting(v *state.View, workspace string) waiting {
-	runs := waiting{}
+func newWaitingRuns(v *state.View, workspace string) waitingRuns {
+	runs := waitingRuns{}
 	for in := range v.OpenInputs(workspace) {
 		if !scheduler.Awaited(v, in.ID()) {
 			continue
@@ -271,7 +271,7 @@ func newWaiting(v *state.View, workspace string) waiting {
 
 // status returns the status of an unarchived run. root is the latest attempt of its workflow step,
 // and last is the execution that root ultimately led to. Both are nil if there is no attempt.
-func (w waiting) status(v *state.View, run *state.Run) (status string, root, last *state.Execution) {
+func (w waitingRuns) status(v *state.View, run *state.Run) (status string, root, last *state.Execution) {
 	if root = (visibleRun{run, run.Workspace}).latest(v, 1); root != nil {
 		last = scheduler.Last(v, root.ID())
 	}

@@ -137,7 +137,7 @@ func TestRunsNameTheirParent(t *testing.T) {
 	m.openSession("s1", "n1", "alpha", workflowTarget("shop", "ship"), workflowTarget("shop", "bill"))
 	caller := m.submit(w, "shop", "ship")
 	m.must(&scheduler.SubmitStep{Session: "s1", Parent: caller.ExecutionID, Number: 1, Module: "shop", Target: "bill", Type: state.TypeWorkflow})
-	m.archive.runs = []archive.Run{{Run: "Rold", Module: "shop", Target: "old", CreatedAt: 1, CompletedAt: 9, Outcome: "value", Brief: archive.Brief{Parent: "Rolder"}}}
+	m.archive.runs = []archive.Run{{Run: "Rold", Module: "shop", Target: "old", CreatedAt: 1, CompletedAt: 9, Outcome: "value", RunPreview: archive.RunPreview{Parent: "Rolder"}}}
 	var page apitype.RunPage
 	if err := json.Unmarshal(doRequest(s, "GET", "/api/runs?workspaceId="+w, "").Body.Bytes(), &page); err != nil {
 		t.Fatal(err)
@@ -166,7 +166,7 @@ func TestWorkflowSummaries(t *testing.T) {
 	if len(doc) != 2 || len(never.Runs) != 0 || never.Success != nil || never.MedianMs != nil {
 		t.Errorf("%+v", doc)
 	}
-	if flow.Description != "Predicts sales." || len(flow.Runs) != latestRuns || names[flow.Runs[0].RunID] != "broken" || *flow.Success != 28.0/30 || *flow.MedianMs != 5 {
+	if flow.Description != "Predicts sales." || len(flow.Runs) != maxLatestRuns || names[flow.Runs[0].RunID] != "broken" || *flow.Success != 28.0/30 || *flow.MedianMs != 5 {
 		t.Errorf("%+v: success %v", flow, *flow.Success)
 	}
 }

@@ -18,8 +18,8 @@ type Archive interface {
 	// WithRelated returns v extended with the archived rows that a run's document needs: the run
 	// itself, or other runs that it refers to.
 	WithRelated(ctx context.Context, v *state.View, run string) (*state.View, error)
-	// WithRun returns a view that has the rows of a run, even an archived one. It adds nothing that
-	// the run refers to, and repeated calls for the same run are cheap.
+	// WithRun returns a view that contains the rows of a run, even an archived one. It adds nothing
+	// that the run refers to, and repeated calls for the same run are cheap.
 	WithRun(ctx context.Context, v *state.View, run string) (*state.View, error)
 	// List returns archived runs, newest first.
 	List(ctx context.Context, v *state.View, q archive.Query) ([]archive.Run, error)
@@ -39,11 +39,11 @@ func runStatus(root *state.Execution) string {
 	case root.Result == nil:
 		return statusRunning
 	}
-	return statusOf(root.Result.Type.String())
+	return outcomeStatus(root.Result.Type.String())
 }
 
-// statusOf returns the status of a run that ended with the given result type.
-func statusOf(outcome string) string {
+// outcomeStatus returns the status of a run that ended with the given result type.
+func outcomeStatus(outcome string) string {
 	switch outcome {
 	case state.ResultValue.String():
 		return statusCompleted
@@ -71,8 +71,8 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// awaited is the response of /api/await_run.
-type awaited struct {
+// awaitRunResponse is the response of /api/await_run.
+type awaitRunResponse struct {
 	Done   bool   `json:"done"`   // false if the timeout expired
 	Index  uint64 `json:"index"`  // log index of the state that was read
 	Result any    `json:"result"` // null until the run has finished
@@ -91,13 +91,13 @@ const (
 )
 
 // awaitRun responds when the root step of a run has an outcome, or when the timeout expires.
-func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apitype.AwaitRunQuery) (*awaited, error) {
+func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apitype.AwaitRunQuery) (*awaitRunResponse, error) {
 	id := params.RunID
-	var doc awaited
+	var doc awaitRunResponse
 	v, err := s.await(w, r, params.WorkspaceID, []string{id}, params.TimeoutMs, func(ctx context.Context, v *state.View) (bool, error) {
 		runView, result, err := s.outcome(ctx, v, params.WorkspaceID, id)
 		if result != nil {
-			doc = awaited{Done: true, Index: v.Index(), Result: newResultDoc(runView, result)}
+			doc = awaitRunResponse{Done: true, Index: v.Index(), Result: newResultDoc(runView, result)}
 		}
 		return doc.Done, err
 	})
@@ -105,7 +105,7 @@ func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apityp
 		return nil, err
 	}
 	if !doc.Done {
-		doc = awaited{Index: v.Index(), Reasons: newReasons(v).ofRun(id), Questions: questionsOf(v, id)}
+		doc = awaitRunResponse{Index: v.Index(), Reasons: newReasons(v).forRun(id), Questions: awaitedInputs(v, id)}
 	}
 	return &doc, nil
 }
@@ -114,7 +114,7 @@ func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apityp
 // have passed. It returns the last view that found was called with.
 func (s *Server) await(w http.ResponseWriter, r *http.Request, workspace string, runs []string, timeout int64,
 	found func(context.Context, *state.View) (bool, error)) (*state.View, error) {
-	reading, err := s.readRuns(w, r, workspace, runs...)
+	read, err := s.readRuns(w, r, workspace, runs...)
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func (s *Server) await(w http.ResponseWriter, r *http.Request, workspace string,
 	waitCtx, cancel := context.WithTimeout(ctx, time.Duration(timeout)*time.Millisecond)
 	defer cancel()
 	// The reads in found may outlast the wait, because a run may have to be read from the archive.
-	v, _, err := s.waitUntil(waitCtx, reading.View, func(v *state.View) (bool, error) { return found(ctx, v) })
+	v, _, err := s.waitUntil(waitCtx, read.View, func(v *state.View) (bool, error) { return found(ctx, v) })
 	if err != nil {
 		return nil, err
 	}
@@ -165,18 +165,18 @@ func (s *Server) waitUntil(ctx context.Context, v *state.View, check func(*state
 		cancel()
 		if ctx.Err() != nil {
 			// The steps that are waiting now may not have existed when the watch began.
-			if reading, err := s.State.Read(context.WithoutCancel(ctx), true); err == nil {
-				v = reading.View
+			if read, err := s.State.Read(context.WithoutCancel(ctx), true); err == nil {
+				v = read.View
 			}
 			return v, false, nil
 		}
-		reading, err := s.State.Read(ctx, true)
+		read, err := s.State.Read(ctx, true)
 		if err != nil && ctx.Err() != nil { // the wait ended during the read
 			return v, false, nil
 		}
 		if err != nil {
 			return v, false, err
 		}
-		v = reading.View
+		v = read.View
 	}
 }

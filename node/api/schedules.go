@@ -34,17 +34,17 @@ func newEachDoc(s *state.Schedule) *apitype.Each {
 // parameter.
 func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apitype.SchedulesQuery) (map[string]apitype.Schedule, error) {
 	workspace := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, workspace)
+	read, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	doc, explainer, waiting, nameFilter := map[string]apitype.Schedule{}, scheduler.NewWhy(reading.View), newWaiting(reading.View, workspace), params.Name
-	for row := range reading.View.Schedules(workspace) {
+	doc, explainer, waiting, nameFilter := map[string]apitype.Schedule{}, scheduler.NewWhy(read.View), newWaitingRuns(read.View, workspace), params.Name
+	for row := range read.View.Schedules(workspace) {
 		if !row.Removed && (nameFilter == "" || nameFilter == row.Name) {
-			entry := newScheduleDoc(reading.View, row, explainer)
-			s.addStatuses(ctx, reading.View, row, entry.Past, waiting, nameFilter != "")
+			entry := newScheduleDoc(read.View, row, explainer)
+			s.addStatuses(ctx, read.View, row, entry.Past, waiting, nameFilter != "")
 			doc[row.Name] = entry
 		}
 	}
@@ -68,14 +68,14 @@ func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Why) 
 	if s.Active() && s.Due > 0 && doc.Blocked == "" {
 		doc.Next = timeOrNil(s.Due + s.Delay())
 	}
-	for i := range p.Arguments { // they have no references
+	for i := range p.Arguments { // schedule arguments have no references
 		a := newValueDoc(v, &p.Arguments[i])
 		doc.Arguments = append(doc.Arguments, apitype.Value{Type: a.Type, Data: a.Data, Key: a.Key, Size: a.Size, References: []apitype.Reference{}})
 	}
 	if _, reason := explainer.StrandedRun(s); reason != "" {
 		doc.Stranded = &apitype.StrandedRun{RunID: s.Runs[len(s.Runs)-1], Reason: reason}
 	}
-	for _, o := range s.Past {
+	for _, o := range s.History {
 		doc.Past = append(doc.Past, apitype.ScheduleOutcome{At: o.At, Before: timeOrNil(o.Before), RunID: apitype.OrNil(o.Run), Skipped: apitype.OrNil(o.Skipped)})
 	}
 	return doc
@@ -118,7 +118,7 @@ func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.O
 	}
 	if slices.Contains(q.Given, "Arguments") {
 		if q.Create && b.Has("each") {
-			err = s.bindEach(ctx, b, q, sub)
+			err = s.bindBackfill(ctx, b, q, sub)
 		}
 		if err == nil {
 			q.Plan.Arguments, err = s.scheduledArguments(ctx, q, sub)
@@ -134,11 +134,11 @@ func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.O
 func (s *Server) scheduledArguments(ctx context.Context, q *scheduler.PutSchedule, sub *submission) (out []state.Value, err error) {
 	sub.Workspace, sub.Module, sub.Target = q.Workspace, q.Plan.Module, q.Plan.Target
 	if !q.Create {
-		reading, err := s.State.Read(ctx, false)
+		read, err := s.State.Read(ctx, false)
 		if err != nil {
 			return nil, err
 		}
-		old := reading.View.Schedule(q.Workspace, q.Name)
+		old := read.View.Schedule(q.Workspace, q.Name)
 		if old == nil {
 			return nil, notFound("schedule", q.Name)
 		}
@@ -188,23 +188,23 @@ func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request, req *apityp
 
 // scheduleTimes serves the next due times of a schedule, formatted in its time zone.
 func (s *Server) scheduleTimes(w http.ResponseWriter, r *http.Request, params *apitype.ScheduleTimesQuery) (*apitype.ScheduleTimes, error) {
-	reading, err := s.readWorkspace(w, r, params.WorkspaceID)
+	read, err := s.readWorkspace(w, r, params.WorkspaceID)
 	if err != nil {
 		return nil, err
 	}
-	row := reading.View.Schedule(params.WorkspaceID, params.Name)
+	row := read.View.Schedule(params.WorkspaceID, params.Name)
 	if row == nil || row.Removed {
 		return nil, notFound("schedule", params.Name)
 	}
 	if row.Plan.Each != nil {
 		return &apitype.ScheduleTimes{Times: []string{}}, nil
 	}
-	table, err := scheduler.NewTimetable(reading.View, row.Plan)
+	table, err := scheduler.NewTimetable(read.View, row.Plan)
 	if err != nil {
 		return nil, invalid("name", "invalid", asError(err).Message)
 	}
 	times := []string{}
-	for at := max(row.Due, table.Next(reading.View.Time())); at > 0 && table.Known(at) && len(times) < int(params.Count); at = table.Next(at) {
+	for at := max(row.Due, table.Next(read.View.Time())); at > 0 && table.Covers(at) && len(times) < int(params.Count); at = table.Next(at) {
 		times = append(times, table.Text(at))
 	}
 	return &apitype.ScheduleTimes{Times: times}, nil

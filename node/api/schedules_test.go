@@ -118,9 +118,9 @@ func TestSchedulesShowRunOutcomes(t *testing.T) {
 	scratch := m.store.Scratch()
 	if err := scratch.Try(func(tx *state.Tx) error {
 		plan := state.Plan{Module: "m", Target: "t", Cron: "@daily"}
-		tx.Put(&state.Schedule{Workspace: w, Name: "a", Plan: plan, Past: []state.Outcome{
+		tx.Put(&state.Schedule{Workspace: w, Name: "a", Plan: plan, History: []state.Outcome{
 			{At: 1, Run: "Rgone", DecidedAt: 1}, {At: 2, Skipped: "missed", DecidedAt: 2}, {At: 4, Run: "Rbad", DecidedAt: 5}, {At: 6, Run: "Rgood", DecidedAt: 6}}})
-		tx.Put(&state.Schedule{Workspace: w, Name: "b", Plan: plan, Past: []state.Outcome{{At: 7, Run: run, DecidedAt: 7}}})
+		tx.Put(&state.Schedule{Workspace: w, Name: "b", Plan: plan, History: []state.Outcome{{At: 7, Run: run, DecidedAt: 7}}})
 		return nil
 	}); err != nil {
 		t.Fatal(err)

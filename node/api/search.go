@@ -42,11 +42,11 @@ func (s *Server) search(w http.ResponseWriter, r *http.Request, params *apitype.
 	if len(params.Query) > fields.MaxName {
 		return nil, invalid("query", "too_long", "a search query can be at most "+decimal(fields.MaxName)+" characters")
 	}
-	reading, err := s.readWorkspace(w, r, params.WorkspaceID)
+	read, err := s.readWorkspace(w, r, params.WorkspaceID)
 	if err != nil {
 		return nil, err
 	}
-	return &matchesDoc{newMatches(reading.View, params.WorkspaceID, params.Query)}, nil
+	return &matchesDoc{newMatches(read.View, params.WorkspaceID, params.Query)}, nil
 }
 
 // target identifies a workflow or task that is registered or served.
@@ -55,7 +55,7 @@ type target struct {
 	module, name string
 }
 
-func newMatches(v *state.View, workspace, text string) []any {
+func newMatches(v *state.View, workspace, query string) []any {
 	known, modules := map[target]bool{}, map[string]bool{}
 	for f := range v.Workflows(workspace) {
 		known[target{state.TypeWorkflow, f.Module, f.Name}], modules[f.Module] = true, true
@@ -70,7 +70,7 @@ func newMatches(v *state.View, workspace, text string) []any {
 		name  string
 		doc   any
 	}
-	words := splitWords(text)
+	words := splitWords(query)
 	var found []match
 	for module := range modules {
 		if score := matchScore(words, splitWords(module), nil); score > 0 {
@@ -128,8 +128,8 @@ func splitWords(name string) (out []string) {
 }
 
 // matchScore scores how well words match as prefixes of the parts of a name. Each word scores up to
-// 1 for a match in the name itself, and up to a half for a match in its qualifier. The result is
-// the average, or 0 if any word has no match.
+// 1 for a match in the name itself, and up to 0.5 for a match in its qualifier. The result is the
+// average, or 0 if any word has no match.
 func matchScore(words, name, qualifier []string) (score float64) {
 	for _, word := range words {
 		best := 0.0
@@ -151,7 +151,7 @@ func matchScore(words, name, qualifier []string) (score float64) {
 	return score
 }
 
-// matchesDoc is the reply of /api/search.
+// matchesDoc is the response of /api/search.
 type matchesDoc struct {
 	Matches []any `json:"matches"` // at most 20, best first
 }

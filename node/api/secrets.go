@@ -32,11 +32,11 @@ const (
 
 func (s *Server) secrets(w http.ResponseWriter, r *http.Request) (map[string]apitype.Secret, error) {
 	id := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, id)
+	read, err := s.readWorkspace(w, r, id)
 	if err != nil {
 		return nil, err
 	}
-	return newSecretsDoc(reading.View, id, s.Secrets.CanOpen), nil
+	return newSecretsDoc(read.View, id, s.Secrets.CanOpen), nil
 }
 
 func newSecretsDoc(v *state.View, workspace string, canOpen func([]byte) bool) map[string]apitype.Secret {

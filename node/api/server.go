@@ -31,19 +31,19 @@ type Config struct {
 	Metrics Metrics
 	Blobs   Blobs
 	Secrets Secrets
-	// Project is the default project for requests that name none.
+	// Project is the default project for requests that do not specify one.
 	Project string
 	// HashSeed returns the PYTHONHASHSEED of the mesh. It may be nil.
 	HashSeed func() uint32
 	// StoreValue converts JSON to a value. A small value is kept inline; a large one is stored as a
 	// blob before StoreValue returns.
 	StoreValue func(ctx context.Context, json []byte) (state.Value, error)
-	// ReadsStream registers a client's demand for an item of a stream until the returned function
-	// is called. Only the leader can notify the task, so other nodes return an error that makes the
-	// server forward the request to the leader.
-	ReadsStream func(stream string, item int64) (release func(), err error)
+	// RegisterStreamReader registers a client's demand for an item of a stream until the returned
+	// function is called. Only the leader can notify the task, so other nodes return an error that
+	// makes the server forward the request to the leader.
+	RegisterStreamReader func(stream string, item int64) (release func(), err error)
 	// TriggerPoller returns the trigger poller. Only the leader has one, so other nodes return the
-	// same error as for ReadsStream.
+	// same error as for RegisterStreamReader.
 	TriggerPoller func() (Poller, error)
 	// AttachWorker serves the connection of an agent-only process until the connection closes or
 	// ctx is done.
@@ -84,7 +84,8 @@ type Config struct {
 	Profile bool
 	// Audit records who did what. It may be nil.
 	Audit *audit.Log
-	// Prometheus serves GET /metrics requests that name no run or execution. It may be nil.
+	// Prometheus serves GET /metrics requests that do not specify a run or execution. It may be
+	// nil.
 	Prometheus http.Handler
 	// UI serves the web UI on all paths that are not API routes. It may be nil.
 	UI http.Handler
@@ -143,8 +144,7 @@ func (s *Server) HTTPServer() *http.Server {
 	}
 }
 
-// Stop ends long polls and streams and waits for them to return. Ordinary requests are still
-// served.
+// Stop ends long polls and streams and waits for them to return. Regular requests are still served.
 func (s *Server) Stop() {
 	s.mu.Lock()
 	s.cancelStop()
@@ -166,8 +166,8 @@ func (s *Server) beginLongRequest(r *http.Request) (ctx context.Context, done fu
 	unregister := context.AfterFunc(s.stopCtx, cancel)
 	switch principal := PrincipalOf(ctx); {
 	case principal.Signed:
-		text := s.bearer(r)
-		s.longRequests.Go(func() { s.watchSignedToken(ctx, text, cancel) })
+		token := s.bearer(r)
+		s.longRequests.Go(func() { s.watchSignedToken(ctx, token, cancel) })
 	case principal.Token != "" || principal.Issuer != "":
 		s.longRequests.Go(func() { s.watchToken(ctx, principal, cancel) })
 	}

@@ -13,7 +13,7 @@ import (
 
 func (s *Server) sessions(w http.ResponseWriter, r *http.Request) (map[string]apitype.Session, error) {
 	workspace := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, workspace)
+	read, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
@@ -23,13 +23,13 @@ func (s *Server) sessions(w http.ResponseWriter, r *http.Request) (map[string]ap
 	for _, n := range s.Nodes.List(ctx).Nodes {
 		alive[n.ID] = n.State == "alive"
 	}
-	return newSessionsDoc(reading.View, workspace, alive), nil
+	return newSessionsDoc(read.View, workspace, alive), nil
 }
 
 // newSessionsDoc lists the sessions that are not lost. A session is connected if its node is alive.
 // A worker's session counts as connected until it has been out of contact for ten seconds.
 func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[string]apitype.Session {
-	doc, allocations, byID := map[string]apitype.Session{}, scheduler.NewAllocations(v), scheduler.NodesByID(v)
+	doc, allocations, byID := map[string]apitype.Session{}, scheduler.NewAllocations(v), scheduler.SupportsNodeIDTags(v)
 	for s := range v.SessionsByWorkspace(workspace) {
 		if s.State == state.SessionLost {
 			continue
@@ -69,7 +69,7 @@ func ResourcesOf(s *state.Session, allocations scheduler.Allocations) map[string
 			resources[name] = apitype.ResourceUse{Has: float64(n) / state.One, Used: float64(allocations.Used(s.ID, name)) / state.One}
 		}
 	}
-	if memory, has := resources[state.ResourceMemory]; has {
+	if memory, ok := resources[state.ResourceMemory]; ok {
 		memory.Used += float64(allocations.Expected(s.ID))
 		resources[state.ResourceMemory] = memory
 	}

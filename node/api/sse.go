@@ -23,9 +23,9 @@ const (
 	// minEventInterval is the minimum time between two events of a stream, so that changes are
 	// batched.
 	minEventInterval = 50 * time.Millisecond
-	// eventBytes and eventSteps are the approximate size of one event of a log and of a run. The
-	// next event is built only after the client has accepted the previous one, so a client that
-	// does not read costs little.
+	// eventBytes and eventSteps are the approximate sizes of a log event and a run event. The next
+	// event is built only after the client has accepted the previous one, so a client that does not
+	// read uses few resources.
 	eventBytes = 256 << 10
 	eventSteps = 200
 	// maxStreams limits the number of open streams, and maxClientStreams the number per client
@@ -130,9 +130,9 @@ func (e *eventWriter) sendWithCursor(cursor string, doc any) error {
 // keepAlive writes a comment.
 func (e *eventWriter) keepAlive() error { return e.write([]byte(": alive\n\n")) }
 
-func (e *eventWriter) write(text []byte) error {
+func (e *eventWriter) write(data []byte) error {
 	_ = e.control.SetWriteDeadline(time.Now().Add(eventWriteTimeout)) // some test writers do not support deadlines
-	if _, err := e.w.Write(text); err != nil {
+	if _, err := e.w.Write(data); err != nil {
 		return err
 	}
 	return e.control.Flush()

@@ -18,11 +18,11 @@ type State interface {
 	// set, the current local replica. A node's views never go back in time. After an error with
 	// CodeBehind the request is forwarded, so the caller must not have had any side effects by
 	// then.
-	Read(ctx context.Context, stale bool) (Reading, error)
+	Read(ctx context.Context, stale bool) (ReadResult, error)
 }
 
-// Reading is a view together with its staleness.
-type Reading struct {
+// ReadResult is a view together with its staleness.
+type ReadResult struct {
 	View *state.View
 	// StaleFor is the time since the node last heard from a leader: 0 on the leader, and negative
 	// if it never has. It is meaningful only for stale reads.

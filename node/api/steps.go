@@ -25,7 +25,7 @@ const (
 	// maxLine is the maximum length of an error's message, and of its line of code, in the short
 	// form.
 	maxLine = 300
-	// maxUses is the maximum number of used steps that the short form lists for a step.
+	// maxUses is the maximum number of dependencies that the short form lists for a step.
 	maxUses = 100
 )
 
@@ -33,12 +33,12 @@ const (
 // sends the run first and then new or changed steps.
 type stepsDoc struct {
 	Index uint64               `json:"index"` // log index of the state that was read
-	Run   *runFacts            `json:"run,omitempty"`
+	Run   *runInfo             `json:"run,omitempty"`
 	Steps map[string]shortStep `json:"steps"`          // by number; step 1 is the workflow itself
 	More  bool                 `json:"more,omitempty"` // more steps as of Index follow immediately
 }
 
-type runFacts struct {
+type runInfo struct {
 	CreatedAt int64               `json:"createdAt"`
 	CreatedBy *apitype.Actor      `json:"createdBy"`
 	Schedule  string              `json:"schedule,omitempty"`
@@ -82,7 +82,7 @@ type shortAttempt struct {
 	CreatedAt   int64       `json:"createdAt"`
 	AssignedAt  int64       `json:"assignedAt,omitempty"` // when it was assigned to a node
 	CompletedAt int64       `json:"completedAt,omitempty"`
-	StartsAt    int64       `json:"startsAt,omitempty"`    // scheduled start, if it is waiting for that
+	StartsAt    int64       `json:"startsAt,omitempty"`    // scheduled start time, if the attempt is waiting for it
 	SilentSince *int64      `json:"silentSince,omitempty"` // when contact with its node was lost
 	Error       *shortError `json:"error,omitempty"`
 	Reason      string      `json:"reason,omitempty"`      // why no node can run it, or why it has no result
@@ -114,7 +114,7 @@ func (s *Server) steps(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	doc := stepsDoc{Index: v.Index(), Run: newRunFacts(v, run), Steps: map[string]shortStep{}}
+	doc := stepsDoc{Index: v.Index(), Run: newRunInfo(v, run), Steps: map[string]shortStep{}}
 	reasons := newReasons(v)
 	for step := range v.Steps(run.ID) {
 		if short := newShortStep(v, run, step, reasons); len(short.Attempts) > 0 {
@@ -148,11 +148,11 @@ func (s *Server) step(w http.ResponseWriter, r *http.Request) (*stepDoc, error) 
 // readVisibleRun reads the run named in the request path, even if it is archived.
 func (s *Server) readVisibleRun(w http.ResponseWriter, r *http.Request) (*state.View, visibleRun, error) {
 	workspace, id := r.PathValue("workspace"), r.PathValue("run")
-	reading, err := s.readRuns(w, r, workspace, id)
+	read, err := s.readRuns(w, r, workspace, id)
 	if err != nil {
 		return nil, visibleRun{}, err
 	}
-	v, err := s.Archive.WithRelated(r.Context(), reading.View, id)
+	v, err := s.Archive.WithRelated(r.Context(), read.View, id)
 	if err != nil {
 		return nil, visibleRun{}, err
 	}
@@ -174,7 +174,7 @@ func (s *Server) sendShort(_ context.Context, out *eventWriter, v *state.View, r
 			event.Steps[strconv.Itoa(step.Number)] = newShortStep(v, run, step, reasons)
 		}
 		if first {
-			event.Run, first = newRunFacts(v, run), false
+			event.Run, first = newRunInfo(v, run), false
 		}
 		if err := out.send(event); err != nil || len(steps) == 0 {
 			return err
@@ -182,9 +182,9 @@ func (s *Server) sendShort(_ context.Context, out *eventWriter, v *state.View, r
 	}
 }
 
-func newRunFacts(v *state.View, run visibleRun) *runFacts {
+func newRunInfo(v *state.View, run visibleRun) *runInfo {
 	doc := emptyRunDoc(v, run.Run)
-	return &runFacts{doc.CreatedAt, doc.CreatedBy, doc.Schedule, doc.Labels, doc.Parent, doc.Requires, run.Durable || run.Memo, priorityOf(run.Run)}
+	return &runInfo{doc.CreatedAt, doc.CreatedBy, doc.Schedule, doc.Labels, doc.Parent, doc.Requires, run.Durable || run.Memo, priorityOf(run.Run)}
 }
 
 // priorityOf returns the priority of a run, or nil if it is the default.
@@ -196,8 +196,8 @@ func priorityOf(run *state.Run) *int {
 	return &n
 }
 
-// usesOf returns the steps of the same run whose results or streams were passed to s.
-func usesOf(s *state.Step) (uses []int) {
+// stepDependencies returns the steps of the same run whose results or streams were passed to s.
+func stepDependencies(s *state.Step) (uses []int) {
 	add := func(id state.StepID) {
 		if id.Run == s.Run && len(uses) < maxUses && !slices.Contains(uses, id.Number) {
 			uses = append(uses, id.Number)
@@ -212,8 +212,8 @@ func usesOf(s *state.Step) (uses []int) {
 		if !bytes.Contains(a.Data, []byte(`"stream"`)) { // much cheaper than the regexp below
 			continue
 		}
-		for _, found := range streamHandle.FindAllSubmatch(a.Data, maxUses) {
-			if id, ok := state.ParseStreamID(string(found[1])); ok {
+		for _, match := range streamHandle.FindAllSubmatch(a.Data, maxUses) {
+			if id, ok := state.ParseStreamID(string(match[1])); ok {
 				add(id.StepID)
 			}
 		}
@@ -226,21 +226,21 @@ func usesOf(s *state.Step) (uses []int) {
 var streamHandle = regexp.MustCompile(`"type": ?"stream", ?"id": ?"([^"]+)"`)
 
 func newShortStep(v *state.View, run visibleRun, s *state.Step, queueReasons reasons) shortStep {
-	doc := shortStep{Module: s.Module, Target: s.Target, Items: s.Items, Item: newBatchItem(s), Uses: usesOf(s), Attempts: []shortAttempt{}, Streams: map[string]string{}}
+	doc := shortStep{Module: s.Module, Target: s.Target, Items: s.Items, Item: newBatchItem(s), Uses: stepDependencies(s), Attempts: []shortAttempt{}, Streams: map[string]string{}}
 	if parent, ok := state.ParseExecutionID(s.Parent); ok {
-		doc.Parent, doc.Replaces = parent.Step, replacedBy(v, s, parent)
+		doc.Parent, doc.Replaces = parent.Step, replacedStep(v, s, parent)
 	}
 	if s.Items == 0 {
 		doc.Arguments = preview.Label(s.Arguments)
 	}
 	var last *state.Execution
 	for e := range v.Attempts(s.ID()) {
-		if run.shows(e) {
+		if run.showsExecution(e) {
 			doc.Attempts = append(doc.Attempts, newShortAttempt(v, e, queueReasons))
 			last = e
 		}
 	}
-	for stream := range v.StreamsOf(s.ID()) {
+	for stream := range v.StreamsByStep(s.ID()) {
 		if run.showsStream(stream) {
 			doc.Streams[stream.ID().String()] = streamState(stream)
 		}
@@ -259,8 +259,8 @@ func newShortStep(v *state.View, run visibleRun, s *state.Step, queueReasons rea
 	return doc
 }
 
-// replacedBy returns the number of the latest earlier step that failed for the same call, or 0.
-func replacedBy(v *state.View, s *state.Step, parent state.ExecutionID) int {
+// replacedStep returns the number of the latest earlier step that failed for the same call, or 0.
+func replacedStep(v *state.View, s *state.Step, parent state.ExecutionID) int {
 	caller := v.Execution(parent)
 	if s.MemoKey == "" || parent.Attempt == 1 || caller == nil {
 		return 0
@@ -274,8 +274,8 @@ func replacedBy(v *state.View, s *state.Step, parent state.ExecutionID) int {
 }
 
 func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) shortAttempt {
-	doc := shortAttempt{Number: e.Attempt, FailedItems: e.FailedItems, Warnings: e.Warnings, CreatedAt: e.CreatedAt, AssignedAt: e.AssignedAt, CompletedAt: e.CompletedAt, StartsAt: startsAt(e), SilentSince: silentSince(v, e),
-		Repair: newRepairDoc(e.Repair), Reason: queueReasons.of(e), Assets: assetsOf(v, e.ID()), By: archive.Creator(v, e.CreatedBy), Answered: answeredOf(v, e.ID())}
+	doc := shortAttempt{Number: e.Attempt, FailedItems: e.FailedItems, Warnings: e.Warnings, CreatedAt: e.CreatedAt, AssignedAt: e.AssignedAt, CompletedAt: e.CompletedAt, StartsAt: startsAt(e), SilentSince: contactLostAt(v, e),
+		Repair: newRepairDoc(e.Repair), Reason: queueReasons.forExecution(e), Assets: executionAssets(v, e.ID()), By: archive.Creator(v, e.CreatedBy), Answered: answeredInputs(v, e.ID())}
 	if node := nodeName(v, e.Node); node != nil {
 		doc.Node = *node
 	}
@@ -291,13 +291,13 @@ func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) sh
 	case result.Type == state.ResultSuspended, result.Type == state.ResultRecurred:
 		doc.Status = result.Type.String()
 	default:
-		doc.Status = statusOf(result.Type.String())
+		doc.Status = outcomeStatus(result.Type.String())
 		if doc.Reason = result.Reason; result.Type == state.ResultTimeout {
 			doc.Reason = "it exceeded its timeout"
 		}
 		doc.Error = newShortError(result.Error)
 	}
-	for in := range v.InputsOf(e.ID()) {
+	for in := range v.InputsByExecution(e.ID()) {
 		if in.Event == nil && !hasResponse(in) && scheduler.Awaited(v, in.ID()) {
 			doc.Questions = append(doc.Questions, in.ID().String())
 		}

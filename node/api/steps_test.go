@@ -46,7 +46,7 @@ func TestStepSummariesSendOnlyChanges(t *testing.T) {
 				got[number] = step.Attempts[len(step.Attempts)-1].Status
 			}
 			if diff := cmp.Diff(want, got); diff != "" || (event.Run != nil) != wantRun {
-				t.Errorf("with the run: %v; %s", event.Run != nil, diff)
+				t.Errorf("the event includes the run: %v; %s", event.Run != nil, diff)
 			}
 		}
 		expect(true, map[string]string{"1": "running"})

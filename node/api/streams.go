@@ -41,11 +41,11 @@ const maxShownItems = 100
 func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apitype.StreamQuery) (*streamDoc, error) {
 	workspace, name := r.PathValue("workspace"), r.PathValue("stream")
 	id, _ := state.ParseStreamID(name)
-	reading, err := s.readRuns(w, r, workspace, id.Run)
+	read, err := s.readRuns(w, r, workspace, id.Run)
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.Archive.WithRun(r.Context(), reading.View, id.Run)
+	v, err := s.Archive.WithRun(r.Context(), read.View, id.Run)
 	if err != nil {
 		return nil, err
 	}
@@ -77,9 +77,9 @@ func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apit
 	return &doc, nil
 }
 
-// checkpointsOf returns the checkpoints visible to the next attempt of an execution's step, except
-// those internal to the Python package.
-func checkpointsOf(v *state.View, e *state.Execution) map[string]*valueDoc {
+// newCheckpointDocs returns the checkpoints visible to the next attempt of an execution's step,
+// except those internal to the Python package.
+func newCheckpointDocs(v *state.View, e *state.Execution) map[string]*valueDoc {
 	docs := map[string]*valueDoc{}
 	for _, c := range scheduler.Checkpoints(v, e) {
 		if !strings.HasPrefix(c.Name, "_") {

@@ -115,7 +115,7 @@ func TestStepsShowStreams(t *testing.T) {
 			t.Errorf("the step's checkpoints are %v", doc.Checkpoints)
 		}
 		handle := `{"type":"dict","items":["a",[{"type":"stream","id":"` + a.RunID + `:1_0","stride":{"start":0,"stop":null,"step":2}}]]}`
-		if got := usesOf(&state.Step{Run: a.RunID, Arguments: []state.Value{{Data: []byte(handle)}}}); !slices.Equal(got, []int{1}) {
+		if got := stepDependencies(&state.Step{Run: a.RunID, Arguments: []state.Value{{Data: []byte(handle)}}}); !slices.Equal(got, []int{1}) {
 			t.Errorf("a step that reads the stream uses %v", got)
 		}
 		s.Stop()

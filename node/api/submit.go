@@ -32,7 +32,7 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	if sub.Workspace == "" {
-		if sub.Workspace, err = s.workspaceNamed(ctx, r, req.Workspace); err != nil {
+		if sub.Workspace, err = s.workspaceIDByName(ctx, r, req.Workspace); err != nil {
 			return nil, err
 		}
 	}
@@ -71,11 +71,11 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 // reloadChanges waits for recently saved code to be imported. If older code will run instead, it
 // returns the reason.
 func (s *Server) reloadChanges(ctx context.Context, sub *submission) (staleWarning string, err error) {
-	reading, err := s.State.Read(ctx, true)
+	read, err := s.State.Read(ctx, true)
 	if err != nil {
 		return "", err
 	}
-	sub.reloaded, staleWarning = s.Modules.Changed(ctx, reading.View, sub.Workspace, sub.Module)
+	sub.reloaded, staleWarning = s.Modules.Changed(ctx, read.View, sub.Workspace, sub.Module)
 	return staleWarning, nil
 }
 
@@ -93,7 +93,7 @@ func parseSubmission(b *fields.Object, req *apitype.SubmitWorkflowRequest) (*sub
 	if sub.named == nil && slices.ContainsFunc(sub.positional, bind.Argument.IsTyped) { // a typed argument's meaning depends on its parameter
 		sub.named = map[string]bind.Argument{}
 	}
-	sub.Options, sub.Given = definition.ParseOptions(b, req), scheduler.Given(b.Names())
+	sub.Options, sub.Given = definition.ParseOptions(b, req), scheduler.ExplicitOptions(b.Names())
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func (s *Server) cancelExecution(w http.ResponseWriter, r *http.Request, req *ap
 	if err := s.checkWorkspace(ctx, r, workspace); err != nil {
 		return nil, err
 	}
-	if _, err := s.decideFor(w, r, &scheduler.Cancel{Workspace: workspace, Execution: execution}); err != nil {
+	if _, err := s.decideAsCaller(w, r, &scheduler.Cancel{Workspace: workspace, Execution: execution}); err != nil {
 		return nil, err
 	}
 	return &struct{}{}, nil

@@ -18,11 +18,11 @@ type submitted struct{ RunID, StepID, ExecutionID string }
 
 func submit(t *testing.T, s *Server, body map[string]any) submitted {
 	t.Helper()
-	text, err := json.Marshal(body)
+	encoded, err := json.Marshal(body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := doRequest(s, "POST", "/api/submit_workflow", string(text))
+	w := doRequest(s, "POST", "/api/submit_workflow", string(encoded))
 	var out submitted
 	if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil || w.Code != 200 || w.Header().Get("Coflux-Index") == "" {
 		t.Fatalf("%d %v %s", w.Code, w.Header(), w.Body)
@@ -89,7 +89,7 @@ func TestSubmitCached(t *testing.T) {
 	}
 	body["cache"] = map[string]any{"params": false}
 	if third := submit(t, s, body); m.store.View().Step(state.StepID{Run: third.RunID, Number: 1}).Cache != nil {
-		t.Error("params false enables the cache")
+		t.Error("params=false enabled the cache")
 	}
 }
 
@@ -154,7 +154,7 @@ func TestSubmitIsIdempotent(t *testing.T) {
 	}
 	delete(body, "requestId")
 	if a, b := submit(t, s, body), submit(t, s, body); a == b {
-		t.Errorf("two requests without id: %v twice", a)
+		t.Errorf("two requests without an ID both returned %v", a)
 	}
 	body["idempotencyKey"] = "order 7"
 	if a, b := submit(t, s, body), submit(t, s, body); a != b {

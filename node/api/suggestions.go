@@ -24,9 +24,9 @@ func missingHint(m apitype.MissingWorkflow, module, target string) string {
 	return ""
 }
 
-// noWorkflow returns the error for a workflow that does not exist. If it may not be registered yet,
-// the error makes clients retry.
-func (s *Server) noWorkflow(v *state.View, workspace, module, target string) *apitype.Error {
+// workflowNotFound returns the error for a workflow that does not exist. If the workflow might
+// still be registering, the error makes clients retry.
+func (s *Server) workflowNotFound(v *state.View, workspace, module, target string) *apitype.Error {
 	missing := s.Modules.Missing(v, state.Class{Workspace: workspace, Module: module, Target: target, Type: state.TypeWorkflow})
 	if missing.Importing == "" {
 		missing.Importing = startingWorker(v, workspace)
@@ -36,7 +36,7 @@ func (s *Server) noWorkflow(v *state.View, workspace, module, target string) *ap
 	}
 	refusal := notFound("workflow", module+"/"+target)
 	for s := range v.SessionsByWorkspace(workspace) {
-		if s.State != state.SessionLost && s.Serves(state.Class{Workspace: workspace, Module: module, Target: target, Type: state.TypeTask, Code: v.CodeFor(workspace, module)}) {
+		if s.State != state.SessionLost && s.Serves(state.Class{Workspace: workspace, Module: module, Target: target, Type: state.TypeTask, Code: v.CodeForModule(workspace, module)}) {
 			refusal.Hint = "it is a task, and only workflows can be started: mark it with @workflow, or call it from a workflow"
 			return refusal
 		}

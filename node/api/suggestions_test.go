@@ -24,7 +24,7 @@ func TestWorkflowSuggestions(t *testing.T) {
 		"shop.deco/ship": "ship is an ordinary function in that module: decorate it with @workflow",
 	} {
 		module, target, _ := strings.Cut(name, "/")
-		got := s.noWorkflow(m.store.View(), w, module, target)
+		got := s.workflowNotFound(m.store.View(), w, module, target)
 		if !strings.HasPrefix(got.Hint, want) || want == "" && got.Hint != "" || got.Message != `workflow "`+name+`" does not exist` {
 			t.Errorf("%s: %+v", name, got)
 		}

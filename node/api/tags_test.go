@@ -41,7 +41,7 @@ func TestTags(t *testing.T) {
 		t.Error(diff)
 	}
 	if entry.Reason == nil || *entry.Reason != "no node that serves the workflow m/t provides cpu:false; available: region:eu" {
-		t.Errorf("the reason is %v", entry.Reason)
+		t.Errorf("unexpected reason %v", entry.Reason)
 	}
 	var sessions map[string]apitype.Session
 	read("/sessions", &sessions)

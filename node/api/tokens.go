@@ -14,11 +14,11 @@ import (
 
 // tokens lists the valid tokens that the caller could have created.
 func (s *Server) tokens(w http.ResponseWriter, r *http.Request) (map[string]apitype.Token, error) {
-	reading, err := s.read(w, r)
+	read, err := s.read(w, r)
 	if err != nil {
 		return nil, err
 	}
-	return tokensDoc(reading.View, PrincipalOf(r.Context()), time.Now().UnixMilli()), nil
+	return tokensDoc(read.View, PrincipalOf(r.Context()), time.Now().UnixMilli()), nil
 }
 
 func tokensDoc(v *state.View, principal scheduler.Principal, now int64) map[string]apitype.Token {
@@ -63,7 +63,7 @@ func (s *Server) createToken(w http.ResponseWriter, r *http.Request, b *fields.O
 	}
 	token := trust.NewToken(trust.APIPrefix, s.Meshes()[0])
 	q.Hash = token.Hash()
-	reply, err := s.decideFor(w, r, q)
+	reply, err := s.decideAsCaller(w, r, q)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (s *Server) createToken(w http.ResponseWriter, r *http.Request, b *fields.O
 
 func (s *Server) revokeToken(w http.ResponseWriter, r *http.Request, req *apitype.RevokeTokenRequest) error {
 	q := &scheduler.RevokeToken{Token: req.ExternalID}
-	if _, err := s.decideFor(w, r, q); err != nil {
+	if _, err := s.decideAsCaller(w, r, q); err != nil {
 		return err
 	}
 	return s.waitApplied(r.Context(), w)

@@ -29,7 +29,7 @@ type Poller interface {
 func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apitype.TriggersQuery) (map[string]apitype.Trigger, error) {
 	workspace := r.PathValue("workspace")
 	poller, notLeaderErr := s.TriggerPoller()
-	reading, err := s.readWorkspace(w, r, workspace)
+	read, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
@@ -38,11 +38,11 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apityp
 		polls = poller.PollStatuses(workspace)
 	}
 	doc, nameFilter := map[string]apitype.Trigger{}, params.Name
-	v, predecessors := reading.View, map[string]string{}
+	v, predecessors := read.View, map[string]string{}
 	for t := range v.Triggers(workspace) {
 		predecessors[t.Successor] = t.Name()
 	}
-	waiting := newWaiting(v, workspace)
+	waiting := newWaitingRuns(v, workspace)
 	for t := range v.Triggers(workspace) {
 		if t.Removed || nameFilter != "" && nameFilter != t.Name() {
 			continue
@@ -63,15 +63,15 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apityp
 
 // addOutcome fills in the status and error of a run. An archived run may require reading a separate
 // file, so it is read only if archived is set.
-func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string, triggered *apitype.TriggeredRun, waiting waiting, archived bool) {
+func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string, triggered *apitype.TriggeredRun, waiting waitingRuns, archived bool) {
 	if run := v.Run(triggered.RunID); run != nil {
 		status, root, last := waiting.status(v, run)
 		if triggered.Status = status; status == statusFailed || status == statusAbandoned {
-			triggered.Error = archive.BriefOf(v, run.ID, root, last).Error
+			triggered.Error = archive.NewRunPreview(v, run.ID, root, last).Error
 		}
 	} else if archived {
 		if run := s.archivedRun(ctx, v, archive.Query{Workspace: workspace}, triggered.RunID, triggered.At); run != nil {
-			triggered.Status, triggered.Error = statusOf(run.Outcome), run.Error
+			triggered.Status, triggered.Error = outcomeStatus(run.Outcome), run.Error
 		}
 	}
 }
@@ -79,21 +79,21 @@ func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string
 func newTriggerDoc(t *state.Trigger, status wire.PollStatus) apitype.Trigger {
 	doc := apitype.Trigger{Module: t.Module, Target: t.Target, Source: apitype.Source(t.Source), Watches: describeSource(&t.Source), Paused: t.Paused, PausedBy: t.PausedBy,
 		Reason: t.Reason, Resembles: t.Resembles, Trouble: t.LastError, Looking: status.Looking, Waiting: t.Waiting, Started: t.Started, Past: []apitype.TriggeredRun{}}
-	follows := t.Source.Kind == state.SourceFinished
-	if status.At > 0 && !follows || status.Last.Error != "" || status.Last.Waits != "" {
+	followsRuns := t.Source.Kind == state.SourceFinished
+	if status.At > 0 && !followsRuns || status.Last.Error != "" || status.Last.WaitingFor != "" {
 		doc.Looked = newPollDoc(status)
 	}
-	if !t.Paused && !status.Looking && !follows {
+	if !t.Paused && !status.Looking && !followsRuns {
 		doc.Next = timeOrNil(status.Next)
 	}
-	for _, p := range t.Past {
+	for _, p := range t.History {
 		doc.Past = append(doc.Past, apitype.TriggeredRun{At: p.At, RunID: p.Run, What: p.Description})
 	}
 	return doc
 }
 
 func newPollDoc(status wire.PollStatus) *apitype.Look {
-	return &apitype.Look{At: status.At, Node: status.Node, Error: status.Last.Error, Runs: status.Last.Runs, Found: apitype.OrEmpty(status.Last.Found), Waits: status.Last.Waits,
+	return &apitype.Look{At: status.At, Node: status.Node, Error: status.Last.Error, Runs: status.Last.Runs, Found: apitype.OrEmpty(status.Last.Found), Waits: status.Last.WaitingFor,
 		Warning: status.Last.Warning, Notes: apitype.OrEmpty(status.Last.Notes), Output: apitype.OrEmpty(status.Last.Output)}
 }
 
@@ -141,14 +141,14 @@ func (s *Server) readPollRequest(w http.ResponseWriter, r *http.Request, b *fiel
 	if err := b.Err(); err != nil {
 		return nil, nil, err
 	}
-	reading, err := s.readWorkspace(w, r, workspace)
+	read, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, nil, err
 	}
-	t := reading.View.Trigger(workspace, name)
+	t := read.View.Trigger(workspace, name)
 	switch {
 	case t == nil || t.Removed:
-		return nil, nil, scheduler.NoTrigger(name)
+		return nil, nil, scheduler.TriggerNotFound(name)
 	case t.Source.Kind == state.SourceFinished:
 		return nil, nil, invalid("name", "invalid", "trigger "+name+" does not poll: it starts when a run of "+strings.Join(t.Source.What, " or ")+" ends")
 	}

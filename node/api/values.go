@@ -19,7 +19,7 @@ func newActor(v *state.View, creator string) *apitype.Actor {
 	if user, ok := scheduler.UserOf(creator); ok {
 		return &apitype.Actor{Type: "user", ExternalID: user, Name: name}
 	}
-	if hook, ok := scheduler.WebhookOf(creator); ok {
+	if hook, ok := scheduler.ParseWebhookCreator(creator); ok {
 		return &apitype.Actor{Type: "webhook", ExternalID: hook, Name: name}
 	}
 	return &apitype.Actor{Type: "token", ExternalID: creator, Name: name}
@@ -92,8 +92,8 @@ type (
 		Retry     *int           `json:"retry"` // the next attempt, or null if there is none
 		Reason    string         `json:"reason,omitempty"`
 	}
-	// followedResult is a recurrence or suspension, which is followed by another attempt.
-	followedResult struct {
+	// continuedResult is a recurrence or suspension, which is followed by another attempt.
+	continuedResult struct {
 		Type      string         `json:"type"` // recurred or suspended
 		CreatedBy *apitype.Actor `json:"createdBy"`
 		Successor int            `json:"successor"` // the next attempt
@@ -165,7 +165,7 @@ func newResultDoc(v *state.View, r *state.Result) any {
 		}
 		return out
 	case state.ResultRecurred, state.ResultSuspended:
-		return followedResult{Type: name, Successor: r.Retry}
+		return continuedResult{Type: name, Successor: r.Retry}
 	case state.ResultDeferred, state.ResultCached, state.ResultSpawned:
 		out := linkedResult{Type: name, Execution: newExecRef(v, r.Link, "", "")}
 		if id, ok := state.ParseExecutionID(r.Link); ok {

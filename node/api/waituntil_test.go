@@ -9,15 +9,15 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// stalledState is a state whose reads do not finish.
+// stalledState is a State whose reads block until the context is done.
 type stalledState struct{ State }
 
-func (stalledState) Read(ctx context.Context, _ bool) (Reading, error) {
+func (stalledState) Read(ctx context.Context, _ bool) (ReadResult, error) {
 	<-ctx.Done()
-	return Reading{}, ctx.Err()
+	return ReadResult{}, ctx.Err()
 }
 
-func TestWaitThatEndsDuringAReadIsNotAnError(t *testing.T) {
+func TestWaitTimeoutDuringReadIsNotAnError(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := &Server{Config: Config{State: stalledState{}}}

@@ -31,19 +31,19 @@ func newStreamClient() *streamClient {
 	return &streamClient{header: http.Header{}, sent: make(chan string, 1000), stuck: make(chan struct{})}
 }
 
-func (l *streamClient) Header() http.Header  { return l.header }
-func (l *streamClient) WriteHeader(code int) { l.code = code }
-func (l *streamClient) Flush()               {}
+func (c *streamClient) Header() http.Header  { return c.header }
+func (c *streamClient) WriteHeader(code int) { c.code = code }
+func (c *streamClient) Flush()               {}
 
-func (l *streamClient) SetWriteDeadline(t time.Time) error { l.deadline = t; return nil }
+func (c *streamClient) SetWriteDeadline(t time.Time) error { c.deadline = t; return nil }
 
-func (l *streamClient) Write(p []byte) (int, error) {
+func (c *streamClient) Write(p []byte) (int, error) {
 	select {
-	case <-l.stuck:
-		time.Sleep(time.Until(l.deadline)) // simulates a socket with a full buffer, in virtual time
+	case <-c.stuck:
+		time.Sleep(time.Until(c.deadline)) // simulates a socket with a full buffer, in virtual time
 		return 0, os.ErrDeadlineExceeded
 	default:
-		l.sent <- string(p)
+		c.sent <- string(p)
 		return len(p), nil
 	}
 }
@@ -51,23 +51,23 @@ func (l *streamClient) Write(p []byte) (int, error) {
 // follow opens a stream in a synctest bubble. The returned channel is closed when the handler
 // returns.
 func follow(ctx context.Context, s *Server, path string) (*streamClient, chan struct{}) {
-	l, done := newStreamClient(), make(chan struct{})
+	c, done := newStreamClient(), make(chan struct{})
 	r := httptest.NewRequestWithContext(ctx, "GET", "http://localhost"+path, nil)
 	r.Header.Set("Accept", "text/event-stream")
 	go func() {
 		defer close(done)
-		s.Handler().ServeHTTP(l, r)
+		s.Handler().ServeHTTP(c, r)
 	}()
-	return l, done
+	return c, done
 }
 
 // next returns the next event of a run's stream, or the raw data if it is not an event.
-func (l *streamClient) next(t *testing.T) (event decodedRunEvent, raw string) {
+func (c *streamClient) next(t *testing.T) (event decodedRunEvent, raw string) {
 	t.Helper()
-	raw = <-l.sent
+	raw = <-c.sent
 	if data, ok := strings.CutPrefix(raw, "data: "); ok {
 		if strings.Count(raw, "\n") != 2 || !strings.HasSuffix(raw, "\n\n") {
-			t.Fatalf("not one event: %q", raw)
+			t.Fatalf("got %q, want exactly one event", raw)
 		}
 		if err := json.Unmarshal([]byte(data), &event); err != nil {
 			t.Fatalf("%v: %s", err, raw)
@@ -99,15 +99,15 @@ func summarizeSteps(steps map[string]decodedStep) map[string]string {
 	out := map[string]string{}
 	for id, s := range steps {
 		e := s.Executions["1"]
-		text := ""
+		summary := ""
 		if e.Node != nil {
-			text += *e.Node
+			summary += *e.Node
 		}
 		if e.Result != nil {
-			text += " " + e.Result.Type
+			summary += " " + e.Result.Type
 		}
-		text += strings.Repeat(" child", len(e.Children)) + strings.Repeat(" dep", len(e.Dependencies))
-		out[id[strings.IndexByte(id, ':')+1:]] = text
+		summary += strings.Repeat(" child", len(e.Children)) + strings.Repeat(" dep", len(e.Dependencies))
+		out[id[strings.IndexByte(id, ':')+1:]] = summary
 	}
 	return out
 }
@@ -125,10 +125,10 @@ func TestRunStreamSendsOnlyChanges(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		ctx, cancel := context.WithCancel(t.Context())
-		l, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
+		c, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
 		expect := func(want map[string]string) {
 			t.Helper()
-			e, _ := l.next(t)
+			e, _ := c.next(t)
 			if e.Index != m.store.Index() {
 				t.Errorf("index %d, want %d", e.Index, m.store.Index())
 			}
@@ -152,15 +152,15 @@ func TestRunStreamSendsOnlyChanges(t *testing.T) {
 		expect(map[string]string{"1": "alpha child child dep"})
 		m.submit(w, "m", "flow") // another run causes no event
 		time.Sleep(20 * time.Second)
-		if _, raw := l.next(t); raw != ": alive\n\n" {
+		if _, raw := c.next(t); raw != ": alive\n\n" {
 			t.Errorf("got %q, want a keepalive", raw)
 		}
 		m.finish("s1", a.ExecutionID, state.Result{Type: state.ResultValue})
 		expect(map[string]string{"1": "alpha value child child dep"})
 		cancel()
 		<-done
-		if len(l.sent) != 0 || l.header.Get("Content-Type") != "text/event-stream" || l.code != 200 {
-			t.Errorf("%d more events, %d %v", len(l.sent), l.code, l.header)
+		if len(c.sent) != 0 || c.header.Get("Content-Type") != "text/event-stream" || c.code != 200 {
+			t.Errorf("%d more events, %d %v", len(c.sent), c.code, c.header)
 		}
 	})
 }
@@ -172,15 +172,15 @@ func TestStreamCoalescesChanges(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		ctx, cancel := context.WithCancel(t.Context())
-		l, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
+		c, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
 		for n := range int64(200) {
 			m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n + 1, Module: "m", Target: "task", Type: state.TypeTask})
 			time.Sleep(time.Millisecond)
 		}
 		time.Sleep(time.Second)
-		events, steps := len(l.sent), map[string]bool{}
+		events, steps := len(c.sent), map[string]bool{}
 		for range events {
-			e, _ := l.next(t)
+			e, _ := c.next(t)
 			if e.Document != nil {
 				e.Steps = e.Document.Steps
 			}
@@ -201,9 +201,9 @@ func TestSlowClientIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
-		l, done := follow(t.Context(), s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
-		l.next(t)
-		close(l.stuck)
+		c, done := follow(t.Context(), s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
+		c.next(t)
+		close(c.stuck)
 		start := time.Now()
 		m.finish("s1", a.ExecutionID, state.Result{Type: state.ResultTimeout})
 		<-done
@@ -311,14 +311,14 @@ func TestLogStream(t *testing.T) {
 			m.logs.addLine(text)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		l, done := follow(ctx, s, "/logs?run=R&after=1")
+		c, done := follow(ctx, s, "/logs?run=R&after=1")
 		cursor := ""
 		next := func() (lines string) {
-			raw := <-l.sent
-			head, text, _ := strings.Cut(raw, "data: ")
+			raw := <-c.sent
+			head, data, _ := strings.Cut(raw, "data: ")
 			cursor = strings.TrimSpace(strings.TrimPrefix(head, "cursor: "))
 			var entries []logEntry
-			if err := json.Unmarshal([]byte(text), &entries); err != nil {
+			if err := json.Unmarshal([]byte(data), &entries); err != nil {
 				t.Fatal(err, raw)
 			}
 			for _, e := range entries {
@@ -334,14 +334,14 @@ func TestLogStream(t *testing.T) {
 			t.Errorf("new lines: %s", got)
 		}
 		time.Sleep(16 * time.Second)
-		if raw := <-l.sent; raw != ": alive\n\n" {
+		if raw := <-c.sent; raw != ": alive\n\n" {
 			t.Errorf("got %q, want a keepalive", raw)
 		}
 		cancel()
 		<-done
 		m.logs.addLine("e")
 		ctx, cancel = context.WithCancel(t.Context())
-		l, done = follow(ctx, s, "/logs?run=R&cursor="+cursor)
+		c, done = follow(ctx, s, "/logs?run=R&cursor="+cursor)
 		if got := next(); got != "e" {
 			t.Errorf("after a cursor: %s", got)
 		}
@@ -359,8 +359,8 @@ func TestStreamsAreLimited(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var doneChans []chan struct{}
 		for range maxClientStreams {
-			l, done := follow(ctx, s, path)
-			l.next(t)
+			c, done := follow(ctx, s, path)
+			c.next(t)
 			doneChans = append(doneChans, done)
 		}
 		refused := doRequest(s, "GET", path, "", "Accept", "text/event-stream")
@@ -369,15 +369,15 @@ func TestStreamsAreLimited(t *testing.T) {
 			t.Error("no Retry-After")
 		}
 		if resp := doRequest(s, "GET", path, ""); resp.Code != 200 {
-			t.Errorf("an ordinary read: %d", resp.Code)
+			t.Errorf("non-streaming request: status %d, want 200", resp.Code)
 		}
 		cancel()
 		for _, done := range doneChans {
 			<-done
 		}
 		ctx, cancel = context.WithCancel(t.Context())
-		l, done := follow(ctx, s, path)
-		l.next(t)
+		c, done := follow(ctx, s, path)
+		c.next(t)
 		cancel()
 		<-done
 		if s.streams.total != 0 || len(s.streams.byClient) != 0 {
@@ -386,7 +386,7 @@ func TestStreamsAreLimited(t *testing.T) {
 	})
 }
 
-// No event has more steps than one batch, and together the events contain all steps.
+// Each event contains at most one batch of steps, and together the events contain all steps.
 func TestWideRunsAreSentInBatches(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -396,11 +396,11 @@ func TestWideRunsAreSentInBatches(t *testing.T) {
 			m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n + 1, Module: "m", Target: "task", Type: state.TypeTask})
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		l, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
-		first, _ := l.next(t)
-		rest, _ := l.next(t)
+		c, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
+		first, _ := c.next(t)
+		rest, _ := c.next(t)
 		if first.Document == nil || len(first.Document.Steps) != eventSteps || first.Document.Steps[a.RunID+":1"].Executions == nil || !first.More || len(rest.Steps) != 1 || rest.More {
-			t.Errorf("%d steps with the document, more %v, then %d, more %v", len(first.Document.Steps), first.More, len(rest.Steps), rest.More)
+			t.Errorf("first event: %d steps, more=%v; second event: %d steps, more=%v", len(first.Document.Steps), first.More, len(rest.Steps), rest.More)
 		}
 		cancel()
 		<-done

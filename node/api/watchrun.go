@@ -33,11 +33,11 @@ type runStreamFormat struct {
 // streamRun sends a run and then its changes, until the client disconnects or the node stops.
 func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, format runStreamFormat) error {
 	workspace, id := r.PathValue("workspace"), r.PathValue("run")
-	reading, err := s.readRuns(w, r, workspace, id)
+	read, err := s.readRuns(w, r, workspace, id)
 	if err != nil {
 		return err
 	}
-	v, err := s.Archive.WithRelated(r.Context(), reading.View, id)
+	v, err := s.Archive.WithRelated(r.Context(), read.View, id)
 	if err != nil {
 		return err
 	}
@@ -116,17 +116,17 @@ func (s *Server) sendSteps(ctx context.Context, out *eventWriter, v *state.View,
 // nextView waits for a change, or at most recheckInterval, and returns the current view. It returns
 // nil when ctx is done.
 func (s *Server) nextView(ctx context.Context, changed *state.Watch) *state.View {
-	wait, cancel := context.WithTimeout(ctx, recheckInterval)
-	_ = changed.Wait(wait) // the state is reread either way
+	waitCtx, cancel := context.WithTimeout(ctx, recheckInterval)
+	_ = changed.Wait(waitCtx) // the state is reread either way
 	cancel()
 	if ctx.Err() != nil {
 		return nil
 	}
-	reading, err := s.State.Read(ctx, true)
+	read, err := s.State.Read(ctx, true)
 	if err != nil {
 		return nil
 	}
-	return reading.View
+	return read.View
 }
 
 // maxExtras is the maximum number of unfinished executions that are watched for new dependencies,
@@ -161,7 +161,7 @@ func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
 	watching := v.Watching() // watch only the rows that signal a change, not everything that the documents read
 	dirty, extras, reasons := map[state.StepID]bool{}, map[state.ExecutionID]int{}, newReasons(v)
 	for e := range watching.RunExecutions(w.run.ID, 0) {
-		if !w.run.shows(e) {
+		if !w.run.showsExecution(e) {
 			continue
 		}
 		id := e.ID()
@@ -177,7 +177,7 @@ func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
 			w.checkLinked(watching, id, dirty)
 		}
 		if e.Result == nil || w.unresolved[id] {
-			if reason := reasons.of(e); reason != w.reasons[id] {
+			if reason := reasons.forExecution(e); reason != w.reasons[id] {
 				w.reasons[id] = reason
 				dirty[id.StepID()] = true
 			}
@@ -227,7 +227,7 @@ func countExtras(v *state.View, id state.ExecutionID) (n int) {
 			n++
 		}
 	}
-	for in := range v.InputsOf(id) {
+	for in := range v.InputsByExecution(id) {
 		n++
 		if hasResponse(in) {
 			n++
@@ -242,7 +242,7 @@ func countExtras(v *state.View, id state.ExecutionID) (n int) {
 	for range v.Hits(id) {
 		n++
 	}
-	for s := range v.StreamsOf(id.StepID()) {
+	for s := range v.StreamsByStep(id.StepID()) {
 		n++
 		if s.Paused {
 			n++

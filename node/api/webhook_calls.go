@@ -25,21 +25,21 @@ import (
 // safe to log.
 const hookPath = "/hooks/"
 
-// findWebhook returns the webhook that the path of a request names.
+// findWebhook returns the webhook identified by the request path.
 func (s *Server) findWebhook(r *http.Request) (*state.View, *state.Webhook, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	reading, err := s.State.Read(ctx, false)
+	read, err := s.State.Read(ctx, false)
 	if err != nil {
 		return nil, nil, err
 	}
-	h := reading.View.WebhookByID(r.PathValue("webhook"))
+	h := read.View.WebhookByID(r.PathValue("webhook"))
 	if h == nil {
 		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "there is no webhook at this URL", Hint: "'coflux webhooks list' shows the URLs"}
 	}
-	auditRecordOf(r).addSubject("workspaceId", h.Workspace)
-	auditRecordOf(r).addSubject("name", h.Name)
-	return reading.View, h, nil
+	requestAuditRecord(r).addSubject("workspaceId", h.Workspace)
+	requestAuditRecord(r).addSubject("name", h.Name)
+	return read.View, h, nil
 }
 
 // checkWebhook handles the GET or HEAD request that some senders use to test a URL before saving
@@ -50,11 +50,11 @@ func (s *Server) checkWebhook(w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
 	query.Del("secret")
 	_, h, err := s.findWebhook(r)
-	if err != nil || senderOf(h.Terms) == (webhook.Sender{}) || len(query) > 0 || r.ContentLength != 0 || r.Header.Get("Authorization") != "" {
+	if err != nil || webhookSender(h.Terms) == (webhook.Sender{}) || len(query) > 0 || r.ContentLength != 0 || r.Header.Get("Authorization") != "" {
 		w.Header().Set("Allow", http.MethodPost)
 		return &apitype.Error{Code: apitype.CodeMethod, Message: "a GET request cannot start a run", Hint: "set the sender's method to POST"}
 	}
-	writeJSON(w, http.StatusOK, calledDoc{Warning: "no run was started: that requires a POST request"})
+	writeJSON(w, http.StatusOK, webhookResponse{Warning: "no run was started: that requires a POST request"})
 	return nil
 }
 
@@ -73,7 +73,7 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	unverified := &unverifiedBody{ReadCloser: r.Body, total: &s.unverifiedBytes}
 	defer unverified.release()
 	body := lazyHookBody(w, r, h, unverified)
-	if senderOf(h.Terms).IsCertificateCheck(r.Header, body) {
+	if webhookSender(h.Terms).IsCertificateCheck(r.Header, body) {
 		w.WriteHeader(http.StatusOK)
 		return nil
 	}
@@ -81,7 +81,7 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	unverified.release()
 	authenticated := err == nil
 	if authenticated {
-		auditRecordOf(r).setPrincipal(scheduler.Principal{Name: scheduler.WebhookCreator(h.Name)})
+		requestAuditRecord(r).setPrincipal(scheduler.Principal{Name: scheduler.WebhookCreator(h.Name)})
 		var call acceptedCall
 		if call, err = s.deliver(w, r, v, h, now, body); err == nil {
 			return s.respondToCall(w, r, h, call)
@@ -92,7 +92,7 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set("Retry-After", details["retryAfter"])
 	}
 	undecided := needsForwarding(err) || e.Code == apitype.CodeNoQuorum // not a refusal
-	if note := (&scheduler.NoteRefusal{Webhook: h.ID, Why: truncate.Middle(e.Message, maxRefusal), Proven: authenticated}); !undecided && note.ShouldRecord(h, now) {
+	if note := (&scheduler.NoteRefusal{Webhook: h.ID, Why: truncate.Middle(e.Message, maxRefusalLength), Proven: authenticated}); !undecided && note.ShouldRecord(h, now) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTimeout)
 		defer cancel()
 		if _, err := s.State.Decide(ctx, note); err != nil {
@@ -102,8 +102,9 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// maxRefusal is the maximum length, in characters, of the refusal message stored on a webhook.
-const maxRefusal = 300
+// maxRefusalLength is the maximum length, in characters, of the refusal message stored on a
+// webhook.
+const maxRefusalLength = 300
 
 // deliver validates the request of an authenticated sender and submits it to the leader.
 func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, h *state.Webhook, now int64, body func() ([]byte, error)) (acceptedCall, error) {
@@ -111,7 +112,7 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 	if err != nil {
 		return acceptedCall{}, err
 	}
-	delivery, err := senderOf(h.Terms).Identify(r.Header, data)
+	delivery, err := webhookSender(h.Terms).Identify(r.Header, data)
 	if err != nil {
 		return acceptedCall{}, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error(), Hint: "set the location of the delivery id with 'coflux webhooks update --id'"}
 	}
@@ -121,7 +122,7 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 	q := &scheduler.CallWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery.ID, Ping: delivery.Ping, Module: h.Terms.Module, Target: h.Terms.Target}
 	// Build the arguments even for a duplicate delivery whose record is about to expire, in case
 	// the leader treats it as new.
-	if !q.Ping && scheduler.Delivered(v, h, q.Delivery, now+scheduler.RequestWindow) == "" {
+	if !q.Ping && scheduler.RunForDelivery(v, h, q.Delivery, now+scheduler.RequestWindow) == "" {
 		if err := scheduler.CheckWebhookOpen(h, now); err != nil { // before any blob is stored
 			return acceptedCall{}, err
 		}
@@ -164,11 +165,11 @@ func (s *Server) authenticateSender(r *http.Request, h *state.Webhook, body func
 	if err != nil {
 		return lockedWebhookError()
 	}
-	if err = senderOf(h.Terms).Authenticate(r, secret, time.Now(), body); err == nil || errors.As(err, new(*apitype.Error)) {
+	if err = webhookSender(h.Terms).Authenticate(r, secret, time.Now(), body); err == nil || errors.As(err, new(*apitype.Error)) {
 		return err
 	}
 	hint := "configure the sender with the webhook's secret; 'coflux webhooks renew' creates a new one"
-	if senderOf(h.Terms).GeneratesSecret() {
+	if webhookSender(h.Terms).GeneratesSecret() {
 		hint = "check the clocks, and set the sender's signing secret on the webhook with 'coflux webhooks renew --secret-file'"
 	}
 	return &apitype.Error{Code: scheduler.CodeUnauthorized, Message: err.Error(), Hint: hint}
@@ -177,7 +178,7 @@ func (s *Server) authenticateSender(r *http.Request, h *state.Webhook, body func
 // hookArguments builds the arguments of a run and validates them like those of any submission.
 func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook, data []byte) (values []state.Value, err error) {
 	sub := &submission{SubmitRun: scheduler.SubmitRun{Workspace: h.Workspace, Module: h.Terms.Module, Target: h.Terms.Target}, limited: true}
-	if sub.named, err = namedArguments(h.Terms, parametersOf(v, h), r.Header, data); err != nil {
+	if sub.named, err = namedArguments(h.Terms, webhookParameters(v, h), r.Header, data); err != nil {
 		return nil, err
 	}
 	if _, err := s.reloadChanges(r.Context(), sub); err != nil {
@@ -207,9 +208,9 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 	return values, nil
 }
 
-// parametersOf returns the parameters of the webhook's workflow by name. The map is empty if the
-// workflow is not registered.
-func parametersOf(v *state.View, h *state.Webhook) map[string]apitype.Parameter {
+// webhookParameters returns the parameters of the webhook's workflow by name. The map is empty if
+// the workflow is not registered.
+func webhookParameters(v *state.View, h *state.Webhook) map[string]apitype.Parameter {
 	f, _ := definition.Lookup(v, h.Workspace, h.Terms.Module, h.Terms.Target) // bindSubmission reports any problem with the workflow
 	byName := map[string]apitype.Parameter{}
 	for _, p := range f.Parameters {
@@ -220,7 +221,7 @@ func parametersOf(v *state.View, h *state.Webhook) map[string]apitype.Parameter 
 
 // namedArguments maps the body and headers of a webhook request to the workflow's parameters.
 func namedArguments(t state.WebhookConfig, parameters map[string]apitype.Parameter, header http.Header, data []byte) (map[string]bind.Argument, error) {
-	body, err := senderOf(t).Parse(header, data)
+	body, err := webhookSender(t).Parse(header, data)
 	if err != nil {
 		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error()}
 	}

@@ -31,9 +31,9 @@ func checkEventWebhook(b *fields.Object, t state.WebhookConfig) {
 // deliverEvent sends the body of an authenticated request as an event.
 func (s *Server) deliverEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, delivery string, data []byte) (acceptedCall, error) {
 	q, t := &scheduler.CallEventWebhook{Webhook: h.ID, Sealed: h.Sealed, Delivery: delivery}, h.Terms
-	body, err := senderOf(t).Parse(r.Header, data)
+	body, err := webhookSender(t).Parse(r.Header, data)
 	if err == nil {
-		q.Key, err = senderOf(t).EventKey(t.Event, r.Header, data)
+		q.Key, err = webhookSender(t).EventKey(t.Event, r.Header, data)
 	}
 	if err != nil {
 		return acceptedCall{}, &apitype.Error{Code: scheduler.CodeBadRequest, Message: err.Error(), Hint: "'coflux webhooks update --event' changes the key"}
@@ -56,9 +56,9 @@ func (s *Server) deliverEvent(w http.ResponseWriter, r *http.Request, h *state.W
 
 // respondToEvent responds to a webhook request that has sent an event.
 func respondToEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, sent scheduler.Answer) {
-	if senderOf(h.Terms).ShowsResponse(r.Header) {
+	if webhookSender(h.Terms).ShowsResponse(r.Header) {
 		writeMessage(w, nil)
 		return
 	}
-	writeJSON(w, http.StatusOK, calledDoc{RunID: apitype.OrNil(sent.RunID), Repeated: sent.Repeated, EventID: state.EventID(sent.Event)})
+	writeJSON(w, http.StatusOK, webhookResponse{RunID: apitype.OrNil(sent.RunID), Repeated: sent.Repeated, EventID: state.EventID(sent.Event)})
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// calledDoc is the response of a webhook.
-type calledDoc struct {
+// webhookResponse is the response to a webhook request.
+type webhookResponse struct {
 	RunID    *string `json:"runId"`    // null for a ping
 	Repeated bool    `json:"repeated"` // an earlier request with the same id started the run
 	// Result is set if the webhook waits and the run completed in time. It is plain JSON, as
@@ -50,7 +50,7 @@ func (s *Server) respondToCall(w http.ResponseWriter, r *http.Request, h *state.
 		respondToEvent(w, r, h, accepted.Answer)
 		return nil
 	}
-	doc, status := calledDoc{RunID: apitype.OrNil(accepted.RunID), Repeated: accepted.Repeated, Challenge: accepted.challenge}, http.StatusAccepted
+	doc, status := webhookResponse{RunID: apitype.OrNil(accepted.RunID), Repeated: accepted.Repeated, Challenge: accepted.challenge}, http.StatusAccepted
 	var v *state.View
 	var result *state.Result
 	if accepted.RunID == "" {
@@ -66,7 +66,7 @@ func (s *Server) respondToCall(w http.ResponseWriter, r *http.Request, h *state.
 		status = http.StatusOK
 	}
 	if accepted.Repeated {
-		s.describeRepeat(r.Context(), h, &doc)
+		s.describeRedelivery(r.Context(), h, &doc)
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout))
 	if result != nil && result.Type != state.ResultValue {
@@ -75,9 +75,9 @@ func (s *Server) respondToCall(w http.ResponseWriter, r *http.Request, h *state.
 			reason = strings.TrimPrefix(result.Error.Type, "builtins.") + ": " + preview.FirstLine(result.Error.Message)
 		}
 		return &apitype.Error{Code: apitype.CodeRunFailed, Message: "the run ended without a result: " + reason, Hint: doc.Warning,
-			Details: map[string]string{"runId": accepted.RunID, "status": statusOf(result.Type.String())}}
+			Details: map[string]string{"runId": accepted.RunID, "status": outcomeStatus(result.Type.String())}}
 	}
-	switch sender := senderOf(h.Terms); {
+	switch sender := webhookSender(h.Terms); {
 	case sender.ShowsResponse(r.Header):
 		writeMessage(w, doc.Result)
 	case sender.NeedsOK():
@@ -103,17 +103,17 @@ func writeMessage(w http.ResponseWriter, result json.RawMessage) {
 	}
 }
 
-// describeRepeat reports in the response to a redelivery whether the first run failed. The HTTP
+// describeRedelivery reports in the response to a redelivery whether the first run failed. The HTTP
 // status remains a success, because after an error the sender would retry and eventually disable
 // the webhook.
-func (s *Server) describeRepeat(ctx context.Context, h *state.Webhook, doc *calledDoc) {
+func (s *Server) describeRedelivery(ctx context.Context, h *state.Webhook, doc *webhookResponse) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	reading, err := s.State.Read(ctx, false)
+	read, err := s.State.Read(ctx, false)
 	if err != nil {
 		return
 	}
-	status := s.deliveryStatus(ctx, reading.View, h, *doc.RunID)
+	status := s.deliveryStatus(ctx, read.View, h, *doc.RunID)
 	if outcome := failureDescriptions[status]; outcome != "" {
 		doc.Status = status
 		doc.Warning = fmt.Sprintf("the run of the first delivery %s, and a redelivery does not start another: use 'coflux runs rerun %s' to rerun it", outcome, *doc.RunID)
@@ -151,11 +151,11 @@ func (s *Server) awaitCall(r *http.Request, h *state.Webhook, run string) (runVi
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(h.Terms.Wait)*time.Millisecond)
 	defer cancel()
-	reading, err := s.State.Read(ctx, false) // includes the run
+	read, err := s.State.Read(ctx, false) // includes the run
 	if err != nil {
 		return nil, nil
 	}
-	_, _, _ = s.waitUntil(ctx, reading.View, func(v *state.View) (found bool, err error) {
+	_, _, _ = s.waitUntil(ctx, read.View, func(v *state.View) (found bool, err error) {
 		runView, result, err = s.outcome(ctx, v, h.Workspace, run)
 		return result != nil, err
 	})
@@ -182,9 +182,9 @@ func (s *Server) plainJSON(ctx context.Context, v *state.View, value *state.Valu
 		return io.ReadAll(content)
 	}
 	var clientValue apitype.Value // as clients read it
-	text, err := encodeJSON(newValueDoc(v, value))
+	encoded, err := encodeJSON(newValueDoc(v, value))
 	if err == nil {
-		err = json.Unmarshal(text, &clientValue)
+		err = json.Unmarshal(encoded, &clientValue)
 	}
 	if err == nil && value.BlobKey != "" {
 		clientValue.Data, err = load(value.BlobKey)

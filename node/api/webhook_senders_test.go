@@ -17,7 +17,7 @@ import (
 
 const formType = "application/x-www-form-urlencoded"
 
-// fromSlack sends a request that is signed as Slack signs it.
+// fromSlack sends a request with a Slack signature.
 func (h *webhookFixture) fromSlack(contentType, body string) *httptest.ResponseRecorder {
 	timestamp := fmt.Sprint(time.Now().Unix())
 	mac := hmac.New(sha256.New, []byte(h.Secret))
@@ -43,12 +43,12 @@ func TestSlackWebhook(t *testing.T) {
 		h.checkResponse(h.fromSlack("application/json", event), 200, `"repeated":true`)
 		for range 2 {
 			if resp := h.fromSlack(formType, "command=/order&text=tea"); resp.Code != 200 || resp.Body.Len() > 0 || len(h.runs()) != 2 {
-				t.Errorf("a slash command: %d %s, %d runs", resp.Code, resp.Body, len(h.runs()))
+				t.Errorf("slash command: %d %s, %d runs", resp.Code, resp.Body, len(h.runs()))
 			}
 		}
 		h.checkResponse(h.fromSlack(formType, "payload=%5B1%5D"), 200, "")
 		if got := h.store.View().Step(state.StepID{Run: *h.listed().RunID, Number: 1}).Arguments[0].Data; string(got) != "[1]" {
-			t.Errorf("an interaction has argument %s", got)
+			t.Errorf("interaction: got argument %s, want [1]", got)
 		}
 	})
 }
@@ -63,7 +63,7 @@ func TestResultsAsSlackMessages(t *testing.T) {
 	}
 }
 
-func TestOnlySenderOptionsRaiseTheSchema(t *testing.T) {
+func TestOnlySenderOptionsBumpSchemaVersion(t *testing.T) {
 	t.Parallel()
 	for _, option := range []string{`"sender":"jira"`, `"signature":"X-Sig"`, `"deliveryId":"body:item"`} {
 		h := newWebhookFixture(t, `,"perMinute":1,"sender":"","signature":"","deliveryId":""`)
@@ -95,7 +95,7 @@ func TestRedeliveryReportsTheFailedRun(t *testing.T) {
 	}
 }
 
-func TestGetChecksAWebhook(t *testing.T) {
+func TestGetVerifiesWebhookURL(t *testing.T) {
 	t.Parallel()
 	h := newWebhookFixture(t, `,"body":"item"`)
 	h.checkResponse(doRequest(h.s, "GET", h.Path+"?secret="+h.Secret, ""), 405, "POST")
@@ -117,7 +117,7 @@ func TestRefusedDeliveriesRaiseAlerts(t *testing.T) {
 		h.must(&scheduler.PutAlert{Workspace: h.workspace, Name: "ops", On: []string{scheduler.AlertMissed}, To: []byte("x")})
 		checkAlerts := func(want string) {
 			t.Helper()
-			var texts []string
+			var messages []string
 			for range 4 {
 				time.Sleep(15 * time.Second)
 				h.must(&scheduler.EvaluateAlerts{})
@@ -128,12 +128,12 @@ func TestRefusedDeliveriesRaiseAlerts(t *testing.T) {
 					t.Fatal(err)
 				}
 				for _, e := range content.Events {
-					texts = append(texts, e.Workflow+": "+e.Text)
+					messages = append(messages, e.Workflow+": "+e.Text)
 				}
 				h.must(&scheduler.SettleNotification{ID: n.ID})
 			}
-			if len(texts) != min(len(want), 1) || !strings.Contains(strings.Join(texts, ""), want) {
-				t.Errorf("alerts %q, want %q", texts, want)
+			if len(messages) != min(len(want), 1) || !strings.Contains(strings.Join(messages, ""), want) {
+				t.Errorf("alerts %q, want %q", messages, want)
 			}
 		}
 		burst := func() {

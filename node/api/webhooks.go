@@ -24,7 +24,7 @@ const (
 	minHookSecretLength            = 16
 )
 
-func senderOf(t state.WebhookConfig) webhook.Sender {
+func webhookSender(t state.WebhookConfig) webhook.Sender {
 	return webhook.Sender{Preset: t.Sender, Signature: t.Signature, ID: t.DeliveryID}
 }
 
@@ -33,13 +33,13 @@ func webhookSecretName(name string) string { return "webhook " + name }
 
 func (s *Server) webhooks(w http.ResponseWriter, r *http.Request) ([]apitype.Webhook, error) {
 	id := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, id)
+	read, err := s.readWorkspace(w, r, id)
 	if err != nil {
 		return nil, err
 	}
 	docs := []apitype.Webhook{}
-	for h := range reading.View.Webhooks(id) {
-		docs = append(docs, s.newWebhookDoc(r.Context(), reading.View, h))
+	for h := range read.View.Webhooks(id) {
+		docs = append(docs, s.newWebhookDoc(r.Context(), read.View, h))
 	}
 	return docs, nil
 }
@@ -89,7 +89,7 @@ func applyOptions(b *fields.Object, o apitype.WebhookOptions, t *state.WebhookCo
 		switch {
 		case !webhook.IsHeaderName(header):
 			b.Reject("headers", "invalid", fields.Quote(header)+" is not a valid header name")
-		case senderOf(*t).IsCredential(header):
+		case webhookSender(*t).IsCredential(header):
 			b.Reject("headers", "invalid", "the header "+header+" cannot be an argument, because anyone who can see the run could then call the webhook")
 		case parameter == t.Body:
 			b.Reject("headers", "invalid", "the parameter "+fields.Quote(parameter)+" cannot get both the body and a header")
@@ -127,7 +127,7 @@ func (s *Server) checkWebhookConfig(v *state.View, workspace string, t state.Web
 	}
 	f, ok := definition.Lookup(v, workspace, t.Module, t.Target)
 	if !ok {
-		return s.noWorkflow(v, workspace, t.Module, t.Target)
+		return s.workflowNotFound(v, workspace, t.Module, t.Target)
 	}
 	refuse := func(message string) error {
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "the signature is " + bind.Signature(t.Target, f.Parameters)}
@@ -172,11 +172,11 @@ func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	reading, err := s.readWorkspace(w, r, q.Workspace)
+	read, err := s.readWorkspace(w, r, q.Workspace)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkWebhookConfig(reading.View, q.Workspace, q.Terms); err != nil {
+	if err := s.checkWebhookConfig(read.View, q.Workspace, q.Terms); err != nil {
 		return nil, err
 	}
 	decision, err := s.decideOnce(w, r, q, &q.RequestID)
@@ -209,11 +209,11 @@ func (s *Server) updateWebhook(w http.ResponseWriter, r *http.Request, b *fields
 		return err
 	}
 	q := newWebhookChange(req.WebhookRequest)
-	reading, err := s.readWorkspace(w, r, q.Workspace)
+	read, err := s.readWorkspace(w, r, q.Workspace)
 	if err != nil {
 		return err
 	}
-	h := reading.View.Webhook(q.Workspace, q.Name)
+	h := read.View.Webhook(q.Workspace, q.Name)
 	if h == nil {
 		return notFound("webhook", q.Name)
 	}
@@ -226,7 +226,7 @@ func (s *Server) updateWebhook(w http.ResponseWriter, r *http.Request, b *fields
 	if applyOptions(b, req.WebhookOptions, &webhookConfig); b.Err() != nil {
 		return b.Err()
 	}
-	if err := s.checkWebhookConfig(reading.View, q.Workspace, webhookConfig); err != nil {
+	if err := s.checkWebhookConfig(read.View, q.Workspace, webhookConfig); err != nil {
 		return err
 	}
 	q.Terms = &webhookConfig

@@ -71,20 +71,20 @@ func TestWebhookArguments(t *testing.T) {
 		status        int
 		want          string // the arguments, or a substring of the refusal
 	}{
-		"JSON":                   {"", `{"count":2,"item":{"a":1.50}}`, nil, 202, `{"type":"dict","items":["a",1.50]} 2`},
-		"form":                   {"", `item=tea&count=3`, form, 202, `"tea" 3`},
-		"any host":               {"", `{"item":1}`, []string{"Host", "hooks.example.com", "Origin", "https://shop.example.com"}, 202, `1`},
-		"whole body as text":     {`,"body":"item"`, `12`, text, 202, `"12"`},
-		"complete form":          {`,"body":"item"`, `item=1`, form, 202, `{"type":"dict","items":["item","1"]}`},
-		"header":                 {`,"body":"item","headers":{"count":"X-Count"}`, `[]`, []string{"x-count", "7"}, 202, `[] 7`},
-		"above the default size": {`,"body":"item","maxSize":2000000`, strings.Repeat("x", maxBody+1), text, 202, ``},
-		"forged header":          {`,"headers":{"count":"X-Count"}`, `{"item":1,"count":2}`, nil, 400, "comes from a header"},
-		"wrong type":             {"", `{"item":1,"count":"x"}`, nil, 400, "must be a whole number"},
-		"unknown":                {"", `{"item":1,"ref":2}`, nil, 400, "--body PARAMETER"},
-		"empty":                  {"", ``, nil, 400, "missing the argument item"},
-		"text, but fields":       {"", `tea`, text, 400, "has no named arguments"},
-		"large":                  {`,"maxSize":10`, `{"item":"tea"}`, nil, 413, "is larger than the 10 bytes"},
-		"deep":                   {`,"body":"item"`, strings.Repeat("[", 200) + strings.Repeat("]", 200), nil, 400, "too deeply"},
+		"JSON":                              {"", `{"count":2,"item":{"a":1.50}}`, nil, 202, `{"type":"dict","items":["a",1.50]} 2`},
+		"form":                              {"", `item=tea&count=3`, form, 202, `"tea" 3`},
+		"any host":                          {"", `{"item":1}`, []string{"Host", "hooks.example.com", "Origin", "https://shop.example.com"}, 202, `1`},
+		"whole body as text":                {`,"body":"item"`, `12`, text, 202, `"12"`},
+		"whole body as form":                {`,"body":"item"`, `item=1`, form, 202, `{"type":"dict","items":["item","1"]}`},
+		"header":                            {`,"body":"item","headers":{"count":"X-Count"}`, `[]`, []string{"x-count", "7"}, 202, `[] 7`},
+		"above the default size":            {`,"body":"item","maxSize":2000000`, strings.Repeat("x", maxBody+1), text, 202, ``},
+		"forged header":                     {`,"headers":{"count":"X-Count"}`, `{"item":1,"count":2}`, nil, 400, "comes from a header"},
+		"wrong type":                        {"", `{"item":1,"count":"x"}`, nil, 400, "must be a whole number"},
+		"unknown field":                     {"", `{"item":1,"ref":2}`, nil, 400, "--body PARAMETER"},
+		"empty":                             {"", ``, nil, 400, "missing the argument item"},
+		"text body without named arguments": {"", `tea`, text, 400, "has no named arguments"},
+		"large":                             {`,"maxSize":10`, `{"item":"tea"}`, nil, 413, "is larger than the 10 bytes"},
+		"too deeply nested":                 {`,"body":"item"`, strings.Repeat("[", 200) + strings.Repeat("]", 200), nil, 400, "too deeply"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -92,7 +92,7 @@ func TestWebhookArguments(t *testing.T) {
 			resp := h.call(c.body, c.header...)
 			if c.status != 202 {
 				if h.checkResponse(resp, c.status, c.want); len(h.runs()) > 0 || h.listed().Refusal == nil {
-					t.Errorf("%d runs, and %+v", len(h.runs()), h.listed())
+					t.Errorf("got %d runs and webhook %+v", len(h.runs()), h.listed())
 				}
 				return
 			}
@@ -106,7 +106,7 @@ func TestWebhookArguments(t *testing.T) {
 				got = append(got, a.Data)
 			}
 			if text := string(bytes.Join(got, []byte(" "))); text != c.want || run.CreatedBy != "webhook orders" {
-				t.Errorf("%s by %s, want %s", text, run.CreatedBy, c.want)
+				t.Errorf("got arguments %s, created by %s; want arguments %s", text, run.CreatedBy, c.want)
 			}
 		})
 	}
@@ -142,11 +142,11 @@ func TestWebhookOptions(t *testing.T) {
 	}
 	h.must(&scheduler.ArchiveModule{Workspace: h.workspace, Module: "shop"})
 	if h.checkResponse(h.call(`{"item":1}`), 404, "shop/order"); h.listed().Trouble == nil {
-		t.Error("the list does not report that the workflow is gone")
+		t.Error("the list does not report that the workflow no longer exists")
 	}
 }
 
-func TestWebhookRepeatsAndLimits(t *testing.T) {
+func TestWebhookDeduplicationAndRateLimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newWebhookFixture(t, `,"perMinute":2`)
@@ -169,7 +169,7 @@ func TestWebhookRepeatsAndLimits(t *testing.T) {
 		time.Sleep(71 * time.Hour)
 		h.checkResponse(h.call(order, "X-GitHub-Delivery", "a"), 202, repeated)
 		if got := h.listed(); len(h.runs()) != 3 || *got.Outcome != "repeated" || *got.Refusal != "the webhook is paused" || *got.Status != "queued" {
-			t.Errorf("%d runs, and %+v", len(h.runs()), got)
+			t.Errorf("got %d runs and webhook %+v", len(h.runs()), got)
 		}
 		time.Sleep(time.Hour)
 		h.checkResponse(h.call(order, "X-GitHub-Delivery", "a"), 202, `"repeated":false`)
@@ -225,7 +225,7 @@ func TestWebhookSecrets(t *testing.T) {
 			h.checkResponse(h.call(`{"item":1}`), 401, "is wrong")
 		}
 		if got := h.store.Index() - indexBefore; got != 1 || *h.listed().Refusal != "the secret in the URL is wrong" {
-			t.Errorf("%d entries, and %+v", got, h.listed())
+			t.Errorf("got %d new entries and webhook %+v", got, h.listed())
 		}
 		h.Secret = renewed.Secret
 		if h.checkResponse(h.call(`{}`), 400, "missing"); !strings.Contains(*h.listed().Refusal, "missing") {

@@ -30,7 +30,7 @@ func (s *Server) worker(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return nil // Accept has already responded
 	}
-	s.writeAudit(auditRecordOf(r)) // audit now; the connection may last for weeks
+	s.writeAudit(requestAuditRecord(r)) // audit now; the connection may last for weeks
 	s.AttachWorker(ctx, project, conn)
 	return nil
 }
@@ -47,19 +47,19 @@ func (s *Server) workerDied(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	if err := b.Err(); err != nil {
 		return err
 	}
-	reading, err := s.State.Read(r.Context(), false)
+	read, err := s.State.Read(r.Context(), false)
 	if err != nil {
 		return err
 	}
-	if row := reading.View.Session(id); row != nil {
-		workspace, err := access.workspace(reading.View, row.Workspace)
+	if row := read.View.Session(id); row != nil {
+		workspace, err := access.workspace(read.View, row.Workspace)
 		if workspace == nil || !strings.HasPrefix(row.Node, scheduler.WorkerPrefix) {
 			return notFound("session", id)
 		}
 		if err != nil {
 			return err
 		}
-		if _, err := s.decideFor(w, r, &scheduler.LoseSession{Session: id, Reason: "worker " + row.NodeName + " died"}); err != nil {
+		if _, err := s.decideAsCaller(w, r, &scheduler.LoseSession{Session: id, Reason: "worker " + row.NodeName + " died"}); err != nil {
 			return err
 		}
 	}

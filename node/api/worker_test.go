@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// A worker connects over a real socket to the project that it names. A web page from another origin
-// is refused.
+// A worker connects to the requested project over a real socket. Cross-origin requests from web
+// pages are refused.
 func TestWorkerConnects(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemoryNode(t).server(nil)
@@ -22,8 +22,8 @@ func TestWorkerConnects(t *testing.T) {
 		status int
 	}{
 		{"worker", http.Header{"X-Project": {"acme"}}, 101},
-		{"another version", http.Header{"X-Api-Version": {"9.9"}}, 409},
-		{"a page from another origin", http.Header{"Origin": {"http://evil.test"}}, 403},
+		{"API version mismatch", http.Header{"X-Api-Version": {"9.9"}}, 409},
+		{"cross-origin request", http.Header{"Origin": {"http://evil.test"}}, 403},
 		{"invalid project name", http.Header{"X-Project": {"a b"}}, 400},
 	}
 	for _, tt := range tests {
@@ -48,7 +48,7 @@ func TestWorkerConnects(t *testing.T) {
 	checkRefusal(t, doRequest(s, "GET", "/api/worker", ""), 400, "bad_request", nil)
 }
 
-// A guard's report of a worker's death ends only that worker's session, and can be repeated safely.
+// A guard's report that a worker died affects only that worker's session, and is idempotent.
 func TestWorkerDied(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
@@ -72,10 +72,10 @@ func TestWorkerDied(t *testing.T) {
 		}
 	}
 	if row := m.store.View().Session("Sworker"); row != nil && row.State != state.SessionLost {
-		t.Errorf("the session is %+v", row)
+		t.Errorf("session = %+v, want it lost or deleted", row)
 	}
 	if w := died("Sunknown", "default"); w.Code != 204 {
-		t.Errorf("a session that is gone: %d", w.Code)
+		t.Errorf("unknown session: status %d, want 204", w.Code)
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// latestRuns is the number of runs per workflow in the summary.
-	latestRuns = 30
+	// maxLatestRuns is the number of runs per workflow in the summary.
+	maxLatestRuns = 30
 	// maxSummarized is the maximum number of archived runs scanned for a summary.
 	maxSummarized = 100_000
 )
@@ -24,12 +24,12 @@ const (
 // workflows summarizes the registered workflows of a workspace.
 func (s *Server) workflows(w http.ResponseWriter, r *http.Request) (map[string]*apitype.WorkflowSummary, error) {
 	workspace := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, workspace)
+	read, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
-	doc := newWorkflowSummaries(reading.View, workspace)
-	if err := s.addArchived(r.Context(), reading.View, workspace, doc); err != nil {
+	doc := newWorkflowSummaries(read.View, workspace)
+	if err := s.addArchived(r.Context(), read.View, workspace, doc); err != nil {
 		return nil, err
 	}
 	for _, summary := range doc {
@@ -40,7 +40,7 @@ func (s *Server) workflows(w http.ResponseWriter, r *http.Request) (map[string]*
 
 // newWorkflowSummaries returns summaries of the unarchived runs, keyed by module/target.
 func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.WorkflowSummary {
-	doc, waiting := map[string]*apitype.WorkflowSummary{}, newWaiting(v, workspace)
+	doc, waiting := map[string]*apitype.WorkflowSummary{}, newWaitingRuns(v, workspace)
 	for f := range v.Workflows(workspace) {
 		summary := &apitype.WorkflowSummary{Module: f.Module, Target: f.Name, Runs: []apitype.LatestRun{}}
 		var parsed struct{ Instruction string }
@@ -53,7 +53,7 @@ func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.W
 				latest.CompletedAt = timeOrNil(last.CompletedAt)
 			}
 			latest.WaitedMs = archive.IdleTime(v, run, max(run.CreatedAt, latest.RerunAt), last)
-			if summary.Runs = append(summary.Runs, latest); len(summary.Runs) == latestRuns {
+			if summary.Runs = append(summary.Runs, latest); len(summary.Runs) == maxLatestRuns {
 				break
 			}
 		}
@@ -67,7 +67,7 @@ func newWorkflowSummaries(v *state.View, workspace string) map[string]*apitype.W
 func (s *Server) addArchived(ctx context.Context, v *state.View, workspace string, doc map[string]*apitype.WorkflowSummary) error {
 	incomplete, scanned := 0, 0 // workflows that need more runs; runs scanned
 	for _, summary := range doc {
-		if len(summary.Runs) < latestRuns {
+		if len(summary.Runs) < maxLatestRuns {
 			incomplete++
 		}
 	}
@@ -82,11 +82,11 @@ func (s *Server) addArchived(ctx context.Context, v *state.View, workspace strin
 			break
 		}
 		summary := doc[run.Module+"/"+run.Target]
-		if summary == nil || len(summary.Runs) == latestRuns {
+		if summary == nil || len(summary.Runs) == maxLatestRuns {
 			continue
 		}
-		summary.Runs = append(summary.Runs, apitype.LatestRun{RunID: run.Run, CreatedAt: run.CreatedAt, RerunAt: run.RerunAt, CompletedAt: timeOrNil(run.CompletedAt), Status: statusOf(run.Outcome), WaitedMs: run.Waited})
-		if len(summary.Runs) == latestRuns {
+		summary.Runs = append(summary.Runs, apitype.LatestRun{RunID: run.Run, CreatedAt: run.CreatedAt, RerunAt: run.RerunAt, CompletedAt: timeOrNil(run.CompletedAt), Status: outcomeStatus(run.Outcome), WaitedMs: run.Waited})
+		if len(summary.Runs) == maxLatestRuns {
 			if incomplete--; incomplete == 0 {
 				break
 			}

@@ -16,11 +16,11 @@ func (s *Server) workspaces(w http.ResponseWriter, r *http.Request) (map[string]
 	if err != nil {
 		return nil, err
 	}
-	reading, err := s.read(w, r)
+	read, err := s.read(w, r)
 	if err != nil {
 		return nil, err
 	}
-	return workspacesDoc(reading.View, access), nil
+	return workspacesDoc(read.View, access), nil
 }
 
 func workspacesDoc(v *state.View, access scope) map[string]apitype.Workspace {
@@ -97,8 +97,8 @@ func (s *Server) decideInWorkspace(w http.ResponseWriter, r *http.Request, works
 // see it too.
 func (s *Server) waitApplied(ctx context.Context, w http.ResponseWriter) error {
 	want, _ := strconv.ParseUint(w.Header().Get("Coflux-Index"), 10, 64)
-	reading, err := s.State.Read(ctx, true)
-	if err != nil || reading.View.Index() >= want {
+	read, err := s.State.Read(ctx, true)
+	if err != nil || read.View.Index() >= want {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)

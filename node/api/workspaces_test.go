@@ -49,7 +49,7 @@ func TestWorkspaceLifecycle(t *testing.T) {
 		t.Helper()
 		got := fetchWorkspaces(t, s)[id]
 		if (got.PausedAt > 0) != (st == "paused") {
-			t.Errorf("%s is %s since %d", name, st, got.PausedAt)
+			t.Errorf("workspace %s in state %s has PausedAt = %d", name, st, got.PausedAt)
 		}
 		got.PausedAt = 0
 		if diff := cmp.Diff(apitype.Workspace{Name: name, BaseID: base, State: st}, got); diff != "" {
@@ -85,7 +85,7 @@ func TestWorkspaceLifecycle(t *testing.T) {
 	if doc.Code != 200 {
 		t.Error(doc.Code, doc.Body)
 	}
-	if again := mustCreateWorkspace(t, s, `{"name":"dev/jim"}`); again == id {
+	if recreatedID := mustCreateWorkspace(t, s, `{"name":"dev/jim"}`); recreatedID == id {
 		t.Error("the archived workspace was reused")
 	}
 }
@@ -98,15 +98,15 @@ func TestWorkspaceChangesAreIdempotent(t *testing.T) {
 	newRequestID := func() string { return `"requestId":"` + ulid.Make().String() + `"` }
 	create := `{"name":"x",` + newRequestID() + `}`
 	id := mustCreateWorkspace(t, s, create)
-	if again := mustCreateWorkspace(t, s, create); again != id {
-		t.Errorf("created %s, then %s", id, again)
+	if retriedID := mustCreateWorkspace(t, s, create); retriedID != id {
+		t.Errorf("created %s, then %s", id, retriedID)
 	}
 	rename := `{"workspaceId":"` + w + `","name":"first",` + newRequestID() + `}`
 	mustChange(t, s, "update_workspace", rename)
 	mustChange(t, s, "update_workspace", `{"workspaceId":"`+w+`","name":"second"}`)
 	mustChange(t, s, "update_workspace", rename)
 	if name := fetchWorkspaces(t, s)[w].Name; name != "second" {
-		t.Errorf("a late repeat renamed it to %s", name)
+		t.Errorf("a late retry renamed the workspace to %s", name)
 	}
 	archive := `{"workspaceId":"` + id + `",` + newRequestID() + `}`
 	mustChange(t, s, "archive_workspace", archive)
@@ -114,7 +114,7 @@ func TestWorkspaceChangesAreIdempotent(t *testing.T) {
 }
 
 // A run shows the executions of its own workspace and of the workspace that it is viewed from.
-func TestRunSeenFromAWorkspace(t *testing.T) {
+func TestRunVisibilityAcrossWorkspaces(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
@@ -140,12 +140,12 @@ func TestRunSeenFromAWorkspace(t *testing.T) {
 	}
 	for from, want := range map[string]int{w: 1, derived: 2, other: 1} {
 		if got := attempts(from); len(got) != want {
-			t.Errorf("%s sees %d attempts, want %d", from, len(got), want)
+			t.Errorf("workspace %s: got %d attempts, want %d", from, len(got), want)
 		}
 	}
 	checkRefusal(t, doRequest(s, "GET", "/topics/workspaces/"+foreign+"/runs/"+run.RunID, "", "X-Project", "acme"), 404, "not_found", nil)
 	for from, want := range map[string]bool{w: true, derived: false} {
-		var got awaited
+		var got awaitRunResponse
 		resp := doRequest(s, "GET", "/api/await_run?timeoutMs=1&runId="+run.RunID+"&workspaceId="+from, "")
 		if err := json.Unmarshal(resp.Body.Bytes(), &got); err != nil || got.Done != want {
 			t.Errorf("from %s: %v %s", from, err, resp.Body)

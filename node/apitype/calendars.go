@@ -31,7 +31,7 @@ type CalendarImport struct {
 	Until string        `json:"until,omitempty"` // last day that the file covers, on which the calendar ends
 }
 
-// CalendarRequest names a calendar.
+// CalendarRequest identifies a calendar.
 type CalendarRequest struct {
 	Name string `json:"name" check:"text"`
 	Idempotent

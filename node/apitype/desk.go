@@ -65,7 +65,7 @@ type DeskFile struct {
 	Size int64  `json:"size"` // bytes
 }
 
-// DeskStarted names the run that was started.
+// DeskStarted identifies the run that was started.
 type DeskStarted struct {
 	RunID string `json:"runId"`
 }
@@ -84,7 +84,7 @@ type DeskStartRequest struct {
 	Values      map[string]json.RawMessage `json:"values,omitempty"` // arguments by name. Files must be the caller's own uploads
 }
 
-// DeskRunRequest names a run that was started at the desk.
+// DeskRunRequest identifies a run that was started at the desk.
 type DeskRunRequest struct {
 	RunID string `json:"runId" check:"text"`
 }

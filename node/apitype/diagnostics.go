@@ -1,6 +1,6 @@
 package apitype
 
-// Diagnostics holds the facts about the health of the mesh that no other document has.
+// Diagnostics holds information about the health of the mesh that no other document provides.
 type Diagnostics struct {
 	Nodes []NodeDiagnostics `json:"nodes"`
 	// Stuck lists up to 20 runs that have waited for ten minutes for something that needs a user's
@@ -12,8 +12,8 @@ type Diagnostics struct {
 type NodeDiagnostics struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
-	// Error is set if the node did not respond, or is too old to. The other fields are then
-	// unknown.
+	// Error is set if the node did not respond, or is too old to support the request. The other
+	// fields are then unknown.
 	Error    string `json:"error,omitempty"`
 	Older    bool   `json:"older,omitempty"`    // Error is set because the node is too old
 	NotReady string `json:"notReady,omitempty"` // why it cannot serve clients yet
@@ -44,7 +44,7 @@ type Support struct {
 type NodeSupport struct {
 	ID       string            `json:"id"`
 	Name     string            `json:"name"`
-	Error    string            `json:"error,omitempty"`    // set if the node did not respond, or is too old to
+	Error    string            `json:"error,omitempty"`    // set if the node did not respond, or is too old to support the request
 	Settings map[string]string `json:"settings,omitempty"` // by flag
-	Log      string            `json:"log,omitempty"`      // the end of its log since it started
+	Log      string            `json:"log,omitempty"`      // the tail of the node's log since startup
 }

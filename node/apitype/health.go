@@ -1,16 +1,16 @@
 package apitype
 
-// Health is the reply of GET /healthz.
+// Health is the response of GET /healthz.
 type Health struct {
 	Status string `json:"status"` // ok
 }
 
-// Readiness is the reply of GET /readyz.
+// Readiness is the response of GET /readyz.
 type Readiness struct {
 	Ready    bool   `json:"ready"`              // if false, the status is 503
 	Reason   string `json:"reason,omitempty"`   // why it is not ready
 	Survives int    `json:"survives,omitempty"` // how many more simultaneous node failures the mesh can tolerate
-	Standing string `json:"standing,omitempty"` // the same in words, completing a sentence that starts with "the mesh"
+	Standing string `json:"standing,omitempty"` // the fault tolerance in words, completing a sentence that starts with "the mesh"
 }
 
 // CertificateQuery is the query of GET /ca.pem.

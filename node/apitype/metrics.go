@@ -30,7 +30,7 @@ type MetricPage struct {
 
 // MetricsQuery is the query of GET /metrics.
 type MetricsQuery struct {
-	Run string `json:"run,omitempty"` // without run and execution, the reply is in the Prometheus text format
+	Run string `json:"run,omitempty"` // without run and execution, the response is in the Prometheus text format
 	EntryFilter
 	Keys string `json:"keys,omitempty"` // only these metrics, separated by commas
 }

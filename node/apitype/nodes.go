@@ -31,8 +31,8 @@ type Nodes struct {
 	Paused bool `json:"paused,omitempty"`
 	// Insecure indicates that this node admits clients from other machines without a token.
 	Insecure bool `json:"insecure,omitempty"`
-	// Survives is how many more simultaneous node failures the mesh can tolerate. Standing is the
-	// same in words, completing a sentence that starts with "the mesh".
+	// Survives is how many more simultaneous node failures the mesh can tolerate. Standing is this
+	// fault tolerance in words, completing a sentence that starts with "the mesh".
 	Survives int    `json:"survives"`
 	Standing string `json:"standing"`
 	Nodes    []Node `json:"nodes"`
@@ -69,8 +69,8 @@ type Drain struct {
 
 // Fault is a problem with a node, as observed by some node.
 type Fault struct {
-	// Kind is time if the time of the mesh differs from the clocks, and clock if the clocks of
-	// machines differ from each other. Other kinds are informational.
+	// Kind is "time" if the mesh's time differs from the machines' clocks, and "clock" if the
+	// clocks differ from each other. Other kinds are informational.
 	Kind  string `json:"kind"`
 	Node  string `json:"node"`  // id
 	Text  string `json:"text"`  // a sentence that names the node and the remedy
@@ -112,8 +112,8 @@ type Node struct {
 	// SilentSince is when the mesh lost contact with the work running on the node, in ms, or nil if
 	// it is in contact.
 	SilentSince *int64 `json:"silentSince,omitempty"`
-	// Past indicates that the node has been away for a day and has no vote, so lists omit it. It
-	// rejoins if it comes back.
+	// Past indicates that the node has been offline for a day and is not a voter, so lists omit it.
+	// It rejoins if it comes back.
 	Past bool `json:"past,omitempty"`
 	// Resources lists the resources that tasks can request from the node, by name.
 	Resources map[string]ResourceUse `json:"resources,omitempty"`
@@ -133,7 +133,7 @@ type Node struct {
 // ResourceUse is the capacity of a resource and the amount that executions have reserved. Memory is
 // in bytes, and includes expected usage.
 type ResourceUse struct {
-	Has  float64 `json:"has"`
+	Has  float64 `json:"has"` // capacity
 	Used float64 `json:"used"`
 }
 
@@ -176,7 +176,7 @@ type Removal struct {
 	Stays    bool   `json:"stays,omitempty"` // no removal was requested, or it was cancelled
 	WaitsFor string `json:"waitsFor,omitempty"`
 	Survives int    `json:"survives"`
-	Standing string `json:"standing"`
+	Standing string `json:"standing"` // the fault tolerance of the mesh in words
 }
 
 // Discovery describes a node and the caller's access.

@@ -15,7 +15,7 @@ type OKResponse struct {
 	OK bool `json:"ok"`
 }
 
-// IDResponse is the reply of POST /api/create_workspace.
+// IDResponse is the response of POST /api/create_workspace.
 type IDResponse struct {
 	ID string `json:"id"`
 }

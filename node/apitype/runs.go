@@ -228,7 +228,7 @@ func (r *Run) Apply(e RunEvent) {
 
 // Why describes what a run or a step is waiting for.
 type Why struct {
-	Over   bool    `json:"over"`
+	Over   bool    `json:"over"` // whether it has finished
 	Causes []Cause `json:"causes"`
 }
 

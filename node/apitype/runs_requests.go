@@ -77,7 +77,7 @@ type TraceQuery struct {
 	Execution string `json:"execution"`
 }
 
-// Trace is the reply of GET /api/trace.
+// Trace is the response of GET /api/trace.
 type Trace struct {
 	Events []TraceEvent `json:"events"`
 }

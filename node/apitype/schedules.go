@@ -71,7 +71,7 @@ type ScheduleOutcome struct {
 	Status *string `json:"status"`
 }
 
-// ScheduleRequest names a schedule.
+// ScheduleRequest identifies a schedule.
 type ScheduleRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
 	Name        string `json:"name" check:"text,201"`
@@ -117,7 +117,7 @@ type BackfillOptions struct {
 	AtMost   int               `json:"atMost"`   // maximum number of concurrent runs, up to 100
 }
 
-// RunScheduleResponse is the reply of POST /api/run_schedule.
+// RunScheduleResponse is the response of POST /api/run_schedule.
 type RunScheduleResponse struct {
 	RunID string `json:"runId"` // empty for a backfill, which reruns its failed values
 }
@@ -142,7 +142,7 @@ type ScheduleTimesQuery struct {
 	ReadQuery
 }
 
-// ScheduleTimes is the reply of GET /api/schedule_times.
+// ScheduleTimes is the response of GET /api/schedule_times.
 type ScheduleTimes struct {
 	Times []string `json:"times"` // RFC 3339, in the time zone of the schedule
 }

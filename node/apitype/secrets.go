@@ -12,7 +12,7 @@ type Secret struct {
 	Locked bool `json:"locked,omitempty"`
 }
 
-// Rotated is the reply to a rotation of the mesh secret.
+// Rotated is the response to a rotation of the mesh secret.
 type Rotated struct {
 	// AdminToken replaces the mesh's initial token, which was invalidated with the old secret. It
 	// is empty if the mesh had none.

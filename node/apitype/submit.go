@@ -57,7 +57,7 @@ type RetryOptions struct {
 	BackoffMax int64 `json:"backoffMax,omitempty"` // maximum delay, ms
 }
 
-// SubmitWorkflowResponse is the reply of POST /api/submit_workflow.
+// SubmitWorkflowResponse is the response of POST /api/submit_workflow.
 type SubmitWorkflowResponse struct {
 	RunID       string `json:"runId"`
 	StepID      string `json:"stepId"`      // step of the workflow itself

@@ -14,12 +14,12 @@ func (v *TagValues) UnmarshalJSON(data []byte) error {
 	if err := json.Unmarshal(data, &value); err != nil {
 		return err
 	}
-	switch one := value.(type) {
+	switch scalar := value.(type) {
 	case string:
-		*v = []string{one}
+		*v = []string{scalar}
 		return nil
 	case bool:
-		*v = []string{fmt.Sprint(one)}
+		*v = []string{fmt.Sprint(scalar)}
 		return nil
 	}
 	var list []string

@@ -21,7 +21,7 @@ type CreateTokenRequest struct {
 	ExpiresAt  int64    `json:"expiresAt,omitempty"`                   // seconds since 1970; 0 means never
 }
 
-// CreateTokenResponse is the reply of POST /api/create_token.
+// CreateTokenResponse is the response of POST /api/create_token.
 type CreateTokenResponse struct {
 	Token      string `json:"token"` // the token itself, which is shown only here
 	TokenID    string `json:"tokenId"`
@@ -38,7 +38,7 @@ type LoginRequest struct {
 	Token string `json:"token" check:"text,200"`
 }
 
-// LoginResponse is the reply of POST /api/login.
+// LoginResponse is the response of POST /api/login.
 type LoginResponse struct {
 	Who  string `json:"who"`  // display name of the token's holder
 	Role string `json:"role"` // role of the token

@@ -7,14 +7,14 @@ import (
 
 func TestFolded(t *testing.T) {
 	t.Parallel()
-	const own, library = "/shop/flows.py", "/venv/lib/python3.12/site-packages/x.py"
+	const userFile, libraryFile = "/shop/flows.py", "/venv/lib/python3.12/site-packages/x.py"
 	for _, c := range []struct {
 		files []string
 		want  string
 	}{
-		{[]string{own, library, library, "x/parsers.pyx"}, "1 2-calls 4"},
-		{[]string{own, library, library, library, library, "", own, library, library}, "1 3-calls 5 text 7 8 9"},
-		{[]string{library, library, library}, "1 2 3"}, // an installed project
+		{[]string{userFile, libraryFile, libraryFile, "x/parsers.pyx"}, "1 2-calls 4"},
+		{[]string{userFile, libraryFile, libraryFile, libraryFile, libraryFile, "", userFile, libraryFile, libraryFile}, "1 3-calls 5 text 7 8 9"},
+		{[]string{libraryFile, libraryFile, libraryFile}, "1 2 3"}, // an installed project
 	} {
 		failure, text := Failure{Type: "builtins.KeyError", Message: "'a'"}, "text"
 		for i, file := range c.files {
@@ -23,8 +23,8 @@ func TestFolded(t *testing.T) {
 				failure.Frames[i].Code = &text
 			}
 		}
-		short := strings.NewReplacer(`  File "`+own+`", line `, "", `  File "`+library+`", line `, "", `  File "x/parsers.pyx", line `, "", "  ... ", "", " calls inside libraries ...", "-calls", "\n", " ")
-		if got, want := short.Replace(failure.Folded()), "Traceback (most recent call last): "+c.want+" KeyError: 'a'"; got != want {
+		abbreviator := strings.NewReplacer(`  File "`+userFile+`", line `, "", `  File "`+libraryFile+`", line `, "", `  File "x/parsers.pyx", line `, "", "  ... ", "", " calls inside libraries ...", "-calls", "\n", " ")
+		if got, want := abbreviator.Replace(failure.Folded()), "Traceback (most recent call last): "+c.want+" KeyError: 'a'"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 		if strings.Contains(failure.Traceback(), "inside libraries") {

@@ -48,7 +48,7 @@ type Source struct {
 	Requires     map[string][]string `json:"requires,omitempty"`
 	Secrets      []string            `json:"secrets,omitempty"`
 	Node         string              `json:"node,omitempty"`
-	Rest         int64               `json:"rest,omitempty"`
+	Rest         int64               `json:"rest,omitempty"` // quiet period for files
 	Marker       string              `json:"marker,omitempty"`
 	Copy         bool                `json:"copy,omitempty"` // runs get files, not paths
 	SkipExisting bool                `json:"skipExisting,omitempty"`
@@ -83,14 +83,14 @@ type Look struct {
 type TriggeredRun struct {
 	At    int64  `json:"at"`
 	RunID string `json:"runId"`
-	What  string `json:"what"`
+	What  string `json:"what"` // description of the event
 	// Status and Error are as in RunSummary. For an archived run, they are set only if a single
 	// trigger was requested.
 	Status string `json:"status,omitempty"`
 	Error  string `json:"error,omitempty"`
 }
 
-// TriggerRequest names a trigger.
+// TriggerRequest identifies a trigger.
 type TriggerRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
 	Name        string `json:"name" check:"text,201"` // name of its workflow, as module/name

@@ -31,7 +31,7 @@ type Definition struct {
 	Limits      *Limits             `json:"limits,omitempty"`
 	Share       []string            `json:"share,omitempty"`    // the groups that may start it at the desk
 	Schedule    json.RawMessage     `json:"schedule,omitempty"` // when it starts automatically: the fields of a schedule
-	Watch       json.RawMessage     `json:"watch,omitempty"`    // what alerts check: lateAfter, deadline, onFailure
+	Watch       json.RawMessage     `json:"watch,omitempty"`    // the alert settings: lateAfter, deadline, onFailure
 	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // which events start it automatically: the fields of a Source
 }
 
@@ -81,7 +81,7 @@ type Configuration struct {
 	Limits    *Limits             `json:"limits,omitempty"`
 }
 
-// RunBrief is a run in the document of its workflow.
+// RunBrief is the summary of a run in its workflow's document.
 type RunBrief struct {
 	ID        string `json:"id"`
 	CreatedAt int64  `json:"createdAt"`
@@ -116,7 +116,7 @@ type LatestRun struct {
 
 // MissingWorkflow is what the nodes of a workspace report about an unregistered workflow.
 type MissingWorkflow struct {
-	Importing string // the node or worker that is still importing its module, or is about to register its workflows
+	Importing string // the node or worker that is still importing the workflow's module, or is about to register the module's workflows
 	Plain     bool   // it is a function without a decorator
 	Served    bool   // nodes serve the module, or the package that contains it
 	Stale     bool   // one of these nodes loads changed code only at startup

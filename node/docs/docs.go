@@ -78,7 +78,7 @@ var layout = template.Must(template.New("page").Parse(`<!doctype html>
 {{- else}}{{if .Corrected}}Nothing was found for “{{.Query}}”. {{end}}{{.Total}} {{if eq .Total 1}}section has{{else}}sections have{{end}}
 {{- if .Partial}} only some of the words of{{end}} “{{or .Corrected .Query}}”.{{if gt .Total (len .Results)}} Showing the top {{len .Results}}.{{end}}{{end}}</p>
 {{with .Results}}<ol class="results">{{range .}}
-<li><a href="{{.Address}}">{{.Page}}{{with .Heading}} › {{.}}{{end}}</a>
+<li><a href="{{.URL}}">{{.Page}}{{with .Heading}} › {{.}}{{end}}</a>
 <p>{{range .Excerpt}}{{if .Marked}}<mark>{{.Text}}</mark>{{else}}{{.Text}}{{end}}{{end}}</p></li>{{end}}
 </ol>{{end}}</article>{{end}}`))
 
@@ -89,11 +89,11 @@ func Handler() http.Handler {
 		goldmark.WithExtensions(extension.Linkify, extension.NewTable(extension.WithTableCellAlignMethod(extension.TableCellAlignAttribute))),
 		goldmark.WithParserOptions(parser.WithAutoHeadingID()))
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /docs/docs.css", send("text/css; charset=utf-8", func() []byte { return read("docs.css") }))
+	mux.HandleFunc("GET /docs/docs.css", serveContent("text/css; charset=utf-8", func() []byte { return read("docs.css") }))
 	for _, route := range []string{"/openapi.json", "/docs/openapi.json"} {
-		mux.HandleFunc("GET "+route, send("application/json", func() []byte { return read("openapi.json") }))
+		mux.HandleFunc("GET "+route, serveContent("application/json", func() []byte { return read("openapi.json") }))
 	}
-	parts := contents(markdown)
+	parts := parseContents(markdown)
 	pages := []link{{Name: index}}
 	for _, part := range parts {
 		pages = append(pages, part.Pages...)
@@ -114,12 +114,12 @@ func Handler() http.Handler {
 		if l.Name == index {
 			route = "/docs/{$}"
 		}
-		mux.HandleFunc("GET "+route, send("text/html; charset=utf-8", html))
+		mux.HandleFunc("GET "+route, serveContent("text/html; charset=utf-8", html))
 	}
 	loadIndex := sync.OnceValue(func() *searchIndex { return newSearchIndex(sections(markdown, parts)) })
 	mux.HandleFunc("GET /docs/search", func(w http.ResponseWriter, r *http.Request) {
 		p := page{Title: "Search", Parts: parts, Search: loadIndex().search(r.URL.Query().Get("q"))}
-		send("text/html; charset=utf-8", p.html)(w, r)
+		serveContent("text/html; charset=utf-8", p.html)(w, r)
 	})
 	return mux
 }
@@ -130,15 +130,15 @@ func (p page) html() []byte {
 	return out.Bytes()
 }
 
-func send(contentType string, content func() []byte) http.HandlerFunc {
+func serveContent(contentType string, content func() []byte) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", contentType)
 		_, _ = w.Write(content()) // fails only if the client has disconnected
 	}
 }
 
-// contents reads the navigation from the table of contents.
-func contents(markdown goldmark.Markdown) (parts []part) {
+// parseContents reads the navigation from the table of contents.
+func parseContents(markdown goldmark.Markdown) (parts []part) {
 	source := read(index + ".md")
 	must(ast.Walk(markdown.Parser().Parse(text.NewReader(source)), func(n ast.Node, entering bool) (ast.WalkStatus, error) {
 		switch n := n.(type) {
@@ -148,7 +148,7 @@ func contents(markdown goldmark.Markdown) (parts []part) {
 			}
 		case *ast.Link:
 			name, ok := strings.CutSuffix(string(n.Destination), ".md")
-			if _, listed := n.Parent().Parent().(*ast.ListItem); entering && ok && listed {
+			if _, inList := n.Parent().Parent().(*ast.ListItem); entering && ok && inList {
 				last := &parts[len(parts)-1]
 				last.Pages = append(last.Pages, link{name, plainText(n, source), summary(n, source)})
 			}
@@ -202,11 +202,11 @@ func sections(markdown goldmark.Markdown, parts []part) (all []section) {
 		for _, l := range part.Pages {
 			source := read(l.Name + ".md")
 			doc := markdown.Parser().Parse(text.NewReader(source))
-			top := section{Page: plainText(doc.FirstChild(), source), Address: "./" + l.Name, summary: l.summary, reference: part.Title == "Reference"}
+			top := section{Page: plainText(doc.FirstChild(), source), URL: "./" + l.Name, summary: l.summary, reference: part.Title == "Reference"}
 			all = append(all, top)
 			for n := doc.FirstChild().NextSibling(); n != nil; n = n.NextSibling() {
 				if id, ok := n.AttributeString("id"); ok && n.Kind() == ast.KindHeading {
-					all = append(all, section{Page: top.Page, Heading: plainText(n, source), Address: top.Address + "#" + string(id.([]byte)), reference: top.reference})
+					all = append(all, section{Page: top.Page, Heading: plainText(n, source), URL: top.URL + "#" + string(id.([]byte)), reference: top.reference})
 				} else {
 					last := &all[len(all)-1]
 					last.text = strings.TrimSpace(last.text + " " + plainText(n, source))

@@ -15,8 +15,8 @@ func get(handler http.Handler, path string) *httptest.ResponseRecorder {
 	return w
 }
 
-// forDevelopers lists the documents that link to the code and are not served.
-var forDevelopers = map[string]bool{"architecture": true}
+// developerDocs lists the documents that link to the code and are not served.
+var developerDocs = map[string]bool{"architecture": true}
 
 // Every document is listed in index.md, renders as a page, and links only to existing pages and
 // headings.
@@ -29,7 +29,7 @@ func TestPages(t *testing.T) {
 	}
 	for _, e := range entries {
 		name, ok := strings.CutSuffix(e.Name(), ".md")
-		if !ok || forDevelopers[name] {
+		if !ok || developerDocs[name] {
 			continue
 		}
 		path := "/docs/" + strings.TrimPrefix(name, index)
@@ -64,20 +64,20 @@ func TestPages(t *testing.T) {
 		}
 	}
 	if w := get(handler, "/docs/nothing"); w.Code != http.StatusNotFound {
-		t.Errorf("an unknown page: %d", w.Code)
+		t.Errorf("unknown page: status %d, want 404", w.Code)
 	}
 }
 
 // The colors come from the web UI's stylesheet.
 func TestColors(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../ui/static/style.css")
+	stylesheet, err := os.ReadFile("../ui/static/style.css")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, used := range regexp.MustCompile(`var\((--[a-z-]+)\)`).FindAllStringSubmatch(string(read("docs.css")), -1) {
-		if !strings.Contains(string(page), used[1]+":") {
-			t.Errorf("docs.css uses %s, which style.css does not define", used[1])
+	for _, match := range regexp.MustCompile(`var\((--[a-z-]+)\)`).FindAllStringSubmatch(string(read("docs.css")), -1) {
+		if !strings.Contains(string(stylesheet), match[1]+":") {
+			t.Errorf("docs.css uses %s, which style.css does not define", match[1])
 		}
 	}
 }

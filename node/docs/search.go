@@ -19,14 +19,14 @@ const (
 	excerptWords = 36
 )
 
-// words matches runs of letters and digits, so that "process" also finds reuse_process, and "dir"
-// finds --data-dir.
-var words = regexp.MustCompile(`[\pL\pN]+`)
+// wordPattern matches runs of letters and digits, so that "process" also matches reuse_process, and
+// "dir" matches --data-dir.
+var wordPattern = regexp.MustCompile(`[\pL\pN]+`)
 
 // section is the text from one heading to the next. It is the unit of search results.
 type section struct {
 	Page, Heading string // Heading is empty for the text below the title of the page
-	Address       string
+	URL           string
 	text          string
 	summary       string // the page's summary in the table of contents; first section only
 	reference     bool   // generated from the code; guides rank higher when the scores are equal
@@ -34,11 +34,11 @@ type section struct {
 
 // searchIndex finds sections by their words and ranks them with BM25.
 type searchIndex struct {
-	sections []section
-	lengths  []float64                  // of each section, where 1 is the average
-	counts   map[string]map[int]float64 // by stem and section; words of headings count several times
-	stems    map[string]string          // maps every word of the documentation to its stem
-	known    []string                   // those words, most frequent first
+	sections   []section
+	lengths    []float64                  // of each section, where 1 is the average
+	counts     map[string]map[int]float64 // by stem and section; words of headings count several times
+	stems      map[string]string          // maps every word of the documentation to its stem
+	vocabulary []string                   // the keys of stems, most frequent first
 }
 
 // searchResponse is the content of the search page.
@@ -52,11 +52,11 @@ type searchResponse struct {
 
 type result struct {
 	section
-	Excerpt []piece
+	Excerpt []fragment
 }
 
-// piece is a part of an excerpt.
-type piece struct {
+// fragment is a part of an excerpt.
+type fragment struct {
 	Text   string
 	Marked bool
 }
@@ -75,15 +75,15 @@ func newSearchIndex(sections []section) *searchIndex {
 	for i := range c.lengths {
 		c.lengths[i] *= float64(len(sections)) / total
 	}
-	c.known = slices.SortedFunc(maps.Keys(c.stems), func(a, b string) int {
+	c.vocabulary = slices.SortedFunc(maps.Keys(c.stems), func(a, b string) int {
 		return cmp.Or(len(c.counts[c.stems[b]])-len(c.counts[c.stems[a]]), len(a)-len(b), strings.Compare(a, b))
 	})
 	return c
 }
 
-// add indexes the words of text for a section and returns their number.
+// add indexes the words of text for a section and returns the word count.
 func (c *searchIndex) add(section int, text string, weight float64) float64 {
-	all := words.FindAllString(strings.ToLower(text), -1)
+	all := wordPattern.FindAllString(strings.ToLower(text), -1)
 	for _, word := range all {
 		if c.stems[word] == "" {
 			c.stems[word] = english.Stem(word, true)
@@ -97,12 +97,12 @@ func (c *searchIndex) add(section int, text string, weight float64) float64 {
 	return float64(len(all))
 }
 
-// search finds the sections that contain all words of a query, or else as many of them as any
-// section does.
+// search returns the sections that contain all words of a query. If there are none, it returns the
+// sections that contain the most query words.
 func (c *searchIndex) search(query string) searchResponse {
 	query = strings.Join(strings.Fields(strings.ToValidUTF8(query[:min(len(query), maxQueryLen)], "")), " ")
 	response := searchResponse{Query: query}
-	phrase := words.ReplaceAllStringFunc(strings.ToLower(query), c.correct)
+	phrase := wordPattern.ReplaceAllStringFunc(strings.ToLower(query), c.correct)
 	if phrase != strings.ToLower(query) {
 		response.Corrected = phrase
 	}
@@ -135,16 +135,16 @@ func (c *searchIndex) correct(word string) string {
 	if c.counts[english.Stem(word, true)] != nil || english.IsStopWord(word) || len(word) < 4 {
 		return word
 	}
-	if i := slices.IndexFunc(c.known, func(k string) bool { return strings.HasPrefix(k, word) }); i >= 0 {
-		return c.known[i]
+	if i := slices.IndexFunc(c.vocabulary, func(k string) bool { return strings.HasPrefix(k, word) }); i >= 0 {
+		return c.vocabulary[i]
 	}
-	return cmp.Or(suggest.Closest(word, c.known), word)
+	return cmp.Or(suggest.Closest(word, c.vocabulary), word)
 }
 
 // queryStems returns the stems of a query. Stop words such as "how" and "the" are used only if
 // there are no others.
 func queryStems(query string) (stems []string) {
-	all := words.FindAllString(query, -1)
+	all := wordPattern.FindAllString(query, -1)
 	if significant := slices.DeleteFunc(slices.Clone(all), english.IsStopWord); len(significant) > 0 {
 		all = significant
 	}
@@ -167,7 +167,7 @@ func (s section) boost(phrase string, stems []string) float64 {
 		}
 	case s.Heading == "" && len(stems) == 1 && slices.Contains(queryStems(heading), stems[0]):
 		factor = 1.5
-	case words.FindString(name) != name && strings.Contains(heading+" "+strings.ToLower(s.text), name):
+	case wordPattern.FindString(name) != name && strings.Contains(heading+" "+strings.ToLower(s.text), name):
 		factor = 1.5
 	}
 	if s.reference {
@@ -177,8 +177,8 @@ func (s section) boost(phrase string, stems []string) float64 {
 }
 
 // excerpt returns the first passage of text that contains the most stems.
-func (c *searchIndex) excerpt(text string, stems []string) (pieces []piece) {
-	spans := words.FindAllStringIndex(text, -1)
+func (c *searchIndex) excerpt(text string, stems []string) (fragments []fragment) {
+	spans := wordPattern.FindAllStringIndex(text, -1)
 	stemIndexes := make([]int, len(spans)) // for each word, its index in stems, or -1
 	for i, p := range spans {
 		stemIndexes[i] = slices.Index(stems, c.stems[strings.ToLower(text[p[0]:p[1]])])
@@ -201,16 +201,16 @@ func (c *searchIndex) excerpt(text string, stems []string) (pieces []piece) {
 	pos, last := 0, min(len(spans), first+excerptWords)
 	if first > 0 {
 		pos = strings.LastIndexByte(text[:spans[first][0]], ' ') + 1
-		pieces = append(pieces, piece{Text: "… "})
+		fragments = append(fragments, fragment{Text: "… "})
 	}
 	for i := first; i < last; i++ {
 		if p := spans[i]; stemIndexes[i] >= 0 {
-			pieces = append(pieces, piece{Text: text[pos:p[0]]}, piece{text[p[0]:p[1]], true})
+			fragments = append(fragments, fragment{Text: text[pos:p[0]]}, fragment{text[p[0]:p[1]], true})
 			pos = p[1]
 		}
 	}
 	if last < len(spans) {
-		return append(pieces, piece{Text: text[pos:spans[last-1][1]] + " …"})
+		return append(fragments, fragment{Text: text[pos:spans[last-1][1]] + " …"})
 	}
-	return append(pieces, piece{Text: text[pos:]})
+	return append(fragments, fragment{Text: text[pos:]})
 }

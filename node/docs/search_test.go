@@ -36,7 +36,7 @@ func TestSearchResults(t *testing.T) {
 			}
 		}
 		if first := found[:min(3, len(found))]; !slices.Contains(first, want) {
-			t.Errorf("%q found %v, want %s", query, first, want)
+			t.Errorf("search for %q returned %v, want %s", query, first, want)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func TestSearchPage(t *testing.T) {
 func TestExcerpt(t *testing.T) {
 	t.Parallel()
 	filler := strings.Repeat("x ", 50)
-	c := newSearchIndex([]section{{Page: "P", text: "A lease. " + filler + "Leases (and Über-nodes) end. " + filler + "z."}, {Page: "Q", text: "One short lease."}, {Page: "Lease"}})
+	idx := newSearchIndex([]section{{Page: "P", text: "A lease. " + filler + "Leases (and Über-nodes) end. " + filler + "z."}, {Page: "Q", text: "One short lease."}, {Page: "Lease"}})
 	for query, want := range map[string]string{
 		"lease node": "… " + filler[:24] + "[Leases] (and Über-[nodes]) end. " + filler[:38] + "…",
 		"short":      "One [short] lease.",
@@ -102,7 +102,7 @@ func TestExcerpt(t *testing.T) {
 		"lease":      "",
 	} {
 		var got strings.Builder
-		for _, p := range c.search(query).Results[0].Excerpt {
+		for _, p := range idx.search(query).Results[0].Excerpt {
 			if p.Marked {
 				p.Text = "[" + p.Text + "]"
 			}

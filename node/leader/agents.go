@@ -112,8 +112,8 @@ func (a *agents) Soft() scheduler.Soft {
 	return soft
 }
 
-// measured stores an agent's memory report, unless it is nil.
-func (a *agents) measured(session string, report *wire.MemoryReport) {
+// recordMemoryReport stores an agent's memory report, unless it is nil.
+func (a *agents) recordMemoryReport(session string, report *wire.MemoryReport) {
 	if report == nil {
 		return
 	}
@@ -173,7 +173,7 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 	if old = a.conns[id]; old != nil {
 		a.dropLocked(old)
 	}
-	k := &agentConn{session: id, workspace: row.Workspace, conn: s, held: map[string]*heldExecution{}, serves: servesOf(row)}
+	k := &agentConn{session: id, workspace: row.Workspace, conn: s, held: map[string]*heldExecution{}, serves: servedClasses(row)}
 	welcome.ValuesKeys = a.l.ValuesKeys()
 	s.Send(&wire.Frame{Welcome: welcome})
 	known := map[string]bool{}
@@ -214,7 +214,7 @@ func mayKeepRunning(view *state.View, session, execution string) bool {
 		return false
 	}
 	cancelled := false // cancelled while the agent was disconnected, so the agent was not notified
-	for s := range view.StreamsOf(id.StepID()) {
+	for s := range view.StreamsByStep(id.StepID()) {
 		if s.Attempt == e.Attempt && s.Ending == nil {
 			return true
 		}
@@ -241,7 +241,7 @@ func (a *agents) dropLocked(k *agentConn) {
 
 // update refreshes the targets that a session declares.
 func (a *agents) update(session string) {
-	serves := servesOf(a.l.Store.View().Session(session))
+	serves := servedClasses(a.l.Store.View().Session(session))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if k := a.conns[session]; k != nil {
@@ -249,7 +249,7 @@ func (a *agents) update(session string) {
 	}
 }
 
-func servesOf(s *state.Session) map[state.Class]bool {
+func servedClasses(s *state.Session) map[state.Class]bool {
 	if s == nil {
 		return nil
 	}
@@ -271,8 +271,8 @@ func (k *agentConn) hold(execution string, root bool) {
 	}
 }
 
-// terminated frees the slots of executions whose processes have exited.
-func (a *agents) terminated(session string, executions []string) {
+// handleTerminated frees the slots of executions whose processes have exited.
+func (a *agents) handleTerminated(session string, executions []string) {
 	a.mu.Lock()
 	k := a.conns[session]
 	if k != nil {
@@ -316,7 +316,7 @@ func (a *agents) removeAllWaitsLocked(k *agentConn, execution string, e *heldExe
 // handleSelect resolves a wait from the applied state, or registers it and checks again
 // (node/RULES.md 7). A waiting execution uses no slot (node/RULES.md 1).
 func (a *agents) handleSelect(session string, q *wire.Select) {
-	if run := a.archivedFor(session, q); run != "" {
+	if run := a.awaitedArchivedRun(session, q); run != "" {
 		a.l.Archiver.Restore(run, func(err error) { a.selectAfterRestore(session, q, run, err) })
 		return
 	}
@@ -327,7 +327,7 @@ func (a *agents) handleSelect(session string, q *wire.Select) {
 		return
 	}
 	if q.Poll { // marks the end of the response, whether or not any outcome was found
-		k.conn.Send(&wire.Frame{Nothing: &wire.Nothing{Execution: q.Execution, Number: q.Number}})
+		k.conn.Send(&wire.Frame{SelectDone: &wire.SelectDone{Execution: q.Execution, Number: q.Number}})
 		a.mu.Unlock()
 		a.l.recordDependencies(session, q)
 		return
@@ -380,7 +380,7 @@ func (l *leader) recordDependencies(session string, q *wire.Select) {
 func (a *agents) sendOutcomesLocked(k *agentConn, q *wire.Select) (sent bool) {
 	view := a.l.Store.View()
 	for _, name := range q.Handles {
-		if o := outcomeOf(view, k.workspace, name); o != nil {
+		if o := lookupOutcome(view, k.workspace, name); o != nil {
 			k.conn.Send(&wire.Frame{Outcome: o})
 			sent = true
 		}
@@ -388,9 +388,9 @@ func (a *agents) sendOutcomesLocked(k *agentConn, q *wire.Select) (sent bool) {
 	return sent
 }
 
-// outcomeOf returns the outcome of an execution or input as seen from a workspace, or nil if there
+// lookupOutcome returns the outcome of an execution or input as seen from a workspace, or nil if there
 // is none yet.
-func outcomeOf(view *state.View, workspace, name string) *wire.Outcome {
+func lookupOutcome(view *state.View, workspace, name string) *wire.Outcome {
 	if state.IsLockHandle(name) {
 		if scheduler.LockPending(view, name) {
 			return nil

@@ -18,9 +18,9 @@ func (a *agents) sendEvents(events []scheduler.Event) {
 	for _, e := range events {
 		switch e.Kind {
 		case scheduler.EventAssigned:
-			a.assignedLocked(view, e)
+			a.handleAssignedLocked(view, e)
 		case scheduler.EventFinished:
-			a.finishedLocked(view, e.Execution)
+			a.handleFinishedLocked(view, e.Execution)
 		case scheduler.EventAbort:
 			if k := a.conns[e.Session]; k != nil {
 				k.conn.Send(&wire.Frame{Abort: &wire.Abort{Execution: e.Execution.String()}})
@@ -44,7 +44,7 @@ func (a *agents) sendEvents(events []scheduler.Event) {
 	}
 }
 
-func (a *agents) assignedLocked(view *state.View, e scheduler.Event) {
+func (a *agents) handleAssignedLocked(view *state.View, e scheduler.Event) {
 	k, execution := a.conns[e.Session], view.Execution(e.Execution)
 	if k == nil || execution == nil || execution.Result != nil {
 		return // reconciled when the agent reconnects
@@ -63,7 +63,7 @@ func (a *agents) assign(view *state.View, e *state.Execution) *wire.Frame {
 }
 
 func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
-	a := &wire.Assign{Execution: e.ID().String(), Workspace: e.Workspace, Code: e.Code, OtherFiles: e.OtherFiles, Module: e.Module, Target: e.Target, Root: e.Tier == state.TierRoot}
+	a := &wire.Assign{Execution: e.ID().String(), Workspace: e.Workspace, Code: e.Code, FilesDiffer: e.OtherFiles, Module: e.Module, Target: e.Target, Root: e.Tier == state.TierRoot}
 	if s := view.Step(e.ID().StepID()); s != nil {
 		a.Arguments, a.TimeoutMS, a.StepDurable, a.Items, a.Streams = s.Arguments, s.Timeout, s.Durable, s.Items, s.Streams
 		a.Edited, a.Recurrent = s.Edited, s.Recurrent
@@ -78,11 +78,11 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 	return &wire.Frame{Assign: a}
 }
 
-// finishedLocked sends an execution's outcome to the agents that are waiting for it, or for an
-// earlier attempt that resolves to it. It also sends the outcome to the agent that runs the parent,
-// so that most later waits are resolved locally on that node. A failure that is followed by another
-// attempt is not sent.
-func (a *agents) finishedLocked(view *state.View, id state.ExecutionID) {
+// handleFinishedLocked sends an execution's outcome to the agents that are waiting for it, or for
+// an earlier attempt that resolves to it. It also sends the outcome to the agent that runs the
+// parent, so that most later waits are resolved locally on that node. A failure that is followed by
+// another attempt is not sent.
+func (a *agents) handleFinishedLocked(view *state.View, id state.ExecutionID) {
 	result := scheduler.Outcome(view, id)
 	if result == nil {
 		return

@@ -2,9 +2,9 @@ package leader
 
 import "time"
 
-// renewed records a renewal received at the given time. It returns false while leases of the
+// recordRenewal records a renewal received at the given time. It returns false while leases of the
 // session are being expired, in which case the renewal must not be acknowledged.
-func (a *agents) renewed(session string, at time.Duration) bool {
+func (a *agents) recordRenewal(session string, at time.Duration) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.expiring[session] > 0 {
@@ -16,10 +16,10 @@ func (a *agents) renewed(session string, at time.Duration) bool {
 	return true
 }
 
-// renewedNode records contact with all sessions of a node.
-func (a *agents) renewedNode(node string, at time.Duration) {
+// recordNodeRenewal records contact with all sessions of a node.
+func (a *agents) recordNodeRenewal(node string, at time.Duration) {
 	for s := range a.l.Store.View().SessionsByNode(node) {
-		a.renewed(s.ID, at)
+		a.recordRenewal(s.ID, at)
 	}
 }
 

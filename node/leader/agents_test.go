@@ -61,7 +61,7 @@ func TestBrokenStreamReleasesNothing(t *testing.T) {
 	soft := h.Soft()
 	h.detach("S1", s)
 	if !soft.Holds("S1", "R:1:1") {
-		t.Error("the execution counts as finished although its agent is only disconnected")
+		t.Error("the execution is treated as finished although its agent is only disconnected")
 	}
 }
 
@@ -84,7 +84,7 @@ func TestExpiringLeasesAreNotRenewed(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
 	h, _ := agentsWith(t, func() time.Duration { return now }, &state.Session{ID: "S1", State: state.SessionOpen})
-	if !h.renewed("S1", time.Second) || !h.renewed("S1", 0) {
+	if !h.recordRenewal("S1", time.Second) || !h.recordRenewal("S1", 0) {
 		t.Fatal("not renewed")
 	}
 	now = 10 * time.Second
@@ -96,12 +96,12 @@ func TestExpiringLeasesAreNotRenewed(t *testing.T) {
 		t.Fatal("never expired")
 	}
 	for range 2 {
-		if h.renewed("S1", now) || h.beginExpiry("S1", 10*time.Second, 1) {
+		if h.recordRenewal("S1", now) || h.beginExpiry("S1", 10*time.Second, 1) {
 			t.Error("renewed, or expired again, while leases are being expired")
 		}
 		h.expiryDecided("S1")
 	}
-	if !h.renewed("S1", now) || h.beginExpiry("S1", 10*time.Second, 1) {
+	if !h.recordRenewal("S1", now) || h.beginExpiry("S1", 10*time.Second, 1) {
 		t.Error("not renewed after the expiry was decided")
 	}
 }
@@ -147,10 +147,10 @@ func attachReaders(t *testing.T, h *agents, wants map[string]int64) (nextMessage
 		t.Fatal("not attached")
 	}
 	return func() (last string) {
-		short, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
 		for {
-			frames, err := writer.Recv(short)
+			frames, err := writer.Recv(ctx)
 			if err != nil {
 				return last
 			}
@@ -187,7 +187,7 @@ func TestWritersDoNotWaitForSilentReaders(t *testing.T) {
 		t.Errorf("got %q, want the slowest reader's item", got)
 	}
 	now = 20 * time.Second
-	h.renewed("S3", now)
+	h.recordRenewal("S3", now)
 	h.disconnectSilent("S2", 10*time.Second)
 	h.disconnectSilent("S3", 10*time.Second)
 	if got := nextMessage(); got != "item 7" {
@@ -197,7 +197,7 @@ func TestWritersDoNotWaitForSilentReaders(t *testing.T) {
 
 // A writer whose stream has no current or future readers is stopped, which frees its slot and
 // limits.
-func TestUnreadStreamsEnd(t *testing.T) {
+func TestUnreadStreamsAreStopped(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
 	rows := writerAndReaders(nil)
@@ -258,8 +258,8 @@ func TestReadersInOtherProjectsAreIgnored(t *testing.T) {
 	}
 }
 
-// The agent is told to abort on reconnect. Otherwise a writer that waits for readers would never
-// learn that its stream was cancelled.
+// The agent receives an abort on reconnect. Otherwise a writer that waits for readers would never
+// detect that its stream was cancelled.
 func TestStreamCancelledWhileWriterIsDisconnected(t *testing.T) {
 	t.Parallel()
 	for reason, want := range map[string]string{scheduler.StreamCancelled: "abort", scheduler.StreamComplete: ""} {

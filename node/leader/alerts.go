@@ -76,7 +76,7 @@ func (l *leader) deliver(deliveries map[string]*delivery) {
 }
 
 func (l *leader) sendNotification(n *state.Notification, d *delivery) {
-	settled := &scheduler.SettleNotification{ID: n.ID}
+	req := &scheduler.SettleNotification{ID: n.ID}
 	var err error
 	if panicErr := panics.Call(l.Log, "notification "+n.ID, func() { err = l.Notify(l.ctx, n) }); panicErr != nil {
 		err = panicErr
@@ -85,11 +85,11 @@ func (l *leader) sendNotification(n *state.Notification, d *delivery) {
 		if l.ctx.Err() != nil {
 			return // the next leader sends it
 		}
-		settled.Trouble = err.Error()
-		settled.GivenUp = l.LogTime()-n.CreatedAt > notificationTTL.Milliseconds()
-		l.Log.Warn("notification delivery failed", "alert", n.Alert, "error", err, "given_up", settled.GivenUp)
+		req.Trouble = err.Error()
+		req.GivenUp = l.LogTime()-n.CreatedAt > notificationTTL.Milliseconds()
+		l.Log.Warn("notification delivery failed", "alert", n.Alert, "error", err, "given_up", req.GivenUp)
 	}
-	_, _ = l.decide(l.ctx, settled) // if this is not recorded, the notification is resent
+	_, _ = l.decide(l.ctx, req) // if this is not recorded, the notification is resent
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	d.inFlight, d.next, d.backoff = false, time.Now().Add(d.backoff), min(2*d.backoff, maxDeliveryBackoff)

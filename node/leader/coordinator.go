@@ -134,7 +134,7 @@ func (c *Coordinator) lead(ctx context.Context) (stop func()) {
 		for err != nil {
 			// Either the leadership has ended or the failure is transient. Raft reports which.
 			c.Log.Debug("not ready to act as leader yet", "error", err)
-			if !clock.Pause(ctx, retryDelay) {
+			if !clock.Sleep(ctx, retryDelay) {
 				return
 			}
 			l, err = newLeader(ctx, c.Config)
@@ -169,7 +169,7 @@ func (c *Coordinator) Joined() {
 	}
 	at, awake := c.Clock(), c.Awake()
 	if l := c.Leader(); l != nil {
-		l.Agents.renewedNode(c.Self, awake)
+		l.Agents.recordNodeRenewal(c.Self, awake)
 	}
 	c.Fence(at)
 }

@@ -17,8 +17,8 @@ const (
 	slowAppend = 40 * time.Millisecond
 	slowFactor = 4
 	// slowChecks is how many consecutive checks must find the leader slow before it transfers
-	// leadership. Checks without a new append in between do not count, and each whole second that
-	// an append takes counts as another check.
+	// leadership. Checks without a new append in between do not count, and each full second that an
+	// append takes counts as another check.
 	slowChecks = 5
 )
 
@@ -81,15 +81,15 @@ func (s *slowness) observe(d VoterDisks) bool {
 	return s.checks >= slowChecks
 }
 
-// diskWatch refuses new runs while too few voters have free disk space. It transfers leadership to
-// another voter if this node's disk is full, or if it is slow and the other voter's disk is not.
-type diskWatch struct {
+// diskMonitor refuses new runs while too few voters have free disk space. It transfers leadership
+// to another voter if this node's disk is full, or if it is slow and the other voter's disk is not.
+type diskMonitor struct {
 	*leader
 	lastTransfer time.Time
 	slow         slowness
 }
 
-func (w *diskWatch) check() {
+func (w *diskMonitor) check() {
 	d := w.Disks(w.ctx)
 	full := d.full()
 	switch wasFull := w.full.Swap(full); {

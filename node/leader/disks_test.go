@@ -22,14 +22,14 @@ func TestBestLeaderByDisk(t *testing.T) {
 	full := voterDisks(2, map[string]int{"b": 1, "c": 9})
 	full.Self.Full = true
 	full.Others["b"] = wire.Load{Full: true, Append: time.Millisecond}
-	none := full
-	none.Others = map[string]wire.Load{"b": {Full: true}}
+	allFull := full
+	allFull.Others = map[string]wire.Load{"b": {Full: true}}
 	for name, c := range map[string]struct {
 		disks      VoterDisks
 		slow, full bool
 		best       string
 	}{
-		"alone":                              {disks: voterDisks(900, nil)},
+		"single voter":                       {disks: voterDisks(900, nil)},
 		"all are fast":                       {disks: voterDisks(3, map[string]int{"b": 1, "c": 2}), best: "b"},
 		"a follower is slow":                 {disks: voterDisks(3, map[string]int{"b": 200, "c": 2}), best: "c"},
 		"the leader is slow":                 {disks: voterDisks(200, map[string]int{"b": 9, "c": 3}), best: "c", slow: true},
@@ -37,9 +37,9 @@ func TestBestLeaderByDisk(t *testing.T) {
 		"all but one are slow":               {disks: voterDisks(200, map[string]int{"b": 190, "c": 5}), best: "c", slow: true},
 		"slower, but fast enough":            {disks: voterDisks(30, map[string]int{"b": 1, "c": 1}), slow: false, best: "*"},
 		"others are unmeasured":              {disks: voterDisks(200, map[string]int{"b": 0}), best: "b"},
-		"a measured one is preferred":        {disks: voterDisks(200, map[string]int{"b": 0, "c": 7}), best: "c", slow: true},
+		"a measured voter is preferred":      {disks: voterDisks(200, map[string]int{"b": 0, "c": 7}), best: "c", slow: true},
 		"the leader and a follower are full": {disks: full, full: true, best: "c"},
-		"no other voter has space":           {disks: none, full: true},
+		"no other voter has space":           {disks: allFull, full: true},
 	} {
 		best := c.disks.best()
 		if c.best == "*" {

@@ -1,5 +1,5 @@
 // Package leader makes the decisions: it batches requests into log entries, assigns executions to
-// agents, and answers their requests. Each node has a Coordinator, which runs one leader for each
+// agents, and handles their requests. Each node has a Coordinator, which runs one leader for each
 // term that the node wins.
 //
 // The leader's loop is the only writer of the state:
@@ -12,7 +12,7 @@
 //
 // The agents type holds the leader's information about agents beyond the replicated state. It is
 // built from each agent's Hello and discarded when the leadership ends. Only agents that have sent
-// their Hello to this leader get work. If an agent lacks an assigned execution, it is resent.
+// their Hello to this leader get work. Assignments that an agent has missed are resent.
 //
 // Leases: the leader measures an agent's silence from the last renewal that it received, or from
 // its own Barrier. It uses a clock that stops while the machine is suspended, because a suspended

@@ -26,9 +26,9 @@ const (
 	// LazyDelay is how long a request whose caller does not wait for the reply is held back, so
 	// that it can be batched into another request's entry (node/RULES.md 7).
 	LazyDelay = 50 * time.Millisecond
-	// leaseCheck is how often the leader checks leases while one may expire, and idleLeaseCheck how
-	// often otherwise.
-	leaseCheck, idleLeaseCheck = 200 * time.Millisecond, time.Second
+	// leaseCheckInterval is how often the leader checks leases while one may expire, and
+	// idleLeaseCheckInterval how often otherwise.
+	leaseCheckInterval, idleLeaseCheckInterval = 200 * time.Millisecond, time.Second
 	// retryDelay is the delay after Raft refused a proposal or no majority responded.
 	retryDelay = 50 * time.Millisecond
 )
@@ -113,8 +113,8 @@ func (l *leader) decide(ctx context.Context, r scheduler.Request) (scheduler.Rep
 		return scheduler.Reply{}, err
 	}
 	select {
-	case a := <-ch:
-		return a.reply, a.err
+	case res := <-ch:
+		return res.reply, res.err
 	case <-ctx.Done():
 		return scheduler.Reply{}, ctx.Err()
 	}
@@ -169,7 +169,7 @@ func (l *leader) run() {
 		}
 		l.background.Wait()
 	}()
-	for _, d := range l.duties() {
+	for _, d := range l.periodicJobs() {
 		l.background.Go(func() { l.repeat(d) })
 	}
 	if l.Archiver != nil {
@@ -196,7 +196,7 @@ func (l *leader) run() {
 // error alone does not mean that: Raft also refuses proposals during a leadership transfer, which
 // may fail, and a query can fail while Raft is healthy.
 func (l *leader) resume() bool {
-	for clock.Pause(l.ctx, retryDelay) {
+	for clock.Sleep(l.ctx, retryDelay) {
 		if _, term, isSelf := l.Host.Leader(); isSelf && term == l.term && l.Host.Barrier(l.ctx) == nil {
 			return true
 		}
@@ -363,7 +363,7 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 	return out.More, nil
 }
 
-// failBatch fails requests that hit a bug with an internal error.
+// failBatch returns an internal error to requests that hit a bug.
 func failBatch(batch []*pending, err error) {
 	for _, p := range batch {
 		p.done(scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeInternal, Message: "the scheduler could not decide this request (this is a bug): " + err.Error()}}, nil)
@@ -394,7 +394,7 @@ func (l *leader) replyUnchanged(decided []*pending, out scheduler.Output) error 
 
 // sendReply replies to a request, unless an archived run must be restored first.
 func (l *leader) sendReply(p *pending, r scheduler.Reply) {
-	if run := archivedRunOf(r); run != "" && l.Archiver != nil {
+	if run := requiredArchivedRun(r); run != "" && l.Archiver != nil {
 		l.Archiver.Restore(run, func(err error) { l.retryAfterRestore(run, p, err) })
 		return
 	}

@@ -17,7 +17,7 @@ func (l *leader) checkLeases() {
 	view := l.Store.View()
 	for s := range view.Sessions() {
 		if s.State != state.SessionLost {
-			l.watchSession(view, s)
+			l.checkSessionLeases(view, s)
 		}
 	}
 	l.Agents.demandPending(view)
@@ -29,9 +29,9 @@ func (l *leader) checkLeases() {
 func (l *leader) nextLeaseCheck() time.Duration {
 	view := l.Store.View()
 	if l.Awake()-l.Agents.started < 2*reportGracePeriod { // streams may be waiting; see demandPending
-		return leaseCheck
+		return leaseCheckInterval
 	}
-	next := idleLeaseCheck
+	next := idleLeaseCheckInterval
 	for s := range view.Sessions() {
 		if s.State == state.SessionLost {
 			continue
@@ -39,15 +39,15 @@ func (l *leader) nextLeaseCheck() time.Duration {
 		if silence, _ := l.Agents.silence(s.ID); s.SilentSince == 0 {
 			next = min(next, wire.Millis(s.Lease)-silence)
 		} else {
-			next = leaseCheck
+			next = leaseCheckInterval
 		}
 	}
-	return max(next, leaseCheck)
+	return max(next, leaseCheckInterval)
 }
 
-// watchSession ends the leases of one session as each of them expires. When no lease is left, the
-// session is declared lost.
-func (l *leader) watchSession(view *state.View, s *state.Session) {
+// checkSessionLeases ends the leases of one session as each of them expires. When no lease is left,
+// the session is declared lost.
+func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
 	silence, contacted := l.Agents.silence(s.ID)
 	// A sole voter needs no leases for its own executions, because no other node can decide
 	// anything. That does not apply to its sessions from before a restart, with which this leader

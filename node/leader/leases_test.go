@@ -20,8 +20,8 @@ type votersHost struct {
 
 func (h votersHost) Alone() bool { return h.alone }
 
-// leaseCheckFixture returns the leader on node N, which has led for an hour, and a function that
-// checks a session's leases once and returns the names of the resulting requests.
+// leaseCheckFixture returns the leader on node N, which has been the leader for an hour, and a
+// function that checks a session's leases once and returns the names of the resulting requests.
 func leaseCheckFixture(t *testing.T, alone bool, rows ...state.Row) (*leader, func(session string) []string) {
 	now := time.Duration(0)
 	h, _ := agentsWith(t, func() time.Duration { return now }, rows...)
@@ -29,7 +29,7 @@ func leaseCheckFixture(t *testing.T, alone bool, rows ...state.Row) (*leader, fu
 	l := h.l
 	l.Self, l.Host, l.Log = "N", votersHost{alone: alone}, hclog.NewNullLogger()
 	return l, func(session string) (names []string) {
-		l.watchSession(l.Store.View(), l.Store.View().Session(session))
+		l.checkSessionLeases(l.Store.View(), l.Store.View().Session(session))
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		for _, p := range l.waiting {
@@ -73,7 +73,7 @@ func TestSilentSessionsOnSoleVoter(t *testing.T) {
 	l, checkSession := leaseCheckFixture(t, true,
 		&state.Session{ID: "earlier", Node: "N", State: state.SessionOpen, Lease: 10_000},
 		&state.Session{ID: "present", Node: "N", State: state.SessionOpen, Lease: 10_000, SilentSince: 7})
-	l.Agents.renewed("present", time.Minute)
+	l.Agents.recordRenewal("present", time.Minute)
 	if names := checkSession("earlier"); !slices.Equal(names, []string{"lose_session"}) {
 		t.Errorf("the session from before the restart triggered %v", names)
 	}

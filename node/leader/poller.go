@@ -29,9 +29,8 @@ const (
 	maxPollRetryDelay, failureThreshold = time.Minute, 3
 )
 
-// poller schedules trigger polls on agents. Only a poll's findings are written to the log, so the
-// poller holds the only record of polls that find nothing. A new leader starts by polling each
-// trigger once.
+// poller schedules trigger polls on agents. Only what a poll detects is written to the log, so the
+// poller holds the only record of empty polls. A new leader starts by polling each trigger once.
 type poller struct {
 	l *leader
 
@@ -85,28 +84,28 @@ func (p *poller) tick() {
 			p.handleResultLocked(&wire.PollResult{ID: id, Outdated: true, Error: "the polling node is unreachable"})
 		}
 	}
-	for key, w := range p.states {
-		if t := view.Trigger(key.workspace, key.name); (t == nil || t.Removed) && !w.Looking && !w.queued {
+	for key, ps := range p.states {
+		if t := view.Trigger(key.workspace, key.name); (t == nil || t.Removed) && !ps.Looking && !ps.queued {
 			delete(p.states, key)
 		}
 	}
 	p.tickSurveysLocked(view)
 	for t := range view.AllTriggers() {
 		key := triggerKey{t.Workspace, t.Name()}
-		w := p.states[key]
+		ps := p.states[key]
 		switch {
-		case t.Removed || w != nil && (w.Looking || w.queued):
-		case t.Paused && w != nil:
-			w.due, w.failures = 0, 0
-		case !t.Paused && t.Waiting == 0 && (w == nil || w.due <= now || w.version != t.Version):
-			if w == nil {
-				w = &pollState{}
-				p.states[key] = w
+		case t.Removed || ps != nil && (ps.Looking || ps.queued):
+		case t.Paused && ps != nil:
+			ps.due, ps.failures = 0, 0
+		case !t.Paused && t.Waiting == 0 && (ps == nil || ps.due <= now || ps.version != t.Version):
+			if ps == nil {
+				ps = &pollState{}
+				p.states[key] = ps
 				if t.Resembles != "" && t.LastPoll == "" {
 					p.l.Log.Warn("trigger appears to have been renamed and starts without its old state: set name= on triggers to keep their state", "trigger", t.Name(), "before", t.Resembles)
 				}
 			}
-			w.queued, p.queue = true, append(p.queue, key)
+			ps.queued, p.queue = true, append(p.queue, key)
 		}
 	}
 	p.dispatchLocked()
@@ -132,28 +131,28 @@ func (p *poller) dispatchLocked() {
 	}
 }
 
-// startPollLocked starts a poll of a trigger, or records why there is none. It returns false if the
-// candidate agents have no capacity now.
+// startPollLocked starts a poll of a trigger, or records why it cannot be polled. It returns false
+// if the candidate agents have no capacity now.
 func (p *poller) startPollLocked(view *state.View, key triggerKey) bool {
-	t, w := view.Trigger(key.workspace, key.name), p.states[key]
+	t, ps := view.Trigger(key.workspace, key.name), p.states[key]
 	if ws := view.Workspace(key.workspace); t == nil || !t.Active() || ws == nil || !ws.Live() {
-		w.due = p.l.Clock() + maxPollRetryDelay
+		ps.due = p.l.Clock() + maxPollRetryDelay
 		return true
 	}
-	w.version = t.Version
+	ps.version = t.Version
 	if t.Source.Kind == state.SourceFinished {
-		p.concludeLocked(t, w, &wire.PollResult{Error: cmp.Or(unknownWorkflow(view, t), scheduler.TriggerCycle(view, t)), AgainMS: idlePollTick.Milliseconds()}, "")
+		p.finishPollLocked(t, ps, &wire.PollResult{Error: cmp.Or(unknownWorkflow(view, t), scheduler.TriggerCycle(view, t)), NextPollMS: idlePollTick.Milliseconds()}, "")
 		return true
 	}
-	poll, reason, temporary := p.chooseLocked(view, t, w)
+	poll, reason, temporary := p.chooseLocked(view, t, ps)
 	switch {
 	case poll != nil:
-		w.Looking = true
+		ps.Looking = true
 		p.sendLocked(view, t, poll)
 	case temporary:
-		w.Last, w.due = wire.PollResult{Waits: "waits because " + reason}, p.l.Clock()+idlePollTick
+		ps.Last, ps.due = wire.PollResult{WaitingFor: "waits because " + reason}, p.l.Clock()+idlePollTick
 	case reason != "":
-		p.concludeLocked(t, w, &wire.PollResult{Error: reason}, "")
+		p.finishPollLocked(t, ps, &wire.PollResult{Error: reason}, "")
 	default:
 		return false
 	}
@@ -175,7 +174,7 @@ func unknownWorkflow(view *state.View, t *state.Trigger) string {
 // the process and the trigger's state. After a failure it picks the next agent, which may have
 // access to the directory. If there is no agent, reason explains why, and temporary reports whether
 // the cause is transient. reason is "" if the agents merely have no capacity.
-func (p *poller) chooseLocked(view *state.View, t *state.Trigger, w *pollState) (poll *openPoll, reason string, temporary bool) {
+func (p *poller) chooseLocked(view *state.View, t *state.Trigger, ps *pollState) (poll *openPoll, reason string, temporary bool) {
 	candidates, reason, temporary := scheduler.PollCandidates(view, t)
 	if len(candidates) == 0 {
 		return nil, reason, temporary
@@ -192,11 +191,11 @@ func (p *poller) chooseLocked(view *state.View, t *state.Trigger, w *pollState) 
 			candidates = withAccess
 		}
 	}
-	index := slices.IndexFunc(candidates, func(s *state.Session) bool { return s.Node == w.node })
+	index := slices.IndexFunc(candidates, func(s *state.Session) bool { return s.Node == ps.node })
 	switch {
 	case index < 0: // a module's triggers share processes
 		index = int(xxhash.Sum64String(t.Module) % uint64(len(candidates)))
-	case w.failures > 0:
+	case ps.failures > 0:
 		index = (index + 1) % len(candidates)
 	}
 	s, now, total, recent := candidates[index], p.l.Clock(), 0, 0
@@ -214,12 +213,12 @@ func (p *poller) chooseLocked(view *state.View, t *state.Trigger, w *pollState) 
 }
 
 func (p *poller) sendLocked(view *state.View, t *state.Trigger, op *openPoll) {
-	poll := &wire.Poll{ID: rand.Text(), Module: t.Module, Target: t.Target, Code: view.CodeFor(t.Workspace, t.Module), Source: t.Source, Version: t.Version,
+	poll := &wire.Poll{ID: rand.Text(), Module: t.Module, Target: t.Target, Code: view.CodeForModule(t.Workspace, t.Module), Source: t.Source, Version: t.Version,
 		State: t.State, Now: p.l.LogTime(), DryRun: op.testResult != nil}
 	poll.Source.SkipExisting = t.Source.SkipExisting && t.LastPoll != state.Forgotten
 	if v := p.visible[op.triggerKey]; v != nil {
-		w := p.states[op.triggerKey]
-		poll.Hold, v.fresh = v.empty && op.testResult == nil && !w.Last.Held, false
+		ps := p.states[op.triggerKey]
+		poll.Hold, v.fresh = v.empty && op.testResult == nil && !ps.Last.Held, false
 	}
 	for m := range view.Members() {
 		if m.Supports(probeSchema) && t.Source.Kind == state.SourceFiles {
@@ -227,7 +226,7 @@ func (p *poller) sendLocked(view *state.View, t *state.Trigger, op *openPoll) {
 		}
 	}
 	for _, name := range t.Source.Secrets {
-		poll.Secrets = append(poll.Secrets, p.l.secretOf(view, t.Workspace, name))
+		poll.Secrets = append(poll.Secrets, p.l.resolveSecret(view, t.Workspace, name))
 	}
 	p.open[poll.ID] = op
 	op.conn.Send(&wire.Frame{Poll: poll})
@@ -251,34 +250,34 @@ func (p *poller) handleResultLocked(result *wire.PollResult) {
 		poll.testResult <- wire.PollStatus{At: p.l.LogTime(), Node: poll.session.NodeName, Last: *result}
 		return
 	}
-	t, w := p.l.Store.View().Trigger(poll.workspace, poll.name), p.states[poll.triggerKey]
-	if w.Looking = false; t == nil || result.Outdated {
+	t, ps := p.l.Store.View().Trigger(poll.workspace, poll.name), p.states[poll.triggerKey]
+	if ps.Looking = false; t == nil || result.Outdated {
 		return // it is still due
 	}
-	if t.LastPoll == result.ID && t.Version == w.version+1 {
-		w.version = t.Version
+	if t.LastPoll == result.ID && t.Version == ps.version+1 {
+		ps.version = t.Version
 	}
-	w.node = poll.session.Node
-	if p.visible[poll.triggerKey].annotate(result, 2); result.Warning != "" && w.Last.Warning == "" {
+	ps.node = poll.session.Node
+	if p.visible[poll.triggerKey].annotate(result, 2); result.Warning != "" && ps.Last.Warning == "" {
 		p.l.Log.Warn("trigger needs attention", "trigger", poll.name, "reason", result.Warning)
 	}
-	p.concludeLocked(t, w, result, poll.session.NodeName)
+	p.finishPollLocked(t, ps, result, poll.session.NodeName)
 }
 
-// concludeLocked records a poll's result and when the next poll is due.
-func (p *poller) concludeLocked(t *state.Trigger, w *pollState, result *wire.PollResult, node string) {
+// finishPollLocked records a poll's result and when the next poll is due.
+func (p *poller) finishPollLocked(t *state.Trigger, ps *pollState, result *wire.PollResult, node string) {
 	delay := cmp.Or(wire.Millis(t.Source.Every), maxPollRetryDelay)
-	if result.AgainMS > 0 {
-		delay = min(delay, wire.Millis(result.AgainMS))
+	if result.NextPollMS > 0 {
+		delay = min(delay, wire.Millis(result.NextPollMS))
 	}
-	if w.failures++; result.Error == "" {
-		w.failures = 0
+	if ps.failures++; result.Error == "" {
+		ps.failures = 0
 	} else if delay = min(delay, maxPollRetryDelay); t.Source.Kind == state.SourceFinished {
 		delay = maxPollRetryDelay / failureThreshold // its module may be about to be registered
 	}
-	w.At, w.Node, w.Last, w.due = p.l.LogTime(), node, *result, p.l.Clock()+delay
+	ps.At, ps.Node, ps.Last, ps.due = p.l.LogTime(), node, *result, p.l.Clock()+delay
 	// Keep the first error, because errors that differ each time would fill the log.
-	if t.LastError == "" && w.failures >= failureThreshold || t.LastError != "" && w.failures == 0 {
+	if t.LastError == "" && ps.failures >= failureThreshold || t.LastError != "" && ps.failures == 0 {
 		lastError := result.Error
 		if lastError != "" && node != "" {
 			lastError = "on " + node + ": " + lastError
@@ -296,10 +295,10 @@ func (l *leader) PollStatuses(workspace string) map[string]wire.PollStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	statuses := map[string]wire.PollStatus{}
-	for key, w := range p.states {
+	for key, ps := range p.states {
 		if key.workspace == workspace {
-			status := w.PollStatus
-			status.Next = l.LogTime() + max(w.due-l.Clock(), 0).Milliseconds()
+			status := ps.PollStatus
+			status.Next = l.LogTime() + max(ps.due-l.Clock(), 0).Milliseconds()
 			statuses[key.name] = status
 		}
 	}
@@ -309,8 +308,8 @@ func (l *leader) PollStatuses(workspace string) map[string]wire.PollStatus {
 // PollSoon makes a trigger's next poll due immediately.
 func (l *leader) PollSoon(workspace, name string) {
 	l.poller.mu.Lock()
-	if w := l.poller.states[triggerKey{workspace, name}]; w != nil {
-		w.version = -1 // applies even if a poll is in progress
+	if ps := l.poller.states[triggerKey{workspace, name}]; ps != nil {
+		ps.version = -1 // applies even if a poll is in progress
 	}
 	l.poller.mu.Unlock()
 	l.poller.tick()
@@ -332,7 +331,7 @@ func (l *leader) TestPoll(ctx context.Context, t *state.Trigger) (wire.PollStatu
 		if reason != "" {
 			return wire.PollStatus{At: l.LogTime(), Last: wire.PollResult{Error: reason}}, nil
 		}
-		if poll != nil || !clock.Pause(ctx, pollTick) {
+		if poll != nil || !clock.Sleep(ctx, pollTick) {
 			break
 		}
 	}

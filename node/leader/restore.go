@@ -6,8 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// archivedRunOf returns the archived run that a decision needs, or "" if it needs none.
-func archivedRunOf(r scheduler.Reply) string {
+// requiredArchivedRun returns the archived run that a decision needs, or "" if it needs none.
+func requiredArchivedRun(r scheduler.Reply) string {
 	if r.Err != nil && r.Err.Code == scheduler.CodePacked {
 		return r.Err.Details["run"]
 	}
@@ -31,8 +31,8 @@ func (l *leader) retryAfterRestore(run string, p *pending, err error) {
 		Hint: "archived runs are read from the nodes that store their files: try again when those nodes are up"}}, nil)
 }
 
-// archivedFor returns the archived run that a wait refers to, or "" if there is none.
-func (a *agents) archivedFor(session string, q *wire.Select) string {
+// awaitedArchivedRun returns the archived run that a wait refers to, or "" if there is none.
+func (a *agents) awaitedArchivedRun(session string, q *wire.Select) string {
 	if a.l.Archiver == nil {
 		return ""
 	}
@@ -75,6 +75,6 @@ func (a *agents) selectAfterRestore(session string, q *wire.Select, run string, 
 		}
 	}
 	if q.Poll { // marks the end of the response
-		k.conn.Send(&wire.Frame{Nothing: &wire.Nothing{Execution: q.Execution, Number: q.Number}})
+		k.conn.Send(&wire.Frame{SelectDone: &wire.SelectDone{Execution: q.Execution, Number: q.Number}})
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// If an archived run cannot be read, a wait for it ends with an error. A poll also ends, because it
-// still receives the final frame of the response.
-func TestWaitForUnreadableRunEnds(t *testing.T) {
+// If an archived run cannot be read, waiting for it fails with an error. A poll also returns,
+// because it still receives the final frame of the response.
+func TestWaitForUnreadableRunFails(t *testing.T) {
 	t.Parallel()
 	h, _ := agentsWith(t, clock.Boot, &state.Session{ID: "S1", State: state.SessionOpen, Slots: 1})
 	h.l.ctx = t.Context()
@@ -36,8 +36,8 @@ func TestWaitForUnreadableRunEnds(t *testing.T) {
 				got = append(got, "welcome")
 			case f.Outcome != nil:
 				got = append(got, fmt.Sprint(f.Outcome.Execution, " ", f.Outcome.Result.Error.Message))
-			case f.Nothing != nil:
-				got = append(got, fmt.Sprint("nothing ", f.Nothing.Number))
+			case f.SelectDone != nil:
+				got = append(got, fmt.Sprint("nothing ", f.SelectDone.Number))
 			}
 		}
 	}

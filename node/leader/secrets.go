@@ -22,13 +22,13 @@ func (c Config) secretsFor(view *state.View, e *state.Execution) (secrets []wire
 			continue
 		}
 		for name := range strings.FieldsSeq(t.Secrets) {
-			secrets = append(secrets, c.secretOf(view, e.Workspace, name))
+			secrets = append(secrets, c.resolveSecret(view, e.Workspace, name))
 		}
 	}
 	return secrets
 }
 
-func (c Config) secretOf(view *state.View, workspace, name string) wire.Secret {
+func (c Config) resolveSecret(view *state.View, workspace, name string) wire.Secret {
 	scope, command := "workspace "+workspace, "coflux secrets set "+name
 	if w := view.Workspace(workspace); w != nil {
 		scope = "workspace " + w.Name

@@ -11,7 +11,7 @@ import (
 )
 
 // An execution gets the secrets that its target requests, from the nearest workspace, or an error
-// that says what to do.
+// that explains how to fix the problem.
 func TestSecretsForExecutions(t *testing.T) {
 	t.Parallel()
 	newVault := func(key byte) *vault.Vault {

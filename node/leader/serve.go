@@ -32,7 +32,7 @@ func (c *Coordinator) ServeConn(ctx context.Context, s wire.Conn) error {
 		case <-ctx.Done():
 		}
 	}()
-	hello, rest, err := l.hello(ctx, s)
+	hello, rest, err := l.handshake(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -50,9 +50,9 @@ func (c *Coordinator) ServeConn(ctx context.Context, s wire.Conn) error {
 	}
 }
 
-// hello admits the session and reconciles it. rest holds the frames that arrived with the first
-// one.
-func (l *leader) hello(ctx context.Context, s wire.Conn) (h *wire.Hello, rest []*wire.Frame, err error) {
+// handshake admits the session and reconciles it. rest holds the frames that arrived together with
+// Hello.
+func (l *leader) handshake(ctx context.Context, s wire.Conn) (h *wire.Hello, rest []*wire.Frame, err error) {
 	helloCtx, cancel := context.WithTimeout(ctx, HelloTimeout)
 	defer cancel()
 	frames, err := s.Recv(helloCtx)
@@ -78,7 +78,7 @@ func (l *leader) hello(ctx context.Context, s wire.Conn) (h *wire.Hello, rest []
 	if err := l.confirmLease(helloCtx); err != nil {
 		return nil, nil, err
 	}
-	if !l.Agents.renewed(h.Open.Session, receivedAt) {
+	if !l.Agents.recordRenewal(h.Open.Session, receivedAt) {
 		return nil, nil, fmt.Errorf("session %s is expiring", h.Open.Session)
 	}
 	view := l.Store.View()
@@ -101,7 +101,7 @@ func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 	view := l.Store.View()
 	row := view.Session(h.Open.Session)
 	if row == nil && h.Fresh {
-		l.Agents.renewed(h.Open.Session, l.Awake()) // otherwise its time out of contact would count from the start of the leadership
+		l.Agents.recordRenewal(h.Open.Session, l.Awake()) // otherwise its time out of contact would count from the start of the leadership
 		var open scheduler.Request = &h.Open
 		if h.By != nil {
 			open = &scheduler.Authenticated{By: *h.By, Request: open}
@@ -137,16 +137,16 @@ func (l *leader) handleFrame(ctx context.Context, session string, s wire.Conn, f
 	case f.Wanted != nil:
 		l.Agents.Wanted(session, s, f.Wanted)
 	case f.Terminated != nil:
-		l.Agents.terminated(session, f.Terminated.Executions)
+		l.Agents.handleTerminated(session, f.Terminated.Executions)
 	case f.PollResult != nil:
 		l.poller.handleResult(session, f.PollResult)
-	case f.Probed != nil:
-		l.poller.handleProbeResult(session, f.Probed)
+	case f.ProbeResult != nil:
+		l.poller.handleProbeResult(session, f.ProbeResult)
 	case f.Renew != nil:
-		l.Agents.measured(session, f.Renew.Memory)
+		l.Agents.recordMemoryReport(session, f.Renew.Memory)
 		receivedAt := l.Awake()
 		go func() {
-			if l.confirmLease(ctx) == nil && l.Agents.renewed(session, receivedAt) {
+			if l.confirmLease(ctx) == nil && l.Agents.recordRenewal(session, receivedAt) {
 				s.Send(&wire.Frame{Renewed: &wire.Renew{Seq: f.Renew.Seq, SoleVoter: l.isLeaseFree(session)}})
 			}
 		}()
@@ -159,7 +159,7 @@ func (l *leader) handleFrame(ctx context.Context, session string, s wire.Conn, f
 func (l *leader) handleRequest(session string, s wire.Conn, q *wire.Request) {
 	respond := func(reply scheduler.Reply, err error) {
 		if err == nil { // otherwise the leadership is ending; the agent retries with the next leader
-			s.Send(&wire.Frame{Answer: &wire.Answer{ID: q.ID, Reply: reply}})
+			s.Send(&wire.Frame{Response: &wire.Response{ID: q.ID, Reply: reply}})
 		}
 	}
 	r, err := scheduler.DecodeRequest(q.Body)

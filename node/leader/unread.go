@@ -15,15 +15,15 @@ const unreadTimeout = 2 * time.Minute
 
 // clientReadTTL is how long a client counts as a reader after its request, so that endUnread
 // detects it.
-const clientReadTTL = 3 * idleLeaseCheck
+const clientReadTTL = 3 * idleLeaseCheckInterval
 
 // endUnread stops the writers of streams that have no reader and cannot get one
 // (scheduler.ReadersOf). It is called only from the periodic lease check.
 func (a *agents) endUnread(view *state.View) {
 	unread := map[state.ExecutionID]time.Duration{}
 	for e, session := range a.unreadWriters(view) {
-		since, known := a.unread[e]
-		if !known {
+		since, ok := a.unread[e]
+		if !ok {
 			since = a.l.Awake()
 		}
 		switch scheduler.ReadersOf(view, view.Execution(e)) {
@@ -65,7 +65,7 @@ func (a *agents) unreadWriters(view *state.View) map[state.ExecutionID]string {
 // unreadLocked reports whether an execution has open streams and none of them has a reader. The
 // caller must hold mu.
 func (a *agents) unreadLocked(view *state.View, writer state.ExecutionID) (open bool) {
-	for s := range view.StreamsOf(writer.StepID()) {
+	for s := range view.StreamsByStep(writer.StepID()) {
 		if s.Ending != nil || s.Attempt != writer.Attempt {
 			continue
 		}
@@ -86,7 +86,7 @@ func (a *agents) endWriter(view *state.View, writer state.ExecutionID, session s
 	if k == nil || !a.unreadLocked(view, writer) {
 		return
 	}
-	for s := range view.StreamsOf(writer.StepID()) {
+	for s := range view.StreamsByStep(writer.StepID()) {
 		if s.Ending == nil && s.Attempt == writer.Attempt {
 			k.conn.Send(&wire.Frame{Wanted: &wire.Wanted{Stream: s.ID().String(), Item: -1, NoReaders: true}})
 		}

@@ -22,8 +22,8 @@ const (
 	// directories. The trigger's runs may be waiting for the node to see them, and a trigger does
 	// not poll while it is paused or has a backlog.
 	resurveyInterval = 30 * time.Second
-	// maxVerdictAge is how long placement relies on a survey's result.
-	maxVerdictAge = 15 * time.Second
+	// maxSurveyAge is how long placement relies on a survey's result.
+	maxSurveyAge = 15 * time.Second
 	// probeSchema is the first schema number at which agents respond to probes.
 	probeSchema = 3
 )
@@ -56,7 +56,7 @@ type survey struct {
 	id        string
 	sessions  []*state.Session
 	pending   map[string]wire.Conn
-	responses map[string]*wire.Probed
+	responses map[string]*wire.ProbeResult
 	deadline  time.Duration
 	ended     bool
 }
@@ -73,7 +73,7 @@ func (p *poller) visibility(t *state.Trigger, session string) scheduler.Visibili
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	v := p.visibilityLocked(triggerKey{t.Workspace, t.Name()})
-	if s := v.survey; s != nil && s.ended && len(s.sessions) > 0 && p.l.Clock() >= s.deadline+maxVerdictAge {
+	if s := v.survey; s != nil && s.ended && len(s.sessions) > 0 && p.l.Clock() >= s.deadline+maxSurveyAge {
 		v.stale = true
 	}
 	if v.stale || v.bySession[session] == scheduler.VisibilityUnknown {
@@ -101,7 +101,7 @@ func (p *poller) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibi
 		return
 	}
 	candidates, _, _ := scheduler.PollCandidates(view, t)
-	s := &survey{id: rand.Text(), pending: map[string]wire.Conn{}, responses: map[string]*wire.Probed{}, deadline: p.l.Clock() + surveyTimeout}
+	s := &survey{id: rand.Text(), pending: map[string]wire.Conn{}, responses: map[string]*wire.ProbeResult{}, deadline: p.l.Clock() + surveyTimeout}
 	for _, session := range candidates {
 		if conn := p.l.Agents.Conn(session.ID); conn != nil {
 			s.sessions, s.pending[session.ID] = append(s.sessions, session), conn
@@ -156,7 +156,7 @@ func (p *poller) tickSurveysLocked(view *state.View) {
 
 // handleProbeResult handles an agent's response to a probe. A response that arrives after its
 // survey has ended still counts.
-func (p *poller) handleProbeResult(session string, response *wire.Probed) {
+func (p *poller) handleProbeResult(session string, response *wire.ProbeResult) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	key := triggerKey{response.Workspace, response.Trigger}
@@ -179,8 +179,8 @@ func (p *poller) handleProbeResult(session string, response *wire.Probed) {
 // the share responds first, so an empty response implies nothing about a node whose visibility is
 // still unknown.
 func (v *visibility) canConclude() bool {
-	for _, a := range v.survey.responses {
-		if len(slices.Concat(a.Samples...)) > 0 {
+	for _, resp := range v.survey.responses {
+		if len(slices.Concat(resp.Samples...)) > 0 {
 			return true
 		}
 	}
@@ -194,8 +194,8 @@ func (v *visibility) anyMissing() bool {
 
 func (p *poller) endSurveyLocked(key triggerKey, v *visibility) {
 	previous, pollingNode := maps.Clone(v.bySession), ""
-	if w := p.states[key]; w != nil {
-		pollingNode = w.node
+	if ps := p.states[key]; ps != nil {
+		pollingNode = ps.node
 	}
 	v.evaluate(pollingNode)
 	v.stale = false
@@ -210,7 +210,7 @@ func (p *poller) endSurveyLocked(key triggerKey, v *visibility) {
 func (v *visibility) evaluate(pollingNode string) {
 	s := v.survey
 	best := s.reference(pollingNode)
-	var reference *wire.Probed
+	var reference *wire.ProbeResult
 	if best != nil {
 		reference = s.responses[best.ID]
 	}
@@ -223,18 +223,18 @@ func (v *visibility) evaluate(pollingNode string) {
 			delete(v.failed, session.ID)
 			delete(v.bySession, session.ID)
 		}
-		switch a := s.responses[session.ID]; {
+		switch resp := s.responses[session.ID]; {
 		case reference == nil: // all failed; the poll will report why
 			v.bySession[session.ID] = scheduler.DirectoryVisible
-		case a == nil:
+		case resp == nil:
 			v.failed[session.ID] = v.bySession[session.ID] == scheduler.VisibilityUnknown
 			v.bySession[session.ID] = cmp.Or(v.bySession[session.ID], scheduler.DirectoryMissing)
-		case a.Error != "":
-			problem, v.failed[session.ID] = "on "+session.NodeName+", "+a.Error, v.bySession[session.ID] != scheduler.DirectoryMissing
-		case missingFile(a, reference) != "":
-			problem, hidden = fmt.Sprintf("%s has %s, which %s does not see", session.NodeName, missingFile(a, reference), best.NodeName), true
-		case missingFile(reference, a) != "":
-			problem = fmt.Sprintf("%s does not see %s, which %s has", session.NodeName, missingFile(reference, a), best.NodeName)
+		case resp.Error != "":
+			problem, v.failed[session.ID] = "on "+session.NodeName+", "+resp.Error, v.bySession[session.ID] != scheduler.DirectoryMissing
+		case missingFile(resp, reference) != "":
+			problem, hidden = fmt.Sprintf("%s has %s, which %s does not see", session.NodeName, missingFile(resp, reference), best.NodeName), true
+		case missingFile(reference, resp) != "":
+			problem = fmt.Sprintf("%s does not see %s, which %s has", session.NodeName, missingFile(reference, resp), best.NodeName)
 		case v.empty:
 			v.bySession[session.ID] = cmp.Or(v.bySession[session.ID], scheduler.DirectoryVisible)
 		default:
@@ -258,12 +258,12 @@ func (v *visibility) evaluate(pollingNode string) {
 func (s *survey) reference(pollingNode string) (best *state.Session) {
 	var bestScore []int
 	for _, session := range s.sessions {
-		a := s.responses[session.ID]
-		if a == nil || a.Error != "" {
+		resp := s.responses[session.ID]
+		if resp == nil || resp.Error != "" {
 			continue
 		}
 		agreeing, files, isPollingNode := 0, 0, 0
-		for i, sample := range a.Samples {
+		for i, sample := range resp.Samples {
 			files += len(sample)
 			for _, other := range s.responses {
 				if i < len(other.Samples) && overlap(sample, other.Samples[i]) {
@@ -283,7 +283,7 @@ func (s *survey) reference(pollingNode string) (best *state.Session) {
 
 // missingFile returns a file that a sees in a directory where b sees none of the same files, or ""
 // if there is none.
-func missingFile(a, b *wire.Probed) string {
+func missingFile(a, b *wire.ProbeResult) string {
 	for i, sample := range a.Samples {
 		if len(sample) > 0 && (i >= len(b.Samples) || !overlap(sample, b.Samples[i])) {
 			return sample[0]
@@ -303,10 +303,10 @@ func (v *visibility) annotate(result *wire.PollResult, surveys int) {
 	if v == nil || v.problem == "" || v.repeats < surveys {
 		return
 	}
-	text := "the nodes see different folders: " + v.problem + ". Mount the share on all of them, or set node="
+	msg := "the nodes see different folders: " + v.problem + ". Mount the share on all of them, or set node="
 	if v.hidden && result.Error == "" {
-		result.Error = text
+		result.Error = msg
 	} else {
-		result.Warning = text
+		result.Warning = msg
 	}
 }

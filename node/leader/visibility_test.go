@@ -10,19 +10,19 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// surveyOf returns a survey with the responses of nodes a, b and c, such as "x y||!": files, no
+// parseSurvey returns a survey with the responses of nodes a, b and c, such as "x y||!": files, no
 // files, or an error. "?" means no response.
-func surveyOf(responses string) *survey {
-	s := &survey{responses: map[string]*wire.Probed{}}
+func parseSurvey(responses string) *survey {
+	s := &survey{responses: map[string]*wire.ProbeResult{}}
 	for i, response := range strings.Split(responses, "|") {
 		name := string(rune('a' + i))
 		s.sessions = append(s.sessions, &state.Session{ID: name, Node: name, NodeName: name})
 		switch response {
 		case "?":
 		case "!":
-			s.responses[name] = &wire.Probed{Error: "folder does not exist"}
+			s.responses[name] = &wire.ProbeResult{Error: "folder does not exist"}
 		default:
-			s.responses[name] = &wire.Probed{Samples: [][]string{strings.Fields(response)}}
+			s.responses[name] = &wire.ProbeResult{Samples: [][]string{strings.Fields(response)}}
 		}
 	}
 	return s
@@ -49,7 +49,7 @@ func TestDirectoryVisibility(t *testing.T) {
 	} {
 		v, visibleTo := &visibility{bySession: map[string]scheduler.Visibility{}, failed: map[string]bool{}}, ""
 		for _, responses := range c.surveys {
-			v.survey = surveyOf(responses)
+			v.survey = parseSurvey(responses)
 			v.evaluate("a")
 		}
 		for _, s := range v.survey.sessions {
@@ -69,7 +69,7 @@ func TestDirectoryVisibility(t *testing.T) {
 func TestInconclusiveSurveyWaitsForSlowNodes(t *testing.T) {
 	t.Parallel()
 	for responses, want := range map[string]bool{"|?|?": false, "!|?|?": false, "|x|?": true} {
-		if got := (&visibility{survey: surveyOf(responses)}).canConclude(); got != want {
+		if got := (&visibility{survey: parseSurvey(responses)}).canConclude(); got != want {
 			t.Errorf("%s: canConclude() = %t", responses, got)
 		}
 	}
@@ -81,15 +81,15 @@ func TestNodeWithoutShareIsResurveyedWithoutPolls(t *testing.T) {
 	agents, put := agentsWith(t, func() time.Duration { return now }, &state.Setting{Name: state.SettingSchema, Value: 3})
 	put(&state.Trigger{Workspace: "w", Module: "m", Target: "f", Paused: true, Source: state.Source{Kind: state.SourceFiles, What: []string{"/drop/*"}}})
 	agents.l.Agents = agents
-	k, key, first := newPoller(agents.l), triggerKey{"w", "m/f"}, surveyOf("x|")
-	v := k.visibilityLocked(key)
+	p, key, first := newPoller(agents.l), triggerKey{"w", "m/f"}, parseSurvey("x|")
+	v := p.visibilityLocked(key)
 	v.survey = first
-	k.endSurveyLocked(key, v)
-	if k.tick(); v.survey != first {
+	p.endSurveyLocked(key, v)
+	if p.tick(); v.survey != first {
 		t.Error("the next survey started immediately")
 	}
 	now += 2 * resurveyInterval
-	if k.tick(); v.survey == first {
+	if p.tick(); v.survey == first {
 		t.Error("no new survey was started")
 	}
 }
@@ -98,13 +98,13 @@ func TestPlacementIgnoresStaleSurvey(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
 	agents, _ := agentsWith(t, func() time.Duration { return now })
-	k, key, trigger := newPoller(agents.l), triggerKey{"w", "m/f"}, &state.Trigger{Workspace: "w", Module: "m", Target: "f"}
-	v := k.visibilityLocked(key)
-	v.survey = surveyOf("x|x")
-	k.endSurveyLocked(key, v)
-	fresh := k.visibility(trigger, "a")
-	now += 2 * maxVerdictAge
-	if old := k.visibility(trigger, "a"); fresh != scheduler.DirectoryVisible || old != scheduler.VisibilityUnknown || !v.wanted["a"] {
+	p, key, trigger := newPoller(agents.l), triggerKey{"w", "m/f"}, &state.Trigger{Workspace: "w", Module: "m", Target: "f"}
+	v := p.visibilityLocked(key)
+	v.survey = parseSurvey("x|x")
+	p.endSurveyLocked(key, v)
+	fresh := p.visibility(trigger, "a")
+	now += 2 * maxSurveyAge
+	if old := p.visibility(trigger, "a"); fresh != scheduler.DirectoryVisible || old != scheduler.VisibilityUnknown || !v.wanted["a"] {
 		t.Errorf("initially %v, later %v, wanted %v", fresh, old, v.wanted)
 	}
 }

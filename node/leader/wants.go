@@ -101,7 +101,7 @@ func (a *agents) replaceWantsLocked(view *state.View, session string, wants map[
 // mu.
 func (a *agents) removeReadersLocked(view *state.View, session string) {
 	for _, stream := range slices.Collect(maps.Keys(a.wants)) {
-		if _, reads := a.wants[stream][session]; reads {
+		if _, ok := a.wants[stream][session]; ok {
 			a.wants.Set(stream, session, -1)
 			a.demandLocked(view, stream)
 		}

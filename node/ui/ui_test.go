@@ -57,12 +57,13 @@ func TestHandler(t *testing.T) {
 }
 
 var (
-	imports    = regexp.MustCompile(`(?m)(?:from|import) ?"(\.[^"]+)"`)
-	named      = regexp.MustCompile(`(?m)^import \{\s([^}]+?),?\s\} from "(\.[^"]+)"`)
-	documented = regexp.MustCompile(`"docs/([^"#]+)`)
-	// absolute matches host-relative URLs. api.js makes the URLs of get, post and follow relative.
-	absolute = regexp.MustCompile("(?:href|src|action)=(?:\\$\\{)?[\"'`]/[^\"'`]*|(?:fetch|assign|EventSource)\\([\"'`]/[^\"'`]*")
-	linked   = regexp.MustCompile(`(?:src|href)="([^"#]+)"`)
+	importPattern      = regexp.MustCompile(`(?m)(?:from|import) ?"(\.[^"]+)"`)
+	namedImportPattern = regexp.MustCompile(`(?m)^import \{\s([^}]+?),?\s\} from "(\.[^"]+)"`)
+	docLinkPattern     = regexp.MustCompile(`"docs/([^"#]+)`)
+	// absoluteURLPattern matches host-relative URLs. api.js makes the URLs of get, post and follow
+	// relative.
+	absoluteURLPattern = regexp.MustCompile("(?:href|src|action)=(?:\\$\\{)?[\"'`]/[^\"'`]*|(?:fetch|assign|EventSource)\\([\"'`]/[^\"'`]*")
+	linkPattern        = regexp.MustCompile(`(?:src|href)="([^"#]+)"`)
 )
 
 // Everything that the web UI needs is embedded, and nothing in it needs a laxer policy than
@@ -78,19 +79,19 @@ func TestUIIsSelfContained(t *testing.T) {
 			t.Errorf("%s has no content type", name)
 		}
 		firstParty := path.Dir(name) != "vendor"
-		if firstParty && absolute.MatchString(f.body) {
-			t.Errorf("%s has %s, which breaks when a proxy serves the web UI under a path prefix", name, absolute.FindString(f.body))
+		if firstParty && absoluteURLPattern.MatchString(f.body) {
+			t.Errorf("%s has %s, which breaks when a proxy serves the web UI under a path prefix", name, absoluteURLPattern.FindString(f.body))
 		}
-		for _, page := range documented.FindAllStringSubmatch(f.body, -1) {
+		for _, page := range docLinkPattern.FindAllStringSubmatch(f.body, -1) {
 			if _, err := os.Stat(filepath.Join("..", "docs", page[1]+".md")); err != nil {
 				t.Errorf("%s links to the documentation page %s, which does not exist", name, page[1])
 			}
 		}
-		needs := imports.FindAllStringSubmatch(f.body, -1)
+		dependencies := importPattern.FindAllStringSubmatch(f.body, -1)
 		if path.Ext(name) == ".html" {
-			needs = linked.FindAllStringSubmatch(f.body, -1)
+			dependencies = linkPattern.FindAllStringSubmatch(f.body, -1)
 		}
-		for _, m := range needs {
+		for _, m := range dependencies {
 			if _, ok := files[path.Join(path.Dir(name), m[1])]; !ok {
 				t.Errorf("%s needs %s, which is not embedded", name, m[1])
 			}
@@ -98,12 +99,12 @@ func TestUIIsSelfContained(t *testing.T) {
 		if !firstParty {
 			continue
 		}
-		for _, m := range named.FindAllStringSubmatch(f.body, -1) {
+		for _, m := range namedImportPattern.FindAllStringSubmatch(f.body, -1) {
 			for specifier := range strings.SplitSeq(m[1], ",") {
-				wanted, _, _ := strings.Cut(strings.TrimSpace(specifier), " as ")
+				importedName, _, _ := strings.Cut(strings.TrimSpace(specifier), " as ")
 				exporter := files[path.Join(path.Dir(name), m[2])].body
-				if !strings.Contains(m[2], "vendor/") && !regexp.MustCompile(`export [^\n]*\b`+regexp.QuoteMeta(wanted)+`\b`).MatchString(exporter) {
-					t.Errorf("%s imports %s, which %s does not export", name, wanted, m[2])
+				if !strings.Contains(m[2], "vendor/") && !regexp.MustCompile(`export [^\n]*\b`+regexp.QuoteMeta(importedName)+`\b`).MatchString(exporter) {
+					t.Errorf("%s imports %s, which %s does not export", name, importedName, m[2])
 				}
 			}
 		}
@@ -127,11 +128,11 @@ func TestLibraries(t *testing.T) {
 	t.Parallel()
 	files := load()
 	rows := regexp.MustCompile(`(?m)^(\S+\.(?:js|css)) .* ([0-9a-f]{64})$`).FindAllStringSubmatch(files["vendor/libraries.txt"].body, -1)
-	published := strings.NewReplacer(`from"./preact.js"`, `from"preact"`, `from"./hooks.js"`, `from"preact/hooks"`, `from"./signals-core.js"`, `from"@preact/signals-core"`)
+	restoreImports := strings.NewReplacer(`from"./preact.js"`, `from"preact"`, `from"./hooks.js"`, `from"preact/hooks"`, `from"./signals-core.js"`, `from"@preact/signals-core"`)
 	listed := map[string]bool{}
 	for _, row := range rows {
 		listed["vendor/"+row[1]] = true
-		if sum := sha256.Sum256([]byte(published.Replace(files["vendor/"+row[1]].body))); hex.EncodeToString(sum[:]) != row[2] {
+		if sum := sha256.Sum256([]byte(restoreImports.Replace(files["vendor/"+row[1]].body))); hex.EncodeToString(sum[:]) != row[2] {
 			t.Errorf("%s differs from the published release", row[1])
 		}
 	}

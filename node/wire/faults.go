@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Fault is a problem with a machine or its network while the mesh still works.
+// Fault is a problem with a machine or its network that does not stop the mesh from working.
 type Fault struct {
 	Kind string
 	Node string        // ID of the affected node

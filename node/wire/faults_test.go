@@ -17,12 +17,12 @@ func TestMergeFaults(t *testing.T) {
 		seen map[string][]Fault
 		want []Fault
 	}{
-		"all report the same":            {map[string][]Fault{"a": {clock}, "b": {clock}, "c": {clock}}, []Fault{clock}},
-		"one hears from no other":        {map[string][]Fault{"a": {udp("c", 5)}, "b": {udp("c", 7)}, "c": {udp("a", 5), udp("b", 5)}}, []Fault{udp("c", 7)}},
-		"two report each other":          {map[string][]Fault{"a": {udp("b", 1)}, "b": {udp("a", 1)}}, []Fault{udp("a", 1), udp("b", 1)}},
-		"a link in one direction":        {map[string][]Fault{"a": {udp("b", 1)}, "b": nil, "c": nil}, []Fault{udp("b", 1)}},
-		"about itself and about another": {map[string][]Fault{"b": {clock, udp("a", 1)}}, []Fault{udp("a", 1), clock}},
-		"no faults":                      {map[string][]Fault{"a": nil}, nil},
+		"all nodes report the same fault":        {map[string][]Fault{"a": {clock}, "b": {clock}, "c": {clock}}, []Fault{clock}},
+		"one node is unreachable":                {map[string][]Fault{"a": {udp("c", 5)}, "b": {udp("c", 7)}, "c": {udp("a", 5), udp("b", 5)}}, []Fault{udp("c", 7)}},
+		"two nodes report each other":            {map[string][]Fault{"a": {udp("b", 1)}, "b": {udp("a", 1)}}, []Fault{udp("a", 1), udp("b", 1)}},
+		"one-way link failure":                   {map[string][]Fault{"a": {udp("b", 1)}, "b": nil, "c": nil}, []Fault{udp("b", 1)}},
+		"a node reports itself and another node": {map[string][]Fault{"b": {clock, udp("a", 1)}}, []Fault{udp("a", 1), clock}},
+		"no faults":                              {map[string][]Fault{"a": nil}, nil},
 	} {
 		if diff := cmp.Diff(tt.want, MergeFaults(tt.seen)); diff != "" {
 			t.Errorf("%s: %s", name, diff)

@@ -17,14 +17,14 @@ import (
 // all messages. The wire names must never change.
 type Frame struct {
 	// Agent to leader.
-	Hello      *Hello      `codec:"h,omitempty"`  // first on every connection
-	Request    *Request    `codec:"q,omitempty"`  // a request for the scheduler
-	Select     *Select     `codec:"s,omitempty"`  // an execution waits, or polls
-	Unblock    *Unblock    `codec:"u,omitempty"`  // the execution has stopped waiting
-	Terminated *Terminated `codec:"t,omitempty"`  // processes have exited
-	Renew      *Renew      `codec:"rn,omitempty"` // renews the lease, once a second
-	PollResult *PollResult `codec:"ld,omitempty"` // response to Poll
-	Probed     *Probed     `codec:"pd,omitempty"` // response to Probe
+	Hello       *Hello       `codec:"h,omitempty"`  // first on every connection
+	Request     *Request     `codec:"q,omitempty"`  // a request for the scheduler
+	Select      *Select      `codec:"s,omitempty"`  // an execution waits, or polls
+	Unblock     *Unblock     `codec:"u,omitempty"`  // the execution has stopped waiting
+	Terminated  *Terminated  `codec:"t,omitempty"`  // processes have exited
+	Renew       *Renew       `codec:"rn,omitempty"` // renews the lease, once a second
+	PollResult  *PollResult  `codec:"ld,omitempty"` // response to Poll
+	ProbeResult *ProbeResult `codec:"pd,omitempty"` // response to Probe
 	// Wanted is sent by the agents of readers, and the leader forwards it to the agent of the
 	// writer.
 	Wanted *Wanted `codec:"sw,omitempty"`
@@ -32,17 +32,17 @@ type Frame struct {
 	// leader.
 	ReadStream *ReadStream `codec:"rs,omitempty"`
 	// Leader to agent.
-	Welcome *Welcome `codec:"w,omitempty"`  // response to Hello
-	Assign  *Assign  `codec:"a,omitempty"`  // run an execution
-	Abort   *Abort   `codec:"b,omitempty"`  // kill an execution
-	Answer  *Answer  `codec:"n,omitempty"`  // response to Request
-	Outcome *Outcome `codec:"o,omitempty"`  // an execution has its final result, or an input its response
-	Nothing *Nothing `codec:"z,omitempty"`  // response to a polling Select
-	Renewed *Renew   `codec:"rd,omitempty"` // response to Renew
-	Fenced  *Fenced  `codec:"f,omitempty"`  // the session is lost
-	Refused *Refused `codec:"x,omitempty"`  // response to Hello: the session cannot be admitted now
-	Poll    *Poll    `codec:"lk,omitempty"` // poll a trigger; only for agents that declare support for it
-	Probe   *Probe   `codec:"pb,omitempty"` // list the first files of a trigger; same restriction as Poll
+	Welcome    *Welcome    `codec:"w,omitempty"`  // response to Hello
+	Assign     *Assign     `codec:"a,omitempty"`  // run an execution
+	Abort      *Abort      `codec:"b,omitempty"`  // kill an execution
+	Response   *Response   `codec:"n,omitempty"`  // response to Request
+	Outcome    *Outcome    `codec:"o,omitempty"`  // an execution has its final result, or an input its response
+	SelectDone *SelectDone `codec:"z,omitempty"`  // response to a polling Select
+	Renewed    *Renew      `codec:"rd,omitempty"` // response to Renew
+	Fenced     *Fenced     `codec:"f,omitempty"`  // the session is lost
+	Refused    *Refused    `codec:"x,omitempty"`  // response to Hello: the session cannot be admitted now
+	Poll       *Poll       `codec:"lk,omitempty"` // poll a trigger; only for agents that declare support for it
+	Probe      *Probe      `codec:"pb,omitempty"` // list the first files of a trigger; same restriction as Poll
 	// ValuesKeys carries new keys, in the format of Welcome.ValuesKeys.
 	ValuesKeys []byte `codec:"vk,omitempty"`
 	// StreamPart is the response to ReadStream.
@@ -73,8 +73,8 @@ type Request struct {
 	Body []byte `codec:"b"`
 }
 
-// Answer is the reply to a Request.
-type Answer struct {
+// Response is the reply to a Request.
+type Response struct {
 	ID    uint64          `codec:"i"`
 	Reply scheduler.Reply `codec:"r"`
 }
@@ -86,7 +86,7 @@ type Select struct {
 	Number    int64    `codec:"n"`
 	Handles   []string `codec:"h"`
 	// Poll makes the Select non-blocking: the leader sends the outcomes that are final, in the
-	// order of the handles, always followed by Nothing.
+	// order of the handles, always followed by SelectDone.
 	Poll bool `codec:"p,omitempty"`
 	// Stream is the stream that an execution without handles waits for, or "" if it has returned
 	// and waits for its readers.
@@ -152,14 +152,14 @@ type Assign struct {
 	Workspace string `codec:"w"`
 	// Code is the deployed code that contains the module, or "" for the node's own modules.
 	Code string `codec:"co,omitempty"`
-	// OtherFiles indicates that the run started with a version of the module's files that differs
+	// FilesDiffer indicates that the run started with a version of the module's files that differs
 	// from the node's.
-	OtherFiles bool          `codec:"of,omitempty"`
-	Module     string        `codec:"m"`
-	Target     string        `codec:"t"`
-	Arguments  []state.Value `codec:"a,omitempty"`
-	TimeoutMS  int64         `codec:"o,omitempty"`
-	Root       bool          `codec:"r,omitempty"`
+	FilesDiffer bool          `codec:"of,omitempty"`
+	Module      string        `codec:"m"`
+	Target      string        `codec:"t"`
+	Arguments   []state.Value `codec:"a,omitempty"`
+	TimeoutMS   int64         `codec:"o,omitempty"`
+	Root        bool          `codec:"r,omitempty"`
 	// Edited indicates that a user has replaced arguments. Every node that supports repairs
 	// recognizes the field.
 	Edited bool `codec:"ed,omitempty"`
@@ -181,7 +181,7 @@ type Assign struct {
 	Checkpoints []scheduler.CheckpointWrite `codec:"cp,omitempty"`
 	// History is what a step of a durable run replays. An older leader sends none.
 	History *scheduler.History `codec:"hi,omitempty"`
-	// Items, Streams and Recurrent are fields of the step.
+	// Recurrent, Items and Streams are copied from the step.
 	Recurrent bool   `codec:"rc,omitempty"`
 	Items     int    `codec:"it,omitempty"`
 	Streams   string `codec:"sm,omitempty"`
@@ -202,8 +202,8 @@ type Abort struct {
 	Execution string `codec:"e"`
 }
 
-// Outcome is the final result that waiters of an execution see, or the response to an input.
-// Unknown means that there is no such execution or input.
+// Outcome is the final result that an execution's waiters see, or the response to an input. Unknown
+// means that the execution or input does not exist.
 type Outcome struct {
 	Execution string          `codec:"e"` // or input
 	Result    *state.Result   `codec:"r,omitempty"`
@@ -211,8 +211,8 @@ type Outcome struct {
 	Response  *state.Response `codec:"p,omitempty"` // set for an input
 }
 
-// Nothing terminates the response to a polling Select.
-type Nothing struct {
+// SelectDone terminates the response to a polling Select.
+type SelectDone struct {
 	Execution string `codec:"e"`
 	Number    int64  `codec:"n"`
 }

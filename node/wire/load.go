@@ -10,11 +10,11 @@ import (
 type Load struct {
 	Used, Slots int
 	Full        bool                // its disk has space only for the state
-	Divided     bool                // the replicas of the state differ and no majority agrees on one
+	Divided     bool                // the replicas of the state have diverged and no majority agrees on one
 	Copying     bool                // it has blobs to replicate
 	Stopping    bool                // it is finishing its work before it exits
 	Append      time.Duration       // typical latency of an append to the log; 0 if unknown
-	Wall        int64               // its clock, ms; 0 if unknown
+	Wall        int64               // its wall clock time in milliseconds; 0 if unknown
 	TimeZones   string              // the version of its time zone rules; "" if unknown
 	Faults      []Fault             // the faults that it has detected
 	Machine     *apitype.MachineUse // nil if unknown

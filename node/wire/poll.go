@@ -35,8 +35,8 @@ type Probe struct {
 	Source    state.Source `codec:"s"`
 }
 
-// Probed holds the first matching paths for each pattern that is not in S3, or an error.
-type Probed struct {
+// ProbeResult holds the first matching paths for each pattern that is not in S3, or an error.
+type ProbeResult struct {
 	ID        string     `codec:"i"`
 	Workspace string     `codec:"w"`
 	Trigger   string     `codec:"t"`
@@ -54,14 +54,15 @@ type PollResult struct {
 	// Runs is the number of runs that the poll requested, and Found describes the first of them.
 	Runs  int      `codec:"r,omitempty"`
 	Found []string `codec:"f,omitempty"`
-	// Waits describes what the trigger is waiting for, and Notes holds additional explanations for
-	// users.
-	Waits string   `codec:"w,omitempty"`
-	Notes []string `codec:"n,omitempty"`
+	// WaitingFor describes what the trigger is waiting for, and Notes holds additional explanations
+	// for users.
+	WaitingFor string   `codec:"w,omitempty"`
+	Notes      []string `codec:"n,omitempty"`
 	// Output holds the last lines that a function printed, and its traceback.
 	Output []string `codec:"p,omitempty"`
-	// AgainMS is the suggested delay before the next poll, or 0 for the regular polling interval.
-	AgainMS int64 `codec:"a,omitempty"`
+	// NextPollMS is the suggested delay before the next poll, or 0 for the regular polling
+	// interval.
+	NextPollMS int64 `codec:"a,omitempty"`
 	// Held indicates that files were ready, but Poll.Hold prevented runs from starting for them.
 	Held bool `codec:"h,omitempty"`
 	// Warning describes something that needs attention, although the poll succeeded.

@@ -60,7 +60,7 @@ func Relay(ctx context.Context, project string, principal scheduler.Principal, a
 		cancel()
 	}()
 	leader.Send(frames[0])
-	reads := streams.Reads{Source: source, Workspace: func(ctx context.Context) string { return source.Workspace(ctx, session) }, Send: agent.Send, Open: map[uint64]context.CancelFunc{}}
+	reads := streams.ReadHandler{Source: source, Workspace: func(ctx context.Context) string { return source.Workspace(ctx, session) }, Send: agent.Send, Open: map[uint64]context.CancelFunc{}}
 	for rest := frames[1:]; ; {
 		for _, f := range rest {
 			if f.ReadStream != nil {
@@ -95,7 +95,7 @@ func authorizeFrame(f *wire.Frame, session string) (response *wire.Frame, err er
 			return nil, err
 		}
 		if unknown, ok := r.(*scheduler.Unknown); ok {
-			return &wire.Frame{Answer: &wire.Answer{ID: f.Request.ID, Reply: scheduler.Reply{Err: unknown.Refuse("the node to which this worker is attached")}}}, nil
+			return &wire.Frame{Response: &wire.Response{ID: f.Request.ID, Reply: scheduler.Reply{Err: unknown.Refuse("the node to which this worker is attached")}}}, nil
 		}
 		if requestSession := scheduler.SessionOf(r); requestSession == nil || *requestSession != session {
 			return nil, fmt.Errorf("a worker may request %s only in its own session", scheduler.Name(r))

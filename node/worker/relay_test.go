@@ -62,10 +62,10 @@ func TestRelay(t *testing.T) {
 			got = append(got, frames...)
 		}
 		if h := got[0].Hello; h == nil || h.Open.Project != "acme" || h.Open.Session != "S1" {
-			t.Errorf("hello became %+v", h)
+			t.Errorf("hello was forwarded as %+v", h)
 		}
 		if got[1].Request == nil || got[2].Renew == nil || got[2].Renew.Seq != 7 {
-			t.Errorf("the other frames became %+v, %+v", got[1], got[2])
+			t.Errorf("the other frames were forwarded as %+v, %+v", got[1], got[2])
 		}
 		leader.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 3}})
 		if frames, err := worker.Recv(t.Context()); err != nil || frames[0].Welcome == nil {
@@ -86,13 +86,13 @@ func TestRelayRefuses(t *testing.T) {
 		frames  []*wire.Frame
 		wantErr string
 	}{
-		"node":            {[]*wire.Frame{helloFrom("01M8AHCRJ8KJPWQ5P2YSJGJSAY")}, "identify itself as node"},
-		"no hello":        {[]*wire.Frame{{Renew: &wire.Renew{Seq: 1}}}, "must be hello"},
-		"two hellos":      {[]*wire.Frame{helloFrom("worker-a"), helloFrom("worker-b")}, "twice"},
-		"other session":   {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.ReportResult{Session: "S2", Execution: "R1:1:1"})}, "own session"},
-		"foreign request": {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.PutSetting{Name: state.SettingVoters, Value: 1})}, "own session"},
-		"another session": {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.OpenSession{Session: "S1", Node: "n"})}, "own session"},
-		"garbage":         {[]*wire.Frame{helloFrom("worker-a"), {Request: &wire.Request{ID: 1, Body: []byte{1, 2, 3}}}}, "decode"},
+		"node":                   {[]*wire.Frame{helloFrom("01M8AHCRJ8KJPWQ5P2YSJGJSAY")}, "identify itself as node"},
+		"no hello":               {[]*wire.Frame{{Renew: &wire.Renew{Seq: 1}}}, "must be hello"},
+		"two hellos":             {[]*wire.Frame{helloFrom("worker-a"), helloFrom("worker-b")}, "twice"},
+		"other session":          {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.ReportResult{Session: "S2", Execution: "R1:1:1"})}, "own session"},
+		"non-session request":    {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.PutSetting{Name: state.SettingVoters, Value: 1})}, "own session"},
+		"opens a second session": {[]*wire.Frame{helloFrom("worker-a"), requestFrame(t, &scheduler.OpenSession{Session: "S1", Node: "n"})}, "own session"},
+		"garbage":                {[]*wire.Frame{helloFrom("worker-a"), {Request: &wire.Request{ID: 1, Body: []byte{1, 2, 3}}}}, "decode"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -108,10 +108,10 @@ func TestRelayRefuses(t *testing.T) {
 				if _, err := worker.Recv(t.Context()); err == nil {
 					t.Error("the stream is still open")
 				}
-				short, cancel := context.WithTimeout(t.Context(), time.Second)
+				timeoutCtx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				for { // check that no request was forwarded
-					frames, err := leader.Recv(short)
+					frames, err := leader.Recv(timeoutCtx)
 					if err != nil {
 						break
 					}
@@ -140,8 +140,8 @@ func TestRelayAnswersNewerRequests(t *testing.T) {
 		worker.Send(helloFrom("worker-a"))
 		worker.Send(&wire.Frame{Request: &wire.Request{ID: 5, Body: body}})
 		frames, err := worker.Recv(t.Context())
-		if err != nil || frames[0].Answer == nil || frames[0].Answer.ID != 5 || frames[0].Answer.Reply.Err.Code != scheduler.CodeUpgradeNeeded {
-			t.Errorf("answered %+v, %v", frames, err)
+		if err != nil || frames[0].Response == nil || frames[0].Response.ID != 5 || frames[0].Response.Reply.Err.Code != scheduler.CodeUpgradeNeeded {
+			t.Errorf("got response %+v, %v", frames, err)
 		}
 		leader.Close()
 		<-ended
@@ -169,7 +169,7 @@ func TestRelayWithoutLeader(t *testing.T) {
 func TestMessagesWithoutFrames(t *testing.T) {
 	t.Parallel()
 	for name, data := range map[string][]byte{
-		"nothing": {}, "not a list": {0x01}, "an empty list": {0x90}, "a list of nil": {0x91, 0xc0}, "nil": {0xc0}, "cut short": {0x92, 0x80},
+		"empty": {}, "not a list": {0x01}, "an empty list": {0x90}, "a list of nil": {0x91, 0xc0}, "nil": {0xc0}, "truncated": {0x92, 0x80},
 	} {
 		if frames, err := wire.DecodeFrames(data); err == nil {
 			t.Errorf("%s returned %v", name, frames)
@@ -213,10 +213,10 @@ func TestWorkerReadsStreamsFromItsNode(t *testing.T) {
 		put(&state.Workspace{ID: "W", Project: "p"}, &state.Workspace{ID: "V", Project: "q"}, &state.Session{ID: "S", Workspace: "W"},
 			&state.Run{ID: "R", Workspace: "W"}, &state.Run{ID: "Q", Workspace: "V"},
 			&state.Stream{Run: "R", Step: 1, Workspace: "W"}, &state.Stream{Run: "Q", Step: 1, Workspace: "V"},
-			&state.Stream{Run: "P", Step: 1, Workspace: "W", Ending: &state.Ending{Reason: "complete"}}) // that run is only half restored
+			&state.Stream{Run: "P", Step: 1, Workspace: "W", Ending: &state.Ending{Reason: "complete"}}) // run P is only partially restored
 		node := streams.Source{Store: store, Fresh: func(context.Context) (*state.View, error) { return store.View(), nil }}
 		agentEnd, nodeEnd := wire.Pipe()
-		reads := streams.Reads{Source: node, Workspace: func(ctx context.Context) string { return node.Workspace(ctx, "S") }, Open: map[uint64]context.CancelFunc{}, Send: nodeEnd.Send}
+		reads := streams.ReadHandler{Source: node, Workspace: func(ctx context.Context) string { return node.Workspace(ctx, "S") }, Open: map[uint64]context.CancelFunc{}, Send: nodeEnd.Send}
 		go func() {
 			for {
 				frames, err := nodeEnd.Recv(t.Context())
@@ -273,9 +273,9 @@ func TestWorkerReadsStreamsFromItsNode(t *testing.T) {
 		}
 		writer.Wait()
 		put(&state.Stream{Run: "R", Step: 2, Workspace: "W"})
-		short, cancel := context.WithTimeout(t.Context(), time.Second)
+		timeoutCtx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, _, err := a.Streams.Next(short, "", "R:2_0", 0, 1); err == nil {
+		if _, _, err := a.Streams.Next(timeoutCtx, "", "R:2_0", 0, 1); err == nil {
 			t.Error("got an item that was never written")
 		}
 		synctest.Wait()

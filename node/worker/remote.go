@@ -21,7 +21,7 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// dial opens the connection to the node. A refusal that a retry would not change halts the worker.
+// dial opens the connection to the node. A permanent refusal halts the worker.
 func (w *Worker) dial(ctx context.Context) (wire.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, wire.StallTimeout)
 	defer cancel()
@@ -82,8 +82,8 @@ var _ blob.Peers = remoteBlobs{}
 // Live returns the node, whose name does not matter.
 func (remoteBlobs) Live() []string { return []string{"the node"} }
 
-// VotersMajority returns 2: the worker's own copy and that of the node, which responds once the
-// mesh has enough copies.
+// VotersMajority returns 2: the worker's own copy and the node's. The node responds once the mesh
+// has enough copies.
 func (remoteBlobs) VotersMajority() int { return 2 }
 
 // Put uploads a blob. The node responds once a majority of the voters has it.
@@ -131,8 +131,7 @@ func (b workerBlobs) Path(ctx context.Context, key string) (string, error) {
 const trimInterval = 10 * time.Minute
 
 // dropUnused removes local copies of blobs that have been unused for the duration of a lease; the
-// mesh has its own copies. It does so only while nothing is running that could have been given
-// their files.
+// mesh has its own copies. It does so only while no running execution could be using their files.
 func dropUnused(ctx context.Context, local *blob.Local, idle func() bool) (removed int, err error) {
 	for key, err := range local.Unleased() {
 		if err != nil || !idle() {
@@ -150,8 +149,8 @@ func dropUnused(ctx context.Context, local *blob.Local, idle func() bool) (remov
 }
 
 func (w *Worker) trimBlobs(ctx context.Context) {
-	for clock.Pause(ctx, trimInterval) {
-		removed, err := dropUnused(ctx, w.local, w.agent.IdleNow)
+	for clock.Sleep(ctx, trimInterval) {
+		removed, err := dropUnused(ctx, w.local, w.agent.IsIdle)
 		if err != nil {
 			w.log.Warn("cannot remove unused blob copies", "error", err)
 		}
@@ -176,7 +175,7 @@ func (b workerBlobs) Hold(ctx context.Context, keys []string) error {
 	return nil
 }
 
-// holdBatchSize is the maximum number of blobs in one lease request of a worker.
+// holdBatchSize is the maximum number of blobs that a worker leases in one request.
 const holdBatchSize = 5000
 
 // isRejected reports whether the node has refused a batch of log lines or metrics for its content,

@@ -100,7 +100,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	if w.pool, err = cfg.Pool(w.temp.Path, w.id+"/"+strconv.Itoa(os.Getpid()), logger, nil); err != nil {
 		return nil, err
 	}
-	// An adapter may take the start of an executor to mean that workflows can be submitted.
+	// An adapter may assume that workflows can be submitted as soon as an executor starts.
 	startWarm := w.pool.DeferWarm()
 	w.up = make(chan struct{})
 	w.markUp = sync.OnceFunc(func() {
@@ -140,7 +140,7 @@ func (w *Worker) Start(ctx context.Context) error {
 	if err := w.pool.Start(ctx); err != nil {
 		return err
 	}
-	s := modules.Serving{Pool: w.pool, Reload: w.cfg.Reload, Changed: w.discovered, CheckFatal: modules.NoTargets, Halt: w.halt}
+	s := modules.Serving{Pool: w.pool, Reload: w.cfg.Reload, Changed: w.handleDiscovery, CheckFatal: modules.NoTargets, Halt: w.halt}
 	if err := s.Start(ctx, w.runCtx, &w.wg); err != nil {
 		return err
 	}
@@ -148,8 +148,8 @@ func (w *Worker) Start(ctx context.Context) error {
 	return nil
 }
 
-// discovered is called with the current discovery result of the modules.
-func (w *Worker) discovered(d pyexec.Discovery) {
+// handleDiscovery is called with the current result of module discovery.
+func (w *Worker) handleDiscovery(d pyexec.Discovery) {
 	modules.Log(w.log, d)
 	var registered []scheduler.ModuleManifest
 	if w.cfg.Register {

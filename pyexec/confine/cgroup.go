@@ -79,9 +79,9 @@ func (g Group) Usage() GroupUsage {
 }
 
 // Remove removes the cgroup if it is empty. Otherwise it empties the cgroup and returns false, and
-// must be called again. A limit must not be escaped, so processes left in a cgroup with a limit are
-// killed. A cgroup without a limit only measures and must not affect the lifetime of any process,
-// so its remaining processes move to the node's cgroup.
+// must be called again. Processes must not escape a limit, so any that are left in a cgroup with a
+// limit are killed. A cgroup without a limit is used only for accounting and must not affect the
+// lifetime of any process, so its remaining processes move to the node's cgroup.
 func (g Group) Remove() bool {
 	if err := os.Remove(g.dir); err == nil || errors.Is(err, fs.ErrNotExist) {
 		return true

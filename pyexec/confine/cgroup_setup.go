@@ -23,8 +23,8 @@ const (
 
 // Groups is the directory in which cgroups (v2) are created.
 type Groups struct {
-	Dir string // "" if cgroups are unavailable
-	Why string // why they are unavailable
+	Dir    string // "" if cgroups are unavailable
+	Reason string // why they are unavailable
 }
 
 // moveMu is held while this process may change its own cgroup.
@@ -38,14 +38,14 @@ func OpenGroups() Groups {
 	defer moveMu.Unlock()
 	own, err := ownGroup()
 	if err != nil {
-		return Groups{Why: err.Error()}
+		return Groups{Reason: err.Error()}
 	}
 	dir := own
 	if filepath.Base(own) == nodeGroup {
 		dir = filepath.Dir(own)
 	}
 	if err := enableMemory(dir); err != nil {
-		return Groups{Why: fmt.Sprintf("cannot use cgroup %s: %v", dir, err)}
+		return Groups{Reason: fmt.Sprintf("cannot use cgroup %s: %v", dir, err)}
 	}
 	if writeGroupFile(dir, "cgroup.subtree_control", "+cpu") == nil {
 		setWeight(filepath.Join(dir, nodeGroup), float64(runtime.NumCPU()+2)) // outweighs all executions that fit on the machine

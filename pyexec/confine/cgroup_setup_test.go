@@ -25,9 +25,9 @@ func needCgroups(t *testing.T) Groups {
 	g := OpenGroups()
 	if g.Dir == "" {
 		if os.Getenv("COFLUX_TEST_GROUPS") == "must" {
-			t.Fatal(g.Why)
+			t.Fatal(g.Reason)
 		}
-		t.Skip("cgroups cannot be created here: " + g.Why)
+		t.Skip("cgroups cannot be created here: " + g.Reason)
 	}
 	return g
 }
@@ -83,7 +83,7 @@ const openGroupsEnv = "COFLUX_TEST_OPEN_GROUPS"
 func openGroupsMain() {
 	g := OpenGroups()
 	own, err := ownGroup()
-	fmt.Println(filepath.Base(g.Dir), filepath.Base(own), g.Why, err)
+	fmt.Println(filepath.Base(g.Dir), filepath.Base(own), g.Reason, err)
 }
 
 // A node creates cgroups under its own cgroup if it is the only process there, or under the parent
@@ -95,11 +95,11 @@ func TestCgroupLocation(t *testing.T) {
 		shared bool   // whether the cgroup contains another process
 		want   string // NAME is the name of the test's own cgroup
 	}{
-		"alone":       {"", false, "NAME coflux-node  <nil>"},
-		"not alone":   {"", true, ". NAME cannot use cgroup DIR: it contains other processes; run the node as a separate service (systemd: Delegate=memory) <nil>"},
-		"put there":   {nodeGroup, false, "NAME coflux-node  <nil>"},
-		"no control":  {"plain", false, ". plain cannot use cgroup DIR/plain: the memory controller is not available <nil>"},
-		"not by name": {"leaf", false, ". leaf cannot use cgroup DIR/leaf: the memory controller is not available <nil>"},
+		"alone":                {"", false, "NAME coflux-node  <nil>"},
+		"shared cgroup":        {"", true, ". NAME cannot use cgroup DIR: it contains other processes; run the node as a separate service (systemd: Delegate=memory) <nil>"},
+		"already in leaf":      {nodeGroup, false, "NAME coflux-node  <nil>"},
+		"no memory controller": {"plain", false, ". plain cannot use cgroup DIR/plain: the memory controller is not available <nil>"},
+		"other leaf name":      {"leaf", false, ". leaf cannot use cgroup DIR/leaf: the memory controller is not available <nil>"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			own := filepath.Join(root, "coflux-test-"+strings.ReplaceAll(name, " ", "-"))

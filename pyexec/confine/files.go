@@ -107,7 +107,7 @@ func (u *User) MakeDir(dir string) error {
 // Remove removes a directory that may contain files owned by the user.
 func (u *User) Remove(dir string) error { return RemoveTree(dir) }
 
-// AsOwner calls f with the permissions of the file's owner, if that is an ordinary user other than
+// AsOwner calls f with the permissions of the file's owner, if that is a non-root user other than
 // this program's. As with Do, f must not delegate work to other goroutines.
 func AsOwner(path string, f func() error) error {
 	var st unix.Stat_t

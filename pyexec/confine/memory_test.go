@@ -18,7 +18,7 @@ func TestMemoryLimit(t *testing.T) {
 		"v2, limited by a parent": {dir: "a", limit: 600, files: map[string]string{
 			"cgroup": "0::/a/b\n", "mountinfo": "1 2 0:3 / MOUNT rw - cgroup2 cgroup2 rw\n",
 			"a/memory.max": "600\n", "a/b/memory.max": "max\n"}},
-		"v1 beside an empty v2": {dir: "memory/a", limit: 600, files: map[string]string{
+		"v1 alongside an empty v2": {dir: "memory/a", limit: 600, files: map[string]string{
 			"cgroup":             "4:memory:/a/b\n1:cpu:/c\n0::/\n",
 			"mountinfo":          "1 2 0:3 / MOUNT/unified rw - cgroup2 cgroup2 rw\n2 2 0:4 / MOUNT/memory rw - cgroup cgroup rw,memory\n",
 			"memory/memory.stat": unlimited, "memory/a/memory.stat": "hierarchical_memory_limit 600\n", "memory/a/b/memory.stat": "hierarchical_memory_limit 600\n"}},

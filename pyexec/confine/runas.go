@@ -36,8 +36,8 @@ type RunAs struct {
 
 // Command returns the program and arguments that run argv as described by r.
 func (r RunAs) Command(argv []string) (program string, args []string) {
-	text, _ := json.Marshal(r) // marshaling numbers and strings cannot fail
-	return "/proc/self/exe", append([]string{runAsName, string(text)}, argv...)
+	encoded, _ := json.Marshal(r) // marshaling numbers and strings cannot fail
+	return "/proc/self/exe", append([]string{runAsName, string(encoded)}, argv...)
 }
 
 // Main runs the command if this process was started by RunAs, and returns otherwise.
@@ -112,7 +112,7 @@ func (u *User) become() error {
 	if err := syscall.Setresuid(u.UID, u.UID, u.UID); err != nil {
 		return err
 	}
-	// Capabilities survive the change from one ordinary user to another.
+	// Capabilities survive a switch from one non-root user to another.
 	if err := unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0); err != nil {
 		return err
 	}

@@ -231,7 +231,7 @@ func Choose(start Start, given string, path []string) (Probe, string, error) {
 		default:
 			reason := c.reason
 			if len(skipped) > 0 {
-				reason += "; passed over: " + strings.Join(skipped, "; ")
+				reason += "; skipped: " + strings.Join(skipped, "; ")
 			}
 			return p, reason, nil
 		}

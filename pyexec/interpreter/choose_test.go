@@ -57,13 +57,13 @@ func TestWrongInterpreter(t *testing.T) {
 
 // The choice depends on the process's environment and directory, so this test and its cases are not
 // parallel.
-func TestChoice(t *testing.T) {
+func TestChoose(t *testing.T) {
 	probeOutput := func(name, version string) string {
 		return `{"executable": "/` + name + `/python", "version": ` + version + `, "coflux": null}`
 	}
-	good := func(name string) string { return probeOutput(name, "[3, 12, 1]") }
-	// tool writes a program that prints a line to stdout, or prints it to stderr and fails.
-	tool := func(dir, name, line string, status string) {
+	supportedProbe := func(name string) string { return probeOutput(name, "[3, 12, 1]") }
+	// fakeTool writes a program that prints a line to stdout, or prints it to stderr and fails.
+	fakeTool := func(dir, name, line string, status string) {
 		t.Helper()
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
@@ -78,42 +78,42 @@ func TestChoice(t *testing.T) {
 		err   string                        // or prefix of the error
 	}{
 		{"active", func(dir string) string {
-			fakePython(t, dir+"/env/bin", good("env"))
-			fakePython(t, dir+"/here/.venv/bin", good("dotvenv"))
+			fakePython(t, dir+"/env/bin", supportedProbe("env"))
+			fakePython(t, dir+"/here/.venv/bin", supportedProbe("dotvenv"))
 			return dir + "/env"
 		}, "/env/python, VIRTUAL_ENV is set", ""},
 		{"active but missing", func(dir string) string {
-			fakePython(t, dir+"/here/.venv/bin", good("dotvenv"))
+			fakePython(t, dir+"/here/.venv/bin", supportedProbe("dotvenv"))
 			return dir + "/gone"
-		}, "/dotvenv/python, the current directory has .venv; passed over: VIRTUAL_ENV is set, but ", ""},
+		}, "/dotvenv/python, the current directory has .venv; skipped: VIRTUAL_ENV is set, but ", ""},
 		{".venv", func(dir string) string {
-			fakePython(t, dir+"/here/.venv/bin", good("dotvenv"))
-			fakePython(t, dir+"/here/venv/bin", good("venv"))
+			fakePython(t, dir+"/here/.venv/bin", supportedProbe("dotvenv"))
+			fakePython(t, dir+"/here/venv/bin", supportedProbe("venv"))
 			return ""
 		}, "/dotvenv/python, the current directory has .venv", ""},
 		{"venv", func(dir string) string {
-			fakePython(t, dir+"/here/venv/bin", good("venv"))
+			fakePython(t, dir+"/here/venv/bin", supportedProbe("venv"))
 			write(t, dir+"/here/poetry.lock", "")
 			return ""
 		}, "/venv/python, the current directory has venv", ""},
 		{"poetry", func(dir string) string {
-			tool(dir+"/path", "poetry", fakePython(t, dir+"/poetry", good("poetry")), "0")
-			tool(dir+"/path", "uv", "no", "1")
+			fakeTool(dir+"/path", "poetry", fakePython(t, dir+"/poetry", supportedProbe("poetry")), "0")
+			fakeTool(dir+"/path", "uv", "no", "1")
 			write(t, dir+"/here/pyproject.toml", "[tool.poetry]\nname = 'x'\n")
 			write(t, dir+"/here/uv.lock", "")
 			return ""
 		}, "/poetry/python, poetry manages the current directory", ""},
 		{"poetry fails", func(dir string) string {
-			tool(dir+"/path", "poetry", "no environment", "1")
-			tool(dir+"/path", "uv", fakePython(t, dir+"/uv", good("uv")), "0")
+			fakeTool(dir+"/path", "poetry", "no environment", "1")
+			fakeTool(dir+"/path", "uv", fakePython(t, dir+"/uv", supportedProbe("uv")), "0")
 			write(t, dir+"/here/poetry.lock", "")
 			write(t, dir+"/here/uv.lock", "")
 			return ""
-		}, "/uv/python, uv manages the current directory; passed over: poetry manages the current directory, but poetry failed: no environment", ""},
+		}, "/uv/python, uv manages the current directory; skipped: poetry manages the current directory, but poetry failed: no environment", ""},
 		{"uv is not installed", func(dir string) string {
 			write(t, dir+"/here/pyproject.toml", "[tool.uv]\n")
 			return ""
-		}, "/system/python, it is python on PATH; passed over: uv manages the current directory, but uv is not installed", ""},
+		}, "/system/python, it is python on PATH; skipped: uv manages the current directory, but uv is not installed", ""},
 		{"system", func(dir string) string { return "" }, "/system/python, it is python on PATH", ""},
 		{"none", func(dir string) string {
 			if err := os.RemoveAll(dir + "/path"); err != nil {
@@ -128,7 +128,7 @@ func TestChoice(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
-			fakePython(t, dir+"/path", good("system"))
+			fakePython(t, dir+"/path", supportedProbe("system"))
 			if err := os.MkdirAll(dir+"/here", 0o755); err != nil {
 				t.Fatal(err)
 			}

@@ -16,10 +16,10 @@ import (
 
 // Installed describes where the Python package was written.
 type Installed struct {
-	Version   string `json:"version"`
-	Python    string `json:"python"`
-	Directory string `json:"directory"`
-	Already   bool   `json:"already"` // the same package was present, so nothing was written
+	Version          string `json:"version"`
+	Python           string `json:"python"`
+	Directory        string `json:"directory"`
+	AlreadyInstalled bool   `json:"already"` // the same package was present, so nothing was written
 }
 
 // sitesScript prints an interpreter's package directory, and whether only the system's package
@@ -50,7 +50,7 @@ func Install(python string) (Installed, error) {
 	if version == nil {
 		return Installed{}, errors.New("the embedded package does not declare its version")
 	}
-	installed := Installed{Version: string(version[1]), Python: probe.Executable, Directory: filepath.Dir(probe.Coflux), Already: true}
+	installed := Installed{Version: string(version[1]), Python: probe.Executable, Directory: filepath.Dir(probe.Coflux), AlreadyInstalled: true}
 	if probe.Coflux != "" && isEmbedded(installed.Directory) {
 		return installed, nil
 	}
@@ -79,7 +79,7 @@ func Install(python string) (Installed, error) {
 	if err != nil {
 		return Installed{}, fmt.Errorf("cannot install the Python package: %w", err)
 	}
-	installed.Directory, installed.Already = filepath.Join(siteInfo.Site, "coflux"), false
+	installed.Directory, installed.AlreadyInstalled = filepath.Join(siteInfo.Site, "coflux"), false
 	return installed, nil
 }
 

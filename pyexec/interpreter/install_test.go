@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// The installed package is found by Python and by installers, can be reinstalled, and replaces no
-// other project's package.
+// Python and installers can find the installed package. It can be reinstalled, and it never
+// replaces another project's package.
 func TestInstall(t *testing.T) {
 	env := filepath.Join(t.TempDir(), "env")
 	if out, err := exec.Command(cmp.Or(os.Getenv("COFLUX_TEST_PYTHON"), "python3"), "-m", "venv", "--without-pip", env).CombinedOutput(); err != nil {
@@ -18,9 +18,9 @@ func TestInstall(t *testing.T) {
 	}
 	python := filepath.Join(env, "bin", "python")
 	var got Installed
-	for _, already := range []bool{false, true} {
+	for _, wantAlready := range []bool{false, true} {
 		var err error
-		if got, err = Install(python); err != nil || got.Already != already {
+		if got, err = Install(python); err != nil || got.AlreadyInstalled != wantAlready {
 			t.Fatal(got, err)
 		}
 	}
@@ -35,7 +35,7 @@ func TestInstall(t *testing.T) {
 	}
 	metadataScript := "import importlib.metadata as m; print(all(f.locate().exists() for f in m.files('coflux')), m.version('coflux'))"
 	if out, err := exec.Command(python, "-c", metadataScript).CombinedOutput(); err != nil || string(out) != "True "+got.Version+"\n" {
-		t.Errorf("installers find %q, %v", out, err)
+		t.Errorf("importlib.metadata check printed %q, %v", out, err)
 	}
 	checkWheel(t, python, got.Directory)
 	if err := os.RemoveAll(got.Directory); err != nil {
@@ -68,7 +68,7 @@ func checkWheel(t *testing.T, python, dir string) {
 	if err := os.Remove(wheel); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := Install(python); err != nil || got.Already {
+	if got, err := Install(python); err != nil || got.AlreadyInstalled {
 		t.Errorf("a modified package was not replaced: %+v, %v", got, err)
 	}
 }

@@ -43,11 +43,11 @@ if sys.platform == "linux":
         platform = machine + " " + os.confstr("CS_GNU_LIBC_VERSION")
     except Exception:
         platform = machine + " musl"
-hides = []
-for place in sys.argv[1:]:
-    for name in sorted(os.listdir(place)) if os.path.isdir(place) and os.access(place, os.R_OK) else ():
+shadowing = []
+for folder in sys.argv[1:]:
+    for name in sorted(os.listdir(folder)) if os.path.isdir(folder) and os.access(folder, os.R_OK) else ():
         if name.endswith(".py") and name[:-3] in getattr(sys, "stdlib_module_names", ()):
-            hides.append(os.path.join(place, name))
+            shadowing.append(os.path.join(folder, name))
 import site
 packages = [p for p in sys.path if os.path.basename(p) in ("site-packages", "dist-packages")]
 if getattr(site, "ENABLE_USER_SITE", False) and site.getusersitepackages() not in packages:
@@ -55,7 +55,7 @@ if getattr(site, "ENABLE_USER_SITE", False) and site.getusersitepackages() not i
 venv = getattr(sys, "base_prefix", sys.prefix) != sys.prefix
 print(json.dumps({"executable": sys.executable, "version": list(sys.version_info[:3]), "coflux": origin,
     "speaks": about.get("API_VERSION", ""), "venv": sys.prefix if venv else "",
-    "packages": packages, "platform": platform, "hides": hides, "conda": os.path.isdir(os.path.join(sys.prefix, "conda-meta"))}))
+    "packages": packages, "platform": platform, "hides": shadowing, "conda": os.path.isdir(os.path.join(sys.prefix, "conda-meta"))}))
 `
 
 // Probe holds the properties that an interpreter reports.

@@ -25,7 +25,7 @@ func TestChooseWithRealTools(t *testing.T) {
 		env         func(dir string) (name, value string) // where it creates environments
 		install     []string                              // nil = created on demand
 	}{
-		{"uv", "[tool.uv]\npackage = false\n", func(dir string) (string, string) { return "UV_PROJECT_ENVIRONMENT", filepath.Join(dir, "made") }, nil},
+		{"uv", "[tool.uv]\npackage = false\n", func(dir string) (string, string) { return "UV_PROJECT_ENVIRONMENT", filepath.Join(dir, "venv") }, nil},
 		{"poetry", "[tool.poetry]\npackage-mode = false\n", func(dir string) (string, string) { return "POETRY_VIRTUALENVS_PATH", dir }, []string{"install", "-q"}},
 	} {
 		t.Run(c.tool, func(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNotForked means that the fork server failed to create a process. The process can be started in
-// another way.
+// ErrNotForked means that the fork server failed to create a process. The caller can start the
+// process another way.
 var ErrNotForked = errors.New("the fork server failed to fork the process")
 
 // ErrGone means that the supervisor and all its processes have exited.
@@ -30,7 +30,7 @@ type Settings struct {
 	Limits  confine.Limits // per process, except fork servers, whose forks would inherit their usage
 	User    *confine.User  // the user that runs the processes; nil for the current user
 	Groups  confine.Groups // for Process.Confine
-	Grace   time.Duration  // between SIGTERM and SIGKILL, for Process.End and leftover subprocesses; 0 for no SIGTERM
+	Grace   time.Duration  // between SIGTERM and SIGKILL, for Process.Terminate and leftover subprocesses; 0 for no SIGTERM
 }
 
 // Client is the node's side of a supervisor. mu guards the fields below it.
@@ -67,8 +67,8 @@ func Start(s Settings) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Do not use the node's stderr, or a program that waits for its EOF would wait for the
-	// supervisor.
+	// Do not use the node's stderr. Otherwise a program that reads it until EOF would block until
+	// the supervisor exits.
 	log, err := os.OpenFile(filepath.Join(s.Scratch, "guard.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		conn.Close()
@@ -97,9 +97,9 @@ func Start(s Settings) (*Client, error) {
 // exit has been reported.
 func (c *Client) Down() <-chan struct{} { return c.down }
 
-// Gone returns a channel that is closed when the supervisor itself has exited. That may be a while
-// after Down, because it sends its statement first.
-func (c *Client) Gone() <-chan struct{} { return c.exited }
+// Exited returns a channel that is closed when the supervisor itself has exited. That may be a
+// while after Down, because it sends its statement first.
+func (c *Client) Exited() <-chan struct{} { return c.exited }
 
 // PID returns the supervisor's process ID.
 func (c *Client) PID() int { return c.cmd.Process.Pid }
@@ -121,7 +121,7 @@ func (c *Client) KillAll() { c.send(message{Op: "killall"}, nil) }
 // statement.
 func (c *Client) Quit() { c.send(message{Op: "quit"}, nil) }
 
-// Busy reports whether there is a process whose exit has not been reported yet.
+// Busy reports whether any process's exit has not been reported yet.
 func (c *Client) Busy() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -21,10 +21,10 @@ const outputTailSize = 2 << 10
 // forkServerIDBase is greater than every executor ID.
 const forkServerIDBase = uint64(1) << 62
 
-// forkServer is a process of our SDK that has imported modules and forks executors
-// (sdk/coflux/_runtime/_fork_server.py). These become children of the supervisor, so everything
-// that applies to spawned executors also applies to forked ones, and no execution is lost when a
-// fork server exits. The server's mu guards pending and dead.
+// forkServer is an SDK process that has preloaded modules and forks executors
+// (sdk/coflux/_runtime/_fork_server.py). The executors become children of the supervisor, so
+// everything that applies to spawned executors also applies to forked ones, and no execution is
+// lost when a fork server exits. The server's mu guards pending and dead.
 type forkServer struct {
 	id         uint64
 	conn       *net.UnixConn
@@ -65,8 +65,8 @@ func (s *server) requestFork(m message, fds []int) bool {
 }
 
 // send does not block, because a fork server that is not reading must not stall the supervisor.
-func (t *forkServer) send(request []byte, fds []int) error {
-	return sendNow(t.conn, request, unix.UnixRights(fds...))
+func (f *forkServer) send(request []byte, fds []int) error {
+	return sendNow(f.conn, request, unix.UnixRights(fds...))
 }
 
 // startForkServer starts a fork server, or reports to the node why it cannot. It runs on the thread
@@ -135,8 +135,8 @@ func (s *server) forkRequest(id uint64) []byte {
 	if s.User != nil {
 		request.Mark, request.Limits = markOf(s.Boot, id), &s.Limits
 	}
-	text, _ := json.Marshal(request) // only numbers, cannot fail
-	return text
+	data, _ := json.Marshal(request) // only numbers, cannot fail
+	return data
 }
 
 // readTail reads f to EOF and returns the tail of the data.
@@ -176,7 +176,7 @@ func (s *server) listenTo(forkSrv *forkServer) {
 		case msg.Refused != "":
 			s.out.put(message{Op: string(ForkServerRefused), ID: forkSrv.id, Text: msg.Refused})
 		default:
-			s.forked(forkSrv, msg.ID, msg.Pid)
+			s.adoptFork(forkSrv, msg.ID, msg.Pid)
 		}
 	}
 	s.mu.Lock()
@@ -195,14 +195,14 @@ func (s *server) listenTo(forkSrv *forkServer) {
 		s.out.put(message{Op: string(ForkServerEnded), ID: forkSrv.id, Text: reason})
 	}
 	for id, timer := range pending {
-		s.notForked(id, timer)
+		s.reportNotForked(id, timer)
 	}
 }
 
-// forked adopts a new executor. The fork server reports it only once it is a child of the
+// adoptFork adopts a new executor. The fork server reports it only once it is a child of the
 // supervisor. The node is notified afterwards and then sends it a job, so no user code runs in a
 // process that the supervisor does not track.
-func (s *server) forked(forkSrv *forkServer, id uint64, pid int) {
+func (s *server) adoptFork(forkSrv *forkServer, id uint64, pid int) {
 	s.mu.Lock()
 	timer, ok := forkSrv.pending[id]
 	delete(forkSrv.pending, id)
@@ -222,7 +222,7 @@ func (s *server) forked(forkSrv *forkServer, id uint64, pid int) {
 		return
 	}
 	if !adopted {
-		s.notForked(id, timer)
+		s.reportNotForked(id, timer)
 		return
 	}
 	timer.Stop()
@@ -230,7 +230,7 @@ func (s *server) forked(forkSrv *forkServer, id uint64, pid int) {
 	s.watch(pid)
 }
 
-func (s *server) notForked(id uint64, timer *time.Timer) {
+func (s *server) reportNotForked(id uint64, timer *time.Timer) {
 	timer.Stop()
 	s.out.put(message{Op: "notForked", ID: id})
 }

@@ -89,7 +89,7 @@ func (s *server) awaitLeftovers(id uint64, pgid int) (commands []string) {
 			continue
 		}
 		for _, pid := range s.signalStrays(id, 0) {
-			command := commandOf(pid)
+			command := commandLine(pid)
 			if signaled[pid] || command == "" {
 				continue
 			}
@@ -127,19 +127,19 @@ func (s *server) inGracePeriod(id uint64) bool {
 	return s.grace.active(id)
 }
 
-// commandOf returns the command line of a process, or "" if it has exited.
-func commandOf(pid int) string {
+// commandLine returns the command line of a process, or "" if it has exited.
+func commandLine(pid int) string {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	if err != nil {
 		return ""
 	}
-	words := strings.Split(strings.TrimRight(string(b), "\x00"), "\x00")
-	for i, word := range words {
-		if strings.ContainsAny(word, " \t\n;&|") {
-			words[i] = "'" + word + "'"
+	args := strings.Split(strings.TrimRight(string(b), "\x00"), "\x00")
+	for i, arg := range args {
+		if strings.ContainsAny(arg, " \t\n;&|") {
+			args[i] = "'" + arg + "'"
 		}
 	}
-	text := strings.Join(words, " ")
+	text := strings.Join(args, " ")
 	if runes := []rune(text); len(runes) > maxCommandLen {
 		return string(runes[:maxCommandLen]) + "..."
 	}

@@ -4,9 +4,9 @@ import (
 	"time"
 )
 
-// leases maps each executor with a lease to how long after Client.AliveUntil the lease expires. The
-// value is leaseExpired for an executor that was killed because its lease expired. The server's mu
-// guards it.
+// leases maps each leased executor to the time by which its lease outlasts the Client.AliveUntil
+// deadline. The value is leaseExpired for an executor that was killed because its lease expired.
+// The server's mu guards it.
 type leases map[uint64]time.Duration
 
 const leaseExpired time.Duration = -1

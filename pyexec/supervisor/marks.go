@@ -36,13 +36,13 @@ func readMark(pid int) (uint64, error) {
 	var locks unix.Rlimit
 	err := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &locks)
 	if err == unix.EPERM { // it runs as another user
-		return readLocks(pid)
+		return readLockLimit(pid)
 	}
 	return locks.Cur, err
 }
 
-// readLocks reads the file lock limit from a file in /proc that every user can read.
-func readLocks(pid int) (uint64, error) {
+// readLockLimit reads the file lock limit from a world-readable file in /proc.
+func readLockLimit(pid int) (uint64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/limits", pid))
 	if err != nil {
 		return 0, unix.ESRCH
@@ -66,7 +66,7 @@ func setMark(pid int, mark uint64) (uint64, error) {
 	return prev, unix.Prlimit(pid, unix.RLIMIT_LOCKS, &locks, nil)
 }
 
-// CanFindStrays returns an error if processes cannot be marked, in which case those that leave
+// CanFindStrays returns an error if processes cannot be marked, in which case processes that leave
 // their executor's process group may outlive the executor.
 func CanFindStrays() error {
 	var locks unix.Rlimit
@@ -80,7 +80,7 @@ func CanFindStrays() error {
 }
 
 // startedBy returns a function that reports whether a process descends from the supervisor with the
-// given boot.
+// given boot ID.
 func startedBy(boot string) func(pid int) bool {
 	return func(pid int) bool {
 		mark, err := readMark(pid)

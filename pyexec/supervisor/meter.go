@@ -28,11 +28,11 @@ type meter struct {
 	reaped bool // the pid may have been reused
 	pause  time.Duration
 	next   time.Time
-	// current is the memory at the last sample, and reported the value that the node has; -1 for
-	// none.
+	// current is the memory usage at the last sample, and reported is the value last sent to the
+	// node (-1 if none).
 	current, reported int64
-	ended             int64 // see readTree
-	// lostChild reports that a descendant has ended since the last round of sampleAll.
+	exitedFaults      int64 // see readTree
+	// lostChild reports that a descendant has exited since the last round of sampleAll.
 	lostChild bool
 }
 
@@ -45,9 +45,9 @@ func (m *meter) sample() Usage {
 	m.mu.Lock()
 	group, reaped := m.group, m.reaped
 	m.mu.Unlock()
-	start, measured, ended := time.Now(), Usage{}, int64(0)
+	start, measured, exitedFaults := time.Now(), Usage{}, int64(0)
 	if !reaped {
-		measured, ended = readTree(m.pid, m.base, group == nil)
+		measured, exitedFaults = readTree(m.pid, m.base, group == nil)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -56,7 +56,7 @@ func (m *meter) sample() Usage {
 	}
 	prevCPU := m.used.CPU
 	m.used, m.current = m.used.Merge(measured), measured.Sampled
-	m.lostChild, m.ended = m.lostChild || ended > m.ended, ended
+	m.lostChild, m.exitedFaults = m.lostChild || exitedFaults > m.exitedFaults, exitedFaults
 	m.readCgroup()
 	if m.pause = min(2*m.pause+sampleInterval, maxSampleInterval); m.used.CPU > prevCPU {
 		m.pause = 0
@@ -91,23 +91,23 @@ func (m *meter) due(now time.Time) bool {
 	return !now.Before(m.next)
 }
 
-// takeChanges returns the current memory, whether the node needs to be told of it, and whether a
-// descendant may have been OOM-killed since the last call.
+// takeChanges returns the current memory usage, whether it must be reported to the node, and
+// whether a descendant may have been OOM-killed since the last call.
 func (m *meter) takeChanges() (memory int64, changed, lostChild bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	memory = m.current &^ (1<<20 - 1)
 	changed, m.reported = memory != m.reported, memory
 	lostChild, m.lostChild = m.lostChild, false
-	if m.group != nil { // the kernel knows
+	if m.group != nil { // the cgroup records OOM kills
 		lostChild = m.used.OOMKilled
 	}
 	return memory, changed, lostChild && !m.reaped
 }
 
-// sampleAll samples the executors that have received a job, forever, and reports changes of their
-// memory and OOM kills of their descendants. Short executions finish before their first sample and
-// cost nothing.
+// sampleAll samples the executors that have received a job, and reports changes in their memory
+// usage and OOM kills of their descendants. It never returns. Short executions finish before their
+// first sample and cost nothing.
 func (s *server) sampleAll() {
 	for now := range time.Tick(sampleInterval) {
 		busy := map[uint64]*meter{}

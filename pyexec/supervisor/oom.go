@@ -16,7 +16,8 @@ import (
 type oomWatch struct {
 	mu           sync.Mutex
 	older, newer int64 // the kernel's counter 1-2 seconds ago and 0-1 seconds ago
-	// files holds the last two samples of confine.SharedMemory. A kill may free it at once.
+	// files holds the last two samples of confine.SharedMemory, because a kill may free that memory
+	// immediately.
 	files [2]int64
 }
 
@@ -48,8 +49,8 @@ func (w *oomWatch) sampleFiles() {
 	w.files = [2]int64{w.files[1], n}
 }
 
-// filesIfLarge returns the recent size of the files in memory, in bytes, if they took at least a
-// quarter of the memory. Otherwise it returns 0.
+// filesIfLarge returns the recent size of in-memory files, in bytes, if they used at least a
+// quarter of total memory. Otherwise it returns 0.
 func (w *oomWatch) filesIfLarge() int64 {
 	w.mu.Lock()
 	n := max(w.files[0], w.files[1])
@@ -60,8 +61,8 @@ func (w *oomWatch) filesIfLarge() int64 {
 	return n
 }
 
-// ExplainFiles returns a sentence to append to the message about an OOM kill if files in memory
-// took the given number of bytes, or "" if that is 0.
+// ExplainFiles returns a sentence to append to an OOM kill message, stating that in-memory files
+// used the given number of bytes. It returns "" if bytes is 0.
 func ExplainFiles(bytes int64) string {
 	if bytes == 0 {
 		return ""

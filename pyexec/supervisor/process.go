@@ -24,8 +24,8 @@ type Spec struct {
 	From uint64
 
 	// OnChildOOM, if set, is called when the kernel has probably OOM-killed a descendant, and may
-	// be called again for the same kill. Its argument is like ExitStatus.MemoryFiles. It must not
-	// block.
+	// be called again for the same kill. Its argument has the same meaning as
+	// ExitStatus.MemoryFiles. It must not block.
 	OnChildOOM func(memoryFiles int64)
 }
 
@@ -62,8 +62,8 @@ func (p *Process) Kill() { p.client.send(message{Op: "kill", ID: p.id}, nil) }
 // Terminate sends SIGTERM to the process group, and SIGKILL after Settings.Grace.
 func (p *Process) Terminate() { p.client.send(message{Op: "end", ID: p.id}, nil) }
 
-// Lease starts or updates the process's lease, which expires extra after the time set by
-// Client.AliveUntil. A process without a lease is not killed at that time.
+// Lease starts or updates the process's lease, which expires at the Client.AliveUntil deadline plus
+// extra. A process without a lease is not killed at that deadline.
 func (p *Process) Lease(extra time.Duration) {
 	p.client.send(message{Op: "lease", ID: p.id, Extra: int64(extra)}, nil)
 }
@@ -73,7 +73,7 @@ func (p *Process) Lease(extra time.Duration) {
 // contention (0 means the weight of one CPU). The error explains why confinement is not possible.
 func (p *Process) Confine(memory int64, cpus float64) error {
 	if p.client.groups.Dir == "" {
-		return errors.New(p.client.groups.Why)
+		return errors.New(p.client.groups.Reason)
 	}
 	_, err := p.call(message{Op: "confine", ID: p.id, Memory: memory, CPUs: cpus})
 	return err
@@ -85,7 +85,7 @@ func (p *Process) Measure() Usage {
 	return used
 }
 
-// Memory returns the bytes that the process and its descendants held when they were last sampled,
+// Memory returns the memory usage of the process and its descendants at the last sample, in bytes,
 // or false if there is no sample yet. The sample of an idle process may be several seconds old.
 func (p *Process) Memory() (int64, bool) {
 	if n := p.memory.Load(); n != nil {
@@ -133,10 +133,10 @@ type ExitStatus struct {
 	CPU int64 `json:"cpu,omitempty"` // CPU seconds, including children that it waited for
 	OOM bool  `json:"oom,omitempty"` // the kernel OOM-killed some process around that time
 
-	// MemoryFiles is the size of the files in memory, in bytes, if they contributed to an OOM kill.
+	// MemoryFiles is the size of in-memory files, in bytes, if they contributed to an OOM kill.
 	MemoryFiles int64 `json:"files,omitempty"`
 
-	OverLimit bool `json:"over,omitempty"` // killed by the kernel for exceeding the limit of Confine
+	OverLimit bool `json:"over,omitempty"` // killed by the kernel for exceeding the limit set by Confine
 
 	Used Usage `json:"used,omitzero"`
 
@@ -153,8 +153,8 @@ func (s ExitStatus) String() string {
 	return fmt.Sprintf("exit status %d", s.Code)
 }
 
-// Explain describes how the process ended, and adds the cause if it may have been a limit or a lack
-// of memory.
+// Explain describes how the process exited, and adds the likely cause if it may have hit a limit or
+// run out of memory.
 func (s ExitStatus) Explain(l confine.Limits) string {
 	killed := s.Signal == int(unix.SIGKILL)
 	switch {

@@ -17,9 +17,9 @@ import (
 //
 //	node -> supervisor  spawn (+fds) | fork (+fds, from a fork server) | forkServer (start one)
 //	                    kill | end (with a grace period) | lease (start or update) | confine
-//	                    measure | resample | killStrays | killall | alive | peers | quit
-//	supervisor -> node  started | failed | notForked | exited | fenced | memory | childOOM
-//	                    done (reply to confine, measure and killStrays)
+//	                    measure | resample | endStrays | killall | alive | peers | quit
+//	supervisor -> node  started | failed | reportNotForked | exited | fenced | memory | childOOM
+//	                    done (reply to confine, measure and endStrays)
 //	                    forkServerReady | forkServerRefused | forkServerEnded
 //
 // Both sides are the same program, so the messages may change with each version.

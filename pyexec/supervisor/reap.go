@@ -222,14 +222,14 @@ func (s *server) killStrays(id uint64) {
 		return
 	}
 	go func() {
-		text := "its subprocesses did not exit"
+		errText := "its subprocesses did not exit"
 		for deadline := time.Now().Add(5 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 			s.reap()
 			if len(s.signalStrays(id, unix.SIGKILL)) == 0 {
-				text = ""
+				errText = ""
 				break
 			}
 		}
-		s.out.put(message{Op: "done", ID: id, Text: text})
+		s.out.put(message{Op: "done", ID: id, Text: errText})
 	}()
 }

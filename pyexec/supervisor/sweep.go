@@ -18,9 +18,9 @@ import (
 // of the node.
 const BootEnv = "COFLUX_BOOT"
 
-// Sweep kills the processes left by earlier starts of a node: those whose COFLUX_BOOT begins with
-// prefix and is not keep. It returns the number killed, and an error if some are still alive after
-// 5 s. Call it after locking the data directory.
+// Sweep kills the processes left over from earlier starts of a node, that is, processes whose
+// COFLUX_BOOT begins with prefix and differs from keep. It returns the number killed, and an error
+// if some are still alive after 5 s. Call it after locking the data directory.
 func Sweep(prefix, keep string) (int, error) {
 	isStale := func(pid int) bool {
 		return marked(pid, func(boot string) bool { return boot != keep && strings.HasPrefix(boot, prefix) })
@@ -41,7 +41,7 @@ func Sweep(prefix, keep string) (int, error) {
 	}
 }
 
-// sweepOnce sends SIGKILL to each living process that matches and returns how many there were.
+// sweepOnce sends SIGKILL to each live process that matches and returns the number of matches.
 func sweepOnce(match func(pid int) bool) (int, error) {
 	dir, err := os.Open("/proc")
 	if err != nil {

@@ -12,21 +12,22 @@ import (
 // Linux supports today.
 const tick = 10_000
 
-// maxTree is the maximum number of processes inspected per executor.
-const maxTree = 4096
+// maxTreeSize is the maximum number of processes inspected per executor.
+const maxTreeSize = 4096
 
-// readTree reads the usage of a process and its living descendants from /proc. base is the memory
+// readTree reads the usage of a process and its live descendants from /proc. base is the memory
 // that the process inherited from its fork server. If sumMemory is set, the memory of multiple
-// processes is added up, which takes a few milliseconds per gigabyte. ended grows when a descendant
-// ends: it is the page faults of the descendants that were waited for or are zombies.
+// processes is added up, which takes a few milliseconds per gigabyte. exitedFaults counts the page
+// faults of descendants that have been waited for or are zombies, so it grows when a descendant
+// exits.
 //
 // A process's counters include those of the children it has waited for. Parents are therefore read
 // first, so a child that exits in the meantime is missed rather than counted twice. A process that
-// cannot be read, because it is gone or belongs to another user, counts as zero.
-func readTree(root int, base int64, sumMemory bool) (u Usage, ended int64) {
+// cannot be read, because it has exited or belongs to another user, counts as zero.
+func readTree(root int, base int64, sumMemory bool) (u Usage, exitedFaults int64) {
 	type process struct{ dir, parentSize string }
 	queue, distinct := []process{{dir: procDir(root)}}, []string{}
-	for i := 0; i < min(len(queue), maxTree); i++ {
+	for i := 0; i < min(len(queue), maxTreeSize); i++ {
 		dir := queue[i].dir
 		stat := statFields(dir)
 		if len(stat) < 22 {
@@ -37,9 +38,9 @@ func readTree(root int, base int64, sumMemory bool) (u Usage, ended int64) {
 			u.CPU += ticks * tick
 		}
 		faults, _ := strconv.ParseInt(stat[8], 10, 64)
-		if ended += faults; stat[0] == "Z" && i > 0 {
+		if exitedFaults += faults; stat[0] == "Z" && i > 0 {
 			faults, _ = strconv.ParseInt(stat[7], 10, 64)
-			ended += faults
+			exitedFaults += faults
 		}
 		io := confine.ReadStats(dir + "io")
 		u.Read, u.Written = u.Read+io["rchar"], u.Written+io["wchar"]
@@ -62,7 +63,7 @@ func readTree(root int, base int64, sumMemory bool) (u Usage, ended int64) {
 		}
 		u.Sampled = max(u.Sampled, sum)
 	}
-	return u, ended
+	return u, exitedFaults
 }
 
 func procDir(pid int) string { return "/proc/" + strconv.Itoa(pid) + "/" }

@@ -12,7 +12,7 @@ type Usage struct {
 	// not be the process's own: the fork server's memory and mapped files.
 	Resident int64 `json:"resident,omitempty"`
 	Shared   int64 `json:"shared,omitempty"`
-	// Sampled is the highest private memory of all the processes together in any sample.
+	// Sampled is the highest combined private memory of all the processes in any sample.
 	Sampled int64 `json:"sampled,omitempty"`
 	// Charged is the peak memory of their cgroup, or 0 if they have none. Cached is the largest
 	// part of it that was observed to be kernel caches.
@@ -21,7 +21,7 @@ type Usage struct {
 	// OOMKilled reports that the kernel OOM-killed a process in the cgroup because the machine ran
 	// out of memory.
 	OOMKilled bool `json:"starved,omitempty"`
-	// Exceeded reports that the kernel did so because the cgroup exceeded its limit.
+	// Exceeded reports that the kernel OOM-killed a process because the cgroup exceeded its limit.
 	Exceeded bool `json:"exceeded,omitempty"`
 }
 

@@ -1,4 +1,4 @@
-// Package testpython gives tests a Python that has only the standard library.
+// Package testpython provides tests with a Python that has only the standard library.
 //
 // The tests start Python thousands of times. Without this package, each start would also pay for
 // the launcher script of a version manager such as pyenv and for the .pth files of installed
@@ -34,7 +34,7 @@ func (w wrapped) Run() int {
 	return w.m.Run()
 }
 
-// activate creates the environment in dir and makes it the one that nodes and commands find.
+// activate creates the virtual environment in dir and makes it the default for nodes and commands.
 func activate(dir string) error {
 	if out, err := exec.Command("python3", "-m", "venv", "--without-pip", dir).CombinedOutput(); err != nil {
 		return fmt.Errorf("python3 -m venv: %w\n%s", err, out)

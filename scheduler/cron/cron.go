@@ -24,10 +24,10 @@ type Timetable struct {
 	// fixed reports that neither the minute nor the hour starts with `*`. Such times are local
 	// times, and each is due once, even if it occurs twice or is skipped by a clock change.
 	fixed bool
-	// calendar is nil if the schedule has none. freeDay is the policy for due times on its
+	// calendar is nil if the schedule has none. nonWorkingPolicy is the policy for due times on its
 	// non-working days.
-	calendar Calendar
-	freeDay  string
+	calendar         Calendar
+	nonWorkingPolicy string
 }
 
 // Parse parses a cron expression, a phrase such as "last working day at 18:00", or an interval in

@@ -40,8 +40,8 @@ func TestNext(t *testing.T) {
 		// Either day field may match, but both must if one starts with `*`.
 		{"0 0 13 * fri", "", "2026-01-10T00:00Z", "2026-01-13T00:00Z 2026-01-16T00:00Z"},
 		{"0 0 */2 * fri", "", "2026-01-01T00:00Z", "2026-01-09T00:00Z 2026-01-23T00:00Z"},
-		// A local time that does not exist is due at the next time that does, and one that occurs
-		// twice is due once.
+		// A local time that does not exist fires at the next valid time, and a local time that
+		// occurs twice fires once.
 		{"30 2 * * *", "Europe/Berlin", "2026-03-28T12:00Z", "2026-03-29T01:00Z 2026-03-30T00:30Z"},
 		{"30 2 * * *", "Europe/Berlin", "2026-10-24T12:00Z", "2026-10-25T00:30Z 2026-10-26T01:30Z"},
 		{"0 * * * *", "Europe/Berlin", "2026-10-24T23:30Z", "2026-10-25T00:00Z 2026-10-25T01:00Z 2026-10-25T02:00Z"},
@@ -170,7 +170,7 @@ func TestAgreesWithCronsim(t *testing.T) {
 				fmt.Fprintf(digest, "%d\n", at/1000)
 			}
 			if got := fmt.Sprintf("%x", digest.Sum(nil))[:8]; got != row[i+1] {
-				t.Errorf("%s in %s: due times differ", expression, row[0])
+				t.Errorf("%s in %s: due times differ from cronsim", expression, row[0])
 			}
 		}
 	}

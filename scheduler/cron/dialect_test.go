@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The error for an expression in another scheduler's syntax shows how to write it here.
+// The error for an expression in another scheduler's syntax suggests the equivalent expression.
 func TestErrorsForOtherCronDialects(t *testing.T) {
 	t.Parallel()
 	for expression, want := range map[string]string{

@@ -24,11 +24,11 @@ type fieldEntry struct {
 
 // clock holds the local time of a time zone for each minute of five years, in order.
 type clock struct {
-	start     int64 // minutes since 1970
-	wallTimes []wallTime
-	repeated  []bool             // the local time has occurred before
-	skipped   map[int][]wallTime // local times skipped just before this minute, when the clock went forward
-	changes   []int
+	start       int64 // minutes since 1970
+	wallTimes   []wallTime
+	repeated    []bool             // the local time has occurred before
+	skipped     map[int][]wallTime // local times skipped just before this minute, when the clock went forward
+	transitions []int
 }
 
 func newClock(t *testing.T, zone string, year int) *clock {
@@ -56,7 +56,7 @@ func newClock(t *testing.T, zone string, year int) *clock {
 	for at := first; at < end; at += 60 {
 		_, offset := time.Unix(at, 0).In(loc).Zone()
 		if offset != prevOffset {
-			c.changes = append(c.changes, len(c.wallTimes))
+			c.transitions = append(c.transitions, len(c.wallTimes))
 		}
 		for ; prevOffset < offset; prevOffset += 60 {
 			c.skipped[len(c.wallTimes)] = append(c.skipped[len(c.wallTimes)], wallTimeAt(at+int64(prevOffset)))
@@ -155,7 +155,7 @@ func dayOfWeek(r *rand.Rand, text string, n int) fieldEntry {
 
 // randomExpression returns a random expression and a predicate for the times that it matches.
 func randomExpression(r *rand.Rand) (text string, matches func(wallTime) bool) {
-	local := r.IntN(2) == 0 // neither minute nor hour starts with `*`, so clock changes matter
+	local := r.IntN(2) == 0 // neither minute nor hour starts with `*`, so DST transitions matter
 	var texts [5]string
 	var lists [5][]fieldEntry
 	for i := range fields {
@@ -207,7 +207,7 @@ func TestAgreesWithBruteForce(t *testing.T) {
 			for range 300 {
 				after := c.start + r.Int64N(int64(len(c.wallTimes)))
 				if r.IntN(2) == 0 {
-					after = c.start + int64(c.changes[r.IntN(len(c.changes))]) - 200 + r.Int64N(400)
+					after = c.start + int64(c.transitions[r.IntN(len(c.transitions))]) - 200 + r.Int64N(400)
 				}
 				next := sort.Search(len(due), func(i int) bool { return due[i] > after })
 				if got := table.Next(after*60_000) / 60_000; next < len(due) && got != due[next] || next == len(due) && got < c.start+int64(len(c.wallTimes)) {

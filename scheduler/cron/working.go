@@ -29,16 +29,16 @@ const (
 	maxNonWorkingDays = 366
 )
 
-// Follow restricts the due times to the working days of a calendar. freeDay is Skip, Before or
+// Follow restricts the due times to the working days of a calendar. policy is Skip, Before or
 // After; "" means Skip. Due times that are moved to the same day are merged.
-func (t *Timetable) Follow(calendar Calendar, freeDay string) error {
+func (t *Timetable) Follow(calendar Calendar, policy string) error {
 	switch {
-	case freeDay != "" && freeDay != Skip && freeDay != Before && freeDay != After:
-		return fmt.Errorf("on a non-working day, a schedule can skip, or run before or after, not %q", freeDay)
-	case t.every > 0 && (freeDay == Before || freeDay == After):
+	case policy != "" && policy != Skip && policy != Before && policy != After:
+		return fmt.Errorf("on a non-working day, a schedule can skip, or run before or after, not %q", policy)
+	case t.every > 0 && (policy == Before || policy == After):
 		return errors.New("an interval can only skip non-working days: use a cron expression to run before or after them")
 	}
-	t.calendar, t.freeDay = calendar, freeDay
+	t.calendar, t.nonWorkingPolicy = calendar, policy
 	return nil
 }
 
@@ -47,7 +47,7 @@ func (t *Timetable) IsPhrase() bool { return t.expression != nil && t.phrase != 
 
 // Moves reports whether a non-working day moves due times instead of dropping them.
 func (t *Timetable) Moves() bool {
-	return t.expression != nil && (t.freeDay == Before || t.freeDay == After || t.phrase != nil && t.phrase.nth > 0 || t.monthDays.countsWorkingDays())
+	return t.expression != nil && (t.nonWorkingPolicy == Before || t.nonWorkingPolicy == After || t.phrase != nil && t.phrase.nth > 0 || t.monthDays.countsWorkingDays())
 }
 
 // IsNonWorking reports whether a time is on a non-working day of the schedule's calendar.
@@ -93,7 +93,7 @@ func (t *Timetable) days(first time.Time) (set uint64) {
 		}
 		return months[monthStart]>>day.Day()&1 == 1
 	}
-	direction := map[string]int{Before: 1, After: -1}[t.freeDay] // direction of the non-working days that a working day replaces
+	direction := map[string]int{Before: 1, After: -1}[t.nonWorkingPolicy] // direction of the non-working days that a working day replaces
 	for day := first; day.Month() == first.Month(); day = day.AddDate(0, 0, 1) {
 		due := allows(day)
 		if !due && direction == 0 || !t.calendar(day) {

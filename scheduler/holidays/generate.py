@@ -3,7 +3,7 @@
 Run it before a release: pip install -U holidays && python generate.py
 
 The first line names the source. A line that starts with `=` starts a country or region: code, name,
-weekend (0 = Sunday), last year. Its days follow: date, `f` for free or `w` for working, name. A
+weekend (0 = Sunday), last year. Its days follow: date, `f` (day off) or `w` (workday), name. A
 region lists only its differences from the country, with `-` for a day that it does not observe.
 """
 
@@ -20,7 +20,7 @@ from typing import Any
 import holidays
 from holidays.registry import COUNTRIES, FINANCIAL
 
-# The package has the holidays of the Hindu calendar only until 2035.
+# The package covers Hindu calendar holidays only through 2035.
 FIRST, LAST = 2025, 2035
 
 # Hong Kong's default category has only the statutory holidays. Banks and offices close on the
@@ -30,26 +30,26 @@ EXTRA_CATEGORIES = {"HK": ["optional"]}
 Days = dict[date, tuple[str, str]]
 
 
-def load(kind: Any, region: str | None) -> tuple[Any, Days]:
-    language = "en_US" if "en_US" in kind.supported_languages else None
+def load(cls: Any, region: str | None) -> tuple[Any, Days]:
+    language = "en_US" if "en_US" in cls.supported_languages else None
     # De facto holidays, such as Christmas Eve in Sweden, are days off by law without being called
     # public holidays.
     wanted = [
-        kind.default_category,
+        cls.default_category,
         "de_facto",
-        *EXTRA_CATEGORIES.get(getattr(kind, "country", ""), []),
+        *EXTRA_CATEGORIES.get(getattr(cls, "country", ""), []),
     ]
-    categories = [category for category in wanted if category in kind.supported_categories]
-    place = kind(
+    categories = [category for category in wanted if category in cls.supported_categories]
+    place = cls(
         subdiv=region,
-        years=range(FIRST, min(LAST, kind.end_year) + 1),
+        years=range(FIRST, min(LAST, cls.end_year) + 1),
         language=language,
         categories=categories,
     )
     days = {day: ("w", "") for day in place.weekend_workdays} | {
         day: ("f", name) for day, name in place.items()
     }
-    return place, {day: what for day, what in days.items() if FIRST <= day.year <= LAST}
+    return place, {day: entry for day, entry in days.items() if FIRST <= day.year <= LAST}
 
 
 def section(code: str, name: str, place: Any, days: Days, parent: Days) -> Iterator[str]:
@@ -70,31 +70,31 @@ def section(code: str, name: str, place: Any, days: Days, parent: Days) -> Itera
 def lines() -> Iterator[str]:
     yield f"holidays {holidays.__version__}"
     for class_name, code, *_ in [*COUNTRIES.values(), *FINANCIAL.values()]:
-        kind = getattr(holidays, class_name).get_entity()
+        cls = getattr(holidays, class_name).get_entity()
         name = (
             re.sub(r"(?<=[a-z])(?=[A-Z])", " ", class_name)
             .replace(" And ", " and ")
             .replace(" Of ", " of ")
             .replace(" The ", " the ")
         )
-        country, days = load(kind, None)
+        country, days = load(cls, None)
         yield from section(code, name, country, days, {})
-        for region in kind.subdivisions:
-            known_as = max(
-                (alias for alias, target in kind.subdivisions_aliases.items() if target == region),
+        for region in cls.subdivisions:
+            region_name = max(
+                (alias for alias, target in cls.subdivisions_aliases.items() if target == region),
                 key=len,
                 default=region,
             )
             yield from section(
                 f"{code}-{region.upper().replace(' ', '-')}",
-                f"{name}, {known_as}",
-                *load(kind, region),
+                f"{name}, {region_name}",
+                *load(cls, region),
                 days,
             )
 
 
 if __name__ == "__main__":
-    warnings.simplefilter("error", UserWarning)  # it warns about unsupported years
+    warnings.simplefilter("error", UserWarning)  # the package warns about unsupported years
     Path(__file__).with_name("holidays.tsv.gz").write_bytes(
         gzip.compress("\n".join(lines()).encode(), mtime=0)
     )

@@ -23,10 +23,10 @@ var simTargets = []state.DeclaredTarget{
 // no reply.
 type simUser struct {
 	*sim
-	n       int
-	submits int
-	waiting bool
-	request scheduler.Request
+	n           int
+	submitCount int
+	waiting     bool
+	request     scheduler.Request
 }
 
 func (u *simUser) act() {
@@ -37,8 +37,8 @@ func (u *simUser) act() {
 		switch {
 		case u.faultsDisabled:
 			return
-		case u.submits < 2 && u.chance(50):
-			u.submits++
+		case u.submitCount < 2 && u.chance(50):
+			u.submitCount++
 			u.request = u.submission()
 		case u.chance(5):
 			if id := u.oracle.anyExecution(u.rng); id != "" {
@@ -87,9 +87,9 @@ func (u *simUser) submission() scheduler.Request {
 	return r
 }
 
-func (u *simUser) ulid(at int64) string { return ulidOf(at, u.rng) }
+func (u *simUser) ulid(timestamp int64) string { return randomULID(timestamp, u.rng) }
 
-func ulidOf(at int64, rng *rand.Rand) string {
+func randomULID(at int64, rng *rand.Rand) string {
 	var id ulid.ULID
 	_ = id.SetTime(uint64(at))
 	binary.BigEndian.PutUint64(id[8:], rng.Uint64())
@@ -104,16 +104,16 @@ func program(depth byte, seed uint64) state.Value {
 // simAgent runs executions, in one session at a time.
 type simAgent struct {
 	*sim
-	node        string
-	project     string
-	name        string // name of its configured workspace
-	workspaceID string // ID of the workspace last served since this boot
-	refused     bool   // its session was refused: the workspace is archived
-	boot        int
-	opens       int
-	session     string
-	slots       int
-	targets     []state.DeclaredTarget
+	node         string
+	project      string
+	name         string // name of its configured workspace
+	workspaceID  string // ID of the workspace last served since this boot
+	refused      bool   // its session was refused: the workspace is archived
+	boot         int
+	sessionCount int
+	session      string
+	slots        int
+	targets      []state.DeclaredTarget
 	// provides and accepts are the session's tags. An agent with universal set can run everything.
 	provides, accepts state.Tags
 	first, universal  bool
@@ -153,8 +153,8 @@ func newSimAgent(s *sim, n int) *simAgent {
 // resetSession starts a new session and discards all state of the old one.
 func (a *simAgent) resetSession() {
 	a.disconnect()
-	a.opens++
-	a.session = fmt.Sprintf("%s-s%d", a.node, a.opens)
+	a.sessionCount++
+	a.session = fmt.Sprintf("%s-s%d", a.node, a.sessionCount)
 	a.draining, a.frozen = false, false
 	a.assignTags()
 	a.assignResources()
@@ -243,7 +243,7 @@ func (a *simAgent) act() {
 }
 
 func (a *simAgent) report(id string) *scheduler.ReportResult {
-	return &scheduler.ReportResult{Session: a.session, Execution: id, Result: a.results[id], Used: a.usageOf(id, a.results[id])}
+	return &scheduler.ReportResult{Session: a.session, Execution: id, Result: a.results[id], Used: a.reportedUsage(id, a.results[id])}
 }
 
 // sendOnStream sends a request whose reply is lost if the stream disconnects.
@@ -364,7 +364,7 @@ func (s *sim) soft() scheduler.Soft {
 				ss.Roots++
 			}
 		}
-		ss.Memory = a.measure()
+		ss.Memory = a.memoryReport()
 		soft.Sessions[a.session] = ss
 	}
 	return soft

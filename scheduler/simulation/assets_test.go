@@ -10,10 +10,10 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simTouch is how far an asset's UsedAt may lag in the simulator.
-const simTouch = 50
+// simTouchInterval is how far an asset's UsedAt may lag in the simulator.
+const simTouchInterval = 50
 
-// assetKeys are the blob keys of the lists of all assets.
+// assetKeys are the blob keys of the file lists of all assets.
 var assetKeys = func() (keys []string) {
 	for i := range 5 {
 		keys = append(keys, strings.Repeat(fmt.Sprintf("%02x", 0x11*(i+1)), 32))
@@ -79,7 +79,7 @@ func (f *simAssetCollector) act() {
 		f.pending = nil
 	case f.pending == nil && f.rng.IntN(3) == 0:
 		v := f.stores[f.lead].View()
-		f.pending = &scheduler.ForgetAssets{Before: v.Meta().Time - simTouch}
+		f.pending = &scheduler.ForgetAssets{Before: v.Meta().Time - simTouchInterval}
 		used := f.usedKeys(v)
 		for a := range v.Assets() {
 			if !used[a.BlobKey] {
@@ -89,7 +89,7 @@ func (f *simAssetCollector) act() {
 	}
 }
 
-// usedKeys returns the keys of the lists that rows refer to, in the tables or in packs.
+// usedKeys returns the blob keys that rows refer to, in the tables or in packs.
 func (f *simAssetCollector) usedKeys(v *state.View) map[string]bool {
 	used := map[string]bool{}
 	for row := range v.Rows() {

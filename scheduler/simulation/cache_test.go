@@ -52,8 +52,8 @@ func (o *oracle) isCacheHit(c, e *oracleExec, now int64) (definitely, possibly b
 	return false, false
 }
 
-// useCache checks that a call was linked correctly when it became due.
-func (o *oracle) useCache(e *oracleExec, now int64) error {
+// checkCacheLookup checks that a call was linked correctly when it became due.
+func (o *oracle) checkCacheLookup(e *oracleExec, now int64) error {
 	if e.cacheKey == "" || e.result != "" || attempt(e.id) > 1 {
 		return nil
 	}

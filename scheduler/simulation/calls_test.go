@@ -46,7 +46,7 @@ func (o *oracle) submitRun(r *scheduler.SubmitRun, reply scheduler.Reply, now in
 		o.byKey[key] = oracleKey{run, now + scheduler.IdempotencyWindow}
 	}
 	root := &oracleExec{id: reply.Answer.ExecutionID, workspace: r.Workspace, due: now + r.Delay, retries: r.Retries, notBefore: earliestStart(now, r.Delay),
-		deferKey: deferKeyOf(r.Module, r.Target, r.Defer, r.Arguments), recurrent: r.Recurrent, delay: r.Delay, durable: r.Durable}
+		deferKey: computeDeferKey(r.Module, r.Target, r.Defer, r.Arguments), recurrent: r.Recurrent, delay: r.Delay, durable: r.Durable}
 	root.withCacheKey(r.Module, r.Target, r.Cache, r.Arguments).setNeeds(r.Requires, nil)
 	o.runTags[run], o.runMemo[run], o.runDurable[run] = r.Requires, r.Memo, r.Durable
 	return o.add(root, run, now)
@@ -143,19 +143,19 @@ func (o *oracle) submitStep(r *scheduler.SubmitStep, reply scheduler.Reply, now 
 	}
 	if parent != nil && parent.hits[r.Number] != "" {
 		if reply.Err != nil || reply.Answer.ExecutionID != parent.hits[r.Number] {
-			return fmt.Errorf("the same request already found %s", parent.hits[r.Number])
+			return fmt.Errorf("the same request already resolved to %s", parent.hits[r.Number])
 		}
 		return nil
 	}
 	if err := expectRefusal(reply, code); err != nil || code != "" {
 		return err
 	}
-	memo := o.memoOf(parent, r)
+	memo := o.memoKey(parent, r)
 	if created, err := o.checkMemoHit(parent, r, memo, reply.Answer.ExecutionID); !created {
 		return err
 	}
 	child := &oracleExec{id: reply.Answer.ExecutionID, workspace: parent.workspace, number: r.Number, parent: parent, due: now + r.Delay, retries: r.Retries,
-		notBefore: earliestStart(now, r.Delay), deferKey: deferKeyOf(r.Module, r.Target, r.Defer, r.Arguments), memo: memo,
+		notBefore: earliestStart(now, r.Delay), deferKey: computeDeferKey(r.Module, r.Target, r.Defer, r.Arguments), memo: memo,
 		recurrent: r.Recurrent, delay: r.Delay}
 	child.workflow = r.Type == state.TypeWorkflow
 	child.once = r.Once

@@ -87,7 +87,7 @@ func (o *oracle) checkExecution(t *turn, v *state.View, want *oracleExec, e *sta
 		return fmt.Errorf("it is in workspace %s, want %s", e.Workspace, want.workspace)
 	}
 	if step == nil || step.Parent != parent || step.Request != want.number {
-		return fmt.Errorf("its step is %+v, want the cause (%s, %d)", step, parent, want.number)
+		return fmt.Errorf("its step is %+v, want parent %s and request %d", step, parent, want.number)
 	}
 	if want.previous != nil && (max(e.ExecuteAfter, e.CreatedAt) < want.due || e.ExecuteAfter > want.latestDue) {
 		return fmt.Errorf("is due at %d, want %d to %d", e.ExecuteAfter, want.due, want.latestDue)
@@ -137,7 +137,7 @@ func (o *oracle) checkAssigned(t *turn, v *state.View, want *oracleExec, e *stat
 }
 
 // awaited reports whether an execution may be assigned to a draining session: no other session
-// could run it, and its caller stays on that session until the execution has ended.
+// could run it, and its caller stays on that session until the execution finishes.
 func (o *oracle) awaited(v *state.View, want *oracleExec, e *state.Execution) bool {
 	if o.eligibleSession(v, want, e) != "" {
 		return false
@@ -246,7 +246,7 @@ func (o *oracle) checkSuccessor(want *oracleExec, e *state.Execution) error {
 		next = id.Attempt
 	}
 	if want.longLease && want.sessionLost && next != 0 {
-		return fmt.Errorf("had a long lease although attempt %d follows its loss", next)
+		return fmt.Errorf("had a long lease, but was retried as attempt %d after its loss", next)
 	}
 	if e.Result.Retry != next {
 		return fmt.Errorf("is followed by attempt %d, want %d", e.Result.Retry, next)
@@ -263,7 +263,7 @@ func (o *oracle) checkPlacement(t *turn, v *state.View) error {
 			assigned[ev.Session]++
 			e := v.Execution(ev.Execution)
 			delete(o.overtaken, e.JobID())
-			if e.Tier == state.TierRoot && v.Time() < max(e.CreatedAt, e.ExecuteAfter)+state.NewRunsWait {
+			if e.Tier == state.TierRoot && v.Time() < max(e.CreatedAt, e.ExecuteAfter)+state.NewRunDelay {
 				newRuns[ev.Session] = append(newRuns[ev.Session], e)
 			}
 			if !t.soft.Sessions[ev.Session].Serves[e.Class().Untagged()] {
@@ -292,13 +292,13 @@ func (o *oracle) checkPlacement(t *turn, v *state.View) error {
 			if o.liveEarlierAttempt(t, v, e) != nil || !o.tagsMatch(id, o.execs[e.ID().String()]) || o.blockedByLimit(t, v, e) || !hasCapacity(v, s, e) {
 				continue
 			}
-			if mayBeReservedAgainst(v, e) {
+			if mayBeBlockedByReservation(v, e) {
 				continue
 			}
 			if soft.Running+assigned[id] < s.Slots {
 				return fmt.Errorf("%s waits although session %s has a free slot", e.ID(), id)
 			}
-			if e.Tier == state.TierRoot || o.jobIsWorking(v, e) {
+			if e.Tier == state.TierRoot || o.jobIsRunning(v, e) {
 				continue
 			}
 			if err := o.checkBoundedWait(t, v, e, id); err != nil {
@@ -346,7 +346,7 @@ func (o *oracle) checkFinal(v *state.View) error {
 		return err
 	}
 	for c := range v.Classes() {
-		return fmt.Errorf("something is queued in %v", c)
+		return fmt.Errorf("executions are still queued in %v", c)
 	}
 	for _, id := range o.workspaceIDs() {
 		for w := range v.Workflows(id) {

@@ -63,8 +63,8 @@ func (o *oracle) initialCheckpoints(e *oracleExec) map[string]string {
 	return nil
 }
 
-// inheritCheckpoints gives a new step of a durable run the checkpoints of the latest equal call
-// that failed, if the step has received any checkpoints.
+// inheritCheckpoints copies the checkpoints of the latest identical failed call to a new step of a
+// durable run, if the step has received any checkpoints.
 func (o *oracle) inheritCheckpoints(v *state.View, e *oracleExec, row *state.Execution) {
 	if row.MemoKey == "" || o.initialCheckpoints(e) != nil || len(scheduler.Checkpoints(v, row)) == 0 {
 		return

@@ -22,9 +22,9 @@ func earliestStart(now, delay int64) int64 {
 	return now + delay
 }
 
-// deferKeyOf returns a call's defer key, or "" if it has none. Of the calls that share a key, only
-// the last one runs.
-func deferKeyOf(module, target string, p *scheduler.Params, arguments []state.Value) string {
+// computeDeferKey returns a call's defer key, or "" if it has none. Among calls that share a key,
+// only the last one runs.
+func computeDeferKey(module, target string, p *scheduler.Params, arguments []state.Value) string {
 	if p == nil {
 		return ""
 	}
@@ -39,19 +39,19 @@ func deferKeyOf(module, target string, p *scheduler.Params, arguments []state.Va
 
 // collapse keeps only the last of the unstarted calls that share a defer key.
 func (o *oracle) collapse(e *oracleExec) {
-	var same []*oracleExec
+	var duplicates []*oracleExec
 	last := e
 	for _, id := range o.order {
 		x := o.execs[id]
 		if e.deferKey == "" || x.deferKey != e.deferKey || x.workspace != e.workspace || x.session != "" || x.result != "" || x.doomed {
 			continue
 		}
-		same = append(same, x)
+		duplicates = append(duplicates, x)
 		if x.notBefore > last.notBefore {
 			last = x
 		}
 	}
-	for _, x := range same {
+	for _, x := range duplicates {
 		if x != last && (!o.anyWaiting() || o.deferredTo(x, last)) {
 			x.link, x.result = last, "deferred "+last.id
 		}

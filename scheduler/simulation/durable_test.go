@@ -20,18 +20,18 @@ func durableCallKey(r *scheduler.SubmitStep) string {
 	return strings.Join(parts, " ")
 }
 
-// crash ends an execution's process without a result of its own.
+// crash terminates an execution's process before it reports a result.
 func (b *simExecution) crash() {
 	b.end(state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "EOF " + b.id, Vanished: true}})
 }
 
 // countEqualCalls sets the number of equal calls that the execution has already made, as agents do.
 func (b *simExecution) countEqualCalls(r *scheduler.SubmitStep) {
-	if b.equal == nil {
-		b.equal = map[string]int{}
+	if b.callCounts == nil {
+		b.callCounts = map[string]int{}
 	}
-	r.Equal = b.equal[durableCallKey(r)]
-	b.equal[durableCallKey(r)]++
+	r.Equal = b.callCounts[durableCallKey(r)]
+	b.callCounts[durableCallKey(r)]++
 }
 
 // recordLoss records what follows when a durable execution is lost with its process or node: an
@@ -40,8 +40,8 @@ func (b *simExecution) countEqualCalls(r *scheduler.SubmitStep) {
 func (o *oracle) recordLoss(e *oracleExec, r *state.Result, now int64) bool {
 	vanished := r.Type == state.ResultError && r.Error.Vanished
 	e.wasLost = r.Lost()
-	reportedGaveUp := strings.HasPrefix(resultText(r), tooManyLosses) // reported by the sweep of its session, which processed the loss
-	if !e.durable || !o.live(e.workspace) || !vanished && !reportedGaveUp && r.Type != state.ResultAbandoned {
+	reportedTooManyLosses := strings.HasPrefix(resultText(r), tooManyLosses) // reported by the sweep of its session, which processed the loss
+	if !e.durable || !o.live(e.workspace) || !vanished && !reportedTooManyLosses && r.Type != state.ResultAbandoned {
 		return false
 	}
 	if e.losses++; o.madeProgress(e) {
@@ -51,12 +51,12 @@ func (o *oracle) recordLoss(e *oracleExec, r *state.Result, now int64) bool {
 		if e.result = tooManyLosses + "; last reason: " + r.Reason; vanished {
 			e.result += r.Error.Message
 		}
-		if reportedGaveUp {
+		if reportedTooManyLosses {
 			e.result = resultText(r)
 		}
 		return false
 	}
-	if reportedGaveUp {
+	if reportedTooManyLosses {
 		e.result = "abandoned" // the expected result
 	}
 	next := o.addAttempt(e, e.workspace, now, now)

@@ -23,14 +23,14 @@ type simExecution struct {
 	callsLeft           int // calls still to make
 	number              int64
 	children            []string
-	equal               map[string]int                   // number of calls made so far, by key
+	callCounts          map[string]int                   // number of calls made so far, by key
 	calls               map[string]*scheduler.SubmitStep // by the child ID in the reply
-	wait                string                           // the child that it waits for
+	awaitedChild        string                           // ID of the child being awaited
 	blocked             bool
 	awaitingReply       bool
 	request             scheduler.Request
 	onReply             func(scheduler.Reply)
-	asker               asker
+	inputUser           inputUser
 	assetUser           assetUser
 	checkpointRNG       *rand.Rand // random source for checkpoints
 }
@@ -43,7 +43,7 @@ func newSimExecution(a *simAgent, id string) *simExecution {
 	b.recurrent, b.durable, b.positional = step.Recurrent, step.Durable, a.view().Run(e.Run).Durable
 	b.assetUser = assetUser{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(2000+e.Attempt))), remaining: 2}
 	b.checkpointRNG = rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(3000+e.Attempt)))
-	b.asker = asker{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(1000+e.Attempt))), remaining: 2}
+	b.inputUser = inputUser{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(1000+e.Attempt))), remaining: 2}
 	if b.depth > 0 && (e.Attempt <= 3 || b.durable && e.Attempt <= 6) { // a history must terminate
 		b.callsLeft = b.rng.IntN(3) + int(b.depth/3)
 	}
@@ -60,11 +60,11 @@ func (b *simExecution) run() {
 				b.awaitingReply, b.request = false, nil
 				b.onReply(r)
 			})
-		case b.wait != "":
+		case b.awaitedChild != "":
 			if !b.pollOutcome() {
 				return
 			}
-		case b.asker.wait != "":
+		case b.inputUser.awaitedInput != "":
 			if !b.pollInput() {
 				return
 			}
@@ -86,7 +86,7 @@ func (b *simExecution) next() {
 		b.callsLeft--
 		b.call()
 	case len(b.children) > 0 && n < 75:
-		b.wait = b.children[b.rng.IntN(len(b.children))]
+		b.awaitedChild = b.children[b.rng.IntN(len(b.children))]
 	case len(b.children) > 0 && n < 80:
 		child := b.children[b.rng.IntN(len(b.children))]
 		b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{child, "Rnone:1:1"}}
@@ -174,23 +174,23 @@ func (b *simExecution) exitIfRefused(r scheduler.Reply) {
 
 // pollOutcome reads the outcome of the awaited execution, and reports whether there is one.
 func (b *simExecution) pollOutcome() bool {
-	id, _ := state.ParseExecutionID(b.wait)
+	id, _ := state.ParseExecutionID(b.awaitedChild)
 	r := scheduler.Outcome(b.view(), id)
 	b.blocked = r == nil
 	if r == nil {
 		return false
 	}
-	last, want := b.oracle.outcome(b.wait)
+	last, want := b.oracle.outcome(b.awaitedChild)
 	if got := resultText(r); got != want {
-		b.failf("%s waited for %s and saw %s, but the oracle recorded %s", b.id, b.wait, got, want)
+		b.failf("%s waited for %s and saw %s, but the oracle recorded %s", b.id, b.awaitedChild, got, want)
 	}
 	if r.Type == state.ResultValue && string(r.Value.Data) != last && string(r.Value.Data) != "null" {
-		b.failf("%s waited for %s and got the value of %s", b.id, b.wait, r.Value.Data)
+		b.failf("%s waited for %s and got the value of %s", b.id, b.awaitedChild, r.Value.Data)
 	}
 	if r.Type.Failed() && !b.faultsDisabled && b.rng.IntN(3) == 0 {
-		b.send(b.calls[b.wait], nil) // a long-delayed duplicate must not create another call
+		b.send(b.calls[b.awaitedChild], nil) // a long-delayed duplicate must not create another call
 	}
-	b.wait = ""
+	b.awaitedChild = ""
 	return true
 }
 

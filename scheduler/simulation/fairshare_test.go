@@ -35,8 +35,8 @@ func (o *oracle) checkBoundedWait(t *turn, v *state.View, e *state.Execution, se
 	return nil
 }
 
-// jobIsWorking reports whether a call of e's job is assigned and unfinished.
-func (o *oracle) jobIsWorking(v *state.View, e *state.Execution) bool {
+// jobIsRunning reports whether a call of e's job is assigned and unfinished.
+func (o *oracle) jobIsRunning(v *state.View, e *state.Execution) bool {
 	for other := range v.Unfinished(e.Workspace) {
 		if other.Session != "" && other.Tier != state.TierRoot && other.JobID() == e.JobID() {
 			return true
@@ -45,9 +45,9 @@ func (o *oracle) jobIsWorking(v *state.View, e *state.Execution) bool {
 	return false
 }
 
-// mayBeReservedAgainst reports whether e needs limits or resources, and another such execution has
-// waited long enough to reserve them.
-func mayBeReservedAgainst(v *state.View, e *state.Execution) bool {
+// mayBeBlockedByReservation reports whether e needs limits or resources, and another such execution
+// has waited long enough to reserve them.
+func mayBeBlockedByReservation(v *state.View, e *state.Execution) bool {
 	if e.Type != state.TypeTask {
 		return false
 	}

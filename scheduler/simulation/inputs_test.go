@@ -11,25 +11,25 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// asker is an execution's state for inputs. It has its own random source, so that executions that
-// ask nothing are unaffected.
-type asker struct {
-	rng       *rand.Rand
-	remaining int // questions still to ask
-	inputs    []string
-	wait      string // the input that it waits for
+// inputUser is an execution's state for inputs. It has its own random source, so that executions
+// that request no input are unaffected.
+type inputUser struct {
+	rng          *rand.Rand
+	remaining    int // questions still to ask
+	inputs       []string
+	awaitedInput string // ID of the input being awaited
 }
 
 // maybeUseInputs occasionally performs an input operation, and reports whether it did.
 func (b *simExecution) maybeUseInputs() bool {
-	a := &b.asker
+	a := &b.inputUser
 	n := a.rng.IntN(100)
 	switch {
 	case a.remaining > 0 && n < 12:
 		a.remaining--
 		b.submitQuestion()
 	case len(a.inputs) > 0 && n < 30:
-		a.wait = a.inputs[a.rng.IntN(len(a.inputs))]
+		a.awaitedInput = a.inputs[a.rng.IntN(len(a.inputs))]
 	case len(a.inputs) > 0 && n < 33 && !b.faultsDisabled:
 		inputIDs := slices.Sorted(maps.Keys(b.oracle.inputs)) // from any run and project
 		b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{"Rnone/i1", inputIDs[a.rng.IntN(len(inputIDs))]}}
@@ -41,7 +41,7 @@ func (b *simExecution) maybeUseInputs() bool {
 }
 
 func (b *simExecution) submitQuestion() {
-	rng := b.asker.rng
+	rng := b.inputUser.rng
 	b.number++
 	b.request = &scheduler.SubmitInput{Session: b.session, Execution: b.id, Number: b.number, Key: []string{"", "k", "k", "l"}[rng.IntN(4)],
 		Template: []string{"a", "a", "a", "b"}[rng.IntN(4)], Title: fmt.Sprint(rng.IntN(2))}
@@ -51,7 +51,7 @@ func (b *simExecution) submitQuestion() {
 		}
 		b.exitIfRefused(reply)
 		if reply.Err == nil {
-			b.asker.inputs = append(b.asker.inputs, reply.Answer.InputID)
+			b.inputUser.inputs = append(b.inputUser.inputs, reply.Answer.InputID)
 		}
 	}
 }
@@ -59,19 +59,19 @@ func (b *simExecution) submitQuestion() {
 // pollInput reads the response that the execution waits for, and reports whether there is one. Like
 // a leader, it records the wait.
 func (b *simExecution) pollInput() bool {
-	id, _ := state.ParseInputID(b.asker.wait)
+	id, _ := state.ParseInputID(b.inputUser.awaitedInput)
 	in := b.view().Input(id)
 	b.blocked = in.Response == nil
 	if b.blocked {
-		if !b.view().HasDependency(b.id, b.asker.wait) {
-			b.send(&scheduler.AddDependency{Session: b.session, Execution: b.id, On: []string{b.asker.wait}}, nil)
+		if !b.view().HasDependency(b.id, b.inputUser.awaitedInput) {
+			b.send(&scheduler.AddDependency{Session: b.session, Execution: b.id, On: []string{b.inputUser.awaitedInput}}, nil)
 		}
 		return false
 	}
-	if got, want := responseText(in), b.oracle.inputs[b.asker.wait].response; got != want {
-		b.failf("%s waited for %s and saw %s, but the oracle recorded %s", b.id, b.asker.wait, got, want)
+	if got, want := responseText(in), b.oracle.inputs[b.inputUser.awaitedInput].response; got != want {
+		b.failf("%s waited for %s and saw %s, but the oracle recorded %s", b.id, b.inputUser.awaitedInput, got, want)
 	}
-	b.asker.wait = ""
+	b.inputUser.awaitedInput = ""
 	return true
 }
 
@@ -145,9 +145,9 @@ func (p *simResponder) act() {
 		if !p.faultsDisabled && p.rng.IntN(10) == 0 {
 			at -= int64(p.rng.IntN(1_200_000))
 		}
-		p.request = &scheduler.RespondInput{RequestID: ulidOf(at, p.rng), Input: input, Value: state.Value{Data: fmt.Append(nil, p.rng.IntN(100))}}
+		p.request = &scheduler.RespondInput{RequestID: randomULID(at, p.rng), Input: input, Value: state.Value{Data: fmt.Append(nil, p.rng.IntN(100))}}
 		if p.rng.IntN(3) == 0 {
-			p.request = &scheduler.DismissInput{RequestID: ulidOf(at, p.rng), Input: input}
+			p.request = &scheduler.DismissInput{RequestID: randomULID(at, p.rng), Input: input}
 		}
 	}
 	p.waiting = true
@@ -171,7 +171,7 @@ type oracleInput struct {
 	run, workspace string
 	key, template  string
 	response       string // "" while it is open
-	request        string // the request that ended it
+	request        string // the request that closed the input
 	notified       bool   // the waiting execution was notified
 	awaitedBy      map[string]bool
 }

@@ -16,7 +16,7 @@ type simLeases struct {
 	*sim
 	rng *rand.Rand
 	// silent is the time since the last contact, by session. ending counts the session's leases
-	// that the leader is ending; until it is done, the agent may not reconnect.
+	// that the leader is revoking; the agent may not reconnect until they are revoked.
 	silent map[string]int64
 	ending map[string]int
 }

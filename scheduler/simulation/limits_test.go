@@ -26,14 +26,14 @@ func (l *simLimiter) act() {
 		case !l.oracle.live(id):
 		case l.faultsDisabled:
 			// Calls that need a limit held by their callers would wait forever.
-			if set := l.view().Limit(id, "{any}"); len(l.inbox) == 0 && (set == nil || set.Max < 1000) {
+			if override := l.view().Limit(id, "{any}"); len(l.inbox) == 0 && (override == nil || override.Max < 1000) {
 				l.send(&scheduler.SetLimit{Workspace: id, Name: "{any}", Most: 1000}, nil)
-			} else if len(l.inbox) == 0 && (set.Rate == nil || set.Rate.Count < 1000) {
+			} else if len(l.inbox) == 0 && (override.Rate == nil || override.Rate.Count < 1000) {
 				l.send(&scheduler.SetLimit{Workspace: id, Name: "{any}", Rate: &state.Rate{Count: 1000, Period: simPeriod}}, nil)
 			}
-			for set := range l.view().Limits(id) {
-				if set.Name != "{any}" && len(l.inbox) == 0 {
-					l.send(&scheduler.SetLimit{Workspace: id, Name: set.Name, Clear: true}, nil)
+			for override := range l.view().Limits(id) {
+				if override.Name != "{any}" && len(l.inbox) == 0 {
+					l.send(&scheduler.SetLimit{Workspace: id, Name: override.Name, Clear: true}, nil)
 				}
 			}
 		case l.rng.IntN(100) < 4:
@@ -47,8 +47,9 @@ func (l *simLimiter) act() {
 	}
 }
 
-// limitNamesOf returns the names of the limits that an execution needs, as declared in simTargets.
-func limitNamesOf(v *state.View, e *state.Execution) (names []string) {
+// requiredLimits returns the names of the limits that an execution needs, as declared in
+// simTargets.
+func requiredLimits(v *state.View, e *state.Execution) (names []string) {
 	if e.Type != state.TypeTask {
 		return nil
 	}
@@ -66,8 +67,8 @@ func limitNamesOf(v *state.View, e *state.Execution) (names []string) {
 
 // maxConcurrent returns how many executions that need the named limit may run at once.
 func maxConcurrent(v *state.View, workspace, name string) int {
-	for _, set := range []string{name, "{any}"} {
-		if l := v.Limit(workspace, set); l != nil && l.Max != state.MaxNotSet {
+	for _, limitName := range []string{name, "{any}"} {
+		if l := v.Limit(workspace, limitName); l != nil && l.Max != state.MaxNotSet {
 			return l.Max
 		}
 	}
@@ -89,7 +90,7 @@ func maxConcurrent(v *state.View, workspace, name string) int {
 func (s *sim) running(v *state.View, workspace, name string) (ids map[string]bool) {
 	ids = map[string]bool{}
 	add := func(e *state.Execution) {
-		for _, n := range limitNamesOf(v, e) {
+		for _, n := range requiredLimits(v, e) {
 			if n == name && e.Workspace == workspace {
 				ids[e.ID().String()] = true
 			}
@@ -121,11 +122,11 @@ func (s *sim) checkLimits(t *turn) {
 			continue
 		}
 		e := v.Execution(ev.Execution)
-		for _, name := range limitNamesOf(v, e) {
+		for _, name := range requiredLimits(v, e) {
 			if all, limit := s.running(v, e.Workspace, name), maxConcurrent(v, e.Workspace, name); name != "" && len(all) > limit {
 				s.failf("%s was assigned, and now %v are running that need %s: more than %d", ev.Execution, all, name, limit)
 			}
-			rate := rateOf(v, e.Workspace, name)
+			rate := effectiveRate(v, e.Workspace, name)
 			if rate == nil || name == "" {
 				continue
 			}
@@ -148,7 +149,7 @@ func (r simRates) add(workspace, name string, at int64) {
 	r[workspace+name] = append(r[workspace+name], at)
 }
 
-// since counts the starts after a time.
+// since returns the number of starts after the given time.
 func (r simRates) since(workspace, name string, after int64) (n int) {
 	for _, at := range r[workspace+name] {
 		if at > after {
@@ -158,11 +159,11 @@ func (r simRates) since(workspace, name string, after int64) (n int) {
 	return n
 }
 
-// rateOf returns how many executions that need the named limit may start per second, or nil for
-// unlimited.
-func rateOf(v *state.View, workspace, name string) *state.Rate {
-	for _, set := range []string{name, "{any}"} {
-		if l := v.Limit(workspace, set); l != nil && l.Rate != nil {
+// effectiveRate returns how many executions that need the named limit may start per second, or nil
+// for unlimited.
+func effectiveRate(v *state.View, workspace, name string) *state.Rate {
+	for _, limitName := range []string{name, "{any}"} {
+		if l := v.Limit(workspace, limitName); l != nil && l.Rate != nil {
 			return l.Rate
 		}
 	}
@@ -184,12 +185,12 @@ func (o *oracle) blockedByLimit(t *turn, v *state.View, e *state.Execution) bool
 			n[fmt.Sprint(h.Workspace, name)]++
 		}
 	}
-	for _, name := range limitNamesOf(v, e) {
+	for _, name := range requiredLimits(v, e) {
 		if name == "" || n[fmt.Sprint(e.Workspace, name)] >= maxConcurrent(v, e.Workspace, name) {
 			return true
 		}
 		// A start may count for up to a hundredth of the period longer than necessary.
-		if rate := rateOf(v, e.Workspace, name); rate != nil && o.rates.since(e.Workspace, name, t.now-simPeriod-simPeriod/100) >= rate.Count {
+		if rate := effectiveRate(v, e.Workspace, name); rate != nil && o.rates.since(e.Workspace, name, t.now-simPeriod-simPeriod/100) >= rate.Count {
 			return true
 		}
 	}

@@ -63,9 +63,9 @@ func (o *oracle) recordRegistration(r *scheduler.RegisterManifests, reply schedu
 	})
 }
 
-// compareFlows checks a workspace's registered workflows against the oracle's model. An archived
-// workspace loses them eventually.
-func (o *oracle) compareFlows(v *state.View, id string) error {
+// compareWorkflows checks a workspace's registered workflows against the oracle's model. The
+// workflows of an archived workspace are eventually deleted.
+func (o *oracle) compareWorkflows(v *state.View, id string) error {
 	if !o.live(id) {
 		return nil
 	}

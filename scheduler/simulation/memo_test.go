@@ -28,9 +28,9 @@ func randomizeMemo(r *scheduler.SubmitStep, depth byte, rng *rand.Rand) {
 		{Params: scheduler.Params{Indexes: []int{0, 7}}}}[rng.IntN(10)]
 }
 
-// memoOf returns the key of the calls that may share this call's result, or "" for none.
-func (o *oracle) memoOf(parent *oracleExec, r *scheduler.SubmitStep) string {
-	memo := o.memoIgnoringNode(parent, r)
+// memoKey returns the key of the calls that may share this call's result, or "" for none.
+func (o *oracle) memoKey(parent *oracleExec, r *scheduler.SubmitStep) string {
+	memo := o.memoKeyIgnoringNode(parent, r)
 	if memo == "" || !r.SameNode || r.Once {
 		return memo
 	}
@@ -40,7 +40,7 @@ func (o *oracle) memoOf(parent *oracleExec, r *scheduler.SubmitStep) string {
 	return memo + " on " + parent.node
 }
 
-func (o *oracle) memoIgnoringNode(parent *oracleExec, r *scheduler.SubmitStep) string {
+func (o *oracle) memoKeyIgnoringNode(parent *oracleExec, r *scheduler.SubmitStep) string {
 	indexes, run := []int{}, runOf(parent.id)
 	switch {
 	case r.Memo == nil && o.runDurable[run]:
@@ -65,10 +65,10 @@ func (o *oracle) memoIgnoringNode(parent *oracleExec, r *scheduler.SubmitStep) s
 	return strings.Join(parts, " ")
 }
 
-// memoCandidates returns the executions of which a call with this memo key must reuse one: the
-// newest that are unfinished or returned a value. There are several if they were created at the
-// same time. If own is set, the caller is repeating its own call, and a lost execution that may not
-// be called again is also a candidate.
+// memoCandidates returns the executions that a call with this memo key must choose from for reuse:
+// the newest ones that are unfinished or returned a value. There are several if they were created
+// at the same time. If own is set, the caller is repeating its own call, and a lost execution that
+// must not run twice is also a candidate.
 func (o *oracle) memoCandidates(memo, workspace string, own bool) (ids []string) {
 	newest := int64(0)
 	for _, id := range o.order {
@@ -157,7 +157,7 @@ func (b *simExecution) raceWithUser(r *scheduler.SubmitStep) {
 		}
 		workspace := execution(b.view(), b.id).Workspace
 		if rerun {
-			b.send(&scheduler.RerunStep{RequestID: ulidOf(b.now, b.rng), Workspace: workspace, Step: step.ID().String()}, nil)
+			b.send(&scheduler.RerunStep{RequestID: randomULID(b.now, b.rng), Workspace: workspace, Step: step.ID().String()}, nil)
 		} else {
 			b.send(&scheduler.Cancel{Workspace: workspace, Execution: step.Parent}, nil)
 		}

@@ -28,9 +28,9 @@ var mutationSuite = mutation.Suite{
 }
 
 // directed lists the tests for cases that random histories reach too rarely.
-const directed = "NamesTakeTurns|FullLimitNamesAreNotExamined|AssetMetadataIsFilledIn|OnlyUnusedAssetsAreForgotten|CancelledExecutionIsNotCacheHit|CallWaitsForReferencesInFinalValues|PackUnpackRoundTrip|NeededRunsAreNotPacked|LargeRunIsErasedIncrementally|PackedValuesServeCacheHits|OnlyUsableValuesAreKept|ForgottenRunsAndMergedPacks|DuplicateSubmissionFindsPackedRun|" +
-	"RerunInDerivedWorkspace|WhichExecutionIsFound|DerivedWorkspaceFindsCallsOfBase|CancelledExecutionIsNotMemoHit|CallDoesNotWaitForItself|WaitForMoreHandlesThanAreRecorded|InputsCanBePassedWithinProject|" +
-	"DurableFindsItsSteps|ResultUnblocksManyLargeCalls|LargestAcceptedInputCanBeAnswered|LargestAcceptedCallSpawnsRun|DurableFindsAnOpenStepAfterManySuspensions|TimeoutCancelsCallsMadeBeforeSuspension|LossesWithoutProgressFailRun|ExtendLease|StreamHasNoGapsOrDuplicates|ChunksAreMerged|WaitingForAnItem|SuccessorsWaitForALease|EndLease"
+const directed = "NamesTakeTurns|FullLimitNamesAreNotExamined|AssetMetadataIsFilledIn|OnlyUnusedAssetsAreDeleted|CancelledExecutionIsNotCacheHit|CallWaitsForReferencesInFinalValues|PackUnpackRoundTrip|NeededRunsAreNotPacked|LargeRunIsErasedIncrementally|PackedValuesServeCacheHits|OnlyUsableValuesAreKept|RemovedRunsAndMergedPacks|DuplicateSubmissionFindsPackedRun|" +
+	"RerunInDerivedWorkspace|WhichExecutionIsReused|DerivedWorkspaceReusesCallsOfBase|CancelledExecutionIsNotMemoHit|CallDoesNotWaitForItself|WaitForMoreHandlesThanAreRecorded|InputsCanBePassedWithinProject|" +
+	"DurableReusesItsSteps|ResultUnblocksManyLargeCalls|LargestAcceptedInputCanBeAnswered|LargestAcceptedCallSpawnsRun|DurableReusesOpenStepAfterManySuspensions|TimeoutCancelsCallsMadeBeforeSuspension|LossesWithoutProgressFailRun|ExtendLease|StreamHasNoGapsOrDuplicates|ChunksAreMerged|WaitingForAnItem|SuccessorsWaitForALease|EndLease"
 
 // mutations are the planted bugs.
 var mutations = []mutation.Bug{
@@ -51,7 +51,7 @@ var mutations = []mutation.Bug{
 	{"a sweep loses its position", "", "scheduler/sweeps.go", "rest.NextStep = e.Step", "rest.NextStep = e.Step + 1"},
 	{"a result is accepted after cancellation", "", "scheduler/results.go", "if err != nil {\n\t\t// An ancestor", "if false {\n\t\t// An ancestor"},
 	{"slots are not counted", "", "scheduler/placement.go", "p.recordMove(m)", ""},
-	{"roots come before children", "", "consensus/state/executions.go", "sortKey += NewRunsWait", "sortKey -= NewRunsWait"},
+	{"roots come before children", "", "consensus/state/executions.go", "sortKey += NewRunDelay", "sortKey -= NewRunDelay"},
 	{"targets are ignored", "", "scheduler/placement.go", " && a.soft.Serves[c.Untagged()] {\n\t\t\tserving", " {\n\t\t\tserving"},
 	{"draining sessions are assigned work", "", "scheduler/placement.go", "draining == nil || draining.ID != c.session.ID", "draining == nil && false"},
 	{"timers fire early", "", "scheduler/timers.go", "next == nil || next.ExecuteAfter > b.Now", "next == nil"},
@@ -70,10 +70,10 @@ var mutations = []mutation.Bug{
 	{"lease: a long lease is treated as short", "", "scheduler/leases.go", "	if e.Lease > 0 {\n		return e.Lease\n	}\n", ""},
 	{"lease: a restartable execution gets a long lease", "", "scheduler/leases.go", "\tif d.willRestart(e) {\n\t\treturn 0\n\t}\n", ""},
 	{"lease: an ended lease does not unblock the successor", "", "scheduler/placement.go", " || e.Lease == state.LeaseEnded", ""},
-	{"limit: never reached", "", "scheduler/limits.go", ">= bound.Most", ">= bound.Most && false"},
+	{"limit: never reached", "", "scheduler/limits.go", ">= bound.MaxConcurrency", ">= bound.MaxConcurrency && false"},
 	{"limit: released at the result, before the processes exit", "", "scheduler/limits.go", "e.Result == nil || !processesGone(v, b.Soft, e)", "e.Result == nil"},
 	{"limit: never released", "", "scheduler/limits.go", "e.Result == nil || !processesGone(v, b.Soft, e)", "true"},
-	{"limit: an arbitrary value applies instead of the lowest", "", "scheduler/limits.go", "b.Most = min(b.Most, maxRunning)", "b.Most = maxRunning"},
+	{"limit: an arbitrary value applies instead of the lowest", "", "scheduler/limits.go", "b.MaxConcurrency = min(b.MaxConcurrency, maxRunning)", "b.MaxConcurrency = maxRunning"},
 	{"rate: one extra start is allowed", "", "scheduler/rates.go", "if remaining -= c.N; remaining <= 0 {", "if remaining -= c.N; remaining < 0 {"},
 	{"rate: starts are not recorded", "", "scheduler/placement.go", "d.Put(starts)", "_ = starts"},
 	{"gate: changing the limits does not open it", "", "consensus/state/gates.go", "[]string{\"\", prefix + be8(limitsVersion+1)}", "[]string{}"},
@@ -88,10 +88,10 @@ var mutations = []mutation.Bug{
 	{"a session does not provide the tags it accepts", "", "scheduler/eligibility.go", " || overlap(s.Accepts[r.Name], r.Values)", ""},
 	{"same node: any node matches", "", "scheduler/eligibility.go", "return slices.Contains(r.Values, s.Node)", "return true"},
 	{"same node: executions wait forever for a lost node", "", "scheduler/placement.go", "r.Name == SameNode && nodeGone", "false && nodeGone"},
-	{"same node: results from another node are reused", "", "scheduler/steps.go", "key += \" \" + d.homeOf(parent)", "_ = d.homeOf"},
+	{"same node: results from another node are reused", "", "scheduler/steps.go", "key += \" \" + d.homeNode(parent)", "_ = d.homeNode"},
 	{"same node: a run-once step is called again", "", "scheduler/steps.go", "key != \"\" && !r.Once", "key != \"\""},
-	{"a tag that no session provides hides other tags", "", "scheduler/placement.go", "return nil, c.Past(text + r.Name + \":\")", "return nil, c.Past(\"\")"},
-	{"a tag value that no session provides hides other values", "", "scheduler/placement.go", "return nil, c.Past(text)\n", "return nil, c.Past(\"\")\n"},
+	{"a tag that no session provides hides other tags", "", "scheduler/placement.go", "return nil, c.Past(prefix + r.Name + \":\")", "return nil, c.Past(\"\")"},
+	{"a tag value that no session provides hides other values", "", "scheduler/placement.go", "return nil, c.Past(prefix)\n", "return nil, c.Past(\"\")\n"},
 	{"retry: the limit is ignored", "", "scheduler/retries.go", "e.Failures < *s.Retries.Limit", "true"},
 	{"retry: failures are not counted", "", "scheduler/retries.go", "next.Failures = e.Failures + 1", "next.Failures = 1"},
 	{"retry: a rerun resets the failure count", "", "scheduler/rerun.go", "e.Failures = failuresAfter(earlier)", "e.Failures = 0 * failuresAfter(earlier)"},
@@ -261,7 +261,7 @@ var mutations = []mutation.Bug{
 	{"resource: one batch allocates the same capacity twice", "", "scheduler/placement.go", "\t\tp.capacity.take(m.hold)\n", ""},
 	{"resource: fractions of a GPU add up to more than one", "", "scheduler/resources.go", "used[gpu]+n <= state.One && ", ""},
 	{"resource: a whole GPU is shared", "", "scheduler/resources.go", "if used[gpu] == 0 {", "if used[gpu] < state.One {"},
-	{"gate: names are not served round-robin", "", "scheduler/placement.go", "if m.served != nil {", "if false {"},
+	{"gate: names are not served round-robin", "", "scheduler/placement.go", "if m.passedGate != nil {", "if false {"},
 	{"stream: a gap is accepted", "", "scheduler/streams.go", "if r.First > length {", "if false {"},
 	{"stream: a duplicate item is appended", "", "scheduler/streams.go", "r.Items[min(length-r.First, int64(len(r.Items))):]", "r.Items"},
 	{"stream: items are accepted after the end", "", "scheduler/streams.go", "if s.Ending != nil {\n\t\treturn Answer{}, refuse(CodeFenced", "if false {\n\t\treturn Answer{}, refuse(CodeFenced"},
@@ -273,7 +273,7 @@ var mutations = []mutation.Bug{
 	{"stale index entries are not removed", "", "consensus/state/tree.go", "wasIndexed && (!keys[1+i].ok || oldKey != keys[1+i].key)", "wasIndexed && keys[1+i].ok && oldKey != keys[1+i].key"},
 	{"refused decisions are not rolled back", "", "consensus/state/tree.go", "range slices.Backward(t.tracked.undoLog) {", "range slices.Backward(t.tracked.undoLog[:0]) {"},
 	{"the undo log is applied in forward order", "", "consensus/state/tree.go", "range slices.Backward(t.tracked.undoLog) {", "range slices.All(t.tracked.undoLog) {"},
-	{"a leader's tentative changes modify committed state", "", "consensus/state/tree.go", "return &txn{trees: own, own: make([]bool, len(trees))}", "all := make([]bool, len(trees))\n\tfor i := range all {\n\t\tall[i] = trees[i] != nil\n\t}\n\treturn &txn{trees: own, own: all}"},
+	{"a leader's tentative changes modify committed state", "", "consensus/state/tree.go", "return &txn{trees: copied, own: make([]bool, len(trees))}", "all := make([]bool, len(trees))\n\tfor i := range all {\n\t\tall[i] = trees[i] != nil\n\t}\n\treturn &txn{trees: copied, copied: all}"},
 	{"the digest still includes old rows", "", "consensus/state/store.go", "change ^= old.common().share", ""},
 	{"a snapshot omits a table", "", "consensus/state/snapshot.go", "for _, s := range specs {", "for _, s := range specs[:9] {"},
 }

@@ -66,12 +66,11 @@ type oracleExec struct {
 	previous  *oracleExec // the failed attempt that it follows
 	retry     *oracleExec // the attempt that follows its failure or recurrence
 	latestDue int64       // latest due time allowed for a retry
-	deferKey  string      // of the calls that share it, only the last one runs
+	deferKey  string      // among calls that share this key, only the last one runs
 	notBefore int64       // earliest start, 0 = immediately
 	link      *oracleExec // the execution whose outcome it shares
 	workflow  bool        // the call of a workflow
-	// spawnedBy is the call that spawned the run of which this is the root; it counts as the
-	// parent.
+	// spawnedBy is the call that spawned this root execution's run; it counts as the parent.
 	spawnedBy     *oracleExec
 	cacheKey      string // shared by calls that may be cache hits for it
 	maxAge        *int64 // max age of a cached value, nil = any

@@ -15,7 +15,7 @@ type simPacker struct {
 	*sim
 	blobs   map[string]map[string][]state.Effect // rows by pack key and run
 	packed  *state.View                          // view of the packed rows, or nil
-	runs    string                               // the packs and runs that packed contains
+	runs    string                               // the packs and runs in the packed view
 	pending *scheduler.PackRuns                  // written, but not yet submitted
 	n       int
 }
@@ -50,7 +50,7 @@ func (p *simPacker) file() scheduler.PackFile {
 	return scheduler.PackFile{ID: fmt.Sprintf("P%d", p.n), BlobKey: fmt.Sprintf("blob%d", p.n), Size: 1}
 }
 
-// write makes a pack of some of the finished runs of a workspace.
+// write builds a pack from some of a workspace's finished runs.
 func (p *simPacker) write(v *state.View) *scheduler.PackRuns {
 	cutoff := p.now - int64(p.rng.IntN(30))
 	workspace, all := "", map[string]bool{}
@@ -69,7 +69,7 @@ func (p *simPacker) write(v *state.View) *scheduler.PackRuns {
 			p.failf("encode %s: %v", id, err)
 		}
 		workspace, rows[id] = run.Workspace, effects
-		r.Runs = append(r.Runs, scheduler.PackedRun{ID: id, Digest: digest, Kept: keptOf(v, id)})
+		r.Runs = append(r.Runs, scheduler.PackedRun{ID: id, Digest: digest, Kept: reusableValues(v, id)})
 	}
 	if len(rows) == 0 {
 		return nil
@@ -78,8 +78,8 @@ func (p *simPacker) write(v *state.View) *scheduler.PackRuns {
 	return r
 }
 
-// keptOf returns the values of a run that later calls may reuse.
-func keptOf(v *state.View, run string) (kept []scheduler.KeptValue) {
+// reusableValues returns the values of a run that later calls may reuse.
+func reusableValues(v *state.View, run string) (kept []scheduler.KeptValue) {
 	for e := range v.RunExecutions(run, 0) {
 		if e.CacheKey != "" && e.Result != nil && e.Result.Type == state.ResultValue {
 			kept = append(kept, scheduler.KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt,

@@ -17,7 +17,7 @@ var simNeeds = map[string]state.Amounts{
 // assignResources gives a new session up to two GPUs, or plenty of every resource if it must be
 // able to run everything.
 func (a *simAgent) assignResources() {
-	a.resources = state.Amounts{"gpu": int64(a.opens%3) * state.One, "memory": 4 * gib * state.One}
+	a.resources = state.Amounts{"gpu": int64(a.sessionCount%3) * state.One, "memory": 4 * gib * state.One}
 	if a.universal {
 		a.resources = state.Amounts{"gpu": 1000 * state.One, "memory": 10_000 * gib * state.One}
 	}
@@ -25,9 +25,9 @@ func (a *simAgent) assignResources() {
 
 const gib = 1 << 30
 
-// usageOf returns the usage that an execution reports. In every third history it is high: half of a
-// small machine or more, and occasionally more than the largest machine has.
-func (s *sim) usageOf(id string, result state.Result) *state.Usage {
+// reportedUsage returns the usage that an execution reports. In every third history it is high:
+// half of a small machine or more, and occasionally more than the largest machine has.
+func (s *sim) reportedUsage(id string, result state.Result) *state.Usage {
 	if s.seed%3 != 0 {
 		return nil
 	}
@@ -35,9 +35,9 @@ func (s *sim) usageOf(id string, result state.Result) *state.Usage {
 	return &state.Usage{Memory: []int64{1, 2, 2, 3, 3, 6000, 6000, 20_000}[hash%8] * gib, OOMKilled: result.Error != nil && hash%3 == 0}
 }
 
-// measure returns an agent's memory report. In half of the histories with high usage, agents are
-// too old to send one.
-func (a *simAgent) measure() map[string]scheduler.MemoryUse {
+// memoryReport returns an agent's memory report. In half of the histories with high usage, agents
+// run a version that is too old to send one.
+func (a *simAgent) memoryReport() map[string]scheduler.MemoryUse {
 	if a.seed%6 != 0 {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (a *simAgent) measure() map[string]scheduler.MemoryUse {
 // hasResources reports whether a session has the resources that an execution needs when none are in
 // use.
 func hasResources(s *state.Session, e *state.Execution) bool {
-	for name, n := range needsOf(e) {
+	for name, n := range requiredResources(e) {
 		if s.Resources[name] < n {
 			return false
 		}
@@ -59,7 +59,7 @@ func hasResources(s *state.Session, e *state.Execution) bool {
 	return true
 }
 
-func needsOf(e *state.Execution) state.Amounts {
+func requiredResources(e *state.Execution) state.Amounts {
 	if e.Type != state.TypeTask {
 		return nil
 	}
@@ -79,7 +79,7 @@ func hasCapacity(v *state.View, s *state.Session, e *state.Execution) bool {
 			}
 		}
 	}
-	needs := needsOf(e)
+	needs := requiredResources(e)
 	if memory+needs["memory"] > s.Resources["memory"] {
 		return false
 	}
@@ -109,8 +109,8 @@ func overdue(v *state.View, workspace string) bool {
 	return false
 }
 
-// checkResources fails if an agent was assigned an execution that needs more resources than remain
-// after those of the executions that may be alive on that agent.
+// checkResources fails if an agent was assigned an execution that needs more resources than are
+// left by the executions that may be alive on that agent.
 func (s *sim) checkResources(t *turn) {
 	v := s.view()
 	for h := range v.Holds() {
@@ -137,7 +137,7 @@ func (s *sim) checkResources(t *turn) {
 			if e == nil {
 				continue // archived
 			}
-			needs := needsOf(e)
+			needs := requiredResources(e)
 			memory += needs["memory"]
 			if len(s.gpus[id]) != int((needs["gpu"]+state.One-1)/state.One) {
 				s.failf("%s needs %v and has GPUs %v", id, needs, s.gpus[id])

@@ -52,11 +52,11 @@ func (o *oracle) recordFailure(e *oracleExec, r *state.Result, now int64) {
 		next.notBefore = o.view.Execution(id).ExecuteAfter // checked against the allowed range later
 	}
 	if c.Limit != nil {
-		part := big.NewRat(0, 1)
+		fraction := big.NewRat(0, 1)
 		if *c.Limit > 1 {
-			part = big.NewRat(int64(streak), int64(*c.Limit-1))
+			fraction = big.NewRat(int64(streak), int64(*c.Limit-1))
 		}
-		wait := part.Mul(part, big.NewRat(c.BackoffMax-c.BackoffMin, 1))
+		wait := fraction.Mul(fraction, big.NewRat(c.BackoffMax-c.BackoffMin, 1))
 		wait.Add(wait, big.NewRat(c.BackoffMin, 1))
 		exact, _ := wait.Float64()
 		next.due = now + int64(exact+0.5)

@@ -5,5 +5,5 @@ package simulation
 // test.
 var regressionSeeds = []uint64{7, 21, 98, 195, 951, 1531, 1620, 1860, 6740}
 
-// violation ends a history.
+// violation is the panic value that aborts a history when a check fails.
 type violation struct{ error }

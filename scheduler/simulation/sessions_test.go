@@ -25,7 +25,7 @@ func (o *oracle) recordOpen(r *scheduler.OpenSession, reply scheduler.Reply) err
 			s.workspace = reply.Answer.WorkspaceID
 		}
 	}()
-	if s == nil || s.lost { // its row may be gone: then it counts as new
+	if s == nil || s.lost { // if its row was deleted, the session counts as new
 		if err := o.checkSessionWorkspace(r, reply.Answer.WorkspaceID); err != nil {
 			return err
 		}

@@ -203,7 +203,7 @@ func (s *sim) pickTurnOutcome() turnOutcome {
 }
 
 // commitTurn is one turn of the leader's loop.
-func (s *sim) commitTurn(f turnOutcome) {
+func (s *sim) commitTurn(outcome turnOutcome) {
 	n := len(s.inbox)
 	if !s.faultsDisabled && s.chance(30) {
 		n = s.rng.IntN(n + 1)
@@ -211,7 +211,7 @@ func (s *sim) commitTurn(f turnOutcome) {
 	batch := s.inbox[:n]
 	s.inbox = s.inbox[n:]
 	t := s.decide(batch)
-	switch f {
+	switch outcome {
 	case turnDiscarded:
 		s.changeLeader()
 	case turnRefused:
@@ -234,7 +234,7 @@ func (s *sim) commitTurn(f turnOutcome) {
 		if !t.empty {
 			s.apply(t)
 		}
-		if f == turnUnannounced {
+		if outcome == turnUnannounced {
 			s.changeLeader()
 			return
 		}
@@ -258,7 +258,7 @@ func (s *sim) decide(batch []pendingRequest) *turn {
 	in := scheduler.Input{Now: s.now, Random: s.ids, Soft: t.soft, Log: func(msg string, args ...any) {
 		s.failf("%s: %v", msg, args)
 	}}
-	in.Sizes.AssetTouch = simTouch
+	in.Sizes.AssetTouch = simTouchInterval
 	if s.chance(50) {
 		in.Sizes.Sweep, in.Sizes.Erase = 1, 1
 	}
@@ -370,7 +370,7 @@ func (s *sim) snapshot() {
 func (s *sim) settle() {
 	s.faultsDisabled = true
 	s.inbox = append([]pendingRequest{{&scheduler.EraseLeftovers{}, nil}}, s.inbox...)
-	s.tracef("calm")
+	s.tracef("faults disabled")
 	for range 1000 {
 		s.unblockWorkspaces()
 		s.runActors()

@@ -8,7 +8,7 @@ import (
 
 // activate records what happens to an execution when it is created, and again when it becomes due.
 func (o *oracle) activate(e *oracleExec, now int64) error {
-	if err := o.useCache(e, now); err != nil {
+	if err := o.checkCacheLookup(e, now); err != nil {
 		return err
 	}
 	return o.recordSpawn(e, now)

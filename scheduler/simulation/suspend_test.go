@@ -25,7 +25,7 @@ func (b *simExecution) suspend() {
 		for _, id := range b.someChildren() {
 			r.Handles = append(r.Handles, state.Reference{Kind: state.KindExecution, ID: id})
 		}
-		if inputs := b.asker.inputs; len(inputs) > 0 {
+		if inputs := b.inputUser.inputs; len(inputs) > 0 {
 			r.Handles = append(r.Handles, state.Reference{Kind: state.KindInput, ID: inputs[b.rng.IntN(len(inputs))]})
 		}
 	}
@@ -228,7 +228,7 @@ func (o *oracle) recordWakeups(t *turn) error {
 		case !e.waiting:
 			continue
 		case row.Wait == state.WaitNone && o.mustWait(e):
-			return fmt.Errorf("%s resumed although not everything it waits for has finished: %v %v", name, e.all, e.any)
+			return fmt.Errorf("%s resumed before its dependencies finished: %v %v", name, e.all, e.any)
 		case row.Wait == state.WaitNone:
 			e.waiting = false
 			if (e.notBefore == 0 || e.becameDue) && !e.doomed {

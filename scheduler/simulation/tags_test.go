@@ -79,13 +79,13 @@ func (o *oracle) callerNodeGone(e *oracleExec) bool {
 func (o *oracle) tagsMatch(session string, e *oracleExec) bool {
 	s := o.sessions[session]
 	for name, oneOf := range e.needs {
-		has := len(oneOf) == 0 || name == sameNode && oneOf[s.node]
+		matched := len(oneOf) == 0 || name == sameNode && oneOf[s.node]
 		for _, offer := range []state.Tags{s.provides, s.accepts} {
 			for _, v := range offer[name] {
-				has = has || oneOf[v]
+				matched = matched || oneOf[v]
 			}
 		}
-		if !has {
+		if !matched {
 			return false
 		}
 	}
@@ -101,8 +101,8 @@ func (o *oracle) tagsMatch(session string, e *oracleExec) bool {
 	return true
 }
 
-// checkReasons checks the explanations for queued executions: they say that no session could take
-// an execution if and only if that is true.
+// checkReasons checks the explanations for queued executions: each reports that no session can take
+// the execution if and only if that is true.
 func (o *oracle) checkReasons(v *state.View) error {
 	reasonByClass := map[state.Class]string{}
 	for _, id := range o.order {
@@ -112,7 +112,7 @@ func (o *oracle) checkReasons(v *state.View) error {
 		}
 		reason, known := reasonByClass[e.Class()]
 		if !known {
-			reason = scheduler.NoSession(v, e.Class())
+			reason = scheduler.NoSessionReason(v, e.Class())
 			reasonByClass[e.Class()] = reason
 		}
 		eligible := o.eligibleSession(v, o.execs[id], e)

@@ -146,7 +146,7 @@ func (o *oracle) originWorkspace(e state.ExecutionID) string {
 	return ""
 }
 
-// servable reports whether a new session finds a workspace to serve.
+// servable reports whether a new session has a workspace to serve.
 func (o *oracle) servable(r *scheduler.OpenSession) bool {
 	previous := o.workspaces[r.WorkspaceID]
 	return previous == nil || previous.project != r.Project || o.live(r.WorkspaceID) || o.workspaceByName(r.Project, r.Workspace) != ""
@@ -282,11 +282,11 @@ func (o *oracle) recordCreate(r *scheduler.CreateWorkspace, reply scheduler.Repl
 	return id, o.recordNewWorkspace(id, &oracleWorkspace{project: r.Project, name: r.Name, base: r.Base, state: state.WorkspaceActive})
 }
 
-func (o *oracle) setState(id, to string) string {
+func (o *oracle) setState(id, newState string) string {
 	if !o.live(id) {
 		return ""
 	}
-	o.workspaces[id].state = to
+	o.workspaces[id].state = newState
 	return id
 }
 
@@ -324,11 +324,11 @@ func (o *oracle) compareWorkspaces(v *state.View) error {
 			if r == nil || r.project != w.Project || r.name != w.Name || r.base != w.Base || r.state != w.State {
 				return fmt.Errorf("workspace %s is %+v, want %+v", w.ID, w, r)
 			}
-			if err := o.compareFlows(v, w.ID); err != nil {
+			if err := o.compareWorkflows(v, w.ID); err != nil {
 				return err
 			}
 			if byName := v.WorkspaceByName(w.Project, w.Name); o.live(w.ID) && (byName == nil || byName.ID != w.ID) {
-				return fmt.Errorf("workspace %s is not found by its name %s", w.ID, w.Name)
+				return fmt.Errorf("workspace %s cannot be looked up by its name %s", w.ID, w.Name)
 			}
 		}
 	}

@@ -53,7 +53,7 @@ func TestNewerRulesWin(t *testing.T) {
 	}
 	for _, version := range []string{"# version 2025b\n", "# version " + Version(), "# version unknown", ""} {
 		if r := newest([]fs.FS{dir("tzdata.zi", version)}, nil); r != nil {
-			t.Errorf("%q wins over %s", version, Version())
+			t.Errorf("%q was preferred over %s", version, Version())
 		}
 	}
 	dirs := []fs.FS{dir("+VERSION", "2098z\n"), dir("tzdata.zi", "# version 2099a-rearguard\n"), dir("version", "2097a")}

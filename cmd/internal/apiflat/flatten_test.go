@@ -14,7 +14,7 @@ type singleImporter struct{ pkg *types.Package }
 
 func (o singleImporter) Import(string) (*types.Package, error) { return o.pkg, nil }
 
-func check(t *testing.T, path, source string, imported *types.Package) *types.Package {
+func typeCheck(t *testing.T, path, source string, imported *types.Package) *types.Package {
 	t.Helper()
 	files := token.NewFileSet()
 	file, err := parser.ParseFile(files, "", source, 0)
@@ -28,7 +28,7 @@ func check(t *testing.T, path, source string, imported *types.Package) *types.Pa
 	return pkg
 }
 
-func TestMovedTypesFlattenAsBefore(t *testing.T) {
+func TestMovedTypesFlattenIdentically(t *testing.T) {
 	const moved = `
 		type Keep struct{ Runs int }
 		type Run struct{ Keep; Parent *Run }
@@ -46,22 +46,22 @@ func TestMovedTypesFlattenAsBefore(t *testing.T) {
 		type Run = apitype.Run
 		type Page[T any] = apitype.Page[T]
 	`
-	before := flatten(check(t, "example.com/old/client", "package client"+moved+unmoved, nil), "example.com/old")
-	check(t, "flat", before, nil)
+	before := flatten(typeCheck(t, "example.com/old/client", "package client"+moved+unmoved, nil), "example.com/old")
+	typeCheck(t, "flat", before, nil)
 	for _, want := range []string{`const Version = "0.11"`, "Keep; Parent *Run", ") Done() bool", ") First() T", "func List(Keep) Page[Former]"} {
 		if !strings.Contains(before, want) {
 			t.Errorf("%q is missing from:\n%s", want, before)
 		}
 	}
 
-	apitype := check(t, "example.com/new/apitype", "package apitype"+moved+"type Unrelated int", nil)
-	after := flatten(check(t, "example.com/new/client", aliases+"type Keep = apitype.Keep"+unmoved, apitype), "example.com/new")
+	apitype := typeCheck(t, "example.com/new/apitype", "package apitype"+moved+"type Unrelated int", nil)
+	after := flatten(typeCheck(t, "example.com/new/client", aliases+"type Keep = apitype.Keep"+unmoved, apitype), "example.com/new")
 	if after != before {
-		t.Errorf("before the move:\n%s\nafter it:\n%s", before, after)
+		t.Errorf("before the move:\n%s\nafter the move:\n%s", before, after)
 	}
 
-	withoutAlias := flatten(check(t, "example.com/new/client", aliases, apitype), "example.com/new")
-	if check(t, "flat", withoutAlias, nil).Scope().Lookup("Keep") != nil {
+	withoutAlias := flatten(typeCheck(t, "example.com/new/client", aliases, apitype), "example.com/new")
+	if typeCheck(t, "flat", withoutAlias, nil).Scope().Lookup("Keep") != nil {
 		t.Errorf("a type without an alias is still exported:\n%s", withoutAlias)
 	}
 }

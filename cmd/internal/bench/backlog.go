@@ -34,7 +34,7 @@ func (b *Bench) backlog(ctx context.Context, w backlogSpec) ([]Result, error) {
 	var before, after []pair
 	if b.Control == nil {
 		for range rounds {
-			p, err := b.pair(ctx)
+			p, err := b.measurePair(ctx)
 			if err != nil {
 				return nil, err
 			}
@@ -56,7 +56,7 @@ func (b *Bench) backlog(ctx context.Context, w backlogSpec) ([]Result, error) {
 		} else if b.Control == nil && i >= rounds {
 			break
 		}
-		p, err := mesh.pair(ctx)
+		p, err := mesh.measurePair(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -68,15 +68,15 @@ func (b *Bench) backlog(ctx context.Context, w backlogSpec) ([]Result, error) {
 		return fmt.Sprintf("%v instead of %v %s while %d runs are queued", after.Value, before.Value, before.Unit, b.Queued)
 	}
 	return []Result{
-		{Name: w.title + " W1", What: describe(hello, helloAfter), Unit: "x", Count: hello.Count, Value: round(helloAfter.Value / hello.Value)},
-		{Name: w.title + " W4", What: describe(burst, burstAfter), Unit: "x", Count: burst.Count, Value: round(burst.Value / burstAfter.Value)},
+		{Name: w.title + " W1", Description: describe(hello, helloAfter), Unit: "x", Count: hello.Count, Value: round(helloAfter.Value / hello.Value)},
+		{Name: w.title + " W4", Description: describe(burst, burstAfter), Unit: "x", Count: burst.Count, Value: round(burst.Value / burstAfter.Value)},
 	}, nil
 }
 
 // pair holds one measurement each of W1 and W4.
 type pair struct{ hello, burst Result }
 
-func (b *Bench) pair(ctx context.Context) (p pair, err error) {
+func (b *Bench) measurePair(ctx context.Context) (p pair, err error) {
 	if p.hello, err = b.hello(ctx); err == nil {
 		p.burst, err = b.burst(ctx)
 	}
@@ -101,7 +101,7 @@ func (b *Bench) enqueue(ctx context.Context, w backlogSpec, n int) error {
 			return err
 		}
 	}
-	b.logf("W6: %d runs of %s that cannot start", n, w.target)
+	b.logf("W6: submitting %d runs of %s that cannot start", n, w.target)
 	start := time.Now()
 	err := forEachParallel(ctx, n, func(ctx context.Context, i int) error {
 		_, err := b.submit(ctx, b.client(i), w.target, i)

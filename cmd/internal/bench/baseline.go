@@ -74,7 +74,7 @@ func MeasureBaseline(ctx context.Context, python, dir string, cpus int) (Baselin
 	}
 	slices.Sort(starts)
 	base.StartMS = ms(percentile(starts, 0.5))
-	syncs, err := fdatasyncs(filepath.Join(dir, "fdatasync"))
+	syncs, err := measureFdatasync(filepath.Join(dir, "fdatasync"))
 	if err != nil {
 		return base, err
 	}
@@ -82,7 +82,7 @@ func MeasureBaseline(ctx context.Context, python, dir string, cpus int) (Baselin
 	return base, nil
 }
 
-func fdatasyncs(path string) ([]time.Duration, error) {
+func measureFdatasync(path string) ([]time.Duration, error) {
 	f, err := os.Create(path)
 	if err != nil {
 		return nil, fmt.Errorf("measure fdatasync: %w", err)
@@ -123,9 +123,9 @@ func MeasureMemory(pids []int) (Memory, error) {
 		if err != nil {
 			return m, fmt.Errorf("read the memory of node process %d: %w", pid, err)
 		}
-		m.Nodes = append(m.Nodes, round(kib(string(status), "VmRSS:")/1024))
-		m.PeakNode = max(m.PeakNode, round(kib(string(status), "VmHWM:")/1024))
-		self, reaped := cpu(pid)
+		m.Nodes = append(m.Nodes, round(parseKiB(string(status), "VmRSS:")/1024))
+		m.PeakNode = max(m.PeakNode, round(parseKiB(string(status), "VmHWM:")/1024))
+		self, reaped := cpuTimes(pid)
 		m.CPU, m.ChildCPU = m.CPU+self, m.ChildCPU+reaped
 	}
 	total := 0.0
@@ -135,14 +135,14 @@ func MeasureMemory(pids []int) (Memory, error) {
 			continue // the process just exited
 		}
 		m.Children++
-		total += kib(string(rollup), "Pss:")
+		total += parseKiB(string(rollup), "Pss:")
 	}
 	m.PythonMB = round(total / 1024)
 	return m, nil
 }
 
-// kib returns the number in the line that starts with key, such as "VmRSS: 1234 kB".
-func kib(text, key string) float64 {
+// parseKiB returns the number in the line that starts with key, such as "VmRSS: 1234 kB".
+func parseKiB(text, key string) float64 {
 	for l := range strings.Lines(text) {
 		if rest, ok := strings.CutPrefix(l, key); ok {
 			n, _ := strconv.ParseFloat(strings.Fields(rest)[0], 64)
@@ -162,9 +162,9 @@ func stat(pid int) []string {
 	return strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
 }
 
-// cpu returns the CPU time of a process and of its reaped children, in seconds. The kernel counts
-// in units of 1/100 s.
-func cpu(pid int) (self, reaped float64) {
+// cpuTimes returns the CPU time of a process and of its reaped children, in seconds. The kernel
+// counts in units of 1/100 s.
+func cpuTimes(pid int) (self, reaped float64) {
 	f := stat(pid)
 	if len(f) < 15 {
 		return 0, 0

@@ -63,7 +63,7 @@ func Workloads(names []string) ([]string, error) {
 type Bench struct {
 	Clients   []*client.Client // for all nodes, or for one
 	Workspace string           // ID
-	PIDs      []int            // of the nodes, if known
+	PIDs      []int            // node PIDs, if known
 	Queued    int              // number of unrunnable runs for w6
 	Control   *Bench           // control mesh without the queued runs, or nil
 	Progress  func(string)
@@ -72,7 +72,7 @@ type Bench struct {
 // Result is a measurement from one workload. Which fields are set depends on the workload.
 type Result struct {
 	Name           string  `json:"name"`
-	What           string  `json:"what"`
+	Description    string  `json:"what"`
 	Unit           string  `json:"unit"`
 	Value          float64 `json:"value"` // the value to compare with the targets
 	P50            float64 `json:"p50,omitempty"`
@@ -150,7 +150,7 @@ func (b *Bench) await(ctx context.Context, c *client.Client, run string) error {
 		case status.Result.Error != nil:
 			return fmt.Errorf("run %s failed: %s: %s", run, status.Result.Error.Type, status.Result.Error.Message)
 		}
-		return fmt.Errorf("run %s ended as %s", run, status.Result.Type)
+		return fmt.Errorf("run %s ended with result type %s", run, status.Result.Type)
 	}
 }
 

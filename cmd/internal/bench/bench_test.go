@@ -34,7 +34,7 @@ func TestPercentile(t *testing.T) {
 	}
 	for p, want := range map[float64]time.Duration{0: 1, 0.5: 50, 0.9: 90, 0.99: 99, 1: 100} {
 		if got := percentile(d, p); got != want {
-			t.Errorf("p%v is %d, want %d", p, got, want)
+			t.Errorf("percentile(%v) = %d, want %d", p, got, want)
 		}
 	}
 	if got := percentile(nil, 0.5); got != 0 {
@@ -46,13 +46,13 @@ func TestRound(t *testing.T) {
 	t.Parallel()
 	for in, want := range map[float64]float64{0: 0, 1.23456: 1.23, 0.0123456: 0.0123, 123456: 123000, 999.9: 1000} {
 		if got := round(in); got != want {
-			t.Errorf("%v: %v, want %v", in, got, want)
+			t.Errorf("round(%v) = %v, want %v", in, got, want)
 		}
 	}
 }
 
-// TestBudget merges the stages of two nodes. The first timestamp of each stage counts, and missing
-// stages are skipped.
+// TestBudget merges the stages of two nodes. The earliest timestamp of each stage is used, and
+// missing stages are skipped.
 func TestBudget(t *testing.T) {
 	t.Parallel()
 	since, at := map[string][]time.Duration{}, map[string][]time.Duration{}
@@ -61,7 +61,7 @@ func TestBudget(t *testing.T) {
 		{Stage: "committed", Node: "n1", At: 150}, {Stage: "assign_received", Node: "n3", At: 190}, {Stage: "unknown", At: 1},
 	}, since, at)
 	if begin != 100 || end != 190 {
-		t.Errorf("from %d to %d", begin, end)
+		t.Errorf("begin = %d, end = %d, want 100, 190", begin, end)
 	}
 	type times = map[string][]time.Duration
 	if diff := cmp.Diff(times{"submit_received": {0}, "committed": {30}, "assign_received": {60}}, since); diff != "" {

@@ -79,11 +79,11 @@ func addRound(comparisons []Comparison, current, other []Result) []Comparison {
 func ComparisonRows(comparisons []Comparison) [][]string {
 	rows := [][]string{{"Workload", "This version", "The other", "Unit", "Times as fast"}}
 	list := func(values []float64, format func(float64) string) string {
-		var texts []string
+		var formatted []string
 		for _, v := range values {
-			texts = append(texts, format(v))
+			formatted = append(formatted, format(v))
 		}
-		return strings.Join(texts, "  ")
+		return strings.Join(formatted, "  ")
 	}
 	for _, c := range comparisons {
 		rows = append(rows, []string{c.Workload, list(c.This, formatNumber), list(c.Other, formatNumber), c.Unit, list(c.Ratios, func(r float64) string { return strconv.FormatFloat(r, 'f', 2, 64) })})

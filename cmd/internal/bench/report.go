@@ -15,7 +15,7 @@ type Report struct {
 	Nodes    int             `json:"nodes"`
 	Slots    int             `json:"slots"`
 	StartMS  float64         `json:"startMs,omitempty"` // until the first node responds
-	ReadyMS  float64         `json:"readyMs,omitempty"` // until all serve the module
+	ReadyMS  float64         `json:"readyMs,omitempty"` // until all nodes serve the module
 	Baseline Baseline        `json:"baseline"`
 	Results  []Result        `json:"workloads"`
 	Idle     *Memory         `json:"memoryIdle,omitempty"`
@@ -57,7 +57,7 @@ func resultRows(r *Report) [][]string {
 				gate += " (met)"
 			}
 		}
-		rows = append(rows, []string{result.Name, formatNumber(result.Value) + " " + result.Unit, formatOptional(result.P90), formatOptional(result.P99), gate, goal, result.What})
+		rows = append(rows, []string{result.Name, formatNumber(result.Value) + " " + result.Unit, formatOptional(result.P90), formatOptional(result.P99), gate, goal, result.Description})
 	}
 	return rows
 }

@@ -21,12 +21,12 @@ const totalSlots = 8
 
 // Runner runs workloads, and collects the results in a report.
 type Runner struct {
-	Nodes              int      // to start on this machine
+	Nodes              int      // number of nodes to start on this machine
 	Workloads          []string // empty for the default set
 	Python             string
 	Queued             int // runs in the backlog of W6
 	Trace              bool
-	Workspace, Project string // of the nodes that are started
+	Workspace, Project string // used by the nodes that are started
 	Progress           func(string)
 }
 

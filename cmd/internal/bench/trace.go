@@ -26,7 +26,7 @@ type Stage struct {
 // Trace runs a chain and returns the latency breakdown of its calls, from the trace events that the
 // nodes recorded.
 func (b *Bench) Trace(ctx context.Context) ([]Stage, error) {
-	b.logf("trace: %d calls in a row", chainLength)
+	b.logf("trace: %d sequential calls", chainLength)
 	run, _, err := b.timeRun(ctx, b.Clients[0], "chain", chainLength)
 	if err != nil {
 		return nil, err

@@ -20,7 +20,7 @@ const (
 // hello runs W1: sequential runs of a workflow that calls a task and uses its result, each timed
 // from submission until the client has the result.
 func (b *Bench) hello(ctx context.Context) (Result, error) {
-	b.logf("W1: %d runs to warm up, %d measured", helloWarmupRuns, helloRuns)
+	b.logf("W1: %d warm-up runs, %d measured runs", helloWarmupRuns, helloRuns)
 	var durations []time.Duration
 	for i := range helloWarmupRuns + helloRuns {
 		_, d, err := b.timeRun(ctx, b.Clients[0], "hello", "Joe")
@@ -32,7 +32,7 @@ func (b *Bench) hello(ctx context.Context) (Result, error) {
 		}
 	}
 	slices.Sort(durations)
-	return Result{Name: "W1 hello", What: "a run of two executions, submission to result", Unit: "ms", Count: len(durations),
+	return Result{Name: "W1 hello", Description: "a run of two executions, submission to result", Unit: "ms", Count: len(durations),
 		Value: ms(percentile(durations, 0.5)), P50: ms(percentile(durations, 0.5)), P90: ms(percentile(durations, 0.9)), P99: ms(percentile(durations, 0.99))}, nil
 }
 
@@ -43,7 +43,7 @@ func (b *Bench) chain(ctx context.Context, reused bool) (Result, error) {
 	if reused {
 		title, description, target = "W2 reused", "the same with reuse_process=True", "chain_reused"
 	}
-	b.logf("%s: %d times %d calls in a row", title, chainRuns, chainLength)
+	b.logf("%s: %d runs of %d sequential calls", title, chainRuns, chainLength)
 	if _, _, err := b.timeRun(ctx, b.Clients[0], target, 10); err != nil {
 		return Result{}, err
 	}
@@ -56,7 +56,7 @@ func (b *Bench) chain(ctx context.Context, reused bool) (Result, error) {
 		durations = append(durations, d/chainLength)
 	}
 	slices.Sort(durations)
-	return Result{Name: title, What: description, Unit: "ms/task",
+	return Result{Name: title, Description: description, Unit: "ms/task",
 		Count: chainRuns * chainLength, Value: ms(percentile(durations, 0.5))}, nil
 }
 
@@ -74,7 +74,7 @@ func (b *Bench) fanOut(ctx context.Context, title, target string, n int) (Result
 	if target != "fan_out" {
 		description += ", with reuse_process=True"
 	}
-	return Result{Name: title, What: description, Unit: "tasks/s",
+	return Result{Name: title, Description: description, Unit: "tasks/s",
 		Count: n, Value: round(float64(n) / d.Seconds()), HigherIsBetter: true}, nil
 }
 
@@ -88,7 +88,7 @@ func (b *Bench) items(ctx context.Context) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	return Result{Name: "W7 map", What: fmt.Sprintf("task.map over %d items that take almost no time", mapItems), Unit: "items/s",
+	return Result{Name: "W7 map", Description: fmt.Sprintf("task.map over %d items that take almost no time", mapItems), Unit: "items/s",
 		Count: mapItems, Value: round(mapItems / d.Seconds()), HigherIsBetter: true}, nil
 }
 
@@ -102,7 +102,7 @@ func (b *Bench) stream(ctx context.Context) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	return Result{Name: "W8 stream", What: fmt.Sprintf("%d small items from one task to another", streamItems), Unit: "items/s",
+	return Result{Name: "W8 stream", Description: fmt.Sprintf("%d small items from one task to another", streamItems), Unit: "items/s",
 		Count: streamItems, Value: round(streamItems / d.Seconds()), HigherIsBetter: true}, nil
 }
 
@@ -124,7 +124,7 @@ func (b *Bench) burst(ctx context.Context) (Result, error) {
 	}
 	d := time.Since(start)
 	b.logf("W4: submitted after %s, done after %s", submitted.Round(time.Millisecond), d.Round(time.Millisecond))
-	return Result{Name: "W4 burst", What: fmt.Sprintf("%d concurrent runs of two executions each, until all are done", burstRuns), Unit: "runs/s",
+	return Result{Name: "W4 burst", Description: fmt.Sprintf("%d concurrent runs of two executions each, until all are done", burstRuns), Unit: "runs/s",
 		Count: burstRuns, Value: round(burstRuns / d.Seconds()), HigherIsBetter: true}, nil
 }
 

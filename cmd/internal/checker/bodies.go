@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// checkBodies checks that no execution ran twice, that no execution linked to another one ran, and
-// that no step ran more often than it has attempts.
+// checkBodies checks that no execution ran twice, that no linked execution ran, and that no step
+// ran more times than it has attempts.
 func checkBodies(h *History, f *finding) {
 	starts := map[string][]Event{}
 	for _, e := range h.Effects {
@@ -17,13 +17,13 @@ func checkBodies(h *History, f *finding) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(starts)) {
 		if startEvents := starts[id]; id != "" && len(startEvents) > 1 {
-			f.problem("%s ran %d times: on %s (pid %d) and on %s (pid %d)", id, len(startEvents), startEvents[0].Node, startEvents[0].PID, startEvents[1].Node, startEvents[1].PID)
+			f.addProblem("%s ran %d times: on %s (pid %d) and on %s (pid %d)", id, len(startEvents), startEvents[0].Node, startEvents[0].PID, startEvents[1].Node, startEvents[1].PID)
 		}
 	}
 	allowed, bodies := map[string]int{}, map[string]int{}
 	for _, e := range h.Finals {
 		if startEvents := starts[e.Execution]; e.Link != "" && len(startEvents) > 0 {
-			f.problem("%s ran on %s (pid %d), although it is %s and has the outcome of %s", e.Execution, startEvents[0].Node, startEvents[0].PID, e.Status, e.Link)
+			f.addProblem("%s ran on %s (pid %d), although it is %s and has the outcome of %s", e.Execution, startEvents[0].Node, startEvents[0].PID, e.Status, e.Link)
 		}
 		step := stepOf(e.Execution)
 		allowed[step] = max(allowed[step], attemptOf(e.Execution))
@@ -33,7 +33,7 @@ func checkBodies(h *History, f *finding) {
 	}
 	for _, step := range slices.Sorted(maps.Keys(bodies)) {
 		if n, known := allowed[step]; known && bodies[step] > n {
-			f.problem("step %s has %d attempts but ran %d times", step, n, bodies[step])
+			f.addProblem("step %s has %d attempts but ran %d times", step, n, bodies[step])
 		}
 	}
 }
@@ -61,7 +61,7 @@ func (h *History) bodies() map[string]body {
 }
 
 // checkAttempts checks that attempts are numbered without gaps, stay within the limit, do not start
-// early, and never follow a value, a link or a cancellation, except for re-runs.
+// early, and never follow a value, a link or a cancellation, except for reruns.
 func checkAttempts(h *History, f *finding) {
 	reruns := map[string]int{}
 	for _, op := range h.Ops {
@@ -83,7 +83,7 @@ func checkAttempts(h *History, f *finding) {
 		for n := 1; n <= len(attempts); n++ {
 			e, exists := attempts[n]
 			if !exists {
-				f.problem("step %s has %d attempts, but attempt %d is missing", step, len(attempts), n)
+				f.addProblem("step %s has %d attempts, but attempt %d is missing", step, len(attempts), n)
 				break
 			}
 			next, hasNext := attempts[n+1]
@@ -98,11 +98,11 @@ func checkAttempts(h *History, f *finding) {
 			}
 			a, b := bodies[e.Execution], bodies[next.Execution]
 			if a.end != 0 && b.begin != 0 && b.begin < a.end+e.Backoff*1e6 && reruns[step] == 0 {
-				f.problem("%s started %d ms after %s ended, but the backoff is %d ms", next.Execution, (b.begin-a.end)/1e6, e.Execution, e.Backoff)
+				f.addProblem("%s started %d ms after %s ended, but the backoff is %d ms", next.Execution, (b.begin-a.end)/1e6, e.Execution, e.Backoff)
 			}
 		}
 		if unexpected > reruns[step] {
-			f.problem("step %s was retried %d times after a value, a link or a cancellation, but rerun %d times", step, unexpected, reruns[step])
+			f.addProblem("step %s was retried %d times after a value, a link or a cancellation, but rerun %d times", step, unexpected, reruns[step])
 		}
 	}
 }

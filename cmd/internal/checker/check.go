@@ -34,7 +34,7 @@ type finding struct {
 
 func (f *finding) countFact() { f.checked++ }
 
-func (f *finding) problem(format string, args ...any) {
+func (f *finding) addProblem(format string, args ...any) {
 	f.found++
 	if len(f.problems) < maxProblems {
 		f.problems = append(f.problems, fmt.Sprintf(format, args...))

@@ -77,7 +77,7 @@ func TestUnacknowledgedCancelMayTakeEffectAtAnyTime(t *testing.T) {
 	submit := Event{Type: TypeOp, Op: "submit", Client: "c"}
 	get := Event{Type: TypeOp, Op: "get", Run: "R1"}
 	cancel := Event{Type: TypeOp, Op: "cancel", Run: "R1"}
-	line := func(e Event, id int64, phase string, at int64, status string) Event {
+	newEvent := func(e Event, id int64, phase string, at int64, status string) Event {
 		e.ID, e.Phase, e.At = id, phase, at
 		if phase == "ok" {
 			e.Run, e.Status = "R1", status
@@ -85,10 +85,10 @@ func TestUnacknowledgedCancelMayTakeEffectAtAnyTime(t *testing.T) {
 		return e
 	}
 	h, err := New([]Event{
-		line(submit, 1, "invoke", 1, ""), line(submit, 1, "ok", 2, ""),
-		line(cancel, 2, "invoke", 3, ""), line(cancel, 2, "info", 4, ""),
-		line(get, 3, "invoke", 5, ""), line(get, 3, "ok", 6, unfinished),
-		line(get, 4, "invoke", 7, ""), line(get, 4, "ok", 8, "cancelled"),
+		newEvent(submit, 1, "invoke", 1, ""), newEvent(submit, 1, "ok", 2, ""),
+		newEvent(cancel, 2, "invoke", 3, ""), newEvent(cancel, 2, "info", 4, ""),
+		newEvent(get, 3, "invoke", 5, ""), newEvent(get, 3, "ok", 6, unfinished),
+		newEvent(get, 4, "invoke", 7, ""), newEvent(get, 4, "ok", 8, "cancelled"),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -124,7 +124,7 @@ func TestReadRefusesInvalidHistory(t *testing.T) {
 func TestRetriedOutcomes(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		seen, value   string
+		status, value string
 		wantViolation bool
 	}{"the last attempt": {"value", "1", false}, "the first failure": {"error", "E: no", true}} {
 		h, err := New([]Event{
@@ -132,9 +132,9 @@ func TestRetriedOutcomes(t *testing.T) {
 			{Type: TypeFinal, Node: "n1", Run: "R1", Execution: "R1:1:2", Status: "value", Value: "1", Retries: 1},
 			{Type: TypeFinal, Node: "n1", Run: "R1", Execution: "R1:2:1", Parent: "R1:1:2", Status: "error", Value: "E: no", Retries: 1, Retry: 2},
 			{Type: TypeFinal, Node: "n1", Run: "R1", Execution: "R1:2:2", Parent: "R1:1:2", Status: "value", Value: "1", Retries: 1},
-			{Type: TypeEffect, Event: "read", Execution: "R1:1:2", Child: "R1:2:1", Status: c.seen, Value: c.value, At: 1},
+			{Type: TypeEffect, Event: "read", Execution: "R1:1:2", Child: "R1:2:1", Status: c.status, Value: c.value, At: 1},
 			{Type: TypeOp, ID: 1, Op: "result", Phase: "invoke", Run: "R1", At: 1},
-			{Type: TypeOp, ID: 1, Op: "result", Phase: "ok", Run: "R1", Status: c.seen, Value: c.value, At: 2},
+			{Type: TypeOp, ID: 1, Op: "result", Phase: "ok", Run: "R1", Status: c.status, Value: c.value, At: 2},
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -82,9 +82,9 @@ func checkLinearizable(h *History, f *finding) {
 		f.countFact()
 		switch porcupine.CheckOperationsTimeout(runModel, dropLateSubmits(runs[run]), 20*time.Second) {
 		case porcupine.Illegal:
-			f.problem("the reads of run %s are not linearizable", run)
+			f.addProblem("the reads of run %s are not linearizable", run)
 		case porcupine.Unknown:
-			f.problem("the reads of run %s could not be checked within 20 s", run)
+			f.addProblem("the reads of run %s could not be checked within 20 s", run)
 		}
 	}
 	h.checkMonotonicReads(f)
@@ -139,7 +139,7 @@ func (h *History) checkMonotonicReads(f *finding) {
 				}
 			}
 			if op.Index < newest.Index {
-				f.problem("client %s read index %d (operation %d) after index %d (operation %d)", client, op.Index, op.ID, newest.Index, newest.ID)
+				f.addProblem("client %s read index %d (operation %d) after index %d (operation %d)", client, op.Index, op.ID, newest.Index, newest.ID)
 			}
 		}
 	}

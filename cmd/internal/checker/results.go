@@ -8,8 +8,9 @@ func (e Event) outcome() outcome { return outcome{e.Status, e.Value} }
 // unfinished is the status that a read returns for a run without a result.
 const unfinished = "unfinished"
 
-// withoutBody is the set of statuses that an execution can have without having run on a node.
-var withoutBody = map[string]bool{"cancelled": true, "cached": true, "deferred": true, "spawned": true}
+// statusesWithoutBody is the set of statuses that an execution can have without having run on a
+// node.
+var statusesWithoutBody = map[string]bool{"cancelled": true, "cached": true, "deferred": true, "spawned": true}
 
 // checkResults checks that each execution only ever has one result: in the committed stream, on all
 // nodes and for all readers.
@@ -20,19 +21,19 @@ func checkResults(h *History, f *finding) {
 		case "assigned":
 			f.countFact()
 			if assigned[e.Execution] {
-				f.problem("%s is assigned a second time at index %d", e.Execution, e.Index)
+				f.addProblem("%s is assigned a second time at index %d", e.Execution, e.Index)
 			}
 			if _, ended := results[e.Execution]; ended {
-				f.problem("%s is assigned at index %d but already has a result", e.Execution, e.Index)
+				f.addProblem("%s is assigned at index %d but already has a result", e.Execution, e.Index)
 			}
 			assigned[e.Execution] = true
 		case "result":
 			f.countFact()
 			if previous, ended := results[e.Execution]; ended && previous != e.outcome() {
-				f.problem("%s has the result %v, and %v at index %d", e.Execution, previous, e.outcome(), e.Index)
+				f.addProblem("%s has the result %v, and %v at index %d", e.Execution, previous, e.outcome(), e.Index)
 			}
-			if !assigned[e.Execution] && !withoutBody[e.Status] {
-				f.problem("%s was never assigned but ends as %s at index %d", e.Execution, e.Status, e.Index)
+			if !assigned[e.Execution] && !statusesWithoutBody[e.Status] {
+				f.addProblem("%s was never assigned but ends as %s at index %d", e.Execution, e.Status, e.Index)
 			}
 			results[e.Execution] = e.outcome()
 		}
@@ -40,7 +41,7 @@ func checkResults(h *History, f *finding) {
 	for _, e := range h.Finals {
 		f.countFact()
 		if previous, known := results[e.Execution]; known && previous != e.outcome() {
-			f.problem("%s ended as %v but is %v on %s", e.Execution, previous, e.outcome(), e.Node)
+			f.addProblem("%s ended as %v but is %v on %s", e.Execution, previous, e.outcome(), e.Node)
 		}
 		results[e.Execution] = e.outcome()
 	}
@@ -55,7 +56,7 @@ func checkResults(h *History, f *finding) {
 		}
 		f.countFact()
 		if previous, known := results[execution]; known && previous != op.outcome() {
-			f.problem("%s ended as %v, %s showed %v (operation %d)", execution, previous, op.Node, op.outcome(), op.ID)
+			f.addProblem("%s ended as %v, %s showed %v (operation %d)", execution, previous, op.Node, op.outcome(), op.ID)
 		}
 		results[execution] = op.outcome()
 	}
@@ -66,7 +67,7 @@ func checkTermination(h *History, f *finding) {
 	for _, e := range h.Finals {
 		f.countFact()
 		if e.Status == "" {
-			f.problem("%s has no result on %s", e.Execution, e.Node)
+			f.addProblem("%s has no result on %s", e.Execution, e.Node)
 		}
 	}
 }
@@ -86,7 +87,7 @@ func checkHandles(h *History, f *finding) {
 		}
 		f.countFact()
 		if expected, known := final[resolve(e.Child)]; known && expected != e.outcome() {
-			f.problem("%s read %v from %s, which ended as %v", e.Execution, e.outcome(), e.Child, expected)
+			f.addProblem("%s read %v from %s, which ended as %v", e.Execution, e.outcome(), e.Child, expected)
 		}
 	}
 	for _, e := range h.Finals {
@@ -96,10 +97,10 @@ func checkHandles(h *History, f *finding) {
 		f.countFact()
 		if call, known := byID[e.Parent]; known && runOf(e.Parent) != runOf(e.Execution) &&
 			(call.Status != "spawned" || stepOf(call.Link) != stepOf(e.Execution)) {
-			f.problem("%s has a parent in another run, %s, which did not spawn it", e.Execution, e.Parent)
+			f.addProblem("%s has a parent in another run, %s, which did not spawn it", e.Execution, e.Parent)
 		}
 		if e.Parent == e.Execution || parent[e.Parent] == e.Execution {
-			f.problem("%s is its own ancestor", e.Execution)
+			f.addProblem("%s is its own ancestor", e.Execution)
 		}
 	}
 }
@@ -112,7 +113,7 @@ func checkDigestsAndFinals(h *History, f *finding) {
 	for _, e := range h.Digests {
 		f.countFact()
 		if previous, known := byIndex[e.Index]; known && previous.digest != e.Digest {
-			f.problem("at index %d the digest is %s on %s and %s on %s", e.Index, previous.digest, previous.node, e.Digest, e.Node)
+			f.addProblem("at index %d the digest is %s on %s and %s on %s", e.Index, previous.digest, previous.node, e.Digest, e.Node)
 		}
 		byIndex[e.Index] = nodeDigest{e.Node, e.Digest}
 	}
@@ -127,7 +128,7 @@ func checkDigestsAndFinals(h *History, f *finding) {
 	for id, n := range count {
 		f.countFact()
 		if n != len(byNode) {
-			f.problem("%s is on %d of %d nodes", id, n, len(byNode))
+			f.addProblem("%s is on %d of %d nodes", id, n, len(byNode))
 		}
 	}
 }

@@ -7,14 +7,14 @@ func checkFencing(h *History, f *finding) {
 	for _, e := range h.Commits {
 		f.countFact()
 		if at, isLost := lost[e.Session]; isLost && e.Event != "session_lost" {
-			f.problem("session %s was lost at index %d, but at %d it has the event %s for %s", e.Session, at, e.Index, e.Event, e.Execution)
+			f.addProblem("session %s was lost at index %d, but at %d it has the event %s for %s", e.Session, at, e.Index, e.Event, e.Execution)
 		}
 		switch e.Event {
 		case "session_lost":
 			lost[e.Session] = e.Index
 		case "created":
 			if at, finished := ended[e.Parent]; finished {
-				f.problem("%s ended at index %d but created %s at %d", e.Parent, at, e.Execution, e.Index)
+				f.addProblem("%s ended at index %d but created %s at %d", e.Parent, at, e.Execution, e.Index)
 			}
 		case "result":
 			ended[e.Execution] = e.Index
@@ -28,7 +28,7 @@ func checkFencing(h *History, f *finding) {
 		f.countFact()
 		for earlier, a := range bodies {
 			if stepOf(earlier) == stepOf(id) && attemptOf(earlier) < attemptOf(id) && a.end > b.begin {
-				f.problem("%s kept running until %d ms after %s started", earlier, (a.end-b.begin)/1e6, id)
+				f.addProblem("%s kept running until %d ms after %s started", earlier, (a.end-b.begin)/1e6, id)
 			}
 		}
 	}
@@ -75,12 +75,12 @@ func (h *History) checkClientCancellation(op Operation, isWithin func(id, subjec
 	f.countFact()
 	for _, e := range h.Effects {
 		if e.At > op.At+Grace && isWithin(e.Execution, subject) {
-			f.problem("%s was cancelled, but %d ms later %s is still running (%s)", subject, (e.At-op.At)/1e6, e.Execution, e.Event)
+			f.addProblem("%s was cancelled, but %d ms later %s is still running (%s)", subject, (e.At-op.At)/1e6, e.Execution, e.Event)
 		}
 	}
 	for _, e := range h.Finals {
 		if isWithin(e.Execution, subject) && e.Status == "" {
-			f.problem("%s was cancelled, but %s has no result on %s", subject, e.Execution, e.Node)
+			f.addProblem("%s was cancelled, but %s has no result on %s", subject, e.Execution, e.Node)
 		}
 	}
 }
@@ -98,9 +98,9 @@ func (h *History) checkCommittedCancellations(isWithin func(id, subject string) 
 				switch {
 				case !isDescendant || e.Index <= at || ended[e.Execution]:
 				case e.Event == "result" && e.Status == "cancelled":
-				case e.Event == "created" && attemptOf(e.Execution) > 1: // a re-run
+				case e.Event == "created" && attemptOf(e.Execution) > 1: // a rerun
 				default:
-					f.problem("%s was cancelled at index %d, but index %d has %s %s for %s", subject, at, e.Index, e.Event, e.Status, e.Execution)
+					f.addProblem("%s was cancelled at index %d, but index %d has %s %s for %s", subject, at, e.Index, e.Event, e.Status, e.Execution)
 				}
 			}
 			ended[e.Execution] = ended[e.Execution] || e.Event == "result"

@@ -28,14 +28,14 @@ func checkAcknowledged(h *History, f *finding) {
 			}
 			f.countFact()
 			if !runs[op.Run] {
-				f.problem("run %s was acknowledged by %s (operation %d) but is missing on %s", op.Run, op.Node, op.ID, node)
+				f.addProblem("run %s was acknowledged by %s (operation %d) but is missing on %s", op.Run, op.Node, op.ID, node)
 			}
 		}
 	}
 }
 
 // checkCauses checks that every run comes from a submission or a workflow call, every child from
-// its parent, and every later attempt from a re-run, retry, suspension or recurrence.
+// its parent, and every later attempt from a rerun, retry, suspension or recurrence.
 func checkCauses(h *History, f *finding) {
 	acknowledged, inDoubt := map[string]bool{}, 0
 	reruns := map[string]int{}
@@ -65,17 +65,17 @@ func checkCauses(h *History, f *finding) {
 				unknown[runOf(e.Execution)] = true
 			}
 			if e.Parent != "" && !known[e.Parent] {
-				f.problem("%s has %s, whose parent %s does not exist", node, e.Execution, e.Parent)
+				f.addProblem("%s has %s, whose parent %s does not exist", node, e.Execution, e.Parent)
 			}
 			maxAttempts := (1+e.Retries)*(1+continued[stepOf(e.Execution)]) + reruns[stepOf(e.Execution)]
 			if attemptOf(e.Execution) > maxAttempts && e.Retries >= 0 {
-				f.problem("%s has %s, which was never requested: %d retries, %d suspensions or recurrences, %d re-runs", node, e.Execution,
+				f.addProblem("%s has %s, which was never requested: %d retries, %d suspensions or recurrences, %d re-runs", node, e.Execution,
 					e.Retries, continued[stepOf(e.Execution)], reruns[stepOf(e.Execution)])
 			}
 		}
 		maps.DeleteFunc(unknown, func(run string, _ bool) bool { return called[run] })
 		if len(unknown) > inDoubt {
-			f.problem("%s has %d runs that were not acknowledged, but only %d submissions are in doubt: %v", node, len(unknown), inDoubt,
+			f.addProblem("%s has %d runs that were not acknowledged, but only %d submissions are in doubt: %v", node, len(unknown), inDoubt,
 				slices.Sorted(maps.Keys(unknown)))
 		}
 	}
@@ -101,19 +101,19 @@ func checkKeys(h *History, f *finding) {
 			continue
 		}
 		if k.run != op.Run {
-			f.problem("key %q returned run %s, but then run %s for operation %d", op.Key, k.run, op.Run, op.ID)
+			f.addProblem("key %q returned run %s, but then run %s for operation %d", op.Key, k.run, op.Run, op.ID)
 		}
 	}
 	// A submission in doubt must not have created a second run for its key.
 	created := map[string]map[string]bool{}
-	keyOf := map[string]string{}
+	keyByToken := map[string]string{}
 	for _, op := range h.Ops {
 		if op.Op == "submit" && op.Key != "" && op.Token != "" {
-			keyOf[op.Token] = op.Key
+			keyByToken[op.Token] = op.Key
 		}
 	}
 	for _, e := range h.Finals {
-		if key := keyOf[e.Token]; e.Parent == "" && key != "" {
+		if key := keyByToken[e.Token]; e.Parent == "" && key != "" {
 			if created[key] == nil {
 				created[key] = map[string]bool{}
 			}
@@ -123,7 +123,7 @@ func checkKeys(h *History, f *finding) {
 	for key, runs := range created {
 		f.countFact()
 		if len(runs) > 1 && keys[key].at+day > 0 {
-			f.problem("key %q created %d runs: %v", key, len(runs), slices.Sorted(maps.Keys(runs)))
+			f.addProblem("key %q created %d runs: %v", key, len(runs), slices.Sorted(maps.Keys(runs)))
 		}
 	}
 }

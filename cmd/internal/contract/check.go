@@ -16,8 +16,9 @@ var Parts = []string{"commands", "node", "routes", "python", "scenario"}
 const (
 	// Dir is the directory of the recordings, relative to the root of the repository.
 	Dir = "cmd/internal/contract/testdata"
-	// firstFrozen is the index in .ci/baseline of 9a33083f. The commits before it already differed
-	// from their successors. From it on, behavior may change only to correct a wrong result.
+	// firstFrozen is the index of commit 9a33083f in .ci/baseline. Earlier commits already differed
+	// from their successors. From that commit onward, behavior may change only to correct a wrong
+	// result.
 	firstFrozen = 2
 	// correction is the prefix of the comment above differences that correct a wrong result.
 	correction = "# Corrects a wrong result:"
@@ -56,7 +57,7 @@ func Check(repository fs.FS, part string, current Lookup) error {
 	}
 	var errs []error
 	for _, commit := range commits {
-		recorded, err := recording(repository, commit, part)
+		recorded, err := readRecording(repository, commit, part)
 		if err != nil {
 			return fmt.Errorf("read the %s recording of %s (CONTRIBUTING.md explains how to create it): %w", part, commit, err)
 		}
@@ -78,7 +79,7 @@ func Check(repository fs.FS, part string, current Lookup) error {
 	return errors.Join(errs...)
 }
 
-func recording(repository fs.FS, commit, part string) (Transcript, error) {
+func readRecording(repository fs.FS, commit, part string) (Transcript, error) {
 	text, err := fs.ReadFile(repository, path.Join(Dir, commit, part+".txt"))
 	if err != nil {
 		return nil, err

@@ -20,32 +20,32 @@ func TestCheck(t *testing.T) {
 	unchanged := Transcript{{"run", Facts{"status": "2", "id": "string"}}}
 	status3 := Transcript{{"run", Facts{"status": "3", "id": "string"}}}
 	for name, tt := range map[string]struct {
-		current         Transcript
-		listed, without string
-		want            string
+		current                  Transcript
+		differences, deletedFile string
+		want                     string
 	}{
-		"listed":            {current: unchanged, listed: oldest},
-		"additions":         {current: Transcript{{"new", nil}, {"run", Facts{"status": "2", "id": "string", "more": "1"}}}, listed: oldest},
+		"listed":            {current: unchanged, differences: oldest},
+		"additions":         {current: Transcript{{"new", nil}, {"run", Facts{"status": "2", "id": "string", "more": "1"}}}, differences: oldest},
 		"unlisted":          {current: unchanged, want: "breaks compatibility with a | scenario | run | status: 1 -> 2"},
-		"changed again":     {current: status3, listed: oldest, want: "breaks compatibility with a | scenario | run | status: 1 -> 3"},
-		"fact removed":      {current: Transcript{{"run", Facts{"status": "2"}}}, listed: oldest, want: "c | scenario | run | id: string -> gone"},
-		"entry removed":     {listed: oldest, want: "c | scenario | run | gone"},
-		"stale":             {current: unchanged, listed: oldest + "b | scenario | run | status: 1 -> 2\n", want: "does not occur: b |"},
-		"frozen":            {current: status3, listed: "# Nicer.\n" + changed, want: "what c offered must keep working"},
-		"correction":        {current: status3, listed: correction + " it was lost.\n" + changed},
-		"no reason":         {current: unchanged, listed: "a | scenario | run | status: 1 -> 2\n", want: "below a comment"},
-		"unknown part":      {current: unchanged, listed: oldest + "a | scene | run | gone\n", want: "is not COMMIT"},
-		"unknown commit":    {current: unchanged, listed: oldest + "d | scenario | run | gone\n", want: "d is not in .ci/baseline"},
-		"missing recording": {current: unchanged, listed: oldest, without: Dir + "/c/scenario.txt", want: "read the scenario recording of c"},
+		"changed again":     {current: status3, differences: oldest, want: "breaks compatibility with a | scenario | run | status: 1 -> 3"},
+		"fact removed":      {current: Transcript{{"run", Facts{"status": "2"}}}, differences: oldest, want: "c | scenario | run | id: string -> gone"},
+		"entry removed":     {differences: oldest, want: "c | scenario | run | gone"},
+		"stale":             {current: unchanged, differences: oldest + "b | scenario | run | status: 1 -> 2\n", want: "does not occur: b |"},
+		"frozen":            {current: status3, differences: "# Nicer.\n" + changed, want: "what c offered must keep working"},
+		"correction":        {current: status3, differences: correction + " it was lost.\n" + changed},
+		"no reason":         {current: unchanged, differences: "a | scenario | run | status: 1 -> 2\n", want: "below a comment"},
+		"unknown part":      {current: unchanged, differences: oldest + "a | scene | run | gone\n", want: "is not COMMIT"},
+		"unknown commit":    {current: unchanged, differences: oldest + "d | scenario | run | gone\n", want: "d is not in .ci/baseline"},
+		"missing recording": {current: unchanged, differences: oldest, deletedFile: Dir + "/c/scenario.txt", want: "read the scenario recording of c"},
 	} {
 		repository := fstest.MapFS{
 			".ci/baseline":           {Data: []byte("a\nb\nc\n")},
 			Dir + "/a/scenario.txt":  {Data: []byte("run\n  status: 1\n")},
 			Dir + "/b/scenario.txt":  {Data: []byte(unchanged.String())},
 			Dir + "/c/scenario.txt":  {Data: []byte(unchanged.String())},
-			Dir + "/differences.txt": {Data: []byte(tt.listed)},
+			Dir + "/differences.txt": {Data: []byte(tt.differences)},
 		}
-		delete(repository, tt.without)
+		delete(repository, tt.deletedFile)
 		err := Check(repository, "scenario", tt.current.Lookup)
 		if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: got %v, want %q", name, err, tt.want)

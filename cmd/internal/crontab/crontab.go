@@ -56,7 +56,7 @@ func Parse(text string, system bool) File {
 			continue
 		}
 		if assignment := variable.FindStringSubmatch(line); assignment != nil {
-			env[unquoted(assignment[1])] = unquoted(assignment[2])
+			env[unquote(assignment[1])] = unquote(assignment[2])
 			continue
 		}
 		job, err := parseLine(line, system)
@@ -141,7 +141,7 @@ func parseDelay(text string) time.Duration {
 	return time.Duration(minutes) * time.Minute
 }
 
-func unquoted(text string) string {
+func unquote(text string) string {
 	if n := len(text); n > 1 && (text[0] == '"' || text[0] == '\'') && text[0] == text[n-1] {
 		return text[1 : n-1]
 	}

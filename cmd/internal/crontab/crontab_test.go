@@ -44,7 +44,7 @@ RANDOM_DELAY=30
 	got := Parse(text, false)
 	for line, part := range map[int]string{8: "boots", 9: "neither", 12: "seconds", 13: "?", 14: "0-59/5", 15: "UTF-8"} {
 		if err := got.Problems[line]; err == nil || !strings.Contains(err.Error(), part) {
-			t.Errorf("line %d: %v, want %s", line, err, part)
+			t.Errorf("line %d: got %v, want an error containing %s", line, err, part)
 		}
 		delete(got.Problems, line)
 	}
@@ -72,7 +72,7 @@ func FuzzParse(f *testing.F) {
 		lines := strings.Split(text, "\n")
 		for line := range file.Problems {
 			if line < 1 || line > len(lines) {
-				t.Errorf("there is no line %d", line)
+				t.Errorf("line %d is out of range", line)
 			}
 		}
 		for _, job := range file.Jobs {

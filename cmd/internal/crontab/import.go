@@ -27,8 +27,8 @@ const ShellModule = "coflux.shell"
 
 // Importer turns the lines of crontabs into schedules. Call Read, then Import.
 type Importer struct {
-	Node     string // runs the commands; "" for the node named after this machine
-	User     string // whose lines are imported from a system crontab
+	Node     string // node that runs the commands; "" for the node named after this machine
+	User     string // user whose lines are imported from a system crontab
 	Timezone string // for lines that specify none
 	Paused   bool
 
@@ -54,7 +54,7 @@ type Result struct {
 
 // Position is a line of a crontab.
 type Position struct {
-	File string `json:"file,omitempty"` // if there are several
+	File string `json:"file,omitempty"` // set only if there are several files
 	Line int    `json:"line"`
 }
 
@@ -176,8 +176,8 @@ func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace s
 }
 
 // Fingerprint returns a short hash of its arguments, used to make generated names distinct.
-func Fingerprint(texts ...any) string {
-	sum := sha256.Sum256(fmt.Appendln(nil, texts...))
+func Fingerprint(parts ...any) string {
+	sum := sha256.Sum256(fmt.Appendln(nil, parts...))
 	return strings.ToLower(base32.StdEncoding.EncodeToString(sum[:])[:4])
 }
 

@@ -22,7 +22,7 @@ const nodeTimeout = 10 * time.Second
 // targetNode is the node that runs the commands.
 type targetNode struct {
 	name string // as in its "node" tag; the prefix of the schedule names
-	id   string // a unique value of that tag; for a worker the name, since its ID changes on each start
+	id   string // a unique value of that tag; for a worker, its name, since its ID changes on each start
 }
 
 func (p targetNode) requires() map[string][]string { return map[string][]string{"node": {p.id}} }
@@ -38,7 +38,7 @@ func (o *Importer) findNode(ctx context.Context, c *client.Client, workspace, wo
 	}
 	found, serving, err := shellSessions(ctx, c, workspace, name)
 	if err == nil && len(found) > 1 {
-		found, err = o.onThisMachine(ctx, c, found)
+		found, err = o.selectLocalSession(ctx, c, found)
 	}
 	if err != nil {
 		return targetNode{}, err
@@ -108,9 +108,9 @@ func otherWorkspace(ctx context.Context, c *client.Client, workspace, name strin
 	return ""
 }
 
-// onThisMachine selects, among nodes with the same name, the one that responds at an address of
-// this machine.
-func (o *Importer) onThisMachine(ctx context.Context, c *client.Client, found []client.Session) ([]client.Session, error) {
+// selectLocalSession selects, among nodes with the same name, the one that responds at an address
+// of this machine.
+func (o *Importer) selectLocalSession(ctx context.Context, c *client.Client, found []client.Session) ([]client.Session, error) {
 	doc, err := c.Nodes(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("failed to list nodes: %w", err)

@@ -20,9 +20,9 @@ import (
 // userTimeout is how long the import waits for a node to report which user runs its commands.
 const userTimeout = 15 * time.Second
 
-// runsAs returns the user that runs the node's commands, or "" if the node does not report it in
-// time.
-func (o *Importer) runsAs(ctx context.Context, c *client.Client, workspace string, node targetNode) string {
+// queryNodeUser returns the user that runs the node's commands, or "" if the node does not report
+// it in time.
+func (o *Importer) queryNodeUser(ctx context.Context, c *client.Client, workspace string, node targetNode) string {
 	if !o.reportsUser {
 		return ""
 	}
@@ -48,8 +48,8 @@ func (o *Importer) runsAs(ctx context.Context, c *client.Client, workspace strin
 	return name
 }
 
-// reportUser tells the user which account runs the commands, and what to do if a crontab belongs to
-// a different account.
+// reportUser prints which account runs the commands, and what to do if a crontab belongs to a
+// different account.
 func (o *Importer) reportUser(ctx context.Context, c *client.Client, workspace string, node targetNode, tabs []Source) {
 	var wanted []string
 	for _, t := range tabs {
@@ -67,7 +67,7 @@ func (o *Importer) reportUser(ctx context.Context, c *client.Client, workspace s
 	if len(wanted) == 0 {
 		return
 	}
-	actual := o.runsAs(ctx, c, workspace, node)
+	actual := o.queryNodeUser(ctx, c, workspace, node)
 	for _, name := range wanted {
 		o.Notify("%s", userMessage(actual, name, node.name))
 	}

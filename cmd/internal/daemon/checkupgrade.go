@@ -41,7 +41,7 @@ func checkUpgradeMain(program string, args []string, env func(string) (string, b
 		return exitFailed
 	}
 	printUpgrade(stdout, s, u)
-	if u.Needs != nil {
+	if u.Prerequisite != nil {
 		return exitFailed
 	}
 	return 0
@@ -56,7 +56,7 @@ func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
 		instructions = "The mesh has no other nodes: stop this one, upgrade it, and start it again."
 	}
 	fmt.Fprintf(out, "%s was written by %s. Version %s can open it.\n%s\n", s.cfg.DataDir, format, version.String(), instructions)
-	if u.Converts {
+	if u.MigratesOptions {
 		fmt.Fprintln(out, "Workflow options are converted at startup. Runs, results, files and logs are unchanged.")
 	}
 	for _, c := range u.Schedules {
@@ -70,7 +70,7 @@ func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
 	for _, warning := range s.deprecations {
 		fmt.Fprintln(out, warning)
 	}
-	if u.Needs != nil {
-		fmt.Fprintf(out, "Before upgrading: %v\n", u.Needs)
+	if u.Prerequisite != nil {
+		fmt.Fprintf(out, "Before upgrading: %v\n", u.Prerequisite)
 	}
 }

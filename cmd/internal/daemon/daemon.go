@@ -119,12 +119,12 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	s.cfg.JoinToken, _ = env(keys.JoinEnvVar)
 	os.Unsetenv(keys.SecretEnvVar) // task processes do not need them
 	os.Unsetenv(keys.JoinEnvVar)
-	s.cfg.Secured = func(url, token string) {
+	s.cfg.OnSecured = func(url, token string) {
 		fmt.Fprintf(stdout, "Clients of %s need a token.\n  The initial admin token:  %s\n", url, token)
 	}
-	s.cfg.Created = func(i node.Invitation) { printInvitation(stdout, s.cfg, i) }
+	s.cfg.OnCreated = func(i node.Invitation) { printInvitation(stdout, s.cfg, i) }
 	if !s.cfg.LogJSON { // JSON output is read by a program
-		s.cfg.Started = func(url string) {
+		s.cfg.OnStarted = func(url string) {
 			fmt.Fprintf(stdout, "This node is running. The web UI is at %s/ and the documentation at %s/docs/\n", url, url)
 		}
 	}
@@ -152,7 +152,7 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	return status
 }
 
-// exitStatus returns the exit status for the error that ended a node.
+// exitStatus returns the exit status for the error that stopped a node.
 func exitStatus(err error) int {
 	var damage *logstore.DamageError
 	var removed *consensus.RemovedError

@@ -79,7 +79,7 @@ func initMain(program string, args []string, _ func(string) (string, bool), stdo
 		return exitUsage
 	}
 	if o.secret != "" {
-		return adopt(o, stdout, stderr)
+		return installSecret(o, stdout, stderr)
 	}
 	files, err := keys.WriteKeys(o.out, o.dir)
 	if err != nil {
@@ -87,20 +87,20 @@ func initMain(program string, args []string, _ func(string) (string, bool), stdo
 		return exitFailed
 	}
 	if o.json {
-		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": files}) // fails only if the reader is gone
+		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": files}) // fails only if the reader has closed the pipe
 		return 0
 	}
 	fmt.Fprintf(stdout, "Wrote %s.\nPass the first file to each node: coflux-node --secret-file %s ...\n", strings.Join(files, ", "), filepath.Base(files[0]))
 	return 0
 }
 
-func adopt(o *initOptions, stdout, stderr io.Writer) int {
+func installSecret(o *initOptions, stdout, stderr io.Writer) int {
 	if err := keys.Adopt(o.dir, o.secret); err != nil {
 		fmt.Fprintln(stderr, err)
 		return exitFailed
 	}
 	if o.json {
-		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": {filepath.Join(o.dir, keys.SecretFile)}}) // fails only if the reader is gone
+		_ = json.NewEncoder(stdout).Encode(map[string][]string{"files": {filepath.Join(o.dir, keys.SecretFile)}}) // fails only if the reader has closed the pipe
 		return 0
 	}
 	fmt.Fprintf(stdout, "The node in %s now has the secret from %s. Do the same on all machines of its mesh, then start them.\n", o.dir, o.secret)
@@ -127,5 +127,5 @@ func printInvitation(out io.Writer, cfg node.Config, i node.Invitation) {
   Add a machine:  COFLUX_JOIN_TOKEN=%s coflux-node --join %s%s
                   (valid for %s and up to %d machines; 'coflux join-token' creates more)
   Web UI:         %s%s
-`, i.JoinToken, i.JoinAddress, modules, strings.TrimSuffix(i.For.String(), "0m0s"), i.Uses, i.URL, admin)
+`, i.JoinToken, i.JoinAddress, modules, strings.TrimSuffix(i.TTL.String(), "0m0s"), i.Uses, i.URL, admin)
 }

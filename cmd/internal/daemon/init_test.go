@@ -9,7 +9,7 @@ import (
 )
 
 // Other machines need the first machine's modules and the directory that contains them.
-func TestInvitationNamesTheModules(t *testing.T) {
+func TestInvitationIncludesModules(t *testing.T) {
 	t.Parallel()
 	for want, path := range map[string][]string{
 		"--repo sim":                          nil,
@@ -18,7 +18,7 @@ func TestInvitationNamesTheModules(t *testing.T) {
 		var out strings.Builder
 		printInvitation(&out, node.Config{Settings: modules.Settings{Repos: []string{"sim"}, Path: path}}, node.Invitation{JoinToken: "T", JoinAddress: "10.0.0.1:7946"})
 		if line := "COFLUX_JOIN_TOKEN=T coflux-node --join 10.0.0.1:7946 " + want + "\n"; !strings.Contains(out.String(), line) {
-			t.Errorf("%q is not in %s", line, out.String())
+			t.Errorf("%q not found in %s", line, out.String())
 		}
 	}
 }

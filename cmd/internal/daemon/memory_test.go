@@ -26,6 +26,6 @@ func TestTuneGC(t *testing.T) {
 		t.Errorf("the limit is %d bytes, but a container may have less memory than its host", got)
 	}
 	if got := debug.SetGCPercent(100); got != gcPercent {
-		t.Errorf("the percentage is %d", got)
+		t.Errorf("GC percent = %d, want gcPercent", got)
 	}
 }

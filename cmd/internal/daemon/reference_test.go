@@ -14,7 +14,7 @@ import (
 
 var update = flag.Bool("update", false, "regenerate the reference")
 
-const referenceHead = `# Configuration
+const referenceHeader = `# Configuration
 
 This page lists the node settings. Each can be set as a ` + "`coflux-node`" + ` flag, an environment variable, or a key in a TOML file:
 
@@ -43,7 +43,7 @@ The mesh secret and join tokens are not settings: they are read from the environ
 func TestReference(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	out.WriteString(referenceHead)
+	out.WriteString(referenceHeader)
 	s := newSettings()
 	for _, g := range s.groups {
 		var commandLineOnly []*pflag.Flag // command-line-only flags
@@ -55,7 +55,7 @@ func TestReference(t *testing.T) {
 				commandLineOnly = append(commandLineOnly, f)
 				continue
 			}
-			out.WriteString(setting(f))
+			out.WriteString(formatSetting(f))
 		}
 		if len(commandLineOnly) > 0 {
 			out.WriteString("\n## Only on the command line\n\n" + reference.Flags(commandLineOnly))
@@ -69,8 +69,8 @@ func TestReference(t *testing.T) {
 	reference.CheckUpToDate(t, "configuration.md", text, "./cmd/internal/daemon -run TestReference", *update)
 }
 
-// setting formats a flag and the other ways to set it.
-func setting(f *pflag.Flag) string {
+// formatSetting formats a flag and the other ways to set it.
+func formatSetting(f *pflag.Flag) string {
 	name, usage := pflag.UnquoteUsage(f)
 	_, isList := f.Value.(pflag.SliceValue)
 	key, flagText, env := f.Name+" = \""+name+"\"", "--"+f.Name+" "+name, envName(f.Name)+"="+name
@@ -82,15 +82,15 @@ func setting(f *pflag.Flag) string {
 	case isList:
 		key = f.Name + " = [\"" + name + "\"]"
 	}
-	return fmt.Sprintf("\n### %s\n\n%s.%s\n\n`%s` · `%s` · `%s`\n", f.Name, sentence(usage), defaultOf(f), flagText, env, key)
+	return fmt.Sprintf("\n### %s\n\n%s.%s\n\n`%s` · `%s` · `%s`\n", f.Name, formatUsage(usage), formatDefault(f), flagText, env, key)
 }
 
-func sentence(usage string) string {
+func formatUsage(usage string) string {
 	text := strings.TrimSuffix(reference.Sentence(usage), ".")
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 
-func defaultOf(f *pflag.Flag) string {
+func formatDefault(f *pflag.Flag) string {
 	if f.Name == "concurrency" { // the default depends on the machine
 		return " Default: the number of CPUs + 4, at most 32."
 	}

@@ -47,7 +47,7 @@ func newSettings() *settings {
 	f.StringSliceVar(&c.Path, "path", c.Path, "look for modules in this `DIRECTORY` (repeatable); defaults to the current directory")
 	f.StringVar(&c.Python, "python", c.Python, "run this `INTERPRETER`; "+interpreter.Help)
 	f.StringSliceVar(&c.Adapter, "adapter", c.Adapter, "run this `COMMAND` (comma-separated words), which speaks the adapter protocol, instead of Python")
-	f.StringVar(&c.Executor, "executor", c.Executor, "the `WAY` to start an execution's process: fork, from a process that has imported its module, or spawn, a new interpreter; defaults to fork, or spawn with --adapter")
+	f.StringVar(&c.Executor, "executor", c.Executor, "the `METHOD` used to start an execution's process: fork, from a process that has imported its module, or spawn, a new interpreter; defaults to fork, or spawn with --adapter")
 	f.StringVar(&c.RunAs, "run-as", c.RunAs, "run Python as this `USER`, who can read neither the data directory nor the data passed to other executions; the node must be root, or a service with the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL. Defaults to the node's user")
 	f.StringSliceVar(&c.Limits, "limit", c.Limits, "limit what each process of an execution may use, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated). A task can set tighter limits")
 	f.IntVar(&c.BlobThreshold, "blob-threshold", c.BlobThreshold, "store values of up to this many `BYTES` in the replicated state, and larger values as blobs; 0 means 4096, or 100 with --adapter")
@@ -110,8 +110,8 @@ func (s *settings) group(title string) *pflag.FlagSet {
 	return f
 }
 
-// values returns the effective value of each setting, by flag. Those that hold credentials are
-// masked.
+// values returns the effective value of each setting, keyed by flag name. Settings that hold
+// credentials are masked.
 func (s *settings) values() map[string]string {
 	values := map[string]string{}
 	for _, g := range s.groups {
@@ -148,16 +148,16 @@ func (s *settings) parse(args []string, env func(string) (string, bool)) error {
 	if s.help || s.version {
 		return nil
 	}
-	given := map[string]bool{}
-	flagSet.Visit(func(f *pflag.Flag) { s.markSet(f, given) })
+	provided := map[string]bool{}
+	flagSet.Visit(func(f *pflag.Flag) { s.markSet(f, provided) })
 	var envErr error
 	flagSet.VisitAll(func(f *pflag.Flag) {
 		name := envName(f.Name)
 		v, ok := env(name)
-		if given[flaghint.Name(f)] || !ok || v == "" || !configurable(f.Name) && f.Name != "config" || envErr != nil {
+		if provided[flaghint.Name(f)] || !ok || v == "" || !configurable(f.Name) && f.Name != "config" || envErr != nil {
 			return
 		}
-		s.markSet(f, given)
+		s.markSet(f, provided)
 		if err := f.Value.Set(v); err != nil {
 			envErr = fmt.Errorf("%s=%q is not valid for --%s: %w", name, v, f.Name, err)
 		}
@@ -165,12 +165,12 @@ func (s *settings) parse(args []string, env func(string) (string, bool)) error {
 	if envErr != nil || s.config == "" {
 		return envErr
 	}
-	return s.readFile(flagSet, given)
+	return s.readFile(flagSet, provided)
 }
 
 // markSet records that a setting was provided, and adds a warning if its name is deprecated.
-func (s *settings) markSet(f *pflag.Flag, given map[string]bool) {
-	given[flaghint.Name(f)] = true
+func (s *settings) markSet(f *pflag.Flag, provided map[string]bool) {
+	provided[flaghint.Name(f)] = true
 	if warning := flaghint.DeprecationWarning(f); warning != "" {
 		s.deprecations = append(s.deprecations, warning)
 	}
@@ -200,7 +200,7 @@ func configurable(flag string) bool { return flag != "help" && flag != "version"
 
 // readFile reads, from the TOML file, the settings that are not already set. Keys may be written
 // with hyphens or underscores.
-func (s *settings) readFile(flagSet *pflag.FlagSet, given map[string]bool) error {
+func (s *settings) readFile(flagSet *pflag.FlagSet, provided map[string]bool) error {
 	var file map[string]any
 	if _, err := toml.DecodeFile(s.config, &file); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -218,10 +218,10 @@ func (s *settings) readFile(flagSet *pflag.FlagSet, given map[string]bool) error
 		if f == nil || !configurable(f.Name) {
 			return fmt.Errorf("unknown key %q in %s%s: the keys are the flag names, see --help", key, s.config, flaghint.Key(flagSet, strings.ReplaceAll(key, "_", "-")))
 		}
-		if given[flaghint.Name(f)] {
+		if provided[flaghint.Name(f)] {
 			continue
 		}
-		s.markSet(f, given)
+		s.markSet(f, provided)
 		if err := setFromTOML(f, file[key]); err != nil {
 			return fmt.Errorf("the value of key %q in %s is not valid for --%s: %w", key, s.config, f.Name, err)
 		}

@@ -69,7 +69,7 @@ func TestEveryFieldHasAFlag(t *testing.T) {
 	for i := range after.NumField() {
 		field := after.Type().Field(i)
 		name := field.Name
-		if slices.Contains([]string{"Version", "Secret", "JoinToken", "Created", "Secured", "Started", "Flags", "RecentLog"}, name) || !field.IsExported() {
+		if slices.Contains([]string{"Version", "Secret", "JoinToken", "OnCreated", "OnSecured", "OnStarted", "Flags", "RecentLog"}, name) || !field.IsExported() {
 			continue
 		}
 		if reflect.DeepEqual(before.Field(i).Interface(), after.Field(i).Interface()) {
@@ -126,7 +126,7 @@ func TestUnknownConfigKey(t *testing.T) {
 		}
 		err := newSettings().parse([]string{"--config", file}, func(string) (string, bool) { return "", false })
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %s", text, err, want)
+			t.Errorf("%s: got %v, want an error containing %s", text, err, want)
 		}
 	}
 }

@@ -25,8 +25,8 @@ func StoreBlob(ctx context.Context, c *client.Client, key string, content []byte
 	return nil
 }
 
-// holdTimeout is how long a node may search for a blob. Without it, the search would wait for a
-// node that has just stopped and may have the blob.
+// holdTimeout is how long a node may search for a blob. Without a timeout, the search would wait
+// for a node that may have the blob but has just stopped.
 const holdTimeout = 3 * time.Second
 
 // holdBlob reports whether the mesh has a blob, and keeps the blob until the deployment refers to

@@ -29,7 +29,7 @@ type Result struct {
 	Size        int64             `json:"size"`
 	Modules     []string          `json:"modules"`
 	Environment *Packages         `json:"environment"`
-	Nodes       map[string]string `json:"nodes"` // "" or why the node does not have it
+	Nodes       map[string]string `json:"nodes"` // by node: why it does not have the version, or "" if it does
 	Unmet       []string          `json:"unmet"` // requirements of targets that no node meets
 	Changed     bool              `json:"changed"`
 	Triggers    *TriggerChanges   `json:"triggers,omitempty"`
@@ -110,10 +110,10 @@ type Deployer struct {
 	Client                     *client.Client
 	WorkspaceID, WorkspaceName string
 
-	Replace bool // take over modules that are already served
-	Script  bool // the project is a single file, sent by 'coflux run'
-	Repair  bool // the version is a repair by 'coflux fix --done'
-	Last    int  // if not 0, the version that must still be the current one
+	Replace         bool // take over modules that are already served
+	Script          bool // the project is a single file, sent by 'coflux run'
+	Repair          bool // the version is a repair by 'coflux fix --done'
+	ExpectedVersion int  // if not 0, the version that must still be the current one
 
 	Now func() time.Time
 	// Progress shows the current activity; "" clears it.
@@ -127,73 +127,73 @@ type Deployer struct {
 }
 
 // Deploy makes the project the current version, unless it already is, and waits for the nodes.
-func (o *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
-	c, workspace, show := o.Client, o.WorkspaceID, o.Progress
+func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
+	c, workspace, show := deployer.Client, deployer.WorkspaceID, deployer.Progress
 	defer show("")
 	deployments, err := c.Deployments(ctx, workspace)
 	if err != nil {
 		return nil, fmt.Errorf("failed to get the deployments: %w", err)
 	}
 	current := deployments.Value[p.Name]
-	if o.Last > 0 && current.Version != o.Last {
+	if deployer.ExpectedVersion > 0 && current.Version != deployer.ExpectedVersion {
 		return nil, clierr.WithHint(fmt.Errorf("%w: version %d of %s is not yours", ErrSuperseded, current.Version, p.Name), "'coflux deployments' shows the versions. Repeat the command to continue with your version")
 	}
-	if err := p.checkDisplaced(current); err != nil && !o.Replace {
+	if err := p.checkDisplaced(current); err != nil && !deployer.Replace {
 		return nil, err
 	}
-	d := &Result{Deployed: client.Deployed{Name: p.Name, Version: current.Version}, Bundle: p.Bundle.Key, Files: len(p.Bundle.Files), Size: p.Bundle.Size, Modules: p.Modules}
-	if d.Environment, err = p.prepare(ctx, c, o.WorkspaceName, current, show); err != nil {
+	result := &Result{Deployed: client.Deployed{Name: p.Name, Version: current.Version}, Bundle: p.Bundle.Key, Files: len(p.Bundle.Files), Size: p.Bundle.Size, Modules: p.Modules}
+	if result.Environment, err = p.prepare(ctx, c, deployer.WorkspaceName, current, show); err != nil {
 		return nil, err
 	}
 	var spec json.RawMessage
-	if d.Environment != nil {
-		spec = d.Environment.spec
+	if result.Environment != nil {
+		spec = result.Environment.spec
 	}
-	seen := o.LoadSeen()
-	if !p.isCurrent(current, spec) || current.Script && !o.Script {
-		if err := seen.checkSuperseded(workspace, p.Name, current, o.Now()); err != nil {
+	seen := deployer.LoadSeen()
+	if !p.isCurrent(current, spec) || current.Script && !deployer.Script {
+		if err := seen.checkSuperseded(workspace, p.Name, current, deployer.Now()); err != nil {
 			return nil, err
 		}
 		show("")
-		if err := o.CheckRepairs(current); err != nil {
+		if err := deployer.CheckRepairs(current); err != nil {
 			return nil, err
 		}
 		show("sending " + human.FormatSize(float64(len(p.Bundle.Content))))
 		if err := StoreBlob(ctx, c, p.Bundle.Key, p.Bundle.Content); err != nil {
 			return nil, err
 		}
-		d.Changed = true
-		d.Triggers, err = o.Activate(func(renames client.Renames) (err error) {
+		result.Changed = true
+		result.Triggers, err = deployer.Activate(func(renames client.Renames) (err error) {
 			show("a node is importing " + strings.Join(p.Modules, ", ") + " (times out after 10 minutes)")
 			defer show("")
-			d.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
-				Expects: current.Version, Replace: o.Replace, Script: o.Script, Repair: o.Repair, Renames: renames})
+			result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
+				Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, Renames: renames})
 			return err
 		})
 		if conflicting := conflictingDeployment(ctx, c, workspace, p.Name, err); p.isCurrent(conflicting, spec) {
-			d.Deployed, d.Changed, err = client.Deployed{Name: p.Name, Version: conflicting.Version}, false, nil
+			result.Deployed, result.Changed, err = client.Deployed{Name: p.Name, Version: conflicting.Version}, false, nil
 		}
 		if err != nil {
-			if o.Script && client.IsCode(err, client.CodeModuleServed) {
+			if deployer.Script && client.IsCode(err, client.CodeModuleServed) {
 				return nil, clierr.WithHint(errors.New(clierr.Message(err)), "rename the file, or deploy the project that contains it. With --replace, the file replaces the existing module for new runs, and the schedules in that module's code stop")
 			}
 			return nil, explainError(err, p.Name)
 		}
 	}
-	seen.Record(workspace, p.Name, d.Version)
-	if p.single { // one node has it, and the run need not wait for the others
-		return d, nil
+	seen.Record(workspace, p.Name, result.Version)
+	if p.singleFile { // one node has the version, and the run need not wait for the others
+		return result, nil
 	}
-	deployed, err := awaitNodes(ctx, c, workspace, d.Deployed, show)
-	d.Nodes, d.Unmet = deployed.Nodes, deployed.Unmet
-	return d, err
+	deployed, err := awaitNodes(ctx, c, workspace, result.Deployed, show)
+	result.Nodes, result.Unmet = deployed.Nodes, deployed.Unmet
+	return result, err
 }
 
 // TriggerChanges lists, by name, the triggers of a workspace that a deployment has changed.
 type TriggerChanges struct {
 	Added   []string          `json:"added"`
 	Removed []string          `json:"removed"`
-	Changed []string          `json:"changed"` // they watch something else
+	Changed []string          `json:"changed"` // triggers whose watched source has changed
 	Renamed map[string]string `json:"renamed"` // new name to old name
 }
 

@@ -64,8 +64,8 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspace strin
 	if err != nil {
 		return nil, err
 	}
-	text, err := json.Marshal(spec)
-	return &Packages{spec: text, From: source.From, Packages: spec.Packages(), New: sent}, err
+	specJSON, err := json.Marshal(spec)
+	return &Packages{spec: specJSON, From: source.From, Packages: spec.Packages(), New: sent}, err
 }
 
 // installTargets returns a target for each node that needs the packages of a workspace's

@@ -17,6 +17,6 @@ func TestInstallTargets(t *testing.T) {
 		{Python: "3.9.1", State: "alive"}, {Workspace: "default", State: "alive"}, {Python: "3.10.1", Workspace: "default", State: "gone"},
 	}, "default")
 	if want := []environment.Target{{Python: "3.12.1", Platform: "x86_64 musl"}}; !reflect.DeepEqual(got, want) {
-		t.Errorf("install targets are %v, want %v", got, want)
+		t.Errorf("installTargets() = %v, want %v", got, want)
 	}
 }

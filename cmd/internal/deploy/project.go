@@ -27,12 +27,12 @@ func (p *Project) isCurrent(d client.Deployment, spec json.RawMessage) bool {
 
 // Project holds the code and packages that 'coflux deploy' sends.
 type Project struct {
-	Dir, Name string
-	Modules   []string
-	Misnamed  []bundle.Misnamed
-	Bundle    *bundle.Bundle
-	packages  *environment.Source // nil if the project needs no packages
-	single    bool                // a single file rather than a project
+	Dir, Name  string
+	Modules    []string
+	Misnamed   []bundle.Misnamed
+	Bundle     *bundle.Bundle
+	packages   *environment.Source // nil if the project needs no packages
+	singleFile bool                // a single file rather than a project
 }
 
 // Settings holds a project's settings from pyproject.toml.
@@ -50,7 +50,7 @@ type Settings struct {
 // stringList is a list of strings, which may also be written as a single string.
 type stringList []string
 
-func (w *stringList) UnmarshalTOML(value any) error {
+func (l *stringList) UnmarshalTOML(value any) error {
 	items, isList := value.([]any)
 	if !isList {
 		items = []any{value}
@@ -60,7 +60,7 @@ func (w *stringList) UnmarshalTOML(value any) error {
 		if !isString {
 			return fmt.Errorf("%v is not a string: use [\"a\", \"b\"]", item)
 		}
-		*w = append(*w, text)
+		*l = append(*l, text)
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 		return nil, err
 	}
 	if p.packages, err = environment.Find(dir); err != nil {
-		var unread *environment.UnreadError
+		var unread *environment.UnsupportedFileError
 		if errors.As(err, &unread) {
 			err = clierr.WithHint(err, "run '"+unread.Command+"' in the project. If the nodes already have the packages, declare that in pyproject.toml: [tool.coflux] packages = false")
 		}

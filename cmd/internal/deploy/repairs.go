@@ -17,8 +17,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/code/bundle"
 )
 
-// UndoneFiles returns the files of a project that are missing a change made by the latest repairs.
-func UndoneFiles(ctx context.Context, c *client.Client, p *Project, d client.Deployment) ([]string, error) {
+// RevertedFiles returns the files of a project that are missing a change made by the latest
+// repairs.
+func RevertedFiles(ctx context.Context, c *client.Client, p *Project, d client.Deployment) ([]string, error) {
 	versions := slices.SortedFunc(slices.Values(d.Versions), func(a, b client.DeploymentVersion) int { return cmp.Compare(b.Version, a.Version) })
 	base := slices.IndexFunc(versions, func(v client.DeploymentVersion) bool { return !v.Repair })
 	if base < 0 {
@@ -90,8 +91,8 @@ func bundleFiles(content io.Reader) (map[string]string, error) {
 		if err != nil || !entry.Type().IsRegular() {
 			return err
 		}
-		text, err := fs.ReadFile(root, name)
-		files[name] = string(text)
+		data, err := fs.ReadFile(root, name)
+		files[name] = string(data)
 		return err
 	})
 	return files, err

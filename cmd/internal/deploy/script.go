@@ -15,8 +15,8 @@ import (
 )
 
 var (
-	moduleName   = regexp.MustCompile(`^[A-Za-z_]\w*$`)
-	withWorkflow = regexp.MustCompile(`(\w+\.py)[:/](\w+)$`)
+	moduleName            = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+	workflowSuffixPattern = regexp.MustCompile(`(\w+\.py)[:/](\w+)$`)
 )
 
 // ReadScript packs a single file.
@@ -26,14 +26,14 @@ func ReadScript(file string) (*Project, error) {
 		return nil, err
 	}
 	dir, base := filepath.Split(file)
-	if parts := withWorkflow.FindStringSubmatch(file); parts != nil {
+	if parts := workflowSuffixPattern.FindStringSubmatch(file); parts != nil {
 		return nil, fmt.Errorf("%s is not a file: specify the workflow after the file name, as in '%s %s'", parts[0], parts[1], parts[2])
 	}
 	name, isPython := strings.CutSuffix(base, ".py")
 	if !isPython || !moduleName.MatchString(name) {
 		return nil, fmt.Errorf("%s cannot be imported: name the file like a Python identifier, for example report.py", base)
 	}
-	p := &Project{Dir: dir, Name: name, Modules: []string{name}, single: true}
+	p := &Project{Dir: dir, Name: name, Modules: []string{name}, singleFile: true}
 	if p.packages, err = environment.FindInScript(dir, base); err != nil {
 		return nil, err
 	}
@@ -41,12 +41,12 @@ func ReadScript(file string) (*Project, error) {
 	return p, err
 }
 
-var noModule = regexp.MustCompile(`No module named '(\w+)`)
+var missingModulePattern = regexp.MustCompile(`No module named '(\w+)`)
 
 // ExplainMissingModule adds a hint on how to deploy a module that is in the same directory as a
 // single file, if the file cannot be imported without that module.
 func (p *Project) ExplainMissingModule(err error) error {
-	match := noModule.FindStringSubmatch(err.Error())
+	match := missingModulePattern.FindStringSubmatch(err.Error())
 	if match == nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (p *Project) ExplainMissingModule(err error) error {
 // checkDisplaced returns an error if a single file would replace a project with the same name.
 func (p *Project) checkDisplaced(d client.Deployment) error {
 	for _, module := range d.Modules {
-		if p.single && module != p.Name {
+		if p.singleFile && module != p.Name {
 			return clierr.WithHint(fmt.Errorf("deployment %s has other modules, such as %s, which %s.py would replace", p.Name, module, p.Name),
 				"rename the file. With --replace, those modules are no longer available to new runs")
 		}

@@ -52,8 +52,8 @@ func (s SeenVersions) checkSuperseded(workspace, name string, d client.Deploymen
 // LoadSeen reads the seen versions from a file. If file is "", nothing is remembered.
 func LoadSeen(file string) SeenVersions {
 	s := SeenVersions{file: file, Versions: map[string]int{}}
-	if text, err := os.ReadFile(file); err == nil {
-		_ = json.Unmarshal(text, &s.Versions) // a damaged file is overwritten
+	if data, err := os.ReadFile(file); err == nil {
+		_ = json.Unmarshal(data, &s.Versions) // a damaged file is overwritten
 	}
 	return s
 }

@@ -25,14 +25,14 @@ func TestInterveningDeploymentWarning(t *testing.T) {
 		d           client.Deployment
 		wantWarning bool
 	}{
-		"nothing deployed yet":   {0, client.Deployment{}, false},
-		"never deployed it":      {0, deployedBy(&ann, &joe), false},
-		"no later deployment":    {4, deployedBy(&ann, &joe), false},
-		"ann deployed after joe": {3, deployedBy(&joe, &ann), true},
-		"joe on another machine": {3, deployedBy(&joe, &joe), false},
-		"many later deployments": {1, deployedBy(&joe, &ann), true},
-		"without names":          {3, deployedBy(nil, nil), false},
-		"an older mesh":          {9, deployedBy(&joe, &ann), false},
+		"nothing deployed yet":        {0, client.Deployment{}, false},
+		"never deployed by this user": {0, deployedBy(&ann, &joe), false},
+		"no later deployment":         {4, deployedBy(&ann, &joe), false},
+		"ann deployed after joe":      {3, deployedBy(&joe, &ann), true},
+		"joe on another machine":      {3, deployedBy(&joe, &joe), false},
+		"many later deployments":      {1, deployedBy(&joe, &ann), true},
+		"unknown creators":            {3, deployedBy(nil, nil), false},
+		"an older mesh":               {9, deployedBy(&joe, &ann), false},
 	} {
 		file := filepath.Join(t.TempDir(), "deployed.json")
 		LoadSeen(file).Record("W", "shop", c.seen)

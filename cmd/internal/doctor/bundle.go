@@ -37,9 +37,9 @@ func WriteBundle(ctx context.Context, c *client.Client, path, version string, f 
 		err = errors.Join(err, writeErr)
 	}
 	addJSON := func(name string, v any) {
-		text, marshalErr := maskedJSON(v)
+		data, marshalErr := maskedJSON(v)
 		err = errors.Join(err, marshalErr)
-		add(name, text)
+		add(name, data)
 	}
 	add("version.txt", []byte("coflux "+version+"\n"))
 	addJSON("doctor.json", report)
@@ -62,12 +62,12 @@ func WriteBundle(ctx context.Context, c *client.Client, path, version string, f 
 
 // maskedJSON encodes v with credentials masked in all of its strings, which may quote errors.
 func maskedJSON(v any) ([]byte, error) {
-	text, err := json.Marshal(v)
+	data, err := json.Marshal(v)
 	if err != nil {
 		return nil, err
 	}
 	var tree any
-	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.UseNumber()
 	if err := decoder.Decode(&tree); err != nil {
 		return nil, err

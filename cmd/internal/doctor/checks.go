@@ -22,7 +22,7 @@ const (
 
 // Report is the outcome of all checks.
 type Report struct {
-	// Healthy reports that no check failed or is unknown.
+	// Healthy is true if no check failed or has an unknown status.
 	Healthy bool     `json:"healthy"`
 	Quorum  bool     `json:"quorum"`
 	Checks  []Result `json:"checks"`
@@ -164,7 +164,7 @@ func (c checker) nodes(r *Result) {
 		if name == "" {
 			name = n.ID
 		}
-		switch d := c.diagnosticsOf(n); {
+		switch d := c.nodeDiagnostics(n); {
 		case n.State == "gone" || n.SilentSince != nil:
 			r.add(fmt.Sprintf("start it; if it is gone for good, run 'coflux nodes remove %s'", human.ShellQuote(name)), "%s is offline", name)
 		case n.State != "alive" || n.Slots == nil:
@@ -183,7 +183,7 @@ func (c checker) nodes(r *Result) {
 	}
 }
 
-func (c checker) diagnosticsOf(n client.Node) client.NodeDiagnostics {
+func (c checker) nodeDiagnostics(n client.Node) client.NodeDiagnostics {
 	if c.Diagnostics != nil {
 		for _, d := range c.Diagnostics.Nodes {
 			if d.ID == n.ID {
@@ -202,7 +202,7 @@ func (c checker) modules(r *Result) {
 		if n.Workspace == "" && !n.Hidden {
 			r.add(waitRemedy, "%s has not announced its modules yet", n.Name)
 		}
-		failures := c.diagnosticsOf(n).ImportErrors
+		failures := c.nodeDiagnostics(n).ImportErrors
 		for _, name := range slices.Sorted(maps.Keys(failures)) {
 			r.add("fix or reinstall the packages that have changed on that machine", "%s can no longer import module %s: %s", n.Name, name, failures[name])
 		}
@@ -317,7 +317,7 @@ func (c checker) versions(r *Result) {
 	names := map[string][]string{}
 	for _, n := range c.Mesh.Nodes {
 		version := n.Version
-		if c.diagnosticsOf(n).Older { // builds between two releases have the same number
+		if c.nodeDiagnostics(n).Older { // builds between two releases have the same number
 			version += " (an older build)"
 		}
 		if n.Version != "" {
@@ -361,14 +361,14 @@ func (c checker) certificates(r *Result) {
 // withoutDiagnostics returns the names of the nodes that have not reported their diagnostics.
 func (c checker) withoutDiagnostics() (names []string) {
 	for _, n := range c.Mesh.Nodes {
-		if c.diagnosticsOf(n).Error != "" {
+		if c.nodeDiagnostics(n).Error != "" {
 			names = append(names, n.Name)
 		}
 	}
 	return names
 }
 
-// noteUnreported says in the summary which nodes were left out of a check.
+// noteUnreported adds the nodes that were omitted from a check to the summary.
 func (r *Result) noteUnreported(names []string) {
 	if len(names) > 0 {
 		r.Summary = strings.TrimPrefix(r.Summary+"; no report from "+strings.Join(names, ", "), "; ")

@@ -12,7 +12,7 @@ const day = 24 * time.Hour
 
 var now = time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 
-func healthy() Facts {
+func healthyFacts() Facts {
 	f := Facts{Now: now, Mesh: client.Nodes{Quorum: true}, Diagnostics: &client.Diagnostics{}}
 	w := Workspace{Name: "prod", Sessions: map[string]client.Session{}}
 	for _, name := range []string{"a", "b"} {
@@ -26,7 +26,7 @@ func healthy() Facts {
 	return f
 }
 
-// Each problem fails exactly one check, and only some hold up a rolling upgrade.
+// Each problem fails exactly one check, and only some problems block a rolling upgrade.
 func TestChecks(t *testing.T) {
 	t.Parallel()
 	fault := func(kind string) func(*Facts) {
@@ -35,9 +35,9 @@ func TestChecks(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		check, want string
-		blocks      bool
-		change      func(*Facts)
+		check, want   string
+		blocksUpgrade bool
+		mutate        func(*Facts)
 	}{
 		{"", "", false, func(*Facts) {}},
 		{"", "", false, func(f *Facts) { f.Mesh.Nodes[1].State, f.Mesh.Nodes[1].Past = "gone", true }},
@@ -80,20 +80,20 @@ func TestChecks(t *testing.T) {
 		{"backups", "the last backup was saved", false, func(f *Facts) { f.Diagnostics.Nodes[1].LastBackup = now.Add(-8 * day).UnixMilli() }},
 		{"backups", "no node has a record", false, func(f *Facts) { f.Diagnostics.Nodes[1].LastBackup = 0 }},
 	} {
-		f := healthy()
-		c.change(&f)
+		f := healthyFacts()
+		c.mutate(&f)
 		report := Check(f, Options{MaxBackupAge: 7 * day})
-		var failed, texts []string
+		var failed, messages []string
 		for _, r := range report.Checks {
 			for _, finding := range r.Findings {
-				failed, texts = append(failed, r.Name), append(texts, finding.Problem+"; "+finding.Remedy)
+				failed, messages = append(failed, r.Name), append(messages, finding.Problem+"; "+finding.Remedy)
 			}
 		}
-		if strings.Join(failed, ",") != c.check || !strings.Contains(strings.Join(texts, "\n"), c.want) {
-			t.Errorf("the checks %v found %q, want %q from %q", failed, texts, c.want, c.check)
+		if strings.Join(failed, ",") != c.check || !strings.Contains(strings.Join(messages, "\n"), c.want) {
+			t.Errorf("checks %v reported %q, want %q from %q", failed, messages, c.want, c.check)
 		}
-		if report.Healthy != (c.check == "") || (report.Pending() != "") != c.blocks {
-			t.Errorf("%q: healthy is %t, and pending is %q", c.want, report.Healthy, report.Pending())
+		if report.Healthy != (c.check == "") || (report.Pending() != "") != c.blocksUpgrade {
+			t.Errorf("%q: Healthy = %t, Pending() = %q", c.want, report.Healthy, report.Pending())
 		}
 		if !Check(f, Options{Skip: []string{c.check}, MaxBackupAge: 7 * day}).Healthy {
 			t.Errorf("%q: the mesh is not healthy although the check is skipped", c.want)
@@ -103,7 +103,7 @@ func TestChecks(t *testing.T) {
 
 func TestMissingFactsAreNotReportedAsHealthy(t *testing.T) {
 	t.Parallel()
-	f := healthy()
+	f := healthyFacts()
 	f.Diagnostics = nil
 	report := Check(f, Options{})
 	var unknown []string
@@ -113,6 +113,6 @@ func TestMissingFactsAreNotReportedAsHealthy(t *testing.T) {
 		}
 	}
 	if got := strings.Join(unknown, ","); got != "certificates,runs,backups" || report.Healthy || report.Pending() != "" {
-		t.Errorf("with an older node, %s are unknown, healthy is %t, and pending is %q", got, report.Healthy, report.Pending())
+		t.Errorf("with an older node: unknown checks = %s, Healthy = %t, Pending() = %q", got, report.Healthy, report.Pending())
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// Facts is what the checks examine.
+// Facts holds the data that the checks examine.
 type Facts struct {
 	Now  time.Time
 	Mesh client.Nodes
@@ -68,6 +68,6 @@ func Gather(ctx context.Context, c *client.Client, now time.Time) (Facts, error)
 
 // unsupported reports whether a request failed because the node lacks its route.
 func unsupported(err error) bool {
-	var refused *client.Error
-	return errors.As(err, &refused) && refused.Status == http.StatusNotFound
+	var apiErr *client.Error
+	return errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound
 }

@@ -25,11 +25,11 @@ func accessibilityScript(t *testing.T) string {
 	if out, err := pack.CombinedOutput(); err != nil {
 		t.Fatalf("cannot download %s from the npm registry: %v %s", checkerPackage, err, out)
 	}
-	packed, err := filepath.Glob(filepath.Join(dir, "*.tgz"))
-	if err != nil || len(packed) != 1 {
-		t.Fatalf("npm wrote %v, %v", packed, err)
+	tarballs, err := filepath.Glob(filepath.Join(dir, "*.tgz"))
+	if err != nil || len(tarballs) != 1 {
+		t.Fatalf("npm wrote %v, %v", tarballs, err)
 	}
-	file, err := os.Open(packed[0])
+	file, err := os.Open(tarballs[0])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func accessibilityScript(t *testing.T) string {
 	for files := tar.NewReader(decompressed); ; {
 		switch entry, err := files.Next(); {
 		case errors.Is(err, io.EOF):
-			t.Fatalf("%s has no script", checkerPackage)
+			t.Fatalf("%s does not contain axe.min.js", checkerPackage)
 		case err != nil:
 			t.Fatal(err)
 		case entry.Name == "package/axe.min.js":
@@ -65,25 +65,25 @@ func TestWebUIAccessibility(t *testing.T) {
 	newest := func(workflow, status string) string {
 		doc := document[struct{ Runs []struct{ RunID string } }](n, "runs", "list", "--workflow", workflow, "--status", status, "--limit", "1")
 		if len(doc.Runs) == 0 {
-			t.Fatalf("no run of %s is %s", workflow, status)
+			t.Fatalf("no run of %s has status %s", workflow, status)
 		}
 		return doc.Runs[0].RunID
 	}
 	failed, trained := newest("crawl", "failed"), newest("train", "completed")
 	page := openTab(t, "http://"+n.host()+"/")
-	page.shows("Run a workflow")
+	page.awaitText("Run a workflow")
 	page.eval(script + "; 0")
 	for view, text := range map[string]string{"runs": "export_table", "workflows": "close_month", "days": "close_month", "costs": "close_month", "settings": "There are no limits", "workflows/sales/import_orders": "import_orders", "schedules": "Europe/Berlin", "triggers": "No workflow has a trigger", "questions": "EUR for order", "nodes": "lisbon",
 		"run/" + failed: "HTTPError", "run/" + failed + "?tab=graph": "read_page", "run/" + trained + "?tab=metrics": "fit_model · training", "log/" + failed: "read_page", "compare/" + trained: "fit_model · training"} {
 		for _, scheme := range []string{"light", "dark"} {
 			page.emulate(1440, 900, scheme)
 			page.eval(`location.hash = "#/` + view + `"`)
-			page.shows(text)
-			found := page.eval(`axe.run(document, { runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "best-practice"] })
+			page.awaitText(text)
+			resultJSON := page.eval(`axe.run(document, { runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "best-practice"] })
 				.then(({ violations }) => JSON.stringify(violations.map((v) => v.help + ": " + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 200) + " " + n.failureSummary).join("\n"))))`)
 			var violations []string
-			if err := json.Unmarshal([]byte(found), &violations); err != nil {
-				t.Fatalf("%v: %s", err, found)
+			if err := json.Unmarshal([]byte(resultJSON), &violations); err != nil {
+				t.Fatalf("%v: %s", err, resultJSON)
 			}
 			for _, violation := range violations {
 				t.Errorf("%s in %s mode: %s", view, scheme, violation)

@@ -13,8 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// keepingModule is a module that creates assets and passes them between tasks.
-const keepingModule = `
+// assetsModule is a module that creates assets and passes them between tasks.
+const assetsModule = `
 from pathlib import Path
 
 import coflux as cf
@@ -63,7 +63,7 @@ def unknown(asset_id):
 @cf.workflow()
 def smuggle(key):
     from coflux import _context
-    return _context.current().ask("persist_asset", {"paths": [], "entries": {"x": [key, 1, {}]}})
+    return _context.current().request("persist_asset", {"paths": [], "entries": {"x": [key, 1, {}]}})
 `
 
 // createdAssets returns the assets that a run's executions created, by name.
@@ -88,7 +88,7 @@ func TestAssets(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("keeping.py", keepingModule)
+	m.write("keeping.py", assetsModule)
 	for range 3 {
 		m.add("--repo", "keeping", "--archive-after", "1s")
 	}

@@ -10,13 +10,13 @@ import (
 	"testing"
 )
 
-// TestBackup takes two backups of a working mesh, stops it with kill -9, and continues in a new
-// mesh restored from the backups.
+// TestBackup takes two backups of a busy mesh, stops it with kill -9, and continues in a new mesh
+// restored from the backups.
 func TestBackup(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("keeping.py", keepingModule)
+	m.write("keeping.py", assetsModule)
 	for range 3 {
 		m.add("--repo", "flows", "--repo", "keeping", "--archive-after", "1s")
 	}
@@ -30,11 +30,11 @@ func TestBackup(t *testing.T) {
 		want[m.submit(n, "parent", token, "")] = fmt.Sprintf(`["%s","%s.1"]`, token, token)
 	}
 	assetRun := n.expectCLI("^R", "submit", "keeping/pass_on", "40", `"first"`)
-	keyed, err := m.submitWithKey(t.Context(), m.nodes, "the key", "single", "keyed", "")
+	keyedRun, err := m.submitWithKey(t.Context(), m.nodes, "the key", "single", "keyed", "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	want[keyed] = `"keyed"`
+	want[keyedRun] = `"keyed"`
 	await(t, waitTimeout, func() string {
 		if m.packedRuns(n) < 8 {
 			return "the runs are not packed"
@@ -42,13 +42,13 @@ func TestBackup(t *testing.T) {
 		return ""
 	})
 	n.expectCLI(`(?s)^Saved .*Runs: \d+, and 8 archived`, "backup", "save", firstBackup)
-	held := m.submitRetried(m.nodes[1], 2, "single", "held", "held")
+	blockedRun := m.submitRetried(m.nodes[1], 2, "single", "held", "held")
 	m.awaitStart("held")
 	ctx, cancel := context.WithCancel(t.Context())
 	var load sync.WaitGroup
 	load.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
-			_, _ = m.try(ctx, m.nodes[i%3], "parent", fmt.Sprintf("load%d", i), "")
+			_, _ = m.trySubmit(ctx, m.nodes[i%3], "parent", fmt.Sprintf("load%d", i), "")
 		}
 	})
 	last := m.submit(m.nodes[2], "single", "last", "")
@@ -65,7 +65,7 @@ func TestBackup(t *testing.T) {
 	}
 
 	restored := newMesh(t)
-	restored.write("keeping.py", keepingModule)
+	restored.write("keeping.py", assetsModule)
 	dir := filepath.Join(restored.dir, "n1")
 	if o := n.cli("backup", "restore", secondBackup, "--data-dir", dir); o.status == 0 || !strings.Contains(o.stderr, "which was named one.backup: specify that backup too") {
 		t.Error(o)
@@ -90,12 +90,12 @@ func TestBackup(t *testing.T) {
 			}
 		}
 		restored.checkAssetDownload(n, createdAssets(restored.document(n, assetRun))["first"], "first", 40)
-		if got := compact(restored.value(n, held)); got != `"held"` {
+		if got := compact(restored.value(n, blockedRun)); got != `"held"` {
 			t.Errorf("the interrupted run returned %s", got)
 		}
 	}
-	if run, err := restored.submitWithKey(t.Context(), restored.nodes, "the key", "single", "keyed", ""); err != nil || run != keyed {
-		t.Errorf("the idempotency key maps to run %s, want %s: %v", run, keyed, err)
+	if run, err := restored.submitWithKey(t.Context(), restored.nodes, "the key", "single", "keyed", ""); err != nil || run != keyedRun {
+		t.Errorf("the idempotency key maps to run %s, want %s: %v", run, keyedRun, err)
 	}
 	if got := compact(restored.value(restored.nodes[2], restored.submit(restored.nodes[1], "parent", "after", ""))); got != `["after","after.1"]` {
 		t.Errorf("%s", got)
@@ -120,7 +120,7 @@ func checkBackupFiles(t *testing.T, n *node, firstBackup, secondBackup string) {
 		t.Fatal(err)
 	}
 	bad := filepath.Join(t.TempDir(), "bad")
-	for name, content := range map[string][]byte{"cut off": original[:len(original)/2], "changed": append(append([]byte{}, original[:len(original)/2]...), original[len(original)/2+1:]...)} {
+	for name, content := range map[string][]byte{"truncated": original[:len(original)/2], "changed": append(append([]byte{}, original[:len(original)/2]...), original[len(original)/2+1:]...)} {
 		if err := os.WriteFile(bad, content, 0o600); err != nil {
 			t.Fatal(err)
 		}

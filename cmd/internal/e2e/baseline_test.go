@@ -89,7 +89,7 @@ func checkout(t *testing.T, commit string) string {
 	t.Helper()
 	archive, source := filepath.Join(t.TempDir(), "source.tar"), t.TempDir()
 	if out, err := exec.Command("git", "-C", repository(t), "archive", "-o", archive, commit).CombinedOutput(); err != nil {
-		t.Fatalf("commit %s of .ci/baseline is not in this clone, so fetch the whole history: %s", commit, out)
+		t.Fatalf("commit %s from .ci/baseline is not in this clone; fetch the full history: %s", commit, out)
 	}
 	if out, err := exec.Command("tar", "-xf", archive, "-C", source).CombinedOutput(); err != nil {
 		t.Fatalf("unpack the source of %s: %v\n%s", commit, err, out)
@@ -100,7 +100,7 @@ func checkout(t *testing.T, commit string) string {
 // goBuild runs go build in source, and stamps the binaries with the given commit.
 func goBuild(t *testing.T, source, commit string, args ...string) {
 	t.Helper()
-	const internal = "-X github.com/coflux-mesh/coflux/cmd/internal/" // older programs keep their commit in package daemon
+	const internal = "-X github.com/coflux-mesh/coflux/cmd/internal/" // older builds store their commit in package daemon
 	stamp := internal + "version.commit=" + commit + " " + internal + "daemon.commit=" + commit
 	// With -trimpath, the build cache does not depend on the temporary directory.
 	cmd := exec.Command("go", slices.Concat([]string{"build", "-buildvcs=false", "-trimpath", "-ldflags", stamp}, args)...)
@@ -115,7 +115,7 @@ func formatArchive(format int) string {
 	return filepath.Join("testdata", "formats", strconv.Itoa(format)+".tar.gz")
 }
 
-// writeData runs make.py with the programs of a format, and leaves their data in archive.
+// writeData runs make.py with the programs of a format, and writes their data to archive.
 func writeData(t *testing.T, p programs, format int, archive string) {
 	t.Helper()
 	argv := []string{"/usr/bin/env", "python3", filepath.Join("testdata", "formats", "make.py"), p.bin, strconv.Itoa(format), archive}

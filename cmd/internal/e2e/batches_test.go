@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-const batched = `
+const batchedModule = `
 from coflux import task, workflow
 
 
@@ -19,28 +19,28 @@ def inverses():
     return inverse.map(range(10), chunksize=2)
 `
 
-// TestFailedItemsInBatches checks that failed items are counted in the list of steps, and get steps
-// of their own.
+// TestFailedItemsInBatches checks that failed items are counted in the list of steps, and that each
+// gets its own step.
 func TestFailedItemsInBatches(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("batched.py", batched)
+	m.write("batched.py", batchedModule)
 	n := m.add("--repo", "batched")
 	m.ready()
 	run := submitNoWait(n, "batched/inverses")
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
-	page.shows("The same error in 2 of 10 inverse calls, first in inverse(0)", "× 10 in 7 steps · 2 items failed")
+	page.awaitText("The same error in 2 of 10 inverse calls, first in inverse(0)", "× 10 in 7 steps · 2 items failed")
 	n.expectCLI("2 items failed within batches", "runs", "inspect", run, "--no-wait")
-	page.eval(`window.confirm = (text) => { window.asked = text; return false; }; document.querySelector(".actions .primary").click()`)
-	page.awaitEval("true", `/5 steps that succeeded will run again/.test(window.asked)`)
+	page.eval(`window.confirm = (text) => { window.confirmText = text; return false; }; document.querySelector(".actions .primary").click()`)
+	page.awaitEval("true", `/5 steps that succeeded will run again/.test(window.confirmText)`)
 	n.expectCLI("", "submit", "batched/inverses", "--delay", "3600", "--no-wait")
 	page.eval(`location.hash = "#/schedules"`)
-	page.shows("inverses (once)")
+	page.awaitText("inverses (once)")
 }
 
-const durableBatches = `
+const durableBatchedModule = `
 from coflux import task, workflow
 
 
@@ -60,7 +60,7 @@ func TestItemRepairInWebUI(t *testing.T) {
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("batched.py", durableBatches)
+	m.write("batched.py", durableBatchedModule)
 	n := m.add("--repo", "batched")
 	m.ready()
 	page := openTab(t, "http://"+n.host()+"/#/run/"+submitNoWait(n, "batched/inverses"))
@@ -70,14 +70,14 @@ func TestItemRepairInWebUI(t *testing.T) {
 		page.awaitEval("true", "!!"+button)
 		page.eval(button + ".click()")
 	}
-	page.shows("In inverse(0), step 5")
+	page.awaitText("In inverse(0), step 5")
 	click("Retry from failure")
-	page.shows("× 6 in 5 steps", "In inverse(0), step 6")
-	click("Show the step")
-	page.shows("item 1 of a map, first called in step 2")
+	page.awaitText("× 6 in 5 steps", "In inverse(0), step 6")
+	click("Show step")
+	page.awaitText("item 1 of a map, first called in step 2")
 	click("Provide the result…")
 	page.awaitEval("true", `!!document.getElementById("repair-result")`)
 	page.eval(`{ const input = document.getElementById("repair-result"); input.value = "100"; input.dispatchEvent(new Event("input")) }`)
 	click("Submit the result")
-	page.shows("Completed in", "127", "× 6 in 5 steps")
+	page.awaitText("Completed in", "127", "× 6 in 5 steps")
 }

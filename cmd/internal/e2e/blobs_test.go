@@ -46,12 +46,12 @@ func TestBlobFaults(t *testing.T) {
 	n1, n2, n3 := m.nodes[0], m.nodes[1], m.nodes[2]
 	file := filepath.Join(t.TempDir(), "file")
 
-	// A holder dies during the copy: the other nodes have the complete blob.
+	// A replica holder dies during the copy: the other nodes have the complete blob.
 	key := randomFile(t, file, 150)
-	put := n1.startCLI("blobs", "put", file)
+	waitForPut := n1.startCLI("blobs", "put", file)
 	n2.awaitBlobWrite()
 	n2.hardKill()
-	if o := put(); o.status != 0 || o.stdout != key+"\n" {
+	if o := waitForPut(); o.status != 0 || o.stdout != key+"\n" {
 		t.Error(o)
 	}
 	n3.checkBlob(key, file)
@@ -61,11 +61,11 @@ func TestBlobFaults(t *testing.T) {
 
 	// The writer dies during the write: no node keeps a partial blob, and a retry stores all of it.
 	key = randomFile(t, file, 151)
-	put = n1.startCLI("blobs", "put", file)
+	waitForPut = n1.startCLI("blobs", "put", file)
 	n1.awaitBlobWrite()
 	n1.hardKill()
-	if o := put(); o.status == 0 {
-		t.Errorf("stored by a node that was killed: %s", o)
+	if o := waitForPut(); o.status == 0 {
+		t.Errorf("put succeeded although the node was killed: %s", o)
 	}
 	for _, n := range m.others(n1) {
 		if info, err := os.Stat(n.blobFile(key)); err == nil && info.Size() != 151<<20 {
@@ -123,7 +123,7 @@ func (n *node) checkBlob(key, file string) {
 	a, errA := os.ReadFile(got)
 	b, errB := os.ReadFile(file)
 	if errA != nil || errB != nil || !bytes.Equal(a, b) {
-		n.m.t.Errorf("%s serves different bytes: %v %v", n.name, errA, errB)
+		n.m.t.Errorf("%s: served blob differs from the file: %v %v", n.name, errA, errB)
 	}
 }
 

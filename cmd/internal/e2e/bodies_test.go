@@ -271,7 +271,7 @@ func (m *mesh) awaitStart(token string) (line effect) {
 				return ""
 			}
 		}
-		return "the body of " + token + " has not started"
+		return "the task body for " + token + " has not started"
 	})
 	return line
 }
@@ -284,7 +284,7 @@ func (m *mesh) openGate(gate string) {
 	}
 }
 
-// nodeOfEffect returns the node that runs a task body, based on its boot mark "node id/boot".
+// nodeOfEffect returns the node that runs a task body, based on its boot marker "node id/boot".
 func (m *mesh) nodeOfEffect(e effect) *node {
 	m.t.Helper()
 	id, _, _ := strings.Cut(e.Boot, "/")
@@ -293,6 +293,6 @@ func (m *mesh) nodeOfEffect(e effect) *node {
 			return n
 		}
 	}
-	m.t.Fatalf("no node has the id of %q", e.Boot)
+	m.t.Fatalf("no node matches boot marker %q", e.Boot)
 	return nil
 }

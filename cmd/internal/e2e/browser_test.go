@@ -30,7 +30,7 @@ func chromium(t *testing.T) string {
 	if err != nil && configured != "" {
 		t.Fatal(err)
 	} else if err != nil {
-		t.Skip("no chromium on the PATH and none named by COFLUX_BROWSER")
+		t.Skip("chromium is not on PATH and COFLUX_BROWSER is not set")
 	}
 	return path
 }
@@ -55,15 +55,15 @@ func openTab(t *testing.T, url string, flags ...string) *tab {
 		_ = syscall.Kill(-p.pid(), syscall.SIGKILL) // also kill its children, which would write to dir while it is being removed
 		<-p.done
 	})
-	var socket string
+	var socketURL string
 	await(t, waitTimeout, func() string {
-		socket = pageSocket(filepath.Join(dir, "DevToolsActivePort"), url)
-		if socket == "" {
+		socketURL = pageSocket(filepath.Join(dir, "DevToolsActivePort"), url)
+		if socketURL == "" {
 			return "the browser has not opened the page"
 		}
 		return ""
 	})
-	conn, _, err := websocket.Dial(t.Context(), socket, nil)
+	conn, _, err := websocket.Dial(t.Context(), socketURL, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,14 +146,14 @@ func (b *tab) eval(expression string) string {
 	return fmt.Sprint(response.Result.Value)
 }
 
-// shows waits until the page shows all of the strings.
-func (b *tab) shows(texts ...string) {
+// awaitText waits until the page contains all of the strings.
+func (b *tab) awaitText(texts ...string) {
 	b.t.Helper()
 	await(b.t, waitTimeout, func() string {
 		page := b.eval(`document.body ? document.body.innerText : ""`)
 		for _, text := range texts {
 			if !strings.Contains(page, text) {
-				return fmt.Sprintf("%q is not shown on\n%s", text, page)
+				return fmt.Sprintf("%q not found in the page:\n%s", text, page)
 			}
 		}
 		return ""
@@ -166,31 +166,31 @@ func TestWebUIInBrowser(t *testing.T) {
 	chromium(t)
 	m := newMesh(t)
 	m.write("questions.py", questions)
-	m.write("keeping.py", keepingModule)
-	m.write("query.py", query)
+	m.write("keeping.py", assetsModule)
+	m.write("query.py", queryModule)
 	n := m.add("--repo", "flows", "--repo", "questions", "--repo", "keeping", "--repo", "query")
 	m.ready()
 	run := n.expectCLI("^R", "submit", "flows/hello", `"<b>Joe</b>"`)
 	page := openTab(t, "http://"+n.host()+"/")
-	page.shows("hello", `"<b>Joe</b>"`)
+	page.awaitText("hello", `"<b>Joe</b>"`)
 	page.eval(`location.hash = "#/runs?q=failed"`)
-	page.shows("No runs match this filter")
+	page.awaitText("No runs match this filter")
 	page.eval(`document.querySelector(".chip").click()`)
-	page.shows("hello", "Waiting for you")
+	page.awaitText("hello", "Waiting for you")
 	page.eval(`location.hash = "#/nodes"`)
-	page.shows(n.name, "leader", "alive")
+	page.awaitText(n.name, "leader", "alive")
 	page.eval(`location.hash = "#/run/` + run + `"`)
-	page.shows("hello", "Hello, <b>Joe</b>!")
+	page.awaitText("hello", "Hello, <b>Joe</b>!")
 	page.eval(`location.hash = "#/workflows/flows/hello"`)
 	page.awaitEval("name required", `document.getElementById("argument-0")?.labels[0].innerText`)
 	page.eval(`document.getElementById("argument-0").value = '"Eve"'; document.querySelector("form button").click()`)
-	page.shows("Hello, Eve!")
+	page.awaitText("Hello, Eve!")
 	page.checkRerunForm(n)
 	page.checkPrompts(n)
 	page.checkAssetList(n)
 }
 
-const query = `
+const queryModule = `
 from coflux import workflow
 
 @workflow()
@@ -205,14 +205,14 @@ func (b *tab) checkRerunForm(n *node) {
 	b.eval(`location.hash = "#/workflows/query/query?like=` + run + `"`)
 	b.awaitEval("select 1\nfrom t", `document.querySelector("textarea#argument-0")?.value`)
 	b.eval(`document.querySelector("form button.primary").click()`)
-	b.shows("Completed in", `'select 1\\nfrom t' None ''`)
+	b.awaitText("Completed in", `'select 1\\nfrom t' None ''`)
 	if b.eval(`location.hash`) == "#/run/"+run {
 		b.t.Error("the page shows the earlier run")
 	}
 }
 
-// TestFirstStepsInABrowser follows the instructions in the web UI of an empty mesh.
-func TestFirstStepsInABrowser(t *testing.T) {
+// TestGettingStartedInBrowser follows the instructions in the web UI of an empty mesh.
+func TestGettingStartedInBrowser(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
@@ -220,9 +220,9 @@ func TestFirstStepsInABrowser(t *testing.T) {
 	n := m.add()
 	m.ready()
 	page := openTab(t, "http://"+n.host()+"/")
-	page.shows("Your first run, in three steps", "worker --watch first_steps")
+	page.awaitText("Your first run, in three steps", "worker --watch first_steps")
 	m.write("first_steps.py", page.eval(`document.querySelector(".welcome pre").textContent`))
-	m.worker(n.host(), "first_steps")
+	m.startWorker(n.host(), "first_steps")
 	await(t, waitTimeout, func() string {
 		done := page.eval(`document.querySelector(".welcome .primary")?.click(); document.querySelectorAll(".welcome .done").length`)
 		if done != "3" {
@@ -237,14 +237,14 @@ func (b *tab) checkAssetList(n *node) {
 	b.t.Helper()
 	run := n.expectCLI("^R", "submit", "keeping/pass_on", "3", `"<i>n</i>"`)
 	b.eval(`location.hash = "#/run/` + run + `"`)
-	b.shows(`<asset "again" (5 files, `, `"<i>n</i>" (3 files, `)
+	b.awaitText(`<asset "again" (5 files, `, `"<i>n</i>" (3 files, `)
 	await(b.t, waitTimeout, func() string {
 		if b.eval(`document.querySelectorAll(".answers [data-asset] button").forEach((x) => x.click()); document.querySelectorAll(".answers [data-asset]").length`) != "2" {
 			return "the assets are not shown"
 		}
 		return ""
 	})
-	b.shows("d1/f1.txt", "all/d2/f2.txt", "11 bytes")
+	b.awaitText("d1/f1.txt", "all/d2/f2.txt", "11 bytes")
 	b.eval(`fetch(document.querySelector("[data-asset] li a").href).then((r) => r.text()).then((text) => { document.title = text; })`)
 	await(b.t, waitTimeout, func() string {
 		if title := b.eval("document.title"); !strings.Contains(title, "<i>n</i> 0") {
@@ -262,16 +262,16 @@ func (b *tab) checkPrompts(n *node) {
 	}
 	first := submitOrder()
 	b.eval(`location.hash = "#/run/` + first + `"`)
-	b.shows("Waiting for an answer", "An order of <i>Joe</i>")
+	b.awaitText("Waiting for an answer", "An order of <i>Joe</i>")
 	b.eval(`location.hash = "#/questions"`)
-	b.shows("An order of <i>Joe</i>", `order("<i>Joe</i>")`)
+	b.awaitText("An order of <i>Joe</i>", `order("<i>Joe</i>")`)
 	form := `document.querySelector("form[data-input='` + first + `/i1']")`
 	b.eval(form + `.querySelector("input").value = "x"; ` + form + `.querySelector("button").click()`)
-	b.shows("is not a number")
+	b.awaitText("is not a number")
 	b.eval(form + `.querySelector("input").value = "12345678901234567890"; ` + form + `.querySelector("button").click()`)
-	b.shows("No runs are waiting for an answer")
+	b.awaitText("No runs are waiting for an answer")
 	if got := compact(n.m.value(n, first)); got != `{"type":"dict","items":["a",12345678901234567890]}` {
-		b.t.Errorf("the answer is %s", got)
+		b.t.Errorf("unexpected answer: %s", got)
 	}
 	second := submitOrder()
 	await(b.t, waitTimeout, func() string {
@@ -280,6 +280,6 @@ func (b *tab) checkPrompts(n *node) {
 		}
 		return ""
 	})
-	b.shows("No runs are waiting for an answer")
+	b.awaitText("No runs are waiting for an answer")
 	n.expectCLI(`Status: dismissed`, "inputs", "inspect", second+"/i1")
 }

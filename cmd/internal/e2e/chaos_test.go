@@ -19,10 +19,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// chaosTime is how long faults are injected, unless COFLUX_CHAOS_TIME (a duration) overrides it.
-// chaosSettleTimeout is how long the mesh may take to settle afterwards.
+// chaosDuration is how long faults are injected, unless COFLUX_CHAOS_TIME (a duration) overrides
+// it. chaosSettleTimeout is how long the mesh may take to settle afterwards.
 const (
-	chaosTime          = 2 * time.Minute
+	chaosDuration      = 2 * time.Minute
 	chaosSettleTimeout = 30 * time.Second
 )
 
@@ -52,7 +52,7 @@ func TestChaos(t *testing.T) {
 	}
 	t.Logf("COFLUX_SEED=%d", c.seed)
 	var stop context.CancelFunc
-	duration := chaosTime
+	duration := chaosDuration
 	if text := os.Getenv("COFLUX_CHAOS_TIME"); text != "" {
 		var err error
 		if duration, err = time.ParseDuration(text); err != nil {
@@ -115,14 +115,14 @@ func (c *chaos) healAndSettle() {
 		}
 	}
 	m.ready()
-	healed := time.Now()
+	healedAt := time.Now()
 	m.settle(chaosSettleTimeout + waitTimeout)
-	if took := time.Since(healed); took > chaosSettleTimeout {
-		t.Errorf("the mesh did not settle until %s after the last fault (I7)", took)
+	if elapsed := time.Since(healedAt); elapsed > chaosSettleTimeout {
+		t.Errorf("the mesh did not settle until %s after the last fault (I7)", elapsed)
 	}
 	for _, e := range m.unfinishedBodies() {
 		if slices.Contains(executorPIDsOfBoot(e.Boot), e.PID) {
-			t.Errorf("the body of %s is alive, though its execution has a result", e.Execution)
+			t.Errorf("the task body of %s is still running, although its execution has a result", e.Execution)
 		}
 	}
 	m.verify(false)
@@ -218,7 +218,7 @@ func (c *chaos) rollBack(n *node, r *rand.Rand) {
 	n.start()
 	c.m.ready()
 	if countWarnings() == warningsBefore {
-		t.Errorf("%s participates with an outdated copy of its data", n.name)
+		t.Errorf("%s rejoined with an outdated copy of its data", n.name)
 	}
 	c.m.awaitRemoval(oldID) // until the node is a voter again, the mesh cannot survive another fault
 }
@@ -240,7 +240,7 @@ func (c *chaos) client(i int, r *rand.Rand) {
 		case kind < 9:
 			end := c.m.hist.invoke(checker.Event{Op: "result", Client: name + "-waits", Node: n.name, Run: run})
 			res, err := awaitResult(c.ctx, n, c.m.workspace, run, 5*time.Second)
-			end(final(res), err)
+			end(finalOutcome(res), err)
 		default:
 			c.cancel(name, n, run)
 		}
@@ -294,7 +294,7 @@ func (c *chaos) get(name string, n *node, run string, stale bool) {
 	end := c.m.hist.invoke(checker.Event{Op: "get", Client: name, Node: n.name, Run: run, Stale: stale})
 	ctx, cancel := context.WithTimeout(c.ctx, 6*time.Second)
 	defer cancel()
-	var seen checker.Event
+	var observed checker.Event
 	var doc client.Document[client.Run]
 	var err error
 	boot := n.starts.Load()
@@ -306,17 +306,17 @@ func (c *chaos) get(name string, n *node, run string, stale bool) {
 	if err == nil {
 		step := doc.Value.Steps[run+":1"]
 		if step == nil {
-			err = errors.New("the document has no root")
-			c.m.t.Errorf("%s shows run %s without its root", n.name, run)
+			err = errors.New("the run has no root step")
+			c.m.t.Errorf("%s returned run %s without its root step", n.name, run)
 		} else {
 			_, root := step.Latest()
-			seen = final(root.Result)
+			observed = finalOutcome(root.Result)
 		}
 		if !stale || boot == n.starts.Load() { // a restarted node may be further behind than before
-			seen.Index = doc.Index
+			observed.Index = doc.Index
 		}
 	}
-	end(seen, err)
+	end(observed, err)
 }
 
 func (c *chaos) cancel(name string, n *node, run string) {

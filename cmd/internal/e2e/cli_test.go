@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// cli runs the command line against a node, as a user does.
+// cli runs the CLI against a node, as a user would.
 func (n *node) cli(args ...string) output {
 	n.m.t.Helper()
 	return exe(n.m.t, n.m.dir, []string{"COFLUX_HOST=" + n.host(), "COFLUX_TOKEN=" + n.m.token}, waitTimeout, "coflux", args...)
@@ -112,7 +112,7 @@ func (m *mesh) checkFollowAndCancel(n *node) {
 	n.expectCLI(`^Execution cancelled\.\n$`, "runs", "cancel", run)
 	await(t, 5*time.Second, func() string {
 		if alive(child.PID) {
-			return "the child of a cancelled run is alive (I9)"
+			return "the child of a cancelled run is still running (I9)"
 		}
 		return ""
 	})
@@ -216,10 +216,10 @@ func TestSubmitThroughEachNode(t *testing.T) {
 	started, ended := m.counts()
 	for token, k := range started {
 		if k != 1 || ended[token] != 1 {
-			t.Errorf("the body of %s started %d times and finished %d times", token, k, ended[token])
+			t.Errorf("the task body for %s started %d times and finished %d times", token, k, ended[token])
 		}
 	}
 	if len(started) != 2*len(m.nodes) {
-		t.Errorf("%d bodies, want %d", len(started), 2*len(m.nodes))
+		t.Errorf("%d task bodies started, want %d", len(started), 2*len(m.nodes))
 	}
 }

@@ -2,7 +2,7 @@ package e2e
 
 import "testing"
 
-const compared = `
+const comparedModule = `
 from coflux import Metric, task, workflow
 
 
@@ -21,25 +21,25 @@ def train(rate, fails=False):
     return [rate]
 `
 
-// TestComparingRuns checks that a run is shown beside the last successful run, or a run that the
+// TestCompareRuns checks that a run is shown next to the last successful run, or a run that the
 // user chooses, with both in one chart.
-func TestComparingRuns(t *testing.T) {
+func TestCompareRuns(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("compared.py", compared)
+	m.write("compared.py", comparedModule)
 	n := m.add("--repo", "compared")
 	m.ready()
 	first, good := n.expectCLI("^R", "submit", "compared/train", "1"), n.expectCLI("^R", "submit", "compared/train", "2")
 	n.cli("submit", "compared/train", "7", "--arg", "fails=true")
 	page := openTab(t, "http://"+n.host()+"/")
-	page.shows("Run a workflow")
+	page.awaitText("Run a workflow")
 	page.call("Runtime.enable", nil)
 	page.eval(`location.hash = "#/runs?q=failed"`)
 	page.awaitEval("1", `document.querySelectorAll(".row").length`)
 	page.eval(`document.querySelector(".row a").click()`)
-	page.shows("no such rate")
+	page.awaitText("no such rate")
 	page.eval(`(() => {
 	  const Real = EventSource;
 	  window.streams = new Set();
@@ -49,11 +49,11 @@ func TestComparingRuns(t *testing.T) {
 	  };
 	})()`)
 	page.eval(`[...document.querySelectorAll(".actions a")].find((a) => a.textContent === "Compare").click()`)
-	page.shows(good, "7, true", "[2]", "ValueError: no such rate", "learn", "loss, before", "loss, this run")
+	page.awaitText(good, "7, true", "[2]", "ValueError: no such rate", "learn", "loss, before", "loss, this run")
 	page.awaitEval("true", `document.querySelector(".compare canvas")?.width > 100`)
 	page.awaitEval("0", `streams.size`) // open streams would block a second window: a browser allows six connections
 	page.eval(`(() => { const s = document.querySelector(".compare select"); s.value = "` + first + `"; s.dispatchEvent(new Event("change", { bubbles: true })); })()`)
-	page.shows("[1]")
+	page.awaitText("[1]")
 	page.awaitEval("true", `location.hash.endsWith("with=`+first+`")`)
 
 	page.eval(`location.hash = "#/workflows/compared/train?like=` + first + `"`)

@@ -30,11 +30,11 @@ import (
 // placeholder for the ID with that name, and the transcript shows the name instead of the ID.
 type scenario struct {
 	*mesh
-	programs programs
-	node     *node
-	ids      map[string]string // by name
-	steps    []*step
-	gates    int
+	programs  programs
+	node      *node
+	ids       map[string]string // by name
+	steps     []*step
+	gateCount int
 }
 
 // step is the outcome of a command or a request.
@@ -55,11 +55,11 @@ func startScenario(t *testing.T, p programs) *scenario {
 	s.code, s.program = filepath.Join(s.dir, "served"), p.node()
 	s.env = []string{"COFLUX_MESH_SECRET=" + strings.Repeat("5e", 32)}
 	s.node = s.add("--repo", "shop", "--concurrency", "8")
-	s.until("GET /readyz", "")
-	s.ids["workspace"] = s.until("GET /topics/workspaces", `^\{"(\w+)"`)
-	s.ids["session"] = s.until("GET /topics/workspaces/{workspace}/sessions", `^\{"([^"]+)".*"order"`)
-	s.ids["node"] = s.until("GET /api/nodes", `"leader":"([^"]+)"`)
-	s.until("GET /topics/workspaces/{workspace}/manifests", `"order"`)
+	s.pollUntil("GET /readyz", "")
+	s.ids["workspace"] = s.pollUntil("GET /topics/workspaces", `^\{"(\w+)"`)
+	s.ids["session"] = s.pollUntil("GET /topics/workspaces/{workspace}/sessions", `^\{"([^"]+)".*"order"`)
+	s.ids["node"] = s.pollUntil("GET /api/nodes", `"leader":"([^"]+)"`)
+	s.pollUntil("GET /topics/workspaces/{workspace}/manifests", `"order"`)
 	return s
 }
 
@@ -130,9 +130,9 @@ func (s *scenario) run(lines ...string) (last *step) {
 	return last
 }
 
-// prints records the exit status and the exact stdout of each command. It is for output that
+// recordStdout records the exit status and the exact stdout of each command. It is for output that
 // scripts parse, not for human-readable messages, which may be reworded.
-func (s *scenario) prints(lines ...string) {
+func (s *scenario) recordStdout(lines ...string) {
 	s.t.Helper()
 	for _, line := range lines {
 		st := s.run(line)
@@ -140,16 +140,17 @@ func (s *scenario) prints(lines ...string) {
 	}
 }
 
-// columns records the exit status of a command, and the header of the table that it prints.
-func (s *scenario) columns(line string) {
+// recordColumns records the exit status of a command, and the header of the table that it prints.
+func (s *scenario) recordColumns(line string) {
 	s.t.Helper()
 	st := s.run(line)
 	header, _, _ := strings.Cut(st.stdout, "\n")
 	st.facts["columns"] = regexp.MustCompile(` {2,}`).ReplaceAllString(strings.TrimSpace(header), ", ")
 }
 
-// values records the exit status of a command, and the JSON that it prints, including all values.
-func (s *scenario) values(line string) {
+// recordValues records the exit status of a command, and the JSON that it prints, including all
+// values.
+func (s *scenario) recordValues(line string) {
 	s.t.Helper()
 	s.run(line).exact = true
 }
@@ -194,9 +195,9 @@ func (s *scenario) request(lines ...string) (last *step) {
 	return last
 }
 
-// until repeats a request until it succeeds with a reply that matches pattern, and returns the last
-// group of the match.
-func (s *scenario) until(line, pattern string) (match string) {
+// pollUntil repeats a request until it succeeds with a response that matches pattern, and returns
+// the last submatch.
+func (s *scenario) pollUntil(line, pattern string) (match string) {
 	s.t.Helper()
 	want := regexp.MustCompile(s.expand(pattern))
 	await(s.t, waitTimeout, func() string {
@@ -211,8 +212,8 @@ func (s *scenario) until(line, pattern string) (match string) {
 	return match
 }
 
-// name assigns a name to the string in a field of a step's JSON output.
-func (s *scenario) name(name, field string, st *step) {
+// nameID assigns a name to the string in a field of a step's JSON output.
+func (s *scenario) nameID(name, field string, st *step) {
 	s.t.Helper()
 	m := regexp.MustCompile(`"` + field + `":\s*"([^"]+)"`).FindStringSubmatch(st.stdout)
 	if m == nil {
@@ -221,32 +222,32 @@ func (s *scenario) name(name, field string, st *step) {
 	s.ids[name] = m[1]
 }
 
-// nameLatest assigns a name to the newest run.
-func (s *scenario) nameLatest(name string) {
+// nameLatestRun assigns a name to the newest run.
+func (s *scenario) nameLatestRun(name string) {
 	s.t.Helper()
-	s.name(name, "runId", s.send("GET /api/runs?workspaceId={workspace}&limit=1", ""))
+	s.nameID(name, "runId", s.send("GET /api/runs?workspaceId={workspace}&limit=1", ""))
 }
 
-// finished waits until a named run has ended.
-func (s *scenario) finished(name string) {
+// awaitNamedRun waits until a named run has finished.
+func (s *scenario) awaitNamedRun(name string) {
 	s.t.Helper()
-	s.until("GET /api/await_run?workspaceId={workspace}&runId={"+name+"}", `"done":true`)
+	s.pollUntil("GET /api/await_run?workspaceId={workspace}&runId={"+name+"}", `"done":true`)
 }
 
 // minWaitPolls is the number of polls after which a program counts as waiting for a run.
 const minWaitPolls = 3
 
-// blocks records whether a program waits for a run of shop/gated, which cannot finish while its
-// gate is closed. The program either submits that run with the argument {gate}, or gets its ID as
-// {running}.
+// recordBlocking records whether a program waits for a run of shop/gated, which cannot finish while
+// its gate is closed. The program either submits that run with the argument {gate}, or receives its
+// ID as {running}.
 //
 // The outcome does not depend on a timer. A proxy makes the program's long polls return
-// immediately, and opens the gate if the program keeps polling. So a program that exits while the
-// gate is closed has not waited.
-func (s *scenario) blocks(line string) {
+// immediately, and opens the gate if the program keeps polling. A program that exits while the gate
+// is closed therefore did not wait.
+func (s *scenario) recordBlocking(line string) {
 	s.t.Helper()
-	s.gates++
-	gate := "g" + strconv.Itoa(s.gates)
+	s.gateCount++
+	gate := "g" + strconv.Itoa(s.gateCount)
 	command := strings.ReplaceAll(line, "{gate}", gate)
 	awaitStart := func() {
 		await(s.t, waitTimeout, func() string {
@@ -255,7 +256,7 @@ func (s *scenario) blocks(line string) {
 			}
 			return ""
 		})
-		s.nameLatest(gate)
+		s.nameLatestRun(gate)
 	}
 	if strings.Contains(line, "{running}") {
 		s.execute(`coflux submit --no-wait shop/gated "`+gate+`"`, s.node.host())
@@ -293,7 +294,7 @@ func (s *scenario) blocks(line string) {
 	st.stdout, st.stderr = "", "" // the run's progress is not deterministic
 	open()
 	awaitStart()
-	s.finished(gate)
+	s.awaitNamedRun(gate)
 }
 
 // transcript converts the recorded steps to facts.

@@ -17,8 +17,8 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/contract"
 )
 
-// stdoutOf returns what a program prints on stdout, or "" if it fails.
-func stdoutOf(program string, args ...string) string {
+// captureStdout returns a program's stdout, or "" if the program fails.
+func captureStdout(program string, args ...string) string {
 	cmd := exec.Command(program, args...)
 	cmd.Env = environment()
 	out, err := cmd.Output()
@@ -31,15 +31,15 @@ func stdoutOf(program string, args ...string) string {
 // commandSurface lists the commands of coflux with their flags, as its help shows them.
 func commandSurface(t *testing.T, p programs) contract.Transcript {
 	t.Helper()
-	overview, globals, ok := strings.Cut(cmp.Or(stdoutOf(p.client(), "help", "all"), stdoutOf(p.client(), "help")), "\nGlobal flags:")
+	overview, globals, ok := strings.Cut(cmp.Or(captureStdout(p.client(), "help", "all"), captureStdout(p.client(), "help")), "\nGlobal flags:")
 	if !ok {
-		t.Fatalf("cannot parse the help of coflux:\n%s", overview)
+		t.Fatalf("cannot parse the help output of coflux:\n%s", overview)
 	}
 	surface := contract.Transcript{{Name: "coflux", Facts: contract.FlagsInHelp(globals)}}
 	for _, m := range regexp.MustCompile(`(?m)^  ([a-z][a-z.-]*(?: [a-z-]+)?) +[A-Z][a-z]`).FindAllStringSubmatch(overview, -1) {
-		commandHelp, _, ok := strings.Cut(stdoutOf(p.client(), append([]string{"help"}, strings.Fields(m[1])...)...), "\nGlobal flags:")
+		commandHelp, _, ok := strings.Cut(captureStdout(p.client(), append([]string{"help"}, strings.Fields(m[1])...)...), "\nGlobal flags:")
 		if !ok {
-			t.Fatalf("cannot parse the help of coflux %s:\n%s", m[1], commandHelp)
+			t.Fatalf("cannot parse the help output of coflux %s:\n%s", m[1], commandHelp)
 		}
 		surface = append(surface, contract.Entry{Name: "coflux " + m[1], Facts: contract.FlagsInHelp(commandHelp)})
 	}
@@ -49,7 +49,7 @@ func commandSurface(t *testing.T, p programs) contract.Transcript {
 // nodeSurface lists the flags of coflux-node, and those of the subcommands that its help mentions.
 func nodeSurface(t *testing.T, p programs) contract.Transcript {
 	t.Helper()
-	text := stdoutOf(p.node(), "--help")
+	text := captureStdout(p.node(), "--help")
 	if text == "" {
 		t.Fatal("coflux-node --help failed")
 	}
@@ -57,7 +57,7 @@ func nodeSurface(t *testing.T, p programs) contract.Transcript {
 	names := regexp.MustCompile(`'coflux-node [a-z][a-z-]*`).FindAllString(text, -1)
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		surface = append(surface, contract.Entry{Name: name[1:], Facts: contract.FlagsInHelp(stdoutOf(p.node(), strings.Fields(name)[1], "--help"))})
+		surface = append(surface, contract.Entry{Name: name[1:], Facts: contract.FlagsInHelp(captureStdout(p.node(), strings.Fields(name)[1], "--help"))})
 	}
 	return surface
 }

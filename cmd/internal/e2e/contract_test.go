@@ -32,30 +32,30 @@ func TestContract(t *testing.T) {
 // play runs the steps that a commit of the given format supports. The steps of later formats come
 // last, so they cannot affect what the earlier steps observe.
 func (s *scenario) play(format int) contract.Transcript {
-	s.results()
-	s.listings()
-	s.control()
-	s.requests()
-	s.waiting()
-	s.invalidCommands()
+	s.playResults()
+	s.playListings()
+	s.playControl()
+	s.playHTTPRequests()
+	s.playBlockingCommands()
+	s.playInvalidCommands()
 	if format >= 2 {
-		s.secondFormat()
+		s.playFormat2()
 	}
 	if format >= 3 {
-		s.thirdFormat()
+		s.playFormat3()
 	}
-	s.outage()
+	s.playOutage()
 	return s.transcript()
 }
 
-// results covers runs that succeed and fail.
-func (s *scenario) results() {
-	s.prints(`coflux submit shop/order 3 '"Joe"'`)
-	s.nameLatest("good")
-	s.prints("coflux submit shop/fail")
-	s.nameLatest("failed")
-	s.prints("coflux runs result {good}", "coflux runs result {good}:2")
-	s.until("GET /logs?run={good}", "ordered")
+// playResults covers runs that succeed and fail.
+func (s *scenario) playResults() {
+	s.recordStdout(`coflux submit shop/order 3 '"Joe"'`)
+	s.nameLatestRun("good")
+	s.recordStdout("coflux submit shop/fail")
+	s.nameLatestRun("failed")
+	s.recordStdout("coflux runs result {good}", "coflux runs result {good}:2")
+	s.pollUntil("GET /logs?run={good}", "ordered")
 	s.run(
 		"coflux runs result {good} -o json",
 		"coflux runs result {failed}",
@@ -69,25 +69,25 @@ func (s *scenario) results() {
 	)
 	st := s.run("coflux runs inspect {good} --no-wait")
 	st.facts["prints JSON"] = strconv.FormatBool(strings.HasPrefix(st.stdout, "{"))
-	s.name("keyed", "runId", s.run("coflux submit shop/order 1 --no-wait --idempotency-key k -o json"))
-	s.finished("keyed")
-	s.prints("coflux submit shop/order 2 --no-wait --idempotency-key k", "coflux runs result {keyed}")
+	s.nameID("keyed", "runId", s.run("coflux submit shop/order 1 --no-wait --idempotency-key k -o json"))
+	s.awaitNamedRun("keyed")
+	s.recordStdout("coflux submit shop/order 2 --no-wait --idempotency-key k", "coflux runs result {keyed}")
 	s.run("coflux workflow.run shop report -o json")
-	s.nameLatest("report")
-	s.name("asset", "assetId", s.run("coflux runs result {report} -o json"))
+	s.nameLatestRun("report")
+	s.nameID("asset", "assetId", s.run("coflux runs result {report} -o json"))
 	s.run("coflux assets inspect {asset} -o json")
 	st = s.run("coflux assets download {asset} --to files")
 	text, _ := os.ReadFile(filepath.Join(s.dir, "files", "report.txt"))
 	st.facts["files/report.txt"] = strconv.Quote(string(text))
 	s.ids["blob"] = fmt.Sprintf("%x", sha256.Sum256([]byte("four pages")))
-	s.prints("coflux blobs put files/report.txt", "coflux blobs get {blob}")
+	s.recordStdout("coflux blobs put files/report.txt", "coflux blobs get {blob}")
 	s.request("HEAD /blobs/{blob}")
 }
 
-// listings covers the commands that show the state of the mesh.
-func (s *scenario) listings() {
-	s.columns("coflux runs list")
-	s.columns("coflux workspaces list")
+// playListings covers the commands that show the state of the mesh.
+func (s *scenario) playListings() {
+	s.recordColumns("coflux runs list")
+	s.recordColumns("coflux workspaces list")
 	s.run(
 		"coflux runs list --limit 3 -o json",
 		"coflux workspaces list -o json",
@@ -100,36 +100,37 @@ func (s *scenario) listings() {
 	)
 }
 
-// control covers prompts, cancellation, reruns and workspaces, and the Python calls inside a run.
-func (s *scenario) control() {
-	s.name("asking", "runId", s.run("coflux submit shop/ask --no-wait -o json"))
-	s.until("GET /topics/workspaces/{workspace}/inputs", "{asking}/i1")
+// playControl covers prompts, cancellation, reruns and workspaces, and the Python calls inside a
+// run.
+func (s *scenario) playControl() {
+	s.nameID("asking", "runId", s.run("coflux submit shop/ask --no-wait -o json"))
+	s.pollUntil("GET /topics/workspaces/{workspace}/inputs", "{asking}/i1")
 	s.run(
 		"coflux inputs list -o json",
 		"coflux inputs inspect {asking}/i1 -o json",
 		`coflux inputs respond {asking}/i1 '"yes"'`,
 		`coflux inputs respond {asking}/i1 '"no"'`,
 	)
-	s.finished("asking")
-	s.prints("coflux runs result {asking}")
+	s.awaitNamedRun("asking")
+	s.recordStdout("coflux runs result {asking}")
 
-	s.name("queued", "runId", s.run("coflux submit shop/unplaced --no-wait -o json"))
+	s.nameID("queued", "runId", s.run("coflux submit shop/unplaced --no-wait -o json"))
 	s.run("coflux queue -o json", "coflux runs cancel {queued}", "coflux runs result {queued}", "coflux runs result {queued} -o json", "coflux runs inspect {queued}")
 	s.run("coflux runs rerun {failed}:1", "coflux runs rerun {keyed}:1 --no-wait -o json")
-	s.finished("keyed")
+	s.awaitNamedRun("keyed")
 	s.run("coflux workspaces create trial --base default")
-	s.ids["trial"] = s.until("GET /topics/workspaces", `"(\w+)":\{[^{}]*"name":"trial"`)
+	s.ids["trial"] = s.pollUntil("GET /topics/workspaces", `"(\w+)":\{[^{}]*"name":"trial"`)
 	s.run("coflux -w trial workspaces pause", "coflux -w trial workspaces resume", "coflux -w trial workspaces archive")
 
 	s.run("coflux submit shop/calls")
-	s.nameLatest("calls")
-	s.values("coflux runs result {calls}")
+	s.nameLatestRun("calls")
+	s.recordValues("coflux runs result {calls}")
 }
 
-// requests covers HTTP without the command line.
-func (s *scenario) requests() {
+// playHTTPRequests covers direct use of the HTTP API, without the CLI.
+func (s *scenario) playHTTPRequests() {
 	const submit = `POST /api/submit_workflow {"workspaceId":"{workspace}","module":"shop",`
-	s.name("posted", "runId", s.request(submit+`"target":"order","arguments":[["json","2"]]}`))
+	s.nameID("posted", "runId", s.request(submit+`"target":"order","arguments":[["json","2"]]}`))
 	s.request(
 		"GET /api/await_run?workspaceId={workspace}&runId={posted}&timeoutMs=60000",
 		"GET /api/runs?workspaceId={workspace}&limit=1",
@@ -138,7 +139,7 @@ func (s *scenario) requests() {
 		"GET /healthz",
 		"GET /readyz",
 	)
-	s.name("optioned", "runId", s.request(submit+`"target":"order","arguments":[["json","1"]],"delay":3600000,"memo":true,"requires":{"gpu":["a"]},"retries":{"limit":2}}`))
+	s.nameID("optioned", "runId", s.request(submit+`"target":"order","arguments":[["json","1"]],"delay":3600000,"memo":true,"requires":{"gpu":["a"]},"retries":{"limit":2}}`))
 	s.request(
 		"GET /topics/workspaces/{workspace}/runs/{optioned}",
 		"GET /api/await_run?workspaceId={workspace}&runId={optioned}&timeoutMs=0",
@@ -155,21 +156,21 @@ func (s *scenario) requests() {
 	)
 }
 
-// waiting covers which commands wait for a run to finish.
-func (s *scenario) waiting() {
-	s.blocks(`coflux submit shop/gated "{gate}"`)
-	s.blocks(`coflux submit shop/gated "{gate}" -o json`)
-	s.blocks(`coflux submit shop/gated "{gate}" --no-wait`)
-	s.blocks("coflux runs inspect {running}")
-	s.blocks("coflux runs inspect {running} -o json")
-	s.blocks("coflux runs inspect {running} --no-wait")
-	s.blocks("coflux runs result {running}")
-	s.blocks("coflux runs result {running} -o json")
-	s.blocks("coflux logs {running}")
+// playBlockingCommands covers which commands wait for a run to finish.
+func (s *scenario) playBlockingCommands() {
+	s.recordBlocking(`coflux submit shop/gated "{gate}"`)
+	s.recordBlocking(`coflux submit shop/gated "{gate}" -o json`)
+	s.recordBlocking(`coflux submit shop/gated "{gate}" --no-wait`)
+	s.recordBlocking("coflux runs inspect {running}")
+	s.recordBlocking("coflux runs inspect {running} -o json")
+	s.recordBlocking("coflux runs inspect {running} --no-wait")
+	s.recordBlocking("coflux runs result {running}")
+	s.recordBlocking("coflux runs result {running} -o json")
+	s.recordBlocking("coflux logs {running}")
 }
 
-// invalidCommands covers the exit statuses of commands that cannot succeed.
-func (s *scenario) invalidCommands() {
+// playInvalidCommands covers the exit statuses of commands that cannot succeed.
+func (s *scenario) playInvalidCommands() {
 	s.run(
 		"coflux nothing",
 		"coflux runs list --nothing",
@@ -183,15 +184,15 @@ func (s *scenario) invalidCommands() {
 	)
 }
 
-// secondFormat covers the features added in 4ed3e10.
-func (s *scenario) secondFormat() {
+// playFormat2 covers the features added in 4ed3e10.
+func (s *scenario) playFormat2() {
 	s.must(os.WriteFile(filepath.Join(s.dir, "secret"), []byte("postgres://db"), 0o600))
 	s.run("coflux secrets set DB_URL --file secret", "coflux secrets list -o json", "coflux deploy second --name extras")
-	s.values("coflux submit --result extras/calls")
-	s.prints("coflux submit --result extras/numbers", "coflux submit --result shop/order --arg count=2 --arg who=Ann", "coflux submit --result shop/fail")
-	s.values("python3 program.py 2")
-	s.blocks(`coflux submit --result shop/gated {gate}`)
-	s.blocks(`python3 -c 'import coflux; coflux.Client().run("{running}").result()'`)
+	s.recordValues("coflux submit --result extras/calls")
+	s.recordStdout("coflux submit --result extras/numbers", "coflux submit --result shop/order --arg count=2 --arg who=Ann", "coflux submit --result shop/fail")
+	s.recordValues("python3 program.py 2")
+	s.recordBlocking(`coflux submit --result shop/gated {gate}`)
+	s.recordBlocking(`python3 -c 'import coflux; coflux.Client().run("{running}").result()'`)
 	s.run(
 		"coflux runs list --status failed --workflow shop/fail --limit 1 -o json",
 		"coflux concurrency set db 5",
@@ -201,25 +202,25 @@ func (s *scenario) secondFormat() {
 		"coflux schedules create wrong shop/order 1 --cron '0 25 * * *'",
 		"coflux schedules run nightly",
 	)
-	s.columns("coflux runs list --limit 1")
+	s.recordColumns("coflux runs list --limit 1")
 	s.run("coflux schedules delete nightly")
-	s.name("reader", "token", s.run("coflux tokens create --name reader --role read -o json"))
-	s.ids["token"] = s.until("GET /topics/tokens", `^\{"(\w+)"`)
+	s.nameID("reader", "token", s.run("coflux tokens create --name reader --role read -o json"))
+	s.ids["token"] = s.pollUntil("GET /topics/tokens", `^\{"(\w+)"`)
 	s.run("COFLUX_TOKEN={reader} coflux submit shop/order 1", "coflux tokens list -o json", "coflux why {good}")
 	s.request(`POST /api/await_runs {"workspaceId":"{workspace}","runIds":["{good}","{failed}"],"timeoutMs":0}`)
 }
 
-// thirdFormat covers the features added in 9a33083f.
-func (s *scenario) thirdFormat() {
+// playFormat3 covers the features added in 9a33083f.
+func (s *scenario) playFormat3() {
 	s.must(os.WriteFile(filepath.Join(s.dir, "sales.csv"), []byte("region,amount\nnorth,2\n"), 0o600))
 	s.run("coflux deploy third --name office")
-	s.prints("coflux submit --result count sales.csv --label team=core")
-	s.values("python3 program.py 3")
-	s.blocks("coflux runs inspect {running} --wait")
+	s.recordStdout("coflux submit --result count sales.csv --label team=core")
+	s.recordValues("python3 program.py 3")
+	s.recordBlocking("coflux runs inspect {running} --wait")
 	s.run("coflux runs inspect {failed} --wait", "coflux runs", "coflux costs", "coflux runs list --label team=core -o json", "coflux submit office/share")
-	s.nameLatest("broken")
+	s.nameLatestRun("broken")
 	s.run("coflux runs repair {broken} --arg 2=2 --note halved")
-	s.prints("coflux runs result {broken}")
+	s.recordStdout("coflux runs result {broken}")
 	s.run(
 		"coflux calendars set shop --weekend fri,sat --free 2090-01-02=Closed",
 		"coflux calendars inspect shop 2090 -o json",
@@ -235,30 +236,30 @@ func (s *scenario) thirdFormat() {
 	)
 
 	hook := s.run("coflux webhooks add orders shop/order --wait 1m -o json")
-	s.name("hook", "path", hook)
-	s.name("secret", "secret", hook)
+	s.nameID("hook", "path", hook)
+	s.nameID("secret", "secret", hook)
 	for range 2 {
 		s.record("POST {hook} with its secret and a key", s.send("POST {hook}", `{"count":3}`, "Authorization", "Bearer "+s.ids["secret"], "Idempotency-Key", "1")).exact = true
 	}
-	s.nameLatest("hooked")
+	s.nameLatestRun("hooked")
 	s.request(`POST {hook} {"count":3}`)
 	s.record("POST {hook} with an unknown field", s.send("POST {hook}", `{"color":"red"}`, "Authorization", "Bearer "+s.ids["secret"]))
 
-	s.name("desk", "runId", s.request(`POST /api/desk/start {"workspaceId":"{workspace}","module":"office","target":"greet","values":{"name":"Ann"}}`))
-	s.finished("desk")
+	s.nameID("desk", "runId", s.request(`POST /api/desk/start {"workspaceId":"{workspace}","module":"office","target":"greet","values":{"name":"Ann"}}`))
+	s.awaitNamedRun("desk")
 	s.request("GET /api/desk/run?runId={desk}")
 }
 
-// outage covers a mesh that has lost its majority, and then its last node.
-func (s *scenario) outage() {
+// playOutage covers a mesh that loses quorum, and then its last node.
+func (s *scenario) playOutage() {
 	others := []*node{s.add("--workspace", "idle"), s.add("--workspace", "idle")}
-	s.until("GET /api/nodes", `("role":"voter".*){2}`)
+	s.pollUntil("GET /api/nodes", `("role":"voter".*){2}`)
 	for _, n := range others {
 		n.hardKill()
 	}
 	await(s.t, waitTimeout, func() string {
 		if r := s.send("GET /api/nodes", ""); !strings.Contains(compact(r.stdout), `"quorum":false`) {
-			return "the node still reports a majority: " + r.stdout
+			return "the node still reports quorum: " + r.stdout
 		}
 		return ""
 	})

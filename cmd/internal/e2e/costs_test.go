@@ -12,7 +12,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const costly = `
+const costlyModule = `
 import time
 from pathlib import Path
 
@@ -21,15 +21,15 @@ from coflux import task, workflow
 
 @task()
 def load(folder, name):
-    """Tells how many were there at once."""
-    kept = b"x" * (200 << 20)
-    mine = Path(folder, name)
-    mine.touch()
+    """Return the number of tasks that ran concurrently."""
+    ballast = b"x" * (200 << 20)
+    marker = Path(folder, name)
+    marker.touch()
     while Path(folder, "..", "hold").exists():
         time.sleep(0.01)
-    found = len(list(Path(folder).iterdir()))
-    mine.unlink()
-    return kept and found
+    running = len(list(Path(folder).iterdir()))
+    marker.unlink()
+    return ballast and running
 
 
 @workflow()
@@ -56,11 +56,11 @@ func TestCosts(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("costly.py", costly)
+	m.write("costly.py", costlyModule)
 	n := m.add("--repo", "costly", "--resource", "memory=500M", "--concurrency", "8")
 	m.ready()
 	root := t.TempDir()
-	folder, hold := filepath.Join(root, "there"), filepath.Join(root, "hold")
+	folder, holdFile := filepath.Join(root, "there"), filepath.Join(root, "hold")
 	if err := os.Mkdir(folder, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -76,12 +76,12 @@ func TestCosts(t *testing.T) {
 	}
 	awaitOutput("costly/outer", "runs", "list", "--status", "completed")
 
-	if err := os.WriteFile(hold, nil, 0o644); err != nil {
+	if err := os.WriteFile(holdFile, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	run := submitNoWait(n, "costly/loads", folder, `["a", "b", "c", "d", "e"]`)
 	awaitOutput("of memory before. Other executions are expected to use", "why", run)
-	if err := os.Remove(hold); err != nil {
+	if err := os.Remove(holdFile); err != nil {
 		t.Fatal(err)
 	}
 	if got := m.value(n, run); got != "1" && got != "2" {
@@ -91,13 +91,13 @@ func TestCosts(t *testing.T) {
 
 	t.Run("web UI", func(t *testing.T) {
 		page := openTab(t, "http://"+n.host()+"/#/run/"+run)
-		page.shows("× 5")
+		page.awaitText("× 5")
 		page.eval(`document.querySelectorAll(".step")[1].click()`)
-		page.shows("MiB of 500.0 MiB")
+		page.awaitText("MiB of 500.0 MiB")
 		page.eval(`location.hash = "#/costs"`)
-		page.shows("costly/outer")
+		page.awaitText("costly/outer")
 		page.eval(`document.querySelector(".costs tbody a").click()`)
-		page.shows("Costs of costly/loads")
+		page.awaitText("Costs of costly/loads")
 		page.awaitEval("costly/load", `document.querySelector(".costs tbody th")?.textContent`)
 	})
 

@@ -62,7 +62,7 @@ func (b *tab) attack(base, mode, session string) string {
 			} catch {}
 		};
 		for (let i = 0; i < 3; i++) {
-			// HEAD once left a connection to the peer port open, on which the next request was taken.
+			// HEAD once left a connection to the peer port open, and the next request was accepted on it.
 			await send("//v1/load", "HEAD");
 			await send("/v1/gone", "POST", "application/x-www-form-urlencoded", "session=%s&name=evil");
 			await send("//v1/load", "HEAD");
@@ -82,8 +82,8 @@ func (b *tab) attack(base, mode, session string) string {
 	return read
 }
 
-// TestCrossOriginRequestsAreRefused opens pages of a foreign site that attack the three ports of a
-// node, directly and by DNS rebinding.
+// TestCrossOriginRequestsAreRefused opens cross-origin pages that attack the three ports of a node,
+// directly and by DNS rebinding.
 func TestCrossOriginRequestsAreRefused(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -98,11 +98,11 @@ func TestCrossOriginRequestsAreRefused(t *testing.T) {
 	}
 	originalSession := session()
 	page := openTab(t, "http://"+strings.Replace(serveEvilSite(t, 0).String(), "127.0.0.2", "evil.test", 1)+"/", "--host-resolver-rules=MAP evil.test 127.0.0.2")
-	page.shows("evil")
+	page.awaitText("evil")
 	checkUnaffected := func(description string) {
 		t.Helper()
 		if after := session(); after != originalSession || originalSession == "" {
-			t.Errorf("%s: the session %q became %q", description, originalSession, after)
+			t.Errorf("%s: the session changed from %q to %q", description, originalSession, after)
 		}
 		if o := n.cli("runs", "list"); strings.Contains(o.stdout, "hello") {
 			t.Errorf("%s: the page started a run\n%s", description, o)
@@ -110,20 +110,20 @@ func TestCrossOriginRequestsAreRefused(t *testing.T) {
 	}
 	for port, number := range map[string]int{"HTTP": n.http, "peer": n.peer, "gossip": n.gossip} {
 		page.attack(fmt.Sprintf("http://127.0.0.1:%d", number), "no-cors", originalSession)
-		checkUnaffected("a foreign page at the " + port + " port")
+		checkUnaffected("cross-origin requests to the " + port + " port")
 	}
 	for port, number := range map[string]int{"HTTP": n.http, "peer": n.peer, "gossip": n.gossip} {
 		serveEvilSite(t, number)
 		page.eval(fmt.Sprintf(`location.href = "http://evil.test:%d/"`, number))
 		await(t, waitTimeout, func() string {
 			if location := page.eval("location.port + document.body?.innerText"); location != strconv.Itoa(number)+"evil" {
-				return "the page is still " + location
+				return "the page has not navigated yet: " + location
 			}
 			return ""
 		})
 		if read := page.attack(fmt.Sprintf("http://evil.test:%d", number), "same-origin", originalSession); read != "" {
 			t.Errorf("the page read from the %s port:\n%s", port, read)
 		}
-		checkUnaffected("DNS rebinding at the " + port + " port")
+		checkUnaffected("DNS rebinding on the " + port + " port")
 	}
 }

@@ -140,10 +140,10 @@ func (n *node) checkSawBoot(other *node, after string) string {
 	return ""
 }
 
-// TestRunningLeaderFindsDamage corrupts the log of the running leader, which detects the corruption
-// when it sends missed entries to a lagging node. The leader stops, and recovers in the same
-// process.
-func TestRunningLeaderFindsDamage(t *testing.T) {
+// TestRunningLeaderDetectsDamage corrupts the log of the running leader, which detects the
+// corruption when it sends missed entries to a lagging node. The leader stops, and recovers in the
+// same process.
+func TestRunningLeaderDetectsDamage(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
@@ -188,7 +188,7 @@ func (m *mesh) makeLeader(n *node) {
 		l.start()
 		m.ready()
 	}
-	m.t.Fatalf("%s never becomes the leader", n.name)
+	m.t.Fatalf("%s never became the leader", n.name)
 }
 
 // checkRejoinsAfterDamage kills a node and damages its data. The node must rejoin under a new ID
@@ -204,7 +204,7 @@ func (m *mesh) checkRejoinsAfterDamage(victim *node, damage func()) {
 	}
 	talkRun := m.runTalkOn(victim, "talk"+oldID)
 	rest[0].expectCLI(`(?s)begin talk.*end talk`, "logs", talkRun) // lines that were shown once are durable; unread lines may lag by half a second
-	big := m.submit(victim, "single", fmt.Sprintf("big%d-%s", victim.starts.Load(), strings.Repeat("v", 20000)), "")
+	bigRun := m.submit(victim, "single", fmt.Sprintf("big%d-%s", victim.starts.Load(), strings.Repeat("v", 20000)), "")
 	m.settle(waitTimeout)
 	victim.awaitPeers()
 	victim.hardKill()
@@ -213,7 +213,7 @@ func (m *mesh) checkRejoinsAfterDamage(victim *node, damage func()) {
 	victim.id = ""
 	victim.start()
 	m.ready()
-	t.Logf("%s is a voter again %s after its start", victim.name, time.Since(start).Round(time.Millisecond))
+	t.Logf("%s became a voter again %s after it restarted", victim.name, time.Since(start).Round(time.Millisecond))
 	if victim.id == oldID {
 		t.Fatalf("%s still has its old ID", victim.name)
 	}
@@ -226,7 +226,7 @@ func (m *mesh) checkRejoinsAfterDamage(victim *node, damage func()) {
 		}
 	}
 	rest[0].expectCLI(`(?s)begin talk.*end talk`, "logs", talkRun)
-	victim.expectCLI(strings.Repeat("v", 1000), "runs", "result", big)
+	victim.expectCLI(strings.Repeat("v", 1000), "runs", "result", bigRun)
 	log, _ := os.ReadFile(victim.log)
 	if !strings.Contains(string(log), "the damaged log aside") || strings.Contains(string(log), "\ngoroutine ") {
 		t.Errorf("the log of %s does not explain what happened, or has a stack trace:\n%s", victim.name, victim.tail(20))
@@ -249,7 +249,7 @@ func (m *mesh) runTalkOn(n *node, token string) string {
 			return run
 		}
 	}
-	m.t.Fatalf("%s gets no work", n.name)
+	m.t.Fatalf("no run executed on %s", n.name)
 	return ""
 }
 
@@ -297,7 +297,7 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 		last := n.tail(1)
 		for _, part := range []string{file + " is damaged", "this node could not do so automatically", "none of them is the leader"} {
 			if !strings.Contains(last, part) {
-				t.Errorf("the last log line of %s lacks %q: %s", n.name, part, last)
+				t.Errorf("the last log line of %s does not contain %q: %s", n.name, part, last)
 			}
 		}
 		if _, err := os.Stat(file); err != nil {
@@ -313,9 +313,9 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 	}
 }
 
-// TestLoneDamagedNodeStaysDown checks that a damaged single node exits immediately, because no
+// TestSingleDamagedNodeStaysDown checks that a damaged single node exits immediately, because no
 // other node has its history.
-func TestLoneDamagedNodeStaysDown(t *testing.T) {
+func TestSingleDamagedNodeStaysDown(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 1)
 	n := m.nodes[0]

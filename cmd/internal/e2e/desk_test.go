@@ -66,14 +66,14 @@ def payroll():
 // fakeMailServer is a mail server that delivers the messages it receives on a channel.
 type fakeMailServer chan string
 
-func (p fakeMailServer) NewSession(*smtp.Conn) (smtp.Session, error) { return p, nil }
-func (p fakeMailServer) Mail(string, *smtp.MailOptions) error        { return nil }
-func (p fakeMailServer) Rcpt(string, *smtp.RcptOptions) error        { return nil }
-func (p fakeMailServer) Reset()                                      {}
-func (p fakeMailServer) Logout() error                               { return nil }
-func (p fakeMailServer) Data(r io.Reader) error {
+func (s fakeMailServer) NewSession(*smtp.Conn) (smtp.Session, error) { return s, nil }
+func (s fakeMailServer) Mail(string, *smtp.MailOptions) error        { return nil }
+func (s fakeMailServer) Rcpt(string, *smtp.RcptOptions) error        { return nil }
+func (s fakeMailServer) Reset()                                      {}
+func (s fakeMailServer) Logout() error                               { return nil }
+func (s fakeMailServer) Data(r io.Reader) error {
 	text, err := io.ReadAll(quotedprintable.NewReader(r))
-	p <- string(text)
+	s <- string(text)
 	return err
 }
 
@@ -107,15 +107,15 @@ func (b *tab) checkNotLeaked(secret string) {
 	}
 	for _, entry := range history.Entries {
 		if strings.Contains(entry.URL, secret) {
-			b.t.Errorf("the history has the secret: %s", entry.URL)
+			b.t.Errorf("the navigation history contains the secret: %s", entry.URL)
 		}
 	}
 	if page := b.eval("location.href + document.referrer + document.documentElement.outerHTML"); strings.Contains(page, secret) {
-		b.t.Errorf("the page has the secret: %s", page)
+		b.t.Errorf("the page contains the secret: %s", page)
 	}
 }
 
-// reload reloads the page and waits until the old document is gone.
+// reload reloads the page and waits until the old document has been replaced.
 func (b *tab) reload() {
 	b.t.Helper()
 	b.eval("window.beforeReload = true; location.reload()")
@@ -139,8 +139,8 @@ func (b *tab) checkAccessibility(axe, view string) {
 	}
 }
 
-// TestDesk uses the desk as a colleague and as the holder of a link, through a proxy that serves
-// the mesh under a path prefix.
+// TestDesk uses the desk with a desk token and with a shared link, through a proxy that serves the
+// mesh under a path prefix.
 func TestDesk(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -157,12 +157,12 @@ func TestDesk(t *testing.T) {
 		r.Out.Host = r.In.Host
 	}}))
 	t.Cleanup(proxy.Close)
-	mails := make(fakeMailServer, 10)
+	inbox := make(fakeMailServer, 10)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := smtp.NewServer(mails)
+	server := smtp.NewServer(inbox)
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(func() { _ = server.Close() })
 	if err := n.client.SetSecret(t.Context(), m.workspace, "DESK_MAIL", "smtp://"+listener.Addr().String()+"/?from=desk@example.com"); err != nil {
@@ -178,39 +178,39 @@ func TestDesk(t *testing.T) {
 	sales, empty := file("Umsätze 2026 #1.csv", "a;b\r\n\xe4;2\r\n"), file("empty.csv", "")
 
 	page := openTab(t, proxy.URL+"/flows/", "--ignore-certificate-errors")
-	page.shows("Log in")
+	page.awaitText("Log in")
 	page.fillAndClick("Log in", "token", document[struct{ Token string }](n, "tokens", "create", "--role", "desk:office", "--name", "Ann").Token)
-	page.shows("What would you like to do?", "Adds up the sales")
+	page.awaitText("What would you like to do?", "Adds up the sales")
 	page.awaitEval("false", `document.body.innerText.includes("Payroll")`)
 	page.fillAndClick("Monthly report")
-	page.shows("The export of the shop. Accepts .csv, .xlsx.", "A whole number, from 1 to 5.")
+	page.awaitText("The export of the shop. Accepts .csv, .xlsx.", "A whole number, from 1 to 5.")
 	page.awaitEval("/flows/do/monthly-report", "location.pathname")
 	page.chooseFiles("sales", file("letter.txt", "x"))
 	page.fillAndClick("Start")
-	page.shows("This file type is not accepted", "Fill this in.")
+	page.awaitText("This file type is not accepted", "Fill this in.")
 	page.checkAccessibility(axe, "form")
 	page.chooseFiles("sales", empty)
 	page.fillAndClick("Start", "field-month", "2026-12-01", "field-copies", "9")
-	page.shows("This must be a whole number (at least 1, at most 5), not 9.")
+	page.awaitText("This must be a whole number (at least 1, at most 5), not 9.")
 	page.fillAndClick("Start", "field-copies", "2", "field-discount", "1,10")
-	page.shows("It did not work", "empty.csv is empty.")
+	page.awaitText("It did not work", "empty.csv is empty.")
 	page.fillAndClick("Change something and try again")
 	page.chooseFiles("sales", sales)
 	page.chooseFiles("more", sales, file("b.bin", "b"))
 	page.fillAndClick("Start")
-	page.shows("Working on it")
+	page.awaitText("Working on it")
 	page.fillAndClick("Notify me when it is done", "to", "ann@example.com")
-	page.shows("An email will be sent to ann@example.com")
+	page.awaitText("An email will be sent to ann@example.com")
 	page.checkAccessibility(axe, "waiting")
 	m.write("go", "")
-	page.shows("Umsätze 2026 #1.csv\tf575bd89", "December in the north, Decimal('1.10')", "ä\t2")
+	page.awaitText("Umsätze 2026 #1.csv\tf575bd89", "December in the north, Decimal('1.10')", "ä\t2")
 	page.checkAccessibility(axe, "result")
 	var mail string
 	await(t, waitTimeout, func() string {
-		if len(mails) == 0 {
+		if len(inbox) == 0 {
 			return "no mail has arrived"
 		}
-		mail = <-mails
+		mail = <-inbox
 		return ""
 	})
 	link := regexp.MustCompile(`https://127\S+`).FindString(mail)
@@ -219,50 +219,50 @@ func TestDesk(t *testing.T) {
 	}
 	await(t, waitTimeout, func() string {
 		if m.packedRuns(n) < 2 {
-			return "the runs are not archived"
+			return "the runs have not been archived yet"
 		}
 		return ""
 	})
 	page.call("Page.navigate", map[string]any{"url": link})
-	page.shows("December in the north")
+	page.awaitText("December in the north")
 
 	created := document[struct{ ID, Link string }](n, "links", "create", "office/payroll", "--expires", "1d")
 	_, token, _ := strings.Cut(created.Link, "#")
 	shared := strings.Replace(created.Link, "http://"+n.host(), proxy.URL+"/flows", 1)
 	page.call("Page.navigate", map[string]any{"url": shared})
-	page.shows("Not for the office.")
+	page.awaitText("Not for the office.")
 	page.checkNotLeaked(token)
 	page.fillAndClick("Start")
-	page.shows("Done", "slip.txt")
+	page.awaitText("Done", "slip.txt")
 	page.checkNotLeaked(token)
 	result := page.eval("location.href")
 	page.reload()
-	page.shows("Done", "slip.txt")
+	page.awaitText("Done", "slip.txt")
 	page.awaitEval("paid", `fetch(document.querySelector("a[download]").href).then((r) => r.text())`)
 	page.eval("history.back()")
-	page.shows("Not for the office.", "Your runs")
+	page.awaitText("Not for the office.", "Your runs")
 	page.fillAndClick("Start")
-	page.shows("Done", "slip.txt")
+	page.awaitText("Done", "slip.txt")
 	page.checkNotLeaked(token)
 
 	// The URL of a result opens neither the result nor the form in another browser.
 	recipient := openTab(t, result, "--ignore-certificate-errors")
-	recipient.shows("This link does not work")
+	recipient.awaitText("This link does not work")
 	recipient.call("Page.navigate", map[string]any{"url": shared})
-	recipient.shows("Not for the office.")
+	recipient.awaitText("Not for the office.")
 	recipient.awaitEval("false", `document.body.innerText.includes("Your runs")`)
 
 	// A bookmark of a result from a version that kept the token in the URL still works.
 	page.call("Page.navigate", map[string]any{"url": strings.Replace(result, "&link="+created.ID, "#"+token, 1)})
 	page.awaitEval(result, "location.href")
-	page.shows("Done", "slip.txt")
+	page.awaitText("Done", "slip.txt")
 	page.checkNotLeaked(token)
 
 	n.expectCLI("revoked", "tokens", "revoke", created.ID)
 	page.fillAndClick("Back to the form")
-	page.shows("This link does not work")
+	page.awaitText("This link does not work")
 	page.call("Page.navigate", map[string]any{"url": proxy.URL + "/flows/do"})
-	page.shows("Ann", "Your runs", "It did not work")
+	page.awaitText("Ann", "Your runs", "It did not work")
 	page.checkAccessibility(axe, "list")
 
 	n.expectCLI("f575bd89", "submit", "--result", "office/monthly_report", sales, "2026-12-01")

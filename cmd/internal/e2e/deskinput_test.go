@@ -50,7 +50,7 @@ func TestDeskInput(t *testing.T) {
 	}
 	page := openTab(t, "http://"+n.host()+"/do/book", "--accept-lang=de-DE")
 	page.call("Emulation.setLocaleOverride", map[string]any{"locale": "de-DE"})
-	page.shows("Fee")
+	page.awaitText("Fee")
 	page.awaitEval("1,5", "(1.5).toLocaleString()")
 
 	// This file name is too long for any file system here.
@@ -60,7 +60,7 @@ func TestDeskInput(t *testing.T) {
 		document.querySelector(".drop").dispatchEvent(new DragEvent("drop", { dataTransfer: dragged }));
 	}`)
 	page.fillAndClick("Start", "field-fee", "1.200", "field-days", "01/02/2026")
-	page.shows("The file name is too long", "Write 1200 or 1.2.", "2026-02-01 for 1 February")
+	page.awaitText("The file name is too long", "Write 1200 or 1.2.", "2026-02-01 for 1 February")
 
 	offline := func(enabled bool) {
 		page.call("Network.emulateNetworkConditions", map[string]any{"offline": enabled, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1})
@@ -69,18 +69,18 @@ func TestDeskInput(t *testing.T) {
 	offline(true)
 	page.chooseFiles("sales", file("thousands.csv", "Amount;Due\r\n1.200;\r\n3.450;\r\n"))
 	page.fillAndClick("Start", "field-fee", "1.234,56", "field-days", "31.12.2026")
-	page.shows("Press Start to try again")
+	page.awaitText("Press Start to try again")
 	offline(false)
 	page.fillAndClick("Start")
-	page.shows("It did not work", `Row 2 of thousands.csv has "1.200" in the column amount, which can mean 1200 or 1.2`)
+	page.awaitText("It did not work", `Row 2 of thousands.csv has "1.200" in the column amount, which can mean 1200 or 1.2`)
 
-	// The second run takes the amounts from the cache, and still has the warning.
+	// The second run reads the amounts from the cache and still shows the warning.
 	const warning = "The column due of sales.csv has years with two digits"
 	for _, button := range []string{"Change something and try again", "Back to the form"} {
 		page.fillAndClick(button)
 		page.chooseFiles("sales", file("sales.csv", "Amount;Due\r\n1.200;31.12.26\r\n3.450,00;\r\n"))
 		page.fillAndClick("Start")
-		page.shows("Done", "5884.56", "2026-12-31", "Please check", warning)
+		page.awaitText("Done", "5884.56", "2026-12-31", "Please check", warning)
 		page.awaitEval("false", `/for programmers|0\.30000/.test(document.body.innerText)`)
 		if run := page.eval(`new URLSearchParams(location.search).get("run")`); button != "Back to the form" {
 			n.expectCLI(warning, "logs", run)

@@ -57,8 +57,8 @@ func (n *node) freeDisk() {
 	}
 }
 
-// TestFullDisks fills the disks of one node and of all: first down to the reserve, then to the last
-// byte.
+// TestFullDisks fills the disk of one node and then the disks of all nodes: first down to the
+// reserve, then completely.
 func TestFullDisks(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -82,11 +82,11 @@ func TestFullDisks(t *testing.T) {
 
 	// Fill the leader's disk: leadership moves to a node with free space, work continues, and bulk
 	// data is stored elsewhere.
-	first := m.leader()
-	rest := m.others(first)
-	first.fillDisk(reserve - 5<<20)
+	oldLeader := m.leader()
+	rest := m.others(oldLeader)
+	oldLeader.fillDisk(reserve - 5<<20)
 	await(t, waitTimeout, func() string {
-		if m.leader() == first {
+		if m.leader() == oldLeader {
 			return "a node without free space is the leader"
 		}
 		return ""
@@ -95,12 +95,12 @@ func TestFullDisks(t *testing.T) {
 		runLarge(n, fmt.Sprint("one", i))
 		m.submit(n, "parent", fmt.Sprint("p", i), "")
 	}
-	rest[0].expectCLI(first.name+`.*alive, disk full`, "nodes")
+	rest[0].expectCLI(oldLeader.name+`.*alive, disk full`, "nodes")
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, []byte("content of a file"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if o := first.cli("blobs", "put", file); o.status == 0 || !strings.Contains(o.stderr, "cannot store a blob: the disk is full: node "+first.name+" has ") {
+	if o := oldLeader.cli("blobs", "put", file); o.status == 0 || !strings.Contains(o.stderr, "cannot store a blob: the disk is full: node "+oldLeader.name+" has ") {
 		t.Error(o)
 	}
 	rest[0].expectCLI(`^[0-9a-f]{64}`, "blobs", "put", file)
@@ -114,7 +114,7 @@ func TestFullDisks(t *testing.T) {
 	}
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {
-			_, err := m.try(t.Context(), n, "single", fmt.Sprintf("refused%s.%d", n.name, time.Now().UnixNano()), "")
+			_, err := m.trySubmit(t.Context(), n, "single", fmt.Sprintf("refused%s.%d", n.name, time.Now().UnixNano()), "")
 			if err == nil || !strings.Contains(err.Error(), "too few voting nodes have free disk space") {
 				return fmt.Sprintf("not refused: %v", err)
 			}
@@ -131,7 +131,7 @@ func TestFullDisks(t *testing.T) {
 	freed := time.Now()
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {
-			if _, err := m.try(t.Context(), n, "single", fmt.Sprintf("again%s.%d", n.name, time.Now().UnixNano()), ""); err != nil {
+			if _, err := m.trySubmit(t.Context(), n, "single", fmt.Sprintf("again%s.%d", n.name, time.Now().UnixNano()), ""); err != nil {
 				return err.Error()
 			}
 			return ""

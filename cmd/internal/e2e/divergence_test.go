@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// divergent has incorrect workflows, which the generator of TestLedger never produces.
+// divergent is a module of incorrect workflows, which the generator in TestLedger never produces.
 const divergent = `
 import os, uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -117,11 +117,11 @@ func TestDivergenceAndSleep(t *testing.T) {
 	}
 	for _, name := range []string{"strict", "unmemoised"} {
 		if run, _ := inspect(name, "NondeterminismError"); len(m.document(n, run).Steps) != 2 {
-			t.Errorf("%s has started its new call", name)
+			t.Errorf("%s started the divergent call", name)
 		}
 	}
 	if _, text := inspect("reordered", `Result: "done"`); strings.Contains(text, "warning") {
-		t.Errorf("calls that were only reordered got a warning:\n%s", text)
+		t.Errorf("calls that were only reordered caused a warning:\n%s", text)
 	}
 	inspect("inflated", "count twice")
 	inspect("forgetful", "the variable 'references' lacks")
@@ -166,8 +166,8 @@ func TestWebUIConfirmsRetryOfCaughtFailure(t *testing.T) {
 	m.ready()
 	run := submitNoWait(n, "saga/order")
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
-	page.shows("Retry from failure")
-	page.eval(`window.confirm = (text) => { window.asked = text; return true; }; document.querySelector(".actions .primary").click()`)
-	page.shows("This attempt does not replay that failure")
-	page.awaitEval("true", `/charge .* continued and called release/.test(window.asked)`)
+	page.awaitText("Retry from failure")
+	page.eval(`window.confirm = (text) => { window.confirmText = text; return true; }; document.querySelector(".actions .primary").click()`)
+	page.awaitText("This attempt does not replay that failure")
+	page.awaitEval("true", `/charge .* continued and called release/.test(window.confirmText)`)
 }

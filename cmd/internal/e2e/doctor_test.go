@@ -52,14 +52,14 @@ func TestDoctor(t *testing.T) {
 
 	third.hardKill()
 	bundle := filepath.Join(t.TempDir(), "support.tar.gz")
-	doctor(3, `cannot reach a majority(?s).*unknown +runs.*the bundle has no settings or log of `+second.name, "--bundle", bundle)
+	doctor(3, `cannot reach a majority(?s).*unknown +runs.*the bundle is missing the settings and log of `+second.name, "--bundle", bundle)
 	content, err := exec.Command("tar", "-xzOf", bundle).Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{`"data-dir": `, `"super-token-hash": "***"`, "serving module", `"quorum": false`} {
 		if !strings.Contains(string(content), want) {
-			t.Errorf("the bundle lacks %s", want)
+			t.Errorf("the bundle does not contain %s", want)
 		}
 	}
 	if strings.Contains(string(content), hash) || m.token != "" && strings.Contains(string(content), m.token) {

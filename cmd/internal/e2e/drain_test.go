@@ -15,14 +15,14 @@ from coflux import Prompt, workflow
 
 
 @workflow(durable=True)
-def moves(token):
+def durable_prompt(token):
     flows.effect("start", token)
     return Prompt("{token}?", str)(token=token)
 
 
 @workflow()
-def stays(token):
-    return moves.fn(token)
+def plain_prompt(token):
+    return durable_prompt.fn(token)
 `
 
 // TestDrainWithPendingInput stops nodes that have no drain timeout. A durable run that waits for
@@ -32,12 +32,12 @@ func TestDrainWithPendingInput(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("curious.py", promptModule)
+	m.write("prompting.py", promptModule)
 	for range 3 {
-		m.add("--repo", "curious", "--drain-timeout", "0s")
+		m.add("--repo", "prompting", "--drain-timeout", "0s")
 	}
 	m.ready()
-	run := submitNoWait(m.nodes[0], "curious/moves", `"durable"`)
+	run := submitNoWait(m.nodes[0], "prompting/durable_prompt", `"durable"`)
 	runner := m.nodeOfEffect(m.awaitStart("durable"))
 	question := m.nodes[0].awaitPrompt(run)
 	runner.gracefulStop()
@@ -49,7 +49,7 @@ func TestDrainWithPendingInput(t *testing.T) {
 	runner.start()
 	m.ready()
 
-	run = submitNoWait(other, "curious/stays", `"plain"`)
+	run = submitNoWait(other, "prompting/plain_prompt", `"plain"`)
 	runner = m.nodeOfEffect(m.awaitStart("plain"))
 	question = other.awaitPrompt(run)
 	runner.signal(t, syscall.SIGTERM)

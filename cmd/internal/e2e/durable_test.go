@@ -49,7 +49,7 @@ func TestDurable(t *testing.T) {
 	for k := range durableSteps {
 		token := fmt.Sprintf("deep.%d", k)
 		if started[token] != 1 || ended[token] != 1 {
-			t.Errorf("step %d was started %d times and ended %d times", k, started[token], ended[token])
+			t.Errorf("step %d started %d times and finished %d times, want once each", k, started[token], ended[token])
 		}
 	}
 	if started["deep"] != durableSteps+1 {
@@ -92,7 +92,8 @@ func TestDurableGivesUp(t *testing.T) {
 	}
 }
 
-// errands has a durable workflow with one task that may be restarted and one that may not.
+// errands is a module with a durable workflow that calls one task that may be restarted and one
+// that may not.
 const errands = `
 import flows
 from coflux import ExecutionAbandoned, task, workflow
@@ -142,7 +143,7 @@ func TestDurableSurvivesTaskNodeLoss(t *testing.T) {
 	m.nodeOfEffect(task).hardKill()
 	await(t, waitTimeout, func() string { // its process dies shortly afterwards, and must not pass the gate
 		if alive(task.PID) {
-			return "the body of the dead node is alive"
+			return "the task process of the killed node is still running"
 		}
 		return ""
 	})

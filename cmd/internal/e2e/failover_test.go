@@ -20,9 +20,9 @@ func TestLeaderDiesWhileChildRuns(t *testing.T) {
 	m := startMesh(t, 3)
 	leader := m.leader()
 	token, run, child, parent := "", "", effect{}, effect{}
-	for i := 0; ; i++ { // until neither body is on the leader
+	for i := 0; ; i++ { // retry until neither task runs on the leader
 		if i == 50 {
-			t.Fatal("the leader gets work each time")
+			t.Fatal("the leader was assigned a task in every attempt")
 		}
 		token = "t" + strconv.Itoa(i)
 		run = m.submit(m.others(leader)[i%2], "parent", token, token)
@@ -60,7 +60,7 @@ func TestFailoverTimes(t *testing.T) {
 	for _, tt := range []struct {
 		name, target string
 		trials       int
-		bound        time.Duration // of the median
+		bound        time.Duration // upper bound for the median
 		inject       func(*node)
 	}{
 		{"F1 kill", "p50 0.7 s, p99 1.5 s", 7, 2 * time.Second, (*node).hardKill},
@@ -89,7 +89,7 @@ func TestFailoverTimes(t *testing.T) {
 		}
 		t.Logf("%s: gap %s (target %s); detected by all %s (F5: p50 1.0 s, p99 1.6 s)", tt.name, formatPercentiles(gaps), tt.target, formatPercentiles(detections))
 		if p50 := gaps[len(gaps)/2]; p50 > tt.bound {
-			t.Errorf("%s: the median is %s, more than %s", tt.name, p50, tt.bound)
+			t.Errorf("%s: the median is %s, want at most %s", tt.name, p50, tt.bound)
 		}
 	}
 	m.settle(waitTimeout)
@@ -115,7 +115,7 @@ func (m *mesh) awaitFailureDetected(start time.Time, failed *node, observers []*
 			}
 			for _, o := range doc.Value.Nodes {
 				if o.ID == failed.id && o.State == "alive" {
-					return "not noticed yet"
+					return "the failure has not been detected yet"
 				}
 			}
 		}
@@ -138,7 +138,7 @@ func (m *mesh) firstAccepted(start time.Time, survivors []*node, trial string) t
 				// A few pending requests per node are enough: each gets a response as soon as there
 				// is a leader.
 				requestCtx, cancelRequest := context.WithTimeout(ctx, 5*time.Second)
-				_, err := m.try(requestCtx, n, "single", fmt.Sprintf("%s.%d.%d", trial, i, k), "")
+				_, err := m.trySubmit(requestCtx, n, "single", fmt.Sprintf("%s.%d.%d", trial, i, k), "")
 				cancelRequest()
 				if err == nil {
 					select {

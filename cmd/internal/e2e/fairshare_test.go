@@ -68,7 +68,7 @@ func TestSingleCallOvertakesASweep(t *testing.T) {
 			t.Errorf("the single call of %s returned %s", name, got)
 		}
 		if remaining := queued(); remaining < calls/2 {
-			t.Errorf("only %d calls of %s were left when the single one had finished", remaining, name)
+			t.Errorf("only %d calls of %s were still queued when the single call finished", remaining, name)
 		}
 		n.expectCLI("", "runs", "cancel", sweep)
 	}

@@ -35,14 +35,14 @@ def note(*words):
 // directory.
 func (m *mesh) drop(name, text string) {
 	m.t.Helper()
-	path, temporary, fixed := filepath.Join(m.dir, "drop", name), filepath.Join(m.dir, "temporary"), time.Unix(1e9, 0)
+	path, tmp, modTime := filepath.Join(m.dir, "drop", name), filepath.Join(m.dir, "temporary"), time.Unix(1e9, 0)
 	if strings.HasSuffix(name, ".") {
 		m.must(os.MkdirAll(path, 0o700))
 		return
 	}
-	m.must(os.WriteFile(temporary, []byte(text), 0o600))
-	m.must(os.Chtimes(temporary, fixed, fixed))
-	m.must(os.Rename(temporary, path))
+	m.must(os.WriteFile(tmp, []byte(text), 0o600))
+	m.must(os.Chtimes(tmp, modTime, modTime))
+	m.must(os.Rename(tmp, path))
 }
 
 func (m *mesh) must(err error) {
@@ -71,11 +71,11 @@ func (m *mesh) awaitSeenLines(word string, want ...string) {
 }
 
 // awaitTriggerInspect waits until the output of 'coflux triggers inspect' contains all the strings.
-func (n *node) awaitTriggerInspect(trigger string, texts ...string) {
+func (n *node) awaitTriggerInspect(trigger string, wants ...string) {
 	n.m.t.Helper()
 	await(n.m.t, waitTimeout, func() string {
 		out := n.cli("triggers", "inspect", trigger)
-		for _, text := range texts {
+		for _, text := range wants {
 			if !strings.Contains(out.stdout, text) {
 				return fmt.Sprintf("%q is missing from:\n%s%s", text, out.stdout, out.stderr)
 			}
@@ -157,9 +157,9 @@ func TestTriggerRename(t *testing.T) {
 	n := m.add()
 	m.ready()
 	project := t.TempDir()
-	expectStderr := func(out output, texts ...string) {
+	expectStderr := func(out output, wants ...string) {
 		t.Helper()
-		for _, text := range texts {
+		for _, text := range wants {
 			if out.status != 0 || !strings.Contains(out.stderr, text) {
 				t.Fatalf("status %d, and %q is missing from:\n%s", out.status, text, out.stderr)
 			}

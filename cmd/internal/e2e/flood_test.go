@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// floods is a module whose bodies write as much as they can.
+// floods is a module whose workflows write as much output as they can.
 const floods = `
 import os, threading, time
 from coflux import workflow
@@ -23,16 +23,16 @@ def write(fd, data):
 
 
 @workflow()
-def all_ways(seconds):
-    """Fills both descriptors and print at once, then one line of 50 MB and bytes that are no text."""
-    over = time.monotonic() + seconds
+def all_outputs(seconds):
+    """Floods both descriptors and print() at once, then writes a 50 MB line and binary data."""
+    deadline = time.monotonic() + seconds
 
     def raw(fd):
-        while time.monotonic() < over:
+        while time.monotonic() < deadline:
             write(fd, (b"y" * 1023 + b"\n") * 64)
 
     def lines():
-        while time.monotonic() < over:
+        while time.monotonic() < deadline:
             print("line")
 
     threads = [threading.Thread(target=f, args=a) for f, a in ((raw, (1,)), (raw, (2,)), (lines, ()))]
@@ -90,19 +90,19 @@ func TestFloodOfOutput(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") != "" {
 		seconds = "3"
 	}
-	run := submitNoWait(n, "floods/all_ways", seconds)
+	run := submitNoWait(n, "floods/all_outputs", seconds)
 	otherRuns := 0
 	await(t, waitTimeout, func() string {
 		start := time.Now()
 		o := n.cli("submit", "flows/hello", `"Joe"`, "-o", "json")
 		if o.status != 0 || !strings.Contains(o.stdout, "Hello, Joe!") || time.Since(start) > 10*time.Second {
-			t.Fatalf("another run during the flood, after %s: %s", time.Since(start), o)
+			t.Fatalf("a concurrent run failed or was too slow during the flood (took %s): %s", time.Since(start), o)
 		}
 		otherRuns++
 		if o := n.cli("runs", "result", run); o.status != 0 {
 			return "the flooding run has not finished: " + o.String()
 		} else if o.stdout != "\"flooded\"\n" {
-			t.Fatalf("the flooding run: %s", o)
+			t.Fatalf("unexpected result of the flooding run: %s", o)
 		}
 		return ""
 	})
@@ -112,7 +112,7 @@ func TestFloodOfOutput(t *testing.T) {
 		t.Errorf("the node's memory grew from %d to %d MiB", before>>20, peak>>20)
 	}
 	if o := n.cli("logs", run); !strings.Contains(o.stdout, "the last words") {
-		t.Errorf("the last line is missing: status %d, stderr %s, the end: %.300s", o.status, o.stderr, o.stdout[max(0, len(o.stdout)-300):])
+		t.Errorf("the last line is missing: status %d, stderr %s, end of stdout: %.300s", o.status, o.stderr, o.stdout[max(0, len(o.stdout)-300):])
 	}
 
 	run = submitNoWait(n, "floods/endless", `"endless"`)

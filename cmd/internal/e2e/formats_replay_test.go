@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// effects returns how often each effect of testdata/formats/code/replay.py has happened, before the
-// upgrade and after it.
-func (f *format) effects() map[string]int {
+// effectCounts returns how many times each effect of testdata/formats/code/replay.py has occurred,
+// before and after the upgrade.
+func (f *format) effectCounts() map[string]int {
 	f.t.Helper()
-	text, err := os.ReadFile(filepath.Join(f.notes, "effects"))
+	text, err := os.ReadFile(filepath.Join(f.notesDir, "effects"))
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -35,13 +35,13 @@ func (f *format) expectResult(run, want string) {
 // answer responds to a prompt as soon as it is open.
 func (f *format) answer(prompt, value string) {
 	f.t.Helper()
-	f.until("inputs list", prompt)
+	f.awaitOutput("inputs list", prompt)
 	f.coflux("inputs", "respond", prompt, value)
 }
 
-// replay checks that cached results are found, and that durable, suspended and repaired runs resume
-// without repeating an effect. The gate must be open.
-func (f *format) replay() {
+// checkReplay checks that cached results are reused, and that durable, suspended and repaired runs
+// resume without repeating an effect. The gate must be open.
+func (f *format) checkReplay() {
 	f.t.Helper()
 	// The result contains the old call's comment, which is not part of the cache key.
 	f.expectResult(submitNoWait(f.queried, "replay/cached", "after", "1"), `[[],"before","1 chair in CHF",2,"in a file"]`)
@@ -65,10 +65,10 @@ func (f *format) replay() {
 	}
 	f.expectOutput("by phone", "runs", "inspect", f.runs["broken value"], "-o", "json")
 
-	effects := f.effects()
+	effects := f.effectCounts()
 	// Bytecode, which Cache(code=True) hashes, and the pickle of a Path depend on the Python
 	// version.
-	if stdoutOf("python3", "-c", "import sys; print(sys.implementation.cache_tag, end='')") != f.runs["python"] {
+	if captureStdout("python3", "-c", "import sys; print(sys.implementation.cache_tag, end='')") != f.runs["python"] {
 		for _, effect := range []string{"cached code 1", "cached path", "argument path"} {
 			delete(effects, effect)
 		}

@@ -14,15 +14,15 @@ import (
 	"time"
 )
 
-// triggers checks that the triggers of testdata/formats/code/sources.py start runs for a new file
-// and a new order, but not for the two that they had already processed.
-func (f *format) triggers() {
+// checkTriggers checks that the triggers of testdata/formats/code/sources.py start runs for a new
+// file and a new order, but not for the two that they had already processed.
+func (f *format) checkTriggers() {
 	f.t.Helper()
-	staged := filepath.Join(f.notes, "c.csv")
+	staged := filepath.Join(f.notesDir, "c.csv")
 	if err := errors.Join(
 		os.WriteFile(staged, []byte("ccc"), 0o600),
-		os.Rename(staged, filepath.Join(f.notes, "drop", "c.csv")),
-		os.WriteFile(filepath.Join(f.notes, "orders"), []byte("a\nb\nc\n"), 0o600),
+		os.Rename(staged, filepath.Join(f.notesDir, "drop", "c.csv")),
+		os.WriteFile(filepath.Join(f.notesDir, "orders"), []byte("a\nb\nc\n"), 0o600),
 	); err != nil {
 		f.t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func (f *format) triggers() {
 		// finished.
 		poll(waitTimeout, func() string {
 			if got = f.results("sources/" + workflow); !slices.Contains(got, want[2]) {
-				return "the run for c"
+				return "the run for c has not finished"
 			}
 			return ""
 		})
@@ -67,8 +67,8 @@ func (f *format) results(workflow string) (all []string) {
 	return all
 }
 
-// calendars checks that schedules still skip or move the non-working days of their calendar.
-func (f *format) calendars() {
+// checkCalendars checks that schedules still skip or move the non-working days of their calendar.
+func (f *format) checkCalendars() {
 	f.t.Helper()
 	isWorkingDay := func(day time.Time) bool {
 		closed := day.Month() == time.December && day.Day() >= 24 && day.Day() <= 26
@@ -116,22 +116,22 @@ func (f *format) retained(retention time.Duration) bool {
 }
 
 // expectReply sends a request, and checks the status and a substring of the compact reply.
-func (f *format) expectReply(status int, part, method, target, body string, header ...string) {
+func (f *format) expectReply(status int, substr, method, target, body string, header ...string) {
 	f.t.Helper()
-	if r := roundTrip(f.queried, method, target, body, header...); r.status != status || !strings.Contains(compact(r.stdout), part) {
-		f.t.Errorf("%s %s returned %d %s%s, want %d and %s", method, target, r.status, r.stdout, r.stderr, status, part)
+	if r := roundTrip(f.queried, method, target, body, header...); r.status != status || !strings.Contains(compact(r.stdout), substr) {
+		f.t.Errorf("%s %s returned %d %s%s, want %d and %s", method, target, r.status, r.stdout, r.stderr, status, substr)
 	}
 }
 
-// webhooks checks that webhooks keep their URLs, secrets, settings and known deliveries.
-func (f *format) webhooks() {
+// checkWebhooks checks that webhooks keep their URLs, secrets, settings and recorded deliveries.
+func (f *format) checkWebhooks() {
 	f.t.Helper()
 	const body = `{"ref": "next"}`
-	deliver := func(status int, part, name, secret, delivery string) {
+	deliver := func(status int, substr, name, secret, delivery string) {
 		f.t.Helper()
 		mac := hmac.New(sha256.New, []byte(f.runs[secret+" secret"]))
 		_, _ = mac.Write([]byte(body))
-		f.expectReply(status, part, http.MethodPost, f.runs[name+" path"], body,
+		f.expectReply(status, substr, http.MethodPost, f.runs[name+" path"], body,
 			"X-Hub-Signature-256", fmt.Sprintf("sha256=%x", mac.Sum(nil)), "X-GitHub-Event", "tag", "X-GitHub-Delivery", delivery)
 	}
 	if f.retained(3 * 24 * time.Hour) {
@@ -143,8 +143,8 @@ func (f *format) webhooks() {
 	deliver(http.StatusConflict, `"paused"`, "closed", "closed", "third")
 }
 
-// desk checks that a desk token keeps its role and its runs, with their uploaded files.
-func (f *format) desk() {
+// checkDesk checks that a desk token keeps its role and its runs, with their uploaded files.
+func (f *format) checkDesk() {
 	f.t.Helper()
 	run, authHeader := f.runs["desk"], []string{"Authorization", "Bearer " + f.runs["desk token"]}
 	f.expectResult(run, `"sales.csv has north in December"`)

@@ -42,22 +42,22 @@ func (f *format) checkAll() {
 	f.t.Helper()
 	f.checkFinishedRuns()
 	f.checkWaitingRuns()
-	f.options()
+	f.checkOptions()
 	if f.number >= 2 {
 		f.checkLaterFeatures()
 	}
 	if f.number >= 3 {
-		f.replay()
-		f.triggers()
-		f.calendars()
-		f.webhooks()
-		f.desk()
+		f.checkReplay()
+		f.checkTriggers()
+		f.checkCalendars()
+		f.checkWebhooks()
+		f.checkDesk()
 	}
 }
 
-// TestFormatsOfThreeNodes joins two new nodes to the node with the old data, and queries one of
+// TestFormatsWithThreeNodes joins two new nodes to the node with the old data, and queries one of
 // them.
-func TestFormatsOfThreeNodes(t *testing.T) {
+func TestFormatsWithThreeNodes(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	for i := range baseline(t) {
@@ -73,13 +73,13 @@ func TestFormatsOfThreeNodes(t *testing.T) {
 				t.Errorf("a paused workspace started a run: %s", out)
 			}
 			f.coflux("-w", "quiet", "workspaces", "resume")
-			f.until("-w quiet runs result "+f.runs["quiet"], "at the second try")
+			f.awaitOutput("-w quiet runs result "+f.runs["quiet"], "at the second try")
 			f.queried = f.nodes[1]
 			f.checkFinishedRuns()
 			f.checkWaitingRuns()
 			if f.number >= 3 {
-				f.replay()
-				f.webhooks()
+				f.checkReplay()
+				f.checkWebhooks()
 			}
 		})
 	}
@@ -88,11 +88,11 @@ func TestFormatsOfThreeNodes(t *testing.T) {
 // format is a mesh that was started on old data.
 type format struct {
 	*mesh
-	number  int
-	queried *node
-	notes   string
-	runs    map[string]string // from written.json: the ids of runs by purpose, and a few secrets
-	flags   []string
+	number   int
+	queried  *node
+	notesDir string
+	runs     map[string]string // from written.json: run IDs by purpose, and a few secrets
+	flags    []string
 }
 
 func openFormat(t *testing.T, number int, archive string) *format {
@@ -116,8 +116,8 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.notes = filepath.Join(f.dir, "notes")
-	f.env = []string{"PROMISE=" + f.notes}
+	f.notesDir = filepath.Join(f.dir, "notes")
+	f.env = []string{"PROMISE=" + f.notesDir}
 	f.flags = []string{"--path", filepath.Join(formatsDir, "code"), "--provides", "printer:yes", "--repo", "promise"}
 	if number >= 2 {
 		f.flags = append(f.flags, "--repo", "later")
@@ -125,9 +125,9 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	if number >= 3 {
 		f.flags = append(f.flags, "--repo", "replay", "--repo", "sources", "--concurrency", "16")
 	}
-	f.checkUpgradeNeeds()
+	f.checkUpgradeRequirements()
 	f.queried = f.add(f.flags...)
-	f.until("manifests inspect", "promise")
+	f.awaitOutput("manifests inspect", "promise")
 	return f
 }
 
@@ -146,9 +146,9 @@ func lockFormat(t *testing.T, number int) {
 	}
 }
 
-// checkUpgradeNeeds queries what the upgrade will require. In the first format, nodes on several
-// machines had no secret.
-func (f *format) checkUpgradeNeeds() {
+// checkUpgradeRequirements queries what the upgrade will require. In the first format, nodes on
+// several machines had no secret.
+func (f *format) checkUpgradeRequirements() {
 	f.t.Helper()
 	for _, tt := range []struct {
 		args              []string
@@ -177,12 +177,12 @@ func (f *format) coflux(args ...string) string {
 	return o.stdout + o.stderr
 }
 
-// until repeats a command until its output matches want.
-func (f *format) until(command, want string) {
+// awaitOutput repeats a command until its output matches want.
+func (f *format) awaitOutput(command, want string) {
 	f.t.Helper()
 	await(f.t, waitTimeout, func() string {
 		if out := f.coflux(strings.Fields(command)...); !regexp.MustCompile(want).MatchString(out) {
-			return command + " says " + out + ", want " + want
+			return command + " printed " + out + ", want " + want
 		}
 		return ""
 	})
@@ -197,7 +197,7 @@ func (f *format) expectOutput(want string, args ...string) {
 
 // timesRun returns how many times the named task has run, before and after the upgrade.
 func (f *format) timesRun(name string) int {
-	text, _ := os.ReadFile(filepath.Join(f.notes, name))
+	text, _ := os.ReadFile(filepath.Join(f.notesDir, name))
 	return len(text)
 }
 
@@ -223,17 +223,17 @@ func (f *format) checkFinishedRuns() {
 // checkWaitingRuns lets the runs that were waiting continue.
 func (f *format) checkWaitingRuns() {
 	f.t.Helper()
-	f.until("runs result "+f.runs["delayed"], "it was due")
-	f.until("runs result "+f.runs["tagged"], "printed")
+	f.awaitOutput("runs result "+f.runs["delayed"], "it was due")
+	f.awaitOutput("runs result "+f.runs["tagged"], "printed")
 	f.coflux("inputs", "respond", f.runs["asks"]+"/i1", `"yes"`)
-	f.until("runs result "+f.runs["asks"], `(?s)8,\s+"yes"`)
+	f.awaitOutput("runs result "+f.runs["asks"], `(?s)8,\s+"yes"`)
 	if out := f.coflux("inputs", "list"); strings.Contains(out, f.runs["asks"]) {
 		f.t.Errorf("the prompt was asked again: %s", out)
 	}
-	if err := os.WriteFile(filepath.Join(f.notes, "open"), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(f.notesDir, "open"), nil, 0o600); err != nil {
 		f.t.Fatal(err)
 	}
-	f.until("runs result "+f.runs["waits"], "done at last")
+	f.awaitOutput("runs result "+f.runs["waits"], "done at last")
 	f.expectOutput(f.runs["distant"]+` +promise/distant .* queued`, "runs", "list", "--workflow", "distant")
 	f.expectOutput(f.runs["cancelled"]+` +promise/tagged .* cancelled`, "runs", "list", "--workflow", "tagged")
 	if n := f.timesRun("add"); n != 3 {
@@ -241,8 +241,9 @@ func (f *format) checkWaitingRuns() {
 	}
 }
 
-// options starts workflows whose code has not changed.
-func (f *format) options() {
+// checkOptions starts workflows whose code has not changed and checks that their options still
+// apply.
+func (f *format) checkOptions() {
 	f.t.Helper()
 	f.expectOutput("at the second try", "submit", "--result", "promise/second")
 	f.expectOutput("timeout|timed out", "submit", "--result", "promise/hurried")
@@ -260,7 +261,7 @@ func (f *format) checkLaterFeatures() {
 	for _, storage := range []string{"archived ", "live "} {
 		f.expectOutput(`^3\s+5\s+8\s*$`, "runs", "result", f.runs[storage+"numbers"])
 	}
-	f.until("runs result "+f.runs["pages"], "7")
+	f.awaitOutput("runs result "+f.runs["pages"], "7")
 	f.expectOutput("13", "submit", "--result", "later/secret")
 	f.expectOutput("the deployed one", "submit", "--result", "shipped/version")
 	f.expectOutput(`later/every_minute .*paused +promise/second .* paused`, "schedules", "list")

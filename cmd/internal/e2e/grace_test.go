@@ -14,10 +14,10 @@ import flows
 
 @workflow()
 def clean(token):
-    def asked(*_):
+    def on_sigterm(*_):
         flows.effect("asked", token)
         os._exit(0)
-    signal.signal(signal.SIGTERM, asked)
+    signal.signal(signal.SIGTERM, on_sigterm)
     flows.effect("start", token)
     while True:
         time.sleep(1000)
@@ -28,8 +28,8 @@ def clean(token):
 func TestKillGrace(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
-	m.write("polite.py", gracefulModule)
-	n := m.add("--repo", "polite", "--kill-grace", "10m")
+	m.write("graceful.py", gracefulModule)
+	n := m.add("--repo", "graceful", "--kill-grace", "10m")
 	m.ready()
 	gotSIGTERM := func(token string) bool {
 		for _, e := range m.effects() {
@@ -39,27 +39,27 @@ func TestKillGrace(t *testing.T) {
 		}
 		return false
 	}
-	run := submitNoWait(n, "polite/clean", `"cancelled"`)
+	run := submitNoWait(n, "graceful/clean", `"cancelled"`)
 	body := m.awaitStart("cancelled")
 	n.expectCLI(``, "runs", "cancel", run)
 	await(t, waitTimeout, func() string {
 		if !gotSIGTERM("cancelled") || alive(body.PID) {
-			return "the cancelled body did not clean up and exit"
+			return "the cancelled task did not clean up and exit"
 		}
 		return ""
 	})
 
-	submitNoWait(n, "polite/clean", `"fenced"`)
+	submitNoWait(n, "graceful/clean", `"fenced"`)
 	body = m.awaitStart("fenced")
 	n.hardKill() // its guard kills its executions
 	start := time.Now()
 	await(t, waitTimeout, func() string {
 		if alive(body.PID) {
-			return "the body of a dead node is still alive"
+			return "the task process of the killed node is still running"
 		}
 		return ""
 	})
-	t.Logf("the body of the dead node exited %s after the node", time.Since(start).Round(time.Millisecond))
+	t.Logf("the task process exited %s after its node was killed", time.Since(start).Round(time.Millisecond))
 	if gotSIGTERM("fenced") {
 		t.Error("the guard sent SIGTERM instead of killing")
 	}

@@ -34,7 +34,7 @@ func boottime() int64 {
 }
 
 // invoke records the start of an operation. The returned function records its end, with the fields
-// filled in since.
+// that the client observed.
 func (h *history) invoke(e checker.Event) (end func(seen checker.Event, err error)) {
 	h.mu.Lock()
 	h.lastID++
@@ -48,9 +48,9 @@ func (h *history) invoke(e checker.Event) (end func(seen checker.Event, err erro
 		}
 		if err != nil {
 			e.Phase, e.Error = "info", err.Error()
-			var refused *client.Error
-			if errors.As(err, &refused) && refused.Status < 500 {
-				e.Phase, e.Error = "fail", refused.Code
+			var apiErr *client.Error
+			if errors.As(err, &apiErr) && apiErr.Status < 500 {
+				e.Phase, e.Error = "fail", apiErr.Code
 			}
 		}
 		h.add(e)
@@ -77,19 +77,19 @@ func (h *history) all() []checker.Event {
 }
 
 // arguments returns the JSON encodings of a call's arguments.
-func arguments(values ...any) (texts []string) {
+func arguments(values ...any) (encoded []string) {
 	for _, v := range values {
 		b, err := json.Marshal(v)
 		if err != nil {
 			panic(err)
 		}
-		texts = append(texts, string(b))
+		encoded = append(encoded, string(b))
 	}
-	return texts
+	return encoded
 }
 
-// try submits a run whose first argument is the token, and records it.
-func (m *mesh) try(ctx context.Context, n *node, target, token string, extraArgs ...any) (run string, err error) {
+// trySubmit submits a run whose first argument is the token, and records the submission.
+func (m *mesh) trySubmit(ctx context.Context, n *node, target, token string, extraArgs ...any) (run string, err error) {
 	end := m.hist.invoke(checker.Event{Op: "submit", Client: token, Node: n.name, Token: token})
 	got, err := n.client.Submit(ctx, client.SubmitRequest{WorkspaceID: m.workspace, Module: "flows", Target: target,
 		Arguments: arguments(append([]any{token}, extraArgs...)...)})
@@ -106,17 +106,17 @@ func (m *mesh) submitWithFailover(ctx context.Context, nodes []*node, target, to
 // submitWithKey is like submitWithFailover, with an idempotency key.
 func (m *mesh) submitWithKey(ctx context.Context, nodes []*node, key, target, token string, extraArgs ...any) (run string, err error) {
 	end := m.hist.invoke(checker.Event{Op: "submit", Client: token, Node: nodes[0].name, Token: token, Key: key})
-	q := client.SubmitRequest{WorkspaceID: m.workspace, Module: "flows", Target: target, RequestID: ulid.Make().String(), IdempotencyKey: key,
+	req := client.SubmitRequest{WorkspaceID: m.workspace, Module: "flows", Target: target, RequestID: ulid.Make().String(), IdempotencyKey: key,
 		Arguments: arguments(append([]any{token}, extraArgs...)...)}
 	if target == "trek" {
-		q.Options = map[string]json.RawMessage{"durable": json.RawMessage("true")}
+		req.Options = map[string]json.RawMessage{"durable": json.RawMessage("true")}
 	}
 	for i := 0; ; i++ {
-		attemptCtx, stop := context.WithTimeout(ctx, 2*time.Second)
-		got, err := nodes[i%len(nodes)].client.Submit(attemptCtx, q)
-		stop()
-		var refused *client.Error
-		if err == nil || ctx.Err() != nil || errors.As(err, &refused) && refused.Status < 500 {
+		attemptCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		got, err := nodes[i%len(nodes)].client.Submit(attemptCtx, req)
+		cancel()
+		var apiErr *client.Error
+		if err == nil || ctx.Err() != nil || errors.As(err, &apiErr) && apiErr.Status < 500 {
 			end(checker.Event{Run: got.RunID}, err)
 			return got.RunID, err
 		}
@@ -132,7 +132,7 @@ func (m *mesh) submit(n *node, target, token string, extraArgs ...any) string {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
-	run, err := m.try(ctx, n, target, token, extraArgs...)
+	run, err := m.trySubmit(ctx, n, target, token, extraArgs...)
 	if err != nil {
 		m.t.Fatalf("submit %s through %s: %v", token, n.name, err)
 	}
@@ -143,7 +143,7 @@ func (m *mesh) submit(n *node, target, token string, extraArgs ...any) string {
 func (m *mesh) result(n *node, run string, timeout time.Duration) (*client.Result, error) {
 	end := m.hist.invoke(checker.Event{Op: "result", Client: run, Node: n.name, Run: run})
 	r, err := awaitResult(m.t.Context(), n, m.workspace, run, timeout)
-	end(final(r), err)
+	end(finalOutcome(r), err)
 	return r, err
 }
 
@@ -166,7 +166,7 @@ func awaitResult(ctx context.Context, n *node, workspace, run string, timeout ti
 			}
 		}
 	}
-	return nil, fmt.Errorf("no outcome of %s within %s through %s; the last error: %w", run, timeout, n.name, errors.Join(lastErr, ctx.Err()))
+	return nil, fmt.Errorf("run %s has no outcome after %s on %s; last error: %w", run, timeout, n.name, errors.Join(lastErr, ctx.Err()))
 }
 
 // outcome converts a result to a checker event.
@@ -182,9 +182,9 @@ func outcome(r *client.Result) checker.Event {
 	return checker.Event{Status: r.Type}
 }
 
-// final returns the outcome that a waiting client sees: the result at the end of the chain of
-// links, or "unfinished" if there is none yet.
-func final(r *client.Result) checker.Event {
+// finalOutcome returns the outcome that a waiting client sees: the result at the end of the chain
+// of links, or "unfinished" if there is none yet.
+func finalOutcome(r *client.Result) checker.Event {
 	for r != nil && !r.Open() && r.Execution != nil {
 		r = r.Result
 	}

@@ -24,18 +24,18 @@ def make(mib):
 
 
 @cf.workflow(requires={"who": "n1"})
-def give(mib):
+def produce(mib):
     return make(mib)
 
 
 @cf.task(requires={"who": "n2"})
 def digest(execution):
-    value = cf.Execution(execution, "huge", "give").result()
+    value = cf.Execution(execution, "huge", "produce").result()
     return [len(value), hashlib.sha256(value).hexdigest()]
 
 
 @cf.workflow()
-def look(execution):
+def consume(execution):
     return digest(execution)
 `
 
@@ -66,21 +66,21 @@ func TestHugeValue(t *testing.T) {
 	}
 	n := m.nodes[2]
 	start := time.Now()
-	run := n.expectCLI("^R", "submit", "huge/give", fmt.Sprint(mib))
+	run := n.expectCLI("^R", "submit", "huge/produce", fmt.Sprint(mib))
 	n.expectCLI(fmt.Sprintf(`"format": "bytes",\s+"bytes": %d\s*\}`, mib<<20), "runs", "result", run)
 	t.Logf("%d MiB were created and stored on three nodes in %s", mib, time.Since(start).Round(time.Millisecond))
 	m.nodes[0].hardKill()
 	start = time.Now()
-	digestRun := n.expectCLI("^R", "submit", "huge/look", fmt.Sprintf("%q", run+":1:1"))
+	digestRun := n.expectCLI("^R", "submit", "huge/consume", fmt.Sprintf("%q", run+":1:1"))
 	if o := n.cli("runs", "result", digestRun); !strings.Contains(o.stdout, want) {
 		t.Errorf("%s, want %s", o, want)
 	}
 	t.Logf("the value was read on another node in %s", time.Since(start).Round(time.Millisecond))
 	for _, n := range m.nodes[1:] {
 		if growth := resident(t, n.pid(), "VmHWM")>>20 - before[n]; growth > 100 {
-			t.Errorf("%s used %d MiB more", n.name, growth)
+			t.Errorf("the memory usage of %s grew by %d MiB", n.name, growth)
 		} else {
-			t.Logf("%s used %d MiB more", n.name, growth)
+			t.Logf("the memory usage of %s grew by %d MiB", n.name, growth)
 		}
 	}
 }

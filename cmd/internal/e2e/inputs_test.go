@@ -22,7 +22,7 @@ ORDER = {"type": "object", "properties": {"a": {"type": "integer"}}, "required":
 
 
 @task()
-def hears(token, answer: Input[datetime.date]):
+def await_answer(token, answer: Input[datetime.date]):
     flows.effect("start", token)
     got = answer.result()
     flows.effect("end", token)
@@ -34,7 +34,7 @@ def asks(token):
     flows.effect("start", token)
     prompt = Prompt("Ship **{what}** when?", datetime.date, title="When?", requires={"team": "eu"})
     answer = prompt.submit(what=[token])
-    child = hears.submit(token + ".1", answer)
+    child = await_answer.submit(token + ".1", answer)
     same = prompt.submit(what=[token]) == answer
     got = [str(answer.result()), child.result(), same]
     flows.effect("end", token)
@@ -57,11 +57,11 @@ def declined():
 @workflow()
 def calls():
     print("calling")
-    return told()
+    return nested_prompt()
 
 
 @workflow()
-def told():
+def nested_prompt():
     print("asking")
     return Prompt("Go on?", bool)()
 
@@ -72,7 +72,7 @@ def dismissed():
 
 
 @workflow()
-def patient(token):
+def suspending(token):
     flows.effect("start", token)
     with cf.suspense(0):
         try:
@@ -94,7 +94,7 @@ def withdrawn():
 
 @workflow()
 def races():
-    question, quick, slow = Prompt("Faster?").submit(), hears.submit("quick", Given()), hears.submit("slow", Prompt("Never").submit())
+    question, quick, slow = Prompt("Faster?").submit(), await_answer.submit("quick", Given()), await_answer.submit("slow", Prompt("Never").submit())
     winner, rest = cf.select([question, slow, quick], cancel_remaining=True)
     try:
         slow.result()
@@ -122,9 +122,9 @@ def wrong():
             make().submit()
         except RuntimeError as exc:
             errors.append(str(exc).split(": ")[:3])
-    for gone in (Input("Rnone/i1"), Input("x")):
+    for missing in (Input("Rnone/i1"), Input("x")):
         try:
-            gone.poll()
+            missing.poll()
         except RuntimeError as exc:
             errors.append(str(exc).split(": ")[:2])
     return errors
@@ -148,7 +148,7 @@ func (n *node) awaitPrompt(run string) (id string) {
 func (n *node) expectRefusal(code string, args ...string) {
 	n.m.t.Helper()
 	if o := n.cli(append(args, "-o", "json")...); o.status != 2 || o.stdout != "" || !strings.HasPrefix(o.stderr, `{"error":"`+code+`"`) || strings.Contains(o.stderr, "goroutine") {
-		n.m.t.Errorf("coflux %s: want the refusal %s\n%s", strings.Join(args, " "), code, o)
+		n.m.t.Errorf("coflux %s: want error code %s\n%s", strings.Join(args, " "), code, o)
 	}
 }
 
@@ -165,9 +165,9 @@ func TestInputs(t *testing.T) {
 	m.ready()
 	leader := m.leader()
 	run := ""
-	for i := 0; ; i++ { // until neither body is on the leader
+	for i := 0; ; i++ { // retry until neither task runs on the leader
 		if i == 50 {
-			t.Fatal("the leader gets work each time")
+			t.Fatal("the leader was assigned a task in every attempt")
 		}
 		token := fmt.Sprint("t", i)
 		run = document[struct{ RunID string }](m.others(leader)[i%2], "submit", "questions/asks", `"`+token+`"`, "--no-wait").RunID
@@ -199,8 +199,8 @@ func TestInputs(t *testing.T) {
 	}
 }
 
-// TestInputsEnd ends prompts in every possible way, on one node.
-func TestInputsEnd(t *testing.T) {
+// TestInputOutcomes tests every possible outcome of a prompt, on one node.
+func TestInputOutcomes(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
@@ -216,12 +216,12 @@ func TestInputsEnd(t *testing.T) {
 			t.Errorf("run %s returned %s, want %s", run, got, want)
 		}
 	}
-	ordered := submit("order", `"Joe"`)
-	question := n.awaitPrompt(ordered)
+	orderRun := submit("order", `"Joe"`)
+	question := n.awaitPrompt(orderRun)
 	n.expectRefusal("validation_failed", "inputs", "respond", question, `{"a":"x"}`)
 	n.expectRefusal("wrong_call", "inputs", "respond", question, `{"a"`)
 	n.expectCLI(`^\{\n  "responded": true\n\}\n$`, "inputs", "respond", question, `{"a": 2, "more": {"type": "dict"}}`, "-o", "json")
-	expectValue(ordered, `{"type":"dict","items":["a",2,"more",{"type":"dict","items":["type","dict"]}]}`)
+	expectValue(orderRun, `{"type":"dict","items":["a",2,"more",{"type":"dict","items":["type","dict"]}]}`)
 
 	for target, want := range map[string]string{"declined": `"input was dismissed"`, "dismissed": ""} {
 		run := submit(target)
@@ -243,7 +243,7 @@ func TestInputsEnd(t *testing.T) {
 	expectValue(declinedRun, "false")
 	for i, command := range [][]string{{"respond", "", `{"a":0}`}, {"dismiss", ""}} { // the run is suspended while it waits
 		token := fmt.Sprint("p", i)
-		run := submit("patient", `"`+token+`"`)
+		run := submit("suspending", `"`+token+`"`)
 		command[1] = n.awaitPrompt(run)
 		await(t, waitTimeout, func() string {
 			if m.document(n, run).Steps[run+":1"].Executions["1"].Result == nil {
@@ -279,7 +279,7 @@ func (n *node) checkNestedPrompt() {
 	await(t, waitTimeout, func() string {
 		text, _ := os.ReadFile(log)
 		if match = promptPattern.FindStringSubmatch(string(text)); match == nil {
-			return "submit does not print the prompt: " + string(text)
+			return "submit has not printed the prompt: " + string(text)
 		}
 		return ""
 	})
@@ -288,5 +288,5 @@ func (n *node) checkNestedPrompt() {
 		t.Errorf("the waiting command exited with status %d", status)
 	}
 	n.expectCLI(`^true\n$`, "runs", "result", match[1])
-	n.expectCLI(`STDOUT `+match[1]+` questions/calls 1:1 │ calling\n.* STDOUT R\w+ questions/told 1:1 │ asking\n$`, "logs", "--recursive", match[1])
+	n.expectCLI(`STDOUT `+match[1]+` questions/calls 1:1 │ calling\n.* STDOUT R\w+ questions/nested_prompt 1:1 │ asking\n$`, "logs", "--recursive", match[1])
 }

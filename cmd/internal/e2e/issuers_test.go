@@ -17,8 +17,8 @@ const provider = "oidc-provider@8.8.1"
 //go:embed testdata/provider/server.mjs
 var providerServer []byte
 
-// startProvider starts an OpenID provider that redirects users back to page, and returns its port.
-func startProvider(m *mesh, page string) (port string) {
+// startProvider starts an OpenID provider that redirects users back to uiURL, and returns its port.
+func startProvider(m *mesh, uiURL string) (port string) {
 	m.t.Helper()
 	nodeJS, err := exec.LookPath("node")
 	if err != nil {
@@ -39,7 +39,7 @@ func startProvider(m *mesh, page string) (port string) {
 	}
 	port = fmt.Sprint(listener.Addr().(*net.TCPAddr).Port)
 	listener.Close()
-	p := launch(m.t, filepath.Join(m.dir, "provider.log"), m.dir, []string{nodeJS, server}, "PORT="+port, "REDIRECT_URI="+page+"login/done")
+	p := launch(m.t, filepath.Join(m.dir, "provider.log"), m.dir, []string{nodeJS, server}, "PORT="+port, "REDIRECT_URI="+uiURL+"login/done")
 	m.t.Cleanup(func() { p.kill(m.t) })
 	await(m.t, waitTimeout, func() string {
 		conn, err := net.Dial("tcp", "localhost:"+port)
@@ -55,14 +55,14 @@ func startProvider(m *mesh, page string) (port string) {
 // login logs a user in at the provider.
 func (b *tab) login(user, port string) {
 	b.t.Helper()
-	b.shows("Log in with localhost:" + port)
+	b.awaitText("Log in with localhost:" + port)
 	b.eval(`[...document.querySelectorAll("button")].find((b) => b.innerText.startsWith("Log in with")).click()`)
-	b.shows("Username:")
+	b.awaitText("Username:")
 	b.eval(`username.value = "` + user + `"; password.value = "verysecure"; document.querySelector("button").click()`)
 }
 
 // TestLoginWithAProvider logs in to the web UI through a provider, in a browser. Once the mesh no
-// longer accepts the provider, the web UI asks for a login again.
+// longer trusts the provider, the web UI prompts the user to log in again.
 func TestLoginWithAProvider(t *testing.T) {
 	slow(t)
 	chromium(t)
@@ -83,18 +83,18 @@ func TestLoginWithAProvider(t *testing.T) {
 
 	page := openTab(t, "https://"+n.host()+"/", "--ignore-certificate-errors")
 	page.login("test-user", port)
-	page.shows("has no permissions here", "Back to the web UI")
+	page.awaitText("has no permissions here", "Back to the web UI")
 	page.eval(`document.querySelector("a").click()`)
 	page.login("test-user2", port)
-	page.shows("Log out")
+	page.awaitText("Log out")
 	if user := page.eval(`fetch("/api/discover").then((r) => r.json()).then((d) => d.who + " " + d.role)`); !strings.Contains(user, "test-user2@example.com submit") {
 		t.Errorf("the web UI is logged in as %s", user)
 	}
 	if cookies := page.eval("document.cookie"); cookies != "" {
-		t.Errorf("the page can read %s", cookies)
+		t.Errorf("scripts on the page can read the cookies %s", cookies)
 	}
 	n.expectCLI("test-user2@example.com", "tokens", "list")
 	n.expectCLI("no longer have access", "issuers", "remove", url)
 	page.eval(`location.reload()`)
-	page.shows("Log in", "Token")
+	page.awaitText("Log in", "Token")
 }

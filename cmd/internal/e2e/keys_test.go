@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// unstableKeys has workflows whose arguments serialize to different bytes in each process.
+// unstableKeys is a module of workflows whose arguments serialize to different bytes in each
+// process.
 const unstableKeys = `
 import dataclasses, os, tempfile
 from pathlib import Path
@@ -22,8 +23,8 @@ class Order:
 
 
 @task
-def effect(book, name, value=None):
-    with open(book, "a") as file:
+def effect(log_path, name, value=None):
+    with open(log_path, "a") as file:
         print(name, file=file)
 
 
@@ -33,43 +34,43 @@ def invoice():
     return File("invoice.txt")
 
 
-def crash_once(book):
-    if not os.path.exists(book + ".lost"):
-        Path(book + ".lost").touch()
+def crash_once(log_path):
+    if not os.path.exists(log_path + ".lost"):
+        Path(log_path + ".lost").touch()
         os.kill(os.getpid(), 9)
 
 
 @workflow(durable=True, strict=True)
-def arguments(book):
+def arguments(log_path):
     file = invoice()
-    effect(book, "set", Order(NAMES))
-    effect(book, "order", list(NAMES))
+    effect(log_path, "set", Order(NAMES))
+    effect(log_path, "order", list(NAMES))
     for path in (f"mail {file}", file.with_suffix(".pdf"), Path("x").resolve(), tempfile.gettempdir()):
-        effect(book, "path", path)
+        effect(log_path, "path", path)
     while turns.get() < 4:
-        effect(book, "turn", Order(1))
-        effect(book, "file", str(file))
+        effect(log_path, "turn", Order(1))
+        effect(log_path, "file", str(file))
         turns.set(turns.get() + 1)
         flush()
         if turns.get() == 2:
-            crash_once(book)
-    return " ".join(Path(book).read_text().split())
+            crash_once(log_path)
+    return " ".join(Path(log_path).read_text().split())
 
 
 @workflow(durable=True)
-def answers(book):
-    seen, what = [], Order(os.getcwd())
+def answers(log_path):
+    seen, order = [], Order(os.getcwd())
     for _ in range(3):
         try:
-            seen.append(approve(what=what))
+            seen.append(approve(what=order))
         except InputDismissed:
             seen.append("dismissed")
-    late = approve.submit(what=what)
+    late = approve.submit(what=order)
     seen.append(late.poll(default="late"))
     late.cancel()
-    effect(book, str(seen))
-    crash_once(book)
-    return Path(book).read_text().splitlines()
+    effect(log_path, str(seen))
+    crash_once(log_path)
+    return Path(log_path).read_text().splitlines()
 
 
 @task

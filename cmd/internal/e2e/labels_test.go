@@ -10,13 +10,13 @@ from coflux import label, task, workflow
 
 
 @task()
-def look(number):
+def set_labels(number):
     label(customer=number + 4000, draft=None)
 
 
 @workflow()
 def invoice(number):
-    look(number)
+    set_labels(number)
     return number
 `
 
@@ -33,15 +33,15 @@ func TestLabels(t *testing.T) {
 	other := n.expectCLI("^R", "submit", "labelled/invoice", "712")
 	n.expectCLI("", "schedules", "create", "nightly", "labelled/invoice", "713", "--cron", "0 3 * * *", "--label", "team=sales")
 	n.expectCLI("", "schedules", "run", "nightly")
-	list := func(words ...string) string { return n.expectCLI("", append([]string{"runs", "list"}, words...)...) }
+	list := func(args ...string) string { return n.expectCLI("", append([]string{"runs", "list"}, args...)...) }
 	if out := list("label:customer=4711"); !strings.Contains(out, run) || strings.Contains(out, other) {
-		t.Errorf("label:customer=4711 finds %s", out)
+		t.Errorf("label:customer=4711 matched %s", out)
 	}
 	if out := list("label:region=Süd West"); !strings.Contains(out, run) || strings.Contains(out, other) {
-		t.Errorf("label:region finds %s", out)
+		t.Errorf("label:region matched %s", out)
 	}
 	if out := list("--label", "region=Süd West"); !strings.Contains(out, run) || strings.Contains(out, other) {
-		t.Errorf("--label finds %s", out)
+		t.Errorf("--label matched %s", out)
 	}
 	if out := list("label:draft"); strings.Contains(out, run) {
 		t.Errorf("the removed label still matches %s", out)
@@ -52,7 +52,7 @@ func TestLabels(t *testing.T) {
 
 	page := openTab(t, "http://"+n.host()+"/")
 	page.call("Runtime.enable", nil)
-	page.shows("invoice")
+	page.awaitText("invoice")
 	page.awaitEval("3", `document.querySelectorAll(".row").length`)
 	choose := func(chip, value string) {
 		page.eval(`(() => { const chip = document.querySelector("select[aria-label=` + chip + `]"); chip.value = "` + value + `"; chip.dispatchEvent(new Event("change", { bubbles: true })); })()`)
@@ -66,7 +66,7 @@ func TestLabels(t *testing.T) {
 	page.eval(`document.querySelector(".saved").click()`)
 	page.awaitEval("1", `document.querySelectorAll(".row").length`)
 	page.eval(`document.querySelector(".row a").click()`)
-	page.shows("region=Süd West")
+	page.awaitText("region=Süd West")
 	if len(page.scriptErrors) > 0 {
 		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
 	}

@@ -19,25 +19,25 @@ type resourceCounts struct {
 	processes, descriptors, files, threads int
 }
 
-// workDir matches an execution's working or temporary directory, but not its contents. As many are
-// kept for reuse as were in use concurrently.
+// workDir matches an execution's working or temporary directory, but not its contents. The node
+// keeps as many directories for reuse as were in use concurrently.
 var workDir = regexp.MustCompile(`/(scratch|tmp-[^/]+/[^/]+)/x[0-9]+$`)
 
-func (n *node) countResources() (h resourceCounts) {
-	h.processes = len(executorPIDs(n.id))
+func (n *node) countResources() (counts resourceCounts) {
+	counts.processes = len(executorPIDs(n.id))
 	fds, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.pid()))
-	h.descriptors = len(fds)
+	counts.descriptors = len(fds)
 	tasks, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", n.pid()))
-	h.threads = len(tasks)
+	counts.threads = len(tasks)
 	for _, dir := range []string{filepath.Join(n.m.dir, "tmp-"+n.name), filepath.Join(n.dir, "scratch")} {
 		_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 			if err == nil && path != dir && !workDir.MatchString(path) {
-				h.files++
+				counts.files++
 			}
 			return nil
 		})
 	}
-	return h
+	return counts
 }
 
 // load runs many short runs through a node.
@@ -48,7 +48,7 @@ func (m *mesh) load(n *node, prefix string, count int) {
 	for range 8 {
 		wg.Go(func() {
 			for i := range jobs {
-				run, err := m.try(m.t.Context(), n, []string{"single", "parent"}[i%2], fmt.Sprintf("%s%d", prefix, i), "")
+				run, err := m.trySubmit(m.t.Context(), n, []string{"single", "parent"}[i%2], fmt.Sprintf("%s%d", prefix, i), "")
 				if err == nil {
 					_, err = m.result(n, run, 2*waitTimeout)
 				}
@@ -66,8 +66,8 @@ func (m *mesh) load(n *node, prefix string, count int) {
 	m.settle(waitTimeout)
 }
 
-// goroutines stops the node with SIGQUIT and counts the goroutines in its stack dump.
-func (n *node) goroutines() (count int) {
+// countGoroutines stops the node with SIGQUIT and counts the goroutines in its stack dump.
+func (n *node) countGoroutines() (count int) {
 	n.m.t.Helper()
 	n.signal(n.m.t, syscall.SIGQUIT)
 	n.wait(n.m.t, waitTimeout)
@@ -107,7 +107,7 @@ func TestNothingLeaks(t *testing.T) {
 		})
 		if runs == 0 {
 			m.transport.CloseIdleConnections()
-			baselineCount = n.goroutines()
+			baselineCount = n.countGoroutines()
 			continue
 		}
 		m.load(n, "run", runs)
@@ -119,18 +119,18 @@ func TestNothingLeaks(t *testing.T) {
 			}
 			return ""
 		})
-		t.Logf("before %d runs %+v, after them %+v", runs, before, current)
+		t.Logf("resources before %d runs: %+v, after: %+v", runs, before, current)
 		if problem != "" {
 			scratch, _ := filepath.Glob(filepath.Join(n.dir, "scratch", "*"))
-			t.Errorf("before %d runs the node held %+v, after them %+v; %v %v", runs, before, current, scratch, executorPIDs(n.id))
+			t.Errorf("resources leaked: before %d runs: %+v, after: %+v; %v %v", runs, before, current, scratch, executorPIDs(n.id))
 		}
 		m.verify(true)
 		m.transport.CloseIdleConnections()
-		finalCount = n.goroutines()
+		finalCount = n.countGoroutines()
 	}
-	t.Logf("goroutines: %d after few runs, %d after 300 more", baselineCount, finalCount)
+	t.Logf("goroutines: %d after a few runs, %d after 300 more", baselineCount, finalCount)
 	if finalCount > baselineCount+10 {
-		t.Errorf("%d goroutines after few runs, %d after 300 more", baselineCount, finalCount)
+		t.Errorf("%d goroutines after a few runs, %d after 300 more", baselineCount, finalCount)
 	}
 }
 
@@ -155,17 +155,17 @@ func TestNothingSurvivesItsNode(t *testing.T) {
 					return ""
 				}
 			}
-			return "the body has no child process"
+			return "the task has not spawned its child process"
 		})
 		shutdown.stop(n)
 		start := time.Now()
 		await(t, 2*time.Second, func() string {
 			if pids := executorPIDs(n.id); len(pids) > 0 || alive(child) {
-				return fmt.Sprintf("after %s of %s processes %v are alive, its child process: %v", shutdown.name, n.name, pids, alive(child))
+				return fmt.Sprintf("after %s of %s, processes %v are still running; child process running: %v", shutdown.name, n.name, pids, alive(child))
 			}
 			return ""
 		})
-		t.Logf("%s: nothing is alive %s later", shutdown.name, time.Since(start).Round(time.Millisecond))
+		t.Logf("%s: all processes had exited after %s", shutdown.name, time.Since(start).Round(time.Millisecond))
 		n.start()
 		m.ready()
 	}

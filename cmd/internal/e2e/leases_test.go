@@ -39,7 +39,7 @@ func TestLongJobSurvivesUnresponsiveNode(t *testing.T) {
 	m.value(other, run)
 	for id := range m.sessions(other) {
 		if !sessionsBefore[id] {
-			t.Errorf("session %s is new", id)
+			t.Errorf("unexpected new session %s", id)
 		}
 	}
 	if started, ended := m.counts(); started[body.Token] != 1 || ended[body.Token] != 1 {

@@ -5,9 +5,9 @@ import "fmt"
 // construct is a kind of statement in generated programs. Its function writes the Python source and
 // registers the expected effects with the oracle.
 type construct struct {
-	name  string
-	needs property
-	write func(scope)
+	name     string
+	requires property
+	write    func(scope)
 }
 
 // constructs returns all constructs. A variable would cause an initialization cycle.
@@ -146,7 +146,7 @@ func (s scope) coroutines() {
 
 // compensate writes a statement that may raise, and a branch for each outcome.
 func (s scope) compensate(statement, exception string) (failed, succeeded scope) {
-	s.catches = true
+	s.catchesErrors = true
 	s.open("try:").emit("%s", statement)
 	branch := s.decide()
 	failed, succeeded = branch("except "+exception+":", "$.refund"), branch("else:", "$.ship")
@@ -221,7 +221,7 @@ func (s scope) mapWithFailure() {
 		s.compensate(call+")", "Declined")
 		return
 	}
-	s.catches = true
+	s.catchesErrors = true
 	_, succeeded := s.branch("isinstance(" + call + ", return_exceptions=True)[-1], Declined)")
 	succeeded.expect("$.charge", 1, 1)
 	s.point()
@@ -346,7 +346,7 @@ func (s scope) concurrentTasks() {
 	if s.async {
 		s.emit(`assert await asyncio.gather(*$_both) == ["$_a", "$_b"]`)
 	} else {
-		s.emit(`assert [each.result() for each in $_both] == ["$_a", "$_b"]`)
+		s.emit(`assert [handle.result() for handle in $_both] == ["$_a", "$_b"]`)
 	}
 	s.point()
 }

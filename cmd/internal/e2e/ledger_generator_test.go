@@ -9,15 +9,15 @@ import (
 
 // generated is a random durable workflow and the oracle's expectations for it.
 type generated struct {
-	seed      int
-	strict    bool
-	catches   bool // continues after a failed step
-	want      block
-	sites     map[string]site
-	functions []*strings.Builder
+	seed          int
+	strict        bool
+	catchesErrors bool // continues after a failed step
+	want          block
+	sites         map[string]site
+	functions     []*strings.Builder
 
 	rand       *rand.Rand
-	statements int // so far
+	statements int // number of statements generated so far
 }
 
 // site is a place at which a fault can be injected: a point between two statements, or the start of
@@ -41,7 +41,7 @@ func generate(seed int) *generated {
 	first, round := seed%len(constructs()), seed/len(constructs())
 	g := &generated{seed: seed, strict: (first+round)%2 == 0 && !againstBaseline(), sites: map[string]site{}, rand: rand.New(rand.NewPCG(uint64(seed), 0))}
 	root := scope{generated: g, want: &g.want, times: 1, visits: 1}
-	s := root.function("main", g.workflowDecorator(), constructs()[first].needs&inAsync != 0 || g.chance(3))
+	s := root.function("main", g.workflowDecorator(), constructs()[first].requires&inAsync != 0 || g.chance(3))
 	s.emit(`note_process(ledger, "attempt", "main")`)
 	s.statement(constructs()[first])
 	s.body(2)
@@ -95,7 +95,7 @@ type scope struct {
 	indent string
 	id     string // statement ID; replaces $ in source and names
 	want   *block
-	times  int // number of times this position is executed per execution of the block want
+	times  int // number of times this position is executed per pass through the block that want points to
 	visits int // number of times this position is executed in a run
 	depth  int
 
@@ -103,8 +103,8 @@ type scope struct {
 }
 
 func (s scope) has(p property) bool {
-	holds := map[property]bool{inAsync: s.async, onlyOnce: s.visits == 1, sequential: !s.interleaved, nestable: s.depth < maxDepth, current: !againstBaseline()}
-	for flag, ok := range holds {
+	satisfied := map[property]bool{inAsync: s.async, onlyOnce: s.visits == 1, sequential: !s.interleaved, nestable: s.depth < maxDepth, current: !againstBaseline()}
+	for flag, ok := range satisfied {
 		if p&flag != 0 && !ok {
 			return false
 		}
@@ -206,7 +206,7 @@ func (s scope) decide() func(header, name string) scope {
 func (s scope) statement(c construct) {
 	s.statements++
 	s.id = fmt.Sprintf("s%d", s.statements)
-	if !s.has(c.needs) { // the baseline lacks it
+	if !s.has(c.requires) { // the baseline does not support this construct
 		c = constructs()[0]
 	}
 	s.emit("# %s", c.name)
@@ -217,10 +217,10 @@ func (s scope) statement(c construct) {
 func (s scope) body(n int) {
 	s.depth++
 	for i := 0; i == 0 || i < n && s.statements < maxStatements; i++ {
-		possible := slices.DeleteFunc(constructs(), func(c construct) bool {
-			return !s.has(c.needs) || c.needs&nestable != 0 && s.statements >= maxStatements
+		candidates := slices.DeleteFunc(constructs(), func(c construct) bool {
+			return !s.has(c.requires) || c.requires&nestable != 0 && s.statements >= maxStatements
 		})
-		s.statement(possible[s.rand.IntN(len(possible))])
+		s.statement(candidates[s.rand.IntN(len(candidates))])
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 // testdata/ledger/world.py.
 type ledger string
 
-// note appends a line.
-func (l ledger) note(words ...any) error {
+// record appends a line to the ledger.
+func (l ledger) record(words ...any) error {
 	file, err := os.OpenFile(string(l), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -71,9 +71,9 @@ func (b *block) violations(effects map[string]int) []string {
 	for _, name := range slices.Sorted(maps.Keys(allowed)) {
 		switch want, got := allowed[name], effects[name]; {
 		case got < want.min:
-			problems = append(problems, fmt.Sprintf("%s is missing: it happened %d times, want %d", name, got, want.min))
+			problems = append(problems, fmt.Sprintf("%s is missing: it occurred %d times, want at least %d", name, got, want.min))
 		case got > want.max:
-			problems = append(problems, fmt.Sprintf("%s is repeated: it happened %d times, want %d", name, got, want.max))
+			problems = append(problems, fmt.Sprintf("%s is repeated: it occurred %d times, want at most %d", name, got, want.max))
 		}
 	}
 	return problems

@@ -25,7 +25,7 @@ import (
 // tasks record their effects with what the program allows.
 //
 //	COFLUX_LEDGER_SEEDS=100-199  runs the programs of other seeds, with all their faults
-//	COFLUX_LEDGER_BASELINE=DIR   runs coflux and coflux-node from DIR, and only what 9a33083f offers
+//	COFLUX_LEDGER_BASELINE=DIR   runs coflux and coflux-node from DIR, and only what 9a33083f supports
 
 //go:embed testdata/ledger/world.py
 var world string
@@ -91,9 +91,9 @@ func (g *generated) crashes(info site) []string {
 // is killed as soon as the run has made progress.
 func (g *generated) recoveries(info site) []string {
 	switch {
-	case !info.call, g.catches && againstBaseline():
+	case !info.call, g.catchesErrors && againstBaseline():
 		return nil
-	case !g.catches || g.strict:
+	case !g.catchesErrors || g.strict:
 		return []string{"rerun", "rerun-kill", "repair", "repair-kill", "fix", "retry"}
 	}
 	return []string{"keep-failures", "keep-failures-kill"} // the other recoveries rerun caught failures, as documented
@@ -172,7 +172,7 @@ func TestLedgerOnThreeNodes(t *testing.T) {
 	}
 }
 
-// interruptNode waits until the runs are parked, and restarts the node that has most of them.
+// interruptNode waits until the runs are parked, and restarts the node with the most parked runs.
 func (m *mesh) interruptNode(t *testing.T, kind string, trials []*trial) {
 	parked := map[string]int{}
 	for _, r := range trials {
@@ -194,12 +194,12 @@ func (m *mesh) interruptNode(t *testing.T, kind string, trials []*trial) {
 	}
 	await(t, waitTimeout, func() string { // the processes exit shortly after their node, and must not continue
 		if pids := executorPIDs(victim.id); len(pids) > 0 {
-			return fmt.Sprintf("the processes %v have outlived their node", pids)
+			return fmt.Sprintf("processes %v outlived their node", pids)
 		}
 		return ""
 	})
 	for _, r := range trials {
-		r.note(t, "interrupted", r.fault.site)
+		r.record(t, "interrupted", r.fault.site)
 	}
 	victim.start()
 	m.ready()
@@ -247,7 +247,7 @@ func answerPrompts(ctx context.Context, c *client.Client, workspace string) {
 				continue
 			}
 			path, name, _ := strings.Cut(input.Value.Template, " ")
-			if l := ledger(path); recorded[id] || l.note("effect", name, id) == nil {
+			if l := ledger(path); recorded[id] || l.record("effect", name, id) == nil {
 				recorded[id] = true
 				_ = c.RespondInput(ctx, id, json.RawMessage(strconv.FormatBool(len(l.find("interrupted")) == 0)))
 			}
@@ -270,7 +270,7 @@ func (m *mesh) startTrial(t *testing.T, g *generated, f fault) *trial {
 	r := &trial{m: m, program: g, fault: f, ledger: ledger(filepath.Join(m.dir, fmt.Sprintf("ledger-%d-%s", g.seed, f)))}
 	seeds := strings.Split(t.Name(), "/")[1]
 	r.reproCommand = fmt.Sprintf("COFLUX_SLOW=1 COFLUX_LEDGER_SEEDS=%s go test ./cmd/internal/e2e -run '^%s$'", seeds, strings.Replace(t.Name(), "/", "$/", 1))
-	r.note(t, "fault", f.kind, f.site, f.visit)
+	r.record(t, "fault", f.kind, f.site, f.visit)
 	request := client.SubmitRequest{WorkspaceID: m.workspace, Module: g.module(), Target: "main", Arguments: arguments(r.ledger)}
 	if f.kind == "retry" {
 		request.Options = map[string]json.RawMessage{"retries": json.RawMessage(`{"limit":1}`)}
@@ -283,9 +283,9 @@ func (m *mesh) startTrial(t *testing.T, g *generated, f fault) *trial {
 	return r
 }
 
-func (r *trial) note(t *testing.T, words ...any) {
+func (r *trial) record(t *testing.T, words ...any) {
 	t.Helper()
-	if err := r.ledger.note(words...); err != nil {
+	if err := r.ledger.record(words...); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -318,7 +318,7 @@ func (r *trial) recover(t *testing.T) {
 		return
 	}
 	if kind == "repair" {
-		r.note(t, "effect", r.fault.site, "by hand")
+		r.record(t, "effect", r.fault.site, "by hand")
 	}
 	for i, args := range commands {
 		if i == len(commands)-1 {

@@ -30,7 +30,7 @@ func TestLogsOutliveTheirHolders(t *testing.T) {
 		want := m.linesPrintedBefore("c", time.Now()) + count
 		await(t, waitTimeout, func() string {
 			if m.linesPrintedBefore("c", time.Now()) < want {
-				return "the body is not printing"
+				return "the task is not printing"
 			}
 			return ""
 		})
@@ -44,19 +44,19 @@ func TestLogsOutliveTheirHolders(t *testing.T) {
 	others[1].start()
 	m.ready()
 	awaitMoreLines(300)
-	runner.fillDisk(0) // the executing node: the others store the lines
+	runner.fillDisk(0) // the executing node; the other nodes store the lines
 	awaitMoreLines(300)
 	runner.freeDisk()
 	m.openGate("c")
 	total := compact(m.value(others[0], run))
 	text, err := os.ReadFile(filepath.Join(m.code, "said-c"))
 	if err != nil || fmt.Sprint(strings.Count(string(text), "\n")) != total {
-		t.Fatalf("the body printed %s lines, but recorded a different number: %v", total, err)
+		t.Fatalf("the task printed %s lines, but recorded a different number: %v", total, err)
 	}
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {
-			if got := fmt.Sprint(m.lines(n, run)); got != total {
-				return fmt.Sprintf("%s shows %s lines of %s", n.name, got, total)
+			if got := fmt.Sprint(m.countLogLines(n, run)); got != total {
+				return fmt.Sprintf("%s shows %s lines, want %s", n.name, got, total)
 			}
 			return ""
 		})

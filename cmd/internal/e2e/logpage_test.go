@@ -79,10 +79,10 @@ func TestLogPage(t *testing.T) {
 	run := document[struct{ RunID string }](n, "submit", "printing/count", fmt.Sprint(lineCount), "--no-wait").RunID
 	n.expectCLI("", "runs", "inspect", "--wait", run)
 	page := openTab(t, "http://"+n.host()+"/")
-	page.shows("Run a workflow")
+	page.awaitText("Run a workflow")
 	page.call("Runtime.enable", nil)
 
-	// A run with a single step leaves the space to the log, which opens at its end.
+	// For a run with a single step, the log takes up the free space and opens scrolled to the end.
 	page.emulate(1400, 900, "light")
 	page.eval(`location.hash = "#/run/` + run + `"`)
 	page.awaitEval(fmt.Sprint("line ", lineCount-1), logText+`.at(-1)`)
@@ -106,9 +106,9 @@ func TestLogPage(t *testing.T) {
 	page.awaitEval(`sales low \x1b[2J`, logText+`.join("|")`)
 	page.awaitEval("sales", `document.querySelector(".line .fore-6").textContent`)
 	search("nothing like this")
-	page.shows("No matching output.")
+	page.awaitText("No matching output.")
 
-	// A drag beyond the edge selects lines that were not drawn before.
+	// Dragging past the edge selects lines that had not been rendered yet.
 	search("")
 	page.awaitEval(fmt.Sprint("line ", lineCount-1), logText+`.at(-1)`)
 	page.eval(`addEventListener("copy", (event) => { top.copied = event.clipboardData.getData("text/plain").split("\n"); })`)
@@ -126,7 +126,7 @@ func TestLogPage(t *testing.T) {
 	link := page.eval(`document.querySelectorAll(".line a")[0].closest(".rows").querySelector(".line a").href`)
 	want := page.eval(`document.querySelector(".line").lastChild.textContent`)
 	page.eval(`location.hash = "#/runs"`)
-	page.shows("Run a workflow")
+	page.awaitText("Run a workflow")
 	page.eval(`location.href = ` + fmt.Sprintf("%q", link))
 	page.awaitEval(want, `document.querySelector(".line.chosen")?.lastChild.textContent`)
 	page.awaitEval("true", logText+`.length > 20`)
@@ -156,7 +156,7 @@ func (b *tab) checkStepLogs(n *node) {
 	b.awaitEval("true", logText+`.length === 10 && `+logText+`.every((text) => text.startsWith("part"))`)
 	running := document[struct{ RunID string }](n, "submit", "printing/silent", "600", "--no-wait").RunID
 	b.eval(`location.hash = "#/run/` + running + `"`)
-	b.shows("No output yet.")
+	b.awaitText("No output yet.")
 	n.expectCLI("", "runs", "cancel", running)
-	b.shows("No output.")
+	b.awaitText("No output.")
 }

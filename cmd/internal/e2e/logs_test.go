@@ -20,11 +20,11 @@ const chatter = `
 @workflow()
 def chatter(token, gate):
     effect("start", token)
-    with open(os.path.join(HERE, "said-" + token), "w", buffering=1) as said:
+    with open(os.path.join(HERE, "said-" + token), "w", buffering=1) as timestamps:
         i = 0
         while not os.path.exists(os.path.join(HERE, "gate-" + gate)):
             print("line", i, flush=True)
-            said.write(f"{time.clock_gettime_ns(time.CLOCK_REALTIME) // 1000000}\n")
+            timestamps.write(f"{time.clock_gettime_ns(time.CLOCK_REALTIME) // 1000000}\n")
             i += 1
             time.sleep(0.002)
     effect("end", token)
@@ -46,9 +46,9 @@ func (m *mesh) linesPrintedBefore(token string, at time.Time) (count int) {
 	return count
 }
 
-// lines reads chatter's numbered lines through a node. They must be in order, without duplicates or
-// gaps.
-func (m *mesh) lines(n *node, run string) (count int) {
+// countLogLines reads chatter's numbered lines through a node and returns their count. They must be
+// in order, without duplicates or gaps.
+func (m *mesh) countLogLines(n *node, run string) (count int) {
 	m.t.Helper()
 	q := client.LogQuery{Run: run}
 	for {
@@ -87,7 +87,7 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 	runner := m.nodeOfEffect(m.awaitStart("c"))
 	await(t, waitTimeout, func() string {
 		if m.linesPrintedBefore("c", time.Now()) < 1000 {
-			return "the body is not printing"
+			return "the task is not printing"
 		}
 		return ""
 	})
@@ -97,23 +97,23 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 	others := m.others(runner)
 	for _, n := range others {
 		start := time.Now()
-		got := m.lines(n, run)
-		t.Logf("%s shows %d lines, %d were printed by half a second before the kill; read in %s", n.name, got, want, time.Since(start).Round(time.Millisecond))
+		got := m.countLogLines(n, run)
+		t.Logf("%s shows %d lines; %d were printed at least half a second before the kill; read in %s", n.name, got, want, time.Since(start).Round(time.Millisecond))
 		if got < want {
-			t.Errorf("%s shows %d lines of %d", n.name, got, want)
+			t.Errorf("%s shows %d lines, want at least %d", n.name, got, want)
 		}
 	}
 	runner.start()
 	m.ready()
-	total := m.lines(runner, run)
+	total := m.countLogLines(runner, run)
 	others[0].hardKill()
-	if got := m.lines(others[1], run); got != total || got < want {
+	if got := m.countLogLines(others[1], run); got != total || got < want {
 		t.Errorf("after one node restarted and another died, %d lines are shown, previously %d", got, total)
 	}
 	others[0].start()
 	m.ready()
-	if got := m.lines(others[0], run); got != total {
-		t.Errorf("the restarted node shows %d lines of %d", got, total)
+	if got := m.countLogLines(others[0], run); got != total {
+		t.Errorf("the restarted node shows %d lines, want %d", got, total)
 	}
 }
 

@@ -32,7 +32,7 @@ func (m *mesh) runOnFollower(prefix string) (run string, body effect, runner *no
 		m.openGate(token)
 		m.value(leader, run)
 	}
-	m.t.Fatal("the leader gets all the work")
+	m.t.Fatal("every run was assigned to the leader")
 	return "", effect{}, nil
 }
 
@@ -80,7 +80,7 @@ func TestExecutingNodeDies(t *testing.T) {
 		t.Errorf("not abandoned until after %s, although the guard is alive", took)
 	}
 	if alive(body.PID) {
-		t.Error("the body is alive although it was abandoned (I6)")
+		t.Error("the task is still running although it was abandoned (I6)")
 	}
 	o := exe(t, m.dir, nil, 20*time.Second, "coflux", "--host", leader.host(), "runs", "result", run)
 	if o.status != 1 || !strings.HasPrefix(o.stdout, "Abandoned: node ") {
@@ -122,7 +122,7 @@ func TestWaitingClientLearnsOfLoss(t *testing.T) {
 		}
 		return
 	}
-	t.Fatal("the leader gets all the work")
+	t.Fatal("every run was assigned to the leader")
 }
 
 // TestExecutingNodeAndGuardDie also kills the guard, so the lease has to expire.
@@ -133,7 +133,7 @@ func TestExecutingNodeAndGuardDie(t *testing.T) {
 	run, body, runner := m.runOnFollower("g")
 	leader := m.leader()
 	start := time.Now()
-	for _, pid := range guards(runner.id) {
+	for _, pid := range guardPIDs(runner.id) {
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
@@ -141,7 +141,7 @@ func TestExecutingNodeAndGuardDie(t *testing.T) {
 	runner.hardKill()
 	await(t, 2*time.Second, func() string {
 		if alive(body.PID) {
-			return "the body outlives node and guard"
+			return "the task outlived its node and guard"
 		}
 		return ""
 	})
@@ -171,20 +171,20 @@ func TestExecutingNodeHangs(t *testing.T) {
 	}()
 	await(t, abandonAfter+abandonSlack, func() string {
 		if alive(body.PID) {
-			return "the body of a hung node is alive"
+			return "the task of a hung node is still running"
 		}
 		return ""
 	})
 	fencedAfter := time.Since(start)
 	m.openGate(body.Token)
 	if <-outlived {
-		t.Error("the body was alive when it was abandoned (I6)")
+		t.Error("the task was still running when it was abandoned (I6)")
 	}
 	m.awaitAbandoned(leader, run, abandonAfter+abandonSlack)
 	abandonedAfter := time.Since(start)
-	t.Logf("a hung node: body dead after %s, abandoned after %s", fencedAfter.Round(time.Millisecond), abandonedAfter.Round(time.Millisecond))
+	t.Logf("hung node: task killed after %s, abandoned after %s", fencedAfter.Round(time.Millisecond), abandonedAfter.Round(time.Millisecond))
 	if fencedAfter >= abandonAfter {
-		t.Errorf("the body lived for %s, its lease is %s", fencedAfter, abandonAfter)
+		t.Errorf("the task kept running for %s, but its lease is %s", fencedAfter, abandonAfter)
 	}
 	runner.signal(t, syscall.SIGCONT)
 	m.ready()
@@ -195,7 +195,7 @@ func TestExecutingNodeHangs(t *testing.T) {
 		}
 	}
 	if newSessions != 1 {
-		t.Errorf("%d sessions are new after the node resumed, want 1", newSessions)
+		t.Errorf("got %d new sessions after the node resumed, want 1", newSessions)
 	}
 	m.awaitAbandoned(runner, run, waitTimeout) // a late result was ignored
 	nextRun := m.submit(runner, "single", "again", "")
@@ -211,7 +211,7 @@ func TestGuardDies(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 3)
 	run, body, runner := m.runOnFollower("u")
-	oldGuards := guards(runner.id)
+	oldGuards := guardPIDs(runner.id)
 	if len(oldGuards) != 1 {
 		t.Fatalf("%s has guards %v", runner.name, oldGuards)
 	}
@@ -221,7 +221,7 @@ func TestGuardDies(t *testing.T) {
 	}
 	await(t, 2*time.Second, func() string {
 		if alive(body.PID) {
-			return "the body outlives its guard"
+			return "the task outlived its guard"
 		}
 		return ""
 	})
@@ -231,7 +231,7 @@ func TestGuardDies(t *testing.T) {
 		token := "v" + strconv.Itoa(i)
 		m.value(runner, m.submit(runner, "single", token, ""))
 		if m.nodeOfEffect(m.awaitStart(token)) == runner {
-			if newGuards := guards(runner.id); len(newGuards) != 1 || newGuards[0] == oldGuards[0] {
+			if newGuards := guardPIDs(runner.id); len(newGuards) != 1 || newGuards[0] == oldGuards[0] {
 				t.Errorf("%s has guards %v", runner.name, newGuards)
 			}
 			m.settle(waitTimeout)
@@ -239,5 +239,5 @@ func TestGuardDies(t *testing.T) {
 			return
 		}
 	}
-	t.Errorf("%s no longer gets work", runner.name)
+	t.Errorf("%s is no longer assigned work", runner.name)
 }

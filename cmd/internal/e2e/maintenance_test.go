@@ -13,11 +13,11 @@ func TestMaintenance(t *testing.T) {
 	m.ready()
 	page := openTab(t, "http://"+n.host()+"/#/nodes")
 	press := func(text string) {
-		page.shows(text)
+		page.awaitText(text)
 		page.eval(`[...document.querySelectorAll(".node button")].find((b) => b.textContent === "` + text + `").click()`)
 	}
 	press("Drain")
-	page.shows("it accepts no new work. Nothing is running on it.", n.name+" is drained")
+	page.awaitText("it accepts no new work. Nothing is running on it.", n.name+" is drained")
 	run := submitNoWait(n, "labelled/invoice", "1")
 	n.gracefulStop()
 	n.start()

@@ -41,7 +41,7 @@ func TestManifests(t *testing.T) {
 	// While no node serves the module, it is still listed and can be submitted. The run starts when
 	// a node serves it again.
 	n.gracefulStop()
-	serving := slices.Clone(n.args)
+	originalArgs := slices.Clone(n.args)
 	n.args = slices.DeleteFunc(n.args, func(arg string) bool { return slices.Contains([]string{"--repo", "flows", "shop", "--reload"}, arg) })
 	n.serves = false
 	n.start()
@@ -51,7 +51,7 @@ func TestManifests(t *testing.T) {
 	run = strings.TrimSuffix(run[strings.Index(run, "R"):], ").")
 	n.expectCLI(`(?m)^`+run+`:1:1 `, "queue", "--no-watch")
 	n.gracefulStop()
-	n.args, n.serves = serving, true
+	n.args, n.serves = originalArgs, true
 	n.start()
 	m.ready()
 	n.expectCLI(`^● 1:1 `, "runs", "inspect", "--wait", run)

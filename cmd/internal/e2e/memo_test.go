@@ -16,7 +16,7 @@ func TestMemo(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("options.py", options)
+	m.write("options.py", callOptionsModule)
 	for range 3 {
 		m.add("--repo", "flows", "--repo", "options")
 	}

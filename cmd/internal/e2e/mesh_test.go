@@ -35,11 +35,11 @@ type node struct {
 	http, gossip, peer int
 	args, env          []string
 	serves             bool         // whether it serves the module flows
-	starts             atomic.Int64 // how often the process was started
+	starts             atomic.Int64 // number of times the process was started
 	client             *client.Client
 }
 
-// mesh is a mesh of real processes that share a directory with code.
+// mesh is a mesh of real processes that share a code directory.
 type mesh struct {
 	t         *testing.T
 	dir       string
@@ -85,13 +85,13 @@ func (m *mesh) write(file, text string) {
 	}
 }
 
-// add starts one more node on loopback. The first one creates the mesh.
+// add starts another node on loopback. The first node creates the mesh.
 func (m *mesh) add(args ...string) *node {
 	m.t.Helper()
 	return m.addAt("127.0.0.1", "", args...)
 }
 
-// addAt starts one more node, in a network namespace if one is named.
+// addAt starts another node, in the network namespace netns if it is not empty.
 func (m *mesh) addAt(ip, netns string, args ...string) *node {
 	m.t.Helper()
 	i := len(m.nodes) + 1
@@ -180,7 +180,7 @@ func (m *mesh) close() {
 	m.transport.CloseIdleConnections()
 	if m.t.Failed() {
 		for _, n := range m.nodes {
-			m.t.Logf("the end of the log of %s:\n%s", n.name, n.crashLog())
+			m.t.Logf("log tail of %s:\n%s", n.name, n.crashLog())
 		}
 	}
 	m.cleanUpProcesses()
@@ -200,7 +200,7 @@ func (m *mesh) running() (up []*node) {
 func (m *mesh) ready() {
 	m.t.Helper()
 	start := time.Now()
-	await(m.t, waitTimeout, m.unready)
+	await(m.t, waitTimeout, m.readinessProblem)
 	for _, n := range m.nodes {
 		if n.id == "" {
 			m.identify(n)
@@ -212,7 +212,7 @@ func (m *mesh) ready() {
 	m.t.Logf("%d nodes were ready after %s", len(m.running()), time.Since(start).Round(time.Millisecond))
 }
 
-func (m *mesh) unready() string {
+func (m *mesh) readinessProblem() string {
 	ctx, cancel := context.WithTimeout(m.t.Context(), 5*time.Second)
 	defer cancel()
 	up := m.running()
@@ -230,12 +230,12 @@ func (m *mesh) unready() string {
 		}
 		doc, err := n.client.Nodes(ctx)
 		if err != nil {
-			return fmt.Sprintf("%s does not list the nodes: %v", n.name, err)
+			return fmt.Sprintf("cannot list the nodes on %s: %v", n.name, err)
 		}
 		alive, voters := 0, 0
 		for _, o := range doc.Value.Nodes {
-			if o.Self && len(o.Modules) < n.repos() { // modules still being imported are not listed
-				return fmt.Sprintf("%s has imported %d of %d modules", n.name, len(o.Modules), n.repos())
+			if o.Self && len(o.Modules) < n.repoCount() { // modules still being imported are not listed
+				return fmt.Sprintf("%s has imported %d of %d modules", n.name, len(o.Modules), n.repoCount())
 			}
 			if o.State == "alive" {
 				alive++
@@ -245,14 +245,14 @@ func (m *mesh) unready() string {
 			}
 		}
 		if alive != len(up) || voters < len(up) || doc.Value.Leader == nil || !doc.Value.Quorum {
-			return fmt.Sprintf("%s sees %d nodes alive and %d voters of %d", n.name, alive, voters, len(up))
+			return fmt.Sprintf("%s sees %d live nodes and %d voters, want %d", n.name, alive, voters, len(up))
 		}
 	}
-	return m.unserved(ctx, up)
+	return m.servingProblem(ctx, up)
 }
 
-// repos returns the number of modules that the node is configured to serve.
-func (n *node) repos() (count int) {
+// repoCount returns the number of modules that the node is configured to serve.
+func (n *node) repoCount() (count int) {
 	for _, arg := range n.args {
 		if arg == "--repo" {
 			count++
@@ -261,8 +261,8 @@ func (n *node) repos() (count int) {
 	return count
 }
 
-// unserved returns a message if some nodes do not serve the module yet, or "" if all do.
-func (m *mesh) unserved(ctx context.Context, up []*node) string {
+// servingProblem returns a message if some nodes do not serve the module yet, or "" if all do.
+func (m *mesh) servingProblem(ctx context.Context, up []*node) string {
 	workspaces, err := up[0].client.Workspaces(ctx)
 	if err != nil {
 		return err.Error()
@@ -279,14 +279,14 @@ func (m *mesh) unserved(ctx context.Context, up []*node) string {
 			}
 		}
 	}
-	wanted := 0
+	want := 0
 	for _, n := range up {
 		if n.serves {
-			wanted++
+			want++
 		}
 	}
-	if serving != wanted {
-		return fmt.Sprintf("%d of %d nodes are serving", serving, wanted)
+	if serving != want {
+		return fmt.Sprintf("%d of %d nodes are serving", serving, want)
 	}
 	return ""
 }
@@ -331,7 +331,7 @@ func (m *mesh) leader() (found *node) {
 				}
 			}
 		}
-		return "there is no leader"
+		return "no leader has been elected"
 	})
 	return found
 }

@@ -43,10 +43,10 @@ func missingMetrics(n *node, run string) string {
 		return fmt.Sprintf("%s shows no progress: %v", n.name, err)
 	}
 	doc := n.m.document(n, run)
-	defined := doc.Steps[run+":1"].Executions["1"].Metrics
-	loss, bar := defined["loss"], defined["progress"]
+	definitions := doc.Steps[run+":1"].Executions["1"].Metrics
+	loss, bar := definitions["loss"], definitions["progress"]
 	if loss.Scale == nil || *loss.Scale != "error" || loss.Units == nil || !bar.Progress || bar.Upper == nil || *bar.Upper != 50 {
-		return fmt.Sprintf("%s has the definitions %+v", n.name, defined)
+		return fmt.Sprintf("%s has the definitions %+v", n.name, definitions)
 	}
 	return ""
 }
@@ -63,12 +63,12 @@ func TestMetricsOutliveTheirNode(t *testing.T) {
 	}
 	m.ready()
 	run := m.submit(m.leader(), "measured", "m", "never")
-	on := m.nodeOfEffect(m.awaitStart("m"))
+	runner := m.nodeOfEffect(m.awaitStart("m"))
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string { return missingMetrics(n, run) })
 	}
-	on.hardKill()
-	for _, n := range m.others(on) {
+	runner.hardKill()
+	for _, n := range m.others(runner) {
 		await(t, waitTimeout, func() string { return missingMetrics(n, run) })
 	}
 }
@@ -81,7 +81,7 @@ func TestWorkerMetrics(t *testing.T) {
 	m.write("flows.py", flows+measured)
 	n := m.add()
 	m.ready()
-	m.worker(n.host())
+	m.startWorker(n.host())
 	m.awaitAgents(n, 1)
 	run := m.submit(n, "measured", "w", "w")
 	m.awaitStart("w")

@@ -80,10 +80,10 @@ func TestMinority(t *testing.T) {
 	m.nodes[1].hardKill()
 
 	submit := `{"workspaceId":"` + m.workspace + `","module":"flows","target":"single","arguments":[["json","\"alone\""],["json","\"\""]]}`
-	read := "/topics/workspaces/" + m.workspace + "/runs/" + run
+	readPath := "/topics/workspaces/" + m.workspace + "/runs/" + run
 	refusals := make(chan reply, 2)
 	go func() { refusals <- survivor.doRequest(http.MethodPost, "/api/submit_workflow", submit) }()
-	go func() { refusals <- survivor.doRequest(http.MethodGet, read, "") }()
+	go func() { refusals <- survivor.doRequest(http.MethodGet, readPath, "") }()
 	for range 2 {
 		r := <-refusals
 		t.Logf("refused after %s: %s", r.took.Round(time.Millisecond), r.body)
@@ -98,7 +98,7 @@ func TestMinority(t *testing.T) {
 		}
 	}
 
-	r := survivor.doRequest(http.MethodGet, read+"?consistency=stale", "")
+	r := survivor.doRequest(http.MethodGet, readPath+"?consistency=stale", "")
 	if r.status != http.StatusOK || !strings.Contains(r.body, `\"before\"`) && !strings.Contains(r.body, `"before"`) {
 		t.Errorf("stale read: status %d: %s", r.status, r.body)
 	}
@@ -113,17 +113,17 @@ func TestMinority(t *testing.T) {
 	if r.took > 2*time.Second {
 		t.Errorf("a stale read took %s", r.took)
 	}
-	m.minorityCLI(survivor, run)
+	m.checkMinorityCLI(survivor, run)
 
-	// One of the two restarts, which restores the majority.
+	// Restarting one of the two nodes restores the majority.
 	m.nodes[0].start()
 	m.value(survivor, m.submit(survivor, "single", "after", ""))
 	m.settle(waitTimeout)
 	m.verify(true)
 }
 
-// minorityCLI checks what a user sees when querying the surviving node.
-func (m *mesh) minorityCLI(survivor *node, run string) {
+// checkMinorityCLI checks what a user sees when querying the surviving node.
+func (m *mesh) checkMinorityCLI(survivor *node, run string) {
 	m.t.Helper()
 	o := exe(m.t, m.dir, nil, 3*noQuorumTimeout, "coflux", "--host", survivor.host(), "runs", "list")
 	if o.status != 0 || !strings.Contains(o.stdout, run) {

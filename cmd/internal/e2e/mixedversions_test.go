@@ -24,8 +24,8 @@ func TestMixedVersionsUnderFaults(t *testing.T) {
 	m.ready()
 	load, stop := m.startRandomLoad()
 
-	// failOver moves the followers to the given program, and then sends the signal to the leader.
-	// One node always runs the old version, so the schema number cannot rise.
+	// failOver restarts the followers with the given program, and then sends the signal to the
+	// leader. One node always runs the old version, so the schema number cannot increase.
 	failOver := func(program string, signal syscall.Signal) {
 		leader := m.leader()
 		followers := m.others(leader)

@@ -27,8 +27,8 @@ def version(token, gate):
 `
 }
 
-// call runs versions.version and returns its value.
-func (m *mesh) call(n *node, token string) string {
+// runVersion runs versions.version and returns its value.
+func (m *mesh) runVersion(n *node, token string) string {
 	m.t.Helper()
 	o := n.cli("submit", "versions/version", `"`+token+`"`, `""`, "-o", "json")
 	if o.status != 0 {
@@ -52,7 +52,7 @@ func TestReload(t *testing.T) {
 	m.write("versions.py", versioned("one"))
 	n := m.add("--repo", "flows", "--repo", "versions", "--reload")
 	m.ready()
-	if got := m.call(n, "v0"); got != "one" {
+	if got := m.runVersion(n, "v0"); got != "one" {
 		t.Fatalf("version %s, want one", got)
 	}
 	running := launch(t, m.dir+"/running", m.dir, []string{bin + "/coflux", "--host", n.host(), "-o", "json", "submit", "versions/version", `"v1"`, `"reload"`})
@@ -63,7 +63,7 @@ func TestReload(t *testing.T) {
 	k := 0
 	await(t, waitTimeout, func() string {
 		k++
-		if got := m.call(n, "v2."+strings.Repeat("x", k)); got != "two" {
+		if got := m.runVersion(n, "v2."+strings.Repeat("x", k)); got != "two" {
 			return "new executions use version " + got
 		}
 		return ""
@@ -92,20 +92,20 @@ func TestReload(t *testing.T) {
 	if log := n.tail(50); !strings.Contains(log, "module cannot be imported: module=versions") || !strings.Contains(log, "SyntaxError") {
 		t.Errorf("the log does not report that the code is broken:\n%s", log)
 	}
-	if got := m.call(n, "v3"); got != "two" {
-		t.Errorf("broken code left version %s serving, want two", got)
+	if got := m.runVersion(n, "v3"); got != "two" {
+		t.Errorf("version %s is served while the code is broken, want two", got)
 	}
 
 	m.write("versions.py", versioned("three"))
 	await(t, waitTimeout, func() string {
 		k++
-		if got := m.call(n, "v4."+strings.Repeat("x", k)); got != "three" {
-			return "after the repair version " + got + " is used"
+		if got := m.runVersion(n, "v4."+strings.Repeat("x", k)); got != "three" {
+			return "after the fix, version " + got + " is used"
 		}
 		return ""
 	})
 	if o := n.cli("nodes"); strings.Contains(o.stdout, "failed") {
-		t.Errorf("after the repair: %s", o)
+		t.Errorf("after the fix: %s", o)
 	}
 	// Broken code does not count as a generation, and nothing is logged when the code is unchanged
 	// after startup.
@@ -125,7 +125,7 @@ func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 	m.ready()
 	imports := filepath.Join(t.TempDir(), "imports")
 	m.write("versions.py", fmt.Sprintf("open(%q, 'a').write('x')\nundefined\n", imports))
-	var count []int
+	var counts []int
 	for range 4 {
 		if o := n.cli("submit", "versions/version", "a", "", "--no-wait"); o.status != 0 || !strings.Contains(o.stderr, "cannot be imported: NameError") {
 			t.Errorf("submit: %s", o)
@@ -134,10 +134,10 @@ func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		count = append(count, len(text))
+		counts = append(counts, len(text))
 	}
-	if count[3] > 2 { // the first submission, and the change itself
-		t.Errorf("the module was imported %v times", count)
+	if counts[3] > 2 { // the first submission, and the change itself
+		t.Errorf("the module was imported %v times", counts)
 	}
 }
 
@@ -152,13 +152,13 @@ func TestSubmissionAfterModuleFix(t *testing.T) {
 	m.ready()
 	for _, name := range []string{"versions/version", "version"} {
 		if o := n.cli("submit", name, "a", ""); o.status != 2 || !strings.Contains(o.stderr, "module versions failed to import on node n1: NameError") {
-			t.Errorf("before the repair: %s", o)
+			t.Errorf("before the fix: %s", o)
 		}
 	}
 	m.write("versions.py", versioned("one"))
 	n.expectCLI("one", "submit", "--result", "versions/version", "a", "")
 	if o := n.cli("submit", "versions", "version"); o.status != 2 || !strings.Contains(o.stderr, "such as versions/") {
-		t.Errorf("the name of a module: %s", o)
+		t.Errorf("submitting a module name: %s", o)
 	}
 }
 

@@ -129,7 +129,7 @@ func (m *mesh) partition(t *testing.T, w *virtualNetwork, role string) {
 	var isolated *node
 	for i := 0; ; i++ {
 		if i == 50 {
-			t.Fatalf("%s gets no work", role)
+			t.Fatalf("no run was assigned to %s", role)
 		}
 		leader := m.leader()
 		token := fmt.Sprintf("%s%d", strings.ReplaceAll(role, " ", "-"), i)
@@ -164,13 +164,13 @@ func (m *mesh) partition(t *testing.T, w *virtualNetwork, role string) {
 	m.value(rest[0], partitionRun)
 	await(t, abandonAfter, func() string {
 		if alive(body.PID) {
-			return "the body on the isolated node is alive"
+			return "the task on the isolated node is still running"
 		}
 		return ""
 	})
-	t.Logf("the body on the isolated node was dead after %s", time.Since(start).Round(time.Millisecond))
+	t.Logf("the task on the isolated node exited after %s", time.Since(start).Round(time.Millisecond))
 	if <-outlived {
-		t.Error("the body was alive when it was abandoned (I6)")
+		t.Error("the task was still running when it was abandoned (I6)")
 	}
 	took := <-abandoned
 	t.Logf("F6c: abandoned after %s", took.Round(time.Millisecond))
@@ -183,6 +183,6 @@ func (m *mesh) partition(t *testing.T, w *virtualNetwork, role string) {
 	m.transport.CloseIdleConnections()
 	healed := time.Now()
 	m.ready()
-	t.Logf("one mesh again %s after the partition healed", time.Since(healed).Round(time.Millisecond))
+	t.Logf("the mesh converged %s after the partition healed", time.Since(healed).Round(time.Millisecond))
 	m.value(isolated, m.submit(isolated, "single", "healed-"+body.Token, ""))
 }

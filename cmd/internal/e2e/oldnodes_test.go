@@ -18,9 +18,9 @@ const labelProgram = `
 import coflux
 
 client = coflux.Client()
-for each in client, client.with_labels(customer=4711):
+for submitter in client, client.with_labels(customer=4711):
     try:
-        each.submit("hello/greet")
+        submitter.submit("hello/greet")
         print("submitted")
     except RuntimeError as error:
         print(error)
@@ -100,7 +100,7 @@ func checkOptions(t *testing.T, program string, generation int) {
 		switch {
 		case generation < tt.minGeneration:
 			if out.status != 2 || !strings.Contains(out.stderr, tt.option) || !strings.Contains(out.stderr, n.host()) || !strings.Contains(out.stderr, "upgrade that node") {
-				t.Errorf("coflux %s was not refused as it should be: %s", tt.command, out)
+				t.Errorf("coflux %s was not refused as expected: %s", tt.command, out)
 			}
 		case out.status != 0:
 			t.Errorf("coflux %s: %s", tt.command, out)
@@ -110,7 +110,7 @@ func checkOptions(t *testing.T, program string, generation int) {
 	}
 
 	if out := coflux("webhooks", "list"); generation < from9a33083f && (out.status != 2 || !strings.Contains(out.stderr, "older version")) {
-		t.Errorf("a command that the node lacks: %s", out)
+		t.Errorf("a command that the node does not support: %s", out)
 	}
 
 	python := exec.CommandContext(t.Context(), "python3", "-B", "-c", labelProgram)
@@ -138,7 +138,7 @@ func checkOptions(t *testing.T, program string, generation int) {
 		t.Errorf("%d runs have the label, and the schedules are %s", len(labeled), cmp.Or(string(schedules.Raw), "none"))
 	}
 
-	m.worker(n.host())
+	m.startWorker(n.host())
 	var log []byte
 	await(t, waitTimeout, func() string {
 		if log, _ = os.ReadFile(filepath.Join(m.dir, "worker.log")); !bytes.Contains(log, []byte("worker is up")) {

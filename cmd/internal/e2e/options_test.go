@@ -55,15 +55,15 @@ var operations = map[string]func(*matrix){
 	},
 	"cancel": func(x *matrix) {
 		x.awaitParked()
-		x.each(func(p *pair) { p.do("runs", "cancel", p.run) })
-		x.each(func(p *pair) {
+		x.forEach(func(p *pair) { p.do("runs", "cancel", p.run) })
+		x.forEach(func(p *pair) {
 			if result := p.result(); result.Type != client.ResultCancelled {
 				p.problem = "after runs cancel: " + string(result.Raw)
 			}
 			p.awaitProcessExit()
 		})
 		x.release()
-		x.each(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
+		x.forEach(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
 	},
 	"deploy": func(x *matrix) {
 		x.awaitParked()
@@ -74,25 +74,25 @@ var operations = map[string]func(*matrix){
 	"rerun": func(x *matrix) {
 		x.awaitFailed()
 		x.release()
-		x.each(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
+		x.forEach(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
 	},
 	"repair": func(x *matrix) {
 		x.awaitFailed()
 		x.release()
-		x.each(func(p *pair) {
-			p.note("effect", "second", 1)
+		x.forEach(func(p *pair) {
+			p.record("effect", "second", 1)
 			p.do("runs", "repair", p.run, "--value", `"second"`, "--no-wait")
 		})
 	},
 	"fix": func(x *matrix) {
 		x.awaitFailed()
-		x.each(func(p *pair) {
+		x.forEach(func(p *pair) {
 			if o := p.cli("fix", p.run); !strings.Contains(o.stdout+o.stderr, "Injected: second") {
 				p.problem = "fix does not reproduce the failure: " + o.String()
 			}
 		})
 		x.release()
-		x.each(func(p *pair) { p.do("fix", p.run, "--done", "--no-wait") })
+		x.forEach(func(p *pair) { p.do("fix", p.run, "--done", "--no-wait") })
 	},
 	"archive": func(x *matrix) {
 		x.awaitFailed()
@@ -104,13 +104,13 @@ var operations = map[string]func(*matrix){
 			return ""
 		})
 		x.release()
-		x.each(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
+		x.forEach(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
 	},
 }
 
-// documented lists the pairs that are not expected to complete with each effect exactly once. Each
-// value is a pattern for the error or refusal that the documentation specifies instead.
-var documented = map[string]string{
+// documentedExceptions lists the pairs that are not expected to complete with each effect exactly
+// once. Each value is a pattern for the error or refusal that the documentation specifies instead.
+var documentedExceptions = map[string]string{
 	"crash-task task_restart":         "ExecutionCrashed",
 	"drain task_restart":              "ExecutionAbandoned",
 	"deploy task_recurrent":           `\[third 2\]`, // each round uses the current version
@@ -141,9 +141,9 @@ func TestOptionsAgainstOperations(t *testing.T) {
 			t.Parallel()
 			x := startMatrix(t, operation)
 			operations[operation](x)
-			x.each((*pair).check)
+			x.forEach((*pair).check)
 			for _, p := range x.pairs {
-				want := documented[operation+" "+p.name]
+				want := documentedExceptions[operation+" "+p.name]
 				if want == "" && p.problem != "" || !regexp.MustCompile(want).MatchString(p.problem) {
 					t.Errorf("%s: got %q, want %q\n%s", p.name, p.problem, want, p.ledger.text())
 				}
@@ -152,7 +152,7 @@ func TestOptionsAgainstOperations(t *testing.T) {
 	}
 }
 
-// TestOptionsAreListed fails if the tables lack an option that the Python reference has.
+// TestOptionsAreListed fails if an option in the Python reference is missing from the tables.
 func TestOptionsAreListed(t *testing.T) {
 	reference, err := os.ReadFile(filepath.Join(repository(t), "node", "docs", "reference-python.md"))
 	if err != nil {
@@ -162,7 +162,7 @@ func TestOptionsAreListed(t *testing.T) {
 		signature := regexp.MustCompile(`(?s)\n` + kind + `\(\n.*?\n\)`).Find(reference)
 		names := regexp.MustCompile(`\w+=`).FindAllString(string(signature), -1)
 		if len(names) == 0 {
-			t.Errorf("the reference has no signature of %s", kind)
+			t.Errorf("the reference has no signature for %s", kind)
 		}
 		for _, name := range names {
 			if !slices.ContainsFunc(slices.Concat(commonOptions, specificOptions), func(option string) bool { return strings.HasPrefix(option, name) }) {
@@ -211,7 +211,7 @@ func startMatrix(t *testing.T, operation string) *matrix {
 	n.expectCLI("", "calendars", "set", "office")
 	n.expectCLI("", "deploy", x.code)
 	for _, p := range x.pairs {
-		p.note("operation", operation)
+		p.record("operation", operation)
 		p.submit()
 	}
 	for _, p := range x.pairs {
@@ -254,8 +254,8 @@ def $(ledger=%q):
 	x.pairs = append(x.pairs, p)
 }
 
-// each calls f for the pairs that have no problem yet.
-func (x *matrix) each(f func(*pair)) {
+// forEach calls f for each pair that has no problem yet.
+func (x *matrix) forEach(f func(*pair)) {
 	for _, p := range x.pairs {
 		if p.problem == "" {
 			f(p)
@@ -263,11 +263,11 @@ func (x *matrix) each(f func(*pair)) {
 	}
 }
 
-func (x *matrix) awaitParked() { x.each(func(p *pair) { p.await("parked") }) }
-func (x *matrix) release()     { x.each(func(p *pair) { p.note("interrupted", "second") }) }
+func (x *matrix) awaitParked() { x.forEach(func(p *pair) { p.await("parked") }) }
+func (x *matrix) release()     { x.forEach(func(p *pair) { p.record("interrupted", "second") }) }
 
 func (x *matrix) awaitFailed() {
-	x.each(func(p *pair) {
+	x.forEach(func(p *pair) {
 		if result := p.result(); result.Type != client.ResultError || result.Error.Message != "second" {
 			p.problem = "want the injected failure, got " + string(result.Raw)
 		}
@@ -295,8 +295,8 @@ func (p *pair) submit() {
 	}
 }
 
-func (p *pair) note(words ...any) {
-	if err := p.ledger.note(words...); err != nil {
+func (p *pair) record(words ...any) {
+	if err := p.ledger.record(words...); err != nil {
 		p.x.t.Fatal(err)
 	}
 }

@@ -178,7 +178,7 @@ func (m *mesh) checkScript(n *node) {
 	for _, line := range []string{`STDOUT +printed`, `STDOUT +twice`, `STDERR +to stderr`, `INFO +logged \[1, "two"\]`, `WARN +beside \{"blob": "[0-9a-f]+", "format": "bytes", "bytes": 5\} "?largelarge`, `STDERR +raw`} {
 		await(m.t, waitTimeout, func() string { // lines may arrive shortly after the result
 			if o := n.cli("logs", run); !regexp.MustCompile(`(?m)` + line).MatchString(o.stdout) {
-				return "the log lacks " + line + ":\n" + o.String()
+				return "the log does not contain " + line + ":\n" + o.String()
 			}
 			return ""
 		})

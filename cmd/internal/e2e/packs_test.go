@@ -24,8 +24,8 @@ def trace(token):
 
 
 @cf.task(cache=True)
-def kept(x):
-    trace(f"kept {x}")
+def cached(x):
+    trace(f"cached {x}")
     return {"x": x, "text": "k" * 600}
 
 
@@ -37,7 +37,7 @@ def large(n):
 @cf.workflow()
 def make(x):
     print(f"made {x}")
-    return [kept(x)["x"], len(large(9000))]
+    return [cached(x)["x"], len(large(9000))]
 
 
 @cf.workflow()
@@ -120,13 +120,13 @@ func TestPackedRuns(t *testing.T) {
 			if _, root := step.Latest(); strings.HasSuffix(name, ":1") && compact(string(root.Result.Value.Data)) != "[0,9000]" {
 				t.Errorf("%s returned %s", args[0], root.Result.Value.Data)
 			}
-			if _, e := step.Latest(); e.Result.Execution != nil && e.Result.Execution.Target != "kept" {
-				t.Errorf("a link to a packed execution names %+v", e.Result.Execution)
+			if _, e := step.Latest(); e.Result.Execution != nil && e.Result.Execution.Target != "cached" {
+				t.Errorf("a link to a packed execution refers to %+v", e.Result.Execution)
 			}
 		}
 	}
 	n.expectCLI(`:2:2`, "runs", "rerun", ids["2"]+":2", "--no-wait")
-	if got := strings.Count(m.read("old.jsonl"), "kept 0\n"); got != 1 {
+	if got := strings.Count(m.read("old.jsonl"), "cached 0\n"); got != 1 {
 		t.Errorf("the cached value was computed %d times", got)
 	}
 

@@ -25,7 +25,7 @@ func (b *tab) search(text, wantTop string) {
 	b.awaitEval("null", `String(document.querySelector(".search"))`)
 }
 
-const shown = `
+const uiModule = `
 from pathlib import Path
 
 from coflux import Metric, Prompt, Streams, asset, task, workflow
@@ -61,7 +61,7 @@ def herd():
 func (b *tab) checkPreviews(run string) {
 	b.t.Helper()
 	b.eval(`location.hash = "#/run/` + run + `?tab=files"`)
-	b.awaitEval("40", `document.querySelector(".inspector .preview img")?.naturalWidth`) // bad.svg, as it is an image
+	b.awaitEval("40", `document.querySelector(".inspector .preview img")?.naturalWidth`) // bad.svg, which is previewed as an image
 	choose := func(name string) {
 		b.eval(`[...document.querySelectorAll(".file")].find((file) => file.textContent.startsWith("` + name + `")).click()`)
 	}
@@ -80,27 +80,27 @@ func TestEveryPage(t *testing.T) {
 	chromium(t)
 	m := newMesh(t)
 	m.write("questions.py", questions)
-	m.write("shown.py", shown)
+	m.write("shown.py", uiModule)
 	n := m.add("--repo", "flows", "--repo", "questions", "--repo", "shown")
 	m.ready()
 	run := n.expectCLI("^R", "submit", "flows/hello", `"Joe"`)
 	n.expectCLI("", "submit", "questions/order", `"Joe"`, "--no-wait")
-	tabs := document[struct{ RunID string }](n, "submit", "shown/shown", "--priority", "7", "--no-wait").RunID
-	herd := document[struct{ RunID string }](n, "submit", "shown/herd", "--no-wait").RunID
+	tabsRun := document[struct{ RunID string }](n, "submit", "shown/shown", "--priority", "7", "--no-wait").RunID
+	streamRun := document[struct{ RunID string }](n, "submit", "shown/herd", "--no-wait").RunID
 	n.expectCLI("", "schedules", "create", "nightly", "flows/hello", `"Eve"`, "--cron", "0 3 * * *")
 	page := openTab(t, "http://"+n.host()+"/")
-	page.shows("Run a workflow")
+	page.awaitText("Run a workflow")
 	page.call("Runtime.enable", nil)
 	views := map[string]string{"runs": "hello", "workflows": "order", "schedules": "nightly", "questions": "An order of", "nodes": n.name,
 		"workflows/flows/hello": "Run", "run/" + run: "Hello, Joe!",
-		"run/" + tabs: "priority 7", "run/" + tabs + "?tab=graph": "measure", "run/" + tabs + "?tab=metrics": "measure · height", "run/" + tabs + "?tab=files": "animals.csv",
-		"run/" + herd: "1 item, ended", "run/" + herd + "?tab=streams": "Stream " + herd + ":1_0"}
+		"run/" + tabsRun: "priority 7", "run/" + tabsRun + "?tab=graph": "measure", "run/" + tabsRun + "?tab=metrics": "measure · height", "run/" + tabsRun + "?tab=files": "animals.csv",
+		"run/" + streamRun: "1 item, ended", "run/" + streamRun + "?tab=streams": "Stream " + streamRun + ":1_0"}
 	for _, scheme := range []string{"light", "dark"} {
 		for _, width := range []int{1440, 1024, 720, 390} {
 			page.emulate(width, 900, scheme)
 			for view, text := range views {
 				page.eval(`location.hash = "#/` + view + `"`)
-				page.shows(text)
+				page.awaitText(text)
 				page.awaitEval("true", `document.documentElement.scrollWidth <= innerWidth`)
 				page.awaitEval("true", `[...document.querySelectorAll(".row b, .flow b")].every((name) => name.parentElement.clientWidth >= 60)`)
 			}
@@ -108,31 +108,31 @@ func TestEveryPage(t *testing.T) {
 	}
 
 	page.emulate(1400, 900, "light")
-	page.eval(`location.hash = "#/run/` + tabs + `?tab=graph"`)
+	page.eval(`location.hash = "#/run/` + tabsRun + `?tab=graph"`)
 	page.awaitEval("2", `document.querySelectorAll(".graph svg > path").length`)
-	page.eval(`location.hash = "#/run/` + tabs + `?tab=metrics"`)
+	page.eval(`location.hash = "#/run/` + tabsRun + `?tab=metrics"`)
 	page.awaitEval("true", `document.querySelector(".metrics canvas")?.width > 100`)
-	page.checkPreviews(tabs)
+	page.checkPreviews(tabsRun)
 	page.eval(`location.hash = "#/questions"`)
-	page.shows("Is it a zebra?", "animals.csv", "bad.svg")
+	page.awaitText("Is it a zebra?", "animals.csv", "bad.svg")
 
 	page.eval(`location.hash = "#/runs?q=Joe%20hello"`)
 	page.awaitEval("1", `document.querySelectorAll(".row").length`)
 	n.expectCLI("", "workspaces", "pause")
-	page.shows("The workspace default is paused")
+	page.awaitText("The workspace default is paused")
 	page.eval(`document.querySelector("#notice button").click()`)
 	page.awaitEval("null", `String(document.querySelector("#notice"))`)
 
 	page.search("hell", "hello")
 	page.awaitEval("#/workflows/flows/hello", `location.hash`)
 	page.search("sched", "Schedules")
-	page.shows("nightly")
+	page.awaitText("nightly")
 	page.press("/")
 	page.awaitEval("Search", `document.activeElement.getAttribute("aria-label")`)
 	page.press("Escape")
 	page.awaitEval("null", `String(document.querySelector(".search"))`)
 	page.search(run+":1:1", run)
-	page.shows("Hello, Joe!")
+	page.awaitText("Hello, Joe!")
 	page.search("run again", "Run again…")
 	page.awaitEval(`"Joe"`, `document.getElementById("argument-0")?.value`)
 	if len(page.scriptErrors) > 0 {

@@ -34,19 +34,19 @@ func TestWebUIUnderPathPrefix(t *testing.T) {
 
 	page := openTab(t, encrypted.URL+"/flows/", "--ignore-certificate-errors")
 	page.login("test-user2", port)
-	page.shows("Log out")
+	page.awaitText("Log out")
 	page.awaitEval("/flows/", "location.pathname")
 	run := n.expectCLI("^R", "--host", plain.URL+"/flows/", "submit", "flows/hello", `"Joe"`)
 	page.eval(`location.hash = "#/run/` + run + `"`)
-	page.shows("Hello, Joe!")
+	page.awaitText("Hello, Joe!")
 	page.eval(`document.querySelector("a[href^=docs]").click()`)
-	page.shows("Documentation", "Tutorial")
+	page.awaitText("Documentation", "Tutorial")
 	page.eval(`[...document.querySelectorAll("a")].find((a) => a.innerText === "Finding runs").click()`)
-	page.shows("Labels")
+	page.awaitText("Labels")
 	if path := page.eval("location.pathname"); !strings.Contains(path, "/flows/docs/runs") {
 		t.Errorf("the documentation link leads to %s", path)
 	}
 	page.eval(`document.querySelector("[type=search]").value = "docker"; document.querySelector("[role=search]").requestSubmit()`)
-	page.shows("Subprocesses and containers › Docker containers")
+	page.awaitText("Subprocesses and containers › Docker containers")
 	page.awaitEval("/flows/docs/programs", `new URL(document.querySelector(".results a").href).pathname`)
 }

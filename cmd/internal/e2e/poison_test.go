@@ -68,7 +68,7 @@ func TestDeploymentThatKillsNodes(t *testing.T) {
 	first.start()
 	m.ready()
 	if _, err = m.coflux(second, "deploy", dir); err == nil || !strings.Contains(err.Error(), "node n1 died while importing this code") {
-		t.Errorf("the second try: %v", err)
+		t.Errorf("the second deploy: %v", err)
 	}
 
 	if third.id < second.id { // nodes adopt new code in ID order
@@ -93,7 +93,7 @@ func TestDeploymentThatKillsNodes(t *testing.T) {
 		return ""
 	})
 	if out, err := deploy("four", ""); err != nil || !strings.Contains(out, "3 nodes") {
-		t.Errorf("good code: %s%v", out, err)
+		t.Errorf("deploying working code: %s%v", out, err)
 	}
 	expectVersion("four")
 }

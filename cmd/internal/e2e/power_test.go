@@ -64,7 +64,7 @@ func (m *mesh) cutPower() {
 		if _, err = canary.WriteString("unsynced"); err == nil {
 			err = unix.IoctlSetPointerInt(int(canary.Fd()), shutdown, noLogFlush)
 		}
-		_ = canary.Close() // the file system is gone
+		_ = canary.Close() // the file system has been shut down
 		if err != nil {
 			t.Fatalf("shut down the file system of %s: %v", n.name, err)
 		}
@@ -76,8 +76,8 @@ func (m *mesh) cutPower() {
 			}
 			return ""
 		})
-		// The mount namespace of a parallel test may keep the dead file system alive, and mounting the
-		// same image again would return that one.
+		// The mount namespace of a parallel test may keep the dead file system alive, and mounting
+		// the same image again would return that one.
 		image := n.dir + ".img"
 		if out, err := exec.Command("cp", "--sparse=always", image, image+".new").CombinedOutput(); err != nil {
 			t.Fatalf("copy the disk of %s: %v: %s", n.name, err, out)
@@ -86,13 +86,13 @@ func (m *mesh) cutPower() {
 			t.Fatal(err)
 		}
 		if text, err := os.ReadFile(filepath.Join(n.dir, "unsynced")); len(text) > 0 || err != nil && !errors.Is(err, os.ErrNotExist) {
-			t.Fatalf("after the simulated power failure, the unsynced file of %s has %q, %v", n.name, text, err)
+			t.Fatalf("after the simulated power failure, the unsynced file of %s contains %q, %v", n.name, text, err)
 		}
 	}
 }
 
 // TestPowerFailure cuts the power of all nodes under load, twice. Acknowledged runs, large results,
-// schedules and their audit log entries survive, and no task runs more often than it may.
+// schedules and their audit log entries survive, and no task runs more often than allowed.
 func TestPowerFailure(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -129,7 +129,7 @@ func TestPowerFailure(t *testing.T) {
 			n.expectCLI(token[:1000], "runs", "result", large)
 			n.expectCLI(name(n), "schedules", "list")
 			if !slices.ContainsFunc(audit.Value.Entries, func(e client.AuditEntry) bool { return e.About["name"] == name(n) }) {
-				t.Errorf("the audit log has lost the creation of the schedule %s", name(n))
+				t.Errorf("the audit log entry for the creation of schedule %s is missing", name(n))
 			}
 		}
 	}

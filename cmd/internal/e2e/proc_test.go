@@ -126,9 +126,9 @@ func (o output) String() string {
 // exe runs a program to completion. A program that hangs is killed and fails the test.
 func exe(t *testing.T, dir string, env []string, timeout time.Duration, program string, args ...string) output {
 	t.Helper()
-	var out, errs strings.Builder
+	var stdout, stderr strings.Builder
 	cmd := exec.Command(bin+"/"+program, args...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, append(environment(), env...), &out, &errs
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = dir, append(environment(), env...), &stdout, &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = time.Second
 	start := time.Now()
@@ -137,7 +137,7 @@ func exe(t *testing.T, dir string, env []string, timeout time.Duration, program 
 	}
 	watchdog := time.AfterFunc(timeout, func() { _ = cmd.Process.Kill() })
 	_ = cmd.Wait()
-	o := output{out.String(), errs.String(), cmd.ProcessState.ExitCode(), time.Since(start)}
+	o := output{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode(), time.Since(start)}
 	if !watchdog.Stop() {
 		t.Fatalf("%s %s did not exit: %s", program, strings.Join(args, " "), o)
 	}

@@ -37,16 +37,16 @@ func markedPIDs(ids ...string) (pids []int) {
 }
 
 // executorPIDs returns the node's executors and their children, but not its guards.
-func executorPIDs(id string) []int { return withEnv(id, "COFLUX_BOOT="+id+"/") }
+func executorPIDs(id string) []int { return pidsWithEnv(id, "COFLUX_BOOT="+id+"/") }
 
 // executorPIDsOfBoot is like executorPIDs for a single boot, given as "node id/boot".
 func executorPIDsOfBoot(boot string) []int {
 	id, _, _ := strings.Cut(boot, "/")
-	return withEnv(id, "COFLUX_BOOT="+boot+"\x00")
+	return pidsWithEnv(id, "COFLUX_BOOT="+boot+"\x00")
 }
 
-// withEnv returns the marked processes that have an environment entry with the given prefix.
-func withEnv(id, prefix string) (pids []int) {
+// pidsWithEnv returns the marked processes that have an environment entry with the given prefix.
+func pidsWithEnv(id, prefix string) (pids []int) {
 	for _, pid := range markedPIDs(id) {
 		env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
 		if err == nil && strings.Contains("\x00"+string(env)+"\x00", "\x00"+prefix) {
@@ -56,10 +56,10 @@ func withEnv(id, prefix string) (pids []int) {
 	return pids
 }
 
-// guards returns the guard processes of a node.
-func guards(id string) []int {
+// guardPIDs returns the guard processes of a node.
+func guardPIDs(id string) []int {
 	executors := executorPIDs(id)
-	return slices.DeleteFunc(withEnv(id, "COFLUX_GUARD_BOOT="+id+"/"), func(pid int) bool { return slices.Contains(executors, pid) })
+	return slices.DeleteFunc(pidsWithEnv(id, "COFLUX_GUARD_BOOT="+id+"/"), func(pid int) bool { return slices.Contains(executors, pid) })
 }
 
 // alive reports whether a process exists and is not a zombie.
@@ -86,7 +86,7 @@ func (m *mesh) cleanUpProcesses() {
 	problem := poll(10*time.Second, func() string {
 		for _, id := range ids {
 			if pids := executorPIDs(id); len(pids) > 0 {
-				return fmt.Sprintf("bodies %v are alive", pids)
+				return fmt.Sprintf("task processes %v are still running", pids)
 			}
 		}
 		return ""

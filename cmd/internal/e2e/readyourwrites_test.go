@@ -54,7 +54,7 @@ func checkReadYourWrites(ctx context.Context, clientAt func(int) *client.Client,
 		return fmt.Errorf("after submitting the run: %w", err)
 	}
 	if queue, err := clientAt(0).Queue(ctx, w); err != nil || len(queue.Value) != 1 {
-		return fmt.Errorf("after submitting the run, the queue has %v, %w", queue.Value, err)
+		return fmt.Errorf("after submitting the run, the queue contains %v, %w", queue.Value, err)
 	}
 	if err := clientAt(1).CancelExecution(ctx, w, run.ExecutionID); err != nil {
 		return err
@@ -98,7 +98,7 @@ func TestWorkerInNewWorkspace(t *testing.T) {
 	m.ready()
 	n1, n2, n3 := m.nodes[0], m.nodes[1], m.nodes[2]
 	n1.expectCLI(`^Created workspace 'fresh'\.\n$`, "workspaces", "create", "fresh")
-	m.worker(n2.host(), "--workspace", "fresh")
+	m.startWorker(n2.host(), "--workspace", "fresh")
 	await(t, waitTimeout, func() string {
 		if log, _ := os.ReadFile(filepath.Join(m.dir, "worker.log")); !strings.Contains(string(log), "worker is up") {
 			return "the worker has not logged that it is up"
@@ -127,7 +127,7 @@ while not os.path.exists(%q):
 def flow():
     return 1
 `, gate))
-	m.worker(n.host(), "--workspace", "fresh", "late")
+	m.startWorker(n.host(), "--workspace", "fresh", "late")
 	isUp := func() bool {
 		log, _ := os.ReadFile(filepath.Join(m.dir, "worker.log"))
 		return strings.Contains(string(log), "worker is up")
@@ -143,7 +143,7 @@ def flow():
 	})
 	n.expectCLI(`^R\w+\n$`, "submit", "-w", "fresh", "flows/parent", `"new"`, `""`)
 	if isUp() {
-		t.Error("the worker is up while it imports a module")
+		t.Error("the worker reported that it is up while still importing a module")
 	}
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -31,7 +31,7 @@ func startSSH(t *testing.T, sshd, keygen string) string {
 	account, err := user.Current()
 	s.must(err)
 	if os.Geteuid() == 0 {
-		s.must(os.MkdirAll("/run/sshd", 0o755)) // Debian's service creates it otherwise
+		s.must(os.MkdirAll("/run/sshd", 0o755)) // normally created by Debian's service
 	}
 	for _, key := range []string{"host", "client"} {
 		s.run(keygen, "-q", "-t", "ed25519", "-N", "", "-f", key)
@@ -169,7 +169,7 @@ func TestFileTriggersOnSeaweedFS(t *testing.T) {
 	defer transport.CloseIdleConnections()
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: store.EndpointURL().Host})
 	forward.Transport = transport
-	modified := func() int64 {
+	modTime := func() int64 {
 		object, _ := store.StatObject(t.Context(), "overwritten", "balance.csv", minio.StatObjectOptions{})
 		return object.LastModified.Unix()
 	}
@@ -187,9 +187,9 @@ func TestFileTriggersOnSeaweedFS(t *testing.T) {
 		for t.Context().Err() == nil {
 			listing := httptest.NewRecorder()
 			put(bucket, "balance.csv", "day 1")
-			first := modified()
+			first := modTime()
 			forward.ServeHTTP(listing, r)
-			if put(bucket, "balance.csv", "day 2"); modified() == first {
+			if put(bucket, "balance.csv", "day 2"); modTime() == first {
 				_, _ = listing.Body.WriteTo(w)
 				return
 			}

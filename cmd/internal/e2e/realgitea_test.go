@@ -190,7 +190,7 @@ func TestGiteaWebhooks(t *testing.T) {
 		t.Helper()
 		await(t, waitTimeout, func() string {
 			if hook = document[client.Webhook](n, "webhooks", "inspect", name); !ok(hook) {
-				return fmt.Sprintf("%s lacks %s:\n%s", name, want, n.expectCLI("", "webhooks", "inspect", name))
+				return fmt.Sprintf("%s does not show %s:\n%s", name, want, n.expectCLI("", "webhooks", "inspect", name))
 			}
 			return ""
 		})

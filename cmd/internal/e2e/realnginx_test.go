@@ -80,7 +80,8 @@ func TestRealNginx(t *testing.T) {
 		return ""
 	})
 
-	// This client has a different address than the proxy, and claims a third one.
+	// This client connects from a different address than the proxy, and claims a third address in
+	// X-Forwarded-For.
 	cert, err := os.ReadFile(certFile)
 	s.must(err)
 	roots := x509.NewCertPool()

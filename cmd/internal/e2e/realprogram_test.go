@@ -19,7 +19,7 @@ func realProgram(t *testing.T, name string) string {
 	if path, err := exec.LookPath(name); err == nil {
 		return path
 	}
-	// Debian installs servers outside an ordinary user's PATH.
+	// Debian installs servers outside a regular user's PATH.
 	dirs, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
 	slices.Reverse(dirs)
 	for _, dir := range append(dirs, "/usr/sbin") {

@@ -16,11 +16,11 @@ func startPostgres(t *testing.T, initdb string) string {
 	t.Helper()
 	s := newRealServer(t)
 	s.run(initdb, "--no-sync", "--auth=trust", "--username=shop", "--encoding=UTF8", "--locale=C", "data")
-	programs, port := filepath.Dir(initdb), strconv.Itoa(s.port)
-	s.start(syscall.SIGQUIT, filepath.Join(programs, "postgres"), "-D", "data", "-F", "-h", "127.0.0.1", "-p", port, "-k", s.dir)
+	binDir, port := filepath.Dir(initdb), strconv.Itoa(s.port)
+	s.start(syscall.SIGQUIT, filepath.Join(binDir, "postgres"), "-D", "data", "-F", "-h", "127.0.0.1", "-p", port, "-k", s.dir)
 	url := "postgresql://shop@127.0.0.1:" + port + "/postgres"
 	await(t, waitTimeout, func() string {
-		if out, err := exec.Command(filepath.Join(programs, "pg_isready"), "-d", url).CombinedOutput(); err != nil {
+		if out, err := exec.Command(filepath.Join(binDir, "pg_isready"), "-d", url).CombinedOutput(); err != nil {
 			return string(out)
 		}
 		return ""
@@ -89,7 +89,7 @@ def count(events: list[dict]):
 	fmt.Fprintln(session, "begin;", insert("Late"))
 	await(t, waitTimeout, func() string {
 		if out, _ := exec.Command(psql, "-XAt", url, "-c", "select is_called from orders_id_seq").Output(); string(out) != "t\n" {
-			return "the open transaction has no id yet"
+			return "the open transaction has not been assigned an order ID yet"
 		}
 		return ""
 	})

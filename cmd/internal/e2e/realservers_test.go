@@ -78,7 +78,7 @@ func (s *realServer) start(stop syscall.Signal, argv ...string) {
 		p.wait(s.t, waitTimeout)
 		if s.t.Failed() {
 			text, _ := os.ReadFile(log)
-			s.t.Logf("the log of %s ends with:\n%s", argv[0], text[max(0, len(text)-3000):])
+			s.t.Logf("log tail of %s:\n%s", argv[0], text[max(0, len(text)-3000):])
 		}
 	})
 	await(s.t, waitTimeout, func() string {
@@ -94,7 +94,7 @@ func (s *realServer) start(stop syscall.Signal, argv ...string) {
 	})
 }
 
-// runProgram runs a command that has to succeed.
+// runProgram runs a command that must succeed.
 func runProgram(t *testing.T, dir string, argv ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
@@ -184,9 +184,9 @@ func (m *mesh) killBetweenPolls(change func()) {
 
 // runOutcomes compares all runs of a mesh with a list that grows during a test.
 type runOutcomes struct {
-	m     *mesh
-	want  []string
-	known map[string]string // results by run ID
+	m       *mesh
+	want    []string
+	results map[string]string // results by run ID
 }
 
 // expect adds patterns for "WORKFLOW RESULT" or "WORKFLOW failed: ERROR", and waits until each
@@ -220,18 +220,18 @@ func (o *runOutcomes) difference() string {
 	if err != nil {
 		return err.Error()
 	}
-	if o.known == nil {
-		o.known = map[string]string{}
+	if o.results == nil {
+		o.results = map[string]string{}
 	}
 	missing := slices.Clone(o.want)
 	var extra []string
 	for _, run := range list.Value.Runs {
 		outcome := run.Status + ": " + run.Error
 		if run.Status == "completed" {
-			if o.known[run.RunID] == "" {
-				o.known[run.RunID] = strings.Join(strings.Fields(n.cli("runs", "result", run.RunID).stdout), " ")
+			if o.results[run.RunID] == "" {
+				o.results[run.RunID] = strings.Join(strings.Fields(n.cli("runs", "result", run.RunID).stdout), " ")
 			}
-			outcome = o.known[run.RunID]
+			outcome = o.results[run.RunID]
 		}
 		outcome = run.Target + " " + outcome
 		i := slices.IndexFunc(missing, func(pattern string) bool { return regexp.MustCompile("^" + pattern + "$").MatchString(outcome) })

@@ -101,6 +101,6 @@ func TestRecover(t *testing.T) {
 	lost[1].start()
 	m.ready()
 	if got := compact(m.value(lost[1], laterRun)); got != `"after"` {
-		t.Errorf("the old node reads %s", got)
+		t.Errorf("the old node returned %s", got)
 	}
 }

@@ -12,7 +12,7 @@ import json, os
 import flows
 from coflux import workflow, task
 
-def begun(token):
+def count_effects(token):
     with open(os.path.join(flows.HERE, "effects")) as file:
         return sum(1 for line in file if json.loads(line)["token"] == token)
 
@@ -20,7 +20,7 @@ def begun(token):
 def until_third(token):
     flows.effect("start", token)
     flows.effect("end", token)
-    return token if begun(token) >= 6 else None
+    return token if count_effects(token) >= 6 else None
 
 @workflow(recurrent=True, delay=0.05)
 def void(token):

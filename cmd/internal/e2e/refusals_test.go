@@ -64,7 +64,7 @@ func TestRefusals(t *testing.T) {
 				t.Errorf("want status %d and %s\n%s", tt.status, tt.stderr, o)
 			}
 			if strings.Contains(text, "goroutine ") || strings.Contains(text, "panic") {
-				t.Errorf("a stack trace: %s", o)
+				t.Errorf("unexpected stack trace: %s", o)
 			}
 		})
 	}
@@ -91,7 +91,7 @@ func TestCopiedDataDirectory(t *testing.T) {
 	lines := strings.Split(strings.TrimSpace(o.stderr), "\n")
 	t.Logf("the copy exited after %s with: %s", o.took.Round(time.Millisecond), lines[len(lines)-1])
 	if o.status == 0 || strings.Contains(o.stderr, "goroutine ") {
-		t.Errorf("the copy: %s", o)
+		t.Errorf("the copy did not fail cleanly: %s", o)
 	}
 	m.ready()
 	for _, n := range m.nodes {
@@ -114,7 +114,7 @@ func TestJoinDeadAddress(t *testing.T) {
 			return "the node exited"
 		}
 		if !strings.Contains(string(log), "127.0.0.1:"+strconv.Itoa(dead)) || !strings.Contains(string(log), "join") {
-			return "the log does not name the address: " + string(log)
+			return "the log does not mention the address: " + string(log)
 		}
 		return ""
 	})

@@ -47,11 +47,11 @@ func TestReplaceAllMachines(t *testing.T) {
 				first := (c + k) % len(nodes)
 				targets := slices.Concat(nodes[first:], nodes[:first])
 				mu.Unlock()
-				submitCtx, stop := context.WithTimeout(t.Context(), waitTimeout)
+				submitCtx, cancelSubmit := context.WithTimeout(t.Context(), waitTimeout)
 				if _, err := m.submitWithFailover(submitCtx, targets, "single", fmt.Sprintf("r%d.%d", c, k), ""); err != nil {
 					t.Error(err)
 				}
-				stop()
+				cancelSubmit()
 				select {
 				case <-time.After(100 * time.Millisecond):
 				case <-ctx.Done():
@@ -94,13 +94,13 @@ func TestReplaceAllMachines(t *testing.T) {
 		}
 		acknowledged++
 		if _, err := m.result(m.nodes[5], e.Run, waitTimeout); err != nil {
-			t.Errorf("the acknowledged run %s is lost: %v", e.Run, err)
+			t.Errorf("acknowledged run %s was lost: %v", e.Run, err)
 		}
 	}
 	started, _ := m.counts()
 	for token, n := range started {
-		if limit := m.limit(token); n > limit {
-			t.Errorf("%d bodies of %s have started, want at most %d", n, token, limit)
+		if limit := m.maxStarts(token); n > limit {
+			t.Errorf("%d executions of %s started, want at most %d", n, token, limit)
 		}
 	}
 	t.Logf("%d runs were acknowledged, and all have an outcome", acknowledged)

@@ -68,7 +68,7 @@ func TestRestartAbandonsRunningExecutions(t *testing.T) {
 	m.value(m.nodes[1], m.submit(m.nodes[1], "single", "new", ""))
 	m.awaitAbandoned(m.nodes[2], run, abandonAfter+abandonSlack)
 	if alive(body.PID) {
-		t.Error("the body is alive although it was abandoned (I6)")
+		t.Error("the task is still running although it was abandoned (I6)")
 	}
 	m.verify(false)
 }
@@ -113,11 +113,11 @@ func (m *mesh) startSubmitting(prefix string) (stop func() int64) {
 			for k := 0; ctx.Err() == nil; k++ {
 				first := (c + k) % 3
 				nodes := slices.Concat(m.nodes[first:], m.nodes[:first])
-				submitCtx, stop := context.WithTimeout(m.t.Context(), waitTimeout)
+				submitCtx, cancelSubmit := context.WithTimeout(m.t.Context(), waitTimeout)
 				if _, err := m.submitWithFailover(submitCtx, nodes, "single", fmt.Sprintf("%s%d.%d", prefix, c, k), ""); err != nil {
 					m.t.Error(err)
 				}
-				stop()
+				cancelSubmit()
 				count.Add(1)
 				select {
 				case <-time.After(100 * time.Millisecond):
@@ -157,7 +157,7 @@ func TestStopWhileStarting(t *testing.T) {
 		}
 	}
 	if text := n.tail(100000); strings.Contains(text, "panic") || strings.Contains(text, "\ngoroutine ") {
-		t.Errorf("a stack trace in the log:\n%s", text)
+		t.Errorf("unexpected stack trace in the log:\n%s", text)
 	}
 	n.start()
 	m.ready()

@@ -31,10 +31,10 @@ func TestResultRendering(t *testing.T) {
 	m.ready()
 	table, letter := n.expectCLI("^R", "submit", "results/customers"), n.expectCLI("^R", "submit", "results/letter")
 	page := openTab(t, "http://"+n.host()+"/#/run/"+table)
-	page.shows("customer 199", "200 of 300 rows")
+	page.awaitText("customer 199", "200 of 300 rows")
 	page.awaitEval("0.3", `document.querySelectorAll(".answer td.number")[3]?.textContent`)
 	page.eval(`[...document.querySelectorAll(".answer button")].find((b) => b.textContent === "Show as Python").click()`)
-	page.shows(`"customer 299"`)
+	page.awaitText(`"customer 299"`)
 	page.eval(`location.hash = "#/run/` + letter + `"`)
 	page.awaitEval("fine", `document.querySelector(".answer .markdown b")?.textContent`)
 	page.awaitEval("undefined", `typeof top.bad`)
@@ -60,20 +60,20 @@ func TestFailureNamesStep(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("needy.py", missingSecretModule)
-	n := m.add("--repo", "needy")
+	m.write("missing_secret.py", missingSecretModule)
+	n := m.add("--repo", "missing_secret")
 	m.ready()
-	o := n.cli("submit", "needy/total")
+	o := n.cli("submit", "missing_secret/total")
 	if want := `in rate("USD"), step ` + strings.TrimSpace(o.stdout) + ":2, on node n1:\nworkspace default has no secret"; !strings.Contains(o.stderr, want) {
 		t.Errorf("%s\nwant %q", o, want)
 	}
 	if o := n.cli("runs", "list"); !strings.Contains(o.stdout, "  workspace default has no secret") {
-		t.Errorf("the list: %s", o)
+		t.Errorf("runs list: %s", o)
 	}
 }
 
 // TestWebUIShowsCommandNameAndStaleCode checks that a command is named after its schedule, and that
-// the form shows when a run gets older code.
+// the form shows when a run uses stale code.
 func TestWebUIShowsCommandNameAndStaleCode(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -85,13 +85,13 @@ func TestWebUIShowsCommandNameAndStaleCode(t *testing.T) {
 	n.expectCLI("", "schedules", "create", "tidy-up", "coflux.shell/run", "echo no room >&2; exit 3", "--cron", "@yearly")
 	n.expectCLI("", "schedules", "run", "tidy-up")
 	page := openTab(t, "http://"+n.host()+"/#/runs")
-	page.shows("no room (exit status 3)")
+	page.awaitText("no room (exit status 3)")
 	page.awaitEval("tidy-up", `document.querySelector(".what b")?.textContent`)
 	m.write("results.py", results+"# changed\n")
 	page.eval(`location.hash = "#/workflows/results/letter"`)
 	page.awaitEval("true", `document.querySelector("form button.primary")?.disabled === false`)
 	page.eval(`document.querySelector("form button.primary").click()`)
-	page.shows("Month end", "results.py has changed since node n1 started")
+	page.awaitText("Month end", "results.py has changed since node n1 started")
 }
 
 const visits = `
@@ -121,14 +121,14 @@ func TestRerunAllFailedSteps(t *testing.T) {
 	m.ready()
 	run, _, _ := strings.Cut(n.cli("submit", "visits/crawl").stdout, "\n")
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
-	page.shows("The same error in 4 of 4 visit steps")
+	page.awaitText("The same error in 4 of 4 visit steps")
 	const button = `[...document.querySelectorAll(".answer button")].find((b) => b.textContent === "Run these 4 again")`
 	page.eval(`window.realFetch = fetch;
 	  window.fetch = async (url, options) => url.endsWith("api/rerun_step")
 	    ? Response.json({ error: "conflict", message: "refused by the test" }, { status: 409 })
 	    : realFetch(url, options);`)
 	page.eval(button + `.click()`)
-	page.shows("4 steps could not be run again.", "refused by the test")
+	page.awaitText("4 steps could not be run again.", "refused by the test")
 	page.awaitEval("false", button+`.disabled`)
 
 	page.eval(`window.fetch = realFetch`)

@@ -35,8 +35,8 @@ func (m *mesh) submitTimed(n *node, retries, timeout int, target, token string, 
 	return got.RunID
 }
 
-// TestRetries runs a task body that fails twice, and kills the node that executes another. Both
-// runs end with a value.
+// TestRetries runs a task body that fails twice, and kills the node that is executing another. Both
+// runs succeed.
 func TestRetries(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -49,7 +49,7 @@ func TestRetries(t *testing.T) {
 	doc := m.document(leader, run)
 	step := doc.Steps[run+":1"]
 	if n, e := step.Latest(); n != 3 || !e.Result.OK() || step.Retries == nil || *step.Retries.Limit != 3 {
-		t.Errorf("attempt %d is the latest and ended with %s", n, e.Result.Raw)
+		t.Errorf("the latest attempt is %d, with result %s", n, e.Result.Raw)
 	}
 	for attempt, next := range map[string]int{"1": 2, "2": 3} {
 		if r := step.Executions[attempt].Result; r.Type != client.ResultError || r.Retry == nil || *r.Retry != next {
@@ -76,8 +76,8 @@ func TestRetries(t *testing.T) {
 	m.verify(false)
 }
 
-// checkAttemptsTimeOut makes both attempts of a task body take too long. Each must end as a timeout
-// after its own time limit, and its process must be gone.
+// checkAttemptsTimeOut makes both attempts of a task body exceed their timeout. Each must time out
+// after its own time limit, and its process must exit.
 func (m *mesh) checkAttemptsTimeOut(n *node) {
 	m.t.Helper()
 	run := m.submitTimed(n, 1, 1500, "nap", "z", 600)
@@ -127,11 +127,11 @@ func (m *mesh) checkRetryAfterNodeLoss() {
 					return ""
 				}
 			}
-			return "there is no second attempt"
+			return "the second attempt has not started"
 		})
 		m.t.Logf("retried %s after kill -9 of the executing node", time.Since(start).Round(time.Millisecond))
 		if m.nodeOfEffect(second) == runner {
-			m.t.Errorf("the second attempt runs on the dead node")
+			m.t.Errorf("the second attempt was assigned to the dead node")
 		}
 		m.openGate(token)
 		if got := m.value(leader, run); got != `"`+token+`"` {
@@ -141,5 +141,5 @@ func (m *mesh) checkRetryAfterNodeLoss() {
 		m.ready()
 		return
 	}
-	m.t.Fatal("the leader gets all the work")
+	m.t.Fatal("every run was assigned to the leader")
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-const wide = `
+const fanOutModule = `
 import time
 
 from coflux import task, workflow
@@ -52,7 +52,7 @@ func (b *tab) screenshot() []byte {
 	return image
 }
 
-// press presses keys, one after the other.
+// press presses the keys in order.
 func (b *tab) press(keys ...string) {
 	b.t.Helper()
 	for _, key := range keys {
@@ -73,14 +73,14 @@ func (b *tab) awaitEval(want, expression string) {
 	})
 }
 
-// TestRunPage checks a failed run in all sizes and color schemes, navigates it with the keyboard,
-// and loses the node in the meantime.
+// TestRunPage checks the page of a failed run at all sizes and in all color schemes, navigates it
+// with the keyboard, and kills the node while the page is open.
 func TestRunPage(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("wide.py", wide)
+	m.write("wide.py", fanOutModule)
 	n := m.add("--repo", "wide")
 	m.ready()
 	run := document[struct{ RunID string }](n, "submit", "wide/wide", "12", "true", "--no-wait").RunID
@@ -90,7 +90,7 @@ func TestRunPage(t *testing.T) {
 		for _, width := range []int{1400, 390} {
 			page.emulate(width, 900, scheme)
 			page.call("Page.reload", nil)
-			page.shows("ValueError: part ", "The same error in", "wide.py:", `raise ValueError(f"part {i} is bad")`, "× 12", "Retry")
+			page.awaitText("ValueError: part ", "The same error in", "wide.py:", `raise ValueError(f"part {i} is bad")`, "× 12", "Retry")
 			page.awaitEval("true", `document.documentElement.scrollWidth <= innerWidth`)
 		}
 	}
@@ -106,20 +106,20 @@ func TestRunPage(t *testing.T) {
 	page.awaitEval("14", `document.querySelectorAll("[role=treeitem]:not([hidden])").length`)
 	page.awaitEval("1, true", `[...document.querySelectorAll("[role=treeitem] .note")].find((note) => note.textContent.startsWith("1,"))?.textContent`)
 	page.press("ArrowDown", "ArrowDown")
-	page.shows("step 3", "Run this step again")
+	page.awaitText("step 3", "Run this step again")
 	page.press("ArrowLeft", "ArrowLeft")
 	page.awaitEval("2", `document.querySelectorAll("[role=treeitem]:not([hidden])").length`)
 
 	n.hardKill()
-	page.shows("This node is not responding", "The same error in")
+	page.awaitText("This node is not responding", "The same error in")
 	n.start()
 	m.ready()
 	page.awaitEval("null", `String(document.getElementById("notice"))`)
 	page.eval(`[...document.querySelectorAll("button")].find((b) => b.textContent === "Retry").click()`)
-	page.shows(", rerun ")
+	page.awaitText(", rerun ")
 	page.awaitEval("false", `document.querySelector(".facts").textContent.includes("undefined")`)
 	page.press("Home")
-	page.shows("#2")
+	page.awaitText("#2")
 	if len(page.scriptErrors) > 0 {
 		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
 	}
@@ -152,12 +152,12 @@ func TestWebUIStaysResponsive(t *testing.T) {
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("wide.py", wide)
+	m.write("wide.py", fanOutModule)
 	n := m.add("--repo", "wide")
 	m.ready()
 	run := document[struct{ RunID string }](n, "submit", "wide/wide", "2000", "--no-wait").RunID
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
-	page.shows("× 2,000")
+	page.awaitText("× 2,000")
 	page.eval(`[...document.querySelectorAll(".step")].find((row) => row.innerText.includes("× 2,000")).querySelector(".toggle").click()`)
 	page.call("Performance.enable", nil)
 	start, busyBefore := time.Now(), page.busySeconds()
@@ -200,7 +200,7 @@ func TestPictures(t *testing.T) {
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
 	page.emulate(1280, 720, "light")
 	page.call("Emulation.setScrollbarsHidden", map[string]any{"hidden": true})
-	page.shows("Result", "Completed", "× 12", "healthy")
+	page.awaitText("Result", "Completed", "× 12", "healthy")
 	page.awaitEval("true", `[...document.images].length === 1 && document.images[0].complete`)
 	time.Sleep(time.Second) // wait for the frame with the image to be drawn
 	if err := os.WriteFile(filepath.Join(*pictures, "run-page.png"), page.screenshot(), 0o600); err != nil {

@@ -108,7 +108,7 @@ func TestValuesInS3(t *testing.T) {
 	await(t, waitTimeout, func() string { // the upload happens soon after the node starts
 		list, err := store.ListBucket("values", nil, gofakes3.ListBucketPage{})
 		if err != nil || len(list.Contents) == 0 || !strings.HasPrefix(list.Contents[0].Key, "of/") {
-			return fmt.Sprintf("nothing is in the bucket: %v", err)
+			return fmt.Sprintf("the value has not been uploaded to the bucket: %v", err)
 		}
 		return ""
 	})

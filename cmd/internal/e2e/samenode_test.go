@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// crafts is a module that leaves files on its machine, and processes them there once the test lets
-// it continue.
-const crafts = `
+// localFilesModule writes files to its machine's local disk, and processes them there once the test
+// lets it continue.
+const localFilesModule = `
 import os
 import tempfile
 import time
@@ -62,7 +62,7 @@ func TestDrainingNodeRunsSameNodeTasks(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
 	gate := filepath.Join(t.TempDir(), "gate")
-	m.write("crafts.py", "GATE = \""+gate+"\"\n"+crafts)
+	m.write("crafts.py", "GATE = \""+gate+"\"\n"+localFilesModule)
 	for range 3 {
 		m.add("--repo", "crafts", "--drain-timeout", "0s")
 	}
@@ -105,7 +105,7 @@ func TestMovedDurableRunRecreatesFiles(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("crafts.py", "GATE = \""+filepath.Join(t.TempDir(), "file")+"\"\n"+crafts)
+	m.write("crafts.py", "GATE = \""+filepath.Join(t.TempDir(), "file")+"\"\n"+localFilesModule)
 	for range 3 {
 		m.add("--repo", "crafts", "--drain-timeout", "0s")
 	}

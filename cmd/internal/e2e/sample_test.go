@@ -29,72 +29,72 @@ func startSampleNode(t *testing.T) *node {
 // findLayoutErrors is a script that finds overlapping elements, and clipped text that must be fully
 // visible.
 const findLayoutErrors = `(() => {
-  const seen = (e) => e.getClientRects().length > 0;
-  const cut = [...document.querySelectorAll(".took, .took span, .row time, .number, .next, .next-time, .run .facts span, .buttons button, .mesh span, h1")]
-    .filter((e) => seen(e) && e.scrollWidth > e.clientWidth + 1 && getComputedStyle(e).display !== "inline").map((e) => "cut: " + e.textContent);
-  const over = [];
+  const visible = (e) => e.getClientRects().length > 0;
+  const clipped = [...document.querySelectorAll(".took, .took span, .row time, .number, .next, .next-time, .run .facts span, .buttons button, .mesh span, h1")]
+    .filter((e) => visible(e) && e.scrollWidth > e.clientWidth + 1 && getComputedStyle(e).display !== "inline").map((e) => "clipped: " + e.textContent);
+  const problems = [];
   for (const row of document.querySelectorAll(".row > a, .flow, .run header, .node header, .strip, .run, .middle")) {
-    const parts = [...row.children].filter(seen).map((e) => [e, e.getBoundingClientRect()]);
+    const parts = [...row.children].filter(visible).map((e) => [e, e.getBoundingClientRect()]);
     for (const [i, [a, x]] of parts.entries()) for (const [b, y] of parts.slice(i + 1)) {
-      if (Math.min(x.right, y.right) - Math.max(x.left, y.left) > 2 && Math.min(x.bottom, y.bottom) - Math.max(x.top, y.top) > 4 && !b.matches(".actions")) over.push("over each other: " + a.textContent + " | " + b.textContent);
+      if (Math.min(x.right, y.right) - Math.max(x.left, y.left) > 2 && Math.min(x.bottom, y.bottom) - Math.max(x.top, y.top) > 4 && !b.matches(".actions")) problems.push("overlapping: " + a.textContent + " | " + b.textContent);
     }
   }
   for (const box of document.querySelectorAll(".scroller")) {
-    const [wide, high] = [box.offsetHeight - box.clientHeight > 2, box.offsetWidth - box.clientWidth > 2];
-    if (wide || (high && box.querySelector(".rows").offsetHeight <= box.clientHeight)) over.push("scrollbars around nothing");
+    const [scrollsX, scrollsY] = [box.offsetHeight - box.clientHeight > 2, box.offsetWidth - box.clientWidth > 2];
+    if (scrollsX || (scrollsY && box.querySelector(".rows").offsetHeight <= box.clientHeight)) problems.push("unnecessary scrollbars");
   }
-  for (const page of [document.documentElement, document.querySelector("main")]) if (page.scrollWidth > page.clientWidth) over.push("the page is " + page.scrollWidth + " wide");
-  return [...new Set([...cut, ...over])].slice(0, 5).join("\n");
+  for (const page of [document.documentElement, document.querySelector("main")]) if (page.scrollWidth > page.clientWidth) problems.push("the page is " + page.scrollWidth + " wide");
+  return [...new Set([...clipped, ...problems])].slice(0, 5).join("\n");
 })()`
 
 // TestWebUIWithBusyMesh checks what the web UI shows for many runs, and that nothing is clipped or
-// hidden, in all widths and color schemes.
+// hidden at any width or in any color scheme.
 func TestWebUIWithBusyMesh(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
 	n := startSampleNode(t)
-	runOf := func(workflow, status string) string {
+	findRun := func(workflow, status string) string {
 		doc := document[struct{ Runs []struct{ RunID string } }](n, "runs", "list", "--workflow", workflow, "--status", status, "--limit", "500")
 		if len(doc.Runs) == 0 {
-			t.Fatalf("no run of %s is %s", workflow, status)
+			t.Fatalf("no run of %s has status %s", workflow, status)
 		}
 		return doc.Runs[0].RunID
 	}
 	views := map[string][]string{
-		"costs":                               {"close_month", "All"},
-		"runs":                                {"export_table", "waiting 1 h", "in 19 h"},
-		"workflows":                           {"close_month"},
-		"schedules":                           {"paused by joe", " 06:30"},
-		"questions":                           {"Refund 129.9 EUR for order 94711?"},
-		"nodes":                               {"lisbon", "Out of contact for 5 h"},
-		"run/" + runOf("crawl", "failed"):     {"The same error in 6 of 5,000 read_page steps", "HTTPError: 404 for this page"},
-		"run/" + runOf("refund", "completed"): {"waited ", "refund", " by "},
-		"run/" + runOf("train", "running"):    {"No progress for 5 h", "which is out of contact"},
-		"run/" + runOf("clean_up", "queued"):  {"Starts ", "by eva"},
-		"run/" + runOf("refund", "waiting"):   {"Waiting for an answer", "EUR for order"},
-		"run/" + runOf("train", "completed") + "?tab=graph": {"fit_model"},
-		"run/" + runOf("close_month", "cancelled"):          {"Cancelled by joe"},
+		"costs":                                 {"close_month", "All"},
+		"runs":                                  {"export_table", "waiting 1 h", "in 19 h"},
+		"workflows":                             {"close_month"},
+		"schedules":                             {"paused by joe", " 06:30"},
+		"questions":                             {"Refund 129.9 EUR for order 94711?"},
+		"nodes":                                 {"lisbon", "Out of contact for 5 h"},
+		"run/" + findRun("crawl", "failed"):     {"The same error in 6 of 5,000 read_page steps", "HTTPError: 404 for this page"},
+		"run/" + findRun("refund", "completed"): {"waited ", "refund", " by "},
+		"run/" + findRun("train", "running"):    {"No progress for 5 h", "which is out of contact"},
+		"run/" + findRun("clean_up", "queued"):  {"Starts ", "by eva"},
+		"run/" + findRun("refund", "waiting"):   {"Waiting for an answer", "EUR for order"},
+		"run/" + findRun("train", "completed") + "?tab=graph": {"fit_model"},
+		"run/" + findRun("close_month", "cancelled"):          {"Cancelled by joe"},
 	}
 	page := openTab(t, "http://"+n.host()+"/")
-	page.shows("Run a workflow")
+	page.awaitText("Run a workflow")
 	page.call("Runtime.enable", nil)
 	for _, scheme := range []string{"light", "dark"} {
 		for _, width := range []int{1440, 1024, 720, 390} {
 			page.emulate(width, 900, scheme)
 			for view, texts := range views {
 				page.eval(`location.hash = "#/` + view + `"`)
-				page.shows(texts...)
+				page.awaitText(texts...)
 				page.awaitEval("", findLayoutErrors)
 			}
 		}
 	}
 	page.emulate(1024, 900, "light")
 	page.overrideFields("/api/discover", `{ who: "eve", role: "read" }`)
-	page.eval(`location.hash = "#/run/` + runOf("train", "running") + `"`)
+	page.eval(`location.hash = "#/run/` + findRun("train", "running") + `"`)
 	page.awaitEval("true This requires the role submit, but eve has the role read.", `(() => { const b = document.querySelector(".run .actions button"); return b?.disabled + " " + b?.title; })()`)
 	page.overrideFields("/api/nodes", `{ faults: [{ kind: "time", text: "mesh time is 2 hours ahead of rome" }] }`)
-	page.shows("Times may be wrong: mesh time is 2 hours ahead of rome.")
+	page.awaitText("Times may be wrong: mesh time is 2 hours ahead of rome.")
 	if len(page.scriptErrors) > 0 {
 		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
 	}
@@ -105,10 +105,10 @@ func TestWebUIWithBusyMesh(t *testing.T) {
 func (b *tab) overrideFields(path, fields string) {
 	b.t.Helper()
 	b.eval(`import("/live.js").then(({ live }) => {
-	  const before = fetch;
-	  window.fetch = async (asked, options) => {
-	    const answer = await before(asked, options);
-	    return "/" + asked === "` + path + `" ? new Response(JSON.stringify({ ...await answer.json(), ...` + fields + ` }), answer) : answer;
+	  const realFetch = fetch;
+	  window.fetch = async (url, options) => {
+	    const response = await realFetch(url, options);
+	    return "/" + url === "` + path + `" ? new Response(JSON.stringify({ ...await response.json(), ...` + fields + ` }), response) : response;
 	  };
 	  live("` + path + `").refresh();
 	})`)
@@ -125,34 +125,34 @@ func TestWebUIUndo(t *testing.T) {
 	m.ready()
 	run := document[struct{ RunID string }](n, "submit", "questions/order", `"Joe"`, "--no-wait").RunID
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
-	page.shows("An order of Joe")
+	page.awaitText("An order of Joe")
 	press := func(text string) {
 		page.awaitEval("true", `(() => { const b = [...document.querySelectorAll("button")].find((b) => b.textContent === "`+text+`" && !b.disabled); b?.click(); return Boolean(b); })()`)
 	}
 	press("Cancel")
-	page.shows("Cancelling order in")
+	page.awaitText("Cancelling order in")
 	press("Undo")
 	page.awaitEval("null", `String(document.querySelector(".toasts"))`)
 	press("Decline")
-	page.shows("Undo")
+	page.awaitText("Undo")
 	press("Undo")
 	n.expectCLI("waiting", "runs", "list")
 	press("Cancel")
 	press("Now")
-	page.shows("Cancelled")
+	page.awaitText("Cancelled")
 	n.expectCLI("cancelled", "runs", "list")
 
 	run = document[struct{ RunID string }](n, "submit", "questions/order", `"Eve"`, "--no-wait").RunID
 	page.eval(`location.hash = "#/run/` + run + `"`)
-	page.shows("An order of Eve")
+	page.awaitText("An order of Eve")
 	n.expectCLI("", "inputs", "respond", run+"/i1", `{"a": 5}`)
-	page.shows("someone answered", "Completed in")
+	page.awaitText("someone answered", "Completed in")
 
 	run = document[struct{ RunID string }](n, "submit", "questions/order", `"Ann"`, "--no-wait").RunID
 	page.eval(`location.hash = "#/run/` + run + `"`)
-	page.shows("An order of Ann")
+	page.awaitText("An order of Ann")
 	press("Decline")
-	page.shows("Undo")
+	page.awaitText("Undo")
 	page.call("Page.navigate", map[string]any{"url": "about:blank"}) // closing the tab carries out the pending action
 	await(t, waitTimeout, func() string {
 		if !strings.Contains(n.cli("inputs", "inspect", run+"/i1").stdout, "Status: dismissed") {

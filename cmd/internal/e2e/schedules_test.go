@@ -15,7 +15,7 @@ import (
 func TestLeaderDiesWhenSchedulesAreDue(t *testing.T) {
 	t.Parallel()
 	slow(t)
-	const count, parts = 1000, 57 // gives an interval of at most a year, so that nothing is due twice
+	const count, parts = 1000, 57 // yields an interval of at most a year, so that no schedule is due twice
 	m := startMesh(t, 3)
 	leader := m.leader()
 	var due time.Time
@@ -61,7 +61,7 @@ func TestLeaderDiesWhenSchedulesAreDue(t *testing.T) {
 		}
 		return ""
 	})
-	t.Logf("all were decided %s after the leader died", time.Since(due).Round(time.Millisecond))
+	t.Logf("all schedules had fired %s after the leader died", time.Since(due).Round(time.Millisecond))
 	listed := 0
 	for query := (client.RunQuery{Limit: 500}); ; {
 		page, err := survivor.Runs(t.Context(), m.workspace, query)
@@ -75,6 +75,6 @@ func TestLeaderDiesWhenSchedulesAreDue(t *testing.T) {
 		query.Before = *page.Value.Cursor
 	}
 	if len(runs) != count || listed != count && series == "8s" { // runs of earlier series are listed, too
-		t.Errorf("%d schedules started %d runs, and there are %d", count, len(runs), listed)
+		t.Errorf("%d schedules started %d runs, and %d runs are listed", count, len(runs), listed)
 	}
 }

@@ -8,8 +8,9 @@ import (
 	"testing"
 )
 
-// secretLeakModule outputs its secret in every way that users can read, and passes it on. It also
-// outputs a marker that must be found, so that the test fails if it searches the wrong places.
+// secretLeakModule writes its secret to every output that users can read, and passes it to another
+// task. It also writes a marker that must be found, so that the test fails if it searches the wrong
+// places.
 const secretLeakModule = `
 import base64, glob, json, logging, os, subprocess
 from coflux import task, workflow
@@ -36,7 +37,7 @@ def read(name):
     try:
         return open(name, "rb").read()
     except OSError:
-        return b""  # the process has ended
+        return b""  # the process has exited
 
 @task()
 def measure(source):
@@ -45,13 +46,13 @@ def measure(source):
     return [len(source["url"]), len(source["many"]), "DB_URL" in os.environ, any(source["url"].encode() in line for line in lines)]
 
 @workflow(durable=True)
-def tell(gate):
+def leak(gate):
     source = fetch(gate)
     try:
         fails()
     except ValueError as exc:
-        said = str(exc)
-    return [measure(source), said, source["url"], "marker-in-state"]
+        message = str(exc)
+    return [measure(source), message, source["url"], "marker-in-state"]
 `
 
 // files returns all files on the disks of the mesh, including logs.
@@ -77,9 +78,9 @@ func TestSecretsDoNotLeak(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("telling.py", secretLeakModule)
+	m.write("leaky.py", secretLeakModule)
 	for range 3 {
-		m.add("--repo", "flows", "--repo", "telling")
+		m.add("--repo", "flows", "--repo", "leaky")
 	}
 	m.ready()
 	const canary = "postgres://joe:canary-7391@db/x"
@@ -89,7 +90,7 @@ func TestSecretsDoNotLeak(t *testing.T) {
 	}
 	n := m.nodes[0]
 	n.expectCLI(`^Set secret DB_URL in workspace 'default'`, "secrets", "set", "DB_URL", "--file", file)
-	out := n.expectCLI("run: R", "submit", "telling/tell", "held", "--no-wait")
+	out := n.expectCLI("run: R", "submit", "leaky/leak", "held", "--no-wait")
 	run := strings.TrimSuffix(strings.TrimPrefix(out, "Workflow submitted (run: "), ").")
 	m.nodeOfEffect(m.awaitStart("fetch")).hardKill()
 	m.openGate("held")
@@ -110,7 +111,7 @@ func TestSecretsDoNotLeak(t *testing.T) {
 		n.gracefulStop() // flushes its memory to disk
 	}
 	sources := m.files()
-	sources["an answer"] = responses.String()
+	sources["a response"] = responses.String()
 	found := map[string]int{}
 	for source, text := range sources {
 		for _, marker := range []string{"marker-in-logs", "marker-in-state"} {

@@ -21,7 +21,7 @@ func (n *node) awaitLog(pattern string) (found string) {
 		text, _ := os.ReadFile(n.log)
 		match := regexp.MustCompile(pattern).FindStringSubmatch(string(text))
 		if match == nil {
-			return n.name + " does not say " + pattern
+			return n.name + " has not logged " + pattern
 		}
 		found = match[1]
 		return ""
@@ -77,7 +77,7 @@ func TestSecureMesh(t *testing.T) {
 	if o := exe(t, m.dir, nil, waitTimeout, "coflux-node", "--insecure", "--bind", w.subnet+"254", "--data-dir", filepath.Join(m.dir, "open"),
 		"--secret-file", filepath.Join(first.dir, "mesh-secret"), "--join", net.JoinHostPort(first.ip, strconv.Itoa(first.gossip)),
 		"--http-port", "0", "--gossip-port", "0", "--peer-port", "0"); o.status != 1 || !strings.Contains(o.stderr, "this mesh requires tokens") {
-		t.Errorf("a node with --insecure opens the mesh: %s", o)
+		t.Errorf("a node with --insecure was not refused by the secure mesh: %s", o)
 	}
 }
 
@@ -93,8 +93,8 @@ func (m *mesh) checkNoKeysLeaked(first *node, initialToken string) {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	secret := secrets.Now
-	keys := map[string]string{"the secret": secret.Text(), "the secret in binary": string(secret[:]), "the old secret": secrets.Past[0].Text(),
+	secret := secrets.Primary
+	keys := map[string]string{"the secret": secret.Text(), "the secret in binary": string(secret[:]), "the old secret": secrets.Previous[0].Text(),
 		"the admin token": m.token, "the initial admin token": initialToken, "the join token": strings.TrimPrefix(m.env[0], "COFLUX_JOIN_TOKEN=")}
 	occurrences := map[string]int{}
 	search := func(place, text string) {
@@ -129,8 +129,8 @@ func (m *mesh) checkNoKeysLeaked(first *node, initialToken string) {
 	}
 }
 
-// TestInsecureMeshBecomesSecure stops all nodes of an insecure mesh while a durable workflow waits,
-// and starts them with the files of 'coflux-node init'.
+// TestInsecureMeshBecomesSecure stops all nodes of an insecure mesh while a durable workflow is
+// waiting, and restarts them with the files created by 'coflux-node init'.
 func TestInsecureMeshBecomesSecure(t *testing.T) {
 	slow(t)
 	w := newVirtualNetwork(t, 3)

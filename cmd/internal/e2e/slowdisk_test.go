@@ -40,9 +40,9 @@ func (n *node) slowDisk(delay time.Duration) (restore func()) {
 		<-p.done
 		text, _ := os.ReadFile(calls)
 		if count := strings.Count(string(text), "(DELAYED)"); count < 5 {
-			n.m.t.Errorf("only %d fsyncs of %s were slow", count, n.name)
+			n.m.t.Errorf("only %d fsyncs on %s were delayed", count, n.name)
 		} else {
-			n.m.t.Logf("%d fsyncs of %s were slow", count, n.name)
+			n.m.t.Logf("%d fsyncs on %s were delayed", count, n.name)
 		}
 	}
 }
@@ -105,8 +105,8 @@ func TestSlowDisks(t *testing.T) {
 	total := compact(m.value(leader, chatterRun))
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {
-			if got := fmt.Sprint(m.lines(n, chatterRun)); got != total {
-				return fmt.Sprintf("%s shows %s lines of %s", n.name, got, total)
+			if got := fmt.Sprint(m.countLogLines(n, chatterRun)); got != total {
+				return fmt.Sprintf("%s shows %s lines, want %s", n.name, got, total)
 			}
 			return ""
 		})
@@ -115,12 +115,13 @@ func TestSlowDisks(t *testing.T) {
 	m.verify(true)
 }
 
-// TestAssetsOnSlowDisks stores and passes on files while the disk of one holder is slow.
+// TestAssetsOnSlowDisks stores files and passes them between tasks while one of the nodes that hold
+// them has a slow disk.
 func TestAssetsOnSlowDisks(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("keeping.py", keepingModule)
+	m.write("keeping.py", assetsModule)
 	for range 3 {
 		m.add("--repo", "keeping")
 	}

@@ -23,15 +23,15 @@ func TestStormAcrossFailover(t *testing.T) {
 	leader := m.leader()
 	for i := 0; leader != m.nodes[0]; i++ {
 		if i == 10 {
-			t.Fatalf("%s does not become the leader", m.nodes[0].name)
+			t.Fatalf("%s did not become the leader", m.nodes[0].name)
 		}
 		leader.gracefulStop() // transfers leadership
 		leader.start()
 		m.ready()
 		leader = m.leader()
 	}
-	start, killed := m.storm(200, leader)
-	t.Logf("all submissions were acknowledged %s after the leader died", time.Since(killed).Round(time.Millisecond))
+	start, killedAt := m.storm(200, leader)
+	t.Logf("all submissions were acknowledged %s after the leader died", time.Since(killedAt).Round(time.Millisecond))
 	m.settle(waitTimeout)
 	t.Logf("all runs finished %s after the first submission", time.Since(start).Round(time.Millisecond))
 	m.verify(true)
@@ -48,7 +48,7 @@ func TestStormAcrossFailover(t *testing.T) {
 
 // storm sends submissions to all nodes, and kills victim after a third of them have received a
 // response.
-func (m *mesh) storm(submissions int, victim *node) (start, killed time.Time) {
+func (m *mesh) storm(submissions int, victim *node) (start, killedAt time.Time) {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
@@ -72,13 +72,13 @@ func (m *mesh) storm(submissions int, victim *node) (start, killed time.Time) {
 	for i := range submissions {
 		if i == submissions/3 {
 			victim.hardKill()
-			killed = time.Now()
+			killedAt = time.Now()
 		}
 		jobs <- i
 	}
 	close(jobs)
 	wg.Wait()
-	return start, killed
+	return start, killedAt
 }
 
 // values returns the outcome of each run as JSON: its value, or else its result.

@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// suspensions is a module that counts its own starts in the effects file. A suspended attempt
-// restarts from the beginning.
-const suspensions = `
+// suspensionsModule counts its own starts in the effects file. A suspended attempt restarts from
+// the beginning.
+const suspensionsModule = `
 import json, os, time
 import flows
 import coflux as cf
 from coflux import workflow, task
 
-def begun(token):
+def start_count(token):
     with open(os.path.join(flows.HERE, "effects")) as file:
         return sum(1 for line in file if json.loads(line)["token"] == token)
 
@@ -35,10 +35,10 @@ def failing(token):
 @workflow()
 def sleeps(token, delay):
     flows.effect("start", token)
-    if begun(token) < 3:
+    if start_count(token) < 3:
         cf.suspend(delay)
     flows.effect("end", token)
-    return begun(token)
+    return start_count(token)
 
 @workflow()
 def waits(token, timeout, one, two):
@@ -75,8 +75,8 @@ def selects(token):
             out[name] = type(exc).__name__
     later = leaf.submit(token + ".later", "never")
     out["poll"] = later.poll(default="nothing")
-    began = time.monotonic()
-    out["timeout"] = later.poll(0.3, "nothing") == "nothing" and time.monotonic() - began >= 0.3
+    start_time = time.monotonic()
+    out["timeout"] = later.poll(0.3, "nothing") == "nothing" and time.monotonic() - start_time >= 0.3
     winner, rest = cf.select([later, quick, slow])
     out["lowest"] = winner is quick
     try:
@@ -88,10 +88,10 @@ def selects(token):
     return out
 `
 
-// suspendedMesh starts a mesh with the given number of nodes, which serve the module suspensions.
-func suspendedMesh(t *testing.T, nodes int) *mesh {
+// startSuspensionsMesh starts a mesh with the given number of nodes, which serve suspensionsModule.
+func startSuspensionsMesh(t *testing.T, nodes int) *mesh {
 	m := newMesh(t)
-	m.write("suspensions.py", suspensions)
+	m.write("suspensions.py", suspensionsModule)
 	for range nodes {
 		m.add("--repo", "flows", "--repo", "suspensions")
 	}
@@ -104,7 +104,7 @@ func suspendedMesh(t *testing.T, nodes int) *mesh {
 func TestSuspension(t *testing.T) {
 	t.Parallel()
 	slow(t)
-	m := suspendedMesh(t, 1)
+	m := startSuspensionsMesh(t, 1)
 	n := m.nodes[0]
 	start := time.Now()
 	o := n.cli("submit", "suspensions/sleeps", `"s"`, "0.4", "-o", "json")
@@ -135,13 +135,13 @@ func TestSuspension(t *testing.T) {
 	for _, want := range []string{`"winner",true`, `"rest",true`, `"slow","ExecutionCancelled"`, `"quick","t.quick"`, `"failed","KeyError"`, `"poll","nothing"`,
 		`"timeout",true`, `"lowest",true`, `"unknown","select_error: not_found: execution Rnone:1:1 does not exist"`} {
 		if !strings.Contains(compact(o.stdout), want) {
-			t.Errorf("no %s: %s", want, o)
+			t.Errorf("output does not contain %s: %s", want, o)
 		}
 	}
 }
 
-// checkSuspends checks that an execution waits for two children without a process until one of them
-// has finished.
+// checkSuspends checks that an execution that is waiting for two children holds no process until
+// one of them has finished.
 func (m *mesh) checkSuspends(n *node, token, timeout, firstGate, secondGate string) {
 	m.t.Helper()
 	run := document[struct{ RunID string }](n, "submit", "suspensions/waits", `"`+token+`"`, timeout, `"`+firstGate+`"`, `"`+secondGate+`"`, "--no-wait").RunID
@@ -179,7 +179,7 @@ func (m *mesh) awaitSuspended(n *node, token, run string) {
 func TestSuspensionOutlivesNodes(t *testing.T) {
 	t.Parallel()
 	slow(t)
-	m := suspendedMesh(t, 3)
+	m := startSuspensionsMesh(t, 3)
 	run := document[struct{ RunID string }](m.nodes[0], "submit", "suspensions/waits", `"w"`, "0.1", `"a"`, `"b"`, "--no-wait").RunID
 	m.awaitSuspended(m.nodes[0], "w", run)
 	busy := []*node{m.nodeOfEffect(m.awaitStart("w.a")), m.nodeOfEffect(m.awaitStart("w.b"))}
@@ -196,7 +196,7 @@ func TestSuspensionOutlivesNodes(t *testing.T) {
 	m.openGate("a")
 	await(t, waitTimeout, func() string {
 		if _, ended := m.counts(); ended["w.a"] != 1 {
-			return "the other child of the suspended attempt does not continue"
+			return "the other child of the suspended attempt has not finished"
 		}
 		return ""
 	})

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// options is a module that makes calls with their own options.
-const options = `
+// callOptionsModule makes calls with per-call options.
+const callOptionsModule = `
 import flows
 from coflux import workflow
 
@@ -20,13 +20,13 @@ def mixed(token):
 @workflow()
 def shared(token):
     leaf, first = flows.leaf, token + ".1"
-    asked = [leaf.submit(first, ""), leaf.submit(first, ""), leaf.with_memo(["token"]).submit(first, ""),
+    calls = [leaf.submit(first, ""), leaf.submit(first, ""), leaf.with_memo(["token"]).submit(first, ""),
              leaf.with_memo(False).submit(first, ""), leaf.submit(token + ".2", "")]
-    return [handle.result() for handle in asked]
+    return [handle.result() for handle in calls]
 `
 
-// nodesOf returns, by step number, the node to which each step's first attempt was assigned.
-func nodesOf(t *testing.T, document string) map[int]string {
+// nodesByStep returns, by step number, the node to which each step's first attempt was assigned.
+func nodesByStep(t *testing.T, document string) map[int]string {
 	t.Helper()
 	var doc struct {
 		Steps map[string]struct {
@@ -52,7 +52,7 @@ func TestTags(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("options.py", options)
+	m.write("options.py", callOptionsModule)
 	n := m.add("--repo", "flows", "--repo", "options", "--provides", "disk:ssd,disk:hdd")
 	m.ready()
 	o := n.cli("submit", "options/mixed", `"m"`, "--requires", "gpu", "--no-wait", "-o", "json")
@@ -61,7 +61,7 @@ func TestTags(t *testing.T) {
 		t.Fatal(o)
 	}
 	if o := n.cli("submit", "flows/single", `"plain"`, `""`); o.status != 0 {
-		t.Fatalf("a run without requirements does not run: %s", o)
+		t.Fatalf("a run without requirements failed: %s", o)
 	}
 	if o := n.cli("queue", "--no-watch"); o.status != 0 || !strings.Contains(o.stdout, "gpu:true") ||
 		!strings.Contains(o.stdout, "queued: no node that serves the workflow options/mixed provides gpu:true") {
@@ -75,7 +75,7 @@ func TestTags(t *testing.T) {
 		t.Fatal(o)
 	}
 	o = n.cli("runs", "inspect", submitted.RunID, "--no-wait", "-o", "json")
-	if got := nodesOf(t, o.stdout); o.status != 0 || len(got) != 3 || got[1] != "n2" || got[2] != "n2" || got[3] != "n1" {
+	if got := nodesByStep(t, o.stdout); o.status != 0 || len(got) != 3 || got[1] != "n2" || got[2] != "n2" || got[3] != "n1" {
 		t.Errorf("the steps ran on %v: %s", got, o)
 	}
 	if !strings.Contains(compact(o.stdout), `"requires":{"gpu":["true"]}`) || !strings.Contains(compact(o.stdout), `"requires":{"disk":["ssd","nvme"],"gpu":[]}`) {
@@ -83,7 +83,7 @@ func TestTags(t *testing.T) {
 	}
 	for k := range 4 {
 		o := n.cli("submit", "flows/single", `"p`+string(rune('0'+k))+`"`, `""`, "-o", "json")
-		if got := nodesOf(t, o.stdout); o.status != 0 || got[1] != "n1" {
+		if got := nodesByStep(t, o.stdout); o.status != 0 || got[1] != "n1" {
 			t.Errorf("n2 was assigned a run without requirements (%v): %s", got, o)
 		}
 	}
@@ -91,12 +91,12 @@ func TestTags(t *testing.T) {
 		t.Errorf("the sessions do not show their tags: %s", o)
 	}
 	if o := n.cli("submit", "flows/single", `"x"`, `""`, "--requires", "g p"); o.status != 2 || !strings.Contains(o.stderr, `"g p" is not a valid tag name`) {
-		t.Errorf("a bad tag: %s", o)
+		t.Errorf("invalid tag: %s", o)
 	}
 }
 
-// together has a task that reads a file in the directory of its caller.
-const together = `
+// sameNodeModule has a task that reads a file in its caller's directory.
+const sameNodeModule = `
 from pathlib import Path
 from coflux import task, workflow
 
@@ -115,7 +115,7 @@ def write(text):
 func TestSameNode(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
-	m.write("together.py", together)
+	m.write("together.py", sameNodeModule)
 	n := m.add("--repo", "together")
 	m.add("--repo", "together")
 	m.add() // for three voters
@@ -123,7 +123,7 @@ func TestSameNode(t *testing.T) {
 	used := map[string]bool{}
 	for range 4 {
 		o := n.cli("submit", "together/write", `"hello"`, "-o", "json")
-		nodes := nodesOf(t, o.stdout)
+		nodes := nodesByStep(t, o.stdout)
 		if o.status != 0 || len(nodes) < 2 {
 			t.Fatalf("%v: %s", nodes, o)
 		}

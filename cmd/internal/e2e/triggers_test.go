@@ -104,7 +104,7 @@ func TestTriggerDocumentationExamples(t *testing.T) {
 		return ""
 	})
 
-	known := map[string]string{} // results, by run
+	results := map[string]string{} // by run ID
 	awaitResults := func(want ...string) {
 		t.Helper()
 		slices.Sort(want)
@@ -115,10 +115,10 @@ func TestTriggerDocumentationExamples(t *testing.T) {
 			}
 			var got []string
 			for _, run := range list.Value.Runs {
-				if run.Status == "completed" && known[run.RunID] == "" {
-					known[run.RunID] = strings.Join(strings.Fields(n.cli("runs", "result", run.RunID).stdout), " ")
+				if run.Status == "completed" && results[run.RunID] == "" {
+					results[run.RunID] = strings.Join(strings.Fields(n.cli("runs", "result", run.RunID).stdout), " ")
 				}
-				result := cmp.Or(known[run.RunID], run.Status)
+				result := cmp.Or(results[run.RunID], run.Status)
 				got = append(got, run.Target+" "+regexp.MustCompile(`^"run R\w+ failed: (\w+).*`).ReplaceAllString(result, "$1"))
 			}
 			if slices.Sort(got); !slices.Equal(got, want) {

@@ -12,24 +12,24 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestUpgradeAndBack upgrades a mesh node by node under load, from each commit in .ci/baseline to
-// this build, back, and forward to a version with a new format. The format is refused until the
-// last node is upgraded. After its first use, an older node refuses to start and damages nothing.
-// No submission fails, and no run is lost or executed twice.
-func TestUpgradeAndBack(t *testing.T) {
+// TestUpgradeAndRollback upgrades a mesh node by node under load, from each commit in .ci/baseline
+// to this build, rolls it back, and then upgrades it to a version with a new format. The format is
+// refused until the last node is upgraded. After its first use, an older node refuses to start and
+// damages nothing. No submission fails, and no run is lost or executed twice.
+func TestUpgradeAndRollback(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	next := nextVersion(t)
 	// Nodes of format 1 cannot run alongside newer nodes, because their traffic is not encrypted.
 	for i, commit := range baseline(t)[1:] {
 		t.Run(commit, func(t *testing.T) {
-			upgradeAndBack(t, buildNode(t, checkout(t, commit), commit), i+2, next)
+			upgradeAndRollBack(t, buildNode(t, checkout(t, commit), commit), i+2, next)
 		})
 	}
 }
 
-// upgradeAndBack starts from the node binary oldProgram, which writes the given data format.
-func upgradeAndBack(t *testing.T, oldProgram string, format int, nextProgram string) {
+// upgradeAndRollBack starts from the node binary oldProgram, which writes the given data format.
+func upgradeAndRollBack(t *testing.T, oldProgram string, format int, nextProgram string) {
 	m := newMesh(t)
 	m.program = oldProgram
 	for range 3 {
@@ -37,7 +37,7 @@ func upgradeAndBack(t *testing.T, oldProgram string, format int, nextProgram str
 	}
 	m.ready()
 	stop := m.startSubmitting("r")
-	roll := func(program string, nodes ...*node) {
+	rollingRestart := func(program string, nodes ...*node) {
 		t.Helper()
 		for _, n := range nodes {
 			n.gracefulStop()
@@ -46,9 +46,9 @@ func upgradeAndBack(t *testing.T, oldProgram string, format int, nextProgram str
 			m.ready()
 		}
 	}
-	roll(filepath.Join(bin, "coflux-node"), m.nodes...)
-	roll(oldProgram, m.nodes...)
-	roll(nextProgram, m.nodes[:2]...)
+	rollingRestart(filepath.Join(bin, "coflux-node"), m.nodes...)
+	rollingRestart(oldProgram, m.nodes...)
+	rollingRestart(nextProgram, m.nodes[:2]...)
 
 	last := m.nodes[2]
 	expectRefused := func(feature string, err error) {
@@ -68,7 +68,7 @@ func upgradeAndBack(t *testing.T, oldProgram string, format int, nextProgram str
 	if out := exe(t, m.dir, nil, waitTimeout, "coflux", "--host", m.nodes[0].host(), "nodes"); !strings.Contains(out.stdout, "different versions") {
 		t.Errorf("the list of nodes does not mention the different versions: %s", out)
 	}
-	roll(nextProgram, last)
+	rollingRestart(nextProgram, last)
 	await(t, waitTimeout, func() string { // the leader records the upgrade shortly
 		if err := last.client.PauseWorkspace(t.Context(), m.workspace); err != nil {
 			return err.Error()
@@ -148,7 +148,7 @@ func TestCheckUpgradeListsChangedSchedules(t *testing.T) {
 		`Schedule reversed .* will be paused`,
 	} {
 		if o.status != 0 || !regexp.MustCompile(want).MatchString(o.stdout) || strings.Contains(o.stdout, "plain") {
-			t.Errorf("want %s, and no mention of the schedule plain: %s", want, o)
+			t.Errorf("want %s, and no mention of schedule 'plain': %s", want, o)
 		}
 	}
 

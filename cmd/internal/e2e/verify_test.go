@@ -87,7 +87,7 @@ func (m *mesh) verify(exactlyOnce bool) {
 		}
 	}
 	for token, n := range started {
-		if limit := m.limit(token); n > limit {
+		if limit := m.maxStarts(token); n > limit {
 			m.t.Errorf("%d bodies of %s have started, want at most %d (I5)", n, token, limit)
 		}
 	}
@@ -102,11 +102,11 @@ func (m *mesh) verify(exactlyOnce bool) {
 	m.check(events)
 }
 
-// limit returns how many task bodies may start for a token. Tokens that begin with "any." are
+// maxStarts returns how many task bodies may start for a token. Tokens that begin with "any." are
 // shared by several runs. The workflow "patient" (.p) suspends and "trek" (.t) is durable, and both
 // repeat calls that were lost. The tokens of calls made by the workflow "web" end in a letter that
 // identifies the kind of call.
-func (m *mesh) limit(token string) int {
+func (m *mesh) maxStarts(token string) int {
 	switch {
 	case strings.HasPrefix(token, "any."), strings.Contains(token+".", ".p."), strings.Contains(token+".", ".t."):
 		return 1_000_000
@@ -186,7 +186,7 @@ func (m *mesh) check(events []checker.Event) {
 		m.t.Logf("%-3s %-11s %6d  %s", v.Invariant, v.Status, v.Checked, v.Description)
 		if v.Status == checker.Violated {
 			violated = true
-			m.t.Errorf("%s is violated %d times:\n%s", v.Invariant, v.Found, strings.Join(v.Problems, "\n"))
+			m.t.Errorf("%s was violated %d times:\n%s", v.Invariant, v.Found, strings.Join(v.Problems, "\n"))
 		}
 	}
 	if !violated {

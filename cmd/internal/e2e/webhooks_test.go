@@ -42,7 +42,7 @@ func (m *mesh) sendForm(endpoint, form string, status int, header ...string) (bo
 			return body
 		}
 		if res.StatusCode != status {
-			m.t.Errorf("%d %s, want %d", res.StatusCode, body, status)
+			m.t.Errorf("got %d %s, want status %d", res.StatusCode, body, status)
 		}
 		return ""
 	})
@@ -50,8 +50,8 @@ func (m *mesh) sendForm(endpoint, form string, status int, header ...string) (bo
 }
 
 // TestWebhooks follows the documentation, through a proxy that serves the mesh under a path prefix.
-// A delivery is still recognized after the node that accepted it has died, and no file contains a
-// secret.
+// A duplicate delivery is still detected after the node that accepted the original has died, and no
+// file contains a secret.
 func TestWebhooks(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -98,20 +98,20 @@ func TestWebhooks(t *testing.T) {
 	other.expectCLI("building 9f2c", "runs", "result", run)
 	first.hardKill()
 	if got := m.sendForm("http://"+other.host()+pushes.Path, form, 202, signed...); !strings.Contains(got, run+`","repeated":true`) {
-		t.Errorf("%s, after %s", got, run)
+		t.Errorf("got %s, want a duplicate of run %s", got, run)
 	}
 	other.expectCLI("Removed", "webhooks", "remove", "pushes")
 	m.sendForm("http://"+other.host()+pushes.Path, form, 404, signed...)
 	other.expectCLI("webhook orders", "audit")
 	t.Run("web UI", func(t *testing.T) {
 		page := openTab(t, proxy.URL+"/flows/")
-		page.shows("Runs")
+		page.awaitText("Runs")
 		page.eval(`location.hash = "#/triggers"`)
-		page.shows("kiosk/order", "the body is larger than the 1024 bytes")
+		page.awaitText("kiosk/order", "the body is larger than the 1024 bytes")
 		for _, text := range []string{"orders", "New secret", "Replace the secret"} {
 			page.awaitEval("true", `(() => { const b = [...document.querySelectorAll("section button")].find((b) => b.innerText === "`+text+`"); b?.click(); return Boolean(b); })()`)
 		}
-		page.shows(orders.Address, "whsec_")
+		page.awaitText(orders.Address, "whsec_")
 		m.sendForm(orders.Address, "item=tea", 200, "X-Gitlab-Token", page.eval(`document.querySelector("section [role=status] pre").textContent`))
 		for field, value := range map[string]string{"sender": "shopify", "deliveryId": "body:item"} {
 			page.eval(`(() => { const e = document.querySelector("section [name=` + field + `]"); e.value = "` + value + `"; e.dispatchEvent(new Event("input")); })()`)
@@ -136,8 +136,8 @@ func TestWebhooks(t *testing.T) {
 	})
 }
 
-// TestWebhookOptionsWithOlderNodes checks that a node of the last release, which would ignore
-// sender options, cannot be in a mesh with a webhook that uses them.
+// TestWebhookOptionsWithOlderNodes checks that a node running the previous release, which would
+// ignore sender options, cannot be in a mesh with a webhook that uses them.
 func TestWebhookOptionsWithOlderNodes(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -175,7 +175,7 @@ func TestWebhookOptionsWithOlderNodes(t *testing.T) {
 		return upgraded.cli("webhooks", "update", "pushes", "--id", "body:id", "--per-minute", "60").stderr
 	})
 	if first, second := send(old, "id=2", 202), send(upgraded, "id=2", 202); !strings.Contains(first, `"repeated":false`) || !strings.Contains(second, `"repeated":true`) {
-		t.Errorf("%s, then %s", first, second)
+		t.Errorf("first response %s, second response %s", first, second)
 	}
 	old.gracefulStop()
 	old.program = oldProgram

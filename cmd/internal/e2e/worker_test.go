@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// tunnel is a TCP proxy in front of a node, so that a worker has only the proxy's port.
+// tunnel is a TCP proxy in front of a node, so that a worker knows only the proxy's port.
 type tunnel struct {
 	ln     net.Listener
 	target string
@@ -68,8 +68,8 @@ func (p *tunnel) accept() {
 	}
 }
 
-// worker starts a process that runs the module flows, attached to a node.
-func (m *mesh) worker(host string, args ...string) *proc {
+// startWorker starts a worker that serves the flows module and is attached to a node.
+func (m *mesh) startWorker(host string, args ...string) *proc {
 	m.t.Helper()
 	argv := append([]string{filepath.Join(bin, "coflux"), "--host", host, "worker", "--path", m.code, "--drain-timeout", "20s"}, args...)
 	log := filepath.Join(m.dir, "worker.log")
@@ -107,7 +107,7 @@ func TestWorker(t *testing.T) {
 	m.ready()
 	leader := m.leader()
 	attached, observer := m.others(leader)[0], m.others(leader)[1]
-	w := m.worker(newTunnel(t, attached.host()).ln.Addr().String(), "--concurrency", "1")
+	w := m.startWorker(newTunnel(t, attached.host()).ln.Addr().String(), "--concurrency", "1")
 	m.awaitAgents(observer, 1)
 	run := m.submit(observer, "parent", "a", "gate")
 	m.awaitStart("a.1")
@@ -132,7 +132,7 @@ func TestWorker(t *testing.T) {
 	started, ended := m.counts()
 	for _, token := range []string{"a", "a.1"} {
 		if started[token] != 1 || ended[token] != 1 {
-			t.Errorf("body %s was started %d times and ended %d times", token, started[token], ended[token])
+			t.Errorf("body %s started %d times and finished %d times", token, started[token], ended[token])
 		}
 	}
 	m.checkWorkerLogs(observer)
@@ -180,7 +180,7 @@ func (m *mesh) checkWorkerLogs(n *node) {
 			}
 		}
 		if text := strings.Join(lines, "|"); text != "begin spoken|end spoken" {
-			return "the lines are " + text
+			return "got log lines " + text
 		}
 		return ""
 	})
@@ -195,7 +195,7 @@ func TestWorkerDies(t *testing.T) {
 	m.add()
 	m.ready()
 	n := m.nodes[0]
-	w := m.worker(n.host())
+	w := m.startWorker(n.host())
 	m.awaitAgents(n, 1)
 	run := m.submit(n, "single", "a", "never")
 	body := m.awaitStart("a")
@@ -206,7 +206,7 @@ func TestWorkerDies(t *testing.T) {
 		t.Errorf("the loss was not detected until after %s: the guard's report did not arrive", took)
 	}
 	if alive(body.PID) {
-		t.Error("the body outlives its worker")
+		t.Error("the task body outlived its worker")
 	}
 	m.awaitAgents(n, 0)
 }

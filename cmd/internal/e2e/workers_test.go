@@ -18,12 +18,12 @@ func TestManyWorkers(t *testing.T) {
 	n := m.add()
 	m.ready()
 	start := time.Now()
-	for up := 0; up < manyWorkers; { // avoid starting all Python processes at once
+	for started := 0; started < manyWorkers; { // avoid starting all Python processes at once
 		for range 10 {
-			m.worker(n.host(), "--concurrency", "1")
-			up++
+			m.startWorker(n.host(), "--concurrency", "1")
+			started++
 		}
-		m.awaitAgents(n, up)
+		m.awaitAgents(n, started)
 	}
 	t.Logf("%d workers were connected after %s", manyWorkers, time.Since(start).Round(time.Millisecond))
 	runs := map[string]string{}
@@ -39,7 +39,7 @@ func TestManyWorkers(t *testing.T) {
 	m.openGate("gate")
 	for token, run := range runs {
 		if got := m.value(n, run); got != `"`+token+`"` {
-			t.Errorf("the run of %s returned %s", token, got)
+			t.Errorf("the run for %s returned %s", token, got)
 		}
 	}
 	m.verify(true)

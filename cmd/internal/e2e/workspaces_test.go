@@ -38,7 +38,7 @@ func (m *mesh) checkWorkspacePause(n1, n2 *node) {
 	queue := document[map[string]client.Queued](n1, "queue")
 	for id, q := range queue {
 		if q.AssignedAt != nil {
-			m.t.Errorf("%s was assigned while the workspace is paused", id)
+			m.t.Errorf("%s was assigned while the workspace was paused", id)
 		}
 	}
 	if len(queue) != 1 {
@@ -63,7 +63,7 @@ func (m *mesh) checkWorkspaceRerun(n1, n2, n3 *node) string {
 	}
 	seen := attemptsIn(n1, "staging")
 	if len(seen) != 2 || seen["2"] == nil || seen["2"].Node == nil || *seen["2"].Node != n3.name {
-		m.t.Errorf("from staging the attempts are %v, want the second one on %s", seen, n3.name)
+		m.t.Errorf("attempts visible from staging = %v, want the second one on %s", seen, n3.name)
 	}
 	if o := n1.cli("workspaces", "create", "alone"); o.status != 0 {
 		m.t.Error(o)
@@ -91,7 +91,7 @@ func (m *mesh) checkWorkspaceRename(n1, n2, n3 *node) {
 func (m *mesh) checkWorkspaceArchive(n1, n2, n3 *node, run string) {
 	m.t.Helper()
 	if o := n1.cli("workspaces", "archive", "-o", "json"); o.status != 2 || !strings.Contains(o.stderr, `"details":{"workspaceId":"has_dependencies"}`) {
-		m.t.Errorf("archive a base: %s", o)
+		m.t.Errorf("archiving a base workspace: %s", o)
 	}
 	workspaces, err := n1.client.Workspaces(m.t.Context())
 	if err != nil {
@@ -119,7 +119,7 @@ func (m *mesh) checkWorkspaceArchive(n1, n2, n3 *node, run string) {
 			return err.Error()
 		}
 		if r := doc.Value.Steps[abandonedRun+":1"].Executions["1"].Result; r == nil || r.Type != "abandoned" {
-			return "the run that was running has not been abandoned"
+			return "the active run has not been abandoned"
 		}
 		if alive(body.PID) {
 			return "the run's process is still alive"
@@ -127,11 +127,11 @@ func (m *mesh) checkWorkspaceArchive(n1, n2, n3 *node, run string) {
 		return ""
 	})
 	if doc, err := n2.client.Run(m.t.Context(), stagingID, run); err != nil || len(doc.Value.Steps[run+":1"].Executions) != 2 {
-		m.t.Errorf("the history: %v", err)
+		m.t.Errorf("run history after archiving: %v", err)
 	}
 	await(m.t, waitTimeout, func() string {
 		if !strings.Contains(n3.tail(50), "this agent is not serving any work for now") {
-			return "the node has not logged that it serves nothing: " + n3.tail(50)
+			return "the node has not logged that it is not serving any work: " + n3.tail(50)
 		}
 		return ""
 	})

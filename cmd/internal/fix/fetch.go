@@ -55,12 +55,12 @@ type fetcher struct {
 	execution *client.Execution
 }
 
-// Request names the step to fetch, and where to put it.
+// Request specifies the step to fetch, and where to put it.
 type Request struct {
 	WorkspaceID, WorkspaceName string
 	RunID, StepID              string
 	Step                       *client.Step
-	StepArg                    string // how the user named the step
+	StepArg                    string // the step as specified on the command line
 
 	Dir      string       // the directory in which the folder is created
 	Python   string       // the interpreter; "" selects one that matches the node's
@@ -90,7 +90,7 @@ func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err err
 			err = errors.Join(err, os.RemoveAll(dir))
 		}
 	}()
-	f.Folder = &Folder{Dir: dir, Word: r.StepArg, Step: r.StepID, Workspace: r.WorkspaceName, Differences: []string{}}
+	f.Folder = &Folder{Dir: dir, StepArg: r.StepArg, Step: r.StepID, Workspace: r.WorkspaceName, Differences: []string{}}
 	show := r.Progress
 	defer show("")
 	show("fetching the code")
@@ -283,9 +283,9 @@ func (f *fetcher) fetchValues(ctx context.Context) error {
 		}
 	}
 	blobs, assets := map[string]client.AssetFile{}, map[string]client.Asset{}
-	for _, exact := range values {
+	for _, exactValue := range values {
 		var value client.Value
-		if err := json.Unmarshal(exact.Value, &value); err != nil {
+		if err := json.Unmarshal(exactValue.Value, &value); err != nil {
 			return fmt.Errorf("decode a value of the step: %w", err)
 		}
 		blobs[value.Key] = client.AssetFile{BlobKey: value.Key}

@@ -54,8 +54,8 @@ const (
 // Folder is a folder into which a step was fetched.
 type Folder struct {
 	Dir string `json:"-"`
-	// Word is the step as the user named it, and Step is its ID.
-	Word      string `json:"word"`
+	// StepArg is the step as specified on the command line, and Step is its ID.
+	StepArg   string `json:"word"`
 	Step      string `json:"step"`
 	Workspace string `json:"workspace"`
 	Python    string `json:"python"`
@@ -92,7 +92,7 @@ func Find(dir, stepArg string) (*Folder, error) {
 		if !strings.HasPrefix(filepath.Base(dir), "fix-") {
 			continue
 		}
-		if folder, err := readFolder(dir); err != nil || folder != nil && (stepArg == "" || stepArg == folder.Word) {
+		if folder, err := readFolder(dir); err != nil || folder != nil && (stepArg == "" || stepArg == folder.StepArg) {
 			return folder, err
 		}
 	}
@@ -101,13 +101,13 @@ func Find(dir, stepArg string) (*Folder, error) {
 
 func readFolder(dir string) (*Folder, error) {
 	file := filepath.Join(dir, metaDir, metaFile)
-	text, err := os.ReadFile(file)
+	data, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	folder := &Folder{Dir: dir}
 	if err == nil {
-		err = json.Unmarshal(text, folder)
+		err = json.Unmarshal(data, folder)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", file, err)

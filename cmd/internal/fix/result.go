@@ -24,13 +24,13 @@ type LocalResult struct {
 // LocalResult returns nil if the step has not succeeded on this machine.
 func (f *Folder) LocalResult() (*LocalResult, error) {
 	file := f.metaPath("result.json")
-	text, err := os.ReadFile(file)
+	data, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	var r LocalResult
 	if err == nil {
-		err = json.Unmarshal(text, &r)
+		err = json.Unmarshal(data, &r)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", file, err)

@@ -16,11 +16,11 @@ const minUsageWidth = 36
 // Text returns one line per flag, with its names, value placeholder, usage and default. Long lines
 // wrap with a hanging indent.
 func Text(width int, flags ...*pflag.Flag) string {
-	heads := make([]string, len(flags))
+	labels := make([]string, len(flags))
 	widest := 0
 	for i, f := range flags {
-		heads[i] = flagHead(f)
-		widest = max(widest, utf8.RuneCountInString(heads[i]))
+		labels[i] = flagLabel(f)
+		widest = max(widest, utf8.RuneCountInString(labels[i]))
 	}
 	indent := 2 + widest + 3
 	if width-indent < minUsageWidth { // put the usage below the names
@@ -36,11 +36,11 @@ func Text(width int, flags ...*pflag.Flag) string {
 		default:
 			usage += fmt.Sprintf(" (default %s)", f.DefValue)
 		}
-		gap := indent - 2 - utf8.RuneCountInString(heads[i])
+		gap := indent - 2 - utf8.RuneCountInString(labels[i])
 		if gap < 3 {
-			heads[i], gap = heads[i]+"\n", indent
+			labels[i], gap = labels[i]+"\n", indent
 		}
-		fmt.Fprintf(&b, "  %s%s%s\n", heads[i], strings.Repeat(" ", gap), Wrap(usage, width, indent, indent))
+		fmt.Fprintf(&b, "  %s%s%s\n", labels[i], strings.Repeat(" ", gap), Wrap(usage, width, indent, indent))
 	}
 	return b.String()
 }
@@ -62,14 +62,14 @@ func Visible(set *pflag.FlagSet) []*pflag.Flag {
 	return flags
 }
 
-func flagHead(f *pflag.Flag) string {
-	head := "    --" + f.Name
+func flagLabel(f *pflag.Flag) string {
+	label := "    --" + f.Name
 	if f.Shorthand != "" {
-		head = "-" + f.Shorthand + ", --" + f.Name
+		label = "-" + f.Shorthand + ", --" + f.Name
 	}
 	if f.Value.Type() != "bool" {
 		name, _ := pflag.UnquoteUsage(f)
-		head += " " + name
+		label += " " + name
 	}
-	return head
+	return label
 }

@@ -25,16 +25,16 @@ func Width(out any) int {
 	return DefaultWidth
 }
 
-// word matches a unit that is not broken across lines: a word, or a quoted string, which a user may
-// copy.
-var word = regexp.MustCompile(`'[^']+'\S*|"[^"]+"\S*|\S+`)
+// wordPattern matches a unit that is not broken across lines: a word, or a quoted string, which a
+// user may copy.
+var wordPattern = regexp.MustCompile(`'[^']+'\S*|"[^"]+"\S*|\S+`)
 
 // Wrap wraps text at spaces so that no line exceeds width. The first line starts at column first;
 // the remaining lines are indented by indent spaces.
 func Wrap(text string, width, first, indent int) string {
 	var b strings.Builder
 	column := first
-	words := word.FindAllString(text, -1)
+	words := wordPattern.FindAllString(text, -1)
 	for i := 0; i < len(words); i++ {
 		w := utf8.RuneCountInString(words[i])
 		if parts := strings.Fields(words[i]); len(parts) > 1 && indent+w > width && strings.HasPrefix(words[i], "'coflux ") { // too long for any line
@@ -56,8 +56,8 @@ func Wrap(text string, width, first, indent int) string {
 	return b.String()
 }
 
-// command matches a line of help that is an example command.
-var command = regexp.MustCompile(`^\s+(coflux|coflux-node|go|[A-Z_]+=\S+ coflux\S*) `)
+// commandPattern matches a line of help that is an example command.
+var commandPattern = regexp.MustCompile(`^\s+(coflux|coflux-node|go|[A-Z_]+=\S+ coflux\S*) `)
 
 // secondColumn matches the start of a list item: a number, or a term and the spaces before its
 // description.
@@ -101,7 +101,7 @@ func wrapIndented(line string, width int) string {
 		return line
 	}
 	indent := len(line) - len(strings.TrimLeft(line, " "))
-	if command.MatchString(line) {
+	if commandPattern.MatchString(line) {
 		commandLine, comment, _ := strings.Cut(line, " # ")
 		if comment != "" { // a comment cannot be continued with a backslash: a shell would run the rest as a command
 			prefix := line[:indent] + "# "

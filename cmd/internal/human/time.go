@@ -113,15 +113,15 @@ func ParseDuration(text string) (ms int64, err error) {
 // DurationFlag is a duration flag that also accepts days.
 type DurationFlag time.Duration
 
-func (s *DurationFlag) Set(text string) error {
+func (f *DurationFlag) Set(text string) error {
 	ms, err := ParseDuration(text)
-	*s = DurationFlag(time.Duration(ms) * time.Millisecond)
+	*f = DurationFlag(time.Duration(ms) * time.Millisecond)
 	return err
 }
 
-func (s *DurationFlag) String() string { return time.Duration(*s).String() }
+func (f *DurationFlag) String() string { return time.Duration(*f).String() }
 
-func (s *DurationFlag) Type() string { return "duration" }
+func (f *DurationFlag) Type() string { return "duration" }
 
 // SecondsFlag is a flag that accepts a number of seconds or a duration with a unit.
 type SecondsFlag float64

@@ -145,7 +145,7 @@ func (e *event) occurrences(until time.Time) ([]occurrence, error) {
 			all = append(all, occurrence{e, day, first.days, unbounded})
 		}
 	}
-	// Google Calendar deletes a series by letting it end before its start.
+	// Google Calendar deletes a series by setting its end to before its start.
 	if end, ok := ruleEnd(e.value("RRULE")); !ok || !e.wallTime(end).Before(first.first) {
 		all = append(all, first)
 	}

@@ -32,14 +32,14 @@ type Result struct {
 }
 
 // Read returns the days between from and until, inclusive. Both must be midnight in UTC.
-func Read(text []byte, from, until time.Time) (Result, error) {
-	calendars, err := parse(text)
+func Read(data []byte, from, until time.Time) (Result, error) {
+	calendars, err := parse(data)
 	if err != nil {
 		return Result{}, err
 	}
 	var events []*event
 	for _, calendar := range calendars {
-		zones := zonesOf(calendar, until)
+		zones := parseZones(calendar, until)
 		for _, e := range calendar.Events() {
 			events = append(events, newEvent(e, zones))
 		}
@@ -93,10 +93,10 @@ func (r *reader) add(o occurrence) error {
 		if !o.unbounded {
 			r.Last = max(r.Last, date)
 		}
-		if known, ok := r.days[date]; !ok || kind < known.Kind {
+		if existing, ok := r.days[date]; !ok || kind < existing.Kind {
 			r.days[date] = Day{date, o.name, kind}
-		} else if kind == known.Kind {
-			r.days[date] = Day{date, cmp.Or(known.Name, o.name), kind}
+		} else if kind == existing.Kind {
+			r.days[date] = Day{date, cmp.Or(existing.Name, o.name), kind}
 		}
 	}
 	return nil

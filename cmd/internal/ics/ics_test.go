@@ -10,9 +10,9 @@ func read(text string) (Result, error) {
 	return Read([]byte(text), time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2028, 12, 31, 0, 0, 0, 0, time.UTC))
 }
 
-// file returns a calendar file with the given events. Events are separated by |, and the lines of
-// an event by spaces.
-func file(events string) string {
+// calendarFile returns a calendar file with the given events. Events are separated by |, and the
+// lines of an event by spaces.
+func calendarFile(events string) string {
 	events = strings.ReplaceAll(events, "|", " END:VEVENT BEGIN:VEVENT ")
 	return strings.ReplaceAll("BEGIN:VCALENDAR VERSION:2.0 X-WR-CALNAME:a BEGIN:VEVENT "+events+" END:VEVENT END:VCALENDAR ", " ", "\r\n")
 }
@@ -49,7 +49,7 @@ func TestRead(t *testing.T) {
 		"DTSTART:20270301T000000 DURATION:P1D RDATE;VALUE=PERIOD:20270401T000000/P2D": "2027-03-01 2027-04-01 2027-04-02",
 		// Past events are ignored.
 		"DTSTART:20150101 DTEND:20180101|DTSTART:20150102 DTEND:20140101|DTSTART:20270505": "2027-05-05",
-		// Versions, and events that only share their UID.
+		// Revisions, and events that share only their UID.
 		"UID:a SEQUENCE:0 DTSTART:20270302|UID:a SEQUENCE:1 DTSTART:20270309":                        "2027-03-09",
 		"UID:a SEQUENCE:10 DTSTART:20270302 STATUS:CANCELLED|UID:a SEQUENCE:9 DTSTART:20270309":      "",
 		"UID:a DTSTART:20270302|UID:a DTSTART:20270309|SEQUENCE:1 DTSTART:20270310|DTSTART:20270311": "2027-03-02 2027-03-09 2027-03-10 2027-03-11",
@@ -79,7 +79,7 @@ func TestRead(t *testing.T) {
 		daily("Pacific/Pago_Pago") + "UNTIL=20270106T110000Z":                                      "2027-01-05 2027-01-06",
 		"DTSTART;TZID=Europe/Berlin:20270105T000000 DTEND:20270105T230000Z RDATE:20270630T220000Z": "2027-01-05 2027-07-01",
 	} {
-		result, err := read(file(events))
+		result, err := read(calendarFile(events))
 		var got []string
 		for _, day := range result.Days {
 			got = append(got, day.Date)
@@ -98,7 +98,7 @@ func TestRead(t *testing.T) {
 
 func TestNames(t *testing.T) {
 	t.Parallel()
-	text := strings.Replace(file("DTSTART:20270514 SUMMARY;LANGUAGE=de:X"), ":X", ":Brücken\r\n tag\\, frei", 1)
+	text := strings.Replace(calendarFile("DTSTART:20270514 SUMMARY;LANGUAGE=de:X"), ":X", ":Brücken\r\n tag\\, frei", 1)
 	for _, text := range []string{text, "\ufeff" + text, strings.ReplaceAll(text, "\r", ""), strings.ReplaceAll(text, "ü", "\xfc"), strings.ReplaceAll(text, "ü", "\xc3\r\n \xbc")} {
 		if result, err := read(text); err != nil || result.Days[0].Name != "Brückentag, frei" {
 			t.Errorf("%q: %+v, %v", text, result, err)
@@ -109,10 +109,10 @@ func TestNames(t *testing.T) {
 func TestReadErrors(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"Date,Name\n": "not an iCalendar file", file("DTSTART:20270514")[:60]: "it may be truncated", file("SUMMARY:Trip"): `"Trip" has no valid start`,
-		file("DTSTART:20270514 DTEND:20310101"): "within two years", file("DTSTART:20270514 DTEND:20270513"): "no valid end",
-		file("DTSTART:20270514 EXDATE:soon"): "invalid excluded date", file("DTSTART:20270514") + "BEGIN:VCALENDAR": "it may be truncated",
-		file("DTSTART:20270514 DTEND:2027"): "no valid end", file("DTSTART:20270514 RRULE:FREQ=SECONDLY"): "has an unsupported recurrence rule",
+		"Date,Name\n": "not an iCalendar file", calendarFile("DTSTART:20270514")[:60]: "it may be truncated", calendarFile("SUMMARY:Trip"): `"Trip" has no valid start`,
+		calendarFile("DTSTART:20270514 DTEND:20310101"): "within two years", calendarFile("DTSTART:20270514 DTEND:20270513"): "no valid end",
+		calendarFile("DTSTART:20270514 EXDATE:soon"): "invalid excluded date", calendarFile("DTSTART:20270514") + "BEGIN:VCALENDAR": "it may be truncated",
+		calendarFile("DTSTART:20270514 DTEND:2027"): "no valid end", calendarFile("DTSTART:20270514 RRULE:FREQ=SECONDLY"): "has an unsupported recurrence rule",
 	} {
 		if _, err := read(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", text, err)
@@ -122,20 +122,20 @@ func TestReadErrors(t *testing.T) {
 
 func TestSeveralCalendarsInAFile(t *testing.T) {
 	t.Parallel()
-	result, err := read(file("DTSTART:20270514") + "\r\n\ufeff" + strings.ToLower(file("DTSTART:20270515")))
+	result, err := read(calendarFile("DTSTART:20270514") + "\r\n\ufeff" + strings.ToLower(calendarFile("DTSTART:20270515")))
 	if err != nil || len(result.Days) != 2 {
 		t.Errorf("%+v, %v", result, err)
 	}
 }
 
-// Outlook uses its own time zone names, and defines the zones from 1601 on.
+// Outlook uses its own time zone names, with definitions that start in 1601.
 func TestCustomTimeZones(t *testing.T) {
 	t.Parallel()
 	zone := strings.ReplaceAll("BEGIN:VTIMEZONE TZID:Eastern "+
 		"BEGIN:STANDARD DTSTART:16011104T020000 RRULE:FREQ=YEARLY;BYDAY=1SU;BYMONTH=11 TZOFFSETFROM:-0400 TZOFFSETTO:-0500 END:STANDARD "+
 		"BEGIN:DAYLIGHT DTSTART:16010311T020000 RRULE:FREQ=YEARLY;BYDAY=2SU;BYMONTH=3 TZOFFSETFROM:-0500 TZOFFSETTO:-0400 END:DAYLIGHT END:VTIMEZONE BEGIN:VEVENT", " ", "\r\n")
 	for month, want := range map[string]int{"01": 1, "07": 2} { // 04:00 UTC is midnight only in summer
-		events := file(`DTSTART;TZID="Eastern":2027` + month + "05T000000 DURATION:P1D RRULE:FREQ=DAILY;UNTIL=2027" + month + "06T040000Z")
+		events := calendarFile(`DTSTART;TZID="Eastern":2027` + month + "05T000000 DURATION:P1D RRULE:FREQ=DAILY;UNTIL=2027" + month + "06T040000Z")
 		if result, err := read(strings.Replace(events, "BEGIN:VEVENT", zone, 1)); err != nil || len(result.Days) != want {
 			t.Errorf("month %s: %+v, %v", month, result, err)
 		}
@@ -157,11 +157,11 @@ func TestKinds(t *testing.T) {
 		`DESCRIPTION:Public holiday in Bavaria\, Saxony`:               Regional,
 		"SUMMARY:Epiphany (regional holiday)":                          Regional,
 	} {
-		if result, err := read(strings.Replace(file("DTSTART:20270514 X"), "\nX\r", "\n"+property+"\r", 1)); err != nil || result.Days[0].Kind != want {
+		if result, err := read(strings.Replace(calendarFile("DTSTART:20270514 X"), "\nX\r", "\n"+property+"\r", 1)); err != nil || result.Days[0].Kind != want {
 			t.Errorf("%s: %+v, %v", property, result, err)
 		}
 	}
-	result, err := read(file("DTSTART:20270514 SUMMARY:a CATEGORIES:Observance|DTSTART:20270514 SUMMARY:b"))
+	result, err := read(calendarFile("DTSTART:20270514 SUMMARY:a CATEGORIES:Observance|DTSTART:20270514 SUMMARY:b"))
 	if err != nil || result.Days[0] != (Day{"2027-05-14", "b", General}) {
 		t.Errorf("an observance hides a holiday: %+v, %v", result, err)
 	}
@@ -175,7 +175,7 @@ func TestLastDate(t *testing.T) {
 		"DTSTART:20271224 RRULE:FREQ=YEARLY|DTSTART:20270326": "2027-03-26",
 		"DTSTART:20201224 RRULE:FREQ=YEARLY;COUNT=8":          "2027-12-24",
 	} {
-		if result, err := read(file(events)); err != nil || result.Last != want {
+		if result, err := read(calendarFile(events)); err != nil || result.Last != want {
 			t.Errorf("%s: %+v, %v", events, result, err)
 		}
 	}

@@ -5,14 +5,15 @@ import (
 	"strings"
 )
 
-// Kind classifies a day of a holiday calendar by who has it off. Greater values mean fewer people.
+// Kind classifies a day in a holiday calendar by how widely it is a day off. Higher values apply to
+// fewer people.
 type Kind int
 
 // The kinds of days.
 const (
-	General    Kind = iota // a holiday for everybody, unless marked otherwise
+	General    Kind = iota // a public holiday; the default for days not marked otherwise
 	Regional               // a holiday in some regions only
-	Observance             // a day on which people work, such as Valentine's Day
+	Observance             // a working day, such as Valentine's Day
 )
 
 // String returns "regional", "observance", or "" for a general day.

@@ -16,7 +16,7 @@ import (
 
 var fold = regexp.MustCompile(`\r*\n[ \t]`)
 
-// parse returns the calendars of a file, which may have several in a row (RFC 5545, 3.4).
+// parse returns the calendars in a file, which may contain several in sequence (RFC 5545, 3.4).
 func parse(data []byte) (calendars []*ical.Calendar, err error) {
 	data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data)
 	data = fold.ReplaceAll(data, nil) // unfold first, because a fold may split a character (3.1)
@@ -47,7 +47,7 @@ func parse(data []byte) (calendars []*ical.Calendar, err error) {
 	return calendars, nil
 }
 
-// normalize writes the names of properties and components in upper case, as the parser expects.
+// normalize converts property and component names to upper case, as the parser expects.
 func normalize(line string) string {
 	line = strings.TrimSpace(strings.TrimPrefix(line, "\uFEFF")) // concatenated files may each start with a BOM
 	end := max(strings.IndexAny(line, ";:"), 0)

@@ -47,10 +47,10 @@ type zone func(at time.Time) time.Duration
 // zones holds the time zones that a calendar defines, by ID.
 type zones map[string]zone
 
-func zonesOf(calendar *ical.Calendar, until time.Time) zones {
+func parseZones(calendar *ical.Calendar, until time.Time) zones {
 	all := zones{}
 	for _, z := range calendar.Timezones() {
-		changes := sync.OnceValue(func() []offsetChange { return changesOf(z, until) })
+		changes := sync.OnceValue(func() []offsetChange { return offsetChanges(z, until) })
 		all[value(&z.ComponentBase, "TZID")] = func(at time.Time) time.Duration {
 			var latest offsetChange
 			for _, c := range changes() {
@@ -108,14 +108,14 @@ func guessWallTime(at time.Time) time.Time {
 	return nearestMidnight(at)
 }
 
-// offsetChange is the instant from which a zone has an offset.
+// offsetChange is a zone transition: a UTC offset and the instant at which it takes effect.
 type offsetChange struct {
 	at     time.Time
 	offset time.Duration
 }
 
-// changesOf expands the rules of a VTIMEZONE, skipping those that it cannot parse.
-func changesOf(z *ical.VTimezone, until time.Time) (changes []offsetChange) {
+// offsetChanges expands the rules of a VTIMEZONE, skipping any that it cannot parse.
+func offsetChanges(z *ical.VTimezone, until time.Time) (changes []offsetChange) {
 	for _, component := range z.Components {
 		rule := &ical.ComponentBase{Properties: component.UnknownPropertiesIANAProperties()}
 		start, ok := parseStamp(value(rule, "DTSTART"), "")

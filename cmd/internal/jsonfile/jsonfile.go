@@ -11,12 +11,12 @@ import (
 
 // Write atomically replaces file with document encoded as JSON. Only the owner can read the file.
 func Write(file string, document any) error {
-	text, err := json.MarshalIndent(document, "", "  ")
+	data, err := json.MarshalIndent(document, "", "  ")
 	if err != nil {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
-	return atomicfile.Write(file, append(text, '\n'), atomicfile.Options{Prefix: "." + filepath.Base(file) + "-"})
+	return atomicfile.Write(file, append(data, '\n'), atomicfile.Options{Prefix: "." + filepath.Base(file) + "-"})
 }

@@ -76,7 +76,7 @@ func TestRetriesDoNotHideFailures(t *testing.T) {
 		{"many", strings.Repeat(`--- FAIL: TestB (1s)\n`, 3) + failed, "0", "more than three"},
 		{"race", `WARNING: DATA RACE\n` + failed, "0", "logged: \nstatus 1"},
 		{"panic", `panic: boom\n` + failed, "0", "logged: \nstatus 1"},
-		{"panic of a node", failed + `        panic: boom\n`, "0", "logged: \nstatus 1"},
+		{"node panic", failed + `        panic: boom\n`, "0", "logged: \nstatus 1"},
 		{"build", `FAIL\texample/a [build failed]\n`, "0", "logged: \nstatus 1"},
 	} {
 		out := sh(`(set -o pipefail; . .ci/lib.sh

@@ -24,7 +24,7 @@ var allowedImports = map[string][]string{
 	"cmd/coflux":         {"consensus/trust", "node/api/client", "node/api/webhook", "node/code/modules", "node/mesh/recovery", "node/storage/backup", "node/text/decode", "node/text/escape", "node/text/suggest", "node/value/render", "node/value/schema", "node/worker", "pyexec", "pyexec/interpreter", "pyexec/supervisor", "scheduler/holidays", "scheduler/timezones", "cmd/internal/...", "consensus/atomicfile", "node/text/truncate", "node/text/bytesize"},
 	"cmd/coflux-checker": {"cmd/internal/..."},
 	// Starts a node from its flags. It needs consensus and logstore for the exit statuses of their
-	// errors, transport to query the mesh about a damaged node, and trust to recognise tokens.
+	// errors, transport to query the mesh about a damaged node, and trust to recognize tokens.
 	"cmd/internal/daemon": {"node", "node/telemetry/support", "node/text/decode", "node/mesh/keys", "node/mesh/recovery", "consensus", "consensus/logstore", "consensus/transport", "consensus/trust", "pyexec/confine", "pyexec/interpreter", "cmd/internal/..."},
 	// Sample data for developers: runs the scheduler and writes what a node would write.
 	"cmd/internal/sample": {"node/storage/asset", "node/storage/blob", "node/telemetry/journal", "scheduler", "consensus", "consensus/state", "cmd/internal/version", "node/apitype", "node/code/definition"},
@@ -97,7 +97,7 @@ var allowedImports = map[string][]string{
 	"node/apitype": nil,
 	// Decodes JSON objects field by field.
 	"node/internal/fields": {"node/apitype", "node/text/truncate"},
-	// Validates the definitions of workflows.
+	// Validates workflow definitions.
 	"node/code/definition": {"consensus/state", "node/apitype", "node/internal/fields", "node/storage/filescan", "node/value/schema", "scheduler"},
 	// The Go client of the HTTP API.
 	"node/api/client": {"node/api/compat", "consensus/trust", "node/apitype"},
@@ -121,7 +121,7 @@ var allowedImports = map[string][]string{
 	"node/storage/backup": {"node/storage/s3"},
 	// Detects new files in a directory or bucket.
 	"node/storage/filescan": {"node/storage/s3", "consensus/state"},
-	// Packed code of a deployment.
+	// The packaged code of a deployment.
 	"node/code/bundle": nil,
 	// Python environments of deployments.
 	"node/code/environment": {"node/text/decode", "pyexec/interpreter"},
@@ -132,7 +132,7 @@ var allowedImports = map[string][]string{
 	"node/storage/blob": {"node/internal/clock"},
 	// Finished runs on disk.
 	"node/storage/archive": {"consensus/state", "scheduler", "node/value/preview", "node/internal/clock", "consensus/atomicfile"},
-	// Totals of the resource usage of runs.
+	// Aggregated resource usage of runs.
 	"node/telemetry/costs": {"node/storage/archive", "node/apitype"},
 	// One-line previews of values and calls.
 	"node/value/preview": {"consensus/state", "node/text/truncate"},
@@ -142,7 +142,7 @@ var allowedImports = map[string][]string{
 	"node/telemetry/prom": {"consensus/state"},
 	// Sends alerts.
 	"node/telemetry/notify": {"scheduler", "node/text/escape"},
-	// Binds arguments to the parameters of workflows.
+	// Binds arguments to workflow parameters.
 	"node/api/bind": {"consensus/state", "node/apitype", "node/internal/fields", "node/storage/blob", "node/value/render", "node/value/schema", "scheduler", "node/text/truncate"},
 	// OpenID Connect logins.
 	"node/api/openid":   nil,
@@ -274,8 +274,8 @@ func covers(row, dir string) bool {
 	return row == dir
 }
 
-// row returns the allowed imports of a package. An exact match takes precedence.
-func row(dir string) (allowed []string, ok bool) {
+// lookupRow returns the allowed imports of a package. An exact match takes precedence.
+func lookupRow(dir string) (allowed []string, ok bool) {
 	if allowed, ok := allowedImports[dir]; ok {
 		return allowed, true
 	}
@@ -300,8 +300,8 @@ func TestLayers(t *testing.T) {
 	t.Parallel()
 	used := map[string]bool{}
 	for _, s := range sources(t) {
-		allowed, known := row(s.dir)
-		if !known {
+		allowed, hasRow := lookupRow(s.dir)
+		if !hasRow {
 			t.Errorf("%s/%s: package %q has no row in the layers table", s.dir, s.name, s.dir)
 			continue
 		}
@@ -333,7 +333,7 @@ func TestLayers(t *testing.T) {
 // The table itself must have no cycles.
 func TestLayersAreAcyclic(t *testing.T) {
 	t.Parallel()
-	var visit func(dir string, above []string)
+	var visit func(dir string, ancestors []string)
 	visit = func(dir string, ancestors []string) {
 		if slices.Contains(ancestors, dir) {
 			t.Errorf("import cycle: %v", append(ancestors, dir))
@@ -388,8 +388,8 @@ func TestNoInit(t *testing.T) {
 	}
 }
 
-// The engine lies below the HTTP layer, whatever the table allows. Only package node, which
-// assembles both, imports the server, and only the worker imports the client.
+// The engine sits below the HTTP layer, regardless of what the table allows. Only package node,
+// which assembles both, imports the server, and only the worker imports the client.
 func TestEngineDoesNotImportHTTPLayer(t *testing.T) {
 	t.Parallel()
 	for dir, allowed := range allowedImports {

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// pure lists the packages whose results depend only on their arguments. Time and randomness are
-// passed in as arguments too.
-var pure = []string{"scheduler", "consensus/state"}
+// purePackages lists the packages whose results depend only on their arguments. Time and randomness
+// are passed in as arguments too.
+var purePackages = []string{"scheduler", "consensus/state"}
 
 // impureImports lists the packages that pure packages must not import.
 var impureImports = []string{"os", "net", "net/http", "math/rand", "crypto/rand", "syscall", "os/exec", "golang.org/x/sys/unix"}
@@ -28,7 +28,7 @@ var allowedNames = map[string][]string{
 func TestPurePackages(t *testing.T) {
 	t.Parallel()
 	for _, s := range sources(t) {
-		if s.isTest() || !slices.Contains(pure, s.dir) {
+		if s.isTest() || !slices.Contains(purePackages, s.dir) {
 			continue
 		}
 		names := map[string][]string{} // import name in this file -> allowed names

@@ -16,8 +16,8 @@ var (
 	reference = regexp.MustCompile(`((?:\.\./|[a-z]+/)*[A-Z]+\.md)(?: (\d+)(?:(?:,| and) (\d+))?)?`)
 	// externalReference matches the former way of citing documents outside the repository.
 	externalReference = regexp.MustCompile(`\b(rules|semantics|invariants?|adapter-protocol|http-api|cli|style|architecture)(\.md)? \(?[A-Z]?\d`)
-	// test matches the name of a Go test in a document.
-	test = regexp.MustCompile("`(Test[A-Z][A-Za-z0-9]*)`")
+	// testNamePattern matches the name of a Go test in a document.
+	testNamePattern = regexp.MustCompile("`(Test[A-Z][A-Za-z0-9]*)`")
 )
 
 // proseFiles returns the contents of the files that contain prose, keyed by their paths from the
@@ -79,7 +79,7 @@ func TestReferencesResolve(t *testing.T) {
 			}
 		}
 		if strings.HasSuffix(name, ".md") {
-			for _, m := range test.FindAllStringSubmatch(text, -1) {
+			for _, m := range testNamePattern.FindAllStringSubmatch(text, -1) {
 				if !tests[m[1]] {
 					t.Errorf("%s refers to test %s, which does not exist", name, m[1])
 				}

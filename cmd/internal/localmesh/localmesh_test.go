@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(testpython.Wrap(m))
 }
 
-func module(t *testing.T, text string) string {
+func writeModule(t *testing.T, text string) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "flows.py"), []byte(text), 0o600); err != nil {
@@ -58,8 +58,8 @@ func start(t *testing.T, cfg Config) *Mesh {
 	return m
 }
 
-// If another program takes a port at the last moment, the mesh is only delayed.
-func TestTakenPort(t *testing.T) {
+// If another program takes a port at the last moment, startup is only delayed.
+func TestPortInUse(t *testing.T) {
 	t.Parallel()
 	occupied, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -92,7 +92,7 @@ func TestTakenPort(t *testing.T) {
 
 func TestMeshStartsAndStops(t *testing.T) {
 	t.Parallel()
-	m := start(t, Config{Nodes: 1, Repos: []string{"flows"}, Path: []string{module(t, flows)}})
+	m := start(t, Config{Nodes: 1, Repos: []string{"flows"}, Path: []string{writeModule(t, flows)}})
 	if err := m.Ready(t.Context(), 30*time.Second); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestMeshStartsAndStops(t *testing.T) {
 
 func TestReadyReportsCauseOfFailure(t *testing.T) {
 	t.Parallel()
-	broken := module(t, "import no_such_module\n")
+	broken := writeModule(t, "import no_such_module\n")
 	m := start(t, Config{Nodes: 1, Repos: []string{"flows"}, Path: []string{broken}, Reload: true}) // without Reload the node exits
 	if err := m.Ready(t.Context(), 30*time.Second); err != nil {
 		t.Errorf("broken module that is not required: %v", err)
@@ -124,10 +124,10 @@ func TestReadyReportsCauseOfFailure(t *testing.T) {
 
 	m = start(t, Config{Nodes: 1, Repos: []string{"flows"}, Required: []string{"flows"}, Path: []string{broken}})
 	if err := m.Ready(t.Context(), 30*time.Second); err == nil || !strings.Contains(err.Error(), "no_such_module") {
-		t.Errorf("a module that cannot be loaded: %v", err)
+		t.Errorf("required module that fails to load: %v", err)
 	}
 
-	empty := module(t, "")
+	empty := writeModule(t, "")
 	m = start(t, Config{Nodes: 1, Repos: []string{"flows"}, Path: []string{empty}})
 	if err := m.Ready(t.Context(), 30*time.Second); err != nil {
 		t.Errorf("empty module that is not required: %v", err)
@@ -140,7 +140,7 @@ func TestReadyReportsCauseOfFailure(t *testing.T) {
 	m = start(t, Config{Nodes: 1, Repos: []string{"not a module"}})
 	err := m.Ready(t.Context(), 30*time.Second)
 	if err == nil || !strings.Contains(err.Error(), "exit status 64") || !strings.Contains(err.Error(), "not a valid Python module") {
-		t.Errorf("a node that does not start: %v", err)
+		t.Errorf("node that fails to start: %v", err)
 	}
 }
 

@@ -49,12 +49,13 @@ type Mesh struct {
 	starter   *starter
 	http      *http.Client
 	pickPorts func(Config, int) (ports, error)
-	restarts  int // times that all processes were restarted
+	restarts  int // number of times the mesh has been restarted
 	once      sync.Once
 	stopErr   error
 }
 
-// maxRestarts limits how often a mesh is restarted because another program took one of its ports.
+// maxRestarts limits how many times a mesh is restarted because another program took one of its
+// ports.
 const maxRestarts = 3
 
 // Start starts the node processes: the first creates the mesh and the others join it. Use Ready to
@@ -273,7 +274,7 @@ func (m *Mesh) notReadyReason(ctx context.Context) (string, error) {
 			return reason, err
 		}
 	}
-	return m.unserved(ctx, failed)
+	return m.unservedReason(ctx, failed)
 }
 
 // checkView checks n's view of the other nodes, and counts in failed the modules that n itself
@@ -334,9 +335,9 @@ func serves(targets map[string][]string, repo string) bool {
 	return false
 }
 
-// unserved describes the first module that lacks a session on a node where it has not failed. It
-// returns "" if there is none.
-func (m *Mesh) unserved(ctx context.Context, failed map[string]int) (string, error) {
+// unservedReason describes the first module that lacks a session on a node where it has not failed.
+// It returns "" if there is none.
+func (m *Mesh) unservedReason(ctx context.Context, failed map[string]int) (string, error) {
 	if len(m.cfg.Repos) == 0 {
 		return "", nil
 	}

@@ -62,11 +62,11 @@ func (n *Node) Tail(lines int) string {
 			return ""
 		}
 	}
-	text, err := io.ReadAll(f)
+	data, err := io.ReadAll(f)
 	if err != nil {
 		return ""
 	}
-	all := strings.Split(strings.TrimRight(string(text), "\n"), "\n")
+	all := strings.Split(strings.TrimRight(string(data), "\n"), "\n")
 	return strings.Join(all[max(len(all)-lines, 0):], "\n")
 }
 

@@ -34,9 +34,9 @@ func readProject() (project, error) {
 // relativeLink matches a Markdown link or image that points to a file in the repository.
 var relativeLink = regexp.MustCompile(`(!?)(\[[^\]]*\])\(([^):#][^):]*)\)`)
 
-// withFullLinks rewrites the relative links in text to point to the files of this release, so that
-// they work outside the repository.
-func (p project) withFullLinks(text string) string {
+// withAbsoluteLinks rewrites the relative links in text to point to the files of this release, so
+// that they work outside the repository.
+func (p project) withAbsoluteLinks(text string) string {
 	return relativeLink.ReplaceAllStringFunc(text, func(link string) string {
 		m, view := relativeLink.FindStringSubmatch(link), "blob"
 		if m[1] == "!" {
@@ -62,7 +62,7 @@ func printNotes(stdout io.Writer, tag string) error {
 	if notes == "" {
 		return fmt.Errorf("CHANGELOG.md has no entry for %s: add one under the heading \"## %[1]s\"", version.Release)
 	}
-	_, err = fmt.Fprintln(stdout, p.withFullLinks(notes))
+	_, err = fmt.Fprintln(stdout, p.withAbsoluteLinks(notes))
 	return err
 }
 

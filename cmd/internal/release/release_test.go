@@ -33,8 +33,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// buildsPrograms is a fake go command that writes scripts in place of binaries.
-const buildsPrograms = `while [ "$1" != -o ]; do shift; done
+// fakeBuildScript is a fake go command that writes scripts in place of binaries.
+const fakeBuildScript = `while [ "$1" != -o ]; do shift; done
 dir=$2; shift 2; mkdir -p "$dir"
 for package; do
 	[ "$GOOS" != windows ] || package=$package.exe
@@ -54,7 +54,7 @@ func fakeGo(t *testing.T, script string) string {
 // runRelease runs the release command and returns its output directory.
 func runRelease(t *testing.T, args ...string) string {
 	t.Helper()
-	t.Setenv("PATH", fakeGo(t, buildsPrograms)+":"+os.Getenv("PATH"))
+	t.Setenv("PATH", fakeGo(t, fakeBuildScript)+":"+os.Getenv("PATH"))
 	out := t.TempDir()
 	if err := run(t.Context(), append(args, "--out", out), io.Discard, io.Discard); err != nil {
 		t.Fatal(err)
@@ -62,14 +62,14 @@ func runRelease(t *testing.T, args ...string) string {
 	return out
 }
 
-func names(dir string) []string {
+func dirNames(dir string) []string {
 	all, _ := fs.Glob(os.DirFS(dir), "*")
 	return all
 }
 
 func TestPlatforms(t *testing.T) {
 	nativeArchive := "coflux-" + version.Release + "-" + runtime.GOOS + "-" + runtime.GOARCH + ".tar.gz"
-	if got := names(runRelease(t, "--only", "archive")); !slices.Equal(got, []string{"SHA256SUMS", nativeArchive, "install.sh"}) {
+	if got := dirNames(runRelease(t, "--only", "archive")); !slices.Equal(got, []string{"SHA256SUMS", nativeArchive, "install.sh"}) {
 		t.Errorf("by default: %v", got)
 	}
 	out := runRelease(t, "--all", "--only", "wheel,archive")
@@ -115,7 +115,7 @@ func TestInterruptLeavesNothing(t *testing.T) {
 	if err := run(ctx, []string{"--out", out}, io.Discard, stderrWriter); err == nil || !strings.HasPrefix(err.Error(), "interrupted") {
 		t.Errorf("run returned %v", err)
 	}
-	if leftover := append(names(out), names(tmp)...); len(leftover) > 0 {
+	if leftover := append(dirNames(out), dirNames(tmp)...); len(leftover) > 0 {
 		t.Errorf("run left files behind: %v", leftover)
 	}
 }
@@ -138,7 +138,7 @@ func TestWheel(t *testing.T) {
 	for _, f := range w.File[:len(w.File)-1] {
 		sum := sha256.Sum256([]byte(read(f.Name)))
 		if !strings.Contains(record, f.Name+",sha256="+base64.RawURLEncoding.EncodeToString(sum[:])) {
-			t.Errorf("RECORD lacks %s", f.Name)
+			t.Errorf("RECORD does not list %s", f.Name)
 		}
 	}
 	for name, want := range map[string]string{
@@ -147,7 +147,7 @@ func TestWheel(t *testing.T) {
 		"coflux/_version.py":              "coflux-node",
 	} {
 		if !strings.Contains(read(name), want) {
-			t.Errorf("%s lacks %q", name, want)
+			t.Errorf("%s does not contain %q", name, want)
 		}
 	}
 	if metadata := read(base + ".dist-info/METADATA"); !strings.Contains(metadata, "\nProvides-Extra: sheets\nRequires-Dist: openpyxl") ||
@@ -166,7 +166,7 @@ func TestNotes(t *testing.T) {
 	var p project
 	p.URLs.Source = "https://x"
 	want := fmt.Sprintf("[a](https://x/blob/v%s/a.md#b) ![c](https://x/raw/v%[1]s/c.png) [d](https://d) [e](#e)", version.Release)
-	if got := p.withFullLinks("[a](a.md#b) ![c](c.png) [d](https://d) [e](#e)"); got != want {
+	if got := p.withAbsoluteLinks("[a](a.md#b) ![c](c.png) [d](https://d) [e](#e)"); got != want {
 		t.Errorf("links: %s", got)
 	}
 	if strings.Contains(version.Release, "-") {
@@ -188,8 +188,8 @@ func TestInstallScript(t *testing.T) {
 		cmd := exec.Command("sh", append([]string{filepath.Join(dist, "install.sh"), "--to", installDir}, args...)...)
 		cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
 		output, err := cmd.CombinedOutput()
-		if !strings.Contains(string(output), want) || (err == nil) != (programs > 0) || len(names(installDir)) != programs || len(names(tmp)) > 0 {
-			t.Errorf("%v: %v, installed %v, left %v, want %q in:\n%s", args, err, names(installDir), names(tmp), want, output)
+		if !strings.Contains(string(output), want) || (err == nil) != (programs > 0) || len(dirNames(installDir)) != programs || len(dirNames(tmp)) > 0 {
+			t.Errorf("%v: %v, installed %v, left %v, want %q in:\n%s", args, err, dirNames(installDir), dirNames(tmp), want, output)
 		}
 	}
 	successOutput := "built for " + runtime.GOOS + "/" + runtime.GOARCH + "\nYour shell does not find"
@@ -218,7 +218,7 @@ func TestInstallScript(t *testing.T) {
 	expect(0, "several versions")
 }
 
-// Checks the message that pip shows if the backend cannot build.
+// If the backend cannot build, pip shows a one-line message that explains why.
 func TestBackendReportsMissingPrerequisites(t *testing.T) {
 	python, err := exec.Command("python3", "-c", "import sys; print(sys.executable, end='')").Output()
 	if err != nil {

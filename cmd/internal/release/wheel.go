@@ -114,7 +114,7 @@ func (w *wheelWriter) writeDistInfo(info, tags string) error {
 			metadata += fmt.Sprintf("\nRequires-Dist: %s; extra == %q", requirement, extra)
 		}
 	}
-	metadata += "\nDescription-Content-Type: text/markdown\n\n" + project.withFullLinks(string(readme))
+	metadata += "\nDescription-Content-Type: text/markdown\n\n" + project.withAbsoluteLinks(string(readme))
 	wheelInfo := "Wheel-Version: 1.0\nGenerator: coflux-release\nRoot-Is-Purelib: false\n"
 	for tag := range strings.SplitSeq(tags, ".") {
 		wheelInfo += "Tag: py3-none-" + tag + "\n"

@@ -83,8 +83,8 @@ func RepairText(e *client.Execution) string {
 const (
 	// maxDetails is the maximum number of streams, and of checkpoints, shown below a step.
 	maxDetails = 5
-	// maxCheckpoint is the maximum number of characters shown of a checkpoint's value.
-	maxCheckpoint = 60
+	// maxCheckpointLen is the maximum number of characters shown for a checkpoint's value.
+	maxCheckpointLen = 60
 )
 
 // errInBlob indicates that part of a value is stored in a blob.
@@ -147,5 +147,5 @@ func checkpointText(v client.Value) string {
 	if err != nil {
 		return "…"
 	}
-	return truncate.Runes(human.OneLine(text), maxCheckpoint, "…")
+	return truncate.Runes(human.OneLine(text), maxCheckpointLen, "…")
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // A step's streams and checkpoints are shown below it.
-func TestTreeOfStreams(t *testing.T) {
+func TestTreeShowsStreamsAndCheckpoints(t *testing.T) {
 	t.Parallel()
 	step := &client.Step{StepNumber: 1, Executions: map[string]*client.Execution{"1": {ExecutionID: "R1:1:1"}}}
 	doc := &client.Run{Steps: map[string]*client.Step{"R1:1": step}}
@@ -25,7 +25,7 @@ func TestTreeOfStreams(t *testing.T) {
 	for _, l := range Tree("R1", doc, time.UnixMilli(2010), nil)[1:] {
 		got = append(got, l.Render(0, false))
 	}
-	long := ` = "` + strings.Repeat("a", maxCheckpoint-1) + "…"
+	long := ` = "` + strings.Repeat("a", maxCheckpointLen-1) + "…"
 	want := []string{"  stream R1:1_0 1 item, open", "  stream R1:1_1 20 items, ended (errored)", `  checkpoint "large" = 4.9KiB`, `  checkpoint "page" = 7`,
 		`  checkpoint "x0"` + long, `  checkpoint "x1"` + long, `  checkpoint "x2"` + long, "  and 2 checkpoints more"}
 	if diff := cmp.Diff(want, got); diff != "" {

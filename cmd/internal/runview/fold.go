@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
-// foldThreshold is the number of sibling steps with the same target at which they are folded into
+// foldThreshold is the minimum number of sibling steps with the same target that are folded into
 // one line. The web UI does the same.
 const foldThreshold = 4
 
@@ -137,7 +137,7 @@ func CallText(s *client.Step) string {
 	for _, v := range s.Arguments {
 		text := "…"
 		if v.Type != "blob" {
-			r := &render.Renderer{References: v.References, Brief: true}
+			r := &render.Renderer{References: v.References, DisplayOnly: true}
 			if rendered, err := r.Render(v.Data); err == nil {
 				text = truncate.Middle(human.OneLine(rendered), argumentWidth)
 			}
@@ -203,8 +203,8 @@ func (t *tree) summarize(steps []*client.Step) folded {
 	return f
 }
 
-// state returns the combined state of the steps, which are in progress as long as any one of them
-// is.
+// state returns the combined state of the steps. They count as in progress while any step is in
+// progress.
 func (f folded) state() string {
 	for _, state := range []string{"running", "queued", "followed", "failed"} {
 		if f.states[state] > 0 {

@@ -27,7 +27,7 @@ type bar struct {
 
 // Progress tracks the progress that the executions of a run report. A nil *Progress has no bars.
 type Progress struct {
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	latest  map[string]map[string]client.MetricPoint
 	defined map[string]map[string]client.MetricDefinition
 	unknown bool // a point arrived for a metric that is not in defined

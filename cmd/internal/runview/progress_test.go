@@ -21,17 +21,17 @@ func TestTreeShowsProgress(t *testing.T) {
 		"executions":{"1":{"executionId":"R1:1:1","assignedAt":10,"node":"n1",`+metrics+`}}}}}`), &doc); err != nil {
 		t.Fatal(err)
 	}
-	b := &Progress{latest: map[string]map[string]client.MetricPoint{}, defined: map[string]map[string]client.MetricDefinition{}}
+	progress := &Progress{latest: map[string]map[string]client.MetricPoint{}, defined: map[string]map[string]client.MetricDefinition{}}
 	point := func(key string, value, at float64) client.MetricPoint {
 		return client.MetricPoint{ExecutionID: "R1:1:1", Key: key, Value: value, At: at}
 	}
-	b.add([]client.MetricPoint{point("progress", 4, 2), point("progress", 3, 1), point("epochs", 25, 1), point("loss", 0.5, 1), point("endless", 5, 1)})
-	if !b.needsDefinitions() || b.needsDefinitions() {
+	progress.add([]client.MetricPoint{point("progress", 4, 2), point("progress", 3, 1), point("epochs", 25, 1), point("loss", 0.5, 1), point("endless", 5, 1)})
+	if !progress.needsDefinitions() || progress.needsDefinitions() {
 		t.Error("definitions were not requested exactly once")
 	}
-	b.define(doc)
+	progress.define(doc)
 	draw := func() (out []string) {
-		for _, l := range Tree("R1", doc, time.UnixMilli(2010), b) {
+		for _, l := range Tree("R1", doc, time.UnixMilli(2010), progress) {
 			out = append(out, l.Render(0, false))
 		}
 		return out
@@ -41,8 +41,8 @@ func TestTreeShowsProgress(t *testing.T) {
 	if diff := cmp.Diff(want, draw()); diff != "" {
 		t.Error(diff)
 	}
-	b.add([]client.MetricPoint{point("progress", 5, 3)})
-	if b.needsDefinitions() {
+	progress.add([]client.MetricPoint{point("progress", 5, 3)})
+	if progress.needsDefinitions() {
 		t.Error("definitions were requested for a metric that is already defined")
 	}
 	doc.Steps["R1:1"].Executions["1"].Result = &client.Result{Type: client.ResultValue}

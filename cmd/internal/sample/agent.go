@@ -167,7 +167,7 @@ func (m *mesh) workflow(exec *execution) error {
 		return err
 	}
 	if f.question != "" && exec.id.Attempt == 1 {
-		return m.question(exec)
+		return m.askQuestion(exec)
 	}
 	if f.question != "" {
 		for in := range m.store.View().RunInputs(exec.id.Run) {
@@ -181,8 +181,8 @@ func (m *mesh) workflow(exec *execution) error {
 	return nil
 }
 
-// question requests input from a user and suspends the execution.
-func (m *mesh) question(exec *execution) error {
+// askQuestion requests input from a user and suspends the execution.
+func (m *mesh) askQuestion(exec *execution) error {
 	in := &scheduler.SubmitInput{Session: exec.agent.session, Execution: exec.id.String(), Number: 1, Key: "ask", Template: exec.flow.question, Schema: `{"type":"boolean"}`}
 	for i, argument := range m.store.View().Step(exec.id.StepID()).Arguments {
 		if name := exec.flow.parameters[i].name; strings.Contains(in.Template, "{"+name+"}") {
@@ -211,7 +211,7 @@ func (m *mesh) advance(exec *execution) error {
 		return m.finish(exec, exec.failure, "")
 	}
 	if exec.stage == len(exec.flow.calls) {
-		return m.result(exec)
+		return m.finishWorkflow(exec)
 	}
 	c := exec.flow.calls[exec.stage]
 	exec.stage++
@@ -262,8 +262,8 @@ func (m *mesh) finish(exec *execution, failure *state.Error, value string) error
 	return err
 }
 
-// usage fabricates the resource usage of an execution. Each task has its own size, and every fourth
-// one grows from day to day.
+// usage generates fake resource usage for an execution. Each task has its own typical usage, and
+// for one task in four, the usage grows from day to day.
 func (m *mesh) usage(exec *execution) *state.Usage {
 	if exec.call == nil {
 		return &state.Usage{CPU: 9000, Memory: 3 << 20, Read: 900, Written: 700}

@@ -59,14 +59,14 @@ var (
 	shop             = parameter{"shop", "str", oneOf("Ulm", "Graz", "Bern", "Lyon", "Turin")}
 	week             = parameter{"week", "int", number(1, 52)}
 	site             = parameter{"site", "str", oneOf("shop.example", "docs.example", "blog.example")}
-	timedOut         = "TimeoutError: the warehouse database did not respond within 30 s"
+	timeoutError     = "TimeoutError: the warehouse database did not respond within 30 s"
 	currencyMismatch = "ValueError: the payment currency does not match the invoice"
 )
 
 // flows are the workflows of the sample.
 var flows = []flow{
 	{module: "sales", name: "daily_report", doc: "Totals a day's sales across all shops.", parameters: []parameter{day, region}, weight: 6, cron: "30 6 * * *", zone: "Europe/Berlin",
-		calls: []call{{task: "fetch_sales", items: 5, duration: 9 * time.Second, failureRate: .02, error: timedOut, retry: 2}, {task: "draw_charts", items: 1, duration: 4 * time.Second}}},
+		calls: []call{{task: "fetch_sales", items: 5, duration: 9 * time.Second, failureRate: .02, error: timeoutError, retry: 2}, {task: "draw_charts", items: 1, duration: 4 * time.Second}}},
 	{module: "sales", name: "import_orders", doc: "Imports new orders from the shops.", parameters: []parameter{shop}, weight: 4, cron: "*/30 * * * *",
 		calls: []call{{task: "read_orders", items: 1, duration: 3 * time.Second, failureRate: .03, error: "ConnectionError: the shop closed the connection"}}},
 	{module: "sales", name: "forecast", doc: "Forecasts sales for the coming weeks.", parameters: []parameter{{"weeks", "int", number(2, 12)}}, weight: 3, cron: "0 4 * * mon",

@@ -40,14 +40,14 @@ func (m *mesh) print(exec *execution, at int64, level int, text string) error {
 	return m.writeEntries(m.lines, exec, journal.Entry{Timestamp: at, Level: level, Template: &text})
 }
 
-// longLog is the number of lines in the longest log.
-const longLog = 200_000
+// longLogLines is the number of lines in the longest log.
+const longLogLines = 200_000
 
 // printOutput writes the log lines that the workflow itself prints.
 func (m *mesh) printOutput(exec *execution) error {
 	n, duration := exec.flow.lines, exec.flow.selfTime.Milliseconds()
 	if exec.flow.name == "export_table" && m.end-m.now < 80*minute {
-		n = longLog
+		n = longLogLines
 	}
 	var entries []journal.Entry
 	for i := range n {
@@ -77,8 +77,8 @@ func (m *mesh) recordMetric(exec *execution, duration int64) error {
 	return m.writeEntries(m.points, exec, entries...)
 }
 
-// result finishes a workflow with its value, which may include a file.
-func (m *mesh) result(exec *execution) error {
+// finishWorkflow finishes a workflow with its value, which may include a file.
+func (m *mesh) finishWorkflow(exec *execution) error {
 	if exec.flow.file == "" {
 		return m.finish(exec, nil, fmt.Sprintf(`{"type":"dict","items":["done",%d]}`, exec.requests))
 	}

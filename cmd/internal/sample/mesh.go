@@ -26,11 +26,11 @@ import (
 type mesh struct {
 	ctx        context.Context
 	dir        string
-	node       consensus.Identity // of the node that opens the directory
+	node       consensus.Identity // identity of the node that opens the directory
 	store      *state.Store
 	random     *rand.Rand
 	now, end   int64
-	wakeAt     int64 // scheduler.Output.Again
+	wakeAt     int64 // from scheduler.Output.RecheckAt
 	events     eventQueue
 	eventCount int // number of events scheduled so far
 	soft       scheduler.Soft
@@ -189,7 +189,7 @@ func (m *mesh) request(principal *scheduler.Principal, r scheduler.Request) (sch
 
 func firstResponse(responses []scheduler.Answer, err error) (scheduler.Answer, error) {
 	if err == nil && len(responses) == 0 {
-		err = errors.New("the scheduler returned no answer")
+		err = errors.New("the scheduler returned no response")
 	}
 	if err != nil {
 		return scheduler.Answer{}, err

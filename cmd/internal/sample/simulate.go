@@ -20,11 +20,11 @@ const (
 	hour   = 60 * minute
 	// manualRuns is the number of runs that users start.
 	manualRuns = 880
-	// outageDuration is how long the node lisbon has been unreachable at the end of the sample.
+	// outageDuration is how long node lisbon has been unreachable at the end of the sample.
 	outageDuration = 5 * time.Hour
 )
 
-// simulate simulates the 18 days.
+// simulate generates 18 days of activity.
 func (m *mesh) simulate() error {
 	users, err := m.setUp()
 	if err != nil {
@@ -100,7 +100,7 @@ func (m *mesh) setUp() (users []scheduler.Principal, err error) {
 		if err != nil {
 			return nil, err
 		}
-		users = append(users, scheduler.Holder(m.store.View().Token(token.TokenID)))
+		users = append(users, scheduler.TokenPrincipal(m.store.View().Token(token.TokenID)))
 	}
 	targets, serves := m.targets()
 	for _, n := range nodes {
@@ -248,7 +248,7 @@ func (m *mesh) respondLater(input string) {
 	tokens := m.store.View().Tokens()
 	var users []scheduler.Principal
 	for t := range tokens {
-		users = append(users, scheduler.Holder(t))
+		users = append(users, scheduler.TokenPrincipal(t))
 	}
 	user := users[m.random.IntN(len(users))]
 	wait := 4*minute + m.random.Int64N(3*hour)
@@ -272,8 +272,8 @@ func (m *mesh) respondLater(input string) {
 	})
 }
 
-// disconnectLisbon makes the node lisbon unreachable. Its executions are abandoned, except for
-// those with a long lease.
+// disconnectLisbon makes node lisbon unreachable. Its executions are abandoned, except for those
+// with a long lease.
 func (m *mesh) disconnectLisbon() error {
 	for _, a := range m.agents {
 		if a.node != "lisbon" {

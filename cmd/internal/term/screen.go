@@ -113,7 +113,7 @@ type Screen struct {
 	Out   io.Writer
 	Size  func() (width, height int)
 	Plain bool // no colors or other styles
-	drawn int  // lines on the terminal now
+	drawn int  // number of lines currently drawn
 }
 
 // Draw replaces the previously drawn lines, truncating the new ones to the terminal's size.

@@ -19,17 +19,17 @@ var commit string
 // 0.1.0+5e4fd66b4c. It ends with .modified if the source had uncommitted changes.
 func String() string {
 	info, _ := debug.ReadBuildInfo()
-	return versionOf(commit, info)
+	return formatVersion(commit, info)
 }
 
-// pseudo matches the commit at the end of a pseudo-version, the version of a module fetched at an
-// untagged commit.
-var pseudo = regexp.MustCompile(`-([0-9a-f]{12})$`)
+// pseudoVersionCommit matches the commit at the end of a pseudo-version, the version of a module
+// fetched at an untagged commit.
+var pseudoVersionCommit = regexp.MustCompile(`-([0-9a-f]{12})$`)
 
-func versionOf(revision string, info *debug.BuildInfo) string {
+func formatVersion(revision string, info *debug.BuildInfo) string {
 	modified := ""
 	if info != nil && revision == "" {
-		if m := pseudo.FindStringSubmatch(info.Main.Version); m != nil {
+		if m := pseudoVersionCommit.FindStringSubmatch(info.Main.Version); m != nil {
 			revision = m[1]
 		}
 		for _, s := range info.Settings {

@@ -24,7 +24,7 @@ func TestVersion(t *testing.T) {
 		{"", &debug.BuildInfo{Main: debug.Module{Version: "v0.1.0"}}, Release},
 		{"fedcba9876543210", stamped("true"), Release + "+fedcba9876"},
 	} {
-		if got := versionOf(tt.commit, tt.info); got != tt.want {
+		if got := formatVersion(tt.commit, tt.info); got != tt.want {
 			t.Errorf("commit %q, %+v: %s, want %s", tt.commit, tt.info, got, tt.want)
 		}
 	}

@@ -52,7 +52,7 @@ type Log struct {
 	fileSize int64
 	// syncTimer is the pending sync of refusals, or nil.
 	syncTimer *time.Timer
-	syncErr   error // from the last such sync, until Append has returned it
+	syncErr   error // from the last delayed sync; cleared once Append returns it
 }
 
 // series is a set of rotated files: NAME.jsonl is the current one, NAME.1.jsonl the previous one,

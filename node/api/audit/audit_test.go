@@ -52,7 +52,7 @@ func TestLog(t *testing.T) {
 		add(int64(10+i), "eve", "unauthorized")
 	}
 	if got := read(Query{Who: "ann", Limit: 9}); got != "1 " {
-		t.Errorf("the change is gone: %s", got)
+		t.Errorf("the change was evicted: got %s", got)
 	}
 	files, _ := filepath.Glob(filepath.Join(dir, "refused*"))
 	for _, file := range files {
@@ -61,7 +61,7 @@ func TestLog(t *testing.T) {
 		}
 	}
 	if len(files) != 2 {
-		t.Errorf("the files are %v", files)
+		t.Errorf("got files %v, want 2", files)
 	}
 
 	// A truncated line is not joined with the next one.
@@ -86,8 +86,8 @@ func TestLog(t *testing.T) {
 	}
 }
 
-// A change is synced before Append returns, also across rotations. A flood of refusals shares one
-// later sync, whose failure is reported.
+// A change is synced before Append returns, even across rotations. A flood of refusals shares one
+// deferred sync, whose failure is reported.
 func TestSync(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -99,7 +99,7 @@ func TestSync(t *testing.T) {
 		var mu sync.Mutex
 		var syncs int
 		var failure error
-		onDisk := map[int64]bool{} // by the time of the entry
+		onDisk := map[int64]bool{} // keyed by entry time
 		l.allowed.fsync = func(f *os.File) error {
 			mu.Lock()
 			defer mu.Unlock()

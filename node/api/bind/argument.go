@@ -31,11 +31,11 @@ func FromJSON(text []byte) (Argument, error) {
 	w := argumentEncoder{in: text}
 	var out, sorted bytes.Buffer
 	if err := w.value(&out, 0); err != nil || !w.unsorted {
-		return Argument{given: text, Text: out.Bytes()}, err
+		return Argument{raw: text, Text: out.Bytes()}, err
 	}
 	w = argumentEncoder{in: text, sort: true}
 	err := w.value(&sorted, 0)
-	return Argument{given: text, Text: out.Bytes(), Key: fmt.Sprintf("%x", sha256.Sum256(sorted.Bytes()))}, err
+	return Argument{raw: text, Text: out.Bytes(), Key: fmt.Sprintf("%x", sha256.Sum256(sorted.Bytes()))}, err
 }
 
 // Argument is an argument in the form that executors read.
@@ -49,7 +49,7 @@ type Argument struct {
 	// pickle.
 	Extra state.Value
 
-	given []byte  // the client's JSON, unless it came from Python
+	raw   []byte  // the client's JSON, unless it came from Python
 	typed *string // the string from a command line or form
 }
 

@@ -51,7 +51,7 @@ func TestWrap(t *testing.T) {
 // encoding and key as in a call from Python.
 func TestVectorsFromJSON(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../../pyexec/sdk/tests/vectors.json")
+	data, err := os.ReadFile("../../../pyexec/sdk/tests/vectors.json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestVectorsFromJSON(t *testing.T) {
 		JSON, Key string
 		Value     json.RawMessage
 	}
-	if err := json.Unmarshal(text, &vectors); err != nil {
+	if err := json.Unmarshal(data, &vectors); err != nil {
 		t.Fatal(err)
 	}
 	checked := 0
@@ -81,7 +81,7 @@ func TestVectorsFromJSON(t *testing.T) {
 	}
 }
 
-// unwrap is the reverse of wrap on decoded JSON.
+// unwrap is the inverse of wrap for decoded JSON.
 func unwrap(v any) any {
 	switch v := v.(type) {
 	case []any:

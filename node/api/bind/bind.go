@@ -73,7 +73,7 @@ func Arguments(target string, parameters []apitype.Parameter, positional []Argum
 				return nil, refuse(field, "not_json", fmt.Sprintf("%s of %s: %v", p.Name, target, err))
 			}
 		}
-		if problem, err := validateArgument(target, p, a.given); err != nil {
+		if problem, err := validateArgument(target, p, a.raw); err != nil {
 			return nil, err
 		} else if problem != "" {
 			return nil, refuse(field, "invalid", "the argument "+problem)

@@ -15,7 +15,7 @@ func TestArgumentsAreBoundToParameters(t *testing.T) {
 	who, note := apitype.Parameter{Name: "who", Default: new(`{"a":1}`)}, apitype.Parameter{Name: "note", Default: new(`"x"`)}
 	for _, c := range []struct {
 		parameters []apitype.Parameter
-		given      string
+		positional string
 		named      string // name=JSON
 		want       string // or a prefix of the refusal
 	}{
@@ -32,26 +32,26 @@ func TestArgumentsAreBoundToParameters(t *testing.T) {
 		{[]apitype.Parameter{item, who}, "7", "whom=1", `ship has no parameter "whom"`},
 		{[]apitype.Parameter{item, who}, "7", "item=1", "the argument item of ship was given twice"},
 	} {
-		var given []Argument
-		for _, text := range strings.Fields(c.given) {
-			given = append(given, Argument{Text: []byte(text)})
+		var positional []Argument
+		for _, text := range strings.Fields(c.positional) {
+			positional = append(positional, Argument{Text: []byte(text)})
 		}
 		named := map[string]Argument{}
 		if name, text, ok := strings.Cut(c.named, "="); ok {
 			named[name] = Argument{Text: []byte(text)}
 		}
-		bound, err := Arguments("ship", c.parameters, given, named)
-		var texts []string
+		bound, err := Arguments("ship", c.parameters, positional, named)
+		var values []string
 		for _, a := range bound {
-			texts = append(texts, string(a.Text))
+			values = append(values, string(a.Text))
 		}
-		got := strings.Join(texts, " ")
+		got := strings.Join(values, " ")
 		var refused *apitype.Error
 		if errors.As(err, &refused) {
 			got = refused.Message
 		}
 		if got != c.want && (err == nil || !strings.HasPrefix(got, c.want)) {
-			t.Errorf("%s %s: got %s, want %s", c.given, c.named, got, c.want)
+			t.Errorf("%s %s: got %s, want %s", c.positional, c.named, got, c.want)
 		}
 	}
 }
@@ -61,7 +61,7 @@ func TestArgumentsThatViolateSchemaAreRefused(t *testing.T) {
 	const order = `{"anyOf":[{"type":"object","properties":{"sku":{"type":"string"},"price":{"type":"number"},
 		"days":{"type":"object","additionalProperties":{"type":"integer"},"propertyNames":{"type":"string","format":"date"}}},
 		"required":["sku"],"additionalProperties":false},{"type":"null"}]}`
-	for _, c := range []struct{ schema, given, want string }{ // want is "" if the value is valid
+	for _, c := range []struct{ schema, input, want string }{ // want is "" if the value is valid
 		{`{"type":"boolean"}`, `false`, ""},
 		{`{"type":"boolean"}`, `"False"`, `true or false, not "False"`},
 		{`{"type":"integer"}`, `"abc"`, `a whole number, not "abc"`},
@@ -87,7 +87,7 @@ func TestArgumentsThatViolateSchemaAreRefused(t *testing.T) {
 		{`{"title":"a path","type":"string"}`, `{"a":1}`, `a path, not {"a":1}`},
 		{``, `"x"`, ""},
 	} {
-		a, err := FromJSON([]byte(c.given))
+		a, err := FromJSON([]byte(c.input))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,10 +101,10 @@ func TestArgumentsThatViolateSchemaAreRefused(t *testing.T) {
 				got = strings.TrimPrefix(strings.TrimPrefix(refused.Message, "the argument "), "x of f must be ")
 			}
 			if got != c.want {
-				t.Errorf("%s for %s: got %q, want %q", c.given, c.schema, got, c.want)
+				t.Errorf("%s for %s: got %q, want %q", c.input, c.schema, got, c.want)
 			}
 		}
-		if _, err := Arguments("f", parameters, []Argument{{Text: []byte(c.given)}}, nil); err != nil {
+		if _, err := Arguments("f", parameters, []Argument{{Text: []byte(c.input)}}, nil); err != nil {
 			t.Errorf("an argument from Python was checked: %v", err)
 		}
 	}

@@ -16,15 +16,15 @@ const decimalTitle = "a decimal number"
 // which guarantees only 15 digits.
 func quoteDecimals(p apitype.Parameter, a Argument) (Argument, error) {
 	var s schemaNode
-	if a.given == nil || !strings.Contains(string(p.Schema), decimalTitle) || json.Unmarshal(p.Schema, &s) != nil {
+	if a.raw == nil || !strings.Contains(string(p.Schema), decimalTitle) || json.Unmarshal(p.Schema, &s) != nil {
 		return a, nil
 	}
-	d := decimalQuoter{in: json.NewDecoder(bytes.NewReader(a.given)), text: a.given}
+	d := decimalQuoter{in: json.NewDecoder(bytes.NewReader(a.raw)), text: a.raw}
 	d.in.UseNumber()
 	if err := d.value(s); err != nil {
 		return a, err
 	}
-	return FromJSON(append(d.out, a.given[d.copied:]...))
+	return FromJSON(append(d.out, a.raw[d.copied:]...))
 }
 
 // parsesAsDecimal reports whether Python converts the number to a Decimal. In a union of types, a

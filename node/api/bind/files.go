@@ -11,13 +11,13 @@ import (
 
 // withFiles replaces the files in an argument with references, if the parameter accepts files.
 func withFiles(p apitype.Parameter, a Argument) (Argument, error) {
-	if a.given == nil || !p.TakesFiles() {
+	if a.raw == nil || !p.TakesFiles() {
 		return a, nil
 	}
-	w := argumentEncoder{in: a.given, files: true}
+	w := argumentEncoder{in: a.raw, files: true}
 	var out bytes.Buffer
 	err := w.value(&out, 0)
-	return Argument{given: a.given, Text: out.Bytes(), Extra: state.Value{References: w.references}}, err
+	return Argument{raw: a.raw, Text: out.Bytes(), Extra: state.Value{References: w.references}}, err
 }
 
 // file writes a reference in place of an object that is an apitype.File, and reports whether it

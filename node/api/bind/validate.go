@@ -17,11 +17,11 @@ import (
 
 // validateArgument returns the problem with an argument, such as `x of f must be true or false, not
 // "no"`, or "" if it is valid. Arguments from Python are not validated, as in a Python call.
-func validateArgument(target string, p apitype.Parameter, given []byte) (string, error) {
-	if len(p.Schema) == 0 || given == nil {
+func validateArgument(target string, p apitype.Parameter, raw []byte) (string, error) {
+	if len(p.Schema) == 0 || raw == nil {
 		return "", nil
 	}
-	err := schema.Validate(string(p.Schema), given)
+	err := schema.Validate(string(p.Schema), raw)
 	var violation *schema.Violation
 	switch {
 	case err == nil:
@@ -35,7 +35,7 @@ func validateArgument(target string, p apitype.Parameter, given []byte) (string,
 	if err := json.Unmarshal(p.Schema, &root); err != nil {
 		return fmt.Sprintf("%s of %s: %s", p.Name, target, violation.Message), nil
 	}
-	loc := location{path: p.Name, expected: root, given: given}
+	loc := location{path: p.Name, expected: root, value: raw}
 	if inner, ok := loc.descend(violation.Path); ok {
 		loc = inner
 	} else {
@@ -53,7 +53,7 @@ func validateArgument(target string, p apitype.Parameter, given []byte) (string,
 		return fmt.Sprintf("%s has the key %q, which must be %s", where, slices.Min(violation.Misnamed), object.Keys.describe()), nil
 	}
 	const maxShown = 100
-	shown := truncate.Bytes(strings.TrimSpace(string(loc.given)), maxShown, "...")
+	shown := truncate.Bytes(strings.TrimSpace(string(loc.value)), maxShown, "...")
 	return fmt.Sprintf("%s must be %s, not %s", where, loc.expected.describe(), shown), nil
 }
 
@@ -71,12 +71,12 @@ type schemaNode struct {
 	AnyOf       []schemaNode      `json:"anyOf"`
 	Items       *schemaNode       `json:"items"`
 	PrefixItems []schemaNode      `json:"prefixItems"`
-	// Fields holds the properties of an object; those in Required must be present. Others is the
-	// schema of additional properties, or false.
-	Fields   map[string]schemaNode `json:"properties"`
-	Required []string              `json:"required"`
-	Others   json.RawMessage       `json:"additionalProperties"`
-	Keys     *schemaNode           `json:"propertyNames"`
+	// Fields holds the properties of an object; the ones listed in Required must be present.
+	// Additional is the schema of additional properties, or false.
+	Fields     map[string]schemaNode `json:"properties"`
+	Required   []string              `json:"required"`
+	Additional json.RawMessage       `json:"additionalProperties"`
+	Keys       *schemaNode           `json:"propertyNames"`
 	// Bounds on a number, a string's length and a list's length.
 	Minimum          json.Number `json:"minimum"`
 	Maximum          json.Number `json:"maximum"`
@@ -92,7 +92,7 @@ type schemaNode struct {
 type location struct {
 	path     string
 	expected schemaNode
-	given    json.RawMessage
+	value    json.RawMessage
 }
 
 // withoutNull returns the only non-null alternative of a schema, or else the schema itself.
@@ -108,7 +108,7 @@ func (s schemaNode) withoutNull() schemaNode {
 func (s schemaNode) field(name string) (field schemaNode) {
 	field, known := s.Fields[name]
 	if !known {
-		_ = json.Unmarshal(s.Others, &field) // false leaves the schema empty
+		_ = json.Unmarshal(s.Additional, &field) // false leaves the schema empty
 	}
 	return field
 }
@@ -129,13 +129,13 @@ func (p location) descend(steps []string) (location, bool) {
 		s := p.expected.withoutNull()
 		var object map[string]json.RawMessage
 		var list []json.RawMessage
-		if json.Unmarshal(p.given, &object) == nil {
+		if json.Unmarshal(p.value, &object) == nil {
 			path := p.path + "." + step
 			if _, known := s.Fields[step]; !known {
 				path = fmt.Sprintf("%s[%q]", p.path, step)
 			}
 			p = location{path, s.field(step), object[step]}
-		} else if i, err := strconv.Atoi(step); err == nil && json.Unmarshal(p.given, &list) == nil && i < len(list) {
+		} else if i, err := strconv.Atoi(step); err == nil && json.Unmarshal(p.value, &list) == nil && i < len(list) {
 			p = location{fmt.Sprintf("%s[%d]", p.path, i), s.item(i), list[i]}
 		} else {
 			return p, false

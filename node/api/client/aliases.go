@@ -2,7 +2,7 @@ package client
 
 import "github.com/coflux-mesh/coflux/node/apitype"
 
-// The documents of the API. Package apitype declares and describes them.
+// Aliases for the API document types, which are declared and documented in package apitype.
 type (
 	Actor             = apitype.Actor
 	Alert             = apitype.Alert

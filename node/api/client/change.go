@@ -21,7 +21,7 @@ func (c *Client) change(ctx context.Context, path string, req, out any) error {
 
 // changeWith is like change, but cl sets the retry policy and the timeout of an attempt.
 func (c *Client) changeWith(ctx context.Context, cl call, req, out any) error {
-	body, err := fieldsOf(req)
+	body, err := requestFields(req)
 	if err != nil {
 		return fmt.Errorf("encode the body of %s: %w", cl.path, err)
 	}
@@ -71,20 +71,20 @@ func (c *Client) post(ctx context.Context, cl call, out any) error {
 // a caller passes by name. Later fields replace earlier ones.
 type merged []any
 
-// fieldsOf returns the JSON fields of a request.
-func fieldsOf(req any) (map[string]any, error) {
+// requestFields returns the JSON fields of a request.
+func requestFields(req any) (map[string]any, error) {
 	parts, ok := req.(merged)
 	if !ok {
 		parts = merged{req}
 	}
 	result := map[string]any{}
 	for _, part := range parts {
-		text, err := json.Marshal(part)
+		encoded, err := json.Marshal(part)
 		if err != nil {
 			return nil, err
 		}
 		var fields map[string]json.RawMessage
-		if err := json.Unmarshal(text, &fields); err != nil {
+		if err := json.Unmarshal(encoded, &fields); err != nil {
 			return nil, err
 		}
 		for name, value := range fields {

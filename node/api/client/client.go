@@ -81,9 +81,9 @@ type Client struct {
 	OnSilence func()
 }
 
-// Transport returns a transport that resolves "localhost" and "*.localhost" to loopback on its own,
-// because the project is selected by subdomain and not every system resolves those names. It uses
-// the proxy configured in the environment, except for private addresses.
+// Transport returns a transport that resolves "localhost" and "*.localhost" to loopback without
+// DNS, because the project is selected by subdomain and not every system resolves those names. It
+// uses the proxy configured in the environment, except for private addresses.
 func Transport() *http.Transport {
 	d := &net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}
 	return &http.Transport{
@@ -173,7 +173,7 @@ type reply struct {
 	body   []byte
 }
 
-// withRetries sends a call until a node responds or the call may not be retried. A refusal is
+// withRetries sends a call until a node responds or the call cannot be retried. A refusal is
 // returned as an *Error.
 func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
 	payload, err := encodeBody(cl.body)
@@ -192,7 +192,7 @@ func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
 			return rep, nil
 		}
 		if errors.As(err, &apiErr) && maybeExecuted && apiErr.isUnsupported() {
-			apiErr.Message += "; an earlier attempt got no answer and may have been executed"
+			apiErr.Message += "; an earlier attempt got no response and may have been executed"
 		}
 		maybeExecuted = maybeExecuted || cl.method != http.MethodGet && outcomeUnknown(err)
 		if !isDial(err) {
@@ -300,7 +300,7 @@ func (c *Client) attemptOnce(ctx context.Context, cl call, payload []byte) (*rep
 	return rep, err
 }
 
-// exchange sends a call and reads the whole reply.
+// exchange sends a call and reads the whole response.
 func (c *Client) exchange(ctx context.Context, cl call, payload []byte) (*reply, error) {
 	res, err := c.send(ctx, cl, payload)
 	if err != nil {

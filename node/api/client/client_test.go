@@ -23,15 +23,15 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// roundTrips is a RoundTripper that responds to the nth request (counting from 1) by calling f.
-type roundTrips struct {
+// fakeTransport is a RoundTripper that responds to the nth request (counting from 1) by calling f.
+type fakeTransport struct {
 	n     int
 	reqs  []string // bodies
 	paths []string
 	f     func(n int, r *http.Request) (*http.Response, error)
 }
 
-func (rt *roundTrips) RoundTrip(r *http.Request) (*http.Response, error) {
+func (rt *fakeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	rt.n++
 	body, _ := io.ReadAll(r.Body)
 	rt.reqs = append(rt.reqs, string(body))
@@ -39,7 +39,7 @@ func (rt *roundTrips) RoundTrip(r *http.Request) (*http.Response, error) {
 	return rt.f(rt.n, r)
 }
 
-func (rt *roundTrips) client() *Client {
+func (rt *fakeTransport) client() *Client {
 	return &Client{Base: "http://node.test:7777", HTTPClient: &http.Client{Transport: rt}}
 }
 
@@ -55,7 +55,7 @@ var errRefused = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 
 func TestSubmitKeepsItsRequestID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		rt := &roundTrips{f: func(n int, _ *http.Request) (*http.Response, error) {
+		rt := &fakeTransport{f: func(n int, _ *http.Request) (*http.Response, error) {
 			switch n {
 			case 1:
 				return nil, errRefused
@@ -81,7 +81,7 @@ func TestSubmitKeepsItsRequestID(t *testing.T) {
 		}
 		for i, body := range rt.reqs {
 			if body != rt.reqs[0] {
-				t.Errorf("attempt %d sent %s, the first %s", i+1, body, rt.reqs[0])
+				t.Errorf("attempt %d sent %s, but the first attempt sent %s", i+1, body, rt.reqs[0])
 			}
 		}
 		var sent struct {
@@ -100,9 +100,9 @@ func TestSubmitKeepsItsRequestID(t *testing.T) {
 	})
 }
 
-func TestSubmitEndsWithItsContext(t *testing.T) {
+func TestSubmitStopsWhenContextExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		rt := &roundTrips{f: func(int, *http.Request) (*http.Response, error) { return nil, errRefused }}
+		rt := &fakeTransport{f: func(int, *http.Request) (*http.Response, error) { return nil, errRefused }}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, err := rt.client().Submit(ctx, SubmitRequest{})
@@ -115,10 +115,10 @@ func TestSubmitEndsWithItsContext(t *testing.T) {
 	})
 }
 
-// A context that ends in the middle of an attempt does not hide the node's refusal.
+// A context that expires in the middle of an attempt does not hide the node's refusal.
 func TestSubmitReturnsRefusalAfterTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		rt := &roundTrips{f: func(n int, r *http.Request) (*http.Response, error) {
+		rt := &fakeTransport{f: func(n int, r *http.Request) (*http.Response, error) {
 			if n == 1 {
 				return newResponse(503, `{"error":"no_quorum","message":"alone"}`)
 			}
@@ -141,7 +141,7 @@ func TestSubmitReturnsRefusalAfterTimeout(t *testing.T) {
 
 func TestDialTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		rt := &roundTrips{f: func(int, *http.Request) (*http.Response, error) { return nil, errRefused }}
+		rt := &fakeTransport{f: func(int, *http.Request) (*http.Response, error) { return nil, errRefused }}
 		c := rt.client()
 		c.DialPatience = time.Second
 		start := time.Now()
@@ -155,9 +155,9 @@ func TestDialTimeout(t *testing.T) {
 }
 
 // A node whose process is suspended accepts the connection but never responds.
-func TestSilentNode(t *testing.T) {
+func TestUnresponsiveNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		rt := &roundTrips{f: func(_ int, r *http.Request) (*http.Response, error) {
+		rt := &fakeTransport{f: func(_ int, r *http.Request) (*http.Response, error) {
 			<-r.Context().Done()
 			return nil, r.Context().Err()
 		}}
@@ -185,14 +185,14 @@ func TestRefusals(t *testing.T) {
 	}{
 		{"document", `{"error":"not_found","message":"no run R1"}`, 404, "not_found: no run R1", 1},
 		{"details", `{"error":"bad_request","details":{"name":"exists"}}`, 400, `bad_request:  (details: {"name":"exists"})`, 1},
-		{"text", "gone wrong\n", 500, "HTTP 500: gone wrong", 1},
+		{"plain text", "gone wrong\n", 500, "HTTP 500: gone wrong", 1},
 		{"overloaded", `{"error":"overloaded","message":"busy"}`, 503, "overloaded: busy", readAttempts},
 		{"no quorum", `{"error":"no_quorum","message":"alone"}`, 503, "no_quorum: alone", 1},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				rt := &roundTrips{f: func(int, *http.Request) (*http.Response, error) { return newResponse(tt.status, tt.body) }}
+				rt := &fakeTransport{f: func(int, *http.Request) (*http.Response, error) { return newResponse(tt.status, tt.body) }}
 				_, err := rt.client().Run(t.Context(), "W1", "R1")
 				if err == nil || err.Error() != tt.want {
 					t.Errorf("error %q, want %q", err, tt.want)
@@ -210,7 +210,7 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestReadFallsBackToStale(t *testing.T) {
-	rt := &roundTrips{f: func(_ int, r *http.Request) (*http.Response, error) {
+	rt := &fakeTransport{f: func(_ int, r *http.Request) (*http.Response, error) {
 		if r.URL.Query().Get("consistency") != "stale" {
 			return newResponse(503, `{"error":"no_quorum","message":"alone"}`)
 		}

@@ -28,18 +28,18 @@ func olderNode(t *testing.T, upgraded *atomic.Bool, executed *atomic.Int32) (bas
 	return node.URL + "/flows"
 }
 
-var labeled = SubmitRequest{WorkspaceID: "W1", Module: "m", Target: "t", Options: map[string]json.RawMessage{"labels": []byte(`{"a":"b"}`)}}
+var labeledRequest = SubmitRequest{WorkspaceID: "W1", Module: "m", Target: "t", Options: map[string]json.RawMessage{"labels": []byte(`{"a":"b"}`)}}
 
 func TestNodeReplacedByOlderBuild(t *testing.T) {
 	var upgraded atomic.Bool
 	var executed atomic.Int32
 	c := &Client{Base: olderNode(t, &upgraded, &executed)}
 	upgraded.Store(true)
-	if _, err := c.Submit(t.Context(), labeled); err != nil {
+	if _, err := c.Submit(t.Context(), labeledRequest); err != nil {
 		t.Fatal(err)
 	}
 	upgraded.Store(false)
-	_, err := c.Submit(t.Context(), labeled)
+	_, err := c.Submit(t.Context(), labeledRequest)
 	refused, ok := errors.AsType[*Error](err)
 	want := "the node at " + c.Base + " runs an older version that does not support labels (--label)"
 	if !ok || refused.Code != CodeUpgradeNeeded || refused.Message != want || refused.Hint == "" || executed.Load() != 1 {
@@ -57,7 +57,7 @@ func TestFailoverToOlderNode(t *testing.T) {
 		var executed atomic.Int32
 		older := olderNode(t, new(atomic.Bool), &executed)
 		c := &Client{Base: first.URL, Mesh: NewMesh(first.URL, older)}
-		_, err := c.Submit(t.Context(), labeled)
+		_, err := c.Submit(t.Context(), labeledRequest)
 		if !IsCode(err, CodeUpgradeNeeded) || !strings.Contains(err.Error(), older) || executed.Load() != 0 ||
 			strings.Contains(err.Error(), "may have been executed") != undecided {
 			t.Errorf("after %s: got %v, and %d submissions were executed", code, err, executed.Load())

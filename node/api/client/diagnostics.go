@@ -2,7 +2,7 @@ package client
 
 import "context"
 
-// Diagnostics reads the facts that 'coflux doctor' checks in addition to Nodes.
+// Diagnostics reads the data that 'coflux doctor' checks in addition to Nodes.
 func (c *Client) Diagnostics(ctx context.Context) (Document[Diagnostics], error) {
 	return read[Diagnostics](ctx, c, "/api/diagnostics", nil)
 }

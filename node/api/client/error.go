@@ -48,7 +48,7 @@ func (e *Error) Error() string {
 	return s
 }
 
-// SilentError reports that a node did not respond to a call in time.
+// SilentError reports a timeout: a node did not respond to a call in time.
 type SilentError struct {
 	Base string
 	For  time.Duration

@@ -71,7 +71,7 @@ func (m *Mesh) failOver(node string) int {
 }
 
 // subdomain returns the project named in Base, for requests to nodes with other host names. It
-// returns "" if Project is set or Base names no project.
+// returns "" if Project is set or Base does not specify a project.
 func (c *Client) subdomain(node string) string {
 	baseURL, err := url.Parse(c.Base)
 	if err != nil || c.Project != "" || node == c.Base {
@@ -86,11 +86,11 @@ func (c *Client) subdomain(node string) string {
 
 // shouldFailOver reports whether another node might succeed after err.
 func shouldFailOver(ctx context.Context, err error) bool {
-	var refused *Error
-	if errors.As(err, &refused) {
-		switch refused.Status {
+	var apiErr *Error
+	if errors.As(err, &apiErr) {
+		switch apiErr.Status {
 		case http.StatusServiceUnavailable:
-			return refused.Code != CodeOverloaded && refused.Code != CodeImporting // these are the same on every node
+			return apiErr.Code != CodeOverloaded && apiErr.Code != CodeImporting // these are the same on every node
 		case http.StatusBadGateway, http.StatusGatewayTimeout, http.StatusInsufficientStorage, http.StatusMisdirectedRequest:
 			return true
 		}

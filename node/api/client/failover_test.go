@@ -21,8 +21,8 @@ const threeNodes = `{"nodes":[{"http":"a:1","state":"alive","self":true},{"http"
 // is the same in every attempt.
 func TestFailoverToAnotherNode(t *testing.T) {
 	for name, fail := range map[string]func(r *http.Request) (*http.Response, error){
-		"dead": func(*http.Request) (*http.Response, error) { return nil, errRefused },
-		"cut":  func(*http.Request) (*http.Response, error) { return nil, io.ErrUnexpectedEOF },
+		"dead":           func(*http.Request) (*http.Response, error) { return nil, errRefused },
+		"connection cut": func(*http.Request) (*http.Response, error) { return nil, io.ErrUnexpectedEOF },
 		"no quorum": func(*http.Request) (*http.Response, error) {
 			return newResponse(503, `{"error":"no_quorum","message":"m"}`)
 		},
@@ -34,7 +34,7 @@ func TestFailoverToAnotherNode(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var contacted []string
-				rt := &roundTrips{f: func(_ int, r *http.Request) (*http.Response, error) {
+				rt := &fakeTransport{f: func(_ int, r *http.Request) (*http.Response, error) {
 					if r.URL.Path == "/api/nodes" {
 						return newResponse(200, threeNodes)
 					}
@@ -70,7 +70,7 @@ func TestFailoverToAnotherNode(t *testing.T) {
 // connection errors from the other nodes.
 func TestRefusalOfOnlyReachableNodeIsReturned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		rt := &roundTrips{f: func(_ int, r *http.Request) (*http.Response, error) {
+		rt := &fakeTransport{f: func(_ int, r *http.Request) (*http.Response, error) {
 			switch {
 			case r.URL.Path == "/api/nodes":
 				return newResponse(200, threeNodes)
@@ -91,7 +91,7 @@ func TestRefusalOfOnlyReachableNodeIsReturned(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		if _, err := c.Submit(ctx, SubmitRequest{}); !IsCode(err, CodeNoQuorum) {
-			t.Errorf("the last error is %v", err)
+			t.Errorf("got error %v, want no_quorum", err)
 		}
 		if len(retryErrors) == 0 || !strings.Contains(retryErrors[0], "no_quorum") {
 			t.Errorf("OnRetry got %q", retryErrors)
@@ -105,7 +105,7 @@ func TestNonIdempotentRequestsAreNotResent(t *testing.T) {
 		firstErr error
 		want     int
 	}{{errRefused, 2}, {io.ErrUnexpectedEOF, 1}} {
-		rt := &roundTrips{f: func(n int, _ *http.Request) (*http.Response, error) {
+		rt := &fakeTransport{f: func(n int, _ *http.Request) (*http.Response, error) {
 			if n == 1 {
 				return nil, c.firstErr
 			}
@@ -123,7 +123,7 @@ func TestNonIdempotentRequestsAreNotResent(t *testing.T) {
 func TestClientWaitsForRestartingMesh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		rt := &roundTrips{f: func(n int, _ *http.Request) (*http.Response, error) {
+		rt := &fakeTransport{f: func(n int, _ *http.Request) (*http.Response, error) {
 			if n > 1 && time.Since(start) < 10*time.Second {
 				return nil, errRefused
 			}
@@ -157,7 +157,7 @@ func TestOutageTimeout(t *testing.T) {
 		} {
 			synctest.Test(t, func(t *testing.T) {
 				start := time.Now()
-				rt := &roundTrips{f: func(n int, _ *http.Request) (*http.Response, error) {
+				rt := &fakeTransport{f: func(n int, _ *http.Request) (*http.Response, error) {
 					if n > 1 && time.Since(start) < tt.downtime {
 						return nil, errRefused
 					}
@@ -179,7 +179,7 @@ func TestOutageTimeout(t *testing.T) {
 // An event stream resumes on another node.
 func TestStreamsFailOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		rt := &roundTrips{f: func(n int, r *http.Request) (*http.Response, error) {
+		rt := &fakeTransport{f: func(n int, r *http.Request) (*http.Response, error) {
 			switch {
 			case r.URL.Host == "b:1":
 				return newResponse(200, "data: {\"index\":2}\n\n")

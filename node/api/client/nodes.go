@@ -21,10 +21,10 @@ func (c *Client) LoseNode(ctx context.Context, node string) error {
 	return c.change(ctx, "/api/lose_node", apitype.LoseNodeRequest{Node: node}, nil)
 }
 
-// DrainNode stops the assignment of new work to a node or worker, identified by id or name. If back
+// DrainNode stops the assignment of new work to a node or worker, identified by id or name. If undo
 // is true, it ends the drain instead.
-func (c *Client) DrainNode(ctx context.Context, node string, back bool) error {
-	return c.change(ctx, "/api/drain_node", apitype.DrainNodeRequest{Node: node, Back: back}, nil)
+func (c *Client) DrainNode(ctx context.Context, node string, undo bool) error {
+	return c.change(ctx, "/api/drain_node", apitype.DrainNodeRequest{Node: node, Back: undo}, nil)
 }
 
 // SetLease sets the default lease: how long an execution may be out of contact, unless its task

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/net/http/httpproxy"
 )
 
-// Proxy selection needs no connection.
+// Proxy selection is tested without opening a connection.
 func TestProxyFor(t *testing.T) {
 	t.Parallel()
 	transport := &http.Transport{Proxy: proxyFor(&httpproxy.Config{HTTPProxy: "http://joe:secret@proxy.example:3128", HTTPSProxy: "http://proxy.example:3128",
@@ -26,7 +26,7 @@ func TestProxyFor(t *testing.T) {
 			}
 			proxy := proxyHint(transport, req)
 			if (proxy != "") != proxied || strings.Contains(proxy, "secret") {
-				t.Errorf("%s%s: %q, through a proxy: want %v", scheme, host, proxy, proxied)
+				t.Errorf("%s%s: got proxy %q, want proxied=%v", scheme, host, proxy, proxied)
 			}
 		}
 	}

@@ -49,15 +49,15 @@ func (c *Client) Submit(ctx context.Context, r SubmitRequest) (Submitted, error)
 }
 
 // newArguments returns the positional and named arguments of a request.
-func newArguments(kind string, texts []string, byName map[string]string) (positional []apitype.Argument, named map[string]apitype.Argument) {
-	positional = make([]apitype.Argument, len(texts))
-	for i, text := range texts {
-		positional[i] = apitype.Argument{kind, text}
+func newArguments(kind string, values []string, byName map[string]string) (positional []apitype.Argument, named map[string]apitype.Argument) {
+	positional = make([]apitype.Argument, len(values))
+	for i, value := range values {
+		positional[i] = apitype.Argument{kind, value}
 	}
 	if len(byName) > 0 || kind == "typed" { // even an empty map requires a registered workflow
 		named = map[string]apitype.Argument{}
-		for name, text := range byName {
-			named[name] = apitype.Argument{kind, text}
+		for name, value := range byName {
+			named[name] = apitype.Argument{kind, value}
 		}
 	}
 	return positional, named
@@ -110,9 +110,9 @@ func (c *Client) Runs(ctx context.Context, workspace string, query RunQuery) (Do
 
 func (query RunQuery) values(workspace string) url.Values {
 	q := url.Values{"workspaceId": {workspace}}
-	for name, text := range map[string]string{"status": strings.Join(query.Statuses, ","), "workflow": query.Workflow, "search": query.Search, "before": query.Before} {
-		if text != "" {
-			q.Set(name, text)
+	for name, value := range map[string]string{"status": strings.Join(query.Statuses, ","), "workflow": query.Workflow, "search": query.Search, "before": query.Before} {
+		if value != "" {
+			q.Set(name, value)
 		}
 	}
 	for name, n := range map[string]int64{"since": query.Since, "until": query.Until, "limit": int64(query.Limit)} {

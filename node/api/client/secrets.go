@@ -23,7 +23,7 @@ func (c *Client) DeleteSecret(ctx context.Context, workspace, name string) error
 
 // RotateSecret replaces the mesh secret. It returns the token that replaces the mesh's initial
 // token, if there was one.
-func (c *Client) RotateSecret(ctx context.Context) (admin string, err error) {
+func (c *Client) RotateSecret(ctx context.Context) (adminToken string, err error) {
 	var out Rotated
 	err = c.post(ctx, call{path: "/api/rotate_secret"}, &out)
 	return out.AdminToken, err

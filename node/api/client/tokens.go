@@ -21,7 +21,7 @@ func (c *Client) Tokens(ctx context.Context) (Document[map[string]Token], error)
 
 // CreateToken creates a token and returns it with its id. It does not retry, because a token cannot
 // be recovered if the reply is lost.
-func (c *Client) CreateToken(ctx context.Context, t NewToken) (text, id string, err error) {
+func (c *Client) CreateToken(ctx context.Context, t NewToken) (token, id string, err error) {
 	var out apitype.CreateTokenResponse
 	err = c.post(ctx, call{path: "/api/create_token", body: apitype.CreateTokenRequest(t)}, &out)
 	return out.Token, out.TokenID, err

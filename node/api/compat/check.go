@@ -10,8 +10,9 @@ import (
 const APIVersion = "0.11"
 
 const (
-	// versionHeader is "0.11" or "0.11; requires=NAME,NAME". Nodes that predate this package reject
-	// the second form below /api/ before they act, because it is not their version.
+	// versionHeader is "0.11" or "0.11; requires=NAME,NAME". For paths under /api/, nodes that
+	// predate this package reject the second form as a version mismatch, before executing the
+	// request.
 	versionHeader = "X-API-Version"
 	requires      = "; requires="
 	// checksHeader is in every response of a node that understands the second form.

@@ -13,9 +13,9 @@ import (
 // node that checks requests.
 const maxAttempts = 16
 
-// Send sends a request through do, and returns an [*Error] instead of the response if the node
-// does not support a field that the request sets. prefix is the escaped path below which a proxy
-// serves the mesh. Nothing is cached, because the node behind a URL can change at any time.
+// Send sends a request through do, and returns an [*Error] instead of the response if the node does
+// not support a field that the request sets. prefix is the escaped path under which a proxy serves
+// the mesh. Nothing is cached, because the node behind a URL can change at any time.
 func (t Table) Send(do func(*http.Request) (*http.Response, error), prefix string, req *http.Request) (*http.Response, error) {
 	path := strings.TrimPrefix(req.URL.EscapedPath(), prefix)
 	fields := t.fields(req.Method, path)
@@ -48,7 +48,7 @@ type exchange struct {
 
 // negotiate sends the request with its requirements, and handles a node that cannot check them.
 // Such a node rejects the request if it is under /api/. Other requests are reads, which it serves.
-func (x exchange) negotiate(belowAPI bool) (*http.Response, error) {
+func (x exchange) negotiate(underAPI bool) (*http.Response, error) {
 	loadBalanced := false // the URL also leads to a node that checks requests
 	for range maxAttempts {
 		res, err := x.send(APIVersion + requires + join(x.fields))
@@ -59,7 +59,7 @@ func (x exchange) negotiate(belowAPI bool) (*http.Response, error) {
 			discard(res)
 			return nil, &Error{slices.DeleteFunc(x.fields, func(f Field) bool { return !slices.Contains(names, f.Name) })}
 		}
-		unchecked := belowAPI && res.StatusCode == http.StatusConflict || !belowAPI && res.StatusCode == http.StatusOK
+		unchecked := underAPI && res.StatusCode == http.StatusConflict || !underAPI && res.StatusCode == http.StatusOK
 		if checksFields(res) || !unchecked {
 			return res, nil
 		}
@@ -68,7 +68,7 @@ func (x exchange) negotiate(belowAPI bool) (*http.Response, error) {
 			continue
 		}
 		missing, other, err := x.probe()
-		if err == nil && other == nil && missing == nil && !belowAPI {
+		if err == nil && other == nil && missing == nil && !underAPI {
 			return res, nil
 		}
 		discard(res)

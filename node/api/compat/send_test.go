@@ -59,11 +59,11 @@ func send(t *testing.T, route, body string, handlers ...http.Handler) string {
 	method, path, _ := strings.Cut(route, " ")
 	req := httptest.NewRequest(method, "http://proxy/flows"+path, strings.NewReader(body))
 	req.Header.Set(versionHeader, APIVersion)
-	turn := 0
+	next := 0
 	res, err := future.Send(func(r *http.Request) (*http.Response, error) {
 		w := httptest.NewRecorder()
-		http.StripPrefix("/flows", handlers[turn%len(handlers)]).ServeHTTP(w, r)
-		turn++
+		http.StripPrefix("/flows", handlers[next%len(handlers)]).ServeHTTP(w, r)
+		next++
 		return w.Result(), nil
 	}, "/flows", req)
 	if unsupported, ok := errors.AsType[*Error](err); ok {
@@ -122,8 +122,8 @@ func TestSend(t *testing.T) {
 	}
 }
 
-// An upgraded node's response to a probe must not count as support by an older node behind the same
-// load balancer.
+// When an upgraded node responds to a probe, the client must not assume that an older node behind
+// the same load balancer supports the field too.
 func TestSendThroughLoadBalancer(t *testing.T) {
 	const body = `{"labels":{"a":"b"}}`
 	for order, want := range map[string]string{"on": "200", "ono": "200", "onooo": "200", "no": "200", "oon": "labels.*"} {
@@ -145,8 +145,8 @@ func TestSendThroughLoadBalancer(t *testing.T) {
 	}
 }
 
-// A gateway error is passed to the caller, which may retry. Any other proxy response to a probe
-// counts neither as support nor as the response to the request.
+// A gateway error is passed to the caller, which may retry. Any other proxy response to a probe is
+// neither treated as proof of support nor returned as the response to the request.
 func TestProbeAnsweredByProxy(t *testing.T) {
 	for status, want := range map[int]string{502: "502", 200: "labels.*", 403: "labels.*"} {
 		n := newNode("9a33083f")

@@ -1,6 +1,6 @@
-// Package compat keeps an older node from silently ignoring a request field that it does not know.
-// Clients, and nodes that forward a request, send it with [Table.Send]. Nodes check it with
-// [Table.Check]. The section "Older nodes" of node/api/DESIGN.md explains the protocol.
+// Package compat keeps an older node from silently ignoring a request field that it does not
+// recognize. Clients, and nodes that forward a request, send it with [Table.Send]. Nodes check it
+// with [Table.Check]. The section "Older nodes" of node/api/DESIGN.md explains the protocol.
 package compat
 
 import (

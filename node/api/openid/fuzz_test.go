@@ -40,10 +40,10 @@ func FuzzTokens(f *testing.F) {
 	f.Add(valid)
 	f.Add("eyJhbGciOiJub25lIn0." + parts[1] + ".")
 	f.Add(parts[0] + ".e30." + parts[2])
-	f.Fuzz(func(t *testing.T, text string) {
-		issuer := IssuerOf(text)
-		if claims, err := keys.Verify(t.Context(), issuer, text); IsJWT(text) && err == nil && (claims.Value("sub") != "ann" || issuer != "https://login.example.com") {
-			t.Errorf("%q was accepted: %v", text, claims)
+	f.Fuzz(func(t *testing.T, token string) {
+		issuer := IssuerOf(token)
+		if claims, err := keys.Verify(t.Context(), issuer, token); IsJWT(token) && err == nil && (claims.Value("sub") != "ann" || issuer != "https://login.example.com") {
+			t.Errorf("%q was accepted: %v", token, claims)
 		}
 	})
 }
@@ -52,13 +52,13 @@ func FuzzTokens(f *testing.F) {
 func FuzzKeys(f *testing.F) {
 	f.Add([]byte(`{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"a","x":"O2onvM62pC1io6jQKm8Nc2UyFXcd4kOmOsBIoYtZ2ik","d":"AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}]}`))
 	f.Add([]byte(`{"keys":[{"kty":"oct","k":"c2VjcmV0"},{"kty":"RSA","n":"AQAB","e":"AQAB"}]}`))
-	f.Fuzz(func(t *testing.T, text []byte) {
-		keys, err := ParseKeys(text)
+	f.Fuzz(func(t *testing.T, data []byte) {
+		keys, err := ParseKeys(data)
 		if err != nil {
 			return
 		}
 		if reparsed, err := ParseKeys(keys); err != nil || !bytes.Equal(keys, reparsed) || bytes.Contains(keys, []byte(`"d":`)) {
-			t.Errorf("%s is parsed as %s and then %s, %v", text, keys, reparsed, err)
+			t.Errorf("%s is parsed as %s and then %s, %v", data, keys, reparsed, err)
 		}
 	})
 }

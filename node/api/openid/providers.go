@@ -186,8 +186,8 @@ func (p *Providers) fetch(issuer string, d *discovery) {
 	}
 	d.keys, d.err = p.fetchKeys(ctx, endpoints.Keys)
 	if d.err != nil && discoveryErr != nil {
-		text, _, _ := strings.Cut(strings.TrimPrefix(discoveryErr.Error(), "oidc: "), "\n")
-		d.err = fmt.Errorf("%s did not report the location of its keys: %.200s", issuer, text)
+		message, _, _ := strings.Cut(strings.TrimPrefix(discoveryErr.Error(), "oidc: "), "\n")
+		d.err = fmt.Errorf("%s did not report the location of its keys: %.200s", issuer, message)
 	}
 }
 
@@ -204,11 +204,11 @@ func (p *Providers) fetchKeys(ctx context.Context, keysURL string) (Keys, error)
 	if res.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%s returned %s", keysURL, res.Status)
 	}
-	text, err := io.ReadAll(res.Body)
+	body, err := io.ReadAll(res.Body)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", keysURL, err)
 	}
-	keys, err := ParseKeys(text)
+	keys, err := ParseKeys(body)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", keysURL, err)
 	}

@@ -18,12 +18,12 @@ import (
 // algorithms lists the accepted signature algorithms, all of which use public keys.
 var algorithms = []jose.SignatureAlgorithm{jose.EdDSA, jose.ES256, jose.ES384, jose.ES512, jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512}
 
-// maxToken is the maximum size of a token, in bytes.
-const maxToken = 16 << 10
+// maxTokenSize is the maximum size of a token, in bytes.
+const maxTokenSize = 16 << 10
 
 // IsJWT reports whether a string looks like a provider's signed token: three parts separated by
 // dots.
-func IsJWT(text string) bool { return strings.Count(text, ".") == 2 && len(text) <= maxToken }
+func IsJWT(token string) bool { return strings.Count(token, ".") == 2 && len(token) <= maxTokenSize }
 
 // IssuerOf returns the issuer named in a token, or "" if there is none. It does not verify the
 // token.
@@ -35,8 +35,8 @@ func IssuerOf(token string) string {
 	var claims struct {
 		Issuer string `json:"iss"`
 	}
-	text, err := base64.RawURLEncoding.DecodeString(parts[1])
-	if err != nil || json.Unmarshal(text, &claims) != nil {
+	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
+	if err != nil || json.Unmarshal(payload, &claims) != nil {
 		return ""
 	}
 	return claims.Issuer
@@ -45,17 +45,17 @@ func IssuerOf(token string) string {
 // Keys are the public keys of a provider, as JSON (RFC 7517).
 type Keys []byte
 
-// maxKeys is the maximum size of Keys, in bytes.
-const maxKeys = 32 << 10
+// maxKeysSize is the maximum size of Keys, in bytes.
+const maxKeysSize = 32 << 10
 
 // ParseKeys parses a key set and keeps only what is needed to verify signatures. It skips
 // unsupported and malformed keys, as RFC 7517, section 5 recommends.
-func ParseKeys(text []byte) (Keys, error) {
+func ParseKeys(data []byte) (Keys, error) {
 	type keySet struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	var set keySet
-	if err := json.Unmarshal(text, &set); err != nil {
+	if err := json.Unmarshal(data, &set); err != nil {
 		return nil, fmt.Errorf("this is not a valid JWKS key set: %w", err)
 	}
 	var kept jose.JSONWebKeySet
@@ -78,8 +78,8 @@ func ParseKeys(text []byte) (Keys, error) {
 	}
 	slices.SortStableFunc(kept.Keys, func(a, b jose.JSONWebKey) int { return strings.Compare(a.KeyID, b.KeyID) })
 	out, err := json.Marshal(kept)
-	if err == nil && len(out) > maxKeys {
-		err = fmt.Errorf("the keys are larger than %d KiB", maxKeys>>10)
+	if err == nil && len(out) > maxKeysSize {
+		err = fmt.Errorf("the keys are larger than %d KiB", maxKeysSize>>10)
 	}
 	return out, err
 }

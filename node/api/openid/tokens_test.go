@@ -9,7 +9,7 @@ import (
 func TestParseKeysSkipsUnusableKeys(t *testing.T) {
 	t.Parallel()
 	const x = `"O2onvM62pC1io6jQKm8Nc2UyFXcd4kOmOsBIoYtZ2ik"`
-	want, err := ParseKeys([]byte(published))
+	want, err := ParseKeys([]byte(publishedKeys))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -21,7 +21,7 @@ func TestParseKeysSkipsUnusableKeys(t *testing.T) {
 		"not an object": `7`,
 		"null":          `null`,
 	} {
-		got, err := ParseKeys([]byte(strings.Replace(published, "[", "["+key+",", 1)))
+		got, err := ParseKeys([]byte(strings.Replace(publishedKeys, "[", "["+key+",", 1)))
 		if err != nil || string(got) != string(want) {
 			t.Errorf("%s next to a valid key: %s, %v; want %s", name, got, err, want)
 		}
@@ -31,8 +31,8 @@ func TestParseKeysSkipsUnusableKeys(t *testing.T) {
 	}
 }
 
-// An email address counts only if neither the token nor the provider's additional claims mark it as
-// unverified.
+// An email address is accepted only if neither the token nor the provider's additional claims mark
+// it as unverified.
 func TestUnverifiedEmail(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {

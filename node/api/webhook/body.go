@@ -155,6 +155,6 @@ func decodeForm(encoded url.Values, charset string) (Body, error) {
 			fields[name] = values[0]
 		}
 	}
-	text, err := json.Marshal(fields)
-	return Body{JSON: text, Form: form}, err
+	data, err := json.Marshal(fields)
+	return Body{JSON: data, Form: form}, err
 }

@@ -26,8 +26,8 @@ func NewSecret() string {
 	for {
 		key := make([]byte, 32)
 		_, _ = rand.Read(key) // never fails
-		if text := base64.StdEncoding.EncodeToString(key); !strings.ContainsAny(text, "+/") {
-			return keyPrefix + text
+		if encoded := base64.StdEncoding.EncodeToString(key); !strings.ContainsAny(encoded, "+/") {
+			return keyPrefix + encoded
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Sender describes the requests of a webhook. The zero value accepts those of GitHub, GitLab,
+// Sender describes the requests of a webhook. The zero value accepts requests from GitHub, GitLab,
 // Gitea, Jira and Standard Webhooks.
 type Sender struct {
 	// Preset is one of Presets, or "".
@@ -110,7 +110,7 @@ func (s Sender) Authenticate(r *http.Request, secret string, now time.Time, body
 	if err != nil {
 		return err
 	}
-	return scheme.verify(signed{Header: r.Header, name: scheme.header, value: value, body: data, secret: secret, now: now})
+	return scheme.verify(signedRequest{Header: r.Header, name: scheme.header, value: value, body: data, secret: secret, now: now})
 }
 
 // explainUnsigned returns the error for a request without the expected signature. cause is the

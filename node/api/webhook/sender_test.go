@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func headerOf(pairs ...string) http.Header {
+func newHeader(pairs ...string) http.Header {
 	h := http.Header{}
 	for i := 0; i < len(pairs); i += 2 {
 		h.Set(pairs[i], pairs[i+1])
@@ -41,17 +41,17 @@ func TestPresetSignatures(t *testing.T) {
 		header  http.Header
 		expires bool
 	}{
-		{Sender{Preset: "stripe"}, headerOf("Stripe-Signature", "t="+timestamp+","+stripeSig), true},
-		{Sender{Preset: "stripe"}, headerOf("Stripe-Signature", "t="+timestamp+",v1=00,"+stripeSig+",v0=00"), true},
-		{Sender{Preset: "slack"}, headerOf("X-Slack-Signature", slackSig, "X-Slack-Request-Timestamp", timestamp), true},
-		{Sender{Preset: "svix"}, headerOf("svix-signature", svixSig, "svix-id", "msg_1", "svix-timestamp", timestamp), true},
-		{Sender{Preset: "gitlab"}, headerOf("webhook-signature", svixSig, "webhook-id", "msg_1", "webhook-timestamp", timestamp), true},
-		{Sender{Preset: "shopify"}, headerOf("X-Shopify-Hmac-SHA256", shopifySig), false},
-		{Sender{Preset: "gitea"}, headerOf("X-Gitea-Signature", hexSig), false},
-		{Sender{Preset: "github"}, headerOf("X-Hub-Signature-256", "sha256="+hexSig), false},
-		{Sender{Preset: "jira"}, headerOf("X-Hub-Signature", "sha256="+hexSig), false},
-		{Sender{Signature: "x-sig"}, headerOf("X-Sig", strings.ToUpper(hexSig)), false},
-		{Sender{Preset: "jira", Signature: "X-Sig"}, headerOf("X-Sig", "sha256="+shopifySig), false},
+		{Sender{Preset: "stripe"}, newHeader("Stripe-Signature", "t="+timestamp+","+stripeSig), true},
+		{Sender{Preset: "stripe"}, newHeader("Stripe-Signature", "t="+timestamp+",v1=00,"+stripeSig+",v0=00"), true},
+		{Sender{Preset: "slack"}, newHeader("X-Slack-Signature", slackSig, "X-Slack-Request-Timestamp", timestamp), true},
+		{Sender{Preset: "svix"}, newHeader("svix-signature", svixSig, "svix-id", "msg_1", "svix-timestamp", timestamp), true},
+		{Sender{Preset: "gitlab"}, newHeader("webhook-signature", svixSig, "webhook-id", "msg_1", "webhook-timestamp", timestamp), true},
+		{Sender{Preset: "shopify"}, newHeader("X-Shopify-Hmac-SHA256", shopifySig), false},
+		{Sender{Preset: "gitea"}, newHeader("X-Gitea-Signature", hexSig), false},
+		{Sender{Preset: "github"}, newHeader("X-Hub-Signature-256", "sha256="+hexSig), false},
+		{Sender{Preset: "jira"}, newHeader("X-Hub-Signature", "sha256="+hexSig), false},
+		{Sender{Signature: "x-sig"}, newHeader("X-Sig", strings.ToUpper(hexSig)), false},
+		{Sender{Preset: "jira", Signature: "X-Sig"}, newHeader("X-Sig", "sha256="+shopifySig), false},
 	} {
 		if err := authenticate(c.sender, c.header, secret, body, 4*time.Minute); err != nil {
 			t.Errorf("%+v: %v", c.sender, err)
@@ -64,17 +64,17 @@ func TestPresetSignatures(t *testing.T) {
 				t.Errorf("%+v after %v: %v", c.sender, skew, err)
 			}
 		}
-		if err := authenticate(c.sender, headerOf("Authorization", "Bearer "+secret), secret, body, 0); err != nil {
-			t.Errorf("%+v refuses the secret itself: %v", c.sender, err)
+		if err := authenticate(c.sender, newHeader("Authorization", "Bearer "+secret), secret, body, 0); err != nil {
+			t.Errorf("%+v refuses the secret as a bearer token: %v", c.sender, err)
 		}
 	}
 
 	// An expired signature cannot be reused with a new timestamp or under another scheme.
 	stripe := Sender{Preset: "stripe"}
-	if authenticate(stripe, headerOf("Stripe-Signature", "t=1614268930,"+stripeSig), secret, body, time.Hour) == nil {
+	if authenticate(stripe, newHeader("Stripe-Signature", "t=1614268930,"+stripeSig), secret, body, time.Hour) == nil {
 		t.Error("the timestamp is not covered by the signature")
 	}
-	err := authenticate(stripe, headerOf("X-Hub-Signature-256", "sha256="+stripeSig[3:]), secret, timestamp+"."+body, time.Hour)
+	err := authenticate(stripe, newHeader("X-Hub-Signature-256", "sha256="+stripeSig[3:]), secret, timestamp+"."+body, time.Hour)
 	if err == nil || !strings.Contains(err.Error(), "Stripe-Signature") {
 		t.Errorf("with a different scheme: %v", err)
 	}
@@ -90,23 +90,23 @@ func TestIdentify(t *testing.T) {
 		want    Delivery
 		refusal string
 	}{
-		"as stored":       {header: headerOf("X-GitHub-Delivery", "abc"), want: Delivery{ID: "ungWv48Bz-pBQUDeXa4iIw"}},
-		"no preset":       {header: headerOf("X-Shopify-Webhook-Id", "a"), body: `{"id":1,"type":"url_verification"}`},
-		"Gitea":           {sender: Sender{Preset: "gitea"}, header: headerOf("X-Gitea-Delivery", "a"), want: id("a")},
-		"Jira":            {sender: Sender{Preset: "jira"}, header: headerOf("X-Atlassian-Webhook-Identifier", "a"), want: id("a")},
-		"Shopify":         {sender: Sender{Preset: "shopify"}, header: headerOf("X-Shopify-Webhook-Id", "a", "X-Shopify-Event-Id", "b"), want: id("a")},
-		"Svix":            {sender: Sender{Preset: "svix"}, header: headerOf("svix-id", "a"), want: id("a")},
-		"Stripe":          {sender: Sender{Preset: "stripe"}, header: headerOf("Idempotency-Key", "unsigned"), body: `{"data":{"id":"b"},"id":"a"}`, want: id("a")},
-		"Slack event":     {sender: Sender{Preset: "slack"}, header: headerOf("X-Slack-Signature", "b"), body: `{"event_id":"a"}`, want: id("a")},
-		"Slack command":   {sender: Sender{Preset: "slack"}, header: headerOf("X-Slack-Signature", "a"), body: `text=hi`, want: id("a")},
-		"Slack challenge": {sender: Sender{Preset: "slack", ID: "body:x"}, body: `{"type":"url_verification","challenge":"c"}`, want: Delivery{Ping: true, Challenge: "c"}},
-		"ping":            {sender: Sender{ID: "body:x"}, header: headerOf("X-GitHub-Event", "ping"), want: Delivery{Ping: true}},
-		"header":          {sender: Sender{Preset: "stripe", ID: "header:x-id"}, header: headerOf("X-Id", "a"), body: `{"id":"b"}`, want: id("a")},
-		"large number":    {sender: Sender{ID: "body:order.id"}, body: `{"order":{"id":820982911946154508}}`, want: id("820982911946154508")},
-		"form":            {sender: Sender{ID: "body:sid"}, header: headerOf("Content-Type", "application/x-www-form-urlencoded"), body: `sid=a`, want: id("a")},
-		"missing":         {sender: Sender{ID: "body:order.id"}, header: headerOf("Idempotency-Key", "a"), body: `{"order":[]}`, refusal: "no delivery id in body:order.id"},
-		"null":            {sender: Sender{ID: "body:id"}, body: `{"id":null}`, refusal: "no delivery id"},
-		"broken body":     {sender: Sender{ID: "body:id"}, header: headerOf("Content-Type", "application/json"), body: `{`, refusal: "not JSON"},
+		"stored ID format": {header: newHeader("X-GitHub-Delivery", "abc"), want: Delivery{ID: "ungWv48Bz-pBQUDeXa4iIw"}},
+		"no preset":        {header: newHeader("X-Shopify-Webhook-Id", "a"), body: `{"id":1,"type":"url_verification"}`},
+		"Gitea":            {sender: Sender{Preset: "gitea"}, header: newHeader("X-Gitea-Delivery", "a"), want: id("a")},
+		"Jira":             {sender: Sender{Preset: "jira"}, header: newHeader("X-Atlassian-Webhook-Identifier", "a"), want: id("a")},
+		"Shopify":          {sender: Sender{Preset: "shopify"}, header: newHeader("X-Shopify-Webhook-Id", "a", "X-Shopify-Event-Id", "b"), want: id("a")},
+		"Svix":             {sender: Sender{Preset: "svix"}, header: newHeader("svix-id", "a"), want: id("a")},
+		"Stripe":           {sender: Sender{Preset: "stripe"}, header: newHeader("Idempotency-Key", "unsigned"), body: `{"data":{"id":"b"},"id":"a"}`, want: id("a")},
+		"Slack event":      {sender: Sender{Preset: "slack"}, header: newHeader("X-Slack-Signature", "b"), body: `{"event_id":"a"}`, want: id("a")},
+		"Slack command":    {sender: Sender{Preset: "slack"}, header: newHeader("X-Slack-Signature", "a"), body: `text=hi`, want: id("a")},
+		"Slack challenge":  {sender: Sender{Preset: "slack", ID: "body:x"}, body: `{"type":"url_verification","challenge":"c"}`, want: Delivery{Ping: true, Challenge: "c"}},
+		"ping":             {sender: Sender{ID: "body:x"}, header: newHeader("X-GitHub-Event", "ping"), want: Delivery{Ping: true}},
+		"header":           {sender: Sender{Preset: "stripe", ID: "header:x-id"}, header: newHeader("X-Id", "a"), body: `{"id":"b"}`, want: id("a")},
+		"large number":     {sender: Sender{ID: "body:order.id"}, body: `{"order":{"id":820982911946154508}}`, want: id("820982911946154508")},
+		"form":             {sender: Sender{ID: "body:sid"}, header: newHeader("Content-Type", "application/x-www-form-urlencoded"), body: `sid=a`, want: id("a")},
+		"missing":          {sender: Sender{ID: "body:order.id"}, header: newHeader("Idempotency-Key", "a"), body: `{"order":[]}`, refusal: "no delivery id in body:order.id"},
+		"null":             {sender: Sender{ID: "body:id"}, body: `{"id":null}`, refusal: "no delivery id"},
+		"malformed body":   {sender: Sender{ID: "body:id"}, header: newHeader("Content-Type", "application/json"), body: `{`, refusal: "not JSON"},
 	} {
 		got, err := c.sender.Identify(c.header, []byte(c.body))
 		if got != c.want || (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
@@ -124,7 +124,7 @@ func TestPresetsAreOfferedAndDocumented(t *testing.T) {
 		}
 		for _, name := range Presets() {
 			if !strings.Contains(string(text), quote+name+quote) {
-				t.Errorf("%s lacks the preset %s", file, name)
+				t.Errorf("%s does not mention the preset %s", file, name)
 			}
 		}
 	}

@@ -20,13 +20,13 @@ const tolerance = 5 * time.Minute
 // scheme is one way to sign a request. All use HMAC-SHA256.
 type scheme struct {
 	header string // carries the signature
-	verify func(signed) error
+	verify func(signedRequest) error
 }
 
-// signed is a request whose signature is to be verified.
-type signed struct {
+// signedRequest is a request whose signature is to be verified.
+type signedRequest struct {
 	http.Header
-	name, value string // of the signature header
+	name, value string // name and value of the signature header
 	body        []byte
 	secret      string
 	now         time.Time
@@ -39,7 +39,7 @@ var (
 )
 
 // verifyBody checks a signature of the body alone: hex or base64, with or without "sha256=".
-func verifyBody(s signed) error {
+func verifyBody(s signedRequest) error {
 	given := strings.TrimPrefix(s.value, "sha256=")
 	matches := func(content []byte) bool {
 		mac := sign([]byte(s.secret), "", content)
@@ -56,7 +56,7 @@ func verifyBody(s signed) error {
 }
 
 // verifyStandard follows Standard Webhooks. Svix uses the same scheme with another header prefix.
-func verifyStandard(s signed) error {
+func verifyStandard(s signedRequest) error {
 	key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(s.secret, keyPrefix))
 	if err != nil {
 		return fmt.Errorf("the request is signed in %s, which requires a secret that consists of whsec_ and a base64 key", s.name)
@@ -68,7 +68,7 @@ func verifyStandard(s signed) error {
 }
 
 // verifySlack follows https://api.slack.com/docs/verifying-requests-from-slack.
-func verifySlack(s signed) error {
+func verifySlack(s signedRequest) error {
 	const header = "X-Slack-Request-Timestamp"
 	timestamp := s.Get(header)
 	want := "v0=" + hex.EncodeToString(sign([]byte(s.secret), "v0:"+timestamp+":", s.body))
@@ -77,7 +77,7 @@ func verifySlack(s signed) error {
 
 // verifyStripe follows https://docs.stripe.com/webhooks. The key is the whole secret, including its
 // whsec_ prefix. While a secret is being rotated, the header has several signatures.
-func verifyStripe(s signed) error {
+func verifyStripe(s signedRequest) error {
 	items := strings.Split(strings.ReplaceAll(s.value, " ", ""), ",")
 	var timestamp string
 	if i := slices.IndexFunc(items, func(item string) bool { return strings.HasPrefix(item, "t=") }); i >= 0 {
@@ -89,7 +89,7 @@ func verifyStripe(s signed) error {
 
 // check accepts a request if one of its signatures equals want and the timestamp that they cover is
 // recent, which prevents a recorded request from being replayed later.
-func (s signed) check(signatures []string, want, timestamp, timestampHeader string) error {
+func (s signedRequest) check(signatures []string, want, timestamp, timestampHeader string) error {
 	if !slices.ContainsFunc(signatures, func(given string) bool { return equal(given, want) }) {
 		return fmt.Errorf("the signature in %s was created with a different secret, or the request was modified in transit", s.name)
 	}

@@ -28,31 +28,31 @@ func TestAuthenticate(t *testing.T) {
 		skew                time.Duration
 		want                string
 	}{
-		"secret in URL":     {secret: phrase, query: phrase},
-		"wrong URL":         {secret: phrase, query: phrase + "!", want: "in the URL is wrong"},
-		"nothing":           {secret: phrase, want: "neither"},
-		"bearer":            {secret: phrase, header: map[string]string{"Authorization": "Bearer " + phrase}},
-		"lowercase scheme":  {secret: phrase, header: map[string]string{"Authorization": "bearer " + phrase}},
-		"no scheme":         {secret: phrase, header: map[string]string{"Authorization": phrase}},
-		"basic":             {secret: phrase, header: map[string]string{"Authorization": "Basic " + base64.StdEncoding.EncodeToString([]byte("any:"+phrase))}},
-		"wrong password":    {secret: phrase, header: map[string]string{"Authorization": "Basic eDp5"}, want: "Authorization header is wrong"},
-		"Jira":              {secret: phrase, body: "Hello World!", header: map[string]string{"X-Hub-Signature": jiraSig}},
-		"SHA-1 as well":     {secret: phrase, body: greeting, header: map[string]string{"X-Hub-Signature": "sha1=00", "X-Hub-Signature-256": githubSig}},
-		"Gitea form":        {secret: phrase, body: "payload=" + url.QueryEscape(greeting), header: gitea},
-		"unsigned field":    {secret: phrase, body: "admin=1&payload=" + url.QueryEscape(greeting), header: gitea, want: "a different secret"},
-		"needs a preset":    {secret: phrase, header: map[string]string{"Stripe-Signature": "t=1"}, want: "--sender stripe"},
-		"login for a proxy": {secret: phrase, query: phrase, header: map[string]string{"Authorization": "Basic eDp5"}},
-		"GitLab token":      {secret: phrase, header: map[string]string{"X-Gitlab-Token": phrase}},
-		"another token":     {secret: key, header: map[string]string{"X-Gitlab-Token": phrase}, want: "X-Gitlab-Token header is wrong"},
-		"GitHub":            {secret: phrase, body: greeting, header: map[string]string{"X-Hub-Signature-256": githubSig}},
-		"changed body":      {secret: phrase, body: greeting + "\n", header: map[string]string{"X-Hub-Signature-256": githubSig}, want: "a different secret"},
-		"standard":          {secret: key, body: payload, header: standard("k", standardSig)},
-		"one of several":    {secret: key, body: payload, header: standard("k", "v1,eA== "+standardSig+" v1a,eA==")},
-		"changed id":        {secret: key, body: payload, header: standard("x", standardSig), want: "a different secret"},
-		"old":               {secret: key, body: payload, header: standard("k", standardSig), skew: 6 * time.Minute, want: "five minutes"},
-		"early":             {secret: key, body: payload, header: standard("k", standardSig), skew: -6 * time.Minute, want: "five minutes"},
-		"no key":            {secret: phrase, body: payload, header: standard("k", standardSig), want: "whsec_"},
-		"sender's own key":  {secret: phrase, query: phrase, body: payload, header: standard("k", standardSig)},
+		"secret in URL":       {secret: phrase, query: phrase},
+		"wrong secret in URL": {secret: phrase, query: phrase + "!", want: "in the URL is wrong"},
+		"no credentials":      {secret: phrase, want: "neither"},
+		"bearer":              {secret: phrase, header: map[string]string{"Authorization": "Bearer " + phrase}},
+		"lowercase scheme":    {secret: phrase, header: map[string]string{"Authorization": "bearer " + phrase}},
+		"no scheme":           {secret: phrase, header: map[string]string{"Authorization": phrase}},
+		"basic":               {secret: phrase, header: map[string]string{"Authorization": "Basic " + base64.StdEncoding.EncodeToString([]byte("any:"+phrase))}},
+		"wrong password":      {secret: phrase, header: map[string]string{"Authorization": "Basic eDp5"}, want: "Authorization header is wrong"},
+		"Jira":                {secret: phrase, body: "Hello World!", header: map[string]string{"X-Hub-Signature": jiraSig}},
+		"SHA-1 and SHA-256":   {secret: phrase, body: greeting, header: map[string]string{"X-Hub-Signature": "sha1=00", "X-Hub-Signature-256": githubSig}},
+		"Gitea form":          {secret: phrase, body: "payload=" + url.QueryEscape(greeting), header: gitea},
+		"unsigned field":      {secret: phrase, body: "admin=1&payload=" + url.QueryEscape(greeting), header: gitea, want: "a different secret"},
+		"needs a preset":      {secret: phrase, header: map[string]string{"Stripe-Signature": "t=1"}, want: "--sender stripe"},
+		"proxy credentials":   {secret: phrase, query: phrase, header: map[string]string{"Authorization": "Basic eDp5"}},
+		"GitLab token":        {secret: phrase, header: map[string]string{"X-Gitlab-Token": phrase}},
+		"wrong token":         {secret: key, header: map[string]string{"X-Gitlab-Token": phrase}, want: "X-Gitlab-Token header is wrong"},
+		"GitHub":              {secret: phrase, body: greeting, header: map[string]string{"X-Hub-Signature-256": githubSig}},
+		"changed body":        {secret: phrase, body: greeting + "\n", header: map[string]string{"X-Hub-Signature-256": githubSig}, want: "a different secret"},
+		"standard":            {secret: key, body: payload, header: standard("k", standardSig)},
+		"one of several":      {secret: key, body: payload, header: standard("k", "v1,eA== "+standardSig+" v1a,eA==")},
+		"changed id":          {secret: key, body: payload, header: standard("x", standardSig), want: "a different secret"},
+		"old":                 {secret: key, body: payload, header: standard("k", standardSig), skew: 6 * time.Minute, want: "five minutes"},
+		"future timestamp":    {secret: key, body: payload, header: standard("k", standardSig), skew: -6 * time.Minute, want: "five minutes"},
+		"no key":              {secret: phrase, body: payload, header: standard("k", standardSig), want: "whsec_"},
+		"sender's own key":    {secret: phrase, query: phrase, body: payload, header: standard("k", standardSig)},
 	} {
 		r := httptest.NewRequest("POST", "/hooks/H?secret="+url.QueryEscape(c.query), nil)
 		for name, value := range c.header {
@@ -80,7 +80,7 @@ func TestNewSecretsAreValidForGitLabAndURLs(t *testing.T) {
 func TestParse(t *testing.T) {
 	t.Parallel()
 	const form, parts = "application/x-www-form-urlencoded", "--b\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\n1\r\n--b"
-	for _, c := range []struct{ kind, event, body, want string }{
+	for _, c := range []struct{ contentType, event, body, want string }{
 		{"application/json; charset=utf-8", "", "\uFEFF{\"a\": 1.50}\n", `{"a": 1.50}`},
 		{"application/cloudevents+json", "", `[1]`, `[1]`},
 		{"application/json", "", " ", ""},
@@ -106,13 +106,13 @@ func TestParse(t *testing.T) {
 		{"multipart/form-data; boundary=b", "", parts + "--\r\n", `{"a":"1"}`},
 		{"multipart/form-data; boundary=b", "", strings.TrimSuffix(parts, "--b"), "the body is not a complete form, although its Content-Type declares one"},
 	} {
-		body, err := Sender{}.Parse(http.Header{"Content-Type": {c.kind}, "X-Github-Event": {c.event}}, []byte(c.body))
+		body, err := Sender{}.Parse(http.Header{"Content-Type": {c.contentType}, "X-Github-Event": {c.event}}, []byte(c.body))
 		got := string(body.JSON)
 		if err != nil {
 			got = err.Error()
 		}
 		if got != c.want {
-			t.Errorf("%q as %q: %s, want %s", c.body, c.kind, got, c.want)
+			t.Errorf("%q as %q: %s, want %s", c.body, c.contentType, got, c.want)
 		}
 	}
 }

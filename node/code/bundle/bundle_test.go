@@ -118,7 +118,7 @@ func TestBundleRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	if text, err := os.ReadFile(filepath.Join(dest, "folder", "a.py")); err != nil || string(text) != "a" {
-		t.Errorf("through a link: %q %v", text, err)
+		t.Errorf("reading through a symlink: %q %v", text, err)
 	}
 	for name, want := range map[string]os.FileMode{"shop.py": 0o755, "lib/a.py": 0o644, "lib": 0o755, ".": 0o755} { // readable by every user
 		if info, err := os.Stat(filepath.Join(dest, name)); err != nil || info.Mode().Perm() != want {
@@ -129,8 +129,8 @@ func TestBundleRoundTrip(t *testing.T) {
 	if err != nil || repacked.Key != original.Key {
 		t.Errorf("the same files produce a different bundle: %v\n%q\n%q", err, original.Files, repacked.Files)
 	}
-	var fault *FaultError
-	for name, content := range map[string][]byte{"half a bundle": original.Content[:len(original.Content)/2], "plain text": []byte("import coflux")} {
+	var fault *InvalidError
+	for name, content := range map[string][]byte{"truncated bundle": original.Content[:len(original.Content)/2], "plain text": []byte("import coflux")} {
 		if err := Unpack(bytes.NewReader(content), dest+"2"); !errors.As(err, &fault) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -172,8 +172,8 @@ func TestTooLargeErrorListsLargestFiles(t *testing.T) {
 	}
 	dir := project(t, files)
 	_, err := Pack(dir, Options{MaxSize: 3000})
-	var large *TooLargeError
-	if !errors.As(err, &large) || len(large.Largest) != 10 || large.Largest[0] != (File{"large.bin", 3000}) {
+	var tooLarge *TooLargeError
+	if !errors.As(err, &tooLarge) || len(tooLarge.Largest) != 10 || tooLarge.Largest[0] != (File{"large.bin", 3000}) {
 		t.Errorf("%v", err)
 	}
 	if _, err := Pack(dir, Options{MaxSize: 3012}); err != nil {
@@ -187,20 +187,20 @@ func TestUnpackStaysInsideDirectory(t *testing.T) {
 		return tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: target, Mode: 0o777}
 	}
 	for name, headers := range map[string][]tar.Header{
-		"parent":               {file("../victim")},
-		"nested parent":        {file("a/../../victim")},
-		"absolute":             {file("/tmp/victim")},
-		"through a link":       {link("a", ".."), file("a/victim")},
-		"through two links":    {link("a", "."), link("b", "a/.."), file("b/victim")},
-		"through a file":       {link("a", "../victim"), file("a")},
-		"an absolute link":     {link("a", "/etc/passwd")},
-		"a link to the parent": {link("a", "..")},
-		"a hard link":          {{Typeflag: tar.TypeLink, Name: "a", Linkname: "/etc/passwd"}},
-		"a device":             {{Typeflag: tar.TypeChar, Name: "a", Devmajor: 1, Devminor: 3}},
-		"twice":                {file("a"), file("a")},
-		"within a file":        {file("a"), file("a/b")},
-		"a long name":          {file(strings.Repeat("a", 256))},
-		"a cycle":              {link("a", "b"), link("b", "a")},
+		"parent":                   {file("../victim")},
+		"nested parent":            {file("a/../../victim")},
+		"absolute":                 {file("/tmp/victim")},
+		"through a link":           {link("a", ".."), file("a/victim")},
+		"through two links":        {link("a", "."), link("b", "a/.."), file("b/victim")},
+		"through a file":           {link("a", "../victim"), file("a")},
+		"an absolute link":         {link("a", "/etc/passwd")},
+		"a link to the parent":     {link("a", "..")},
+		"a hard link":              {{Typeflag: tar.TypeLink, Name: "a", Linkname: "/etc/passwd"}},
+		"a device":                 {{Typeflag: tar.TypeChar, Name: "a", Devmajor: 1, Devminor: 3}},
+		"duplicate file":           {file("a"), file("a")},
+		"file as parent directory": {file("a"), file("a/b")},
+		"a long name":              {file(strings.Repeat("a", 256))},
+		"a cycle":                  {link("a", "b"), link("b", "a")},
 	} {
 		var packed bytes.Buffer
 		encoder, err := zstd.NewWriter(&packed)
@@ -208,8 +208,8 @@ func TestUnpackStaysInsideDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 		tw := tar.NewWriter(encoder)
-		for _, head := range headers {
-			if err := tw.WriteHeader(&head); err != nil {
+		for _, hdr := range headers {
+			if err := tw.WriteHeader(&hdr); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -217,7 +217,7 @@ func TestUnpackStaysInsideDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 		dir := t.TempDir()
-		var fault *FaultError
+		var fault *InvalidError
 		if err := Unpack(&packed, filepath.Join(dir, "code")); !errors.As(err, &fault) || strings.Contains(fault.Reason, dir) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -240,9 +240,9 @@ func TestStampChangesWithFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		stamp, err := Stamp(dir, Options{})
-		again, _ := Stamp(dir, Options{})
-		if want := min(i+1, 4); err != nil || again != stamp {
-			t.Errorf("after change %d: %v %v", i, stamp == again, err)
+		recomputed, _ := Stamp(dir, Options{})
+		if want := min(i+1, 4); err != nil || recomputed != stamp {
+			t.Errorf("after change %d: %v %v", i, stamp == recomputed, err)
 		} else if seen[stamp] = true; len(seen) != want {
 			t.Errorf("%d stamps after change %d, want %d", len(seen), i, want)
 		}

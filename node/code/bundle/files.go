@@ -93,8 +93,8 @@ func listProjectFiles(dir string) ([]string, error) {
 			if err != nil {
 				return nil, err
 			}
-			for _, b := range nested {
-				all = append(all, name+"/"+b)
+			for _, nestedName := range nested {
+				all = append(all, name+"/"+nestedName)
 			}
 		default:
 			all = append(all, name)

@@ -22,11 +22,11 @@ func FuzzUnpack(f *testing.F) {
 	} {
 		var out bytes.Buffer
 		tw := tar.NewWriter(&out)
-		for _, head := range headers {
-			if err := tw.WriteHeader(&head); err != nil {
+		for _, hdr := range headers {
+			if err := tw.WriteHeader(&hdr); err != nil {
 				f.Fatal(err)
 			}
-			if _, err := tw.Write(make([]byte, head.Size)); err != nil {
+			if _, err := tw.Write(make([]byte, hdr.Size)); err != nil {
 				f.Fatal(err)
 			}
 		}
@@ -49,7 +49,7 @@ func FuzzUnpack(f *testing.F) {
 			t.Fatal(err)
 		}
 		err := Unpack(bytes.NewReader(encoder.EncodeAll(packed, nil)), dest)
-		var fault *FaultError
+		var fault *InvalidError
 		if err != nil && !errors.As(err, &fault) {
 			t.Errorf("the error is not attributed to the bundle: %v", err)
 		}
@@ -57,11 +57,11 @@ func FuzzUnpack(f *testing.F) {
 		if err != nil {
 			want = 0
 		}
-		if left, _ := os.ReadDir(filepath.Dir(dest)); len(left) != want {
-			t.Errorf("left behind %v, with error %v", left, err)
+		if entries, _ := os.ReadDir(filepath.Dir(dest)); len(entries) != want {
+			t.Errorf("left behind %v, with error %v", entries, err)
 		}
-		if left, _ := os.ReadDir(dir); len(left) != 1 {
-			t.Errorf("Unpack wrote outside its directory: %v", left)
+		if entries, _ := os.ReadDir(dir); len(entries) != 1 {
+			t.Errorf("Unpack wrote outside its directory: %v", entries)
 		}
 	})
 }

@@ -33,11 +33,11 @@ var (
 // Misnamed is a file that imports coflux but whose path is not a valid module name.
 type Misnamed struct {
 	File      string
-	Suggested string // a path that is valid
+	Suggested string // a valid path to rename it to
 }
 
 // Modules returns the modules among a project's files whose source imports coflux, excluding tests.
-func Modules(dir string, files []string) (all []string, misnamed []Misnamed, err error) {
+func Modules(dir string, files []string) (modules []string, misnamed []Misnamed, err error) {
 	hasSrcLayout := len(SearchPath(dir)) > 1
 	for _, file := range files {
 		name, isPython := strings.CutSuffix(file, ".py")
@@ -54,20 +54,20 @@ func Modules(dir string, files []string) (all []string, misnamed []Misnamed, err
 		if slices.ContainsFunc(parts, skipName) {
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(dir, filepath.FromSlash(file)))
+		source, err := os.ReadFile(filepath.Join(dir, filepath.FromSlash(file)))
 		if err != nil {
 			return nil, nil, fmt.Errorf("search for modules: %w", err)
 		}
 		switch {
-		case !importsCoflux.Match(text):
+		case !importsCoflux.Match(source):
 		case slices.ContainsFunc(parts, func(part string) bool { return !identifier.MatchString(part) }):
-			misnamed = append(misnamed, Misnamed{file, importable(file)})
+			misnamed = append(misnamed, Misnamed{file, importablePath(file)})
 		default:
-			all = append(all, strings.Join(parts, "."))
+			modules = append(modules, strings.Join(parts, "."))
 		}
 	}
-	slices.Sort(all)
-	return slices.Compact(all), misnamed, nil
+	slices.Sort(modules)
+	return slices.Compact(modules), misnamed, nil
 }
 
 // skipName reports whether a file or directory is for tests, is a program, or is hidden.
@@ -75,8 +75,8 @@ func skipName(part string) bool {
 	return slices.Contains(testNames, part) || strings.HasPrefix(part, "test_") || strings.HasSuffix(part, "_test") || part == "__main__" || strings.HasPrefix(part, ".")
 }
 
-// importable replaces the characters of a path that are invalid in module names.
-func importable(file string) string {
+// importablePath replaces the characters of a path that are invalid in module names.
+func importablePath(file string) string {
 	parts := strings.Split(strings.TrimSuffix(file, ".py"), "/")
 	for i, part := range parts {
 		part = invalidNameChars.ReplaceAllString(part, "_")

@@ -25,7 +25,7 @@ func TestModulesThatImportCoflux(t *testing.T) {
 		t.Errorf("%v, want %v", misnamed, want)
 	}
 	if path := SearchPath(dir); !slices.Equal(path, []string{dir, filepath.Join(dir, "src")}) {
-		t.Errorf("the search path is %v", path)
+		t.Errorf("unexpected search path %v", path)
 	}
 	if dir := project(t, map[string]string{"src/__init__.py": "import coflux"}); len(SearchPath(dir)) != 1 {
 		t.Errorf("src is a package, not a source root: %v", SearchPath(dir))

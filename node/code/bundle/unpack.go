@@ -15,13 +15,13 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// FaultError describes a defect in the bundle itself, which the user who packed it can fix.
-type FaultError struct{ Reason string }
+// InvalidError describes a defect in the bundle itself, which the user who packed it can fix.
+type InvalidError struct{ Reason string }
 
-func (e *FaultError) Error() string { return e.Reason }
+func (e *InvalidError) Error() string { return e.Reason }
 
-func faultErrorf(format string, args ...any) error {
-	return &FaultError{fmt.Sprintf(format, args...)}
+func invalidErrorf(format string, args ...any) error {
+	return &InvalidError{fmt.Sprintf(format, args...)}
 }
 
 // Unpack extracts a bundle into dir, which must not exist yet. The directory appears atomically, so
@@ -50,10 +50,10 @@ type errTrackingReader struct {
 	err error
 }
 
-func (s *errTrackingReader) Read(p []byte) (int, error) {
-	n, err := s.Reader.Read(p)
+func (r *errTrackingReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		s.err = err
+		r.err = err
 	}
 	return n, err
 }
@@ -78,11 +78,11 @@ func unpack(r io.Reader, dir string) error {
 	})
 }
 
-// classifyError converts an error to a FaultError unless it is a system error unrelated to the
+// classifyError converts an error to an InvalidError unless it is a system error unrelated to the
 // bundle.
 func classifyError(err error) error {
-	var faultErr *FaultError
-	if errors.As(err, &faultErr) {
+	var invalidErr *InvalidError
+	if errors.As(err, &invalidErr) {
 		return err
 	}
 	name, cause := "", err
@@ -94,14 +94,14 @@ func classifyError(err error) error {
 	case errors.As(err, &linkErr):
 		name, cause = linkErr.New, linkErr.Err
 	default:
-		return faultErrorf("the bundle is corrupt or is not a zstd-compressed tar: %v", err)
+		return invalidErrorf("the bundle is corrupt or is not a zstd-compressed tar: %v", err)
 	}
 	var errno syscall.Errno
 	pathErrnos := []syscall.Errno{syscall.EEXIST, syscall.ENOTDIR, syscall.EISDIR, syscall.ENAMETOOLONG, syscall.ELOOP, syscall.EINVAL}
 	if errors.As(cause, &errno) && !slices.Contains(pathErrnos, errno) {
 		return err
 	}
-	return faultErrorf("%q in the bundle cannot be written: %v", name, cause)
+	return invalidErrorf("%q in the bundle cannot be written: %v", name, cause)
 }
 
 // extractAll extracts a zstd-compressed tar.
@@ -123,7 +123,7 @@ func extractAll(root *os.Root, r io.Reader) error {
 		}
 		name := path.Clean(header.Name) // tar itself writes ./shop.py and folder/
 		if !fs.ValidPath(name) {
-			return faultErrorf("the bundle contains the path %q, which points outside it", header.Name)
+			return invalidErrorf("the bundle contains the path %q, which points outside it", header.Name)
 		}
 		if err := extract(root, header, name, tr); err != nil {
 			return err
@@ -134,7 +134,7 @@ func extractAll(root *os.Root, r io.Reader) error {
 	}
 	for _, name := range links { // all their targets exist now
 		if _, err := root.Stat(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return faultErrorf("the link %q in the bundle points outside it or forms a loop", name)
+			return invalidErrorf("the link %q in the bundle points outside it or forms a loop", name)
 		}
 	}
 	return nil
@@ -162,5 +162,5 @@ func extract(root *os.Root, header *tar.Header, name string, content io.Reader) 
 		_, err = io.Copy(file, content)
 		return errors.Join(err, file.Chmod(mode), file.Close()) // regardless of the umask
 	}
-	return faultErrorf("%q in the bundle is not a file, directory or symbolic link", header.Name)
+	return invalidErrorf("%q in the bundle is not a file, directory or symbolic link", header.Name)
 }

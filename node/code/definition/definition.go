@@ -28,14 +28,14 @@ const (
 // encoded to identical bytes.
 func Registration(name string, d apitype.Definition) (w scheduler.WorkflowDefinition, err error) {
 	d.Parameters, d.WaitFor, d.Requires = apitype.OrEmpty(d.Parameters), apitype.OrEmpty(d.WaitFor), apitype.Tags(d.Requires)
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
+	var buf bytes.Buffer
+	encoder := json.NewEncoder(&buf)
 	encoder.SetEscapeHTML(false) // as in all documents
 	if err := encoder.Encode(d); err != nil {
 		return w, err
 	}
 	b := fields.New()
-	w = scheduler.WorkflowDefinition{Name: name, Definition: bytes.TrimSpace(text.Bytes()), Options: newOptions(b, d)}
+	w = scheduler.WorkflowDefinition{Name: name, Definition: bytes.TrimSpace(buf.Bytes()), Options: newOptions(b, d)}
 	w.Options.Requires = checkTags(b, "requires", d.Requires)
 	if b.Err() != nil {
 		return w, errors.New("no run could be started with its options: " + b.Message())

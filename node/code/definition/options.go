@@ -62,8 +62,8 @@ func newCacheOptions(b *fields.Object, c *apitype.Cache) *state.Cache {
 		b.CheckMillis("cache.maxAge", *c.MaxAge)
 	}
 	out := &state.Cache{All: p.All, Params: p.Indexes, MaxAge: c.MaxAge}
-	for field, text := range map[string]*string{"cache.namespace": c.Namespace, "cache.version": c.Version} {
-		if text != nil && len(*text) > 200 {
+	for field, value := range map[string]*string{"cache.namespace": c.Namespace, "cache.version": c.Version} {
+		if value != nil && len(*value) > 200 {
 			b.Invalid(field, "at most 200 bytes")
 		}
 	}

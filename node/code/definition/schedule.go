@@ -43,11 +43,11 @@ func ParsePlan(b *fields.Object, o apitype.ScheduleOptions) (p state.Plan, setFi
 
 // parseSchedule decodes and validates the schedule of a definition. It returns nil if there is
 // none.
-func parseSchedule(text json.RawMessage) (*state.Plan, error) {
-	if len(text) == 0 || string(text) == "null" {
+func parseSchedule(raw json.RawMessage) (*state.Plan, error) {
+	if len(raw) == 0 || string(raw) == "null" {
 		return nil, nil
 	}
-	in, err := fields.Parse(text)
+	in, err := fields.Parse(raw)
 	if err != nil {
 		return nil, err
 	}

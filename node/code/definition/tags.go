@@ -8,12 +8,12 @@ import (
 )
 
 // parseTags converts and validates the "requires" field.
-func parseTags(b *fields.Object, given map[string]apitype.TagValues) state.Tags {
+func parseTags(b *fields.Object, requires map[string]apitype.TagValues) state.Tags {
 	if b.Failed("requires") {
 		return nil
 	}
 	tags := state.Tags{}
-	for name, values := range given {
+	for name, values := range requires {
 		tags[name] = values
 	}
 	return checkTags(b, "requires", tags)

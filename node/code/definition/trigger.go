@@ -17,12 +17,12 @@ import (
 const maxWatched = 100
 
 // ParseSource decodes and validates the trigger of a definition. It returns nil if there is none.
-func ParseSource(text json.RawMessage) (*state.Source, error) {
-	if len(text) == 0 || string(text) == "null" {
+func ParseSource(raw json.RawMessage) (*state.Source, error) {
+	if len(raw) == 0 || string(raw) == "null" {
 		return nil, nil
 	}
 	var decoded apitype.Source
-	if json.Unmarshal(text, &decoded) != nil || !slices.Contains([]string{state.SourceFiles, state.SourceFunction, state.SourceFinished}, decoded.Kind) {
+	if json.Unmarshal(raw, &decoded) != nil || !slices.Contains([]string{state.SourceFiles, state.SourceFunction, state.SourceFinished}, decoded.Kind) {
 		return nil, errors.New("its trigger is not an object of kind files, function or finished")
 	}
 	s := state.Source(decoded)

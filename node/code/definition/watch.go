@@ -10,11 +10,11 @@ import (
 )
 
 // parseWatch decodes the alert options of a definition. It returns nil if there are none.
-func parseWatch(text json.RawMessage) (*state.AlertSettings, error) {
-	if len(text) == 0 || string(text) == "null" {
+func parseWatch(raw json.RawMessage) (*state.AlertSettings, error) {
+	if len(raw) == 0 || string(raw) == "null" {
 		return nil, nil
 	}
-	in, err := fields.Parse(text)
+	in, err := fields.Parse(raw)
 	if err != nil {
 		return nil, err
 	}

@@ -23,17 +23,17 @@ var localDirLine = regexp.MustCompile(`(?m)^[ \t]*(?:(?:-e|--editable)[ \t=]+)?(
 
 // localDirs returns the directories named in requirements.txt-style text, excluding the project
 // itself.
-func localDirs(dir string, text []byte) (all []string) {
+func localDirs(dir string, text []byte) (dirs []string) {
 	for _, match := range localDirLine.FindAllSubmatch(text, -1) {
-		folder := absolute(dir, string(match[1]))
-		if info, err := os.Stat(folder); err == nil && info.IsDir() && folder != filepath.Clean(dir) && !slices.Contains(all, folder) {
-			all = append(all, folder)
+		folder := absPath(dir, string(match[1]))
+		if info, err := os.Stat(folder); err == nil && info.IsDir() && folder != filepath.Clean(dir) && !slices.Contains(dirs, folder) {
+			dirs = append(dirs, folder)
 		}
 	}
-	return all
+	return dirs
 }
 
-func absolute(dir, name string) string {
+func absPath(dir, name string) string {
 	if filepath.IsAbs(name) {
 		return filepath.Clean(name)
 	}
@@ -50,7 +50,7 @@ func (t uvTool) withWheels(ctx context.Context, text []byte, outDir string) ([]b
 		}
 		text = localDirLine.ReplaceAllFunc(text, func(line []byte) []byte {
 			parts := localDirLine.FindSubmatch(line)
-			if absolute(t.dir, string(parts[1])) != folder {
+			if absPath(t.dir, string(parts[1])) != folder {
 				return line
 			}
 			return slices.Concat([]byte(filepath.ToSlash(wheel)), parts[2])

@@ -28,14 +28,14 @@ func (t uvTool) run(ctx context.Context, input string, args ...string) ([]byte, 
 	// Make wheels reproducible, and supply a version, because a directory is built without the Git
 	// tags that may define it.
 	cmd.Env = append([]string{"SOURCE_DATE_EPOCH=315532800", "SETUPTOOLS_SCM_PRETEND_VERSION=0+unknown"}, cmd.Environ()...)
-	var errText bytes.Buffer
-	cmd.Stderr = &errText
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if errors.Is(err, exec.ErrNotFound) {
 		return nil, errors.New("uv is not installed on this machine, but is required to resolve the packages for the nodes: pip install uv")
 	}
 	if err != nil {
-		return nil, errors.New(cmp.Or(strings.TrimPrefix(strings.TrimSpace(errText.String()), "error: "), err.Error()))
+		return nil, errors.New(cmp.Or(strings.TrimPrefix(strings.TrimSpace(stderr.String()), "error: "), err.Error()))
 	}
 	return out, nil
 }
@@ -50,7 +50,7 @@ type request struct {
 
 // selectWheels finds, for each package, a wheel that runs on the given kind of node.
 func (t uvTool) selectWheels(ctx context.Context, kind Target, r request) ([]Wheel, error) {
-	platform, err := platformOf(kind.Platform)
+	platform, err := uvPlatform(kind.Platform)
 	if err != nil {
 		return nil, err
 	}
@@ -77,13 +77,13 @@ func (t uvTool) selectWheels(ctx context.Context, kind Target, r request) ([]Whe
 	if err := toml.Unmarshal(out, &lock); err != nil {
 		return nil, fmt.Errorf("uv produced invalid TOML: %w", err)
 	}
-	var all []Wheel
+	var wheels []Wheel
 	for _, p := range lock.Packages {
 		if p.Directory.Path == "." || p.Name == "coflux-node" { // the project's code is sent anyway, and every node has the SDK
 			continue
 		}
 		if file := p.Archive.Path; strings.HasSuffix(file, ".whl") {
-			if file = absolute(t.dir, file); file == r.projectWheel {
+			if file = absPath(t.dir, file); file == r.projectWheel {
 				continue
 			}
 			w := Wheel{Name: filepath.Base(file), Key: p.Archive.Hashes.SHA256, Sources: []string{(&url.URL{Scheme: "file", Path: filepath.ToSlash(file)}).String()}}
@@ -92,7 +92,7 @@ func (t uvTool) selectWheels(ctx context.Context, kind Target, r request) ([]Whe
 					return nil, err
 				}
 			}
-			all = append(all, w)
+			wheels = append(wheels, w)
 			continue
 		}
 		var candidates []Wheel
@@ -106,9 +106,9 @@ func (t uvTool) selectWheels(ctx context.Context, kind Target, r request) ([]Whe
 		if len(candidates) == 0 {
 			return nil, fmt.Errorf("no registry has a wheel for %s: build one with 'uv build', list its folder in UV_FIND_LINKS, and require the package by name", strings.TrimSpace(p.Name+" "+p.Version))
 		}
-		all = append(all, bestWheel(candidates))
+		wheels = append(wheels, bestWheel(candidates))
 	}
-	return all, nil
+	return wheels, nil
 }
 
 // bestWheel picks one of a package's wheels, all of which run on the node. It prefers a
@@ -130,11 +130,11 @@ func bestWheel(candidates []Wheel) Wheel {
 	return chosen
 }
 
-// glibcs lists the minor versions (2.N) of glibc for which uv can choose wheels.
-var glibcs = []int{17, 28, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40}
+// glibcMinorVersions lists the minor versions (2.N) of glibc for which uv can choose wheels.
+var glibcMinorVersions = []int{17, 28, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40}
 
-// platformOf returns uv's name for a platform.
-func platformOf(platform string) (string, error) {
+// uvPlatform returns uv's name for a platform.
+func uvPlatform(platform string) (string, error) {
 	kind, libcVersion := splitPlatform(platform)
 	machine, libc, _ := strings.Cut(kind, " ")
 	if machine != "x86_64" && machine != "aarch64" {
@@ -144,12 +144,12 @@ func platformOf(platform string) (string, error) {
 		return machine + "-unknown-linux-musl", nil
 	}
 	minor, _ := strconv.Atoi(strings.TrimPrefix(libcVersion, "2."))
-	i, exact := slices.BinarySearch(glibcs, minor)
+	i, exact := slices.BinarySearch(glibcMinorVersions, minor)
 	if !exact {
 		i--
 	}
 	if i < 0 {
 		return "", fmt.Errorf("the C library %s is too old for packages: 2.17 or newer is required", libcVersion)
 	}
-	return fmt.Sprintf("%s-manylinux_2_%d", machine, glibcs[i]), nil
+	return fmt.Sprintf("%s-manylinux_2_%d", machine, glibcMinorVersions[i]), nil
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/jdx/go-netrc"
 )
 
-// credentials holds the user names and passwords for private registries. uv finds them itself when
-// it chooses packages, but omits them from the URLs that it writes. They are read from the places
-// in uv's documentation (https://docs.astral.sh/uv/concepts/authentication/http): index URLs, the
-// variables of named indexes, .netrc, and uv's own store.
+// credentials holds the usernames and passwords for private registries. uv finds them itself when
+// it resolves packages, but omits them from the URLs that it writes. They are read from the sources
+// listed in uv's documentation (https://docs.astral.sh/uv/concepts/authentication/http): index
+// URLs, the environment variables of named indexes, .netrc, and uv's own store.
 type credentials struct {
 	hosts map[string]*url.Userinfo // by scheme and host
 	netrc *netrc.Netrc             // may be nil
@@ -41,26 +41,26 @@ var indexVariables = []string{"UV_INDEX", "UV_DEFAULT_INDEX", "UV_INDEX_URL", "U
 // findCredentials collects the credentials that apply in a project's directory, and any that are
 // embedded in its package list.
 func findCredentials(t uvTool, packages []byte) *credentials {
-	l := &credentials{hosts: map[string]*url.Userinfo{}, tool: t, stored: map[string]http.Header{}}
-	texts := []string{string(packages)}
+	c := &credentials{hosts: map[string]*url.Userinfo{}, tool: t, stored: map[string]http.Header{}}
+	sources := []string{string(packages)}
 	for _, name := range indexVariables {
-		texts = append(texts, os.Getenv(name))
+		sources = append(sources, os.Getenv(name))
 	}
 	for _, file := range settingsFiles(t.dir) {
-		text, _ := os.ReadFile(file) // uv reports any problem with it
-		texts = append(texts, string(text))
-		l.addNamedIndexes(text)
+		content, _ := os.ReadFile(file) // uv reports any problem with it
+		sources = append(sources, string(content))
+		c.addNamedIndexes(content)
 	}
 	for _, field := range strings.Fields(os.Getenv("UV_INDEX")) {
 		if name, indexURL, named := strings.Cut(field, "="); named && !strings.Contains(name, "/") {
-			l.addFromEnv(name, indexURL)
+			c.addFromEnv(name, indexURL)
 		}
 	}
-	for _, text := range texts {
+	for _, text := range sources {
 		for _, indexURL := range urlWithUserinfo.FindAllString(text, -1) {
 			indexURL = envVarReference.ReplaceAllStringFunc(indexURL, func(v string) string { return os.Getenv(strings.Trim(v, "${}")) })
 			if u, err := url.Parse(indexURL); err == nil && u.User != nil {
-				l.hosts[hostOf(u)] = u.User
+				c.hosts[urlOrigin(u)] = u.User
 			}
 		}
 	}
@@ -68,8 +68,8 @@ func findCredentials(t uvTool, packages []byte) *credentials {
 	if home, err := os.UserHomeDir(); file == "" && err == nil {
 		file = filepath.Join(home, ".netrc")
 	}
-	l.netrc, _ = netrc.Parse(file) // most users have none
-	return l
+	c.netrc, _ = netrc.Parse(file) // most users have none
+	return c
 }
 
 // settingsFiles returns the uv settings files that apply in a directory.
@@ -84,7 +84,7 @@ func settingsFiles(dir string) []string {
 type namedIndex struct{ Name, URL string }
 
 // addNamedIndexes adds the credentials of the indexes named in settings.
-func (l *credentials) addNamedIndexes(settings []byte) {
+func (c *credentials) addNamedIndexes(settings []byte) {
 	var s struct {
 		Index []namedIndex
 		Tool  struct{ UV struct{ Index []namedIndex } }
@@ -93,33 +93,33 @@ func (l *credentials) addNamedIndexes(settings []byte) {
 		return
 	}
 	for _, index := range append(s.Index, s.Tool.UV.Index...) {
-		l.addFromEnv(index.Name, index.URL)
+		c.addFromEnv(index.Name, index.URL)
 	}
 }
 
 // addFromEnv adds the credentials in UV_INDEX_NAME_USERNAME and UV_INDEX_NAME_PASSWORD.
-func (l *credentials) addFromEnv(name, indexURL string) {
+func (c *credentials) addFromEnv(name, indexURL string) {
 	prefix := "UV_INDEX_" + strings.ToUpper(invalidEnvChars.ReplaceAllString(name, "_"))
 	user, password := os.Getenv(prefix+"_USERNAME"), os.Getenv(prefix+"_PASSWORD")
 	if u, err := url.Parse(indexURL); err == nil && name != "" && user+password != "" {
-		l.hosts[hostOf(u)] = url.UserPassword(user, password)
+		c.hosts[urlOrigin(u)] = url.UserPassword(user, password)
 	}
 }
 
-func hostOf(u *url.URL) string { return u.Scheme + "://" + u.Host }
+func urlOrigin(u *url.URL) string { return u.Scheme + "://" + u.Host }
 
 // authorize sets the credentials for the request's URL, if there are any.
-func (l *credentials) authorize(req *http.Request) {
-	if l == nil || req.URL.User != nil {
+func (c *credentials) authorize(req *http.Request) {
+	if c == nil || req.URL.User != nil {
 		return
 	}
-	if user := l.hosts[hostOf(req.URL)]; user != nil {
+	if user := c.hosts[urlOrigin(req.URL)]; user != nil {
 		password, _ := user.Password()
 		req.SetBasicAuth(user.Username(), password)
 		return
 	}
-	if l.netrc != nil {
-		if m := l.netrc.Machine(req.URL.Hostname()); m != nil {
+	if c.netrc != nil {
+		if m := c.netrc.Machine(req.URL.Hostname()); m != nil {
 			req.SetBasicAuth(m.Get("login"), m.Get("password"))
 		}
 	}
@@ -127,27 +127,27 @@ func (l *credentials) authorize(req *http.Request) {
 
 // fromStore queries uv, once per host, for the credentials that 'uv auth login' has stored. It
 // returns nil if the installed version of uv does not support the query.
-func (l *credentials) fromStore(ctx context.Context, u *url.URL) http.Header {
-	if l == nil {
+func (c *credentials) fromStore(ctx context.Context, u *url.URL) http.Header {
+	if c == nil {
 		return nil
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	host := hostOf(u)
-	if headers, known := l.stored[host]; known {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	host := urlOrigin(u)
+	if headers, ok := c.stored[host]; ok {
 		return headers
 	}
 	var response struct{ Headers http.Header }
 	query, err := json.Marshal(map[string]string{"uri": u.String()})
 	if err == nil {
 		var out []byte
-		if out, err = l.tool.run(ctx, string(query), "auth", "helper", "--protocol", "bazel", "get"); err == nil {
+		if out, err = c.tool.run(ctx, string(query), "auth", "helper", "--protocol", "bazel", "get"); err == nil {
 			err = json.Unmarshal(bytes.TrimSpace(out), &response)
 		}
 	}
 	if err != nil {
 		response.Headers = nil
 	}
-	l.stored[host] = response.Headers
+	c.stored[host] = response.Headers
 	return response.Headers
 }

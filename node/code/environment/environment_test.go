@@ -54,7 +54,7 @@ func TestUvPlatformNames(t *testing.T) {
 		"x86_64 glibc 2.36": "x86_64-manylinux_2_36", "x86_64 glibc 2.30": "x86_64-manylinux_2_28", "aarch64 glibc 2.99": "aarch64-manylinux_2_40",
 		"x86_64 musl": "x86_64-unknown-linux-musl", "x86_64 glibc 2.12": "the C library 2.12 is too old", "armv7l glibc 2.36": "machines of type armv7l", "": "of type unknown",
 	} {
-		got, err := platformOf(platform)
+		got, err := uvPlatform(platform)
 		if err != nil {
 			got = err.Error()
 		}
@@ -65,11 +65,11 @@ func TestUvPlatformNames(t *testing.T) {
 }
 
 func TestPythonVersionMarker(t *testing.T) {
-	for needs, want := range map[string]string{
+	for requiresPython, want := range map[string]string{
 		"": "", ">=3.11": "; python_full_version >= '3.11'", ">= 3.10, <3.13,!=3.12.*": "; python_full_version >= '3.10' and python_full_version < '3.13' and python_full_version != '3.12.*'",
 	} {
-		if got := pythonMarker(needs); got != want {
-			t.Errorf("%q: %q", needs, got)
+		if got := pythonMarker(requiresPython); got != want {
+			t.Errorf("%q: %q", requiresPython, got)
 		}
 	}
 }
@@ -80,23 +80,23 @@ func TestFindDependencyDeclarations(t *testing.T) {
 		files map[string]string
 		want  string
 	}{
-		"nowhere":         {map[string]string{"pyproject.toml": pyproject}, "nil"},
-		"pyproject":       {map[string]string{"pyproject.toml": pyproject + "dependencies = ['six']"}, "pyproject.toml >=3.11"},
-		"requirements":    {map[string]string{"pyproject.toml": pyproject + "dependencies = ['six']", "requirements.txt": "six"}, "requirements.txt >=3.11"},
-		"lock":            {map[string]string{"requirements.txt": "six", "uv.lock": "version = 1"}, "uv.lock "},
-		"poetry":          {map[string]string{"pyproject.toml": "[tool.poetry.dependencies]\npython = '^3.11'\nsix = '*'"}, "pyproject.toml "},
-		"bare poetry":     {map[string]string{"pyproject.toml": "[tool.poetry.dependencies]\npython = '^3.11'"}, "nil"},
-		"dynamic":         {map[string]string{"pyproject.toml": pyproject + "dynamic = ['version', 'dependencies']"}, "pyproject.toml >=3.11"},
-		"setup.py":        {map[string]string{"setup.py": "setup(\n  install_requires=['six'])"}, "setup.py "},
-		"setup.cfg":       {map[string]string{"setup.py": "setup()", "setup.cfg": "[options]\ninstall_requires =\n  six"}, "setup.cfg "},
-		"pipenv":          {map[string]string{"Pipfile": "", "Pipfile.lock": "{}"}, "Pipfile.lock "},
-		"not locked":      {map[string]string{"Pipfile": ""}, "Pipfile lists the project's packages, but its format is not supported"},
-		"UTF-16":          {map[string]string{"requirements.txt": "\xff\xfes\x00i\x00x\x00"}, "read requirements.txt: it is encoded as UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'"},
-		"conda":           {map[string]string{"environment.yml": ""}, "environment.yml lists the project's packages, but its format is not supported"},
-		"on the nodes":    {map[string]string{"environment.yml": "", "pyproject.toml": "[tool.coflux]\npackages = false"}, "nil"},
-		"byte order mark": {map[string]string{"x.py": "\ufeff# /// script\r\n# dependencies = ['six']\r\n# ///\r\n"}, "x.py "},
-		"script":          {map[string]string{"x.py": "#!/usr/bin/python\n# /// script\n# requires-python = '>=3.12'\n# dependencies = [\n#   'six',\n# ]\n# ///\nimport six"}, "x.py >=3.12"},
-		"no script":       {map[string]string{"x.py": "# /// script\n# ///\n"}, "nil"},
+		"no dependencies":   {map[string]string{"pyproject.toml": pyproject}, "nil"},
+		"pyproject":         {map[string]string{"pyproject.toml": pyproject + "dependencies = ['six']"}, "pyproject.toml >=3.11"},
+		"requirements":      {map[string]string{"pyproject.toml": pyproject + "dependencies = ['six']", "requirements.txt": "six"}, "requirements.txt >=3.11"},
+		"lock":              {map[string]string{"requirements.txt": "six", "uv.lock": "version = 1"}, "uv.lock "},
+		"poetry":            {map[string]string{"pyproject.toml": "[tool.poetry.dependencies]\npython = '^3.11'\nsix = '*'"}, "pyproject.toml "},
+		"bare poetry":       {map[string]string{"pyproject.toml": "[tool.poetry.dependencies]\npython = '^3.11'"}, "nil"},
+		"dynamic":           {map[string]string{"pyproject.toml": pyproject + "dynamic = ['version', 'dependencies']"}, "pyproject.toml >=3.11"},
+		"setup.py":          {map[string]string{"setup.py": "setup(\n  install_requires=['six'])"}, "setup.py "},
+		"setup.cfg":         {map[string]string{"setup.py": "setup()", "setup.cfg": "[options]\ninstall_requires =\n  six"}, "setup.cfg "},
+		"pipenv":            {map[string]string{"Pipfile": "", "Pipfile.lock": "{}"}, "Pipfile.lock "},
+		"not locked":        {map[string]string{"Pipfile": ""}, "Pipfile lists the project's packages, but its format is not supported"},
+		"UTF-16":            {map[string]string{"requirements.txt": "\xff\xfes\x00i\x00x\x00"}, "read requirements.txt: it is encoded as UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'"},
+		"conda":             {map[string]string{"environment.yml": ""}, "environment.yml lists the project's packages, but its format is not supported"},
+		"packages disabled": {map[string]string{"environment.yml": "", "pyproject.toml": "[tool.coflux]\npackages = false"}, "nil"},
+		"byte order mark":   {map[string]string{"x.py": "\ufeff# /// script\r\n# dependencies = ['six']\r\n# ///\r\n"}, "x.py "},
+		"script":            {map[string]string{"x.py": "#!/usr/bin/python\n# /// script\n# requires-python = '>=3.12'\n# dependencies = [\n#   'six',\n# ]\n# ///\nimport six"}, "x.py >=3.12"},
+		"no script":         {map[string]string{"x.py": "# /// script\n# ///\n"}, "nil"},
 	} {
 		dir := t.TempDir()
 		for file, text := range c.files {
@@ -145,8 +145,8 @@ func TestFilesReferencedByRequirementsAffectLock(t *testing.T) {
 	}
 }
 
-// Dependencies that only a build can determine may be declared in other files, so a change to those
-// files counts as a change of the packages.
+// Dynamic dependencies, which only a build can determine, may be declared in other files, so a
+// change to those files counts as a change to the packages.
 func TestBuildInputsAffectLock(t *testing.T) {
 	t.Parallel()
 	dir, locks := t.TempDir(), map[string]bool{}

@@ -36,25 +36,25 @@ type pyproject struct {
 
 // Readers for dependency formats that uv does not read itself.
 const (
-	byPoetry = "poetry"
-	byBuild  = "build"
-	byPipenv = "pipenv"
+	readerPoetry = "poetry"
+	readerBuild  = "build"
+	readerPipenv = "pipenv"
 )
 
 var installRequires = regexp.MustCompile(`(?m)^[^#\n]*\binstall_requires\s*=`)
 
 // unsupportedFiles lists the dependency files that are not supported, each with the command that
 // converts it to a supported format.
-var unsupportedFiles = []UnreadError{
+var unsupportedFiles = []UnsupportedFileError{
 	{"Pipfile", "pipenv lock"},
 	{"environment.yml", "conda run -n NAME pip list --format freeze > requirements.txt"},
 	{"environment.yaml", "conda run -n NAME pip list --format freeze > requirements.txt"},
 }
 
-// UnreadError reports a dependency file in an unsupported format.
-type UnreadError struct{ File, Command string }
+// UnsupportedFileError reports a dependency file in an unsupported format.
+type UnsupportedFileError struct{ File, Command string }
 
-func (e *UnreadError) Error() string {
+func (e *UnsupportedFileError) Error() string {
 	return e.File + " lists the project's packages, but its format is not supported"
 }
 
@@ -79,7 +79,7 @@ func findForeign(dir string, p pyproject) (*Source, error) {
 		return s
 	}
 	buildSource := func(from string) *Source {
-		return source(from, byBuild, "pyproject.toml", "setup.cfg", "setup.py", "*.txt", "*.in", "requirements/*")
+		return source(from, readerBuild, "pyproject.toml", "setup.cfg", "setup.py", "*.txt", "*.in", "requirements/*")
 	}
 	_, listsPython := p.Tool.Poetry.Dependencies["python"]
 	switch {
@@ -88,7 +88,7 @@ func findForeign(dir string, p pyproject) (*Source, error) {
 		if read("poetry.lock") != "" {
 			from = "poetry.lock"
 		}
-		return source(from, byPoetry, "pyproject.toml", "poetry.lock"), nil
+		return source(from, readerPoetry, "pyproject.toml", "poetry.lock"), nil
 	case slices.Contains(p.Project.Dynamic, "dependencies"):
 		return buildSource("pyproject.toml"), nil
 	case installRequires.MatchString(read("setup.py")):
@@ -96,7 +96,7 @@ func findForeign(dir string, p pyproject) (*Source, error) {
 	case installRequires.MatchString(read("setup.cfg")):
 		return buildSource("setup.cfg"), nil
 	case read("Pipfile.lock") != "":
-		return source("Pipfile.lock", byPipenv, "Pipfile.lock"), nil
+		return source("Pipfile.lock", readerPipenv, "Pipfile.lock"), nil
 	}
 	for _, file := range unsupportedFiles {
 		if _, err := os.Stat(filepath.Join(dir, file.File)); err == nil {
@@ -116,30 +116,30 @@ print(json.dumps({"requires": [each.to_pep_508() for each in package.requires if
 // are written to outDir.
 func (s *Source) readForeign(ctx context.Context, t uvTool, outDir string) (r request, locked map[string]bool, err error) {
 	switch s.reader {
-	case byBuild:
+	case readerBuild:
 		wheel, err := t.build(ctx, s.dir, outDir)
 		if err != nil {
 			err = fmt.Errorf("the packages can be determined only by building the project: %w; or list them in requirements.txt", err)
 		}
 		return request{text: filepath.ToSlash(wheel), projectWheel: wheel}, nil, err
-	case byPipenv:
-		return s.pipenv()
+	case readerPipenv:
+		return s.readPipfileLock()
 	}
 	out, err := t.run(ctx, "", "run", "--no-project", "--isolated", "--no-python-downloads", "--with", "poetry-core", "python", "-c", poetryScript, s.dir)
 	if err != nil {
 		return r, nil, err
 	}
-	var listed struct {
+	var parsed struct {
 		Requires []string
 		Python   string
 	}
-	if err := json.Unmarshal(out, &listed); err != nil {
+	if err := json.Unmarshal(out, &parsed); err != nil {
 		return r, nil, fmt.Errorf("poetry-core did not list the packages: %w", err)
 	}
-	if listed.Python != "*" {
-		s.requiresPython = listed.Python
+	if parsed.Python != "*" {
+		s.requiresPython = parsed.Python
 	}
-	r.text = strings.Join(listed.Requires, "\n")
+	r.text = strings.Join(parsed.Requires, "\n")
 	var lock struct {
 		Package []struct {
 			Name, Version string
@@ -169,8 +169,8 @@ func (s *Source) readForeign(ctx context.Context, t uvTool, outDir string) (r re
 	return r, locked, os.WriteFile(file, []byte(pins.String()), 0o600)
 }
 
-// pipenv reads Pipfile.lock, which lists every package with its version.
-func (s *Source) pipenv() (r request, locked map[string]bool, err error) {
+// readPipfileLock reads Pipfile.lock, which lists every package with its version.
+func (s *Source) readPipfileLock() (r request, locked map[string]bool, err error) {
 	text, err := decode.File(filepath.Join(s.dir, s.From))
 	if err != nil {
 		return r, nil, err

@@ -42,12 +42,14 @@ const (
 	venvDir        = "venv"
 )
 
-// FaultError describes a defect in a Spec or its wheels, which the user who deploys can fix.
-type FaultError struct{ Reason string }
+// InvalidError describes a defect in a Spec or its wheels, which the user who deploys it can fix.
+type InvalidError struct{ Reason string }
 
-func (e *FaultError) Error() string { return e.Reason }
+func (e *InvalidError) Error() string { return e.Reason }
 
-func faultErrorf(format string, args ...any) error { return &FaultError{fmt.Sprintf(format, args...)} }
+func invalidErrorf(format string, args ...any) error {
+	return &InvalidError{fmt.Sprintf(format, args...)}
+}
 
 // Prepare builds an environment under dir from the wheels in a Spec, unless it already exists, and
 // returns its interpreter. The environment is based on the node's own interpreter. Only blobs are
@@ -55,14 +57,14 @@ func faultErrorf(format string, args ...any) error { return &FaultError{fmt.Spri
 func Prepare(ctx context.Context, base interpreter.Probe, runAs User, spec json.RawMessage, dir string, fetch Fetch) (string, error) {
 	var s Spec
 	if err := json.Unmarshal(spec, &s); err != nil {
-		return "", faultErrorf("the description of the Python environment cannot be read: %v", err)
+		return "", invalidErrorf("the description of the Python environment cannot be read: %v", err)
 	}
 	if base.Executable == "" {
 		return "", errors.New("the node runs an adapter instead of its own Python, so it does not support environments")
 	}
 	t, err := s.target(base.Release(), base.Platform)
 	if err != nil {
-		return "", faultErrorf("%v", err)
+		return "", invalidErrorf("%v", err)
 	}
 	env := filepath.Join(dir, s.id(t, base))
 	python := interpreter.VenvPython(filepath.Join(env, venvDir))
@@ -130,7 +132,7 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, run
 	fetchWheel := func(index int) (string, error) {
 		name := s.Names[index]
 		if name != path.Base(name) || !strings.HasSuffix(name, ".whl") {
-			return "", faultErrorf("%q in the Python environment is not the name of a wheel", name)
+			return "", invalidErrorf("%q in the Python environment is not the name of a wheel", name)
 		}
 		file := filepath.Join(tmp, name)
 		if err := fetch(ctx, s.Blobs[index], file); err != nil {
@@ -167,7 +169,7 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, run
 	}
 	if len(t.Wheels) > 0 {
 		if err := run(install...); err != nil && ctx.Err() == nil {
-			return faultErrorf("the packages of the deployment cannot be installed: %v", err)
+			return invalidErrorf("the packages of the deployment cannot be installed: %v", err)
 		} else if err != nil {
 			return err
 		}
@@ -182,12 +184,12 @@ func (s Spec) install(ctx context.Context, t Target, base interpreter.Probe, run
 func extractTool(wheel, dest string) error {
 	files, err := zip.OpenReader(wheel)
 	if err != nil {
-		return faultErrorf("the wheel %s is corrupt: %v", filepath.Base(wheel), err)
+		return invalidErrorf("the wheel %s is corrupt: %v", filepath.Base(wheel), err)
 	}
 	defer files.Close()
 	i := slices.IndexFunc(files.File, func(f *zip.File) bool { return strings.HasSuffix(f.Name, ".data/scripts/uv") })
 	if i < 0 {
-		return faultErrorf("there is no uv binary in %s", filepath.Base(wheel))
+		return invalidErrorf("there is no uv binary in %s", filepath.Base(wheel))
 	}
 	src, err := files.File[i].Open()
 	if err != nil {

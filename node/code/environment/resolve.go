@@ -110,16 +110,16 @@ var localPackagePattern = regexp.MustCompile(`(?m)^source = \{ (?:editable|direc
 
 // workspaceMemberDirs returns the directories of the packages in a uv.lock that are built from
 // local source, excluding the project itself.
-func workspaceMemberDirs(dir string, lock []byte) (all []string) {
+func workspaceMemberDirs(dir string, lock []byte) (dirs []string) {
 	for _, match := range localPackagePattern.FindAllSubmatch(lock, -1) {
-		if folder := absolute(dir, string(match[1])); folder != filepath.Clean(dir) {
-			all = append(all, folder)
+		if folder := absPath(dir, string(match[1])); folder != filepath.Clean(dir) {
+			dirs = append(dirs, folder)
 		}
 	}
-	return all
+	return dirs
 }
 
-var includes = regexp.MustCompile(`(?m)^\s*(?:-[rc]|--requirement|--constraint)[\s=]+(\S+)`)
+var includePattern = regexp.MustCompile(`(?m)^\s*(?:-[rc]|--requirement|--constraint)[\s=]+(\S+)`)
 
 // selfRequirement matches a line that refers to the project itself, such as "-e .".
 var selfRequirement = regexp.MustCompile(`(?m)^\s*(?:(?:-e|--editable)[\s=]*)?\.(?:\[[^\]]*\])?\s*$`)
@@ -128,7 +128,7 @@ var selfRequirement = regexp.MustCompile(`(?m)^\s*(?:(?:-e|--editable)[\s=]*)?\.
 // too. uv reports any that are missing.
 func withIncluded(dir string, text []byte) []byte {
 	var files []string
-	for _, file := range includes.FindAllSubmatch(text, -1) {
+	for _, file := range includePattern.FindAllSubmatch(text, -1) {
 		files = append(files, string(file[1]))
 	}
 	if selfRequirement.Match(text) {
@@ -243,9 +243,9 @@ func (s *Source) spec(kinds []Target, chosen [][]Wheel) (spec *Spec, all []Wheel
 }
 
 var (
-	hashes   = regexp.MustCompile(`--hash=sha256:([0-9a-f]{64})`)
-	registry = regexp.MustCompile(`registry = "(https?://[^"]+)"`)
-	clauses  = regexp.MustCompile(`([~=!<>]+)\s*([\w.*]+)`)
+	hashPattern          = regexp.MustCompile(`--hash=sha256:([0-9a-f]{64})`)
+	registryPattern      = regexp.MustCompile(`registry = "(https?://[^"]+)"`)
+	versionClausePattern = regexp.MustCompile(`([~=!<>]+)\s*([\w.*]+)`)
 )
 
 // packages returns the packages to choose wheels for, and their SHA-256 hashes if the file has
@@ -261,7 +261,7 @@ func (s *Source) packages(ctx context.Context, t uvTool, workDir string) (r requ
 	text := []byte(clean)
 	if s.From == "uv.lock" && err == nil {
 		r = request{args: []string{"--no-deps"}}
-		for _, match := range registry.FindAllSubmatch(text, -1) {
+		for _, match := range registryPattern.FindAllSubmatch(text, -1) {
 			if index := string(match[1]); index != "https://pypi.org/simple" && !slices.Contains(r.args, index) {
 				r.args = append(r.args, "--index-strategy", "unsafe-best-match", "--index", index) // safe, as the lock has the hashes
 			}
@@ -275,7 +275,7 @@ func (s *Source) packages(ctx context.Context, t uvTool, workDir string) (r requ
 	}
 	r.builtDir = workDir
 	locked = map[string]bool{}
-	for _, hash := range hashes.FindAllSubmatch(text, -1) {
+	for _, hash := range hashPattern.FindAllSubmatch(text, -1) {
 		locked[string(hash[1])] = true
 	}
 	return r, locked, err
@@ -284,12 +284,12 @@ func (s *Source) packages(ctx context.Context, t uvTool, workDir string) (r requ
 // pythonMarker converts requires-python to an environment marker. Where the marker is false, uv
 // selects no packages.
 func pythonMarker(requiresPython string) string {
-	var all []string
-	for _, clause := range clauses.FindAllStringSubmatch(requiresPython, -1) {
-		all = append(all, fmt.Sprintf("python_full_version %s '%s'", clause[1], clause[2]))
+	var conditions []string
+	for _, clause := range versionClausePattern.FindAllStringSubmatch(requiresPython, -1) {
+		conditions = append(conditions, fmt.Sprintf("python_full_version %s '%s'", clause[1], clause[2]))
 	}
-	if len(all) == 0 {
+	if len(conditions) == 0 {
 		return ""
 	}
-	return "; " + strings.Join(all, " and ")
+	return "; " + strings.Join(conditions, " and ")
 }

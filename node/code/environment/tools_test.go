@@ -17,8 +17,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
-// wheel writes a wheel with one file in addition to the standard metadata.
-func wheel(t *testing.T, dir, name, version, tags, file string, content []byte) {
+// writeWheel writes a wheel with one file in addition to the standard metadata.
+func writeWheel(t *testing.T, dir, name, version, tags, file string, content []byte) {
 	t.Helper()
 	out, err := os.Create(filepath.Join(dir, name+"-"+version+"-"+tags+".whl"))
 	if err != nil {
@@ -63,10 +63,10 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 		t.Fatal(err)
 	}
 	wheels, version := t.TempDir(), strings.Fields(string(versionOutput))[1]
-	wheel(t, wheels, "uv", version, "py3-none-any", "uv-"+version+".data/scripts/uv", uv)
-	wheel(t, wheels, "alpha", "1.0", "py3-none-any", "alpha.py", []byte("where = 'everywhere'"))
-	wheel(t, wheels, "alpha", "1.0", "cp311-cp311-manylinux_2_17_x86_64", "alpha.py", []byte("where = 'here'"))
-	wheel(t, wheels, "beta", "1.0", "cp311-cp311-macosx_11_0_arm64", "beta.py", nil)
+	writeWheel(t, wheels, "uv", version, "py3-none-any", "uv-"+version+".data/scripts/uv", uv)
+	writeWheel(t, wheels, "alpha", "1.0", "py3-none-any", "alpha.py", []byte("where = 'everywhere'"))
+	writeWheel(t, wheels, "alpha", "1.0", "cp311-cp311-manylinux_2_17_x86_64", "alpha.py", []byte("where = 'here'"))
+	writeWheel(t, wheels, "beta", "1.0", "cp311-cp311-macosx_11_0_arm64", "beta.py", nil)
 	for name, value := range map[string]string{"PATH": tools + ":" + os.Getenv("PATH"), "UV_FIND_LINKS": wheels, "UV_OFFLINE": "1", "UV_CACHE_DIR": t.TempDir()} {
 		t.Setenv(name, value)
 	}
@@ -89,15 +89,15 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 		return s.Resolve(t.Context(), append(extraTargets, self))
 	}
 	project := "[project]\nname='x'\nversion='1'\nrequires-python='>=3.10'\ndependencies=['alpha']"
-	if _, all, err := resolve(map[string]string{"requirements.txt": "-e .\n", "pyproject.toml": project}); err != nil || len(all) != 2 {
-		t.Errorf("a project that requires itself: %v %v, want uv and alpha", all, err)
+	if _, resolved, err := resolve(map[string]string{"requirements.txt": "-e .\n", "pyproject.toml": project}); err != nil || len(resolved) != 2 {
+		t.Errorf("a project that requires itself: %v %v, want uv and alpha", resolved, err)
 	}
-	wheel(t, wheels, "coflux_node", "0.1.0", "py3-none-any", "coflux.py", nil)
-	if _, all, err := resolve(map[string]string{"requirements.txt": "coflux-node\nalpha\n"}); err != nil || len(all) != 2 {
-		t.Errorf("a project that requires coflux-node: %v %v, want uv and alpha", all, err)
+	writeWheel(t, wheels, "coflux_node", "0.1.0", "py3-none-any", "coflux.py", nil)
+	if _, resolved, err := resolve(map[string]string{"requirements.txt": "coflux-node\nalpha\n"}); err != nil || len(resolved) != 2 {
+		t.Errorf("a project that requires coflux-node: %v %v, want uv and alpha", resolved, err)
 	}
 	const backend = "import os, shutil\ndef build_wheel(to, *_):\n    os.environ['SETUPTOOLS_SCM_PRETEND_VERSION']\n    return shutil.copy('lib-1.0-py3-none-any.whl', to).rpartition('/')[2]\n"
-	wheel(t, wheels, "lib", "1.0", "py3-none-any", "lib.py", nil)
+	writeWheel(t, wheels, "lib", "1.0", "py3-none-any", "lib.py", nil)
 	lib, err := os.ReadFile(filepath.Join(wheels, "lib-1.0-py3-none-any.whl"))
 	if err != nil {
 		t.Fatal(err)
@@ -108,12 +108,12 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 		{"requirements.txt": "-e ./sub\nalpha\n", "sub/lib-1.0-py3-none-any.whl": string(lib), "sub/pyproject.toml": libPyproject, "sub/backend.py": backend},
 		{"Pipfile.lock": `{"default": {"lib": {"version": "==1.0"}, "alpha": {"version": "==1.0", "markers": "python_version > '3'"}}}`},
 	} {
-		_, all, err := resolve(files)
+		_, resolved, err := resolve(files)
 		var names []string
-		for _, w := range all {
+		for _, w := range resolved {
 			names = append(names, w.Name)
 		}
-		if len(all) != 3 || !slices.Contains(names, "lib-1.0-py3-none-any.whl") {
+		if len(resolved) != 3 || !slices.Contains(names, "lib-1.0-py3-none-any.whl") {
 			t.Errorf("%q: %v %v, want uv, alpha and lib", files["requirements.txt"], names, err)
 		}
 	}
@@ -134,7 +134,7 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 	if len(spec.Targets) != 1 || !slices.Equal(spec.Excluded, []string{"3.9"}) {
 		t.Errorf("with a node that requires-python excludes: %+v", spec)
 	}
-	text, err := json.Marshal(spec)
+	specJSON, err := json.Marshal(spec)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -152,16 +152,16 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 			defer out.Close()
 			return w.Download(ctx, out)
 		}
-		return fmt.Errorf("there is no blob %s", key)
+		return fmt.Errorf("blob %s not found", key)
 	}
 	var user *confine.User // nil means the current user
 	dir := filepath.Join(t.TempDir(), "environments")
-	if _, err := Prepare(t.Context(), base, user, text, dir, fetch); err == nil || !strings.Contains(err.Error(), "fetch alpha-1.0") {
+	if _, err := Prepare(t.Context(), base, user, specJSON, dir, fetch); err == nil || !strings.Contains(err.Error(), "fetch alpha-1.0") {
 		t.Errorf("without a blob: %v", err)
 	}
 	broken, fetched = false, 0
 	for range 2 {
-		python, err := Prepare(t.Context(), base, user, text, dir, fetch)
+		python, err := Prepare(t.Context(), base, user, specJSON, dir, fetch)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -170,12 +170,12 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 			t.Errorf("%s %v", out, err)
 		}
 	}
-	for _, used := range [][]json.RawMessage{{text}, nil} {
+	for _, used := range [][]json.RawMessage{{specJSON}, nil} {
 		if err := Sweep(base, user, used, dir); err != nil {
 			t.Fatal(err)
 		}
-		if left, err := os.ReadDir(dir); err != nil || fetched != 2 || len(left) != len(used) {
-			t.Errorf("fetched %d wheels, want 2 (uv and alpha, once each); %d environments are in use, found %v %v", fetched, len(used), left, err)
+		if entries, err := os.ReadDir(dir); err != nil || fetched != 2 || len(entries) != len(used) {
+			t.Errorf("fetched %d wheels, want 2 (uv and alpha, once each); %d environments are in use, found %v %v", fetched, len(used), entries, err)
 		}
 	}
 }

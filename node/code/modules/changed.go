@@ -19,7 +19,7 @@ const importTimeout = 10 * time.Second
 // changed on this node's disk, the node imports them first, so that the run uses the latest saved
 // code. If the run uses older code, reason explains why.
 func (mods *Modules) Changed(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, reason string) {
-	if len(mods.Repos) == 0 || mods.ServedWorkspace(v) != workspace || v.CodeFor(workspace, module) != "" {
+	if len(mods.Repos) == 0 || mods.ServedWorkspace(v) != workspace || v.CodeForModule(workspace, module) != "" {
 		return false, ""
 	}
 	file := mods.Pool.Outdated(module)

@@ -36,7 +36,7 @@ func (c *deployedCode) isReady() bool {
 // is cancelled once the contexts of all waiters are done. The code stays loaded at least until
 // release is called.
 func (d *deployments) use(ctx context.Context, code apitype.DeploymentCode) (c *deployedCode, release func(), err error) {
-	name := state.CodeOf(code.Deployment, code.Bundle, code.Imports, code.Environment)
+	name := state.CodeID(code.Deployment, code.Bundle, code.Imports, code.Environment)
 	d.mu.Lock()
 	for c = d.codes[name]; c != nil && c.abandoned && !c.isReady(); c = d.codes[name] { // its process has not exited yet
 		d.mu.Unlock()
@@ -52,10 +52,10 @@ func (d *deployments) use(ctx context.Context, code apitype.DeploymentCode) (c *
 			d.mu.Unlock()
 			return nil, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: reason}
 		}
-		loadCtx, cancel := context.WithCancel(d.n.Life)
+		loadCtx, cancel := context.WithCancel(d.mods.Life)
 		c = &deployedCode{ready: make(chan struct{}), environment: code.Environment, cancel: cancel}
 		d.codes[name] = c
-		d.n.work.Go(func() {
+		d.mods.work.Go(func() {
 			defer cancel()
 			d.load(loadCtx, name, code, c)
 		})
@@ -85,11 +85,11 @@ func (d *deployments) use(ctx context.Context, code apitype.DeploymentCode) (c *
 
 // load imports code and declares its targets.
 func (d *deployments) load(ctx context.Context, name string, code apitype.DeploymentCode, c *deployedCode) {
-	view := d.n.Store.View()
-	end, err := d.guard.begin(name, isNew(view, d.n.ServedWorkspace(view), name))
+	view := d.mods.Store.View()
+	end, err := d.guard.begin(name, isNew(view, d.mods.ServedWorkspace(view), name))
 	if err == nil {
 		defer end()
-		panicErr := panics.Call(d.n.Log, "the deployed code "+name, func() { c.discovery, c.size, err = d.fetchAndImport(ctx, name, code) })
+		panicErr := panics.Call(d.mods.Log, "the deployed code "+name, func() { c.discovery, c.size, err = d.fetchAndImport(ctx, name, code) })
 		err = errors.Join(err, panicErr)
 	}
 	c.err = err
@@ -101,7 +101,7 @@ func (d *deployments) load(ctx context.Context, name string, code apitype.Deploy
 	close(c.ready)
 	if c.err == nil {
 		d.guard.markProven(name)
-		d.n.Log.Info("serving deployed code", "code", name)
-		d.n.declare()
+		d.mods.Log.Info("serving deployed code", "code", name)
+		d.mods.declare()
 	}
 }

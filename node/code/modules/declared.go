@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// Declared returns the targets as a session declares them, each once even if several modules import
-// it.
+// Declared returns the targets in the form that a session declares. Each target appears once, even
+// if several modules import it.
 func Declared(d pyexec.Discovery) (targets []state.DeclaredTarget) {
 	for _, m := range d.Modules {
 		for _, t := range m.Targets {
@@ -34,11 +34,11 @@ func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
 		trigger = source.Digest()
 	}
 	return state.DeclaredTarget{Module: t.Module, Name: t.Name, Type: state.TargetType(t.Type),
-		Secrets: strings.Join(t.Secrets, " "), Limits: limitsOf(t), Needs: needsOf(t), Requires: t.Requires, Files: files, Trigger: trigger}
+		Secrets: strings.Join(t.Secrets, " "), Limits: declaredLimits(t), Needs: resourceNeeds(t), Requires: t.Requires, Files: files, Trigger: trigger}
 }
 
-// needsOf returns the resources that a target's executions need.
-func needsOf(t pyexec.Target) state.Amounts {
+// resourceNeeds returns the resources that a target's executions need.
+func resourceNeeds(t pyexec.Target) state.Amounts {
 	if len(t.Needs) == 0 {
 		return nil
 	}
@@ -49,8 +49,8 @@ func needsOf(t pyexec.Target) state.Amounts {
 	return needs
 }
 
-// limitsOf returns the limits that a target's executions count toward.
-func limitsOf(t pyexec.Target) (limits []state.DeclaredLimit) {
+// declaredLimits returns the limits that a target's executions count toward.
+func declaredLimits(t pyexec.Target) (limits []state.DeclaredLimit) {
 	for _, l := range t.Concurrency {
 		limit := state.DeclaredLimit{Name: l.Name, Max: l.Limit}
 		if l.Rate != nil {

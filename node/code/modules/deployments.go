@@ -29,12 +29,12 @@ const (
 
 // deployments serves the code deployed in the node's workspace.
 type deployments struct {
-	n   *Modules
-	dir string // one directory per code version
+	mods *Modules
+	dir  string // one directory per code version
 
 	guard *importGuard
 
-	preparing sync.Mutex // serializes environment builds, since code may share one
+	envMu sync.Mutex // serializes environment builds, since code may share one
 
 	mu         sync.Mutex // guards the fields below
 	codes      map[string]*deployedCode
@@ -50,14 +50,14 @@ type loadError struct {
 
 // fetchAndImport fetches a bundle, unpacks it, and imports its modules in Python.
 func (d *deployments) fetchAndImport(ctx context.Context, name string, code apitype.DeploymentCode) (discovery pyexec.Discovery, size int64, err error) {
-	if err := d.n.startPool(ctx); err != nil {
+	if err := d.mods.startPool(ctx); err != nil {
 		return discovery, 0, err
 	}
 	python, err := d.environment(ctx, code.Environment)
 	if err != nil {
 		return discovery, 0, err
 	}
-	content, size, err := d.n.Blobs.Open(ctx, code.Bundle)
+	content, size, err := d.mods.Blobs.Open(ctx, code.Bundle)
 	if err != nil {
 		return discovery, 0, fmt.Errorf("cannot read the bundle: %w", err)
 	}
@@ -65,13 +65,13 @@ func (d *deployments) fetchAndImport(ctx context.Context, name string, code apit
 	dir := filepath.Join(d.dir, name)
 	// Other users of the machine cannot list the parent, so they cannot find the directory without
 	// knowing its name.
-	if err := errors.Join(d.n.Disk.CheckSpace(true), os.RemoveAll(dir), os.MkdirAll(d.dir, 0o711)); err != nil {
+	if err := errors.Join(d.mods.Disk.CheckSpace(true), os.RemoveAll(dir), os.MkdirAll(d.dir, 0o711)); err != nil {
 		return discovery, 0, fmt.Errorf("cannot unpack the bundle: %w", err)
 	}
-	if err := unpack(ctx, d.n.Disk, content, dir); err != nil {
+	if err := unpack(ctx, d.mods.Disk, content, dir); err != nil {
 		return discovery, 0, fmt.Errorf("cannot unpack the bundle: %w", err)
 	}
-	discovery, err = d.n.Pool.Load(ctx, pyexec.Code{Name: name, Dir: dir, Path: bundle.SearchPath(dir), Python: python, Modules: code.Imports})
+	discovery, err = d.mods.Pool.Load(ctx, pyexec.Code{Name: name, Dir: dir, Path: bundle.SearchPath(dir), Python: python, Modules: code.Imports})
 	if err != nil {
 		_ = os.RemoveAll(dir) // the next attempt removes it too
 	}
@@ -89,11 +89,11 @@ func (d *deployments) environment(ctx context.Context, spec []byte) (python stri
 	if spec == nil {
 		return "", nil
 	}
-	d.preparing.Lock()
-	defer d.preparing.Unlock()
-	ctx, done := d.n.Disk.CancelWhenFull(ctx)
+	d.envMu.Lock()
+	defer d.envMu.Unlock()
+	ctx, done := d.mods.Disk.CancelWhenFull(ctx)
 	defer done()
-	python, err = environment.Prepare(ctx, d.n.Pool.Interpreter(), d.n.Pool.User(), spec, d.environmentsDir(), d.fetchBlob)
+	python, err = environment.Prepare(ctx, d.mods.Pool.Interpreter(), d.mods.Pool.User(), spec, d.environmentsDir(), d.fetchBlob)
 	if cause := context.Cause(ctx); err != nil && errors.Is(cause, blob.ErrFull) {
 		err = cause
 	}
@@ -102,7 +102,7 @@ func (d *deployments) environment(ctx context.Context, spec []byte) (python stri
 
 // fetchBlob writes a blob to a new file.
 func (d *deployments) fetchBlob(ctx context.Context, key, path string) error {
-	content, _, err := d.n.Blobs.Open(ctx, key)
+	content, _, err := d.mods.Blobs.Open(ctx, key)
 	if err != nil {
 		return err
 	}
@@ -120,9 +120,9 @@ func (d *deployments) fetchBlob(ctx context.Context, key, path string) error {
 func (d *deployments) follow(ctx context.Context) {
 	swept := false
 	for ctx.Err() == nil {
-		view := d.n.Store.View().Watching()
+		view := d.mods.Store.View().Watching()
 		interval := time.Minute
-		if workspace := d.n.ServedWorkspace(view); workspace != "" {
+		if workspace := d.mods.ServedWorkspace(view); workspace != "" {
 			interval = d.fetch(ctx, view, workspace)
 			d.drop(workspace)
 			if !swept && interval == time.Minute { // all needed code is served, so anything else is left over from a crash
@@ -140,14 +140,14 @@ func (d *deployments) follow(ctx context.Context) {
 // nothing new can use a version that is neither current nor in use.
 func (d *deployments) needed(v *state.View, workspace string) map[string]apitype.DeploymentCode {
 	needed := map[string]apitype.DeploymentCode{}
-	var uses map[string]int
+	var useCounts map[string]int
 	for deployment := range v.Deployments(workspace) {
-		if uses == nil {
-			uses = d.n.Store.View().CodeInUse(workspace)
+		if useCounts == nil {
+			useCounts = d.mods.Store.View().CodeInUse(workspace)
 		}
 		for _, version := range deployment.Versions {
-			current := version.Number == deployment.Current().Number && len(deployment.Serves) > 0
-			if current || uses[version.Code] > 0 {
+			current := version.Number == deployment.Current().Number && len(deployment.ServedModules) > 0
+			if current || useCounts[version.Code] > 0 {
 				needed[version.Code] = apitype.DeploymentCode{Deployment: deployment.Name, Bundle: version.BlobKey, Imports: version.Imports, Environment: version.Environment}
 			}
 		}
@@ -161,7 +161,7 @@ func (d *deployments) fetch(ctx context.Context, view *state.View, workspace str
 	delay, changed := time.Minute, false
 	defer func() {
 		if changed {
-			d.n.declare()
+			d.mods.declare()
 		}
 	}()
 	d.mu.Lock()
@@ -177,7 +177,7 @@ func (d *deployments) fetch(ctx context.Context, view *state.View, workspace str
 		case d.deferImport(view, workspace, name, &delay, &changed):
 		default:
 			delay = min(delay, minRetryDelay)
-			d.n.work.Go(func() { d.tryImport(ctx, name, code) })
+			d.mods.work.Go(func() { d.tryImport(ctx, name, code) })
 		}
 	}
 	for name := range d.loadErrors {
@@ -201,7 +201,7 @@ func (d *deployments) tryImport(ctx context.Context, name string, code apitype.D
 	failedBefore := previous != nil && previous.backoff > 0 // otherwise the node has not tried to import it
 	delete(d.loadErrors, name)
 	if err != nil {
-		loadErr := &loadError{reason: cannotServe + err.Error(), backoff: minRetryDelay}
+		loadErr := &loadError{reason: cannotServePrefix + err.Error(), backoff: minRetryDelay}
 		if failedBefore {
 			loadErr.backoff = min(2*previous.backoff, maxRetryDelay)
 		}
@@ -210,10 +210,10 @@ func (d *deployments) tryImport(ctx context.Context, name string, code apitype.D
 	}
 	d.mu.Unlock()
 	if err != nil && !failedBefore {
-		d.n.Log.Error("cannot serve deployed code on this node; will retry", "code", name, "reason", err)
+		d.mods.Log.Error("cannot serve deployed code on this node; will retry", "code", name, "reason", err)
 	}
 	if err != nil || previous != nil {
-		d.n.declare()
+		d.mods.declare()
 	}
 }
 
@@ -221,31 +221,31 @@ func (d *deployments) tryImport(ctx context.Context, name string, code apitype.D
 func (d *deployments) drop(workspace string) {
 	dropped := false
 	d.mu.Lock()
-	needed := d.needed(d.n.Store.View(), workspace) // read again: a request that just ended may have made its code current
+	needed := d.needed(d.mods.Store.View(), workspace) // read again: a request that just ended may have made its code current
 	for name, c := range d.codes {
-		if _, stillNeeded := needed[name]; stillNeeded || c.users > 0 || !c.isReady() || !d.n.Pool.Unload(name) {
+		if _, stillNeeded := needed[name]; stillNeeded || c.users > 0 || !c.isReady() || !d.mods.Pool.Unload(name) {
 			continue
 		}
 		delete(d.codes, name)
 		dropped = true
 		if err := os.RemoveAll(filepath.Join(d.dir, name)); err != nil {
-			d.n.Log.Warn("cannot remove unused deployed code", "code", name, "error", err)
+			d.mods.Log.Warn("cannot remove unused deployed code", "code", name, "error", err)
 		}
 	}
 	d.mu.Unlock()
 	d.guard.drop(func(code string) bool { _, ok := needed[code]; return ok })
 	if dropped {
-		d.n.declare()
+		d.mods.declare()
 		d.sweep()
 	}
 }
 
 // sweep removes the Python environments that no code uses.
 func (d *deployments) sweep() {
-	if !d.preparing.TryLock() {
+	if !d.envMu.TryLock() {
 		return // the next sweep will remove them
 	}
-	defer d.preparing.Unlock()
+	defer d.envMu.Unlock()
 	var used []json.RawMessage
 	d.mu.Lock()
 	for _, c := range d.codes {
@@ -254,17 +254,17 @@ func (d *deployments) sweep() {
 		}
 	}
 	d.mu.Unlock()
-	if err := environment.Sweep(d.n.Pool.Interpreter(), d.n.Pool.User(), used, d.environmentsDir()); err != nil {
-		d.n.Log.Warn("cannot remove unused Python environments", "error", err)
+	if err := environment.Sweep(d.mods.Pool.Interpreter(), d.mods.Pool.User(), used, d.environmentsDir()); err != nil {
+		d.mods.Log.Warn("cannot remove unused Python environments", "error", err)
 	}
 }
 
 func (d *deployments) environmentsDir() string {
-	return filepath.Join(d.n.Dir, "scratch", "environments")
+	return filepath.Join(d.mods.Dir, "scratch", "environments")
 }
 
 // targets returns the targets of all imported code.
-func (d *deployments) targets() (all []state.DeclaredTarget) {
+func (d *deployments) targets() (targets []state.DeclaredTarget) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for name, c := range d.codes {
@@ -273,11 +273,11 @@ func (d *deployments) targets() (all []state.DeclaredTarget) {
 		}
 		for _, t := range Declared(c.discovery) {
 			t.Code, t.Files = name, "" // the code determines the files
-			all = append(all, t)
+			targets = append(targets, t)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b state.DeclaredTarget) int { return strings.Compare(a.Code, b.Code) })
-	return all
+	slices.SortStableFunc(targets, func(a, b state.DeclaredTarget) int { return strings.Compare(a.Code, b.Code) })
+	return targets
 }
 
 // addToManifest adds the served code, and the reasons why other code is not served, to the

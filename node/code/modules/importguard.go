@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// freshFor is how long code counts as new. Nodes take turns importing only new code, because
-	// some nodes have already served older code.
-	freshFor = 10 * time.Minute
+	// newCodePeriod is how long code counts as new. Nodes take turns only when importing new code,
+	// because some nodes have already served older code.
+	newCodePeriod = 10 * time.Minute
 	// turnTimeout is how long a node waits for the nodes ahead of it, which may be slow rather than
 	// dead.
 	turnTimeout = 30 * time.Second
@@ -52,7 +52,7 @@ type importGuard struct {
 // suspect is code that was being imported when the node died.
 type suspect struct {
 	Starts int       `json:"starts"` // consecutive starts that crashed during its import
-	New    bool      `json:"new"`    // no node had served it for long
+	New    bool      `json:"new"`    // the code was new: no node had served it for long
 	At     time.Time `json:"at"`
 }
 
@@ -67,7 +67,7 @@ func (s suspect) until() time.Time {
 	if crashes < 1 {
 		return time.Time{}
 	}
-	return s.At.Add(freshFor << min(2*(crashes-1), 20))
+	return s.At.Add(newCodePeriod << min(2*(crashes-1), 20))
 }
 
 // turn is a node's state while it waits for its turn to import code.
@@ -77,8 +77,8 @@ type turn struct {
 	missingSince map[string]time.Time // when each was first seen missing
 }
 
-// machineBoot returns an identifier for the machine's current boot.
-func machineBoot() string {
+// machineBootID returns an identifier for the machine's current boot.
+func machineBootID() string {
 	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // without it, all boots count as one
 	return "boot-" + strings.TrimSpace(string(id))
 }
@@ -94,8 +94,8 @@ func openImportGuard(dir, boot string) (*importGuard, error) {
 	err = errors.Join(err, g.readProven())
 	for _, e := range entries {
 		var s suspect
-		text, err := os.ReadFile(filepath.Join(g.dir, e.Name()))
-		if err == nil && json.Unmarshal(text, &s) == nil {
+		data, err := os.ReadFile(filepath.Join(g.dir, e.Name()))
+		if err == nil && json.Unmarshal(data, &s) == nil {
 			g.suspects[e.Name()] = s
 		}
 	}
@@ -105,76 +105,76 @@ func openImportGuard(dir, boot string) (*importGuard, error) {
 	return g, nil
 }
 
-func (t *importGuard) readProven() error {
-	if err := os.MkdirAll(t.proven, 0o700); err != nil {
+func (g *importGuard) readProven() error {
+	if err := os.MkdirAll(g.proven, 0o700); err != nil {
 		return err
 	}
-	entries, err := os.ReadDir(t.proven)
+	entries, err := os.ReadDir(g.proven)
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > provenTTL {
-			_ = os.Remove(filepath.Join(t.proven, e.Name())) // the next start tries again
+			_ = os.Remove(filepath.Join(g.proven, e.Name())) // the next start tries again
 			continue
 		}
-		t.served[e.Name()] = true
+		g.served[e.Name()] = true
 	}
 	return err
 }
 
 // markProven records that the node imported code and survived.
-func (t *importGuard) markProven(code string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.served[code] = true
-	_ = os.WriteFile(filepath.Join(t.proven, code), nil, 0o600) // on error, the next start is merely more cautious
+func (g *importGuard) markProven(code string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.served[code] = true
+	_ = os.WriteFile(filepath.Join(g.proven, code), nil, 0o600) // on error, the next start is merely more cautious
 }
 
 // isProven reports whether this node has served the code before. If so, it ignores other nodes'
 // reports that the code is suspect.
-func (t *importGuard) isProven(code string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.served[code]
+func (g *importGuard) isProven(code string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.served[code]
 }
 
 // begin records that the node is importing code, until end is called.
-func (t *importGuard) begin(code string, isNew bool) (end func(), err error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.stopping {
+func (g *importGuard) begin(code string, isNew bool) (end func(), err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.stopping {
 		return func() {}, nil
 	}
-	marker := filepath.Join(t.dir, code)
-	text, err := json.Marshal(suspect{Starts: t.suspects[code].Starts + 1, New: isNew && !t.served[code], At: time.Now()})
+	marker := filepath.Join(g.dir, code)
+	data, err := json.Marshal(suspect{Starts: g.suspects[code].Starts + 1, New: isNew && !g.served[code], At: time.Now()})
 	if err == nil {
-		err = os.WriteFile(marker, text, 0o600)
+		err = os.WriteFile(marker, data, 0o600)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("record the start of the import: %w", err)
 	}
 	return func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		delete(t.suspects, code)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.suspects, code)
 		_ = os.Remove(marker) // if it remains, the next start may skip this code and logs why
 	}, nil
 }
 
 // markCleanShutdown is called when the node begins a graceful shutdown, however long that takes, so
 // that the next start tries all code again.
-func (t *importGuard) markCleanShutdown() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.stopping = true
-	_ = os.RemoveAll(t.dir)
+func (g *importGuard) markCleanShutdown() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.stopping = true
+	_ = os.RemoveAll(g.dir)
 }
 
 // suspected returns the code that this node refuses to import, and until when. Other nodes avoid
 // only new code, because they have already served the rest.
-func (t *importGuard) suspected(onlyNew bool) map[string]time.Time {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (g *importGuard) suspected(onlyNew bool) map[string]time.Time {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	all := map[string]time.Time{}
-	for code, s := range t.suspects {
+	for code, s := range g.suspects {
 		if until := s.until(); until.After(time.Now()) && (s.New || !onlyNew) {
 			all[code] = until
 		}
@@ -190,10 +190,10 @@ type servingNode struct {
 
 // isNext reports whether it is this node's turn to import new code. alive holds the nodes that
 // serve the workspace, by ID. lost names a node that disappeared before it had finished.
-func (t *importGuard) isNext(code, self string, alive map[string]servingNode, removed func(id string) bool, now time.Time) (ok bool, lost string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	waiting := t.turns[code]
+func (g *importGuard) isNext(code, self string, alive map[string]servingNode, removed func(id string) bool, now time.Time) (ok bool, lost string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	waiting := g.turns[code]
 	if waiting == nil {
 		waiting = &turn{since: now, ahead: map[string]string{}, missingSince: map[string]time.Time{}}
 		for id, c := range alive {
@@ -201,7 +201,7 @@ func (t *importGuard) isNext(code, self string, alive map[string]servingNode, re
 				waiting.ahead[id] = c.name
 			}
 		}
-		t.turns[code] = waiting
+		g.turns[code] = waiting
 	}
 	busy := 0
 	for _, id := range slices.Sorted(maps.Keys(waiting.ahead)) {
@@ -228,24 +228,24 @@ func (t *importGuard) isNext(code, self string, alive map[string]servingNode, re
 }
 
 // drop discards the turns of code that is no longer needed.
-func (t *importGuard) drop(needed func(code string) bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	maps.DeleteFunc(t.turns, func(code string, _ *turn) bool { return !needed(code) })
+func (g *importGuard) drop(needed func(code string) bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	maps.DeleteFunc(g.turns, func(code string, _ *turn) bool { return !needed(code) })
 }
 
 // isNew reports whether code is too recent for any node to have served it for long.
 func isNew(v *state.View, workspace, code string) bool {
-	_, version := v.DeployedAs(workspace, code)
-	return version == nil || time.Since(time.UnixMilli(version.At)) < freshFor
+	_, version := v.DeploymentByCode(workspace, code)
+	return version == nil || time.Since(time.UnixMilli(version.At)) < newCodePeriod
 }
 
 // deferImport reports whether the node should postpone importing code, and lowers delay to the time
 // of the next check. It sets changed if there is a reason that has not been published yet. The
 // caller must hold mu.
 func (d *deployments) deferImport(v *state.View, workspace, code string, delay *time.Duration, changed *bool) bool {
-	reason, held := d.mustPostpone(v, workspace, code)
-	if !held {
+	reason, postpone := d.mustPostpone(v, workspace, code)
+	if !postpone {
 		return false
 	}
 	if reason == "" {
@@ -253,21 +253,21 @@ func (d *deployments) deferImport(v *state.View, workspace, code string, delay *
 		return true
 	}
 	*delay = min(*delay, minRetryDelay)
-	if loadErr := d.loadErrors[code]; loadErr == nil || loadErr.reason != cannotServe+reason {
-		d.n.Log.Error("skipping import of deployed code", "code", code, "reason", reason)
-		d.loadErrors[code] = &loadError{reason: cannotServe + reason}
+	if loadErr := d.loadErrors[code]; loadErr == nil || loadErr.reason != cannotServePrefix+reason {
+		d.mods.Log.Error("skipping import of deployed code", "code", code, "reason", reason)
+		d.loadErrors[code] = &loadError{reason: cannotServePrefix + reason}
 		*changed = true
 	}
 	return true
 }
 
-// cannotServe is the prefix of a node's message about code that it does not serve. The CLI matches
-// on its first word.
-const cannotServe = "cannot serve it: "
+// cannotServePrefix is the prefix of a node's message about code that it does not serve. The CLI
+// matches on its first word.
+const cannotServePrefix = "cannot serve it: "
 
 // mustPostpone reports whether this node must postpone importing code that its workspace needs. An
 // empty reason means that other nodes come first.
-func (d *deployments) mustPostpone(v *state.View, workspace, code string) (reason string, held bool) {
+func (d *deployments) mustPostpone(v *state.View, workspace, code string) (reason string, postpone bool) {
 	if suspectReason := d.suspectReasonFor(code); suspectReason != "" {
 		return suspectReason, true
 	}
@@ -276,10 +276,10 @@ func (d *deployments) mustPostpone(v *state.View, workspace, code string) (reaso
 		return "", false
 	}
 	alive := map[string]servingNode{}
-	for member, m := range d.n.inWorkspace(row) { // including unresponsive ones
+	for member, m := range d.mods.inWorkspace(row) { // including unresponsive ones
 		alive[member.ID] = servingNode{member.Name, m.Errors[code] == "" && !hasImported(v, member.ID, code)}
 	}
-	myTurn, lost := d.guard.isNext(code, d.n.Self, alive, d.n.Members.Removed, time.Now())
+	myTurn, lost := d.guard.isNext(code, d.mods.Self, alive, d.mods.Members.Removed, time.Now())
 	if lost != "" {
 		return "node " + lost + " disappeared before it had imported this code, so this node is waiting for it to return", true
 	}
@@ -296,8 +296,8 @@ func (d *deployments) suspectReasonFor(code string) string {
 	if d.guard.isProven(code) {
 		return ""
 	}
-	manifests := d.n.Gossip.Manifests()
-	for _, member := range d.n.Gossip.Members() {
+	manifests := d.mods.Gossip.Manifests()
+	for _, member := range d.mods.Gossip.Members() {
 		m, err := decodeManifest(manifests[member.ID])
 		if until, suspected := m.Suspects[code]; err == nil && suspected && until.After(time.Now()) {
 			return "node " + member.Name + middle + "that node to retry"

@@ -13,15 +13,15 @@ func TestSuspectCode(t *testing.T) {
 	dir := t.TempDir()
 	start := func(boot string) *importGuard {
 		t.Helper()
-		s, err := openImportGuard(dir, boot)
+		guard, err := openImportGuard(dir, boot)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return s
+		return guard
 	}
-	crash := func(s *importGuard, code string, isNew bool) {
+	crash := func(guard *importGuard, code string, isNew bool) {
 		t.Helper()
-		if _, err := s.begin(code, isNew); err != nil {
+		if _, err := guard.begin(code, isNew); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -34,25 +34,25 @@ func TestSuspectCode(t *testing.T) {
 	}
 	end()
 	second := start("A")
-	if all := second.suspected(true); len(all) != 1 || time.Until(all["new@1"]) > freshFor || time.Until(all["new@1"]) < freshFor-time.Minute {
-		t.Errorf("after a crash: %v", all)
+	if suspects := second.suspected(true); len(suspects) != 1 || time.Until(suspects["new@1"]) > newCodePeriod || time.Until(suspects["new@1"]) < newCodePeriod-time.Minute {
+		t.Errorf("after a crash: %v", suspects)
 	}
 	for range trustedStarts {
-		if all := start("A").suspected(false); len(all) != 1 {
-			t.Errorf("old code should not be suspect: %v", all)
+		if suspects := start("A").suspected(false); len(suspects) != 1 {
+			t.Errorf("old code should not be suspect: %v", suspects)
 		}
 		crash(start("A"), "old@1", false)
 	}
-	if all := start("A").suspected(false); len(all) != 2 || time.Until(all["old@1"]) > freshFor {
-		t.Errorf("after too many crashes: %v", all)
+	if suspects := start("A").suspected(false); len(suspects) != 2 || time.Until(suspects["old@1"]) > newCodePeriod {
+		t.Errorf("after too many crashes: %v", suspects)
 	}
-	if all := start("B").suspected(false); len(all) != 0 {
-		t.Errorf("after a reboot: %v", all)
+	if suspects := start("B").suspected(false); len(suspects) != 0 {
+		t.Errorf("after a reboot: %v", suspects)
 	}
 	crash(start("B"), "new@1", true)
 	start("B").markCleanShutdown()
-	if all := start("B").suspected(false); len(all) != 0 {
-		t.Errorf("after a clean shutdown: %v", all)
+	if suspects := start("B").suspected(false); len(suspects) != 0 {
+		t.Errorf("after a clean shutdown: %v", suspects)
 	}
 }
 
@@ -62,11 +62,11 @@ func TestPreviouslyServedCodeIsTrusted(t *testing.T) {
 	dir := t.TempDir()
 	start := func() *importGuard {
 		t.Helper()
-		s, err := openImportGuard(filepath.Join(dir, "takeovers"), "A")
+		guard, err := openImportGuard(filepath.Join(dir, "takeovers"), "A")
 		if err != nil {
 			t.Fatal(err)
 		}
-		return s
+		return guard
 	}
 	first := start()
 	end, err := first.begin("x@1", true)
@@ -78,11 +78,11 @@ func TestPreviouslyServedCodeIsTrusted(t *testing.T) {
 	if _, err := start().begin("x@1", true); err != nil {
 		t.Fatal(err)
 	}
-	if s := start(); !s.isProven("x@1") || len(s.suspected(false)) != 0 {
-		t.Errorf("after a kill during startup: %v", s.suspected(false))
+	if guard := start(); !guard.isProven("x@1") || len(guard.suspected(false)) != 0 {
+		t.Errorf("after a kill during startup: %v", guard.suspected(false))
 	}
-	if s := start(); s.isProven("y@1") {
-		t.Error("other code counts as served")
+	if guard := start(); guard.isProven("y@1") {
+		t.Error("code that was never served is marked as proven")
 	}
 }
 
@@ -93,14 +93,14 @@ func TestTakeoverOrder(t *testing.T) {
 	isRemoved := func(id string) bool { return id == removed }
 	alive := map[string]servingNode{"a": {"first", false}, "b": {"second", true}, "c": {"third", true}}
 	guardFor := func(self string) *importGuard {
-		s := &importGuard{turns: map[string]*turn{}}
-		s.isNext("x@1", self, alive, isRemoved, now)
-		return s
+		guard := &importGuard{turns: map[string]*turn{}}
+		guard.isNext("x@1", self, alive, isRemoved, now)
+		return guard
 	}
 	second, third := guardFor("b"), guardFor("c")
-	check := func(s *importGuard, self string, now time.Time, want bool, wantLost string) {
+	check := func(guard *importGuard, self string, now time.Time, want bool, wantLost string) {
 		t.Helper()
-		if got, lost := s.isNext("x@1", self, alive, isRemoved, now); got != want || lost != wantLost {
+		if got, lost := guard.isNext("x@1", self, alive, isRemoved, now); got != want || lost != wantLost {
 			t.Errorf("%s: %v, lost %q", self, got, lost)
 		}
 	}

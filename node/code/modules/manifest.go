@@ -60,35 +60,35 @@ func decodeManifest(data []byte) (m manifest, err error) {
 // aboutToServe reports whether a node is about to offer a workflow of its workspace: either it is
 // still importing the module, or it has imported it and its sessions have not yet declared the
 // workflow, which happens after registration.
-func (m manifest) aboutToServe(flow state.Class, sessions []*state.Session) bool {
+func (m manifest) aboutToServe(workflow state.Class, sessions []*state.Session) bool {
 	for _, name := range m.Importing {
-		if flow.Module == name || strings.HasPrefix(flow.Module, name+".") {
+		if workflow.Module == name || strings.HasPrefix(workflow.Module, name+".") {
 			return true
 		}
 	}
 	inManifest := slices.ContainsFunc(m.Modules, func(mod manifestModule) bool {
 		return slices.ContainsFunc(mod.Targets, func(t pyexec.Target) bool {
-			return t.Module == flow.Module && t.Name == flow.Target && t.Type == string(flow.Type) && !t.IsStub
+			return t.Module == workflow.Module && t.Name == workflow.Target && t.Type == string(workflow.Type) && !t.IsStub
 		})
 	})
-	return inManifest && !slices.ContainsFunc(sessions, func(s *state.Session) bool { return s.Serves(flow) })
+	return inManifest && !slices.ContainsFunc(sessions, func(s *state.Session) bool { return s.Serves(workflow) })
 }
 
 // explainMissing adds to info what this manifest shows about a workflow that the node does not
 // offer.
-func (m manifest) explainMissing(flow state.Class, info *apitype.MissingWorkflow) {
+func (m manifest) explainMissing(workflow state.Class, info *apitype.MissingWorkflow) {
 	for _, mod := range m.Modules {
-		if flow.Module == mod.Name || strings.HasPrefix(flow.Module, mod.Name+".") {
+		if workflow.Module == mod.Name || strings.HasPrefix(workflow.Module, mod.Name+".") {
 			info.Served = true
 			info.Stale = info.Stale || !m.Reload
 		}
-		info.Plain = info.Plain || slices.Contains(mod.Plain, flow.Module+"/"+flow.Target)
+		info.Plain = info.Plain || slices.Contains(mod.Plain, workflow.Module+"/"+workflow.Target)
 	}
 }
 
 // Missing returns what the manifests of the workspace's nodes show about an unregistered workflow.
-func (mods *Modules) Missing(v *state.View, flow state.Class) (info apitype.MissingWorkflow) {
-	workspace := v.Workspace(flow.Workspace)
+func (mods *Modules) Missing(v *state.View, workflow state.Class) (info apitype.MissingWorkflow) {
+	workspace := v.Workspace(workflow.Workspace)
 	manifests := mods.Gossip.Manifests()
 	for _, member := range mods.Gossip.Members() {
 		m, err := decodeManifest(manifests[member.ID])
@@ -96,15 +96,15 @@ func (mods *Modules) Missing(v *state.View, flow state.Class) (info apitype.Miss
 			continue
 		}
 		var sessions []*state.Session
-		for s := range v.SessionsByWorkspace(flow.Workspace) {
+		for s := range v.SessionsByWorkspace(workflow.Workspace) {
 			if s.Node == member.ID && s.State != state.SessionLost {
 				sessions = append(sessions, s)
 			}
 		}
-		if m.aboutToServe(flow, sessions) {
+		if m.aboutToServe(workflow, sessions) {
 			info.Importing = "node " + member.Name
 		}
-		m.explainMissing(flow, &info)
+		m.explainMissing(workflow, &info)
 	}
 	return info
 }

@@ -46,12 +46,12 @@ func TestRegistrable(t *testing.T) {
 	flow := func(schedule string, parameters ...pyexec.Parameter) pyexec.Target {
 		return pyexec.Target{Module: "m", Name: "w", Type: "workflow", Schedule: []byte(schedule), Parameters: parameters}
 	}
-	one := "1"
+	defaultValue := "1"
 	for _, c := range []struct {
 		target pyexec.Target
 		want   string
 	}{
-		{flow(`{"cron":"0 2 * * 1-5"}`, pyexec.Parameter{Name: "day", Default: &one}), ""},
+		{flow(`{"cron":"0 2 * * 1-5"}`, pyexec.Parameter{Name: "day", Default: &defaultValue}), ""},
 		{flow(`{"cron":"0 2 * * 1-5,8"}`), `an invalid day of the week: "8"`},
 		{flow(`{"cron":"0 2 * * *","timezone":"Berlin"}`), "Berlin"},
 		{flow(`{"cron":"0 2 * * *"}`, pyexec.Parameter{Name: "day"}), "it has a schedule, so its parameter day needs a default"},
@@ -62,7 +62,7 @@ func TestRegistrable(t *testing.T) {
 	}
 }
 
-// This test checks what nodes report about a workflow that they do not serve.
+// explainMissing reports what a node can determine about a workflow that it does not serve.
 func TestExplainMissing(t *testing.T) {
 	t.Parallel()
 	d := pyexec.Discovery{Modules: []pyexec.Module{{Name: "jobs", Plain: []string{"jobs.deco/main"}}}}
@@ -86,7 +86,7 @@ func TestExplainMissing(t *testing.T) {
 
 func TestNeedsAreThousandths(t *testing.T) {
 	t.Parallel()
-	needs := needsOf(pyexec.Target{Needs: map[string]float64{"gpu": 1.0 / 3, "memory": 8 << 30, "x": 0.001}})
+	needs := resourceNeeds(pyexec.Target{Needs: map[string]float64{"gpu": 1.0 / 3, "memory": 8 << 30, "x": 0.001}})
 	if diff := cmp.Diff(state.Amounts{"gpu": 333, "memory": 8 << 30 * state.One, "x": 1}, needs); diff != "" {
 		t.Error(diff)
 	}

@@ -58,12 +58,12 @@ type Blobs interface {
 
 // Open loads the deployed-code records left by an earlier start.
 func (mods *Modules) Open() error {
-	guard, err := openImportGuard(filepath.Join(mods.Dir, "takeovers"), machineBoot())
+	guard, err := openImportGuard(filepath.Join(mods.Dir, "takeovers"), machineBootID())
 	if err != nil {
 		return err
 	}
 	mods.tried = map[string]string{}
-	mods.deployments = &deployments{n: mods, dir: filepath.Join(mods.Dir, "scratch", "deployed"), guard: guard, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
+	mods.deployments = &deployments{mods: mods, dir: filepath.Join(mods.Dir, "scratch", "deployed"), guard: guard, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
 	return os.RemoveAll(mods.deployments.dir) // a power failure may have corrupted it, and unpacking is fast
 }
 
@@ -142,7 +142,7 @@ func (mods *Modules) startAgent() {
 	}
 }
 
-// discovered is called with what the modules currently offer.
+// discovered is called with the targets that the modules currently define.
 func (mods *Modules) discovered(d pyexec.Discovery) {
 	Log(mods.Log, d)
 	mods.offerMu.Lock()

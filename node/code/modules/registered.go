@@ -21,7 +21,7 @@ import (
 // Modules that cannot be imported are omitted.
 func Manifests(d pyexec.Discovery) map[string]map[string]apitype.Definition {
 	out := map[string]map[string]apitype.Definition{}
-	workflowsOf := func(module string) map[string]apitype.Definition {
+	moduleWorkflows := func(module string) map[string]apitype.Definition {
 		if out[module] == nil {
 			out[module] = map[string]apitype.Definition{}
 		}
@@ -32,13 +32,13 @@ func Manifests(d pyexec.Discovery) map[string]map[string]apitype.Definition {
 			continue
 		}
 		if mod.Error == "" {
-			workflowsOf(mod.Name)
+			moduleWorkflows(mod.Name)
 		}
 		for _, t := range mod.Targets {
 			if t.Type != string(state.TypeWorkflow) || t.IsStub {
 				continue
 			}
-			workflowsOf(t.Module)[t.Name] = newDefinition(t)
+			moduleWorkflows(t.Module)[t.Name] = newDefinition(t)
 		}
 	}
 	return out
@@ -124,8 +124,9 @@ func newDefinition(t pyexec.Target) apitype.Definition {
 	return w
 }
 
-// UpdateManifests returns the manifests to register for what the modules currently offer, or nil if
-// there are none. last holds the manifests registered since the node started, and is updated.
+// UpdateManifests returns the manifests to register for the workflows that the modules currently
+// define, or nil if there are none. last holds the manifests registered since the node started, and
+// is updated.
 func UpdateManifests(log hclog.Logger, d pyexec.Discovery, last *[]scheduler.ModuleManifest) []scheduler.ModuleManifest {
 	all, err := manifests(d, *last)
 	if err != nil {
@@ -143,13 +144,13 @@ func AddOptions(v *state.View) (requests []scheduler.Request) {
 	done := map[module]bool{}
 	for row := range v.AllWorkflows() {
 		m := module{row.Workspace, row.Module}
-		if done[m] || hasOptions(row.Options) || !hasOptions(registrationOf(row).Options) {
+		if done[m] || hasOptions(row.Options) || !hasOptions(rebuildRegistration(row).Options) {
 			continue
 		}
 		done[m] = true
 		manifest := scheduler.ModuleManifest{Module: m.name}
 		for other := range v.ModuleWorkflows(m.workspace, m.name) {
-			manifest.Workflows = append(manifest.Workflows, registrationOf(other))
+			manifest.Workflows = append(manifest.Workflows, rebuildRegistration(other))
 		}
 		requests = append(requests, &scheduler.RegisterManifests{Workspace: m.workspace, Modules: []scheduler.ModuleManifest{manifest}})
 	}
@@ -161,8 +162,8 @@ func hasOptions(o state.Options) bool {
 	return !state.Equal(&state.Workflow{Options: o}, &state.Workflow{})
 }
 
-// registrationOf reconstructs a stored workflow as it was given at registration.
-func registrationOf(row *state.Workflow) scheduler.WorkflowDefinition {
+// rebuildRegistration reconstructs a stored workflow as it was submitted for registration.
+func rebuildRegistration(row *state.Workflow) scheduler.WorkflowDefinition {
 	var d apitype.Definition
 	if err := json.Unmarshal(row.Definition, &d); err != nil {
 		return scheduler.WorkflowDefinition{Name: row.Name, Definition: row.Definition, Options: row.Options}

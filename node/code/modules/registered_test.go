@@ -12,10 +12,10 @@ import (
 )
 
 // A definition that causes a panic is refused, and the stack is logged.
-func TestPanicAtADefinition(t *testing.T) {
+func TestPanicInDefinitionCheck(t *testing.T) {
 	log, logged := testkit.Logger()
 	err := recoverCheck(log, func(pyexec.Target) error { panic("planted") })(pyexec.Target{Module: "m", Name: "f"})
-	if err == nil || !strings.Contains(logged.String(), "m/f") || !strings.Contains(logged.String(), "TestPanicAtADefinition") {
+	if err == nil || !strings.Contains(logged.String(), "m/f") || !strings.Contains(logged.String(), "TestPanicInDefinitionCheck") {
 		t.Errorf("%v, log: %s", err, logged)
 	}
 }
@@ -29,9 +29,9 @@ func FuzzDefinition(f *testing.F) {
 	} {
 		f.Add([]byte(text))
 	}
-	f.Fuzz(func(t *testing.T, text []byte) {
+	f.Fuzz(func(t *testing.T, data []byte) {
 		var target pyexec.Target
-		if json.Unmarshal(text, &target) != nil {
+		if json.Unmarshal(data, &target) != nil {
 			return
 		}
 		log, logged := testkit.Logger()

@@ -13,9 +13,9 @@ import (
 // Serving configures how a pool's modules are served.
 type Serving struct {
 	Pool       *pyexec.Pool
-	Reload     bool                         // re-import them whenever their files change
-	Changed    func(pyexec.Discovery)       // called with what they offer after each import
-	CheckFatal func(pyexec.Discovery) error // returns an error if none can be served after the first full import
+	Reload     bool                         // reimport the modules whenever their files change
+	Changed    func(pyexec.Discovery)       // called with the discovered targets after each import
+	CheckFatal func(pyexec.Discovery) error // returns an error if no module can be served after the first full import
 	Halt       func(error)                  // called with that error if Start has already returned
 }
 

@@ -17,7 +17,7 @@ func TestBlobThreshold(t *testing.T) {
 		size   int // the largest inline value
 	}{{Settings{}, 0}, {Settings{Adapter: []string{"x"}}, 100}, {Settings{Adapter: []string{"x"}, BlobThreshold: 7}, 7}, {Settings{BlobThreshold: agent.MaxInline}, agent.MaxInline}} {
 		if got := c.config.Threshold(); got != c.size {
-			t.Errorf("%+v: the threshold is %d, want %d", c.config, got, c.size)
+			t.Errorf("%+v: Threshold() = %d, want %d", c.config, got, c.size)
 		}
 	}
 	for _, n := range []int{-1, agent.MaxInline + 1} {

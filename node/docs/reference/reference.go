@@ -36,28 +36,28 @@ func CheckUpToDate(t testing.TB, page, text, test string, update bool) {
 }
 
 var (
-	// quoted matches a command quoted in a sentence of a help text.
-	quoted = regexp.MustCompile(`'((?:coflux|pip|openssl|printf|systemctl|python|kill)[^']*)'`)
-	// word matches a flag, variable or file name in a sentence.
-	word = regexp.MustCompile(`(^|[ (])(--?[a-z][a-z-]*(?:[= ][A-Z]+(?:=[A-Z]+)?\b|=[a-z0-9,=]*[a-z0-9]| json\b)?|[A-Z]+_[A-Z_]+|/[a-z]+/[a-z_/.]*[a-z]/?|@task\([^)]*\))`)
-	// code matches text that is already formatted as code.
-	code = regexp.MustCompile("`[^`]*`")
-	// special escapes the characters that Markdown would treat as markup.
-	special = strings.NewReplacer("<", "&lt;", "*", `\*`, "_", `\_`, "[", `\[`)
+	// quotedCommandPattern matches a command quoted in a sentence of a help text.
+	quotedCommandPattern = regexp.MustCompile(`'((?:coflux|pip|openssl|printf|systemctl|python|kill)[^']*)'`)
+	// codeWordPattern matches a flag, variable or file name in a sentence.
+	codeWordPattern = regexp.MustCompile(`(^|[ (])(--?[a-z][a-z-]*(?:[= ][A-Z]+(?:=[A-Z]+)?\b|=[a-z0-9,=]*[a-z0-9]| json\b)?|[A-Z]+_[A-Z_]+|/[a-z]+/[a-z_/.]*[a-z]/?|@task\([^)]*\))`)
+	// codeSpanPattern matches text that is already formatted as code.
+	codeSpanPattern = regexp.MustCompile("`[^`]*`")
+	// markdownEscaper escapes the characters that Markdown would treat as markup.
+	markdownEscaper = strings.NewReplacer("<", "&lt;", "*", `\*`, "_", `\_`, "[", `\[`)
 )
 
 // Sentence converts help text to Markdown, formatting what users type as code.
 func Sentence(text string) string {
-	text = quoted.ReplaceAllString(text, "`$1`")
-	text = outsideCode(text, func(s string) string { return word.ReplaceAllString(s, "$1`$2`") })
-	return outsideCode(text, special.Replace)
+	text = quotedCommandPattern.ReplaceAllString(text, "`$1`")
+	text = outsideCode(text, func(s string) string { return codeWordPattern.ReplaceAllString(s, "$1`$2`") })
+	return outsideCode(text, markdownEscaper.Replace)
 }
 
 // outsideCode applies transform to the parts of text that are not code.
 func outsideCode(text string, transform func(string) string) string {
 	var out strings.Builder
 	pos := 0
-	for _, m := range code.FindAllStringIndex(text, -1) {
+	for _, m := range codeSpanPattern.FindAllStringIndex(text, -1) {
 		out.WriteString(transform(text[pos:m[0]]) + text[m[0]:m[1]])
 		pos = m[1]
 	}

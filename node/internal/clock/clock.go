@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Pause sleeps for d. It returns false if ctx is done first.
-func Pause(ctx context.Context, d time.Duration) bool {
+// Sleep sleeps for d. It returns false if ctx is done first.
+func Sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

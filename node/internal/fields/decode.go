@@ -21,7 +21,7 @@ var formats = map[string]Format{
 	"worker":     WorkerID,
 }
 
-// Decode decodes the object into the struct that out points to, and records the problems of each
+// Decode decodes the object into the struct that out points to, and records the errors of each
 // field. A field is required unless its json tag has omitempty or omitzero. A pointer stays nil if
 // its field is absent, null or of the wrong type. Embedded structs are flattened.
 //
@@ -34,7 +34,7 @@ var formats = map[string]Format{
 //	check:"deferred"    not decoded, because the caller does that later or into another type
 func (o *Object) Decode(out any) {
 	v := reflect.ValueOf(out).Elem()
-	for _, f := range fieldsOf(v.Type()) {
+	for _, f := range typeFields(v.Type()) {
 		o.decodeField(f, v.FieldByIndex(f.index))
 	}
 }
@@ -74,15 +74,15 @@ type field struct {
 // cache maps a struct type to its []field.
 var cache sync.Map
 
-// fieldsOf returns the fields of a struct type. It panics if a tag is invalid.
-func fieldsOf(t reflect.Type) (all []field) {
+// typeFields returns the fields of a struct type. It panics if a tag is invalid.
+func typeFields(t reflect.Type) (all []field) {
 	if cached, ok := cache.Load(t); ok {
 		return cached.([]field)
 	}
 	for sf := range t.Fields() {
 		if sf.Anonymous {
 			if sf.Tag.Get("check") != "deferred" {
-				for _, f := range fieldsOf(sf.Type) {
+				for _, f := range typeFields(sf.Type) {
 					f.index = slices.Concat(sf.Index, f.index)
 					all = append(all, f)
 				}

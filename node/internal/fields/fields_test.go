@@ -63,10 +63,10 @@ func TestDecodeQuery(t *testing.T) {
 	}
 }
 
-// Tags and patterns cannot name these constants, so they repeat their values.
-func TestRepeatedConstants(t *testing.T) {
+// Struct tags and patterns cannot refer to these constants, so they duplicate their values.
+func TestDuplicatedConstantsMatch(t *testing.T) {
 	t.Parallel()
-	if year := fieldsOf(reflect.TypeFor[apitype.CalendarsQuery]())[0]; year.min != holidays.FirstYear {
+	if year := typeFields(reflect.TypeFor[apitype.CalendarsQuery]())[0]; year.min != holidays.FirstYear {
 		t.Errorf("the range of CalendarsQuery.Year starts at %d, want %d", year.min, holidays.FirstYear)
 	}
 	if !WorkerID.MatchString(scheduler.WorkerPrefix + "a1") {

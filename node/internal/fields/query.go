@@ -15,7 +15,7 @@ import (
 // default is 0.
 func DecodeQuery(query url.Values, out any) error {
 	v := reflect.ValueOf(out).Elem()
-	for _, f := range fieldsOf(v.Type()) {
+	for _, f := range typeFields(v.Type()) {
 		var err error
 		switch target := v.FieldByIndex(f.index).Addr().Interface().(type) {
 		case *string:

@@ -12,7 +12,7 @@ import (
 
 // If the handler of a peer request panics, the response is aborted and the stack is logged. A
 // deliberate abort is not reported as a bug.
-func TestPanicAtARequest(t *testing.T) {
+func TestPanicInRequestHandler(t *testing.T) {
 	for _, c := range []struct {
 		panicValue any
 		want       bool
@@ -31,7 +31,7 @@ func TestPanicAtARequest(t *testing.T) {
 		if err == nil {
 			t.Errorf("%v: the response appears complete", c.panicValue)
 		}
-		if text := logged.String(); strings.Contains(text, "TestPanicAtARequest") != c.want || strings.Contains(text, "/v1/load") != c.want {
+		if text := logged.String(); strings.Contains(text, "TestPanicInRequestHandler") != c.want || strings.Contains(text, "/v1/load") != c.want {
 			t.Errorf("%v: log: %s", c.panicValue, text)
 		}
 	}

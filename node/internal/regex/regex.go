@@ -19,11 +19,11 @@ type Pattern struct {
 	size int
 }
 
-// Compile compiles a pattern of at most maxInsts instructions. Ordinary patterns have fewer than a
+// Compile compiles a pattern of at most maxInsts instructions. Typical patterns have fewer than a
 // hundred, but nested repetitions multiply: ((a{1,30}){1,30}) has more than a thousand. The error
 // describes the problem without repeating the pattern.
-func Compile(text string, maxInsts int) (*Pattern, error) {
-	tree, err := syntax.Parse(text, syntax.Perl)
+func Compile(expr string, maxInsts int) (*Pattern, error) {
+	tree, err := syntax.Parse(expr, syntax.Perl)
 	if err != nil {
 		return nil, trimErrorPrefix(err)
 	}
@@ -35,7 +35,7 @@ func Compile(text string, maxInsts int) (*Pattern, error) {
 		return nil, fmt.Errorf("pattern is too large: it compiles to %d instructions, and the limit is %d; use smaller or fewer repetitions like {1,30}",
 			size, maxInsts)
 	}
-	compiled, err := regexp.Compile(text)
+	compiled, err := regexp.Compile(expr)
 	if err != nil {
 		return nil, trimErrorPrefix(err)
 	}

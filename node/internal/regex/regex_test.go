@@ -33,8 +33,8 @@ func TestMatchStopsOnCancellation(t *testing.T) {
 		t.Errorf("Match continued after cancellation: checked %d times", checks)
 	}
 	never := func() bool { return false }
-	end := strings.Repeat("é", 1<<12)
-	if !p.Match(end+"aab", never) || p.Match(end+"aac", never) || !p.Match("ab", never) {
+	prefix := strings.Repeat("é", 1<<12)
+	if !p.Match(prefix+"aab", never) || p.Match(prefix+"aac", never) || !p.Match("ab", never) {
 		t.Error("a long string is matched differently from a short one")
 	}
 }

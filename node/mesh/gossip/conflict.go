@@ -33,7 +33,7 @@ func (e *ConflictError) Error() string {
 	return fmt.Sprintf("two live nodes use the ID %s, one at %s and one at %s: stop one of them, and start a copied node with an empty data directory", e.ID, e.Addr, e.OtherAddr)
 }
 
-func conflictOf(existing, other *memberlist.Node, self string) *ConflictError {
+func newConflictError(existing, other *memberlist.Node, self string) *ConflictError {
 	e := &ConflictError{
 		ID:   existing.Name,
 		Addr: nodeAddr(existing), OtherAddr: nodeAddr(other),

@@ -49,7 +49,7 @@ func (d delegate) LocalState(bool) []byte {
 	d.g.mu.Lock()
 	defer d.g.mu.Unlock()
 	own := d.g.own
-	if own.Hash == "" || (len(own.Gzip) > inlineManifest && d.g.cfg.Fetch != nil) {
+	if own.Hash == "" || (len(own.Gzip) > maxInlineManifest && d.g.cfg.Fetch != nil) {
 		return nil
 	}
 	return encodeState(own)
@@ -78,7 +78,7 @@ func (d delegate) NotifyLeave(n *memberlist.Node) { d.g.markGone(n.Name) }
 func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 	d.g.recoverCall("a member conflict", func() {
 		select {
-		case d.g.conflictC <- conflictOf(existing, other, d.g.cfg.NodeID):
+		case d.g.conflictC <- newConflictError(existing, other, d.g.cfg.NodeID):
 		default:
 		}
 	})

@@ -247,7 +247,7 @@ func (g *Gossip) runLoop(ctx context.Context) {
 			}
 		case <-tick.C:
 			g.prune()
-			g.memberLog.tally(time.Now())
+			g.memberLog.rollWindow(time.Now())
 			if c.due(time.Now()) {
 				kick(g.metaC)
 				kick(g.syncC)

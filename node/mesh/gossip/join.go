@@ -42,7 +42,7 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 			pause = startupProbeInterval
 		}
 		if !joined || g.alone() {
-			err := g.join(ctx, slices.Concat(g.cfg.Join, g.lost()))
+			err := g.join(ctx, slices.Concat(g.cfg.Join, g.lostAddrs()))
 			joined = err == nil
 			switch {
 			case joined:
@@ -64,7 +64,7 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 				lastLogged = time.Now()
 				g.log.Log(level, "no other node has responded yet", "next_try_in", pause.Round(time.Millisecond), "reason", strings.ReplaceAll(err.Error(), "\n", "; "))
 			}
-		} else if peers := append(g.missingPeers(), g.lost()...); len(peers) > 0 {
+		} else if peers := append(g.missingPeers(), g.lostAddrs()...); len(peers) > 0 {
 			round++
 			peer, aliveBefore := peers[round%len(peers)], len(g.Alive())
 			if err := g.join(ctx, []string{peer}); err == nil && len(g.Alive()) > aliveBefore {
@@ -119,9 +119,9 @@ func (g *Gossip) liveAddrs() map[string]bool {
 	return out
 }
 
-// lost lists the gossip addresses of members that are gone, and those from an earlier start at
-// which no member has been seen yet.
-func (g *Gossip) lost() []string {
+// lostAddrs lists the gossip addresses of members that are gone, and the addresses from an earlier
+// start at which no member has been seen yet.
+func (g *Gossip) lostAddrs() []string {
 	var out []string
 	seen := map[string]bool{}
 	for _, m := range g.Members() {
@@ -200,8 +200,8 @@ func (g *Gossip) recordVacancy(peer string, addrs []string) {
 	}
 }
 
-// Unanswered lists the Join addresses at which there has been no node for a minute.
-func (g *Gossip) Unanswered() (peers []string) {
+// UnresponsivePeers lists the Join addresses at which no node has been found for a minute.
+func (g *Gossip) UnresponsivePeers() (peers []string) {
 	missing := g.missingPeers()
 	g.mu.Lock()
 	defer g.mu.Unlock()

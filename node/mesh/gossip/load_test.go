@@ -15,11 +15,11 @@ func TestNoFalseDeathsUnderLoad(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") != "1" {
 		t.Skip("takes 30 s: set COFLUX_SLOW=1")
 	}
-	var list []*Gossip
+	var nodes []*Gossip
 	for i := range 3 {
 		cfg := Config{NodeID: fmt.Sprint("n", i), Label: "load", BindAddr: "127.0.0.1", Logger: testLogger(t)}
 		if i > 0 {
-			cfg.Join = []string{fmt.Sprint("127.0.0.1:", list[0].BoundPort())}
+			cfg.Join = []string{fmt.Sprint("127.0.0.1:", nodes[0].BoundPort())}
 		}
 		g, err := New(cfg)
 		if err != nil {
@@ -29,9 +29,9 @@ func TestNoFalseDeathsUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer g.Stop()
-		list = append(list, g)
+		nodes = append(nodes, g)
 	}
-	waitForAll(t, "start", list, func(g *Gossip) bool { return len(g.Alive()) == 3 })
+	waitForAll(t, "start", nodes, func(g *Gossip) bool { return len(g.Alive()) == 3 })
 	for range 4 * runtime.NumCPU() {
 		spinner := exec.Command(os.Args[0])
 		spinner.Env = append(os.Environ(), "GOSSIP_TEST_SPIN=1")
@@ -46,7 +46,7 @@ func TestNoFalseDeathsUnderLoad(t *testing.T) {
 	suspects, tick := 0, time.NewTicker(20*time.Millisecond)
 	defer tick.Stop()
 	for begin := time.Now(); time.Since(begin) < 30*time.Second; <-tick.C {
-		for _, g := range list {
+		for _, g := range nodes {
 			for _, m := range g.Members() {
 				switch m.State {
 				case Gone:

@@ -53,9 +53,9 @@ func (l *memberLog) Write(line []byte) (int, error) {
 	return l.lines.Write(line)
 }
 
-// tally starts a new window when the current one has ended, and logs how many messages were
+// rollWindow starts a new window when the current one has ended, and logs how many messages were
 // suppressed in it.
-func (l *memberLog) tally(now time.Time) {
+func (l *memberLog) rollWindow(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.count == 0 || now.Sub(l.since) < warningWindow {
@@ -67,5 +67,5 @@ func (l *memberLog) tally(now time.Time) {
 	l.count = 0
 }
 
-// Foreign reports whether nodes with a different secret have contacted this one.
-func (g *Gossip) Foreign() bool { return g.memberLog.foreign.Load() > 0 }
+// SawForeignNodes reports whether nodes with a different secret have contacted this one.
+func (g *Gossip) SawForeignNodes() bool { return g.memberLog.foreign.Load() > 0 }

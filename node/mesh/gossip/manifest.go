@@ -16,9 +16,9 @@ const (
 	MaxManifest = 1 << 20
 	// maxUncompressed is the maximum size of a manifest after decompression.
 	maxUncompressed = 16 << 20
-	// inlineManifest is the largest manifest that is included in every push/pull. Larger ones are
-	// only fetched, so that a state sync stays cheap.
-	inlineManifest = 64 << 10
+	// maxInlineManifest is the size of the largest manifest that is included in every push/pull.
+	// Larger ones are only fetched, so that a state sync stays cheap.
+	maxInlineManifest = 64 << 10
 
 	stateMagic   = 'M'
 	stateVersion = 1

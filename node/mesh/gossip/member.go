@@ -9,12 +9,12 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// keepGone is how long a member that died or left stays in the list.
-const keepGone = 24 * time.Hour
+// goneMemberTTL is how long a member that died or left stays in the list.
+const goneMemberTTL = 24 * time.Hour
 
-// suspectFor is how long a suspicion lasts without new evidence. The failure detector decides well
-// before that, so a suspicion that remains is due to a lost ack.
-const suspectFor = 5 * time.Second
+// suspicionTTL is how long a suspicion lasts without new evidence. The failure detector decides
+// well before that, so a suspicion that remains is due to a lost ack.
+const suspicionTTL = 5 * time.Second
 
 // missedProbeTTL is how long a missed probe counts. maxMissedProbes limits the memory that reports
 // from other nodes can use on this node.
@@ -71,7 +71,7 @@ type row struct {
 	content      []byte
 }
 
-func memberOf(n *memberlist.Node, self string) (Member, error) {
+func newMember(n *memberlist.Node, self string) (Member, error) {
 	m, err := decodeMeta(n.Meta)
 	ip := n.Addr.String()
 	host := m.Host
@@ -99,7 +99,7 @@ func hostPort(host string, port uint16) string {
 
 // upsert records a live member with its latest metadata.
 func (g *Gossip) upsert(n *memberlist.Node) {
-	m, err := memberOf(n, g.cfg.NodeID)
+	m, err := newMember(n, g.cfg.NodeID)
 	if err != nil {
 		g.log.Warn("cannot read a member's metadata; listing it by address only", "node", n.Name, "error", err)
 	}
@@ -184,10 +184,10 @@ func (g *Gossip) prune() {
 	now := time.Now()
 	for id, r := range g.rows {
 		switch {
-		case r.State == Gone && now.Sub(r.Since) > keepGone:
+		case r.State == Gone && now.Sub(r.Since) > goneMemberTTL:
 			delete(g.rows, id)
 			g.notifyLocked()
-		case r.State == Suspect && now.Sub(r.suspectedAt) > suspectFor:
+		case r.State == Suspect && now.Sub(r.suspectedAt) > suspicionTTL:
 			g.setStateLocked(r, Alive)
 		}
 	}

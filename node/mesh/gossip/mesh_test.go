@@ -29,7 +29,7 @@ func testLogger(*testing.T) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Error})
 }
 
-func sees(id string, want State) func(*Gossip) bool {
+func memberInState(id string, want State) func(*Gossip) bool {
 	return func(g *Gossip) bool {
 		m, ok := g.Lookup(id)
 		return ok && m.State == want
@@ -75,8 +75,8 @@ func startReloadDie(t *testing.T, n, trial int) {
 	m.kill(last)
 	suspected := false
 	died := m.waitAll(limit, "death", func(g *Gossip) bool {
-		suspected = suspected || sees(last, Suspect)(g)
-		return sees(last, Gone)(g)
+		suspected = suspected || memberInState(last, Suspect)(g)
+		return memberInState(last, Gone)(g)
 	})
 	if !suspected {
 		t.Error("a dying node was never seen as suspect")
@@ -98,7 +98,7 @@ func TestLeaveIsSeenImmediately(t *testing.T) {
 		m.waitAll(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 3 })
 		m.nodes["c"].Leave(time.Second)
 		m.kill("c")
-		m.waitAll(500*time.Millisecond, "leave", sees("c", Gone))
+		m.waitAll(500*time.Millisecond, "leave", memberInState("c", Gone))
 	})
 }
 
@@ -109,16 +109,16 @@ func TestRestartOnAnotherAddress(t *testing.T) {
 	for trial := range trials(10) {
 		synctest.Test(t, func(t *testing.T) {
 			var conflicts []error
-			watch := func(c *Config) { c.OnConflict = func(err error) { conflicts = append(conflicts, err) } }
+			recordConflicts := func(c *Config) { c.OnConflict = func(err error) { conflicts = append(conflicts, err) } }
 			m := newMesh(t)
 			defer m.stop()
-			m.start("a", watch)
-			m.start("b", watch)
-			m.start("c", watch)
+			m.start("a", recordConflicts)
+			m.start("b", recordConflicts)
+			m.start("c", recordConflicts)
 			m.waitAll(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 3 })
 			time.Sleep(time.Duration(trial) * 31 * time.Millisecond)
 			m.kill("c")
-			c := m.start("c", watch)
+			c := m.start("c", recordConflicts)
 			self, _ := c.Lookup("c")
 			took := m.waitAll(3*time.Second, "new address", func(g *Gossip) bool {
 				got, _ := g.Lookup("c")
@@ -143,11 +143,11 @@ func TestTwoLiveNodesWithOneID(t *testing.T) {
 		m.waitAll(2*time.Second, "start", func(g *Gossip) bool { return len(g.Alive()) == 2 })
 		conflicts := make(chan error, 8)
 		m.start("b", func(c *Config) { c.OnConflict = func(err error) { conflicts <- err } })
-		first := m.boots - 1
+		firstBoot := m.boots - 1
 		select {
 		case err := <-conflicts:
 			var conflict *ConflictError
-			if !errors.As(err, &conflict) || !conflict.Self || conflict.ID != "b" || conflict.OtherBoot != fmt.Sprintf("boot%03d", first) {
+			if !errors.As(err, &conflict) || !conflict.Self || conflict.ID != "b" || conflict.OtherBoot != fmt.Sprintf("boot%03d", firstBoot) {
 				t.Errorf("got %#v", err)
 			}
 			if !strings.Contains(err.Error(), "two live nodes use the ID b") {
@@ -168,14 +168,14 @@ func TestPartitionHeals(t *testing.T) {
 		for i := range 5 {
 			m.start(fmt.Sprint("node", i), nil)
 		}
-		all := func(g *Gossip) bool { return len(g.Alive()) == 5 }
-		m.waitAll(2*time.Second, "start", all)
+		allAlive := func(g *Gossip) bool { return len(g.Alive()) == 5 }
+		m.waitAll(2*time.Second, "start", allAlive)
 		side := func(addr string) bool { return addr < "10.0.0.4" }
 		m.h.setPartition(func(from, to string) bool { return side(from) != side(to) })
 		m.waitAll(5*time.Second, "partition", func(g *Gossip) bool { return len(g.Alive()) < 4 })
 		time.Sleep(3 * time.Minute)
 		m.h.setPartition(nil)
-		took := m.waitAll(15*time.Second, "heal", all)
+		took := m.waitAll(15*time.Second, "heal", allAlive)
 		t.Logf("healed after %s", took)
 	})
 }
@@ -232,9 +232,9 @@ func TestPushPullAloneCarriesManifests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t)
 		defer m.stop()
-		none := func(c *Config) { c.Fetch = nil }
-		m.start("a", none)
-		m.start("b", none)
+		noFetch := func(c *Config) { c.Fetch = nil }
+		m.start("a", noFetch)
+		m.start("b", noFetch)
 		m.waitAll(2*time.Second, "start", func(g *Gossip) bool { return len(g.Manifests()) == 2 })
 		if err := m.nodes["b"].SetManifest([]byte("later")); err != nil {
 			t.Fatal(err)
@@ -287,7 +287,7 @@ func TestGoneMembersAreKeptForADay(t *testing.T) {
 			t.Fatal(err)
 		}
 		g.rows["b"] = &row{Member: Member{ID: "b", State: Gone, Since: time.Now()}}
-		time.Sleep(keepGone - time.Minute)
+		time.Sleep(goneMemberTTL - time.Minute)
 		if g.prune(); len(g.Members()) != 1 {
 			t.Error("a departed member was pruned too early")
 		}
@@ -298,12 +298,12 @@ func TestGoneMembersAreKeptForADay(t *testing.T) {
 	})
 }
 
-// trials returns the number of trials to run, which is all if COFLUX_SLOW=1.
-func trials(all int) int {
+// trials returns the number of trials to run: the full count if COFLUX_SLOW=1, and fewer otherwise.
+func trials(full int) int {
 	if os.Getenv("COFLUX_SLOW") == "1" {
-		return all
+		return full
 	}
-	return max(1, all/6)
+	return max(1, full/6)
 }
 
 // The node that all others are configured to join restarts on a new address, and so does another
@@ -317,8 +317,8 @@ func TestSeveralNodesRestart(t *testing.T) {
 		m.start("a", func(c *Config) { c.Join = nil })
 		m.start("b", nil)
 		c, _ := m.start("c", nil).Lookup("c")
-		all := func(g *Gossip) bool { return len(g.Alive()) == 3 }
-		m.waitAll(2*time.Second, "start", all)
+		allAlive := func(g *Gossip) bool { return len(g.Alive()) == 3 }
+		m.waitAll(2*time.Second, "start", allAlive)
 		time.Sleep(2 * time.Minute)
 		m.kill("a")
 		m.kill("b")
@@ -326,12 +326,12 @@ func TestSeveralNodesRestart(t *testing.T) {
 		known := []string{"10.0.0.2:7946", c.GossipAddr}
 		first, _ := m.start("a", func(c *Config) { c.Join, c.Known = nil, known }).Lookup("a")
 		m.start("b", func(c *Config) { c.Join, c.Known = []string{first.GossipAddr}, known })
-		t.Logf("converged after %s", m.waitAll(3*time.Second, "all", all))
+		t.Logf("converged after %s", m.waitAll(3*time.Second, "all", allAlive))
 	})
 }
 
-// A node has joined the mesh through its first join address. Peers that start later and know no
-// member of the mesh are still found, because the node keeps trying its other join addresses.
+// A node has joined the mesh through its first join address. It still discovers peers that start
+// later without the address of any member, because it keeps trying its other join addresses.
 func TestLaterJoinAddressesAreTried(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

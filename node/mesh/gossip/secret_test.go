@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-func key(b byte) func(*Config) {
+func withKey(b byte) func(*Config) {
 	return func(c *Config) { c.SecretKeys = [][]byte{bytes.Repeat([]byte{b}, 32)} }
 }
 
@@ -28,11 +28,11 @@ func TestDifferentSecretIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t)
 		defer m.stop()
-		m.start("a", key(1))
+		m.start("a", withKey(1))
 		for _, outsider := range []struct {
 			id   string
 			edit func(*Config)
-		}{{"b", key(2)}, {"c", func(*Config) {}}} {
+		}{{"b", withKey(2)}, {"c", func(*Config) {}}} {
 			var refusal atomic.Value
 			g := m.start(outsider.id, func(c *Config) {
 				outsider.edit(c)
@@ -46,7 +46,7 @@ func TestDifferentSecretIsRefused(t *testing.T) {
 				t.Errorf("%s got %s", outsider.id, got)
 			}
 		}
-		m.start("d", key(1))
+		m.start("d", withKey(1))
 		if got := m.nodes["a"].Alive(); !cmp.Equal(got, []string{"a", "d"}) {
 			time.Sleep(2 * time.Second)
 			if diff := cmp.Diff([]string{"a", "d"}, m.nodes["a"].Alive()); diff != "" {
@@ -56,13 +56,14 @@ func TestDifferentSecretIsRefused(t *testing.T) {
 	})
 }
 
-// A node with a wrong --join appears to be waiting for others, so the log says how to correct it.
+// A node with a wrong --join appears to be waiting for other nodes, so the log explains how to
+// correct it.
 func TestWrongJoinAddresses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t)
 		defer m.stop()
-		g := m.start("a", key(1))
+		g := m.start("a", withKey(1))
 		if err := g.join(t.Context(), []string{"10.0.0.1:7946"}); !errors.Is(err, errOnlySelf) {
 			t.Errorf("joining only its own address: %v", err)
 		}
@@ -89,7 +90,7 @@ func TestKeyRotation(t *testing.T) {
 		defer m.stop()
 		ids := []string{"a", "b", "c"}
 		for _, id := range ids {
-			m.start(id, key(1))
+			m.start(id, withKey(1))
 		}
 		time.Sleep(5 * time.Second)
 		old, next := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
@@ -102,14 +103,14 @@ func TestKeyRotation(t *testing.T) {
 					time.Sleep(100 * time.Millisecond)
 					for _, observer := range ids {
 						if diff := cmp.Diff(ids, m.nodes[observer].Alive()); diff != "" {
-							t.Fatalf("%s after %s got %v keys: %s", observer, id, len(keys), diff)
+							t.Fatalf("members seen by %s after %s switched to %v keys: %s", observer, id, len(keys), diff)
 						}
 					}
 				}
 			}
 		}
-		m.start("late", key(1))
-		m.start("new", key(2))
+		m.start("late", withKey(1))
+		m.start("new", withKey(2))
 		time.Sleep(10 * time.Second)
 		if diff := cmp.Diff([]string{"a", "b", "c", "new"}, m.nodes["a"].Alive()); diff != "" {
 			t.Error(diff)
@@ -124,7 +125,7 @@ func TestForgedMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t)
 		defer m.stop()
-		m.start("a", key(1))
+		m.start("a", withKey(1))
 		conn, err := m.h.port().DialTimeout("10.0.0.1:7946", time.Second)
 		if err != nil {
 			t.Fatal(err)
@@ -135,7 +136,7 @@ func TestForgedMessage(t *testing.T) {
 			_, _ = conn.Write(binary.BigEndian.AppendUint64([]byte("\x08\x81\xaaUserMsgLen\xcf"), 1<<62))
 		}()
 		_, _ = io.ReadAll(conn)
-		m.start("b", key(1))
+		m.start("b", withKey(1))
 		m.waitAll(5*time.Second, "a new member", func(g *Gossip) bool { return len(g.Alive()) == 2 })
 	})
 }
@@ -148,11 +149,11 @@ func TestWarningsAreRateLimited(t *testing.T) {
 	for range 1000 {
 		fmt.Fprintln(l, "[ERR] memberlist: rubbish")
 	}
-	l.tally(time.Now())
+	l.rollWindow(time.Now())
 	if got := strings.Count(out.String(), "rubbish"); got != maxWarnings {
 		t.Errorf("%d lines", got)
 	}
-	l.tally(time.Now().Add(2 * warningWindow))
+	l.rollWindow(time.Now().Add(2 * warningWindow))
 	fmt.Fprintln(l, "[WARN] memberlist: more")
 	if got := out.String(); !strings.Contains(got, "count=990") || !strings.Contains(got, "[WARN]  memberlist: more") {
 		t.Error(got)
@@ -163,12 +164,12 @@ func TestWarningsAreRateLimited(t *testing.T) {
 // longer count once they close.
 func TestStreamsAreBounded(t *testing.T) {
 	t.Parallel()
-	var held atomic.Int64
-	held.Store(maxUnread - 10)
+	var totalRead atomic.Int64
+	totalRead.Store(maxUnread - 10)
 	a, b := net.Pipe()
 	defer b.Close()
 	go func() { _, _ = b.Write(make([]byte, 20)) }()
-	c := &countedConn{Conn: a, totalRead: &held}
+	c := &countedConn{Conn: a, totalRead: &totalRead}
 	buf := make([]byte, 8)
 	if n, err := c.Read(buf); n != 8 || err != nil {
 		t.Errorf("%d, %v", n, err)
@@ -178,7 +179,7 @@ func TestStreamsAreBounded(t *testing.T) {
 	}
 	c.Close()
 	c.Close()
-	if got := held.Load(); got != maxUnread-10 {
+	if got := totalRead.Load(); got != maxUnread-10 {
 		t.Errorf("%d bytes are still counted", got-maxUnread+10)
 	}
 }

@@ -44,18 +44,18 @@ func TestRealSockets(t *testing.T) {
 	}
 	waitForAll(t, "reload", list, hasCode("n1", "code"))
 
-	taken, err := New(Config{NodeID: "late", BindAddr: "127.0.0.1", BindPort: list[0].BoundPort(), Logger: testLogger(t)})
+	conflicting, err := New(Config{NodeID: "late", BindAddr: "127.0.0.1", BindPort: list[0].BoundPort(), Logger: testLogger(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer taken.Stop()
-	if err := taken.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "--gossip-port") {
+	defer conflicting.Stop()
+	if err := conflicting.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "--gossip-port") {
 		t.Errorf("start on a port that is in use: %v", err)
 	}
 
 	list[2].Stop()
 	list[2].Stop() // a second Stop is harmless
-	waitForAll(t, "death", list[:2], sees("n2", Gone))
+	waitForAll(t, "death", list[:2], memberInState("n2", Gone))
 }
 
 // waitForAll polls with a deadline that leaves room for a busy machine.

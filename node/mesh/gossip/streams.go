@@ -18,8 +18,8 @@ const maxUnread = 32 << 20
 
 var errReceiveLimit = errors.New("too much data is being received concurrently")
 
-// tlsMark is the first byte of a TLS handshake. No memberlist stream starts with it.
-const tlsMark = 0x16
+// tlsHandshakeByte is the first byte of a TLS handshake. No memberlist stream starts with it.
+const tlsHandshakeByte = 0x16
 
 // acceptLoop separates memberlist's streams from the connections of joining machines, and counts
 // their bytes. It must outlive the listener, which blocks until its streams are accepted.
@@ -48,12 +48,12 @@ func (t *transport) dispatch(conn *countedConn) {
 	}
 	conn.SetReadDeadline(time.Time{})
 	conn.first = first[:]
-	if first[0] == tlsMark {
-		if t.joining == nil {
+	if first[0] == tlsHandshakeByte {
+		if t.onJoining == nil {
 			conn.Close()
 			return
 		}
-		t.joining(conn)
+		t.onJoining(conn)
 		return
 	}
 	select {

@@ -15,11 +15,11 @@ import (
 // transport wraps memberlist's transport with dials that are cancelled when gossip stops.
 type transport struct {
 	*memberlist.NetTransport
-	ctx     context.Context // cancelled by Stop, which a dial cannot detect otherwise
-	streams chan net.Conn   // incoming streams
-	joining func(net.Conn)  // see Config.OnJoining
-	down    chan struct{}   // closed by Shutdown
-	once    sync.Once       // closes down
+	ctx       context.Context // cancelled by Stop, which a dial cannot detect otherwise
+	streams   chan net.Conn   // incoming streams
+	onJoining func(net.Conn)  // see Config.OnJoining
+	down      chan struct{}   // closed by Shutdown
+	once      sync.Once       // closes down
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
@@ -63,7 +63,7 @@ func (g *Gossip) memberlistConfig(startCtx, runCtx context.Context) (*memberlist
 	if err != nil {
 		return nil, err
 	}
-	t := &transport{NetTransport: nt, ctx: runCtx, streams: make(chan net.Conn), joining: g.cfg.OnJoining, down: make(chan struct{})}
+	t := &transport{NetTransport: nt, ctx: runCtx, streams: make(chan net.Conn), onJoining: g.cfg.OnJoining, down: make(chan struct{})}
 	g.wg.Go(t.acceptLoop)
 	c.Transport = t
 	c.BindPort = nt.GetAutoBindPort()

@@ -72,7 +72,7 @@ func TestConfigIsValidated(t *testing.T) {
 		"bad expect": {NodeID: "a", BootstrapExpect: -1, Logger: testLogger(t)},
 	} {
 		if _, err := New(cfg); err == nil {
-			t.Errorf("%s: was accepted", name)
+			t.Errorf("%s: the config was accepted", name)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestManifestLimits(t *testing.T) {
 	}
 }
 
-func FuzzForeignBytes(f *testing.F) {
+func FuzzUntrustedInput(f *testing.F) {
 	m := largestMeta()
 	b, _ := m.encode()
 	f.Add(b)

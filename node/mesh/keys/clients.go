@@ -17,10 +17,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
-// ForClients returns a listener on which clients use HTTPS. Only the proxies at the given addresses
-// use plain HTTP. The files contain the operator's certificate; without them, the node presents the
-// mesh's certificate.
-func (r *Ring) ForClients(ln net.Listener, proxies []string, certFile, keyFile string, log hclog.Logger) (net.Listener, error) {
+// ClientListener returns a listener on which clients use HTTPS. Only the proxies at the given
+// addresses use plain HTTP. The files contain the operator's certificate; without them, the node
+// presents the mesh's certificate.
+func (r *Ring) ClientListener(ln net.Listener, proxies []string, certFile, keyFile string, log hclog.Logger) (net.Listener, error) {
 	certs := &clientCertificates{mesh: r.identities, certFile: certFile, keyFile: keyFile, log: log}
 	if certFile != "" {
 		if err := certs.reload(); err != nil {

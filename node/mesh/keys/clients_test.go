@@ -28,7 +28,7 @@ func testAuthority(t *testing.T) *trust.Authority {
 	return a
 }
 
-func identitiesOf(a *trust.Authority) *identities {
+func newTestIdentities(a *trust.Authority) *identities {
 	return &identities{known: []identity{{a, a.Holder("n1", []string{"127.0.0.1"})}}}
 }
 
@@ -68,7 +68,7 @@ func get(t *testing.T, url string, config *tls.Config, header ...string) (string
 func TestPlainHTTPOnlyFromProxies(t *testing.T) {
 	t.Parallel()
 	a := testAuthority(t)
-	certs := &clientCertificates{mesh: identitiesOf(a)}
+	certs := &clientCertificates{mesh: newTestIdentities(a)}
 	if got, err := get(t, "http://"+serveSecured(t, certs, "10.0.0.1"), nil, "1.2.3.4"); err != nil || !strings.Contains(got, "HTTPS server") {
 		t.Errorf("plain HTTP was served: %q, %v", got, err)
 	}
@@ -85,7 +85,7 @@ func TestOlderClients(t *testing.T) {
 	a := testAuthority(t)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(a.PEM())
-	url := "https://" + serveSecured(t, &clientCertificates{mesh: identitiesOf(a)})
+	url := "https://" + serveSecured(t, &clientCertificates{mesh: newTestIdentities(a)})
 	for version, served := range map[uint16]bool{tls.VersionTLS11: false, tls.VersionTLS12: true, tls.VersionTLS13: true} {
 		if _, err := get(t, url, &tls.Config{RootCAs: roots, MinVersion: version, MaxVersion: version}); (err == nil) != served {
 			t.Errorf("%s: %v", tls.VersionName(version), err)
@@ -98,16 +98,16 @@ func TestOlderClients(t *testing.T) {
 func TestCustomCertificateReload(t *testing.T) {
 	t.Parallel()
 	dir, mesh := t.TempDir(), testAuthority(t)
-	certs := &clientCertificates{mesh: identitiesOf(mesh), certFile: filepath.Join(dir, "cert"), keyFile: filepath.Join(dir, "key"), log: hclog.NewNullLogger()}
-	changed := time.Now()
+	certs := &clientCertificates{mesh: newTestIdentities(mesh), certFile: filepath.Join(dir, "cert"), keyFile: filepath.Join(dir, "key"), log: hclog.NewNullLogger()}
+	modTime := time.Now()
 	write := func(cert, key []byte) {
 		t.Helper()
-		changed = changed.Add(time.Second) // some file systems store whole seconds
-		for file, text := range map[string][]byte{certs.certFile: cert, certs.keyFile: key} {
-			if err := os.WriteFile(file, text, 0o600); err != nil {
+		modTime = modTime.Add(time.Second) // some file systems store whole seconds
+		for file, data := range map[string][]byte{certs.certFile: cert, certs.keyFile: key} {
+			if err := os.WriteFile(file, data, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if err := os.Chtimes(file, changed, changed); err != nil {
+			if err := os.Chtimes(file, modTime, modTime); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -138,7 +138,7 @@ func TestCustomCertificateReload(t *testing.T) {
 		name      string
 		cert, key []byte
 		served    int
-	}{{"the first", pairs[0][0], pairs[0][1], 0}, {"half written", pairs[1][0], pairs[0][1], 0}, {"the second", pairs[1][0], pairs[1][1], 1}} {
+	}{{"first certificate", pairs[0][0], pairs[0][1], 0}, {"half written", pairs[1][0], pairs[0][1], 0}, {"second certificate", pairs[1][0], pairs[1][1], 1}} {
 		write(step.cert, step.key)
 		for i, trusted := range roots {
 			if _, err := get(t, url, trusted.Clone()); (err == nil) != (i == step.served) {

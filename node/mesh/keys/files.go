@@ -51,17 +51,17 @@ func saveSecrets(file string, s transport.Secrets) error {
 // returns the paths of the files. It uses the mesh of the node in dataDir, or a new mesh if dataDir
 // is empty.
 func WriteKeys(out, dataDir string) (files []string, err error) {
-	secrets := transport.Only(transport.NewSecret())
+	secrets := transport.SingleSecret(transport.NewSecret())
 	if dataDir != "" {
 		if secrets, err = readSecrets(filepath.Join(dataDir, SecretFile)); err != nil {
 			return nil, err
 		}
 	}
-	authority, err := secrets.Now.Authority()
+	authority, err := secrets.Primary.Authority()
 	if err != nil {
 		return nil, err
 	}
-	admin, err := FirstToken(secrets.Now)
+	admin, err := FirstToken(secrets.Primary)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func Adopt(dataDir, file string) error {
 	}
 	for _, secret := range oldSecrets.All() {
 		if !slices.Contains(newSecrets.All(), secret) {
-			newSecrets.Past = append(newSecrets.Past, secret)
+			newSecrets.Previous = append(newSecrets.Previous, secret)
 		}
 	}
 	return saveSecrets(path, newSecrets)
@@ -139,7 +139,7 @@ func userSecret(dirs []string) (s transport.Secret, err error) {
 		}
 		file := filepath.Join(dir, SecretFile)
 		if _, err = os.Lstat(file); errors.Is(err, fs.ErrNotExist) {
-			text := transport.Only(transport.NewSecret()).Text()
+			text := transport.SingleSecret(transport.NewSecret()).Text()
 			err = atomicfile.WriteNew(file, []byte(text), atomicfile.Options{Sync: atomicfile.SyncContent}) // fails if another node created it first
 			if err != nil && !errors.Is(err, fs.ErrExist) {
 				continue
@@ -149,7 +149,7 @@ func userSecret(dirs []string) (s transport.Secret, err error) {
 			return s, err
 		}
 		secrets, err := readSecrets(file)
-		return secrets.Now, err
+		return secrets.Primary, err
 	}
 	return s, fmt.Errorf("found no directory for the secret that this user's nodes share on loopback; set %s to the output of 'openssl rand -hex 32' for all of them: %w", SecretEnvVar, err)
 }
@@ -158,7 +158,7 @@ func userSecret(dirs []string) (s transport.Secret, err error) {
 func sharesUserSecret(s transport.Secret, dirs []string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool {
 		secrets, err := readSecrets(filepath.Join(dir, SecretFile))
-		return err == nil && secrets.Now == s
+		return err == nil && secrets.Primary == s
 	})
 }
 

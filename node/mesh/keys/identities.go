@@ -47,11 +47,11 @@ func (i *identities) all() []identity {
 	return i.known
 }
 
-// mesh returns the current fingerprint of the mesh.
-func (i *identities) mesh() trust.Fingerprint { return i.all()[0].Fingerprint() }
+// fingerprint returns the current fingerprint of the mesh.
+func (i *identities) fingerprint() trust.Fingerprint { return i.all()[0].Fingerprint() }
 
-// meshes returns all fingerprints by which clients identify the mesh, the current one first.
-func (i *identities) meshes() (all []trust.Fingerprint) {
+// fingerprints returns all fingerprints by which clients identify the mesh, the current one first.
+func (i *identities) fingerprints() (all []trust.Fingerprint) {
 	for _, id := range i.all() {
 		all = append(all, id.Fingerprint())
 	}
@@ -74,6 +74,6 @@ func (i *identities) currentCert(*tls.ClientHelloInfo) (*tls.Certificate, error)
 
 // requestedCert returns the certificate that the client can verify.
 func (i *identities) requestedCert(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	f, _ := trust.RequestedFingerprint(hello.SupportedProtos, i.meshes())
+	f, _ := trust.RequestedFingerprint(hello.SupportedProtos, i.fingerprints())
 	return i.byFingerprint(f).holder.Certificate(time.Now())
 }

@@ -18,16 +18,16 @@ import (
 
 // startJoinServer starts a mesh's join server on a loopback port, and returns it with a join token
 // for one machine.
-func startJoinServer(t *testing.T, secret transport.Secret) (d *JoinServer, addr string, token trust.Token) {
+func startJoinServer(t *testing.T, secret transport.Secret) (server *JoinServer, addr string, token trust.Token) {
 	t.Helper()
-	ring, err := Open(t.TempDir(), "n1", []string{"127.0.0.1"}, transport.Only(secret))
+	ring, err := Open(t.TempDir(), "n1", []string{"127.0.0.1"}, transport.SingleSecret(secret))
 	if err != nil {
 		t.Fatal(err)
 	}
 	store, _ := testkit.Store(t)
-	token = trust.NewToken(trust.JoinPrefix, ring.Mesh())
+	token = trust.NewToken(trust.JoinPrefix, ring.Fingerprint())
 	testkit.Decide(t, store, time.Now(), &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: 1, For: 60_000})
-	d = NewJoinServer(ring, testkit.Decider(store), hclog.NewNullLogger())
+	server = NewJoinServer(ring, testkit.Decider(store), hclog.NewNullLogger())
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -39,10 +39,10 @@ func startJoinServer(t *testing.T, secret transport.Secret) (d *JoinServer, addr
 			if err != nil {
 				return
 			}
-			go d.ServeConn(t.Context(), conn)
+			go server.ServeConn(t.Context(), conn)
 		}
 	}()
-	return d, ln.Addr().String(), token
+	return server, ln.Addr().String(), token
 }
 
 // TestLostJoinResponse cuts the connection before the response arrives. The machine retries, and is
@@ -57,7 +57,7 @@ func TestLostJoinResponse(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if resp, err := sendJoinRequest(t.Context(), addr, token, machine); err != nil || resp.Secret != transport.Only(secret).Text() {
+		if resp, err := sendJoinRequest(t.Context(), addr, token, machine); err != nil || resp.Secret != transport.SingleSecret(secret).Text() {
 			t.Fatalf("%+v, %v", resp, err)
 		}
 	}
@@ -70,16 +70,16 @@ func TestLostJoinResponse(t *testing.T) {
 func TestMalformedJoinRequests(t *testing.T) {
 	t.Parallel()
 	_, addr, token := startJoinServer(t, transport.NewSecret())
-	for _, sent := range []string{"{", "[]", `{"token":"cflj_"}`, `{"token":5}`, strings.Repeat("x", 1<<16)} {
+	for _, request := range []string{"{", "[]", `{"token":"cflj_"}`, `{"token":5}`, strings.Repeat("x", 1<<16)} {
 		conn, err := tls.Dial("tcp", addr, trust.PinnedNode(token.Mesh))
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = io.WriteString(conn, sent)
+		_, _ = io.WriteString(conn, request)
 		_ = conn.CloseWrite()
 		var resp joinResponse
 		if err := json.NewDecoder(conn).Decode(&resp); err == nil && (resp.Secret != "" || resp.Refused == "") {
-			t.Errorf("%.20q: %+v", sent, resp)
+			t.Errorf("%.20q: %+v", request, resp)
 		}
 		conn.Close()
 	}
@@ -88,11 +88,11 @@ func TestMalformedJoinRequests(t *testing.T) {
 // Connections that start TLS and then send nothing do not keep a machine from joining.
 func TestJoinDespiteIdleConnections(t *testing.T) {
 	t.Parallel()
-	d, addr, token := startJoinServer(t, transport.NewSecret())
+	server, addr, token := startJoinServer(t, transport.NewSecret())
 	pending := func() int {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		return len(d.waiting)
+		server.mu.Lock()
+		defer server.mu.Unlock()
+		return len(server.waiting)
 	}
 	for range maxPendingJoinConns + 1 {
 		conn, err := net.Dial("tcp", addr)

@@ -37,10 +37,10 @@ type joinRequest struct {
 
 type joinResponse struct {
 	Secret string `json:"secret,omitempty"`
-	// Refused is the reason why the machine may not join. Later is the reason why it cannot join
-	// yet.
-	Refused string `json:"refused,omitempty"`
-	Later   string `json:"later,omitempty"`
+	// Refused is the reason why the machine may not join. RetryReason is the reason why it cannot
+	// join yet.
+	Refused     string `json:"refused,omitempty"`
+	RetryReason string `json:"later,omitempty"`
 }
 
 const (
@@ -62,8 +62,8 @@ func (c Settings) RequestJoin(ctx context.Context, log hclog.Logger) error {
 		return err
 	}
 	if secrets, err := readSecrets(filepath.Join(c.DataDir, SecretFile)); err == nil {
-		known := &identities{}
-		if err := known.use(secrets); err != nil || !slices.Contains(known.meshes(), token.Mesh) {
+		ids := &identities{}
+		if err := ids.use(secrets); err != nil || !slices.Contains(ids.fingerprints(), token.Mesh) {
 			return errors.Join(err, fmt.Errorf("the join token is for a different mesh than the one that data directory %s belongs to: omit the token, or use a different --data-dir", c.DataDir))
 		}
 		return nil
@@ -98,10 +98,10 @@ const machineFile = ".joining"
 func machineSecret(dir string) (transport.Secret, error) {
 	file := filepath.Join(dir, machineFile)
 	if s, err := readSecrets(file); err == nil {
-		return s.Now, nil
+		return s.Primary, nil
 	}
 	s := transport.NewSecret()
-	return s, saveSecrets(file, transport.Only(s))
+	return s, saveSecrets(file, transport.SingleSecret(s))
 }
 
 // joinAny sends the join request to each node in turn until one responds.
@@ -121,7 +121,7 @@ func joinAny(ctx context.Context, nodes []string, token trust.Token, machine tra
 			case errors.Is(err, trust.ErrOtherMesh):
 				return transport.Secrets{}, fmt.Errorf("the node at %s belongs to a different mesh than the join token, or the mesh secret has since been rotated: check --join, and create a new token with 'coflux join-token'", addr)
 			case err == nil:
-				err = errors.New(response.Later)
+				err = errors.New(response.RetryReason)
 			}
 			failures = append(failures, fmt.Errorf("%s: %w", addr, err))
 		}
@@ -130,7 +130,7 @@ func joinAny(ctx context.Context, nodes []string, token trust.Token, machine tra
 			lastLogged = text
 			log.Warn("cannot join the mesh yet; retrying every second", "error", joinErr)
 		}
-		if !clock.Pause(ctx, time.Second) {
+		if !clock.Sleep(ctx, time.Second) {
 			return transport.Secrets{}, fmt.Errorf("cannot join the mesh because no node responded: %s; check --join, and that the TCP port is open", lastLogged)
 		}
 	}

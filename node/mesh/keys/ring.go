@@ -49,13 +49,13 @@ func Open(dataDir, node string, hosts []string, s transport.Secrets) (*Ring, err
 func (r *Ring) Secrets() transport.Secrets { return *r.secrets.Load() }
 
 // Current returns the current secret.
-func (r *Ring) Current() transport.Secret { return r.Secrets().Now }
+func (r *Ring) Current() transport.Secret { return r.Secrets().Primary }
 
-// Mesh returns the current fingerprint of the mesh.
-func (r *Ring) Mesh() trust.Fingerprint { return r.identities.mesh() }
+// Fingerprint returns the current fingerprint of the mesh.
+func (r *Ring) Fingerprint() trust.Fingerprint { return r.identities.fingerprint() }
 
-// Meshes returns all fingerprints by which clients identify the mesh, the current one first.
-func (r *Ring) Meshes() []trust.Fingerprint { return r.identities.meshes() }
+// Fingerprints returns all fingerprints by which clients identify the mesh, the current one first.
+func (r *Ring) Fingerprints() []trust.Fingerprint { return r.identities.fingerprints() }
 
 // Authority returns the CA certificate with fingerprint f, or the current one if there is none.
 func (r *Ring) Authority(f trust.Fingerprint) []byte { return r.identities.authority(f) }
@@ -85,14 +85,14 @@ func (r *Ring) ApplyStep(s transport.Secrets) error {
 	r.stepMu.Lock()
 	defer r.stepMu.Unlock()
 	current := r.Secrets()
-	learning := current.Also != (transport.Secret{}) && !current.Promoted()
+	learning := current.Secondary != (transport.Secret{}) && !current.Promoted()
 	switch {
-	case !slices.Contains(current.Accepted(), s.Now):
+	case !slices.Contains(current.Accepted(), s.Primary):
 		return errors.New("the node has not received the secret that it was asked to use")
-	case learning && s.Now == current.Now && s.Also != current.Also && time.Since(r.learnedAt) < rotationTimeout:
+	case learning && s.Primary == current.Primary && s.Secondary != current.Secondary && time.Since(r.learnedAt) < rotationTimeout:
 		return errors.New("another request is already rotating the secret: try again in a minute")
 	}
-	if s.Also != current.Also {
+	if s.Secondary != current.Secondary {
 		r.learnedAt = time.Now()
 	}
 	return r.use(s)

@@ -35,11 +35,11 @@ const (
 )
 
 // secretsDoc is a request to apply a rotation step, and the response to it. If Secrets is empty,
-// the node applies nothing and only reports Uses.
+// the node applies nothing and only reports SecretHash.
 type secretsDoc struct {
 	Secrets string `json:"secrets,omitempty"`
-	// Uses is the SHA-256 of the secret that the node uses.
-	Uses string `json:"uses,omitempty"`
+	// SecretHash is the SHA-256 of the secret that the node uses.
+	SecretHash string `json:"uses,omitempty"`
 }
 
 // Rotator rotates the mesh secret, and takes part in rotations coordinated by other nodes.
@@ -57,81 +57,81 @@ type Rotator struct {
 const pathSecrets = "/v1/secrets" // POST a rotation step
 
 // Routes returns the routes called by the node that coordinates a rotation.
-func (rep *Rotator) Routes() peers.Routes {
-	return peers.Routes{"POST " + pathSecrets: peers.PostJSONHandler(rep.handleStep)}
+func (rot *Rotator) Routes() peers.Routes {
+	return peers.Routes{"POST " + pathSecrets: peers.PostJSONHandler(rot.handleStep)}
 }
 
 // handleStep applies the step requested by the coordinating node.
-func (rep *Rotator) handleStep(_ context.Context, req secretsDoc) (any, error) {
+func (rot *Rotator) handleStep(_ context.Context, req secretsDoc) (any, error) {
 	if req.Secrets != "" {
 		s, err := transport.ParseSecrets(req.Secrets)
 		if err == nil {
-			err = rep.ApplyStep(s)
+			err = rot.ApplyStep(s)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	return secretsDoc{Uses: hashOf(rep.Current())}, nil
+	return secretsDoc{SecretHash: hashSecret(rot.Current())}, nil
 }
 
-func hashOf(s transport.Secret) string {
+func hashSecret(s transport.Secret) string {
 	sum := sha256.Sum256(s[:])
 	return hex.EncodeToString(sum[:])
 }
 
 // sendStep sends the rotation step s to node id, and returns the hash of the secret that the node
 // uses. If s is nil, it only fetches the hash.
-func (rep *Rotator) sendStep(ctx context.Context, id string, s *transport.Secrets) (secretHash string, err error) {
+func (rot *Rotator) sendStep(ctx context.Context, id string, s *transport.Secrets) (secretHash string, err error) {
 	var doc secretsDoc
 	if s != nil {
 		doc.Secrets = s.Text()
 	}
-	err = rep.Peers.PostJSON(ctx, id, pathSecrets, doc, &doc)
-	return doc.Uses, err
+	err = rot.Peers.PostJSON(ctx, id, pathSecrets, doc, &doc)
+	return doc.SecretHash, err
 }
 
 // Rotate rotates the mesh secret. If the mesh had a first token, that token expires with the old
 // secret, and Rotate returns the new one.
-func (rep *Rotator) Rotate(ctx context.Context) (firstToken string, err error) {
-	if rep.Loopback && sharesUserSecret(rep.Current(), userSecretDirs()) {
+func (rot *Rotator) Rotate(ctx context.Context) (firstToken string, err error) {
+	if rot.Loopback && sharesUserSecret(rot.Current(), userSecretDirs()) {
 		return "", &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the nodes of this mesh are on loopback and use their user's secret, which other users cannot access"}
 	}
 	ctx, cancel := context.WithTimeout(ctx, rotationTimeout)
 	defer cancel()
-	steps, err := rep.steps(ctx)
+	steps, err := rot.steps(ctx)
 	if err != nil {
 		return "", err
 	}
 	for i, step := range steps {
 		if i == len(steps)-1 {
-			if firstToken, err = rep.replaceFirstToken(ctx); err != nil {
+			if firstToken, err = rot.replaceFirstToken(ctx); err != nil {
 				return "", err
 			}
 		}
-		if err := rep.ApplyStep(step); err != nil { // so that this node can resume if only some of the others apply the step
+		if err := rot.ApplyStep(step); err != nil { // so that this node can resume if only some of the others apply the step
 			return "", incompleteRotationError(err)
 		}
-		if err := rep.forEachNode(ctx, func(ctx context.Context, id string) error {
-			_, err := rep.sendStep(ctx, id, &step)
+		if err := rot.forEachNode(ctx, func(ctx context.Context, id string) error {
+			_, err := rot.sendStep(ctx, id, &step)
 			return err
 		}); err != nil {
 			return "", err
 		}
-		clock.Pause(ctx, stepDelay)
+		clock.Sleep(ctx, stepDelay)
 	}
-	rep.Log.Info("rotated the mesh secret")
+	rot.Log.Info("rotated the mesh secret")
 	return firstToken, ctx.Err()
 }
 
 // steps returns the rotation steps to apply. If an earlier rotation was interrupted between two
 // steps, they are the remainder of that rotation.
-func (rep *Rotator) steps(ctx context.Context) ([]transport.Secrets, error) {
-	current := rep.Secrets()
+func (rot *Rotator) steps(ctx context.Context) ([]transport.Secrets, error) {
+	current := rot.Secrets()
 	var interrupted atomic.Bool
-	if err := rep.forEachNode(ctx, func(ctx context.Context, id string) error {
-		secretHash, err := rep.sendStep(ctx, id, nil)
-		if secretHash != hashOf(current.Now) {
+	if err := rot.forEachNode(ctx, func(ctx context.Context, id string) error {
+		secretHash, err := rot.sendStep(ctx, id, nil)
+		if secretHash != hashSecret(current.Primary) {
 			interrupted.Store(true)
 		}
 		return err
@@ -150,11 +150,11 @@ func (rep *Rotator) steps(ctx context.Context) ([]transport.Secrets, error) {
 
 // forEachNode runs call concurrently for all other nodes of the mesh. It fails if any node is
 // offline, because that node would be locked out.
-func (rep *Rotator) forEachNode(ctx context.Context, call func(ctx context.Context, id string) error) error {
-	view, alive := rep.Store.View(), rep.Others()
+func (rot *Rotator) forEachNode(ctx context.Context, call func(ctx context.Context, id string) error) error {
+	view, alive := rot.Store.View(), rot.Others()
 	var offline []string
 	for m := range view.Members() {
-		if !m.Removed && m.ID != rep.Self && !slices.Contains(alive, m.ID) {
+		if !m.Removed && m.ID != rot.Self && !slices.Contains(alive, m.ID) {
 			offline = append(offline, m.Name)
 		}
 	}
@@ -181,28 +181,28 @@ func incompleteRotationError(err error) error {
 
 // replaceFirstToken revokes the first tokens of earlier secrets. If there were any, it creates and
 // returns the first token of the current secret.
-func (rep *Rotator) replaceFirstToken(ctx context.Context) (string, error) {
+func (rot *Rotator) replaceFirstToken(ctx context.Context) (string, error) {
 	submit := func(r scheduler.Request) error {
-		reply, err := rep.Router.Decide(ctx, r)
+		reply, err := rot.Router.Decide(ctx, r)
 		if err == nil && reply.Err != nil {
 			err = reply.Err
 		}
 		return err
 	}
 	revoked := false
-	for _, old := range rep.Secrets().Past {
+	for _, old := range rot.Secrets().Previous {
 		token, err := FirstToken(old)
 		if err != nil {
 			return "", err
 		}
-		if row := rep.Store.View().TokenByHash(token.Hash()); row != nil {
+		if row := rot.Store.View().TokenByHash(token.Hash()); row != nil {
 			revoked = true
 			if err := submit(&scheduler.RevokeToken{Token: row.ID}); err != nil {
 				return "", err
 			}
 		}
 	}
-	token, err := FirstToken(rep.Current())
+	token, err := FirstToken(rot.Current())
 	if err != nil || !revoked {
 		return "", err
 	}

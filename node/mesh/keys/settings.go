@@ -38,11 +38,11 @@ func (c Settings) Secrets() (s transport.Secrets, err error) {
 		return stored, err
 	case c.Loopback:
 		shared, err := userSecret(userSecretDirs())
-		return transport.Only(shared), err
+		return transport.SingleSecret(shared), err
 	case c.hasState():
 		return c.firstSecret()
 	case c.NewMesh:
-		return transport.Only(transport.NewSecret()), nil
+		return transport.SingleSecret(transport.NewSecret()), nil
 	case c.BootstrapExpect > 0:
 		return s, errors.New("nodes that create a mesh together need a shared secret: generate it with 'coflux-node init --out DIRECTORY', and pass the resulting mesh-secret file with --secret-file on each machine")
 	case len(c.Join) > 0:
@@ -64,9 +64,9 @@ func (c Settings) configuredSecrets(file string, stored transport.Secrets, isSto
 		return s, err
 	}
 	switch {
-	case !isStored || slices.Contains(s.Past, stored.Now):
+	case !isStored || slices.Contains(s.Previous, stored.Primary):
 		return s, nil
-	case slices.Contains(stored.All(), s.Now):
+	case slices.Contains(stored.All(), s.Primary):
 		return stored, nil
 	}
 	return s, fmt.Errorf("%s has a different secret than this node's mesh, whose secret is in %s: omit it, or run 'coflux-node init --data-dir %s --secret-file FILE' if all nodes of the mesh are switching to the secret in FILE",
@@ -92,7 +92,7 @@ func (c Settings) firstSecret() (s transport.Secrets, err error) {
 	if members > 1 {
 		return s, fmt.Errorf("the %d nodes of this mesh need a shared secret and do not have one yet: run 'coflux-node init --out keys' once, copy keys/mesh-secret to each machine, and start each node with --secret-file mesh-secret", members)
 	}
-	return transport.Only(transport.NewSecret()), nil
+	return transport.SingleSecret(transport.NewSecret()), nil
 }
 
 func (c Settings) joinToken() (trust.Token, error) {

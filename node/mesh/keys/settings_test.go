@@ -52,10 +52,10 @@ func TestMeshSecret(t *testing.T) {
 		return c
 	}
 	first, err := remote(func(c *Settings) { c.NewMesh = true }).Secrets()
-	if err != nil || first.Now == (transport.Secret{}) {
+	if err != nil || first.Primary == (transport.Secret{}) {
 		t.Fatalf("the first node: %v, %v", first, err)
 	}
-	if err := saveSecrets(saved, transport.Only(given)); err != nil {
+	if err := saveSecrets(saved, transport.SingleSecret(given)); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(saved); err != nil || info.Mode().Perm() != 0o600 {
@@ -67,7 +67,7 @@ func TestMeshSecret(t *testing.T) {
 		"from an earlier start":       remote(func(c *Settings) { c.DataDir, c.Join = dir, []string{"10.1.2.4:7946"} }),
 		"the string takes precedence": remote(func(c *Settings) { c.Secret, c.SecretFile = given.Text(), "/nothing" }),
 	} {
-		if got, err := c.Secrets(); err != nil || got.Now != given {
+		if got, err := c.Secrets(); err != nil || got.Primary != given {
 			t.Errorf("%s: %v, %v", name, got, err)
 		}
 	}
@@ -102,7 +102,7 @@ func TestNewMeshAfterRefusedJoin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s, err := c.Secrets(); err != nil || s.Now == (transport.Secret{}) {
+	if s, err := c.Secrets(); err != nil || s.Primary == (transport.Secret{}) {
 		t.Errorf("%v, %v", s, err)
 	}
 }
@@ -111,9 +111,9 @@ func TestNewMeshAfterRefusedJoin(t *testing.T) {
 // with its previous secret.
 func TestAdopt(t *testing.T) {
 	t.Parallel()
-	dir, common := t.TempDir(), transport.NewSecret()
+	dir, shared := t.TempDir(), transport.NewSecret()
 	file := filepath.Join(t.TempDir(), "common")
-	if err := os.WriteFile(file, []byte(common.Text()), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(shared.Text()), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := Adopt(dir, file); err == nil || !strings.Contains(err.Error(), "is not a node's data directory") {
@@ -127,8 +127,8 @@ func TestAdopt(t *testing.T) {
 		t.Error("a running node adopted a different secret")
 	}
 	opened.Close()
-	own := transport.NewSecret()
-	if err := saveSecrets(filepath.Join(dir, SecretFile), transport.Only(own)); err != nil {
+	previous := transport.NewSecret()
+	if err := saveSecrets(filepath.Join(dir, SecretFile), transport.SingleSecret(previous)); err != nil {
 		t.Fatal(err)
 	}
 	c := Settings{DataDir: dir, SecretFile: file}
@@ -139,7 +139,7 @@ func TestAdopt(t *testing.T) {
 		if err := Adopt(dir, file); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := c.Secrets(); err != nil || got.Now != common || len(got.Past) != 1 || got.Past[0] != own {
+		if got, err := c.Secrets(); err != nil || got.Primary != shared || len(got.Previous) != 1 || got.Previous[0] != previous {
 			t.Errorf("%v, %v", got, err)
 		}
 	}

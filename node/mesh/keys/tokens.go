@@ -22,7 +22,7 @@ func AdminToken(dir string, until time.Time) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s is not a node's data directory, or belongs to another user: %w", dir, err)
 	}
-	return adminToken(s.Now, until)
+	return adminToken(s.Primary, until)
 }
 
 func adminToken(s transport.Secret, until time.Time) (string, error) {
@@ -33,8 +33,8 @@ func adminToken(s transport.Secret, until time.Time) (string, error) {
 	return trust.Signed(s.Key(adminKey), authority.Fingerprint(), until).Text(), nil
 }
 
-// Signed reports whether t was created by AdminToken and has not expired.
-func (r *Ring) Signed(t trust.Token) bool {
+// IsAdminToken reports whether t was created by AdminToken and has not expired.
+func (r *Ring) IsAdminToken(t trust.Token) bool {
 	return slices.ContainsFunc(r.Secrets().Accepted(), func(s transport.Secret) bool { return t.SignedBy(s.Key(adminKey), time.Now()) })
 }
 

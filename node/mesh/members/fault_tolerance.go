@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// standingTTL is how long the last result is cached.
-	standingTTL = time.Second
+	// toleranceTTL is how long the last result is cached.
+	toleranceTTL = time.Second
 	// LeaderTimeout is how long the leader may take to respond. After that, a node reports its
 	// local view.
 	LeaderTimeout = time.Second
@@ -33,7 +33,7 @@ type FaultTolerance struct {
 	*Table
 	Peers   *peers.Client
 	Load    func() wire.Load         // this node's load
-	Waiting func() map[string]string // by ID of a leaving node, what its removal is waiting for
+	Waiting func() map[string]string // what the removal of each leaving node is waiting for, by node ID
 
 	mu         sync.Mutex // guards the fields below; held while querying the leader, so that callers share the result
 	last       apitype.Standing
@@ -41,38 +41,38 @@ type FaultTolerance struct {
 	config     []consensus.Server // the Raft configuration for which last was computed
 }
 
-const pathStanding = "/v1/standing" // GET the mesh's fault tolerance from the leader
+const pathFaultTolerance = "/v1/standing" // GET the mesh's fault tolerance from the leader
 
 // Routes returns the routes that the leader serves to other nodes.
-func (st *FaultTolerance) Routes() peers.Routes {
-	return peers.Routes{"GET " + pathStanding: peers.GetJSONHandler(func(r *http.Request) (any, error) { return st.computeAsLeader(r.Context()) })}
+func (ft *FaultTolerance) Routes() peers.Routes {
+	return peers.Routes{"GET " + pathFaultTolerance: peers.GetJSONHandler(func(r *http.Request) (any, error) { return ft.computeAsLeader(r.Context()) })}
 }
 
 // Current returns how many more nodes the mesh can lose. The leader computes the result, because
 // only the leader tracks the health of the voters. Without a leader, the node reports its local
 // view.
-func (st *FaultTolerance) Current(ctx context.Context) apitype.Standing {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	servers := st.Host.Servers()
-	if !st.computedAt.IsZero() && time.Since(st.computedAt) < standingTTL && slices.Equal(servers, st.config) {
-		return st.last
+func (ft *FaultTolerance) Current(ctx context.Context) apitype.Standing {
+	ft.mu.Lock()
+	defer ft.mu.Unlock()
+	servers := ft.Host.Servers()
+	if !ft.computedAt.IsZero() && time.Since(ft.computedAt) < toleranceTTL && slices.Equal(servers, ft.config) {
+		return ft.last
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), LeaderTimeout) // other callers share this result
 	defer cancel()
-	leader, _, isLeader := st.Host.Leader()
-	var standing apitype.Standing
+	leader, _, isLeader := ft.Host.Leader()
+	var tolerance apitype.Standing
 	var err error
 	if isLeader {
-		standing, err = st.computeAsLeader(ctx)
+		tolerance, err = ft.computeAsLeader(ctx)
 	} else {
-		standing, err = st.fetchFromLeader(ctx, leader)
+		tolerance, err = ft.fetchFromLeader(ctx, leader)
 	}
 	if err != nil {
-		standing = withoutLeader(Describe(st.localHealth(), st.Name, NodeReports{}))
+		tolerance = withoutLeader(Describe(ft.localHealth(), ft.Name, NodeReports{}))
 	}
-	st.last, st.computedAt, st.config = standing, time.Now(), servers
-	return standing
+	ft.last, ft.computedAt, ft.config = tolerance, time.Now(), servers
+	return tolerance
 }
 
 // withoutLeader removes from s any claim that the mesh survives a loss: gossip detects a failure
@@ -85,35 +85,35 @@ func withoutLeader(s apitype.Standing) apitype.Standing {
 }
 
 // computeAsLeader computes the fault tolerance. It returns an error if this node is not the leader.
-func (st *FaultTolerance) computeAsLeader(ctx context.Context) (apitype.Standing, error) {
-	servers, ok := st.Host.Health()
+func (ft *FaultTolerance) computeAsLeader(ctx context.Context) (apitype.Standing, error) {
+	servers, ok := ft.Host.Health()
 	if !ok {
 		return apitype.Standing{}, leader.ErrNotLeading
 	}
 	for i, server := range servers.Servers { // gossip detects a stopping node immediately
-		if m, ok := st.Gossip.Lookup(server.ID); ok && m.State == gossip.Gone {
+		if m, ok := ft.Gossip.Lookup(server.ID); ok && m.State == gossip.Gone {
 			servers.Servers[i].Alive = false
 		}
 	}
-	standing := Describe(servers, st.Name, st.collectReports(ctx))
-	standing.Leaving = st.Waiting()
-	return standing, nil
+	tolerance := Describe(servers, ft.Name, ft.collectReports(ctx))
+	tolerance.Leaving = ft.Waiting()
+	return tolerance, nil
 }
 
-func (st *FaultTolerance) fetchFromLeader(ctx context.Context, leader string) (standing apitype.Standing, err error) {
+func (ft *FaultTolerance) fetchFromLeader(ctx context.Context, leader string) (tolerance apitype.Standing, err error) {
 	if leader == "" {
-		return standing, peers.ErrNoQuorum
+		return tolerance, peers.ErrNoQuorum
 	}
-	return standing, st.Peers.GetJSON(ctx, leader, pathStanding, &standing)
+	return tolerance, ft.Peers.GetJSON(ctx, leader, pathFaultTolerance, &tolerance)
 }
 
 // localHealth returns the voters known to this node, with their gossip state. It is used when there
 // is no leader.
-func (st *FaultTolerance) localHealth() (s consensus.Health) {
-	for _, server := range st.Host.Servers() {
-		m, ok := st.Gossip.Lookup(server.ID)
+func (ft *FaultTolerance) localHealth() (s consensus.Health) {
+	for _, server := range ft.Host.Servers() {
+		m, ok := ft.Gossip.Lookup(server.ID)
 		s.Servers = append(s.Servers, consensus.ServerHealth{ID: server.ID, Voter: server.Voter, For: time.Hour,
-			Alive: true, Healthy: server.ID == st.Self || ok && m.State == gossip.Alive})
+			Alive: true, Healthy: server.ID == ft.Self || ok && m.State == gossip.Alive})
 	}
 	return s
 }
@@ -127,16 +127,16 @@ type NodeReports struct {
 }
 
 // collectReports fetches the status of all nodes.
-func (st *FaultTolerance) collectReports(ctx context.Context) NodeReports {
-	self := st.Load()
-	reports := NodeReports{Copying: self.Copying, Full: map[string]bool{st.Self: self.Full}, Stopping: map[string]bool{st.Self: self.Stopping}}
+func (ft *FaultTolerance) collectReports(ctx context.Context) NodeReports {
+	self := ft.Load()
+	reports := NodeReports{Copying: self.Copying, Full: map[string]bool{ft.Self: self.Full}, Stopping: map[string]bool{ft.Self: self.Stopping}}
 	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout/3) // a hung node must not delay the result
 	defer cancel()
 	var wg sync.WaitGroup
 	var mu sync.Mutex // guards reports
-	for _, id := range st.Others() {
+	for _, id := range ft.Others() {
 		wg.Go(func() {
-			l, err := LoadOf(ctx, st.Peers, id)
+			l, err := FetchLoad(ctx, ft.Peers, id)
 			mu.Lock()
 			defer mu.Unlock()
 			reports.Copying, reports.Full[id], reports.Stopping[id] = reports.Copying || err == nil && l.Copying, err == nil && l.Full, err == nil && l.Stopping
@@ -227,12 +227,12 @@ func describeSingleVoter(s consensus.Health, name func(id string) string, spare 
 	if spare < 2 || s.Target < 3 {
 		return text + "with a third node it survives the loss of any one node"
 	}
-	return text + "wait until two more nodes become voters (" + formatETA(nextVote(s, 2)) + ")"
+	return text + "wait until two more nodes become voters (" + formatETA(timeUntilPromotion(s, 2)) + ")"
 }
 
 // remedy returns advice on how to get a spare voter again.
 func remedy(s consensus.Health, missing []consensus.ServerHealth, name func(id string) string, full map[string]bool) string {
-	if eta := nextVote(s, 1); eta >= 0 {
+	if eta := timeUntilPromotion(s, 1); eta >= 0 {
 		return "wait until a replacement becomes a voter (" + formatETA(eta) + ")"
 	}
 	missing = slices.DeleteFunc(missing, func(srv consensus.ServerHealth) bool { return srv.Leaving })
@@ -253,7 +253,7 @@ func restoreAdvice(missing []consensus.ServerHealth, name func(id string) string
 		}
 	}
 	if len(offline) > 0 {
-		parts = append(parts, "start "+strings.Join(offline, conjunction)+" again or check the network")
+		parts = append(parts, "restart "+strings.Join(offline, conjunction)+" or check the network")
 	}
 	if len(diskFull) > 0 {
 		parts = append(parts, "free up disk space on "+strings.Join(diskFull, conjunction))
@@ -261,9 +261,9 @@ func restoreAdvice(missing []consensus.ServerHealth, name func(id string) string
 	return strings.Join(parts, conjunction)
 }
 
-// nextVote returns the time until count replicas can become voters, or -1 if there are fewer
-// replicas than that.
-func nextVote(s consensus.Health, count int) time.Duration {
+// timeUntilPromotion returns the time until count replicas can become voters, or -1 if there are
+// fewer replicas than that.
+func timeUntilPromotion(s consensus.Health, count int) time.Duration {
 	var replicas []time.Duration
 	untilReplaced := time.Duration(-1) // until the first missing voter may be replaced
 	for _, srv := range s.Servers {

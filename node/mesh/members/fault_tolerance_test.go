@@ -31,33 +31,33 @@ func TestFaultToleranceSummary(t *testing.T) {
 		{"A~ B~ C~", false, 0, "does not survive the loss of a voter: a and b and c are being stopped; start another node with --join"},
 		{"A B C D E!", false, 1, "survives the loss of any one node: 4 of 5 voters are online"},
 		{"A B", false, 0, "does not survive the loss of a voter: all 2 voters are needed; start another node with --join"},
-		{"A B C!", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; start c again or check the network, or start another node with --join"},
+		{"A B C!", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; restart c or check the network, or start another node with --join"},
 		{"A B C!38 d", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; wait until a replacement becomes a voter (about 40 s)"},
 		{"A B C!- d7", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; wait until a replacement becomes a voter (about 7 s)"},
-		{"A B C!38 d!", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; start c again or check the network, or start another node with --join"},
-		{"A B C!38 d-", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; start c again or check the network, or start another node with --join"},
+		{"A B C!38 d!", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; restart c or check the network, or start another node with --join"},
+		{"A B C!38 d-", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; restart c or check the network, or start another node with --join"},
 		{"A B C!-", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; start another node with --join"},
 		{"A B C!#", false, 0, "does not survive the loss of a voter: 2 of 3 voters are online; free up disk space on c, or start another node with --join"},
-		{"A B!# C!", false, 0, "has no majority: 1 of 3 voters is online; start c again or check the network or free up disk space on b, or if they are permanently lost, see 'coflux-node recover --help'"},
-		{"A B! C! d", true, 0, "has no majority: 1 of 3 voters is online; start b or c again or check the network, or if they are permanently lost, see 'coflux-node recover --help'"},
+		{"A B!# C!", false, 0, "has no majority: 1 of 3 voters is online; restart c or check the network or free up disk space on b, or if they are permanently lost, see 'coflux-node recover --help'"},
+		{"A B! C! d", true, 0, "has no majority: 1 of 3 voters is online; restart b or c or check the network, or if they are permanently lost, see 'coflux-node recover --help'"},
 	} {
-		s, reports := consensus.Health{Target: 5}, NodeReports{Copying: c.copying, Full: map[string]bool{}, Stopping: map[string]bool{}}
+		health, reports := consensus.Health{Target: 5}, NodeReports{Copying: c.copying, Full: map[string]bool{}, Stopping: map[string]bool{}}
 		for _, word := range strings.Fields(c.servers) {
 			due, _ := time.ParseDuration("0" + strings.Trim(word[1:], "!#-~") + "s")
-			s.Servers = append(s.Servers, consensus.ServerHealth{ID: strings.ToLower(word[:1]), Voter: word[0] < 'a', For: time.Minute,
+			health.Servers = append(health.Servers, consensus.ServerHealth{ID: strings.ToLower(word[:1]), Voter: word[0] < 'a', For: time.Minute,
 				Leaving: strings.Contains(word, "-"), Alive: true, Healthy: !strings.Contains(word, "!"), Due: due})
 			reports.Stopping[strings.ToLower(word[:1])] = strings.Contains(word, "~")
 			reports.Full[strings.ToLower(word[:1])] = strings.Contains(word, "#")
 		}
-		got := Describe(s, func(id string) string { return id }, reports)
+		got := Describe(health, func(id string) string { return id }, reports)
 		if got.Text != c.want || got.Survives != c.survives {
 			t.Errorf("%s: survives %d, want %d\n got %s\nwant %s", c.servers, got.Survives, c.survives, got.Text, c.want)
 		}
 	}
 }
 
-// Just after the leader has died, its successor has had no response from it. The old leader counts
-// as missing immediately, although it has been silent only briefly.
+// Just after the leader has died, the new leader has received no response from it. The old leader
+// is counted as missing immediately, although it has been unresponsive only briefly.
 func TestFaultToleranceJustAfterLeaderDeath(t *testing.T) {
 	t.Parallel()
 	voter := func(id string, healthy, responded bool) consensus.ServerHealth {
@@ -68,8 +68,8 @@ func TestFaultToleranceJustAfterLeaderDeath(t *testing.T) {
 		responded bool
 		survives  int
 	}{{false, 0}, {true, 1}} {
-		s := consensus.Health{Target: 5, Servers: []consensus.ServerHealth{voter("a", true, true), voter("b", true, true), voter("c", false, c.responded)}}
-		if got := Describe(s, name, NodeReports{}); got.Survives != c.survives {
+		health := consensus.Health{Target: 5, Servers: []consensus.ServerHealth{voter("a", true, true), voter("b", true, true), voter("c", false, c.responded)}}
+		if got := Describe(health, name, NodeReports{}); got.Survives != c.survives {
 			t.Errorf("responded %v: %+v", c.responded, got)
 		}
 	}

@@ -47,16 +47,16 @@ type observedFault struct {
 func (f *Faults) List() (faults []wire.Fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, s := range f.list {
-		s.For = time.Since(s.since)
-		faults = append(faults, s.Fault)
+	for _, fault := range f.list {
+		fault.For = time.Since(fault.since)
+		faults = append(faults, fault.Fault)
 	}
 	return faults
 }
 
 // Run checks for faults periodically until ctx is done.
 func (f *Faults) Run(ctx context.Context) {
-	for clock.Pause(ctx, faultCheckInterval) {
+	for clock.Sleep(ctx, faultCheckInterval) {
 		f.check(ctx)
 	}
 }
@@ -78,11 +78,11 @@ func (f *Faults) check(ctx context.Context) {
 	defer f.mu.Unlock()
 	var list []observedFault
 	for _, fault := range found {
-		s := observedFault{fault, time.Now()}
+		observed := observedFault{fault, time.Now()}
 		if k := slices.IndexFunc(f.list, func(previous observedFault) bool { return previous.Same(fault) }); k >= 0 {
-			s.since = f.list[k].since
+			observed.since = f.list[k].since
 		}
-		list = append(list, s)
+		list = append(list, observed)
 	}
 	f.list = list
 }
@@ -100,12 +100,12 @@ func (f *Faults) probe(ctx context.Context) []probeResult {
 	var wg sync.WaitGroup
 	for i := range results {
 		wg.Go(func() {
-			a, start := &results[i], time.Now()
-			load, err := LoadOf(ctx, f.Peers, a.ID)
+			result, start := &results[i], time.Now()
+			load, err := FetchLoad(ctx, f.Peers, result.ID)
 			roundTrip := time.Since(start)
-			a.zones = load.TimeZones
-			if a.responded = err == nil; a.responded && load.Wall != 0 {
-				a.clockOffset = time.UnixMilli(load.Wall).Sub(start.Add(roundTrip / 2))
+			result.zones = load.TimeZones
+			if result.responded = err == nil; result.responded && load.Wall != 0 {
+				result.clockOffset = time.UnixMilli(load.Wall).Sub(start.Add(roundTrip / 2))
 			}
 		})
 	}
@@ -116,17 +116,17 @@ func (f *Faults) probe(ctx context.Context) []probeResult {
 // unreachablePeers returns faults for nodes that gossip can reach but this node cannot.
 func (f *Faults) unreachablePeers(name string, results []probeResult, now time.Time) (found []wire.Fault) {
 	unresponsive := map[string]time.Time{}
-	for _, a := range results {
-		if a.responded || a.State != gossip.Alive {
+	for _, result := range results {
+		if result.responded || result.State != gossip.Alive {
 			continue
 		}
-		unresponsive[a.ID] = now
-		if since, known := f.unresponsiveSince[a.ID]; known {
-			unresponsive[a.ID] = since
+		unresponsive[result.ID] = now
+		if since, known := f.unresponsiveSince[result.ID]; known {
+			unresponsive[result.ID] = since
 		}
-		if now.Sub(unresponsive[a.ID]) >= faultGracePeriod {
-			found = append(found, wire.Fault{Kind: "peer port", Node: a.ID, Name: a.Name,
-				Text: fmt.Sprintf("%s gets no response from %s at %s: allow TCP traffic to that port", name, a.Name, a.PeerAddr)})
+		if now.Sub(unresponsive[result.ID]) >= faultGracePeriod {
+			found = append(found, wire.Fault{Kind: "peer port", Node: result.ID, Name: result.Name,
+				Text: fmt.Sprintf("%s gets no response from %s at %s: allow TCP traffic to that port", name, result.Name, result.PeerAddr)})
 		}
 	}
 	f.unresponsiveSince = unresponsive
@@ -136,10 +136,10 @@ func (f *Faults) unreachablePeers(name string, results []probeResult, now time.T
 // blockedUDP returns faults for nodes that respond although gossip has suspected them for a long
 // time.
 func blockedUDP(results []probeResult, now time.Time) (found []wire.Fault) {
-	for _, a := range results {
-		if a.responded && a.State == gossip.Suspect && now.Sub(a.Since) >= faultGracePeriod {
-			found = append(found, wire.Fault{Kind: "UDP", Node: a.ID, Name: a.Name,
-				Text: fmt.Sprintf("%s responds, but not over UDP: allow UDP traffic to %s, and from there to the other nodes", a.Name, a.GossipAddr)})
+	for _, result := range results {
+		if result.responded && result.State == gossip.Suspect && now.Sub(result.Since) >= faultGracePeriod {
+			found = append(found, wire.Fault{Kind: "UDP", Node: result.ID, Name: result.Name,
+				Text: fmt.Sprintf("%s responds, but not over UDP: allow UDP traffic to %s, and from there to the other nodes", result.Name, result.GossipAddr)})
 		}
 	}
 	return found
@@ -151,8 +151,8 @@ func skewedClocks(name, self string, results []probeResult) (found []wire.Fault)
 	results = append(results, probeResult{Member: gossip.Member{ID: self, Name: name}})
 	slices.SortFunc(results, func(a, b probeResult) int { return strings.Compare(a.ID, b.ID) }) // so that all nodes report the same faults
 	var clocks []time.Duration
-	for _, a := range results {
-		clocks = append(clocks, a.clockOffset)
+	for _, result := range results {
+		clocks = append(clocks, result.clockOffset)
 	}
 	slices.Sort(clocks)
 	if len(results) == 2 {
@@ -163,14 +163,14 @@ func skewedClocks(name, self string, results []probeResult) (found []wire.Fault)
 		return nil
 	}
 	median := clocks[len(clocks)/2]
-	for _, a := range results {
-		if skew := a.clockOffset - median; skew.Abs() > maxClockSkew {
+	for _, result := range results {
+		if skew := result.clockOffset - median; skew.Abs() > maxClockSkew {
 			direction := "ahead of"
 			if skew < 0 {
 				direction = "behind"
 			}
-			found = append(found, wire.Fault{Kind: "clock", Node: a.ID, Name: a.Name,
-				Text: fmt.Sprintf("the clock of %s is %s %s most other nodes: synchronize that machine with a time server", a.Name, formatApproxDuration(skew.Abs()), direction)})
+			found = append(found, wire.Fault{Kind: "clock", Node: result.ID, Name: result.Name,
+				Text: fmt.Sprintf("the clock of %s is %s %s most other nodes: synchronize that machine with a time server", result.Name, formatApproxDuration(skew.Abs()), direction)})
 		}
 	}
 	return found
@@ -242,7 +242,7 @@ func duplicateNames(members []gossip.Member) (found []wire.Fault) {
 
 // deadJoinAddresses returns faults for --join addresses at which no node responds.
 func (f *Faults) deadJoinAddresses() (found []wire.Fault) {
-	for _, address := range f.Gossip.Unanswered() {
+	for _, address := range f.Gossip.UnresponsivePeers() {
 		found = append(found, wire.Fault{Kind: "join " + address, Node: f.Self, Name: f.Name(f.Self),
 			Text: fmt.Sprintf("%s was started with --join %s, but no node responds there: if that machine is permanently gone, replace it in --join", f.Name(f.Self), address)})
 	}

@@ -11,33 +11,33 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func textsOf(faults []wire.Fault) (texts []string) {
+func faultMessages(faults []wire.Fault) (messages []string) {
 	for _, f := range faults {
-		texts = append(texts, f.Text)
+		messages = append(messages, f.Text)
 	}
-	return texts
+	return messages
 }
 
 func TestSkewedClocks(t *testing.T) {
 	t.Parallel()
 	const advice = ": synchronize that machine with a time server"
 	for name, tt := range map[string]struct {
-		ahead []time.Duration // of b, c, ...
-		want  []string
+		offsets []time.Duration // of b, c, ...
+		want    []string
 	}{
-		"alone":              {},
-		"all in sync":        {ahead: []time.Duration{time.Second, -time.Second}},
-		"one is ahead":       {ahead: []time.Duration{2 * time.Hour, 0}, want: []string{"the clock of b is 2 hours ahead of most other nodes" + advice}},
-		"this one is behind": {ahead: []time.Duration{time.Minute, time.Minute}, want: []string{"the clock of a is 60 seconds behind most other nodes" + advice}},
-		"two nodes disagree": {ahead: []time.Duration{-5 * time.Minute}, want: []string{"the clocks of a and b differ by 5 minutes: synchronize both with a time server"}},
-		"a year":             {ahead: []time.Duration{400 * 24 * time.Hour, 0}, want: []string{"the clock of b is 400 days ahead of most other nodes" + advice}},
+		"single node":          {},
+		"all in sync":          {offsets: []time.Duration{time.Second, -time.Second}},
+		"one peer is ahead":    {offsets: []time.Duration{2 * time.Hour, 0}, want: []string{"the clock of b is 2 hours ahead of most other nodes" + advice}},
+		"local node is behind": {offsets: []time.Duration{time.Minute, time.Minute}, want: []string{"the clock of a is 60 seconds behind most other nodes" + advice}},
+		"two nodes disagree":   {offsets: []time.Duration{-5 * time.Minute}, want: []string{"the clocks of a and b differ by 5 minutes: synchronize both with a time server"}},
+		"over a year ahead":    {offsets: []time.Duration{400 * 24 * time.Hour, 0}, want: []string{"the clock of b is 400 days ahead of most other nodes" + advice}},
 	} {
 		results := []probeResult{{Member: gossip.Member{ID: "z", Name: "z"}, clockOffset: time.Hour}} // did not respond
-		for i, ahead := range tt.ahead {
+		for i, offset := range tt.offsets {
 			id := string(rune('b' + i))
-			results = append(results, probeResult{Member: gossip.Member{ID: id, Name: id}, responded: true, clockOffset: ahead})
+			results = append(results, probeResult{Member: gossip.Member{ID: id, Name: id}, responded: true, clockOffset: offset})
 		}
-		if diff := cmp.Diff(tt.want, textsOf(skewedClocks("a", "a", results))); diff != "" {
+		if diff := cmp.Diff(tt.want, faultMessages(skewedClocks("a", "a", results))); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
@@ -53,7 +53,7 @@ func TestBlockedPorts(t *testing.T) {
 		t.Errorf("suspected, but responding: %v", found)
 	}
 	if found := append(blockedUDP(probeResults(gossip.Suspect, false), now), blockedUDP(probeResults(gossip.Alive, true), now)...); found != nil {
-		t.Errorf("silent, or alive: %v", found)
+		t.Errorf("unresponsive or alive: got %v, want no faults", found)
 	}
 	f := &Faults{}
 	for i, tt := range []struct {
@@ -64,7 +64,7 @@ func TestBlockedPorts(t *testing.T) {
 		{0, false, nil}, {faultGracePeriod, false, []string{"a gets no response from b at 10.0.0.2:7947: allow TCP traffic to that port"}}, {0, true, nil}, {faultGracePeriod, false, nil},
 	} {
 		now = now.Add(tt.after)
-		if diff := cmp.Diff(tt.want, textsOf(f.unreachablePeers("a", probeResults(gossip.Alive, tt.responded), now))); diff != "" {
+		if diff := cmp.Diff(tt.want, faultMessages(f.unreachablePeers("a", probeResults(gossip.Alive, tt.responded), now))); diff != "" {
 			t.Errorf("check %d: %s", i, diff)
 		}
 	}

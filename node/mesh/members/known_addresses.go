@@ -10,14 +10,14 @@ import (
 )
 
 // KnownFile holds the gossip addresses of the most recently seen members. It lets a node rejoin the
-// mesh if the --join nodes are away, or if it was started without --join. It is only a hint, and
+// mesh if the --join nodes are down, or if it was started without --join. It is only a hint, and
 // may be stale or missing.
 const KnownFile = "gossip-peers.json"
 
-// KnownAddresses returns the addresses saved by an earlier start.
+// KnownAddresses returns the addresses saved by a previous run of the node.
 func KnownAddresses(dir string) (addresses []string) {
-	text, err := os.ReadFile(filepath.Join(dir, KnownFile))
-	if err != nil || json.Unmarshal(text, &addresses) != nil {
+	data, err := os.ReadFile(filepath.Join(dir, KnownFile))
+	if err != nil || json.Unmarshal(data, &addresses) != nil {
 		return nil
 	}
 	return addresses
@@ -52,15 +52,15 @@ func (t *Table) SaveAddresses() {
 		return
 	}
 	t.known = addresses
-	text, _ := json.Marshal(addresses) // marshaling strings cannot fail
-	if err := atomicfile.Write(filepath.Join(t.Dir, KnownFile), text, atomicfile.Options{}); err != nil {
+	data, _ := json.Marshal(addresses) // marshaling strings cannot fail
+	if err := atomicfile.Write(filepath.Join(t.Dir, KnownFile), data, atomicfile.Options{}); err != nil {
 		t.Log.Debug("cannot save member addresses", "error", err)
 	}
 }
 
 // withMissing adds previously known addresses to seen until there is one for each other member of
-// the mesh. A node that starts while some members are away must keep their addresses, because they
-// may be the only ones up at its next start.
+// the mesh. A node that starts while some members are down must keep their addresses, because they
+// may be the only members that are up when it next starts.
 func withMissing(seen, previous []string, others int) []string {
 	for _, address := range previous {
 		if len(seen) < others && !slices.Contains(seen, address) {

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// Regression test: two of three nodes that had each met only the third never found each other while
-// the third was down.
-func TestAbsentMembersStayKnown(t *testing.T) {
+// Regression test: two of three nodes that had each connected only to the third never discovered
+// each other while the third was down.
+func TestAbsentMemberAddressesAreKept(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		seen, previous, want []string

@@ -15,7 +15,7 @@ func ServeLoad(load func() wire.Load) peers.Routes {
 	return peers.Routes{"GET " + pathLoad: peers.GetJSONHandler(func(*http.Request) (any, error) { return load(), nil })}
 }
 
-// LoadOf fetches the load of another node.
-func LoadOf(ctx context.Context, p *peers.Client, id string) (l wire.Load, err error) {
+// FetchLoad fetches the load of another node.
+func FetchLoad(ctx context.Context, p *peers.Client, id string) (l wire.Load, err error) {
 	return l, p.GetJSON(ctx, id, pathLoad, &l)
 }

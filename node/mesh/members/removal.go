@@ -33,9 +33,9 @@ const (
 // request itself is in the member table, so the next leader resumes the removal and recomputes this
 // state.
 type removals struct {
-	mu    sync.Mutex          // guards the fields below
-	waits map[string]string   // by node ID, what the removal is waiting for
-	scans map[string]lostScan // by node ID, the last scan for values stored only on that dead node
+	mu          sync.Mutex          // guards the fields below
+	waitReasons map[string]string   // by node ID, what the removal is waiting for
+	scans       map[string]lostScan // by node ID, the last scan for values stored only on that dead node
 }
 
 // lostScan records why a dead node cannot be removed, and when that was determined.
@@ -44,16 +44,16 @@ type lostScan struct {
 	at     time.Time
 }
 
-func (r *removals) setWaiting(waits map[string]string) {
+func (r *removals) setWaiting(reasons map[string]string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.waits = waits
+	r.waitReasons = reasons
 }
 
 func (r *removals) waiting() map[string]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return maps.Clone(r.waits)
+	return maps.Clone(r.waitReasons)
 }
 
 // Removal removes the nodes whose removal an operator has requested, and prepares this node if it
@@ -78,11 +78,11 @@ type Removal struct {
 	preparing sync.WaitGroup
 }
 
-const pathUnfinished = "/v1/left/" // GET the node's remaining work before a node, possibly itself, can be removed
+const pathPendingWork = "/v1/left/" // GET the node's remaining work before a node, possibly itself, can be removed
 
 // Routes returns the routes that the leader calls while it removes nodes.
 func (rm *Removal) Routes() peers.Routes {
-	return peers.Routes{"GET " + pathUnfinished + "{id}": peers.GetJSONHandler(func(r *http.Request) (any, error) { return rm.pendingWorkFor(r.PathValue("id")), nil })}
+	return peers.Routes{"GET " + pathPendingWork + "{id}": peers.GetJSONHandler(func(r *http.Request) (any, error) { return rm.pendingWorkFor(r.PathValue("id")), nil })}
 }
 
 // Follow performs this node's part in the removal of any node, including itself.
@@ -103,22 +103,22 @@ func (rm *Removal) Follow(ctx context.Context) {
 // removes nodes.
 func (rm *Removal) Run(ctx context.Context) {
 	defer rm.removals.setWaiting(nil)
-	for clock.Pause(ctx, removalCheckInterval) {
+	for clock.Sleep(ctx, removalCheckInterval) {
 		if view := rm.Store.View().Watching(); len(LeavingNodes(view)) == 0 {
 			rm.removals.setWaiting(nil)
 			_ = view.Changed().Wait(ctx)
 			continue
 		}
 		l := rm.Coord.Leader()
-		waits := map[string]string{}
+		reasons := map[string]string{}
 		if l != nil {
 			view := rm.Store.View()
 			for id := range LeavingNodes(view) {
-				waits[id] = rm.blockedReason(ctx, view.Member(id))
-				if waits[id] != "" {
+				reasons[id] = rm.blockedReason(ctx, view.Member(id))
+				if reasons[id] != "" {
 					continue
 				}
-				waits[id] = "the other nodes are being notified"
+				reasons[id] = "the other nodes are being notified"
 				_ = l.Enqueue(&scheduler.RemoveMember{ID: id, Retired: true}, false, func(r scheduler.Reply, err error) {
 					if err == nil && r.Err == nil {
 						rm.Log.Info("removed a node from the mesh", "node", rm.Name(id), "id", id)
@@ -126,7 +126,7 @@ func (rm *Removal) Run(ctx context.Context) {
 				})
 			}
 		}
-		rm.removals.setWaiting(waits)
+		rm.removals.setWaiting(reasons)
 	}
 }
 
@@ -159,7 +159,7 @@ func (rm *Removal) blockedReason(ctx context.Context, m *state.Member) string {
 	}
 	switch servers.RemovalStatus(m.ID) {
 	case consensus.AwaitsReplacement:
-		if eta := nextVote(servers, 1); eta > 0 {
+		if eta := timeUntilPromotion(servers, 1); eta > 0 {
 			return "another node must replace it as a voter first (" + formatETA(eta) + ")"
 		}
 		return "another node must replace it as a voter first"
@@ -203,7 +203,7 @@ func (rm *Removal) collectPendingWork(ctx context.Context, leavingID string) map
 	for _, id := range rm.liveOthers() {
 		wg.Go(func() {
 			var work pendingWork
-			if rm.Peers.GetJSON(ctx, id, pathUnfinished+leavingID, &work) != nil {
+			if rm.Peers.GetJSON(ctx, id, pathPendingWork+leavingID, &work) != nil {
 				work = pendingWork{Unaware: true}
 			}
 			mu.Lock()
@@ -311,7 +311,7 @@ func (rm *Removal) pendingWorkFor(leavingID string) pendingWork {
 	if row == nil || row.LeavingAt == 0 {
 		return pendingWork{Unaware: true}
 	}
-	work := pendingWork{Values: !rm.Jobs.CopiedWithout(leavingID, row.LeavingAt)}
+	work := pendingWork{Values: !rm.Jobs.ReplicatedWithout(leavingID, row.LeavingAt)}
 	if leavingID == rm.Self {
 		d := rm.departure.Load()
 		work.Lines = d == nil || !d.logsCopied.Load()
@@ -359,7 +359,7 @@ func (rm *Removal) prepare(ctx context.Context, d *departure) {
 	}
 	d.drained.Store(true)
 	lastLogged := ""
-	for delay := time.Duration(0); clock.Pause(ctx, delay); delay = time.Second {
+	for delay := time.Duration(0); clock.Sleep(ctx, delay); delay = time.Second {
 		err := rm.CopyLogs(ctx)
 		if err == nil {
 			d.logsCopied.Store(true)

@@ -15,10 +15,10 @@ import (
 // survives a leader change.
 func TestLostValueScanSurvivesLeaderChange(t *testing.T) {
 	t.Parallel()
-	n := &Removal{}
-	n.removals.scans = map[string]lostScan{"N": {"a value is missing", time.Now()}}
-	n.removals.waits = map[string]string{} // this node briefly lost leadership
-	if reason := n.checkLostValues(t.Context(), "N"); reason != "a value is missing" {
+	removal := &Removal{}
+	removal.removals.scans = map[string]lostScan{"N": {"a value is missing", time.Now()}}
+	removal.removals.waitReasons = map[string]string{} // this node briefly lost leadership
+	if reason := removal.checkLostValues(t.Context(), "N"); reason != "a value is missing" {
 		t.Errorf("the node may be removed: %q", reason)
 	}
 }
@@ -45,17 +45,17 @@ func TestAwaitedMembers(t *testing.T) {
 		}
 	}
 	check("all are up", update("a", "b", "c"))
-	check("one has just gone down", update("a", "b"), "c")
+	check("one node has just gone down", update("a", "b"), "c")
 	now = now.Add(awayAfter)
 	check("the absence is recorded", update("a", "b"), "c")
 	if away := store.View().Member("c").AwaySince; away != now.UnixMilli() {
-		t.Errorf("away since %d", away)
+		t.Errorf("unexpected AwaySince %d", away)
 	}
 	now = now.Add(awayRetention - time.Second)
 	clear(since) // a new leader
-	check("not a day yet", update("a", "b"), "c")
+	check("down for less than a day", update("a", "b"), "c")
 	now = now.Add(time.Second)
-	check("a day", update("a", "b"))
+	check("down for a day", update("a", "b"))
 	check("the node reconnects", update("a", "b", "c"))
 	check("the node has gone down again", update("a", "b"), "c")
 	now = now.Add(awayAfter)

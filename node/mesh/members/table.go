@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// awayAfter is how long a node must be away before the member table marks it as away. A restart
-// takes less time.
+// awayAfter is how long a node must be unreachable before the member table marks it as away. A
+// restart takes less time.
 const awayAfter = scheduler.AwayAfter * time.Millisecond
 
 // Table is a node's view of mesh membership. Gossip determines which nodes are alive, Raft
@@ -89,8 +89,8 @@ func (t *Table) Leaving(id string) bool {
 	return m != nil && m.LeavingAt > 0
 }
 
-// LeavingNodes returns the time at which removal was requested for each node that is being removed, by
-// ID. If a removal is cancelled and requested again, the time changes.
+// LeavingNodes returns the time at which removal was requested for each node that is being removed,
+// by ID. If a removal is cancelled and requested again, the time changes.
 func LeavingNodes(v *state.View) map[string]int64 {
 	since := map[string]int64{}
 	for m := range v.Members() {
@@ -153,8 +153,8 @@ func memberUpdates(v *state.View, members []gossip.Member) (requests []scheduler
 	return requests
 }
 
-// awayUpdates returns requests for the members that have been away for a while but are not yet
-// marked as away in the member table.
+// awayUpdates returns requests for the members that have been unreachable for awayAfter but are not
+// yet marked as away in the member table.
 func awayUpdates(v *state.View, alive []string, missingSince map[string]time.Time, now time.Time) (requests []scheduler.Request) {
 	for row := range v.Members() {
 		switch {

@@ -27,7 +27,7 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
 	}
 	return Routes{
 		"GET " + pathBlob + "{key}": func(w http.ResponseWriter, r *http.Request) {
-			body, size, err := local.Offer(r.Context(), r.PathValue("key"))
+			body, size, err := local.OpenForPeer(r.Context(), r.PathValue("key"))
 			if err != nil {
 				blobError(w, err)
 				return
@@ -46,7 +46,7 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
 		"GET " + maintenance.PathUnleased: jobs.ServeUnleased,
 		"GET " + maintenance.PathLogged:   jobs.ServeLogged,
 		"POST " + maintenance.PathCollect: func(w http.ResponseWriter, r *http.Request) {
-			var c maintenance.Collection
+			var c maintenance.CollectRequest
 			if decode(w, r, 1<<20, &c) {
 				removed, err := jobs.Remove(r.Context(), c)
 				writeResult(w, removed, err)

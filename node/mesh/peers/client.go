@@ -62,7 +62,7 @@ func (p *Client) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	return p.dialer.HTTP(ctx, id, peerAddr)
 }
 
-func urlOf(id, path string, query url.Values) string {
+func peerURL(id, path string, query url.Values) string {
 	u := url.URL{Scheme: "http", Host: id, Path: path, RawQuery: query.Encode()}
 	return u.String()
 }
@@ -79,7 +79,7 @@ func (e *peerError) Error() string { return e.text }
 // leader, in which case the request had no effect. After any other error except a peerError, the
 // outcome is unknown.
 func (p *Client) Call(ctx context.Context, id, path string, body []byte, response any) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, urlOf(id, path, nil), bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, peerURL(id, path, nil), bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,8 @@ func (p *Client) GetJSON(ctx context.Context, id, path string, v any) error {
 	return json.NewDecoder(io.LimitReader(body, 1<<20)).Decode(v)
 }
 
-// IsNotFound reports whether a peer responded with 404, as an older node does to a new request.
+// IsNotFound reports whether a peer responded with 404, as an older node does for an endpoint that
+// it does not support.
 func IsNotFound(err error) bool { return errors.Is(err, errPeerNotFound) }
 
 // errPeerNotFound and errPeerFull represent a peer's 404 and 507 responses.
@@ -149,7 +150,7 @@ var (
 )
 
 func (p *Client) do(ctx context.Context, method, id, path string, query url.Values, body io.Reader) (io.ReadCloser, error) {
-	req, err := http.NewRequestWithContext(ctx, method, urlOf(id, path, query), body)
+	req, err := http.NewRequestWithContext(ctx, method, peerURL(id, path, query), body)
 	if err != nil {
 		return nil, err
 	}

@@ -14,10 +14,10 @@ import (
 
 // Paths that the leader serves to other nodes.
 const (
-	pathRequest   = "/v1/request"    // POST a request
-	pathReadIndex = "/v1/read-index" // POST: returns the leader's read index
-	pathStream    = "/v1/stream"     // WebSocket: the connection of an agent
-	pathGone      = "/v1/gone"       // POST: a supervisor reports that no process of a session is alive; any node accepts it
+	pathRequest     = "/v1/request"    // POST a request
+	pathReadIndex   = "/v1/read-index" // POST: returns the leader's read index
+	pathStream      = "/v1/stream"     // WebSocket: the connection of an agent
+	pathSessionDead = "/v1/gone"       // POST: a supervisor reports that no process of a session is alive; any node accepts it
 )
 
 // LeaderRoutes returns the routes that a node serves as the leader.
@@ -29,12 +29,12 @@ func LeaderRoutes(local *leader.Coordinator, router *Router, log hclog.Logger) R
 				http.Error(w, err.Error(), bodyStatus(err))
 				return
 			}
-			q, err := scheduler.DecodeRequest(body)
+			req, err := scheduler.DecodeRequest(body)
 			if err != nil {
 				http.Error(w, err.Error(), http.StatusBadRequest)
 				return
 			}
-			reply, err := local.Decide(r.Context(), q)
+			reply, err := local.Decide(r.Context(), req)
 			writeResult(w, reply, err)
 		},
 		"POST " + pathReadIndex: func(w http.ResponseWriter, r *http.Request) {
@@ -56,7 +56,7 @@ func LeaderRoutes(local *leader.Coordinator, router *Router, log hclog.Logger) R
 		},
 		// Forward to the leader a supervisor's report that no process of the session is alive
 		// (node/RULES.md 6).
-		"POST " + pathGone: func(w http.ResponseWriter, r *http.Request) {
+		"POST " + pathSessionDead: func(w http.ResponseWriter, r *http.Request) {
 			lose := &scheduler.LoseSession{Session: r.FormValue("session"), Reason: "node " + r.FormValue("name") + " died"}
 			if _, err := router.Decide(r.Context(), lose); err != nil {
 				http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -65,13 +65,13 @@ func LeaderRoutes(local *leader.Coordinator, router *Router, log hclog.Logger) R
 	}
 }
 
-// GoneResponsePrefix is the expected start of the response to GoneRequest.
-const GoneResponsePrefix = "HTTP/1.1 200"
+// SessionDeadResponsePrefix is the expected start of the response to SessionDeadRequest.
+const SessionDeadResponsePrefix = "HTTP/1.1 200"
 
-// GoneRequest returns the raw HTTP request that a supervisor sends to a node to report that a
-// session is dead.
-func GoneRequest(node, session, name string) []byte {
+// SessionDeadRequest returns the raw HTTP request that a supervisor sends to a node to report that
+// a session is dead.
+func SessionDeadRequest(node, session, name string) []byte {
 	body := "session=" + session + "&name=" + name
-	return []byte("POST " + pathGone + " HTTP/1.1\r\nHost: " + node + "\r\nConnection: close\r\n" +
+	return []byte("POST " + pathSessionDead + " HTTP/1.1\r\nHost: " + node + "\r\nConnection: close\r\n" +
 		"Content-Type: application/x-www-form-urlencoded\r\nContent-Length: " + strconv.Itoa(len(body)) + "\r\n\r\n" + body)
 }

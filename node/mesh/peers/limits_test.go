@@ -62,7 +62,7 @@ func TestUnfinishedMessages(t *testing.T) {
 		t.Error("the server kept waiting for a stalled message")
 	}
 	s := serve(1000, time.Hour)
-	open := send(s, 900, strings.Repeat("x", 800))
+	unfinished := send(s, 900, strings.Repeat("x", 800))
 	waitForStatus := func(want, failure string) {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); !responseContains(send(s, 300, strings.Repeat("x", 300)), want); time.Sleep(time.Millisecond) {
@@ -72,6 +72,6 @@ func TestUnfinishedMessages(t *testing.T) {
 		}
 	}
 	waitForStatus("503", "messages that exceed the memory limit are still read")
-	open.Close()
-	waitForStatus("200 OK", "the bytes of an abandoned message still count")
+	unfinished.Close()
+	waitForStatus("200 OK", "the bytes of an abandoned message are still counted")
 }

@@ -11,10 +11,10 @@ import (
 
 // Paths at which nodes exchange log lines and metrics.
 const (
-	PathLogs        = "/v1/logs" // POST a query of the node's journal
-	PathKeepLogs    = "/v1/keep" // POST lines for the node's journal
-	PathMetrics     = "/v1/metrics"
-	PathKeepMetrics = "/v1/keep-metrics"
+	PathLogs         = "/v1/logs" // POST a query of the node's journal
+	PathStoreLogs    = "/v1/keep" // POST lines for the node's journal
+	PathMetrics      = "/v1/metrics"
+	PathStoreMetrics = "/v1/keep-metrics"
 )
 
 // ServeLogs returns the routes of a journal: one for queries, and one for storing lines from other

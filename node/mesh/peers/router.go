@@ -45,10 +45,10 @@ type Router struct {
 
 // Decide submits a request and waits for the reply. It retries until a leader responds; the
 // scheduler deduplicates retries.
-func (r *Router) Decide(ctx context.Context, q scheduler.Request) (scheduler.Reply, error) {
+func (r *Router) Decide(ctx context.Context, req scheduler.Request) (scheduler.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	body, err := scheduler.EncodeRequest(q)
+	body, err := scheduler.EncodeRequest(req)
 	if err != nil {
 		return scheduler.Reply{}, err
 	}
@@ -56,7 +56,7 @@ func (r *Router) Decide(ctx context.Context, q scheduler.Request) (scheduler.Rep
 	err = r.retryOnLeader(ctx, func(ctx context.Context, id string, self bool) (err error) {
 		reply = scheduler.Reply{}
 		if self {
-			reply, err = r.Local.Decide(ctx, q)
+			reply, err = r.Local.Decide(ctx, req)
 			return err
 		}
 		return r.Client.Call(ctx, id, pathRequest, body, &reply)
@@ -159,7 +159,7 @@ func (r *Router) Open(ctx context.Context) (wire.Conn, error) {
 		return nil, ErrNoQuorum
 	}
 	if !self {
-		s, err := wire.Dial(ctx, &http.Client{Transport: r.Client.client.Transport}, urlOf(id, pathStream, nil))
+		s, err := wire.Dial(ctx, &http.Client{Transport: r.Client.client.Transport}, peerURL(id, pathStream, nil))
 		if err != nil {
 			return nil, err
 		}

@@ -67,11 +67,11 @@ func GetJSONHandler(f func(*http.Request) (any, error)) http.HandlerFunc {
 // PostJSONHandler returns a handler that serves the requests of Client.PostJSON with f.
 func PostJSONHandler[Req any](f func(context.Context, Req) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		var q Req
-		if !decode(w, r, 1<<20, &q) {
+		var req Req
+		if !decode(w, r, 1<<20, &req) {
 			return
 		}
-		v, err := f(r.Context(), q)
+		v, err := f(r.Context(), req)
 		var body []byte
 		if err == nil {
 			body, err = json.Marshal(v)

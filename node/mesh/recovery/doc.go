@@ -6,7 +6,7 @@
 // backup omits the blobs that its base backup contains.
 //
 // A restore needs no mesh. It creates a data directory whose Raft log starts with a snapshot of the
-// state, under a new cluster id, and stores the blobs next to it. When other nodes join, the
+// state, under a new cluster ID, and stores the blobs next to it. When other nodes join, the
 // regular repair replicates the blobs to them. The sessions of the old mesh are lost, and the new
 // mesh is paused until an operator resumes it.
 //

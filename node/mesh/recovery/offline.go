@@ -51,7 +51,7 @@ func Open(ctx context.Context, dir string) (*Offline, error) {
 		o.Close()
 		return nil, err
 	}
-	o.Contents, o.LastEntryAt = infoOf(o.tables.View()), o.tables.View().Time()
+	o.Contents, o.LastEntryAt = newBackupInfo(o.tables.View()), o.tables.View().Time()
 	return o, nil
 }
 
@@ -112,7 +112,7 @@ func (o *Offline) RespondingVoters(ctx context.Context) []string {
 	if err != nil {
 		return nil
 	}
-	return o.Offline.Answering(ctx, dialer)
+	return o.Offline.RespondingVoters(ctx, dialer)
 }
 
 // Recover makes this node the first voter of a paused successor of its mesh. It returns the
@@ -121,5 +121,5 @@ func (o *Offline) Recover() (oldDir string, err error) {
 	if err := beginSuccessor(o.tables, "the mesh was recovered from another node"); err != nil {
 		return "", err
 	}
-	return o.Succeed(o.tables.Freeze())
+	return o.CreateSuccessor(o.tables.Freeze())
 }

@@ -69,13 +69,13 @@ func (s *Saver) Save(ctx context.Context, w io.Writer, q apitype.BackupQuery) er
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		for clock.Pause(ctx, leaseRenewInterval) {
+		for clock.Sleep(ctx, leaseRenewInterval) {
 			if err := s.Blobs.Hold(ctx, keys); err != nil && ctx.Err() == nil {
 				s.Log.Warn("cannot renew the blob leases of a backup in progress; its blobs may be deleted", "error", err)
 			}
 		}
 	}()
-	info := infoOf(view)
+	info := newBackupInfo(view)
 	info.Base, info.BaseName, info.ClusterID, info.Version = q.Base, q.BaseName, s.Cluster(), s.Version
 	keep := func(key string) bool { return !excluded[key] }
 	return writeBackup(ctx, w, backupParts{info: info, state: frozen, keys: keys, includes: keep, open: s.Blobs.Open, scratch: s.Scratch})
@@ -132,8 +132,8 @@ func (s *Saver) freezeAndLease(ctx context.Context) (*state.Frozen, *state.View,
 	}
 }
 
-// infoOf returns the backup.Info that describes v.
-func infoOf(v *state.View) backup.Info {
+// newBackupInfo returns the backup.Info that describes v.
+func newBackupInfo(v *state.View) backup.Info {
 	info := backup.Info{ID: ulid.Make().String(), Index: v.Index(), SavedAt: time.Now().UnixMilli()}
 	for row := range v.Rows() {
 		switch row := row.(type) {

@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// formsOf returns the forms in which a secret may appear in a string.
-func formsOf(secret string) (forms []string) {
+// secretForms returns the forms in which a secret may appear in a string.
+func secretForms(secret string) (forms []string) {
 	parts := append([]string{secret}, strings.Split(secret, "\n")...) // output is stored line by line
 	if u, err := url.Parse(secret); err == nil && u.User != nil {
 		if password, ok := u.User.Password(); ok {

@@ -30,7 +30,7 @@ type Masker struct {
 func New(secrets ...string) *Masker {
 	all := map[string]bool{}
 	for _, s := range secrets {
-		for _, form := range formsOf(s) {
+		for _, form := range secretForms(s) {
 			if utf8.RuneCountInString(form) >= minSecretLen {
 				all[form] = true
 			}

@@ -13,7 +13,7 @@ func TestEncodedSecretsAreMasked(t *testing.T) {
 	m := New(secret, "postgres://joe:hunter2hunter2@db/x?y=1")
 	for name, text := range map[string]string{
 		"plain":                  `pa'ss "wörd\/ <1>`,
-		"its second line":        `second-line 😀`,
+		"second line only":       `second-line 😀`,
 		"json.dumps":             `pa'ss \"w\u00f6rd\\/ <1>\nsecond-line \ud83d\ude00`,
 		"json, not ASCII":        `pa'ss \"wörd\\/ <1>\nsecond-line 😀`,
 		"JSON in JSON":           `pa'ss \\\"w\\u00f6rd\\\\/ <1>\\nsecond-line \\ud83d\\ude00`,
@@ -24,7 +24,7 @@ func TestEncodedSecretsAreMasked(t *testing.T) {
 		"html.escape":            `pa&#x27;ss &quot;wörd\/ &lt;1&gt;`,
 		"a URL with password":    "postgres://joe:hunter2hunter2@db/x?y=1",
 		"the password alone":     "hunter2hunter2",
-		"the URL in bytes":       "706f7374677265733a2f2f6a6f653a68756e7465723268756e746572324064622f783f793d31",
+		"hex-encoded URL":        "706f7374677265733a2f2f6a6f653a68756e7465723268756e746572324064622f783f793d31",
 		"repr with other quotes": `pa'ss "wörd\\/ <1>\nsecond-line 😀`,
 	} {
 		got := m.Text("before " + text + " after")
@@ -78,7 +78,7 @@ func TestSplitLines(t *testing.T) {
 		other := l.Text(m, 2, "another stream")
 		second := l.Text(m, 1, secret[n:]+" and more")
 		got := strings.TrimLeft(first, "x") + "|" + second
-		if shown := strings.NewReplacer(Placeholder, "", " and more", "", "|", "").Replace(got); len(shown) >= minFragmentLen || other != "another stream" {
+		if leaked := strings.NewReplacer(Placeholder, "", " and more", "", "|", "").Replace(got); len(leaked) >= minFragmentLen || other != "another stream" {
 			t.Errorf("split at %d: %s", n, got)
 		}
 	}

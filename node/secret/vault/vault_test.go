@@ -28,7 +28,7 @@ func TestVault(t *testing.T) {
 		t.Errorf("a different key: got %q, %v", got, err)
 	}
 	if d := first.Digest(value); d != first.Digest(value) || d == second.Digest(value) || len(d) != 64 {
-		t.Errorf("the digest is %s", d)
+		t.Errorf("unexpected digest %s", d)
 	}
 	damaged := append(bytes.Clone(sealed[:len(sealed)-1]), sealed[len(sealed)-1]^1)
 	for name, open := range map[string]func() (string, error){

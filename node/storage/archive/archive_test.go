@@ -21,7 +21,7 @@ import (
 type archiveFixture struct {
 	*testing.T
 	store     *state.Store
-	p         *Archiver
+	archiver  *Archiver
 	workspace string
 	random    *rand.Rand
 	soft      scheduler.Soft
@@ -35,7 +35,7 @@ func newArchiveFixture(t *testing.T) *archiveFixture {
 	t.Cleanup(func() { _ = local.Close() })
 	k := &archiveFixture{T: t, store: state.New(), random: rand.New(rand.NewPCG(1, 2))}
 	start := time.Now()
-	k.p = NewArchiver(t.Context(), Config{Reader: NewReader(local, t.TempDir()), State: k.store, Do: k.decide, LogTime: func() int64 { return time.Now().UnixMilli() },
+	k.archiver = NewArchiver(t.Context(), Config{Reader: NewReader(local, t.TempDir()), State: k.store, Do: k.decide, LogTime: func() int64 { return time.Now().UnixMilli() },
 		Clock: func() time.Duration { return time.Since(start) }, Logger: hclog.NewNullLogger()})
 	k.workspace = k.do(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
 	return k
@@ -46,9 +46,9 @@ func (k *archiveFixture) decide(_ context.Context, r scheduler.Request) (schedul
 	var reply scheduler.Reply
 	for requests := []scheduler.Request{r}; ; requests = nil {
 		scratch := k.store.Scratch()
-		out := scheduler.Step(scratch, scheduler.Input{Now: k.p.LogTime(), Random: k.random, Soft: k.soft, Requests: requests})
+		out := scheduler.Step(scratch, scheduler.Input{Now: k.archiver.LogTime(), Random: k.random, Soft: k.soft, Requests: requests})
 		if !scratch.Empty() {
-			data, err := scratch.Entry(k.p.LogTime()).Encode()
+			data, err := scratch.Entry(k.archiver.LogTime()).Encode()
 			if err == nil {
 				err = k.store.Apply(data)
 			}
@@ -74,8 +74,9 @@ func (k *archiveFixture) do(r scheduler.Request) scheduler.Answer {
 	return reply.Answer
 }
 
-// finished creates n finished runs of a workflow. They are cancelled, so that no Python is needed.
-func (k *archiveFixture) finished(target string, n int) (runs []string) {
+// createFinishedRuns creates n finished runs of a workflow. They are cancelled, so that no Python
+// is needed.
+func (k *archiveFixture) createFinishedRuns(target string, n int) (runs []string) {
 	k.Helper()
 	for range n {
 		a := k.do(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: k.workspace, Module: "m", Target: target})
@@ -92,20 +93,20 @@ func (k *archiveFixture) archive(runs ...string) {
 	for _, run := range runs {
 		ready = append(ready, readyRun{run, run})
 	}
-	if done, err := k.p.archive(k.Context(), v, k.workspace, k.p.LogTime(), ready); err != nil || !done {
+	if done, err := k.archiver.archive(k.Context(), v, k.workspace, k.archiver.LogTime(), ready); err != nil || !done {
 		k.Fatalf("%v were not archived: %v", runs, err)
 	}
 }
 
-// listed returns the archived runs as lists show them, newest first.
-func (k *archiveFixture) listed(target string) (runs []string) {
+// listArchived returns the IDs of the archived runs in list order, newest first.
+func (k *archiveFixture) listArchived(target string) (runs []string) {
 	k.Helper()
 	q := Query{Workspace: k.workspace, Limit: 3}
 	if target != "" {
 		q.Module, q.Target = "m", target
 	}
 	for { // page by page
-		page, err := k.p.Reader.List(k.Context(), k.store.View(), q)
+		page, err := k.archiver.Reader.List(k.Context(), k.store.View(), q)
 		if err != nil {
 			k.Fatal(err)
 		}
@@ -119,7 +120,7 @@ func (k *archiveFixture) listed(target string) (runs []string) {
 	}
 }
 
-func (k *archiveFixture) files() (n int) {
+func (k *archiveFixture) countFiles() (n int) {
 	for p := range k.store.View().Packs() {
 		if p.Runs != "" {
 			n++
@@ -141,27 +142,27 @@ func (k *archiveFixture) expect(label string, want, got []string) {
 func TestSmallFilesAreMerged(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
-	a, b := k.finished("a", 6), k.finished("b", 4)
+	a, b := k.createFinishedRuns("a", 6), k.createFinishedRuns("b", 4)
 	all := slices.Concat(a, b)
 	for batch := range slices.Chunk(all, 2) {
 		k.archive(batch...)
 	}
-	k.expect("all", all, k.listed(""))
-	k.expect("one workflow", b, k.listed("b"))
-	if err := k.p.merge(k.Context()); err != nil || k.files() != 1 {
-		t.Fatalf("%d files: %v", k.files(), err)
+	k.expect("all", all, k.listArchived(""))
+	k.expect("one workflow", b, k.listArchived("b"))
+	if err := k.archiver.merge(k.Context()); err != nil || k.countFiles() != 1 {
+		t.Fatalf("%d files: %v", k.countFiles(), err)
 	}
-	k.expect("all, merged", all, k.listed(""))
-	k.expect("one workflow, merged", b, k.listed("b"))
-	if err := k.p.merge(k.Context()); err != nil || k.files() != 1 {
-		t.Fatalf("%d files: %v", k.files(), err)
+	k.expect("all, merged", all, k.listArchived(""))
+	k.expect("one workflow, merged", b, k.listArchived("b"))
+	if err := k.archiver.merge(k.Context()); err != nil || k.countFiles() != 1 {
+		t.Fatalf("%d files: %v", k.countFiles(), err)
 	}
 	rerun := &scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"}
 	if reply, err := k.decide(k.Context(), rerun); err != nil || reply.Err == nil || reply.Err.Code != scheduler.CodePacked {
 		t.Fatalf("%+v %v", reply, err)
 	}
 	restored := make(chan error)
-	k.p.Restore(a[0], func(err error) { restored <- err })
+	k.archiver.Restore(a[0], func(err error) { restored <- err })
 	if err := <-restored; err != nil {
 		t.Fatal(err)
 	}
@@ -169,20 +170,20 @@ func TestSmallFilesAreMerged(t *testing.T) {
 	if rerunResult.ExecutionID != a[0]+":1:2" || k.store.View().Run(a[0]) == nil {
 		t.Errorf("%+v", rerunResult)
 	}
-	k.expect("without the run that was rerun", all[1:], k.listed(""))
-	if !k.p.justRestored(a[0]) {
+	k.expect("without the run that was rerun", all[1:], k.listArchived(""))
+	if !k.archiver.justRestored(a[0]) {
 		t.Error("the restored run may be archived again immediately")
 	}
-	view, err := k.p.Reader.WithRelated(k.Context(), k.store.View(), a[1])
+	view, err := k.archiver.Reader.WithRelated(k.Context(), k.store.View(), a[1])
 	if err != nil || view.Run(a[1]) == nil || view.LatestAttempt(state.StepID{Run: a[1], Number: 1}) == nil {
 		t.Errorf("an archived run is not visible: %v", err)
 	}
 	for range 2 { // the second read is cached
-		if view, err := k.p.Reader.WithRun(k.Context(), k.store.View(), a[1]); err != nil || view.Run(a[1]) == nil || view.Run(a[2]) != nil {
+		if view, err := k.archiver.Reader.WithRun(k.Context(), k.store.View(), a[1]); err != nil || view.Run(a[1]) == nil || view.Run(a[2]) != nil {
 			t.Errorf("an archived run is not visible on its own: %v", err)
 		}
 	}
-	if view, err := k.p.Reader.WithRun(k.Context(), k.store.View(), a[0]); err != nil || view.Run(a[0]) == nil || k.store.View().Run(a[1]) != nil {
+	if view, err := k.archiver.Reader.WithRun(k.Context(), k.store.View(), a[0]); err != nil || view.Run(a[0]) == nil || k.store.View().Run(a[1]) != nil {
 		t.Errorf("a run in the tables is not visible: %v", err)
 	}
 }
@@ -192,28 +193,28 @@ func TestRetentionKeepsNewestRuns(t *testing.T) {
 	k := newArchiveFixture(t)
 	var a, b []string
 	for range 4 {
-		a, b = append(a, k.finished("a", 1)...), append(b, k.finished("b", 1)...)
+		a, b = append(a, k.createFinishedRuns("a", 1)...), append(b, k.createFinishedRuns("b", 1)...)
 	}
 	k.archive(slices.Concat(a[:2], b[:2])...)
 	k.archive(slices.Concat(a[2:], b[2:])...)
 	retain := func(name, workflow string, value int64) {
 		t.Helper()
 		k.do(&scheduler.PutSetting{Name: state.Scoped(name, k.workspace, workflow), Value: value})
-		if err := k.p.applyRetention(k.Context()); err != nil {
+		if err := k.archiver.applyRetention(k.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	retain(state.SettingKeepRuns, "", 7)
-	if got := k.listed(""); len(got) != 7 {
+	if got := k.listArchived(""); len(got) != 7 {
 		t.Errorf("want 7 runs kept, got %v", got)
 	}
 	retain(state.SettingKeepRuns, "m/b", 1)
-	if got := k.listed("b"); len(got) != 1 {
+	if got := k.listArchived("b"); len(got) != 1 {
 		t.Errorf("want one run of b kept, got %v", got)
 	}
-	remaining := k.listed("a")
+	remaining := k.listArchived("a")
 	retain(state.SettingKeepBytes, "", 0)
-	if got := k.listed(""); len(got) != 0 || len(remaining) < 3 {
+	if got := k.listArchived(""); len(got) != 0 || len(remaining) < 3 {
 		t.Errorf("want nothing kept, got %v", got)
 	}
 	reply, err := k.decide(k.Context(), &scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: k.workspace, Step: a[0] + ":1"})
@@ -226,16 +227,16 @@ func TestRetentionKeepsNewestRuns(t *testing.T) {
 func TestNothingIsRestoredAfterTermEnds(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
-	k.p.Close()
+	k.archiver.Close()
 	var got error
-	k.p.Restore("R", func(err error) { got = err })
+	k.archiver.Restore("R", func(err error) { got = err })
 	if !errors.Is(got, errTermEnded) {
 		t.Errorf("got %v", got)
 	}
 }
 
-// running starts an execution in session S and returns its ID.
-func (k *archiveFixture) running() string {
+// startExecution starts an execution in session S and returns its ID.
+func (k *archiveFixture) startExecution() string {
 	k.Helper()
 	k.do(&scheduler.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", Boot: "1", Slots: 1})
 	k.soft.Sessions = map[string]scheduler.SoftSession{"S": {Serves: map[state.Class]bool{{Workspace: k.workspace, Module: "m", Target: "t", Type: state.TypeWorkflow}: true}}}
@@ -244,7 +245,7 @@ func (k *archiveFixture) running() string {
 
 func (k *archiveFixture) merge() {
 	k.Helper()
-	if err := k.p.mergeItems(k.Context()); err != nil {
+	if err := k.archiver.mergeItems(k.Context()); err != nil {
 		k.Fatal(err)
 	}
 }

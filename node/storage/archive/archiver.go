@@ -19,8 +19,8 @@ import (
 const (
 	// archiveInterval is how often the leader checks for finished runs.
 	archiveInterval = 5 * time.Second
-	// FileRuns and maxFileBytes limit the size of an archive file.
-	FileRuns     = 1000
+	// MaxFileRuns and maxFileBytes limit the size of an archive file.
+	MaxFileRuns  = 1000
 	maxFileBytes = 16 << 20
 	// backlogThreshold is the number of finished runs, across all workspaces, at which the Archiver
 	// stops waiting for a file to fill.
@@ -30,13 +30,13 @@ const (
 	// maxRequestRuns and maxRequestRows limit a request that removes runs from the tables.
 	maxRequestRuns = 50
 	maxRequestRows = 500
-	// maxKept limits the number of archived execution results that stay in the state for their
-	// cache keys. maxKeptValue limits the size of each.
-	maxKept      = 100_000
-	maxKeptValue = 2 << 10
-	// maxKeptInline is the maximum size of such a result that is stored inline in the state. A
-	// larger one becomes a blob.
-	maxKeptInline = 256
+	// maxCachedResults limits the number of archived execution results that stay in the state for
+	// their cache keys. maxCachedResultBytes limits the size of each.
+	maxCachedResults     = 100_000
+	maxCachedResultBytes = 2 << 10
+	// maxInlineResultBytes is the maximum size of such a result that is stored inline in the state.
+	// A larger one becomes a blob.
+	maxInlineResultBytes = 256
 )
 
 // Config connects an Archiver to the leader.
@@ -52,25 +52,25 @@ type Config struct {
 	Logger  hclog.Logger
 }
 
-// Archiver moves finished runs from the tables into archive files, and back when a decision needs
-// one. The leader has one for its term.
+// Archiver moves finished runs from the tables into archive files, and restores a run when a
+// decision needs it. The leader creates one Archiver per term.
 type Archiver struct {
 	Config
 	ctx     context.Context  // cancelled when the term ends
 	blocked map[string]int64 // runs that could not be archived, with the log time of their next check
-	restoring
+	restoreTracker
 }
 
 // NewArchiver returns an Archiver for a term that ends when ctx is done.
 func NewArchiver(ctx context.Context, cfg Config) *Archiver {
 	return &Archiver{Config: cfg, ctx: ctx, blocked: map[string]int64{},
-		restoring: restoring{waiting: map[string][]func(error){}, restored: map[string]time.Duration{}}}
+		restoreTracker: restoreTracker{waiting: map[string][]func(error){}, restored: map[string]time.Duration{}}}
 }
 
 // Run archives finished runs until the term ends.
 func (p *Archiver) Run() {
 	lastRetention := p.Clock()
-	for clock.Pause(p.ctx, archiveInterval) {
+	for clock.Sleep(p.ctx, archiveInterval) {
 		p.try("cannot move stream items out of memory right now", func() error { return p.mergeItems(p.ctx) })
 		if p.Clock()-lastRetention >= retentionInterval {
 			lastRetention = p.Clock()
@@ -107,8 +107,8 @@ func (p *Archiver) Round(ctx context.Context) (more bool, err error) {
 	archiveAfter := v.Setting(state.SettingArchiveAfter, defaultArchiveAfter)
 	cutoff := p.LogTime() - archiveAfter
 	for workspace, runs := range p.readyRuns(v, cutoff, 2*archiveAfter) {
-		full := len(runs) > FileRuns
-		if runs = p.packable(v, runs[:min(len(runs), FileRuns)], cutoff); len(runs) == 0 {
+		full := len(runs) > MaxFileRuns
+		if runs = p.packable(v, runs[:min(len(runs), MaxFileRuns)], cutoff); len(runs) == 0 {
 			more = more || full
 			continue
 		}
@@ -146,7 +146,7 @@ func (p *Archiver) readyRuns(v *state.View, cutoff, maxWait int64) map[string][]
 		waiting[run.Workspace] = append(waiting[run.Workspace], readyRun{run.ID, ulidOrder(run.CreatedAt) + run.ID})
 	}
 	for workspace, runs := range waiting {
-		if len(runs) < FileRuns && cutoff-oldest[workspace] < maxWait && len(seen) < backlogThreshold {
+		if len(runs) < MaxFileRuns && cutoff-oldest[workspace] < maxWait && len(seen) < backlogThreshold {
 			delete(waiting, workspace)
 		}
 		slices.SortFunc(runs, func(a, b readyRun) int { return strings.Compare(a.created, b.created) })
@@ -257,23 +257,23 @@ func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packe
 // summarize returns the Summary of a finished run: the final result of its root in its own
 // workspace.
 func summarize(v *state.View, run *state.Run) Summary {
-	s := Summary{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Steps: run.Steps, Costs: CostsOf(v, run.ID), Person: PersonOf(v, run)}
+	s := Summary{Run: run.ID, Module: run.Module, Target: run.Target, CreatedAt: run.CreatedAt, Steps: run.Steps, Costs: RunCosts(v, run.ID), Owner: RunOwner(v, run)}
 	for e := range v.Attempts(state.StepID{Run: run.ID, Number: 1}) {
 		if last := scheduler.Last(v, e.ID()); e.Workspace == run.Workspace && last != nil && last.Result != nil {
-			s.CompletedAt, s.Outcome, s.Brief = last.CompletedAt, last.Result.Type.String(), BriefOf(v, run.ID, e, last)
+			s.CompletedAt, s.Outcome, s.RunPreview = last.CompletedAt, last.Result.Type.String(), NewRunPreview(v, run.ID, e, last)
 		}
 	}
 	return s
 }
 
 // cacheableResults returns the results of a run that later calls may reuse by their cache keys.
-func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run string) (kept []scheduler.KeptValue) {
+func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run string) (results []scheduler.KeptValue) {
 	for e := range v.RunExecutions(run, 0) {
 		if e.CacheKey == "" || e.Result.Type != state.ResultValue || e.Result.Value == nil || scheduler.HasTruncatedStream(v, e) {
 			continue
 		}
 		value := *e.Result.Value
-		if len(value.Data) > maxKeptInline {
+		if len(value.Data) > maxInlineResultBytes {
 			key, size, err := p.Reader.blobs.Put(ctx, bytes.NewReader(value.Data))
 			if err != nil {
 				continue // only a cache entry is lost
@@ -282,18 +282,18 @@ func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run stri
 		}
 		k := scheduler.KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: value}
 		row, err := state.EncodeRow(&state.CachedValue{Value: value})
-		if err == nil && len(row.Row) <= maxKeptValue {
-			kept = append(kept, k)
+		if err == nil && len(row.Row) <= maxCachedResultBytes {
+			results = append(results, k)
 		}
 	}
-	return kept
+	return results
 }
 
-// evictCount returns how many kept results to evict now.
+// evictCount returns how many cached results to evict now.
 func (p *Archiver) evictCount() int {
 	n := 0
 	for range p.State.View().OldestCachedValues() {
 		n++
 	}
-	return max(0, min(n-maxKept, maxRequestRows))
+	return max(0, min(n-maxCachedResults, maxRequestRows))
 }

@@ -17,8 +17,9 @@ type Cost struct {
 	CPU       int64  `json:"c,omitempty"` // microseconds
 	Read      int64  `json:"r,omitempty"`
 	Written   int64  `json:"w,omitempty"`
-	// Memory is the highest memory usage of any attempt, and Exact applies to that attempt.
-	// MemoryTime is the sum of each attempt's memory times its duration, in MiB-seconds.
+	// Memory is the peak memory usage of any attempt, and Exact reports whether that value was
+	// measured precisely. MemoryTime is the sum of each attempt's memory times its duration, in
+	// MiB-seconds.
 	Memory     int64 `json:"m,omitempty"`
 	MemoryTime int64 `json:"d,omitempty"`
 	Exact      bool  `json:"e,omitempty"`
@@ -33,9 +34,9 @@ func (c *Cost) Add(o Cost) {
 	}
 }
 
-// PersonOf returns the owner to whom a run's resource usage is attributed: the user or schedule
+// RunOwner returns the owner to whom a run's resource usage is attributed: the user or schedule
 // that started it, or its first caller.
-func PersonOf(v *state.View, run *state.Run) string {
+func RunOwner(v *state.View, run *state.Run) string {
 	by := Creator(v, cmp.Or(run.CreatedBy, run.FirstBy))
 	if schedule := cmp.Or(run.Schedule, run.FirstSchedule); by == "" && schedule != "" {
 		return "schedule " + schedule
@@ -43,18 +44,18 @@ func PersonOf(v *state.View, run *state.Run) string {
 	return by
 }
 
-// CostsOf returns the total resource usage of a run's finished attempts, by task and node.
-func CostsOf(v *state.View, run string) (costs []Cost) {
-	indexOf := map[[3]string]int{}
+// RunCosts returns the total resource usage of a run's finished attempts, by task and node.
+func RunCosts(v *state.View, run string) (costs []Cost) {
+	indexByKey := map[[3]string]int{}
 	for e := range v.RunExecutions(run, 0) {
 		u := e.Used
 		if u == nil {
 			continue
 		}
 		key := [3]string{e.Module, e.Target, e.Node}
-		i, known := indexOf[key]
+		i, known := indexByKey[key]
 		if !known {
-			i, indexOf[key] = len(costs), len(costs)
+			i, indexByKey[key] = len(costs), len(costs)
 			costs = append(costs, Cost{Task: e.Module + "/" + e.Target, Node: v.NodeName(e.Node)})
 		}
 		cost := Cost{Attempts: 1, CPU: u.CPU, Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryTime: u.Memory >> 20 * max(e.CompletedAt-e.AssignedAt, u.Took) / 1000}

@@ -52,16 +52,16 @@ type Summary struct {
 	CompletedAt int64  `json:"completedAt"`
 	Outcome     string `json:"outcome"`
 	Steps       int    `json:"steps"`
-	Brief              // absent in files of older versions
+	RunPreview         // absent in files of older versions
 	Costs       []Cost `json:"costs,omitempty"`  // also absent in files of older versions
-	Person      string `json:"person,omitempty"` // see PersonOf
+	Owner       string `json:"person,omitempty"` // see RunOwner
 	// Digest is the state.RowsDigest of the run's rows.
 	Digest uint64 `json:"digest"`
-	// Block and BlockSize locate the run's block in the file. At and Size locate the run in the
+	// Block and BlockSize locate the run's block in the file. Offset and Size locate the run in the
 	// decompressed block.
 	Block     int64 `json:"block"`
 	BlockSize int64 `json:"blockSize"`
-	At        int   `json:"at"`
+	Offset    int   `json:"at"`
 	Size      int   `json:"size"`
 }
 
@@ -94,13 +94,13 @@ func (p *fileWriter) write(data []byte) {
 
 // Add writes a run. It fills in Digest and the subsequent fields of s.
 func (p *fileWriter) Add(s Summary, rows []state.Effect) {
-	s.At, s.Digest = len(p.block), state.RowsDigest(rows)
+	s.Offset, s.Digest = len(p.block), state.RowsDigest(rows)
 	for _, e := range rows {
 		p.block = binary.AppendUvarint(p.block, uint64(e.Table))
 		p.block = binary.AppendUvarint(p.block, uint64(len(e.Row)))
 		p.block = append(p.block, e.Row...)
 	}
-	s.Size = len(p.block) - s.At
+	s.Size = len(p.block) - s.Offset
 	p.runs = append(p.runs, s)
 	if len(p.block) >= blockSize {
 		p.endBlock()
@@ -153,9 +153,9 @@ func cmpCreated(at int64, id string, otherAt int64, otherID string) int {
 
 // file is an archive file opened for reading. It is safe for concurrent use.
 type file struct {
-	r       io.ReaderAt
-	runs    []Summary
-	indexOf map[string]int // index into runs
+	r          io.ReaderAt
+	runs       []Summary
+	indexByRun map[string]int // index into runs
 }
 
 // openFile reads the directory of a file of the given size. Corruption of the directory or of rows
@@ -176,7 +176,7 @@ func openFile(r io.ReaderAt, size int64) (*file, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &file{r: r, indexOf: map[string]int{}}
+	p := &file{r: r, indexByRun: map[string]int{}}
 	if err := json.Unmarshal(directory, &p.runs); err != nil {
 		return nil, fmt.Errorf("%w: invalid directory: %w", errCorrupt, err)
 	}
@@ -184,7 +184,7 @@ func openFile(r io.ReaderAt, size int64) (*file, error) {
 		if s.Block < 0 || s.BlockSize < 0 || s.Block > size || s.BlockSize > size-s.Block {
 			return nil, fmt.Errorf("%w: run %s is out of bounds", errCorrupt, s.Run)
 		}
-		p.indexOf[s.Run] = i
+		p.indexByRun[s.Run] = i
 	}
 	return p, nil
 }
@@ -212,7 +212,7 @@ func (p *file) Runs() []Summary { return p.runs }
 
 // Rows returns the rows of a run. ok is false if the run is not in the file.
 func (p *file) Rows(run string) (rows []state.Effect, s Summary, ok bool, err error) {
-	i, ok := p.indexOf[run]
+	i, ok := p.indexByRun[run]
 	if !ok {
 		return nil, Summary{}, false, nil
 	}
@@ -248,10 +248,10 @@ func (p *file) All(err *error) func(yield func(Summary, []state.Effect) bool) {
 
 // rows decodes the run's rows from its block.
 func (s *Summary) rows(block []byte) (rows []state.Effect, err error) {
-	if s.At < 0 || s.Size < 0 || s.At > len(block) || s.Size > len(block)-s.At {
+	if s.Offset < 0 || s.Size < 0 || s.Offset > len(block) || s.Size > len(block)-s.Offset {
 		return nil, fmt.Errorf("%w: run %s extends beyond its block", errCorrupt, s.Run)
 	}
-	rows, err = decode(block[s.At : s.At+s.Size])
+	rows, err = decode(block[s.Offset : s.Offset+s.Size])
 	if err == nil && state.RowsDigest(rows) != s.Digest {
 		err = fmt.Errorf("%w: checksum mismatch in the rows of run %s", errCorrupt, s.Run)
 	}

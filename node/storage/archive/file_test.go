@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-var encoded = cmpopts.IgnoreUnexported(state.Effect{})
+var ignoreUnexported = cmpopts.IgnoreUnexported(state.Effect{})
 
 // sampleRows returns a few rows, with more bytes for larger seeds.
 func sampleRows(seed int) (rows []state.Effect) {
@@ -27,7 +27,7 @@ func sampleRows(seed int) (rows []state.Effect) {
 	return rows
 }
 
-func fileOf(t *testing.T, n int) []byte {
+func sampleFile(t *testing.T, n int) []byte {
 	t.Helper()
 	var file bytes.Buffer
 	w := newFileWriter(&file)
@@ -43,7 +43,7 @@ func fileOf(t *testing.T, n int) []byte {
 func TestRunsRoundTrip(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{0, 1, 60} {
-		file := fileOf(t, n)
+		file := sampleFile(t, n)
 		r, err := openFile(bytes.NewReader(file), int64(len(file)))
 		if err != nil {
 			t.Fatal(err)
@@ -53,7 +53,7 @@ func TestRunsRoundTrip(t *testing.T) {
 			if err != nil || !ok || s.Steps != i || s.Module != "m" || s.CreatedAt != int64(1000-i) {
 				t.Fatalf("run %d: %+v %v %v", i, s, ok, err)
 			}
-			if diff := cmp.Diff(sampleRows(i), rows, encoded); diff != "" {
+			if diff := cmp.Diff(sampleRows(i), rows, ignoreUnexported); diff != "" {
 				t.Errorf("run %d: %s", i, diff)
 			}
 		}
@@ -71,7 +71,7 @@ func TestRunsRoundTrip(t *testing.T) {
 // After any bit flip, a read returns either the original data or an error.
 func TestCorruptionIsDetected(t *testing.T) {
 	t.Parallel()
-	file := fileOf(t, 8)
+	file := sampleFile(t, 8)
 	rng := rand.New(rand.NewPCG(3, 4))
 	for range 3000 {
 		bad := bytes.Clone(file)
@@ -86,7 +86,7 @@ func TestCorruptionIsDetected(t *testing.T) {
 		}
 		for i := range 8 {
 			rows, _, ok, err := r.Rows(fmt.Sprintf("R%d", i))
-			if err == nil && ok && !cmp.Equal(sampleRows(i), rows, encoded) {
+			if err == nil && ok && !cmp.Equal(sampleRows(i), rows, ignoreUnexported) {
 				t.Fatal("corrupt rows were returned")
 			}
 		}
@@ -95,14 +95,14 @@ func TestCorruptionIsDetected(t *testing.T) {
 
 func TestFullDiskIsAnError(t *testing.T) {
 	t.Parallel()
-	full := errors.New("no space left")
-	for left := range 40 {
-		w := newFileWriter(&limitedWriter{left * 50, full})
+	errNoSpace := errors.New("no space left")
+	for capacity := range 40 {
+		w := newFileWriter(&limitedWriter{capacity * 50, errNoSpace})
 		for i := range 8 {
 			w.Add(Summary{Run: fmt.Sprintf("R%d", i)}, sampleRows(i))
 		}
-		if err := w.Close(); !errors.Is(err, full) {
-			t.Fatalf("after %d bytes: %v", left*50, err)
+		if err := w.Close(); !errors.Is(err, errNoSpace) {
+			t.Fatalf("after %d bytes: %v", capacity*50, err)
 		}
 	}
 }

@@ -90,7 +90,7 @@ func mayWait(v *state.View, e state.ExecutionID) bool {
 	for range v.Children(e) {
 		return true
 	}
-	for range v.InputsOf(e) {
+	for range v.InputsByExecution(e) {
 		return true
 	}
 	return false

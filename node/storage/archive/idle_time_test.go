@@ -27,8 +27,8 @@ func TestCoveredTimeCountsOverlapsOnce(t *testing.T) {
 	}
 }
 
-// runOf returns a view of a run whose attempts were assigned to a node during the given spans.
-func runOf(t *testing.T, inputs []span, steps map[int][]span) *state.View {
+// newRunView returns a view of a run whose attempts were assigned to a node during the given spans.
+func newRunView(t *testing.T, inputs []span, steps map[int][]span) *state.View {
 	t.Helper()
 	var rows []state.Effect
 	put := func(r state.Row) {
@@ -63,40 +63,40 @@ func runOf(t *testing.T, inputs []span, steps map[int][]span) *state.View {
 	return v
 }
 
-func TestWaitTime(t *testing.T) {
+func TestIdleTime(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name   string
 		inputs []span
 		steps  map[int][]span
-		waited int64
+		want   int64
 	}{
-		{"nothing", nil, map[int][]span{1: {{100, 200}}}, 0},
-		{"for a node", nil, map[int][]span{1: {{160, 200}}}, 60},
-		{"for input, suspended", []span{{110, 180}}, map[int][]span{1: {{100, 112}, {180, 200}}}, 70},
-		{"for input, in its process", []span{{110, 180}}, map[int][]span{1: {{100, 200}}}, 70},
-		{"for input, while a step runs", []span{{110, 180}}, map[int][]span{1: {{100, 200}}, 2: {{120, 150}}}, 40},
-		{"for several inputs, some overlapping", []span{{150, 170}, {110, 130}, {120, 125}, {180, 190}}, map[int][]span{1: {{100, 200}}, 2: {{160, 165}}}, 45},
+		{"no waiting", nil, map[int][]span{1: {{100, 200}}}, 0},
+		{"waiting for a node", nil, map[int][]span{1: {{160, 200}}}, 60},
+		{"waiting for input, suspended", []span{{110, 180}}, map[int][]span{1: {{100, 112}, {180, 200}}}, 70},
+		{"waiting for input, in its process", []span{{110, 180}}, map[int][]span{1: {{100, 200}}}, 70},
+		{"waiting for input while a step runs", []span{{110, 180}}, map[int][]span{1: {{100, 200}}, 2: {{120, 150}}}, 40},
+		{"waiting for several inputs, some overlapping", []span{{150, 170}, {110, 130}, {120, 125}, {180, 190}}, map[int][]span{1: {{100, 200}}, 2: {{160, 165}}}, 45},
 		{"suspended while a step runs", nil, map[int][]span{1: {{100, 110}, {190, 200}}, 2: {{110, 190}}}, 0},
 	} {
-		v := runOf(t, c.inputs, c.steps)
+		v := newRunView(t, c.inputs, c.steps)
 		last := v.LatestAttempt(state.StepID{Run: "R", Number: 1})
-		if got := IdleTime(v, v.Run("R"), 100, last); got != c.waited {
-			t.Errorf("%s: waited for %d, want %d", c.name, got, c.waited)
+		if got := IdleTime(v, v.Run("R"), 100, last); got != c.want {
+			t.Errorf("%s: IdleTime() = %d, want %d", c.name, got, c.want)
 		}
 	}
 }
 
 // Lists show the same details for an archived run as for other runs.
-func TestListsKeepAllBriefFields(t *testing.T) {
+func TestListsKeepAllSummaryFields(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
 	want := Summary{Run: "R", Module: "m", Target: "flow", CreatedAt: 1, CompletedAt: 9, Outcome: "value", Steps: 1}
-	brief := reflect.ValueOf(&want.Brief).Elem()
-	for i := range brief.NumField() {
-		switch f := brief.Field(i); f.Kind() {
+	fields := reflect.ValueOf(&want.RunPreview).Elem()
+	for i := range fields.NumField() {
+		switch f := fields.Field(i); f.Kind() {
 		case reflect.String:
-			f.SetString("text " + brief.Type().Field(i).Name)
+			f.SetString("text " + fields.Type().Field(i).Name)
 		case reflect.Int64:
 			f.SetInt(int64(i + 1))
 		case reflect.Map:
@@ -107,7 +107,7 @@ func TestListsKeepAllBriefFields(t *testing.T) {
 	if err := w.Add(t.Context(), want, nil); err != nil {
 		t.Fatal(err)
 	}
-	file, err := w.Store(t.Context(), k.p.Reader.blobs)
+	file, err := w.Store(t.Context(), k.archiver.Reader.blobs)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -119,8 +119,8 @@ func TestListsKeepAllBriefFields(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := k.p.Reader.List(t.Context(), v, Query{Workspace: "W", Limit: 5})
-	if err != nil || len(got) != 1 || !reflect.DeepEqual(got[0].Brief, want.Brief) {
-		t.Errorf("%+v %v, want %+v", got, err, want.Brief)
+	got, err := k.archiver.Reader.List(t.Context(), v, Query{Workspace: "W", Limit: 5})
+	if err != nil || len(got) != 1 || !reflect.DeepEqual(got[0].RunPreview, want.RunPreview) {
+		t.Errorf("%+v %v, want %+v", got, err, want.RunPreview)
 	}
 }

@@ -25,8 +25,8 @@ import (
 // retains no memory afterwards.
 const indexFormat = ".index4"
 
-// matching returns the runs of an archive file that match the outcomes and search terms of q.
-func (p *Reader) matching(ctx context.Context, v *state.View, pack *state.Pack, q *Query) (map[string]bool, error) {
+// matchingRuns returns the runs of an archive file that match the outcomes and search terms of q.
+func (p *Reader) matchingRuns(ctx context.Context, v *state.View, pack *state.Pack, q *Query) (map[string]bool, error) {
 	index, err := p.index(ctx, v, pack.BlobKey)
 	if err != nil {
 		return nil, err

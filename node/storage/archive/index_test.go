@@ -38,7 +38,7 @@ func TestSearch(t *testing.T) {
 				t.Fatal(err)
 			}
 			var got []string
-			page, err := k.p.Reader.List(t.Context(), k.store.View(), Query{Workspace: k.workspace, Limit: 10, Search: search})
+			page, err := k.archiver.Reader.List(t.Context(), k.store.View(), Query{Workspace: k.workspace, Limit: 10, Search: search})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -63,26 +63,26 @@ func TestSearch(t *testing.T) {
 	k.archive(all...)
 	check("archived")
 	check("with an index")
-	entries, err := os.ReadDir(k.p.Reader.indexes)
+	entries, err := os.ReadDir(k.archiver.Reader.indexes)
 	if err != nil || len(entries) != 1 {
 		t.Errorf("%d index files: %v", len(entries), err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	if err := k.p.Reader.Index(ctx, func(context.Context) (*state.View, error) { // simulates a node that has just started and has no state yet
+	if err := k.archiver.Reader.Index(ctx, func(context.Context) (*state.View, error) { // simulates a node that has just started and has no state yet
 		cancel()
 		return state.New().View(), errors.New("this node is behind")
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if entries, _ := os.ReadDir(k.p.Reader.indexes); len(entries) != 1 {
+	if entries, _ := os.ReadDir(k.archiver.Reader.indexes); len(entries) != 1 {
 		t.Errorf("%d index files after a restart", len(entries))
 	}
 	k.do(&scheduler.PutSetting{Name: state.Scoped(state.SettingKeepRuns, k.workspace, ""), Value: 0})
-	if err := k.p.applyRetention(t.Context()); err != nil {
+	if err := k.archiver.applyRetention(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	k.p.Reader.update(t.Context(), k.store.View())
-	if entries, _ := os.ReadDir(k.p.Reader.indexes); len(entries) != 0 {
+	k.archiver.Reader.update(t.Context(), k.store.View())
+	if entries, _ := os.ReadDir(k.archiver.Reader.indexes); len(entries) != 0 {
 		t.Errorf("%d index files for removed runs", len(entries))
 	}
 }
@@ -107,13 +107,13 @@ func TestParseSearchTerms(t *testing.T) {
 // Concurrent searches write the same index file. A concurrent reader always sees a complete file.
 func TestIndexFilesAreWrittenAtomically(t *testing.T) {
 	t.Parallel()
-	p := NewReader(nil, t.TempDir())
-	path, index := filepath.Join(p.indexes, "key"+indexFormat), bytes.Repeat([]byte("word "), 1<<18)
+	reader := NewReader(nil, t.TempDir())
+	path, index := filepath.Join(reader.indexes, "key"+indexFormat), bytes.Repeat([]byte("word "), 1<<18)
 	var writers sync.WaitGroup
 	for range 4 {
 		writers.Go(func() {
 			for range 5 {
-				p.saveIndex(path, index)
+				reader.saveIndex(path, index)
 			}
 		})
 	}
@@ -126,7 +126,7 @@ func TestIndexFilesAreWrittenAtomically(t *testing.T) {
 		}
 		select {
 		case <-done:
-			if entries, _ := os.ReadDir(p.indexes); len(entries) != 1 {
+			if entries, _ := os.ReadDir(reader.indexes); len(entries) != 1 {
 				t.Errorf("%d files are left", len(entries))
 			}
 			return
@@ -138,7 +138,7 @@ func TestIndexFilesAreWrittenAtomically(t *testing.T) {
 
 // BenchmarkSearch searches the index of 100,000 runs for a word that none contains.
 func BenchmarkSearch(b *testing.B) {
-	p := NewReader(nil, b.TempDir())
+	reader := NewReader(nil, b.TempDir())
 	var rows []state.Effect
 	for i := range 100 {
 		index := make([]byte, 0, 1<<20)
@@ -146,7 +146,7 @@ func BenchmarkSearch(b *testing.B) {
 			index = fmt.Appendf(index, "R%06d value\nr%06d\nshop.flows/ship\nby:ann\nnode:alpha\nnode:beta\n{\"customer\": %d, \"day\": \"2026-12-%02d\"} %s\n\x00", i*1000+n, i*1000+n, n*7919, n%28, strings.Repeat("more ", 30))
 		}
 		key := fmt.Sprintf("%064d", i)
-		if err := os.WriteFile(filepath.Join(p.indexes, key+indexFormat), index, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(reader.indexes, key+indexFormat), index, 0o600); err != nil {
 			b.Fatal(err)
 		}
 		row, err := state.EncodeRow(&state.Pack{ID: fmt.Sprint("P", i), Workspace: "W", BlobKey: key, First: int64(i), Last: int64(i) + 1, Runs: "R1\n"})
@@ -160,7 +160,7 @@ func BenchmarkSearch(b *testing.B) {
 		b.Fatal(err)
 	}
 	for b.Loop() {
-		if runs, err := p.List(context.Background(), v, Query{Workspace: "W", Limit: 50, Search: []string{"nobody has this"}}); err != nil || len(runs) > 0 {
+		if runs, err := reader.List(context.Background(), v, Query{Workspace: "W", Limit: 50, Search: []string{"nobody has this"}}); err != nil || len(runs) > 0 {
 			b.Fatal(runs, err)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 func TestLongStreamUsesFewRows(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
-	root := k.running()
+	root := k.startExecution()
 	id, _ := state.ParseStreamID(k.do(&scheduler.OpenStream{Session: "S", Execution: root}).Stream)
 	const items = state.MergedChunks*state.MergedChunks + 2*state.MergedChunks + 3
 	key := func(n int64) string { return fmt.Sprintf("%064x", n) } // the blob key of an item
@@ -36,12 +36,12 @@ func TestLongStreamUsesFewRows(t *testing.T) {
 	if len(chunks) != 1+2+3 || v.Length(id) != items {
 		t.Errorf("%d items are in %d rows", v.Length(id), len(chunks))
 	}
-	refs, err := k.p.Reader.References(t.Context(), chunks[0].RefsKey)
+	refs, err := k.archiver.Reader.References(t.Context(), chunks[0].RefsKey)
 	if want := []string{key(0), key(1000), key(2000), key(3000), key(4000)}; err != nil || !slices.Equal(refs, want) {
 		t.Errorf("the items refer to %v, want %v (%v)", refs, want, err)
 	}
 	for from := int64(0); from < items; from += 7 {
-		got, err := k.p.Reader.Items(t.Context(), v, id, from)
+		got, err := k.archiver.Reader.Items(t.Context(), v, id, from)
 		if err != nil || len(got) == 0 {
 			t.Fatalf("items starting at %d: %d, %v", from, len(got), err)
 		}
@@ -51,13 +51,13 @@ func TestLongStreamUsesFewRows(t *testing.T) {
 			}
 		}
 	}
-	if got, err := k.p.Reader.Items(t.Context(), v, id, items); err != nil || len(got) != 0 {
-		t.Errorf("after the last item there are %d, %v", len(got), err)
+	if got, err := k.archiver.Reader.Items(t.Context(), v, id, items); err != nil || len(got) != 0 {
+		t.Errorf("got %d items past the end of the stream, %v", len(got), err)
 	}
 	k.do(&scheduler.ReportResult{Session: "S", Execution: root, Result: state.Result{Type: state.ResultCancelled}})
 	k.archive(id.Run)
 	for p := range k.store.View().Packs() {
-		if all, err := k.p.Reader.References(t.Context(), p.RefsKey); err != nil || !slices.Contains(all, key(3000)) || !slices.Contains(all, chunks[0].BlobKey) {
+		if all, err := k.archiver.Reader.References(t.Context(), p.RefsKey); err != nil || !slices.Contains(all, key(3000)) || !slices.Contains(all, chunks[0].BlobKey) {
 			t.Errorf("an archived stream refers to %v, %v", all, err)
 		}
 	}
@@ -76,7 +76,7 @@ func TestMergingSkipsUnmergeableStreams(t *testing.T) {
 	}
 	// The first chunks of this run are missing, as happens while a run is being archived or
 	// restored.
-	root := k.running()
+	root := k.startExecution()
 	partial := write(root, state.MergedChunks)
 	k.do(&scheduler.ReportResult{Session: "S", Execution: root, Result: state.Result{Type: state.ResultCancelled}})
 	rows, digest, err := state.EncodeRun(k.store.View(), partial.Run)
@@ -87,12 +87,12 @@ func TestMergingSkipsUnmergeableStreams(t *testing.T) {
 	rows = slices.DeleteFunc(rows, func(e state.Effect) bool { return e.Table != state.TableChunks })
 	k.do(&scheduler.UnpackRuns{Runs: []scheduler.UnpackedRun{{Run: partial.Run, Pack: k.store.View().Packed(partial.Run).ID, Rows: rows[1:], More: true, Digest: digest}}})
 	// The items of this stream are in lost blobs.
-	lost := write(k.running(), 2*state.MergedChunks)
+	lost := write(k.startExecution(), 2*state.MergedChunks)
 	for n := range int64(state.MergedChunks) {
 		k.do(&scheduler.MergeChunks{Stream: lost.String(), First: 2 * n, Next: 2*n + 2, BlobKey: fmt.Sprintf("%064x", 1)})
 	}
-	intact := write(k.running(), state.MergedChunks)
-	if err := k.p.mergeItems(t.Context()); err == nil {
+	intact := write(k.startExecution(), state.MergedChunks)
+	if err := k.archiver.mergeItems(t.Context()); err == nil {
 		t.Error("the lost blob was not reported")
 	}
 	if n := len(slices.Collect(k.store.View().Chunks(intact, 0))); n != 1 {
@@ -104,7 +104,7 @@ func TestMergingSkipsUnmergeableStreams(t *testing.T) {
 func TestMergingTerminates(t *testing.T) {
 	t.Parallel()
 	k := newArchiveFixture(t)
-	root, next := k.running(), int64(0)
+	root, next := k.startExecution(), int64(0)
 	k.do(&scheduler.OpenStream{Session: "S", Execution: root})
 	write := func() {
 		for range state.MergedChunks {
@@ -114,8 +114,8 @@ func TestMergingTerminates(t *testing.T) {
 	}
 	write()
 	now, merged := time.Duration(0), 0
-	k.p.Clock = func() time.Duration { return now }
-	k.p.Do = func(ctx context.Context, r scheduler.Request) (scheduler.Reply, error) {
+	k.archiver.Clock = func() time.Duration { return now }
+	k.archiver.Do = func(ctx context.Context, r scheduler.Request) (scheduler.Reply, error) {
 		if now, merged = now+time.Second, merged+1; merged < 30 {
 			write()
 		}
@@ -126,8 +126,8 @@ func TestMergingTerminates(t *testing.T) {
 	}
 }
 
-// Reading a damaged item file ends with an error, whatever the file contains.
-func TestDamagedItems(t *testing.T) {
+// Reading a corrupt item file returns an error, whatever the file contains.
+func TestCorruptItemFile(t *testing.T) {
 	t.Parallel()
 	w, err := newItemWriter("R:1_0", 0)
 	if err == nil {
@@ -144,7 +144,7 @@ func TestDamagedItems(t *testing.T) {
 	for n := range file.Len() {
 		for _, bad := range [][]byte{file.Bytes()[:n], append(slices.Clone(file.Bytes()[:n]), slices.Repeat([]byte{0xff}, file.Len()-n)...)} {
 			if items, err := readItems(bytes.NewReader(bad), int64(len(bad)), id, blockItems+3); err == nil && len(items) != blockItems-3 {
-				t.Fatalf("damaged starting at byte %d: got %d items", n, len(items))
+				t.Fatalf("corrupt starting at byte %d: got %d items", n, len(items))
 			}
 		}
 	}

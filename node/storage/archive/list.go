@@ -12,9 +12,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// maxLists is the number of files whose run lists are cached. It covers more than 100,000 runs, in
-// about 40 MB.
-const maxLists = 128
+// maxCachedLists is the number of files whose run lists are cached. It covers more than 100,000
+// runs, in about 40 MB.
+const maxCachedLists = 128
 
 // Query selects archived runs of a workspace.
 type Query struct {
@@ -41,9 +41,9 @@ type Run struct {
 	// Outcome is the name of the type of the root's final result.
 	Outcome string
 	Steps   int
-	Brief
-	Costs  []Cost
-	Person string
+	RunPreview
+	Costs []Cost
+	Owner string
 }
 
 // List returns the archived runs that match q, newest first.
@@ -91,7 +91,7 @@ func (p *Reader) Each(ctx context.Context, v *state.View, q Query) iter.Seq2[*Ru
 // candidate runs. It stops at the first error and stores it in *err.
 func (p *Reader) files(ctx context.Context, v *state.View, q Query, err *error) iter.Seq2[*state.Pack, []Run] {
 	return func(yield func(*state.Pack, []Run) bool) {
-		for pack := range v.PacksOf(q.Workspace) {
+		for pack := range v.PacksByWorkspace(q.Workspace) {
 			if pack.Last < q.Since {
 				return // the remaining files are even older
 			}
@@ -103,7 +103,7 @@ func (p *Reader) files(ctx context.Context, v *state.View, q Query, err *error) 
 			}
 			var found map[string]bool
 			if len(q.Search) > 0 || len(q.Outcomes) > 0 && !p.lists.Contains(pack.BlobKey) {
-				if found, *err = p.matching(ctx, v, pack, &q); *err != nil {
+				if found, *err = p.matchingRuns(ctx, v, pack, &q); *err != nil {
 					return
 				}
 				if len(found) == 0 {
@@ -170,14 +170,14 @@ func (p *Reader) list(ctx context.Context, key string) ([]Run, error) {
 		return text
 	}
 	for _, s := range reader.Runs() {
-		b := s.Brief
+		b := s.RunPreview
 		b.Arguments, b.Error, b.By, b.Schedule = intern(b.Arguments), intern(b.Error), intern(b.By), intern(b.Schedule)
 		for i := range s.Costs {
 			c := &s.Costs[i]
 			c.Task, c.Node = intern(c.Task), intern(c.Node)
 		}
 		runs = append(runs, Run{Run: s.Run, Module: intern(s.Module), Target: intern(s.Target), CreatedAt: s.CreatedAt, CompletedAt: s.CompletedAt,
-			Outcome: intern(s.Outcome), Steps: s.Steps, Brief: b, Costs: s.Costs, Person: intern(s.Person)})
+			Outcome: intern(s.Outcome), Steps: s.Steps, RunPreview: b, Costs: s.Costs, Owner: intern(s.Owner)})
 	}
 	p.lists.Add(key, runs)
 	return runs, nil

@@ -10,7 +10,7 @@ import (
 const (
 	// A file with fewer than smallFileRuns runs is small. Adjacent small files are merged once
 	// there are minMergeFiles of them, at most maxMergeFiles at a time.
-	smallFileRuns = FileRuns / 4
+	smallFileRuns = MaxFileRuns / 4
 	minMergeFiles = 4
 	maxMergeFiles = 16
 	// maxMergeIDBytes limits the size of the IDs of a file's current and removed runs. A file that
@@ -28,7 +28,7 @@ func (p *Archiver) merge(ctx context.Context) error {
 		}
 		seen[pack.Workspace] = true
 		var small []*state.Pack
-		for file := range v.PacksOf(pack.Workspace) {
+		for file := range v.PacksByWorkspace(pack.Workspace) {
 			if file.Count() >= smallFileRuns || file.Size > maxFileBytes/4 || len(file.Runs)+len(file.Removed) > maxMergeIDBytes {
 				if len(small) >= minMergeFiles {
 					break

@@ -42,8 +42,8 @@ type Reader struct {
 // NewReader returns a Reader of the archive files in blobs. It saves index files in the directory
 // indexes, or not at all if indexes is "".
 func NewReader(blobs Blobs, indexes string) *Reader {
-	lists, _ := lru.New(maxLists) // it fails only for sizes below 1
-	runs, _ := lru.New(maxRuns)
+	lists, _ := lru.New(maxCachedLists) // it fails only for sizes below 1
+	runs, _ := lru.New(maxCachedRuns)
 	return &Reader{blobs: blobs, indexes: indexes, lists: lists, runs: runs}
 }
 
@@ -57,8 +57,8 @@ type recentFile struct {
 // to view runs from the same period in succession.
 const maxRecentBytes = 32 << 20
 
-// maxRuns is the number of archived runs that are cached.
-const maxRuns = 4
+// maxCachedRuns is the number of archived runs that are cached.
+const maxCachedRuns = 4
 
 // open reads an archive file.
 func (p *Reader) open(ctx context.Context, key string) (*file, error) {
@@ -224,7 +224,7 @@ func (p *Reader) WithRelated(ctx context.Context, v *state.View, run string) (*s
 		runView = runs[len(runs)-1].view
 	}
 	remaining := maxRelatedRuns
-	for id := range mentioned(runView, run) {
+	for id := range mentionedRuns(runView, run) {
 		if remaining == 0 {
 			break
 		}
@@ -246,9 +246,9 @@ func (p *Reader) WithRelated(ctx context.Context, v *state.View, run string) (*s
 	return v.WithFallback(archived), nil
 }
 
-// mentioned returns an iterator over the runs that a run's document names: its caller, runs that
-// its results link to, and runs that it waited for.
-func mentioned(v *state.View, run string) iter.Seq[string] {
+// mentionedRuns returns an iterator over the runs that a run's document names: its caller, runs
+// that its results link to, and runs that it waited for.
+func mentionedRuns(v *state.View, run string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		row := v.Run(run)
 		if row == nil {

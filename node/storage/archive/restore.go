@@ -18,12 +18,12 @@ const (
 	restoreTimeout = time.Minute
 	// restoreRetryDelay is the delay before the state is read again.
 	restoreRetryDelay = 5 * time.Millisecond
-	// keepRestored is the minimum time that a restored run stays in the tables.
-	keepRestored = time.Minute
+	// restoreGracePeriod is the minimum time that a restored run stays in the tables.
+	restoreGracePeriod = time.Minute
 )
 
-// restoring tracks the runs that are being restored or were restored recently.
-type restoring struct {
+// restoreTracker tracks the runs that are being restored or were restored recently.
+type restoreTracker struct {
 	work sync.WaitGroup
 
 	mu      sync.Mutex // guards the fields below
@@ -39,24 +39,24 @@ var errTermEnded = errors.New("this node is no longer the leader")
 
 // Restore moves an archived run back into the tables, and calls done with the result.
 func (p *Archiver) Restore(run string, done func(error)) {
-	b := &p.restoring
-	b.mu.Lock()
-	if b.closed {
-		b.mu.Unlock()
+	tracker := &p.restoreTracker
+	tracker.mu.Lock()
+	if tracker.closed {
+		tracker.mu.Unlock()
 		done(errTermEnded)
 		return
 	}
-	defer b.mu.Unlock()
-	b.waiting[run] = append(b.waiting[run], done)
-	if len(b.waiting[run]) > 1 {
+	defer tracker.mu.Unlock()
+	tracker.waiting[run] = append(tracker.waiting[run], done)
+	if len(tracker.waiting[run]) > 1 {
 		return
 	}
-	b.work.Go(func() {
+	tracker.work.Go(func() {
 		err := p.restore(run)
-		b.mu.Lock()
-		waiting := b.waiting[run]
-		delete(b.waiting, run)
-		b.mu.Unlock()
+		tracker.mu.Lock()
+		waiting := tracker.waiting[run]
+		delete(tracker.waiting, run)
+		tracker.mu.Unlock()
 		for _, done := range waiting {
 			done(err)
 		}
@@ -65,9 +65,9 @@ func (p *Archiver) Restore(run string, done func(error)) {
 
 // Close waits for all restores to finish. The term must have ended.
 func (p *Archiver) Close() {
-	p.restoring.mu.Lock()
+	p.restoreTracker.mu.Lock()
 	p.closed = true
-	p.restoring.mu.Unlock()
+	p.restoreTracker.mu.Unlock()
 	p.work.Wait()
 }
 
@@ -83,11 +83,11 @@ func (p *Archiver) restore(run string) error {
 		if len(runs) == 0 {
 			return nil // the run is in the tables or does not exist
 		}
-		p.restoring.mu.Lock()
+		p.restoreTracker.mu.Lock()
 		for _, r := range runs {
 			p.restored[r.run] = p.Clock()
 		}
-		p.restoring.mu.Unlock()
+		p.restoreTracker.mu.Unlock()
 		for _, request := range restoreRequests(runs) {
 			reply, err := p.Do(ctx, request)
 			if err != nil {
@@ -98,7 +98,7 @@ func (p *Archiver) restore(run string) error {
 				break
 			}
 		}
-		if !clock.Pause(ctx, restoreRetryDelay) {
+		if !clock.Sleep(ctx, restoreRetryDelay) {
 			return ctx.Err()
 		}
 	}
@@ -131,12 +131,12 @@ func restoreRequests(runs []*archivedRun) (out []*scheduler.UnpackRuns) {
 	return out
 }
 
-// justRestored reports whether a run was restored within the last keepRestored.
+// justRestored reports whether a run was restored within the last restoreGracePeriod.
 func (p *Archiver) justRestored(run string) bool {
-	p.restoring.mu.Lock()
-	defer p.restoring.mu.Unlock()
+	p.restoreTracker.mu.Lock()
+	defer p.restoreTracker.mu.Unlock()
 	at, ok := p.restored[run]
-	if ok && p.Clock()-at > keepRestored {
+	if ok && p.Clock()-at > restoreGracePeriod {
 		delete(p.restored, run)
 		return false
 	}

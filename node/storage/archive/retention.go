@@ -42,7 +42,7 @@ func (p *Archiver) applyRetention(ctx context.Context) error {
 }
 
 func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspace string) error {
-	packs := slices.Collect(v.PacksOf(workspace))
+	packs := slices.Collect(v.PacksByWorkspace(workspace))
 	keepRuns := v.ScopedSetting(state.SettingKeepRuns, workspace, "", DefaultKeepRuns)
 	keepBytes := v.ScopedSetting(state.SettingKeepBytes, workspace, "", DefaultKeepBytes)
 	var runs, bytes int64
@@ -112,7 +112,7 @@ func (p *Archiver) needsScan(v *state.View, pack *state.Pack, quota int64) bool 
 	}
 	age := v.ScopedSetting(state.SettingKeepAge, pack.Workspace, "", DefaultKeepAge)
 	for _, name := range []string{state.SettingKeepAge, state.SettingKeepRuns} {
-		for s := range v.SettingsOf(state.Scoped(name, pack.Workspace, "") + " ") {
+		for s := range v.SettingsWithPrefix(state.Scoped(name, pack.Workspace, "") + " ") {
 			if name == state.SettingKeepRuns {
 				return true
 			}

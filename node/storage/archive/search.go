@@ -64,7 +64,7 @@ func SearchText(names, v *state.View, run string) string {
 		}
 		if e.Code != code {
 			code = e.Code
-			if deployment, version := names.DeployedAs(e.Workspace, code); version != nil {
+			if deployment, version := names.DeploymentByCode(e.Workspace, code); version != nil {
 				w.line(fmt.Sprintf("version:%d", version.Number))
 				w.line(fmt.Sprintf("version:%s@%d", deployment.Name, version.Number))
 			}
@@ -151,7 +151,7 @@ func ParseSearch(text string) (search []string, err error) {
 		text = rest
 		switch word = strings.ToLower(strings.Join(strings.Fields(word), " ")); {
 		case key != "" && word == "":
-			return nil, fmt.Errorf("%s has no value: write it as in %s%s", key, key, example)
+			return nil, fmt.Errorf("%s has no value: specify one, such as %s%s", key, key, example)
 		case key != "":
 			search = append(search, "\n"+key+word+"\n")
 		case word != "":

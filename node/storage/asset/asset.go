@@ -14,11 +14,11 @@ import (
 // Limits of an asset.
 const (
 	MaxEntries = 100_000
-	// MaxList is the maximum size of an asset's list, in bytes.
-	MaxList     = 64 << 20
-	maxPath     = 1 << 10
-	maxName     = 1 << 10
-	maxMetadata = 4 << 10
+	// MaxListBytes is the maximum size of an asset's list, in bytes.
+	MaxListBytes = 64 << 20
+	maxPath      = 1 << 10
+	maxName      = 1 << 10
+	maxMetadata  = 4 << 10
 )
 
 // List is an asset: an optional name, and files by path. Equal lists have identical encodings.
@@ -43,10 +43,10 @@ func (e Entry) MarshalJSON() ([]byte, error) {
 }
 
 // UnmarshalJSON decodes e from an array. The metadata is optional.
-func (e *Entry) UnmarshalJSON(text []byte) error {
+func (e *Entry) UnmarshalJSON(data []byte) error {
 	var parts []json.RawMessage
-	if err := json.Unmarshal(text, &parts); err != nil || len(parts) < 2 || len(parts) > 3 {
-		return fmt.Errorf("an asset entry must be [blob key, size, metadata], not %.100s", text)
+	if err := json.Unmarshal(data, &parts); err != nil || len(parts) < 2 || len(parts) > 3 {
+		return fmt.Errorf("an asset entry must be [blob key, size, metadata], not %.100s", data)
 	}
 	err := errors.Join(json.Unmarshal(parts[0], &e.BlobKey), json.Unmarshal(parts[1], &e.Size))
 	if len(parts) == 3 {
@@ -55,7 +55,7 @@ func (e *Entry) UnmarshalJSON(text []byte) error {
 		err = errors.Join(err, dec.Decode(&e.Metadata))
 	}
 	if err != nil {
-		return fmt.Errorf("an asset entry must be [blob key, size, metadata], not %.100s: %w", text, err)
+		return fmt.Errorf("an asset entry must be [blob key, size, metadata], not %.100s: %w", data, err)
 	}
 	return nil
 }
@@ -65,16 +65,16 @@ func Encode(l List) ([]byte, error) {
 	if err := l.check(); err != nil {
 		return nil, err
 	}
-	text, err := json.Marshal(l) // the keys of maps are sorted
-	if err == nil && len(text) > MaxList {
-		err = fmt.Errorf("the asset's file list is %d MiB, and the limit is %d", len(text)>>20, MaxList>>20)
+	data, err := json.Marshal(l) // the keys of maps are sorted
+	if err == nil && len(data) > MaxListBytes {
+		err = fmt.Errorf("the asset's file list is %d MiB, and the limit is %d", len(data)>>20, MaxListBytes>>20)
 	}
-	return text, err
+	return data, err
 }
 
 // Decode decodes and validates a list.
-func Decode(text []byte) (l List, err error) {
-	if err := json.Unmarshal(text, &l); err != nil {
+func Decode(data []byte) (l List, err error) {
+	if err := json.Unmarshal(data, &l); err != nil {
 		return l, fmt.Errorf("not a valid asset file list: %w", err)
 	}
 	return l, l.check()
@@ -115,7 +115,7 @@ func (l List) check() error {
 		if e.Size < 0 {
 			return fmt.Errorf("%s in the asset has an invalid size of %d bytes", p, e.Size)
 		}
-		if text, err := json.Marshal(e.Metadata); err != nil || len(text) > maxMetadata {
+		if data, err := json.Marshal(e.Metadata); err != nil || len(data) > maxMetadata {
 			return fmt.Errorf("the metadata of %s exceeds %d bytes", p, maxMetadata)
 		}
 		paths = append(paths, p+"/")

@@ -38,24 +38,24 @@ func TestEquivalentListsEncodeIdentically(t *testing.T) {
 }
 
 func TestInvalidAssetsAreRefused(t *testing.T) {
-	long := "x"
+	filler := "x"
 	for name, l := range map[string]List{
-		"empty":                  list(),
-		"absolute":               list("/a"),
-		"leads outside":          list("a/../../b"),
-		"parent":                 list(".."),
-		"not clean":              list("a//b"),
-		"dot":                    list("./a"),
-		"nothing":                list(""),
-		"NUL":                    list("a\x00b"),
-		"file as directory":      list("a", "a/b"),
-		"the same, not adjacent": list("a", "a b", "a-", "a/b"),
-		"long path":              list(strings.Repeat(long, maxPath+1)),
-		"negative":               {Entries: map[string]Entry{"a": {Size: -1}}},
-		"metadata":               {Entries: map[string]Entry{"a": {Metadata: map[string]any{"m": strings.Repeat(long, maxMetadata)}}}},
+		"empty":                           list(),
+		"absolute":                        list("/a"),
+		"path traversal":                  list("a/../../b"),
+		"parent":                          list(".."),
+		"not clean":                       list("a//b"),
+		"dot":                             list("./a"),
+		"empty path":                      list(""),
+		"NUL":                             list("a\x00b"),
+		"file as directory":               list("a", "a/b"),
+		"file as directory, not adjacent": list("a", "a b", "a-", "a/b"),
+		"long path":                       list(strings.Repeat(filler, maxPath+1)),
+		"negative size":                   {Entries: map[string]Entry{"a": {Size: -1}}},
+		"large metadata":                  {Entries: map[string]Entry{"a": {Metadata: map[string]any{"m": strings.Repeat(filler, maxMetadata)}}}},
 	} {
-		if text, err := Encode(l); err == nil {
-			t.Errorf("%s: encoded as %s", name, text)
+		if encoded, err := Encode(l); err == nil {
+			t.Errorf("%s: encoded as %s", name, encoded)
 		}
 	}
 	for _, l := range []List{list("a"), list("..a"), list("a b/c", "a/c", "a-"), list("...")} {
@@ -68,8 +68,8 @@ func TestInvalidAssetsAreRefused(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"name":"n","entries":{"a/b":["00",3,{"type":"text/plain"}]}}`))
 	f.Add([]byte(`{"entries":{"..":[]}}`))
-	f.Fuzz(func(t *testing.T, text []byte) {
-		l, err := Decode(text)
+	f.Fuzz(func(t *testing.T, data []byte) {
+		l, err := Decode(data)
 		if err != nil {
 			return
 		}

@@ -24,7 +24,7 @@ import (
 //	state          the replicated tables, as a snapshot (consensus/state)
 //	blobs.txt      the keys of all blobs that the state references, in order, one per line
 //	blobs/KEY      their contents, except for blobs that are in the base backup
-//	end.json       checksum of the first three and number of contents; absent if the file is incomplete
+//	end.json       checksum of the first three and number of blobs; absent if the file is incomplete
 const format = 1
 
 const (
@@ -66,12 +66,12 @@ type trailer struct {
 
 // Writer writes a backup.
 type Writer struct {
-	out  *gate
-	zip  *zstd.Encoder
-	tar  *tar.Writer
-	sum  hash.Hash
-	end  trailer
-	time time.Time
+	out      *gate
+	zip      *zstd.Encoder
+	tar      *tar.Writer
+	checksum hash.Hash
+	end      trailer
+	time     time.Time
 }
 
 // NewWriter starts a backup.
@@ -81,11 +81,11 @@ func NewWriter(w io.Writer, info Info) (*Writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("write backup: %w", err)
 	}
-	b := &Writer{out: out, zip: zip, tar: tar.NewWriter(zip), sum: sha256.New(), time: time.UnixMilli(info.SavedAt)}
+	b := &Writer{out: out, zip: zip, tar: tar.NewWriter(zip), checksum: sha256.New(), time: time.UnixMilli(info.SavedAt)}
 	info.Format = format
-	text, err := json.MarshalIndent(info, "", "  ")
+	data, err := json.MarshalIndent(info, "", "  ")
 	if err == nil {
-		err = b.part(nameInfo, int64(len(text)), strings.NewReader(string(text)), b.sum)
+		err = b.writeEntry(nameInfo, int64(len(data)), strings.NewReader(string(data)), b.checksum)
 	}
 	if err != nil {
 		b.Abort()
@@ -122,8 +122,8 @@ func (g *gate) Write(p []byte) (int, error) {
 	return g.w.Write(p)
 }
 
-// part writes one entry; sum may be nil.
-func (b *Writer) part(name string, size int64, r io.Reader, sum hash.Hash) error {
+// writeEntry writes one entry; sum may be nil.
+func (b *Writer) writeEntry(name string, size int64, r io.Reader, sum hash.Hash) error {
 	if err := b.tar.WriteHeader(&tar.Header{Name: name, Size: size, Mode: 0o600, ModTime: b.time, Format: tar.FormatPAX}); err != nil {
 		return fmt.Errorf("write backup: %w", err)
 	}
@@ -141,7 +141,9 @@ func (b *Writer) part(name string, size int64, r io.Reader, sum hash.Hash) error
 }
 
 // State writes the snapshot. It must be called first, followed by Keys.
-func (b *Writer) State(size int64, r io.Reader) error { return b.part(nameState, size, r, b.sum) }
+func (b *Writer) State(size int64, r io.Reader) error {
+	return b.writeEntry(nameState, size, r, b.checksum)
+}
 
 // Keys writes the keys of the blobs that the state references.
 func (b *Writer) Keys(keys []string) error {
@@ -149,21 +151,21 @@ func (b *Writer) Keys(keys []string) error {
 	for _, key := range keys {
 		text.WriteString(key + "\n")
 	}
-	return b.part(nameKeys, int64(text.Len()), strings.NewReader(text.String()), b.sum)
+	return b.writeEntry(nameKeys, int64(text.Len()), strings.NewReader(text.String()), b.checksum)
 }
 
 // Blob writes the content of a blob.
 func (b *Writer) Blob(key string, size int64, r io.Reader) error {
 	b.end.Contents++
-	return b.part(dirBlobs+key, size, r, nil)
+	return b.writeEntry(dirBlobs+key, size, r, nil)
 }
 
 // Close completes the backup.
 func (b *Writer) Close() error {
-	b.end.SHA256 = hex.EncodeToString(b.sum.Sum(nil))
-	text, err := json.Marshal(b.end)
+	b.end.SHA256 = hex.EncodeToString(b.checksum.Sum(nil))
+	data, err := json.Marshal(b.end)
 	if err == nil {
-		err = b.part(nameEnd, int64(len(text)), strings.NewReader(string(text)), nil)
+		err = b.writeEntry(nameEnd, int64(len(data)), strings.NewReader(string(data)), nil)
 	}
 	if err == nil {
 		err = b.tar.Close()

@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func keyOf(text string) string {
+func blobKey(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:])
 }
@@ -30,8 +30,8 @@ func sampleBackup(t testing.TB, finish bool) []byte {
 	large := strings.Repeat("state", 50_000)
 	steps := []func() error{
 		func() error { return w.State(int64(len(large)), strings.NewReader(large)) },
-		func() error { return w.Keys([]string{keyOf("a"), keyOf("b")}) },
-		func() error { return w.Blob(keyOf("b"), 1, strings.NewReader("b")) },
+		func() error { return w.Keys([]string{blobKey("a"), blobKey("b")}) },
+		func() error { return w.Blob(blobKey("b"), 1, strings.NewReader("b")) },
 	}
 	if finish {
 		steps = append(steps, w.Close)
@@ -50,7 +50,7 @@ func sampleBackup(t testing.TB, finish bool) []byte {
 func TestRoundTrip(t *testing.T) {
 	t.Parallel()
 	var state, keys, blobs []string
-	text := func(r io.Reader) string {
+	readString := func(r io.Reader) string {
 		data, err := io.ReadAll(r)
 		if err != nil {
 			t.Error(err)
@@ -60,9 +60,9 @@ func TestRoundTrip(t *testing.T) {
 	var info Info
 	got, err := Read(bytes.NewReader(sampleBackup(t, true)), Parts{
 		Info:  func(i Info) error { info = i; return nil },
-		State: func(size int64, r io.Reader) error { state = append(state, text(r)); return nil },
+		State: func(size int64, r io.Reader) error { state = append(state, readString(r)); return nil },
 		Keys:  func(k []string) error { keys = k; return nil },
-		Blob:  func(key string, size int64, r io.Reader) error { blobs = append(blobs, key, text(r)); return nil },
+		Blob:  func(key string, size int64, r io.Reader) error { blobs = append(blobs, key, readString(r)); return nil },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -71,11 +71,11 @@ func TestRoundTrip(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" || info.Index != 7 || info.BaseName != "old" || info.Format != format {
 		t.Errorf("%s %+v", diff, info)
 	}
-	if len(state) != 1 || len(state[0]) != 250_000 || !cmp.Equal(keys, []string{keyOf("a"), keyOf("b")}) || !cmp.Equal(blobs, []string{keyOf("b"), "b"}) {
+	if len(state) != 1 || len(state[0]) != 250_000 || !cmp.Equal(keys, []string{blobKey("a"), blobKey("b")}) || !cmp.Equal(blobs, []string{blobKey("b"), "b"}) {
 		t.Errorf("%d state parts, keys %v, blobs %v", len(state), keys, blobs)
 	}
-	if again, err := Read(bytes.NewReader(sampleBackup(t, true)), Parts{}); err != nil || !cmp.Equal(again, got) {
-		t.Errorf("without parts: %+v %v", again, err)
+	if reread, err := Read(bytes.NewReader(sampleBackup(t, true)), Parts{}); err != nil || !cmp.Equal(reread, got) {
+		t.Errorf("without parts: %+v %v", reread, err)
 	}
 	stop := errors.New("stop")
 	if _, err := Read(bytes.NewReader(sampleBackup(t, true)), Parts{State: func(int64, io.Reader) error { return stop }}); !errors.Is(err, stop) || errors.Is(err, ErrCorrupt) {
@@ -120,11 +120,11 @@ func TestCorruptionIsDetected(t *testing.T) {
 		}
 	}
 	if _, err := Read(bytes.NewReader(sampleBackup(t, false)), Parts{}); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("without its end: %v", err)
+		t.Errorf("unfinished backup: %v", err)
 	}
 	var out bytes.Buffer
 	w, _ := NewWriter(&out, Info{})
-	err = errors.Join(w.State(1, strings.NewReader("s")), w.Keys(nil), w.Blob(keyOf("a"), 1, strings.NewReader("b")), w.Close())
+	err = errors.Join(w.State(1, strings.NewReader("s")), w.Keys(nil), w.Blob(blobKey("a"), 1, strings.NewReader("b")), w.Close())
 	if err != nil {
 		t.Fatal(err)
 	}

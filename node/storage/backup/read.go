@@ -35,7 +35,7 @@ type Contents struct {
 	BlobBytes  int64 `json:"blobBytes"` // size of the stored blobs
 }
 
-const maxInfo = 1 << 20
+const maxInfoBytes = 1 << 20
 
 // Read reads a whole backup, and verifies the content of every blob against its key. If the backup
 // is corrupt or truncated, the error wraps ErrCorrupt; some callbacks of p may have been called by
@@ -85,9 +85,9 @@ func (b *reader) info() error {
 	if _, err := b.entry(nameInfo); err != nil {
 		return err
 	}
-	text, err := io.ReadAll(io.LimitReader(io.TeeReader(b.tar, b.sum), maxInfo))
+	data, err := io.ReadAll(io.LimitReader(io.TeeReader(b.tar, b.sum), maxInfoBytes))
 	if err == nil {
-		err = json.Unmarshal(text, &b.Info)
+		err = json.Unmarshal(data, &b.Info)
 	}
 	if err != nil {
 		return corruptError(nameInfo, err)
@@ -169,9 +169,9 @@ func (b *reader) blobs() error {
 
 func (b *reader) finish(header *tar.Header) error {
 	var e trailer
-	text, err := io.ReadAll(io.LimitReader(b.tar, maxInfo))
+	data, err := io.ReadAll(io.LimitReader(b.tar, maxInfoBytes))
 	if err == nil && header.Name == nameEnd {
-		err = json.Unmarshal(text, &e)
+		err = json.Unmarshal(data, &e)
 	}
 	switch {
 	case err != nil:

@@ -1,4 +1,4 @@
-// Package blob stores values by the SHA-256 of their content, on this node and on enough others.
+// Package blob stores values by the SHA-256 of their content, and replicates them to other nodes.
 package blob
 
 import (
@@ -29,7 +29,7 @@ var (
 
 // Store stores blobs. A key is the lowercase hexadecimal SHA-256 of the content.
 type Store interface {
-	// Put returns after the content is as durable as the store makes it.
+	// Put stores the content, and returns once it meets the store's durability guarantee.
 	Put(ctx context.Context, r io.Reader) (key string, size int64, err error)
 	// PutKey is like Put, but returns ErrHashMismatch unless the content has the given key.
 	PutKey(ctx context.Context, key string, r io.Reader) error
@@ -57,7 +57,7 @@ func KeyOf(content []byte) string {
 
 func notFound(key string) error { return fmt.Errorf("%w: %s", ErrNotFound, key) }
 
-func mismatch(key, got string) error {
+func hashMismatchError(key, got string) error {
 	return fmt.Errorf("%w: the content of %s has hash %s", ErrHashMismatch, key, got)
 }
 

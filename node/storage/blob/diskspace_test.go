@@ -11,7 +11,7 @@ import (
 
 func TestFullDiskRefusesWrites(t *testing.T) {
 	t.Parallel()
-	l := local(t)
+	l := newTestLocal(t)
 	errNoSpace := fmt.Errorf("%w: so", ErrFull)
 	checks, space := 0, 1<<30
 	l.checkSpace = func(own bool) error {
@@ -30,7 +30,7 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	if _, _, err := l.Put(t.Context(), strings.NewReader("own")); err != nil {
-		t.Errorf("this node's own work: %v", err)
+		t.Errorf("a write by the local node: %v", err)
 	}
 	if r, _, err := l.Open(t.Context(), kept); err != nil {
 		t.Errorf("an existing blob cannot be read: %v", err)

@@ -133,22 +133,24 @@ func (t *transfer) Close() error {
 	return t.r.Close()
 }
 
-// Checked returns a reader that verifies r against key. On a mismatch it returns an error instead
-// of io.EOF, so the content must not be used before EOF.
-func Checked(key string, r io.Reader) io.Reader { return &checkedReader{r, key, sha256.New()} }
+// NewVerifyingReader returns a reader that verifies r against key. On a mismatch it returns an
+// error instead of io.EOF, so the content must not be used before EOF.
+func NewVerifyingReader(key string, r io.Reader) io.Reader {
+	return &verifyingReader{r, key, sha256.New()}
+}
 
-type checkedReader struct {
+type verifyingReader struct {
 	r   io.Reader
 	key string
 	sum hash.Hash
 }
 
-func (c *checkedReader) Read(b []byte) (int, error) {
+func (c *verifyingReader) Read(b []byte) (int, error) {
 	n, err := c.r.Read(b)
 	c.sum.Write(b[:n]) // never fails
 	if errors.Is(err, io.EOF) {
 		if got := hex.EncodeToString(c.sum.Sum(nil)); got != c.key {
-			err = mismatch(c.key, got)
+			err = hashMismatchError(c.key, got)
 		}
 	}
 	return n, err

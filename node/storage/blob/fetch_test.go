@@ -50,7 +50,7 @@ func TestFetchDoesNotWaitForSlowHolder(t *testing.T) {
 func TestLargeBlobIsVerifiedByReader(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
-	content := strings.Repeat("x", maxOfferVerifySize+1)
+	content := strings.Repeat("x", maxPeerVerifySize+1)
 	key := KeyOf([]byte(content))
 	order := Rank(key, m.Live())
 	for _, node := range order[:2] {
@@ -62,12 +62,12 @@ func TestLargeBlobIsVerifiedByReader(t *testing.T) {
 	if err := errors.Join(err, os.Remove(path), os.WriteFile(path, []byte("y"+content[1:]), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	offered, size, err := m.stores[order[0]].Offer(t.Context(), key)
+	offered, size, err := m.stores[order[0]].OpenForPeer(t.Context(), key)
 	if err != nil || size != int64(len(content)) {
 		t.Fatal(size, err)
 	}
 	_ = offered.Close()
-	if got, err := Content(t.Context(), m.store(order[2]), key, size); err != nil || string(got) != content {
+	if got, err := ReadAll(t.Context(), m.store(order[2]), key, size); err != nil || string(got) != content {
 		t.Errorf("%.10q, %v", got, err)
 	}
 }
@@ -84,20 +84,20 @@ func TestOpenRemoteStreamsWithoutStoring(t *testing.T) {
 		if has, err := l.Has(t.Context(), key); err != nil {
 			t.Fatal(err)
 		} else if n != "n1" && has {
-			must(t, os.Remove(filepath.Join(l.dir, fileOf(key))))
+			must(t, os.Remove(filepath.Join(l.dir, blobFile(key))))
 			reader = n
 		}
 	}
 	r, err := m.store(reader).OpenRemote(t.Context(), key)
 	must(t, err)
-	got, err := io.ReadAll(Checked(key, r))
+	got, err := io.ReadAll(NewVerifyingReader(key, r))
 	if must(t, errors.Join(err, r.Close())); string(got) != "content" {
 		t.Errorf("%q", got)
 	}
 	if has, err := m.stores[reader].Has(t.Context(), key); has || err != nil {
 		t.Errorf("the blob was stored: %t %v", has, err)
 	}
-	if _, err := io.ReadAll(Checked(key, strings.NewReader("Content"))); !errors.Is(err, ErrHashMismatch) {
+	if _, err := io.ReadAll(NewVerifyingReader(key, strings.NewReader("Content"))); !errors.Is(err, ErrHashMismatch) {
 		t.Error(err)
 	}
 	if _, err := m.store(reader).OpenRemote(t.Context(), KeyOf([]byte("none"))); !errors.Is(err, ErrNotFound) {
@@ -109,7 +109,7 @@ func TestOpenRemoteStreamsWithoutStoring(t *testing.T) {
 	}
 }
 
-func fileOf(key string) string {
+func blobFile(key string) string {
 	_, file := blobPath(key)
 	return file
 }

@@ -17,7 +17,7 @@ func (m *fakeMesh) hold(ctx context.Context, node string, keys []string) ([]stri
 	return l.Hold(ctx, keys)
 }
 
-func (l *Local) unleased(t *testing.T) (n int) {
+func (l *Local) countUnleased(t *testing.T) (n int) {
 	t.Helper()
 	for _, err := range l.Unleased() {
 		if err != nil {
@@ -45,7 +45,7 @@ func TestHoldLeasesAndReplicates(t *testing.T) {
 	for _, l := range m.stores {
 		l.Age(Lease)
 	}
-	if n := m.stores["n2"].unleased(t); n != 2 {
+	if n := m.stores["n2"].countUnleased(t); n != 2 {
 		t.Fatalf("%d blobs are not leased on n2", n)
 	}
 	if err := m.store("n0").Hold(t.Context(), m.hold, keys); err != nil {
@@ -57,7 +57,7 @@ func TestHoldLeasesAndReplicates(t *testing.T) {
 		}
 	}
 	for name, l := range m.stores {
-		if n := l.unleased(t); n != 0 {
+		if n := l.countUnleased(t); n != 0 {
 			t.Errorf("%d blobs are not leased on %s", n, name)
 		}
 	}

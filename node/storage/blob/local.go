@@ -109,7 +109,7 @@ func (l *Local) put(ctx context.Context, want string, r io.Reader) (key string, 
 		return "", 0, wrapDiskFull(fmt.Errorf("cannot store a blob: %w", err))
 	}
 	if want != "" && key != want {
-		return "", 0, mismatch(want, key)
+		return "", 0, hashMismatchError(want, key)
 	}
 	dir, file := blobPath(key)
 	l.leases.renew(key) // before the check, so that the blob cannot be removed after it
@@ -201,7 +201,7 @@ func (l *Local) open(ctx context.Context, key string) (*os.File, int64, error) {
 	}
 	got, size, err := copyHash(ctx, io.Discard, f)
 	if err == nil && got != key {
-		err = mismatch(key, got)
+		err = hashMismatchError(key, got)
 	}
 	if err == nil {
 		_, err = f.Seek(0, io.SeekStart)
@@ -221,18 +221,19 @@ func (l *Local) Open(ctx context.Context, key string) (io.ReadCloser, int64, err
 	return f, size, nil
 }
 
-// maxOfferVerifySize is the size up to which Offer verifies a blob.
-const maxOfferVerifySize = 16 << 20
+// maxPeerVerifySize is the size up to which Offer verifies a blob.
+const maxPeerVerifySize = 16 << 20
 
-// Offer returns a blob's content for another node, which verifies what it receives. A large blob is
-// not verified here, because that may take longer than the other node waits for the first byte.
-func (l *Local) Offer(ctx context.Context, key string) (io.ReadCloser, int64, error) {
+// OpenForPeer returns a blob's content for another node, which verifies what it receives. A large
+// blob is not verified here, because that may take longer than the other node waits for the first
+// byte.
+func (l *Local) OpenForPeer(ctx context.Context, key string) (io.ReadCloser, int64, error) {
 	if err := CheckKey(key); err != nil {
 		return nil, 0, err
 	}
 	_, file := blobPath(key)
 	info, err := l.root.Stat(file)
-	if err != nil || info.Size() <= maxOfferVerifySize {
+	if err != nil || info.Size() <= maxPeerVerifySize {
 		return l.Open(ctx, key)
 	}
 	f, err := l.root.Open(file)

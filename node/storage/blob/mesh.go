@@ -250,7 +250,7 @@ func (m *Mesh) fetch(ctx context.Context, key string) error {
 		if err == nil {
 			return nil
 		}
-		if !clock.Pause(retryCtx, backoff) {
+		if !clock.Sleep(retryCtx, backoff) {
 			if ctx.Err() != nil {
 				return fmt.Errorf("%w: %w", err, ctx.Err())
 			}
@@ -286,8 +286,8 @@ func noCopyError(key string, failed []error) error {
 	return fmt.Errorf("%w: %s: %w", ErrUnavailable, key, errors.Join(failed...))
 }
 
-// Content reads a small blob into memory.
-func Content(ctx context.Context, s Store, key string, limit int64) ([]byte, error) {
+// ReadAll reads a small blob into memory.
+func ReadAll(ctx context.Context, s Store, key string, limit int64) ([]byte, error) {
 	r, size, err := s.Open(ctx, key)
 	if err != nil {
 		return nil, err

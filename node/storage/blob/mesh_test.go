@@ -21,10 +21,10 @@ import (
 
 var (
 	errNodeDown   = errors.New("connection refused")
-	errHang       = errors.New("does not answer")
+	errHang       = errors.New("does not respond")
 	errGone       = errors.New("gone")
-	errWrongBytes = errors.New("gives wrong bytes")
-	errSlow       = errors.New("gives a byte every two seconds")
+	errWrongBytes = errors.New("returns wrong bytes")
+	errSlow       = errors.New("returns one byte every two seconds")
 )
 
 // fakeMesh is a set of local stores whose nodes can be made to fail.
@@ -40,7 +40,7 @@ type fakeMesh struct {
 func newMesh(t *testing.T, n int) *fakeMesh {
 	m := &fakeMesh{t: t, stores: map[string]*Local{}, fault: map[string]error{}, voters: 1}
 	for i := range n {
-		m.stores[fmt.Sprint("n", i)] = local(t)
+		m.stores[fmt.Sprint("n", i)] = newTestLocal(t)
 	}
 	return m
 }
@@ -120,7 +120,7 @@ func (m *fakeMesh) Get(ctx context.Context, node, key string) (io.ReadCloser, er
 	if err != nil {
 		return nil, err
 	}
-	r, _, err := l.Offer(ctx, key)
+	r, _, err := l.OpenForPeer(ctx, key)
 	if corrupt && err == nil {
 		return io.NopCloser(io.MultiReader(strings.NewReader("!"), r)), nil
 	}
@@ -136,7 +136,7 @@ type slowReader struct {
 }
 
 func (r slowReader) Read(b []byte) (int, error) {
-	if !clock.Pause(r.ctx, 2*time.Second) {
+	if !clock.Sleep(r.ctx, 2*time.Second) {
 		return 0, r.ctx.Err()
 	}
 	return r.ReadCloser.Read(b[:min(1, len(b))])
@@ -152,7 +152,7 @@ func TestProgressingTransferIsNotAborted(t *testing.T) {
 	m.setFault("n1", errSlow)
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		got, err := Content(t.Context(), m.store("n0"), key, 100)
+		got, err := ReadAll(t.Context(), m.store("n0"), key, 100)
 		if took := time.Since(start); err != nil || !bytes.Equal(got, content) || took < fetchTimeout {
 			t.Errorf("%q %v after %s", got, err, took)
 		}
@@ -241,7 +241,7 @@ func TestPutWithoutMajorityWaitsAndReportsWhy(t *testing.T) {
 		key, _, err := m.store("n0").Put(t.Context(), strings.NewReader("content"))
 		must(t, err)
 		if took := time.Since(start); took < time.Hour || took > time.Hour+5*time.Second {
-			t.Errorf("continued after %s", took)
+			t.Errorf("Put resumed after %s", took)
 		}
 		if diff := cmp.Diff([]string{"n0", "n2"}, m.nodesWith(key)); diff != "" {
 			t.Error(diff)
@@ -291,12 +291,12 @@ func TestReadFromAnyNodeWithCopy(t *testing.T) {
 	m.setFault(order[2], errWrongBytes)
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		got, err := Content(t.Context(), m.store(reader), key, 100)
+		got, err := ReadAll(t.Context(), m.store(reader), key, 100)
 		if err != nil || !bytes.Equal(got, content) {
 			t.Errorf("%q %v", got, err)
 		}
 		if took := time.Since(start); took > peerTimeout+time.Second {
-			t.Errorf("read after %s", took)
+			t.Errorf("the read took %s", took)
 		}
 		if !slices.Contains(m.nodesWith(key), reader) {
 			t.Error("the fetched copy was not kept")
@@ -328,7 +328,7 @@ func TestMissingHolderIsRetriedUntilTimeout(t *testing.T) {
 		must(t, m.stores["n1"].PutKey(t.Context(), key, bytes.NewReader(content)))
 		time.AfterFunc(20*time.Second, func() { m.setFault("n1", nil) })
 		start = time.Now()
-		got, err := Content(t.Context(), m.store("n0"), key, 100)
+		got, err := ReadAll(t.Context(), m.store("n0"), key, 100)
 		if took := time.Since(start); err != nil || !bytes.Equal(got, content) || took < 20*time.Second || took > 23*time.Second {
 			t.Errorf("%q %v after %s", got, err, took)
 		}
@@ -345,18 +345,18 @@ func TestOneFetchForManyReaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m.setFault("n1", errNodeDown)
 		s := m.store("n0")
-		short, cancel := context.WithTimeout(t.Context(), time.Second)
+		shortCtx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			if _, _, err := s.Open(short, key); !errors.Is(err, context.DeadlineExceeded) {
+			if _, _, err := s.Open(shortCtx, key); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("the reader with a short timeout: %v", err)
 			}
 		})
 		synctest.Wait()
 		for range 20 {
 			wg.Go(func() {
-				if got, err := Content(t.Context(), s, key, 100); err != nil || !bytes.Equal(got, content) {
+				if got, err := ReadAll(t.Context(), s, key, 100); err != nil || !bytes.Equal(got, content) {
 					t.Errorf("%q %v", got, err)
 				}
 			})
@@ -380,7 +380,7 @@ func TestDamagedCopyIsRepairedFromPeers(t *testing.T) {
 	must(t, err)
 	must(t, os.Chmod(path, 0o600))
 	must(t, os.WriteFile(path, []byte("damaged"), 0o600))
-	got, err := Content(t.Context(), m.store("n0"), key, 100)
+	got, err := ReadAll(t.Context(), m.store("n0"), key, 100)
 	if err != nil || !bytes.Equal(got, content) || len(m.nodesWith(key)) != 3 {
 		t.Errorf("%q %v, on %v", got, err, m.nodesWith(key))
 	}

@@ -173,7 +173,7 @@ func (m *Mesh) Scrub(ctx context.Context) (corrupt, lost int, err error) {
 				m.Log.Error("found no intact copy of a corrupt blob", "blob", key, "error", err)
 			}
 		}
-		if !clock.Pause(ctx, time.Duration(size)*time.Second/scrubRate-time.Since(start)) {
+		if !clock.Sleep(ctx, time.Duration(size)*time.Second/scrubRate-time.Since(start)) {
 			return corrupt, lost, ctx.Err()
 		}
 	}

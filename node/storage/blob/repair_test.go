@@ -42,8 +42,8 @@ func TestRepairRestoresCopies(t *testing.T) {
 		keys = append(keys, key)
 	}
 	m.setFault("n1", errGone)
-	m.stores["n4"] = local(t)     // replaces n1
-	m.setFault("n3", errNodeDown) // does not respond
+	m.stores["n4"] = newTestLocal(t) // replaces n1
+	m.setFault("n3", errNodeDown)    // does not respond
 	first, err := m.store("n0").Repair(t.Context(), m.Missing)
 	if err != nil || first.Examined == 0 || first.Failed == 0 {
 		t.Fatalf("%+v %v", first, err)
@@ -82,7 +82,7 @@ func TestOnlyOneHolderRepairs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.stores["n3"] = local(t)
+	m.stores["n3"] = newTestLocal(t)
 	m.setFault("n1", errGone)
 	copies := 0
 	for _, n := range []string{"n0", "n2"} { // both nodes see that n3 lacks the blob
@@ -158,7 +158,7 @@ func TestExternallyStoredBlobIsNotReplicated(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	for i := range 3 {
-		m.stores[fmt.Sprint("n", i)] = local(t)
+		m.stores[fmt.Sprint("n", i)] = newTestLocal(t)
 	}
 	n0 := m.store("n0")
 	externalKey, localOnlyKey := KeyOf([]byte("kept")), KeyOf([]byte("alone"))

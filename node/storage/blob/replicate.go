@@ -25,7 +25,7 @@ func (m *Mesh) replicate(ctx context.Context, key string, size int64) error {
 			m.Log.Warn("blob is waiting for more copies", "blob", key, "error", roundErr)
 			warned = true
 		}
-		if !clock.Pause(ctx, backoff) {
+		if !clock.Sleep(ctx, backoff) {
 			return fmt.Errorf("%w: %w", roundErr, ctx.Err())
 		}
 	}

@@ -28,7 +28,7 @@ func must(t testing.TB, err error) {
 
 func discardLogger() hclog.Logger { return hclog.New(&hclog.LoggerOptions{Output: io.Discard}) }
 
-func local(t testing.TB) *Local {
+func newTestLocal(t testing.TB) *Local {
 	t.Helper()
 	l, err := Open(t.TempDir(), nil)
 	must(t, err)
@@ -40,12 +40,12 @@ func local(t testing.TB) *Local {
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	for name, newStore := range map[string]func(*testing.T) Store{
-		"local":           func(t *testing.T) Store { return local(t) },
-		"mesh of one":     func(t *testing.T) Store { return newMesh(t, 1).store("n0") },
-		"mesh of five":    func(t *testing.T) Store { return newMesh(t, 5).store("n0") },
-		"read elsewhere":  func(t *testing.T) Store { m := newMesh(t, 5); return splitStore{m.store("n1"), m.store("n4")} },
-		"kept externally": func(t *testing.T) Store { return newExternalOnlyStore(t) },
-		"one of six down": func(t *testing.T) Store { m := newMesh(t, 6); m.setFault("n3", errNodeDown); return m.store("n0") },
+		"local":                  func(t *testing.T) Store { return newTestLocal(t) },
+		"mesh of one":            func(t *testing.T) Store { return newMesh(t, 1).store("n0") },
+		"mesh of five":           func(t *testing.T) Store { return newMesh(t, 5).store("n0") },
+		"read from another node": func(t *testing.T) Store { m := newMesh(t, 5); return splitStore{m.store("n1"), m.store("n4")} },
+		"external store only":    func(t *testing.T) Store { return newExternalOnlyStore(t) },
+		"one of six down":        func(t *testing.T) Store { m := newMesh(t, 6); m.setFault("n3", errNodeDown); return m.store("n0") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -100,7 +100,7 @@ func (d *externalOnlyStore) PutKey(ctx context.Context, key string, r io.Reader)
 func (d *externalOnlyStore) drop(ctx context.Context, key string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	content, err := Content(ctx, d.Local, key, 1<<30)
+	content, err := ReadAll(ctx, d.Local, key, 1<<30)
 	if errors.Is(err, ErrNotFound) {
 		return nil // dropped by another writer
 	}
@@ -108,7 +108,7 @@ func (d *externalOnlyStore) drop(ctx context.Context, key string) error {
 		return err
 	}
 	d.external[key] = string(content)
-	return d.Local.root.Remove(fileOf(key))
+	return d.Local.root.Remove(blobFile(key))
 }
 
 // splitStore writes to one node and reads from another.
@@ -138,13 +138,13 @@ func checkConformance(t *testing.T, s Store) {
 			if ok, err := s.Has(ctx, key); !ok || err != nil {
 				t.Errorf("has: %v %v", ok, err)
 			}
-			got, err := Content(ctx, s, key, 1<<20)
+			got, err := ReadAll(ctx, s, key, 1<<20)
 			if err != nil || !bytes.Equal(got, content) {
 				t.Errorf("%d bytes were read back as %d: %v", len(content), len(got), err)
 			}
 		}
 	}
-	if _, err := Content(ctx, s, KeyOf([]byte("hello")), 4); err == nil {
+	if _, err := ReadAll(ctx, s, KeyOf([]byte("hello")), 4); err == nil {
 		t.Error("more than the limit was read")
 	}
 	absent := KeyOf([]byte("absent"))
@@ -210,7 +210,7 @@ func FuzzKeys(f *testing.F) {
 func TestNothingEscapesDirectory(t *testing.T) {
 	t.Parallel()
 	outside := t.TempDir()
-	l := local(t)
+	l := newTestLocal(t)
 	content := []byte("content")
 	key := KeyOf(content)
 	must(t, os.MkdirAll(filepath.Join(outside, key[2:4]), 0o700))
@@ -235,7 +235,7 @@ func TestNothingEscapesDirectory(t *testing.T) {
 // Every flipped or missing byte is detected, and another Put repairs the blob.
 func TestDamagedBlobIsNeverServed(t *testing.T) {
 	t.Parallel()
-	l := local(t)
+	l := newTestLocal(t)
 	content := []byte("some content")
 	key, _, err := l.Put(t.Context(), bytes.NewReader(content))
 	must(t, err)
@@ -251,7 +251,7 @@ func TestDamagedBlobIsNeverServed(t *testing.T) {
 				t.Fatalf("damage at %d: %v", i, err)
 			}
 			must(t, l.PutKey(t.Context(), key, bytes.NewReader(content)))
-			got, err := Content(t.Context(), l, key, 100)
+			got, err := ReadAll(t.Context(), l, key, 100)
 			if diff := cmp.Diff(content, got); err != nil || diff != "" {
 				t.Fatal(err, diff)
 			}
@@ -267,7 +267,7 @@ func TestPartialFilesAreRemovedOnOpen(t *testing.T) {
 		must(t, err)
 		entries, err := os.ReadDir(filepath.Join(dir, tmpDir))
 		if err != nil || len(entries) != 0 {
-			t.Errorf("left: %v %v", entries, err)
+			t.Errorf("leftover temporary files: %v %v", entries, err)
 		}
 		_, f, err := l.createTemp()
 		must(t, err)
@@ -282,7 +282,7 @@ func TestPartialFilesAreRemovedOnOpen(t *testing.T) {
 
 func TestConcurrentWritersOfOneBlob(t *testing.T) {
 	t.Parallel()
-	l := local(t)
+	l := newTestLocal(t)
 	var wg sync.WaitGroup
 	for i := range 40 {
 		wg.Go(func() {
@@ -292,7 +292,7 @@ func TestConcurrentWritersOfOneBlob(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			if got, err := Content(t.Context(), l, key, 100); err != nil || !bytes.Equal(got, content) {
+			if got, err := ReadAll(t.Context(), l, key, 100); err != nil || !bytes.Equal(got, content) {
 				t.Errorf("%q %v", got, err)
 			}
 		})
@@ -300,12 +300,12 @@ func TestConcurrentWritersOfOneBlob(t *testing.T) {
 	wg.Wait()
 	entries, err := os.ReadDir(filepath.Join(l.dir, tmpDir))
 	if err != nil || len(entries) != 0 {
-		t.Errorf("left in tmp: %v %v", entries, err)
+		t.Errorf("leftover temporary files: %v %v", entries, err)
 	}
 }
 
 func BenchmarkPut4KiB(b *testing.B) {
-	l := local(b)
+	l := newTestLocal(b)
 	content := make([]byte, 4096)
 	for i := range b.N {
 		copy(content, fmt.Sprint(i))

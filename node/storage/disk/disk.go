@@ -39,9 +39,9 @@ func New(node, dir string, reserve int64) *Disk {
 	}}
 }
 
-// Unsafe returns the reason why a data directory should not be on a file system of the given kind,
-// or "" if that kind is safe.
-func Unsafe(dir, kind string) string {
+// UnsafeReason returns the reason why a data directory should not be on a file system of the given
+// kind, or "" if that kind is safe.
+func UnsafeReason(dir, kind string) string {
 	if kind != "NFS" && kind != "SMB" {
 		return ""
 	}
@@ -72,7 +72,7 @@ func (d *Disk) CheckSpace(forLocalUse bool) error {
 func (d *Disk) CancelWhenFull(ctx context.Context) (watched context.Context, done func()) {
 	watched, cancel := context.WithCancelCause(ctx)
 	go func() {
-		for ok := true; ok; ok = clock.Pause(watched, freeSpaceTTL) {
+		for ok := true; ok; ok = clock.Sleep(watched, freeSpaceTTL) {
 			if err := d.CheckSpace(true); err != nil {
 				cancel(err)
 			}

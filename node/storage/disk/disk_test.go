@@ -12,9 +12,9 @@ import (
 
 func TestUnsafeDisks(t *testing.T) {
 	t.Parallel()
-	for kind, unsafe := range map[string]bool{"": false, "FUSE": false, "NFS": true, "SMB": true} {
-		if reason := Unsafe("/data", kind); (reason != "") != unsafe || unsafe && !strings.HasPrefix(reason, "the data directory /data is on "+kind) {
-			t.Errorf("%q: %q", kind, reason)
+	for fsType, unsafe := range map[string]bool{"": false, "FUSE": false, "NFS": true, "SMB": true} {
+		if reason := UnsafeReason("/data", fsType); (reason != "") != unsafe || unsafe && !strings.HasPrefix(reason, "the data directory /data is on "+fsType) {
+			t.Errorf("%q: %q", fsType, reason)
 		}
 	}
 }
@@ -44,8 +44,8 @@ func TestReserveIsKeptFree(t *testing.T) {
 		t.Errorf("a disk that cannot be measured: %v", err)
 	}
 	free, d.measuredAt, freeErr = 0, time.Time{}, nil
-	ctx, done := d.CancelWhenFull(t.Context())
-	defer done()
+	ctx, cancel := d.CancelWhenFull(t.Context())
+	defer cancel()
 	if <-ctx.Done(); !errors.Is(context.Cause(ctx), blob.ErrFull) {
 		t.Errorf("the write that fills the disk was cancelled with %v", context.Cause(ctx))
 	}

@@ -18,7 +18,7 @@ func (l *Listing) AddBucket(ctx context.Context, p Pattern, bucket *s3.Bucket) e
 	// A marker need not share the prefix: _SUCCESS does not, and a.done lacks the extension of
 	// a.csv.
 	if marker := l.source.Marker; marker != "" {
-		if !marksTree(marker) {
+		if !isTreeMarker(marker) {
 			marker = stem(prefix)
 		}
 		if !strings.HasPrefix(marker, prefix) {
@@ -46,13 +46,13 @@ func (l *Listing) list(ctx context.Context, p Pattern, bucket *s3.Bucket, prefix
 			continue
 		}
 		if dir := directory(rest); dir != lastDir {
-			lastDir, entered = dir, l.reaches(p, dir)
+			lastDir, entered = dir, l.isReachable(p, dir)
 		}
 		if !entered {
 			continue
 		}
 		err = l.add(p, rest, func() (File, bool) {
-			return File{Path: p.Folder + rest, Size: o.Size, Modified: o.Written.UnixMilli(), Touched: o.Written.UnixNano(), ETag: o.ETag}, true
+			return File{Path: p.Folder + rest, Size: o.Size, Modified: o.LastModified.UnixMilli(), ChangeTime: o.LastModified.UnixNano(), ETag: o.ETag}, true
 		})
 		if err != nil {
 			return err
@@ -61,10 +61,10 @@ func (l *Listing) list(ctx context.Context, p Pattern, bucket *s3.Bucket, prefix
 	return nil
 }
 
-// reaches reports whether a walk would enter each directory of a path that ends with a slash.
-func (l *Listing) reaches(p Pattern, dir string) bool {
+// isReachable reports whether a walk would enter each directory of a path that ends with a slash.
+func (l *Listing) isReachable(p Pattern, dir string) bool {
 	for i := range len(dir) {
-		if dir[i] == '/' && !l.enters(p, dir[:i]) {
+		if dir[i] == '/' && !l.shouldEnter(p, dir[:i]) {
 			return false
 		}
 	}

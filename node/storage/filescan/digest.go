@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// For a file larger than maxHashed bytes, only a sample of blocks is hashed, unless the trigger
-	// has identity="content".
-	maxHashed, blocks, blockSize = 256 << 20, 64, 1 << 20
-	// A poll stops starting new hashes after hashTime, or after catchUpTime for files that have
-	// already been processed.
-	hashTime, catchUpTime = 10 * time.Second, time.Second
+	// For a file larger than maxFullHashBytes, only a sample of blocks is hashed, unless the
+	// trigger has identity="content".
+	maxFullHashBytes, sampleBlocks, blockSize = 256 << 20, 64, 1 << 20
+	// A poll starts no new hashes after hashTimeLimit, or after catchUpTimeLimit for files that
+	// have already been processed.
+	hashTimeLimit, catchUpTimeLimit = 10 * time.Second, time.Second
 )
 
 var (
@@ -31,7 +31,7 @@ type digest [12]byte
 
 // The first byte of a digest identifies how it was computed.
 const (
-	wholeDigest = 1 + iota
+	fullDigest = 1 + iota
 	sampledDigest
 )
 
@@ -51,10 +51,10 @@ type hasher struct {
 }
 
 func (h *hasher) method(f File) byte {
-	if f.Size > maxHashed && !h.source.ByContent && !s3.IsURL(f.Path) {
+	if f.Size > maxFullHashBytes && !h.source.ByContent && !s3.IsURL(f.Path) {
 		return sampledDigest
 	}
-	return wholeDigest
+	return fullDigest
 }
 
 // digest hashes a file, unless the poll has already been reading files for longer than limit.
@@ -79,11 +79,11 @@ func (h *hasher) digest(f File, limit time.Duration) (digest, error) {
 		return digest{}, err
 	}
 	defer file.Close()
-	if method == wholeDigest {
+	if method == fullDigest {
 		_, err = io.Copy(sum, io.LimitReader(file, f.Size))
 	}
-	for i := int64(0); method == sampledDigest && i < blocks && err == nil; i++ {
-		_, err = io.Copy(sum, io.NewSectionReader(file, (f.Size-blockSize)*i/(blocks-1), blockSize))
+	for i := int64(0); method == sampledDigest && i < sampleBlocks && err == nil; i++ {
+		_, err = io.Copy(sum, io.NewSectionReader(file, (f.Size-blockSize)*i/(sampleBlocks-1), blockSize))
 	}
 	if err != nil {
 		return digest{}, err

@@ -46,7 +46,7 @@ type shapeKey struct {
 func (m *State) history(present map[identity]bool, now int64) history {
 	h := history{map[digest]bool{}, map[digest]int64{}, map[shapeKey]bool{}, map[uint32]bool{}}
 	for id, r := range m.records {
-		if m.hadRun(id) {
+		if m.isProcessed(id) {
 			h.contents[r.processed], h.shapes[shapeKey{r.shape, r.processed}], h.anyShape[r.shape] = true, true, true
 			if !present[id] && r.remark != remarkDeliveredToOutput {
 				h.removedAt[r.processed] = max(h.removedAt[r.processed], cmp.Or(-m.stamps[id], now))
@@ -62,8 +62,8 @@ func (h history) moved(r record) bool {
 	return h.shapes[shapeKey{r.shape, r.latest}] || h.shapes[shapeKey{shape: r.shape}] || !r.latest.known() && h.anyShape[r.shape]
 }
 
-// dropRepeats computes the digests of the ready files, and removes the files that need no run.
-func (p *Poll) dropRepeats() {
+// dropDuplicates computes the digests of the ready files, and removes the files that need no run.
+func (p *Poll) dropDuplicates() {
 	if len(p.Ready) == 0 {
 		return
 	}
@@ -72,10 +72,10 @@ func (p *Poll) dropRepeats() {
 		g := &p.Ready[i]
 		count := len(g.Files)
 		g.Files = slices.DeleteFunc(g.Files, func(f File) bool { return !p.hash(f) })
-		if len(g.Files) < count && (g.Marked || p.source.Batch != 0 && p.Again == time.Millisecond) {
+		if len(g.Files) < count && (g.Marked || p.source.Batch != 0 && p.NextPollDelay == time.Millisecond) {
 			*g = Group{} // a batch would be incomplete
 		}
-		g.Files = slices.DeleteFunc(g.Files, func(f File) bool { return p.isRepeat(f, h) })
+		g.Files = slices.DeleteFunc(g.Files, func(f File) bool { return p.isDuplicate(f, h) })
 	}
 }
 
@@ -83,15 +83,15 @@ func (p *Poll) dropRepeats() {
 // now. Without identity="content" the digest is optional, so that large or unreadable files do not
 // delay runs.
 func (p *Poll) hash(f File) bool {
-	id := identityOf(f)
+	id := fileIdentity(f)
 	r := p.state.records[id]
-	if r.latest.known() && r.version == versionOf(f) {
+	if r.latest.known() && r.version == versionHash(f) {
 		return true
 	}
-	d, err := p.hasher.digest(f, hashTime)
+	d, err := p.hasher.digest(f, hashTimeLimit)
 	switch {
 	case err == nil:
-		r.latest, r.version = d, versionOf(f)
+		r.latest, r.version = d, versionHash(f)
 		p.state.records[id] = r
 	case errors.Is(err, errChanged):
 		return false
@@ -108,11 +108,11 @@ func (p *Poll) hash(f File) bool {
 	return true
 }
 
-// isRepeat reports whether a ready file needs no run, and if so records it as processed.
-func (p *Poll) isRepeat(f File, h history) bool {
-	id := identityOf(f)
+// isDuplicate reports whether a ready file needs no run, and if so records it as processed.
+func (p *Poll) isDuplicate(f File, h history) bool {
+	id := fileIdentity(f)
 	r := p.state.records[id]
-	skip, known := true, p.state.hadRun(id)
+	skip, known := true, p.state.isProcessed(id)
 	output, nested := inOutputDirectory(f)
 	// A move in S3, or a move by copying and deleting, gives the file a new modification time.
 	// Equal content alone does not prove a move, because a sender may deliver the same content
@@ -134,7 +134,7 @@ func (p *Poll) isRepeat(f File, h history) bool {
 		r.remark, skip = remarkNone, false
 	}
 	if p.state.records[id] = r; skip {
-		p.Started(f)
+		p.MarkStarted(f)
 		p.report.addKnown(f, r.remark)
 	} else if p.source.ByContent {
 		p.pending[r.latest] = true

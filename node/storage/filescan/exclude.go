@@ -54,7 +54,7 @@ type exclusion struct {
 func ParseExclusions(patterns []string) (all Exclusions, err error) {
 	for _, pattern := range patterns {
 		e := exclusion{absolute: strings.HasPrefix(pattern, "/") || s3.IsURL(pattern)}
-		normalized := strings.TrimPrefix(strings.TrimPrefix(pattern, "./"), "*/") // "*/done/*" is interpreted as by fnmatch
+		normalized := strings.TrimPrefix(strings.TrimPrefix(pattern, "./"), "*/") // "*/done/*" behaves as it does in fnmatch
 		if normalized == "" || normalized == "/" {
 			return nil, errors.New("exclude contains an empty pattern")
 		}

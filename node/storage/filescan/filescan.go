@@ -28,9 +28,9 @@ type Poll struct {
 	// Ready holds the files that are ready for runs, oldest first. The files of a group may share a
 	// run.
 	Ready []Group
-	// Again is the delay after which another poll may find more files ready, or 0 if no file
-	// becomes ready merely by waiting.
-	Again time.Duration
+	// NextPollDelay is the delay after which another poll may find more files ready, or 0 if no
+	// file becomes ready merely by waiting.
+	NextPollDelay time.Duration
 	// Err reports a file that cannot be read if the trigger identifies files by content.
 	Err error
 
@@ -55,7 +55,7 @@ type Group struct {
 }
 
 // Compare finds the new files of a listing, and records its observations in m. now is log time. The
-// caller calls Started for each file for which it starts a run, and then calls Finish.
+// caller must call MarkStarted for each file for which it starts a run, and then call Finish.
 func (m *State) Compare(l *Listing, now int64, open func(path string) (*os.File, error)) *Poll {
 	p := &Poll{state: m, source: l.source, listing: l, hasher: hasher{source: l.source, open: open}, now: now,
 		present: make(map[identity]bool, len(l.Files)), pending: map[digest]bool{},
@@ -64,23 +64,23 @@ func (m *State) Compare(l *Listing, now int64, open func(path string) (*os.File,
 	switch marker := p.source.Marker; {
 	case marker == "":
 		p.Ready = []Group{{Files: p.stableFiles(candidates)}}
-	case marksTree(marker):
+	case isTreeMarker(marker):
 		p.Ready = p.finishedTrees(candidates)
 	default:
 		p.Ready = []Group{{Files: p.stableFiles(p.withOwnMarker(candidates))}}
 	}
 	p.Ready = slices.DeleteFunc(p.Ready, func(g Group) bool { return len(g.Files) == 0 })
 	for _, g := range p.Ready {
-		slices.SortFunc(g.Files, byAge)
+		slices.SortFunc(g.Files, compareByAge)
 	}
-	slices.SortFunc(p.Ready, func(a, b Group) int { return byAge(a.Files[0], b.Files[0]) })
+	slices.SortFunc(p.Ready, func(a, b Group) int { return compareByAge(a.Files[0], b.Files[0]) })
 	p.catchUp(unhashed)
-	p.dropRepeats()
+	p.dropDuplicates()
 	m.scope = scope{Patterns: p.source.What, Exclude: p.source.Exclude, Since: cmp.Or(m.scope.Since, now)}
 	return p
 }
 
-func byAge(a, b File) int {
+func compareByAge(a, b File) int {
 	return cmp.Or(cmp.Compare(a.Modified, b.Modified), strings.Compare(a.Path, b.Path))
 }
 
@@ -92,27 +92,27 @@ func (p *Poll) classify() (candidates, unhashed []File) {
 		widened = m.scope.widened(p.source)
 	}
 	for _, f := range p.listing.Files {
-		id := identityOf(f)
+		id := fileIdentity(f)
 		if p.present[id] { // two patterns match it
 			continue
 		}
 		p.present[id] = true
 		r, recorded := m.records[id]
 		if !recorded || r.latest.known() && r.latest[0] != p.hasher.method(f) {
-			r = record{version: versionOf(f), shape: shapeOf(f), remark: r.remark}
+			r = record{version: versionHash(f), shape: shapeHash(f), remark: r.remark}
 		}
-		known := m.hadRun(id)
+		known := m.isProcessed(id)
 		switch {
 		case known:
 		case p.source.SkipExisting && len(m.loadedParts) == 0:
-			m.stamps[id], known = started, true
-		case m.overlookedBeforeUpgrade(p.listing, f):
-			m.stamps[id], known, r.remark = started, true, remarkOverlooked
+			m.stamps[id], known = stampStarted, true
+		case m.missedBeforeUpgrade(p.listing, f):
+			m.stamps[id], known, r.remark = stampStarted, true, remarkOverlooked
 		case widened != nil && widened(f):
-			m.stamps[id], known, r.remark = started, true, remarkWidened
+			m.stamps[id], known, r.remark = stampStarted, true, remarkWidened
 		}
-		if r.version != versionOf(f) && (!known || r.processed.known()) {
-			p.reread(f, &r)
+		if r.version != versionHash(f) && (!known || r.processed.known()) {
+			p.rehash(f, &r)
 		}
 		if known && (r.latest == r.processed || !r.processed.known()) {
 			r.since, r.latest = 0, r.processed
@@ -129,9 +129,9 @@ func (p *Poll) classify() (candidates, unhashed []File) {
 	return candidates, unhashed
 }
 
-// reread checks whether a new ctime or ETag means new content. The change may be due only to chmod.
-func (p *Poll) reread(f File, r *record) {
-	switch d, err := p.hasher.digest(f, hashTime); {
+// rehash checks whether a new ctime or ETag means new content. The change may be due only to chmod.
+func (p *Poll) rehash(f File, r *record) {
+	switch d, err := p.hasher.digest(f, hashTimeLimit); {
 	case errors.Is(err, errOutOfTime):
 		p.pollAgainIn(1)
 	case err != nil:
@@ -139,48 +139,48 @@ func (p *Poll) reread(f File, r *record) {
 			p.report.unreadable.add(f.Path)
 		}
 	case d != r.latest:
-		r.latest, r.version, r.since = d, versionOf(f), p.now
+		r.latest, r.version, r.since = d, versionHash(f), p.now
 	default:
-		r.version = versionOf(f)
+		r.version = versionHash(f)
 	}
 }
 
 // catchUp computes the digests of files that were processed without one, newest first.
 func (p *Poll) catchUp(files []File) {
-	slices.SortFunc(files, func(a, b File) int { return byAge(b, a) })
+	slices.SortFunc(files, func(a, b File) int { return compareByAge(b, a) })
 	for _, f := range files {
-		d, err := p.hasher.digest(f, catchUpTime)
+		d, err := p.hasher.digest(f, catchUpTimeLimit)
 		if errors.Is(err, errOutOfTime) {
 			return
 		}
-		id := identityOf(f)
+		id := fileIdentity(f)
 		r := p.state.records[id]
-		r.processed, r.latest, r.version = d, d, versionOf(f)
+		r.processed, r.latest, r.version = d, d, versionHash(f)
 		p.state.records[id] = r
 	}
 }
 
 // stableFiles returns the files that have been unchanged for long enough.
 func (p *Poll) stableFiles(files []File) (ready []File) {
-	var longest int64
+	var maxStableFor int64
 	arriving := false
 	for _, f := range files {
-		switch stableFor := p.now - p.state.records[identityOf(f)].since; {
+		switch stableFor := p.now - p.state.records[fileIdentity(f)].since; {
 		case f.Size == 0 && p.listing.downloads[stem(f.Path)]: // Firefox reserves the final name
-			p.report.wait("waits for a download to finish", f.Path)
+			p.report.addWaiting("waits for a download to finish", f.Path)
 		case stableFor < p.source.Rest:
 			arriving = true
 			p.pollAgainIn(p.source.Rest - stableFor)
-			p.report.wait(quietPeriodReason(p.source.Rest), f.Path)
+			p.report.addWaiting(quietPeriodReason(p.source.Rest), f.Path)
 		default:
-			ready, longest = append(ready, f), max(longest, stableFor)
+			ready, maxStableFor = append(ready, f), max(maxStableFor, stableFor)
 		}
 	}
-	if p.source.Batch == 0 || !arriving || longest >= p.source.Rest+maxBatchWait {
+	if p.source.Batch == 0 || !arriving || maxStableFor >= p.source.Rest+maxBatchWait {
 		return ready
 	}
 	for _, f := range ready {
-		p.report.wait(quietPeriodReason(p.source.Rest), f.Path)
+		p.report.addWaiting(quietPeriodReason(p.source.Rest), f.Path)
 	}
 	return nil
 }
@@ -192,24 +192,24 @@ func quietPeriodReason(millis int64) string {
 // pollAgainIn requests another poll in at most millis milliseconds.
 func (p *Poll) pollAgainIn(millis int64) {
 	delay := time.Duration(millis) * time.Millisecond
-	p.Again = min(cmp.Or(p.Again, delay), delay)
+	p.NextPollDelay = min(cmp.Or(p.NextPollDelay, delay), delay)
 }
 
-// Started records that a run is started for f.
-func (p *Poll) Started(f File) {
-	id := identityOf(f)
+// MarkStarted records that a run has been started for f.
+func (p *Poll) MarkStarted(f File) {
+	id := fileIdentity(f)
 	r := p.state.records[id]
-	if r.version != versionOf(f) { // the digest is of earlier content
-		r.version, r.latest = versionOf(f), digest{}
+	if r.version != versionHash(f) { // the digest is of earlier content
+		r.version, r.latest = versionHash(f), digest{}
 	}
 	r.processed, r.since = r.latest, 0
-	p.state.stamps[id], p.state.records[id] = started, r
+	p.state.stamps[id], p.state.records[id] = stampStarted, r
 }
 
 // Finish completes the update of the trigger's state.
 func (p *Poll) Finish() {
 	for _, g := range p.Ready {
-		isWaiting := func(f File) bool { return p.state.records[identityOf(f)].since != 0 }
+		isWaiting := func(f File) bool { return p.state.records[fileIdentity(f)].since != 0 }
 		if g.Marked && !slices.ContainsFunc(g.Files, isWaiting) {
 			p.useMarker(g.marker)
 		}

@@ -21,12 +21,12 @@ const epoch = 1_000_000_000
 // fileAt returns a file written at the given second, as listed by a server that uses the content as
 // the ETag.
 func fileAt(second int64, path, content string) File {
-	return File{Path: "/" + path, Size: int64(len(content)), Modified: (epoch + second) * 1000, Touched: (epoch + second) * 1e9, ETag: "=" + content}
+	return File{Path: "/" + path, Size: int64(len(content)), Modified: (epoch + second) * 1000, ChangeTime: (epoch + second) * 1e9, ETag: "=" + content}
 }
 
 // copied returns f as it is after a copy that preserves its modification time.
 func copied(second int64, f File) File {
-	f.Touched = (epoch + second) * 1e9
+	f.ChangeTime = (epoch + second) * 1e9
 	return f
 }
 
@@ -73,7 +73,7 @@ func (w *watcher) compare(second int64, listing *Listing) string {
 	for _, g := range w.last.Ready {
 		var names []string
 		for _, f := range g.Files {
-			w.last.Started(f)
+			w.last.MarkStarted(f)
 			names = append(names, f.Path[f.root:])
 		}
 		if len(names) > 0 {
@@ -103,7 +103,7 @@ func (w *watcher) play(steps ...step) {
 	w.Helper()
 	for _, s := range steps {
 		if got := w.poll(s.second, s.files...); got != s.want {
-			w.Errorf("second %d: runs for %q, want %q; %s", s.second, got, s.want, w.last.Waits())
+			w.Errorf("second %d: runs for %q, want %q; %s", s.second, got, s.want, w.last.WaitReason())
 		}
 	}
 }
@@ -130,36 +130,36 @@ func TestWhenFileTriggersRun(t *testing.T) {
 	t.Parallel()
 	const day = 24 * 60 * 60
 	a, grown, b := fileAt(0, "a", "1"), fileAt(1, "a", "12"), fileAt(0, "b", "2")
-	rest, batch := state.Source{Rest: 10_000}, state.Source{Rest: 10_000, Batch: state.BatchAll}
+	settle, batch := state.Source{Rest: 10_000}, state.Source{Rest: 10_000, Batch: state.BatchAll}
 	empty := fileAt(0, "big.csv", "")
 	playAll(t, map[string]scenario{
-		"at rest":               {rest, []step{poll(0, "", a), poll(10, "", grown), poll(19, "", grown), poll(20, "a", grown), poll(99, "", grown)}},
-		"the clock goes back":   {rest, []step{poll(3600, "", a), poll(0, "", a), poll(10, "a", a), poll(-3600, "", a)}},
-		"renamed, then changed": {steps: []step{poll(0, "a", a, a), poll(1, "", a), poll(2, "a", grown)}},
-		"oldest first":          {steps: []step{poll(9, "z a b", fileAt(2, "b", ""), fileAt(2, "a", ""), fileAt(1, "z", ""))}},
-		"an unavailable share":  {steps: []step{poll(0, "a", a), poll(1, ""), poll(90*day, ""), poll(91*day, "", a)}},
-		"gone for a long time":  {steps: []step{poll(0, "a b", a, b), poll(1, "", b), poll(31*day, "", b), poll(32*day, "a", a, b)}},
-		"skip existing files":   {state.Source{SkipExisting: true}, []step{poll(0, "", a), poll(1, "b", a, b)}},
-		"none existed":          {state.Source{SkipExisting: true}, []step{poll(0, ""), poll(1, "a", a)}},
-		"a batch waits for all": {batch, []step{poll(0, "", a), poll(10, "", a, b), poll(20, "a b", a, b)}},
-		"but not forever":       {batch, []step{poll(0, "", b), poll(300, "", b, a), poll(310, "b", b, grown)}},
-		"a download by Firefox": {steps: []step{poll(0, "", empty, fileAt(0, "big.Xy3_a.csv.part", "1")), poll(1, "big.csv", fileAt(1, "big.csv", "12"))}},
-		"an empty file":         {steps: []step{poll(0, "big.csv", empty, fileAt(0, "other.csv.part", "1"))}},
+		"waits until the file settles":  {settle, []step{poll(0, "", a), poll(10, "", grown), poll(19, "", grown), poll(20, "a", grown), poll(99, "", grown)}},
+		"the clock goes backward":       {settle, []step{poll(3600, "", a), poll(0, "", a), poll(10, "a", a), poll(-3600, "", a)}},
+		"renamed, then changed":         {steps: []step{poll(0, "a", a, a), poll(1, "", a), poll(2, "a", grown)}},
+		"oldest first":                  {steps: []step{poll(9, "z a b", fileAt(2, "b", ""), fileAt(2, "a", ""), fileAt(1, "z", ""))}},
+		"an unavailable share":          {steps: []step{poll(0, "a", a), poll(1, ""), poll(90*day, ""), poll(91*day, "", a)}},
+		"missing for a long time":       {steps: []step{poll(0, "a b", a, b), poll(1, "", b), poll(31*day, "", b), poll(32*day, "a", a, b)}},
+		"skip existing files":           {state.Source{SkipExisting: true}, []step{poll(0, "", a), poll(1, "b", a, b)}},
+		"no existing files to skip":     {state.Source{SkipExisting: true}, []step{poll(0, ""), poll(1, "a", a)}},
+		"a batch waits for all files":   {batch, []step{poll(0, "", a), poll(10, "", a, b), poll(20, "a b", a, b)}},
+		"a batch does not wait forever": {batch, []step{poll(0, "", b), poll(300, "", b, a), poll(310, "b", b, grown)}},
+		"a Firefox download":            {steps: []step{poll(0, "", empty, fileAt(0, "big.Xy3_a.csv.part", "1")), poll(1, "big.csv", fileAt(1, "big.csv", "12"))}},
+		"an empty file":                 {steps: []step{poll(0, "big.csv", empty, fileAt(0, "other.csv.part", "1"))}},
 	})
 }
 
 func TestContentDecidesWhenSizeAndTimeAreEqual(t *testing.T) {
 	t.Parallel()
 	one, two, three := fileAt(0, "a", "1"), copied(5, fileAt(0, "a", "2")), copied(9, fileAt(0, "a", "3"))
-	rest, content := state.Source{Rest: 10_000}, state.Source{ByContent: true}
+	settle, content := state.Source{Rest: 10_000}, state.Source{ByContent: true}
 	playAll(t, map[string]scenario{
 		"replaced":             {steps: []step{poll(0, "a", one), poll(1, ""), poll(5, "a", two), poll(6, "", two), poll(7, "a", copied(7, one))}},
 		"only a new ctime":     {steps: []step{poll(0, "a", one), poll(1, "", copied(1, one))}},
 		"touch":                {steps: []step{poll(0, "a", one), poll(1, "a", fileAt(1, "a", "1"))}},
 		"a new path":           {steps: []step{poll(0, "a", one), poll(1, "b", movedTo("b", one)), poll(2, "sub/b", movedTo("sub/b", one))}},
-		"changes must settle":  {rest, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(20, "", three), poll(29, "", three), poll(30, "a", three)}},
-		"changed and reverted": {rest, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(12, "", copied(12, one)), poll(99, "", copied(12, one))}},
-		"repeated chmod":       {rest, []step{poll(0, "", one), poll(5, "", copied(5, one)), poll(10, "", copied(10, one)), poll(15, "a", copied(15, one))}},
+		"changes must settle":  {settle, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(20, "", three), poll(29, "", three), poll(30, "a", three)}},
+		"changed and reverted": {settle, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(12, "", copied(12, one)), poll(99, "", copied(12, one))}},
+		"repeated chmod":       {settle, []step{poll(0, "", one), poll(5, "", copied(5, one)), poll(10, "", copied(10, one)), poll(15, "a", copied(15, one))}},
 		"existing, replaced":   {state.Source{SkipExisting: true}, []step{poll(0, "", one), poll(5, "a", two)}},
 
 		"by content: moved":      {content, []step{poll(0, "a", one), poll(1, "", movedTo("b", one)), poll(2, "", movedTo("b", one))}},
@@ -218,7 +218,7 @@ func TestWideningThePattern(t *testing.T) {
 func releasedState(files ...File) map[string][]byte {
 	stamps, parts := map[identity]int64{}, map[string][]byte{}
 	for _, f := range files {
-		stamps[identityOf(f)] = started
+		stamps[fileIdentity(f)] = stampStarted
 	}
 	encodeTable(parts, stampsPrefix, stamps, binary.AppendVarint)
 	return parts
@@ -235,11 +235,11 @@ func TestUpgradeStartsNoRun(t *testing.T) {
 	w := &watcher{T: t, parts: releasedState(), source: state.Source{What: []string{"/[2026] in/*"}}}
 	w.play(poll(5, "", fileAt(0, "[2026] in/a", "1")), poll(6, "[2026] in/b", fileAt(0, "[2026] in/a", "1"), fileAt(0, "[2026] in/b", "1")))
 	w.wantNote("missed")
-	below := fileAt(0, "day=1/a", "1")
-	(&watcher{T: t, parts: releasedState(), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", below, marker), poll(99, "", below, marker))
+	nested := fileAt(0, "day=1/a", "1")
+	(&watcher{T: t, parts: releasedState(), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", nested, marker), poll(99, "", nested, marker))
 
 	// A trigger that was paused finds the files that were delivered after the upgrade.
-	delivered := []File{below, marker, copied(50, fileAt(0, "x/day=2/a", "1")), copied(51, fileAt(1, "x/_SUCCESS", ""))}
+	delivered := []File{nested, marker, copied(50, fileAt(0, "x/day=2/a", "1")), copied(51, fileAt(1, "x/_SUCCESS", ""))}
 	w = &watcher{T: t, parts: releasedState(), source: state.Source{Marker: "_SUCCESS"}, upgradedAt: (epoch + 10) * 1000}
 	w.play(poll(99, "", delivered...), poll(100, "x/day=2/a", delivered...))
 }
@@ -265,7 +265,7 @@ func TestFilesOnDisk(t *testing.T) {
 	change := func(size, offset int64, b byte, want string) {
 		t.Helper()
 		initial, _, _ := stat(name)
-		for current := initial; current.Touched == initial.Touched; current, _, _ = stat(name) { // ctime has a coarse clock
+		for current := initial; current.ChangeTime == initial.ChangeTime; current, _, _ = stat(name) { // ctime has a coarse clock
 			file, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY, 0o600)
 			must(t, err)
 			must(t, file.Truncate(size))
@@ -278,7 +278,7 @@ func TestFilesOnDisk(t *testing.T) {
 		p, _ := Parse(dir)
 		must(t, listing.AddFolder(t.Context(), p))
 		if got := w.compare(0, listing); got != want {
-			t.Errorf("after %d at %d of %d: runs for %q, want %q", b, offset, size, got, want)
+			t.Errorf("after writing %d at offset %d of a %d-byte file: runs for %q, want %q", b, offset, size, got, want)
 		}
 	}
 	change(5000, 2500, 0, "a")
@@ -319,7 +319,7 @@ func TestEachFileGetsOneRun(t *testing.T) {
 	}
 	count(w.poll(8, all...))
 	if counts := slices.Compact(slices.Sorted(maps.Values(runs))); len(runs) != len(all) || !slices.Equal(counts, []int{1}) {
-		t.Errorf("%d files have %v runs", len(runs), counts)
+		t.Errorf("%d files with run counts %v, want one run for every file", len(runs), counts)
 	}
 	if w.poll(9, all...); w.written != 0 {
 		t.Errorf("an empty poll wrote %d parts", w.written)

@@ -18,15 +18,15 @@ import (
 // MaxFiles is the maximum number of files that the patterns of a trigger may match.
 const MaxFiles = 500_000
 
-var errTooMany = fmt.Errorf("more than %d files match: move old files elsewhere, or narrow the pattern", MaxFiles)
+var errTooManyFiles = fmt.Errorf("more than %d files match: move old files elsewhere, or narrow the pattern", MaxFiles)
 
 // File is an entry of a listing.
 type File struct {
 	Path string
 	// Modified is the modification time in Unix milliseconds.
 	Size, Modified int64
-	// Touched is the ctime in nanoseconds. Unlike Modified, it cannot be set by the writer.
-	Touched int64
+	// ChangeTime is the ctime in nanoseconds. Unlike Modified, it cannot be set by the writer.
+	ChangeTime int64
 	// ETag is set for objects in S3.
 	ETag string
 
@@ -61,8 +61,8 @@ func NewListing(s *state.Source) (*Listing, error) {
 func (l *Listing) add(p Pattern, rest string, stat func() (File, bool)) error {
 	name, marker := path.Base(rest), l.source.Marker
 	isMarker := marker != "" && (name == marker || strings.HasPrefix(marker, ".") && strings.HasSuffix(name, marker))
-	if !isMarker && !l.wants(p, rest) {
-		if marksTree(marker) && len(l.neighbors) < MaxFiles && !l.exclusions.match(p.Folder, rest) {
+	if !isMarker && !l.isInput(p, rest) {
+		if isTreeMarker(marker) && len(l.neighbors) < MaxFiles && !l.exclusions.match(p.Folder, rest) {
 			if f, ok := stat(); ok {
 				f.root = len(p.Folder)
 				l.neighbors = append(l.neighbors, f)
@@ -77,15 +77,15 @@ func (l *Listing) add(p Pattern, rest string, stat func() (File, bool)) error {
 	case isMarker:
 		l.markers[f.Path] = f
 	case len(l.Files) == l.limit:
-		return errTooMany
+		return errTooManyFiles
 	default:
 		l.Files = append(l.Files, f)
 	}
 	return nil
 }
 
-// wants reports whether a file is input for the trigger. If not, it records the reason.
-func (l *Listing) wants(p Pattern, rest string) bool {
+// isInput reports whether a file is input for the trigger. If not, it records the reason.
+func (l *Listing) isInput(p Pattern, rest string) bool {
 	name, matched := path.Base(rest), matches(p.parts, strings.Split(rest, "/"), false)
 	skipped := p.skips(name, false)
 	if matched && !skipped && !l.exclusions.match(p.Folder, rest) {
@@ -114,8 +114,9 @@ func stem(file string) string {
 	return directory(file) + name
 }
 
-// enters reports whether something below the directory p.Folder+rest can be input for the trigger.
-func (l *Listing) enters(p Pattern, rest string) bool {
+// shouldEnter reports whether something below the directory p.Folder+rest can be input for the
+// trigger.
+func (l *Listing) shouldEnter(p Pattern, rest string) bool {
 	if !matches(p.parts, strings.Split(rest, "/"), true) {
 		return false
 	}
@@ -167,7 +168,7 @@ func (l *Listing) walk(ctx context.Context, p Pattern, subdir string) error {
 			if statErr != nil && matches(p.parts, strings.Split(rest, "/"), false) {
 				err = statErr
 			}
-		case l.enters(p, rest):
+		case l.shouldEnter(p, rest):
 			if err = l.walk(ctx, p, rest+"/"); errors.Is(err, fs.ErrPermission) {
 				l.unreadable.add(p.Folder + rest)
 				err = nil
@@ -188,7 +189,7 @@ func stat(name string) (f File, ok bool, err error) {
 	if err != nil {
 		return f, false, err
 	}
-	return File{Path: name, Size: info.Size(), Modified: info.ModTime().UnixMilli(), Touched: info.Sys().(*syscall.Stat_t).Ctim.Nano()}, info.Mode().IsRegular(), nil
+	return File{Path: name, Size: info.Size(), Modified: info.ModTime().UnixMilli(), ChangeTime: info.Sys().(*syscall.Stat_t).Ctim.Nano()}, info.Mode().IsRegular(), nil
 }
 
 // Unchanged reports whether an open file still has the size and modification time that it had when
@@ -209,7 +210,7 @@ func Sample(ctx context.Context, s *state.Source, p Pattern) (paths []string, er
 		return nil, err
 	}
 	l.limit = sampleSize
-	if err := l.AddFolder(ctx, p); err != nil && !errors.Is(err, errTooMany) {
+	if err := l.AddFolder(ctx, p); err != nil && !errors.Is(err, errTooManyFiles) {
 		return nil, err
 	}
 	for _, f := range l.Files {

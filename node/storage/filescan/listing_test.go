@@ -18,7 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3"
 )
 
-func pathsOf(files []File) string {
+func joinPaths(files []File) string {
 	var paths []string
 	for _, f := range files {
 		paths = append(paths, f.Path)
@@ -44,8 +44,8 @@ func directoryWith(t *testing.T, names ...string) string {
 	return dir
 }
 
-// listed returns the matching paths below dir, or the error.
-func listed(t *testing.T, dir, pattern string, exclude ...string) string {
+// listMatches returns the matching paths under dir, or the error message.
+func listMatches(t *testing.T, dir, pattern string, exclude ...string) string {
 	listing, err := NewListing(&state.Source{Exclude: exclude})
 	var p Pattern
 	if err == nil {
@@ -54,7 +54,7 @@ func listed(t *testing.T, dir, pattern string, exclude ...string) string {
 	if err == nil {
 		err = listing.AddFolder(t.Context(), p)
 	}
-	got := pathsOf(listing.Files)
+	got := joinPaths(listing.Files)
 	if err != nil {
 		got = err.Error()
 	}
@@ -85,7 +85,7 @@ func TestPatterns(t *testing.T) {
 		"missing/*.csv":   "folder missing does not exist",
 		"[a":              "[a has an unmatched [: write [[] to match a literal bracket",
 	} {
-		if got := listed(t, dir, pattern); got != want {
+		if got := listMatches(t, dir, pattern); got != want {
 			t.Errorf("%s: %s, want %s", pattern, got, want)
 		}
 	}
@@ -96,7 +96,7 @@ func TestDefaultExclusions(t *testing.T) {
 	dir := directoryWith(t, "a.csv", "#recycle/a.csv", "sub/@eaDir/a.csv", "$RECYCLE.BIN/S-1/a.csv", "_temporary/0/a.csv", "__MACOSX/a.csv",
 		"Thumbs.db", "Desktop.ini", "D.TMP", "a.csv._COPYING_", "c.csv_.gstmp", ".DS_Store")
 	for pattern, want := range map[string]string{"**": "a.csv", "Thumbs.db": "Thumbs.db", "*.TMP": "D.TMP", "**/#recycle/*": "#recycle/a.csv"} {
-		if got := listed(t, dir, pattern); got != want {
+		if got := listMatches(t, dir, pattern); got != want {
 			t.Errorf("%s: %s, want %s", pattern, got, want)
 		}
 	}
@@ -119,7 +119,7 @@ func TestExclude(t *testing.T) {
 		filepath.Base(dir): "a.bak, a.csv, done/b.csv, done/x/c.csv, in/done/d.csv, in/e.bak, undone/done",
 		"[":                `exclude="[" has an unmatched [: write [[] to match a literal bracket`,
 	} {
-		if got := listed(t, dir, "**", exclude); got != want {
+		if got := listMatches(t, dir, "**", exclude); got != want {
 			t.Errorf("%s: %s, want %s", exclude, got, want)
 		}
 	}
@@ -164,7 +164,7 @@ func TestBucketListings(t *testing.T) {
 		listing, _ := NewListing(&state.Source{Marker: c.marker})
 		p, _ := Parse("s3://bbb/" + c.pattern)
 		must(t, listing.AddBucket(t.Context(), p, bucket))
-		if got := strings.ReplaceAll(pathsOf(listing.Files), "s3://bbb/", ""); got != c.want || len(listing.markers) != c.markers || lists.Load() != c.lists {
+		if got := strings.ReplaceAll(joinPaths(listing.Files), "s3://bbb/", ""); got != c.want || len(listing.markers) != c.markers || lists.Load() != c.lists {
 			t.Errorf("%s: %s and %d markers with %d requests, want %+v", c.pattern, got, len(listing.markers), lists.Load(), c)
 		}
 	}

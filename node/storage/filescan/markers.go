@@ -20,8 +20,8 @@ const (
 	maxCopyGap = 60 * 60 * 1000
 )
 
-// marksTree reports whether a marker is a name such as _SUCCESS, and not a suffix such as .done.
-func marksTree(marker string) bool { return marker != "" && !strings.HasPrefix(marker, ".") }
+// isTreeMarker reports whether a marker is a name such as _SUCCESS, and not a suffix such as .done.
+func isTreeMarker(marker string) bool { return marker != "" && !strings.HasPrefix(marker, ".") }
 
 var rsyncTemporary = regexp.MustCompile(`^\.(.+)\.[A-Za-z0-9]{6}$`)
 
@@ -34,7 +34,7 @@ func rsyncTarget(file string) (string, bool) {
 }
 
 func (p *Poll) waitForMarker(f File) {
-	p.report.wait("waits for a marker "+p.source.Marker+" that is not older than the file", f.Path)
+	p.report.addWaiting("waits for a marker "+p.source.Marker+" that is not older than the file", f.Path)
 }
 
 // withOwnMarker returns the files that have a marker such as a.csv.done or a.done. A marker that is
@@ -83,14 +83,14 @@ func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
 	// existing=False count as processed.
 	existing := len(m.loadedParts) == 0 && p.source.SkipExisting
 	for _, marker := range l.markers {
-		id := identityOf(marker)
+		id := fileIdentity(marker)
 		if p.present[id] = true; existing || m.predatesUpgrade(marker) {
-			m.stamps[id] = started
+			m.stamps[id] = stampStarted
 		}
 	}
 	trees := map[string]*tree{}
 	for _, marker := range l.markers {
-		if !m.hadRun(identityOf(marker)) {
+		if !m.isProcessed(fileIdentity(marker)) {
 			trees[marker.Path] = &tree{marker: marker}
 		}
 	}
@@ -111,10 +111,10 @@ func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
 	p.addNeighbors(trees)
 	for _, t := range trees {
 		if t.incoming != "" {
-			p.report.wait("waits for rsync to finish a file", t.incoming)
+			p.report.addWaiting("waits for rsync to finish a file", t.incoming)
 		} else if p.dropUnmarked(t); len(t.files) > 0 {
 			groups = append(groups, Group{Files: p.settled(t), Marked: true, marker: t.marker})
-		} else if !m.hadRun(identityOf(t.marker)) {
+		} else if !m.isProcessed(fileIdentity(t.marker)) {
 			p.expire(t)
 		}
 	}
@@ -123,7 +123,7 @@ func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
 
 // expire records a marker without new files as used once no copy can still be in progress after it.
 func (p *Poll) expire(t *tree) {
-	stableFor := min(p.unchangedFor(identityOf(t.marker)), p.unchangedFor(observationID(t.marker.Path, "idle", t.temporary+t.other)))
+	stableFor := min(p.unchangedFor(fileIdentity(t.marker)), p.unchangedFor(observationID(t.marker.Path, "idle", t.temporary+t.other)))
 	if remaining := cmp.Or(p.source.Rest, copyQuietPeriod) - stableFor; remaining > 0 {
 		p.pollAgainIn(remaining)
 	} else {
@@ -133,7 +133,7 @@ func (p *Poll) expire(t *tree) {
 
 // useMarker records that a marker is used, so that it does not apply to files written later.
 func (p *Poll) useMarker(marker File) {
-	p.state.stamps[identityOf(marker)] = started
+	p.state.stamps[fileIdentity(marker)] = stampStarted
 	delete(p.state.records, observationID(marker.Path, "waiting", 0))
 }
 
@@ -150,7 +150,7 @@ func (p *Poll) addNeighbors(trees map[string]*tree) {
 		// rsync's random suffix nearly always contains an uppercase letter, whereas names such as
 		// .env.sample do not.
 		final, suffix := p.listing.incoming[f.Path], path.Ext(f.Path)
-		if final == "" || suffix == strings.ToLower(suffix) || f.Touched < marker.Touched {
+		if final == "" || suffix == strings.ToLower(suffix) || f.ChangeTime < marker.ChangeTime {
 			continue
 		}
 		if present == nil {
@@ -173,7 +173,7 @@ func (t *tree) observe(f File, temporary bool) {
 	} else {
 		t.other += hash
 	}
-	t.writtenAfterMarker = t.writtenAfterMarker || f.Touched > t.marker.Touched
+	t.writtenAfterMarker = t.writtenAfterMarker || f.ChangeTime > t.marker.ChangeTime
 }
 
 // dropUnmarked removes the files that are newer than the marker, unless they were copied with it: a
@@ -181,12 +181,12 @@ func (t *tree) observe(f File, temporary bool) {
 // after it.
 func (p *Poll) dropUnmarked(t *tree) {
 	newer := func(f File) bool { return f.Modified > t.marker.Modified }
-	mtimeNotPreserved := t.marker.Touched/1e6-t.marker.Modified < 2000 // some file systems round to two seconds
+	mtimeNotPreserved := t.marker.ChangeTime/1e6-t.marker.Modified < 2000 // some file systems round to two seconds
 	followed := slices.ContainsFunc(t.files, func(f File) bool { return newer(f) && f.Modified-t.marker.Modified <= maxCopyGap })
 	// If part of such a copy has already been processed, that part may include the file that was
 	// copied right after the marker.
 	followed = followed || p.state.records[copyObservationID(t.marker)].since != 0
-	used := p.state.hadRun(identityOf(t.marker))
+	used := p.state.isProcessed(fileIdentity(t.marker))
 	if mtimeNotPreserved && followed && !used {
 		p.unchangedFor(copyObservationID(t.marker))
 		return
@@ -206,12 +206,12 @@ func copyObservationID(marker File) identity {
 
 // settled returns the files of a tree if it has stopped changing.
 func (p *Poll) settled(t *tree) []File {
-	markerAge := p.unchangedFor(identityOf(t.marker))
+	markerAge := p.unchangedFor(fileIdentity(t.marker))
 	stableFor := min(markerAge, p.unchangedFor(observationID(t.marker.Path, "temporary", t.temporary)))
 	quietPeriod := int64(confirmQuietPeriod)
 	for _, f := range t.files {
-		stableFor = min(stableFor, p.now-p.state.records[identityOf(f)].since)
-		t.writtenAfterMarker = t.writtenAfterMarker || f.Touched > t.marker.Touched
+		stableFor = min(stableFor, p.now-p.state.records[fileIdentity(f)].since)
+		t.writtenAfterMarker = t.writtenAfterMarker || f.ChangeTime > t.marker.ChangeTime
 	}
 	if t.writtenAfterMarker {
 		quietPeriod = copyQuietPeriod
@@ -223,7 +223,7 @@ func (p *Poll) settled(t *tree) []File {
 	}
 	// A writer that rewrites the marker after each file may never pause.
 	if renewed := p.unchangedFor(observationID(t.marker.Path, "waiting", 0)) > markerAge; renewed && stableFor < quietPeriod && p.source.Rest == 0 {
-		done := slices.DeleteFunc(slices.Clone(t.files), func(f File) bool { return f.Touched > t.marker.Touched })
+		done := slices.DeleteFunc(slices.Clone(t.files), func(f File) bool { return f.ChangeTime > t.marker.ChangeTime })
 		if len(done) > 0 {
 			return done
 		}
@@ -233,14 +233,14 @@ func (p *Poll) settled(t *tree) []File {
 	}
 	p.pollAgainIn(quietPeriod - stableFor)
 	for _, f := range t.files {
-		p.report.wait(quietPeriodReason(quietPeriod)+" in the marked folder", f.Path)
+		p.report.addWaiting(quietPeriodReason(quietPeriod)+" in the marked folder", f.Path)
 	}
 	return nil
 }
 
 // observationID returns an identity for an observation about a tree, so that it can have a record.
 func observationID(marker, name string, value uint64) identity {
-	return identityOf(File{Path: marker + "\x00" + name, Size: int64(value)})
+	return fileIdentity(File{Path: marker + "\x00" + name, Size: int64(value)})
 }
 
 // unchangedFor returns how long, in milliseconds, id has been observed by consecutive polls.

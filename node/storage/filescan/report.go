@@ -49,7 +49,7 @@ type report struct {
 	unreadable tally
 }
 
-func (r *report) wait(reason, path string) {
+func (r *report) addWaiting(reason, path string) {
 	t := r.waiting[reason]
 	t.add(path)
 	r.waiting[reason] = t
@@ -66,8 +66,8 @@ func (r *report) addKnown(f File, reason remark) {
 	r.known[reason] = t
 }
 
-// Waits returns a description of what new files are waiting for, or "" if none are waiting.
-func (p *Poll) Waits() string {
+// WaitReason returns a description of what new files are waiting for, or "" if none are waiting.
+func (p *Poll) WaitReason() string {
 	var reasons []string
 	for _, reason := range slices.Sorted(maps.Keys(p.report.waiting)) {
 		t := p.report.waiting[reason]

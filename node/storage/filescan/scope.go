@@ -40,17 +40,17 @@ func (old scope) widened(s *state.Source) func(File) bool {
 // the file existed at the time of the upgrade. For a paused trigger, that poll may come long after
 // the upgrade.
 func (m *State) predatesUpgrade(f File) bool {
-	return m.scope.Since == 0 && len(m.loadedParts) > 0 && (m.UpgradedAt == 0 || f.Touched/1e6 < m.UpgradedAt)
+	return m.scope.Since == 0 && len(m.loadedParts) > 0 && (m.UpgradedAt == 0 || f.ChangeTime/1e6 < m.UpgradedAt)
 }
 
-// overlookedBeforeUpgrade reports whether version 0.1.0 would never have started a run for a file:
+// missedBeforeUpgrade reports whether version 0.1.0 would never have started a run for a file:
 // its marker is in a parent directory, its pattern is the literal name of a directory in S3, or its
 // pattern contains a literal name with brackets. Such files may be years old.
-func (m *State) overlookedBeforeUpgrade(l *Listing, f File) bool {
+func (m *State) missedBeforeUpgrade(l *Listing, f File) bool {
 	if !m.predatesUpgrade(f) {
 		return false
 	}
-	if marker, ok := l.nearestMarker(f); ok && marksTree(l.source.Marker) && directory(marker.Path) != directory(f.Path) && marker.Modified >= f.Modified {
+	if marker, ok := l.nearestMarker(f); ok && isTreeMarker(l.source.Marker) && directory(marker.Path) != directory(f.Path) && marker.Modified >= f.Modified {
 		return m.predatesUpgrade(marker)
 	}
 	return slices.ContainsFunc(l.source.What, func(text string) bool {

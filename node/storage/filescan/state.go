@@ -38,16 +38,16 @@ const (
 // identity is a hash of the path, size and modification time of a file.
 type identity [12]byte
 
-func identityOf(f File) identity {
+func fileIdentity(f File) identity {
 	buf := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(f.Path), uint64(f.Size)), uint64(f.Modified))
 	sum := sha256.Sum256(buf)
 	return identity(sum[:len(identity{})])
 }
 
-// started is the stamp of a file that has triggered a run and still exists. A negative stamp is the
-// negated time at which such a file disappeared. Version 0.1.0 also writes positive stamps, for
-// files that have not triggered a run yet.
-const started = 0
+// stampStarted is the stamp of a file that has triggered a run and still exists. A negative stamp
+// is the negated time at which such a file disappeared. Version 0.1.0 also writes positive stamps,
+// for files that have not triggered a run yet.
+const stampStarted = 0
 
 // record holds the data about a file besides its identity.
 type record struct {
@@ -62,8 +62,10 @@ type record struct {
 	since int64
 }
 
-func versionOf(f File) uint32 { return uint32(xxhash.Sum64String(f.ETag)) ^ hashNumbers(f.Touched, 0) }
-func shapeOf(f File) uint32   { return hashNumbers(f.Size, f.Modified) }
+func versionHash(f File) uint32 {
+	return uint32(xxhash.Sum64String(f.ETag)) ^ hashNumbers(f.ChangeTime, 0)
+}
+func shapeHash(f File) uint32 { return hashNumbers(f.Size, f.Modified) }
 
 func hashNumbers(a, b int64) uint32 {
 	var buf [16]byte
@@ -95,15 +97,15 @@ func IsPart(name string) bool {
 func Load(parts map[string][]byte) (*State, error) {
 	sizeHint := len(parts) / 2 * filesPerPart // an estimate
 	m := &State{stamps: make(map[identity]int64, sizeHint), records: make(map[identity]record, sizeHint), loadedParts: parts}
-	for name, text := range parts {
+	for name, data := range parts {
 		var err error
 		switch {
 		case name == scopePart:
-			err = json.Unmarshal(text, &m.scope)
+			err = json.Unmarshal(data, &m.scope)
 		case strings.HasPrefix(name, recordsPrefix):
-			err = decodeTable(text, m.records, decodeRecord)
+			err = decodeTable(data, m.records, decodeRecord)
 		default:
-			err = decodeTable(text, m.stamps, binary.Varint)
+			err = decodeTable(data, m.stamps, binary.Varint)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("cannot read part %q of the trigger's state: %w", name, err)
@@ -112,11 +114,11 @@ func Load(parts map[string][]byte) (*State, error) {
 	return m, nil
 }
 
-// hadRun reports whether a file with this identity has triggered a run, or was deliberately
+// isProcessed reports whether a file with this identity has triggered a run, or was deliberately
 // skipped.
-func (m *State) hadRun(id identity) bool {
+func (m *State) isProcessed(id identity) bool {
 	stamp, ok := m.stamps[id]
-	return ok && stamp <= started
+	return ok && stamp <= stampStarted
 }
 
 // sweep records which files have disappeared, and forgets those that have been missing for a long
@@ -125,13 +127,13 @@ func (m *State) sweep(present map[identity]bool, anyFiles bool, now int64) {
 	var missing []identity
 	for id, stamp := range m.stamps {
 		switch {
-		case stamp > started:
+		case stamp > stampStarted:
 			delete(m.stamps, id)
 		case present[id]:
-			m.stamps[id] = started
-		case stamp < started && now+stamp > missingFileRetention && anyFiles: // an empty directory may be an unmounted share
+			m.stamps[id] = stampStarted
+		case stamp < stampStarted && now+stamp > missingFileRetention && anyFiles: // an empty directory may be an unmounted share
 			delete(m.stamps, id)
-		case stamp == started:
+		case stamp == stampStarted:
 			m.stamps[id] = -now
 			fallthrough
 		default:
@@ -145,7 +147,7 @@ func (m *State) sweep(present map[identity]bool, anyFiles bool, now int64) {
 		}
 	}
 	for id := range m.records {
-		if !present[id] && !m.hadRun(id) {
+		if !present[id] && !m.isProcessed(id) {
 			delete(m.records, id)
 		}
 	}
@@ -159,9 +161,9 @@ func (m *State) Changes() (changed map[string][]byte, dropped []string) {
 	encodeTable(changed, recordsPrefix, m.records, appendRecord)
 	changed[scopePart], _ = json.Marshal(m.scope) // marshaling strings and a number cannot fail
 	for name, old := range m.loadedParts {
-		if text, needed := changed[name]; !needed {
+		if data, needed := changed[name]; !needed {
 			dropped = append(dropped, name)
-		} else if bytes.Equal(text, old) {
+		} else if bytes.Equal(data, old) {
 			delete(changed, name)
 		}
 	}
@@ -190,9 +192,9 @@ func encodeTable[V any](parts map[string][]byte, prefix string, table map[identi
 
 // decodeTable decodes a part into table. decode returns a value and its length, which is not
 // positive on failure.
-func decodeTable[V any](text []byte, table map[identity]V, decode func([]byte) (V, int)) error {
+func decodeTable[V any](data []byte, table map[identity]V, decode func([]byte) (V, int)) error {
 	var raw []byte
-	if err := json.Unmarshal(text, &raw); err != nil {
+	if err := json.Unmarshal(data, &raw); err != nil {
 		return err
 	}
 	for size := len(identity{}); len(raw) > 0; {

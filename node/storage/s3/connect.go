@@ -60,9 +60,9 @@ func open(endpoint *url.URL, transport http.RoundTripper, cloud credentials.Prov
 
 // firstNonEmpty returns the first of its arguments that is not empty.
 func firstNonEmpty(values ...string) string {
-	for _, t := range values {
-		if t != "" {
-			return t
+	for _, value := range values {
+		if value != "" {
+			return value
 		}
 	}
 	return ""

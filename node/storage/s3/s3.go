@@ -108,7 +108,7 @@ func (b *Bucket) GetVersion(ctx context.Context, key, etag string) (io.ReadClose
 func (b *Bucket) Has(ctx context.Context, key string) (bool, error) {
 	const op = "check for"
 	_, err := b.client.StatObject(ctx, b.name, b.prefix+key, minio.StatObjectOptions{})
-	if err = b.errorOf(op, key, err); !errors.Is(err, ErrNotFound) {
+	if err = b.wrapIfError(op, key, err); !errors.Is(err, ErrNotFound) {
 		return err == nil, err
 	}
 	// Only the response to a GET has a body, which distinguishes a missing object from a missing
@@ -123,7 +123,7 @@ func (b *Bucket) Has(ctx context.Context, key string) (bool, error) {
 	return true, r.Close()
 }
 
-func (b *Bucket) errorOf(op, key string, err error) error {
+func (b *Bucket) wrapIfError(op, key string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -153,15 +153,15 @@ func (b *Bucket) List(ctx context.Context, prefix string, recursive bool) iter.S
 
 // Object describes an object in a bucket.
 type Object struct {
-	Key     string
-	Written time.Time // by the server's clock
-	Size    int64
-	ETag    string
+	Key          string
+	LastModified time.Time // by the server's clock
+	Size         int64
+	ETag         string
 }
 
 // Remove removes an object if it exists.
 func (b *Bucket) Remove(ctx context.Context, key string) error {
-	err := b.errorOf("remove", key, b.client.RemoveObject(ctx, b.name, b.prefix+key, minio.RemoveObjectOptions{}))
+	err := b.wrapIfError("remove", key, b.client.RemoveObject(ctx, b.name, b.prefix+key, minio.RemoveObjectOptions{}))
 	if errors.Is(err, ErrNotFound) { // Google returns this error for a missing object, but Amazon does not
 		return nil
 	}

@@ -71,14 +71,14 @@ func read(t *testing.T, b *Bucket, key string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := io.ReadAll(r)
-	return text, errors.Join(err, r.Close())
+	data, err := io.ReadAll(r)
+	return data, errors.Join(err, r.Close())
 }
 
 // brokenReader fails after a number of bytes.
 type brokenReader struct{ remaining int }
 
-var errBroken = errors.New("the source broke")
+var errBroken = errors.New("read failed")
 
 func (b *brokenReader) Read(p []byte) (int, error) {
 	if b.remaining == 0 {
@@ -187,8 +187,8 @@ func signature(r *http.Request, secret string) string {
 	}
 	canonical += "\n" + names + "\n" + r.Header.Get("X-Amz-Content-Sha256")
 	key := []byte("AWS4" + secret)
-	for text := range strings.SplitSeq(scope, "/") {
-		key = hash(key, text)
+	for component := range strings.SplitSeq(scope, "/") {
+		key = hash(key, component)
 	}
 	sum := sha256.Sum256([]byte(canonical))
 	return hex.EncodeToString(hash(key, "AWS4-HMAC-SHA256\n"+r.Header.Get("X-Amz-Date")+"\n"+scope+"\n"+hex.EncodeToString(sum[:])))
@@ -215,17 +215,17 @@ func TestEndpointIncludesBucket(t *testing.T) {
 // A missing object is not an error, but a missing bucket is.
 func TestMissing(t *testing.T) {
 	srv, _ := server(t, allowAll)
-	b, nowhere := connect(t, srv, srv.URL, "bucket", &credentials.EnvAWS{}), connect(t, srv, srv.URL, "nowhere", &credentials.EnvAWS{})
+	b, missingBucket := connect(t, srv, srv.URL, "bucket", &credentials.EnvAWS{}), connect(t, srv, srv.URL, "nowhere", &credentials.EnvAWS{})
 	if exists, err := b.Has(t.Context(), "key"); exists || err != nil {
 		t.Error(exists, err)
 	}
 	if _, err := b.Get(t.Context(), "key"); !errors.Is(err, ErrNotFound) {
 		t.Error(err)
 	}
-	if exists, err := nowhere.Has(t.Context(), "key"); exists || err == nil || !strings.Contains(err.Error(), "NoSuchBucket") {
+	if exists, err := missingBucket.Has(t.Context(), "key"); exists || err == nil || !strings.Contains(err.Error(), "NoSuchBucket") {
 		t.Error(exists, err)
 	}
-	if _, err := nowhere.Get(t.Context(), "key"); err == nil || errors.Is(err, ErrNotFound) {
+	if _, err := missingBucket.Get(t.Context(), "key"); err == nil || errors.Is(err, ErrNotFound) {
 		t.Error(err)
 	}
 }
@@ -257,11 +257,11 @@ func TestRefused(t *testing.T) {
 // If no cloud credential service responds, the delay occurs once instead of on every request, and
 // the error states the reason.
 func TestWithoutCredentials(t *testing.T) {
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never responds
+	unresponsive, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never responds
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer silent.Close()
+	defer unresponsive.Close()
 	srv, _ := server(t, func(w http.ResponseWriter, r *http.Request) bool {
 		w.WriteHeader(http.StatusForbidden)
 		return false
@@ -270,7 +270,7 @@ func TestWithoutCredentials(t *testing.T) {
 		t.Setenv(name, "")
 	}
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", t.TempDir()+"/none")
-	provider := &countingProvider{Provider: &credentials.IAM{Endpoint: "http://" + silent.Addr().String(), Client: &http.Client{Timeout: 50 * time.Millisecond}}}
+	provider := &countingProvider{Provider: &credentials.IAM{Endpoint: "http://" + unresponsive.Addr().String(), Client: &http.Client{Timeout: 50 * time.Millisecond}}}
 	b := connect(t, srv, srv.URL, "bucket", provider)
 	for range 3 {
 		if _, err := b.Has(t.Context(), "key"); err == nil || !strings.Contains(err.Error(), "No credentials were found") {
@@ -303,9 +303,9 @@ func TestValidCredentialsSurviveFailedRefresh(t *testing.T) {
 		t.Setenv(name, "")
 	}
 	cloud := &oneShotProvider{}
-	k := credentials.New(&credentialChain{Chain: credentials.Chain{Providers: []credentials.Provider{cloud}}})
+	creds := credentials.New(&credentialChain{Chain: credentials.Chain{Providers: []credentials.Provider{cloud}}})
 	for range 3 {
-		if v, err := k.GetWithContext(nil); v.AccessKeyID != "id" || err != nil {
+		if v, err := creds.GetWithContext(nil); v.AccessKeyID != "id" || err != nil {
 			t.Errorf("%+v %v", v, err)
 		}
 	}
@@ -319,7 +319,7 @@ type oneShotProvider struct{ calls int }
 
 func (o *oneShotProvider) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
 	if o.calls++; o.calls > 1 {
-		return credentials.Value{}, errors.New("no answer")
+		return credentials.Value{}, errors.New("no response")
 	}
 	return credentials.Value{AccessKeyID: "id", SecretAccessKey: "secret", Expiration: time.Now().Add(time.Hour)}, nil
 }

@@ -28,7 +28,7 @@ var options = minio.PutObjectOptions{ContentType: "application/octet-stream", Pa
 // Put writes an object, which is created only if r ends without an error. size is -1 if unknown.
 func (b *Bucket) Put(ctx context.Context, key string, size int64, r io.Reader) error {
 	u := &upload{b: b, name: b.prefix + key, r: r, size: size}
-	return b.errorOf("write", key, u.run(ctx))
+	return b.wrapIfError("write", key, u.run(ctx))
 }
 
 // upload writes an object. minio-go has its own uploader, but it does not work with Google: it

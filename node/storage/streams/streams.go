@@ -38,7 +38,7 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 		}
 		if s == nil && !refreshed { // this node may lag slightly behind the leader
 			_, err := n.Fresh(ctx)
-			if refreshed = err == nil; !refreshed && !clock.Pause(ctx, retryDelay) {
+			if refreshed = err == nil; !refreshed && !clock.Sleep(ctx, retryDelay) {
 				return nil, nil, ctx.Err()
 			}
 			continue
@@ -74,13 +74,13 @@ func (n Source) Workspace(ctx context.Context, session string) string {
 		if s := n.Store.View().Session(session); s != nil {
 			return s.Workspace
 		}
-		clock.Pause(ctx, retryDelay)
+		clock.Sleep(ctx, retryDelay)
 	}
 	return ""
 }
 
-// Reads serves a worker's requests for stream items.
-type Reads struct {
+// ReadHandler serves a worker's requests for stream items.
+type ReadHandler struct {
 	Source    Source
 	Workspace func(context.Context) string
 	Send      func(*wire.Frame)
@@ -90,26 +90,26 @@ type Reads struct {
 }
 
 // Read serves one request.
-func (r *Reads) Read(ctx context.Context, q *wire.ReadStream) {
+func (r *ReadHandler) Read(ctx context.Context, req *wire.ReadStream) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if q.Cancel {
-		if stop := r.Open[q.Number]; stop != nil {
+	if req.Cancel {
+		if stop := r.Open[req.Number]; stop != nil {
 			stop()
 		}
 		return
 	}
 	ctx, stop := context.WithCancel(ctx)
-	r.Open[q.Number] = stop
+	r.Open[req.Number] = stop
 	go func() {
-		items, ending, err := r.Source.Next(ctx, r.Workspace(ctx), q.Stream, max(q.Item, 0), max(q.Limit, 1)) // a worker's values are not trusted
+		items, ending, err := r.Source.Next(ctx, r.Workspace(ctx), req.Stream, max(req.Item, 0), max(req.Limit, 1)) // a worker's values are not trusted
 		if err == nil {
-			r.Send(&wire.Frame{StreamPart: &wire.StreamPart{Number: q.Number, Items: items, Ending: ending}})
+			r.Send(&wire.Frame{StreamPart: &wire.StreamPart{Number: req.Number, Items: items, Ending: ending}})
 		}
 		stop()
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		delete(r.Open, q.Number)
+		delete(r.Open, req.Number)
 	}()
 }
 

@@ -28,7 +28,7 @@ var groupings = map[string]grouping{
 	"task":     func(_ *archive.Run, c archive.Cost) []string { return []string{c.Task} },
 	"run":      func(r *archive.Run, _ archive.Cost) []string { return []string{r.Run} },
 	"node":     func(_ *archive.Run, c archive.Cost) []string { return []string{c.Node} },
-	"person":   func(r *archive.Run, _ archive.Cost) []string { return []string{r.Person} },
+	"person":   func(r *archive.Run, _ archive.Cost) []string { return []string{r.Owner} },
 	"label":    byLabel(""),
 }
 

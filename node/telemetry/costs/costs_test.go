@@ -18,7 +18,7 @@ func sampleCosts(t *testing.T, by string, limit int) apitype.Costs {
 		t.Fatal(err)
 	}
 	for day := int64(6); day > 0; day-- {
-		sum.Add(&archive.Run{Module: "m", Target: "report", CreatedAt: day * 100, Person: "ann", Brief: archive.Brief{Labels: state.Labels{"team": "sales", "year": "2026"}}, Costs: []archive.Cost{
+		sum.Add(&archive.Run{Module: "m", Target: "report", CreatedAt: day * 100, Owner: "ann", RunPreview: archive.RunPreview{Labels: state.Labels{"team": "sales", "year": "2026"}}, Costs: []archive.Cost{
 			{Task: "m/report", Node: "alpha", Attempts: 1, CPU: 1000, Memory: 1},
 			{Task: "m/load", Node: "alpha", Attempts: 2, CPU: 4000, Memory: day * 10},
 			{Task: "m/load", Node: "beta", Attempts: 1, CPU: 5000, Memory: 5},

@@ -26,8 +26,8 @@ func TestReadingBackwardReturnsAllLines(t *testing.T) {
 		writers := []*Numbering{NewNumbering(), NewNumbering(), NewNumbering()}
 		var all []Entry
 		now, last := int64(1000), 0
-		steady, holders := rng.IntN(2) == 0, make([][]int, 3)
-		busy := steady && rng.IntN(2) == 0 // all lines of one writer arrive late
+		fixedHolders, holders := rng.IntN(2) == 0, make([][]int, 3)
+		delayed := fixedHolders && rng.IntN(2) == 0 // all lines of one writer arrive late
 		var late []Entry
 		write := func(n int) {
 			for range n {
@@ -40,10 +40,10 @@ func TestReadingBackwardReturnsAllLines(t *testing.T) {
 				e.Level = rng.IntN(6)
 				writers[w].Stamp(&e)
 				all = append(all, e)
-				if holders[w] == nil || !steady && rng.IntN(8) == 0 {
+				if holders[w] == nil || !fixedHolders && rng.IntN(8) == 0 {
 					holders[w] = rng.Perm(4)[:1+rng.IntN(3)]
 				}
-				if busy && w == 0 {
+				if delayed && w == 0 {
 					late = append(late, e)
 					continue
 				}
@@ -71,8 +71,8 @@ func TestReadingBackwardReturnsAllLines(t *testing.T) {
 				mustAppend(t, nodes[n], e)
 			}
 		}
-		backward, f := filter, filterOf(t, filter)
-		backward.Back, backward.Limit = true, 1+rng.IntN(30)
+		backward, f := filter, mustFilter(t, filter)
+		backward.Backward, backward.Limit = true, 1+rng.IntN(30)
 		first := query(backward)
 		var got []Entry
 		for page := first; ; page = query(backward) {
@@ -81,15 +81,15 @@ func TestReadingBackwardReturnsAllLines(t *testing.T) {
 				break
 			}
 			backward.After, backward.Limit = page.Cursor, 1+rng.IntN(30)
-			if filter.Until == 0 && !busy {
+			if filter.Until == 0 && !delayed {
 				write(rng.IntN(3))
 			}
 		}
 		slices.Reverse(got)
-		if filter.Until == 0 && !busy {
+		if filter.Until == 0 && !delayed {
 			write(rng.IntN(30))
 			forward := filter
-			forward.After, forward.Limit = first.Later, 10
+			forward.After, forward.Limit = first.NewerCursor, 10
 			for page := query(forward); len(page.Entries) > 0 || page.More; page = query(forward) {
 				got = append(got, page.Entries...)
 				forward.After = page.Cursor
@@ -98,9 +98,9 @@ func TestReadingBackwardReturnsAllLines(t *testing.T) {
 		want := slices.DeleteFunc(slices.Clone(all), func(e Entry) bool {
 			return e.Level < f.Level || f.Until > 0 && e.Timestamp >= f.Until || !f.matchesSteps(e.ExecutionID) || !f.matchesText(e, func() bool { return false })
 		})
-		slices.SortFunc(want, inOrder)
-		if !steady || busy && backward.filtered() { // a line may be out of order if its set of journals changed, or if it arrived late and other lines were filtered out
-			slices.SortFunc(got, inOrder)
+		slices.SortFunc(want, compareEntries)
+		if !fixedHolders || delayed && backward.filtered() { // a line may be out of order if its set of journals changed, or if it arrived late and other lines were filtered out
+			slices.SortFunc(got, compareEntries)
 		}
 		if diff := gocmp.Diff(texts(want), texts(got)); diff != "" {
 			t.Fatalf("seed %d, %+v: %s", seed, filter, diff)
@@ -110,11 +110,11 @@ func TestReadingBackwardReturnsAllLines(t *testing.T) {
 
 func (q Query) filtered() bool { return q.Level > 0 || q.Grep != "" || q.Until > 0 || len(q.Steps) > 0 }
 
-func inOrder(a, b Entry) int {
+func compareEntries(a, b Entry) int {
 	return cmp.Or(cmp.Compare(a.Timestamp, b.Timestamp), cmp.Compare(a.Origin, b.Origin), cmp.Compare(a.Seq, b.Seq))
 }
 
-func filterOf(t *testing.T, q Query) filter {
+func mustFilter(t *testing.T, q Query) filter {
 	t.Helper()
 	f, err := newFilter(q)
 	must(t, err)

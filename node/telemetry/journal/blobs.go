@@ -79,7 +79,7 @@ func readBlobs(path string, yield func(key string)) error {
 		return fmt.Errorf("cannot read log segment: %w", err)
 	}
 	scan(b, 0, func(r record) bool {
-		for _, key := range blobsOfRecord(r.payload) {
+		for _, key := range recordBlobKeys(r.payload) {
 			yield(key)
 		}
 		return true
@@ -90,12 +90,12 @@ func readBlobs(path string, yield func(key string)) error {
 // At least one of blobMarkers occurs in the JSON of every entry that references a blob.
 var blobMarkers = [][]byte{[]byte(`"blob"`), []byte(`"fragment"`)}
 
-func mayHaveBlobs(text []byte) bool {
-	return bytes.Contains(text, blobMarkers[0]) || bytes.Contains(text, blobMarkers[1])
+func mayHaveBlobs(data []byte) bool {
+	return bytes.Contains(data, blobMarkers[0]) || bytes.Contains(data, blobMarkers[1])
 }
 
-// blobsOfRecord returns the blob keys in a record.
-func blobsOfRecord(payload []byte) (keys []string) {
+// recordBlobKeys returns the blob keys in a record.
+func recordBlobKeys(payload []byte) (keys []string) {
 	if !mayHaveBlobs(payload) {
 		return nil
 	}
@@ -108,13 +108,13 @@ func blobsOfRecord(payload []byte) (keys []string) {
 		return nil // no query can read it either
 	}
 	for _, e := range b.Entries {
-		keys = append(keys, blobsOf(e.Values)...)
+		keys = append(keys, valueBlobKeys(e.Values)...)
 	}
 	return keys
 }
 
-// blobsOf returns the blob keys in the values of an entry.
-func blobsOf(values map[string]Value) (keys []string) {
+// valueBlobKeys returns the blob keys in the values of an entry.
+func valueBlobKeys(values map[string]Value) (keys []string) {
 	for _, v := range values {
 		if v.Type == "blob" && v.Key != "" {
 			keys = append(keys, v.Key)

@@ -47,7 +47,7 @@ func TestReferencesListsBlobsOfEntries(t *testing.T) {
 	}
 }
 
-// References that the index does not hold are read from the file.
+// References that are not in the index are read from the file.
 func TestReferencesOfSegmentsWithManyBlobs(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -118,12 +118,12 @@ func TestAppendFailsOnFullDisk(t *testing.T) {
 	}
 	defer j.Stop()
 	if err := j.Append(t.Context(), encoded(t, line("r", "e", 1, "first"))...); !errors.Is(err, syscall.ENOSPC) {
-		t.Fatalf("a full disk: %v", err)
+		t.Fatalf("append on a full disk: got %v, want ENOSPC", err)
 	}
 	full = false
 	mustAppend(t, j, line("r", "e", 2, "second"))
 	if got := texts(readAll(t, j, Query{RunID: "r"})); len(got) != 1 {
-		t.Errorf("the journal has %q", got)
+		t.Errorf("got entries %q, want one", got)
 	}
 }
 
@@ -165,7 +165,7 @@ func TestLinesAreFilteredByLevelAndPattern(t *testing.T) {
 	}
 	var bad *BadPatternError
 	if _, err := j.Query(t.Context(), Query{RunID: "r", Grep: "("}); !errors.As(err, &bad) || !strings.Contains(err.Error(), "missing closing )") {
-		t.Errorf("a bad pattern: %v", err)
+		t.Errorf("invalid pattern: got %v, want a BadPatternError", err)
 	}
 }
 

@@ -19,7 +19,7 @@ type Cursor string
 type Position struct {
 	Segment uint64 `json:"s"`
 	Offset  int64  `json:"o"`
-	Index   int    `json:"i"` // in the record at Offset, counted from 1; 0 is before all of them
+	Index   int    `json:"i"` // 1-based index in the record at Offset; 0 is before the first entry
 }
 
 // Cover is the contiguous range [From, To] of an origin's sequence numbers that a journal scanned,
@@ -32,7 +32,7 @@ type Cover struct {
 	To     uint64 `json:"t"`
 }
 
-const maxCursor = 64 << 10
+const maxCursorBytes = 64 << 10
 
 // progress is the content of a cursor: positions by journal, and sequence numbers by origin.
 type progress struct {
@@ -45,7 +45,7 @@ type progress struct {
 func (c Cursor) decode() (progress, error) {
 	p := progress{}
 	if c != "" {
-		if len(c) > maxCursor {
+		if len(c) > maxCursorBytes {
 			return p, ErrBadCursor
 		}
 		b, err := base64.RawURLEncoding.DecodeString(string(c))
@@ -78,7 +78,7 @@ func (p progress) markSeen(c Cover) { p.Seen[c.Origin] = p.Seen[c.Origin].add(c.
 // everything that was scanned if n includes all of the page's entries.
 func (p progress) advance(page Page, n int) (moved bool) {
 	if n == len(page.Covers) && page.End != (Position{}) {
-		for _, c := range page.Rest {
+		for _, c := range page.Trailing {
 			p.markSeen(c)
 		}
 		p.Positions[page.Journal] = page.End
@@ -117,10 +117,10 @@ type Page struct {
 	Journal   string     `json:"journal,omitempty"`
 	Positions []Position `json:"positions,omitempty"`
 	Covers    []Cover    `json:"covers,omitempty"`
-	// End is where reading ended, and Rest is what was scanned after the last entry of each origin.
-	// Older nodes omit both.
-	End  Position `json:"end,omitzero"`
-	Rest []Cover  `json:"rest,omitempty"`
+	// End is where reading ended, and Trailing holds the ranges scanned after the last entry of
+	// each origin. Older nodes omit both.
+	End      Position `json:"end,omitzero"`
+	Trailing []Cover  `json:"rest,omitempty"`
 
 	// Skipped holds the ranges that the query filtered out before each entry. Without it, a reader
 	// that resumes in the middle of a page would treat those entries as missing.
@@ -131,10 +131,10 @@ type Page struct {
 	Late       []Entry `json:"late,omitempty"`
 	LateCovers []Cover `json:"lateCovers,omitempty"`
 
-	Back         bool     `json:"back,omitempty"`    // newest entries first
+	Backward     bool     `json:"back,omitempty"`    // newest entries first
 	Top          Position `json:"top,omitzero"`      // single journal: the position after its entries, if a backward read started there
-	Later        Cursor   `json:"later,omitempty"`   // merged page, at the start of a backward read: the cursor for entries after the newest one
-	Reached      int64    `json:"reached,omitempty"` // the time, in ms, of the last entry scanned
+	NewerCursor  Cursor   `json:"later,omitempty"`   // merged page, at the start of a backward read: the cursor for entries after the newest one
+	LastScanned  int64    `json:"reached,omitempty"` // the time, in ms, of the last entry scanned
 	Unresponsive int      `json:"silent,omitempty"`  // number of nodes that did not respond; entries that only they have are missing
 }
 

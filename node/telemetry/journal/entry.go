@@ -40,12 +40,13 @@ type Metric struct {
 	Definition json.RawMessage `json:"definition,omitempty"`
 }
 
-// An entry whose encoding exceeds truncateThreshold loses its values, and its text is truncated to
-// maxText. The result is always smaller than maxEntry, however many characters are escaped.
+// If an entry's encoding exceeds truncateThreshold, its values are dropped and its text is
+// truncated to maxTextBytes. The result is always smaller than maxEntryBytes, however many
+// characters are escaped.
 const (
-	maxEntry          = 1 << 20
+	maxEntryBytes     = 1 << 20
 	truncateThreshold = 512 << 10
-	maxText           = 128 << 10
+	maxTextBytes      = 128 << 10
 )
 
 var errNoRun = errors.New("log entry has no run ID: set RunID")
@@ -62,33 +63,33 @@ func Encode(e Entry) (Line, error) {
 	if e.RunID == "" {
 		return Line{}, errNoRun
 	}
-	if len(e.RunID)+len(e.ExecutionID)+len(e.WorkspaceID) > maxText {
+	if len(e.RunID)+len(e.ExecutionID)+len(e.WorkspaceID) > maxTextBytes {
 		return Line{}, errors.New("the IDs of a log entry are too long")
 	}
-	text, err := json.Marshal(e)
-	if err == nil && len(text) > truncateThreshold {
-		text, err = json.Marshal(shorten(e, len(text)))
+	data, err := json.Marshal(e)
+	if err == nil && len(data) > truncateThreshold {
+		data, err = json.Marshal(truncateEntry(e, len(data)))
 	}
 	if err != nil {
 		return Line{}, fmt.Errorf("cannot encode a log entry of execution %s: %w", e.ExecutionID, err)
 	}
-	return Line{e.RunID, text}, nil
+	return Line{e.RunID, data}, nil
 }
 
 // ReadLine parses a line that another node has encoded.
-func ReadLine(text json.RawMessage) (Line, error) {
+func ReadLine(data json.RawMessage) (Line, error) {
 	var e struct {
 		RunID string `json:"runId"`
 	}
-	switch err := json.Unmarshal(text, &e); {
+	switch err := json.Unmarshal(data, &e); {
 	case err != nil:
 		return Line{}, fmt.Errorf("cannot read a log entry: %w", err)
 	case e.RunID == "":
 		return Line{}, errNoRun
-	case len(text) > maxEntry:
-		return Line{}, fmt.Errorf("a log entry of run %s is %d bytes long, and the limit is %d", e.RunID, len(text), maxEntry)
+	case len(data) > maxEntryBytes:
+		return Line{}, fmt.Errorf("a log entry of run %s is %d bytes long, and the limit is %d", e.RunID, len(data), maxEntryBytes)
 	}
-	return Line{e.RunID, text}, nil
+	return Line{e.RunID, data}, nil
 }
 
 // AppendList appends a JSON array of lines.
@@ -103,13 +104,13 @@ func AppendList(b []byte, lines []Line) []byte {
 	return append(b, ']')
 }
 
-// shorten truncates an entry whose encoding has size bytes.
-func shorten(e Entry, size int) Entry {
+// truncateEntry truncates an entry whose encoding has size bytes.
+func truncateEntry(e Entry, size int) Entry {
 	text := ""
 	if e.Template != nil {
 		text = *e.Template
 	}
-	text = truncate.Bytes(text, maxText, "") + fmt.Sprintf(" [truncated: the entry was %d bytes]", size)
+	text = truncate.Bytes(text, maxTextBytes, "") + fmt.Sprintf(" [truncated: the entry was %d bytes]", size)
 	e.Template, e.Values = &text, nil
 	return e
 }

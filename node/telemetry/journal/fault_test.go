@@ -59,9 +59,9 @@ func TestTornTailIsTruncatedAtEveryByte(t *testing.T) {
 		info, err := os.Stat(file)
 		must(t, err)
 		if kept > 0 && int(info.Size()) != ends[kept-1] {
-			t.Fatalf("cut at %d: the file has %d bytes", cut, info.Size())
+			t.Fatalf("cut at %d: file size is %d bytes", cut, info.Size())
 		}
-		if d := j.Stats().Damaged; d != 0 {
+		if d := j.Stats().CorruptRegions; d != 0 {
 			t.Fatalf("cut at %d: a torn tail counts as %d damaged records", cut, d)
 		}
 		j.Stop()
@@ -81,7 +81,7 @@ func TestDamagedRecordIsSkippedAndCounted(t *testing.T) {
 		if diff := cmp.Diff([]string{"line 0", "line 2", "line 3"}, texts(readAll(t, j, Query{RunID: "r"}))); diff != "" {
 			t.Fatalf("flip at %d: %s", at, diff)
 		}
-		if d := j.Stats().Damaged; d != 1 {
+		if d := j.Stats().CorruptRegions; d != 1 {
 			t.Fatalf("flip at %d: counted %d damaged records", at, d)
 		}
 		j.Stop()
@@ -176,14 +176,14 @@ func TestFailedWritesCanBeRetried(t *testing.T) {
 	}
 }
 
-func FuzzForeignBytes(f *testing.F) {
+func FuzzArbitraryBytes(f *testing.F) {
 	rec := appendRecord(nil, "r", nil)
 	f.Add(rec)
 	f.Add(append([]byte("CJR1\xff\xff\xff\xff junk"), rec...))
 	f.Add([]byte("eyJhIjp7InMiOjF9fQ"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		end, _ := scan(b, 0, func(r record) bool {
-			for _, h := range headsOf(r, "r") {
+			for _, h := range parseHeads(r, "r") {
 				_, _ = h.entry("r")
 			}
 			return true

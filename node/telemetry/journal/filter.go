@@ -14,8 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
-// maxPattern is the maximum number of instructions in a compiled search pattern.
-const maxPattern = 1000
+// maxPatternSize is the maximum number of instructions in a compiled search pattern.
+const maxPatternSize = 1000
 
 // BadPatternError reports an invalid Query.Grep.
 type BadPatternError struct{ Reason string }
@@ -37,7 +37,7 @@ func newFilter(q Query) (filter, error) {
 	if q.Grep == "" {
 		return f, nil
 	}
-	grep, err := regex.Compile(q.Grep, maxPattern)
+	grep, err := regex.Compile(q.Grep, maxPatternSize)
 	if err != nil {
 		return f, &BadPatternError{err.Error()}
 	}

@@ -111,7 +111,7 @@ func (j *Journal) Stop() {
 // Stats holds counters since Open.
 type Stats struct {
 	Bytes           int64 // current size of all segments
-	Damaged         int64 // corrupt regions found
+	CorruptRegions  int64 // corrupt regions found
 	DroppedSegments int64
 }
 
@@ -119,7 +119,7 @@ type Stats struct {
 func (j *Journal) Stats() Stats {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
-	return Stats{Bytes: j.total, Damaged: j.corruptRegions.Load(), DroppedSegments: j.droppedSegments.Load()}
+	return Stats{Bytes: j.total, CorruptRegions: j.corruptRegions.Load(), DroppedSegments: j.droppedSegments.Load()}
 }
 
 // Subscribe returns a channel that fires when entries of a run have been written since the last

@@ -87,7 +87,7 @@ func texts(entries []Entry) []string {
 	return out
 }
 
-var noIdentity = cmpopts.IgnoreFields(Entry{}, "Origin", "Seq")
+var ignoreOriginAndSeq = cmpopts.IgnoreFields(Entry{}, "Origin", "Seq")
 
 func TestEntriesRoundTrip(t *testing.T) {
 	t.Parallel()
@@ -115,13 +115,13 @@ func TestEntriesRoundTrip(t *testing.T) {
 		"from":        {Query{RunID: "r", From: 4}, want[:1]},
 		"unknown run": {Query{RunID: "none"}, nil},
 	} {
-		if diff := cmp.Diff(q.want, readAll(t, j, q.q), noIdentity); diff != "" {
+		if diff := cmp.Diff(q.want, readAll(t, j, q.q), ignoreOriginAndSeq); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
 	j.Stop()
 	reopened := open(t, dir, Options{})
-	if diff := cmp.Diff(want, readAll(t, reopened, Query{RunID: "r"}), noIdentity); diff != "" {
+	if diff := cmp.Diff(want, readAll(t, reopened, Query{RunID: "r"}), ignoreOriginAndSeq); diff != "" {
 		t.Errorf("after a restart: %s", diff)
 	}
 }
@@ -174,12 +174,12 @@ func TestRefusals(t *testing.T) {
 		t.Errorf("append after stop: %v", err)
 	}
 	if got := readAll(t, j, Query{RunID: "r"}); len(got) != 1 {
-		t.Errorf("after stop there are %d entries", len(got))
+		t.Errorf("got %d entries after Stop, want 1", len(got))
 	}
 	if _, err := Encode(Entry{}); err == nil {
 		t.Error("an entry without a run was encoded")
 	}
-	for _, text := range []string{`{}`, `1`, `{"runId":"r","template":"` + strings.Repeat("x", maxEntry) + `"}`} {
+	for _, text := range []string{`{}`, `1`, `{"runId":"r","template":"` + strings.Repeat("x", maxEntryBytes) + `"}`} {
 		if _, err := ReadLine([]byte(text)); err == nil {
 			t.Errorf("%.50s was accepted as a line", text)
 		}
@@ -194,7 +194,7 @@ func TestRefusals(t *testing.T) {
 func TestOversizedEntryIsTruncated(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
-	big := line("r", "e", 1, strings.Repeat("\x01é", maxEntry))
+	big := line("r", "e", 1, strings.Repeat("\x01é", maxEntryBytes))
 	mustAppend(t, j, line("r", "e", 0, "before"), big, line("r", "e", 2, "after"))
 	got := readAll(t, j, Query{RunID: "r"})
 	if len(got) != 3 || !strings.Contains(*got[1].Template, "[truncated: the entry was") || *got[2].Template != "after" {
@@ -203,7 +203,7 @@ func TestOversizedEntryIsTruncated(t *testing.T) {
 }
 
 // The remaining entries are a contiguous suffix of the log.
-func TestCapDropsTheOldest(t *testing.T) {
+func TestCapDropsOldestEntries(t *testing.T) {
 	t.Parallel()
 	const limit = 256 << 10
 	j := open(t, t.TempDir(), Options{MaxBytes: limit})
@@ -215,10 +215,10 @@ func TestCapDropsTheOldest(t *testing.T) {
 			n++
 		}
 		if s := j.Stats(); s.Bytes > limit {
-			t.Fatalf("%d bytes above the cap of %d", s.Bytes, limit)
+			t.Fatalf("size of %d bytes exceeds the cap of %d", s.Bytes, limit)
 		}
 	}
-	if shardOf("early") == shardOf("run") {
+	if shardIndex("early") == shardIndex("run") {
 		t.Fatal("the test needs two shards")
 	}
 	if got := readAll(t, j, Query{RunID: "early"}); len(got) != 0 {
@@ -230,7 +230,7 @@ func TestCapDropsTheOldest(t *testing.T) {
 	}
 	for i, e := range got {
 		if e.Timestamp != got[0].Timestamp+int64(i) {
-			t.Fatalf("a gap before %d", e.Timestamp)
+			t.Fatalf("entries are missing before timestamp %d", e.Timestamp)
 		}
 	}
 	var onDisk int64
@@ -259,7 +259,7 @@ func TestSubscribersAreNotifiedOfTheirRun(t *testing.T) {
 	}
 	select {
 	case <-other:
-		t.Error("a signal for another run")
+		t.Error("the subscriber of another run was notified")
 	default:
 	}
 }

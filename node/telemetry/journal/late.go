@@ -5,10 +5,10 @@ import (
 	"strconv"
 )
 
-// lateBytes is how far a backward read scans beyond a full page for entries that belong in it by
-// timestamp. A busy node sends its lines late, so lines of other nodes can arrive first even though
-// they were logged later.
-const lateBytes = 4 << 20
+// maxLookaheadBytes is how far a backward read scans beyond a full page for entries that belong in
+// it by timestamp. A busy node sends its lines late, so lines of other nodes can arrive first even
+// though they were logged later.
+const maxLookaheadBytes = 4 << 20
 
 var timeField = []byte(`"timestamp":`)
 
@@ -28,16 +28,16 @@ func lastTimestamp(payload []byte) int64 {
 // collectLate collects the entries of a record that are newer than the oldest entry of the page,
 // which is full. It returns false when it has scanned far enough.
 func (r *reader) collectLate(rec record, segment uint64) bool {
-	if r.lookaheadBytes += int(rec.size); r.lookaheadBytes > lateBytes || len(r.page.Late) > r.Limit+MaxPage || len(r.page.Entries) == 0 {
+	if r.lookaheadBytes += int(rec.size); r.lookaheadBytes > maxLookaheadBytes || len(r.page.Late) > r.Limit+MaxPage || len(r.page.Entries) == 0 {
 		return false
 	}
 	oldest := r.page.Entries[len(r.page.Entries)-1].Timestamp
 	if lastTimestamp(rec.payload) <= oldest {
 		return true
 	}
-	for i, h := range headsOf(rec, r.RunID) {
+	for i, h := range parseHeads(rec, r.RunID) {
 		pos := Position{segment, rec.off, i + 1}
-		c := identityOf(h, r.page.Journal, pos)
+		c := entryIdentity(h, r.page.Journal, pos)
 		c.From, c.To = ^c.From, ^c.To
 		alreadyScanned := segment == r.page.End.Segment && rec.off == r.page.End.Offset && pos.Index >= r.page.End.Index
 		if h.timestamp <= oldest || alreadyScanned || r.seen[c.Origin].has(c.To) {

@@ -24,7 +24,7 @@ type candidate struct {
 // within one execution, they stay in sequence order regardless of the clock. limit is the maximum
 // number of entries; 0 means no limit. If a journal returned no page, the next query resumes it
 // from After. A page without entries may have More set, which means that it had only entries that
-// were returned before. Backward pages yield the newest entries first, and set Later.
+// were returned before. Backward pages yield the newest entries first, and set NewerCursor.
 func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 	prog, err := after.decode()
 	if err != nil {
@@ -37,10 +37,10 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 	}
 	pages = slices.Clone(pages)
 	slices.SortStableFunc(pages, func(a, b Page) int { return strings.Compare(a.Journal, b.Journal) })
-	back := slices.ContainsFunc(pages, func(p Page) bool { return p.Back })
-	streams, stale := unseen(prog, pages, back)
+	back := slices.ContainsFunc(pages, func(p Page) bool { return p.Backward })
+	streams, stale := unseenEntries(prog, pages, back)
 	more := slices.ContainsFunc(pages, func(p Page) bool { return p.More })
-	out := Page{Entries: []Entry{}, More: more, Back: back, Reached: reached(pages, back)}
+	out := Page{Entries: []Entry{}, More: more, Backward: back, LastScanned: scannedUntil(pages, back)}
 	for !stale {
 		i := nextStream(prog, streams, more)
 		if i < 0 {
@@ -70,7 +70,7 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 		out.Cursor = prog.encode()
 	}
 	if back && after == "" {
-		out.Later = laterCursor(out, pages)
+		out.NewerCursor = newerCursor(out, pages)
 	}
 	return out, nil
 }
@@ -78,16 +78,16 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 // maxClockSkew is the tolerated difference between the clocks of nodes.
 const maxClockSkew = time.Minute
 
-// laterCursor returns the cursor for entries that arrive after the first backward page. Entries
+// newerCursor returns the cursor for entries that arrive after the first backward page. Entries
 // older than that page belong to the pages of older entries, even if a node that was away delivers
 // them now.
-func laterCursor(out Page, pages []Page) Cursor {
+func newerCursor(out Page, pages []Page) Cursor {
 	prog := progress{Positions: map[string]Position{}, Seen: map[string]seqSet{}}
 	for _, p := range pages {
 		if p.Top != (Position{}) {
 			prog.Positions[p.Journal] = Position{Segment: p.Top.Segment, Offset: p.Top.Offset}
 		}
-		for _, c := range slices.Concat(p.Covers, p.LateCovers, p.Rest) {
+		for _, c := range slices.Concat(p.Covers, p.LateCovers, p.Trailing) {
 			if newest := ^c.From; c.From <= c.To {
 				prog.markSeen(Cover{c.Origin, min(1, newest), newest})
 			}
@@ -96,25 +96,25 @@ func laterCursor(out Page, pages []Page) Cursor {
 	if n := len(out.Entries); out.More && n > 0 {
 		prog.From = out.Entries[n-1].Timestamp - maxClockSkew.Milliseconds()
 	} else if out.More {
-		prog.From = out.Reached - maxClockSkew.Milliseconds()
+		prog.From = out.LastScanned - maxClockSkew.Milliseconds()
 	}
 	return prog.encode()
 }
 
-// reached returns the time up to which all journals with more entries have been read.
-func reached(pages []Page, back bool) (at int64) {
+// scannedUntil returns the time up to which all journals with more entries have been read.
+func scannedUntil(pages []Page, back bool) (at int64) {
 	for _, p := range pages {
-		if p.More && p.Reached > 0 && (at == 0 || (p.Reached > at) == back) {
-			at = p.Reached
+		if p.More && p.LastScanned > 0 && (at == 0 || (p.LastScanned > at) == back) {
+			at = p.LastScanned
 		}
 	}
 	return at
 }
 
-// unseen returns the entries that have not been returned yet, sorted by origin and sequence number.
-// stale reports that a page with More has nothing new, so further pages must be read before
+// unseenEntries returns the entries that have not been returned yet, sorted by origin and sequence
+// number. stale reports that a page with More has nothing new, so further pages must be read before
 // anything is returned.
-func unseen(prog progress, pages []Page, back bool) (streams [][]candidate, stale bool) {
+func unseenEntries(prog progress, pages []Page, back bool) (streams [][]candidate, stale bool) {
 	byOrigin := map[string]map[uint64]*candidate{}
 	forOrigin := func(origin string) map[uint64]*candidate {
 		if byOrigin[origin] == nil {
@@ -171,16 +171,16 @@ func unseen(prog progress, pages []Page, back bool) (streams [][]candidate, stal
 // a journal has more entries, a head that follows a gap in the sequence numbers waits for the other
 // streams, because that journal may still fill the gap.
 func nextStream(prog progress, streams [][]candidate, more bool) int {
-	best, bestWaits := -1, false
+	best, bestBlocked := -1, false
 	for i, s := range streams {
 		if len(s) == 0 {
 			continue
 		}
 		seen := prog.Seen[s[0].Origin]
-		waits := more && !s[0].late && len(seen) > 0 && !seen.has(s[0].From) && !seen.has(s[0].From-1)
-		if best < 0 || bestWaits && !waits ||
-			bestWaits == waits && s[0].at < streams[best][0].at {
-			best, bestWaits = i, waits
+		blocked := more && !s[0].late && len(seen) > 0 && !seen.has(s[0].From) && !seen.has(s[0].From-1)
+		if best < 0 || bestBlocked && !blocked ||
+			bestBlocked == blocked && s[0].at < streams[best][0].at {
+			best, bestBlocked = i, blocked
 		}
 	}
 	return best

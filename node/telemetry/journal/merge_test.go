@@ -11,7 +11,7 @@ import (
 
 // Three journals have clocks that jump, pages have random sizes, and one journal is temporarily
 // unavailable. Each execution's lines are returned once and in order.
-func TestMergedPagesLoseAndRepeatNothing(t *testing.T) {
+func TestMergedPagesHaveNoGapsOrDuplicates(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -47,7 +47,7 @@ func TestMergedPagesLoseAndRepeatNothing(t *testing.T) {
 			page, err := Merge(limit, cursor, pages...)
 			must(t, err)
 			if len(page.Entries) > limit {
-				t.Fatalf("%d entries above the limit %d", len(page.Entries), limit)
+				t.Fatalf("got %d entries, want at most %d", len(page.Entries), limit)
 			}
 			for _, e := range page.Entries {
 				got[e.ExecutionID] = append(got[e.ExecutionID], *e.Template)
@@ -73,7 +73,7 @@ func jsonRoundTrip(t *testing.T, p Page) Page {
 	return decoded
 }
 
-func pageOf(journal string, entries ...Entry) Page {
+func newTestPage(journal string, entries ...Entry) Page {
 	p := Page{Journal: journal, Entries: entries, Positions: make([]Position, len(entries))}
 	for i := range entries {
 		p.Covers = append(p.Covers, Cover{journal, uint64(i + 1), uint64(i + 1)})
@@ -83,8 +83,8 @@ func pageOf(journal string, entries ...Entry) Page {
 
 func TestMergeOrdersByTimestamp(t *testing.T) {
 	t.Parallel()
-	a := pageOf("a", line("r", "a", 1, "a1"), line("r", "a", 5, "a5"))
-	b := pageOf("b", line("r", "b", 1, "b1"), line("r", "b", 3, "b3"))
+	a := newTestPage("a", line("r", "a", 1, "a1"), line("r", "a", 5, "a5"))
+	b := newTestPage("b", line("r", "b", 1, "b1"), line("r", "b", 3, "b3"))
 	p, err := Merge(0, "", b, a)
 	must(t, err)
 	if diff := cmp.Diff([]string{"a1", "b1", "b3", "a5"}, texts(p.Entries)); diff != "" {

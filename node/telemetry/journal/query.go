@@ -30,23 +30,23 @@ const (
 // Query selects entries of one run.
 type Query struct {
 	RunID       string   `json:"runId"`
-	ExecutionID string   `json:"executionId,omitempty"` // or a step ID, for all of its attempts; empty: all
-	Workspaces  []string `json:"workspaces,omitempty"`  // empty: all
+	ExecutionID string   `json:"executionId,omitempty"` // or a step ID, for all of its attempts; empty means all
+	Workspaces  []string `json:"workspaces,omitempty"`  // empty means all
 	After       Cursor   `json:"after,omitempty"`
 	From        int64    `json:"from,omitempty"`  // ms; earlier entries are excluded
 	Level       int      `json:"level,omitempty"` // lower levels are excluded
 	Grep        string   `json:"grep,omitempty"`  // regular expression (RE2) that lines must match
 	Kind        Kind     `json:"kind,omitempty"`
-	Keys        []string `json:"keys,omitempty"`  // metric keys; empty: all
-	Limit       int      `json:"limit,omitempty"` // 0 or above MaxPage: MaxPage
-	Bytes       int      `json:"bytes,omitempty"` // approximate page size; 0 or above 8 MiB: 8 MiB
+	Keys        []string `json:"keys,omitempty"`  // metric keys; empty means all
+	Limit       int      `json:"limit,omitempty"` // defaults to, and is capped at, MaxPage
+	Bytes       int      `json:"bytes,omitempty"` // approximate page size; defaults to, and is capped at, 8 MiB
 	Last        int      `json:"last,omitempty"`  // return only the newest Last entries, without a cursor
 
 	Until int64 `json:"until,omitempty"` // ms; entries at or after it are excluded
-	Steps Steps `json:"steps,omitempty"` // empty: all
-	// Back returns the newest entries first. In that case, After continues toward the beginning of
-	// the log.
-	Back bool `json:"back,omitempty"`
+	Steps Steps `json:"steps,omitempty"` // empty means all
+	// Backward returns the newest entries first. In that case, After continues toward the beginning
+	// of the log.
+	Backward bool `json:"back,omitempty"`
 	// Timeout limits the duration of a search with few matches. When it expires, the page may have
 	// More set but no entries. Zero means no timeout.
 	Timeout time.Duration `json:"patience,omitempty"`
@@ -55,7 +55,7 @@ type Query struct {
 // SatisfiedBy reports whether a page from another node is a valid response to q. Nodes of older
 // versions ignore some fields, and return entries that were not requested.
 func (q Query) SatisfiedBy(p Page) bool {
-	if p.Back != q.Back || q.Last > 0 && p.More {
+	if p.Backward != q.Backward || q.Last > 0 && p.More {
 		return false
 	}
 	prog, err := q.After.decode()
@@ -109,24 +109,24 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 		q.Bytes = maxPageBytes
 	}
 	if q.Last > 0 {
-		q.Back, q.Limit, q.Bytes = true, q.Last, math.MaxInt
+		q.Backward, q.Limit, q.Bytes = true, q.Last, math.MaxInt
 	}
 	q.From = max(q.From, prog.From)
 	f.Query = q
 	r := reader{filter: f, cancelled: func() bool { return ctx.Err() != nil }, start: prog.Positions[j.id], seen: prog.Seen, bytesLeft: q.Bytes, passed: map[string]Cover{}, skipped: map[string]seqSet{},
-		page: Page{Entries: []Entry{}, Journal: j.id, Back: q.Back}}
+		page: Page{Entries: []Entry{}, Journal: j.id, Backward: q.Backward}}
 	if q.Timeout > 0 {
 		r.deadline = time.Now().Add(q.Timeout)
 	}
-	parts, err := j.segmentRanges(q.RunID, r.start, q.Back)
+	parts, err := j.segmentRanges(q.RunID, r.start, q.Backward)
 	if err != nil {
 		return Page{}, err
 	}
-	if n := len(parts); q.Back && n > 0 && r.start == (Position{}) {
+	if n := len(parts); q.Backward && n > 0 && r.start == (Position{}) {
 		r.page.Top = Position{Segment: parts[n-1].seq, Offset: parts[n-1].to, Index: 1}
 	}
 	for i := range parts {
-		if q.Back {
+		if q.Backward {
 			i = len(parts) - 1 - i
 		}
 		if err := j.scanRange(&r, parts[i]); err != nil {
@@ -135,7 +135,7 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 		if err := ctx.Err(); err != nil {
 			return Page{}, err
 		}
-		if r.page.More && (!q.Back || r.lookaheadBytes > lateBytes || len(r.page.Entries) == 0) {
+		if r.page.More && (!q.Backward || r.lookaheadBytes > maxLookaheadBytes || len(r.page.Entries) == 0) {
 			break
 		}
 	}
@@ -145,12 +145,12 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 	if !slices.ContainsFunc(r.page.Skipped, func(skipped []Cover) bool { return len(skipped) > 0 }) {
 		r.page.Skipped = nil
 	}
-	if q.Back && r.start == (Position{}) && r.page.End == (Position{}) {
+	if q.Backward && r.start == (Position{}) && r.page.End == (Position{}) {
 		r.page.End.Index = 1 // nothing precedes the entries that will arrive here
 	}
 	for _, c := range r.passed {
 		if c.From <= c.To {
-			r.page.Rest = append(r.page.Rest, c)
+			r.page.Trailing = append(r.page.Trailing, c)
 		}
 	}
 	if r.page.End != (Position{}) {
@@ -163,7 +163,7 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 // segmentRanges returns the ranges to read for a run. It first loads the indexes of old segments
 // that have not been needed before.
 func (j *Journal) segmentRanges(run string, start Position, back bool) ([]segmentRange, error) {
-	shard, hash := shardOf(run), runHash(run)
+	shard, hash := shardIndex(run), runHash(run)
 	if err := j.indexShard(shard); err != nil {
 		return nil, err
 	}
@@ -219,7 +219,7 @@ func (j *Journal) indexShard(shard int) error {
 type reader struct {
 	filter
 	cancelled      func() bool // reports whether the request has ended
-	deadline       time.Time   // when to stop searching; zero: never
+	deadline       time.Time   // when to stop searching; zero means no deadline
 	scanned        int         // entries scanned
 	lookaheadBytes int         // bytes scanned after the page was full
 	start          Position
@@ -237,7 +237,7 @@ func (r *reader) take(h head, c Cover, pos Position) (bool, error) {
 		r.page.More = true
 		return false, nil
 	}
-	if r.Back {
+	if r.Backward {
 		c.From, c.To = ^c.From, ^c.To
 	}
 	newest := c.To
@@ -248,8 +248,8 @@ func (r *reader) take(h head, c Cover, pos Position) (bool, error) {
 	if r.cancelled() {
 		return false, nil
 	}
-	if !matches || r.Back && r.seen[c.Origin].has(c.To) { // an earlier page included it because of its timestamp
-		r.passed[c.Origin], r.page.End, r.page.Reached = Cover{c.Origin, c.From, newest}, pos, h.timestamp
+	if !matches || r.Backward && r.seen[c.Origin].has(c.To) { // an earlier page included it because of its timestamp
+		r.passed[c.Origin], r.page.End, r.page.LastScanned = Cover{c.Origin, c.From, newest}, pos, h.timestamp
 		r.skipped[c.Origin] = r.skipped[c.Origin].add(c.To, c.To)
 		return true, err
 	}
@@ -257,17 +257,17 @@ func (r *reader) take(h head, c Cover, pos Position) (bool, error) {
 		r.page.More = true
 		return false, nil
 	}
-	r.passed[c.Origin], r.page.End, r.page.Reached = Cover{c.Origin, c.To + 1, newest}, pos, h.timestamp
+	r.passed[c.Origin], r.page.End, r.page.LastScanned = Cover{c.Origin, c.To + 1, newest}, pos, h.timestamp
 	r.page.Entries = append(r.page.Entries, e)
 	r.page.Positions = append(r.page.Positions, pos)
 	r.page.Covers = append(r.page.Covers, c)
-	r.page.Skipped = append(r.page.Skipped, coversOf(r.skipped))
+	r.page.Skipped = append(r.page.Skipped, spansToCovers(r.skipped))
 	clear(r.skipped)
 	r.bytesLeft -= len(h.json)
 	return true, nil
 }
 
-func coversOf(skipped map[string]seqSet) (out []Cover) {
+func spansToCovers(skipped map[string]seqSet) (out []Cover) {
 	for origin, spans := range skipped {
 		for _, s := range spans {
 			out = append(out, Cover{origin, s[0], s[1]})
@@ -276,9 +276,9 @@ func coversOf(skipped map[string]seqSet) (out []Cover) {
 	return out
 }
 
-// identityOf returns the identity of an entry. An entry that was never numbered is identified by
+// entryIdentity returns the identity of an entry. An entry that was never numbered is identified by
 // the position after it.
-func identityOf(h head, journal string, pos Position) Cover {
+func entryIdentity(h head, journal string, pos Position) Cover {
 	if h.origin != "" {
 		return Cover{h.origin, h.seq, h.seq}
 	}
@@ -301,7 +301,7 @@ func (j *Journal) scanRange(r *reader, part segmentRange) error {
 		if rec.run != hash {
 			return true
 		}
-		if r.Back {
+		if r.Backward {
 			records = append(records, rec)
 			return true
 		}
@@ -325,24 +325,24 @@ func (j *Journal) scanRange(r *reader, part segmentRange) error {
 // false when there is no need to continue.
 func (r *reader) takeRecord(rec record, segment uint64, undecodable *int) bool {
 	isStart := r.start != (Position{}) && segment == r.start.Segment && rec.off == r.start.Offset
-	if r.Back && !isStart && r.start != (Position{}) && segment == r.start.Segment && rec.off > r.start.Offset {
+	if r.Backward && !isStart && r.start != (Position{}) && segment == r.start.Segment && rec.off > r.start.Offset {
 		return true
 	}
-	heads := headsOf(rec, r.RunID)
+	heads := parseHeads(rec, r.RunID)
 	from, to := 0, len(heads)
 	switch {
-	case isStart && r.Back:
+	case isStart && r.Backward:
 		to = min(to, r.start.Index-1)
 	case isStart:
 		from = r.start.Index
 	}
 	for i := from; i < to; i++ {
 		n := i
-		if r.Back {
+		if r.Backward {
 			n = to - 1 - (i - from)
 		}
 		after := Position{segment, rec.off, n + 1}
-		more, err := r.take(heads[n], identityOf(heads[n], r.page.Journal, after), after)
+		more, err := r.take(heads[n], entryIdentity(heads[n], r.page.Journal, after), after)
 		if err != nil {
 			*undecodable++
 		}

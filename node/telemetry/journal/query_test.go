@@ -35,7 +35,7 @@ func TestQueryStopsOnCancellation(t *testing.T) {
 	}
 	var bad *BadPatternError
 	if _, err := j.Query(t.Context(), Query{RunID: "r", Grep: `((a{1,30}){1,30})$b`}); !errors.As(err, &bad) {
-		t.Errorf("a pattern that is too large: %v", err)
+		t.Errorf("oversized pattern: got %v, want a BadPatternError", err)
 	}
 }
 
@@ -66,9 +66,9 @@ func TestSearchResumesAfterFilteredEntries(t *testing.T) {
 		}
 		merged, err := Merge(0, "", jsonRoundTrip(t, page))
 		must(t, err)
-		read, err := merged.Cursor.decode()
+		cursor, err := merged.Cursor.decode()
 		must(t, err)
-		parts, err := j.segmentRanges("r", read.Positions[j.id], false)
+		parts, err := j.segmentRanges("r", cursor.Positions[j.id], false)
 		must(t, err)
 		if len(parts) != 1 || parts[0].to-parts[0].from > 1000 { // the last record
 			t.Errorf("%+v: the next search starts at %v", c.query, parts)

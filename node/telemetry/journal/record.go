@@ -20,7 +20,7 @@ import (
 // record.
 const (
 	headerLen  = 20
-	maxPayload = 4 * maxEntry
+	maxPayload = 4 * maxEntryBytes
 )
 
 var (
@@ -113,9 +113,9 @@ type head struct {
 	execution string // the execution that logged it
 }
 
-// headsOf returns the heads of a record's entries, or none if the record belongs to another run
+// parseHeads returns the heads of a record's entries, or none if the record belongs to another run
 // with the same hash.
-func headsOf(r record, run string) (heads []head) {
+func parseHeads(r record, run string) (heads []head) {
 	b := gjson.ParseBytes(r.payload)
 	if b.Get("run").String() != run {
 		return nil

@@ -22,10 +22,10 @@ func BenchmarkSearch(b *testing.B) {
 		mustAppend(b, j, batch...)
 	}
 	for name, q := range map[string]Query{
-		"text":     {RunID: "r", Grep: fmt.Sprintf("row %d ", lines-1)},
-		"any case": {RunID: "r", Grep: fmt.Sprintf("(?i)ROW %d ", lines-1)},
-		"backward": {RunID: "r", Grep: "(?i)row 0 ", Back: true},
-		"level":    {RunID: "r", Level: 4},
+		"text":        {RunID: "r", Grep: fmt.Sprintf("row %d ", lines-1)},
+		"ignore case": {RunID: "r", Grep: fmt.Sprintf("(?i)ROW %d ", lines-1)},
+		"backward":    {RunID: "r", Grep: "(?i)row 0 ", Backward: true},
+		"level":       {RunID: "r", Level: 4},
 	} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {

@@ -23,12 +23,12 @@ type segment struct {
 	seq   uint64
 	path  string
 	size  int64
-	index map[uint64]span // nil: not read yet
+	index map[uint64]span // nil until the index is loaded
 	blobs blobKeys        // complete once index is read
-	file  *os.File        // open while it is written
+	file  *os.File        // open while the segment is being written
 }
 
-func shardOf(run string) int { return int(runHash(run) % shards) }
+func shardIndex(run string) int { return int(runHash(run) % shards) }
 
 func (j *Journal) shardDir(shard int) string {
 	return filepath.Join(j.dir, fmt.Sprintf("%02x", shard))
@@ -105,7 +105,7 @@ func readIndex(path string) (index map[uint64]span, blobs blobKeys, end int64, c
 	index = map[uint64]span{}
 	end, corrupt = scan(b, 0, func(r record) bool {
 		indexRecord(index, r.run, r.off, r.size)
-		blobs.add(blobsOfRecord(r.payload))
+		blobs.add(recordBlobKeys(r.payload))
 		return true
 	})
 	return index, blobs, end, corrupt, nil
@@ -120,7 +120,7 @@ func indexRecord(index map[uint64]span, run uint64, off, size int64) {
 	index[run] = s
 }
 
-// active returns the segment to which a shard is being written. Only the writer may call it.
+// active returns the segment that currently receives a shard's writes. Only the writer may call it.
 func (j *Journal) active(shard int) (*segment, error) {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()

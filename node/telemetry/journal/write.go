@@ -61,7 +61,7 @@ func (j *Journal) writeRun(run string, lines []Line) error {
 	defer j.signal(run)
 	for len(lines) > 0 {
 		n, size := 0, 0
-		for n < len(lines) && (n == 0 || size+len(lines[n].JSON) < maxEntry) {
+		for n < len(lines) && (n == 0 || size+len(lines[n].JSON) < maxEntryBytes) {
 			size += len(lines[n].JSON)
 			n++
 		}
@@ -74,7 +74,7 @@ func (j *Journal) writeRun(run string, lines []Line) error {
 }
 
 func (j *Journal) writeRecord(run string, lines []Line) error {
-	g, err := j.active(shardOf(run))
+	g, err := j.active(shardIndex(run))
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (j *Journal) writeRecord(run string, lines []Line) error {
 	if n, err := j.write(g.file, rec); err != nil {
 		return errors.Join(fmt.Errorf("cannot write log segment %s: %w", g.path, err), j.abandon(g, int64(n)))
 	}
-	blobs := blobsOfRecord(rec[headerLen:])
+	blobs := recordBlobKeys(rec[headerLen:])
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
 	indexRecord(g.index, runHash(run), g.size, int64(len(rec)))

@@ -15,7 +15,7 @@
 // by at most a second.
 //
 // A batch may arrive twice, and a line may be in several journals. Batches are deduplicated by
-// their id, and lines by their number (journal.Numbering).
+// their ID, and lines by their number (journal.Numbering).
 //
 // If a node is lost permanently, the lines that it shared with two other nodes remain on those two.
 // They are not replicated again.

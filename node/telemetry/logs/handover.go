@@ -34,10 +34,10 @@ func (l *Journals) HandOver(ctx context.Context, leaving func(node string) bool)
 }
 
 func (l *Journals) handOverRun(ctx context.Context, run, node string) error {
-	has := map[identity]bool{}
+	stored := map[identity]bool{}
 	err := forEachPage(run, func(q journal.Query) (journal.Page, error) { return l.queryRemote(ctx, node, q) }, func(page journal.Page) error {
 		for _, e := range page.Entries {
-			has[identity{e.Origin, e.Seq}] = true
+			stored[identity{e.Origin, e.Seq}] = true
 		}
 		return nil
 	})
@@ -47,7 +47,7 @@ func (l *Journals) handOverRun(ctx context.Context, run, node string) error {
 	return forEachPage(run, func(q journal.Query) (journal.Page, error) { return l.Local(ctx, q) }, func(page journal.Page) error {
 		b := lineBatch{id: fmt.Sprintf("left.%s.%s.%s", l.Node, run, page.Cursor)}
 		for _, e := range page.Entries {
-			if has[identity{e.Origin, e.Seq}] {
+			if stored[identity{e.Origin, e.Seq}] {
 				continue
 			}
 			e.RunID = run

@@ -132,20 +132,20 @@ const (
 )
 
 // Query queries all nodes and merges their results. It skips a node that does not respond; entries
-// that only that node has appear once it is back. If ctx is done, Query returns its error. If the
-// timeout q.Timeout expires, the page records how far the search got.
+// stored only on that node appear once it is back. If ctx is done, Query returns its error. If
+// q.Timeout expires, the page records how far the search got.
 func (l *Journals) Query(ctx context.Context, q journal.Query) (journal.Page, error) {
 	limit := q.Limit
 	if limit <= 0 || limit > journal.MaxPage {
 		limit = journal.MaxPage
 	}
-	var later journal.Cursor // from the first page
+	var newerCursor journal.Cursor // from the first page
 	for start := time.Now(); ; {
 		page, err := l.queryNodes(ctx, q, limit, l.Others())
-		if later == "" {
-			later = page.Later
+		if newerCursor == "" {
+			newerCursor = page.NewerCursor
 		}
-		page.Later = later
+		page.NewerCursor = newerCursor
 		if err != nil || len(page.Entries) > 0 || !page.More || q.Timeout > 0 && time.Since(start) > q.Timeout {
 			return page, err
 		}

@@ -66,7 +66,7 @@ func (l *Queue) Add(entry journal.Entry) {
 	defer deadline.Stop()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.bytes+sizeOf(entry) > maxPending && l.bytes > 0 {
+	for l.bytes+estimateSize(entry) > maxPending && l.bytes > 0 {
 		spaceFreed := l.spaceFreed
 		l.mu.Unlock()
 		timedOut := false
@@ -87,7 +87,7 @@ func (l *Queue) Add(entry journal.Entry) {
 	}
 	if g := l.gaps[entry.ExecutionID]; g != nil {
 		delete(l.gaps, entry.ExecutionID)
-		l.markLocked(g)
+		l.markGapLocked(g)
 	}
 	l.addLocked(entry)
 }
@@ -99,8 +99,8 @@ func (l *Queue) Dropped() int {
 	return l.dropped
 }
 
-// sizeOf returns the approximate size of an entry in bytes.
-func sizeOf(e journal.Entry) int {
+// estimateSize returns the approximate size of an entry in bytes.
+func estimateSize(e journal.Entry) int {
 	size := 200
 	if e.Template != nil {
 		size += len(*e.Template)
@@ -126,18 +126,18 @@ func (l *Queue) addLocked(e journal.Entry) {
 	}
 }
 
-// markLocked adds a line that reports how many lines were dropped. Dropped metric points are only
-// logged, because a series cannot hold such a line.
-func (l *Queue) markLocked(g *gap) {
+// markGapLocked adds a line that reports how many lines were dropped. Dropped metric points are
+// only logged, because a series cannot hold such a line.
+func (l *Queue) markGapLocked(g *gap) {
 	if g.entry.Metric != nil {
 		l.logger.Warn("dropped metric points: timed out waiting for a node to accept them", "execution", g.entry.ExecutionID, "count", g.count)
 		return
 	}
-	l.addLocked(g.mark())
+	l.addLocked(g.placeholder())
 }
 
-// mark returns the placeholder line for the dropped entries.
-func (g *gap) mark() journal.Entry {
+// placeholder returns the placeholder line for the dropped entries.
+func (g *gap) placeholder() journal.Entry {
 	e := g.entry
 	text := "{count} log lines were dropped here: timed out waiting for a node to accept them"
 	e.Level, e.Template = 4, &text
@@ -153,7 +153,7 @@ func (l *Queue) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if !clock.Pause(ctx, l.batchDelay) {
+		if !clock.Sleep(ctx, l.batchDelay) {
 			return
 		}
 		l.deliver(ctx)
@@ -192,7 +192,7 @@ func (l *Queue) drain(ctx context.Context) bool {
 func (l *Queue) markGapsLocked() {
 	for id, g := range l.gaps {
 		delete(l.gaps, id)
-		l.markLocked(g)
+		l.markGapLocked(g)
 	}
 }
 

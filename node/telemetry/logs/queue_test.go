@@ -20,7 +20,7 @@ import (
 
 // logNode is a fake node that accepts or refuses logs.
 type logNode struct {
-	mu          sync.Mutex // guards all
+	mu          sync.Mutex // guards all fields
 	down        bool       // unreachable
 	lostReplies int        // number of responses to drop
 	status      int        // the status code for refusals, or 0 to accept
@@ -154,8 +154,8 @@ func TestRemoteLogsBackpressure(t *testing.T) {
 	})
 }
 
-// A batch that the node refuses permanently blocks nothing, and a line that is too large for a
-// request is truncated.
+// A batch that the node refuses permanently does not block the queue, and a line that is too large
+// for a request is truncated.
 func TestRemoteLogsContinueAfterRefusal(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -115,7 +115,7 @@ func (l *Journals) replicateGroup(ctx context.Context, b lineBatch) bool {
 		if attempt == 1 && ctx.Err() == nil {
 			l.Logger.Warn("no node can store log lines; will retry", "lines", len(b.lines), "error", err)
 		}
-		if !clock.Pause(ctx, retryDelay) {
+		if !clock.Sleep(ctx, retryDelay) {
 			return false
 		}
 	}
@@ -192,8 +192,8 @@ func (l *Journals) copyTo(ctx context.Context, node string, b lineBatch) error {
 // Store writes a batch from another node to this node's journal.
 func (l *Journals) Store(ctx context.Context, b Batch) error {
 	batch := lineBatch{id: b.ID}
-	for i, text := range b.Entries {
-		line, err := journal.ReadLine(text)
+	for i, data := range b.Entries {
+		line, err := journal.ReadLine(data)
 		if err != nil {
 			return fmt.Errorf("line %d of a batch: %w", i, err)
 		}

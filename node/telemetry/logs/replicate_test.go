@@ -33,7 +33,7 @@ type logMesh struct {
 	dead        map[string]bool
 	frozen      map[string]bool
 	lostReplies map[string]int // number of responses to drop, by node
-	old         string         // a node of an older version
+	old         string         // the ID of a node that runs an older version
 }
 
 func startLogMesh(t *testing.T, n int) *logMesh {
@@ -91,7 +91,7 @@ func (m *logMesh) post(ctx context.Context, id, path string, body []byte) (io.Re
 			return nil, err
 		}
 		if old {
-			q.Steps, q.Back = nil, false
+			q.Steps, q.Backward = nil, false
 		}
 		page, err := l.Local(ctx, q)
 		if err != nil {
@@ -158,7 +158,7 @@ func (m *logMesh) localLines(id string) (texts []string) {
 	return texts
 }
 
-func numbered(from, to int) (want []string) {
+func numberedLines(from, to int) (want []string) {
 	for i := from; i < to; i++ {
 		want = append(want, fmt.Sprint("line ", i))
 	}
@@ -172,33 +172,33 @@ func TestLinesOutliveTheirNode(t *testing.T) {
 	m := startLogMesh(t, 3)
 	m.logLines("n0", 0, 100)
 	for id := range m.nodes {
-		if diff := cmp.Diff(numbered(0, 100), m.read(id)); diff != "" {
+		if diff := cmp.Diff(numberedLines(0, 100), m.read(id)); diff != "" {
 			t.Errorf("%s: %s", id, diff)
 		}
 	}
 	m.set(func() { m.dead["n0"] = true })
 	for _, id := range []string{"n1", "n2"} {
-		if diff := cmp.Diff(numbered(0, 100), m.read(id)); diff != "" {
+		if diff := cmp.Diff(numberedLines(0, 100), m.read(id)); diff != "" {
 			t.Errorf("%s after the writer died: %s", id, diff)
 		}
 	}
 	m.set(func() { m.dead["n1"] = true })
-	if diff := cmp.Diff(numbered(0, 100), m.read("n2")); diff != "" {
+	if diff := cmp.Diff(numberedLines(0, 100), m.read("n2")); diff != "" {
 		t.Errorf("the last copy: %s", diff)
 	}
 }
 
-// An older node adds nothing to the result, because it does not support the query.
-func TestOlderNodeAddsNothing(t *testing.T) {
+// An older node does not contribute to the result, because it does not support the query.
+func TestOlderNodeIsExcludedFromResults(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 3)
 	m.logLines("n0", 0, 20)
 	m.set(func() { m.old = "n1" })
-	for _, q := range []journal.Query{{Steps: journal.Steps{{7, 7}}}, {Steps: journal.Steps{{7, 7}}, Back: true}} {
+	for _, q := range []journal.Query{{Steps: journal.Steps{{7, 7}}}, {Steps: journal.Steps{{7, 7}}, Backward: true}} {
 		q.RunID = "R1"
 		page, err := m.nodes["n2"].Query(t.Context(), q)
 		if err != nil || len(page.Entries) > 0 || page.Unresponsive != 1 {
-			t.Errorf("%+v: %d lines, %d silent nodes, %v", q, len(page.Entries), page.Unresponsive, err)
+			t.Errorf("%+v: %d lines, %d unresponsive nodes, %v", q, len(page.Entries), page.Unresponsive, err)
 		}
 	}
 }
@@ -223,7 +223,7 @@ func TestLostResponsesDoNotDuplicateLines(t *testing.T) {
 	}
 	m.set(func() { m.lostReplies["n1"] = 2 })
 	m.logLines("n0", 0, 50)
-	if diff := cmp.Diff(append([]string{"once"}, numbered(0, 50)...), m.sorted("n0")); diff != "" {
+	if diff := cmp.Diff(append([]string{"once"}, numberedLines(0, 50)...), m.sorted("n0")); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -239,7 +239,7 @@ func (m *logMesh) sorted(id string) []string {
 
 // The next node in rank order takes over from a frozen holder, and queries do not repeatedly wait
 // for the frozen holder.
-func TestFrozenHolderBlocksNothing(t *testing.T) {
+func TestFrozenHolderDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := startLogMesh(t, 4)
@@ -256,19 +256,19 @@ func TestFrozenHolderBlocksNothing(t *testing.T) {
 			t.Errorf("the next batch took %s", took)
 		}
 		for _, id := range order[1:] {
-			if diff := cmp.Diff(numbered(0, 20), m.localLines(id)); diff != "" {
+			if diff := cmp.Diff(numberedLines(0, 20), m.localLines(id)); diff != "" {
 				t.Errorf("%s holds: %s", id, diff)
 			}
 		}
 		start = time.Now()
-		if diff := cmp.Diff(numbered(0, 20), m.read("n0")); diff != "" {
+		if diff := cmp.Diff(numberedLines(0, 20), m.read("n0")); diff != "" {
 			t.Error(diff)
 		}
 		if took := time.Since(start); took > queryTimeout {
 			t.Errorf("reading took %s", took)
 		}
-		if page, err := m.nodes["n0"].Query(t.Context(), journal.Query{RunID: "R1", Back: true}); err != nil || len(page.Entries) != 20 || page.Unresponsive != 1 {
-			t.Errorf("backward from the end: %d lines, %d silent nodes, %v", len(page.Entries), page.Unresponsive, err)
+		if page, err := m.nodes["n0"].Query(t.Context(), journal.Query{RunID: "R1", Backward: true}); err != nil || len(page.Entries) != 20 || page.Unresponsive != 1 {
+			t.Errorf("backward from the end: %d lines, %d unresponsive nodes, %v", len(page.Entries), page.Unresponsive, err)
 		}
 	})
 }
@@ -281,14 +281,14 @@ func TestFullDiskLosesNoLines(t *testing.T) {
 	m.logLines("n0", 0, 30)
 	holders := 0
 	for _, id := range m.others("n0") {
-		if diff := cmp.Diff(numbered(0, 30), m.localLines(id)); diff == "" {
+		if diff := cmp.Diff(numberedLines(0, 30), m.localLines(id)); diff == "" {
 			holders++
 		}
 	}
 	if holders != replicationFactor {
 		t.Errorf("%d other nodes hold the lines", holders)
 	}
-	if diff := cmp.Diff(numbered(0, 30), m.read("n0")); diff != "" {
+	if diff := cmp.Diff(numberedLines(0, 30), m.read("n0")); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -309,7 +309,7 @@ func (m *logMesh) breakDisk(id string) {
 }
 
 // Lines in damaged records of one journal are served from another journal.
-func TestBitRotIsCoveredByACopy(t *testing.T) {
+func TestBitRotFallsBackToReplica(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 2)
 	for i := range 10 { // one record each
@@ -329,9 +329,9 @@ func TestBitRotIsCoveredByACopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := m.localLines("n1"); slices.Contains(got, "line 4") || len(got) != 9 {
-		t.Fatalf("the damaged journal shows %q", got)
+		t.Fatalf("the damaged journal returned %q", got)
 	}
-	if diff := cmp.Diff(numbered(0, 10), m.read("n1")); diff != "" {
+	if diff := cmp.Diff(numberedLines(0, 10), m.read("n1")); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -355,7 +355,7 @@ func TestWorkerLinesAreReplicated(t *testing.T) {
 	}
 	m.set(func() { m.dead["n0"] = true })
 	for _, id := range []string{"n1", "n2"} {
-		if diff := cmp.Diff(numbered(0, 20), m.read(id)); diff != "" {
+		if diff := cmp.Diff(numberedLines(0, 20), m.read(id)); diff != "" {
 			t.Errorf("%s: %s", id, diff)
 		}
 	}

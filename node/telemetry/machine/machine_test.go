@@ -13,8 +13,8 @@ func TestUsageOverLastHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, start, later := New("/"), time.Now(), 90*sampleInterval
 		m.read = func() (sample, error) { // one of two CPUs is half busy, and later both are busy
-			ran := time.Since(start)
-			return sample{at: time.Now(), busy: min(ran, later).Seconds()/2 + 2*max(ran-later, 0).Seconds(), all: 2 * ran.Seconds(), used: 30, total: 120}, nil
+			elapsed := time.Since(start)
+			return sample{at: time.Now(), busy: min(elapsed, later).Seconds()/2 + 2*max(elapsed-later, 0).Seconds(), all: 2 * elapsed.Seconds(), used: 30, total: 120}, nil
 		}
 		if m.Usage() != nil {
 			t.Error("usage is available before the first sample")
@@ -36,7 +36,7 @@ func TestUsageOverLastHour(t *testing.T) {
 }
 
 // The kernel reports the values that New expects.
-func TestThisMachine(t *testing.T) {
+func TestReadSampleOnHost(t *testing.T) {
 	t.Parallel()
 	got, err := readSample()
 	if err != nil || got.total <= 0 || got.used <= 0 || got.used > got.total || got.busy <= 0 || got.busy >= got.all {

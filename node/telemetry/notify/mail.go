@@ -25,7 +25,7 @@ type envelope struct {
 	to   []*mail.Address
 }
 
-func envelopeOf(u *url.URL) (e envelope, err error) {
+func parseEnvelope(u *url.URL) (e envelope, err error) {
 	from, err := parseAddressField(u, "from")
 	if err == nil && len(from) > 1 {
 		err = errors.New(`the mail server URL needs ?from=A&to=B: "from" lists more than one sender`)

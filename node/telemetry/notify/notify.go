@@ -31,7 +31,7 @@ type Address struct {
 	mail envelope // set if kind is "mail"
 	// Module and Target name the workflow.
 	Module, Target string
-	// Command is the shell command of an address command:TEXT.
+	// Command is the shell command of a command:TEXT address.
 	Command string
 }
 
@@ -54,16 +54,16 @@ func (a Address) Arguments(notification []byte) ([][]byte, error) {
 	}
 	var args [][]byte
 	for _, value := range []any{a.Command, map[string]string{}, string(notification)} {
-		text, err := json.Marshal(value)
+		encoded, err := json.Marshal(value)
 		if err != nil {
 			return nil, err
 		}
-		args = append(args, text)
+		args = append(args, encoded)
 	}
 	return args, nil
 }
 
-// Parse parses an address. Its errors do not include text, which may contain a password.
+// Parse parses an address. Its errors do not include the input, which may contain a password.
 func Parse(text string) (a Address, err error) {
 	if workflow, found := strings.CutPrefix(text, "workflow:"); found {
 		return Workflow(workflow)
@@ -85,7 +85,7 @@ func Parse(text string) (a Address, err error) {
 		a.kind, a.url.Scheme = prefix, scheme
 	case a.url.Scheme == "smtp" || a.url.Scheme == "smtps":
 		a.kind = "mail"
-		a.mail, err = envelopeOf(a.url)
+		a.mail, err = parseEnvelope(a.url)
 		return a, err
 	default:
 		return a, errors.New("not a valid notification address: " + addressFormsHint)

@@ -311,7 +311,7 @@ func TestTitle(t *testing.T) {
 	}
 	for kind := range scheduler.AlertKinds {
 		if titleFormats[kind][0] == "" {
-			t.Errorf("there is no title format for %s", kind)
+			t.Errorf("no title format for %s", kind)
 		}
 	}
 }

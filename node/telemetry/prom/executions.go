@@ -67,14 +67,14 @@ type Executions struct {
 	ended     *prometheus.CounterVec
 	queueTime prometheus.Histogram
 	duration  *prometheus.HistogramVec
-	used      usage
+	usage     usage
 }
 
 // NewExecutions returns an Executions that observes store, to which nothing may have been applied
 // yet.
 func NewExecutions(store *state.Store) *Executions {
 	x := &Executions{
-		store: store, since: time.Now().UnixMilli(), ready: map[state.ExecutionID]int64{}, used: newUsage(),
+		store: store, since: time.Now().UnixMilli(), ready: map[state.ExecutionID]int64{}, usage: newUsage(),
 		created: prometheus.NewCounter(prometheus.CounterOpts{Name: "coflux_runs_created_total", Help: "Runs created across the mesh since this node started."}),
 		runsEnded: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "coflux_runs_ended_total",
 			Help: "Runs that ended across the mesh since this node started, by outcome."}, []string{"outcome"}),
@@ -144,7 +144,7 @@ func (x *Executions) observe(v *state.View, c state.ExecutionChange) {
 	if e == nil {
 		return
 	}
-	x.used.observe(c)
+	x.usage.observe(c)
 	if c.Before == nil && e.Step == 1 && e.Attempt == 1 && e.CreatedAt == now {
 		x.created.Inc()
 	}
@@ -253,7 +253,7 @@ func (x *Executions) Collect(ch chan<- prometheus.Metric) {
 	for label, n := range sessions {
 		gauge(sessionsDesc, float64(n), label)
 	}
-	for _, c := range []prometheus.Collector{x.created, x.runsEnded, x.ended, x.queueTime, x.duration, x.used.cpu, x.used.read, x.used.written, x.used.oomKilled, x.used.memory} {
+	for _, c := range []prometheus.Collector{x.created, x.runsEnded, x.ended, x.queueTime, x.duration, x.usage.cpu, x.usage.read, x.usage.written, x.usage.oomKilled, x.usage.memory} {
 		c.Collect(ch)
 	}
 }

@@ -28,7 +28,7 @@ func newMesh(t *testing.T) *mesh {
 	return m
 }
 
-// put commits rows in one entry, a second after the last one.
+// put commits rows in one entry, one second after the previous entry.
 func (m *mesh) put(rows ...state.Row) {
 	m.Helper()
 	m.now += 1000

@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// libraryMetrics lists the metrics emitted by the Raft and gossip libraries that are served, keyed
-// by the libraries' own names. A _seconds metric is a duration, and a _total metric is a counter.
+// libraryMetrics lists the Raft and gossip library metrics that the node exports, keyed by the
+// libraries' own names. A _seconds metric is a duration, and a _total metric is a counter.
 var libraryMetrics = map[string]struct{ name, help string }{
 	"raft.state.candidate":                 {"coflux_node_raft_elections_total", "Elections started by this node. A high count indicates a slow network or disk."},
 	"raft.transition.heartbeat_timeout":    {"coflux_node_raft_heartbeat_timeouts_total", "Number of times this node did not hear from the leader in time."},
@@ -33,16 +33,16 @@ var libraryMetrics = map[string]struct{ name, help string }{
 // process, so several nodes in one process, as in tests, show the same metrics.
 type librarySink struct {
 	metrics.BlackholeSink
-	counters map[string]prometheus.Counter
-	times    map[string]prometheus.Summary
+	counters  map[string]prometheus.Counter
+	summaries map[string]prometheus.Summary
 }
 
 // libraryCollector installs the sink for the libraries' metrics on the first call, and returns it.
 var libraryCollector = sync.OnceValue(func() prometheus.Collector {
-	l := &librarySink{counters: map[string]prometheus.Counter{}, times: map[string]prometheus.Summary{}}
+	l := &librarySink{counters: map[string]prometheus.Counter{}, summaries: map[string]prometheus.Summary{}}
 	for key, r := range libraryMetrics {
 		if strings.HasSuffix(r.name, "_seconds") {
-			l.times[key] = prometheus.NewSummary(prometheus.SummaryOpts{Name: r.name, Help: r.help})
+			l.summaries[key] = prometheus.NewSummary(prometheus.SummaryOpts{Name: r.name, Help: r.help})
 		} else {
 			l.counters[key] = prometheus.NewCounter(prometheus.CounterOpts{Name: r.name, Help: r.help})
 		}
@@ -66,7 +66,7 @@ func (l *librarySink) IncrCounterWithLabels(key []string, n float32, _ []metrics
 }
 
 func (l *librarySink) AddSample(key []string, seconds float32) {
-	if t := lookupMetric(l.times, key); t != nil {
+	if t := lookupMetric(l.summaries, key); t != nil {
 		t.Observe(float64(seconds))
 	}
 }
@@ -96,7 +96,7 @@ func (l *librarySink) Collect(ch chan<- prometheus.Metric) {
 	for _, c := range l.counters {
 		ch <- c
 	}
-	for _, t := range l.times {
+	for _, t := range l.summaries {
 		ch <- t
 	}
 }

@@ -1,5 +1,5 @@
-// Package support keeps the end of a node's own log for support bundles, and masks credentials in
-// what goes into one.
+// Package support keeps the tail of a node's own log for support bundles, and masks credentials in
+// their contents.
 package support
 
 import (
@@ -8,8 +8,8 @@ import (
 	"sync"
 )
 
-// maxLog is the number of bytes that a Log returns. Even if JSON escapes every byte, that is less
-// than the maximum size of a peer's response.
+// maxLog is the maximum number of bytes that a Log returns. Even if JSON escapes every byte, the
+// result is smaller than the maximum size of a peer's response.
 const maxLog = 160 << 10
 
 // Log is an io.Writer that keeps the last lines written to it. The zero value is ready to use.
@@ -38,8 +38,8 @@ func (l *Log) String() string {
 	return Mask(text)
 }
 
-// tail returns the whole lines among the last maxLog bytes. Part of a credential could not be
-// recognized.
+// tail returns the complete lines in the last maxLog bytes. It drops a partial line, because Mask
+// would not recognize a truncated credential.
 func tail(text []byte) []byte {
 	if len(text) <= maxLog {
 		return text

@@ -38,7 +38,7 @@ func TestMask(t *testing.T) {
 	}
 }
 
-func TestLogKeepsTheLastWholeLines(t *testing.T) {
+func TestLogKeepsLastCompleteLines(t *testing.T) {
 	t.Parallel()
 	var l Log
 	for n := range 100_000 {
@@ -46,7 +46,7 @@ func TestLogKeepsTheLastWholeLines(t *testing.T) {
 	}
 	text := l.String()
 	if len(text) > maxLog || len(text) < maxLog/2 || len(l.text) > 2*maxLog {
-		t.Errorf("%d bytes are returned and %d kept", len(text), len(l.text))
+		t.Errorf("%d bytes returned, %d retained", len(text), len(l.text))
 	}
 	if !strings.HasPrefix(text, "line ") || !strings.HasSuffix(text, "line 99999 token=***\n") {
 		t.Errorf("the log is %.30q ... %q", text, text[len(text)-30:])

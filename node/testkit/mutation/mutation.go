@@ -81,13 +81,13 @@ func (s Suite) CheckCaught(t *testing.T) {
 func (s Suite) run(t *testing.T, root, tests, file, text string) (string, error) {
 	t.Helper()
 	dir := t.TempDir()
-	replacement, list := filepath.Join(dir, filepath.Base(file)), filepath.Join(dir, "overlay.json")
+	replacement, overlayPath := filepath.Join(dir, filepath.Base(file)), filepath.Join(dir, "overlay.json")
 	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{file: replacement}})
 	if err == nil {
 		err = os.WriteFile(replacement, []byte(text), 0o600)
 	}
 	if err == nil {
-		err = os.WriteFile(list, overlay, 0o600)
+		err = os.WriteFile(overlayPath, overlay, 0o600)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +96,7 @@ func (s Suite) run(t *testing.T, root, tests, file, text string) (string, error)
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-vet=off", "-count=1", "-failfast", "-timeout", "5m",
 		"-run", "^Test(" + tests + ")", "-skip", "NoticesMutations|^TestMutations"}, s.Packages...)...)
 	// In GOFLAGS, the overlay also applies to the programs that the tests build.
-	flags := "GOFLAGS=" + os.Getenv("GOFLAGS") + " -overlay=" + list
+	flags := "GOFLAGS=" + os.Getenv("GOFLAGS") + " -overlay=" + overlayPath
 	cmd.Dir, cmd.Env = root, append(os.Environ(), append([]string{"COFLUX_SLOW=", flags}, s.Env...)...)
 	out, err := cmd.CombinedOutput()
 	return string(out), err

@@ -14,9 +14,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// withLoneAgent runs an agent against fake leaders. Each stream that the agent opens is sent on the
-// channel.
-func withLoneAgent(t *testing.T, test func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn)) {
+// withStandaloneAgent runs an agent against fake leaders. Each stream that the agent opens is sent
+// on the channel.
+func withStandaloneAgent(t *testing.T, test func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn)) {
 	t.Helper()
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -26,7 +26,7 @@ func withLoneAgent(t *testing.T, test func(t *testing.T, a *agent.Agent, streams
 		n := &simNode{simDisk: &simDisk{name: "a"}, c: c, exited: make(chan struct{})}
 		a := agent.New(agent.Config{
 			Open:   scheduler.OpenSession{Node: "a", Slots: 1},
-			Runner: &simRunner{node: n, bodies: map[string]*simBody{}, extra: map[string]time.Duration{}}, Log: hclog.NewNullLogger(),
+			Runner: &simRunner{node: n, bodies: map[string]*simBody{}, extensions: map[string]time.Duration{}}, Log: hclog.NewNullLogger(),
 			Clock: func() time.Duration { return time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
 				agentConn, leaderConn := wire.Pipe()
@@ -46,7 +46,7 @@ func withLoneAgent(t *testing.T, test func(t *testing.T, a *agent.Agent, streams
 
 // Targets that are declared while the first hello is in flight reach the leader.
 func TestAgentDeclaresTargetsChangedDuringHello(t *testing.T) {
-	withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+	withStandaloneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
 		a.Declare([]state.DeclaredTarget{{Module: "m", Name: "new", Type: state.TypeTask}}, nil)

@@ -23,7 +23,7 @@ type simBody struct {
 	ready       chan struct{}
 	lastRequest int64 // the number of its latest request
 
-	mu     sync.Mutex // guards the rest
+	mu     sync.Mutex // guards the fields below
 	outbox []func()
 	ended  bool
 	killed bool
@@ -171,14 +171,14 @@ func receive[T any](b *simBody, ch <-chan T) T {
 }
 
 // submit calls a target and returns the handle.
-func (b *simBody) submit(target, arg string) (string, error) { return b.submitLater(0, target, arg) }
+func (b *simBody) submit(target, arg string) (string, error) { return b.submitDelayed(0, target, arg) }
 
-func (b *simBody) submitLater(delay time.Duration, target, arg string) (string, error) {
+func (b *simBody) submitDelayed(delay time.Duration, target, arg string) (string, error) {
 	return b.submitWith(withOptions(map[string]any{"delay": delay.Milliseconds()}), target, arg)
 }
 
-// submitRetried calls a target that is retried up to the given number of times if it fails.
-func (b *simBody) submitRetried(times int, target, arg string) (string, error) {
+// submitWithRetries calls a target that is retried up to the given number of times if it fails.
+func (b *simBody) submitWithRetries(times int, target, arg string) (string, error) {
 	return b.submitWith(withOptions(map[string]any{"retries": pyexec.Retries{Limit: &times, BackoffMaxMS: 50}}), target, arg)
 }
 
@@ -202,8 +202,8 @@ func (b *simBody) submitWith(req pyexec.SubmitRequest, target, arg string) (stri
 	b.send(func() {
 		b.host.Submit(req, func(r pyexec.SubmitReply, err error) { ch <- reply{r.ExecutionID, err} })
 	})
-	a := receive(b, ch)
-	return a.id, a.err
+	resp := receive(b, ch)
+	return resp.id, resp.err
 }
 
 // waitAny waits for the first of several executions. A negative timeout waits forever, and 0 polls.
@@ -235,18 +235,18 @@ func (b *simBody) waitAnyWith(req pyexec.SelectRequest, timeout time.Duration, h
 	b.send(func() {
 		b.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- reply{o, err} })
 	})
-	a := receive(b, ch)
-	if o := a.out; o != nil {
-		r := reading{reader: b.job.ExecutionID, execution: handles[o.Winner], status: o.Status}
+	resp := receive(b, ch)
+	if o := resp.out; o != nil {
+		r := observedOutcome{reader: b.job.ExecutionID, execution: handles[o.Winner], status: o.Status}
 		if o.Value != nil {
 			r.value = string(o.Value.Value)
 		}
 		l := b.runner.node.c.effects
 		l.mu.Lock()
-		l.read = append(l.read, r)
+		l.observed = append(l.observed, r)
 		l.mu.Unlock()
 	}
-	return a.out, a.err
+	return resp.out, resp.err
 }
 
 // call submits and waits. Any outcome other than a value is returned as an error.

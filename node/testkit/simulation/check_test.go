@@ -20,13 +20,13 @@ func (n *nemesis) check() {
 		}
 		n.checkAttempts(view, run.ID, bodies)
 	}
-	n.checkReadings(view)
+	n.checkObservedOutcomes(view)
 }
 
 // checkReplicasAgree checks that all replicas reach the same index and digest.
 func (n *nemesis) checkReplicasAgree(l *simNode) {
 	n.t.Helper()
-	n.eventually("all replicas reach one index", 10*time.Second, func() bool {
+	n.eventually("all replicas reach the same index", 10*time.Second, func() bool {
 		index, digest := l.store.Digest()
 		for _, o := range n.live() {
 			i, d := o.store.Digest()
@@ -55,7 +55,7 @@ func (n *nemesis) checkAcknowledged(view *state.View) {
 func (n *nemesis) checkBodies(view *state.View) map[string]effect {
 	out := map[string]effect{}
 	for _, b := range n.effects.list() {
-		if _, twice := out[b.execution]; twice {
+		if _, duplicate := out[b.execution]; duplicate {
 			n.t.Errorf("execution %s had two bodies", b.execution)
 		}
 		out[b.execution] = b
@@ -100,7 +100,7 @@ func (n *nemesis) checkExecution(e *state.Execution, b effect) {
 	case state.ResultAbandoned:
 		at := time.UnixMilli(e.CompletedAt + 1).Sub(n.startedAt)
 		if ran && b.end > at {
-			n.t.Errorf("execution %s was abandoned at %v but its body lived until %v", id, at, b.end)
+			n.t.Errorf("execution %s was abandoned at %v, but its body ran until %v", id, at, b.end)
 		}
 		if ran && !n.faulted[b.node] {
 			n.t.Errorf("execution %s on %s was abandoned although that node had no fault: %s", id, b.node, e.Result.Reason)
@@ -118,7 +118,7 @@ func (n *nemesis) checkAttempts(view *state.View, run string, bodies map[string]
 				continue
 			}
 			if last.execution != "" && b.start < last.end {
-				n.t.Errorf("%s started at %v while %s lived until %v", b.execution, b.start, last.execution, last.end)
+				n.t.Errorf("%s started at %v, but %s ran until %v", b.execution, b.start, last.execution, last.end)
 			}
 			last = b
 		}
@@ -142,13 +142,13 @@ func (n *nemesis) checkRetries(view *state.View, s *state.Step) {
 	}
 }
 
-// checkReadings checks that every outcome that a body received matches the recorded one.
-func (n *nemesis) checkReadings(view *state.View) {
+// checkObservedOutcomes checks that every outcome that a body received matches the recorded one.
+func (n *nemesis) checkObservedOutcomes(view *state.View) {
 	status := map[state.ResultType]string{state.ResultValue: "ok", state.ResultError: "error", state.ResultAbandoned: "abandoned",
 		state.ResultCancelled: "cancelled", state.ResultTimeout: "timeout"}
 	n.effects.mu.Lock()
 	defer n.effects.mu.Unlock()
-	for _, r := range n.effects.read {
+	for _, r := range n.effects.observed {
 		id, _ := state.ParseExecutionID(r.execution)
 		e := view.Execution(id)
 		for e != nil && e.Result != nil && (e.Result.Retry != 0 || e.Result.Link != "") {

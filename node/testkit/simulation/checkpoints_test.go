@@ -27,11 +27,11 @@ func (b *simBody) loadCheckpoint(name string) (n int) {
 	return n
 }
 
-// checkpointed holds the programs that resume where the previous attempt stopped.
-var checkpointed = map[string]program{
+// checkpointPrograms holds the programs that resume where the previous attempt stopped.
+var checkpointPrograms = map[string]program{
 	// tries calls a target that may fail twice.
 	"tries": func(b *simBody, target string) (string, error) {
-		id, err := b.submitRetried(2, target, target)
+		id, err := b.submitWithRetries(2, target, target)
 		if err != nil {
 			return "", err
 		}
@@ -41,7 +41,7 @@ var checkpointed = map[string]program{
 	"counts": func(b *simBody, _ string) (string, error) {
 		n := b.loadCheckpoint("n")
 		if n != b.loadCheckpoint("copy") {
-			return "", fmt.Errorf("the checkpoints are of different moments: %d and %d", n, b.loadCheckpoint("copy"))
+			return "", fmt.Errorf("the checkpoints are inconsistent: %d and %d", n, b.loadCheckpoint("copy"))
 		}
 		for range 200 {
 			n++
@@ -57,7 +57,7 @@ var checkpointed = map[string]program{
 		return strconv.Itoa(n), nil
 	},
 	// flushes reports when its checkpoint is stored, then works for a long time.
-	"flushes": func(b *simBody, _ string) (string, error) {
+	"flush": func(b *simBody, _ string) (string, error) {
 		if n := b.loadCheckpoint("n"); n > 0 {
 			return strconv.Itoa(n), nil
 		}
@@ -75,7 +75,7 @@ var checkpointed = map[string]program{
 
 // The next attempt sees all writes of the previous one, including the last, whichever node leads.
 func TestSimCheckpointsReachTheNextAttempt(t *testing.T) {
-	inCluster(t, 3, 2, checkpointed, func(t *testing.T, c *simCluster) {
+	inCluster(t, 3, 2, checkpointPrograms, func(t *testing.T, c *simCluster) {
 		id := c.trigger("tries", "counts")
 		for range 4 {
 			time.Sleep(900 * time.Millisecond)
@@ -85,14 +85,14 @@ func TestSimCheckpointsReachTheNextAttempt(t *testing.T) {
 	})
 }
 
-// A checkpoint that was flushed survives the node.
+// A flushed checkpoint survives the loss of its node.
 func TestSimFlushedCheckpointsSurviveTheNode(t *testing.T) {
-	inCluster(t, 3, 2, checkpointed, func(t *testing.T, c *simCluster) {
+	inCluster(t, 3, 2, checkpointPrograms, func(t *testing.T, c *simCluster) {
 		c.bodyReports = make(chan string, 9)
 		var id state.ExecutionID
 		for lost := ""; lost == ""; { // the run would fail if the caller were on the killed node too
-			id = c.trigger("tries", "flushes")
-			if node := <-c.bodyReports; node != c.effects.of(id.String())[0].node {
+			id = c.trigger("tries", "flush")
+			if node := <-c.bodyReports; node != c.effects.forExecution(id.String())[0].node {
 				lost = node
 			}
 			if lost != "" {

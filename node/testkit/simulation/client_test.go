@@ -114,7 +114,7 @@ func (c *simCluster) awaitValue(id state.ExecutionID, timeout time.Duration, wan
 func (c *simCluster) dump() {
 	for _, n := range c.live() {
 		_, term, self := n.host.Leader()
-		c.t.Logf("%s index %d term %d raft-leader %v leads %v frozen %v", n.name, n.store.Index(), term, self, n.coord.Leader() != nil, c.isFrozen(n))
+		c.t.Logf("%s index %d term %d raft-leader %v leading %v frozen %v", n.name, n.store.Index(), term, self, n.coord.Leader() != nil, c.isFrozen(n))
 		if l := n.coord.Leader(); l != nil {
 			for id, s := range l.Agents.Soft().Sessions {
 				c.t.Logf("   session %s running %d roots %d", id, s.Running, s.Roots)

@@ -14,7 +14,7 @@ func TestSimWrongClockDoesNotAffectTimers(t *testing.T) {
 			inCluster(t, nodes, 4, simPrograms, func(t *testing.T, c *simCluster) {
 				checkDelay := func() {
 					start := time.Now()
-					c.awaitValue(c.trigger("patient", ""), time.Minute, `""`) // it waits for a call that is delayed by 5 s
+					c.awaitValue(c.trigger("delayed", ""), time.Minute, `""`) // the program waits for a call that is delayed by 5s
 					if took := time.Since(start); took < 5*time.Second || took > 6*time.Second {
 						t.Errorf("a delay of 5s took %v", took)
 					}
@@ -65,12 +65,12 @@ func TestSimLogTimeRecovers(t *testing.T) {
 						n.skew.Store(int64(skew))
 					}
 					time.Sleep(3 * time.Minute)
-					if off := time.UnixMilli(c.waitLeader().coord.Leader().LogTime()).Sub(time.Now().Add(skew)); off.Abs() > 20*time.Second {
-						t.Errorf("log time is off by %v", off)
+					if drift := time.UnixMilli(c.waitLeader().coord.Leader().LogTime()).Sub(time.Now().Add(skew)); drift.Abs() > 20*time.Second {
+						t.Errorf("log time is off by %v", drift)
 					}
 				}
 				start := time.Now()
-				c.awaitValue(c.trigger("patient", ""), time.Minute, `""`)
+				c.awaitValue(c.trigger("delayed", ""), time.Minute, `""`)
 				if took := time.Since(start); took < 5*time.Second || took > 6*time.Second {
 					t.Errorf("a delay of 5s took %v", took)
 				}

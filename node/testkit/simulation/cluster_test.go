@@ -41,16 +41,16 @@ type simCluster struct {
 	effects      *effects
 	bodyReports  chan string // messages from bodies, for tests that need them
 	programs     map[string]program
-	sources      map[string]*state.Source // of the triggers, by program
+	sources      map[string]*state.Source // trigger sources, by program
 	slots        int
 	size         int   // the number of nodes
 	shortLease   int64 // the short lease in milliseconds, 0 = the default
-	slept        atomic.Int64
+	suspendedFor atomic.Int64
 	stickyLeader atomic.Bool // agents stay with their leader even if another one is known
 	encoded      bool        // streams encode and decode their frames
 	wg           sync.WaitGroup
 
-	mu           sync.Mutex // guards the rest
+	mu           sync.Mutex // guards the fields below
 	nodes        []*simNode // the latest process of each node
 	pipes        map[*simPipe]bool
 	boots        int
@@ -91,7 +91,7 @@ func newSimCluster(t testing.TB, slots int) *simCluster {
 // clock returns the time since boot, including time spent suspended, which a monotonic clock would
 // omit.
 func (c *simCluster) clock() time.Duration {
-	return time.Since(c.startedAt) + time.Duration(c.slept.Load())
+	return time.Since(c.startedAt) + time.Duration(c.suspendedFor.Load())
 }
 
 // grow creates a mesh of n voters named n0, n1, and so on, all of which run executions.
@@ -178,7 +178,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	n.coord = leader.New(leader.Config{Host: n.sim, Store: n.store, Log: log.Named("leader"), Clock: c.clock, Awake: func() time.Duration { return time.Since(c.startedAt) },
 		Self: n.id, InitialRequests: c.initialRequests, Fence: func(at time.Duration) { n.agent.FenceFrom(at) }, ValuesKeys: func() []byte { return nil }})
 	n.coord.Start()
-	n.runner = &simRunner{node: n, bodies: map[string]*simBody{}, extra: map[string]time.Duration{}}
+	n.runner = &simRunner{node: n, bodies: map[string]*simBody{}, extensions: map[string]time.Duration{}}
 	c.mu.Lock()
 	c.boots++
 	boot := fmt.Sprintf("%06d", c.boots)
@@ -262,13 +262,13 @@ func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 	if leaderNode == nil {
 		return nil, leader.ErrNotLeading
 	}
-	short, cancel := context.WithTimeout(ctx, 3*time.Second)
+	dialCtx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	reachable := func() bool {
 		return leaderNode == n || !c.simNet.cuts[[2]string{n.name, leaderNode.name}] && !c.simNet.cuts[[2]string{leaderNode.name, n.name}]
 	}
-	if !c.simNet.waitUntil(short.Done(), reachable) {
-		return nil, fmt.Errorf("connect to %s: %w", leaderNode.name, short.Err())
+	if !c.simNet.waitUntil(dialCtx.Done(), reachable) {
+		return nil, fmt.Errorf("connect to %s: %w", leaderNode.name, dialCtx.Err())
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

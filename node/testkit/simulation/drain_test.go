@@ -22,7 +22,7 @@ func TestDrainWithoutLeader(t *testing.T) {
 		"a body that is still computing":  {time.Minute, 39 * time.Second, 50 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+			withStandaloneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 				s := <-streams
 				testkit.Next(t, s, wire.IsHello)
 				s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
@@ -57,7 +57,7 @@ func TestLastNodeStopsImmediately(t *testing.T) {
 		"others elect a new leader": {true, 3 * time.Second, 4 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+			withStandaloneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 				a.NoLeaderPossible = func() bool { return !c.othersAlive }
 				s := <-streams
 				testkit.Next(t, s, wire.IsHello)
@@ -93,7 +93,7 @@ func acceptAll(t *testing.T, s wire.Conn) <-chan scheduler.Request {
 						t.Error(err)
 					}
 					requests <- r
-					s.Send(&wire.Frame{Answer: &wire.Answer{ID: f.Request.ID}})
+					s.Send(&wire.Frame{Response: &wire.Response{ID: f.Request.ID}})
 				}
 			}
 		}
@@ -102,8 +102,8 @@ func acceptAll(t *testing.T, s wire.Conn) <-chan scheduler.Request {
 }
 
 // A second signal kills the executions still running on a stopping node, and the run records that.
-func TestDrainIsCutShort(t *testing.T) {
-	withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+func TestDrainIsInterrupted(t *testing.T) {
+	withStandaloneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
@@ -131,10 +131,10 @@ func TestDrainIsCutShort(t *testing.T) {
 	})
 }
 
-// A node whose removal is cancelled while an execution runs on it kills nothing, and accepts work
-// again.
+// If a node's removal is cancelled while an execution is running on it, the node kills no
+// executions and accepts work again.
 func TestDrainIsCancelled(t *testing.T) {
-	withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+	withStandaloneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
@@ -158,7 +158,7 @@ func TestDrainIsCancelled(t *testing.T) {
 			t.Errorf("the agent is still draining: %+v", u)
 		}
 		r := <-requests
-		if _, lease := r.(*scheduler.ExtendLease); lease {
+		if _, isLease := r.(*scheduler.ExtendLease); isLease {
 			r = <-requests
 		}
 		if result, ok := r.(*scheduler.ReportResult); !ok || result.Result.Value == nil {
@@ -172,7 +172,7 @@ func TestDrainIsCancelled(t *testing.T) {
 
 // A node that has closed its session opens a new one when its removal is cancelled.
 func TestAgentResumesAfterDrain(t *testing.T) {
-	withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+	withStandaloneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		oldSession := testkit.Next(t, s, wire.IsHello).Hello.Open.Session
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 10_000}})
@@ -198,7 +198,7 @@ func TestAgentResumesAfterDrain(t *testing.T) {
 // An assignment that arrives after the node has killed everything does not start, because it could
 // not finish.
 func TestNothingStartsAfterADrain(t *testing.T) {
-	withLoneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
+	withStandaloneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})

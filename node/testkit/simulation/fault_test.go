@@ -149,13 +149,13 @@ func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
 	})
 }
 
-// A repeated assignment of an execution that the agent already knows does not start it again,
-// whenever the assignment arrives.
+// A repeated assignment of an execution that the agent has already received does not start it
+// again, no matter when the assignment arrives.
 func TestSimKnownExecutionsAreNotStartedAgain(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		id := c.trigger("work", "1s")
-		c.eventually("the execution runs", time.Second, func() bool { return len(c.effects.of(id.String())) == 1 })
-		l, n := c.waitLeader(), c.node(c.effects.of(id.String())[0].node)
+		c.eventually("the execution runs", time.Second, func() bool { return len(c.effects.forExecution(id.String())) == 1 })
+		l, n := c.waitLeader(), c.node(c.effects.forExecution(id.String())[0].node)
 		resend := func() {
 			view := l.store.View()
 			l.coord.Leader().Agents.Conn(n.agent.Session()).Send(leader.AssignFrame(view, view.Execution(id)))
@@ -165,8 +165,8 @@ func TestSimKnownExecutionsAreNotStartedAgain(t *testing.T) {
 		c.awaitValue(id, 5*time.Second, `"1s"`)
 		time.Sleep(100 * time.Millisecond)
 		resend()
-		if got := len(c.effects.of(id.String())); got != 1 {
-			t.Errorf("%d bodies", got)
+		if got := len(c.effects.forExecution(id.String())); got != 1 {
+			t.Errorf("got %d bodies, want 1", got)
 		}
 	})
 }
@@ -185,7 +185,7 @@ func TestSimCancelReachesReconnectedAgents(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		c.simNet.change(func() { clear(c.simNet.cuts) })
-		c.eventually("the body is dead", 2*time.Second, func() bool { return c.effects.of(child.execution)[0].killed })
+		c.eventually("the body is dead", 2*time.Second, func() bool { return c.effects.forExecution(child.execution)[0].killed })
 	})
 }
 
@@ -211,14 +211,14 @@ func TestSimLeaderSurvivesTransientErrors(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		n := c.nodes[0]
 		for _, fault := range []string{"propose", "confirm"} {
-			n.sim.fail(fault, true)
+			n.sim.setFailing(fault, true)
 			triggered := make(chan struct{})
 			go func() { c.trigger("flow", "1ms"); close(triggered) }()
 			time.Sleep(time.Second)
 			// A request that changes nothing must be confirmed too.
 			go func() { _, _ = n.coord.Decide(t.Context(), &scheduler.LoseSession{Session: "none"}) }()
 			time.Sleep(time.Second)
-			n.sim.fail(fault, false)
+			n.sim.setFailing(fault, false)
 			select {
 			case <-triggered:
 			case <-time.After(10 * time.Second):
@@ -226,12 +226,12 @@ func TestSimLeaderSurvivesTransientErrors(t *testing.T) {
 			}
 		}
 		// A new leader starts with a barrier, and must retry if that fails.
-		n.sim.fail("barrier", true)
+		n.sim.setFailing("barrier", true)
 		n.coord.Stop()
 		n.coord.Start()
 		n.sim.events <- true
 		time.Sleep(2 * time.Second)
-		n.sim.fail("barrier", false)
+		n.sim.setFailing("barrier", false)
 		c.awaitValue(c.trigger("flow", "1ms"), 5*time.Second, `"1ms"`)
 	})
 }
@@ -241,9 +241,9 @@ func TestSimLeaderSurvivesTransientErrors(t *testing.T) {
 func TestSimAttemptsDoNotOverlap(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		id := c.trigger("work", "1m")
-		c.eventually("the execution runs", time.Second, func() bool { return len(c.effects.of(id.String())) == 1 })
+		c.eventually("the execution runs", time.Second, func() bool { return len(c.effects.forExecution(id.String())) == 1 })
 		l := c.waitLeader()
-		link := [2]string{l.name, c.effects.of(id.String())[0].node}
+		link := [2]string{l.name, c.effects.forExecution(id.String())[0].node}
 		c.simNet.change(func() { c.simNet.cuts[link] = true })
 		w := l.store.View().WorkspaceByName("p", "w").ID
 		rerun := &scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: id.StepID().String()}
@@ -253,12 +253,12 @@ func TestSimAttemptsDoNotOverlap(t *testing.T) {
 		time.Sleep(time.Second)
 		c.simNet.change(func() { clear(c.simNet.cuts) })
 		id.Attempt = 2
-		c.eventually("the second attempt runs", 5*time.Second, func() bool { return len(c.effects.of(id.String())) == 1 })
+		c.eventually("the second attempt runs", 5*time.Second, func() bool { return len(c.effects.forExecution(id.String())) == 1 })
 		id.Attempt = 1
-		first := c.effects.of(id.String())[0]
+		first := c.effects.forExecution(id.String())[0]
 		id.Attempt = 2
-		if second := c.effects.of(id.String())[0]; first.end == 0 || second.start < first.end {
-			t.Errorf("the first attempt lived until %v, the second started at %v", first.end, second.start)
+		if second := c.effects.forExecution(id.String())[0]; first.end == 0 || second.start < first.end {
+			t.Errorf("the first attempt ran until %v, but the second started at %v", first.end, second.start)
 		}
 	})
 }

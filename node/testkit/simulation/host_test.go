@@ -26,16 +26,16 @@ type simHost struct {
 	failing map[string]bool
 }
 
-// fail makes proposals or confirmations fail immediately, as they do during an unsuccessful
+// setFailing makes proposals or confirmations fail immediately, as they do during an unsuccessful
 // leadership transfer, or while the connections for confirmations are down but Raft's connections
 // are up.
-func (h *simHost) fail(op string, fails bool) {
+func (h *simHost) setFailing(op string, fails bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.failing[op] = fails
 }
 
-func (h *simHost) fails(op string) bool {
+func (h *simHost) isFailing(op string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.failing[op]
@@ -56,7 +56,7 @@ func (h *simHost) stop() { h.cancel(); h.wg.Wait() }
 func (h *simHost) forward() {
 	for {
 		select {
-		case leads := <-h.Host.LeadershipEvents():
+		case isLeader := <-h.Host.LeadershipEvents():
 			if h.frozen() {
 				h.gate()
 				select {
@@ -65,7 +65,7 @@ func (h *simHost) forward() {
 				}
 			}
 			select {
-			case h.events <- leads:
+			case h.events <- isLeader:
 			case <-h.ctx.Done():
 				return
 			}
@@ -85,7 +85,7 @@ func (h *simHost) LeadershipEvents() <-chan bool { return h.events }
 func (h *simHost) Propose(ctx context.Context, entry []byte) error {
 	h.gate()
 	defer h.gate()
-	if h.fails("propose") {
+	if h.isFailing("propose") {
 		return consensus.ErrNotLeader
 	}
 	return h.Host.Propose(ctx, entry)
@@ -94,7 +94,7 @@ func (h *simHost) Propose(ctx context.Context, entry []byte) error {
 func (h *simHost) Barrier(ctx context.Context) error {
 	h.gate()
 	defer h.gate()
-	if h.fails("barrier") {
+	if h.isFailing("barrier") {
 		return consensus.ErrNoQuorum
 	}
 	return h.Host.Barrier(ctx)
@@ -103,7 +103,7 @@ func (h *simHost) Barrier(ctx context.Context) error {
 func (h *simHost) ConfirmTerm(ctx context.Context) (consensus.Confirmation, error) {
 	h.gate()
 	defer h.gate()
-	if h.fails("confirm") {
+	if h.isFailing("confirm") {
 		return consensus.Confirmation{}, consensus.ErrNoQuorum
 	}
 	return h.Host.ConfirmTerm(ctx)

@@ -26,8 +26,8 @@ func (b *simBody) requestInput(req pyexec.InputRequest) (string, error) {
 	b.send(func() {
 		b.host.Input(req, func(r pyexec.InputReply, err error) { ch <- reply{r.InputID, err} })
 	})
-	a := receive(b, ch)
-	return a.id, a.err
+	resp := receive(b, ch)
+	return resp.id, resp.err
 }
 
 // awaitInput waits for the response to an input, or polls for it.
@@ -45,8 +45,8 @@ func (b *simBody) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
 	b.send(func() {
 		b.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- reply{o, err} })
 	})
-	a := receive(b, ch)
-	return a.out, a.err
+	resp := receive(b, ch)
+	return resp.out, resp.err
 }
 
 // inputPrograms returns the programs "ask", which requests an input and waits, and "poll", which
@@ -128,7 +128,7 @@ func TestSimInputs(t *testing.T) {
 // Inputs are withdrawn together even if they do not all fit in one entry.
 func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
 	const questions = 12
-	programs := map[string]program{"regrets": func(b *simBody, _ string) (string, error) {
+	programs := map[string]program{"withdraw": func(b *simBody, _ string) (string, error) {
 		var handles []pyexec.Handle
 		for range questions {
 			id, err := b.requestInput(pyexec.InputRequest{Template: strings.Repeat("?", 100<<10)})
@@ -142,7 +142,7 @@ func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
 		return "1", receive(b, ch)
 	}}
 	inCluster(t, 1, 1, programs, func(t *testing.T, c *simCluster) {
-		root := c.trigger("regrets", "")
+		root := c.trigger("withdraw", "")
 		c.awaitValue(root, 10*time.Second, `"1"`)
 		for n := range questions {
 			in := c.waitLeader().store.View().Input(state.InputID{Run: root.Run, Number: n + 1})
@@ -153,9 +153,9 @@ func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
 	})
 }
 
-// treeRequestsInput requests an input that other executions of the run may also request, waits, and
-// records the response.
-func treeRequestsInput(b *simBody, key string) error {
+// requestSharedInput requests an input that other executions of the run may also request, waits,
+// and records the response.
+func requestSharedInput(b *simBody, key string) error {
 	id, err := b.requestInput(pyexec.InputRequest{Template: "?", Key: key})
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// The lease that the tests run with.
+// The lease timings that the tests use.
 const (
 	simAbandon = scheduler.ShortLease * time.Millisecond
 	simFence   = simAbandon / 10 * 7
@@ -24,8 +24,8 @@ func (c *simCluster) startSpreadRun(childDuration string) (root state.ExecutionI
 	l := c.waitLeader()
 	others := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })
 	root = c.trigger("flow@"+others[0].name, others[1].name+" "+childDuration)
-	c.eventually("the child runs", 5*time.Second, func() bool { return len(c.effects.of(root.Run+":2:1")) == 1 })
-	return root, c.effects.of(root.Run + ":2:1")[0]
+	c.eventually("the child runs", 5*time.Second, func() bool { return len(c.effects.forExecution(root.Run+":2:1")) == 1 })
+	return root, c.effects.forExecution(root.Run + ":2:1")[0]
 }
 
 func (c *simCluster) node(name string) *simNode {
@@ -34,7 +34,7 @@ func (c *simCluster) node(name string) *simNode {
 			return n
 		}
 	}
-	c.t.Fatalf("there is no node %s", name)
+	c.t.Fatalf("node %s not found", name)
 	return nil
 }
 
@@ -49,13 +49,13 @@ func (c *simCluster) completedAt(id string) time.Duration {
 func TestSimNodeDies(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		root, child := c.startSpreadRun("1m")
-		died := c.clock()
+		diedAt := c.clock()
 		c.node(child.node).kill()
 		r := c.await(root, simAbandon+5*time.Second)
 		if r.Type != state.ResultError || !strings.Contains(r.Error.Message, "abandoned") {
 			t.Errorf("the parent ended with %v %+v", r.Type, r.Error)
 		}
-		if elapsed := c.completedAt(child.execution) - died; elapsed < simAbandon-2*agent.RenewInterval || elapsed > simAbandon+5*time.Second {
+		if elapsed := c.completedAt(child.execution) - diedAt; elapsed < simAbandon-2*agent.RenewInterval || elapsed > simAbandon+5*time.Second {
 			t.Errorf("abandoned %v after the node died", elapsed)
 		}
 	})
@@ -69,14 +69,14 @@ func TestSimRetryOnAnotherNode(t *testing.T) {
 		var root state.ExecutionID
 		var first effect
 		for first.node == "" || first.node == l.name {
-			root = c.trigger("sturdy@"+l.name, "3s")
-			c.eventually("the child runs", 5*time.Second, func() bool { return len(c.effects.of(root.Run+":2:1")) == 1 })
-			first = c.effects.of(root.Run + ":2:1")[0]
+			root = c.trigger("retrying@"+l.name, "3s")
+			c.eventually("the child runs", 5*time.Second, func() bool { return len(c.effects.forExecution(root.Run+":2:1")) == 1 })
+			first = c.effects.forExecution(root.Run + ":2:1")[0]
 		}
 		c.node(first.node).kill()
 		c.awaitValue(root, simAbandon+10*time.Second, `"3s"`)
-		retry := c.effects.of(root.Run + ":2:2")
-		if first = c.effects.of(first.execution)[0]; len(retry) != 1 || retry[0].node == first.node || retry[0].start < first.end {
+		retry := c.effects.forExecution(root.Run + ":2:2")
+		if first = c.effects.forExecution(first.execution)[0]; len(retry) != 1 || retry[0].node == first.node || retry[0].start < first.end {
 			t.Errorf("first %+v, then %+v", first, retry)
 		}
 	})
@@ -100,9 +100,9 @@ func TestSimDefer(t *testing.T) {
 		ran := 0
 		for _, root := range roots {
 			c.awaitValue(root, 5*time.Second, `"10ms"`)
-			ran += len(c.effects.of(root.Run + ":2:1"))
+			ran += len(c.effects.forExecution(root.Run + ":2:1"))
 		}
-		if last := c.effects.of(roots[2].Run + ":2:1"); ran != 1 || len(last) != 1 {
+		if last := c.effects.forExecution(roots[2].Run + ":2:1"); ran != 1 || len(last) != 1 {
 			t.Errorf("%d calls ran, and the last call ran %d times", ran, len(last))
 		}
 	})
@@ -111,20 +111,20 @@ func TestSimDefer(t *testing.T) {
 // A node freezes. Its supervisor kills its executions in time, its late messages change nothing,
 // and it recovers.
 func TestSimFrozenAgent(t *testing.T) {
-	for name, length := range map[string]string{"the body outlives the lease": "1m", "the result is pending": "3s"} {
+	for name, duration := range map[string]string{"the body outlives the lease": "1m", "the result is pending": "3s"} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-				root, child := c.startSpreadRun(length)
+				root, child := c.startSpreadRun(duration)
 				n := c.node(child.node)
-				frozen := c.clock()
+				frozenAt := c.clock()
 				n.freeze()
 				r := c.await(root, simAbandon+5*time.Second)
 				if r.Type != state.ResultError || !strings.Contains(r.Error.Message, "abandoned") {
 					t.Errorf("the parent ended with %v %+v", r.Type, r.Error)
 				}
-				end, abandoned := c.effects.of(child.execution)[0].end, c.completedAt(child.execution)
-				if end == 0 || end > frozen+simFence || end >= abandoned {
-					t.Errorf("frozen at %v: the body ended at %v, it was abandoned at %v", frozen, end, abandoned)
+				end, abandoned := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution)
+				if end == 0 || end > frozenAt+simFence || end >= abandoned {
+					t.Errorf("frozen at %v: the body ended at %v, it was abandoned at %v", frozenAt, end, abandoned)
 				}
 				time.Sleep(5 * time.Second)
 				n.thaw()
@@ -141,10 +141,10 @@ func TestSimFrozenAgent(t *testing.T) {
 // waitServing waits until a node runs executions again.
 func (c *simCluster) waitServing(n *simNode) {
 	c.t.Helper()
-	c.eventually(n.name+" executes again", 30*time.Second, func() bool {
+	c.eventually(n.name+" runs executions again", 30*time.Second, func() bool {
 		id := c.trigger("work", "50ms")
 		c.awaitValue(id, 20*time.Second, `"50ms"`)
-		return c.effects.of(id.String())[0].node == n.name
+		return c.effects.forExecution(id.String())[0].node == n.name
 	})
 }
 
@@ -176,7 +176,7 @@ func TestSimFrozenLeaderDoesNotAffectOtherNodes(t *testing.T) {
 		time.Sleep(12 * time.Second)
 		l.thaw()
 		for _, id := range ids {
-			if e := c.effects.of(id.String())[0]; e.node != l.name {
+			if e := c.effects.forExecution(id.String())[0]; e.node != l.name {
 				c.awaitValue(id, 40*time.Second, `"30s"`)
 			}
 		}
@@ -197,7 +197,7 @@ func TestSimIsolatedLeaderDoesNotAffectOtherNodes(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		c.isolate(l, false)
 		for _, id := range ids {
-			e := c.effects.of(id.String())[0]
+			e := c.effects.forExecution(id.String())[0]
 			if r := c.await(id, 40*time.Second); e.node != l.name && r.Type != state.ResultValue {
 				t.Errorf("%s on %s: %v", id, e.node, r.Type)
 			} else if e.node == l.name && (r.Type != state.ResultAbandoned || e.end > c.completedAt(id.String())) {
@@ -244,7 +244,7 @@ func TestSimDeposedLeaderExtendsNoLease(t *testing.T) {
 }
 
 func (n *simNode) fenceAt() time.Duration {
-	return n.agent.Snapshot().Fence
+	return n.agent.Snapshot().LeaseExpiry
 }
 
 // The lease is renewed just as it expires. Whatever the supervisor has done by then, bodies can run
@@ -283,7 +283,7 @@ func TestSimLeaseCountsFromSendTime(t *testing.T) {
 				c.isolateRaft(n, true)
 				id, _ := state.ParseExecutionID(child.execution)
 				c.await(id, simAbandon)
-				if end, at := c.effects.of(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > at {
+				if end, at := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > at {
 					t.Errorf("the body ended at %v, it was abandoned at %v", end, at)
 				}
 				c.isolate(n, false)
@@ -301,7 +301,7 @@ func TestSimAgentFencesWithoutSupervisor(t *testing.T) {
 		c.isolate(n, true)
 		id, _ := state.ParseExecutionID(child.execution)
 		c.await(id, simAbandon+5*time.Second)
-		if end, at := c.effects.of(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > at {
+		if end, at := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > at {
 			t.Errorf("the body ended at %v, it was abandoned at %v", end, at)
 		}
 		c.isolate(n, false)

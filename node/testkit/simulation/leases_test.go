@@ -21,8 +21,8 @@ import (
 // waitRunning waits until the first body of an execution is running, and returns it.
 func (c *simCluster) waitRunning(id string) effect {
 	c.t.Helper()
-	c.eventually(id+" runs", 20*time.Second, func() bool { return len(c.effects.of(id)) == 1 })
-	return c.effects.of(id)[0]
+	c.eventually(id+" runs", 20*time.Second, func() bool { return len(c.effects.forExecution(id)) == 1 })
+	return c.effects.forExecution(id)[0]
 }
 
 // waitLongLease waits until an execution has been granted the extended lease that it is entitled
@@ -30,7 +30,7 @@ func (c *simCluster) waitRunning(id string) effect {
 func (c *simCluster) waitLongLease(id string) {
 	c.t.Helper()
 	parsed, _ := state.ParseExecutionID(id)
-	c.eventually(id+" has its longer lease", 20*time.Second, func() bool { return c.waitLeader().store.View().Execution(parsed).Lease > 0 })
+	c.eventually(id+" has an extended lease", 20*time.Second, func() bool { return c.waitLeader().store.View().Execution(parsed).Lease > 0 })
 }
 
 func (c *simCluster) silentSince(n *simNode) int64 {
@@ -49,14 +49,14 @@ func TestSimPartitionedForAMinute(t *testing.T) {
 		var retried state.ExecutionID
 		first := effect{}
 		for first.node != n.name {
-			retried = c.trigger("sturdy@"+c.waitLeader().name, "20s")
+			retried = c.trigger("retrying@"+c.waitLeader().name, "20s")
 			first = c.waitRunning(retried.Run + ":2:1")
 		}
 		c.waitLongLease(long.execution)
 		session, partitionedAt := n.agent.Session(), c.clock()
 		c.isolate(n, true)
 		c.awaitValue(retried, time.Minute, `"20s"`)
-		first = c.effects.of(first.execution)[0]
+		first = c.effects.forExecution(first.execution)[0]
 		if retry := c.waitRunning(retried.Run + ":2:2"); retry.node == n.name || retry.start < first.end || retry.start > partitionedAt+simAbandon+5*time.Second {
 			t.Errorf("partitioned at %v: first %+v, then %+v", partitionedAt, first, retry)
 		}
@@ -86,7 +86,7 @@ func TestSimPartitionedBeforeAssignment(t *testing.T) {
 		}
 		c.isolate(others[0], false)
 		c.waitServing(others[0])
-		if got := c.effects.of(root.Run + ":2:1"); len(got) > 0 {
+		if got := c.effects.forExecution(root.Run + ":2:1"); len(got) > 0 {
 			t.Errorf("the execution started anyway: %+v", got)
 		}
 	})
@@ -126,7 +126,7 @@ func TestSimNodeIsDeclaredLost(t *testing.T) {
 			t.Errorf("a responsive node was declared lost: %v %+v", err, reply)
 		}
 		n.kill()
-		c.eventually("the silence is detected", simAbandon+5*time.Second, func() bool { return c.silentSince(n) > 0 })
+		c.eventually("the node is marked as out of contact", simAbandon+5*time.Second, func() bool { return c.silentSince(n) > 0 })
 		time.Sleep(time.Minute)
 		if r := c.waitLeader().store.View().Execution(root).Result; r != nil {
 			t.Errorf("the execution was abandoned before its lease had expired: %+v", r)
@@ -144,12 +144,12 @@ func TestSimNodeIsDeclaredLost(t *testing.T) {
 // nothing is killed or abandoned.
 func TestSimSoleVoterSleeps(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root := c.trigger("sturdy@n0", "20s")
+		root := c.trigger("retrying@n0", "20s")
 		c.waitRunning(root.Run + ":2:1")
 		time.Sleep(3 * time.Second)
-		c.slept.Add(int64(time.Hour))
+		c.suspendedFor.Add(int64(time.Hour))
 		c.awaitValue(root, time.Minute, `"20s"`)
-		if retries := c.effects.of(root.Run + ":2:2"); len(retries) > 0 {
+		if retries := c.effects.forExecution(root.Run + ":2:2"); len(retries) > 0 {
 			t.Errorf("the execution was retried: %+v", retries)
 		}
 	})
@@ -160,20 +160,20 @@ func TestSimSoleVoterSleeps(t *testing.T) {
 func TestSimNodesJoinSoleVoter(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		first := c.all()[0]
-		root := c.trigger("sturdy@n0", "40s")
+		root := c.trigger("retrying@n0", "40s")
 		firstAttempt := c.waitRunning(root.Run + ":2:1")
 		time.Sleep(8 * time.Second)
-		if !first.agent.Snapshot().Free {
+		if !first.agent.Snapshot().SoleVoter {
 			t.Error("the only voter is fenced")
 		}
 		c.add(3)
 		c.waitAllReady()
 		partitionedAt := c.clock()
 		c.isolate(first, true)
-		c.eventually("the retry runs elsewhere", 2*simAbandon, func() bool { return len(c.effects.of(root.Run+":2:2")) == 1 })
-		retry := c.effects.of(root.Run + ":2:2")[0]
-		if firstAttempt = c.effects.of(firstAttempt.execution)[0]; firstAttempt.end == 0 || firstAttempt.end > retry.start || firstAttempt.end < partitionedAt {
-			t.Errorf("partitioned at %v: the first attempt lived until %v, the second started at %v", partitionedAt, firstAttempt.end, retry.start)
+		c.eventually("the retry runs elsewhere", 2*simAbandon, func() bool { return len(c.effects.forExecution(root.Run+":2:2")) == 1 })
+		retry := c.effects.forExecution(root.Run + ":2:2")[0]
+		if firstAttempt = c.effects.forExecution(firstAttempt.execution)[0]; firstAttempt.end == 0 || firstAttempt.end > retry.start || firstAttempt.end < partitionedAt {
+			t.Errorf("partitioned at %v: the first attempt ran until %v, the second started at %v", partitionedAt, firstAttempt.end, retry.start)
 		}
 		c.isolate(first, false)
 		c.awaitValue(root, time.Minute, `"40s"`)
@@ -231,7 +231,7 @@ func (c *simCluster) add(n int) {
 func (c *simCluster) waitAllReady() {
 	c.t.Helper()
 	n := c.size
-	c.eventually("all nodes vote and execute", time.Minute, func() bool {
+	c.eventually("all nodes are voters and can run executions", time.Minute, func() bool {
 		l := c.leader()
 		if l == nil {
 			return false
@@ -257,7 +257,7 @@ func TestSimThreeHourPartition(t *testing.T) {
 		t.Skip("takes minutes: set COFLUX_SLOW=1")
 	}
 	programs := maps.Clone(simPrograms)
-	programs["trip"] = func(b *simBody, arg string) (string, error) {
+	programs["longLease"] = func(b *simBody, arg string) (string, error) {
 		node, duration, _ := strings.Cut(arg, " ")
 		h, err := b.submitWith(withOptions(map[string]any{"lease": (5 * time.Hour).Milliseconds()}), "work@"+node, duration)
 		if err != nil {
@@ -268,9 +268,9 @@ func TestSimThreeHourPartition(t *testing.T) {
 	inCluster(t, 3, 2, programs, func(t *testing.T, c *simCluster) {
 		l := c.waitLeader()
 		n := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })[0]
-		root := c.trigger("trip", n.name+" 90m")
+		root := c.trigger("longLease", n.name+" 90m")
 		for c.waitRunning(root.String()).node == n.name { // n is the node to be isolated
-			root = c.trigger("trip", n.name+" 90m")
+			root = c.trigger("longLease", n.name+" 90m")
 		}
 		c.waitRunning(root.Run + ":2:1")
 		c.waitLongLease(root.Run + ":2:1")

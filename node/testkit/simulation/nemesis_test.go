@@ -29,7 +29,7 @@ import (
 func TestSimNemesis(t *testing.T) {
 	t.Parallel()
 	if seed := simEnv(t, "COFLUX_SIM_SEED", 0); seed > 0 {
-		synctest.Test(t, func(t *testing.T) { nemesisRun(t, seed, t.Logf) })
+		synctest.Test(t, func(t *testing.T) { runNemesis(t, seed, t.Logf) })
 		return
 	}
 	seeds := uint64(10)
@@ -42,7 +42,7 @@ func TestSimNemesis(t *testing.T) {
 		t.Run("", func(t *testing.T) {
 			t.Parallel()
 			for seed := next.Add(1); seed <= seeds && !t.Failed(); seed = next.Add(1) {
-				synctest.Test(t, func(t *testing.T) { nemesisRun(t, seed, func(string, ...any) {}) })
+				synctest.Test(t, func(t *testing.T) { runNemesis(t, seed, func(string, ...any) {}) })
 				if t.Failed() {
 					t.Errorf("seed %d; replay: COFLUX_SIM_SEED=%d go test ./node/testkit/simulation -run TestSimNemesis -v", seed, seed)
 				}
@@ -70,13 +70,13 @@ type nemesis struct {
 	log     func(string, ...any)
 	clients sync.WaitGroup
 
-	mu    sync.Mutex // guards the rest
+	mu    sync.Mutex // guards the fields below
 	acked []state.ExecutionID
 	// faulted holds the nodes that had a fault that may have lost their executions.
 	faulted map[string]bool
 }
 
-func nemesisRun(t *testing.T, seed uint64, log func(string, ...any)) {
+func runNemesis(t *testing.T, seed uint64, log func(string, ...any)) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	c := newSimCluster(t, 1+rng.IntN(3))
 	c.encoded, c.programs = seed%2 == 0, map[string]program{"tree": tree}
@@ -147,7 +147,7 @@ func (n *nemesis) fault() {
 		n.log("%v isolate %s", n.clock(), victim.name)
 		n.markFaulted(victim)
 		n.isolate(victim, true)
-		n.undoLater(6000, func() { n.log("%v join %s", n.clock(), victim.name); n.isolate(victim, false) })
+		n.undoLater(6000, func() { n.log("%v reconnect %s", n.clock(), victim.name); n.isolate(victim, false) })
 	case 4, 5:
 		n.log("%v freeze %s", n.clock(), victim.name)
 		n.markFaulted(victim)
@@ -155,17 +155,17 @@ func (n *nemesis) fault() {
 		n.undoLater(6000, func() { n.log("%v thaw %s", n.clock(), victim.name); victim.thaw() })
 	case 6:
 		other := n.all()[n.rng.IntN(n.size)]
-		n.log("%v no frames from %s to %s", n.clock(), victim.name, other.name)
+		n.log("%v block frames from %s to %s", n.clock(), victim.name, other.name)
 		n.markFaulted(victim)
 		n.markFaulted(other)
 		link := [2]string{victim.name, other.name}
 		n.simNet.change(func() { n.simNet.cuts[link] = true })
 		n.undoLater(4000, func() { n.simNet.change(func() { n.simNet.cuts[link] = false }) })
 	case 7:
-		n.log("%v streams of %s", n.clock(), victim.name)
+		n.log("%v cut streams of %s", n.clock(), victim.name)
 		n.cutStreams(victim)
 	case 8:
-		n.log("%v transfer from %s", n.clock(), victim.name)
+		n.log("%v transfer leadership from %s", n.clock(), victim.name)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		_ = victim.host.TransferLeadership(ctx)
 		cancel()
@@ -210,7 +210,7 @@ func (n *nemesis) submit(r scheduler.Request) {
 			}
 		}
 	}
-	n.t.Errorf("%s was not answered within a minute", scheduler.Name(r))
+	n.t.Errorf("%s got no reply within a minute", scheduler.Name(r))
 }
 
 // quiesce waits until nothing is left to do.
@@ -272,11 +272,11 @@ func tree(b *simBody, arg string) (string, error) {
 		handles = append(handles, h)
 		b.sleep(time.Duration(r.IntN(30)) * time.Millisecond)
 	}
-	if err := treeWaits(b, r, handles); err != nil {
+	if err := waitForChildren(b, r, handles); err != nil {
 		return "", err
 	}
 	if r.IntN(8) == 0 {
-		if err := treeRequestsInput(b, []string{"", "k"}[r.IntN(2)]); err != nil {
+		if err := requestSharedInput(b, []string{"", "k"}[r.IntN(2)]); err != nil {
 			return "", err
 		}
 	}
@@ -289,8 +289,8 @@ func tree(b *simBody, arg string) (string, error) {
 	return b.job.ExecutionID, nil
 }
 
-// treeWaits waits for children in one of several ways.
-func treeWaits(b *simBody, r *rand.Rand, handles []string) error {
+// waitForChildren waits for children in one of several ways.
+func waitForChildren(b *simBody, r *rand.Rand, handles []string) error {
 	mode := r.IntN(6)
 	for i, h := range handles {
 		var err error

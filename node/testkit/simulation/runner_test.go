@@ -14,20 +14,20 @@ import (
 // effect records what one body actually did, independently of the engine.
 type effect struct {
 	execution, node string
-	start, end      time.Duration // end 0 = still alive
+	start, end      time.Duration // end is 0 while the body is running
 	killed          bool
 	outcome         string // a value, or "!" and an error
 }
 
 // effects records the bodies of a cluster in start order.
 type effects struct {
-	mu   sync.Mutex // guards all, and the entries
-	all  []*effect
-	read []reading
+	mu       sync.Mutex // guards all, and the entries
+	all      []*effect
+	observed []observedOutcome
 }
 
-// reading is an outcome that a body received.
-type reading struct{ reader, execution, status, value string }
+// observedOutcome is an outcome that a body received.
+type observedOutcome struct{ reader, execution, status, value string }
 
 func (l *effects) recordStart(execution, node string, at time.Duration) *effect {
 	l.mu.Lock()
@@ -62,8 +62,8 @@ func (l *effects) list() []effect {
 	return out
 }
 
-// of returns the bodies of one execution in start order.
-func (l *effects) of(execution string) (out []effect) {
+// forExecution returns the bodies of one execution in start order.
+func (l *effects) forExecution(execution string) (out []effect) {
 	for _, e := range l.list() {
 		if e.execution == execution {
 			out = append(out, e)
@@ -77,14 +77,14 @@ func (l *effects) of(execution string) (out []effect) {
 type simRunner struct {
 	node *simNode
 
-	mu           sync.Mutex // guards the rest
+	mu           sync.Mutex // guards the fields below
 	bodies       map[string]*simBody
 	fenced       bool // Run refuses until Revive
 	exited       bool // the node's process has ended
 	unsupervised bool // the supervisor has been removed
 	deadline     time.Duration
 	timer        *time.Timer
-	extra        map[string]time.Duration // lease extensions beyond deadline, by execution
+	extensions   map[string]time.Duration // lease extensions beyond deadline, by execution
 }
 
 var _ agent.Runner = (*simRunner)(nil)
@@ -99,7 +99,7 @@ func (r *simRunner) Run(job pyexec.Job, host pyexec.Caller) error {
 	case r.fenced:
 		return pyexec.ErrFenced
 	case r.bodies[job.ExecutionID] != nil:
-		return fmt.Errorf("execution %s is running already", job.ExecutionID)
+		return fmt.Errorf("execution %s is already running", job.ExecutionID)
 	case r.deadline > 0 && r.node.c.clock() >= r.deadline:
 		r.node.c.wg.Go(host.Lost)
 		return nil
@@ -156,7 +156,7 @@ func (r *simRunner) AliveUntil(nanos int64) {
 func (r *simRunner) Extend(execution string, extension time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.extra[execution] = extension
+	r.extensions[execution] = extension
 	r.armLocked()
 }
 
@@ -186,7 +186,7 @@ func (r *simRunner) armLocked() {
 	next := time.Duration(math.MaxInt64)
 	for id, b := range r.bodies {
 		if !b.isDead() {
-			next = min(next, r.deadline+r.extra[id])
+			next = min(next, r.deadline+r.extensions[id])
 		}
 	}
 	if next < math.MaxInt64 {
@@ -209,7 +209,7 @@ func (r *simRunner) expireLeases() {
 	r.mu.Lock()
 	var expired []*simBody
 	for id, b := range r.bodies {
-		if !r.fenced && !r.exited && r.deadline > 0 && r.node.c.clock() >= r.deadline+r.extra[id] {
+		if !r.fenced && !r.exited && r.deadline > 0 && r.node.c.clock() >= r.deadline+r.extensions[id] {
 			expired = append(expired, b)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // which nodes are partitioned from each other and which are frozen. Messages in flight are kept and
 // arrive when the link is restored, as with TCP.
 type simNet struct {
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	cuts    map[[2]string]bool
 	frozen  map[string]bool
 	changed chan struct{} // closed and replaced at every change
@@ -66,8 +66,8 @@ func (n *simNet) waitUntil(done <-chan struct{}, ok func() bool) bool {
 // socketFrames is roughly how many frames a socket buffers for a process that does not read.
 const socketFrames = 64
 
-// open reports whether frames from one end reach the other now.
-func (n *simNet) open(from, to *simEnd) bool {
+// canDeliver reports whether frames from one end can currently reach the other.
+func (n *simNet) canDeliver(from, to *simEnd) bool {
 	if from.pipe.hung || n.cuts[[2]string{from.node.name, to.node.name}] || n.frozen[from.node.name] {
 		return false
 	}
@@ -117,7 +117,7 @@ func (p *simPipe) pump(from, to *simEnd) {
 		if err == nil {
 			time.Sleep(p.net.delay())
 		}
-		if !p.net.waitUntil(p.dead, func() bool { return p.net.open(from, to) }) {
+		if !p.net.waitUntil(p.dead, func() bool { return p.net.canDeliver(from, to) }) {
 			return
 		}
 		if err != nil {

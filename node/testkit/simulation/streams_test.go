@@ -20,7 +20,7 @@ import (
 
 // simStreams collects the messages that a body receives about its streams.
 type simStreams struct {
-	mu     sync.Mutex // guards the rest
+	mu     sync.Mutex // guards the fields below
 	wake   chan struct{}
 	credit int64
 	closed bool // whether the stream was forcibly closed
@@ -74,22 +74,22 @@ func (b *simBody) produce(n int, buffer int64, pause time.Duration, opened func(
 	}
 	ch := make(chan reply, 1)
 	b.send(func() { b.host.OpenStream(req, s, func(r pyexec.StreamReply, err error) { ch <- reply{r, err} }) })
-	a := receive(b, ch)
-	if a.err != nil {
-		return a.err
+	resp := receive(b, ch)
+	if resp.err != nil {
+		return resp.err
 	}
-	opened(a.ID)
-	for item := a.Head + 1; ; item++ {
+	opened(resp.ID)
+	for item := resp.Head + 1; ; item++ {
 		if buffer >= 0 {
 			b.waitUntil(s, func() bool { return s.credit > 0 })
 			s.change(func() { s.credit-- })
 		}
 		if item == int64(n) {
-			b.send(func() { b.host.CloseStream(a.Index, nil) })
+			b.send(func() { b.host.CloseStream(resp.Index, nil) })
 			return nil
 		}
 		b.send(func() {
-			b.host.StreamItem(a.Index, pyexec.StreamItem{Number: item, Value: pyexec.Inline(fmt.Append(nil, item))}, func() {})
+			b.host.StreamItem(resp.Index, pyexec.StreamItem{Number: item, Value: pyexec.Inline(fmt.Append(nil, item))}, func() {})
 		})
 		b.sleep(pause)
 	}
@@ -114,14 +114,14 @@ func (b *simBody) read(id string, stride pyexec.Stride, pause time.Duration) (it
 			b.send(func() { b.host.AckStream(req.Subscription, item.Number) })
 		}
 		if len(next) == 0 {
-			b.send(func() { b.host.LeaveStream(req.Subscription) })
+			b.send(func() { b.host.UnsubscribeStream(req.Subscription) })
 			return items, s.reason
 		}
 	}
 }
 
-// streamed holds the programs that yield values while they run.
-var streamed = map[string]program{
+// streamPrograms holds the programs that yield values while they run.
+var streamPrograms = map[string]program{
 	// pair starts two readers of a stream and returns what both saw. Its argument is "ITEMS
 	// BUFFER".
 	"pair": func(b *simBody, arg string) (string, error) {
@@ -147,7 +147,7 @@ var streamed = map[string]program{
 			seen = append(seen, value)
 		}
 		if seen[0] != seen[1] {
-			return "", errors.New("two readers have seen different items")
+			return "", errors.New("the two readers saw different items")
 		}
 		return seen[0], receive(b, written)
 	},
@@ -194,8 +194,9 @@ var streamed = map[string]program{
 			}
 		}
 	},
-	// wrong yields an item that cannot be stored, and continues until its reader has seen the end.
-	"wrong": func(b *simBody, _ string) (string, error) {
+	// badItem yields an item that cannot be stored, and continues until its reader has seen the
+	// end.
+	"badItem": func(b *simBody, _ string) (string, error) {
 		opened := make(chan string, 1)
 		go func() { _ = b.produce(1_000, -1, time.Millisecond, func(id string) { opened <- id }) }()
 		id := receive(b, opened)
@@ -218,7 +219,7 @@ var streamed = map[string]program{
 func TestSimStreams(t *testing.T) {
 	for _, buffer := range []int{-1, 0, 7} {
 		t.Run(fmt.Sprint("buffer ", buffer), func(t *testing.T) {
-			inCluster(t, 3, 2, streamed, func(t *testing.T, c *simCluster) {
+			inCluster(t, 3, 2, streamPrograms, func(t *testing.T, c *simCluster) {
 				id := c.trigger("pair", fmt.Sprint("1500 ", buffer))
 				for range 3 {
 					time.Sleep(400 * time.Millisecond)
@@ -234,7 +235,7 @@ func TestSimStreams(t *testing.T) {
 func TestSimStreamsWhileConnectionsBreak(t *testing.T) {
 	for _, buffer := range []int{0, 3} {
 		t.Run(fmt.Sprint("buffer ", buffer), func(t *testing.T) {
-			inCluster(t, 3, 2, streamed, func(t *testing.T, c *simCluster) {
+			inCluster(t, 3, 2, streamPrograms, func(t *testing.T, c *simCluster) {
 				id := c.trigger("pair", fmt.Sprint("600 ", buffer))
 				for range 40 {
 					time.Sleep(time.Duration(rand.IntN(60)) * time.Millisecond)
@@ -249,7 +250,7 @@ func TestSimStreamsWhileConnectionsBreak(t *testing.T) {
 
 // Many pairs share few slots.
 func TestSimManyStreamsOnFewSlots(t *testing.T) {
-	inCluster(t, 1, 2, streamed, func(t *testing.T, c *simCluster) {
+	inCluster(t, 1, 2, streamPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
 		for range 30 {
 			ids = append(ids, c.trigger("pair", "20 0"))
@@ -262,8 +263,8 @@ func TestSimManyStreamsOnFewSlots(t *testing.T) {
 
 // Readers do not wait for the exit of a process whose items are refused.
 func TestSimStreamsWithARefusedItem(t *testing.T) {
-	inCluster(t, 1, 2, streamed, func(t *testing.T, c *simCluster) {
-		r := c.await(c.trigger("wrong", "x"), time.Minute)
+	inCluster(t, 1, 2, streamPrograms, func(t *testing.T, c *simCluster) {
+		r := c.await(c.trigger("badItem", "x"), time.Minute)
 		if r == nil || r.Value == nil || !strings.HasSuffix(string(r.Value.Data), ` errored"`) {
 			t.Errorf("the reader saw %+v", r)
 		}
@@ -272,7 +273,7 @@ func TestSimStreamsWithARefusedItem(t *testing.T) {
 
 // Two loops of one execution over one stream do not wait for each other.
 func TestSimTwoLoopsOverAStream(t *testing.T) {
-	inCluster(t, 1, 2, streamed, func(t *testing.T, c *simCluster) {
+	inCluster(t, 1, 2, streamPrograms, func(t *testing.T, c *simCluster) {
 		c.awaitValue(c.trigger("zipped", "20"), time.Minute, `"19 complete"`)
 	})
 }
@@ -280,7 +281,7 @@ func TestSimTwoLoopsOverAStream(t *testing.T) {
 // One slot is enough for a writer and its readers, because executions that wait for each other hold
 // no slot.
 func TestSimStreamsNeedNoSlotToWait(t *testing.T) {
-	inCluster(t, 1, 1, streamed, func(t *testing.T, c *simCluster) {
+	inCluster(t, 1, 1, streamPrograms, func(t *testing.T, c *simCluster) {
 		c.awaitValue(c.trigger("pair", "20 0"), time.Minute, `"20 complete"`)
 	})
 }
@@ -288,18 +289,18 @@ func TestSimStreamsNeedNoSlotToWait(t *testing.T) {
 // When the writer's node is lost, readers get the committed items and then the end of the stream.
 // Late readers see the same.
 func TestSimStreamsFromLostNode(t *testing.T) {
-	inCluster(t, 3, 2, streamed, func(t *testing.T, c *simCluster) {
+	inCluster(t, 3, 2, streamPrograms, func(t *testing.T, c *simCluster) {
 		c.bodyReports = make(chan string, 1)
 		writer := c.trigger("lost", "x")
 		stream := <-c.bodyReports
 		early := c.trigger("reader", stream)
-		for c.effects.of(early.String()) == nil || c.effects.of(early.String())[0].node == c.effects.of(writer.String())[0].node {
+		for c.effects.forExecution(early.String()) == nil || c.effects.forExecution(early.String())[0].node == c.effects.forExecution(writer.String())[0].node {
 			time.Sleep(50 * time.Millisecond) // a reader that dies with the writer reports nothing
 			early = c.trigger("reader", stream)
 			c.waitRunning(early.String())
 		}
 		time.Sleep(time.Second)
-		c.node(c.effects.of(writer.String())[0].node).kill()
+		c.node(c.effects.forExecution(writer.String())[0].node).kill()
 		first := c.await(early, time.Minute)
 		second := c.await(c.trigger("reader", stream), time.Minute)
 		if first == nil || second == nil || first.Value == nil || second.Value == nil || string(first.Value.Data) != string(second.Value.Data) {
@@ -315,7 +316,7 @@ func TestSimStreamsFromLostNode(t *testing.T) {
 		view := c.waitLeader().store.View()
 		chunks := slices.Collect(view.Chunks(id, 0))
 		if !slices.IsSortedFunc(chunks, func(a, b *state.Chunk) int { return cmp.Compare(a.Next(), b.First+1) }) {
-			t.Error("the chunks leave a gap")
+			t.Error("the chunks are not contiguous")
 		}
 	})
 }

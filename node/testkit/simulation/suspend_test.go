@@ -12,16 +12,16 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// memoized calls work with memoization, so that every attempt finds the same call.
+// memoized calls work with memoization, so that every attempt reuses the same call.
 func (b *simBody) memoized(arg string) (string, error) {
 	return b.submitWith(withOptions(map[string]any{"memo": true}), "work", arg)
 }
 
-// suspended holds the programs that suspend.
-var suspended = map[string]program{
+// suspendPrograms holds the programs that suspend.
+var suspendPrograms = map[string]program{
 	"work": work,
-	// frugal waits for calls of work with the given durations: "TIMEOUT WORK..."
-	"frugal": func(b *simBody, arg string) (string, error) {
+	// awaitWork waits for calls of work with the given durations: "TIMEOUT WORK..."
+	"awaitWork": func(b *simBody, arg string) (string, error) {
 		words := strings.Fields(arg)
 		timeout, err := time.ParseDuration(words[0])
 		if err != nil {
@@ -40,13 +40,13 @@ var suspended = map[string]program{
 		case err != nil:
 			return "", err
 		case out == nil:
-			b.sleep(time.Second) // a reply right before the end
-			return "", errors.New("the process lives on")
+			b.sleep(time.Second) // a reply may arrive just before the process is killed
+			return "", errors.New("the process is still running")
 		}
 		return outcomeText(out)
 	},
-	// dozes suspends itself twice.
-	"dozes": func(b *simBody, arg string) (string, error) {
+	// suspendTwice suspends itself twice.
+	"suspendTwice": func(b *simBody, arg string) (string, error) {
 		if strings.HasSuffix(b.job.ExecutionID, ":3") {
 			return arg, nil
 		}
@@ -62,7 +62,7 @@ var suspended = map[string]program{
 			return "", err
 		}
 		b.sleep(time.Minute)
-		return "", errors.New("the process lives on")
+		return "", errors.New("the process is still running")
 	},
 	// both waits in two threads, one of them without a timeout.
 	"both": func(b *simBody, arg string) (string, error) {
@@ -82,7 +82,7 @@ var suspended = map[string]program{
 			})
 		}
 		b.sleep(time.Minute)
-		return "", errors.New("the process lives on")
+		return "", errors.New("the process is still running")
 	},
 	// first waits for the second of two executions that were submitted elsewhere, and then for
 	// either.
@@ -98,8 +98,8 @@ var suspended = map[string]program{
 		_, err = b.waitAny(-1, "Rnone:1:1", handles[0], handles[1])
 		return fmt.Sprint(out.Winner, " ", err), nil
 	},
-	// waits returns how long a wait with the given timeout takes.
-	"waits": func(b *simBody, arg string) (string, error) {
+	// timedWait returns how long a wait with the given timeout takes.
+	"timedWait": func(b *simBody, arg string) (string, error) {
 		h, err := b.submit("work", "1h")
 		if err != nil {
 			return "", err
@@ -126,7 +126,7 @@ func (c *simCluster) attempts(id state.ExecutionID) (n int) {
 
 // A wait that times out suspends the execution, which resumes when one of the handles is final.
 func TestSimSuspendingWaits(t *testing.T) {
-	inCluster(t, 1, 2, suspended, func(t *testing.T, c *simCluster) {
+	inCluster(t, 1, 2, suspendPrograms, func(t *testing.T, c *simCluster) {
 		for arg, want := range map[string]struct {
 			value    string
 			attempts int
@@ -141,7 +141,7 @@ func TestSimSuspendingWaits(t *testing.T) {
 			"0s 1ms 1ms":         {"", 0},
 			"100ms 99ms 5s 98ms": {"", 0},
 		} {
-			id := c.trigger("frugal", arg)
+			id := c.trigger("awaitWork", arg)
 			if r := c.await(id, time.Minute); r == nil || r.Type != state.ResultValue || want.value != "" && string(r.Value.Data) != fmt.Sprintf("%q", want.value) {
 				t.Errorf("%s returned %+v", arg, r)
 			}
@@ -154,17 +154,17 @@ func TestSimSuspendingWaits(t *testing.T) {
 
 // All waits of a suspended execution get an empty reply before its process exits.
 func TestSimSuspensionAnswersAllWaits(t *testing.T) {
-	inCluster(t, 1, 1, suspended, func(t *testing.T, c *simCluster) {
+	inCluster(t, 1, 1, suspendPrograms, func(t *testing.T, c *simCluster) {
 		c.bodyReports = make(chan string, 4)
 		c.awaitValue(c.trigger("both", "x"), time.Minute, `"x"`)
 		for range 2 {
 			select {
 			case got := <-c.bodyReports:
 				if got != "<nil> <nil>" {
-					t.Errorf("a wait was answered with %s", got)
+					t.Errorf("a wait returned %s", got)
 				}
 			default:
-				t.Error("a wait was not answered")
+				t.Error("a wait got no reply")
 			}
 		}
 	})
@@ -172,17 +172,17 @@ func TestSimSuspensionAnswersAllWaits(t *testing.T) {
 
 // One slot is enough for any number of waiters, because suspended executions hold no process.
 func TestSimSuspendedExecutionsHoldNoProcess(t *testing.T) {
-	inCluster(t, 1, 1, suspended, func(t *testing.T, c *simCluster) {
+	inCluster(t, 1, 1, suspendPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
 		for n := range 60 {
-			ids = append(ids, c.trigger("frugal", fmt.Sprintf("0s %dms", 100+n)))
+			ids = append(ids, c.trigger("awaitWork", fmt.Sprintf("0s %dms", 100+n)))
 		}
 		for _, id := range ids {
 			if r := c.await(id, time.Minute); r.Type != state.ResultValue {
 				t.Errorf("%s ended as %+v", id, r)
 			}
 		}
-		c.sweepEffects(func(open map[string]effect) {
+		c.forEachStartTime(func(open map[string]effect) {
 			if len(open) > 3 {
 				t.Errorf("%d concurrent processes", len(open))
 			}
@@ -193,10 +193,10 @@ func TestSimSuspendedExecutionsHoldNoProcess(t *testing.T) {
 // The next attempt starts once the previous attempt's process has exited and the delay has passed,
 // regardless of leader changes.
 func TestSimSuspensionAcrossLeaderChanges(t *testing.T) {
-	inCluster(t, 3, 2, suspended, func(t *testing.T, c *simCluster) {
+	inCluster(t, 3, 2, suspendPrograms, func(t *testing.T, c *simCluster) {
 		start := c.clock()
-		id := c.trigger("dozes", "2s")
-		waits := c.trigger("frugal", "1s 8s")
+		id := c.trigger("suspendTwice", "2s")
+		waiter := c.trigger("awaitWork", "1s 8s")
 		time.Sleep(900 * time.Millisecond)
 		c.waitLeader().freeze()
 		for range 2 {
@@ -210,14 +210,14 @@ func TestSimSuspensionAcrossLeaderChanges(t *testing.T) {
 		if took := c.clock() - start; took < 4*time.Second {
 			t.Errorf("two delays of 2s took %v", took)
 		}
-		if r := c.await(waits, 60*time.Second); r.Type != state.ResultValue && r.Type != state.ResultAbandoned {
+		if r := c.await(waiter, 60*time.Second); r.Type != state.ResultValue && r.Type != state.ResultAbandoned {
 			t.Errorf("%+v", r)
 		}
-		for _, root := range []state.ExecutionID{id, waits} {
+		for _, root := range []state.ExecutionID{id, waiter} {
 			var prev *effect
 			for attempt := 1; attempt <= c.attempts(root); attempt++ {
 				root.Attempt = attempt
-				for _, e := range c.effects.of(root.String()) {
+				for _, e := range c.effects.forExecution(root.String()) {
 					if prev != nil && (prev.end == 0 || prev.end > e.start) {
 						t.Errorf("%s started while %s was alive", e.execution, prev.execution)
 					}
@@ -231,10 +231,10 @@ func TestSimSuspensionAcrossLeaderChanges(t *testing.T) {
 // If several handles are final, the first wins, even if the agent was notified only of another. One
 // unknown handle fails the whole wait.
 func TestSimFirstFinalHandleWins(t *testing.T) {
-	inCluster(t, 3, 2, suspended, func(t *testing.T, c *simCluster) {
+	inCluster(t, 3, 2, suspendPrograms, func(t *testing.T, c *simCluster) {
 		var handles []string
 		for range 2 {
-			id := c.trigger("waits", "0s")
+			id := c.trigger("timedWait", "0s")
 			c.awaitValue(id, time.Minute, `"0s"`)
 			handles = append(handles, id.String())
 		}
@@ -246,10 +246,10 @@ func TestSimFirstFinalHandleWins(t *testing.T) {
 
 // The timeout of a wait keeps running across leader changes.
 func TestSimWaitTimeoutSurvivesLeaderChanges(t *testing.T) {
-	inCluster(t, 3, 4, suspended, func(t *testing.T, c *simCluster) {
+	inCluster(t, 3, 4, suspendPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
 		for range 3 {
-			ids = append(ids, c.trigger("waits", "6s"))
+			ids = append(ids, c.trigger("timedWait", "6s"))
 		}
 		for range 3 {
 			time.Sleep(1500 * time.Millisecond)
@@ -264,10 +264,10 @@ func TestSimWaitTimeoutSurvivesLeaderChanges(t *testing.T) {
 // If a handle becomes final between the timeout of a wait and the decision, the next attempt starts
 // immediately.
 func TestSimCompletionsRaceSuspensions(t *testing.T) {
-	inCluster(t, 1, 2, suspended, func(t *testing.T, c *simCluster) {
+	inCluster(t, 1, 2, suspendPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
 		for n := range 40 {
-			ids = append(ids, c.trigger("frugal", fmt.Sprintf("%dms %dms", 20+n%5, 18+n%7)))
+			ids = append(ids, c.trigger("awaitWork", fmt.Sprintf("%dms %dms", 20+n%5, 18+n%7)))
 		}
 		for _, id := range ids {
 			if r := c.await(id, time.Minute); r.Type != state.ResultValue {

@@ -36,19 +36,19 @@ func (b *simBody) suspendUntilItem(stream string, item int) error {
 
 // suspendingReaders holds the programs whose reader suspends while no item is available.
 var suspendingReaders = map[string]program{
-	// rests yields the numbers below 60, at intervals longer than its reader's timeout.
-	"rests": func(b *simBody, _ string) (string, error) {
+	// slowWriter yields the numbers below 60, at intervals longer than its reader's timeout.
+	"slowWriter": func(b *simBody, _ string) (string, error) {
 		opened, written := make(chan string, 1), make(chan error, 1)
 		go func() { written <- b.produce(60, 0, 2*agent.MinItemWait, func(id string) { opened <- id }) }()
-		reader, err := b.submit("adds", receive(b, opened))
+		reader, err := b.submit("sumItems", receive(b, opened))
 		if err != nil {
 			return "", err
 		}
 		seen, err := b.result(reader)
 		return seen, errors.Join(err, receive(b, written))
 	},
-	// adds counts and sums the items. It checkpoints both after each item.
-	"adds": func(b *simBody, id string) (string, error) {
+	// sumItems counts and sums the items. It checkpoints both after each item.
+	"sumItems": func(b *simBody, id string) (string, error) {
 		count, sum := b.loadCheckpoint("count"), b.loadCheckpoint("sum")
 		s := &simStreams{wake: make(chan struct{}, 1)}
 		b.lastRequest++
@@ -76,7 +76,7 @@ var suspendingReaders = map[string]program{
 			case reason != "":
 				return "", errors.New(reason)
 			case !b.hasItem(id, count):
-				b.send(func() { b.host.LeaveStream(req.Subscription) })
+				b.send(func() { b.host.UnsubscribeStream(req.Subscription) })
 				return "", b.suspendUntilItem(id, count)
 			default:
 				b.waitUntil(s, func() bool { return len(s.items) > 0 || s.reason != "" })
@@ -89,7 +89,7 @@ var suspendingReaders = map[string]program{
 // connections break. The writer continues because a reader is waiting, although none is reading.
 func TestSimReadersThatSuspend(t *testing.T) {
 	inCluster(t, 3, 2, suspendingReaders, func(t *testing.T, c *simCluster) {
-		id := c.trigger("rests", "x")
+		id := c.trigger("slowWriter", "x")
 		for range 12 {
 			time.Sleep(time.Duration(rand.IntN(900)) * time.Millisecond)
 			live := c.live()

@@ -38,7 +38,7 @@ func TestSimTriggers(t *testing.T) {
 	for seed := first; seed <= last && !t.Failed(); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			dir := t.TempDir()
-			synctest.Test(t, func(t *testing.T) { triggersRun(t, seed, dir) })
+			synctest.Test(t, func(t *testing.T) { runTriggerSimulation(t, seed, dir) })
 		})
 	}
 }
@@ -55,7 +55,7 @@ type triggerFixture struct {
 	rows     atomic.Int64
 }
 
-func triggersRun(t *testing.T, seed uint64, dir string) {
+func runTriggerSimulation(t *testing.T, seed uint64, dir string) {
 	c := newSimCluster(t, 4)
 	c.encoded, c.shortLease = seed%2 == 0, 3_000
 	w := &triggerFixture{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, faulted: map[string]bool{}}, folder: filepath.Join(dir, "drop"), name: "file"}
@@ -75,7 +75,7 @@ func triggersRun(t *testing.T, seed uint64, dir string) {
 		w.addEvents()
 		w.fault()
 		w.sleepUpTo(1500)
-		w.disturb()
+		w.injectTriggerFault()
 	}
 	w.heal()
 	for _, n := range c.all() {
@@ -86,7 +86,7 @@ func triggersRun(t *testing.T, seed uint64, dir string) {
 			t.Logf("%d files, %d rows; the latest polls: %+v", w.files, w.rows.Load(), l.coord.Leader().PollStatuses(w.workspace()))
 		}
 	}()
-	w.eventually("all files and rows have their runs", 3*time.Minute, func() bool {
+	w.eventually("all files and rows have runs", 3*time.Minute, func() bool {
 		l := w.leader()
 		return l != nil && w.started(l, "row") >= w.rows.Load() && w.started(l, w.name) >= int64(w.files+w.versions)
 	})
@@ -160,8 +160,8 @@ func (w *triggerFixture) replace() {
 	w.versions++
 }
 
-// disturb injects one of the faults that affect only triggers.
-func (w *triggerFixture) disturb() {
+// injectTriggerFault injects one of the faults that affect only triggers.
+func (w *triggerFixture) injectTriggerFault() {
 	switch w.rng.IntN(8) {
 	case 0:
 		skew := time.Duration(w.rng.IntN(3)-1) * time.Hour
@@ -210,7 +210,7 @@ func (w *triggerFixture) row(b *simBody, _ string) (string, error) {
 		})
 	}
 	if b.sleep(time.Duration(rng.IntN(1500)) * time.Millisecond); rng.IntN(6) == 0 {
-		return "", errors.New("the database is away")
+		return "", errors.New("the database is unavailable")
 	}
 	return "", nil
 }
@@ -244,8 +244,8 @@ func (w *triggerFixture) checkRunCounts() {
 		}
 	}
 	for t := range v.AllTriggers() {
-		for a := range v.TriggerEvents(t) {
-			w.t.Errorf("a trigger event is left: %s of %s", a.Description, a.Trigger)
+		for event := range v.TriggerEvents(t) {
+			w.t.Errorf("leftover trigger event: %s of %s", event.Description, event.Trigger)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func TestSimWebhooks(t *testing.T) {
 	}
 	for seed := first; seed <= last && !t.Failed(); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { webhooksRun(t, seed) })
+			synctest.Test(t, func(t *testing.T) { runWebhookSimulation(t, seed) })
 		})
 	}
 }
@@ -48,10 +48,10 @@ type webhookSenders struct {
 	sending sync.WaitGroup
 
 	ackMu sync.Mutex
-	acks  map[string][]string // the acknowledged runs by the name of the delivery
+	acks  map[string][]string // the acknowledged runs, by delivery name
 }
 
-func webhooksRun(t *testing.T, seed uint64) {
+func runWebhookSimulation(t *testing.T, seed uint64) {
 	c := newSimCluster(t, 4)
 	c.encoded, c.shortLease = seed%2 == 0, 3_000
 	c.programs = map[string]program{"hook": func(*simBody, string) (string, error) { return "done", nil }}

@@ -39,7 +39,7 @@ export function parse(text) {
   );
 }
 
-/** In milliseconds. A node that hangs must not appear healthy. */
+/** The request timeout in milliseconds, so that a hung node does not appear healthy. */
 const REQUEST_TIMEOUT = 12_000;
 
 /**

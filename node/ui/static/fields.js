@@ -86,7 +86,7 @@ export function encode(field, text, initial) {
     case "switch":
       if (trimmed === "") throw new Error("Select an option.");
       return trimmed;
-    // A stored 1.125 is not ambiguous.
+    // An unedited initial value, such as 1.125, is not ambiguous.
     case "number":
       return text === initial && /^-?[1-9]\d*\.\d+$/.test(text) && !field.integer
         ? text

@@ -86,8 +86,8 @@ export function toggleState(query, state) {
   const terms = splitTerms(query);
   return (
     terms.includes(state)
-      ? terms.filter((w) => w !== state)
-      : [state, ...terms.filter((w) => !STATES.includes(w))]
+      ? terms.filter((term) => term !== state)
+      : [state, ...terms.filter((term) => !STATES.includes(term))]
   ).join(" ");
 }
 
@@ -95,7 +95,7 @@ export function toggleState(query, state) {
 export function getTerm(query, name) {
   return (
     splitTerms(query)
-      .find((w) => w.startsWith(`${name}:`))
+      .find((term) => term.startsWith(`${name}:`))
       ?.slice(name.length + 1)
       .replaceAll('"', "") ?? ""
   );
@@ -103,17 +103,17 @@ export function getTerm(query, name) {
 
 /** Returns the query with a name:value term replaced, or removed if value is empty. */
 export function withTerm(query, name, value) {
-  const terms = splitTerms(query).filter((w) => !w.startsWith(`${name}:`));
+  const terms = splitTerms(query).filter((term) => !term.startsWith(`${name}:`));
   if (value) terms.push(`${name}:${/\s/.test(value) ? `"${value}"` : value}`);
   return terms.join(" ");
 }
 
 /** Returns the query with its time range replaced, or removed if none is given. */
 export function withTimeRange(query, since, until) {
-  const terms = splitTerms(query).filter((w) => !/^(since|until):/.test(w));
-  const local = (ms) =>
+  const terms = splitTerms(query).filter((term) => !/^(since|until):/.test(term));
+  const formatLocalTime = (ms) =>
     new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
-  if (since) terms.push(`since:${local(since)}`);
-  if (until) terms.push(`until:${local(until)}`);
+  if (since) terms.push(`since:${formatLocalTime(since)}`);
+  if (until) terms.push(`until:${formatLocalTime(until)}`);
   return terms.join(" ");
 }

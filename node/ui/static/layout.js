@@ -76,7 +76,10 @@ function WorkspacePicker({ all, selected, requested }) {
   `;
 }
 
-/** A compact mesh summary, with a row for each node and a cell for each slot. */
+/**
+ * A compact mesh summary, with a row for each node and a cell for each slot. The tooltip shows the
+ * mesh's health summary (mesh.standing).
+ */
 function MeshStatus({ mesh }) {
   if (!mesh) return null;
   const nodes = mesh.nodes.filter((n) => n.role !== "other mesh");
@@ -236,7 +239,7 @@ export function Layout({ pages, entry, children }) {
     document.title = `${questions ? `(${questions}) ` : ""}${entry.title ?? (pageTitle.value || parts[0])} · Coflux`;
   }, [questions, entry, parts[0], pageTitle.value]);
   const current = entry.parent ?? entry.name;
-  const empty =
+  const emptyMessage =
     problem ||
     (all.length > 0
       ? `The workspace ${requested} does not exist, or you do not have access to it. Choose another one.`
@@ -274,7 +277,7 @@ export function Layout({ pages, entry, children }) {
     <div class="view">
       <${StatusBanner} mesh=${mesh} workspace=${selected} />
       <main id="main" key=${selected?.id}>
-        ${selected ? children(selected.id) : html`<p class="page problem">${empty}</p>`}
+        ${selected ? children(selected.id) : html`<p class="page problem">${emptyMessage}</p>`}
       </main>
     </div>
     <${Toasts} />

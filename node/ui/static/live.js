@@ -23,7 +23,7 @@ class LiveDocument {
 
   /** Polls every interval milliseconds until the returned function is called. */
   subscribe(interval) {
-    // It may have been evicted if a view mounted more than CACHE_SIZE documents together.
+    // The document may have been evicted if a view mounted more than CACHE_SIZE at once.
     documents.set(this.path, this);
     this.#intervals.push(interval);
     if (this.#intervals.length === 1 || interval < this.#interval()) this.refresh();
@@ -73,9 +73,9 @@ addEventListener("visibilitychange", () => {
 export function live(path) {
   let doc = documents.get(path);
   if (!doc) {
-    for (const [old, d] of documents) {
+    for (const [cachedPath, d] of documents) {
       if (documents.size < CACHE_SIZE) break;
-      if (!d.subscribed) documents.delete(old);
+      if (!d.subscribed) documents.delete(cachedPath);
     }
     documents.set(path, (doc = new LiveDocument(path)));
   }

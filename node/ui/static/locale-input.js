@@ -1,10 +1,11 @@
 // Parses numbers and dates in the formats of different locales. Ambiguous input is rejected with
-// both interpretations, regardless of the browser's locale, which often differs from the user's.
+// an error that shows both interpretations. The browser's locale is ignored, because it often
+// differs from the user's.
 
 /**
  * One pattern per decimal separator. All groups of three digits must use the same group separator.
  */
-const NUMBERS = [
+const NUMBER_PATTERNS = [
   [".", ",", String.raw`|[1-9]\d?(?:,\d\d)+,\d{3}`],
   [",", ".", ""],
 ].map(
@@ -18,7 +19,7 @@ const NUMBERS = [
 const normalize = (text) =>
   text
     .trim()
-    .replace(/[！-～]/g, (sign) => sign.normalize("NFKC"))
+    .replace(/[！-～]/g, (char) => char.normalize("NFKC"))
     .replace(/[−–]/g, "-")
     .replaceAll("’", "'")
     .replace(/\s/g, " ");
@@ -30,7 +31,7 @@ const normalize = (text) =>
 export function parseNumber(text, integer) {
   const input = normalize(text);
   const candidates = new Set(
-    NUMBERS.map((pattern) => input.match(pattern)?.groups)
+    NUMBER_PATTERNS.map((pattern) => input.match(pattern)?.groups)
       .filter((parts) => parts?.whole || parts?.fraction)
       .filter((parts) => !(parts.exponent && /\D/.test(parts.whole)))
       .map(
@@ -75,10 +76,10 @@ export function parseDate(text) {
             [third, first, second],
           ]
         : [];
-  const exists = (day) =>
+  const isValid = (day) =>
     !Number.isNaN(Date.parse(day)) && new Date(day).toISOString().startsWith(day);
   const [day, other] = new Set(
-    orders.map((parts) => parts.map((part) => part.padStart(2, "0")).join("-")).filter(exists),
+    orders.map((parts) => parts.map((part) => part.padStart(2, "0")).join("-")).filter(isValid),
   );
   if (day === undefined) {
     throw new Error(`"${text}" is not a date. Write it like 2026-12-31 or 31.12.2026.`);

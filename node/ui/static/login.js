@@ -8,7 +8,7 @@ const RETURN_URL_KEY = "coflux-return";
 const logoutChannel = new BroadcastChannel("coflux-logout");
 logoutChannel.onmessage = () => location.reload();
 
-/** Logs out and reloads all tabs, so that the browser's next user sees no data in them. */
+/** Logs out and reloads all tabs, so that the browser's next user cannot see their data. */
 export async function logOut() {
   await post("/api/logout", {});
   logoutChannel.postMessage("");

@@ -31,9 +31,9 @@ export function rank(entries, text) {
     return sum || 1;
   };
   return entries
-    .map((entry) => ({ entry, found: score(entry) }))
-    .filter(({ found }) => found > 0)
-    .sort((a, b) => b.found - a.found)
+    .map((entry) => ({ entry, relevance: score(entry) }))
+    .filter(({ relevance }) => relevance > 0)
+    .sort((a, b) => b.relevance - a.relevance)
     .map(({ entry }) => entry);
 }
 
@@ -98,7 +98,7 @@ function useEntries(workspace, pages, text) {
   const id = text.match(RUN_ID)?.[1];
   const known = runs.some((r) => r.runId === id);
   // Also finds archived runs.
-  const older = useLive(
+  const olderRun = useLive(
     id && !known ? topic("workspaces", workspace, "runs", id, "steps", "1") : "",
     60_000,
   ).value;
@@ -107,7 +107,7 @@ function useEntries(workspace, pages, text) {
     ...document.querySelectorAll(".actions button:not(:disabled), .actions a, .tabs button"),
   ];
   return [
-    ...(older ? [{ kind: "Run", name: id, note: older.target, to: href("run", [id]) }] : []),
+    ...(olderRun ? [{ kind: "Run", name: id, note: olderRun.target, to: href("run", [id]) }] : []),
     ...pages
       .filter((p) => p.title ?? p.description)
       .map((p) => ({ kind: "Page", name: p.title ?? p.description, to: href(p.name) })),
@@ -146,7 +146,7 @@ function useEntries(workspace, pages, text) {
       to: href("run", [r.runId]),
     })),
     ...(search
-      ? [{ kind: "Runs", name: `All runs with ${search}`, to: href("runs", [], { q: search }) }]
+      ? [{ kind: "Runs", name: `All runs matching ${search}`, to: href("runs", [], { q: search }) }]
       : []),
     ...(search
       ? [

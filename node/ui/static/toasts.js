@@ -9,8 +9,8 @@ const UNDO_WINDOW = 5000;
 const pending = signal([]);
 
 /**
- * Errors and warnings, as { title, text }. They stay until dismissed, even if the view that caused
- * them is gone.
+ * Errors and warnings, as { title, text }. They stay until dismissed, even after the user leaves the
+ * view that caused them.
  */
 const messages = signal([]);
 

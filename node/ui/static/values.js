@@ -44,13 +44,13 @@ export function pretty(data, references = [], indent = "") {
 }
 
 /** Returns the IDs of the streams in encoded data. */
-export function streamsIn(data, found = new Set()) {
+export function findStreams(data, ids = new Set()) {
   if (data?.type === "stream") {
-    found.add(data.id);
+    ids.add(data.id);
   } else if (data && typeof data === "object") {
-    for (const part of Object.values(data)) streamsIn(part, found);
+    for (const part of Object.values(data)) findStreams(part, ids);
   }
-  return [...found];
+  return [...ids];
 }
 
 function pairs(items) {

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.addEventListener = () => {};
-const { formatNumber, tableIn } = await import("./run/data.js");
+const { formatNumber, asTable } = await import("./run/data.js");
 
 const dict = (...items) => ({ type: "dict", items });
-assert.deepEqual(tableIn([dict("name", "Ann", "age", 7), dict("name", "Joe", "age", null)]), {
+assert.deepEqual(asTable([dict("name", "Ann", "age", 7), dict("name", "Joe", "age", null)]), {
   columns: ["name", "age"],
   rows: [
     ["Ann", 7],
@@ -15,11 +15,11 @@ assert.deepEqual(tableIn([dict("name", "Ann", "age", 7), dict("name", "Joe", "ag
   total: 2,
   width: 2,
 });
-assert.deepEqual(tableIn([dict("a", 1, "b", 2), dict("b", 3)]).rows, [
+assert.deepEqual(asTable([dict("a", 1, "b", 2), dict("b", 3)]).rows, [
   [1, 2],
   [undefined, 3],
 ]);
-assert.equal(tableIn(Array(1000).fill(dict("a", 1))).rows.length, 200);
+assert.equal(asTable(Array(1000).fill(dict("a", 1))).rows.length, 200);
 const none = [
   null,
   "text",
@@ -32,8 +32,8 @@ const none = [
   [dict("a", 1), dict("b", 1), dict("c", 1)],
   { type: "ref", index: 0 },
 ];
-for (const data of none) assert.equal(tableIn(data), null, JSON.stringify(data));
-assert.equal(tableIn({ type: "ref", index: 0, table: "t" }), "t");
+for (const data of none) assert.equal(asTable(data), null, JSON.stringify(data));
+assert.equal(asTable({ type: "ref", index: 0, table: "t" }), "t");
 
 const numbers = [
   [3, "3"],

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.addEventListener = () => {};
-const { fieldOf, parseDocstring, hintsOf, encodeInput } = await import("./desk/text.js");
-const { csvOf, textOf } = await import("./desk/values.js");
+const { toField, parseDocstring, fieldHints, encodeInput } = await import("./desk/text.js");
+const { toCSV, toText } = await import("./desk/values.js");
 
 for (const docstring of [
   "Adds up.\n\nArgs:\n    sales (File): the export\n        of the shop\n    month: a day\n\nReturns:\n    a table",
@@ -21,37 +21,37 @@ for (const docstring of [
 }
 assert.equal(parseDocstring("Note: it takes a while.", ["sales"]).text, "Note: it takes a while.");
 
-const number = fieldOf({
+const number = toField({
   anyOf: [{ type: "number" }, { type: "null" }],
   exclusiveMinimum: 0,
   maximum: 9,
   examples: ["2.5"],
 });
-assert.equal(hintsOf(number), "A number, at most 9 and more than 0. For example: 2.5.");
+assert.equal(fieldHints(number), "A number, at most 9 and more than 0. For example: 2.5.");
 assert.equal(encodeInput(number, " 1,5 "), "1.5");
 assert.throws(() => encodeInput(number, "1,500"), /is ambiguous/);
-assert.equal(encodeInput(fieldOf({ title: "a decimal number" }), "1.000,50"), "1000.50");
-assert.throws(() => encodeInput(fieldOf({ title: "a decimal number" }), "1.200"), /is ambiguous/);
+assert.equal(encodeInput(toField({ title: "a decimal number" }), "1.000,50"), "1000.50");
+assert.throws(() => encodeInput(toField({ title: "a decimal number" }), "1.200"), /is ambiguous/);
 assert.equal(
-  encodeInput(fieldOf({ type: "array", items: { type: "number" } }), "1.125\n2,5", "1.125"),
+  encodeInput(toField({ type: "array", items: { type: "number" } }), "1.125\n2,5", "1.125"),
   "[1.125,2.5]",
 );
 assert.equal(
   encodeInput(
-    fieldOf({ type: "array", items: { type: "string", format: "date" } }),
+    toField({ type: "array", items: { type: "string", format: "date" } }),
     "31.12.2026\n2027-01-02",
   ),
   '["2026-12-31","2027-01-02"]',
 );
 assert.equal(
-  encodeInput(fieldOf({ type: "array", items: { type: "string" } }), "a, b\n\n c \n"),
+  encodeInput(toField({ type: "array", items: { type: "string" } }), "a, b\n\n c \n"),
   '["a, b","c"]',
 );
-assert.equal(encodeInput(fieldOf({ type: "array", items: { enum: [1, "x"] } }), "1\nx"), '[1,"x"]');
+assert.equal(encodeInput(toField({ type: "array", items: { enum: [1, "x"] } }), "1\nx"), '[1,"x"]');
 
-assert.equal(csvOf([["=1+1", 'a;"b"', -1.5, null]], [], ";"), '\ufeff\'=1+1;"a;""b""";-1,5;\r\n');
+assert.equal(toCSV([["=1+1", 'a;"b"', -1.5, null]], [], ";"), '\ufeff\'=1+1;"a;""b""";-1,5;\r\n');
 assert.deepEqual(
-  [0.1 + 0.2, 1234567.1 * 3, 2 ** 53 - 1, 1e-9].map((sum) => textOf(sum)),
+  [0.1 + 0.2, 1234567.1 * 3, 2 ** 53 - 1, 1e-9].map((sum) => toText(sum)),
   ["0.3", "3703701.3", "9007199254740991", "1e-9"],
 );
 

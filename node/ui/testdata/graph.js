@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.addEventListener = () => {};
-const { graphOf } = await import("./run/graph.js");
+const { buildGraph } = await import("./run/graph.js");
 
 const step = (number, name, parent, uses = [], module = "m") => [
   number,
@@ -12,7 +12,7 @@ const step = (number, name, parent, uses = [], module = "m") => [
 const edges = (graph) => graph.edges.map((e) => `${e.from} ${e.calls ? "calls" : "feeds"} ${e.to}`);
 
 // A small run has one box per step. A step that received a result has no edge from its caller.
-const small = graphOf(
+const small = buildGraph(
   new Map([step(1, "flow", 0), step(2, "load", 1), step(3, "load", 1), step(4, "join", 1, [2, 3])]),
 );
 assert.deepEqual([...small.boxes.keys()], ["step 1", "step 2", "step 3", "step 4"]);
@@ -24,7 +24,7 @@ assert.deepEqual(edges(small).sort(), [
 ]);
 
 // A large run has one box per target, without self-edges.
-const many = graphOf(
+const many = buildGraph(
   new Map([
     step(1, "flow", 0),
     ...Array.from({ length: 500 }, (_, i) => step(i + 2, "walk", i + 1)),
@@ -40,7 +40,7 @@ assert.deepEqual(
 assert.deepEqual(edges(many), ["m/flow calls m/walk"]);
 
 // With more than 40 targets, there is one box per module.
-const wide = graphOf(
+const wide = buildGraph(
   new Map([
     step(1, "flow", 0),
     ...Array.from({ length: 50 }, (_, i) => step(i + 2, `task${i}`, 1, [], "tasks")),

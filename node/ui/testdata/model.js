@@ -75,12 +75,12 @@ slow.merge({
   steps: { 1: { module: "m", target: "load", attempts: [attempt(1, 1000, null)] } },
 });
 setTypical(2000);
-assert.equal(slow.slowness(slow.root, 20_000), 10);
-assert.equal(slow.slowness(slow.root, 5000), 0);
+assert.equal(slow.slowdownFactor(slow.root, 20_000), 10);
+assert.equal(slow.slowdownFactor(slow.root, 5000), 0);
 setTypical(10);
-assert.equal(slow.slowness(slow.root, 4000), 0); // a few seconds are insignificant
+assert.equal(slow.slowdownFactor(slow.root, 4000), 0); // a few seconds are insignificant
 slow.typical = null;
-assert.equal(slow.slowness(slow.root, 20_000), 0);
+assert.equal(slow.slowdownFactor(slow.root, 20_000), 0);
 
 slow.merge({
   steps: {

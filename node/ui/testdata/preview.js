@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 
 globalThis.document = { hidden: true };
 globalThis.addEventListener = () => {};
-const { parseDelimited, decodeText, indentJSON, separatorOf } = await import("./run/preview.js");
+const { parseDelimited, decodeText, indentJSON, detectDelimiter } =
+  await import("./run/preview.js");
 
 assert.deepEqual(parseDelimited('a,b\n1,"x, ""y""\nz"\r\n,\n3,', ","), [
   ["a", "b"],
@@ -19,7 +20,7 @@ assert.equal(parseDelimited("a\rb", ","), null);
 assert.equal(indentJSON('{"a":[1]}'), '{\n  "a": [\n    1\n  ]\n}');
 assert.equal(indentJSON('{"a":'), '{"a":');
 assert.deepEqual(
-  ["a.csv", "a.CSV", "a.tsv", "a.txt"].map((path) => separatorOf(path, "x;y,z;1\n,,,,")),
+  ["a.csv", "a.CSV", "a.tsv", "a.txt"].map((path) => detectDelimiter(path, "x;y,z;1\n,,,,")),
   [";", ";", "\t", ""],
 );
 const read = (path, bytes, complete = true) => decodeText(path, new Uint8Array(bytes), complete);

@@ -21,10 +21,10 @@ import (
 
 // Renderer converts the encoded data of a value to JSON that is both human- and machine-readable.
 type Renderer struct {
-	References []apitype.Reference
-	Load       func(key string) ([]byte, error)
-	Err        error // the first error from Load
-	Brief      bool  // for display only: objects appear as Python prints them, and no blobs are loaded
+	References  []apitype.Reference
+	Load        func(key string) ([]byte, error)
+	Err         error // the first error from Load
+	DisplayOnly bool  // objects appear as Python prints them, and no blobs are loaded
 }
 
 // Render formats the encoded data of a value.
@@ -136,7 +136,7 @@ func (r *Renderer) object(m map[string]any) string {
 		if err != nil || n < 0 || n >= int64(len(r.References)) {
 			return "null"
 		}
-		if r.Brief {
+		if r.DisplayOnly {
 			return cmp.Or(printed, "…")
 		}
 		return r.reference(r.References[n], printed)

@@ -14,8 +14,8 @@ import (
 )
 
 // ApplyLimits returns a parameter's schema with the limits of its annotation enforced. The Python
-// package puts them under "limits", which is not a JSON Schema keyword and so is not enforced by
-// itself.
+// package puts them under "limits", which is not a JSON Schema keyword and so is not enforced
+// automatically.
 func ApplyLimits(schema json.RawMessage) json.RawMessage {
 	if !bytes.Contains(schema, []byte(`"limits"`)) {
 		return schema
@@ -54,8 +54,7 @@ func compileNumberInText(_ *jsonschema.CompilerContext, schema map[string]any) (
 	return numberInText(schema), nil
 }
 
-// allowedComparisons holds, for each bound keyword, the results of comparing a number with the
-// bound that satisfy it.
+// allowedComparisons maps each bound keyword to the results of Cmp(number, bound) that satisfy it.
 var allowedComparisons = map[string][]int{"minimum": {0, 1}, "exclusiveMinimum": {1}, "maximum": {-1, 0}, "exclusiveMaximum": {-1}}
 
 func (s numberInText) Validate(ctx *jsonschema.ValidatorContext, v any) {

@@ -93,10 +93,10 @@ class Asset:
     def _load_entries(self) -> dict[str, AssetEntry]:
         context = _context.current()
         if self._entries is None:
-            found = context.ask("get_asset", {"asset_id": self._id})["entries"]
+            entries = context.request("get_asset", {"asset_id": self._id})["entries"]
             self._entries = {
                 path: AssetEntry(path, entry[0], entry[1], entry[2] or {})
-                for path, entry in found.items()
+                for path, entry in entries.items()
             }
         return self._entries
 
@@ -160,7 +160,7 @@ def asset(
         ]
     params: dict[str, object] = {"paths": [], "entries": dict(sorted(stored.items()))}
     params["metadata"] = {} if name is None else {"name": name}
-    reply = context.ask("persist_asset", params)
+    reply = context.request("persist_asset", params)
     _, asset_id, stored_name, count, size = reply["reference"]
     return Asset(asset_id, AssetMetadata(stored_name or None, count, size))
 

@@ -50,14 +50,14 @@ def _evaluate_load(frame: FrameType, code: list[Instruction]) -> Any:
         if last.opname in ("LOAD_ATTR", "LOAD_METHOD"):
             attributes.append(last.argval)
         elif last.opname != "PUSH_NULL":
-            found = (
+            value = (
                 {**frame.f_globals, **frame.f_locals}.get(last.argval)
                 if isinstance(last.argval, str)
                 else None
             )
             while attributes:
-                found = getattr(found, attributes.pop(), None)
-            return found
+                value = getattr(value, attributes.pop(), None)
+            return value
     return None
 
 

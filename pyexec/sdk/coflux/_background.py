@@ -84,7 +84,7 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
         return status, last_line
     if names:
         print("still running in the background:", names)
-    for _ in range(100):  # they may spawn more meanwhile
+    for _ in range(100):  # they may spawn more processes in the meantime
         for pid in (remaining := _marked_processes(mark)):
             with contextlib.suppress(OSError):
                 resource.prlimit(
@@ -117,16 +117,16 @@ class _Copier(threading.Thread):
 
     def __init__(self, source: IO[bytes], target: int) -> None:
         super().__init__(daemon=True)
-        self._source, self._target, self._text = source.fileno(), target, b""
+        self._source, self._target, self._pending = source.fileno(), target, b""
         self.tail = b""  # the last bytes read
         self.start()
 
     def run(self) -> None:
-        while text := os.read(self._source, 1 << 16):
-            self._text, self.tail = text, (self.tail + text)[-500:]
-            while self._text:
-                self._text = self._text[os.write(self._target, self._text) :]
+        while chunk := os.read(self._source, 1 << 16):
+            self._pending, self.tail = chunk, (self.tail + chunk)[-500:]
+            while self._pending:
+                self._pending = self._pending[os.write(self._target, self._pending) :]
 
     def has_more(self) -> bool:
         """Reports whether output is waiting to be copied."""
-        return bool(self._text or select.select([self._source], [], [], 0)[0])
+        return bool(self._pending or select.select([self._source], [], [], 0)[0])

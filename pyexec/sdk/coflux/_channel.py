@@ -120,7 +120,7 @@ class Channel:
         return reply.get("result")
 
     def on_reply(self, number: int, callback: Callable[[], None]) -> None:
-        """Calls callback, on any thread, once wait(number) would not block.
+        """Calls callback, on any thread, once wait(request_id) would not block.
 
         Event loops use this.
         """
@@ -142,8 +142,8 @@ class Channel:
             with self._state:
                 self._has_reader_thread = False
                 pending, self._callbacks = self._callbacks, {}
-            for calls in pending.values():
-                for callback in calls:
+            for callbacks in pending.values():
+                for callback in callbacks:
                     callback()
 
     def _all_notified(self) -> bool:
@@ -186,7 +186,7 @@ class Channel:
     def _read(self) -> bool:
         """Reads and dispatches one message. Returns False at EOF."""
         line = b""
-        calls: list[Callable[[], None]] = []
+        callbacks: list[Callable[[], None]] = []
         try:
             line = self._in.readline()
         finally:
@@ -198,12 +198,12 @@ class Channel:
                     if "id" in reply:
                         self._replies_received += 1
                         self._replies[reply["id"]] = reply
-                        calls = self._callbacks.pop(reply["id"], calls)
+                        callbacks = self._callbacks.pop(reply["id"], callbacks)
                     elif self.on_notification is not None:
                         self.on_notification(reply["method"], reply["params"])
                 for waiter in waiters:
                     waiter.release()
-            for callback in calls:
+            for callback in callbacks:
                 callback()
         if line and "id" not in reply and self.on_notification is None:
             raise RuntimeError("Unexpected message while waiting for response")

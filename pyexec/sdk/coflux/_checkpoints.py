@@ -117,7 +117,7 @@ class Checkpoint(Generic[T]):
 
 
 def flush() -> None:
-    """Waits until all checkpoint changes so far are replicated and would survive this node's loss.
+    """Waits until all checkpoint changes so far are replicated and would survive a node failure.
 
     Call it before something that must not happen twice, such as a payment.
     """
@@ -126,7 +126,7 @@ def flush() -> None:
         for cursor in _active_cursors.get(get_ident(), ()):
             if cursor.is_current():
                 cursor.send({})
-        _context.current().ask("flush", {})
+        _context.current().request("flush", {})
 
 
 def read(name: str, default: Any) -> Any:
@@ -157,7 +157,7 @@ def store(name: str, value: Any) -> None:
     values, context = _values(), _context.current()
     _send({name: context.serialize(value)})
     values[name] = _Decoded(value)
-    context.ask("flush", {})
+    context.request("flush", {})
 
 
 class Cursor:
@@ -223,9 +223,9 @@ class Cursor:
         self._changes[name] = sent
 
     def send(
-        self, more: dict[str, dict[str, object] | None], done: list[dict[str, Any]] | None = None
+        self, extra: dict[str, dict[str, object] | None], done: list[dict[str, Any]] | None = None
     ) -> None:
-        _send({**self._changes, **more}, done)
+        _send({**self._changes, **extra}, done)
         self._changes, self._before = {}, {}
 
 
@@ -285,7 +285,7 @@ def _is_same(old: object, new: object) -> bool:
 def _send(
     changes: dict[str, dict[str, object] | None], done: list[dict[str, Any]] | None = None
 ) -> None:
-    """Sends changes. done has the history records that must be committed with them."""
+    """Sends changes. done contains the history records that must be committed with them."""
     params: dict[str, object] = {}
     if updates := {name: sent for name, sent in changes.items() if sent is not None}:
         params["set"] = updates
@@ -299,12 +299,12 @@ def _send(
 
 
 def _read(values: dict[str, Any], name: str, default: Any) -> Any:
-    found = values.get(name)
-    if found is None:
+    stored = values.get(name)
+    if stored is None:
         return default
-    if not isinstance(found, _Decoded):
-        found = values[name] = _Decoded(_context.current().deserialize(found))
-    return found.value
+    if not isinstance(stored, _Decoded):
+        stored = values[name] = _Decoded(_context.current().deserialize(stored))
+    return stored.value
 
 
 def _values() -> dict[str, Any]:
@@ -321,7 +321,7 @@ def _values() -> dict[str, Any]:
             )
         context.require_own_step()
         return context.checkpoints
-    found = _context.local().checkpoints.get(None)
-    if found is None:
+    values = _context.local().checkpoints.get(None)
+    if values is None:
         raise RuntimeError("checkpoints can only be used inside a task or workflow")
-    return found
+    return values

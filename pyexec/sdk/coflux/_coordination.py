@@ -112,10 +112,10 @@ def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, 
     elif (history := _context.current().history) is not None:
         winner = history.select(keys, _context.suspense_timeout_ms.get(), cancel_remaining)
     else:
-        found = _context.current().select(
+        selected = _context.current().select(
             keys, _context.suspense_timeout_ms.get(), True, cancel_remaining
         )
-        winner = None if found is None else found[0]
+        winner = None if selected is None else selected[0]
     if winner is None:
         raise TimeoutError("the wait ended without an outcome")
     return handles[winner], handles[:winner] + handles[winner + 1 :]

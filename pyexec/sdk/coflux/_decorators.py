@@ -69,13 +69,13 @@ _FOREIGN_OPTIONS = {
 def _unknown_option_message(decorator: str, name: str, valid_options: tuple[str, ...]) -> str:
     import difflib
 
-    text = f"{decorator}() got an unexpected keyword argument {name!r}"
+    message = f"{decorator}() got an unexpected keyword argument {name!r}"
     if name == "same_node":
         return _NO_CALLER
     if name in _FOREIGN_OPTIONS:
-        return f"{text}: {_FOREIGN_OPTIONS[name]}"
+        return f"{message}: {_FOREIGN_OPTIONS[name]}"
     similar = difflib.get_close_matches(name, valid_options, 1)
-    return f"{text}: did you mean {similar[0]}?" if similar else text
+    return f"{message}: did you mean {similar[0]}?" if similar else message
 
 
 @_optional_parentheses
@@ -333,7 +333,7 @@ def workflow(
         share,
         strict,
     )
-    return decorator if on is None else _triggers.started_by(on, decorator, expected)
+    return decorator if on is None else _triggers.with_trigger(on, decorator, expected)
 
 
 def stub(

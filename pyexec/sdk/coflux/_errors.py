@@ -1,13 +1,13 @@
 """The exceptions that a failed wait raises.
 
 Exception
- +-- ExecutionError            the callee raised; also of the exception's class, if importable
+ +-- ExecutionError            the callee raised; also subclasses the raised class, if importable
  +-- ExecutionTerminated       the callee ended without a value or an error of its own
  |    +-- ExecutionCancelled
  |    +-- ExecutionTimeout
  |    +-- ExecutionAbandoned
- |    +-- ExecutionCrashed    its process ended before the function did
- |    +-- StreamSuperseded    the recurrent callee has begun another stream
+ |    +-- ExecutionCrashed    its process died before the function returned
+ |    +-- StreamSuperseded    the recurrent callee has started a new stream
  +-- InputDismissed            the user declined to answer
 """
 
@@ -158,14 +158,14 @@ def resolve(error_type: str) -> type[BaseException] | None:
             if isinstance(exc, KeyboardInterrupt):
                 raise
             continue
-        found: object = sys.modules[name]
+        resolved: object = sys.modules[name]
         for part in parts[cut:]:
-            found = getattr(found, part, None)
+            resolved = getattr(resolved, part, None)
         if (
-            isinstance(found, type)
-            and issubclass(found, BaseException)
-            and found not in (Exception, BaseException)
+            isinstance(resolved, type)
+            and issubclass(resolved, BaseException)
+            and resolved not in (Exception, BaseException)
         ):
-            return found
+            return resolved
         return None
     return None

@@ -81,11 +81,11 @@ def revive(
     kind: type[BaseException], arguments: tuple[Any, ...], attributes: dict[str, Any]
 ) -> BaseException | None:
     """Creates an exception without calling its __init__, whose signature may differ from args."""
-    built_in: Any = _builtin_base(kind)
+    builtin: Any = _builtin_base(kind)
     try:
-        instance = _new(built_in, kind, arguments)
+        instance = _new(builtin, kind, arguments)
         try:
-            built_in.__init__(instance, *arguments)
+            builtin.__init__(instance, *arguments)
         except TypeError:  # such as UnicodeDecodeError without its arguments
             pass
     except Exception:
@@ -94,17 +94,17 @@ def revive(
         attributes = {"args": arguments, **attributes}
     for name, value in attributes.items():
         try:
-            BaseException.__setattr__(instance, name, value)  # frozen dataclasses refuse setattr
+            BaseException.__setattr__(instance, name, value)  # frozen dataclasses reject setattr
         except Exception:
             pass  # a read-only property
     return instance
 
 
-def _new(built_in: Any, kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
+def _new(builtin: Any, kind: type[BaseException], arguments: tuple[Any, ...]) -> BaseException:
     try:
-        return built_in.__new__(kind, *arguments)  # type: ignore[no-any-return]
+        return builtin.__new__(kind, *arguments)  # type: ignore[no-any-return]
     except TypeError:
-        # With several built-in bases, __new__ must be that of the base with the largest layout.
+        # With several built-in bases, __new__ must come from the base with the largest layout.
         return Exception.__new__(kind, *arguments)
 
 

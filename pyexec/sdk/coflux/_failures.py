@@ -23,7 +23,7 @@ from coflux._exception_state import _revived as _revived
 # Pickle encodes a repeated string differently if it is the same object, and keys are pickle hashes.
 _revived.__module__ = __name__
 
-# The max size of an exception's arguments and attributes together, and of one string among them.
+# The max size of an exception's arguments and attributes together, and of any single string in them.
 MAX_STATE_BYTES, MAX_STRING = 8192, 2048
 
 
@@ -91,7 +91,7 @@ class Pickler(pickle.Pickler):
 
 
 class _LenientPickler(Pickler):
-    """Pickles nested exceptions so that those of unimportable classes load as ExecutionError."""
+    """Pickles nested exceptions so that they load as ExecutionError if their class is missing."""
 
     def reducer_override(self, obj: Any) -> Any:
         if isinstance(obj, BaseException) and not is_native(type(obj)):
@@ -126,7 +126,7 @@ def text(exc: BaseException) -> str:
 def pack(exc: BaseException) -> str:
     """Encodes an exception's arguments and attributes, if they are picklable and small enough."""
     if is_native(type(exc)):
-        return _encode(((_Shortened(exc),), {}))
+        return _encode(((_Truncated(exc),), {}))
     arguments, attributes = parts(exc)
     if "<locals>" in type(exc).__qualname__:
         attributes[BASES] = _bases(type(exc))
@@ -165,19 +165,19 @@ def _encode(contents: tuple[tuple[Any, ...], dict[str, Any]]) -> str:
     return binascii.b2a_base64(_dumps(contents), newline=False).decode()
 
 
-class _Shortened:
+class _Truncated:
     """Pickles as a native exception with its large parts truncated."""
 
     def __init__(self, exc: BaseException) -> None:
         self._reduced: Any = exc.__reduce_ex__(4)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        make, arguments, *rest = self._reduced
+        constructor, arguments, *rest = self._reduced
         for limit in (MAX_STRING, 256, 32):
-            shorter = _shrink(arguments, limit)
-            if len(_dumps(shorter)) <= MAX_STATE_BYTES:
+            truncated = _shrink(arguments, limit)
+            if len(_dumps(truncated)) <= MAX_STATE_BYTES:
                 break
-        return make, shorter, *rest
+        return constructor, truncated, *rest
 
 
 def _shrink(value: Any, limit: int) -> Any:
@@ -313,7 +313,7 @@ def _combine(error_type: str, original: type[BaseException]) -> type[BaseExcepti
         "error_message": _Message(),
     }
     meta: Any = (
-        _ProxyMeta if type(original) is type else type("_Twin", (_ProxyMeta, type(original)), {})
+        _ProxyMeta if type(original) is type else type("_Meta", (_ProxyMeta, type(original)), {})
     )
     try:
         name, bases = error_type.rpartition(".")[2], (_errors.ExecutionError, original)

@@ -101,7 +101,7 @@ class File(_Path):
 
 # The function that uploads a file, while a value is being serialized.
 uploader: contextvars.ContextVar[Callable[[pathlib.Path], Asset] | None] = contextvars.ContextVar(
-    "keeper", default=None
+    "coflux_uploader", default=None
 )
 
 
@@ -135,8 +135,8 @@ def to_asset(file: File) -> Asset:
 
 
 def _state(file: File) -> tuple[int, ...]:
-    found = file.stat()
-    return found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns
+    stat = file.stat()
+    return stat.st_ino, stat.st_size, stat.st_mtime_ns, stat.st_ctime_ns
 
 
 def fetch(source: Asset) -> File:
@@ -191,7 +191,7 @@ def _hints(kind: type) -> dict[str, Any]:
         hasattr(kind, marker) for marker in ("__required_keys__", "_fields", "__dataclass_fields__")
     ):
         return {}
-    found = {}
+    hints = {}
     for base in reversed(kind.__mro__):
         names = getattr(sys.modules.get(base.__module__), "__dict__", {})
         for name, hint in getattr(base, "__annotations__", {}).items():
@@ -206,20 +206,20 @@ def _hints(kind: type) -> dict[str, Any]:
                 "ReadOnly",
             ):
                 hint = typing.get_args(hint)[0]
-            found[name] = hint
-    return found
+            hints[name] = hint
+    return hints
 
 
 def suffixes(metadata: Sequence[Any]) -> list[str]:
     """Returns the suffixes in Annotated[File, ".xlsx", ".csv"]."""
-    return [note.lower() for note in metadata if isinstance(note, str) and note.startswith(".")]
+    return [entry.lower() for entry in metadata if isinstance(entry, str) and entry.startswith(".")]
 
 
 def check(file: object, metadata: Sequence[Any]) -> None:
     """Raises ValueError if a file, or one in a collection, has none of the allowed suffixes."""
     allowed = suffixes(metadata)
     if allowed and isinstance(file, (list, tuple, set, frozenset, dict)):
-        for each in file.values() if isinstance(file, dict) else file:
-            check(each, metadata)
+        for item in file.values() if isinstance(file, dict) else file:
+            check(item, metadata)
     if allowed and isinstance(file, File) and not file.name.lower().endswith(tuple(allowed)):
         raise ValueError(f"the name {file.name} does not end with {' or '.join(allowed)}")

@@ -34,15 +34,15 @@ def _marshal(code: CodeType) -> bytes:
     try:
         # Later formats depend on reference counts, but equal functions must pickle identically.
         return marshal.dumps(code, 2)
-    except ValueError:  # Python 3.14 keeps slices in the code, which format 2 does not have
+    except ValueError:  # Python 3.14 keeps slices in the code, which format 2 does not support
         return marshal.dumps(code)
 
 
 def _importable(fn: FunctionType) -> bool:
-    found: Any = sys.modules.get(fn.__module__)
+    resolved: Any = sys.modules.get(fn.__module__)
     for part in fn.__qualname__.split("."):
-        found = getattr(found, part, None)
-    return found is fn
+        resolved = getattr(resolved, part, None)
+    return resolved is fn
 
 
 def _made(

@@ -39,10 +39,10 @@ class Handle(Generic[T_co]):
     def result(self) -> T_co:
         """Waits for the outcome, and returns the value or raises the execution's exception."""
         context = _context.current()
-        found = context.select([self._key], _context.suspense_timeout_ms.get(), True)
-        if found is None:
+        selected = context.select([self._key], _context.suspense_timeout_ms.get(), True)
+        if selected is None:
             raise TimeoutError("the wait ended without an outcome")
-        return self._value(found[1])
+        return self._value(selected[1])
 
     def __await__(self) -> Generator[Any, None, T_co]:
         """Like result(), but does not block the event loop."""
@@ -53,12 +53,12 @@ class Handle(Generic[T_co]):
 
         with _event_order.waiting() as wait:
             await self._submitted()
-            found = await _context.current().outcome(
+            outcome = await _context.current().outcome(
                 self._key, _context.suspense_timeout_ms.get(), wait
             )
-        if found is None:
+        if outcome is None:
             raise TimeoutError("the wait ended without an outcome")
-        return self._value(found)
+        return self._value(outcome)
 
     async def _submitted(self) -> None:
         """Returns once the id is known."""
@@ -84,8 +84,8 @@ class Handle(Generic[T_co]):
         if context.history is not None:
             outcome = context.history.poll(self._key, milliseconds("timeout", timeout))
             return default if outcome is None else self._value(outcome)
-        found = context.select([self._key], milliseconds("timeout", timeout), False)
-        return default if found is None else self._value(found[1])
+        selected = context.select([self._key], milliseconds("timeout", timeout), False)
+        return default if selected is None else self._value(selected[1])
 
     def cancel(self) -> None:
         """Cancels the handle and everything it has called. Does nothing if it has finished."""
@@ -192,7 +192,7 @@ class Execution(Handle[T_co]):
 
     async def _submitted(self) -> None:
         if self._submission is not None:
-            await self._submission.answered()
+            await self._submission.wait_for_reply()
 
     def _decode(self, value: dict[str, Any] | None) -> T_co:
         return _context.current().deserialize(value)  # type: ignore[no-any-return]
@@ -225,7 +225,7 @@ class Input(Handle[T_co]):
         return self._id
 
     @property
-    def _of(self) -> Any:
+    def _type_argument(self) -> Any:
         """The type argument, or None."""
         alias = getattr(self, "__orig_class__", None)
         return None if alias is None else alias.__args__[0]
@@ -237,9 +237,9 @@ class Input(Handle[T_co]):
 
     def _decode(self, value: dict[str, Any] | None) -> T_co:
         answer = _wire.plain(value)
-        if hasattr(self._of, "model_validate"):
-            return self._of.model_validate(answer)  # type: ignore[no-any-return]
-        return _wire.parse_temporal(answer, self._of)  # type: ignore[no-any-return]
+        if hasattr(self._type_argument, "model_validate"):
+            return self._type_argument.model_validate(answer)  # type: ignore[no-any-return]
+        return _wire.parse_temporal(answer, self._type_argument)  # type: ignore[no-any-return]
 
     def __reduce__(self) -> tuple[object, ...]:
         return getattr(self, "__orig_class__", Input), (self._id,)
@@ -263,7 +263,7 @@ def as_list(handles: Sequence[H]) -> list[H]:
 
 
 def keys(handles: Sequence[Handle[Any]]) -> list[tuple[str, str]]:
-    """Returns the keys of the handles. All are type-checked before any id is waited for."""
+    """Returns the keys of the handles. It type-checks them all before waiting for any id."""
     for handle in handles:
         if not isinstance(handle, Handle):
             raise TypeError(f"handles must be executions or inputs, not {type(handle).__name__}")
@@ -275,7 +275,7 @@ def retype(fn: Any, arguments: list[Any]) -> list[Any]:
     if any(type(argument) is Input for argument in arguments):
         from coflux._signatures import _annotations
 
-        models = _annotations.aliases_of(fn, Input)
+        models = _annotations.generic_aliases(fn, Input)
         for index, argument in enumerate(arguments):
             if type(argument) is Input and index in models:
                 arguments[index] = models[index](argument.id)

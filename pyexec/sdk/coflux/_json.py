@@ -19,7 +19,7 @@ def _reject(value: object) -> object:
     raise TypeError(f"{type(value).__name__} is not JSON")
 
 
-class _Scan:
+class _ScannerSettings:
     """The settings that the C scanner reads."""
 
     strict = False
@@ -39,7 +39,7 @@ def _build() -> Functions:
     ascii_only = make_encoder(
         None, _reject, encode_basestring_ascii, None, ":", ",", False, False, False
     )
-    scan = make_scanner(_Scan)  # type: ignore[arg-type]
+    scan = make_scanner(_ScannerSettings)  # type: ignore[arg-type]
 
     def dumps(value: object) -> bytes:
         # The C encoder needs a container, so wrap the value in a list and strip the brackets.

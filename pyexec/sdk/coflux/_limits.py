@@ -100,7 +100,7 @@ def shared(
 
     A placeholder such as {customer} in a name stands for the value of that parameter.
     """
-    found: list[tuple[str, dict[str, object]]] = []
+    limits: list[tuple[str, dict[str, object]]] = []
     for option, declared, example in (
         ("concurrency", concurrency, '{"warehouse": 3}'),
         ("rate", rate, '{"api": "10/m"}'),
@@ -129,8 +129,8 @@ def shared(
                         f"{option}: {name!r} has {{{parameter}}}, but the parameters of"
                         f" {function}() are: {known}"
                     )
-            found.append((name, bound))
-    return found
+            limits.append((name, bound))
+    return limits
 
 
 def _number(name: str, limit: object) -> int:
@@ -148,9 +148,9 @@ def _rate(name: str, text: object) -> dict[str, int]:
     if period[-1:] in _PERIODS and all(
         part.isascii() and part.isdigit() and len(part) < 8 for part in (count, multiplier)
     ):
-        found = {"count": int(count), "period": int(multiplier) * _PERIODS[period[-1:]]}
-        if found["count"] and 0 < found["period"] <= 31 * _PERIODS["d"]:
-            return found
+        rate = {"count": int(count), "period": int(multiplier) * _PERIODS[period[-1:]]}
+        if rate["count"] and 0 < rate["period"] <= 31 * _PERIODS["d"]:
+            return rate
     raise ValueError(
         f"rate: {name!r} cannot have the rate {text!r}. Use a count and a period of up to 31 days,"
         " such as '10/m' or '100/15m'"
@@ -159,7 +159,7 @@ def _rate(name: str, text: object) -> dict[str, int]:
 
 def placeholders(option: str, name: str) -> list[str]:
     """Returns the parameter names in braces."""
-    found = []
+    names = []
     for part in name.split("{")[1:]:
         parameter, closed, rest = part.partition("}")
         if not closed or "}" in rest:
@@ -167,12 +167,12 @@ def placeholders(option: str, name: str) -> list[str]:
                 f"{option}: the braces of {name!r} do not match. Put them around a parameter, as"
                 " in 'customer:{customer_id}'"
             )
-        found.append(parameter)
-    return found
+        names.append(parameter)
+    return names
 
 
 def apply(limits: dict[str, int]) -> None:
-    """Sets the rlimits of this process, never above those of the node."""
+    """Sets the rlimits of this process, capped at the node's limits."""
     import resource
 
     kinds = {

@@ -48,16 +48,16 @@ class LocalExecution(Execution[T_co]):
         if not self._started.acquire(blocking=False) or self._future.done():
             return
         try:
-            value, raised = self._context.run(self._function), None
+            value, error = self._context.run(self._function), None
         except BaseException as exc:
-            value, raised = None, exc
+            value, error = None, exc
         try:
-            if raised is None:
+            if error is None:
                 self._future.set_result(value)  # type: ignore[arg-type]
             else:
-                self._future.set_exception(raised)
+                self._future.set_exception(error)
         except concurrent.futures.InvalidStateError:
-            pass  # it was cancelled meanwhile
+            pass  # the call was cancelled in the meantime
 
     def begin(self) -> None:
         """Runs a queued call in its own thread, as the pool may be full of calls waiting for it."""
@@ -179,7 +179,7 @@ class Local:
                     self._answers[name] = {
                         "type": "inline",
                         "format": "json",
-                        "value": _ask(self._prompts[name]),
+                        "value": _request(self._prompts[name]),
                     }
                 return index, {"status": "ok", "value": self._answers[name]}
         raise _not_in_run(keys[0][1])
@@ -192,12 +192,12 @@ class Local:
     def cancel(self, keys: Sequence[tuple[str, str]]) -> None:
         pass
 
-    def ask(self, method: str, params: Mapping[str, Any]) -> Any:
+    def request(self, method: str, params: Mapping[str, Any]) -> Any:
         return getattr(self, f"_{method}")(params)
 
     def start(self, method: str, params: Mapping[str, Any]) -> int:
         number = next(_numbers)
-        self._replies[number] = self.ask(method, params)
+        self._replies[number] = self.request(method, params)
         return number
 
     def finish(self, number: int) -> Any:
@@ -223,7 +223,7 @@ class Local:
             raise _not_in_run(f"the file {os.path.basename(target)}")
         os.makedirs(os.path.dirname(target), exist_ok=True)
         if key in self.remote_assets:
-            self.remote_assets[key].ask("GET", f"/blobs/{key}", to=target)
+            self.remote_assets[key].request("GET", f"/blobs/{key}", to=target)
         else:
             shutil.copyfile(key, target)
 
@@ -243,7 +243,7 @@ class Local:
     def _get_asset(self, params: Mapping[str, Any]) -> dict[str, Any]:
         name = params["asset_id"]
         if name in self.remote_assets:
-            files = self.remote_assets[name].ask("GET", f"/topics/asset/{name}")["entries"]
+            files = self.remote_assets[name].request("GET", f"/topics/asset/{name}")["entries"]
             self.remote_assets.update(
                 {file["blobKey"]: self.remote_assets[name] for file in files.values()}
             )
@@ -261,8 +261,8 @@ class Local:
 context = Local()
 
 
-def _not_in_run(what: str) -> RuntimeError:
-    return RuntimeError(f"{what} belongs to a run, and this process is not part of one")
+def _not_in_run(subject: str) -> RuntimeError:
+    return RuntimeError(f"{subject} belongs to a run, and this process is not part of one")
 
 
 def call(function: Callable[[], Any], is_workflow: bool) -> Any:
@@ -331,15 +331,15 @@ def fill_template(template: str, values: Mapping[str, Any]) -> str:
 # The Python types and the description of an answer, by the type in its schema.
 _ANSWERS: dict[str, tuple[tuple[type, ...], str]] = {
     "boolean": ((bool,), "yes or no"),
-    "integer": ((int,), "a whole number"),
+    "integer": ((int,), "an integer"),
     "number": ((int, float), "a number"),
     "array": ((list,), "a list in JSON: [1, 2]"),
     "object": ((dict,), 'an object in JSON: {"name": "value"}'),
 }
-_WORDS = {"yes": True, "y": True, "true": True, "no": False, "n": False, "false": False}
+_BOOLEAN_WORDS = {"yes": True, "y": True, "true": True, "no": False, "n": False, "false": False}
 
 
-def _ask(question: Mapping[str, Any]) -> Any:
+def _request(question: Mapping[str, Any]) -> Any:
     """Prompts on the terminal until the answer is valid. It is JSON, but strings need no quotes."""
     values = {
         key: placeholder["value"] for key, placeholder in question.get("placeholders", {}).items()
@@ -352,7 +352,7 @@ def _ask(question: Mapping[str, Any]) -> Any:
         try:
             value = json.loads(answer)
         except ValueError:
-            value = _WORDS.get(answer.lower(), answer) if kind == "boolean" else answer
+            value = _BOOLEAN_WORDS.get(answer.lower(), answer) if kind == "boolean" else answer
         if kind not in _ANSWERS:
             return value
         types, description = _ANSWERS[kind]

@@ -150,9 +150,9 @@ def _plain(value: float) -> float:
     return value if isinstance(value, (int, float)) else float(value)
 
 
-def _check_consistent(known: dict[str, object], name: str, value: object, what: str) -> None:
+def _check_consistent(known: dict[str, object], name: str, value: object, label: str) -> None:
     if name in known and known[name] != value:
-        raise ValueError(f"{what} already defined in this execution with different configuration")
+        raise ValueError(f"{label} already defined in this execution with different configuration")
 
 
 def progress(
@@ -172,10 +172,12 @@ def progress(
             " progress(pages): ...`, or record your own values with Metric('progress',"
             " scale=MetricScale(progress=True, upper=TOTAL)).record(DONE)"
         ) from None
-    return _counted(iterable, key, group)
+    return _track_progress(iterable, key, group)
 
 
-def _counted(iterable: Iterable[T], key: str, group: str | MetricGroup | None) -> Iterator[T]:
+def _track_progress(
+    iterable: Iterable[T], key: str, group: str | MetricGroup | None
+) -> Iterator[T]:
     items: Any = iterable if isinstance(iterable, Sized) else list(iterable)
     metric = Metric(key, group=group, scale=MetricScale(progress=True, upper=len(items)))
     done = recorded = 0

@@ -374,10 +374,10 @@ def milliseconds(name: str, value: object) -> int:
                 f"{name} must be a duration such as '30s', '15m', '1h30m' or '2d', or a number of"
                 f" seconds, not {value!r}"
             )
-        found = sum(round(float(number) * _UNITS[unit]) for number, unit in re.findall(part, value))
-        if found >= 1e15:
+        total = sum(round(float(number) * _UNITS[unit]) for number, unit in re.findall(part, value))
+        if total >= 1e15:
             raise ValueError(f"{name} is too long: {value!r}")
-        return found
+        return total
     if "datetime" in sys.modules and isinstance(value, sys.modules["datetime"].timedelta):
         value = value.total_seconds()
     if value is None:
@@ -399,21 +399,21 @@ def priority(value: object) -> int:
 
 
 def names(value: object) -> tuple[str, ...]:
-    """Normalizes a list of names. A string is split at its commas."""
+    """Normalizes a list of names. A string is split on commas."""
     if isinstance(value, str):
         return tuple(part.strip() for part in value.split(",") if part.strip())
     return tuple(value)  # type: ignore[arg-type]
 
 
 def secret_names(value: Names) -> tuple[str, ...]:
-    found = names(value)
-    for name in found:
+    parsed = names(value)
+    for name in parsed:
         if not name.isidentifier() or not name.isascii() or name.startswith("COFLUX_"):
             raise ValueError(
                 f"secrets: {name!r} is not a valid secret name: use an environment variable name"
                 " such as DB_URL"
             )
-    return found
+    return parsed
 
 
 def max_calls(reuse_process: object) -> int:
@@ -430,12 +430,12 @@ def max_calls(reuse_process: object) -> int:
 
 def indexes(option: str, value: object, parameters: tuple[str, ...]) -> list[int]:
     """Returns the positions of the named parameters, in the order in which they are named."""
-    found = []
+    positions = []
     for name in names(value):
         if name not in parameters:
             raise ValueError(f"Unrecognised parameter in {option} ({name})")
-        found.append(parameters.index(name))
-    return found
+        positions.append(parameters.index(name))
+    return positions
 
 
 def tags(value: object) -> dict[str, list[str]]:

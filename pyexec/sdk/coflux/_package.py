@@ -5,7 +5,7 @@ import os
 # The directory of the package, with a trailing separator.
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "")
 
-# Stored pickles and Cache(code=True) hashes contain qualified names. For those that have moved
+# Stored pickles and Cache(code=True) hashes contain qualified names. For names that have moved
 # since version 0.1.0, this maps (former module, top-level name) to the current module.
 MOVED = {
     ("coflux._client", "Client"): "coflux._client._client",

@@ -37,11 +37,11 @@ class Parameters:
         else:
             import inspect  # slow to import, and plain functions do not need it
 
-            found = inspect.signature(fn).parameters.values()
-            self.kinds = {parameter.name: int(parameter.kind) for parameter in found}
+            declared = inspect.signature(fn).parameters.values()
+            self.kinds = {parameter.name: int(parameter.kind) for parameter in declared}
             self.defaults = {
                 parameter.name: parameter.default
-                for parameter in found
+                for parameter in declared
                 if parameter.default is not parameter.empty
             }
         for name, kind in self.kinds.items():
@@ -129,7 +129,7 @@ class Parameters:
         return args, kwargs
 
     def _named(self, kind: int) -> str | None:
-        return next((name for name, found in self.kinds.items() if found == kind), None)
+        return next((name for name, candidate in self.kinds.items() if candidate == kind), None)
 
 
 def unwrapped(fn: Any) -> Any:

@@ -52,7 +52,7 @@ class Prompt(Generic[T]):
     requires: tags that are shown with the question. They are not enforced.
     reuse_answer: whether equal questions in a run share one answer. Pass False if the answer guards
         a side effect or is requested in a loop: each call then asks a new question. A restarted
-        step still finds the answers that it already received.
+        step still reuses the answers that it already received.
     """
 
     _reuse_answer = True  # a class default, because pickles of version 0.1.0 lack the attribute
@@ -124,7 +124,7 @@ class Prompt(Generic[T]):
             if value:
                 params[name] = value
         params.update(self._initial)
-        reply = context.ask("submit_input", params)
+        reply = context.request("submit_input", params)
         generic: Any = Input
         handle: Input[T] = (generic if self._model is None else generic[self._model])(
             reply["input_id"]
@@ -207,7 +207,7 @@ def _count_use(context: _context.Context, input_id: str, question: str) -> None:
     ):
         return
     try:
-        if context.ask("submit_input", {"reused": input_id}).get("warned"):
+        if context.request("submit_input", {"reused": input_id}).get("warned"):
             return
     except RuntimeError:
         pass  # an older leader does not record warnings

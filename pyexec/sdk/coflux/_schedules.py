@@ -27,7 +27,7 @@ def parse(
     free_day: object = None,
 ) -> dict[str, object] | None:
     """Returns the schedule in manifest format, or None. The node validates the cron expression."""
-    rest = {
+    schedule_options = {
         "timezone": timezone,
         "overlap": overlap,
         "catch_up": catch_up,
@@ -36,7 +36,7 @@ def parse(
         "free_day": free_day,
     }
     if schedule is None and every is None:
-        for name, value in rest.items():
+        for name, value in schedule_options.items():
             if value is not None:
                 raise ValueError(f"{name} requires a schedule: also pass schedule= or every=")
         return None
@@ -99,7 +99,7 @@ def scheduled_time() -> datetime | None:
     So `scheduled_time().date()` is the day that the run was scheduled for. Without `timezone=`, and
     with 'coflux submit --at', it is in UTC.
 
-    It stays the same if the run starts late, after an outage for example.
+    It stays the same if the run starts late, for example after an outage.
     """
     context = _context.entered() or recorded
     if context is None or context.scheduled_at is None:

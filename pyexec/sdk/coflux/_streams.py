@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 T_co = TypeVar("T_co", covariant=True)
 
-# How many items a reader prefetches, and after how many it acknowledges them.
+# How many items a reader prefetches, and how many it reads between acknowledgements.
 PREFETCH, ACK_EVERY = 16, 8
 
 
@@ -71,8 +71,8 @@ class Stream(Generic[T_co]):
         """Returns a slice of the stream with a step.
 
         start: the position of the first item, starting at 0.
-        stop: the position before which it ends; None means the end.
-        step: the distance between two items.
+        stop: the end position (exclusive); None means the end.
+        step: the distance between consecutive items.
         """
         if start < 0 or step < 1 or stop is not None and stop < 0:
             raise ValueError(
@@ -178,16 +178,16 @@ class _GeneratorDriver:
         """Returns the next item; raises StopIteration or StopAsyncIteration at the end."""
         if hasattr(self._generator, "gi_frame"):
             return self._context.run(next, self._generator)
-        return self._awaited(self._generator.__anext__())
+        return self._run_async(self._generator.__anext__())
 
     def close(self) -> None:
         if hasattr(self._generator, "gi_frame"):
             self._context.run(self._generator.close)
             return
-        self._awaited(self._generator.aclose())
+        self._run_async(self._generator.aclose())
         self._loop.close()
 
-    def _awaited(self, step: Any) -> Any:
+    def _run_async(self, step: Any) -> Any:
         import asyncio
 
         if self._loop is None:
@@ -246,7 +246,7 @@ class _Writer:
         if timeout is not None:
             params["timeout_ms"] = timeout
         self._dispatcher = _listen(context)
-        reply = context.ask("stream_register", params)
+        reply = context.request("stream_register", params)
         _writers.append(self)
         with _writing_lock:
             context.writing += 1
@@ -306,9 +306,9 @@ def drain(seconds: float) -> list[str]:
     if not any(writer.thread.is_alive() for writer in _writers):
         return []
     _writers[0]._context.channel.drain()  # this also delivers the close messages to the writers
-    end = time.monotonic() + seconds
+    deadline = time.monotonic() + seconds
     for writer in _writers:
-        writer.thread.join(max(0, end - time.monotonic()))
+        writer.thread.join(max(0, deadline - time.monotonic()))
     return [writer.stream.id for writer in _writers if writer.thread.is_alive()]
 
 
@@ -433,7 +433,7 @@ class StreamIterator(Generic[T_co]):
         """Suspends if no item arrives in time. The next attempt starts when one does."""
         source = self._source
         item = source._start if self._last is None else self._last + source._step
-        ready = self._context.ask(
+        ready = self._context.request(
             "select",
             {
                 "handles": [{"type": "stream", "id": source.id, "sequence": item}],
@@ -503,7 +503,7 @@ async def _async_items(items: Iterator[T_co], name: str) -> AsyncIterator[T_co]:
                     thread, next, items, sentinel
                 )
                 if wait is not None:
-                    wait.is_for(name)
+                    wait.set_name(name)
                     await asyncio.wait([next_item])
                     await wait.turn()
                 item = await next_item

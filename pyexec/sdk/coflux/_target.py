@@ -96,7 +96,7 @@ class Target(Generic[P, T, C]):
         self.options = Options(tuple(self.parameters.kinds)).replaced(
             **({} if self.refusal else options)
         )
-        if "recurrent" in self.options.flags and _yields(fn):
+        if "recurrent" in self.options.flags and _is_generator_function(fn):
             raise TypeError(
                 f"{self.name}: a {kind} with yield cannot be recurrent, as its result is a stream"
                 " and never None. Call suspend() at its end"
@@ -146,12 +146,12 @@ class Target(Generic[P, T, C]):
         problem = self.problem()
         if problem:
             raise TypeError(problem)
-        given = f"{self.name}() was given"
+        label = f"{self.name}() was given"
         packed = self.parameters.pack(self.name, args, kwargs)
         canonical = self._is_matched(context)
         return self._send(
             context,
-            [context.serialize(value, given, keyed=True, canonical=canonical) for value in packed],
+            [context.serialize(value, label, keyed=True, canonical=canonical) for value in packed],
             **more,
         )
 
@@ -164,10 +164,10 @@ class Target(Generic[P, T, C]):
             packed: list[Any] = [value for (value,) in calls]
         else:
             packed = [self.parameters.pack(self.name, args, {}) for args in calls]
-        given = context.serialize(
+        serialized = context.serialize(
             packed, f"{self.name}() was given", keyed=True, canonical=self._is_matched(context)
         )
-        return self._send(context, [given, context.serialize(settings)], items=len(calls))
+        return self._send(context, [serialized, context.serialize(settings)], items=len(calls))
 
     def _is_matched(self, context: _context.Context) -> bool:
         """Reports whether the engine may match the call against other calls by its arguments.
@@ -209,7 +209,7 @@ class Target(Generic[P, T, C]):
             if awaited:
                 # A bad call raises immediately, as in plain Python.
                 self.parameters.pack(self.name, args, kwargs)
-                value = self._awaited(args, kwargs)
+                value = self._call_async(args, kwargs)
             elif (history := _context.current().history) is not None and history.would_block():
                 value = self._submit(args, kwargs, blocks=True).result()
             else:
@@ -233,10 +233,10 @@ class Target(Generic[P, T, C]):
         With several iterables, the function receives one item from each, as with the built-in map.
 
         Each item gets its own step and process, up to 64 items. If there are more and they are
-        quick, they are batched, about a second's worth to a step.
+        quick, they are batched, about one second of work per step.
 
-        chunksize: the number of items per step. With 1, every item gets its own process, however
-            many there are.
+        chunksize: the number of items per step. With 1, every item gets its own process,
+            regardless of the item count.
         return_exceptions: whether to return exceptions as results. Otherwise, map() raises the
             first one.
         """
@@ -253,8 +253,8 @@ class Target(Generic[P, T, C]):
         It consumes the items lazily, so they may come from an endless generator or a stream.
         Unfinished calls are cancelled when the loop exits.
 
-        chunksize: as for map().
-        return_exceptions: as for map().
+        chunksize: same as in map().
+        return_exceptions: same as in map().
         """
         from coflux._parallel import _map
 
@@ -297,7 +297,7 @@ class Target(Generic[P, T, C]):
                 _local.add_retries_note(exc, self.name)
             raise
 
-    async def _awaited(self, args: Any, kwargs: Any) -> T:
+    async def _call_async(self, args: Any, kwargs: Any) -> T:
         """Calls an async target.
 
         Like a coroutine, it starts when awaited and is cancelled with its task.
@@ -349,49 +349,49 @@ class Target(Generic[P, T, C]):
     def with_cache(self, cache: bool | Duration | Cache) -> Self:
         """Returns a copy with a different cache: `build.with_cache(3600)(part)`.
 
-        cache: as for a task.
+        cache: same as in `@task`.
         """
         return self._with(cache=cache)
 
     def with_retries(self, retries: int | bool | Retries) -> Self:
         """Returns a copy with different retries: `build.with_retries(3)(part)`.
 
-        retries: as for a task.
+        retries: same as in `@task`.
         """
         return self._with(retries=retries)
 
     def with_defer(self, defer: bool | Defer) -> Self:
         """Returns a copy with a different defer option.
 
-        defer: as for a task.
+        defer: same as in `@task`.
         """
         return self._with(defer=defer)
 
     def with_memo(self, memo: bool | Names) -> Self:
         """Returns a copy with a different memo option.
 
-        memo: as for a task.
+        memo: same as in `@task`.
         """
         return self._with(memo=memo)
 
     def with_delay(self, delay: Duration) -> Self:
         """Returns a copy with a different delay.
 
-        delay: as for a task.
+        delay: same as in `@task`.
         """
         return self._with(delay=delay)
 
     def with_timeout(self, timeout: Duration) -> Self:
         """Returns a copy with a different timeout: `build.with_timeout(60)(part)`.
 
-        timeout: as for a task.
+        timeout: same as in `@task`.
         """
         return self._with(timeout=timeout)
 
     def with_requires(self, requires: Tags | None) -> Self:
         """Returns a copy with different required tags.
 
-        requires: as for a task. None means that it may run anywhere.
+        requires: same as in `@task`. None means that it may run anywhere.
         """
         return self._with(requires=requires)
 
@@ -399,7 +399,7 @@ class Target(Generic[P, T, C]):
         """Returns a copy with different stream settings:
         `readings.with_streams(Streams(buffer=50))("roof")`.
 
-        streams: as for a task.
+        streams: same as in `@task`.
         """
         if streams is None:
             raise TypeError("with_streams() requires a Streams() object")
@@ -510,7 +510,7 @@ def _is_async(fn: Any) -> bool:
     return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x80)
 
 
-def _yields(fn: Any) -> bool:
+def _is_generator_function(fn: Any) -> bool:
     # inspect.CO_GENERATOR, CO_ASYNC_GENERATOR.
     return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x220)
 

@@ -36,7 +36,7 @@ def sleep(duration: Duration | datetime) -> None:
     When a durable run resumes, it waits only for the remaining time. For a wait of 10 seconds or
     more, a durable workflow releases its process, and is replayed when the time has passed.
 
-    duration: how long to wait, such as 30 or "3d", or the datetime until which to wait. A naive
+    duration: how long to wait, such as 30 or "3d", or the datetime to wait until. A naive
         datetime is in local time.
     """
     sleep_until(_end(duration, True)[0])
@@ -64,7 +64,7 @@ async def asleep(duration: Duration | datetime) -> None:
 
     The process is only released if all coroutines sleep.
 
-    duration: as for sleep().
+    duration: same as in sleep().
     """
     import asyncio
 
@@ -78,7 +78,7 @@ async def asleep(duration: Duration | datetime) -> None:
         if wait is not None:
             if can_resume():
                 wait.wake_at, wait.suspend = end, lambda: _suspend_until(end, suspense_ms)
-            wait.is_for(name)
+            wait.set_name(name)
         while (remaining := end - time.time()) > 0:
             request_id = _start(context, remaining)
             await context.reply_future(request_id)

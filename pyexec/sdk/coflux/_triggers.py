@@ -25,8 +25,8 @@ ALL = -1
 class Source:
     """What a trigger watches."""
 
-    def __init__(self, kind: str, what: list[str], **settings: object) -> None:
-        self.settings: dict[str, Any] = {"kind": kind, "what": what, **settings}
+    def __init__(self, kind: str, subjects: list[str], **settings: object) -> None:
+        self.settings: dict[str, Any] = {"kind": kind, "what": subjects, **settings}
 
     def wire(self, target: Target[..., Any]) -> dict[str, object]:
         """Returns the source in manifest format."""
@@ -105,9 +105,10 @@ def new_files(
     node: the name of the node that has the folder. Without it, all nodes that serve the module are
         expected to see the same folder.
     every: the polling interval.
-    rest: how long a file's size and modification time must stay unchanged before it counts as
-        complete. The default is 10 seconds, or 0 for S3. Use 0 if files are renamed into place when
-        they are complete.
+    rest: the settle time, or how long a file's size and modification time must stay unchanged
+        before it counts as complete. The default is 10 seconds, or 0 for S3. Use 0 if files are
+        renamed into place
+        when they are complete.
     marker: the file that marks others as complete: a suffix such as ".done", or a name such as
         "_SUCCESS", which applies to its folder and all folders below. With a marker, rest defaults
         to 0. It is an additional wait after a suffix marker, and replaces the wait after a name.
@@ -119,12 +120,12 @@ def new_files(
         with moves and restored backups.
     name: identifies the trigger in its workspace, so that it keeps its state when the workflow or
         the module is renamed.
-    expect: a cron expression, such as "0 8 * * *". If nothing has arrived by such a time, 'missed'
+    expect: a cron expression, such as "0 8 * * *". If nothing has arrived by that time, 'missed'
         alerts fire. It uses the workflow's timezone and calendar.
     """
     if not patterns:
         raise TypeError('new_files() needs a pattern, such as "/drop/*.csv"')
-    texts = [_pattern(pattern) for pattern in patterns]
+    globs = [_pattern(pattern) for pattern in patterns]
     if marker is not None and (
         not isinstance(marker, str) or not marker.strip(".") or "/" in marker or "*" in marker
     ):
@@ -132,14 +133,14 @@ def new_files(
             f"marker must be a suffix such as '.done' or a name such as '_SUCCESS', not {marker!r}"
         )
     if rest is None:
-        rest = 0 if marker or all(text.startswith("s3://") for text in texts) else 10
+        rest = 0 if marker or all(glob.startswith("s3://") for glob in globs) else 10
     if node is not None and (not isinstance(node, str) or not node):
         raise TypeError(f"node must be a node name, as shown by 'coflux nodes', not {node!r}")
     if identity not in ("path", "content"):
         raise ValueError(f"identity must be 'path' or 'content', not {identity!r}")
     return Source(
         "files",
-        texts,
+        globs,
         node=node,
         every=_every(every),
         rest=milliseconds("rest", rest),
@@ -169,14 +170,14 @@ def finished(
     failed: start on runs that failed after all retries instead. The parameter receives a dict with
         `run`, `workflow` and `error`.
     result: with False, no argument is passed.
-    name: as for `new_files`.
-    expect: as for `new_files`.
+    name: same as in `new_files`.
+    expect: same as in `new_files`.
     """
     if not workflows:
         raise TypeError('finished() needs a workflow, such as "etl.load"')
     return Source(
         "finished",
-        [_workflow_name(each) for each in workflows],
+        [_workflow_name(workflow) for workflow in workflows],
         failed=bool(failed),
         bare=not result,
         **_common(name, expect),
@@ -212,8 +213,8 @@ def trigger(
     secrets: names of secrets to provide to the function in os.environ.
     remember: for a function without a parameter, how long an event that has disappeared is
         remembered, so that it does not count as new when it comes back, such as "30d".
-    name: as for `new_files`.
-    expect: as for `new_files`.
+    name: same as in `new_files`.
+    expect: same as in `new_files`.
     """
     limit = milliseconds("timeout", timeout)
     if not 0 < limit <= 30 * 60_000:
@@ -251,7 +252,7 @@ def expects(on: object) -> bool:
     return isinstance(on, Source) and bool(on.settings.get("expect"))
 
 
-def started_by(on: object, decorator: Decorator, calendar: dict[str, object]) -> Decorator:
+def with_trigger(on: object, decorator: Decorator, calendar: dict[str, object]) -> Decorator:
     """Wraps the decorator of a workflow with on=. calendar has the settings for expect=."""
     if isinstance(on, (list, tuple)):
         raise TypeError(
@@ -278,8 +279,7 @@ def started_by(on: object, decorator: Decorator, calendar: dict[str, object]) ->
             not in (_POSITIONAL_OR_KEYWORD - 1, _POSITIONAL_OR_KEYWORD, _KEYWORD_ONLY)
         ):
             raise TypeError(
-                f"{target.name} has a trigger, so it needs an ordinary first parameter for the"
-                " event"
+                f"{target.name} has a trigger, so it needs a regular first parameter for the event"
             )
         if on.settings["kind"] == "finished" and {
             target.name,
@@ -323,14 +323,14 @@ def _pattern(pattern: object) -> str:
 
 
 def _exclusions(exclude: object) -> list[str]:
-    given: Sequence[Any] = exclude if isinstance(exclude, (list, tuple)) else [exclude]
-    texts = [os.fspath(each) if isinstance(each, os.PathLike) else each for each in given]
-    if not all(isinstance(text, str) and text for text in texts):
+    items: Sequence[Any] = exclude if isinstance(exclude, (list, tuple)) else [exclude]
+    globs = [os.fspath(item) if isinstance(item, os.PathLike) else item for item in items]
+    if not all(isinstance(glob, str) and glob for glob in globs):
         raise TypeError(
             'exclude must be a pattern or a list of patterns, such as ["done", "*.bak"], not'
             f" {exclude!r}"
         )
-    return [os.path.expanduser(text) if text.startswith("~/") else text for text in texts]
+    return [os.path.expanduser(glob) if glob.startswith("~/") else glob for glob in globs]
 
 
 def _common(name: object, expect: object) -> dict[str, object]:
@@ -342,16 +342,16 @@ def _common(name: object, expect: object) -> dict[str, object]:
     return {"name": name, "expect": expect}
 
 
-def _workflow_name(given: object) -> str:
-    if isinstance(given, Target) and given.kind != "workflow":
-        raise TypeError(f"{given.name} is a task, and finished() follows the runs of workflows")
-    if isinstance(given, Target):
-        return f"{given.module}/{given.name}"
-    if not isinstance(given, str) or not given:
+def _workflow_name(value: object) -> str:
+    if isinstance(value, Target) and value.kind != "workflow":
+        raise TypeError(f"{value.name} is a task, and finished() follows the runs of workflows")
+    if isinstance(value, Target):
+        return f"{value.module}/{value.name}"
+    if not isinstance(value, str) or not value:
         raise TypeError(
-            f'finished() takes workflows, or their names such as "etl.load", not {given!r}'
+            f'finished() takes workflows, or their names such as "etl.load", not {value!r}'
         )
-    return given if "/" in given else "/".join(given.rsplit(".", 1))
+    return value if "/" in value else "/".join(value.rsplit(".", 1))
 
 
 def _every(every: object) -> int:

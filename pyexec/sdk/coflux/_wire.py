@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from typing import Any
 
-_files = count(1)
+_file_counter = count(1)
 
 
 class Unpicklable(Exception):
@@ -43,7 +43,7 @@ def write_file(data: bytes | bytearray, directory: str, suffix: str) -> str:
     if not os.path.isdir(directory):  # created on first use
         os.makedirs(directory, 0o700, exist_ok=True)
     path = os.path.join(
-        directory, f"coflux_{os.getpid()}_{next(_files)}_{os.urandom(4).hex()}{suffix}"
+        directory, f"coflux_{os.getpid()}_{next(_file_counter)}_{os.urandom(4).hex()}{suffix}"
     )
     with open(path, "xb", opener=_open_private) as file:
         file.write(data)

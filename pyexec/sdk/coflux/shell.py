@@ -25,7 +25,7 @@ _TESTS = re.compile(rf"""(?:\s*(?:test|\[\[?)\s(?:[^'"\\&;\n]|{_QUOTED})*&&)+"""
 
 # Matches a command that may run even if a test is false. In a command that depends on the test,
 # each semicolon is followed by a shell keyword.
-_REGARDLESS = re.compile(
+_UNCONDITIONAL = re.compile(
     r"\n|\|\||(?:;|(?<![>&])&(?![>&]))\s*(?!\s|$|\}|(?:then|elif|else|fi|do|done|esac)\b)"
 )
 
@@ -61,17 +61,17 @@ def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
     variables["LOGNAME"] = user.pw_name  # cron does not let jobs override it
     home = variables["HOME"] if os.path.isdir(variables["HOME"]) else "/"
     tests = _TESTS.match(command)
-    if tests and _REGARDLESS.search(re.sub(_QUOTED, "", command)):
+    if tests and _UNCONDITIONAL.search(re.sub(_QUOTED, "", command)):
         tests = None
     with tempfile.TemporaryFile() as stdin_file, tempfile.TemporaryDirectory() as folder:
         stdin_file.write(stdin.encode())
         stdin_file.seek(0)
-        text, passed = command, os.path.join(folder, "passed")
+        script, passed = command, os.path.join(folder, "passed")
         if tests:
             # Exit status 1 may also come from the command after the tests.
-            text = f"{tests[0]} : > {shlex.quote(passed)} && {command[tests.end() :]}"
+            script = f"{tests[0]} : > {shlex.quote(passed)} && {command[tests.end() :]}"
         status, last_line = _background.run(
-            [variables["SHELL"], "-c", text], env=variables, cwd=home, stdin=stdin_file
+            [variables["SHELL"], "-c", script], env=variables, cwd=home, stdin=stdin_file
         )
         if status == 1 and tests and not os.path.exists(passed):
             print("its test was false, so there was nothing to do")

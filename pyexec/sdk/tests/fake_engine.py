@@ -69,7 +69,7 @@ class EngineTest(unittest.TestCase):
     def sent(self, method):
         """Returns the params of the messages sent so far with this method."""
         self.handlers["flush"] = lambda params: None
-        self.context.ask("flush", {})
+        self.context.request("flush", {})
         return [params for name, params in self.received if name == method]
 
 

@@ -1,4 +1,4 @@
-"""Prints the reference of the package as Markdown, from its docstrings and signatures.
+"""Prints the package's API reference as Markdown, from its docstrings and signatures.
 
 A docstring documents each argument on its own line, "name: description". Continuation lines are
 indented.
@@ -144,12 +144,12 @@ def find(module: str, name: str) -> ast.AST:
 
 def describe(name: str, node: ast.AST) -> str:
     if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
-        return f"\n### {name}\n\n{signature(name, node)}{text(name, node, arguments(node))}"
+        return f"\n### {name}\n\n{signature(name, node)}{render_doc(name, node, arguments(node))}"
     assert isinstance(node, ast.ClassDef)
     methods = [
-        each for each in node.body if isinstance(each, (ast.FunctionDef, ast.AsyncFunctionDef))
+        stmt for stmt in node.body if isinstance(stmt, (ast.FunctionDef, ast.AsyncFunctionDef))
     ]
-    init = next((each for each in methods if each.name == "__init__"), None)
+    init = next((method for method in methods if method.name == "__init__"), None)
     bases = [ast.unparse(base).partition("[")[0] for base in node.bases]
     bases = [
         base
@@ -162,18 +162,18 @@ def describe(name: str, node: ast.AST) -> str:
         parameters = parameters if any(source(base) == "NamedTuple" for base in node.bases) else []
     else:
         out += signature(name, init) if init else call(name, parameters)
-    out += text(name, node, parameters)
+    out += render_doc(name, node, parameters)
     if bases:
         out += "\nIt is " + " and ".join(article(base) for base in bases) + ".\n"
     for method in methods:
-        overloaded = any(ast.unparse(each) == "overload" for each in method.decorator_list)
+        overloaded = any(ast.unparse(dec) == "overload" for dec in method.decorator_list)
         if method.name.startswith("_") or overloaded or f"{name}.{method.name}" in INTERNAL:
             continue
         full = f"{name}.{method.name}"
-        if any(ast.unparse(each) == "property" for each in method.decorator_list):
-            out += f"\n#### {full}\n\n{kind(method.returns)}{text(full, method, [])}"
+        if any(ast.unparse(dec) == "property" for dec in method.decorator_list):
+            out += f"\n#### {full}\n\n{type_prefix(method.returns)}{render_doc(full, method, [])}"
         else:
-            out += f"\n#### {full}\n\n{signature(method.name, method)}{text(full, method, arguments(method))}"
+            out += f"\n#### {full}\n\n{signature(method.name, method)}{render_doc(full, method, arguments(method))}"
     return out
 
 
@@ -192,28 +192,27 @@ def arguments(node: ast.FunctionDef | ast.AsyncFunctionDef) -> list[tuple[str, s
     plain = [*params.posonlyargs, *params.args]
     defaults = [None] * (len(plain) - len(params.defaults)) + list(params.defaults)
     out = [
-        (each.arg, source(each.annotation), source(default))
-        for each, default in zip(plain, defaults)
+        (arg.arg, source(arg.annotation), source(default)) for arg, default in zip(plain, defaults)
     ]
     if params.vararg:
         out.append((f"*{params.vararg.arg}", "", ""))
     elif params.kwonlyargs:
         out.append(("*", "", ""))
     out += [
-        (each.arg, source(each.annotation), source(default))
-        for each, default in zip(params.kwonlyargs, params.kw_defaults)
+        (arg.arg, source(arg.annotation), source(default))
+        for arg, default in zip(params.kwonlyargs, params.kw_defaults)
     ]
     if params.kwarg:
         out.append((f"**{params.kwarg.arg}", "", ""))
-    return [each for each in out if each[0] not in ("self", "cls") and not each[0].startswith("_")]
+    return [arg for arg in out if arg[0] not in ("self", "cls") and not arg[0].startswith("_")]
 
 
 def fields(node: ast.ClassDef) -> list[tuple[str, str, str]]:
     """Returns the fields of a dataclass or named tuple, in the format of arguments()."""
     out, starred = [], False
-    for each in node.body:
-        if isinstance(each, ast.AnnAssign) and isinstance(each.target, ast.Name):
-            default = each.value
+    for stmt in node.body:
+        if isinstance(stmt, ast.AnnAssign) and isinstance(stmt.target, ast.Name):
+            default = stmt.value
             if isinstance(default, ast.Call):  # field(default=..., kw_only=True)
                 options = {keyword.arg: keyword.value for keyword in default.keywords}
                 default = options.get("default") or (
@@ -222,7 +221,7 @@ def fields(node: ast.ClassDef) -> list[tuple[str, str, str]]:
                 if not starred and "kw_only" in options:
                     starred = True
                     out.append(("*", "", ""))
-            out.append((each.target.id, source(each.annotation), source(default)))
+            out.append((stmt.target.id, source(stmt.annotation), source(default)))
     return out
 
 
@@ -230,7 +229,7 @@ def source(node: ast.AST | None) -> str:
     return "" if node is None else ast.unparse(node).replace("T_co", "T")
 
 
-def kind(node: ast.AST | None) -> str:
+def type_prefix(node: ast.AST | None) -> str:
     return f"`{source(node)}`. " if node else ""
 
 
@@ -241,19 +240,19 @@ def signature(name: str, node: ast.FunctionDef | ast.AsyncFunctionDef) -> str:
 
 
 def call(name: str, params: list[tuple[str, str, str]], returns: str = "") -> str:
-    parts = [f"{each}={default}" if default else each for each, _, default in params]
+    parts = [f"{arg}={default}" if default else arg for arg, _, default in params]
     line = f"{name}({', '.join(parts)}){returns}"
     if len(line) > 100:
         line = f"{name}(\n    " + ",\n    ".join(parts) + f",\n){returns}"
     return f"```text\n{line}\n```\n\n"
 
 
-def text(name: str, node: ast.AST, parameters: list[tuple[str, str, str]]) -> str:
+def render_doc(name: str, node: ast.AST, parameters: list[tuple[str, str, str]]) -> str:
     """Renders a docstring, with the types and defaults of the arguments that it documents."""
     doc = ast.get_docstring(node)  # type: ignore[arg-type]
     if not doc:
         raise ReferenceBuildError(f"{name} has no docstring")
-    types = {each.lstrip("*"): (hint, default) for each, hint, default in parameters if each != "*"}
+    types = {arg.lstrip("*"): (hint, default) for arg, hint, default in parameters if arg != "*"}
     out, documented, in_list, in_code = [], set(), False, False
     for line in doc.splitlines():
         word, colon, rest = line.partition(": ")
@@ -262,12 +261,12 @@ def text(name: str, node: ast.AST, parameters: list[tuple[str, str, str]]) -> st
             if not in_list:
                 out.append("")
             hint, default = types[word]
-            more = (
+            details = (
                 (f" (`{hint}`" + (f", default `{default}`" if default else "") + ")")
                 if hint
                 else ""
             )
-            out.append(f"* `{word}`{more}: {prose(rest)}")
+            out.append(f"* `{word}`{details}: {prose(rest)}")
             in_list = True
         elif in_list and line.startswith("    "):
             out.append("  " + prose(line.strip()))
@@ -283,7 +282,7 @@ def text(name: str, node: ast.AST, parameters: list[tuple[str, str, str]]) -> st
     if in_code:
         out.append("```")
     undocumented = [
-        each for each, *_ in parameters if each not in documented and not each.startswith("*")
+        arg for arg, *_ in parameters if arg not in documented and not arg.startswith("*")
     ]
     if undocumented:
         raise ReferenceBuildError(
@@ -309,5 +308,5 @@ def prose(line: str) -> str:
 if __name__ == "__main__":
     try:
         main()
-    except ReferenceBuildError as problem:
-        sys.exit(str(problem))
+    except ReferenceBuildError as exc:
+        sys.exit(str(exc))

@@ -51,15 +51,16 @@ class AssetTest(EngineTest):
 
     def test_file_selection(self):
         everything = {path: path for path in ("a.txt", "sub/b.json", "sub/.hidden", "sub/c")}
-        whole = cf.asset(name="n")
+        full_asset = cf.asset(name="n")
         self.assertEqual(
-            (self.paths(whole), whole.metadata), (everything, cf.AssetMetadata("n", 4, 31))
+            (self.paths(full_asset), full_asset.metadata),
+            (everything, cf.AssetMetadata("n", 4, 31)),
         )
         self.assertEqual(
-            self.stored[whole.id]["sub/b.json"],
+            self.stored[full_asset.id]["sub/b.json"],
             ["key of sub/b.json", 10, {"type": "application/json"}],
         )
-        self.assertEqual(self.stored[whole.id]["sub/c"], ["key of sub/c", 5, {}])
+        self.assertEqual(self.stored[full_asset.id]["sub/c"], ["key of sub/c", 5, {}])
         for entries, options, want in [
             (None, {"match": "*.json"}, {"sub/b.json": "sub/b.json"}),
             (None, {"at": "sub", "match": "[bc]*"}, {"b.json": "sub/b.json", "c": "sub/c"}),
@@ -71,9 +72,13 @@ class AssetTest(EngineTest):
             ),
             ([os.path.abspath("sub/c")], {}, {"sub/c": "sub/c"}),
             (["../a.txt"], {"at": "sub"}, {"a.txt": "a.txt"}),
-            (whole, {"match": "sub/*"}, {path: path for path in everything if path != "a.txt"}),
             (
-                {"x/y": "a.txt", "z": whole["sub/c"], "w/": whole, "no": "a.txt"},
+                full_asset,
+                {"match": "sub/*"},
+                {path: path for path in everything if path != "a.txt"},
+            ),
+            (
+                {"x/y": "a.txt", "z": full_asset["sub/c"], "w/": full_asset, "no": "a.txt"},
                 {"match": "[!n]*"},
                 {"x/y": "a.txt", "z": "sub/c", **{f"w/{path}": path for path in everything}},
             ),

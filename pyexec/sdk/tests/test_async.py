@@ -45,7 +45,7 @@ class AsyncTest(EngineTest):
         async def main():
             calls = await asyncio.gather(*[fetch(i) for i in range(30)])
             handles = await asyncio.gather(*[plain.submit(i) for i in range(30)])
-            completed = [await each for each in asyncio.as_completed([fetch(1), plain.submit(2)])]
+            completed = [await fut for fut in asyncio.as_completed([fetch(1), plain.submit(2)])]
             return len(set(calls)), len(set(handles)), len(completed)
 
         self.assertEqual(asyncio.run(main()), (30, 30, 2))

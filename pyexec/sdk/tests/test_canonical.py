@@ -72,7 +72,7 @@ if pydantic is not None:
 
 
 def key(value, paths=None):
-    """Returns the canonical key and whether it is local, or None if the ordinary key is enough."""
+    """Returns the canonical key and whether it is local, or None if the regular key is enough."""
     with tempfile.TemporaryDirectory() as directory:
         wire = _codec.serialize(value, directory, keyed=True, canonical=True, paths=paths)
     return (wire["canonical"], wire["local"]) if "canonical" in wire else None
@@ -132,9 +132,9 @@ class CanonicalTest(unittest.TestCase):
 
     def assert_distinct_keys(self, *values):
         keys = [key(value) for value in values]
-        for value, each in zip(values, keys):
-            self.assertIsNotNone(each, value)
-            self.assertEqual(keys.count(each), 1, value)
+        for value, got in zip(values, keys):
+            self.assertIsNotNone(got, value)
+            self.assertEqual(keys.count(got), 1, value)
 
     def test_hash_seed_does_not_matter(self):
         code = "from test_canonical import *; print([key(value) for value in with_sets()])"
@@ -193,7 +193,7 @@ class CanonicalTest(unittest.TestCase):
             shared = make()
             self.assert_equal_keys(Box(shared, shared), Box(make(), make()))
 
-    def test_equal_ordinary_keys_imply_equal_canonical_keys(self):
+    def test_equal_regular_keys_imply_equal_canonical_keys(self):
         self.assert_equal_keys({"a": Box(1), "b": 2}, {"b": 2, "a": Box(1)})
         self.assert_equal_keys(collections.Counter("ab"), collections.Counter("ba"))
         box, items = Box(1), [1]
@@ -267,7 +267,7 @@ class CanonicalTest(unittest.TestCase):
             KeyError(1),
         )
 
-    def test_value_that_cannot_be_walked_keeps_its_ordinary_key(self):
+    def test_value_that_cannot_be_walked_keeps_its_regular_key(self):
         chain = None
         for _ in range(220):
             chain = Plain(chain)
@@ -294,7 +294,7 @@ class CanonicalTest(unittest.TestCase):
                 "i": [{"p", "q"}, None],
             }
 
-        whole, used, built = (
+        frame, used, built = (
             pandas.DataFrame(columns()),
             pandas.DataFrame(columns()),
             pandas.DataFrame({"a": [1, 2]}),
@@ -303,28 +303,28 @@ class CanonicalTest(unittest.TestCase):
             built[name] = column
         repr(used), used.describe(), used.groupby("e", observed=True).size(), used.index.is_unique
         self.assert_equal_keys(
-            whole, built, used, whole.copy(), pickle.loads(pickle.dumps(built, 5))
+            frame, built, used, frame.copy(), pickle.loads(pickle.dumps(built, 5))
         )
-        self.assert_equal_keys(whole["a"], built["a"])
-        with_attrs = whole.copy()
+        self.assert_equal_keys(frame["a"], built["a"])
+        with_attrs = frame.copy()
         with_attrs.attrs["unit"] = "m"
         self.assert_distinct_keys(
-            whole,
+            frame,
             with_attrs,
-            whole[::-1],
-            whole[whole.columns[::-1]],
-            whole.astype({"a": "int32"}),
-            whole.rename_axis("n"),
-            whole.set_index("a"),
-            whole.rename(columns={"a": "z"}),
-            whole.assign(e=whole.e.cat.as_ordered()),
-            whole.assign(h=pandas.array([1, 0], dtype="Int64")),
-            whole.assign(g=whole.g.dt.tz_convert("Asia/Tokyo")),
-            whole.assign(d=["x", "y"]),
-            whole[:0],
-            whole[[]],
-            whole["a"],
-            whole["b"],
+            frame[::-1],
+            frame[frame.columns[::-1]],
+            frame.astype({"a": "int32"}),
+            frame.rename_axis("n"),
+            frame.set_index("a"),
+            frame.rename(columns={"a": "z"}),
+            frame.assign(e=frame.e.cat.as_ordered()),
+            frame.assign(h=pandas.array([1, 0], dtype="Int64")),
+            frame.assign(g=frame.g.dt.tz_convert("Asia/Tokyo")),
+            frame.assign(d=["x", "y"]),
+            frame[:0],
+            frame[[]],
+            frame["a"],
+            frame["b"],
         )
 
     @unittest.skipIf(pandas is None, "needs numpy")

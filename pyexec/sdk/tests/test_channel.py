@@ -20,19 +20,19 @@ class ChannelTest(unittest.TestCase):
         if self.engine_out is not None:
             os.close(self.engine_out)
 
-    def answer(self, **reply):
+    def send_reply(self, **reply):
         os.write(self.engine_out, json.dumps(reply).encode() + b"\n")
 
     def test_replies_in_any_order(self):
         first, second = self.channel.request("a", {}), self.channel.request("b", {})
-        self.answer(id=second, result=2)
-        self.answer(id=first, result=1)
+        self.send_reply(id=second, result=2)
+        self.send_reply(id=first, result=1)
         self.assertEqual((self.channel.wait(first), self.channel.wait(second)), (1, 2))
         self.assertEqual([json.loads(self.engine.readline())["id"] for _ in range(2)], [1, 2])
 
     def test_error_reply(self):
         request_id = self.channel.request("a", {})
-        self.answer(id=request_id, result=None, error={"code": "c", "message": "m"})
+        self.send_reply(id=request_id, result=None, error={"code": "c", "message": "m"})
         with self.assertRaisesRegex(RequestFailed, "^c: m$"):
             self.channel.wait(request_id)
 
@@ -53,6 +53,6 @@ class ChannelTest(unittest.TestCase):
         for thread in threads:
             thread.start()
         for request_id in reversed(request_ids):
-            self.answer(id=request_id, result=request_id * 10)
+            self.send_reply(id=request_id, result=request_id * 10)
             threads[request_id - 1].join(10)
             self.assertEqual(results.get(request_id), request_id * 10)

@@ -43,13 +43,13 @@ class FakeMesh:
         for node in self.nodes:
             node.close()
 
-    def answer(self, node, method, path, body):
+    def handle(self, node, method, path, body):
         if path == "/topics/workspaces":
             return 200, {"W1": {"name": "default", "state": "active"}}
         if path == "/api/nodes":
             return 200, {
                 "nodes": [
-                    {"http": each.address, "state": "alive", "role": "voter"} for each in self.nodes
+                    {"http": peer.address, "state": "alive", "role": "voter"} for peer in self.nodes
                 ]
             }
         if path.startswith("/blobs/"):
@@ -171,15 +171,15 @@ class FakeNode:
     """A fake node. It can drop replies, return errors, or shut down."""
 
     def __init__(self, mesh):
-        self.lose, self.refuse, self.open = set(), None, set()
+        self.drop_paths, self.error, self.connections = set(), None, set()
 
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(handler):
                 path = handler.path
                 body = handler.rfile.read(int(handler.headers["Content-Length"] or 0))
-                self.open.add(handler.connection)
-                status, reply = self.refuse or mesh.answer(self, handler.command, path, body)
-                if path in self.lose:
+                self.connections.add(handler.connection)
+                status, reply = self.error or mesh.handle(self, handler.command, path, body)
+                if path in self.drop_paths:
                     handler.connection.shutdown(socket.SHUT_RDWR)
                     return
                 reply = reply if isinstance(reply, bytes) else json.dumps(reply).encode()
@@ -204,12 +204,12 @@ class FakeNode:
         self.thread.start()
 
     def close(self):
-        """Simulates a crash: open connections are cut."""
+        """Simulates a crash: open connections are dropped."""
         if self.thread.is_alive():
             self.server.shutdown()
             self.thread.join()
             self.server.server_close()
-            for connection in self.open:
+            for connection in self.connections:
                 try:
                     connection.shutdown(socket.SHUT_RDWR)
                 except OSError:
@@ -260,7 +260,7 @@ class ClientTest(unittest.TestCase):
     def test_lost_reply_does_not_duplicate_the_run(self):
         mesh, client = self.mesh(2)
         client._find_workspace()
-        mesh.nodes[0].lose = {"/api/submit_workflow"}
+        mesh.nodes[0].drop_paths = {"/api/submit_workflow"}
         self.assertEqual(client.submit("m/echo", 7).result(30), 7)
         self.assertEqual(len(mesh.runs), 1)
 
@@ -281,9 +281,9 @@ class ClientTest(unittest.TestCase):
     def test_failover_when_a_node_has_no_quorum(self):
         mesh, client = self.mesh(2, patience=0)
         client._find_workspace()
-        mesh.nodes[0].refuse = 503, {"error": "no_quorum", "message": "no majority can be reached"}
+        mesh.nodes[0].error = 503, {"error": "no_quorum", "message": "no majority can be reached"}
         self.assertEqual(client.submit("m/echo", 7).result(30), 7)
-        mesh.nodes[1].refuse = mesh.nodes[0].refuse
+        mesh.nodes[1].error = mesh.nodes[0].error
         with self.assertRaisesRegex(
             ConnectionError, "^no majority can be reached: a majority must be up; "
         ):
@@ -464,7 +464,7 @@ class ClientTest(unittest.TestCase):
 
 class AddressTest(unittest.TestCase):
     def test_addresses(self):
-        for given, secure, want in [
+        for address, secure, want in [
             ("localhost", None, "http://localhost:7777"),
             ("10.0.0.2:8000", None, "http://10.0.0.2:8000"),
             ("https://mesh.example.com/", None, "https://mesh.example.com:443"),
@@ -474,7 +474,7 @@ class AddressTest(unittest.TestCase):
             ("::1", None, "http://[::1]:7777"),
             ("[fe80::1]:80", None, "http://[fe80::1]:80"),
         ]:
-            self.assertEqual(str(_transport.parse(given, secure)), want)
+            self.assertEqual(str(_transport.parse(address, secure)), want)
         for bad in ["", "a b", "ftp://a", "a:port", "a/b", "http://a?b", "me@a", ":7777"]:
             with (
                 self.subTest(bad=bad),
@@ -531,13 +531,13 @@ class AddressTest(unittest.TestCase):
             )
 
     def test_settings_match_the_command_line(self):
-        given = {
+        env = {
             "COFLUX_HOST": "shop.localhost:8000",
             "COFLUX_TOKEN": "secret",
             "COFLUX_WORKSPACE": "staging",
             "COFLUX_CONFIG": "/nothing/here",
         }
-        with mock.patch.dict(os.environ, given):
+        with mock.patch.dict(os.environ, env):
             client, other = cf.Client(), cf.Client("a,b:1", workspace="mine", project="p")
         self.assertEqual(
             [str(node) for node in client._mesh._nodes], ["http://shop.localhost:8000"]
@@ -566,7 +566,7 @@ class AddressTest(unittest.TestCase):
         )
         self.assertEqual(client._mesh._mesh, bytes(16))
         for other in ("secret", "cflx_x", "cflj_" + "A" * 64, ""):
-            self.assertEqual(_credentials.mesh_of(other), b"", other)
+            self.assertEqual(_credentials.token_fingerprint(other), b"", other)
 
     def test_saved_login(self):
         with tempfile.TemporaryDirectory() as home:

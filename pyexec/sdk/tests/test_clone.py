@@ -10,14 +10,14 @@ import os, sys, threading
 from coflux._runtime import _clone
 fork = _clone.sibling(2)
 if fork is None:
-    print("impossible")
+    print("unsupported")
     sys.exit()
 pid = fork()
 if pid == 0:
     with open("/proc/thread-self/stat") as file:
-        own = int(file.read().split()[0])
-    good = own == os.getpid() == threading.get_native_id() and threading.current_thread() is threading.main_thread()
-    os._exit(7 if good else 1)
+        tid = int(file.read().split()[0])
+    ok = tid == os.getpid() == threading.get_native_id() and threading.current_thread() is threading.main_thread()
+    os._exit(7 if ok else 1)
 print(pid)
 """
 
@@ -40,7 +40,7 @@ def python(code: str) -> str:
 class CloneTest(unittest.TestCase):
     def test_child_is_a_sibling(self) -> None:
         output = python(FORK)
-        if output == "impossible":
+        if output == "unsupported":
             self.skipTest("unsupported architecture or libc")
         _, status = os.waitpid(int(output), 0)  # fails if it is not our child
         self.assertEqual(os.waitstatus_to_exitcode(status), 7)

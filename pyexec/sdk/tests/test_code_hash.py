@@ -44,8 +44,8 @@ def build(x):
     import late
     if x in {"a", "b", "c"} or x in KINDS:
         return json.dumps([LIMIT, WORD.pattern, Kind.BIG.value])
-    with opened() as door:
-        return [helper.double(x), PRICES[x], door, Shop().total(), late.add(x), inner(x)]
+    with opened() as handle:
+        return [helper.double(x), PRICES[x], handle, Shop().total(), late.add(x), inner(x)]
 
 @task()
 def inner(x):

@@ -241,7 +241,7 @@ class CodecTest(unittest.TestCase):
             )
 
     def test_shared_list_keeps_its_identity(self):
-        """For compatibility, its key is the same as that of two separate but equal lists."""
+        """For compatibility, it has the same key as two separate but equal lists."""
         for shared in ([1], {"a": 1}, {1}):
             for keyed in (False, True):
                 wire = _codec.serialize([shared, shared], self.directory, keyed=keyed)
@@ -257,11 +257,11 @@ class CodecTest(unittest.TestCase):
         self.assertNotIn("exact", _codec.serialize([[1], [1]], self.directory, keyed=True))
 
     def test_subclasses_of_built_in_types(self):
-        """Subclasses round-trip losslessly, and their JSON is that of the built-in type."""
+        """Subclasses round-trip losslessly, and have the same JSON as the built-in type."""
         config = Config(a=1)
         config.source = "x"
         berlin = zoneinfo.ZoneInfo("Europe/Berlin")
-        for value, shown in [
+        for value, want in [
             (Point(1, b"x"), {"type": "tuple", "items": [1, {"type": "ref", "index": 0}]}),
             ([Number.ONE, Color.RED], [1, "red"]),
             (collections.Counter("aab"), {"type": "dict", "items": ["a", 2, "b", 1]}),
@@ -286,9 +286,7 @@ class CodecTest(unittest.TestCase):
                         getattr(got, "__dict__", None), getattr(value, "__dict__", None)
                     )
                     self.assertEqual("key" in wire, keyed)
-                    self.assertEqual(
-                        wire.get("value"), wire.get("value") if shown is None else shown
-                    )
+                    self.assertEqual(wire.get("value"), wire.get("value") if want is None else want)
         self.assertEqual(got[0]._fields, ("x", "y"))
         noon = self.round_trip(datetime.datetime(2026, 3, 28, 12, tzinfo=berlin))[
             1
@@ -298,9 +296,9 @@ class CodecTest(unittest.TestCase):
     def test_objects_with_a_display_form(self):
         """The objects round-trip and have JSON for display. Keys are computed from the objects."""
         secret = Account("Joe", "1234")
-        ring = Thing([])
-        ring.x.append(ring)
-        for value, shown in [
+        cyclic = Thing([])
+        cyclic.x.append(cyclic)
+        for value, want in [
             (Plain.ONE, 1),
             ([Plain.NONE, Plain.PAIR], [0, "PAIR"]),
             (
@@ -318,13 +316,13 @@ class CodecTest(unittest.TestCase):
                     got = _codec.deserialize(wire)
                     self.assertEqual((got, type(got)), (value, type(value)))
                     self.assertEqual(
-                        wire["value"] == shown, not keyed or shown == {"type": "ref", "index": 0}
+                        wire["value"] == want, not keyed or want == {"type": "ref", "index": 0}
                     )
         self.assertEqual(
             _codec.serialize(secret, self.directory, shown=True)["value"],
             {"type": "dict", "items": ["name", "Joe"]},
         )
-        got = self.round_trip(ring)[1]
+        got = self.round_trip(cyclic)[1]
         self.assertIs(got.x[0], got)
         self.assertEqual(self.round_trip(PartlyPicklable(1, threading.Lock()))[1].number, 1)
 
@@ -374,8 +372,8 @@ class CodecTest(unittest.TestCase):
                 [Color.RED, {"a": 1, "b": Point(1, "".join(["x"]))}],
             ),
         ]
-        for left_value, other in equal:
-            self.assertEqual(key(left_value), key(other))
+        for left, right in equal:
+            self.assertEqual(key(left), key(right))
         other = Config(a=1)
         other.source = "x"
         different = [
@@ -444,8 +442,8 @@ class CodecTest(unittest.TestCase):
                 "rows": [{"text": str(n), "n": n} for n in range(100)],
             }
             wires = [
-                _codec.serialize(each, self.directory, keyed=True)
-                for each in (value, equal, {**value, "set": {"a"}})
+                _codec.serialize(variant, self.directory, keyed=True)
+                for variant in (value, equal, {**value, "set": {"a"}})
             ]
             self.assertEqual([_codec.deserialize(wire) for wire in wires[:2]], [value, value])
             self.assertEqual(wires[0]["references"][-1][1], "exact")

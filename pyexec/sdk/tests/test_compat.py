@@ -77,7 +77,7 @@ class CompatTest(unittest.TestCase):
         patch.start()
         self.addCleanup(patch.stop)
 
-    def ask(self, builds, path, body=None):
+    def send(self, builds, path, body=None):
         """Returns the build that responded, or the unsupported fields."""
         self.server.builds, self.server.requests, self.server.executed = (
             itertools.cycle(builds.split()),
@@ -85,7 +85,7 @@ class CompatTest(unittest.TestCase):
             [],
         )
         try:
-            responding_build = self.mesh.ask("GET" if body is None else "POST", path, body)
+            responding_build = self.mesh.request("GET" if body is None else "POST", path, body)
         except _transport.Refusal as refusal:
             self.assertEqual((refusal.code, self.server.executed), ("upgrade_needed", []))
             self.message = str(refusal)
@@ -127,14 +127,14 @@ class CompatTest(unittest.TestCase):
         ]:
             with self.subTest(builds=builds, path=path, body=body):
                 self.assertEqual(
-                    (self.ask(builds, path, body), self.server.requests), (want, requests)
+                    (self.send(builds, path, body), self.server.requests), (want, requests)
                 )
 
     def test_message(self):
-        self.ask("4ed3e10", SUBMIT, LABELED)
+        self.send("4ed3e10", SUBMIT, LABELED)
         self.assertIn(
             f"the node at {self.url} runs an older version that does not support labels: upgrade that node",
             self.message,
         )
-        self.ask("gateway 4ed3e10 4ed3e10", SUBMIT, LABELED)
+        self.send("gateway 4ed3e10 4ed3e10", SUBMIT, LABELED)
         self.assertIn("may have been executed", self.message)

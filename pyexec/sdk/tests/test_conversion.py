@@ -43,7 +43,7 @@ class ConversionTest(unittest.TestCase):
         with self.assertRaisesRegex(TypeError, "several of its keys are equal after conversion"):
             _conversion.convert("pay", pay, [{"1": 2, "01": 3}])
 
-    def test_kinds(self):
+    def test_types(self):
         for kind, given, want in [
             (datetime.date, "2026-03-01", DAY),
             ("datetime.date", "2026-03-01", DAY),

@@ -118,9 +118,9 @@ class ErrorHintsTest(unittest.TestCase):
             self.assertIn('include = ["shop/data/ignored.csv"]', text)
             self.assertEqual(self.hint(lambda: open("/nowhere/x.csv")), "")
             flows = os.path.join(self.root, "project/shop/flows.py")
-            for missed, want in (
+            for missing, want in (
                 ({"absent": True}, "The deployment does not contain absent."), ({"absent": False}, ""), ({".git": True}, ""),
                 ({os.path.join(self.root, "project/absent"): True}, "The deployment does not contain absent."), ({"data": False}, "shop/data. For a folder"),
             ):  # fmt: skip
-                text = _error_hints.for_missing_paths(missed, flows, self.root)
+                text = _error_hints.for_missing_paths(missing, flows, self.root)
                 self.assertTrue(want in text if want else not text, text)

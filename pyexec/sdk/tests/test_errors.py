@@ -35,7 +35,7 @@ class PoolError(Exception):
 
 
 class Typed(Exception):
-    """Has attributes with the same names as those of ExecutionError."""
+    """Has the same attribute names as ExecutionError."""
 
     def __init__(self, error_type):
         self.error_type, self.error_message = error_type, 5

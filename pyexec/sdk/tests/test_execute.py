@@ -1,4 +1,4 @@
-"""The adapter as a subprocess, driven over stdin and stdout as by any engine."""
+"""The adapter as a subprocess, driven over stdin and stdout the way an engine drives it."""
 
 import json
 import os
@@ -41,11 +41,11 @@ def asks(first: "cf.Input[Model]", second):
     return [first.result(), second.result()]
 
 @cf.task(retries=cf.Retries(when=lambda exc: 1 / 0))
-def confused():
+def bad_retry_filter():
     raise ValueError("x")
 
 @cf.task(retries=cf.Retries(when=OSError))
-def tried():
+def not_retryable():
     raise ValueError("x")
 
 @cf.task()
@@ -85,7 +85,7 @@ def opens():
     open("subject.py")
 
 @cf.task()
-def litters(count):
+def make_temp_files(count):
     for _ in range(count):
         tempfile.mkstemp()
 
@@ -120,11 +120,11 @@ class ExecuteTest(unittest.TestCase):
             stdout=subprocess.PIPE,
             env=env,
         )
-        self.addCleanup(self.end)
+        self.addCleanup(self.stop)
         self.work = work
         self.assertEqual(self.read(), {"method": "ready", "params": {"version": "0.11"}})
 
-    def end(self):
+    def stop(self):
         self.process.kill()
         self.process.wait()
         self.process.stdin.close()
@@ -172,7 +172,7 @@ class ExecuteTest(unittest.TestCase):
         self.process.stdin.close()
         self.assertEqual(self.process.wait(10), 0)
 
-    def test_suspension_by_a_wait(self):
+    def test_suspension_while_waiting(self):
         self.execute("waits")
         self.assertEqual(self.read()["params"]["template"], "before")
         request = self.read()
@@ -216,12 +216,12 @@ class ExecuteTest(unittest.TestCase):
         self.assertEqual(self.final()["value"], [None, "postgres://db"])
 
     def test_retryable(self):
-        self.execute("tried")
+        self.execute("not_retryable")
         error = self.final()
         self.assertEqual((error["type"], error["retryable"]), ("builtins.ValueError", False))
 
     def test_filter_that_raises_replaces_the_error(self):
-        self.execute("confused")
+        self.execute("bad_retry_filter")
         error = self.final()
         self.assertEqual(
             (error["type"], error.get("retryable")), ("builtins.ZeroDivisionError", None)
@@ -292,7 +292,7 @@ class ExecuteTest(unittest.TestCase):
         temporary = os.path.join(self.work, "temporary")
         os.mkdir(temporary)
         for count, reusable in ((150, True), (100, None)):
-            self.execute("litters", inline(count), reuse=True, temp_dir=temporary)
+            self.execute("make_temp_files", inline(count), reuse=True, temp_dir=temporary)
             while (message := self.read())["method"] != "execution_result":
                 pass
             self.assertEqual(message["params"].get("again"), reusable)
@@ -304,7 +304,7 @@ class ExecuteTest(unittest.TestCase):
             ("WARNING", ["odd"]),
         ):
             with self.subTest(level):
-                self.end()
+                self.stop()
                 self.setUp()
                 self.execute("logs", inline(level))
                 self.assertEqual([self.read()["params"]["template"] for _ in want], want)

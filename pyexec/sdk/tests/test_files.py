@@ -72,8 +72,8 @@ class FileTest(unittest.TestCase):
         self.assertEqual(pickle.loads(pickle.dumps(file)), self.path)
 
     def test_asset_converts_to_file(self):
-        one = asset(self.path)
-        sales, more, old = _conversion.convert("report", report, [one, [one], one])
+        csv = asset(self.path)
+        sales, more, old = _conversion.convert("report", report, [csv, [csv], csv])
         for file in (sales, *more, old):
             self.check(file)
 
@@ -89,13 +89,13 @@ class FileTest(unittest.TestCase):
             self.round_trip(File(self.directory))
 
     def test_annotations_become_limits_and_descriptions(self):
-        def noted(
+        def fn(
             copies: Annotated[int | None, range(1, 6), "how many"],
             file: Annotated[File, ".csv", "the export"],
             free: Annotated[object, "x"],
         ): ...
 
-        schemas = _schemas.schemas(noted)
+        schemas = _schemas.schemas(fn)
         self.assertEqual(
             schemas["copies"],
             {
@@ -124,29 +124,29 @@ class FileTest(unittest.TestCase):
         )
 
     def test_suffixes_apply_to_each_file(self):
-        def noted(one: Annotated[File | None, ".pdf"], many: Annotated[list[File], ".pdf"]): ...
+        def fn(one: Annotated[File | None, ".pdf"], many: Annotated[list[File], ".pdf"]): ...
 
-        schemas, csv = _schemas.schemas(noted), asset(self.path)
+        schemas, csv = _schemas.schemas(fn), asset(self.path)
         self.assertEqual(
             [schemas["one"]["anyOf"][0]["endings"], schemas["many"]["items"]["endings"]],
             [[".pdf"]] * 2,
         )
         for arguments in ([csv, []], [None, [csv]]):
             with self.assertRaisesRegex(TypeError, "does not end with .pdf"):
-                _conversion.convert("noted", noted, arguments)
+                _conversion.convert("fn", fn, arguments)
 
     def test_file_fields_reject_strings(self):
         def nested(order: Order, pair: Pair): ...
 
-        one, text = asset(self.path), str(self.path)
-        order, pair = _conversion.convert("nested", nested, [{"file": one, "unknown": 1}, [1, one]])
+        csv, path = asset(self.path), str(self.path)
+        order, pair = _conversion.convert("nested", nested, [{"file": csv, "unknown": 1}, [1, csv]])
         self.check(order["file"])
         self.check(pair.file)
         for arguments in (
-            [{"file": text}],
-            [{"parts": [{"file": text}]}],
-            [{}, [1, text]],
-            [{}, {"count": 1, "file": text}],
+            [{"file": path}],
+            [{"parts": [{"file": path}]}],
+            [{}, [1, path]],
+            [{}, {"count": 1, "file": path}],
         ):
             with self.assertRaisesRegex(TypeError, "not an uploaded file"):
                 _conversion.convert("nested", nested, arguments)
@@ -159,10 +159,10 @@ class FileTest(unittest.TestCase):
             ["a file"] * 2,
         )
 
-    def test_share_names_groups(self):
+    def test_share_takes_group_names(self):
         self.assertEqual(_sharing.groups("sales, office"), ["office", "sales"])
-        for invalid, raises in ((True, TypeError), ("front desk", ValueError), ("", ValueError)):
-            with self.assertRaisesRegex(raises, "share"):
+        for invalid, error in ((True, TypeError), ("front desk", ValueError), ("", ValueError)):
+            with self.assertRaisesRegex(error, "share"):
                 workflow(share=invalid)
 
     def test_client_accepts_paths(self):

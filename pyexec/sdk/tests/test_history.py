@@ -22,9 +22,9 @@ class HistoryTest(EngineTest):
 
     def observed(self):
         return [
-            (each["kind"], each["key"], each["value"])
+            (observation["kind"], observation["key"], observation["value"])
             for params in self.sent("checkpoint_update")
-            for each in params["observations"]
+            for observation in params["observations"]
         ]
 
     def test_plain_calls_record_nothing(self):

@@ -36,7 +36,7 @@ GRAPH = {
 
 
 class ImportRulesTest(unittest.TestCase):
-    def test_there_are_no_cycles(self):
+    def test_no_import_cycles(self):
         try:
             graphlib.TopologicalSorter(GRAPH).prepare()
         except graphlib.CycleError as error:
@@ -52,6 +52,6 @@ class ImportRulesTest(unittest.TestCase):
             found = [
                 name
                 for name, used in GRAPH.items()
-                if any(each.startswith(package) for each in used) and not name.startswith(importers)
+                if any(dep.startswith(package) for dep in used) and not name.startswith(importers)
             ]
             self.assertEqual(found, [], f"these modules import {package}")

@@ -22,7 +22,7 @@ class InstallHintsTest(unittest.TestCase):
             with unittest.mock.patch.dict(
                 os.environ,
                 COFLUX_DEPLOYED=deployed,
-                COFLUX_PYTHON_BECAUSE="it was specified explicitly",
+                COFLUX_PYTHON_REASON="it was specified explicitly",
             ):
                 self.assertRegex(_install_hints.hint(ModuleNotFoundError(name=module)), pattern)
 

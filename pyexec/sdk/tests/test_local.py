@@ -58,7 +58,7 @@ class LocalTest(unittest.TestCase):
         self.assertEqual((double.map(range(4)), double.map([])), ([0, 2, 4, 6], []))
         self.assertEqual(double.map(range(4), chunksize=3), [0, 2, 4, 6])
         self.assertEqual(
-            [type(each) for each in double.map([1, None], return_exceptions=True)], [int, TypeError]
+            [type(item) for item in double.map([1, None], return_exceptions=True)], [int, TypeError]
         )
         with self.assertRaises(KeyError) as caught:
             fails.submit().result()
@@ -88,24 +88,24 @@ class LocalTest(unittest.TestCase):
                 file.write(source)
                 file.flush()
                 env = dict(os.environ, PYTHONPATH=os.path.dirname(os.path.dirname(cf.__file__)))
-                done = subprocess.run(
+                process = subprocess.run(
                     [sys.executable, file.name],
                     input=output,
                     capture_output=True,
                     env=env,
                     check=False,
                 )
-                output = done.stdout
-        return output.decode(), done.stderr.decode()
+                output = process.stdout
+        return output.decode(), process.stderr.decode()
 
     @unittest.skipIf(
         importlib.util.find_spec("cloudpickle") is None, "cloudpickle is not installed"
     )
     def test_script_tasks_work_with_cloudpickle(self):
         head = "import sys, pickle\nfrom coflux import task\n"
-        sends = "import cloudpickle\n@task(retries=2)\ndef power(x, n=3): return x if n == 1 else x * power(x, n - 1)\n"
+        task_source = "import cloudpickle\n@task(retries=2)\ndef power(x, n=3): return x if n == 1 else x * power(x, n - 1)\n"
         output = self.script(
-            head + sends + "sys.stdout.buffer.write(cloudpickle.dumps(power))",
+            head + task_source + "sys.stdout.buffer.write(cloudpickle.dumps(power))",
             head + "print(pickle.loads(sys.stdin.buffer.read())(2))",
         )
         self.assertEqual(output, ("8\n", ""))
@@ -231,7 +231,7 @@ class LocalTest(unittest.TestCase):
                 self.assertEqual(cf.Prompt("Publish {what}?", model)(what="it"), want)
             mock_input.assert_called_once_with("Publish it?\n> ")
 
-    def test_invalid_answers_are_asked_again(self):
+    def test_invalid_answers_prompt_again(self):
         for model, typed, want in [
             (bool, ["maybe", "no"], False),
             (bool, ["False"], False),

@@ -7,7 +7,7 @@ import unittest
 
 from coflux._durable import _loops
 
-# Maps a function body to the effect of its write on its call(): done, maybe done, or replayed.
+# Maps a function body to the state of call() after the checkpoint write: done, maybe or replayed.
 CASES = {
     "while done.get() < 4:\n  call()\n  done.set(1)": "done",
     "n = done.get()\nwhile n < 4:\n  call()\n  n += 1\n  done.set(n)": "done",

@@ -58,7 +58,7 @@ def odd(x):
 
 
 @cf.task(needs={"gpu": 1})
-def trained(x):
+def train(x):
     return x
 
 
@@ -76,7 +76,7 @@ class Settings:
 
 
 @cf.task
-def shares(settings):
+def leak_state(settings):
     """Returns any state that earlier calls left in the arguments, the context or the results."""
     found = settings.uses, _number.get()
     settings.uses += 1
@@ -209,7 +209,7 @@ class MapTest(EngineTest):
         self.assertEqual(double.map(range(5000)), [2 * n for n in range(5000)])
         self.assertEqual(sorted(str(call["arguments"]) for call in self.calls.values()), first)
 
-    def test_slow_imports_make_steps_batches(self):
+    def test_slow_imports_enable_batching(self):
         self.addCleanup(setattr, _loader, "_seconds", 0.0)
         _loader._seconds = 5.0
         self.assertEqual(double.map(range(5000)), [2 * n for n in range(5000)])
@@ -246,8 +246,8 @@ class MapTest(EngineTest):
             (len(double.map(range(50))), len(self.batches()[-1]["arguments"])), (50, 2)
         )
 
-    def test_steps_that_need_a_gpu_are_batches(self):
-        trained.map(range(1000))
+    def test_steps_that_need_a_gpu_are_batched(self):
+        train.map(range(1000))
         self.assertEqual(len(self.batches()), len(self.calls))
 
     def test_many_maps_have_few_checkpoints(self):
@@ -284,11 +284,11 @@ class MapTest(EngineTest):
     def test_item_that_raises_in_a_batch_is_retried_individually(self):
         with self.assertRaisesRegex(ValueError, "no"):
             fails_at_100.map(range(200), chunksize=50)
-        again = [call for call in self.calls.values() if "items" not in call]
+        retried = [call for call in self.calls.values() if "items" not in call]
         self.assertEqual(
             [
                 (call["arguments"][0]["value"], call["retries"]["limit"], call["delay"])
-                for call in again
+                for call in retried
             ],
             [(100, 1, 1000)],
         )
@@ -296,8 +296,8 @@ class MapTest(EngineTest):
     def keep_failure(self, params):
         return {**self.submitted(params), "execution_id": params["item"]["batch"]}
 
-    def again(self):
-        """Starts another attempt, and returns the arguments of the calls of the previous one."""
+    def next_attempt(self):
+        """Starts another attempt, and returns the call arguments of the previous attempt."""
         previous_arguments = sorted(str(call["arguments"]) for call in self.calls.values())
         self.calls.clear()
         self.context.checkpoints = {
@@ -329,7 +329,7 @@ class MapTest(EngineTest):
         with self.assertRaisesRegex(ValueError, "odd"):
             even.map([1, 3], chunksize=2)
         self.context.settle()
-        self.context.ask("flush", {})
+        self.context.request("flush", {})
         self.assertEqual(["before 0.2.0" in line["template"] for line in self.sent("log")], [True])
 
     def test_only_some_of_many_failures_get_a_step(self):
@@ -340,7 +340,7 @@ class MapTest(EngineTest):
         for want_reported in (_failed_items.MAX_RECORDED, 150):
             self.reported.clear()
             found = even.map(range(300), chunksize=50, return_exceptions=True)
-            self.assertEqual([isinstance(each, ValueError) for each in found], [False, True] * 150)
+            self.assertEqual([isinstance(item, ValueError) for item in found], [False, True] * 150)
             self.assertEqual(len(self.reported), want_reported)
             self.assertEqual(
                 sum(not call["item"]["unrecorded"] for call in self.reported),
@@ -348,16 +348,16 @@ class MapTest(EngineTest):
             )
             _failed_items._is_first_attempt = lambda: False
 
-    def test_maps_keep_their_batches_in_another_order(self):
+    def test_maps_keep_their_batches_when_reordered(self):
         self.item_seconds = 0.01
         double.map(range(400))
         self.item_seconds = 0.004
         double.map(range(1000, 1600))
-        first = self.again()
+        first = self.next_attempt()
         double.map(range(1000, 1600))
         self.item_seconds = 0.01
         double.map(range(400))
-        self.assertEqual(self.again(), first)
+        self.assertEqual(self.next_attempt(), first)
 
     def test_sizes_without_an_owner_are_found(self):
         self.context.checkpoints = {
@@ -398,7 +398,7 @@ class MapTest(EngineTest):
         with self.assertRaises(KeyError):
             double.map([1, 2, 3])
         found = double.map([1, 2, 3, 4], chunksize=2, return_exceptions=True)
-        self.assertEqual([type(each).__name__ for each in found], ["ExecutionError"] * 4)
+        self.assertEqual([type(item).__name__ for item in found], ["ExecutionError"] * 4)
         self.assertIn("while processing items 2 to 3", str(found[3]))
 
     def test_generator_is_consumed_lazily(self):
@@ -424,7 +424,7 @@ class MapTest(EngineTest):
         gate.set()
         self.assertEqual(list(results), [4])
 
-    def test_caller_that_is_suspended_gets_all_items_of_a_stream_again(self):
+    def test_suspended_caller_rereads_the_whole_stream(self):
         def items(stream):
             yield from stream
 
@@ -507,7 +507,7 @@ class BatchTest(EngineTest):
         )
 
     def test_calls_share_no_objects(self):
-        found = self.run_batch([Settings()] * 3, shares)
+        found = self.run_batch([Settings()] * 3, leak_state)
         self.assertEqual(found["results"], [((0, None), [n]) for n in (1, 2, 3)])
 
     def test_submissions_of_a_failed_call_do_not_affect_the_next(self):
@@ -542,7 +542,7 @@ class BatchTest(EngineTest):
     def test_no_call_starts_after_the_deadline(self):
         self.assertEqual(len(self.run_batch([""] * 5, seconds=0)["results"]), 1)
 
-    def test_timeout_ends_the_process_and_keeps_the_results(self):
+    def test_timeout_terminates_the_process_and_keeps_the_results(self):
         received, exited = {}, threading.Event()
         self.context.end = lambda method, params, linger: received.update(params)
         real, os._exit = os._exit, lambda status: exited.set() or threading.Event().wait()
@@ -573,8 +573,8 @@ class BatchTest(EngineTest):
         self.addCleanup(_fork_safety._seeded.clear)
         restore, draws = _batch._seeded(), []
         for _ in range(2):
-            for each in restore:
-                each()
+            for reseed in restore:
+                reseed()
             draws.append(random.random())
         self.assertEqual(draws[0], draws[1])
 

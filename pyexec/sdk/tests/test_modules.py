@@ -60,12 +60,12 @@ class DiscoverTest(unittest.TestCase):
             "from steps import clean",
             "import steps",
             "from steps import clean as other",
-            "import between",
+            "import indirect",
         ):
             project = Project(
                 self,
                 steps=STEPS,
-                between="import steps\n",
+                indirect="import steps\n",
                 flows=f"{statement}\n@workflow()\ndef main(): ...\n",
             )
             self.assertEqual(project.served("flows"), ["flows/main", "steps/clean"], statement)
@@ -115,8 +115,8 @@ class Steps:
 
 def make(name):
     @task(name=name)
-    def made(): ...
-    return made
+    def generated(): ...
+    return generated
 
 ALL = [make("four"), make("five")]
 """,
@@ -126,17 +126,17 @@ ALL = [make("four"), make("five")]
             [f"flows/{name}" for name in ("five", "four", "one", "three", "two")],
         )
 
-    def test_functions_of_other_modules(self):
+    def test_functions_from_other_modules(self):
         """The target belongs to the module whose import creates it."""
         project = Project(
             self,
             plain="def clean(x): ...\n",
             flows="import plain\nclean = task()(plain.clean)\n",
-            own="def mytask(fn): return task(retries=1)(fn)\n",
-            uses="import own\n@own.mytask\ndef main(): ...\n",
+            helpers="def mytask(fn): return task(retries=1)(fn)\n",
+            app="import helpers\n@helpers.mytask\ndef main(): ...\n",
         )
         self.assertEqual(
-            (project.served("flows"), project.served("uses")), (["flows/clean"], ["uses/main"])
+            (project.served("flows"), project.served("app")), (["flows/clean"], ["app/main"])
         )
 
     def test_concurrency(self):
@@ -200,7 +200,7 @@ ALL = [make("four"), make("five")]
 import functools
 
 @task()
-def good(path, *tables: str, sep=",", **more): ...
+def good(path, *tables: str, sep=",", **extra): ...
 
 class Model:
     @task()
@@ -211,7 +211,7 @@ class Model:
     def load(cls): ...
 
 @task
-class Made: ...
+class Report: ...
 
 @workflow()
 @task()
@@ -230,7 +230,7 @@ named = task(name="named")(functools.partial(good.fn, 1))
                 ("path", None, None),
                 ("tables", "list[str]", "[]"),
                 ("sep", None, '","'),
-                ("more", "dict", "{}"),
+                ("extra", "dict", "{}"),
             ],
         )
         refused = {
@@ -244,7 +244,7 @@ named = task(name="named")(functools.partial(good.fn, 1))
             {
                 "<lambda>": "it has no name",
                 "partial": "it has no name",
-                "Made": "it is a class",
+                "Report": "it is a class",
                 "both": "it is already a task",
                 "fit": "it is a method",
                 "load": "it is a class method",
@@ -258,7 +258,7 @@ named = task(name="named")(functools.partial(good.fn, 1))
     def test_functions_without_a_decorator(self):
         project = Project(
             self,
-            jobs__in__deco="import os\ndef main(): ...\ndef _own(): ...\n@task\ndef clean(): ...\n",
+            jobs__in__deco="import os\ndef main(): ...\ndef _private(): ...\n@task\ndef clean(): ...\n",
         )
         self.assertEqual(project.discover("jobs")["plain"], ["jobs.deco/main"])
 
@@ -282,7 +282,7 @@ named = task(name="named")(functools.partial(good.fn, 1))
         ]
         self.assertEqual(plain, ["Path", "list[Path]", "Literal['a.b']"])
 
-    def test_module_that_fails_serves_nothing(self):
+    def test_module_that_fails_to_import_serves_nothing(self):
         project = Project(self, steps=STEPS, flows="import steps\n1/0\n")
         self.assertEqual(project.discover("flows")["targets"], [])
 
@@ -318,7 +318,7 @@ class Model:
         return x
 
 
-class OutsideTest(unittest.TestCase):
+class OutsideRunTest(unittest.TestCase):
     def test_methods(self):
         self.assertEqual(
             [
@@ -343,8 +343,8 @@ class OutsideTest(unittest.TestCase):
             "import coflux, concurrent.futures, copy, multiprocessing\n"
             "@coflux.task\ndef inc(x):\n    return x + 1\n"
             "def main():\n"
-            "    for way in 'fork', 'spawn':\n"
-            "        with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context(way)) as pool:\n"
+            "    for method in 'fork', 'spawn':\n"
+            "        with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context(method)) as pool:\n"
             "            print(*pool.map(inc, [1, 2]), *pool.map(inc.with_retries(1), [3]))\n"
             "    print(copy.deepcopy(inc)(5))\n"
             "if __name__ == '__main__':\n    main()\n"

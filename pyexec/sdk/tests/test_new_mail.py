@@ -23,12 +23,12 @@ TEXT = "Content-Type: text/plain\n\nhi"
 
 
 def file(
-    parameters: str = '; filename="a.pdf"',
+    params: str = '; filename="a.pdf"',
     kind: str = "application/pdf",
     disposition: str = "attachment",
-    more: str = "",
+    extra: str = "",
 ) -> str:
-    headers = f"Content-Type: {kind}\nContent-Transfer-Encoding: base64\nContent-Disposition: {disposition}{parameters}\n{more}"
+    headers = f"Content-Type: {kind}\nContent-Transfer-Encoding: base64\nContent-Disposition: {disposition}{params}\n{extra}"
     return f"{headers}\n{base64.encodebytes(PDF).decode()}"
 
 
@@ -49,7 +49,7 @@ def parse(text: str) -> Mail:
 class ParsingTest(unittest.TestCase):
     def test_each_layout_yields_its_pdf(self) -> None:
         plain = multipart("mixed", TEXT, file())
-        logo = file('; filename="logo.png"', "image/png", more="Content-ID: <logo@x>\n")
+        logo = file('; filename="logo.png"', "image/png", extra="Content-ID: <logo@x>\n")
         signature = multipart(
             "related", 'Content-Type: text/html\n\n<img src="cid:logo%40x">', logo
         )
@@ -84,11 +84,11 @@ class ParsingTest(unittest.TestCase):
             with self.subTest(layout):
                 mail = parse(text)
                 self.assertEqual(
-                    [(type(each), each.name, each.read_bytes()) for each in mail.attachments],
+                    [(type(part), part.name, part.read_bytes()) for part in mail.attachments],
                     [(File, "a.pdf", PDF)],
                 )
                 self.assertEqual(
-                    [each.name for each in mail.inline_images],
+                    [image.name for image in mail.inline_images],
                     ["logo.png"] if "logo" in layout else [],
                 )
                 self.assertEqual(mail.eml and mail.eml.read_bytes(), wire(text))
@@ -101,7 +101,7 @@ class ParsingTest(unittest.TestCase):
                 file('; filename="receipt.jpg"', "image/jpeg", "inline", "Content-ID: <1@x>\n"),
             )
         )
-        self.assertEqual([each.name for each in mail.attachments], ["receipt.jpg"])
+        self.assertEqual([part.name for part in mail.attachments], ["receipt.jpg"])
 
     def test_file_names(self) -> None:
         names = {
@@ -122,7 +122,7 @@ class ParsingTest(unittest.TestCase):
             f'; filename="{"ä" * 300}.pdf"': "ä" * 100 + ".pdf",
         }
         mail = parse(multipart("mixed", *map(file, names)))
-        self.assertEqual([each.name for each in mail.attachments], list(names.values()))
+        self.assertEqual([part.name for part in mail.attachments], list(names.values()))
 
     def test_headers_and_bodies(self) -> None:
         headers = "From: =?utf-8?q?J=C3=BCrgen?= <j@example.com>\nTo: a@example.com, B <b@example.com>\nSubject: Größe\n =?utf-8?q?=E2=82=AC?=\n"
@@ -161,7 +161,7 @@ class ParsingTest(unittest.TestCase):
 
     def test_malformed_emails_are_rejected(self) -> None:
         for text, pattern in [
-            (multipart("mixed", TEXT, file())[:-40], "cut off"),
+            (multipart("mixed", TEXT, file())[:-40], "truncated"),
             (file() + "*", "not valid base64"),
             ("Content-Type: multipart/mixed\n\nx", "no boundary"),
             ("Content-Type: multipart/mixed; boundary=b\n\nx", "no parts"),
@@ -256,7 +256,7 @@ class PollingTest(unittest.TestCase):
         found = new_mail("localhost", "invoices", password_secret="MAIL_PASSWORD", **options)(
             self.state
         )
-        return [each.reason if isinstance(each, Skipped) else each.subject for each in found]
+        return [item.reason if isinstance(item, Skipped) else item.subject for item in found]
 
     def test_new_uids_neither_lose_nor_repeat_emails(self) -> None:
         for existing in (True, False):
@@ -289,7 +289,7 @@ class PollingTest(unittest.TestCase):
         self.assertEqual(new, "m6")
         self.assertIn("3 of them, dated 2020-01-03 10:00 UTC or earlier", report)
 
-    def test_another_folder_does_not_replay_what_existing_excludes(self) -> None:
+    def test_changing_the_folder_does_not_replay_excluded_emails(self) -> None:
         self.poll(existing=False)
         self.server.add("old")
         self.assertIn("1 of them", self.poll(existing=False, folder="Archive")[0])
@@ -300,7 +300,7 @@ class PollingTest(unittest.TestCase):
         self.server.add("damaged")
         self.server.add("good")
         self.server.damaged = {3}
-        huge, broken, damaged, good = [each for _ in range(6) for each in self.poll(max_size=1000)]
+        huge, broken, damaged, good = [item for _ in range(6) for item in self.poll(max_size=1000)]
         self.assertRegex(huge, "'huge' .*UID 1 in INBOX.* max_size is 1,000")
         self.assertRegex(broken, "'broken' .* not valid base64")
         self.assertRegex(damaged, "UID 3 in INBOX cannot be downloaded: .*read error")
@@ -333,7 +333,7 @@ class PollingTest(unittest.TestCase):
         self.assertEqual(self.poll(), ["b"])
 
     def test_random_histories(self) -> None:
-        """Each email gets one run under crashes, errors, deletions and slow migrations."""
+        """Each email gets one run despite crashes, errors, deletions and slow migrations."""
         self.patch(MAX_FILES=3, SEARCH_PAGE=4, _FETCH_PAGE=3)
         parser = mock.patch.object(
             _mime, "parse", lambda raw, received: Mail(subject=raw.split()[1].decode())

@@ -43,7 +43,7 @@ class NewRowsTestCase(unittest.TestCase):
         self.db.executemany("insert into orders values (?, ?, ?)", [(id, item, at) for id in ids])
 
     def poll(self, source: str = "orders", **options: Any) -> list[Any]:
-        """Returns the ids of the new rows, and the reason of each Skipped result."""
+        """Returns the ids of the new rows, and the reason for each Skipped result."""
         found = new_rows(self.connect, source, **options)(self.state)
         return [row.reason if isinstance(row, Skipped) else row["id"] for row in found]
 
@@ -163,7 +163,7 @@ class PollingTest(NewRowsTestCase):
         self.insert("a", at="2027-01-01 10:00")
         self.assertEqual(self.poll(**options), ["a"])
 
-    def test_another_query_keeps_the_position_and_another_table_does_not(self) -> None:
+    def test_position_survives_a_query_change_but_not_a_table_change(self) -> None:
         self.insert(1)
         self.db.execute(ORDERS.replace("orders", "returns"))
         self.poll()
@@ -192,10 +192,10 @@ class PollingTest(NewRowsTestCase):
             with self.subTest(seed=seed):
                 self.reset()
                 self.check_history(
-                    random.Random(seed), longest=100 if seed % 2 else 500, by_time=seed % 3 == 0
+                    random.Random(seed), max_delay=100 if seed % 2 else 500, by_time=seed % 3 == 0
                 )
 
-    def check_history(self, rng: random.Random, longest: int, by_time: bool) -> None:
+    def check_history(self, rng: random.Random, max_delay: int, by_time: bool) -> None:
         options: Any = {"lookback": 100, "max_per_poll": rng.choice([3, 10, 100])}
         if by_time:
             options.update(order_by="created_at", key="id")
@@ -204,7 +204,7 @@ class PollingTest(NewRowsTestCase):
         for step in range(90):
             for _ in range(rng.choice([0, 1, 1, 2, 8]) if step < 40 else 0):
                 last_id += 1
-                duration = rng.choice([0, 0, rng.uniform(0, longest)])
+                duration = rng.choice([0, 0, rng.uniform(0, max_delay)])
                 if duration > 100:
                     slow.add(last_id)
                 if rng.random() > 0.2:  # the others roll back
@@ -220,12 +220,12 @@ class PollingTest(NewRowsTestCase):
                 self.state = saved_state
             else:
                 found += result
-        ids = [each for each in found if isinstance(each, int)]
+        ids = [item for item in found if isinstance(item, int)]
         missed = set(committed) - set(ids)
         self.assertEqual(len(ids), len(set(ids)))
         self.assertLessEqual(missed, slow)
         self.assertEqual(
-            sum(int(each.split()[0]) for each in found if isinstance(each, str)), len(missed)
+            sum(int(item.split()[0]) for item in found if isinstance(item, str)), len(missed)
         )
 
 

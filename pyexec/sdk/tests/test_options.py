@@ -105,7 +105,7 @@ class OptionsTest(unittest.TestCase):
         with self.assertRaises(TypeError):
             cf.task(durable=True)
 
-    def test_all_durations_take_the_same_forms(self):
+    def test_all_durations_accept_the_same_formats(self):
         def target():
             pass
 

@@ -1,4 +1,4 @@
-"""What a task prints and logs, as the engine receives it."""
+"""The printed output and logs of a task, as received by the engine."""
 
 import io
 import json
@@ -84,10 +84,10 @@ class OutputTest(EngineTest):
     def test_progress_replaces_its_line(self):
         cases = {
             "tqdm": (["\r 0%", "\r 50%", "\r100%", "\n"], ["100%"]),
-            "return at the end": (["1%\r", "2%\r", "3%\r"], ["3%"]),
+            "trailing carriage return": (["1%\r", "2%\r", "3%\r"], ["3%"]),
             "erased": (["\r 50%", "\r    \r", "done\n"], ["done"]),
             "erased at the end": (["\r 50%", "\r    \r"], []),
-            "Windows lines": (["a\r\n", "b\r\n"], ["a", "b"]),
+            "Windows line endings": (["a\r\n", "b\r\n"], ["a", "b"]),
         }
         for name, (texts, want) in cases.items():
             with self.subTest(name), mock.patch.object(_output, "PROGRESS_INTERVAL", float("inf")):
@@ -120,13 +120,13 @@ class OutputTest(EngineTest):
             self.addCleanup(patch.stop)
         return written
 
-    def test_messages_of_a_forked_process_are_one_write_each(self):
+    def test_forked_process_sends_each_message_in_one_write(self):
         written = self.forked()
         print("line", 1, "ends here", file=self.stream)
         logging.StreamHandler(self.stream).emit(
             logging.LogRecord("shop", 40, __file__, 1, "two\nlines", (), None)
         )
-        _logs.log_info("said {x}", x=1)
+        _logs.log_info("value {x}", x=1)
         messages = []
         for data in written:
             self.assertTrue(data.endswith(b"\n"))
@@ -142,11 +142,11 @@ class OutputTest(EngineTest):
             [
                 [(3, "line 1 ends here", [])],
                 [(5, "two", ["logger"]), (5, "lines", [])],
-                [(2, "said {x}", ["x"])],
+                [(2, "value {x}", ["x"])],
             ],
         )
 
-    def test_long_lines_of_a_forked_process(self):
+    def test_long_lines_from_a_forked_process(self):
         written = self.forked()
         self.stream.write("\x01" * 30000 + "\n")
         lines = written[0].splitlines()
@@ -170,7 +170,7 @@ class OutputTest(EngineTest):
         parts = [(line["template"], line.get("open")) for line in self.sent("log")]
         self.assertEqual(parts, [(".", True), (".", True), (" done", False), ("next", None)])
 
-    def test_line_that_was_flushed_is_ended(self):
+    def test_newline_terminates_a_flushed_partial_line(self):
         self.stream.write("all")
         self.stream.flush()
         self.stream.write("\n\n")

@@ -52,7 +52,7 @@ class PackageVersionsTest(unittest.TestCase):
         ):
             return [_codec.deserialize(wire) for wire in wires][0]
 
-    def test_same_version_is_not_mentioned(self):
+    def test_same_version_is_not_reported(self):
         self.assertEqual(self.round_trip([Table(7)], "3.1")[0].shape, (7, 2))
         self.assertEqual(_package_versions.differences(True), [])
 
@@ -89,5 +89,5 @@ class PackageVersionsTest(unittest.TestCase):
         value = [None] * 9
         value[0] = value
         with mock.patch.object(_encoder, "MAX_ITEMS", 5):
-            read = self.round_trip(value, "3.0")
-        self.assertIs(read[0], read)
+            loaded = self.round_trip(value, "3.0")
+        self.assertIs(loaded[0], loaded)

@@ -240,7 +240,7 @@ def column(cells: str) -> str:
 
 
 class TypesTest(RowsTestCase):
-    def test_one_format_for_the_column(self) -> None:
+    def test_format_is_inferred_per_column(self) -> None:
         last, first = date(2026, 12, 31), date(2026, 2, 1)
         for kind, cells, expected in [
             (Decimal, "1.200|2,50|", [Decimal(1200), Decimal("2.50"), None]),
@@ -286,7 +286,7 @@ class TypesTest(RowsTestCase):
     def test_dash_in_place_of_zero_is_rejected(self) -> None:
         self.assert_rejected(column("Fr. 12.-|Fr. –.50"), "Row 3", types={"amount": Decimal})
 
-    def test_years_with_two_digits(self) -> None:
+    def test_two_digit_years(self) -> None:
         self.assertEqual(
             self.values(column("31.12.26"), types={"amount": date}, warns="row 2 is in 2026"),
             [("x", date(2026, 12, 31))],

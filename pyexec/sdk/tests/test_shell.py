@@ -7,7 +7,7 @@ from coflux import shell
 
 
 class ShellTest(unittest.TestCase):
-    def test_command_runs_as_with_cron(self):
+    def test_command_runs_in_a_cron_like_environment(self):
         code = """from coflux import shell; shell.run('echo "$GREETING" "$PATH"; pwd; cat; test "$LOGNAME" = "$USER"', {"GREETING": "hello", "HOME": "/", "LOGNAME": "joe"}, "text")"""
         result = subprocess.run([sys.executable, "-c", code], capture_output=True, check=True)
         self.assertEqual(result.stdout, b"hello /usr/bin:/bin\n/\ntext")

@@ -1,6 +1,6 @@
-"""Stored pickles, keys and code hashes contain names of this package, so those names are a format.
+"""Stored pickles, keys and code hashes embed this package's names, so the names must not change.
 
-stored_data.json was written by version 0.1.0 (commit 9a33083f) with the functions of this file.
+stored_data.json was written by version 0.1.0 (commit 9a33083f) with the functions in this file.
 Never regenerate it with a later version.
 """
 
@@ -38,7 +38,7 @@ def chained():
 
 
 def samples():
-    """Returns a value of each kind whose pickle names this package."""
+    """Returns a value of each kind whose pickle refers to this package."""
     entry = coflux.AssetEntry("a.txt", "0" * 64, 3, {"type": "text/plain"})
     return {
         "execution": coflux.Execution("R:2:1", "shop", "build"),

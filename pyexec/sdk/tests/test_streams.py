@@ -123,14 +123,14 @@ class StreamTest(EngineTest):
 
     def test_concurrently_opened_streams(self):
         """Each stream needs its own position, or the second request would look like a retry."""
-        ask, barrier = self.context.ask, threading.Barrier(2)
+        request, barrier = self.context.request, threading.Barrier(2)
 
         def synchronized_request(method, params):
             if method == "stream_register":
                 barrier.wait(10)
-            return ask(method, params)
+            return request(method, params)
 
-        self.context.ask = synchronized_request
+        self.context.request = synchronized_request
         threads = [
             threading.Thread(target=lambda: cf.stream((n for n in range(2)), buffer=None))
             for _ in range(2)
@@ -143,7 +143,7 @@ class StreamTest(EngineTest):
             sorted(params["index"] for _, params in self.written()), [0, 0, 0, 1, 1, 1]
         )
 
-    def test_writer_that_fails(self):
+    def test_failing_writer(self):
         def fails():
             yield 1
             raise ValueError("no more")
@@ -155,7 +155,7 @@ class StreamTest(EngineTest):
             (inline(1), "builtins.ValueError", "no more"),
         )
 
-    def test_writer_that_is_stopped(self):
+    def test_force_closed_writer(self):
         ended = []
 
         def endless():
@@ -171,7 +171,7 @@ class StreamTest(EngineTest):
         self.assertEqual([name for name, _ in self.written()], ["stream_append"])
         self.assertEqual(ended, [True])
 
-    def test_close_reaches_a_writer_without_a_limit(self):
+    def test_close_reaches_an_unbounded_writer(self):
         started, ended = threading.Event(), []
 
         def endless():
@@ -200,10 +200,10 @@ class StreamTest(EngineTest):
         )
 
     def read(self, stream, items, reason="complete", error=None, number=0):
-        read = iter(stream)
+        reader = iter(stream)
         self.push("stream_items", subscription_id=number, items=[[n, inline(n)] for n in items])
         self.push("stream_closed", subscription_id=number, reason=reason, error=error)
-        return read
+        return reader
 
     def test_reader(self):
         stream = _codec.deserialize(inline({"type": "stream", "id": "R:2_0"}))
@@ -336,11 +336,11 @@ class StreamTest(EngineTest):
             ("not_found", None, cf.ExecutionError),
         ]):  # fmt: skip
             with self.subTest(reason):
-                read = self.read(cf.Stream("R:2_0"), [0], reason, error, number)
-                self.assertEqual(next(read), 0)
+                reader = self.read(cf.Stream("R:2_0"), [0], reason, error, number)
+                self.assertEqual(next(reader), 0)
                 with self.assertRaises(kind):
-                    next(read)
-                self.assertEqual(list(read), [])
+                    next(reader)
+                self.assertEqual(list(reader), [])
 
 
 class LocalTest(unittest.TestCase):
@@ -385,10 +385,10 @@ class LocalTest(unittest.TestCase):
             yield 1
             raise ValueError("no more")
 
-        read = iter(fails())
-        self.assertEqual(next(read), 1)
+        reader = iter(fails())
+        self.assertEqual(next(reader), 1)
         with self.assertRaisesRegex(ValueError, "no more"):
-            next(read)
+            next(reader)
 
 
 if __name__ == "__main__":

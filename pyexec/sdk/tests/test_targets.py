@@ -61,23 +61,23 @@ class TargetTest(unittest.TestCase):
                 packed(add, *args, **kwargs)
 
     def test_stubs(self):
-        @cf.stub("other.place", name="far", type="workflow", retries=1)
-        def near(a, b=2):
+        @cf.stub("other.place", name="remote", type="workflow", retries=1)
+        def stub(a, b=2):
             return a + b
 
         self.assertEqual(
-            (near.module, near.name, near.kind, near(1)), ("other.place", "far", "workflow", 3)
+            (stub.module, stub.name, stub.kind, stub(1)), ("other.place", "remote", "workflow", 3)
         )
-        self.assertEqual((packed(near, a=1), near.options.wire()), ([1], {"retries": {"limit": 1}}))
+        self.assertEqual((packed(stub, a=1), stub.options.wire()), ([1], {"retries": {"limit": 1}}))
         with self.assertRaisesRegex(ValueError, "'task' or 'workflow', not 'x'"):
             cf.stub("m", type="x")
         with self.assertRaisesRegex(TypeError, "name of the target's module"):
-            cf.stub(near)
+            cf.stub(stub)
 
     def test_definition(self):
         @cf.task(cache=cf.Cache(5, params="b"), memo=False, wait="a", requires={"x": True})
         def target(a: int, b="x", c=object()):
-            """Says what it does."""
+            """Example docstring."""
 
         definition = target.definition
         self.assertEqual(
@@ -89,7 +89,7 @@ class TargetTest(unittest.TestCase):
                 "wait_for": [0],
                 "requires": {"x": ["true"]},
                 "cache": {"params": [1], "max_age_ms": 5000},
-                "instruction": "Says what it does.",
+                "instruction": "Example docstring.",
                 "parameters": [
                     {
                         "name": "a",
@@ -264,7 +264,7 @@ class ErrorTest(unittest.TestCase):
                 self.assertEqual(str(foreign), str(exc))
 
     @unittest.skipIf(sys.version_info < (3, 11), "needs ExceptionGroup")
-    def test_groups(self):
+    def test_exception_groups(self):
         group = ExceptionGroup("several", [Declined("k7", reason="late"), OSError(2, "no")])  # noqa: F821
         sent = _traceback.describe(group, None)
         got = _failures.rebuild(sent["type"], sent["message"], sent["exact"])

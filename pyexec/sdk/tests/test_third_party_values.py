@@ -145,7 +145,7 @@ class ThirdPartyValuesTest(unittest.TestCase):
         class Bill(pydantic.BaseModel):
             total: decimal.Decimal | None = None
             price: Price = pydantic.Field(alias="unitPrice")
-            before: "Bill | None" = None
+            previous: "Bill | None" = None
             days: int = 0
 
         Bill.model_rebuild(_types_namespace={"Bill": Bill})

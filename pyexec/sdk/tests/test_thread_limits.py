@@ -21,13 +21,13 @@ for pool in threadpoolctl.threadpool_info():
     "needs numpy and threadpoolctl",
 )
 class ThreadLimitsTest(unittest.TestCase):
-    def test_variable_of_the_library_wins(self):
-        clean = {name: value for name, value in os.environ.items() if "_THREADS" not in name}
-        clean["PYTHONPATH"] = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+    def test_library_specific_variable_takes_precedence(self):
+        env = {name: value for name, value in os.environ.items() if "_THREADS" not in name}
+        env["PYTHONPATH"] = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
         for variables, threads in (({}, "1"), ({"OPENBLAS_NUM_THREADS": "2"}, "2")):
             with self.subTest(variables):
                 out = subprocess.check_output(
-                    [sys.executable, "-c", SCRIPT], env={**clean, **variables}, text=True
+                    [sys.executable, "-c", SCRIPT], env={**env, **variables}, text=True
                 )
                 if not out:
                     self.skipTest("this numpy does not use OpenBLAS")

@@ -1,4 +1,4 @@
-"""What @workflow(on=...) declares, and what a function poll sends."""
+"""Trigger declarations with @workflow(on=...), and the polling of function triggers."""
 
 from __future__ import annotations
 
@@ -56,13 +56,13 @@ class DeclarationTest(unittest.TestCase):
             "expect": "0 8 * * *",
         }
         definition = workflow(on=source, timezone="Europe/Berlin", calendar="de")(
-            takes_one
+            handle_event
         ).definition
         self.assertEqual(
             definition["trigger"], {**plain, "timezone": "Europe/Berlin", "calendar": "de"}
         )
         self.assertNotIn("schedule", definition)
-        self.assertEqual(declared(source, takes_one), plain)
+        self.assertEqual(declared(source, handle_event), plain)
 
     def test_workflow_names(self) -> None:
         def after() -> None: ...
@@ -78,8 +78,8 @@ class DeclarationTest(unittest.TestCase):
         )
 
     def test_invalid_arguments_have_helpful_errors(self) -> None:
-        def one(thing: Any) -> None: ...
-        def two(thing: Any, other: Any) -> None: ...
+        def one(item: Any) -> None: ...
+        def two(item: Any, other: Any) -> None: ...
         def cursor(last: int = 0) -> None: ...
 
         for invalid_call, pattern in [
@@ -93,7 +93,7 @@ class DeclarationTest(unittest.TestCase):
             (lambda: new_files("/a", every=0.1), "at least a second"),
             (lambda: new_files("/a", batch="all"), "batch must be True"),
             (lambda: declared(new_files("/a"), two), "other needs a default"),
-            (lambda: declared(finished("a.b", result=False), one), "thing needs a default"),
+            (lambda: declared(finished("a.b", result=False), one), "item needs a default"),
             (lambda: declared(finished("one"), one), "itself forever"),
             (lambda: declared([new_files("/a")], one), "one trigger"),
             (lambda: declared(two, one), "a function with @trigger"),
@@ -111,7 +111,7 @@ class FakeNode:
 
     def __init__(self, directory: str, fn: Any, **options: Any) -> None:
         self.directory = directory
-        self.target = workflow(on=trigger(**options)(fn))(takes_one)
+        self.target = workflow(on=trigger(**options)(fn))(handle_event)
         self.checkpoints: dict[str, Any] = {}
         self.warnings: list[str] = []
 
@@ -139,7 +139,7 @@ class FakeNode:
     def settle(self) -> None: ...
 
 
-def takes_one(thing: Any) -> None: ...
+def handle_event(item: Any) -> None: ...
 
 
 class PollTest(unittest.TestCase):

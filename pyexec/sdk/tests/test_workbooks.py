@@ -44,11 +44,11 @@ HEADINGS = row(1, "name", "amount")
 
 
 def archive(parts: dict[str, str]) -> bytes:
-    saved = io.BytesIO()
-    with zipfile.ZipFile(saved, "w", zipfile.ZIP_DEFLATED) as file:
+    buffer = io.BytesIO()
+    with zipfile.ZipFile(buffer, "w", zipfile.ZIP_DEFLATED) as file:
         for name, text in parts.items():
             file.writestr(name, text)
-    return saved.getvalue()
+    return buffer.getvalue()
 
 
 def book(
@@ -102,7 +102,7 @@ class WorkbookTest(test_sheets.RowsTestCase):
             None,
         ]
         for epoch in (datetime(1899, 12, 30), datetime(1904, 1, 1)):
-            workbook, saved = openpyxl.Workbook(), io.BytesIO()
+            workbook, buffer = openpyxl.Workbook(), io.BytesIO()
             workbook.epoch, sheet = epoch, workbook.create_sheet("March")
             for cells in [
                 ["Sales"],
@@ -111,12 +111,12 @@ class WorkbookTest(test_sheets.RowsTestCase):
                 *([None, " Süd ", value] for value in values),
             ]:
                 sheet.append(cells)
-            workbook.save(saved)
+            workbook.save(buffer)
             self.assertEqual(
-                repr(self.values(saved.getvalue())), repr([("Süd", value) for value in values])
+                repr(self.values(buffer.getvalue())), repr([("Süd", value) for value in values])
             )
 
-    def test_choosing_the_sheet(self) -> None:
+    def test_sheet_selection(self) -> None:
         content = book(
             {name: HEADINGS + row(2, name, 1) for name in ["old", "January", "February"]}
         )
@@ -270,7 +270,7 @@ class WorkbookTest(test_sheets.RowsTestCase):
             self.assertEqual(self.values(content), [("a", 1)])
         self.assertLess(tracemalloc.get_traced_memory()[1], 2 << 20)
 
-    def test_limit_on_the_unpacked_size(self) -> None:
+    def test_uncompressed_size_limit(self) -> None:
         for part in (b"xl/Sheet1.xml", b"xl/sharedStrings.xml", b"xl/workbook.xml"):
             content = bytearray(book(HEADINGS))
             # Overwrite the part's size in the ZIP central directory.

@@ -22,7 +22,7 @@ class WriteGuardTest(unittest.TestCase):
         self.guard = WriteGuard()
         self.addCleanup(lambda: self.guard.end())
 
-    def test_file_that_stays_open_keeps_its_content(self):
+    def test_file_left_open_keeps_its_content(self):
         for mode in ("w", "w+", "wb", "bw+"):
             out = open(self.path, mode)
             out.write(b"x" if "b" in mode else "x")
@@ -35,16 +35,16 @@ class WriteGuardTest(unittest.TestCase):
             self.assertEqual(self.path.read_text(), "yesterday", mode)
             self.guard = WriteGuard()
 
-    def test_file_that_is_mapped_keeps_its_content(self):
+    def test_memory_mapped_file_keeps_its_content(self):
         with open(self.path, "wb+") as out:
             out.write(b"new")
             out.flush()
-            memory = mmap.mmap(out.fileno(), 0)
+            mapping = mmap.mmap(out.fileno(), 0)
         self.assertEqual(
             (self.path.read_text(), [*self.guard.written.values()]),
             ("yesterday", [str(self.path)]),
         )
-        memory.close()
+        mapping.close()
 
     def test_closed_file_has_the_new_content(self):
         with open(self.path, "w", encoding="latin-1", newline="\r\n") as out:

@@ -42,7 +42,7 @@ def count(n: int) -> Iterator[int]:
 
 
 @cf.stub("other.module", type="workflow")
-def far(x: float) -> bool: ...  # type: ignore[empty-body]
+def remote(x: float) -> bool: ...  # type: ignore[empty-body]
 
 
 page = cf.Checkpoint("page", default=1)
@@ -72,23 +72,23 @@ def check(model: type[cf.ModelSchema]) -> None:
     assert_type(add.imap(n for n in range(3)), Iterator[int])
     assert_type(bare.submit(1, "a", key=True).result(), float)
     assert_type(bare_flow.submit(), cf.Execution[int])
-    assert_type(far.submit(1.0).result(), bool)
+    assert_type(remote.submit(1.0).result(), bool)
     assert_type(cf.select([add.submit(1)]), tuple[cf.Execution[int], list[cf.Execution[int]]])
-    ask = cf.Prompt("Well, {who}?", Answer).with_key("k")
-    assert_type(ask(who="Joe"), Answer)
-    assert_type(ask.submit(who="Joe"), cf.Input[Answer])
+    prompt = cf.Prompt("Well, {who}?", Answer).with_key("k")
+    assert_type(prompt(who="Joe"), Answer)
+    assert_type(prompt.submit(who="Joe"), cf.Input[Answer])
     assert_type([item for item in cf.progress(["a"])], list[str])
     cf.label(customer=4711, region=None)
     assert_type(cf.asset({"a.txt": "b.txt"})["a.txt"].size, int)
     assert_type(cf.Client("node1").submit("shop.flows/ship", 7, who="Joe"), cf.Run[Any])
-    assert_type(cf.Client().submit(far.with_retries(1), 1.5).result(), bool)
+    assert_type(cf.Client().submit(remote.with_retries(1), 1.5).result(), bool)
     assert_type(cf.stream(n for n in range(3)).partition(2, 0), cf.Stream[int])
     assert_type([text for text in cf.stream(n for n in "ab")], list[str])
     assert_type([n for n in count.with_streams(cf.Streams(buffer=5))(3)], list[int])
     assert_type(page.update(lambda n: n + 1), int)
     assert_type(seen.get(), set[str])
     page.set("x")  # type: ignore[arg-type]
-    cf.Client().submit(far, "x")  # type: ignore[call-overload]
+    cf.Client().submit(remote, "x")  # type: ignore[call-overload]
     add("x")  # type: ignore[arg-type]
     untyped("x")  # type: ignore[arg-type]
     bare(1, kex=True)  # type: ignore[call-arg]

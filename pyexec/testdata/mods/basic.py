@@ -67,7 +67,7 @@ def fan(n):
 
 
 @task()
-def talk():
+def write_output():
     print("one")
     log_info("two {x}", x=[1])
     os.write(1, b"three raw\n")
@@ -216,12 +216,12 @@ def suspends():
 
 
 @task(retries=coflux.Retries(when=OSError))
-def picky(text):
+def conditional_retry(text):
     raise OSError(text) if text == "again" else ValueError(text)
 
 
 @coflux.stub("elsewhere")
-def far():
+def call_missing():
     return None
 
 
@@ -259,7 +259,7 @@ def poll():
 
 
 @task()
-def about():
+def process_info():
     """Returns the process attributes that depend on how it was started."""
     import ctypes
     import signal
@@ -298,7 +298,7 @@ def about():
 
 
 @task()
-def dice():
+def random_values():
     import random
 
     return [os.getpid(), random.random()]
@@ -408,9 +408,9 @@ def records_suspension(file):
     """Suspends like coflux.suspend(), and creates the file once the reply has arrived."""
     from coflux import _context
 
-    print("good night", end="", flush=True)
+    print("suspending", end="", flush=True)
     context = _context.current()
-    context.ask("suspend", {})
+    context.request("suspend", {})
     time.sleep(0.2)
     open(file, "w").close()
     context.channel.drain()

@@ -52,7 +52,7 @@ def binary(size):
 
 
 @workflow()
-def by_child(size):
+def write_from_child(size):
     import subprocess
 
     subprocess.run(["head", "-c", str(size), "/dev/zero"], check=True)
@@ -121,7 +121,7 @@ def fork(how):
             raise ValueError("from the child")
         if how == "exit":
             sys.exit(7)
-        print("said by the child")
+        print("child output")
         return "the child's"
     return ["the parent's", os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])]
 
@@ -130,11 +130,11 @@ def fork(how):
 def daemon_thread():
     """Leaves a thread behind that writes forever."""
 
-    def talk():
+    def write_output():
         while True:
             print("still here")
 
-    threading.Thread(target=talk, daemon=True).start()
+    threading.Thread(target=write_output, daemon=True).start()
     return "done"
 
 
@@ -142,11 +142,11 @@ def daemon_thread():
 def daemon_logger():
     """Leaves a thread behind that logs forever."""
 
-    def talk():
+    def write_output():
         while True:
             log_info("{n}", n=1)
 
-    threading.Thread(target=talk, daemon=True).start()
+    threading.Thread(target=write_output, daemon=True).start()
     return "done"
 
 
@@ -193,7 +193,7 @@ def long_message(size):
 
 
 @task()
-def asked_to_end(directory, how):
+def record_sigterm(directory, how):
     """Records SIGTERM here and in a child in the same group. Stubborn ones keep running."""
     import signal
     import subprocess
@@ -231,9 +231,11 @@ def leaves_running(directory):
     pids = [subprocess.Popen(["sleep", "0.05"]).pid, os.fork()]
     if pids[-1] == 0:
         time.sleep(1000)
-    for name in ("near", "far"):
+    for name in ("near", "call_missing"):
         shell = f"trap 'echo yes > {directory}/{name}; exit' TERM; echo $$ > {directory}/{name}.ready; while :; do sleep 0.01; done"
-        pids.append(subprocess.Popen(["sh", "-c", shell], start_new_session=name == "far").pid)
+        pids.append(
+            subprocess.Popen(["sh", "-c", shell], start_new_session=name == "call_missing").pid
+        )
         while not os.path.exists(f"{directory}/{name}.ready"):
             time.sleep(0.001)
     with open(f"{directory}/tmp", "w") as f:

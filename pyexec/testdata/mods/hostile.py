@@ -13,7 +13,7 @@ at_import = os.getuid()
 
 
 @task()
-def about():
+def process_info():
     status = dict(line.split(":", 1) for line in open("/proc/self/status"))
     secrets = ("COFLUX_MESH_SECRET", "COFLUX_JOIN_TOKEN", "COFLUX_TOKEN", "CREDENTIALS_DIRECTORY")
     return json.dumps(

@@ -31,24 +31,24 @@ def greedy():
 
 
 @task(limits={"memory": "128M"})
-def fills():
+def exhaust_memory():
     return len(bytearray(400 << 20))
 
 
 @task(limits={"files": 40})
-def opens():
+def exhaust_fds():
     kept = [open("/dev/null") for _ in range(100)]
     return len(kept)
 
 
 @task(limits={"cpu": 1})
-def burns():
+def burn_cpu():
     while True:
         pass
 
 
 @task(limits={"cpu": 1})
-def burns_stubbornly():
+def burn_cpu_ignoring_sigxcpu():
     import signal
 
     signal.signal(signal.SIGXCPU, signal.SIG_IGN)
@@ -78,7 +78,7 @@ def scores():
 
 
 @task()
-def eats(directory):
+def allocate_forever(directory):
     return allocate_after_gate(directory)
 
 
@@ -96,7 +96,7 @@ ALLOCATE = "b = bytes([1]) * (%d << 20); print('has it', flush=True); import sys
 
 
 @task(limits={"memory": "128M"})
-def spreads(processes, size):
+def allocate_in_children(processes, size):
     """Starts subprocesses that each hold size MiB at the same time."""
     import sys
 
@@ -113,7 +113,7 @@ def spreads(processes, size):
 
 
 @task()
-def loses_child(directory):
+def child_is_oom_killed(directory):
     """Waits for a pool whose worker allocates memory."""
     import multiprocessing
 

@@ -1,4 +1,4 @@
-"""The build backend (PEP 517) that pip and uv call in the top directory of the repository.
+"""The build backend (PEP 517) that pip and uv call in the repository root.
 
 It checks that Go is installed, and runs the release command to build the wheel.
 """

@@ -47,13 +47,13 @@ func TestAssetFilesAreKeptWhileRowExists(t *testing.T) {
 		&state.Pack{ID: "P", BlobKey: h.put("pack"), RefsKey: h.put("refs"), Runs: "Rx\n"})
 	c.Archived = func(context.Context, string) ([]string, error) { return []string{packed.BlobKey}, nil }
 	h.logs = []string{logged.BlobKey}
-	h.put("nobody's")
+	h.put("unreferenced")
 	h.age()
 	if n, err := c.round(t.Context()); n != 2 || err != nil {
 		t.Fatalf("%d copies removed, want the 2 of the unreferenced blob: %v", n, err)
 	}
-	if !slices.Equal(h.forgotten, []string{"unused"}) {
-		t.Errorf("deleted assets: %q", h.forgotten)
+	if !slices.Equal(h.deletedAssets, []string{"unused"}) {
+		t.Errorf("deleted assets: %q", h.deletedAssets)
 	}
 	h.delete(unused)
 	if n, err := c.round(t.Context()); n != 4 || err != nil {
@@ -65,7 +65,7 @@ func TestAssetFilesAreKeptWhileRowExists(t *testing.T) {
 		}
 	}
 	delete(h.lists, persisted.BlobKey)
-	h.put("nobody's")
+	h.put("unreferenced")
 	h.age()
 	if n, err := c.round(t.Context()); n != 0 || err == nil {
 		t.Errorf("%d removed although an asset's files are unknown", n)
@@ -75,14 +75,14 @@ func TestAssetFilesAreKeptWhileRowExists(t *testing.T) {
 // delete removes rows.
 func (h *gcFixture) delete(rows ...state.Row) {
 	h.t.Helper()
-	h.change(func(tx *state.Tx) {
+	h.commit(func(tx *state.Tx) {
 		for _, r := range rows {
 			tx.Delete(r)
 		}
 	})
 }
 
-// An asset that was used within a few minutes before the state was read is not deleted.
+// An asset that was used in the last few minutes before the state was read is not deleted.
 func TestAssetDeletionHasGracePeriod(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)

@@ -76,7 +76,7 @@ func (p *bucketPart) has(ctx context.Context, key string) (bool, error) {
 // Buckets is the external storage for blobs.
 type Buckets struct {
 	stores  []*bucketPart // in order: the first is written, all are read
-	archive *bucketPart   // nil for none
+	archive *bucketPart   // nil if there is no archive
 }
 
 // NewBuckets returns the Buckets for the given locations, or nil if there are none. cluster returns
@@ -95,8 +95,8 @@ func NewBuckets(stores []string, archive string, cluster func() string) *Buckets
 	return b
 }
 
-// first returns the location of the store that is written to, or "" if there is none.
-func (b *Buckets) first() string {
+// primaryLocation returns the location of the store that is written to, or "" if there is none.
+func (b *Buckets) primaryLocation() string {
 	if b == nil || len(b.stores) == 0 {
 		return ""
 	}

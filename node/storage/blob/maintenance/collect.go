@@ -23,9 +23,9 @@ const (
 	BatchSize = 1000
 )
 
-// Collection instructs a node to remove blobs that are unreferenced at Index. The node waits for
-// that index first.
-type Collection struct {
+// CollectRequest instructs a node to remove blobs that are unreferenced at Index. The node waits
+// for that index first.
+type CollectRequest struct {
 	Index uint64   `json:"index"`
 	Keys  []string `json:"keys"`
 }
@@ -36,7 +36,7 @@ type blobHolder interface {
 	unleased(ctx context.Context, node string) ([]string, error)
 	// collect makes the node remove blobs that are still not leased. It returns how many were
 	// removed.
-	collect(ctx context.Context, node string, c Collection) (int, error)
+	collect(ctx context.Context, node string, c CollectRequest) (int, error)
 }
 
 // collector garbage-collects unreferenced blobs (../../../RULES.md 11). The fields are as in
@@ -104,7 +104,7 @@ func (c *collector) round(ctx context.Context) (removed int, err error) {
 	}
 	for node, keys := range perNode {
 		for batch := range slices.Chunk(keys, BatchSize) {
-			n, err := c.peers.collect(ctx, node, Collection{view.Index(), batch})
+			n, err := c.peers.collect(ctx, node, CollectRequest{view.Index(), batch})
 			if removed += n; err != nil {
 				return removed, err
 			}
@@ -175,7 +175,7 @@ func (j *Jobs) CollectOnce(ctx context.Context) (removed int, err error) {
 
 // Collect removes unreferenced blobs every ten minutes until ctx is done. It runs on the leader.
 func (j *Jobs) Collect(ctx context.Context) {
-	for clock.Pause(ctx, gcInterval) {
+	for clock.Sleep(ctx, gcInterval) {
 		removed, err := j.CollectOnce(ctx)
 		switch {
 		case err != nil && ctx.Err() == nil:
@@ -187,11 +187,11 @@ func (j *Jobs) Collect(ctx context.Context) {
 }
 
 // Remove removes blobs from this node, once it has applied the state up to the leader's index in c.
-func (j *Jobs) Remove(ctx context.Context, c Collection) (removed int, err error) {
+func (j *Jobs) Remove(ctx context.Context, c CollectRequest) (removed int, err error) {
 	return remove(ctx, j.Local, j.State, c)
 }
 
-func remove(ctx context.Context, local *blob.Local, store *state.Store, c Collection) (removed int, err error) {
+func remove(ctx context.Context, local *blob.Local, store *state.Store, c CollectRequest) (removed int, err error) {
 	if err := store.WaitIndex(ctx, c.Index); err != nil {
 		return 0, err
 	}

@@ -25,8 +25,8 @@ type gcFixture struct {
 	logs      []string
 	memberErr error
 	lists     map[string]asset.List // asset lists, by blob key
-	// forgotten lists the assets whose deletion was requested.
-	forgotten []string
+	// deletedAssets lists the assets whose deletion was requested.
+	deletedAssets []string
 	// afterLeaseCheck is called after all leases have been checked.
 	afterLeaseCheck func()
 }
@@ -49,7 +49,7 @@ func newGCFixture(t *testing.T) (*gcFixture, *collector) {
 		members: func() ([]string, bool) { return []string{"a", "b"}, h.memberErr == nil },
 		read:    func(context.Context) (*state.View, error) { h.afterLeaseCheck(); return h.store.View(), nil },
 		forget: func(_ context.Context, r *scheduler.ForgetAssets) error {
-			h.forgotten = append(h.forgotten, r.Assets...)
+			h.deletedAssets = append(h.deletedAssets, r.Assets...)
 			return nil
 		},
 		peers: h,
@@ -70,7 +70,7 @@ func (h *gcFixture) unleased(_ context.Context, node string) ([]string, error) {
 
 func (h *gcFixture) logged(context.Context, string) ([]string, error) { return h.logs, nil }
 
-func (h *gcFixture) collect(ctx context.Context, node string, c Collection) (int, error) {
+func (h *gcFixture) collect(ctx context.Context, node string, c CollectRequest) (int, error) {
 	store := h.store
 	if h.replicas[node] != nil {
 		store = h.replicas[node]
@@ -99,19 +99,19 @@ func (h *gcFixture) age() {
 
 func (h *gcFixture) putRows(rows ...state.Row) {
 	h.t.Helper()
-	h.change(func(tx *state.Tx) {
+	h.commit(func(tx *state.Tx) {
 		for _, r := range rows {
 			tx.Put(r)
 		}
 	})
 }
 
-// change commits an entry.
-func (h *gcFixture) change(do func(tx *state.Tx)) {
+// commit applies the changes that fn makes as one entry.
+func (h *gcFixture) commit(fn func(tx *state.Tx)) {
 	h.t.Helper()
 	scratch := h.store.Scratch()
 	if err := scratch.Try(func(tx *state.Tx) error {
-		do(tx)
+		fn(tx)
 		return nil
 	}); err != nil {
 		h.t.Fatal(err)
@@ -139,7 +139,7 @@ func TestOnlyUnreferencedBlobsAreRemoved(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)
 	used := []string{"argument", "result", "fragment", "pack", "refs", "of a packed run", "items of a stream", "refs of items", "of an item", "of a log line"}
-	for _, text := range append(used, "nobody's") {
+	for _, text := range append(used, "unreferenced") {
 		h.put(text)
 	}
 	c.Archived = func(_ context.Context, list string) ([]string, error) {
@@ -169,11 +169,11 @@ func TestOnlyUnreferencedBlobsAreRemoved(t *testing.T) {
 			t.Errorf("%s is on %s", text, h.nodesWith(text))
 		}
 	}
-	if h.nodesWith("nobody's") != "[]" {
-		t.Errorf("the unreferenced blob is on %s", h.nodesWith("nobody's"))
+	if h.nodesWith("unreferenced") != "[]" {
+		t.Errorf("the unreferenced blob is on %s", h.nodesWith("unreferenced"))
 	}
 	c.Archived = func(context.Context, string) ([]string, error) { return nil, errors.New("unreadable") }
-	h.put("nobody's")
+	h.put("unreferenced")
 	h.age()
 	if n, err := c.round(t.Context()); n != 0 || err == nil {
 		t.Errorf("%d removed although a pack's references are unknown", n)
@@ -200,7 +200,7 @@ func TestConcurrentlyRewrittenBlobIsKept(t *testing.T) {
 func TestLaggingHolderWaitsForState(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)
-	h.put("nobody's")
+	h.put("unreferenced")
 	h.age()
 	h.putRows(&state.Setting{Name: "voters", Value: 3})
 	h.replicas["b"] = state.New()
@@ -209,7 +209,7 @@ func TestLaggingHolderWaitsForState(t *testing.T) {
 	if _, err := c.round(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("%v", err)
 	}
-	if got := h.nodesWith("nobody's"); !slices.Contains([]string{"[b]", "[a b]"}, got) {
+	if got := h.nodesWith("unreferenced"); !slices.Contains([]string{"[b]", "[a b]"}, got) {
 		t.Errorf("the blob is on %s", got)
 	}
 }

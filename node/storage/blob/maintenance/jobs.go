@@ -19,7 +19,7 @@ type Config struct {
 	Local   *blob.Local
 	Mesh    *blob.Mesh
 	State   *state.Store
-	Buckets *Buckets // nil for none
+	Buckets *Buckets // nil if no buckets are configured
 	Logger  hclog.Logger
 
 	// Call and Get send requests to another node.
@@ -33,8 +33,8 @@ type Config struct {
 	// Changed returns a channel that fires when other nodes join or leave, and a function that
 	// unsubscribes.
 	Changed func() (<-chan struct{}, func())
-	// Holders returns the IDs of the live nodes that should keep copies. LeavingNodes returns the nodes
-	// that are being removed, with the time at which each removal was requested.
+	// Holders returns the IDs of the live nodes that should keep copies. LeavingNodes returns the
+	// nodes that are being removed, with the time at which each removal was requested.
 	Holders      func() []string
 	LeavingNodes func() map[string]int64
 	// Archived reads the keys of the blobs that archived runs reference, from the blob that lists
@@ -45,8 +45,8 @@ type Config struct {
 	// Forget asks the leader to remove the rows of unreferenced assets.
 	Forget func(ctx context.Context, r *scheduler.ForgetAssets) error
 
-	// RepairGrace and SyncEvery are shortened in tests. Zero means the default.
-	RepairGrace, SyncEvery time.Duration
+	// RepairGrace and SyncInterval are shortened in tests. Zero means the default.
+	RepairGrace, SyncInterval time.Duration
 }
 
 // Jobs holds the maintenance jobs of one node.
@@ -73,10 +73,10 @@ func (j *Jobs) Referenced(ctx context.Context, view *state.View, nodes []string)
 // AssetLists returns a function that reads an asset's file list from s.
 func AssetLists(s blob.Store) func(ctx context.Context, key string) (asset.List, error) {
 	return func(ctx context.Context, key string) (asset.List, error) {
-		text, err := blob.Content(ctx, s, key, asset.MaxList)
+		data, err := blob.ReadAll(ctx, s, key, asset.MaxListBytes)
 		if err != nil {
 			return asset.List{}, err
 		}
-		return asset.Decode(text)
+		return asset.Decode(data)
 	}
 }

@@ -16,8 +16,8 @@ import (
 
 // Paths at which nodes serve each other's requests about blobs.
 const (
-	PathMissing  = "/v1/missing"  // POST keys: returns those that the node lacks
-	PathHold     = "/v1/hold"     // POST keys to lease: returns those that the node lacks
+	PathMissing  = "/v1/missing"  // POST keys: returns the keys that the node does not have
+	PathHold     = "/v1/hold"     // POST keys to lease: returns the keys that the node does not have
 	PathUnleased = "/v1/unleased" // GET the keys of blobs whose lease has expired
 	PathLogged   = "/v1/logged"   // GET the keys of blobs that the node's log lines refer to
 	PathCollect  = "/v1/collect"  // POST a Collection
@@ -63,7 +63,7 @@ func (j *Jobs) logged(ctx context.Context, node string) ([]string, error) {
 	return j.fetchKeys(ctx, node, PathLogged, nil)
 }
 
-func (j *Jobs) collect(ctx context.Context, node string, c Collection) (removed int, err error) {
+func (j *Jobs) collect(ctx context.Context, node string, c CollectRequest) (removed int, err error) {
 	if node == j.Node {
 		return j.Remove(ctx, c)
 	}
@@ -124,7 +124,7 @@ func unleased(local *blob.Local) (keys []string, err error) {
 
 // ServeUnleased handles the requests of unleasedIn.
 func (j *Jobs) ServeUnleased(w http.ResponseWriter, r *http.Request) {
-	if store := r.URL.Query().Get("store"); store != "" && store != j.Buckets.first() {
+	if store := r.URL.Query().Get("store"); store != "" && store != j.Buckets.primaryLocation() {
 		http.Error(w, fmt.Sprintf("values stay on the nodes: this node was not started with --blob-store %s as its first store", store), http.StatusConflict)
 		return
 	}

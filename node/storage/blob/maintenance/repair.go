@@ -26,7 +26,7 @@ func (j *Jobs) Repair(ctx context.Context) {
 	var scrub sync.WaitGroup
 	defer scrub.Wait()
 	scrub.Go(func() {
-		for wait := repairInterval; clock.Pause(ctx, wait); wait = scrubInterval {
+		for wait := repairInterval; clock.Sleep(ctx, wait); wait = scrubInterval {
 			if corrupt, lost, err := j.Mesh.Scrub(ctx); err == nil {
 				j.Logger.Info("finished scrubbing blobs", "damaged", corrupt, "lost", lost)
 			}
@@ -47,7 +47,7 @@ func (j *Jobs) Repair(ctx context.Context) {
 			holders, leaving := j.Holders(), j.LeavingNodes()
 			result, err := j.Mesh.Repair(ctx, j.Missing)
 			if result.Copied > 0 || result.Failed > 0 {
-				j.Logger.Info("replicated missing copies of blobs", "looked", result.Examined, "copied", result.Copied, "failed", result.Failed, "error", result.Err)
+				j.Logger.Info("replicated missing copies of blobs", "examined", result.Examined, "copied", result.Copied, "failed", result.Failed, "error", result.Err)
 			}
 			if err == nil && result.Failed == 0 {
 				j.repairs.complete(holders, leaving)
@@ -68,7 +68,7 @@ const removalRepairInterval = 500 * time.Millisecond
 // be removed.
 func (j *Jobs) repairDelay(defaultDelay time.Duration) time.Duration {
 	for id, since := range j.LeavingNodes() {
-		if !j.repairs.copiedWithout(id, since) {
+		if !j.repairs.replicatedWithout(id, since) {
 			return min(defaultDelay, removalRepairInterval)
 		}
 	}
@@ -98,19 +98,21 @@ func (j *Jobs) RepairSoon() {
 	}
 }
 
-// CopiedWithout reports whether this node's blobs have enough copies without node id, whose removal
-// was requested at since.
-func (j *Jobs) CopiedWithout(id string, since int64) bool { return j.repairs.copiedWithout(id, since) }
+// ReplicatedWithout reports whether this node's blobs have enough copies without node id, whose
+// removal was requested at since.
+func (j *Jobs) ReplicatedWithout(id string, since int64) bool {
+	return j.repairs.replicatedWithout(id, since)
+}
 
-func (c *repairs) copiedWithout(id string, since int64) bool {
+func (c *repairs) replicatedWithout(id string, since int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.leaving[id] == since
 }
 
-// CopiesDue reports whether this node still has copies to make, because the live nodes have changed
-// since its last repair.
-func (j *Jobs) CopiesDue() bool {
+// NeedsRepair reports whether this node still has copies to make, because the live nodes have
+// changed since its last repair.
+func (j *Jobs) NeedsRepair() bool {
 	j.repairs.mu.Lock()
 	last := j.repairs.holders
 	j.repairs.mu.Unlock()

@@ -32,7 +32,7 @@ func (f *fakeHolders) Droppable(_ context.Context, store string) (map[string][]s
 	return perNode, f.err
 }
 
-func (f *fakeHolders) collect(_ context.Context, node string, c Collection) (int, error) {
+func (f *fakeHolders) collect(_ context.Context, node string, c CollectRequest) (int, error) {
 	if c.Index != 7 {
 		return 0, fmt.Errorf("index %d", c.Index)
 	}
@@ -59,18 +59,18 @@ func TestNodesDropBlobsThatAreInStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := &fakeHolders{nodes: map[string][]string{"a": {stored, lost, unreferenced}, "b": {stored}}, dropped: map[string][]string{}}
-	refused := errors.New("on no node now")
-	k := &bucketSync{bucket: newTestBucketPart("s3://bucket"), holders: h, now: time.Now,
+	errLost := errors.New("no node has the blob")
+	syncer := &bucketSync{bucket: newTestBucketPart("s3://bucket"), holders: h, now: time.Now,
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) { return referenced, 7, false, nil },
 		local:      func(context.Context, string) (bool, error) { return true, nil },
 		open: func(_ context.Context, key string) (io.ReadCloser, int64, error) {
 			if key == lost {
-				return nil, 0, refused
+				return nil, 0, errLost
 			}
 			return io.NopCloser(strings.NewReader(content[key])), int64(len(content[key])), nil
 		}}
-	stats, err := k.round(t.Context())
-	if stats != (syncStats{copied: 1, dropped: 2}) || !errors.Is(err, refused) {
+	stats, err := syncer.round(t.Context())
+	if stats != (syncStats{copied: 1, dropped: 2}) || !errors.Is(err, errLost) {
 		t.Errorf("%+v %v", stats, err)
 	}
 	if got := fmt.Sprint(h.dropped); got != fmt.Sprint(map[string][]string{"a": {stored}, "b": {stored}}) {
@@ -82,14 +82,14 @@ func TestNodesDropBlobsThatAreInStore(t *testing.T) {
 	if _, err := store.DeleteObject("bucket", "C/"+objectKey(stored)); err != nil {
 		t.Fatal(err)
 	}
-	if stats, _ := k.round(t.Context()); stats != (syncStats{}) {
+	if stats, _ := syncer.round(t.Context()); stats != (syncStats{}) {
 		t.Errorf("%+v", stats)
 	}
-	if stats, _ := k.round(t.Context()); stats != (syncStats{copied: 1, dropped: 2}) {
+	if stats, _ := syncer.round(t.Context()); stats != (syncStats{copied: 1, dropped: 2}) {
 		t.Errorf("%+v", stats)
 	}
-	h.err = errors.New("a node reads from elsewhere")
-	if stats, err := k.round(t.Context()); stats.dropped != 0 || !errors.Is(err, h.err) {
+	h.err = errors.New("a node reads from a different store")
+	if stats, err := syncer.round(t.Context()); stats.dropped != 0 || !errors.Is(err, h.err) {
 		t.Errorf("%+v %v", stats, err)
 	}
 }
@@ -98,8 +98,8 @@ func TestNodesDropBlobsThatAreInStore(t *testing.T) {
 func TestStoresAreReadInOrder(t *testing.T) {
 	store := s3test.New(t)
 	elsewhere := blob.KeyOf([]byte("elsewhere")) // on another node
-	intact, damaged := blob.KeyOf([]byte("whole")), blob.KeyOf([]byte("damaged"))
-	for key, text := range map[string]string{intact: "whole", damaged: "damagex"} {
+	intact, corrupt := blob.KeyOf([]byte("whole")), blob.KeyOf([]byte("damaged"))
+	for key, text := range map[string]string{intact: "whole", corrupt: "damagex"} {
 		b, err := newTestBucketPart("s3://bucket/old").open()
 		if err == nil {
 			err = b.Put(t.Context(), objectKey(key), -1, strings.NewReader(text))
@@ -108,10 +108,10 @@ func TestStoresAreReadInOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	old, fresh, none := newTestBucketPart("s3://bucket/old"), newTestBucketPart("s3://bucket/new"), newTestBucketPart("s3://nowhere")
-	k := &bucketSync{bucket: fresh, others: []*bucketPart{old}, now: time.Now,
+	old, fresh, nonexistent := newTestBucketPart("s3://bucket/old"), newTestBucketPart("s3://bucket/new"), newTestBucketPart("s3://nowhere")
+	syncer := &bucketSync{bucket: fresh, others: []*bucketPart{old}, now: time.Now,
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
-			return map[string]bool{intact: true, damaged: true, elsewhere: true}, 7, true, nil
+			return map[string]bool{intact: true, corrupt: true, elsewhere: true}, 7, true, nil
 		},
 		local: func(context.Context, string) (bool, error) { return false, nil },
 		openRemote: func(_ context.Context, key string) (io.ReadCloser, error) {
@@ -120,21 +120,21 @@ func TestStoresAreReadInOrder(t *testing.T) {
 			}
 			return nil, blob.ErrNotFound
 		}}
-	if stats, err := k.round(t.Context()); stats != (syncStats{copied: 2}) || !errors.Is(err, blob.ErrHashMismatch) {
+	if stats, err := syncer.round(t.Context()); stats != (syncStats{copied: 2}) || !errors.Is(err, blob.ErrHashMismatch) {
 		t.Errorf("%+v %v", stats, err)
 	}
-	if got := s3test.Objects(t, store); !slices.Contains(got, "new/C/"+objectKey(intact)) || !slices.Contains(got, "new/C/"+objectKey(elsewhere)) || slices.Contains(got, "new/C/"+objectKey(damaged)) {
+	if got := s3test.Objects(t, store); !slices.Contains(got, "new/C/"+objectKey(intact)) || !slices.Contains(got, "new/C/"+objectKey(elsewhere)) || slices.Contains(got, "new/C/"+objectKey(corrupt)) {
 		t.Errorf("%q", got)
 	}
 	both := &Buckets{stores: []*bucketPart{fresh, old}}
-	for _, key := range []string{intact, damaged} {
+	for _, key := range []string{intact, corrupt} {
 		r, err := both.Get(t.Context(), key)
 		if err != nil {
 			t.Fatal(err)
 		}
 		_ = r.Close()
 	}
-	for key, want := range map[string]bool{intact: true, damaged: false} {
+	for key, want := range map[string]bool{intact: true, corrupt: false} {
 		if keeps, err := both.Keeps(t.Context(), key); keeps != want || err != nil {
 			t.Errorf("%s: %t %v", key, keeps, err)
 		}
@@ -146,7 +146,7 @@ func TestStoresAreReadInOrder(t *testing.T) {
 	if _, err := (&Buckets{stores: []*bucketPart{fresh}, archive: &bucketPart{location: "s3://bucket", cluster: func() string { return "" }}}).Get(t.Context(), missing); err == nil || errors.Is(err, blob.ErrNotFound) {
 		t.Errorf("an unavailable location was treated as not having the blob: %v", err)
 	}
-	r, err := (&Buckets{stores: []*bucketPart{none, old}}).Get(t.Context(), intact)
+	r, err := (&Buckets{stores: []*bucketPart{nonexistent, old}}).Get(t.Context(), intact)
 	if err != nil {
 		t.Fatalf("the second store was not read: %v", err)
 	}
@@ -161,7 +161,7 @@ func TestBucketsHoldAnySize(t *testing.T) {
 		key := blob.KeyOf(content)
 		for _, isLocal := range []bool{true, false} {
 			p := newTestBucketPart(fmt.Sprintf("s3://bucket/%t", isLocal))
-			k := &bucketSync{bucket: p, now: time.Now,
+			syncer := &bucketSync{bucket: p, now: time.Now,
 				referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 					return map[string]bool{key: true}, 7, true, nil
 				},
@@ -172,7 +172,7 @@ func TestBucketsHoldAnySize(t *testing.T) {
 				openRemote: func(context.Context, string) (io.ReadCloser, error) {
 					return io.NopCloser(bytes.NewReader(content)), nil
 				}}
-			if stats, err := k.round(t.Context()); stats.copied != 1 || err != nil {
+			if stats, err := syncer.round(t.Context()); stats.copied != 1 || err != nil {
 				t.Errorf("%d bytes, local %t: %+v %v", size, isLocal, stats, err)
 				continue
 			}
@@ -180,7 +180,7 @@ func TestBucketsHoldAnySize(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := io.ReadAll(blob.Checked(key, r))
+			got, err := io.ReadAll(blob.NewVerifyingReader(key, r))
 			if err = errors.Join(err, r.Close()); err != nil || len(got) != size {
 				t.Errorf("%d bytes, local %t: %d read back, %v", size, isLocal, len(got), err)
 			}

@@ -68,7 +68,7 @@ type storeHolders interface {
 	Droppable(ctx context.Context, store string) (map[string][]string, error)
 	// collect makes a node remove blobs that are still not leased. It returns how many were
 	// removed.
-	collect(ctx context.Context, node string, c Collection) (int, error)
+	collect(ctx context.Context, node string, c CollectRequest) (int, error)
 }
 
 // syncStats counts the actions of one round.
@@ -135,7 +135,7 @@ func (k *bucketSync) list(ctx context.Context, b *s3.Bucket) (old []string, err 
 			continue // not a blob
 		}
 		k.known[key] = true
-		if k.now().Sub(o.Written) >= removeAge {
+		if k.now().Sub(o.LastModified) >= removeAge {
 			old = append(old, key)
 		}
 	}
@@ -188,7 +188,7 @@ func (k *bucketSync) copy(ctx context.Context, b *s3.Bucket, key string) error {
 		r = external
 	}
 	defer r.Close()
-	return b.Put(ctx, objectKey(key), -1, blob.Checked(key, r))
+	return b.Put(ctx, objectKey(key), -1, blob.NewVerifyingReader(key, r))
 }
 
 // drop makes the nodes remove blobs that are in the bucket and were neither written nor read
@@ -211,7 +211,7 @@ func (k *bucketSync) drop(ctx context.Context, b *s3.Bucket) (dropped int, err e
 	for node, keys := range perNode {
 		keys = slices.DeleteFunc(keys, func(key string) bool { return !stored[key] })
 		for batch := range slices.Chunk(keys, BatchSize) {
-			n, err := k.holders.collect(ctx, node, Collection{index, batch})
+			n, err := k.holders.collect(ctx, node, CollectRequest{index, batch})
 			if dropped += n; err != nil {
 				return dropped, err
 			}
@@ -278,7 +278,7 @@ func (j *Jobs) Sync(ctx context.Context) {
 func (j *Jobs) syncBucket(ctx context.Context, bucket *bucketPart, holders storeHolders) {
 	others := slices.DeleteFunc(j.Buckets.all(), func(p *bucketPart) bool { return p == bucket })
 	k := &bucketSync{bucket: bucket, others: others, referenced: j.allReferenced, local: j.Local.Has, open: j.Mesh.Open, openRemote: j.Mesh.OpenRemote, holders: holders, now: time.Now}
-	for wait := firstSyncDelay; clock.Pause(ctx, cmp.Or(j.SyncEvery, wait)); wait = syncInterval {
+	for wait := firstSyncDelay; clock.Sleep(ctx, cmp.Or(j.SyncInterval, wait)); wait = syncInterval {
 		stats, err := k.round(ctx)
 		switch {
 		case err != nil && ctx.Err() == nil:

@@ -29,7 +29,7 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 	}
 	opened := 0
 	complete := true
-	a := &bucketSync{bucket: newTestBucketPart("s3://bucket/some/where/"), now: time.Now,
+	syncer := &bucketSync{bucket: newTestBucketPart("s3://bucket/some/where/"), now: time.Now,
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 			return maps.Clone(referenced), 7, complete, nil
 		},
@@ -40,7 +40,7 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 		}}
 	round := func(copied, removed int) {
 		t.Helper()
-		stats, err := a.round(t.Context())
+		stats, err := syncer.round(t.Context())
 		if stats != (syncStats{copied: copied, removed: removed}) || err != nil {
 			t.Errorf("%+v, %v; want %d copied and %d removed", stats, err, copied, removed)
 		}
@@ -53,19 +53,19 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 	if got := s3test.Objects(t, store); len(got) != 4 || !strings.HasPrefix(got[1], "some/where/C/") || len(got[1]) != len("some/where/C/aa/bb/")+60 {
 		t.Errorf("%q", got)
 	}
-	a.known = nil // another leader
+	syncer.known = nil // another leader
 	round(0, 0)
 	if opened != 3 {
 		t.Errorf("%d blobs were read, want 3", opened)
 	}
 	removedKey := blob.KeyOf([]byte("two"))
 	delete(referenced, removedKey)
-	a.known = nil
+	syncer.known = nil
 	round(0, 0) // unreferenced, but recent
-	a.now = func() time.Time { return time.Now().Add(removeAge + time.Minute) }
-	a.known, complete = nil, false
+	syncer.now = func() time.Time { return time.Now().Add(removeAge + time.Minute) }
+	syncer.known, complete = nil, false
 	round(0, 0) // the logs of a node may reference it
-	a.known, complete = nil, true
+	syncer.known, complete = nil, true
 	round(0, 1)
 	if got := s3test.Objects(t, store); len(got) != 3 || slices.Contains(got, "some/where/C/"+objectKey(removedKey)) {
 		t.Errorf("%q", got)
@@ -73,7 +73,7 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 	referenced[removedKey] = true
 	round(1, 0) // it is referenced again
 	for key, text := range content {
-		r, err := a.bucket.get(t.Context(), key)
+		r, err := syncer.bucket.get(t.Context(), key)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,11 +82,11 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 		}
 		_ = r.Close()
 	}
-	if _, err := a.bucket.get(t.Context(), blob.KeyOf([]byte("none"))); !errors.Is(err, blob.ErrNotFound) {
+	if _, err := syncer.bucket.get(t.Context(), blob.KeyOf([]byte("none"))); !errors.Is(err, blob.ErrNotFound) {
 		t.Errorf("%v", err)
 	}
-	a.bucket.cluster = func() string { return "" }
-	if _, err := a.round(t.Context()); err == nil {
+	syncer.bucket.cluster = func() string { return "" }
+	if _, err := syncer.round(t.Context()); err == nil {
 		t.Error("a node without a mesh wrote to the bucket")
 	}
 }

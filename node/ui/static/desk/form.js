@@ -4,7 +4,7 @@ import { parse, postIdempotent } from "../api.js";
 import { Field, toInputValue } from "../fields.js";
 import { html, signal, useMemo, useRef, useState } from "../view.js";
 import { apiPath, navigate } from "./router.js";
-import { encodeInput, fieldOf, friendlyError, hintsOf, title } from "./text.js";
+import { encodeInput, toField, friendlyError, fieldHints, title } from "./text.js";
 import { Uploads } from "./uploads.js";
 
 /** Returns a field's initial text, from its parameter's default. */
@@ -49,7 +49,7 @@ function Input({ f: { id, field, initial, optional }, ...rest }) {
  * Returns a field's value as JSON, or undefined to use the default. Throws a user-facing error if
  * the value is invalid.
  */
-function valueOf({ id, field, initial, optional, selection }) {
+function readFieldValue({ id, field, initial, optional, selection }) {
   if (field.kind === "files") {
     const failed = selection.value.filter((upload) => !upload.asset.value);
     if (failed.some((upload) => !upload.retryable)) {
@@ -92,7 +92,7 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
   const fields = useMemo(
     () =>
       parameters.map((p) => {
-        const field = fieldOf(p.schema);
+        const field = toField(p.schema);
         if (!uploadsByName.has(p.name)) uploadsByName.set(p.name, signal([]));
         return {
           name: p.name,
@@ -120,7 +120,7 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
     const errors = {};
     for (const f of fields) {
       try {
-        const text = valueOf(f);
+        const text = readFieldValue(f);
         if (text !== undefined) values.push(`${JSON.stringify(f.name)}:${text}`);
       } catch (error) {
         errors[f.name] = error.message;
@@ -167,7 +167,7 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
                 .map((text) => (/[.!?]$/.test(text) ? text : `${text}.`))
                 .map((text) => text.charAt(0).toUpperCase() + text.slice(1))
                 .join(" ")}${" "}
-              ${hintsOf(f.field)}
+              ${fieldHints(f.field)}
             </p>
             <${Input}
               f=${f}

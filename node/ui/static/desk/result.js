@@ -3,23 +3,23 @@
 import { get, nodeURL } from "../api.js";
 import { bytes, count } from "../format.js";
 import { Markdown } from "../markdown.js";
-import { Table, tableIn } from "../run/data.js";
+import { Table, asTable } from "../run/data.js";
 import { Preview, isImage } from "../run/preview.js";
 import { html, useEffect, useState } from "../view.js";
 import { apiPath } from "./router.js";
 import { friendlyError, title } from "./text.js";
-import { csvOf, itemsOf, pairsOf, textOf } from "./values.js";
+import { toCSV, toItems, toPairs, toText } from "./values.js";
 
 const MAX_VALUE_BYTES = 16 << 20;
-const MAX_ITEMS = 200; // of a list or dict
+const MAX_ITEMS = 200; // per list or dict
 const MAX_OPEN_PREVIEWS = 6; // files previewed without a click
 
-const pathOf = (run, key) => apiPath("/api/desk/file", { runId: run.runId, key });
-const nameOf = (file) => file.path.split("/").pop();
+const filePath = (run, key) => apiPath("/api/desk/file", { runId: run.runId, key });
+const fileName = (file) => file.path.split("/").pop();
 
 function File({ run, file, open }) {
   const [shown, setShown] = useState(open);
-  const url = nodeURL(pathOf(run, file.key));
+  const url = nodeURL(filePath(run, file.key));
   const pdf = /\.pdf$/i.test(file.path);
   const previewable = pdf
     ? navigator.pdfViewerEnabled
@@ -40,7 +40,7 @@ function File({ run, file, open }) {
         <a
           class="button"
           href=${url}
-          download=${nameOf(file)}
+          download=${fileName(file)}
           aria-label=${`Download ${file.path}`}
         >
           Download
@@ -68,18 +68,18 @@ function ResultTable({ run, name, data, table, references }) {
   useEffect(() => {
     if (!Array.isArray(data)) return undefined;
     const rows = data
-      .map((row) => new Map(pairsOf(row)))
+      .map((row) => new Map(toPairs(row)))
       .map((row) => table.columns.map((column) => row.get(column)));
     // The separator that spreadsheets expect in this locale.
     const separator = (1.5).toLocaleString().includes(",") ? ";" : ",";
     const url = URL.createObjectURL(
-      new Blob([csvOf([table.columns, ...rows], references, separator)], { type: "text/csv" }),
+      new Blob([toCSV([table.columns, ...rows], references, separator)], { type: "text/csv" }),
     );
     setHref(url);
     return () => URL.revokeObjectURL(url);
   }, []);
   const rows = table.rows.map((row) =>
-    row.map((cell) => (typeof cell === "number" || cell?.text ? cell : textOf(cell, references))),
+    row.map((cell) => (typeof cell === "number" || cell?.text ? cell : toText(cell, references))),
   );
   return html`
     <${Table} ...${table} rows=${rows} />
@@ -96,27 +96,27 @@ function ResultTable({ run, name, data, table, references }) {
   `;
 }
 
-const filesOf = (data, references) =>
+const findAsset = (data, references) =>
   data?.type === "ref" && references[data.index]?.files.length > 0 ? references[data.index] : null;
 
 /** Returns whether a value needs more than one line. */
 function isLarge(data, references) {
   if (typeof data === "string") return data.includes("\n");
   return Boolean(
-    filesOf(data, references) ||
-    tableIn(data) ||
-    (pairsOf(data)?.flat() ?? itemsOf(data))?.some((part) => isLarge(part, references)),
+    findAsset(data, references) ||
+    asTable(data) ||
+    (toPairs(data)?.flat() ?? toItems(data))?.some((part) => isLarge(part, references)),
   );
 }
 
 function Part({ data, name, ...props }) {
   const { run, references, open } = props;
-  const more = (n, noun) =>
+  const truncationNote = (n, noun) =>
     n > 0 && html`<p class="quiet">${count(n, `more ${noun}`)} cannot be shown here.</p>`;
-  const asset = filesOf(data, references);
-  const table = tableIn(data);
-  const pairs = pairsOf(data)?.slice(0, MAX_ITEMS);
-  const items = itemsOf(data)?.slice(0, MAX_ITEMS);
+  const asset = findAsset(data, references);
+  const table = asTable(data);
+  const pairs = toPairs(data)?.slice(0, MAX_ITEMS);
+  const items = toItems(data)?.slice(0, MAX_ITEMS);
   if (asset) {
     return html`
       ${asset.files.map(
@@ -124,7 +124,7 @@ function Part({ data, name, ...props }) {
           <${File} key=${file.path} run=${run} file=${file} open=${open.includes(file)} />
         `,
       )}
-      ${more(asset.more, "file")}
+      ${truncationNote(asset.more, "file")}
     `;
   }
   if (table) {
@@ -143,7 +143,7 @@ function Part({ data, name, ...props }) {
   }
   if (pairs) {
     const label = (key) =>
-      /^[a-z]+(_[a-z]+)*$/.test(key) ? title(String(key)) : textOf(key, references);
+      /^[a-z]+(_[a-z]+)*$/.test(key) ? title(String(key)) : toText(key, references);
     const short = pairs.filter(([, part]) => !isLarge(part, references));
     return html`
       ${
@@ -151,7 +151,7 @@ function Part({ data, name, ...props }) {
         html`
           <dl>
             ${short.map(
-              ([key, part]) => html`<dt>${label(key)}</dt><dd>${textOf(part, references)}</dd>`,
+              ([key, part]) => html`<dt>${label(key)}</dt><dd>${toText(part, references)}</dd>`,
             )}
           </dl>
         `
@@ -161,10 +161,10 @@ function Part({ data, name, ...props }) {
         .map(
           ([key, part]) => html`
             <h3>${label(key)}</h3>
-            <${Part} ...${props} data=${part} name=${textOf(key, references)} />
+            <${Part} ...${props} data=${part} name=${toText(key, references)} />
           `,
         )}
-      ${more(data.items.length / 2 - MAX_ITEMS, "line")}
+      ${truncationNote(data.items.length / 2 - MAX_ITEMS, "line")}
     `;
   }
   if (items) {
@@ -172,14 +172,14 @@ function Part({ data, name, ...props }) {
       ${
         isLarge(data, references)
           ? items.map((item) => html`<${Part} ...${props} data=${item} name=${name} />`)
-          : html`<ul>${items.map((item) => html`<li>${textOf(item, references)}</li>`)}</ul>`
+          : html`<ul>${items.map((item) => html`<li>${toText(item, references)}</li>`)}</ul>`
       }
-      ${more(itemsOf(data).length - MAX_ITEMS, "line")}
+      ${truncationNote(toItems(data).length - MAX_ITEMS, "line")}
     `;
   }
   return typeof data === "string" && /^\s*#{1,3} \S/.test(data)
     ? html`<${Markdown} text=${data} />`
-    : html`<p class="lines">${textOf(data, references)}</p>`;
+    : html`<p class="lines">${toText(data, references)}</p>`;
 }
 
 export function Result({ run }) {
@@ -187,7 +187,7 @@ export function Result({ run }) {
   const [loaded, setLoaded] = useState(key ? {} : { data });
   useEffect(() => {
     if (key && size <= MAX_VALUE_BYTES) {
-      get(pathOf(run, key)).then(
+      get(filePath(run, key)).then(
         (value) => setLoaded({ data: value }),
         (error) => setLoaded({ error }),
       );
@@ -219,11 +219,11 @@ export function Result({ run }) {
 export function Inputs({ run }) {
   const format = ({ data, key, references }) => {
     const files = references.flatMap((r) => r.files);
-    if (files.length === 0) return key ? "(too long to display)" : textOf(data, references);
+    if (files.length === 0) return key ? "(too long to display)" : toText(data, references);
     return files.map(
       (file) => html`
         <div>
-          <a href=${nodeURL(pathOf(run, file.key))} download=${nameOf(file)}>${file.path}</a>
+          <a href=${nodeURL(filePath(run, file.key))} download=${fileName(file)}>${file.path}</a>
         </div>
       `,
     );

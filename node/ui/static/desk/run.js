@@ -1,4 +1,4 @@
-// A run at the desk: its status, result and inputs.
+// The desk's run view: status, result and inputs.
 
 import { post, rootPath } from "../api.js";
 import { html, useState } from "../view.js";
@@ -8,9 +8,9 @@ import { STATUS_LABELS, formatTime, friendlyError, isFinished } from "./text.js"
 
 const EMAIL_STORAGE_KEY = "coflux-desk-mail";
 
-/** Returns the polling interval of a run. New runs are polled often, because many are short. */
-function intervals() {
-  let followUps = 2; // warnings travel with the log, which can arrive after the result
+/** Returns a polling interval function. New runs are polled often, because many are short. */
+function createPollInterval() {
+  let followUps = 2; // warnings are sent with the log, which can arrive after the result
   return (run) => {
     if (!isFinished(run.status)) return Date.now() - run.createdAt < 30_000 ? 700 : 3000;
     return followUps-- > 0 ? 2000 : run.mailTo && 15_000;
@@ -90,7 +90,7 @@ export function Run({ id, back }) {
   const [problem, setProblem] = useState("");
   const { value: run, error } = usePolling(
     apiPath("/api/desk/run", { runId: id }),
-    intervals(),
+    createPollInterval(),
     version,
   );
   const onChange = () => setVersion((n) => n + 1);

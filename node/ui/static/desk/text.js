@@ -69,7 +69,7 @@ function withoutNull(schema) {
  * Describes the field for a parameter. kind is files, lines (a list with one item per line),
  * decimal, or a kind from fieldForSchema.
  */
-export function fieldOf(schema) {
+export function toField(schema) {
   const s = withoutNull(schema);
   const item = s.type === "array" && s.items ? withoutNull(s.items) : null;
   const common = { schema: s, nullable: s.nullable };
@@ -78,14 +78,14 @@ export function fieldOf(schema) {
       ...common,
       kind: "files",
       multiple: item !== null,
-      endings: (item ?? s).endings ?? [],
+      endings: (item ?? s).endings ?? [], // accepted file extensions
     };
   }
   if (s.title === "a decimal number") return { ...common, kind: "decimal" };
   if (s.title?.startsWith("a date and time")) {
     return { ...common, kind: "text", type: "datetime-local", verbatim: true };
   }
-  const itemField = item && fieldOf(item);
+  const itemField = item && toField(item);
   if (["text", "number", "decimal", "choice"].includes(itemField?.kind)) {
     return { ...common, kind: "lines", itemField };
   }
@@ -95,7 +95,7 @@ export function fieldOf(schema) {
 const number = (value) => value?.text ?? value;
 
 /** Returns the hint that describes what a field accepts. */
-export function hintsOf({ kind, integer, endings, itemField, schema: s }) {
+export function fieldHints({ kind, integer, endings, itemField, schema: s }) {
   const [min, max] = [
     number(s.minimum ?? s.minLength ?? s.minItems),
     number(s.maximum ?? s.maxLength ?? s.maxItems),

@@ -1,38 +1,39 @@
-// Formats values for non-programmers instead of in Python syntax.
+// Formats values for non-programmers, without Python syntax.
 
 import { ExactNumber } from "../api.js";
 
-/** Return the pairs of a dict and the items of a list, tuple or set, or null for other values. */
-export const pairsOf = (data) =>
+/** Returns the key-value pairs of a dict, or null for other values. */
+export const toPairs = (data) =>
   data?.type === "dict"
     ? Array.from({ length: data.items.length / 2 }, (_, i) => data.items.slice(2 * i, 2 * i + 2))
     : null;
-export const itemsOf = (data) =>
+/** Returns the items of a list, tuple or set, or null for other values. */
+export const toItems = (data) =>
   Array.isArray(data) ? data : ["tuple", "set"].includes(data?.type) ? data.items : null;
 
 /** Rounds to the 15 digits that spreadsheets show, so that 0.1 + 0.2 is 0.3. */
 const roundFloat = (number) => (Math.abs(number) < 1e13 ? Number(number.toPrecision(15)) : number);
 
 /** Formats a value on one line. */
-export function textOf(data, references) {
+export function toText(data, references) {
   if (data === null || data === undefined) return "";
   if (typeof data === "boolean") return data ? "yes" : "no";
   if (data instanceof ExactNumber) {
-    return /^-?\d\.\d{15,16}e-\d+$/.test(data.text) ? textOf(Number(data.text)) : data.text;
+    return /^-?\d\.\d{15,16}e-\d+$/.test(data.text) ? toText(Number(data.text)) : data.text;
   }
   if (typeof data === "number") return String(roundFloat(data));
   if (typeof data !== "object") return String(data);
-  if (itemsOf(data)) {
-    return itemsOf(data)
-      .map((item) => textOf(item, references))
+  if (toItems(data)) {
+    return toItems(data)
+      .map((item) => toText(item, references))
       .join(", ");
   }
-  if (pairsOf(data)) {
-    return pairsOf(data)
-      .map((pair) => pair.map((part) => textOf(part, references)).join(": "))
+  if (toPairs(data)) {
+    return toPairs(data)
+      .map((pair) => pair.map((part) => toText(part, references)).join(": "))
       .join("; ");
   }
-  if (data.type === "duration") return `${textOf(data.value)} seconds`;
+  if (data.type === "duration") return `${toText(data.value)} seconds`;
   if (data.type === "datetime") return data.value.replace("T", " ");
   if (typeof data.value === "string") return data.value;
   return (
@@ -43,9 +44,9 @@ export function textOf(data, references) {
 }
 
 /** Formats rows as CSV. Strings that spreadsheets would treat as formulas are escaped. */
-export function csvOf(rows, references, separator) {
+export function toCSV(rows, references, separator) {
   const cell = (value) => {
-    let text = textOf(value, references);
+    let text = toText(value, references);
     if (typeof value === "number" || value instanceof ExactNumber || value?.type === "decimal") {
       return separator === ";" ? text.replace(".", ",") : text;
     }

@@ -15,9 +15,9 @@ export function stripColors(text) {
 export function parseColors(text, initialStyle) {
   const parts = [];
   const style = { ...initialStyle };
-  // Text, codes, text, ...
+  // The parts alternate between text and codes.
   text.split(SGR).forEach((part, i) => {
-    if (i % 2) apply(style, part);
+    if (i % 2) applyCodes(style, part);
     else if (part) parts.push({ text: part, name: Object.values(style).filter(Boolean).join(" ") });
   });
   return { parts, style };
@@ -39,7 +39,7 @@ const ATTRIBUTES = {
   49: ["background"],
 };
 
-function apply(style, codes) {
+function applyCodes(style, codes) {
   const numbers = codes.split(/[;:]/).map(Number);
   while (numbers.length > 0) {
     const n = numbers.shift();

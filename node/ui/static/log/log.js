@@ -23,10 +23,10 @@ export function Log({ run, model, item, view, onViewChange }) {
     allSteps = false,
     steps = item && item !== model.root && !allSteps ? String(item.key) : "",
   } = view ?? localView;
-  const change = onViewChange ?? ((changes) => setLocalView((old) => ({ ...old, ...changes })));
+  const updateView = onViewChange ?? ((changes) => setLocalView((old) => ({ ...old, ...changes })));
   const scroller = useRef(null);
   const rows = useRef(null);
-  const jumps = useRef([]); // functions that jump to the first and the newest line
+  const jumpHandlers = useRef([]); // functions that jump to the first and the newest line
   const active = useRef({}); // { source, key } currently displayed
   const [{ following, selected }, setState] = useState({ following: true, selected: 0 });
   const [, setVersion] = useState(0);
@@ -35,7 +35,7 @@ export function Log({ run, model, item, view, onViewChange }) {
       onStateChange: setState,
       name: (step) => model.steps.get(step)?.name ?? "",
       lineURL: ({ at, id }) => href("log", [run], { line: `${at}-${id}` }),
-      jump: (toEnd) => jumps.current[toEnd ? 1 : 0](),
+      jump: (toEnd) => jumpHandlers.current[toEnd ? 1 : 0](),
     });
     return () => {
       rows.current.dispose();
@@ -99,13 +99,13 @@ export function Log({ run, model, item, view, onViewChange }) {
   }, []);
   const { source } = active.current;
   const jumpToNewest = () => {
-    if (line) change({ line: "" });
+    if (line) updateView({ line: "" });
     rows.current.scrollToBottom();
   };
   const jumpToFirst = () => {
     location.hash = href("log", [run], { steps, q, level: level === "0" ? "" : level, line: "0" });
   };
-  jumps.current = [jumpToFirst, jumpToNewest];
+  jumpHandlers.current = [jumpToFirst, jumpToNewest];
   return html`
     <section class=${`log-pane ${onViewChange ? "whole" : ""}`} aria-label="Output">
       <div class="strip">
@@ -118,14 +118,14 @@ export function Log({ run, model, item, view, onViewChange }) {
             <button
               class="chip"
               aria-pressed=${!allSteps}
-              onClick=${() => change({ allSteps: false })}
+              onClick=${() => updateView({ allSteps: false })}
             >
               ${item.name}
             </button>
             <button
               class="chip"
               aria-pressed=${allSteps}
-              onClick=${() => change({ allSteps: true })}
+              onClick=${() => updateView({ allSteps: true })}
             >
               All steps
             </button>
@@ -139,9 +139,9 @@ export function Log({ run, model, item, view, onViewChange }) {
               class="chip"
               aria-pressed="true"
               title="Show all steps"
-              onClick=${() => change({ steps: "" })}
+              onClick=${() => updateView({ steps: "" })}
             >
-              ${titleOf(model, steps)} ×
+              ${stepsLabel(model, steps)} ×
             </button>
           `
         }
@@ -163,7 +163,7 @@ export function Log({ run, model, item, view, onViewChange }) {
           <select
             aria-label="Level"
             value=${level}
-            onChange=${(e) => change({ level: e.target.value })}
+            onChange=${(e) => updateView({ level: e.target.value })}
           >
             <option value="0">All levels</option>
             <option value="2">Logged</option>
@@ -176,7 +176,7 @@ export function Log({ run, model, item, view, onViewChange }) {
             placeholder="Search"
             aria-label="Search the output"
             value=${q}
-            onInput=${(e) => change({ q: e.target.value })}
+            onInput=${(e) => updateView({ q: e.target.value })}
           />
           <button
             aria-pressed=${following}
@@ -244,7 +244,7 @@ function emptyMessage(source, filtered, finished) {
 }
 
 /** Returns the name of a step (NUMBER) or a group of steps (NUMBER/MODULE/TARGET). */
-function titleOf(model, steps) {
+function stepsLabel(model, steps) {
   const [number, , ...target] = steps.split("/");
   return target.join("/") || `${model.steps.get(Number(number))?.name ?? "step"} ${number}`;
 }

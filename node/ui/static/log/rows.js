@@ -100,14 +100,14 @@ export class Rows {
     setIfChanged(pool.container.style, "height", `${lines.length * HEIGHT}px`);
     const first = lines[0]?.n ?? 0;
     if (this.line) {
-      const at = lines.findIndex(({ id }) => id === this.line.id);
-      const found = at >= 0 ? at : lines.findIndex((line) => line.at >= this.line.at);
+      const match = lines.findIndex(({ id }) => id === this.line.id);
+      const found = match >= 0 ? match : lines.findIndex((line) => line.at >= this.line.at);
       if (found >= 0) {
         scroller.scrollTop = found * HEIGHT - scroller.clientHeight / 2;
         this.#select({ from: lines[found].n, to: lines[found].n });
         this.line = null;
       } else if (this.source.atNewest) {
-        this.show(this.source, null); // the line is gone, and none follows it
+        this.show(this.source, null); // the line was not found, and there are no later lines
       }
     } else if (this.#following) {
       scroller.scrollTop = scroller.scrollHeight;
@@ -119,14 +119,14 @@ export class Rows {
   }
 
   #fill(element, line) {
-    const [at, step, text] = element.children;
+    const [timeLink, step, text] = element.children;
     const selectedClass = this.#isSelected(line.n) ? " chosen" : "";
     setIfChanged(element, "className", `line ${LEVELS[line.level] ?? ""}${selectedClass}`);
     setIfChanged(step, "textContent", `${escapeInvisible(this.name(line.step))} ${line.step}`);
     if (element.line === line) return;
     element.line = line;
-    setIfChanged(at, "textContent", timestamp(line.at));
-    at.href = this.lineURL(line);
+    setIfChanged(timeLink, "textContent", timestamp(line.at));
+    timeLink.href = this.lineURL(line);
     const parts =
       line.style || line.text.includes("\x1b[")
         ? parseColors(line.text, line.style).parts
@@ -200,8 +200,8 @@ export class Rows {
     const timer = setInterval(extend, 50);
     addEventListener(
       "mousemove",
-      (moved) => {
-        last = moved;
+      (moveEvent) => {
+        last = moveEvent;
         extend();
       },
       { signal: drag.signal },

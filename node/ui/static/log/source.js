@@ -17,16 +17,16 @@ const FINISHED_POLL_INTERVAL = 5000; // ms between polls once the run has finish
  */
 export function merge(lines, newLines) {
   for (const line of newLines) {
-    let at = lines.length;
+    let i = lines.length;
     while (
-      at > Math.max(0, lines.length - PAGE_SIZE) &&
-      lines[at - 1].at > line.at &&
-      lines[at - 1].step !== line.step
+      i > Math.max(0, lines.length - PAGE_SIZE) &&
+      lines[i - 1].at > line.at &&
+      lines[i - 1].step !== line.step
     ) {
-      lines[--at].n++;
+      lines[--i].n++;
     }
-    line.n -= lines.length - at;
-    lines.splice(at, 0, line);
+    line.n -= lines.length - i;
+    lines.splice(i, 0, line);
   }
 }
 
@@ -53,7 +53,7 @@ export class Source {
     Object.assign(this, { finished, onChange });
     this.query = {
       run,
-      patience: 2000,
+      patience: 2000, // timeout in ms
       ...(filter.steps && { steps: filter.steps }),
       ...(filter.level > 0 && { level: filter.level }),
       ...(filter.text && { grep: `(?i)${filter.text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")}` }),
@@ -91,7 +91,7 @@ export class Source {
     const text = await getText(`/logs?${new URLSearchParams({ ...this.query, ...params })}`);
     this.problem = "";
     if (this.#disposed) return { logs: [] };
-    // Without values, there are no numbers to keep exact.
+    // Only log values can contain numbers that need exact parsing.
     return text.includes('"values":{"') ? parse(text) : JSON.parse(text);
   }
 
@@ -120,7 +120,7 @@ export class Source {
           this.#later = { after: page.later };
           this.atNewest = true;
         }
-        this.unreachable = page.silent ?? 0;
+        this.unreachable = page.silent ?? 0; // silent is the number of unresponsive nodes
         this.#earlier = page.earlier ? { ...this.#earlier, before: page.earlier } : null;
         this.reached = page.earlier && page.logs.length < PAGE_SIZE ? page.reached : 0;
         const newLines = this.#toLines(page.logs, (this.lines[0]?.n ?? 0) - 1, -1);
@@ -176,9 +176,9 @@ export class Source {
   }
 
   /** Returns the next index at which an entry starts. An entry can span several lines. */
-  #entryBoundary(at) {
-    while (this.lines[at]?.id && this.lines[at].id === this.lines[at - 1]?.id) at++;
-    return at;
+  #entryBoundary(i) {
+    while (this.lines[i]?.id && this.lines[i].id === this.lines[i - 1]?.id) i++;
+    return i;
   }
 
   /** Forgets evicted lines, so that they are fetched again when needed. */

@@ -41,7 +41,7 @@ async function forEachRun(runs, action) {
   return true;
 }
 
-/** Returns the finished runs, except those that rerunning a selected parent will call again. */
+/** Returns the finished runs, excluding child runs that a selected parent will call again. */
 export function rerunnable(runs) {
   const finished = runs.filter((r) => !ACTIVE_STATES.includes(r.status));
   const ids = new Set(finished.map((r) => r.runId));
@@ -55,7 +55,7 @@ export function BulkActions({ workspace, runs, all, onSelect, done }) {
   const finished = rerunnable(runs);
   const denied = useDeniedReason("submit");
   const [older, newer] = [...runs].sort((a, b) => a.createdAt - b.createdAt);
-  const act = async (action) => {
+  const runAction = async (action) => {
     setBusy(true);
     setProblem("");
     try {
@@ -68,9 +68,9 @@ export function BulkActions({ workspace, runs, all, onSelect, done }) {
   const cancelAll = () => {
     const cancelActive = () => forEachRun(active, cancel);
     if (active.length < CONFIRM_THRESHOLD) {
-      act(() => undoable(`Cancelling ${count(active.length, "run")}`, cancelActive));
+      runAction(() => undoable(`Cancelling ${count(active.length, "run")}`, cancelActive));
     } else if (confirm(`Cancel ${active.length} runs? Their progress will be lost.`)) {
-      act(cancelActive);
+      runAction(cancelActive);
     }
   };
   const cancel = (run) =>
@@ -96,7 +96,7 @@ export function BulkActions({ workspace, runs, all, onSelect, done }) {
         title=${denied}
         onClick=${() =>
           (finished.length < CONFIRM_THRESHOLD || confirm(`Run ${finished.length} runs again?`)) &&
-          act(() => forEachRun(finished, rerun))}
+          runAction(() => forEachRun(finished, rerun))}
       >
         Run ${finished.length || ""} again
       </button>

@@ -1,4 +1,4 @@
-// The mesh's calendars, and the calendar picker for schedules.
+// The mesh's calendars, and the calendar picker for schedules. A "free day" is a non-working day.
 
 import { useLive } from "../live.js";
 import { html, useState } from "../view.js";
@@ -11,7 +11,7 @@ export const FREE_DAY_LABELS = {
 
 const useCalendars = (year) =>
   useLive(`/topics/calendars${year ? `?year=${year}` : ""}`, 10_000).value;
-const dayText = (date) =>
+const formatDay = (date) =>
   new Date(`${date}T00:00Z`).toLocaleDateString("en-GB", {
     weekday: "short",
     day: "numeric",
@@ -45,7 +45,7 @@ function Calendar({ name, calendar: c }) {
     c.countryName,
     c.weekend.length > 0 ? `weekend: ${c.weekend.join(", ")}` : "no weekend",
     ...c.files,
-    c.until && `known until ${dayText(c.until)}`,
+    c.until && `known until ${formatDay(c.until)}`,
   ];
   return html`
     <details>
@@ -70,7 +70,7 @@ function Calendar({ name, calendar: c }) {
         ${days?.map(
           (day) => html`
             <li key=${day.date}>
-              <span>${dayText(day.date)}</span>
+              <span>${formatDay(day.date)}</span>
               <span>
                 ${day.working ? html`<b>Working day</b> ${day.name}` : day.name || "Free"}${" "}
                 <span class="quiet">${day.from === "hand" ? "set manually" : day.from}</span>

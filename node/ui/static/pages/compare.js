@@ -15,7 +15,7 @@ import { html, useEffect } from "../view.js";
  * Returns a run with the document of its first step: { model, path, root, version, problem }. model
  * is null until loaded.
  */
-function useSide(workspace, run) {
+function useComparedRun(workspace, run) {
   const { path, model, changed, problem } = useRun(workspace, run, true);
   const root = useDetails(path, model.root).doc;
   return { run, path, version: changed.value, root, problem, model: model.complete ? model : null };
@@ -26,7 +26,7 @@ function useSide(workspace, run) {
  * previous run.
  */
 export function Compare({ workspace, parts: [run], query }) {
-  const after = useSide(workspace, run);
+  const after = useComparedRun(workspace, run);
   const step = after.model?.root;
   const params =
     step &&
@@ -40,7 +40,7 @@ export function Compare({ workspace, parts: [run], query }) {
   const earlier = list?.runs;
   const other =
     query.with ?? (earlier?.find((r) => r.status === "completed") ?? earlier?.[0])?.runId ?? "";
-  const before = useSide(workspace, other);
+  const before = useComparedRun(workspace, other);
   useEffect(() => {
     pageTitle.value = `Compare ${run}`;
     return () => {

@@ -120,6 +120,7 @@ export function Costs({ workspace, query }) {
   `;
 }
 
+/** A table row. If r.exact is false, the peak memory is a lower bound. */
 function Row({ row: r, name, total }) {
   const share = total && Math.round((100 * r.cpuMs) / Math.max(1, total.cpuMs));
   return html`
@@ -132,7 +133,7 @@ function Row({ row: r, name, total }) {
       <td>${duration(r.cpuMs)}</td>
       <td>${total && `${share} %`}</td>
       <td>${duration(r.cpuMsMedian)}<${Trend} percent=${total && r.cpuTrend} /></td>
-      <td><${Bars} values=${r.cpuMsOverTime} name="CPU time" text=${duration} /></td>
+      <td><${Bars} values=${r.cpuMsOverTime} name="CPU time" format=${duration} /></td>
       <td>
         ${r.memoryMedian > 0 && bytes(r.memoryMedian)}
         <${Trend} percent=${total && r.memoryTrend} />
@@ -140,7 +141,7 @@ function Row({ row: r, name, total }) {
       <td title=${r.exact ? null : "at least"}>
         ${r.memoryHighest > 0 && `${r.exact ? "" : "≥ "}${bytes(r.memoryHighest)}`}
       </td>
-      <td><${Bars} values=${r.memoryOverTime} name="Memory" text=${bytes} /></td>
+      <td><${Bars} values=${r.memoryOverTime} name="Memory" format=${bytes} /></td>
       <td>${bytes(r.readBytes)}</td>
       <td>${bytes(r.writtenBytes)}</td>
     </tr>
@@ -155,9 +156,9 @@ function Trend({ percent }) {
 }
 
 /** A sparkline with one bar per interval, the latest on the right. */
-function Bars({ values, name, text }) {
+function Bars({ values, name, format }) {
   const max = Math.max(...values);
-  const label = `${name}: the highest bar is ${text(max)}`;
+  const label = `${name}: the highest bar is ${format(max)}`;
   const path = values
     .map((n, i) => (n > 0 ? `M${3 * i + 1} 18v-${Math.max(1, (18 * n) / max).toFixed(1)}` : ""))
     .join("");

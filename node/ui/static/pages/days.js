@@ -11,7 +11,7 @@ const FAILED_STATES = ["failed", "abandoned"];
 const DAY_FORMAT = new Intl.DateTimeFormat([], { month: "short", day: "numeric" });
 const STATES = ["completed", "failed", "abandoned", "cancelled", "running", "waiting", "queued"];
 
-/** Returns a day's worst state, the share of runs in it, and a description. */
+/** Returns a day's worst state, the fraction of runs in that state, and a description. */
 export function summarizeDay(counts) {
   const states = STATES.filter((state) => counts?.[state]);
   if (states.length === 0) return { kind: "", text: "no runs" };
@@ -48,10 +48,10 @@ export function Days({ workspace }) {
         : name.split("/").pop(),
     ]),
   );
-  const link = (name, i) => {
-    const day = (ms) => new Date(ms).toLocaleDateString("sv"); // as in 2026-12-24
+  const runsURL = (name, i) => {
+    const isoDate = (ms) => new Date(ms).toLocaleDateString("sv"); // as in 2026-12-24
     return href("runs", [], {
-      q: `workflow:${name} since:${day(doc.days[i])}${doc.days[i + 1] ? ` until:${day(doc.days[i + 1])}` : ""}`,
+      q: `workflow:${name} since:${isoDate(doc.days[i])}${doc.days[i + 1] ? ` until:${isoDate(doc.days[i + 1])}` : ""}`,
     });
   };
   return html`
@@ -91,7 +91,7 @@ export function Days({ workspace }) {
                               kind
                                 ? html`
                                   <a
-                                    href=${link(name, i)}
+                                    href=${runsURL(name, i)}
                                     title=${label}
                                     aria-label=${label}
                                     tabindex=${

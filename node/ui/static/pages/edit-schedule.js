@@ -23,7 +23,10 @@ export function formatInterval(ms) {
 export function EditSchedule({ workspace, name, schedule: s, done }) {
   const [when, setWhen] = useState(s.cron ?? formatInterval(s.every ?? 0));
   const [zone, setZone] = useState(s.timezone);
-  const [days, setDays] = useState({ calendar: s.calendar ?? "", freeDay: s.freeDay ?? "" });
+  const [calendarFields, setCalendarFields] = useState({
+    calendar: s.calendar ?? "",
+    freeDay: s.freeDay ?? "",
+  });
   const [problem, setProblem] = useState("");
   const denied = useDeniedReason("submit");
   if (s.each) return null;
@@ -36,13 +39,13 @@ export function EditSchedule({ workspace, name, schedule: s, done }) {
     `;
   }
   const timing = parseTiming(when);
-  const needsZone = timing.cron !== undefined || days.calendar !== "";
+  const needsZone = timing.cron !== undefined || calendarFields.calendar !== "";
   const save = () =>
     postIdempotent("/api/update_schedule", {
       workspaceId: workspace,
       name,
       ...timing,
-      ...days,
+      ...calendarFields,
       ...(needsZone && { timezone: zone }),
     }).then(
       () => {
@@ -77,7 +80,7 @@ export function EditSchedule({ workspace, name, schedule: s, done }) {
           `
         }
       </p>
-      <${CalendarPicker} value=${days} onChange=${setDays} />
+      <${CalendarPicker} value=${calendarFields} onChange=${setCalendarFields} />
       <p>
         <button disabled=${denied !== ""} title=${denied} onClick=${save}>Save</button>${" "}
         <button disabled=${denied !== ""} title=${denied} onClick=${remove}>Delete</button>

@@ -11,7 +11,7 @@ const MIN_GROUP_SIZE = 3;
  * Returns the grouping key of a failure: its workflow, task and error type. Messages are ignored,
  * because they contain numbers and names.
  */
-function signatureOf(run) {
+function failureSignature(run) {
   const type = run.error?.match(/^([\w.]+)(:|$)/)?.[1] ?? run.error ?? run.status;
   return { key: `${run.module}/${run.target} ${type} ${run.call?.split("(")[0] ?? ""}`, type };
 }
@@ -20,7 +20,7 @@ function signatureOf(run) {
 export function groupFailures(runs) {
   const groups = new Map();
   for (const run of runs) {
-    const { key, type } = signatureOf(run);
+    const { key, type } = failureSignature(run);
     if (!groups.has(key)) groups.set(key, { key, type, runs: [] });
     groups.get(key).runs.push(run);
   }
@@ -33,7 +33,7 @@ export function groupFailures(runs) {
     .sort((a, b) => b.runs[0].createdAt - a.runs[0].createdAt);
 }
 
-/** more means that the list is truncated. row renders a single run. */
+/** Lists grouped failures. more is true if the list is truncated. row renders a single run. */
 export function Failures({ runs, more, selected, onSelect, row }) {
   return groupFailures(runs).map((group) =>
     group.runs.length === 1

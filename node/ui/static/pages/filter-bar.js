@@ -17,15 +17,15 @@ const TIMES = {
 };
 const POLL_INTERVAL = 60_000;
 
-/** runs are the listed runs. The chips offer their users and labels. */
+/** runs are the listed runs, whose users and labels become the chips' options. */
 export function FilterBar({ workspace, query, runs, workflows }) {
   const [input, setInput] = useState(query);
   const timer = useRef(0);
   // The query last written to the URL, which must not overwrite the untrimmed input.
-  const sent = useRef(null);
+  const lastWritten = useRef(null);
   useEffect(() => {
-    if (query !== sent.current) setInput(query);
-    sent.current = null;
+    if (query !== lastWritten.current) setInput(query);
+    lastWritten.current = null;
   }, [query]);
   // A pending timer would modify the next view's URL.
   useEffect(() => () => clearTimeout(timer.current), []);
@@ -33,10 +33,10 @@ export function FilterBar({ workspace, query, runs, workflows }) {
     const text = event.target.value;
     setInput(text);
     clearTimeout(timer.current);
-    timer.current = setTimeout(() => updateQuery({ q: (sent.current = text.trim()) }), 250);
+    timer.current = setTimeout(() => updateQuery({ q: (lastWritten.current = text.trim()) }), 250);
   };
   const nodes = useLive("/api/nodes", POLL_INTERVAL).value?.nodes ?? [];
-  const deployed = Object.entries(
+  const deploymentEntries = Object.entries(
     useLive(topic("workspaces", workspace, "deployments"), POLL_INTERVAL).value ?? {},
   );
   const targets = Object.values(workflows ?? {}).map((f) => f.target);
@@ -79,7 +79,7 @@ export function FilterBar({ workspace, query, runs, workflows }) {
         query=${query}
         name="version"
         title="Version"
-        values=${deployed.flatMap(([name, d]) =>
+        values=${deploymentEntries.flatMap(([name, d]) =>
           d.versions.slice(0, 20).map((v) => `${name}@${v.version}`),
         )}
       />
@@ -138,7 +138,7 @@ function SavedViews({ workspace, query }) {
     try {
       localStorage.setItem(key, JSON.stringify(changed));
     } catch {
-      /* storage is unavailable, so they last until the page is closed */
+      /* storage is unavailable, so saved views last only until the page is closed */
     }
   };
   return html`

@@ -23,11 +23,11 @@ export function NewSchedule({ workspace, module, target, open, readArguments }) 
   const [problem, setProblem] = useState("");
   const [when, setWhen] = useState("0 2 * * *");
   const [zone, setZone] = useState(LOCAL_ZONE);
-  const [days, setDays] = useState({ calendar: "", freeDay: "" });
+  const [calendarFields, setCalendarFields] = useState({ calendar: "", freeDay: "" });
   const denied = useDeniedReason("submit");
   const timing = parseTiming(when);
   // The zone determines when days start.
-  const needsZone = timing.cron !== undefined || days.calendar !== "";
+  const needsZone = timing.cron !== undefined || calendarFields.calendar !== "";
   const create = async () => {
     const { values: named, errors } = readArguments();
     if (Object.keys(errors).length > 0) {
@@ -45,7 +45,7 @@ export function NewSchedule({ workspace, module, target, open, readArguments }) 
         arguments: [],
         namedArguments,
         ...timing,
-        ...days,
+        ...calendarFields,
         ...(needsZone && { timezone: zone }),
       });
       location.hash = href("schedules");
@@ -64,8 +64,8 @@ export function NewSchedule({ workspace, module, target, open, readArguments }) 
     every: timing.every !== undefined && when.replace(/\s/g, ""),
     schedule: timing.cron,
     timezone: needsZone && zone,
-    calendar: days.calendar,
-    free_day: days.freeDay,
+    calendar: calendarFields.calendar,
+    free_day: calendarFields.freeDay,
   };
   const code = `@workflow(${Object.entries(options)
     .filter(([, text]) => text)
@@ -112,7 +112,7 @@ export function NewSchedule({ workspace, module, target, open, readArguments }) 
           </div>
         `
       }
-      <${CalendarPicker} value=${days} onChange=${setDays} />
+      <${CalendarPicker} value=${calendarFields} onChange=${setCalendarFields} />
       <p class="problem" role="alert">${problem}</p>
       <p>
         <button type="button" disabled=${denied !== ""} title=${denied} onClick=${create}>

@@ -16,7 +16,7 @@ export function Nodes({ workspace }) {
   const sessions = Object.values(
     useLive(topic("workspaces", workspace, "sessions"), 3000).value ?? {},
   );
-  // These runs release their slots.
+  // Runs that are waiting for input release their slots.
   const waitingForInput = new Set(
     Object.values(useLive(topic("workspaces", workspace, "inputs"), 3000).value ?? {}).map(
       (q) => q.runId,
@@ -35,7 +35,7 @@ export function Nodes({ workspace }) {
         a.dependencies.length - b.dependencies.length,
     );
   const workers = sessions.filter((s) => !mesh.nodes.some((n) => n.name === s.node));
-  const past = mesh.nodes.filter((n) => n.past).length;
+  const longOfflineCount = mesh.nodes.filter((n) => n.past).length;
   return html`
     <div class="page">
       <div class="top">
@@ -73,12 +73,12 @@ export function Nodes({ workspace }) {
           )}
       </div>
       ${
-        past > 0 &&
+        longOfflineCount > 0 &&
         !showAll &&
         html`
           <p>
             <button onClick=${() => setShowAll(true)}>
-              ${count(past, "more node")}, offline for more than a day
+              ${count(longOfflineCount, "more node")}, offline for more than a day
             </button>
           </p>
         `
@@ -105,7 +105,7 @@ export function Nodes({ workspace }) {
   `;
 }
 
-/** States how many node failures the mesh can tolerate. */
+/** Shows how many node failures the mesh can tolerate. mesh.standing is its health summary. */
 function FaultTolerance({ mesh }) {
   if (!mesh.quorum) {
     return html`

@@ -42,16 +42,16 @@ export function Questions({ workspace }) {
 }
 
 /** Returns the fields of an answer: one per property of an object, or a single unnamed field. */
-function fieldsOf(doc, id) {
+function answerFields(doc, id) {
   const schema = doc.schema === null ? undefined : JSON.parse(doc.schema);
   const s = resolveRef(schema, schema);
   const field = (name, property, value) => {
-    const kind = fieldForSchema(property, schema);
+    const spec = fieldForSchema(property, schema);
     return {
       name,
-      field: kind,
+      field: spec,
       id: `${id}-${name || "answer"}`,
-      initial: toInputValue(kind, value ?? property?.default),
+      initial: toInputValue(spec, value ?? property?.default),
       label: property?.title ?? name,
       help: property?.description,
       optional: Boolean(name) && !s.required?.includes(name),
@@ -88,7 +88,7 @@ export function Question({ id, run, done }) {
   const [problem, setProblem] = useState("");
   const [busy, setBusy] = useState(false);
   const denied = useDeniedReason("submit");
-  const fields = useMemo(() => doc && fieldsOf(doc, id), [doc]);
+  const fields = useMemo(() => doc && answerFields(doc, id), [doc]);
   if (!doc) return null;
   const respondWith = async (endpoint, text, description) => {
     setProblem("");
@@ -114,7 +114,7 @@ export function Question({ id, run, done }) {
     }
     respondWith("respond_input", text, "sending your answer");
   };
-  const [respond, dismiss] = doc.actions ?? ["Answer", "Decline"];
+  const [respondLabel, dismissLabel] = doc.actions ?? ["Answer", "Decline"];
   const isBoolean = fields.length === 1 && !fields[0].name && fields[0].field.kind === "switch";
   return html`
     <form ref=${form} class="card question" data-input=${id} onSubmit=${onSubmit}>
@@ -170,7 +170,7 @@ export function Question({ id, run, done }) {
               `
               : html`
                 <button class="primary" disabled=${busy || denied !== ""} title=${denied}>
-                  ${respond}
+                  ${respondLabel}
                 </button>
               `
           }
@@ -179,9 +179,9 @@ export function Question({ id, run, done }) {
             class="dismiss"
             disabled=${busy || denied !== ""}
             title=${denied}
-            onClick=${() => respondWith("dismiss_input", undefined, `answering “${dismiss}”`)}
+            onClick=${() => respondWith("dismiss_input", undefined, `answering “${dismissLabel}”`)}
           >
-            ${dismiss}
+            ${dismissLabel}
           </button>
         </p>
         <p class="problem" role="alert">${problem}</p>

@@ -30,7 +30,7 @@ export function Run({ workspace, parts: [run], query }) {
   const { path, model, changed, problem } = useRun(workspace, run);
   const [item, select] = useState(null);
   // In a single-step run, clicking the row toggles its details.
-  const [detailed, setDetailed] = useState(false);
+  const [showDetails, setShowDetails] = useState(false);
   // The model is mutated in place, so children need a changing prop to re-render.
   const version = changed.value;
   const step = model.root;
@@ -64,7 +64,7 @@ export function Run({ workspace, parts: [run], query }) {
   }
   const revealStep = (target) => {
     updateQuery({ tab: "", stream: "" });
-    setDetailed(true);
+    setShowDetails(true);
     select(model.reveal(target));
   };
   model.typical = typical?.tasks;
@@ -88,9 +88,9 @@ export function Run({ workspace, parts: [run], query }) {
       )}
     </nav>
   `;
-  // The output matters most in this case.
+  // In a single-step run, the output matters most.
   const singleStep = model.complete && model.steps.size === 1 && tab === "";
-  const compact = singleStep && !detailed;
+  const compact = singleStep && !showDetails;
   return html`
     <div class=${`run ${compact ? "plain" : ""}`}>
       <${Header}
@@ -147,7 +147,7 @@ export function Run({ workspace, parts: [run], query }) {
                         singleStep
                           ? (row) => {
                               select(row);
-                              setDetailed(compact);
+                              setShowDetails(compact);
                             }
                           : select
                       }

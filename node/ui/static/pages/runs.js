@@ -16,7 +16,7 @@ import { Welcome } from "./welcome.js";
 const PAGE_SIZE = 100;
 const MAX_RUNS = 500;
 
-/** Parses the filter, and again every minute because `since:2d` is relative. */
+/** Parses the filter, and reparses it every minute because `since:2d` is relative. */
 function useFilter(filterText) {
   const minute = Math.floor(now.value / 60_000);
   return useMemo(() => {
@@ -51,12 +51,12 @@ export function Runs({ workspace, query }) {
   const last = useRef(null);
   if (value) last.current = value; // keep the old rows until the new ones load
   const doc = last.current;
-  const onSelect = (runs, on) =>
+  const onSelect = (runs, checked) =>
     setSelected(
       (old) =>
         new Map([
           ...[...old].filter(([id]) => !runs.some((r) => r.runId === id)),
-          ...(on ? runs.map((r) => [r.runId, r]) : []),
+          ...(checked ? runs.map((r) => [r.runId, r]) : []),
         ]),
     );
   const row = (run) => html`
@@ -173,7 +173,7 @@ function Row({ run, median, selected, onSelect }) {
             aria-label=${run.status}
             title=${run.status}
           ></i>
-          <b>${nameOf(run)}</b>${" "}
+          <b>${displayName(run)}</b>${" "}
           <span class="quiet">
             ${run.arguments ?? ""}
             ${Object.entries(run.labels ?? {}).map((pair) => ` · ${pair.join("=")}`)}
@@ -282,7 +282,7 @@ function useShortcuts() {
 }
 
 /** All crontab commands are runs of one workflow, so they are named after their schedules. */
-function nameOf(run) {
+function displayName(run) {
   return (run.module === "coflux.shell" && run.schedule) || run.target;
 }
 
@@ -290,7 +290,7 @@ function nameOf(run) {
 function startedBy(run) {
   return (
     run.by ??
-    ([nameOf(run), `${run.module}/${run.target}`].includes(run.schedule)
+    ([displayName(run), `${run.module}/${run.target}`].includes(run.schedule)
       ? ""
       : (run.schedule ?? ""))
   );

@@ -12,7 +12,7 @@ import { Calendars, FREE_DAY_LABELS } from "./calendars.js";
 import { EditSchedule } from "./edit-schedule.js";
 import { Upcoming } from "./upcoming.js";
 
-// With more schedules, skip the status of older runs, which takes one request each.
+// Above this many schedules, skip the status of older runs, which takes one request per schedule.
 const MAX_STATUS_LOOKUPS = 60;
 
 export function Schedules({ workspace }) {
@@ -121,21 +121,21 @@ function Schedule({ workspace, name, schedule: s, runs, lookUpStatus, workspaceP
   const [open, setOpen] = useState(false);
   const [problem, setProblem] = useState("");
   const denied = useDeniedReason("submit");
-  const unknown =
+  const needsStatusLookup =
     lookUpStatus &&
     s.past.some((p) => p.runId && !p.status && !runs.some((r) => r.runId === p.runId));
   // Includes the status of older runs.
   const older = useLive(
-    unknown
+    needsStatusLookup
       ? `${topic("workspaces", workspace, "schedules")}?${new URLSearchParams({ name })}`
       : "",
     60_000,
   ).value?.[name];
-  const act = async (endpoint) => {
+  const send = async (endpoint) => {
     setProblem("");
     try {
-      const reply = await postIdempotent(`/api/${endpoint}`, { workspaceId: workspace, name });
-      if (reply?.runId) location.hash = href("run", [reply.runId]);
+      const response = await postIdempotent(`/api/${endpoint}`, { workspaceId: workspace, name });
+      if (response?.runId) location.hash = href("run", [response.runId]);
       done();
     } catch (error) {
       setProblem(errorMessage(error));
@@ -195,11 +195,11 @@ function Schedule({ workspace, name, schedule: s, runs, lookUpStatus, workspaceP
           <button
             disabled=${denied !== ""}
             title=${denied}
-            onClick=${() => act(s.paused ? "resume_schedule" : "pause_schedule")}
+            onClick=${() => send(s.paused ? "resume_schedule" : "pause_schedule")}
           >
             ${s.paused ? "Resume" : "Pause"}
           </button>
-          <button disabled=${denied !== ""} title=${denied} onClick=${() => act("run_schedule")}>
+          <button disabled=${denied !== ""} title=${denied} onClick=${() => send("run_schedule")}>
             Run now
           </button>
         </span>

@@ -1,4 +1,4 @@
-// A read-only view of alerts, secrets and concurrency limits. They are changed with the CLI.
+// A read-only view of alerts, secrets and concurrency limits. Use the CLI to change them.
 
 import { topic } from "../api.js";
 import { duration, timestamp } from "../format.js";
@@ -94,7 +94,7 @@ function alertRow(name, a) {
     name,
     events,
     a.to,
-    a.trouble
+    a.trouble // the last error
       ? html`<span class="bad">${a.trouble}</span>`
       : a.sentAt
         ? timestamp(a.sentAt)
@@ -107,7 +107,7 @@ function secretRow(name, s) {
     name,
     html`
       ${timestamp(s.setAt)}${s.setBy && ` by ${s.setBy}`}
-      ${s.locked && html` <span class="bad">cannot be read since the mesh was restored</span>`}
+      ${s.locked && html` <span class="bad">unreadable since the mesh was restored</span>`}
     `,
   ];
 }

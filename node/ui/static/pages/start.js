@@ -28,7 +28,7 @@ export function Start({ workspace, module, target, like, recurring }) {
       <div class="top">
         <h1>${target}</h1>
         ${latest && html`<${LatestRuns} runs=${latest.runs} />`}
-        <a class="button" href=${href("runs", [], { q: `workflow:${name}` })}>Show its runs</a>
+        <a class="button" href=${href("runs", [], { q: `workflow:${name}` })}>Show runs</a>
       </div>
       ${
         workflow?.parameters &&
@@ -37,7 +37,7 @@ export function Start({ workspace, module, target, like, recurring }) {
             workspace=${workspace}
             module=${module}
             target=${target}
-            files=${JSON.stringify(workflow.parameters).includes('"title":"a file"')}
+            hasFiles=${JSON.stringify(workflow.parameters).includes('"title":"a file"')}
           />
         `
       }
@@ -46,7 +46,7 @@ export function Start({ workspace, module, target, like, recurring }) {
       ${
         workflow &&
         !workflow.parameters &&
-        html`<p>No node serves this workflow now, so it cannot be started.</p>`
+        html`<p>No node currently serves this workflow, so it cannot be started.</p>`
       }
       ${
         workflow?.parameters &&
@@ -68,7 +68,7 @@ export function Start({ workspace, module, target, like, recurring }) {
 }
 
 /** Links to the workflow's form at the desk, which also accepts files. */
-function DeskLink({ workspace, module, target, files }) {
+function DeskLink({ workspace, module, target, hasFiles }) {
   const name = useLive(topic("workspaces"), 30_000).value?.[workspace]?.name;
   return (
     name &&
@@ -80,7 +80,7 @@ function DeskLink({ workspace, module, target, files }) {
         >
           Open it at the desk
         </a>${" "}
-        ${files && "It takes files, which you can upload there."}
+        ${hasFiles && "This workflow accepts files, which you can upload there."}
       </p>
     `
   );
@@ -127,7 +127,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
       lost: previous[i] && value === undefined && previous[i].data?.type !== "default",
     };
   });
-  /** Returns the entered values as JSON and the validation errors, both by name. */
+  /** Returns the entered values as JSON and the validation errors, both keyed by name. */
   const readArguments = () => {
     const values = {};
     const errors = {};
@@ -139,7 +139,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
         } else if (text.trim() !== "") {
           values[f.name] = encode(f.field, text, f.initial);
         } else if (f.empty === undefined) {
-          errors[f.name] = "This has no default, so it needs a value.";
+          errors[f.name] = "This field is required.";
         }
       } catch (error) {
         errors[f.name] = error.message;

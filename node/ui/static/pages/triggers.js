@@ -9,7 +9,7 @@ import { href } from "../router.js";
 import { html, useState } from "../view.js";
 import { Webhooks } from "./webhooks.js";
 
-const MAX_TRIGGERS = 200; // the filter finds the rest
+const MAX_TRIGGERS = 200; // the rest are available through the filter
 
 export function Triggers({ workspace, query }) {
   const { value, problem, refresh } = useLive(topic("workspaces", workspace, "triggers"), 2000);
@@ -61,7 +61,7 @@ export function Triggers({ workspace, query }) {
               name=${name}
               trigger=${t}
               initiallyOpen=${query.name === name}
-              done=${refresh}
+              onChange=${refresh}
             />
           `,
         )}
@@ -79,26 +79,27 @@ export function Triggers({ workspace, query }) {
   `;
 }
 
-function since(at) {
+function timeAgo(at) {
   const ms = Math.max(0, now.value - at);
   return `${ms < 60_000 ? `${Math.round(ms / 1000)} s` : ago(ms)} ago`;
 }
 
+// In the API, trouble is the last error and looked is the latest poll.
 function isFailing(t) {
   return Boolean(t.reason || t.overdue || (!t.paused && (t.trouble || t.looked?.error)));
 }
 
-function Trigger({ workspace, name, trigger: t, initiallyOpen, done }) {
+function Trigger({ workspace, name, trigger: t, initiallyOpen, onChange }) {
   const [open, setOpen] = useState(initiallyOpen);
   const [problem, setProblem] = useState("");
   const [testResult, setTestResult] = useState(null);
   const denied = useDeniedReason("submit");
-  const polls = t.source.kind !== "finished";
+  const isPolled = t.source.kind !== "finished";
   const body = { workspaceId: workspace, name };
   const showError = (error) => setProblem(errorMessage(error));
   const act = (verb) => {
     setProblem("");
-    return postIdempotent(`/api/${verb}_trigger`, body).then(done, showError);
+    return postIdempotent(`/api/${verb}_trigger`, body).then(onChange, showError);
   };
   const test = () => {
     setProblem("");
@@ -124,8 +125,8 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, done }) {
           ${
             last
               ? html`
-                <a href=${href("run", [last.runId])} title="Its latest run">
-                  ${count(t.started, "run")}, the latest ${since(last.at)}
+                <a href=${href("run", [last.runId])} title="Latest run">
+                  ${count(t.started, "run")}, the latest ${timeAgo(last.at)}
                 </a>
               `
               : html`<span class="quiet">no runs yet</span>`
@@ -134,7 +135,7 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, done }) {
         <${State} trigger=${t} />
         <span class="buttons">
           ${button(t.paused ? "Start" : "Pause", "", () => act(t.paused ? "resume" : "pause"))}${" "}
-          ${polls && button("Test", "Show what a poll would find, without starting any runs", test)}
+          ${isPolled && button("Test", "Show what a poll would find, without starting any runs", test)}
         </span>
       </div>
       ${problem && html`<p class="problem" role="alert">${problem}</p>`}
@@ -166,7 +167,7 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, done }) {
               `
             }
             ${
-              polls &&
+              isPolled &&
               html`
                 <div>
                   <h3>Latest poll</h3>
@@ -208,14 +209,14 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, done }) {
                       `
                     }
                     <a href=${href("run", [p.runId])}>${timestamp(p.at)}</a>${" "}
-                    ${polls ? "for" : "after"} ${escapeInvisible(p.what)}
+                    ${isPolled ? "for" : "after"} ${escapeInvisible(p.what)}
                     ${p.error && html` <span class="bad">${escapeInvisible(p.error)}</span>`}
                   </p>
                 `,
               )}
               <p>
                 <a href=${href("workflows", [t.module, t.target])}>
-                  The workflow, with all its runs
+                  View the workflow and its runs
                 </a>
                 ${
                   last &&
@@ -233,7 +234,7 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, done }) {
   `;
 }
 
-/** A trigger's current status, in brief. */
+/** A summary of a trigger's current status. */
 function State({ trigger: t }) {
   const waiting = t.waiting > 0 ? `, ${count(t.waiting, "run")} still to start` : "";
   if (t.paused) {
@@ -261,7 +262,7 @@ function State({ trigger: t }) {
       </span>
     `;
   }
-  const polled = t.looked?.at ? `polled ${since(t.looked.at)}` : "watching";
+  const polled = t.looked?.at ? `polled ${timeAgo(t.looked.at)}` : "watching";
   return html`
     <span>
       ${polled}${waiting}
@@ -271,14 +272,14 @@ function State({ trigger: t }) {
 }
 
 function PollResult({ poll, isTest }) {
-  const found =
+  const summary =
     poll.runs > 0
       ? `${isTest ? "It would start" : "It requested"} ${count(poll.runs, "run")}:`
       : poll.error
         ? ""
         : "Nothing to start.";
   return html`
-    <p>${timestamp(poll.at)}${poll.node && ` on ${poll.node}`}. ${found}</p>
+    <p>${timestamp(poll.at)}${poll.node && ` on ${poll.node}`}. ${summary}</p>
     ${poll.error && html`<p class="bad">${escapeInvisible(poll.error)}</p>`}
     ${poll.found.map((item, i) => html`<p key=${i}><code>${escapeInvisible(item)}</code></p>`)}
     ${

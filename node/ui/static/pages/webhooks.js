@@ -30,7 +30,7 @@ export function Webhooks({ workspace }) {
           <div class="flows" role="list">
             ${value.map(
               (h) => html`
-                <${Webhook} key=${h.path} workspace=${workspace} hook=${h} done=${refresh} />
+                <${Webhook} key=${h.path} workspace=${workspace} hook=${h} onChange=${refresh} />
               `,
             )}
           </div>
@@ -40,7 +40,7 @@ export function Webhooks({ workspace }) {
   `;
 }
 
-function Webhook({ workspace, hook: h, done }) {
+function Webhook({ workspace, hook: h, onChange }) {
   const [open, setOpen] = useState(false);
   const [problem, setProblem] = useState("");
   const [secret, setSecret] = useState("");
@@ -54,7 +54,7 @@ function Webhook({ workspace, hook: h, done }) {
       (reply) => {
         setProblem("");
         if (reply?.secret) setSecret(fields.secret ? "" : reply.secret);
-        done();
+        onChange();
       },
       (error) => setProblem(errorMessage(error)),
     );
@@ -112,7 +112,7 @@ function Webhook({ workspace, hook: h, done }) {
                 h.repeatedAt &&
                 html`<p>Last duplicate, ${timestamp(h.repeatedAt)}: <${FirstRun} hook=${h} /></p>`
               }
-              <p><a href="docs/webhooks">How to call and change it</a></p>
+              <p><a href="docs/webhooks">How to call and configure a webhook</a></p>
             </div>
             <div>
               <h3>Sender</h3>
@@ -146,7 +146,7 @@ function LastDelivery({ hook: h }) {
   }
   return html`
     <span>
-      <a href=${href("run", [h.runId])} title="Its latest run">
+      <a href=${href("run", [h.runId])} title="Latest run">
         ${timestamp(h.calledAt)}: ${h.status ?? "started"}
       </a>
     </span>
@@ -209,6 +209,7 @@ function Sender({ hook: h, denied, act }) {
   `;
 }
 
+/** A webhook's current status. In the API, trouble is the last error. */
 function State({ hook: h }) {
   if (h.pausedAt) return html`<span class="wait">paused${h.pausedBy && ` by ${h.pausedBy}`}</span>`;
   if (h.trouble) return html`<span class="bad">${escapeInvisible(h.trouble)}</span>`;
@@ -238,7 +239,7 @@ function RequestSettings({ hook: h }) {
       ${
         h.wait > 0
           ? `The response waits up to ${duration(h.wait).replace(/ 0 s$/, "")} for the result.`
-          : "It responds immediately."
+          : "The response is sent immediately."
       }
     </p>
     <p>

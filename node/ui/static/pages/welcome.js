@@ -25,7 +25,7 @@ export function Welcome({ workspace, runs }) {
   const [problem, setProblem] = useState("");
   const example = workflows[`${MODULE}/numbers`];
   const served = example ?? Object.values(workflows)[0];
-  const done = runs.find((r) => r.completedAt !== null);
+  const finishedRun = runs.find((r) => r.completedAt !== null);
   const host = location.host === "localhost:7777" ? "" : `--host ${location.host} `;
   const run = async () => {
     setProblem("");
@@ -60,7 +60,7 @@ export function Welcome({ workspace, runs }) {
           In the same directory, start a worker. It picks up changes as soon as you save them.
           ${!served && html`<${Copyable} text=${`coflux ${host}worker --watch ${MODULE}`} />`}
         <//>
-        <${Step} done=${done}>
+        <${Step} done=${finishedRun}>
           Run it.${" "}
           ${
             example &&

@@ -30,7 +30,7 @@ function List({ workspace }) {
     useLive(topic("workspaces", workspace, "schedules"), 10_000).value ?? {},
   );
   const workflows = Object.entries(value ?? {}).sort(([a], [b]) => a.localeCompare(b));
-  const next = (workflow) =>
+  const nextDue = (workflow) =>
     Math.min(
       ...schedules
         .filter((s) => s.module === workflow.module && s.target === workflow.target && s.next)
@@ -69,7 +69,7 @@ function List({ workspace }) {
         }
         ${workflows.map(
           ([name, workflow]) => html`
-            <${WorkflowRow} key=${name} workflow=${workflow} next=${next(workflow)} />
+            <${WorkflowRow} key=${name} workflow=${workflow} next=${nextDue(workflow)} />
           `,
         )}
       </div>

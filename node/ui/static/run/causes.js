@@ -23,11 +23,11 @@ export function isUnresolved(step) {
 
 /**
  * Returns { step, similar, similarCount, total }: a failed step, the steps with the same failure
- * (including itself), their number, and the number of calls to its task. Prefers the failure that
+ * (including itself), their count, and the number of calls to its task. Prefers the failure that
  * the workflow itself raised, then the most frequent one. Returns null if the workflow has not
  * failed.
  */
-export function causeOf(steps, root) {
+export function findRootCause(steps, root) {
   if (root?.state === "cancelled") return { step: root, similarCount: 1, total: 1 };
   if (!root?.finished || !isFailed(root)) return null;
   const groups = new Map();

@@ -145,9 +145,9 @@ function drawGroup({ context, x, color, now, narrow }, group, y) {
       const from = x(attempt.assignedAt);
       const to = Math.max(from + (failed ? 2 : 1), x(attempt.completedAt ?? now) - 0.5);
       const row = Math.round(lane * pitch);
-      const reached = (drawn[attempt.status] ??= []);
-      if (to <= reached[row]) continue;
-      reached[row] = to;
+      const drawnUpTo = (drawn[attempt.status] ??= []);
+      if (to <= drawnUpTo[row]) continue;
+      drawnUpTo[row] = to;
       context.fillStyle = color[attempt.status];
       context.fillRect(
         from,

@@ -6,7 +6,7 @@ const median = (numbers) => numbers.toSorted((a, b) => a - b)[numbers.length >> 
  * Groups a run's steps by task, in start order: { steps, failed, times }. times are the durations
  * of the latest attempts, in ms.
  */
-function tasks(model) {
+function groupByTask(model) {
   const byTask = new Map();
   for (const step of model.steps.values()) {
     const key = `${step.module}/${step.name}`;
@@ -29,7 +29,7 @@ const MIN_DIFFERENCE = 1000; // ms
  * run's duration relative to the first, or null if the difference is insignificant.
  */
 export function compareTasks(a, b) {
-  const [tasksA, tasksB] = [tasks(a), tasks(b)];
+  const [tasksA, tasksB] = [groupByTask(a), groupByTask(b)];
   return [...new Set([...tasksA.keys(), ...tasksB.keys()])].map((key) => {
     const sides = [tasksA.get(key), tasksB.get(key)].map(
       (task) =>

@@ -13,7 +13,7 @@ const MAX_COLUMNS = 50;
  * Returns encoded data as a table, { columns, rows, total, width }, if it is the head of a
  * DataFrame or a list of dicts with similar keys. Otherwise returns null.
  */
-export function tableIn(data) {
+export function asTable(data) {
   if (data?.type === "ref") return data.table ?? null;
   if (!Array.isArray(data) || data.length === 0) return null;
   const records = data.map(fields);
@@ -76,16 +76,16 @@ export function Table({ columns, rows, total, width, references }) {
   `;
 }
 
-/** Renders data that has a better form than Python syntax, or returns null. */
+/** Renders data in a richer format than Python syntax, or returns null if none applies. */
 function renderRich(data, references) {
-  const table = tableIn(data);
+  const table = asTable(data);
   if (table) return html`<${Table} ...${table} references=${references} />`;
   if (typeof data === "string" && data.trim().includes("\n")) {
     return /^\s*#{1,3} \S/.test(data)
       ? html`<${Markdown} text=${data} />`
       : html`<pre>${data}</pre>`;
   }
-  const parts = [...(fields(data) ?? [])].map(([name, part]) => [name, part, tableIn(part)]);
+  const parts = [...(fields(data) ?? [])].map(([name, part]) => [name, part, asTable(part)]);
   if (!parts.some(([, , partTable]) => partTable)) return null;
   return parts.map(
     ([name, part, partTable]) => html`

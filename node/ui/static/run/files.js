@@ -8,7 +8,7 @@ import { Preview, isImage } from "./preview.js";
 const MAX_LISTED = 200; // assets, and files per asset
 
 /** Returns a run's assets as { id, step, asset }, newest step first. */
-export function assetsOf(steps) {
+export function listAssets(steps) {
   const assets = new Map();
   for (const step of [...steps.values()].sort((a, b) => b.number - a.number)) {
     for (const attempt of step.attempts) {
@@ -21,7 +21,7 @@ export function assetsOf(steps) {
 }
 
 export function Files({ model, version, tabs }) {
-  const assets = useMemo(() => assetsOf(model.steps), [model, version]);
+  const assets = useMemo(() => listAssets(model.steps), [model, version]);
   const [selected, onSelect] = useState(null); // { path, entry }
   return html`
     <div class="timeline">

@@ -3,7 +3,7 @@
 import { now } from "../connection.js";
 import { duration } from "../format.js";
 import { html, useEffect, useMemo, useRef, useState } from "../view.js";
-import { callCountText, callsOf } from "./model.js";
+import { callCountText, countCalls } from "./model.js";
 
 /**
  * Levels of detail, each with its maximum number of boxes: one box per step, per target or per
@@ -21,16 +21,16 @@ const STATE_PRIORITY = ["waiting", "failed", "abandoned", "running", "queued", "
  * result to the step that received it. Steps that received no result get an edge from their caller,
  * so that a chain is drawn as a chain.
  */
-export function graphOf(steps) {
+export function buildGraph(steps) {
   const { key, name } = LEVELS.find(
     (level) => new Set([...steps.values()].map(level.key)).size <= level.max,
   );
   const boxes = new Map();
   const dataEdges = new Map();
   const callEdges = new Map();
-  const add = (edges, other, to, called) => {
-    const from = other && key(other);
-    if (from && from !== to) edges.set(`${from} → ${to}`, { from, to, calls: called });
+  const add = (edges, source, to, isCall) => {
+    const from = source && key(source);
+    if (from && from !== to) edges.set(`${from} → ${to}`, { from, to, calls: isCall });
   };
   for (const step of steps.values()) {
     const to = key(step);
@@ -61,12 +61,12 @@ function summarize({ steps }, time) {
   return {
     state,
     elapsed,
-    text: `× ${callsOf(steps).toLocaleString("en")}${state === "completed" ? "" : ` · ${counts[state].toLocaleString("en")} ${state}`}`,
+    text: `× ${countCalls(steps).toLocaleString("en")}${state === "completed" ? "" : ` · ${counts[state].toLocaleString("en")} ${state}`}`,
   };
 }
 
 const HEIGHT = 46;
-const widthOf = (name) => Math.min(280, Math.max(162, 86 + 7.5 * name.length));
+const boxWidth = (name) => Math.min(280, Math.max(162, 86 + 7.5 * name.length));
 
 /** Positions the boxes with dagre, which is loaded on first use. */
 function layOut({ Graph: Layout, layout }, { boxes, edges }, vertical) {
@@ -80,7 +80,7 @@ function layOut({ Graph: Layout, layout }, { boxes, edges }, vertical) {
     })
     .setDefaultEdgeLabel(() => ({}));
   for (const { key, name } of boxes.values()) {
-    graph.setNode(key, { width: widthOf(name), height: HEIGHT });
+    graph.setNode(key, { width: boxWidth(name), height: HEIGHT });
   }
   for (const { from, to } of edges) graph.setEdge(from, to);
   layout(graph);
@@ -112,7 +112,7 @@ export function Graph({ model, version, tabs, selected, select }) {
     import("../vendor/dagre.js").then(setDagre, () => {});
     setVertical(area.current.clientWidth < 560);
   }, []);
-  const graph = useMemo(() => graphOf(model.steps), [model, version]);
+  const graph = useMemo(() => buildGraph(model.steps), [model, version]);
   const shape = [
     ...graph.boxes.keys(),
     ...graph.edges.map((e) => `${e.from} ${e.to}`),
@@ -167,7 +167,7 @@ export function Graph({ model, version, tabs, selected, select }) {
                   <${Box}
                     key=${box.key}
                     box=${box}
-                    at=${positions.node(box.key)}
+                    rect=${positions.node(box.key)}
                     time=${time}
                     selected=${box.steps.includes(selected?.steps?.[0] ?? selected)}
                     select=${select}
@@ -183,7 +183,7 @@ export function Graph({ model, version, tabs, selected, select }) {
   `;
 }
 
-function Box({ box, at, time, selected, select }) {
+function Box({ box, rect, time, selected, select }) {
   const { state, elapsed, text } = summarize(box, time);
   return html`
     <button
@@ -192,10 +192,10 @@ function Box({ box, at, time, selected, select }) {
       title=${box.name}
       onClick=${() => select(box)}
       style=${{
-        left: `${at.x - at.width / 2}px`,
-        top: `${at.y - at.height / 2}px`,
-        width: `${at.width}px`,
-        height: `${at.height}px`,
+        left: `${rect.x - rect.width / 2}px`,
+        top: `${rect.y - rect.height / 2}px`,
+        width: `${rect.width}px`,
+        height: `${rect.height}px`,
       }}
     >
       <i class=${`state ${state}`} title=${state}></i>

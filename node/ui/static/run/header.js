@@ -51,7 +51,7 @@ function Status({ model }) {
   `;
 }
 
-const runsWith = (code) => href("runs", [], { q: withTerm("", "version", code) });
+const versionHref = (code) => href("runs", [], { q: withTerm("", "version", code) });
 
 /** The code that the workflow ran: a deployment version, or a short digest of its files. */
 function Code({ root }) {
@@ -61,7 +61,7 @@ function Code({ root }) {
       <span
         title=${`Deployed ${timestamp(last.deployment.at)}${last.deployment.by ? ` by ${last.deployment.by}` : ""}`}
       >
-        <a href=${runsWith(`${last.deployment.name}@${last.deployment.version}`)}>
+        <a href=${versionHref(`${last.deployment.name}@${last.deployment.version}`)}>
           ${last.deployment.name} version ${last.deployment.version}
         </a>
       </span>
@@ -71,7 +71,7 @@ function Code({ root }) {
     last?.files &&
     html`
       <span title="A digest of the module's files. Runs with the same digest ran the same code">
-        <a href=${runsWith(last.files.slice(0, 7))}>code ${last.files.slice(0, 7)}</a>
+        <a href=${versionHref(last.files.slice(0, 7))}>code ${last.files.slice(0, 7)}</a>
       </span>
     `
   );
@@ -208,14 +208,14 @@ function Actions({ workspace, run, model }) {
       }),
     ),
   );
-  const resumes = model.metadata.resumes && step.state !== "completed";
+  const canResume = model.metadata.resumes && step.state !== "completed";
   const retry = act(async () => {
-    const repeated = resumes ? 0 : (model.summary.counts.completed ?? 0);
+    const rerunCount = canResume ? 0 : (model.summary.counts.completed ?? 0);
     if (
-      repeated > 0 &&
+      rerunCount > 0 &&
       !confirm(
         `The workflow restarts from the beginning, ` +
-          `so ${count(repeated, "step")} that succeeded will run again. Continue?`,
+          `so ${count(rerunCount, "step")} that succeeded will run again. Continue?`,
       )
     ) {
       return;
@@ -240,12 +240,12 @@ function Actions({ workspace, run, model }) {
             onClick=${retry}
             title=${
               denied ||
-              (resumes
+              (canResume
                 ? "Keeps the results of the steps that succeeded"
                 : "Runs all steps again. Workflows with durable=True or memo=True resume from the failure")
             }
           >
-            ${resumes ? "Retry from failure" : "Retry"}
+            ${canResume ? "Retry from failure" : "Retry"}
           </button>
         `
       }

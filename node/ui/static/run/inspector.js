@@ -63,7 +63,7 @@ export function Inspector({ workspace, run, path, model, item }) {
           <${Attempt}
             key=${a.number}
             attempt=${a}
-            used=${(liveDoc ?? doc)?.executions[a.number]?.used}
+            usage=${(liveDoc ?? doc)?.executions[a.number]?.used}
           />
         `,
       )}
@@ -103,7 +103,7 @@ export function Inspector({ workspace, run, path, model, item }) {
   `;
 }
 
-function Attempt({ attempt: a, used }) {
+function Attempt({ attempt: a, usage }) {
   const elapsed = a.assignedAt
     ? duration((a.completedAt ?? now.value) - a.assignedAt)
     : `${a.repair?.handedIn ? "" : "since "}${timestamp(a.createdAt)}`;
@@ -132,20 +132,20 @@ function Attempt({ attempt: a, used }) {
       }
     </p>
     ${a.repair && html`<p class="wait">${repairText(a)}</p>`}
-    ${used && html`<p class="used-by quiet">${usageText(used)}</p>`}
+    ${usage && html`<p class="used-by quiet">${usageText(usage)}</p>`}
   `;
 }
 
 function Details({ doc }) {
   const last = Object.entries(doc.executions).sort(([a], [b]) => b - a)[0][1];
   const result = outcome(last.result);
-  const failed =
+  const lastFailure =
     result?.type === "error"
       ? result
       : Object.values(doc.executions)
           .map((e) => outcome(e.result))
           .findLast((r) => r?.type === "error");
-  const called = last.result?.execution;
+  const linked = last.result?.execution;
   const written = Object.entries(doc.streams ?? {});
   const consumed = last.result
     ? []
@@ -154,14 +154,14 @@ function Details({ doc }) {
   return html`
     ${result?.type === "error" && html`<h3>Error</h3><${Failure} error=${result.error} />`}
     ${
-      called &&
+      linked &&
       html`
         <h3>
           ${{ cached: "Cached result", spawned: "Runs as", deferred: "Continued by" }[last.result.type]}
         </h3>
         <p>
-          <a href=${href("run", [called.executionId.split(":")[0]])}>
-            ${called.module}/${called.target} ${called.executionId}
+          <a href=${href("run", [linked.executionId.split(":")[0]])}>
+            ${linked.module}/${linked.target} ${linked.executionId}
           </a>
         </p>
       `
@@ -216,7 +216,9 @@ function Details({ doc }) {
       Object.keys(last.assets).length > 0 && html`<h3>Files</h3><${Assets} assets=${last.assets} />`
     }
     ${
-      failed && failed !== result && html`<h3>Latest error</h3><${Failure} error=${failed.error} />`
+      lastFailure &&
+      lastFailure !== result &&
+      html`<h3>Latest error</h3><${Failure} error=${lastFailure.error} />`
     }
   `;
 }
@@ -224,9 +226,9 @@ function Details({ doc }) {
 function RerunStep({ workspace, run, step }) {
   const [problem, setProblem] = useState("");
   const denied = useDeniedReason("submit");
-  const mixed = step.items > 1 && step.state === "completed" && step.failedItems > 0;
+  const partlyFailed = step.items > 1 && step.state === "completed" && step.failedItems > 0;
   const confirmed = () =>
-    !mixed ||
+    !partlyFailed ||
     confirm(
       "This runs all items of the batch again, including those that have succeeded. " +
         "To run only a failed item, select its own step. Continue?",

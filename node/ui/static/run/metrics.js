@@ -29,7 +29,7 @@ export class Points {
     this.lines.clear();
   }
 
-  /** Adds points, and returns promises for the definitions that this starts loading. */
+  /** Adds points, and returns promises for any definitions that it starts to load. */
   add(points) {
     const pending = [];
     for (const { executionId, key, value, at } of points) {
@@ -44,7 +44,7 @@ export class Points {
           pending.push(
             this.loadDefinition(step, attempt, key)
               .catch(() => null)
-              .then((found) => this.definitions.set(kind, found ?? {})),
+              .then((definition) => this.definitions.set(kind, definition ?? {})),
           );
         }
       }
@@ -89,15 +89,15 @@ function isSettled(model) {
 
 /** Fetches all points that a run has recorded. */
 async function fetchPoints(run) {
-  const all = [];
+  const points = [];
   for (let cursor = ""; cursor !== null;) {
     const page = JSON.parse(
       await getText(`/metrics?${new URLSearchParams({ run, after: cursor })}`),
     );
-    all.push(...page.metrics);
+    points.push(...page.metrics);
     cursor = page.cursor;
   }
-  return all;
+  return points;
 }
 
 /** Returns a run's points, and keeps them up to date while the component is mounted. */
@@ -316,11 +316,11 @@ function hoverHooks(onHover) {
   };
 }
 
-function Chart({ title, lines: all }) {
+function Chart({ title, lines: allLines }) {
   const box = useRef(null);
   const plot = useRef(null);
   const [library, setLibrary] = useState(null);
-  const lines = all.slice(0, MAX_LINES);
+  const lines = allLines.slice(0, MAX_LINES);
   const keys = [...new Set(lines.map((line) => line.key))];
   const [hovered, setHovered] = useState("");
   const shape = lines.map((line) => line.id).join();
@@ -354,10 +354,10 @@ function Chart({ title, lines: all }) {
     plot.current?.setData(data());
   }, [size]);
   const caption =
-    all.length > MAX_LINES
-      ? `the first ${MAX_LINES} of ${count(all.length, "line")}`
-      : all.length > keys.length
-        ? count(all.length, "line")
+    allLines.length > MAX_LINES
+      ? `the first ${MAX_LINES} of ${count(allLines.length, "line")}`
+      : allLines.length > keys.length
+        ? count(allLines.length, "line")
         : "";
   return html`
     <section>

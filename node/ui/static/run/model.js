@@ -1,6 +1,6 @@
 // The client-side model of a run. Events update it, and each frame draws the visible part.
 
-import { causeOf, isFailed } from "./causes.js";
+import { findRootCause, isFailed } from "./causes.js";
 import { StepGroup } from "./step-group.js";
 
 const MIN_GROUP_SIZE = 4; // sibling steps of one task that become a single row
@@ -48,7 +48,7 @@ class Step {
       last,
       state: last.status,
     });
-    // Computed once, because every change groups thousands of steps by it.
+    // Computed once, because thousands of steps are grouped by this key on every change.
     this.kind ??= `${module}/${target}`;
     this.questions = this.finished ? [] : attempts.flatMap((a) => a.questions ?? []);
     if (this.questions.length > 0) this.state = "waiting";
@@ -80,13 +80,13 @@ class Step {
  * Returns the number of calls that the steps make. A task.map() batch makes several, including
  * items that later got their own step.
  */
-export const callsOf = (steps) =>
+export const countCalls = (steps) =>
   steps.reduce((sum, s) => sum + (s.items ?? (s.fromBatch ? 0 : 1)), 0) || steps.length;
 
 /** Formats the number of calls, with the number of steps if it differs. */
 export function callCountText(steps) {
-  const text = `× ${callsOf(steps).toLocaleString("en")}`;
-  return callsOf(steps) === steps.length || steps.length === 1
+  const text = `× ${countCalls(steps).toLocaleString("en")}`;
+  return countCalls(steps) === steps.length || steps.length === 1
     ? text
     : `${text} in ${steps.length.toLocaleString("en")} steps`;
 }
@@ -146,7 +146,7 @@ export class Model {
     }
     const to = item.to || now;
     const from = to > this.from ? Math.max(item.from, this.from) : item.from;
-    // Exclude waiting from before the row started.
+    // Exclude time spent waiting before the row started.
     return to - from - (item.waitedMs ? Math.max(0, item.waitedMs - (from - this.from)) : 0);
   }
 
@@ -154,7 +154,7 @@ export class Model {
    * Returns a running step's duration relative to its typical one, or 0 if it is not significantly
    * slower.
    */
-  slowness(item, ms) {
+  slowdownFactor(item, ms) {
     const typical =
       item.attempts && !item.to && this.typical?.[`${item.module}/${item.name}`]?.medianMs;
     return typical && ms > SLOW_FACTOR * typical && ms - typical > MIN_SLOWDOWN ? ms / typical : 0;
@@ -300,7 +300,7 @@ export class Model {
 
   /** The root cause of the run's failure, or null if it has not failed. */
   get cause() {
-    this.summary.cause ??= { found: causeOf([...this.steps.values()], this.root) };
-    return this.summary.cause.found;
+    this.summary.cause ??= { value: findRootCause([...this.steps.values()], this.root) };
+    return this.summary.cause.value;
   }
 }

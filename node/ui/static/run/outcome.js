@@ -85,7 +85,7 @@ function Stuck({ workspace, run, model, onSelectStep }) {
         ${
           step &&
           step.number > 1 &&
-          html`<button onClick=${() => onSelectStep(step)}>Show the step</button>`
+          html`<button onClick=${() => onSelectStep(step)}>Show step</button>`
         }
         <a class="button" href=${href("nodes")}>Nodes</a>
       </span>
@@ -134,13 +134,13 @@ function Cause({ workspace, run, step, similar, similarCount, total, model, onSe
         ? "Cancelled"
         : `${step.name} has no result`;
   const others = step.number === 1 ? [...model.steps.values()].slice(1) : [];
-  const inBatches = others.reduce((n, s) => n + s.failedItems, 0);
+  const failedItems = others.reduce((n, s) => n + s.failedItems, 0);
   const recovered = others.filter(
     (s) => s.state === "completed" && s.attempts.length > 1 && s.last.createdAt > step.to,
   ).length;
-  const where =
-    inBatches > 0
-      ? `${count(inBatches, "item")} of a map failed within batches. The log lists each of them.`
+  const subtitle =
+    failedItems > 0
+      ? `${count(failedItems, "item")} of a map failed within batches. The log lists each of them.`
       : recovered > 0
         ? "Before steps were run again"
         : similarCount > 1
@@ -154,14 +154,14 @@ function Cause({ workspace, run, step, similar, similarCount, total, model, onSe
         <h2>${title}</h2>
         ${
           error
-            ? html`<p class="quiet">${where}</p>`
+            ? html`<p class="quiet">${subtitle}</p>`
             : html`<p>${cancelled ? timestamp(step.to) : reason}</p>`
         }
         ${
           recovered > 0 &&
           html`
             <p>
-              <span class="good">${count(recovered, "step")} succeeded since.</span> The workflow
+              <span class="good">${count(recovered, "step")} succeeded later.</span> The workflow
               had already ended, so the run stays
               failed.${
                 model.metadata.resumes
@@ -185,7 +185,7 @@ function Cause({ workspace, run, step, similar, similarCount, total, model, onSe
           similarCount > 1 &&
           html`<${RerunSteps} workspace=${workspace} run=${run} steps=${similar} />`
         }
-        ${error && html`<button onClick=${() => onSelectStep(step)}>Show the step</button>`}
+        ${error && html`<button onClick=${() => onSelectStep(step)}>Show step</button>`}
       </span>
     </div>
   `;

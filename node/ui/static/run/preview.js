@@ -48,7 +48,7 @@ export function decodeText(path, content, complete) {
 }
 
 /** Returns a table's delimiter. In many locales, spreadsheets use semicolons. */
-export function separatorOf(path, text) {
+export function detectDelimiter(path, text) {
   if (/\.tsv$/i.test(path)) return "\t";
   if (!/\.csv$/i.test(path)) return "";
   const [head] = text.split("\n", 1);
@@ -58,13 +58,13 @@ export function separatorOf(path, text) {
 /** Parses up to maxRows rows of delimited text. */
 export function parseDelimited(text, separator, maxRows = MAX_ROWS) {
   const rows = [];
-  const part = new RegExp(
+  const pattern = new RegExp(
     `(?:"((?:[^"]|"")*)"|([^${separator}\\r\\n]*))(${separator}|\\r?\\n|$)`,
     "y",
   );
   let row = [];
-  while (rows.length < maxRows && (part.lastIndex < text.length || row.length > 0)) {
-    const match = part.exec(text);
+  while (rows.length < maxRows && (pattern.lastIndex < text.length || row.length > 0)) {
+    const match = pattern.exec(text);
     if (!match) return null; // malformed
     const [, quoted, plain, end] = match;
     row.push(quoted?.replaceAll('""', '"') ?? plain);
@@ -100,13 +100,13 @@ function Cells({ rows: [head, ...rows] }) {
 }
 
 function Text({ path, text, complete }) {
-  const separator = separatorOf(path, text);
+  const separator = detectDelimiter(path, text);
   const rows = separator && parseDelimited(text, separator);
   if (rows?.length > 0) {
     const truncated = complete && parseDelimited(text, separator, MAX_ROWS + 1)?.length > MAX_ROWS;
     return html`
       <${Cells} rows=${complete || rows.length === MAX_ROWS ? rows : rows.slice(0, -1)} />
-      ${truncated && html`<p class="quiet">These are the first ${MAX_ROWS} rows.</p>`}
+      ${truncated && html`<p class="quiet">Showing the first ${MAX_ROWS} rows.</p>`}
     `;
   }
   if (/\.(md|markdown)$/i.test(path) && complete) return html`<${Markdown} text=${text} />`;
@@ -120,11 +120,11 @@ function Text({ path, text, complete }) {
 export function Preview({ path, entry }) {
   const { blobKey, size, url = `blobs/${blobKey}` } = entry;
   const image = IMAGE.test(path) && size <= MAX_IMAGE_BYTES;
-  const report = /\.html?$/i.test(path);
+  const isHTML = /\.html?$/i.test(path);
   const [content, setContent] = useState(null);
   useEffect(() => {
     setContent(null);
-    if (image || report) return undefined;
+    if (image || isHTML) return undefined;
     let cancelled = false;
     fetchHead(path, url)
       .catch((error) => ({ problem: error.message }))
@@ -136,7 +136,7 @@ export function Preview({ path, entry }) {
     };
   }, [blobKey]);
   if (image) return html`<div class="preview"><img src=${url} alt=${path} /></div>`;
-  if (report) {
+  if (isHTML) {
     return html`
       <iframe
         class="report"
@@ -144,13 +144,13 @@ export function Preview({ path, entry }) {
         sandbox=""
         src=${`${url}${url.includes("?") ? "&" : "?"}page`}
       ></iframe>
-      <p class="quiet">Its scripts do not run here. Download it to use them.</p>
+      <p class="quiet">Scripts are disabled in the preview. Download the file to run them.</p>
     `;
   }
   if (!content) return html`<div class="preview quiet">Loading…</div>`;
   const { text, complete, problem } = content;
   if (problem) {
-    return html`<div class="preview problem">The file cannot be fetched now: ${problem}.</div>`;
+    return html`<div class="preview problem">Could not load the file: ${problem}.</div>`;
   }
   if (text === null) {
     return html`

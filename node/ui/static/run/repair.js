@@ -8,6 +8,7 @@ import { confirmRerun } from "./confirm-rerun.js";
 
 /** Describes the repair that a user made in an attempt. */
 export function repairText({ repair, by }) {
+  // In the API, handedIn means that the result was provided manually.
   const label = repair.handedIn
     ? "Result provided"
     : repair.before
@@ -47,17 +48,17 @@ function toJSON(data) {
       : "type" in data
         ? undefined
         : Object.entries(data).flat();
-  const texts = items?.map(toJSON);
+  const parts = items?.map(toJSON);
   if (
-    !texts ||
-    texts.includes(undefined) ||
+    !parts ||
+    parts.includes(undefined) ||
     (!isList && items.some((key, i) => i % 2 === 0 && typeof key !== "string"))
   ) {
     return undefined;
   }
   return isList
-    ? `[${texts.join(", ")}]`
-    : `{${texts.flatMap((text, i) => (i % 2 ? [] : `${text}: ${texts[i + 1]}`)).join(", ")}}`;
+    ? `[${parts.join(", ")}]`
+    : `{${parts.flatMap((part, i) => (i % 2 ? [] : `${part}: ${parts[i + 1]}`)).join(", ")}}`;
 }
 
 /**
@@ -104,14 +105,14 @@ export function Repair({ workspace, run, step, doc }) {
     mode === "arguments"
       ? Object.fromEntries(doc.arguments.map((v, i) => [i + 1, initialText(v, wasString(i + 1))]))
       : {};
-  const texts = { ...old, ...edits };
+  const values = { ...old, ...edits };
   const toggleMode = (next) => () => {
     setMode(next === mode ? "" : next);
     setEdits({});
     setProblem("");
   };
   // Resend earlier manual values, because a repair drops the arguments that a failed repair added.
-  const filled = Object.entries(texts).filter(
+  const filled = Object.entries(values).filter(
     ([key, text]) => text !== "" && (text !== old[key] || firstRepair(Number(key))),
   );
   const onSubmit = async (event) => {
@@ -138,11 +139,11 @@ export function Repair({ workspace, run, step, doc }) {
     if (!(await confirmRerun(workspace, run, 1))) return;
     setBusy(true);
     try {
-      const done = await request(false).catch((error) => {
+      const response = await request(false).catch((error) => {
         if (error.code !== "would_repeat") throw error;
         return confirm(`${error.message.replace(/^t/, "T")}. Continue?`) && request(true);
       });
-      if (done) {
+      if (response) {
         toggleMode("")();
         setNote("");
       }
@@ -158,7 +159,7 @@ export function Repair({ workspace, run, step, doc }) {
         id=${`repair-${key}`}
         type="text"
         placeholder=${placeholder}
-        value=${texts[key] ?? ""}
+        value=${values[key] ?? ""}
         onInput=${(event) => setEdits({ ...edits, [key]: event.target.value })}
       />
     </div>
@@ -209,7 +210,7 @@ export function Repair({ workspace, run, step, doc }) {
             />
           </div>
           <p class="quiet">
-            ${mode === "arguments" && "Only what you change is replaced. "}
+            ${mode === "arguments" && "Only the arguments that you change are replaced. "}
             ${!step.finished && "The current attempt is stopped. "}A failed workflow resumes
             afterward.
           </p>

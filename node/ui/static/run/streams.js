@@ -31,7 +31,7 @@ const StateIcon = ({ state }) => html`
 `;
 
 /** Returns a run's streams as { id, step, state }, newest step first. */
-export function streamsOf(steps) {
+export function listStreams(steps) {
   return [...steps.values()]
     .sort((a, b) => b.number - a.number)
     .flatMap((step) => Object.entries(step.streams).map(([id, state]) => ({ id, step, state })));
@@ -39,7 +39,7 @@ export function streamsOf(steps) {
 
 /** Lists a run's streams, and the items of the one selected in the URL. */
 export function Streams({ workspace, model, tabs, selectedId }) {
-  const streams = streamsOf(model.steps);
+  const streams = listStreams(model.steps);
   const id = selectedId ?? streams[0]?.id;
   return html`
     <div class="timeline">

@@ -145,14 +145,14 @@ class View {
     setIfChanged(state, "className", `state ${item.state}`);
     setIfChanged(state, "title", item.state);
     setIfChanged(name, "textContent", escapeInvisible(item.name));
-    setIfChanged(note, "textContent", noteFor(item));
+    setIfChanged(note, "textContent", rowNote(item));
     setIfChanged(
       note,
       "className",
       `note ${item.counts?.failed || item.counts?.abandoned || item.failedItems ? "bad" : ""}`,
     );
     const ms = this.model.elapsed(item, now.peek());
-    const slow = this.model.slowness(item, ms);
+    const slow = this.model.slowdownFactor(item, ms);
     setIfChanged(elapsed, "textContent", item.from ? duration(ms) : "");
     setIfChanged(elapsed, "className", slow ? "took slow" : "took");
     setIfChanged(elapsed, "title", slow && `${Math.round(slow)} times as long as usual`);
@@ -212,8 +212,8 @@ class View {
 }
 
 /** Returns the note displayed next to a row's name. */
-function noteFor(item) {
-  const inBatches = item.failedItems > 0 && `${count(item.failedItems, "item")} failed`;
+function rowNote(item) {
+  const failedText = item.failedItems > 0 && `${count(item.failedItems, "item")} failed`;
   if (!item.steps) {
     if (item.last.silentSince) {
       return `out of contact since ${new Date(item.last.silentSince).toLocaleTimeString([], { hour12: false })}`;
@@ -222,7 +222,7 @@ function noteFor(item) {
     return [
       item.argumentsText && escapeInvisible(item.distinctArguments ?? item.argumentsText),
       item.items && callCountText([item]),
-      inBatches,
+      failedText,
       (item.retried || item.last.by) && `attempt ${item.attempts.length}`,
     ]
       .filter(Boolean)
@@ -232,7 +232,7 @@ function noteFor(item) {
   const parts = ["waiting", "failed", "abandoned", "cancelled", "running", "queued"]
     .filter((s) => counts[s])
     .map((s) => `${counts[s]} ${s}`);
-  return [callCountText(item.steps), inBatches, ...parts, retried > 0 && `${retried} retried`]
+  return [callCountText(item.steps), failedText, ...parts, retried > 0 && `${retried} retried`]
     .filter(Boolean)
     .join(" · ");
 }

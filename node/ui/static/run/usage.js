@@ -6,6 +6,7 @@ const MIN_IO_BYTES = 1 << 20; // every call does a little I/O to talk to the nod
 
 /** Returns, for example, "used 3.1 GiB of 8.0 GiB, 4 min 10 s of CPU time". */
 export function usageText(usage) {
+  // In the API, memory is a lower bound unless exact is set.
   const memory =
     usage.memory &&
     `${usage.exact ? "" : "at least "}${bytes(usage.memory)} of ${usage.memoryOf ? bytes(usage.memoryOf) : "memory"}`;

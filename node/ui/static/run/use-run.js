@@ -7,7 +7,7 @@ import { Model } from "./model.js";
 /**
  * Returns { path, model, changed, problem } for a run. changed is a signal that counts model
  * changes, and path is the topic of the run's steps. Without a run ID, nothing is fetched. If once
- * is set, the stream is closed when all steps have finished, because browsers share few connections
+ * is set, the stream is closed when all steps have finished, because browsers limit connections
  * across tabs.
  */
 export function useRun(workspace, run, once = false) {

@@ -4,7 +4,7 @@ import { get, parse, topic } from "../api.js";
 import { Copy } from "../copy.js";
 import { bytes, count } from "../format.js";
 import { href } from "../router.js";
-import { assetSummary, streamsIn, traceback } from "../values.js";
+import { assetSummary, findStreams, traceback } from "../values.js";
 import { html, useEffect, useState } from "../view.js";
 import { Data } from "./data.js";
 
@@ -22,7 +22,7 @@ export function Value({ value: v, eager }) {
       if (!response.ok) throw new Error(`status ${response.status}`);
       setLoaded(html`<${Data} data=${parse(await response.text())} references=${v.references} />`);
     } catch {
-      setLoaded(html`<p class="problem">The value cannot be fetched now.</p>`);
+      setLoaded(html`<p class="problem">Could not load the value.</p>`);
     }
   };
   useEffect(() => {
@@ -32,7 +32,7 @@ export function Value({ value: v, eager }) {
   if (v.type !== "blob") {
     return html`
       <${Data} data=${v.data} references=${v.references} />
-      ${streamsIn(v.data)
+      ${findStreams(v.data)
         .slice(0, MAX_STREAM_LINKS)
         .map((id) => html`<${StreamLink} key=${id} id=${id} />`)}
     `;
@@ -140,7 +140,7 @@ function Asset({ id, asset }) {
   const load = () =>
     get(topic("asset", id)).then(
       ({ entries }) => setFiles(entries),
-      (error) => setProblem(`The files cannot be listed now: ${error.message}.`),
+      (error) => setProblem(`Could not list the files: ${error.message}.`),
     );
   const paths = Object.keys(files ?? {}).sort();
   return html`

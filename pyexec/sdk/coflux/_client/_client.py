@@ -41,7 +41,7 @@ class Client:
     workspace: the name of the workspace. The first submission creates it if necessary.
     project: the id of the project.
     token: the authentication token.
-    patience: the timeout, in seconds, for reaching a node or a mesh with a majority.
+    patience: the timeout, in seconds, for reaching a node or a mesh that has a quorum.
     """
 
     def __init__(
@@ -58,7 +58,7 @@ class Client:
         others: list[str] = []
         if not hosts:
             current = (logins.get("contexts") or {}).get(logins.get("current")) or {}
-            hosts, *others = _credentials.nodes_of(current) or ["localhost:7777"]
+            hosts, *others = _credentials.login_node_urls(current) or ["localhost:7777"]
         addresses = [
             entry.strip() for entry in (hosts.split(",") if isinstance(hosts, str) else hosts)
         ]
@@ -67,9 +67,9 @@ class Client:
         token = (
             token
             or settings.get("token")
-            or _credentials.login_at(logins, str(nodes[0]), "://" in addresses[0]).get("token")
+            or _credentials.find_login(logins, str(nodes[0]), "://" in addresses[0]).get("token")
         )
-        mesh = _credentials.mesh_of(token or "")
+        mesh = _credentials.token_fingerprint(token or "")
         if mesh and settings.get("secure") is None:
             # A mesh that needs a token uses HTTPS, except on loopback.
             nodes = [
@@ -92,7 +92,7 @@ class Client:
         self._workspace = (
             workspace
             or settings.get("workspace")
-            or _credentials.workspace_of(logins, token)
+            or _credentials.token_workspace(logins, token)
             or "default"
         )
         self._workspace_id = ""
@@ -264,7 +264,7 @@ class Client:
         except LookupError:
             return default  # the first submission creates the workspace
         path = urllib.parse.quote(f"/topics/workspaces/{workspace}/state/{name}")
-        current = self._ask("GET", path)["current"]
+        current = self._request("GET", path)["current"]
         if current is None:
             return default
         content = current["content"]
@@ -307,7 +307,7 @@ class Client:
             the last 30 days.
         workflow: only runs of this workflow, by name or as "module/name".
         """
-        return _cost_report.ask(
+        return _cost_report.fetch(
             self,
             by,
             since=None if since is None else _cost_report.milliseconds(since),
@@ -317,7 +317,7 @@ class Client:
     def _schemas(self, workspace: str, module: str, name: str) -> dict[str, dict[str, Any]]:
         """Returns the schemas of a workflow's parameters, in order."""
         try:
-            found = self._ask(
+            workflow = self._request(
                 "GET",
                 urllib.parse.quote(f"/topics/workspaces/{workspace}/workflows/{module}/{name}"),
             )
@@ -325,35 +325,35 @@ class Client:
             return {}  # the submission will report the error
         return {
             parameter["name"]: parameter.get("schema") or {}
-            for parameter in found["parameters"] or ()
+            for parameter in workflow["parameters"] or ()
         }
 
-    def _ask(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
-        """Calls Mesh.ask, and converts API errors to built-in exceptions."""
+    def _request(self, method: str, path: str, body: Any = None, **options: Any) -> Any:
+        """Calls Mesh.request, and converts API errors to built-in exceptions."""
         try:
-            return self._mesh.ask(method, path, body, **options)
+            return self._mesh.request(method, path, body, **options)
         except Refusal as refusal:
             # The workspace may have been archived and its name reused.
             self._workspace_id = ""
-            kind: type[Exception] = RuntimeError
+            error_type: type[Exception] = RuntimeError
             if refusal.code == "no_quorum":
                 raise ConnectionError(
                     f"{refusal.message}: a majority must be up; 'coflux nodes' shows which nodes"
                     " are missing"
                 ) from refusal
             if refusal.code == "not_found":
-                kind = LookupError
+                error_type = LookupError
             elif isinstance(refusal.details, dict) and any(
                 "rguments" in field for field in refusal.details
             ):
-                kind = TypeError
-            raise kind(str(refusal)) from refusal
+                error_type = TypeError
+            raise error_type(str(refusal)) from refusal
 
     def _post_once(self, path: str, body: dict[str, Any]) -> Any:
         """Sends an idempotent POST: the mesh deduplicates it by request id."""
         body["requestId"] = _ulid(time.time_ns() // 1_000_000)
         try:
-            return self._ask("POST", path, body)
+            return self._request("POST", path, body)
         except RuntimeError as exc:
             refusal = exc.__cause__
             if (
@@ -365,7 +365,7 @@ class Client:
             # A fresh id expired, so the clocks differ. Nothing was executed; retry with the mesh's
             # time.
             body["requestId"] = _ulid(int(refusal.details["logTime"]))
-            return self._ask("POST", path, body)
+            return self._request("POST", path, body)
 
     def _find_workspace(self, create: bool = False) -> str:
         """Returns the id of the workspace, and discovers the other nodes."""
@@ -378,7 +378,7 @@ class Client:
                         "id"
                     ]
                 except RuntimeError:
-                    found = self._existing_workspace()  # another client may have been faster
+                    found = self._existing_workspace()  # another client may have created it first
                     if not found:
                         raise
             if not found:
@@ -388,12 +388,12 @@ class Client:
         return found
 
     def _existing_workspace(self) -> str:
-        workspaces = self._ask("GET", "/topics/workspaces")
+        workspaces = self._request("GET", "/topics/workspaces")
         return next(
             (
                 key
-                for key, found in workspaces.items()
-                if found["name"] == self._workspace and found["state"] != "archived"
+                for key, workspace in workspaces.items()
+                if workspace["name"] == self._workspace and workspace["state"] != "archived"
             ),
             "",
         )
@@ -406,12 +406,12 @@ class Client:
             "runIds": runs,
             "timeoutMs": int(wait * 1000),
         }
-        return self._ask("POST", "/api/await_runs", body, wait=wait, call=call)["runs"]  # type: ignore[no-any-return]
+        return self._request("POST", "/api/await_runs", body, wait=wait, call=call)["runs"]  # type: ignore[no-any-return]
 
 
 def _options(workflow: Target[..., Any]) -> dict[str, object]:
     """Returns the options that override the registered ones, in the HTTP API's format."""
-    options: dict[str, Any] = dict.fromkeys(workflow.changed)  # None turns one off
+    options: dict[str, Any] = dict.fromkeys(workflow.changed)  # None disables an option
     for name, value in workflow.wire().items():
         if workflow.stub or name in workflow.changed:
             if name in ("cache", "defer", "retries"):

@@ -1,4 +1,4 @@
-"""Keeps an older node from silently ignoring a request field that it does not know.
+"""Keeps an older node from silently ignoring a request field that it does not recognize.
 
 This is the client half of the Go package node/api/compat. The section "Older nodes" of
 node/api/DESIGN.md explains the protocol.

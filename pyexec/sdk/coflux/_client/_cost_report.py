@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 _ALL_ROWS = 2**31 - 1
 
 
-def ask(client: Client, by: str, **selection: Any) -> list[Cost]:
+def fetch(client: Client, by: str, **selection: Any) -> list[Cost]:
     query = {
         "workspaceId": client._find_workspace(),
         "by": by,
@@ -37,7 +37,7 @@ def ask(client: Client, by: str, **selection: Any) -> list[Cost]:
             row["readBytes"],
             row["writtenBytes"],
         )
-        for row in client._ask("GET", f"/api/costs?{urllib.parse.urlencode(query)}")["rows"]
+        for row in client._request("GET", f"/api/costs?{urllib.parse.urlencode(query)}")["rows"]
     ]
 
 

@@ -25,30 +25,30 @@ def logins() -> Mapping[str, Any]:
     directory = os.environ.get("XDG_CONFIG_HOME") or os.path.join(home, ".config")
     try:
         with open(os.path.join(directory, "coflux", "contexts.json"), "rb") as file:
-            found = _json.loads(file.read())
+            config = _json.loads(file.read())
     except (OSError, ValueError):
         return {}
-    return found if isinstance(found, dict) else {}
+    return config if isinstance(config, dict) else {}
 
 
-def nodes_of(login: Mapping[str, Any]) -> list[str]:
+def login_node_urls(login: Mapping[str, Any]) -> list[str]:
     """Returns the URLs of a login's nodes, starting with the one that responded most recently."""
     return list(
         dict.fromkeys([*(login.get("nodes") or []), *([login["url"]] if login.get("url") else [])])
     )
 
 
-def login_at(found: Mapping[str, Any], node: str, scheme_given: bool) -> Mapping[str, Any]:
+def find_login(config: Mapping[str, Any], node: str, scheme_given: bool) -> Mapping[str, Any]:
     """Returns the login of the mesh that has a node at this URL, or an empty mapping.
 
     Without an explicit scheme, only host and port are compared. A loopback address then needs its
     own login, because a development mesh may run there.
     """
-    saved, address = found.get("contexts") or {}, node.partition("://")[2]
+    saved, address = config.get("contexts") or {}, node.partition("://")[2]
     if address in saved:
         return saved[address]  # type: ignore[no-any-return]
     local = is_loopback(address.rpartition(":")[0].strip("[]"))
-    for name in [found.get("current"), *sorted(saved)]:
+    for name in [config.get("current"), *sorted(saved)]:
         login = saved.get(name) or {}
         for other in login.get("nodes") or []:
             if (
@@ -61,16 +61,16 @@ def login_at(found: Mapping[str, Any], node: str, scheme_given: bool) -> Mapping
     return {}
 
 
-def workspace_of(found: Mapping[str, Any], token: str | None) -> str:
+def token_workspace(config: Mapping[str, Any], token: str | None) -> str:
     """Returns the only workspace of a saved token, or "" if it is valid for several."""
-    saved = (found.get("contexts") or {}).values()
+    saved = (config.get("contexts") or {}).values()
     return next(
         (login.get("workspace") or "" for login in saved if token and login.get("token") == token),
         "",
     )
 
 
-def mesh_of(token: str) -> bytes:
+def token_fingerprint(token: str) -> bytes:
     """Returns the CA fingerprint (a SHA-256 prefix) in a token, or b"" if it has none."""
     try:
         raw = base64.urlsafe_b64decode(token[len(PREFIX) :])
@@ -106,10 +106,10 @@ def context(
     finally:
         connection.close()
     try:
-        found = hashlib.sha256(ssl.PEM_cert_to_DER_cert(authority)).digest()[: len(mesh)]
+        fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(authority)).digest()[: len(mesh)]
     except ValueError:
-        found = b""
-    if found == mesh:
+        fingerprint = b""
+    if fingerprint == mesh:
         pinned = _context(ssl.CERT_REQUIRED, mesh)
         pinned.load_verify_locations(cadata=authority)
         connection, _, _ = connect("/ca.pem", pinned)

@@ -96,7 +96,7 @@ class Run(concurrent.futures.Future[T]):
             try:
                 loop.call_soon_threadsafe(wake)
             except RuntimeError:
-                pass  # the loop is closed, so nobody is waiting
+                pass  # the loop is closed, so there is no waiter
 
         self.add_done_callback(on_done)
         await finished
@@ -124,7 +124,7 @@ class Run(concurrent.futures.Future[T]):
         if status.get("result") is not None:
             return False
         body = {"workspaceId": self._client._find_workspace(), "executionId": status["executionId"]}
-        self._client._ask("POST", "/api/cancel_execution", body)
+        self._client._request("POST", "/api/cancel_execution", body)
         return True
 
     def cancelled(self) -> bool:
@@ -150,19 +150,19 @@ class Run(concurrent.futures.Future[T]):
         lines: list[str] = []
         query = {"run": self.id}
         while True:
-            page = self._client._ask("GET", f"/logs?{urllib.parse.urlencode(query)}")
+            page = self._client._request("GET", f"/logs?{urllib.parse.urlencode(query)}")
             for entry in page["logs"]:
                 values = {
                     key: _codec.decode(value.get("data", "..."), [])
                     for key, value in entry["values"].items()
                 }
                 template = entry["template"] or ""
-                others = [
+                extras = [
                     f"{key}={value}"
                     for key, value in values.items()
                     if f"{{{key}}}" not in template
                 ]
-                lines.append(" ".join([_local.fill_template(template, values), *others]).strip())
+                lines.append(" ".join([_local.fill_template(template, values), *extras]).strip())
             if not page["cursor"]:
                 return lines
             query["after"] = page["cursor"]
@@ -172,7 +172,7 @@ class Run(concurrent.futures.Future[T]):
 
         by: what to group by: "task" or "node".
         """
-        return _cost_report.ask(self._client, by, runId=self.id)
+        return _cost_report.fetch(self._client, by, runId=self.id)
 
     def __reduce__(self) -> tuple[object, ...]:
         raise TypeError(
@@ -184,9 +184,9 @@ class Run(concurrent.futures.Future[T]):
 
 
 class RunPoller:
-    """One thread that polls the runs that the program still references.
+    """Polls, in a single thread, the runs that the program still references.
 
-    It exits when there are none.
+    The thread exits when no runs remain.
     """
 
     def __init__(self, client: Client) -> None:
@@ -252,12 +252,12 @@ class RunPoller:
         for first in range(0, len(ids), MAX_RUNS_PER_POLL):
             chunk = ids[first : first + MAX_RUNS_PER_POLL]
             if blocking:
-                found = self._client._run_statuses(
+                statuses = self._client._run_statuses(
                     chunk, POLL_TIMEOUT if len(ids) <= MAX_RUNS_PER_POLL else 0.1, self._call
                 )
             else:
-                found = self._client._run_statuses(chunk)
-            self._update(found, runs)
+                statuses = self._client._run_statuses(chunk)
+            self._update(statuses, runs)
         self._client._mesh.discover_nodes()
 
     def _update(self, statuses: dict[str, Any], runs: list[Run[Any]]) -> None:
@@ -276,10 +276,10 @@ class RunPoller:
                         run._logged_reasons.add(reason)
                         _log.warning("run %s is queued: %s", run.id, reason)
 
-    def _end(self, run: Run[Any], raised: BaseException | None, outcome: object = None) -> None:
+    def _end(self, run: Run[Any], error: BaseException | None, outcome: object = None) -> None:
         if run.done():
             return
-        run.set_exception(raised) if raised is not None else run.set_result(outcome)
+        run.set_exception(error) if error is not None else run.set_result(outcome)
         with self._lock:
             self._runs.discard(run)
             self._kept.discard(run)

@@ -46,7 +46,7 @@ class Node(NamedTuple):
 
 
 class Refusal(Exception):
-    """An error response of the API. code is stable, the message is not."""
+    """An error response from the API. The code is stable; the message is not."""
 
     def __init__(self, status: int, document: Mapping[str, Any]) -> None:
         self.status = status
@@ -83,8 +83,8 @@ def parse(address: str, secure: bool | None = None) -> Node:
 
     With a path prefix, as in http://intranet/flows/, the default port is that of the scheme.
     """
-    scheme, found, rest = address.partition("://")
-    if not found:
+    scheme, separator, rest = address.partition("://")
+    if not separator:
         scheme, rest = "https" if secure else "http", address
     if rest.count(":") > 1 and "[" not in rest:
         rest = f"[{rest}]"
@@ -97,7 +97,7 @@ def parse(address: str, secure: bool | None = None) -> Node:
         scheme not in ("http", "https")
         or not host
         or parts.path.strip("/")
-        and not found
+        and not separator
         or parts.query
         or parts.username
         or " " in address
@@ -146,7 +146,7 @@ class Mesh:
         self._discovered_at = 0.0  # time of the last node discovery
         self._reached = False
 
-    def ask(
+    def request(
         self,
         method: str,
         path: str,
@@ -167,11 +167,11 @@ class Mesh:
         to: a file that receives the raw reply.
         wait: the long-poll time in seconds. Long polls are retried as long as any node responds,
             even without a quorum.
-        retry_timeout: for how many seconds other requests are retried, instead of the default.
+        retry_timeout: how long to retry other requests, in seconds. Overrides the default.
         """
         data = None if body is None else _json.dumps(body)
         retry_timeout = self._retry_timeout if retry_timeout is None else retry_timeout
-        last_response, pause, refusal = time.monotonic(), 0.05, None
+        last_response, backoff, refusal = time.monotonic(), 0.05, None
         required = _compat.required(method, path, body)
         undecided = False  # a failed attempt may still have been executed
         while True:
@@ -198,7 +198,7 @@ class Mesh:
                 if status < 300:
                     self._prefer(node)
                     return _json.loads(reply or b"null")
-                refusal = Refusal(status, _document(reply))
+                refusal = Refusal(status, _parse_error_response(reply))
                 if status == 421 and node not in self._configured:
                     # The node rejects the host name that its peers advertise for it.
                     continue
@@ -222,8 +222,8 @@ class Mesh:
                 raise refusal or ConnectionError(
                     f"no node of the mesh responds; tried {', '.join(failures)}{hint}"
                 )
-            time.sleep(pause)
-            pause = min(2 * pause, 1.0)
+            time.sleep(backoff)
+            backoff = min(2 * backoff, 1.0)
 
     def discover_nodes(self) -> None:
         """Fetches the list of nodes, unless that was done recently."""
@@ -237,16 +237,16 @@ class Mesh:
             return  # behind a TLS proxy, only the configured URL is safe
         self._discovered_at = time.monotonic()
         try:
-            listed = self.ask("GET", "/api/nodes", retry_timeout=0)["nodes"]
+            listed = self.request("GET", "/api/nodes", retry_timeout=0)["nodes"]
         except (OSError, Refusal):
             return  # keep the known nodes
-        found = [
+        discovered = [
             parse(node["http"], secure)
             for node in listed
             if node["http"] and node["state"] != "gone" and node["role"] != "other mesh"
         ]
         with self._lock:
-            self._nodes = list(dict.fromkeys([self._nodes[0], *found, *self._configured]))
+            self._nodes = list(dict.fromkeys([self._nodes[0], *discovered, *self._configured]))
 
     def _prefer(self, node: Node) -> None:
         if self._nodes[0] != node:
@@ -358,14 +358,14 @@ def _reason(exc: Exception) -> str:
     return getattr(exc, "strerror", None) or str(exc) or type(exc).__name__
 
 
-def _document(reply: bytes) -> dict[str, Any]:
+def _parse_error_response(reply: bytes) -> dict[str, Any]:
     """Parses an error response, which may come from a proxy and not be JSON."""
     try:
-        found = _json.loads(reply)
+        document = _json.loads(reply)
     except ValueError:
-        found = None
+        document = None
     return (
-        found
-        if isinstance(found, dict)
+        document
+        if isinstance(document, dict)
         else {"message": f"not a response from a node: {reply[:200].decode(errors='replace')}"}
     )

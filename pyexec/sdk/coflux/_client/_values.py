@@ -69,7 +69,7 @@ def _upload_file(mesh: Mesh, workspace: str, path: pathlib.Path) -> Asset:
         {"workspaceId": workspace, "name": path.name}, errors="surrogateescape"
     )
     return Asset(
-        mesh.ask("PUT", f"/api/upload_file?{query}", file=str(path))["asset"],
+        mesh.request("PUT", f"/api/upload_file?{query}", file=str(path))["asset"],
         AssetMetadata(path.name, 1, path.stat().st_size),
     )
 
@@ -100,7 +100,7 @@ def _upload(mesh: Mesh, path: str) -> str:
     with open(path, "rb") as file:
         while chunk := file.read(1 << 20):
             digest.update(chunk)
-    mesh.ask("PUT", f"/blobs/{digest.hexdigest()}", file=path)
+    mesh.request("PUT", f"/blobs/{digest.hexdigest()}", file=path)
     return digest.hexdigest()
 
 
@@ -116,7 +116,7 @@ def _value(mesh: Mesh, document: dict[str, Any], exact: str | None) -> Any:
 
         def download(key: str) -> str:
             path = os.path.join(directory, key)
-            mesh.ask("GET", f"/blobs/{key}", to=path)
+            mesh.request("GET", f"/blobs/{key}", to=path)
             return path
 
         wire = {
@@ -164,22 +164,22 @@ def _items(
     """Yields the items of a slice of a stream as they arrive."""
     position = start
 
-    def ask(wait: float) -> Any:
+    def read_page(wait: float) -> Any:
         query = {
             "workspaceId": workspace,
             "streamId": stream,
             "from": position,
             "timeoutMs": int(wait * 1000),
         }
-        return mesh.ask("GET", f"/api/read_stream?{urllib.parse.urlencode(query)}", wait=wait)
+        return mesh.request("GET", f"/api/read_stream?{urllib.parse.urlencode(query)}", wait=wait)
 
     finished = threading.Event()
     threading.Thread(
-        target=_keep_alive, args=(finished, ask), name=f"reads {stream}", daemon=True
+        target=_keep_alive, args=(finished, read_page), name=f"reads {stream}", daemon=True
     ).start()
     try:
         while stop is None or position < stop:
-            page = ask(STREAM_POLL_TIMEOUT)
+            page = read_page(STREAM_POLL_TIMEOUT)
             end = page["ended"]
             if end is not None:
                 if end["reason"] == "complete":
@@ -202,11 +202,11 @@ def _items(
         finished.set()
 
 
-def _keep_alive(finished: threading.Event, ask: Callable[[float], Any]) -> None:
+def _keep_alive(finished: threading.Event, read_page: Callable[[float], Any]) -> None:
     """Keeps a stream open while the program spends a long time on one item."""
     while not finished.wait(KEEPALIVE_INTERVAL):
         try:
-            ask(0)
+            read_page(0)
         except Exception:
             pass  # the reading loop will get the same error
 

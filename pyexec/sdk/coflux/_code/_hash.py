@@ -75,7 +75,7 @@ class _Hasher:
             self.visit((value.func, value.args, value.keywords))
         elif not isinstance(value, ModuleType):
             self.visit(type(value))
-            if _is_user_code(_file_of(type(value))):
+            if _is_user_code(_source_file(type(value))):
                 self.visit(getattr(value, "__dict__", None))
 
     def _collection(self, value: Any) -> None:
@@ -113,7 +113,7 @@ class _Hasher:
         self._deferred_imports(code, fn.__globals__.get("__package__") or "")
 
     def _named(self, name: str, value: Any, names: set[str]) -> None:
-        """Hashes a global or, for a module, the attributes of it that a function uses."""
+        """Hashes a global or, for a module, the module attributes that a function uses."""
         self.lines.append(name)
         if not isinstance(value, ModuleType):
             self.visit(value)
@@ -127,7 +127,7 @@ class _Hasher:
 
     def _class(self, cls: type) -> None:
         self.lines.append(stable_name(cls.__module__, cls.__qualname__))
-        if not _is_user_code(_file_of(cls)):
+        if not _is_user_code(_source_file(cls)):
             return
         self.visit(cls.__bases__)
         if isinstance(cls, enum.EnumMeta):
@@ -169,10 +169,10 @@ class _Hasher:
         ):
             if name not in self._seen and (found := _snapshot.recorded(name)) is not None:
                 self._seen[name] = None
-                inner, found_package = found
+                inner, inner_package = found
                 self.lines.append(name)
                 self._code(inner)
-                self._deferred_imports(inner, found_package)
+                self._deferred_imports(inner, inner_package)
 
 
 def _names(code: CodeType) -> Iterator[str]:
@@ -182,7 +182,7 @@ def _names(code: CodeType) -> Iterator[str]:
             yield from _names(constant)
 
 
-def _file_of(cls: type) -> str:
+def _source_file(cls: type) -> str:
     return getattr(sys.modules.get(cls.__module__), "__file__", None) or ""
 
 

@@ -1,13 +1,13 @@
 """Snapshots of the user's modules: the last version of the code that imported successfully.
 
-discover records what it imports from the search path into a directory; execute imports from there
-what was recorded and everything else as usual. File names, and so __file__ and tracebacks, stay
-those of the real files.
+discover records what it imports from the search path into a directory; execute imports the
+recorded modules from there, and everything else as usual. Modules keep their real file names, so
+__file__ and tracebacks are unaffected.
 
     <n>.code    marshalled code object
     <n>.py      source text
-    index.json  {"version": text, "modules": {name: [file, is_package, n, time]},
-                 "places": {entry of the search path: directory}}
+    index.json  {"version": string, "modules": {name: [file, is_package, n, time]},
+                 "places": {search path entry: directory}}
 
 time is the file's mtime before it was read, so a touched file counts as changed, and a change
 during the import belongs to the next one. places maps search path entries with symbolic links to
@@ -100,11 +100,11 @@ class Recorder:
             prefix = name if package else name.rpartition(".")[0]
             if prefix:
                 places[prefix] = [os.path.dirname(file)]
-        known = len(self.modules)
+        count_before = len(self.modules)
         for prefix, directories in places.items():
             for directory in directories:
                 self._record_siblings(prefix, directory)
-        return len(self.modules) > known
+        return len(self.modules) > count_before
 
     def _record_siblings(self, prefix: str, directory: str) -> None:
         try:
@@ -197,7 +197,7 @@ class Finder:
     def source(self, file: str) -> str | None:
         for path, _, number, _ in self.modules.values():
             if path == file:
-                return _text(os.path.join(self.directory, f"{number}.py"))
+                return _read_source(os.path.join(self.directory, f"{number}.py"))
         return None
 
 
@@ -210,10 +210,10 @@ class _SnapshotLoader(SourceFileLoader):
             return code
 
     def get_source(self, fullname: str) -> str:
-        return _text(self.stem + ".py")
+        return _read_source(self.stem + ".py")
 
 
-def _text(path: str) -> str:
+def _read_source(path: str) -> str:
     from importlib.util import decode_source  # slow to import
 
     with open(path, "rb") as file:
@@ -254,11 +254,11 @@ def serves(directory: str) -> bool:
 
 def recorded(name: str) -> tuple[CodeType, str] | None:
     """Returns the code of a module in the snapshot, imported or not, and its package."""
-    known = _installed or _recording
-    if known is None or name not in known.modules:
+    snapshot = _installed or _recording
+    if snapshot is None or name not in snapshot.modules:
         return None
-    _, package, number, _ = known.modules[name]
-    with open(os.path.join(known.directory, f"{number}.code"), "rb") as file:
+    _, package, number, _ = snapshot.modules[name]
+    with open(os.path.join(snapshot.directory, f"{number}.code"), "rb") as file:
         return marshal.loads(file.read()), name if package else name.rpartition(".")[0]
 
 

@@ -1,4 +1,4 @@
-"""Makes an asyncio event loop of a durable step see results and timers in a repeatable order.
+"""Delivers results and timers to a durable step's asyncio event loop in a deterministic order.
 
 asyncio resumes coroutines in completion order, which varies. Results are therefore delivered one at
 a time, when the loop is idle, and the order is recorded whenever several events could have come
@@ -36,7 +36,7 @@ _MAX_HANDLES = 1000
 
 
 def waiting() -> AbstractContextManager[Wait | None]:
-    """Orders a wait of the running coroutine among the other events, if its loop has an Order."""
+    """Orders the running coroutine's wait relative to other events, if its loop has an Order."""
     order = of(asyncio.get_running_loop())
     return nullcontext() if order is None else order.waiting()
 
@@ -77,7 +77,7 @@ class Wait(_Event):
         self.wake_at: float | None = None  # the end of a sleep that may release the process
         self.suspend: Callable[[], None] = lambda: None
 
-    def is_for(self, name: str) -> None:
+    def set_name(self, name: str) -> None:
         self.name = name
         self._order.register(self)
 
@@ -269,7 +269,7 @@ class Order:
         return len(self._waits) > 1 or bool(self._waits and self._timers)
 
     def _key(self, event: _Event) -> str:
-        """Names an event by its handle or call site, and its index among those pending."""
+        """Identifies an event by its handle or call site, and its index among pending events."""
         return f"{event.name} {self._peers(event.kind, event.name or '').index(event)}"
 
     def _find(self, observation: Observation) -> _Event | None:

@@ -14,7 +14,7 @@ from _thread import RLock, _count, get_ident
 from collections import deque
 from contextvars import ContextVar
 
-from coflux._durable._stack import line_of, stack
+from coflux._durable._stack import frame_location, stack
 
 TYPE_CHECKING = False
 
@@ -65,7 +65,7 @@ class History:
         self._next_id: int = given["next_id"]
         self._unsent: list[Observation] = []
         self._recorded: dict[tuple[str, str], deque[Observation]] = {}
-        self._losers: set[str] = set()  # of the latest select, until something else is observed
+        self._losers: set[str] = set()  # from the latest select, until the next observation
         self._unhandled: set[str] = set()  # failures that no call has reacted to
         self._failure_frames: dict[FrameType, list[str]] = {}  # the frames that saw them
         self._called_since_failure = False
@@ -79,7 +79,7 @@ class History:
         self.maps: list[str] = []  # the targets of parallel maps that have not finished
         self._wrote_checkpoint = False
         # The checkpoints with which earlier attempts completed iterations.
-        self._steered: set[str] = set(given.get("steered", ()))
+        self._loop_checkpoints: set[str] = set(given.get("steered", ()))
         self._recurrent: bool = given.get("recurrent", False)
         self._rewound: set[str] = set()
         for observation in given.get("observations", ()):
@@ -105,16 +105,16 @@ class History:
             winner = min(won)[1] if won and len(keys) > 1 else None
             if winner is not None:
                 self._replay("winner", keys[winner][1])
-        found = context.select(keys if winner is None else [keys[winner]], timeout_ms, True)
-        if found is None:
+        selected = context.select(keys if winner is None else [keys[winner]], timeout_ms, True)
+        if selected is None:
             return None
         if winner is None:
-            winner = found[0]
+            winner = selected[0]
             if len(keys) > 1:
                 self.add("winner", keys[winner][1])
         losers = [key for key in keys if key != keys[winner] and key[0] == "execution"]
         self._losers = {key[1] for key in losers}
-        if found[1]["status"] != "ok":
+        if selected[1]["status"] != "ok":
             self.failed(keys[winner][1])
         # Cancel only after recording the winner, because on replay the losers are finished too.
         if cancel_remaining:
@@ -126,11 +126,11 @@ class History:
         """Returns the outcome of a handle, or None after a new or recorded timeout."""
         if self._replay("empty", key[1]):
             return None
-        found = self._context.select([key], timeout_ms, False)
-        if found is None:
+        selected = self._context.select([key], timeout_ms, False)
+        if selected is None:
             self.add("empty", key[1], 1)
             return None
-        return found[1]
+        return selected[1]
 
     def timed_out(self, key: Key, stale: bool) -> bool:
         """Records that a wait for an event has timed out, and reports whether that counts.
@@ -188,8 +188,8 @@ class History:
 
     def now(self) -> int:
         """Returns the time in epoch microseconds."""
-        found = self._replay("now", "") or self.add("now", "", time.time_ns() // 1000)
-        value: int = found["value"]
+        observation = self._replay("now", "") or self.add("now", "", time.time_ns() // 1000)
+        value: int = observation["value"]
         return value
 
     def recorded_peek(self, name: str) -> int | None:
@@ -209,30 +209,30 @@ class History:
                     if kind == "sleep" and queue and other.isdigit()
                 ]
                 key = min(others)[1] if others else key
-            if found := self._replay("sleep", key):
-                return found
+            if observation := self._replay("sleep", key):
+                return observation
             if (
                 blocking
                 and (iterations := self.iterations) is not None
                 and iterations.is_iteration_complete()
             ):
-                found = self._append("sleep", _LAST + key, time.time_ns() // 1000)
-                iterations.until_next_checkpoint(found["id"])
-                return found
+                observation = self._append("sleep", _LAST + key, time.time_ns() // 1000)
+                iterations.until_next_checkpoint(observation["id"])
+                return observation
             return self.add("sleep", key, time.time_ns() // 1000)
 
     def unfinished_sleep(self) -> float:
         """Returns the time until which a resumed loop waits before its next iteration, or 0."""
         last = [
-            (key, each)
+            (key, entry)
             for (kind, key), queue in self._recorded.items()
             if kind == "sleep" and key.startswith(_LAST)
-            for each in queue
+            for entry in queue
         ]
-        for _, each in last:
-            self.get_iterations().until_next_checkpoint(each["id"])
+        for _, entry in last:
+            self.get_iterations().until_next_checkpoint(entry["id"])
         return max(
-            (each["value"] / 1e6 + int(key.removeprefix(_LAST)) / 1e3 for key, each in last),
+            (entry["value"] / 1e6 + int(key.removeprefix(_LAST)) / 1e3 for key, entry in last),
             default=0,
         )
 
@@ -242,7 +242,7 @@ class History:
             number += 1
         if (iterations := self.iterations) is not None and iterations.mapped(number):
             self._unsent.append(
-                {"kind": "done", "call": f"map {number}", "checkpoint": iterations.steering}
+                {"kind": "done", "call": f"map {number}", "checkpoint": iterations.loop_checkpoint}
             )
         return number
 
@@ -264,7 +264,7 @@ class History:
                     if earlier["kind"] == kind and earlier["key"] == key:
                         earlier["value"] += 1
                         return earlier
-                    if kind == "timer" or earlier["kind"] != "empty":  # only polls have no order
+                    if kind == "timer" or earlier["kind"] != "empty":  # only polls are unordered
                         break
             observation = self._append(kind, key, value)
             self.made(observation)
@@ -278,7 +278,7 @@ class History:
     def made(self, observation: Observation) -> None:
         """Records that the code has reached an observation, new or replayed."""
         if (iterations := self.iterations) is not None and iterations.observed(observation["id"]):
-            self.skip(observation["id"], iterations.steering)
+            self.skip(observation["id"], iterations.loop_checkpoint)
 
     def _append(self, kind: str, key: str, value: int) -> Observation:
         observation = {
@@ -366,7 +366,7 @@ class History:
         if (
             counted
             and ("done", f"total {name}") not in self._recorded
-            and [line_of(frame) for frame in stack()[:1]] != [counted[0]["key"]]
+            and [frame_location(frame) for frame in stack()[:1]] != [counted[0]["key"]]
         ):
             counted.clear()
             self.report_problem(_INFLATED.format(name))
@@ -383,7 +383,7 @@ class History:
             iterations = self.get_iterations()
             self._wrote_checkpoint = True
             self._undo_last_iteration()
-            if name in iterations.last_iteration.taken_back:
+            if name in iterations.last_iteration.rolled_back:
                 self._redo_last_iteration()
             if iterations.last_iteration.write(name, stack()):
                 params["remember"] = True
@@ -394,21 +394,21 @@ class History:
             self.flush({"take_back": names}, [{"kind": "undo"}])
 
     def _redo_last_iteration(self) -> None:
-        if self._iterations is not None and (names := self._iterations.last_iteration.taken_back):
-            self._iterations.last_iteration.taken_back = []
+        if self._iterations is not None and (names := self._iterations.last_iteration.rolled_back):
+            self._iterations.last_iteration.rolled_back = []
             self.flush({"take_back": names}, [{"kind": "redo"}])
 
     def rewinds(self, name: str, is_initial: Callable[[], bool]) -> bool:
         """Reports whether a write has reset the checkpoint, so it stays in memory only.
 
         Otherwise a resumed function would rerun its finished loop. The checkpoint and its
-        completion records are dropped, so a replay runs every iteration and matches its calls.
+        completion records are dropped, so a replay runs every iteration and matches the calls.
         """
         with self._lock:
             iterations = self.get_iterations()
             if (
                 name not in self._rewound
-                and (name in self._steered or iterations.has_completed(name))
+                and (name in self._loop_checkpoints or iterations.has_completed(name))
                 and is_initial()
                 and not iterations.is_in_loop(name)
             ):

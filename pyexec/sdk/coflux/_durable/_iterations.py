@@ -12,7 +12,7 @@ import contextvars
 from _thread import RLock, get_ident
 
 from coflux._durable._last_iteration import LastIteration
-from coflux._durable._stack import Snapshot, line_of, stack
+from coflux._durable._stack import Snapshot, frame_location, stack
 
 TYPE_CHECKING = False
 
@@ -63,7 +63,7 @@ class Iterations:
         self._restarts: dict[tuple[CodeType, int], bool] = {}
         # The blocks whose checkpoint is set for this iteration.
         self._tails: dict[FrameType, Block] = {}
-        self.steering = ""  # the checkpoint that most recently completed an iteration
+        self.loop_checkpoint = ""  # the checkpoint that most recently completed an iteration
         # For each checkpoint that controls a loop: the other checkpoints set in its iterations.
         self._companions: dict[str, set[str]] = {}
         self._since_read: list[Event] = []  # calls that a condition on a checkpoint may skip
@@ -82,7 +82,7 @@ class Iterations:
     def call(self, params: dict[str, object]) -> list[dict[str, Any]]:
         """Records the next call or prompt, and returns the records to send before it."""
         frames, number = stack(), self._channel.next_request
-        params["site"] = site = " ".join(map(line_of, frames[:3])) or "?"
+        params["site"] = site = " ".join(map(frame_location, frames[:3])) or "?"
         for frame in self._with_readers(frames):
             self._call_lines.setdefault(frame.f_code, set()).add(frame.f_lineno)
         event = Event("call", number, site, id(frames[0]) if frames else 0)
@@ -93,7 +93,7 @@ class Iterations:
                 self._since_read.append(event)
             return []
         if tail:
-            params["done"] = self.steering
+            params["done"] = self.loop_checkpoint
         return [{"kind": "checkpoint", "request": number + 1}]  # a resumed function may skip it
 
     def observed(self, number: int) -> bool:
@@ -125,7 +125,7 @@ class Iterations:
     def enter(self, owner: object) -> None:
         """Records that the current thread or asyncio task runs the body of a loop over a stream."""
         _collecting.set(
-            {owner, *(each for each in _collecting.get(()) if each in self._collectors)}
+            {owner, *(outer for outer in _collecting.get(()) if outer in self._collectors)}
         )
 
     def collect(self, owner: object) -> list[Event]:
@@ -160,14 +160,14 @@ class Iterations:
                 self._unsettled.add(name)
             for frame, block in blocks:
                 if not block.certain and not block.loop and loops and frame is loops[0][0]:
-                    # A guard of the function says nothing about the iterations of its loop.
+                    # A function-level guard does not affect the iterations of the function's loop.
                     continue
                 records += self._complete_block(frame, block, loops, unchanged) + self._note_state(
                     name, frame, block
                 )
             records += [] if blocks else self._note_counter(name)
             if self._call_lines and (
-                ending := next((each for each in loops if each[1].tests_last), None)
+                ending := next((loop for loop in loops if loop[1].tests_last), None)
             ):
                 self.last_iteration.completed(*ending)
                 records.insert(0, {"kind": "turn"})
@@ -184,12 +184,12 @@ class Iterations:
         """Reports whether the code is in a loop that this or another checkpoint controls."""
         return any(
             block.certain and block.loop
-            for each in {name, *self._latest_readers}
-            for _, block in self._blocks(each)
+            for checkpoint in {name, *self._latest_readers}
+            for _, block in self._blocks(checkpoint)
         )
 
     def rewind(self, name: str) -> set[str]:
-        """Forgets a loop's controlling checkpoint, and returns those set in its iterations."""
+        """Drops a loop's controlling checkpoint and returns the checkpoints set in the loop."""
         self.last_iteration = LastIteration()
         self._tails.clear()
         return self._companions.pop(name, {name})
@@ -209,7 +209,7 @@ class Iterations:
         """Returns the blocks around a write that its checkpoint controls, the innermost first."""
         from coflux._durable import _loops
 
-        found: list[tuple[FrameType, Block]] = []
+        controlled: list[tuple[FrameType, Block]] = []
         frames, inherited = stack(), False
         for frame, callee in reversed(list(zip(frames, [None, *frames]))):
             reads = self._reads.get((frame.f_code, name), set())
@@ -227,8 +227,8 @@ class Iterations:
                     calls,
                     inherited,
                 )
-                found += [(frame, block) for block in blocks]
-        return found[::-1]
+                controlled += [(frame, block) for block in blocks]
+        return controlled[::-1]
 
     def _lines(self, frame: FrameType) -> dict[int, list[Event]]:
         return self._events.get((id(frame), frame.f_code), {})
@@ -289,11 +289,11 @@ class Iterations:
         self._fragile = self._fragile or block.fragile
         if not block.certain:
             return []
-        self.steering = name
+        self.loop_checkpoint = name
         self._companions.setdefault(name, {name}).update(written)
         # These totals belong to skipped iterations. The key causes a record to be dropped if the
         # code changes.
-        calls = [f"total {each}" for each in written if self._counters.get(each)]
+        calls = [f"total {counter}" for counter in written if self._counters.get(counter)]
         self._counters.update(dict.fromkeys(written, False))
         if block.collects and self._call_lines and block.collects not in self._collected:
             self._collected.add(block.collects)
@@ -309,12 +309,12 @@ class Iterations:
             name in self._counters
             or not self._call_lines
             or not frames
-            or not _loops.adds_in_a_loop(frames[0].f_code, frames[0].f_lineno)
+            or not _loops.accumulates_in_loop(frames[0].f_code, frames[0].f_lineno)
         ):
             return []
         self._counters[name] = not self.is_in_loop(name) and not self._collectors
         return (
-            [{"kind": "done", "call": f"counter {name}", "key": line_of(frames[0])}]
+            [{"kind": "done", "call": f"counter {name}", "key": frame_location(frames[0])}]
             if self._counters[name]
             else []
         )

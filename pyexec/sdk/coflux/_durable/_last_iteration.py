@@ -1,8 +1,8 @@
 """Rolls back the last iteration of a checkpointed loop whose exit test is at the end.
 
-A resumed `while True: ...; position.set(...); if last: break` would take one more iteration. So
+A resumed `while True: ...; position.set(...); if last: break` would run one extra iteration. So
 once such a loop has ended, its checkpoints are stored as they were an iteration earlier. A replay
-repeats that iteration, finds its calls, and leaves the loop in the same way.
+repeats that iteration, matches its calls, and exits the loop in the same way.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class LastIteration:
         self._written: dict[str, dict[int, int]] = {}  # by checkpoint: the line of each frame
         # The loop's frame, the line of the write, and the loop's block.
         self._loop: tuple[Snapshot, int, Block] | None = None
-        self.taken_back: list[str] = []
+        self.rolled_back: list[str] = []
 
     def write(self, name: str, frames: list[FrameType]) -> bool:
         """Records a write, and reports whether the node must keep the previous value."""
@@ -45,7 +45,7 @@ class LastIteration:
         self._loop = Snapshot([frame]), frame.f_lineno, block
 
     def advance(self, writing: bool = False) -> None:
-        """Forgets the iteration if the next one has begun."""
+        """Discards the iteration's state if the next one has begun."""
         if self._loop is not None:
             snapshot, line, block = self._loop
             if any(block.first <= frame.f_lineno < line + writing for frame in snapshot.live()):
@@ -60,6 +60,6 @@ class LastIteration:
         snapshot, _, block = self._loop
         if any(block.first <= frame.f_lineno <= block.last for frame in snapshot.live()):
             return []
-        self._loop, self.taken_back = None, self.written_in(snapshot.frames[0], block)
+        self._loop, self.rolled_back = None, self.written_in(snapshot.frames[0], block)
         self._written.clear()
-        return self.taken_back
+        return self.rolled_back

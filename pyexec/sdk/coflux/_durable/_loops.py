@@ -48,7 +48,7 @@ def blocks(
     calls: frozenset[int],
     inherited: bool,
 ) -> tuple[list[Block], bool]:
-    """Returns the blocks that a write completes, outermost first, and if the value propagates.
+    """Returns the blocks that a write completes, outermost first, and whether the value propagates.
 
     reads: the lines at which the checkpoint was read.
     own: the subset that read it directly, not through the function that the line calls.
@@ -71,18 +71,18 @@ def blocks(
         return [], inherited
     function, path = path[start], path[start:]
     assert isinstance(function, _FUNCTIONS)
-    later = _reads_of(function, line)  # a test at the end of the loop has not run yet
+    later = _read_lines(function, line)  # a test at the end of the loop has not run yet
     reads, own = reads | later, own | later
-    flow, found = _Flow(function, reads, inherited), []
+    flow, completed = _Flow(function, reads, inherited), []
     for index, node in enumerate(path):
         if isinstance(node, ast.If) and line <= _last(node.test):
             continue  # the write is in a function that the condition calls
         if block := flow.block(node, path[:index], calls, line in reads - own):
             tail = _tail(path[index:], line)
-            nested = any(isinstance(each, _LOOPS) for each in path[:index]) or _suspends(
+            nested = any(isinstance(parent, _LOOPS) for parent in path[:index]) or _suspends(
                 list(ast.walk(function))
             )
-            found.append(
+            completed.append(
                 block._replace(
                     loop=isinstance(node, _LOOPS),
                     tail=range(line + 1, _last(tail) + 1) if tail else range(0),
@@ -93,11 +93,11 @@ def blocks(
                     fragile=line in flow.shared or bool(flow.carried(node, function, calls)),
                 )
             )
-    return found, _Flow(function, own, inherited).depends(path[-1])
+    return completed, _Flow(function, own, inherited).depends(path[-1])
 
 
 @functools.cache
-def adds_in_a_loop(code: CodeType, line: int) -> bool:
+def accumulates_in_loop(code: CodeType, line: int) -> bool:
     """Reports whether a write adds to the value that it reads, in each iteration."""
     tree = _parse(code.co_filename)
     enclosing = (
@@ -117,32 +117,32 @@ def adds_in_a_loop(code: CodeType, line: int) -> bool:
         and _checkpoint_reads(node)
     ]
     return any(isinstance(node, _LOOPS) for node in enclosing) and any(
-        isinstance(each, (ast.Add, ast.Sub)) for write in writes for each in ast.walk(write)
+        isinstance(child, (ast.Add, ast.Sub)) for write in writes for child in ast.walk(write)
     )
 
 
 def _checkpoint_reads(node: ast.AST) -> list[ast.Attribute]:
     return [
-        each
-        for each in ast.walk(node)
-        if isinstance(each, ast.Attribute) and each.attr in ("get", "is_set", "update")
+        child
+        for child in ast.walk(node)
+        if isinstance(child, ast.Attribute) and child.attr in ("get", "is_set", "update")
     ]
 
 
-def _reads_of(function: ast.stmt, line: int) -> frozenset[int]:
+def _read_lines(function: ast.stmt, line: int) -> frozenset[int]:
     """Returns the lines that read a checkpoint through the same name that sets it on line."""
     writes = [
-        each
-        for each in ast.walk(function)
-        if isinstance(each, ast.Attribute)
-        and each.attr in ("set", "update")
-        and each.lineno == line
+        child
+        for child in ast.walk(function)
+        if isinstance(child, ast.Attribute)
+        and child.attr in ("set", "update")
+        and child.lineno == line
     ]
-    receivers = {_path(each.value) for each in writes}
+    receivers = {_path(child.value) for child in writes}
     return frozenset(
-        each.lineno
-        for each in _checkpoint_reads(function)
-        if receivers == {_path(each.value)} - {""} and receivers
+        child.lineno
+        for child in _checkpoint_reads(function)
+        if receivers == {_path(child.value)} - {""} and receivers
     )
 
 
@@ -175,18 +175,18 @@ def _indexed(loop: ast.stmt) -> frozenset[int]:
             "result",
             "append",
         ):
-            arguments = [*call.args, *(each.value for each in call.keywords)]
+            arguments = [*call.args, *(child.value for child in call.keywords)]
             lines[
                 any(
-                    isinstance(each, ast.Name) and each.id == _path(loop.target)
-                    for each in arguments
+                    isinstance(child, ast.Name) and child.id == _path(loop.target)
+                    for child in arguments
                 )
             ].update(range(call.lineno, _last(call) + 1))
     return frozenset(lines[True] - lines[False])
 
 
 class _Flow:
-    """Which variables of a function depend on a checkpoint."""
+    """Tracks which variables of a function depend on a checkpoint."""
 
     def __init__(
         self,
@@ -198,7 +198,9 @@ class _Flow:
         starts = Counter(node.lineno for node in ast.walk(function) if isinstance(node, ast.stmt))
         # Lines with several statements.
         self.shared = {line for line, count in starts.items() if count > 1}
-        self._spelled = {node.lineno for node in _checkpoint_reads(function)} & self.shared
+        self._shared_read_lines = {
+            node.lineno for node in _checkpoint_reads(function)
+        } & self.shared
         self._names = (
             {node.arg for node in ast.walk(function.args) if isinstance(node, ast.arg)}
             if inherited
@@ -213,7 +215,7 @@ class _Flow:
     def depends(self, node: ast.stmt | ast.expr) -> bool:
         lines = {line for line in self._reads if node.lineno <= line <= _last(node)}
         return bool(
-            lines - self._spelled or lines and _checkpoint_reads(node)
+            lines - self._shared_read_lines or lines and _checkpoint_reads(node)
         ) or not self._names.isdisjoint(_mentions(node))
 
     def block(
@@ -249,20 +251,20 @@ class _Flow:
                     node.lineno, _last(node), not restarts and not self._polls(node, node.body)
                 )
             exits = [
-                each.test
-                for each in _own_statements(node)
-                if isinstance(each, ast.If) and isinstance(each.body[-1], (ast.Break, ast.Return))
+                child.test
+                for child in _own_statements(node)
+                if isinstance(child, ast.If) and isinstance(child.body[-1], (ast.Break, ast.Return))
             ]
             if isinstance(node.test, ast.Constant) and any(
-                isinstance(each, ast.Call) and isinstance(each.func, ast.Name) and not each.args
+                isinstance(child, ast.Call) and isinstance(child.func, ast.Name) and not child.args
                 for test in exits
-                for each in ast.walk(test)
+                for child in ast.walk(test)
             ):
                 # A test such as finished() may read the checkpoint.
                 return Block(node.lineno, _last(node), False)
         elif isinstance(node, ast.If) and self.depends(node.test):
             body = node.body + node.orelse
-            loop = next((each for each in reversed(outer) if isinstance(each, _LOOPS)), None)
+            loop = next((stmt for stmt in reversed(outer) if isinstance(stmt, _LOOPS)), None)
             repeats = (
                 _suspends(body)
                 or isinstance(loop, _FOR)
@@ -285,31 +287,33 @@ class _Flow:
     def _restarts(self, loop: ast.While, calls: frozenset[int]) -> bool:
         """Reports whether a loop has a position that the checkpoint does not restore."""
         counters, consumed = set(), set()
-        for each in ast.walk(loop):
-            if isinstance(each, ast.AugAssign):
-                counters.add(_path(each.target))
-            elif isinstance(each, ast.Assign) and _path(each.targets[0]) in _mentions(each.value):
-                counters.add(_path(each.targets[0]))
-            elif (
-                isinstance(each, ast.Call)
-                and isinstance(each.func, ast.Attribute)
-                and each.func.attr in ("pop", "popleft", "popitem", "remove")
+        for child in ast.walk(loop):
+            if isinstance(child, ast.AugAssign):
+                counters.add(_path(child.target))
+            elif isinstance(child, ast.Assign) and _path(child.targets[0]) in _mentions(
+                child.value
             ):
-                consumed.add(_path(each.func.value))
-            elif isinstance(each, ast.Call) and _path(each.func) == "next" and each.args:
-                consumed.add(_path(each.args[0]))
+                counters.add(_path(child.targets[0]))
+            elif (
+                isinstance(child, ast.Call)
+                and isinstance(child.func, ast.Attribute)
+                and child.func.attr in ("pop", "popleft", "popitem", "remove")
+            ):
+                consumed.add(_path(child.func.value))
+            elif isinstance(child, ast.Call) and _path(child.func) == "next" and child.args:
+                consumed.add(_path(child.args[0]))
         uses = [
             loop.test,
             *(
-                each
-                for each in ast.walk(loop)
-                if isinstance(each, ast.Subscript)
-                or isinstance(each, ast.Call)
-                and each.lineno in calls
+                child
+                for child in ast.walk(loop)
+                if isinstance(child, ast.Subscript)
+                or isinstance(child, ast.Call)
+                and child.lineno in calls
             ),
         ]
         return bool(
-            (consumed | counters & {name for each in uses for name in _mentions(each)})
+            (consumed | counters & {name for child in uses for name in _mentions(child)})
             - self._names
             - {""}
         )
@@ -317,30 +321,30 @@ class _Flow:
     def _feeds(self, loop: ast.While, calls: frozenset[int]) -> bool:
         """Reports whether the checkpoint flows into a loop's task call or inner loop."""
         headers = [
-            each.iter if isinstance(each, _FOR) else each.test
-            for each in ast.walk(loop)
-            if isinstance(each, _LOOPS)
+            child.iter if isinstance(child, _FOR) else child.test
+            for child in ast.walk(loop)
+            if isinstance(child, _LOOPS)
         ]
         task_calls = [
-            each
-            for each in ast.walk(loop)
-            if isinstance(each, ast.Call)
-            and not calls.isdisjoint(range(each.lineno, _last(each) + 1))
+            child
+            for child in ast.walk(loop)
+            if isinstance(child, ast.Call)
+            and not calls.isdisjoint(range(child.lineno, _last(child) + 1))
         ]
-        return any(self.depends(each) for each in [*headers, *task_calls])
+        return any(self.depends(child) for child in [*headers, *task_calls])
 
     def tests_last(self, loop: ast.stmt, write: int) -> bool:
         """Reports whether a loop has an exit that its first test misses on resume."""
         if not isinstance(loop, _LOOPS):
             return False
         if any(
-            isinstance(each, (ast.Break, ast.Return)) and each.lineno >= write
-            for each in _own_statements(loop)
+            isinstance(child, (ast.Break, ast.Return)) and child.lineno >= write
+            for child in _own_statements(loop)
         ):
             return True
         initial = {
             name: value
-            for name, value in sorted(self._assignments, key=lambda each: each[1].lineno)
+            for name, value in sorted(self._assignments, key=lambda pair: pair[1].lineno)
             if value.lineno < loop.lineno
         }
         changed = {
@@ -360,9 +364,9 @@ class _Flow:
         inside, after = (
             _mentions(loop),
             {
-                each.id
-                for each in ast.walk(function)
-                if isinstance(each, ast.Name) and each.lineno > _last(loop)
+                child.id
+                for child in ast.walk(function)
+                if isinstance(child, ast.Name) and child.lineno > _last(loop)
             },
         )
         return {
@@ -378,34 +382,34 @@ class _Flow:
         """Returns a carried variable that evidently grows in the loop, or ""."""
         carried = self.carried(loop, function, calls)
         grown = {
-            _path(each.target).partition(".")[0]
-            for each in ast.walk(loop)
-            if isinstance(each, ast.AugAssign)
+            _path(child.target).partition(".")[0]
+            for child in ast.walk(loop)
+            if isinstance(child, ast.AugAssign)
         }
-        for each in ast.walk(loop):
+        for child in ast.walk(loop):
             if (
-                isinstance(each, ast.Call)
-                and isinstance(each.func, ast.Attribute)
-                and each.func.attr in ("append", "extend", "add", "insert")
+                isinstance(child, ast.Call)
+                and isinstance(child.func, ast.Attribute)
+                and child.func.attr in ("append", "extend", "add", "insert")
             ):
-                grown.add(_path(each.func.value))
-            elif isinstance(each, ast.Subscript) and isinstance(each.ctx, ast.Store):
-                grown.add(_path(each))
+                grown.add(_path(child.func.value))
+            elif isinstance(child, ast.Subscript) and isinstance(child.ctx, ast.Store):
+                grown.add(_path(child))
         return min(grown & carried.keys(), default="")
 
     def _polls(self, node: ast.stmt, body: list[ast.stmt]) -> bool:
         """Reports whether a block may suspend in order to poll the same calls again.
 
-        Such a block has an exit that is independent of the checkpoint, which only counts tries.
+        Such a block has an exit that is independent of the checkpoint, which only counts retries.
         """
         exits = (ast.Break, ast.Return)
         conditions = [
-            each
-            for each in _own_statements(node)
-            if isinstance(each, ast.If) and not self.depends(each.test)
+            child
+            for child in _own_statements(node)
+            if isinstance(child, ast.If) and not self.depends(child.test)
         ]
         return _suspends(body) and any(
-            isinstance(each, exits) for condition in conditions for each in ast.walk(condition)
+            isinstance(child, exits) for condition in conditions for child in ast.walk(condition)
         )
 
     def _guards(
@@ -417,7 +421,7 @@ class _Flow:
             for node in _own_statements(loop)
             if isinstance(node, ast.If)
             and self.depends(node.test)
-            and any(isinstance(each, exits) for each in node.body + node.orelse)
+            and any(isinstance(child, exits) for child in node.body + node.orelse)
         ]
 
 
@@ -430,7 +434,7 @@ def _own_statements(parent: ast.AST) -> Iterator[ast.AST]:
 
 
 def _assignments(function: ast.AST) -> Iterator[tuple[str, ast.expr]]:
-    """Walks the variables of a function with the expressions assigned to them."""
+    """Yields the variables of a function with the expressions assigned to them."""
     for node in ast.walk(function):
         targets: list[ast.expr]
         if isinstance(node, ast.Assign):
@@ -451,13 +455,15 @@ def _assignments(function: ast.AST) -> Iterator[tuple[str, ast.expr]]:
         else:
             continue
         for target in targets:
-            for each in target.elts if isinstance(target, (ast.Tuple, ast.List)) else [target]:
-                if name := _path(each):
+            for child in target.elts if isinstance(target, (ast.Tuple, ast.List)) else [target]:
+                if name := _path(child):
                     yield name, value
 
 
 def _mentions(node: ast.AST) -> set[str]:
-    return {_path(each) for each in ast.walk(node) if isinstance(each, (ast.Name, ast.Attribute))}
+    return {
+        _path(child) for child in ast.walk(node) if isinstance(child, (ast.Name, ast.Attribute))
+    }
 
 
 def _path(node: ast.AST) -> str:
@@ -478,7 +484,7 @@ def _is_position(test: ast.expr, loop: ast.For | ast.AsyncFor) -> bool:
 
     Other conditions, such as a spending cap, stay true for such an iteration.
     """
-    if any(isinstance(each, (ast.In, ast.NotIn)) for each in ast.walk(test)):
+    if any(isinstance(child, (ast.In, ast.NotIn)) for child in ast.walk(test)):
         return not _mentions(test).isdisjoint(_mentions(loop.target))
     index = loop.target.elts[0] if isinstance(loop.target, ast.Tuple) else loop.target
     counts = isinstance(loop.iter, ast.Call) and _path(loop.iter.func) in ("range", "enumerate")
@@ -497,9 +503,9 @@ def _is_limited(items: ast.expr) -> bool:
 def _suspends(body: Sequence[ast.AST]) -> bool:
     """Reports whether a block calls suspend() unconditionally, which makes it a loop."""
     calls = [
-        each.value
-        for each in body
-        if isinstance(each, (ast.Expr, ast.Return)) and isinstance(each.value, ast.Call)
+        child.value
+        for child in body
+        if isinstance(child, (ast.Expr, ast.Return)) and isinstance(child.value, ast.Call)
     ]
     return any(_path(call.func).rpartition(".")[2] == "suspend" for call in calls)
 

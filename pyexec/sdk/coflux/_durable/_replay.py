@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 _LOST_VARIABLE = (
     "{} has resumed after the iterations of a loop that its checkpoint had completed, so the"
     " variable {!r} lacks what those iterations collected. Keep it in a checkpoint too, or remove"
-    " the checkpoint: a durable workflow finds its calls without one."
+    " the checkpoint: a durable workflow reuses its calls without one."
 )
 
 _watcher: Watcher | None = None

@@ -32,7 +32,7 @@ def stack() -> list[FrameType]:
     return frames
 
 
-def line_of(frame: FrameType) -> str:
+def frame_location(frame: FrameType) -> str:
     return f"{frame.f_code.co_name}:{frame.f_lineno}"
 
 

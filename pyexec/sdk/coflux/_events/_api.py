@@ -99,7 +99,7 @@ def send_event(key: str, value: object = None, *, idempotency_key: str | None = 
         "value": context.serialize(value, f"the event {key!r} was given", keyed=True),
         "idempotency_key": idempotency_key or "",
     }
-    if context.ask("send_event", params).get("stale"):
+    if context.request("send_event", params).get("stale"):
         context.log(
             _WARNING,
             "An earlier attempt has already sent the event {key} with a different value. It was not"

@@ -144,7 +144,7 @@ class EventHandle(_handles.Handle[T_co]):
                 context = connected_context()
                 context.require_own_step()  # a wait would hold up the other items of a batch
                 params = {"timeout_ms": self._timeout_ms, "continues": self._continues}
-                reply = context.ask("await_event", {**identity(context, self.key), **params})
+                reply = context.request("await_event", {**identity(context, self.key), **params})
                 self._input, self._stale = reply["id"], reply.get("stale", False)
             return "input", self._input
 

@@ -1,6 +1,6 @@
 """Stores the batch sizes of map() and imap() for later attempts of the caller.
 
-A later attempt must form the same batches to find their results. It may start its maps in a
+A later attempt must form the same batches to reuse their results. It may start its maps in a
 different order, or skip some, so a map is identified by its target and its first item.
 
 Checkpoints hold numbered slots: {slot: sizes, owner: slot}. An owner is a hash of the target and
@@ -28,7 +28,7 @@ MAX_BATCHED_MAPS = 5000
 _PREFIX = "_maps"
 
 _lock = allocate_lock()  # guards changes to the shared checkpoints
-_claimed: set[int] = set()  # the slots of the maps of this execution
+_claimed: set[int] = set()  # the slots used by this execution's maps
 
 
 class Sizes:
@@ -103,8 +103,8 @@ class Sizes:
 
 def _shared(slot: int) -> dict[Any, Any]:
     """Returns the value of the checkpoint that holds a slot."""
-    found: dict[Any, Any] = _checkpoints.read(f"{_PREFIX}{slot // MAPS_PER_CHECKPOINT}", {})
-    return found
+    slots: dict[Any, Any] = _checkpoints.read(f"{_PREFIX}{slot // MAPS_PER_CHECKPOINT}", {})
+    return slots
 
 
 def _owners() -> list[tuple[str, int]]:

@@ -46,10 +46,10 @@ def unbatchable_reason(target: Target[..., Any]) -> str:
         "its concurrency depends on an argument": any("{" in name for name, _ in target.shared),
         "it has a CPU time limit": "cpu" in target.limits,
     }
-    return next((reason for reason, holds in reasons.items() if holds), "")
+    return next((reason for reason, applies in reasons.items() if applies), "")
 
 
-def with_one_retry_less(target: Target[..., Any]) -> Target[..., Any]:
+def with_one_fewer_retry(target: Target[..., Any]) -> Target[..., Any]:
     """Returns the target for a call that has used up its first attempt."""
     from coflux._options import Retries
 

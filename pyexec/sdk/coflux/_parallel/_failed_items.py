@@ -77,7 +77,7 @@ class FailedItems:
         try:
             return FailedItem(batch, failure, submit(self._target, args, type="item", item=item))
         except (OSError, TypeError, ValueError):
-            # The arguments can no longer be sent, such as a file that was removed.
+            # The arguments can no longer be sent, for example because a file was removed.
             return FailedItem(batch, failure, None)
 
     def settle(self, items: Iterable[FailedItem]) -> None:

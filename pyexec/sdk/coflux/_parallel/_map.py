@@ -6,9 +6,9 @@ window of steps in flight.
 
 If executors must import the module themselves and that is slow, the first steps are single-item
 batches. These share processes, and report how long the calls took without the import. If the calls
-are slow, the next steps are ordinary calls again.
+are slow, the next steps are regular calls again.
 
-A caller that is restarted after a loss or a suspension must make the same calls to find their
+A caller that is restarted after a loss or a suspension must make the same calls to reuse their
 results. So batch sizes are stored in a checkpoint before they are used. Everything else follows
 deterministically from the items and results.
 """
@@ -46,7 +46,7 @@ STEPS_PER_SIZE = 32  # steps between changes of the batch size
 MAX_SIZE_CHANGES = 1000  # after this many, batching stops
 MIN_SAMPLES = 8  # results needed before batching starts
 SLOW_CALL = 5.0  # seconds above which a call dwarfs the import time
-UNBATCHED = -1  # a stored size that means ordinary calls, not single-item batches
+UNBATCHED = -1  # a stored size that means regular calls, not single-item batches
 QUICK_CALL = 0.1  # seconds below which calls are certainly short
 MAX_PENDING_ITEMS = 200_000  # items in flight in batches
 MAX_PENDING_BYTES = 128 << 20  # their approximate size
@@ -64,7 +64,7 @@ GROW_AFTER_STEPS = 1000
 class _Part:
     """The items of one step."""
 
-    __slots__ = ("first", "items", "seconds", "cost", "handle", "started_at", "problem", "alone")
+    __slots__ = ("first", "items", "seconds", "cost", "handle", "started_at", "error", "alone")
 
     def __init__(
         self,
@@ -76,8 +76,8 @@ class _Part:
         self.first, self.items, self.seconds, self.cost = first, items, seconds, cost
         self.handle: Execution[Any] | None = None
         self.started_at = time.monotonic()
-        self.problem: BaseException | None = None  # raised by the iterable
-        self.alone = False  # an ordinary call, not a batch
+        self.error: BaseException | None = None  # raised by the iterable
+        self.alone = False  # a regular call, not a batch
 
 
 class ParallelMap:
@@ -108,7 +108,7 @@ class ParallelMap:
         self._batched, self._retried = target, target
         if not self._unbatched:
             self._batched = target._with(retries=0)
-            self._retried = _batching.with_one_retry_less(target)
+            self._retried = _batching.with_one_fewer_retry(target)
         self._failed = _failed_items.FailedItems(target)
         self._unread: dict[int, _failed_items.FailedItem] = {}  # in the current batch, by position
         self._repaired = _failed_items.repaired(target)
@@ -118,19 +118,19 @@ class ParallelMap:
         self._parts: deque[_Part] = deque()
         self._queue: SimpleQueue[_Part | None] = SimpleQueue()
         self._credits: SimpleQueue[None] = SimpleQueue()
-        self._weight = 0.0  # bytes per item
+        self._item_bytes = 0.0  # bytes per item
         self._pending: list[tuple[Any, ...]] = []  # the items taken for the next step
         self._lock = allocate_lock()  # guards _pending and its submission
         self._pause = 0.0  # seconds spent waiting for the last item
         self._steps = 0  # the size of the window
-        self._paid = 0  # credits acquired for the next step
+        self._acquired = 0  # credits acquired for the next step
         self._open: set[_Part] = set()
         self._sizes = None if self._unbatched or chunksize else Sizes()
         # Whether a batch has reported its duration; whether a trial batch was sent.
         self._measured = self._tried = False
         self._settled = 0  # the step from which the size may change
         self._shared = False  # single-item steps are batches, too
-        self._ordinary = False  # overrides _shared for the next steps
+        self._regular_calls = False  # overrides _shared for the next steps
         self._ended = False  # no more steps are submitted
         self._abandoned = False  # the consumer stopped early, so the remaining results are unwanted
         self._direct = all(hasattr(iterable, "__len__") for iterable in iterables)
@@ -166,7 +166,7 @@ class ParallelMap:
         """
         while not self._ended:
             try:
-                while not self._paid or self._paid < self._cost():
+                while not self._acquired or self._acquired < self._cost():
                     try:
                         self._credits.get(wait)
                     except Empty:
@@ -174,9 +174,9 @@ class ParallelMap:
                     if self._ended or _context.current() is not self._context:
                         # A reused process may have moved on to another execution.
                         return
-                    if not self._paid:
+                    if not self._acquired:
                         self._resize()
-                    self._paid += 1
+                    self._acquired += 1
                 self._take()
             except BaseException as exc:
                 with self._lock:
@@ -199,7 +199,7 @@ class ParallelMap:
                     or len(self._pending) >= self._size
                     or size > _batching.MAX_BATCH_BYTES
                 ):
-                    self._weight = size / max(1, len(self._pending))
+                    self._item_bytes = size / max(1, len(self._pending))
                     self._submit_pending()
                     if item is None:
                         self._end(None)
@@ -210,15 +210,15 @@ class ParallelMap:
         items, self._pending = self._pending, []
         if not items or self._ended:
             return
-        part = _Part(self._taken, items, self._seconds(), self._paid)
-        self._paid = 0
+        part = _Part(self._taken, items, self._seconds(), self._acquired)
+        self._acquired = 0
         self._submitted += 1
         self._taken += len(items)
         token = _history.continues_map.set(part.first > 0)
         try:
             if part.first == 0 and self._sizes is not None:
                 self._shared = self._begin(self._sizes, items[0])
-            self._start(part, self._target if self._ordinary else None)
+            self._start(part, self._target if self._regular_calls else None)
             if self._context.history is not None and part.first == 0:
                 self._context.history.maps.append(self._target.name)
             if self._abandoned:
@@ -230,13 +230,13 @@ class ParallelMap:
         finally:
             _history.continues_map.reset(token)
 
-    def _end(self, problem: BaseException | None) -> None:
-        """Stops submitting. problem is raised after the earlier results."""
+    def _end(self, error: BaseException | None) -> None:
+        """Stops submitting. error is raised after the earlier results."""
         if not self._ended:
             self._ended = True
             part = _Part(self._taken, [])
-            part.problem = problem
-            self._queue.put(None if problem is None else part)
+            part.error = error
+            self._queue.put(None if error is None else part)
 
     def _flush_partial(self, waited: float) -> None:
         """Submits a partial batch because the iterable is slow, and drops the batch size to 1."""
@@ -244,7 +244,7 @@ class ParallelMap:
             if self._sizes is None or not self._pending or not self._queue.empty():
                 return
             if self._submitted < self._sizes.inherited and waited < REFILL_TIMEOUT:
-                return  # a smaller batch would not match that of the earlier attempt
+                return  # a smaller batch would not match the earlier attempt's batch
             self._sizes.inherited = 0
             known = [entry for entry in self._sizes.get()[:-1] if entry[0] < self._submitted]
             self._settled = self._submitted + 1 + MIN_SAMPLES
@@ -256,7 +256,7 @@ class ParallelMap:
                     self._settled,
                 )
             )
-            self._size, self._ordinary = 1, False
+            self._size, self._regular_calls = 1, False
             self._submit_pending()
 
     def _seconds(self) -> float:
@@ -271,7 +271,7 @@ class ParallelMap:
             max(
                 1,
                 self._size * self._steps // MAX_PENDING_ITEMS,
-                int(self._size * self._weight) * self._steps // MAX_PENDING_BYTES,
+                int(self._size * self._item_bytes) * self._steps // MAX_PENDING_BYTES,
             ),
             INITIAL_WINDOW,
         )
@@ -294,7 +294,7 @@ class ParallelMap:
             )
             self._sizes.set(known)
         size = next(size for start, size in reversed(known[:-1]) if start <= self._submitted)
-        self._size, self._ordinary = abs(size), size == UNBATCHED
+        self._size, self._regular_calls = abs(size), size == UNBATCHED
         self._settled = next(
             (start for start, _ in known[:-1] if start > self._submitted), known[-1]
         )
@@ -303,7 +303,7 @@ class ParallelMap:
         """Decides whether the first steps are batches, and stores the decision with the sizes."""
         sizes.load(f"{self._target.module}/{self._target.name}", first)
         known = sizes.get()
-        # The decision is stored only if it is to batch, so a resumed durable step must not decide
+        # Only a decision to batch is stored, so a resumed durable step must not decide
         # again.
         resumed = (
             self._context.history is not None or self._context.no_history
@@ -396,10 +396,10 @@ class ParallelMap:
 
     def _results_of(self, part: _Part) -> Iterator[Any]:
         """Yields the results of a step's items."""
-        if part.problem is not None:
-            raise part.problem
+        if part.error is not None:
+            raise part.error
         try:
-            found = self._outcome(part)
+            outcome = self._outcome(part)
         except Disconnected:
             raise
         except Exception as exc:
@@ -412,22 +412,22 @@ class ParallelMap:
                 parts = [
                     self._resubmit(part, i, {"status": "error"}) for i in range(len(part.items))
                 ]
-                for each in parts:
-                    yield from self._results_of(each)
+                for retry in parts:
+                    yield from self._results_of(retry)
                 return
             for _ in part.items:
                 yield self._raise(_batch_error(exc, part))
             return
         self._close(part)
         if part.alone:
-            yield found
+            yield outcome
             return
-        yield from self._results_of_batch(part, found)
+        yield from self._results_of_batch(part, outcome)
 
-    def _results_of_batch(self, part: _Part, found: dict[str, Any]) -> Iterator[Any]:
-        results, failures = found["results"], found["failures"]
+    def _results_of_batch(self, part: _Part, outcome: dict[str, Any]) -> Iterator[Any]:
+        results, failures = outcome["results"], outcome["failures"]
         done = len(results)
-        item_seconds = max(found["seconds"] / done, 1e-9)
+        item_seconds = max(outcome["seconds"] / done, 1e-9)
         if len(part.items) == 1 and self._measured:
             # The first call in a process may take longer than others.
             item_seconds = min(item_seconds, self._item_seconds)
@@ -516,8 +516,8 @@ class ParallelMap:
             _Part(part.first + i, part.items[i : i + size], part.seconds)
             for i in range(done, len(part.items), size)
         ]
-        for each in rest:
-            self._start(each)
+        for batch in rest:
+            self._start(batch)
         self._parts.extendleft(reversed(rest))
 
     def _raise(self, exc: BaseException) -> BaseException:
@@ -624,7 +624,7 @@ def check(target: Target[..., Any], chunksize: int | None) -> None:
 
 def warn_if_uneven(name: str, iterables: tuple[object, ...]) -> None:
     """Warns if sequences differ in length. Like the built-in map, map() stops at the shortest."""
-    lengths = [len(each) for each in iterables if isinstance(each, (list, tuple, str))]
+    lengths = [len(items) for items in iterables if isinstance(items, (list, tuple, str))]
     if len(set(lengths)) > 1:
         sizes = " and ".join(map(str, lengths))
         text = (

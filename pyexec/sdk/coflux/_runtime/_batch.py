@@ -56,7 +56,7 @@ def run(
     for position, packed in enumerate(items):
         calls.make([packed] if single else packed, position in alone)
         if seconds is not None and (
-            time.monotonic() - calls.began >= seconds or calls.size > MAX_RESULT_BYTES
+            time.monotonic() - calls.started_at >= seconds or calls.size > MAX_RESULT_BYTES
         ):
             break
     return calls.end()
@@ -73,11 +73,11 @@ class _Calls:
         self._root = self._directory = os.getcwd()
         self._clean: tuple[int, int] | None = None  # the stamp of the empty directory
         self._restore = _seeded()
-        self.began = time.monotonic()
+        self.started_at = time.monotonic()
         self._lock = allocate_lock()  # held while a call begins or ends
         self._finished = allocate_lock()  # released after the last call
         self._finished.acquire()
-        self._since: float | None = self.began  # when the current call began
+        self._call_started_at: float | None = self.started_at  # when the current call began
         if timeout:
             start_new_thread(self._enforce_timeout, ())
 
@@ -119,12 +119,12 @@ class _Calls:
             if failure is not None:
                 self._failures[len(self._results)] = failure
             self._results.append(value)
-            self._since = time.monotonic() if self._timeout else None
+            self._call_started_at = time.monotonic() if self._timeout else None
         self.size += size
 
     def end(self) -> dict[str, object]:
         with self._lock:
-            self._since = None
+            self._call_started_at = None
         self._finished.release()
         self._context.has_failed = bool(self._failures)
         os.chdir(self._root)
@@ -152,12 +152,12 @@ class _Calls:
             and (not retried or failure["error"].get("retryable") is False)
             for failure in self._failures.values()
         )
-        found = {
+        outcome = {
             "results": self._results,
             "failures": self._failures,
-            "seconds": round(time.monotonic() - self.began, 6),
+            "seconds": round(time.monotonic() - self.started_at, 6),
         }
-        return self._context.serialize(found, f"{self._target.name}() returned")
+        return self._context.serialize(outcome, f"{self._target.name}() returned")
 
     def _failed(self, position: int, exc: BaseException, call: str = "") -> dict[str, Any]:
         from coflux._runtime import _traceback
@@ -193,23 +193,23 @@ class _Calls:
     def _directory_stamp(self) -> tuple[int, int] | None:
         """Returns the working directory's inode and mtime, or None if they are too recent."""
         try:
-            found = os.stat(".")
+            info = os.stat(".")
         except OSError:  # it was removed
             return None
         return (
             None
-            if time.time_ns() - found.st_mtime_ns < 20_000_000
-            else (found.st_ino, found.st_mtime_ns)
+            if time.time_ns() - info.st_mtime_ns < 20_000_000
+            else (info.st_ino, info.st_mtime_ns)
         )
 
     def _enforce_timeout(self) -> None:
-        """Ends the process when a call times out, after sending the results so far."""
+        """Exits the process when a call times out, after sending the results so far."""
         assert self._timeout is not None
         while True:
             with self._lock:
-                if self._since is None:
+                if self._call_started_at is None:
                     return
-                remaining = self._since + self._timeout - time.monotonic()
+                remaining = self._call_started_at + self._timeout - time.monotonic()
                 if remaining <= 0:
                     self._expire()
             if self._finished.acquire(timeout=remaining):
@@ -239,7 +239,7 @@ def _isolate(value: Any) -> tuple[Any, int]:
 
 def _seeded() -> list[Callable[[], object]]:
     """Returns functions that restore the RNGs that the import has seeded."""
-    found: list[Callable[[], object]] = []
+    restorers: list[Callable[[], object]] = []
     fork_safety = sys.modules.get("coflux._runtime._fork_safety")
     for name in getattr(fork_safety, "_seeded", ()):
         module: Any = sys.modules[name]
@@ -248,5 +248,5 @@ def _seeded() -> list[Callable[[], object]]:
             if name == "random"
             else (module.get_state, module.set_state)
         )
-        found.append(lambda put=put, state=get(): put(state))  # type: ignore[misc]
-    return found
+        restorers.append(lambda put=put, state=get(): put(state))  # type: ignore[misc]
+    return restorers

@@ -24,7 +24,7 @@ _CALLS = {"x86_64": (56, 3), "aarch64": (220, 4)}
 
 
 # The libraries that standard library extensions link to.
-_PLAIN = (
+_STDLIB_DEPENDENCIES = (
     "libcrypto",
     "libssl",
     "libsqlite3",
@@ -39,7 +39,7 @@ _PLAIN = (
 
 
 def libraries() -> set[str]:
-    """Returns the loaded shared libraries, except those of the standard library."""
+    """Returns the loaded shared libraries, except the standard library's own."""
     stdlib_directory = os.path.join("lib-dynload", "")
     found = set()
     with open("/proc/self/maps", "rb") as file:
@@ -47,7 +47,9 @@ def libraries() -> set[str]:
             fields = line.split(None, 5)
             if len(fields) > 5 and b"x" in fields[1]:
                 name = os.fsdecode(fields[5].rstrip(b"\n"))
-                if stdlib_directory not in name and not os.path.basename(name).startswith(_PLAIN):
+                if stdlib_directory not in name and not os.path.basename(name).startswith(
+                    _STDLIB_DEPENDENCIES
+                ):
                     found.add(name)
     return found
 

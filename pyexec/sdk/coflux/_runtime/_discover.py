@@ -37,20 +37,20 @@ def main(names: list[str]) -> int:
         seeds = _seeds.Seeds()
     errors: list[dict[str, Any]] = []
     guard = _write_guard.WriteGuard()
-    found = load(names, errors)
+    loaded = load(names, errors)
     if recorder is not None:
         _deferred_imports.load(recorder)
     guard.end()
     # A node that serves a module also serves its callees, so include the targets of all imported
     # modules.
-    targets = _target.importable() if found else []
+    targets = _target.importable() if loaded else []
     manifest: dict[str, Any] = {
         "targets": [describe_target(target) for target in targets if not target.refusal]
     }
     refused = [target.problem() for target in targets if target.refusal]
     if refused:
         manifest["refused"] = refused
-    undecorated = _undecorated(found)
+    undecorated = _undecorated(loaded)
     if undecorated:
         manifest["plain"] = undecorated
     if errors:
@@ -71,14 +71,14 @@ def main(names: list[str]) -> int:
 
 def load(names: list[str], errors: list[dict[str, Any]]) -> set[str]:
     """Imports the modules, recursing into packages. Returns the names that were imported."""
-    found: set[str] = set()
+    loaded: set[str] = set()
     for name in names:
-        _load(name, found, errors)
-    return found
+        _load(name, loaded, errors)
+    return loaded
 
 
-def _load(name: str, found: set[str], errors: list[dict[str, Any]]) -> None:
-    if name in found:
+def _load(name: str, loaded: set[str], errors: list[dict[str, Any]]) -> None:
+    if name in loaded:
         return
     try:
         _loader.load(name)
@@ -87,10 +87,10 @@ def _load(name: str, found: set[str], errors: list[dict[str, Any]]) -> None:
         print(f"Warning: Failed to import module {name}: {exc}", file=sys.stderr)
         errors.append(_describe(name, exc))
         return
-    found.add(name)
-    for inner in _submodules(module):
-        if not inner.startswith("_"):
-            _load(f"{name}.{inner}", found, errors)
+    loaded.add(name)
+    for submodule in _submodules(module):
+        if not submodule.startswith("_"):
+            _load(f"{name}.{submodule}", loaded, errors)
 
 
 def _submodules(module: ModuleType) -> list[str]:

@@ -46,7 +46,7 @@ def hint(exc: BaseException | None, file: str, home: str) -> str:
                 "A relative database path is resolved against this execution's working directory,"
                 " which starts empty." + _suggestion("jobs.db")
             )
-        if _lacks_file(exc) or "No files found" in str(exc):  # DuckDB's message
+        if _failed_on_missing_file(exc) or "No files found" in str(exc):  # DuckDB's message
             for path in _candidate_paths(
                 " ".join(word for word in str(exc).split() if "." in word or os.sep in word)
             ):
@@ -56,7 +56,7 @@ def hint(exc: BaseException | None, file: str, home: str) -> str:
     return ""
 
 
-def _lacks_file(exc: BaseException) -> bool:
+def _failed_on_missing_file(exc: BaseException) -> bool:
     """Reports whether a subprocess likely failed on a missing file: status 2 or 127, and no cd."""
     command = getattr(exc, "cmd", "")
     text = command if isinstance(command, str) else " ".join(map(str, command))
@@ -128,7 +128,7 @@ def _missing(exc: FileNotFoundError, file: str, home: str) -> str:
         return _removed_hint(path)
     if path.startswith(_TEMP_DIRECTORIES):
         return f"If another task created {path}, it exists only on that task's machine.{_PASS_FILE_HINT}"
-    if filename is None:  # some libraries put the path into the message only
+    if filename is None:  # some libraries include the path only in the message
         paths = _candidate_paths(str(exc))
     else:
         paths = [_relative(os.fsdecode(filename))] if isinstance(filename, (str, bytes)) else []
@@ -173,7 +173,7 @@ def _candidate_paths(text: str) -> list[str]:
     found = []
     for word in text.split():
         path = _relative(word.strip("'\"`,:;()[]").rstrip("."))
-        while any(sign in path for sign in "*?["):
+        while any(char in path for char in "*?["):
             path = os.path.dirname(path)
         found.append(path)
     return [path for path in found if path]

@@ -209,7 +209,7 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
 
 
 def _set_temp_directory(directory: str) -> None:
-    """Points TMPDIR to the execution's directory, unless the module has changed it."""
+    """Sets TMPDIR to the execution's directory, unless the module has changed it."""
     if os.environ.get("TMPDIR") != _TMPDIR:
         return
     os.environ["TMPDIR"] = directory
@@ -219,7 +219,7 @@ def _set_temp_directory(directory: str) -> None:
 
 
 def find(module_name: str, name: str) -> _target.Target[..., Any]:
-    _loader.load_here(module_name)
+    _loader.load_timed(module_name)
     found = _target.find(module_name, name)
     if found is None:
         raise ValueError(f"Target not found: {module_name}/{name}")

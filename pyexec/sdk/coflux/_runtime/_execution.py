@@ -51,7 +51,7 @@ class Submission:
             assert self._id is not None
             return self._id
 
-    async def answered(self) -> None:
+    async def wait_for_reply(self) -> None:
         """Waits, without blocking the event loop, until execution_id() would not block."""
         with self._lock:
             if self._id is not None or self._refusal is not None:
@@ -136,8 +136,8 @@ class Context:
         first = self.known(keys[0])
         if first is not None and (len(keys) == 1 or not cancel_remaining):
             return 0, first
-        found = self.finish(self._start_select(keys, timeout_ms, suspend, cancel_remaining))
-        return None if found is None else self._remember(keys, found)
+        reply = self.finish(self._start_select(keys, timeout_ms, suspend, cancel_remaining))
+        return None if reply is None else self._remember(keys, reply)
 
     async def outcome(
         self, key: Key, timeout_ms: int | None, wait: Wait | None = None
@@ -149,7 +149,7 @@ class Context:
                 self.require_own_step()
                 wait.suspend_at, timeout_ms = time.monotonic() + timeout_ms / 1000, None
             wait.key = key
-            wait.is_for(key[1])
+            wait.set_name(key[1])
         number = None if self.known(key) else self._start_select([key], timeout_ms, True, False)
         if number is not None:
             await self.reply_future(number)
@@ -157,8 +157,8 @@ class Context:
             await wait.turn()
         if number is None:
             return self.known(key)
-        found = self.finish(number)
-        return None if found is None else self._remember([key], found)[1]
+        reply = self.finish(number)
+        return None if reply is None else self._remember([key], reply)[1]
 
     def reply_future(self, number: int) -> Future[None]:
         """Returns an asyncio future that completes once finish(number) would not block."""
@@ -175,7 +175,7 @@ class Context:
             try:
                 loop.call_soon_threadsafe(wake)
             except RuntimeError:
-                pass  # the loop is closed, so nobody is waiting
+                pass  # the loop is closed, so nothing is waiting
 
         self.channel.on_reply(number, notify_loop)
         return reply
@@ -198,13 +198,13 @@ class Context:
             self.channel.drain()  # other waits may have received replies, but must not resume
             os._exit(0)
 
-    def _remember(self, keys: list[Key], found: dict[str, Any]) -> tuple[int, dict[str, Any]]:
-        winner: int = found["winner"]
-        return winner, self._outcomes.setdefault(keys[winner], found)
+    def _remember(self, keys: list[Key], reply: dict[str, Any]) -> tuple[int, dict[str, Any]]:
+        winner: int = reply["winner"]
+        return winner, self._outcomes.setdefault(keys[winner], reply)
 
     def cancel(self, keys: list[Key]) -> None:
         if keys:
-            self.ask("cancel", {"handles": _handles(keys)})
+            self.request("cancel", {"handles": _handles(keys)})
 
     def require_own_step(self) -> None:
         """Raises NeedsOwnStep in a batch, so that the call is repeated in its own step."""
@@ -237,7 +237,7 @@ class Context:
             params["stream_wait"] = stream_wait
         if replays:
             params["replays"] = True
-        self.ask("suspend", params)
+        self.request("suspend", params)
         self.channel.drain()
         os._exit(0)
 
@@ -328,7 +328,7 @@ class Context:
             self.history.flush()
         self.channel.notify(method, {"execution_id": self.execution_id, **params})
 
-    def ask(self, method: str, params: dict[str, object]) -> Any:
+    def request(self, method: str, params: dict[str, object]) -> Any:
         return self.finish(self.start(method, params))
 
     def start(self, method: str, params: dict[str, object]) -> int:

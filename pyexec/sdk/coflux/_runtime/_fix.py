@@ -28,23 +28,25 @@ _calls: dict[tuple[str, str], _Recorded] = {}
 class _FixDirectory:
     """Serves the requests of _client._values and _local from the directory instead of a mesh."""
 
-    def __init__(self, own: str) -> None:
-        self._own = own
+    def __init__(self, directory: str) -> None:
+        self._path = directory
 
     def read(self, name: str) -> Any:
-        with open(os.path.join(self._own, name), encoding="utf-8") as file:
+        with open(os.path.join(self._path, name), encoding="utf-8") as file:
             return json.load(file)
 
-    def ask(self, method: str, path: str, to: str | None = None, file: str | None = None) -> Any:
+    def request(
+        self, method: str, path: str, to: str | None = None, file: str | None = None
+    ) -> Any:
         name = path.rpartition("/")[2]
         if file is not None:
             if not path.startswith("/blobs/"):
                 raise TypeError("it has files")
-            os.makedirs(os.path.join(self._own, "blobs"), exist_ok=True)
-            return shutil.copyfile(file, os.path.join(self._own, "blobs", name))
+            os.makedirs(os.path.join(self._path, "blobs"), exist_ok=True)
+            return shutil.copyfile(file, os.path.join(self._path, "blobs", name))
         if to is None:
             return self.read("assets.json")[name]
-        return shutil.copyfile(os.path.join(self._own, "blobs", name), to)
+        return shutil.copyfile(os.path.join(self._path, "blobs", name), to)
 
     def value(self, document: dict[str, Any]) -> Any:
         mesh: Any = self
@@ -68,7 +70,7 @@ class _FixDirectory:
                 encoded = _values.send(mesh, "", value, "it has")[1]
         except Exception as exc:
             problem = str(exc)
-        with open(os.path.join(self._own, "result.json"), "w", encoding="utf-8") as file:
+        with open(os.path.join(self._path, "result.json"), "w", encoding="utf-8") as file:
             json.dump({"value": encoded, "problem": problem}, file)
 
 
@@ -116,7 +118,7 @@ def _run(folder: str) -> tuple[str, Any]:
     _loader.load(step["module"])
     target = _target.find(step["module"], step["target"])
     if target is None:
-        raise LookupError(f"the module {step['module']} has no task or workflow {step['target']}")
+        raise LookupError(f"module {step['module']} has no task or workflow {step['target']}")
     for secret in target.secrets:
         if secret not in os.environ:
             print(
@@ -124,7 +126,7 @@ def _run(folder: str) -> tuple[str, Any]:
                 " secrets, so set it in your environment",
                 file=sys.stderr,
             )
-    work = os.path.join(folder, "work")  # on a node, too, each attempt begins in an empty directory
+    work = os.path.join(folder, "work")  # as on a node, each attempt starts in an empty directory
     shutil.rmtree(work, ignore_errors=True)
     os.makedirs(work, exist_ok=True)
     os.chdir(_loader.directory() or work)
@@ -248,11 +250,11 @@ class _Recorded:
         """Adds the items that have succeeded in batches to the calls."""
         for batch in self.batches:
             items, settings = map(self._stored.value, batch["arguments"])
-            found = self._stored.value(batch["result"])
+            outcome = self._stored.value(batch["result"])
             for position, (arguments, result) in enumerate(
-                zip(_arguments(items, settings), found["results"])
+                zip(_arguments(items, settings), outcome["results"])
             ):
-                if position not in found["failures"]:
+                if position not in outcome["failures"]:
                     self.calls.append({"values": arguments, "item_result": result})
         self.batches = []
 

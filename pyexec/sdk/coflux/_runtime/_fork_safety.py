@@ -131,18 +131,18 @@ def load(snapshot: str, names: list[str]) -> Files:
     except NotForkable as exc:
         exc.place = trace.place(exc.resource)
         raise
-    if not _openmp.end_threads():
+    if not _openmp.stop_openmp_threads():
         raise NotForkable(
             "uses OpenMP, and the library is too old to stop its threads before a fork; move the"
             " computation into the functions so that the module can be forked"
         )
-    unclear = _generators.collect(trace)
-    if unclear:
+    ambiguous = _generators.collect(trace)
+    if ambiguous:
         raise NotForkable(
-            f"creates a random number generator ({unclear[0]}) with a computed seed or state, from"
+            f"creates a random number generator ({ambiguous[0]}) with a computed seed or state, from"
             " which all forks would draw the same numbers; create it in the functions that use it"
             " so that the module can be forked",
-            place=unclear[1],
+            place=ambiguous[1],
         )
     for name in seeds.holding(snapshot):
         if len(names) > 1:
@@ -204,8 +204,8 @@ def _has_children() -> bool:
 
 def _check_objects() -> None:
     if "grpc" in sys.modules:
-        for found in gc.get_objects():
-            kind = type(found)
+        for obj in gc.get_objects():
+            kind = type(obj)
             if (
                 kind.__name__ in ("Channel", "_Server", "Server")
                 and kind.__module__.split(".")[0] == "grpc"
@@ -241,9 +241,7 @@ def _shared_memory() -> set[str]:
             fields = line.split(None, 5)
             if fields[1][1:2] == b"w" and fields[1][3:4] == b"s":
                 found.add(
-                    fields[5].decode("utf-8", "replace").strip()
-                    if len(fields) > 5
-                    else "without a name"
+                    fields[5].decode("utf-8", "replace").strip() if len(fields) > 5 else "anonymous"
                 )
     return found
 

@@ -5,7 +5,7 @@ A request is one packet on the control socket, with the executor's number and it
 possible, they are forked directly as its children (_clone.py). Otherwise an intermediate process
 forks all pending executors and exits, and the supervisor adopts them as the nearest subreaper. Only
 then is the pid sent. An executor reports that it is ready and waits for its job, which the node
-sends once the supervisor knows the executor. If the supervisor abandons it, the node closes its
+sends once the supervisor has registered it. If the supervisor abandons it, the node closes its
 input, and it exits.
 
 Given a snapshot and module names, the server imports those first, and executors inherit them.
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 _CONTROL = 5
-_EXECUTOR_FDS = 5  # the number of descriptors of an executor
+_EXECUTOR_FDS = 5  # the number of descriptors per executor
 _RLIMIT_LOCKS = 10
 _RESTRICT_SELF = 446  # landlock_restrict_self
 _PROTOCOL = 3  # the first channel descriptor; subprocesses do not inherit these
@@ -89,15 +89,17 @@ class _Server:
         self._prctl, self._syscall = libc.prctl, libc.syscall
         self._prctl(_PR_SET_PDEATHSIG, _SIGKILL, 0, 0, 0)  # already set; this warms up the call
         os.set_inheritable(_CONTROL, False)
-        self.channel = Channel.from_environment()  # executors replace its descriptors with theirs
+        self.channel = (
+            Channel.from_environment()
+        )  # executors replace its descriptors with their own
         _fork_safety.check()
-        own = _clone.libraries()
+        initial_libraries = _clone.libraries()
         # Before the import, so that the modules' fork handlers do not run in the warmup.
         self._sibling = _clone.sibling(_warmup.RUNS)
         self._files = _fork_safety.Files()
         if snapshot:
             self._files = _fork_safety.load(snapshot, names)
-        if not _clone.libraries() <= own or _clone.threads() > 1:
+        if not _clone.libraries() <= initial_libraries or _clone.threads() > 1:
             self._sibling = None
         # Executors must see the current contents of the user's directories.
         for path in os.environ.get("PYTHONPATH", "").split(os.pathsep):
@@ -215,7 +217,7 @@ class _Server:
             while record := os.read(self._pid_pipe[0], _RECORD):
                 pids[int.from_bytes(record[:8], "little")] = int.from_bytes(record[8:], "little")
         except BlockingIOError:
-            pass  # all records are read
+            pass  # all records have been read
         return pids
 
     def _fork_each(self, requests: dict[int, list[int]]) -> int | None:
@@ -243,8 +245,8 @@ class _Server:
         highest = max(self._highest, *(fd for fds in requests.values() for fd in fds))
         if number in self._confinements:
             self._confine(self._confinements[number], requests[number][_EXECUTOR_FDS:])
-        for own, fd in enumerate(fds):
-            os.dup2(fd, own, own < _PROTOCOL)
+        for target_fd, fd in enumerate(fds):
+            os.dup2(fd, target_fd, target_fd < _PROTOCOL)
         self.channel.pid = os.getpid()
         self._control.detach()
         low = _EXECUTOR_FDS

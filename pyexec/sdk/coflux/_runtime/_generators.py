@@ -1,6 +1,6 @@
 """Finds the random number generators that an import has created, and reseeds them after a fork.
 
-Each executor must draw what it would draw after its own import: different numbers if the operating
+Each executor must behave as if it had done the import itself: different numbers if the operating
 system seeded the generator, and the same numbers if the code did. The global generators are handled
 in _seeds.py.
 """
@@ -26,7 +26,7 @@ _unseeded: list[Any] = []
 def collect(trace: ImportTrace) -> tuple[str, str] | None:
     """Remembers the unseeded generators.
 
-    Returns the type and place of a generator that is neither clearly seeded nor clearly unseeded.
+    Returns the type and location of a generator that is neither clearly seeded nor clearly unseeded.
     """
     random, numpy = sys.modules.get("random"), sys.modules.get("numpy.random")
     kinds: tuple[type, ...] = ()
@@ -39,28 +39,28 @@ def collect(trace: ImportTrace) -> tuple[str, str] | None:
         shared += [numpy.mtrand._rand, numpy.mtrand._rand._bit_generator]
     if not kinds:
         return None
-    found = []
+    generators = []
     for obj in gc.get_objects():
         kind = type(obj)
         if kind.__name__ == "_RandomNameSequence" and kind.__module__ == "tempfile":
             shared.append(getattr(obj, "_rng", None))
         elif issubclass(kind, kinds) and kind.__name__ != "SystemRandom":
-            found.append(obj)
-    for obj in found:
+            generators.append(obj)
+    for obj in generators:
         bits = _bits(obj)
         if any(bits is other for other in shared):
             continue
         if random is not None and isinstance(obj, random.Random):
-            how, place = trace.seeds.get(id(obj), (UNKNOWN, ""))
+            seed_source, location = trace.seeds.get(id(obj), (UNKNOWN, ""))
         elif _has_seed(bits):
             continue
         else:
             entropy = getattr(getattr(bits, "_seed_seq", None), "entropy", None)
-            place = trace.entropy.get(entropy or 0, "")
-            how = ENTROPY if entropy in trace.entropy and _follows_seed(bits) else UNKNOWN
-        if how == UNKNOWN:
-            return f"{type(obj).__module__}.{type(obj).__qualname__}", place
-        if how == ENTROPY:
+            location = trace.entropy.get(entropy or 0, "")
+            seed_source = ENTROPY if entropy in trace.entropy and _follows_seed(bits) else UNKNOWN
+        if seed_source == UNKNOWN:
+            return f"{type(obj).__module__}.{type(obj).__qualname__}", location
+        if seed_source == ENTROPY:
             _unseeded.append(obj)
     return None
 

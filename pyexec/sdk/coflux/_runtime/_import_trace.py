@@ -29,7 +29,7 @@ class ImportTrace:
         self.seeds: dict[int, tuple[int, str]] = {}  # how and where, by id of the random.Random
         self.entropy: dict[int, str] = {}  # where numpy got each seed from the operating system
         self._sample = sample
-        self._places: dict[object, str] = dict.fromkeys(sample(), "")
+        self._locations: dict[object, str] = dict.fromkeys(sample(), "")
         self._visited: set[tuple[str, int]] = set()
         self._line = ""
         self._library = ""  # the first one that the current line has called
@@ -43,7 +43,7 @@ class ImportTrace:
 
     def place(self, resource: object) -> str:
         """Returns where a resource was created, or ""."""
-        return self._places.get(resource, "")
+        return self._locations.get(resource, "")
 
     def _here(self) -> str:
         if self._line and self._library:
@@ -52,7 +52,9 @@ class ImportTrace:
 
     def _attribute(self) -> None:
         try:
-            self._places = {key: self._places.get(key, self._here()) for key in self._sample()}
+            self._locations = {
+                key: self._locations.get(key, self._here()) for key in self._sample()
+            }
         except OSError:  # out of descriptors, which must not fail the user's line
             pass
 
@@ -71,8 +73,8 @@ class ImportTrace:
         if code.co_name == "getrandbits":
             return self._on_entropy
         variables = frame.f_locals
-        how = UNKNOWN if code.co_name == "setstate" else _classify(variables.get("a"), frame)
-        self.seeds[id(variables.get("self"))] = (how, self._here())
+        source = UNKNOWN if code.co_name == "setstate" else _classify(variables.get("a"), frame)
+        self.seeds[id(variables.get("self"))] = (source, self._here())
         return None
 
     def _on_line(self, frame: FrameType, event: str, arg: Any) -> Any:

@@ -37,9 +37,9 @@ def hint(exc: ModuleNotFoundError) -> str:
         if importlib.util.find_spec("pip")
         else f"uv pip install --python {sys.executable}"
     )
-    reason = os.environ.get("COFLUX_PYTHON_BECAUSE")
-    chosen = f", because {reason}" if reason else ""
+    reason = os.environ.get("COFLUX_PYTHON_REASON")
+    explanation = f", because {reason}" if reason else ""
     return (
-        f"Tasks run with {sys.executable}{chosen}. If {exc.name} is a package, install it there"
+        f"Tasks run with {sys.executable}{explanation}. If {exc.name} is a package, install it there"
         f" with: {install} {package}"
     )

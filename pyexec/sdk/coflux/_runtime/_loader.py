@@ -45,12 +45,12 @@ def load(name: str) -> None:
         _directory = visited[-1]
 
 
-def load_here(name: str) -> None:
+def load_timed(name: str) -> None:
     """Imports a module unless the fork server already has, and measures the time."""
     global _seconds
-    known, started = name in sys.modules, time.monotonic()
+    already_loaded, started = name in sys.modules, time.monotonic()
     load(name)
-    if not known:
+    if not already_loaded:
         _seconds = time.monotonic() - started
 
 
@@ -65,9 +65,9 @@ def directory() -> str:
 
 
 def _file(name: str) -> str:
-    known = getattr(sys.modules.get(name), "__file__", None) or _snapshot.file(name)
-    if known:
-        return known
+    known_path = getattr(sys.modules.get(name), "__file__", None) or _snapshot.file(name)
+    if known_path:
+        return known_path
     path = name.replace(".", os.sep)
     for entry in sys.path:
         for file in (os.path.join(entry, path, "__init__.py"), os.path.join(entry, path + ".py")):

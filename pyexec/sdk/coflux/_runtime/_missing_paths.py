@@ -57,7 +57,7 @@ def end() -> dict[str, bool]:
     """
     global _directory
     directory, _directory = _directory, ""
-    found = {}
+    missing = {}
     for path, listed in _missed.items():
         if (
             path == "."
@@ -65,35 +65,35 @@ def end() -> dict[str, bool]:
             or path != "."
             and not os.path.lexists(os.path.join(directory, path))
         ):
-            found[path] = listed
+            missing[path] = listed
     _missed.clear()
-    return found
+    return missing
 
 
 class _Recorder:
     """Wraps a built-in function. Unlike a Python function, it does not bind as a method."""
 
-    def __init__(self, function: Callable[..., Any], module: str, lists: bool = False) -> None:
+    def __init__(self, function: Callable[..., Any], module: str, is_listing: bool = False) -> None:
         # inspect reads the signature from __wrapped__.
-        self.__wrapped__, self._lists = function, lists
+        self.__wrapped__, self._is_listing = function, is_listing
         self.__name__ = self.__qualname__ = function.__name__
         self.__module__, self.__doc__ = module, function.__doc__
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         try:
-            found = self.__wrapped__(*args, **kwargs)
+            result = self.__wrapped__(*args, **kwargs)
         except (FileNotFoundError, NotADirectoryError):
             if _directory:
                 _record(args[0] if args else next(iter(kwargs.values()), None), kwargs)
             raise
         if _directory and (
-            found is False
-            or self._lists
+            result is False
+            or self._is_listing
             and _is_working_directory(args[0] if args else ".")
             and _is_empty(_directory)
         ):
             _record(args[0] if args else ".", kwargs)
-        return found
+        return result
 
     def __reduce__(self) -> str:
         return self.__name__
@@ -108,7 +108,7 @@ def _record(path: Any, kwargs: dict[str, Any]) -> None:
             return
     except (OSError, TypeError):
         return
-    listed = _is_listed()
+    listed = _called_by_listing()
     if os.path.isabs(path):
         deployed = os.environ.get("COFLUX_DEPLOYED")
         if (
@@ -125,7 +125,7 @@ def _record(path: Any, kwargs: dict[str, Any]) -> None:
     _missed[path] = listed or _missed.get(path, False)
 
 
-def _is_listed() -> bool:
+def _called_by_listing() -> bool:
     frame = sys._getframe(2)
     for _ in range(6):
         if frame is None:

@@ -18,7 +18,7 @@ _HARD = 2  # omp_pause_hard
 _STACK = 4096  # an idle thread has a shallow stack
 
 
-def end_threads() -> bool:
+def stop_openmp_threads() -> bool:
     """Stops the threads, which the library restarts on demand. Returns False if some remain."""
     copies = _copies()
     return all([_pause(path) or not _has_threads(ranges) for path, ranges in copies.items()])

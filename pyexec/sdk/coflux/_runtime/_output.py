@@ -1,6 +1,6 @@
 """Captures sys.stdout and sys.stderr: complete lines become log messages, in order with requests.
 
-Python's logging also writes here, from level INFO unless user code sets another.
+Python's logging also writes here, at level INFO and above unless user code sets another level.
 
 The engine captures all other output (subprocesses, C code, raw writes) at descriptors 1 and 2.
 Messages of forked children, and those after the result, take that path too.
@@ -30,7 +30,7 @@ LINE_LIMIT = 65536
 
 # The prefix of a message in the captured output, its max length, and the chunk size of longer ones.
 MARK = b"\x1ecoflux "
-MARKED_LIMIT, PIECE = 60000, 8192
+MARKED_LIMIT, CHUNK_SIZE = 60000, 8192
 
 # A progress bar redraws several times a second. It is logged at this interval, and at the end.
 PROGRESS_INTERVAL = 10.0
@@ -60,10 +60,10 @@ def install(context: Context | None) -> None:
     err = Output(context, 3, sys.__stderr__, "<stderr>")  # type: ignore[arg-type]
     sys.stdout, sys.stderr = out, err
     _outputs[:] = [out, err]
-    _import_hooks.Watcher(("logging",), _log_from_info)
+    _import_hooks.Watcher(("logging",), _set_default_log_level)
 
 
-def _log_from_info(_: str, logging: Any) -> None:
+def _set_default_log_level(_: str, logging: Any) -> None:
     """Lowers the default log level to INFO, before user code can set its own."""
     if logging.root.level == logging.WARNING:
         logging.root.setLevel(logging.INFO)
@@ -92,9 +92,11 @@ def mark(messages: list[dict[str, Any]]) -> None:
             lines.append(line)
             continue
         text = message["template"] or ""
-        for start in range(0, len(text), PIECE):
+        for start in range(0, len(text), CHUNK_SIZE):
             lines.append(
-                _json.dumps({"level": message["level"], "template": text[start : start + PIECE]})
+                _json.dumps(
+                    {"level": message["level"], "template": text[start : start + CHUNK_SIZE]}
+                )
             )
     for output in reversed(_outputs):
         if output._captured():
@@ -215,7 +217,7 @@ class Output(io.TextIOBase):
         if not isinstance(number, int) or not isinstance(name, str):
             return self._level, {}
         level = 5 if number >= 40 else 4 if number >= 30 else 2 if number >= 20 else 0
-        # "{logger}" would be taken for a placeholder.
+        # "{logger}" would be mistaken for a placeholder.
         redundant = name == "root" or name in text or "{logger}" in text
         return level, {} if redundant else {"logger": name}
 

@@ -94,21 +94,21 @@ def _seen(previous: dict[str, int], present: Iterable[str], remember: int) -> di
 
 
 def _call_trigger(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]:
-    found = source.fn(state) if source.has_state else source.fn()
-    if hasattr(found, "cr_await") or hasattr(found, "ag_frame"):
+    result = source.fn(state) if source.has_state else source.fn()
+    if hasattr(result, "cr_await") or hasattr(result, "ag_frame"):
         import asyncio
 
-        found = asyncio.run(_awaited(found))
-    if found is None:
+        result = asyncio.run(_awaited(result))
+    if result is None:
         return []
-    if not isinstance(found, (Sequence, Set, Iterator, KeysView, ValuesView)) or isinstance(
-        found, (str, bytes, bytearray)
+    if not isinstance(result, (Sequence, Set, Iterator, KeysView, ValuesView)) or isinstance(
+        result, (str, bytes, bytearray)
     ):
         raise TypeError(
-            f"{source.__name__}() must return a list of events, not {type(found).__name__}: use"
+            f"{source.__name__}() must return a list of events, not {type(result).__name__}: use"
             " [event] for a single one"
         )
-    events = list(islice(found, MAX_EVENTS + 1))
+    events = list(islice(result, MAX_EVENTS + 1))
     if len(events) > MAX_EVENTS:
         raise ValueError(
             f"{source.__name__}() returned more than {MAX_EVENTS:,} events: return the first ones,"
@@ -117,8 +117,8 @@ def _call_trigger(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]
     return events
 
 
-async def _awaited(found: Any) -> Any:
-    return await found if hasattr(found, "cr_await") else [event async for event in found]
+async def _awaited(result: Any) -> Any:
+    return await result if hasattr(result, "cr_await") else [event async for event in result]
 
 
 def _batches(events: list[Any], batch: int) -> Iterable[Any]:

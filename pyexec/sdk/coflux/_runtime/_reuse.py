@@ -47,12 +47,12 @@ _handler: Callable[[int], Any] = getattr(signal, "_signal").getsignal
 
 
 class Process:
-    def __init__(self, home: str, temporary: str | None, verbose: bool) -> None:
+    def __init__(self, home: str, temp_dir: str | None, verbose: bool) -> None:
         self.home = home  # the working directory at import time
         self._verbose = verbose  # log why the process is not reused
         self._threads = _thread._count()  # started by imports
-        self._temporary = temporary
-        self._changed = 0  # the temporary directory's mtime at the last check
+        self._temp_dir = temp_dir
+        self._temp_mtime = 0  # the temporary directory's mtime at the last check
         self._environment = dict(_variables())
         self._streams = sys.stdout, sys.stderr
         self._handlers = [_handler(number) for number in _SIGNALS]
@@ -116,16 +116,16 @@ class Process:
         return ""
 
     def _has_too_many_temp_files(self) -> bool:
-        if not self._temporary:
+        if not self._temp_dir:
             return False
         try:
-            changed = os.stat(self._temporary).st_mtime_ns
-            if changed == self._changed:
+            mtime = os.stat(self._temp_dir).st_mtime_ns
+            if mtime == self._temp_mtime:
                 return False
-            self._changed = changed
+            self._temp_mtime = mtime
             paths = [
                 os.path.join(folder, name)
-                for folder, _, names in os.walk(self._temporary)
+                for folder, _, names in os.walk(self._temp_dir)
                 for name in names
             ]
             return (
@@ -149,10 +149,10 @@ class Process:
             for name in set(os.environ) - set(original):
                 del os.environ[name]
             os.environ.update(original)
-        for generator, (_, put) in _GENERATORS.items():
+        for generator, (_, setter) in _GENERATORS.items():
             module: Any = sys.modules.get(generator)
             if generator in self._seeded:
-                getattr(module, put)(self._seeded[generator])
+                getattr(module, setter)(self._seeded[generator])
             elif module is not None:
                 # seed() without an argument reads 2,500 bytes, and takes ten times as long.
                 seed = os.urandom(16)

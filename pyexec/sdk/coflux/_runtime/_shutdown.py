@@ -45,7 +45,7 @@ def exit_process(context: Context | None = None) -> None:
         running = streams.drain(MIN_LINGER)
         if running and context is not None:
             text = (
-                f"the generator of the stream {', '.join(running)} was terminated because it was"
+                f"the generator of stream {', '.join(running)} was terminated because it was"
                 f" still running {MIN_LINGER:.0f} s after its stream closed"
             )
             _output.mark([context.message(4, text, {})])

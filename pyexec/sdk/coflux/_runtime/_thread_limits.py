@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 _VARIABLE = "OMP_NUM_THREADS"  # also read by OpenBLAS, MKL, NumExpr and PyTorch
 # LOKY_MAX_CPU_COUNT is read by joblib.
-_OTHERS = ("POLARS_MAX_THREADS", "RAYON_NUM_THREADS", "LOKY_MAX_CPU_COUNT")
+_OTHER_VARIABLES = ("POLARS_MAX_THREADS", "RAYON_NUM_THREADS", "LOKY_MAX_CPU_COUNT")
 
 # Variables that take precedence over _VARIABLE, with a part of their library's function names.
 _OVERRIDES = {
@@ -33,16 +33,16 @@ _FUNCTIONS = [
     ("omp_get_max_threads", "omp_set_num_threads"),
     ("MKL_Get_Max_Threads", "MKL_Set_Num_Threads"),
 ] + [
-    (f"{first}openblas_get_num_threads{last}", f"{first}openblas_set_num_threads{last}")
-    for first in ("", "scipy_")
-    for last in ("", "64_")
+    (f"{prefix}openblas_get_num_threads{suffix}", f"{prefix}openblas_set_num_threads{suffix}")
+    for prefix in ("", "scipy_")
+    for suffix in ("", "64_")
 ]
 
 
 def apply(cpus: float) -> None:
     """Limits the thread pools, except for libraries whose variable is already set."""
     threads = max(1, -int(-cpus // 1))
-    for variable in _OTHERS:
+    for variable in _OTHER_VARIABLES:
         os.environ.setdefault(variable, str(threads))
     if _VARIABLE in os.environ:
         return
@@ -51,19 +51,19 @@ def apply(cpus: float) -> None:
         if not os.path.basename(path).startswith(_LIBRARIES):
             continue
         library = _loaded(path)
-        for get, put in _FUNCTIONS:
+        for get, setter in _FUNCTIONS:
             if any(part in get and os.environ.get(name) for name, part in _OVERRIDES.items()):
                 continue
             if (
                 hasattr(library, get)
-                and hasattr(library, put)
+                and hasattr(library, setter)
                 and getattr(library, get)() > threads
             ):
-                getattr(library, put)(threads)
+                getattr(library, setter)(threads)
 
 
 def _loaded(path: str) -> Any:
-    """Returns a handle of a loaded library, even if its file has since been moved or removed."""
+    """Returns a handle to a loaded library, even if its file has since been moved or removed."""
     import ctypes
 
     path = path.removesuffix(" (deleted)")

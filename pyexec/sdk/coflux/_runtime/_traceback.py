@@ -21,9 +21,9 @@ def text(exc: BaseException) -> str:
     A remote error's traceback continues with its frames in the other execution.
     """
     _snapshot.prime_lines(_files(exc, set()))
-    found = "".join(_lines(exc, set()))
-    if '  File "' in found:
-        return found
+    formatted = "".join(_lines(exc, set()))
+    if '  File "' in formatted:
+        return formatted
     last = traceback.extract_tb(exc.__traceback__)[-1:]
     if last and last[0].filename.startswith(ROOT) and (last[0].line or "").startswith("raise "):
         # This package raised it, for example for a bad return value, so the message suffices.

@@ -23,7 +23,7 @@ _CLOCK_MARGIN = 1.0
 
 
 class PackagesChanged(RuntimeError):
-    """Not an ImportError, which libraries would take for a missing optional dependency."""
+    """Not an ImportError, which libraries would mistake for a missing optional dependency."""
 
 
 class _Guard:
@@ -47,16 +47,16 @@ class _Guard:
         if not head.endswith(("site", "dist")):
             return spec
         try:
-            found = os.stat(file)
+            info = os.stat(file)
         except OSError:  # in an archive, or just removed
             return spec
-        if found.st_ctime >= self._started and target is None:
+        if info.st_ctime >= self._started and target is None:
             self._verify(name, [parent])
             directory = (head, _identify(head + marker))
             if directory != self._verified:
                 self._verify(name, list(self._files))
                 self._verified = directory
-        self._files[name] = (file, _identity(found))
+        self._files[name] = (file, _identity(info))
         return spec
 
     def _verify(self, wanted: str, names: Iterable[str]) -> None:
@@ -72,9 +72,9 @@ class _Guard:
                     )
 
 
-def _identity(found: os.stat_result) -> tuple[int, ...]:
+def _identity(info: os.stat_result) -> tuple[int, ...]:
     # Without the ctime, which changes when uv links the file into another environment.
-    return found.st_ino, found.st_mtime_ns, found.st_size
+    return info.st_ino, info.st_mtime_ns, info.st_size
 
 
 def _identify(path: str) -> tuple[int, ...]:

@@ -16,7 +16,7 @@ RUNS = 12
 
 
 @task()
-def nothing() -> None:
+def noop() -> None:
     pass
 
 
@@ -31,7 +31,7 @@ def run() -> None:
         message = {
             "execution_id": "R:0:0",
             "module": __name__,
-            "target": "nothing",
+            "target": "noop",
             "arguments": [],
             "working_dir": ".",
             "values_dir": "/",

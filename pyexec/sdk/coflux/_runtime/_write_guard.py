@@ -120,11 +120,12 @@ class _ShadowFile(io.FileIO):
 
 def _has_content(file: Any) -> bool:
     try:
-        found = os.stat(file)
+        info = os.stat(file)
     except (OSError, ValueError, TypeError):
         return False
-    return stat.S_ISREG(found.st_mode) and found.st_size > 0
+    return stat.S_ISREG(info.st_mode) and info.st_size > 0
 
 
 def _present() -> Any:
+    """Returns the current open(). Stored pickles refer to this function by name."""
     return io.open

@@ -56,7 +56,7 @@ def key(
 
     pickled holds the ids of the parts that are sent as pickles. Dict order and the sharing of
     mutable objects affect the key only within those parts. Returns None for a value that cannot be
-    walked, such as a deeply nested one; its ordinary key is used instead.
+    walked, such as a deeply nested one; its regular key is used instead.
     """
     walker = _Walker(pickled, paths)
     try:
@@ -73,7 +73,7 @@ def _shorten(data: bytes) -> bytes:
     return data if len(data) <= _INLINE else b"#" + _wire.sha256(data).encode()
 
 
-def _is_a(kind: type, module: str, name: str) -> bool:
+def _is_subclass(kind: type, module: str, name: str) -> bool:
     """Like issubclass, without importing the module."""
     base = getattr(sys.modules.get(module), name, None)
     return isinstance(base, type) and issubclass(kind, base)
@@ -83,7 +83,9 @@ def _is_immutable(kind: Any) -> bool:
     params = getattr(kind, "__dataclass_params__", None)
     if params is not None and params.frozen and params.eq:
         return True
-    return any(_is_a(kind, module, name) for module, names in _IMMUTABLE.items() for name in names)
+    return any(
+        _is_subclass(kind, module, name) for module, names in _IMMUTABLE.items() for name in names
+    )
 
 
 class _Walker:
@@ -181,7 +183,7 @@ class _Walker:
         return _node(
             "dict",
             self._sequence("keys", keys),
-            self._sequence("values", [value[each] for each in keys]),
+            self._sequence("values", [value[name] for name in keys]),
         )
 
     def _set(self, items: Collection[Any]) -> bytes:
@@ -214,18 +216,18 @@ class _Walker:
             reduced = registered(value) if registered else value.__reduce_ex__(4)
         if isinstance(reduced, str):
             return self._global(getattr(value, "__module__", None) or kind.__module__, reduced)
-        make, arguments, state, items, pairs, setter = (*reduced, None, None, None, None)[:6]
+        constructor, arguments, state, items, pairs, setter = (*reduced, None, None, None, None)[:6]
         if kind.__module__.startswith("pandas."):
             state = _without_cache(state)
         if (
             pairs is not None
             and not self._in_pickle
-            and not _is_a(kind, "collections", "OrderedDict")
+            and not _is_subclass(kind, "collections", "OrderedDict")
         ):
             pairs = sorted(pairs, key=lambda pair: self._rank(pair[0]))
         return _node(
             "object",
-            self._function(make),
+            self._function(constructor),
             self.encode(arguments),
             self._dict(state) if type(state) is dict else self.encode(state),
             items is not None and self._sequence("items", list(items)),
@@ -249,17 +251,19 @@ class _Walker:
             if kind.__reduce__ not in (set.__reduce__, frozenset.__reduce__):
                 return None
             return self._set(value), self.encode(value.__reduce_ex__(4)[2:])
-        if kind.__module__ in ("pathlib", "pathlib._local") and _is_a(kind, "pathlib", "PurePath"):
+        if kind.__module__ in ("pathlib", "pathlib._local") and _is_subclass(
+            kind, "pathlib", "PurePath"
+        ):
             return [self.encode(str(value))]
-        if _is_a(kind, "enum", "Enum"):
+        if _is_subclass(kind, "enum", "Enum"):
             return self.encode(value.name), self.encode(value.name or value.value)
-        if _is_a(kind, "coflux._streams", "Stream"):
+        if _is_subclass(kind, "coflux._streams", "Stream"):
             return [self.encode(value._wire())]
         if kind is getattr(sys.modules.get("pandas"), "DataFrame", None):
             numpy = sys.modules["numpy"]
             columns = (
-                each.to_numpy() if isinstance(each.dtype, numpy.dtype) else each.array
-                for _, each in value.items()
+                column.to_numpy() if isinstance(column.dtype, numpy.dtype) else column.array
+                for _, column in value.items()
             )
             flags = value.flags.allows_duplicate_labels
             return [

@@ -35,9 +35,9 @@ def serialize(
     """Returns the wire value. Fragments and large payloads are written to new files in directory.
 
     source: the prefix of error messages, for example "rows() returned".
-    keyed: adds the key by which a cache finds equal values.
+    keyed: adds the key that a cache uses to match equal values.
     shown: the value is for display only, so unpicklable values are replaced by their repr.
-    canonical: adds a canonical key if the ordinary one is unstable or contains one of paths.
+    canonical: adds a canonical key if the regular key is unstable or contains one of paths.
     """
     files = sys.modules.get("coflux._files")
     if files is not None and not shown and files.uploader.get() is None:
@@ -70,8 +70,8 @@ def serialize(
     ):
         from coflux._serialization import _canonical
 
-        if found := _canonical.key(value, () if encoder.key_bytes else encoder.referred, paths):
-            wire["canonical"], wire["local"] = found
+        if result := _canonical.key(value, () if encoder.key_bytes else encoder.referred, paths):
+            wire["canonical"], wire["local"] = result
     if encoder.notes:  # notes are not part of the key
         for reference, notes in encoder.notes:
             reference.update(notes)
@@ -108,13 +108,13 @@ def notes_in(value: Any) -> dict[int, dict[str, Any]]:
     """Returns the references in a value's JSON that have provenance or are a File, by index."""
     if isinstance(value, dict) and value.get("type") == "ref":
         return {value["index"]: value} if value.get("made") or value.get("file") else {}
-    found = {}
+    notes = {}
     for part in (
         value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
     ):
         if isinstance(part, (dict, list)):
-            found.update(notes_in(part))
-    return found
+            notes.update(notes_in(part))
+    return notes
 
 
 def decode(value: Any, references: References) -> Any:
@@ -166,12 +166,12 @@ def _ref(value: dict[str, Any], references: References) -> Any:
 def _temporal(value: dict[str, Any], references: References) -> Any:
     import datetime
 
-    found = parse_temporal(value["value"], getattr(datetime, value["type"]))
+    parsed = parse_temporal(value["value"], getattr(datetime, value["type"]))
     if value.get("zone"):
         import zoneinfo
 
-        found = found.replace(tzinfo=zoneinfo.ZoneInfo(value["zone"]))
-    return found.replace(fold=1) if value.get("fold") else found
+        parsed = parsed.replace(tzinfo=zoneinfo.ZoneInfo(value["zone"]))
+    return parsed.replace(fold=1) if value.get("fold") else parsed
 
 
 def _set(value: dict[str, Any], references: References) -> Any:

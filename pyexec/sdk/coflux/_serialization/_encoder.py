@@ -25,7 +25,7 @@ MAX_ITEMS = 250_000
 # A small pickled value also gets its repr, if that is short.
 MAX_REPR_BYTES, MAX_REPR_LENGTH = 512, 100
 
-# The packages whose tables get a preview.
+# The packages whose DataFrames get a preview.
 DATAFRAME_PACKAGES = ("pandas", "polars", "pyarrow")
 
 # Up to this size, a model's JSON is sent for display.
@@ -66,7 +66,7 @@ class Encoder:
         self.key_bytes = b""  # the key material of a value that is pickled as a whole
         self._plain = False  # key_bytes is the same in every process
         self._not_finite: dict[str, dict[str, object]] = {}
-        self._within: set[int] = set()  # the dataclasses whose fields are being encoded, by id
+        self._in_progress: set[int] = set()  # the dataclasses whose fields are being encoded, by id
 
     def encode(self, value: Any) -> object:
         kind = type(value)
@@ -75,7 +75,7 @@ class Encoder:
         for base, encode in _CONTAINERS:
             if isinstance(value, base):
                 if kind is not base:
-                    self.inexact(value)
+                    self.mark_lossy(value)
                 return encode(self, value)
         typed = self._scalar(value) or self._model(value)
         if typed:
@@ -88,17 +88,17 @@ class Encoder:
 
     def _encode_display(self, value: object, readable: object) -> object:
         """Encodes the display form of an object."""
-        if id(value) in self._within:
+        if id(value) in self._in_progress:
             raise PickleWhole  # it contains itself
         self._grow(4)
-        self.inexact(value)
-        self._within.add(id(value))
+        self.mark_lossy(value)
+        self._in_progress.add(id(value))
         try:
             encoded = self.encode(readable)
         except Exception:
             # Too large, too deep, or a part has failed. Pickling may still succeed.
             raise PickleWhole from None
-        self._within.discard(id(value))
+        self._in_progress.discard(id(value))
         return encoded
 
     def encode_top(self) -> object:
@@ -118,21 +118,21 @@ class Encoder:
                 os.unlink(reference[2])
         self.references.clear()
         self.referred.clear()
-        self._within.clear()
+        self._in_progress.clear()
         self.shared = False
         self.classes, self.reordered, self.notes, self.small = [], [], [], 0
-        return self._reference(self.top, self._all)
+        return self._reference(self.top, self._pickle_all)
 
-    def _all(self, value: Any, directory: str) -> tuple[str, str, dict[str, str]]:
+    def _pickle_all(self, value: Any, directory: str) -> tuple[str, str, dict[str, str]]:
         from coflux._serialization import _fragments
 
-        format, path, metadata = _fragments.pickled(value, directory, self._named)
+        format, path, metadata = _fragments.pickled(value, directory, self._reduce_reference)
         if not self._keyed or self._shown:
             return format, path, metadata
         self.key_bytes, self._plain = _fragments.key_bytes(value)
         return "exact", path, metadata  # "exact" fragments are not part of the key
 
-    def _named(self, value: Any) -> Any:
+    def _reduce_reference(self, value: Any) -> Any:
         """Reduces a handle or an asset, and adds a reference to it."""
         self.references.append(self._make_reference(value))
         return value.__reduce_ex__(4)
@@ -162,7 +162,7 @@ class Encoder:
         )
         return pickled or self.frozen or bool(self.classes)
 
-    def inexact(self, value: Any) -> None:
+    def mark_lossy(self, value: Any) -> None:
         """Records that the JSON does not fully describe the value."""
         if not self._keyed or self._shown:
             self.classes = [b""]
@@ -253,12 +253,12 @@ class Encoder:
                     or largest
                     or datetime.timedelta(seconds=seconds) != value
                 ):
-                    self.inexact(value)
+                    self.mark_lossy(value)
                 return {"type": "duration", "value": seconds}
         for module, name in (("decimal", "Decimal"), ("uuid", "UUID")):
             if module in sys.modules and isinstance(value, getattr(sys.modules[module], name)):
                 if type(value) is not getattr(sys.modules[module], name):
-                    self.inexact(value)
+                    self.mark_lossy(value)
                 return {"type": module, "value": str(value)}
         if "coflux._streams" in sys.modules and isinstance(
             value, sys.modules["coflux._streams"].Stream
@@ -290,7 +290,7 @@ class Encoder:
         shown = _json.loads(text.encode()) if len(text) <= MAX_DISPLAY_SIZE or self._keyed else None
         if not shown:
             return None
-        self.inexact(value)
+        self.mark_lossy(value)
         return self.encode(shown)
 
     def _temporal(self, name: str, kind: Any, value: Any) -> dict[str, object]:
@@ -305,7 +305,7 @@ class Encoder:
             or zone is not None
             and repr(zone) != repr(kind.fromisoformat(wrapper["value"]).tzinfo)
         ):
-            self.inexact(value)
+            self.mark_lossy(value)
         return wrapper
 
     def _non_finite(self, value: float) -> dict[str, object]:
@@ -335,7 +335,7 @@ class Encoder:
         except Unpicklable as exc:
             if self._shown:
                 return repr(value)
-            if self._within:
+            if self._in_progress:
                 raise PickleWhole from None  # the enclosing object may omit it when pickled
             raise TypeError(
                 f"{self.source or 'this is'} {'' if value is self.top else 'a value with '}{exc}"
@@ -343,10 +343,10 @@ class Encoder:
         self.referred[id(value)] = len(self.references), value
         wrapper = self._refer(reference)
         if reference[0] == "fragment" and reference[1] in ("pickle", "exact"):
-            self._note(wrapper, value, reference[3])
+            self._annotate(wrapper, value, reference[3])
         return wrapper
 
-    def _note(self, wrapper: dict[str, object], value: Any, size: int) -> None:
+    def _annotate(self, wrapper: dict[str, object], value: Any, size: int) -> None:
         from coflux._serialization import _package_versions
 
         notes: dict[str, object] = {}
@@ -387,7 +387,7 @@ class Encoder:
             return ["asset", value.id, *value.metadata]
         if isinstance(value, (bytes, bytearray)):
             if type(value) not in (bytes, bytearray):
-                self.inexact(value)
+                self.mark_lossy(value)
             metadata = {"type": "bytearray"} if isinstance(value, bytearray) else {}
             return self._fragment("bytes", write_file(value, self.directory, ".bin"), metadata)
         from coflux._serialization import _fragments

@@ -87,13 +87,13 @@ class EnginePaths:
         return result, local
 
     def _resolve(self) -> list[tuple[str, str]]:
-        """Returns each spelling of each directory with its name, the longest first."""
+        """Returns each spelling of each directory with its name, longest first."""
         if self._roots is None:
             names = {
-                each: name
+                spelling: name
                 for name, path in self._directories.items()
                 if path
-                for each in (path, os.path.realpath(path))
+                for spelling in (path, os.path.realpath(path))
             }
             texts = [FILE_PREFIX, *names]
             self._needles = [

@@ -104,19 +104,19 @@ def _is_model(value: object) -> bool:
     return model is not None and isinstance(value, model)
 
 
-def _dumps(value: Any, named: Callable[[Any], Any] | None = None) -> bytes:
+def _dumps(value: Any, reducer: Callable[[Any], Any] | None = None) -> bytes:
     # Protocol 5 saves a copy of a DataFrame. Cache keys depend on this choice.
     protocol = 5 if type(value).__name__ == "DataFrame" else 4
     out = io.BytesIO()
     pickler = (Pickler if "pydantic" in sys.modules else _failures.Pickler)(out, protocol)
-    if named is not None:
+    if reducer is not None:
         kinds = (
             ("coflux._handles", "Execution"),
             ("coflux._handles", "Input"),
             ("coflux._assets", "Asset"),
         )
         named_types = {
-            getattr(sys.modules[module], name): named
+            getattr(sys.modules[module], name): reducer
             for module, name in kinds
             if module in sys.modules
         }
@@ -169,11 +169,11 @@ class _ExactPickler(Pickler):
     referred: dict[int, tuple[int, object]]
 
     def persistent_id(self, obj: object) -> int | None:
-        found = self.referred.get(id(obj))
-        if found is None or "__orig_class__" in getattr(obj, "__dict__", ()):
+        entry = self.referred.get(id(obj))
+        if entry is None or "__orig_class__" in getattr(obj, "__dict__", ()):
             # A reference would lose the type argument of an Input[int].
             return None
-        return found[0]
+        return entry[0]
 
 
 def add_exact(wire: dict[str, Any], value: Any, encoder: Encoder) -> None:
@@ -248,14 +248,14 @@ def _load(data: bytes, kind: str = "", resolve: Resolver | None = None) -> Any:
 
 
 def pickled(
-    value: Any, directory: str, named: Callable[[Any], Any] | None = None
+    value: Any, directory: str, reducer: Callable[[Any], Any] | None = None
 ) -> tuple[str, str, dict[str, str]]:
     """Writes a pickle and returns its format, file and metadata, or raises Unpicklable.
 
-    named reduces handles and assets.
+    reducer is applied to handles and assets.
     """
     try:
-        data = _dumps(value, named)
+        data = _dumps(value, reducer)
     except Exception as exc:
         raise unpicklable(value, exc) from exc
     return "pickle", _wire.write_file(data, directory, ".pickle"), {"type": type(value).__name__}
@@ -311,11 +311,11 @@ def _resolve(name: str) -> Any:
             if exc.name is not None and (module == exc.name or module.startswith(exc.name + ".")):
                 continue
             raise
-        found: Any = sys.modules[module]
+        obj: Any = sys.modules[module]
         for part in parts[cut:]:
-            found = getattr(found, part, None)
-        if found is not None:
-            return found
+            obj = getattr(obj, part, None)
+        if obj is not None:
+            return obj
     raise ValueError(f"the model {name} of a value cannot be found here")
 
 

@@ -34,45 +34,45 @@ def provenance(value: Any) -> list[object] | None:
     )
 
 
-def read(load: Callable[[], Any], by: list[Any], kind: str) -> Any:
+def read(load: Callable[[], Any], origin: list[Any], kind: str) -> Any:
     """Loads a value, and raises if a version mismatch broke it or changed its shape."""
-    package, version, _, shape = by
+    package, version, _, shape = origin
     try:
         value = load()
     except Exception as exc:
         if _version(package) in ("", version):
             raise
         raise ValueError(
-            f"{_difference(by, kind)}. {str(exc)[:1].upper()}{str(exc)[1:]}. Install the same"
+            f"{_difference(origin, kind)}. {str(exc)[:1].upper()}{str(exc)[1:]}. Install the same"
             " version on both"
         ) from exc
-    here = _version(package)
-    if here in ("", version):
+    installed = _version(package)
+    if installed in ("", version):
         return value
-    text = _difference(by, kind)
+    text = _difference(origin, kind)
     if shape is not None and _shape(value, package) != shape:
         raise ValueError(
             f"{text}, which cannot read it: its shape would be {_shape(value, package)}, not"
             f" {shape}. Install the same version on both"
         )
-    _differences[text] = here.partition(".")[0] != version.partition(".")[0]
+    _differences[text] = installed.partition(".")[0] != version.partition(".")[0]
     return value
 
 
 def differences(failed: bool) -> list[str]:
     """Returns and clears the mismatches: all after a failure, otherwise only major ones."""
-    found = [text for text, is_major in _differences.items() if is_major or failed]
+    mismatches = [text for text, is_major in _differences.items() if is_major or failed]
     _differences.clear()
-    return found
+    return mismatches
 
 
-def _difference(by: list[Any], kind: str) -> str:
-    package, version, node, _ = by
-    here = os.environ.get("COFLUX_NODE", "")
+def _difference(origin: list[Any], kind: str) -> str:
+    package, version, node, _ = origin
+    this_node = os.environ.get("COFLUX_NODE", "")
     source_node = f" on node {node}" if node else ""
     return (
         f"a {kind} was created by {package} {version}{source_node}, and"
-        f" {f'node {here}' if here else 'this process'} has {package} {_version(package)}"
+        f" {f'node {this_node}' if this_node else 'this process'} has {package} {_version(package)}"
     )
 
 

@@ -1,6 +1,6 @@
 """Converts a column for types=.
 
-Each value has one interpretation (reading) per format that it fits: 1.200 has two, 2,50 has one.
+Each value has one candidate interpretation per format that it fits: 1.200 has two, 2,50 has one.
 A column's format is the one that fits all its values. If several fit and disagree, it is refused.
 """
 
@@ -16,8 +16,8 @@ from typing import Any
 
 from coflux._sheets._table import Table, quote, row_numbers
 
-# The readings of a value, by format. A value that is the same in all formats has the key _ANY.
-Readings = dict[str, Any]
+# A value's candidates, by format. A value that is the same in all formats has the key _ANY.
+Candidates = dict[str, Any]
 _ANY = ""
 
 _NUMBER_TYPES: tuple[Any, ...] = (Decimal, float, int)
@@ -136,19 +136,19 @@ def _totals(table: Table, column: str) -> Iterator[int]:
 
 def _in_one_format(
     values: dict[int, Any],
-    read: Callable[[Any], Readings],
+    read: Callable[[Any], Candidates],
     noun: str,
     cell_error: Callable[[int, str], ValueError],
 ) -> dict[int, Any]:
-    readings = {number: read(value) for number, value in values.items()}
+    candidates = {number: read(value) for number, value in values.items()}
     formats: list[str] = []
     decisive = 0  # the row that last narrowed the formats
-    for number, found in readings.items():
-        if not found:
+    for number, by_format in candidates.items():
+        if not by_format:
             raise cell_error(number, f"which is not {noun}")
-        if _ANY in found:
+        if _ANY in by_format:
             continue
-        fitting = [each for each in formats or found if each in found]
+        fitting = [name for name in formats or by_format if name in by_format]
         if not fitting:
             raise cell_error(
                 number,
@@ -158,8 +158,10 @@ def _in_one_format(
         if fitting != formats:
             formats, decisive = fitting, number
     converted = {}
-    for number, found in readings.items():
-        first, *others = [found[_ANY]] if _ANY in found else [found[each] for each in formats]
+    for number, by_format in candidates.items():
+        first, *others = (
+            [by_format[_ANY]] if _ANY in by_format else [by_format[name] for name in formats]
+        )
         for other in others:
             if other != first:
                 raise cell_error(number, _ambiguous(first, other))
@@ -167,16 +169,16 @@ def _in_one_format(
     return converted
 
 
-def _ambiguous(one: Any, other: Any) -> str:
-    if isinstance(one, date):
-        one, other = (
-            f"{day.day} {_MONTHS[day.month - 1].title()} {day.year}" for day in (one, other)
+def _ambiguous(first: Any, second: Any) -> str:
+    if isinstance(first, date):
+        first, second = (
+            f"{day.day} {_MONTHS[day.month - 1].title()} {day.year}" for day in (first, second)
         )
         return (
-            f"which can mean {one} or {other}: write the dates like 2026-12-31, or send the table"
-            " as .xlsx with date cells"
+            f"which can mean {first} or {second}: write the dates like 2026-12-31, or send the"
+            " table as .xlsx with date cells"
         )
-    small, large = sorted((Decimal(str(one)), Decimal(str(other))), key=abs)
+    small, large = sorted((Decimal(str(first)), Decimal(str(second))), key=abs)
     return (
         f"which can mean {large:.0f} or {small.normalize():f}: write the numbers without thousands"
         " separators and with two or four decimals, or send the table as .xlsx with number cells"
@@ -188,9 +190,9 @@ def _check_one_currency(
 ) -> None:
     first: tuple[int, str] | None = None
     for number, value in values.items():
-        if isinstance(value, str) and (found := _CURRENCY.search(value)):
-            first = first or (number, found[0])
-            if found[0] != first[1]:
+        if isinstance(value, str) and (match := _CURRENCY.search(value)):
+            first = first or (number, match[0])
+            if match[0] != first[1]:
                 raise cell_error(
                     number,
                     f"but row {first[0]} has {quote(values[first[0]])}: use one currency for the"
@@ -198,7 +200,7 @@ def _check_one_currency(
                 )
 
 
-def _decimals(value: Any) -> Readings:
+def _decimals(value: Any) -> Candidates:
     if type(value) is int:
         return {_ANY: Decimal(value)}
     if type(value) is float:
@@ -232,7 +234,7 @@ def _decimals(value: Any) -> Readings:
     return found
 
 
-def _floats(value: Any) -> Readings:
+def _floats(value: Any) -> Candidates:
     return (
         {_ANY: value}
         if type(value) is float
@@ -240,7 +242,7 @@ def _floats(value: Any) -> Readings:
     )
 
 
-def _integers(value: Any) -> Readings:
+def _integers(value: Any) -> Candidates:
     if isinstance(value, str) and re.search(r"\d[eE]", value):
         # Excel turns a long id into a value such as 1.23E+11, which has lost digits.
         return {}
@@ -263,7 +265,7 @@ def _has_short_year(value: Any) -> bool:
     return bool(fields) and not any(len(field) == 4 and field.isdigit() for field in fields)
 
 
-def _datetimes(value: Any) -> Readings:
+def _datetimes(value: Any) -> Candidates:
     if isinstance(value, date):
         return {_ANY: value if isinstance(value, datetime) else datetime.combine(value, time())}
     whole, fields = _date_fields(str(value))
@@ -298,9 +300,9 @@ def _datetimes(value: Any) -> Readings:
     return found
 
 
-def _time_of_day(found: re.Match[str]) -> time | None:
+def _time_of_day(match: re.Match[str]) -> time | None:
     """Returns the time in a match of _TIME: midnight if there is none, None if it is invalid."""
-    hour, half, zone = int(found["hour"] or 0), (found["half"] or "").upper(), found["zone"]
+    hour, half, zone = int(match["hour"] or 0), (match["half"] or "").upper(), match["zone"]
     if half and not 1 <= hour <= 12:
         return None
     digits = re.sub("[^0-9]", "", zone or "").ljust(4, "0")
@@ -308,37 +310,37 @@ def _time_of_day(found: re.Match[str]) -> time | None:
     try:
         return time(
             hour % 12 + 12 * (half == "PM") if half else hour,
-            int(found["minute"] or 0),
-            int(found["second"] or 0),
-            int((found["fraction"] or "")[:6].ljust(6, "0")),
+            int(match["minute"] or 0),
+            int(match["second"] or 0),
+            int((match["fraction"] or "")[:6].ljust(6, "0")),
             timezone(-offset if zone[0] == "-" else offset) if zone else None,
         )
     except ValueError:
         return None
 
 
-def _dates(value: Any) -> Readings:
+def _dates(value: Any) -> Candidates:
     return {key: moment.date() for key, moment in _datetimes(value).items()}
 
 
-def _times(value: Any) -> Readings:
-    found = re.fullmatch(_TIME, value, re.IGNORECASE | re.ASCII) if isinstance(value, str) else None
-    clock = _time_of_day(found) if found else value
+def _times(value: Any) -> Candidates:
+    match = re.fullmatch(_TIME, value, re.IGNORECASE | re.ASCII) if isinstance(value, str) else None
+    clock = _time_of_day(match) if match else value
     return {_ANY: clock} if isinstance(clock, time) else {}
 
 
-def _booleans(value: Any) -> Readings:
+def _booleans(value: Any) -> Candidates:
     word = str(value).lower()
     return {_ANY: _BOOLEANS[word]} if word in _BOOLEANS else {}
 
 
-def _strings(value: Any) -> Readings:
+def _strings(value: Any) -> Candidates:
     if isinstance(value, datetime) and value.time() == time():
         value = value.date()
     return {_ANY: f"{Decimal(f'{value:.15g}'):f}" if type(value) is float else str(value)}
 
 
-_TYPES: dict[Any, tuple[Callable[[Any], Readings], str]] = {
+_TYPES: dict[Any, tuple[Callable[[Any], Candidates], str]] = {
     Decimal: (_decimals, "a number"),
     float: (_floats, "a number"),
     int: (_integers, "a whole number"),

@@ -154,12 +154,12 @@ def _has_stray_quote(record: _Record, field: re.Pattern[str], separator: str, wi
     quotes = record.text.count('"')
     if not quotes or quotes % 2 == 0 and len(record.cells) >= width and not _spans_lines(record):
         return False
-    for found in field.finditer(record.text):
-        quoted = found["quoted"]
-        if quoted is None or found["closed"] and not found["rest"].strip():
+    for match in field.finditer(record.text):
+        quoted = match["quoted"]
+        if quoted is None or match["closed"] and not match["rest"].strip():
             continue
         if (
-            not found["closed"]
+            not match["closed"]
             or _LINE_BREAK.search(quoted)
             or separator in quoted
             and len(record.cells) < width

@@ -20,7 +20,7 @@ UNDECODABLE = "\udfff"
 codecs.register_error("coflux.mark", lambda error: (UNDECODABLE, getattr(error, "end")))
 
 _WESTERN = "cp1252"
-_OTHERS = (
+_OTHER_ENCODINGS = (
     "cp1250 cp1251 cp1253 cp1254 cp1255 cp1256 cp1257 cp874 cp932 cp949 cp950 gb18030 iso8859-2"
     " iso8859-15 koi8-r cp850 cp852 cp866 mac-roman".split()
 )
@@ -35,7 +35,7 @@ _SAVE_AS = 'save the file as "CSV UTF-8" or as .xlsx'
 _MIN_WORDS, _MIN_LEAD, _MIN_LEAD_OVER_WESTERN = 8, 1.1, 3
 
 # The fraction of non-ASCII words that must be implausible for text to count as garbled.
-_GARBLED_SHARE = 0.05
+_GARBLED_FRACTION = 0.05
 
 # The letters of Windows-1252 that occur together in the words of one language.
 _ALPHABETS = {
@@ -129,9 +129,9 @@ def _unicode_encoding(data: bytes) -> str | None:
     for bom, encoding in _BOMS.items():
         if data.startswith(bom):
             return encoding
-    even, implausible = data[0:4096:2].count(0), data[1:4096:2].count(0)
-    if max(even, implausible) > 4 * min(even, implausible) + min(len(data), 4096) // 50 + 1:
-        return "utf-16-le" if implausible > even else "utf-16-be"
+    even, odd = data[0:4096:2].count(0), data[1:4096:2].count(0)
+    if max(even, odd) > 4 * min(even, odd) + min(len(data), 4096) // 50 + 1:
+        return "utf-16-le" if odd > even else "utf-16-be"
     return "utf-8" if not data.isascii() and UNDECODABLE not in _decode(data, "utf-8") else None
 
 
@@ -147,7 +147,7 @@ def _is_mostly_utf8(table: Table | None) -> bool:
     """Reports whether the values decoded as UTF-8 really are UTF-8, apart from a few bytes."""
     cells = {cell for _, cell in _cells(table)}
     intact = [cell for cell in cells if UNDECODABLE not in cell and _LIKELY_UTF8.search(cell)]
-    # Asian encodings match by chance now and then, but never with Latin letters.
+    # Asian encodings occasionally match by chance, but never with Latin letters.
     return len(intact) * 3 > len(cells) or any(
         re.search("[a-z]{2}[À-ÿ]|[À-ÿ][a-z]{2}", cell) for cell in intact
     )
@@ -191,22 +191,22 @@ def _check_western(name: str, data: bytes, table: Table, parse: Parse) -> Table:
             f" {quote(cell)}, {_SAVE_AS}."
         )
         return other
-    if undefined or implausible and len(implausible) >= _GARBLED_SHARE * len(words):
+    if undefined or implausible and len(implausible) >= _GARBLED_FRACTION * len(words):
         number, cell = words[(undefined or implausible)[0]]
         raise ValueError(
             f"Row {number} of {name} would be read as {quote(cell)}, because the file's encoding is"
             f" not known: {_SAVE_AS}."
         )
-    doubtful = [words[word] for word in implausible]
+    suspect = [words[word] for word in implausible]
     if other is not None:
-        doubtful += [
+        suspect += [
             (number, cell)
             for number, cell in _cells(table)
             if cell not in other.rows.get(number, {}).values()
         ]
-    if doubtful:
+    if suspect:
         table.warnings.append(
-            f"Row {doubtful[0][0]} of {name} was read as {quote(doubtful[0][1])}: if that is"
+            f"Row {suspect[0][0]} of {name} was read as {quote(suspect[0][1])}: if that is"
             f" garbled, {_SAVE_AS}."
         )
     return table
@@ -216,7 +216,7 @@ def _by_headings(name: str, data: bytes, parse: Parse) -> Table | None:
     """Reads a file in the encoding that yields its headings, such as Částka or Сумма."""
     tables = {
         encoding: table
-        for encoding in _OTHERS
+        for encoding in _OTHER_ENCODINGS
         if (table := parse(_decode(data, encoding))) is not None
     }
     if not tables:
@@ -271,18 +271,18 @@ def _detect(data: bytes) -> str | None:
         return None
     sample = b" ".join(words[:5000])
     try:
-        found = chardet.detect_all(
+        results = chardet.detect_all(
             sample,
             ignore_threshold=True,
-            include_encodings=[_WESTERN, *_OTHERS],
+            include_encodings=[_WESTERN, *_OTHER_ENCODINGS],
             compat_names=False,
         )
     except TypeError:  # an older chardet, installed by another package
         return None
     guesses = [
-        (codecs.lookup(each["encoding"]).name, each["confidence"])
-        for each in found
-        if each["encoding"]
+        (codecs.lookup(result["encoding"]).name, result["confidence"])
+        for result in results
+        if result["encoding"]
     ]
     if not guesses:
         return None

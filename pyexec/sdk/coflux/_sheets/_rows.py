@@ -47,7 +47,7 @@ def rows(
         _column_types.convert(table, column, kind)
     _column_types.warn_about_totals(table, types)
     for warning in table.warnings:
-        # node/api/deskwarnings.go finds the warnings in the log by this value.
+        # node/api/deskwarnings.go uses this value to find the warnings in the log.
         _context.logger().log(_WARNING, warning, {"shown_to": "sender"})
     return [*table.rows.values()]
 
@@ -76,7 +76,7 @@ def _require_openpyxl(name: str) -> None:
     try:
         __import__("openpyxl")
     except ImportError:
-        # Names the package, not the extra: nodes provide their own coflux, which pip does not know.
+        # Names the package, not the extra: nodes provide their own coflux, which pip cannot see.
         raise ImportError(
             f"{name} is a workbook, and rows() needs the openpyxl package to read it: add it to"
             " the project's requirements and deploy again, or run 'pip install openpyxl' for the"

@@ -111,15 +111,15 @@ class _Merges:
     """Finds the merged range, of any size, that covers a cell as rows are visited in order."""
 
     def __init__(self, merges: list[Merge]) -> None:
-        self._ahead = sorted(merges, key=lambda merge: -merge.top)
+        self._upcoming = sorted(merges, key=lambda merge: -merge.top)
         self._ends: list[tuple[int, Merge]] = []
         self.current: list[Merge] = []  # the ranges that cross the row, from left to right
 
     def advance(self, row: int) -> None:
         while self._ends and self._ends[0][0] < row:
             del self.current[bisect.bisect_left(self.current, heapq.heappop(self._ends)[1])]
-        while self._ahead and self._ahead[-1].top <= row:
-            if (merge := self._ahead.pop()).bottom >= row:
+        while self._upcoming and self._upcoming[-1].top <= row:
+            if (merge := self._upcoming.pop()).bottom >= row:
                 bisect.insort(self.current, merge)
                 heapq.heappush(self._ends, (merge.bottom, merge))
 

@@ -98,7 +98,7 @@ class Workbook:
         """Reads a sheet. With max_row, it stops at that row and does not read merged ranges."""
         parser = WorkSheetParser(None, self._strings, data_only=True, epoch=self._epoch)
         parser.date_formats, parser.timedelta_formats = self._formats
-        found = Cells()
+        cells = Cells()
         zeros, calculated = [], False
         for name, element in self._elements(sheet.part, "c", "mergeCell", opening="row"):
             if name == "row":
@@ -109,23 +109,23 @@ class Workbook:
                 if max_row is not None and parser.row_counter > max_row:
                     break
                 if element.get("hidden") in _TRUE:
-                    found.hidden_rows.add(parser.row_counter)
+                    cells.hidden_rows.add(parser.row_counter)
             elif name == "mergeCell":
-                found.merges.append(Merge(*map(int, range_boundaries(element.attrib["ref"]))))
+                cells.merges.append(Merge(*map(int, range_boundaries(element.attrib["ref"]))))
             else:
                 row, column, value, is_formula = _cell(parser, element)
                 if value is not None:
-                    found.rows.setdefault(row, {})[column] = value
+                    cells.rows.setdefault(row, {})[column] = value
                 if is_formula and type(value) is int and value == 0:
                     zeros.append((row, column))
                 elif is_formula:
                     calculated = True
         if self._recalculates and not calculated:  # XlsxWriter stores 0 for every formula
             for row, column in zeros:
-                found.rows[row][column] = UNCALCULATED
+                cells.rows[row][column] = UNCALCULATED
         elif self._recalculates:
-            found.doubtful.update(zeros)
-        return found
+            cells.doubtful.update(zeros)
+        return cells
 
     def _main_part(self) -> str:
         main = dict(self._relationships("").values()).get("officeDocument", "")
@@ -146,16 +146,16 @@ class Workbook:
         directory, name = posixpath.split(part)
         listing = posixpath.join(directory, "_rels", f"{name}.rels")
         self._charge(listing)
-        found = {}
+        related = {}
         for _, element in self._elements(listing, "Relationship"):
             target = posixpath.normpath(
                 posixpath.join(directory, element.get("Target", "").replace("\\", "/"))
             )
-            found[element.get("Id", "")] = (
+            related[element.get("Id", "")] = (
                 element.get("Type", "").rpartition("/")[2],
                 target.lstrip("/").lower(),
             )
-        return found
+        return related
 
     def _read_sheet_list(self, main: str, related: dict[str, tuple[str, str]]) -> None:
         self._charge(main)
@@ -268,7 +268,7 @@ def _cell(parser: Any, element: Element) -> tuple[int, int, Any, bool]:
     for child in element:
         name = child.tag.rpartition("}")[2]
         if name == "v":
-            child.tag = f"{{{SHEET_MAIN_NS}}}v"  # openpyxl does not know the Strict namespace
+            child.tag = f"{{{SHEET_MAIN_NS}}}v"  # openpyxl does not support the Strict namespace
             stored = bool(child.text) or kind == "str"
         elif name == "f":
             is_formula = True
@@ -300,7 +300,7 @@ def _text(element: Element) -> str:
 def _unescape(text: str) -> str:
     """Replaces the _xHHHH_ escapes, which are UTF-16 code units (ECMA-376 part 1, 22.9.2.19)."""
     return _ESCAPES.sub(
-        lambda found: bytes.fromhex(found[0].replace("_x", "").replace("_", "")).decode(
+        lambda match: bytes.fromhex(match[0].replace("_x", "").replace("_", "")).decode(
             "utf-16-be", "replace"
         ),
         text,

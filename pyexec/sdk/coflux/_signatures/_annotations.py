@@ -8,8 +8,8 @@ import typing
 from coflux._parameters import Parameters, unwrapped
 
 
-def aliases_of(fn: typing.Any, generic: type) -> dict[int, typing.Any]:
-    """Returns the annotations of the form generic[Model], also in unions, by position."""
+def generic_aliases(fn: typing.Any, generic: type) -> dict[int, typing.Any]:
+    """Returns the annotations of the form generic[Model], including in unions, by position."""
     fn = unwrapped(fn)
     annotations = _raw(fn)
     found = {}

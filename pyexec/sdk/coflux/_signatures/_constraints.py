@@ -22,27 +22,29 @@ _LENGTHS = {
 def keywords(schema: dict[str, Any], metadata: Sequence[Any]) -> dict[str, Any]:
     """Returns the keywords that the metadata adds to a schema. Unknown metadata is ignored."""
     types = [
-        each.get("type") for each in schema.get("anyOf", [schema]) if each.get("type") != "null"
+        option.get("type")
+        for option in schema.get("anyOf", [schema])
+        if option.get("type") != "null"
     ]
     kind = str(types[0]) if len(types) == 1 else ""
     decimal = kind == str(["number", "string"])
     names = _BOUNDS if decimal or kind in ("integer", "number") else _LENGTHS.get(kind, {})
-    found: dict[str, Any] = {}
+    result: dict[str, Any] = {}
     for item in metadata:
         if isinstance(item, str) and not item.startswith("."):
-            found["description"] = item
+            result["description"] = item
         elif isinstance(item, range) and item.step == 1 and kind == "integer":
-            found.update(minimum=item.start, maximum=item.stop - 1)
+            result.update(minimum=item.start, maximum=item.stop - 1)
         elif type(item).__module__.partition(".")[0] in ("pydantic", "annotated_types"):
-            found.update(_library_keywords(item, names))
-    limits = {keyword: found.pop(keyword) for keyword in names.values() if keyword in found}
+            result.update(_library_keywords(item, names))
+    limits = {keyword: result.pop(keyword) for keyword in names.values() if keyword in result}
     if limits:
-        found["limits"] = {
+        result["limits"] = {
             **schema.get("limits", {}),
             **limits,
             **({"numberInText": True} if decimal else {}),
         }
-    return found
+    return result
 
 
 def _number(limit: Any) -> float | None:
@@ -59,16 +61,16 @@ def _number(limit: Any) -> float | None:
 
 
 def _library_keywords(item: Any, names: dict[str, str]) -> dict[str, Any]:
-    found: dict[str, Any] = {}
+    result: dict[str, Any] = {}
     for part in (item, *getattr(item, "metadata", ())):
         for name, keyword in names.items():
             if (limit := _number(getattr(part, name, None))) is not None:
-                found[keyword] = limit
+                result[keyword] = limit
     if isinstance(getattr(item, "description", None), str):
-        found["description"] = item.description
+        result["description"] = item.description
     if isinstance(getattr(item, "examples", None), list):
-        found["examples"] = [
+        result["examples"] = [
             example if isinstance(example, str) else json.dumps(example, default=str).strip('"')
             for example in item.examples[:3]
         ]
-    return found
+    return result

@@ -174,7 +174,7 @@ def _instance(value: Any, kind: type[Any]) -> Any:
     if type(value) in (int, float):
         if (
             kind is float or kind is int and value == int(value)
-        ):  # JSON does not distinguish 4.0 and 4
+        ):  # JSON does not distinguish 4.0 from 4
             return kind(value)
         if kind in _loaded_types("decimal", "Decimal"):
             return kind(str(value))
@@ -192,4 +192,4 @@ def _loaded_types(module: str, *names: str) -> list[Any]:
 
 
 def _is_subclass(kind: type[Any], module: str, name: str) -> bool:
-    return any(issubclass(kind, found) for found in _loaded_types(module, name))
+    return any(issubclass(kind, base) for base in _loaded_types(module, name))

@@ -79,8 +79,8 @@ def _parameters(fn: Any) -> list[dict[str, Any]]:
     described = [_parameter(parameter) for parameter in _signature(fn).parameters.values()]
     schemas = _schemas.schemas(fn)
     return [
-        {**each, "schema": schemas[each["name"]]} if each["name"] in schemas else each
-        for each in described
+        {**entry, "schema": schemas[entry["name"]]} if entry["name"] in schemas else entry
+        for entry in described
     ]
 
 
@@ -114,4 +114,4 @@ def _annotation(value: object) -> str:
     """Formats an annotation without module prefixes: Path, list[Path]."""
     if isinstance(value, type) and not hasattr(value, "__origin__"):
         return value.__qualname__
-    return _QUALIFIED.sub(lambda found: found[1] or "", str(value))
+    return _QUALIFIED.sub(lambda match: match[1] or "", str(value))

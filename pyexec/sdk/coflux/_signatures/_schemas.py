@@ -26,7 +26,7 @@ _MAX_SCHEMA_LENGTH = 4000
 _NUMBER = r"^\s*[-+]?((\d[\d_]*\.?[\d_]*|\.\d[\d_]*)([eE][-+]?\d+)?|[iI]nf(inity)?|[nN]a[nN])\s*$"
 
 # Keyed by type name, because these modules are slow to import and often unused.
-_KINDS: dict[str, _Schema] = {
+_TYPE_SCHEMAS: dict[str, _Schema] = {
     "builtins.bool": {"type": "boolean"},
     "builtins.int": {"type": "integer"},
     "builtins.float": {"type": "number"},
@@ -135,23 +135,23 @@ def _annotated(schema: _Schema, metadata: tuple[Any, ...]) -> _Schema:
     if _in_progress or not schema or [*schema] == ["properties"]:
         return schema
     if "coflux._files" in sys.modules and (
-        endings := sys.modules["coflux._files"].suffixes(metadata)
+        suffixes := sys.modules["coflux._files"].suffixes(metadata)
     ):
-        schema = _with_suffixes(schema, endings)
+        schema = _with_suffixes(schema, suffixes)
     return {**schema, **_constraints.keywords(schema, metadata)}
 
 
-def _with_suffixes(schema: _Schema, endings: list[str]) -> _Schema:
+def _with_suffixes(schema: _Schema, suffixes: list[str]) -> _Schema:
     """Applies the suffixes to each file in a union, list, tuple or dict."""
     if schema.get("title") == "a file":
-        return {**schema, "endings": endings}
+        return {**schema, "endings": suffixes}
     single_schemas: _Schema = {
-        key: _with_suffixes(schema[key], endings)
+        key: _with_suffixes(schema[key], suffixes)
         for key in ("items", "additionalProperties")
         if schema.get(key)
     }
     schema_lists: _Schema = {
-        key: [_with_suffixes(each, endings) for each in schema[key]]
+        key: [_with_suffixes(subschema, suffixes) for subschema in schema[key]]
         for key in ("anyOf", "prefixItems")
         if key in schema
     }
@@ -164,9 +164,9 @@ def _any_of(schemas: list[_Schema]) -> _Schema:
     flat: list[_Schema] = []
     for schema in schemas:
         flat += [
-            each
-            for each in (schema["anyOf"] if [*schema] == ["anyOf"] else [schema])
-            if each not in flat
+            option
+            for option in (schema["anyOf"] if [*schema] == ["anyOf"] else [schema])
+            if option not in flat
         ]
     return {"anyOf": flat}
 
@@ -185,7 +185,7 @@ def _tuple(parts: tuple[Any, ...]) -> _Schema:
 
 
 def _class(kind: type[Any]) -> _Schema:
-    known = _KINDS.get(f"{kind.__module__}.{kind.__qualname__}")
+    known = _TYPE_SCHEMAS.get(f"{kind.__module__}.{kind.__qualname__}")
     if known is not None:
         return known
     if issubclass(kind, enum.Enum):
@@ -236,12 +236,12 @@ def _model(kind: Any) -> _Schema:
     try:
         for name, field in kind.model_fields.items():
             schema = _schema(field.annotation)
-            for each in schema.get("anyOf", [schema]):
-                if each == _KINDS["decimal.Decimal"]:
-                    each = {"title": each["title"]}
-                if [*each] in (["title"], ["properties"]):
+            for option in schema.get("anyOf", [schema]):
+                if option == _TYPE_SCHEMAS["decimal.Decimal"]:
+                    option = {"title": option["title"]}
+                if [*option] in (["title"], ["properties"]):
                     found |= {
-                        key: each
+                        key: option
                         for key in (name, field.alias, field.validation_alias)
                         if isinstance(key, str)
                     }

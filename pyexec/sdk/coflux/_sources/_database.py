@@ -97,9 +97,9 @@ def new_rows(
         closes the connection.
     source: the name of a table or view, or a `SELECT` without parameters, `ORDER BY` and `LIMIT`.
     order_by: an indexed column that grows with each insert: a number or a timestamp.
-    key: further columns that identify a row, if `order_by` alone does not. They must not change.
+    key: additional columns that identify a row, if `order_by` alone does not. They must not change.
     lookback: how long a transaction may take from the insert to the commit.
-    max_per_poll: the maximum number of rows that one poll delivers. The next polls deliver the
+    max_per_poll: the maximum number of rows that one poll delivers. Later polls deliver the
         rest.
     every: the polling interval.
     timeout: the time after which a poll fails.
@@ -107,8 +107,8 @@ def new_rows(
     existing: whether rows that already exist at the first poll also start runs.
     requires: tags of the nodes that can reach the database; by default, the workflow's tags.
     secrets: names of secrets to provide to `connect` in os.environ.
-    name: as for `new_files`.
-    expect: as for `new_files`.
+    name: same as in `new_files`.
+    expect: same as in `new_files`.
     """
     if not callable(connect) or hasattr(connect, "cursor"):
         raise TypeError(
@@ -160,10 +160,10 @@ class _Spec(NamedTuple):
 
     @property
     def table(self) -> str:
-        """The table's name. For a query, it is the first one that the query reads from."""
+        """The table's name. For a query, this is the first table that it reads from."""
         if re.fullmatch(_TABLE, self.source):
             return self.source
-        # Comments and strings are not SQL, and the FROM in extract(year from day) names no table.
+        # Ignore comments, string literals and the FROM in calls such as extract(year from day).
         text = re.sub(
             r"(?is)--[^\n]*|/\*.*?\*/|'[^']*'|\b(extract|substring|trim)\s*\([^()]*\)",
             " ",
@@ -215,7 +215,7 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
     window = _by_digest(spec, keys)
 
     if complete:
-        _note_missing(entries, window, now, expired)
+        _mark_missing(entries, window, now, expired)
     unknown = [digest for digest in window if digest not in entries or entries[digest].missing]
     if skip:
         entries.update(dict.fromkeys(unknown, _Entry(b"", 0)))
@@ -251,7 +251,7 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
 
     if state.get("source", spec.source) != spec.source:
         log_warning(
-            "the query has changed: recent rows that match only now start runs, and older ones do not"
+            "the query has changed: recent rows that now match start runs, but older ones do not"
         )
     packed = b"".join(_PACKED.pack(digest, *entry) for digest, entry in entries.items())
     state.clear()
@@ -308,7 +308,7 @@ def _by_digest(spec: _Spec, keys: list[tuple[Any, ...]]) -> dict[bytes, tuple[An
     return window
 
 
-def _note_missing(
+def _mark_missing(
     entries: dict[bytes, _Entry], window: Mapping[bytes, object], now: int, expired: float
 ) -> None:
     """Marks the entries whose rows are gone, and drops them after the lookback."""
@@ -369,14 +369,14 @@ def _recount(spec: _Spec, table: _Table, bands: list[list[Any]]) -> list[Skipped
 
 def _digest(values: Iterable[Any]) -> bytes:
     """Hashes values independently of the session's time zone and the driver's types."""
-    texts = []
+    strings = []
     for value in values:
         if isinstance(value, datetime.datetime) and value.tzinfo:
             value = value.timestamp()
-        texts.append(
+        strings.append(
             bytes(value).hex() if isinstance(value, (bytes, bytearray, memoryview)) else str(value)
         )
-    return hashlib.sha256(ascii(texts).encode()).digest()[:8]
+    return hashlib.sha256(ascii(strings).encode()).digest()[:8]
 
 
 class _Table:
@@ -401,18 +401,18 @@ class _Table:
         order = ", ".join(
             f"q.{column}{' DESC' if descending else ''}" for column in self._spec.columns
         )
-        first = (
+        limit_clause = (
             f"OFFSET 0 ROWS FETCH NEXT {limit} ROWS ONLY"
             if self._driver in _FETCH_DRIVERS
             else f"LIMIT {limit}"
         )
-        return self._select(self._key, f"{where} ORDER BY {order} {first}", values)
+        return self._select(self._key, f"{where} ORDER BY {order} {limit_clause}", values)
 
     def count(self, above: Any, up_to: Any) -> int:
         return int(self._select("count(*)", *self._range(above, up_to))[0][0])
 
     def rows(self, keys: dict[bytes, tuple[Any, ...]]) -> Iterator[tuple[bytes, dict[str, Any]]]:
-        """Yields the rows with these keys in the same order, except for those deleted meanwhile."""
+        """Yields the rows with these keys in the same order, skipping any that were deleted."""
         width, digests, lost = len(self._spec.columns), list(keys), []
         for start in range(0, len(digests), _MAX_PARAMETERS):
             chunk = digests[start : start + _MAX_PARAMETERS]
@@ -469,8 +469,8 @@ class _Table:
         )
         if column in ("rowid", "oid", "_rowid_") or primary == [(column, "integer")]:
             raise ValueError(
-                f"{spec.table} has no AUTOINCREMENT, so SQLite gives the {column} of a deleted last"
-                " row to the next row. "
+                f"{spec.table} has no AUTOINCREMENT, so SQLite reuses the {column} of a deleted"
+                " last row for the next row. "
                 "Name a column that tells the two apart and never changes, such as"
                 ' key="created_at". '
                 f'If rows are never deleted, write key="{spec.order_by}"'

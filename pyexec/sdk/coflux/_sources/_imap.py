@@ -1,8 +1,8 @@
-"""One poll of new_mail.
+"""The IMAP poller behind new_mail.
 
 The position is the last UID. UIDs are valid only for one UIDVALIDITY of one folder (RFC 9051,
-2.3.1.1), so the state also has a fingerprint of each mail. When the UIDs become invalid, the
-trigger reads the folder from its start, and each fingerprint suppresses the run of one email.
+2.3.1.1), so the state also has a fingerprint of each email. When the UIDs become invalid, the
+trigger reads the folder from the start, and each fingerprint suppresses the run of one email.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ MAX_REMEMBERED = 50_000
 # An email is skipped after this many consecutive polls have failed to download it.
 MAX_ATTEMPTS = 3
 
-# How many UIDs one SEARCH returns: imaplib refuses lines above 1 MB.
+# How many UIDs one SEARCH returns: imaplib rejects lines longer than 1 MB.
 SEARCH_PAGE = 50_000
 
 _FETCH_PAGE = 200
@@ -71,7 +71,7 @@ def poll(account: Account, state: dict[str, Any]) -> list[Any]:
             Skipped(
                 f"the emails in {account.folder} have new UIDs, and {progress.too_old} of them,"
                 f" dated {_utc(progress.cutoff):%Y-%m-%d %H:%M} UTC or earlier, are too old for"
-                " the trigger to know whether they had a run. They got none now. If one needs a"
+                " the trigger to know whether they had a run. They were skipped. If one needs a"
                 " run, forward it to this mailbox"
             )
         )
@@ -84,7 +84,7 @@ def _read(account: Account, folder: _Folder, progress: _Progress, deadline: floa
     found: list[Any] = []
     uids, files, size = folder.uids_after(progress.uid), 0, 0
     summaries: dict[int, _Summary] = {}
-    page = 1 if progress.failed else _FETCH_PAGE  # one damaged mail can fail a whole page
+    page = 1 if progress.failed else _FETCH_PAGE  # one corrupt email can fail a whole page
     for index, uid in enumerate(uids):
         if index and (files >= MAX_FILES or size >= MAX_BYTES or time.monotonic() > deadline):
             break
@@ -95,7 +95,7 @@ def _read(account: Account, folder: _Folder, progress: _Progress, deadline: floa
                 raise imaplib.IMAP4.error("the server did not return it")
             mail = _read_one(account, folder, progress, uid, summaries[uid])
         except (imaplib.IMAP4.error, OSError) as exc:
-            # The mail may be damaged or just deleted, or the server is failing. The poll ends
+            # The email may be corrupt or just deleted, or the server may be failing. The poll ends
             # without an error, so that its progress and the number of attempts are committed.
             attempts = progress.failed.get(uid, 0) + 1
             progress.failed = {uid: attempts}
@@ -145,8 +145,9 @@ def _read_one(
         result = None
     elif not fits:
         result = Skipped(
-            f"{_describe(account, uid, summary)} has {summary.size:,} bytes, and max_size is"
-            f" {account.max_size:,}. Raise max_size=, then move the mail out of the folder and back"
+            f"{_describe(account, uid, summary)} is {summary.size:,} bytes, but max_size is"
+            f" {account.max_size:,}. Raise max_size=, then move the email out of the folder and"
+            " back"
         )
     else:
         raw = folder.download(uid) if raw is None else raw
@@ -166,9 +167,9 @@ def _read_one(
 def _describe(account: Account, uid: int, summary: _Summary | None) -> str:
     location = f"UID {uid} in {account.folder}"
     if summary is None:
-        return f"the mail with {location}"
+        return f"the email with {location}"
     return (
-        f"the mail {_mime.describe(summary.headers)} (received"
+        f"the email {_mime.describe(summary.headers)} (received"
         f" {summary.received:%Y-%m-%d %H:%M %z}, {location})"
     )
 
@@ -215,7 +216,7 @@ class _Progress:
             self.earlier.setdefault(fingerprint, []).append(mail_time)
 
     def claim(self, fingerprint: bytes) -> bool:
-        """Reports whether the mail was seen under an earlier UID, and consumes that entry."""
+        """Reports whether the email was seen under an earlier UID, and consumes that entry."""
         if not self.earlier.get(fingerprint):
             return False
         self.earlier[fingerprint].pop()
@@ -227,8 +228,8 @@ class _Progress:
     def saved(self) -> dict[str, Any]:
         earlier = [
             (fingerprint, mail_time)
-            for fingerprint, moments in self.earlier.items()
-            for mail_time in moments
+            for fingerprint, mail_times in self.earlier.items()
+            for mail_time in mail_times
         ]
         for entries in (earlier, self.current):
             if len(entries) > MAX_REMEMBERED:
@@ -280,7 +281,7 @@ def _connect(account: Account) -> Iterator[imaplib.IMAP4]:
         except ssl.SSLCertVerificationError as exc:
             raise ConnectionError(
                 f"the certificate of {server} is not trusted: {exc.verify_message}. For a private"
-                " certificate authority, give ca_file="
+                " certificate authority, pass ca_file="
             ) from None
         except (imaplib.IMAP4.error, OSError) as exc:
             raise ConnectionError(
@@ -352,7 +353,7 @@ class _Folder:
         for end in range(SEARCH_PAGE, self._count + SEARCH_PAGE, SEARCH_PAGE):
             # Each range starts at 1, because deletions renumber the messages between two commands.
             within = f"1:{end} " if end < self._count else ""
-            # n:* matches the newest mail even if its UID is below n.
+            # n:* matches the newest email even if its UID is below n.
             if uids := sorted(
                 uid for uid in self._search(f"{within}UID {last + 1}:* UNDELETED") if uid > last
             ):
@@ -385,7 +386,7 @@ class _Folder:
         ]
 
     def _fetch(self, uids: list[int], items: str) -> dict[int, tuple[str, bytes | None]]:
-        """Returns the attributes and the literal of each mail."""
+        """Returns the attributes and the literal of each email."""
         found: dict[int, tuple[str, bytes | None]] = {}
         # A response with a literal arrives as (text before it, literal), then the text after it.
         parts = iter(self._command("FETCH", ",".join(map(str, uids)), f"(UID {items})"))

@@ -1,4 +1,4 @@
-"""new_mail. The protocol is in _imap and the parser in _mime. Both are imported only to poll."""
+"""The new_mail trigger. It imports _imap (protocol) and _mime (parser) only when it polls."""
 
 from __future__ import annotations
 
@@ -57,8 +57,8 @@ def new_mail(
     existing: whether emails that already exist at the first poll also start runs.
     requires: tags of the nodes that can reach the server; by default, the workflow's tags.
     secrets: names of secrets to provide to `oauth_token` in os.environ.
-    name: as for `new_files`.
-    expect: as for `new_files`.
+    name: same as in `new_files`.
+    expect: same as in `new_files`.
     """
     if not isinstance(host, str) or not host or "/" in host or host.count(":") == 1:
         raise ValueError(

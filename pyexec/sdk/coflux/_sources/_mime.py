@@ -40,7 +40,7 @@ _METADATA = (
 )
 _ENCRYPTED = ("multipart/encrypted", "application/pkcs7-mime", "application/x-pkcs7-mime")
 
-_DAMAGE = {
+_DEFECT_MESSAGES = {
     email.errors.NoBoundaryInMultipartDefect: "a multipart section has no boundary",
     email.errors.StartBoundaryNotFoundDefect: "a multipart section has no parts",
     email.errors.InvalidBase64CharactersDefect: "an attachment is not valid base64",
@@ -66,14 +66,14 @@ class _Policy(email.policy.EmailPolicy):  # type: ignore[type-arg,unused-ignore]
 
 
 def parse(raw: bytes, received: datetime.datetime) -> Mail:
-    """Returns the mail with its files on disk. It raises if content would be lost or garbled."""
+    """Returns the email with its files on disk. Raises if content would be lost or garbled."""
     parts = _Parts()
     message = parts.parse(raw)
     parts.collect(message)
     if len(parts.files) > MAX_FILES:
         raise ValueError(f"it has more than {MAX_FILES} attachments")
     if parts.truncated and parts.files:
-        raise ValueError("it is cut off, so an attachment may be incomplete")
+        raise ValueError("it is truncated, so an attachment may be incomplete")
     sender_name, sender = next(iter(_addresses(message, "From")), ("", ""))
     mail = Mail(
         sender=sender,
@@ -101,7 +101,7 @@ def parse(raw: bytes, received: datetime.datetime) -> Mail:
 
 
 class _Parts:
-    """Collects the bodies and files of a mail."""
+    """Collects the bodies and files of an email."""
 
     def __init__(self) -> None:
         self.bodies: dict[str, list[str]] = {"text/plain": [], "text/html": []}
@@ -165,8 +165,8 @@ class _Parts:
 
 def _check(part: Any) -> None:
     for defect in part.defects:
-        if type(defect) in _DAMAGE:
-            raise ValueError(_DAMAGE[type(defect)])
+        if type(defect) in _DEFECT_MESSAGES:
+            raise ValueError(_DEFECT_MESSAGES[type(defect)])
 
 
 def _content(part: Any) -> bytes:
@@ -197,7 +197,7 @@ def _clean(text: str) -> str:
 
 def _addresses(message: Any, name: str) -> list[tuple[str, str]]:
     found = getattr(message.get(name), "addresses", ())
-    return [(_clean(each.display_name), _clean(each.addr_spec)) for each in found if each.username]
+    return [(_clean(addr.display_name), _clean(addr.addr_spec)) for addr in found if addr.username]
 
 
 def parse_date(text: str) -> datetime.datetime | None:
@@ -255,7 +255,7 @@ def _file_name(part: Any, taken: set[str]) -> str:
 
 
 def _write(name: str, content: bytes) -> File:
-    """Writes a temporary file, which is removed with the last reference to the result."""
+    """Writes a temporary file, which is removed when the result is garbage collected."""
     directory = tempfile.mkdtemp(prefix="coflux-mail-")
     file = File(directory, name)
     weakref.finalize(file, shutil.rmtree, directory, ignore_errors=True)

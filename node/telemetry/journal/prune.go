@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// Retire drops the segments that are closed, were last written before the given time, and hold only
+// Prune drops the segments that are closed, were last written before the given time, and hold only
 // entries of runs for which isDeleted returns true. A segment with any other run is kept whole.
-// Retire reads each segment up to the first such run, so it should be called about once an hour.
-func (j *Journal) Retire(before time.Time, isDeleted func(run string) bool) (dropped int, err error) {
+// Prune reads each segment up to the first such run, so it should be called about once an hour.
+func (j *Journal) Prune(before time.Time, isDeleted func(run string) bool) (dropped int, err error) {
 	for s := range shards {
 		for _, g := range j.closedSegments(s) {
 			obsolete, err := isObsolete(g.path, before, isDeleted)
@@ -32,8 +32,8 @@ func (j *Journal) Retire(before time.Time, isDeleted func(run string) bool) (dro
 	return dropped, nil
 }
 
-// closedSegments returns the segments of a shard that are no longer written. It excludes the newest
-// segment of the journal, whose number must not be reused after a restart.
+// closedSegments returns the segments of a shard that are no longer written to. It excludes the
+// newest segment of the journal, whose number must not be reused after a restart.
 func (j *Journal) closedSegments(shard int) (out []*segment) {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()

@@ -24,13 +24,13 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/deploy"
 )
 
-// snippet is a code block or inline code in a document.
+// snippet is a code block or inline code in the documentation.
 type snippet struct {
-	location string // document:line
-	inline   bool   // inline code
-	language string
-	mark     string // the text after the language tag
-	code     string
+	location   string // file:line
+	inline     bool   // inline code
+	language   string
+	annotation string // the text after the language tag
+	code       string
 }
 
 // snippets returns the snippets in README.md and the user documentation.
@@ -38,7 +38,7 @@ func snippets(t *testing.T) (all []snippet) {
 	t.Helper()
 	files, err := filepath.Glob("../../node/docs/*.md")
 	if err != nil || len(files) == 0 {
-		t.Fatal("no documents: ", err)
+		t.Fatal("no documentation files found: ", err)
 	}
 	for _, file := range append(files, "../../README.md") {
 		if filepath.Base(file) == "architecture.md" {
@@ -48,19 +48,19 @@ func snippets(t *testing.T) (all []snippet) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		add := func(offset int, inline bool, language, mark, code string) {
+		add := func(offset int, inline bool, language, annotation, code string) {
 			line := 1 + strings.Count(string(source[:offset]), "\n")
-			all = append(all, snippet{fmt.Sprintf("%s:%d", strings.TrimPrefix(file, "../../"), line), inline, language, mark, code})
+			all = append(all, snippet{fmt.Sprintf("%s:%d", strings.TrimPrefix(file, "../../"), line), inline, language, annotation, code})
 		}
 		_ = ast.Walk(goldmark.DefaultParser().Parse(text.NewReader(source)), func(n ast.Node, entering bool) (ast.WalkStatus, error) {
 			switch n := n.(type) {
 			case *ast.FencedCodeBlock:
 				if entering && n.Lines().Len() > 0 {
-					language, mark := "", ""
+					language, annotation := "", ""
 					if n.Info != nil {
-						language, mark, _ = strings.Cut(string(n.Info.Value(source)), " ")
+						language, annotation, _ = strings.Cut(string(n.Info.Value(source)), " ")
 					}
-					add(n.Lines().At(0).Start, false, language, mark, string(n.Lines().Value(source)))
+					add(n.Lines().At(0).Start, false, language, annotation, string(n.Lines().Value(source)))
 				}
 			case *ast.CodeSpan:
 				if first, ok := n.FirstChild().(*ast.Text); ok && entering {
@@ -76,7 +76,7 @@ func snippets(t *testing.T) (all []snippet) {
 
 // Every command in the documentation exists, and accepts the flags and the number of arguments
 // shown there.
-func TestCommandsInDocuments(t *testing.T) {
+func TestCommandsInDocs(t *testing.T) {
 	t.Parallel()
 	found := 0
 	for _, s := range snippets(t) {
@@ -103,7 +103,7 @@ func TestCommandsInDocuments(t *testing.T) {
 	}
 	for _, invalid := range []string{"coflux sumbit a/b", "coflux runs list --wrong", "coflux runs inspect", "coflux-node --wrong", "coflux-node recover --wrong"} {
 		if checkCommand(commandsIn(invalid)[0], false) == nil {
-			t.Errorf("%q is accepted", invalid)
+			t.Errorf("invalid command %q was accepted", invalid)
 		}
 	}
 }
@@ -174,9 +174,9 @@ func commandsIn(code string) (all [][]string) {
 // sentence needs no arguments.
 func checkCommand(args []string, inline bool) error {
 	if args[0] == "coflux-node" {
-		var errs strings.Builder
-		if daemon.Main(args[0], append(args[1:], "--help"), func(string) (string, bool) { return "", false }, io.Discard, &errs) != 0 {
-			return errors.New(strings.TrimSpace(errs.String()))
+		var stderr strings.Builder
+		if daemon.Main(args[0], append(args[1:], "--help"), func(string) (string, bool) { return "", false }, io.Discard, &stderr) != 0 {
+			return errors.New(strings.TrimSpace(stderr.String()))
 		}
 		return nil
 	}
@@ -201,7 +201,7 @@ func checkCommand(args []string, inline bool) error {
 }
 
 // example is a module with a workflow, and the expected result of calling it. A Python block in a
-// document is an example if it is a whole module. Its mark specifies the rest, with JSON values:
+// doc page is an example if it is a complete module. Its annotation specifies the rest, in JSON:
 //
 //	```python shop.ship(7, "Joe") == "shipped", answering true
 type example struct {
@@ -212,7 +212,7 @@ type example struct {
 	answer           json.RawMessage // the response to every prompt
 }
 
-var markPattern = regexp.MustCompile(`^(\w+)\.(\w+)\((.*?)\) == (.+?)(?:, answering (.+))?$`)
+var annotationPattern = regexp.MustCompile(`^(\w+)\.(\w+)\((.*?)\) == (.+?)(?:, answering (.+))?$`)
 
 func examples(t *testing.T) (all []example, fragments []snippet) {
 	t.Helper()
@@ -220,19 +220,19 @@ func examples(t *testing.T) (all []example, fragments []snippet) {
 		if s.language != "python" {
 			continue
 		}
-		parts := markPattern.FindStringSubmatch(s.mark)
-		if s.mark == "" {
+		parts := annotationPattern.FindStringSubmatch(s.annotation)
+		if s.annotation == "" {
 			fragments = append(fragments, s)
 			continue
 		}
 		if parts == nil {
-			t.Errorf("%s: cannot parse mark %q", s.location, s.mark)
+			t.Errorf("%s: cannot parse annotation %q", s.location, s.annotation)
 			continue
 		}
 		e := example{location: s.location, code: s.code, module: parts[1], workflow: parts[2], answer: json.RawMessage(parts[5])}
 		var arguments []json.RawMessage
 		if err := errors.Join(json.Unmarshal([]byte("["+parts[3]+"]"), &arguments), json.Unmarshal([]byte(parts[4]), &e.want)); err != nil {
-			t.Errorf("%s: mark %q is not valid JSON: %v", s.location, s.mark, err)
+			t.Errorf("%s: annotation %q is not valid JSON: %v", s.location, s.annotation, err)
 		}
 		for _, a := range arguments {
 			e.arguments = append(e.arguments, string(a))
@@ -262,7 +262,7 @@ for at, code in json.load(sys.stdin):
                     print(f"{at}: coflux has no {name.name}")
 `
 
-func TestPythonInDocuments(t *testing.T) {
+func TestPythonInDocs(t *testing.T) {
 	t.Parallel()
 	_, fragments := examples(t)
 	blocks := [][2]string{}

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// unknownKindPrefix is the prefix of the error returned by a server that predates a kind of
-// request.
+// unknownKindPrefix is the prefix of the "unknown request kind" error, which a server returns if it
+// predates that kind of request.
 const unknownKindPrefix = "it does not know the question "
 
-// handleRequest handles one request from a peer. Only rpcWithout waits for other nodes.
+// handleRequest handles one request from a peer. Only rpcQuorumWithout waits for other nodes.
 func (h *Host) handleRequest(req rpcRequest) rpcResponse {
 	resp := rpcResponse{Cluster: h.ClusterID(), Wall: h.cfg.Clock().UnixNano()}
 	r, ok := h.running()
@@ -35,7 +35,7 @@ func (h *Host) handleRequest(req rpcRequest) rpcResponse {
 	case rpcStatus:
 		resp.Term, resp.Status = r.CurrentTerm(), h.status()
 	case rpcSeen:
-		resp.Seen, resp.Status, resp.Voters = h.seen.of(req.From), h.status(), h.voterIDs()
+		resp.Seen, resp.Status, resp.Voters = h.seen.get(req.From), h.status(), h.voterIDs()
 	case rpcDigest:
 		resp.Digest, resp.Yes = h.cfg.Machine.DigestAt(req.Index)
 	case rpcAdopt:
@@ -48,7 +48,7 @@ func (h *Host) handleRequest(req rpcRequest) rpcResponse {
 		resp.Yes = h.cfg.Removed(req.From)
 	case rpcPromise:
 		h.handlePromise(req, &resp)
-	case rpcWithout:
+	case rpcQuorumWithout:
 		resp.Peers = h.cfg.Dir.current().Peers
 		resp.Yes, resp.Err = h.proveQuorumWithout(req.Without)
 	case rpcGivenUp:
@@ -122,8 +122,8 @@ func (h *Host) verifyAsync(verify func()) {
 // adopt makes this node a permanent member of the caller's cluster, whose state it is about to
 // receive.
 func (h *Host) adopt(req rpcRequest, resp *rpcResponse) {
-	h.creating.Lock()
-	defer h.creating.Unlock()
+	h.createMu.Lock()
+	defer h.createMu.Unlock()
 	l := h.cfg.Dir.current()
 	switch {
 	case req.Cluster == "":
@@ -136,7 +136,7 @@ func (h *Host) adopt(req rpcRequest, resp *rpcResponse) {
 	if resp.Err != "" {
 		return
 	}
-	if !l.Held || l.ClusterID == "" { // the latter after GiveUp
+	if !l.Held || l.ClusterID == "" { // ClusterID is empty after GiveUp
 		err := h.cfg.Dir.update(func(l *lineage) {
 			l.giveUp(h.id)
 			l.ClusterID, l.Held = req.Cluster, true

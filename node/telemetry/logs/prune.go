@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// retireInterval is how often a node checks for entries of runs whose history was removed.
-	retireInterval = time.Hour
-	// retireAge is the minimum time since a segment was last written, because an entry may reach
+	// pruneInterval is how often a node checks for entries of runs whose history was removed.
+	pruneInterval = time.Hour
+	// minPruneAge is the minimum time since a segment was last written, because an entry may reach
 	// this node before its run does.
-	retireAge = time.Hour
+	minPruneAge = time.Hour
 )
 
-// RetireForgotten drops the entries of runs whose history was removed, once an hour until ctx is
+// PruneDeletedRuns drops the entries of runs whose history was removed, once an hour until ctx is
 // done. read must return an up-to-date view of the state, because a lagging replica lacks some
 // runs.
-func (l *Journals) RetireForgotten(ctx context.Context, read func(context.Context) (*state.View, error)) {
-	for clock.Pause(ctx, retireInterval) {
+func (l *Journals) PruneDeletedRuns(ctx context.Context, read func(context.Context) (*state.View, error)) {
+	for clock.Sleep(ctx, pruneInterval) {
 		readCtx, cancel := context.WithTimeout(ctx, time.Minute)
 		view, err := read(readCtx)
 		cancel()
@@ -28,14 +28,14 @@ func (l *Journals) RetireForgotten(ctx context.Context, read func(context.Contex
 			l.Logger.Debug("cannot remove the log lines of deleted runs yet", "error", err)
 			continue
 		}
-		l.retire(view, time.Now().Add(-retireAge))
+		l.prune(view, time.Now().Add(-minPruneAge))
 	}
 }
 
-// retire drops the segments that were last written before the given time, and whose runs are
+// prune drops the segments that were last written before the given time, and whose runs are
 // neither in the tables of view nor in its archive.
-func (l *Journals) retire(view *state.View, before time.Time) {
-	dropped, err := l.Journal.Retire(before, func(run string) bool {
+func (l *Journals) prune(view *state.View, before time.Time) {
+	dropped, err := l.Journal.Prune(before, func(run string) bool {
 		p := view.Packed(run)
 		return view.Run(run) == nil && (p == nil || p.HasRemoved(run))
 	})

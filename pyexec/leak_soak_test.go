@@ -17,7 +17,7 @@ import (
 
 // The test runs 5,000 executions, eight at a time, while executors, fork servers and supervisors
 // are killed. Every execution ends, and nothing leaks.
-func TestNothingLeaksInTheLongRun(t *testing.T) {
+func TestNothingLeaksUnderSustainedLoad(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("takes minutes; set COFLUX_SLOW=1")
 	}
@@ -88,7 +88,7 @@ func (e *engine) killSupervisor(t *testing.T) {
 	sup.Kill()
 	<-sup.Down()
 	if survivors := countMarked(e.pool.cfg.Boot); survivors > 0 {
-		t.Errorf("%d processes outlive their supervisor", survivors)
+		t.Errorf("%d processes outlived their supervisor", survivors)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
@@ -122,25 +122,25 @@ func countMarked(boot string) int {
 	return n
 }
 
-// counts holds the numbers of resources that could leak.
-type counts struct {
+// resourceCounts holds the counts of resources that could leak.
+type resourceCounts struct {
 	Node, Supervisor, ForkServers int // open descriptors
 	Children, Marked              int // processes
 	Dirs, Files                   int // in the scratch directory and in the working directories, respectively
 }
 
-func (c counts) exceeds(baseline counts) bool {
+func (c resourceCounts) exceeds(baseline resourceCounts) bool {
 	// The runtime of the supervisor may have opened an epoll descriptor late.
 	return c.Node > baseline.Node || c.Supervisor > baseline.Supervisor+2 || c.ForkServers > baseline.ForkServers || c.Children > baseline.Children ||
 		c.Marked > baseline.Marked || c.Dirs > maxSpareDirs || c.Files > 0
 }
 
 // countResources waits until the pool is idle and counts its resources.
-func (e *engine) countResources(t *testing.T) counts {
+func (e *engine) countResources(t *testing.T) resourceCounts {
 	t.Helper()
-	count := func() counts {
+	count := func() resourceCounts {
 		sup := e.pool.supervisor.PID()
-		c := counts{
+		c := resourceCounts{
 			Node: countOpenFDs(os.Getpid()), Supervisor: countOpenFDs(sup), Children: countChildren(sup), Marked: countMarked(e.pool.cfg.Boot),
 		}
 		for _, pid := range e.pids() {
@@ -153,7 +153,7 @@ func (e *engine) countResources(t *testing.T) counts {
 		return c
 	}
 	stablePolls := 0
-	last := counts{}
+	last := resourceCounts{}
 	for end := time.Now().Add(30 * time.Second); stablePolls < 20 && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		e.waitIdle(4)
 		current := count()

@@ -13,10 +13,10 @@ import (
 func TestRetireDropsUnneededSegments(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	shard := shardOf("old")
-	neighbor := "" // another run of the same shard
+	shard := shardIndex("old")
+	neighbor := "" // another run in the same shard
 	for i := 0; neighbor == ""; i++ {
-		if run := fmt.Sprint("n", i); shardOf(run) == shard {
+		if run := fmt.Sprint("n", i); shardIndex(run) == shard {
 			neighbor = run
 		}
 	}
@@ -36,23 +36,23 @@ func TestRetireDropsUnneededSegments(t *testing.T) {
 	must(t, err)
 
 	isDeleted := func(run string) bool { return run == "old" }
-	if n, err := j.Retire(time.Now().Add(-time.Hour), isDeleted); n != 0 || err != nil {
+	if n, err := j.Prune(time.Now().Add(-time.Hour), isDeleted); n != 0 || err != nil {
 		t.Fatalf("recent segments: %d dropped, %v", n, err)
 	}
 	later := time.Now().Add(time.Minute)
-	if n, err := j.Retire(later, func(string) bool { return false }); n != 0 || err != nil {
+	if n, err := j.Prune(later, func(string) bool { return false }); n != 0 || err != nil {
 		t.Fatalf("needed segments: %d dropped, %v", n, err)
 	}
 	before := j.Stats()
-	n, err := j.Retire(later, isDeleted)
+	n, err := j.Prune(later, isDeleted)
 	if n != 2 || err != nil {
 		t.Fatalf("%d dropped, %v", n, err)
 	}
 	if s := j.Stats(); s.Bytes >= before.Bytes || s.DroppedSegments != 2 {
-		t.Errorf("counted %+v, before %+v", s, before)
+		t.Errorf("stats are %+v, were %+v", s, before)
 	}
 	if got := texts(readAll(t, j, Query{RunID: neighbor})); len(got) != 1 {
-		t.Errorf("the neighbor has %q", got)
+		t.Errorf("got entries %q for the neighbor run, want one", got)
 	}
 	if got := texts(readAll(t, j, Query{RunID: "old", After: first.Cursor})); strings.Join(got, ",") != "of old,still written" {
 		t.Errorf("after the cursor: %q", got)
@@ -61,7 +61,7 @@ func TestRetireDropsUnneededSegments(t *testing.T) {
 
 // The newest segment number is kept. Otherwise the next process would reuse it, and cursors would
 // be wrong.
-func TestRetireKeepsTheNewestNumber(t *testing.T) {
+func TestRetireKeepsNewestSegmentNumber(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	j := open(t, dir, Options{})
@@ -70,7 +70,7 @@ func TestRetireKeepsTheNewestNumber(t *testing.T) {
 	must(t, err)
 	j.Stop()
 	j = open(t, dir, Options{})
-	if n, err := j.Retire(time.Now().Add(time.Minute), func(string) bool { return true }); n != 0 || err != nil {
+	if n, err := j.Prune(time.Now().Add(time.Minute), func(string) bool { return true }); n != 0 || err != nil {
 		t.Fatalf("%d dropped, %v", n, err)
 	}
 	j.Stop()
@@ -91,7 +91,7 @@ func TestRetireSkipsDamagedRecords(t *testing.T) {
 	j := open(t, dir, Options{})
 	mustAppend(t, j, line("r", "e", 1, "x"))
 	calls := 0
-	if n, err := j.Retire(time.Now().Add(time.Minute), func(string) bool { calls++; return true }); n != 1 || err != nil || calls != 1 {
+	if n, err := j.Prune(time.Now().Add(time.Minute), func(string) bool { calls++; return true }); n != 1 || err != nil || calls != 1 {
 		t.Errorf("%d dropped, %v, called %d times", n, err, calls)
 	}
 }

@@ -32,7 +32,7 @@ func inCluster(t *testing.T, n, slots int, programs map[string]program, test fun
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				c := newSimCluster(t, slots)
-				c.encoded, c.programs = encoded, pinned(programs, n)
+				c.encoded, c.programs = encoded, withPinnedPrograms(programs, n)
 				defer c.stop()
 				c.grow(n)
 				test(t, c)
@@ -42,13 +42,13 @@ func inCluster(t *testing.T, n, slots int, programs map[string]program, test fun
 	}
 }
 
-// pinned adds, for each node, programs that only that node offers.
-func pinned(programs map[string]program, n int) map[string]program {
+// withPinnedPrograms adds, for each node, programs that only that node offers.
+func withPinnedPrograms(programs map[string]program, n int) map[string]program {
 	out := maps.Clone(programs)
 	for i := range n {
 		out[fmt.Sprint("work@n", i)] = work
-		out[fmt.Sprint("sturdy@n", i)] = func(b *simBody, arg string) (string, error) {
-			h, err := b.submitRetried(2, "work", arg)
+		out[fmt.Sprint("retrying@n", i)] = func(b *simBody, arg string) (string, error) {
+			h, err := b.submitWithRetries(2, "work", arg)
 			if err != nil {
 				return "", err
 			}
@@ -68,7 +68,7 @@ func (c *simCluster) checkAtMostOnce() {
 	seen := map[string]int{}
 	for _, e := range c.effects.list() {
 		if seen[e.execution]++; seen[e.execution] > 1 {
-			c.t.Errorf("execution %s had body %d on %s", e.execution, seen[e.execution], e.node)
+			c.t.Errorf("execution %s was started %d times, most recently on %s", e.execution, seen[e.execution], e.node)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func work(b *simBody, arg string) (string, error) {
 // simPrograms holds the targets of the tests by name.
 var simPrograms = map[string]program{
 	"work": work,
-	// flow waits for one child that works.
+	// flow calls work and waits for the result.
 	"flow": func(b *simBody, arg string) (string, error) { return b.call("work", arg) },
 	// down calls itself.
 	"down": func(b *simBody, arg string) (string, error) {
@@ -114,8 +114,8 @@ var simPrograms = map[string]program{
 		}
 		return count, nil
 	},
-	// fickle does its work, and fails on the first attempt.
-	"fickle": func(b *simBody, arg string) (string, error) {
+	// flaky does its work, and fails on the first attempt.
+	"flaky": func(b *simBody, arg string) (string, error) {
 		if _, err := work(b, arg); err != nil || strings.HasSuffix(b.job.ExecutionID, ":1") {
 			return "", cmp.Or(err, errors.New("not yet"))
 		}
@@ -139,17 +139,17 @@ var simPrograms = map[string]program{
 		}
 		return b.result(h)
 	},
-	// pair passes the result of fickle to another execution to read.
+	// pair passes the result of flaky to another execution to read.
 	"pair": func(b *simBody, arg string) (string, error) {
-		h, err := b.submitRetried(1, "fickle", arg)
+		h, err := b.submitWithRetries(1, "flaky", arg)
 		if err != nil {
 			return "", err
 		}
 		return b.call("reader", h)
 	},
 	// patient waits for a child whose start is delayed.
-	"patient": func(b *simBody, _ string) (string, error) {
-		h, err := b.submitLater(5*time.Second, "work", "0s")
+	"delayed": func(b *simBody, _ string) (string, error) {
+		h, err := b.submitDelayed(5*time.Second, "work", "0s")
 		if err != nil {
 			return "", err
 		}
@@ -184,7 +184,7 @@ func TestSimWorkflowsCallWorkflows(t *testing.T) {
 }
 
 // The basic case: a workflow that calls a task, on three nodes, without a fault.
-func TestSimMainJob(t *testing.T) {
+func TestSimBasicWorkflow(t *testing.T) {
 	inCluster(t, 3, 4, simPrograms, func(t *testing.T, c *simCluster) {
 		c.awaitValue(c.trigger("flow", "10ms"), time.Second, `"10ms"`)
 	})
@@ -225,13 +225,13 @@ func TestSimBlockedRootsAreCapped(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
 		for range 50 {
-			ids = append(ids, c.trigger("patient", ""))
+			ids = append(ids, c.trigger("delayed", ""))
 		}
 		for _, id := range ids {
 			c.awaitValue(id, time.Minute, `""`)
 		}
 		roots := 0
-		c.sweepEffects(func(open map[string]effect) {
+		c.forEachStartTime(func(open map[string]effect) {
 			n := 0
 			for id := range open {
 				if strings.HasSuffix(id, ":1:1") {
@@ -265,7 +265,7 @@ func TestSimLeaderDiesWhileAChildRuns(t *testing.T) {
 			}
 			if !c.ranOn(id.Run, l.name) {
 				c.dump()
-				t.Errorf("run %s had nothing on the dead node but failed", id.Run)
+				t.Errorf("run %s failed although none of its executions ran on the dead node", id.Run)
 			}
 		}
 		for _, e := range c.effects.list() {
@@ -306,9 +306,9 @@ func TestSimNothingIsLostWithoutALeader(t *testing.T) {
 	})
 }
 
-// sweepEffects calls f once for each body's start time, with the bodies that were alive at that
+// forEachStartTime calls f once for each body's start time, with the bodies that were alive at that
 // time.
-func (c *simCluster) sweepEffects(f func(open map[string]effect)) {
+func (c *simCluster) forEachStartTime(f func(open map[string]effect)) {
 	all := c.effects.list()
 	for _, started := range all {
 		open := map[string]effect{}

@@ -53,7 +53,7 @@ func TestLogsOfDeletedRunsAreDropped(t *testing.T) {
 	}
 	j := open()
 	defer j.Stop()
-	New(Config{Journal: j, Logger: hclog.NewNullLogger()}).retire(store.View(), time.Now().Add(time.Minute))
+	New(Config{Journal: j, Logger: hclog.NewNullLogger()}).prune(store.View(), time.Now().Add(time.Minute))
 	var remaining []string
 	for _, run := range runs {
 		page, err := j.Query(t.Context(), journal.Query{RunID: run})

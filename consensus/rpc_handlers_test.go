@@ -10,7 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A removed node loses its connections, and the only request it may send is whether it was removed.
+// A removed node loses its connections, and the only request it may still send is the one that
+// checks whether it was removed.
 func TestRemovedNodeLearnsOfRemoval(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -35,8 +36,8 @@ func TestRemovedNodeLearnsOfRemoval(t *testing.T) {
 		if _, err := callPeer(t.Context(), rpcClient, n.name, rpcRequest{Kind: rpcStatus}); err == nil || !strings.Contains(err.Error(), "was removed") {
 			t.Errorf("status request from a removed node was not refused: %v", err)
 		}
-		if a, err := callPeer(t.Context(), rpcClient, n.name, rpcRequest{Kind: rpcIsRemoved}); err != nil || !a.Yes {
-			t.Errorf("removed node did not learn of its removal: %+v, %v", a, err)
+		if resp, err := callPeer(t.Context(), rpcClient, n.name, rpcRequest{Kind: rpcIsRemoved}); err != nil || !resp.Yes {
+			t.Errorf("removed node did not learn of its removal: %+v, %v", resp, err)
 		}
 	})
 }

@@ -11,19 +11,19 @@ import (
 )
 
 // The kinds of RPCs that nodes send each other. All are handled without waiting, except that making
-// a promise takes one disk write and rpcWithout waits for a majority.
+// a promise takes one disk write and rpcQuorumWithout waits for a majority.
 const (
-	rpcTerm      = "term"     // is your term still T? (confirm.go)
-	rpcStatus    = "status"   // what are your log position and term?
-	rpcSeen      = "seen"     // what progress have you seen of me? (replay.go)
-	rpcDigest    = "digest"   // which digest did your state have at Index? (digests.go)
-	rpcAdopt     = "adopt"    // will you belong to this cluster?
-	rpcRemoved   = "removed"  // you were removed from this cluster
-	rpcReplaces  = "replaces" // is your cluster the successor of Cluster?
-	rpcIsRemoved = "struck"   // does your state record that I was removed?
-	rpcPromise   = "promise"  // do you promise to let From create this cluster? (bootstrap.go)
-	rpcGivenUp   = "givenup"  // have you permanently abandoned creating this cluster?
-	rpcWithout   = "without"  // do you lead a cluster that holds everything without this node? (quarantine.go)
+	rpcTerm          = "term"     // checks that the receiver's term is still Term (confirm.go)
+	rpcStatus        = "status"   // requests the receiver's log position and term
+	rpcSeen          = "seen"     // requests the progress observed for the caller (replay.go)
+	rpcDigest        = "digest"   // requests the digest of the receiver's state at Index (digests.go)
+	rpcAdopt         = "adopt"    // requests that the receiver join Cluster
+	rpcRemoved       = "removed"  // notifies the receiver that it was removed from Cluster
+	rpcReplaces      = "replaces" // checks whether the receiver's cluster is the successor of Cluster
+	rpcIsRemoved     = "struck"   // checks whether the receiver's state records the caller's removal
+	rpcPromise       = "promise"  // requests a promise to let From create Cluster (bootstrap.go)
+	rpcGivenUp       = "givenup"  // checks whether the receiver has permanently abandoned creating Cluster
+	rpcQuorumWithout = "without"  // requests a leader's proof that its cluster holds every entry without the given node (quarantine.go)
 )
 
 type rpcRequest struct {

@@ -64,7 +64,7 @@ def t():
 		t.Errorf("random numbers are repeated: %v", values)
 	}
 	if n := imports(); n != before {
-		t.Errorf("%d imports by 6 executions", n-before)
+		t.Errorf("6 executions imported the module %d times", n-before)
 	}
 }
 
@@ -80,7 +80,7 @@ lock = threading._active_limbo_lock
 
 @task()
 def t():
-    spared = threading._active_limbo_lock is lock
+    same_lock = threading._active_limbo_lock is lock
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         squares = list(pool.map(lambda n: n * n, range(3)))
     stop = threading.Event()
@@ -93,7 +93,7 @@ def t():
     child = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
     stop.set()
     other.join()
-    return [spared, squares, names, child]
+    return [same_lock, squares, names, child]
 `})
 	for _, mode := range executorModes {
 		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = mode, []string{dir}, []string{"m"} })
@@ -112,7 +112,7 @@ func TestForkUnsafeModules(t *testing.T) {
 			"import threading\nthreading.Thread(target=threading.Event().wait, daemon=True, name='waiter').start()\n",
 			"its import starts threads (waiter)",
 		},
-		"stubborn": {
+		"non-daemon": {
 			detectForkServer + "import threading\nif ahead: threading.Thread(target=threading.Event().wait).start()\n",
 			"its import starts threads (Thread-1",
 		},
@@ -128,16 +128,16 @@ func TestForkUnsafeModules(t *testing.T) {
 			"import asyncio\nloop = asyncio.new_event_loop()\n",
 			"its import opens an event loop and keeps it open",
 		},
-		"written": {
+		"write mode": {
 			"f = open('/proc/self/comm', 'r+')\n",
 			"/comm for writing and keeps it open",
 		},
-		"appended": {"import logging, tempfile, os\nlogging.FileHandler(os.path.join(tempfile.gettempdir(), 'coflux-test.log'))\n", ""},
+		"append mode": {"import logging, tempfile, os\nlogging.FileHandler(os.path.join(tempfile.gettempdir(), 'coflux-test.log'))\n", ""},
 		"lock": {
 			"import multiprocessing\nlock = multiprocessing.get_context('fork').Lock()\n",
 			"its import shares memory with other processes (",
 		},
-		"tracked": { // the default behavior of Lock since 3.14
+		"forkserver lock": { // the default behavior of Lock since 3.14
 			"import multiprocessing\nlock = multiprocessing.get_context('forkserver').Lock()\n",
 			"its import starts processes",
 		},
@@ -152,10 +152,10 @@ func TestForkUnsafeModules(t *testing.T) {
 		},
 		"generator": {"import random, time\nr = random.Random(time.time())\n", "its import creates a random number generator (random.Random)"},
 		"unseeded":  {"import random\nr = random.Random()\n", ""},
-		"seeded":    {"import random, well\nrandom.seed(42)\n", ""}, // each module gets its own fork server
-		"drawn":     {"import random, well\nrandom.random()\n", ""},
+		"seeded":    {"import random, good\nrandom.seed(42)\n", ""}, // each module gets its own fork server
+		"drawn":     {"import random, good\nrandom.random()\n", ""},
 		"held":      {"import random\nrandom.seed(42)\n", ""},
-		"names": { // these check the process id themselves, and SystemRandom has no state
+		"temp names": { // these check the process id themselves, and SystemRandom has no state
 			"import random, tempfile\nr = random.SystemRandom()\nwith tempfile.TemporaryFile(): pass\n", "",
 		},
 		"hang":  {detectForkServer + "import time\nwhile ahead: time.sleep(1)\n", "it was not imported within 10s"},
@@ -176,10 +176,10 @@ func TestForkUnsafeModules(t *testing.T) {
 			}
 			t.Parallel()
 			logged := &logRecorder{}
-			dir := source(t, map[string]string{"bad.py": c.code + trivialTask, "well.py": trivialTask})
+			dir := source(t, map[string]string{"bad.py": c.code + trivialTask, "good.py": trivialTask})
 			e := newEngine(t, func(cfg *Config) {
 				cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: logged})
-				cfg.Executor, cfg.Path, cfg.Modules, cfg.Warm = "fork", []string{dir}, []string{"bad", "well"}, 1
+				cfg.Executor, cfg.Path, cfg.Modules, cfg.Warm = "fork", []string{dir}, []string{"bad", "good"}, 1
 			}, func(p *Pool) {
 				if name == "hang" {
 					p.preloadTimeout = 10 * time.Second
@@ -190,7 +190,7 @@ func TestForkUnsafeModules(t *testing.T) {
 			}
 			for end := time.Now().Add(20 * time.Second); !e.serversSettled() && time.Now().Before(end); time.Sleep(time.Millisecond) {
 			}
-			for _, module := range []string{"bad", "well"} {
+			for _, module := range []string{"bad", "good"} {
 				if h := e.start(Job{Module: module, Target: "t"}).wait(t); h.summary() != "terminated 7" {
 					t.Errorf("%s: %s", module, h.summary())
 				}
@@ -310,7 +310,7 @@ func TestReloadReplacesForkServers(t *testing.T) {
 	if os.Getenv(executorTestEnv) == "spawn" {
 		t.Skip("executors are spawned: there are no fork servers")
 	}
-	r := newReloading(t, []string{"a", "b"}, map[string]string{"a.py": answerModule, "b.py": trivialTask, "helper.py": "N = 1\n"})
+	r := newReloadingEngine(t, []string{"a", "b"}, map[string]string{"a.py": answerModule, "b.py": trivialTask, "helper.py": "N = 1\n"})
 	r.waitImported()
 	server := func(name string) (string, uint64) {
 		r.pool.mu.Lock()
@@ -319,7 +319,7 @@ func TestReloadReplacesForkServers(t *testing.T) {
 		return fs.snapshot, fs.id
 	}
 	if n := r.pool.generation(); n != 1 {
-		t.Errorf("generation %d, though nothing has changed since the start", n)
+		t.Errorf("got generation %d, although nothing has changed since startup", n)
 	}
 	_, a1 := server("a")
 	b, b1 := server("b")
@@ -334,7 +334,7 @@ func TestReloadReplacesForkServers(t *testing.T) {
 		t.Errorf("a: %d %d, b: %s %d %s %d", a1, a2, b, b1, newSnapshot, b2)
 	}
 	r.write("a.py", "def f(:\n")
-	r.until("broken code", func(d Discovery) bool { return d.Modules[0].Error != "" })
+	r.waitForDiscovery("broken code", func(d Discovery) bool { return d.Modules[0].Error != "" })
 	r.wantResult("a", "answer", "2")
 	if _, a3 := server("a"); a3 != a2 {
 		t.Error("broken code replaced the fork server of the good code")
@@ -377,7 +377,7 @@ func TestManyModules(t *testing.T) {
 
 // An import sees the node's working directory, whether it runs in a fork server or in the execution
 // itself.
-func TestImportsSeeOneDirectory(t *testing.T) {
+func TestImportsSeeSameWorkingDirectory(t *testing.T) {
 	t.Parallel()
 	kinds := []struct {
 		prelude  string
@@ -397,7 +397,7 @@ import os, random
 from coflux import task
 HERE = os.getcwd()
 @task()
-def look():
+def probe():
     return [HERE, os.getcwd() != HERE, DRAWN, random.random()]
 `
 	}
@@ -406,7 +406,7 @@ def look():
 		e := newEngine(t, func(c *Config) { c.Path, c.Modules, c.Executor = []string{dir}, modules, mode })
 		for _, module := range modules {
 			for range 2 {
-				h := e.start(Job{Module: module, Target: "look"}).wait(t)
+				h := e.start(Job{Module: module, Target: "probe"}).wait(t)
 				var got []any
 				if err := json.Unmarshal(h.value, &got); err != nil {
 					t.Fatal(h.summary())
@@ -427,21 +427,21 @@ def look():
 
 // A module sees the same arguments as a script, and may set the working directory of its functions
 // at import time.
-func TestModulesAreLikeScripts(t *testing.T) {
+func TestModulesBehaveLikeScripts(t *testing.T) {
 	t.Parallel()
 	const probe = `
 from coflux import task
 
 @task(reuse_process=True)
-def look():
+def probe():
     found = " ".join([*seen, *sys.argv, "in", os.getcwd()])
     os.chdir("/")
     return found
 `
 	dir := source(t, map[string]string{
-		"stays.py": "import argparse, os, sys\nseen = sys.argv[:]\nargparse.ArgumentParser().parse_args()\nhere = os.getcwd()\nos.chdir('/')\nos.chdir(here)\n" + probe,
-		"goes.py":  "import os, sys\nseen = sys.argv[:]\nos.chdir(os.path.dirname(__file__))\nsys.argv.append('more')\n" + probe,
-		"names.py": "import os, sys\nseen = sys.argv[:]\nos.chdir('.')\n" + probe, // already the working directory
+		"restores_cwd.py": "import argparse, os, sys\nseen = sys.argv[:]\nargparse.ArgumentParser().parse_args()\nhere = os.getcwd()\nos.chdir('/')\nos.chdir(here)\n" + probe,
+		"changes_cwd.py":  "import os, sys\nseen = sys.argv[:]\nos.chdir(os.path.dirname(__file__))\nsys.argv.append('more')\n" + probe,
+		"names.py":        "import os, sys\nseen = sys.argv[:]\nos.chdir('.')\n" + probe, // already the working directory
 	})
 	cwd, err := os.Getwd()
 	if err != nil {
@@ -449,17 +449,17 @@ def look():
 	}
 	for _, mode := range executorModes {
 		e := newEngine(t, func(c *Config) {
-			c.Executor, c.Path, c.Modules, c.Keep = mode, []string{dir}, []string{"stays", "goes", "names"}, 1
+			c.Executor, c.Path, c.Modules, c.Keep = mode, []string{dir}, []string{"restores_cwd", "changes_cwd", "names"}, 1
 		})
-		for module, suffix := range map[string]string{"stays": " in " + e.pool.cfg.Scratch + "/", "goes": " more in " + dir + `"`, "names": " in " + cwd + `"`} {
+		for module, suffix := range map[string]string{"restores_cwd": " in " + e.pool.cfg.Scratch + "/", "changes_cwd": " more in " + dir + `"`, "names": " in " + cwd + `"`} {
 			file := filepath.Join(dir, module+".py")
 			want := file + " " + file + suffix
 			for range 2 {
-				if h := e.start(Job{Module: module, Target: "look"}).wait(t); !strings.Contains(string(h.value), want) {
+				if h := e.start(Job{Module: module, Target: "probe"}).wait(t); !strings.Contains(string(h.value), want) {
 					t.Errorf("%s: %s, want %s", mode, h.summary(), want)
 				}
 			}
-			h := e.start(Job{Module: module, Target: "look", Items: 2, Arguments: values(t, []any{[]any{}, []any{}}, map[string]any{})}).wait(t)
+			h := e.start(Job{Module: module, Target: "probe", Items: 2, Arguments: values(t, []any{[]any{}, []any{}}, map[string]any{})}).wait(t)
 			if strings.Count(string(h.value), want) != 2 {
 				t.Errorf("%s, two calls: %s, want %s", mode, h.summary(), want)
 			}

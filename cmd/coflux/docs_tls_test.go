@@ -95,9 +95,9 @@ func TestIMAPExampleVerifiesServer(t *testing.T) {
 	validCert, validCA := selfSigned(t, "mail.example.com")
 	otherCert, otherCA := selfSigned(t, "other.example.com")
 	for name, c := range map[string]struct {
-		served        tls.Certificate
-		trusted, want string
-		login         bool
+		serverCert   tls.Certificate
+		caFile, want string
+		wantLogin    bool
 	}{
 		"trusted":    {validCert, validCA, "['invoice.pdf has 7 bytes']", true},
 		"untrusted":  {validCert, otherCA, "is not trusted", false},
@@ -105,7 +105,7 @@ func TestIMAPExampleVerifiesServer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			listener, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{c.served}})
+			listener, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{c.serverCert}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -114,14 +114,14 @@ func TestIMAPExampleVerifiesServer(t *testing.T) {
 			_, port, _ := net.SplitHostPort(listener.Addr().String())
 			python := exec.CommandContext(t.Context(), "python3", "-c", pollMailbox, all[i].code, port)
 			python.Env = append(os.Environ(), "PYTHONPATH=../../pyexec/sdk", "PYTHONDONTWRITEBYTECODE=1",
-				"SSL_CERT_FILE="+c.trusted, "MAIL_PASSWORD="+password)
+				"SSL_CERT_FILE="+c.caFile, "MAIL_PASSWORD="+password)
 			out, err := python.CombinedOutput()
 			listener.Close()
-			if (err == nil) != c.login || !strings.Contains(string(out), c.want) {
+			if (err == nil) != c.wantLogin || !strings.Contains(string(out), c.want) {
 				t.Errorf("%s: got %v, want output with %q:\n%s", all[i].location, err, c.want, out)
 			}
-			if commands := <-received; strings.Contains(commands, password) != c.login {
-				t.Errorf("%s: password sent: %t, want %t:\n%s", all[i].location, !c.login, c.login, commands)
+			if commands := <-received; strings.Contains(commands, password) != c.wantLogin {
+				t.Errorf("%s: password sent: %t, want %t:\n%s", all[i].location, !c.wantLogin, c.wantLogin, commands)
 			}
 		})
 	}

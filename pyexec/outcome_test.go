@@ -58,9 +58,9 @@ func everyOutcome(t *testing.T, setMode func(*Config)) {
 		{Job{Target: "endless_raw", Timeout: 100 * time.Millisecond}, nil, "terminated timeout"},
 		{Job{Target: "nan"}, nil, `terminated {"type":"ref","index":0}`},
 		{Job{Target: "suspends"}, nil, "terminated"},
-		{Job{Target: "picky"}, []any{"again"}, "terminated builtins.OSError again basic.py:picky retryable"},
-		{Job{Target: "picky"}, []any{"never"}, "terminated builtins.ValueError never basic.py:picky not retryable"},
-		{Job{Target: "far"}, nil, "terminated builtins.ValueError Target not found: basic/far"},
+		{Job{Target: "conditional_retry"}, []any{"again"}, "terminated builtins.OSError again basic.py:conditional_retry retryable"},
+		{Job{Target: "conditional_retry"}, []any{"never"}, "terminated builtins.ValueError never basic.py:conditional_retry not retryable"},
+		{Job{Target: "call_missing"}, nil, "terminated builtins.ValueError Target not found: basic/call_missing"},
 		{Job{Target: "refuse"}, nil, "terminated builtins.RuntimeError submit_error: not today"},
 		{Job{Target: "threads"}, nil, "terminated [0,1,2,3]"},
 		{Job{Target: "poll"}, nil, `terminated ["not yet","ExecutionCancelled","execution was cancelled"]`},
@@ -78,11 +78,11 @@ func everyOutcome(t *testing.T, setMode func(*Config)) {
 	}
 }
 
-func TestOutput(t *testing.T) { forEachMode(t, output) }
+func TestOutput(t *testing.T) { forEachMode(t, testOutput) }
 
-func output(t *testing.T, setMode func(*Config)) {
+func testOutput(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, setMode)
-	h := e.run("talk")
+	h := e.run("write_output")
 	var ordered, raw []string
 	for _, l := range h.logs {
 		if strings.HasSuffix(l, " raw") {
@@ -129,9 +129,9 @@ func nothingIsLeftBehind(t *testing.T, setMode func(*Config)) {
 	}
 }
 
-func TestKill(t *testing.T) { forEachMode(t, kill) }
+func TestKill(t *testing.T) { forEachMode(t, testKill) }
 
-func kill(t *testing.T, setMode func(*Config)) {
+func testKill(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, setMode)
 	file := filepath.Join(t.TempDir(), "pids")
 	h := e.start(Job{Target: "spawn_children", Arguments: values(t, file)})

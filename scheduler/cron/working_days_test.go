@@ -73,7 +73,7 @@ func TestIntervalResumesAtMidnight(t *testing.T) {
 		t.Errorf("without working days: %d", at)
 	}
 	if table.Follow(bankIsOpen, After) == nil || table.Follow(bankIsOpen, "later") == nil {
-		t.Error("an interval was moved")
+		t.Error("Follow accepted a non-working-day policy for an interval schedule")
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Brief describes a run in a list, next to its workflow and its state.
-type Brief struct {
+// RunPreview holds the details that a run list shows next to a run's workflow and status.
+type RunPreview struct {
 	// Arguments is a preview of the workflow's arguments, such as `30, "eu"`.
 	Arguments string `json:"arguments,omitempty"`
 	// Error is the first line of the error, or the reason why the run was cancelled or abandoned.
@@ -20,9 +20,10 @@ type Brief struct {
 	// RerunAt is the log time in milliseconds at which a user last reran the run's workflow, or 0
 	// if never.
 	RerunAt int64 `json:"rerunAt,omitempty"`
-	// Parent is the run that called the workflow, "" for a run that was started from outside.
+	// Parent is the run that called the workflow, or "" for a top-level run.
 	Parent string `json:"parent,omitempty"`
-	// By is the user and Schedule the schedule that started the run, or "" if there is none.
+	// By and Schedule identify the user and the schedule that started the run. Each is "" if there
+	// is none.
 	By       string `json:"by,omitempty"`
 	Schedule string `json:"schedule,omitempty"`
 	// Waited is how many milliseconds the run was idle (see IdleTime).
@@ -31,9 +32,9 @@ type Brief struct {
 	Labels state.Labels `json:"labels,omitempty"`
 }
 
-// BriefOf returns the Brief of a run. root is the latest attempt of its workflow, and last is the
-// execution that holds that attempt's outcome. Both are nil if there is no attempt.
-func BriefOf(v *state.View, run string, root, last *state.Execution) (b Brief) {
+// NewRunPreview returns the RunPreview of a run. root is the latest attempt of its workflow, and
+// last is the execution that holds that attempt's outcome. Both are nil if there is no attempt.
+func NewRunPreview(v *state.View, run string, root, last *state.Execution) (b RunPreview) {
 	b.RerunAt = RerunAt(v, root)
 	if row := v.Run(run); row != nil {
 		b.Parent, b.By, b.Schedule = state.RunOf(row.Parent), Creator(v, row.CreatedBy), row.Schedule
