@@ -163,7 +163,7 @@ func (q *quarantine) round(ctx context.Context, rpcClient *transport.RPCClient) 
 	proved, responded, refusal := false, 0, ""
 	for _, id := range known {
 		wg.Go(func() {
-			resp, err := callPeer(ctx, rpcClient, id, rpcRequest{Kind: rpcQuorumWithout, Cluster: q.lineage.ClusterID, Without: q.lineage.NodeID})
+			resp, err := callPeer(ctx, rpcClient, id, rpcRequest{Kind: rpcQuorumWithout, Cluster: q.lineage.ClusterID, Exclude: q.lineage.NodeID})
 			if resp.Cluster != q.lineage.ClusterID {
 				return
 			}

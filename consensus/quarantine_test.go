@@ -365,7 +365,7 @@ func TestProofOfAHealthyQuorum(t *testing.T) {
 		requestProofs := func(without string) (proofs int, reasons string) {
 			for _, n := range c.nodes {
 				if n.up {
-					resp := n.host.handleRequest(rpcRequest{Kind: rpcQuorumWithout, From: "x", Cluster: n.host.ClusterID(), Without: without})
+					resp := n.host.handleRequest(rpcRequest{Kind: rpcQuorumWithout, From: "x", Cluster: n.host.ClusterID(), Exclude: without})
 					reasons += resp.Err
 					if resp.Yes {
 						proofs++

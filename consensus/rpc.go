@@ -33,7 +33,7 @@ type rpcRequest struct {
 	Term    uint64 `json:"term,omitempty"`
 	Index   uint64 `json:"index,omitempty"`
 	Expect  int    `json:"expect,omitempty"`
-	Without string `json:"without,omitempty"` // the node ID to exclude
+	Exclude string `json:"without,omitempty"` // the node ID to exclude
 }
 
 type rpcResponse struct {

@@ -50,7 +50,7 @@ func (h *Host) handleRequest(req rpcRequest) rpcResponse {
 		h.handlePromise(req, &resp)
 	case rpcQuorumWithout:
 		resp.Peers = h.cfg.Dir.current().Peers
-		resp.Yes, resp.Err = h.proveQuorumWithout(req.Without)
+		resp.Yes, resp.Err = h.proveQuorumWithout(req.Exclude)
 	case rpcGivenUp:
 		l := h.cfg.Dir.current()
 		resp.Yes = slices.Contains(l.GivenUp, req.Cluster)

@@ -51,13 +51,13 @@ func (n *Node) URL() string {
 }
 
 // firstTokenRequests returns the request that creates the first token of a mesh whose clients need
-// one. It also displays the token, unless the invitation to a new mesh will include it.
+// one. It also displays the token, unless a new mesh's join instructions will include it.
 func (n *Node) firstTokenRequests() []scheduler.Request {
 	token, err := keys.FirstToken(n.keys.Current())
 	if err != nil || !n.cfg.secured() || n.store.View().TokenByHash(token.Hash()) != nil {
 		return nil
 	}
-	if willInvite := n.store.Index() == 0 && !Loopback(n.cfg.BindAddress()); !willInvite && n.cfg.OnSecured != nil {
+	if printsJoinInstructions := n.store.Index() == 0 && !Loopback(n.cfg.BindAddress()); !printsJoinInstructions && n.cfg.OnSecured != nil {
 		n.cfg.OnSecured(n.URL(), token.Text())
 	}
 	return []scheduler.Request{keys.FirstTokenRequest(token)}

@@ -97,7 +97,7 @@ type Config struct {
 	Profile bool
 	// OnCreated is called when this node has created a mesh that other machines can join. May be
 	// nil.
-	OnCreated func(Invitation)
+	OnCreated func(JoinInstructions)
 	// OnSecured is called with the first token when the mesh starts to require tokens from clients.
 	// May be nil.
 	OnSecured func(url, token string)

@@ -75,13 +75,13 @@ func (n *Node) createNow() error {
 	}
 	n.log.Info("a new mesh was created", "cluster", n.host.ClusterID())
 	if n.cfg.OnCreated != nil && !Loopback(n.cfg.BindAddress()) {
-		n.wg.Go(func() { n.invite(n.lifetimeCtx) })
+		n.wg.Go(func() { n.announceNewMesh(n.lifetimeCtx) })
 	}
 	return nil
 }
 
-// Invitation holds what users need to access a newly created mesh.
-type Invitation struct {
+// JoinInstructions holds what users need to access a newly created mesh.
+type JoinInstructions struct {
 	JoinToken string
 	// AdminToken is "" if clients need none.
 	AdminToken string
@@ -92,11 +92,11 @@ type Invitation struct {
 	TTL  time.Duration
 }
 
-// invite creates the first join token of a mesh.
-func (n *Node) invite(ctx context.Context) {
+// announceNewMesh creates the first join token of a mesh.
+func (n *Node) announceNewMesh(ctx context.Context) {
 	token := trust.NewToken(trust.JoinPrefix, n.keys.Fingerprint())
 	self, _ := n.gossip.Lookup(n.dir.Identity().NodeID)
-	invitation := Invitation{JoinToken: token.Text(), JoinAddress: self.GossipAddr, URL: n.URL(), Uses: api.DefaultJoinUses, TTL: api.DefaultJoinTTL}
+	invitation := JoinInstructions{JoinToken: token.Text(), JoinAddress: self.GossipAddr, URL: n.URL(), Uses: api.DefaultJoinUses, TTL: api.DefaultJoinTTL}
 	if token, err := keys.FirstToken(n.keys.Current()); err == nil && n.cfg.secured() {
 		invitation.AdminToken = token.Text()
 	}

@@ -96,7 +96,7 @@ const departedAfter = 24 * time.Hour
 
 // isDeparted reports whether a node was probably a container or machine that will not return.
 func isDeparted(row *state.Member, n apitype.Node, now time.Time) bool {
-	return row != nil && row.AwaySince > 0 && n.State == "gone" && (n.Role == "replica" || n.Role == "none") && now.Sub(time.UnixMilli(row.AwaySince)) > departedAfter
+	return row != nil && row.UnreachableSince > 0 && n.State == "gone" && (n.Role == "replica" || n.Role == "none") && now.Sub(time.UnixMilli(row.UnreachableSince)) > departedAfter
 }
 
 // markOutOfContact marks the nodes that are out of contact while running executions. It also adds

@@ -11,7 +11,7 @@ import (
 func TestIsDeparted(t *testing.T) {
 	t.Parallel()
 	now := time.UnixMilli(1_800_000_000_000)
-	offlineFor := func(d time.Duration) *state.Member { return &state.Member{AwaySince: now.Add(-d).UnixMilli()} }
+	offlineFor := func(d time.Duration) *state.Member { return &state.Member{UnreachableSince: now.Add(-d).UnixMilli()} }
 	for name, tt := range map[string]struct {
 		row  *state.Member
 		node apitype.Node

@@ -44,7 +44,7 @@ func (n *Node) newModules() *modules.Modules {
 		Disk:     n.disk,
 		Log:      n.log,
 		Halt:     n.halt,
-		Life:     n.lifetimeCtx,
+		Lifetime: n.lifetimeCtx,
 	}
 }
 

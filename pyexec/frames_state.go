@@ -16,11 +16,13 @@ type StateRequest struct {
 
 // StateReply is the reply to a StateRequest.
 type StateReply struct {
-	// Wait, if not empty, is the handle of a lock. The process waits for it and repeats the request.
+	// Wait, if not empty, is the handle of a lock. The process waits for it and repeats the
+	// request.
 	Wait string `json:"wait,omitempty"`
 	// Value is the value that was read, or nil if there is none.
 	Value *Value `json:"value,omitempty"`
-	// FromClient reports that a client set the value, so the state's type determines its conversion.
+	// FromClient reports that a client set the value, so the state's type determines its
+	// conversion.
 	FromClient bool `json:"from_client,omitempty"`
 	// Read identifies the read for a replay.
 	Read int64 `json:"read,omitempty"`

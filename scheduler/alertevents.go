@@ -437,7 +437,7 @@ func (w *alertEvaluator) findUnreachableNodes(since int64, found map[string]Aler
 	for m := range w.Members() {
 		// By the time the leader records that a node is away, it has already been silent for a
 		// minute.
-		if silentSince := m.AwaySince - AwayAfter; !m.Removed && m.AwaySince > 0 && silentSince <= since {
+		if silentSince := m.UnreachableSince - AwayAfter; !m.Removed && m.UnreachableSince > 0 && silentSince <= since {
 			found[AlertNode+" "+m.ID] = AlertEvent{Kind: AlertNode, At: silentSince, Node: m.Name,
 				Text: "no node can reach it: restart it, or check its network"}
 		}
@@ -450,7 +450,7 @@ func (w *alertEvaluator) findUnreachableNodes(since int64, found map[string]Aler
 // leader, has no message text for this event.
 func (w *alertEvaluator) reportNodeRecovery(condition string) {
 	id, isNodeCondition := strings.CutPrefix(condition, AlertNode+" ")
-	if m := w.Member(id); isNodeCondition && m != nil && !m.Removed && m.AwaySince == 0 && len(outdatedNodes(&w.View, nodeRecoveryAlertFormat.Schema)) == 0 {
+	if m := w.Member(id); isNodeCondition && m != nil && !m.Removed && m.UnreachableSince == 0 && len(outdatedNodes(&w.View, nodeRecoveryAlertFormat.Schema)) == 0 {
 		w.urgent = true
 		w.events = append(w.events, AlertEvent{Kind: AlertBack, At: w.now, Node: m.Name})
 	}

@@ -156,7 +156,7 @@ func (r *Deploy) checkExpectedVersion(old *state.Deployment) error {
 		if current.By != "" {
 			by = " by " + current.By
 		}
-		return &Error{Code: CodeDeployedMeanwhile, Message: "version " + strconv.Itoa(current.Number) + " of " + r.Name + " was deployed" + by + " in the meantime",
+		return &Error{Code: CodeConcurrentDeploy, Message: "version " + strconv.Itoa(current.Number) + " of " + r.Name + " was deployed" + by + " in the meantime",
 			Hint: "review what has changed, then deploy again", Details: map[string]string{"version": strconv.Itoa(current.Number), "by": current.By}}
 	}
 	if r.From != 0 && old.Version(r.From) == nil {

@@ -49,7 +49,7 @@ func TestConcurrentDeployIsRefused(t *testing.T) {
 		}
 	}
 	reply := r.step(deployment(w, "b", 0))[0]
-	if reply.Err == nil || reply.Err.Code != CodeDeployedMeanwhile || !strings.Contains(reply.Err.Message, "by ann") {
+	if reply.Err == nil || reply.Err.Code != CodeConcurrentDeploy || !strings.Contains(reply.Err.Message, "by ann") {
 		t.Errorf("the second deploy returned %+v", reply)
 	}
 	if got := r.registered(w)["m/flow"]; got != "a" {

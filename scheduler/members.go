@@ -33,8 +33,8 @@ func (r *SeeMember) decide(d *decision) (Answer, error) {
 	}
 	m := *old
 	if r.Away {
-		if m.AwaySince == 0 {
-			m.AwaySince = d.now
+		if m.UnreachableSince == 0 {
+			m.UnreachableSince = d.now
 			d.Put(&m)
 		}
 		return Answer{}, nil
@@ -42,8 +42,8 @@ func (r *SeeMember) decide(d *decision) (Answer, error) {
 	if m.Schema != r.Schema {
 		m.SchemaAt = d.now
 	}
-	m.Name, m.Version, m.Schema, m.AwaySince = r.Name, r.Version, r.Schema, 0
-	if m.Name != old.Name || m.Version != old.Version || m.Schema != old.Schema || m.AwaySince != old.AwaySince {
+	m.Name, m.Version, m.Schema, m.UnreachableSince = r.Name, r.Version, r.Schema, 0
+	if m.Name != old.Name || m.Version != old.Version || m.Schema != old.Schema || m.UnreachableSince != old.UnreachableSince {
 		d.Put(&m)
 	}
 	return Answer{}, nil

@@ -67,7 +67,7 @@ func TestMemberIsAway(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.ok(&SeeMember{ID: "N1", Name: "a"})
-	awaySince := func() int64 { return r.store.View().Member("N1").AwaySince }
+	awaySince := func() int64 { return r.store.View().Member("N1").UnreachableSince }
 	r.now++
 	r.ok(&SeeMember{ID: "N1", Name: "a", Away: true})
 	first := r.now

@@ -157,8 +157,8 @@ type ReadCalls struct {
 // Calls is the response to ReadCalls.
 type Calls struct {
 	Before Call `codec:"b"`
-	// Instead is the first new call of a later attempt, of the same target if possible, or nil.
-	Instead *Call `codec:"i,omitempty"`
+	// Replacement is the first new call of a later attempt, of the same target if possible, or nil.
+	Replacement *Call `codec:"i,omitempty"`
 }
 
 // Call is a target with its arguments.
@@ -182,8 +182,8 @@ func (r *ReadCalls) decide(d *decision) (Answer, error) {
 	caller, _ := state.ParseExecutionID(old.Parent)
 	for attempt := caller.Attempt + 1; attempt <= e.Attempt; attempt++ {
 		for s := range d.Children(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: attempt}) {
-			if calls.Instead == nil || s.Target == old.Target {
-				calls.Instead = &Call{s.Target, s.Arguments}
+			if calls.Replacement == nil || s.Target == old.Target {
+				calls.Replacement = &Call{s.Target, s.Arguments}
 			}
 			if s.Target == old.Target {
 				return Answer{Calls: calls}, nil

@@ -239,9 +239,9 @@ const (
 	CodeForbidden    = "forbidden"
 	// CodeInContact means that a node that was declared lost is in contact.
 	CodeInContact = "in_contact"
-	// CodeDeployedMeanwhile means a version conflict: the current version of a deployment is not
+	// CodeConcurrentDeploy means a version conflict: the current version of a deployment is not
 	// the one that the deployer last saw.
-	CodeDeployedMeanwhile = "deployed_meanwhile"
+	CodeConcurrentDeploy = "deployed_meanwhile"
 	// CodeOverloaded and CodeUnavailable mean that the leader cannot handle the request now. The
 	// request may be retried.
 	CodeOverloaded  = "overloaded"

@@ -53,7 +53,7 @@ type alertsCreateOptions struct {
 
 func (o *alertsCreateOptions) AddFlags(f *pflag.FlagSet) {
 	o.alertScope.AddFlags(f)
-	f.StringVar(&o.to, "to", "", "send notifications to `ADDRESS`; - reads it from stdin")
+	f.StringVar(&o.to, "to", "", "send notifications to `DESTINATION`; - reads it from stdin")
 	f.StringSliceVar(&o.on, "on", []string{"failed", "recovered", "missed", "not-started", "not-finished"}, "notify on these `EVENTS`")
 	f.StringVar(&o.workflow, "workflow", "", "notify about runs of `MODULE/NAME` only")
 	f.Var((*human.DurationFlag)(&o.after), "after", "how long a condition must last before a notification is sent; 0 = the default")

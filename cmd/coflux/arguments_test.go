@@ -59,8 +59,8 @@ func TestTypedArguments(t *testing.T) {
 func TestNamedArgumentsNeedAFlag(t *testing.T) {
 	t.Parallel()
 	parameters := []client.Parameter{{Name: "shops"}}
-	for input, want := range map[string]string{"shops=3": "to pass an argument by name, use --arg shops=3", "x=3": "it is f(shops)", "3": "it is f(shops)"} {
-		refusal := &client.Error{Code: client.CodeBadRequest, Hint: "it is f(shops)"}
+	for input, want := range map[string]string{"shops=3": "to pass an argument by name, use --arg shops=3", "x=3": "the signature is f(shops)", "3": "the signature is f(shops)"} {
+		refusal := &client.Error{Code: client.CodeBadRequest, Hint: "the signature is f(shops)"}
 		if got := hintFor(withArgumentHint(refusal, []string{input}, nil, parameters)); got != want {
 			t.Errorf("%s: got %q, want %q", input, got, want)
 		}

@@ -45,13 +45,13 @@ type group struct {
 func groups() []group {
 	return []group{
 		{"Start", "submit, run, backfill, deploy", startCommands()},
-		{"See", "runs, workflows, queue, logs, why, costs, open", viewCommands()},
+		{"View", "runs, workflows, queue, logs, why, costs, open", viewCommands()},
 		{"Control", "runs cancel, runs rerun, inputs respond, workspaces pause", controlCommands()},
 		{"Schedules", "schedules, schedules create, schedules pause", scheduleCommands()},
 		{"Triggers", "triggers, triggers test, triggers pause", triggerCommands()},
 		{"Machines", "doctor, nodes, worker, join-token, backup save", machineCommands()},
 		{"Access", "login, tokens, secrets, audit", accessCommands()},
-		{"This program", "", programCommands()},
+		{"Other", "", programCommands()},
 	}
 }
 

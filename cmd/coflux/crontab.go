@@ -140,7 +140,7 @@ func (a *app) printEarlierImports(out crontab.Result) error {
 			return err
 		}
 	}
-	if names := out.Others; len(names) > 0 {
+	if names := out.Unmatched; len(names) > 0 {
 		const maxNames = 10
 		if len(names) > maxNames+1 {
 			names = append(slices.Clone(names[:maxNames]), fmt.Sprintf("and %d more, which 'coflux schedules list' shows", len(names)-maxNames))

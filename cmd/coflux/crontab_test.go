@@ -224,7 +224,7 @@ func TestImportTruncatesScheduleList(t *testing.T) {
 	t.Parallel()
 	a, stdout, _ := terminalApp(newCronNode(t).fakeNode, 24)
 	names := strings.Fields("n.a n.b n.c n.d n.e n.f n.g n.h n.i n.j n.k n.l")
-	if err := a.printEarlierImports(crontab.Result{Others: names}); err != nil || !strings.Contains(stdout.String(), "n.j, and 2 more, which") {
+	if err := a.printEarlierImports(crontab.Result{Unmatched: names}); err != nil || !strings.Contains(stdout.String(), "n.j, and 2 more, which") {
 		t.Errorf("%v\n%s", err, stdout)
 	}
 }

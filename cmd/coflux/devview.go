@@ -52,7 +52,7 @@ func (v *devLines) update(doc *client.Run, _ []string) {
 func (v *devLines) printAttempt(s *client.Step, attempt int, e *client.Execution) {
 	state := runview.State(e)
 	label := map[string]string{"running": "started", "done": "done", "failed": "failed"}[state]
-	if state == "followed" {
+	if state == "continued" {
 		label = e.Result.Type
 	}
 	if label == "" || v.printed[e.ExecutionID] == state {

@@ -30,7 +30,7 @@ value that starts with "-".`
 type eventsSendOptions struct{ idempotencyKey string }
 
 func (o *eventsSendOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.idempotencyKey, "idempotency-key", "", "count all sends of the key with this `TEXT` within 7 days as one")
+	f.StringVar(&o.idempotencyKey, "idempotency-key", "", "deduplicate events that have the same key and this `TEXT`, for 7 days")
 }
 
 func (o *eventsSendOptions) run(ctx context.Context, a *app, args []string) error {

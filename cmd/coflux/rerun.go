@@ -18,7 +18,7 @@ that step, and the exit status reflects the step's outcome. A failed workflow do
 the step succeeds: rerun the workflow afterward.
 
 A durable workflow reruns its failed steps. If it made calls after a failure, for example to undo
-earlier steps, it may then take its other path as well. The command warns about this and, on a
+earlier steps, the success branch may then run as well. The command warns about this and, on a
 terminal, asks for confirmation. --keep-failures replays such failures instead.
 
 With flags instead of an ID, the command lists the matching runs, asks for confirmation, and reruns

@@ -26,7 +26,7 @@ func TestSuspendedSteps(t *testing.T) {
 	if diff := cmp.Diff("○ 1:2 example1.repo/saves [R1]  n1  suspended", got[0]); diff != "" || !strings.HasSuffix(got[len(got)-1], "Queued") {
 		t.Errorf("%s%q", diff, got)
 	}
-	for number, want := range map[string]string{"R1:1": "followed", "R1:2": "followed"} {
+	for number, want := range map[string]string{"R1:1": "continued", "R1:2": "continued"} {
 		if got := runview.State(doc.Steps[number].Executions["1"]); got != want {
 			t.Errorf("state of step %s = %s", number, got)
 		}

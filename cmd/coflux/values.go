@@ -26,7 +26,7 @@ JSON. Types that JSON lacks are printed as follows:
   asset                    {"asset": ID, "name": ..., "files": 2, "bytes": 8}: 'coflux assets download ID' writes its files
   stream                   one item per line, as each arrives; inside another value, {"stream": ID}
   handle                   {"execution": ID, "target": "module/target"} or {"input": ID}
-  bytes, tables, others    {"blob": KEY, "format": "pickle", "type": "Point", "bytes": 40}: 'coflux blobs get KEY' reads it.
+  bytes, DataFrame, other  {"blob": KEY, "format": "pickle", "type": "Point", "bytes": 40}: 'coflux blobs get KEY' reads it.
                            Small standard library objects and dataclasses also have "text": what Python prints
 `
 

@@ -16,9 +16,9 @@ type Member struct {
 	Schema  int    `codec:"s,omitempty"`
 	// SchemaAt is the log time from which Schema applies.
 	SchemaAt int64 `codec:"sa,omitempty"`
-	// AwaySince is when the leader recorded that no node can reach the member, or 0 while it is
-	// reachable.
-	AwaySince int64 `codec:"a,omitempty"`
+	// UnreachableSince is when the leader recorded that no node can reach the member, or 0 while it
+	// is reachable.
+	UnreachableSince int64 `codec:"a,omitempty"`
 	// LeavingAt is when an operator requested its removal. The leader sets Removed once the mesh no
 	// longer needs it.
 	LeavingAt int64 `codec:"l,omitempty"`

@@ -13,9 +13,9 @@ type Usage struct {
 	// Available is the memory that was available to the execution: its limit, or else the memory of
 	// its node. It is omitted if Memory is below NotableMemory.
 	Available int64 `codec:"o,omitempty"`
-	// Took is the duration of the execution on its node, in milliseconds. It is set only if the
-	// usage is reported after the result.
-	Took int64 `codec:"t,omitempty"`
+	// DurationMS is the duration of the execution on its node, in milliseconds. It is set only if
+	// the usage is reported after the result.
+	DurationMS int64 `codec:"t,omitempty"`
 	// OOMKilled means that one of its processes was OOM-killed because the machine ran out of
 	// memory.
 	OOMKilled bool `codec:"s,omitempty"`

@@ -196,8 +196,8 @@ func (e *execution) warnIfDiverged(complete bool) {
 	if step == 0 {
 		return
 	}
-	if calls := e.readCalls(step); calls != nil && calls.Instead != nil {
-		e.warn(e.describeDivergence(calls.Before, *calls.Instead) + " With strict=True, the run fails before such a call starts.")
+	if calls := e.readCalls(step); calls != nil && calls.Replacement != nil {
+		e.warn(e.describeDivergence(calls.Before, *calls.Replacement) + " With strict=True, the run fails before such a call starts.")
 	}
 }
 

@@ -30,6 +30,6 @@ func (e *execution) unreportedUsageLocked() *state.Usage {
 		return nil
 	}
 	usage := *e.used
-	usage.Took = (e.a.Clock() - e.acceptedAt).Milliseconds()
+	usage.DurationMS = (e.a.Clock() - e.acceptedAt).Milliseconds()
 	return &usage
 }

@@ -120,8 +120,8 @@ func ambiguousNodeError(message string, candidates []*state.Member) error {
 	var ids []string
 	for _, m := range candidates {
 		id := m.ID
-		if m.AwaySince > 0 {
-			id += " (away since " + time.UnixMilli(m.AwaySince).UTC().Format("2006-01-02 15:04 MST") + ")"
+		if m.UnreachableSince > 0 {
+			id += " (away since " + time.UnixMilli(m.UnreachableSince).UTC().Format("2006-01-02 15:04 MST") + ")"
 		}
 		ids = append(ids, id)
 	}

@@ -60,7 +60,7 @@ type StepValues struct {
 	// Batches lists the finished batches of the step's maps, or the step itself if it is a batch.
 	// Their arguments are the items and the settings of the batch. Older nodes omit the field.
 	Batches []FinishedCall `json:"batches"`
-	// Events lists how the waits of the step for events have ended, in order.
+	// Events lists the outcomes of the step's event waits, in order.
 	Events []RecordedEvent `json:"events,omitempty"`
 }
 

@@ -388,8 +388,8 @@ func (a *agents) sendOutcomesLocked(k *agentConn, q *wire.Select) (sent bool) {
 	return sent
 }
 
-// lookupOutcome returns the outcome of an execution or input as seen from a workspace, or nil if there
-// is none yet.
+// lookupOutcome returns the outcome of an execution or input as seen from a workspace, or nil if
+// there is none yet.
 func lookupOutcome(view *state.View, workspace, name string) *wire.Outcome {
 	if state.IsLockHandle(name) {
 		if scheduler.LockPending(view, name) {

@@ -148,7 +148,7 @@ func (o *oracle) checkAssetResponse(session, execution string, reply scheduler.R
 		return expectRefusal(reply, code)
 	case e.result != "":
 		return expectRefusal(reply, scheduler.CodeFenced)
-	case e.doomed:
+	case e.markedCancelled:
 		return expectRefusal(reply, scheduler.CodeCancelled)
 	case reply.Err != nil && reply.Err.Code == scheduler.CodeNotFound:
 		return nil

@@ -46,7 +46,7 @@ func (o *oracle) isCacheHit(c, e *oracleExec, now int64) (definitely, possibly b
 	case strings.HasPrefix(c.result, "value"):
 		fresh := e.maxAge == nil || *e.maxAge > 0 && now-c.endedAt <= *e.maxAge
 		return fresh, fresh
-	case c.result == "" && !c.doomed:
+	case c.result == "" && !c.markedCancelled:
 		return c.session == "" && !c.waiting && attempt(c.id) == 1, true // a later attempt may have been matched with calls that the step made earlier
 	}
 	return false, false

@@ -109,7 +109,7 @@ func (o *oracle) checkAssigned(t *turn, v *state.View, want *oracleExec, e *stat
 	switch {
 	case want.session != "":
 		return fmt.Errorf("assigned to %s, but already assigned to %s", e.Session, want.session)
-	case want.doomed || want.result != "" || e.Result != nil:
+	case want.markedCancelled || want.result != "" || e.Result != nil:
 		return fmt.Errorf("assigned to %s although it has finished", e.Session)
 	case o.workspaces[want.workspace].state != state.WorkspaceActive || o.sessions[e.Session].workspace != want.workspace:
 		return fmt.Errorf("assigned to %s although its workspace is %s", e.Session, o.workspaces[want.workspace].state)
@@ -217,10 +217,10 @@ func (o *oracle) checkResult(t *turn, want *oracleExec, e *state.Execution) erro
 	case want.session == "" && got == "abandoned" && o.callerNodeGone(want):
 		want.result, want.wasLost = got, true
 		return o.checkSuccessor(want, e)
-	case want.doomed && got == "cancelled":
-	case want.sessionLost && !want.doomed && (got == "abandoned" || want.durable && strings.HasPrefix(got, tooManyLosses)):
+	case want.markedCancelled && got == "cancelled":
+	case want.sessionLost && !want.markedCancelled && (got == "abandoned" || want.durable && strings.HasPrefix(got, tooManyLosses)):
 	default:
-		return fmt.Errorf("result is %s, which was never reported (doomed %v, session lost %v)", got, want.doomed, want.sessionLost)
+		return fmt.Errorf("result is %s, which was never reported (doomed %v, session lost %v)", got, want.markedCancelled, want.sessionLost)
 	}
 	if !hasEvent(t.out, scheduler.EventFinished, "", e.ID()) {
 		return errors.New("has ended without a finished event")
@@ -286,7 +286,7 @@ func (o *oracle) checkPlacement(t *turn, v *state.View) error {
 			continue
 		}
 		for e := range v.Unfinished(s.Workspace) {
-			if !e.Queued() || !soft.Serves[e.Class().Untagged()] || o.execs[e.ID().String()].doomed {
+			if !e.Queued() || !soft.Serves[e.Class().Untagged()] || o.execs[e.ID().String()].markedCancelled {
 				continue
 			}
 			if o.liveEarlierAttempt(t, v, e) != nil || !o.tagsMatch(id, o.execs[e.ID().String()]) || o.blockedByLimit(t, v, e) || !hasCapacity(v, s, e) {

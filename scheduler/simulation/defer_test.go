@@ -43,7 +43,7 @@ func (o *oracle) collapse(e *oracleExec) {
 	last := e
 	for _, id := range o.order {
 		x := o.execs[id]
-		if e.deferKey == "" || x.deferKey != e.deferKey || x.workspace != e.workspace || x.session != "" || x.result != "" || x.doomed {
+		if e.deferKey == "" || x.deferKey != e.deferKey || x.workspace != e.workspace || x.session != "" || x.result != "" || x.markedCancelled {
 			continue
 		}
 		duplicates = append(duplicates, x)

@@ -110,7 +110,7 @@ func (s *sim) checkNoOverlap(id string) {
 
 // recordLeaseEnd records the end of a lease.
 func (o *oracle) recordLeaseEnd(e *oracleExec, reason string, now int64) {
-	if e.doomed {
+	if e.markedCancelled {
 		e.result = "cancelled"
 		return
 	}

@@ -73,12 +73,12 @@ func (o *oracle) memoCandidates(memo, workspace string, own bool) (ids []string)
 	newest := int64(0)
 	for _, id := range o.order {
 		e := o.execs[id]
-		if memo == "" || e.memo != memo || !o.inherits(workspace, e.workspace) || e.doomed && e.result == "" {
+		if memo == "" || e.memo != memo || !o.inherits(workspace, e.workspace) || e.markedCancelled && e.result == "" {
 			continue
 		}
 		last, result := o.outcome(id)
 		reusable := strings.HasPrefix(result, "value") || own && o.execs[last].once && o.execs[last].wasLost
-		if result != "" && !reusable || result == "" && o.execs[last].doomed {
+		if result != "" && !reusable || result == "" && o.execs[last].markedCancelled {
 			continue
 		}
 		if e.createdAt > newest {

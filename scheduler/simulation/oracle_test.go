@@ -71,17 +71,17 @@ type oracleExec struct {
 	link      *oracleExec // the execution whose outcome it shares
 	workflow  bool        // the call of a workflow
 	// spawnedBy is the call that spawned this root execution's run; it counts as the parent.
-	spawnedBy     *oracleExec
-	cacheKey      string // shared by calls that may be cache hits for it
-	maxAge        *int64 // max age of a cached value, nil = any
-	createdAt     int64
-	endedAt       int64 // when its result was reported
-	becameDue     bool  // its due time has passed
-	doomed        bool  // under a cancellation
-	sessionLost   bool  // its session was lost
-	cancelledTree bool  // it was cancelled with all its descendants
-	needs         map[string]map[string]bool
-	memo          string
+	spawnedBy       *oracleExec
+	cacheKey        string // shared by calls that may be cache hits for it
+	maxAge          *int64 // max age of a cached value, nil = any
+	createdAt       int64
+	endedAt         int64 // when its result was reported
+	becameDue       bool  // its due time has passed
+	markedCancelled bool  // under a cancellation
+	sessionLost     bool  // its session was lost
+	cancelledTree   bool  // it was cancelled with all its descendants
+	needs           map[string]map[string]bool
+	memo            string
 	// recurrent marks a recurrent step; delay is the time until its next attempt starts.
 	recurrent bool
 	delay     int64
@@ -231,7 +231,7 @@ func (o *oracle) report(r *scheduler.ReportResult, reply scheduler.Reply, now in
 	}
 	switch {
 	case e.result != "":
-	case e.doomed:
+	case e.markedCancelled:
 		e.result = "cancelled"
 	default:
 		e.result, e.endedAt = resultText(&r.Result), now
@@ -303,7 +303,7 @@ func (e *oracleExec) doomDescendants() {
 	e.cancelledTree = true
 	for _, c := range e.children {
 		if c.workspace == e.workspace {
-			c.doomed = c.doomed || c.result == ""
+			c.markedCancelled = c.markedCancelled || c.result == ""
 			c.doomDescendants()
 		}
 	}

@@ -64,7 +64,7 @@ func (o *oracle) authorize(session, id string) (e *oracleExec, code string) {
 		return nil, scheduler.CodeFenced
 	case e.result != "":
 		return e, scheduler.CodeFenced
-	case e.doomed:
+	case e.markedCancelled:
 		// The sweep may or may not have reached it.
 		return e, scheduler.CodeCancelled
 	}

@@ -16,7 +16,7 @@ func (o *oracle) activate(e *oracleExec, now int64) error {
 
 // recordSpawn records the run that a workflow call has spawned.
 func (o *oracle) recordSpawn(e *oracleExec, now int64) error {
-	if !e.workflow || e.result != "" || e.doomed || e.waiting || !o.live(e.workspace) {
+	if !e.workflow || e.result != "" || e.markedCancelled || e.waiting || !o.live(e.workspace) {
 		return nil
 	}
 	id, _ := state.ParseExecutionID(e.id)

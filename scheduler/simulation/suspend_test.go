@@ -84,7 +84,7 @@ func (o *oracle) recordSuspension(r *scheduler.Suspend, reply scheduler.Reply, n
 	}
 	switch {
 	case e.result != "":
-	case e.doomed:
+	case e.markedCancelled:
 		e.result = "cancelled"
 	default:
 		e.result = "suspended"
@@ -231,7 +231,7 @@ func (o *oracle) recordWakeups(t *turn) error {
 			return fmt.Errorf("%s resumed before its dependencies finished: %v %v", name, e.all, e.any)
 		case row.Wait == state.WaitNone:
 			e.waiting = false
-			if (e.notBefore == 0 || e.becameDue) && !e.doomed {
+			if (e.notBefore == 0 || e.becameDue) && !e.markedCancelled {
 				if err := o.activate(e, t.now); err != nil {
 					return err
 				}

@@ -308,7 +308,7 @@ func (o *oracle) archive(id string) string {
 	}
 	for _, e := range o.execs {
 		if e.workspace == id && e.result == "" && e.session == "" {
-			e.doomed = true
+			e.markedCancelled = true
 		}
 	}
 	return id

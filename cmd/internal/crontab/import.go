@@ -45,11 +45,11 @@ type Importer struct {
 
 // Result is the outcome of importing the lines of a crontab.
 type Result struct {
-	Created  []ImportedLine `json:"created"`
-	Existing []ImportedLine `json:"known"` // already imported
-	Skipped  []SkippedLine  `json:"left"`
-	Older    []ImportedLine `json:"older"`  // earlier schedules with the command of a line, but other times or variables
-	Others   []string       `json:"others"` // earlier schedules whose commands are not in the crontab
+	Created   []ImportedLine `json:"created"`
+	Existing  []ImportedLine `json:"known"` // already imported
+	Skipped   []SkippedLine  `json:"left"`
+	Older     []ImportedLine `json:"older"`  // earlier schedules with the command of a line, but other times or variables
+	Unmatched []string       `json:"others"` // earlier schedules whose commands are not in the crontab
 }
 
 // Position is a line of a crontab.
@@ -90,7 +90,7 @@ type ImportedLine struct {
 // create creates a schedule for each of the user's lines. It returns an error if the import was
 // aborted, or if lines were refused and none was imported.
 func (o *Importer) create(ctx context.Context, c *client.Client, workspace string, node targetNode, tabs []Source) (out Result, err error) {
-	out = Result{Created: []ImportedLine{}, Existing: []ImportedLine{}, Skipped: []SkippedLine{}, Older: []ImportedLine{}, Others: []string{}}
+	out = Result{Created: []ImportedLine{}, Existing: []ImportedLine{}, Skipped: []SkippedLine{}, Older: []ImportedLine{}, Unmatched: []string{}}
 	otherUserLines := 0
 	for _, t := range tabs {
 		for line, problem := range t.Problems {

@@ -62,7 +62,7 @@ func (out *Result) compare(previous []ImportedLine) {
 		}
 		match := slices.IndexFunc(lines, func(l ImportedLine) bool { return l.Command == old.Command })
 		if match < 0 {
-			out.Others = append(out.Others, old.Name)
+			out.Unmatched = append(out.Unmatched, old.Name)
 			continue
 		}
 		old.Position = lines[match].Position

@@ -122,7 +122,7 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	s.cfg.OnSecured = func(url, token string) {
 		fmt.Fprintf(stdout, "Clients of %s need a token.\n  The initial admin token:  %s\n", url, token)
 	}
-	s.cfg.OnCreated = func(i node.Invitation) { printInvitation(stdout, s.cfg, i) }
+	s.cfg.OnCreated = func(i node.JoinInstructions) { printJoinInstructions(stdout, s.cfg, i) }
 	if !s.cfg.LogJSON { // JSON output is read by a program
 		s.cfg.OnStarted = func(url string) {
 			fmt.Fprintf(stdout, "This node is running. The web UI is at %s/ and the documentation at %s/docs/\n", url, url)

@@ -107,8 +107,8 @@ func installSecret(o *initOptions, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// printInvitation prints the next steps for the user who created a mesh.
-func printInvitation(out io.Writer, cfg node.Config, i node.Invitation) {
+// printJoinInstructions prints the next steps for the user who created a mesh.
+func printJoinInstructions(out io.Writer, cfg node.Config, i node.JoinInstructions) {
 	modules := ""
 	for _, r := range cfg.Repos {
 		modules += " --repo " + r

@@ -16,7 +16,7 @@ func TestInvitationIncludesModules(t *testing.T) {
 		"--repo sim --path /srv/a --path src": {"/srv/a", ".", "src"},
 	} {
 		var out strings.Builder
-		printInvitation(&out, node.Config{Settings: modules.Settings{Repos: []string{"sim"}, Path: path}}, node.Invitation{JoinToken: "T", JoinAddress: "10.0.0.1:7946"})
+		printJoinInstructions(&out, node.Config{Settings: modules.Settings{Repos: []string{"sim"}, Path: path}}, node.JoinInstructions{JoinToken: "T", JoinAddress: "10.0.0.1:7946"})
 		if line := "COFLUX_JOIN_TOKEN=T coflux-node --join 10.0.0.1:7946 " + want + "\n"; !strings.Contains(out.String(), line) {
 			t.Errorf("%q not found in %s", line, out.String())
 		}

@@ -128,7 +128,7 @@ func TestLogPage(t *testing.T) {
 	page.eval(`location.hash = "#/runs"`)
 	page.awaitText("Run a workflow")
 	page.eval(`location.href = ` + fmt.Sprintf("%q", link))
-	page.awaitEval(want, `document.querySelector(".line.chosen")?.lastChild.textContent`)
+	page.awaitEval(want, `document.querySelector(".line.is-selected")?.lastChild.textContent`)
 	page.awaitEval("true", logText+`.length > 20`)
 
 	page.checkStepLogs(n)

@@ -24,5 +24,5 @@ func calendarSuffix(s client.Schedule) string {
 	case s.FreeDay == "skip":
 		return ", calendar " + s.Calendar
 	}
-	return ", calendar " + s.Calendar + " (" + s.FreeDay + " free days)"
+	return ", calendar " + s.Calendar + " (" + s.FreeDay + " non-working days)"
 }

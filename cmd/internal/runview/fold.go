@@ -206,7 +206,7 @@ func (t *tree) summarize(steps []*client.Step) folded {
 // state returns the combined state of the steps. They count as in progress while any step is in
 // progress.
 func (f folded) state() string {
-	for _, state := range []string{"running", "queued", "followed", "failed"} {
+	for _, state := range []string{"running", "queued", "continued", "failed"} {
 		if f.states[state] > 0 {
 			return state
 		}
@@ -217,7 +217,7 @@ func (f folded) state() string {
 // text formats the number of steps in each state, unless all are done.
 func (f folded) text(total int) string {
 	var parts []string
-	for _, c := range []struct{ state, label string }{{"done", "done"}, {"running", "running"}, {"queued", "queued"}, {"followed", "suspended"}, {"failed", "failed"}} {
+	for _, c := range []struct{ state, label string }{{"done", "done"}, {"running", "running"}, {"queued", "queued"}, {"continued", "suspended"}, {"failed", "failed"}} {
 		if n := f.states[c.state]; n > 0 && (n < total || c.state != "done") {
 			parts = append(parts, fmt.Sprintf("%d %s", n, c.label))
 		}

@@ -85,10 +85,10 @@ func assetLine(id string, a client.AssetSummary, depth int) term.Line {
 
 // bullets maps each state to its bullet.
 var bullets = map[string]term.Span{
-	"queued": term.Dim("○ "), "followed": term.Dim("○ "), "running": term.Cyan("◐ "), "done": term.Green("● "), "failed": term.Red("✗ "),
+	"queued": term.Dim("○ "), "continued": term.Dim("○ "), "running": term.Cyan("◐ "), "done": term.Green("● "), "failed": term.Red("✗ "),
 }
 
-// State returns the state of an execution: queued, running, done, followed (by another attempt,
+// State returns the state of an execution: queued, running, done, continued (in another attempt,
 // because it suspended or recurred) or failed.
 func State(e *client.Execution) string {
 	switch {
@@ -97,7 +97,7 @@ func State(e *client.Execution) string {
 	case e.Result == nil || e.Result.Open():
 		return "running"
 	case e.Result.Successor != nil:
-		return "followed"
+		return "continued"
 	case e.Result.OK():
 		return "done"
 	}

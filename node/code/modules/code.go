@@ -52,7 +52,7 @@ func (d *deployments) use(ctx context.Context, code apitype.DeploymentCode) (c *
 			d.mu.Unlock()
 			return nil, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: reason}
 		}
-		loadCtx, cancel := context.WithCancel(d.mods.Life)
+		loadCtx, cancel := context.WithCancel(d.mods.Lifetime)
 		c = &deployedCode{ready: make(chan struct{}), environment: code.Environment, cancel: cancel}
 		d.codes[name] = c
 		d.mods.work.Go(func() {

@@ -22,18 +22,18 @@ import (
 // is something to run.
 type Modules struct {
 	Settings
-	Self    string // the node's ID
-	Dir     string // the node's data directory
-	Pool    *pyexec.Pool
-	Agent   *agent.Agent
-	Store   *state.Store
-	Gossip  *gossip.Gossip
-	Members *members.Table
-	Blobs   Blobs
-	Disk    *disk.Disk
-	Log     hclog.Logger
-	Halt    func(error)     // stops the node
-	Life    context.Context // the node's lifetime
+	Self     string // the node's ID
+	Dir      string // the node's data directory
+	Pool     *pyexec.Pool
+	Agent    *agent.Agent
+	Store    *state.Store
+	Gossip   *gossip.Gossip
+	Members  *members.Table
+	Blobs    Blobs
+	Disk     *disk.Disk
+	Log      hclog.Logger
+	Halt     func(error)     // stops the node
+	Lifetime context.Context // the node's lifetime
 
 	deployments *deployments
 	work        sync.WaitGroup
@@ -124,8 +124,8 @@ func (mods *Modules) Start(ctx, runCtx context.Context, wasMember bool) error {
 func (mods *Modules) startPool(ctx context.Context) error {
 	mods.startMu.Lock()
 	defer mods.startMu.Unlock()
-	if mods.started.pool || mods.Life.Err() != nil {
-		return mods.Life.Err()
+	if mods.started.pool || mods.Lifetime.Err() != nil {
+		return mods.Lifetime.Err()
 	}
 	err := mods.Pool.Start(ctx)
 	mods.started.pool = err == nil
@@ -136,7 +136,7 @@ func (mods *Modules) startPool(ctx context.Context) error {
 func (mods *Modules) startAgent() {
 	mods.startMu.Lock()
 	defer mods.startMu.Unlock()
-	if !mods.started.agent && mods.Life.Err() == nil {
+	if !mods.started.agent && mods.Lifetime.Err() == nil {
 		mods.started.agent = true
 		mods.Agent.Start()
 	}

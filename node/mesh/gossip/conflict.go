@@ -56,13 +56,13 @@ func nodeAddr(n *memberlist.Node) string {
 // new address until they have declared its previous incarnation dead, and do not query it again. A
 // node therefore reasserts that it is alive for a while after it starts and after each refusal.
 type conflicts struct {
-	seen          map[string]*sighting // by ID and both addresses
-	reassertUntil time.Time            // reassert until this time
+	seen          map[string]*observation // by ID and both addresses
+	reassertUntil time.Time               // reassert until this time
 }
 
 func (c *conflicts) due(now time.Time) bool { return now.Before(c.reassertUntil) }
 
-type sighting struct {
+type observation struct {
 	first, last time.Time
 	reported    bool
 }
@@ -77,7 +77,7 @@ func (c *conflicts) record(e *ConflictError, now time.Time) error {
 	key := e.ID + " " + e.Addr + " " + e.OtherAddr
 	s := c.seen[key]
 	if s == nil {
-		s = &sighting{first: now}
+		s = &observation{first: now}
 		c.seen[key] = s
 	}
 	s.last = now

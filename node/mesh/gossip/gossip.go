@@ -230,7 +230,7 @@ func (g *Gossip) runLoop(ctx context.Context) {
 	tick := time.NewTicker(reassertInterval)
 	defer tick.Stop()
 	hints := map[string]uint64{} // the last sequence number from each member
-	c := conflicts{seen: map[string]*sighting{}, reassertUntil: time.Now().Add(reassertFor)}
+	c := conflicts{seen: map[string]*observation{}, reassertUntil: time.Now().Add(reassertFor)}
 	for {
 		select {
 		case <-ctx.Done():

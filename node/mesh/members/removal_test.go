@@ -46,9 +46,9 @@ func TestAwaitedMembers(t *testing.T) {
 	}
 	check("all are up", update("a", "b", "c"))
 	check("one node has just gone down", update("a", "b"), "c")
-	now = now.Add(awayAfter)
+	now = now.Add(unreachableAfter)
 	check("the absence is recorded", update("a", "b"), "c")
-	if away := store.View().Member("c").AwaySince; away != now.UnixMilli() {
+	if away := store.View().Member("c").UnreachableSince; away != now.UnixMilli() {
 		t.Errorf("unexpected AwaySince %d", away)
 	}
 	now = now.Add(awayRetention - time.Second)
@@ -58,7 +58,7 @@ func TestAwaitedMembers(t *testing.T) {
 	check("down for a day", update("a", "b"))
 	check("the node reconnects", update("a", "b", "c"))
 	check("the node has gone down again", update("a", "b"), "c")
-	now = now.Add(awayAfter)
+	now = now.Add(unreachableAfter)
 	update("a", "b")
 	testkit.Decide(t, store, now, &scheduler.RemoveMember{ID: "c"})
 	check("node was removed", update("a", "b"))

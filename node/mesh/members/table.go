@@ -12,9 +12,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// awayAfter is how long a node must be unreachable before the member table marks it as away. A
-// restart takes less time.
-const awayAfter = scheduler.AwayAfter * time.Millisecond
+// unreachableAfter is how long a node must be unreachable before the member table marks it as away.
+// A restart takes less time.
+const unreachableAfter = scheduler.AwayAfter * time.Millisecond
 
 // Table is a node's view of mesh membership. Gossip determines which nodes are alive, Raft
 // determines which of them vote, and the replicated state records which belong to the mesh.
@@ -146,24 +146,24 @@ func memberUpdates(v *state.View, members []gossip.Member) (requests []scheduler
 		if m.State == gossip.Gone || m.Name == "" || row != nil && row.Removed {
 			continue
 		}
-		if row == nil || row.Name != m.Name || row.Version != m.Version || row.Schema != m.Schema || row.AwaySince > 0 {
+		if row == nil || row.Name != m.Name || row.Version != m.Version || row.Schema != m.Schema || row.UnreachableSince > 0 {
 			requests = append(requests, &scheduler.SeeMember{ID: m.ID, Name: m.Name, Version: m.Version, Schema: m.Schema})
 		}
 	}
 	return requests
 }
 
-// awayUpdates returns requests for the members that have been unreachable for awayAfter but are not
-// yet marked as away in the member table.
+// awayUpdates returns requests for the members that have been unreachable for unreachableAfter but
+// are not yet marked as away in the member table.
 func awayUpdates(v *state.View, alive []string, missingSince map[string]time.Time, now time.Time) (requests []scheduler.Request) {
 	for row := range v.Members() {
 		switch {
 		case slices.Contains(alive, row.ID):
 			delete(missingSince, row.ID)
-		case row.Removed || row.AwaySince > 0:
+		case row.Removed || row.UnreachableSince > 0:
 		case missingSince[row.ID].IsZero():
 			missingSince[row.ID] = now
-		case now.Sub(missingSince[row.ID]) >= awayAfter:
+		case now.Sub(missingSince[row.ID]) >= unreachableAfter:
 			requests = append(requests, &scheduler.SeeMember{ID: row.ID, Away: true})
 		}
 	}
@@ -195,7 +195,7 @@ func (t *Table) Present() (nodes []string, complete bool) {
 // that were removed or have been away for awayRetention.
 func awaitedMembers(v *state.View, alive []string, now int64) (ids []string) {
 	for m := range v.Members() {
-		expired := m.AwaySince > 0 && now-m.AwaySince >= awayRetention.Milliseconds()
+		expired := m.UnreachableSince > 0 && now-m.UnreachableSince >= awayRetention.Milliseconds()
 		if !m.Removed && !expired && !slices.Contains(alive, m.ID) {
 			ids = append(ids, m.ID)
 		}

@@ -58,7 +58,7 @@ func RunCosts(v *state.View, run string) (costs []Cost) {
 			i, indexByKey[key] = len(costs), len(costs)
 			costs = append(costs, Cost{Task: e.Module + "/" + e.Target, Node: v.NodeName(e.Node)})
 		}
-		cost := Cost{Attempts: 1, CPU: u.CPU, Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryTime: u.Memory >> 20 * max(e.CompletedAt-e.AssignedAt, u.Took) / 1000}
+		cost := Cost{Attempts: 1, CPU: u.CPU, Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, MemoryTime: u.Memory >> 20 * max(e.CompletedAt-e.AssignedAt, u.DurationMS) / 1000}
 		if u.OOMKilled {
 			cost.OOMKilled = 1
 		}

@@ -26,7 +26,7 @@ func withStandaloneAgent(t *testing.T, test func(t *testing.T, a *agent.Agent, s
 		n := &simNode{simDisk: &simDisk{name: "a"}, c: c, exited: make(chan struct{})}
 		a := agent.New(agent.Config{
 			Open:   scheduler.OpenSession{Node: "a", Slots: 1},
-			Runner: &simRunner{node: n, bodies: map[string]*simBody{}, extensions: map[string]time.Duration{}}, Log: hclog.NewNullLogger(),
+			Runner: &simRunner{node: n, processes: map[string]*simProcess{}, extensions: map[string]time.Duration{}}, Log: hclog.NewNullLogger(),
 			Clock: func() time.Duration { return time.Since(start) },
 			Dial: func(ctx context.Context) (wire.Conn, error) {
 				agentConn, leaderConn := wire.Pipe()

@@ -7,18 +7,18 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// check verifies the invariants against the bodies' own records and the final state.
+// check verifies the invariants against the processes' own records and the final state.
 func (n *nemesis) check() {
 	l := n.waitLeader()
 	view := l.store.View()
 	n.checkReplicasAgree(l)
 	n.checkAcknowledged(view)
-	bodies := n.checkBodies(view)
+	processes := n.checkProcesses(view)
 	for run := range view.RunsByWorkspace(view.WorkspaceByName("p", "w").ID, 0, "") {
 		for e := range view.RunExecutions(run.ID, 0) {
-			n.checkExecution(e, bodies[e.ID().String()])
+			n.checkExecution(e, processes[e.ID().String()])
 		}
-		n.checkAttempts(view, run.ID, bodies)
+		n.checkAttempts(view, run.ID, processes)
 	}
 	n.checkObservedOutcomes(view)
 }
@@ -50,13 +50,13 @@ func (n *nemesis) checkAcknowledged(view *state.View) {
 	}
 }
 
-// checkBodies returns the bodies by execution. It checks that each execution has at most one body,
-// exists, and was assigned to the body's node.
-func (n *nemesis) checkBodies(view *state.View) map[string]effect {
+// checkProcesses returns the processes by execution. It checks that each execution has at most one
+// process, exists, and was assigned to the process's node.
+func (n *nemesis) checkProcesses(view *state.View) map[string]effect {
 	out := map[string]effect{}
 	for _, b := range n.effects.list() {
 		if _, duplicate := out[b.execution]; duplicate {
-			n.t.Errorf("execution %s had two bodies", b.execution)
+			n.t.Errorf("execution %s had two processes", b.execution)
 		}
 		out[b.execution] = b
 		id, _ := state.ParseExecutionID(b.execution)
@@ -71,14 +71,14 @@ func (n *nemesis) checkBodies(view *state.View) map[string]effect {
 			}
 		}
 		if b.end == 0 {
-			n.t.Errorf("the body of %s on %s is still alive", b.execution, b.node)
+			n.t.Errorf("the process of %s on %s is still alive", b.execution, b.node)
 		}
 	}
 	return out
 }
 
-// checkExecution checks that the result of e is what its body reported, or that the body was dead
-// before the result was recorded.
+// checkExecution checks that the result of e is what its process reported, or that the process was
+// dead before the result was recorded.
 func (n *nemesis) checkExecution(e *state.Execution, b effect) {
 	if e.Result == nil {
 		n.t.Errorf("execution %s has no result", e.ID())
@@ -88,19 +88,19 @@ func (n *nemesis) checkExecution(e *state.Execution, b effect) {
 	switch e.Result.Type {
 	case state.ResultValue:
 		if !ran || b.killed && b.outcome == "" || string(e.Result.Value.Data) != `"`+id+`"` || b.outcome != id {
-			n.t.Errorf("execution %s has the value %s; its body: %+v", id, e.Result.Value.Data, b)
+			n.t.Errorf("execution %s has the value %s; its process: %+v", id, e.Result.Value.Data, b)
 		}
 	case state.ResultError:
 		if !ran || b.outcome != "!"+e.Result.Error.Message || e.Result.Error.Type == "internal" {
-			n.t.Errorf("execution %s has the error %+v; its body: %+v", id, e.Result.Error, b)
+			n.t.Errorf("execution %s has the error %+v; its process: %+v", id, e.Result.Error, b)
 		}
 		if !strings.Contains(e.Result.Error.Message, "raised by "+id) {
-			n.t.Errorf("the body of %s observed a fault that should have been hidden from it: %s", id, e.Result.Error.Message)
+			n.t.Errorf("the process of %s observed a fault that should have been hidden from it: %s", id, e.Result.Error.Message)
 		}
 	case state.ResultAbandoned:
 		at := time.UnixMilli(e.CompletedAt + 1).Sub(n.startedAt)
 		if ran && b.end > at {
-			n.t.Errorf("execution %s was abandoned at %v, but its body ran until %v", id, at, b.end)
+			n.t.Errorf("execution %s was abandoned at %v, but its process ran until %v", id, at, b.end)
 		}
 		if ran && !n.faulted[b.node] {
 			n.t.Errorf("execution %s on %s was abandoned although that node had no fault: %s", id, b.node, e.Result.Reason)
@@ -109,11 +109,11 @@ func (n *nemesis) checkExecution(e *state.Execution, b effect) {
 }
 
 // checkAttempts checks that the attempts of a step never overlap.
-func (n *nemesis) checkAttempts(view *state.View, run string, bodies map[string]effect) {
+func (n *nemesis) checkAttempts(view *state.View, run string, processes map[string]effect) {
 	for s := range view.Steps(run) {
 		var last effect
 		for e := range view.Attempts(s.ID()) {
-			b, ran := bodies[e.ID().String()]
+			b, ran := processes[e.ID().String()]
 			if !ran {
 				continue
 			}
@@ -142,7 +142,7 @@ func (n *nemesis) checkRetries(view *state.View, s *state.Step) {
 	}
 }
 
-// checkObservedOutcomes checks that every outcome that a body received matches the recorded one.
+// checkObservedOutcomes checks that every outcome that a process received matches the recorded one.
 func (n *nemesis) checkObservedOutcomes(view *state.View) {
 	status := map[state.ResultType]string{state.ResultValue: "ok", state.ResultError: "error", state.ResultAbandoned: "abandoned",
 		state.ResultCancelled: "cancelled", state.ResultTimeout: "timeout"}

@@ -12,7 +12,7 @@ import (
 )
 
 // saveCheckpoint sets a checkpoint.
-func (b *simBody) saveCheckpoint(name string, n int) {
+func (b *simProcess) saveCheckpoint(name string, n int) {
 	value := pyexec.Inline([]byte(strconv.Itoa(n)))
 	b.send(func() {
 		b.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: map[string]pyexec.Value{name: value}}, func() {})
@@ -20,7 +20,7 @@ func (b *simBody) saveCheckpoint(name string, n int) {
 }
 
 // loadCheckpoint returns a checkpoint that an earlier attempt set, or 0 if there is none.
-func (b *simBody) loadCheckpoint(name string) (n int) {
+func (b *simProcess) loadCheckpoint(name string) (n int) {
 	if v, ok := b.job.Checkpoints[name]; ok {
 		_ = json.Unmarshal(v.Value, &n)
 	}
@@ -30,7 +30,7 @@ func (b *simBody) loadCheckpoint(name string) (n int) {
 // checkpointPrograms holds the programs that resume where the previous attempt stopped.
 var checkpointPrograms = map[string]program{
 	// tries calls a target that may fail twice.
-	"tries": func(b *simBody, target string) (string, error) {
+	"tries": func(b *simProcess, target string) (string, error) {
 		id, err := b.submitWithRetries(2, target, target)
 		if err != nil {
 			return "", err
@@ -38,7 +38,7 @@ var checkpointPrograms = map[string]program{
 		return b.result(id)
 	},
 	// counts does a third of its work in each attempt, and fails immediately after the last write.
-	"counts": func(b *simBody, _ string) (string, error) {
+	"counts": func(b *simProcess, _ string) (string, error) {
 		n := b.loadCheckpoint("n")
 		if n != b.loadCheckpoint("copy") {
 			return "", fmt.Errorf("the checkpoints are inconsistent: %d and %d", n, b.loadCheckpoint("copy"))
@@ -57,7 +57,7 @@ var checkpointPrograms = map[string]program{
 		return strconv.Itoa(n), nil
 	},
 	// flushes reports when its checkpoint is stored, then works for a long time.
-	"flush": func(b *simBody, _ string) (string, error) {
+	"flush": func(b *simProcess, _ string) (string, error) {
 		if n := b.loadCheckpoint("n"); n > 0 {
 			return strconv.Itoa(n), nil
 		}

@@ -28,10 +28,10 @@ import (
 )
 
 // program is the implementation of a target.
-type program func(b *simBody, arg string) (string, error)
+type program func(b *simProcess, arg string) (string, error)
 
 // simCluster is a mesh in virtual time: real Raft over an in-memory network, real leaders and
-// agents, and Go functions as bodies. There is no gossip, HTTP or Python. It runs in a synctest
+// agents, and Go functions as processes. There is no gossip, HTTP or Python. It runs in a synctest
 // bubble.
 type simCluster struct {
 	t            testing.TB
@@ -39,7 +39,7 @@ type simCluster struct {
 	raftNet      *memnet.Net
 	simNet       *simNet
 	effects      *effects
-	bodyReports  chan string // messages from bodies, for tests that need them
+	bodyReports  chan string // messages from processes, for tests that need them
 	programs     map[string]program
 	sources      map[string]*state.Source // trigger sources, by program
 	slots        int
@@ -178,7 +178,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	n.coord = leader.New(leader.Config{Host: n.sim, Store: n.store, Log: log.Named("leader"), Clock: c.clock, Awake: func() time.Duration { return time.Since(c.startedAt) },
 		Self: n.id, InitialRequests: c.initialRequests, Fence: func(at time.Duration) { n.agent.FenceFrom(at) }, ValuesKeys: func() []byte { return nil }})
 	n.coord.Start()
-	n.runner = &simRunner{node: n, bodies: map[string]*simBody{}, extensions: map[string]time.Duration{}}
+	n.runner = &simRunner{node: n, processes: map[string]*simProcess{}, extensions: map[string]time.Duration{}}
 	c.mu.Lock()
 	c.boots++
 	boot := fmt.Sprintf("%06d", c.boots)
@@ -299,7 +299,7 @@ func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 	return p.ends[0], nil
 }
 
-// kill stops the node as kill -9 does: its supervisor kills the bodies.
+// kill stops the node as kill -9 does: its supervisor kills the processes.
 func (n *simNode) kill() {
 	c := n.c
 	c.mu.Lock()
@@ -335,7 +335,7 @@ func (c *simCluster) cutStreams(n *simNode) {
 	}
 }
 
-// freeze stops the node's process, as SIGSTOP does. Its bodies and its supervisor keep running.
+// freeze stops the node's process, as SIGSTOP does. Its processes and its supervisor keep running.
 func (n *simNode) freeze() {
 	n.c.simNet.change(func() { n.c.simNet.frozen[n.name] = true })
 	n.c.isolateRaft(n, true)

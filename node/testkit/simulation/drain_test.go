@@ -18,15 +18,15 @@ import (
 // disk, and waits only for executions that are still computing.
 func TestDrainWithoutLeader(t *testing.T) {
 	for name, c := range map[string]struct{ duration, from, to time.Duration }{
-		"a result that no leader accepts": {0, 0, 10 * time.Second},
-		"a body that is still computing":  {time.Minute, 39 * time.Second, 50 * time.Second},
+		"a result that no leader accepts":   {0, 0, 10 * time.Second},
+		"a process that is still computing": {time.Minute, 39 * time.Second, 50 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withStandaloneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 				s := <-streams
 				testkit.Next(t, s, wire.IsHello)
 				s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
-				a.Runner.(*simRunner).node.c.programs["work"] = func(b *simBody, _ string) (string, error) {
+				a.Runner.(*simRunner).node.c.programs["work"] = func(b *simProcess, _ string) (string, error) {
 					b.sleep(c.duration)
 					return "done", nil
 				}
@@ -107,7 +107,7 @@ func TestDrainIsInterrupted(t *testing.T) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
-		a.Runner.(*simRunner).node.c.programs["work"] = func(b *simBody, _ string) (string, error) {
+		a.Runner.(*simRunner).node.c.programs["work"] = func(b *simProcess, _ string) (string, error) {
 			b.sleep(time.Hour)
 			return "done", nil
 		}
@@ -138,7 +138,7 @@ func TestDrainIsCancelled(t *testing.T) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
-		a.Runner.(*simRunner).node.c.programs["work"] = func(b *simBody, _ string) (string, error) {
+		a.Runner.(*simRunner).node.c.programs["work"] = func(b *simProcess, _ string) (string, error) {
 			b.sleep(time.Minute)
 			return "done", nil
 		}
@@ -204,7 +204,7 @@ func TestNothingStartsAfterADrain(t *testing.T) {
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
 		started := 0
 		c := a.Runner.(*simRunner).node.c
-		c.programs["work"] = func(b *simBody, _ string) (string, error) {
+		c.programs["work"] = func(b *simProcess, _ string) (string, error) {
 			started++
 			b.sleep(time.Hour)
 			return "done", nil

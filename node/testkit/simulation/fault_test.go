@@ -80,7 +80,7 @@ func TestSimSlowAgentIsDisconnected(t *testing.T) {
 
 // Waits of many kinds race with the results that they wait for. No wake-up or slot is lost.
 func TestSimWakeUpsAreNotLost(t *testing.T) {
-	programs := map[string]program{"work": work, "race": func(b *simBody, arg string) (string, error) {
+	programs := map[string]program{"work": work, "race": func(b *simProcess, arg string) (string, error) {
 		r := newProgramRand(arg)
 		for range 40 {
 			var handles []string
@@ -124,7 +124,7 @@ func TestSimWakeUpsAreNotLost(t *testing.T) {
 // One of several awaited executions finishes, and then a new wait starts. Late results of the first
 // wait take no slot.
 func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
-	programs := map[string]program{"work": work, "first": func(b *simBody, mode string) (string, error) {
+	programs := map[string]program{"work": work, "first": func(b *simProcess, mode string) (string, error) {
 		var handles []string
 		for _, d := range []string{"10ms", "200ms"} {
 			h, err := b.submit("work", d)
@@ -166,7 +166,7 @@ func TestSimKnownExecutionsAreNotStartedAgain(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		resend()
 		if got := len(c.effects.forExecution(id.String())); got != 1 {
-			t.Errorf("got %d bodies, want 1", got)
+			t.Errorf("got %d processes, want 1", got)
 		}
 	})
 }
@@ -185,7 +185,7 @@ func TestSimCancelReachesReconnectedAgents(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		c.simNet.change(func() { clear(c.simNet.cuts) })
-		c.eventually("the body is dead", 2*time.Second, func() bool { return c.effects.forExecution(child.execution)[0].killed })
+		c.eventually("the process is dead", 2*time.Second, func() bool { return c.effects.forExecution(child.execution)[0].killed })
 	})
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // requestInput creates an input and returns its id.
-func (b *simBody) requestInput(req pyexec.InputRequest) (string, error) {
+func (b *simProcess) requestInput(req pyexec.InputRequest) (string, error) {
 	b.lastRequest++
 	req.Number = b.lastRequest
 	type reply struct {
@@ -31,7 +31,7 @@ func (b *simBody) requestInput(req pyexec.InputRequest) (string, error) {
 }
 
 // awaitInput waits for the response to an input, or polls for it.
-func (b *simBody) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
+func (b *simProcess) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
 	b.lastRequest++
 	req := pyexec.SelectRequest{Number: b.lastRequest, Handles: []pyexec.Handle{{Type: "input", ID: id}}}
 	if poll {
@@ -52,14 +52,14 @@ func (b *simBody) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
 // inputPrograms returns the programs "ask", which requests an input and waits, and "poll", which
 // requests one and polls every 200 ms. waitStarts records, by execution, when they start waiting.
 func inputPrograms(waitStarts *sync.Map) map[string]program {
-	ask := func(b *simBody) (string, error) {
+	ask := func(b *simProcess) (string, error) {
 		id, err := b.requestInput(pyexec.InputRequest{Template: "Go on?", Schema: `{"type":"string"}`})
 		b.sleep(time.Second) // the mesh is idle now
 		waitStarts.Store(b.job.ExecutionID, time.Now())
 		return id, err
 	}
 	return map[string]program{
-		"ask": func(b *simBody, _ string) (string, error) {
+		"ask": func(b *simProcess, _ string) (string, error) {
 			id, err := ask(b)
 			if err != nil {
 				return "", err
@@ -70,7 +70,7 @@ func inputPrograms(waitStarts *sync.Map) map[string]program {
 			}
 			return outcomeText(out)
 		},
-		"poll": func(b *simBody, _ string) (string, error) {
+		"poll": func(b *simProcess, _ string) (string, error) {
 			id, err := ask(b)
 			if err != nil {
 				return "", err
@@ -128,7 +128,7 @@ func TestSimInputs(t *testing.T) {
 // Inputs are withdrawn together even if they do not all fit in one entry.
 func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
 	const questions = 12
-	programs := map[string]program{"withdraw": func(b *simBody, _ string) (string, error) {
+	programs := map[string]program{"withdraw": func(b *simProcess, _ string) (string, error) {
 		var handles []pyexec.Handle
 		for range questions {
 			id, err := b.requestInput(pyexec.InputRequest{Template: strings.Repeat("?", 100<<10)})
@@ -155,7 +155,7 @@ func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
 
 // requestSharedInput requests an input that other executions of the run may also request, waits,
 // and records the response.
-func requestSharedInput(b *simBody, key string) error {
+func requestSharedInput(b *simProcess, key string) error {
 	id, err := b.requestInput(pyexec.InputRequest{Template: "?", Key: key})
 	if err != nil {
 		return err
@@ -194,7 +194,7 @@ func (n *nemesis) answerInputs() (stop func()) {
 	return sync.OnceFunc(func() { close(done); wg.Wait() })
 }
 
-// checkInputAnswers compares the responses that bodies received with the recorded ones.
+// checkInputAnswers compares the responses that processes received with the recorded ones.
 func (n *nemesis) checkInputAnswers() {
 	n.t.Helper()
 	view := n.waitLeader().store.View()

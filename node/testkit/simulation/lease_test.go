@@ -111,7 +111,7 @@ func TestSimDefer(t *testing.T) {
 // A node freezes. Its supervisor kills its executions in time, its late messages change nothing,
 // and it recovers.
 func TestSimFrozenAgent(t *testing.T) {
-	for name, duration := range map[string]string{"the body outlives the lease": "1m", "the result is pending": "3s"} {
+	for name, duration := range map[string]string{"the process outlives the lease": "1m", "the result is pending": "3s"} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 				root, child := c.startSpreadRun(duration)
@@ -124,7 +124,7 @@ func TestSimFrozenAgent(t *testing.T) {
 				}
 				end, abandoned := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution)
 				if end == 0 || end > frozenAt+simFence || end >= abandoned {
-					t.Errorf("frozen at %v: the body ended at %v, it was abandoned at %v", frozenAt, end, abandoned)
+					t.Errorf("frozen at %v: the process ended at %v, it was abandoned at %v", frozenAt, end, abandoned)
 				}
 				time.Sleep(5 * time.Second)
 				n.thaw()
@@ -247,8 +247,8 @@ func (n *simNode) fenceAt() time.Duration {
 	return n.agent.Snapshot().LeaseExpiry
 }
 
-// The lease is renewed just as it expires. Whatever the supervisor has done by then, bodies can run
-// again.
+// The lease is renewed just as it expires. Whatever the supervisor has done by then, processes can
+// run again.
 func TestSimLeaseRenewedAsItExpires(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		n := c.nodes[0]
@@ -284,7 +284,7 @@ func TestSimLeaseCountsFromSendTime(t *testing.T) {
 				id, _ := state.ParseExecutionID(child.execution)
 				c.await(id, simAbandon)
 				if end, at := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > at {
-					t.Errorf("the body ended at %v, it was abandoned at %v", end, at)
+					t.Errorf("the process ended at %v, it was abandoned at %v", end, at)
 				}
 				c.isolate(n, false)
 			})
@@ -302,7 +302,7 @@ func TestSimAgentFencesWithoutSupervisor(t *testing.T) {
 		id, _ := state.ParseExecutionID(child.execution)
 		c.await(id, simAbandon+5*time.Second)
 		if end, at := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > at {
-			t.Errorf("the body ended at %v, it was abandoned at %v", end, at)
+			t.Errorf("the process ended at %v, it was abandoned at %v", end, at)
 		}
 		c.isolate(n, false)
 	})

@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// waitRunning waits until the first body of an execution is running, and returns it.
+// waitRunning waits until the process of an execution has started, and returns its recorded effect.
 func (c *simCluster) waitRunning(id string) effect {
 	c.t.Helper()
 	c.eventually(id+" runs", 20*time.Second, func() bool { return len(c.effects.forExecution(id)) == 1 })
@@ -257,7 +257,7 @@ func TestSimThreeHourPartition(t *testing.T) {
 		t.Skip("takes minutes: set COFLUX_SLOW=1")
 	}
 	programs := maps.Clone(simPrograms)
-	programs["longLease"] = func(b *simBody, arg string) (string, error) {
+	programs["longLease"] = func(b *simProcess, arg string) (string, error) {
 		node, duration, _ := strings.Cut(arg, " ")
 		h, err := b.submitWith(withOptions(map[string]any{"lease": (5 * time.Hour).Milliseconds()}), "work@"+node, duration)
 		if err != nil {

@@ -238,7 +238,7 @@ func (n *nemesis) quiesce() {
 
 // tree is a program determined by its argument, a number and a depth. It returns its own execution
 // id.
-func tree(b *simBody, arg string) (string, error) {
+func tree(b *simProcess, arg string) (string, error) {
 	seed, id := arg, b.job.ExecutionID
 	if !strings.HasSuffix(id, ":1") {
 		seed += id[strings.LastIndexByte(id, ':'):] // each attempt gets a different seed
@@ -290,7 +290,7 @@ func tree(b *simBody, arg string) (string, error) {
 }
 
 // waitForChildren waits for children in one of several ways.
-func waitForChildren(b *simBody, r *rand.Rand, handles []string) error {
+func waitForChildren(b *simProcess, r *rand.Rand, handles []string) error {
 	mode := r.IntN(6)
 	for i, h := range handles {
 		var err error

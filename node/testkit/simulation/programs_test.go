@@ -47,14 +47,14 @@ func withPinnedPrograms(programs map[string]program, n int) map[string]program {
 	out := maps.Clone(programs)
 	for i := range n {
 		out[fmt.Sprint("work@n", i)] = work
-		out[fmt.Sprint("retrying@n", i)] = func(b *simBody, arg string) (string, error) {
+		out[fmt.Sprint("retrying@n", i)] = func(b *simProcess, arg string) (string, error) {
 			h, err := b.submitWithRetries(2, "work", arg)
 			if err != nil {
 				return "", err
 			}
 			return b.result(h)
 		}
-		out[fmt.Sprint("flow@n", i)] = func(b *simBody, arg string) (string, error) {
+		out[fmt.Sprint("flow@n", i)] = func(b *simProcess, arg string) (string, error) {
 			node, duration, _ := strings.Cut(arg, " ")
 			return b.call("work@"+node, duration)
 		}
@@ -62,7 +62,7 @@ func withPinnedPrograms(programs map[string]program, n int) map[string]program {
 	return out
 }
 
-// checkAtMostOnce checks that no execution had more than one body.
+// checkAtMostOnce checks that no execution had more than one process.
 func (c *simCluster) checkAtMostOnce() {
 	c.t.Helper()
 	seen := map[string]int{}
@@ -74,7 +74,7 @@ func (c *simCluster) checkAtMostOnce() {
 }
 
 // work runs for the duration in its argument.
-func work(b *simBody, arg string) (string, error) {
+func work(b *simProcess, arg string) (string, error) {
 	d, err := time.ParseDuration(arg)
 	b.sleep(d)
 	return arg, err
@@ -84,9 +84,9 @@ func work(b *simBody, arg string) (string, error) {
 var simPrograms = map[string]program{
 	"work": work,
 	// flow calls work and waits for the result.
-	"flow": func(b *simBody, arg string) (string, error) { return b.call("work", arg) },
+	"flow": func(b *simProcess, arg string) (string, error) { return b.call("work", arg) },
 	// down calls itself.
-	"down": func(b *simBody, arg string) (string, error) {
+	"down": func(b *simProcess, arg string) (string, error) {
 		n, _ := strconv.Atoi(arg)
 		if n == 0 {
 			return "0", nil
@@ -96,7 +96,7 @@ var simPrograms = map[string]program{
 		return strconv.Itoa(k + 1), err
 	},
 	// wide starts many children and waits for all.
-	"wide": func(b *simBody, arg string) (string, error) {
+	"wide": func(b *simProcess, arg string) (string, error) {
 		count, duration, _ := strings.Cut(arg, " ")
 		n, _ := strconv.Atoi(count)
 		var handles []string
@@ -115,16 +115,16 @@ var simPrograms = map[string]program{
 		return count, nil
 	},
 	// flaky does its work, and fails on the first attempt.
-	"flaky": func(b *simBody, arg string) (string, error) {
+	"flaky": func(b *simProcess, arg string) (string, error) {
 		if _, err := work(b, arg); err != nil || strings.HasSuffix(b.job.ExecutionID, ":1") {
 			return "", cmp.Or(err, errors.New("not yet"))
 		}
 		return arg, nil
 	},
 	// reader waits for an execution that was submitted by another execution.
-	"reader": func(b *simBody, arg string) (string, error) { return b.result(arg) },
+	"reader": func(b *simProcess, arg string) (string, error) { return b.result(arg) },
 	// nest calls a workflow that calls a task.
-	"nest": func(b *simBody, arg string) (string, error) {
+	"nest": func(b *simProcess, arg string) (string, error) {
 		h, err := b.submitWith(pyexec.SubmitRequest{Type: "workflow"}, "flow", arg)
 		if err != nil {
 			return "", err
@@ -132,7 +132,7 @@ var simPrograms = map[string]program{
 		return b.result(h)
 	},
 	// late calls work after a delay, unless a later call replaces it.
-	"late": func(b *simBody, arg string) (string, error) {
+	"late": func(b *simProcess, arg string) (string, error) {
 		h, err := b.submitWith(withOptions(map[string]any{"delay": 300, "defer": map[string]any{"params": true}}), "work", arg)
 		if err != nil {
 			return "", err
@@ -140,7 +140,7 @@ var simPrograms = map[string]program{
 		return b.result(h)
 	},
 	// pair passes the result of flaky to another execution to read.
-	"pair": func(b *simBody, arg string) (string, error) {
+	"pair": func(b *simProcess, arg string) (string, error) {
 		h, err := b.submitWithRetries(1, "flaky", arg)
 		if err != nil {
 			return "", err
@@ -148,7 +148,7 @@ var simPrograms = map[string]program{
 		return b.call("reader", h)
 	},
 	// patient waits for a child whose start is delayed.
-	"delayed": func(b *simBody, _ string) (string, error) {
+	"delayed": func(b *simProcess, _ string) (string, error) {
 		h, err := b.submitDelayed(5*time.Second, "work", "0s")
 		if err != nil {
 			return "", err
@@ -157,7 +157,7 @@ var simPrograms = map[string]program{
 		return "", err
 	},
 	// chatty submits and waits repeatedly for the given duration.
-	"chatty": func(b *simBody, arg string) (string, error) {
+	"chatty": func(b *simProcess, arg string) (string, error) {
 		d, _ := time.ParseDuration(arg)
 		n := 0
 		for end := time.Now().Add(d); time.Now().Before(end); n++ {
@@ -246,8 +246,8 @@ func TestSimBlockedRootsAreCapped(t *testing.T) {
 	})
 }
 
-// The leader dies while a child runs on another node. The run completes, and no body runs twice or
-// is killed.
+// The leader dies while a child runs on another node. The run completes, and no process runs twice
+// or is killed.
 func TestSimLeaderDiesWhileAChildRuns(t *testing.T) {
 	inCluster(t, 3, 1, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -276,7 +276,7 @@ func TestSimLeaderDiesWhileAChildRuns(t *testing.T) {
 	})
 }
 
-// ranOn reports whether a body of the run was on the node.
+// ranOn reports whether a process of the run was on the node.
 func (c *simCluster) ranOn(run, node string) bool {
 	for _, e := range c.effects.list() {
 		if e.node == node && strings.HasPrefix(e.execution, run+":") {
@@ -286,7 +286,7 @@ func (c *simCluster) ranOn(run, node string) bool {
 	return false
 }
 
-// While there is no leader, results are kept, submissions wait, and no body is affected.
+// While there is no leader, results are kept, submissions wait, and no process is affected.
 func TestSimNothingIsLostWithoutALeader(t *testing.T) {
 	inCluster(t, 3, 4, simPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -306,8 +306,8 @@ func TestSimNothingIsLostWithoutALeader(t *testing.T) {
 	})
 }
 
-// forEachStartTime calls f once for each body's start time, with the bodies that were alive at that
-// time.
+// forEachStartTime calls f once for each process's start time, with the processes that were alive
+// at that time.
 func (c *simCluster) forEachStartTime(f func(open map[string]effect)) {
 	all := c.effects.list()
 	for _, started := range all {

@@ -11,22 +11,22 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// effect records what one body actually did, independently of the engine.
+// effect records what one process actually did, independently of the engine.
 type effect struct {
 	execution, node string
-	start, end      time.Duration // end is 0 while the body is running
+	start, end      time.Duration // end is 0 while the process is running
 	killed          bool
 	outcome         string // a value, or "!" and an error
 }
 
-// effects records the bodies of a cluster in start order.
+// effects records the processes of a cluster in start order.
 type effects struct {
 	mu       sync.Mutex // guards all, and the entries
 	all      []*effect
 	observed []observedOutcome
 }
 
-// observedOutcome is an outcome that a body received.
+// observedOutcome is an outcome that a process received.
 type observedOutcome struct{ reader, execution, status, value string }
 
 func (l *effects) recordStart(execution, node string, at time.Duration) *effect {
@@ -45,7 +45,7 @@ func (l *effects) finish(e *effect, at time.Duration, killed bool) {
 	}
 }
 
-// setOutcome records the outcome that a body reported before it ended.
+// setOutcome records the outcome that a process reported before it ended.
 func (l *effects) setOutcome(e *effect, outcome string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -62,7 +62,7 @@ func (l *effects) list() []effect {
 	return out
 }
 
-// forExecution returns the bodies of one execution in start order.
+// forExecution returns the processes of one execution in start order.
 func (l *effects) forExecution(execution string) (out []effect) {
 	for _, e := range l.list() {
 		if e.execution == execution {
@@ -78,7 +78,7 @@ type simRunner struct {
 	node *simNode
 
 	mu           sync.Mutex // guards the fields below
-	bodies       map[string]*simBody
+	processes    map[string]*simProcess
 	fenced       bool // Run refuses until Revive
 	exited       bool // the node's process has ended
 	unsupervised bool // the supervisor has been removed
@@ -89,7 +89,7 @@ type simRunner struct {
 
 var _ agent.Runner = (*simRunner)(nil)
 
-// Run starts a body; see pyexec.Pool.
+// Run starts a process; see pyexec.Pool.
 func (r *simRunner) Run(job pyexec.Job, host pyexec.Caller) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -98,25 +98,25 @@ func (r *simRunner) Run(job pyexec.Job, host pyexec.Caller) error {
 		return pyexec.ErrStopped
 	case r.fenced:
 		return pyexec.ErrFenced
-	case r.bodies[job.ExecutionID] != nil:
+	case r.processes[job.ExecutionID] != nil:
 		return fmt.Errorf("execution %s is already running", job.ExecutionID)
 	case r.deadline > 0 && r.node.c.clock() >= r.deadline:
 		r.node.c.wg.Go(host.Lost)
 		return nil
 	}
-	b := &simBody{runner: r, job: job, host: host, dead: make(chan struct{}), ready: make(chan struct{}, 1)}
+	b := &simProcess{runner: r, job: job, host: host, dead: make(chan struct{}), ready: make(chan struct{}, 1)}
 	b.effect = r.node.c.effects.recordStart(job.ExecutionID, r.node.name, r.node.c.clock())
-	r.bodies[job.ExecutionID] = b
+	r.processes[job.ExecutionID] = b
 	r.armLocked()
 	r.node.c.wg.Go(b.main)
 	r.node.c.wg.Go(b.readLoop)
 	return nil
 }
 
-// Kill kills one body without a result.
+// Kill kills one process without a result.
 func (r *simRunner) Kill(execution string) {
 	r.mu.Lock()
-	b := r.bodies[execution]
+	b := r.processes[execution]
 	r.mu.Unlock()
 	if b != nil {
 		b.kill(false)
@@ -130,14 +130,14 @@ func (r *simRunner) KillAll() {
 	}
 }
 
-// fence kills every body and refuses new ones.
+// fence kills every process and refuses new ones.
 func (r *simRunner) fence() {
 	r.mu.Lock()
 	r.fenced = true
-	bodies := r.bodies
-	r.bodies = map[string]*simBody{}
+	processes := r.processes
+	r.processes = map[string]*simProcess{}
 	r.mu.Unlock()
-	for _, b := range bodies {
+	for _, b := range processes {
 		b.kill(true)
 	}
 }
@@ -167,7 +167,7 @@ func (r *simRunner) Lose(executions []string) {
 	}
 	for _, id := range executions {
 		r.mu.Lock()
-		b := r.bodies[id]
+		b := r.processes[id]
 		r.mu.Unlock()
 		if b != nil {
 			b.kill(true)
@@ -184,7 +184,7 @@ func (r *simRunner) armLocked() {
 		return
 	}
 	next := time.Duration(math.MaxInt64)
-	for id, b := range r.bodies {
+	for id, b := range r.processes {
 		if !b.isDead() {
 			next = min(next, r.deadline+r.extensions[id])
 		}
@@ -207,8 +207,8 @@ func (r *simRunner) disarm() {
 // expireLeases does what the supervisor does when leases expire.
 func (r *simRunner) expireLeases() {
 	r.mu.Lock()
-	var expired []*simBody
-	for id, b := range r.bodies {
+	var expired []*simProcess
+	for id, b := range r.processes {
 		if !r.fenced && !r.exited && r.deadline > 0 && r.node.c.clock() >= r.deadline+r.extensions[id] {
 			expired = append(expired, b)
 		}
@@ -233,7 +233,7 @@ func (r *simRunner) Revive(context.Context) error {
 	return nil
 }
 
-// die kills the node's process. Its supervisor kills all bodies and sends no report.
+// die kills the node's process. Its supervisor kills all processes and sends no report.
 func (r *simRunner) die() {
 	r.mu.Lock()
 	r.exited = true

@@ -18,7 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simStreams collects the messages that a body receives about its streams.
+// simStreams collects the messages that a process receives about its streams.
 type simStreams struct {
 	mu     sync.Mutex // guards the fields below
 	wake   chan struct{}
@@ -49,7 +49,7 @@ func (s *simStreams) Closed(_ int64, reason string, _ *pyexec.Error) {
 }
 
 // waitUntil processes stream messages until ready returns true.
-func (b *simBody) waitUntil(s *simStreams, ready func() bool) {
+func (b *simProcess) waitUntil(s *simStreams, ready func() bool) {
 	for {
 		s.mu.Lock()
 		ok := ready()
@@ -62,7 +62,7 @@ func (b *simBody) waitUntil(s *simStreams, ready func() bool) {
 }
 
 // produce yields the numbers below n, pausing after each. A buffer of -1 is unlimited.
-func (b *simBody) produce(n int, buffer int64, pause time.Duration, opened func(id string)) error {
+func (b *simProcess) produce(n int, buffer int64, pause time.Duration, opened func(id string)) error {
 	s := &simStreams{wake: make(chan struct{}, 1)}
 	req := pyexec.StreamRequest{}
 	if buffer >= 0 {
@@ -96,7 +96,7 @@ func (b *simBody) produce(n int, buffer int64, pause time.Duration, opened func(
 }
 
 // read returns the items of a part of a stream, and the reason why it ended.
-func (b *simBody) read(id string, stride pyexec.Stride, pause time.Duration) (items []string, reason string) {
+func (b *simProcess) read(id string, stride pyexec.Stride, pause time.Duration) (items []string, reason string) {
 	s := &simStreams{wake: make(chan struct{}, 1)}
 	b.lastRequest++
 	req := pyexec.ReadRequest{Subscription: b.lastRequest, Stream: id, Prefetch: 16, Stride: stride}
@@ -124,7 +124,7 @@ func (b *simBody) read(id string, stride pyexec.Stride, pause time.Duration) (it
 var streamPrograms = map[string]program{
 	// pair starts two readers of a stream and returns what both saw. Its argument is "ITEMS
 	// BUFFER".
-	"pair": func(b *simBody, arg string) (string, error) {
+	"pair": func(b *simProcess, arg string) (string, error) {
 		words := strings.Fields(arg)
 		n, _ := strconv.Atoi(words[0])
 		buffer, _ := strconv.ParseInt(words[1], 10, 64)
@@ -152,7 +152,7 @@ var streamPrograms = map[string]program{
 		return seen[0], receive(b, written)
 	},
 	// reader returns how many items it saw in order, and why the stream ended.
-	"reader": func(b *simBody, id string) (string, error) {
+	"reader": func(b *simProcess, id string) (string, error) {
 		items, reason := b.read(id, pyexec.Stride{Step: 1}, 0)
 		for i, item := range items {
 			if item != strconv.Itoa(i) {
@@ -162,7 +162,7 @@ var streamPrograms = map[string]program{
 		return fmt.Sprint(len(items), " ", reason), nil
 	},
 	// zipped creates a stream of n items and passes it to zip.
-	"zipped": func(b *simBody, n string) (string, error) {
+	"zipped": func(b *simProcess, n string) (string, error) {
 		items, _ := strconv.Atoi(n)
 		opened := make(chan string, 1)
 		go func() { _ = b.produce(items, 0, 0, func(id string) { opened <- id }) }()
@@ -172,9 +172,9 @@ var streamPrograms = map[string]program{
 		}
 		return b.result(h)
 	},
-	// zip reads a stream with two loops of one body, the second of which is one item ahead, and
+	// zip reads a stream with two loops of one process, the second of which is one item ahead, and
 	// counts the pairs.
-	"zip": func(b *simBody, id string) (string, error) {
+	"zip": func(b *simProcess, id string) (string, error) {
 		loops := []*simStreams{{wake: make(chan struct{}, 1)}, {wake: make(chan struct{}, 1)}}
 		for i, s := range loops {
 			req := pyexec.ReadRequest{Subscription: int64(i), Stream: id, Prefetch: 16, Stride: pyexec.Stride{Start: int64(i), Step: 1}}
@@ -196,7 +196,7 @@ var streamPrograms = map[string]program{
 	},
 	// badItem yields an item that cannot be stored, and continues until its reader has seen the
 	// end.
-	"badItem": func(b *simBody, _ string) (string, error) {
+	"badItem": func(b *simProcess, _ string) (string, error) {
 		opened := make(chan string, 1)
 		go func() { _ = b.produce(1_000, -1, time.Millisecond, func(id string) { opened <- id }) }()
 		id := receive(b, opened)
@@ -210,7 +210,7 @@ var streamPrograms = map[string]program{
 		return b.result(h)
 	},
 	// lost yields items until its node dies.
-	"lost": func(b *simBody, _ string) (string, error) {
+	"lost": func(b *simProcess, _ string) (string, error) {
 		return "", b.produce(1_000_000, -1, 5*time.Millisecond, func(id string) { b.runner.node.c.bodyReports <- id })
 	},
 }

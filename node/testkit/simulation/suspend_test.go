@@ -13,7 +13,7 @@ import (
 )
 
 // memoized calls work with memoization, so that every attempt reuses the same call.
-func (b *simBody) memoized(arg string) (string, error) {
+func (b *simProcess) memoized(arg string) (string, error) {
 	return b.submitWith(withOptions(map[string]any{"memo": true}), "work", arg)
 }
 
@@ -21,7 +21,7 @@ func (b *simBody) memoized(arg string) (string, error) {
 var suspendPrograms = map[string]program{
 	"work": work,
 	// awaitWork waits for calls of work with the given durations: "TIMEOUT WORK..."
-	"awaitWork": func(b *simBody, arg string) (string, error) {
+	"awaitWork": func(b *simProcess, arg string) (string, error) {
 		words := strings.Fields(arg)
 		timeout, err := time.ParseDuration(words[0])
 		if err != nil {
@@ -46,7 +46,7 @@ var suspendPrograms = map[string]program{
 		return outcomeText(out)
 	},
 	// suspendTwice suspends itself twice.
-	"suspendTwice": func(b *simBody, arg string) (string, error) {
+	"suspendTwice": func(b *simProcess, arg string) (string, error) {
 		if strings.HasSuffix(b.job.ExecutionID, ":3") {
 			return arg, nil
 		}
@@ -65,7 +65,7 @@ var suspendPrograms = map[string]program{
 		return "", errors.New("the process is still running")
 	},
 	// both waits in two threads, one of them without a timeout.
-	"both": func(b *simBody, arg string) (string, error) {
+	"both": func(b *simProcess, arg string) (string, error) {
 		h, err := b.memoized("500ms")
 		if err != nil || strings.HasSuffix(b.job.ExecutionID, ":2") {
 			return arg, err
@@ -86,7 +86,7 @@ var suspendPrograms = map[string]program{
 	},
 	// first waits for the second of two executions that were submitted elsewhere, and then for
 	// either.
-	"first": func(b *simBody, arg string) (string, error) {
+	"first": func(b *simProcess, arg string) (string, error) {
 		handles := strings.Fields(arg)
 		if _, err := b.waitAny(-1, handles[1]); err != nil {
 			return "", err
@@ -99,7 +99,7 @@ var suspendPrograms = map[string]program{
 		return fmt.Sprint(out.Winner, " ", err), nil
 	},
 	// timedWait returns how long a wait with the given timeout takes.
-	"timedWait": func(b *simBody, arg string) (string, error) {
+	"timedWait": func(b *simProcess, arg string) (string, error) {
 		h, err := b.submit("work", "1h")
 		if err != nil {
 			return "", err

@@ -14,7 +14,7 @@ import (
 )
 
 // hasItem reports whether a stream has an item, or has ended.
-func (b *simBody) hasItem(stream string, item int) (ready bool) {
+func (b *simProcess) hasItem(stream string, item int) (ready bool) {
 	ch, noWait := make(chan bool, 1), pyexec.Millis(0)
 	b.lastRequest++
 	req := pyexec.SelectRequest{Number: b.lastRequest, Timeout: &noWait, Handles: []pyexec.Handle{{Type: "stream", ID: stream, Item: int64(item)}}}
@@ -23,7 +23,7 @@ func (b *simBody) hasItem(stream string, item int) (ready bool) {
 }
 
 // suspendUntilItem suspends the execution until a stream has an item.
-func (b *simBody) suspendUntilItem(stream string, item int) error {
+func (b *simProcess) suspendUntilItem(stream string, item int) error {
 	ch := make(chan error, 1)
 	b.send(func() {
 		b.host.Suspend(pyexec.SuspendRequest{Stream: &pyexec.StreamWait{ID: stream, Item: int64(item)}}, func(err error) { ch <- err })
@@ -37,7 +37,7 @@ func (b *simBody) suspendUntilItem(stream string, item int) error {
 // suspendingReaders holds the programs whose reader suspends while no item is available.
 var suspendingReaders = map[string]program{
 	// slowWriter yields the numbers below 60, at intervals longer than its reader's timeout.
-	"slowWriter": func(b *simBody, _ string) (string, error) {
+	"slowWriter": func(b *simProcess, _ string) (string, error) {
 		opened, written := make(chan string, 1), make(chan error, 1)
 		go func() { written <- b.produce(60, 0, 2*agent.MinItemWait, func(id string) { opened <- id }) }()
 		reader, err := b.submit("sumItems", receive(b, opened))
@@ -48,7 +48,7 @@ var suspendingReaders = map[string]program{
 		return seen, errors.Join(err, receive(b, written))
 	},
 	// sumItems counts and sums the items. It checkpoints both after each item.
-	"sumItems": func(b *simBody, id string) (string, error) {
+	"sumItems": func(b *simProcess, id string) (string, error) {
 		count, sum := b.loadCheckpoint("count"), b.loadCheckpoint("sum")
 		s := &simStreams{wake: make(chan struct{}, 1)}
 		b.lastRequest++

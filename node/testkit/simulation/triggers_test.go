@@ -60,7 +60,7 @@ func runTriggerSimulation(t *testing.T, seed uint64, dir string) {
 	c.encoded, c.shortLease = seed%2 == 0, 3_000
 	w := &triggerFixture{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, faulted: map[string]bool{}}, folder: filepath.Join(dir, "drop"), name: "file"}
 	w.must(os.Mkdir(w.folder, 0o700))
-	done := func(*simBody, string) (string, error) { return "done", nil }
+	done := func(*simProcess, string) (string, error) { return "done", nil }
 	c.programs = map[string]program{"row": w.row, "file": done, "renamed": done, "after": done}
 	c.sources = map[string]*state.Source{
 		"row":   {Kind: state.SourceFunction, What: []string{"rows"}, Every: 1000},
@@ -192,7 +192,7 @@ func (w *triggerFixture) injectTriggerFault() {
 
 // row is both the workflow and the poll function, which returns the rows after its cursor. It is
 // slow, so that faults overlap with it.
-func (w *triggerFixture) row(b *simBody, _ string) (string, error) {
+func (w *triggerFixture) row(b *simProcess, _ string) (string, error) {
 	if !b.job.Poll {
 		return "done", nil
 	}

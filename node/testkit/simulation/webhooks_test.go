@@ -54,7 +54,7 @@ type webhookSenders struct {
 func runWebhookSimulation(t *testing.T, seed uint64) {
 	c := newSimCluster(t, 4)
 	c.encoded, c.shortLease = seed%2 == 0, 3_000
-	c.programs = map[string]program{"hook": func(*simBody, string) (string, error) { return "done", nil }}
+	c.programs = map[string]program{"hook": func(*simProcess, string) (string, error) { return "done", nil }}
 	w := &webhookSenders{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, faulted: map[string]bool{}}, acks: map[string][]string{}}
 	defer c.stop()
 	c.grow(3)

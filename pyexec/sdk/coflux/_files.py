@@ -39,7 +39,7 @@ class File(_Path):
     """
 
     # The uploaded asset, and the file's stat at that time.
-    _kept = cast("tuple[Asset, tuple[int, ...]] | None", None)
+    _cached_asset = cast("tuple[Asset, tuple[int, ...]] | None", None)
     _origin = cast("str | None", None)
 
     @property
@@ -126,11 +126,11 @@ def to_asset(file: File) -> Asset:
             f"{file.absolute()} is not a file, so it cannot be passed as a File"
         )
     upload, current_state = uploader.get() or _upload, _state(file)
-    if file._kept is not None and file._kept[1] == current_state and upload is _upload:
-        return file._kept[0]
+    if file._cached_asset is not None and file._cached_asset[1] == current_state and upload is _upload:
+        return file._cached_asset[0]
     result = upload(_Path(file))
     if upload is _upload:
-        file._kept = result, current_state
+        file._cached_asset = result, current_state
     return result
 
 
@@ -154,7 +154,7 @@ def fetch(source: Asset) -> File:
     if entry.path == file.name:
         # Backdate it, so that a change within the same clock tick is detected.
         os.utime(file, ns=(0, file.stat().st_mtime_ns - 10**9))
-        file._kept = source, _state(file)
+        file._cached_asset = source, _state(file)
     if _context.active():
         received = _state(file)
         _context.current().paths.add_file(

@@ -120,7 +120,7 @@ export class Rows {
 
   #fill(element, line) {
     const [timeLink, step, text] = element.children;
-    const selectedClass = this.#isSelected(line.n) ? " chosen" : "";
+    const selectedClass = this.#isSelected(line.n) ? " is-selected" : "";
     setIfChanged(element, "className", `line ${LEVELS[line.level] ?? ""}${selectedClass}`);
     setIfChanged(step, "textContent", `${escapeInvisible(this.name(line.step))} ${line.step}`);
     if (element.line === line) return;

@@ -57,7 +57,7 @@ function FailureGroup({ type, runs, more, selected, onSelect, row }) {
   const allSelected = runs.every((run) => selected.has(run.runId));
   const messages = new Set(runs.map((run) => run.error));
   return html`
-    <div class=${allSelected ? "row chosen" : "row"} role="listitem">
+    <div class=${allSelected ? "row is-selected" : "row"} role="listitem">
       <input
         type="checkbox"
         aria-label=${`Select ${runs.length} runs of ${newest.target}`}

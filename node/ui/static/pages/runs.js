@@ -158,7 +158,7 @@ function Row({ run, median, selected, onSelect }) {
   const elapsed = (finished ? run.completedAt : now.value) - (run.rerunAt ?? run.createdAt);
   const idle = run.status === "queued" || run.status === "waiting"; // nothing is executing
   return html`
-    <div class=${selected ? "row chosen" : "row"} role="listitem">
+    <div class=${selected ? "row is-selected" : "row"} role="listitem">
       <input
         type="checkbox"
         aria-label=${`Select run ${run.runId}`}

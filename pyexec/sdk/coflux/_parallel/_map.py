@@ -64,7 +64,7 @@ GROW_AFTER_STEPS = 1000
 class _Part:
     """The items of one step."""
 
-    __slots__ = ("first", "items", "seconds", "cost", "handle", "started_at", "error", "alone")
+    __slots__ = ("first", "items", "seconds", "cost", "handle", "started_at", "error", "unbatched")
 
     def __init__(
         self,
@@ -77,7 +77,7 @@ class _Part:
         self.handle: Execution[Any] | None = None
         self.started_at = time.monotonic()
         self.error: BaseException | None = None  # raised by the iterable
-        self.alone = False  # a regular call, not a batch
+        self.unbatched = False  # a regular call, not a batch
 
 
 class ParallelMap:
@@ -342,7 +342,7 @@ class ParallelMap:
     def _start(self, part: _Part, target: Target[..., Any] | None = None) -> _Part:
         self._open.add(part)
         if len(part.items) == 1 and (target is not None or not self._shared):
-            part.alone = True
+            part.unbatched = True
             part.handle = (target or self._target).submit(*part.items[0])
             part.items = [()]  # free the arguments
             return part
@@ -350,12 +350,12 @@ class ParallelMap:
         settings: dict[str, object] = {"first": part.first}
         if len(part.items[0]) == 1 and self._target.parameters.simple:
             settings["single"] = True
-        if alone := [
+        if repaired := [
             index - part.first
             for index in self._repaired
             if 0 <= index - part.first < len(part.items)
         ]:
-            settings["alone"] = alone
+            settings["alone"] = repaired
         if not self._chunksize:
             settings["seconds"] = BATCH_OVERRUN_FACTOR * part.seconds
         target = self._batched
@@ -405,7 +405,7 @@ class ParallelMap:
         except Exception as exc:
             self._close(part)
             if (
-                not part.alone
+                not part.unbatched
                 and self._target.options.retries is not None
                 and not isinstance(exc, _errors.ExecutionCancelled)
             ):
@@ -419,7 +419,7 @@ class ParallelMap:
                 yield self._raise(_batch_error(exc, part))
             return
         self._close(part)
-        if part.alone:
+        if part.unbatched:
             yield outcome
             return
         yield from self._results_of_batch(part, outcome)
@@ -470,7 +470,7 @@ class ParallelMap:
         """Submits an item of a batch that needs its own step, or is retried."""
         assert batch.handle is not None
         part = _Part(batch.first + position, [()])
-        part.alone = True
+        part.unbatched = True
         target = self._target if failure["status"] == "alone" else self._retried
         part.handle = _failed_items.submit(
             target, batch.items[position], item={"batch": batch.handle.id, "index": part.first}
@@ -499,7 +499,7 @@ class ParallelMap:
             self._ended = True
         deadline = time.monotonic() + GRACE_PERIOD
         for part in sorted(self._open, key=lambda part: part.first):
-            if part.alone or part.handle is None or self._failed.full:
+            if part.unbatched or part.handle is None or self._failed.full:
                 continue
             try:
                 if _has_ended(part.handle, deadline - time.monotonic()):
@@ -571,7 +571,7 @@ class ParallelMap:
     def _close(self, part: _Part) -> None:
         self._open.discard(part)
         self._closed += 1
-        if part.alone:
+        if part.unbatched:
             elapsed = time.monotonic() - part.started_at + 1e-9
             self._item_seconds = min(self._item_seconds or elapsed, elapsed)
             if (

@@ -13,8 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// simBody is a simulated execution process, with the pipe to its node.
-type simBody struct {
+// simProcess is a simulated execution process, with the pipe to its node.
+type simProcess struct {
 	runner      *simRunner
 	job         pyexec.Job
 	host        pyexec.Caller
@@ -32,7 +32,7 @@ type simBody struct {
 }
 
 // end terminates the process. The node detects that through the pipe.
-func (b *simBody) end(killed, fenced bool) {
+func (b *simProcess) end(killed, fenced bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.ended {
@@ -43,16 +43,16 @@ func (b *simBody) end(killed, fenced bool) {
 	close(b.dead)
 }
 
-func (b *simBody) isDead() bool {
+func (b *simProcess) isDead() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.ended
 }
 
-func (b *simBody) kill(fenced bool) { b.end(true, fenced) }
+func (b *simProcess) kill(fenced bool) { b.end(true, fenced) }
 
 // send writes a line to the node.
-func (b *simBody) send(f func()) {
+func (b *simProcess) send(f func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.outbox = append(b.outbox, f)
@@ -64,7 +64,7 @@ func (b *simBody) send(f func()) {
 
 // next returns the next line. eof is true if the process was killed, or has exited and all its
 // lines were read.
-func (b *simBody) next() (line func(), eof bool) {
+func (b *simProcess) next() (line func(), eof bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.killed || (b.ended && len(b.outbox) == 0) {
@@ -77,8 +77,8 @@ func (b *simBody) next() (line func(), eof bool) {
 	return line, false
 }
 
-// readLoop is the node's reader of the body's pipe. It blocks while the node is frozen.
-func (b *simBody) readLoop() {
+// readLoop is the node's reader of the process's pipe. It blocks while the node is frozen.
+func (b *simProcess) readLoop() {
 	n := b.runner.node
 	for {
 		if !n.c.simNet.waitThawed(n.exited, n.name) {
@@ -103,11 +103,11 @@ func (b *simBody) readLoop() {
 }
 
 // reportExit notifies the node that the process has exited.
-func (b *simBody) reportExit() {
+func (b *simProcess) reportExit() {
 	r := b.runner
 	r.mu.Lock()
-	if r.bodies[b.job.ExecutionID] == b {
-		delete(r.bodies, b.job.ExecutionID)
+	if r.processes[b.job.ExecutionID] == b {
+		delete(r.processes, b.job.ExecutionID)
 	}
 	nodeExited := r.exited
 	r.mu.Unlock()
@@ -123,7 +123,7 @@ func (b *simBody) reportExit() {
 	}
 }
 
-func (b *simBody) main() {
+func (b *simProcess) main() {
 	arg := ""
 	if len(b.job.Arguments) > 0 {
 		_ = json.Unmarshal(b.job.Arguments[0].Value, &arg)
@@ -150,8 +150,8 @@ func (b *simBody) main() {
 	b.end(false, false)
 }
 
-// sleep simulates work. If the process is killed in the meantime, the body does not continue.
-func (b *simBody) sleep(d time.Duration) {
+// sleep simulates work. If the process is killed in the meantime, the process does not continue.
+func (b *simProcess) sleep(d time.Duration) {
 	select {
 	case <-time.After(d):
 	case <-b.dead:
@@ -160,7 +160,7 @@ func (b *simBody) sleep(d time.Duration) {
 }
 
 // receive waits for a reply from the node.
-func receive[T any](b *simBody, ch <-chan T) T {
+func receive[T any](b *simProcess, ch <-chan T) T {
 	select {
 	case v := <-ch:
 		return v
@@ -171,14 +171,16 @@ func receive[T any](b *simBody, ch <-chan T) T {
 }
 
 // submit calls a target and returns the handle.
-func (b *simBody) submit(target, arg string) (string, error) { return b.submitDelayed(0, target, arg) }
+func (b *simProcess) submit(target, arg string) (string, error) {
+	return b.submitDelayed(0, target, arg)
+}
 
-func (b *simBody) submitDelayed(delay time.Duration, target, arg string) (string, error) {
+func (b *simProcess) submitDelayed(delay time.Duration, target, arg string) (string, error) {
 	return b.submitWith(withOptions(map[string]any{"delay": delay.Milliseconds()}), target, arg)
 }
 
 // submitWithRetries calls a target that is retried up to the given number of times if it fails.
-func (b *simBody) submitWithRetries(times int, target, arg string) (string, error) {
+func (b *simProcess) submitWithRetries(times int, target, arg string) (string, error) {
 	return b.submitWith(withOptions(map[string]any{"retries": pyexec.Retries{Limit: &times, BackoffMaxMS: 50}}), target, arg)
 }
 
@@ -189,7 +191,7 @@ func withOptions(options map[string]any) pyexec.SubmitRequest {
 }
 
 // submitWith calls a target with options.
-func (b *simBody) submitWith(req pyexec.SubmitRequest, target, arg string) (string, error) {
+func (b *simProcess) submitWith(req pyexec.SubmitRequest, target, arg string) (string, error) {
 	b.lastRequest++
 	text, _ := json.Marshal(arg)
 	req.Number, req.Module, req.Target, req.Arguments = b.lastRequest, "m", target, []pyexec.Value{pyexec.Inline(text)}
@@ -207,17 +209,17 @@ func (b *simBody) submitWith(req pyexec.SubmitRequest, target, arg string) (stri
 }
 
 // waitAny waits for the first of several executions. A negative timeout waits forever, and 0 polls.
-func (b *simBody) waitAny(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
+func (b *simProcess) waitAny(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
 	return b.waitAnyWith(pyexec.SelectRequest{}, timeout, handles...)
 }
 
 // waitOrSuspend is like waitAny, but on timeout it suspends the execution and does not return.
-func (b *simBody) waitOrSuspend(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
+func (b *simProcess) waitOrSuspend(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
 	return b.waitAnyWith(pyexec.SelectRequest{Suspend: true}, timeout, handles...)
 }
 
 // waitAnyWith is like waitAny, with options.
-func (b *simBody) waitAnyWith(req pyexec.SelectRequest, timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
+func (b *simProcess) waitAnyWith(req pyexec.SelectRequest, timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
 	b.lastRequest++
 	req.Number = b.lastRequest
 	for _, h := range handles {
@@ -250,7 +252,7 @@ func (b *simBody) waitAnyWith(req pyexec.SelectRequest, timeout time.Duration, h
 }
 
 // call submits and waits. Any outcome other than a value is returned as an error.
-func (b *simBody) call(target, arg string) (string, error) {
+func (b *simProcess) call(target, arg string) (string, error) {
 	id, err := b.submit(target, arg)
 	if err != nil {
 		return "", err
@@ -259,7 +261,7 @@ func (b *simBody) call(target, arg string) (string, error) {
 }
 
 // result waits for one execution.
-func (b *simBody) result(id string) (string, error) {
+func (b *simProcess) result(id string) (string, error) {
 	out, err := b.waitAny(-1, id)
 	if err != nil {
 		return "", err
@@ -277,7 +279,7 @@ func outcomeText(out *pyexec.Outcome) (value string, err error) {
 	return value, json.Unmarshal(out.Value.Value, &value)
 }
 
-// newProgramRand returns a random number generator for a body, derived from seed.
+// newProgramRand returns a random number generator for a process, derived from seed.
 func newProgramRand(seed string) *rand.Rand {
 	h := xxhash.Sum64String(seed)
 	return rand.New(rand.NewPCG(h, h))
