@@ -19,6 +19,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/mesh/members"
 	"github.com/coflux-mesh/coflux/node/storage/s3"
 	"github.com/coflux-mesh/coflux/node/telemetry/support"
+	"github.com/coflux-mesh/coflux/node/testnode"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 	"github.com/hashicorp/go-hclog"
 )
@@ -114,6 +115,8 @@ type Config struct {
 	// stableFor is how long a node must be healthy before it may vote. Zero means the default. For
 	// tests.
 	stableFor time.Duration
+	// testClock is set only by ServeTests.
+	testClock *testnode.Clock
 }
 
 // Default returns the configuration of a node started without flags.

@@ -113,6 +113,7 @@ func (n *Node) openLeader() {
 		Log:                n.log.Named("leader"),
 		Clock:              clock.Boot,
 		Awake:              clock.Awake,
+		TestClock:          n.cfg.testLogTime(),
 		Trace:              n.trace,
 		Self:               id.NodeID,
 		InitialRequests:    n.initialRequests,

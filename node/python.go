@@ -51,6 +51,9 @@ func (n *Node) newModules() *modules.Modules {
 // openAgent creates the components that run Python. If the machine has no Python, a node with no
 // modules of its own continues without it.
 func (n *Node) openAgent() (err error) {
+	if n.cfg.testClock != nil {
+		return nil // each test has its own agent
+	}
 	pool, err := n.cfg.Pool(n.dir.Path(), n.boot(), n.log, func(execution string) { n.trace.Record(execution, "execute_written") })
 	if err != nil && len(n.cfg.Repos) == 0 {
 		level := hclog.Info

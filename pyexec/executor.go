@@ -24,6 +24,21 @@ const (
 	tailSize      = 2 << 10 // output kept from before an executor gets a job
 )
 
+// process is what runs an executor: a supervisor.Process, or a thread of a test (threads.go).
+type process interface {
+	PID() int
+	Alive() bool
+	Kill()
+	Terminate()
+	KillStrays() error
+	Lease(extra time.Duration)
+	Confine(memory int64, cpus float64) error
+	Measure() supervisor.Usage
+	Base() int64
+	Memory() (int64, bool)
+	Resample()
+}
+
 // executor is one process with its pipes. It runs at most one execution at a time. mu guards the
 // fields below it.
 type executor struct {
@@ -35,7 +50,7 @@ type executor struct {
 	generation         int
 	packagesGeneration int // the generation of its packages; guarded by the pool's mu
 	server             *forkServer
-	proc               *supervisor.Process
+	proc               process
 	proto              *tap
 	out, err           *tap
 	replies            *replies
@@ -133,6 +148,9 @@ func (e *executor) launch(sp *supervisor.Client, from uint64) error {
 }
 
 func (e *executor) taps() []*tap {
+	if e.proto == nil { // a thread
+		return nil
+	}
 	if e.out == nil {
 		return []*tap{e.proto, e.err}
 	}

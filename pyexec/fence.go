@@ -156,14 +156,14 @@ func (p *Pool) Lose(executionIDs []string) {
 	p.mu.Unlock()
 	go func() {
 		defer p.wg.Done()
-		var killed []*supervisor.Process
+		var killed []process
 		for x, e := range running {
 			if e.stop(x, e.kill) {
 				killed = append(killed, e.proc)
 			}
 		}
 		endLost(queued)
-		for deadline := time.Now().Add(fenceTimeout); slices.ContainsFunc(killed, (*supervisor.Process).Alive); time.Sleep(fenceTimeout / 50) {
+		for deadline := time.Now().Add(fenceTimeout); slices.ContainsFunc(killed, process.Alive); time.Sleep(fenceTimeout / 50) {
 			if time.Now().After(deadline) {
 				sup.Kill()
 				return

@@ -19,6 +19,8 @@ import (
 type replies struct {
 	f   *os.File
 	raw syscall.RawConn
+	// sink receives the lines instead of f if the executor is a thread.
+	sink func(line []byte)
 
 	mu               sync.Mutex
 	order            []*slot // ordered requests whose reply is not yet written
@@ -116,6 +118,10 @@ func (r *replies) send(line []byte) {
 // push writes or queues a line. r.mu must be held.
 func (r *replies) push(line []byte) {
 	if r.closed {
+		return
+	}
+	if r.sink != nil {
+		r.sink(line)
 		return
 	}
 	r.queued += len(line)
@@ -216,9 +222,14 @@ func (r *replies) close() {
 }
 
 func (r *replies) closeLocked() {
-	if !r.closed {
-		r.closed = true
-		r.queue, r.order = nil, nil
-		r.f.Close()
+	if r.closed {
+		return
 	}
+	r.closed = true
+	r.queue, r.order = nil, nil
+	if r.sink != nil {
+		r.sink([]byte(`{"method":"eof"}` + "\n"))
+		return
+	}
+	r.f.Close()
 }

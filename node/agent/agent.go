@@ -43,6 +43,12 @@ type Runner interface {
 // sink receives the log entries of executions. It may block while its queue is full.
 type sink interface{ Add(journal.Entry) }
 
+// Timer has the methods of time.Timer.
+type Timer interface {
+	Stop() bool
+	Reset(time.Duration) bool
+}
+
 // Config holds the settings and dependencies of an agent.
 type Config struct {
 	// Open describes the agent. The agent fills in Session and Targets itself.
@@ -58,7 +64,9 @@ type Config struct {
 	Log           hclog.Logger
 	// Clock is CLOCK_BOOTTIME.
 	Clock func() time.Duration
-	Trace *trace.Tracer
+	// AfterFunc starts the timers whose durations the user's code sets. Nil means time.AfterFunc.
+	AfterFunc func(time.Duration, func()) Timer
+	Trace     *trace.Tracer
 	// Dial opens a connection to the leader.
 	Dial func(ctx context.Context) (wire.Conn, error)
 	// PauseSchedules makes new schedules of modules start paused.
@@ -136,6 +144,9 @@ type runCache struct {
 
 func New(cfg Config) *Agent {
 	a := &Agent{Config: cfg, recentlyEnded: dedupe.New(), busy: make(chan struct{}, 1), sessionLost: make(chan struct{}), resumed: make(chan struct{}), offered: make(chan struct{})}
+	if cfg.AfterFunc == nil {
+		a.AfterFunc = func(d time.Duration, f func()) Timer { return time.AfterFunc(d, f) }
+	}
 	if cfg.Streams == nil {
 		a.attached = &workerStreams{a: a, pending: map[uint64]*pendingRead{}}
 		a.Streams = a.attached

@@ -31,7 +31,7 @@ type divergence struct {
 	suspect  bool
 	held     []*call
 	inflight int // calls that are awaiting the leader's response
-	timer    *time.Timer
+	timer    Timer
 }
 
 // callHints holds the hints that Python sends with a call of a durable run.
@@ -151,7 +151,7 @@ func (e *execution) releaseLocked() {
 	if slices.ContainsFunc(h.held, func(c *call) bool { return c.Blocks }) {
 		wait = 0
 	}
-	h.timer = time.AfterFunc(wait, func() { e.do(func() { e.failIfHeld() }) })
+	h.timer = e.a.AfterFunc(wait, func() { e.do(func() { e.failIfHeld() }) })
 }
 
 // failIfHeld fails the execution if it is holding back a call, and reports whether it did so. It is

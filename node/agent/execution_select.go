@@ -1,8 +1,6 @@
 package agent
 
 import (
-	"time"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
@@ -19,7 +17,7 @@ type pendingSelect struct {
 	// suspending reports that the wait has timed out and the execution is being suspended.
 	suspending bool
 	found      map[int]*wire.Outcome // by handle index
-	timer      *time.Timer
+	timer      Timer
 	reply      func(*pyexec.Outcome, error) // nil once the wait has ended
 }
 

@@ -1,8 +1,6 @@
 package agent
 
 import (
-	"time"
-
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
@@ -104,6 +102,6 @@ func (e *execution) abandonWaitsLocked() (replies []func(*pyexec.Outcome, error)
 // startTimer starts the wait's timeout, which keeps running while there is no leader.
 func (q *pendingSelect) startTimer() {
 	if t := q.request.Timeout; t != nil && *t > 0 {
-		q.timer = time.AfterFunc(t.Duration(), q.expire)
+		q.timer = q.e.a.AfterFunc(t.Duration(), q.expire)
 	}
 }

@@ -39,7 +39,7 @@ type streamWriter struct {
 	// unreadSince is when the stream last lost its readers, on the agent's clock, or 0 if it has a
 	// reader.
 	unreadSince time.Duration
-	timer       *time.Timer // timeout for the next item; nil if there is none
+	timer       Timer // timeout for the next item; nil if there is none
 	timeout     time.Duration
 }
 
@@ -57,7 +57,7 @@ func (e *execution) OpenStream(req pyexec.StreamRequest, sink pyexec.Streams, re
 			e.a.mu.Lock()
 			e.writes = append(e.writes, w)
 			if w.timeout = req.Timeout.Duration(); w.timeout > 0 {
-				w.timer = time.AfterFunc(w.timeout, func() { w.end(scheduler.StreamTimeout) })
+				w.timer = e.a.AfterFunc(w.timeout, func() { w.end(scheduler.StreamTimeout) })
 			}
 			e.a.mu.Unlock()
 			head := p.Answer.Length - 1 // items may follow as soon as the process has the reply
@@ -292,7 +292,7 @@ func (e *execution) applyTimeoutLocked() {
 	}
 	remaining := time.Duration(e.assign.TimeoutMS)*time.Millisecond - (e.a.Clock() - e.acceptedAt)
 	for _, w := range e.writes {
-		time.AfterFunc(max(remaining, 0), func() { w.end(scheduler.StreamTimeout) }) // no effect on streams that have ended by then
+		e.a.AfterFunc(max(remaining, 0), func() { w.end(scheduler.StreamTimeout) }) // no effect on streams that have ended by then
 	}
 }
 

@@ -93,7 +93,12 @@ func (l *leader) rewindLogTime(lag time.Duration) error {
 }
 
 // LogTime returns the current log time in milliseconds.
-func (l *leader) LogTime() int64 { return l.Time.Now() }
+func (l *leader) LogTime() int64 {
+	if l.TestClock != nil {
+		return l.TestClock()
+	}
+	return l.Time.Now()
+}
 
 // checkClocks compares log time with the voters' clocks.
 func (l *leader) checkClocks() {

@@ -48,8 +48,11 @@ type Config struct {
 	// Awake returns the time since boot, excluding suspension. Time during which the machine was
 	// suspended does not count as time that the leader has waited.
 	Awake func() time.Duration
-	Trace *trace.Tracer
-	Self  string
+	// TestClock replaces log time in the node of a test, which does not archive runs. It is nil
+	// in all other nodes.
+	TestClock func() int64
+	Trace     *trace.Tracer
+	Self      string
 	// Fence re-enables lease expiry for this node's own agent, measured from the given time
 	// (agent.FenceFrom). It is nil if the node has no agent.
 	Fence func(at time.Duration)

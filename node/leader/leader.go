@@ -54,7 +54,7 @@ type leader struct {
 	closed  bool
 
 	Archiver      *archive.Archiver // nil if finished runs stay in the tables
-	nextPlacement int64             // log time at which placement has more to do, or 0; owned by the loop
+	nextPlacement atomic.Int64      // log time at which placement has more to do, or 0
 	// plannedZones is the version of the time zone rules against which this leader has checked the
 	// stored due times.
 	plannedZones string
@@ -92,7 +92,7 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 		Time: newLogClock(c.Store.View().Time(), voters.Reached, c.Clock), lazyAt: -1,
 	}
 	l.Agents, l.poller = newAgents(l), newPoller(l)
-	if c.Archive != nil {
+	if c.Archive != nil && c.TestClock == nil {
 		l.Archiver = archive.NewArchiver(ctx, archive.Config{Reader: c.Archive, State: c.Store, Do: l.decide, LogTime: l.LogTime, Clock: c.Clock, Logger: c.Log})
 	}
 	return l, nil
@@ -292,8 +292,8 @@ func (l *leader) nextWork() (due bool, wait time.Duration) {
 	if at := scheduler.NextEventTimer(view); at > 0 {
 		wait = min(wait, time.Duration(at-l.LogTime())*time.Millisecond)
 	}
-	if l.nextPlacement > 0 {
-		wait = min(wait, time.Duration(l.nextPlacement-l.LogTime())*time.Millisecond)
+	if next := l.nextPlacement.Load(); next > 0 {
+		wait = min(wait, time.Duration(next-l.LogTime())*time.Millisecond)
 	}
 	if s := view.NextSchedule(); s != nil && !view.Paused() && !l.full.Load() {
 		wait = min(wait, time.Duration(s.Due+s.Delay()-l.LogTime())*time.Millisecond)
@@ -325,7 +325,7 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 		failBatch(batch, err)
 		return false, err // the cause may persist, so wait before the next try
 	}
-	l.nextPlacement = out.RecheckAt
+	l.nextPlacement.Store(out.RecheckAt)
 	decided := batch[:len(out.Replies)]
 	l.requeue(batch[len(out.Replies):])
 	if scratch.Empty() {

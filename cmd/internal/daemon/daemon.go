@@ -82,6 +82,7 @@ A service manager should not restart the node after 30, 31 or 64: these need ope
 // commands maps subcommand names to their entry points.
 var commands = map[string]func(program string, args []string, env func(string) (string, bool), stdout, stderr io.Writer) int{
 	"recover": recoverMain, "admin-token": adminTokenMain, "init": initMain, "check-upgrade": checkUpgradeMain,
+	"pytest-node": testNodeMain,
 }
 
 // Main runs a node until it is stopped and returns the exit status. program is the name by which it

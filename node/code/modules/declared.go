@@ -30,7 +30,7 @@ func Declared(d pyexec.Discovery) (targets []state.DeclaredTarget) {
 
 func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
 	trigger := ""
-	if source, _ := definition.ParseSource(t.Trigger); source != nil { // checkRegistrable reports errors
+	if source, _ := definition.ParseSource(t.Trigger); source != nil { // CheckTarget reports errors
 		trigger = source.Digest()
 	}
 	return state.DeclaredTarget{Module: t.Module, Name: t.Name, Type: state.TargetType(t.Type),

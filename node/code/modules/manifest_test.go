@@ -56,7 +56,7 @@ func TestRegistrable(t *testing.T) {
 		{flow(`{"cron":"0 2 * * *","timezone":"Berlin"}`), "Berlin"},
 		{flow(`{"cron":"0 2 * * *"}`, pyexec.Parameter{Name: "day"}), "it has a schedule, so its parameter day needs a default"},
 	} {
-		if err := checkRegistrable(c.target); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if err := CheckTarget(c.target); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.target.Schedule, err, c.want)
 		}
 	}

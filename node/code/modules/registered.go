@@ -85,9 +85,9 @@ func recoverCheck(log hclog.Logger, check func(pyexec.Target) error) func(pyexec
 	}
 }
 
-// checkRegistrable returns an error if a workflow cannot be registered, for example because its
+// CheckTarget returns an error if a workflow cannot be registered, for example because its
 // schedule is never due.
-func checkRegistrable(t pyexec.Target) error {
+func CheckTarget(t pyexec.Target) error {
 	_ = declaredTarget(t, "") // this runs again later for each target, where a panic would not be recovered
 	if t.Type != string(state.TypeWorkflow) || t.IsStub {
 		return nil

@@ -35,7 +35,7 @@ func FuzzDefinition(f *testing.F) {
 			return
 		}
 		log, logged := testkit.Logger()
-		_ = recoverCheck(log, checkRegistrable)(target)
+		_ = recoverCheck(log, CheckTarget)(target)
 		if logged.Len() > 0 {
 			t.Error(logged)
 		}

@@ -1,0 +1,64 @@
+package node
+
+import (
+	"context"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/node/internal/clock"
+	"github.com/coflux-mesh/coflux/node/testnode"
+	"github.com/hashicorp/go-hclog"
+)
+
+// testSlots is the number of executions of a test that may be busy at once.
+const testSlots = 32
+
+// ServeTests runs a node for the pytest plugin until conn is closed. The node creates a new mesh in
+// dir, which must be empty. It takes no settings, listens on loopback, and has a random secret that
+// no other node knows, so the log time of no other mesh can be skipped.
+//
+// The node is not shut down: the caller removes dir and exits.
+func ServeTests(ctx context.Context, dir, version string, conn io.ReadWriter, logger hclog.Logger) error {
+	cfg := Default()
+	cfg.Name, cfg.Version, cfg.Concurrency = "test", version, testSlots
+	cfg.DataDir, cfg.DiskReserve, cfg.NewMesh = filepath.Join(dir, "data"), "0", true
+	cfg.Bind, cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort = "127.0.0.1", 0, 0, 0
+	cfg.ArchiveAfter, cfg.testClock = 365*24*time.Hour, testnode.NewClock()
+	n, err := New(cfg, logger)
+	if err != nil {
+		return err
+	}
+	if err := n.Start(ctx); err != nil {
+		return err
+	}
+	id := n.dir.Identity()
+	session, _, err := cfg.Session(id.NodeID, id.Boot)
+	if err != nil {
+		return err
+	}
+	session.Schema = n.store.Formats().Supports()
+	return testnode.Serve(ctx, testnode.Config{
+		Clock: cfg.testClock, Store: n.store, Coord: n.coord, Dir: dir, URL: n.URL(),
+		Agent: agent.Config{
+			Open:    session,
+			Values:  agent.Values{Blobs: n.blobs},
+			Lines:   n.logs,
+			Points:  n.metrics,
+			Log:     n.log.Named("agent"),
+			Clock:   clock.Boot,
+			Trace:   n.trace,
+			Dial:    n.router.Open,
+			Streams: n.streams(),
+		},
+	}, conn)
+}
+
+// testLogTime returns the log time of a test node, or nil for any other node.
+func (c Config) testLogTime() func() int64 {
+	if c.testClock == nil {
+		return nil
+	}
+	return c.testClock.Now
+}

@@ -1,0 +1,90 @@
+package testnode
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/agent"
+	"github.com/coflux-mesh/coflux/node/code/modules"
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/pyexec/confine"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// test holds what belongs to one test. Its workspace isolates it from other tests: caches, limits,
+// secrets, state and events all belong to a workspace.
+type test struct {
+	agent     *agent.Agent
+	threads   *pyexec.Threads
+	targets   []pyexec.Target
+	manifests []scheduler.ModuleManifest
+	dir       string
+}
+
+// begin creates the workspace and the agent of a test.
+func (s *server) begin() (any, error) {
+	if s.test != nil {
+		return nil, errors.New("another test is still using the node")
+	}
+	dir, err := os.MkdirTemp(s.Dir, "test")
+	if err != nil {
+		return nil, err
+	}
+	s.tests++
+	s.Clock.reset()
+	cfg := s.Agent
+	t := &test{dir: dir, threads: pyexec.NewThreads(pyexec.ThreadsConfig{
+		Dir: dir, Send: s.send, Logger: cfg.Log,
+		AfterFunc: func(d time.Duration, f func()) func() bool { return s.Clock.AfterFunc(d, f).Stop },
+	})}
+	cfg.Open.Workspace, cfg.Runner, cfg.AfterFunc = fmt.Sprintf("test-%d", s.tests), t.threads, s.Clock.AfterFunc
+	t.agent = agent.New(cfg)
+	offered := t.agent.Declare(nil, nil)
+	t.agent.Start()
+	s.test = t
+	if err := s.wait(offered); err != nil {
+		return nil, err
+	}
+	return map[string]string{"workspace": cfg.Open.Workspace, "workspace_id": t.agent.Workspace()}, nil
+}
+
+// declare adds a target to those that the test's agent serves.
+func (s *server) declare(target pyexec.Target) (any, error) {
+	if err := modules.CheckTarget(target); err != nil {
+		return nil, err
+	}
+	// Nothing starts by itself, and the machine need not have the target's tags and resources.
+	target.Schedule, target.Trigger, target.Watch, target.Requires, target.Needs = nil, nil, nil, nil, nil
+	t := s.test
+	t.targets = append(slices.DeleteFunc(t.targets, func(other pyexec.Target) bool {
+		return other.Module == target.Module && other.Name == target.Name
+	}), target)
+	d := pyexec.Discovery{Modules: []pyexec.Module{{Name: t.targets[0].Module, Targets: t.targets}}}
+	return nil, s.wait(t.agent.Declare(modules.Declared(d), modules.UpdateManifests(s.Agent.Log, d, &t.manifests)))
+}
+
+func (s *server) wait(done <-chan struct{}) error {
+	select {
+	case <-done:
+		return nil
+	case <-s.ctx.Done():
+		return s.ctx.Err()
+	}
+}
+
+// end archives the test's workspace, which ends its unfinished runs. The plugin stops the threads.
+func (s *server) end() error {
+	t := s.test
+	s.test = nil
+	t.agent.Stop()
+	if _, err := s.decide(&scheduler.ArchiveWorkspace{Workspace: t.agent.Workspace()}); err != nil {
+		return err
+	}
+	if _, err := s.settle(nil); err != nil {
+		return err
+	}
+	return confine.RemoveTree(t.dir)
+}

@@ -1,0 +1,182 @@
+package pyexec
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/coflux-mesh/coflux/pyexec/supervisor"
+	"github.com/hashicorp/go-hclog"
+)
+
+// ThreadsConfig configures Threads.
+type ThreadsConfig struct {
+	// Dir is the directory for the files of executions. The caller removes it.
+	Dir string
+	// Send delivers a protocol line to an execution's thread. It must not call back into Threads.
+	Send func(executionID string, line []byte)
+	// AfterFunc starts the timer of a job's timeout, and returns the function that stops it.
+	AfterFunc func(d time.Duration, f func()) (stop func() bool)
+	Logger    hclog.Logger
+}
+
+// Threads runs executions as threads of a Python process that it has not started: a test that uses
+// the pytest plugin (sdk/coflux/_testing). Like Pool, it implements the agent's Runner. The threads
+// use the executor protocol, with the messages "kill" and "eof" in place of signals and pipes.
+type Threads struct {
+	cfg  ThreadsConfig
+	pool *Pool // never started: it holds the settings that executions read
+
+	mu      sync.Mutex // guards threads
+	threads map[string]*thread
+}
+
+// thread stands in for the process of an execution.
+type thread struct {
+	execution *execution
+	send      func(line []byte)
+	stopTimer func() bool // nil if the job has no timeout
+}
+
+// NewThreads returns a runner without executions.
+func NewThreads(cfg ThreadsConfig) *Threads {
+	pool := &Pool{
+		codebase: codebase{py: &python{}, code: newCodeStore(cfg.Dir)},
+		log:      cfg.Logger,
+		warned:   map[string]bool{},
+		running:  map[*execution]*executor{},
+	}
+	return &Threads{cfg: cfg, pool: pool, threads: map[string]*thread{}}
+}
+
+// Run sends a job to the Python process, which starts a thread for it.
+func (ts *Threads) Run(job Job, host Caller) error {
+	dir, err := os.MkdirTemp(ts.cfg.Dir, "x")
+	if err != nil {
+		return err
+	}
+	x := &execution{job: job, host: host, pool: ts.pool, codebase: &ts.pool.codebase, lines: map[int]*openLine{}, files: map[string]bool{}}
+	t := &thread{execution: x, send: func(line []byte) { ts.cfg.Send(job.ExecutionID, line) }}
+	e := &executor{
+		pool: ts.pool, server: &forkServer{py: ts.pool.py}, proc: t, replies: &replies{sink: t.send}, ready: true,
+		work: workDir{path: filepath.Join(dir, "work")}, valuesDir: filepath.Join(dir, "values"),
+		tryReuse: func(*execution, leftovers) bool { return false },
+	}
+	e.take(x)
+	line, err := e.executeLine(x)
+	if err != nil {
+		return err
+	}
+	if err := os.Mkdir(e.work.path, 0o700); err != nil {
+		return err
+	}
+	ts.pool.attach(x, e)
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	ts.threads[job.ExecutionID] = t
+	e.replies.sendJob(line)
+	if job.Timeout > 0 {
+		t.stopTimer = ts.cfg.AfterFunc(job.Timeout, func() {
+			if !x.finished() {
+				x.expire()
+			}
+		})
+	}
+	return nil
+}
+
+func (ts *Threads) find(executionID string) *thread {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	return ts.threads[executionID]
+}
+
+// Receive handles a protocol line from an execution's thread. The message "exit" reports that the
+// thread has ended. Calls must not be concurrent.
+func (ts *Threads) Receive(executionID string, line []byte) {
+	t := ts.find(executionID)
+	if t == nil {
+		return
+	}
+	x := t.execution
+	m, ok := splitMessage(line)
+	if !ok && json.Unmarshal(line, &m) != nil {
+		return
+	}
+	if m.Method != "exit" {
+		x.exec.dispatch(x, m)
+		return
+	}
+	ts.mu.Lock()
+	delete(ts.threads, executionID)
+	ts.mu.Unlock()
+	if t.stopTimer != nil {
+		t.stopTimer()
+	}
+	e := x.exec
+	e.replies.close()
+	e.mu.Lock()
+	e.dead = true
+	if e.timer != nil {
+		e.timer.Stop()
+	}
+	e.mu.Unlock()
+	x.end(x.outcome(supervisor.ExitStatus{}))
+}
+
+// Kill ends an execution without a result.
+func (ts *Threads) Kill(executionID string) {
+	if t := ts.find(executionID); t != nil {
+		t.execution.kill(false)
+	}
+}
+
+// Lose kills executions and reports them as lost.
+func (ts *Threads) Lose(executionIDs []string) {
+	for _, id := range executionIDs {
+		if t := ts.find(id); t != nil {
+			t.execution.kill(true)
+		}
+	}
+}
+
+// KillAll kills all executions and reports them as lost.
+func (ts *Threads) KillAll() {
+	var ids []string
+	ts.mu.Lock()
+	for id := range ts.threads {
+		ids = append(ids, id)
+	}
+	ts.mu.Unlock()
+	ts.Lose(ids)
+}
+
+// AliveUntil does nothing: the node of a test is the only voter, so its leases do not expire.
+func (*Threads) AliveUntil(int64) {}
+
+// Extend does nothing, like AliveUntil.
+func (*Threads) Extend(string, time.Duration) {}
+
+// Revive does nothing, because KillAll does not prevent further executions.
+func (*Threads) Revive(context.Context) error { return nil }
+
+// Memory reports that the memory of a thread is unknown.
+func (*Threads) Memory(string, bool) (int64, bool) { return 0, false }
+
+func (t *thread) Kill()      { t.send([]byte(`{"method":"kill"}` + "\n")) }
+func (t *thread) Terminate() { t.Kill() }
+
+// A thread has no lease, limits or resource usage of its own.
+
+func (*thread) Lease(time.Duration)          {}
+func (*thread) Confine(int64, float64) error { return nil }
+func (*thread) Measure() supervisor.Usage    { return supervisor.Usage{} }
+func (*thread) Base() int64                  { return 0 }
+func (*thread) Memory() (int64, bool)        { return 0, false }
+func (*thread) Resample()                    {}
+func (*thread) KillStrays() error            { return nil }
+func (*thread) Alive() bool                  { return false }
+func (*thread) PID() int                     { return 0 }
