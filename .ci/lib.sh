@@ -39,7 +39,8 @@ python_env() {
 # libraries_env prints the path of the environment with the linters, and with the libraries that the
 # Python package and the examples work with.
 libraries_env() {
-  python_env libraries 'ruff==0.17.*' mypy pydantic pandas pyarrow matplotlib scikit-learn openpyxl chardet
+  python_env libraries 'ruff==0.17.*' mypy pydantic pandas pyarrow matplotlib scikit-learn openpyxl chardet \
+    pytest pytest-xdist
 }
 
 # tests_matching PATTERN PATH... prints an argument for -run that selects the tests whose bodies match.

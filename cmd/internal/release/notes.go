@@ -15,8 +15,9 @@ import (
 // project is the package metadata in pyproject.toml.
 type project struct {
 	Name, Version, Description, Readme, License string
-	Python                                      string              `toml:"requires-python"`
-	Extras                                      map[string][]string `toml:"optional-dependencies"`
+	Python                                      string                       `toml:"requires-python"`
+	Extras                                      map[string][]string          `toml:"optional-dependencies"`
+	EntryPoints                                 map[string]map[string]string `toml:"entry-points"`
 	URLs                                        struct{ Source string }
 }
 

@@ -142,9 +142,10 @@ func TestWheel(t *testing.T) {
 		}
 	}
 	for name, want := range map[string]string{
-		base + ".data/scripts/coflux.exe": "built for windows/amd64",
-		base + ".dist-info/METADATA":      "Name: coflux-node\nVersion: " + pythonVersion(version.Release) + "\nSummary: A workflow",
-		"coflux/_version.py":              "coflux-node",
+		base + ".data/scripts/coflux.exe":    "built for windows/amd64",
+		base + ".dist-info/entry_points.txt": "[pytest11]\ncoflux.pytest_plugin = coflux.pytest_plugin\n",
+		base + ".dist-info/METADATA":         "Name: coflux-node\nVersion: " + pythonVersion(version.Release) + "\nSummary: A workflow",
+		"coflux/_version.py":                 "coflux-node",
 	} {
 		if !strings.Contains(read(name), want) {
 			t.Errorf("%s does not contain %q", name, want)

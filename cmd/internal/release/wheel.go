@@ -119,8 +119,15 @@ func (w *wheelWriter) writeDistInfo(info, tags string) error {
 	for tag := range strings.SplitSeq(tags, ".") {
 		wheelInfo += "Tag: py3-none-" + tag + "\n"
 	}
+	var entryPoints string
+	for _, group := range slices.Sorted(maps.Keys(project.EntryPoints)) {
+		entryPoints += "[" + group + "]\n"
+		for _, name := range slices.Sorted(maps.Keys(project.EntryPoints[group])) {
+			entryPoints += name + " = " + project.EntryPoints[group][name] + "\n"
+		}
+	}
 	for _, file := range []struct{ name, text string }{
-		{"licenses/LICENSE", string(license)}, {"METADATA", metadata}, {"WHEEL", wheelInfo},
+		{"licenses/LICENSE", string(license)}, {"METADATA", metadata}, {"WHEEL", wheelInfo}, {"entry_points.txt", entryPoints},
 	} {
 		if err := w.add(info+"/"+file.name, []byte(file.text), 0o644); err != nil {
 			return err

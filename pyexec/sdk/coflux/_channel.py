@@ -17,7 +17,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from _thread import LockType
     from collections.abc import Callable
-    from typing import Any
+    from typing import Any, BinaryIO
 
 
 class RequestFailed(Exception):
@@ -43,7 +43,10 @@ class Channel:
     """
 
     def __init__(self, read_fd: int, write_fd: int) -> None:
-        self._in = os.fdopen(read_fd, "rb", 65536)
+        self._initialize(os.fdopen(read_fd, "rb", 65536), write_fd)
+
+    def _initialize(self, lines: BinaryIO, write_fd: int) -> None:
+        self._in = lines
         self._out = write_fd
         self._write = RLock()
         self._writing = False

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextvars
 import os
+import time
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -11,6 +12,7 @@ if TYPE_CHECKING:
     from typing import TypeAlias
 
     from coflux._local import Local
+    from coflux._runtime._execution import Clock
     from coflux._runtime._execution import Context as Context
     from coflux._runtime._execution import Submission as Submission
 
@@ -24,6 +26,8 @@ suspense_timeout_ms: contextvars.ContextVar[int | None] = contextvars.ContextVar
 )
 
 _current: Context | None = None
+# Replaces _current under the pytest plugin, where executions share a process.
+_per_thread: contextvars.ContextVar[Context | None] | None = None
 _load_local: Callable[[], Local] | None = None
 
 
@@ -38,9 +42,16 @@ def local() -> Local:
     return _load_local()
 
 
+def use_threads(variable: contextvars.ContextVar[Context | None]) -> None:
+    """Makes the current execution a property of each thread, which sets the variable itself."""
+    global _per_thread
+    _per_thread = variable
+
+
 def enter(context: Context) -> None:
     global _current
-    _current = context
+    if _per_thread is None or _per_thread.get() is not context:
+        _current = context
 
 
 def leave() -> None:
@@ -49,21 +60,29 @@ def leave() -> None:
 
 
 def entered() -> Context | None:
-    return _current
+    return _current if _current is not None or _per_thread is None else _per_thread.get()
 
 
 def active() -> bool:
     # A process forked by user code shares the descriptors but is not the execution.
-    return _current is not None and _current.channel.pid == os.getpid()
+    context = _current or entered()
+    return context is not None and context.channel.pid == os.getpid()
 
 
 def logger() -> Context:
     """Returns the context for logging, which also works in processes forked by user code."""
-    return _current or current()
+    return entered() or current()
 
 
 def current() -> Context:
     """Returns the current execution, or the local stand-in outside of a run."""
-    if _current is None or not active():
+    context = _current or entered()
+    if context is None or context.channel.pid != os.getpid():
         return local()  # type: ignore[return-value]
-    return _current
+    return context
+
+
+def clock() -> Clock:
+    """Returns the source of the current time."""
+    context = entered()
+    return time if context is None else context.clock

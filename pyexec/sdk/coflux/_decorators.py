@@ -10,14 +10,28 @@ TYPE_CHECKING = False
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
-    from typing import Any, ParamSpec, Protocol, overload
+    from typing import Any, Literal, ParamSpec, Protocol, overload
 
-    from coflux._generic import P, T
+    from coflux._generic import P, T, T_co
     from coflux._limits import Concurrency, Limits, Needs, Rates
     from coflux._options import Cache, Defer, Duration, Names, Retries, Streams, Tags
     from coflux._triggers import Source
 
+    class AsyncCall(Coroutine[Any, Any, T_co], Any):  # type: ignore[misc]
+        """What an async target returns: a coroutine, or in synchronous code, the value itself."""
+
+    # A function that returns Any matches every overload of a decorator. If their results differed,
+    # mypy would no longer check the arguments of its calls, so only other checkers see AsyncCall.
+    MYPY = False  # mypy treats this name as true
+
     class Decorator(Protocol):
+        if not MYPY:
+
+            @overload
+            def __call__(
+                self, fn: Callable[P, Coroutine[Any, Any, T]], /
+            ) -> Target[P, T, AsyncCall[T]]: ...
+
         @overload
         def __call__(self, fn: Callable[P, Coroutine[Any, Any, T]], /) -> Target[P, T, Any]: ...
         @overload
@@ -26,6 +40,13 @@ if TYPE_CHECKING:
     O = ParamSpec("O")  # noqa: E741  # the options
 
     class Decorators(Protocol[O]):
+        if not MYPY:
+
+            @overload
+            def __call__(
+                self, fn: Callable[P, Coroutine[Any, Any, T]], /
+            ) -> Target[P, T, AsyncCall[T]]: ...
+
         @overload
         def __call__(self, fn: Callable[P, Coroutine[Any, Any, T]], /) -> Target[P, T, Any]: ...
         @overload
@@ -209,8 +230,8 @@ def workflow(
     every: Duration | None = None,
     timezone: str | None = None,
     calendar: str | None = None,
-    free_day: str | None = None,
-    overlap: str | None = None,
+    free_day: Literal["skip", "before", "after"] | None = None,
+    overlap: Literal["skip", "queue", "cancel", "allow"] | None = None,
     catch_up: Duration | None = None,
     jitter: Duration | None = None,
     on: Source | None = None,

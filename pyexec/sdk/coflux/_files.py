@@ -147,7 +147,8 @@ def fetch(source: Asset) -> File:
         )
     entry = source.entries[0]
     directory = tempfile.mkdtemp(
-        prefix=FILE_PREFIX, dir=None if _context.active() else _local_directory().name
+        prefix=FILE_PREFIX,
+        dir=_context.current().temp_directory if _context.active() else _local_directory().name,
     )
     file = File(entry._replace(path=entry.path.rpartition("/")[2]).restore(at=directory))
     file._origin = source._origin

@@ -18,12 +18,24 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
     from types import FrameType
-    from typing import Any, TypeGuard
+    from typing import Any, Literal, Protocol, TypeGuard, TypeVar, overload
 
     from typing_extensions import Self
 
     from coflux._options import Cache, Defer, Duration, Names, Retries, Streams, Tags
     from coflux._triggers import Source
+
+    A = TypeVar("A", contravariant=True)
+    B = TypeVar("B", contravariant=True)
+    R = TypeVar("R", covariant=True)
+
+    # Targets that accept one and two positional arguments, for the signatures of map().
+    class Unary(Protocol[A, R]):
+        def submit(self, a: A, /) -> Execution[R]: ...
+
+    class Binary(Protocol[A, B, R]):
+        def submit(self, a: A, b: B, /) -> Execution[R]: ...
+
 
 # The targets defined at import time, by module and name. Executors look them up here.
 _importable: dict[tuple[str, str], Target[..., Any]] = {}
@@ -59,6 +71,7 @@ class Target(Generic[P, T, C]):
     original: Target[P, T] | None  # set on copies made by with_...
     changed: tuple[str, ...]  # the options that with_... has set
     refusal: str  # why it cannot run in its own process, with advice; "" if it can
+    defined_in_run = False  # it was defined by a running task or workflow
 
     def __init__(
         self,
@@ -103,6 +116,8 @@ class Target(Generic[P, T, C]):
             )
         if importable:
             _importable[self.module, self.name] = self  # the last definition wins, as in Python
+        elif _context.active():
+            self.defined_in_run = True
 
     @property
     def definition(self) -> dict[str, object]:
@@ -222,12 +237,75 @@ class Target(Generic[P, T, C]):
             value = self._call_locally(args, kwargs)
         return value  # type: ignore[no-any-return]
 
+    if TYPE_CHECKING:
+
+        @overload
+        def map(
+            self: Unary[A, R],
+            a: Iterable[A],
+            /,
+            *,
+            chunksize: int | None = None,
+            return_exceptions: Literal[False] = False,
+        ) -> list[R]: ...
+        @overload
+        def map(
+            self: Unary[A, R],
+            a: Iterable[A],
+            /,
+            *,
+            chunksize: int | None = None,
+            return_exceptions: bool,
+        ) -> list[R | Exception]: ...
+        @overload
+        def map(
+            self: Binary[A, B, R],
+            a: Iterable[A],
+            b: Iterable[B],
+            /,
+            *,
+            chunksize: int | None = None,
+            return_exceptions: Literal[False] = False,
+        ) -> list[R]: ...
+        @overload
+        def map(
+            self: Binary[A, B, R],
+            a: Iterable[A],
+            b: Iterable[B],
+            /,
+            *,
+            chunksize: int | None = None,
+            return_exceptions: bool,
+        ) -> list[R | Exception]: ...
+        @overload
+        def map(
+            self,
+            a: Iterable[Any],
+            b: Iterable[Any],
+            c: Iterable[Any],
+            /,
+            *more: Iterable[Any],
+            chunksize: int | None = None,
+            return_exceptions: Literal[False] = False,
+        ) -> list[T]: ...
+        @overload
+        def map(
+            self,
+            a: Iterable[Any],
+            b: Iterable[Any],
+            c: Iterable[Any],
+            /,
+            *more: Iterable[Any],
+            chunksize: int | None = None,
+            return_exceptions: bool,
+        ) -> list[T | Exception]: ...
+
     def map(
         self,
         *iterables: Iterable[Any],
         chunksize: int | None = None,
         return_exceptions: bool = False,
-    ) -> list[T]:
+    ) -> list[Any]:
         """Calls the target for each item in parallel, and returns the results in order.
 
         With several iterables, the function receives one item from each, as with the built-in map.
@@ -242,12 +320,75 @@ class Target(Generic[P, T, C]):
         """
         return list(self.imap(*iterables, chunksize=chunksize, return_exceptions=return_exceptions))
 
+    if TYPE_CHECKING:
+
+        @overload
+        def imap(
+            self: Unary[A, R],
+            a: Iterable[A],
+            /,
+            *,
+            chunksize: int | None = None,
+            return_exceptions: Literal[False] = False,
+        ) -> Iterator[R]: ...
+        @overload
+        def imap(
+            self: Unary[A, R],
+            a: Iterable[A],
+            /,
+            *,
+            chunksize: int | None = None,
+            return_exceptions: bool,
+        ) -> Iterator[R | Exception]: ...
+        @overload
+        def imap(
+            self: Binary[A, B, R],
+            a: Iterable[A],
+            b: Iterable[B],
+            /,
+            *,
+            chunksize: int | None = None,
+            return_exceptions: Literal[False] = False,
+        ) -> Iterator[R]: ...
+        @overload
+        def imap(
+            self: Binary[A, B, R],
+            a: Iterable[A],
+            b: Iterable[B],
+            /,
+            *,
+            chunksize: int | None = None,
+            return_exceptions: bool,
+        ) -> Iterator[R | Exception]: ...
+        @overload
+        def imap(
+            self,
+            a: Iterable[Any],
+            b: Iterable[Any],
+            c: Iterable[Any],
+            /,
+            *more: Iterable[Any],
+            chunksize: int | None = None,
+            return_exceptions: Literal[False] = False,
+        ) -> Iterator[T]: ...
+        @overload
+        def imap(
+            self,
+            a: Iterable[Any],
+            b: Iterable[Any],
+            c: Iterable[Any],
+            /,
+            *more: Iterable[Any],
+            chunksize: int | None = None,
+            return_exceptions: bool,
+        ) -> Iterator[T | Exception]: ...
+
     def imap(
         self,
         *iterables: Iterable[Any],
         chunksize: int | None = None,
         return_exceptions: bool = False,
-    ) -> Iterator[T]:
+    ) -> Iterator[Any]:
         """Like map(), but yields each result as soon as it and all earlier ones are available.
 
         It consumes the items lazily, so they may come from an endless generator or a stream.
@@ -412,6 +553,8 @@ class Target(Generic[P, T, C]):
 
     def problem(self) -> str:
         """Returns why other processes cannot run the target, with advice, or "" if they can."""
+        if (context := _context.entered()) is not None:
+            context.serve(self)
         found = _importable.get((self.module, self.name))
         if self.refusal:
             reason = self.refusal

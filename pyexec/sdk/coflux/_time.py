@@ -7,7 +7,6 @@ import time
 from datetime import datetime, timedelta, timezone
 
 from coflux import _context
-from coflux._durable._stack import is_only_thread
 from coflux._options import milliseconds
 
 TYPE_CHECKING = False
@@ -26,7 +25,7 @@ def now() -> datetime:
     When a durable run resumes, each call returns the same time again.
     """
     history = _history("now()")
-    microseconds = time.time_ns() // 1000 if history is None else history.now()
+    microseconds = _context.clock().time_ns() // 1000 if history is None else history.now()
     return datetime(1970, 1, 1, tzinfo=timezone.utc) + timedelta(microseconds=microseconds)
 
 
@@ -51,7 +50,7 @@ def sleep_until(end: float) -> None:
         and can_resume()
     ):
         _suspend_until(end, _context.suspense_timeout_ms.get())
-    while (remaining := end - time.time()) > 0:
+    while (remaining := end - _context.clock().time()) > 0:
         if _context.active():
             context = _context.current()
             context.finish(_start(context, remaining))
@@ -72,14 +71,14 @@ async def asleep(duration: Duration | datetime) -> None:
 
     end, name = _end(duration, False)
     if not _context.active():
-        return await asyncio.sleep(max(end - time.time(), 0))
+        return await asyncio.sleep(max(end - _context.clock().time(), 0))
     context, suspense_ms = _context.current(), _context.suspense_timeout_ms.get()
     with _event_order.waiting() as wait:
         if wait is not None:
             if can_resume():
                 wait.wake_at, wait.suspend = end, lambda: _suspend_until(end, suspense_ms)
             wait.set_name(name)
-        while (remaining := end - time.time()) > 0:
+        while (remaining := end - _context.clock().time()) > 0:
             request_id = _start(context, remaining)
             await context.reply_future(request_id)
             context.finish(request_id)
@@ -100,7 +99,7 @@ def _end(duration: Duration | datetime, blocking: bool) -> tuple[float, str]:
     )
     history = _history("sleep()")
     if history is None:
-        return time.time() + length / 1000, ""
+        return _context.clock().time() + length / 1000, ""
     start = history.sleep(length, blocking)
     return start["value"] / 1e6 + length / 1000, f"sleep {start['id']}"
 
@@ -123,7 +122,7 @@ def can_resume() -> bool:
 
 def _suspend_until(end: float, suspense_ms: int | None) -> None:
     """Suspends the execution until a time, unless it is better to keep the process."""
-    context, remaining = _context.current(), end - time.time()
+    context, remaining = _context.current(), end - _context.clock().time()
     if context.history is None or context.writing or not context.history.is_worth_replaying():
         return
     is_long = (
@@ -131,7 +130,7 @@ def _suspend_until(end: float, suspense_ms: int | None) -> None:
         if suspense_ms is None
         else remaining > suspense_ms / 1000
     )
-    if is_long and is_only_thread():
+    if is_long and context.is_only_thread():
         context.suspend(None, int(remaining * 1000) + 1, replays=True)
 
 

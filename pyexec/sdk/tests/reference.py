@@ -58,8 +58,17 @@ SECTIONS = {
         "MetricScale",
     ],
     "From other programs": ["Client", "Run", "Cost"],
+    "Testing with pytest": ["Mesh", "MeshRun", "StuckError", "ReplayError"],
 }
-UNEXPORTED = {"Target": "_target", "Handle": "_handles"}  # not exported by the package
+# Names that the package does not export. coflux.pytest_plugin exports those from _testing.
+UNEXPORTED = {
+    "Target": "_target",
+    "Handle": "_handles",
+    "Mesh": "_testing._mesh",
+    "MeshRun": "_testing._mesh",
+    "StuckError": "_testing._errors",
+    "ReplayError": "_testing._errors",
+}
 # Classes that users do not instantiate, so their constructors are not shown.
 NO_CONSTRUCTOR = (
     "Target",
@@ -73,6 +82,10 @@ NO_CONSTRUCTOR = (
     "ModelSchema",
     "Stream",
     "StreamIterator",
+    "Mesh",
+    "MeshRun",
+    "StuckError",
+    "ReplayError",
 )
 INTERNAL = (
     "Target.definition",
@@ -90,7 +103,7 @@ INTERNAL = (
 
 HEADER = """# Python reference
 
-Everything that `import coflux` provides. [Writing workflows](python.md) explains how the parts work together.
+Everything that `import coflux` and `coflux.pytest_plugin` provide. [Writing workflows](python.md) explains how the parts work together.
 
 In the types below, a `Duration` is a number of seconds, a string such as `"30s"`, `"15m"`, `"1h30m"` or `"2d"`, or a `datetime.timedelta`.
 `Names` are parameter names: a list, or a comma-separated string.

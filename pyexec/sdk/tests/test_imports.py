@@ -45,8 +45,8 @@ class ImportRulesTest(unittest.TestCase):
     def test_runtime_and_client_are_imported_only_by_entry_points(self):
         """Other modules get what they need from the runtime through _context."""
         allowed = {
-            "coflux._runtime": ("coflux._runtime", "coflux.__main__"),
-            "coflux._client": ("coflux._client", "coflux._runtime._fix"),
+            "coflux._runtime": ("coflux._runtime", "coflux.__main__", "coflux._testing"),
+            "coflux._client": ("coflux._client", "coflux._runtime._fix", "coflux._testing"),
         }
         for package, importers in allowed.items():
             found = [

@@ -1,4 +1,4 @@
-"""Checks the types of the public API. This file is not run; mypy checks it."""
+"""Checks the types of the public API. This file is not run; mypy and pyright check it."""
 
 import asyncio
 from collections.abc import Iterator
@@ -7,6 +7,9 @@ from typing import Any
 from typing_extensions import assert_type
 
 import coflux as cf
+from coflux.pytest_plugin import Mesh
+
+MYPY = False  # mypy treats this name as true
 
 
 @cf.task(retries=cf.Retries(3, when=ValueError), cache=60, memo="a, b", restart=False)
@@ -67,9 +70,15 @@ def check(model: type[cf.ModelSchema]) -> None:
     assert_type(add.submit(1).poll(5, default="x"), int | str)
     assert_type(later.submit("x").result(), list[str])
     values: list[str] = later("x")  # outside of async code
-    assert_type(values, list[str])
+    print(later("x")[0], len(later("x")), bare_flow() + 1, [*later("x")], later("x").pop(), values)
+    print(untyped(1).anything)
     assert_type(add.map([1, 2], range(2)), list[int])
     assert_type(add.imap(n for n in range(3)), Iterator[int])
+    assert_type(add.map([1], return_exceptions=True), list[int | Exception])
+    assert_type(add.imap([1], [2], return_exceptions=True), Iterator[int | Exception])
+    assert_type(add.with_retries(1).map([True], chunksize=2), list[int])
+    assert_type(bare.map([1], ["a"], ["b"]), list[float])
+    assert_type(later.map(["x"]), list[list[str]])
     assert_type(bare.submit(1, "a", key=True).result(), float)
     assert_type(bare_flow.submit(), cf.Execution[int])
     assert_type(remote.submit(1.0).result(), bool)
@@ -94,15 +103,29 @@ def check(model: type[cf.ModelSchema]) -> None:
     bare(1, kex=True)  # type: ignore[call-arg]
     cf.task(retry=1)  # type: ignore[call-overload]
     add.submit()  # type: ignore[call-arg]
+    add.map(["wrong"])  # type: ignore[list-item]
+    add.imap([1], ["wrong"])  # type: ignore[list-item]
+    cf.workflow(schedule="0 2 * * *", overlap="skipp")  # type: ignore[call-overload]
     cf.nothing  # type: ignore[attr-defined]
 
 
 async def check_async() -> None:
     length: int = await bare_flow()
     assert_type(length, int)
+    if not MYPY:  # see AsyncCall in _decorators.py
+        assert_type(await bare_flow(), int)
+        assert_type(await later.with_retries(2)("x"), list[str])
+    (await asyncio.wait_for(later("x"), 1)).append("y")
+    (await asyncio.create_task(bare_flow())).bit_length()
     assert_type(await later.submit("x"), list[str])
     await asyncio.gather(later("x"), later.with_retries(2)("y"))
     await later(1)  # type: ignore[arg-type]
+
+
+def check_fixture(mesh: Mesh) -> None:
+    assert_type(mesh.run(later, "x", at="2026-01-31"), list[str])
+    assert_type(mesh.submit(add, 1).result(), int)
+    assert_type(mesh.check_replay(bare_flow), int)
 
 
 check(Answer)

@@ -12,7 +12,6 @@ from __future__ import annotations
 import asyncio
 import sys
 import threading
-import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import Context as Variables
@@ -22,7 +21,6 @@ from typing import TYPE_CHECKING, Any
 
 from coflux import _context
 from coflux._durable import _timers
-from coflux._durable._stack import is_only_thread
 
 if TYPE_CHECKING:
     from coflux._durable._history import History, Observation
@@ -46,7 +44,7 @@ def of(loop: asyncio.AbstractEventLoop) -> Order | None:
     context = _context.entered()
     if context is None or context.history is None or not isinstance(loop, asyncio.BaseEventLoop):
         return None
-    if threading.current_thread() is not threading.main_thread() or not context.is_connected():
+    if threading.get_ident() != context.main_thread or not context.is_connected():
         return None
     order: Order | None = vars(loop).get("_coflux_order")
     if order is None or order.history is not context.history:
@@ -103,6 +101,7 @@ class Order:
         self._stall: asyncio.TimerHandle | None = None
         self._suspense: asyncio.TimerHandle | None = None
         self._diverged = False
+        self._clock = _context.clock()
         self._clock_offset = 0.0  # seconds by which replayed timers have advanced the loop's clock
         self._prune_at = 64
 
@@ -212,7 +211,7 @@ class Order:
             event.variables.run(self.history.made, self.history.events.popleft())
         if event.handle is not None and (early := event.handle.when() - self.loop.time()) > 0:
             self._clock_offset += early
-            self.loop.time = lambda: time.monotonic() + self._clock_offset  # type: ignore[method-assign]
+            self.loop.time = lambda: self._clock.monotonic() + self._clock_offset  # type: ignore[method-assign]
         self._deliver(event)
 
     def _deliver(self, event: _Event) -> None:
@@ -247,7 +246,7 @@ class Order:
             return
         waits = [wait for wait in self._waits if wait.suspend_at is not None]
         if any(wait.only_if_idle for wait in waits) and (
-            self._has_sockets() or not is_only_thread()
+            self._has_sockets() or not _context.current().is_only_thread()
         ):
             waits = [wait for wait in waits if not wait.only_if_idle]
         due = min((wait.suspend_at or 0 for wait in waits), default=None)
@@ -256,7 +255,7 @@ class Order:
             return
         if self._suspense is not None:
             self._suspense.cancel()
-        if (remaining := due - time.monotonic()) > 0:
+        if (remaining := due - self._clock.monotonic()) > 0:
             self._suspense = _timers.call_at(self.loop, self.loop.time() + remaining, self.schedule)
         else:
             _context.current().suspend_until(

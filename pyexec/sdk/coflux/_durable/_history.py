@@ -9,8 +9,7 @@ from __future__ import annotations
 
 import os
 import sys
-import time
-from _thread import RLock, _count, get_ident
+from _thread import RLock, get_ident
 from collections import deque
 from contextvars import ContextVar
 
@@ -70,7 +69,7 @@ class History:
         self._failure_frames: dict[FrameType, list[str]] = {}  # the frames that saw them
         self._called_since_failure = False
         self._iterations: Iterations | None = None
-        self._thread, self._threads = get_ident(), _count()
+        self._thread, self._threads = get_ident(), context.thread_count()
         self._requests = 0  # calls and prompts
         self._expects_calls = bool(given.get("calls"))
         self.events: deque[Observation] = deque()  # what the event loop replays, in order
@@ -188,7 +187,9 @@ class History:
 
     def now(self) -> int:
         """Returns the time in epoch microseconds."""
-        observation = self._replay("now", "") or self.add("now", "", time.time_ns() // 1000)
+        observation = self._replay("now", "") or self.add(
+            "now", "", self._context.clock.time_ns() // 1000
+        )
         value: int = observation["value"]
         return value
 
@@ -216,10 +217,12 @@ class History:
                 and (iterations := self.iterations) is not None
                 and iterations.is_iteration_complete()
             ):
-                observation = self._append("sleep", _LAST + key, time.time_ns() // 1000)
+                observation = self._append(
+                    "sleep", _LAST + key, self._context.clock.time_ns() // 1000
+                )
                 iterations.until_next_checkpoint(observation["id"])
                 return observation
-            return self.add("sleep", key, time.time_ns() // 1000)
+            return self.add("sleep", key, self._context.clock.time_ns() // 1000)
 
     def unfinished_sleep(self) -> float:
         """Returns the time until which a resumed loop waits before its next iteration, or 0."""
@@ -335,7 +338,7 @@ class History:
 
     def would_block(self) -> bool:
         """Reports whether a call may block while no other thread can make the recorded calls."""
-        return self.strict and self._expects_calls and _count() <= self._threads
+        return self.strict and self._expects_calls and self._context.thread_count() <= self._threads
 
     def is_worth_replaying(self) -> bool:
         """Reports whether another attempt is cheap, given that each stores a row per call."""

@@ -60,11 +60,3 @@ class Snapshot:
             running.add(coroutine.cr_frame)
             coroutine = coroutine.cr_await
         return [frame for frame in self.frames if frame in running]
-
-
-def is_only_thread() -> bool:
-    """Reports whether all other threads are daemons."""
-    threading = sys.modules.get("threading")
-    return threading is None or [
-        thread for thread in threading.enumerate() if not thread.daemon
-    ] == [threading.current_thread()]

@@ -9,11 +9,9 @@ scheduler/RULES.md.
 from __future__ import annotations
 
 import sys
-import time
 from _thread import RLock
 
 from coflux import _context, _errors, _handles, _time
-from coflux._durable._stack import is_only_thread
 from coflux._events import _types
 from coflux._generic import T_co
 from coflux._options import milliseconds
@@ -74,7 +72,7 @@ class EventHandle(_handles.Handle[T_co]):
                 suspense_ms = _context.suspense_timeout_ms.get()
                 with _event_order.waiting() as wait:
                     if wait is not None and suspense_ms is None and _may_release([self]):
-                        wait.suspend_at = time.monotonic() + _RELEASE_AFTER_MS / 1000
+                        wait.suspend_at = context.clock.monotonic() + _RELEASE_AFTER_MS / 1000
                         wait.only_if_idle = True
                     outcome = await context.outcome(key, suspense_ms, wait)
                 self._settle(key, outcome)
@@ -228,7 +226,7 @@ def _first(context: Context, keys: list[Key], events: Sequence[EventHandle[Any]]
         suspense_ms is None
         and (asyncio is None or asyncio._get_running_loop() is None)
         and _may_release(events)
-        and is_only_thread()
+        and context.is_only_thread()
     ):
         suspense_ms = _RELEASE_AFTER_MS
     if context.history is not None:

@@ -19,7 +19,7 @@ import contextvars
 import sys
 import time
 from _queue import Empty, SimpleQueue
-from _thread import allocate_lock, start_new_thread
+from _thread import allocate_lock
 from collections import deque
 
 from coflux import _context, _errors
@@ -141,7 +141,7 @@ class ParallelMap:
         self._widen(INITIAL_WINDOW)
         if not self._direct:
             # The iterable may block while results are already available.
-            start_new_thread(context.run, (self._submit, True))
+            self._context.start_thread(context.run, self._submit, True)
 
     def results(self) -> Iterator[Any]:
         try:

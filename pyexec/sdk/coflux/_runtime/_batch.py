@@ -127,7 +127,8 @@ class _Calls:
             self._call_started_at = None
         self._finished.release()
         self._context.has_failed = bool(self._failures)
-        os.chdir(self._root)
+        if self._context.owns_directory:
+            os.chdir(self._root)
         return self._wire()
 
     def _wire(self) -> dict[str, object]:
@@ -178,7 +179,9 @@ class _Calls:
         """Restores seeded RNGs, and an empty working directory unless the module chose one."""
         if _loader.directory():
             os.chdir(_loader.directory())
-        elif self._clean is None or self._directory_stamp() != self._clean:
+        elif self._context.owns_directory and (
+            self._clean is None or self._directory_stamp() != self._clean
+        ):
             os.chdir(self._directory)
             if _missing_paths.listdir():
                 self._directory = os.path.join(
@@ -220,7 +223,7 @@ class _Calls:
         self._failures[len(self._results)] = {"status": "timeout", "error": {"message": reason}}
         self._results.append(None)
         self._context.end("execution_result", {"result": self._wire()}, _shutdown.MIN_LINGER)
-        os._exit(0)
+        self._context.exit()
 
 
 def _isolate(value: Any) -> tuple[Any, int]:

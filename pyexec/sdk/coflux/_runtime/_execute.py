@@ -21,6 +21,7 @@ from coflux._wire import is_exact
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from typing import Any
 
     from coflux._runtime._reuse import Process
@@ -67,10 +68,15 @@ def run(channel: Channel) -> int | None:
 
 def execute(channel: Channel, params: dict[str, Any]) -> bool:
     """Runs one execution, and reports whether the process can be reused."""
-    global _process
-    process = _process
     directory = params.get("values_dir") or os.environ.get("TMPDIR") or "/tmp"
     context = Context(channel, params["execution_id"], directory)
+    configure(context, params)
+    _output.install(context)
+    return run_job(context, params, find)
+
+
+def configure(context: Context, params: dict[str, Any]) -> None:
+    """Copies the settings of a job to its context."""
     context.scheduled_at, context.zone, context.zone_offset = (
         params.get("scheduled_at"),
         params.get("zone"),
@@ -84,7 +90,14 @@ def execute(channel: Channel, params: dict[str, Any]) -> bool:
         temp=params.get("temp_dir"),
         code=os.environ.get("COFLUX_DEPLOYED"),
     )
-    _output.install(context)
+
+
+def run_job(
+    context: Context, params: dict[str, Any], find: Callable[[str, str], _target.Target[..., Any]]
+) -> bool:
+    """Calls the target that find returns, and sends the outcome. Returns what execute() returns."""
+    global _process
+    process, channel = _process, context.channel
     started = time.monotonic()
     target = None
     home = ""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 import time
-from _thread import allocate_lock
+from _thread import _count, allocate_lock, get_ident, start_new_thread
 from itertools import count
 
 from coflux._channel import Channel, RequestFailed
@@ -17,11 +17,19 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from asyncio import Future
     from collections.abc import Callable
-    from typing import Any, NoReturn
+    from typing import Any, NoReturn, Protocol
 
     from coflux._context import Key
     from coflux._durable._event_order import Wait
     from coflux._durable._history import History
+    from coflux._target import Target
+
+    class Clock(Protocol):
+        """The time module, or the clock of a test."""
+
+        def time(self) -> float: ...
+        def time_ns(self) -> int: ...
+        def monotonic(self) -> float: ...
 
 
 class NeedsOwnStep(BaseException):
@@ -63,10 +71,16 @@ class Submission:
 class Context:
     """The state of an execution, and all its requests to the engine."""
 
+    # _testing/_worker.py overrides these, and the methods from exit() to serve().
+    clock: Clock = time
+    temp_directory: str | None = None  # for downloaded files; None means TMPDIR
+    owns_directory = True  # it may change the working directory
+
     def __init__(self, channel: Channel, execution_id: str, directory: str) -> None:
         self.channel = channel
         self.execution_id = execution_id
         self.directory = directory  # for value files
+        self.main_thread = get_ident()  # the thread that calls the function
         # The final message was sent. Later ones are ignored unless a stream is open.
         self.finished = False
         self.writing = 0  # the number of streams being written
@@ -99,6 +113,28 @@ class Context:
         self._groups = count()
         self._submissions: dict[int, Submission] = {}  # sent and not yet answered, in order
         self._outcomes: dict[Key, dict[str, Any]] = {}
+
+    def exit(self) -> NoReturn:
+        """Ends the process immediately."""
+        os._exit(0)
+
+    def start_thread(self, function: Callable[..., object], *args: object) -> None:
+        """Starts a daemon thread that works for the execution."""
+        start_new_thread(function, args)
+
+    def thread_count(self) -> int:
+        """Returns the number of threads besides the main one."""
+        return _count()
+
+    def is_only_thread(self) -> bool:
+        """Reports whether the calling thread is the only one that is not a daemon."""
+        threading = sys.modules.get("threading")
+        return threading is None or [
+            thread for thread in threading.enumerate() if not thread.daemon
+        ] == [threading.current_thread()]
+
+    def serve(self, target: Target[..., Any]) -> None:
+        """Prepares a target for being called. A node has already discovered its targets."""
 
     def submit(self, params: dict[str, object]) -> Submission:
         """Sends a submission without waiting. settle() collects any unread replies."""
@@ -147,7 +183,7 @@ class Context:
             if timeout_ms is not None:
                 # The loop may have other waits too, so suspension is decided for the whole loop.
                 self.require_own_step()
-                wait.suspend_at, timeout_ms = time.monotonic() + timeout_ms / 1000, None
+                wait.suspend_at, timeout_ms = self.clock.monotonic() + timeout_ms / 1000, None
             wait.key = key
             wait.set_name(key[1])
         number = None if self.known(key) else self._start_select([key], timeout_ms, True, False)
@@ -196,7 +232,7 @@ class Context:
         """Suspends until one of the handles has finished. Returns if one already has."""
         if self.finish(self._start_select(keys, 0, True, False)) is None:
             self.channel.drain()  # other waits may have received replies, but must not resume
-            os._exit(0)
+            self.exit()
 
     def _remember(self, keys: list[Key], reply: dict[str, Any]) -> tuple[int, dict[str, Any]]:
         winner: int = reply["winner"]
@@ -239,7 +275,7 @@ class Context:
             params["replays"] = True
         self.request("suspend", params)
         self.channel.drain()
-        os._exit(0)
+        self.exit()
 
     def open_group(self, name: str | None) -> int:
         number = next(self._groups)

@@ -1,0 +1,111 @@
+"""The channel of an execution that runs in a thread."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import os
+import threading
+from collections.abc import Callable
+from typing import Any, NoReturn
+
+from coflux._channel import Channel, Disconnected
+from coflux._testing._errors import Killed
+
+
+class ThreadChannel(Channel):
+    """Has messages delivered to it instead of reading a pipe, and knows which threads wait.
+
+    Once it is killed, every use raises Killed, so the execution has no further effect on the run.
+
+    before_request: is called with the id, method and parameters of each request before it is sent.
+    """
+
+    def __init__(
+        self,
+        send: Callable[[bytes], None],
+        before_request: Callable[[int, str, dict[str, Any]], None],
+    ) -> None:
+        self._initialize(io.BytesIO(), -1)
+        self._send_line, self._before_request = send, before_request
+        self._changed = threading.Condition()  # used instead of Channel._state
+        self.waiting: set[int] = set()  # the threads that are blocked until the next message
+        self.unwinding: set[int] = set()  # the threads in which unwind() has been called
+        self.killed = False
+        self.closed = False  # the node sends no more messages
+
+    def deliver(self, message: dict[str, Any]) -> None:
+        """Handles a message from the node."""
+        callbacks: list[Callable[[], None]] = []
+        with self._changed:
+            if "id" in message:
+                self._replies[message["id"]] = message
+                callbacks = self._callbacks.pop(message["id"], callbacks)
+            elif self.on_notification is not None:
+                self.on_notification(message["method"], message["params"])
+            self._wake(callbacks)
+
+    def end(self, *, killed: bool) -> None:
+        """Ends all waits: with Killed if killed is set, and otherwise as if the pipe was closed."""
+        with self._changed:
+            self.closed, self.killed = True, self.killed or killed
+            pending, self._callbacks = self._callbacks, {}
+            self._wake([callback for callbacks in pending.values() for callback in callbacks])
+
+    def _wake(self, callbacks: list[Callable[[], None]]) -> None:
+        self.waiting.clear()
+        self._changed.notify_all()
+        for callback in callbacks:
+            callback()
+
+    def raise_if_killed(self) -> None:
+        if self.killed:
+            self.unwind()
+
+    def unwind(self) -> NoReturn:
+        """Raises the exception that ends the calling thread or coroutine."""
+        is_first = threading.get_ident() not in self.unwinding
+        self.unwinding.add(threading.get_ident())
+        if asyncio._get_running_loop() is None or asyncio.current_task() is None:
+            raise Killed
+        # Killed would leave the event loop with pending tasks. The garbage collector could then run
+        # their finally blocks outside of the execution.
+        for task in asyncio.all_tasks() if is_first else ():
+            task.cancel()
+        raise asyncio.CancelledError
+
+    def expects_message(self) -> bool:
+        """Reports whether a thread or an event loop is waiting for the node."""
+        return bool(self.waiting or self._callbacks)
+
+    def request(self, method: str, params: dict[str, object]) -> int:
+        with self._write:
+            self.raise_if_killed()
+            self._before_request(self.next_request, method, params)
+            return super().request(method, params)
+
+    def until(self, done: Callable[[], bool]) -> None:
+        with self._changed:
+            while True:
+                self.raise_if_killed()
+                if done():
+                    return
+                if self.closed:
+                    raise Disconnected
+                self.waiting.add(threading.get_ident())
+                self._changed.wait()
+
+    def on_reply(self, number: int, callback: Callable[[], None]) -> None:
+        with self._changed:
+            if number not in self._replies and not self.closed:
+                self._callbacks.setdefault(number, []).append(callback)
+                return
+        callback()
+
+    def read_pending(self) -> None:
+        self.raise_if_killed()
+
+    def _write_all(self, data: bytes) -> None:
+        self.raise_if_killed()
+        if os.getpid() == self.pid:
+            self._send_line(data)

@@ -1,0 +1,449 @@
+"""Mesh, the value of the coflux_mesh fixture, and its runs."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager
+from datetime import datetime, timezone
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from unittest import mock
+from zoneinfo import ZoneInfo
+
+from coflux import _target
+from coflux._client import _values
+from coflux._client._client import Client
+from coflux._client._runs import Run, RunPoller
+from coflux._options import milliseconds
+from coflux._prompt import Prompt
+from coflux._state import State
+from coflux._target import Target
+from coflux._testing import _questions, _targets
+from coflux._testing._clock import real_time
+from coflux._testing._errors import ReplayError, StuckError
+from coflux._testing._node import Node
+from coflux._testing._session import GRACE_PERIOD, Session, Snapshot
+
+if TYPE_CHECKING:
+    from coflux._options import Duration
+
+T = TypeVar("T")
+
+_UNSET: Any = object()
+__tracebackhide__ = True  # pytest omits the frames of this module
+
+
+class MeshRun(Generic[T]):
+    """A run that a test has submitted."""
+
+    def __init__(self, mesh: Mesh, run: Run[T], name: str) -> None:
+        self._mesh, self._run, self._name = mesh, run, name
+        self._outcome: dict[str, Any] | None = None
+        self.id = run.id
+
+    def result(self) -> T:
+        """Waits for the run to finish, and returns its result or raises its exception.
+
+        Time skips ahead whenever everything waits. If the run cannot finish, it raises StuckError.
+        """
+        client = self._mesh._client
+        if self._outcome is None:
+            self._mesh._wait_for(self)
+            self._outcome = self._run._fetch_status()
+        if (error := _values.failure(self._outcome)) is not None:
+            raise error from self._mesh._session.original_error(error) or error.__cause__
+        value: T = _values.receive(client._mesh, self._outcome, client._find_workspace())
+        return value
+
+    def done(self) -> bool:
+        """Waits until everything waits, without skipping time. Returns whether it has finished."""
+        self._mesh.wait_until_idle()
+        return self._run._fetch_status()["result"] is not None
+
+    def cancel(self) -> bool:
+        """Cancels the run and everything it has called. Returns False if it has finished."""
+        return self._run.cancel()
+
+    def __repr__(self) -> str:
+        return f"<MeshRun {self.id} {self._name}>"
+
+
+class Mesh:
+    """The value of the `coflux_mesh` fixture: an empty workspace on a temporary node.
+
+    The node makes all decisions, and the functions run in threads of the test's process.
+
+    A wait fails with StuckError after `max_skips` skips of time (2,000), after as many attempts of
+    one step, or after `timeout` seconds of real time (60). A test may change both attributes.
+    """
+
+    max_skips: int = 2000
+    timeout: float = 60.0
+
+    def __init__(self, node: Node, fatal: tuple[type[BaseException], ...]) -> None:
+        self._runs: list[MeshRun[Any]] = []
+        with ExitStack() as stack:
+            workspace = node.call("begin")
+            stack.callback(node.call, "end")
+            stack.enter_context(_client_settings(node.url, workspace["workspace"]))
+            self._client = _Client(workspace["workspace_id"])
+            self._session = Session(node, self._client, fatal)
+            stack.callback(self._session.close)
+            stack.enter_context(_serving_submissions(self._session.targets))
+            self._cleanup = stack.pop_all()
+
+    def run(
+        self,
+        workflow: Target[..., T],
+        /,
+        *args: Any,
+        at: datetime | str | None = None,
+        **kwargs: Any,
+    ) -> T:
+        """Runs a workflow or a task to its end, and returns its result or raises its exception.
+
+        workflow: the workflow or task. The other arguments are passed to it.
+        at: the run's scheduled_time(), as a datetime or in ISO 8601. Without a time zone, it is in
+            that of the workflow's schedule, or in UTC. The clock advances to that time. For the
+            first run of a test, it also goes back.
+        """
+        return self.submit(workflow, *args, at=at, **kwargs).result()
+
+    def submit(
+        self,
+        workflow: Target[..., T],
+        /,
+        *args: Any,
+        at: datetime | str | None = None,
+        **kwargs: Any,
+    ) -> MeshRun[T]:
+        """Starts a run and returns at once. No time is skipped until the test waits.
+
+        workflow: as for run().
+        at: as for run().
+        """
+        _targets.name_of(workflow, "submit")
+        name, targets = workflow.name, self._session.targets
+        scheduled_at = None if at is None else self._schedule(workflow, at)
+        targets.extend_mocks()
+        for target in (workflow, *args, *kwargs.values()):
+            if isinstance(target, Target):
+                targets.serve(target)
+        if problem := workflow.problem():
+            raise TypeError(problem)
+        if workflow.kind == "task":
+            workflow, args, kwargs = self._caller_of(workflow, args, kwargs), (), {}
+        run = MeshRun(self, self._client.start(workflow, args, kwargs, scheduled_at), name)
+        self._runs.append(run)
+        return run
+
+    def check_replay(
+        self,
+        workflow: Target[..., T],
+        /,
+        *args: Any,
+        at: datetime | str | None = None,
+        **kwargs: Any,
+    ) -> T:
+        """Like run(), but interrupts and resumes a durable workflow after each step.
+
+        It raises ReplayError if a replay repeats, drops or changes a call. There is only one run,
+        so tasks run, and mocks, answers and events are used, as often as in run().
+
+        workflow: a durable workflow. The durable workflows that it calls are checked too.
+        at: as for run().
+        """
+        _targets.name_of(workflow, "check_replay")
+        if workflow.kind != "workflow" or not workflow.wire().get("durable"):
+            file, line = _targets.definition_site(workflow)
+            raise ReplayError(
+                f"{workflow.name} ({file}:{line}) would not be resumed after a crash, and a retry"
+                " would repeat its calls: declare it with @workflow(durable=True)"
+            )
+        self._session.checks_replay = True
+        try:
+            return self.run(workflow, *args, at=at, **kwargs)
+        finally:
+            self._session.checks_replay = False
+            self._session.raise_divergence()  # it is the cause of any other error
+
+    def replace(
+        self,
+        target: Target[..., Any],
+        function: Callable[..., Any] | None = None,
+        /,
+        *,
+        return_value: Any = _UNSET,
+        side_effect: Any = None,
+    ) -> mock.Mock:
+        """Replaces the function of a task, workflow or stub, and returns a Mock of its calls.
+
+        The options, such as retries and cache, still apply. So do submit() and map().
+
+        target: the task, workflow or stub.
+        function: the function to call instead.
+        return_value: the result of every call. If no replacement is given, calls return None.
+        side_effect: as for a Mock: an exception, a function, or a list with one result or
+            exception for each attempt.
+        """
+        name = _targets.name_of(target, "replace")
+        if (function is not None) + (return_value is not _UNSET) + (side_effect is not None) > 1:
+            raise TypeError("replace() takes only one of a function, return_value and side_effect")
+        if function is not None and not callable(function):
+            raise TypeError(f"{function!r} is not a function: pass it as return_value=")
+        replacement = self._session.targets.replacements[name] = mock.Mock(
+            name=target.name,
+            return_value=None if return_value is _UNSET else return_value,
+            side_effect=side_effect if function is None else function,
+        )
+        return replacement
+
+    def calls(self, target: Target[..., Any]) -> int:
+        """Returns how often a task or workflow, or its replacement, has run in this test.
+
+        Retries and the items of a map count. Cache hits and the replays of a workflow do not.
+
+        target: the task or workflow.
+        """
+        return self._session.targets.calls[_targets.name_of(target, "calls")]
+
+    def answer(
+        self,
+        prompt: Prompt[Any] | str,
+        value: object = _UNSET,
+        /,
+        *,
+        side_effect: Iterable[object] | Callable[..., object] | None = None,
+    ) -> None:
+        """Answers a prompt's open questions, and those that are asked later in the test.
+
+        prompt: the Prompt, or its template or title.
+        value: the answer to each question. InputDismissed declines it.
+        side_effect: instead of value, a list with one answer for each question, or a function that
+            takes the placeholders as keyword arguments and returns the answer.
+        """
+        if (value is _UNSET) == (side_effect is None):
+            raise TypeError("answer() takes either a value or side_effect")
+        self._session.questions.answer(
+            prompt, (lambda _: value) if side_effect is None else _questions.responder(side_effect)
+        )
+
+    def send_event(self, key: str, value: object = None) -> None:
+        """Sends an event. If nothing waits for it yet, it is kept for 7 days of the test's time.
+
+        key: the key that the workflow waits for.
+        value: anything that can be passed to a workflow.
+        """
+        self._client.send_event(key, value)
+
+    def set_state(self, state: State[T] | str, value: T) -> None:
+        """Sets the value of a State.
+
+        state: the State or its name.
+        value: the new value.
+        """
+        self._client.set_state(state if isinstance(state, str) else state.name, value)
+
+    def get_state(self, state: State[T] | str) -> T:
+        """Returns the committed value of a State, or its default. The default of a name is None.
+
+        state: the State or its name.
+        """
+        name, default = (state, None) if isinstance(state, str) else (state.name, state.default)
+        value: T = self._client.get_state(name, default)
+        return value
+
+    def set_secret(self, name: str, value: str) -> None:
+        """Sets a secret for the tasks and workflows that declare it.
+
+        name: the name of the environment variable.
+        value: at least 8 characters.
+        """
+        self._session.set_secret(name, value)
+
+    def now(self) -> datetime:
+        """Returns the time that coflux.now() would return in a run."""
+        return datetime.fromtimestamp(self._session.clock.time(), timezone.utc)
+
+    def wait_until_idle(self) -> None:
+        """Waits until every run has finished or is waiting, without skipping time."""
+        self.advance(0)
+
+    def advance(self, duration: Duration) -> None:
+        """Moves time forward, runs everything that becomes due, and waits until the mesh is idle.
+
+        duration: such as 30 or "3d".
+        """
+        clock = self._session.clock
+        remaining, end = milliseconds("duration", duration) / 1000, None
+        for state, skip in self._watch([]):
+            if not state.is_idle:
+                continue
+            end = end or clock.monotonic() + remaining
+            remaining = end - clock.monotonic()
+            if remaining <= 0 and (state.next_timer is None or state.next_timer > 0):
+                return
+            skip(remaining if state.next_timer is None else min(remaining, state.next_timer))
+
+    def _wait_for(self, run: MeshRun[Any]) -> None:
+        finished_at = None
+        for state, skip in self._watch([run]):
+            if state.finished:
+                # Let the calls that it has not waited for finish, unless they take long.
+                finished_at = finished_at or real_time()
+                if state.is_idle or real_time() - finished_at > GRACE_PERIOD:
+                    return
+            elif state.is_idle and state.next_timer is not None:
+                skip(state.next_timer)
+            elif state.is_idle and not state.may_wake:
+                raise self._session.stuck_error(f"{run._name} can never finish", [run.id])
+
+    def _watch(
+        self, runs: list[MeshRun[Any]]
+    ) -> Iterator[tuple[Snapshot, Callable[[float], None]]]:
+        """Yields each state with a function that skips time. Raises failures, and enforces limits."""
+        session, skips = self._session, 0
+        session.attempts = 0
+        elapsed, last = 0.0, real_time()
+
+        def skip(seconds: float) -> None:
+            nonlocal skips
+            skips += 1
+            session.skip(seconds)
+
+        def exceeded(limit: str, attribute: str) -> StuckError:
+            return session.stuck_error(
+                f"{runs[0]._name if runs else 'the mesh'} is still running after {limit}",
+                [run.id for run in runs or self._runs],
+                f"If it is not in an endless loop, increase coflux_mesh.{attribute}.",
+            )
+
+        for state in session.watch([run.id for run in runs]):
+            self._raise_failure()
+            now = real_time()
+            if not session.clock.paused and "pydevd" not in sys.modules:  # the debugger of IDEs
+                elapsed += now - last
+            last = now
+            if not state.finished:
+                if skips > self.max_skips:
+                    raise exceeded(f"{self.max_skips} skips of time", "max_skips")
+                if session.attempts > self.max_skips:
+                    raise exceeded(f"{self.max_skips} attempts of a step", "max_skips")
+                if elapsed > self.timeout:
+                    raise exceeded(f"{self.timeout:g} s of real time", "timeout")
+            yield state, skip
+
+    def _raise_failure(self) -> None:
+        """Raises the exception with which an execution has failed the test, if there is one."""
+        if (failure := self._session.take_failure()) is not None:
+            for run in self._runs:
+                if run._outcome is None:
+                    run.cancel()
+            self._session.take_failure()  # a consequence of the first
+            raise failure
+
+    def _schedule(self, workflow: Target[..., Any], at: datetime | str) -> int:
+        """Moves the clock to a run's scheduled time, and returns that time in milliseconds."""
+        if isinstance(at, str):
+            at = datetime.fromisoformat(at.replace("Z", "+00:00"))
+        elif not isinstance(at, datetime):
+            raise TypeError(f"at must be a datetime or a string such as '2026-01-31', not {at!r}")
+        zone = str((workflow.schedule or {}).get("timezone") or "")
+        if at.tzinfo is None:
+            at = at.replace(tzinfo=ZoneInfo(zone) if zone else timezone.utc)
+        if at.timestamp() <= 0:
+            raise ValueError(f"at must be after the start of 1970, not {at}")
+        clock = self._session.clock
+        if at.timestamp() > clock.time():
+            self.advance(at.timestamp() - clock.time() + 0.002)  # the node rounds to milliseconds
+        elif not self._runs:
+            clock.set(at.timestamp())
+        scheduled_at = int(at.timestamp() * 1000)
+        self._session.zones[scheduled_at] = zone
+        return scheduled_at
+
+    def _caller_of(
+        self, task: Target[..., T], args: tuple[Any, ...], kwargs: dict[str, Any]
+    ) -> Target[..., T]:
+        """Returns a workflow that calls a task."""
+        task.parameters.pack(task.name, args, kwargs)
+
+        def call() -> T:
+            return task.submit(*args, **kwargs).result()
+
+        caller = _targets.make_target(call, "workflow", f"run_{task.name}_{len(self._runs) + 1}")
+        self._session.targets.serve(caller)
+        return caller
+
+    def _close(self) -> None:
+        self._cleanup.close()
+        if (failure := self._session.take_failure()) is not None:
+            raise failure
+
+
+class _NoPoller(RunPoller):
+    """Does not poll, because Mesh waits for its runs itself."""
+
+    def add(self, run: Run[Any]) -> None:
+        pass
+
+
+class _Client(Client):
+    """A client of the test's workspace."""
+
+    def __init__(self, workspace_id: str) -> None:
+        super().__init__()
+        self._workspace_id = self._known_workspace_id = workspace_id
+        self._poller = _NoPoller(self)
+        self._scheduled_at: int | None = None
+
+    def start(
+        self, workflow: Target[..., T], args: Any, kwargs: Any, scheduled_at: int | None
+    ) -> Run[T]:
+        self._scheduled_at = scheduled_at
+        return self.submit(workflow.with_requires(None), *args, **kwargs)
+
+    def _find_workspace(self, create: bool = False) -> str:
+        return self._known_workspace_id
+
+    def _post_once(self, path: str, body: dict[str, Any]) -> Any:
+        if path == "/api/submit_workflow" and self._scheduled_at is not None:
+            body["at"] = self._scheduled_at
+        return super()._post_once(path, body)
+
+
+@contextmanager
+def _client_settings(url: str, workspace: str) -> Iterator[None]:
+    """Points every new Client to the test's workspace, instead of the user's mesh."""
+    missing_file = os.path.join(os.devnull, "coflux.toml")
+    settings = {"COFLUX_HOST": url, "COFLUX_WORKSPACE": workspace, "COFLUX_CONFIG": missing_file}
+    names = (*settings, "COFLUX_PROJECT", "COFLUX_TOKEN", "COFLUX_SECURE")
+    originals = {name: os.environ.pop(name, None) for name in names}
+    os.environ.update(settings)
+    try:
+        yield
+    finally:
+        for name, value in originals.items():
+            if value is None:
+                os.environ.pop(name, None)
+            else:
+                os.environ[name] = value
+
+
+@contextmanager
+def _serving_submissions(targets: _targets.Targets) -> Iterator[None]:
+    """Serves the workflows that the code under test submits with its own Client."""
+    submit = Client.submit
+
+    def serve_and_submit(client: Client, workflow: Any, /, *args: Any, **kwargs: Any) -> Run[Any]:
+        found = workflow
+        if isinstance(workflow, str):
+            module, _, name = workflow.rpartition("/")
+            found = _target.find(module, name)
+        if isinstance(found, Target):
+            targets.serve(found)
+        return submit(client, workflow, *args, **kwargs)
+
+    with mock.patch.object(Client, "submit", serve_and_submit):
+        yield

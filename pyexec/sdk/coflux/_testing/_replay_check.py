@@ -1,0 +1,281 @@
+"""check_replay: interrupts durable workflows, and compares each replay with the attempt before it.
+
+There is only one run, so each task runs as often as it would without interruptions, and mocks,
+answers, events and state are used once. A workflow is interrupted just before each new call and
+before its end. The call that it was about to make is withheld, and the replay must make it too.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import reprlib
+import threading
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any, NoReturn, Protocol
+
+from coflux import _checkpoints, _prompt
+from coflux._durable import _history, _stack
+from coflux._serialization import _codec
+from coflux._testing._errors import ReplayError
+
+# Each interruption replays all earlier calls. After this many, a workflow is interrupted only
+# before its end.
+MAX_INTERRUPTIONS = 200
+
+_DETERMINISM_ADVICE = (
+    "A durable workflow must make the same calls when it is replayed. Get the time from"
+    " coflux.now(), and get random numbers and external data from tasks."
+)
+_CHECKPOINT_ADVICE = "In a checkpointed loop, set the checkpoint after the iteration's last call."
+
+_repr = reprlib.Repr()
+_repr.maxstring = _repr.maxother = 80
+
+
+class Execution(Protocol):
+    """What a check needs from a worker."""
+
+    job: dict[str, Any]
+    checkpoints: dict[str, Any]
+    history: _history.History | None
+
+    def interrupt(self) -> NoReturn: ...
+    def exit(self) -> NoReturn: ...
+
+
+@dataclass(eq=False)
+class _Call:
+    """A call of a task or workflow, a question, or the send of or wait for an event."""
+
+    key: str  # equal for equal calls
+    text: str
+    location: str
+    is_step: bool
+    positions: dict[str, int]  # the integer checkpoints when it was made
+    id: str | None = None  # of its step or input, once the node has replied
+
+    def __str__(self) -> str:
+        return f"{self.text}  at {self.location}"
+
+
+@dataclass
+class Step:
+    """What a workflow has done in the attempts that the next one replays."""
+
+    calls: list[_Call] = field(default_factory=list)
+    withheld: _Call | None = None
+    ids: set[str] = field(default_factory=set)  # of all calls so far
+    interruptions: int = 0
+    has_ended: bool = False  # it was interrupted before its end
+
+
+class Attempt:
+    """Checks one attempt of a durable workflow. Any thread may use it.
+
+    recorded: the steps that the node expects it to call, if a checkpoint may make it skip others.
+    location: where the workflow is defined.
+    """
+
+    def __init__(
+        self,
+        execution: Execution,
+        step: Step,
+        recorded: set[str] | None,
+        location: str,
+        fail: Callable[[BaseException], None],
+    ) -> None:
+        self._execution, self._step, self._location, self._fail = execution, step, location, fail
+        self._name = execution.job["target"]
+        self._skips = recorded is not None
+        if recorded is not None:
+            step.calls = [call for call in step.calls if call.id in recorded]
+        self._lock = threading.Lock()
+        self._expected: dict[str, deque[_Call]] = {}
+        for call in (*step.calls, *([step.withheld] if step.withheld else [])):
+            self._expected.setdefault(call.key, deque()).append(call)
+        self._unexpected: list[_Call] = []  # made while calls were expected
+        self._sent: dict[int, tuple[_Call, bool]] = {}  # by request; whether it must not be new
+        self._writes_stream = False
+
+    def before_request(self, number: int, method: str, params: dict[str, Any]) -> None:
+        if method == "stream_register":
+            self._writes_stream = True  # a replay would write its items again
+        elif method == "suspend" and self._unexpected:
+            self._check_complete()
+        elif _is_call(method, params):
+            call = self._describe(method, params)
+            with self._lock:
+                interrupts = self._admit(number, call)
+            if interrupts:
+                self._execution.interrupt()
+
+    def _admit(self, number: int, call: _Call) -> bool:
+        """Matches a call with an expected one. Reports whether to interrupt instead of sending."""
+        step = self._step
+        if queue := self._expected.get(call.key):
+            earlier = queue.popleft()
+            if not queue:
+                del self._expected[call.key]
+            self._sent[number] = earlier, earlier.id is not None
+            if earlier is step.withheld:
+                step.withheld = None
+                step.calls.append(earlier)
+                self._check_position(earlier, call)
+            return False
+        if not call.is_step and self._skips:
+            return False  # the node reports only which steps a checkpoint has skipped
+        if not self._expected and not step.has_ended and self._may_interrupt():
+            step.withheld = call
+            step.interruptions += 1
+            return True
+        if self._expected:
+            self._unexpected.append(call)
+        step.calls.append(call)
+        self._sent[number] = call, step.has_ended and not self._expected
+        return False
+
+    def _may_interrupt(self) -> bool:
+        return self._step.interruptions < MAX_INTERRUPTIONS and not self._writes_stream
+
+    def on_reply(self, reply: dict[str, Any]) -> None:
+        with self._lock:
+            call, must_exist = self._sent.pop(reply["id"], (None, False))
+            if call is None or reply.get("error"):
+                return
+            result = reply["result"]
+            if call.is_step:
+                call.id = result["execution_id"].rpartition(":")[0]
+            else:
+                call.id = result.get("input_id") or call.id or f"event {len(self._step.ids)}"
+            if call.id in self._step.ids:
+                self._match_by_id(call)
+            elif must_exist:
+                is_repeated = sum(other.key == call.key for other in self._step.calls) > 1
+                problem = "repeated a call" if is_repeated else "made an additional call"
+                self._fail(self._error(problem, [f"{call}"], _DETERMINISM_ADVICE))
+            self._step.ids.add(call.id)
+
+    def _match_by_id(self, call: _Call) -> None:
+        """Accepts a call that the node has matched with an earlier one despite a different key."""
+        if call not in self._unexpected:
+            return
+        self._unexpected.remove(call)
+        for earlier in self._missing():
+            if earlier.id == call.id:
+                self._step.calls.remove(earlier)
+                self._expected[earlier.key].remove(earlier)
+                if not self._expected[earlier.key]:
+                    del self._expected[earlier.key]
+                return
+
+    def before_end(self) -> None:
+        """Is called when the function has returned or raised."""
+        self._check_complete()
+        history = self._execution.history
+        if not self._step.has_ended and not self._writes_stream and history is not None:
+            self._step.has_ended = True
+            history.flush()
+            self._execution.interrupt()
+
+    def _check_complete(self) -> None:
+        if error := self.divergence(has_ended=True):
+            self._fail(error)
+            self._execution.exit()
+
+    def divergence(self, *, has_ended: bool) -> ReplayError | None:
+        """Returns an error if the replay has replaced a call, or has ended without making one."""
+        with self._lock:
+            missing = self._missing()
+            # A strict run gets no reply to a new call while others are missing.
+            held = [call for call, _ in self._sent.values() if call.id is None]
+            instead = self._unexpected or held
+            if not missing or not (has_ended or instead):
+                return None
+            if instead:
+                lines = [f"before: {missing[0]}", f"now:    {instead[0]}"]
+                return self._error("made a different call", lines, self._advice())
+            return self._error("dropped a call", [f"{missing[0]}"], self._advice())
+
+    def _missing(self) -> list[_Call]:
+        """Returns the expected calls that have not been made, oldest first."""
+        missing = {call for queue in self._expected.values() for call in queue}
+        return [c for c in (*self._step.calls, self._step.withheld) if c and c in missing]
+
+    def _check_position(self, withheld: _Call, call: _Call) -> None:
+        """Detects a loop that has skipped one of several equal calls."""
+        for name, before in withheld.positions.items():
+            if (now := call.positions.get(name, before)) != before:
+                lines = [
+                    f"{withheld}",
+                    f"The checkpoint {name!r} was {before} at this call, and is {now} on replay.",
+                ]
+                self._fail(self._error("dropped a call", lines, _CHECKPOINT_ADVICE))
+
+    def _advice(self) -> str:
+        has_checkpoints = any(not name.startswith("_") for name in self._execution.checkpoints)
+        return _DETERMINISM_ADVICE + (f" {_CHECKPOINT_ADVICE}" if has_checkpoints else "")
+
+    def _error(self, problem: str, lines: list[str], advice: str) -> ReplayError:
+        details = "".join(f"  {line}\n" for line in lines)
+        return ReplayError(f"{self._name} {problem} after it was resumed:\n{details}{advice}")
+
+    def _describe(self, method: str, params: dict[str, Any]) -> _Call:
+        location = self._location
+        if frames := _stack.stack():
+            location = format_location(frames[0].f_code.co_filename, frames[0].f_lineno)
+        if method == "submit_input":
+            key = [params.get("alias") or params["key"]]
+            values = params.get("placeholders", {})
+            arguments = ", ".join(f"{name}={_show(value)}" for name, value in values.items())
+            text = f"Prompt({params['template']!r})({arguments})"
+        elif method == "await_event":
+            key, text = [method, params["key"]], f"wait_for_event({params['key']!r})"
+        elif method == "send_event":
+            key = [method, params["key"], _prompt._content(params["value"])]
+            text = f"send_event({params['key']!r}, {_show(params['value'])})"
+        else:
+            values = params["arguments"][:1] if params.get("items") else params["arguments"]
+            key = [params["module"], params["target"]]
+            key += [value.get("canonical") or _prompt._content(value) for value in values]
+            text = f"{params['target']}({', '.join(map(_show, values))})"
+        is_step = method == "submit_execution"
+        return _Call(json.dumps(key), text, location, is_step, self._positions())
+
+    def _positions(self) -> dict[str, int]:
+        positions = {}
+        for name, stored in list(self._execution.checkpoints.items()):
+            value = stored.value if type(stored) is _checkpoints._Decoded else None
+            if type(value) is int and not name.startswith("_"):
+                positions[name] = value
+        return positions
+
+
+def format_location(file: str, line: int) -> str:
+    return f"{os.path.abspath(file)}:{line}"
+
+
+def _is_call(method: str, params: dict[str, Any]) -> bool:
+    """Reports whether a request is a call that every replay makes.
+
+    How many steps a map submits after its first one depends on timing.
+    """
+    if method == "submit_input":
+        return "template" in params
+    if method in ("await_event", "send_event"):
+        return not params.get("continues")
+    return (
+        method == "submit_execution" and "item" not in params and not _history.continues_map.get()
+    )
+
+
+def _show(value: dict[str, Any]) -> str:
+    """Returns a short representation of a wire value, without downloading its files."""
+    if all(reference[0] == "fragment" for reference in value.get("references") or ()):
+        try:
+            return _repr.repr(_codec.deserialize(value))
+        except Exception:
+            pass
+    return "..."

@@ -1,0 +1,268 @@
+"""Connects one test to the node: runs its executions, and skips time while they all wait."""
+
+from __future__ import annotations
+
+import math
+import re
+import sys
+import time
+import urllib.parse
+from collections.abc import Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass
+from typing import Any
+
+from coflux import _errors
+from coflux._client._client import Client
+from coflux._target import Target
+from coflux._testing import _process_state, _replay_check, _targets, _threads
+from coflux._testing._clock import Clock, real_time
+from coflux._testing._errors import StuckError
+from coflux._testing._node import Node
+from coflux._testing._questions import Question, Questions
+from coflux._testing._threads import Activity, Status
+from coflux._testing._worker import Worker
+
+# Real seconds without a message after which threads that may be working are considered to wait.
+GRACE_PERIOD = 1.0
+_POLL_INTERVAL = 0.0005  # seconds between checks of the threads, at first
+_MAX_POLL_INTERVAL = 0.02  # and while they stay busy
+
+_sleep = time.sleep  # tests often replace it
+
+
+@dataclass
+class Snapshot:
+    """What the node and the threads are doing."""
+
+    finished: list[str]  # those of the given runs that have an outcome
+    is_idle: bool  # nothing happens until time passes or the test acts
+    next_timer: float | None  # seconds
+    may_wake: bool  # a thread could still continue by itself
+
+
+class Session:
+    """The executions of one test.
+
+    fatal: the exceptions that end the test if an execution raises them.
+    """
+
+    def __init__(self, node: Node, client: Client, fatal: tuple[type[BaseException], ...]) -> None:
+        self._node, self._client, self._fatal = node, client, fatal
+        self.clock = Clock()
+        self.targets = _targets.Targets(self._declare)
+        self.questions = Questions(client._post_once)
+        self.zones: dict[int, str] = {}  # of the runs' scheduled times
+        self.secrets: set[str] = set()  # those that the test has set
+        self.checks_replay = False
+        self.attempts = 0  # the highest attempt number since the last wait began
+        self.errors: dict[tuple[str, str], BaseException] = {}  # the first of each kind
+        self._failure: BaseException | None = None
+        self._workers: dict[str, Worker] = {}
+        self._suspended: set[str] = set()  # the steps whose next attempt continues a call
+        self._replayed: dict[str, _replay_check.Step] = {}
+        self._attempts: dict[str, _replay_check.Attempt] = {}  # each checked step's latest
+        self._messages = 0  # changes with each message to or from an execution
+        self._closed = False
+        self._patches = ExitStack()
+        self._patches.enter_context(_threads.inheritance())
+        node.on_message = self._on_message
+
+    def close(self) -> None:
+        """Stops all executions, and undoes the changes to the process."""
+        self._closed = True
+        with self._patches:
+            try:
+                self._node.call("pause", False)  # after this, no message starts an execution
+            finally:
+                self._node.on_message = None
+                workers = list(self._workers.values())
+                for worker in workers:
+                    worker.kill()
+                while not all(worker.stopped for worker in workers):
+                    _sleep(_POLL_INTERVAL)
+                self.targets.close()
+
+    def _on_message(self, execution_id: str, message: dict[str, Any]) -> None:
+        self._messages += 1
+        if message.get("method") == "execute" and not self._closed:
+            worker = Worker(self, message["params"])
+            self._workers[execution_id] = worker
+            worker.begin()
+        elif found := self._workers.get(execution_id):
+            found.deliver(message)
+
+    # The Host of workers.
+
+    def send(self, worker: Worker, line: bytes) -> None:
+        if not self._closed:
+            self._node.send(worker.execution_id, line)
+            self._messages += 1
+
+    def serve(self, target: Target[..., Any]) -> None:
+        self.targets.serve(target)
+
+    def _declare(self, target: Target[..., Any]) -> None:
+        try:
+            self._node.call("declare", target.definition)
+        except ValueError as exc:
+            raise ValueError(f"a node would refuse {target!r}: {exc}") from None
+        for name in target.secrets:
+            # A node takes a secret that the mesh lacks from its environment.
+            if name not in self.secrets and (value := _process_state.original_variable(name)):
+                self.set_secret(name, value)
+
+    def set_secret(self, name: str, value: str) -> None:
+        body = {"workspaceId": self._client._find_workspace(), "name": name, "value": value}
+        self._client._post_once("/api/set_secret", body)
+        self.secrets.add(name)
+
+    def prepare(self, worker: Worker) -> Target[..., Any]:
+        resumes = worker.step in self._suspended
+        self._suspended.discard(worker.step)
+        name = worker.job["module"], worker.job["target"]
+        target = self.targets.runnable(name, worker, counted=not resumes)
+        worker.zone, worker.zone_offset = self.zones.get(worker.scheduled_at or 0), None
+        if self.checks_replay and target.kind == "workflow" and worker.durable_run:
+            self._check_replay(worker, target, resumes)
+        else:
+            self.attempts = max(self.attempts, int(worker.execution_id.rpartition(":")[2]))
+        return target
+
+    def _check_replay(self, worker: Worker, target: Target[..., Any], resumes: bool) -> None:
+        if not resumes or worker.step not in self._replayed:
+            self._replayed[worker.step] = _replay_check.Step()
+            self.attempts += 1
+        recorded = None
+        if worker.checkpoints:
+            recorded = set(self._node.call("recorded_calls", worker.execution_id))
+        location = _replay_check.format_location(*_targets.definition_site(target))
+        self._attempts[worker.step] = worker.replay_check = _replay_check.Attempt(
+            worker, self._replayed[worker.step], recorded, location, self.fail
+        )
+
+    def raise_divergence(self) -> None:
+        """Raises an error if a replay has replaced a call, and its attempt has not ended."""
+        attempts, self._attempts = self._attempts, {}
+        for attempt in list(attempts.values()):
+            if error := attempt.divergence(has_ended=False):
+                raise error from None
+
+    def on_question(self, input_id: str, question: Question) -> None:
+        self.questions.asked(input_id, question)
+
+    def on_error(self, worker: Worker, exc: BaseException) -> None:
+        if isinstance(exc, self._fatal) or _is_test_assertion(exc):
+            worker.abort(exc)
+        if isinstance(exc, Exception):
+            self.errors.setdefault(_kind(exc), exc)
+
+    def original_error(self, exc: BaseException) -> BaseException | None:
+        """Returns the exception from which the node's copy was made, with its real frames."""
+        return self.errors.get(_kind(exc))
+
+    def on_exit(self, worker: Worker) -> None:
+        if worker.will_resume:
+            self._suspended.add(worker.step)
+        self.send(worker, b'{"method":"exit","params":{}}\n')
+        del self._workers[worker.execution_id]
+
+    def fail(self, exc: BaseException) -> None:
+        """Makes the test raise an exception as soon as it waits for the mesh."""
+        self._failure = self._failure or exc
+
+    def take_failure(self) -> BaseException | None:
+        failure, self._failure = self._failure, None
+        return failure
+
+    # Time.
+
+    def set_paused(self, paused: bool) -> None:
+        self.clock.set_paused(paused)
+        self._node.call("pause", paused)
+
+    def skip(self, seconds: float) -> None:
+        milliseconds = max(math.ceil(seconds * 1000), 0)
+        self.clock.skip(milliseconds / 1000)
+        self._node.call("skip", milliseconds)
+        for worker in list(self._workers.values()):
+            worker.threads.wake_loops()
+
+    def watch(self, runs: list[str]) -> Iterator[Snapshot]:
+        """Yields the state whenever the mesh is idle, and at short intervals while it is busy."""
+        interval, last_settled = _POLL_INTERVAL, real_time()
+        messages, quiet_since = self._messages, real_time()
+        while True:
+            if messages != self._messages or self.clock.paused:
+                messages, quiet_since, interval = self._messages, real_time(), _POLL_INTERVAL
+            is_quiet = real_time() - quiet_since >= GRACE_PERIOD
+            limit = Activity.MIXED if is_quiet else Activity.TIMED
+            waits = self._status(limit).activity <= limit and not self.clock.paused
+            if waits or self._failure or real_time() - last_settled >= _MAX_POLL_INTERVAL:
+                settled = self._node.call("settle", runs)
+                last_settled, threads = real_time(), self._status(limit)
+                timers = [] if threads.next_timer is None else [threads.next_timer]
+                if settled["next_timer"] is not None:
+                    timers.append(settled["next_timer"] / 1000)
+                state = Snapshot(
+                    settled["finished"],
+                    waits and threads.activity <= limit and messages == self._messages,
+                    min(timers, default=None),
+                    threads.activity >= (Activity.MIXED if is_quiet else Activity.TIMED),
+                )
+                yield state
+                if state.is_idle and state.next_timer is not None:
+                    continue
+            _sleep(_MAX_POLL_INTERVAL if self.clock.paused else interval)
+            interval = min(interval * 1.2, _MAX_POLL_INTERVAL)
+
+    def _status(self, limit: Activity) -> Status:
+        """Returns the combined status of all threads, or any status that exceeds the limit."""
+        frames = sys._current_frames()
+        activity, timers = Activity.WAITING, []
+        for worker in reversed(list(self._workers.values())):
+            status = worker.threads.status(frames)
+            activity = max(activity, Activity.BUSY if worker.channel.killed else status.activity)
+            if activity > limit:
+                break
+            if status.next_timer is not None:
+                timers.append(status.next_timer)
+        return Status(activity, min(timers, default=None))
+
+    def stuck_error(self, headline: str, runs: list[str], advice: str = "") -> StuckError:
+        """Returns an error that lists what the runs wait for, as 'coflux why' does."""
+        lines = [f"{headline}:"]
+        for run in runs:
+            query = {"workspaceId": self._client._find_workspace(), "runId": run}
+            why = self._client._request("GET", f"/api/why?{urllib.parse.urlencode(query)}")
+            lines += [f"  {self._explain(cause)}" for cause in why["causes"]]
+        return StuckError("\n".join([*lines, advice]).strip())
+
+    def _explain(self, cause: dict[str, Any]) -> str:
+        """Returns a cause with the advice for a test, and the line at which it waits."""
+        sentence: str = cause["sentence"]
+        if found := re.search(r": respond with 'coflux inputs respond (\S+) ANSWER'", sentence):
+            template = self.questions.template(found[1])
+            sentence = sentence.replace(found[0], f" to {template!r}: use coflux_mesh.answer()")
+        sentence = sentence.replace("'coflux events send KEY VALUE'", "coflux_mesh.send_event()")
+        worker = self._workers.get(cause.get("executionId", ""))
+        location = worker.threads.location() if worker else None
+        return f"{sentence} ({location})" if location else sentence
+
+
+def _kind(exc: BaseException) -> tuple[str, str]:
+    return _errors.type_name(exc), str(exc)
+
+
+def _is_test_assertion(exc: BaseException) -> bool:
+    """Reports whether an assertion has failed in test code or a mock, and not in the workflow."""
+    traceback = exc.__traceback__
+    if not isinstance(exc, AssertionError) or traceback is None:
+        return False
+    while traceback.tb_next is not None:
+        traceback = traceback.tb_next
+    frame = traceback.tb_frame
+    if frame.f_globals.get("__name__") == "unittest.mock":
+        return frame.f_code.co_name != "_execute_mock_call"  # which raises a side_effect
+    is_rewritten = "@pytest_ar" in frame.f_globals
+    return is_rewritten and not str(frame.f_globals.get("__name__")).startswith("coflux.")

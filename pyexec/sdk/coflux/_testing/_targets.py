@@ -1,0 +1,149 @@
+"""The tasks and workflows of a test: which the node knows, their replacements and their calls."""
+
+from __future__ import annotations
+
+import functools
+import sys
+import threading
+from collections import Counter
+from collections.abc import Callable
+from typing import Any
+from unittest import mock
+
+from coflux import _target
+from coflux._parameters import unwrapped
+from coflux._target import Target
+from coflux._testing._worker import Worker
+
+Name = tuple[str, str]  # module and name
+
+
+def name_of(target: object, method: str) -> Name:
+    if not isinstance(target, Target):
+        advice = ": pass the original, not its mock" if isinstance(target, mock.Mock) else ""
+        raise TypeError(f"{method}() takes a task or workflow, not {target!r}{advice}")
+    return target.module, target.name
+
+
+def make_target(function: Callable[..., Any], kind: str, name: str) -> Target[..., Any]:
+    """Returns a target for a function of the plugin."""
+    return Target(function, kind, name, None, {})
+
+
+class Targets:
+    """Declares each target to the node when it is first called.
+
+    declare: declares a target to the node.
+    """
+
+    def __init__(self, declare: Callable[[Target[..., Any]], None]) -> None:
+        self._declare = declare
+        self._lock = threading.RLock()
+        self._served: dict[Name, Target[..., Any]] = {}
+        self._shadowed: dict[Name, Target[..., Any] | None] = {}  # by targets of the test
+        self._mocks: dict[mock.NonCallableMock, list[Any]] = {}  # and their changed attributes
+        self.replacements: dict[Name, mock.Mock] = {}
+        self.calls: Counter[Name] = Counter()
+
+    def serve(self, target: Target[..., Any]) -> None:
+        """Makes the node accept calls of a target, unless a real node would refuse them."""
+        target = target.original or target
+        name = target.module, target.name
+        with self._lock:
+            if name in self._served or target.refusal:
+                return
+            if target.stub:
+                target = self._resolve_stub(target)
+            elif not self._adopt(target):
+                return
+            self._declare(target)
+            self._served[name] = target
+
+    def _adopt(self, target: Target[..., Any]) -> bool:
+        """Registers a target that the test has defined. Reports whether the target can be found."""
+        name = target.module, target.name
+        found = _target.find(*name)
+        if found is not None and found.fn is target.fn:
+            return True
+        is_local = "<locals>" in (target.__qualname__ or "")
+        if target.defined_in_run or found is not None and not is_local:
+            return False
+        self._shadowed[name] = found
+        _target._importable[name] = target
+        return True
+
+    def _resolve_stub(self, stub: Target[..., Any]) -> Target[..., Any]:
+        if found := _target.find(stub.module, stub.name):
+            return found
+        if (stub.module, stub.name) in self.replacements:
+            return stub
+        raise LookupError(
+            f"the test has no code for the stub {stub.module}/{stub.name}: import its module, or"
+            " use coflux_mesh.replace()"
+        )
+
+    def runnable(self, name: Name, worker: Worker, *, counted: bool) -> Target[..., Any]:
+        """Returns a copy of a target that counts its calls and uses its replacement."""
+        target = self._served[name]
+
+        @functools.wraps(target.fn)
+        def call(*args: Any, **kwargs: Any) -> Any:
+            if counted:
+                with self._lock:
+                    self.calls[name] += 1
+            replacement = self.replacements.get(name)
+            try:
+                return (target.fn if replacement is None else replacement)(*args, **kwargs)
+            except BaseException as exc:
+                if replacement is not None and isinstance(exc, StopIteration):
+                    message = f"the side_effect of {target.name} has no item for call number"
+                    worker.abort(AssertionError(f"{message} {replacement.call_count}"))
+                worker.explain(exc)
+                raise
+
+        copy = _target._blank()
+        vars(copy).update(vars(target), fn=call, limits={})
+        return copy
+
+    def extend_mocks(self) -> None:
+        """Gives map, imap and submit to the mocks that mock.patch has put in place of targets.
+
+        They would otherwise return empty mocks, and the test would go on with no results.
+        """
+        names = {name for _, name in list(_target._importable)}
+        for module in {module for module, _ in list(_target._importable)}:
+            for name, value in list(getattr(sys.modules.get(module), "__dict__", {}).items()):
+                if name in names and issubclass(type(value), mock.Mock):
+                    self._extend(value, name)
+
+    def _extend(self, patched: mock.Mock, name: str) -> None:
+        if patched in self._mocks:
+            return
+
+        def call(*args: Any, **kwargs: Any) -> Any:
+            return patched(*args, **kwargs)
+
+        task = make_target(call, "task", f"{name}_mock_{len(self._mocks) + 1}")
+        changed = self._mocks[patched] = []
+        for method in ("map", "imap", "submit"):
+            child = getattr(patched, method, None)
+            if child and child.side_effect is None and child._mock_return_value is mock.DEFAULT:
+                child.side_effect = getattr(task, method)
+                changed.append(child)
+
+    def close(self) -> None:
+        """Undoes the changes to the process."""
+        with self._lock:
+            for name, shadowed in self._shadowed.items():
+                if shadowed is None:
+                    del _target._importable[name]
+                else:
+                    _target._importable[name] = shadowed
+            for changed in self._mocks.values():
+                for child in changed:
+                    child.side_effect = None
+
+
+def definition_site(target: Target[..., Any]) -> tuple[str, int]:
+    code = getattr(unwrapped(target.fn), "__code__", None)
+    return (target.module, 0) if code is None else (code.co_filename, code.co_firstlineno)

@@ -1,0 +1,246 @@
+"""The threads of an execution: which they are, whether they are waiting, and how to stop them."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import ctypes
+import enum
+import sys
+import threading
+import weakref
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
+from types import FrameType
+from typing import Any, NamedTuple
+from unittest import mock
+
+from coflux._testing._channel import ThreadChannel
+from coflux._testing._clock import Clock
+from coflux._testing._errors import Killed
+
+# The functions in which a thread waits for another thread, by module and name.
+_WAITS = {
+    ("threading", "wait"),
+    ("threading", "join"),
+    ("threading", "_wait_for_tstate_lock"),
+    ("concurrent.futures.thread", "_worker"),
+    ("multiprocessing.pool", "worker"),
+    ("coflux._parallel._map", "_next"),
+    ("coflux._parallel._map", "_submit"),
+}
+# An exception at an arbitrary point in these packages could leave a shared lock held, or an event
+# loop with pending tasks.
+_UNINTERRUPTIBLE = "coflux threading concurrent asyncio selectors logging importlib _pytest".split()
+
+
+class Activity(enum.IntEnum):
+    """What the threads of an execution are doing. The highest value applies."""
+
+    WAITING = 0  # for the node, or for the timer of an event loop
+    TIMED = 1  # also, a thread waits with a timeout in real time
+    MIXED = 2  # some threads wait for the node, and others may be working
+    BUSY = 3
+
+
+class Status(NamedTuple):
+    activity: Activity
+    next_timer: float | None = None  # seconds until the next timer of an event loop
+
+
+_current: contextvars.ContextVar[Threads | None] = contextvars.ContextVar(
+    "coflux_threads", default=None
+)
+
+
+class Threads:
+    """The threads and event loops that work for one execution.
+
+    enter: makes the execution current in the calling thread.
+    """
+
+    def __init__(self, channel: ThreadChannel, clock: Clock, enter: Callable[[], object]) -> None:
+        self._channel, self.clock, self._enter = channel, clock, enter
+        self.started: list[threading.Thread] = []  # the main thread comes first
+        self.pools: weakref.WeakSet[ThreadPoolExecutor] = weakref.WeakSet()
+        self.pool_threads: set[threading.Thread] = set()  # those that are running its items
+        self.loops: list[asyncio.BaseEventLoop] = []
+        self._interrupted: set[int] = set()
+
+    def run(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Calls a function as part of the execution."""
+
+        def call() -> Any:
+            _current.set(self)
+            self._enter()
+            self._channel.raise_if_killed()
+            return function(*args, **kwargs)
+
+        return contextvars.copy_context().run(call)
+
+    def others(self) -> list[threading.Thread]:
+        """Returns the live threads except the main one."""
+        pooled = {thread for pool in list(self.pools) for thread in list(pool._threads)}
+        pooled |= self.pool_threads  # a pool lists a thread only after it has started
+        return [thread for thread in (*self.started[1:], *pooled) if thread.is_alive()]
+
+    def status(self, frames: dict[int, FrameType]) -> Status:
+        """Returns what the threads are doing, given the result of sys._current_frames()."""
+        expects_message = self._channel.expects_message()
+        activity, timers = Activity.WAITING, []
+        for thread in (self.started[0], *self.others()):
+            if thread.ident in self._channel.waiting:
+                continue
+            frame = frames.get(thread.ident or 0)
+            if frame is None:
+                return Status(Activity.BUSY)
+            loop = _selecting_loop(frame)
+            if loop is None and _function(frame) not in _WAITS:
+                activity = Activity.MIXED
+            elif not _is_asleep(thread) or loop is not None and loop._ready:
+                return Status(Activity.BUSY)  # it has been woken
+            elif loop is None:
+                if frame.f_locals.get("timeout") not in (None, -1):
+                    activity = max(activity, Activity.TIMED)
+            elif _has_sockets(loop):
+                activity = Activity.MIXED
+            else:
+                now = loop.time()
+                timers += [t.when() - now for t in list(loop._scheduled) if not t.cancelled()]
+        if not expects_message and (activity == Activity.MIXED or not timers):
+            return Status(Activity.BUSY)
+        return Status(activity, min(timers, default=None))
+
+    def is_main_asleep(self) -> bool:
+        return _is_asleep(self.started[0])
+
+    def location(self) -> str | None:
+        """Returns the file and line of the user's code that the main thread is running."""
+        frame = sys._current_frames().get(self.started[0].ident or 0)
+        while frame is not None:
+            package = _function(frame)[0].partition(".")[0]
+            if package != "coflux" and package not in sys.stdlib_module_names:
+                return f"{frame.f_code.co_filename}:{frame.f_lineno}"
+            frame = frame.f_back
+        return None
+
+    def wake_loops(self) -> None:
+        """Makes the event loops check their timers, or stop if the execution is killed."""
+        self.loops[:] = [loop for loop in self.loops if not loop.is_closed()]
+        for loop in list(self.loops):
+            if self._channel.killed:
+                loop.set_exception_handler(lambda loop, context: None)
+            try:
+                loop.call_soon_threadsafe(self._leave_loop_if_killed)
+            except RuntimeError:
+                pass  # it has just been closed
+
+    def _leave_loop_if_killed(self) -> None:
+        if threading.get_ident() not in self._channel.unwinding:
+            self._channel.raise_if_killed()
+
+    def interrupt(self) -> bool:
+        """Raises Killed in the threads that run the user's code. Reports whether any is left.
+
+        A thread that is in a system call gets the exception when the call returns. Daemon threads
+        are left alone, because libraries keep them for the lifetime of the process.
+        """
+        threads = [self.started[0], *(t for t in self.started[1:] if not t.daemon)]
+        alive = [thread for thread in (*threads, *list(self.pool_threads)) if thread.is_alive()]
+        for thread in alive:
+            ident = thread.ident or 0
+            frame = sys._current_frames().get(ident)
+            if frame is None or ident in self._channel.unwinding or ident in self._interrupted:
+                continue
+            while _function(frame) in _WAITS and frame.f_back and _is_asleep(thread):
+                frame = frame.f_back  # a blocked wait cleans up after an exception
+            if _function(frame)[0].partition(".")[0] not in _UNINTERRUPTIBLE:
+                self._interrupted.add(ident)
+                ctypes.pythonapi.PyThreadState_SetAsyncExc(
+                    ctypes.c_ulong(ident), ctypes.py_object(Killed)
+                )
+        return bool(alive)
+
+
+def _function(frame: FrameType) -> tuple[str, str]:
+    return str(frame.f_globals.get("__name__")), frame.f_code.co_name
+
+
+def _selecting_loop(frame: FrameType) -> Any:
+    """Returns the event loop that waits for events in this frame, or None."""
+    caller = frame.f_back
+    if caller is None or _function(frame) != ("selectors", "select"):
+        return None
+    is_loop = _function(caller) == ("asyncio.base_events", "_run_once")
+    return caller.f_locals["self"] if is_loop else None
+
+
+def _has_sockets(loop: Any) -> bool:
+    selector = loop._selector  # None, or without a map, once the loop is closed
+    return len(selector and selector.get_map() or ()) != 1  # one socket is the loop's own
+
+
+def _is_asleep(thread: threading.Thread) -> bool:
+    """Reports whether the kernel has the thread blocked. A frame does not show a pending wakeup."""
+    try:
+        with _open(f"/proc/self/task/{thread.native_id}/stat", "rb", 0) as file:
+            return file.read().rpartition(b") ")[2].startswith(b"S")
+    except OSError:
+        return False  # it has exited
+
+
+_open = open  # tests often replace builtins.open
+
+
+@contextmanager
+def inheritance() -> Iterator[None]:
+    """Makes the threads, pool items and event loops that an execution starts belong to it."""
+    start, submit = threading.Thread.start, ThreadPoolExecutor.submit
+    create_loop = asyncio.BaseEventLoop.__init__
+
+    def start_in_execution(thread: threading.Thread) -> None:
+        owner, run = _current.get(), thread.run
+        if owner is not None:
+
+            def run_in_execution() -> None:
+                try:
+                    owner.run(run)
+                except Killed:
+                    pass
+
+            if sys._getframe(1).f_globals.get("__name__") != "concurrent.futures.thread":
+                vars(thread)["run"] = run_in_execution
+                owner.started.append(thread)
+        start(thread)
+
+    # A pool may outlive an execution, so its items have owners, and its threads do not.
+    def submit_in_execution(
+        pool: ThreadPoolExecutor, fn: Callable[..., Any], /, *args: Any, **kwargs: Any
+    ) -> Future[Any]:
+        owner = _current.get()
+        if owner is None:
+            return submit(pool, fn, *args, **kwargs)
+
+        def run_item() -> Any:
+            owner.pool_threads.add(threading.current_thread())
+            try:
+                return owner.run(fn, *args, **kwargs)
+            finally:
+                owner.pool_threads.discard(threading.current_thread())
+
+        owner.pools.add(pool)
+        return submit(pool, run_item)
+
+    def create_loop_in_execution(loop: asyncio.BaseEventLoop) -> None:
+        create_loop(loop)
+        if (owner := _current.get()) is not None:
+            vars(loop)["time"] = owner.clock.monotonic
+            owner.loops.append(loop)
+
+    with (
+        mock.patch.object(threading.Thread, "start", start_in_execution),
+        mock.patch.object(ThreadPoolExecutor, "submit", submit_in_execution),
+        mock.patch.object(asyncio.BaseEventLoop, "__init__", create_loop_in_execution),
+    ):
+        yield

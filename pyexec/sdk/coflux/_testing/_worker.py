@@ -1,0 +1,273 @@
+"""Runs one execution in a thread, as an executor does in a process."""
+
+from __future__ import annotations
+
+import contextvars
+import logging
+import os
+import threading
+import time
+from collections.abc import Callable
+from contextlib import ExitStack
+from typing import Any, NoReturn, Protocol
+
+from coflux import _context, _local
+from coflux._runtime import _execute
+from coflux._runtime._execution import Context
+from coflux._target import Target
+from coflux._testing import _process_state
+from coflux._testing._channel import ThreadChannel
+from coflux._testing._clock import Clock, real_time
+from coflux._testing._errors import Killed
+from coflux._testing._questions import Question
+from coflux._testing._replay_check import Attempt
+from coflux._testing._threads import Threads
+
+# Seconds that threads get to finish after the result, and to unwind after a kill.
+_LINGER, _UNWIND_TIMEOUT = 5.0, 0.25
+# The settings of a job that would affect the whole process.
+_PROCESS_SETTINGS = ("working_dir", "temp_dir", "secrets", "environment", "processors")
+_LOG_LEVELS = {0: logging.DEBUG, 2: logging.INFO, 4: logging.WARNING}
+
+_logger = logging.getLogger("coflux.run")
+_logger.setLevel(logging.DEBUG)
+_sleep = time.sleep  # tests often replace it
+
+_current: contextvars.ContextVar[Context | None] = contextvars.ContextVar(
+    "coflux_execution", default=None
+)
+_context.use_threads(_current)
+
+
+class Host(Protocol):
+    """What a worker needs from the test."""
+
+    clock: Clock
+
+    def send(self, worker: Worker, line: bytes) -> None: ...
+    def serve(self, target: Target[..., Any]) -> None: ...
+    def prepare(self, worker: Worker) -> Target[..., Any]: ...
+    def on_question(self, input_id: str, question: Question) -> None: ...
+    def on_error(self, worker: Worker, exc: BaseException) -> None: ...
+    def on_exit(self, worker: Worker) -> None: ...
+    def fail(self, exc: BaseException) -> None: ...
+
+
+class Worker(Context):
+    """An execution and its threads."""
+
+    channel: ThreadChannel
+
+    def __init__(self, host: Host, job: dict[str, Any]) -> None:
+        super().__init__(
+            ThreadChannel(lambda line: host.send(self, line), self._before_request),
+            job["execution_id"],
+            job["values_dir"],
+        )
+        _execute.configure(self, job)
+        self.job, self._host, self.clock = job, host, host.clock
+        self.step = self.execution_id.rpartition(":")[0]
+        self.temp_directory = os.path.dirname(job["working_dir"])
+        self.threads = Threads(self.channel, host.clock, lambda: _current.set(self))
+        self.replay_check: Attempt | None = None
+        self.will_resume = False  # it has been suspended, and the next attempt continues the call
+        self.explain = self._explain
+        self._suspensions: dict[int, bool] = {}  # will_resume, by request that may suspend it
+        self._cleanup = ExitStack()
+        self._lock = threading.Lock()  # guards _cleanup and the next three attributes
+        self._released = False  # the node expects it to exit
+        self._stopped = False
+        self._exited = False
+        self._thread = threading.Thread(
+            target=self._main, name=f"coflux {job['target']} {self.execution_id}", daemon=True
+        )
+        self.threads.started.append(self._thread)
+
+    def begin(self) -> None:
+        self._thread.start()
+
+    def _main(self) -> None:
+        self.main_thread = threading.get_ident()
+        # It does not keep the process alive, but its threads must not inherit the flag.
+        vars(self._thread)["_daemonic"] = False
+        try:
+            self.threads.run(self._run)
+        except BaseException as exc:
+            if not self.channel.killed and not isinstance(exc, Killed):
+                self._host.fail(exc)
+            self.kill()
+        if not self.channel.killed:
+            self._stopped_running()
+
+    def _run(self) -> None:
+        with self._lock:
+            self.channel.raise_if_killed()
+            self._cleanup.enter_context(
+                _process_state.secrets_in_environment(self.job.get("secrets") or {})
+            )
+        self.owns_directory = _process_state.enter_directory(self.job["working_dir"])
+        target = self._host.prepare(self)
+        job = {name: value for name, value in self.job.items() if name not in _PROCESS_SETTINGS}
+        _execute.run_job(self, job, lambda module, name: target)
+        self.channel.drain()  # until its streams have ended
+        deadline = real_time() + _LINGER
+        for thread in self.threads.started[1:]:
+            if not thread.daemon:
+                thread.join(max(deadline - real_time(), 0))
+
+    # Messages from the node.
+
+    def deliver(self, message: dict[str, Any]) -> None:
+        if message.get("method") in ("kill", "eof"):
+            self.release(kill=message["method"] == "kill" or not self.finished)
+            return
+        if "id" in message:
+            if self.replay_check is not None:
+                self.replay_check.on_reply(message)
+            will_resume = self._suspensions.pop(message["id"], None)
+            if will_resume is not None and not message.get("error") and not message["result"]:
+                self.will_resume = will_resume
+                self.kill()
+        self.channel.deliver(message)
+
+    def release(self, *, kill: bool) -> None:
+        """Lets the execution exit, once its threads have stopped."""
+        with self._lock:
+            self._released = True
+        if kill:
+            self.kill()
+        else:
+            self.channel.end(killed=False)
+        if self._stopped:
+            _start_helper(self._exit_if_due)  # the thread that reads from the node must not write
+
+    # Ending.
+
+    def kill(self) -> None:
+        """Cuts the execution off from the node, and stops its threads."""
+        was_killed = self.channel.killed
+        self.channel.end(killed=True)
+        if not was_killed:
+            self.threads.wake_loops()
+            _start_helper(self._stop_threads)
+
+    def _stop_threads(self) -> None:
+        deadline = real_time() + _UNWIND_TIMEOUT
+        while self.threads.interrupt() and (real_time() < deadline or self._is_unwinding()):
+            if self._thread.is_alive():
+                self._thread.join(0.002)
+            else:
+                _sleep(0.002)
+            if real_time() > deadline + _LINGER:
+                break
+        self._stopped_running()
+
+    def _is_unwinding(self) -> bool:
+        """Reports whether the main thread is running, as opposed to blocked in a system call."""
+        return self._thread.is_alive() and not self.threads.is_main_asleep()
+
+    def _stopped_running(self) -> None:
+        with self._lock:
+            self._stopped = True
+            self._cleanup.close()
+        self._exit_if_due()
+
+    def _exit_if_due(self) -> None:
+        with self._lock:
+            due = self._stopped and self._released and not self._exited
+            self._exited = self._exited or due
+        if due:
+            self._host.on_exit(self)
+
+    @property
+    def stopped(self) -> bool:
+        """Whether its threads have stopped, or have been given up on."""
+        return self._stopped
+
+    def interrupt(self) -> NoReturn:
+        """Ends the attempt, so that the next one replays it."""
+        self.will_resume = True
+        self.channel.request("suspend", {"execution_id": self.execution_id, "replays": True})
+        self.exit()
+
+    def _explain(self, exc: BaseException | None) -> None:
+        self.channel.raise_if_killed()
+        if exc is not None:
+            self._host.on_error(self, exc)
+
+    # The methods that differ from those of an execution with its own process.
+
+    def abort(self, exc: BaseException) -> NoReturn:
+        """Fails the test, without letting the workflow handle or retry the error."""
+        self._host.fail(exc)
+        self.exit()
+
+    def exit(self) -> NoReturn:
+        self.kill()
+        self.channel.unwind()
+
+    def start_thread(self, function: Callable[..., object], *args: object) -> None:
+        threading.Thread(target=function, args=args, daemon=True).start()
+
+    def thread_count(self) -> int:
+        return len(self.threads.others())
+
+    def is_only_thread(self) -> bool:
+        return threading.get_ident() == self.main_thread and all(
+            thread.daemon for thread in self.threads.others()
+        )
+
+    def serve(self, target: Target[..., Any]) -> None:
+        self.channel.raise_if_killed()
+        try:
+            self._host.serve(target)
+        except (ValueError, LookupError) as exc:
+            self.abort(exc)
+
+    def log(self, level: int, template: str | None, values: dict[str, object]) -> None:
+        self.channel.raise_if_killed()
+        template = template or ""
+        others = [f"{key}={value}" for key, value in values.items() if f"{{{key}}}" not in template]
+        text = " ".join([_local.fill_template(template, values), *others]).strip()
+        _logger.log(_LOG_LEVELS.get(level, logging.ERROR), "%s", text, stacklevel=3)
+
+    def start(self, method: str, params: dict[str, object]) -> int:
+        if method == "submit_execution":
+            params.pop("requires", None)  # the node has no tags
+        elif method == "suspend":
+            wake_at = params.pop("execute_after", None)
+            if isinstance(wake_at, int) and "delay" not in params:
+                params["delay"] = max(wake_at - int(self.clock.time() * 1000), 0)
+        return super().start(method, params)
+
+    def _before_request(self, number: int, method: str, params: dict[str, Any]) -> None:
+        """Is called when a request is about to be sent, after the observations before it."""
+        if method == "suspend":
+            self._suspensions[number] = bool(params.get("replays") or params.get("stream_wait"))
+        elif method == "select" and params.get("suspend"):
+            self._suspensions[number] = True
+        if self.replay_check is not None and not self.will_resume:
+            self.replay_check.before_request(number, method, params)
+
+    def request(self, method: str, params: dict[str, object]) -> Any:
+        if method != "submit_input" or "template" not in params:
+            return super().request(method, params)
+        question = Question.from_request(params)
+        reply = super().request(method, params)
+        try:
+            self._host.on_question(reply["input_id"], question)
+        except BaseException as exc:
+            self.channel.raise_if_killed()
+            self.abort(exc)
+        return reply
+
+    def end(self, method: str, params: dict[str, object], linger: float) -> None:
+        if self.replay_check is not None:
+            self.replay_check.before_end()
+        super().end(method, params, linger)
+
+
+def _start_helper(function: Callable[[], None]) -> None:
+    """Calls a function in a thread that belongs to no execution."""
+    thread = threading.Thread(target=function, name="coflux helper", daemon=True)
+    contextvars.Context().run(thread.start)

@@ -1,0 +1,72 @@
+"""The pytest plugin, which provides the fixture coflux_mesh.
+
+pytest loads it in every project that has the package installed, so it imports and starts nothing
+until a test uses the fixture.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+if TYPE_CHECKING:
+    from coflux._testing._errors import ReplayError as ReplayError
+    from coflux._testing._errors import StuckError as StuckError
+    from coflux._testing._mesh import Mesh as Mesh
+    from coflux._testing._mesh import MeshRun as MeshRun
+    from coflux._testing._node import Node
+else:
+    _LAZY = {"ReplayError": "_errors", "StuckError": "_errors", "Mesh": "_mesh", "MeshRun": "_mesh"}
+
+    def __getattr__(name: str) -> Any:
+        if name not in _LAZY:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(__import__(f"coflux._testing.{_LAZY[name]}", fromlist=["_"]), name)
+
+
+_node: Node | None = None
+_mesh: Mesh | None = None  # of the running test
+
+
+@pytest.fixture
+def coflux_mesh() -> Iterator[Mesh]:
+    """Runs workflows on a temporary node, with their functions in the test's process."""
+    global _node, _mesh
+    from bdb import BdbQuit
+
+    from coflux._testing._mesh import Mesh
+    from coflux._testing._node import Node
+
+    if _node is not None and _node.closed:
+        pytest_unconfigure()
+    if _node is None:
+        try:
+            _node = Node()
+        except (RuntimeError, OSError) as exc:
+            raise pytest.fail.Exception(str(exc), pytrace=False) from None
+    fatal = pytest.fail.Exception, pytest.skip.Exception, pytest.exit.Exception, BdbQuit
+    _mesh = mesh = Mesh(_node, fatal)
+    try:
+        yield mesh
+    finally:
+        _mesh = None
+        mesh._close()
+
+
+def pytest_enter_pdb() -> None:
+    if _mesh is not None:
+        _mesh._session.set_paused(True)
+
+
+def pytest_leave_pdb() -> None:
+    if _mesh is not None:
+        _mesh._session.set_paused(False)
+
+
+def pytest_unconfigure() -> None:
+    global _node
+    if _node is not None:
+        _node.close()
+        _node = None

@@ -1,0 +1,195 @@
+"""check_replay accepts correct workflows, and names the line in incorrect ones."""
+
+import asyncio
+import itertools
+import linecache
+import re
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import coflux
+from coflux import Checkpoint, Prompt, task, workflow
+from coflux.pytest_plugin import ReplayError
+
+approve = Prompt("Go ahead?", bool, reuse_answer=False)
+position = Checkpoint("position", default=0)
+
+
+@task
+def step(value=None):
+    return value
+
+
+@task
+def slow(duration):
+    coflux.sleep(duration)
+    return duration
+
+
+@task(retries=1)
+def charge():
+    raise ValueError("declined")
+
+
+@workflow(durable=True)
+def child(value):
+    return step(value) + step(value)
+
+
+def sequence():
+    return [step(1), step(1), step(coflux.now().year > 0), step({"a", "b"}) == {"a", "b"}]
+
+
+def saga():
+    try:
+        charge()
+    except ValueError:
+        return step("released")
+
+
+def race():
+    winner, _ = coflux.select([slow.submit("2h"), slow.submit("1h")])
+    return step(winner.result()), step(slow.submit("3h").poll("1h"))
+
+
+def timers_and_questions():
+    step(coflux.now())
+    coflux.sleep("3d")
+    return [approve(), step(1), approve(), child(2)]
+
+
+def maps():
+    return sum(step.map(range(200))), sum(step.imap(n for n in range(5))), step(1)
+
+
+def threads():
+    with ThreadPoolExecutor(3) as pool:
+        return list(pool.map(step, range(6)))
+
+
+def coroutines():
+    async def main():
+        handles = [slow.submit(duration) for duration in ("3h", "1h", "2h")]
+        return [await step.submit(await each) for each in asyncio.as_completed(handles)]
+
+    return asyncio.run(main())
+
+
+def checkpointed_loop():
+    step("prepare")
+    while position.get() < 3:
+        step()
+        child(1)
+        position.set(position.get() + 1)
+        coflux.sleep("1h")
+    return position.get()
+
+
+@pytest.mark.parametrize("strict", [False, True])
+@pytest.mark.parametrize(
+    "body",
+    [sequence, saga, race, timers_and_questions, maps, threads, coroutines, checkpointed_loop],
+)
+def test_correct_workflow_behaves_as_without_interruptions(coflux_mesh, body, strict):
+    starts = itertools.count()
+
+    @workflow(durable=True, strict=strict)
+    def subject():
+        next(starts)
+        return body()
+
+    def calls():
+        return [coflux_mesh.calls(target) for target in (subject, step, slow, charge, child)]
+
+    coflux_mesh.answer(approve, side_effect=[True, False] * 2)
+    result = coflux_mesh.run(subject)
+    plain_calls, plain_starts = calls(), next(starts)
+    assert coflux_mesh.check_replay(subject) == result
+    assert calls() == [2 * count for count in plain_calls]
+    assert next(starts) > 2 * plain_starts + 2
+
+
+def random_argument(seen):
+    step(1)
+    step(uuid.uuid4().hex)  # responsible
+
+
+def branch_on_outside_state(seen):
+    if not seen:
+        step("welcome")  # responsible
+        seen.append(True)
+    step("end")
+
+
+def dropped_last_call(seen):
+    if not seen:
+        seen.append(True)
+        step()  # responsible
+
+
+def repeated_call(seen):
+    for _ in range(1 + len(seen)):
+        step()  # responsible
+    seen[:] = [True]
+
+
+def checkpoint_before_call(seen):
+    while position.get() < 4:
+        position.set(position.get() + 1)
+        step()  # responsible
+
+
+def random_event(seen):
+    coflux.send_event("code", uuid.uuid4().hex)  # responsible
+
+
+def random_question(seen):
+    Prompt("Is {code} right?", bool)(code=uuid.uuid4().hex)  # responsible
+
+
+@pytest.mark.parametrize("strict", [False, True])
+@pytest.mark.parametrize(
+    "body, problem",
+    [
+        (random_argument, "made a different call"),
+        (branch_on_outside_state, "(dropped a|made a different) call"),
+        (dropped_last_call, "dropped a call"),
+        (repeated_call, "repeated a call"),
+        (checkpoint_before_call, "dropped a call"),
+        (random_event, "made a different call"),
+        (random_question, "made a different call"),
+    ],
+)
+def test_incorrect_workflow_fails_with_its_line(coflux_mesh, body, problem, strict):
+    seen = []
+
+    @workflow(durable=True, strict=strict)
+    def subject():
+        body(seen)
+
+    with pytest.raises(ReplayError, match=f"subject {problem} after it was resumed") as raised:
+        coflux_mesh.check_replay(subject)
+    file, line = re.search(r" at (\S+):(\d+)", str(raised.value)).groups()
+    assert "# responsible" in linecache.getline(file, int(line))
+
+
+def test_error_of_the_workflow_is_raised(coflux_mesh):
+    @workflow(durable=True, retries=1)
+    def subject():
+        step()
+        charge()
+
+    with pytest.raises(ValueError, match="declined"):
+        coflux_mesh.check_replay(subject)
+    assert (coflux_mesh.calls(step), coflux_mesh.calls(charge)) == (1, 4)
+
+
+def test_workflow_must_be_durable(coflux_mesh):
+    @workflow
+    def subject():
+        pass
+
+    with pytest.raises(ReplayError, match="durable=True"):
+        coflux_mesh.check_replay(subject)

@@ -1,0 +1,135 @@
+"""The plugin in other pytest processes: loading, the node's lifetime, xdist and the debugger."""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+import textwrap
+import time
+from pathlib import Path
+
+import pytest
+
+PAGE = Path(__file__).parents[4] / "node" / "docs" / "testing.md"
+
+WORKFLOW = """
+import os, time
+import coflux
+
+@coflux.workflow
+def greet():
+    coflux.sleep("1d")
+    return "hello"
+"""
+
+
+@pytest.fixture
+def project(tmp_path):
+    """Returns a function that starts pytest on the given tests, with an empty TMPDIR."""
+    (tmp_path / "tmp").mkdir()
+
+    def start(tests, *arguments, **variables):
+        (tmp_path / "test_project.py").write_text(WORKFLOW + textwrap.dedent(tests))
+        return subprocess.Popen(
+            [sys.executable, "-m", "pytest", "-p", "coflux.pytest_plugin", *arguments],
+            cwd=tmp_path,
+            env={**os.environ, "TMPDIR": str(tmp_path / "tmp"), **variables},
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
+
+    return start
+
+
+def assert_passes(process, typed=""):
+    output, _ = process.communicate(typed)
+    assert process.returncode == 0, output
+    return output
+
+
+def test_unused_plugin_imports_and_starts_nothing(project):
+    tests = """
+    def test_plain():
+        import sys
+        assert not [name for name in sys.modules if name.startswith("coflux._testing")]
+    """
+    assert_passes(project(tests, COFLUX_PYTEST_NODE="missing"))
+
+
+@pytest.mark.parametrize(
+    "program, message",
+    [("missing", "which is not an executable file"), ("false", "did not start as a test node")],
+)
+def test_wrong_program_is_explained(project, program, message):
+    process = project("def test_run(coflux_mesh): pass", COFLUX_PYTEST_NODE=program)
+    assert message in process.communicate()[0]
+
+
+def test_settings_are_ignored_and_no_files_remain(project, tmp_path):
+    (tmp_path / "coflux.toml").write_text('project = "production"')
+    tests = """
+    def test_run(coflux_mesh):
+        assert coflux_mesh.run(greet) == "hello"
+        run = coflux.Client().submit("test_project/greet")
+        coflux_mesh.advance("25h")
+        assert run.result() == "hello"
+
+    def test_settings_are_restored():
+        assert os.environ["COFLUX_WORKSPACE"] == "production"
+    """
+    settings = {"COFLUX_HOST": "127.0.0.1:0", "COFLUX_WORKSPACE": "production"}
+    assert_passes(project(tests, COFLUX_NODE_VOTERS="invalid", COFLUX_TOKEN="invalid", **settings))
+    assert list((tmp_path / "tmp").iterdir()) == []
+
+
+def test_node_ends_with_a_killed_process(project, tmp_path):
+    tests = """
+    def test_run(coflux_mesh):
+        coflux_mesh.run(greet)
+        assert os.listdir(os.environ["TMPDIR"])
+        os.kill(os.getpid(), 9)
+    """
+    process = project(tests)
+    process.communicate()
+    assert process.returncode == -signal.SIGKILL
+    deadline = time.monotonic() + 60
+    while list((tmp_path / "tmp").iterdir()):  # the node removes its directory as it exits
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
+
+
+def test_xdist(project):
+    pytest.importorskip("xdist")
+    tests = """
+    import pytest
+
+    @pytest.mark.parametrize("number", range(8))
+    def test_run(coflux_mesh, number):
+        assert (coflux_mesh.run(greet), coflux_mesh.calls(greet)) == ("hello", 1)
+    """
+    assert "8 passed" in assert_passes(project(tests, "-n", "2"))
+
+
+def test_time_stands_still_at_a_breakpoint(project):
+    tests = """
+    @coflux.task
+    def inspect(value):
+        start = coflux.now()
+        breakpoint()
+        return coflux.now() - start
+
+    def test_run(coflux_mesh):
+        coflux_mesh.run(inspect.with_timeout("1h"), 21)
+    """
+    typed = "p value * 2\np coflux.now() == (time.sleep(0.05) or coflux.now())\ncontinue\n"
+    assert re.search(r"42\n.*True\n", assert_passes(project(tests), typed))
+
+
+def test_examples_of_the_manual(project, tmp_path):
+    module, *tests = re.findall(r"^```python.*?\n(.*?)^```", PAGE.read_text(), re.M | re.S)
+    (tmp_path / "shop.py").write_text(module)
+    count = sum(block.count("def test_") for block in tests)
+    assert f"{count} passed" in assert_passes(project("\n".join(tests)))
