@@ -60,7 +60,8 @@ func lossReason(r *state.Result) string {
 	return r.Reason
 }
 
-// progressed reports whether a step that e called has completed with a value since e was created.
+// progressed reports whether a step that e called has completed with a value since e was created,
+// or a run ahead of it in the queue of a variable has committed.
 func (d *decision) progressed(e *state.Execution) bool {
 	succeeded := func(id state.ExecutionID) bool {
 		last := Last(&d.View, id)
@@ -76,7 +77,7 @@ func (d *decision) progressed(e *state.Execution) bool {
 			return true
 		}
 	}
-	return false
+	return d.queueAdvanced(e)
 }
 
 // durableKey returns the key of a call in a durable run. It covers the calling step, its

@@ -70,6 +70,15 @@ func (d *decision) locksOf(e *state.Execution) (locks []*state.VariableLock) {
 	return locks
 }
 
+// queueAdvanced reports whether a variable that e holds or waits for has changed since e was
+// created. A long queue can outlast several node losses that its waiters did not cause.
+func (d *decision) queueAdvanced(e *state.Execution) bool {
+	return e.Step == 1 && slices.ContainsFunc(d.locksOf(e), func(lock *state.VariableLock) bool {
+		x := d.Variable(lock.Workspace, lock.Name)
+		return x != nil && x.SetAt >= e.CreatedAt
+	})
+}
+
 // LockPending reports whether the handle is that of a lock that another run holds.
 func LockPending(v *state.View, handle string) bool {
 	lock := v.VariableLockByHandle(handle)

@@ -81,6 +81,15 @@ func (r *variableRig) rerun(e string) string {
 	return r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.w, Step: r.execution(e).ID().StepID().String()}).ExecutionID
 }
 
+// callWorkflow makes a call that becomes a run, and returns the root of that run.
+func (r *variableRig) callWorkflow(caller string) string {
+	r.Helper()
+	r.number++
+	c := call("S1", caller, r.number)
+	c.Target, c.Type = "flow", state.TypeWorkflow
+	return r.execution(r.ok(c).ExecutionID).Result.Link
+}
+
 func secondAttempt(e string) string { return strings.TrimSuffix(e, ":1") + ":2" }
 
 func TestOnlySuccessCommitsVariables(t *testing.T) {
@@ -212,28 +221,50 @@ func TestSuspendedRunKeepsItsPlaceInTheQueue(t *testing.T) {
 	r.wantAnswer(r.read(e, "a"), "1")
 }
 
+func TestLossesInAnAdvancingQueueDoNotFailARun(t *testing.T) {
+	t.Parallel()
+	r := newVariableRig(t)
+	var ahead []string
+	for range 2*maxLosses + 1 {
+		ahead = append(ahead, r.start(state.Options{}))
+		r.ok(r.read(ahead[len(ahead)-1], "a"))
+	}
+	e := r.start(state.Options{Durable: true})
+	lose := func() {
+		r.wantAnswer(r.read(e, "a"), "wait")
+		r.now++
+		r.ok(failed("S1", e, state.ResultAbandoned))
+		e = r.store.View().LatestAttempt(r.execution(e).ID().StepID()).ID().String()
+	}
+	for _, holder := range ahead[:2*maxLosses] {
+		r.ok(r.write(holder, "a", "1"))
+		r.ok(valueOf("S1", holder, "0"))
+		lose()
+	}
+	for range maxLosses {
+		lose()
+	}
+	if got := r.result(e); got != "error" {
+		t.Errorf("after %d losses in a queue that stands still, the result is %s", maxLosses, got)
+	}
+}
+
 func TestVariableDeadlocksAreRefused(t *testing.T) {
 	t.Parallel()
 	r := newVariableRig(t)
-	callWorkflow := func(caller string) string {
-		r.number++
-		c := call("S1", caller, r.number)
-		c.Target, c.Type = "flow", state.TypeWorkflow
-		return r.execution(r.ok(c).ExecutionID).Result.Link
-	}
 	x, y, z := r.start(state.Options{}), r.start(state.Options{}), r.start(state.Options{})
 	r.ok(r.read(x, "a"))
 	r.ok(r.read(y, "b"))
 	r.ok(r.read(z, "c"))
-	r.wantRefusal(r.read(callWorkflow(callWorkflow(x)), "a"), "has called this workflow")
-	r.wantAnswer(r.read(callWorkflow(x), "b"), "wait")
+	r.wantRefusal(r.read(r.callWorkflow(r.callWorkflow(x)), "a"), "has called this workflow")
+	r.wantAnswer(r.read(r.callWorkflow(x), "b"), "wait")
 	r.wantAnswer(r.read(y, "c"), "wait")
 	r.wantRefusal(r.read(z, "a"), "would deadlock")
-	r.wantRefusal(r.read(callWorkflow(y), "c"), "has called this workflow") // its caller is ahead in the queue
+	r.wantRefusal(r.read(r.callWorkflow(y), "c"), "has called this workflow") // its caller is ahead in the queue
 
 	parent := r.start(state.Options{})
 	for range 3 {
-		r.wantAnswer(r.read(callWorkflow(parent), "a"), "wait")
+		r.wantAnswer(r.read(r.callWorkflow(parent), "a"), "wait")
 	}
 	r.wantAnswer(r.read(parent, "a"), "wait") // behind its own calls
 }

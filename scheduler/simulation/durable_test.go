@@ -83,7 +83,7 @@ func (o *oracle) madeProgress(e *oracleExec) bool {
 			return true
 		}
 	}
-	return false
+	return o.queueAdvanced(e)
 }
 
 // firstAttempt returns the first attempt in the chain that leads to an execution.

@@ -33,6 +33,8 @@ type simExecution struct {
 	inputUser           inputUser
 	assetUser           assetUser
 	checkpointRNG       *rand.Rand // random source for checkpoints
+	variableRNG         *rand.Rand // random source for variables
+	variableRequests    int64
 }
 
 func newSimExecution(a *simAgent, id string) *simExecution {
@@ -44,6 +46,7 @@ func newSimExecution(a *simAgent, id string) *simExecution {
 	b.assetUser = assetUser{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(2000+e.Attempt))), remaining: 2}
 	b.checkpointRNG = rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(3000+e.Attempt)))
 	b.inputUser = inputUser{rng: rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(1000+e.Attempt))), remaining: 2}
+	b.variableRNG = rand.New(rand.NewPCG(binary.BigEndian.Uint64(arguments[1:]), uint64(5000+e.Attempt)))
 	if b.depth > 0 && (e.Attempt <= 3 || b.durable && e.Attempt <= 6) { // a history must terminate
 		b.callsLeft = b.rng.IntN(3) + int(b.depth/3)
 	}
@@ -69,6 +72,7 @@ func (b *simExecution) run() {
 				return
 			}
 		case b.maybeSaveCheckpoints():
+		case b.maybeUseVariable():
 		case b.maybeUseAssets():
 		case !b.maybeUseInputs():
 			b.next()

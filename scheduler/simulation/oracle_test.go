@@ -35,6 +35,7 @@ type oracle struct {
 	rates      simRates
 	// checkpoints holds the checkpoints of each step and workspace, by name; "" means reset.
 	checkpoints map[string]map[string]string
+	variables   oracleVariables
 }
 
 type oracleKey struct {
@@ -103,7 +104,7 @@ type oracleExec struct {
 func newOracle() *oracle {
 	return &oracle{execs: map[string]*oracleExec{}, sessions: map[string]*oracleSession{}, workspaces: map[string]*oracleWorkspace{}, byULID: map[string]string{},
 		byKey: map[string]oracleKey{}, runs: map[string]int{}, runTags: map[string]state.Tags{}, runMemo: map[string]bool{}, runDurable: map[string]bool{}, inputs: map[string]*oracleInput{}, rates: simRates{},
-		checkpoints: map[string]map[string]string{}, overtaken: map[string]map[string]int{}}
+		checkpoints: map[string]map[string]string{}, overtaken: map[string]map[string]int{}, variables: newOracleVariables()}
 }
 
 // resultText formats a result for comparison.
@@ -148,11 +149,12 @@ func (o *oracle) check(t *turn, v *state.View) error {
 		if err := o.request(r, reply, t.now); err != nil {
 			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
 		}
+		o.releaseVariables()
 	}
 	if err := o.compare(t, v); err != nil {
 		return err // further checks need the model to match
 	}
-	return errors.Join(o.checkPlacement(t, v), o.checkReasons(v), o.compareInputs(t, v), o.compareAssets(v), o.compareCheckpoints(v))
+	return errors.Join(o.checkPlacement(t, v), o.checkReasons(v), o.compareInputs(t, v), o.compareAssets(v), o.compareCheckpoints(v), o.compareVariables(v))
 }
 
 func (o *oracle) request(r scheduler.Request, reply scheduler.Reply, now int64) error {
@@ -182,6 +184,10 @@ func (o *oracle) request(r scheduler.Request, reply scheduler.Reply, now int64) 
 		return o.recordResponse(r.Input, r.RequestID, "value "+string(r.Value.Data), reply, now)
 	case *scheduler.DismissInput:
 		return o.recordResponse(r.Input, r.RequestID, "dismissed", reply, now)
+	case *scheduler.ReadVariable:
+		return o.useVariable(r.Session, r.Execution, r.Name, r.Number, r.Peek, "", reply)
+	case *scheduler.WriteVariable:
+		return o.useVariable(r.Session, r.Execution, r.Name, r.Number, false, string(r.Value.Data), reply)
 	case *scheduler.AddDependency:
 		return o.recordDependency(r, reply)
 	case *scheduler.OpenSession:
