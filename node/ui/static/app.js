@@ -13,6 +13,7 @@ import { Run } from "./pages/run.js";
 import { Runs } from "./pages/runs.js";
 import { Schedules } from "./pages/schedules.js";
 import { Settings } from "./pages/settings.js";
+import { State } from "./pages/state.js";
 import { Triggers } from "./pages/triggers.js";
 import { Workflows } from "./pages/workflows.js";
 import { route } from "./router.js";
@@ -33,6 +34,7 @@ const pages = [
   { name: "run", parent: "runs", page: Run },
   { name: "compare", parent: "runs", page: Compare },
   { name: "days", parent: "workflows", description: "The last 30 days", page: Days },
+  { name: "state", parent: "workflows", description: "State between runs", page: State },
   {
     name: "triggers",
     parent: "schedules",

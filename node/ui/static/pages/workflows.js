@@ -40,7 +40,10 @@ function List({ workspace }) {
     <div class="page">
       <div class="top">
         <h1>Workflows</h1>
-        <a class="button" href=${href("days")}>The last 30 days</a>
+        <span class="buttons">
+          <a class="button" href=${href("state")}>State</a>${" "}
+          <a class="button" href=${href("days")}>The last 30 days</a>
+        </span>
       </div>
       ${problem && html`<p class="problem">${problem}</p>`}
       ${

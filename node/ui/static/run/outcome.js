@@ -9,6 +9,7 @@ import { href } from "../router.js";
 import { html } from "../view.js";
 import { outcome } from "./details.js";
 import { RerunSteps } from "./rerun-steps.js";
+import { StateWait } from "./state-wait.js";
 import { Items } from "./streams.js";
 import { Assets, Images, Value, errorText, shortFile } from "./value.js";
 
@@ -51,6 +52,9 @@ function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
         onSelectStep=${onSelectStep}
       />
     `;
+  }
+  if (!step.finished && now.value - model.lastActivityAt >= 2000) {
+    return html`<${StateWait} workspace=${workspace} run=${run} />`;
   }
   if (!step.finished || !root) return null;
   return html`<${Result} workspace=${workspace} last=${Object.values(root.executions).at(-1)} />`;

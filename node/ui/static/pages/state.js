@@ -1,0 +1,206 @@
+// The state view: the values that workflows keep between runs, their locks and their history.
+
+import { errorMessage, postIdempotent, topic } from "../api.js";
+import { count, escapeInvisible, timestamp } from "../format.js";
+import { useLive } from "../live.js";
+import { useDeniedReason } from "../permissions.js";
+import { href } from "../router.js";
+import { Value } from "../run/value.js";
+import { html, useState } from "../view.js";
+
+const MAX_STATES = 200; // the filter finds the rest
+
+export function State({ workspace, parts: [name] }) {
+  return name
+    ? html`<${Details} workspace=${workspace} name=${name} />`
+    : html`<${List} workspace=${workspace} />`;
+}
+
+function List({ workspace }) {
+  const { value, problem } = useLive(topic("workspaces", workspace, "state"), 3000);
+  const [filter, setFilter] = useState("");
+  const all = Object.entries(value ?? {}).sort(([a], [b]) => a.localeCompare(b));
+  const rows = all.filter(([name]) => name.toLowerCase().includes(filter.toLowerCase()));
+  return html`
+    <div class="page settings">
+      <div class="top">
+        <h1>State</h1>
+        ${
+          all.length > 10 &&
+          html`
+            <input
+              type="search"
+              aria-label="Filter by name"
+              placeholder="Filter"
+              value=${filter}
+              onInput=${(event) => setFilter(event.target.value)}
+            />
+          `
+        }
+      </div>
+      ${problem && html`<p class="problem">${problem}</p>`}
+      ${
+        value &&
+        all.length === 0 &&
+        html`
+          <p>
+            No workflow has stored state. To keep a value between runs:${" "}
+            <code>coflux.State("last_id", default=0)</code>
+          </p>
+          <p><a href="docs/state">More about state</a></p>
+        `
+      }
+      <${Table}
+        headings=${["Name", "Value", "Changed", "Lock"]}
+        rows=${rows
+          .slice(0, MAX_STATES)
+          .map(([name, state]) => [
+            html`<a href=${href("state", [name])}>${name}</a>`,
+            state.current
+              ? html`<code>${escapeInvisible(state.current.preview)}</code>`
+              : "no value",
+            state.current && html`<${Change} workspace=${workspace} version=${state.current} />`,
+            html`<${Lock} state=${state} />`,
+          ])}
+      />
+      ${
+        rows.length > MAX_STATES &&
+        html`<p class="quiet">${count(rows.length - MAX_STATES, "more name")}: use the filter.</p>`
+      }
+    </div>
+  `;
+}
+
+function Details({ workspace, name }) {
+  const path = topic("workspaces", workspace, "state", name);
+  const { value: state, problem, refresh } = useLive(path, 3000);
+  const current = state?.current;
+  return html`
+    <div class="page settings">
+      <div class="top">
+        <h1>${name}</h1>
+        <a class="button" href=${href("state")}>All state</a>
+      </div>
+      ${problem && html`<p class="problem">${problem}</p>`}
+      ${
+        state &&
+        html`
+          <section>
+            ${
+              current
+                ? html`
+                  <${Value}
+                    key=${`${current.workspaceId}/${current.version}`}
+                    value=${current.content.value}
+                    eager
+                  />
+                  <p>Changed ${html`<${Change} workspace=${workspace} version=${current} />`}</p>
+                `
+                : html`<p>There is no value, so workflows get the default from their code.</p>`
+            }
+            <p><${Lock} state=${state} /></p>
+          </section>
+          <${Editor}
+            workspace=${workspace}
+            name=${name}
+            deletable=${current?.workspaceId === workspace}
+            done=${refresh}
+          />
+          ${state.history && html`<h2>History</h2>`}
+          <${Table}
+            headings=${["Version", "Value", "Changed"]}
+            rows=${(state.history ?? []).map((version) => [
+              version.version,
+              version.deleted ? "deleted" : html`<code>${escapeInvisible(version.preview)}</code>`,
+              html`<${Change} workspace=${workspace} version=${version} />`,
+            ])}
+          />
+        `
+      }
+    </div>
+  `;
+}
+
+function Editor({ workspace, name, deletable, done }) {
+  const [text, setText] = useState("");
+  const [problem, setProblem] = useState("");
+  const denied = useDeniedReason("operate");
+  const target = JSON.stringify({ workspaceId: workspace, name });
+  const send = (path, body) => {
+    setProblem("");
+    postIdempotent(path, body).then(
+      () => {
+        setText("");
+        done();
+      },
+      (error) => setProblem(errorMessage(error)),
+    );
+  };
+  const set = (event) => {
+    event.preventDefault();
+    try {
+      JSON.parse(text);
+    } catch {
+      setProblem('The value is not valid JSON. Put a string in double quotes: "2026-01-31".');
+      return;
+    }
+    send("/api/set_state", `${target.slice(0, -1)},"value":${text}}`); // keeps numbers exact
+  };
+  const remove = () => {
+    if (confirm(`Delete the value of ${name}?`)) send("/api/delete_state", target);
+  };
+  return html`
+    <section>
+      <form class="state-editor" onSubmit=${set}>
+        <input
+          aria-label="New value as JSON"
+          placeholder="New value as JSON"
+          value=${text}
+          onInput=${(event) => setText(event.target.value)}
+        />${" "}
+        <button disabled=${denied !== ""} title=${denied}>Set</button>${" "}
+        <button type="button" disabled=${denied !== "" || !deletable} title=${denied} onClick=${remove}>
+          Delete
+        </button>
+      </form>
+      ${problem && html`<p class="problem" role="alert">${problem}</p>`}
+    </section>
+  `;
+}
+
+function Change({ workspace, version: { workspaceId, setAt, runId, workflow, setBy } }) {
+  const author = runId
+    ? html`<a href=${href("run", [runId])}>${workflow} (${runId})</a>`
+    : (setBy ?? "a user");
+  return html`${timestamp(setAt)} by ${author}${workspaceId !== workspace && " in a base workspace"}`;
+}
+
+function Lock({ state: { lockedBy, waiting } }) {
+  if (!lockedBy) return html`<span class="quiet">Not locked</span>`;
+  return html`
+    Locked by <a href=${href("run", [lockedBy])}>${lockedBy}</a>${waiting > 0 && `, ${count(waiting, "run")} waiting`}
+  `;
+}
+
+function Table({ headings, rows }) {
+  if (rows.length === 0) return null;
+  return html`
+    <div class="wide">
+      <table>
+        <thead>
+          <tr>${headings.map((heading) => html`<th key=${heading}>${heading}</th>`)}</tr>
+        </thead>
+        <tbody>
+          ${rows.map(
+            ([first, ...cells], i) => html`
+              <tr key=${i}>
+                <th scope="row">${first}</th>
+                ${cells.map((cell) => html`<td>${cell}</td>`)}
+              </tr>
+            `,
+          )}
+        </tbody>
+      </table>
+    </div>
+  `;
+}

@@ -1,0 +1,22 @@
+// Explains that a run, or a workflow that it has called, is waiting for the lock of a state.
+
+import { useLive } from "../live.js";
+import { href } from "../router.js";
+import { html } from "../view.js";
+
+export function StateWait({ workspace, run }) {
+  const path = `/api/why?${new URLSearchParams({ workspaceId: workspace, runId: run })}`;
+  const cause = useLive(path, 5000).value?.causes.find((c) => c.kind === "state");
+  if (!cause) return null;
+  return html`
+    <div class="answer waiting">
+      <div>
+        <h2>Waiting for another run</h2>
+        <p>${cause.sentence.replace(/^\S+:\d+ \S+\//, "")}</p>
+      </div>
+      <span class="buttons">
+        <a class="button" href=${href("state")}>State</a>
+      </span>
+    </div>
+  `;
+}
