@@ -111,6 +111,11 @@ var fakeTopics = map[string]string{
  "api":{"limit":2,"rate":"10/m","declared":[{"module":"shop","target":"call","limit":null,"rate":"20/m"}],"set":{"limit":null,"rate":"10/m","setAt":1795417523552,"setBy":null},"running":[],"waiting":3},
  "customer:{id}":{"limit":1,"declared":[{"module":"shop","target":"bill","limit":1}],"set":null,"running":[],"waiting":0},"old":{"limit":null,"declared":[],"set":null,"running":[],"waiting":0}}`,
 	"secrets": `{"DB_URL":{"workspaceId":"W1","setAt":1795417523552,"setBy":"joe"},"API_KEY":{"workspaceId":"W3","setAt":1795417523552,"setBy":null,"locked":true}}`,
+	"state": `{"cursor":{"current":{"workspaceId":"W1","version":3,"preview":"{\"page\": 3}","setAt":1795417523552,"runId":"Rgood","workflow":"shop/load"},"lockedBy":null,"waiting":0},
+ "pending":{"current":null,"lockedBy":"Rwait","waiting":2}}`,
+	"state/cursor": `{"current":{"content":{"value":{"type":"raw","data":{"type":"dict","items":["page",3]},"references":[]}}},"history":[
+ {"version":3,"preview":"{\"page\": 3}","setAt":1795417523552,"runId":"Rgood","workflow":"shop/load"},{"version":2,"deleted":true,"setAt":1795417500000,"setBy":"joe"}]}`,
+	"state/pending": `{"current":null,"lockedBy":"Rwait","waiting":2}`,
 	"schedules": `{"nightly":{"module":"example1.repo","target":"my_workflow","arguments":[{"type":"raw","data":"Joe","references":[]}],"requires":{"node":["id1"]},"cron":"0 2 * * *","every":null,"timezone":"Europe/Berlin","overlap":"skip","catchUp":3600000,"jitter":0,"declared":false,"paused":false,"reason":null,"next":1795417200000,"waiting":[1795330800000],"past":[{"at":1795071600000,"before":1795244400000,"runId":null,"skipped":"missed"},{"at":1795244400000,"runId":"Rgood","skipped":null,"status":"completed"}]},
  "example1.repo/poll":{"module":"example1.repo","target":"poll","arguments":[],"requires":{},"cron":null,"every":900000,"timezone":"UTC","overlap":"queue","catchUp":"all","jitter":0,"declared":true,"paused":true,"reason":null,"next":null,"waiting":[],"past":[{"at":1795244400000,"runId":null,"skipped":"the previous run had not finished"}],
   "stranded":{"runId":"Rwait","reason":"no node that serves the workflow example1.repo/poll provides licens:true; there is licence:true"}}}`,
@@ -249,7 +254,7 @@ func newFakeNode() *fakeNode {
 	})
 	for _, path := range []string{"update_workspace", "pause_workspace", "resume_workspace", "archive_workspace", "rerun_step",
 		"register_manifests", "archive_module", "remove_deployment", "set_secret", "delete_secret", "revoke_token", "set_concurrency", "clear_concurrency", "forget_memory",
-		"create_schedule", "update_schedule", "pause_schedule", "resume_schedule", "delete_schedule"} {
+		"set_state", "delete_state", "create_schedule", "update_schedule", "pause_schedule", "resume_schedule", "delete_schedule"} {
 		mux.HandleFunc("POST /api/"+path, n.recordChange)
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { refuse(w, 404, `{"error":"not_found","message":""}`) })

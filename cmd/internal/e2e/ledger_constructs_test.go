@@ -40,6 +40,7 @@ func constructs() []construct {
 		{"task", nestable, scope.nestedTask},
 		{"concurrent tasks", nestable, scope.concurrentTasks},
 		{"child workflow", nestable, scope.childWorkflow},
+		{"state", current | onlyOnce, scope.incrementState},
 	}
 }
 
@@ -349,4 +350,20 @@ func (s scope) concurrentTasks() {
 		s.emit(`assert [handle.result() for handle in $_both] == ["$_a", "$_b"]`)
 	}
 	s.point()
+}
+
+// incrementState branches on a state, and then changes it in a child workflow, so that a replay
+// would take the other branch if it read the state again. The increment must count once.
+func (s scope) incrementState() {
+	const declaration = `$_state = coflux.State(state_name(ledger, "$"), default=0)`
+	child := s.function("$_child", s.workflowDecorator(), false)
+	child.emit(declaration + "\n$_state.set($_state.get() + 1)")
+	child.point()
+	child.effect("$", "$_state.get()")
+	child.emit("return $_state.get()")
+	s.emit(declaration)
+	s.branch("$_state.peek() == 0")
+	s.emit("assert %s == 1", s.call("$_child"))
+	s.point()
+	s.emit("assert $_state.peek() == 1")
 }

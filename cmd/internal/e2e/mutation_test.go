@@ -54,6 +54,7 @@ var mutations = []struct {
 	{"wait_for", mutation.Bug{"a timer is not recorded", "", sdkDir + "_durable/_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'timer':\n"}},
 	{"caught error", mutation.Bug{"a failure is not replayed", "", "scheduler/replay.go", "next.ReplaysFrom = cmp.Or(e.ReplaysFrom, e.Attempt)", "next.ReplaysFrom = 0 * cmp.Or(e.ReplaysFrom, e.Attempt)"}},
 	{"now", mutation.Bug{"the time is not replayed", "", sdkDir + "_durable/_history.py", `self._replay("now", "") or `, ""}},
+	{"state", mutation.Bug{"a peek is not replayed", "", sdkDir + "_state.py", `"replays": recorded or 0`, `"replays": 0`}},
 	{"sleep", mutation.Bug{"a sleep restarts on replay", "", sdkDir + "_durable/_history.py", `if observation := self._replay("sleep", key):`, "if observation := None:"}},
 	{"checkpointed while", mutation.Bug{"a checkpoint does not complete an iteration", "", sdkDir + "_durable/_iterations.py", "events, self._expiring = self._expiring + self._take(frame, block, indexed), []", "events = []"}},
 }

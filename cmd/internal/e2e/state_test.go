@@ -171,6 +171,99 @@ func TestStateValues(t *testing.T) {
 	}
 }
 
+// 'coflux fix' sees what the run has read, and changes nothing in the mesh.
+func TestStateUnderFix(t *testing.T) {
+	t.Parallel()
+	m := startStateMesh(t, 1)
+	n := m.nodes[0]
+	n.expectCLI("^Set", "state", "set", "cursor", `{"page": 3, "since": "2026-01-31T00:00:00"}`)
+	n.expectOutcome(n.startCounter("grow", "100000"), "100000")
+	run := n.startCounter("report")
+	n.expectOutcome(run, "only on the node")
+	n.expectCLI("^Deleted", "state", "delete", "cursor")
+	n.expectCLI(`report returned \[4, 2026, 100000\]`, "fix", run, "--dir", m.code)
+	n.expectFailure("has no value", "state", "get", "cursor")
+}
+
+// Values, their history and the protection against reruns survive archiving and a restore.
+func TestStateInBackups(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	m := startStateMesh(t, 1, "--archive-after", "1s")
+	n := m.nodes[0]
+	outdated := n.startCounter("fails_once", "a")
+	n.expectOutcome(outdated, "failed with 1")
+	committed := n.startCounter("increment")
+	n.expectOutcome(committed, "^1$")
+	n.expectOutcome(n.startCounter("grow", "100000"), "100000")
+	await(t, waitTimeout, func() string {
+		if m.packedRuns(n) < 3 {
+			return "the runs are not archived"
+		}
+		return ""
+	})
+	// No run refers to the blobs of these values.
+	for _, letter := range []string{"a", "b"} {
+		n.expectCLI("^Set", "state", "set", "text", "--string", strings.Repeat(letter, 50_000))
+	}
+	backup := filepath.Join(t.TempDir(), "state.backup")
+	n.expectCLI("^Saved", "backup", "save", backup)
+	n.hardKill()
+
+	restored := newStateMesh(t)
+	n.expectCLI("^Restored", "backup", "restore", backup, "--data-dir", filepath.Join(restored.dir, "n1"))
+	n = restored.add("--repo", "counters")
+	restored.ready()
+	n.expectCLI("^Resumed", "resume")
+	n.expectOutcome(n.startCounter("grow", "1"), `^\[100001,100001\]$`)
+	n.expectFailure("changed by run "+committed, "runs", "rerun", outdated)
+	n.expectFailure("already committed", "runs", "rerun", committed)
+	for i, version := range document[client.State](n, "state", "history", "text").History {
+		n.expectCLI(`^"`+[]string{"b", "a"}[i]+`+"$`, "blobs", "get", decode[client.Value](t, string(version.Content.Value)).Key)
+	}
+	n.expectCLI(`^"b+"\n$`, "state", "get", "text")
+}
+
+func TestStateInWebUI(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	m := startStateMesh(t, 1)
+	n := m.nodes[0]
+	first := n.startCounter("increment")
+	n.expectOutcome(first, "^1$")
+	holder := n.startCounter("increment", "open")
+	n.awaitOutput(holder, "state", "list")
+	waiter := n.startCounter("increment")
+
+	page := openTab(t, "http://"+n.host()+"/")
+	page.call("Runtime.enable", nil)
+	page.shows("increment")
+	page.eval(`location.hash = "#/run/` + waiter + `"`)
+	page.shows("is waiting for state count")
+	page.eval(`location.hash = "#/state"`)
+	page.shows("counters/increment ("+first+")", "Locked by "+holder+", 1 run waiting")
+	page.eval(`document.querySelector("tbody th a").click()`)
+	page.shows("History")
+	set := func(text string) {
+		page.eval(`(() => { const input = document.querySelector(".page form input"); input.value = ` + strconv.Quote(text) + `; input.dispatchEvent(new Event("input")); })()`)
+		page.eval(`new Promise((resolve) => setTimeout(resolve)).then(() => document.querySelector(".page form button").click())`)
+	}
+	set("7")
+	page.shows("is locked by run " + holder)
+	m.openGate("open")
+	page.shows("Not locked", "counters/increment ("+waiter+")")
+	set("seven")
+	page.shows("not valid JSON")
+	set("12345678901234567890")
+	page.shows("by a user")
+	n.expectCLI("^12345678901234567890\n$", "state", "get", "count")
+	page.eval(`window.confirm = () => true; document.querySelector(".page form button[type=button]").click()`)
+	page.shows("There is no value", "deleted")
+	if len(page.scriptErrors) > 0 {
+		t.Errorf("script errors: %s", strings.Join(page.scriptErrors, "\n"))
+	}
+}
+
 // TestStateUnderLeaderKills runs 50 increments at once, and kills the leader three times while they
 // are in progress. Each number is returned exactly once.
 func TestStateUnderLeaderKills(t *testing.T) {
@@ -202,8 +295,11 @@ func TestStateUnderLeaderKills(t *testing.T) {
 	var got []int
 	for _, run := range runs {
 		r, err := awaitResult(t.Context(), m.nodes[0], m.workspace, run, 4*waitTimeout)
-		if err != nil || r.Value == nil {
-			t.Fatalf("run %s ended with %+v: %v", run, r, err)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Value == nil {
+			t.Fatalf("run %s ended with %s", run, r.Raw)
 		}
 		number, _ := strconv.Atoi(string(r.Value.Data))
 		got = append(got, number)

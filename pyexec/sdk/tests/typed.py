@@ -50,6 +50,8 @@ def remote(x: float) -> bool: ...  # type: ignore[empty-body]
 
 page = cf.Checkpoint("page", default=1)
 seen: cf.Checkpoint[set[str]] = cf.Checkpoint("seen", default=set())
+last_id = cf.State("last_id", default=0)
+owner = cf.State[str | None]("owner")
 
 
 class Answer:
@@ -97,6 +99,9 @@ def check(model: type[cf.ModelSchema]) -> None:
     assert_type(page.update(lambda n: n + 1), int)
     assert_type(seen.get(), set[str])
     page.set("x")  # type: ignore[arg-type]
+    assert_type(last_id.get(), int)
+    assert_type(owner.peek(), str | None)
+    last_id.set("x")  # type: ignore[arg-type]
     cf.Client().submit(remote, "x")  # type: ignore[call-overload]
     add("x")  # type: ignore[arg-type]
     untyped("x")  # type: ignore[arg-type]

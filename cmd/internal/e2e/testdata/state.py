@@ -152,3 +152,12 @@ def grow(size):
     old = large.get()
     large.set({"text": old["text"] + "x" * size, "bytes": old["bytes"] + b"x" * size})
     return [len(part) for part in large.get().values()]
+
+
+@workflow
+def report():
+    current = cursor.get()
+    cursor.set(Cursor(current.page + 1, current.since))
+    size = len(State("large").peek()["bytes"])
+    assert "COFLUX_BOOT" not in os.environ, "it fails only on the node"
+    return [cursor.get().page, current.since.year, size]

@@ -7,6 +7,7 @@ on the load of the machine.
 """
 
 import fcntl
+import hashlib
 import os
 import signal
 import time
@@ -47,6 +48,11 @@ def started(pid: int) -> str:
 def note_process(ledger: str, kind: str, name: str) -> None:
     node = os.environ["COFLUX_BOOT"].partition("/")[0]
     note(ledger, kind, name, os.getpid(), started(os.getpid()), node)
+
+
+def state_name(ledger: str, name: str) -> str:
+    """Returns the name of a state that only this ledger's run uses."""
+    return f"{name}-{hashlib.sha256(ledger.encode()).hexdigest()}"
 
 
 def interrupted(ledger: str) -> bool:
