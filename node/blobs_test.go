@@ -299,3 +299,36 @@ func TestUnavailableStoreBlocksNothing(t *testing.T) {
 		t.Errorf("an unreachable blob is reported as missing: %v", err)
 	}
 }
+
+// The blob of a state is kept while the value or its history refers to it.
+func TestStateKeepsItsBlobs(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "a", func(*Config) {})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	decide := func(r scheduler.Request) scheduler.Answer {
+		t.Helper()
+		reply, err := decideWithRetry(ctx, n, r)
+		if err != nil || reply.Err != nil {
+			t.Fatal(err, reply.Err)
+		}
+		return reply.Answer
+	}
+	workspace := decide(&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}).WorkspaceID
+	key, size, err := n.blobs.Put(ctx, bytes.NewReader([]byte(`"a large value"`)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	decide(&scheduler.SetVariable{Workspace: workspace, Name: "a", Value: state.Value{BlobKey: key, Size: size}})
+	const versions = 20
+	for changes := range versions + 1 {
+		n.local.Age(blob.Lease)
+		if _, err := n.blobJobs.CollectOnce(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if has, err := n.local.Has(ctx, key); has != (changes < versions) || err != nil {
+			t.Fatalf("after %d further changes, the blob exists: %t, %v", changes, has, err)
+		}
+		decide(&scheduler.SetVariable{Workspace: workspace, Name: "a", Value: state.Value{Data: []byte("1")}})
+	}
+}

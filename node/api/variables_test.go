@@ -1,0 +1,79 @@
+package api
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+func fetchState[T any](t *testing.T, s *Server, workspace, path string) (doc T) {
+	t.Helper()
+	w := doRequest(s, "GET", "/topics/workspaces/"+workspace+path, "")
+	if err := json.Unmarshal(w.Body.Bytes(), &doc); err != nil || w.Code != http.StatusOK {
+		t.Fatalf("%s: %d %s", path, w.Code, w.Body)
+	}
+	return doc
+}
+
+func TestStateDocuments(t *testing.T) {
+	t.Parallel()
+	s, w := newMemoryNode(t).server(nil)
+	derived := mustCreateWorkspace(t, s, `{"name":"derived","baseId":"`+w+`"}`)
+	mustChange(t, s, "set_state", `{"workspaceId":"`+w+`","name":"größe:1","value":{"page":12345678901234567890}}`)
+	mustChange(t, s, "set_state", `{"workspaceId":"`+derived+`","name":"größe:1","value":null}`)
+	if own := fetchState[apitype.State](t, s, derived, "/state/größe:1").Current; own.WorkspaceID != derived || own.Preview != "null" {
+		t.Errorf("the derived workspace has %+v, want its own null", own)
+	}
+	mustChange(t, s, "delete_state", `{"workspaceId":"`+derived+`","name":"größe:1"}`)
+	doc := fetchState[apitype.State](t, s, derived, "/state/größe:1")
+	if doc.Current.WorkspaceID != w || !strings.Contains(string(doc.Current.Content.Value), `["page",12345678901234567890]`) {
+		t.Errorf("the derived workspace has %+v, want the value of its base", doc.Current)
+	}
+	if len(doc.History) != 2 || !doc.History[0].Deleted || doc.History[1].Version != 1 {
+		t.Errorf("the history is %+v", doc.History)
+	}
+	list := fetchState[map[string]apitype.State](t, s, derived, "/state")
+	if len(list) != 1 || list["größe:1"].Current.Content != nil {
+		t.Errorf("the list is %+v, want one name without its content", list)
+	}
+	if unused := fetchState[apitype.State](t, s, w, "/state/unused"); unused.Current != nil {
+		t.Errorf("an unused name has %+v", unused.Current)
+	}
+	checkRefusal(t, doRequest(s, "POST", "/api/set_state", `{"workspaceId":"`+w+`","name":"a b","value":1}`), 400, "bad_request", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/delete_state", `{"workspaceId":"`+derived+`","name":"größe:1"}`), 404, "not_found", nil)
+}
+
+// Only a role that may run code can store a pickle. Changes are attributed and audited.
+func TestStateRolesAndAudit(t *testing.T) {
+	t.Parallel()
+	m := newMemoryNode(t)
+	open, w := m.server(nil)
+	log := openAudit(t)
+	s := m.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: log})
+	const pickle = `"pythonValue":"{\"data\":1,\"exact\":\"gARLAS4=\"}"`
+	for _, tt := range []struct {
+		role, value string
+		want        int
+	}{
+		{scheduler.RoleSubmit, `"value":1`, http.StatusForbidden},
+		{scheduler.RoleOperate, pickle, http.StatusForbidden},
+		{scheduler.RoleAdmin, pickle, http.StatusNoContent},
+		{scheduler.RoleOperate, `"value":1`, http.StatusNoContent},
+	} {
+		token, _ := m.token(tt.role, 0, "*")
+		if resp := doRequest(s, "POST", "/api/set_state", `{"workspaceId":"`+w+`","name":"count",`+tt.value+`}`, "Authorization", "Bearer "+token); resp.Code != tt.want {
+			t.Errorf("%s sets %s: %d %s, want %d", tt.role, tt.value, resp.Code, resp.Body, tt.want)
+		}
+	}
+	if history := fetchState[apitype.State](t, open, w, "/state/count").History; len(history) != 2 || history[0].SetBy == nil {
+		t.Errorf("the history is %+v, want two changes with their authors", history)
+	}
+	if lines := auditLines(t, log); !slices.ContainsFunc(lines, func(line string) bool { return strings.HasSuffix(line, "operate POST /api/set_state allowed count") }) {
+		t.Errorf("the audit log is %q", lines)
+	}
+}
