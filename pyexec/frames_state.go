@@ -19,6 +19,8 @@ type StateReply struct {
 	// Wait, if not empty, is the handle of a lock. The process waits for it and repeats the
 	// request.
 	Wait string `json:"wait,omitempty"`
+	// Suspend reports that the execution must wait without its process.
+	Suspend bool `json:"suspend,omitempty"`
 	// Value is the value that was read, or nil if there is none.
 	Value *Value `json:"value,omitempty"`
 	// FromClient reports that a client set the value, so the state's type determines its

@@ -11,6 +11,8 @@ type VariableAnswer struct {
 	// Wait, if not empty, is the handle of the lock. The request had no other effect, and must be
 	// made again once the handle is final.
 	Wait string `codec:"w,omitempty"`
+	// Suspend reports that the execution must wait without its process.
+	Suspend bool `codec:"s,omitempty"`
 	// Value and FromClient are as in state.VariableRead.
 	Value      *state.Value `codec:"v,omitempty"`
 	FromClient bool         `codec:"c,omitempty"`
@@ -50,7 +52,7 @@ func (r *ReadVariable) decide(d *decision) (Answer, error) {
 	case err != nil:
 		return Answer{}, err
 	case !held:
-		return Answer{Variable: &VariableAnswer{Wait: lock.Handle}}, nil
+		return d.waitFor(e, lock)
 	case lock.Write != nil && lock.Write.Attempt == e.Attempt:
 		return Answer{Variable: &VariableAnswer{Value: &lock.Write.Value}}, nil
 	}
@@ -83,7 +85,7 @@ func (r *WriteVariable) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	if !held {
-		return Answer{Variable: &VariableAnswer{Wait: lock.Handle}}, nil
+		return d.waitFor(e, lock)
 	}
 	if w := lock.Write; w != nil && w.Attempt == e.Attempt && w.Request >= r.Number {
 		return Answer{Variable: &VariableAnswer{}}, nil // a duplicate

@@ -137,6 +137,55 @@ func (d *decision) deadlock(ahead *state.VariableLock, via string) error {
 		"Use the states in the same order in every workflow", ahead.Name, other, via)
 }
 
+// waitFor returns the response that makes e wait for a lock. If its process would keep a run ahead
+// of it from resuming, a durable workflow releases the process, and any other is refused.
+func (d *decision) waitFor(e *state.Execution, lock *state.VariableLock) (Answer, error) {
+	ahead, limit := d.starvedByLimit(e, lock)
+	if ahead != nil && !d.Step(e.ID().StepID()).Durable {
+		return Answer{}, refuse(CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run uses up the concurrency limit '%s'. "+
+			"Remove the limit, because the lock already makes the runs take turns, or set durable=True", lock.Name, describeRun(&d.View, ahead.Run), limit)
+	}
+	return Answer{Variable: &VariableAnswer{Wait: lock.Handle, Suspend: ahead != nil}}, nil
+}
+
+// starvedByLimit returns a workflow that is ahead of e in a queue and has no process, together with
+// a limit of that workflow that e and others who wait for locks have used up. It returns nil if
+// there is none.
+func (d *decision) starvedByLimit(e *state.Execution, lock *state.VariableLock) (*state.Execution, string) {
+	hold := d.Hold(e)
+	if hold == nil || hold.Names == "" {
+		return nil, ""
+	}
+	waiters := map[string]int{} // by limit
+	for h := range d.Holds() {
+		id, _ := state.ParseExecutionID(h.Execution)
+		other := d.Execution(id)
+		if other == nil || other.Step != 1 || other.Result != nil || other.Workspace != e.Workspace {
+			continue
+		}
+		if slices.ContainsFunc(d.locksOf(other), func(l *state.VariableLock) bool { return LockPending(&d.View, l.Handle) }) {
+			for _, name := range h.Limits() {
+				waiters[name]++
+			}
+		}
+	}
+	limits := NewLimits(&d.View, d.now)
+	usedUp := slices.DeleteFunc(hold.Limits(), func(name string) bool { return waiters[name] < limits.Bound(e.Workspace, name).MaxConcurrency })
+	for ahead := range d.VariableQueue(lock.Workspace, lock.Name, 0) {
+		if ahead.Run == e.Run || len(usedUp) == 0 {
+			break
+		}
+		if root := rootOf(&d.View, ahead); root != nil && root.Session == "" {
+			for _, name := range limits.NamesFor(root) {
+				if slices.Contains(usedUp, name) {
+					return root, name
+				}
+			}
+		}
+	}
+	return nil, ""
+}
+
 // rootOf returns the latest attempt of the workflow that holds or waits for a lock.
 func rootOf(v *state.View, lock *state.VariableLock) *state.Execution {
 	latest := v.LatestAttempt(state.StepID{Run: lock.Run, Number: 1})
@@ -186,10 +235,19 @@ func (d *decision) settleVariables(e *state.Execution) {
 // warnOfUnfinishedCalls adds a warning to a workflow that commits a variable while one of its calls
 // may still fail.
 func (d *decision) warnOfUnfinishedCalls(e *state.Execution, name string) {
+	var calls []state.StepID
 	for s := range d.Children(e.ID()) {
-		if call := d.LatestAttempt(s.ID()); call != nil && Outcome(&d.View, call.ID()) == nil {
+		calls = append(calls, s.ID())
+	}
+	for h := range d.Hits(e.ID()) { // the calls that it has taken over from earlier attempts
+		if id, ok := state.ParseExecutionID(h.Execution); ok {
+			calls = append(calls, id.StepID())
+		}
+	}
+	for _, id := range calls {
+		if call := d.LatestAttempt(id); call != nil && Outcome(&d.View, call.ID()) == nil {
 			e.Warnings = append(slices.Clone(e.Warnings), fmt.Sprintf("%s returned and committed state %s while %s was still in progress. "+
-				"If that call fails, the state keeps its new value: wait for its result() before returning.", e.Target, name, s.Target))
+				"If that call fails, the state keeps its new value: wait for its result() before returning.", e.Target, name, call.Target))
 			return
 		}
 	}

@@ -269,6 +269,29 @@ func TestVariableDeadlocksAreRefused(t *testing.T) {
 	r.wantAnswer(r.read(parent, "a"), "wait") // behind its own calls
 }
 
+// A run that has the lock loses its permit between attempts, and a waiter must not keep it.
+func TestWaitersDoNotStarveTheHolderOfAPermit(t *testing.T) {
+	t.Parallel()
+	for _, durable := range []bool{false, true} {
+		r := &variableRig{rig: newRig(t)}
+		r.w = r.workspace()
+		r.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 8,
+			Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Limits: []state.DeclaredLimit{{Name: "flows", Max: 2}}}}})
+		r.ready("S1", r.w)
+		holder, first, second := r.start(state.Options{}), r.start(state.Options{}), r.start(state.Options{Durable: durable})
+		r.ok(r.read(holder, "a"))
+		r.wantAnswer(r.read(first, "a"), "wait")
+		r.ok(&Suspend{Session: "S1", Execution: holder, Delay: 1000})
+		r.drain()
+		r.wantAnswer(r.read(first, "a"), "wait") // the other permit is still in use for work
+		if !durable {
+			r.wantRefusal(r.read(second, "a"), "uses up the concurrency limit 'flows'")
+		} else if answer := r.ok(r.read(second, "a")).Variable; !answer.Suspend {
+			t.Errorf("a durable workflow got %+v, want it to release its process", answer)
+		}
+	}
+}
+
 func TestDerivedWorkspaceNeverWritesOrBlocksItsBase(t *testing.T) {
 	t.Parallel()
 	r := newVariableRig(t)

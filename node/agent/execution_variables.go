@@ -39,7 +39,7 @@ func (e *execution) stateReply(name string, p scheduler.Reply) (pyexec.StateRepl
 		return pyexec.StateReply{}, &pyexec.RequestError{Code: "state_error", Message: p.Err.Message}
 	}
 	answer := p.Answer.Variable
-	out := pyexec.StateReply{Wait: answer.Wait, FromClient: answer.FromClient, Read: answer.Read}
+	out := pyexec.StateReply{Wait: answer.Wait, Suspend: answer.Suspend, FromClient: answer.FromClient, Read: answer.Read}
 	if answer.Value != nil {
 		value, err := e.loadValue(e.ctx, answer.Value)
 		if err != nil {

@@ -111,10 +111,10 @@ func (o *oracle) useVariable(session, id, name string, number int64, peek bool, 
 	}
 	key, useKey := variableKey{e.workspace, name, ""}, variableKey{e.workspace, name, runOf(id)}
 	queue, use := o.variables.queues[key], o.variables.uses[useKey]
+	if len(queue) > 0 && queue[0] != use && reply.Err != nil && strings.Contains(reply.Err.Message, "deadlock") {
+		return nil // TestVariableWaitsEnd checks when
+	}
 	if !slices.Contains(queue, use) {
-		if len(queue) > 0 && reply.Err != nil && strings.Contains(reply.Err.Message, "deadlock") {
-			return nil // TestVariableWaitsEnd checks when
-		}
 		earlier := use
 		if use = (&oracleUse{exec: e}); earlier != nil && earlier.exec.recurrenceStart == e.recurrenceStart {
 			use.hasRead, use.read, use.committed = earlier.hasRead, earlier.read, earlier.committed

@@ -105,6 +105,20 @@ func TestStateLock(t *testing.T) {
 	n.expectCLI(`(?s)5 +\(deleted\) .*4 +4 .*`+runs[3]+` \(counters/increment\)`, "state", "history", "count")
 }
 
+// A waiter gives up the only permit, which the suspended holder of the lock needs to resume.
+func TestStateWithConcurrencyLimit(t *testing.T) {
+	t.Parallel()
+	m := startStateMesh(t, 1)
+	n := m.nodes[0]
+	holder := n.startCounter("limited", "open")
+	n.awaitOutput(holder, "state", "list")
+	waiter := n.startCounter("limited")
+	n.awaitOutput("1 waiting", "state", "list")
+	m.openGate("open")
+	n.expectOutcome(holder, "^1$")
+	n.expectOutcome(waiter, "^2$")
+}
+
 // An increment counts once, however its run is interrupted or rerun.
 func TestStateCountsOnce(t *testing.T) {
 	t.Parallel()

@@ -97,9 +97,10 @@ class State(Generic[T]):
             reply = self._request(context, params)
             if "wait" not in reply:
                 return reply
-            if not context.select(
-                [("lock", reply["wait"])], _context.suspense_timeout_ms.get(), True
-            ):
+            lock = [("lock", reply["wait"])]
+            if reply.get("suspend"):
+                context.suspend_until(lock)
+            elif not context.select(lock, _context.suspense_timeout_ms.get(), True):
                 raise TimeoutError("the wait ended without an outcome")
 
     def _request(self, context: Context, params: dict[str, object]) -> dict[str, Any]:

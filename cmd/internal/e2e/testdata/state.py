@@ -161,3 +161,11 @@ def report():
     size = len(State("large").peek()["bytes"])
     assert "COFLUX_BOOT" not in os.environ, "it fails only on the node"
     return [cursor.get().page, current.since.year, size]
+
+
+@workflow(durable=True, concurrency={"counters": 1})
+def limited(gate=""):
+    count.set(count.get() + 1)
+    with coflux.suspense(0):
+        add_one(0, gate)
+    return count.get()
