@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// incrementer simulates a workflow that increments variables, and calls other workflows, in a random
-// order. It waits for its calls before it returns.
+// incrementer simulates a workflow that increments variables, and calls other workflows, in a
+// random order. It waits for its calls before it returns.
 type incrementer struct {
 	id        string
 	steps     int

@@ -25,9 +25,9 @@ const stateGetHelp = `Prints the committed value of a coflux.State as JSON, with
 the state has no value, in which case workflows get the default from their code. 'coflux state
 history' shows who changed it, and when.`
 
-const stateSetHelp = `Sets a coflux.State to a JSON value, or to the JSON on stdin if VALUE is -. Python converts the value
-to the type of the state: a string to a datetime, or an object to a dataclass. The command fails
-while a run holds the lock.
+const stateSetHelp = `Sets a coflux.State to a JSON value, or to the JSON on stdin if VALUE is -. Python converts the
+value to the type of the state: a string to a datetime, or an object to a dataclass. The command
+fails while a run holds the lock.
 
   coflux state set last_id 4711
   coflux state set since --string 2026-01-31T00:00:00Z
