@@ -77,7 +77,7 @@ func (d *decision) progressed(e *state.Execution) bool {
 			return true
 		}
 	}
-	return d.queueAdvanced(e)
+	return d.queueAdvanced(e) || d.exchangedEvent(e)
 }
 
 // durableKey returns the key of a call in a durable run. It covers the calling step, its

@@ -177,3 +177,20 @@ func writesStream(v *state.View, e *state.Execution) bool {
 	}
 	return false
 }
+
+// exchangedEvent reports whether e has sent an event, or one of its waits has received one since e
+// was created.
+func (d *decision) exchangedEvent(e *state.Execution) bool {
+	received := func(in *state.Input) bool {
+		return in != nil && in.Response != nil && in.Response.Type == state.ResponseEvent && in.Response.CreatedAt >= e.CreatedAt
+	}
+	for range d.SentEvents(e.ID()) {
+		return true
+	}
+	for h := range d.Hits(e.ID()) {
+		if received(VisibleInput(&d.View, e.Workspace, h.Input)) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(slices.Collect(d.InputsByExecution(e.ID())), received)
+}

@@ -1,0 +1,162 @@
+package scheduler
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// The simulator covers the order of delivery, timeouts, retries and workspaces.
+
+func (r *rig) eventFor(key, json string) *SendEvent {
+	return &SendEvent{RequestID: ulidAt(r.now), Workspace: r.workspace(), Key: key, Value: state.Value{Data: []byte(json)}}
+}
+
+func eventWait(execution, key string, number int64) *AwaitEvent {
+	return &AwaitEvent{EventCall: EventCall{Session: "S1", Execution: execution, Number: number, Key: key, Call: strconv.FormatInt(number, 10)}}
+}
+
+func (r *rig) waitInput(id string) *state.Input {
+	parsed, _ := state.ParseInputID(id)
+	return r.store.View().Input(parsed)
+}
+
+func TestInvalidEventsAreRefused(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.running()
+	for _, key := range []string{"", "a\x00b", "a\nb", "\xff", strings.Repeat("k", MaxEventKey+1)} {
+		r.refused(CodeBadRequest, r.eventFor(key, "1"))
+		r.refused(CodeBadRequest, eventWait(root, key, 1))
+	}
+	send := r.eventFor("k", "1")
+	send.IdempotencyKey = "a\x00"
+	r.refused(CodeBadRequest, send)
+	r.refused(CodeTooLarge, r.eventFor("k", strings.Repeat("1", maxEventBytes)))
+	wait := eventWait(root, "k", 1)
+	wait.Timeout = new(int64(-1))
+	r.refused(CodeBadRequest, wait)
+	if schema := r.store.View().Schema(); schema >= 3 {
+		t.Errorf("refused requests raised the schema to %d", schema)
+	}
+}
+
+func TestEventWaitIsNotAQuestion(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.running()
+	id := r.ok(eventWait(root, "k", 1)).InputID
+	r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{id}})
+	r.refused(CodeNotFound, &RespondInput{RequestID: ulidAt(r.now), Input: id, Value: state.Value{Data: []byte("1")}})
+	r.refused(CodeNotFound, &DismissInput{RequestID: ulidAt(r.now), Input: id})
+	causes := NewWhy(r.store.View()).Causes(r.execution(root).ID(), r.now)
+	if len(causes) != 1 || causes[0].Kind != CauseEvent || !strings.Contains(causes[0].Reason, `"k"`) {
+		t.Errorf("the causes are %+v, want the event k", causes)
+	}
+}
+
+// The waits of a step are withdrawn in the entry of its result, which must not become too large.
+func TestStepWithTheMostEventWaitsCanFinish(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root, key := r.running(), strings.Repeat("k", MaxEventKey)
+	for number := range int64(maxEventWaits) {
+		wait := eventWait(root, key, number+1)
+		wait.Timeout = new(int64(maxBackoff))
+		r.ok(wait)
+	}
+	r.refused(CodeTooLarge, eventWait(root, key, maxEventWaits+1))
+	r.ok(valueOf("S1", root, "1"))
+	if run := r.ok(r.eventFor(key, "1")).RunID; run != "" {
+		t.Errorf("the finished run %s received an event", run)
+	}
+}
+
+func TestDeleteEvent(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.running()
+	first := r.ok(r.eventFor("k", "1")).Event
+	r.ok(r.eventFor("k", "2"))
+	remove := &DeleteEvent{RequestID: ulidAt(r.now), Workspace: r.workspace(), Event: first}
+	r.ok(remove)
+	r.ok(remove)
+	r.refused(CodeNotFound, &DeleteEvent{RequestID: ulidAt(r.now), Workspace: r.workspace(), Event: first})
+	if got := r.waitInput(r.ok(eventWait(root, "k", 1)).InputID).Response.Value.Data; string(got) != "2" {
+		t.Errorf("the wait received %s, want 2", got)
+	}
+	if counters := r.store.View().EventCounters(r.workspace()); counters.Pending != 0 || counters.Bytes != 0 {
+		t.Errorf("the counters are %+v after the queue has emptied", counters)
+	}
+}
+
+func TestEventsKeepTheirBlobs(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.running()
+	isKept := func() bool {
+		return slices.ContainsFunc(slices.Collect(r.store.View().Rows()), func(row state.Row) bool {
+			return slices.Contains(slices.Collect(state.BlobKeys(row)), "large")
+		})
+	}
+	send := r.eventFor("k", "")
+	send.Value = state.Value{BlobKey: "large", Size: 1 << 20}
+	if r.ok(send); !isKept() {
+		t.Error("no row refers to the blob of a pending event")
+	}
+	if r.ok(eventWait(root, "k", 1)); !isKept() {
+		t.Error("no row refers to the blob of a received event")
+	}
+}
+
+func TestArchivingAWorkspaceRemovesItsEvents(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	send := r.eventFor("k", "1")
+	r.ok(send)
+	r.ok(&ArchiveWorkspace{RequestID: ulidAt(r.now), Workspace: send.Workspace})
+	if r.drain(); NextEventTimer(r.store.View()) != 0 {
+		t.Error("the event still exists")
+	}
+	send.RequestID = ulidAt(r.now)
+	r.refused(CodeNotFound, send)
+}
+
+// A workflow that only receives events survives any number of losses between them.
+func TestReceivingAnEventIsProgress(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	submit := submitRun(r.workspace(), r.now)
+	submit.Durable = true
+	r.session("S1", 8)
+	step := r.ok(submit).StepID
+	for attempt := int64(1); attempt <= 2*maxLosses; attempt++ {
+		id := step + ":" + strconv.FormatInt(attempt, 10)
+		r.ok(eventWait(id, "k", attempt))
+		r.ok(r.eventFor("k", "1"))
+		r.ok(&ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultAbandoned}})
+		r.ok(&EndLease{Session: "S1", Execution: id})
+	}
+}
+
+func TestRewindKeepsTheRemainingTimeOfEvents(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.running()
+	r.now += 3_600_000
+	wait := eventWait(root, "awaited", 1)
+	wait.Timeout = new(int64(5000))
+	r.ok(wait)
+	r.ok(r.eventFor("pending", "1"))
+	scratch := r.store.Scratch()
+	if complete, err := Rewind(scratch, r.now, start+1, r.ids); !complete || err != nil {
+		t.Fatal(complete, err)
+	}
+	v := scratch.View()
+	if deadline, expiry := v.NextEventTimeout().Event.Deadline, v.NextExpiringEvent().ExpiresAt; deadline != start+1+5000 || expiry != start+1+EventRetention {
+		t.Errorf("the wait ends after %d ms and the event after %d ms", deadline-start-1, expiry-start-1)
+	}
+}

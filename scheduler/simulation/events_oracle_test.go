@@ -1,0 +1,199 @@
+package simulation
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// simPendingEvents is the limit of pending events in a workspace.
+const simPendingEvents = 4
+
+// eventOracle models events and waits as plain lists.
+type eventOracle struct {
+	now     int64
+	pending []oracleEvent // by number
+	waits   []*oracleWait
+	// sent holds the numbers of events by request or call, and idempotent holds the events by
+	// idempotency key.
+	sent       map[string]int64
+	idempotent map[string]oracleEvent
+	numbers    map[string]int64    // of the latest event, by workspace
+	cancelled  map[*simWaiter]bool // steps whose caller was cancelled in this batch
+}
+
+type oracleEvent struct {
+	workspace, key, value     string
+	number, sentAt, expiresAt int64
+}
+
+type oracleWait struct {
+	id, key, call    string
+	owner            *simWaiter
+	position         int
+	deadline         int64
+	outcome          string // as in responseText
+	event            oracleEvent
+	stale, continued bool
+}
+
+func newEventOracle() eventOracle {
+	return eventOracle{sent: map[string]int64{}, idempotent: map[string]oracleEvent{}, numbers: map[string]int64{}, cancelled: map[*simWaiter]bool{}}
+}
+
+func (w *oracleWait) expired(now int64) bool { return w.deadline != 0 && w.deadline <= now }
+
+func (w *oracleWait) receive(e oracleEvent) { w.outcome, w.event = "received "+e.value, e }
+
+// receiver returns the wait that gets the next event with the key of e, or nil.
+func (o *eventOracle) receiver(e oracleEvent) (oldest *oracleWait) {
+	for _, w := range o.waits {
+		if w.outcome == "" && w.key == e.key && w.owner.workspace == e.workspace && !w.expired(o.now) && !o.cancelled[w.owner] &&
+			(oldest == nil || w.position < oldest.position) {
+			oldest = w
+		}
+	}
+	return oldest
+}
+
+func (o *eventOracle) offer(e oracleEvent) {
+	if w := o.receiver(e); w != nil {
+		w.receive(e)
+		return
+	}
+	e.expiresAt = o.now + scheduler.EventRetention
+	o.pending = append(o.pending, e)
+	slices.SortStableFunc(o.pending, func(a, b oracleEvent) int { return cmp.Compare(a.number, b.number) })
+}
+
+func (o *eventOracle) pendingIn(workspace string) (events []oracleEvent) {
+	return slices.DeleteFunc(slices.Clone(o.pending), func(e oracleEvent) bool { return e.workspace != workspace })
+}
+
+// send records a send. call is the same for sends that count once.
+func (o *eventOracle) send(call, idempotencyKey string, e oracleEvent, reply scheduler.Reply) error {
+	name := fmt.Sprint(e.workspace, e.key, idempotencyKey)
+	first, repeated := o.idempotent[name]
+	switch {
+	case o.sent[call] != 0:
+		e.number = o.sent[call]
+	case repeated && o.now < first.sentAt+scheduler.EventRetention:
+		e.number = first.number
+	case o.receiver(e) == nil && len(o.pendingIn(e.workspace)) >= simPendingEvents:
+		return expectRefusal(reply, scheduler.CodeTooManyEvents)
+	default:
+		o.numbers[e.workspace]++
+		e.number, e.sentAt = o.numbers[e.workspace], o.now
+		if o.sent[call] = e.number; idempotencyKey != "" {
+			o.idempotent[name] = e
+		}
+		o.offer(e)
+	}
+	if reply.Err != nil || reply.Answer.Event != e.number {
+		return fmt.Errorf("want event %d", e.number)
+	}
+	return nil
+}
+
+func (o *eventOracle) find(owner *simWaiter, r *scheduler.AwaitEvent) *oracleWait {
+	for _, w := range o.waits {
+		if w.owner == owner && w.key == r.Key && w.call == r.Call {
+			return w
+		}
+	}
+	return nil
+}
+
+func (o *eventOracle) await(owner *simWaiter, r *scheduler.AwaitEvent, continued *oracleWait, reply scheduler.Reply) (*oracleWait, error) {
+	w := o.find(owner, r)
+	if inherited := o.find(owner.base, r); w == nil && inherited != nil && inherited.outcome != "" {
+		w = inherited
+	}
+	if w != nil {
+		if stale := w.stale || w.owner != owner; reply.Answer.InputID != w.id || reply.Answer.Stale != stale {
+			return w, fmt.Errorf("want the earlier wait %s, stale: %v", w.id, stale)
+		}
+		return w, nil
+	}
+	w = &oracleWait{id: reply.Answer.InputID, key: r.Key, call: r.Call, owner: owner, position: len(o.waits)}
+	if r.Timeout != nil {
+		w.deadline = o.now + *r.Timeout
+	}
+	if c := continued; c != nil && !((c.stale || c.owner != owner) && c.expired(o.now)) {
+		if c.owner == owner {
+			w.position = c.position
+		}
+		if c.deadline != 0 {
+			w.deadline = min(w.deadline, c.deadline)
+		}
+	}
+	o.waits = append(o.waits, w)
+	if i := slices.IndexFunc(o.pending, func(e oracleEvent) bool {
+		return e.workspace == owner.workspace && e.key == w.key && e.expiresAt > o.now && (w.deadline == 0 || e.sentAt <= w.deadline)
+	}); i >= 0 {
+		w.receive(o.pending[i])
+		o.pending = slices.Delete(o.pending, i, i+1)
+	} else if w.expired(o.now) {
+		w.outcome = "timeout"
+	}
+	return w, expectRefusal(reply, "")
+}
+
+func (o *eventOracle) withdraw(caller *simWaiter, w *oracleWait) {
+	if w.owner != caller || w.outcome == "timeout" {
+		return
+	}
+	e := w.event
+	if w.outcome, w.event = "cancelled", (oracleEvent{}); e.number != 0 {
+		o.offer(e)
+	}
+}
+
+// restart records that a step has ended, or starts anew.
+func (o *eventOracle) restart(owner *simWaiter) {
+	for _, w := range o.waits {
+		if w.owner == owner {
+			w.outcome, w.stale = cmp.Or(w.outcome, "cancelled"), true
+		}
+	}
+}
+
+// endBatch applies what follows the requests of a batch: timers, and then cancellations.
+func (o *eventOracle) endBatch() {
+	for _, w := range o.waits {
+		if w.outcome == "" && w.expired(o.now) {
+			w.outcome = "timeout"
+		}
+	}
+	o.pending = slices.DeleteFunc(o.pending, func(e oracleEvent) bool { return e.expiresAt <= o.now })
+	for owner := range o.cancelled {
+		o.restart(owner)
+	}
+	clear(o.cancelled)
+}
+
+// compare checks the tables against the model.
+func (o *eventOracle) compare(v *state.View, workspaces []string) error {
+	for _, w := range o.waits {
+		id, _ := state.ParseInputID(w.id)
+		if in := v.Input(id); responseText(in) != w.outcome || in.Event.Deadline != w.deadline {
+			return fmt.Errorf("wait %s is %q until %d, want %q until %d", w.id, responseText(in), in.Event.Deadline, w.outcome, w.deadline)
+		}
+	}
+	for _, workspace := range workspaces {
+		var got []oracleEvent
+		for e := range v.Events(workspace) {
+			got = append(got, oracleEvent{e.Workspace, e.Key, string(e.Value.Data), e.Number, e.CreatedAt, e.ExpiresAt})
+		}
+		if want := o.pendingIn(workspace); !slices.Equal(got, want) || v.EventCounters(workspace).Pending != len(want) {
+			return fmt.Errorf("the pending events are %v, counted as %d, want %v", got, v.EventCounters(workspace).Pending, want)
+		}
+		for in := range v.OpenInputs(workspace) {
+			return fmt.Errorf("wait %s is listed as a question", in.ID())
+		}
+	}
+	return nil
+}

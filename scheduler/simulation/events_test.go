@@ -1,0 +1,278 @@
+package simulation
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// TestEventSimulator runs seeded histories of sends, waits, failures and timers, and compares the
+// tables with an eventOracle after every entry. COFLUX_SIM_SEEDS sets the number of histories.
+func TestEventSimulator(t *testing.T) {
+	t.Parallel()
+	seeds, err := strconv.ParseUint(os.Getenv("COFLUX_SIM_SEEDS"), 10, 64)
+	if err != nil {
+		seeds = 40
+	}
+	for seed := uint64(1); seed <= seeds && !t.Failed(); seed++ {
+		s := newEventSim(t, seed)
+		for range 80 {
+			s.act()
+		}
+	}
+}
+
+// eventSim is one history. Its waiting steps run in a base workspace and in one derived from it.
+type eventSim struct {
+	*testing.T
+	seed       uint64
+	rng        *rand.Rand
+	store      *state.Store
+	soft       scheduler.Soft
+	now        int64
+	workspaces []string // the base first
+	steps      []*simWaiter
+	oracle     eventOracle
+}
+
+// simWaiter is a step that waits for and sends events, in one workspace.
+type simWaiter struct {
+	step      state.StepID
+	workspace string
+	base      *simWaiter // the same step in the base workspace
+	durable   bool
+	// The other fields describe the running attempt.
+	execution string
+	number    int64
+	calls     map[string]int
+	waits     []*oracleWait
+}
+
+// move is a request, and the change that it makes to the oracle.
+type move struct {
+	request scheduler.Request
+	apply   func(scheduler.Reply) error
+}
+
+func newEventSim(t *testing.T, seed uint64) *eventSim {
+	s := &eventSim{T: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 7)), store: state.New(), now: 1_700_000_000_000,
+		soft: scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}}, oracle: newEventOracle()}
+	base := ""
+	for _, name := range []string{"base", "derived"} {
+		id := s.must(&scheduler.CreateWorkspace{RequestID: s.requestID(), Project: "p", Name: name, Base: base}).WorkspaceID
+		s.must(&scheduler.OpenSession{Session: id, Project: "p", Workspace: name, Node: name, NodeName: name, Boot: "1", Slots: 100, Schema: state.Introduced.Supports()})
+		s.soft.Sessions[id] = scheduler.SoftSession{Serves: map[state.Class]bool{
+			{Workspace: id, Module: "m", Target: "flow", Type: state.TypeWorkflow}: true,
+			{Workspace: id, Module: "m", Target: "task", Type: state.TypeTask}:     true,
+		}}
+		s.workspaces, base = append(s.workspaces, id), id
+	}
+	for range 3 {
+		s.addWaiter()
+	}
+	return s
+}
+
+func (s *eventSim) requestID() string { return randomULID(s.now, s.rng) }
+func (s *eventSim) key() string       { return []string{"a", "a", "b"}[s.rng.IntN(3)] }
+
+// addWaiter starts a run whose workflow waits, or calls a task that waits. A session has the ID of
+// its workspace.
+func (s *eventSim) addWaiter() {
+	w := &simWaiter{workspace: s.workspaces[s.rng.IntN(4)/3], durable: s.rng.IntN(2) == 0}
+	options := state.Options{Retries: &state.Retries{Limit: new(1000)}, Durable: w.durable}
+	id := s.must(&scheduler.SubmitRun{RequestID: s.requestID(), Workspace: w.workspace, Module: "m", Target: "flow", Options: options}).ExecutionID
+	if s.rng.IntN(2) == 0 {
+		id = s.must(&scheduler.SubmitStep{Session: w.workspace, Parent: id, Number: 1, Module: "m", Target: "task", Type: state.TypeTask, Options: options}).ExecutionID
+	}
+	execution, _ := state.ParseExecutionID(id)
+	w.step = execution.StepID()
+	s.steps = append(s.steps, w)
+}
+
+func (s *eventSim) must(r scheduler.Request) (answer scheduler.Answer) {
+	s.commit(move{r, func(reply scheduler.Reply) error {
+		answer = reply.Answer
+		return expectRefusal(reply, "")
+	}})
+	return answer
+}
+
+// commit decides one batch, and checks the replies and the tables.
+func (s *eventSim) commit(moves ...move) {
+	in := scheduler.Input{Now: s.now, Random: s.rng, Soft: s.soft, Sizes: scheduler.Sizes{PendingEvents: simPendingEvents},
+		Log: func(msg string, args ...any) { s.Fatalf("seed %d: %s: %v", s.seed, msg, args) }}
+	for _, m := range moves {
+		in.Requests = append(in.Requests, m.request)
+	}
+	scratch := s.store.Scratch()
+	out := scheduler.Step(scratch, in)
+	entry, err := scratch.Entry(s.now).Encode()
+	if err == nil {
+		err = s.store.Apply(entry)
+	}
+	s.oracle.now = s.now
+	for i := 0; err == nil && i < len(moves); i++ {
+		if err = moves[i].apply(out.Replies[i]); err != nil {
+			err = fmt.Errorf("%s %+v returned %+v: %w", scheduler.Name(moves[i].request), moves[i].request, out.Replies[i], err)
+		}
+	}
+	if s.oracle.endBatch(); err == nil {
+		err = s.oracle.compare(s.store.View(), s.workspaces)
+	}
+	if err != nil {
+		s.Fatalf("seed %d, entry %d: %v", s.seed, s.store.Index(), err)
+	}
+}
+
+// act advances the time, and commits a batch with at most one move of each run.
+func (s *eventSim) act() {
+	s.startAttempts()
+	if s.now += int64(s.rng.IntN(30)); s.rng.IntN(40) == 0 {
+		s.now += scheduler.EventRetention / 2
+	}
+	var moves []move
+	moved := map[string]bool{}
+	for _, w := range s.steps {
+		if s.rng.IntN(2) == 0 && !moved[w.step.Run] {
+			moves, moved[w.step.Run] = append(moves, s.movesOf(w)...), true
+		}
+		if s.rng.IntN(5) == 0 {
+			moves = append(moves, s.send()...)
+		}
+	}
+	s.commit(moves...)
+}
+
+// startAttempts reports the exit of ended attempts, and finds the attempts that have started.
+func (s *eventSim) startAttempts() {
+	for _, session := range s.workspaces {
+		for e := range s.store.View().Leased(session) {
+			if e.Result != nil {
+				s.must(&scheduler.EndLease{Session: session, Execution: e.ID().String()})
+			}
+		}
+	}
+	for _, w := range s.steps {
+		running := ""
+		for e := range s.store.View().Attempts(w.step) {
+			if e.Workspace == w.workspace && e.Result == nil && e.Session != "" {
+				running = e.ID().String()
+			}
+		}
+		if running != w.execution {
+			w.execution, w.number, w.calls, w.waits = running, 0, map[string]int{}, nil
+		}
+	}
+}
+
+// maybeTwice duplicates a move, as a lost reply does.
+func (s *eventSim) maybeTwice(m move) []move {
+	return slices.Repeat([]move{m}, 1+s.rng.IntN(5)/4)
+}
+
+func (s *eventSim) send() []move {
+	r := &scheduler.SendEvent{RequestID: s.requestID(), Workspace: s.workspaces[s.rng.IntN(4)/3], Key: s.key(),
+		Value: state.Value{Data: fmt.Append(nil, s.rng.Uint32())}, IdempotencyKey: []string{"", "", "x", "y"}[s.rng.IntN(4)]}
+	return s.maybeTwice(move{r, func(reply scheduler.Reply) error {
+		return s.oracle.send("request "+r.RequestID, r.IdempotencyKey, oracleEvent{workspace: r.Workspace, key: r.Key, value: string(r.Value.Data)}, reply)
+	}})
+}
+
+func (s *eventSim) call(w *simWaiter, verb string) scheduler.EventCall {
+	key := s.key()
+	w.number++
+	w.calls[verb+key]++
+	return scheduler.EventCall{Session: w.workspace, Execution: w.execution, Number: w.number, Key: key, Call: fmt.Sprint(verb, w.calls[verb+key])}
+}
+
+func (s *eventSim) movesOf(w *simWaiter) []move {
+	switch n := s.rng.IntN(100); {
+	case w.execution == "" && n < 40 || n < 5:
+		return s.control(w)
+	case w.execution == "":
+		return nil
+	case n < 50:
+		return s.await(w)
+	case n < 65 && len(w.waits) > 0:
+		wait := w.waits[s.rng.IntN(len(w.waits))]
+		return s.maybeTwice(move{&scheduler.CancelHandles{Session: w.workspace, Execution: w.execution, Handles: []string{wait.id}},
+			func(reply scheduler.Reply) error { s.oracle.withdraw(w, wait); return expectRefusal(reply, "") }})
+	case n < 80:
+		r := &scheduler.EmitEvent{EventCall: s.call(w, "send"), Value: state.Value{Data: fmt.Append(nil, s.rng.Uint32())}}
+		return s.maybeTwice(move{r, func(reply scheduler.Reply) error {
+			return s.oracle.send(fmt.Sprint(w.step, w.workspace, r.Key, r.Call), "", oracleEvent{workspace: w.workspace, key: r.Key, value: string(r.Value.Data)}, reply)
+		}})
+	}
+	return s.end(w)
+}
+
+func (s *eventSim) await(w *simWaiter) []move {
+	r := &scheduler.AwaitEvent{EventCall: s.call(w, "wait")}
+	if s.rng.IntN(3) > 0 {
+		r.Timeout = new(int64(s.rng.IntN(4) * 50))
+	}
+	var continued *oracleWait
+	for _, wait := range w.waits {
+		if wait.key == r.Key && wait.outcome == "cancelled" && !wait.continued {
+			continued, r.Continues, wait.continued = wait, wait.id, true
+			break
+		}
+	}
+	return s.maybeTwice(move{r, func(reply scheduler.Reply) error {
+		wait, err := s.oracle.await(w, r, continued, reply)
+		w.waits = append(w.waits, wait)
+		return err
+	}})
+}
+
+// end ends the running attempt in one of the ways in which its process can.
+func (s *eventSim) end(w *simWaiter) []move {
+	report := func(result state.Result) scheduler.Request {
+		return &scheduler.ReportResult{Session: w.workspace, Execution: w.execution, Result: result}
+	}
+	suspend := &scheduler.Suspend{Session: w.workspace, Execution: w.execution}
+	var request scheduler.Request = suspend
+	continues := false
+	switch n := s.rng.IntN(6); {
+	case n == 0:
+		request = report(state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
+	case n == 1:
+		request = report(state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError"}})
+	case n == 2 && execution(s.store.View(), w.execution).Losses < 2: // a third loss may be final
+		request, continues = report(state.Result{Type: state.ResultAbandoned}), w.durable
+	case n >= 4 && len(w.waits) > 0:
+		suspend.Handles, continues = []state.Reference{{Kind: state.KindInput, ID: w.waits[len(w.waits)-1].id}}, true
+	}
+	return []move{{request, func(reply scheduler.Reply) error {
+		if !continues {
+			s.oracle.restart(w)
+		}
+		return expectRefusal(reply, "")
+	}}}
+}
+
+// control cancels or reruns a step, as a user does.
+func (s *eventSim) control(w *simWaiter) []move {
+	if w.step.Number > 1 && w.base == nil && s.rng.IntN(3) == 0 {
+		root := state.ExecutionID{Run: w.step.Run, Step: 1, Attempt: 1}.String()
+		return []move{{&scheduler.Cancel{Workspace: w.workspace, Execution: root}, func(reply scheduler.Reply) error {
+			s.oracle.cancelled[w] = true
+			return expectRefusal(reply, "")
+		}}}
+	}
+	if w.workspace == s.workspaces[0] && s.rng.IntN(3) == 0 && !slices.ContainsFunc(s.steps, func(other *simWaiter) bool { return other.base == w }) {
+		w = &simWaiter{step: w.step, workspace: s.workspaces[1], base: w, durable: w.durable}
+		s.steps = append(s.steps, w)
+	}
+	return []move{{&scheduler.RerunStep{RequestID: s.requestID(), Workspace: w.workspace, Step: w.step.String()}, func(reply scheduler.Reply) error {
+		s.oracle.restart(w)
+		return expectRefusal(reply, "")
+	}}}
+}
