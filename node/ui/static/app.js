@@ -6,6 +6,7 @@ import { Login, returnToDesk } from "./login.js";
 import { Compare } from "./pages/compare.js";
 import { Costs } from "./pages/costs.js";
 import { Days } from "./pages/days.js";
+import { Events } from "./pages/events.js";
 import { LogPage } from "./pages/log.js";
 import { Nodes } from "./pages/nodes.js";
 import { Questions } from "./pages/questions.js";
@@ -40,6 +41,12 @@ const pages = [
     parent: "schedules",
     description: "Triggers: new files, rows and requests",
     page: Triggers,
+  },
+  {
+    name: "events",
+    parent: "runs",
+    description: "Events: waiting runs and unconsumed events",
+    page: Events,
   },
   { name: "settings", parent: "nodes", description: "Alerts, secrets and limits", page: Settings },
   { name: "log", parent: "runs", page: LogPage },

@@ -84,7 +84,10 @@ export function Runs({ workspace, query }) {
     <div class="page runs">
       <div class="top">
         <h1>Runs</h1>
-        <a class="button" href=${href("workflows")}>Run a workflow</a>
+        <span class="buttons">
+          <a class="button" href=${href("events")}>Events</a>
+          <a class="button" href=${href("workflows")}>Run a workflow</a>
+        </span>
       </div>
       ${hours && html`<${Histogram} hours=${hours} query=${filterText} filter=${filter} />`}
       <${FilterBar}

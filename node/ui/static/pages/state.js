@@ -6,6 +6,7 @@ import { useLive } from "../live.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { Value } from "../run/value.js";
+import { Table } from "../table.js";
 import { html, useState } from "../view.js";
 
 const MAX_STATES = 200; // the filter finds the rest
@@ -179,28 +180,5 @@ function Lock({ state: { lockedBy, waiting } }) {
   if (!lockedBy) return html`<span class="quiet">Not locked</span>`;
   return html`
     Locked by <a href=${href("run", [lockedBy])}>${lockedBy}</a>${waiting > 0 && `, ${count(waiting, "run")} waiting`}
-  `;
-}
-
-function Table({ headings, rows }) {
-  if (rows.length === 0) return null;
-  return html`
-    <div class="wide">
-      <table>
-        <thead>
-          <tr>${headings.map((heading) => html`<th key=${heading}>${heading}</th>`)}</tr>
-        </thead>
-        <tbody>
-          ${rows.map(
-            ([first, ...cells], i) => html`
-              <tr key=${i}>
-                <th scope="row">${first}</th>
-                ${cells.map((cell) => html`<td>${cell}</td>`)}
-              </tr>
-            `,
-          )}
-        </tbody>
-      </table>
-    </div>
   `;
 }

@@ -67,7 +67,13 @@ function Webhook({ workspace, hook: h, onChange }) {
         <button class="link" aria-expanded=${open} onClick=${() => setOpen(!open)}>
           <b>${h.name}</b>
         </button>
-        <span><a href=${href("workflows", [h.module, h.target])}>${h.module}/${h.target}</a></span>
+        <span>
+          ${
+            h.event
+              ? html`<a href=${href("events")}>event ${h.event}</a>`
+              : html`<a href=${href("workflows", [h.module, h.target])}>${h.module}/${h.target}</a>`
+          }
+        </span>
         <${LastDelivery} hook=${h} />
         <${State} hook=${h} />
         <span class="buttons">
@@ -132,7 +138,11 @@ function Webhook({ workspace, hook: h, onChange }) {
 
 /** The outcome of the last accepted request. */
 function LastDelivery({ hook: h }) {
-  if (!h.calledAt) return html`<span class="quiet">no runs yet</span>`;
+  if (!h.calledAt) return html`<span class="quiet">no ${h.event ? "events" : "runs"} yet</span>`;
+  if (h.event) {
+    const outcome = { sent: "sent an event", repeated: "a duplicate, no new event" }[h.outcome];
+    return html`<span>${timestamp(h.calledAt)}: ${outcome ?? "a ping, no event"}</span>`;
+  }
   if (h.outcome === "repeated" && h.repeatedAt === h.calledAt) {
     return html`<span>${timestamp(h.calledAt)}: a duplicate, <${FirstRun} hook=${h} /></span>`;
   }
@@ -227,7 +237,9 @@ function RequestSettings({ hook: h }) {
       ${
         h.body
           ? html`<code>${h.body}</code> receives the whole body.`
-          : "The fields of the body are the arguments."
+          : h.event
+            ? "The body is the value of the event."
+            : "The fields of the body are the arguments."
       }
     </p>
     ${Object.entries(h.headers).map(
@@ -243,7 +255,7 @@ function RequestSettings({ hook: h }) {
       }
     </p>
     <p>
-      At most ${count(h.perMinute, "run")} per minute, and ${bytes(h.maxSize)} per request body.
+      At most ${count(h.perMinute, h.event ? "event" : "run")} per minute, and ${bytes(h.maxSize)} per request body.
     </p>
   `;
 }

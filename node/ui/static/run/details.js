@@ -33,7 +33,8 @@ export function useDetails(steps, step) {
   const [state, setState] = useState({});
   const path = step && `${steps}/${step.number}`;
   const version =
-    step && `${step.attempts.length} ${step.state} ${Object.values(step.streams).join(" ")}`;
+    step &&
+    `${step.attempts.length} ${step.state} ${step.waitsFor} ${Object.values(step.streams).join(" ")}`;
   useEffect(() => {
     if (!path) return undefined;
     let cancelled = false;

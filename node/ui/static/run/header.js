@@ -28,16 +28,18 @@ function Status({ model }) {
   const text =
     step.state === "waiting"
       ? html`<b>Waiting for an answer</b>`
-      : step.last.startsAt
-        ? html`
+      : step.waitsFor.length > 0
+        ? html`<b>Waiting for an event</b>`
+        : step.last.startsAt
+          ? html`
           <b>Starts</b> ${dueTime(step.last.startsAt)}, in${" "}
           ${duration(Math.max(0, step.last.startsAt - now.value))}
         `
-        : step.state === "queued"
-          ? html`<b>Queued for</b> ${duration(now.value - step.last.createdAt)}`
-          : step.state === "running" && !model.summary.active
-            ? html`<b>Waiting for</b> ${duration(now.value - model.lastActivityAt)}`
-            : html`<b>${STATE_LABELS[step.state] ?? step.state}</b> ${duration(elapsed)}`;
+          : step.state === "queued"
+            ? html`<b>Queued for</b> ${duration(now.value - step.last.createdAt)}`
+            : step.state === "running" && !model.summary.active
+              ? html`<b>Waiting for</b> ${duration(now.value - model.lastActivityAt)}`
+              : html`<b>${STATE_LABELS[step.state] ?? step.state}</b> ${duration(elapsed)}`;
   return html`
     <span>${text}</span>
     ${

@@ -5,6 +5,7 @@ import { now } from "../connection.js";
 import { Copyable } from "../copy.js";
 import { count, duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
+import { EventKey, sentText } from "../pages/events.js";
 import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { html, useState } from "../view.js";
@@ -17,6 +18,7 @@ import { usageText } from "./usage.js";
 import { Assets, Failure, Images, StreamLink, Value } from "./value.js";
 
 const MAX_STREAMS = 20;
+const MAX_EVENTS = 20;
 
 /** Returns the step that represents a group: the first that failed, or else the slowest. */
 function representative(item, time) {
@@ -203,6 +205,7 @@ function Details({ doc }) {
         ${consumed.map((d) => html`<${StreamLink} key=${d.streamId} id=${d.streamId} />`)}
       `
     }
+    ${doc.events && html`<${EventWaits} waits=${doc.events} />`}
     ${
       checkpoints.length > 0 &&
       html`
@@ -220,6 +223,25 @@ function Details({ doc }) {
       lastFailure !== result &&
       html`<h3>Latest error</h3><${Failure} error=${lastFailure.error} />`
     }
+  `;
+}
+
+/** Lists a step's latest waits for events, and how they have ended. */
+function EventWaits({ waits }) {
+  const status = (w) =>
+    ({
+      received: w.sentAt && `sent ${sentText(w)}`,
+      timeout: `timed out ${timestamp(w.deadline)}`,
+    })[w.status] ?? `waiting${w.deadline ? ` until ${timestamp(w.deadline)}` : ""}`;
+  return html`
+    <h3>Events</h3>
+    ${waits.length > MAX_EVENTS && html`<p class="quiet">The latest ${MAX_EVENTS} waits</p>`}
+    ${waits.slice(-MAX_EVENTS).map(
+      (w) => html`
+        <p><${EventKey} name=${w.key} /> <span class="quiet">${status(w)}</span></p>
+        ${w.value && html`<${Value} key=${w.eventId} value=${w.value} />`}
+      `,
+    )}
   `;
 }
 

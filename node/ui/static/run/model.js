@@ -29,6 +29,7 @@ class Step {
     item,
     attempts,
     streams,
+    waitsFor,
   }) {
     const last = attempts.at(-1);
     Object.assign(this, {
@@ -45,6 +46,7 @@ class Step {
       fromBatch: item,
       attempts,
       streams: streams ?? {},
+      waitsFor: waitsFor ?? [],
       last,
       state: last.status,
     });
@@ -171,6 +173,7 @@ export class Model {
       retried: 0,
       nodes: new Set(),
       questions: [],
+      eventKeys: [],
       answered: [],
       repaired: [],
       warnings: new Set(),
@@ -189,6 +192,7 @@ export class Model {
       }
       summary.active ||= s.active;
       if (s.questions.length > 0) summary.questions.push(...s.questions);
+      summary.eventKeys.push(...s.waitsFor);
       if (!s.to) summary.open = true;
       if (s.to > summary.end) summary.end = s.to;
     }

@@ -4,6 +4,7 @@
 import { now } from "../connection.js";
 import { count, duration, timestamp } from "../format.js";
 import { useLive } from "../live.js";
+import { EventKey } from "../pages/events.js";
 import { Question } from "../pages/questions.js";
 import { href } from "../router.js";
 import { html } from "../view.js";
@@ -35,6 +36,9 @@ function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
       `,
     );
   }
+  if (model.summary.eventKeys.length > 0 && !model.root.finished) {
+    return html`<${AwaitedEvents} keys=${[...new Set(model.summary.eventKeys)]} />`;
+  }
   const step = model.root;
   if (!step.finished && model.complete && !model.summary.active && !step.last.startsAt) {
     return html`
@@ -58,6 +62,22 @@ function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
   }
   if (!step.finished || !root) return null;
   return html`<${Result} workspace=${workspace} last=${Object.values(root.executions).at(-1)} />`;
+}
+
+const MAX_EVENT_KEYS = 10;
+
+/** Lists the keys of the events that the run is waiting for. */
+function AwaitedEvents({ keys }) {
+  return html`
+    <div class="answer waiting">
+      <div>
+        <h2>Waiting for ${keys.length === 1 ? "an event" : "events"}</h2>
+        ${keys.slice(0, MAX_EVENT_KEYS).map((key) => html`<p key=${key}><${EventKey} name=${key} /></p>`)}
+        ${keys.length > MAX_EVENT_KEYS && html`<p class="quiet">and ${keys.length - MAX_EVENT_KEYS} more</p>`}
+      </div>
+      <span class="buttons"><a class="button" href=${href("events")}>Events</a></span>
+    </div>
+  `;
 }
 
 /** Shows the node's explanation of why the run is not making progress. */

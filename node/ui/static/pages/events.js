@@ -1,0 +1,146 @@
+// The events view: the keys that runs are waiting for, and the events that nobody has consumed.
+
+import { errorMessage, postIdempotent, topic } from "../api.js";
+import { count, escapeInvisible, timestamp } from "../format.js";
+import { useLive } from "../live.js";
+import { useDeniedReason } from "../permissions.js";
+import { href } from "../router.js";
+import { Value } from "../run/value.js";
+import { Table } from "../table.js";
+import { html, useState } from "../view.js";
+
+export function Events({ workspace, query }) {
+  const filter = query.key ? `?${new URLSearchParams({ key: query.key })}` : "";
+  const { value, problem, refresh } = useLive(
+    topic("workspaces", workspace, "events") + filter,
+    2000,
+  );
+  return html`
+    <div class="page settings">
+      <div class="top">
+        <h1>Events</h1>
+        ${query.key && html`<a class="button" href=${href("events")}>All keys</a>`}
+      </div>
+      ${problem && html`<p class="problem">${problem}</p>`}
+      <${Sender} key=${query.key} workspace=${workspace} eventKey=${query.key} done=${refresh} />
+      ${
+        value &&
+        html`
+          <${Waits} waits=${value.waits} total=${value.waitCount} />
+          <${Pending}
+            workspace=${workspace}
+            events=${value.pending}
+            total=${value.pendingCount}
+            done=${refresh}
+          />
+        `
+      }
+    </div>
+  `;
+}
+
+/** A key that links to its events and waits. */
+export function EventKey({ name }) {
+  return html`<a href=${href("events", [], { key: name })}>${escapeInvisible(name)}</a>`;
+}
+
+function Waits({ waits, total }) {
+  return html`
+    <section>
+      <h2>Waiting runs</h2>
+      ${total === 0 && html`<p class="quiet">No run is waiting for an event.</p>`}
+      <${Table}
+        headings=${["Key", "Step", "Since", "Times out"]}
+        rows=${waits.map((w) => [
+          html`<${EventKey} name=${w.key} />`,
+          html`<a href=${href("run", [w.runId])}>${w.module}/${w.target} ${w.stepId}</a>`,
+          timestamp(w.createdAt),
+          w.deadline ? timestamp(w.deadline) : "never",
+        ])}
+      />
+      ${total > waits.length && html`<p class="quiet">and ${count(total - waits.length, "more wait")}</p>`}
+    </section>
+  `;
+}
+
+function Pending({ workspace, events, total, done }) {
+  const [problem, setProblem] = useState("");
+  const denied = useDeniedReason("submit");
+  const remove = (e) =>
+    confirm(`Delete the event ${e.id} with the key ${e.key}?`) &&
+    postIdempotent("/api/delete_event", { workspaceId: workspace, eventId: e.id }).then(
+      done,
+      (error) => setProblem(errorMessage(error)),
+    );
+  return html`
+    <section>
+      <h2>Unconsumed events</h2>
+      ${problem && html`<p class="problem" role="alert">${problem}</p>`}
+      ${total === 0 && html`<p class="quiet">There are no unconsumed events.</p>`}
+      <${Table}
+        headings=${["Key", "Value", "Sent", "Expires", "Action"]}
+        rows=${events.map((e) => [
+          html`<${EventKey} name=${e.key} />`,
+          html`<${Value} key=${e.id} value=${e.value} />`,
+          sentText(e),
+          timestamp(e.expiresAt),
+          html`
+            <button disabled=${denied !== ""} title=${denied} onClick=${() => remove(e)}>Delete</button>
+          `,
+        ])}
+      />
+      ${total > events.length && html`<p class="quiet">and ${count(total - events.length, "more event")}</p>`}
+    </section>
+  `;
+}
+
+/** Returns when and by whom an event was sent. */
+export function sentText({ sentAt, sentBy }) {
+  return timestamp(sentAt) + (sentBy ? ` by ${sentBy}` : "");
+}
+
+/** A form that sends an event. */
+function Sender({ workspace, eventKey, done }) {
+  const [outcome, setOutcome] = useState({});
+  const [busy, setBusy] = useState(false);
+  const denied = useDeniedReason("submit");
+  const send = async (event) => {
+    event.preventDefault();
+    const fields = new FormData(event.target);
+    setBusy(true);
+    try {
+      const rest = JSON.stringify({ workspaceId: workspace, key: fields.get("key") }).slice(1);
+      const body = `{"value":${toJSON(fields.get("value"))},${rest}`;
+      const sent = await postIdempotent("/api/send_event", body);
+      setOutcome({
+        text: sent.runId ? `Sent to run ${sent.runId}.` : "Queued: no run is waiting.",
+      });
+      done();
+    } catch (error) {
+      setOutcome({ problem: errorMessage(error) });
+    }
+    setBusy(false);
+  };
+  return html`
+    <form class="send-event" onSubmit=${send}>
+      <input name="key" aria-label="Key" placeholder="Key" defaultValue=${eventKey} required />
+      <input name="value" aria-label="Value" placeholder="Value, as JSON or text" />
+      <button disabled=${busy || denied !== ""} title=${denied}>Send</button>
+      <a href="docs/events">More about events</a>
+    </form>
+    ${outcome.text && html`<p role="status">${outcome.text}</p>`}
+    ${outcome.problem && html`<p class="problem" role="alert">${outcome.problem}</p>`}
+  `;
+}
+
+/** Returns the JSON for a value, as the command line does. Numbers keep all their digits. */
+function toJSON(text) {
+  try {
+    JSON.parse(text || "null");
+    return text || "null";
+  } catch {
+    if (/^\s*[{["]/.test(text))
+      throw new Error("The value starts like JSON, but is not valid JSON");
+    return JSON.stringify(text);
+  }
+}
