@@ -1,9 +1,17 @@
 package e2e
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
+	"net/http"
 	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
@@ -156,5 +164,167 @@ func TestEventReruns(t *testing.T) {
 	n.expectCLI(`^"arrived"\n$`, "runs", "result", forgotten)
 	if events := n.awaitEventWaits("", 0); events.PendingCount != 1 || events.Pending[0].Key != "handled" {
 		t.Errorf("the unconsumed events are %+v, want only handled", events.Pending)
+	}
+}
+
+// TestEventWebhook sends events with signed requests.
+func TestEventWebhook(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	n := startEventMesh(t, 1).nodes[0]
+	n.expectRefusal("bad_request", "webhooks", "add", "bad", "--event", "paid:{id")
+	n.expectRefusal("bad_request", "webhooks", "add", "bad", "orders/plain", "--event", "paid")
+	hook := document[struct{ Address, Secret string }](n, "webhooks", "add", "paid", "--event", "paid:{order.id}", "--signature", "X-Signature", "--id", "body:id")
+	n.expectRefusal("bad_request", "webhooks", "update", "paid", "--event", "")
+	post := func(body, secret string, status int, want string) {
+		t.Helper()
+		mac := hmac.New(sha256.New, []byte(secret))
+		mac.Write([]byte(body))
+		if got := n.m.sendForm(hook.Address, body, status, "X-Signature", hex.EncodeToString(mac.Sum(nil))); !strings.Contains(got, want) {
+			t.Errorf("the response to %s is %s, want %s", body, got, want)
+		}
+	}
+	const body = `{"id":"d1","order":{"id":7}}`
+	run := n.submitOrder("plain", "paid:7")
+	n.awaitEventWaits("paid:7", 1)
+	post(body, "another secret", http.StatusUnauthorized, "unauthorized")
+	post(`{"id":"d0"}`, hook.Secret, http.StatusBadRequest, "field order.id")
+	post(body, hook.Secret, http.StatusOK, `{"runId":"`+run+`","repeated":false,"eventId":"E1"}`)
+	n.expectResult(run, body)
+	n.expectCLI(`paid +event paid:\{order.id\} +active .* sent an event`, "webhooks", "list")
+	n.expectCLI(`Paused`, "webhooks", "pause", "paid")
+	post(body, hook.Secret, http.StatusOK, `"repeated":true,"eventId":"E1"`)
+	post(`{"id":"d2","order":{"id":7}}`, hook.Secret, http.StatusConflict, "paused")
+	n.expectCLI(`^No unconsumed events`, "events", "list")
+}
+
+const eventClient = `
+import decimal, pathlib, sys
+import coflux
+
+client = coflux.Client(sys.argv[1])
+pathlib.Path("note.txt").write_text("a file " * 10_000)
+print(client.send_event("file", coflux.File("note.txt")), client.send_event("exact", decimal.Decimal("1.50")),
+      client.with_key("k").send_event("once", 1), client.send_event("once", 2, idempotency_key="k"))
+`
+
+// TestEventsInBackups restores pending events from the Python client, and an open wait.
+func TestEventsInBackups(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	m := startEventMesh(t, 1)
+	n := m.nodes[0]
+	sdk, err := filepath.Abs("../../../pyexec/sdk")
+	m.must(err)
+	python := exec.Command("python3", "-B", "-c", eventClient, n.host())
+	python.Dir, python.Env = m.dir, append(os.Environ(), "PYTHONPATH="+sdk)
+	if out, err := python.CombinedOutput(); string(out) != "E1 E2 E3 E3\n" {
+		t.Fatalf("the client printed %s: %v", out, err)
+	}
+	waiting := n.submitOrder("collect", "once", "2")
+	n.awaitRootResult(waiting, "1", "suspended")
+	backup := filepath.Join(m.dir, "events.backup")
+	n.expectCLI(`^Saved`, "backup", "save", backup)
+
+	restored := newMesh(t)
+	restored.write("orders.py", m.read("orders.py"))
+	n.expectCLI(`^Restored`, "backup", "restore", backup, "--data-dir", filepath.Join(restored.dir, "n1"))
+	n = restored.add("--repo", "orders")
+	restored.ready()
+	n.expectCLI("^Resumed", "resume")
+	n.expectCLI("^Not sent again", "events", "send", "once", "2", "--idempotency-key", "k")
+	n.expectCLI(waiting, "events", "send", "once", "3")
+	n.expectResult(waiting, "[1,3]")
+	n.expectResult(n.submitOrder("read_file", "file"), strconv.Quote(strings.Repeat("a file ", 10_000)))
+	n.expectCLI(`(?m)^exact +unconsumed +E2 .*1\.50`, "events", "list")
+	n.expectCLI(`^Deleted 1 event`, "events", "delete", "E2")
+	n.expectRefusal("not_found", "events", "delete", "E2")
+}
+
+// TestEventsSurviveLeaderKills checks that each acknowledged event is received once, in order.
+func TestEventsSurviveLeaderKills(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	const runs, events = 4, 9
+	m := startEventMesh(t, 3)
+	var ids []string
+	for run := range runs {
+		ids = append(ids, m.nodes[0].submitOrder("collect", fmt.Sprint("k", run), strconv.Itoa(events)))
+	}
+	for event := range events {
+		leader := m.leader()
+		sender := m.others(leader)[0]
+		var sends sync.WaitGroup
+		for run := range runs {
+			sends.Go(func() {
+				if _, err := sender.client.SendEvent(t.Context(), m.workspace, fmt.Sprint("k", run), fmt.Append(nil, event), ""); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		if event%3 == 1 {
+			leader.hardKill()
+			sends.Wait()
+			leader.start()
+			m.ready()
+		}
+		sends.Wait()
+	}
+	for _, id := range ids {
+		m.nodes[0].expectResult(id, "[0,1,2,3,4,5,6,7,8]")
+	}
+	m.nodes[0].expectCLI(`^No unconsumed events`, "events", "list")
+}
+
+// TestFixReplaysEvents debugs a step that failed on the value of an event.
+func TestFixReplaysEvents(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	n := startEventMesh(t, 1).nodes[0]
+	n.expectCLI(`^Queued`, "events", "send", "number", `"8"`)
+	run := n.submitOrder("repaired", "number")
+	n.awaitRootResult(run, "1", "error")
+	o := exe(t, n.m.code, []string{"COFLUX_HOST=" + n.host()}, waitTimeout, "coflux", "fix", run)
+	if !strings.Contains(o.stdout+o.stderr, "unsupported operand type(s) for /: 'str' and 'int'") {
+		t.Errorf("the step did not fail as on the node: %s", o)
+	}
+	if events := n.awaitEventWaits("", 0); events.PendingCount != 1 {
+		t.Errorf("the unconsumed events are %+v, want only the one that the node sent", events.Pending)
+	}
+}
+
+// TestEventsInWebUI finds the key that a run waits for, and sends its event.
+func TestEventsInWebUI(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	chromium(t)
+	n := startEventMesh(t, 1).nodes[0]
+	n.expectCLI(`^Queued`, "events", "send", "paid:8", `{"note": "<b>nobody</b>"}`)
+	n.expectCLI(`^Added`, "webhooks", "add", "paid", "--event", "paid:{id}")
+	run := n.submitOrder("paid", "paid:7")
+	page := openTab(t, "http://"+n.host()+"/")
+	page.call("Runtime.enable", nil)
+	page.emulate(1440, 900, "light")
+	page.awaitText("Run a workflow")
+	visit := func(view string, texts ...string) {
+		t.Helper()
+		page.eval(`location.hash = "#/` + view + `"`)
+		page.awaitText(texts...)
+	}
+	visit("triggers", "event paid:{id}", "no events yet")
+	visit("run/"+run, "Waiting for an event", "paid:7")
+	visit("events", "orders/paid", "paid:8", "<b>nobody</b>")
+	visit("events?key=paid:7", "There are no unconsumed events")
+	page.eval(`document.querySelector("input[name=value]").value = '{"amount": 12345678901234567890}'; document.querySelector(".send-event button").click()`)
+	page.awaitText("Sent to run " + run)
+	n.expectResult(run, `"Payment(amount=12345678901234567890)"`)
+	visit("run/"+run, "Payment(amount=")
+	page.eval(`document.querySelector("[role=treeitem]").click()`)
+	visit("run/"+run, "Attempts", "sent ", `{"amount": 12345678901234567890}`)
+	visit("events", "No run is waiting", "paid:8")
+	page.eval(`window.confirm = () => true; document.querySelector("td button:last-child").click()`)
+	page.awaitText("There are no unconsumed events")
+	if len(page.scriptErrors) > 0 {
+		t.Errorf("script errors: %s", page.scriptErrors)
 	}
 }

@@ -41,6 +41,9 @@ func constructs() []construct {
 		{"concurrent tasks", nestable, scope.concurrentTasks},
 		{"child workflow", nestable, scope.childWorkflow},
 		{"state", current | onlyOnce, scope.incrementState},
+		{"events", current, scope.exchangeEvents},
+		{"event in a race", current | onlyOnce, scope.raceWithEvent},
+		{"event with a timeout", current | onlyOnce, scope.eventOrTimeout},
 	}
 }
 
@@ -366,4 +369,58 @@ func (s scope) incrementState() {
 	s.emit("assert %s == 1", s.call("$_child"))
 	s.point()
 	s.emit("assert $_state.peek() == 1")
+}
+
+// nextEvent returns the expression for a handle of the statement's event key.
+func nextEvent(timeout string) string {
+	return `coflux.next_event(event_key(ledger, "$"), timeout=` + timeout + `)`
+}
+
+// expectNoEvent fails the run if a send was repeated, or an event was received without being
+// removed.
+func (s scope) expectNoEvent() { s.emit(`assert %s.poll(default="none") == "none"`, nextEvent("None")) }
+
+// exchangeEvents sends two events, one of them from a task, and receives them in order.
+func (s scope) exchangeEvents() {
+	s.emit(`coflux.send_event(event_key(ledger, "$"), "first")`)
+	s.point()
+	s.emit("%s", s.call("announce", `"$"`))
+	s.expect("$", 1, 1)
+	for _, value := range []string{"first", "$"} {
+		s.point()
+		s.emit("assert %s == %q", s.result(nextEvent("0")), value)
+	}
+	s.point()
+	s.expectNoEvent()
+}
+
+// raceWithEvent selects between a task and an event. If the task wins, the event goes to a later
+// wait.
+func (s scope) raceWithEvent() {
+	s.start("a", s.chance(2))
+	s.emit(`$_sent = announce.submit(ledger, "$.sent")`)
+	s.expect("$.sent", 1, 1)
+	s.busy = true
+	s.point()
+	s.emit("$_event = %s", nextEvent("None"))
+	s.branch("($_winner := select([$_a, $_event])[0]) is $_a")
+	s.emit(`assert %s == "$.sent"`, s.result("($_event if $_winner is $_event else "+nextEvent("None")+")"))
+	s.emit("%s", s.result("$_sent"))
+	s.finish("a")
+	s.expectNoEvent()
+}
+
+// eventOrTimeout sends an event after a wait for it has timed out, so that a replay would find it.
+func (s scope) eventOrTimeout() {
+	wait := s.result(nextEvent("0.05"))
+	if s.async && s.chance(2) {
+		wait = "await asyncio.wait_for(" + nextEvent("None") + ", 0.05)"
+	}
+	s.open("try:").emit("%s\nassert False", wait)
+	s.open("except (TimeoutError, asyncio.TimeoutError):").emit("%s", s.call("announce", `"$"`))
+	s.expect("$", 1, 1)
+	s.point()
+	s.open("with suspense():").emit(`assert %s == "$"`, s.result(nextEvent("None")))
+	s.point()
+	s.expectNoEvent()
 }

@@ -123,6 +123,9 @@ async def check_async() -> None:
     (await asyncio.wait_for(later("x"), 1)).append("y")
     (await asyncio.create_task(bare_flow())).bit_length()
     assert_type(await later.submit("x"), list[str])
+    assert_type(await cf.next_event("key", int, timeout="1h"), int)
+    assert_type(cf.wait_for_event("key", list[str]), list[str])
+    assert_type(cf.next_event("key", int).poll(), int | None)
     await asyncio.gather(later("x"), later.with_retries(2)("y"))
     await later(1)  # type: ignore[arg-type]
 

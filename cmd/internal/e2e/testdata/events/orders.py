@@ -178,3 +178,25 @@ def compensates(key):
     if first_time(key):
         raise ValueError("after the refund")
     return outcome
+
+
+@workflow(durable=True, strict=True)
+def collect(key, count):
+    return [wait_for_event(key, timeout="1h") for _ in range(count)]
+
+
+@workflow()
+def read_file(key):
+    return wait_for_event(key, coflux.File).read_text()
+
+
+@task()
+def halve(key):
+    value = wait_for_event(key)
+    send_event(key + ".seen")
+    return value / 2
+
+
+@workflow(durable=True)
+def repaired(key):
+    return halve(key)

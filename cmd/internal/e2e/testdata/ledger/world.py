@@ -14,6 +14,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+import coflux
 from coflux import Execution, Streams, task
 
 
@@ -137,3 +138,14 @@ def revoke(ledger: str, name: str, call: Execution[str]) -> None:
 def numbers(ledger: str, name: str, count: int) -> Iterator[int]:
     note(ledger, "effect", name)
     yield from range(count)
+
+
+def event_key(ledger: str, statement: str) -> str:
+    """Returns a key that only one statement of one run uses."""
+    return f"{ledger[-150:]} {statement}"
+
+
+@task
+def announce(ledger: str, name: str) -> None:
+    coflux.send_event(event_key(ledger, name.partition(".")[0]), name)
+    note(ledger, "effect", name)
