@@ -61,7 +61,7 @@ func lossReason(r *state.Result) string {
 }
 
 // progressed reports whether a step that e called has completed with a value since e was created,
-// or a run ahead of it in the queue of a variable has committed.
+// a run ahead of it in the queue of a variable has committed, or e has exchanged an event.
 func (d *decision) progressed(e *state.Execution) bool {
 	succeeded := func(id state.ExecutionID) bool {
 		last := Last(&d.View, id)

@@ -44,7 +44,7 @@ func (r *AwaitEvent) decide(d *decision) (Answer, error) {
 		}
 		return Answer{InputID: in.ID().String(), Stale: d.isStaleWait(in, caller)}, nil
 	}
-	if len(slices.Collect(d.EventWaitsOf(step, caller.Workspace))) >= maxEventWaits {
+	if len(slices.Collect(d.EventWaitsByStep(step, caller.Workspace))) >= maxEventWaits {
 		return Answer{}, refuse(CodeTooLarge, "a step can wait for at most %d events at a time: wait for them in turn, or in separate tasks", maxEventWaits)
 	}
 	if d.EventWaiter(step, caller.Workspace) == nil {
@@ -151,7 +151,7 @@ func (d *decision) closeEventWaits(e, next *state.Execution) {
 	if waiter == nil || next != nil && next.ReplaysFrom > 0 {
 		return
 	}
-	for _, in := range slices.Collect(d.EventWaitsOf(step, e.Workspace)) {
+	for _, in := range slices.Collect(d.EventWaitsByStep(step, e.Workspace)) {
 		d.endInput(in, &state.Response{Type: state.ResponseCancelled})
 	}
 	closed := *waiter

@@ -65,6 +65,9 @@ func queueStatus(q client.Queued, paused bool, now time.Time) (status, waitsFor 
 	if len(q.Inputs) > 0 {
 		blockers = "answer " + blockers
 	}
+	if events := "event " + strings.Join(q.Events, ", "); len(q.Events) > 0 {
+		blockers = strings.TrimPrefix(blockers+", "+events, "-, ")
+	}
 	switch {
 	case q.AssignedAt != nil:
 		return "assigned", blockers

@@ -111,8 +111,8 @@ func (v *View) EventWaitsByKey(workspace, key string) iter.Seq[*Input] {
 	return walk[*Input](v, TableInputs, "event", join(workspace, key), "")
 }
 
-// EventWaitsOf walks the open waits of a step in a workspace.
-func (v *View) EventWaitsOf(step StepID, workspace string) iter.Seq[*Input] {
+// EventWaitsByStep walks the open waits of a step in a workspace.
+func (v *View) EventWaitsByStep(step StepID, workspace string) iter.Seq[*Input] {
 	return walk[*Input](v, TableInputs, "waiter", join(step.Run, workspace)+be4(step.Number), "")
 }
 

@@ -54,6 +54,9 @@ func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]api
 				entry.Dependencies = append(entry.Dependencies, d.On)
 			}
 		}
+		for in := range v.EventWaitsByStep(id.StepID(), workspace) {
+			entry.Events = append(entry.Events, in.Event.Key)
+		}
 		slices.Sort(entry.Inputs)
 		entry.Inputs = slices.Compact(entry.Inputs)
 		doc[id.String()] = entry

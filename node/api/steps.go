@@ -246,7 +246,7 @@ func newShortStep(v *state.View, run visibleRun, s *state.Step, queueReasons rea
 		}
 	}
 	if last != nil {
-		for in := range v.EventWaitsOf(s.ID(), last.Workspace) {
+		for in := range v.EventWaitsByStep(s.ID(), last.Workspace) {
 			if scheduler.EventReceiver(v, in) != nil {
 				doc.WaitsFor = append(doc.WaitsFor, in.Event.Key)
 			}

@@ -14,6 +14,7 @@ type Queued struct {
 	Node         *string             `json:"node"`             // null until it is assigned
 	Dependencies []string            `json:"dependencies"`     // executions that it waits for
 	Inputs       []string            `json:"inputs,omitempty"` // questions whose answers it waits for
+	Events       []string            `json:"events,omitempty"` // keys of the events that it waits for
 	Requires     map[string][]string `json:"requires"`
 	// Reason explains why no session could run the execution, even with free slots.
 	Reason *string `json:"reason"`

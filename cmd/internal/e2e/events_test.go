@@ -83,6 +83,7 @@ func TestEvents(t *testing.T) {
 	run := n.submitOrder("paid", "paid:7")
 	n.awaitRootResult(run, "1", "suspended")
 	n.expectCLI(`is waiting for the event "paid:7" until `, "why", run)
+	n.expectCLI(`waiting .* event paid:7\n`, "queue")
 	n.expectCLI(`^No pending inputs`, "inputs", "list")
 	n.expectRefusal("not_found", "inputs", "dismiss", run+"/i1")
 	if text := n.m.runDocumentText(n, run); strings.Contains(text, run+"/i1") {
@@ -102,6 +103,7 @@ func TestEventPrograms(t *testing.T) {
 		"race":           `["a0","a1","b0","b1","timeout"]`,
 		"race_with_task": `["task",["later"]]`,
 		"gives_up":       `["later"]`,
+		"beats_sleep":    `"in time"`,
 		"crashes":        `[[0,1],[2]]`,
 		"checkpointed":   `[[0,1,2],[]]`,
 		"batched":        `[0,1,2,3,4,5,6,7]`,

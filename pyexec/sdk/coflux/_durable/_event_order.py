@@ -178,7 +178,7 @@ class Order:
                     self.history.add, event.kind, self._key(event), int(event.kind == "timer")
                 )
             self._deliver(event)
-        else:
+        elif not getattr(self.loop, "_stopping", False):  # its main coroutine has returned
             self._suspend_if_asleep()
             self._suspend_if_due()
 

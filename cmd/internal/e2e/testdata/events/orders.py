@@ -92,6 +92,18 @@ async def gives_up(key):
     return drain(key)
 
 
+@workflow(durable=True)
+async def beats_sleep(key):
+    """The function returns while a long sleep is pending, which must not suspend it."""
+    send_event(key, "in time")
+    event, sleep = (
+        asyncio.ensure_future(next_event(key)),
+        asyncio.ensure_future(coflux.asleep("1h")),
+    )
+    await asyncio.wait([event, sleep], return_when=asyncio.FIRST_COMPLETED)
+    return event.result()
+
+
 @workflow(retries=1)
 def crashes(key):
     for number in range(3):
