@@ -63,6 +63,9 @@ type Config struct {
 	StableFor        time.Duration // how long a replica must be healthy before it may vote; default 10 s
 	ReplaceAfter     time.Duration // how long a voter may be unresponsive before it is replaced; default 60 s
 
+	// VolatileLog keeps the log in memory, for a temporary node that is never restarted.
+	VolatileLog bool
+
 	Clock     func() time.Time   // the wall clock of this node; default time.Now
 	Store     logstore.Backend   // overrides the on-disk log in Dir
 	Snapshots raft.SnapshotStore // overrides the on-disk snapshots in Dir

@@ -112,6 +112,9 @@ func (h *Host) openStores() error {
 
 // openLog opens the log in file, creating it if this node has never had one.
 func (h *Host) openLog(file string) (*logstore.Store, error) {
+	if h.cfg.VolatileLog {
+		return logstore.New(raft.NewInmemStore(), h.halt), nil
+	}
 	if _, err := os.Stat(file); isNotExist(err) && h.seen.get(h.id) == (progress{}) {
 		if err := logstore.Create(file); err != nil {
 			return nil, err

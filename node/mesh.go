@@ -95,6 +95,7 @@ func (n *Node) openMesh() (err error) {
 		Fatal:           n.halt,
 		BootstrapExpect: n.cfg.BootstrapExpect,
 		StableFor:       n.cfg.stableFor,
+		VolatileLog:     n.cfg.testClock != nil,
 	})
 	if err != nil {
 		return err

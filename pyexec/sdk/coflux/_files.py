@@ -126,7 +126,11 @@ def to_asset(file: File) -> Asset:
             f"{file.absolute()} is not a file, so it cannot be passed as a File"
         )
     upload, current_state = uploader.get() or _upload, _state(file)
-    if file._cached_asset is not None and file._cached_asset[1] == current_state and upload is _upload:
+    if (
+        file._cached_asset is not None
+        and file._cached_asset[1] == current_state
+        and upload is _upload
+    ):
         return file._cached_asset[0]
     result = upload(_Path(file))
     if upload is _upload:

@@ -39,7 +39,7 @@ def coflux_mesh() -> Iterator[Mesh]:
     from coflux._testing._mesh import Mesh
     from coflux._testing._node import Node
 
-    if _node is not None and _node.closed:
+    if _node is not None and not _node.is_usable():
         pytest_unconfigure()
     if _node is None:
         try:

@@ -342,7 +342,8 @@ class History:
 
     def is_worth_replaying(self) -> bool:
         """Reports whether another attempt is cheap, given that each stores a row per call."""
-        return self._requests * int(self._context.execution_id.rpartition(":")[2]) <= 100_000
+        attempt = int(self._context.execution_id.rpartition(":")[2])
+        return self._requests * attempt <= self._context.max_replayed_calls
 
     def flush(
         self, checkpoints: dict[str, object] | None = None, done: list[Observation] | None = None

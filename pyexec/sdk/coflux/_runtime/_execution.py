@@ -75,6 +75,7 @@ class Context:
     clock: Clock = time
     temp_directory: str | None = None  # for downloaded files; None means TMPDIR
     owns_directory = True  # it may change the working directory
+    max_replayed_calls = 100_000  # attempts times calls, above which a wait keeps its process
 
     def __init__(self, channel: Channel, execution_id: str, directory: str) -> None:
         self.channel = channel

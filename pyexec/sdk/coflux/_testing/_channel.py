@@ -19,15 +19,17 @@ class ThreadChannel(Channel):
     Once it is killed, every use raises Killed, so the execution has no further effect on the run.
 
     before_request: is called with the id, method and parameters of each request before it is sent.
+    on_warning: is called with each warning that the execution adds to its run.
     """
 
     def __init__(
         self,
         send: Callable[[bytes], None],
         before_request: Callable[[int, str, dict[str, Any]], None],
+        on_warning: Callable[[str], None],
     ) -> None:
         self._initialize(io.BytesIO(), -1)
-        self._send_line, self._before_request = send, before_request
+        self._send_line, self._before_request, self._on_warning = send, before_request, on_warning
         self._changed = threading.Condition()  # used instead of Channel._state
         self.waiting: set[int] = set()  # the threads that are blocked until the next message
         self.unwinding: set[int] = set()  # the threads in which unwind() has been called
@@ -83,6 +85,11 @@ class ThreadChannel(Channel):
             self.raise_if_killed()
             self._before_request(self.next_request, method, params)
             return super().request(method, params)
+
+    def notify(self, method: str, params: dict[str, Any]) -> None:
+        super().notify(method, params)
+        for warning in params.get("warnings", ()):
+            self._on_warning(warning)
 
     def until(self, done: Callable[[], bool]) -> None:
         with self._changed:

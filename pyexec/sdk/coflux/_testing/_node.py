@@ -20,6 +20,8 @@ PROTOCOL = 1  # testnode.Protocol
 PROGRAM_VARIABLE = "COFLUX_PYTEST_NODE"
 _COMMAND_ADDRESS = "-"
 _EXIT_TIMEOUT = 10.0  # seconds
+# Milliseconds after which a node is replaced. Request ids cannot represent times after 10889.
+_MAX_SKIPPED = 1000 * 365 * 24 * 3600 * 1000
 
 
 def find_program() -> str:
@@ -54,6 +56,7 @@ class Node:
         self._lock = threading.RLock()  # guards writes and the next two attributes
         self._responses: deque[SimpleQueue[dict[str, Any] | None]] = deque()
         self._closed = False
+        self._skipped = 0  # milliseconds
         self._log = tempfile.TemporaryFile()
         self._socket, theirs = socket.socketpair()
         self._socket.settimeout(None)
@@ -105,9 +108,14 @@ class Node:
             except OSError:
                 pass  # the next command reports that the node has exited
 
-    @property
-    def closed(self) -> bool:
-        return self._closed
+    def skip(self, milliseconds: int) -> None:
+        """Moves the node's log time forward."""
+        self._skipped += milliseconds
+        self.call("skip", milliseconds)
+
+    def is_usable(self) -> bool:
+        """Reports whether the node can serve another test."""
+        return not self._closed and self._skipped < _MAX_SKIPPED
 
     def close(self) -> None:
         """Stops the node, which removes its files."""

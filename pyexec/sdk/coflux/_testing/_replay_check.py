@@ -23,7 +23,7 @@ from coflux._testing._errors import ReplayError
 
 # Each interruption replays all earlier calls. After this many, a workflow is interrupted only
 # before its end.
-MAX_INTERRUPTIONS = 200
+MAX_INTERRUPTIONS = 100
 
 _DETERMINISM_ADVICE = (
     "A durable workflow must make the same calls when it is replayed. Get the time from"
@@ -171,6 +171,12 @@ class Attempt:
                     del self._expected[earlier.key]
                 return
 
+    def on_warning(self, warning: str) -> None:
+        """Fails if the replay has found a wrong value, for which only a strict run would fail."""
+        if not warning.startswith("suspend()"):  # that is advice for any attempt
+            self._fail(self._error("has a wrong value", [f"at {self._caller()}"], warning))
+            self._execution.exit()
+
     def before_end(self) -> None:
         """Is called when the function has returned or raised."""
         self._check_complete()
@@ -222,10 +228,13 @@ class Attempt:
         details = "".join(f"  {line}\n" for line in lines)
         return ReplayError(f"{self._name} {problem} after it was resumed:\n{details}{advice}")
 
-    def _describe(self, method: str, params: dict[str, Any]) -> _Call:
-        location = self._location
+    def _caller(self) -> str:
+        """Returns the line of the user's code that is running."""
         if frames := _stack.stack():
-            location = format_location(frames[0].f_code.co_filename, frames[0].f_lineno)
+            return format_location(frames[0].f_code.co_filename, frames[0].f_lineno)
+        return self._location
+
+    def _describe(self, method: str, params: dict[str, Any]) -> _Call:
         if method == "submit_input":
             key = [params.get("alias") or params["key"]]
             values = params.get("placeholders", {})
@@ -242,7 +251,7 @@ class Attempt:
             key += [value.get("canonical") or _prompt._content(value) for value in values]
             text = f"{params['target']}({', '.join(map(_show, values))})"
         is_step = method == "submit_execution"
-        return _Call(json.dumps(key), text, location, is_step, self._positions())
+        return _Call(json.dumps(key), text, self._caller(), is_step, self._positions())
 
     def _positions(self) -> dict[str, int]:
         positions = {}

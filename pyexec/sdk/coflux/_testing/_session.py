@@ -184,7 +184,7 @@ class Session:
     def skip(self, seconds: float) -> None:
         milliseconds = max(math.ceil(seconds * 1000), 0)
         self.clock.skip(milliseconds / 1000)
-        self._node.call("skip", milliseconds)
+        self._node.skip(milliseconds)
         for worker in list(self._workers.values()):
             worker.threads.wake_loops()
 
@@ -193,11 +193,12 @@ class Session:
         interval, last_settled = _POLL_INTERVAL, real_time()
         messages, quiet_since = self._messages, real_time()
         while True:
-            if messages != self._messages or self.clock.paused:
+            is_active = messages != self._messages or self.clock.paused
+            if is_active:
                 messages, quiet_since, interval = self._messages, real_time(), _POLL_INTERVAL
             is_quiet = real_time() - quiet_since >= GRACE_PERIOD
             limit = Activity.MIXED if is_quiet else Activity.TIMED
-            waits = self._status(limit).activity <= limit and not self.clock.paused
+            waits = not is_active and self._status(limit).activity <= limit
             if waits or self._failure or real_time() - last_settled >= _MAX_POLL_INTERVAL:
                 settled = self._node.call("settle", runs)
                 last_settled, threads = real_time(), self._status(limit)

@@ -57,10 +57,13 @@ class Worker(Context):
     """An execution and its threads."""
 
     channel: ThreadChannel
+    max_replayed_calls = 2500  # replays would dominate the time of a test with a polling loop
 
     def __init__(self, host: Host, job: dict[str, Any]) -> None:
         super().__init__(
-            ThreadChannel(lambda line: host.send(self, line), self._before_request),
+            ThreadChannel(
+                lambda line: host.send(self, line), self._before_request, self._on_warning
+            ),
             job["execution_id"],
             job["values_dir"],
         )
@@ -248,6 +251,11 @@ class Worker(Context):
             self._suspensions[number] = True
         if self.replay_check is not None and not self.will_resume:
             self.replay_check.before_request(number, method, params)
+
+    def _on_warning(self, warning: str) -> None:
+        _logger.warning("%s", warning)
+        if self.replay_check is not None:
+            self.replay_check.on_warning(warning)
 
     def request(self, method: str, params: dict[str, object]) -> Any:
         if method != "submit_input" or "template" not in params:

@@ -209,18 +209,21 @@ def test_streams(coflux_mesh):
     assert coflux_mesh.run(consume) == [0, 2, 4, 6, 8]
 
 
-def test_files_and_large_values(coflux_mesh, tmp_path, monkeypatch):
+@pytest.mark.parametrize("can_unshare", [True, False])
+def test_files_and_large_values(coflux_mesh, tmp_path, monkeypatch, can_unshare):
     monkeypatch.chdir(tmp_path)
+    if not can_unshare:
+        monkeypatch.setattr("coflux._testing._process_state.enter_directory", lambda path: False)
 
     @task
     def write(text):
-        file = coflux.File("out.txt")
+        file = coflux.File(f"{len(text)}.txt")
         file.write_text(text)
         return file
 
     @workflow
     def copy(text):
-        return write(text).read_text()
+        return write.map(["", text], chunksize=2)[1].read_text()
 
     text = "x" * 3_000_000
     assert coflux_mesh.run(copy, text) == text

@@ -175,6 +175,31 @@ def test_incorrect_workflow_fails_with_its_line(coflux_mesh, body, problem, stri
     assert "# responsible" in linecache.getline(file, int(line))
 
 
+def test_variable_lost_in_checkpointed_loop_fails(coflux_mesh):
+    @workflow(durable=True)
+    def subject():
+        results = []
+        while position.get() < 3:
+            results.append(step(position.get()))
+            position.set(position.get() + 1)
+        return results
+
+    with pytest.raises(ReplayError, match="variable 'results'"):
+        coflux_mesh.check_replay(subject)
+
+
+def test_suspend_starts_afresh(coflux_mesh):
+    @workflow(durable=True)
+    def subject():
+        if slow.submit("1h").poll() is None:
+            step("waiting")
+            coflux.suspend("10m")
+        return step("done")
+
+    assert coflux_mesh.check_replay(subject) == "done"
+    assert (coflux_mesh.calls(slow), coflux_mesh.calls(step)) == (1, 2)
+
+
 def test_error_of_the_workflow_is_raised(coflux_mesh):
     @workflow(durable=True, retries=1)
     def subject():

@@ -101,6 +101,23 @@ def test_node_ends_with_a_killed_process(project, tmp_path):
         time.sleep(0.01)
 
 
+def test_node_that_has_died_is_replaced(project):
+    tests = """
+    from coflux import pytest_plugin
+
+    def test_node_dies(coflux_mesh):
+        run = coflux_mesh.submit(greet)
+        pytest_plugin._node._process.terminate()
+        pytest_plugin._node._process.wait()
+        run.result()
+
+    def test_run(coflux_mesh):
+        assert coflux_mesh.run(greet) == "hello"
+    """
+    output, _ = project(tests).communicate()
+    assert "the test node has exited" in output and "1 failed, 1 passed" in output
+
+
 def test_xdist(project):
     pytest.importorskip("xdist")
     tests = """
