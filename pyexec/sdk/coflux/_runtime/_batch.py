@@ -96,7 +96,7 @@ class _Calls:
                 *self._target.parameters.unpack(self._target.name, packed),
             )
             self._context.settle()
-            value, size = _isolate(value)
+            value, size = _isolate_result(value)
         except NeedsOwnStep:
             failure = {"status": "alone"}
         except BaseException as exc:
@@ -237,6 +237,24 @@ def _isolate(value: Any) -> tuple[Any, int]:
     try:
         return _fragments.round_trip(value)
     except Exception:  # unpicklable values are rejected when the results are sent
+        return value, sys.getsizeof(value)
+
+
+def _isolate_result(value: Any) -> tuple[Any, int]:
+    """Like _isolate, but also copies Files, whose paths may name other files after later calls."""
+    files = sys.modules.get("coflux._files")
+    if files is None or type(value) in _IMMUTABLE:
+        return _isolate(value)
+    from coflux._serialization import _fragments
+
+    try:
+        with files.uploading():
+            if isinstance(value, files.File):
+                return _fragments.round_trip(value)[0], MAX_RESULT_BYTES // MAX_REFERENCES
+            return _isolate(value) if is_reference(value) else _fragments.round_trip(value)
+    except OSError:  # a missing file fails the call
+        raise
+    except Exception:  # as in _isolate
         return value, sys.getsizeof(value)
 
 

@@ -217,7 +217,7 @@ def test_files_and_large_values(coflux_mesh, tmp_path, monkeypatch, can_unshare)
 
     @task
     def write(text):
-        file = coflux.File(f"{len(text)}.txt")
+        file = coflux.File("out.txt")
         file.write_text(text)
         return file
 
@@ -228,6 +228,26 @@ def test_files_and_large_values(coflux_mesh, tmp_path, monkeypatch, can_unshare)
     text = "x" * 3_000_000
     assert coflux_mesh.run(copy, text) == text
     assert os.getcwd() == str(tmp_path)
+
+
+def test_batched_calls_return_their_own_files(coflux_mesh, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)  # in case executions cannot have their own directories
+
+    @task
+    def write(text, nested):
+        file = coflux.File("out.txt")
+        file.unlink(missing_ok=True)
+        if text != "missing":
+            file.write_text(text)
+        return {"file": file} if nested else file
+
+    @workflow
+    def read_all():
+        texts, nested = ["a", "b", "c", "missing"], [False, False, True, False]
+        a, b, c, missing = write.map(texts, nested, chunksize=4, return_exceptions=True)
+        return a.read_text(), b.read_text(), c["file"].read_text(), b.name, type(missing).__name__
+
+    assert coflux_mesh.run(read_all) == ("a", "b", "c", "out.txt", "FileNotFoundError")
 
 
 def test_output_and_logs_are_captured(coflux_mesh, capsys, caplog):
