@@ -30,9 +30,9 @@ _WAITS = {
     ("coflux._parallel._map", "_next"),
     ("coflux._parallel._map", "_submit"),
 }
-# An exception at an arbitrary point in these packages could leave a shared lock held, or an event
-# loop with pending tasks.
-_UNINTERRUPTIBLE = "coflux threading concurrent asyncio selectors logging importlib _pytest".split()
+# An exception at an arbitrary point in these packages could leave a shared lock held or an event
+# loop with pending tasks, or be ignored.
+_UNINTERRUPTIBLE = "threading concurrent asyncio logging importlib weakref _weakrefset".split()
 
 
 class Activity(enum.IntEnum):
@@ -119,7 +119,7 @@ class Threads:
         """Returns the file and line of the user's code that the main thread is running."""
         frame = sys._current_frames().get(self.started[0].ident or 0)
         while frame is not None:
-            package = _function(frame)[0].partition(".")[0]
+            package = _package(frame)
             if package != "coflux" and package not in sys.stdlib_module_names:
                 return f"{frame.f_code.co_filename}:{frame.f_lineno}"
             frame = frame.f_back
@@ -153,9 +153,7 @@ class Threads:
             frame = sys._current_frames().get(ident)
             if frame is None or ident in self._channel.unwinding or ident in self._interrupted:
                 continue
-            while _function(frame) in _WAITS and frame.f_back and _is_asleep(thread):
-                frame = frame.f_back  # a blocked wait cleans up after an exception
-            if _function(frame)[0].partition(".")[0] not in _UNINTERRUPTIBLE:
+            if _is_interruptible(frame):
                 self._interrupted.add(ident)
                 ctypes.pythonapi.PyThreadState_SetAsyncExc(
                     ctypes.c_ulong(ident), ctypes.py_object(Killed)
@@ -165,6 +163,21 @@ class Threads:
 
 def _function(frame: FrameType) -> tuple[str, str]:
     return str(frame.f_globals.get("__name__")), frame.f_code.co_name
+
+
+def _package(frame: FrameType) -> str:
+    return _function(frame)[0].partition(".")[0]
+
+
+def _is_interruptible(top: FrameType) -> bool:
+    """Reports whether a thread runs the user's code, or a part of the standard library for it."""
+    is_blocked = _function(top) in _WAITS  # a wait cleans up after an exception
+    frame: FrameType | None = top
+    while frame is not None and _package(frame) in sys.stdlib_module_names:
+        if _package(frame) in _UNINTERRUPTIBLE and not is_blocked:
+            return False
+        frame = frame.f_back
+    return frame is not None and _package(frame) not in ("coflux", "_pytest")
 
 
 def _selecting_loop(frame: FrameType) -> Any:

@@ -2,6 +2,9 @@
 
 import asyncio
 import gc
+import queue
+import selectors
+import socket
 import threading
 import time
 from datetime import datetime, timedelta, timezone
@@ -208,20 +211,28 @@ def test_cancelled_execution_has_no_further_effect(coflux_mesh):
     assert effects == []
 
 
-def test_blocked_thread_stops_when_its_call_returns(coflux_mesh):
-    lock, threads, effects = threading.Lock(), [], []
-    lock.acquire()
+@pytest.mark.parametrize("blocking_call", ["lock", "event", "selector"])
+def test_blocked_thread_stops_when_its_call_returns(coflux_mesh, blocking_call):
+    lock, event, (reader, writer) = threading.Lock(), threading.Event(), socket.socketpair()
+    started, effects = queue.SimpleQueue(), []
+    selector = selectors.PollSelector()
+    selector.register(reader, selectors.EVENT_READ)
+    block = {"lock": lock.acquire, "event": event.wait, "selector": selector.select}[blocking_call]
 
-    @task(timeout=0.05)
+    @task
     def hang():
-        threads.append(threading.current_thread())
-        lock.acquire()
+        started.put(threading.current_thread())
+        block()
         effects.append("charged")
 
-    with pytest.raises(coflux.ExecutionTimeout):
-        coflux_mesh.run(hang)
-    lock.release()
-    for thread in threads:
+    with reader, writer:
+        with lock:
+            run = coflux_mesh.submit(hang)
+            thread = started.get()
+            run.cancel()
+            coflux_mesh.wait_until_idle()
+        event.set()
+        writer.send(b"x")
         thread.join()
     assert effects == []
 
