@@ -1,9 +1,9 @@
 // Package testnode serves the pytest plugin (pyexec/sdk/coflux/_testing). It gives each test its
 // own workspace and agent, runs the executions in the test's process, and skips time when asked.
 //
-// The plugin and the node exchange lines of the form "ADDRESS JSON" over one connection. The address
-// is the ID of an execution for messages of the executor protocol, and "-" for commands and their
-// responses. With a single connection, a response follows all messages that were sent before it.
+// The plugin and the node exchange lines of the form "ADDRESS JSON" over one connection. The
+// address is the ID of an execution for messages of the executor protocol, and "-" for commands and
+// their responses. With a single connection, a response follows all messages sent before it.
 package testnode
 
 import (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 
 class StuckError(AssertionError):
-    """A run in a test cannot finish, or has exceeded a limit. The message says what it waits for."""
+    """A run cannot finish, or has exceeded a limit. The message says what it waits for."""
 
 
 class ReplayError(AssertionError):

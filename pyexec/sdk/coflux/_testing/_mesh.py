@@ -302,7 +302,7 @@ class Mesh:
     def _watch(
         self, runs: list[MeshRun[Any]]
     ) -> Iterator[tuple[Snapshot, Callable[[float], None]]]:
-        """Yields each state with a function that skips time. Raises failures, and enforces limits."""
+        """Yields snapshots with a function that skips time. Raises failures and limit errors."""
         session, skips = self._session, 0
         session.attempts = 0
         elapsed, last = 0.0, real_time()
