@@ -1,9 +1,11 @@
 package api
 
 import (
+	"bytes"
 	"net/http"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -30,5 +32,24 @@ func TestPickledEventsNeedTheWorkerRole(t *testing.T) {
 		if resp.Code != tt.want {
 			t.Errorf("%s sends %s: %d %s, want %d", tt.role, tt.value, resp.Code, resp.Body, tt.want)
 		}
+	}
+}
+
+// The sender of a webhook has no token, and its body must not become a reference to a file.
+func TestEventWebhookNeedsNoToken(t *testing.T) {
+	t.Parallel()
+	m := newMemoryNode(t)
+	open, workspace := m.server(nil)
+	s := m.serve(Config{Logger: open.Logger, NeedsToken: true})
+	hook := m.must(&scheduler.AddWebhook{Workspace: workspace, Name: "paid", Sealed: m.secrets.Seal(workspace, webhookSecretName("paid"), "secret"),
+		Terms: state.WebhookConfig{Event: "paid:{id}", PerMinute: 2, MaxSize: 1000}}).Webhook
+	for _, want := range []int{http.StatusOK, http.StatusOK, http.StatusTooManyRequests} {
+		if resp := doRequest(s, "POST", hookPath+hook+"?secret=secret", `{"id":7,"type":"ref","index":0}`); resp.Code != want {
+			t.Errorf("the response is %d %s, want %d", resp.Code, resp.Body, want)
+		}
+	}
+	e := m.store.View().Event(workspace, 1)
+	if e == nil || e.Key != "paid:7" || e.CreatedBy != scheduler.WebhookCreator("paid") || !bytes.HasPrefix(e.Value.Data, []byte(`{"type":"dict"`)) {
+		t.Errorf("the event is %+v", e)
 	}
 }

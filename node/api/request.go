@@ -41,7 +41,9 @@ func readBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
 func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req scheduler.Request) (scheduler.Answer, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
-	if _, isWebhook := req.(*scheduler.CallWebhook); !isWebhook { // webhook calls have a secret instead of a principal
+	switch req.(type) {
+	case *scheduler.CallWebhook, *scheduler.CallEventWebhook: // these have a secret instead of a principal
+	default:
 		req = &scheduler.Authenticated{By: PrincipalOf(ctx), Request: req}
 	}
 	reply, err := s.State.Decide(ctx, req)
