@@ -104,6 +104,7 @@ func TestEventPrograms(t *testing.T) {
 		"race_with_task": `["task",["later"]]`,
 		"gives_up":       `["later"]`,
 		"beats_sleep":    `"in time"`,
+		"cancels_loser":  `"refunded"`,
 		"crashes":        `[[0,1],[2]]`,
 		"checkpointed":   `[[0,1,2],[]]`,
 		"batched":        `[0,1,2,3,4,5,6,7]`,

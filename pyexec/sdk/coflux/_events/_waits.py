@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 # How long a durable workflow keeps its process during a long wait, in milliseconds.
 _RELEASE_AFTER_MS = 1000
+# How many handles a suspended execution can wait for (scheduler/suspend.go).
+_MAX_HANDLES = 1000
 
 
 class EventHandle(_handles.Handle[T_co]):
@@ -129,8 +131,11 @@ class EventHandle(_handles.Handle[T_co]):
         if cancel_remaining:
             for handle in events:
                 handle.cancel()
-            if losers := [key for key in others if key[0] == "execution" and key != winner._key]:
-                _handles.cancel(losers)
+            losers = [key for key in others if key[0] == "execution" and key != winner._key]
+            if context.history is not None:
+                for _, name in losers:
+                    context.history.failed(name, "loser")  # a rerun does not undo this
+            context.cancel(losers)
         return next(index for index, handle in enumerate(handles) if handle is winner)
 
     def _open(self) -> Key | None:
@@ -224,6 +229,7 @@ def _first(context: Context, keys: list[Key], events: Sequence[EventHandle[Any]]
     asyncio = sys.modules.get("asyncio")
     if (
         suspense_ms is None
+        and len(keys) <= _MAX_HANDLES
         and (asyncio is None or asyncio._get_running_loop() is None)
         and _may_release(events)
         and context.is_only_thread()

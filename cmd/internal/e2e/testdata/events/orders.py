@@ -212,3 +212,17 @@ def halve(key):
 @workflow(durable=True)
 def repaired(key):
     return halve(key)
+
+
+@workflow(durable=True, retries=1)
+def cancels_loser(key):
+    """The retry keeps the timeout and the cancellation, because a call has followed them."""
+    slow = halve.submit(key + ".never")
+    select([next_event(key, timeout=0.1), slow], cancel_remaining=True)
+    refunded = refund(key)
+    if first_time(key):
+        raise ValueError("again")
+    try:
+        return slow.poll(default="running again")
+    except coflux.ExecutionCancelled:
+        return refunded
