@@ -9,6 +9,7 @@ import coflux
 from coflux import State, task, workflow
 
 HERE = os.path.dirname(__file__)
+STEP = 1  # A test deploys a version with another value.
 
 
 @dataclasses.dataclass
@@ -168,4 +169,12 @@ def limited(gate=""):
     count.set(count.get() + 1)
     with coflux.suspense(0):
         add_one(0, gate)
+    return count.get()
+
+
+@workflow(durable=True)
+def add_after_event(key):
+    value = count.get()
+    count.set(value + STEP)
+    coflux.wait_for_event(key)
     return count.get()
