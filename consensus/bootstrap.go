@@ -18,10 +18,10 @@ import (
 // that cluster and persists the decision. The nodes that made promises to that owner query it
 // directly, and are released.
 
-// giveUp permanently abandons this node's intent to create its own cluster.
-func (l *lineage) giveUp(self string) {
+// abandonCluster permanently abandons this node's intent to create its own cluster.
+func (l *lineage) abandonCluster(self string) {
 	if l.Promise.Owner == self {
-		l.GivenUp = append(l.GivenUp, l.Promise.ClusterID)
+		l.Abandoned = append(l.Abandoned, l.Promise.ClusterID)
 		l.Promise = promise{}
 	}
 }
@@ -33,22 +33,22 @@ func (h *Host) handlePromise(req rpcRequest, resp *rpcResponse) {
 	l := h.cfg.Dir.current()
 	requested := promise{ClusterID: req.Cluster, Owner: req.From}
 	switch {
-	case h.HasState() || h.SeesState():
+	case h.HasState() || h.AnyPeerHasState():
 		resp.Status = &status{HasState: true, Boot: h.cfg.Dir.Identity().Boot}
-	case req.Expect != h.cfg.BootstrapExpect || req.Expect < 2:
+	case req.BootstrapExpect != h.cfg.BootstrapExpect || req.BootstrapExpect < 2:
 		resp.Err = "it was started with a different --bootstrap-expect"
 	case l.Promise == requested:
-		resp.Yes = true
+		resp.OK = true
 	case l.Promise == promise{}, l.Promise.Owner == h.id && !l.Creating && req.From < h.id:
 		err := h.cfg.Dir.update(func(l *lineage) {
-			l.giveUp(h.id)
+			l.abandonCluster(h.id)
 			l.Promise = requested
 		})
 		if err != nil {
 			resp.Err = err.Error()
 			return
 		}
-		resp.Yes = true
+		resp.OK = true
 	default:
 		resp.Promise = l.Promise
 	}
@@ -72,7 +72,7 @@ func (h *Host) runBootstrap() {
 			h.releasePromise(p)
 			continue
 		}
-		if h.SeesState() {
+		if h.AnyPeerHasState() {
 			return
 		}
 		current := h.bootstrapPeers()
@@ -104,8 +104,8 @@ func (h *Host) callOnce(id string, req rpcRequest) (rpcResponse, error) {
 
 // releasePromise withdraws the promise p if its owner has abandoned the cluster.
 func (h *Host) releasePromise(p promise) {
-	resp, err := h.callOnce(p.Owner, rpcRequest{Kind: rpcGivenUp, Cluster: p.ClusterID})
-	if err != nil || !resp.Yes {
+	resp, err := h.callOnce(p.Owner, rpcRequest{Kind: rpcIsAbandoned, Cluster: p.ClusterID})
+	if err != nil || !resp.OK {
 		return
 	}
 	h.createMu.Lock()
@@ -129,13 +129,13 @@ func (h *Host) tryCreate(others []string) {
 	}
 	promised := 1
 	for _, id := range others {
-		resp, err := h.callOnce(id, rpcRequest{Kind: rpcPromise, Cluster: cluster, Expect: h.cfg.BootstrapExpect})
+		resp, err := h.callOnce(id, rpcRequest{Kind: rpcPromise, Cluster: cluster, BootstrapExpect: h.cfg.BootstrapExpect})
 		switch {
 		case err != nil:
 			h.cfg.Logger.Info("node did not promise to help create the cluster", "node", id, "reason", err)
 		case resp.Status != nil && resp.Status.HasState:
 			return
-		case resp.Yes:
+		case resp.OK:
 			promised++
 		case resp.Promise.Owner != "":
 			h.cfg.Logger.Info("node did not promise to help create the cluster", "node", id, "promised_to", resp.Promise.Owner)

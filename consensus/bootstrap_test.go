@@ -113,10 +113,10 @@ func TestBootstrapExpectMustMatch(t *testing.T) {
 }
 
 // A node that crashes between the steps of bootstrap resumes with the same cluster.
-func TestCreationIsResumed(t *testing.T) {
+func TestBootstrapResumesAfterCrash(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		log bool // the log was already started
+		log bool // the log was already created
 	}{"before log creation": {}, "after log creation": {log: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -142,7 +142,7 @@ func TestCreationIsResumed(t *testing.T) {
 				}
 				c.write("a")
 				if got := n.host.ClusterID(); got != want || want == "" {
-					t.Fatalf("the cluster is %q, want %q", got, want)
+					t.Fatalf("cluster ID = %q, want %q", got, want)
 				}
 			})
 		})
@@ -170,11 +170,11 @@ func TestForeignClusterStopsTheNode(t *testing.T) {
 			t.Fatalf("adoption by another cluster: %v", err)
 		}
 		if f := c.nodes[1].fatals(); len(f) > 0 {
-			t.Fatalf("an invitation stopped the node: %v", f)
+			t.Fatalf("an adoption request stopped the node: %v", f)
 		}
 		requestTerm := func() {
 			if _, err := callPeer(t.Context(), rpcClient, "n1", rpcRequest{Kind: rpcTerm, Cluster: cluster, Term: 1}); err == nil {
-				t.Fatal("a request from another cluster was answered")
+				t.Fatal("a request from another cluster was accepted")
 			}
 		}
 		requestTerm()
@@ -287,8 +287,8 @@ func TestAbandonedClusterIsNotCreated(t *testing.T) {
 		synctest.Wait()
 		rpcClient := c.newRPCClient("n0")
 		defer rpcClient.Stop()
-		resp, err := callPeer(t.Context(), rpcClient, "n1", rpcRequest{Kind: rpcPromise, Cluster: "C0", Expect: 3})
-		if err != nil || !resp.Yes {
+		resp, err := callPeer(t.Context(), rpcClient, "n1", rpcRequest{Kind: rpcPromise, Cluster: "C0", BootstrapExpect: 3})
+		if err != nil || !resp.OK {
 			t.Fatalf("the lower candidate was refused: %+v, %v", resp, err)
 		}
 		c.net.Cut("n3", "n1", false)

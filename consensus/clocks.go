@@ -35,7 +35,7 @@ func (h *Host) VotersTime(ctx context.Context) (Clocks, error) {
 			wall := h.cfg.Clock()
 			if id != h.id {
 				resp, err := h.call(ctx, id, req)
-				if wall = time.Unix(0, resp.Wall); err != nil {
+				if wall = time.Unix(0, resp.WallTime); err != nil {
 					readings <- time.Time{}
 					return
 				}

@@ -38,7 +38,7 @@ func (m *listMachine) Apply(entry []byte) error {
 	defer m.mu.Unlock()
 	text := string(entry[8:])
 	if text == "unknown" {
-		return errors.New("an entry of a kind that this node does not know")
+		return errors.New("unknown entry kind")
 	}
 	if base := binary.BigEndian.Uint64(entry); base != uint64(len(m.list)) {
 		return ErrRefused
@@ -265,8 +265,8 @@ func (n *testNode) start() {
 		Lookup: n.c.lookup, Members: func() []MemberInfo { return n.c.members(n.name) },
 		Removed:   func(id string) bool { n.c.mu.Lock(); defer n.c.mu.Unlock(); return n.c.removed[id] },
 		Leaving:   func(id string) bool { n.c.mu.Lock(); defer n.c.mu.Unlock(); return n.c.leaving[id] },
-		SameNode:  func(old, by string) bool { n.c.mu.Lock(); defer n.c.mu.Unlock(); return !n.c.distinctNames },
-		ReplaceID: func(old, by string) { n.c.mu.Lock(); defer n.c.mu.Unlock(); n.c.removed[old] = true },
+		SameNode:  func(old, replacement string) bool { n.c.mu.Lock(); defer n.c.mu.Unlock(); return !n.c.distinctNames },
+		ReplaceID: func(old, replacement string) { n.c.mu.Lock(); defer n.c.mu.Unlock(); n.c.removed[old] = true },
 		Voters:    func() int { n.c.mu.Lock(); defer n.c.mu.Unlock(); return n.c.voters },
 		Fatal:     func(err error) { n.c.mu.Lock(); defer n.c.mu.Unlock(); n.fatal = append(n.fatal, err) },
 		Store:     n.store, Snapshots: n.snaps,
@@ -288,7 +288,7 @@ func (n *testNode) start() {
 	n.c.mu.Unlock()
 }
 
-// kill stops the node like kill -9: nothing more from it reaches the network.
+// kill stops the node like kill -9: it sends no further network traffic.
 func (n *testNode) kill() {
 	n.c.mu.Lock()
 	wasUp := n.up

@@ -21,7 +21,7 @@ type commitNotifier struct {
 // has received.
 type follower struct {
 	target raft.ServerAddress
-	last   raft.AppendEntriesRequest // PrevLog* is the last accepted entry; LeaderCommitIndex is the follower's
+	last   raft.AppendEntriesRequest // PrevLog* is the last accepted entry; LeaderCommitIndex is the follower's commit index
 	busy   bool                      // a notification is in flight
 }
 

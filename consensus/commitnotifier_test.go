@@ -61,21 +61,21 @@ func TestLeadershipSurvivesShortPauses(t *testing.T) {
 	})
 }
 
-// The context returned by LedBy is cancelled as soon as the next leader is known.
+// The context returned by LeaderContext is cancelled as soon as the next leader is known.
 func TestLedByIsCancelledOnLeaderChange(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))
 		old := c.leader()
 		for _, n := range c.nodes {
-			if n.host.LedBy("another").Err() == nil {
+			if n.host.LeaderContext("another").Err() == nil {
 				t.Errorf("%s considers another node the leader", n.name)
 			}
 		}
 		time.Sleep(time.Minute)
 		var contexts []context.Context
 		for _, n := range c.nodes {
-			contexts = append(contexts, n.host.LedBy(old.host.ID()))
+			contexts = append(contexts, n.host.LeaderContext(old.host.ID()))
 		}
 		if err := old.host.TransferLeadership(t.Context()); err != nil {
 			t.Fatal(err)
@@ -107,12 +107,12 @@ func TestFormerLeaderSendsNoCommitNotifications(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err := old.host.Propose(ctx, encodeEntry(1, "lost")); err == nil {
-			t.Fatal("two of five committed an entry")
+			t.Fatal("a minority of two out of five nodes committed an entry")
 		}
 		c.write("second")
 		cut(old, false)
 		eventually(t, "the former leader has caught up as a follower", time.Minute, func() bool { return old.machine.Index() == 2 })
-		time.Sleep(time.Second) // enough time to apply it
+		time.Sleep(time.Second) // enough time for the follower to apply the lost entry
 		if list := follower.machine.snapshot(); slices.Contains(list, "lost") {
 			t.Errorf("%s applied %q, which was never committed", follower.name, list)
 		}

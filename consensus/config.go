@@ -48,8 +48,9 @@ type Config struct {
 	ReplaceID func(oldID, newID string)
 	// Voters returns the desired number of voters. An even number is rounded down to an odd one.
 	Voters func() int
-	// Joined is called before the only voter proposes a second one; see Host.Alone. May be nil.
-	Joined func()
+	// BeforeSecondVoter is called before the only voter proposes a second one; see
+	// Host.IsSoleVoter. May be nil.
+	BeforeSecondVoter func()
 	// Fatal is called once, on its own goroutine, when this node must not continue: with a
 	// HaltError, a DamageError, or an error about membership. The process should Stop the host and
 	// exit or, after a DamageError, try Quarantine.
@@ -109,7 +110,7 @@ func setDefault[T comparable](v *T, def T) {
 }
 
 // heartbeatSlack is the amount by which the heartbeat timeout can be shortened while Raft is
-// running: see Host.leadAlone.
+// running: see Host.leadIfSoleVoter.
 const heartbeatSlack = time.Millisecond
 
 // scaled returns d multiplied by c.Multiplier.
@@ -128,7 +129,7 @@ func (c *Config) raft(notify chan<- bool) *raft.Config {
 	rc.BatchApplyCh = true
 	rc.SnapshotThreshold = math.MaxUint64 // see snapshots.go
 	rc.TrailingLogs = c.TrailingLogs
-	rc.NotifyCh = notify // LeaderCh drops flaps
+	rc.NotifyCh = notify // LeaderCh can drop rapid leadership changes
 	rc.Logger = newRaftLogger(c.Logger.Named("raft"))
 	return rc
 }

@@ -18,17 +18,17 @@ type Confirmation struct {
 // the call has not yet voted for a later leader, and no later leader can be elected without a
 // member of that majority.
 type confirmer struct {
-	self    string
-	leading func() (term uint64, ok bool)
-	voters  func() []string
-	query   func(ctx context.Context, id string, term uint64) (rpcResponse, error)
-	timeout time.Duration // per round
+	self        string
+	leadingTerm func() (term uint64, ok bool)
+	voters      func() []string
+	query       func(ctx context.Context, id string, term uint64) (rpcResponse, error)
+	timeout     time.Duration // per round
 
 	wake chan struct{} // capacity 1
 	wg   sync.WaitGroup
 
 	mu      sync.Mutex // guards the fields below
-	waiting []chan confirmResult
+	waiters []chan confirmResult
 	closed  bool
 }
 
@@ -57,16 +57,16 @@ func (c *confirmer) start(ctx context.Context) {
 	}()
 }
 
-func (c *confirmer) take() []chan confirmResult {
+func (c *confirmer) takeWaiters() []chan confirmResult {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	callers := c.waiting
-	c.waiting = nil
+	callers := c.waiters
+	c.waiters = nil
 	return callers
 }
 
 func (c *confirmer) notifyAll(r confirmResult) {
-	for _, ch := range c.take() {
+	for _, ch := range c.takeWaiters() {
 		ch <- r
 	}
 }
@@ -74,7 +74,7 @@ func (c *confirmer) notifyAll(r confirmResult) {
 // serve runs one round for the waiting callers. Correctness depends on taking the callers before
 // querying the voters.
 func (c *confirmer) serve(ctx context.Context) {
-	callers := c.take()
+	callers := c.takeWaiters()
 	if len(callers) == 0 {
 		return
 	}
@@ -92,7 +92,7 @@ func (c *confirmer) confirm(ctx context.Context) (Confirmation, error) {
 		c.mu.Unlock()
 		return Confirmation{}, ErrStopped
 	}
-	c.waiting = append(c.waiting, ch)
+	c.waiters = append(c.waiters, ch)
 	c.mu.Unlock()
 	select {
 	case c.wake <- struct{}{}:
@@ -107,7 +107,7 @@ func (c *confirmer) confirm(ctx context.Context) (Confirmation, error) {
 }
 
 func (c *confirmer) round(ctx context.Context) (Confirmation, error) {
-	term, ok := c.leading()
+	term, ok := c.leadingTerm()
 	if !ok {
 		return Confirmation{}, ErrNotLeader
 	}
@@ -139,14 +139,14 @@ func (c *confirmer) round(ctx context.Context) (Confirmation, error) {
 		if resp.Term > term {
 			return Confirmation{}, ErrNotLeader
 		}
-		if resp.Yes && resp.Term == term {
+		if resp.OK && resp.Term == term {
 			acks++
 		}
 	}
 	if acks < quorum {
 		return Confirmation{}, ErrNoQuorum
 	}
-	if current, ok := c.leading(); !ok || current != term {
+	if current, ok := c.leadingTerm(); !ok || current != term {
 		return Confirmation{}, ErrNotLeader
 	}
 	return Confirmation{Term: term}, nil

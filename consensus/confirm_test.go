@@ -13,7 +13,7 @@ import (
 // A caller that arrives during a round must not be served by that round, because the round's
 // responses may predate the call. Here the first round starts in term 1 and ends after the voters
 // have moved to a later term.
-func TestCallersDuringARoundShareTheNext(t *testing.T) {
+func TestCallersDuringRoundShareNextRound(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
@@ -21,12 +21,12 @@ func TestCallersDuringARoundShareTheNext(t *testing.T) {
 		n := 0
 		c := &confirmer{
 			self: "a", wake: make(chan struct{}, 1), timeout: time.Minute,
-			leading: func() (uint64, bool) { return 1, true },
-			voters:  func() []string { n++; rounds <- n; return []string{"a", "b", "c"} },
+			leadingTerm: func() (uint64, bool) { return 1, true },
+			voters:      func() []string { n++; rounds <- n; return []string{"a", "b", "c"} },
 			query: func(ctx context.Context, id string, term uint64) (rpcResponse, error) {
 				if n == 1 {
 					<-release // a stale confirmation
-					return rpcResponse{Yes: true, Term: 1}, nil
+					return rpcResponse{OK: true, Term: 1}, nil
 				}
 				return rpcResponse{Term: 2}, nil
 			},
@@ -64,7 +64,7 @@ func TestCallersDuringARoundShareTheNext(t *testing.T) {
 
 func TestConfirmNeedsAMajority(t *testing.T) {
 	t.Parallel()
-	confirmed := rpcResponse{Yes: true, Term: 4}
+	confirmed := rpcResponse{OK: true, Term: 4}
 	for name, tc := range map[string]struct {
 		voters    []string
 		responses map[string]rpcResponse
@@ -82,8 +82,8 @@ func TestConfirmNeedsAMajority(t *testing.T) {
 			t.Parallel()
 			c := &confirmer{
 				self: "a", timeout: time.Minute,
-				leading: func() (uint64, bool) { return 4, true },
-				voters:  func() []string { return tc.voters },
+				leadingTerm: func() (uint64, bool) { return 4, true },
+				voters:      func() []string { return tc.voters },
 				query: func(_ context.Context, id string, _ uint64) (rpcResponse, error) {
 					if resp, ok := tc.responses[id]; ok {
 						return resp, nil
@@ -103,7 +103,7 @@ func TestConfirmNeedsAMajority(t *testing.T) {
 // A frozen leader resumes with its followers' replies in its buffers, although they now follow
 // another leader. hashicorp/raft counts such a reply for a VerifyLeader that was called after it
 // was sent; ConfirmTerm must not.
-func TestBufferedRepliesConfirmNothing(t *testing.T) {
+func TestBufferedRepliesDoNotConfirmTerm(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		// With leases of 6 s, the old leader stays in the leader state for as long as it would in a

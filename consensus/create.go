@@ -58,14 +58,14 @@ func (h *Host) recordIntent() (string, error) {
 	return id, err
 }
 
-// create bootstraps Raft. From the first write on, this node counts as having held state, unless it
-// crashes before the log exists, in which case Creating lets it start over.
+// create bootstraps Raft. After the first write, this node counts as having held state, unless it
+// crashes before the log exists, in which case the Creating flag lets it start over.
 func (h *Host) create(cluster string) error {
 	if err := h.cfg.Dir.update(func(l *lineage) { l.ClusterID, l.Creating = cluster, true }); err != nil {
 		return err
 	}
 	err := h.await(h.ctx, func() error { // Raft never responds if the disk fails
-		return h.raft.BootstrapCluster(h.onlySelf()).Error()
+		return h.raft.BootstrapCluster(h.initialConfiguration()).Error()
 	})
 	if err != nil {
 		return fmt.Errorf("create cluster %s: %w", cluster, err)
@@ -73,12 +73,13 @@ func (h *Host) create(cluster string) error {
 	if err := h.cfg.Dir.update(func(l *lineage) { l.Held, l.Creating = true, false }); err != nil {
 		return err
 	}
-	return h.leadAlone()
+	return h.leadIfSoleVoter()
 }
 
-// leadAlone lets the only voter of a cluster become leader without waiting for heartbeats from a
-// leader that cannot exist. Raft checks the heartbeat timeout immediately when it is shortened.
-func (h *Host) leadAlone() error {
+// leadIfSoleVoter lets the only voter of a cluster become leader without waiting for heartbeats
+// from a leader that cannot exist. Raft checks the heartbeat timeout immediately when it is
+// shortened.
+func (h *Host) leadIfSoleVoter() error {
 	servers := h.raft.GetConfiguration().Configuration().Servers
 	voters := slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
 	if len(voters) != 1 || string(voters[0].ID) != h.id {
@@ -92,8 +93,9 @@ func (h *Host) leadAlone() error {
 	return nil
 }
 
-// onlySelf returns the initial configuration of a cluster, which contains only this node.
-func (h *Host) onlySelf() raft.Configuration {
+// initialConfiguration returns the initial configuration of a cluster, which contains only this
+// node.
+func (h *Host) initialConfiguration() raft.Configuration {
 	return raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(h.id), Address: raft.ServerAddress(h.id)}}}
 }
 
@@ -109,7 +111,7 @@ func (h *Host) resumeCreation() error {
 		return err
 	}
 	if stored.LastIndex == 0 {
-		first := &raft.Log{Index: 1, Term: stored.Term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(h.onlySelf())}
+		first := &raft.Log{Index: 1, Term: stored.Term, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(h.initialConfiguration())}
 		if err := h.store.StoreLog(first); err != nil {
 			return fmt.Errorf("write to %s: %w", h.store.File(), err)
 		}

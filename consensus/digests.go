@@ -17,7 +17,7 @@ type verdict int
 const (
 	consistentState verdict = iota // no voter is known to differ, or the majority agrees with this node
 	wrongState                     // a majority agrees on another digest
-	divergedState                  // some differ, and no majority is known to agree on anything
+	divergedState                  // some digests differ, and none is known to have a majority
 )
 
 // classifyDigest compares a node's digest with the known digests of the voters, which include its
@@ -42,9 +42,9 @@ func classifyDigest(local uint64, voters int, known []uint64) verdict {
 }
 
 // watchDigests compares this replica with the voters' replicas while the host is running. If a
-// majority agrees on a different state, this replica is damaged, and the node leaves as it does
-// after any other damage. Without such a majority the correct replica cannot be determined, so all
-// nodes stay and log the divergence.
+// majority agrees on a different state, this replica is damaged, and the node leaves the cluster as
+// it does after any other damage. Without such a majority the correct replica cannot be determined,
+// so all nodes keep running and log the divergence.
 func (h *Host) watchDigests() {
 	ticker := time.NewTicker(h.cfg.scaled(digestCheckInterval))
 	defer ticker.Stop()
@@ -56,20 +56,20 @@ func (h *Host) watchDigests() {
 			return
 		}
 		if local, ok := h.cfg.Machine.DigestAt(index); ok && index > 0 {
-			h.compare(index, local)
+			h.compareDigests(index, local)
 		}
 		index = h.cfg.Machine.Index()
 	}
 }
 
-func (h *Host) compare(index, local uint64) {
+func (h *Host) compareDigests(index, local uint64) {
 	voters, others := h.voterIDs(), h.otherVoters()
 	var known []uint64
 	if len(others) < len(voters) {
 		known = append(known, local)
 	}
 	for _, resp := range h.callAll(others, rpcRequest{Kind: rpcDigest, Index: index}) {
-		if resp.Yes {
+		if resp.OK {
 			known = append(known, resp.Digest)
 		}
 	}

@@ -21,13 +21,13 @@ func TestClassifyDigest(t *testing.T) {
 		known  []uint64
 		want   verdict
 	}{
-		"single voter":                           {1, 1, []uint64{1}, consistentState},
-		"all agree":                              {1, 3, []uint64{1, 1, 1}, consistentState},
-		"no peer responds":                       {1, 3, []uint64{1}, consistentState},
-		"another node is wrong":                  {1, 3, []uint64{1, 1, 2}, consistentState},
-		"this node is wrong":                     {2, 3, []uint64{1, 1, 2}, wrongState},
-		"a replica is wrong":                     {2, 3, []uint64{1, 1}, wrongState},
-		"a replica and one of three differ":      {2, 3, []uint64{1}, divergedState},
+		"single voter":          {1, 1, []uint64{1}, consistentState},
+		"all agree":             {1, 3, []uint64{1, 1, 1}, consistentState},
+		"no peer responds":      {1, 3, []uint64{1}, consistentState},
+		"another node is wrong": {1, 3, []uint64{1, 1, 2}, consistentState},
+		"this node is wrong":    {2, 3, []uint64{1, 1, 2}, wrongState},
+		"a replica is wrong":    {2, 3, []uint64{1, 1}, wrongState},
+		"a replica differs from the only reachable voter": {2, 3, []uint64{1}, divergedState},
 		"all differ":                             {1, 3, []uint64{1, 2, 3}, divergedState},
 		"one of two":                             {1, 2, []uint64{1, 2}, divergedState},
 		"two of three, the third is down":        {1, 3, []uint64{1, 2}, divergedState},

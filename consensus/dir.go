@@ -51,11 +51,11 @@ type lineage struct {
 	ClusterID string   `json:"clusterId,omitempty"`
 	NodeID    string   `json:"nodeId,omitempty"`
 	Boot      string   `json:"boot,omitempty"`
-	Held      bool     `json:"held,omitempty"`     // state was, or may have been, held
+	Held      bool     `json:"held,omitempty"`     // the node has, or may have, held cluster state
 	Creating  bool     `json:"creating,omitempty"` // ClusterID is about to be bootstrapped by this node
 	Removed   bool     `json:"removed,omitempty"`  // the cluster has removed NodeID
 	Promise   promise  `json:"promise,omitzero"`   // the one cluster that this node helps to create
-	GivenUp   []string `json:"givenUp,omitempty"`  // clusters that this node planned to create but has permanently abandoned
+	Abandoned []string `json:"givenUp,omitempty"`  // clusters that this node planned to create but has permanently abandoned
 	Leaving   string   `json:"leaving,omitempty"`  // the ID whose log is about to be moved aside
 	Replaces  []string `json:"replaces,omitempty"` // predecessor clusters of ClusterID
 	Replaced  string   `json:"replaced,omitempty"` // where the next start moves the previous cluster's raft/: see Offline.CreateSuccessor
@@ -234,8 +234,8 @@ func (d *Dir) Held() bool {
 	return d.lineage.Held
 }
 
-// Former returns the previous IDs of this node, which it retired because their log was damaged.
-func (d *Dir) Former() []string { return slices.Clone(d.current().Former) }
+// FormerIDs returns the previous IDs of this node, which it retired because their log was damaged.
+func (d *Dir) FormerIDs() []string { return slices.Clone(d.current().Former) }
 
 // Close releases the lock. It is idempotent.
 func (d *Dir) Close() error {
@@ -253,7 +253,7 @@ func (d *Dir) update(change func(*lineage)) error {
 	d.writeMu.Lock()
 	defer d.writeMu.Unlock()
 	next := d.current()
-	next.GivenUp, next.Former = slices.Clone(next.GivenUp), slices.Clone(next.Former)
+	next.Abandoned, next.Former = slices.Clone(next.Abandoned), slices.Clone(next.Former)
 	change(&next)
 	if err := d.save(next); err != nil {
 		return err

@@ -17,7 +17,7 @@ func checkRefused(t *testing.T, path string, parts ...string) {
 	d, err := OpenDir(path)
 	if err == nil {
 		d.Close()
-		t.Fatal("the directory was opened")
+		t.Fatal("OpenDir succeeded, want an error")
 	}
 	for _, part := range parts {
 		if !strings.Contains(err.Error(), part) {
@@ -44,7 +44,7 @@ func TestNodeIDPersistsAndBootIDChanges(t *testing.T) {
 	d.Close()
 	second := mustOpenDir(t, path).Identity()
 	if first.NodeID != second.NodeID || first.Boot == second.Boot || first.NodeID == "" {
-		t.Fatalf("first %+v, then %+v", first, second)
+		t.Fatalf("identity before reopening: %+v, after: %+v", first, second)
 	}
 }
 
@@ -88,7 +88,7 @@ func TestCloneIsRefusedAndMoveIsNot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := mustOpenDir(t, filepath.Join(root, "c")).Identity().NodeID; got != id {
-		t.Fatalf("a moved directory changed its id from %s to %s", id, got)
+		t.Fatalf("a moved directory changed its ID from %s to %s", id, got)
 	}
 }
 

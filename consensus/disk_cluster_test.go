@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// diskCluster is a cluster on real directories and ports, in real time. A table replaces gossip.
+// diskCluster is a cluster on real directories and ports, in real time. A map stands in for gossip.
 type diskCluster struct {
 	t    testing.TB
 	root string
@@ -158,7 +158,7 @@ func TestThreeNodesOnDisk(t *testing.T) {
 	begin := time.Now()
 	c.kill(name)
 	c.leader()
-	t.Logf("a new leader after %v", time.Since(begin).Round(time.Millisecond))
+	t.Logf("new leader elected after %v", time.Since(begin).Round(time.Millisecond))
 	c.write(20, 40)
 	c.start(name)
 	for i := range 3 {
@@ -189,17 +189,17 @@ func BenchmarkPropose(b *testing.B) {
 		b.Run(fmt.Sprint("nodes=", size), func(b *testing.B) {
 			c := newDiskCluster(b, size)
 			_, l := c.leader()
-			var took []time.Duration
+			var latencies []time.Duration
 			for i := 0; b.Loop(); i++ {
 				begin := time.Now()
 				if err := l.host.Propose(b.Context(), encodeEntry(l.machine.Index(), fmt.Sprintf("%0300d", i))); err != nil {
 					b.Fatal(err)
 				}
-				took = append(took, time.Since(begin))
+				latencies = append(latencies, time.Since(begin))
 			}
-			slices.Sort(took)
-			b.ReportMetric(float64(took[len(took)/2].Microseconds()), "p50-us")
-			b.ReportMetric(float64(took[len(took)*99/100].Microseconds()), "p99-us")
+			slices.Sort(latencies)
+			b.ReportMetric(float64(latencies[len(latencies)/2].Microseconds()), "p50-us")
+			b.ReportMetric(float64(latencies[len(latencies)*99/100].Microseconds()), "p99-us")
 		})
 	}
 }

@@ -108,7 +108,7 @@ func dirWithEntries(t *testing.T, k int) string {
 	return path
 }
 
-func TestRestartKeepsEverything(t *testing.T) {
+func TestRestartPreservesState(t *testing.T) {
 	t.Parallel()
 	path := dirWithEntries(t, 50)
 	n := mustOpenDisk(t, path, nil)

@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// applied is the only response that means success. Raft responds to a proposal with nil if the
+// applyResult is the only response that means success. Raft responds to a proposal with nil if the
 // goroutine that applies entries exits in the middle of one.
-type applied struct{ err error }
+type applyResult struct{ err error }
 
 // fsm passes committed entries to the Machine. It makes no decisions.
 type fsm struct {
@@ -22,7 +22,7 @@ type fsm struct {
 	committed func(index uint64) // set before Raft runs
 
 	bytesSinceSnapshot atomic.Int64 // bytes of entries since the last snapshot, which a restart would replay
-	size               atomic.Int64 // size of the latest snapshot
+	snapshotSize       atomic.Int64 // size of the latest snapshot
 }
 
 var (
@@ -38,7 +38,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	f.bytesSinceSnapshot.Add(int64(len(l.Data)))
 	err := f.machine.Apply(l.Data)
 	if err == nil || errors.Is(err, ErrRefused) {
-		return applied{err: err}
+		return applyResult{err: err}
 	}
 	if !f.haltIfTooOld(err) {
 		f.halt(&logstore.HaltError{Reason: "it cannot apply a committed entry", Err: err})
@@ -60,7 +60,7 @@ func (f *fsm) Restore(rc io.ReadCloser) error {
 	in := &countingReader{r: rc}
 	err := f.machine.Restore(in)
 	f.bytesSinceSnapshot.Store(0)
-	f.size.Store(in.n)
+	f.snapshotSize.Store(in.n)
 	f.haltIfTooOld(err) // Raft would try older snapshots, or request the same one forever
 	return err
 }
@@ -104,7 +104,7 @@ func (s *fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 		return err
 	}
 	s.coveredBytes = 0
-	s.owner.size.Store(n)
+	s.owner.snapshotSize.Store(n)
 	return nil
 }
 

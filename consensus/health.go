@@ -22,10 +22,10 @@ type ServerHealth struct {
 	Alive                  bool // gossip reports it as alive, though it may be far behind
 	Healthy                bool
 	Responded              bool          // it has responded to this leader
-	For                    time.Duration // how long it has been healthy or unhealthy
-	// Due is the time remaining until the leader may replace an unhealthy voter or promote a
+	Duration               time.Duration // how long it has been healthy or unhealthy
+	// Remaining is the time left until the leader may replace an unhealthy voter or promote a
 	// replica.
-	Due time.Duration
+	Remaining time.Duration
 }
 
 // Health returns the health of the servers. The boolean is false if this node is not the leader or
@@ -56,14 +56,14 @@ func (p *promoter) health(c *autopilot.Config, servers []Server, s *autopilot.St
 	for _, server := range servers {
 		entry := ServerHealth{ID: server.ID, Voter: server.Voter, Leader: server.Leader, Leaving: p.leaving(server.ID), Alive: true}
 		if observed := s.Servers[raft.ServerID(server.ID)]; observed != nil {
-			entry.Healthy, entry.For = observed.Health.Healthy, now.Sub(observed.Health.StableSince)
+			entry.Healthy, entry.Duration = observed.Health.Healthy, now.Sub(observed.Health.StableSince)
 			entry.Alive = observed.Server.NodeStatus == autopilot.NodeAlive
 		}
 		switch {
 		case entry.Voter && !entry.Healthy && !entry.Leaving:
-			entry.Due = max(p.replaceAfter-entry.For, 0)
+			entry.Remaining = max(p.replaceAfter-entry.Duration, 0)
 		case !entry.Voter:
-			entry.Due = max(stable-entry.For, 0)
+			entry.Remaining = max(stable-entry.Duration, 0)
 		}
 		out.Servers = append(out.Servers, entry)
 	}

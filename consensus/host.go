@@ -33,8 +33,8 @@ type Host struct {
 	seen            *progressTable
 	initialProgress progress // the progress of the log when it was opened
 	notify          chan bool
-	alone           atomic.Bool   // see Alone
-	leaderContext   leaderContext // see LedBy
+	soleVoter       atomic.Bool   // see IsSoleVoter
+	leaderContext   leaderContext // see LeaderContext
 
 	raft   *raft.Raft // set by Start
 	ctx    context.Context
@@ -78,11 +78,11 @@ func Open(cfg Config) (*Host, error) {
 		h.cancel()
 		return nil, err
 	}
-	cfg.Mux.Refuse(cfg.Removed)
+	cfg.Mux.SetRemovedFunc(cfg.Removed)
 	h.stream = cfg.Mux.Raft(cfg.Network, h.ClusterID, cfg.Lookup, h.isKnownPeer)
 	h.rpcClient = transport.NewRPCClient(cfg.Mux.Dialer(cfg.Network), cfg.Lookup)
 	h.confirmer = &confirmer{
-		self: id, leading: h.leadingTerm, voters: h.voterIDs, query: h.queryTerm,
+		self: id, leadingTerm: h.leadingTerm, voters: h.voterIDs, query: h.queryTerm,
 		timeout: cfg.scaled(2 * tick), wake: make(chan struct{}, 1),
 	}
 	h.events = newEventQueue()
@@ -138,7 +138,7 @@ func (h *Host) Start() error {
 		MsgpackUseNewTimeFormat: true,
 		// Send one message at a time to each follower, avoiding the pipeline of raft 1.7.3. Once
 		// its response reader has exited (a newer term, a lost connection), its sender may wait
-		// forever for room that only the reader would make, which blocks replication to that
+		// forever for buffer space that only the reader frees, which blocks replication to that
 		// follower and Shutdown. Entries are proposed sequentially anyway.
 		MaxRPCsInFlight: 1,
 	})
@@ -151,7 +151,7 @@ func (h *Host) Start() error {
 		return err
 	}
 	h.raft = r
-	if err := h.leadAlone(); err != nil {
+	if err := h.leadIfSoleVoter(); err != nil {
 		h.raft = nil
 		r.Shutdown().Error()
 		return err

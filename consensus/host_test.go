@@ -42,7 +42,7 @@ func TestSingleNodeBecomesLeaderImmediately(t *testing.T) {
 	})
 }
 
-func TestFailoverLosesNothing(t *testing.T) {
+func TestFailoverLosesNoWrites(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)

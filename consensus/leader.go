@@ -68,17 +68,19 @@ func (h *Host) Servers() []Server {
 	return out
 }
 
-// Alone reports whether this node is the leader and only voter, and will call Config.Joined before
-// another voter is added. Until then no other node can decide anything.
-func (h *Host) Alone() bool {
+// IsSoleVoter reports whether this node is the leader and only voter, and will call
+// Config.BeforeSecondVoter before another voter is added. Until then no other node can decide
+// anything.
+func (h *Host) IsSoleVoter() bool {
 	voters := h.voterIDs()
-	return h.alone.Load() && len(voters) == 1 && voters[0] == h.id
+	return h.soleVoter.Load() && len(voters) == 1 && voters[0] == h.id
 }
 
-// setAlone is called by autopilot before each change of the voters, on the same goroutine.
-func (h *Host) setAlone(alone bool) {
-	if h.alone.Swap(alone) && !alone && h.cfg.Joined != nil {
-		h.cfg.Joined()
+// setSoleVoter is called by autopilot, on the same goroutine, before each change to the set of
+// voters.
+func (h *Host) setSoleVoter(sole bool) {
+	if h.soleVoter.Swap(sole) && !sole && h.cfg.BeforeSecondVoter != nil {
+		h.cfg.BeforeSecondVoter()
 	}
 }
 

@@ -21,8 +21,9 @@ type leaderContext struct {
 // that transfers leadership may still have responses in flight.
 const leaderGrace = 50 * time.Millisecond
 
-// LedBy returns a context that is cancelled soon after this node observes a leader other than id.
-func (h *Host) LedBy(id string) context.Context {
+// LeaderContext returns a context that is cancelled soon after this node observes a leader other
+// than id.
+func (h *Host) LeaderContext(id string) context.Context {
 	l := &h.leaderContext
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -48,7 +49,7 @@ func (h *Host) watchLeader() {
 	h.raft.RegisterObserver(observer)
 	defer h.raft.DeregisterObserver(observer)
 	for {
-		h.LedBy("")
+		h.LeaderContext("")
 		select {
 		case <-observations:
 		case <-h.ctx.Done():

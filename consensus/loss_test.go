@@ -13,16 +13,16 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// losses lists ways in which a log can lose entries that its node has acknowledged. The parameter
-// older is a copy of the log from before the last start. In most of these cases, bbolt detects no
-// error.
-var losses = map[string]func(t *testing.T, log, older string) error{
+// logLossScenarios lists ways in which a log can lose entries that its node has acknowledged. The
+// parameter older is a copy of the log from before the last start. In most of these cases, bbolt
+// detects no error.
+var logLossScenarios = map[string]func(t *testing.T, log, older string) error{
 	"empty":             func(_ *testing.T, log, _ string) error { return os.Truncate(log, 0) },
 	"missing":           func(_ *testing.T, log, _ string) error { return os.Remove(log) },
 	"no raft directory": func(_ *testing.T, log, _ string) error { return os.RemoveAll(filepath.Dir(log)) },
 	"recreated":         func(_ *testing.T, log, _ string) error { return errors.Join(os.Remove(log), logstore.Create(log)) },
 	"an older copy":     func(_ *testing.T, log, older string) error { return os.Rename(older, log) },
-	"a shorter one":     shorten,
+	"a shorter log":     shorten,
 	"from another node": func(t *testing.T, log, _ string) error {
 		return os.Rename(filepath.Join(dirWithEntries(t, 99), "raft", "log.db"), log)
 	},
@@ -50,7 +50,7 @@ func copyFile(t testing.TB, from, to string) {
 // can detect it.
 func TestSingleNodeDetectsLostLog(t *testing.T) {
 	t.Parallel()
-	for name, lose := range losses {
+	for name, lose := range logLossScenarios {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			path := dirWithEntries(t, 10)
@@ -87,7 +87,7 @@ func TestSingleNodeDetectsLostLog(t *testing.T) {
 // longer log is running.
 func TestNodeWithLostLogDoesNotVote(t *testing.T) {
 	t.Parallel()
-	for _, name := range []string{"empty", "a shorter one"} {
+	for _, name := range []string{"empty", "a shorter log"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := newDiskCluster(t, 3)
@@ -96,7 +96,7 @@ func TestNodeWithLostLogDoesNotVote(t *testing.T) {
 			c.write(10, 30)
 			c.kill("n0")
 			c.kill("n2")
-			if err := losses[name](t, filepath.Join(c.dir("n2"), "raft", "log.db"), ""); err != nil {
+			if err := logLossScenarios[name](t, filepath.Join(c.dir("n2"), "raft", "log.db"), ""); err != nil {
 				t.Fatal(err)
 			}
 			c.start("n1")

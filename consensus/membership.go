@@ -32,7 +32,7 @@ type membership struct {
 func newMembership(h *Host) *membership {
 	m := &membership{h: h, done: make(chan struct{})}
 	close(m.done)
-	m.promoter = &promoter{voters: h.cfg.Voters, leaving: h.cfg.Leaving, replaceAfter: h.cfg.ReplaceAfter, now: time.Now, setAlone: h.setAlone}
+	m.promoter = &promoter{voters: h.cfg.Voters, leaving: h.cfg.Leaving, replaceAfter: h.cfg.ReplaceAfter, now: time.Now, setSoleVoter: h.setSoleVoter}
 	m.pilot = autopilot.New(h.raft, &pilotDelegate{h: h},
 		autopilot.WithLogger(h.cfg.Logger),
 		autopilot.WithPromoter(m.promoter),

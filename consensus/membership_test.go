@@ -121,7 +121,7 @@ func TestRemovedIDNeverRejoins(t *testing.T) {
 	})
 }
 
-func TestVotersFollowTheSetting(t *testing.T) {
+func TestVoterCountFollowsSetting(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5)
@@ -249,7 +249,7 @@ func TestVoterChanges(t *testing.T) {
 	}{
 		"a single candidate waits for a second":       {target: 5, voters: 1, healthy: 1, candidates: "b"},
 		"a pair":                                      {target: 5, voters: 1, healthy: 1, candidates: "b c", wantPromotions: "b c"},
-		"one of three is left out":                    {target: 5, voters: 1, healthy: 1, candidates: "b c d", wantPromotions: "b c"},
+		"one of three candidates is not promoted":     {target: 5, voters: 1, healthy: 1, candidates: "b c d", wantPromotions: "b c"},
 		"only two of three candidates are promoted":   {target: 3, voters: 2, healthy: 2, spare: "b", candidates: "c", wantPromotions: "c"},
 		"enough voters":                               {target: 3, voters: 3, healthy: 3, spare: "b c", candidates: "d e"},
 		"dead without replacement":                    {target: 3, voters: 3, healthy: 2, dead: "c", spare: "b"},

@@ -33,7 +33,7 @@ type Offline struct {
 	// there.
 	Damage string `json:"damage,omitempty"`
 	// Ahead lists the servers, including this node, that were once ahead of this log.
-	Ahead []Ahead `json:"ahead,omitempty"`
+	Ahead []AheadServer `json:"ahead,omitempty"`
 
 	members int // number of servers in the latest configuration, voting or not
 
@@ -43,8 +43,8 @@ type Offline struct {
 	logger  hclog.Logger
 }
 
-// Ahead is a server that held entries which this node does not have.
-type Ahead struct {
+// AheadServer describes a server that held entries that this node does not have.
+type AheadServer struct {
 	NodeID    string `json:"nodeId"`
 	Term      uint64 `json:"term"`
 	LastIndex uint64 `json:"lastIndex"`
@@ -99,9 +99,9 @@ func (o *Offline) Healthy() bool {
 	return len(o.Voters) == 1 && o.Voters[0] == o.NodeID && o.Damage == "" && len(o.Ahead) == 0
 }
 
-// Members returns the number of nodes in the latest configuration in the data directory of a
+// MemberCount returns the number of nodes in the latest configuration in the data directory of a
 // stopped node.
-func Members(path string) (int, error) {
+func MemberCount(path string) (int, error) {
 	o, err := OpenOffline(path, discardMachine{}, hclog.NewNullLogger())
 	if err != nil {
 		return 0, err
@@ -158,13 +158,13 @@ func (o *Offline) restore(snapshots raft.SnapshotStore, machine Machine) error {
 			continue
 		}
 		o.Term, o.LastIndex = meta.Term, meta.Index
-		o.configure(meta.Configuration)
+		o.setConfiguration(meta.Configuration)
 		return nil
 	}
 	return nil
 }
 
-func (o *Offline) configure(c raft.Configuration) {
+func (o *Offline) setConfiguration(c raft.Configuration) {
 	o.Voters, o.members = nil, len(c.Servers)
 	for _, s := range c.Servers {
 		if s.Suffrage == raft.Voter {
@@ -199,7 +199,7 @@ func (o *Offline) replay(log raft.LogStore, machine Machine) error {
 				return fmt.Errorf("cannot apply log entry %d: %w", i, err)
 			}
 		case raft.LogConfiguration:
-			o.configure(raft.DecodeConfiguration(entry.Data))
+			o.setConfiguration(raft.DecodeConfiguration(entry.Data))
 		}
 		o.Term, o.LastIndex = entry.Term, i
 	}
@@ -226,7 +226,7 @@ func (o *Offline) findAhead() {
 	localEnd := logEnd{LastIndex: o.LastIndex, LastTerm: o.Term}
 	for _, id := range slices.Sorted(maps.Keys(o.lineage.Seen)) {
 		if s := o.lineage.Seen[id]; s.after(localEnd) {
-			o.Ahead = append(o.Ahead, Ahead{NodeID: id, Term: s.LastTerm, LastIndex: s.LastIndex})
+			o.Ahead = append(o.Ahead, AheadServer{NodeID: id, Term: s.LastTerm, LastIndex: s.LastIndex})
 		}
 	}
 }

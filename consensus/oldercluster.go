@@ -10,9 +10,9 @@ type OlderCluster struct {
 
 // FindOlderCluster returns a live node of an older cluster, if there is one. A node that has lost
 // its data directory and is started with its original command line creates a second cluster, and
-// both would accept runs (DESIGN.md 7). So this node checks for an older cluster while it is alone
-// in a cluster that it created. Cluster IDs sort by creation time, so only the younger of two
-// clusters yields.
+// both would accept runs (DESIGN.md 7). This node therefore checks for an older cluster while it is
+// the only member of a cluster that it created. Cluster IDs sort by creation time, so only the
+// newer of two clusters yields.
 func (h *Host) FindOlderCluster() (OlderCluster, bool) {
 	l := h.cfg.Dir.current()
 	if !l.Held || l.Promise != (promise{ClusterID: l.ClusterID, Owner: h.id}) || len(h.Servers()) != 1 {
@@ -30,8 +30,8 @@ func (h *Host) FindOlderCluster() (OlderCluster, bool) {
 	return OlderCluster{}, false
 }
 
-// SeesState reports whether another live node already belongs to a cluster, in which case no
+// AnyPeerHasState reports whether another live node already belongs to a cluster, in which case no
 // cluster is created.
-func (h *Host) SeesState() bool {
+func (h *Host) AnyPeerHasState() bool {
 	return slices.ContainsFunc(h.cfg.Members(), func(m MemberInfo) bool { return m.HasState && m.ID != h.id })
 }

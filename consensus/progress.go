@@ -44,8 +44,8 @@ func (p progress) describeLoss(seen progress) string {
 }
 
 // progressTable holds the furthest progress that this node has observed for each server, including
-// itself. It is persisted in the lineage, outside raft/: immediately for a new boot or term, and
-// every ten seconds for a longer log.
+// itself. It is persisted in the lineage, outside raft/: immediately after a new boot or term, and
+// every ten seconds if only the log has grown.
 type progressTable struct {
 	dir *Dir
 
@@ -79,11 +79,11 @@ func (t *progressTable) record(seen map[string]progress, force bool) error {
 	return t.persist(force)
 }
 
-// forget drops all servers except the given ones.
-func (t *progressTable) forget(except []string) {
+// retain drops all servers except the given ones.
+func (t *progressTable) retain(keep []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.known, func(id string, _ progress) bool { return !slices.Contains(except, id) })
+	maps.DeleteFunc(t.known, func(id string, _ progress) bool { return !slices.Contains(keep, id) })
 }
 
 func (t *progressTable) persist(force bool) error {
@@ -126,7 +126,7 @@ func (h *Host) watchProgress() {
 		for _, s := range h.Servers() {
 			servers = append(servers, s.ID)
 		}
-		h.seen.forget(servers)
+		h.seen.retain(servers)
 		h.checkSuccessor()
 		err := errors.Join(h.seen.record(seen, false), h.rememberPeers())
 		if err != nil && !warned {

@@ -62,9 +62,9 @@ func (d *pilotDelegate) FetchServerStats(ctx context.Context, servers map[raft.S
 			defer mu.Unlock()
 			replies[string(id)] = st
 			if st == nil {
-				st = &status{Contact: -1}
+				st = &status{SinceContact: -1}
 			}
-			out[id] = &autopilot.ServerStats{LastContact: time.Duration(st.Contact) * time.Millisecond, LastTerm: st.LastTerm, LastIndex: st.LastIndex}
+			out[id] = &autopilot.ServerStats{LastContact: time.Duration(st.SinceContact) * time.Millisecond, LastTerm: st.LastTerm, LastIndex: st.LastIndex}
 		})
 	}
 	wg.Wait()
@@ -88,7 +88,7 @@ type promoter struct {
 	leaving      func(id string) bool // reports whether an operator has requested its removal
 	replaceAfter time.Duration
 	now          func() time.Time
-	setAlone     func(bool) // called with whether the leader is the only voter and proposes no other; may be nil
+	setSoleVoter func(bool) // called with whether the leader is the only voter and proposes no other; may be nil
 }
 
 var _ autopilot.Promoter = (*promoter)(nil)
@@ -128,8 +128,8 @@ func (p *promoter) target() int { return max((p.voters()-1)|1, 1) }
 
 func (p *promoter) CalculatePromotionsAndDemotions(c *autopilot.Config, s *autopilot.State) autopilot.RaftChanges {
 	next := p.decide(c, s)
-	if p.setAlone != nil {
-		p.setAlone(len(s.Voters) == 1 && len(next.Promotions) == 0)
+	if p.setSoleVoter != nil {
+		p.setSoleVoter(len(s.Voters) == 1 && len(next.Promotions) == 0)
 	}
 	return next
 }
@@ -163,7 +163,7 @@ func (p *promoter) decide(c *autopilot.Config, s *autopilot.State) autopilot.Raf
 		slices.SortFunc(ids, byID)
 	}
 	if p.leaving(string(s.Leader)) { // transfer leadership; the next leader replaces this one
-		if next := nextLeaders(p, s); len(next) > 0 {
+		if next := leaderCandidates(p, s); len(next) > 0 {
 			return autopilot.RaftChanges{Leader: next[0]}
 		}
 		return autopilot.RaftChanges{Promotions: candidates[:min(len(candidates), 1)]}
@@ -171,8 +171,8 @@ func (p *promoter) decide(c *autopilot.Config, s *autopilot.State) autopilot.Raf
 	return computeChanges(p.target(), voters, healthy, dead, spare, candidates)
 }
 
-// nextLeaders returns the voters that could take over from a leader that is being removed.
-func nextLeaders(p *promoter, s *autopilot.State) (ids []raft.ServerID) {
+// leaderCandidates returns the voters that could take over from a leader that is being removed.
+func leaderCandidates(p *promoter, s *autopilot.State) (ids []raft.ServerID) {
 	for id, srv := range s.Servers {
 		if srv.State == autopilot.RaftVoter && srv.Health.Healthy && !p.leaving(string(id)) {
 			ids = append(ids, id)

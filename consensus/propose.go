@@ -19,7 +19,7 @@ func (h *Host) Propose(ctx context.Context, entry []byte) error {
 		if err := f.Error(); err != nil {
 			return proposalError(err)
 		}
-		res, ok := f.Response().(applied)
+		res, ok := f.Response().(applyResult)
 		if !ok {
 			return fmt.Errorf("%w: this node has halted", ErrUnknown)
 		}

@@ -31,7 +31,7 @@ type QuarantineConfig struct {
 	step func(name string) error // for tests: an error simulates a crash at the step
 }
 
-// Steps at which the process may crash; see quarantine.leave.
+// Steps at which the process may crash; see quarantine.moveAside.
 const (
 	stepProved  = "proved"  // a quorum exists; nothing is written yet
 	stepLeaving = "leaving" // the retired ID is persisted
@@ -90,7 +90,7 @@ func (q *quarantine) run(ctx context.Context) error {
 	if err := q.prove(ctx); err != nil {
 		return err
 	}
-	return q.leave()
+	return q.moveAside()
 }
 
 // checkLocal runs the checks that need no other node.
@@ -115,8 +115,8 @@ func (q *quarantine) checkLocal() error {
 	return nil
 }
 
-// prove queries the peers until a leader confirms that the cluster holds everything without this
-// node.
+// prove queries the peers until a leader confirms that the cluster holds every committed entry
+// without this node.
 func (q *quarantine) prove(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, q.cfg.Timeout)
 	defer cancel()
@@ -170,7 +170,7 @@ func (q *quarantine) round(ctx context.Context, rpcClient *transport.RPCClient) 
 			q.mu.Lock()
 			defer q.mu.Unlock()
 			responded++
-			proved = proved || err == nil && resp.Yes
+			proved = proved || err == nil && resp.OK
 			if err != nil {
 				refusal = err.Error()
 			}
@@ -191,10 +191,10 @@ func (q *quarantine) round(ctx context.Context, rpcClient *transport.RPCClient) 
 	return fmt.Sprintf("%d other nodes in the cluster responded, but none of them is the leader", responded)
 }
 
-// leave moves raft/ aside. After a crash before the rename, the next start finds the damage and
+// moveAside moves raft/ aside. After a crash before the rename, the next start finds the damage and
 // requests the proof again. After a crash following the rename, it finds no log and generates a new
 // ID (Dir.load); the retired ID is recorded in the lineage.
-func (q *quarantine) leave() error {
+func (q *quarantine) moveAside() error {
 	if err := q.cfg.step(stepProved); err != nil {
 		return err
 	}
@@ -206,13 +206,13 @@ func (q *quarantine) leave() error {
 	if err := q.cfg.step(stepLeaving); err != nil {
 		return err
 	}
-	kept, err := damagedLogs(q.path)
+	existing, err := damagedLogs(q.path)
 	if err != nil {
 		return err
 	}
 	n := 1
-	if len(kept) > 0 {
-		n = kept[len(kept)-1] + 1
+	if len(existing) > 0 {
+		n = existing[len(existing)-1] + 1
 	}
 	dest := damagedPath(q.path, n)
 	if err := os.Rename(filepath.Join(q.path, "raft"), dest); err != nil {
@@ -223,11 +223,11 @@ func (q *quarantine) leave() error {
 	}
 	q.cfg.Logger.Warn("moved the damaged log aside: this node will rejoin as a new replica and fetch the state from the other nodes; its blobs and logs are kept",
 		"moved", dest, "left-id", q.lineage.NodeID)
-	for len(kept) >= maxDamagedLogs {
-		if err := os.RemoveAll(damagedPath(q.path, kept[0])); err != nil {
+	for len(existing) >= maxDamagedLogs {
+		if err := os.RemoveAll(damagedPath(q.path, existing[0])); err != nil {
 			q.cfg.Logger.Warn("failed to remove an old damaged log", "error", err)
 		}
-		kept = kept[1:]
+		existing = existing[1:]
 	}
 	return q.cfg.step(stepMoved)
 }

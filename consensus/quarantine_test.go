@@ -151,7 +151,7 @@ func checkRejoins(t *testing.T, c *diskCluster, damage func(testing.TB, string),
 	if n.host.ID() == oldID {
 		t.Fatal("the node kept its old ID with an empty log")
 	}
-	if diff := cmp.Diff([]string{oldID}, n.dir.Former()); diff != "" {
+	if diff := cmp.Diff([]string{oldID}, n.dir.FormerIDs()); diff != "" {
 		t.Fatal(diff)
 	}
 	if err := n.host.Bootstrap(); !errors.Is(err, ErrHeldState) {
@@ -242,7 +242,7 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(before, listDataDir(t, c.dir(name))); diff != "" {
-			t.Fatalf("something was moved: %s", diff)
+			t.Fatalf("the data directory changed: %s", diff)
 		}
 		c.expectDamage(name)
 	}
@@ -322,7 +322,7 @@ func TestQuarantineIsRefused(t *testing.T) {
 				t.Fatalf("got %v, want %q", err, tc.want)
 			}
 			if diff := cmp.Diff(before, listDataDir(t, dir)); diff != "" {
-				t.Fatalf("something was moved: %s", diff)
+				t.Fatalf("the data directory changed: %s", diff)
 			}
 		})
 	}
@@ -337,11 +337,11 @@ func TestOnlyRecentDamagedLogsAreKept(t *testing.T) {
 		d.Close()
 		q := &quarantine{path: dir, lineage: d.current(), cfg: QuarantineConfig{Secrets: transport.SingleSecret(testSecret), step: crashAt("")}}
 		q.cfg.Logger = hclog.NewNullLogger()
-		if err := q.leave(); err != nil {
+		if err := q.moveAside(); err != nil {
 			t.Fatal(err)
 		}
-		if got := mustOpenDir(t, dir); got.Identity().NodeID == id || len(got.Former()) != i+1 {
-			t.Fatalf("the ID was %s, now %+v, former IDs %v", id, got.Identity(), got.Former())
+		if got := mustOpenDir(t, dir); got.Identity().NodeID == id || len(got.FormerIDs()) != i+1 {
+			t.Fatalf("the ID was %s, now %+v, former IDs %v", id, got.Identity(), got.FormerIDs())
 		} else {
 			got.Close()
 		}
@@ -362,12 +362,12 @@ func TestProofOfAHealthyQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		c.write("one")
-		requestProofs := func(without string) (proofs int, reasons string) {
+		requestProofs := func(excluded string) (proofs int, reasons string) {
 			for _, n := range c.nodes {
 				if n.up {
-					resp := n.host.handleRequest(rpcRequest{Kind: rpcQuorumWithout, From: "x", Cluster: n.host.ClusterID(), Exclude: without})
+					resp := n.host.handleRequest(rpcRequest{Kind: rpcQuorumWithout, From: "x", Cluster: n.host.ClusterID(), Exclude: excluded})
 					reasons += resp.Err
-					if resp.Yes {
+					if resp.OK {
 						proofs++
 					}
 				}

@@ -17,7 +17,7 @@ import (
 // what an operator needs to know.
 type raftLogger struct {
 	hclog.Logger
-	outages *sync.Map // maps each message about an unreachable peer to its outage
+	outages *sync.Map // maps each message about an unreachable peer to the peer's outage
 }
 
 var _ hclog.Logger = raftLogger{}
@@ -29,7 +29,7 @@ func newRaftLogger(base hclog.Logger) raftLogger { return raftLogger{base, new(s
 var electionMessages = []string{"failed to make requestVote RPC", "Election timeout reached, restarting election"}
 
 // unreachableMessages are the messages that Raft repeats several times a second about a peer that
-// is down. One is logged per unreachableLogInterval, and none while the peer may only be
+// is down. At most one is logged per unreachableLogInterval, and none while the peer might just be
 // restarting.
 var unreachableMessages = []string{"failed to heartbeat to", "failed to appendEntries to"}
 
@@ -51,7 +51,7 @@ func isDisconnectError(arg any) bool {
 const unreachableLogDelay, unreachableLogInterval = 10 * time.Second, time.Minute
 
 // outage records when a peer last failed to respond, and when the next message about it is due.
-type outage struct{ seen, next time.Time }
+type outage struct{ lastFailure, nextLog time.Time }
 
 func (l raftLogger) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
 func (l raftLogger) Warn(msg string, args ...any)  { l.Log(hclog.Warn, msg, args...) }
@@ -71,14 +71,14 @@ func (l raftLogger) suppress(msg string, args []any) bool {
 	key, now := msg+" "+fmt.Sprint(args[:min(len(args), 2)]...), time.Now()
 	stored, _ := l.outages.Load(key)
 	o, _ := stored.(outage)
-	if now.Sub(o.seen) > unreachableLogInterval {
-		o.next = now.Add(unreachableLogDelay)
+	if now.Sub(o.lastFailure) > unreachableLogInterval {
+		o.nextLog = now.Add(unreachableLogDelay)
 	}
-	due := !now.Before(o.next)
+	due := !now.Before(o.nextLog)
 	if due {
-		o.next = now.Add(unreachableLogInterval)
+		o.nextLog = now.Add(unreachableLogInterval)
 	}
-	o.seen = now
+	o.lastFailure = now
 	l.outages.Store(key, o)
 	return !due
 }

@@ -97,7 +97,7 @@ func (h *Host) checkLog() error {
 }
 
 // recordBoot records this boot in the log and then outside it, before any other node can observe
-// it. The log therefore never lacks it.
+// it. The log therefore always contains every observed boot.
 func (h *Host) recordBoot() error {
 	boot := h.cfg.Dir.Identity().Boot
 	if err := h.store.Set(keyBoot, []byte(boot)); err != nil {

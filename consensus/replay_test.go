@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func TestLacks(t *testing.T) {
+func TestDescribeLoss(t *testing.T) {
 	t.Parallel()
 	log := progress{Boot: "b2", Term: 5, logEnd: logEnd{LastTerm: 4, LastIndex: 100}}
 	for _, c := range []struct {
@@ -71,7 +71,7 @@ func TestProgressTable(t *testing.T) {
 		step(progressAt("b1", 2, 2, 11), longer, longer, false)
 		step(progressAt("b1", 3, 2, 12), progressAt("b1", 3, 2, 12), progressAt("b1", 3, 2, 12), false)
 		step(longest, longest, longest, true)
-		table.forget([]string{"y"})
+		table.retain([]string{"y"})
 		step(progress{}, progress{}, progress{}, false)
 	})
 }
@@ -219,7 +219,7 @@ func TestPassiveVoterConfirmsNothing(t *testing.T) {
 	n := c.start("n0")
 	for _, kind := range []string{rpcTerm, rpcQuorumWithout} {
 		resp := n.host.handleRequest(rpcRequest{Kind: kind, From: "x", Cluster: n.host.ClusterID(), Term: n.host.raft.CurrentTerm()})
-		if resp.Yes || resp.Err != "" {
+		if resp.OK || resp.Err != "" {
 			t.Errorf("%s: %+v", kind, resp)
 		}
 	}
@@ -237,7 +237,7 @@ func TestPassiveVoterKeepsFewConnections(t *testing.T) {
 		n := c.nodes[1]
 		n.start()
 		time.Sleep(2 * time.Minute)
-		if open := c.net.Open(); !n.host.stream.Passive() || open > 100 {
+		if open := c.net.OpenConns(); !n.host.stream.Passive() || open > 100 {
 			t.Errorf("%d open connections; passive: %v", open, n.host.stream.Passive())
 		}
 	})

@@ -22,32 +22,32 @@ const (
 	rpcReplaces      = "replaces" // checks whether the receiver's cluster is the successor of Cluster
 	rpcIsRemoved     = "struck"   // checks whether the receiver's state records the caller's removal
 	rpcPromise       = "promise"  // requests a promise to let From create Cluster (bootstrap.go)
-	rpcGivenUp       = "givenup"  // checks whether the receiver has permanently abandoned creating Cluster
+	rpcIsAbandoned   = "givenup"  // checks whether the receiver has permanently abandoned creating Cluster
 	rpcQuorumWithout = "without"  // requests a leader's proof that its cluster holds every entry without the given node (quarantine.go)
 )
 
 type rpcRequest struct {
-	Kind    string `json:"kind"`
-	Cluster string `json:"cluster,omitempty"` // the caller's cluster, or the one to be created
-	From    string `json:"-"`                 // the calling node, from its certificate
-	Term    uint64 `json:"term,omitempty"`
-	Index   uint64 `json:"index,omitempty"`
-	Expect  int    `json:"expect,omitempty"`
-	Exclude string `json:"without,omitempty"` // the node ID to exclude
+	Kind            string `json:"kind"`
+	Cluster         string `json:"cluster,omitempty"` // the caller's cluster, or the one to be created
+	From            string `json:"-"`                 // the calling node, from its certificate
+	Term            uint64 `json:"term,omitempty"`
+	Index           uint64 `json:"index,omitempty"`
+	BootstrapExpect int    `json:"expect,omitempty"`
+	Exclude         string `json:"without,omitempty"` // the node ID to exclude
 }
 
 type rpcResponse struct {
-	Err     string            `json:"err,omitempty"`
-	Yes     bool              `json:"yes,omitempty"`
-	Cluster string            `json:"cluster,omitempty"`
-	Term    uint64            `json:"term,omitempty"`
-	Wall    int64             `json:"wall,omitempty"`   // unix nanoseconds
-	Digest  uint64            `json:"digest,omitempty"` // of the state at Index
-	Status  *status           `json:"status,omitempty"`
-	Promise promise           `json:"promise,omitzero"` // the conflicting promise, if one was made
-	Voters  []string          `json:"voters,omitempty"`
-	Peers   map[string]string `json:"peers,omitempty"` // addresses of the other servers
-	Seen    progress          `json:"seen,omitzero"`
+	Err      string            `json:"err,omitempty"`
+	OK       bool              `json:"yes,omitempty"`
+	Cluster  string            `json:"cluster,omitempty"`
+	Term     uint64            `json:"term,omitempty"`
+	WallTime int64             `json:"wall,omitempty"`   // unix nanoseconds
+	Digest   uint64            `json:"digest,omitempty"` // of the state at Index
+	Status   *status           `json:"status,omitempty"`
+	Promise  promise           `json:"promise,omitzero"` // the conflicting promise, if one was made
+	Voters   []string          `json:"voters,omitempty"`
+	Peers    map[string]string `json:"peers,omitempty"` // addresses of the other servers
+	Seen     progress          `json:"seen,omitzero"`
 }
 
 // status describes a server's progress.
@@ -55,7 +55,7 @@ type status struct {
 	Boot     string `json:"boot"`
 	HasState bool   `json:"hasState,omitempty"`
 	logEnd
-	Contact int64 `json:"contact"` // milliseconds since the last contact with the leader; -1 = never
+	SinceContact int64 `json:"contact"` // milliseconds since the last contact with the leader; -1 = never
 
 	Passive bool     `json:"passive,omitempty"` // still in the replay check, and not yet participating
 	Former  []string `json:"former,omitempty"`  // previous IDs, retired because of damage
@@ -98,7 +98,7 @@ func (h *Host) serveRPC(from string, raw []byte) (any, error) {
 	req.From = from
 	var resp rpcResponse
 	err := state.Recover(func() error { resp = h.handleRequest(req); return nil })
-	var panicErr *state.Panic
+	var panicErr *state.PanicError
 	if errors.As(err, &panicErr) {
 		h.cfg.Logger.Error("recovered from a panic (this is a bug); the node keeps running", "while_handling", "the "+req.Kind+" request from node "+from, "panic", panicErr.Value, "stack", panicErr.Stack)
 		return rpcResponse{Err: "internal error: " + err.Error()}, nil

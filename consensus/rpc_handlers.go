@@ -9,12 +9,12 @@ import (
 )
 
 // unknownKindPrefix is the prefix of the "unknown request kind" error, which a server returns if it
-// predates that kind of request.
+// predates that kind of request. Callers match this exact text.
 const unknownKindPrefix = "it does not know the question "
 
 // handleRequest handles one request from a peer. Only rpcQuorumWithout waits for other nodes.
 func (h *Host) handleRequest(req rpcRequest) rpcResponse {
-	resp := rpcResponse{Cluster: h.ClusterID(), Wall: h.cfg.Clock().UnixNano()}
+	resp := rpcResponse{Cluster: h.ClusterID(), WallTime: h.cfg.Clock().UnixNano()}
 	r, ok := h.running()
 	if !ok {
 		resp.Err = "it is still starting"
@@ -31,29 +31,29 @@ func (h *Host) handleRequest(req rpcRequest) rpcResponse {
 	switch req.Kind {
 	case rpcTerm:
 		resp.Term = r.CurrentTerm()
-		resp.Yes = resp.Term == req.Term && !h.stream.Passive()
+		resp.OK = resp.Term == req.Term && !h.stream.Passive()
 	case rpcStatus:
 		resp.Term, resp.Status = r.CurrentTerm(), h.status()
 	case rpcSeen:
 		resp.Seen, resp.Status, resp.Voters = h.seen.get(req.From), h.status(), h.voterIDs()
 	case rpcDigest:
-		resp.Digest, resp.Yes = h.cfg.Machine.DigestAt(req.Index)
+		resp.Digest, resp.OK = h.cfg.Machine.DigestAt(req.Index)
 	case rpcAdopt:
 		h.adopt(req, &resp)
 	case rpcRemoved:
 		h.handleRemoved(req, &resp)
 	case rpcReplaces:
-		resp.Yes = slices.Contains(h.cfg.Dir.current().Replaces, req.Cluster)
+		resp.OK = slices.Contains(h.cfg.Dir.current().Replaces, req.Cluster)
 	case rpcIsRemoved:
-		resp.Yes = h.cfg.Removed(req.From)
+		resp.OK = h.cfg.Removed(req.From)
 	case rpcPromise:
 		h.handlePromise(req, &resp)
 	case rpcQuorumWithout:
 		resp.Peers = h.cfg.Dir.current().Peers
-		resp.Yes, resp.Err = h.proveQuorumWithout(req.Exclude)
-	case rpcGivenUp:
+		resp.OK, resp.Err = h.proveQuorumWithout(req.Exclude)
+	case rpcIsAbandoned:
 		l := h.cfg.Dir.current()
-		resp.Yes = slices.Contains(l.GivenUp, req.Cluster)
+		resp.OK = slices.Contains(l.Abandoned, req.Cluster)
 	default:
 		resp.Err = fmt.Sprintf(unknownKindPrefix+"%q", req.Kind)
 	}
@@ -138,7 +138,7 @@ func (h *Host) adopt(req rpcRequest, resp *rpcResponse) {
 	}
 	if !l.Held || l.ClusterID == "" { // ClusterID is empty after GiveUp
 		err := h.cfg.Dir.update(func(l *lineage) {
-			l.giveUp(h.id)
+			l.abandonCluster(h.id)
 			l.ClusterID, l.Held = req.Cluster, true
 		})
 		if err != nil {
@@ -146,7 +146,7 @@ func (h *Host) adopt(req rpcRequest, resp *rpcResponse) {
 			return
 		}
 	}
-	resp.Yes, resp.Cluster = true, req.Cluster
+	resp.OK, resp.Cluster = true, req.Cluster
 }
 
 // handleRemoved responds to the leader of this node's cluster, which repeatedly reports that the
@@ -156,7 +156,7 @@ func (h *Host) handleRemoved(req rpcRequest, resp *rpcResponse) {
 		resp.Err = "only its own cluster can report its removal"
 		return
 	}
-	resp.Yes = true
+	resp.OK = true
 	h.verifyAsync(h.confirmRemoval)
 }
 
@@ -167,7 +167,7 @@ func (h *Host) confirmRemoval() {
 	others := slices.DeleteFunc(h.voterIDs(), func(id string) bool { return id == h.id })
 	confirmed := 0
 	for _, id := range others {
-		if resp, err := h.callOnce(id, rpcRequest{Kind: rpcIsRemoved, Cluster: h.ClusterID()}); err == nil && resp.Yes {
+		if resp, err := h.callOnce(id, rpcRequest{Kind: rpcIsRemoved, Cluster: h.ClusterID()}); err == nil && resp.OK {
 			confirmed++
 		}
 	}

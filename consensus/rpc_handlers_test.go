@@ -17,7 +17,7 @@ func TestRemovedNodeLearnsOfRemoval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		n := c.nodes[0]
-		conn, err := transport.Dialer{Network: c.net.Host("x"), Credentials: credentials(t, "x")}.HTTP(t.Context(), n.name, n.addr)
+		conn, err := transport.Dialer{Network: c.net.Host("x"), Credentials: credentials(t, "x")}.DialHTTP(t.Context(), n.name, n.addr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -36,7 +36,7 @@ func TestRemovedNodeLearnsOfRemoval(t *testing.T) {
 		if _, err := callPeer(t.Context(), rpcClient, n.name, rpcRequest{Kind: rpcStatus}); err == nil || !strings.Contains(err.Error(), "was removed") {
 			t.Errorf("status request from a removed node was not refused: %v", err)
 		}
-		if resp, err := callPeer(t.Context(), rpcClient, n.name, rpcRequest{Kind: rpcIsRemoved}); err != nil || !resp.Yes {
+		if resp, err := callPeer(t.Context(), rpcClient, n.name, rpcRequest{Kind: rpcIsRemoved}); err != nil || !resp.OK {
 			t.Errorf("removed node did not learn of its removal: %+v, %v", resp, err)
 		}
 	})

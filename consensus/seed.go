@@ -31,7 +31,7 @@ func Seed(path string, state io.WriterTo, logger hclog.Logger) (err error) {
 		return fmt.Errorf("write to %s: %w", h.store.File(), err)
 	}
 	_, peers := raft.NewInmemTransport(raft.ServerAddress(h.id)) // only encodes addresses for other versions of raft
-	sink, err := h.snaps.Create(1, 1, 1, h.onlySelf(), 1, peers)
+	sink, err := h.snaps.Create(1, 1, 1, h.initialConfiguration(), 1, peers)
 	if err == nil {
 		err = (&fsmSnapshot{frozen: state, owner: &fsm{}}).Persist(sink)
 	}

@@ -20,7 +20,7 @@ func (h *Host) takeSnapshots() {
 	for {
 		select {
 		case <-ticker.C:
-			if h.fsm.bytesSinceSnapshot.Load() >= max(h.cfg.SnapshotBytes, h.fsm.size.Load()/4) {
+			if h.fsm.bytesSinceSnapshot.Load() >= max(h.cfg.SnapshotBytes, h.fsm.snapshotSize.Load()/4) {
 				h.snapshot()
 			}
 		case <-h.ctx.Done():

@@ -109,7 +109,7 @@ func (h *Host) checkSuccessor() bool {
 		if m.ID == h.id || localCluster == "" || m.ClusterID == "" || m.ClusterID == localCluster {
 			continue
 		}
-		if resp, err := h.callOnce(m.ID, rpcRequest{Kind: rpcReplaces, Cluster: localCluster}); err != nil || !resp.Yes {
+		if resp, err := h.callOnce(m.ID, rpcRequest{Kind: rpcReplaces, Cluster: localCluster}); err != nil || !resp.OK {
 			continue
 		}
 		if h.cfg.Dir.Identity().Boot > m.ClusterID { // both IDs begin with their creation time

@@ -13,19 +13,19 @@ import (
 const maxTermJump = 1 << 32
 
 // termGuard wraps Raft's transport and rejects RPCs with an implausibly high term. Raft would store
-// such a term, and one at the end of the range wraps around to 0 with the next election.
+// such a term, and the maximum term would wrap around to 0 at the next election.
 type termGuard struct {
 	*raft.NetworkTransport
 	term       atomic.Uint64 // the last known term
 	leaderTerm atomic.Uint64 // the latest term in which another leader sent entries or a heartbeat
-	calls      chan raft.RPC
+	rpcs       chan raft.RPC
 }
 
 var _ raft.WithPreVote = (*termGuard)(nil)
 
 // newTermGuard returns a termGuard that filters incoming RPCs until ctx is done.
 func newTermGuard(ctx context.Context, base *raft.NetworkTransport, term uint64) *termGuard {
-	g := &termGuard{NetworkTransport: base, calls: make(chan raft.RPC)}
+	g := &termGuard{NetworkTransport: base, rpcs: make(chan raft.RPC)}
 	g.term.Store(term)
 	go func() {
 		for {
@@ -33,7 +33,7 @@ func newTermGuard(ctx context.Context, base *raft.NetworkTransport, term uint64)
 			case rpc := <-base.Consumer():
 				if !g.refuseIfImplausible(rpc) {
 					select {
-					case g.calls <- rpc:
+					case g.rpcs <- rpc:
 					case <-ctx.Done():
 					}
 				}
@@ -45,7 +45,7 @@ func newTermGuard(ctx context.Context, base *raft.NetworkTransport, term uint64)
 	return g
 }
 
-func (g *termGuard) Consumer() <-chan raft.RPC { return g.calls }
+func (g *termGuard) Consumer() <-chan raft.RPC { return g.rpcs }
 
 func (g *termGuard) SetHeartbeatHandler(handle func(raft.RPC)) {
 	if handle == nil {

@@ -17,11 +17,11 @@ import (
 // secured reports whether this node's clients need a token and use HTTPS, either to the node or to
 // the proxy in front of it.
 func (c Config) secured() bool {
-	return !c.Insecure && (len(c.BehindProxy) > 0 || !Loopback(c.BindAddress()))
+	return !c.Insecure && (len(c.BehindProxy) > 0 || !IsLoopback(c.BindAddress()))
 }
 
 // insecure reports whether clients on other machines need no token.
-func (c Config) insecure() bool { return c.Insecure && !Loopback(c.BindAddress()) }
+func (c Config) insecure() bool { return c.Insecure && !IsLoopback(c.BindAddress()) }
 
 // checkAccess returns an error if the settings of the HTTP port are invalid.
 func (c Config) checkAccess() error {
@@ -57,7 +57,7 @@ func (n *Node) firstTokenRequests() []scheduler.Request {
 	if err != nil || !n.cfg.secured() || n.store.View().TokenByHash(token.Hash()) != nil {
 		return nil
 	}
-	if printsJoinInstructions := n.store.Index() == 0 && !Loopback(n.cfg.BindAddress()); !printsJoinInstructions && n.cfg.OnSecured != nil {
+	if printsJoinInstructions := n.store.Index() == 0 && !IsLoopback(n.cfg.BindAddress()); !printsJoinInstructions && n.cfg.OnSecured != nil {
 		n.cfg.OnSecured(n.URL(), token.Text())
 	}
 	return []scheduler.Request{keys.FirstTokenRequest(token)}
@@ -68,7 +68,7 @@ func (n *Node) firstTokenRequests() []scheduler.Request {
 func (n *Node) refuseInsecure(ctx context.Context) {
 	n.log.Warn("because of --insecure, any machine that can reach the HTTP port can run any command as this node's user; to require tokens, stop all nodes and restart them without --insecure", "http", n.URL())
 	for synced := false; !synced && clock.Sleep(ctx, 100*time.Millisecond); {
-		_, err := n.router.Linear(ctx) // brings the state up to date, even on a node that just joined
+		_, err := n.router.LinearizableView(ctx) // brings the state up to date, even on a node that just joined
 		synced = err == nil
 		if token, err := keys.FirstToken(n.keys.Current()); err == nil && n.store.View().TokenByHash(token.Hash()) != nil {
 			n.halt(errors.New("this mesh requires tokens, and --insecure would let any machine in without one: start the node without --insecure"))

@@ -28,7 +28,7 @@ func (c Config) advertised() (string, error) {
 	if ip, _ := c.peerSourceIP(); ip != nil && (dualStack || ip.To4() != nil) {
 		return ip.String(), nil
 	}
-	if ip := likeliestIP(localAddrs(), dualStack); ip != nil {
+	if ip := preferredIP(localAddrs(), dualStack); ip != nil {
 		return ip.String(), nil
 	}
 	return "", errors.New("this machine has no address that other machines can reach, so --bind " + c.BindAddress() + " is not enough: specify the address with --advertise, or restart the node when the network is up")
@@ -68,7 +68,7 @@ func sourceIPForPeers(peers []string, source func(to string) (net.IP, error), ad
 	includesSelf := false
 	for _, peer := range peers {
 		host, _, err := net.SplitHostPort(peer)
-		if err != nil || Loopback(host) {
+		if err != nil || IsLoopback(host) {
 			continue
 		}
 		ip, err := source(peer)
@@ -84,20 +84,20 @@ func sourceIPForPeers(peers []string, source func(to string) (net.IP, error), ad
 	if !includesSelf {
 		return nil, lastErr
 	}
-	if ip := likeliestIP(addrs(), false); ip != nil {
+	if ip := preferredIP(addrs(), false); ip != nil {
 		return ip, nil
 	}
 	return nil, cmp.Or(lastErr, errors.New("this machine has only a loopback address"))
 }
 
-// likeliestIP returns the address at which the other machines of a mesh most probably reach this
-// one, or nil if there is none. It prefers IPv4 to IPv6, and then a private network to the
+// preferredIP returns the address at which the other machines of a mesh are most likely to reach
+// this one, or nil if there is none. It prefers IPv4 to IPv6, and then a private network to the
 // internet, because a private network has no firewall between the machines.
-func likeliestIP(all []localAddr, allowIPv6 bool) net.IP {
+func preferredIP(all []localAddr, allowIPv6 bool) net.IP {
 	all = slices.DeleteFunc(slices.Clone(all), func(a localAddr) bool { return a.bridge && !a.outbound || !allowIPv6 && a.ip.To4() == nil })
 	rank := func(a localAddr) (n int) {
-		for i, drawback := range []bool{!a.outbound, !a.ip.IsPrivate(), a.ip.To4() == nil} {
-			if drawback {
+		for i, penalty := range []bool{!a.outbound, !a.ip.IsPrivate(), a.ip.To4() == nil} {
+			if penalty {
 				n |= 1 << i
 			}
 		}

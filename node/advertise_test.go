@@ -27,7 +27,7 @@ func TestLikeliestIP(t *testing.T) {
 		"IPv6 address, but not listening on IPv6": {addrs: []localAddr{outbound("2001:db8::5")}, want: "<nil>"},
 		"Docker only":                             {addrs: []localAddr{bridge("172.17.0.1")}, want: "<nil>"},
 	} {
-		if got := likeliestIP(tt.addrs, tt.ipv6).String(); got != tt.want {
+		if got := preferredIP(tt.addrs, tt.ipv6).String(); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
 		}
 	}
@@ -36,7 +36,7 @@ func TestLikeliestIP(t *testing.T) {
 func TestSourceIPForPeers(t *testing.T) {
 	t.Parallel()
 	source := func(to string) (net.IP, error) {
-		ip, ok := map[string]string{"own:1": "127.0.0.1", "other:1": "10.0.0.1"}[to]
+		ip, ok := map[string]string{"self:1": "127.0.0.1", "other:1": "10.0.0.1"}[to]
 		if !ok {
 			return nil, errors.New("no such host")
 		}
@@ -50,11 +50,11 @@ func TestSourceIPForPeers(t *testing.T) {
 		wantErr bool
 	}{
 		"another machine": {peers: []string{"other:1"}, addrs: lan, want: "10.0.0.1"},
-		"its own name, on loopback, is listed first": {peers: []string{"own:1", "other:1"}, addrs: lan, want: "10.0.0.1"},
-		"only its own name":                          {peers: []string{"own:1"}, addrs: lan, want: "192.168.1.2"},
-		"its own name and an unresolvable peer":      {peers: []string{"own:1", "gone:1"}, addrs: lan, want: "192.168.1.2"},
-		"its own name without a network":             {peers: []string{"own:1"}, want: "<nil>", wantErr: true},
-		"no route":                                   {peers: []string{"gone:1"}, addrs: lan, want: "<nil>", wantErr: true},
+		"its own name, on loopback, is listed first": {peers: []string{"self:1", "other:1"}, addrs: lan, want: "10.0.0.1"},
+		"only its own name":                          {peers: []string{"self:1"}, addrs: lan, want: "192.168.1.2"},
+		"its own name and an unresolvable peer":      {peers: []string{"self:1", "unknown:1"}, addrs: lan, want: "192.168.1.2"},
+		"its own name without a network":             {peers: []string{"self:1"}, want: "<nil>", wantErr: true},
+		"no route":                                   {peers: []string{"unknown:1"}, addrs: lan, want: "<nil>", wantErr: true},
 		"all on this machine":                        {peers: []string{"127.0.0.1:1", "localhost:1"}, addrs: lan, want: "<nil>"},
 	} {
 		ip, err := sourceIPForPeers(tt.peers, source, func() []localAddr { return tt.addrs })

@@ -71,7 +71,7 @@ func TestNextLeaderDeliversNotifications(t *testing.T) {
 		return id
 	}
 	id := wait(refused)
-	testkit.Eventually(t, time.Minute, "the mesh can tolerate the loss of a node", func() bool { return nodes[0].health.Current(ctx).Survives == 1 })
+	testkit.Eventually(t, time.Minute, "the mesh can tolerate a node failure", func() bool { return nodes[0].health.Current(ctx).Survives == 1 })
 	for _, n := range nodes {
 		if _, _, isLeader := n.host.Leader(); isLeader {
 			_ = n.Stop(ctx)
@@ -80,7 +80,7 @@ func TestNextLeaderDeliversNotifications(t *testing.T) {
 	}
 	accepting.Store(true)
 	if retriedID := wait(accepted); id == "" || retriedID != id {
-		t.Errorf("the first leader sent %q, the next one %q", id, retriedID)
+		t.Errorf("the first leader sent ID %q, the next leader sent %q", id, retriedID)
 	}
 }
 
@@ -119,13 +119,13 @@ def report():
 	case notification := <-received:
 		e := notification.Events[0]
 		if want := fmt.Sprintf(`read("b.csv", …), step %s:2`, e.Run); e.Call != want {
-			t.Errorf("the call is %s, want %s", e.Call, want)
+			t.Errorf("Call = %s, want %s", e.Call, want)
 		}
 		if lines := strings.Split(e.Output, "\n"); len(lines) != 10 || lines[0] != "b.csv 20" || lines[9] != "b.csv 29" {
 			t.Errorf("the last lines are %q", lines)
 		}
 		if want := n.URL() + "/#/run/" + e.Run + "?workspace=default"; e.Link != want {
-			t.Errorf("the link is %s, want %s", e.Link, want)
+			t.Errorf("Link = %s, want %s", e.Link, want)
 		}
 	case <-ctx.Done():
 		t.Fatal("no notification arrived")

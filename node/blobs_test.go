@@ -73,7 +73,7 @@ func TestBlobCollectionOverNetwork(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for {
-		_, complete := first.members.Present()
+		_, complete := first.members.LiveNodes()
 		if complete && len(first.members.Others()) == 1 && len(first.host.Servers()) == 2 {
 			break
 		}
@@ -81,7 +81,7 @@ func TestBlobCollectionOverNetwork(t *testing.T) {
 			t.Fatal(ctx.Err())
 		}
 	}
-	key, _, err := first.blobs.Put(ctx, bytes.NewReader([]byte("nobody's")))
+	key, _, err := first.blobs.Put(ctx, bytes.NewReader([]byte("unreferenced")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,8 +106,8 @@ func TestLostBlobIsReadFromArchive(t *testing.T) {
 	n := startNode(t, "one", func(c *Config) { c.BlobArchive, c.syncInterval = "s3://bucket", 20*time.Millisecond })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	text := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
-	value := blobArgument(t, n, text)
+	data := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
+	value := blobArgument(t, n, data)
 	for {
 		r, err := n.blobJobs.Buckets.Get(ctx, value.BlobKey)
 		if err == nil {
@@ -123,14 +123,14 @@ func TestLostBlobIsReadFromArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	if has, err := n.blobs.Has(ctx, value.BlobKey); !has || err != nil {
-		t.Errorf("%t %v", has, err)
+		t.Errorf("Has() = %t, %v; want true", has, err)
 	}
 	r, _, err := n.blobs.Open(ctx, value.BlobKey)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, text) {
+	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
 	if _, err := os.Stat(file); err != nil {
@@ -159,12 +159,12 @@ func TestBlobLocationsAreValidated(t *testing.T) {
 	}
 }
 
-// blobArgument stores text as a blob value and submits a run with that value as its argument.
-func blobArgument(t *testing.T, n *Node, text []byte) state.Value {
+// blobArgument stores data as a blob value and submits a run with that value as its argument.
+func blobArgument(t *testing.T, n *Node, data []byte) state.Value {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	value, err := agent.Values{Blobs: n.blobs}.Text(ctx, text)
+	value, err := agent.Values{Blobs: n.blobs}.StoreJSON(ctx, data)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -204,8 +204,8 @@ func TestValuesAreOffloadedToStore(t *testing.T) {
 		}))
 	}
 	testkit.Eventually(t, 30*time.Second, "all nodes are voters", func() bool { return len(nodes[2].host.Servers()) == 3 && len(nodes[0].members.Others()) == 2 })
-	text := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
-	key := blobArgument(t, nodes[0], text).BlobKey
+	data := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
+	key := blobArgument(t, nodes[0], data).BlobKey
 	copies := func() (count int) {
 		for _, n := range nodes {
 			if has, err := n.local.Has(t.Context(), key); err != nil {
@@ -237,7 +237,7 @@ func TestValuesAreOffloadedToStore(t *testing.T) {
 		t.Errorf("after one node read the blob, it is on %d nodes", copies())
 	}
 	for _, n := range nodes {
-		if got, err := readBlob(t, n, key); err != nil || !bytes.Equal(got, text) {
+		if got, err := readBlob(t, n, key); err != nil || !bytes.Equal(got, data) {
 			t.Errorf("%d bytes, %v", len(got), err)
 		}
 	}
@@ -261,13 +261,13 @@ func TestNoBlobsAreDroppedWhileStoresDiffer(t *testing.T) {
 	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncInterval = []string{"s3://bucket"}, time.Hour })
 	testkit.Eventually(t, 30*time.Second, "the node is the leader", func() bool { return n.coord.Leader() != nil })
 	other := startNode(t, "two", func(c *Config) {
-		c.BlobStores, c.syncInterval, c.Join = []string{"s3://bucket/else"}, time.Hour, []string{n.GossipAddress()}
+		c.BlobStores, c.syncInterval, c.Join = []string{"s3://bucket/other"}, time.Hour, []string{n.GossipAddress()}
 	})
 	testkit.Eventually(t, 30*time.Second, "both nodes have joined", func() bool { return len(n.members.Others()) == 1 && len(other.host.Servers()) == 2 })
 	if _, err := n.blobJobs.Droppable(t.Context(), "s3://bucket"); err == nil || !strings.Contains(err.Error(), "was not started with --blob-store s3://bucket as its first") {
 		t.Error(err)
 	}
-	if _, err := other.blobJobs.Droppable(t.Context(), "s3://bucket/else"); err == nil {
+	if _, err := other.blobJobs.Droppable(t.Context(), "s3://bucket/other"); err == nil {
 		t.Error("Droppable succeeded, want an error")
 	}
 }
@@ -277,10 +277,10 @@ func TestUnavailableStoreBlocksNothing(t *testing.T) {
 	store := s3mem.New() // without the bucket
 	srv := s3test.Serve(t, store)
 	n := startNode(t, "one", func(c *Config) { c.BlobStores, c.syncInterval = []string{"s3://bucket"}, 20*time.Millisecond })
-	text := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
-	value := blobArgument(t, n, text)
+	data := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
+	value := blobArgument(t, n, data)
 	n.local.Age(blob.Lease)
-	if got, err := readBlob(t, n, value.BlobKey); err != nil || !bytes.Equal(got, text) {
+	if got, err := readBlob(t, n, value.BlobKey); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
 	if err := store.CreateBucket("bucket"); err != nil {

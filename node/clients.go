@@ -44,7 +44,7 @@ func newAPI(n *Node) *api.Server {
 		Secrets:              n.keys.Vault,
 		Project:              n.cfg.Project,
 		HashSeed:             n.hashSeed,
-		StoreValue:           agent.Values{Blobs: n.blobs}.Text,
+		StoreValue:           agent.Values{Blobs: n.blobs}.StoreJSON,
 		RegisterStreamReader: n.notifyStreamRead,
 		TriggerPoller:        n.poller,
 		AttachWorker:         n.attachWorker,
@@ -77,9 +77,9 @@ func newAPI(n *Node) *api.Server {
 func uiHandler() http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", ui.Handler())
-	reference := docs.Handler()
-	mux.Handle("/docs/", reference)
-	mux.Handle("/openapi.json", reference)
+	docsHandler := docs.Handler()
+	mux.Handle("/docs/", docsHandler)
+	mux.Handle("/openapi.json", docsHandler)
 	return mux
 }
 
@@ -98,7 +98,7 @@ func (r replica) Read(ctx context.Context, stale bool) (api.ReadResult, error) {
 		view, age, err := r.staleView()
 		return api.ReadResult{View: view, StaleFor: age}, err
 	}
-	view, err := r.router.Linear(ctx)
+	view, err := r.router.LinearizableView(ctx)
 	return api.ReadResult{View: view}, err
 }
 
@@ -110,8 +110,8 @@ func (n *Node) notifyStreamRead(stream string, item int64) (done func(), err err
 		return nil, n.lagError()
 	}
 	reader := "client " + rand.Text()
-	l.Agents.Wanted(reader, nil, &wire.Wanted{Stream: stream, Item: item})
-	return func() { l.Agents.Wanted(reader, nil, &wire.Wanted{Stream: stream, Item: -1}) }, nil
+	l.Agents.Wanted(reader, nil, &wire.StreamDemand{Stream: stream, Item: item})
+	return func() { l.Agents.Wanted(reader, nil, &wire.StreamDemand{Stream: stream, Item: -1}) }, nil
 }
 
 // poller returns the leader, or an error if this node is not the leader.
@@ -124,14 +124,14 @@ func (n *Node) poller() (api.Poller, error) {
 
 // attachWorker serves the connection of an agent-only process until it ends.
 func (n *Node) attachWorker(ctx context.Context, project string, conn *websocket.Conn) {
-	if err := worker.Relay(ctx, project, api.PrincipalOf(ctx), wire.NewSocketConn(conn), n.router.Open, n.streams()); err != nil {
+	if err := worker.Relay(ctx, project, api.PrincipalFromContext(ctx), wire.NewSocketConn(conn), n.router.Open, n.streams()); err != nil {
 		n.log.Debug("worker stream ended", "error", err)
 	}
 }
 
 func (n *Node) streams() streams.Source {
-	return streams.Source{Store: n.store, Fresh: n.router.Linear, Archive: n.archive}
+	return streams.Source{Store: n.store, Fresh: n.router.LinearizableView, Archive: n.archive}
 }
 
 // lagError returns an error that explains why this node is behind the others.
-func (n *Node) lagError() error { return api.Behind(n.disk.CheckSpace(false)) }
+func (n *Node) lagError() error { return api.BehindError(n.disk.CheckSpace(false)) }

@@ -200,8 +200,8 @@ func (c Config) checkPorts() error {
 	return nil
 }
 
-// Loopback reports whether host is reachable only from its own machine.
-func Loopback(host string) bool {
+// IsLoopback reports whether host is reachable only from its own machine.
+func IsLoopback(host string) bool {
 	if host == "localhost" || strings.HasSuffix(host, ".localhost") {
 		return true
 	}
@@ -212,13 +212,13 @@ func Loopback(host string) bool {
 // BindAddress returns the node's listen address: Bind if set, otherwise the address that routes to
 // a non-loopback peer, otherwise loopback.
 func (c Config) BindAddress() string {
-	address, _ := c.route() // checkRoute has reported the error
+	address, _ := c.resolveBindAddress() // checkRoute has reported the error
 	return address
 }
 
-// route computes BindAddress. It fails if the peers are on other machines and none is reachable,
-// for example because the network is not up yet.
-func (c Config) route() (string, error) {
+// resolveBindAddress computes BindAddress. It fails if the peers are on other machines and none is
+// reachable, for example because the network is not up yet.
+func (c Config) resolveBindAddress() (string, error) {
 	if c.Bind != "" {
 		return c.Bind, nil
 	}
@@ -251,16 +251,16 @@ func (c Config) complete() (_ Config, err error) {
 // checkRoute refuses to listen on loopback if the mesh is on other machines, because the other
 // nodes would then try to reach this one on their own loopback.
 func (c Config) checkRoute() error {
-	if _, err := c.route(); err != nil {
+	if _, err := c.resolveBindAddress(); err != nil {
 		return fmt.Errorf("no route to the other nodes of the mesh, so this node cannot determine which address to listen on: restart it when the network is up, or specify the address with --bind: %w", err)
 	}
 	return nil
 }
 
-// createsAlone reports whether the node creates a mesh on its own when it has no state
+// selfBootstraps reports whether the node creates a mesh on its own when it has no state
 // (RULES.md 10).
-func (c Config) createsAlone() bool {
-	return c.NewMesh || c.BootstrapExpect == 0 && len(c.Join) == 0 && Loopback(c.BindAddress())
+func (c Config) selfBootstraps() bool {
+	return c.NewMesh || c.BootstrapExpect == 0 && len(c.Join) == 0 && IsLoopback(c.BindAddress())
 }
 
 // checkBuckets refuses invalid bucket locations and duplicates. A location listed twice would be
@@ -290,7 +290,7 @@ func (c Config) checkBuckets() error {
 
 func (c Config) secretSettings() keys.Settings {
 	return keys.Settings{DataDir: c.DataDir, Secret: c.Secret, SecretFile: c.SecretFile, JoinToken: c.JoinToken, JoinTokenFile: c.JoinTokenFile, Join: c.Join,
-		NewMesh: c.NewMesh, BootstrapExpect: c.BootstrapExpect, Loopback: Loopback(c.BindAddress())}
+		NewMesh: c.NewMesh, BootstrapExpect: c.BootstrapExpect, Loopback: IsLoopback(c.BindAddress())}
 }
 
 // MeshSecrets returns the secrets of the node's mesh.

@@ -25,25 +25,25 @@ const discoveryPeriod = 6 * time.Second
 // yields to one that appears later. A node on loopback without --join starts immediately, because
 // no other node has its address.
 func (n *Node) createMesh(ctx context.Context) error {
-	if !n.cfg.createsAlone() {
+	if !n.cfg.selfBootstraps() {
 		return nil
 	}
-	if !n.host.HasState() && Loopback(n.cfg.BindAddress()) && len(n.cfg.Join) == 0 {
-		if err := n.createNow(); err != nil {
+	if !n.host.HasState() && IsLoopback(n.cfg.BindAddress()) && len(n.cfg.Join) == 0 {
+		if err := n.bootstrapMesh(); err != nil {
 			return err
 		}
 	}
 	n.wg.Go(func() {
 		if !n.host.HasState() {
 			n.log.Info("looking for an existing mesh before creating a new one", "for", discoveryPeriod)
-			if !n.noMeshAppears(ctx, discoveryPeriod) {
+			if !n.confirmNoMeshExists(ctx, discoveryPeriod) {
 				return
 			}
 			if n.gossip.SawForeignNodes() {
 				n.halt(errors.New("nodes of a mesh with a different secret are contacting this machine's address, so it is probably a former member whose disk was replaced, and no new mesh was created: join them with --join and a join token (create one there with 'coflux join-token'), or choose another --gossip-port for a new mesh"))
 				return
 			}
-			if err := n.createNow(); err != nil {
+			if err := n.bootstrapMesh(); err != nil {
 				n.halt(err)
 				return
 			}
@@ -53,10 +53,11 @@ func (n *Node) createMesh(ctx context.Context) error {
 	return nil
 }
 
-// noMeshAppears reports whether no node with state appears within the given time.
-func (n *Node) noMeshAppears(ctx context.Context, within time.Duration) bool {
-	for deadline := time.Now().Add(within); time.Now().Before(deadline); {
-		if n.host.SeesState() {
+// confirmNoMeshExists waits for the given timeout, and reports whether no node with state appeared
+// in that time.
+func (n *Node) confirmNoMeshExists(ctx context.Context, timeout time.Duration) bool {
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); {
+		if n.host.AnyPeerHasState() {
 			n.log.Warn("found nodes of an existing mesh: joining them instead of creating a new mesh")
 			return false
 		}
@@ -67,14 +68,14 @@ func (n *Node) noMeshAppears(ctx context.Context, within time.Duration) bool {
 	return true
 }
 
-func (n *Node) createNow() error {
+func (n *Node) bootstrapMesh() error {
 	if err := n.host.Bootstrap(); errors.Is(err, consensus.ErrHeldState) {
 		return nil // an existing mesh has admitted the node in the meantime
 	} else if err != nil {
 		return err
 	}
 	n.log.Info("a new mesh was created", "cluster", n.host.ClusterID())
-	if n.cfg.OnCreated != nil && !Loopback(n.cfg.BindAddress()) {
+	if n.cfg.OnCreated != nil && !IsLoopback(n.cfg.BindAddress()) {
 		n.wg.Go(func() { n.announceNewMesh(n.lifetimeCtx) })
 	}
 	return nil
@@ -96,14 +97,14 @@ type JoinInstructions struct {
 func (n *Node) announceNewMesh(ctx context.Context) {
 	token := trust.NewToken(trust.JoinPrefix, n.keys.Fingerprint())
 	self, _ := n.gossip.Lookup(n.dir.Identity().NodeID)
-	invitation := JoinInstructions{JoinToken: token.Text(), JoinAddress: self.GossipAddr, URL: n.URL(), Uses: api.DefaultJoinUses, TTL: api.DefaultJoinTTL}
+	instructions := JoinInstructions{JoinToken: token.Text(), JoinAddress: self.GossipAddr, URL: n.URL(), Uses: api.DefaultJoinUses, TTL: api.DefaultJoinTTL}
 	if token, err := keys.FirstToken(n.keys.Current()); err == nil && n.cfg.secured() {
-		invitation.AdminToken = token.Text()
+		instructions.AdminToken = token.Text()
 	}
 	for {
-		reply, err := n.router.Decide(ctx, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: invitation.Uses, For: invitation.TTL.Milliseconds()})
+		reply, err := n.router.Decide(ctx, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: instructions.Uses, For: instructions.TTL.Milliseconds()})
 		if err == nil && reply.Err == nil {
-			n.cfg.OnCreated(invitation)
+			n.cfg.OnCreated(instructions)
 			return
 		}
 		if !clock.Sleep(ctx, time.Second) {
@@ -112,8 +113,8 @@ func (n *Node) announceNewMesh(ctx context.Context) {
 	}
 }
 
-// yieldToOlderMesh stops this node if it is alone in a mesh that it created although an older one
-// existed. Runs submitted to it remain in its data directory.
+// yieldToOlderMesh stops this node if it is the only member of a mesh that it created while an
+// older mesh already existed. Runs submitted to it remain in its data directory.
 func (n *Node) yieldToOlderMesh(ctx context.Context) {
 	logged := false
 	for clock.Sleep(ctx, time.Second) {
@@ -121,7 +122,7 @@ func (n *Node) yieldToOlderMesh(ctx context.Context) {
 		if !found {
 			continue
 		}
-		hasRuns := n.store.View().AnyRun()
+		hasRuns := n.store.View().HasRuns()
 		if shouldYield(hasRuns, older.Voters) {
 			n.halt(n.secondMeshError(older, hasRuns))
 			return
@@ -147,6 +148,6 @@ func (n *Node) secondMeshError(older consensus.OlderCluster, hasRuns bool) error
 	if hasRuns {
 		runsNote = "the runs that were submitted to it remain in that directory"
 	}
-	return fmt.Errorf("this node created mesh %s, but there is an older mesh with the same secret, %s; move the data directory %s aside and restart the node with --join %s; %s",
+	return fmt.Errorf("this node created mesh %s, but older mesh %s has the same secret; move the data directory %s aside and restart the node with --join %s; %s",
 		n.host.ClusterID(), older.Cluster, n.dir.Path(), join, runsNote)
 }

@@ -19,7 +19,7 @@ func TestSingleMeshAfterFirstMachineLosesDisk(t *testing.T) {
 	firstMachineConfig := func(c *Config) {
 		c.Secret, c.NewMesh, c.Join = secret.Text(), true, []string{old.GossipAddress()}
 	}
-	rejoined := startNode(t, "back", firstMachineConfig)
+	rejoined := startNode(t, "rejoined", firstMachineConfig)
 	for rejoined.host.ClusterID() == "" && clock.Sleep(t.Context(), 10*time.Millisecond) {
 	}
 	if got, want := rejoined.host.ClusterID(), old.host.ClusterID(); got != want {
@@ -41,7 +41,7 @@ func TestSingleMeshAfterFirstMachineLosesDisk(t *testing.T) {
 	}
 }
 
-func TestWhichMeshYields(t *testing.T) {
+func TestShouldYield(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		hasRuns bool

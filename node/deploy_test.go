@@ -50,7 +50,7 @@ func TestDeploymentErrors(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "one", func(c *Config) {})
 	testkit.Eventually(t, 30*time.Second, "the node has a workspace", func() bool { return n.modules.ServedWorkspace(n.store.View()) != "" })
-	code := func(text string) []byte { return rawBundle(t, tar.Header{Name: "shop.py", Linkname: text}) }
+	code := func(source string) []byte { return rawBundle(t, tar.Header{Name: "shop.py", Linkname: source}) }
 	good := code("from coflux import task\n\n@task()\ndef pay(): ...\n")
 	for name, tt := range map[string]struct {
 		bundle      []byte
@@ -81,18 +81,18 @@ func TestDeploymentErrors(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer resp.Body.Close()
-			text, _ := io.ReadAll(resp.Body)
-			return resp.StatusCode, string(text)
+			respBody, _ := io.ReadAll(resp.Body)
+			return resp.StatusCode, string(respBody)
 		}
-		if status, text := send("PUT", "/blobs/"+key, string(tt.bundle)); status != 204 {
-			t.Fatal(status, text)
+		if status, body := send("PUT", "/blobs/"+key, string(tt.bundle)); status != 204 {
+			t.Fatal(status, body)
 		}
 		python := n.pool.Interpreter()
 		environment := strings.NewReplacer("PYTHON", python.Release(), "PLATFORM", python.Platform).Replace(tt.environment)
 		request, _ := json.Marshal(map[string]any{"workspaceId": n.modules.ServedWorkspace(n.store.View()), "name": "shop", "bundle": key, "modules": []string{"shop"}, "environment": json.RawMessage(environment)})
-		status, text := send("POST", "/api/deploy", string(request))
-		if status < 400 || status >= 500 || !strings.Contains(text, tt.want) {
-			t.Errorf("%s: %d %s", name, status, text)
+		status, body := send("POST", "/api/deploy", string(request))
+		if status < 400 || status >= 500 || !strings.Contains(body, tt.want) {
+			t.Errorf("%s: %d %s", name, status, body)
 		}
 	}
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // deployVersion deploys the module shop through n. Its helper module contains the given version.
-func deployVersion(t *testing.T, n *Node, version, expects string) (*client.Client, error) {
+func deployVersion(t *testing.T, n *Node, version, previousVersions string) (*client.Client, error) {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range map[string]string{"helper.py": "version = " + version, "shop.py": `
@@ -49,13 +49,13 @@ def flow(pause):
 	if _, err := c.PutBlob(t.Context(), packed.Content); err != nil {
 		t.Fatal(err)
 	}
-	_, err = c.Deploy(t.Context(), workspaceOf(t, n), client.Deploy{Name: "shop", Bundle: packed.Key, Modules: []string{"shop"}, Expects: len(expects)})
+	_, err = c.Deploy(t.Context(), defaultWorkspaceID(t, n), client.Deploy{Name: "shop", Bundle: packed.Key, Modules: []string{"shop"}, Expects: len(previousVersions)})
 	return c, err
 }
 
-func workspaceOf(t *testing.T, n *Node) string {
+func defaultWorkspaceID(t *testing.T, n *Node) string {
 	t.Helper()
-	view, err := retryUntilLeader(t.Context(), n.router.Linear)
+	view, err := retryUntilLeader(t.Context(), n.router.LinearizableView)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 	waitServed := func(c *client.Client) {
 		t.Helper()
 		testkit.Eventually(t, 60*time.Second, "all nodes serve the current version", func() bool {
-			doc, err := c.Deployments(t.Context(), workspaceOf(t, nodes[0]))
+			doc, err := c.Deployments(t.Context(), defaultWorkspaceID(t, nodes[0]))
 			ready := 0
 			for _, reason := range doc.Value["shop"].Nodes {
 				if reason == "" {
@@ -104,7 +104,7 @@ func TestDeployedCodeReachesAllNodes(t *testing.T) {
 	slow := make(chan *state.Result, 1)
 	go func() { slow <- submit(t, nodes[0], "shop", "flow", "5") }()
 	testkit.Eventually(t, 30*time.Second, "the slow run has started", func() bool {
-		return len(nodes[0].store.View().CodeInUse(workspaceOf(t, nodes[0]))) > 0
+		return len(nodes[0].store.View().CodeInUse(defaultWorkspaceID(t, nodes[0]))) > 0
 	})
 	c, err := deployVersion(t, nodes[2], "2", "1")
 	if err != nil {
@@ -150,7 +150,7 @@ func TestTrialImportRunsOnServingNode(t *testing.T) {
 		t.Errorf("%v; import ran on a: %v, on b: %v", err, ranImport(a), ranImport(b))
 	}
 	var refused *apitype.Error
-	if _, _, _, err := b.modules.TryCode(t.Context(), &state.Workspace{Project: "default", Name: "nobodys"}, apitype.DeploymentCode{}); !errors.As(err, &refused) || refused.ForwardTo != "" {
+	if _, _, _, err := b.modules.TryCode(t.Context(), &state.Workspace{Project: "default", Name: "unserved"}, apitype.DeploymentCode{}); !errors.As(err, &refused) || refused.ForwardTo != "" {
 		t.Errorf("a workspace without nodes: %v", err)
 	}
 }
@@ -161,7 +161,7 @@ func TestImportIsCancelledWithItsRequest(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "a", func(*Config) {})
 	testkit.Eventually(t, 30*time.Second, "the workspace exists", func() bool { return n.modules.ServedWorkspace(n.store.View()) != "" })
-	workspace, dir := workspaceOf(t, n), t.TempDir()
+	workspace, dir := defaultWorkspaceID(t, n), t.TempDir()
 	pidFile, gateFile := filepath.Join(t.TempDir(), "pid"), filepath.Join(t.TempDir(), "open")
 	code := fmt.Sprintf(`
 import os, pathlib, time
@@ -194,8 +194,8 @@ def flow(): pass
 	go func() { done <- deploy(ctx) }()
 	var pid int
 	testkit.Eventually(t, 30*time.Second, "the import has started", func() bool {
-		text, err := os.ReadFile(pidFile)
-		pid, _ = strconv.Atoi(string(text))
+		data, err := os.ReadFile(pidFile)
+		pid, _ = strconv.Atoi(string(data))
 		return err == nil && pid > 0
 	})
 	disconnect()

@@ -72,8 +72,8 @@ func (n nodes) Support(ctx context.Context) []apitype.NodeSupport {
 	})
 }
 
-// collect gets a document from every member concurrently, and calls label with the outcome.
-func collect[T any](ctx context.Context, n *Node, path string, local func(context.Context) T, label func(*T, gossip.Member, string)) []T {
+// collect gets a document from every member concurrently, and calls annotate with the outcome.
+func collect[T any](ctx context.Context, n *Node, path string, local func(context.Context) T, annotate func(*T, gossip.Member, string)) []T {
 	ctx, cancel := context.WithTimeout(ctx, diagnosticsTimeout)
 	defer cancel()
 	var members []gossip.Member
@@ -86,17 +86,17 @@ func collect[T any](ctx context.Context, n *Node, path string, local func(contex
 	var wg sync.WaitGroup
 	for i, m := range members {
 		wg.Go(func() {
-			problem := ""
+			errMsg := ""
 			if m.Self {
 				docs[i] = local(ctx)
 			} else if m.State == gossip.Gone {
-				problem = "it has been offline since " + m.Since.UTC().Format(time.DateTime) + " UTC"
+				errMsg = "it has been offline since " + m.Since.UTC().Format(time.DateTime) + " UTC"
 			} else if err := n.peers.GetJSON(ctx, m.ID, path, &docs[i]); peers.IsNotFound(err) {
-				problem = olderVersionMessage
+				errMsg = olderVersionMessage
 			} else if err != nil {
-				problem = "it did not respond: " + err.Error()
+				errMsg = "it did not respond: " + err.Error()
 			}
-			label(&docs[i], m, problem)
+			annotate(&docs[i], m, errMsg)
 		})
 	}
 	wg.Wait()

@@ -30,7 +30,7 @@ func TestPackagesAreInstalledAsTaskUser(t *testing.T) {
 		wheel := zip.NewWriter(out)
 		w, err := wheel.Create("uv-1.data/scripts/uv")
 		if err == nil {
-			_, err = w.Write([]byte("#!/bin/sh\nfor dir; do :; done\necho $(id -u) $COFLUX_MESH_SECRET > $dir/who\n"))
+			_, err = w.Write([]byte("#!/bin/sh\nfor dir; do :; done\necho $(id -u) $COFLUX_MESH_SECRET > $dir/identity\n"))
 		}
 		if err != nil {
 			return err
@@ -52,7 +52,7 @@ func TestPackagesAreInstalledAsTaskUser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	identity, err := os.ReadFile(filepath.Join(filepath.Dir(filepath.Dir(python)), "who"))
+	identity, err := os.ReadFile(filepath.Join(filepath.Dir(filepath.Dir(python)), "identity"))
 	if err != nil || string(identity) != strconv.Itoa(user.UID)+"\n" {
 		t.Errorf("the installer ran with user and secret %q %v", identity, err)
 	}

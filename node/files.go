@@ -24,8 +24,8 @@ import (
 type files struct {
 	disk          *disk.Disk
 	machine       *machine.Machine
-	journal       *journal.Journal // of log lines
-	points        *journal.Journal // of metrics
+	logJournal    *journal.Journal // log lines
+	metricJournal *journal.Journal // metric points
 	audit         *audit.Log
 	logs, metrics *logs.Journals
 	local         *blob.Local
@@ -38,8 +38,8 @@ type files struct {
 // killLeftoverProcesses kills the processes left by earlier starts.
 func (n *Node) killLeftoverProcesses() error {
 	id := n.dir.Identity()
-	for _, nodeID := range append(n.dir.Former(), id.NodeID) {
-		killed, err := supervisor.Sweep(nodeID+"/", n.boot())
+	for _, nodeID := range append(n.dir.FormerIDs(), id.NodeID) {
+		killed, err := supervisor.Sweep(nodeID+"/", n.bootTag())
 		if err != nil {
 			return err
 		}
@@ -58,7 +58,7 @@ func (n *Node) openFiles() error {
 	}
 	n.machine = machine.New(n.dir.Path())
 	n.disk = disk.New(n.cfg.Name, n.dir.Path(), int64(reserve))
-	if warning := disk.UnsafeReason(n.dir.Path(), pyexec.RemoteDisk(n.dir.Path())); warning != "" {
+	if warning := disk.UnsafeReason(n.dir.Path(), pyexec.NetworkFSType(n.dir.Path())); warning != "" {
 		n.log.Warn(warning)
 	}
 	if err := n.openJournals(); err != nil {
@@ -70,7 +70,7 @@ func (n *Node) openFiles() error {
 	cfg := blob.Config{
 		Self:    n.members.Self,
 		Local:   n.local,
-		Peers:   peers.Blobs{Client: n.peers, Self: n.members.Self, Others: n.members.Others, Voters: n.votingNodes},
+		Peers:   peers.Blobs{Client: n.peers, Self: n.members.Self, Others: n.members.Others, Voters: n.numVoters},
 		Log:     n.log,
 		Leaving: n.members.Leaving,
 	}
@@ -82,15 +82,15 @@ func (n *Node) openFiles() error {
 	return nil
 }
 
-// metricsBytes is the maximum disk space that a node uses for metrics.
-const metricsBytes = 256 << 20
+// maxMetricsBytes is the maximum disk space that a node uses for metrics.
+const maxMetricsBytes = 256 << 20
 
 // openJournals opens the journals of log lines and of metrics, and the audit log.
 func (n *Node) openJournals() (err error) {
-	if n.journal, err = journal.Open(filepath.Join(n.dir.Path(), "journal"), n.log, journal.Options{}); err != nil {
+	if n.logJournal, err = journal.Open(filepath.Join(n.dir.Path(), "journal"), n.log, journal.Options{}); err != nil {
 		return err
 	}
-	if n.points, err = journal.Open(filepath.Join(n.dir.Path(), "metrics"), n.log, journal.Options{MaxBytes: metricsBytes}); err != nil {
+	if n.metricJournal, err = journal.Open(filepath.Join(n.dir.Path(), "metrics"), n.log, journal.Options{MaxBytes: maxMetricsBytes}); err != nil {
 		return err
 	}
 	if n.audit, err = audit.Open(filepath.Join(n.dir.Path(), "audit")); err != nil {
@@ -98,7 +98,7 @@ func (n *Node) openJournals() (err error) {
 	}
 	cfg := logs.Config{
 		Node:       n.dir.Identity().NodeID,
-		Journal:    n.journal,
+		Journal:    n.logJournal,
 		QueryPath:  peers.PathLogs,
 		StorePath:  peers.PathStoreLogs,
 		BatchDelay: logs.LineBatchDelay,
@@ -108,7 +108,7 @@ func (n *Node) openJournals() (err error) {
 		Logger:     n.log,
 	}
 	n.logs = logs.New(cfg)
-	cfg.Journal, cfg.QueryPath, cfg.StorePath, cfg.BatchDelay = n.points, peers.PathMetrics, peers.PathStoreMetrics, logs.MetricBatchDelay
+	cfg.Journal, cfg.QueryPath, cfg.StorePath, cfg.BatchDelay = n.metricJournal, peers.PathMetrics, peers.PathStoreMetrics, logs.MetricBatchDelay
 	n.metrics = logs.New(cfg)
 	return nil
 }
@@ -135,8 +135,8 @@ func (n *Node) openBlobJobs() {
 		Logger:       n.log,
 		Call:         n.peers.Call,
 		Get:          n.peers.Get,
-		Read:         n.router.Linear,
-		LiveNodes:    n.members.Present,
+		Read:         n.router.LinearizableView,
+		LiveNodes:    n.members.LiveNodes,
 		Holders:      n.members.Holders,
 		LeavingNodes: func() map[string]int64 { return members.LeavingNodes(n.store.View()) },
 		Changed:      n.gossip.Subscribe,
@@ -158,8 +158,8 @@ func (n *Node) forgetAssets(ctx context.Context, r *scheduler.ForgetAssets) erro
 	return err
 }
 
-// votingNodes returns the current number of voters.
-func (n *Node) votingNodes() (voters int) {
+// numVoters returns the current number of voters.
+func (n *Node) numVoters() (voters int) {
 	for _, s := range n.host.Servers() {
 		if s.Voter {
 			voters++

@@ -149,7 +149,7 @@ func seedRuns(b *testing.B, dir string, runs, live int) (workspace string) {
 			b.Fatal(err)
 		}
 		commit(b, store, &state.Pack{ID: f.ID, Workspace: workspace, BlobKey: f.BlobKey, Size: f.Size, First: f.First, Last: f.Last,
-			Targets: f.Targets, RefsKey: f.RefsKey, Runs: state.Lines(ids...)})
+			Targets: f.Targets, RefsKey: f.RefsKey, Runs: state.JoinIDs(ids...)})
 	}
 	for i := range live {
 		for _, effect := range benchRows(b, workspace, benchRun(runs+i), time.Now().UnixMilli()-int64(live-i)) {

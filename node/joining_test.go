@@ -121,7 +121,7 @@ func TestPortsRefuseUnauthenticatedClients(t *testing.T) {
 	request := "GET /api/nodes HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
 	for port, addr := range map[string]string{"HTTP": n.HTTPAddress(), "peer": n.peerLn.Addr().String(), "gossip": n.GossipAddress()} {
 		for clientName, config := range map[string]*tls.Config{
-			"nobody": {}, "another mesh": {Certificates: []tls.Certificate{*foreign}}, "expired": {Certificates: []tls.Certificate{*expired}},
+			"no certificate": {}, "another mesh": {Certificates: []tls.Certificate{*foreign}}, "expired": {Certificates: []tls.Certificate{*expired}},
 			"TLS 1.2": {MaxVersion: tls.VersionTLS12}, "plain text": nil,
 		} {
 			conn, err := net.Dial("tcp", addr)

@@ -55,7 +55,7 @@ func (n *Node) openMesh() (err error) {
 		Name:            n.cfg.Name,
 		Boot:            id.Boot,
 		Version:         n.cfg.Version,
-		Schema:          n.store.Formats().Supports(),
+		Schema:          n.store.Formats().MaxSchema(),
 		Label:           gossipLabel,
 		SecretKeys:      keys.GossipKeys(n.keys.Secrets()),
 		BindAddr:        n.cfg.BindAddress(),
@@ -79,23 +79,23 @@ func (n *Node) openMesh() (err error) {
 	}
 	n.members.Gossip = n.gossip
 	n.host, err = consensus.Open(consensus.Config{
-		Dir:             n.dir,
-		Machine:         consensus.StoreMachine(n.store),
-		Mux:             n.mux,
-		Network:         transport.TCP(),
-		Logger:          n.log,
-		Lookup:          n.members.PeerAddress,
-		Members:         n.members.Infos,
-		Removed:         n.members.Removed,
-		Leaving:         n.members.Leaving,
-		SameNode:        n.members.SameNode,
-		ReplaceID:       n.members.ReplaceID,
-		Voters:          n.voters,
-		Joined:          func() { n.coord.Joined() },
-		Fatal:           n.halt,
-		BootstrapExpect: n.cfg.BootstrapExpect,
-		StableFor:       n.cfg.stableFor,
-		VolatileLog:     n.cfg.testClock != nil,
+		Dir:               n.dir,
+		Machine:           consensus.StoreMachine(n.store),
+		Mux:               n.mux,
+		Network:           transport.TCP(),
+		Logger:            n.log,
+		Lookup:            n.members.PeerAddress,
+		Members:           n.members.MemberInfos,
+		Removed:           n.members.Removed,
+		Leaving:           n.members.Leaving,
+		SameNode:          n.members.SameNode,
+		ReplaceID:         n.members.ReplaceID,
+		Voters:            n.targetVoters,
+		BeforeSecondVoter: func() { n.coord.BeforeAddVoter() },
+		Fatal:             n.halt,
+		BootstrapExpect:   n.cfg.BootstrapExpect,
+		StableFor:         n.cfg.stableFor,
+		VolatileLog:       n.cfg.testClock != nil,
 	})
 	if err != nil {
 		return err
@@ -141,7 +141,7 @@ func (n *Node) openLeader() {
 		Router:   n.router,
 		Store:    n.store,
 		Others:   n.members.Others,
-		Loopback: Loopback(n.cfg.BindAddress()),
+		Loopback: IsLoopback(n.cfg.BindAddress()),
 		Log:      n.log,
 	}
 	n.removal = &members.Removal{
@@ -190,14 +190,14 @@ func (n *Node) onRefused(err error) {
 	n.halt(err)
 }
 
-func (n *Node) voters() int {
+func (n *Node) targetVoters() int {
 	return int(n.store.View().Setting(state.SettingVoters, int64(n.cfg.Voters)))
 }
 
 // initialRequests returns the requests that each new leader submits first.
 func (n *Node) initialRequests() []scheduler.Request {
 	n.warnUndecryptableSecrets()
-	return slices.Concat(n.members.PendingUpdates(), n.firstTokenRequests(), modules.AddOptions(n.store.View()), []scheduler.Request{
+	return slices.Concat(n.members.PendingUpdates(), n.firstTokenRequests(), modules.MigrateOptions(n.store.View()), []scheduler.Request{
 		&scheduler.EraseLeftovers{},
 		&scheduler.CreateWorkspace{Project: n.cfg.Project, Name: n.cfg.Workspace, Ensure: true, Seed: true},
 		&scheduler.PutSetting{Name: state.SettingVoters, Value: int64(n.cfg.Voters), Seed: true},
@@ -261,11 +261,11 @@ func (n *Node) updateSupervisorPeers() {
 	if n.pool == nil {
 		return
 	}
-	var statements []supervisor.Statement
+	var statements []supervisor.DeathReport
 	for _, m := range n.gossip.Members() {
 		if m.State == gossip.Alive && !m.Self {
-			statements = append(statements, supervisor.Statement{Network: "tcp", Address: m.PeerAddr,
-				Data: n.keys.Current().Presign(m.ID, peers.SessionDeadRequest(m.ID, n.agent.Session(), n.cfg.Name)), Want: peers.SessionDeadResponsePrefix})
+			statements = append(statements, supervisor.DeathReport{Network: "tcp", Address: m.PeerAddr,
+				Data: n.keys.Current().Presign(m.ID, peers.SessionDeadRequest(m.ID, n.agent.Session(), n.cfg.Name)), ReplyPrefix: peers.SessionDeadResponsePrefix})
 		}
 	}
 	n.pool.SetPeers(statements)
@@ -290,10 +290,10 @@ func (n *Node) fetchManifest(ctx context.Context, from gossip.Member, hash strin
 // load returns this node's current load.
 func (n *Node) load() (l wire.Load) {
 	if n.agent != nil {
-		l.Used, l.Slots = n.agent.Used()
+		l.Used, l.Slots = n.agent.SlotUsage()
 	}
 	l.Full, l.Divided, l.Copying = n.disk.CheckSpace(false) != nil, n.host.Diverged(), n.blobJobs.NeedsRepair()
-	l.Append, _ = n.host.AppendTime()
+	l.Append, _ = n.host.AppendLatency()
 	l.Stopping = n.stopping.Load()
 	l.Machine = n.machine.Usage()
 	l.TimeZones = timezones.Version()

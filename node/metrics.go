@@ -17,10 +17,10 @@ type metricDef struct {
 	name, help string
 	kind       prometheus.ValueType
 	labels     []string
-	values     func(*snapshot) []value
+	values     func(*snapshot) []sample
 }
 
-type value struct {
+type sample struct {
 	v      float64
 	labels []string
 }
@@ -40,30 +40,30 @@ const (
 
 var metricDefs = []metricDef{
 	{"coflux_survivable_losses", "Number of additional node failures that can currently be tolerated across the mesh, as reported by 'coflux nodes'. Also 0 when there is no majority.", gauge, nil,
-		func(n *snapshot) []value {
+		func(n *snapshot) []sample {
 			ctx, cancel := context.WithTimeout(context.Background(), 2*members.LeaderTimeout)
 			defer cancel()
 			return single(n.health.Current(ctx).Survives)
 		}},
 	{"coflux_node_info", "Always 1, labeled with the name, ID and version of this node.", gauge, []string{"name", "id", "version"},
-		func(n *snapshot) []value {
-			return []value{{1, []string{n.cfg.Name, n.dir.Identity().NodeID, n.cfg.Version}}}
+		func(n *snapshot) []sample {
+			return []sample{{1, []string{n.cfg.Name, n.dir.Identity().NodeID, n.cfg.Version}}}
 		}},
-	{"coflux_node_leader", "1 on the leader, 0 on other nodes.", gauge, nil, func(n *snapshot) []value { return single(boolValue(n.isLeader)) }},
+	{"coflux_node_leader", "1 on the leader, 0 on other nodes.", gauge, nil, func(n *snapshot) []sample { return single(boolValue(n.isLeader)) }},
 	{"coflux_node_requests_waiting", "Requests waiting for a decision by this node. Nonzero only on the leader.", gauge, nil,
-		func(n *snapshot) []value { return single(n.coord.Waiting()) }},
-	{"coflux_node_slots", "Maximum number of executions that this node may run concurrently.", gauge, nil, func(n *snapshot) []value { return single(n.load.Slots) }},
+		func(n *snapshot) []sample { return single(n.coord.Waiting()) }},
+	{"coflux_node_slots", "Maximum number of executions that this node may run concurrently.", gauge, nil, func(n *snapshot) []sample { return single(n.load.Slots) }},
 	{"coflux_node_slots_used", "Executions currently running on this node. An execution that is waiting for others uses no slot.", gauge, nil,
-		func(n *snapshot) []value { return single(n.load.Used) }},
+		func(n *snapshot) []sample { return single(n.load.Used) }},
 	{"coflux_node_python_processes", "Python processes on this node, by state: busy with an execution, idle and ready for the next one, or fork server.", gauge, []string{"state"},
-		func(n *snapshot) []value {
+		func(n *snapshot) []sample {
 			if n.pool == nil {
 				return nil
 			}
 			busy, idle, servers := n.pool.Processes()
-			return []value{{float64(busy), []string{"busy"}}, {float64(idle), []string{"idle"}}, {float64(servers), []string{"fork_server"}}}
+			return []sample{{float64(busy), []string{"busy"}}, {float64(idle), []string{"idle"}}, {float64(servers), []string{"fork_server"}}}
 		}},
-	{"coflux_node_disk_free_bytes", "Free space on the disk of this node's data directory.", gauge, nil, func(n *snapshot) []value {
+	{"coflux_node_disk_free_bytes", "Free space on the disk of this node's data directory.", gauge, nil, func(n *snapshot) []sample {
 		free, err := n.disk.Free()
 		if err != nil {
 			return nil
@@ -71,56 +71,56 @@ var metricDefs = []metricDef{
 		return single(free)
 	}},
 	{"coflux_node_disk_reserve_bytes", "Free space that this node reserves for the state (--disk-reserve). Below it, the node refuses values, files and log lines.", gauge, nil,
-		func(n *snapshot) []value { return single(n.disk.Reserve) }},
+		func(n *snapshot) []sample { return single(n.disk.Reserve) }},
 	{"coflux_node_diverged", "1 when this node's copy of the state differs from the others and no majority agrees on one, which is a bug: please report it.", gauge, nil,
-		func(n *snapshot) []value { return single(boolValue(n.load.Divided)) }},
-	{"coflux_node_raft_term", "Current Raft term on this node. It increases with each election.", gauge, nil, func(n *snapshot) []value { return single(n.raft.Term) }},
+		func(n *snapshot) []sample { return single(boolValue(n.load.Divided)) }},
+	{"coflux_node_raft_term", "Current Raft term on this node. It increases with each election.", gauge, nil, func(n *snapshot) []sample { return single(n.raft.Term) }},
 	{"coflux_node_raft_applied_index", "Index of the last entry that this node has applied. A node whose index stays below the others' is lagging.", gauge, nil,
-		func(n *snapshot) []value { return single(n.raft.Applied) }},
-	{"coflux_node_raft_log_entries", "Entries in this node's Raft log. Snapshots allow the log to be truncated.", gauge, nil, func(n *snapshot) []value {
+		func(n *snapshot) []sample { return single(n.raft.Applied) }},
+	{"coflux_node_raft_log_entries", "Entries in this node's Raft log. Snapshots allow the log to be truncated.", gauge, nil, func(n *snapshot) []sample {
 		if n.raft.FirstIndex == 0 {
 			return single(0)
 		}
 		return single(n.raft.LastIndex + 1 - n.raft.FirstIndex)
 	}},
-	{"coflux_node_raft_log_bytes", "Size of this node's Raft log on disk.", gauge, nil, func(n *snapshot) []value { return single(n.raft.LogBytes) }},
+	{"coflux_node_raft_log_bytes", "Size of this node's Raft log on disk.", gauge, nil, func(n *snapshot) []sample { return single(n.raft.LogBytes) }},
 	{"coflux_node_raft_leader_contact_seconds", "Time since this node last heard from the leader: 0 on the leader, absent on a node that has never heard from one.", gauge, nil,
-		func(n *snapshot) []value {
-			if n.raft.Contact < 0 {
+		func(n *snapshot) []sample {
+			if n.raft.SinceContact < 0 {
 				return nil
 			}
-			return single(n.raft.Contact.Seconds())
+			return single(n.raft.SinceContact.Seconds())
 		}},
 	{"coflux_node_raft_append_seconds", "Typical recent latency of a write to this node's Raft log, including its sync. Leadership moves to a node with a faster disk.", gauge, nil,
-		func(n *snapshot) []value { return single(n.load.Append.Seconds()) }},
-	{"coflux_node_gossip_members", "Other nodes as this node sees them, by state.", gauge, []string{"state"}, func(n *snapshot) []value {
+		func(n *snapshot) []sample { return single(n.load.Append.Seconds()) }},
+	{"coflux_node_gossip_members", "Other nodes as this node sees them, by state.", gauge, []string{"state"}, func(n *snapshot) []sample {
 		members := map[gossip.State]int{}
 		for _, m := range n.gossip.Members() {
 			if m.ID != n.dir.Identity().NodeID {
 				members[m.State]++
 			}
 		}
-		var out []value
+		var out []sample
 		for _, s := range []gossip.State{gossip.Alive, gossip.Suspect, gossip.Gone} {
-			out = append(out, value{float64(members[s]), []string{s.String()}})
+			out = append(out, sample{float64(members[s]), []string{s.String()}})
 		}
 		return out
 	}},
-	{"coflux_node_journal_bytes", "Size on this node's disk of the log lines and of the metric points that executions recorded.", gauge, []string{"journal"},
-		func(n *snapshot) []value {
-			return []value{{float64(n.journal.Stats().Bytes), []string{"logs"}}, {float64(n.points.Stats().Bytes), []string{"metrics"}}}
+	{"coflux_node_journal_bytes", "Disk space used on this node by the log lines and metric points that executions recorded.", gauge, []string{"journal"},
+		func(n *snapshot) []sample {
+			return []sample{{float64(n.logJournal.Stats().Bytes), []string{"logs"}}, {float64(n.metricJournal.Stats().Bytes), []string{"metrics"}}}
 		}},
 	{"coflux_node_journal_damaged_total", "Corrupt regions that this node found in its journals. Their contents are read from other nodes.", counter, []string{"journal"},
-		func(n *snapshot) []value {
-			return []value{{float64(n.journal.Stats().CorruptRegions), []string{"logs"}}, {float64(n.points.Stats().CorruptRegions), []string{"metrics"}}}
+		func(n *snapshot) []sample {
+			return []sample{{float64(n.logJournal.Stats().CorruptRegions), []string{"logs"}}, {float64(n.metricJournal.Stats().CorruptRegions), []string{"metrics"}}}
 		}},
 	{"coflux_node_journal_dropped_total", "Entries recorded by executions on this node that were dropped because no node accepted them in time.", counter, []string{"journal"},
-		func(n *snapshot) []value {
-			return []value{{float64(n.logs.Dropped()), []string{"logs"}}, {float64(n.metrics.Dropped()), []string{"metrics"}}}
+		func(n *snapshot) []sample {
+			return []sample{{float64(n.logs.Dropped()), []string{"logs"}}, {float64(n.metrics.Dropped()), []string{"metrics"}}}
 		}},
 }
 
-func single[N int | int64 | uint64 | float64](n N) []value { return []value{{v: float64(n)}} }
+func single[N int | int64 | uint64 | float64](n N) []sample { return []sample{{v: float64(n)}} }
 
 func boolValue(b bool) int {
 	if b {

@@ -119,7 +119,7 @@ func TestPrometheusMetrics(t *testing.T) {
 		}
 	}
 	checkMetricsDoc(t, scrape(t, nodes[0]))
-	testkit.Eventually(t, 30*time.Second, "every node reports that the mesh can tolerate the loss of a node", func() bool {
+	testkit.Eventually(t, 30*time.Second, "every node reports that the mesh can tolerate a node failure", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool { return total(scrape(t, n)["coflux_survivable_losses"]) != 1 })
 	})
 }

@@ -44,7 +44,7 @@ type Node struct {
 	wg          sync.WaitGroup // the background work
 	fatal       chan error
 	once        sync.Once // guards shutdown
-	ended       chan struct{}
+	done        chan struct{}
 }
 
 // New prepares a node. It locks the data directory and binds the ports, but starts nothing.
@@ -53,7 +53,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 		return nil, err
 	}
 	timezones.Refresh()
-	n := &Node{cfg: cfg, log: logger, store: state.New(), trace: trace.New(cfg.Name), fatal: make(chan error, 1), ended: make(chan struct{})}
+	n := &Node{cfg: cfg, log: logger, store: state.New(), trace: trace.New(cfg.Name), fatal: make(chan error, 1), done: make(chan struct{})}
 	n.executions = prom.NewExecutions(n.store)
 	n.lifetimeCtx, n.stop = context.WithCancel(context.Background())
 	defer func() {
@@ -116,15 +116,15 @@ func (n *Node) Start(ctx context.Context) error {
 	n.logs.Start()
 	n.metrics.Start()
 	background := []func(context.Context){
-		n.announce, n.faults.Run, n.removal.Follow, n.blobJobs.Repair,
+		n.announce, n.faults.Run, n.removal.Watch, n.blobJobs.Repair,
 		func(ctx context.Context) {
-			if err := n.archive.Index(ctx, n.router.Linear); err != nil {
+			if err := n.archive.Index(ctx, n.router.LinearizableView); err != nil {
 				n.log.Warn("searches will repeatedly reread archive files", "reason", err)
 			}
 		},
 		n.machine.Watch,
-		func(ctx context.Context) { n.logs.PruneDeletedRuns(ctx, n.router.Linear) },
-		func(ctx context.Context) { n.metrics.PruneDeletedRuns(ctx, n.router.Linear) },
+		func(ctx context.Context) { n.logs.PruneDeletedRuns(ctx, n.router.LinearizableView) },
+		func(ctx context.Context) { n.metrics.PruneDeletedRuns(ctx, n.router.LinearizableView) },
 	}
 	if n.cfg.insecure() {
 		background = append(background, n.refuseInsecure)
@@ -135,13 +135,13 @@ func (n *Node) Start(ctx context.Context) error {
 	if n.pool != nil {
 		n.modules.Announce()
 	}
-	clients, err := n.clientListener()
+	clientLn, err := n.clientListener()
 	if err != nil {
 		return err
 	}
 	n.http = n.api.HTTPServer()
 	n.http.Handler = keys.BehindProxy(n.cfg.BehindProxy, n.http.Handler)
-	n.serve(n.http, clients)
+	n.serve(n.http, clientLn)
 	if n.pool != nil {
 		n.pool.SetHashSeed(n.hashSeed()) // if the seed is already known, this avoids restarting fork servers
 		if err := n.modules.Start(ctx, lifetime, isMember); err != nil {
@@ -164,7 +164,7 @@ func (n *Node) Wait() error {
 	case err := <-n.fatal:
 		n.shutdown(context.Background())
 		return err
-	case <-n.ended:
+	case <-n.done:
 		return nil
 	}
 }
@@ -224,7 +224,7 @@ func (n *Node) shutdown(ctx context.Context) {
 		n.modules.Wait()
 		n.wg.Wait()
 		n.release()
-		close(n.ended)
+		close(n.done)
 	})
 }
 
@@ -241,7 +241,7 @@ func (n *Node) release() {
 	if n.peers != nil {
 		n.peers.Close()
 	}
-	for _, j := range []*journal.Journal{n.journal, n.points} {
+	for _, j := range []*journal.Journal{n.logJournal, n.metricJournal} {
 		if j != nil {
 			j.Stop()
 		}

@@ -102,7 +102,7 @@ func submit(t *testing.T, n *Node, module, target string, args ...string) *state
 	// On a busy machine, the agent may not have created the workspace yet. If the workspace already
 	// exists, this request is refused.
 	_, _ = decideWithRetry(ctx, n, &scheduler.CreateWorkspace{RequestID: ulid.Make().String(), Project: "default", Name: "default"})
-	view, err := retryUntilLeader(ctx, n.router.Linear)
+	view, err := retryUntilLeader(ctx, n.router.LinearizableView)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,12 +142,12 @@ def my_workflow(name):
     return "done"
 
 @task()
-def down(n):
-    return 0 if n == 0 else 1 + down(n - 1)
+def recurse(n):
+    return 0 if n == 0 else 1 + recurse(n - 1)
 
 @workflow()
 def deep(n):
-    return down(n)
+    return recurse(n)
 
 @workflow()
 def fails():

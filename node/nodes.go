@@ -123,14 +123,14 @@ func withResources(view *state.View, nodes []apitype.Node) []apitype.Node {
 	for i := range nodes {
 		for s := range view.SessionsByNode(nodes[i].ID) {
 			if s.State != state.SessionLost {
-				nodes[i].Resources, nodes[i].Provides, nodes[i].Draining = api.ResourcesOf(s, allocations), s.Provides, s.State == state.SessionDraining && !s.Drained
+				nodes[i].Resources, nodes[i].Provides, nodes[i].Draining = api.SessionResources(s, allocations), s.Provides, s.State == state.SessionDraining && !s.Drained
 			}
 		}
 	}
 	return nodes
 }
 
-func describeNode(m gossip.Member, role string, content []byte) apitype.Node {
+func describeNode(m gossip.Member, role string, manifest []byte) apitype.Node {
 	if role == "" {
 		role = "none"
 	}
@@ -147,7 +147,7 @@ func describeNode(m gossip.Member, role string, content []byte) apitype.Node {
 		Since:   m.Since.UnixMilli(),
 		Modules: []apitype.NodeModule{},
 	}
-	modules.Describe(content, &node)
+	modules.Describe(manifest, &node)
 	return node
 }
 
@@ -207,7 +207,7 @@ func (n nodes) Forward(w http.ResponseWriter, r *http.Request, id string) error 
 const readyTimeout = 2 * time.Second
 
 // Ready performs a read as a client would, which is the only way to be sure that this node has
-// caught up with the others.
+// caught up with the other nodes.
 func (n nodes) Ready(ctx context.Context) (bool, string) {
 	id, _, isLeader := n.host.Leader()
 	switch {
@@ -218,10 +218,10 @@ func (n nodes) Ready(ctx context.Context) (bool, string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	view, err := n.router.Linear(ctx)
-	var refused *apitype.Error
-	if errors.As(err, &refused) {
-		return false, refused.Message
+	view, err := n.router.LinearizableView(ctx)
+	var apiErr *apitype.Error
+	if errors.As(err, &apiErr) {
+		return false, apiErr.Message
 	}
 	if err == nil && view.Index() == 0 {
 		return false, "the mesh is being created"

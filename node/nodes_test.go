@@ -17,12 +17,12 @@ func TestIsDeparted(t *testing.T) {
 		node apitype.Node
 		want bool
 	}{
-		"a replica that has been gone for a day": {offlineFor(25 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, true},
-		"gone since this morning":                {offlineFor(4 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, false},
-		"a voter":                                {offlineFor(25 * time.Hour), apitype.Node{Role: "voter", State: "gone"}, false},
-		"back online":                            {offlineFor(25 * time.Hour), apitype.Node{Role: "replica", State: "alive"}, false},
-		"never offline":                          {&state.Member{}, apitype.Node{Role: "replica", State: "gone"}, false},
-		"unknown":                                {nil, apitype.Node{Role: "none", State: "gone"}, false},
+		"a replica that is offline for over a day": {offlineFor(25 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, true},
+		"offline for four hours":                   {offlineFor(4 * time.Hour), apitype.Node{Role: "replica", State: "gone"}, false},
+		"a voter":                                  {offlineFor(25 * time.Hour), apitype.Node{Role: "voter", State: "gone"}, false},
+		"back online":                              {offlineFor(25 * time.Hour), apitype.Node{Role: "replica", State: "alive"}, false},
+		"never offline":                            {&state.Member{}, apitype.Node{Role: "replica", State: "gone"}, false},
+		"unknown":                                  {nil, apitype.Node{Role: "none", State: "gone"}, false},
 	} {
 		if got := isDeparted(tt.row, tt.node, now); got != tt.want {
 			t.Errorf("%s: %v", name, got)

@@ -83,8 +83,7 @@ func formatCall(v *state.View, e *state.Execution) string {
 	return fmt.Sprintf("%s(%s), step %s:%d", e.Target, strings.Join(arguments, ", "), e.Run, e.Step)
 }
 
-// lastOutput returns the last lines of an execution's log, to the extent that they can be read in
-// time.
+// lastOutput returns the last lines of an execution's log, if they can be read in time.
 func (n *Node) lastOutput(ctx context.Context, e *state.Execution) (lines []string) {
 	page, err := n.logs.Query(ctx, journal.Query{RunID: e.Run, ExecutionID: e.ID().String(), Last: maxOutputLines})
 	if err != nil {

@@ -70,7 +70,7 @@ func (n *Node) startForNotification(ctx context.Context, a *state.Alert, destina
 			w = n.store.View().WorkspaceByName(n.cfg.Project, n.cfg.Workspace)
 		}
 		if w == nil {
-			return fmt.Errorf("there is no workspace %s to run %s in", n.cfg.Workspace, destination)
+			return fmt.Errorf("workspace %s does not exist, so %s cannot be run", n.cfg.Workspace, destination)
 		}
 		workspace = w.ID
 	}

@@ -22,11 +22,11 @@ type python struct {
 	modules *modules.Modules
 }
 
-// boot returns the identifier that marks the processes started since this node booted.
-func (n *Node) boot() string { id := n.dir.Identity(); return id.NodeID + "/" + id.Boot }
+// bootTag returns the identifier that marks the processes started since this node booted.
+func (n *Node) bootTag() string { id := n.dir.Identity(); return id.NodeID + "/" + id.Boot }
 
 // hashSeed returns the PYTHONHASHSEED of the mesh, or 0 until the node has joined one.
-func (n *Node) hashSeed() uint32 { return pyexec.HashSeedOf(n.host.ClusterID()) }
+func (n *Node) hashSeed() uint32 { return pyexec.DeriveHashSeed(n.host.ClusterID()) }
 
 // newModules creates the component that serves code. Without Python, it only reads the manifests of
 // other nodes.
@@ -54,7 +54,7 @@ func (n *Node) openAgent() (err error) {
 	if n.cfg.testClock != nil {
 		return nil // each test has its own agent
 	}
-	pool, err := n.cfg.Pool(n.dir.Path(), n.boot(), n.log, func(execution string) { n.trace.Record(execution, "execute_written") })
+	pool, err := n.cfg.Pool(n.dir.Path(), n.bootTag(), n.log, func(execution string) { n.trace.Record(execution, "execute_written") })
 	if err != nil && len(n.cfg.Repos) == 0 {
 		level := hclog.Info
 		if n.cfg.Python != "" || n.cfg.RunAs != "" || len(n.cfg.Adapter) > 0 { // these settings imply Python
@@ -72,7 +72,7 @@ func (n *Node) openAgent() (err error) {
 	if err != nil {
 		return err
 	}
-	session.Schema = n.store.Formats().Supports()
+	session.Schema = n.store.Formats().MaxSchema()
 	results, err := agent.OpenResults(filepath.Join(n.dir.Path(), "results"), n.log)
 	if err != nil {
 		return err
@@ -93,14 +93,15 @@ func (n *Node) openAgent() (err error) {
 		Announce:           n.updateSupervisorPeers,
 		Results:            results,
 		PauseSchedules:     n.cfg.PauseSchedules,
-		NoLeaderPossible:   func() bool { return len(n.members.Others()) == 0 && !n.host.Alone() },
-		BeforeFirstSession: func(ctx context.Context) { results.Deliver(ctx, n.blobs, n.report) },
+		NoLeaderPossible:   func() bool { return len(n.members.Others()) == 0 && !n.host.IsSoleVoter() },
+		BeforeFirstSession: func(ctx context.Context) { results.Deliver(ctx, n.blobs, n.reportLeftoverResult) },
 	})
 	return nil
 }
 
-// report delivers a result left over from before a restart. A refusal by the leader is final.
-func (n *Node) report(ctx context.Context, q scheduler.Request) error {
+// reportLeftoverResult delivers a result left over from before a restart. A refusal by the leader
+// is final.
+func (n *Node) reportLeftoverResult(ctx context.Context, q scheduler.Request) error {
 	_, err := n.router.Decide(ctx, q)
 	return err
 }

@@ -53,7 +53,7 @@ func TestRemoveTheOnlyVoter(t *testing.T) {
 		}
 		keys = append(keys, key)
 	}
-	text := "said while it was alone"
+	text := "logged before the second node joined"
 	if err := first.logs.Append("", []journal.Entry{{RunID: "R1", ExecutionID: "R1:1:1", WorkspaceID: "W", Template: &text}}); err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestRemoveTheOnlyVoter(t *testing.T) {
 		t.Errorf("log lines of the removed node: %+v %v", page.Entries, err)
 	}
 	testkit.Eventually(t, time.Minute, "the remaining node serves linearizable reads", func() bool {
-		_, err := second.router.Linear(t.Context())
+		_, err := second.router.LinearizableView(t.Context())
 		return err == nil
 	})
 }
@@ -94,7 +94,7 @@ func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 	last := startNode(t, "c", joinFirst)
 	id := last.dir.Identity().NodeID
 	testkit.Eventually(t, time.Minute, "the mesh has three voters", func() bool { return first.health.Current(t.Context()).Survives == 1 })
-	key, size, err := last.local.Put(t.Context(), strings.NewReader("nobody else has this"))
+	key, size, err := last.local.Put(t.Context(), strings.NewReader("the only copy"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ const (
 )
 
 func (n *Node) routes() peers.Routes {
-	clients := n.api.Handler()
+	apiHandler := n.api.Handler()
 	return peers.Routes{
 		"GET " + pathManifest + "{hash}": func(w http.ResponseWriter, r *http.Request) {
 			content, ok := n.gossip.Manifest(r.PathValue("hash"))
@@ -38,7 +38,7 @@ func (n *Node) routes() peers.Routes {
 				return
 			}
 			r.Host = "localhost"
-			clients.ServeHTTP(w, api.Forwarded(r))
+			apiHandler.ServeHTTP(w, api.MarkForwarded(r))
 		},
 	}
 }

@@ -38,7 +38,7 @@ func ServeTests(ctx context.Context, dir, version string, conn io.ReadWriter, lo
 	if err != nil {
 		return err
 	}
-	session.Schema = n.store.Formats().Supports()
+	session.Schema = n.store.Formats().MaxSchema()
 	return testnode.Serve(ctx, testnode.Config{
 		Clock: cfg.testClock, Store: n.store, Coord: n.coord, Dir: dir, URL: n.URL(),
 		Agent: agent.Config{

@@ -13,8 +13,8 @@ import (
 // are applied to a separate copy of the state instead, because the next leader may overwrite the
 // last entries, and a replica that had applied them could not continue.
 type unconfirmed struct {
-	mu          sync.Mutex   // guards the rest
-	copy        *state.Store // nil until the first read
+	mu          sync.Mutex   // guards the fields below
+	store       *state.Store // nil until the first read
 	behindSince time.Time    // when the replica, still replaying, was first seen with a leader
 }
 
@@ -24,30 +24,30 @@ const maxReplayWait = 5 * time.Second
 // staleView returns this node's current state and how long ago it was up to date, or a negative
 // duration if it never was.
 func (n *Node) staleView() (*state.View, time.Duration, error) {
-	contact := n.host.Contact()
+	sinceContact := n.host.SinceContact()
 	n.unconfirmed.mu.Lock()
 	defer n.unconfirmed.mu.Unlock()
 	u := &n.unconfirmed
-	if contact < 0 && n.host.HasState() {
-		if u.copy == nil {
+	if sinceContact < 0 && n.host.HasState() {
+		if u.store == nil {
 			tables := state.New()
 			if err := n.host.LoadUnconfirmed(consensus.StoreMachine(tables)); err != nil {
 				return nil, 0, err
 			}
-			u.copy = tables
+			u.store = tables
 		}
-		return u.copy.View(), sinceLastEntry(u.copy.View()), nil
+		return u.store.View(), sinceLastEntry(u.store.View()), nil
 	}
-	if u.copy != nil { // use the copy until the replica catches up, so that reads stay monotonic
+	if u.store != nil { // use the copy until the replica catches up, so that reads stay monotonic
 		if u.behindSince.IsZero() {
 			u.behindSince = time.Now()
 		}
-		if n.store.Index() < u.copy.Index() && time.Since(u.behindSince) < maxReplayWait {
-			return u.copy.View(), sinceLastEntry(u.copy.View()), nil
+		if n.store.Index() < u.store.Index() && time.Since(u.behindSince) < maxReplayWait {
+			return u.store.View(), sinceLastEntry(u.store.View()), nil
 		}
-		u.copy = nil
+		u.store = nil
 	}
-	return n.store.View(), contact, nil
+	return n.store.View(), sinceContact, nil
 }
 
 func sinceLastEntry(v *state.View) time.Duration {

@@ -24,8 +24,8 @@ type Upgrade struct {
 	LegacyFormat bool
 	// Nodes is the number of nodes in the mesh.
 	Nodes int
-	// MigratesOptions reports that options that are currently only in workflow definitions will be
-	// added to the workflows.
+	// MigratesOptions reports whether options that are currently stored only in workflow
+	// definitions will be added to the workflows.
 	MigratesOptions bool
 	// Prerequisite describes what the operator must do first, or is nil.
 	Prerequisite error
@@ -61,12 +61,12 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 		return u, err
 	}
 	defer os.RemoveAll(tmpDir)
-	for _, part := range []string{"lineage", keys.SecretFile} {
-		data, err := os.ReadFile(filepath.Join(c.DataDir, part))
+	for _, name := range []string{"lineage", keys.SecretFile} {
+		data, err := os.ReadFile(filepath.Join(c.DataDir, name))
 		if err == nil {
-			err = os.WriteFile(filepath.Join(tmpDir, part), data, 0o600)
+			err = os.WriteFile(filepath.Join(tmpDir, name), data, 0o600)
 		}
-		if err != nil && !(part == keys.SecretFile && errors.Is(err, fs.ErrNotExist)) {
+		if err != nil && !(name == keys.SecretFile && errors.Is(err, fs.ErrNotExist)) {
 			return u, err
 		}
 	}
@@ -74,23 +74,23 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 		return u, err
 	}
 	tables := state.New()
-	data, err := consensus.OpenOffline(tmpDir, consensus.StoreMachine(tables), hclog.NewNullLogger())
+	offline, err := consensus.OpenOffline(tmpDir, consensus.StoreMachine(tables), hclog.NewNullLogger())
 	if err != nil {
 		return u, err
 	}
-	data.Close()
-	if data.Damage != "" {
-		return u, errors.New("the log cannot be read completely: " + data.Damage)
+	offline.Close()
+	if offline.Damage != "" {
+		return u, errors.New("the log cannot be read completely: " + offline.Damage)
 	}
 	view := tables.View()
 	live := slices.DeleteFunc(slices.Collect(view.Members()), func(m *state.Member) bool { return m.Removed })
-	u.Nodes, u.MigratesOptions = len(live), len(modules.AddOptions(view)) > 0
+	u.Nodes, u.MigratesOptions = len(live), len(modules.MigrateOptions(view)) > 0
 	u.LegacyFormat = !slices.ContainsFunc(live, func(m *state.Member) bool { return m.Version != "" })
 	// Of the baseline commits, only those without schema 2 have the old cron parser.
 	if slices.ContainsFunc(live, func(m *state.Member) bool { return !m.Supports(2) }) {
 		u.Schedules = changedSchedules(view)
 	}
-	if c.DataDir = tmpDir; !Loopback(c.BindAddress()) {
+	if c.DataDir = tmpDir; !IsLoopback(c.BindAddress()) {
 		_, u.Prerequisite = c.MeshSecrets()
 	}
 	return u, nil

@@ -14,7 +14,7 @@ func (n *Node) voterDisks(ctx context.Context) leader.VoterDisks {
 	ctx, cancel := context.WithTimeout(ctx, leader.DiskCheckInterval)
 	defer cancel()
 	d := leader.VoterDisks{Self: n.load(), Others: map[string]wire.Load{}}
-	_, d.Appends = n.host.AppendTime()
+	_, d.Appends = n.host.AppendLatency()
 	var mu sync.Mutex // guards d.Others
 	var wg sync.WaitGroup
 	for _, s := range n.host.Servers() {

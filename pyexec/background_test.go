@@ -59,9 +59,9 @@ func TestCancelledCommandGetsSIGTERM(t *testing.T) {
 	}
 }
 
-// A process whose mark is not visible, such as another user's process, may keep the command's
+// A process whose marker is not visible, such as another user's process, may keep the command's
 // output open. The execution still ends.
-func TestBackgroundWithoutAMark(t *testing.T) {
+func TestBackgroundWithoutMarker(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
 	file := filepath.Join(t.TempDir(), "pids")
@@ -82,9 +82,9 @@ func TestBackgroundOutput(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
 	for suffix, wantLate := range map[string]bool{"": false, "; wait": true} {
-		h := e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, "(sleep 5; echo late) & echo front"+suffix, map[string]string{})})
+		h := e.start(Job{Module: "coflux.shell", Target: "run", Arguments: values(t, "(sleep 5; echo late) & echo foreground"+suffix, map[string]string{})})
 		h.wait(t)
-		if logs := fmt.Sprint(h.logs); !strings.Contains(logs, "front") || strings.Contains(logs, "late") != wantLate {
+		if logs := fmt.Sprint(h.logs); !strings.Contains(logs, "foreground") || strings.Contains(logs, "late") != wantLate {
 			t.Errorf("%q: %+v, logs %s", suffix, h.res, logs)
 		}
 	}
@@ -95,8 +95,8 @@ func TestConditionalCommand(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"coflux.shell"} })
 	for command, wantErr := range map[string]bool{
-		"[ -d /no/such ] && echo there": false, "test -d / && false | exit 2": true, "test -d / && ls /no/such": true, "test -d / && { echo odd; exit 1; }": true,
-		"test -d /no/such || exit 1": true, "exit 1": true, "test -d / && grep -q x /dev/null": true, "[ -d /no/such ] && echo there; false": true,
+		"[ -d /no/such ] && echo found": false, "test -d / && false | exit 2": true, "test -d / && ls /no/such": true, "test -d / && { echo odd; exit 1; }": true,
+		"test -d /no/such || exit 1": true, "exit 1": true, "test -d / && grep -q x /dev/null": true, "[ -d /no/such ] && echo found; false": true,
 		"[ -d / ] && [ -d '/no && such' ] && find . -exec true \\;": false, "[ -d /no/such ] && if true; then false; fi": false, "test -d /no/such": true,
 		"[ -d /no/such ] && true & false": true, `test "a && b" = c && ls 2>&1`: false,
 	} {

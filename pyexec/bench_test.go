@@ -70,7 +70,7 @@ func BenchmarkSaturated(b *testing.B) {
 			e.waitIdle(4)
 			rate1, cost1 := e.bareForks(b, 8, "pass")
 			serial1, _ := e.bareForks(b, 1, "pass")
-			body1, _ := e.bareForks(b, 8, bareBody)
+			jobRate1, _ := e.bareForks(b, 8, bareJob)
 			cpuBefore := e.cpuTimes()
 			b.ResetTimer()
 			b.RunParallel(func(pb *testing.PB) {
@@ -84,15 +84,15 @@ func BenchmarkSaturated(b *testing.B) {
 			cpuAfter := e.cpuTimes()
 			rate2, cost2 := e.bareForks(b, 8, "pass")
 			serial2, _ := e.bareForks(b, 1, "pass")
-			body2, _ := e.bareForks(b, 8, bareBody)
-			bare, serial, bodies := (rate1+rate2)/2, (serial1+serial2)/2, (body1+body2)/2
+			jobRate2, _ := e.bareForks(b, 8, bareJob)
+			bare, serial, jobRate := (rate1+rate2)/2, (serial1+serial2)/2, (jobRate1+jobRate2)/2
 			b.ReportMetric(rate, "exec/s")
 			b.ReportMetric(bare, "bare-forks/s")
 			b.ReportMetric(100*rate/bare, "%-of-bare")
 			b.ReportMetric(serial, "serial-forks/s")
 			b.ReportMetric(100*rate/serial, "%-of-serial")
-			b.ReportMetric(bodies, "bare-bodies/s")
-			b.ReportMetric(100*rate/bodies, "%-of-bodies")
+			b.ReportMetric(jobRate, "bare-jobs/s")
+			b.ReportMetric(100*rate/jobRate, "%-of-bare-jobs")
 			b.ReportMetric((cost1+cost2)/2, "bare-cpu-µs/fork")
 			b.ReportMetric(float64((cpuAfter[0]-cpuBefore[0]).Microseconds())/float64(b.N), "pool-cpu-µs/exec")
 			b.ReportMetric(float64((cpuAfter[1]-cpuBefore[1]).Microseconds())/float64(b.N), "process-cpu-µs/exec")
@@ -100,8 +100,8 @@ func BenchmarkSaturated(b *testing.B) {
 	}
 }
 
-// bareBody does an executor's work in a standalone process.
-const bareBody = "body()"
+// bareJob does an executor's work in a standalone process.
+const bareJob = "run_job()"
 
 // bareScript forks and reaps for half a second, with the given concurrency.
 const bareScript = `
@@ -110,7 +110,7 @@ import coflux._runtime._execute, coflux._runtime._warmup
 from coflux import _channel, _json
 from coflux._runtime import _execute, _warmup
 
-def body():
+def run_job():
     to_read, to_write = os.pipe(), os.pipe()
     os.write(to_read[1], line)
     _execute.run(_channel.Channel(to_read[0], to_write[1]))
@@ -160,7 +160,7 @@ func BenchmarkDiscover(b *testing.B) {
 	var text strings.Builder
 	text.WriteString("from coflux import task\n")
 	for i := range 1000 {
-		fmt.Fprintf(&text, "\n@task()\ndef t%d(a, b: int = 1, c=None):\n    \"\"\"Does it.\"\"\"\n    return a\n", i)
+		fmt.Fprintf(&text, "\n@task()\ndef t%d(a, b: int = 1, c=None):\n    \"\"\"Return a.\"\"\"\n    return a\n", i)
 	}
 	dir := b.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "many.py"), []byte(text.String()), 0o600); err != nil {
@@ -186,7 +186,7 @@ func BenchmarkPandas(b *testing.B) {
 	}
 	dir := b.TempDir()
 	text := "import pandas\nfrom coflux import task\n\n" +
-		"@task()\ndef own():\n    kb = 0\n    for line in open('/proc/self/smaps_rollup'):\n" +
+		"@task()\ndef private_kb():\n    kb = 0\n    for line in open('/proc/self/smaps_rollup'):\n" +
 		"        if line.startswith('Private_'):\n            kb += int(line.split()[1])\n    return kb\n\n" +
 		"@task()\ndef total():\n    return int(pandas.Series([1, 2]).sum())\n"
 	if err := os.WriteFile(filepath.Join(dir, "frames.py"), []byte(text), 0o600); err != nil {
@@ -208,7 +208,7 @@ func BenchmarkPandas(b *testing.B) {
 				if string(h.wait(b).value) != "3" {
 					b.Fatal(h.summary())
 				}
-				kb, err := strconv.Atoi(string(e.start(Job{Module: "frames", Target: "own"}).wait(b).value))
+				kb, err := strconv.Atoi(string(e.start(Job{Module: "frames", Target: "private_kb"}).wait(b).value))
 				if err != nil {
 					b.Fatal(err)
 				}

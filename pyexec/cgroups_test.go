@@ -25,7 +25,7 @@ func requireCgroups(t *testing.T) confine.Groups {
 	return g
 }
 
-// The memory limit applies to the total of an execution's processes, wherever they have moved.
+// The memory limit applies to all of an execution's processes combined, wherever they have moved.
 func TestCombinedMemoryLimit(t *testing.T) {
 	requireCgroups(t)
 	forEachMode(t, combinedMemoryLimit)
@@ -47,7 +47,7 @@ func combinedMemoryLimit(t *testing.T, setMode func(*Config)) {
 	} {
 		h := e.start(Job{Module: "limited", Target: "allocate_in_children", Arguments: []Value{Inline([]byte(strconv.Itoa(c.processes))), Inline([]byte(strconv.Itoa(c.size)))}})
 		if got := h.wait(t).summary(); got != c.want {
-			t.Errorf("%d times %d MiB: %s\nwant %s", c.processes, c.size, got, c.want)
+			t.Errorf("%d processes of %d MiB each: %s\nwant %s", c.processes, c.size, got, c.want)
 		}
 	}
 	if remaining := e.groups(); len(remaining) > 0 {
@@ -57,7 +57,7 @@ func combinedMemoryLimit(t *testing.T, setMode func(*Config)) {
 
 // groups returns the cgroups of the engine's executors.
 func (e *engine) groups() []string {
-	dirs, err := filepath.Glob(filepath.Join(e.pool.groups.Dir, "coflux-executor-"+strings.ReplaceAll(e.pool.cfg.Boot, "/", "-")+"-*"))
+	dirs, err := filepath.Glob(filepath.Join(e.pool.groups.Dir, "coflux-executor-"+strings.ReplaceAll(e.pool.cfg.BootID, "/", "-")+"-*"))
 	if err != nil {
 		e.t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestNoCgroups(t *testing.T) {
 		groups confine.Groups
 		want   string
 	}{
-		"none":    {confine.Groups{Reason: "there are none"}, `reason="there are none"`},
+		"none":    {confine.Groups{Reason: "not available"}, `reason="not available"`},
 		"refused": {confine.Groups{Dir: t.TempDir()}, `/memory.max: no such file or directory"`},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -90,8 +90,8 @@ func TestNoCgroups(t *testing.T) {
 			if len(got) != 1 || !strings.Contains(got[0], "memory limits apply to each process of an execution separately, not to their total") || !strings.Contains(got[0], c.want) {
 				t.Errorf("logged %q", got)
 			}
-			if left, _ := os.ReadDir(c.groups.Dir); c.groups.Dir != "" && len(left) > 0 {
-				t.Errorf("left behind: %v", left)
+			if leftover, _ := os.ReadDir(c.groups.Dir); c.groups.Dir != "" && len(leftover) > 0 {
+				t.Errorf("left behind: %v", leftover)
 			}
 		})
 	}

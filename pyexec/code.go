@@ -36,9 +36,9 @@ func newCodeStore(dir string) codeStore {
 	return codeStore{dir: dir, good: map[string]goodCode{}, byModule: map[string]string{}, refCounts: map[string]int{}}
 }
 
-// use adds a reference to the module's snapshot and returns the snapshot, or "" to use the live
+// acquire adds a reference to the module's snapshot and returns the snapshot, or "" to use the live
 // files.
-func (c *codeStore) use(module string) string {
+func (c *codeStore) acquire(module string) string {
 	s := c.good[c.byModule[module]].snapshot
 	if s != "" {
 		c.refCounts[s]++
@@ -46,7 +46,7 @@ func (c *codeStore) use(module string) string {
 	return s
 }
 
-// release drops a reference added by use. It returns the snapshot if it can now be removed.
+// release drops a reference added by acquire. It returns the snapshot if it can now be removed.
 func (c *codeStore) release(snapshot string) string {
 	if snapshot == "" {
 		return ""
@@ -108,9 +108,9 @@ func (c *codeStore) assign() {
 	}
 }
 
-// within reports whether module is other or one of its submodules.
-func within(module, other string) bool {
-	return module == other || strings.HasPrefix(module, other+".")
+// within reports whether module is parent or one of its submodules.
+func within(module, parent string) bool {
+	return module == parent || strings.HasPrefix(module, parent+".")
 }
 
 func (c *codeStore) drop(snapshot string) string {

@@ -18,7 +18,7 @@ func TestModuleFilesDigest(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		return (&discoveredModule{snapshot: dir}).files()
+		return (&discoveredModule{snapshot: dir}).computeFilesDigest()
 	}
 	first := digest(`"shop":["/a/shop.py",false,0,1]`, "x = 1")
 	if first == "" || digest(`"shop":["/b/shop.py",false,0,2]`, "x = 1") != first {

@@ -18,15 +18,15 @@ import (
 // codebase is a search path with the modules served from it: either the pool's own or deployed
 // code. This lets several versions of a module run side by side. All codebases share the
 // supervisor, because its report that no process is alive must cover all of them. The pool's mu
-// guards code and offers; the other fields do not change.
+// guards code and moduleStates; the other fields are immutable.
 type codebase struct {
 	name         string             // selected by jobs; "" for the pool's own
 	modules      []string           // to import
 	py           *python            // the default interpreter
 	environments map[string]*python // for modules with their own environment
-	discovering  sync.Mutex         // one discovery at a time
+	discoveryMu  sync.Mutex         // one discovery at a time
 	code         codeStore
-	offers       map[string]Module // the last reported state of each module
+	moduleStates map[string]Module // the last reported state of each module
 }
 
 // Code is deployed code.
@@ -46,7 +46,7 @@ type Code struct {
 // fails to import. When Load returns, fork servers have imported the modules too, so that the first
 // execution is as fast as later ones.
 func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
-	if p.py.foreign {
+	if p.py.thirdParty {
 		return Discovery{}, errors.New("a node started with --adapter cannot run deployed code")
 	}
 	cfg := p.cfg
@@ -59,7 +59,7 @@ func (p *Pool) Load(ctx context.Context, code Code) (Discovery, error) {
 		return Discovery{}, err
 	}
 	py.dir, py.env = code.Dir, append(py.env, "COFLUX_DEPLOYED="+code.Dir) // for hints
-	c := &codebase{name: code.Name, modules: code.Modules, py: py, code: newCodeStore(p.code.dir), offers: map[string]Module{}}
+	c := &codebase{name: code.Name, modules: code.Modules, py: py, code: newCodeStore(p.code.dir), moduleStates: map[string]Module{}}
 	p.mu.Lock()
 	if p.deployed[c.name] != nil {
 		p.mu.Unlock()
@@ -112,7 +112,7 @@ func (p *Pool) awaitServers(ctx context.Context, c *codebase) {
 		}
 	}
 	for _, fs := range slices.Backward(servers) {
-		p.use(fs)
+		p.markUsed(fs)
 	}
 	isStarting := func(fs *forkServer) bool { return fs.state == serverStarting }
 	for ctx.Err() == nil && p.state != stateStopped && slices.ContainsFunc(servers, isStarting) {
@@ -131,11 +131,11 @@ func (e *ImportError) Error() string {
 func (p *Pool) Unload(name string) bool {
 	p.mu.Lock()
 	c := p.deployed[name]
-	used := false
+	inUse := false
 	for _, x := range p.executions {
-		used = used || x.codebase == c
+		inUse = inUse || x.codebase == c
 	}
-	if c == nil || used {
+	if c == nil || inUse {
 		p.mu.Unlock()
 		return c == nil
 	}

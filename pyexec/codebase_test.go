@@ -26,9 +26,9 @@ def version(wait):
     return helper.version + text
 `
 	version := func(text string) string {
-		return source(t, map[string]string{"shop.py": shop, "helper.py": "version = '" + text + "'", "data.txt": " of " + text})
+		return source(t, map[string]string{"shop.py": shop, "helper.py": "version = '" + text + "'", "data.txt": ", data " + text})
 	}
-	localDir := source(t, map[string]string{"shop.py": shop, "helper.py": "version = 'own'"})
+	localDir := source(t, map[string]string{"shop.py": shop, "helper.py": "version = 'local'"})
 	e := newEngine(t, func(c *Config) {
 		setMode(c)
 		c.Path, c.Modules = []string{localDir}, []string{"shop"}
@@ -53,26 +53,26 @@ def version(wait):
 		}
 	}
 	for range 3 {
-		check("one", "one of one")
-		check("two", "two of two")
-		check("", "own")
+		check("one", "one, data one")
+		check("two", "two, data two")
+		check("", "local")
 	}
 	if e.pool.Unload("one") {
 		t.Error("code was unloaded while in use")
 	}
-	if slow.wait(t); string(slow.value) != `"one of one"` {
+	if slow.wait(t); string(slow.value) != `"one, data one"` {
 		t.Errorf("the slow execution returned %s (%s)", slow.value, slow.summary())
 	}
 	if !e.pool.Unload("one") {
 		t.Error("unused code was not unloaded")
 	}
-	check("two", "two of two")
+	check("two", "two, data two")
 	if err := e.pool.Run(Job{ExecutionID: "x", Code: "one", Module: "shop", Target: "version"}, nil); err == nil {
 		t.Error("a job was accepted for code that is not served")
 	}
 
 	var importErr *ImportError
-	broken := source(t, map[string]string{"shop.py": "import nothing_like_this"})
+	broken := source(t, map[string]string{"shop.py": "import no_such_module"})
 	if err := load("three", broken); !errors.As(err, &importErr) || importErr.Traceback == "" {
 		t.Errorf("broken code was loaded: %v", err)
 	}
@@ -87,8 +87,8 @@ def version(wait):
 	if len(e.pool.deployed) != 1 || len(e.pool.plainServers) != 2 {
 		t.Errorf("%d deployed and %d plain fork servers are left", len(e.pool.deployed), len(e.pool.plainServers))
 	}
-	if left, _ := filepath.Glob(filepath.Join(e.pool.code.dir, "*")); len(left) != 2 {
-		t.Errorf("%d snapshots are left, want one for each served codebase", len(left))
+	if snapshots, _ := filepath.Glob(filepath.Join(e.pool.code.dir, "*")); len(snapshots) != 2 {
+		t.Errorf("%d snapshots are left, want one for each served codebase", len(snapshots))
 	}
 }
 
@@ -116,7 +116,7 @@ func TestDeployedCodeIsImportedBeforeItServes(t *testing.T) {
 				t.Error(h.summary())
 			}
 			if n := imports(); n != before {
-				t.Errorf("%s of %s was imported %d times by its first execution", module, name, n-before)
+				t.Errorf("module %s of code %s was imported %d times by its first execution", module, name, n-before)
 			}
 		}
 	}
@@ -142,11 +142,11 @@ def version():
 	for _, mode := range []string{"fork", "spawn"} {
 		e := newEngine(t, func(c *Config) { c.Executor, c.Modules = mode, nil })
 		for _, name := range []string{"one", "two"} {
-			found, err := e.pool.Load(context.Background(), Code{Name: name, Dir: dir, Path: []string{dir}, Modules: []string{"m"}})
+			discovery, err := e.pool.Load(context.Background(), Code{Name: name, Dir: dir, Path: []string{dir}, Modules: []string{"m"}})
 			if err != nil {
 				t.Fatal(err)
 			}
-			want := `"` + found.Modules[0].Targets[0].Cache.Version + `"`
+			want := `"` + discovery.Modules[0].Targets[0].Cache.Version + `"`
 			if h := e.start(Job{Code: name, Module: "m", Target: "version"}).wait(t); string(h.value) != want {
 				t.Errorf("%s: %s, discovered as %s (%s)", mode, h.value, want, h.summary())
 			}

@@ -18,9 +18,9 @@ type Config struct {
 	Path    []string     // module search path; empty means the current directory
 	Modules []string     // modules (or packages) to serve
 	Warm    int          // idle processes kept ready per module, normally min(slots, 4); 0 for none
-	Keep    int          // idle processes kept for targets that reuse them, normally slots
+	MaxIdle int          // idle processes kept for targets that reuse them, normally slots
 	Scratch string       // directory for working directories, value files, the SDK and code snapshots; must exist
-	Boot    string       // COFLUX_BOOT of every process, which identifies leftovers; unique per pool
+	BootID  string       // COFLUX_BOOT of every process, which identifies leftovers; unique per pool
 	Node    string       // node name, for error messages
 	Logger  hclog.Logger // required
 
@@ -53,6 +53,6 @@ type Config struct {
 	// nothing else.
 	DiscoverTimeout time.Duration
 
-	// Written, if non-nil, is called when an execution's process has been sent its job.
-	Written func(executionID string)
+	// OnJobSent, if non-nil, is called when an execution's process has been sent its job.
+	OnJobSent func(executionID string)
 }

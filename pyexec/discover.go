@@ -39,8 +39,8 @@ func (p *Pool) DiscoverEach(ctx context.Context, onDiscovery func(Discovery)) er
 // discover calls report with the discovery when all modules are imported, and earlier if some are
 // slow. Each call also receives the files of the modules imported since the previous call.
 func (p *Pool) discover(ctx context.Context, c *codebase, report func(Discovery, []string)) error {
-	c.discovering.Lock()
-	defer c.discovering.Unlock()
+	c.discoveryMu.Lock()
+	defer c.discoveryMu.Unlock()
 	importing := slices.Clone(c.modules)
 	results := make(chan discoveredModule, len(importing))
 	sem := make(chan struct{}, runtime.NumCPU())
@@ -95,22 +95,22 @@ func (p *Pool) importThrottled(ctx context.Context, c *codebase, sem chan struct
 	return p.importModule(ctx, c, name)
 }
 
-// adoptCode chooses, for each module in all, between the new code and the last good code. The
+// adoptCode chooses, for each module in results, between the new code and the last good code. The
 // modules in importing are still being imported.
-func (p *Pool) adoptCode(c *codebase, all []discoveredModule, importing []string) (Discovery, []string) {
+func (p *Pool) adoptCode(c *codebase, results []discoveredModule, importing []string) (Discovery, []string) {
 	var files []string
 	var removable []string
 	updated := map[string]goodCode{}
 	p.mu.Lock()
 	d := Discovery{Importing: importing}
-	for _, f := range all {
+	for _, f := range results {
 		files = append(files, f.manifest.Files...)
 		last, served := c.code.good[f.name]
-		m := Module{Name: f.name, Targets: f.manifest.Targets, Error: f.reason, Traceback: f.trace, Refused: f.manifest.Refused, Plain: f.manifest.Plain, Files: f.filesDigest, Fresh: true}
+		m := Module{Name: f.name, Targets: f.manifest.Targets, Error: f.reason, Traceback: f.trace, Refused: f.manifest.Refused, Undecorated: f.manifest.Plain, Files: f.filesDigest, Fresh: true}
 		switch {
 		case served && f.digest != "" && f.digest == last.digest: // already being served
 			removable = append(removable, f.snapshot)
-			m.Fresh = c.offers[f.name].Error != ""
+			m.Fresh = c.moduleStates[f.name].Error != ""
 		case f.reason == "", !served && len(f.manifest.Targets) > 0:
 			updated[f.name] = goodCode{snapshot: f.snapshot, digest: f.digest, files: f.filesDigest, sources: f.sources, targets: f.manifest.Targets}
 		case served:
@@ -120,20 +120,20 @@ func (p *Pool) adoptCode(c *codebase, all []discoveredModule, importing []string
 		default:
 			removable = append(removable, f.snapshot)
 		}
-		c.offers[f.name] = m
+		c.moduleStates[f.name] = m
 	}
 	for _, name := range c.modules {
-		if m, known := c.offers[name]; known {
+		if m, known := c.moduleStates[name]; known {
 			d.Modules = append(d.Modules, m)
 			m.Fresh = false
-			c.offers[name] = m
+			c.moduleStates[name] = m
 		}
 	}
 	removable = append(removable, c.code.replace(updated)...)
 	d.Generation = c.code.generation
 	var stale []*executor
 	for _, fs := range p.plainServers {
-		if !fs.py.foreign || d.Generation < 2 {
+		if !fs.py.thirdParty || d.Generation < 2 {
 			continue
 		}
 		fs.idle = slices.DeleteFunc(fs.idle, func(e *executor) bool { // it may have preloaded the old code
@@ -163,12 +163,12 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) disco
 	f := discoveredModule{name: name}
 	py := c.pythonOf(name)
 	env := py.env
-	if !py.foreign {
+	if !py.thirdParty {
 		p.mu.Lock()
 		p.seq++
 		f.snapshot = filepath.Join(c.code.dir, p.area.unguessableName(strconv.FormatUint(p.seq, 10)))
 		p.mu.Unlock()
-		if err := p.area.make(f.snapshot); err != nil {
+		if err := p.area.mkdir(f.snapshot); err != nil {
 			f.reason = fmt.Sprintf("cannot create a snapshot of its code: %v", err)
 			return f
 		}
@@ -190,11 +190,11 @@ func (p *Pool) importModule(ctx context.Context, c *codebase, name string) disco
 		}
 		f.reason += py.probe.ShadowingHint(name, f.reason)
 	default:
-		f.read(out, errText)
+		f.parseManifest(out, errText)
 		f.reason += py.probe.ShadowingHint(name, f.reason)
-		f.check(p.cfg.Check)
-		_ = confine.AsOwner(f.snapshot, func() error { // without a digest it counts as new code
-			f.digest, f.filesDigest, f.sources = f.sum(), f.files(), f.readSources()
+		f.validateTargets(p.cfg.Check)
+		_ = confine.AsOwner(f.snapshot, func() error { // without a digest, the module is treated as changed
+			f.digest, f.filesDigest, f.sources = f.computeDigest(), f.computeFilesDigest(), f.readSources()
 			return nil
 		})
 	}
@@ -213,27 +213,27 @@ func (p *Pool) runDiscover(ctx context.Context, py *python, name string, env []s
 	if state != stateRunning {
 		return nil, "", s, ErrStopped
 	}
-	o, err := newCapture(maxManifest)
+	stdout, err := newCapture(maxManifest)
 	if err != nil {
 		return nil, "", s, err
 	}
-	defer o.close()
-	e, err := newCapture(64 << 10)
+	defer stdout.close()
+	stderr, err := newCapture(64 << 10)
 	if err != nil {
 		return nil, "", s, err
 	}
-	defer e.close()
+	defer stderr.close()
 	exited := make(chan supervisor.ExitStatus, 1)
 	spec := supervisor.Spec{
 		Argv: append(slices.Clone(py.argv), "discover", name), Env: env, Dir: py.dir,
-		Files: []*os.File{p.null, o.w, e.w},
+		Files: []*os.File{p.null, stdout.w, stderr.w},
 	}
 	proc, err := sup.Spawn(spec, func(s supervisor.ExitStatus) { exited <- s })
 	if err != nil {
 		return nil, "", s, fmt.Errorf("failed to run discovery: %w", err)
 	}
-	o.start()
-	e.start()
+	stdout.start()
+	stderr.start()
 	timeout := time.NewTimer(p.cfg.DiscoverTimeout)
 	defer timeout.Stop()
 	select {
@@ -248,8 +248,8 @@ func (p *Pool) runDiscover(ctx context.Context, py *python, name string, env []s
 		<-exited
 		return nil, "", s, err
 	}
-	if s.Gone {
-		return nil, "", s, supervisor.ErrGone
+	if s.Fenced {
+		return nil, "", s, supervisor.ErrExited
 	}
-	return o.bytes(), string(e.bytes()), s, nil
+	return stdout.bytes(), string(stderr.bytes()), s, nil
 }

@@ -44,8 +44,8 @@ type discoveredModule struct {
 	trace       string
 }
 
-// read decodes the manifest that the process has printed.
-func (f *discoveredModule) read(out []byte, errText string) {
+// parseManifest decodes the manifest that the process printed.
+func (f *discoveredModule) parseManifest(out []byte, errText string) {
 	if len(out) == 0 {
 		f.reason, f.trace = "the importing process exited with status 0 before the import was complete: the code may be calling os._exit", errText
 		return
@@ -91,8 +91,8 @@ func importOutput(errText string) string {
 	return strings.TrimSpace(strings.Join(kept, ""))
 }
 
-// check removes the modules that have a target that validate rejects.
-func (f *discoveredModule) check(validate func(Target) error) {
+// validateTargets removes all targets of each module that has a target rejected by validate.
+func (f *discoveredModule) validateTargets(validate func(Target) error) {
 	if validate == nil {
 		return
 	}
@@ -106,9 +106,9 @@ func (f *discoveredModule) check(validate func(Target) error) {
 	f.manifest.Targets = slices.DeleteFunc(f.manifest.Targets, func(t Target) bool { return bad[t.Module] })
 }
 
-// sum returns a digest of a module's code and targets. It covers the sources in the snapshot, and
-// the index with the file times.
-func (f *discoveredModule) sum() string {
+// computeDigest returns a digest of a module's code and targets. It covers the sources in the
+// snapshot, and the index, which includes the file timestamps.
+func (f *discoveredModule) computeDigest() string {
 	if f.snapshot == "" {
 		return ""
 	}
@@ -133,8 +133,8 @@ func (f *discoveredModule) sum() string {
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
-// files returns the digest for Module.Files, or "" if it is unknown.
-func (f *discoveredModule) files() string {
+// computeFilesDigest returns the digest for Module.Files, or "" if it is unknown.
+func (f *discoveredModule) computeFilesDigest() string {
 	var index struct {
 		Modules map[string][]json.RawMessage `json:"modules"` // see _code/_snapshot.py
 	}

@@ -49,9 +49,9 @@ const answerModule = "from coflux import task\nfrom helper import N\n\n@task()\n
 // sampleModules holds valid modules, and modules that are broken in various ways.
 var sampleModules = map[string]string{
 	"good.py":             "from coflux import workflow\nprint('noise')\n\n@workflow(timeout=1.5)\ndef w(a: int, b='x', c=object()):\n    'Doc.'\n",
-	"missing.py":          "import nothing_like_this\n",
+	"missing.py":          "import no_such_module\n",
 	"syntax.py":           "def f(:\n",
-	"exits.py":            "import sys\nprint('say why')\nsys.exit(3)\n",
+	"exits.py":            "import sys\nprint('bad config')\nsys.exit(3)\n",
 	"dies.py":             "import os\nos._exit(3)\n",
 	"exits_zero.py":       "import os, coflux\nos._exit(0)\n",
 	"loops.py":            "while True: pass\n",
@@ -85,10 +85,10 @@ func TestDiscover(t *testing.T) {
 	}
 	want := []string{
 		"good [good/w] ",
-		"missing [] ModuleNotFoundError: No module named 'nothing_like_this' (" + dir + "/missing.py, line 1). Tasks run with " + e.pool.Interpreter().Executable +
-			", because it was specified explicitly. If nothing_like_this is a package",
+		"missing [] ModuleNotFoundError: No module named 'no_such_module' (" + dir + "/missing.py, line 1). Tasks run with " + e.pool.Interpreter().Executable +
+			", because it was specified explicitly. If no_such_module is a package",
 		"syntax [] SyntaxError: invalid syntax (syntax.py, line 1)",
-		"exits [] SystemExit: 3 (" + dir + "/exits.py, line 3): say why",
+		"exits [] SystemExit: 3 (" + dir + "/exits.py, line 3): bad config",
 		"dies [] discovery failed (exit status 3)",
 		"exits_zero [] the importing process exited with status 0 before the import was complete: the code may be calling os._exit",
 		"pkg [pkg.a/other] pkg.sub.c: ZeroDivisionError: division by zero (" + dir + "/pkg/sub/c.py, line 1)",
@@ -163,13 +163,13 @@ func newReloadingEngineWithWatcher(t *testing.T, watcher func() (*fsnotify.Watch
 		c.Path, c.Modules = []string{r.dir}, modules
 		c.Check = func(t Target) error {
 			if t.Name == "refused" {
-				return errors.New("no")
+				return errors.New("not allowed")
 			}
 			return nil
 		}
 	})
 	if watcher != nil {
-		r.pool.newWatcher, r.pool.scanEvery = watcher, 100*time.Millisecond
+		r.pool.newWatcher, r.pool.scanInterval = watcher, 100*time.Millisecond
 	}
 	if _, err := r.pool.Discover(context.Background()); err != nil {
 		t.Fatal(err)
@@ -279,7 +279,7 @@ if __name__ == "__main__":
 		"shop/deep.py":      "def f():\n    from .base import t" + trivialTask,
 		"shop/unrelated.py": trivialTask,
 		"script.py":         trivialTask,
-		"broken.py":         "import nothing_like_this\n" + trivialTask,
+		"broken.py":         "import no_such_module\n" + trivialTask,
 	})
 	e := newEngine(t, func(c *Config) { c.Path, c.Modules = []string{dir}, []string{"flow"} })
 	d, err := e.pool.Discover(context.Background())
@@ -304,7 +304,7 @@ func TestModuleAssignment(t *testing.T) {
 	for name, imports := range map[string][]string{
 		"a": {"b", "c", "shop.flows.new", "x"}, "b": {"a", "x"}, "shop": {"shop.flows", "shop.flows.new", "shop.steps"}, "shop.flows": {"shop.flows", "shop.steps"},
 	} {
-		code := goodCode{snapshot: "of " + name}
+		code := goodCode{snapshot: "snapshot " + name}
 		for _, module := range imports {
 			code.targets = append(code.targets, Target{Module: module})
 		}
@@ -324,24 +324,24 @@ func TestCodeIsPinnedDuringExecution(t *testing.T) {
 	r := newReloadingEngine(t, []string{"slow", "p.flow"}, map[string]string{
 		"p/__init__.py": "",
 		"p/flow.py":     "from coflux import task\n\n@task()\ndef lazy():\n    from p import later\n    return later.N\n",
-		"p/later.py":    "N = 'kept'\n",
+		"p/later.py":    "N = 'original'\n",
 		"slow.py":       "from coflux import task\nimport time, os\n\n@task()\ndef wait(flag):\n    while not os.path.exists(flag): time.sleep(0.005)\n    raise ValueError('old')\n",
 	})
 	flag := filepath.Join(t.TempDir(), "flag")
 	old := r.start(Job{Module: "slow", Target: "wait", Arguments: values(t, flag)})
-	r.write("slow.py", "# nothing is left\n")
+	r.write("slow.py", "# no targets\n")
 	r.write("p/flow.py", "1/0\n")
 	r.write("p/later.py", "N = 'broken'\n")
 	r.waitForDiscovery("broken code", func(d Discovery) bool { return d.Modules[1].Error != "" && len(d.Modules[0].Targets) == 0 })
-	r.wantResult("p.flow", "lazy", `"kept"`)
+	r.wantResult("p.flow", "lazy", `"original"`)
 	write(t, flag, "")
 	old.wait(t)
 	if e := old.res.Error; e == nil || len(e.Frames) != 1 || e.Frames[0].Code != "raise ValueError('old')" {
 		t.Errorf("the running execution: %+v", old.res.Error)
 	}
-	kept, err := os.ReadDir(r.pool.code.dir)
-	if err != nil || len(kept) != 2 {
-		t.Errorf("snapshots kept: %v %v, want one per module", kept, err)
+	snapshots, err := os.ReadDir(r.pool.code.dir)
+	if err != nil || len(snapshots) != 2 {
+		t.Errorf("snapshots kept: %v %v, want one per module", snapshots, err)
 	}
 }
 
@@ -427,7 +427,7 @@ func TestRefusedTarget(t *testing.T) {
 	r.write("m.py", strings.Replace(answerModule, "@task()", "@task(name='refused')", 1))
 	r.waitForDiscovery("the refusal", func(d Discovery) bool {
 		m := d.Modules[0]
-		return strings.HasPrefix(m.Error, "m/refused: no; the last good code") && len(m.Targets) == 1
+		return strings.HasPrefix(m.Error, "m/refused: not allowed; the last working version") && len(m.Targets) == 1
 	})
 	r.wantResult("m", "answer", "1")
 }

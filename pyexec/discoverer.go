@@ -10,7 +10,7 @@ type discoverer struct {
 	pool    *Pool
 	ctx     context.Context
 	reports chan discoveryReport
-	ended   chan struct{}      // closed when the discovery ends; nil if none is running
+	done    chan struct{}      // closed when the discovery ends; nil if none is running
 	cancel  context.CancelFunc // cancels the running discovery
 	restart *time.Timer        // set if files changed during the discovery; the discovery is aborted when it fires
 }
@@ -28,18 +28,18 @@ func (p *Pool) newDiscoverer(ctx context.Context) *discoverer {
 // start starts a discovery. If one is already running, it gets a grace period, so that modules with
 // slow imports are served even if their files change often.
 func (d *discoverer) start() {
-	if d.ended != nil {
+	if d.done != nil {
 		if d.restart == nil {
 			d.restart = time.NewTimer(d.pool.slowImport)
 		}
 		return
 	}
 	ctx, cancel := context.WithCancel(d.ctx)
-	ended := make(chan struct{})
-	d.ended, d.cancel = ended, cancel
+	done := make(chan struct{})
+	d.done, d.cancel = done, cancel
 	go func() {
-		defer close(ended)
-		d.pool.discover(ctx, &d.pool.codebase, func(discovery Discovery, files []string) { // it fails only if ctx has ended
+		defer close(done)
+		d.pool.discover(ctx, &d.pool.codebase, func(discovery Discovery, files []string) { // fails only if ctx is done
 			select {
 			case d.reports <- discoveryReport{discovery, files}:
 			case <-ctx.Done():
@@ -48,7 +48,7 @@ func (d *discoverer) start() {
 	}()
 }
 
-// restartDue returns a channel that fires when the running discovery must give way to a new one.
+// restartDue returns a channel that fires when the running discovery must be restarted.
 func (d *discoverer) restartDue() <-chan time.Time {
 	if d.restart == nil {
 		return nil
@@ -62,10 +62,10 @@ func (d *discoverer) stop() {
 		d.restart.Stop()
 		d.restart = nil
 	}
-	if d.ended != nil {
+	if d.done != nil {
 		d.cancel()
-		<-d.ended
-		d.ended = nil
+		<-d.done
+		d.done = nil
 	}
 }
 

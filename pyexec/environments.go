@@ -9,8 +9,8 @@ import (
 
 // findPythons finds the interpreter of each module. Modules without their own environment share
 // one.
-func findPythons(cfg Config, scratchArea area) (all []*python, byModule map[string]*python, err error) {
-	found := map[string]*python{}
+func findPythons(cfg Config, scratchArea area) (pythons []*python, byModule map[string]*python, err error) {
+	byEnv := map[string]*python{}
 	byModule = map[string]*python{}
 	names := cfg.Modules
 	if len(names) == 0 {
@@ -18,7 +18,7 @@ func findPythons(cfg Config, scratchArea area) (all []*python, byModule map[stri
 	}
 	for _, name := range names {
 		env := cfg.Environments[name]
-		if found[env] == nil {
+		if byEnv[env] == nil {
 			c := cfg
 			if env != "" {
 				if len(cfg.Adapter) > 0 {
@@ -36,12 +36,12 @@ func findPythons(cfg Config, scratchArea area) (all []*python, byModule map[stri
 			if err != nil {
 				return nil, nil, err
 			}
-			found[env] = py
-			all = append(all, py)
+			byEnv[env] = py
+			pythons = append(pythons, py)
 		}
-		byModule[name] = found[env]
+		byModule[name] = byEnv[env]
 	}
-	return all, byModule, nil
+	return pythons, byModule, nil
 }
 
 // interpreterOf returns the interpreter of a virtual environment, or env itself if it is a file.

@@ -31,7 +31,7 @@ func TestSeveralEnvironments(t *testing.T) { forEachMode(t, severalEnvironments)
 
 func severalEnvironments(t *testing.T, setMode func(*Config)) {
 	dir := source(t, map[string]string{"shop/__init__.py": "", "shop/flows.py": prefixModule + "import shared\n", "shared.py": prefixModule, "stock.py": prefixModule, "plain.py": prefixModule})
-	b, err := base()
+	b, err := loadSharedSetup()
 	if err != nil {
 		t.Fatal(err)
 	}

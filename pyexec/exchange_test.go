@@ -78,7 +78,7 @@ func (h *scriptHost) Select(r SelectRequest, reply func(*Outcome, error)) {
 	}
 	h.record("%s", s)
 	if r.Handles[0].ID == "crashed" {
-		reply(&Outcome{Status: StatusError, Error: &Error{Type: TypeInternal, Message: "EOF", Vanished: true}}, nil)
+		reply(&Outcome{Status: StatusError, Error: &Error{Type: TypeInternal, Message: "EOF", Crashed: true}}, nil)
 		return
 	}
 	if r.Handles[0].ID != "never" {
@@ -150,7 +150,7 @@ func (h *scriptHost) UploadBlob(path string, reply func(string, error)) {
 	reply("key of "+path, nil)
 }
 
-func (h *scriptHost) DownloadBlob(key, path string, part Part, reply func(error)) {
+func (h *scriptHost) DownloadBlob(key, path string, part ByteRange, reply func(error)) {
 	text, _ := json.Marshal(part)
 	h.record("download %s %s %s", key, path, text)
 	reply(fmt.Errorf("blob not found: %s", key))
@@ -179,10 +179,10 @@ func (h *scriptHost) Flush(reply func(error)) {
 	reply(nil)
 }
 
-func (h *scriptHost) OpenStream(r StreamRequest, to Streams, reply func(StreamReply, error)) {
+func (h *scriptHost) OpenStream(r StreamRequest, streams Streams, reply func(StreamReply, error)) {
 	h.record("open stream %d", r.Position)
 	if r.Buffer != nil {
-		to.Demand(r.Position, *r.Buffer+1)
+		streams.Demand(r.Position, *r.Buffer+1)
 	}
 	reply(StreamReply{ID: fmt.Sprintf("E:1_%d", r.Position), Index: r.Position, Head: -1}, nil)
 }
@@ -200,12 +200,12 @@ func (h *scriptHost) CloseStream(index int, failure *Error) {
 	h.record("stream %d is complete", index)
 }
 
-func (h *scriptHost) ReadStream(r ReadRequest, to Streams) {
+func (h *scriptHost) ReadStream(r ReadRequest, streams Streams) {
 	h.record("read %s from %d, steps of %d, %d ahead", r.Stream, r.Stride.Start, r.Stride.Step, r.Prefetch)
-	if err := to.Items(r.Subscription, []StreamItem{{3, Inline(json.RawMessage(`"x"`))}}); err != nil {
+	if err := streams.Items(r.Subscription, []StreamItem{{3, Inline(json.RawMessage(`"x"`))}}); err != nil {
 		h.record("%v", err)
 	}
-	to.Closed(r.Subscription, "errored", &Error{Type: "E", Message: "m", Frames: []Frame{{File: "f", Line: 1, Name: "n"}}})
+	streams.Closed(r.Subscription, "errored", &Error{Type: "E", Message: "m", Frames: []Frame{{File: "f", Line: 1, Name: "n"}}})
 }
 
 func (h *scriptHost) AckStream(subscription, item int64) {

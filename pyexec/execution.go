@@ -45,8 +45,8 @@ type execution struct {
 
 	streams openStreams
 
-	linesMu sync.Mutex        // taken before mu
-	lines   map[int]*openLine // by process
+	linesMu sync.Mutex           // taken before mu
+	lines   map[int]*partialLine // by process
 }
 
 // call calls f with the host, unless the execution was killed. It is used for all calls except the
@@ -74,15 +74,15 @@ func (x *execution) output(level int, line string) {
 func (x *execution) deliver(r Result) {
 	x.exec.drainOutput()
 	x.endLines()
-	x.conclude(r)
+	x.reportResult(r)
 	if !x.streams.outlivesResult(r) && !x.exec.tryReuse(x, r.leftovers) {
 		x.exec.allowExit(x, r.linger)
 	}
 }
 
-// conclude passes the result to the host, unless the host already has one or the execution was
+// reportResult passes the result to the host, unless the host already has one or the execution was
 // killed or timed out.
-func (x *execution) conclude(r Result) {
+func (x *execution) reportResult(r Result) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if !x.done && !x.killed.Load() && !x.timedOut.Load() {
@@ -126,7 +126,7 @@ func (x *execution) kill(fence bool) {
 	case fence:
 		e.stop(x, e.kill)
 	case suspension != nil:
-		suspension.reply(struct{}{}, nil) // the leader's abort may overtake its reply
+		suspension.reply(struct{}{}, nil) // the leader's abort may arrive before its reply
 		e.stop(x, e.closeInput)
 	default:
 		e.stop(x, e.terminate)
@@ -157,14 +157,14 @@ func (x *execution) end(r Result) {
 
 // outcome returns the result of an execution whose process exited without one.
 func (x *execution) outcome(s supervisor.ExitStatus) Result {
-	if s.Gone {
+	if s.Fenced {
 		x.fenced.Store(true)
 		x.killed.Store(true)
 	}
 	if x.timedOut.Load() {
 		return Result{Timeout: true}
 	}
-	exitErr := internal(fmt.Sprintf("EOF: the process ended without a result (%s)", s.Explain(x.limits)))
-	exitErr.Vanished = true
+	exitErr := internalError(fmt.Sprintf("EOF: the process ended without a result (%s)", s.Explain(x.limits)))
+	exitErr.Crashed = true
 	return Result{Error: exitErr}
 }

@@ -54,8 +54,8 @@ type executor struct {
 	proto              *tap
 	out, err           *tap
 	replies            *replies
-	readied            chan error                       // receives one value, nil if the executor can take a job
-	tryReuse           func(*execution, leftovers) bool // the reuse method; avoids an initialization cycle with frames
+	readyCh            chan error                       // receives one value, nil if the executor can take a job
+	tryReuse           func(*execution, leftovers) bool // the reuse method; avoids an initialization cycle with handlers
 	exited             chan struct{}
 
 	mu           sync.Mutex
@@ -71,9 +71,9 @@ type executor struct {
 	history      processHistory
 }
 
-// startExecutor starts a process, forking it if from is a fork server, and returns before it is
-// ready.
-func startExecutor(p *Pool, sp *supervisor.Client, seq uint64, fs *forkServer, from uint64) (*executor, error) {
+// startExecutor starts a process, forking it if serverID identifies a fork server, and returns
+// before it is ready.
+func startExecutor(p *Pool, sp *supervisor.Client, seq uint64, fs *forkServer, serverID uint64) (*executor, error) {
 	name := fmt.Sprintf("x%d", seq)
 	work, err := p.dirs.take(name)
 	if err != nil {
@@ -86,10 +86,10 @@ func startExecutor(p *Pool, sp *supervisor.Client, seq uint64, fs *forkServer, f
 	}
 	e := &executor{
 		pool: p, name: name, work: work, temp: temp, valuesDir: filepath.Join(p.area.dir, p.area.unguessableName(name+"-values")), generation: p.generation(), server: fs,
-		readied: make(chan error, 1), exited: make(chan struct{}),
+		readyCh: make(chan error, 1), exited: make(chan struct{}),
 	}
 	e.tryReuse = e.reuse
-	if err := e.launch(sp, from); err != nil {
+	if err := e.launch(sp, serverID); err != nil {
 		p.dirs.put(work)
 		p.temps.put(temp)
 		return nil, err
@@ -97,8 +97,8 @@ func startExecutor(p *Pool, sp *supervisor.Client, seq uint64, fs *forkServer, f
 	return e, nil
 }
 
-func (e *executor) launch(sp *supervisor.Client, from uint64) error {
-	foreign := e.server.py.foreign
+func (e *executor) launch(sp *supervisor.Client, serverID uint64) error {
+	foreign := e.server.py.thirdParty
 	ps, err := makePipes(foreign)
 	if err != nil {
 		return err
@@ -128,7 +128,7 @@ func (e *executor) launch(sp *supervisor.Client, from uint64) error {
 		e.out.beforeRead = e.proto.drain
 	}
 	started := make(chan struct{})
-	proc, err := sp.Spawn(e.spec(from, ps.childFiles(foreign, e.pool.null)), func(s supervisor.ExitStatus) {
+	proc, err := sp.Spawn(e.spec(serverID, ps.childFiles(foreign, e.pool.null)), func(s supervisor.ExitStatus) {
 		go func() {
 			<-started
 			e.onExit(s)
@@ -157,7 +157,7 @@ func (e *executor) taps() []*tap {
 	return []*tap{e.out, e.err, e.proto}
 }
 
-// assign gives the executor a job, after readied has delivered nil. It returns false if the
+// assign gives the executor a job, after readyCh has delivered nil. It returns false if the
 // executor is already dead.
 func (e *executor) assign(x *execution) bool {
 	if !e.take(x) {
@@ -177,7 +177,7 @@ func (e *executor) assign(x *execution) bool {
 	}
 	line, err := e.executeLine(x)
 	if err != nil {
-		x.deliver(Result{Error: internal(err.Error())})
+		x.deliver(Result{Error: internalError(err.Error())})
 		e.kill()
 		return true
 	}
@@ -190,8 +190,8 @@ func (e *executor) assign(x *execution) bool {
 		x.mu.Unlock()
 	}
 	e.replies.sendJob(line)
-	if written := x.pool.cfg.Written; written != nil {
-		written(x.job.ExecutionID)
+	if onJobSent := x.pool.cfg.OnJobSent; onJobSent != nil {
+		onJobSent(x.job.ExecutionID)
 	}
 	return true
 }
@@ -203,7 +203,7 @@ func (e *executor) onLine(line []byte) {
 	}
 	m, ok := message{}, false
 	var printed []byte
-	if !e.server.py.foreign {
+	if !e.server.py.thirdParty {
 		m, ok = splitMessage(line)
 	}
 	if !ok {
@@ -227,8 +227,9 @@ func (e *executor) onLine(line []byte) {
 	}
 }
 
-// parseLine finds the message in a line. With the published package, what a generator prints after
-// its task's result goes to the same pipe, and can precede a message or stand alone.
+// parseLine extracts the message from a line. With the published package, output that a generator
+// prints after its task's result goes to the same pipe, either before a message or on a line of its
+// own.
 func parseLine(line []byte) (m message, printed []byte) {
 	if json.Unmarshal(line, &m) == nil && m.Method != "" {
 		return m, nil
@@ -250,12 +251,12 @@ func parseLine(line []byte) (m message, printed []byte) {
 }
 
 func (e *executor) dispatch(x *execution, m message) {
-	if x.killed.Load() || x.finished() && !x.streams.any() {
+	if x.killed.Load() || x.finished() && !x.streams.anyOpen() {
 		return
 	}
-	f, ok := frames[m.Method]
+	f, ok := handlers[m.Method]
 	if !ok {
-		x.deliver(Result{Error: internal("unknown message method: " + m.Method)})
+		x.deliver(Result{Error: internalError("unknown message method: " + m.Method)})
 		return
 	}
 	if f.request && m.ID == nil {
@@ -278,11 +279,11 @@ func (e *executor) dispatch(x *execution, m message) {
 
 // handle handles a message. If the handler panics, the execution fails and its process is killed,
 // because the request may have been partially applied.
-func (e *executor) handle(f frame, x *execution, id int64, m message) error {
+func (e *executor) handle(f messageHandler, x *execution, id int64, m message) error {
 	defer func() {
 		if p := recover(); p != nil {
 			e.pool.log.Error("recovered from a panic (this is a bug); the node keeps running", "while_handling", m.Method+" of execution "+x.job.ExecutionID, "panic", p, "stack", string(debug.Stack()))
-			x.deliver(Result{Error: internal(fmt.Sprintf("the node could not handle message %s (this is a bug): %v", m.Method, p))})
+			x.deliver(Result{Error: internalError(fmt.Sprintf("the node could not handle message %s (this is a bug): %v", m.Method, p))})
 			e.kill()
 		}
 	}()
@@ -294,7 +295,7 @@ func (e *executor) onLineTooLong() {
 	x := e.execution
 	e.mu.Unlock()
 	if x != nil {
-		x.deliver(Result{Error: internal(fmt.Sprintf("a message is longer than %d MiB; pass such a value as a file", maxLine>>20))})
+		x.deliver(Result{Error: internalError(fmt.Sprintf("a message is longer than %d MiB; pass such a value as a file", maxLine>>20))})
 	}
 	e.kill()
 }
@@ -317,7 +318,7 @@ func (e *executor) handshake(m message) {
 
 func (e *executor) signalReady(err error) {
 	select {
-	case e.readied <- err:
+	case e.readyCh <- err:
 	default:
 	}
 }
@@ -377,10 +378,10 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 	e.mu.Lock()
 	x := e.execution
 	e.mu.Unlock()
-	if x != nil && s.Gone {
+	if x != nil && s.Fenced {
 		x.outcome(s) // ignore everything from here on
 	}
-	jobUnread := x != nil && e.history.calls > 1 && !s.Gone && !x.timedOut.Load() && e.replies.jobUnread()
+	jobUnread := x != nil && e.history.calls > 1 && !s.Fenced && !x.timedOut.Load() && e.replies.jobUnread()
 	e.proto.finish()
 	if e.out != nil {
 		e.out.finish()
@@ -405,7 +406,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 		e.pool.requeue(x)
 	} else if x != nil {
 		x.logLeftRunning(s.Leftovers)
-		x.accountEnd(s)
+		x.recordExitUsage(s)
 		x.end(x.outcome(s))
 	}
 	e.mu.Lock()
@@ -425,7 +426,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 // releaseDirs returns the directories for reuse. If the supervisor is gone, processes may still be
 // using them, so they are removed instead.
 func (e *executor) releaseDirs(s supervisor.ExitStatus) {
-	if s.Gone {
+	if s.Fenced {
 		confine.RemoveTree(e.work.path)
 		confine.RemoveTree(e.temp.path)
 		return
@@ -434,13 +435,13 @@ func (e *executor) releaseDirs(s supervisor.ExitStatus) {
 	e.pool.temps.put(e.temp)
 }
 
-// spec returns the specification for starting the process. Foreign adapters get the temporary
+// spec returns the specification for starting the process. Third-party adapters get the temporary
 // directory from the environment. Our SDK receives it with the job, because its modules are
 // imported in the node's environment.
-func (e *executor) spec(from uint64, files []*os.File) supervisor.Spec {
+func (e *executor) spec(serverID uint64, files []*os.File) supervisor.Spec {
 	py := e.server.py
-	s := supervisor.Spec{Argv: py.command("execute"), Env: e.pool.environment(py), Dir: py.dir, Files: files, From: from, OnChildOOM: e.onChildOOM}
-	if py.foreign {
+	s := supervisor.Spec{Argv: py.command("execute"), Env: e.pool.environment(py), Dir: py.dir, Files: files, ForkServerID: serverID, OnChildOOM: e.onChildOOM}
+	if py.thirdParty {
 		s.Env = append(slices.Clone(s.Env), "TMPDIR="+e.temp.path)
 	}
 	return s

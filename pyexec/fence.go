@@ -29,7 +29,7 @@ func (p *Pool) KillAll() {
 	p.state = stateFenced
 	sup := p.supervisor
 	p.mu.Unlock()
-	p.loseAll()
+	p.markAllLost()
 	sup.KillAll()
 	p.wg.Go(func() {
 		timeout := time.NewTimer(fenceTimeout)
@@ -44,9 +44,9 @@ func (p *Pool) KillAll() {
 	})
 }
 
-// loseAll marks every execution as lost before processes are killed, and finalizes the executions
-// that never started.
-func (p *Pool) loseAll() {
+// markAllLost marks every execution as lost before processes are killed, and finalizes the
+// executions that never started.
+func (p *Pool) markAllLost() {
 	p.mu.Lock()
 	for _, x := range p.executions {
 		x.fenced.Store(true)
@@ -131,10 +131,10 @@ func (p *Pool) Revive(ctx context.Context) error {
 	return nil
 }
 
-// Lose immediately kills executions whose leases have expired, and reports them as Lost. If the
-// supervisor does not kill them in time, the supervisor itself is killed, along with everything it
-// has started.
-func (p *Pool) Lose(executionIDs []string) {
+// KillExpired immediately kills executions whose leases have expired, and reports them as Lost. If
+// the supervisor does not kill them in time, the supervisor itself is killed, along with everything
+// it has started.
+func (p *Pool) KillExpired(executionIDs []string) {
 	var queued []*execution
 	running := map[*execution]*executor{}
 	p.mu.Lock()

@@ -106,7 +106,7 @@ func TestFloodsAreBounded(t *testing.T) {
 				t.Fatalf("ended as %s", f.summary())
 			}
 			if growth > maxHeapGrowth {
-				t.Errorf("the heap grew by %d MiB, at most %d are allowed", growth>>20, maxHeapGrowth>>20)
+				t.Errorf("the heap grew by %d MiB, want at most %d", growth>>20, maxHeapGrowth>>20)
 			}
 			if c.bytes >= 0 && f.bytes.Load() != c.bytes || f.bytes.Load() == 0 {
 				t.Errorf("got %d bytes of output, want %d", f.bytes.Load(), c.bytes)
@@ -128,9 +128,9 @@ func TestFloodsAreBounded(t *testing.T) {
 
 // A blocked log applies backpressure to the writer: at most the pipe buffer and one read are in
 // flight.
-func TestBackPressure(t *testing.T) { forEachMode(t, backPressure) }
+func TestBackpressure(t *testing.T) { forEachMode(t, backpressure) }
 
-func backPressure(t *testing.T, setMode func(*Config)) {
+func backpressure(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"flood"} })
 	file := filepath.Join(t.TempDir(), "count")
 	write(t, file, strings.Repeat("\x00", 8))
@@ -152,7 +152,7 @@ func backPressure(t *testing.T, setMode func(*Config)) {
 			last, since = n, time.Now()
 		}
 		if n > maxCount {
-			t.Fatalf("%d bytes were written to a blocked log, at most %d fit", n, maxCount)
+			t.Fatalf("%d bytes were written to a blocked log, want at most %d", n, maxCount)
 		}
 		if time.Now().After(deadline) {
 			t.Fatalf("the writer never blocks: %d bytes", n)

@@ -63,9 +63,9 @@ type forkServer struct {
 	idle             []*executor // ready, oldest first
 	starting         int         // number of executors starting
 
-	packages    *packages              // of the interpreter; only in a plain server
-	withTargets []string               // the subset of modules that have targets
-	parts       map[string]*forkServer // by module; they replace a server that cannot be forked
+	packages      *packages              // of the interpreter; only in a plain server
+	targetModules []string               // the subset of modules that have targets
+	parts         map[string]*forkServer // by module; they replace a server that cannot be forked
 }
 
 // newPlainServer returns the plain fork server for an interpreter.
@@ -77,9 +77,9 @@ func newPlainServer(py *python) *forkServer {
 	return fs
 }
 
-// moduleServerOf returns the fork server for an execution's module, in any state, or nil. p.mu must
+// moduleServer returns the fork server for an execution's module, in any state, or nil. p.mu must
 // be held.
-func (p *Pool) moduleServerOf(x *execution) *forkServer {
+func (p *Pool) moduleServer(x *execution) *forkServer {
 	fs := p.forkServers[x.snapshot]
 	if fs != nil && fs.parts != nil {
 		return fs.parts[x.job.Module]
@@ -87,25 +87,25 @@ func (p *Pool) moduleServerOf(x *execution) *forkServer {
 	return fs
 }
 
-// serverOf selects the fork server that provides an execution's executor. p.mu must be held.
-func (p *Pool) serverOf(x *execution) *forkServer {
-	fs := p.moduleServerOf(x)
+// selectServer selects the fork server that provides an execution's executor. p.mu must be held.
+func (p *Pool) selectServer(x *execution) *forkServer {
+	fs := p.moduleServer(x)
 	if fs == nil {
 		return p.plainServerOf(x.codebase.pythonOf(cmp.Or(x.codebase.code.byModule[x.job.Module], x.job.Module)))
 	}
 	if len(x.job.Environment) > 0 { // these variables must be set before the import
 		return p.plainServerOf(fs.py)
 	}
-	p.use(fs)
+	p.markUsed(fs)
 	if fs.state == serverUp || len(fs.idle) > 0 {
 		return fs
 	}
 	return p.plainServerOf(fs.py)
 }
 
-// use marks a module as most recently used, and starts its fork server if it is cold. p.mu must be
-// held.
-func (p *Pool) use(fs *forkServer) {
+// markUsed marks a module as most recently used, and starts its fork server if it is cold. p.mu
+// must be held.
+func (p *Pool) markUsed(fs *forkServer) {
 	if p.recent[0] != fs {
 		p.recent = slices.DeleteFunc(p.recent, func(o *forkServer) bool { return o == fs })
 		p.recent = slices.Insert(p.recent, 0, fs)
@@ -130,7 +130,7 @@ func (p *Pool) use(fs *forkServer) {
 func (p *Pool) reassign() {
 	p.serverChange.Broadcast()
 	for _, x := range p.waiting {
-		x.server = p.serverOf(x)
+		x.server = p.selectServer(x)
 	}
 	p.match()
 	p.trimPlain()
@@ -141,15 +141,15 @@ func (p *Pool) reassign() {
 // held.
 func (p *Pool) trimPlain() {
 	for _, fs := range p.plainServers {
-		if !p.plainIsUsed(fs) {
+		if !p.plainServerNeeded(fs) {
 			p.killIdle(fs)
 		}
 	}
 }
 
-// plainIsUsed reports whether executions may arrive whose module has no fork server. p.mu must be
-// held.
-func (p *Pool) plainIsUsed(plain *forkServer) bool {
+// plainServerNeeded reports whether executions may arrive whose module has no fork server. p.mu
+// must be held.
+func (p *Pool) plainServerNeeded(plain *forkServer) bool {
 	hasModuleServer := false
 	for _, fs := range p.recent {
 		if fs.py != plain.py {
@@ -178,7 +178,7 @@ func (p *Pool) warmCount(fs *forkServer) int {
 		}
 		return min(1, p.cfg.Warm)
 	}
-	if p.plainIsUsed(fs) {
+	if p.plainServerNeeded(fs) {
 		return p.cfg.Warm
 	}
 	return 0
@@ -204,8 +204,8 @@ func (p *Pool) syncServers() {
 			}
 			current[code.snapshot] = true
 			if p.forkServers[code.snapshot] == nil && len(code.targets) > 0 {
-				fs := &forkServer{py: py, snapshot: code.snapshot, name: name, modules: modulesOf(name, code.targets), state: serverCold}
-				fs.withTargets = slices.DeleteFunc(slices.Clone(fs.modules), func(module string) bool {
+				fs := &forkServer{py: py, snapshot: code.snapshot, name: name, modules: modulesToImport(name, code.targets), state: serverCold}
+				fs.targetModules = slices.DeleteFunc(slices.Clone(fs.modules), func(module string) bool {
 					return !slices.ContainsFunc(code.targets, func(t Target) bool { return t.Module == module })
 				})
 				p.forkServers[code.snapshot] = fs
@@ -243,9 +243,10 @@ func (p *Pool) closeServer(fs *forkServer) {
 	}
 }
 
-// giveUp stops a fork server whose import cannot be forked. If it imported several modules, each
-// gets its own fork server, so that only the offending modules are slow. p.mu must be held.
-func (p *Pool) giveUp(fs *forkServer, reason string) {
+// markUnforkable stops a fork server that cannot be forked after its imports. If it imported
+// several modules, each gets its own fork server, so that only the offending modules are slow. p.mu
+// must be held.
+func (p *Pool) markUnforkable(fs *forkServer, reason string) {
 	if len(fs.modules) == 1 {
 		p.warnNoServer(fs, reason)
 		fs.unforkableReason, fs.importError = reason, ""
@@ -253,7 +254,7 @@ func (p *Pool) giveUp(fs *forkServer, reason string) {
 	} else {
 		p.closeServer(fs)
 		fs.parts = map[string]*forkServer{}
-		for _, name := range fs.withTargets {
+		for _, name := range fs.targetModules {
 			fs.parts[name] = &forkServer{py: fs.py, snapshot: fs.snapshot, name: name, modules: []string{name}, state: serverCold}
 			p.recent = append(p.recent, fs.parts[name])
 		}
@@ -273,9 +274,9 @@ func (p *Pool) restartServer(fs *forkServer) {
 	p.startServer(fs)
 }
 
-// modulesOf returns the modules to import for the targets of a configured module. That module comes
-// first, as in its discovery.
-func modulesOf(name string, targets []Target) []string {
+// modulesToImport returns the modules to import for the targets of a configured module. That module
+// comes first, as it does during discovery.
+func modulesToImport(name string, targets []Target) []string {
 	names := []string{name}
 	for _, t := range targets {
 		if !slices.Contains(names, t.Module) {
@@ -333,7 +334,7 @@ func (p *Pool) onServerEvent(fs *forkServer, event supervisor.ForkServerEvent, t
 		p.reassign()
 	case supervisor.ForkServerRefused:
 		if fs.snapshot != "" {
-			p.giveUp(fs, text)
+			p.markUnforkable(fs, text)
 			return
 		}
 		p.supervisor.DropForkServer(fs.id)
@@ -351,7 +352,7 @@ func (p *Pool) serverEnded(fs *forkServer, reason string) {
 		return
 	}
 	if fs.hung && fs.snapshot != "" {
-		p.giveUp(fs, "it was not imported within "+p.preloadTimeout.String())
+		p.markUnforkable(fs, "it was not imported within "+p.preloadTimeout.String())
 		return
 	}
 	if fs.state == serverStarting && fs.snapshot != "" {

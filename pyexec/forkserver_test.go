@@ -44,7 +44,7 @@ func forkServersOf(sup int) []int {
 
 func waitForkServers(t *testing.T, n int, find func() []int) []int {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
 		if found := find(); len(found) == n {
 			return found
 		}
@@ -85,30 +85,30 @@ func TestForkedMatchesSpawned(t *testing.T) {
 	t.Parallel()
 	got := map[string]map[string]any{}
 	for _, mode := range []string{modePreloaded, "fork", "spawn"} {
-		e := newEngine(t, func(c *Config) { c.Executor, c.Boot, c.Warm = mode, "like-"+strconv.Itoa(os.Getpid()), 1 })
+		e := newEngine(t, func(c *Config) { c.Executor, c.BootID, c.Warm = mode, "like-"+strconv.Itoa(os.Getpid()), 1 })
 		h := e.run("process_info")
 		var items struct{ Items []any }
 		if err := json.Unmarshal(h.value, &items); err != nil {
 			t.Fatal(h.summary())
 		}
-		about := map[string]any{}
+		info := map[string]any{}
 		for i := 0; i+1 < len(items.Items); i += 2 {
-			about[items.Items[i].(string)] = items.Items[i+1]
+			info[items.Items[i].(string)] = items.Items[i+1]
 		}
-		if int(about["parent"].(float64)) != e.pool.supervisor.PID() {
-			t.Errorf("%s: the parent is %v, not the supervisor", mode, about["parent"])
+		if int(info["parent"].(float64)) != e.pool.supervisor.PID() {
+			t.Errorf("%s: the parent is %v, not the supervisor", mode, info["parent"])
 		}
-		if about["death"] != 9.0 || about["leads"] != true {
-			t.Errorf("%s: %v", mode, about)
+		if info["death"] != 9.0 || info["leads"] != true {
+			t.Errorf("%s: %v", mode, info)
 		}
-		if mode != "spawn" && about["others"] != 1.0 { // the descriptor used for the listing
-			t.Errorf("%v descriptors do not belong to the executor", about["others"])
+		if mode != "spawn" && info["others"] != 1.0 { // the descriptor used for the listing
+			t.Errorf("%v descriptors do not belong to the executor", info["others"])
 		}
-		delete(about, "parent")
-		delete(about, "others") // the supervisor may have inherited some and pass them on to spawned ones
-		path := about["path"].([]any)
-		about["path"] = len(path) // the embedded package is in its own scratch directory
-		got[mode] = about
+		delete(info, "parent")
+		delete(info, "others") // the supervisor may have inherited descriptors and passed them on to spawned executors
+		path := info["path"].([]any)
+		info["path"] = len(path) // the embedded package is in its own scratch directory
+		got[mode] = info
 	}
 	for _, mode := range []string{"fork", modePreloaded} {
 		if diff := cmp.Diff(got["spawn"], got[mode]); diff != "" {
@@ -186,7 +186,7 @@ func TestForkServerDies(t *testing.T) {
 		}
 	}
 	newPID := 0
-	for end := time.Now().Add(20 * time.Second); newPID == 0 && time.Now().Before(end); {
+	for deadline := time.Now().Add(20 * time.Second); newPID == 0 && time.Now().Before(deadline); {
 		if h := e.run("echo", 1); h.summary() != "terminated 1" {
 			t.Fatal(h.summary())
 		}

@@ -49,7 +49,7 @@ func (e *executor) hold(result *Value) (release func()) {
 	e.held++
 	return sync.OnceFunc(func() {
 		if result != nil {
-			e.dropFiles(*result)
+			e.removeValueFiles(*result)
 		}
 		e.mu.Lock()
 		e.held--
@@ -62,8 +62,8 @@ func (e *executor) hold(result *Value) (release func()) {
 	})
 }
 
-// dropFiles removes the files of a value after it was read.
-func (e *executor) dropFiles(v Value) {
+// removeValueFiles removes the files of a value after it has been read.
+func (e *executor) removeValueFiles(v Value) {
 	paths := []string{v.Path}
 	for _, raw := range v.References {
 		if f, ok := ParseFragment(raw); ok {
@@ -82,5 +82,5 @@ func (e *executor) dropFiles(v Value) {
 func (e *executor) owns(path string) bool {
 	dir, name := filepath.Split(path)
 	dir = filepath.Clean(dir)
-	return dir == e.valuesDir || e.pool.py.foreign && dir == e.temp.path && strings.HasPrefix(name, "coflux_")
+	return dir == e.valuesDir || e.pool.py.thirdParty && dir == e.temp.path && strings.HasPrefix(name, "coflux_")
 }

@@ -56,8 +56,8 @@ func TestValueFileCleanup(t *testing.T) {
 	temp := strings.TrimSuffix(h.result.Value.Path, "_d")
 	h.result.Release()
 	h.result.Release()
-	if left, _ := filepath.Glob(temp + "_*"); len(left) > 0 {
-		t.Errorf("left behind: %v", left)
+	if leftover, _ := filepath.Glob(temp + "_*"); len(leftover) > 0 {
+		t.Errorf("left behind: %v", leftover)
 	}
 	if !waitRemoved(fragment.Path) {
 		t.Errorf("the working directory still has %s", fragment.Path)

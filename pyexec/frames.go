@@ -43,17 +43,17 @@ func splitMessage(line []byte) (m message, ok bool) {
 	return m, true
 }
 
-// frame describes a protocol method. A request gets a reply; code is the error code of its
+// messageHandler describes a protocol method. A request gets a reply; code is the error code of its
 // refusals.
-type frame struct {
+type messageHandler struct {
 	request bool
 	code    string
 	handle  func(x *execution, id int64, params json.RawMessage) error
 }
 
-// frames lists the messages that an executor may send while it runs a job. A handler's error
+// handlers lists the messages that an executor may send while it runs a job. A handler's error
 // refuses a request; for a notification it is logged.
-var frames = map[string]frame{
+var handlers = map[string]messageHandler{
 	"execution_result": {handle: onResult},
 	"execution_error":  {handle: onError},
 	"log":              {handle: onLog},
@@ -77,7 +77,7 @@ var frames = map[string]frame{
 	"checkpoint_update": {handle: onCheckpoints},
 	"flush":             {request: true, code: "flush_error", handle: onFlush},
 
-	"stream_register":    {request: true, code: "stream_error", handle: onStreamOpen}, // this and the following are in streams.go
+	"stream_register":    {request: true, code: "stream_error", handle: onStreamOpen}, // the stream handlers are in streams.go
 	"stream_append":      {handle: onStreamItem},
 	"stream_close":       {handle: onStreamClose},
 	"stream_subscribe":   {handle: onStreamRead},
@@ -86,8 +86,8 @@ var frames = map[string]frame{
 }
 
 // parse decodes params. Its error is a parse_error for every method.
-func parse(params json.RawMessage, into any) error {
-	if err := json.Unmarshal(params, into); err != nil {
+func parse(params json.RawMessage, dst any) error {
+	if err := json.Unmarshal(params, dst); err != nil {
 		return &RequestError{Code: "parse_error", Message: err.Error()}
 	}
 	return nil
@@ -102,7 +102,7 @@ func onResult(x *execution, _ int64, params json.RawMessage) error {
 		reportedUsage
 	}
 	if err := parse(params, &p); err != nil {
-		x.deliver(Result{Error: internal(fmt.Sprintf("the result could not be read: %v", err))})
+		x.deliver(Result{Error: internalError(fmt.Sprintf("the result could not be read: %v", err))})
 		return nil
 	}
 	x.measure(p.usage())
@@ -117,7 +117,7 @@ func onError(x *execution, _ int64, params json.RawMessage) error {
 		reportedUsage
 	}
 	if err := parse(params, &p); err != nil {
-		x.deliver(Result{Error: internal(fmt.Sprintf("the error could not be read: %v", err))})
+		x.deliver(Result{Error: internalError(fmt.Sprintf("the error could not be read: %v", err))})
 		return nil
 	}
 	failure := p.Error.toError()
@@ -133,14 +133,14 @@ type exceptionWire struct {
 	Message   string `json:"message"`
 	Traceback string `json:"traceback"`
 	Retryable *bool  `json:"retryable"`
-	Exact     string `json:"exact"`
+	Pickled   string `json:"exact"`
 }
 
 func (e *exceptionWire) toError() *Error {
 	if e == nil {
 		return nil
 	}
-	return &Error{Type: e.Type, Message: e.Message, Frames: parseTraceback(e.Traceback), Retryable: e.Retryable, Exact: e.Exact}
+	return &Error{Type: e.Type, Message: e.Message, Frames: parseTraceback(e.Traceback), Retryable: e.Retryable, Pickled: e.Pickled}
 }
 
 func onLog(x *execution, _ int64, params json.RawMessage) error {
@@ -182,14 +182,14 @@ func onSubmit(x *execution, id int64, params json.RawMessage) error {
 	}
 	req.Number, req.Options = id, params
 	slot := x.exec.replies.unordered(id, "submit_error")
-	if h := x.job.History; h == nil || h.Calls == 0 || x.exec.server.py.foreign { // otherwise the call may be held back until later calls arrive
+	if h := x.job.History; h == nil || h.Calls == 0 || x.exec.server.py.thirdParty { // otherwise the call may be held back until later calls arrive
 		slot = x.exec.replies.ordered(id, "submit_error")
 	}
 	x.call(func(h Caller) {
 		h.Submit(req, func(r SubmitReply, err error) {
 			slot.reply(r, err)
 			for _, v := range req.Arguments {
-				x.exec.dropFiles(v)
+				x.exec.removeValueFiles(v)
 			}
 		})
 	})
@@ -213,7 +213,7 @@ func onSelect(x *execution, id int64, params json.RawMessage) error {
 				return
 			}
 			wire := wireOutcome(o)
-			if isSDK := !x.exec.server.py.foreign; o.Error != nil && o.Error.Vanished && (isSDK || x.exec.usesNextProtocol()) {
+			if isSDK := !x.exec.server.py.thirdParty; o.Error != nil && o.Error.Crashed && (isSDK || x.exec.usesNextProtocol()) {
 				if wire.Status = StatusCrashed; !isSDK {
 					wire.Error = nil
 				}
@@ -265,7 +265,7 @@ func onInput(x *execution, id int64, params json.RawMessage) error {
 		h.Input(req, func(r InputReply, err error) {
 			slot.reply(r, err)
 			for _, v := range req.Placeholders {
-				x.exec.dropFiles(v)
+				x.exec.removeValueFiles(v)
 			}
 		})
 	})
@@ -299,7 +299,7 @@ func onCheckpoints(x *execution, _ int64, params json.RawMessage) error {
 	x.call(func(h Caller) {
 		h.SaveCheckpoints(update, func() {
 			for _, v := range update.Set {
-				x.exec.dropFiles(v)
+				x.exec.removeValueFiles(v)
 			}
 		})
 	})
@@ -326,8 +326,8 @@ type errorWire struct {
 	Type      string `json:"type"`
 	Message   string `json:"message"`
 	Traceback string `json:"traceback,omitempty"`
-	Exact     string `json:"exact,omitempty"` // the pickled exception data (see Error.Exact); this and the next field are our extensions
-	Where     string `json:"where,omitempty"`
+	Pickled   string `json:"exact,omitempty"` // the pickled exception data; this and the next field are our extensions
+	Location  string `json:"where,omitempty"`
 }
 
 func wireOutcome(o *Outcome) outcomeWire {
@@ -338,7 +338,7 @@ func wireOutcome(o *Outcome) outcomeWire {
 	}
 	if o.Error != nil {
 		e := o.Error
-		w.Error = &errorWire{Type: e.Type, Message: e.Message, Traceback: formatTraceback(e.Frames), Exact: e.Exact, Where: e.Where}
+		w.Error = &errorWire{Type: e.Type, Message: e.Message, Traceback: formatTraceback(e.Frames), Pickled: e.Pickled, Location: e.Location}
 	}
 	return w
 }

@@ -16,8 +16,8 @@ type AssetRequest struct {
 	Entries map[string]json.RawMessage // by path in the asset: [blob_key, size, metadata]
 }
 
-// Part is a byte range of a blob. A nil Length means to the end.
-type Part struct {
+// ByteRange is a byte range of a blob. A nil Length means to the end.
+type ByteRange struct {
 	Offset int64  `json:"offset"`
 	Length *int64 `json:"length"`
 }
@@ -109,18 +109,18 @@ func onDownloadBlob(x *execution, id int64, params json.RawMessage) error {
 	var p struct {
 		BlobKey    string `json:"blob_key"`
 		TargetPath string `json:"target_path"`
-		Part
+		ByteRange
 	}
 	if err := parse(params, &p); err != nil {
 		return err
 	}
 	if p.Offset < 0 || p.Length != nil && *p.Length < 0 {
-		return &RequestError{Code: "download_error", Message: "the offset and length of a part must not be negative"}
+		return &RequestError{Code: "download_error", Message: "the offset and length of a byte range must not be negative"}
 	}
 	x.recordFiles(false, p.TargetPath)
 	slot := x.exec.replies.unordered(id, "download_error")
 	x.call(func(h Caller) {
-		h.DownloadBlob(p.BlobKey, p.TargetPath, p.Part, func(err error) { slot.reply(struct{}{}, err) })
+		h.DownloadBlob(p.BlobKey, p.TargetPath, p.ByteRange, func(err error) { slot.reply(struct{}{}, err) })
 	})
 	return nil
 }

@@ -6,7 +6,7 @@ import "encoding/json"
 type EventRequest struct {
 	Number int64  `json:"-"`
 	Key    string `json:"key"`
-	// Item is the position in its map of the item that a batch is working on, or nil.
+	// Item is the index, within its map, of the item that a batch is processing, or nil.
 	Item *int `json:"item"`
 	// Position is a digest of the checkpoints that a step without a history has read.
 	Position string `json:"position"`
@@ -27,7 +27,7 @@ type EventReply struct {
 	Stale bool   `json:"stale,omitempty"` // as in scheduler.AwaitEvent and scheduler.EmitEvent
 }
 
-// onEvent returns the handler of a message that a method of Caller serves.
+// onEvent returns a message handler that calls the given method of Caller.
 func onEvent(serve func(Caller, EventRequest, func(EventReply, error))) func(*execution, int64, json.RawMessage) error {
 	return func(x *execution, id int64, params json.RawMessage) error {
 		var req EventRequest
@@ -39,7 +39,7 @@ func onEvent(serve func(Caller, EventRequest, func(EventReply, error))) func(*ex
 		x.call(func(h Caller) {
 			serve(h, req, func(r EventReply, err error) {
 				slot.reply(r, err)
-				x.exec.dropFiles(req.Value)
+				x.exec.removeValueFiles(req.Value)
 			})
 		})
 		return nil

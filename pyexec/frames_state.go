@@ -8,10 +8,10 @@ type StateRequest struct {
 	Name   string `json:"name"`
 	// Value is the value to write, or nil for a read.
 	Value *Value `json:"value"`
-	// Peek reads the committed value without the lock. Replays is the StateReply.Read of the peek
-	// that this one replays, or 0.
-	Peek    bool  `json:"peek"`
-	Replays int64 `json:"replays"`
+	// Peek reads the committed value without the lock. ReplayOf is the StateReply.ReadID of the
+	// peek being replayed, or 0.
+	Peek     bool  `json:"peek"`
+	ReplayOf int64 `json:"replays"`
 }
 
 // StateReply is the reply to a StateRequest.
@@ -26,8 +26,8 @@ type StateReply struct {
 	// FromClient reports that a client set the value, so the state's type determines its
 	// conversion.
 	FromClient bool `json:"from_client,omitempty"`
-	// Read identifies the read for a replay.
-	Read int64 `json:"read,omitempty"`
+	// ReadID identifies the read for a replay.
+	ReadID int64 `json:"read,omitempty"`
 }
 
 func onState(x *execution, id int64, params json.RawMessage) error {
@@ -43,7 +43,7 @@ func onState(x *execution, id int64, params json.RawMessage) error {
 				*r.Value, err = x.exec.shareValue(*r.Value)
 			}
 			if req.Value != nil {
-				x.exec.dropFiles(*req.Value)
+				x.exec.removeValueFiles(*req.Value)
 			}
 			slot.reply(r, err)
 		})

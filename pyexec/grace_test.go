@@ -20,10 +20,10 @@ func startWithGrace(t *testing.T, setMode func(*Config), grace time.Duration, be
 	return e, h, dir, waitPids(t, filepath.Join(dir, "pids"))
 }
 
-func signaled(dir string) (body, child bool) {
-	_, bodyErr := os.Stat(filepath.Join(dir, "body"))
+func signaled(dir string) (task, child bool) {
+	_, taskErr := os.Stat(filepath.Join(dir, "body"))
 	_, childErr := os.Stat(filepath.Join(dir, "child"))
-	return bodyErr == nil, childErr == nil
+	return taskErr == nil, childErr == nil
 }
 
 // Without a grace period, a task does not receive SIGTERM.
@@ -35,8 +35,8 @@ func noGrace(t *testing.T, setMode func(*Config)) {
 	if h.wait(t).summary() != "terminated" {
 		t.Error(h.summary())
 	}
-	if body, child := signaled(dir); body || child {
-		t.Errorf("signaled: body %t, child %t", body, child)
+	if task, child := signaled(dir); task || child {
+		t.Errorf("signaled: task %t, child %t", task, child)
 	}
 	for _, pid := range pids {
 		if running(pid) {
@@ -64,8 +64,8 @@ func gracePeriodIsHonored(t *testing.T, setMode func(*Config)) {
 			if h.wait(t).summary() != want {
 				t.Error(h.summary())
 			}
-			if body, child := signaled(dir); !body || !child {
-				t.Errorf("signaled: body %t, child %t", body, child)
+			if task, child := signaled(dir); !task || !child {
+				t.Errorf("signaled: task %t, child %t", task, child)
 			}
 			for _, pid := range pids {
 				if running(pid) {
@@ -90,8 +90,8 @@ func gracePeriodExpires(t *testing.T, setMode func(*Config)) {
 	if elapsed := time.Since(start); elapsed < grace {
 		t.Errorf("ended after %s, the grace period is %s", elapsed, grace)
 	}
-	if body, child := signaled(dir); !body || !child {
-		t.Errorf("signaled: body %t, child %t", body, child)
+	if task, child := signaled(dir); !task || !child {
+		t.Errorf("signaled: task %t, child %t", task, child)
 	}
 	for _, pid := range pids {
 		if running(pid) {
@@ -134,7 +134,7 @@ func leftRunning(t *testing.T, setMode func(*Config)) {
 	}
 }
 
-// The fence kills immediately, even during a grace period.
+// Fencing kills processes immediately, even during a grace period.
 func TestFenceIgnoresGracePeriod(t *testing.T) { forEachMode(t, fenceIgnoresGracePeriod) }
 
 func fenceIgnoresGracePeriod(t *testing.T, setMode func(*Config)) {
@@ -150,11 +150,11 @@ func fenceIgnoresGracePeriod(t *testing.T, setMode func(*Config)) {
 				e, h, dir, pids := startWithGrace(t, setMode, time.Hour, "stubborn", 0)
 				if inGracePeriod {
 					e.pool.Kill(h.id)
-					for end := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
-						if body, child := signaled(dir); body && child {
+					for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+						if task, child := signaled(dir); task && child {
 							break
 						}
-						if time.Now().After(end) {
+						if time.Now().After(deadline) {
 							t.Fatal("the processes were not signaled")
 						}
 					}
@@ -164,10 +164,10 @@ func fenceIgnoresGracePeriod(t *testing.T, setMode func(*Config)) {
 					t.Errorf("ended as %q", h.summary())
 				}
 				if _, ok := waitAllExited(pids, 5*time.Second); !ok {
-					t.Error("a process survived the fence")
+					t.Error("a process survived fencing")
 				}
-				if body, _ := signaled(dir); body != inGracePeriod {
-					t.Errorf("signaled: %t", body)
+				if task, _ := signaled(dir); task != inGracePeriod {
+					t.Errorf("signaled: %t", task)
 				}
 			})
 		}
@@ -176,9 +176,9 @@ func fenceIgnoresGracePeriod(t *testing.T, setMode func(*Config)) {
 
 // Tasks do not inherit the supervisor's ignored signals, so they can terminate the processes that
 // they start.
-func TestSubProcessesCanBeTerminated(t *testing.T) { forEachMode(t, subProcessesCanBeTerminated) }
+func TestSubprocessesCanBeTerminated(t *testing.T) { forEachMode(t, subprocessesCanBeTerminated) }
 
-func subProcessesCanBeTerminated(t *testing.T, setMode func(*Config)) {
+func subprocessesCanBeTerminated(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"flood"} })
 	if h := e.start(Job{Module: "flood", Target: "terminate"}).wait(t); h.summary() != "terminated -15" {
 		t.Error(h.summary())

@@ -8,10 +8,10 @@ import (
 	"strconv"
 )
 
-// HashSeedOf derives the PYTHONHASHSEED of a mesh from its cluster ID, which is random and
+// DeriveHashSeed derives the PYTHONHASHSEED of a mesh from its cluster ID, which is random and
 // persistent. It returns 0, for no seed, if the ID is empty. Runs in flight depend on this
 // function: changing it changes the iteration order of their sets.
-func HashSeedOf(clusterID string) uint32 {
+func DeriveHashSeed(clusterID string) uint32 {
 	if clusterID == "" {
 		return 0
 	}

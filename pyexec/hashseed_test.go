@@ -23,8 +23,8 @@ func TestHashSeedReplacesRunningProcesses(t *testing.T) {
 		if e.pool.cfg.Executor == "fork" && len(e.pool.forkServers) > 0 {
 			e.waitImported()
 		}
-		if again := hashed(); got[0] == got[1] || got[0] != got[2] || got[0] != again {
-			t.Errorf("with seeds 7, 8, 7 and 7, the hashes are %v and %s", got, again)
+		if repeated := hashed(); got[0] == got[1] || got[0] != got[2] || got[0] != repeated {
+			t.Errorf("with seeds 7, 8, 7 and 7, the hashes are %v and %s", got, repeated)
 		}
 	})
 }
@@ -40,7 +40,7 @@ func TestUserHashSeedTakesPrecedence(t *testing.T) {
 
 func TestHashSeedOfNeverChanges(t *testing.T) {
 	t.Parallel()
-	if none, got := HashSeedOf(""), HashSeedOf("mesh"); none != 0 || got != 3392821598 {
+	if none, got := DeriveHashSeed(""), DeriveHashSeed("mesh"); none != 0 || got != 3392821598 {
 		t.Errorf("the seeds are %d and %d", none, got)
 	}
 }

@@ -42,8 +42,8 @@ type Caller interface {
 	PersistAsset(req AssetRequest, reply func(AssetReply, error))
 	GetAsset(id string, reply func(AssetEntries, error))
 	UploadBlob(path string, reply func(key string, err error))
-	DownloadBlob(key, path string, part Part, reply func(error)) // the file appears only when complete
-	Group(id int, name string)                                   // name is "" if there is none
+	DownloadBlob(key, path string, part ByteRange, reply func(error)) // the file appears only when complete
+	Group(id int, name string)                                        // name is "" if there is none
 	Log(level int, template *string, values map[string]Value)
 	WarnOnce(text string)                                 // applies to all executions of a run; logged once per run
 	DefineMetric(key string, definition MetricDefinition) // before the first point
@@ -78,8 +78,8 @@ type SubmitRequest struct {
 type Iteration struct {
 	// Site is the call site.
 	Site string `json:"site"`
-	// Done names the checkpoint that has already completed its iteration, if any.
-	Done string `json:"done"`
+	// CompletedBy names the checkpoint that has already completed the iteration, if any.
+	CompletedBy string `json:"done"`
 }
 
 // SubmitReply identifies the execution that was created or reused.
@@ -114,7 +114,7 @@ type InputRequest struct {
 	Placeholders map[string]Value    `json:"placeholders"`
 	Schema       string              `json:"schema"`     // JSON Schema, as JSON text; "" allows any answer
 	Key          string              `json:"key"`        // "" always creates a new input
-	FormerKey    string              `json:"former_key"` // Key in the first storage format
+	LegacyKey    string              `json:"former_key"` // Key in the original storage format
 	Title        string              `json:"title"`
 	Actions      []string            `json:"actions"` // labels: respond, dismiss
 	Initial      json.RawMessage     `json:"initial"`
@@ -154,10 +154,10 @@ type StreamWait struct {
 type CheckpointUpdate struct {
 	Set   map[string]Value `json:"set"`
 	Reset []string         `json:"reset"`
-	// Remember saves the previous values that this update replaces. Revert swaps checkpoints with
-	// their saved previous values.
-	Remember bool     `json:"remember"`
-	Revert   []string `json:"take_back"`
+	// SavePrevious saves the values that this update replaces. Revert swaps checkpoints with their
+	// saved previous values.
+	SavePrevious bool     `json:"remember"`
+	Revert       []string `json:"take_back"`
 	// Observations are added to the step's history in the same commit. Only the node reads them.
 	Observations json.RawMessage `json:"observations"`
 	// Strict is the workflow's option, or nil if the run already has it.
@@ -181,7 +181,7 @@ type RequestError struct {
 
 func (e *RequestError) Error() string { return fmt.Sprintf("%s: %s", e.Code, e.Message) }
 
-// Millis is a duration in whole milliseconds on the wire; a float is truncated.
+// Millis is a duration in integer milliseconds on the wire; a float is truncated.
 type Millis int64
 
 // UnmarshalJSON accepts integers and floats.

@@ -14,6 +14,6 @@ func (h *testHost) UploadBlob(_ string, reply func(string, error)) {
 	reply("", errors.New("storage is not available"))
 }
 
-func (h *testHost) DownloadBlob(key, _ string, _ Part, reply func(error)) {
+func (h *testHost) DownloadBlob(key, _ string, _ ByteRange, reply func(error)) {
 	reply(errors.New("blob not found: " + key))
 }

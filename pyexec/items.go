@@ -9,18 +9,18 @@ type ItemRequest struct {
 	Unrecorded bool         `json:"unrecorded"`
 }
 
-// ItemFailure is how an item failed, as recorded in the result of its batch.
+// ItemFailure describes the failure of an item, as recorded in the result of its batch.
 type ItemFailure struct {
 	Status string `json:"status"`
 	Error  struct {
 		exceptionWire
-		Where string `json:"where"`
+		Location string `json:"where"`
 	} `json:"error"`
 }
 
 // Result returns the failure as the result of an execution. For a timeout, Error has the message.
 func (f *ItemFailure) Result() Result {
 	failure := f.Error.toError()
-	failure.Where = f.Error.Where
+	failure.Location = f.Error.Location
 	return Result{Error: failure, Timeout: f.Status == StatusTimeout}
 }

@@ -32,7 +32,7 @@ type Job struct {
 	// regular call. If it is set, the arguments are a list of each call's arguments, followed by
 	// the SDK's extra arguments.
 	Items int
-	Run   string // executions with Items of different runs never share a process
+	Run   string // batches from different runs never share a process
 	Poll  bool   // run the target's trigger function instead of the target
 	Memo  bool   // identical calls share one result by default
 	// Streams holds the call's stream settings, which apply unless the code specifies them:
@@ -77,7 +77,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		Memo        bool    `json:"memo,omitempty"`
 		Poll        bool    `json:"look,omitempty"`
 		Reuse       bool    `json:"reuse,omitempty"`
-		CPUs        float64 `json:"processors,omitempty"` // CPUs that it needs
+		CPUs        float64 `json:"processors,omitempty"` // number of CPUs required
 
 		Checkpoints map[string]Value `json:"checkpoints,omitempty"`
 		Streams     json.RawMessage  `json:"streams,omitempty"`
@@ -91,7 +91,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		ExecutionID: job.ExecutionID, Module: job.Module, Target: job.Target, Arguments: job.Arguments,
 		WorkingDir: e.work.path, Snapshot: x.snapshot, Streams: job.Streams,
 	}
-	if job.Items > 0 && e.server.py.foreign {
+	if job.Items > 0 && e.server.py.thirdParty {
 		return nil, fmt.Errorf("this node's adapter makes only one call per execution: pass chunksize=1 to map()")
 	}
 	p.Arguments = make([]Value, len(job.Arguments))
@@ -110,12 +110,12 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 			return nil, err
 		}
 	}
-	if !e.server.py.foreign {
+	if !e.server.py.thirdParty {
 		p.ValuesDir, p.TempDir, p.FromClient = e.valuesDir, e.temp.path, job.FromClient
 		p.Linger, p.Timeout, p.ScheduledAt, p.Zone = e.pool.cfg.Linger.Milliseconds(), job.Timeout.Milliseconds(), job.ScheduledAt, job.Zone
 		p.Secrets, p.Environment, p.Items, p.Memo = job.Secrets, job.Environment, job.Items, job.Memo
 		p.CPUs, p.Poll, p.History = x.cpus, job.Poll, job.History
-		p.Reuse, p.Offset = x.kind.calls > 0, job.ZoneOffset
+		p.Reuse, p.Offset = x.kind.maxCalls > 0, job.ZoneOffset
 	}
 	line, err := json.Marshal(struct {
 		Method string `json:"method"`

@@ -87,7 +87,7 @@ func (e *engine) killSupervisor(t *testing.T) {
 	sup := e.pool.supervisor
 	sup.Kill()
 	<-sup.Down()
-	if survivors := countMarked(e.pool.cfg.Boot); survivors > 0 {
+	if survivors := countMarked(e.pool.cfg.BootID); survivors > 0 {
 		t.Errorf("%d processes outlived their supervisor", survivors)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -141,7 +141,7 @@ func (e *engine) countResources(t *testing.T) resourceCounts {
 	count := func() resourceCounts {
 		sup := e.pool.supervisor.PID()
 		c := resourceCounts{
-			Node: countOpenFDs(os.Getpid()), Supervisor: countOpenFDs(sup), Children: countChildren(sup), Marked: countMarked(e.pool.cfg.Boot),
+			Node: countOpenFDs(os.Getpid()), Supervisor: countOpenFDs(sup), Children: countChildren(sup), Marked: countMarked(e.pool.cfg.BootID),
 		}
 		for _, pid := range e.pids() {
 			c.ForkServers += countOpenFDs(pid)
@@ -154,7 +154,7 @@ func (e *engine) countResources(t *testing.T) resourceCounts {
 	}
 	stablePolls := 0
 	last := resourceCounts{}
-	for end := time.Now().Add(30 * time.Second); stablePolls < 20 && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(30 * time.Second); stablePolls < 20 && time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		e.waitIdle(4)
 		current := count()
 		if stablePolls++; current != last {

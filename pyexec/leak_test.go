@@ -66,12 +66,12 @@ func nothingLeaks(t *testing.T, setMode func(*Config)) {
 	round(8)
 	before := count()
 	round(n)
-	for end := time.Now().Add(5 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(5 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		after, numChildren := count(), countChildren(sup)
 		if after[0] <= before[0] && after[1] <= before[1]+4 && after[2] == 0 && after[3] <= before[3] && numChildren == children {
 			return
 		}
-		if time.Now().After(end) {
+		if time.Now().After(deadline) {
 			t.Fatalf("descriptors, threads and files of the supervisor, descriptors of the fork server: %v before, %v after; %d children, want %d", before, after, numChildren, children)
 		}
 	}
@@ -92,8 +92,8 @@ func TestNoDescriptorLeaks(t *testing.T) {
 		e.run("noop")
 	}
 	e.waitIdle(2)
-	for end := time.Now().Add(5 * time.Second); countFDs() > before; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
+	for deadline := time.Now().Add(5 * time.Second); countFDs() > before; time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(deadline) {
 			t.Fatalf("%d descriptors before, %d after", before, countFDs())
 		}
 	}

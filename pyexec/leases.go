@@ -16,8 +16,8 @@ func (p *Pool) AliveUntil(boottimeNanos int64) {
 	}
 }
 
-// leaseExpired reports whether the lease of an execution that starts now has already expired,
-// because this process has hung since the job arrived.
+// leaseExpired reports whether the lease of an execution that starts now has already expired, which
+// happens if this process stalled after the job arrived.
 func (p *Pool) leaseExpired() bool {
 	until := p.aliveUntil.Load()
 	return until > 0 && supervisor.Boottime() >= until

@@ -16,7 +16,7 @@ func TestLeasesExpireIndividually(t *testing.T) { forEachMode(t, leasesExpireInd
 func leasesExpireIndividually(t *testing.T, setMode func(*Config)) {
 	for name, expire := range map[string]func(e *engine, short *testHost){
 		"by the supervisor": func(*engine, *testHost) {},
-		"by the node":       func(e *engine, short *testHost) { e.pool.Lose([]string{short.id}) },
+		"by the node":       func(e *engine, short *testHost) { e.pool.KillExpired([]string{short.id}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -53,10 +53,10 @@ func (e *engine) hold(t *testing.T) (h *testHost, release func()) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "running")
 	h = e.start(Job{Target: "hold", Arguments: values(t, file)})
-	for end := time.Now().Add(30 * time.Second); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(time.Millisecond) {
 		if _, err := os.Stat(file); err == nil {
 			return h, func() { os.Remove(file) }
-		} else if time.Now().After(end) {
+		} else if time.Now().After(deadline) {
 			t.Fatal("the execution did not start")
 		}
 	}

@@ -15,7 +15,7 @@ const (
 	logInfo    = 2 // the levels of log_info and log_warning
 	logWarning = 4
 
-	maxNamed   = 3      // max files named in a log line
+	maxListed  = 3      // max files listed in a log line
 	maxScanned = 10_000 // max directory entries scanned
 )
 
@@ -58,7 +58,7 @@ func findLeftoverFiles(dir string, known map[string]bool) (leftover leftoverFile
 		known[path] = true
 		leftover.count++
 		leftover.size += info.Size()
-		if len(leftover.names) < maxNamed {
+		if len(leftover.names) < maxListed {
 			name, _ := filepath.Rel(dir, path) // path is inside dir
 			leftover.names = append(leftover.names, strings.ToValidUTF8(name, "\uFFFD"))
 		}

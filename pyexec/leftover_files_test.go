@@ -46,9 +46,9 @@ func leftoverFilesAreReported(t *testing.T, setMode func(*Config)) {
 
 // Lookups of relative paths find nothing instead of failing. If the path exists in the project, the
 // log reports its location.
-func TestUnseenFiles(t *testing.T) { forEachMode(t, unseenFilesAreReported) }
+func TestRelativePathWarnings(t *testing.T) { forEachMode(t, relativePathMissesAreReported) }
 
-func unseenFilesAreReported(t *testing.T, setMode func(*Config)) {
+func relativePathMissesAreReported(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, setMode)
 	for _, c := range []struct{ path, op, want string }{
 		{"basic.py", "exists", "nothing at basic.py"},

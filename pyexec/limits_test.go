@@ -64,10 +64,10 @@ func testLimits(t *testing.T, setMode func(*Config)) {
 		t.Run(c.target, func(t *testing.T) {
 			t.Parallel()
 			if applies, ok := burners[c.target]; ok && os.Getenv("COFLUX_SLOW") == "" && !applies(uncapped) {
-				t.Skip("uses a CPU for a second or two: all modes run with COFLUX_SLOW=1")
+				t.Skip("saturates a CPU for a second or two: set COFLUX_SLOW=1 to run in all modes")
 			}
 			if got := c.e.start(Job{Module: "limited", Target: c.target}).wait(t).summary(); !strings.HasPrefix(got, c.want) {
-				t.Errorf("ended as %s\nwant %s", got, c.want)
+				t.Errorf("got %s\nwant %s", got, c.want)
 			}
 		})
 	}
@@ -94,9 +94,9 @@ func executionsHaveLowerPriority(t *testing.T, setMode func(*Config)) {
 	}
 }
 
-// memoryGroup creates a cgroup with a small memory limit, and returns a function that moves a
+// newMemoryCgroup creates a cgroup with a small memory limit, and returns a function that moves a
 // process into it.
-func memoryGroup(t *testing.T, size int) func(pid int) {
+func newMemoryCgroup(t *testing.T, size int) func(pid int) {
 	t.Helper()
 	name := fmt.Sprintf("coflux-test-%d", os.Getpid())
 	for root, limit := range map[string]string{"/sys/fs/cgroup/memory": "memory.limit_in_bytes", "/sys/fs/cgroup": "memory.max"} {
@@ -118,29 +118,29 @@ func memoryGroup(t *testing.T, size int) func(pid int) {
 			}
 		}
 	}
-	t.Skip("no memory cgroup can be created here")
+	t.Skip("cannot create a memory cgroup on this machine")
 	return nil
 }
 
 // An OOM-killed execution is reported as such. One that kills itself with the same signal is not.
 func TestOutOfMemory(t *testing.T) {
-	addProcess := memoryGroup(t, 96<<20)
+	addProcess := newMemoryCgroup(t, 96<<20)
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"limited"} })
 	if h := e.start(Job{Module: "basic", Target: "kill_self"}).wait(t); strings.Contains(h.summary(), "memory") {
-		t.Errorf("memory was not exhausted: %s", h.summary())
+		t.Errorf("a self-inflicted SIGKILL was reported as an OOM kill: %s", h.summary())
 	}
 	dir := t.TempDir()
 	h := e.start(Job{Module: "limited", Target: "allocate_forever", Arguments: values(t, dir)})
 	addProcess(waitPids(t, filepath.Join(dir, "pids"))[0])
 	write(t, filepath.Join(dir, "gate"), "")
 	if got := h.wait(t).summary(); !strings.Contains(got, "(killed by signal 9, killed: the kernel OOM-killed a process at that time") {
-		t.Errorf("ended as %s", got)
+		t.Errorf("got %s, want an OOM kill", got)
 	}
 }
 
-// A pool waits forever for a worker that was OOM-killed, so the log must say what happened.
+// A process pool waits forever for a worker that was OOM-killed, so the log must report the kill.
 func TestSubprocessOutOfMemory(t *testing.T) {
-	addProcess := memoryGroup(t, 96<<20)
+	addProcess := newMemoryCgroup(t, 96<<20)
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"limited"} })
 	dir := t.TempDir()
 	h := e.start(Job{Module: "limited", Target: "child_is_oom_killed", Arguments: values(t, dir)})

@@ -18,21 +18,21 @@ type logMessage struct {
 	Process int `json:"process"`
 }
 
-// logMark starts a log message in the captured output. Forked processes must not write to the
+// logMarker starts a log message in the captured output. Forked processes must not write to the
 // execution's channel, where their messages could be interleaved with others. They send their
 // messages this way instead, as do threads that keep running after the result.
-var logMark = []byte("\x1ecoflux ")
+var logMarker = []byte("\x1ecoflux ")
 
-// The parts of a line are joined into one log line if no pause between them exceeds linePause and
-// all arrive within lineLimit.
+// The parts of a line are joined into one log line if no pause between them exceeds lineIdleTimeout
+// and all arrive within lineTimeout.
 const (
-	linePause = time.Second
-	lineLimit = 10 * time.Second
+	lineIdleTimeout = time.Second
+	lineTimeout     = 10 * time.Second
 )
 
-// openLine is a line that a process has flushed before its end, as print(".", end="", flush=True)
-// does.
-type openLine struct {
+// partialLine is a line that a process has flushed without a newline, as print(".", end="",
+// flush=True) does.
+type partialLine struct {
 	level   int
 	text    string
 	started time.Time
@@ -51,13 +51,13 @@ func (x *execution) log(m logMessage) {
 	if m.Open == nil || m.Template == nil {
 		x.call(func(h Caller) { h.Log(m.Level, m.Template, m.Values) })
 		for _, v := range m.Values {
-			x.exec.dropFiles(v)
+			x.exec.removeValueFiles(v)
 		}
 		return
 	}
 	if line == nil {
-		line = &openLine{level: m.Level, started: time.Now()}
-		line.timer = time.AfterFunc(linePause, func() {
+		line = &partialLine{level: m.Level, started: time.Now()}
+		line.timer = time.AfterFunc(lineIdleTimeout, func() {
 			x.linesMu.Lock()
 			defer x.linesMu.Unlock()
 			if x.lines[m.Process] == line {
@@ -71,7 +71,7 @@ func (x *execution) log(m logMessage) {
 		x.endLine(m.Process)
 		return
 	}
-	line.timer.Reset(min(linePause, time.Until(line.started.Add(lineLimit))))
+	line.timer.Reset(min(lineIdleTimeout, time.Until(line.started.Add(lineTimeout))))
 }
 
 // endLine logs the partial line of a process. x.linesMu must be held.
@@ -96,7 +96,7 @@ func (x *execution) endLines() {
 // cutMessage searches a line of captured output for a log message, which may follow the start of
 // another process's line.
 func cutMessage(line []byte) (before []byte, m logMessage, found bool) {
-	before, text, found := bytes.Cut(line, logMark)
+	before, text, found := bytes.Cut(line, logMarker)
 	if !found || json.Unmarshal(text, &m) != nil {
 		return line, logMessage{}, false
 	}

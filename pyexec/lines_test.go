@@ -69,7 +69,7 @@ def t():
     for _ in range(20):
         print(".", end="", flush=True)
     print(" done")
-    print("begun", end="", flush=True)
+    print("started", end="", flush=True)
     log_info("other")
     print(" and ended")
     print("long", end="", flush=True)
@@ -79,7 +79,7 @@ def t():
 `})
 	e := newEngine(t, func(c *Config) { c.Path, c.Modules = []string{dir}, []string{"m"} })
 	h := e.start(Job{Module: "m", Target: "t"}).wait(t)
-	want := []string{"1 " + strings.Repeat(".", 20) + " done", "1 begun", "2 other", "1  and ended", "1 long", "1 after the pause", "1 the end"}
+	want := []string{"1 " + strings.Repeat(".", 20) + " done", "1 started", "2 other", "1  and ended", "1 long", "1 after the pause", "1 the end"}
 	if diff := cmp.Diff(want, h.logs); diff != "" {
 		t.Error(h.summary(), diff)
 	}
@@ -94,9 +94,9 @@ func TestCutMessage(t *testing.T) {
 		found  bool
 	}{
 		"plain": {"plain", false},
-		string(logMark) + `{"level":2,"template":"x"}`:      {"", true},
-		"abc" + string(logMark) + `{"level":2,"values":{}}`: {"abc", true},
-		string(logMark) + `{"level":2,"templ`:               {string(logMark) + `{"level":2,"templ`, false},
+		string(logMarker) + `{"level":2,"template":"x"}`:      {"", true},
+		"abc" + string(logMarker) + `{"level":2,"values":{}}`: {"abc", true},
+		string(logMarker) + `{"level":2,"templ`:               {string(logMarker) + `{"level":2,"templ`, false},
 	} {
 		before, m, found := cutMessage([]byte(line))
 		if string(before) != want.before || found != want.found || found && m.Level != 2 {
@@ -105,7 +105,8 @@ func TestCutMessage(t *testing.T) {
 	}
 }
 
-// SDK messages are parsed without the json package, with the same result.
+// splitMessage parses SDK messages without the json package, and returns the same result as
+// parseLine.
 func TestSplitMessage(t *testing.T) {
 	t.Parallel()
 	for line, ok := range map[string]bool{

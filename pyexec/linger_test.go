@@ -53,7 +53,7 @@ func TestSuspensionIsConfirmed(t *testing.T) { forEachMode(t, suspensionIsConfir
 
 func suspensionIsConfirmed(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, setMode)
-	file := filepath.Join(t.TempDir(), "answered")
+	file := filepath.Join(t.TempDir(), "confirmed")
 	if h := e.run("records_suspension", file); h.summary() != "terminated" || len(h.logs) != 1 || h.logs[0] != "1 suspending" {
 		t.Error(h.summary(), h.logs)
 	}

@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	goleak.VerifyTestMain(testpython.Wrap(m), goleak.Cleanup(func(code int) {
-		if b, err := base(); err == nil {
+		if b, err := loadSharedSetup(); err == nil {
 			os.RemoveAll(filepath.Dir(b.sdk))
 		}
 		os.Exit(code)
@@ -42,9 +42,9 @@ func TestMain(m *testing.M) {
 // path of the interpreter, and the embedded package, unpacked and compiled.
 type sharedSetup struct{ python, sdk string }
 
-// base prepares the interpreter and the package once. It is not used by TestPackage or by the other
-// tests of the interpreter search and of the package.
-var base = sync.OnceValues(func() (sharedSetup, error) {
+// loadSharedSetup prepares the interpreter and the package once. It is not used by TestPackage or
+// by the other tests of interpreter selection and of the package.
+var loadSharedSetup = sync.OnceValues(func() (sharedSetup, error) {
 	found, _, err := interpreter.Choose(exec.CommandContext, os.Getenv("COFLUX_TEST_PYTHON"), nil)
 	if err != nil {
 		return sharedSetup{}, err
@@ -64,7 +64,7 @@ var base = sync.OnceValues(func() (sharedSetup, error) {
 // interpreter.
 func scratch(t testing.TB) (dir, python string) {
 	t.Helper()
-	b, err := base()
+	b, err := loadSharedSetup()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func forEachMode(t *testing.T, test func(*testing.T, func(*Config))) {
 func slow(t *testing.T) {
 	t.Helper()
 	if os.Getenv("COFLUX_SLOW") == "" {
-		t.Skip("slow: runs with COFLUX_SLOW=1")
+		t.Skip("slow: set COFLUX_SLOW=1 to run")
 	}
 }
 
@@ -141,7 +141,7 @@ func newEngine(t testing.TB, configure func(*Config), poolOptions ...func(*Pool)
 	dir, python := scratch(t)
 	cfg := Config{
 		Path: []string{"testdata/mods"}, Modules: []string{"basic"}, Warm: 2, Scratch: dir,
-		Python: python, Executor: os.Getenv(executorTestEnv), Boot: fmt.Sprintf("test-%s-%d", t.Name(), os.Getpid()), Logger: hclog.NewNullLogger(),
+		Python: python, Executor: os.Getenv(executorTestEnv), BootID: fmt.Sprintf("test-%s-%d", t.Name(), os.Getpid()), Logger: hclog.NewNullLogger(),
 	}
 	if testing.Verbose() {
 		cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: testWriter{t}, Level: hclog.Debug})
@@ -169,8 +169,8 @@ func newEngine(t testing.TB, configure func(*Config), poolOptions ...func(*Pool)
 		if err := p.Stop(ctx); err != nil {
 			t.Error(err)
 		}
-		if left, _ := filepath.Glob(filepath.Join(cfg.Scratch, "x*")); len(left) > 0 {
-			t.Errorf("directories left behind: %v", left)
+		if leftovers, _ := filepath.Glob(filepath.Join(cfg.Scratch, "x*")); len(leftovers) > 0 {
+			t.Errorf("directories left behind: %v", leftovers)
 		}
 	})
 	e := &engine{t: t, pool: p, execs: map[string]*testHost{}}
@@ -223,7 +223,7 @@ func (e *engine) start(job Job) *testHost {
 	e.execs[h.id] = h
 	e.mu.Unlock()
 	if err := e.pool.Run(job, h); err != nil {
-		h.res = &Result{Error: internal(err.Error())}
+		h.res = &Result{Error: internalError(err.Error())}
 		h.endState = "refused"
 		close(h.resultReady)
 		close(h.ended)

@@ -9,9 +9,9 @@ import (
 // Discovery describes the targets that the modules define. A module with an Error serves the
 // Targets of its last good code, if any.
 type Discovery struct {
-	Generation int // counts the code versions that have been served
+	Generation int // incremented for each code version that is served
 	Modules    []Module
-	Importing  []string // still being imported; in Modules only if imported before
+	Importing  []string // still being imported; also in Modules if previously imported
 }
 
 // Module describes one entry of Config.Modules.
@@ -23,9 +23,9 @@ type Module struct {
 	Refused   []string `json:"refused,omitempty"`   // targets that cannot be served and why, one sentence each
 	// Files is a digest of the sources of the module and of its imports from the search path,
 	// including their locations there. It is equal on all machines that have the same sources.
-	Files string   `json:"files,omitempty"`
-	Plain []string `json:"plain,omitempty"` // MODULE/FUNCTION of functions that are neither tasks nor workflows
-	Fresh bool     `json:"-"`               // imported since the previous Discovery, with a new result
+	Files       string   `json:"files,omitempty"`
+	Undecorated []string `json:"plain,omitempty"` // MODULE/FUNCTION of functions that are neither tasks nor workflows
+	Fresh       bool     `json:"-"`               // imported since the previous Discovery, with a new result
 }
 
 // Target is a task or workflow that a module defines, with its options.
@@ -50,10 +50,10 @@ type Target struct {
 	Reuse       int                 `json:"reuse_process,omitempty"` // max consecutive calls in one process
 	Secrets     []string            `json:"secrets,omitempty"`       // names of the environment variables that its executions get
 	Concurrency []SharedLimit       `json:"concurrency,omitempty"`
-	Needs       map[string]float64  `json:"needs,omitempty"` // node resources reserved for each execution
+	Needs       map[string]float64  `json:"needs,omitempty"` // resource requests: node resources reserved for each execution
 	IsStub      bool                `json:"is_stub,omitempty"`
 	Instruction string              `json:"instruction,omitempty"`
-	Share       []string            `json:"share,omitempty"`    // the groups that may start it at the desk
+	Share       []string            `json:"share,omitempty"`    // the groups that may start it from the desk
 	Schedule    json.RawMessage     `json:"schedule,omitempty"` // parsed by node/api
 	Watch       json.RawMessage     `json:"watch,omitempty"`    // parsed by node/api
 	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // parsed by node/api

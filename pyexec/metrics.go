@@ -20,7 +20,7 @@ type MetricDefinition struct {
 	Throttle   *float64 `json:"throttle"`
 }
 
-var errNoMetricKey = errors.New("a metric key must be 1 to 200 bytes long")
+var errInvalidMetricKey = errors.New("a metric key must be 1 to 200 bytes long")
 
 // maxMetricKey is the maximum length of a key, in bytes.
 const maxMetricKey = 200
@@ -34,7 +34,7 @@ func onDefineMetric(x *execution, _ int64, params json.RawMessage) error {
 		return err
 	}
 	if p.Key == "" || len(p.Key) > maxMetricKey {
-		return errNoMetricKey
+		return errInvalidMetricKey
 	}
 	x.call(func(h Caller) { h.DefineMetric(p.Key, p.Definition) })
 	return nil
@@ -50,7 +50,7 @@ func onMetric(x *execution, _ int64, params json.RawMessage) error {
 		return err
 	}
 	if p.Key == "" || len(p.Key) > maxMetricKey {
-		return errNoMetricKey
+		return errInvalidMetricKey
 	}
 	if p.Value == nil {
 		return errors.New("a data point of metric " + p.Key + " has no value")

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// detectForkServer is Python code that detects a fork server by its mark.
+// detectForkServer is Python code that detects a fork server by its marker.
 const detectForkServer = "import os, resource\nahead = resource.getrlimit(10)[0] >= 1 << 62\n"
 
 const trivialTask = "\nfrom coflux import task\n\n@task()\ndef t():\n    return 7\n"
@@ -41,7 +41,7 @@ code.read(1)
 @task()
 def t():
     seen.append(1)
-    print("kept", file=out)
+    print("printed", file=out)
     logging.warning("logged")
     return [len(seen), random.random(), code.read(6).decode(), os.get_inheritable(code.fileno())]
 `})
@@ -55,7 +55,7 @@ def t():
 		if !strings.HasPrefix(text, "[1,") || !strings.HasSuffix(text, `,"import",false]`) {
 			t.Error(h.summary())
 		}
-		if diff := cmp.Diff([]string{"1 kept", "4 logged"}, h.logs); diff != "" {
+		if diff := cmp.Diff([]string{"1 printed", "4 logged"}, h.logs); diff != "" {
 			t.Error(diff)
 		}
 		values[text] = true
@@ -86,14 +86,14 @@ def t():
     stop = threading.Event()
     other = threading.Thread(target=stop.wait)
     other.start()
-    names = [thread is threading.main_thread() for thread in threading.enumerate()]
+    is_main = [thread is threading.main_thread() for thread in threading.enumerate()]
     pid = os.fork()
     if pid == 0:
         os._exit(len(threading.enumerate()) + (other.is_alive() << 1) + (threading.main_thread().is_alive() << 2))
     child = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
     stop.set()
     other.join()
-    return [same_lock, squares, names, child]
+    return [same_lock, squares, is_main, child]
 `})
 	for _, mode := range executorModes {
 		e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = mode, []string{dir}, []string{"m"} })
@@ -150,11 +150,11 @@ func TestForkUnsafeModules(t *testing.T) {
 				"exec('class Channel: pass', g.__dict__)\nc = g.Channel()\n",
 			"its import opens a gRPC channel",
 		},
-		"generator": {"import random, time\nr = random.Random(time.time())\n", "its import creates a random number generator (random.Random)"},
-		"unseeded":  {"import random\nr = random.Random()\n", ""},
-		"seeded":    {"import random, good\nrandom.seed(42)\n", ""}, // each module gets its own fork server
-		"drawn":     {"import random, good\nrandom.random()\n", ""},
-		"held":      {"import random\nrandom.seed(42)\n", ""},
+		"generator":                    {"import random, time\nr = random.Random(time.time())\n", "its import creates a random number generator (random.Random)"},
+		"unseeded":                     {"import random\nr = random.Random()\n", ""},
+		"seeded":                       {"import random, good\nrandom.seed(42)\n", ""}, // each module gets its own fork server
+		"sampled":                      {"import random, good\nrandom.random()\n", ""},
+		"seeded without other imports": {"import random\nrandom.seed(42)\n", ""},
 		"temp names": { // these check the process id themselves, and SystemRandom has no state
 			"import random, tempfile\nr = random.SystemRandom()\nwith tempfile.TemporaryFile(): pass\n", "",
 		},
@@ -171,7 +171,7 @@ func TestForkUnsafeModules(t *testing.T) {
 		"memory": {"import mmap\nm = mmap.mmap(-1, 4096, mmap.MAP_PRIVATE)\n", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "thread" && name != "crash" && name != "drawn" { // one case for each outcome
+			if name != "thread" && name != "crash" && name != "sampled" { // one case for each outcome
 				slow(t)
 			}
 			t.Parallel()
@@ -188,7 +188,7 @@ func TestForkUnsafeModules(t *testing.T) {
 			if _, err := e.pool.Discover(context.Background()); err != nil {
 				t.Fatal(err)
 			}
-			for end := time.Now().Add(20 * time.Second); !e.serversSettled() && time.Now().Before(end); time.Sleep(time.Millisecond) {
+			for deadline := time.Now().Add(20 * time.Second); !e.serversSettled() && time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 			}
 			for _, module := range []string{"bad", "good"} {
 				if h := e.start(Job{Module: module, Target: "t"}).wait(t); h.summary() != "terminated 7" {
@@ -205,9 +205,9 @@ func TestForkUnsafeModules(t *testing.T) {
 
 // After a fork, GNU's OpenMP library waits forever for threads that only existed in the parent. Its
 // thread count is set to the number of CPUs that the task needs.
-func TestOpenMPBeforeAFork(t *testing.T) {
+func TestOpenMPBeforeFork(t *testing.T) {
 	t.Parallel()
-	b, err := base()
+	b, err := loadSharedSetup()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -255,8 +255,8 @@ func TestFilesOpenedAtImport(t *testing.T) {
 	if _, err := e.pool.Discover(context.Background()); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(30 * time.Second); !e.serversSettled(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
+	for deadline := time.Now().Add(30 * time.Second); !e.serversSettled(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
 			t.Fatal("the module is still being imported")
 		}
 	}
@@ -339,8 +339,8 @@ func TestReloadReplacesForkServers(t *testing.T) {
 	if _, a3 := server("a"); a3 != a2 {
 		t.Error("broken code replaced the fork server of the good code")
 	}
-	for end := time.Now().Add(10 * time.Second); len(r.pids()) != 3; time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) {
+	for deadline := time.Now().Add(10 * time.Second); len(r.pids()) != 3; time.Sleep(2 * time.Millisecond) {
+		if time.Now().After(deadline) {
 			t.Fatalf("fork servers %v, want the plain one and one for each module", r.pids())
 		}
 	}
@@ -368,8 +368,8 @@ func TestManyModules(t *testing.T) {
 			}
 		}
 	}
-	for end := time.Now().Add(20 * time.Second); len(e.pids()) != maxForkServers+1; time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) {
+	for deadline := time.Now().Add(20 * time.Second); len(e.pids()) != maxForkServers+1; time.Sleep(2 * time.Millisecond) {
+		if time.Now().After(deadline) {
 			t.Fatalf("%d fork servers, want %d and the plain one", len(e.pids()), maxForkServers)
 		}
 	}
@@ -383,14 +383,14 @@ func TestImportsSeeSameWorkingDirectory(t *testing.T) {
 		prelude  string
 		distinct int
 	}{
-		{"DRAWN = 0", 6},
+		{"RANDOM_AT_IMPORT = 0", 6},
 		{"import random\nrandom.seed(42)\nDRAWN = random.random()", 1},
 		{"import random, time\nrandom.seed(time.time_ns())\nDRAWN = 0", 6},
 		{"import random\nrandom.random()\nDRAWN = 0", 6},
 	}
 	files, modules, seen := map[string]string{}, []string{}, map[string]map[string]bool{}
 	for i, kind := range kinds {
-		module := fmt.Sprint("where", i)
+		module := fmt.Sprint("module", i)
 		modules, seen[module] = append(modules, module), map[string]bool{}
 		files[module+".py"] = kind.prelude + `
 import os, random
@@ -398,7 +398,7 @@ from coflux import task
 HERE = os.getcwd()
 @task()
 def probe():
-    return [HERE, os.getcwd() != HERE, DRAWN, random.random()]
+    return [HERE, os.getcwd() != HERE, RANDOM_AT_IMPORT, random.random()]
 `
 	}
 	dir := source(t, files)
@@ -449,7 +449,7 @@ def probe():
 	}
 	for _, mode := range executorModes {
 		e := newEngine(t, func(c *Config) {
-			c.Executor, c.Path, c.Modules, c.Keep = mode, []string{dir}, []string{"restores_cwd", "changes_cwd", "names"}, 1
+			c.Executor, c.Path, c.Modules, c.MaxIdle = mode, []string{dir}, []string{"restores_cwd", "changes_cwd", "names"}, 1
 		})
 		for module, suffix := range map[string]string{"restores_cwd": " in " + e.pool.cfg.Scratch + "/", "changes_cwd": " more in " + dir + `"`, "names": " in " + cwd + `"`} {
 			file := filepath.Join(dir, module+".py")

@@ -166,7 +166,7 @@ func testKill(t *testing.T, setMode func(*Config)) {
 
 func waitPids(t *testing.T, file string) []int {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
 		b, err := os.ReadFile(file)
 		if err != nil {
 			continue

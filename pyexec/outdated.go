@@ -16,7 +16,7 @@ type importedFile struct {
 }
 
 // readSources lists the files in the snapshot.
-func (f *discoveredModule) readSources() (all []importedFile) {
+func (f *discoveredModule) readSources() (imported []importedFile) {
 	var index struct {
 		Modules map[string][]json.RawMessage `json:"modules"` // see _code/_snapshot.py
 	}
@@ -30,9 +30,9 @@ func (f *discoveredModule) readSources() (all []importedFile) {
 			return nil
 		}
 		s.snapshotName = string(entry[2]) + ".py"
-		all = append(all, s)
+		imported = append(imported, s)
 	}
-	return all
+	return imported
 }
 
 // Outdated returns a source file that has changed since the served code of a module was imported,

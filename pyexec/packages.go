@@ -40,7 +40,7 @@ func newPackages(py *python) *packages {
 }
 
 // changed reports whether the packages have changed since the last call. Installers add and remove
-// directory entries, so it costs one stat per directory unless something has happened.
+// directory entries, so it costs only one stat per directory if nothing has changed.
 func (s *packages) changed() bool {
 	modTimes := make([]int64, len(s.dirs))
 	for i, dir := range s.dirs {
@@ -90,8 +90,8 @@ func (s *packages) installerIsActive() bool {
 	if time.Since(s.changedAt) < installQuietPeriod {
 		return true
 	}
-	// pip keeps the old version under a name with a tilde until the new one is complete. An
-	// interrupted pip leaves it there forever.
+	// pip keeps the old version under a name with a tilde prefix until the new one is installed. If
+	// pip is interrupted, that directory is never removed.
 	for _, dir := range s.dirs {
 		entries, _ := os.ReadDir(dir)
 		for _, entry := range entries {
@@ -153,8 +153,9 @@ func (p *Pool) awaitInstallation(py *python, s *packages, deadline time.Time) {
 	p.reassign()
 }
 
-// ImportErrors returns, by module, why code that was imported earlier fails to import now, for
-// example with upgraded packages. It covers only the modules that have a fork server.
+// ImportErrors returns, by module, the errors of code that was imported successfully earlier but
+// now fails to import, for example after a package upgrade. It covers only the modules that have a
+// fork server.
 func (p *Pool) ImportErrors() map[string]string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

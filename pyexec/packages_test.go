@@ -17,7 +17,7 @@ import os, time
 import mylib
 from coflux import task
 
-def both(gate):
+def read_versions(gate):
     if gate:
         open(gate + ".reached", "w").close()
         while not os.path.exists(gate):
@@ -27,11 +27,11 @@ def both(gate):
 
 @task()
 def versions(gate=""):
-    return both(gate)
+    return read_versions(gate)
 
 @task(reuse_process=True)
 def reused(gate=""):
-    return both(gate)
+    return read_versions(gate)
 `
 
 // libraryWheel writes a wheel of mylib and returns its path.
@@ -91,7 +91,7 @@ func TestUpgradedPackages(t *testing.T) {
 		t.Run(installer, func(t *testing.T) {
 			slow(t)
 			t.Parallel()
-			b, err := base()
+			b, err := loadSharedSetup()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -109,7 +109,7 @@ func TestUpgradedPackages(t *testing.T) {
 			install(1)
 			dir := source(t, map[string]string{"m.py": usesLibrary})
 			e := newEngine(t, func(c *Config) {
-				c.Executor, c.Path, c.Modules, c.Keep = modePreloaded, []string{dir}, []string{"m"}, 4
+				c.Executor, c.Path, c.Modules, c.MaxIdle = modePreloaded, []string{dir}, []string{"m"}, 4
 				c.Environments = map[string]string{"m": venv}
 			})
 			start := func(target, gate string) *testHost {
@@ -125,7 +125,7 @@ func TestUpgradedPackages(t *testing.T) {
 			}
 			checkVersions("[1,1]")
 			gate := filepath.Join(t.TempDir(), "gate")
-			mixing, warm := start("versions", gate), start("reused", gate+"2")
+			partlyImported, fullyImported := start("versions", gate), start("reused", gate+"2")
 			waitUntil(t, "both are running", func() bool {
 				reached, _ := filepath.Glob(gate + "*.reached")
 				return len(reached) == 2
@@ -133,11 +133,11 @@ func TestUpgradedPackages(t *testing.T) {
 			install(2)
 			checkVersions("[2,2]")
 			mustRun(t, "touch", gate, gate+"2")
-			if failure := mixing.wait(t).res.Error; failure == nil || !strings.Contains(failure.Message, "mylib was upgraded or removed") {
-				t.Errorf("an execution that imports more after the upgrade: %s", mixing.summary())
+			if failure := partlyImported.wait(t).res.Error; failure == nil || !strings.Contains(failure.Message, "mylib was upgraded or removed") {
+				t.Errorf("an execution that imports more after the upgrade: %s", partlyImported.summary())
 			}
-			if string(warm.wait(t).value) != "[1,1]" {
-				t.Errorf("an execution that had imported everything: %s", warm.summary())
+			if string(fullyImported.wait(t).value) != "[1,1]" {
+				t.Errorf("an execution that had imported everything: %s", fullyImported.summary())
 			}
 			checkVersions("[2,2]") // not in the process that has just become idle
 
@@ -182,7 +182,7 @@ func TestUnforkableModuleInPackage(t *testing.T) {
 // itself.
 func TestGeneratorsCreatedAtImport(t *testing.T) {
 	t.Parallel()
-	b, err := base()
+	b, err := loadSharedSetup()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -228,7 +228,7 @@ func TestGeneratorsCreatedAtImport(t *testing.T) {
 	}
 }
 
-func TestImportErrorsAfterABrokenUpgrade(t *testing.T) {
+func TestImportErrorsAfterBrokenUpgrade(t *testing.T) {
 	t.Parallel()
 	broken := filepath.Join(t.TempDir(), "broken")
 	dir := source(t, map[string]string{"m.py": fmt.Sprintf(`

@@ -32,11 +32,11 @@ func (p *pipes) closeAll() {
 	}
 }
 
-func makePipes(foreign bool) (*pipes, error) {
+func makePipes(thirdParty bool) (*pipes, error) {
 	p := &pipes{}
 	type pair struct{ r, w **os.File }
 	pairs := []pair{{&p.cmdR, &p.cmdW}, {&p.protoR, &p.protoW}, {&p.errR, &p.errW}}
-	if !foreign {
+	if !thirdParty {
 		pairs = append(pairs, pair{&p.outR, &p.outW})
 	}
 	for _, x := range pairs {
@@ -57,10 +57,10 @@ func makePipes(foreign bool) (*pipes, error) {
 	return p, nil
 }
 
-// childFiles returns the child's descriptors 0, 1, 2, and so on. A foreign adapter uses stdin and
-// stdout for the protocol; the SDK uses 3 and 4.
-func (p *pipes) childFiles(foreign bool, null *os.File) []*os.File {
-	if foreign {
+// childFiles returns the child's descriptors 0, 1, 2, and so on. A third-party adapter uses stdin
+// and stdout for the protocol; the SDK uses 3 and 4.
+func (p *pipes) childFiles(thirdParty bool, null *os.File) []*os.File {
+	if thirdParty {
 		return []*os.File{p.cmdR, p.protoW, p.errW}
 	}
 	return []*os.File{null, p.outW, p.errW, p.cmdR, p.protoW}

@@ -45,7 +45,7 @@ type Pool struct {
 	aliveUntil   atomic.Int64   // see AliveUntil
 	hashSeed     atomic.Uint32  // see SetHashSeed; written with mu held
 
-	wg    sync.WaitGroup // executors and starts
+	wg    sync.WaitGroup // tracks executors, including those that are starting
 	area  area
 	dirs  workDirs
 	temp  *TempDir // set by Start; temps creates directories in it
@@ -58,7 +58,7 @@ type Pool struct {
 	starting     int
 	plainServers []*forkServer          // one for each interpreter
 	forkServers  map[string]*forkServer // by snapshot
-	recent       []*forkServer          // those fork servers, or their parts, most recently used first
+	recent       []*forkServer          // forkServers, or their parts, most recently used first
 	reusable     []*executor            // idle after a call, most recently used last
 	warmGroups   map[reuseKey]*warmGroup
 	waiting      []*execution          // waiting for an executor, oldest first
@@ -69,7 +69,7 @@ type Pool struct {
 	paused       bool // after a failed warm start, until resume fires
 	resume       *time.Timer
 	warmDeferred bool // see DeferWarm
-	peers        []supervisor.Statement
+	peers        []supervisor.DeathReport
 
 	refreshPending atomic.Bool        // Refresh is waiting, so serve modules as soon as they are imported
 	refreshes      chan chan struct{} // for Watch; each is closed when a later discovery has ended
@@ -78,7 +78,7 @@ type Pool struct {
 
 	// Overridden in tests.
 	newWatcher     func() (*fsnotify.Watcher, error) // fsnotify.NewWatcher
-	scanEvery      time.Duration                     // see scanEvery
+	scanInterval   time.Duration                     // see scanInterval
 	slowImport     time.Duration                     // see slowImport
 	preloadTimeout time.Duration                     // how long a fork server may take to import a module
 	openGroups     func() confine.Groups             // confine.OpenGroups
@@ -115,7 +115,7 @@ func New(cfg Config) (*Pool, error) {
 			py:           pythons[0],
 			environments: environments,
 			code:         newCodeStore(filepath.Join(scratchArea.dir, "code")),
-			offers:       map[string]Module{},
+			moduleStates: map[string]Module{},
 		},
 		cfg:            cfg,
 		log:            cfg.Logger,
@@ -130,7 +130,7 @@ func New(cfg Config) (*Pool, error) {
 		warned:         map[string]bool{},
 		refreshes:      make(chan chan struct{}),
 		newWatcher:     fsnotify.NewWatcher,
-		scanEvery:      scanEvery,
+		scanInterval:   scanInterval,
 		slowImport:     slowImport,
 		preloadTimeout: cfg.DiscoverTimeout,
 		openGroups:     confine.OpenGroups,
@@ -159,7 +159,7 @@ func (p *Pool) Start(ctx context.Context) error {
 	}
 	temp, err := NewTempDir("run")
 	if err == nil {
-		err = p.area.open(temp.Path)
+		err = p.area.allowCreate(temp.Path)
 	}
 	if err != nil {
 		null.Close()
@@ -172,7 +172,7 @@ func (p *Pool) Start(ctx context.Context) error {
 		temp.Remove()
 		return err
 	}
-	if err := supervisor.CanFindStrays(); err != nil {
+	if err := supervisor.CheckMarkSupport(); err != nil {
 		p.log.Warn("subprocesses that leave their execution's process group may outlive it: cannot set the file lock limit that identifies them", "reason", err)
 	}
 	p.null, p.temp, p.temps.root = null, temp, temp.Path
@@ -196,7 +196,7 @@ func (p *Pool) DeferWarm() (release func()) {
 }
 
 func (p *Pool) startSupervisor() (*supervisor.Client, error) {
-	return supervisor.Start(supervisor.Settings{Boot: p.cfg.Boot, Scratch: p.cfg.Scratch, Limits: p.cfg.Limits, User: p.cfg.User, Groups: p.groups, Grace: p.cfg.KillGrace})
+	return supervisor.Start(supervisor.Settings{Boot: p.cfg.BootID, Scratch: p.cfg.Scratch, Limits: p.cfg.Limits, User: p.cfg.User, Groups: p.groups, Grace: p.cfg.KillGrace})
 }
 
 // clean removes the files that executors from an earlier boot left in the scratch directory.
@@ -250,7 +250,7 @@ func (p *Pool) Stop(ctx context.Context) error {
 	if prevState == stateStopped || prevState == stateNew {
 		return nil
 	}
-	p.loseAll()
+	p.markAllLost()
 	sup.Quit()
 	p.killSupervisorWhenDown(sup)
 	done := make(chan struct{})
@@ -280,7 +280,7 @@ func (p *Pool) killSupervisorWhenDown(sup *supervisor.Client) {
 
 // SetPeers replaces the ordered list of peers to which the supervisor may report that a dead node's
 // executions have ended.
-func (p *Pool) SetPeers(peers []supervisor.Statement) {
+func (p *Pool) SetPeers(peers []supervisor.DeathReport) {
 	p.mu.Lock()
 	p.peers = slices.Clone(peers)
 	p.mu.Unlock()
@@ -316,9 +316,9 @@ func (p *Pool) warnOnce(method string, err error) {
 func (p *Pool) firstTime(name string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	known := p.warned[name]
+	seen := p.warned[name]
 	p.warned[name] = true
-	return !known
+	return !seen
 }
 
 func (p *Pool) generation() int {

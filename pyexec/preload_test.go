@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// taskKinds defines tasks and workflows of each kind. The imports of their processes are written to
-// the file REPORT.
+// taskKinds defines tasks and workflows of each kind. The names of the modules that their processes
+// import are written to the file REPORT.
 const taskKinds = `
 import os, sys
 from coflux import Checkpoint, Streams, task, workflow
@@ -96,7 +96,7 @@ func TestForkedProcessesImportNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	report := filepath.Join(dir, "report.txt")
-	b, err := base()
+	b, err := loadSharedSetup()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,8 +142,8 @@ func TestForkedProcessesImportNothing(t *testing.T) {
 func TestUserModuleShadowsStandardLibrary(t *testing.T) {
 	t.Parallel()
 	dir := source(t, map[string]string{
-		"resource.py": "mine = 1\n",
-		"m.py":        "import resource\nfrom coflux import task\n\n@task()\ndef t(a: int):\n    return resource.mine + a\n",
+		"resource.py": "user_value = 1\n",
+		"m.py":        "import resource\nfrom coflux import task\n\n@task()\ndef t(a: int):\n    return resource.user_value + a\n",
 	})
 	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = modePreloaded, []string{dir}, []string{"m"} })
 	if h := e.start(Job{Module: "m", Target: "t", FromClient: true, Arguments: values(t, 4)}).wait(t); string(h.value) != "5" {

@@ -16,13 +16,13 @@ import (
 
 // python describes how executors are started.
 type python struct {
-	argv    []string // followed by execute or discover
-	env     []string
-	dir     string // working directory; empty for the node's
-	fork    bool
-	foreign bool // uses stdin and stdout; our SDK uses descriptors 3 and 4
-	path    []string
-	probe   interpreter.Probe // empty for an adapter
+	argv       []string // followed by execute or discover
+	env        []string
+	dir        string // working directory; empty for the node's
+	fork       bool
+	thirdParty bool // a third-party adapter, which uses stdin and stdout; our SDK uses descriptors 3 and 4
+	path       []string
+	probe      interpreter.Probe // empty for an adapter
 }
 
 // launcher starts the SDK with a search path that does not depend on the current directory, and
@@ -39,10 +39,10 @@ func activationEnv(p interpreter.Probe, path string) []string {
 	if path == "" {
 		path = "/usr/local/bin:/usr/bin:/bin" // the default search path
 	}
-	bin, all := filepath.Dir(p.Executable), filepath.SplitList(path)
+	bin, dirs := filepath.Dir(p.Executable), filepath.SplitList(path)
 	isEnv := p.Venv != "" || p.Conda
-	if isEnv && all[0] == bin || !isEnv && slices.Contains(all, bin) {
-		path = strings.Join(all, ":")
+	if isEnv && dirs[0] == bin || !isEnv && slices.Contains(dirs, bin) {
+		path = strings.Join(dirs, ":")
 	} else {
 		path = bin + ":" + path
 	}
@@ -71,7 +71,7 @@ func findPython(cfg Config, scratchArea area) (*python, error) {
 		}
 		cfg.Logger.Info("using the specified adapter", "command", strings.Join(cfg.Adapter, " "))
 		argv := append([]string{exe}, cfg.Adapter[1:]...)
-		return &python{argv: argv, env: append(environment(cfg.Boot, path, ""), cfg.User.Environment()...), foreign: true, path: path}, nil
+		return &python{argv: argv, env: append(environment(cfg.BootID, path, ""), cfg.User.Environment()...), thirdParty: true, path: path}, nil
 	}
 	probe, explanation, err := interpreter.Choose(cfg.User.Command, cfg.Python, path)
 	if err != nil {
@@ -88,9 +88,9 @@ func findPython(cfg Config, scratchArea area) (*python, error) {
 	if probe.Coflux != "" && probe.ProtocolVersion == "" {
 		packageInfo += "; " + probe.Coflux + " is installed, but is not this program's package"
 	}
-	reason, _, _ := strings.Cut(explanation, "; passed over")
+	reason, _, _ := strings.Cut(explanation, "; skipped")
 	py := &python{argv: []string{probe.Executable, "-c", launcher}, path: path, probe: probe}
-	py.env = append(environment(cfg.Boot, path, sdkDir), activationEnv(probe, os.Getenv("PATH"))...)
+	py.env = append(environment(cfg.BootID, path, sdkDir), activationEnv(probe, os.Getenv("PATH"))...)
 	py.env = append(append(py.env, "COFLUX_PROTOCOL_FD=3,4", "COFLUX_NODE="+cfg.Node, "COFLUX_PYTHON_REASON="+reason), cfg.User.Environment()...)
 	cfg.Logger.Info("using python", "path", probe.Executable, "version", probe.Release(), "because", explanation, "package", packageInfo)
 	return py, nil
@@ -118,15 +118,15 @@ func SearchPath(path []string) ([]string, error) {
 // environment returns the base environment of Python processes. The search path starts with the
 // embedded package, so that nothing of the same name shadows it.
 func environment(boot string, path []string, sdkDir string) []string {
-	var all []string
+	var dirs []string
 	if sdkDir != "" {
-		all = append(all, sdkDir)
+		dirs = append(dirs, sdkDir)
 	}
-	all = append(all, path...)
+	dirs = append(dirs, path...)
 	if inherited := os.Getenv("PYTHONPATH"); inherited != "" {
-		all = append(all, inherited)
+		dirs = append(dirs, inherited)
 	}
-	env := []string{"PYTHONPATH=" + strings.Join(all, string(os.PathListSeparator))}
+	env := []string{"PYTHONPATH=" + strings.Join(dirs, string(os.PathListSeparator))}
 	if boot != "" {
 		env = append(env, supervisor.BootEnv+"="+boot)
 	}
@@ -141,7 +141,7 @@ func (py *python) setExecutor(mode string) error {
 	case mode == "spawn":
 	case mode != "" && mode != "fork":
 		return fmt.Errorf("invalid --executor %s: use fork or spawn", mode)
-	case !py.foreign:
+	case !py.thirdParty:
 		py.fork = true
 	case mode == "fork":
 		return errors.New("--executor fork cannot be used with an adapter: use spawn")

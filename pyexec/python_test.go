@@ -15,7 +15,7 @@ import (
 // TestPackage runs the Python package's own tests. COFLUX_TEST_PYTHON selects the interpreter.
 func TestPackage(t *testing.T) {
 	t.Parallel()
-	b, err := base()
+	b, err := loadSharedSetup()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestWrongPython(t *testing.T) {
 // another project, and an installed copy of this one may be from another release.
 func TestInstalledPackage(t *testing.T) {
 	t.Parallel()
-	b, err := base()
+	b, err := loadSharedSetup()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestInstalledPackage(t *testing.T) {
 		write(t, filepath.Join(site, "coflux", "_version.py"), c.version)
 		var log bytes.Buffer
 		py, err := findPython(Config{Python: b.python, Path: []string{site}, Scratch: dir, Logger: hclog.New(&hclog.LoggerOptions{Output: &log})}, area{})
-		if err != nil || py.foreign || strings.Contains(log.String(), "is installed") != c.warned {
+		if err != nil || py.thirdParty || strings.Contains(log.String(), "is installed") != c.warned {
 			t.Errorf("%s: %+v %v %s", c.name, py, err, &log)
 			continue
 		}
@@ -76,7 +76,7 @@ func TestInstalledPackage(t *testing.T) {
 // A power failure may leave files empty, truncated or missing. The next start replaces them.
 func TestDamagedPackage(t *testing.T) {
 	t.Parallel()
-	b, err := base()
+	b, err := loadSharedSetup()
 	if err != nil {
 		t.Fatal(err)
 	}

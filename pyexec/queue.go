@@ -13,7 +13,7 @@ import (
 
 // Run starts a job and returns immediately. All further events go to the host.
 func (p *Pool) Run(job Job, host Caller) error {
-	x := &execution{job: job, host: host, pool: p, lines: map[int]*openLine{}, files: map[string]bool{}}
+	x := &execution{job: job, host: host, pool: p, lines: map[int]*partialLine{}, files: map[string]bool{}}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch p.state {
@@ -30,10 +30,10 @@ func (p *Pool) Run(job Job, host Caller) error {
 	if err != nil {
 		return err
 	}
-	x.codebase, x.snapshot = cb, cb.code.use(job.Module)
-	p.checkPackages(p.serverOf(x).py)
-	x.server = p.serverOf(x)
-	if fs := p.moduleServerOf(x); fs != nil && fs.unforkableReason != "" {
+	x.codebase, x.snapshot = cb, cb.code.acquire(job.Module)
+	p.checkPackages(p.selectServer(x).py)
+	x.server = p.selectServer(x)
+	if fs := p.moduleServer(x); fs != nil && fs.unforkableReason != "" {
 		x.warning = fmt.Sprintf("each step imports module %s separately, because %s", fs.name, fs.unforkableReason)
 	}
 	target := cb.code.find(job.Module, job.Target)
@@ -41,11 +41,11 @@ func (p *Pool) Run(job Job, host Caller) error {
 		target = &Target{Reuse: pollsPerProcess}
 	}
 	if x.limits = p.cfg.Limits; target.Limits != nil {
-		x.limits = x.limits.And(*target.Limits)
+		x.limits = x.limits.Min(*target.Limits)
 	}
 	x.kind, x.cpus = p.reuseKeyOf(x, target), target.Needs["cpu"]
-	if x.kind.calls > 0 && target.Reuse > 1 && !job.Poll && target.Type != "workflow" { // workflows mostly wait
-		x.group = p.warmGroupOf(x.kind)
+	if x.kind.maxCalls > 0 && target.Reuse > 1 && !job.Poll && target.Type != "workflow" { // workflows mostly wait
+		x.group = p.getWarmGroup(x.kind)
 	}
 	p.executions[job.ExecutionID] = x
 	p.waiting = append(p.waiting, x)
@@ -92,7 +92,7 @@ func (p *Pool) requeue(x *execution) {
 	delete(p.running, x)
 	ok := p.state == stateRunning && !x.killed.Load()
 	if ok {
-		x.server = p.serverOf(x)
+		x.server = p.selectServer(x)
 		p.waiting = append([]*execution{x}, p.waiting...)
 		p.match()
 		p.refill()
@@ -151,7 +151,7 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, serv
 	if err != nil {
 		p.wg.Done()
 	} else {
-		err = <-e.readied
+		err = <-e.readyCh
 	}
 	p.mu.Lock()
 	p.starting--
@@ -169,10 +169,10 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, serv
 		e.kill()
 	case errors.Is(err, supervisor.ErrNotForked):
 		p.handleForkFailure(sup, fs, serverID)
-	case errors.Is(err, supervisor.ErrGone):
+	case errors.Is(err, supervisor.ErrExited):
 		lost = p.fenceLocked(sup)
 	default:
-		if failed = p.failOne(fs); failed == nil {
+		if failed = p.dequeueForFailure(fs); failed == nil {
 			p.pause(err)
 		}
 	}
@@ -180,7 +180,7 @@ func (p *Pool) startOne(sup *supervisor.Client, seq uint64, fs *forkServer, serv
 	p.mu.Unlock()
 	endLost(lost)
 	if failed != nil {
-		failed.end(Result{Error: internal(fmt.Sprintf("failed to spawn executor: %v", err))})
+		failed.end(Result{Error: internalError(fmt.Sprintf("failed to spawn executor: %v", err))})
 	}
 }
 
@@ -194,9 +194,9 @@ func (p *Pool) handleForkFailure(sup *supervisor.Client, fs *forkServer, serverI
 	p.reassign()
 }
 
-// failOne dequeues the execution that has waited longest for an executor of this fork server,
-// unless enough executors are starting for all of them. p.mu must be held.
-func (p *Pool) failOne(fs *forkServer) *execution {
+// dequeueForFailure dequeues the execution that has waited longest for an executor of this fork
+// server, unless enough executors are starting for all waiting executions. p.mu must be held.
+func (p *Pool) dequeueForFailure(fs *forkServer) *execution {
 	n, first := 0, -1
 	for i, x := range p.waiting {
 		if x.server == fs {
@@ -246,14 +246,14 @@ func (p *Pool) forget(x *execution) {
 	p.mu.Lock()
 	delete(p.running, x)
 	delete(p.executions, x.job.ExecutionID)
-	old := x.codebase.code.release(x.snapshot)
+	removable := x.codebase.code.release(x.snapshot)
 	if x.group != nil && len(p.waiting) > 0 && p.state == stateRunning { // its process may have exited
 		p.match()
 		p.refill()
 	}
 	p.mu.Unlock()
-	if old != "" {
-		confine.RemoveTree(old)
+	if removable != "" {
+		confine.RemoveTree(removable)
 	}
 }
 
@@ -264,7 +264,7 @@ func (p *Pool) onExit(e *executor, s supervisor.ExitStatus) {
 	p.reusable = slices.DeleteFunc(p.reusable, func(o *executor) bool { return o == e })
 	n := len(e.server.idle)
 	e.server.idle = slices.DeleteFunc(e.server.idle, func(o *executor) bool { return o == e })
-	if len(e.server.idle) < n && !s.Gone {
+	if len(e.server.idle) < n && !s.Fenced {
 		p.pause(fmt.Errorf("an idle executor exited (%s)", s))
 	}
 	p.refill()

@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// Supported protocol versions. The newer one only adds to the first, except where the code checks
-// usesNextProtocol.
+// Supported protocol versions. The newer version is a superset of the older one, except where the
+// code checks usesNextProtocol.
 const (
 	apiVersion  = "0.11"
 	nextVersion = "0.12"
@@ -43,8 +43,8 @@ func checkReady(m message) (next bool, err error) {
 }
 
 func startError(s supervisor.ExitStatus, tail string) error {
-	if s.Gone {
-		return supervisor.ErrGone
+	if s.Fenced {
+		return supervisor.ErrExited
 	}
 	if strings.Contains(tail, "No module named coflux") {
 		return errors.New("the coflux package is not installed in this Python environment")

@@ -214,7 +214,7 @@ func (r *replies) finish() {
 	}
 }
 
-// close closes the executor's input and drops what is still queued.
+// close closes the executor's input and drops any queued lines.
 func (r *replies) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -2,7 +2,7 @@ package pyexec
 
 import "time"
 
-// Result is how an execution ended: with a value (nil means null), an error, or the timeout of its
+// Result is the outcome of an execution: a value (nil means null), an error, or a timeout of its
 // Job.
 type Result struct {
 	Value   *Value
@@ -26,12 +26,12 @@ type Error struct {
 	Message   string  `json:"message"`
 	Frames    []Frame `json:"frames"`
 	Retryable *bool   `json:"retryable,omitempty"`
-	Vanished  bool    `json:"-"` // the process exited before the target returned or raised
+	Crashed   bool    `json:"-"` // the process exited before the target returned or raised
 
-	// Exact holds the exception's arguments and attributes, pickled and base64-encoded. Where
+	// Pickled holds the exception's arguments and attributes, pickled and base64-encoded. Location
 	// identifies the step that raised it.
-	Exact string `json:"exact,omitempty"`
-	Where string `json:"where,omitempty"`
+	Pickled  string `json:"exact,omitempty"`
+	Location string `json:"where,omitempty"`
 }
 
 // TypeInternal is the type of failures that user code did not raise.
@@ -62,7 +62,7 @@ const (
 	StatusDismissed = "dismissed"
 	StatusTimeout   = "timeout"
 	StatusAbandoned = "abandoned"
-	StatusCrashed   = "crashed" // newer protocol version only, for Vanished errors
+	StatusCrashed   = "crashed" // newer protocol version only; see Error.Crashed
 )
 
-func internal(text string) *Error { return &Error{Type: TypeInternal, Message: text} }
+func internalError(text string) *Error { return &Error{Type: TypeInternal, Message: text} }

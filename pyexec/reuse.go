@@ -18,11 +18,11 @@ const (
 	maxProcessAge = time.Hour
 )
 
-// reuseKey determines which executions may run one after another in a process
-// (@task(reuse_process=True)): those with the same target, code and environment variables.
+// reuseKey determines which executions may run sequentially in one process
+// (@task(reuse_process=True)): they must have the same target, code and environment variables.
 type reuseKey struct {
-	calls          int    // max calls per process; 0 if the process is not reused
-	batches        bool   // shared only by batches, which make several calls anyway
+	maxCalls       int    // max calls per process; 0 if the process is not reused
+	batchesOnly    bool   // shared only by batches, which make several calls anyway
 	run            string // the run that the batches belong to; module state from another run may be stale
 	codebase       *codebase
 	snapshot       string
@@ -34,13 +34,13 @@ type reuseKey struct {
 // processHistory records what a process has been used for. The executor's mu guards it, except for
 // kind, which is set on the first call.
 type processHistory struct {
-	kind      reuseKey
-	calls     int
-	since     time.Time
-	leased    bool
-	extra     time.Duration // lease extension, as known to the supervisor
-	stopped   bool          // accepts no more calls
-	hasCgroup bool          // runs in its own cgroup
+	kind           reuseKey
+	calls          int
+	firstCallAt    time.Time
+	leased         bool
+	leaseExtension time.Duration // last value sent to the supervisor
+	stopped        bool          // accepts no more calls
+	hasCgroup      bool          // runs in its own cgroup
 	// total is the known resource usage since the process started, and baseline is its value when
 	// the process received its latest execution.
 	total, baseline supervisor.Usage
@@ -65,10 +65,10 @@ func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
 	if batches {
 		calls = batchesPerProcess
 	}
-	if calls < 2 || x.limits.CPU > 0 || x.codebase.pythonOf(x.job.Module).foreign || p.cfg.Keep == 0 {
+	if calls < 2 || x.limits.CPU > 0 || x.codebase.pythonOf(x.job.Module).thirdParty || p.cfg.MaxIdle == 0 {
 		return reuseKey{needsResources: needsResources}
 	}
-	r := reuseKey{calls: calls, batches: batches, codebase: x.codebase, snapshot: x.snapshot, module: x.job.Module, target: x.job.Target, needsResources: needsResources}
+	r := reuseKey{maxCalls: calls, batchesOnly: batches, codebase: x.codebase, snapshot: x.snapshot, module: x.job.Module, target: x.job.Target, needsResources: needsResources}
 	if batches {
 		r.run = x.job.Run
 	}
@@ -85,7 +85,7 @@ func (p *Pool) reuseKeyOf(x *execution, t *Target) reuseKey {
 // or nil. p.mu must be held.
 func (p *Pool) takeReusable(x *execution) *executor {
 	for i, e := range slices.Backward(p.reusable) {
-		if x.kind.calls > 0 && e.history.kind == x.kind {
+		if x.kind.maxCalls > 0 && e.history.kind == x.kind {
 			p.reusable = slices.Delete(p.reusable, i, i+1)
 			return e
 		}
@@ -128,7 +128,7 @@ func (e *executor) take(x *execution) bool {
 		e.timer.Stop()
 	}
 	if e.history.calls++; e.history.calls == 1 {
-		e.history.kind, e.history.since = x.kind, time.Now()
+		e.history.kind, e.history.firstCallAt = x.kind, time.Now()
 	}
 	e.history.baseline = e.history.total
 	x.exec, x.startedAt, e.execution, e.tail = e, time.Now(), x, nil
@@ -159,24 +159,24 @@ func (e *executor) stop(x *execution, terminate func()) bool {
 func (e *executor) lease(x *execution, extra time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.execution != x || e.history.leased && e.history.extra == extra {
+	if e.execution != x || e.history.leased && e.history.leaseExtension == extra {
 		return
 	}
-	e.history.leased, e.history.extra = true, extra
+	e.history.leased, e.history.leaseExtension = true, extra
 	e.proc.Lease(extra) // the supervisor gets this message before the process gets a later job
 }
 
 // reuse finishes an execution whose result was delivered and keeps its process for the next one. It
 // returns false if the process must exit with the execution.
 func (e *executor) reuse(x *execution, report leftovers) bool {
-	if !report.Reusable || x.kind.calls == 0 || report.StartedSubprocesses && e.proc.KillStrays() != nil || !e.release(x) {
+	if !report.Reusable || x.kind.maxCalls == 0 || report.StartedSubprocesses && e.proc.KillStrays() != nil || !e.release(x) {
 		return false
 	}
 	e.removeShared()
 	x.mu.Lock()
 	x.killed.Store(true) // only the final host call may follow
 	x.mu.Unlock()
-	e.pool.keep(e, x)
+	e.pool.putIdle(e, x)
 	x.host.Terminated()
 	return true
 }
@@ -196,7 +196,7 @@ func (e *executor) release(x *execution) bool {
 	}
 	e.mu.Lock()
 	ok := !e.dead && !e.history.stopped && done && !x.timedOut.Load() && !x.killed.Load() &&
-		e.history.calls < x.kind.calls && time.Since(e.history.since) < maxProcessAge
+		e.history.calls < x.kind.maxCalls && time.Since(e.history.firstCallAt) < maxProcessAge
 	old := fresh
 	if ok {
 		e.execution = nil
@@ -211,11 +211,11 @@ func (e *executor) release(x *execution) bool {
 	return ok
 }
 
-// keep adds a process to the idle list, or stops it if its code was replaced. If there are too many
-// idle processes, the least recently used are stopped.
-func (p *Pool) keep(e *executor, x *execution) {
+// putIdle adds a process to the idle list, or stops it if its code was replaced. If there are too
+// many idle processes, the least recently used are stopped.
+func (p *Pool) putIdle(e *executor, x *execution) {
 	timeout := p.idleTimeout
-	if x.kind.batches {
+	if x.kind.batchesOnly {
 		timeout = min(timeout, mapIdleTimeout)
 	}
 	e.killAfter(timeout, func() {
@@ -238,7 +238,7 @@ func (p *Pool) keep(e *executor, x *execution) {
 	if p.state != stateRunning || e.hasExited() || !p.isCurrent(e.history.kind) {
 		p.dropReusable(func(o *executor) bool { return o == e })
 	}
-	for len(p.reusable) > p.cfg.Keep {
+	for len(p.reusable) > p.cfg.MaxIdle {
 		oldest := p.reusable[0]
 		p.dropReusable(func(o *executor) bool { return o == oldest })
 	}

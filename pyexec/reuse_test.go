@@ -31,7 +31,7 @@ type processState struct {
 }
 
 func newReuseEngine(t *testing.T, setMode func(*Config)) *engine {
-	return newEngine(t, func(c *Config) { c.Modules, c.Keep = []string{"again"}, 4; setMode(c) })
+	return newEngine(t, func(c *Config) { c.Modules, c.MaxIdle = []string{"again"}, 4; setMode(c) })
 }
 
 func (e *engine) act(job Job, args ...any) (processState, *testHost) {
@@ -73,8 +73,8 @@ func reusedProcesses(t *testing.T, setMode func(*Config)) {
 		"call":    {reused: true},
 		"leave":   {},
 		"fail":    {},
-		"thread":  {reason: "this one left threads running (idler)"},
-		"process": {reason: "this one left processes running"},
+		"thread":  {reason: "this call left threads running (idler)"},
+		"process": {reason: "this call left processes running"},
 	} {
 		t.Run(action, func(t *testing.T) {
 			t.Parallel()
@@ -121,43 +121,43 @@ func TestReusedProcessesLeaveNoOrphans(t *testing.T) {
 func TestLateMessagesForReusedProcesses(t *testing.T) {
 	t.Parallel()
 	e := newReuseEngine(t, func(c *Config) { c.Executor = modePreloaded })
-	x := e.start(Job{Module: "again", Target: "act", Arguments: values(t, "wait", []any{0.3})})
-	for x.pid(e.pool) == 0 {
+	first := e.start(Job{Module: "again", Target: "act", Arguments: values(t, "wait", []any{0.3})})
+	for first.pid(e.pool) == 0 {
 		time.Sleep(time.Millisecond)
 	}
 	e.pool.mu.Lock()
-	late := e.pool.executions[x.id]
+	late := e.pool.executions[first.id]
 	e.pool.mu.Unlock()
-	e.pool.Extend(x.id, time.Hour)
-	x.wait(t)
-	y := e.start(Job{Module: "again", Target: "act", Arguments: values(t, "wait", []any{600})})
-	for y.pid(e.pool) == 0 || late.exec.isRunning(late) {
+	e.pool.Extend(first.id, time.Hour)
+	first.wait(t)
+	second := e.start(Job{Module: "again", Target: "act", Arguments: values(t, "wait", []any{600})})
+	for second.pid(e.pool) == 0 || late.exec.isRunning(late) {
 		select {
-		case <-y.ended:
-			t.Fatalf("the execution ended early: %+v; previous execution: %+v", y.res.Error, x.res)
+		case <-second.ended:
+			t.Fatalf("the execution ended early: %+v; previous execution: %+v", second.res.Error, first.res)
 		case <-time.After(time.Millisecond):
 		}
 	}
-	for logged := 0; logged == 0; time.Sleep(time.Millisecond) { // a job that the process has not read yet would survive its exit
-		y.mu.Lock()
-		logged = len(y.logs)
-		y.mu.Unlock()
+	for logged := 0; logged == 0; time.Sleep(time.Millisecond) { // a job that the process has not read yet would survive the process's exit
+		second.mu.Lock()
+		logged = len(second.logs)
+		second.mu.Unlock()
 	}
 	late.kill(false)
 	late.kill(true)
 	late.expire()
 	late.exec.lease(late, time.Hour)
-	if y.pid(e.pool) != late.exec.proc.PID() {
+	if second.pid(e.pool) != late.exec.proc.PID() {
 		t.Fatal("the executions ran in different processes")
 	}
 	select {
-	case <-y.ended:
-		t.Fatalf("the other execution was killed: %s", y.summary())
+	case <-second.ended:
+		t.Fatalf("the other execution was killed: %s", second.summary())
 	case <-time.After(200 * time.Millisecond):
 	}
 	e.pool.AliveUntil(supervisor.Boottime() + int64(50*time.Millisecond))
-	if y.wait(t).summary() != "lost" {
-		t.Errorf("the execution inherited the previous execution's lease: %s", y.summary())
+	if second.wait(t).summary() != "lost" {
+		t.Errorf("the execution inherited the previous execution's lease: %s", second.summary())
 	}
 }
 
@@ -206,10 +206,10 @@ func TestProcessSharingRules(t *testing.T) {
 	secret := func(value string) Job { return Job{Secrets: map[string]string{"SECRET": value}} }
 	first, _ := e.act(secret("a"))
 	other, _ := e.act(secret("b"))
-	none, _ := e.act(Job{})
-	again, _ := e.act(secret("a"))
-	if first.PID == other.PID || none.PID == first.PID || none.PID == other.PID || none.Secret != nil || again.PID != first.PID || *again.Secret != "a" {
-		t.Errorf("%+v %+v %+v %+v", first, other, none, again)
+	noSecret, _ := e.act(Job{})
+	repeated, _ := e.act(secret("a"))
+	if first.PID == other.PID || noSecret.PID == first.PID || noSecret.PID == other.PID || noSecret.Secret != nil || repeated.PID != first.PID || *repeated.Secret != "a" {
+		t.Errorf("%+v %+v %+v %+v", first, other, noSecret, repeated)
 	}
 	pid := func(target string) string {
 		return string(e.start(Job{Module: "again", Target: target}).wait(t).value)
@@ -225,22 +225,23 @@ func TestProcessSharingRules(t *testing.T) {
 	}
 }
 
-// Idle processes exit when there are too many, after a while, and when their code was replaced.
+// Idle processes exit when there are too many, after the idle timeout, and when their code is
+// replaced.
 func TestIdleProcessesExit(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	write := func(text string) {
-		if err := os.WriteFile(filepath.Join(dir, "kept.py"), []byte("import os\nfrom coflux import task\n"+text), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, "reusable.py"), []byte("import os\nfrom coflux import task\n"+text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	define := "@task(reuse_process=True)\ndef pid():\n    return os.getpid()\n"
-	write(define)
+	definition := "@task(reuse_process=True)\ndef pid():\n    return os.getpid()\n"
+	write(definition)
 	e := newEngine(t, func(c *Config) {
-		c.Path, c.Modules, c.Keep, c.Executor = []string{dir}, []string{"kept"}, 2, modePreloaded
+		c.Path, c.Modules, c.MaxIdle, c.Executor = []string{dir}, []string{"reusable"}, 2, modePreloaded
 	}, func(p *Pool) { p.idleTimeout = time.Second })
 	call := func(secret string) int {
-		n, _ := strconv.Atoi(string(e.start(Job{Module: "kept", Target: "pid", Secrets: map[string]string{"S": secret}}).wait(t).value))
+		n, _ := strconv.Atoi(string(e.start(Job{Module: "reusable", Target: "pid", Secrets: map[string]string{"S": secret}}).wait(t).value))
 		return n
 	}
 	waitExited := func(pid int) {
@@ -257,7 +258,7 @@ func TestIdleProcessesExit(t *testing.T) {
 	waitExited(a)
 	waitExited(call("d"))
 	old := call("e")
-	write(define + "# changed\n")
+	write(definition + "# changed\n")
 	if e.discovered(); call("e") == old {
 		t.Error("new code runs in an old process")
 	}
@@ -271,16 +272,16 @@ func TestBatchesShareAnImport(t *testing.T) {
 	t.Parallel()
 	const thread = "import threading\nthreading.Thread(target=threading.Event().wait, daemon=True).start()\n"
 	const pid = "import os\nfrom coflux import task\n\n@task()\ndef pid():\n    return os.getpid()\n"
-	dir := source(t, map[string]string{"unfit.py": thread + pid, "fit.py": pid, "data.csv": "1"})
+	dir := source(t, map[string]string{"unforkable.py": thread + pid, "forkable.py": pid, "data.csv": "1"})
 	e := newEngine(t, func(c *Config) {
-		c.Executor, c.Path, c.Modules, c.Keep = "fork", []string{dir}, []string{"unfit", "fit"}, 2
+		c.Executor, c.Path, c.Modules, c.MaxIdle = "fork", []string{dir}, []string{"unforkable", "forkable"}, 2
 	}).discovered()
 	for deadline := time.Now().Add(30 * time.Second); !e.serversSettled(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the modules are still being imported")
 		}
 	}
-	for module, want := range map[string]int{"unfit": 2, "fit": 3} {
+	for module, want := range map[string]int{"unforkable": 2, "forkable": 3} {
 		for items, want := range map[int]int{0: 3, 1: want} {
 			seen := map[string]bool{}
 			for _, run := range []string{"R1", "R1", "R2"} {
@@ -290,7 +291,7 @@ func TestBatchesShareAnImport(t *testing.T) {
 				}
 				h := e.start(job).wait(t)
 				seen[numberPattern.FindString(string(h.value))] = true
-				if module == "fit" && len(h.logs) > 0 {
+				if module == "forkable" && len(h.logs) > 0 {
 					t.Errorf("the log contains %q", h.logs)
 				}
 			}

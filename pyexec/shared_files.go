@@ -36,7 +36,7 @@ func openArea(u *confine.User, scratch string) (area, error) {
 		err = os.Chmod(scratch, 0o711)
 	}
 	if err == nil {
-		err = a.open(a.dir)
+		err = a.allowCreate(a.dir)
 	}
 	if err != nil {
 		return a, fmt.Errorf("cannot prepare the scratch directory for user %s: %w", u.Name, err)
@@ -44,23 +44,23 @@ func openArea(u *confine.User, scratch string) (area, error) {
 	return a, u.CheckAccess(a.dir)
 }
 
-// open lets the user create files in a directory owned by this program.
-func (a area) open(dir string) error {
+// allowCreate lets the user create files in a directory owned by this program.
+func (a area) allowCreate(dir string) error {
 	if a.user == nil {
 		return nil
 	}
 	return os.Chmod(dir, os.ModeSticky|0o733)
 }
 
-// make creates a directory owned by the processes' user.
-func (a area) make(dir string) error {
+// mkdir creates a directory owned by the processes' user.
+func (a area) mkdir(dir string) error {
 	if a.user == nil {
 		return os.MkdirAll(dir, 0o700)
 	}
 	parent := filepath.Dir(dir)
 	err := os.MkdirAll(parent, 0o700)
 	if err == nil {
-		err = a.open(parent)
+		err = a.allowCreate(parent)
 	}
 	if err != nil {
 		return err
@@ -139,17 +139,17 @@ func (e *executor) removeShared() {
 }
 
 func copyTo(path, target string) error {
-	from, err := os.Open(path)
+	src, err := os.Open(path)
 	if err != nil {
 		return err
 	}
-	defer from.Close()
-	to, err := os.OpenFile(target, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o400)
+	defer src.Close()
+	dst, err := os.OpenFile(target, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o400)
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(to, from)
-	return errors.Join(err, to.Chmod(0o444), to.Close())
+	_, err = io.Copy(dst, src)
+	return errors.Join(err, dst.Chmod(0o444), dst.Close())
 }
 
 // randomName returns an unguessable name.

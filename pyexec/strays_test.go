@@ -13,7 +13,7 @@ import (
 // A process in its own session that is in the middle of an exec, so that its marker and its
 // environment cannot be read, is still killed when its execution ends. Without special handling, a
 // few in a thousand survive.
-func TestStraysInMidExec(t *testing.T) {
+func TestStraysKilledDuringExec(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("takes half a minute: set COFLUX_SLOW=1")
 	}
@@ -44,9 +44,9 @@ func TestStraysInMidExec(t *testing.T) {
 func TestNothingEscapes(t *testing.T) { forEachMode(t, nothingEscapes) }
 
 func nothingEscapes(t *testing.T, setMode func(*Config)) {
-	for cause, end := range map[string]func(e *engine, h *testHost){
+	for cause, terminate := range map[string]func(e *engine, h *testHost){
 		"cancel":            func(e *engine, h *testHost) { e.pool.Kill(h.id) },
-		"lease":             func(e *engine, h *testHost) { e.pool.Lose([]string{h.id}) },
+		"lease":             func(e *engine, h *testHost) { e.pool.KillExpired([]string{h.id}) },
 		"supervisor killed": func(e *engine, _ *testHost) { e.pool.supervisor.Kill() },
 		"timeout":           nil,
 		"return":            nil,
@@ -62,8 +62,8 @@ func nothingEscapes(t *testing.T, setMode func(*Config)) {
 			}
 			h := e.start(job)
 			pids := waitPids(t, file)
-			if end != nil {
-				end(e, h)
+			if terminate != nil {
+				terminate(e, h)
 			}
 			h.wait(t)
 			for _, pid := range pids {

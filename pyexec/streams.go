@@ -14,8 +14,8 @@ type StreamRequest struct {
 	Timeout  Millis `json:"timeout_ms"` // max time without a new item; 0 for unlimited
 }
 
-// StreamReply identifies the stream. The next item gets the number after Head, which is -1 for an
-// empty stream.
+// StreamReply identifies the stream. The next item is numbered Head+1; Head is -1 for an empty
+// stream.
 type StreamReply struct {
 	ID    string `json:"id"`
 	Index int    `json:"index"`
@@ -58,19 +58,19 @@ type Streams interface {
 	Closed(subscription int64, reason string, e *Error)
 }
 
-// streamLines implements Streams by writing protocol lines to a process.
-type streamLines struct{ execution *execution }
+// streamWriter implements Streams by writing protocol lines to a process.
+type streamWriter struct{ execution *execution }
 
-func (s streamLines) Demand(index int, items int64) {
+func (s streamWriter) Demand(index int, items int64) {
 	s.send("stream_demand", map[string]any{"index": index, "n": items})
 }
 
-func (s streamLines) Close(index int, reason string) {
+func (s streamWriter) Close(index int, reason string) {
 	s.send("stream_force_close", map[string]any{"index": index, "reason": reason})
-	s.execution.streams.closed(s.execution, index)
+	s.execution.streams.markClosed(s.execution, index)
 }
 
-func (s streamLines) Items(subscription int64, items []StreamItem) error {
+func (s streamWriter) Items(subscription int64, items []StreamItem) error {
 	for i := range items {
 		var err error
 		if items[i].Value, err = s.execution.exec.shareValue(items[i].Value); err != nil {
@@ -81,18 +81,18 @@ func (s streamLines) Items(subscription int64, items []StreamItem) error {
 	return nil
 }
 
-func (s streamLines) Closed(subscription int64, reason string, e *Error) {
+func (s streamWriter) Closed(subscription int64, reason string, e *Error) {
 	var wire any
 	if e != nil {
 		wire = struct {
 			errorWire
 			Frames []Frame `json:"frames"`
-		}{errorWire{Type: e.Type, Message: e.Message, Traceback: formatTraceback(e.Frames), Exact: e.Exact, Where: e.Where}, e.Frames}
+		}{errorWire{Type: e.Type, Message: e.Message, Traceback: formatTraceback(e.Frames), Pickled: e.Pickled, Location: e.Location}, e.Frames}
 	}
 	s.send("stream_closed", map[string]any{"subscription_id": subscription, "reason": reason, "error": wire})
 }
 
-func (s streamLines) send(method string, params map[string]any) {
+func (s streamWriter) send(method string, params map[string]any) {
 	line, err := json.Marshal(map[string]any{"method": method, "params": params})
 	if err != nil {
 		s.execution.pool.log.Error("dropped a stream message; this is a bug", "method", method, "error", err)
@@ -104,13 +104,13 @@ func (s streamLines) send(method string, params map[string]any) {
 // openStreams tracks the streams that a process writes. The process keeps running after its result
 // until all are closed.
 type openStreams struct {
-	mu       sync.Mutex // guards the rest
+	mu       sync.Mutex // guards the fields below
 	open     map[int]bool
 	draining bool          // the result was delivered; the process may exit after the last stream
 	linger   time.Duration // how long threads and exit handlers may run after that
 }
 
-func (o *openStreams) opened(index int) {
+func (o *openStreams) markOpen(index int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.open == nil {
@@ -119,8 +119,8 @@ func (o *openStreams) opened(index int) {
 	o.open[index] = true
 }
 
-// any reports whether any stream is open.
-func (o *openStreams) any() bool {
+// anyOpen reports whether any stream is open.
+func (o *openStreams) anyOpen() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.open) > 0
@@ -135,7 +135,7 @@ func (o *openStreams) outlivesResult(r Result) bool {
 	return o.draining
 }
 
-func (o *openStreams) closed(x *execution, index int) {
+func (o *openStreams) markClosed(x *execution, index int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	delete(o.open, index)
@@ -155,9 +155,9 @@ func onStreamOpen(x *execution, id int64, params json.RawMessage) error {
 	}
 	slot := x.exec.replies.unordered(id, "stream_error")
 	x.call(func(h Caller) {
-		h.OpenStream(req, streamLines{x}, func(r StreamReply, err error) {
+		h.OpenStream(req, streamWriter{x}, func(r StreamReply, err error) {
 			if err == nil {
-				x.streams.opened(r.Index)
+				x.streams.markOpen(r.Index)
 			}
 			slot.reply(r, err)
 		})
@@ -175,7 +175,7 @@ func onStreamItem(x *execution, _ int64, params json.RawMessage) error {
 		return err
 	}
 	x.call(func(h Caller) {
-		h.StreamItem(p.Index, StreamItem{p.Sequence, p.Value}, func() { x.exec.dropFiles(p.Value) })
+		h.StreamItem(p.Index, StreamItem{p.Sequence, p.Value}, func() { x.exec.removeValueFiles(p.Value) })
 	})
 	return nil
 }
@@ -189,7 +189,7 @@ func onStreamClose(x *execution, _ int64, params json.RawMessage) error {
 		return err
 	}
 	x.call(func(h Caller) { h.CloseStream(p.Index, p.Error.toError()) })
-	x.streams.closed(x, p.Index)
+	x.streams.markClosed(x, p.Index)
 	return nil
 }
 
@@ -201,7 +201,7 @@ func onStreamRead(x *execution, _ int64, params json.RawMessage) error {
 	if req.Prefetch < 1 || req.Stride.Start < 0 || req.Stride.Step < 1 {
 		return fmt.Errorf("a stream slice must have a start of at least 0 and a step of at least 1, not %+v", req.Stride)
 	}
-	x.call(func(h Caller) { h.ReadStream(req, streamLines{x}) })
+	x.call(func(h Caller) { h.ReadStream(req, streamWriter{x}) })
 	return nil
 }
 

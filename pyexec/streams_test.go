@@ -18,14 +18,14 @@ func TestGeneratorThatDoesNotStop(t *testing.T) {
 	}
 }
 
-func (h *testHost) OpenStream(_ StreamRequest, to Streams, reply func(StreamReply, error)) {
+func (h *testHost) OpenStream(_ StreamRequest, streams Streams, reply func(StreamReply, error)) {
 	if h.e.readDuration > 0 {
 		reply(StreamReply{ID: "R:1_0", Head: -1}, nil)
-		to.Demand(0, 1<<30)
-		time.AfterFunc(h.e.readDuration, func() { to.Close(0, "timeout") })
+		streams.Demand(0, 1<<30)
+		time.AfterFunc(h.e.readDuration, func() { streams.Close(0, "timeout") })
 		return
 	}
-	reply(StreamReply{}, &RequestError{Code: "stream_error", Message: "nobody reads here"})
+	reply(StreamReply{}, &RequestError{Code: "stream_error", Message: "the test host does not support streams"})
 }
 
 func (h *testHost) StreamItem(int, StreamItem, func()) {}

@@ -32,7 +32,7 @@ func helperMain(args string) {
 	lease, _ := strconv.Atoi(f[2])
 	mode := os.Getenv(executorTestEnv)
 	cfg := Config{
-		Path: []string{"testdata/mods"}, Modules: []string{"basic"}, Warm: 1, Scratch: scratch, Boot: helperBoot + scratch,
+		Path: []string{"testdata/mods"}, Modules: []string{"basic"}, Warm: 1, Scratch: scratch, BootID: helperBoot + scratch,
 		Python: os.Getenv("COFLUX_TEST_PYTHON"), Executor: mode, Logger: hclog.NewNullLogger(),
 	}
 	if mode == modePreloaded {
@@ -49,9 +49,9 @@ func helperMain(args string) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	p.SetPeers([]supervisor.Statement{
-		{Network: "tcp", Address: "127.0.0.1:1", Data: []byte("nobody listens here\n")},
-		{Network: "tcp", Address: peer, Data: []byte("gone " + scratch + "\n"), Want: "ok"},
+	p.SetPeers([]supervisor.DeathReport{
+		{Network: "tcp", Address: "127.0.0.1:1", Data: []byte("unreachable peer\n")},
+		{Network: "tcp", Address: peer, Data: []byte("gone " + scratch + "\n"), ReplyPrefix: "ok"},
 	})
 	e := &engine{pool: p, execs: map[string]*testHost{}}
 	for mode == modePreloaded && !e.allImported() {
@@ -67,9 +67,9 @@ func helperMain(args string) {
 	}
 }
 
-// listener starts a fake peer and returns its address and the messages that it receives. Its first
-// reply is a refusal.
-func listener(t *testing.T) (string, chan string) {
+// startFakePeer starts a fake peer and returns its address and the messages that it receives. Its
+// first reply is a refusal.
+func startFakePeer(t *testing.T) (string, chan string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -96,13 +96,13 @@ func listener(t *testing.T) (string, chan string) {
 
 func startHelper(t *testing.T, lease int, mode string) (*exec.Cmd, []int, chan string) {
 	t.Helper()
-	addr, received := listener(t)
+	addr, received := startFakePeer(t)
 	scratch, python := scratch(t)
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s,%s,%d", helperEnv, scratch, addr, lease), executorTestEnv+"="+mode,
 		"COFLUX_TEST_PYTHON="+python)
 	cmd.Stderr = os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // when a test panics
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // in case a test panics
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -203,13 +203,13 @@ func fenceAndRevive(t *testing.T, setMode func(*Config)) {
 			e := newEngine(t, setMode)
 			// The supervisor's peer is unreachable. It keeps retrying, and that must not block
 			// anything.
-			e.pool.SetPeers([]supervisor.Statement{{Network: "tcp", Address: "127.0.0.1:1", Data: []byte("gone\n")}})
+			e.pool.SetPeers([]supervisor.DeathReport{{Network: "tcp", Address: "127.0.0.1:1", Data: []byte("gone\n")}})
 			file := filepath.Join(t.TempDir(), "pids")
 			h := e.start(Job{Target: "spawn_children", Arguments: values(t, file)})
 			pids := waitPids(t, file)
 			fence(e.pool)
 			if h.wait(t).summary() != "lost" {
-				t.Errorf("ended as %q", h.summary())
+				t.Errorf("got %q, want lost", h.summary())
 			}
 			if _, ok := waitAllExited(pids, 10*time.Second); !ok {
 				t.Error("the execution was reported lost, but its processes are still alive")
@@ -247,7 +247,7 @@ func TestLeaseIsRenewed(t *testing.T) {
 	time.Sleep(400 * time.Millisecond)
 	syscall.Kill(e.pool.supervisor.PID(), syscall.SIGCONT)
 	if h.wait(t).summary() != "terminated null" {
-		t.Errorf("ended as %q", h.summary())
+		t.Errorf("got %q, want normal termination", h.summary())
 	}
 }
 

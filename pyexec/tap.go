@@ -43,7 +43,7 @@ func newTap(f *os.File, limit int, splitLong bool) (*tap, error) {
 	return &tap{f: f, raw: raw, limit: limit, splitLong: splitLong}, nil
 }
 
-// pump reads until the pipe ends or is closed.
+// pump reads until EOF or until the pipe is closed.
 func (t *tap) pump() {
 	for {
 		n := 0
@@ -67,7 +67,7 @@ func (t *tap) pump() {
 // Afterwards, no output that was written before a result can arrive after the result.
 func (t *tap) drain() {
 	// Also wait for data that pump has read but is still handling.
-	defer func() { t.mu.Lock(); t.mu.Unlock() }() //lint:ignore SA2001 the wait is the purpose
+	defer func() { t.mu.Lock(); t.mu.Unlock() }() //lint:ignore SA2001 the empty critical section is used as a barrier
 	t.raw.Control(func(fd uintptr) {
 		remaining, err := unix.IoctlGetInt(int(fd), unix.TIOCINQ)
 		for err == nil && remaining > 0 {
@@ -147,14 +147,14 @@ func (t *tap) appendPartial(b []byte) {
 	}
 	t.partial = append(t.partial, b...)
 	for len(t.partial) > t.limit {
-		end := runeEnd(t.partial, t.limit)
+		end := runeBoundary(t.partial, t.limit)
 		t.onLine(t.partial[:end])
 		t.partial = append([]byte(nil), t.partial[end:]...)
 	}
 }
 
-// runeEnd returns n, or slightly less if n would split a UTF-8 character.
-func runeEnd(b []byte, n int) int {
+// runeBoundary returns n, or slightly less if n would split a UTF-8 character.
+func runeBoundary(b []byte, n int) int {
 	for i := n; i > n-4 && i > 0; i-- {
 		if b[i]&0xC0 != 0x80 {
 			return i
@@ -163,8 +163,8 @@ func runeEnd(b []byte, n int) int {
 	return n
 }
 
-// visibleLine returns what a terminal would show of a line, which a progress bar may overwrite
-// after a carriage return.
+// visibleLine returns the part of a line that a terminal would show. A progress bar may overwrite a
+// line after a carriage return.
 func visibleLine(line []byte) []byte {
 	line = bytes.TrimRight(line, "\r")
 	i := bytes.LastIndexByte(line, '\r')

@@ -47,20 +47,20 @@ func NewTempDir(kind string) (*TempDir, error) {
 	}
 	// Use a different name until the directory is locked, or a process starting now would mistake
 	// it for a dead process's directory.
-	fresh, err := os.MkdirTemp(tmp, unlockedTempPrefix)
+	unlockedDir, err := os.MkdirTemp(tmp, unlockedTempPrefix)
 	if err != nil {
 		return nil, fmt.Errorf("cannot create a temporary directory: %w; set TMPDIR to a writable directory", err)
 	}
-	d := &TempDir{Path: filepath.Join(tmp, prefix+strings.TrimPrefix(filepath.Base(fresh), unlockedTempPrefix))}
-	if d.lock, err = lockDir(fresh); err == nil {
-		err = os.Rename(fresh, d.Path)
+	d := &TempDir{Path: filepath.Join(tmp, prefix+strings.TrimPrefix(filepath.Base(unlockedDir), unlockedTempPrefix))}
+	if d.lock, err = lockDir(unlockedDir); err == nil {
+		err = os.Rename(unlockedDir, d.Path)
 	}
 	if err != nil {
-		os.RemoveAll(fresh)
+		os.RemoveAll(unlockedDir)
 		if d.lock != nil {
 			d.lock.Close()
 		}
-		return nil, fmt.Errorf("cannot use temporary directory %s: %w; set TMPDIR to another directory", fresh, err)
+		return nil, fmt.Errorf("cannot use temporary directory %s: %w; set TMPDIR to another directory", unlockedDir, err)
 	}
 	return d, nil
 }

@@ -23,8 +23,8 @@ func (e *executor) closeInput() {
 	e.killAfter(exitTimeout, e.kill)
 }
 
-// killAfter schedules kill to run after limit, replacing any earlier timer.
-func (e *executor) killAfter(limit time.Duration, kill func()) {
+// killAfter schedules kill to run after timeout, replacing any earlier timer.
+func (e *executor) killAfter(timeout time.Duration, kill func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.dead {
@@ -33,7 +33,7 @@ func (e *executor) killAfter(limit time.Duration, kill func()) {
 	if e.timer != nil {
 		e.timer.Stop()
 	}
-	e.timer = time.AfterFunc(limit, kill)
+	e.timer = time.AfterFunc(timeout, kill)
 }
 
 // allowExit gives the process time to exit on its own after a result, then kills it. Unless the

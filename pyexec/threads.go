@@ -58,7 +58,7 @@ func (ts *Threads) Run(job Job, host Caller) error {
 	if err != nil {
 		return err
 	}
-	x := &execution{job: job, host: host, pool: ts.pool, codebase: &ts.pool.codebase, lines: map[int]*openLine{}, files: map[string]bool{}}
+	x := &execution{job: job, host: host, pool: ts.pool, codebase: &ts.pool.codebase, lines: map[int]*partialLine{}, files: map[string]bool{}}
 	t := &thread{execution: x, send: func(line []byte) { ts.cfg.Send(job.ExecutionID, line) }}
 	e := &executor{
 		pool: ts.pool, server: &forkServer{py: ts.pool.py}, proc: t, replies: &replies{sink: t.send}, ready: true,
@@ -134,8 +134,8 @@ func (ts *Threads) Kill(executionID string) {
 	}
 }
 
-// Lose kills executions and reports them as lost.
-func (ts *Threads) Lose(executionIDs []string) {
+// KillExpired kills executions and reports them as lost.
+func (ts *Threads) KillExpired(executionIDs []string) {
 	for _, id := range executionIDs {
 		if t := ts.find(id); t != nil {
 			t.execution.kill(true)
@@ -151,7 +151,7 @@ func (ts *Threads) KillAll() {
 		ids = append(ids, id)
 	}
 	ts.mu.Unlock()
-	ts.Lose(ids)
+	ts.KillExpired(ids)
 }
 
 // AliveUntil does nothing: the node of a test is the only voter, so its leases do not expire.

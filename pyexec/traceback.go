@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-const tracebackHead = "Traceback (most recent call last):"
+const tracebackHeader = "Traceback (most recent call last):"
 
 var frameLine = regexp.MustCompile(`^\s*File "(.*)", line (\d+), in (.*)$`)
 
@@ -24,7 +24,7 @@ func parseTraceback(text string) []Frame {
 	for i, line := range lines {
 		m := frameLine.FindStringSubmatch(strings.TrimRight(line, "\r"))
 		if m == nil {
-			if frames != nil && line != "" && !strings.HasPrefix(line, "    ") && !strings.HasPrefix(line, tracebackHead) {
+			if frames != nil && line != "" && !strings.HasPrefix(line, "    ") && !strings.HasPrefix(line, tracebackHeader) {
 				between = append(between, Frame{Code: strings.TrimSpace(line)})
 			}
 			continue
@@ -49,7 +49,7 @@ func formatTraceback(frames []Frame) string {
 		return ""
 	}
 	var b strings.Builder
-	b.WriteString(tracebackHead + "\n")
+	b.WriteString(tracebackHeader + "\n")
 	for _, f := range frames {
 		if f.File == "" && f.Name == "" {
 			for _, line := range strings.Split(strings.TrimSpace(f.Code), "\n") {

@@ -45,10 +45,10 @@ func TestTraceback(t *testing.T) {
 func TestTap(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		name string
-		cut  bool
-		in   []string
-		want []string
+		name           string
+		splitLongLines bool
+		in             []string
+		want           []string
 	}{
 		{"split writes", false, []string{"a", "b\nc\n", "\n", "d"}, []string{"ab", "c", ""}},
 		{"unfinished output", true, []string{"ab\nc"}, []string{"ab", "c"}},
@@ -59,7 +59,7 @@ func TestTap(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		tp, err := newTap(r, 8, c.cut)
+		tp, err := newTap(r, 8, c.splitLongLines)
 		if err != nil {
 			t.Fatal(err)
 		}

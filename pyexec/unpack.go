@@ -33,7 +33,7 @@ func compileSDK(scratchArea area, dir string, p interpreter.Probe) error {
 	recorded, err := os.ReadFile(marker)
 	if err == nil {
 		suffix, sum, _ := bytes.Cut(recorded, []byte(" "))
-		if len(sum) > 0 && string(sum) == sumCompiled(dir, string(suffix)) {
+		if len(sum) > 0 && string(sum) == hashCompiled(dir, string(suffix)) {
 			return nil
 		}
 	}
@@ -41,7 +41,7 @@ func compileSDK(scratchArea area, dir string, p interpreter.Probe) error {
 	if err != nil {
 		return fmt.Errorf("cannot compile the embedded Python package: %w", err)
 	}
-	if err := replaceFile(marker, []byte(suffix+" "+sumCompiled(dir, suffix))); err != nil {
+	if err := replaceFile(marker, []byte(suffix+" "+hashCompiled(dir, suffix))); err != nil {
 		return fmt.Errorf("cannot compile the embedded Python package: %w", err)
 	}
 	return nil
@@ -57,7 +57,7 @@ func runCompile(scratchArea area, dir string, p interpreter.Probe) (suffix strin
 	cacheDir := ""
 	if scratchArea.user != nil {
 		cacheDir = filepath.Join(scratchArea.dir, scratchArea.unguessableName("compiled"))
-		if err := scratchArea.make(cacheDir); err != nil {
+		if err := scratchArea.mkdir(cacheDir); err != nil {
 			return "", err
 		}
 		defer confine.RemoveTree(cacheDir)
@@ -92,15 +92,15 @@ func sdkPackages() []string {
 	return dirs
 }
 
-// copyCompiled copies the files that the user has compiled, so that this program owns them.
-func copyCompiled(u *confine.User, from, to, suffix string) error {
+// copyCompiled copies the files that were compiled as user u, so that this program owns them.
+func copyCompiled(u *confine.User, srcDir, dstDir, suffix string) error {
 	var names []string
 	err := u.Do(func() (err error) {
-		names, err = filepath.Glob(filepath.Join(from, "*"+suffix))
+		names, err = filepath.Glob(filepath.Join(srcDir, "*"+suffix))
 		return err
 	})
 	if err == nil {
-		err = os.MkdirAll(to, 0o755)
+		err = os.MkdirAll(dstDir, 0o755)
 	}
 	for _, name := range names {
 		var content []byte
@@ -108,14 +108,14 @@ func copyCompiled(u *confine.User, from, to, suffix string) error {
 			err = u.Do(func() (err error) { content, err = os.ReadFile(name); return err })
 		}
 		if err == nil {
-			err = replaceFile(filepath.Join(to, filepath.Base(name)), content)
+			err = replaceFile(filepath.Join(dstDir, filepath.Base(name)), content)
 		}
 	}
 	return err
 }
 
-// sumCompiled returns a digest of the compiled files of one version.
-func sumCompiled(dir, suffix string) string {
+// hashCompiled returns a digest of the compiled files of one version.
+func hashCompiled(dir, suffix string) string {
 	var files []string
 	for _, pkg := range sdkPackages() {
 		found, _ := filepath.Glob(filepath.Join(dir, pkg, "__pycache__", "*"+suffix)) // the pattern is valid

@@ -11,8 +11,8 @@ const (
 	// measureAfter is the minimum duration of an execution for which the supervisor is queried for
 	// resource usage. For shorter executions, only the process's own report is available.
 	measureAfter = 100 * time.Millisecond
-	// cgroupAfter is the minimum duration after which the next execution of a target gets a cgroup,
-	// which takes a few milliseconds to set up.
+	// cgroupAfter is how long an execution must take for the next execution of its target to get a
+	// cgroup, which takes a few milliseconds to set up.
 	cgroupAfter = time.Second
 )
 
@@ -67,15 +67,15 @@ func (x *execution) measure(reported supervisor.Usage) {
 	e.mu.Lock()
 	inCgroup := e.history.hasCgroup && e.history.calls == 1
 	e.mu.Unlock()
-	if elapsed >= measureAfter || inCgroup || e.server.py.foreign {
+	if elapsed >= measureAfter || inCgroup || e.server.py.thirdParty {
 		reported = reported.Merge(e.proc.Measure())
 	}
-	x.account(reported)
+	x.recordUsage(reported)
 }
 
-// account merges a measurement into the usage of the process, and reports the execution's share to
-// the host: the increase since the process got the execution.
-func (x *execution) account(measured supervisor.Usage) {
+// recordUsage merges a measurement into the usage of the process, and reports the execution's share
+// to the host: the increase since the process received the execution.
+func (x *execution) recordUsage(measured supervisor.Usage) {
 	e := x.exec
 	measured.Shared = max(measured.Shared, e.proc.Base())
 	e.mu.Lock()
@@ -96,11 +96,11 @@ func (x *execution) account(measured supervisor.Usage) {
 	x.host.Used(u)
 }
 
-// accountEnd records the usage reported when the process has exited.
-func (x *execution) accountEnd(s supervisor.ExitStatus) {
+// recordExitUsage records the usage reported when the process has exited.
+func (x *execution) recordExitUsage(s supervisor.ExitStatus) {
 	killedByUs := x.killed.Load() || x.timedOut.Load()
-	s.Used.OOMKilled = cmp.Or(s.Used.OOMKilled, s.OOM && !s.OverLimit && !killedByUs)
-	x.account(s.Used)
+	s.Usage.OOMKilled = cmp.Or(s.Usage.OOMKilled, s.OOM && !s.OverLimit && !killedByUs)
+	x.recordUsage(s.Usage)
 }
 
 // onChildOOM logs, once per execution, that a subprocess was OOM-killed. Its parent may never
@@ -111,7 +111,7 @@ func (e *executor) onChildOOM(memoryFiles int64) {
 		x := e.execution
 		e.mu.Unlock()
 		if x != nil && !x.childOOM.Swap(true) {
-			x.output(logWarning, "out of memory: the kernel OOM-killed a process, probably a subprocess of this execution"+supervisor.ExplainFiles(memoryFiles)+
+			x.output(logWarning, "out of memory: the kernel OOM-killed a process, probably a subprocess of this execution"+supervisor.TmpfsHint(memoryFiles)+
 				". If the execution waits for it, as multiprocessing.Pool does, it will hang: cancel it, and use less memory or a larger node.")
 		}
 	}()

@@ -29,18 +29,18 @@ func (e *engine) measureUsage(t *testing.T, target string, arguments ...any) Usa
 }
 
 func newUsageEngine(t *testing.T, groups confine.Groups) *engine {
-	return newEngine(t, func(c *Config) { c.Modules, c.Executor, c.Keep = []string{"hungry"}, modePreloaded, 1 }, func(p *Pool) { p.openGroups = func() confine.Groups { return groups } })
+	return newEngine(t, func(c *Config) { c.Modules, c.Executor, c.MaxIdle = []string{"hungry"}, modePreloaded, 1 }, func(p *Pool) { p.openGroups = func() confine.Groups { return groups } })
 }
 
 func TestUsage(t *testing.T) {
 	t.Parallel()
-	checkUsage(t, confine.Groups{Reason: "there are none"})
+	checkUsage(t, confine.Groups{Reason: "cgroups are unavailable"})
 }
 
 func TestUsageInCgroups(t *testing.T) { checkUsage(t, requireCgroups(t)) }
 
-// Memory that the module allocated at import time, and the page cache, are not charged to any
-// execution.
+// checkUsage checks the reported usage. Memory that the module allocated at import time, and the
+// page cache, are not charged to any execution.
 func checkUsage(t *testing.T, groups confine.Groups) {
 	const mib = 1 << 20
 	e, hasCgroup := newUsageEngine(t, groups), groups.Dir != ""
@@ -54,7 +54,7 @@ func checkUsage(t *testing.T, groups confine.Groups) {
 		"dies":     {195, 235, 250 * time.Millisecond, true},
 		"files":    {0, 35, 0, false},
 	} {
-		if target == "files" && inMemory(t) {
+		if target == "files" && tempDirIsTmpfs(t) {
 			continue
 		}
 		u := e.measureUsage(t, target)
@@ -71,8 +71,8 @@ func checkUsage(t *testing.T, groups confine.Groups) {
 	}
 }
 
-// inMemory reports whether temporary files are on tmpfs, where they do not count as cache.
-func inMemory(t *testing.T) bool {
+// tempDirIsTmpfs reports whether temporary files are on tmpfs, where they do not count as cache.
+func tempDirIsTmpfs(t *testing.T) bool {
 	var stat unix.Statfs_t
 	return unix.Statfs(t.TempDir(), &stat) == nil && stat.Type == unix.TMPFS_MAGIC
 }

@@ -53,15 +53,15 @@ func TestOtherUser(t *testing.T) {
 	}
 }
 
-// nobody returns the user "nobody", which exists on every system, and an interpreter that this user
-// can run.
-func nobody(t *testing.T) (*confine.User, string) {
+// nobodyUser returns the user "nobody", which exists on every system, and an interpreter that this
+// user can run.
+func nobodyUser(t *testing.T) (*confine.User, string) {
 	t.Helper()
 	u, err := confine.FindUser("nobody")
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := base()
+	b, err := loadSharedSetup()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ type otherUserPool struct {
 
 func newOtherUserPool(t *testing.T, mode string) otherUserPool {
 	t.Helper()
-	u, python := nobody(t)
+	u, python := nobodyUser(t)
 	dir := worldWritableDir(t)
 	data := filepath.Join(dir, "data")
 	scratch := filepath.Join(data, "scratch")
@@ -116,8 +116,8 @@ func newOtherUserPool(t *testing.T, mode string) otherUserPool {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if left, _ := filepath.Glob(filepath.Join(scratch, areaName, "[xl]*")); len(left) > 0 {
-			t.Errorf("files left behind: %v", left)
+		if leftovers, _ := filepath.Glob(filepath.Join(scratch, areaName, "[xl]*")); len(leftovers) > 0 {
+			t.Errorf("files left behind: %v", leftovers)
 		}
 		if err := confine.RemoveTree(filepath.Join(scratch, areaName, "code")); err != nil { // t.TempDir lacks the permission
 			t.Error(err)
@@ -129,7 +129,7 @@ func newOtherUserPool(t *testing.T, mode string) otherUserPool {
 	}), u, dir, data}
 }
 
-func (o otherUserPool) hostile(t *testing.T, target string, args ...any) *testHost {
+func (o otherUserPool) startHostile(t *testing.T, target string, args ...any) *testHost {
 	return o.start(Job{Module: "hostile", Target: target, Arguments: values(t, args...)})
 }
 
@@ -166,7 +166,7 @@ func checkOtherUserIdentity(t *testing.T, o otherUserPool) {
 		Home, Secrets, Mode    []string
 		Files, Nice            int
 	}
-	h := o.hostile(t, "process_info").wait(t)
+	h := o.startHostile(t, "process_info").wait(t)
 	var text string
 	err := json.Unmarshal(h.value, &text)
 	if err == nil {
@@ -212,7 +212,7 @@ func checkOtherUserValues(t *testing.T, o otherUserPool) {
 // of the pool.
 func checkExecutionIsolation(t *testing.T, o otherUserPool) {
 	file := filepath.Join(o.dir, "waits")
-	victim := o.hostile(t, "waits", file)
+	victim := o.startHostile(t, "waits", file)
 	victims := waitPids(t, file)
 	secret := filepath.Join(o.data, "mesh-secret")
 	if err := os.WriteFile(secret, []byte("secret"), 0o600); err != nil {
@@ -221,7 +221,7 @@ func checkExecutionIsolation(t *testing.T, o otherUserPool) {
 	scratch := o.pool.cfg.Scratch
 	paths := []string{o.data, secret, scratch, filepath.Join(scratch, "guard.log"), filepath.Join(scratch, areaName), o.pool.temp.Path}
 	pids := append([]int{os.Getpid(), o.pool.supervisor.PID()}, victims...)
-	h := o.hostile(t, "tries", paths, pids).wait(t)
+	h := o.startHostile(t, "tries", paths, pids).wait(t)
 	var succeeded []string
 	if err := json.Unmarshal(h.value, &succeeded); err != nil {
 		t.Fatalf("%v: %+v", err, h.res)
@@ -238,7 +238,7 @@ func checkExecutionIsolation(t *testing.T, o otherUserPool) {
 		}
 	}
 	if landlock >= 6 {
-		if h := o.hostile(t, "kills_all").wait(t); string(h.value) != `"alive"` {
+		if h := o.startHostile(t, "kills_all").wait(t); string(h.value) != `"alive"` {
 			t.Errorf("the execution died: %+v", h.res)
 		}
 		if !running(victims[0]) || !running(victims[1]) {

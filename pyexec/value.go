@@ -10,7 +10,7 @@ import "encoding/json"
 // the files of fragments. In a value sent to an execution, the file must remain until Terminated
 // and is never modified.
 type Value struct {
-	Type       string            `json:"type"`             // inline | file; anything else from a foreign adapter means null
+	Type       string            `json:"type"`             // inline | file; anything else from a third-party adapter means null
 	Format     string            `json:"format,omitempty"` // json
 	Value      json.RawMessage   `json:"value,omitempty"`  // inline
 	Path       string            `json:"path,omitempty"`   // file: absolute path of a file with the JSON text
@@ -18,10 +18,10 @@ type Value struct {
 	Metadata   json.RawMessage   `json:"metadata,omitempty"`
 
 	// Our extensions. Key is the hex SHA-256 that identifies equal arguments, if it differs from
-	// that of the JSON text. Exact is a small value, pickled and base64-encoded, if the JSON does
-	// not preserve its exact type.
-	Key   string `json:"key,omitempty"`
-	Exact string `json:"exact,omitempty"`
+	// the hash of the JSON text. Pickled is a small value, pickled and base64-encoded, if the JSON
+	// does not preserve its exact type.
+	Key     string `json:"key,omitempty"`
+	Pickled string `json:"exact,omitempty"`
 	// Canonical and Local are as in state.Value.
 	Canonical string `json:"canonical,omitempty"`
 	Local     bool   `json:"local,omitempty"`

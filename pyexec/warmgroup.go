@@ -21,17 +21,17 @@ const (
 // therefore gets all slots, and calls that wait for each other cannot deadlock. It is guarded by
 // the pool's mu.
 type warmGroup struct {
-	limit        int
-	first, later time.Duration // the latest durations of a process's first call and of a later one
-	backlogSince time.Time     // zero if no call is held back
-	timer        *time.Timer   // runs match when the limit is due to double
+	limit               int
+	firstCall, warmCall time.Duration // the most recent durations of a process's first call and of a subsequent call
+	backlogSince        time.Time     // zero if no call is held back
+	timer               *time.Timer   // runs match when the limit is due to double
 }
 
-// warmGroupOf returns the group of the executions with a key. p.mu must be held.
-func (p *Pool) warmGroupOf(key reuseKey) *warmGroup {
+// getWarmGroup returns the warm group for key, creating it if necessary. p.mu must be held.
+func (p *Pool) getWarmGroup(key reuseKey) *warmGroup {
 	if p.warmGroups[key] == nil {
 		maps.DeleteFunc(p.warmGroups, func(k reuseKey, _ *warmGroup) bool {
-			return p.runningWith(k) == 0 &&
+			return p.countRunning(k) == 0 &&
 				!slices.ContainsFunc(p.reusable, func(e *executor) bool { return e.history.kind == k }) &&
 				!slices.ContainsFunc(p.waiting, func(x *execution) bool { return x.kind == k })
 		})
@@ -40,8 +40,8 @@ func (p *Pool) warmGroupOf(key reuseKey) *warmGroup {
 	return p.warmGroups[key]
 }
 
-// runningWith counts the running executions with a key. p.mu must be held.
-func (p *Pool) runningWith(key reuseKey) (n int) {
+// countRunning counts the running executions with the given key. p.mu must be held.
+func (p *Pool) countRunning(key reuseKey) (n int) {
 	for x := range p.running {
 		if x.kind == key {
 			n++
@@ -50,21 +50,21 @@ func (p *Pool) runningWith(key reuseKey) (n int) {
 	return n
 }
 
-// record notes the duration of a process's nth call.
-func (g *warmGroup) record(n int, took time.Duration) {
+// record records the duration of a process's nth call.
+func (g *warmGroup) record(n int, elapsed time.Duration) {
 	if n == 1 {
-		g.first = took
+		g.firstCall = elapsed
 	} else {
-		g.later = took
+		g.warmCall = elapsed
 	}
 }
 
-// setup estimates how much longer a call takes in a new process than in a warm one.
-func (g *warmGroup) setup() time.Duration {
-	if g.first == 0 {
+// setupTime estimates how much longer a call takes in a new process than in a warm one.
+func (g *warmGroup) setupTime() time.Duration {
+	if g.firstCall == 0 {
 		return assumedSetup
 	}
-	return min(g.first-g.later, maxSetup)
+	return min(g.firstCall-g.warmCall, maxSetup)
 }
 
 // mustWaitForWarm reports whether x must wait for a busy process instead of getting a new one.
@@ -72,23 +72,23 @@ func (g *warmGroup) setup() time.Duration {
 // held.
 func (p *Pool) mustWaitForWarm(x *execution, starting int) bool {
 	g := x.group
-	if g == nil || g.setup() < minSetup {
+	if g == nil || g.setupTime() < minSetup {
 		return false
 	}
-	processes := p.runningWith(x.kind) + starting
+	processes := p.countRunning(x.kind) + starting
 	if processes < g.limit {
 		return false
 	}
 	if g.backlogSince.IsZero() {
 		g.backlogSince = time.Now()
 	}
-	left := g.setup() - time.Since(g.backlogSince)
-	if left <= 0 {
+	remaining := g.setupTime() - time.Since(g.backlogSince)
+	if remaining <= 0 {
 		g.limit, g.backlogSince = 2*processes, time.Time{}
 		return false
 	}
 	if g.timer == nil {
-		g.timer = time.AfterFunc(left, func() {
+		g.timer = time.AfterFunc(remaining, func() {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			if p.state == stateRunning {
@@ -97,7 +97,7 @@ func (p *Pool) mustWaitForWarm(x *execution, starting int) bool {
 			}
 		})
 	}
-	g.timer.Reset(left)
+	g.timer.Reset(remaining)
 	return true
 }
 

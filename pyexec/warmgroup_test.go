@@ -15,9 +15,9 @@ import os, time
 from coflux import task
 
 @task(reuse_process=True)
-def rendezvous(barrierDir, count):
-    open(os.path.join(barrierDir, str(os.getpid())), "w").close()
-    while len(os.listdir(barrierDir)) < count:
+def rendezvous(barrier_dir, count):
+    open(os.path.join(barrier_dir, str(os.getpid())), "w").close()
+    while len(os.listdir(barrier_dir)) < count:
         time.sleep(0.01)
 `})
 	for _, c := range []struct {
@@ -26,7 +26,7 @@ def rendezvous(barrierDir, count):
 	}{{time.Hour, 24, initialProcesses}, {minSetup, 6, 6}} {
 		t.Run(c.setup.String(), func(t *testing.T) {
 			e := newEngine(t, func(c *Config) {
-				c.Executor, c.Path, c.Modules, c.Keep = modePreloaded, []string{dir}, []string{"m"}, 24
+				c.Executor, c.Path, c.Modules, c.MaxIdle = modePreloaded, []string{dir}, []string{"m"}, 24
 			})
 			barrierDir := t.TempDir()
 			var calls []*testHost
@@ -37,7 +37,7 @@ def rendezvous(barrierDir, count):
 				if i == 0 {
 					e.pool.mu.Lock()
 					for _, g := range e.pool.warmGroups {
-						g.first = c.setup
+						g.firstCall = c.setup
 					}
 					e.pool.mu.Unlock()
 				}

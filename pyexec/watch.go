@@ -19,10 +19,10 @@ const (
 	debounceDelay = 100 * time.Millisecond
 	// maxDebounceDelay is the longest that continuous writes can postpone the import.
 	maxDebounceDelay = 500 * time.Millisecond
-	// scanEvery is the polling interval for directories whose changes the kernel does not report.
-	// Symbolic links are checked at the same interval, because a directory watch does not report
-	// that a link to the directory has been retargeted.
-	scanEvery = time.Second
+	// scanInterval is the polling interval for directories whose changes the kernel does not
+	// report. Symbolic links are checked at the same interval, because a directory watch does not
+	// report that a link to the directory has been retargeted.
+	scanInterval = time.Second
 )
 
 // Watch runs a discovery, and another whenever a source file changes, until ctx is done. It calls
@@ -39,13 +39,13 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
 		defer w.Close()
 	}
 	p.findSources(s, nil)
-	due := time.NewTimer(0)
-	defer due.Stop()
-	scan := time.NewTicker(p.scanEvery)
+	debounce := time.NewTimer(0)
+	defer debounce.Stop()
+	scan := time.NewTicker(p.scanInterval)
 	defer scan.Stop()
 	events, errs := s.channels()
 	var firstChangeAt time.Time // time of the first pending change
-	var refreshed []chan struct{}
+	var refreshWaiters []chan struct{}
 	disc := p.newDiscoverer(ctx)
 	defer func() { disc.stop() }()
 	for {
@@ -68,13 +68,13 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
 			changed = s.isRelevant(ev)
 		case <-scan.C:
 			changed = s.scan()
-		case <-due.C:
+		case <-debounce.C:
 			firstChangeAt = time.Time{}
 			disc.start()
 		case done := <-p.refreshes:
-			refreshed = append(refreshed, done)
+			refreshWaiters = append(refreshWaiters, done)
 			firstChangeAt = time.Time{}
-			due.Stop() // pending changes are imported now
+			debounce.Stop() // pending changes are imported now
 			disc.start()
 		case <-disc.restartDue():
 			disc.stop() // a hanging import may have been fixed
@@ -82,13 +82,13 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
 		case r := <-disc.reports:
 			p.findSources(s, r.files)
 			onDiscovery(r.discovery)
-		case <-disc.ended:
+		case <-disc.done:
 			disc.finish()
-			if disc.ended == nil { // otherwise the next one has started
-				for _, done := range refreshed {
+			if disc.done == nil { // otherwise the next one has started
+				for _, done := range refreshWaiters {
 					close(done)
 				}
-				refreshed = nil
+				refreshWaiters = nil
 				p.refreshPending.Store(false)
 			}
 		}
@@ -96,7 +96,7 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
 			if firstChangeAt.IsZero() {
 				firstChangeAt = time.Now()
 			}
-			due.Reset(min(debounceDelay, max(0, maxDebounceDelay-time.Since(firstChangeAt))))
+			debounce.Reset(min(debounceDelay, max(0, maxDebounceDelay-time.Since(firstChangeAt))))
 		}
 	}
 }
@@ -147,7 +147,7 @@ func (s *sources) add(dir string, required bool) {
 	}
 	if st, err := os.Stat(dir); err != nil || !st.IsDir() {
 		if required {
-			s.scanInstead(dir, "")
+			s.fallBackToPolling(dir, "")
 		}
 		return
 	}
@@ -160,15 +160,15 @@ func (s *sources) add(dir string, required bool) {
 			delete(s.scanned, dir)
 		}
 	}
-	if kind := RemoteDisk(dir); reason == "" && kind != "" {
+	if kind := NetworkFSType(dir); reason == "" && kind != "" {
 		reason = kind + " does not report changes made by other machines"
 	}
 	if reason != "" {
-		s.scanInstead(dir, fmt.Sprintf("%s: %s", dir, reason))
+		s.fallBackToPolling(dir, fmt.Sprintf("%s: %s", dir, reason))
 	}
 }
 
-func (s *sources) scanInstead(dir, reason string) {
+func (s *sources) fallBackToPolling(dir, reason string) {
 	if _, known := s.scanned[dir]; !known {
 		s.scanned[dir] = dirFingerprint(dir)
 	}
@@ -228,9 +228,9 @@ func dirFingerprint(dir string) string {
 	return b.String()
 }
 
-// RemoteDisk returns the file system type of a directory if other machines may modify it, or ""
+// NetworkFSType returns the file system type of a directory if other machines may modify it, or ""
 // otherwise.
-func RemoteDisk(dir string) string {
+func NetworkFSType(dir string) string {
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) != nil {
 		return ""

@@ -62,15 +62,15 @@ func TestWaysToSave(t *testing.T) {
 				},
 			} {
 				save(constantModule(n))
-				r.waitServes("m", "answer", n)
+				r.waitUntilServed("m", "answer", n)
 			}
 			// A subpackage is added and then removed.
 			write(t, filepath.Join(r.dir, "p/sub/deep/__init__.py"), "")
 			write(t, filepath.Join(r.dir, "p/sub/deep/late.py"), constantModule("6"))
 			write(t, filepath.Join(r.dir, "p/sub/__init__.py"), "")
-			r.waitServes("p.sub.deep.late", "answer", "6")
+			r.waitUntilServed("p.sub.deep.late", "answer", "6")
 			write(t, filepath.Join(r.dir, "p/sub/deep/late.py"), constantModule("7"))
-			r.waitServes("p.sub.deep.late", "answer", "7")
+			r.waitUntilServed("p.sub.deep.late", "answer", "7")
 			check(os.RemoveAll(filepath.Join(r.dir, "p/sub")))
 			r.waitForDiscovery("no targets in p", func(d Discovery) bool { return d.Modules[1].Error == "" && len(d.Modules[1].Targets) == 0 })
 			// The whole directory is replaced in one step.
@@ -78,13 +78,13 @@ func TestWaysToSave(t *testing.T) {
 			r.waitForDiscovery("the import error", func(d Discovery) bool { return strings.Contains(d.Modules[0].Error, "last good code") })
 			write(t, file, constantModule("8"))
 			write(t, filepath.Join(r.dir, "p/__init__.py"), "")
-			r.waitServes("m", "answer", "8")
+			r.waitUntilServed("m", "answer", "8")
 		})
 	}
 }
 
-// waitServes waits until a target is served and returns want.
-func (r *reloadingEngine) waitServes(module, target, want string) {
+// waitUntilServed waits until a target is served and its result equals want.
+func (r *reloadingEngine) waitUntilServed(module, target, want string) {
 	r.t.Helper()
 	got := ""
 	r.waitForDiscovery(module+"/"+target+" = "+want, func(d Discovery) bool {
@@ -137,9 +137,9 @@ func TestIrrelevantEventsAreIgnored(t *testing.T) {
 
 // A deployment switches a symlink to another release, which new executions use. A running execution
 // stays on its release, including what its functions import at run time.
-func TestReleases(t *testing.T) { forEachMode(t, releases) }
+func TestReleases(t *testing.T) { forEachMode(t, testReleases) }
 
-func releases(t *testing.T, setMode func(*Config)) {
+func testReleases(t *testing.T, setMode func(*Config)) {
 	dir := t.TempDir()
 	link := filepath.Join(dir, "current")
 	const flow = `import time, os

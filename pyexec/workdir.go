@@ -39,7 +39,7 @@ type dirState struct {
 	ctim, mtim unix.Timespec
 }
 
-// take returns a clean directory: a spare one, else a new one with the given name.
+// take returns a clean directory: a spare one if available, or a new one with the given name.
 func (w *workDirs) take(name string) (workDir, error) {
 	for {
 		d, ok := w.pop()
@@ -48,7 +48,7 @@ func (w *workDirs) take(name string) (workDir, error) {
 		}
 		// The directory was empty when it was returned to the pool, and any later modification
 		// would have changed its state.
-		if current, err := stateOf(d.path); err == nil && current == d.initial {
+		if current, err := statDir(d.path); err == nil && current == d.initial {
 			return d, nil
 		}
 		confine.RemoveTree(d.path)
@@ -58,7 +58,7 @@ func (w *workDirs) take(name string) (workDir, error) {
 		return workDir{}, fmt.Errorf("failed to create temp dir: %w", err)
 	}
 	var err error
-	if d.initial, err = stateOf(d.path); err != nil {
+	if d.initial, err = statDir(d.path); err != nil {
 		return workDir{}, fmt.Errorf("failed to create temp dir: %w", err)
 	}
 	return d, nil
@@ -114,14 +114,14 @@ func (d workDir) isCleanSince(emptyAt time.Time) bool {
 	if emptyAt.UnixNano()-d.initial.ctim.Nano() < int64(kernelTick) {
 		return d.isClean()
 	}
-	current, err := stateOf(d.path)
+	current, err := statDir(d.path)
 	return err == nil && current == d.initial
 }
 
 // isClean reports whether the directory was never modified. File timestamps have a granularity of a
 // few milliseconds, so an unchanged state alone does not prove that it is empty.
 func (d workDir) isClean() bool {
-	current, err := stateOf(d.path)
+	current, err := statDir(d.path)
 	return err == nil && current == d.initial && confine.AsOwner(d.path, func() error { return checkEmpty(d.path) }) == nil
 }
 
@@ -142,7 +142,7 @@ func checkEmpty(dir string) error {
 	return err
 }
 
-func stateOf(path string) (dirState, error) {
+func statDir(path string) (dirState, error) {
 	var st unix.Stat_t
 	if err := unix.Lstat(path, &st); err != nil {
 		return dirState{}, err

@@ -17,8 +17,8 @@ const (
 	// RoleSubmit also allows starting, cancelling and rerunning runs, answering inputs, and
 	// registering workflows.
 	RoleSubmit = "submit"
-	// RoleWorker also allows running what others submit, and sending Python objects, which can run
-	// arbitrary code where they are read.
+	// RoleWorker also allows executing work submitted by others, and sending Python objects, which
+	// can run arbitrary code wherever they are loaded.
 	RoleWorker = "worker"
 	// RoleOperate also allows pausing, renaming and archiving workspaces, and declaring that a
 	// machine is powered off.
@@ -47,9 +47,9 @@ type Principal struct {
 	// at that provider (the sub claim). Both are empty for other tokens.
 	Issuer string `codec:"i,omitempty"`
 	User   string `codec:"u,omitempty"`
-	// Until is when an issuer's token expires, in milliseconds by the clock of the node that
+	// ExpiresAt is when an issuer's token expires, in milliseconds by the clock of the node that
 	// verified it, or 0 for other tokens. It is not sent to other nodes.
-	Until int64 `codec:"-"`
+	ExpiresAt int64 `codec:"-"`
 	// Signed means that the mesh verifies the token by its signature alone. It is not sent to other
 	// nodes either.
 	Signed bool `codec:"-"`
@@ -86,8 +86,8 @@ func (p Principal) String() string {
 	return fmt.Sprintf("token %s (%s)", p.Token, p.Name)
 }
 
-// Label returns what listings show for the principal: its name, or else the ID of its token. It is
-// "" for principals that need no token.
+// Label returns the principal's label in listings: its name, or else the ID of its token. It is ""
+// for principals that need no token.
 func (p Principal) Label() string {
 	if p.Token == "" && p.User == "" {
 		return ""
@@ -107,14 +107,14 @@ func (p Principal) Creator() string {
 	return p.Token
 }
 
-// UserOf returns the user named by a Creator, if it names one.
-func UserOf(creator string) (user string, ok bool) {
+// CreatorUser returns the user identified by a Creator value, if it identifies a user.
+func CreatorUser(creator string) (user string, ok bool) {
 	return strings.CutPrefix(creator, userCreatorPrefix)
 }
 
 // Allows reports whether the principal's role has the given permission.
 func (p Principal) Allows(permission string) bool {
-	return slices.Contains(permissionsOf(p.Role), permission)
+	return slices.Contains(rolePermissions(p.Role), permission)
 }
 
 // CanAccess reports whether the principal has access to a workspace of a project.

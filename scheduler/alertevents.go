@@ -50,7 +50,7 @@ func (r *EvaluateAlerts) decide(d *decision) (Answer, error) {
 			return Answer{}, err
 		}
 	}
-	return Answer{}, d.createDeskMails()
+	return Answer{}, d.createDeskEmails()
 }
 
 // evaluateAlert creates a notification if a rule has something to report. If flush is set, runs are
@@ -61,7 +61,7 @@ func (d *decision) evaluateAlert(old *state.Alert, req *EvaluateAlerts, flush bo
 		w.addCondition(condition)
 	}
 	w.collectEvents(!flush)
-	if w.wants(AlertAlive) && !flush {
+	if w.subscribesTo(AlertAlive) && !flush {
 		w.addHeartbeat(old)
 	}
 	if len(w.events) > 0 && !flush && (!w.urgent && d.now-w.firstEventAt() < alertBatchWindow || d.notifiedRecently(old)) {
@@ -115,7 +115,7 @@ type alertEvaluator struct {
 	reportedByKind map[string]int // number of conditions in reported, keyed by their first word
 	req            *EvaluateAlerts
 	events         []AlertEvent
-	urgent         bool // a condition has already persisted for a while
+	urgent         bool // skip the batch window, because a condition has already persisted for a while
 	scannedRuns    int  // number of finished runs scanned
 }
 
@@ -147,18 +147,18 @@ func (w *alertEvaluator) firstEventAt() int64 {
 	return slices.MinFunc(w.events, func(a, b AlertEvent) int { return cmp.Compare(a.At, b.At) }).At
 }
 
-func (w *alertEvaluator) wants(kind string) bool { return slices.Contains(w.On, kind) }
+func (w *alertEvaluator) subscribesTo(kind string) bool { return slices.Contains(w.On, kind) }
 
-// covers reports whether the rule applies to a workflow of a workspace.
-func (w *alertEvaluator) covers(workspace, module, target string) bool {
+// appliesTo reports whether the rule applies to a workflow of a workspace.
+func (w *alertEvaluator) appliesTo(workspace, module, target string) bool {
 	return (w.Workspace == "" || w.Workspace == workspace) && (w.Workflow == "" || w.Workflow == module+"/"+target)
 }
 
 func (w *alertEvaluator) collectEvents(includeConditions bool) {
-	if w.wants(AlertFailed) || w.wants(AlertRecovered) {
+	if w.subscribesTo(AlertFailed) || w.subscribesTo(AlertRecovered) {
 		w.scanEndedRuns()
 	}
-	if w.wants(AlertMissed) {
+	if w.subscribesTo(AlertMissed) {
 		w.scanSchedules()
 		w.refusedDeliveries()
 	}
@@ -174,7 +174,7 @@ func (w *alertEvaluator) collectEvents(includeConditions bool) {
 		{AlertMissed, w.findPausedSchedules}, {AlertMissed, w.findStrandedSchedules}, {AlertMissed, w.failingTriggers}, {AlertMissed, w.overdueTriggers},
 		{AlertQuestion, w.findUnansweredQuestions}, {AlertNode, w.findUnreachableNodes}, {AlertNode, w.findFaults}, {AlertDisk, w.findFullDisks},
 	} {
-		if w.wants(finder.kind) {
+		if w.subscribesTo(finder.kind) {
 			finder.find(w.now-cmp.Or(w.After, AlertKinds[finder.kind]), active)
 		}
 	}
@@ -243,7 +243,7 @@ func (w *alertEvaluator) scanEndedRuns() {
 			return
 		}
 		w.scannedRuns++
-		if e.Result.Retry > 0 || !w.covers(e.Workspace, e.Module, e.Target) {
+		if e.Result.Retry > 0 || !w.appliesTo(e.Workspace, e.Module, e.Target) {
 			continue
 		}
 		if run := w.Run(e.Run); run == nil || run.Parent != "" || run.ForAlert {
@@ -261,7 +261,7 @@ func (w *alertEvaluator) scanEndedRuns() {
 		} else if event.Kind = AlertRecovered; w.hasOtherBackfillFailures(e, event.Schedule) || !w.clearCondition(condition) && !recovered {
 			continue
 		}
-		if w.wants(event.Kind) {
+		if w.subscribesTo(event.Kind) {
 			w.events = append(w.events, event)
 		}
 	}
@@ -271,7 +271,7 @@ func (w *alertEvaluator) scanEndedRuns() {
 // scanEndedRuns.
 func (w *alertEvaluator) scanSchedules() {
 	for s := range w.AllSchedules() {
-		if !w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
+		if !w.appliesTo(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			continue
 		}
 		event := AlertEvent{Kind: AlertMissed, Workspace: w.workspaceName(s.Workspace), Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name}
@@ -291,10 +291,10 @@ func (w *alertEvaluator) scanSchedules() {
 // be started, and the schedules that are blocked by their calendar.
 func (w *alertEvaluator) findPausedSchedules(_ int64, found map[string]AlertEvent) {
 	for s := range w.AllSchedules() {
-		if s.Reason != "" && !s.Removed && w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
+		if s.Reason != "" && !s.Removed && w.appliesTo(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			found["paused "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.workspaceName(s.Workspace),
 				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: truncateLine("schedule " + s.Name + " is paused: " + s.Reason)}
-		} else if reason := Blocked(&w.View, s); reason != "" && s.Active() && !w.archived(s.Workspace) && w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
+		} else if reason := Blocked(&w.View, s); reason != "" && s.Active() && !w.archived(s.Workspace) && w.appliesTo(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			found["blocked "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.workspaceName(s.Workspace),
 				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: truncateLine("schedule " + s.Name + " cannot start: " + reason)}
 		}
@@ -316,7 +316,7 @@ func (w *alertEvaluator) workspaceName(workspace string) string {
 	return ""
 }
 
-// failureReason returns a one-line reason why a run failed.
+// failureReason returns a one-line description of why a run failed.
 func failureReason(r *state.Result) string {
 	text := r.Reason
 	if r.Error != nil {
@@ -339,21 +339,21 @@ func truncateLine(text string) string {
 
 // findLateRuns finds the runs that have not started or not finished in time.
 func (w *alertEvaluator) findLateRuns(found map[string]AlertEvent) {
-	if !w.wants(AlertNotStarted) && !w.wants(AlertNotFinished) {
+	if !w.subscribesTo(AlertNotStarted) && !w.subscribesTo(AlertNotFinished) {
 		return
 	}
 	timeoutsByClass := map[state.Class]runAlertTimeouts{}
-	for e := range w.Open() {
-		if e.Step != 1 || !w.covers(e.Workspace, e.Module, e.Target) {
+	for e := range w.AllUnfinished() {
+		if e.Step != 1 || !w.appliesTo(e.Workspace, e.Module, e.Target) {
 			continue
 		}
 		class := e.Class().Untagged()
-		limits, ok := timeoutsByClass[class]
+		timeouts, ok := timeoutsByClass[class]
 		if !ok {
-			limits = w.timeoutsFor(e)
-			timeoutsByClass[class] = limits
+			timeouts = w.timeoutsFor(e)
+			timeoutsByClass[class] = timeouts
 		}
-		if limits == (runAlertTimeouts{}) {
+		if timeouts == (runAlertTimeouts{}) {
 			continue // so that a backlog of runs without a time limit is cheap to scan
 		}
 		run := w.Run(e.Run)
@@ -372,9 +372,9 @@ func (w *alertEvaluator) findLateRuns(found map[string]AlertEvent) {
 			}
 		}
 		if e.Attempt == 1 && e.DueAndUnassigned() {
-			report(AlertNotStarted, limits.start)
+			report(AlertNotStarted, timeouts.start)
 		}
-		report(AlertNotFinished, limits.finish)
+		report(AlertNotFinished, timeouts.finish)
 	}
 }
 
@@ -384,13 +384,13 @@ type runAlertTimeouts struct{ start, finish int64 }
 
 func (w *alertEvaluator) timeoutsFor(e *state.Execution) runAlertTimeouts {
 	timeouts := runAlertTimeouts{w.After, w.After}
-	if workflow := w.decision.Workflow(e.Workspace, e.Module, e.Target); workflow != nil && workflow.Watch != nil && w.After == 0 {
-		timeouts = runAlertTimeouts{workflow.Watch.LateAfter, workflow.Watch.Deadline}
+	if workflow := w.decision.Workflow(e.Workspace, e.Module, e.Target); workflow != nil && workflow.Alerting != nil && w.After == 0 {
+		timeouts = runAlertTimeouts{workflow.Alerting.LateAfter, workflow.Alerting.Deadline}
 	}
-	if !w.wants(AlertNotStarted) {
+	if !w.subscribesTo(AlertNotStarted) {
 		timeouts.start = 0
 	}
-	if !w.wants(AlertNotFinished) {
+	if !w.subscribesTo(AlertNotFinished) {
 		timeouts.finish = 0
 	}
 	return timeouts
@@ -399,7 +399,7 @@ func (w *alertEvaluator) timeoutsFor(e *state.Execution) runAlertTimeouts {
 func (w *alertEvaluator) findUnansweredQuestions(since int64, found map[string]AlertEvent) {
 	for in := range w.AllOpenInputs() {
 		run := w.Run(in.Run)
-		if in.CreatedAt > since || run == nil || !w.covers(in.Workspace, run.Module, run.Target) || !Awaited(&w.View, in.ID()) {
+		if in.CreatedAt > since || run == nil || !w.appliesTo(in.Workspace, run.Module, run.Target) || !Awaited(&w.View, in.ID()) {
 			continue
 		}
 		found[AlertQuestion+" "+in.ID().String()] = AlertEvent{Kind: AlertQuestion, At: in.CreatedAt, Workspace: w.workspaceName(in.Workspace),
@@ -415,14 +415,14 @@ const strandedGracePeriod = 5 * 60_000
 func (w *alertEvaluator) findStrandedSchedules(since int64, found map[string]AlertEvent) {
 	why := NewWhy(&w.View)
 	for s := range w.AllSchedules() {
-		if !w.covers(s.Workspace, s.Plan.Module, s.Plan.Target) {
+		if !w.appliesTo(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			continue
 		}
 		waiting, _ := why.StrandedRun(s)
 		if waiting == nil || waitingSince(waiting) > min(since, w.now-strandedGracePeriod) {
 			continue
 		}
-		reason := unmet(&w.View, waiting.Class())
+		reason := unmetReason(&w.View, waiting.Class())
 		if reason == "" {
 			continue // no node serves it at all, so the nodes are probably restarting
 		}
@@ -435,8 +435,8 @@ func (w *alertEvaluator) findStrandedSchedules(since int64, found map[string]Ale
 
 func (w *alertEvaluator) findUnreachableNodes(since int64, found map[string]AlertEvent) {
 	for m := range w.Members() {
-		// By the time the leader records that a node is away, it has already been silent for a
-		// minute.
+		// By the time the leader marks a node as unreachable, the node has already been silent for
+		// a minute.
 		if silentSince := m.UnreachableSince - AwayAfter; !m.Removed && m.UnreachableSince > 0 && silentSince <= since {
 			found[AlertNode+" "+m.ID] = AlertEvent{Kind: AlertNode, At: silentSince, Node: m.Name,
 				Text: "no node can reach it: restart it, or check its network"}

@@ -91,7 +91,7 @@ func (r *PutAlert) Check() error {
 		case !known:
 			return refuse(CodeBadRequest, "unknown event %q: valid events are failed, recovered, missed, not-started, not-finished, question, node, disk and alive", kind)
 		case kind == AlertAlive && len(r.On) > 1:
-			return refuse(CodeBadRequest, "alive requires a separate alert: a heartbeat receiver must not get any other events")
+			return refuse(CodeBadRequest, "the alive event requires a separate alert: a heartbeat receiver must not get any other events")
 		case r.Workflow != "" && slices.Contains(meshAlertKinds, kind):
 			return refuse(CodeBadRequest, "%s is not a workflow event: create a separate alert for it", kind)
 		}
@@ -129,34 +129,34 @@ func (d *decision) removeAlert(old *state.Alert) {
 // declareAlerts adds, updates and removes the rules that come from on_failure, so that they match
 // the code of a module.
 func (d *decision) declareAlerts(workspace string, m ModuleManifest) {
-	calls := map[string]string{}
+	handlers := map[string]string{}
 	for _, w := range m.Workflows {
 		if w.Watch != nil && w.Watch.OnFailure != "" {
-			calls[m.Module+"/"+w.Name] = w.Watch.OnFailure
+			handlers[m.Module+"/"+w.Name] = w.Watch.OnFailure
 		}
 	}
 	for _, old := range slices.Collect(d.Alerts()) {
 		if module, _, _ := strings.Cut(old.Workflow, "/"); old.FailureHandler == "" || old.Workspace != workspace || module != m.Module {
 			continue
 		}
-		if calls[old.Name] == "" {
+		if handlers[old.Name] == "" {
 			d.removeAlert(old)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(calls)) {
+	for _, name := range slices.Sorted(maps.Keys(handlers)) {
 		a := state.Alert{Workspace: workspace, Name: name, Workflow: name, On: []string{AlertFailed}, CreatedAt: d.now, EvaluatedUntil: d.now}
 		if old := d.Alert(workspace, name); old != nil {
 			a = *old
 		}
-		if a.FailureHandler != calls[name] {
-			a.FailureHandler = calls[name]
+		if a.FailureHandler != handlers[name] {
+			a.FailureHandler = handlers[name]
 			d.Put(&a)
 		}
 	}
 }
 
 func alertNotFound(name string) *Error {
-	return &Error{Code: CodeNotFound, Message: "there is no alert " + name, Hint: "'coflux alerts list' shows the existing alerts"}
+	return &Error{Code: CodeNotFound, Message: "alert " + name + " does not exist", Hint: "'coflux alerts list' shows the existing alerts"}
 }
 
 // TestAlert sends a test notification and returns its ID. A retry sends another one.
@@ -170,7 +170,7 @@ func (r *TestAlert) decide(d *decision) (Answer, error) {
 		return Answer{}, alertNotFound(r.Name)
 	}
 	id, err := d.putNotification(a, []AlertEvent{{Kind: AlertTest, At: d.now, Text: "this is a test"}})
-	return Answer{Notice: id}, err
+	return Answer{NotificationID: id}, err
 }
 
 // SettleNotification records that a notification was delivered, or why delivery failed. It is
@@ -179,7 +179,7 @@ type SettleNotification struct {
 	ID string
 	// Trouble is the delivery error; "" = delivered.
 	Trouble string
-	// GivenUp means that there will be no further attempt.
+	// GivenUp means that delivery will not be retried.
 	GivenUp bool
 }
 
@@ -213,7 +213,7 @@ type NotificationContent struct {
 	Alert     string `json:"alert"`
 	Workspace string `json:"workspace,omitempty"` // its name; absent for an alert of all workspaces
 	CreatedAt int64  `json:"createdAt"`           // milliseconds since 1970
-	// Count is the total number of events. Events lists the first ones.
+	// Count is the total number of events. Events may be truncated to the first ones.
 	Count  int          `json:"count"`
 	Events []AlertEvent `json:"events"`
 }
@@ -224,7 +224,7 @@ type AlertEvent struct {
 	At        int64  `json:"at"` // milliseconds since 1970
 	Workspace string `json:"workspace,omitempty"`
 	Workflow  string `json:"workflow,omitempty"` // module/target
-	Schedule  string `json:"schedule,omitempty"` // the schedule that started the run, or failed to
+	Schedule  string `json:"schedule,omitempty"` // the schedule that started, or failed to start, the run
 	Run       string `json:"run,omitempty"`
 	Node      string `json:"node,omitempty"`
 	// Text is a one-line description, such as an error or a question.

@@ -70,7 +70,7 @@ func TestFailuresAreBatchedAndReportedOnce(t *testing.T) {
 	}
 	r.wantNotifications(r.notifications(alertBatchWindow))
 	for range 2 {
-		r.ok(valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
+		r.ok(reportValue("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
 	}
 	r.wantNotifications(r.notifications(alertBatchWindow), "1 recovered m/flow")
 	r.wantNotifications(r.notifications(alertBatchWindow))
@@ -106,7 +106,7 @@ func TestSchedulesRecoverIndependently(t *testing.T) {
 		return id
 	}
 	failRun := func(schedule string) { t.Helper(); r.ok(failure(start(schedule), "no")) }
-	succeedRun := func(schedule string) { t.Helper(); r.ok(valueOf("S1", start(schedule), "1")) }
+	succeedRun := func(schedule string) { t.Helper(); r.ok(reportValue("S1", start(schedule), "1")) }
 	failRun("backup")
 	r.wantNotifications(r.notifications(alertBatchWindow+1), "1 failed m/flow backup ValueError: no")
 	succeedRun("hello")
@@ -138,10 +138,10 @@ func TestBackfillRecoversAsAWhole(t *testing.T) {
 	finish := func(failingValue string) {
 		t.Helper()
 		for row := r.store.View().Schedule(w, "s"); len(row.Runs) > 0; row = r.store.View().Schedule(w, "s") {
-			if fmt.Sprint(row.Numbers[0]) == failingValue {
+			if fmt.Sprint(row.RunIndexes[0]) == failingValue {
 				r.ok(failure(row.Runs[0]+":1:1", "no"))
 			} else {
-				r.ok(valueOf("S1", row.Runs[0]+":1:1", "1"))
+				r.ok(reportValue("S1", row.Runs[0]+":1:1", "1"))
 			}
 			r.drain()
 			r.now += 1000
@@ -167,7 +167,7 @@ func TestFailuresRecordedByEarlierBuild(t *testing.T) {
 		recorded := *r.store.View().Alert("", "a")
 		recorded.Reported = []string{"failing " + w + " m/flow"}
 		r.write(&recorded)
-		r.ok(valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
+		r.ok(reportValue("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
 		if len(schedules) <= 1 {
 			r.wantNotifications(r.notifications(alertBatchWindow+1), "1 recovered m/flow")
 		} else {
@@ -188,7 +188,7 @@ func TestOutcomesNotReportedAsFailures(t *testing.T) {
 	r.ok(&Cancel{Workspace: w, Execution: cancelled})
 	alertRun := submitRun(w, r.now)
 	alertRun.ForAlert = true
-	r.ok(failure(r.ok(alertRun).ExecutionID, "nobody there"))
+	r.ok(failure(r.ok(alertRun).ExecutionID, "delivery failed"))
 	r.wantNotifications(r.notifications(alertBatchWindow + 1))
 	r.drain()
 	r.ok(failure(first.RunID+":1:2", "twice"))
@@ -206,7 +206,7 @@ func TestConditionsAreReportedOnce(t *testing.T) {
 	r.wantNotifications(r.notifications(1000, "host2"), "3 disk host2 node host1 no node can reach it: restart it, or check its network not-finished m/flow")
 	r.wantNotifications(r.notifications(60_000, "host2"))
 	r.ok(&SeeMember{ID: "N1", Name: "host1", Schema: 2})
-	r.ok(valueOf("S1", root, "1"))
+	r.ok(reportValue("S1", root, "1"))
 	r.wantNotifications(r.notifications(1000), "1 back host1")
 	r.wantNotifications(r.notifications(60_000))
 	r.ok(&SeeMember{ID: "N1", Away: true})
@@ -342,7 +342,7 @@ func TestMissedSchedulesAreReported(t *testing.T) {
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.ok(&PutAlert{Name: "a", On: []string{AlertMissed}, To: []byte("x")})
 	r.advanceTo("12:35:00")
-	r.wantPast(w, "12:10-12:30 missed, 12:30 missed")
+	r.wantOutcomes(w, "12:10-12:30 missed, 12:30 missed")
 	r.wantNotifications(r.notifications(1000))
 	r.wantNotifications(r.notifications(alertBatchWindow), "2 missed m/flow s schedule s missed 2026-01-01 12:10 UTC and later times missed m/flow s schedule s missed 2026-01-01 12:30 UTC")
 	r.wantNotifications(r.notifications(alertBatchWindow))
@@ -361,9 +361,9 @@ func TestMissedSchedulesAreReported(t *testing.T) {
 func TestAlertsDeclaredInCode(t *testing.T) {
 	t.Parallel()
 	r, w := newAlertRig(t, PutAlert{On: []string{AlertNotStarted, AlertNotFinished}})
-	register := func(version string, watch *state.AlertSettings) {
+	register := func(version string, settings *state.AlertSettings) {
 		t.Helper()
-		r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Definition: []byte(version), Watch: watch}}}}})
+		r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{{Name: "flow", Definition: []byte(version), Watch: settings}}}}})
 	}
 	register("1", &state.AlertSettings{LateAfter: 1000, Deadline: 60_000, OnFailure: "m/page"})
 	root := r.ok(submitRun(w, r.now)).ExecutionID
@@ -394,7 +394,7 @@ func TestArchivingReportsFailures(t *testing.T) {
 func TestIdleMeshWritesNothing(t *testing.T) {
 	t.Parallel()
 	r, w := newAlertRig(t, PutAlert{On: []string{AlertFailed, AlertNode}})
-	r.ok(valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
+	r.ok(reportValue("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1"))
 	r.now += alertBatchWindow
 	scratch := r.store.Scratch()
 	Step(scratch, Input{Now: r.now, Random: r.ids, Soft: r.soft, Requests: []Request{&EvaluateAlerts{}}})
@@ -454,7 +454,7 @@ func TestArchivedWorkspacesHaveNoAlerts(t *testing.T) {
 func TestUndeliveredNotificationsAreKept(t *testing.T) {
 	t.Parallel()
 	r, _ := newAlertRig(t, PutAlert{On: []string{AlertFailed}})
-	id := r.ok(&TestAlert{Name: "a"}).Notice
+	id := r.ok(&TestAlert{Name: "a"}).NotificationID
 	r.ok(&SettleNotification{ID: id, Trouble: "refused"})
 	if a, n := r.store.View().Alert("", "a"), r.store.View().Notification(id); n == nil || n.LastError != "refused" || a.LastError != "refused" || a.SentAt != 0 {
 		t.Errorf("alert = %+v, notification = %+v", a, n)

@@ -6,21 +6,21 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// keyed returns a value with a regular key and a canonical key. An older agent leaves the canonical
-// key empty.
-func keyed(regular, canonical string) state.Value {
+// valueWithKeys returns a value with a regular key and a canonical key. An older agent leaves the
+// canonical key empty.
+func valueWithKeys(regular, canonical string) state.Value {
 	return state.Value{Data: []byte("1"), Key: regular, Canonical: canonical}
 }
 
 func localPath(regular string) state.Value {
-	v := keyed(regular, "cwd")
+	v := valueWithKeys(regular, "cwd")
 	v.Local = true
 	return v
 }
 
-// callEach makes a call with each value and counts equal calls as an agent does. It returns the
-// numbers of the resulting steps.
-func (r *rig) callEach(parent string, change func(*SubmitStep), values ...state.Value) (steps string) {
+// callWithValues makes a call with each value and counts equal calls as an agent does. It returns
+// the numbers of the resulting steps.
+func (r *rig) callWithValues(parent string, change func(*SubmitStep), values ...state.Value) (steps string) {
 	r.Helper()
 	counts := map[string]int{}
 	for i, v := range values {
@@ -45,8 +45,8 @@ func TestLaterAttemptsMatchCallsByEitherKey(t *testing.T) {
 	type values = []state.Value
 	memo := func(c *SubmitStep) { c.Memo = &Memo{Params: Params{Indexes: []int{0, 3}}} }
 	sameNode := func(c *SubmitStep) { c.SameNode = true }
-	a, b, c := keyed("a", "X"), keyed("b", "X"), keyed("c", "X")
-	oldA, oldB := keyed("a", ""), keyed("b", "")
+	a, b, c := valueWithKeys("a", "X"), valueWithKeys("b", "X"), valueWithKeys("c", "X")
+	oldA, oldB := valueWithKeys("a", ""), valueWithKeys("b", "")
 	for _, tt := range []struct {
 		name          string
 		durable       bool
@@ -55,12 +55,12 @@ func TestLaterAttemptsMatchCallsByEitherKey(t *testing.T) {
 		want          string
 	}{
 		{"different regular keys", true, nil, values{a, a}, values{b, c, b}, "23 234"},
-		{"different value", true, nil, values{a}, values{keyed("b", "Y")}, "2 3"},
+		{"different value", true, nil, values{a}, values{valueWithKeys("b", "Y")}, "2 3"},
 		{"regular keys in a different order", true, nil, values{a, b}, values{b, a}, "23 23"},
 		{"a new call has the regular key of an earlier call", true, nil, values{a}, values{b, a}, "2 23"},
 		{"after an upgrade", true, nil, values{oldA, oldB, oldA}, values{a, b, a, a}, "234 2345"},
 		{"on an older node", true, nil, values{a, b, a}, values{oldA, oldB, oldA}, "234 234"},
-		{"different canonical key for the same bytes", true, nil, values{a}, values{keyed("a", "Y")}, "2 2"},
+		{"different canonical key for the same bytes", true, nil, values{a}, values{valueWithKeys("a", "Y")}, "2 2"},
 		{"a local path", true, nil, values{localPath("a")}, values{localPath("b")}, "2 2"},
 		{"a local path with same_node", true, sameNode, values{localPath("a")}, values{localPath("b")}, "2 3"},
 		{"same_node", true, sameNode, values{a}, values{b}, "2 2"},
@@ -72,11 +72,11 @@ func TestLaterAttemptsMatchCallsByEitherKey(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.durable(func(q *SubmitRun) { q.Durable = tt.durable })
-			got := r.callEach(root, tt.change, tt.first...)
+			root := r.startDurableRun(func(q *SubmitRun) { q.Durable = tt.durable })
+			got := r.callWithValues(root, tt.change, tt.first...)
 			r.ok(suspend("S1", root))
 			r.step()
-			if got += " " + r.callEach(next(root, 1), tt.change, tt.second...); got != tt.want {
+			if got += " " + r.callWithValues(next(root, 1), tt.change, tt.second...); got != tt.want {
 				t.Errorf("the calls resolved to steps %s, want %s", got, tt.want)
 			}
 		})
@@ -90,14 +90,14 @@ func TestCacheMatchesEntriesByEitherKey(t *testing.T) {
 		first, second state.Value
 		hit           bool
 	}{
-		{"canonical key", keyed("a", "X"), keyed("b", "X"), true},
-		{"entry from an older version", keyed("a", ""), keyed("a", "X"), true},
-		{"different value", keyed("a", "X"), keyed("b", "Y"), false},
+		{"canonical key", valueWithKeys("a", "X"), valueWithKeys("b", "X"), true},
+		{"entry from an older version", valueWithKeys("a", ""), valueWithKeys("a", "X"), true},
+		{"different value", valueWithKeys("a", "X"), valueWithKeys("b", "Y"), false},
 		{"local path", localPath("a"), localPath("b"), false},
 	} {
 		r := newRig(t)
-		root := r.running()
-		r.callEach(root, func(c *SubmitStep) { c.Cache = &state.Cache{All: true} }, tt.first, tt.second)
+		root := r.startRoot()
+		r.callWithValues(root, func(c *SubmitStep) { c.Cache = &state.Cache{All: true} }, tt.first, tt.second)
 		if hit := r.execution(r.execution(root).Run+":3:1").Result != nil; hit != tt.hit {
 			t.Errorf("%s: cache hit = %t", tt.name, hit)
 		}
@@ -113,13 +113,13 @@ func TestQuestionsAreMatchedByAlias(t *testing.T) {
 		first, second state.Value
 		same          bool
 	}{
-		{"canonical key", false, keyed("a", "X"), keyed("b", "X"), true},
-		{"after an upgrade", false, keyed("a", ""), keyed("a", "X"), true},
+		{"canonical key", false, valueWithKeys("a", "X"), valueWithKeys("b", "X"), true},
+		{"after an upgrade", false, valueWithKeys("a", ""), valueWithKeys("a", "X"), true},
 		{"local path", false, localPath("a"), localPath("b"), false},
 		{"local path in a durable run", true, localPath("a"), localPath("b"), true},
 	} {
 		r := newRig(t)
-		root := r.durable(func(q *SubmitRun) { q.Durable = tt.durable })
+		root := r.startDurableRun(func(q *SubmitRun) { q.Durable = tt.durable })
 		submitInput := func(number int64, key, alias string, v state.Value) string {
 			q := question("S1", root, number, key)
 			q.Alias, q.Placeholders[0].Value = alias, v

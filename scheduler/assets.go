@@ -41,7 +41,7 @@ func (r *PersistAsset) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	d.touch(a)
-	d.Put(&state.Persisted{Execution: e.ID().String(), Asset: a.ID, BlobKey: a.BlobKey})
+	d.Put(&state.PersistedAsset{Execution: e.ID().String(), Asset: a.ID, BlobKey: a.BlobKey})
 	ref := a.Reference()
 	return Answer{Asset: &ref}, nil
 }
@@ -68,9 +68,9 @@ func (d *decision) putAsset(workspace string, r *PersistAsset) (*state.Asset, er
 	if a == nil {
 		a = &state.Asset{ID: id, Name: r.Name, Count: r.Count, Size: r.Size, BlobKey: r.BlobKey, Entry: r.Entry, UsedAt: d.now, Projects: []string{project}}
 	}
-	if !a.In(project) || !slices.Contains(a.Workspaces, workspace) {
+	if !a.VisibleTo(project) || !slices.Contains(a.Workspaces, workspace) {
 		shared := *a
-		if !a.In(project) {
+		if !a.VisibleTo(project) {
 			shared.Projects = appendIfMissing(a.Projects, project)
 		}
 		shared.Workspaces = appendIfMissing(a.Workspaces, workspace)
@@ -95,11 +95,11 @@ func AssetID(blobKey string) (id string, ok bool) {
 	if err != nil || len(raw) != 32 {
 		return "", false
 	}
-	n, base, digit := new(big.Int).SetBytes(raw), big.NewInt(int64(len(alphabet))), new(big.Int)
+	n, base, digit := new(big.Int).SetBytes(raw), big.NewInt(int64(len(idAlphabet))), new(big.Int)
 	buf := []byte{'A'}
 	for range 16 {
 		n.DivMod(n, base, digit)
-		buf = append(buf, alphabet[digit.Int64()])
+		buf = append(buf, idAlphabet[digit.Int64()])
 	}
 	return string(buf), true
 }
@@ -127,7 +127,7 @@ func (r *UseAsset) decide(d *decision) (Answer, error) {
 	return Answer{Asset: &ref}, nil
 }
 
-// ForgetAssets removes assets that no row or pack referred to when the leader scanned them. The
+// ForgetAssets deletes assets that no row or pack referred to when the leader scanned them. The
 // leader makes this request itself.
 //
 // There is no reference counting. Each value that refers to an asset names the asset's file list,
@@ -140,9 +140,9 @@ type ForgetAssets struct {
 	Before int64
 }
 
-// ForgetBefore returns the value of ForgetAssets.Before for a state that was read at the given log
+// AssetGCCutoff returns the value of ForgetAssets.Before for a state that was read at the given log
 // time.
-func ForgetBefore(readAt int64) int64 { return readAt - assetTouchInterval }
+func AssetGCCutoff(readAt int64) int64 { return readAt - assetTouchInterval }
 
 func (r *ForgetAssets) decide(d *decision) (Answer, error) {
 	for _, id := range r.Assets {
@@ -153,7 +153,7 @@ func (r *ForgetAssets) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// touch records that a row that refers to the asset is being written now.
+// touch records that a row referring to the asset is being written now.
 func (d *decision) touch(a *state.Asset) {
 	if d.now-a.UsedAt >= d.sizes.AssetTouch {
 		updated := *a
@@ -166,7 +166,7 @@ func (d *decision) touch(a *state.Asset) {
 // now.
 func (d *decision) asset(workspace, id string) (state.Reference, error) {
 	a := d.Asset(id)
-	if a == nil || !a.In(d.Project(workspace)) {
+	if a == nil || !a.VisibleTo(d.Project(workspace)) {
 		return state.Reference{}, refuse(CodeNotFound, "asset %s does not exist", id)
 	}
 	d.touch(a)
@@ -181,7 +181,7 @@ func (d *decision) resolve(workspace string, value state.Value) (state.Value, er
 	for i, r := range value.References {
 		switch r.Kind {
 		case state.KindInput:
-			if err := d.requireUnpacked(workspace, state.RunOf(r.ID)); err != nil {
+			if err := d.requireUnpacked(workspace, state.ExtractRunID(r.ID)); err != nil {
 				return value, err
 			}
 			if VisibleInput(&d.View, workspace, r.ID) == nil {

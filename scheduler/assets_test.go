@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// listKey returns the key of an asset's list, which differs for each n.
+// listKey returns the blob key of an asset's file list, which differs for each n.
 func listKey(n string) string { return strings.Repeat(n, 64/len(n)) }
 
 // persist creates an asset of two files for an execution.
@@ -29,8 +29,8 @@ func TestAssetMetadataIsFilledIn(t *testing.T) {
 	if got := r.persist("S", root, listKey("ab")); !cmp.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	if again, other := r.persist("S", root, listKey("ab")), r.persist("S", root, listKey("cd")); again.ID != want.ID || other.ID == want.ID {
-		t.Errorf("the same list has ID %s, a different list %s", again.ID, other.ID)
+	if duplicate, other := r.persist("S", root, listKey("ab")), r.persist("S", root, listKey("cd")); duplicate.ID != want.ID || other.ID == want.ID {
+		t.Errorf("the same list has ID %s, a different list %s", duplicate.ID, other.ID)
 	}
 
 	// An argument of a keyed step references the asset. The submitted value is not modified, and
@@ -81,20 +81,20 @@ func TestOnlyUnusedAssetsAreDeleted(t *testing.T) {
 	root := r.ok(submitRun(w, r.now)).ExecutionID
 	r.step()
 	a, b, c := r.persist("S", root, listKey("ab")), r.persist("S", root, listKey("cd")), r.persist("S", root, listKey("ef"))
-	readAt := int64(start + assetTouchInterval + 1) // when the leader read the state; assume nothing referenced them
+	readAt := int64(start + assetTouchInterval + 1) // when the leader read the state; assume that nothing referenced the assets
 	r.now = readAt + 1
 	other := r.ok(submitRun(w, r.now)).ExecutionID
 	r.step()
 	r.ok(&UseAsset{Session: "S", Execution: other, Asset: b.ID})
 	r.persist("S", other, listKey("ef"))
-	r.ok(&ForgetAssets{Assets: []string{a.ID, b.ID, c.ID, "Anone"}, Before: ForgetBefore(readAt)})
+	r.ok(&ForgetAssets{Assets: []string{a.ID, b.ID, c.ID, "Anone"}, Before: AssetGCCutoff(readAt)})
 	if v := r.store.View(); v.Asset(a.ID) != nil || v.Asset(b.ID) == nil || v.Asset(c.ID) == nil {
 		t.Errorf("%v %v %v", v.Asset(a.ID), v.Asset(b.ID), v.Asset(c.ID))
 	}
 	for _, ref := range []state.Reference{b, c} { // rows of the execution reference the lists
 		keys := map[string]bool{}
-		for row := range r.store.View().RunRows(state.RunOf(other)) {
-			if _, asset := row.(*state.Asset); !asset {
+		for row := range r.store.View().RunRows(state.ExtractRunID(other)) {
+			if _, isAsset := row.(*state.Asset); !isAsset {
 				for key := range state.BlobKeys(row) {
 					keys[key] = true
 				}
@@ -105,11 +105,11 @@ func TestOnlyUnusedAssetsAreDeleted(t *testing.T) {
 		}
 	}
 	r.refused(CodeNotFound, &UseAsset{Session: "S", Execution: root, Asset: a.ID})
-	r.ok(&ForgetAssets{Assets: []string{b.ID}, Before: ForgetBefore(r.now)})
+	r.ok(&ForgetAssets{Assets: []string{b.ID}, Before: AssetGCCutoff(r.now)})
 	if r.store.View().Asset(b.ID) == nil {
 		t.Error("an asset used in the last few minutes was deleted")
 	}
-	if again := r.persist("S", root, listKey("ab")); again.ID != a.ID || r.store.View().Asset(a.ID) == nil {
+	if recreated := r.persist("S", root, listKey("ab")); recreated.ID != a.ID || r.store.View().Asset(a.ID) == nil {
 		t.Error("the asset cannot be recreated")
 	}
 }
@@ -117,10 +117,10 @@ func TestOnlyUnusedAssetsAreDeleted(t *testing.T) {
 // The original format did not record which projects an asset exists in.
 func TestAssetInLegacyFormatExists(t *testing.T) {
 	t.Parallel()
-	if old := (&state.Asset{ID: "A"}); !old.In("p") {
-		t.Error("an asset without projects does not exist")
+	if old := (&state.Asset{ID: "A"}); !old.VisibleTo("p") {
+		t.Error("In() = false for a legacy asset without projects, want true")
 	}
-	if new := (&state.Asset{ID: "A", Projects: []string{"p"}}); !new.In("p") || new.In("q") {
+	if new := (&state.Asset{ID: "A", Projects: []string{"p"}}); !new.VisibleTo("p") || new.VisibleTo("q") {
 		t.Error("an asset exists in projects other than its own")
 	}
 }

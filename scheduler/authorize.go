@@ -45,7 +45,7 @@ func (p Principal) Current(v *state.View, now int64) (Principal, error) {
 // checkIssuerToken refuses a principal whose issuer has been removed, or whose token from that
 // issuer has expired.
 func (p Principal) checkIssuerToken(v *state.View, now int64) error {
-	if p.Issuer == "" || v.Issuer(p.Issuer) != nil && (p.Until == 0 || now < p.Until) {
+	if p.Issuer == "" || v.Issuer(p.Issuer) != nil && (p.ExpiresAt == 0 || now < p.ExpiresAt) {
 		return nil
 	}
 	e := refuse(CodeUnauthorized, "the token of %s has expired, or the mesh no longer accepts tokens from its issuer", p)
@@ -123,8 +123,8 @@ func (p Principal) authorize(v *state.View, r Request) error {
 	return nil
 }
 
-// canReference reports whether the principal may pass on the target of a reference. A reference to
-// something that does not exist is allowed.
+// canReference reports whether the principal may use a reference in a value. A reference to an
+// object that does not exist is allowed.
 func (p Principal) canReference(v *state.View, ref state.Reference) bool {
 	var workspaces []string // access to one of them is enough
 	switch ref.Kind {
@@ -133,7 +133,7 @@ func (p Principal) canReference(v *state.View, ref state.Reference) bool {
 		if e := v.Execution(id); e != nil {
 			workspaces = []string{e.Workspace}
 		} else {
-			workspaces = []string{v.WorkspaceOf(id.Run)}
+			workspaces = []string{v.RunWorkspace(id.Run)}
 		}
 	case state.KindInput:
 		workspaces = []string{inputWorkspace(v, ref.ID)}
@@ -181,15 +181,15 @@ func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope
 	case *StartAtDesk:
 		return RoleDesk, workspaceScopes(q.Workspace)
 	case *StopAtDesk:
-		return RoleDesk, workspaceScopes(v.WorkspaceOf(q.Run)) // the decision checks ownership
+		return RoleDesk, workspaceScopes(v.RunWorkspace(q.Run)) // the decision checks ownership
 	case *RequestMail:
-		return RoleDesk, workspaceScopes(v.WorkspaceOf(q.Run))
+		return RoleDesk, workspaceScopes(v.RunWorkspace(q.Run))
 	case *Cancel:
 		return RoleSubmit, workspaceScopes(q.Workspace) // an execution of another workspace is refused by the decision
 	case *RerunStep:
-		return RoleSubmit, workspaceScopes(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step)))
+		return RoleSubmit, workspaceScopes(q.Workspace, v.RunWorkspace(state.ExtractRunID(q.Step)))
 	case *RepairStep:
-		if scopes = workspaceScopes(q.Workspace, v.WorkspaceOf(state.RunOf(q.Step))); q.manual() {
+		if scopes = workspaceScopes(q.Workspace, v.RunWorkspace(state.ExtractRunID(q.Step))); q.manual() {
 			return RoleOperate, scopes // it calls a task with arguments that no workflow has checked
 		}
 		return RoleSubmit, scopes
@@ -297,5 +297,5 @@ func inputWorkspace(v *state.View, input string) string {
 			return in.Workspace
 		}
 	}
-	return v.WorkspaceOf(state.RunOf(input))
+	return v.RunWorkspace(state.ExtractRunID(input))
 }

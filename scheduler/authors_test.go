@@ -14,19 +14,19 @@ func TestEveryActionRecordsItsAuthor(t *testing.T) {
 	token := r.ok(&CreateToken{Name: "ann", Hash: strings.Repeat("00", 32), Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}).TokenID
 	asAnn := func(q Request) Answer { return r.ok(&Authenticated{TokenPrincipal(r.store.View().Token(token)), q}) }
 
-	root := r.running()
+	root := r.startRoot()
 	input := r.ok(question("S1", root, 1, "")).InputID
 	asAnn(answerTo(input, "true"))
-	if by := r.input(input).Response.CreatedBy; by != token {
-		t.Errorf("the question was answered by %q", by)
+	if author := r.input(input).Response.CreatedBy; author != token {
+		t.Errorf("the question was answered by %q", author)
 	}
 	asAnn(r.cancel(root))
 	if reason := r.execution(root).Result.Reason; reason != "cancelled by ann" {
-		t.Errorf("the run was %s", reason)
+		t.Errorf("got cancellation reason %q", reason)
 	}
 	rerunID := asAnn(r.rerun(r.execution(root).ID().StepID().String())).ExecutionID
-	if by := r.execution(rerunID).CreatedBy; by != token {
-		t.Errorf("the step was rerun by %q", by)
+	if author := r.execution(rerunID).CreatedBy; author != token {
+		t.Errorf("the step was rerun by %q", author)
 	}
 
 	w := r.workspace()
@@ -39,11 +39,11 @@ func TestEveryActionRecordsItsAuthor(t *testing.T) {
 		return s.PausedBy
 	}
 	asAnn(&PauseSchedule{Workspace: w, Name: "nightly"})
-	if by := pausedBy(); by != "ann" {
-		t.Errorf("the schedule was paused by %q", by)
+	if author := pausedBy(); author != "ann" {
+		t.Errorf("the schedule was paused by %q", author)
 	}
 	r.ok(&PauseSchedule{Workspace: w, Name: "nightly", Resume: true})
-	if by := pausedBy(); by != "" {
-		t.Errorf("a resumed schedule is still marked as paused by %q", by)
+	if author := pausedBy(); author != "" {
+		t.Errorf("a resumed schedule is still marked as paused by %q", author)
 	}
 }

@@ -21,8 +21,8 @@ func checkBackfill(p *state.Plan) error {
 		return refuse(CodeBadRequest, "a backfill takes values instead of times: omit cron, every and the calendar")
 	case len(e.Values) == 0 || len(e.Values) > MaxBackfillValues:
 		return refuse(CodeBadRequest, "a backfill must have 1 to %d values, not %d", MaxBackfillValues, len(e.Values))
-	case e.AtMost < 1 || e.AtMost > maxScheduled:
-		return refuse(CodeBadRequest, "a backfill must allow 1 to %d concurrent runs, not %d", maxScheduled, e.AtMost)
+	case e.AtMost < 1 || e.AtMost > maxTrackedRuns:
+		return refuse(CodeBadRequest, "a backfill must allow 1 to %d concurrent runs, not %d", maxTrackedRuns, e.AtMost)
 	case e.Index < 0 || e.Index >= len(p.Arguments):
 		return refuse(CodeBadRequest, "a backfill must specify the argument that receives the values")
 	}
@@ -36,9 +36,9 @@ func scheduleNameTaken(old *state.Schedule, p *state.Plan) error {
 	if old.Plan.Each == nil || p.Each == nil {
 		return e
 	}
-	same := func(a, b state.Value) bool { return bytes.Equal(a.Data, b.Data) && a.BlobKey == b.BlobKey }
+	equal := func(a, b state.Value) bool { return bytes.Equal(a.Data, b.Data) && a.BlobKey == b.BlobKey }
 	if old.Plan.Module != p.Module || old.Plan.Target != p.Target || old.Plan.Each.Name != p.Each.Name ||
-		!slices.Equal(old.Plan.Each.Values, p.Each.Values) || !slices.EqualFunc(old.Plan.Arguments, p.Arguments, same) {
+		!slices.Equal(old.Plan.Each.Values, p.Each.Values) || !slices.EqualFunc(old.Plan.Arguments, p.Arguments, equal) {
 		e.Message = "a backfill named " + old.Name + " already exists, and it runs a different workflow or has different arguments or values"
 		e.Hint, e.Details["name"] = "choose another name, or delete the old backfill first", "different"
 	}
@@ -46,8 +46,8 @@ func scheduleNameTaken(old *state.Schedule, p *state.Plan) error {
 }
 
 // advanceBackfill records the outcomes of a backfill's finished runs and starts the next ones.
-// Starting the runs and recording them are one atomic change, so each value gets one run, whichever
-// node is the leader.
+// Starting the runs and recording them are one atomic change, so each value gets one run, even if
+// the leader changes.
 func (f *firing) advanceBackfill() error {
 	for i := 0; i < len(f.Runs); {
 		if f.alive(f.Runs[i]) {
@@ -56,9 +56,9 @@ func (f *firing) advanceBackfill() error {
 		}
 		result := Outcome(&f.View, state.ExecutionID{Run: f.Runs[i], Step: 1, Attempt: 1})
 		if result != nil && result.Type != state.ResultValue {
-			f.Failed = append(f.Failed, f.Numbers[i])
+			f.Failed = append(f.Failed, f.RunIndexes[i])
 		}
-		f.Runs, f.Numbers, f.changed = slices.Delete(f.Runs, i, i+1), slices.Delete(f.Numbers, i, i+1), true
+		f.Runs, f.RunIndexes, f.changed = slices.Delete(f.Runs, i, i+1), slices.Delete(f.RunIndexes, i, i+1), true
 	}
 	for range backfillBatchSize {
 		if !f.Startable() {
@@ -75,7 +75,7 @@ func (f *firing) advanceBackfill() error {
 		if _, err := f.run(0, arguments); err != nil {
 			return err
 		}
-		f.Numbers, f.changed = append(f.Numbers, n), true
+		f.RunIndexes, f.changed = append(f.RunIndexes, n), true
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 
 // backfillPlan returns a backfill of the values 0 to 4, of which two may run concurrently.
 func backfillPlan(change func(*state.Plan)) state.Plan {
-	p := state.Plan{Arguments: []state.Value{{Data: []byte("0")}}, Each: &state.Each{Name: "n", Values: []string{"0", "1", "2", "3", "4"}, AtMost: 2}}
+	p := state.Plan{Arguments: []state.Value{{Data: []byte("0")}}, Each: &state.Backfill{Name: "n", Values: []string{"0", "1", "2", "3", "4"}, AtMost: 2}}
 	if change != nil {
 		change(&p)
 	}
@@ -38,10 +38,10 @@ func TestEachValueGetsOneRun(t *testing.T) {
 				t.Fatalf("more than two concurrent runs: %+v", row())
 			}
 			for i, run := range row().Runs {
-				if n := fmt.Sprint(row().Numbers[i]); n == failingValue {
+				if n := fmt.Sprint(row().RunIndexes[i]); n == failingValue {
 					r.ok(failure(run+":1:1", "no"))
 				} else {
-					r.ok(valueOf("S1", run+":1:1", "1"))
+					r.ok(reportValue("S1", run+":1:1", "1"))
 				}
 				break
 			}

@@ -63,7 +63,7 @@ func TestBadRequestDoesNotAffectBatch(t *testing.T) {
 
 func TestBatchLimits(t *testing.T) {
 	t.Parallel()
-	sized := func(w string, bytes int) *SubmitRun {
+	requestOfSize := func(w string, bytes int) *SubmitRun {
 		s := submitRun(w, start)
 		s.Arguments = []state.Value{{Data: make([]byte, bytes)}}
 		return s
@@ -84,12 +84,12 @@ func TestBatchLimits(t *testing.T) {
 			w := r.workspace()
 			var batch []Request
 			for _, n := range c.sizes {
-				batch = append(batch, sized(w, n))
+				batch = append(batch, requestOfSize(w, n))
 			}
 			first := len(r.step(batch...))
 			if name == "many small requests" {
-				if first < 50 || r.entry > state.BatchBytes+2_000 || r.entry < state.BatchBytes-8_000 {
-					t.Errorf("%d decided in %d bytes", first, r.entry)
+				if first < 50 || r.entrySize > state.BatchBytes+2_000 || r.entrySize < state.BatchBytes-8_000 {
+					t.Errorf("%d decided in %d bytes", first, r.entrySize)
 				}
 			} else if first != c.want {
 				t.Errorf("%d decided, want %d", first, c.want)

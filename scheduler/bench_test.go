@@ -12,7 +12,7 @@ import (
 // batches of 20.
 func BenchmarkCall(b *testing.B) {
 	r := newRig(&testing.T{})
-	root := r.running()
+	root := r.startRoot()
 	r.occupy("S1", -1_000_000, 1)
 	const batch = 20
 	b.ReportAllocs()
@@ -26,11 +26,11 @@ func BenchmarkCall(b *testing.B) {
 			calls = append(calls, c)
 		}
 		for _, reply := range r.step(calls...) {
-			results = append(results, valueOf("S1", reply.Answer.ExecutionID, `"Hello, Joe!"`))
+			results = append(results, reportValue("S1", reply.Answer.ExecutionID, `"Hello, Joe!"`))
 		}
-		bytes += r.entry
+		bytes += r.entrySize
 		r.step(results...)
-		bytes += r.entry
+		bytes += r.entrySize
 	}
 	b.ReportMetric(float64(bytes)/float64(b.N), "entry-B/op")
 }
@@ -38,10 +38,10 @@ func BenchmarkCall(b *testing.B) {
 // BenchmarkPlaceBehindBacklog measures a batch that places one of 10,000 queued executions.
 func BenchmarkPlaceBehindBacklog(b *testing.B) {
 	r := newRig(&testing.T{})
-	root := r.running()
+	root := r.startRoot()
 	ready := r.soft
 	r.soft = Soft{}
-	r.tree(root, 10_000, false)
+	r.createDescendants(root, 10_000, false)
 	r.soft = ready
 	r.soft.Working = func() []state.ExecutionID { return nil }
 	r.occupy("S1", 7, 1)
@@ -89,7 +89,7 @@ func BenchmarkPlaceAmongRuns(b *testing.B) {
 				ended := working[0]
 				working = working[1:]
 				r.now++
-				r.step(valueOf("S1", ended.String(), "1"))
+				r.step(reportValue("S1", ended.String(), "1"))
 			}
 		})
 	}
@@ -107,7 +107,7 @@ func BenchmarkBehindFullLimit(b *testing.B) {
 	} {
 		b.Run(name, func(b *testing.B) {
 			r := newRig(&testing.T{})
-			root := r.limited(9, limits...)
+			root := r.startWithLimits(9, limits...)
 			if name == "all customers" {
 				r.ok(&SetLimit{Workspace: r.execution(root).Workspace, Name: "customer:{id}"})
 			}
@@ -128,15 +128,15 @@ func BenchmarkBehindFullLimit(b *testing.B) {
 			w := r.execution(root).Workspace
 			for b.Loop() {
 				id := r.ok(submitRun(w, r.now)).ExecutionID
-				r.ok(valueOf("S1", id, "1"))
+				r.ok(reportValue("S1", id, "1"))
 			}
 		})
 	}
 }
 
-// BenchmarkAlertsWithABacklog measures the evaluation of an alert for late runs while 10,000 runs
+// BenchmarkAlertsWithBacklog measures the evaluation of an alert for late runs while 10,000 runs
 // of a workflow without a deadline are open.
-func BenchmarkAlertsWithABacklog(b *testing.B) {
+func BenchmarkAlertsWithBacklog(b *testing.B) {
 	r, w := newAlertRig(&testing.T{}, PutAlert{On: []string{AlertNotStarted, AlertNotFinished}})
 	for range 50 {
 		var runs []Request

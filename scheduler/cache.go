@@ -60,7 +60,7 @@ func (d *decision) useCache(e *state.Execution) {
 				result, newest = &state.Result{Type: state.ResultCached, Link: x.ID().String()}, x.CreatedAt
 			}
 		}
-		if k := d.findKeptValue(e, key, step.Cache.MaxAge); k != nil && (result == nil || k.CreatedAt > newest) {
+		if k := d.findCachedValue(e, key, step.Cache.MaxAge); k != nil && (result == nil || k.CreatedAt > newest) {
 			result, newest = &state.Result{Type: state.ResultCached, Link: k.Execution, Value: &k.Value}, k.CreatedAt
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// cached makes a call that may be served from the cache.
-func (r *rig) cached(parent string, number int64, c state.Cache, arguments ...string) string {
+// cachedCall makes a call that may be served from the cache.
+func (r *rig) cachedCall(parent string, number int64, c state.Cache, arguments ...string) string {
 	r.Helper()
 	q := call("S1", parent, number)
 	q.Cache = &c
@@ -23,14 +23,14 @@ func age(ms int64) *int64 { return &ms }
 func TestCachedValueIsUsedUntilMaxAge(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	all := state.Cache{All: true, MaxAge: age(100)}
-	first := r.cached(root, 1, all, "1")
+	first := r.cachedCall(root, 1, all, "1")
 	r.now += 500
-	r.ok(valueOf("S1", first, "7"))
+	r.ok(reportValue("S1", first, "7"))
 	r.now += 100
-	second := r.cached(root, 2, all, "1")
-	other := r.cached(root, 3, all, "2")
+	second := r.cachedCall(root, 2, all, "1")
+	other := r.cachedCall(root, 3, all, "2")
 	if diff := cmp.Diff([]string{"cached " + first, "none"}, r.links(second, other)); diff != "" {
 		t.Error(diff)
 	}
@@ -38,17 +38,17 @@ func TestCachedValueIsUsedUntilMaxAge(t *testing.T) {
 		t.Errorf("outcome %s, session %q", r.outcome(second), r.execution(second).Session)
 	}
 	r.now++
-	third := r.cached(root, 4, all, "1")
-	noMaxAge := r.cached(root, 5, state.Cache{All: true}, "1")
+	third := r.cachedCall(root, 4, all, "1")
+	noMaxAge := r.cachedCall(root, 5, state.Cache{All: true}, "1")
 	if diff := cmp.Diff([]string{"none", "cached " + third}, r.links(third, noMaxAge)); diff != "" {
 		t.Error(diff)
 	}
-	zeroMaxAge := r.cached(root, 6, state.Cache{All: true, MaxAge: age(0)}, "2") // matches only unfinished calls
+	zeroMaxAge := r.cachedCall(root, 6, state.Cache{All: true, MaxAge: age(0)}, "2") // matches only unfinished calls
 	if diff := cmp.Diff([]string{"cached " + other}, r.links(zeroMaxAge)); diff != "" {
 		t.Error(diff)
 	}
-	r.ok(valueOf("S1", other, "7"))
-	if again := r.cached(root, 7, state.Cache{All: true, MaxAge: age(0)}, "2"); r.result(again) != "none" {
+	r.ok(reportValue("S1", other, "7"))
+	if repeated := r.cachedCall(root, 7, state.Cache{All: true, MaxAge: age(0)}, "2"); r.result(repeated) != "none" {
 		t.Error("a cached value was used with max age 0")
 	}
 }
@@ -56,13 +56,13 @@ func TestCachedValueIsUsedUntilMaxAge(t *testing.T) {
 func TestLinkedExecutionsShareOutcome(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	q := call("S1", root, 1)
 	q.Cache, q.Retries = &state.Cache{}, limitedRetries(1)
 	first := r.ok(q).ExecutionID
-	second := r.cached(root, 2, state.Cache{})
+	second := r.cachedCall(root, 2, state.Cache{})
 	r.ok(failed("S1", first, state.ResultError))
-	third := r.cached(root, 3, state.Cache{}) // the retry is not finished
+	third := r.cachedCall(root, 3, state.Cache{}) // the retry is not finished
 	if diff := cmp.Diff([]string{"error", "cached " + first, "cached " + next(first, 1)}, r.links(first, second, third)); diff != "" {
 		t.Error(diff)
 	}
@@ -73,7 +73,7 @@ func TestLinkedExecutionsShareOutcome(t *testing.T) {
 	if r.outcome(second) != "error" || r.outcome(third) != "error" {
 		t.Errorf("outcomes %s and %s", r.outcome(second), r.outcome(third))
 	}
-	if fourth := r.cached(root, 4, state.Cache{}); r.result(fourth) != "none" {
+	if fourth := r.cachedCall(root, 4, state.Cache{}); r.result(fourth) != "none" {
 		t.Error("a failure was served from the cache")
 	}
 }
@@ -83,9 +83,9 @@ func TestLinkedExecutionsShareOutcome(t *testing.T) {
 func TestCancelledExecutionIsNotCacheHit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(call("S1", root, 1)).ExecutionID
-	r.cached(child, 1, state.Cache{}, "1")
+	r.cachedCall(child, 1, state.Cache{}, "1")
 	secondCall := call("S1", root, 2)
 	secondCall.Cache, secondCall.Arguments = &state.Cache{}, []state.Value{{Data: []byte("1")}}
 	replies := r.step(&Cancel{Workspace: r.execution(root).Workspace, Execution: child}, secondCall)
@@ -101,9 +101,9 @@ func TestCancelledExecutionIsNotCacheHit(t *testing.T) {
 func TestCacheKeyIncludesNamespaceVersionAndParams(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
-	first := r.cached(root, 1, state.Cache{Params: []int{0}, Namespace: "n", Version: "1"}, "1", "2")
-	r.ok(valueOf("S1", first, "7"))
+	root := r.startRoot()
+	first := r.cachedCall(root, 1, state.Cache{Params: []int{0}, Namespace: "n", Version: "1"}, "1", "2")
+	r.ok(reportValue("S1", first, "7"))
 	n := int64(1)
 	for name, c := range map[string]struct {
 		cache     state.Cache
@@ -117,7 +117,7 @@ func TestCacheKeyIncludesNamespaceVersionAndParams(t *testing.T) {
 		"different params":    {state.Cache{Params: []int{0, 1}, Namespace: "n", Version: "1"}, []string{"1", "2"}, false},
 	} {
 		n++
-		if got := r.result(r.cached(root, n, c.cache, c.arguments...)); (got == "cached") != c.hit {
+		if got := r.result(r.cachedCall(root, n, c.cache, c.arguments...)); (got == "cached") != c.hit {
 			t.Errorf("%s: %s", name, got)
 		}
 	}
@@ -141,14 +141,14 @@ func TestCacheLinksDoNotDeadlock(t *testing.T) {
 		return r.ok(s).ExecutionID
 	}
 	a, b := flow("a"), flow("b")
-	selfCall := r.cached(a, 1, state.Cache{Namespace: "a"})
+	selfCall := r.cachedCall(a, 1, state.Cache{Namespace: "a"})
 	if r.result(selfCall) != "none" {
 		t.Error("a call is linked to its caller")
 	}
 	r.ok(r.cancel(selfCall)) // it could be a cache hit for the calls below
-	child := r.cached(b, 1, state.Cache{Namespace: "c"})
-	toA := r.cached(child, 1, state.Cache{Namespace: "a"}) // b waits for a, through its child
-	toB := r.cached(a, 2, state.Cache{Namespace: "b"})
+	child := r.cachedCall(b, 1, state.Cache{Namespace: "c"})
+	toA := r.cachedCall(child, 1, state.Cache{Namespace: "a"}) // b waits for a, through its child
+	toB := r.cachedCall(a, 2, state.Cache{Namespace: "b"})
 	if diff := cmp.Diff([]string{"cached " + a, "none"}, r.links(toA, toB)); diff != "" {
 		t.Error(diff)
 	}
@@ -157,29 +157,29 @@ func TestCacheLinksDoNotDeadlock(t *testing.T) {
 func TestCacheWithDelaysRerunsAndDeferrals(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
-	first := r.cached(root, 1, state.Cache{})
+	root := r.startRoot()
+	first := r.cachedCall(root, 1, state.Cache{})
 	q := call("S1", root, 2)
 	q.Cache, q.Delay, q.Defer = &state.Cache{}, 100, &Params{}
-	late := r.ok(q).ExecutionID
+	replaced := r.ok(q).ExecutionID
 	p := *q
 	p.Number = 3
 	last := r.ok(&p).ExecutionID
-	r.ok(valueOf("S1", first, "7"))
-	if diff := cmp.Diff([]string{"deferred " + last, "none"}, r.links(late, last)); diff != "" {
+	r.ok(reportValue("S1", first, "7"))
+	if diff := cmp.Diff([]string{"deferred " + last, "none"}, r.links(replaced, last)); diff != "" {
 		t.Error(diff)
 	}
 	r.now += 100
-	r.drain() // it is now due
-	if diff := cmp.Diff([]string{"cached " + first}, r.links(last)); diff != "" || r.outcome(late) != "value" {
-		t.Error(diff, r.outcome(late))
+	r.drain() // the last call is now due
+	if diff := cmp.Diff([]string{"cached " + first}, r.links(last)); diff != "" || r.outcome(replaced) != "value" {
+		t.Error(diff, r.outcome(replaced))
 	}
 	id, _ := state.ParseExecutionID(first)
 	rerunID := r.ok(r.rerun(id.StepID().String())).ExecutionID
 	if r.result(rerunID) != "none" {
 		t.Error("a rerun used the cache")
 	}
-	if newest := r.cached(root, 4, state.Cache{}); r.execution(newest).Result == nil || r.execution(newest).Result.Link != rerunID {
+	if newest := r.cachedCall(root, 4, state.Cache{}); r.execution(newest).Result == nil || r.execution(newest).Result.Link != rerunID {
 		t.Errorf("the call is not linked to the newest execution: %v", r.links(newest))
 	}
 	r.ok(r.cancel(last)) // a linked execution cannot cancel its cache source

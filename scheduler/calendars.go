@@ -42,7 +42,7 @@ type SetCalendar struct {
 	Weekend []int
 	// NoWeekend makes all days of the week working days.
 	NoWeekend bool
-	// Forget lists manually entered dates, or names of imported files, to remove. Days are added
+	// Forget lists the manually entered dates and imported file names to delete. Days are added
 	// afterwards.
 	Forget []string
 	Days   []state.CalendarDay
@@ -58,7 +58,7 @@ func (r *SetCalendar) decide(d *decision) (Answer, error) {
 	switch {
 	case old != nil:
 		*c = *old
-	case !scheduleName.MatchString(r.Name):
+	case !scheduleNamePattern.MatchString(r.Name):
 		return Answer{}, refuse(CodeBadRequest, invalidCalendarName)
 	case len(slices.Collect(d.Calendars())) >= maxCalendars:
 		return Answer{}, refuse(CodeTooLarge, "a mesh can have at most %d calendars: delete one first", maxCalendars)
@@ -89,7 +89,7 @@ func (r *SetCalendar) setWeek(c *state.Calendar) error {
 		}
 	}
 	if len(r.Weekend) > 0 || r.NoWeekend {
-		c.Weekend, c.OwnWeekend = slices.Compact(slices.Sorted(slices.Values(r.Weekend))), true
+		c.Weekend, c.CustomWeekend = slices.Compact(slices.Sorted(slices.Values(r.Weekend))), true
 	}
 	if n := len(c.Weekend); n > 0 && (c.Weekend[0] < 0 || c.Weekend[n-1] > 6) {
 		return refuse(CodeBadRequest, "a weekend must consist of valid days of the week")
@@ -106,7 +106,7 @@ func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
 		c.Imports = slices.DeleteFunc(c.Imports, func(i state.CalendarImport) bool { return i.File == name })
 	}
 	if len(r.Forget) > 0 && size() == oldSize {
-		return &Error{Code: CodeNotFound, Message: "calendar " + c.Name + " has no day or file " + truncateLine(r.Forget[0]) + " of its own",
+		return &Error{Code: CodeNotFound, Message: "calendar " + c.Name + " has no custom day or imported file " + truncateLine(r.Forget[0]),
 			Hint: "to work on a public holiday or on an imported day, set it as a working day"}
 	}
 	if c.Days, err = normalizeDays(append(c.Days, r.Days...)); err != nil {
@@ -115,7 +115,7 @@ func (r *SetCalendar) setDays(c *state.Calendar) (err error) {
 	if r.Import != nil {
 		i := *r.Import
 		if _, err := time.Parse(time.DateOnly, i.Until); i.File == "" || utf8.RuneCountInString(i.File) > 255 || i.Until != "" && err != nil {
-			return refuse(CodeBadRequest, "an import requires a file name, and its end must be a date such as 2040-12-31")
+			return refuse(CodeBadRequest, "an import requires a file name, and its end date must be a valid date such as 2040-12-31")
 		}
 		if i.Days, err = normalizeDays(i.Days); err != nil {
 			return err
@@ -164,7 +164,7 @@ func schedulesUsingCalendar(v *state.View, calendar string) (found []*state.Sche
 // due. If the next due time moves into the past, as when tomorrow was the last working day, it
 // counts as missed, so that alerts report it.
 func (d *decision) reschedule(s *state.Schedule, old, c *state.Calendar) {
-	table, err := timetable(s.Plan, c)
+	table, err := buildTimetable(s.Plan, c)
 	if err != nil {
 		return // Blocked reports the reason
 	}
@@ -172,18 +172,18 @@ func (d *decision) reschedule(s *state.Schedule, old, c *state.Calendar) {
 	if s.Due > 0 {
 		after = min(after, s.Due-1)
 	}
-	if f.next(table, after, ""); f.Due < s.Due && f.hasRunBefore(table, s.Due) {
+	if f.advanceDue(table, after, ""); f.Due < s.Due && f.alreadyRan(table, s.Due) {
 		if !slices.ContainsFunc(f.History, func(o state.Outcome) bool { return o.At == f.Due }) {
 			f.skip(f.Due, 0, skippedMoved)
 		}
-		f.next(table, f.Due, "")
+		f.advanceDue(table, f.Due, "")
 		d.Put(&f.Schedule)
 		return
 	}
 	if f.Due == s.Due {
 		return
 	}
-	if oldTable, err := timetable(s.Plan, old); err == nil && s.Active() && s.Due > 0 && f.Due > s.Due && table.Moves() {
+	if oldTable, err := buildTimetable(s.Plan, old); err == nil && s.Active() && s.Due > 0 && f.Due > s.Due && table.MovesDueTimes() {
 		const month = 31 * 24 * 60 * 60_000
 		if first := table.Next(max(after-month, s.CreatedAt)); first > 0 && first <= after {
 			if last := table.Latest(first, after); oldTable.Next(last-1) != last {
@@ -194,17 +194,17 @@ func (d *decision) reschedule(s *state.Schedule, old, c *state.Calendar) {
 	d.Put(&f.Schedule)
 }
 
-// hasRunBefore reports whether the next due time is the latest run's due time, moved to a later day
+// alreadyRan reports whether the next due time is the latest run's due time, moved to a later day
 // by a calendar change. That is the case if the run's time is no longer a due time, and the next
 // due time is closer to the run's time than to following (the previously scheduled next time), and
 // no earlier due time is as close.
-func (f *firing) hasRunBefore(table *Timetable, following int64) bool {
+func (f *firing) alreadyRan(table *Timetable, following int64) bool {
 	for _, o := range slices.Backward(f.History) {
 		if o.Run == "" {
 			continue
 		}
 		shift := f.Due - o.At
-		return table.Moves() && shift > 0 && shift < following-f.Due && table.Next(o.At-shift) == f.Due
+		return table.MovesDueTimes() && shift > 0 && shift < following-f.Due && table.Next(o.At-shift) == f.Due
 	}
 	return false
 }
@@ -220,16 +220,16 @@ func (r *DeleteCalendar) decide(d *decision) (Answer, error) {
 	}
 	c := d.Calendar(r.Name)
 	if c == nil {
-		return Answer{}, &Error{Code: CodeNotFound, Message: "there is no calendar " + r.Name, Hint: "'coflux calendars' lists the existing calendars"}
+		return Answer{}, &Error{Code: CodeNotFound, Message: "calendar " + r.Name + " does not exist", Hint: "'coflux calendars' lists the existing calendars"}
 	}
-	if users := schedulesUsingCalendar(&d.View, r.Name); len(users) > 0 {
-		err := refuse(CodeBadRequest, "calendar %s is in use: schedule %s in workspace %s uses it", r.Name, users[0].Name, d.Workspace(users[0].Workspace).Name)
+	if schedules := schedulesUsingCalendar(&d.View, r.Name); len(schedules) > 0 {
+		err := refuse(CodeBadRequest, "calendar %s is in use: schedule %s in workspace %s uses it", r.Name, schedules[0].Name, d.Workspace(schedules[0].Workspace).Name)
 		err.Hint = "first change or delete the schedules that use it"
 		return Answer{}, err
 	}
 	for t := range d.AllTriggers() {
 		if t.Source.Calendar == r.Name && !t.Removed && !d.archived(t.Workspace) {
-			return Answer{}, refuse(CodeBadRequest, "calendar %s is in use: expect= of trigger %s in workspace %s uses it", r.Name, t.Name(), d.Workspace(t.Workspace).Name)
+			return Answer{}, refuse(CodeBadRequest, "calendar %s is in use: trigger %s in workspace %s uses it in its expect= option", r.Name, t.Name(), d.Workspace(t.Workspace).Name)
 		}
 	}
 	d.Delete(c)
@@ -238,5 +238,5 @@ func (r *DeleteCalendar) decide(d *decision) (Answer, error) {
 }
 
 func calendarNotFound(name string) *Error {
-	return refuse(CodeNotFound, "there is no calendar %s: create it with 'coflux calendars set %[1]s --country CODE'", name)
+	return refuse(CodeNotFound, "calendar %s does not exist: create it with 'coflux calendars set %[1]s --country CODE'", name)
 }

@@ -94,7 +94,7 @@ func TestMissingCalendarIsReported(t *testing.T) {
 	r.ok(register)
 	blocked := func() string { return Blocked(r.store.View(), r.store.View().Schedule(w, "m/flow")) }
 	r.advanceTo("2 12:00:00")
-	if r.wantDays(w, "m/flow", ""); !strings.Contains(blocked(), "there is no calendar bank") {
+	if r.wantDays(w, "m/flow", ""); !strings.Contains(blocked(), "calendar bank") {
 		t.Error(blocked())
 	}
 	r.ok(&SetCalendar{Name: "bank"})
@@ -143,7 +143,7 @@ func TestCalendarExamplesInDocs(t *testing.T) {
 		t.Fatal("the documentation has no examples", err)
 	}
 	for _, row := range rows {
-		table, err := timetable(state.Plan{Cron: row[1], Calendar: "c"}, &state.Calendar{Country: "GB-ENG"})
+		table, err := buildTimetable(state.Plan{Cron: row[1], Calendar: "c"}, &state.Calendar{Country: "GB-ENG"})
 		if err != nil {
 			t.Fatal(err)
 		}

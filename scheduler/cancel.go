@@ -42,7 +42,7 @@ func (r *CancelHandles) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	for _, h := range r.Handles {
-		if err := d.requireUnpacked(caller.Workspace, state.RunOf(h)); err != nil {
+		if err := d.requireUnpacked(caller.Workspace, state.ExtractRunID(h)); err != nil {
 			return Answer{}, err
 		}
 		if d.cancelInput(caller, h) {
@@ -70,8 +70,8 @@ func (d *decision) cancel(e *state.Execution, reason string) {
 		d.cancelRun(root, reason)
 	}
 	first := firstAttempt(&d.View, e)
-	// After a rerun, the execution continues steps that earlier attempts called. A workflow call
-	// has no such steps.
+	// After a rerun, the execution reuses steps that earlier attempts called. A workflow call has
+	// no such steps.
 	if d.Run(e.Run).Durable && (e.Step == 1 || e.Type == state.TypeTask) {
 		for earlier := range earlierAttempts(&d.View, first) {
 			if earlier.RecurrenceStart != first.RecurrenceStart {
@@ -97,15 +97,15 @@ func (d *decision) cancelRun(root *state.Execution, reason string) {
 	d.cancelDescendants(root.ID(), last)
 }
 
-// cancelDescendants marks the descendants of an execution, and of the later attempts of its step up
-// to and including through, if there may be any.
+// cancelDescendants marks for cancellation any descendants of an execution and of the later
+// attempts of its step, up to and including attempt number through.
 func (d *decision) cancelDescendants(first state.ExecutionID, through int) {
 	sweep := &state.Sweep{ID: "cancel " + first.String(), Kind: state.SweepCancel, Subject: first.String(), NextStep: first.Step + 1}
 	if running := d.Sweep(sweep.ID); running != nil { // the running sweep is replaced, so its range must not shrink
-		through = max(through, running.Through)
+		through = max(through, running.LastAttempt)
 	}
 	if through > first.Attempt {
-		sweep.Through = through
+		sweep.LastAttempt = through
 		d.Put(sweep)
 		return
 	}
@@ -136,7 +136,7 @@ type cancelTarget struct {
 	workspace string
 }
 
-// with adds the targets of a sweep.
+// with returns s with the targets of a sweep added.
 func (s cancelTargets) with(v *state.View, sweep *state.Sweep) cancelTargets {
 	if s == nil {
 		s = cancelTargets{}
@@ -144,7 +144,7 @@ func (s cancelTargets) with(v *state.View, sweep *state.Sweep) cancelTargets {
 	id, _ := state.ParseExecutionID(sweep.Subject)
 	if e := v.Execution(id); e != nil {
 		key := cancelTarget{id.StepID(), e.Workspace}
-		s[key] = append(s[key], [2]int{id.Attempt, max(id.Attempt, sweep.Through)})
+		s[key] = append(s[key], [2]int{id.Attempt, max(id.Attempt, sweep.LastAttempt)})
 	}
 	return s
 }

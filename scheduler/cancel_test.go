@@ -15,7 +15,7 @@ func (r *rig) cancel(id string) *Cancel {
 func TestSecondCancelDoesNotNarrowTheFirst(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	first := r.durable()
+	first := r.startDurableRun()
 	r.ok(call("S1", first, 1))
 	second := r.rerunAfterFailure(first)
 	q := call("S1", second, 1)
@@ -30,14 +30,14 @@ func TestSecondCancelDoesNotNarrowTheFirst(t *testing.T) {
 func TestCancelStopsExecutionAndDescendants(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	a := r.ok(call("S1", root, 1)).ExecutionID
 	b := r.ok(call("S1", root, 2)).ExecutionID
 	aa := r.ok(call("S1", a, 1)).ExecutionID
 	ab := r.ok(call("S1", a, 2)).ExecutionID
 	aaa := r.ok(call("S1", aa, 1)).ExecutionID
-	r.ok(valueOf("S1", ab, "1"))
-	r.ok(valueOf("S1", aa, "1")) // ended, but its child is still running
+	r.ok(reportValue("S1", ab, "1"))
+	r.ok(reportValue("S1", aa, "1")) // ended, but its child is still running
 	r.ok(r.cancel(a))
 	r.drain()
 	got := map[string]string{}
@@ -56,7 +56,7 @@ func TestCancelStopsExecutionAndDescendants(t *testing.T) {
 func TestCancelEmitsAbortAndFinishedEvents(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	r.soft.Sessions = nil
 	queued := r.ok(call("S1", root, 2)).ExecutionID
@@ -72,9 +72,9 @@ func TestCancelEmitsAbortAndFinishedEvents(t *testing.T) {
 func TestCancelFinishedExecutionCancelsDescendants(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(call("S1", root, 1)).ExecutionID
-	r.ok(valueOf("S1", root, "1"))
+	r.ok(reportValue("S1", root, "1"))
 	r.ok(r.cancel(root))
 	r.ok(r.cancel(root)) // idempotent
 	r.drain()
@@ -86,7 +86,7 @@ func TestCancelFinishedExecutionCancelsDescendants(t *testing.T) {
 func TestCancelRefusals(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.refused(CodeNotFound, &Cancel{Workspace: "Wother", Execution: root})
 	r.refused(CodeNotFound, &Cancel{Workspace: r.execution(root).Workspace, Execution: "Rnone:1:1"})
 	r.refused(CodeNotFound, &Cancel{Workspace: r.execution(root).Workspace, Execution: "nonsense"})
@@ -95,11 +95,11 @@ func TestCancelRefusals(t *testing.T) {
 func TestCancelHandles(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	a := r.ok(call("S1", root, 1)).ExecutionID
 	b := r.ok(call("S1", root, 2)).ExecutionID
 	ab := r.ok(call("S1", a, 1)).ExecutionID
-	r.ok(valueOf("S1", b, "1"))
+	r.ok(reportValue("S1", b, "1"))
 	r.ok(&CancelHandles{Session: "S1", Execution: root, Handles: []string{"Rnone:1:1", "nonsense", b, a}})
 	r.drain()
 	if got := [4]string{r.result(root), r.result(a), r.result(b), r.result(ab)}; got != [4]string{"none", "cancelled", "value", "cancelled"} {
@@ -109,9 +109,9 @@ func TestCancelHandles(t *testing.T) {
 	r.refused(CodeFenced, &CancelHandles{Session: "S1", Execution: root, Handles: []string{b}})
 }
 
-// tree creates descendants of the root, as one deep chain or as siblings, while no session is
-// ready.
-func (r *rig) tree(root string, n int, deep bool) (ids []string) {
+// createDescendants creates descendants of the root, as one deep chain or as siblings, while no
+// session is ready.
+func (r *rig) createDescendants(root string, n int, deep bool) (ids []string) {
 	parent := root
 	for i := 0; i < n; {
 		batch := []Request{}
@@ -136,11 +136,11 @@ func (r *rig) tree(root string, n int, deep bool) (ids []string) {
 func TestCancelDeepRecursion(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	s := r.soft.Sessions["S1"]
 	s.Running = -1000 // each execution waits for the next, so no slot is used
 	r.soft.Sessions["S1"] = s
-	ids := r.tree(root, 300, true)
+	ids := r.createDescendants(root, 300, true)
 	r.ok(r.cancel(ids[0]))
 	r.drain()
 	for _, id := range ids {
@@ -156,9 +156,9 @@ func TestCancelDeepRecursion(t *testing.T) {
 func TestCancel10000StepsSweepsInBoundedEntries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.soft.Sessions = nil
-	r.tree(root, 10_000, false)
+	r.createDescendants(root, 10_000, false)
 	r.ok(r.cancel(root))
 	for batches := 0; ; batches++ {
 		if batches > 40 {
@@ -170,8 +170,8 @@ func TestCancel10000StepsSweepsInBoundedEntries(t *testing.T) {
 				finished++
 			}
 		}
-		if finished > maxSweep+1 || r.entry > 3*state.BatchBytes {
-			t.Errorf("batch %d: %d executions in %d bytes", batches, finished, r.entry)
+		if finished > maxSweep+1 || r.entrySize > 3*state.BatchBytes {
+			t.Errorf("batch %d: %d executions in %d bytes", batches, finished, r.entrySize)
 		}
 		if !r.last.More {
 			break
@@ -190,10 +190,10 @@ func TestCancel10000StepsSweepsInBoundedEntries(t *testing.T) {
 func TestUnsweptDescendantsCountAsCancelled(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	ready := r.soft
 	r.soft = Soft{}
-	ids := r.tree(root, 2_000, false)
+	ids := r.createDescendants(root, 2_000, false)
 	r.soft = ready
 	r.step() // places 8
 	var assigned string
@@ -207,7 +207,7 @@ func TestUnsweptDescendantsCountAsCancelled(t *testing.T) {
 	queued := ids[len(ids)-1]
 	grandchild := r.ok(call("S1", assigned, 1)).ExecutionID
 	before := r.result(assigned)
-	replies := r.step(r.cancel(root), call("S1", assigned, 2), valueOf("S1", assigned, "1"))
+	replies := r.step(r.cancel(root), call("S1", assigned, 2), reportValue("S1", assigned, "1"))
 	if before != "none" || replies[1].Err == nil || replies[1].Err.Code != CodeCancelled {
 		t.Errorf("a call during cancellation returned %+v", replies[1])
 	}
@@ -234,7 +234,7 @@ func TestUnsweptDescendantsCountAsCancelled(t *testing.T) {
 func TestBuggySweepDoesNotBlockOtherSweeps(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	scratch := r.store.Scratch()
 	_ = scratch.Try(func(tx *state.Tx) error {

@@ -8,8 +8,8 @@ import (
 
 // Limits on the checkpoints of a step, all of which are sent with each attempt.
 const (
-	maxCheckpoints    = 200
-	maxCheckpointName = 200 // bytes
+	maxCheckpoints         = 200
+	maxCheckpointNameBytes = 200 // bytes
 )
 
 // SaveCheckpoints atomically writes named values that are available to the next attempt of the
@@ -50,8 +50,8 @@ func (r *SaveCheckpoints) decide(d *decision) (Answer, error) {
 		}
 	}
 	for _, w := range r.Writes {
-		if w.Name == "" || len(w.Name) > maxCheckpointName {
-			return Answer{}, refuse(CodeBadRequest, "the checkpoint name is %d bytes long: it must be 1 to %d bytes", len(w.Name), maxCheckpointName)
+		if w.Name == "" || len(w.Name) > maxCheckpointNameBytes {
+			return Answer{}, refuse(CodeBadRequest, "the checkpoint name is %d bytes long: it must be 1 to %d bytes", len(w.Name), maxCheckpointNameBytes)
 		}
 		c := &state.Checkpoint{Run: e.Run, Step: e.Step, Workspace: e.Workspace, Name: w.Name}
 		if w.Value != nil {

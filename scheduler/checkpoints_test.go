@@ -44,7 +44,7 @@ func (r *rig) wantInitialCheckpoints(execution, want string) {
 func TestNextAttemptSeesCheckpoints(t *testing.T) {
 	t.Parallel()
 	retryLimit := 1
-	for name, end := range map[string]func(r *rig, e string){
+	for name, endAttempt := range map[string]func(r *rig, e string){
 		"an error":       func(r *rig, e string) { r.ok(failed("S1", e, state.ResultError)) },
 		"a lost session": func(r *rig, _ string) { r.ok(&LoseSession{Session: "S1"}); r.drain() },
 		"a suspension":   func(r *rig, e string) { r.ok(&Suspend{Session: "S1", Execution: e}) },
@@ -52,14 +52,14 @@ func TestNextAttemptSeesCheckpoints(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.running()
+			root := r.startRoot()
 			c := call("S1", root, 1)
 			c.Options.Retries = &state.Retries{Limit: &retryLimit}
 			task := r.ok(c).ExecutionID
 			r.wantInitialCheckpoints(task, "")
 			r.ok(saveRequest("S1", task, "page=1 total=5"))
 			r.ok(saveRequest("S1", task, "page=2 seen=[] total"))
-			end(r, task)
+			endAttempt(r, task)
 			next := strings.TrimSuffix(task, ":1") + ":2"
 			r.wantInitialCheckpoints(next, "page=2 seen=[]")
 			r.refused(CodeFenced, saveRequest("S1", task, "page=3"))
@@ -72,10 +72,10 @@ func TestNextAttemptSeesCheckpoints(t *testing.T) {
 func TestCheckpointWritesAreAtomic(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.refused(CodeFenced, saveRequest("S2", root, "a=1"))
 	r.refused(CodeBadRequest, saveRequest("S1", root, "a=1 =2"))
-	r.refused(CodeBadRequest, saveRequest("S1", root, "a=1 "+strings.Repeat("b", maxCheckpointName+1)+"=2"))
+	r.refused(CodeBadRequest, saveRequest("S1", root, "a=1 "+strings.Repeat("b", maxCheckpointNameBytes+1)+"=2"))
 	missingAsset := saveRequest("S1", root, "a=1 b=2")
 	missingAsset.Writes[1].Value.References = []state.Reference{{Kind: state.KindAsset, ID: "Anone"}}
 	r.refused(CodeNotFound, missingAsset)
@@ -95,14 +95,14 @@ func TestCheckpointWritesAreAtomic(t *testing.T) {
 func TestCheckpointsInDerivedWorkspace(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.ok(saveRequest("S1", root, "cursor=3 total=30"))
-	r.ok(valueOf("S1", root, "1"))
+	r.ok(reportValue("S1", root, "1"))
 	derived := r.ok(&CreateWorkspace{Project: "p", Name: "derived", Base: r.execution(root).Workspace}).WorkspaceID
 	rerunID := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: derived, Step: strings.TrimSuffix(root, ":1")}).ExecutionID
 	r.wantInitialCheckpoints(rerunID, "cursor=3 total=30")
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 1})
-	r.ready("S2", derived)
+	r.markReady("S2", derived)
 	r.step()
 	r.ok(saveRequest("S2", rerunID, "cursor"))
 	r.wantInitialCheckpoints(rerunID, "total=30")

@@ -2,8 +2,8 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// largeChunk is the blob size, in bytes, at or above which a chunk is not merged with others.
-const largeChunk = 256 << 10
+// largeChunkBytes is the blob size, in bytes, at or above which a chunk is not merged with others.
+const largeChunkBytes = 256 << 10
 
 // putChunk writes a chunk and sets its position among the adjacent chunks of its level.
 func (d *decision) putChunk(id state.StreamID, c *state.Chunk) {
@@ -42,7 +42,7 @@ func (r *MergeChunks) decide(d *decision) (Answer, error) {
 	for _, c := range old {
 		d.Delete(c)
 	}
-	if d.putChunk(id, merged); r.Size >= largeChunk {
+	if d.putChunk(id, merged); r.Size >= largeChunkBytes {
 		merged.Part = 0
 		d.Put(merged)
 	}

@@ -48,10 +48,10 @@ func (c *Clock) Advance(elapsed time.Duration) int64 {
 // jumps forward by the smallest lead observed over a minute, so a wall clock that is wrong for a
 // few seconds has no effect.
 //
-// A majority of the voters' clocks are at or after reached, and a majority are at or before
-// notPassed. Log time is set back only if a majority shows that it is ahead.
-func (c *Clock) Observe(reached, notPassed time.Time) {
-	lead, lag := time.Duration(reached.UnixNano()-c.nanos), time.Duration(c.nanos-notPassed.UnixNano())
+// A majority of the voters' clocks are at or after lowerBound, and a majority are at or before
+// upperBound. Log time is set back only if a majority shows that it is ahead.
+func (c *Clock) Observe(lowerBound, upperBound time.Time) {
+	lead, lag := time.Duration(lowerBound.UnixNano()-c.nanos), time.Duration(c.nanos-upperBound.UnixNano())
 	switch {
 	case lag < minClockLag:
 		c.lag = 0
@@ -84,9 +84,9 @@ func (c *Clock) Lag() time.Duration {
 	return 0
 }
 
-// TurnBack sets the clock back after a TurnBack request has prepared the state. If lag is 0, it
+// Rewind sets the clock back after a Rewind request has prepared the state. If lag is 0, it
 // only restarts the waiting period.
-func (c *Clock) TurnBack(lag time.Duration) {
+func (c *Clock) Rewind(lag time.Duration) {
 	c.nanos -= int64(lag)
 	c.lag, c.ahead = 0, max(c.ahead-lag, 0)
 }

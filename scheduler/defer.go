@@ -30,7 +30,7 @@ func (d *decision) collapse(e *state.Execution) {
 		}
 	}
 	for _, x := range append(others, e) {
-		if x != survivor && !(d.AnyWaits() && d.waitsFor(survivor, x)) {
+		if x != survivor && !(d.HasWaits() && d.waitsFor(survivor, x)) {
 			d.finish(x, &state.Result{Type: state.ResultDeferred, Link: survivor.ID().String()})
 		}
 	}

@@ -34,7 +34,7 @@ func (r *rig) links(ids ...string) (out []string) {
 func TestOnlyLastDeferredCallRuns(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	first := r.deferredCall(root, 1, 100, Params{All: true}, "1", "2")
 	r.now += 50
 	second := r.deferredCall(root, 2, 100, Params{All: true}, "1", "2")
@@ -50,7 +50,7 @@ func TestOnlyLastDeferredCallRuns(t *testing.T) {
 	r.now += 100
 	r.drain()
 	late := r.deferredCall(root, 5, 0, Params{All: true}, "1", "2") // the third has started
-	r.ok(valueOf("S1", third, "7"))
+	r.ok(reportValue("S1", third, "7"))
 	if r.outcome(first) != "value" || r.outcome(second) != "value" || r.outcome(late) != "none" || r.outcome(other) != "none" {
 		t.Errorf("outcomes: %s %s %s %s", r.outcome(first), r.outcome(second), r.outcome(late), r.outcome(other))
 	}
@@ -59,7 +59,7 @@ func TestOnlyLastDeferredCallRuns(t *testing.T) {
 func TestDeferKeyUsesSelectedArguments(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	a := r.deferredCall(root, 1, 100, Params{Indexes: []int{1}}, "1", "2")
 	b := r.deferredCall(root, 2, 100, Params{Indexes: []int{1}}, "9", "2")
 	c := r.deferredCall(root, 3, 100, Params{Indexes: []int{1}}, "9", "3")
@@ -76,10 +76,10 @@ func TestDeferKeyUsesSelectedArguments(t *testing.T) {
 
 // A call without a delay is replaced by a call that is due later. Such calls also collapse a
 // backlog.
-func TestCallDueLastSurvives(t *testing.T) {
+func TestCallWithLatestDueTimeSurvives(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	slow := r.deferredCall(root, 1, 100, Params{})
 	quick := r.deferredCall(root, 2, 0, Params{})
 	if diff := cmp.Diff([]string{"none", "deferred " + slow}, r.links(slow, quick)); diff != "" {
@@ -120,7 +120,7 @@ func TestDeferralCrossesRuns(t *testing.T) {
 func TestCancelledCallDoesNotReplaceOthers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	other := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	for n := range int64(maxSweep + 100) {
 		c := call("S1", root, n+1)
@@ -143,7 +143,7 @@ func TestCancelledCallDoesNotReplaceOthers(t *testing.T) {
 func TestRetryParticipatesInDeferral(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	c := call("S1", root, 1)
 	c.Retries, c.Defer = limitedRetries(2, 100, 200), &Params{}
 	first := r.ok(c).ExecutionID

@@ -10,26 +10,26 @@ import (
 )
 
 const (
-	// keptVersions is the number of versions that a deployment always retains: the current one and
-	// five others.
-	keptVersions = 6
+	// retainedVersions is the number of versions that a deployment always retains: the current one
+	// and five others.
+	retainedVersions = 6
 	// maxDeployments limits the deployments of a workspace, because each new run scans all of them.
 	maxDeployments = 100
-	// maxEnvironment limits the size of an environment's description in bytes, because a deployment
-	// is one row, including all its versions.
-	maxEnvironment = 64 << 10
+	// maxEnvironmentBytes limits the size of an environment's description in bytes, because a
+	// deployment is one row, including all its versions.
+	maxEnvironmentBytes = 64 << 10
 )
 
-var deploymentName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+var deploymentNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
 // ValidDeployment reports whether name is a valid deployment name.
-func ValidDeployment(name string) bool { return deploymentName.MatchString(name) }
+func ValidDeployment(name string) bool { return deploymentNamePattern.MatchString(name) }
 
 // Deploy makes a new version of a deployment current. A node has already imported it.
 type Deploy struct {
 	// RequestID is a ULID. A retry with the same ID returns the same version. It may be empty.
 	RequestID, Workspace, Name string
-	// Expects is the current version as seen by the deployer, or 0 for none.
+	// Expects is the expected current version, as seen by the deployer, or 0 for none.
 	Expects int
 	// From is the older version that this one rolls back to, or 0 for none. It must not have been
 	// removed in the meantime.
@@ -90,11 +90,11 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 		d.storeAnswer(r.RequestID, strconv.Itoa(r.Expects))
 		return Answer{Version: r.Expects}, nil // nothing would change, and it would evict an older version
 	}
-	if err := d.takeModules(&next, version.Modules, r.Replace); err != nil {
+	if err := d.claimModules(&next, version.Modules, r.Replace); err != nil {
 		return Answer{}, err
 	}
 	removed := slices.DeleteFunc(slices.Clone(next.ServedModules), func(m string) bool { return slices.Contains(version.Modules, m) })
-	next.ServedModules, next.Versions = version.Modules, d.withoutUnused(r.Workspace, append(slices.Clone(next.Versions), version))
+	next.ServedModules, next.Versions = version.Modules, d.pruneVersions(r.Workspace, append(slices.Clone(next.Versions), version))
 	d.Put(&next)
 	d.resetEstimatesForVersion(r.Workspace, version)
 	modules := slices.Clone(r.Modules)
@@ -111,9 +111,9 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 	return Answer{Version: version.Number}, nil
 }
 
-// Outdated returns an error if the request would be refused because another version is current, so
-// that no node imports it needlessly.
-func (r *Deploy) Outdated(v *state.View) error {
+// CheckUpToDate returns an error if the request would be refused because another version is
+// current, so that no node imports the new version needlessly.
+func (r *Deploy) CheckUpToDate(v *state.View) error {
 	if r.RequestID != "" && v.Request(state.RequestULID, "", r.RequestID) != nil {
 		return nil // a retry of a decided request
 	}
@@ -127,8 +127,8 @@ func (r *Deploy) check() (files []state.DeployedFile, err error) {
 		return nil, refuse(CodeBadRequest, "%q is not a valid deployment name: use at most 63 letters, digits, dots, _ and -", r.Name)
 	case len(r.Imports) == 0 || len(r.Modules) == 0:
 		return nil, refuse(CodeBadRequest, "the deployment has no modules with workflows or tasks")
-	case len(r.Environment) > maxEnvironment:
-		return nil, refuse(CodeTooLarge, "the environment description is %d bytes: the maximum is %d", len(r.Environment), maxEnvironment)
+	case len(r.Environment) > maxEnvironmentBytes:
+		return nil, refuse(CodeTooLarge, "the environment description is %d bytes: the maximum is %d", len(r.Environment), maxEnvironmentBytes)
 	case r.Environment == nil:
 		return nil, nil
 	}
@@ -146,7 +146,7 @@ func (r *Deploy) check() (files []state.DeployedFile, err error) {
 func (r *Deploy) checkExpectedVersion(old *state.Deployment) error {
 	if old == nil {
 		if r.Expects != 0 {
-			return refuse(CodeNotFound, "there is no deployment %s in this workspace", r.Name)
+			return refuse(CodeNotFound, "deployment %s does not exist in this workspace", r.Name)
 		}
 		return nil
 	}
@@ -165,10 +165,10 @@ func (r *Deploy) checkExpectedVersion(old *state.Deployment) error {
 	return nil
 }
 
-// takeModules refuses modules that are served by another deployment or by nodes' local code, or
+// claimModules refuses modules that are served by another deployment or by nodes' local code, or
 // takes them over for new runs. A project takes over from a single-file script without replace,
 // unless a schedule runs the script, because the file was a first draft of the project.
-func (d *decision) takeModules(target *state.Deployment, modules []string, replace bool) error {
+func (d *decision) claimModules(target *state.Deployment, modules []string, replace bool) error {
 	for _, module := range modules {
 		if slices.Contains(target.ServedModules, module) {
 			continue
@@ -203,9 +203,9 @@ func servingNode(v *state.View, workspace, module string) string {
 	return ""
 }
 
-// withoutUnused returns versions, omitting old versions that no unfinished execution needs.
-func (d *decision) withoutUnused(workspace string, versions []state.DeployedVersion) []state.DeployedVersion {
-	excess := len(versions) - keptVersions
+// pruneVersions returns versions, omitting old versions that no unfinished execution needs.
+func (d *decision) pruneVersions(workspace string, versions []state.DeployedVersion) []state.DeployedVersion {
+	excess := len(versions) - retainedVersions
 	if excess <= 0 {
 		return versions
 	}
@@ -247,7 +247,7 @@ func (d *decision) reactivateCode(e *state.Execution) error {
 	}
 	deployment, _ := d.DeploymentByCode(e.Workspace, e.Code)
 	if deployment == nil {
-		return &Error{Code: CodeNotFound, Message: "the version that it ran with was removed", Hint: "rerun it with the current version"}
+		return &Error{Code: CodeNotFound, Message: "the version that the execution ran with was removed", Hint: "rerun it with the current version"}
 	}
 	unchanged := *deployment
 	d.Put(&unchanged) // writing the row makes nodes recheck which versions are needed
@@ -269,7 +269,7 @@ func (b *batch) takeOver() {
 	v := b.scratch.View()
 	for deployment := range v.AllDeployments() {
 		for _, module := range deployment.ServedModules {
-			for c, ok := v.ClassFrom(state.QueuePosition(deployment.Workspace, module)); ok && c.Workspace == deployment.Workspace && c.Module == module; c, ok = v.ClassFrom(c.PastTarget()) {
+			for c, ok := v.ClassFrom(state.QueuePosition(deployment.Workspace, module)); ok && c.Workspace == deployment.Workspace && c.Module == module; c, ok = v.ClassFrom(c.PositionAfterTarget()) {
 				if c.Code != "" {
 					continue
 				}

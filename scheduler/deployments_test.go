@@ -11,19 +11,19 @@ import (
 
 // deployment returns a request that deploys a version of "shop" with module m. Its bundle is named
 // after its content.
-func deployment(workspace, bundle string, expects int) *Deploy {
-	return &Deploy{Workspace: workspace, Name: "shop", Expects: expects, BlobKey: bundle, Size: 1, Imports: []string{"m"}, Modules: []ModuleManifest{module("m", "flow "+bundle)}}
+func deployment(workspace, bundle string, expectedVersion int) *Deploy {
+	return &Deploy{Workspace: workspace, Name: "shop", Expects: expectedVersion, BlobKey: bundle, Size: 1, Imports: []string{"m"}, Modules: []ModuleManifest{module("m", "flow "+bundle)}}
 }
 
-// offer makes a session serve the rig's targets with the code of the given bundles.
-func (r *rig) offer(session, workspace string, bundles ...string) {
-	serves := map[state.Class]bool{}
+// serveBundles makes a session serve the rig's targets with the code of the given bundles.
+func (r *rig) serveBundles(session, workspace string, bundles ...string) {
+	servedClasses := map[state.Class]bool{}
 	for _, b := range bundles {
 		code := state.CodeID("shop", b, []string{"m"}, nil)
-		serves[state.Class{Workspace: workspace, Module: "m", Target: "flow", Type: state.TypeWorkflow, Code: code}] = true
-		serves[state.Class{Workspace: workspace, Module: "m", Target: "task", Type: state.TypeTask, Code: code}] = true
+		servedClasses[state.Class{Workspace: workspace, Module: "m", Target: "flow", Type: state.TypeWorkflow, Code: code}] = true
+		servedClasses[state.Class{Workspace: workspace, Module: "m", Target: "task", Type: state.TypeTask, Code: code}] = true
 	}
-	r.soft.Sessions[session] = SoftSession{Serves: serves}
+	r.soft.Sessions[session] = SoftSession{Serves: servedClasses}
 }
 
 // bundle returns the bundle that holds the code of an execution.
@@ -102,7 +102,7 @@ func TestRunsKeepTheirVersion(t *testing.T) {
 	r := newRig(t)
 	w := r.workspace()
 	r.session("S1", 8)
-	r.offer("S1", w, "a")
+	r.serveBundles("S1", w, "a")
 	r.ok(deployment(w, "a", 0))
 	old := r.ok(submitRun(w, r.now)).ExecutionID
 	r.ok(deployment(w, "b", 1))
@@ -136,7 +136,7 @@ func TestRunsKeepTheirVersion(t *testing.T) {
 	if got := r.bundle(r.ok(same).ExecutionID); got != "b" {
 		t.Errorf("a rerun with the version of the latest attempt has version %s", got)
 	}
-	r.offer("S1", w, "a", "b")
+	r.serveBundles("S1", w, "a", "b")
 	r.drain()
 	if r.execution(fresh).Session != "S1" {
 		t.Error("version b was not placed on the session that imported it")
@@ -148,10 +148,10 @@ func TestOldVersionsAreRemoved(t *testing.T) {
 	r := newRig(t)
 	w := r.workspace()
 	r.session("S1", 8)
-	r.offer("S1", w, "a")
+	r.serveBundles("S1", w, "a")
 	r.ok(deployment(w, "a", 0))
 	sleeping := r.ok(submitRun(w, r.now)).ExecutionID
-	kept := func() (numbers []int) {
+	retainedVersions := func() (numbers []int) {
 		for _, v := range r.store.View().Deployment(w, "shop").Versions {
 			numbers = append(numbers, v.Number)
 		}
@@ -166,15 +166,15 @@ func TestOldVersionsAreRemoved(t *testing.T) {
 		t.Errorf("a rerun with the first version has version %s", got)
 	}
 	sleeping = next(sleeping, 1)
-	if got, want := kept(), []int{1, 3, 4, 5, 6, 7, 8}; !slices.Equal(got, want) {
-		t.Errorf("kept versions %v while a run uses version 1, want %v", got, want)
+	if got, want := retainedVersions(), []int{1, 3, 4, 5, 6, 7, 8}; !slices.Equal(got, want) {
+		t.Errorf("retained versions %v while a run uses version 1, want %v", got, want)
 	}
-	r.ok(valueOf("S1", sleeping, "1"))
+	r.ok(reportValue("S1", sleeping, "1"))
 	rollback := deployment(w, "d", 8)
 	rollback.From = 4
 	r.ok(rollback)
-	if got, want := kept(), []int{4, 5, 6, 7, 8, 9}; !slices.Equal(got, want) {
-		t.Errorf("kept versions %v, want %v", got, want)
+	if got, want := retainedVersions(), []int{4, 5, 6, 7, 8, 9}; !slices.Equal(got, want) {
+		t.Errorf("retained versions %v, want %v", got, want)
 	}
 	rerunRequest = r.rerun(strings.TrimSuffix(sleeping, ":2"))
 	rerunRequest.SameVersion = true
@@ -202,7 +202,7 @@ func TestArchivedWorkspacesHaveNoDeployments(t *testing.T) {
 func TestDeploymentTakesOverRunsFromNodes(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	w := r.execution(root).Workspace
 	r.ok(&UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}}})
 	shop := deployment(w, "a", 0)
@@ -219,7 +219,7 @@ func TestDeploymentTakesOverRunsFromNodes(t *testing.T) {
 	r.ok(&LoseSession{Session: "S1"})
 	delete(r.soft.Sessions, "S1")
 	r.session("S2", 8)
-	r.offer("S2", w, "a")
+	r.serveBundles("S2", w, "a")
 	r.drain()
 	r.now += 1000
 	r.drain()
@@ -249,7 +249,7 @@ func TestRemoveDeployment(t *testing.T) {
 	r := newRig(t)
 	w := r.workspace()
 	r.session("S1", 8)
-	r.offer("S1", w, "a")
+	r.serveBundles("S1", w, "a")
 	r.ok(deployment(w, "a", 0))
 	running := r.ok(submitRun(w, r.now)).ExecutionID
 	r.ok(deployment(w, "b", 1))
@@ -257,7 +257,7 @@ func TestRemoveDeployment(t *testing.T) {
 	if reply := r.step(remove)[0]; reply.Err == nil || reply.Err.Message != "deployment shop is required by unfinished runs: "+strings.TrimSuffix(running, ":1:1") {
 		t.Errorf("while an old version is running, the reply is %+v", reply)
 	}
-	r.ok(valueOf("S1", running, "1"))
+	r.ok(reportValue("S1", running, "1"))
 	r.ok(remove)
 	if v := r.store.View(); v.Deployment(w, "shop") != nil || len(r.registered(w)) > 0 {
 		t.Errorf("deployment %+v and workflows %v remain", v.Deployment(w, "shop"), r.registered(w))

@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	// DeskRuns is how many runs the desk keeps per user, and DeskRetention is how long it keeps
-	// them, in milliseconds.
-	DeskRuns      = 50
+	// MaxDeskRuns is the maximum number of runs that the desk keeps per user, and DeskRetention is
+	// how long it keeps them, in milliseconds.
+	MaxDeskRuns   = 50
 	DeskRetention = 90 * 24 * 60 * 60 * 1000
-	// maxDeskMails is how many emails a user, token or link may request within mailWindow
+	// maxDeskEmails is how many emails a user, token or link may request within emailWindow
 	// milliseconds.
-	maxDeskMails = 30
-	mailWindow   = 60 * 60 * 1000
+	maxDeskEmails = 30
+	emailWindow   = 60 * 60 * 1000
 	// DeskAlert takes the place of an alert's name in the desk's notifications. It is not a valid
 	// alert name.
 	DeskAlert = "(desk)"
@@ -70,26 +70,26 @@ func (d *decision) owner() string {
 	return d.by.Owner()
 }
 
-// DeskRunsOf returns the runs that the desk has recorded for an owner, newest first.
-func DeskRunsOf(v *state.View, owner string) []*state.DeskRun {
+// ListDeskRuns returns the runs that the desk has recorded for an owner, newest first.
+func ListDeskRuns(v *state.View, owner string) []*state.DeskRun {
 	return slices.SortedStableFunc(v.DeskRunsByOwner(owner), func(a, b *state.DeskRun) int { return cmp.Compare(b.CreatedAt, a.CreatedAt) })
 }
 
 // pruneDeskRuns makes room for one more run of the requesting client, and removes some expired runs
 // of any owner. Runs with a pending email request are kept.
 func (d *decision) pruneDeskRuns() {
-	owned := DeskRunsOf(&d.View, d.owner())
-	stale := owned[min(len(owned), DeskRuns-1):]
+	owned := ListDeskRuns(&d.View, d.owner())
+	stale := owned[min(len(owned), MaxDeskRuns-1):]
 	for row := range d.OldestDeskRuns() {
-		if row.CreatedAt > d.now-DeskRetention || len(stale) >= DeskRuns {
+		if row.CreatedAt > d.now-DeskRetention || len(stale) >= MaxDeskRuns {
 			break
 		}
-		if !row.MailRequested() && !slices.Contains(stale, row) {
+		if !row.NeedsEmail() && !slices.Contains(stale, row) {
 			stale = append(stale, row)
 		}
 	}
 	for _, row := range stale {
-		if !row.MailRequested() {
+		if !row.NeedsEmail() {
 			d.Delete(row)
 		}
 	}
@@ -145,31 +145,31 @@ func (r *RequestMail) decide(d *decision) (Answer, error) {
 	if err != nil || old.NotificationID != "" {
 		return Answer{}, err
 	}
-	if old.Mail == "" {
-		if err := d.countMail(); err != nil {
+	if old.Email == "" {
+		if err := d.checkEmailRateLimit(); err != nil {
 			return Answer{}, err
 		}
 	}
 	row := *old
-	row.Mail, row.Link = r.To, r.Link
+	row.Email, row.Link = r.To, r.Link
 	d.Put(&row)
 	return Answer{}, nil
 }
 
-// countMail enforces the rate limit on emails. It counts by creator, because a single link can have
-// any number of owners.
-func (d *decision) countMail() error {
-	count, end := 0, d.now+mailWindow
-	if k := d.Request(state.RequestMails, "", d.creator()); k != nil && k.ExpiresAt > d.now {
+// checkEmailRateLimit counts an email request and enforces the rate limit. It counts by creator,
+// because a single link can have any number of owners.
+func (d *decision) checkEmailRateLimit() error {
+	count, end := 0, d.now+emailWindow
+	if k := d.Request(state.RequestEmailCount, "", d.creator()); k != nil && k.ExpiresAt > d.now {
 		count, _ = strconv.Atoi(k.Result) // written below as an integer
 		end = k.ExpiresAt
 	}
-	if count >= maxDeskMails {
-		e := refuse(CodeRateLimited, "at most %d emails per hour can be requested with one login or link", maxDeskMails)
+	if count >= maxDeskEmails {
+		e := refuse(CodeRateLimited, "at most %d emails per hour can be requested with one login or link", maxDeskEmails)
 		e.Hint = "the run continues: check this page again later"
 		return e
 	}
-	d.Put(&state.Request{Kind: state.RequestMails, ID: d.creator(), Result: strconv.Itoa(count + 1), ExpiresAt: end})
+	d.Put(&state.Request{Kind: state.RequestEmailCount, ID: d.creator(), Result: strconv.Itoa(count + 1), ExpiresAt: end})
 	return nil
 }
 
@@ -182,11 +182,11 @@ type DeskMail struct {
 	Link   string `json:"link"`
 }
 
-// createDeskMails creates the emails for the runs that have ended. Like alert notifications, they
+// createDeskEmails creates the emails for the runs that have ended. Like alert notifications, they
 // are committed before they are sent.
-func (d *decision) createDeskMails() error {
-	for _, old := range slices.Collect(d.MailRequestedDeskRuns()) {
-		mail := DeskMail{To: old.Mail, Workflow: old.Target, Ending: "has ended", Link: old.Link} // nothing more is available for an archived run
+func (d *decision) createDeskEmails() error {
+	for _, old := range slices.Collect(d.DeskRunsNeedingEmail()) {
+		mail := DeskMail{To: old.Email, Workflow: old.Target, Ending: "has ended", Link: old.Link} // nothing more is available for an archived run
 		if e := d.deskRunRoot(old); e != nil {
 			result := Outcome(&d.View, e.ID())
 			if result == nil {

@@ -9,10 +9,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-func (r *rig) startAtDesk(by Principal, workspace string) Answer {
+func (r *rig) startAtDesk(principal Principal, workspace string) Answer {
 	r.Helper()
 	r.now++
-	return r.ok(&Authenticated{by, &StartAtDesk{RequestID: submitRun(workspace, r.now).RequestID, Workspace: workspace, Module: "m", Target: "flow"}})
+	return r.ok(&Authenticated{principal, &StartAtDesk{RequestID: submitRun(workspace, r.now).RequestID, Workspace: workspace, Module: "m", Target: "flow"}})
 }
 
 var deskUser = Principal{User: "ann", Role: "desk:office", Workspaces: []string{AllWorkspaces}}
@@ -22,8 +22,8 @@ func TestDeskRolesAllowNothingElse(t *testing.T) {
 	t.Parallel()
 	for role, valid := range map[string]bool{"desk:office": true, "desk:a,b": true, "link:a.b/c": true, "desk": false, "desk:": false, "desk:a,": false, "desk:*": false, "link:a": false} {
 		p := Principal{Role: role}
-		if roles[role] != nil || p.Allows(RoleDesk) != valid || len(permissionsOf(role)) > 1 {
-			t.Errorf("%s allows %v", role, permissionsOf(role))
+		if roles[role] != nil || p.Allows(RoleDesk) != valid || len(rolePermissions(role)) > 1 {
+			t.Errorf("%s allows %v", role, rolePermissions(role))
 		}
 	}
 	r := newRig(t)
@@ -66,15 +66,15 @@ func TestDeskPrunesOldRuns(t *testing.T) {
 	w := r.workspace()
 	withMail := r.startAtDesk(deskUser, w).RunID
 	r.ok(&Authenticated{deskUser, &RequestMail{Run: withMail, To: "ann@example.com"}})
-	for range DeskRuns + 5 {
+	for range MaxDeskRuns + 5 {
 		r.startAtDesk(deskUser, w)
 	}
-	if runs := DeskRunsOf(r.store.View(), deskUser.Owner()); len(runs) != DeskRuns+1 || runs[DeskRuns].Run != withMail {
+	if runs := ListDeskRuns(r.store.View(), deskUser.Owner()); len(runs) != MaxDeskRuns+1 || runs[MaxDeskRuns].Run != withMail {
 		t.Errorf("%d runs are retained", len(runs))
 	}
 	r.now += DeskRetention
 	r.startAtDesk(Unlimited("another"), w)
-	if runs := DeskRunsOf(r.store.View(), deskUser.Owner()); len(runs) != 1 {
+	if runs := ListDeskRuns(r.store.View(), deskUser.Owner()); len(runs) != 1 {
 		t.Errorf("%d old runs are retained", len(runs))
 	}
 }
@@ -97,11 +97,11 @@ func TestLinkHoldersShareEmailRateLimit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
-	request := func(by Principal) *Authenticated {
-		return &Authenticated{by, &RequestMail{Run: r.startAtDesk(by, w).RunID, To: "ann@example.com"}}
+	request := func(principal Principal) *Authenticated {
+		return &Authenticated{principal, &RequestMail{Run: r.startAtDesk(principal, w).RunID, To: "ann@example.com"}}
 	}
 	holder := Principal{User: "adviser", Role: "link:m/flow", Workspaces: []string{AllWorkspaces}}
-	for range maxDeskMails {
+	for range maxDeskEmails {
 		holder.Visitor += "x"
 		first := request(holder)
 		r.ok(first)
@@ -111,6 +111,6 @@ func TestLinkHoldersShareEmailRateLimit(t *testing.T) {
 	last := request(holder)
 	r.refused(CodeRateLimited, last)
 	r.ok(request(deskUser))
-	r.now += mailWindow
+	r.now += emailWindow
 	r.ok(last)
 }

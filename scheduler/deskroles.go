@@ -23,13 +23,13 @@ const (
 )
 
 var (
-	deskRole       = regexp.MustCompile(`^(desk:[\w.-]{1,50}(,[\w.-]{1,50}){0,19}|link:[\w.]{1,200}/[\w-]{1,200})$`)
-	deskRoleFormat = state.Format{Schema: 2, Release: "0.1.0", Feature: "a desk role"}
+	deskRolePattern = regexp.MustCompile(`^(desk:[\w.-]{1,50}(,[\w.-]{1,50}){0,19}|link:[\w.]{1,200}/[\w-]{1,200})$`)
+	deskRoleFormat  = state.Format{Schema: 2, Release: "0.1.0", Feature: "a desk role"}
 )
 
-// permissionsOf returns the permissions of a role, or nil if the role does not exist.
-func permissionsOf(role string) []string {
-	if permissions := roles[role]; permissions != nil || !deskRole.MatchString(role) {
+// rolePermissions returns the permissions of a role, or nil if the role does not exist.
+func rolePermissions(role string) []string {
+	if permissions := roles[role]; permissions != nil || !deskRolePattern.MatchString(role) {
 		return permissions
 	}
 	return []string{RoleDesk}
@@ -40,7 +40,7 @@ const unknownRoleMessage = "unknown role %q: use read, submit, worker, operate o
 
 // allowRole refuses a desk role as long as the mesh has older nodes that do not support it.
 func (d *decision) allowRole(role string) error {
-	if !deskRole.MatchString(role) {
+	if !deskRolePattern.MatchString(role) {
 		return nil
 	}
 	return d.allow(deskRoleFormat)

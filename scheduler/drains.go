@@ -68,7 +68,7 @@ func (d *decision) resolveMachineName(nameOrID string) (string, error) {
 		return nameOrID, nil
 	}
 	slices.Sort(names)
-	return "", refuse(CodeNotFound, "there is no node or worker %q; available: %s", nameOrID, strings.Join(slices.Compact(names), ", "))
+	return "", refuse(CodeNotFound, "node or worker %q does not exist; available: %s", nameOrID, strings.Join(slices.Compact(names), ", "))
 }
 
 // Busy returns the executions that would delay stopping the nodes and workers with the given name.
@@ -118,8 +118,9 @@ func drainingReason(sessions []*state.Session) string {
 	return "are being stopped"
 }
 
-// awaitedRuns returns a predicate that reports whether one of the sessions has an execution of a
-// run, or of a run that called it. It returns nil if they have no executions.
+// awaitedRuns returns a predicate that reports whether any of the sessions is running an execution
+// of the given run or of one of its ancestor runs. It returns nil if the sessions have no
+// executions.
 func (p *placer) awaitedRuns(sessions []*candidate) func(run string) bool {
 	awaitedByRun := map[string]bool{}
 	for _, c := range sessions {
@@ -135,7 +136,7 @@ func (p *placer) awaitedRuns(sessions []*candidate) func(run string) bool {
 		result, ok := awaitedByRun[id]
 		if !ok {
 			run := p.view.Run(id)
-			result = run != nil && run.Parent != "" && awaited(state.RunOf(run.Parent))
+			result = run != nil && run.Parent != "" && awaited(state.ExtractRunID(run.Parent))
 			awaitedByRun[id] = result
 		}
 		return result

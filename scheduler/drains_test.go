@@ -27,7 +27,7 @@ func TestDrainedNodeAcceptsNoWorkUntilUndrained(t *testing.T) {
 	r.ok(&UpdateSession{Session: "S1", Targets: targets})
 	wantWaiting("after a code update")
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: 2, Targets: targets})
-	r.ready("S2", w)
+	r.markReady("S2", w)
 	wantWaiting("after a restart")
 	r.ok(&DrainNode{Node: "S1", Back: true})
 	if got := r.placementOf(run); got != "S2" {
@@ -66,7 +66,7 @@ func TestDrainedNodeFinishesItsRuns(t *testing.T) {
 		if a, b := r.placementOf(first), r.placementOf(second); a != "S1" || b != "S2" {
 			t.Errorf("durable %v: the call is on %q without another node, and on %q with one", durable, a, b)
 		}
-		r.ok(valueOf("S1", first, "1"))
+		r.ok(reportValue("S1", first, "1"))
 		r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{second}})
 		if got := len(NewWhy(r.store.View()).Busy("S1")); (got == 0) != durable {
 			t.Errorf("durable %v: the node is busy with %d executions", durable, got)
@@ -83,7 +83,7 @@ func TestDrainedNodeAcceptsIndirectCalls(t *testing.T) {
 	r.openTagged("S2", "", "")
 	r.ok(&DrainNode{Node: "S1"})
 	indirect := call("S2", r.ok(call("S1", root, 1)).ExecutionID, 1)
-	indirect.Requires = tagsOf("node:S1")
+	indirect.Requires = tagSet("node:S1")
 	if got := r.placementOf(r.ok(indirect).ExecutionID); got != "S1" {
 		t.Error(got)
 	}

@@ -81,8 +81,8 @@ func (d *decision) progressed(e *state.Execution) bool {
 }
 
 // durableKey returns the key of a call in a durable run. It covers the calling step, its
-// recurrence, and the number of equal calls that preceded this one. A later attempt therefore finds
-// the calls of an earlier one in any order, and equal calls remain distinct.
+// recurrence, and the number of identical calls that preceded this one. A later attempt therefore
+// matches the calls of an earlier one in any order, and identical calls remain distinct.
 func (d *decision) durableKey(parent *state.Execution, r *SubmitStep) string {
 	version := "durable " + strconv.Itoa(parent.Step) + " " + strconv.Itoa(parent.RecurrenceStart) + " " + strconv.Itoa(r.Equal)
 	return argumentsKey(r.Module+":"+r.Target, version, Params{All: true}, d.keyStreamsByWriter(parent, r.Arguments))

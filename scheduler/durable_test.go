@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// durable starts a durable run on session S1 and returns its root.
-func (r *rig) durable(options ...func(*SubmitRun)) string {
+// startDurableRun starts a durable run on session S1 and returns its root.
+func (r *rig) startDurableRun(options ...func(*SubmitRun)) string {
 	r.Helper()
 	w := r.workspace()
 	r.session("S1", 8)
@@ -20,32 +20,33 @@ func (r *rig) durable(options ...func(*SubmitRun)) string {
 	return r.ok(q).ExecutionID
 }
 
-// durableCall submits a step of a durable run. equal is the number of equal calls before it.
-func (r *rig) durableCall(parent string, number int64, argument string, equal int) string {
+// durableCall submits a step of a durable run. priorEqualCalls is the number of equal calls before
+// it.
+func (r *rig) durableCall(parent string, number int64, argument string, priorEqualCalls int) string {
 	r.Helper()
 	c := call("S1", parent, number)
-	c.Arguments, c.Equal = []state.Value{{Data: []byte(argument)}}, equal
+	c.Arguments, c.Equal = []state.Value{{Data: []byte(argument)}}, priorEqualCalls
 	return r.ok(c).ExecutionID
 }
 
-func vanished(session, execution string) *ReportResult {
+func processDied(session, execution string) *ReportResult {
 	q := failed(session, execution, state.ResultError)
-	q.Result.Error = &state.Error{Type: "internal", Message: "EOF: the process ended without a result (signal 9)", Vanished: true}
+	q.Result.Error = &state.Error{Type: "internal", Message: "EOF: the process ended without a result (signal 9)", Crashed: true}
 	return q
 }
 
 func TestDurableReusesItsSteps(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	first := r.durableCall(root, 1, "1", 0)
 	second := r.durableCall(root, 2, "1", 1)
 	if first == second {
 		t.Fatal("two equal calls share one step")
 	}
 	other := r.durableCall(root, 3, "2", 0)
-	r.ok(valueOf("S1", first, `"a"`))
-	r.ok(valueOf("S1", second, `"b"`))
+	r.ok(reportValue("S1", first, `"a"`))
+	r.ok(reportValue("S1", second, `"b"`))
 	r.ok(failed("S1", other, state.ResultError))
 	r.now += 10
 	r.ok(failed("S1", root, state.ResultAbandoned))
@@ -70,7 +71,7 @@ func TestDurableReusesItsSteps(t *testing.T) {
 	if got := r.durableCall(root, 4, "1", 2); got == first || got == second {
 		t.Error("the third equal call reused an earlier step")
 	}
-	// Calls made by its steps are not matched with the workflow's calls.
+	// Calls made by the workflow's steps are not matched with the workflow's own calls.
 	step := r.durableCall(root, 5, "3", 0)
 	if got := r.durableCall(step, 1, "1", 0); got == first {
 		t.Error("a step's call was matched with the workflow's call")
@@ -83,25 +84,25 @@ func TestDurableReusesItsSteps(t *testing.T) {
 	}
 }
 
-func TestWhichOutcomesAreResumed(t *testing.T) {
+func TestResumableOutcomes(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		report  *ReportResult
 		durable bool
 		resumed bool
 	}{
-		"node lost": {failed("", "", state.ResultAbandoned), true, true}, "process died": {vanished("", ""), true, true},
+		"node lost": {failed("", "", state.ResultAbandoned), true, true}, "process died": {processDied("", ""), true, true},
 		"error": {failed("", "", state.ResultError), true, false}, "timeout": {failed("", "", state.ResultTimeout), true, false},
-		"cancelled": {failed("", "", state.ResultCancelled), true, false}, "value": {valueOf("", "", "1"), true, false},
+		"cancelled": {failed("", "", state.ResultCancelled), true, false}, "value": {reportValue("", "", "1"), true, false},
 		"not durable": {failed("", "", state.ResultAbandoned), false, false},
 	} {
 		r := newRig(t)
-		root := r.durable(func(q *SubmitRun) { q.Durable = c.durable })
+		root := r.startDurableRun(func(q *SubmitRun) { q.Durable = c.durable })
 		c.report.Session, c.report.Execution = "S1", root
 		c.report.Result.Retry = 9 // an agent must not set this
 		r.ok(c.report)
 		if e := r.execution(root); (e.Result.Retry == 2) != c.resumed || !c.resumed && e.Result.Retry != 0 {
-			t.Errorf("%s: followed by attempt %d", name, e.Result.Retry)
+			t.Errorf("%s: got Result.Retry = %d", name, e.Result.Retry)
 		}
 	}
 }
@@ -109,14 +110,14 @@ func TestWhichOutcomesAreResumed(t *testing.T) {
 func TestLossesWithoutProgressFailRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	number := 0
 	lose := func(progress bool) {
 		t.Helper()
 		r.now += 10
 		if progress {
 			number++
-			r.ok(valueOf("S1", r.durableCall(root, 1, `"n"`, number), "1"))
+			r.ok(reportValue("S1", r.durableCall(root, 1, `"n"`, number), "1"))
 		}
 		r.ok(failed("S1", root, state.ResultAbandoned))
 		r.drain()
@@ -133,7 +134,7 @@ func TestLossesWithoutProgressFailRun(t *testing.T) {
 	root = next(root, 1)
 	lose(false)
 	root = next(root, 1)
-	r.ok(vanished("S1", root))
+	r.ok(processDied("S1", root))
 	e := r.execution(root)
 	if e.Result.Type != state.ResultError || e.Result.Retry != 0 || !strings.Contains(e.Result.Error.Message, "lost 3 times in a row without completing another step; last reason: EOF") {
 		t.Errorf("after the third loss without progress: %+v %+v", e.Result, e.Result.Error)
@@ -144,7 +145,7 @@ func TestLossesWithoutProgressFailRun(t *testing.T) {
 func TestProgressFromEarlierAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	step := r.durableCall(root, 1, "1", 0)
 	for range 2 {
 		r.now += 10
@@ -156,7 +157,7 @@ func TestProgressFromEarlierAttempt(t *testing.T) {
 		}
 	}
 	r.now += 10
-	r.ok(valueOf("S1", step, "1"))
+	r.ok(reportValue("S1", step, "1"))
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	if e := r.execution(root); e.Result.Type != state.ResultAbandoned || e.Result.Retry != 4 {
 		t.Errorf("the third loss failed the run: %+v", e.Result)
@@ -168,7 +169,7 @@ func TestProgressFromEarlierAttempt(t *testing.T) {
 func TestDurableWithRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable(func(q *SubmitRun) { q.Retries = limitedRetries(1) })
+	root := r.startDurableRun(func(q *SubmitRun) { q.Retries = limitedRetries(1) })
 	for attempt := 1; attempt <= 2*maxLosses; attempt++ {
 		r.ok(failed("S1", root, state.ResultAbandoned))
 		r.drain()
@@ -190,7 +191,7 @@ func TestDurableWithRetries(t *testing.T) {
 func TestDurableCall(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	c := call("S1", root, 1)
 	c.Type, c.Target, c.Durable = state.TypeWorkflow, "flow", true
 	child := r.execution(r.ok(c).ExecutionID).Result.Link
@@ -208,10 +209,10 @@ func TestDurableCall(t *testing.T) {
 func TestDurableRecurrence(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable(func(q *SubmitRun) { q.Recurrent = true })
+	root := r.startDurableRun(func(q *SubmitRun) { q.Recurrent = true })
 	step := r.durableCall(root, 1, "1", 0)
-	r.ok(valueOf("S1", step, "1"))
-	r.ok(valueOf("S1", root, "null"))
+	r.ok(reportValue("S1", step, "1"))
+	r.ok(reportValue("S1", root, "null"))
 	root = next(root, 1)
 	r.drain()
 	secondStep := r.durableCall(root, 1, "1", 0)
@@ -231,7 +232,7 @@ func TestDurableRecurrence(t *testing.T) {
 func TestDurableHandles(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	c := call("S1", root, 1)
 	c.Retries = limitedRetries(1)
 	step := r.ok(c).ExecutionID
@@ -242,7 +243,7 @@ func TestDurableHandles(t *testing.T) {
 	}
 	consumer := callWithHandle(2, step)
 	r.ok(failed("S1", step, state.ResultError))
-	r.ok(valueOf("S1", next(step, 1), "1"))
+	r.ok(reportValue("S1", next(step, 1), "1"))
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	root = next(root, 1)
 	r.drain()
@@ -259,9 +260,9 @@ func TestDurableHandles(t *testing.T) {
 func TestDurableRerun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	first, second := r.durableCall(root, 1, "1", 0), r.durableCall(root, 2, "2", 0)
-	r.ok(valueOf("S1", first, "1"))
+	r.ok(reportValue("S1", first, "1"))
 	r.ok(failed("S1", second, state.ResultError))
 	r.ok(failed("S1", root, state.ResultError))
 	e := r.execution(root)
@@ -279,7 +280,7 @@ func TestDurableRerun(t *testing.T) {
 func TestDurableReusesOpenStepAfterManySuspensions(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	step := r.durableCall(root, 1, "1", 0)
 	for range maxSearch + 1 {
 		r.now++
@@ -298,22 +299,22 @@ func TestDurableIsNotDeferredOnceStarted(t *testing.T) {
 	withDefer := func(q *SubmitRun) { q.Defer = &Params{All: true} }
 	lose := func(r *rig, root string) { r.ok(failed("S1", root, state.ResultAbandoned)) }
 	for name, c := range map[string]struct {
-		end  func(r *rig, root string)
-		want string
+		endAttempt func(r *rig, root string)
+		want       string
 	}{
 		"lost":      {lose, "none"},
 		"suspended": {func(r *rig, root string) { r.ok(&Suspend{Session: "S1", Execution: root, Delay: 50}) }, "none"},
 		"rerun": {func(r *rig, root string) {
 			e := r.execution(root)
-			r.ok(valueOf("S1", root, "1"))
+			r.ok(reportValue("S1", root, "1"))
 			r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: e.Workspace, Step: e.ID().StepID().String()})
 		}, "deferred"},
 	} {
 		r := newRig(t)
-		root := r.durable(withDefer)
+		root := r.startDurableRun(withDefer)
 		soft := r.soft
 		r.soft = Soft{} // nothing is placed from here on
-		c.end(r, root)
+		c.endAttempt(r, root)
 		q := submitRun(r.execution(root).Workspace, r.now)
 		withDefer(q)
 		q.Delay = 100
@@ -330,7 +331,7 @@ func TestDurableIsNotDeferredOnceStarted(t *testing.T) {
 func TestLostTaskOfDurableRunIsRetried(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	task := r.durableCall(root, 1, "1", 0)
 	for n := 1; n <= 3; n++ {
 		if got := r.execution(task); got.Session != "S1" || got.Failures != 0 {
@@ -347,12 +348,12 @@ func TestLostTaskOfDurableRunIsRetried(t *testing.T) {
 	}
 }
 
-// TestAtMostOnceTaskIsNotRetried loses a task that may run only once. It is not run again by the
-// durable run, by its own retries, or by the workflow after that is lost too.
+// TestAtMostOnceTaskIsNotRetried loses a task that may run only once. The task is not run again by
+// the durable run, by its own retries, or by the workflow after the workflow is also lost.
 func TestAtMostOnceTaskIsNotRetried(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	pay := func(parent string) string {
 		t.Helper()
 		c := call("S1", parent, 1)

@@ -29,19 +29,19 @@ func (d *decision) keyStreamsByWriter(parent *state.Execution, arguments []state
 	}
 	arguments = slices.Clone(arguments)
 	for i := range arguments {
-		arguments[i].Data = streamRefPattern.ReplaceAllFunc(arguments[i].Data, func(found []byte) []byte {
-			m := streamRefPattern.FindSubmatch(found)
+		arguments[i].Data = streamRefPattern.ReplaceAllFunc(arguments[i].Data, func(match []byte) []byte {
+			m := streamRefPattern.FindSubmatch(match)
 			id, _ := state.ParseStreamID(string(m[2]))
 			s := d.Stream(id)
 			if s == nil {
-				return found
+				return match
 			}
 			key := d.callMemoKey(id.StepID)
 			if key == "" && id.StepID == parent.ID().StepID() {
 				key = strconv.Itoa(id.Number)
 			}
 			if key == "" {
-				return found
+				return match
 			}
 			return slices.Concat(m[1], []byte(key+"_"+strconv.Itoa(s.Position)), []byte{'"'})
 		})
@@ -60,7 +60,8 @@ func (d *decision) callMemoKey(id state.StepID) string {
 	return cmp.Or(d.Step(caller.StepID()), &state.Step{}).MemoKey
 }
 
-// readsSameStreams reports whether the step of an execution was given the same streams as a call.
+// readsSameStreams reports whether an execution's step was passed the same streams as those in
+// arguments.
 func (d *decision) readsSameStreams(e *state.Execution, arguments []state.Value) bool {
 	ids := streamsIn(arguments)
 	return len(ids) == 0 || slices.Equal(ids, streamsIn(d.Step(e.ID().StepID()).Arguments))
@@ -80,7 +81,7 @@ func (d *decision) mustRewriteStream(e, last, requester *state.Execution) bool {
 		broken = slices.DeleteFunc(streamsIn([]state.Value{*r.Value}), func(name string) bool {
 			id, _ := state.ParseStreamID(name)
 			s := d.Stream(id)
-			return s == nil || s.Ending == nil || s.Ending.Reason == StreamComplete
+			return s == nil || s.End == nil || s.End.Reason == StreamComplete
 		})
 	}
 	if !lost && len(broken) == 0 || d.Step(e.ID().StepID()).Once {

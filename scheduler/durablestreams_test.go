@@ -13,7 +13,7 @@ func (r *rig) streamingTask(root string) (task, value string) {
 	r.Helper()
 	task = r.durableCall(root, 1, "1", 0)
 	value = `{"type":"stream","id":"` + r.openStreams("S1", task, 0)[0] + `"}`
-	r.ok(valueOf("S1", task, value))
+	r.ok(reportValue("S1", task, value))
 	return task, value
 }
 
@@ -34,13 +34,13 @@ func TestLostStreamsAreRewritten(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.durable()
+			root := r.startDurableRun()
 			task, value := r.streamingTask(root)
 			reader := r.durableCall(root, 2, value, 0)
 			r.ok(saveRequest("S1", reader, "block=10"))
 			c.lose(r, task)
 			if c.read {
-				r.ok(valueOf("S1", reader, "1"))
+				r.ok(reportValue("S1", reader, "1"))
 			} else if !c.resume {
 				r.ok(failed("S1", reader, state.ResultError))
 			}
@@ -56,7 +56,7 @@ func TestLostStreamsAreRewritten(t *testing.T) {
 				t.Fatalf("task called again = %v", got != task)
 			} else if c.rewritten {
 				value = `{"type":"stream","id":"` + r.openStreams("S1", got, 0)[0] + `"}`
-				r.ok(valueOf("S1", got, value))
+				r.ok(reportValue("S1", got, value))
 			}
 			found := r.durableCall(root, 3, value, 0)
 			if same := c.read || c.resume; (found == reader) != same {
@@ -73,7 +73,7 @@ func TestLostStreamsAreRewritten(t *testing.T) {
 func TestLostStreamNamesItsWriter(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	task, _ := r.streamingTask(r.durable())
+	task, _ := r.streamingTask(r.startDurableRun())
 	r.ok(&EndLease{Session: "S1", Execution: task, Reason: "node n1 has been unreachable for 5s"})
 	id := r.execution(task).ID().StepID()
 	ending := StreamEnding(r.store.View(), r.store.View().Stream(state.StreamID{StepID: id}))

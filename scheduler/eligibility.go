@@ -49,7 +49,7 @@ func splitCallerNode(requires string) (node, tags string) {
 			others[r.Name] = r.Values
 		}
 	}
-	return node, others.Text()
+	return node, others.Canonical()
 }
 
 // sameNodeSuffix returns a note to append to a wait reason if only the caller's node may run the
@@ -83,7 +83,7 @@ func drainingSessionFor(v *state.View, e *state.Execution) *state.Session {
 	return s
 }
 
-// onlyEligible reports whether s can run an execution that no open session can.
+// onlyEligible reports whether s can run e and no open session can.
 func onlyEligible(v *state.View, s *state.Session, e *state.Execution) bool {
 	class := e.Class()
 	return s.Serves(class) && fits(s, state.ParseRequires(e.Requires)) && len(missingResources(s, class)) == 0 && NoSessionReason(v, class) != ""
@@ -210,7 +210,7 @@ func noSessionReason(v *state.View, c state.Class, node string) string {
 		return reason
 	}
 	if len(required) == 0 {
-		return "the nodes that serve " + target + " accept only work that requires their tags (--accepts), but this requires none"
+		return "the nodes that serve " + target + " accept only work that requires their tags (--accepts), but this execution requires none"
 	}
 	return "the nodes that serve " + target + " and provide " + formatRequirements(required) + " accept only work that requires other tags too (--accepts)"
 }
@@ -236,9 +236,9 @@ func unmetRequirement(v *state.View, serving []*state.Session, c state.Class, ta
 	return insufficientResourcesMessage(providing, c, target)
 }
 
-// slots describes the nodes that could run an execution, returns the executions running there, and
-// counts those queued ahead of it.
-func (y *Why) slots(e *state.Execution) (reason string, holders []string, ahead int) {
+// slotWaitReason describes the nodes that could run an execution, returns the executions running
+// there, and counts the executions queued ahead of it.
+func (y *Why) slotWaitReason(e *state.Execution) (reason string, holders []string, ahead int) {
 	var names, unreachable []string
 	var eligible []*state.Session
 	required := state.ParseRequires(e.Requires)
@@ -252,10 +252,10 @@ func (y *Why) slots(e *state.Execution) (reason string, holders []string, ahead 
 		}
 	}
 	if len(names) == 0 {
-		return "the nodes that could run it are out of contact: " + strings.Join(unreachable, ", ") + sameNodeSuffix(e.Requires), nil, 0
+		return "the nodes that could run it are unreachable: " + strings.Join(unreachable, ", ") + sameNodeSuffix(e.Requires), nil, 0
 	}
 	slices.Sort(names)
-	return "it will start when a slot is free on " + strings.Join(slices.Compact(names), " or ") + sameNodeSuffix(e.Requires), y.running(eligible), y.ahead(e, eligible)
+	return "it will start when a slot is free on " + strings.Join(slices.Compact(names), " or ") + sameNodeSuffix(e.Requires), y.running(eligible), y.countAhead(e, eligible)
 }
 
 // hasRoom reports whether a session has the resources for an execution now.
@@ -267,7 +267,7 @@ func (y *Why) hasRoom(s *state.Session, e *state.Execution) bool {
 	if _, ok := y.capacity.findGrant(s, needs); !ok || y.capacity.fits(s, needs, demand) {
 		return ok
 	}
-	fallback, _ := y.capacity.lastResort(demand)
+	fallback, _ := y.capacity.fallbackSession(demand)
 	return fallback != nil && fallback.ID == s.ID
 }
 
@@ -287,7 +287,7 @@ func (y *Why) resourcesInUse(e *state.Execution) (reason string, matchHold func(
 		needs := resourceNeeds(s)[e.Class().Untagged()]
 		for _, name := range slices.Sorted(maps.Keys(needs)) {
 			used := y.capacity.Used(s.ID, name)
-			if used+needs[name] > s.Resources[name] || name == state.ResourceGPU && y.capacity.gpus(s, needs[name]) == nil {
+			if used+needs[name] > s.Resources[name] || name == state.ResourceGPU && y.capacity.pickGPUs(s, needs[name]) == nil {
 				short[s.ID] = append(short[s.ID], name)
 				_, total, _ := strings.Cut(state.FormatAmount(name, s.Resources[name]), "=")
 				parts = append(parts, fmt.Sprintf("%s of %s on %s", state.FormatAmount(name, used), total, s.NodeName))
@@ -299,7 +299,7 @@ func (y *Why) resourcesInUse(e *state.Execution) (reason string, matchHold func(
 		return y.memoryWaitReason(e)
 	}
 	return fmt.Sprintf("it needs %s, but other executions are using %s%s", needed, strings.Join(parts, ", "), sameNodeSuffix(e.Requires)), func(h *state.Hold) bool {
-		return slices.ContainsFunc(short[h.Session], func(name string) bool { return h.Uses[name] > 0 })
+		return slices.ContainsFunc(short[h.Session], func(name string) bool { return h.Resources[name] > 0 })
 	}
 }
 

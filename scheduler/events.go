@@ -9,10 +9,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Limits of events.
+// Event limits.
 const (
 	// EventRetention is how long an event waits for a receiver, and how long an idempotency key
-	// counts, in milliseconds.
+	// remains valid, in milliseconds.
 	EventRetention = 7 * 24 * 60 * 60 * 1000
 	// MaxEventKey is the maximum length of a key or an idempotency key, in bytes.
 	MaxEventKey = 200
@@ -47,8 +47,8 @@ type SendEvent struct {
 	RequestID      string
 	Workspace, Key string
 	Value          state.Value
-	// IdempotencyKey, if not empty, makes later sends with the same Key and IdempotencyKey do
-	// nothing.
+	// IdempotencyKey, if not empty, deduplicates sends: later sends with the same Key and
+	// IdempotencyKey are no-ops.
 	IdempotencyKey string
 }
 
@@ -66,8 +66,8 @@ func (r *SendEvent) decide(d *decision) (Answer, error) {
 	return answer, err
 }
 
-// formatEventAnswer and parseEventAnswer convert the response to a send to and from
-// state.Request.Answer.
+// formatEventAnswer and parseEventAnswer encode and decode the stored response to a send request
+// (state.Request.Result).
 func formatEventAnswer(a Answer) string { return state.EventID(a.Event) + " " + a.RunID }
 
 func parseEventAnswer(recorded string) Answer {
@@ -94,18 +94,18 @@ func (d *decision) sendEvent(e state.Event, idempotencyKey string) (answer Answe
 		return Answer{}, err
 	}
 	if size := eventSize(&e); size > maxEventBytes {
-		return Answer{}, refuse(CodeTooLarge, "the event takes %d bytes, not counting blobs: the maximum is %d. Send fewer files and handles in one value", size, maxEventBytes)
+		return Answer{}, refuse(CodeTooLarge, "the event is %d bytes, excluding blobs: the maximum is %d. Send fewer files and handles in one value", size, maxEventBytes)
 	}
 	counters := d.EventCounters(e.Workspace)
-	counters.Events++
+	counters.LastEvent++
 	d.Put(&counters)
-	e.Number, e.CreatedAt = counters.Events, d.now
+	e.Number, e.CreatedAt = counters.LastEvent, d.now
 	answer = Answer{Event: e.Number, RunID: d.offerEvent(&e)}
 	if answer.RunID == "" && (counters.Pending >= d.sizes.PendingEvents || counters.Bytes >= maxPendingBytes) {
 		return Answer{}, &Error{Code: CodeTooManyEvents,
 			Message: fmt.Sprintf("no run is waiting for %q, and the workspace already has %d unconsumed events in %d MiB: the maximum is %d events or %d MiB",
 				e.Key, counters.Pending, counters.Bytes>>20, d.sizes.PendingEvents, maxPendingBytes>>20),
-			Hint: "see them with 'coflux events list', and remove those that nothing will wait for with 'coflux events delete'"}
+			Hint: "list them with 'coflux events list', and remove unneeded events with 'coflux events delete'"}
 	}
 	if idempotencyKey != "" {
 		d.Put(&state.Request{Kind: state.RequestEvent, Workspace: e.Workspace, ID: id, Result: formatEventAnswer(answer), ExpiresAt: d.now + EventRetention})
@@ -115,8 +115,8 @@ func (d *decision) sendEvent(e state.Event, idempotencyKey string) (answer Answe
 
 func eventSize(e *state.Event) int { return len(e.Key) + sizeOf([]state.Value{e.Value}) }
 
-// offerEvent gives an event to the oldest live wait for its key, and returns that wait's run. If
-// there is none, it queues the event and returns "".
+// offerEvent delivers an event to the oldest live wait for its key, and returns that wait's run. If
+// no such wait exists, it queues the event and returns "".
 func (d *decision) offerEvent(e *state.Event) (run string) {
 	for in := range d.EventWaitsByKey(e.Workspace, e.Key) {
 		// Timers and sweeps run after requests, so they may not have closed the wait yet.
@@ -127,34 +127,34 @@ func (d *decision) offerEvent(e *state.Event) (run string) {
 	}
 	e.ExpiresAt = d.now + EventRetention
 	d.Put(e)
-	d.countPending(e, 1)
+	d.updatePendingCounters(e, 1)
 	return ""
 }
 
 // removeEvent removes a pending event from its queue.
 func (d *decision) removeEvent(e *state.Event) {
 	d.Delete(e)
-	d.countPending(e, -1)
+	d.updatePendingCounters(e, -1)
 }
 
-func (d *decision) countPending(e *state.Event, delta int) {
+func (d *decision) updatePendingCounters(e *state.Event, delta int) {
 	counters := d.EventCounters(e.Workspace)
 	counters.Pending += delta
 	counters.Bytes += delta * eventSize(e)
 	d.Put(&counters)
 }
 
-// EventCall identifies a send or a wait of an execution. All attempts of a step use the same Call
-// for it.
+// EventCall identifies one send or wait operation of an execution. All attempts of a step use the
+// same Call for the operation.
 type EventCall struct {
 	// Session is the fencing token of the agent that runs Execution.
 	Session, Execution string
 	// Number is the sequence number of the request within Execution, from 1.
 	Number int64
 	Key    string
-	// Call is unique among the sends, or the waits, of Execution or of Item.
+	// Call is unique among the send operations (or the wait operations) of Execution or Item.
 	Call string
-	// Item is the position in its map of the item that a batch is working on, or nil.
+	// Item is the index of the map item that a batch is processing, or nil.
 	Item *int `codec:",omitempty"`
 }
 
@@ -212,7 +212,7 @@ func (r *DeleteEvent) decide(d *decision) (Answer, error) {
 	}
 	e := d.Event(r.Workspace, r.Event)
 	if e == nil {
-		return Answer{}, refuse(CodeNotFound, "the workspace has no unconsumed event %s: it may have been received or deleted, or it has expired", state.EventID(r.Event))
+		return Answer{}, refuse(CodeNotFound, "the workspace has no unconsumed event %s: it may have been received or deleted, or may have expired", state.EventID(r.Event))
 	}
 	d.removeEvent(e)
 	d.recordAnswer(r.RequestID, state.EventID(r.Event))

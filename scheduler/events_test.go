@@ -27,7 +27,7 @@ func (r *rig) waitInput(id string) *state.Input {
 func TestInvalidEventsAreRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	for _, key := range []string{"", "a\x00b", "a\nb", "\xff", strings.Repeat("k", MaxEventKey+1)} {
 		r.refused(CodeBadRequest, r.eventFor(key, "1"))
 		r.refused(CodeBadRequest, eventWait(root, key, 1))
@@ -47,7 +47,7 @@ func TestInvalidEventsAreRefused(t *testing.T) {
 func TestEventWaitIsNotAQuestion(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	id := r.ok(eventWait(root, "k", 1)).InputID
 	r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{id}})
 	r.refused(CodeNotFound, &RespondInput{RequestID: ulidAt(r.now), Input: id, Value: state.Value{Data: []byte("1")}})
@@ -62,14 +62,14 @@ func TestEventWaitIsNotAQuestion(t *testing.T) {
 func TestStepWithTheMostEventWaitsCanFinish(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root, key := r.running(), strings.Repeat("k", MaxEventKey)
+	root, key := r.startRoot(), strings.Repeat("k", MaxEventKey)
 	for number := range int64(maxEventWaits) {
 		wait := eventWait(root, key, number+1)
 		wait.Timeout = new(int64(maxBackoff))
 		r.ok(wait)
 	}
 	r.refused(CodeTooLarge, eventWait(root, key, maxEventWaits+1))
-	r.ok(valueOf("S1", root, "1"))
+	r.ok(reportValue("S1", root, "1"))
 	if run := r.ok(r.eventFor(key, "1")).RunID; run != "" {
 		t.Errorf("the finished run %s received an event", run)
 	}
@@ -78,7 +78,7 @@ func TestStepWithTheMostEventWaitsCanFinish(t *testing.T) {
 func TestDeleteEvent(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	first := r.ok(r.eventFor("k", "1")).Event
 	r.ok(r.eventFor("k", "2"))
 	remove := &DeleteEvent{RequestID: ulidAt(r.now), Workspace: r.workspace(), Event: first}
@@ -96,7 +96,7 @@ func TestDeleteEvent(t *testing.T) {
 func TestEventsKeepTheirBlobs(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	isKept := func() bool {
 		return slices.ContainsFunc(slices.Collect(r.store.View().Rows()), func(row state.Row) bool {
 			return slices.Contains(slices.Collect(state.BlobKeys(row)), "large")
@@ -145,7 +145,7 @@ func TestReceivingAnEventIsProgress(t *testing.T) {
 func TestRewindKeepsTheRemainingTimeOfEvents(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.now += 3_600_000
 	wait := eventWait(root, "awaited", 1)
 	wait.Timeout = new(int64(5000))

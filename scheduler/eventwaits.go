@@ -11,8 +11,8 @@ import (
 // that ends the step.
 const maxEventWaits = 500
 
-// AwaitEvent creates an input that receives the next event with a key, or finds the one that an
-// earlier attempt has created for the same call (RULES.md 15). It sets Answer.InputID. Answer.Stale
+// AwaitEvent creates an input that receives the next event with a key, or reuses the input that an
+// earlier attempt created for the same call (RULES.md 15). It sets Answer.InputID. Answer.Stale
 // reports that the step was retried, rerun or restarted by suspend() since the input was created.
 type AwaitEvent struct {
 	EventCall
@@ -37,7 +37,8 @@ func (r *AwaitEvent) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeBadRequest, "the timeout is %d ms: it must be between 0 and 100 years", *r.Timeout)
 	}
 	step, key := caller.ID().StepID(), r.identity(d, caller)
-	// A derived workspace may read how a wait of its base has ended, but cannot share an open one.
+	// A derived workspace may read the outcome of a wait in its base workspace, but cannot share an
+	// open wait.
 	if in := d.findInput(caller, key, d.InputByKey); in != nil && (in.Workspace == caller.Workspace || in.Response != nil) {
 		if in.Execution != r.Execution {
 			d.Put(&state.Hit{Parent: r.Execution, Request: r.Number, Input: in.ID().String()})
@@ -45,7 +46,7 @@ func (r *AwaitEvent) decide(d *decision) (Answer, error) {
 		return Answer{InputID: in.ID().String(), Stale: d.isStaleWait(in, caller)}, nil
 	}
 	if len(slices.Collect(d.EventWaitsByStep(step, caller.Workspace))) >= maxEventWaits {
-		return Answer{}, refuse(CodeTooLarge, "a step can wait for at most %d events at a time: wait for them in turn, or in separate tasks", maxEventWaits)
+		return Answer{}, refuse(CodeTooLarge, "a step can wait for at most %d events at a time: wait for them sequentially, or in separate tasks", maxEventWaits)
 	}
 	if d.EventWaiter(step, caller.Workspace) == nil {
 		d.Put(&state.EventWaiter{Run: step.Run, Step: step.Number, Workspace: caller.Workspace})
@@ -84,14 +85,14 @@ func (r *AwaitEvent) newWait(d *decision, caller *state.Execution) *state.EventW
 		}
 	}
 	counters := d.EventCounters(caller.Workspace)
-	counters.Waits++
+	counters.LastWait++
 	d.Put(&counters)
-	w.Position = counters.Waits
+	w.Position = counters.LastWait
 	return w
 }
 
-// isStaleWait reports whether caller started anew after a wait was created, instead of continuing
-// the attempt that created it.
+// isStaleWait reports whether caller restarted after a wait was created, instead of resuming the
+// attempt that created the wait.
 func (d *decision) isStaleWait(in *state.Input, caller *state.Execution) bool {
 	waiter := d.EventWaiter(caller.ID().StepID(), caller.Workspace)
 	return in.Workspace != caller.Workspace || in.Event.Step != caller.Step || waiter != nil && in.Number <= waiter.Stale
@@ -148,7 +149,7 @@ func (d *decision) withdrawWait(caller *state.Execution, in *state.Input) {
 func (d *decision) closeEventWaits(e, next *state.Execution) {
 	step := e.ID().StepID()
 	waiter := d.EventWaiter(step, e.Workspace)
-	if waiter == nil || next != nil && next.ReplaysFrom > 0 {
+	if waiter == nil || next != nil && next.ReplayFrom > 0 {
 		return
 	}
 	for _, in := range slices.Collect(d.EventWaitsByStep(step, e.Workspace)) {
@@ -171,7 +172,7 @@ func eventReason(w *state.EventWait) string {
 // writesStream reports whether an execution has an open stream.
 func writesStream(v *state.View, e *state.Execution) bool {
 	for s := range v.StreamsByStep(e.ID().StepID()) {
-		if s.Ending == nil && s.Attempt == e.Attempt {
+		if s.End == nil && s.Attempt == e.Attempt {
 			return true
 		}
 	}

@@ -5,7 +5,8 @@ import "github.com/coflux-mesh/coflux/consensus/state"
 // WebhookSent is the outcome of a request that has sent an event.
 const WebhookSent = "sent"
 
-// CallEventWebhook sends an event for an authenticated request. Its response is that of SendEvent.
+// CallEventWebhook sends an event for an authenticated request. It returns the same response as
+// SendEvent.
 type CallEventWebhook struct {
 	// RequestID, Webhook, Sealed and Delivery are as in CallWebhook.
 	RequestID, Webhook string
@@ -19,7 +20,7 @@ func (r *CallEventWebhook) decide(d *decision) (Answer, error) {
 	if recorded, err := d.recordedAnswer(r.RequestID); recorded != "" || err != nil {
 		return parseEventAnswer(recorded), err
 	}
-	old, err := d.calledWebhook(r.Webhook, r.Sealed)
+	old, err := d.verifiedWebhook(r.Webhook, r.Sealed)
 	if err != nil {
 		return Answer{}, err
 	}

@@ -10,14 +10,15 @@ import (
 
 // rank orders the lanes of one priority for the next free capacity. Lower values go first.
 type rank struct {
-	// ownerUse and jobUse count the active executions that use the capacity that the lane needs.
-	ownerUse, jobUse int
+	// ownerUsage and jobUsage count the active executions that use the capacity that the lane
+	// needs.
+	ownerUsage, jobUsage int
 	// ownerTurn and jobTurn are sort keys: whichever has gone longest without a start comes first.
 	ownerTurn, jobTurn int64
 }
 
 func (r rank) compare(other rank) int {
-	return cmp.Or(cmp.Compare(r.ownerUse, other.ownerUse), cmp.Compare(r.jobUse, other.jobUse),
+	return cmp.Or(cmp.Compare(r.ownerUsage, other.ownerUsage), cmp.Compare(r.jobUsage, other.jobUsage),
 		cmp.Compare(r.ownerTurn, other.ownerTurn), cmp.Compare(r.jobTurn, other.jobTurn))
 }
 
@@ -31,17 +32,17 @@ func compareQueued(a, b *state.Execution) int {
 // target, or, if kind is "", the slots.
 type pool struct{ workspace, kind, name string }
 
-type useKey struct {
+type usageKey struct {
 	pool
-	state.Sharer
+	state.FairShareKey
 }
 
 // contender is a target that competes for capacity.
 type contender struct {
-	state.Served
+	state.TargetHistory
 	pool pool
 	// turns holds the turns taken since the row was read.
-	turns map[state.Sharer]int64
+	turns map[state.FairShareKey]int64
 }
 
 // shares tracks what each owner and job uses, and when each last had a turn. It is valid for a
@@ -53,8 +54,8 @@ type shares struct {
 	// working returns the executions that use a slot. It is called at most once, and only if lanes
 	// compete.
 	working func() []state.ExecutionID
-	use     map[useKey]int     // nil until it is needed
-	started []*state.Execution // not yet counted in use
+	usage   map[usageKey]int   // nil until it is needed
+	started []*state.Execution // not yet counted in usage
 	targets map[targetKey]*contender
 	// owners holds the owners that compete. The usage of a single owner is ignored, because it
 	// would only favor some of its pools over others.
@@ -75,7 +76,7 @@ func (s *shares) target(e *state.Execution) *contender {
 	key := targetKey{e.Workspace, e.Module, e.Target, e.Code}
 	c := s.targets[key]
 	if c == nil {
-		c = &contender{Served: s.view.Served(e.Workspace, e.Module, e.Target), pool: s.poolOf(e)}
+		c = &contender{TargetHistory: s.view.TargetHistory(e.Workspace, e.Module, e.Target), pool: s.poolOf(e)}
 		s.targets[key], s.latest = c, max(s.latest, c.At)
 	}
 	return c
@@ -85,7 +86,7 @@ func (s *shares) target(e *state.Execution) *contender {
 // set.
 func (s *shares) rank(e *state.Execution, contested bool) (r rank) {
 	target := s.target(e)
-	owner, job := e.Sharers()
+	owner, job := e.FairShareKeys()
 	ownerSince, jobSince := s.waitingSince(e, target, owner), s.waitingSince(e, target, job)
 	r.ownerTurn, r.jobTurn = e.SortKey(ownerSince), e.SortKey(jobSince)
 	if !contested {
@@ -93,19 +94,19 @@ func (s *shares) rank(e *state.Execution, contested bool) (r rank) {
 	}
 	// Usage no longer counts after a long time without a start, because the executions that account
 	// for the usage may be polling for the result of e.
-	s.countUse()
+	s.updateUsage()
 	if len(s.owners) > 1 && s.now-ownerSince < longRunningAfter {
-		r.ownerUse = s.use[useKey{target.pool, owner}]
+		r.ownerUsage = s.usage[usageKey{target.pool, owner}]
 	}
 	if e.Tier != state.TierRoot && s.now-jobSince < longRunningAfter {
-		r.jobUse = s.use[useKey{target.pool, job}]
+		r.jobUsage = s.usage[usageKey{target.pool, job}]
 	}
 	return r
 }
 
 // waitingSince returns when a sharer began waiting for e to start. The sharer that had the latest
 // turn does not count as waiting yet, so that a call that arrived after that turn goes first.
-func (s *shares) waitingSince(e *state.Execution, target *contender, sharer state.Sharer) int64 {
+func (s *shares) waitingSince(e *state.Execution, target *contender, sharer state.FairShareKey) int64 {
 	if at, ok := target.turns[sharer]; ok {
 		return at
 	}
@@ -120,18 +121,18 @@ func (s *shares) waitingSince(e *state.Execution, target *contender, sharer stat
 func (s *shares) takeTurn(e *state.Execution) {
 	target := s.target(e)
 	if target.turns == nil {
-		target.turns = map[state.Sharer]int64{}
+		target.turns = map[state.FairShareKey]int64{}
 	}
-	owner, job := e.Sharers()
+	owner, job := e.FairShareKeys()
 	s.clock++
 	target.turns[owner], target.turns[job] = s.clock, s.clock
 }
 
-// countUse brings use up to date. A root is not charged to its job, so that its own calls do not
-// rank behind new runs.
-func (s *shares) countUse() {
-	if s.use == nil {
-		s.use = map[useKey]int{}
+// updateUsage brings usage up to date. A root is not charged to its job, so that its own calls do
+// not rank behind new runs.
+func (s *shares) updateUsage() {
+	if s.usage == nil {
+		s.usage = map[usageKey]int{}
 		for _, id := range s.working() {
 			if e := s.view.Execution(id); e != nil && e.Result == nil {
 				s.started = append(s.started, e)
@@ -140,9 +141,9 @@ func (s *shares) countUse() {
 	}
 	for _, e := range s.started {
 		pool := s.poolOf(e)
-		owner, job := e.Sharers()
-		if s.use[useKey{pool, owner}]++; e.Tier != state.TierRoot {
-			s.use[useKey{pool, job}]++
+		owner, job := e.FairShareKeys()
+		if s.usage[usageKey{pool, owner}]++; e.Tier != state.TierRoot {
+			s.usage[usageKey{pool, job}]++
 		}
 	}
 	s.started = s.started[:0]

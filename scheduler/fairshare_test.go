@@ -10,9 +10,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// farm simulates a node that runs tasks for given durations of log time. Root executions start,
+// simNode simulates a node that runs tasks for given durations of log time. Root executions start,
 // make their calls and then wait without a slot.
-type farm struct {
+type simNode struct {
 	*rig
 	w              string
 	endTimes       map[string]int64 // keyed by the ID of each running task
@@ -21,13 +21,13 @@ type farm struct {
 	lastCallNumber int64
 }
 
-const farmSlots = 6
+const simNodeSlots = 6
 
-var farmTasks = func() []state.DeclaredTarget {
+var simNodeTasks = func() []state.DeclaredTarget {
 	task := func(name string, gpus int64, limits ...state.DeclaredLimit) state.DeclaredTarget {
 		t := state.DeclaredTarget{Module: "m", Name: name, Type: state.TypeTask, Limits: limits}
 		if gpus > 0 {
-			t.Needs = state.Amounts{state.ResourceGPU: gpus}
+			t.Resources = state.Amounts{state.ResourceGPU: gpus}
 		}
 		return t
 	}
@@ -37,21 +37,21 @@ var farmTasks = func() []state.DeclaredTarget {
 	from := state.DeclaredLimit{Name: "from:{a}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
 	to := state.DeclaredLimit{Name: "to:{a}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
 	return []state.DeclaredTarget{
-		task("plain", 0), task("other", 0), task("half", state.One/2), task("gpu", state.One), task("gpus", 2*state.One),
+		task("plain", 0), task("other", 0), task("half", state.AmountUnit/2), task("gpu", state.AmountUnit), task("gpus", 2*state.AmountUnit),
 		task("db", 0, db), task("lock", 0, lock), task("api", 0, api), task("mail", 0, mail), task("from", 0, from), task("to", 0, to),
-		task("db_lock", 0, db, lock), task("db_gpu", state.One, db), task("lock_api", 0, lock, api), task("api_mail", 0, api, mail),
+		task("db_lock", 0, db, lock), task("db_gpu", state.AmountUnit, db), task("lock_api", 0, lock, api), task("api_mail", 0, api, mail),
 		task("from_to", 0, from, to), task("db_from", 0, db, from),
 	}
 }()
 
-func newFarm(t *testing.T) *farm {
-	f := &farm{rig: newRig(t), endTimes: map[string]int64{}}
+func newSimNode(t *testing.T) *simNode {
+	f := &simNode{rig: newRig(t), endTimes: map[string]int64{}}
 	// The durations differ, so that tasks rarely end together.
 	f.duration = func(*state.Execution) int64 { return 10_000 + f.ids.Int64N(10_000) }
-	f.w = f.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: farmSlots,
-		Resources: state.Amounts{state.ResourceGPU: 2 * state.One}, Targets: farmTasks}).WorkspaceID
-	f.ready("S1", f.w)
-	for _, task := range farmTasks {
+	f.w = f.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: simNodeSlots,
+		Resources: state.Amounts{state.ResourceGPU: 2 * state.AmountUnit}, Targets: simNodeTasks}).WorkspaceID
+	f.markReady("S1", f.w)
+	for _, task := range simNodeTasks {
 		f.soft.Sessions["S1"].Serves[task.Class(f.w)] = true
 	}
 	f.soft.Holds = func(_, execution string) bool { return f.endTimes[execution] > 0 }
@@ -65,7 +65,7 @@ func newFarm(t *testing.T) *farm {
 }
 
 // commit decides requests a millisecond later, and starts the tasks that are assigned.
-func (f *farm) commit(requests ...Request) (replies []Reply) {
+func (f *simNode) commit(requests ...Request) (replies []Reply) {
 	f.Helper()
 	for more := true; more; more = f.last.More || len(replies) < len(requests) {
 		f.now++
@@ -81,7 +81,7 @@ func (f *farm) commit(requests ...Request) (replies []Reply) {
 }
 
 // tick advances the clock until the next task ends, or until the scheduler's next wakeup.
-func (f *farm) tick() {
+func (f *simNode) tick() {
 	f.Helper()
 	next, at := "", f.now+3_600_000
 	if f.last.RecheckAt > 0 {
@@ -97,20 +97,20 @@ func (f *farm) tick() {
 		return
 	}
 	delete(f.endTimes, next)
-	f.commit(valueOf("S1", next, "1"))
+	f.commit(reportValue("S1", next, "1"))
 }
 
-func (f *farm) user() *Principal { return f.token(nil, RoleSubmit, "", AllWorkspaces) }
+func (f *simNode) user() *Principal { return f.token(nil, RoleSubmit, "", AllWorkspaces) }
 
 // start submits a run and waits until its root has started.
-func (f *farm) start(by *Principal) (root string) {
+func (f *simNode) start(principal *Principal) (root string) {
 	f.Helper()
-	root = f.commit(f.onBehalfOf(by, submitRun(f.w, f.now)))[0].Answer.ExecutionID
+	root = f.commit(f.onBehalfOf(principal, submitRun(f.w, f.now)))[0].Answer.ExecutionID
 	f.await(root, 100)
 	return root
 }
 
-func (f *farm) sweep(root, target string, n int) (ids []string) {
+func (f *simNode) submitCalls(root, target string, n int) (ids []string) {
 	f.Helper()
 	var calls []Request
 	for range n {
@@ -128,27 +128,27 @@ func (f *farm) sweep(root, target string, n int) (ids []string) {
 }
 
 // await runs until an execution has started, and returns how many other tasks started first.
-func (f *farm) await(id string, ticks int) (before int) {
+func (f *simNode) await(id string, ticks int) (before int) {
 	f.Helper()
-	from := len(f.started)
+	startIndex := len(f.started)
 	for ; f.execution(id).Session == ""; f.tick() {
 		if ticks--; ticks < 0 {
 			f.Fatalf("%s %s is starved: %s", id, f.execution(id).Target, f.waitReason(id))
 		}
 	}
-	if i := slices.IndexFunc(f.started[from:], func(e *state.Execution) bool { return e.ID().String() == id }); i >= 0 {
+	if i := slices.IndexFunc(f.started[startIndex:], func(e *state.Execution) bool { return e.ID().String() == id }); i >= 0 {
 		return i
 	}
-	return len(f.started) - from
+	return len(f.started) - startIndex
 }
 
-func (f *farm) waitReason(id string) string {
+func (f *simNode) waitReason(id string) string {
 	c := NewWhy(f.store.View()).Causes(f.execution(id).ID(), f.now)[0]
 	return c.Reason + "; " + c.Order
 }
 
-// working returns the number of working tasks of each root's job.
-func (f *farm) working(roots ...string) (counts []int) {
+// runningTasks returns the number of running tasks of each root's job.
+func (f *simNode) runningTasks(roots ...string) (counts []int) {
 	for _, root := range roots {
 		n := 0
 		for id := range f.endTimes {
@@ -161,32 +161,32 @@ func (f *farm) working(roots ...string) (counts []int) {
 	return counts
 }
 
-func (f *farm) run(ticks int) {
+func (f *simNode) run(ticks int) {
 	f.Helper()
 	for range ticks {
 		f.tick()
 	}
 }
 
-func TestSingleCallGetsTheNextCapacity(t *testing.T) {
+func TestSingleCallGetsNextFreeCapacity(t *testing.T) {
 	t.Parallel()
 	for _, target := range []string{"plain", "half", "gpu", "gpus", "db", "lock", "api", "mail", "from", "db_lock"} {
 		for _, users := range []bool{false, true} {
 			t.Run(fmt.Sprint(target, " with users: ", users), func(t *testing.T) {
-				f := newFarm(t)
+				f := newSimNode(t)
 				var ann, bob *Principal
 				if users {
 					ann, bob = f.user(), f.user()
 				}
-				f.sweep(f.start(ann), target, 300)
+				f.submitCalls(f.start(ann), target, 300)
 				f.run(20)
-				from := len(f.started)
+				startIndex := len(f.started)
 				small := f.start(bob)
-				if target == "plain" && len(f.started) > from+1 { // a root that waits frees its slot again
-					t.Errorf("%d calls of the sweep started with the new run", len(f.started)-from)
+				if target == "plain" && len(f.started) > startIndex+1 { // a root that waits frees its slot again
+					t.Errorf("%d calls of the sweep started with the new run", len(f.started)-startIndex)
 				}
 				f.commit()
-				if n := f.await(f.sweep(small, target, 1)[0], 10); n > 0 {
+				if n := f.await(f.submitCalls(small, target, 1)[0], 10); n > 0 {
 					t.Errorf("%d calls of the sweep started first", n)
 				}
 			})
@@ -195,15 +195,15 @@ func TestSingleCallGetsTheNextCapacity(t *testing.T) {
 }
 
 // Each sweep holds one permit, so its usage is zero at the moment that permit is released.
-func TestSingleCallGoesBeforeSeveralSweeps(t *testing.T) {
+func TestSingleCallStartsBeforeSeveralSweeps(t *testing.T) {
 	t.Parallel()
-	f := newFarm(t)
+	f := newSimNode(t)
 	small := f.start(f.user())
-	f.sweep(f.start(f.user()), "db", 100)
-	f.sweep(f.start(f.user()), "db", 100)
+	f.submitCalls(f.start(f.user()), "db", 100)
+	f.submitCalls(f.start(f.user()), "db", 100)
 	for range 10 {
 		f.run(3)
-		if n := f.await(f.sweep(small, "db", 1)[0], 10); n > 0 {
+		if n := f.await(f.submitCalls(small, "db", 1)[0], 10); n > 0 {
 			t.Fatalf("%d calls of the sweeps started first", n)
 		}
 	}
@@ -211,7 +211,7 @@ func TestSingleCallGoesBeforeSeveralSweeps(t *testing.T) {
 
 func TestSlotsAreSharedByUserAndThenByRun(t *testing.T) {
 	t.Parallel()
-	f := newFarm(t)
+	f := newSimNode(t)
 	ann, bob := f.user(), f.user()
 	roots := []string{f.start(ann), f.start(ann), f.start(ann), f.start(bob)}
 	// Long tasks must not accumulate more than their share.
@@ -222,36 +222,36 @@ func TestSlotsAreSharedByUserAndThenByRun(t *testing.T) {
 		return 5000 + f.ids.Int64N(1000)
 	}
 	for i, root := range roots {
-		f.sweep(root, []string{"plain", "other"}[i%2], 200)
+		f.submitCalls(root, []string{"plain", "other"}[i%2], 200)
 	}
 	f.run(20)
 	for range 50 {
-		if f.tick(); !slices.Equal(f.working(roots...), []int{1, 1, 1, 3}) {
-			t.Fatalf("running tasks per run = %v, want one for each of the first user's runs and three for the second user's run", f.working(roots...))
+		if f.tick(); !slices.Equal(f.runningTasks(roots...), []int{1, 1, 1, 3}) {
+			t.Fatalf("running tasks per run = %v, want one for each of the first user's runs and three for the second user's run", f.runningTasks(roots...))
 		}
 	}
 }
 
 func TestSlotsInUseDoNotReduceTheShareOfGPUs(t *testing.T) {
 	t.Parallel()
-	f := newFarm(t)
+	f := newSimNode(t)
 	annRoot, bobRoot := f.start(f.user()), f.start(f.user())
-	f.sweep(annRoot, "gpu", 100)
-	f.sweep(bobRoot, "plain", 100)
+	f.submitCalls(annRoot, "gpu", 100)
+	f.submitCalls(bobRoot, "plain", 100)
 	f.run(10)
-	f.await(f.sweep(bobRoot, "gpu", 1)[0], 8)
+	f.await(f.submitCalls(bobRoot, "gpu", 1)[0], 8)
 }
 
 func TestCalledWorkflowsShareTheJobOfTheirCaller(t *testing.T) {
 	t.Parallel()
-	f := newFarm(t)
+	f := newSimNode(t)
 	large, small := f.start(nil), f.start(nil)
-	for _, id := range f.sweep(large, "flow", 5) {
-		f.sweep(f.execution(id).Result.Link, "plain", 50)
+	for _, id := range f.submitCalls(large, "flow", 5) {
+		f.submitCalls(f.execution(id).Result.Link, "plain", 50)
 	}
-	f.sweep(small, "plain", 100)
-	if f.run(20); !slices.Equal(f.working(large, small), []int{3, 3}) {
-		t.Errorf("running tasks per job = %v, want three each", f.working(large, small))
+	f.submitCalls(small, "plain", 100)
+	if f.run(20); !slices.Equal(f.runningTasks(large, small), []int{3, 3}) {
+		t.Errorf("running tasks per job = %v, want three each", f.runningTasks(large, small))
 	}
 }
 
@@ -259,9 +259,9 @@ func TestCalledWorkflowsShareTheJobOfTheirCaller(t *testing.T) {
 func TestRunsTakeTurnsForOnePermit(t *testing.T) {
 	t.Parallel()
 	for _, runs := range []int{2, 4} {
-		f := newFarm(t)
+		f := newSimNode(t)
 		for range runs {
-			f.sweep(f.start(nil), "lock", 50)
+			f.submitCalls(f.start(nil), "lock", 50)
 		}
 		f.run(41)
 		counts := map[string]int{}
@@ -279,10 +279,10 @@ func TestRunsTakeTurnsForOnePermit(t *testing.T) {
 // More runs are waiting than can compete at once.
 func TestSingleCallsOfManyRunsStartInOrder(t *testing.T) {
 	t.Parallel()
-	f := newFarm(t)
+	f := newSimNode(t)
 	var want, got []string
 	for range 2 * maxLanes {
-		want = append(want, f.sweep(f.start(nil), "lock", 1)...)
+		want = append(want, f.submitCalls(f.start(nil), "lock", 1)...)
 	}
 	f.run(len(want))
 	for _, e := range f.started {
@@ -295,12 +295,12 @@ func TestSingleCallsOfManyRunsStartInOrder(t *testing.T) {
 
 func TestPriorityOutranksFairShare(t *testing.T) {
 	t.Parallel()
-	f := newFarm(t)
+	f := newSimNode(t)
 	urgent := submitRun(f.w, f.now)
 	urgent.Priority = new(state.NormalPriority + 1)
 	high, normal := f.commit(urgent)[0].Answer.ExecutionID, f.start(nil)
-	f.sweep(high, "plain", 1000)
-	id, since := f.sweep(normal, "plain", 1)[0], f.now
+	f.submitCalls(high, "plain", 1000)
+	id, since := f.submitCalls(normal, "plain", 1)[0], f.now
 	if reason := f.waitReason(id); !strings.HasSuffix(reason, "goes first, because it has a higher priority") {
 		t.Errorf("the call %s", reason)
 	}
@@ -317,12 +317,12 @@ func TestReservationPreventsStarvation(t *testing.T) {
 		"api_mail": {"api", "mail"}, "from_to": {"from", "to"}, "db_from": {"db", "from"},
 	} {
 		t.Run(large, func(t *testing.T) {
-			f := newFarm(t)
+			f := newSimNode(t)
 			for _, target := range sweeps {
-				f.sweep(f.start(nil), target, 300)
+				f.submitCalls(f.start(nil), target, 300)
 			}
 			f.run(5)
-			id, since := f.sweep(f.start(nil), large, 1)[0], f.now
+			id, since := f.submitCalls(f.start(nil), large, 1)[0], f.now
 			if f.await(id, 200); f.now-since > reserveAfter+2*170_000 {
 				t.Errorf("the call started after %d s", (f.now-since)/1000)
 			}
@@ -332,11 +332,11 @@ func TestReservationPreventsStarvation(t *testing.T) {
 
 func TestReservationIsExplainedAndYieldsToLighterUsers(t *testing.T) {
 	t.Parallel()
-	f := newFarm(t)
+	f := newSimNode(t)
 	f.duration = func(*state.Execution) int64 { return 1_000_000 + int64(len(f.started))*100_000 }
 	annRoot, bobRoot := f.start(f.user()), f.start(f.user())
-	small := f.sweep(annRoot, "gpu", 3)[2]
-	large := f.sweep(bobRoot, "gpus", 1)[0]
+	small := f.submitCalls(annRoot, "gpu", 3)[2]
+	large := f.submitCalls(bobRoot, "gpus", 1)[0]
 	for len(f.endTimes) == 2 {
 		f.tick()
 	}
@@ -348,7 +348,7 @@ func TestReservationIsExplainedAndYieldsToLighterUsers(t *testing.T) {
 	if n := f.await(large, 50); n > 0 {
 		t.Errorf("%d small calls started first", n)
 	}
-	f.sweep(bobRoot, "gpus", 5)
+	f.submitCalls(bobRoot, "gpus", 5)
 	if n := f.await(small, 50); n > 0 {
 		t.Errorf("%d more large calls started first", n)
 	}
@@ -358,41 +358,41 @@ func TestReservationIsExplainedAndYieldsToLighterUsers(t *testing.T) {
 func TestReservationDoesNotBlockCallsOfHolders(t *testing.T) {
 	t.Parallel()
 	for large, small := range map[string]string{"gpus": "gpu", "db_lock": "db"} {
-		f := newFarm(t)
+		f := newSimNode(t)
 		f.duration = func(*state.Execution) int64 { return 1_000_000 }
-		holder := f.sweep(f.start(nil), map[string]string{"gpu": "gpu", "db": "db_lock"}[small], 1)[0]
-		f.sweep(f.start(nil), large, 1)
+		holder := f.submitCalls(f.start(nil), map[string]string{"gpu": "gpu", "db": "db_lock"}[small], 1)[0]
+		f.submitCalls(f.start(nil), large, 1)
 		f.now += 2 * reserveAfter
-		if id := f.sweep(holder, small, 1)[0]; f.execution(id).Session == "" {
+		if id := f.submitCalls(holder, small, 1)[0]; f.execution(id).Session == "" {
 			t.Errorf("while %s is queued, the holder's call %s", large, f.waitReason(id))
 		}
 	}
 }
 
-func TestReservationLapsesBehindAService(t *testing.T) {
+func TestReservationExpiresBehindLongRunningTask(t *testing.T) {
 	t.Parallel()
-	f := newFarm(t)
-	f.duration = func(*state.Execution) int64 { return 10 * serviceAfter }
+	f := newSimNode(t)
+	f.duration = func(*state.Execution) int64 { return 10 * longLivedAfter }
 	root, since := f.start(nil), f.now
-	f.sweep(root, "gpu", 1)
-	f.sweep(f.start(nil), "gpus", 1)
+	f.submitCalls(root, "gpu", 1)
+	f.submitCalls(f.start(nil), "gpus", 1)
 	f.now += 2 * reserveAfter
-	if f.await(f.sweep(root, "gpu", 1)[0], 2000); f.now-since < serviceAfter {
-		t.Errorf("the reservation lapsed after %d s", (f.now-since)/1000)
+	if f.await(f.submitCalls(root, "gpu", 1)[0], 2000); f.now-since < longLivedAfter {
+		t.Errorf("the reservation expired after %d s", (f.now-since)/1000)
 	}
 }
 
 // The tasks that fill a run's share poll for another of its calls.
 func TestUsageStopsCountingAfterALongWait(t *testing.T) {
 	t.Parallel()
-	f := newFarm(t)
+	f := newSimNode(t)
 	f.duration = func(e *state.Execution) int64 {
-		return map[string]int64{"other": serviceAfter, "plain": 60_000}[e.Target] + f.ids.Int64N(1000)
+		return map[string]int64{"other": longLivedAfter, "plain": 60_000}[e.Target] + f.ids.Int64N(1000)
 	}
 	polling, sweep := f.start(nil), f.start(nil)
-	f.sweep(polling, "other", 4)
-	f.sweep(sweep, "plain", 1000)
-	f.await(f.sweep(polling, "plain", 1)[0], 200)
+	f.submitCalls(polling, "other", 4)
+	f.submitCalls(sweep, "plain", 1000)
+	f.await(f.submitCalls(polling, "plain", 1)[0], 200)
 }
 
 // A backlog that lacks memory ranks first. It must not hide a call for which the holder of that
@@ -402,12 +402,12 @@ func TestBacklogWithoutMemoryDoesNotHideOtherLanes(t *testing.T) {
 	const gib = 1 << 30
 	r := newRig(t)
 	w := r.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "node-S1", NodeName: "S1", Boot: "1", Slots: 99,
-		Resources: state.Amounts{state.ResourceMemory: 8 * gib * state.One},
+		Resources: state.Amounts{state.ResourceMemory: 8 * gib * state.AmountUnit},
 		Targets:   []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}}}).WorkspaceID
-	r.ready("S1", w)
+	r.markReady("S1", w)
 	other := r.token(nil, RoleSubmit, "", AllWorkspaces)
 	for range 3 {
-		result := valueOf("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1")
+		result := reportValue("S1", r.ok(submitRun(w, r.now)).ExecutionID, "1")
 		result.Used = &state.Usage{Memory: 5 * gib}
 		r.ok(result)
 	}
@@ -433,10 +433,10 @@ func TestWaitIsBounded(t *testing.T) {
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
-			f, random := newFarm(t), rand.New(rand.NewPCG(seed, 2))
+			f, random := newSimNode(t), rand.New(rand.NewPCG(seed, 2))
 			users := []*Principal{nil, f.user(), f.user()}
 			submit := func(n int) string {
-				return f.sweep(f.start(users[random.IntN(len(users))]), farmTasks[random.IntN(len(farmTasks))].Name, n)[0]
+				return f.submitCalls(f.start(users[random.IntN(len(users))]), simNodeTasks[random.IntN(len(simNodeTasks))].Name, n)[0]
 			}
 			for range 4 {
 				submit(500)

@@ -40,7 +40,7 @@ func (d *decision) preferredFiles(e *state.Execution, s *state.Step) string {
 // files.
 func recordFiles(e *state.Execution, s *state.Session) {
 	if files := s.FilesDigest(e.Class()); files != "" {
-		e.Files, e.OtherFiles = files, e.Files != "" && e.Files != files
+		e.Files, e.FilesDiffer = files, e.Files != "" && e.Files != files
 	}
 }
 

@@ -13,15 +13,15 @@ const (
 	maxLateness = 60_000
 	// skippedMissed is the skip reason for a due time at which the mesh was down.
 	skippedMissed = "missed"
-	// maxPast is the number of outcomes that a schedule retains.
-	maxPast = 20
-	// maxScheduled is the number of possibly unfinished runs that a schedule tracks.
-	maxScheduled = 100
+	// maxScheduleHistory is the number of outcomes that a schedule retains.
+	maxScheduleHistory = 20
+	// maxTrackedRuns is the number of possibly unfinished runs that a schedule tracks.
+	maxTrackedRuns = 100
 )
 
-// fireSchedules decides the due times that have been reached and starts runs that were waiting for
-// earlier runs. Each due time is decided once: its outcome and the next due time are written in one
-// change (RULES.md 6).
+// fireSchedules processes the due times that have been reached and starts runs that were waiting
+// for earlier runs. Each due time is decided once: its outcome and the next due time are written in
+// one change (RULES.md 6).
 func (b *batch) fireSchedules() {
 	if b.NoRuns || b.scratch.View().Paused() {
 		return
@@ -92,29 +92,29 @@ type firing struct {
 func (d *decision) firing(old *state.Schedule) *firing {
 	f := &firing{decision: d, Schedule: *old}
 	f.Waiting, f.Runs, f.History = slices.Clone(old.Waiting), slices.Clone(old.Runs), slices.Clone(old.History)
-	f.Numbers, f.Failed = slices.Clone(old.Numbers), slices.Clone(old.Failed)
+	f.RunIndexes, f.Failed = slices.Clone(old.RunIndexes), slices.Clone(old.Failed)
 	return f
 }
 
 // handleDue decides the current due time and all missed due times.
 func (f *firing) handleDue() error {
-	table, err := NewTimetable(&f.View, f.Plan)
+	timetable, err := NewTimetable(&f.View, f.Plan)
 	if err != nil {
 		return err
 	}
 	at, latest := f.Due, f.now-f.Delay()
-	if !table.Covers(at) || !table.Covers(latest) && !table.Covers(table.Latest(at, latest)) {
-		return refuse(CodeBadRequest, "%s", table.days.EndMessage)
+	if !timetable.Covers(at) || !timetable.Covers(latest) && !timetable.Covers(timetable.Latest(at, latest)) {
+		return refuse(CodeBadRequest, "%s", timetable.days.EndMessage)
 	}
 	late, catchUpAll := latest-at > maxLateness, f.Plan.CatchUp == state.CatchUpAll
 	switch {
 	case f.started(at): // its run was started before log time moved backward
-	case table.IsNonWorking(at):
+	case timetable.IsNonWorking(at):
 		f.skip(at, 0, skippedHoliday)
 	case catchUpAll && (late || len(f.Waiting) > 0):
 		f.wait(at)
 	case late:
-		if last := table.Latest(at, latest); last > at {
+		if last := timetable.Latest(at, latest); last > at {
 			f.skip(at, last, skippedMissed)
 			at = last
 		}
@@ -128,7 +128,7 @@ func (f *firing) handleDue() error {
 			return err
 		}
 	}
-	f.next(table, at, max(f.Local, table.Local(at)))
+	f.advanceDue(timetable, at, max(f.Local, timetable.Local(at)))
 	return nil
 }
 
@@ -202,7 +202,7 @@ func (f *firing) run(at int64, arguments []state.Value) (string, error) {
 	r := &SubmitRun{Workspace: f.Workspace, Module: f.Plan.Module, Target: f.Plan.Target, Arguments: arguments, At: at, Labels: f.Plan.Labels}
 	r.Requires, r.Priority = f.Plan.Requires, f.Plan.Priority
 	run, err := r.start(f.decision, &f.Schedule)
-	if f.Runs = append(f.Runs, run); len(f.Runs) > maxScheduled {
+	if f.Runs = append(f.Runs, run); len(f.Runs) > maxTrackedRuns {
 		f.Runs = f.Runs[1:]
 	}
 	return run, err
@@ -223,18 +223,18 @@ func (f *firing) recordOutcome(o state.Outcome) {
 			early++
 		}
 	}
-	if len(f.History)-early > maxPast {
+	if len(f.History)-early > maxScheduleHistory {
 		oldest := slices.IndexFunc(f.History, func(o state.Outcome) bool { return o.At <= f.now })
 		f.History = slices.Delete(f.History, oldest, oldest+1)
 	}
 	f.changed = true
 }
 
-// next advances the schedule to the due time that follows at.
-func (f *firing) next(table *Timetable, at int64, local string) {
-	f.Due, f.Local, f.changed = table.Following(at, local), "", true
+// advanceDue advances the schedule to the due time that follows at.
+func (f *firing) advanceDue(timetable *Timetable, at int64, local string) {
+	f.Due, f.Local, f.changed = timetable.Following(at, local), "", true
 	if f.Due > 0 {
-		f.Local = table.Local(f.Due)
+		f.Local = timetable.Local(f.Due)
 	}
 }
 
@@ -247,7 +247,7 @@ func (f *firing) busy() bool {
 
 func (f *firing) alive(run string) bool {
 	return f.anyExecution(run, func(e *state.Execution) bool {
-		return e.Result == nil || e.Session != "" && !processesGone(&f.View, f.soft, e)
+		return e.Result == nil || e.Session != "" && !processesExited(&f.View, f.soft, e)
 	})
 }
 
@@ -301,11 +301,11 @@ func (f *firing) outdated(run string) bool {
 		}
 	}
 	waiting, _ := why.Stranded(ids...)
-	if waiting == nil || f.now-waitingSince(waiting) < maxLateness || unmet(&f.View, waiting.Class()) == "" {
+	if waiting == nil || f.now-waitingSince(waiting) < maxLateness || unmetReason(&f.View, waiting.Class()) == "" {
 		return false // if nodes do not serve the target at all, the cause may be different
 	}
 	current := f.options(f.Workspace, f.Plan.Module, f.Plan.Target, state.Options{Requires: f.Plan.Requires}, nil)
-	return f.hasNewCode(waiting) && !f.stillHasUnmetRequirement(waiting.Class()) || current.Requires.Text() != f.Run(run).Requires.Text()
+	return f.hasNewCode(waiting) && !f.stillHasUnmetRequirement(waiting.Class()) || current.Requires.Canonical() != f.Run(run).Requires.Canonical()
 }
 
 // stillHasUnmetRequirement reports whether the current code of a target also has a requirement that
@@ -317,8 +317,8 @@ func (f *firing) stillHasUnmetRequirement(c state.Class) bool {
 	for s := range f.SessionsByWorkspace(c.Workspace) {
 		for _, t := range s.Targets {
 			if s.OpenOrDrained() && t.Class(c.Workspace) == c {
-				c.Requires = t.Requires.Text()
-				return unmet(&f.View, c) != ""
+				c.Requires = t.Requires.Canonical()
+				return unmetReason(&f.View, c) != ""
 			}
 		}
 	}

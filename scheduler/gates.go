@@ -50,8 +50,8 @@ func (l *Limits) gate(c state.Class, name string) *state.Gate {
 
 // recordOpenTime records the time at which a rate limit has capacity again.
 func (l *Limits) recordOpenTime(at int64) {
-	if at < math.MaxInt64 && (l.reopens == 0 || at < l.reopens) {
-		l.reopens = at
+	if at < math.MaxInt64 && (l.reopensAt == 0 || at < l.reopensAt) {
+		l.reopensAt = at
 	}
 }
 
@@ -69,7 +69,7 @@ func (d *decision) waitAtGate(e *state.Execution, gate *state.Gate) error {
 // openGates adds the executions that wait behind limits that may have capacity. It skips the gates
 // of a target if none of its executions can be placed.
 func (p *placer) openGates() {
-	for c := range p.view.Gated() {
+	for c := range p.view.GatedTargets() {
 		_, open := slices.BinarySearch(p.open, c.Workspace)
 		served := slices.ContainsFunc(p.candidates[c.Workspace], func(a *candidate) bool { return a.free() && a.soft.Serves[c] })
 		if !open || !served {
@@ -151,8 +151,8 @@ func (p *placer) add(c state.Class, eligible []*candidate) {
 			if !awaited(e.Run) {
 				return false
 			}
-			chosen, _ := p.choose(eligible, demandOf(p.view, e, p.queue.target(e).Served, p.now), true)
-			return chosen != nil
+			selected, _ := p.choose(eligible, newDemand(p.view, e, p.queue.target(e).TargetHistory, p.now), true)
+			return selected != nil
 		}
 	}
 	p.queue.add(c, class)

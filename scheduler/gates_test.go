@@ -30,7 +30,7 @@ func (r *rig) callManyFrom(root string, previous, count int) (ids []string) {
 	return ids
 }
 
-func (r *rig) gates() (n int) {
+func (r *rig) countGates() (n int) {
 	for row := range r.store.View().Rows() {
 		if _, ok := row.(*state.Gate); ok {
 			n++
@@ -45,11 +45,11 @@ func TestFullLimitNamesAreNotExamined(t *testing.T) { // not parallel: it counts
 	customer := state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
 	allocsPerStep := func(customers int) float64 {
 		r := newRig(t)
-		root := r.limited(9_999, customer)
+		root := r.startWithLimits(9_999, customer)
 		w := r.execution(root).Workspace
 		r.ok(&SetLimit{Workspace: w, Name: customer.Name})
 		ids := r.callMany(root, customers)
-		if started, gates := r.assignedIndexes(ids), r.gates(); len(started) > 0 || gates != customers {
+		if started, gates := r.assignedIndexes(ids), r.countGates(); len(started) > 0 || gates != customers {
 			t.Fatalf("%d have started, %d of %d are waiting behind gates", len(started), gates, customers)
 		}
 		allocs := testing.AllocsPerRun(20, func() {
@@ -61,7 +61,7 @@ func TestFullLimitNamesAreNotExamined(t *testing.T) { // not parallel: it counts
 			t.Errorf("%d of %d have started after the limit was cleared", len(started), customers)
 		}
 		r.drain()
-		if gates := r.gates(); gates > 0 {
+		if gates := r.countGates(); gates > 0 {
 			t.Errorf("%d gates remain", gates)
 		}
 		return allocs
@@ -77,10 +77,10 @@ func TestGatesOpenOnTime(t *testing.T) {
 	customer := rateLimit("customer:{id}", 1, 60_000)
 	customer.Params = []state.LimitParam{{Index: 0}}
 	r := newRig(t)
-	root := r.limited(9_999, customer)
-	first := r.calls(root, 1, 1, 1)
+	root := r.startWithLimits(9_999, customer)
+	first := r.callWithInts(root, 1, 1, 1)
 	r.now += 20_000
-	second := r.calls(root, 10, 2, 2)
+	second := r.callWithInts(root, 10, 2, 2)
 	r.drain()
 	for _, want := range []int{1, 2} {
 		if r.last.RecheckAt <= r.now {
@@ -99,7 +99,7 @@ func TestCallsWaitingWithoutGateStart(t *testing.T) {
 	t.Parallel()
 	customer := state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
 	r := newRig(t)
-	root := r.limited(9_999, customer)
+	root := r.startWithLimits(9_999, customer)
 	w := r.execution(root).Workspace
 	r.ok(&SetLimit{Workspace: w, Name: customer.Name})
 	ids := r.callMany(root, 300)
@@ -131,12 +131,12 @@ func TestNamesTakeTurns(t *testing.T) {
 	const customers = maxGates + 50
 	customer := state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}}
 	r := newRig(t)
-	root := r.limited(9_999, customer)
+	root := r.startWithLimits(9_999, customer)
 	w := r.execution(root).Workspace
 	r.ok(&SetLimit{Workspace: w, Name: customer.Name})
 	var ids []string
 	for n := range 3 * customers {
-		ids = append(ids, r.calls(root, int64(n+1), n%customers)...)
+		ids = append(ids, r.callWithInts(root, int64(n+1), n%customers)...)
 	}
 	r.drain()
 	r.soft.Holds = func(string, string) bool { return false }
@@ -149,7 +149,7 @@ func TestNamesTakeTurns(t *testing.T) {
 		for _, i := range r.assignedIndexes(ids) {
 			if id := ids[i]; !done[id] {
 				done[id] = true
-				r.ok(valueOf("S1", id, "1"))
+				r.ok(reportValue("S1", id, "1"))
 			}
 		}
 		if r.now > start+5_000 {
@@ -168,7 +168,7 @@ func TestLimitChangeIsAppliedInBatches(t *testing.T) {
 	customer := rateLimit("customer:{id}", 1, 3_600_000)
 	customer.Params = []state.LimitParam{{Index: 0}}
 	r := newRig(t)
-	root := r.limited(9_999, customer)
+	root := r.startWithLimits(9_999, customer)
 	r.callMany(root, 3*maxGates) // these start
 	r.callManyFrom(root, 3*maxGates, 3*maxGates)
 	countLimitVersions := func() (n int) {
@@ -188,23 +188,23 @@ func TestLimitChangeIsAppliedInBatches(t *testing.T) {
 	if countLimitVersions() != 2 || !r.last.More {
 		t.Error("all names were examined in one batch")
 	}
-	if r.drain(); countLimitVersions() != 1 || r.gates() != 3*maxGates {
-		t.Errorf("got %d gates with %d different limit versions", r.gates(), countLimitVersions())
+	if r.drain(); countLimitVersions() != 1 || r.countGates() != 3*maxGates {
+		t.Errorf("got %d gates with %d different limit versions", r.countGates(), countLimitVersions())
 	}
 }
 
 func TestArchivedWorkspacesHaveNoGates(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(9, state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}})
+	root := r.startWithLimits(9, state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}})
 	w := r.execution(root).Workspace
-	r.calls(root, 1, 1, 1)
-	if r.gates() == 0 {
+	r.callWithInts(root, 1, 1, 1)
+	if r.countGates() == 0 {
 		t.Fatal("no call is waiting")
 	}
 	r.ok(&ArchiveWorkspace{Workspace: w})
 	r.drain()
-	if remaining := r.gates(); remaining != 0 {
+	if remaining := r.countGates(); remaining != 0 {
 		t.Errorf("%d gates remain", remaining)
 	}
 }

@@ -20,7 +20,8 @@ type History struct {
 	Calls []RecordedCall `codec:"c,omitempty"`
 	// Strict reports that the run fails instead of diverging.
 	Strict bool `codec:"s,omitempty"`
-	// Forgotten describes a failure that an earlier attempt handled and this one does not replay.
+	// Forgotten describes a discarded failure: one that an earlier attempt handled and this attempt
+	// does not replay.
 	Forgotten string `codec:"f,omitempty"`
 	// Suspensions is the number of consecutive attempts that called suspend() without making a new
 	// call.
@@ -55,14 +56,14 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 	return replayFor(v, e).history()
 }
 
-// HistorySoFar returns what a step has recorded up to and including an attempt. Its Forgotten field
-// describes what a rerun without KeepFailures would discard.
-func HistorySoFar(v *state.View, e *state.Execution) *History {
+// HistoryThrough returns what a step has recorded up to and including an attempt. Its Forgotten
+// field describes what a rerun without KeepFailures would discard.
+func HistoryThrough(v *state.View, e *state.Execution) *History {
 	r := replayFor(v, e)
 	r.add(e)
 	h := r.history()
 	r.retry(false, timedOut(e))
-	h.Forgotten = r.forgotten
+	h.Forgotten = r.discardedFailure
 	return h
 }
 
@@ -91,7 +92,7 @@ func (c positionedCall) firstExecution() string {
 	return state.ExecutionID{Run: c.Run, Step: c.Number, Attempt: 1}.String()
 }
 
-// replay computes a history by going through the attempts of a step in order.
+// replay computes a history by iterating over the attempts of a step in order.
 type replay struct {
 	v        *state.View
 	strict   bool
@@ -100,14 +101,14 @@ type replay struct {
 	done     []state.Observation // completed turns are kept, like the checkpoints that completed them
 	// turn holds the done and skip records since the latest ObservedTurn. undone holds the records
 	// reverted by an ObservedUndo.
-	turn, undone []positionedObservation
-	skipped      map[int64]bool
-	skippedBy    map[int64]string // the checkpoint that caused each skip
-	lastID       int64
-	calls        []positionedCall // calls that the next attempt should repeat
-	effects      []position       // positions of all calls and prompts, in order
-	forgotten    string
-	suspensions  int
+	turn, undone     []positionedObservation
+	skipped          map[int64]bool
+	skippedBy        map[int64]string // the checkpoint that caused each skip
+	lastID           int64
+	calls            []positionedCall // calls that the next attempt should repeat
+	effects          []position       // positions of all calls and prompts, in order
+	discardedFailure string
+	suspensions      int
 	// asOf is the start time of the attempt whose history is being computed. Later events must not
 	// change what that attempt replayed.
 	asOf int64
@@ -208,19 +209,19 @@ func (r *replay) callsBefore(at position) int {
 
 // restart discards the history that does not carry over from one attempt to the next.
 func (r *replay) restart(prev, next *state.Execution) {
-	r.forgotten, r.asOf = "", cmp.Or(next.AssignedAt, math.MaxInt64)
+	r.discardedFailure, r.asOf = "", cmp.Or(next.AssignedAt, math.MaxInt64)
 	defer func() { r.asOf = math.MaxInt64 }()
 	switch {
-	case next.ReplaysFrom > 0:
+	case next.ReplayFrom > 0:
 	case prev.Result != nil && prev.Result.Type == state.ResultSuspended && prev.Result.Retry == next.Attempt:
 		r.suspensions++
-		r.forget(func(positionedObservation) bool { return true })
+		r.discard(func(positionedObservation) bool { return true })
 		r.calls = nil
 	default:
 		r.suspensions = 0
-		r.retry(next.KeepsFailures || r.strict && !next.ForgetsFailures, next.ForgetsFailures || timedOut(prev))
+		r.retry(next.KeepFailures || r.strict && !next.ForgetFailures, next.ForgetFailures || timedOut(prev))
 	}
-	if prev.Code != next.Code || prev.Files != next.Files && next.Files != "" && prev.Files != "" || next.Repair != nil && len(next.Repair.Former) > 0 {
+	if prev.Code != next.Code || prev.Files != next.Files && next.Files != "" && prev.Files != "" || next.Repair != nil && len(next.Repair.OldArguments) > 0 {
 		r.calls = nil // different code or arguments may make different calls, from different call sites
 		r.done = slices.DeleteFunc(r.done, func(o state.Observation) bool { return o.Key != "" })
 	}
@@ -231,8 +232,8 @@ func timedOut(e *state.Execution) bool {
 	return e.Result != nil && e.Result.Error != nil && strings.HasSuffix(e.Result.Error.Type, "TimeoutError")
 }
 
-// forget drops observations.
-func (r *replay) forget(drop func(positionedObservation) bool) {
+// discard removes the observations that were skipped or that match drop.
+func (r *replay) discard(drop func(positionedObservation) bool) {
 	r.observed = slices.DeleteFunc(r.observed, func(o positionedObservation) bool {
 		return r.skipped[o.ID] || drop(o)
 	})
@@ -244,7 +245,7 @@ func (r *replay) forget(drop func(positionedObservation) bool) {
 func (r *replay) retry(keep, timeout bool) {
 	losers := map[string]bool{} // cancelling them was intentional, not a failure
 	uncaught := map[string]bool{}
-	r.forget(func(o positionedObservation) bool {
+	r.discard(func(o positionedObservation) bool {
 		if o.Kind == state.ObservedUncaught {
 			uncaught[o.Key] = true
 			return true
@@ -268,7 +269,7 @@ func (r *replay) retry(keep, timeout bool) {
 	for i := len(r.observed) - 1; i >= 0 && cut < 0 && timeout && !keep; i-- {
 		if o := r.observed[i]; o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer {
 			if cut = i; r.hasLaterEffect(o) {
-				r.forgotten = r.describe(o)
+				r.discardedFailure = r.describe(o)
 			}
 		}
 	}
@@ -277,7 +278,7 @@ func (r *replay) retry(keep, timeout bool) {
 		if i := slices.IndexFunc(r.observed[cut:], func(o positionedObservation) bool {
 			return r.unsuccessful(o.handle()) && !losers[o.handle()] && (handled[o.Key] || o.Kind == state.ObservedEmpty && r.hasLaterEffect(o))
 		}); i >= 0 {
-			r.forgotten = r.describe(r.observed[cut+i])
+			r.discardedFailure = r.describe(r.observed[cut+i])
 		}
 		r.calls = r.calls[:r.callsBefore(first.at)]
 		n, _ := slices.BinarySearchFunc(r.effects, first.at, position.compare)
@@ -287,7 +288,7 @@ func (r *replay) retry(keep, timeout bool) {
 	// Replaying a timeout or a clock reading on which no call depends would only make the next
 	// attempt fail in the same way. A task also repeats its sleeps, but a workflow need not wait
 	// for days again.
-	r.forget(func(o positionedObservation) bool {
+	r.discard(func(o positionedObservation) bool {
 		timed := o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow || o.Kind == state.ObservedPeek
 		return !r.hasLaterEffect(o) && (timed || o.Kind == state.ObservedSleep && !r.isRoot)
 	})
@@ -298,7 +299,7 @@ func (r *replay) retry(keep, timeout bool) {
 	})
 }
 
-// handle returns the execution, input or failed stream that an observation is about, or "".
+// handle returns the execution, input or failed stream that an observation refers to, or "".
 func (o positionedObservation) handle() string {
 	switch o.Kind {
 	case state.ObservedFailure, state.ObservedEmpty, state.ObservedWinner:
@@ -378,7 +379,7 @@ func wasRerun(v *state.View, execution string, until int64) bool {
 }
 
 func (r *replay) history() *History {
-	h := &History{NextID: r.lastID + 1, Strict: r.strict, Forgotten: r.forgotten, Suspensions: r.suspensions, Observations: slices.Clone(r.done)}
+	h := &History{NextID: r.lastID + 1, Strict: r.strict, Forgotten: r.discardedFailure, Suspensions: r.suspensions, Observations: slices.Clone(r.done)}
 	for _, o := range r.observed {
 		if !r.skipped[o.ID] {
 			h.Observations = append(h.Observations, o.Observation)

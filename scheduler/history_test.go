@@ -55,7 +55,7 @@ func TestObservationsReplayedByNextAttempt(t *testing.T) {
 		calls         int
 		wantForgotten bool
 	}{
-		{"a loss", false, func(r *rig, root string) { r.ok(vanished("S1", root)) }, all, 3, false},
+		{"a loss", false, func(r *rig, root string) { r.ok(processDied("S1", root)) }, all, 3, false},
 		{"a sleep", false, func(r *rig, root string) { r.ok(&Suspend{Session: "S1", Execution: root, Replays: true}) }, all, 3, false},
 		{"suspend()", false, func(r *rig, root string) { r.ok(suspend("S1", root)) }, "done", 0, false},
 		{"a rerun", false, rerun(nil), "done now", 1, true},
@@ -66,11 +66,11 @@ func TestObservationsReplayedByNextAttempt(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.durable()
+			root := r.startDurableRun()
 			r.ok(&SaveCheckpoints{Session: "S1", Execution: root, Observed: &Observed{Strict: &tt.strict}})
 			r.observe(root, 1, state.Observation{ID: 1, Kind: state.ObservedNow}, state.Observation{Kind: state.ObservedDone, Call: "x"})
 			reserve, charge := r.ok(recordedCall(root, 1, "1")).ExecutionID, r.ok(recordedCall(root, 2, "2")).ExecutionID
-			r.ok(valueOf("S1", reserve, "1"))
+			r.ok(reportValue("S1", reserve, "1"))
 			r.ok(failed("S1", charge, state.ResultError))
 			r.observe(root, 3, state.Observation{ID: 2, Kind: state.ObservedFailure, Key: charge, Call: "2"}, state.Observation{ID: 3, Kind: state.ObservedSleep})
 			release := r.ok(recordedCall(root, 3, "3")).ExecutionID
@@ -89,15 +89,15 @@ func TestObservationsReplayedByNextAttempt(t *testing.T) {
 func TestIncompleteObservationBatchIsIgnored(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	r.observe(root, 1, state.Observation{ID: 1, Kind: state.ObservedNow}, state.Observation{ID: 2, Kind: state.ObservedSleep})
 	r.observe(root, 2, state.Observation{Kind: state.ObservedSkip, Value: 1})
 	r.ok(&SaveCheckpoints{Session: "S1", Execution: root, Observed: &Observed{Number: 3, More: true, List: []state.Observation{{Kind: state.ObservedSkip, Value: 2}}}})
-	r.ok(vanished("S1", root))
+	r.ok(processDied("S1", root))
 	if _, kinds := r.historyOf(next(root, 1)); kinds != "sleep" {
 		t.Errorf("the next attempt replays %q, want the sleep", kinds)
 	}
-	if !slices.ContainsFunc(slices.Collect(r.store.View().RunRows(state.RunOf(root))), func(row state.Row) bool { _, ok := row.(*state.Observations); return ok }) {
+	if !slices.ContainsFunc(slices.Collect(r.store.View().RunRows(state.ExtractRunID(root))), func(row state.Row) bool { _, ok := row.(*state.ObservationBatch); return ok }) {
 		t.Error("the history is not archived with its run")
 	}
 }
@@ -105,19 +105,19 @@ func TestIncompleteObservationBatchIsIgnored(t *testing.T) {
 func TestOnlyRecordedRefusesNewCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	old := r.ok(recordedCall(root, 1, "1")).ExecutionID
-	r.ok(vanished("S1", root))
+	r.ok(processDied("S1", root))
 	r.drain()
-	held, recorded := recordedCall(next(root, 1), 1, "2"), recordedCall(next(root, 1), 2, "1")
-	held.Replay.OnlyRecorded, recorded.Replay.OnlyRecorded = true, true
-	r.refused(CodeNewCall, held)
+	newCall, recorded := recordedCall(next(root, 1), 1, "2"), recordedCall(next(root, 1), 2, "1")
+	newCall.Replay.OnlyRecorded, recorded.Replay.OnlyRecorded = true, true
+	r.refused(CodeNewCall, newCall)
 	if got := r.ok(recorded); got.ExecutionID != old || got.New {
 		t.Errorf("the recorded call returned %+v, want %s", got, old)
 	}
-	held.Replay.OnlyRecorded = false
-	if got := r.ok(held); !got.New {
-		t.Errorf("the released call returned %+v, want a new step", got)
+	newCall.Replay.OnlyRecorded = false
+	if got := r.ok(newCall); !got.New {
+		t.Errorf("without OnlyRecorded, the new call returned %+v, want a new step", got)
 	}
 }
 
@@ -125,14 +125,14 @@ func TestRerunResumesTaskThatMadeCalls(t *testing.T) {
 	t.Parallel()
 	for _, compensates := range []bool{false, true} {
 		r := newRig(t)
-		root := r.durable()
+		root := r.startDurableRun()
 		task := r.ok(recordedCall(root, 1, "1")).ExecutionID
 		paid, broken := r.ok(recordedCall(task, 1, "2")).ExecutionID, r.ok(recordedCall(task, 2, "3")).ExecutionID
-		r.ok(valueOf("S1", paid, "1"))
+		r.ok(reportValue("S1", paid, "1"))
 		r.ok(failed("S1", broken, state.ResultError))
 		if compensates {
 			r.observe(task, 3, state.Observation{ID: 1, Kind: state.ObservedFailure, Key: broken})
-			r.ok(valueOf("S1", r.ok(recordedCall(task, 3, "4")).ExecutionID, "1"))
+			r.ok(reportValue("S1", r.ok(recordedCall(task, 3, "4")).ExecutionID, "1"))
 		}
 		r.ok(failed("S1", task, state.ResultError))
 		r.ok(failed("S1", root, state.ResultError))

@@ -24,8 +24,8 @@ type SubmitInput struct {
 	// Number is the sequence number of the request within Execution, from 1. It identifies
 	// duplicates.
 	Number int64
-	// Key identifies an equal input of the run, which is reused. If it is empty, a new input is
-	// always created.
+	// Key identifies an equivalent input of the run, which is reused. If Key is empty, a new input
+	// is always created.
 	Key string
 	// FormerKey is the value of Key in the first storage format, if that differs. An older leader
 	// ignores it.
@@ -61,7 +61,7 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	if in := d.InputByCause(caller.ID(), r.Number); in != nil {
-		return Answer{InputID: in.ID().String()}, nil // a duplicate; checked after fencing so that a fenced execution gets no answer
+		return Answer{InputID: in.ID().String()}, nil // a duplicate; checked after fencing so that a fenced execution gets no response
 	}
 	if h := d.Hit(caller.ID(), r.Number); h != nil {
 		return Answer{InputID: h.Input}, nil
@@ -86,18 +86,18 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 		key = fmt.Sprintf("%s (step %d, recurrence %d, ask %d)", key, caller.Step, caller.RecurrenceStart, r.Ordinal)
 	}
 	alias := d.inputAlias(caller, r)
-	found := d.findInput(caller, key, d.InputByKey)
-	useFallbackKeys := found == nil && r.Ordinal == 0
+	existing := d.findInput(caller, key, d.InputByKey)
+	useFallbackKeys := existing == nil && r.Ordinal == 0
 	if useFallbackKeys {
-		found = cmp.Or(d.findInput(caller, r.FormerKey, d.InputByKey), d.findInput(caller, alias, d.InputByAlias))
+		existing = cmp.Or(d.findInput(caller, r.FormerKey, d.InputByKey), d.findInput(caller, alias, d.InputByAlias))
 	}
-	if found != nil {
-		if !useFallbackKeys && !r.matches(found, placeholders) {
+	if existing != nil {
+		if !useFallbackKeys && !r.matches(existing, placeholders) {
 			return Answer{}, refuse(CodeInputMismatch, "the run already has a different question with key %q, input %s: the template, placeholders, schema or requires differ",
-				r.Key, found.ID())
+				r.Key, existing.ID())
 		}
-		d.Put(&state.Hit{Parent: caller.ID().String(), Request: r.Number, Input: found.ID().String()})
-		return Answer{InputID: found.ID().String()}, nil
+		d.Put(&state.Hit{Parent: caller.ID().String(), Request: r.Number, Input: existing.ID().String()})
+		return Answer{InputID: existing.ID().String()}, nil
 	}
 	run := *d.Run(caller.Run)
 	run.Inputs++
@@ -178,7 +178,7 @@ func (d *decision) findInput(caller *state.Execution, key string, find func(run,
 // matches reports whether in asks the same question as r. The title, actions and initial answer may
 // differ; the original input's values are kept.
 func (r *SubmitInput) matches(in *state.Input, placeholders []state.Placeholder) bool {
-	return in.Template == r.Template && in.Schema == r.Schema && in.Requires.Text() == r.Requires.Text() &&
+	return in.Template == r.Template && in.Schema == r.Schema && in.Requires.Canonical() == r.Requires.Canonical() &&
 		equalPlaceholders(in.Placeholders, placeholders)
 }
 
@@ -217,7 +217,7 @@ func (r *DismissInput) decide(d *decision) (Answer, error) {
 // (RULES.md 2).
 func (d *decision) respond(requestID, input string, response *state.Response) (Answer, error) {
 	id, ok := state.ParseInputID(input)
-	if p := d.Packed(id.Run); p != nil {
+	if p := d.PackByRun(id.Run); p != nil {
 		if err := d.requireUnpacked(p.Workspace, id.Run); err != nil {
 			return Answer{}, err
 		}

@@ -31,7 +31,7 @@ func (r *rig) input(id string) *state.Input {
 func TestInputsAreNumberedAndDeduplicated(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	run := r.execution(root).Run
 	first := r.ok(question("S1", root, 1, ""))
 	second := r.ok(question("S1", root, 2, ""))
@@ -45,7 +45,7 @@ func TestInputsAreNumberedAndDeduplicated(t *testing.T) {
 		t.Errorf("%d inputs, want 2", n)
 	}
 	r.refused(CodeFenced, question("S2", root, 3, ""))
-	r.ok(valueOf("S1", root, "1"))
+	r.ok(reportValue("S1", root, "1"))
 	r.refused(CodeFenced, question("S1", root, 3, ""))
 	if duplicate := r.ok(question("S1", root, 2, "")); duplicate != second {
 		t.Errorf("a duplicate request after the execution ended returned %+v, want %+v", duplicate, second)
@@ -57,13 +57,13 @@ func TestInputsAreNumberedAndDeduplicated(t *testing.T) {
 func TestQuestionIsMatchedByFormerKey(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	first := r.ok(question("S1", root, 1, "former"))
-	repeated := question("S1", root, 2, "today")
+	repeated := question("S1", root, 2, "current")
 	if repeated.FormerKey = "former"; r.ok(repeated) != first {
 		t.Error("the question was asked twice")
 	}
-	other := question("S1", root, 3, "today")
+	other := question("S1", root, 3, "current")
 	if other.FormerKey = "another"; r.ok(other) == first {
 		t.Error("a different question was mistaken for the first one")
 	}
@@ -72,7 +72,7 @@ func TestQuestionIsMatchedByFormerKey(t *testing.T) {
 func TestEqualKeysShareOneQuestion(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	first := r.ok(question("S1", root, 1, "k"))
 	for number, change := range map[int64]func(*SubmitInput){
 		2: func(*SubmitInput) {},
@@ -118,11 +118,11 @@ func TestEqualKeysShareOneQuestion(t *testing.T) {
 func TestKeyIsInheritedOnlyFromBase(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	step := r.execution(root).ID().StepID().String()
 	derived := r.ok(&CreateWorkspace{Project: "p", Name: "derived", Base: r.workspace()}).WorkspaceID
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
-	r.ready("S2", derived)
+	r.markReady("S2", derived)
 	inDerived := r.ok(&RerunStep{RequestID: ulidAt(start), Workspace: derived, Step: step}).ExecutionID
 	base := r.ok(question("S1", root, 1, "k"))
 	own := r.ok(question("S2", inDerived, 1, "own"))
@@ -154,7 +154,7 @@ func TestFirstResponseWins(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.running()
+			root := r.startRoot()
 			in := r.ok(question("S1", root, 1, "")).InputID
 			r.now += 5
 			first := c.first(in, root)
@@ -182,7 +182,7 @@ func TestFirstResponseWins(t *testing.T) {
 func TestResponseRefusals(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	in := r.ok(question("S1", root, 1, "")).InputID
 	for _, id := range []string{"", "R", "Rnone/i1", in + "0", root, strings.Replace(in, "i1", "i01", 1)} {
 		r.refused(CodeNotFound, answerTo(id, "1"))
@@ -201,7 +201,7 @@ func TestResponseRefusals(t *testing.T) {
 func TestQuestionRefusals(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	for i, c := range []struct {
 		code   string
 		change func(*SubmitInput)
@@ -229,7 +229,7 @@ func TestQuestionRefusals(t *testing.T) {
 func TestInputsCanBePassedWithinProject(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	in := r.ok(question("S1", root, 1, "")).InputID
 	refArgs := func(id string) []state.Value {
 		return []state.Value{{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{{Kind: "input", ID: id}}}}
@@ -244,7 +244,7 @@ func TestInputsCanBePassedWithinProject(t *testing.T) {
 
 	r.ok(&OpenSession{Session: "S9", Project: "other", Workspace: "w", Node: "node-S9", NodeName: "S9", Boot: "1", Slots: 8})
 	otherWorkspace := r.store.View().WorkspaceByName("other", "w").ID
-	r.ready("S9", otherWorkspace)
+	r.markReady("S9", otherWorkspace)
 	otherRoot := r.ok(submitRun(otherWorkspace, r.now)).ExecutionID
 	request = call("S9", otherRoot, 1)
 	request.Arguments = refArgs(in)
@@ -300,7 +300,7 @@ func TestInputIsAwaitedWhileRequesterIsActive(t *testing.T) {
 func TestLargestAcceptedInputCanBeAnswered(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	q := question("S1", root, 1, "k")
 	input := ""
 	for size := state.MaxEntry; input == ""; size -= 64 {
@@ -316,10 +316,10 @@ func TestLargestAcceptedInputCanBeAnswered(t *testing.T) {
 // The cost of checking whether an input is awaited is linear, not quadratic, in the number of
 // attempts that asked for it.
 func TestAwaitedIsLinear(t *testing.T) { // not parallel: it counts allocations
-	costs := map[int]float64{}
+	allocs := map[int]float64{}
 	for _, attempts := range []int{50, 400} {
 		r := newRig(t)
-		root := r.running()
+		root := r.startRoot()
 		in := r.ok(question("S1", root, 1, "k")).InputID
 		for range attempts {
 			r.now++
@@ -331,14 +331,14 @@ func TestAwaitedIsLinear(t *testing.T) { // not parallel: it counts allocations
 		if !Awaited(r.store.View(), id) {
 			t.Fatal("the last attempt is not counted")
 		}
-		r.ok(valueOf("S1", root, "1"))
+		r.ok(reportValue("S1", root, "1"))
 		if Awaited(r.store.View(), id) {
 			t.Fatal("still awaited although nothing waits for it")
 		}
-		costs[attempts] = testing.AllocsPerRun(1, func() { Awaited(r.store.View(), id) })
+		allocs[attempts] = testing.AllocsPerRun(1, func() { Awaited(r.store.View(), id) })
 	}
-	if costs[400] > 16*costs[50] {
-		t.Errorf("with 50 and 400 attempts: %v allocations", costs)
+	if allocs[400] > 16*allocs[50] {
+		t.Errorf("with 50 and 400 attempts: %v allocations", allocs)
 	}
 }
 
@@ -352,7 +352,7 @@ func unsharedQuestion(execution string, number int64, ordinal int) *SubmitInput 
 func TestUnsharedQuestionsBelongToTheirStepAndRecurrence(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.recurringCall(root, 1, 0)
 	r.step()
 	seen := map[string]bool{}
@@ -380,7 +380,7 @@ func TestUnsharedQuestionsBelongToTheirStepAndRecurrence(t *testing.T) {
 	}
 	submitNew(unsharedQuestion(next(child, 1), 3, 3))
 
-	r.ok(valueOf("S1", next(child, 1), "null"))
+	r.ok(reportValue("S1", next(child, 1), "null"))
 	r.step()
 	submitNew(unsharedQuestion(next(child, 2), 1, 1))
 }
@@ -388,7 +388,7 @@ func TestUnsharedQuestionsBelongToTheirStepAndRecurrence(t *testing.T) {
 func TestOnlyFirstExecutionWarnsAboutReusedAnswer(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	input := r.ok(question("S1", root, 1, "k")).InputID
 	for range 2 { // the request may be repeated
 		if r.ok(&SubmitInput{Session: "S1", Execution: root, Number: 2, Reused: input}).Repeated {

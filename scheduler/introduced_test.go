@@ -15,9 +15,9 @@ import (
 // consequence when they do.
 var harmless = map[string]string{
 	"submit_input Reused": "the request is refused, and every attempt warns about the reused answer",
-	"submit_step Item":    "they refuse a failed item because of its Type, and treat a retried item as a regular call",
+	"submit_step Item":    "older leaders refuse a failed item because of its Type, and treat a retried item as a regular call",
 	"deploy Repair":       "the next deployment does not warn that it undoes a repair",
-	"submit_step Replay":  "it is only set when every node supports the history",
+	"submit_step Replay":  "the field is only set when every node supports the history",
 	"suspend Replays":     "the next attempt calls failed steps again, as it did in that version",
 
 	"deploy ConfirmRenames": "a renamed trigger starts from scratch, as it did in that version",

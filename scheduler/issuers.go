@@ -41,7 +41,7 @@ func (r *AddIssuer) decide(d *decision) (Answer, error) {
 		return Answer{}, e
 	}
 	if n := len(slices.Collect(d.Issuers())); n >= maxIssuers {
-		return Answer{}, refuse(CodeBadRequest, "there are already %d issuers: remove one first", n)
+		return Answer{}, refuse(CodeBadRequest, "the mesh already has %d issuers: remove one first", n)
 	}
 	d.Put(&state.Issuer{ID: d.newID("I", 6, func(id string) bool { return d.Issuer(id) != nil }), URL: r.URL, Project: r.Project, ClientID: r.ClientID,
 		ClientSecret: r.ClientSecret, Audiences: r.Audiences, Grants: r.Grants, Keys: r.Keys, StaticKeys: r.Fixed, CreatedAt: d.now})
@@ -70,7 +70,7 @@ func (r *AddIssuer) check() error {
 		return invalid("grants", "specify the permissions of the provider's users with 1 to %d grants", maxGrants)
 	}
 	for _, g := range r.Grants {
-		if permissionsOf(g.Role) == nil || (Principal{Role: g.Role}).IsLink() {
+		if rolePermissions(g.Role) == nil || (Principal{Role: g.Role}).IsLink() {
 			return invalid("grants", unknownRoleMessage, g.Role)
 		}
 		if len(g.Workspaces) == 0 || len(g.Workspaces) > maxPatterns {

@@ -13,7 +13,7 @@ import (
 
 // TypeItem is the SubmitStep.Type of a call for an item that has failed in a batch. Its step is a
 // regular task. Older leaders refuse the type, so they never run the item a second time, and the
-// call needs no schema number.
+// call needs no new schema version.
 const TypeItem state.TargetType = "item"
 
 // ItemCall marks a call for a map item that was previously part of a batch.
@@ -90,7 +90,7 @@ func (d *decision) previousMemoKey(parent *state.Execution, r *SubmitStep, item 
 	run, settings := d.Run(parent.Run), timeoutSetting.ReplaceAll(r.Arguments[1].Data, nil)
 	for e := range earlierAttempts(&d.View, parent) {
 		if e.Code == parent.Code && e.Files == parent.Files {
-			continue // this way, a plain resume requires no search
+			continue // skipped so that a plain resume requires no search
 		}
 		for s := range d.Children(e.ID()) {
 			if s.Items != r.Items || s.Target != r.Target || len(s.Arguments) != 2 || !bytes.Equal(timeoutSetting.ReplaceAll(s.Arguments[1].Data, nil), settings) {
@@ -116,13 +116,13 @@ func (d *decision) failureApplies(i *batchItem, parent *state.Execution) bool {
 	}
 	since := parent
 	for prev := predecessorOf(&d.View, since); prev != nil; prev = predecessorOf(&d.View, since) {
-		if since.ReplaysFrom == 0 && !(prev.Result.Lost() && d.Step(since.ID().StepID()).Durable) {
+		if since.ReplayFrom == 0 && !(prev.Result.Lost() && d.Step(since.ID().StepID()).Durable) {
 			break
 		}
 		since = prev
 	}
-	if since.KeepsFailures && i.Unrecorded {
-		return true // the history has only the failures of steps
+	if since.KeepFailures && i.Unrecorded {
+		return true // the history records only step failures
 	}
 	caller, _ := state.ParseExecutionID(d.Step(i.batch.ID().StepID()).Parent)
 	return caller.Attempt >= since.Attempt || i.batch.CompletedAt > since.CreatedAt
@@ -134,7 +134,7 @@ func (d *decision) recordFailure(i *batchItem, e *state.Execution) {
 	result := state.Result{Type: i.Failure.Type, Reason: i.Failure.Reason}
 	if i.Failure.Error != nil {
 		failure := *i.Failure.Error
-		failure.Where += ", step " + e.ID().StepID().String()
+		failure.Location += ", step " + e.ID().StepID().String()
 		result.Error = &failure
 	}
 	e.Node, e.Code, e.Files = i.batch.Node, i.batch.Code, i.batch.Files
@@ -142,7 +142,7 @@ func (d *decision) recordFailure(i *batchItem, e *state.Execution) {
 }
 
 // excludeFromBatches ensures that later attempts of the caller call a repaired item individually,
-// because only an individual call finds the repaired step. This applies to callers that do not
+// because only an individual call reuses the repaired step. This applies to callers that do not
 // reuse their batches. The indexes are stored in a checkpoint, which
 // pyexec/sdk/coflux/_parallel/_failed_items.py reads.
 func (d *decision) excludeFromBatches(s *state.Step) {

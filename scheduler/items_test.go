@@ -16,7 +16,7 @@ func batchCall(parent string, number int64, settings string) *SubmitStep {
 func (r *rig) finishedBatch(parent string, number int64) string {
 	r.Helper()
 	batch := r.ok(batchCall(parent, number, "{}")).ExecutionID
-	r.ok(valueOf("S1", batch, "{}"))
+	r.ok(reportValue("S1", batch, "{}"))
 	return batch
 }
 
@@ -45,7 +45,7 @@ func (r *rig) rerunAfterFailure(root string) string {
 func TestFailedItemRunsAgainOnlyAfterRerun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	batch := r.finishedBatch(root, 1)
 	withRetries := itemCall(root, 2, batch, 0)
 	withRetries.Retries = &state.Retries{}
@@ -53,7 +53,7 @@ func TestFailedItemRunsAgainOnlyAfterRerun(t *testing.T) {
 	if e := r.execution(first); ran || e.Result.Type != state.ResultError || e.Result.Retry != 0 || e.Node == "" {
 		t.Fatalf("the item's execution = %+v", e)
 	}
-	r.ok(vanished("S1", root))
+	r.ok(processDied("S1", root))
 	root = next(root, 1)
 	for index := range 2 { // one failure is known, and one is new
 		if _, ran := r.submitAndCheckAssigned(itemCall(root, int64(index+1), batch, index)); ran {
@@ -67,9 +67,9 @@ func TestFailedItemRunsAgainOnlyAfterRerun(t *testing.T) {
 		if steps = append(steps, id); !ran || r.execution(id).Result != nil {
 			t.Fatalf("item %d did not run again after a rerun", index)
 		}
-		r.ok(valueOf("S1", id, "1"))
+		r.ok(reportValue("S1", id, "1"))
 	}
-	if own := r.durableCall(root, 4, "7", 0); own == steps[0] {
+	if workflowCall := r.durableCall(root, 4, "7", 0); workflowCall == steps[0] {
 		t.Error("the workflow's own call was matched with an item")
 	}
 	root = r.rerunAfterFailure(root)
@@ -86,11 +86,11 @@ func TestFailedItemRunsAgainOnlyAfterRerun(t *testing.T) {
 func TestItemFailingAfterRerunStartedIsNotRerun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	batch := r.ok(batchCall(root, 1, "{}")).ExecutionID
 	root = r.rerunAfterFailure(root)
 	r.now++
-	r.ok(valueOf("S1", batch, "{}"))
+	r.ok(reportValue("S1", batch, "{}"))
 	if _, ran := r.submitAndCheckAssigned(itemCall(root, 1, batch, 0)); ran {
 		t.Error("the item ran twice")
 	}
@@ -99,7 +99,7 @@ func TestItemFailingAfterRerunStartedIsNotRerun(t *testing.T) {
 func TestUnrecordedItemHasStepOnlyIfItRuns(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	batch := r.finishedBatch(root, 1)
 	c := itemCall(root, 2, batch, 0)
 	c.Item.Unrecorded = true
@@ -115,7 +115,7 @@ func TestUnrecordedItemHasStepOnlyIfItRuns(t *testing.T) {
 func TestBadItemCallsAreRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	batch := r.finishedBatch(root, 1)
 	for _, corrupt := range []func(*SubmitStep){
 		func(c *SubmitStep) { c.Item = nil }, // as an older node would decode the request
@@ -134,7 +134,7 @@ func TestRepairedItemIsReused(t *testing.T) {
 	t.Parallel()
 	for _, durable := range []bool{true, false} {
 		r := newRig(t)
-		root := r.durable(func(q *SubmitRun) { q.Durable = durable })
+		root := r.startDurableRun(func(q *SubmitRun) { q.Durable = durable })
 		batch := r.finishedBatch(root, 1)
 		item := r.ok(itemCall(root, 2, batch, 1)).ExecutionID
 		r.failAll(root)

@@ -35,7 +35,7 @@ func (r *CreateJoinToken) decide(d *decision) (Answer, error) {
 		}
 	}
 	if d.JoinToken(r.Hash) == nil {
-		d.Put(&state.JoinToken{Hash: r.Hash, Uses: r.Uses, ExpiresAt: d.now + r.For})
+		d.Put(&state.JoinToken{Hash: r.Hash, MaxUses: r.Uses, ExpiresAt: d.now + r.For})
 	}
 	return Answer{}, nil
 }
@@ -57,8 +57,8 @@ func (r *UseJoinToken) decide(d *decision) (Answer, error) {
 		return Answer{}, refuse(CodeExpired, "the join token has expired")
 	case slices.Contains(old.Machines, r.Machine):
 		return Answer{}, nil
-	case len(old.Machines) >= old.Uses:
-		return Answer{}, refuse(CodeExpired, "the join token has already been used by its maximum number of machines: %d", old.Uses)
+	case len(old.Machines) >= old.MaxUses:
+		return Answer{}, refuse(CodeExpired, "the join token has already been used by its maximum number of machines: %d", old.MaxUses)
 	}
 	t := *old
 	t.Machines = append(slices.Clone(old.Machines), r.Machine)

@@ -57,12 +57,12 @@ func writeValue(h hash.Hash, v *state.Value) {
 	writeString(h, content)
 	references := v.References
 	if n := len(references); v.Key != "" && n > 0 && references[n-1].Format == state.FormatExact {
-		references = references[:n-1] // the key covers it, and equal values may be pickled in different ways
+		references = references[:n-1] // the key covers the last reference, and equal values may be pickled in different ways
 	}
 	writeNumber(h, len(references))
 	for _, r := range references {
 		if r.Kind == state.KindAsset {
-			r = state.Reference{Kind: r.Kind, ID: r.ID} // the rest may not be filled in yet
+			r = state.Reference{Kind: r.Kind, ID: r.ID} // the other fields may not be set yet
 		}
 		writeString(h, r.Kind)
 		writeString(h, r.ID)

@@ -12,8 +12,8 @@ import (
 
 // Limits on the labels of a run. Listings show labels in full.
 const (
-	maxLabels     = 32
-	maxLabelValue = 200 // bytes
+	maxLabels          = 32
+	maxLabelValueBytes = 200 // bytes
 )
 
 // unicodeName matches a name in any script. It is compiled on first use: that takes milliseconds,
@@ -31,8 +31,8 @@ func CheckLabels(labels state.Labels) error {
 		if !unicodeName().MatchString(name) {
 			return refuse(CodeBadRequest, "%q is not a valid label name: use at most 64 letters, digits, _, - and dots", name)
 		}
-		if len(value) > maxLabelValue || value != strings.TrimSpace(value) || strings.ContainsFunc(value, unicode.IsControl) {
-			return refuse(CodeBadRequest, "the value of label %s is too long, or has surrounding spaces or line breaks: use a single line of at most %d bytes", name, maxLabelValue)
+		if len(value) > maxLabelValueBytes || value != strings.TrimSpace(value) || strings.ContainsFunc(value, unicode.IsControl) {
+			return refuse(CodeBadRequest, "the value of label %s is too long, or has surrounding spaces or line breaks: use a single line of at most %d bytes", name, maxLabelValueBytes)
 		}
 	}
 	return nil

@@ -32,13 +32,13 @@ func TestRunLabels(t *testing.T) {
 	for i := range maxLabels {
 		many[fmt.Sprint("n", i)] = "1"
 	}
-	for _, labels := range []state.Labels{many, {"a=b": "1"}, {"a": "two\nlines"}, {"a": " b"}, {"a": strings.Repeat("x", maxLabelValue+1)}} {
+	for _, labels := range []state.Labels{many, {"a=b": "1"}, {"a": "two\nlines"}, {"a": " b"}, {"a": strings.Repeat("x", maxLabelValueBytes+1)}} {
 		r.refused(CodeBadRequest, &LabelRun{Session: "S1", Execution: a.ExecutionID, Labels: labels})
 	}
 	wantLabels(a.RunID, state.Labels{"customer": "4712", "größe": "XL"})
 	nested := call("S1", a.ExecutionID, 1)
 	nested.Target, nested.Type = "flow", state.TypeWorkflow
-	wantLabels(state.RunOf(r.execution(r.ok(nested).ExecutionID).Result.Link), state.Labels{"customer": "4712", "größe": "XL"})
+	wantLabels(state.ExtractRunID(r.execution(r.ok(nested).ExecutionID).Result.Link), state.Labels{"customer": "4712", "größe": "XL"})
 	r.refused(CodeFenced, &LabelRun{Session: "S2", Execution: a.ExecutionID, Labels: state.Labels{"a": "b"}})
 }
 

@@ -107,7 +107,7 @@ func (q *fairQueue) level(priority int) *level {
 // each priority. Between priorities, only the head start and the waiting time count.
 func (q *fairQueue) first() (first *lane) {
 	for _, level := range q.levels {
-		l := q.firstOf(level)
+		l := q.firstInLevel(level)
 		if l != nil && (first == nil || cmp.Or(cmp.Compare(l.rank.ownerTurn, first.rank.ownerTurn), compareQueued(l.head, first.head)) < 0) {
 			first = l
 		}
@@ -115,7 +115,7 @@ func (q *fairQueue) first() (first *lane) {
 	return first
 }
 
-func (q *fairQueue) firstOf(level *level) *lane {
+func (q *fairQueue) firstInLevel(level *level) *lane {
 	for len(level.lanes) > 0 {
 		l := level.lanes[0]
 		if l.class.done {

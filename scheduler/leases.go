@@ -90,7 +90,7 @@ func (d *decision) endLease(old *state.Execution, reason string) {
 	e := *old
 	e.Lease = state.LeaseEnded
 	if e.Result != nil {
-		d.endStreams(&e, &state.Ending{Reason: StreamAbandoned, Error: streamError(reason)})
+		d.endStreams(&e, &state.StreamEnd{Reason: StreamAbandoned, Error: streamError(reason)})
 		d.Put(&e)
 		return
 	}
@@ -152,7 +152,7 @@ func (r *LoseNode) decide(d *decision) (Answer, error) {
 		}
 	}
 	if len(unreachable) == 0 {
-		return Answer{}, refuse(CodeNotFound, "there is no node %s that is out of contact and was running anything", r.Node)
+		return Answer{}, refuse(CodeNotFound, "node %s was not found among the out-of-contact nodes that were running work", r.Node)
 	}
 	for _, s := range unreachable {
 		d.loseSession(s, "node "+s.NodeName+" was declared lost")

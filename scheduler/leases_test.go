@@ -10,7 +10,7 @@ import (
 // change. It returns the call's execution.
 func (r *rig) startLeasedCall(change func(*SubmitStep)) string {
 	r.Helper()
-	root := r.running()
+	root := r.startRoot()
 	c := call("S1", root, 1)
 	change(c)
 	return r.ok(c).ExecutionID
@@ -24,11 +24,11 @@ func TestExtendLease(t *testing.T) {
 		change func(*SubmitStep)
 		want   int64
 	}{
-		"without retries":            {func(*SubmitStep) {}, LongLease},
-		"with retries":               {func(s *SubmitStep) { s.Retries = &state.Retries{} }, 0},
-		"with retries, as requested": {func(s *SubmitStep) { s.Retries, s.Lease = &state.Retries{}, 60_000 }, 60_000},
-		"as requested":               {func(s *SubmitStep) { s.Lease = 60_000 }, 60_000},
-		"shorter than the minimum":   {func(s *SubmitStep) { s.Lease = 1 }, 0},
+		"without retries":                    {func(*SubmitStep) {}, LongLease},
+		"with retries":                       {func(s *SubmitStep) { s.Retries = &state.Retries{} }, 0},
+		"with retries and an explicit lease": {func(s *SubmitStep) { s.Retries, s.Lease = &state.Retries{}, 60_000 }, 60_000},
+		"explicit lease":                     {func(s *SubmitStep) { s.Lease = 60_000 }, 60_000},
+		"shorter than the minimum":           {func(s *SubmitStep) { s.Lease = 1 }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -51,7 +51,7 @@ func TestExtendLease(t *testing.T) {
 
 // A manually started attempt waits for its predecessor on an unreachable node, and for nothing else
 // on that node.
-func TestSuccessorsWaitForALease(t *testing.T) {
+func TestSuccessorsWaitForLease(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	id := r.startLeasedCall(func(*SubmitStep) {})
@@ -100,7 +100,7 @@ func TestEndLease(t *testing.T) {
 	if got := r.result(state.ExecutionID{Run: parsed.Run, Step: 1, Attempt: 1}.String()); got != "none" {
 		t.Errorf("the other execution has result %s", got)
 	}
-	r.ok(valueOf("S1", id, "1"))
+	r.ok(reportValue("S1", id, "1"))
 	if got := r.result(id); got != "abandoned" {
 		t.Errorf("a late result was accepted: %s", got)
 	}

@@ -25,11 +25,11 @@ type Limits struct {
 	// declared holds the limits of all targets, by workspace.
 	declared map[string][]state.DeclaredLimit
 	running  map[limitKey]int
-	bounds   map[limitKey]*Bound        // cache, filled on demand
-	starts   map[limitKey]*state.Starts // likewise; includes the starts of this batch
-	// reopens is the earliest log time at which a rate limit that was found exhausted allows
+	bounds   map[limitKey]*Bound              // cache, filled on demand
+	starts   map[limitKey]*state.RecentStarts // likewise; includes the starts of this batch
+	// reopensAt is the earliest log time at which a rate limit that was found exhausted allows
 	// another start, or 0 if there is none.
-	reopens      int64
+	reopensAt    int64
 	fingerprints map[string]int64 // cache, by workspace
 }
 
@@ -53,7 +53,7 @@ type limitKey struct{ workspace, name string }
 // NewLimits returns the limits in v and counts the executions that hold them. now is log time.
 func NewLimits(v *state.View, now int64) *Limits {
 	l := &Limits{view: v, now: now, targets: map[state.Class][]state.DeclaredLimit{}, declared: map[string][]state.DeclaredLimit{},
-		running: map[limitKey]int{}, bounds: map[limitKey]*Bound{}, starts: map[limitKey]*state.Starts{}, fingerprints: map[string]int64{}}
+		running: map[limitKey]int{}, bounds: map[limitKey]*Bound{}, starts: map[limitKey]*state.RecentStarts{}, fingerprints: map[string]int64{}}
 	for s := range v.Sessions() {
 		if s.State == state.SessionLost {
 			continue
@@ -62,13 +62,13 @@ func NewLimits(v *state.View, now int64) *Limits {
 			if len(t.Limits) > 0 {
 				l.declare(t.Class(s.Workspace), t.Limits)
 			}
-			for name := range t.Needs {
+			for name := range t.Resources {
 				l.addResourceNeed(t.Class(s.Workspace), name)
 			}
 		}
 	}
 	for h := range v.Holds() {
-		l.take(h.Workspace, h.Limits())
+		l.acquire(h.Workspace, h.Limits())
 	}
 	return l
 }
@@ -103,7 +103,7 @@ func (l *Limits) addResourceNeed(c state.Class, resource string) {
 // Targets returns the limits that apply to the executions of each target, by untagged class.
 func (l *Limits) Targets() map[state.Class][]state.DeclaredLimit { return l.targets }
 
-func (l *Limits) take(workspace string, names []string) {
+func (l *Limits) acquire(workspace string, names []string) {
 	for _, name := range names {
 		l.running[limitKey{workspace, name}]++
 	}
@@ -176,7 +176,7 @@ func (l *Limits) Full(workspace, name string) bool {
 		if n >= bound.Rate.Count {
 			return true
 		}
-		at = nextAllowedStart(l.startsOf(workspace, name), &state.Rate{Count: bound.Rate.Count - n, Period: bound.Rate.Period}, l.now)
+		at = nextAllowedStart(l.recentStarts(workspace, name), &state.Rate{Count: bound.Rate.Count - n, Period: bound.Rate.Period}, l.now)
 	}
 	if at > 0 {
 		l.recordOpenTime(at)
@@ -267,8 +267,8 @@ func expandLimitName(d state.DeclaredLimit, arguments []state.Value) string {
 	return cmp.Or(name, `""`) // an empty name would mean no limit
 }
 
-// maxLimitNamePart is the maximum length of an argument value in a limit name.
-const maxLimitNamePart = 64
+// maxLimitNamePartBytes is the maximum length of an argument value in a limit name.
+const maxLimitNamePartBytes = 64
 
 // limitNamePart formats an argument as part of a limit name: a short string or number verbatim,
 // anything else as a hash.
@@ -277,15 +277,15 @@ func limitNamePart(v state.Value) string {
 	if strings.HasPrefix(text, `"`) {
 		_ = json.Unmarshal(v.Data, &text)
 	}
-	plain := v.BlobKey == "" && v.Sealed == nil && len(v.References) == 0 && len(text) <= maxLimitNamePart
+	plain := v.BlobKey == "" && v.Sealed == nil && len(v.References) == 0 && len(text) <= maxLimitNamePartBytes
 	if !plain || strings.ContainsFunc(text, unicode.IsControl) {
 		return argumentsKey("", "", Params{All: true}, []state.Value{v})[:16]
 	}
 	return text
 }
 
-// release deletes the holds of executions that have no live process (RULES.md 8).
-func (b *batch) release() {
+// releaseHolds deletes the holds of executions that have no live process (RULES.md 8).
+func (b *batch) releaseHolds() {
 	v := b.scratch.View()
 	for h := range v.Holds() {
 		id, _ := state.ParseExecutionID(h.Execution)
@@ -293,7 +293,7 @@ func (b *batch) release() {
 		if e == nil { // archived or deleted
 			e = &state.Execution{Run: id.Run, Step: id.Step, Attempt: id.Attempt, Session: h.Session, Result: &state.Result{}}
 		}
-		if e.Result == nil || !processesGone(v, b.Soft, e) {
+		if e.Result == nil || !processesExited(v, b.Soft, e) {
 			continue
 		}
 		if b.try(func(d *decision) error { d.Delete(h); return nil }) != nil {
@@ -318,16 +318,16 @@ type SetLimit struct {
 	By    string // the caller's name, "" if it has none
 }
 
-// maxLimitName is the maximum length of a limit name, in bytes.
-const maxLimitName = 200
+// maxLimitNameBytes is the maximum length of a limit name, in bytes.
+const maxLimitNameBytes = 200
 
 // Check returns an error if the name or the limit is invalid.
 func (r *SetLimit) Check() error {
 	switch {
-	case r.Name == "" || len(r.Name) > maxLimitName || strings.ContainsFunc(r.Name, unicode.IsControl):
-		return refuse(CodeBadRequest, "a limit name must be 1 to %d characters long and contain no line breaks", maxLimitName)
+	case r.Name == "" || len(r.Name) > maxLimitNameBytes || strings.ContainsFunc(r.Name, unicode.IsControl):
+		return refuse(CodeBadRequest, "a limit name must be 1 to %d characters long and contain no line breaks", maxLimitNameBytes)
 	case r.Most < 0:
-		return refuse(CodeBadRequest, "a limit must be 0 or more, not %d: with 0, nothing that needs %s starts", r.Most, r.Name)
+		return refuse(CodeBadRequest, "a limit must be 0 or more, not %d: a limit of 0 blocks all work that needs %s", r.Most, r.Name)
 	}
 	return CheckRate(r.Rate)
 }
@@ -345,7 +345,7 @@ func (r *SetLimit) decide(d *decision) (Answer, error) {
 	old := d.Limit(r.Workspace, r.Name)
 	switch {
 	case !r.Clear:
-		d.Put(r.set(old, d.now))
+		d.Put(r.applyTo(old, d.now))
 	case old == nil:
 		return Answer{}, refuse(CodeNotFound, "no limit was set for %s in this workspace, so there is nothing to clear", r.Name)
 	default:
@@ -355,8 +355,8 @@ func (r *SetLimit) decide(d *decision) (Answer, error) {
 	return Answer{WorkspaceID: r.Workspace}, nil
 }
 
-// set returns the limit with either its concurrency or its rate updated.
-func (r *SetLimit) set(old *state.Limit, now int64) *state.Limit {
+// applyTo returns the limit with either its concurrency or its rate updated.
+func (r *SetLimit) applyTo(old *state.Limit, now int64) *state.Limit {
 	l := &state.Limit{Workspace: r.Workspace, Name: r.Name, Max: state.MaxNotSet}
 	if old != nil {
 		*l = *old

@@ -9,18 +9,18 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// limited opens a session whose task is subject to limits, and starts a run's root on it.
+// startWithLimits opens a session whose task is subject to limits, and starts a run's root on it.
 // Afterwards nothing is held, regardless of assignments, until occupy is called.
-func (r *rig) limited(slots int, limits ...state.DeclaredLimit) (root string) {
+func (r *rig) startWithLimits(slots int, limits ...state.DeclaredLimit) (root string) {
 	r.Helper()
 	w := r.workspace()
-	r.declare("S1", slots, limits...)
-	r.ready("S1", w)
+	r.openWithLimits("S1", slots, limits...)
+	r.markReady("S1", w)
 	r.soft.Holds = func(string, string) bool { return true }
 	return r.ok(submitRun(w, r.now)).ExecutionID
 }
 
-func (r *rig) declare(session string, slots int, limits ...state.DeclaredLimit) {
+func (r *rig) openWithLimits(session string, slots int, limits ...state.DeclaredLimit) {
 	r.Helper()
 	r.ok(&OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: slots,
 		Targets: []state.DeclaredTarget{{Module: "m", Name: "task", Type: state.TypeTask, Limits: limits}}})
@@ -28,11 +28,11 @@ func (r *rig) declare(session string, slots int, limits ...state.DeclaredLimit) 
 
 func intArgs(n int) []state.Value { return []state.Value{{Data: fmt.Append(nil, n)}} }
 
-// calls calls the task from root once per argument, and returns the execution IDs.
-func (r *rig) calls(root string, from int64, arguments ...int) (ids []string) {
+// callWithInts calls the task from root once per argument, and returns the execution IDs.
+func (r *rig) callWithInts(root string, firstNumber int64, arguments ...int) (ids []string) {
 	r.Helper()
 	for i, a := range arguments {
-		c := call("S1", root, from+int64(i))
+		c := call("S1", root, firstNumber+int64(i))
 		c.Arguments = intArgs(a)
 		ids = append(ids, r.ok(c).ExecutionID)
 	}
@@ -70,7 +70,7 @@ func TestLimits(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			ids := r.calls(r.limited(9, c.limits...), 1, c.arguments...)
+			ids := r.callWithInts(r.startWithLimits(9, c.limits...), 1, c.arguments...)
 			if diff := cmp.Diff(c.want, r.assignedIndexes(ids)); diff != "" {
 				t.Error(diff)
 			}
@@ -82,11 +82,11 @@ func TestLimits(t *testing.T) {
 func TestLimitIsHeldUntilProcessExits(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(9, state.DeclaredLimit{Name: "db", Max: 1})
-	ids := r.calls(root, 1, 1, 2, 3)
+	root := r.startWithLimits(9, state.DeclaredLimit{Name: "db", Max: 1})
+	ids := r.callWithInts(root, 1, 1, 2, 3)
 	alive := map[string]bool{ids[0]: true}
 	r.soft.Holds = func(_, execution string) bool { return alive[execution] }
-	r.ok(valueOf("S1", ids[0], "1"))
+	r.ok(reportValue("S1", ids[0], "1"))
 	if got := r.assignedIndexes(ids); len(got) != 1 {
 		t.Errorf("started %v although the first call's process is alive", got)
 	}
@@ -99,9 +99,9 @@ func TestLimitIsHeldUntilProcessExits(t *testing.T) {
 	// expire.
 	silence := int64(0)
 	r.soft.Sessions, r.soft.Silence = map[string]SoftSession{}, func(string) int64 { return silence }
-	r.ok(valueOf("S1", ids[1], "1"))
-	r.declare("S2", 9, state.DeclaredLimit{Name: "db", Max: 1})
-	r.ready("S2", r.execution(root).Workspace)
+	r.ok(reportValue("S1", ids[1], "1"))
+	r.openWithLimits("S2", 9, state.DeclaredLimit{Name: "db", Max: 1})
+	r.markReady("S2", r.execution(root).Workspace)
 	r.step()
 	if got := r.assignedIndexes(ids); len(got) != 2 {
 		t.Errorf("started %v although the second call's process may be alive", got)
@@ -117,10 +117,10 @@ func TestLimitIsHeldUntilProcessExits(t *testing.T) {
 func TestLimitPrecedence(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(99, state.DeclaredLimit{Name: "db", Max: 4})
+	root := r.startWithLimits(99, state.DeclaredLimit{Name: "db", Max: 4})
 	w := r.execution(root).Workspace
-	r.declare("S2", 9, state.DeclaredLimit{Name: "db", Max: 2})
-	ids := r.calls(root, 1, 1, 2, 3, 4, 5, 6, 7, 8, 9)
+	r.openWithLimits("S2", 9, state.DeclaredLimit{Name: "db", Max: 2})
+	ids := r.callWithInts(root, 1, 1, 2, 3, 4, 5, 6, 7, 8, 9)
 	for _, c := range []struct {
 		change Request
 		want   int
@@ -178,7 +178,7 @@ func TestLimitNamePart(t *testing.T) {
 func TestBacklogBehindLimitBlocksNothing(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(9, state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}})
+	root := r.startWithLimits(9, state.DeclaredLimit{Name: "customer:{id}", Max: 1, Params: []state.LimitParam{{Index: 0}}})
 	var batch []Request
 	for n := range 2000 {
 		c := call("S1", root, int64(n+1))
@@ -193,7 +193,7 @@ func TestBacklogBehindLimitBlocksNothing(t *testing.T) {
 		t.Error("another target was blocked")
 	}
 	r.drain()
-	if other := r.calls(root, 3000, 8); len(r.assignedIndexes(other)) == 0 {
+	if other := r.callWithInts(root, 3000, 8); len(r.assignedIndexes(other)) == 0 {
 		t.Error("another customer was blocked")
 	}
 	v := r.store.View()

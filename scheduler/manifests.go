@@ -109,7 +109,7 @@ func (d *decision) register(workspace string, m ModuleManifest) {
 		if old != nil && bytes.Equal(old.Definition, w.Definition) {
 			row = *old
 		}
-		row.Options, row.Watch = w.Options, w.Watch
+		row.Options, row.Alerting = w.Options, w.Watch
 		if old == nil || !state.Equal(old, &row) { // even with an equal definition, an older version may have omitted other fields
 			d.Put(&row)
 		}

@@ -42,8 +42,8 @@ func TestRegisterManifests(t *testing.T) {
 	all := map[string]string{"m/a": "1", "m/b": "1", "m.sub/a": "1", "n/a": "1"}
 	wantRegistered(all)
 	register(module("m", "a 1", "b 1"))
-	if r.entry > 200 {
-		t.Errorf("re-registering unchanged workflows writes %d bytes", r.entry)
+	if r.entrySize > 200 {
+		t.Errorf("re-registering unchanged workflows writes %d bytes", r.entrySize)
 	}
 	registeredAt := r.store.View().Workflow(w, "m", "a").RegisteredAt
 	r.now += 10
@@ -78,12 +78,12 @@ func TestRegisteringAddsMissingFields(t *testing.T) {
 	r.now += 10
 	m.Workflows[0].Options, m.Workflows[0].Watch = state.Options{Durable: true, WaitFor: []int{}}, &state.AlertSettings{Deadline: 5}
 	r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{m}})
-	if got := r.store.View().Workflow(w, "m", "a"); !got.Options.Durable || got.Watch == nil || got.RegisteredAt != registeredAt {
+	if got := r.store.View().Workflow(w, "m", "a"); !got.Options.Durable || got.Alerting == nil || got.RegisteredAt != registeredAt {
 		t.Errorf("registered workflow: %+v", got)
 	}
 	r.ok(&RegisterManifests{Workspace: w, Modules: []ModuleManifest{m}})
-	if r.entry > 200 {
-		t.Errorf("re-registering unchanged workflows writes %d bytes", r.entry)
+	if r.entrySize > 200 {
+		t.Errorf("re-registering unchanged workflows writes %d bytes", r.entrySize)
 	}
 }
 

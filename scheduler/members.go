@@ -8,17 +8,18 @@ import (
 )
 
 // AwayAfter is how long, in milliseconds, a node must be out of contact with all other nodes before
-// the leader marks it as away.
+// the leader marks it as unreachable (away).
 const AwayAfter = 60_000
 
 // SeeMember records that a node is a member of the mesh, with its current name, its supported
-// schema, and whether it is away.
+// schema, and whether it is unreachable.
 type SeeMember struct {
 	ID, Name string
 	// Version is the node's program version, and Schema the highest schema number that it supports.
 	Version string
 	Schema  int
-	// Away reports that no node is in contact with it. The other fields are then ignored.
+	// Away reports that the node is unreachable from all other nodes. The other fields are then
+	// ignored.
 	Away bool
 }
 

@@ -7,15 +7,15 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Work that requires a node's ID does not run on another node with the same name. Once that ID is
-// permanently gone, the name is used instead.
+// Work that requires a node's ID does not run on another node with the same name. Once that member
+// is removed, the name is used instead.
 func TestSchedulePinnedToNodeID(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	open := func(id string) {
 		resp := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: "db.1", Boot: "1", Slots: 8,
 			Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}}})
-		r.ready(id, resp.WorkspaceID)
+		r.markReady(id, resp.WorkspaceID)
 		r.ok(&SeeMember{ID: "node-" + id, Name: "db.1", Schema: 2})
 	}
 	open("A")

@@ -68,9 +68,9 @@ func (d *decision) canReuse(e, caller *state.Execution, ownCall bool) bool {
 
 // recordHit resolves a call to an existing execution and records the hit, so that a duplicate
 // request gets the same response.
-func (d *decision) recordHit(parent *state.Execution, r *SubmitStep, found *state.Execution) Answer {
-	d.Put(&state.Hit{Parent: parent.ID().String(), Request: r.Number, Execution: found.ID().String(), Group: r.Group})
-	return existingExecutionAnswer(found.ID().String(), r)
+func (d *decision) recordHit(parent *state.Execution, r *SubmitStep, existing *state.Execution) Answer {
+	d.Put(&state.Hit{Parent: parent.ID().String(), Request: r.Number, Execution: existing.ID().String(), Group: r.Group})
+	return existingExecutionAnswer(existing.ID().String(), r)
 }
 
 // existingExecutionAnswer returns an Answer that identifies an existing execution of the called

@@ -23,14 +23,14 @@ func valuesFromStrings(data ...string) (out []state.Value) {
 func TestEqualCallReusesExecution(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	first := r.ok(memoizedCall("S1", root, 1, `"a"`))
 	steps := func() int { return r.store.View().Run(first.RunID).Steps }
 	same := r.ok(memoizedCall("S1", root, 2, `"a"`)) // while it is unfinished
 	if same != first || steps() != 2 {
 		t.Errorf("got %+v, want %+v", same, first)
 	}
-	r.ok(valueOf("S1", first.ExecutionID, "1"))
+	r.ok(reportValue("S1", first.ExecutionID, "1"))
 	if same := r.ok(memoizedCall("S1", root, 3, `"a"`)); same != first || steps() != 2 {
 		t.Errorf("after it returned a value: got %+v, want %+v", same, first)
 	}
@@ -59,7 +59,7 @@ func TestEqualCallReusesExecution(t *testing.T) {
 func TestDuplicateHitGetsSameReply(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	first := r.ok(memoizedCall("S1", root, 1, `1`))
 	r.ok(memoizedCall("S1", root, 2, `1`))
 	r.ok(&ReportResult{Session: "S1", Execution: first.ExecutionID, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
@@ -69,7 +69,7 @@ func TestDuplicateHitGetsSameReply(t *testing.T) {
 	if fresh := r.ok(memoizedCall("S1", root, 3, `1`)); fresh == first {
 		t.Error("a new call got a failed execution")
 	}
-	r.ok(valueOf("S1", root, "1"))
+	r.ok(reportValue("S1", root, "1"))
 	r.step(memoizedCall("S1", root, 2, `1`))
 	if reply := r.step(memoizedCall("S1", root, 2, `1`))[0]; reply.Answer != first {
 		t.Errorf("after the caller ended, the duplicate request returned %+v %v", reply.Answer, reply.Err)
@@ -78,11 +78,11 @@ func TestDuplicateHitGetsSameReply(t *testing.T) {
 }
 
 // Executions that ended without a value are skipped; the newest of the others is reused.
-func TestWhichExecutionIsReused(t *testing.T) {
+func TestMemoReuseByOutcome(t *testing.T) {
 	t.Parallel()
 	outcomes := map[string]func(r *rig, id string){
 		"open":  func(*rig, string) {},
-		"value": func(r *rig, id string) { r.ok(valueOf("S1", id, "1")) },
+		"value": func(r *rig, id string) { r.ok(reportValue("S1", id, "1")) },
 		"error": func(r *rig, id string) {
 			r.ok(&ReportResult{Session: "S1", Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 		},
@@ -94,13 +94,13 @@ func TestWhichExecutionIsReused(t *testing.T) {
 		},
 		"cancelled": func(r *rig, id string) { r.ok(&Cancel{Workspace: r.execution(id).Workspace, Execution: id}) },
 	}
-	for name, end := range outcomes {
+	for name, finish := range outcomes {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.running()
+			root := r.startRoot()
 			first := r.ok(memoizedCall("S1", root, 1, `1`))
-			end(r, first.ExecutionID)
+			finish(r, first.ExecutionID)
 			second := r.ok(memoizedCall("S1", root, 2, `1`))
 			if got, want := second == first, name == "open" || name == "value"; got != want {
 				t.Errorf("reused = %v, want %v", got, want)
@@ -118,10 +118,10 @@ func TestWhichExecutionIsReused(t *testing.T) {
 func TestCallerRerunReusesCallsOfFirstAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(memoizedCall("S1", root, 1, `1`))
-	r.ok(valueOf("S1", child.ExecutionID, "1"))
-	r.ok(valueOf("S1", root, "1"))
+	r.ok(reportValue("S1", child.ExecutionID, "1"))
+	r.ok(reportValue("S1", root, "1"))
 	step, _ := state.ParseExecutionID(root)
 	rerun := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(root).Workspace, Step: step.StepID().String()})
 	r.step()
@@ -133,13 +133,13 @@ func TestCallerRerunReusesCallsOfFirstAttempt(t *testing.T) {
 func TestDerivedWorkspaceReusesCallsOfBase(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(memoizedCall("S1", root, 1, `1`))
-	r.ok(valueOf("S1", child.ExecutionID, "1"))
-	r.ok(valueOf("S1", root, "1"))
+	r.ok(reportValue("S1", child.ExecutionID, "1"))
+	r.ok(reportValue("S1", root, "1"))
 	derived := r.newWorkspace("p", "derived", r.execution(root).Workspace)
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
-	r.ready("S2", derived)
+	r.markReady("S2", derived)
 	step, _ := state.ParseExecutionID(root)
 	rerun := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: derived, Step: step.StepID().String()})
 	if got := r.ok(memoizedCall("S2", rerun.ExecutionID, 1, `1`)); got != child {
@@ -152,7 +152,7 @@ func TestDerivedWorkspaceReusesCallsOfBase(t *testing.T) {
 func TestCancelledExecutionIsNotMemoHit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	callerA, callerB := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
 	shared := r.ok(memoizedCall("S1", callerA, 1, `1`))
 	replies := r.step(&Cancel{Workspace: r.execution(root).Workspace, Execution: callerA}, memoizedCall("S1", callerB, 1, `1`))
@@ -168,7 +168,7 @@ func TestCancelledExecutionIsNotMemoHit(t *testing.T) {
 func TestCancellationFollowsTheFirstCaller(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	callerA, callerB := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
 	shared := r.ok(memoizedCall("S1", callerA, 1, `1`))
 	if got := r.ok(memoizedCall("S1", callerB, 1, `1`)); got != shared {
@@ -177,12 +177,12 @@ func TestCancellationFollowsTheFirstCaller(t *testing.T) {
 	r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: callerB})
 	r.drain()
 	if got := r.result(shared.ExecutionID); got != "none" {
-		t.Errorf("%s after its second caller was cancelled", got)
+		t.Errorf("got result %s after its second caller was cancelled", got)
 	}
 	r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: callerA})
 	r.drain()
 	if got := r.result(shared.ExecutionID); got != "cancelled" {
-		t.Errorf("%s after its caller was cancelled", got)
+		t.Errorf("got result %s after its first caller was cancelled", got)
 	}
 }
 
@@ -234,7 +234,7 @@ func TestRunMemoAndCallMemo(t *testing.T) {
 func TestMemoStaysWithinItsRunAndTarget(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	other := r.ok(submitRun(r.execution(root).Workspace, r.now)).ExecutionID
 	first := r.ok(memoizedCall("S1", root, 1, `1`))
 	if got := r.ok(memoizedCall("S1", other, 1, `1`)); got.RunID == first.RunID {
@@ -315,7 +315,7 @@ func TestArgumentsKey(t *testing.T) {
 // hits.
 func TestMemoHitCostIsConstant(t *testing.T) { // not parallel: it counts allocations
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.ok(memoizedCall("S1", root, 1, `1`))
 	var sizes []int
 	number := int64(1)
@@ -323,7 +323,7 @@ func TestMemoHitCostIsConstant(t *testing.T) { // not parallel: it counts alloca
 		return testing.AllocsPerRun(20, func() {
 			number++
 			r.ok(memoizedCall("S1", root, number, `1`))
-			sizes = append(sizes, r.entry)
+			sizes = append(sizes, r.entrySize)
 		})
 	}
 	few := cost()

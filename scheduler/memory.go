@@ -16,21 +16,21 @@ const (
 	// maxPeaks is the number of executions of a target whose peak memory is retained, and minPeaks
 	// the number needed for an estimate.
 	maxPeaks, minPeaks = 20, 2
-	// With outlierAfter or more peaks, the highest one is discarded as an outlier.
-	outlierAfter = 10
+	// With minPeaksForOutlier or more peaks, the highest one is discarded as an outlier.
+	minPeaksForOutlier = 10
 )
 
 // recordPeak records the peak memory of an execution for its target, replacing any earlier
 // measurement of that execution. Targets that never use much memory are not recorded.
 func (d *decision) recordPeak(e *state.Execution, memory int64) {
-	row := d.Served(e.Workspace, e.Module, e.Target)
+	row := d.TargetHistory(e.Workspace, e.Module, e.Target)
 	if memory == 0 || memory < state.NotableMemory && len(row.Peaks) == 0 || !d.ranCurrentCode(e) {
 		return
 	}
-	row.Learned = &state.Learned{Version: cmp.Or(e.Code, e.Files), ResetAt: resetAt(row)}
+	row.PeakSource = &state.PeakSource{Version: cmp.Or(e.Code, e.Files), ResetAt: resetAt(row)}
 	row.Peaks = slices.Clone(row.Peaks)
-	if e.Used != nil {
-		if i := slices.Index(row.Peaks, e.Used.Memory); i >= 0 {
+	if e.Usage != nil {
+		if i := slices.Index(row.Peaks, e.Usage.Memory); i >= 0 {
 			row.Peaks = slices.Delete(row.Peaks, i, i+1)
 		}
 	}
@@ -43,12 +43,12 @@ func (d *decision) recordPeak(e *state.Execution, memory int64) {
 
 // ExpectedMemory returns the number of bytes that the next execution of a target is expected to
 // use, or 0 if that is negligible.
-func ExpectedMemory(target state.Served) int64 {
+func ExpectedMemory(target state.TargetHistory) int64 {
 	if len(target.Peaks) < minPeaks {
 		return 0
 	}
 	peaks := slices.Sorted(slices.Values(target.Peaks))
-	if len(peaks) >= outlierAfter {
+	if len(peaks) >= minPeaksForOutlier {
 		peaks = peaks[:len(peaks)-1]
 	}
 	if high := peaks[len(peaks)-1]; high >= state.NotableMemory {
@@ -61,16 +61,16 @@ func ExpectedMemory(target state.Served) int64 {
 // estimate for its target. If e was OOM-killed, its usage is only a lower bound on the memory that
 // it needs.
 func (d *decision) expectedMemoryAfter(e *state.Execution) int64 {
-	target := d.Served(e.Workspace, e.Module, e.Target)
-	if e.Used != nil && e.Used.OOMKilled && e.AssignedAt >= resetAt(target) {
-		return max(inheritedEstimate(e, target), 2*e.Used.Memory)
+	target := d.TargetHistory(e.Workspace, e.Module, e.Target)
+	if e.Usage != nil && e.Usage.OOMKilled && e.AssignedAt >= resetAt(target) {
+		return max(inheritedEstimate(e, target), 2*e.Usage.Memory)
 	}
 	return inheritedEstimate(e, target)
 }
 
 // inheritedEstimate returns the estimate that e has inherited from earlier attempts, unless its
 // target has been reset since.
-func inheritedEstimate(e *state.Execution, target state.Served) int64 {
+func inheritedEstimate(e *state.Execution, target state.TargetHistory) int64 {
 	if e.CreatedAt <= resetAt(target) {
 		return 0
 	}
@@ -101,7 +101,7 @@ func (y *Why) memoryWaitReason(e *state.Execution) (reason string, matchHold fun
 	case len(largeEnough) == 1 && len(eligible) > 1:
 		reason += ", and only " + largeEnough[0].NodeName + " has that much"
 	}
-	remedy := fmt.Sprintf(". After %d seconds in the queue, it starts if that memory is really free", measuredAfter/1000)
+	remedy := fmt.Sprintf(". After %d seconds in the queue, it starts if that memory is actually free", measuredAfter/1000)
 	if estimated {
 		remedy += fmt.Sprintf(". If it needs less now, run 'coflux costs forget %s/%s'", e.Module, e.Target)
 	}
@@ -114,7 +114,7 @@ func (y *Why) memoryWaitReason(e *state.Execution) (reason string, matchHold fun
 		parts = append(parts, fmt.Sprintf("%s of the %s available to tasks on %s", state.FormatSize(held), state.FormatSize(allocatableMemory(s)), s.NodeName))
 	}
 	if omitted := len(largeEnough) - len(parts); omitted > 0 {
-		parts = append(parts, fmt.Sprintf("too much on %d more", omitted))
+		parts = append(parts, fmt.Sprintf("too much on %d more node(s)", omitted))
 	}
 	return reason + ". Other executions are expected to use " + strings.Join(parts, ", ") + sameNodeSuffix(e.Requires) + remedy, func(h *state.Hold) bool {
 		return h.Memory() > 0 && slices.ContainsFunc(largeEnough, func(s *state.Session) bool { return s.ID == h.Session })
@@ -122,17 +122,17 @@ func (y *Why) memoryWaitReason(e *state.Execution) (reason string, matchHold fun
 }
 
 func (y *Why) demand(e *state.Execution) demand {
-	return demandOf(y.view, e, y.view.Served(e.Workspace, e.Module, e.Target), y.view.Time())
+	return newDemand(y.view, e, y.view.TargetHistory(e.Workspace, e.Module, e.Target), y.view.Time())
 }
 
 // oomMessage describes how much memory an execution had when it ran out, and what the user can do.
 func oomMessage(v *state.View, e *state.Execution) string {
 	session := v.Session(e.Session)
-	total := session.Resources[state.ResourceMemory] / state.One
-	text := fmt.Sprintf("It was using %s of the %s on %s when the node ran out of memory", state.FormatSize(e.Used.Memory), state.FormatSize(total), session.NodeName)
+	total := session.Resources[state.ResourceMemory] / state.AmountUnit
+	text := fmt.Sprintf("It was using %s of the %s on %s when the node ran out of memory", state.FormatSize(e.Usage.Memory), state.FormatSize(total), session.NodeName)
 	largest, name := total+total/20, ""
 	for s := range v.SessionsByWorkspace(e.Workspace) {
-		if n := s.Resources[state.ResourceMemory] / state.One; s.State == state.SessionOpen && n > largest && s.Serves(e.Class()) && fits(s, state.ParseRequires(e.Requires)) {
+		if n := s.Resources[state.ResourceMemory] / state.AmountUnit; s.State == state.SessionOpen && n > largest && s.Serves(e.Class()) && fits(s, state.ParseRequires(e.Requires)) {
 			largest, name = n, s.NodeName
 		}
 	}

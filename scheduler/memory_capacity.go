@@ -34,7 +34,7 @@ type demandKind struct {
 	delayed  bool  // it has been queued for measuredAfter
 }
 
-func demandOf(v *state.View, e *state.Execution, target state.Served, now int64) demand {
+func newDemand(v *state.View, e *state.Execution, target state.TargetHistory, now int64) demand {
 	m := demand{e, demandKind{max(inheritedEstimate(e, target), ExpectedMemory(target)), e.Tier != state.TierRoot || e.Attempt > 1, now-waitingSince(e) >= measuredAfter}}
 	if !m.awaited && e.CacheKey != "" {
 		for range v.Linked(e.ID()) {
@@ -49,7 +49,7 @@ func demandOf(v *state.View, e *state.Execution, target state.Served, now int64)
 // given requirements, and whether that is only an estimate.
 func (m demand) bytesFor(needs state.Amounts) (bytes int64, estimated bool) {
 	if n := needs[state.ResourceMemory]; n > 0 {
-		return n / state.One, false
+		return n / state.AmountUnit, false
 	}
 	return m.expected, m.expected > 0
 }
@@ -57,7 +57,7 @@ func (m demand) bytesFor(needs state.Amounts) (bytes int64, estimated bool) {
 // allocatableMemory returns the number of bytes of a session that may be allocated if some
 // allocations are estimates. The rest is left for the system, the node and estimation errors.
 func allocatableMemory(s *state.Session) int64 {
-	return s.Resources[state.ResourceMemory] / state.One / 10 * 9
+	return s.Resources[state.ResourceMemory] / state.AmountUnit / 10 * 9
 }
 
 // capacity tracks the remaining capacity of the sessions. It is valid for a single state.
@@ -65,15 +65,15 @@ type capacity struct {
 	Allocations
 	view *state.View
 	now  int64
-	// waits caches the results of waitsForQueue, by execution.
-	waits map[string]bool
+	// waitCache caches the results of waitsForQueue, by execution.
+	waitCache map[string]bool
 	// reserved maps a session to the overdue execution for which its memory is reserved. It is nil
 	// until needed.
 	reserved map[string]*state.Execution
 }
 
 func newCapacity(v *state.View, now int64) *capacity {
-	return &capacity{Allocations: NewAllocations(v), view: v, now: now, waits: map[string]bool{}}
+	return &capacity{Allocations: NewAllocations(v), view: v, now: now, waitCache: map[string]bool{}}
 }
 
 // fits reports whether a session has enough memory for an execution in addition to its current
@@ -95,9 +95,9 @@ type memoryForecast struct {
 	// depend on the queue have finished. working is the memory of those executions, and longRunning
 	// is the part of it that long-running executions use.
 	eventual, working, longRunning int64
-	// crowded reports that a new run would also have to wait for executions that depend on the
+	// contended reports that a new run would also have to wait for executions that depend on the
 	// queue.
-	crowded bool
+	contended bool
 }
 
 // forecasts returns the forecasts of the sessions that could run an execution. A session is omitted
@@ -116,9 +116,9 @@ func (r *capacity) forecasts(m demand) (result []memoryForecast) {
 				}
 			case m.awaited:
 				forecast.eventual -= h.Memory()
-				stuck.take(h)
+				stuck.add(h)
 			default:
-				forecast.crowded = forecast.crowded || h.Memory() > allocatableMemory(s)/10
+				forecast.contended = forecast.contended || h.Memory() > allocatableMemory(s)/10
 			}
 		}
 		if _, ok := stuck.findGrant(s, needs); ok {
@@ -128,20 +128,20 @@ func (r *capacity) forecasts(m demand) (result []memoryForecast) {
 	return result
 }
 
-// lastResort returns the session on which an execution starts even though no session has room for
-// it, or nil if it must wait.
+// fallbackSession returns the session on which an execution starts even though no session has room
+// for it, or nil if it must wait.
 //
 // An execution waits as long as some session will eventually have room. If none will, it is placed
 // on a session with the most memory available to it, once the other active executions on that
 // session use less than 10% of the memory. shared reports that waiting executions hold memory on
 // that session.
-func (r *capacity) lastResort(m demand) (s *state.Session, shared bool) {
+func (r *capacity) fallbackSession(m demand) (s *state.Session, shared bool) {
 	forecasts := r.forecasts(m)
 	if slices.ContainsFunc(forecasts, func(o memoryForecast) bool { return o.required <= o.eventual }) {
 		return nil, false
 	}
 	for _, o := range withMostMemory(forecasts) {
-		if !o.crowded && o.working <= allocatableMemory(o.session)/10 {
+		if !o.contended && o.working <= allocatableMemory(o.session)/10 {
 			return o.session, o.eventual < allocatableMemory(o.session)
 		}
 	}
@@ -178,17 +178,17 @@ func (r *capacity) findOverdue() {
 	var limits *Limits
 	for c, ok := r.view.ClassFrom(""); ok; c, ok = r.view.ClassFrom(c.Next()) {
 		for c.BlockedBy != "" { // blocked by a named limit
-			if c, ok = r.view.ClassFrom(c.Past("")); !ok {
+			if c, ok = r.view.ClassFrom(c.PositionAfter("")); !ok {
 				return
 			}
 		}
 		for e := range r.view.Owners(c) {
-			target := r.view.Served(c.Workspace, c.Module, c.Target)
+			target := r.view.TargetHistory(c.Workspace, c.Module, c.Target)
 			since := waitingSince(e)
 			if e.ExpectedMemory == 0 { // otherwise the executions that were served have overtaken it
 				since = max(since, target.At)
 			}
-			if m := demandOf(r.view, e, target, r.now); m.expected > 0 && r.now-since >= overdueAfter {
+			if m := newDemand(r.view, e, target, r.now); m.expected > 0 && r.now-since >= overdueAfter {
 				if limits == nil {
 					limits = NewLimits(r.view, r.now)
 				}
@@ -214,7 +214,7 @@ func (r *capacity) reserveFor(m demand) {
 		forecasts = slices.DeleteFunc(withMostMemory(forecasts), func(o memoryForecast) bool { return o.longRunning > allocatableMemory(o.session)/10 })
 	}
 	for _, o := range forecasts {
-		if !o.crowded && o.working > o.longRunning && r.reserved[o.session.ID] == nil {
+		if !o.contended && o.working > o.longRunning && r.reserved[o.session.ID] == nil {
 			r.reserved[o.session.ID] = m.Execution
 			return
 		}
@@ -227,10 +227,10 @@ func (r *capacity) reserveFor(m demand) {
 // either.
 func (r *capacity) waitsForQueue(first *state.Execution) (waits bool) {
 	name := first.ID().String()
-	if cached, ok := r.waits[name]; ok {
+	if cached, ok := r.waitCache[name]; ok {
 		return cached
 	}
-	defer func() { r.waits[name] = waits }()
+	defer func() { r.waitCache[name] = waits }()
 	v, visited := r.view, 0
 	queue, seen := []*state.Execution{first}, map[state.ExecutionID]bool{}
 	follow := func(id state.ExecutionID) (found bool) {
@@ -262,7 +262,7 @@ func (r *capacity) waitsForQueue(first *state.Execution) (waits bool) {
 			if id, ok := state.ParseExecutionID(d.On); ok && follow(id) {
 				return true
 			}
-			if id, ok := state.ParseStreamID(d.On); ok && v.Stream(id) != nil && v.Stream(id).Ending == nil {
+			if id, ok := state.ParseStreamID(d.On); ok && v.Stream(id) != nil && v.Stream(id).End == nil {
 				return true
 			}
 			if in := VisibleInput(v, e.Workspace, d.On); in != nil && in.Response == nil {

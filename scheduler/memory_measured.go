@@ -26,16 +26,16 @@ func (b *batch) correctHolds() {
 		if h.ExpectedMemory == 0 {
 			continue
 		}
-		use, measured := b.Soft.Sessions[h.Session].Memory[h.Execution]
+		usage, measured := b.Soft.Sessions[h.Session].Memory[h.Execution]
 		id, _ := state.ParseExecutionID(h.Execution)
 		e := v.Execution(id)
 		if !measured || e == nil {
 			continue
 		}
 		corrected := *h
-		corrected.ExpectedMemory = max(use.Bytes, 1)
-		if !use.Waiting {
-			corrected.ExpectedMemory = max(h.ExpectedMemory, demandOf(v, e, v.Served(e.Workspace, e.Module, e.Target), b.Now).expected)
+		corrected.ExpectedMemory = max(usage.Bytes, 1)
+		if !usage.Waiting {
+			corrected.ExpectedMemory = max(h.ExpectedMemory, newDemand(v, e, v.TargetHistory(e.Workspace, e.Module, e.Target), b.Now).expected)
 		}
 		if max(corrected.ExpectedMemory-h.ExpectedMemory, h.ExpectedMemory-corrected.ExpectedMemory) < state.NotableMemory/4 {
 			continue
@@ -61,23 +61,23 @@ func (p *placer) fitsMeasured(c *candidate, m demand) bool {
 		p.remeasure = true
 		return false
 	}
-	free, alone := allocatableMemory(c.session), true
-	for _, use := range c.soft.Memory {
-		free -= use.Bytes
+	free, noneRunning := allocatableMemory(c.session), true
+	for _, usage := range c.soft.Memory {
+		free -= usage.Bytes
 	}
 	for _, h := range p.capacity.holds(c.session.ID) {
 		id, _ := state.ParseExecutionID(h.Execution)
 		e := p.view.Execution(id)
-		use, measured := c.soft.Memory[h.Execution]
+		usage, measured := c.soft.Memory[h.Execution]
 		starting := e == nil || !measured || p.now-e.AssignedAt < measuredAfter
 		if starting || h.ExpectedMemory == 0 { // declared memory is always reserved
-			free -= max(0, h.Memory()-use.Bytes)
+			free -= max(0, h.Memory()-usage.Bytes)
 		}
 		p.remeasure = p.remeasure || starting
-		alone = alone && (e == nil || use.Waiting || e.Module != m.Module || e.Target != m.Target)
+		noneRunning = noneRunning && (e == nil || usage.Waiting || e.Module != m.Module || e.Target != m.Target)
 	}
-	bytes, estimated := m.bytesFor(c.needsOf(m.Execution))
-	if target := p.view.Served(m.Workspace, m.Module, m.Target); estimated && alone && len(target.Peaks) > 0 {
+	bytes, estimated := m.bytesFor(c.resourcesFor(m.Execution))
+	if target := p.view.TargetHistory(m.Workspace, m.Module, m.Target); estimated && noneRunning && len(target.Peaks) > 0 {
 		bytes = max(slices.Min(target.Peaks), bytes/2, inheritedEstimate(m.Execution, target))
 	}
 	return bytes <= free && (!estimated || p.capacity.reservedForOther(c.session, m) == nil)

@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// measure replaces the memory report of S1.
-func (r *rig) measure(report map[string]MemoryUse) {
+// reportMemory replaces the memory report of S1.
+func (r *rig) reportMemory(report map[string]MemoryUsage) {
 	s := r.soft.Sessions["S1"]
 	s.Memory = report
 	r.soft.Sessions["S1"] = s
@@ -23,16 +23,16 @@ func TestWaitingExecutionHoldsItsMeasuredMemory(t *testing.T) {
 	_, next := r.withMemoryHistory(5 * gib)
 	first, second := next(), next()
 	for _, c := range []struct {
-		use      MemoryUse
+		use      MemoryUsage
 		wantHeld int64
 		started  bool
 	}{
-		{MemoryUse{Bytes: 0}, 5 * gib, false},
-		{MemoryUse{Bytes: 6 * gib, Waiting: true}, 6 * gib, false},
-		{MemoryUse{Bytes: 0, Waiting: true}, 1, true},
-		{MemoryUse{Bytes: 0}, 5 * gib, true},
+		{MemoryUsage{Bytes: 0}, 5 * gib, false},
+		{MemoryUsage{Bytes: 6 * gib, Waiting: true}, 6 * gib, false},
+		{MemoryUsage{Bytes: 0, Waiting: true}, 1, true},
+		{MemoryUsage{Bytes: 0}, 5 * gib, true},
 	} {
-		r.measure(map[string]MemoryUse{first: c.use})
+		r.reportMemory(map[string]MemoryUsage{first: c.use})
 		if held, started := r.store.View().Hold(r.execution(first)).Memory(), r.placementOf(second) == "S1"; held != c.wantHeld || started != c.started {
 			t.Errorf("after %+v: held memory = %d, placement of the next call: %s", c.use, held, r.placementOf(second))
 		}
@@ -46,29 +46,29 @@ func TestMeasuredMemoryAdmitsDelayedCalls(t *testing.T) {
 	r.openMachine("S1", 8, nil)
 	_, next := r.withMemoryHistory(5 * gib)
 	ids := []string{next(), next(), next()}
-	wantStarted := func(want int, when string) {
+	wantStarted := func(want int, stage string) {
 		t.Helper()
 		if got := r.assignedIndexes(ids); len(got) != want {
-			t.Fatalf("%s: %d have started, want %d", when, len(got), want)
+			t.Fatalf("%s: %d have started, want %d", stage, len(got), want)
 		}
 	}
-	r.measure(map[string]MemoryUse{ids[0]: {Bytes: gib}})
-	wantStarted(1, "at first")
-	if why := r.placementOf(ids[1]); r.last.RecheckAt == 0 || !strings.Contains(why, "After 30 seconds") || !strings.Contains(why, "'coflux costs forget m/task'") {
-		t.Errorf("RecheckAt = %d, wait reason: %s", r.last.RecheckAt, why)
+	r.reportMemory(map[string]MemoryUsage{ids[0]: {Bytes: gib}})
+	wantStarted(1, "initially")
+	if reason := r.placementOf(ids[1]); r.last.RecheckAt == 0 || !strings.Contains(reason, "After 30 seconds") || !strings.Contains(reason, "'coflux costs forget m/task'") {
+		t.Errorf("RecheckAt = %d, wait reason: %s", r.last.RecheckAt, reason)
 	}
 	r.now += measuredAfter
-	r.measure(nil)
+	r.reportMemory(nil)
 	wantStarted(1, "with an agent that does not measure")
-	r.measure(map[string]MemoryUse{ids[0]: {Bytes: gib}, "without an estimate": {Bytes: 2 * gib}})
+	r.reportMemory(map[string]MemoryUsage{ids[0]: {Bytes: gib}, "without an estimate": {Bytes: 2 * gib}})
 	wantStarted(1, "while the memory is in use")
-	r.measure(map[string]MemoryUse{ids[0]: {Bytes: gib}})
-	wantStarted(2, "once it is free")
-	r.measure(map[string]MemoryUse{ids[0]: {Bytes: gib}, ids[1]: {}})
+	r.reportMemory(map[string]MemoryUsage{ids[0]: {Bytes: gib}})
+	wantStarted(2, "once the memory is free")
+	r.reportMemory(map[string]MemoryUsage{ids[0]: {Bytes: gib}, ids[1]: {}})
 	wantStarted(2, "while the second is starting")
 	r.now += measuredAfter
 	r.step()
-	wantStarted(3, "when the second has stayed small")
+	wantStarted(3, "when the second call's usage has stayed low")
 }
 
 func TestOneCallMayCorrectTheEstimate(t *testing.T) {
@@ -77,23 +77,23 @@ func TestOneCallMayCorrectTheEstimate(t *testing.T) {
 		lowest, service int64
 		started         int
 	}{
-		"the task has been small":        {gib, 2 * gib, 1},
-		"the task has always been large": {7 * gib, 2 * gib, 0},
-		"less than half is free":         {gib, 5 * gib, 0},
+		"the task has used little memory before":   {gib, 2 * gib, 1},
+		"the task has always used a lot of memory": {7 * gib, 2 * gib, 0},
+		"less than half is free":                   {gib, 5 * gib, 0},
 	} {
 		r := newRig(t)
 		r.openMachine("S1", 8, nil)
 		for range 2 {
 			root, _ := r.startCaller()
-			r.finishUsing(root, 2*gib)
+			r.finishWithMemory(root, 2*gib)
 		}
 		service, _ := r.startCaller()
 		root, next := r.startCaller()
-		r.finishUsing(next(), 7*gib)
-		r.finishUsing(next(), c.lowest)
+		r.finishWithMemory(next(), 7*gib)
+		r.finishWithMemory(next(), c.lowest)
 		ids := []string{next(), next()}
 		r.now += measuredAfter
-		r.measure(map[string]MemoryUse{service: {Bytes: c.service}, root: {Waiting: true}})
+		r.reportMemory(map[string]MemoryUsage{service: {Bytes: c.service}, root: {Waiting: true}})
 		if got := r.assignedIndexes(ids); len(got) != c.started {
 			t.Errorf("%s: %d have started, want %d", name, len(got), c.started)
 		}
@@ -148,11 +148,11 @@ func TestOnlyNewCodeAffectsTheEstimate(t *testing.T) {
 	_, next := r.startCaller()
 	old := next()
 	r.declareFiles("S1", "v2")
-	r.finishUsing(old, 7*gib)
-	r.finishUsing(next(), gib)
+	r.finishWithMemory(old, 7*gib)
+	r.finishWithMemory(next(), gib)
 	r.openMachine("S2", 8, nil)
 	r.declareFiles("S2", "v2")
-	if peaks := r.store.View().Served(r.workspace(), "m", "task").Peaks; !slices.Equal(peaks, []int64{gib}) {
+	if peaks := r.store.View().TargetHistory(r.workspace(), "m", "task").Peaks; !slices.Equal(peaks, []int64{gib}) {
 		t.Errorf("peaks: %v", peaks)
 	}
 }

@@ -23,7 +23,7 @@ func (r *ForgetMemory) decide(d *decision) (Answer, error) {
 	if _, err := d.workspace(r.Workspace); err != nil {
 		return Answer{}, err
 	}
-	row := d.Served(r.Workspace, r.Module, r.Target)
+	row := d.TargetHistory(r.Workspace, r.Module, r.Target)
 	if row.At == 0 {
 		e := refuse(CodeNotFound, "%s/%s has not run in this workspace, so it has no memory estimate", r.Module, r.Target)
 		e.Hint = "'coflux costs --by task' lists the names"
@@ -34,22 +34,22 @@ func (r *ForgetMemory) decide(d *decision) (Answer, error) {
 	return Answer{WorkspaceID: r.Workspace}, nil
 }
 
-func (d *decision) resetEstimate(row state.Served, version string) {
-	row.Peaks, row.Learned = nil, &state.Learned{Version: version, ResetAt: d.now}
+func (d *decision) resetEstimate(row state.TargetHistory, version string) {
+	row.Peaks, row.PeakSource = nil, &state.PeakSource{Version: version, ResetAt: d.now}
 	d.Put(&row)
 }
 
-func resetAt(target state.Served) int64 {
-	if target.Learned == nil {
+func resetAt(target state.TargetHistory) int64 {
+	if target.PeakSource == nil {
 		return 0
 	}
-	return target.Learned.ResetAt
+	return target.PeakSource.ResetAt
 }
 
 // resetEstimatesForVersion discards the estimates of the targets in a newly deployed version.
 func (d *decision) resetEstimatesForVersion(workspace string, version state.DeployedVersion) {
-	for _, row := range slices.Collect(d.AllServed(workspace)) {
-		if len(row.Peaks) > 0 && slices.Contains(version.Modules, row.Module) && !learnedFrom(*row, version.Code) {
+	for _, row := range slices.Collect(d.TargetHistories(workspace)) {
+		if len(row.Peaks) > 0 && slices.Contains(version.Modules, row.Module) && !estimatedForVersion(*row, version.Code) {
 			d.resetEstimate(*row, version.Code)
 		}
 	}
@@ -60,8 +60,8 @@ func (d *decision) resetEstimatesForVersion(workspace string, version state.Depl
 // different files do not keep resetting each other's estimates.
 func (d *decision) resetEstimatesForFiles(workspace string, targets []state.DeclaredTarget) {
 	for _, t := range targets {
-		row := d.Served(workspace, t.Module, t.Name)
-		if len(row.Peaks) == 0 || t.Code != "" || t.Files == "" || learnedFrom(row, t.Files) || d.CodeForModule(workspace, t.Module) != "" {
+		row := d.TargetHistory(workspace, t.Module, t.Name)
+		if len(row.Peaks) == 0 || t.Code != "" || t.Files == "" || estimatedForVersion(row, t.Files) || d.CodeForModule(workspace, t.Module) != "" {
 			continue
 		}
 		known := false
@@ -74,8 +74,8 @@ func (d *decision) resetEstimatesForFiles(workspace string, targets []state.Decl
 	}
 }
 
-func learnedFrom(target state.Served, version string) bool {
-	return target.Learned != nil && target.Learned.Version == version
+func estimatedForVersion(target state.TargetHistory, version string) bool {
+	return target.PeakSource != nil && target.PeakSource.Version == version
 }
 
 // ranCurrentCode reports whether an execution's code has not been replaced since it started.

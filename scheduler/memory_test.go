@@ -14,15 +14,15 @@ func (r *rig) openMachine(session string, size int64, needs state.Amounts) {
 	r.Helper()
 	w := r.workspace()
 	r.ok(&OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 99,
-		Resources: state.Amounts{state.ResourceMemory: size * gib * state.One},
-		Targets:   []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}, {Module: "m", Name: "task", Type: state.TypeTask, Needs: needs}}})
-	r.ready(session, w)
+		Resources: state.Amounts{state.ResourceMemory: size * gib * state.AmountUnit},
+		Targets:   []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}, {Module: "m", Name: "task", Type: state.TypeTask, Resources: needs}}})
+	r.markReady(session, w)
 }
 
-// finishUsing completes an execution with a value, reporting the given memory usage in bytes.
-func (r *rig) finishUsing(id string, memory int64) {
+// finishWithMemory completes an execution with a value, reporting the given memory usage in bytes.
+func (r *rig) finishWithMemory(id string, memory int64) {
 	r.Helper()
-	result := valueOf(r.execution(id).Session, id, "1")
+	result := reportValue(r.execution(id).Session, id, "1")
 	result.Used = &state.Usage{Memory: memory}
 	r.ok(result)
 }
@@ -31,7 +31,7 @@ func (r *rig) finishUsing(id string, memory int64) {
 func (r *rig) oomKill(id string, memory int64) {
 	r.Helper()
 	r.ok(&ReportResult{Session: r.execution(id).Session, Execution: id, Used: &state.Usage{Memory: memory, OOMKilled: true},
-		Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "killed", Vanished: true}}})
+		Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "killed", Crashed: true}}})
 }
 
 // startCaller starts a run, and returns its root and a function that makes the root's next call.
@@ -67,10 +67,10 @@ func TestExpectedMemory(t *testing.T) {
 		"calls that fit start immediately": {history: repeat(2, gib), started: 5},
 		"two fit":                          {history: []int64{3 * gib, gib}, started: 2, reason: "calls of this task have needed 3 GiB of memory before. Other executions are expected to use 6 GiB of the 7.2 GiB available to tasks on S1"},
 		"a tenth stays free":               {history: repeat(2, 4*gib), started: 1},
-		"too large runs alone":             {history: repeat(2, 11*gib), started: 1, reason: "no node has that much available, so it will run alone"},
+		"an oversized call runs alone":     {history: repeat(2, 11*gib), started: 1, reason: "no node has that much available, so it will run alone"},
 		"one outlier among many":           {history: repeat(9, gib, 7*gib), started: 5},
 		"old peaks are discarded":          {history: append(repeat(5, 7*gib), repeat(19, 1<<20)...), started: 5},
-		"declared memory takes precedence": {needs: state.Amounts{state.ResourceMemory: 2 * gib * state.One}, history: repeat(2, 7*gib), started: 4, reason: "it needs memory=2G"},
+		"declared memory takes precedence": {needs: state.Amounts{state.ResourceMemory: 2 * gib * state.AmountUnit}, history: repeat(2, 7*gib), started: 4, reason: "it needs memory=2G"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -78,7 +78,7 @@ func TestExpectedMemory(t *testing.T) {
 			r.openMachine("S1", 8, c.needs)
 			_, next := r.startCaller()
 			for _, peak := range c.history {
-				r.finishUsing(next(), peak)
+				r.finishWithMemory(next(), peak)
 			}
 			ids := []string{next(), next(), next(), next(), next()}
 			if got := r.assignedIndexes(ids); len(got) != c.started {
@@ -88,7 +88,7 @@ func TestExpectedMemory(t *testing.T) {
 				t.Errorf("the last call: %s", got)
 			}
 			for _, id := range ids { // each starts once the earlier ones have finished
-				r.finishUsing(id, 0)
+				r.finishWithMemory(id, 0)
 			}
 		})
 	}
@@ -100,10 +100,10 @@ func TestSmallTasksAreNotTracked(t *testing.T) {
 	r.openMachine("S1", 8, nil)
 	_, next := r.startCaller()
 	for range 3 {
-		r.finishUsing(next(), state.NotableMemory-1)
+		r.finishWithMemory(next(), state.NotableMemory-1)
 	}
 	e := r.execution(next())
-	if v := r.store.View(); v.Hold(e) != nil || v.Served(e.Workspace, "m", "task").Peaks != nil {
+	if v := r.store.View(); v.Hold(e) != nil || v.TargetHistory(e.Workspace, "m", "task").Peaks != nil {
 		t.Error("memory was reserved or a peak was recorded")
 	}
 }
@@ -116,8 +116,8 @@ func TestCallerDoesNotBlockItsCalls(t *testing.T) {
 	r.openMachine("S1", 8, nil)
 	for range 2 {
 		root, next := r.startCaller()
-		r.finishUsing(next(), 5*gib)
-		r.finishUsing(root, 5*gib)
+		r.finishWithMemory(next(), 5*gib)
+		r.finishWithMemory(root, 5*gib)
 	}
 	root, next := r.startCaller()
 	first, second := next(), next()
@@ -125,12 +125,12 @@ func TestCallerDoesNotBlockItsCalls(t *testing.T) {
 	if got := r.assignedIndexes([]string{first, second, other}); len(got) != 1 || r.placementOf(first) != "S1" {
 		t.Fatalf("started: %v", got)
 	}
-	r.finishUsing(first, 5*gib)
-	r.finishUsing(second, 5*gib)
+	r.finishWithMemory(first, 5*gib)
+	r.finishWithMemory(second, 5*gib)
 	if got := r.placementOf(other); !strings.Contains(got, "have needed 5 GiB") {
 		t.Errorf("the next run: %s", got)
 	}
-	r.finishUsing(root, 5*gib)
+	r.finishWithMemory(root, 5*gib)
 	if got := r.placementOf(other); got != "S1" {
 		t.Errorf("the next run, after the first: %s", got)
 	}
@@ -149,20 +149,20 @@ func TestOOMIsRetriedWithMoreMemory(t *testing.T) {
 	if got := r.execution(plain).Result.Error.Message; got != want {
 		t.Errorf("without retries: %s", got)
 	}
-	onBeta := func(c *SubmitStep) { c.Requires = tagsOf("node:beta") }
-	r.finishUsing(next(onBeta), 3*gib)
+	onBeta := func(c *SubmitStep) { c.Requires = tagSet("node:beta") }
+	r.finishWithMemory(next(onBeta), 3*gib)
 	others := []string{next(onBeta), next(onBeta), next(onBeta)}
 	r.oomKill(retried, 3*gib)
-	secondAttempt := state.RunOf(retried) + ":2:2"
+	secondAttempt := state.ExtractRunID(retried) + ":2:2"
 	if got := r.placementOf(secondAttempt); !strings.Contains(got, "an earlier attempt ran out of memory, so it is expected to need 6 GiB, and only beta has that") {
 		t.Errorf("the next attempt: %s", got)
 	}
 	r.now++
 	if got := r.placementOf(next()); got != "alpha" && got != "beta" {
-		t.Errorf("a call behind it: %s", got)
+		t.Errorf("a call queued behind the retry: %s", got)
 	}
-	r.finishUsing(others[0], gib)
-	r.finishUsing(others[1], gib)
+	r.finishWithMemory(others[0], gib)
+	r.finishWithMemory(others[1], gib)
 	if got := r.placementOf(secondAttempt); got != "beta" {
 		t.Errorf("once memory is free: %s", got)
 	}
@@ -181,28 +181,28 @@ func TestUsageAfterTheResult(t *testing.T) {
 		r.ok(&EndLease{Session: "S1", Execution: id, Used: &state.Usage{CPU: 7, Memory: gib}})
 	}
 	e := r.execution(id)
-	if peaks := r.store.View().Served(e.Workspace, "m", "task").Peaks; e.Used == nil || e.Used.CPU != 7 || e.Result.Type != state.ResultCancelled || len(peaks) != 1 {
-		t.Errorf("used %+v, result %v, peaks %v", e.Used, e.Result.Type, peaks)
+	if peaks := r.store.View().TargetHistory(e.Workspace, "m", "task").Peaks; e.Usage == nil || e.Usage.CPU != 7 || e.Result.Type != state.ResultCancelled || len(peaks) != 1 {
+		t.Errorf("used %+v, result %v, peaks %v", e.Usage, e.Result.Type, peaks)
 	}
 }
 
 // withMemoryHistory records that the task uses the given number of bytes, and returns a caller.
 func (r *rig) withMemoryHistory(memory int64) (root string, next func(...func(*SubmitStep)) string) {
 	root, next = r.startCaller()
-	r.finishUsing(next(), memory)
-	r.finishUsing(next(), memory)
+	r.finishWithMemory(next(), memory)
+	r.finishWithMemory(next(), memory)
 	return root, next
 }
 
 // Tasks that have requested a result that is available or being computed will finish on their own,
 // so other tasks wait for them.
-func TestWhichTasksCountAsWaiting(t *testing.T) {
+func TestOnlyBlockedTasksCountAsWaiting(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.openMachine("S1", 8, nil)
 	_, next := r.withMemoryHistory(3 * gib)
 	done, _ := r.startCaller()
-	r.finishUsing(done, 0)
+	r.finishWithMemory(done, 0)
 	running, _ := r.startCaller()
 	ids := []string{next(), next(), next()}
 	r.ok(&AddDependency{Session: "S1", Execution: ids[0], On: []string{done}})
@@ -228,7 +228,7 @@ func TestMemoryIsReservedForOverdueCalls(t *testing.T) {
 	large = large[:len(large)-1] + "2"
 	r.now++
 	second := next()
-	r.finishUsing(first, gib)
+	r.finishWithMemory(first, gib)
 	r.now += overdueAfter
 	third := next()
 	if got := r.placementOf(third); !strings.Contains(got, "S1 is reserving its memory for "+large[:len(large)-2]) || r.last.RecheckAt == 0 {
@@ -238,9 +238,9 @@ func TestMemoryIsReservedForOverdueCalls(t *testing.T) {
 	if r.step(); r.placementOf(third) != "S1" {
 		t.Errorf("when the blocking call is long-running: %s", r.placementOf(third))
 	}
-	r.finishUsing(second, gib)
+	r.finishWithMemory(second, gib)
 	fourth := next()
-	r.finishUsing(third, gib)
+	r.finishWithMemory(third, gib)
 	if a, b := r.placementOf(large), r.placementOf(fourth); a != "S1" || b == "S1" {
 		t.Errorf("the overdue call: %s; the call after it: %s", a, b)
 	}
@@ -250,12 +250,12 @@ func TestMemoryIsReservedForOverdueCalls(t *testing.T) {
 func TestExpectedMemoryWithGPU(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	gpu := state.Amounts{state.ResourceGPU: state.One}
+	gpu := state.Amounts{state.ResourceGPU: state.AmountUnit}
 	open := func(name string, size int64) {
 		r.ok(&OpenSession{Session: name, Project: "p", Workspace: "w", Node: name, NodeName: name, Boot: "1", Slots: 9,
-			Resources: state.Amounts{state.ResourceMemory: size * gib * state.One, state.ResourceGPU: state.One},
-			Targets:   []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Needs: gpu}, {Module: "m", Name: "task", Type: state.TypeTask, Needs: gpu}}})
-		r.ready(name, r.workspace())
+			Resources: state.Amounts{state.ResourceMemory: size * gib * state.AmountUnit, state.ResourceGPU: state.AmountUnit},
+			Targets:   []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Resources: gpu}, {Module: "m", Name: "task", Type: state.TypeTask, Resources: gpu}}})
+		r.markReady(name, r.workspace())
 	}
 	r.workspace()
 	open("alpha", 64)
@@ -266,7 +266,7 @@ func TestExpectedMemoryWithGPU(t *testing.T) {
 		if got := r.placementOf(id); got != "beta" {
 			t.Fatal(got)
 		}
-		r.finishUsing(id, 8*gib-1)
+		r.finishWithMemory(id, 8*gib-1)
 	}
 }
 
@@ -284,8 +284,8 @@ func TestOvercommitWaitsForThePreviousAttempt(t *testing.T) {
 	inner(nested)
 	nested.Retries = &state.Retries{}
 	first := r.ok(nested).ExecutionID // reserves no memory, as the target has no history yet
-	r.finishUsing(next(inner), 4*gib)
-	r.finishUsing(next(inner), 4*gib)
+	r.finishWithMemory(next(inner), 4*gib)
+	r.finishWithMemory(next(inner), 4*gib)
 
 	alive := true
 	r.soft.Holds = func(_, execution string) bool { return execution != first || alive }
@@ -304,7 +304,7 @@ func TestOvercommitWaitsForThePreviousAttempt(t *testing.T) {
 
 // Callers do not pile up: an awaited call starts before the next caller, whether or not it fits in
 // memory alongside its own caller.
-func TestCallsComeBeforeMoreCallers(t *testing.T) {
+func TestAwaitedCallsStartBeforeNewCallers(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int64{2 * gib, 4 * gib} {
 		r := newRig(t)
@@ -313,8 +313,8 @@ func TestCallsComeBeforeMoreCallers(t *testing.T) {
 		r.soft.Sessions["S1"].Serves[state.Class{Workspace: r.workspace(), Module: "m", Target: "inner", Type: state.TypeTask}] = true
 		_, next := r.withMemoryHistory(5 * gib)
 		inner := func(c *SubmitStep) { c.Target = "inner" }
-		r.finishUsing(next(inner), size)
-		r.finishUsing(next(inner), size)
+		r.finishWithMemory(next(inner), size)
+		r.finishWithMemory(next(inner), size)
 		callers := []string{next(), next(), next()}
 		r.now++
 		nested := call("S1", callers[0], 1)

@@ -9,10 +9,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// options returns the options for a run of a workflow: the registered ones, overridden by those
-// that the request sets. A request sets an option with a non-zero value or by naming it in given,
-// which can also turn off a registered option.
-func (d *decision) options(workspace, module, target string, request state.Options, given []string) state.Options {
+// options returns the options for a run of a workflow: the registered options, overridden by the
+// options that the request sets. A request sets an option with a non-zero value or by naming it in
+// explicit, which can also turn off a registered option.
+func (d *decision) options(workspace, module, target string, request state.Options, explicit []string) state.Options {
 	registered := d.Workflow(workspace, module, target)
 	if registered == nil {
 		return request
@@ -20,7 +20,7 @@ func (d *decision) options(workspace, module, target string, request state.Optio
 	merged := registered.Options
 	from, to := reflect.ValueOf(request), reflect.ValueOf(&merged).Elem()
 	for i := range from.NumField() {
-		if !from.Field(i).IsZero() || slices.Contains(given, from.Type().Field(i).Name) {
+		if !from.Field(i).IsZero() || slices.Contains(explicit, from.Type().Field(i).Name) {
 			to.Field(i).Set(from.Field(i))
 		}
 	}

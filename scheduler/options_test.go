@@ -11,7 +11,7 @@ import (
 func TestCalledWorkflowUsesRegisteredOptions(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	limit := 3
 	registered := state.Options{Retries: &state.Retries{Limit: &limit}, Timeout: 7, Durable: true, Memo: true}
 	r.ok(&RegisterManifests{Workspace: r.execution(root).Workspace, Modules: []ModuleManifest{

@@ -16,7 +16,7 @@ type PackRuns struct {
 	// Before is the log time, in milliseconds, after which the runs must have had no activity.
 	Before int64
 	Runs   []PackedRun
-	// Evict is the number of oldest kept values to remove to make room.
+	// Evict is the number of oldest cached values to evict to make room.
 	Evict int
 }
 
@@ -53,11 +53,11 @@ type PackedRun struct {
 	ID string
 	// Digest is the digest of the run's rows, as returned by state.EncodeRun.
 	Digest uint64
-	// Kept holds the run's values that later calls may reuse.
+	// Kept holds the run's cached values, which later calls may reuse.
 	Kept []KeptValue
 }
 
-// KeptValue is the value of an execution with a cache key.
+// KeptValue is a cached value: the value of an execution with a cache key.
 type KeptValue struct {
 	Workspace, Key, Execution string
 	CreatedAt, CompletedAt    int64
@@ -80,15 +80,15 @@ func (r *PackRuns) decide(d *decision) (Answer, error) {
 			return Answer{}, err
 		}
 	}
-	if err := d.createDeskMails(); err != nil { // while the results are still available
+	if err := d.createDeskEmails(); err != nil { // while the results are still available
 		return Answer{}, err
 	}
-	ids := slices.Collect(pack.List())
+	ids := slices.Collect(pack.RunIDs())
 	packed := r.packable(d)
 	for _, run := range packed {
 		d.eraseRun(run.ID)
 		for i := range run.Kept {
-			d.keepValue(&run.Kept[i])
+			d.cacheValue(&run.Kept[i])
 		}
 		ids = append(ids, run.ID)
 	}
@@ -99,7 +99,7 @@ func (r *PackRuns) decide(d *decision) (Answer, error) {
 		}
 	}
 	if len(packed) > 0 {
-		pack.Runs = state.Lines(ids...)
+		pack.Runs = state.JoinIDs(ids...)
 		d.putPack(pack)
 	}
 	return Answer{}, nil
@@ -111,7 +111,7 @@ func (r *PackRuns) packable(d *decision) (out []PackedRun) {
 	batchRuns := map[string]bool{}
 	for _, run := range r.Runs {
 		row := d.Run(run.ID)
-		if row == nil || row.Workspace != r.Workspace || d.Packed(run.ID) != nil {
+		if row == nil || row.Workspace != r.Workspace || d.PackByRun(run.ID) != nil {
 			continue
 		}
 		if _, digest, err := state.EncodeRun(&d.View, run.ID); err == nil && digest == run.Digest {
@@ -135,12 +135,12 @@ func (r *PackRuns) packable(d *decision) (out []PackedRun) {
 	return out
 }
 
-// Packable reports whether a run can be removed from the tables along with the runs in together.
+// Packable reports whether a run can be removed from the tables along with the runs in batchRuns.
 // The whole run must have finished permanently by log time before, and nothing that remains in the
 // tables may share its outcome or wait for it.
-func Packable(v *state.View, run string, before int64, together map[string]bool) bool {
+func Packable(v *state.View, run string, before int64, batchRuns map[string]bool) bool {
 	for s := range v.Sweeps() {
-		if state.RunOf(s.Subject) == run {
+		if state.ExtractRunID(s.Subject) == run {
 			return false
 		}
 	}
@@ -149,7 +149,7 @@ func Packable(v *state.View, run string, before int64, together map[string]bool)
 			return false
 		}
 		for other := range v.Linked(e.ID()) {
-			if other.Run != run && !together[other.Run] {
+			if other.Run != run && !batchRuns[other.Run] {
 				return false
 			}
 		}
@@ -205,9 +205,9 @@ func (d *decision) sweepErase(s *state.Sweep, limit int) (used int, done bool) {
 	return len(rows), len(rows) < limit
 }
 
-// keepValue makes a value available under its cache key, unless the key already has a value that
+// cacheValue makes a value available under its cache key, unless the key already has a value that
 // was created and completed later. It replaces values that were created and completed earlier.
-func (d *decision) keepValue(k *KeptValue) {
+func (d *decision) cacheValue(k *KeptValue) {
 	var older []*state.CachedValue
 	for old := range d.CachedValues(k.Workspace, k.Key) {
 		switch {
@@ -223,9 +223,9 @@ func (d *decision) keepValue(k *KeptValue) {
 	d.Put(&state.CachedValue{Workspace: k.Workspace, Key: k.Key, Execution: k.Execution, CreatedAt: k.CreatedAt, CompletedAt: k.CompletedAt, Value: k.Value})
 }
 
-// findKeptValue returns the newest kept value of a packed execution that a first attempt can use,
-// or nil.
-func (d *decision) findKeptValue(e *state.Execution, key string, maxAge *int64) (newest *state.CachedValue) {
+// findCachedValue returns the newest cached value of a packed execution that a first attempt can
+// use, or nil.
+func (d *decision) findCachedValue(e *state.Execution, key string, maxAge *int64) (newest *state.CachedValue) {
 	for w := range d.Lineage(e.Workspace) {
 		for k := range d.CachedValues(w.ID, key) {
 			if maxAge != nil && (*maxAge == 0 || d.now-k.CompletedAt > *maxAge) || d.unreadable(k) {
@@ -242,14 +242,14 @@ func (d *decision) findKeptValue(e *state.Execution, key string, maxAge *int64) 
 
 var streamValuePattern = regexp.MustCompile(`"type"\s*:\s*"stream"`)
 
-// unreadable reports whether a kept value refers to a stream whose items were removed with their
+// unreadable reports whether a cached value refers to a stream whose items were removed with their
 // run.
 func (d *decision) unreadable(k *state.CachedValue) bool {
 	if !streamValuePattern.Match(k.Value.Data) {
 		return false
 	}
-	run := state.RunOf(k.Execution)
-	pack := d.Packed(run)
+	run := state.ExtractRunID(k.Execution)
+	pack := d.PackByRun(run)
 	return d.Run(run) == nil && (pack == nil || !pack.Has(run))
 }
 
@@ -269,7 +269,7 @@ func (r *ForgetRuns) decide(d *decision) (Answer, error) {
 		toRemove[run] = old.Has(run)
 	}
 	var remaining, removed []string
-	for run := range old.List() {
+	for run := range old.RunIDs() {
 		if toRemove[run] {
 			removed = append(removed, run)
 		} else {
@@ -280,7 +280,7 @@ func (r *ForgetRuns) decide(d *decision) (Answer, error) {
 		return Answer{}, nil
 	}
 	pack := *old
-	pack.Runs, pack.Removed = state.Lines(remaining...), state.Lines(append(removed, old.RemovedRuns()...)...)
+	pack.Runs, pack.Removed = state.JoinIDs(remaining...), state.JoinIDs(append(removed, old.RemovedRuns()...)...)
 	d.putPack(&pack)
 	return Answer{}, nil
 }
@@ -315,7 +315,7 @@ func (r *MergePacks) decide(d *decision) (Answer, error) {
 			copied[run] = true
 		}
 		pack.Workspace = old.Workspace
-		for run := range old.List() {
+		for run := range old.RunIDs() {
 			if !copied[run] {
 				return Answer{}, refuse(CodeBadRequest, "run %s of pack %s is missing from the new pack", run, from.Pack)
 			}
@@ -324,7 +324,7 @@ func (r *MergePacks) decide(d *decision) (Answer, error) {
 		removed = append(removed, old.RemovedRuns()...)
 		d.Delete(old)
 	}
-	pack.Runs, pack.Removed = state.Lines(runs...), state.Lines(removed...)
+	pack.Runs, pack.Removed = state.JoinIDs(runs...), state.JoinIDs(removed...)
 	d.putPack(pack)
 	return Answer{}, nil
 }

@@ -44,13 +44,13 @@ func (r *rig) finishedRun() (run string) {
 	r.Helper()
 	root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	child := r.ok(call("S1", root, 1)).ExecutionID
-	r.ok(valueOf("S1", child, "1"))
-	r.ok(valueOf("S1", root, "2"))
-	return state.RunOf(root)
+	r.ok(reportValue("S1", child, "1"))
+	r.ok(reportValue("S1", root, "2"))
+	return state.ExtractRunID(root)
 }
 
 func (r *rig) packOf(run string) string {
-	if p := r.store.View().Packed(run); p != nil {
+	if p := r.store.View().PackByRun(run); p != nil {
 		return p.ID
 	}
 	return ""
@@ -100,31 +100,31 @@ func TestNeededRunsAreNotPacked(t *testing.T) {
 	q.Type, q.Target = state.TypeWorkflow, "flow"
 	spawned := r.ok(q).ExecutionID
 	child := r.execution(spawned).Result.Link
-	r.ok(valueOf("S1", child, "1"))
-	r.ok(r.packRequest("P1", state.RunOf(root), state.RunOf(child)))
-	if r.packOf(state.RunOf(root)) != "" || r.packOf(state.RunOf(child)) != "" {
+	r.ok(reportValue("S1", child, "1"))
+	r.ok(r.packRequest("P1", state.ExtractRunID(root), state.ExtractRunID(child)))
+	if r.packOf(state.ExtractRunID(root)) != "" || r.packOf(state.ExtractRunID(child)) != "" {
 		t.Error("an unfinished run, or the run that holds its outcome, was packed")
 	}
-	r.ok(valueOf("S1", root, "2"))
-	early := r.packRequest("P1", state.RunOf(root), state.RunOf(child))
+	r.ok(reportValue("S1", root, "2"))
+	early := r.packRequest("P1", state.ExtractRunID(root), state.ExtractRunID(child))
 	early.Before = r.now - 1
 	r.ok(early)
-	changed := r.packRequest("P1", state.RunOf(root))
+	changed := r.packRequest("P1", state.ExtractRunID(root))
 	changed.Runs[0].Digest++
 	r.ok(changed)
-	if r.packOf(state.RunOf(root)) != "" {
+	if r.packOf(state.ExtractRunID(root)) != "" {
 		t.Error("a run was packed too early, or in an outdated state")
 	}
-	rows := r.rowsToPack(state.RunOf(root), state.RunOf(child))
-	r.ok(r.packRequest("P1", state.RunOf(child), state.RunOf(root)))
-	if r.packOf(state.RunOf(root)) != "P1" || r.packOf(state.RunOf(child)) != "P1" {
+	rows := r.rowsToPack(state.ExtractRunID(root), state.ExtractRunID(child))
+	r.ok(r.packRequest("P1", state.ExtractRunID(child), state.ExtractRunID(root)))
+	if r.packOf(state.ExtractRunID(root)) != "P1" || r.packOf(state.ExtractRunID(child)) != "P1" {
 		t.Error("two runs that only need each other were not packed")
 	}
 	unpacked := func(run string) UnpackedRun {
 		return UnpackedRun{Run: run, Pack: "P1", Rows: rows[run], Digest: state.RowsDigest(rows[run])}
 	}
-	r.refused(CodePacked, &UnpackRuns{Runs: []UnpackedRun{unpacked(state.RunOf(root))}}) // its link would dangle
-	r.ok(&UnpackRuns{Runs: []UnpackedRun{unpacked(state.RunOf(root)), unpacked(state.RunOf(child))}})
+	r.refused(CodePacked, &UnpackRuns{Runs: []UnpackedRun{unpacked(state.ExtractRunID(root))}}) // its link would dangle
+	r.ok(&UnpackRuns{Runs: []UnpackedRun{unpacked(state.ExtractRunID(root)), unpacked(state.ExtractRunID(child))}})
 	if r.store.View().Pack("P1") != nil {
 		t.Error("an empty pack remains")
 	}
@@ -137,10 +137,10 @@ func TestLargeRunIsErasedIncrementally(t *testing.T) {
 	r.session("S1", 1000)
 	root := r.ok(submitRun(w, r.now)).ExecutionID
 	for i := range int64(300) {
-		r.ok(valueOf("S1", r.ok(call("S1", root, i+1)).ExecutionID, "1"))
+		r.ok(reportValue("S1", r.ok(call("S1", root, i+1)).ExecutionID, "1"))
 	}
-	r.ok(valueOf("S1", root, "2"))
-	run := state.RunOf(root)
+	r.ok(reportValue("S1", root, "2"))
+	run := state.ExtractRunID(root)
 	rows := r.rowsToPack(run)[run]
 	r.ok(r.packRequest("P1", run))
 	if remaining := countRows(r.store.View(), run); remaining == 0 || r.store.View().Run(run) != nil || !r.last.More {
@@ -174,20 +174,20 @@ func TestLargeRunIsErasedIncrementally(t *testing.T) {
 func TestPackedValuesServeCacheHits(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	cached := state.Cache{All: true, MaxAge: age(1000)}
 	source := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	q := call("S1", source, 1)
 	q.Cache, q.Arguments = &cached, []state.Value{{Data: []byte("1")}}
 	first := r.ok(q).ExecutionID
-	r.ok(valueOf("S1", first, "7"))
-	r.ok(valueOf("S1", source, "8"))
-	pack, e := r.packRequest("P1", state.RunOf(source)), r.execution(first)
-	kept := KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: first, CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: *e.Result.Value}
-	pack.Runs[0].Kept = []KeptValue{kept}
+	r.ok(reportValue("S1", first, "7"))
+	r.ok(reportValue("S1", source, "8"))
+	pack, e := r.packRequest("P1", state.ExtractRunID(source)), r.execution(first)
+	cachedValue := KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: first, CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: *e.Result.Value}
+	pack.Runs[0].Kept = []KeptValue{cachedValue}
 	r.ok(pack)
 	r.now += 1000
-	hit := r.cached(root, 1, cached, "1")
+	hit := r.cachedCall(root, 1, cached, "1")
 	if diff := cmp.Diff([]string{"cached " + first}, r.links(hit)); diff != "" {
 		t.Fatal(diff)
 	}
@@ -196,7 +196,7 @@ func TestPackedValuesServeCacheHits(t *testing.T) {
 		t.Errorf("outcome of the cache hit = %+v", out)
 	}
 	r.now++
-	if miss := r.cached(root, 2, cached, "1"); r.result(miss) != "none" {
+	if miss := r.cachedCall(root, 2, cached, "1"); r.result(miss) != "none" {
 		t.Error("a value that is too old was used")
 	}
 	evict := &PackRuns{File: PackFile{ID: "P1", BlobKey: "key of P1"}, Workspace: r.workspace(), Evict: 3}
@@ -206,37 +206,37 @@ func TestPackedValuesServeCacheHits(t *testing.T) {
 	}
 }
 
-// A kept value that contains a stream is reused only while the stream's items exist.
-func TestKeptStreamsNeedTheirRun(t *testing.T) {
+// A cached value that contains a stream is reused only while the stream's items exist.
+func TestCachedStreamsRequireTheirRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root, cached := r.running(), state.Cache{All: true}
+	root, cached := r.startRoot(), state.Cache{All: true}
 	source := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	q := call("S1", source, 1)
 	q.Cache, q.Arguments = &cached, []state.Value{{Data: []byte("1")}}
 	first := r.ok(q).ExecutionID
-	r.ok(valueOf("S1", first, `{"type": "stream", "id": "R:2_0"}`))
-	r.ok(valueOf("S1", source, "8"))
-	pack, e := r.packRequest("P1", state.RunOf(source)), r.execution(first)
+	r.ok(reportValue("S1", first, `{"type": "stream", "id": "R:2_0"}`))
+	r.ok(reportValue("S1", source, "8"))
+	pack, e := r.packRequest("P1", state.ExtractRunID(source)), r.execution(first)
 	pack.Runs[0].Kept = []KeptValue{{Workspace: e.Workspace, Key: e.CacheKey, Execution: first, CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: *e.Result.Value}}
 	r.ok(pack)
-	if hit := r.cached(root, 1, cached, "1"); r.result(hit) != "cached" {
+	if hit := r.cachedCall(root, 1, cached, "1"); r.result(hit) != "cached" {
 		t.Errorf("an archived stream was not reused: %s", r.result(hit))
 	}
-	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{state.RunOf(source)}})
-	if miss := r.cached(root, 2, cached, "1"); r.result(miss) != "none" {
+	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{state.ExtractRunID(source)}})
+	if miss := r.cachedCall(root, 2, cached, "1"); r.result(miss) != "none" {
 		t.Errorf("a stream whose items were removed was reused: %s", r.links(miss)[0])
 	}
 }
 
-func TestOnlyUsableValuesAreKept(t *testing.T) {
+func TestOnlyUsableCachedValuesAreRetained(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
 	keep := func(name string, created, completed int64) {
 		scratch := r.store.Scratch()
 		if err := (&batch{scratch: scratch, Input: Input{Now: r.now}}).try(func(d *decision) error {
-			d.keepValue(&KeptValue{Workspace: w, Key: "k", Execution: name, CreatedAt: created, CompletedAt: completed})
+			d.cacheValue(&KeptValue{Workspace: w, Key: "k", Execution: name, CreatedAt: created, CompletedAt: completed})
 			return nil
 		}); err != nil {
 			t.Fatal(err)
@@ -296,7 +296,7 @@ func TestRemovedRunsAndMergedPacks(t *testing.T) {
 	merge.From[1].Runs = append(merge.From[1].Runs, runs[3])
 	r.ok(merge)
 	r.ok(merge)
-	got := slices.Sorted(r.store.View().Pack("P3").List())
+	got := slices.Sorted(r.store.View().Pack("P3").RunIDs())
 	want := slices.Sorted(slices.Values(runs[1:]))
 	if diff := cmp.Diff(want, got); diff != "" || r.packOf(runs[0]) != "P3" || r.packOf(runs[3]) != "P3" {
 		t.Errorf("%s; %s", diff, r.packOf(runs[0]))
@@ -314,11 +314,11 @@ func TestDuplicateSubmissionFindsPackedRun(t *testing.T) {
 	r.session("S1", 8)
 	q := submitRun(w, r.now)
 	root := r.ok(q).ExecutionID
-	r.ok(valueOf("S1", root, "1"))
-	r.ok(r.packRequest("P1", state.RunOf(root)))
+	r.ok(reportValue("S1", root, "1"))
+	r.ok(r.packRequest("P1", state.ExtractRunID(root)))
 	r.refused(CodePacked, q)
-	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{state.RunOf(root)}})
-	if resp := r.ok(q); resp.RunID != state.RunOf(root) {
+	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{state.ExtractRunID(root)}})
+	if resp := r.ok(q); resp.RunID != state.ExtractRunID(root) {
 		t.Errorf("a removed run was resubmitted as %s", resp.RunID)
 	}
 }

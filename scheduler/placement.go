@@ -18,7 +18,7 @@ func (b *batch) place() {
 		if p.limits == nil {
 			return
 		}
-		b.out.RecheckAt = p.limits.reopens
+		b.out.RecheckAt = p.limits.reopensAt
 		if p.capacity != nil && len(p.capacity.reserved)+len(p.limits.reserved.targets) > 0 && (b.out.RecheckAt == 0 || b.out.RecheckAt > b.Now+reservationRecheckInterval) {
 			b.out.RecheckAt = b.Now + reservationRecheckInterval
 		}
@@ -78,7 +78,7 @@ func (d *decision) assign(m move) error {
 		tally.Executions += prev.Executions
 	}
 	d.Put(tally) // written once for all of the batch's assignments to the session
-	served := d.Served(e.Workspace, e.Module, e.Target)
+	served := d.TargetHistory(e.Workspace, e.Module, e.Target)
 	served.RecordTurn(e, m.backlog, d.now)
 	d.Put(&served)
 	if m.hold != nil {
@@ -113,8 +113,8 @@ func (c *candidate) atRootLimit(e *state.Execution) bool {
 	return e.Tier == state.TierRoot && c.soft.Roots >= RootsPerSlot*c.session.Slots
 }
 
-// needsOf returns the resources that e needs on this agent.
-func (c *candidate) needsOf(e *state.Execution) state.Amounts {
+// resourcesFor returns the resources that e needs on this agent.
+func (c *candidate) resourcesFor(e *state.Execution) state.Amounts {
 	if c.needs == nil {
 		return nil
 	}
@@ -138,7 +138,7 @@ type placer struct {
 	gates []func(*decision) error
 	gated bool
 	now   int64
-	// remeasure reports that an execution may fit the measured memory once time has passed.
+	// remeasure reports that an execution may fit in the measured free memory later.
 	remeasure bool
 }
 
@@ -147,9 +147,9 @@ type placer struct {
 type move struct {
 	execution  *state.Execution
 	to         *candidate
-	names      []string        // limits that apply to it
-	hold       *state.Hold     // nil if it needs nothing
-	starts     []*state.Starts // updated rows of its rate limits
+	names      []string              // limits that apply to it
+	hold       *state.Hold           // nil if it needs nothing
+	starts     []*state.RecentStarts // updated rows of its rate limits
 	gate       *state.Gate
 	passedGate *state.Gate // the gate it waited behind
 	backlog    bool        // its lane has more executions
@@ -212,7 +212,7 @@ func (p *placer) classFrom(from string) (state.Class, bool) {
 		switch {
 		case open && c.BlockedBy != "": // handled by openGates
 			p.createMissingGates(c)
-			c, ok = p.view.ClassFrom(c.Past(""))
+			c, ok = p.view.ClassFrom(c.PositionAfter(""))
 			continue
 		case open:
 			return c, true
@@ -238,7 +238,7 @@ func (p *placer) eligibleAgents(c state.Class) (eligible []*candidate, after str
 		}
 	}
 	if len(serving) == 0 {
-		return nil, c.Past("")
+		return nil, c.PositionAfter("")
 	}
 	required, prefix := state.ParseRequires(c.Requires), ""
 	for _, r := range required {
@@ -247,11 +247,11 @@ func (p *placer) eligibleAgents(c state.Class) (eligible []*candidate, after str
 			return nil, c.Next()
 		}
 		if !slices.ContainsFunc(serving, func(a *candidate) bool { return hasTag(a.session, r.Name) }) {
-			return nil, c.Past(prefix + r.Name + ":")
+			return nil, c.PositionAfter(prefix + r.Name + ":")
 		}
-		prefix += state.Tags{r.Name: r.Values}.Text()
+		prefix += state.Tags{r.Name: r.Values}.Canonical()
 		if !slices.ContainsFunc(serving, func(a *candidate) bool { return provides(a.session, r) }) {
-			return nil, c.Past(prefix)
+			return nil, c.PositionAfter(prefix)
 		}
 	}
 	for _, a := range serving {
@@ -286,7 +286,7 @@ func (p *placer) next() (m move, ok bool) {
 			break
 		}
 		e, class := l.head, l.class
-		memDemand := demandOf(p.view, e, p.queue.target(e).Served, p.now)
+		memDemand := newDemand(p.view, e, p.queue.target(e).TargetHistory, p.now)
 		var a *candidate
 		closed := p.limits.closed(e.Class())
 		noMemory := !closed && slices.Contains(class.lacksMemory, memDemand.demandKind)
@@ -308,7 +308,7 @@ func (p *placer) next() (m move, ok bool) {
 			p.reserve(l)
 			class.done = closed || e.Tier != state.TierRoot
 			p.queue.drop(l)
-		case !p.earlierAttemptsGone(e):
+		case !p.earlierAttemptsExited(e):
 			p.queue.advance(l)
 		default:
 			m = p.newMove(memDemand, a)
@@ -334,7 +334,7 @@ func (p *placer) nextOvercommitted() (m move, ok bool) {
 		return cmp.Or(cmp.Compare(waitingSince(b.Execution), waitingSince(a.Execution)), cmp.Compare(b.Step, a.Step))
 	})
 	for _, u := range p.unplaced {
-		if a, _ := p.choose(u.eligible, u.demand, true); a != nil && !p.limits.closed(u.Class()) && p.earlierAttemptsGone(u.Execution) {
+		if a, _ := p.choose(u.eligible, u.demand, true); a != nil && !p.limits.closed(u.Class()) && p.earlierAttemptsExited(u.Execution) {
 			p.unplaced, p.more = nil, true // others may be next, on other nodes
 			p.queue.takeTurn(u.Execution)
 			return p.newMove(u.demand, a), true
@@ -356,9 +356,9 @@ func (p *placer) newMove(memDemand demand, a *candidate) move {
 	m := move{execution: e, to: a, names: p.limits.NamesFor(e)}
 	var granted grant
 	if p.capacity != nil {
-		granted, _ = p.capacity.findGrant(a.session, a.needsOf(e))
+		granted, _ = p.capacity.findGrant(a.session, a.resourcesFor(e))
 	}
-	if bytes, estimated := memDemand.bytesFor(a.needsOf(e)); estimated {
+	if bytes, estimated := memDemand.bytesFor(a.resourcesFor(e)); estimated {
 		granted.expectedMemory = bytes
 	}
 	m.hold = granted.hold(e, a.session.ID, m.names)
@@ -373,10 +373,10 @@ func (p *placer) newMove(memDemand demand, a *candidate) move {
 	return m
 }
 
-// earlierAttemptsGone reports whether no earlier attempt of the step in its workspace can still be
-// alive: its agent has reported its end, its lease has expired, or its session no longer exists
+// earlierAttemptsExited reports whether no earlier attempt of the step in its workspace can still
+// be alive: its agent has reported its end, its lease has expired, or its session no longer exists
 // (RULES.md 1).
-func (p *placer) earlierAttemptsGone(e *state.Execution) bool {
+func (p *placer) earlierAttemptsExited(e *state.Execution) bool {
 	if e.Attempt == 1 {
 		return true
 	}
@@ -386,13 +386,13 @@ func (p *placer) earlierAttemptsGone(e *state.Execution) bool {
 		}
 		// Checking the latest attempt that ran suffices: it was placed only after the earlier
 		// attempts had exited.
-		return processesGone(p.view, p.soft, earlier)
+		return processesExited(p.view, p.soft, earlier)
 	}
 	return true
 }
 
-// processesGone reports whether no process of an assigned execution can still be alive.
-func processesGone(v *state.View, soft Soft, e *state.Execution) bool {
+// processesExited reports whether no process of an assigned execution can still be alive.
+func processesExited(v *state.View, soft Soft, e *state.Execution) bool {
 	session := v.Session(e.Session)
 	if session == nil || e.Lease == state.LeaseEnded {
 		return true
@@ -433,9 +433,9 @@ func (p *placer) choose(candidates []*candidate, memDemand demand, overcommit bo
 			best = c
 			continue
 		}
-		switch _, ok := p.capacity.findGrant(c.session, c.needsOf(e)); {
-		case p.limits.reserved.blocks(p.capacity.Allocations, c.session, c.needsOf(e)):
-		case ok && (p.capacity.fits(c.session, c.needsOf(e), memDemand) || p.fitsMeasured(c, memDemand)):
+		switch _, ok := p.capacity.findGrant(c.session, c.resourcesFor(e)); {
+		case p.limits.reserved.blocks(p.capacity.Allocations, c.session, c.resourcesFor(e)):
+		case ok && (p.capacity.fits(c.session, c.resourcesFor(e), memDemand) || p.fitsMeasured(c, memDemand)):
 			best = c
 		case ok:
 			withoutMemory = append(withoutMemory, c)
@@ -444,7 +444,7 @@ func (p *placer) choose(candidates []*candidate, memDemand demand, overcommit bo
 	if best != nil || len(withoutMemory) == 0 {
 		return best, false
 	}
-	fallback, shared := p.capacity.lastResort(memDemand)
+	fallback, shared := p.capacity.fallbackSession(memDemand)
 	if shared && !overcommit {
 		return nil, true
 	}
@@ -476,11 +476,11 @@ func (p *placer) recordMove(m move) {
 	if m.execution.Tier == state.TierRoot {
 		m.to.soft.Roots++
 	}
-	p.limits.take(m.execution.Workspace, m.names)
+	p.limits.acquire(m.execution.Workspace, m.names)
 	if p.capacity != nil {
-		p.capacity.take(m.hold)
+		p.capacity.add(m.hold)
 		p.capacity.reserved = nil // the overdue execution may have started
-		clear(p.capacity.waits)
+		clear(p.capacity.waitCache)
 	}
 	for _, s := range m.starts {
 		p.limits.starts[limitKey{s.Workspace, s.Name}] = s

@@ -26,7 +26,7 @@ func (r *rig) occupy(session string, running, roots int) {
 }
 
 // A waiting caller releases its slot, so a single slot can run a recursion of any depth.
-func TestOneSlotRunsARecursion50Deep(t *testing.T) {
+func TestOneSlotRunsDeepRecursion(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -48,16 +48,16 @@ func TestOneSlotRunsARecursion50Deep(t *testing.T) {
 		running = child
 	}
 	for i := len(waiting) - 1; i >= 0; i-- {
-		r.ok(valueOf("S1", running, "1"))
+		r.ok(reportValue("S1", running, "1"))
 		running = waiting[i]
 	}
-	r.ok(valueOf("S1", running, "1"))
+	r.ok(reportValue("S1", running, "1"))
 }
 
-func TestChildrenComeBeforeRootsThenTheOldest(t *testing.T) {
+func TestChildrenStartBeforeRootsOldestFirst(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.occupy("S1", 8, 1)
 	w := r.execution(root).Workspace
 	var want []string
@@ -86,7 +86,7 @@ func TestChildrenComeBeforeRootsThenTheOldest(t *testing.T) {
 func TestDelayedExecutionIsQueuedByDueTime(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.occupy("S1", 8, 1)
 	delayed := call("S1", root, 1)
 	delayed.Delay = 10
@@ -104,7 +104,7 @@ func TestDelayedExecutionIsQueuedByDueTime(t *testing.T) {
 func TestRootCapDoesNotApplyToDescendants(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	w := r.execution(root).Workspace
 	r.occupy("S1", 0, RootsPerSlot*8)
 	held := r.ok(submitRun(w, r.now)).ExecutionID
@@ -152,11 +152,11 @@ func TestLeastLoadedFirst(t *testing.T) {
 		t.Error(diff)
 	}
 	if first := r.last.Events[0].Session; first != "S2" {
-		t.Errorf("the first went to %s", first)
+		t.Errorf("the first execution was assigned to %s", first)
 	}
 }
 
-func TestTiesSpread(t *testing.T) {
+func TestTiesAreSpreadAcrossSessions(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
@@ -175,7 +175,7 @@ func TestTiesSpread(t *testing.T) {
 	}
 }
 
-func TestOnlyReadySessionsThatServeTheTarget(t *testing.T) {
+func TestOnlyReadySessionsServingTargetAreEligible(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		change func(r *rig)
@@ -190,7 +190,7 @@ func TestOnlyReadySessionsThatServeTheTarget(t *testing.T) {
 		"oversubscribed":                         {func(r *rig) { r.occupy("S1", 3, 0) }, false},
 		"one free slot":                          {func(r *rig) { r.occupy("S1", 1, 0) }, true},
 		"serves nothing":                         {func(r *rig) { r.soft.Sessions["S1"] = SoftSession{} }, false},
-		"serves the target in another workspace": {func(r *rig) { r.ready("S1", "Wother") }, false},
+		"serves the target in another workspace": {func(r *rig) { r.markReady("S1", "Wother") }, false},
 		"serves the target as another type":      {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "flow", Type: state.TypeTask}) }, false},
 		"serves another target":                  {func(r *rig) { r.serveOnly(state.Class{Module: "m", Target: "x", Type: state.TypeWorkflow}) }, false},
 		"serves the target in another module":    {func(r *rig) { r.serveOnly(state.Class{Module: "x", Target: "flow", Type: state.TypeWorkflow}) }, false},
@@ -224,7 +224,7 @@ func (r *rig) serveOnly(c state.Class) {
 func TestPlacementDoesNotReadTheBacklog(t *testing.T) { // not parallel: it counts allocations
 	allocsPerStep := func(backlog int) float64 {
 		r := newRig(t)
-		root := r.running()
+		root := r.startRoot()
 		ready := r.soft
 		r.soft = Soft{}
 		for n := 0; n < backlog; n += 100 {
@@ -255,10 +255,10 @@ func TestPlacementDoesNotReadTheBacklog(t *testing.T) { // not parallel: it coun
 func TestLargePlacementIsSpreadOverBatches(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	ready := r.soft
 	r.soft = Soft{}
-	r.tree(root, 1_200, false)
+	r.createDescendants(root, 1_200, false)
 	r.soft = ready
 	r.occupy("S1", -100_000, 1)
 	placed := 0
@@ -336,7 +336,7 @@ func TestManyCallsDoNotStarveNewRun(t *testing.T) {
 	t.Parallel()
 	for priority, want := range map[int]int{state.NormalPriority: state.NewRunDelay / 10_000, state.NormalPriority + 1: 0} {
 		r := newRig(t)
-		root := r.running()
+		root := r.startRoot()
 		r.soft.Working = func() []state.ExecutionID { return nil }
 		soft := r.soft.Sessions["S1"]
 		soft.Running = 8
@@ -375,7 +375,7 @@ func TestPriorityInheritance(t *testing.T) {
 			t.Errorf("%s has priority %d, want %d", desc, got, priority)
 		}
 	}
-	wantPriority("the workflow's own run", r.ok(submitRun(w, r.now)).ExecutionID, 8)
+	wantPriority("a run without an explicit priority", r.ok(submitRun(w, r.now)).ExecutionID, 8)
 	q := submitRun(w, r.now)
 	q.Priority = &lowPriority
 	low := r.ok(q).ExecutionID

@@ -83,7 +83,7 @@ func slower(a, b *state.Rate) bool {
 
 // nextAllowedStart returns the log time from which another execution may start, or 0 if one may
 // start now.
-func nextAllowedStart(s *state.Starts, r *state.Rate, now int64) int64 {
+func nextAllowedStart(s *state.RecentStarts, r *state.Rate, now int64) int64 {
 	if s == nil || r == nil {
 		return 0
 	}
@@ -106,7 +106,7 @@ const bucketsPerPeriod = 100
 
 // withStart returns a copy of s with one more start, and without the starts older than the rate's
 // period.
-func withStart(s *state.Starts, r *state.Rate, now int64) *state.Starts {
+func withStart(s *state.RecentStarts, r *state.Rate, now int64) *state.RecentStarts {
 	next := *s
 	next.Counts = slices.DeleteFunc(slices.Clone(s.Counts), func(c state.StartCount) bool { return c.At <= now-r.Period })
 	next.Until = now + r.Period
@@ -119,17 +119,17 @@ func withStart(s *state.Starts, r *state.Rate, now int64) *state.Starts {
 	return &next
 }
 
-// start returns the rows that record another start for those names that have a rate limit.
-func (l *Limits) start(workspace string, names []string) (rows []*state.Starts) {
+// start returns the rows that record another start for each name that has a rate limit.
+func (l *Limits) start(workspace string, names []string) (rows []*state.RecentStarts) {
 	for _, name := range names {
 		if rate := l.Bound(workspace, name).Rate; rate != nil {
-			rows = append(rows, withStart(cmp.Or(l.startsOf(workspace, name), &state.Starts{Workspace: workspace, Name: name}), rate, l.now))
+			rows = append(rows, withStart(cmp.Or(l.recentStarts(workspace, name), &state.RecentStarts{Workspace: workspace, Name: name}), rate, l.now))
 		}
 	}
 	return rows
 }
 
-func (l *Limits) startsOf(workspace, name string) *state.Starts {
+func (l *Limits) recentStarts(workspace, name string) *state.RecentStarts {
 	key := limitKey{workspace, name}
 	if _, cached := l.starts[key]; !cached {
 		l.starts[key] = l.view.Starts(workspace, name)
@@ -140,7 +140,7 @@ func (l *Limits) startsOf(workspace, name string) *state.Starts {
 // NextStart returns the log time from which the named rate limit allows another start, or 0 if it
 // allows one now.
 func (l *Limits) NextStart(workspace, name string) int64 {
-	return nextAllowedStart(l.startsOf(workspace, name), l.Bound(workspace, name).Rate, l.now)
+	return nextAllowedStart(l.recentStarts(workspace, name), l.Bound(workspace, name).Rate, l.now)
 }
 
 // expireStarts deletes the start records that have left the window of their rate limit.
@@ -187,20 +187,20 @@ func (l *Limits) countWaiting(workspace, name string) (n int) {
 // the last one will if nothing else delays them.
 func (y *Why) describeStarts(workspace, name string) string {
 	key := limitKey{workspace, name}
-	if text, cached := y.started[key]; cached {
+	if text, cached := y.startEstimates[key]; cached {
 		return text
 	}
 	l := y.limits
-	rate, s, at := l.Bound(workspace, name).Rate, l.startsOf(workspace, name), l.now
+	rate, s, at := l.Bound(workspace, name).Rate, l.recentStarts(workspace, name), l.now
 	text := formatUTCTime(nextAllowedStart(s, rate, at))
 	if n := l.countWaiting(workspace, name); n > 1 && n < maxCounted {
 		for range n {
 			at = max(at, nextAllowedStart(s, rate, at))
 			s = withStart(s, rate, at)
 		}
-		text += fmt.Sprintf(", and the last of the %d waiting at about %s", n, formatUTCTime(at))
+		text += fmt.Sprintf(", and the last of the %d waiting executions at about %s", n, formatUTCTime(at))
 	}
-	y.started[key] = text
+	y.startEstimates[key] = text
 	return text
 }
 

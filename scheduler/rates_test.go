@@ -36,7 +36,7 @@ func TestParseRate(t *testing.T) {
 func TestRateLimitSlidingWindow(t *testing.T) {
 	t.Parallel()
 	r := &state.Rate{Count: 3, Period: 1000}
-	s, now, times := &state.Starts{}, int64(100_000), []int64{}
+	s, now, times := &state.RecentStarts{}, int64(100_000), []int64{}
 	for n := range 300 {
 		now += int64(n * 7919 % 600)
 		at := nextAllowedStart(s, r, now)
@@ -80,9 +80,9 @@ func TestRates(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.limited(9, c.limits...)
+			root := r.startWithLimits(9, c.limits...)
 			startedAt := r.now
-			ids := r.calls(root, 1, c.arguments...)
+			ids := r.callWithInts(root, 1, c.arguments...)
 			if diff := cmp.Diff(c.want, r.assignedIndexes(ids)); diff != "" {
 				t.Error("immediately:", diff)
 			}
@@ -112,9 +112,9 @@ func TestRates(t *testing.T) {
 func TestSetRate(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(99, rateLimit("api", 1, 3_600_000), state.DeclaredLimit{Name: "api", Max: 4})
+	root := r.startWithLimits(99, rateLimit("api", 1, 3_600_000), state.DeclaredLimit{Name: "api", Max: 4})
 	w := r.execution(root).Workspace
-	ids := r.calls(root, 1, 1, 2, 3, 4, 5, 6, 7, 8, 9)
+	ids := r.callWithInts(root, 1, 1, 2, 3, 4, 5, 6, 7, 8, 9)
 	for _, c := range []struct {
 		change SetLimit
 		want   int
@@ -140,7 +140,7 @@ func TestSetRate(t *testing.T) {
 func TestOldStartsAreDeleted(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.calls(r.limited(9, rateLimit("api", 5, 1000)), 1, 1, 2)
+	r.callWithInts(r.startWithLimits(9, rateLimit("api", 5, 1000)), 1, 1, 2)
 	countRows := func() (n int) {
 		for range r.store.View().StartsByExpiry() {
 			n++

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Readers classifies who may still start reading a stream.
+// Readers classifies the potential readers of a stream.
 type Readers int
 
 const (
@@ -20,10 +20,10 @@ const (
 	ReadersTasks
 )
 
-// ReadersOf traces the streams that an execution writes: from the results that refer to them, to
-// the callers that receive those results, and on to the arguments of further calls. A value that
-// cannot be inspected, such as one in a blob, is assumed to refer to the streams.
-func ReadersOf(v *state.View, writer *state.Execution) Readers {
+// PotentialReaders traces the streams that an execution writes: from the results that refer to
+// them, to the callers that receive those results, and on to the arguments of further calls. A
+// value that cannot be inspected, such as one in a blob, is assumed to refer to the streams.
+func PotentialReaders(v *state.View, writer *state.Execution) Readers {
 	h := streamTracer{view: v, writer: writer, results: map[string]bool{}, seen: map[state.ExecutionID]bool{}}
 	for s := range v.StreamsByStep(writer.ID().StepID()) {
 		if s.Attempt == writer.Attempt {
@@ -111,7 +111,7 @@ func (h *streamTracer) mayRefer(v *state.Value) bool {
 	if v == nil {
 		return false
 	}
-	exact, err := base64.StdEncoding.DecodeString(v.Exact)
+	exact, err := base64.StdEncoding.DecodeString(v.Pickle)
 	return err != nil || v.BlobKey != "" || v.Sealed != nil ||
 		slices.ContainsFunc(v.References, func(r state.Reference) bool { return r.Format == state.FormatExact || h.results[r.ID] }) ||
 		slices.ContainsFunc(h.names, func(name []byte) bool { return bytes.Contains(v.Data, name) || bytes.Contains(exact, name) })
@@ -120,7 +120,7 @@ func (h *streamTracer) mayRefer(v *state.Value) bool {
 // writesStreams reports whether an execution has streams that have not ended.
 func writesStreams(v *state.View, e *state.Execution) bool {
 	for s := range v.StreamsByStep(e.ID().StepID()) {
-		if s.Ending == nil && s.Attempt == e.Attempt {
+		if s.End == nil && s.Attempt == e.Attempt {
 			return true
 		}
 	}

@@ -38,7 +38,7 @@ func TestPutSetting(t *testing.T) {
 		t.Errorf("voters %d, want 9", v)
 	}
 	r.refused(CodeBadRequest, &PutSetting{Name: "nonsense", Value: 1})
-	for name, limit := range bounds {
+	for name, limit := range settingRanges {
 		r.refused(CodeBadRequest, &PutSetting{Name: name, Value: limit[0] - 1})
 		r.refused(CodeBadRequest, &PutSetting{Name: name, Value: limit[1] + 1})
 		r.ok(&PutSetting{Name: name, Value: limit[0]})

@@ -14,10 +14,10 @@ func (r *rig) recurringCall(parent string, number, delay int64) string {
 	return r.ok(c).ExecutionID
 }
 
-func TestNullIsFollowedByAnotherAttemptAfterTheDelay(t *testing.T) {
+func TestNullResultRecursAfterDelay(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	first := r.recurringCall(root, 1, 50)
 	if e := r.execution(first); e.Due || e.ExecuteAfter != r.now+50 {
 		t.Errorf("the first attempt is not delayed: %+v", e)
@@ -27,13 +27,13 @@ func TestNullIsFollowedByAnotherAttemptAfterTheDelay(t *testing.T) {
 		r.now += 50
 		r.step()
 		r.now += 7 // its running time
-		r.ok(valueOf("S1", id, "null"))
-		e, following := r.execution(id), r.execution(next(id, 1))
-		if e.Result.Type != state.ResultRecurred || e.Result.Retry != following.Attempt || e.Result.Value != nil {
+		r.ok(reportValue("S1", id, "null"))
+		e, nextAttempt := r.execution(id), r.execution(next(id, 1))
+		if e.Result.Type != state.ResultRecurred || e.Result.Retry != nextAttempt.Attempt || e.Result.Value != nil {
 			t.Errorf("%s ended as %+v", id, e.Result)
 		}
-		if following.ExecuteAfter != r.now+50 || following.Due || following.Workspace != e.Workspace {
-			t.Errorf("next attempt = %+v, now = %d", following, r.now)
+		if nextAttempt.ExecuteAfter != r.now+50 || nextAttempt.Due || nextAttempt.Workspace != e.Workspace {
+			t.Errorf("next attempt = %+v, now = %d", nextAttempt, r.now)
 		}
 		if got := r.outcome(first); got != "none" {
 			t.Errorf("waiters see outcome %s", got)
@@ -42,7 +42,7 @@ func TestNullIsFollowedByAnotherAttemptAfterTheDelay(t *testing.T) {
 	}
 	r.now += 50
 	r.step()
-	r.ok(valueOf("S1", id, "0"))
+	r.ok(reportValue("S1", id, "0"))
 	if got := r.outcome(first); got != "value" {
 		t.Errorf("the outcome is %s", got)
 	}
@@ -60,10 +60,10 @@ func TestRecurrenceEndsWhenRunFails(t *testing.T) {
 		"succeeded": {state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}, "recurred"},
 	} {
 		r := newRig(t)
-		root := r.running()
+		root := r.startRoot()
 		id := r.recurringCall(root, 1, 0)
 		r.ok(&ReportResult{Session: "S1", Execution: root, Result: c.root})
-		r.ok(valueOf("S1", id, "null"))
+		r.ok(reportValue("S1", id, "null"))
 		if got := r.execution(id).Result.Type.String(); got != c.want {
 			t.Errorf("after the run %s, the recurrence ended as %s", name, got)
 		}
@@ -95,7 +95,7 @@ func TestResultsThatEndRecurrence(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			id := r.recurringCall(r.running(), 1, 0)
+			id := r.recurringCall(r.startRoot(), 1, 0)
 			r.ok(&ReportResult{Session: "S1", Execution: id, Result: c.result})
 			if got := r.outcome(id); got != c.want {
 				t.Errorf("the outcome is %s, want %s", got, c.want)
@@ -103,9 +103,9 @@ func TestResultsThatEndRecurrence(t *testing.T) {
 		})
 	}
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	plain := r.ok(call("S1", root, 1)).ExecutionID
-	r.ok(valueOf("S1", plain, "null"))
+	r.ok(reportValue("S1", plain, "null"))
 	if got := r.outcome(plain); got != "value" {
 		t.Errorf("null from a non-recurrent call: %s", got)
 	}
@@ -113,25 +113,25 @@ func TestResultsThatEndRecurrence(t *testing.T) {
 }
 
 // Cancelling any attempt ends the recurrence, whether the next attempt is waiting or running.
-func TestCancellingEndsARecurrence(t *testing.T) {
+func TestCancellingEndsRecurrence(t *testing.T) {
 	t.Parallel()
 	for _, delay := range []int64{0, 1_000} {
 		for _, cancelIndex := range []int{0, 1, 2} {
 			r := newRig(t)
-			root := r.running()
+			root := r.startRoot()
 			id := r.recurringCall(root, 1, delay)
 			for range 2 {
 				r.now += delay
 				r.step()
-				r.ok(valueOf("S1", id, "null"))
+				r.ok(reportValue("S1", id, "null"))
 				id = next(id, 1)
 			}
 			r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: next(id, cancelIndex-2)})
 			r.drain()
 			if got := r.outcome(next(id, -2)); got != "cancelled" {
-				t.Errorf("delay %d, cancelled by attempt %d: %s", delay, cancelIndex+1, got)
+				t.Errorf("delay %d, cancelled attempt %d: %s", delay, cancelIndex+1, got)
 			}
-			r.ok(valueOf("S1", root, "1"))
+			r.ok(reportValue("S1", root, "1"))
 			r.now += 10_000
 			r.drain()
 			for c := range r.store.View().Classes() {
@@ -145,14 +145,14 @@ func TestCancellingEndsARecurrence(t *testing.T) {
 func TestRecurrenceRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	c := call("S1", r.running(), 1)
+	c := call("S1", r.startRoot(), 1)
 	c.Recurrent, c.Retries = true, limitedRetries(1)
 	id := r.ok(c).ExecutionID
 	first := id
 	for range 3 {
 		r.ok(failed("S1", id, state.ResultError))
 		r.step()
-		r.ok(valueOf("S1", next(id, 1), "null"))
+		r.ok(reportValue("S1", next(id, 1), "null"))
 		r.step()
 		id = next(id, 2)
 	}
@@ -176,16 +176,16 @@ func TestRecurrentRoot(t *testing.T) {
 	submit := submitRun(w, r.now)
 	submit.Recurrent = true
 	root := r.ok(submit).ExecutionID
-	r.ok(valueOf("S1", root, "null"))
+	r.ok(reportValue("S1", root, "null"))
 	r.step()
-	r.ok(valueOf("S1", next(root, 1), "1"))
+	r.ok(reportValue("S1", next(root, 1), "1"))
 	if got := r.outcome(root); got != "value" {
 		t.Fatalf("the outcome is %s", got)
 	}
 	id, _ := state.ParseExecutionID(root)
 	rerunID := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: w, Step: id.StepID().String()}).ExecutionID
 	r.step()
-	r.ok(valueOf("S1", rerunID, "null"))
+	r.ok(reportValue("S1", rerunID, "null"))
 	if e := r.execution(next(rerunID, 1)); e.Tier != state.TierRoot || e.Session != "S1" {
 		t.Errorf("the rerun did not recur: %+v", e)
 	}

@@ -25,8 +25,8 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	if inner.Workspace != parent.Workspace || !d.Run(inner.Run).Durable || !d.hasCalled(inner) {
 		return nil, nil
 	}
-	first := d.Execution(state.ExecutionID{Run: parent.Run, Step: parent.Step, Attempt: cmp.Or(parent.ReplaysFrom, parent.Attempt)})
-	keep := first.KeepsFailures || d.Run(parent.Run).Strict && !first.ForgetsFailures
+	first := d.Execution(state.ExecutionID{Run: parent.Run, Step: parent.Step, Attempt: cmp.Or(parent.ReplayFrom, parent.Attempt)})
+	keep := first.KeepFailures || d.Run(parent.Run).Strict && !first.ForgetFailures
 	switch {
 	case !compensated(&d.View, inner):
 	case keep:
@@ -42,15 +42,15 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	}
 	step.Requires, step.Streams = requires, r.Streams
 	d.Put(&step)
-	next := d.attemptFor(parent, &step, call)
+	next := d.newAttemptForCaller(parent, &step, call)
 	if inner == call {
-		next.KeepsFailures, next.ForgetsFailures = keep, first.ForgetsFailures
+		next.KeepFailures, next.ForgetFailures = keep, first.ForgetFailures
 		d.queue(next, step.Delay)
 		return next, nil
 	}
-	if outcome := Outcome(&d.View, inner.ID()); outcome != nil && outcome.Type != state.ResultValue { // else a user has already rerun it
-		inner = d.attemptFor(parent, d.Step(inner.ID().StepID()), inner)
-		inner.KeepsFailures, inner.ForgetsFailures = keep, first.ForgetsFailures
+	if outcome := Outcome(&d.View, inner.ID()); outcome != nil && outcome.Type != state.ResultValue { // otherwise a user has already rerun it
+		inner = d.newAttemptForCaller(parent, d.Step(inner.ID().StepID()), inner)
+		inner.KeepFailures, inner.ForgetFailures = keep, first.ForgetFailures
 		d.queue(inner, step.Delay)
 	}
 	next.Wait = state.WaitNone
@@ -58,9 +58,9 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	return next, nil
 }
 
-// attemptFor returns the attempt after latest, with the code that a new step of the caller would
-// get.
-func (d *decision) attemptFor(caller *state.Execution, s *state.Step, latest *state.Execution) *state.Execution {
+// newAttemptForCaller returns the attempt after latest, with the code that a new step of the caller
+// would get.
+func (d *decision) newAttemptForCaller(caller *state.Execution, s *state.Step, latest *state.Execution) *state.Execution {
 	e := d.newAttempt(s, latest.Workspace, latest.Attempt+1, latest.Tier)
 	e.RecurrenceStart, e.ExpectedMemory = latest.RecurrenceStart, d.expectedMemoryAfter(latest)
 	if d.useCurrentCode(e); d.codeHasModule(caller, s.Module) {

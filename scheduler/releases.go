@@ -32,8 +32,8 @@ func (d *decision) isNewestVersion(workspace string, m ModuleManifest, node stri
 	}
 	index := slices.IndexFunc(r.Nodes, func(n state.NodeRelease) bool { return n.Node == node })
 	versionChanged := index < 0 || r.Nodes[index].Version != version
-	introduces := version != latest && (node == "" || !slices.Contains(r.Versions, version) || index >= 0 && r.Nodes[index].Version == latest)
-	if introduces {
+	isNewVersion := version != latest && (node == "" || !slices.Contains(r.Versions, version) || index >= 0 && r.Nodes[index].Version == latest)
+	if isNewVersion {
 		others := slices.DeleteFunc(slices.Clone(r.Versions), func(v string) bool { return v == version })
 		r.Versions = append(others, version)
 		r.Versions = r.Versions[max(0, len(r.Versions)-maxVersions):]
@@ -46,10 +46,10 @@ func (d *decision) isNewestVersion(workspace string, m ModuleManifest, node stri
 			r.Nodes = slices.Delete(r.Nodes, max(0, worker), max(0, worker)+1)
 		}
 	}
-	if introduces || node != "" && versionChanged {
+	if isNewVersion || node != "" && versionChanged {
 		d.Put(r)
 	}
-	return introduces || version == latest
+	return isNewVersion || version == latest
 }
 
 // manifestVersion returns a hash that identifies the version of a manifest.
@@ -87,8 +87,8 @@ func (d *decision) declareSchedules(workspace string, m ModuleManifest, paused b
 		if old != nil && !old.Removed && samePlan(old.Plan, s.Plan) {
 			continue
 		}
-		if err := d.plan(s, old); err != nil {
-			return refuse(CodeBadRequest, "the schedule of %s: %s", name, asError(err).Message)
+		if err := d.savePlan(s, old); err != nil {
+			return refuse(CodeBadRequest, "schedule %s: %s", name, asError(err).Message)
 		}
 	}
 	return nil

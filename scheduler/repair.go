@@ -16,8 +16,8 @@ const (
 	// CodeWouldRepeat means that a repair would rerun steps that have succeeded, and the request
 	// does not allow that.
 	CodeWouldRepeat = "would_repeat"
-	// maxNote is the maximum length of a repair note, in characters.
-	maxNote = 500
+	// maxNoteLength is the maximum length of a repair note, in characters.
+	maxNoteLength = 500
 	// maxCallers is the maximum number of callers above a step that a repair reruns.
 	maxCallers = 100
 )
@@ -36,7 +36,8 @@ type RepairStep struct {
 	// Result, if set, is used as the step's value instead of running it.
 	Result *state.Value
 	Note   string
-	// Alone prevents the workflow from being rerun. Tasks between it and the step are still rerun.
+	// Alone repairs the step without rerunning the workflow. Tasks between the workflow and the
+	// step are still rerun.
 	Alone bool
 	// Repeat allows steps that have succeeded to run again.
 	Repeat bool
@@ -121,7 +122,7 @@ func (r *RepairStep) chain(d *decision) ([]*state.Execution, error) {
 		}
 		chain = append(chain, e)
 		if e.Step == 1 {
-			if err := d.requireUnpacked(r.Workspace, state.RunOf(d.Run(e.Run).Parent)); err != nil {
+			if err := d.requireUnpacked(r.Workspace, state.ExtractRunID(d.Run(e.Run).Parent)); err != nil {
 				return nil, err
 			}
 		}
@@ -149,8 +150,8 @@ func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 	switch spawned := d.spawned(first); {
 	case len(r.Arguments) > 0 && r.Result != nil:
 		return refuse(CodeBadRequest, "specify either new arguments or a result, not both")
-	case utf8.RuneCountInString(r.Note) > maxNote:
-		return refuse(CodeBadRequest, "a note must be at most %d characters", maxNote)
+	case utf8.RuneCountInString(r.Note) > maxNoteLength:
+		return refuse(CodeBadRequest, "a note must be at most %d characters", maxNoteLength)
 	case r.manual() && step.Items > 0:
 		return &Error{Code: CodeBadRequest, Message: fmt.Sprintf("step %s is a batch of %d calls, whose arguments or result cannot be set manually", r.Step, step.Items),
 			Hint: "each failed item in the batch has its own step: repair that step instead"}
@@ -169,19 +170,19 @@ func (r *RepairStep) check(d *decision, chain []*state.Execution) error {
 			return refuse(CodeCancelled, "step %s is being cancelled through an ancestor: repair it once the cancellation has finished", r.Step)
 		}
 		if s := d.Step(e.ID().StepID()); r.manual() && (i < len(chain)-1 || r.Alone) && s.Parent != "" && (s.MemoKey == "" || wasRepaired(s)) && refersToCalls(s) {
-			return &Error{Code: CodeBadRequest, Message: "the workflow is not durable, and has passed handles to step " + s.ID().String() + ", so it would not find the repaired step again",
+			return &Error{Code: CodeBadRequest, Message: "the workflow is not durable, and has passed handles to step " + s.ID().String() + ", so it would not reuse the repaired step",
 				Hint: "repair a step above it, such as the workflow itself, " + s.Run + ":1"}
 		}
 	}
-	if repeats := r.repeated(d, chain); len(repeats) > 0 && !r.Repeat {
+	if repeats := r.countRepeatedCalls(d, chain); len(repeats) > 0 && !r.Repeat {
 		return &Error{Code: CodeWouldRepeat, Message: "these steps have succeeded and would run again, because they were neither durable nor memoized when they ran, which no code change can fix: " + formatCounts(repeats)}
 	}
 	return nil
 }
 
-// repeated counts, by target, the calls made by the chain that have succeeded or still may, and
-// that its next attempts would not reuse.
-func (r *RepairStep) repeated(d *decision, chain []*state.Execution) map[string]int {
+// countRepeatedCalls counts, by target, the calls made by the chain that have succeeded or may
+// still succeed, and that its next attempts would not reuse.
+func (r *RepairStep) countRepeatedCalls(d *decision, chain []*state.Execution) map[string]int {
 	counts, inChain := map[string]int{}, map[state.StepID]bool{}
 	for _, e := range chain {
 		inChain[e.ID().StepID()] = true
@@ -239,7 +240,7 @@ func (r *RepairStep) dropAddedArguments(d *decision, s *state.Step, latest *stat
 		if e.Repair == nil {
 			continue
 		}
-		for _, a := range e.Repair.Former {
+		for _, a := range e.Repair.OldArguments {
 			if a.Added() {
 				keep = min(keep, a.Index)
 			}
@@ -262,7 +263,7 @@ func (r *RepairStep) applyTo(s *state.Step) *state.Repair {
 		} else {
 			s.Arguments = append(s.Arguments, a.Value)
 		}
-		repair.Former = append(repair.Former, former)
+		repair.OldArguments = append(repair.OldArguments, former)
 		s.Edited, s.Cache, s.CacheKey, s.DeferKey = true, nil, "", "" // the keys were derived from the old arguments
 	}
 	return repair
@@ -297,7 +298,7 @@ func (d *decision) supersede(old, next *state.Execution) {
 const repairedKeyPrefix = "repaired "
 
 // repairedKey returns the memo key for a repaired step that had none. Later attempts of its callers
-// find the step by its original arguments.
+// match the step by its original arguments.
 func repairedKey(module, target string, arguments []state.Value) string {
 	return repairedKeyPrefix + argumentsKey(module+":"+target, "", Params{All: true}, arguments)
 }

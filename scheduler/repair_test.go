@@ -36,10 +36,10 @@ func (r *rig) wantValue(execution, want string) {
 func TestDurableRunResumesWithProvidedResult(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	good, middle := r.durableCall(root, 1, "1", 0), r.durableCall(root, 2, "2", 0)
 	bad := r.durableCall(middle, 1, "3", 0)
-	r.ok(valueOf("S1", good, "10"))
+	r.ok(reportValue("S1", good, "10"))
 	r.failAll(bad, middle, root)
 	q := r.repair(bad, "30")
 	q.Note = "by phone"
@@ -63,9 +63,9 @@ func TestDurableRunResumesWithProvidedResult(t *testing.T) {
 func TestNonDurableRunReusesRepairedStepOnce(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	good, bad := r.durableCall(root, 1, "1", 0), r.durableCall(root, 2, "2", 0)
-	r.ok(valueOf("S1", good, "10"))
+	r.ok(reportValue("S1", good, "10"))
 	r.failAll(bad, root)
 	q := r.repair(bad, "")
 	q.Arguments = []state.Argument{{Index: 0, Value: state.Value{Data: []byte("7")}}}
@@ -76,7 +76,7 @@ func TestNonDurableRunReusesRepairedStepOnce(t *testing.T) {
 	}
 	q.Check = false
 	e := r.execution(r.ok(q).ExecutionID)
-	if s := r.store.View().Step(e.ID().StepID()); string(s.Arguments[0].Data) != "7" || !s.Edited || string(e.Repair.Former[0].Value.Data) != "2" || e.Session == "" {
+	if s := r.store.View().Step(e.ID().StepID()); string(s.Arguments[0].Data) != "7" || !s.Edited || string(e.Repair.OldArguments[0].Value.Data) != "2" || e.Session == "" {
 		t.Errorf("execution = %+v, step = %+v", e, s)
 	}
 	root = next(root, 1)
@@ -91,13 +91,13 @@ func TestNonDurableRunReusesRepairedStepOnce(t *testing.T) {
 func TestWaitingCallerGetsRepairedOutcome(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	stuck := r.durableCall(root, 1, "1", 0)
 	nested := r.durableCall(stuck, 1, "2", 0)
 	if resp := r.ok(r.repair(stuck, "5")); resp.RunID != "" {
 		t.Errorf("the workflow was rerun: %+v", resp)
 	}
-	r.ok(valueOf("S1", stuck, "6")) // its process reports too late
+	r.ok(reportValue("S1", stuck, "6")) // its process reports too late
 	r.drain()
 	if r.wantValue(stuck, "5"); r.execution(root).Result != nil || r.execution(nested).Result.Type != state.ResultCancelled {
 		t.Errorf("workflow result = %+v, nested call result = %+v", r.execution(root).Result, r.execution(nested).Result)
@@ -107,7 +107,7 @@ func TestWaitingCallerGetsRepairedOutcome(t *testing.T) {
 func TestRepairResumesCallingRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	outer := r.durable()
+	outer := r.startDurableRun()
 	c := call("S1", outer, 1)
 	c.Target, c.Type = "flow", state.TypeWorkflow
 	callID := r.ok(c).ExecutionID
@@ -115,19 +115,19 @@ func TestRepairResumesCallingRun(t *testing.T) {
 	bad := r.durableCall(inner, 1, "1", 0)
 	r.refused(CodeBadRequest, r.repair(callID, "1"))
 	r.failAll(bad, inner, outer)
-	if resp := r.ok(r.repair(bad, "")); resp.ExecutionID != next(inner, 1) || resp.RunID != state.RunOf(outer) {
+	if resp := r.ok(r.repair(bad, "")); resp.ExecutionID != next(inner, 1) || resp.RunID != state.ExtractRunID(outer) {
 		t.Fatalf("%+v", resp)
 	}
 	c.Parent = next(outer, 1)
 	callID = r.ok(c).ExecutionID
-	r.ok(valueOf("S1", next(inner, 1), "9"))
+	r.ok(reportValue("S1", next(inner, 1), "9"))
 	r.wantValue(callID, "9")
 }
 
 func TestStepOnlyRepairIsNotCached(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	c := call("S1", root, 1)
 	c.Cache = &state.Cache{All: true}
 	bad := r.ok(c).ExecutionID
@@ -149,7 +149,7 @@ func TestStepOnlyRepairIsNotCached(t *testing.T) {
 
 func TestCallerSeesRepairThatAlreadyFailed(t *testing.T) {
 	t.Parallel()
-	for name, start := range map[string]func(*rig) string{"durable": func(r *rig) string { return r.durable() }, "non-durable": func(r *rig) string { return r.running() }} {
+	for name, start := range map[string]func(*rig) string{"durable": func(r *rig) string { return r.startDurableRun() }, "non-durable": func(r *rig) string { return r.startRoot() }} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			root := start(r)

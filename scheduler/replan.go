@@ -22,28 +22,28 @@ func (b *batch) replan() {
 // replan recomputes the due time. It never moves it into the past, nor to a local time that has
 // already had its run (RULES.md 6).
 func (f *firing) replan() error {
-	table, err := NewTimetable(&f.View, f.Plan)
+	timetable, err := NewTimetable(&f.View, f.Plan)
 	if err != nil {
 		return nil // Blocked reports the error
 	}
 	const maxShift = 26 * 60 * 60_000 // between any two offsets from UTC
 	after, due := f.now-f.Delay(), f.Due
 	switch {
-	case f.Local != "" && table.Local(due) != f.Local: // the offset has changed
-		at := table.Next(due - maxShift)
-		for at != 0 && table.Local(at) < f.Local {
-			at = table.Next(at)
+	case f.Local != "" && timetable.Local(due) != f.Local: // the offset has changed
+		at := timetable.Next(due - maxShift)
+		for at != 0 && timetable.Local(at) < f.Local {
+			at = timetable.Next(at)
 		}
-		if at > after && table.Local(at) == f.Local {
+		if at > after && timetable.Local(at) == f.Local {
 			due = at
 		}
-	case table.Next(due-1) != due: // no longer a due time; once it is skipped, the schedule advances to a later one
-		if at := table.Next(after); at != 0 && at < due && !slices.ContainsFunc(f.History, func(o state.Outcome) bool { return o.At >= at }) {
+	case timetable.Next(due-1) != due: // no longer a due time; once it is skipped, the schedule advances to a later one
+		if at := timetable.Next(after); at != 0 && at < due && !slices.ContainsFunc(f.History, func(o state.Outcome) bool { return o.At >= at }) {
 			due = at
 		}
 	}
 	if due != f.Due {
-		f.Due, f.Local, f.changed = due, table.Local(due), true
+		f.Due, f.Local, f.changed = due, timetable.Local(due), true
 	}
 	return nil
 }

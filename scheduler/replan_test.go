@@ -36,7 +36,7 @@ func TestReplanCorrectsStoredDueTimes(t *testing.T) {
 		r.now, r.replan = at(c.now), true
 		r.step()
 		if s := r.store.View().Schedule(w, "s"); s.Due != at(c.want) || len(s.History) > 0 {
-			t.Errorf("%s: due at %v, want %s; past: %v", name, time.UnixMilli(s.Due).UTC(), c.want, s.History)
+			t.Errorf("%s: due at %v, want %s; history: %v", name, time.UnixMilli(s.Due).UTC(), c.want, s.History)
 		}
 	}
 }

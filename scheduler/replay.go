@@ -17,29 +17,29 @@ const CodeNewCall = "new_call"
 type Replay struct {
 	// Call is the state.Observation.Call of the call.
 	Call string `codec:"c,omitempty"`
-	// Answer is the execution that the history records for the call, or "" if there is none.
-	Answer string `codec:"a,omitempty"`
+	// Execution is the execution that the history records for the call, or "" if there is none.
+	Execution string `codec:"a,omitempty"`
 	// OnlyRecorded refuses the call with CodeNewCall if it would be new.
 	OnlyRecorded bool `codec:"o,omitempty"`
 }
 
 // markReplay marks next as an attempt that replays what e observed, including failures.
 func markReplay(e, next *state.Execution) {
-	next.ReplaysFrom = cmp.Or(e.ReplaysFrom, e.Attempt)
+	next.ReplayFrom = cmp.Or(e.ReplayFrom, e.Attempt)
 }
 
 // findReplayed returns the execution that a call resolves to even though memoization would not
 // reuse it: either the execution recorded in the history or, if ownCall is set, an earlier equal
 // call by the same caller that failed. It returns nil if there is none.
 func (d *decision) findReplayed(parent *state.Execution, r *SubmitStep, key string, ownCall bool, requires state.Tags) *state.Execution {
-	if id, ok := state.ParseExecutionID(r.Replay.Answer); ok && id.Run == parent.Run {
+	if id, ok := state.ParseExecutionID(r.Replay.Execution); ok && id.Run == parent.Run {
 		// A call with same_node=True is made again on another node, because its files remain on the
 		// old one.
-		if s := d.Step(id.StepID()); s != nil && (!r.SameNode || r.Once || s.Requires.Text() == requires.Text()) {
+		if s := d.Step(id.StepID()); s != nil && (!r.SameNode || r.Once || s.Requires.Canonical() == requires.Canonical()) {
 			return d.Execution(id)
 		}
 	}
-	if !ownCall || parent.ReplaysFrom == 0 {
+	if !ownCall || parent.ReplayFrom == 0 {
 		return nil
 	}
 	for e := range d.executionsWithMemoKey(parent, key) {
@@ -75,7 +75,7 @@ func (d *decision) executionsWithMemoKey(parent *state.Execution, key string) it
 func (d *decision) usedByReplayedAttempt(e, parent *state.Execution) bool {
 	replayed := func(execution string) bool {
 		id, _ := state.ParseExecutionID(execution)
-		return id.StepID() == parent.ID().StepID() && id.Attempt >= parent.ReplaysFrom
+		return id.StepID() == parent.ID().StepID() && id.Attempt >= parent.ReplayFrom
 	}
 	if replayed(d.Step(e.ID().StepID()).Parent) {
 		return true
@@ -106,8 +106,8 @@ const callBatchBase = 1 << 40
 // recordCall adds a call with a memo option to the history, in the entry that makes the call. Its
 // memo key alone would not lead a replay to the same step.
 func (d *decision) recordCall(parent *state.Execution, r *SubmitStep, answer Answer) Answer {
-	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Answer != answer.ExecutionID && d.allow(historyFormat) == nil {
-		d.Put(&state.Observations{Run: parent.Run, Step: parent.Step, Attempt: parent.Attempt, Number: callBatchBase + r.Number,
+	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Execution != answer.ExecutionID && d.allow(historyFormat) == nil {
+		d.Put(&state.ObservationBatch{Run: parent.Run, Step: parent.Step, Attempt: parent.Attempt, Number: callBatchBase + r.Number,
 			List: []state.Observation{{Kind: state.ObservedCall, Key: answer.ExecutionID, Call: r.Replay.Call, Request: r.Number}}})
 	}
 	return answer
@@ -134,7 +134,7 @@ func (d *decision) record(e *state.Execution, o *Observed) {
 		return
 	}
 	if len(o.List) > 0 {
-		d.Put(&state.Observations{Run: e.Run, Step: e.Step, Attempt: e.Attempt, Number: o.Number, List: o.List, More: o.More})
+		d.Put(&state.ObservationBatch{Run: e.Run, Step: e.Step, Attempt: e.Attempt, Number: o.Number, List: o.List, More: o.More})
 	}
 	if run := *d.Run(e.Run); o.Strict != nil && e.Step == 1 && run.Strict != *o.Strict {
 		run.Strict = *o.Strict
@@ -156,7 +156,7 @@ type ReadCalls struct {
 
 // Calls is the response to ReadCalls.
 type Calls struct {
-	Before Call `codec:"b"`
+	Recorded Call `codec:"b"`
 	// Replacement is the first new call of a later attempt, of the same target if possible, or nil.
 	Replacement *Call `codec:"i,omitempty"`
 }
@@ -178,7 +178,7 @@ func (r *ReadCalls) decide(d *decision) (Answer, error) {
 	if old == nil {
 		return Answer{}, refuse(CodeNotFound, "run %s has no step %d", e.Run, r.Step)
 	}
-	calls := &Calls{Before: Call{old.Target, old.Arguments}}
+	calls := &Calls{Recorded: Call{old.Target, old.Arguments}}
 	caller, _ := state.ParseExecutionID(old.Parent)
 	for attempt := caller.Attempt + 1; attempt <= e.Attempt; attempt++ {
 		for s := range d.Children(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: attempt}) {

@@ -145,9 +145,9 @@ func Lazy(r Request) bool {
 	return false
 }
 
-// SessionOf returns a pointer to the field that holds the session on whose behalf an agent makes
+// SessionField returns a pointer to the field that holds the session on whose behalf an agent makes
 // the request, or nil if agents never make this request.
-func SessionOf(r Request) *string {
+func SessionField(r Request) *string {
 	if r, ok := r.(interface{ session() *string }); ok {
 		return r.session()
 	}
@@ -176,8 +176,8 @@ type Answer struct {
 	Stream string `codec:"st,omitempty"`
 	Length int64  `codec:"sl,omitempty"`
 	Ended  bool   `codec:"se,omitempty"`
-	// Notice identifies the notification that was created.
-	Notice string `codec:"n,omitempty"`
+	// NotificationID identifies the notification that was created.
+	NotificationID string `codec:"n,omitempty"`
 	// Webhook is the ID of the webhook that was changed, and Sealed its encrypted secret. Repeated
 	// reports that an earlier delivery started the run.
 	Webhook  string `codec:"wh,omitempty"`
@@ -214,7 +214,7 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
 
-// The codes of Error.
+// Error codes.
 const (
 	CodeNotFound     = "not_found"
 	CodeBadRequest   = "bad_request"
@@ -259,9 +259,9 @@ type envelope struct {
 	Kind Kind   `codec:"k"`
 	Body []byte `codec:"b"`
 	// Schema is the schema number that the request requires, or 0 for the baseline. A node that
-	// does not support it refuses the request, citing the format's What and Release.
+	// does not support it refuses the request, citing the format's Feature and Release.
 	Schema  int    `codec:"s,omitempty"`
-	What    string `codec:"w,omitempty"`
+	Feature string `codec:"w,omitempty"`
 	Release string `codec:"r,omitempty"`
 	// By is the requesting client, if any.
 	By *Principal `codec:"p,omitempty"`
@@ -289,7 +289,7 @@ func EncodeRequest(r Request) ([]byte, error) {
 		}
 		e := envelope{Kind: k.kind, By: by}
 		if f := formatOf(state.Introduced, r); f.Schema > state.Baseline {
-			e.Schema, e.What, e.Release = f.Schema, f.Feature, f.Release
+			e.Schema, e.Feature, e.Release = f.Schema, f.Feature, f.Release
 		}
 		var err error
 		if e.Body, err = wireEncoders.Encode(r); err != nil {
@@ -297,7 +297,7 @@ func EncodeRequest(r Request) ([]byte, error) {
 		}
 		return wireEncoders.Encode(e)
 	}
-	return nil, fmt.Errorf("encode request: %T is not in the table", r)
+	return nil, fmt.Errorf("encode request: %T is not a registered request type", r)
 }
 
 // DecodeRequest decodes the output of EncodeRequest. A request from a newer version becomes an
@@ -307,8 +307,8 @@ func DecodeRequest(data []byte) (Request, error) {
 	if err := codec.NewDecoderBytes(data, wire).Decode(&e); err != nil {
 		return nil, fmt.Errorf("decode request: %w", err)
 	}
-	if e.Schema > state.Introduced.Supports() {
-		return &Unknown{What: e.What, Release: e.Release, Schema: e.Schema}, nil
+	if e.Schema > state.Introduced.MaxSchema() {
+		return &Unknown{What: e.Feature, Release: e.Release, Schema: e.Schema}, nil
 	}
 	for _, k := range kinds {
 		if k.kind != e.Kind {

@@ -16,7 +16,7 @@ func TestSessionOf(t *testing.T) {
 			field.SetString("S1")
 		}
 		_, isOpenSession := r.(*OpenSession)
-		session := SessionOf(r)
+		session := SessionField(r)
 		if want := field.IsValid() && !isOpenSession; (session != nil) != want || want && *session != "S1" {
 			t.Errorf("%s: %v", k.name, session)
 		}

@@ -35,7 +35,7 @@ func samples() []Request {
 	return []Request{
 		&SubmitRun{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Module: "m", Target: "t", Arguments: []state.Value{value},
 			Options: root, Given: []string{"Cache"}, IdempotencyKey: "k", At: 6, ForAlert: true, Labels: state.Labels{"customer": "4711"}},
-		&SubmitStep{Session: "S", Parent: "R:1:1", Number: 7, Module: "m", Target: "t", Type: state.TypeTask, Replay: Replay{Call: "c#0", Answer: "R:2:1", OnlyRecorded: true},
+		&SubmitStep{Session: "S", Parent: "R:1:1", Number: 7, Module: "m", Target: "t", Type: state.TypeTask, Replay: Replay{Call: "c#0", Execution: "R:2:1", OnlyRecorded: true},
 			Arguments: []state.Value{value}, Options: call, Given: []string{"Cache"},
 			CallOptions: CallOptions{Group: &group, Items: 3}, Memo: &Memo{Off: true, Params: Params{All: true, Indexes: []int{1, 0}}}, Equal: 2, CanonicalEqual: 3, Once: true, Streams: `{"buffer":1}`,
 			Item: &ItemCall{Batch: "R:2:1", Index: 7, Failure: &state.Result{Type: state.ResultTimeout}, Unrecorded: true}},
@@ -107,7 +107,7 @@ func samples() []Request {
 		&SaveCheckpoints{Session: "S", Execution: "R:1:1", Writes: []CheckpointWrite{{Name: "page", Value: &value}, {Name: "old"}},
 			Observed: &Observed{Number: 1, List: []state.Observation{{ID: 2, Kind: state.ObservedEmpty, Key: "R:2:1", Value: 3, Call: "c#0", Request: 4}}, More: true, Strict: new(true), Warning: "w"}},
 		&OpenStream{Session: "S", Execution: "R:1:1", Position: 1},
-		&WriteStream{Session: "S", Execution: "R:1:1", Index: 1, First: 2, Items: []state.Value{value}, Ending: &state.Ending{Reason: "errored", Error: &state.Error{Type: "E", Message: "m"}}},
+		&WriteStream{Session: "S", Execution: "R:1:1", Index: 1, First: 2, Items: []state.Value{value}, Ending: &state.StreamEnd{Reason: "errored", Error: &state.Error{Type: "E", Message: "m"}}},
 		&MergeChunks{Stream: "R:2_0", First: 1, Next: 3, BlobKey: "ab", RefsKey: "cd", Size: 4},
 		&LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
 		&DrainNode{Node: "n", Back: true},

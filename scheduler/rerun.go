@@ -57,7 +57,7 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 	e := d.newAttempt(step, r.Workspace, latest.Attempt+1, latest.Tier)
 	e.RecurrenceStart, e.CreatedBy, e.ExpectedMemory = latest.RecurrenceStart, d.creator(), d.expectedMemoryAfter(latest)
 	if r.KeepFailures != nil {
-		e.KeepsFailures, e.ForgetsFailures = *r.KeepFailures, !*r.KeepFailures
+		e.KeepFailures, e.ForgetFailures = *r.KeepFailures, !*r.KeepFailures
 	}
 	if !r.SameVersion {
 		d.useCurrentCode(e)

@@ -13,9 +13,9 @@ func (r *rig) rerun(step string) *RerunStep {
 func TestRerunCreatesOneNewAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(call("S1", root, 1)).ExecutionID
-	r.ok(valueOf("S1", child, "1"))
+	r.ok(reportValue("S1", child, "1"))
 	id, _ := state.ParseExecutionID(child)
 	request := r.rerun(id.StepID().String())
 	first := r.ok(request).ExecutionID
@@ -38,7 +38,7 @@ func TestRerunCreatesOneNewAttempt(t *testing.T) {
 func TestRerunCancelsUnfinishedAttemptAndWaitsForExit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	alive := map[string]bool{root: true, child: true}
 	r.soft.Holds = func(_, execution string) bool { return alive[execution] }
@@ -68,7 +68,7 @@ func TestRerunCancelsUnfinishedAttemptAndWaitsForExit(t *testing.T) {
 func TestRerunStartsOncePreviousSessionIsLost(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	id, _ := state.ParseExecutionID(root)
 	r.soft.Sessions = map[string]SoftSession{}
 	rerunID := r.ok(r.rerun(id.StepID().String())).ExecutionID

@@ -16,8 +16,8 @@ const (
 	// reserveAfter is how long an execution waits before it gets a reservation. It is also how long
 	// permits and resources may stay idle while the execution waits for a rate limit.
 	reserveAfter = 60 * 1000
-	// serviceAfter is the age after which an execution is not expected to release what it holds.
-	serviceAfter = 24 * 60 * 60 * 1000
+	// longLivedAfter is the age after which an execution is not expected to release what it holds.
+	longLivedAfter = 24 * 60 * 60 * 1000
 )
 
 // reservation is the capacity that is kept free for an execution.
@@ -56,7 +56,7 @@ func (r *capacity) planReservation(limits *Limits, e *state.Execution, usable fu
 // mayNotEnd reports whether an execution cannot be relied on to end while a reservation holds back
 // queued work.
 func (r *capacity) mayNotEnd(e *state.Execution) bool {
-	return e != nil && (r.now-e.AssignedAt >= serviceAfter || r.waitsForQueue(e))
+	return e != nil && (r.now-e.AssignedAt >= longLivedAfter || r.waitsForQueue(e))
 }
 
 func (r *capacity) mayNotRelease(h *state.Hold) bool {
@@ -92,8 +92,8 @@ func (r *capacity) closestSession(e *state.Execution, usable func(*state.Session
 			continue
 		}
 		for _, h := range r.holds(s.ID) {
-			if len(h.Uses) > 0 && r.mayNotRelease(h) {
-				retained.take(h)
+			if len(h.Resources) > 0 && r.mayNotRelease(h) {
+				retained.add(h)
 			}
 		}
 		if _, ok := retained.findGrant(s, needs); ok {
@@ -156,7 +156,7 @@ func (l *Limits) needsSeveral(c state.Class) bool {
 // It reports whether it made a reservation.
 func (p *placer) reserve(l *lane) bool {
 	e := l.head
-	if !p.limits.mayReserve(e) || !p.earlierAttemptsGone(e) {
+	if !p.limits.mayReserve(e) || !p.earlierAttemptsExited(e) {
 		return false
 	}
 	if p.capacity == nil {

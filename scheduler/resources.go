@@ -38,20 +38,20 @@ func (g grant) hold(e *state.Execution, session string, names []string) *state.H
 	if len(names)+len(g.uses) == 0 && g.expectedMemory == 0 {
 		return nil
 	}
-	return &state.Hold{Workspace: e.Workspace, Execution: e.ID().String(), Session: session, Names: strings.Join(names, "\n"), Uses: g.uses, GPUs: g.gpus, ExpectedMemory: g.expectedMemory}
+	return &state.Hold{Workspace: e.Workspace, Execution: e.ID().String(), Session: session, Names: strings.Join(names, "\n"), Resources: g.uses, GPUs: g.gpus, ExpectedMemory: g.expectedMemory}
 }
 
 // NewAllocations returns the resources that are in use in v.
 func NewAllocations(v *state.View) Allocations {
 	s := Allocations{}
 	for h := range v.Holds() {
-		s.take(h)
+		s.add(h)
 	}
 	return s
 }
 
-func (s Allocations) take(h *state.Hold) {
-	if h == nil || len(h.Uses) == 0 && h.ExpectedMemory == 0 {
+func (s Allocations) add(h *state.Hold) {
+	if h == nil || len(h.Resources) == 0 && h.ExpectedMemory == 0 {
 		return
 	}
 	used := s[h.Session]
@@ -59,11 +59,11 @@ func (s Allocations) take(h *state.Hold) {
 		used = &sessionAllocation{amounts: state.Amounts{}, gpus: map[int]int64{}}
 		s[h.Session] = used
 	}
-	for name, n := range h.Uses {
+	for name, n := range h.Resources {
 		used.amounts[name] += n
 	}
 	for _, gpu := range h.GPUs {
-		used.gpus[gpu] += min(h.Uses[state.ResourceGPU], state.One)
+		used.gpus[gpu] += min(h.Resources[state.ResourceGPU], state.AmountUnit)
 	}
 	used.expectedMemory, used.holds = used.expectedMemory+h.ExpectedMemory, append(used.holds, h)
 }
@@ -80,7 +80,7 @@ func (s Allocations) Expected(session string) int64 {
 // memory returns the number of bytes that the executions of a session declare or are expected to
 // use.
 func (s Allocations) memory(session string) int64 {
-	return s.Used(session, state.ResourceMemory)/state.One + s.Expected(session)
+	return s.Used(session, state.ResourceMemory)/state.AmountUnit + s.Expected(session)
 }
 
 func (s Allocations) holds(session string) []*state.Hold {
@@ -108,24 +108,24 @@ func (s Allocations) findGrant(session *state.Session, needs state.Amounts) (g g
 	}
 	g.uses = needs
 	if n := needs[state.ResourceGPU]; n > 0 {
-		g.gpus = s.gpus(session, n)
+		g.gpus = s.pickGPUs(session, n)
 		return g, g.gpus != nil
 	}
 	return g, true
 }
 
-// gpus returns the indexes of the GPUs to allocate: free whole GPUs or, for a fraction, the fullest
-// GPU that has room, so that whole ones stay free. It returns nil if there are too few.
-func (s Allocations) gpus(session *state.Session, n int64) (picked []int) {
+// pickGPUs returns the indexes of the GPUs to allocate: free whole GPUs or, for a fraction, the
+// fullest GPU that has room, so that whole GPUs stay free. It returns nil if too few are available.
+func (s Allocations) pickGPUs(session *state.Session, n int64) (picked []int) {
 	var used map[int]int64
 	if held := s[session.ID]; held != nil {
 		used = held.gpus
 	}
-	total := int(session.Resources[state.ResourceGPU] / state.One)
-	if n < state.One {
+	total := int(session.Resources[state.ResourceGPU] / state.AmountUnit)
+	if n < state.AmountUnit {
 		best := -1
 		for gpu := range total {
-			if used[gpu]+n <= state.One && (best < 0 || used[gpu] > used[best]) {
+			if used[gpu]+n <= state.AmountUnit && (best < 0 || used[gpu] > used[best]) {
 				best = gpu
 			}
 		}
@@ -134,12 +134,12 @@ func (s Allocations) gpus(session *state.Session, n int64) (picked []int) {
 		}
 		return []int{best}
 	}
-	for gpu := 0; gpu < total && int64(len(picked))*state.One < n; gpu++ {
+	for gpu := 0; gpu < total && int64(len(picked))*state.AmountUnit < n; gpu++ {
 		if used[gpu] == 0 {
 			picked = append(picked, gpu)
 		}
 	}
-	if int64(len(picked))*state.One < n {
+	if int64(len(picked))*state.AmountUnit < n {
 		return nil
 	}
 	return picked
@@ -149,13 +149,13 @@ func (s Allocations) gpus(session *state.Session, n int64) (picked []int) {
 // if there are none.
 func resourceNeeds(s *state.Session) (needs map[state.Class]state.Amounts) {
 	for _, t := range s.Targets {
-		if len(t.Needs) == 0 {
+		if len(t.Resources) == 0 {
 			continue
 		}
 		if needs == nil {
 			needs = map[state.Class]state.Amounts{}
 		}
-		needs[t.Class(s.Workspace)] = t.Needs
+		needs[t.Class(s.Workspace)] = t.Resources
 	}
 	return needs
 }
@@ -190,7 +190,7 @@ func insufficientResourcesMessage(sessions []*state.Session, c state.Class, targ
 	}
 	const maxListed = 3
 	if excess := len(parts) - maxListed; excess > 0 {
-		parts = append(parts[:maxListed], fmt.Sprintf("%d more have too little", excess))
+		parts = append(parts[:maxListed], fmt.Sprintf("%d more have insufficient resources", excess))
 	}
 	text := fmt.Sprintf("no node that serves %s has %s, which it needs: %s", target, needed, strings.Join(parts, ", "))
 	if len(unknown) > 0 { // the name may be misspelled
@@ -235,10 +235,10 @@ func ParseResources(items []string) (state.Amounts, error) {
 
 // maxAmount is the maximum amount of a resource, chosen so that the sum of two amounts does not
 // overflow.
-const maxAmount = math.MaxInt64 / state.One / 2
+const maxAmount = math.MaxInt64 / state.AmountUnit / 2
 
 func parseAmount(name, text string) (int64, error) {
-	if !tagName.MatchString(name) {
+	if !tagNamePattern.MatchString(name) {
 		return 0, errors.New("the name must consist of 1 to 20 letters, digits, _ and -")
 	}
 	shift := 0
@@ -254,5 +254,5 @@ func parseAmount(name, text string) (int64, error) {
 	if err != nil || n < 0 || n > maxAmount>>shift {
 		return 0, fmt.Errorf("%q is not a non-negative integer", text)
 	}
-	return n << shift * state.One, nil
+	return n << shift * state.AmountUnit, nil
 }

@@ -13,8 +13,8 @@ func (r *rig) openWithResources(session string, resources, needs state.Amounts) 
 	r.Helper()
 	w := r.workspace()
 	r.ok(&OpenSession{Session: session, Project: "p", Workspace: "w", Node: "node-" + session, NodeName: session, Boot: "1", Slots: 99, Resources: resources,
-		Targets: []state.DeclaredTarget{{Module: "m", Name: "task", Type: state.TypeTask, Needs: needs}}})
-	r.ready(session, w)
+		Targets: []state.DeclaredTarget{{Module: "m", Name: "task", Type: state.TypeTask, Resources: needs}}})
+	r.markReady(session, w)
 	r.soft.Holds = func(string, string) bool { return true }
 }
 
@@ -30,31 +30,31 @@ func amounts(t *testing.T, items ...string) state.Amounts {
 // Resources are never overallocated, and GPUs are assigned by index.
 func TestResources(t *testing.T) {
 	t.Parallel()
-	const half = state.One / 2
+	const half = state.AmountUnit / 2
 	for name, c := range map[string]struct {
-		offers []string
-		needs  state.Amounts
-		want   [][]int // GPUs of each of the five calls that has started
+		offered []string
+		needs   state.Amounts
+		want    [][]int // GPUs of each started call, out of five
 	}{
 		"no resources needed":              {nil, nil, [][]int{nil, nil, nil, nil, nil}},
-		"one GPU per call":                 {[]string{"gpu=3"}, state.Amounts{"gpu": state.One}, [][]int{{0}, {1}, {2}}},
-		"two GPUs per call":                {[]string{"gpu=3"}, state.Amounts{"gpu": 2 * state.One}, [][]int{{0, 1}}},
+		"one GPU per call":                 {[]string{"gpu=3"}, state.Amounts{"gpu": state.AmountUnit}, [][]int{{0}, {1}, {2}}},
+		"two GPUs per call":                {[]string{"gpu=3"}, state.Amounts{"gpu": 2 * state.AmountUnit}, [][]int{{0, 1}}},
 		"two halves share a GPU":           {[]string{"gpu=2"}, state.Amounts{"gpu": half}, [][]int{{0}, {0}, {1}, {1}}},
-		"a fraction never spans two GPUs":  {[]string{"gpu=2"}, state.Amounts{"gpu": 2 * state.One / 3}, [][]int{{0}, {1}}},
+		"a fraction never spans two GPUs":  {[]string{"gpu=2"}, state.Amounts{"gpu": 2 * state.AmountUnit / 3}, [][]int{{0}, {1}}},
 		"none available":                   {nil, state.Amounts{"gpu": 1}, nil},
-		"non-GPU resource":                 {[]string{"licence=2"}, state.Amounts{"licence": state.One}, [][]int{nil, nil}},
-		"limited by the scarcest resource": {[]string{"memory=10G", "gpu=9"}, state.Amounts{"memory": 4 << 30 * state.One, "gpu": state.One}, [][]int{{0}, {1}}},
-		"more than available":              {[]string{"gpu=2"}, state.Amounts{"gpu": 3 * state.One}, nil},
-		"exactly the available amount":     {[]string{"memory=1G"}, state.Amounts{"memory": 1 << 30 * state.One}, [][]int{nil}},
-		"a resource that is not offered":   {[]string{"gpu=1"}, state.Amounts{"licence": state.One}, nil},
+		"non-GPU resource":                 {[]string{"licence=2"}, state.Amounts{"licence": state.AmountUnit}, [][]int{nil, nil}},
+		"limited by the scarcest resource": {[]string{"memory=10G", "gpu=9"}, state.Amounts{"memory": 4 << 30 * state.AmountUnit, "gpu": state.AmountUnit}, [][]int{{0}, {1}}},
+		"more than available":              {[]string{"gpu=2"}, state.Amounts{"gpu": 3 * state.AmountUnit}, nil},
+		"exactly the available amount":     {[]string{"memory=1G"}, state.Amounts{"memory": 1 << 30 * state.AmountUnit}, [][]int{nil}},
+		"a resource that is not offered":   {[]string{"gpu=1"}, state.Amounts{"licence": state.AmountUnit}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			r.openWithResources("S1", amounts(t, c.offers...), c.needs)
+			r.openWithResources("S1", amounts(t, c.offered...), c.needs)
 			root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 			var got [][]int
-			ids := r.calls(root, 1, 1, 2, 3, 4, 5)
+			ids := r.callWithInts(root, 1, 1, 2, 3, 4, 5)
 			v := r.store.View()
 			for _, id := range ids {
 				if e := r.execution(id); e.Session != "" {
@@ -79,10 +79,10 @@ func TestResources(t *testing.T) {
 func TestResourcesAreReleased(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.openWithResources("S1", amounts(t, "gpu=1"), state.Amounts{"gpu": state.One})
+	r.openWithResources("S1", amounts(t, "gpu=1"), state.Amounts{"gpu": state.AmountUnit})
 	root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
-	ids := r.calls(root, 1, 1, 2)
-	r.ok(valueOf("S1", ids[0], "1"))
+	ids := r.callWithInts(root, 1, 1, 2)
+	r.ok(reportValue("S1", ids[0], "1"))
 	if got := r.assignedIndexes(ids); len(got) != 1 {
 		t.Errorf("started %v although the first call's process is alive", got)
 	}
@@ -92,11 +92,11 @@ func TestResourcesAreReleased(t *testing.T) {
 		t.Errorf("started %v after the first call's process exited", got)
 	}
 	// Another node takes the work that does not fit on this one.
-	more := r.calls(root, 10, 3)
+	more := r.callWithInts(root, 10, 3)
 	if len(r.assignedIndexes(more)) != 0 {
 		t.Error("a third call started on one GPU")
 	}
-	r.openWithResources("S2", amounts(t, "gpu=1"), state.Amounts{"gpu": state.One})
+	r.openWithResources("S2", amounts(t, "gpu=1"), state.Amounts{"gpu": state.AmountUnit})
 	r.step()
 	if e := r.execution(more[0]); e.Session != "S2" {
 		t.Errorf("the third call is assigned to %q", e.Session)
@@ -106,7 +106,7 @@ func TestResourcesAreReleased(t *testing.T) {
 func TestParseResources(t *testing.T) {
 	t.Parallel()
 	got := amounts(t, "memory=64G", "gpu=2", " licence=0 ")
-	if diff := cmp.Diff(state.Amounts{"memory": 64 << 30 * state.One, "gpu": 2 * state.One, "licence": 0}, got); diff != "" {
+	if diff := cmp.Diff(state.Amounts{"memory": 64 << 30 * state.AmountUnit, "gpu": 2 * state.AmountUnit, "licence": 0}, got); diff != "" {
 		t.Error(diff)
 	}
 	for _, item := range []string{"", "gpu", "gpu=", "gpu=-1", "gpu=0.5", "gpu=2G", "a b=1", "memory=lots", "memory=9999999T", "memory=1GG", "licence=99999999999999999"} {
@@ -114,7 +114,7 @@ func TestParseResources(t *testing.T) {
 			t.Errorf("%q parsed as %v", item, a)
 		}
 	}
-	for want, a := range map[string][2]any{"gpu=0.5": {"gpu", 500}, "memory=64G": {"memory", 64 << 30 * state.One}, "memory=1.5G": {"memory", 3 << 29 * state.One}, "memory=12": {"memory", 12 * state.One}} {
+	for want, a := range map[string][2]any{"gpu=0.5": {"gpu", 500}, "memory=64G": {"memory", 64 << 30 * state.AmountUnit}, "memory=1.5G": {"memory", 3 << 29 * state.AmountUnit}, "memory=12": {"memory", 12 * state.AmountUnit}} {
 		if got := state.FormatAmount(a[0].(string), int64(a[1].(int))); got != want {
 			t.Errorf("%s is formatted as %s", want, got)
 		}

@@ -45,7 +45,7 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 		}
 		result.Value = &value
 	}
-	if result.Error != nil && e.Used != nil && e.Used.OOMKilled {
+	if result.Error != nil && e.Usage != nil && e.Usage.OOMKilled {
 		explained := *result.Error
 		explained.Message += ". " + oomMessage(&d.View, e)
 		result.Error = &explained
@@ -60,19 +60,19 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 // withUsage returns a copy of e with its resource usage, and updates the memory estimate of its
 // target. It returns e itself if the usage is unchanged.
 func (d *decision) withUsage(e *state.Execution, used *state.Usage) *state.Execution {
-	if used == nil || e.Used != nil && *e.Used == *used {
+	if used == nil || e.Usage != nil && *e.Usage == *used {
 		return e
 	}
-	if e.Used == nil || used.Memory >= e.Used.Memory+state.NotableMemory {
+	if e.Usage == nil || used.Memory >= e.Usage.Memory+state.NotableMemory {
 		d.recordPeak(e, used.Memory)
 	}
 	changed := *e
-	changed.Used = used
+	changed.Usage = used
 	return &changed
 }
 
-// resumedFrom returns the first of the attempts that e continues, which are those that were
-// suspended, or lost and resumed. Their calls count as calls of e.
+// resumedFrom returns the earliest attempt that e resumes, following attempts that were suspended,
+// or lost and resumed. Their calls count as calls of e.
 func (d *decision) resumedFrom(e *state.Execution) *state.Execution {
 	durable := d.Step(e.ID().StepID()).Durable
 	for {
@@ -132,7 +132,7 @@ func (d *decision) end(e *state.Execution, result *state.Result, next *state.Exe
 	done := *e
 	done.Result, done.CompletedAt, done.Job = result, d.now, state.Job{}
 	if e.Session != "" {
-		if served := d.Served(e.Workspace, e.Module, e.Target); served.ExtendTurn(e, d.now) {
+		if served := d.TargetHistory(e.Workspace, e.Module, e.Target); served.ExtendTurn(e, d.now) {
 			d.Put(&served)
 		}
 	}
@@ -149,7 +149,7 @@ func (d *decision) end(e *state.Execution, result *state.Result, next *state.Exe
 	if next != nil {
 		d.queue(next, delay)
 	} else {
-		d.followRuns(&done)
+		d.notifyFollowers(&done)
 	}
 	d.wake(e.ID())
 }

@@ -10,14 +10,14 @@ import (
 func TestFirstResultWins(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.now += 5
-	r.ok(valueOf("S1", root, "1"))
+	r.ok(reportValue("S1", root, "1"))
 	if diff := cmp.Diff([]string{"finished  " + root}, r.events()); diff != "" {
 		t.Error(diff)
 	}
 	r.now += 5
-	r.ok(valueOf("S1", root, "2")) // accepted silently, so the agent can discard it
+	r.ok(reportValue("S1", root, "2")) // accepted silently, so the agent can discard it
 	r.ok(&ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError}})
 	if len(r.last.Events) != 0 {
 		t.Errorf("a second result emitted %v", r.events())
@@ -34,15 +34,15 @@ func TestFirstResultWins(t *testing.T) {
 func TestResultRefusals(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.session("S2", 1)
-	r.refused(CodeFenced, valueOf("S2", root, "1"))
-	r.refused(CodeFenced, valueOf("S9", root, "1"))
-	r.refused(CodeFenced, valueOf("S1", "Rnone:1:1", "1"))
-	r.refused(CodeBadRequest, valueOf("S1", "nonsense", "1"))
+	r.refused(CodeFenced, reportValue("S2", root, "1"))
+	r.refused(CodeFenced, reportValue("S9", root, "1"))
+	r.refused(CodeFenced, reportValue("S1", "Rnone:1:1", "1"))
+	r.refused(CodeBadRequest, reportValue("S1", "nonsense", "1"))
 	r.refused(CodeBadRequest, &ReportResult{Session: "S1", Execution: root})
 	r.refused(CodeBadRequest, &ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: 99}})
-	r.refused(CodeTooLarge, valueOf("S1", root, string(make([]byte, state.MaxEntry))))
+	r.refused(CodeTooLarge, reportValue("S1", root, string(make([]byte, state.MaxEntry))))
 	if r.result(root) != "none" {
 		t.Errorf("result is %s", r.result(root))
 	}
@@ -57,7 +57,7 @@ func TestEffectOfParentResultOnChildren(t *testing.T) {
 		t.Run(result.String(), func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.running()
+			root := r.startRoot()
 			child := r.ok(call("S1", root, 1)).ExecutionID
 			r.ok(&ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: result}})
 			r.drain()

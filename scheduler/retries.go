@@ -63,7 +63,7 @@ func retriesLeft(s *state.Step, e *state.Execution) bool {
 	return s.Retries != nil && (s.Retries.Limit == nil || e.Failures < *s.Retries.Limit)
 }
 
-// retryDelay returns the delay before the next attempt, in whole milliseconds, given the number of
+// retryDelay returns the delay before the next attempt, in milliseconds, given the number of
 // failures before the current one. If retries are unlimited, jitter, from 0 to 1, selects the
 // delay.
 func retryDelay(r *state.Retries, failures int, jitter float64) int64 {
@@ -108,7 +108,7 @@ func lastAttempt(v *state.View, e *state.Execution) *state.Execution {
 	return e
 }
 
-// firstAttempt returns the first attempt that e follows from, or e itself.
+// firstAttempt returns the earliest of e's predecessors, or e itself if it has none.
 func firstAttempt(v *state.View, e *state.Execution) *state.Execution {
 	for prev := predecessorOf(v, e); prev != nil; prev = predecessorOf(v, e) {
 		e = prev

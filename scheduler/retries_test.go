@@ -75,7 +75,7 @@ func TestRetryDelays(t *testing.T) {
 	}
 }
 
-func TestWhichResultsAreRetried(t *testing.T) {
+func TestRetryableResults(t *testing.T) {
 	t.Parallel()
 	yes, no := true, false
 	errorWith := func(retryable *bool) *ReportResult {
@@ -89,10 +89,10 @@ func TestWhichResultsAreRetried(t *testing.T) {
 	}{
 		"error": {failed("", "", state.ResultError), true}, "timeout": {failed("", "", state.ResultTimeout), true},
 		"abandoned": {failed("", "", state.ResultAbandoned), true}, "cancelled": {failed("", "", state.ResultCancelled), false},
-		"value": {valueOf("", "", "1"), false}, "retryable": {errorWith(&yes), true}, "not retryable": {errorWith(&no), false},
+		"value": {reportValue("", "", "1"), false}, "retryable": {errorWith(&yes), true}, "not retryable": {errorWith(&no), false},
 	} {
 		r := newRig(t)
-		id := r.callWithRetries(r.running(), 1, limitedRetries(1))
+		id := r.callWithRetries(r.startRoot(), 1, limitedRetries(1))
 		c.report.Session, c.report.Execution = "S1", id
 		c.report.Result.Retry = 7 // an agent may not set this
 		r.now += 10
@@ -102,7 +102,7 @@ func TestWhichResultsAreRetried(t *testing.T) {
 			want = 2
 		}
 		if e := r.execution(id); e.Result.Retry != want {
-			t.Errorf("%s: followed by attempt %d, want %d", name, e.Result.Retry, want)
+			t.Errorf("%s: got Result.Retry = %d, want %d", name, e.Result.Retry, want)
 		}
 		if !c.retried {
 			continue
@@ -121,7 +121,7 @@ func TestWhichResultsAreRetried(t *testing.T) {
 func TestUnlimitedRetriesStayWithinBackoffBounds(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	id := r.callWithRetries(r.running(), 1, &state.Retries{BackoffMin: 100, BackoffMax: 300})
+	id := r.callWithRetries(r.startRoot(), 1, &state.Retries{BackoffMin: 100, BackoffMax: 300})
 	seen := map[int64]bool{}
 	for range 50 {
 		r.ok(failed("S1", id, state.ResultError))
@@ -151,7 +151,7 @@ func TestUnlimitedRetriesStayWithinBackoffBounds(t *testing.T) {
 func TestRerunsAndRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	id := r.callWithRetries(root, 1, limitedRetries(1))
 	step, _ := state.ParseStepID(id[:len(id)-2])
 	r.ok(failed("S1", id, state.ResultError))
@@ -165,7 +165,7 @@ func TestRerunsAndRetries(t *testing.T) {
 		t.Error("a rerun after exhausted retries was retried")
 	}
 	good := r.ok(r.rerun(step.String())).ExecutionID
-	r.ok(valueOf("S1", good, "1"))
+	r.ok(reportValue("S1", good, "1"))
 	fresh := r.ok(r.rerun(step.String())).ExecutionID
 	r.ok(failed("S1", fresh, state.ResultError))
 	if e := r.execution(fresh); e.Result.Retry == 0 {
@@ -191,7 +191,7 @@ func TestWorkOfLostSessionIsRetriedElsewhere(t *testing.T) {
 	if e := r.execution(next(root, 1)); r.result(root) != "abandoned" || e.Session != "S2" || r.outcome(root) != "none" {
 		t.Fatalf("%s, then %+v", r.result(root), e)
 	}
-	r.ok(valueOf("S2", next(root, 1), "1"))
+	r.ok(reportValue("S2", next(root, 1), "1"))
 	if r.outcome(root) != "value" {
 		t.Errorf("waiters see %s", r.outcome(root))
 	}
@@ -200,30 +200,30 @@ func TestWorkOfLostSessionIsRetriedElsewhere(t *testing.T) {
 func TestRetryPrefersAnotherNode(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	id := r.callWithRetries(root, 1, limitedRetries(3))
 	r.session("S2", 1)
 	r.ok(failed("S1", id, state.ResultError))
 	if e := r.execution(next(id, 1)); e.Session != "S2" {
-		t.Errorf("the retry went to %s", e.Session)
+		t.Errorf("the retry was assigned to %s", e.Session)
 	}
 	r.occupy("S1", 7, 1) // busy, but a different node
 	r.ok(failed("S2", next(id, 1), state.ResultError))
 	if e := r.execution(next(id, 2)); e.Session != "S1" {
-		t.Errorf("the second retry went to %s", e.Session)
+		t.Errorf("the second retry was assigned to %s", e.Session)
 	}
 	r.occupy("S2", 1, 1) // full
 	r.ok(failed("S1", next(id, 2), state.ResultError))
 	if e := r.execution(next(id, 3)); e.Session != "S1" {
-		t.Errorf("with no other node free the retry went to %q", e.Session)
+		t.Errorf("with no other node free, the retry was assigned to %q", e.Session)
 	}
 }
 
 func TestCancellingAnyAttemptEndsTheCall(t *testing.T) {
 	t.Parallel()
-	for name, pick := range map[string]int{"first attempt": 0, "last attempt": 1} {
+	for name, attemptIndex := range map[string]int{"first attempt": 0, "last attempt": 1} {
 		r := newRig(t)
-		root := r.running()
+		root := r.startRoot()
 		id := r.callWithRetries(root, 1, limitedRetries(1))
 		early := r.ok(call("S1", id, 1)).ExecutionID
 		r.ok(failed("S1", id, state.ResultError))
@@ -231,7 +231,7 @@ func TestCancellingAnyAttemptEndsTheCall(t *testing.T) {
 		if r.result(early) != "none" {
 			t.Fatalf("%s: an error cancelled the calls made by its execution", name)
 		}
-		r.ok(r.cancel(next(id, pick)))
+		r.ok(r.cancel(next(id, attemptIndex)))
 		r.refused(CodeFenced, call("S1", next(id, 1), 2))
 		r.drain()
 		got := fmt.Sprint(r.result(id), r.result(next(id, 1)), r.result(early), r.result(late), r.outcome(id), r.result(root))
@@ -249,7 +249,7 @@ func TestCancellingAnyAttemptEndsTheCall(t *testing.T) {
 func TestTimeoutCancelsOnlyCallsOfThatAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	id := r.callWithRetries(r.running(), 1, limitedRetries(1))
+	id := r.callWithRetries(r.startRoot(), 1, limitedRetries(1))
 	early := r.ok(call("S1", id, 1)).ExecutionID
 	r.ok(failed("S1", id, state.ResultTimeout))
 	late := r.ok(call("S1", next(id, 1), 1)).ExecutionID
@@ -262,7 +262,7 @@ func TestTimeoutCancelsOnlyCallsOfThatAttempt(t *testing.T) {
 func TestChain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	id := r.callWithRetries(r.running(), 1, limitedRetries(1))
+	id := r.callWithRetries(r.startRoot(), 1, limitedRetries(1))
 	r.ok(failed("S1", id, state.ResultError))
 	r.ok(failed("S1", next(id, 1), state.ResultError))
 	step, _ := state.ParseStepID(id[:len(id)-2])
@@ -285,7 +285,7 @@ func TestChain(t *testing.T) {
 func TestInvalidRetries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	for i, bad := range []*state.Retries{limitedRetries(-1), limitedRetries(maxRetries + 1), {BackoffMin: -1}, {BackoffMax: maxBackoff + 1}} {
 		c := call("S1", root, int64(i+1))
 		c.Retries = bad

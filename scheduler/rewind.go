@@ -33,7 +33,7 @@ func Rewind(scratch *state.Scratch, now, to int64, random *rand.Rand) (complete 
 		}
 	}
 	for row := range scratch.View().Rows() {
-		if next, changed := t.row(row); changed && !try(func(d *decision) error { d.Put(next); return nil }) {
+		if next, changed := t.rewindRow(row); changed && !try(func(d *decision) error { d.Put(next); return nil }) {
 			return false, ignoreBatchFull(err)
 		}
 	}
@@ -56,7 +56,7 @@ type rewinder struct {
 	started map[string][]state.Outcome
 }
 
-func (t rewinder) row(old state.Row) (state.Row, bool) {
+func (t rewinder) rewindRow(old state.Row) (state.Row, bool) {
 	last := t.to - 1 // alerts have evaluated everything before t.to
 	if _, ok := old.(*state.Alert); ok {
 		last = t.to
@@ -69,7 +69,7 @@ func (t rewinder) row(old state.Row) (state.Row, bool) {
 		if original.CreatedAt > t.to && !scheduled && original.ExecuteAfter > t.to { // otherwise the time came from a correct clock
 			row.ExecuteAfter, changed = t.shift(original.ExecuteAfter), true
 		}
-	case *state.Served:
+	case *state.TargetHistory:
 		changed = clamp(&row.At, t.to) || changed
 		row.Turns = slices.Clone(row.Turns)
 		for i := range row.Turns {
@@ -100,13 +100,13 @@ func (t rewinder) row(old state.Row) (state.Row, bool) {
 		}
 	case *state.Gate:
 		changed = clamp(&row.OpensAt, t.to) || changed // so that it is checked again
-	case *state.Starts:
+	case *state.RecentStarts:
 		row.Counts = slices.Clone(row.Counts)
 		for i := range row.Counts {
 			changed = clamp(&row.Counts[i].At, t.to) || changed
 		}
 	case *state.Schedule:
-		changed = t.schedule(row) || changed
+		changed = t.rewindSchedule(row) || changed
 	}
 	return next, changed
 }
@@ -121,11 +121,11 @@ func clamp(at *int64, to int64) bool {
 	return later
 }
 
-// schedule resumes a schedule at the due times after the earlier log time. Due times for which a
-// run was started are not decided again (see firing.started), as far as the schedule or the runs
-// table records them. Other due times are no longer marked as missed, because they are still in the
-// future.
-func (t rewinder) schedule(s *state.Schedule) (changed bool) {
+// rewindSchedule resumes a schedule at the due times after the earlier log time. Due times for
+// which a run was started are not decided again (see firing.started), as far as the schedule or the
+// runs table records them. Other due times are no longer marked as missed, because they are still
+// in the future.
+func (t rewinder) rewindSchedule(s *state.Schedule) (changed bool) {
 	since := t.to - s.Delay()
 	s.History = slices.DeleteFunc(slices.Clone(s.History), func(o state.Outcome) bool {
 		early := o.Skipped == skippedMissed && o.DecidedAt >= t.to && max(o.At, o.Before) > since
@@ -135,15 +135,15 @@ func (t rewinder) schedule(s *state.Schedule) (changed bool) {
 	for i := range s.History {
 		changed = clamp(&s.History[i].DecidedAt, t.to-1) || changed
 	}
-	table, err := NewTimetable(t.View, s.Plan)
+	timetable, err := NewTimetable(t.View, s.Plan)
 	if err != nil || s.Due == 0 || s.Plan.Each != nil {
 		return changed
 	}
-	next := table.Next(since)
+	next := timetable.Next(since)
 	if next >= s.Due {
 		return changed
 	}
-	s.Due, s.Local = next, table.Local(next)
+	s.Due, s.Local = next, timetable.Local(next)
 	s.Waiting = slices.DeleteFunc(slices.Clone(s.Waiting), func(at int64) bool { return at > since })
 	for _, o := range t.started[s.Workspace+" "+s.Name] {
 		if !slices.ContainsFunc(s.History, func(existing state.Outcome) bool { return existing.Run == o.Run }) {

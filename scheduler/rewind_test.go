@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// turnBack rewinds the rig's log time and returns the number of entries that the rewind took.
-func (r *rig) turnBack(delta int64) (entries int) {
+// rewindClock rewinds the rig's log time and returns the number of entries that the rewind took.
+func (r *rig) rewindClock(delta int64) (entries int) {
 	r.Helper()
 	for to := r.now - delta; ; {
 		entries++
@@ -44,8 +44,8 @@ func TestDueTimesAfterClockCorrection(t *testing.T) {
 	r.openTagged("S1", "", "")
 	w := r.workspace()
 	r.now = time.Date(2026, 12, 24, 11, 30, 0, 0, time.UTC).UnixMilli()
-	for name, plan := range map[string]state.Plan{"daily": {Cron: "0 12 * * *", CatchUp: 1}, "hourly": {Cron: "0 * * * *", CatchUp: 4 * hour}, "often": {Every: 10 * 60_000},
-		"late": {Cron: "0 12 * * *", Jitter: hour, CatchUp: 1}, "each": {Cron: "* * * * *", CatchUp: state.CatchUpAll}} {
+	for name, plan := range map[string]state.Plan{"daily": {Cron: "0 12 * * *", CatchUp: 1}, "hourly": {Cron: "0 * * * *", CatchUp: 4 * hour}, "interval": {Every: 10 * 60_000},
+		"jittered": {Cron: "0 12 * * *", Jitter: hour, CatchUp: 1}, "minutely": {Cron: "* * * * *", CatchUp: state.CatchUpAll}} {
 		plan.Module, plan.Target, plan.Overlap = "m", "flow", state.OverlapAllow
 		r.ok(&PutSchedule{Workspace: w, Name: name, Create: true, Plan: plan})
 	}
@@ -62,14 +62,14 @@ func TestDueTimesAfterClockCorrection(t *testing.T) {
 	if r.now += 1000; runs("daily") != 0 || runs("hourly") != 1 {
 		t.Fatalf("with the clock ahead: %d daily runs, %d hourly runs", runs("daily"), runs("hourly"))
 	}
-	intervalRunsBefore := runs("often")
-	r.turnBack(2 * hour)
+	intervalRunsBefore := runs("interval")
+	r.rewindClock(2 * hour)
 	for range 180 { // until 14:30
 		r.now += 60_000
 		r.step()
 	}
-	if runs("late") != 1 || runs("each") != 180 {
-		t.Errorf("at 14:30: %d jittered runs, %d per-minute runs", runs("late"), runs("each"))
+	if runs("jittered") != 1 || runs("minutely") != 180 {
+		t.Errorf("at 14:30: %d jittered runs, %d per-minute runs", runs("jittered"), runs("minutely"))
 	}
 	started := map[string]bool{}
 	for row := range r.store.View().Rows() {
@@ -81,8 +81,8 @@ func TestDueTimesAfterClockCorrection(t *testing.T) {
 			}
 		}
 	}
-	if runs("daily") != 1 || runs("hourly") != 3 || runs("often") < intervalRunsBefore+17 || runs("often") > intervalRunsBefore+18 {
-		t.Errorf("at 14:30: %d daily runs, %d hourly runs, %d interval runs (%d before the rewind)", runs("daily"), runs("hourly"), runs("often"), intervalRunsBefore)
+	if runs("daily") != 1 || runs("hourly") != 3 || runs("interval") < intervalRunsBefore+17 || runs("interval") > intervalRunsBefore+18 {
+		t.Errorf("at 14:30: %d daily runs, %d hourly runs, %d interval runs (%d before the rewind)", runs("daily"), runs("hourly"), runs("interval"), intervalRunsBefore)
 	}
 }
 
@@ -108,7 +108,7 @@ func TestLagMustPersist(t *testing.T) {
 		if (lag > 0) != c.want {
 			t.Errorf("%s: lag is %v", name, lag)
 		}
-		clock.TurnBack(lag)
+		clock.Rewind(lag)
 		if offset := time.UnixMilli(clock.Advance(0)).Sub(wall); c.want && offset.Abs() > time.Second || clock.Lag() != 0 {
 			t.Errorf("%s: still off by %v", name, offset)
 		}
@@ -127,7 +127,7 @@ func TestAlertsAreSentOnceAfterClockCorrection(t *testing.T) {
 	r.wantNotifications(r.notifications(alertBatchWindow), "1 failed m/flow E:")
 	fail() // notified during the rewind
 	r.now += 1000
-	r.turnBack(2 * 3_600_000)
+	r.rewindClock(2 * 3_600_000)
 	r.wantNotifications(r.notifications(alertBatchWindow), "1 failed m/flow E:")
 	r.wantNotifications(r.notifications(2 * 3_600_000))
 }
@@ -150,7 +150,7 @@ func TestRunsSubmittedWhileClockWasWrong(t *testing.T) {
 	planned.At = startedAt + 5*hour
 	plannedID := r.ok(planned).ExecutionID
 	r.ok(&ReportResult{Session: "S1", Execution: r.ok(submitRun(w, r.now)).ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}}})
-	r.turnBack(2 * hour)
+	r.rewindClock(2 * hour)
 	for name, c := range map[string]struct {
 		id   string
 		want int64
@@ -177,7 +177,7 @@ func TestRewindSpansMultipleEntries(t *testing.T) {
 		s.Arguments = []state.Value{{Data: fmt.Appendf(nil, `"%0500d"`, i)}}
 		r.ok(s)
 	}
-	if entries := r.turnBack(3_600_000); entries < 2 || entries > 50 {
+	if entries := r.rewindClock(3_600_000); entries < 2 || entries > 50 {
 		t.Errorf("the rewind took %d entries", entries)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// rig is one replica with a leader that commits whatever it decides.
+// rig is a test harness: a single replica whose leader commits every decision.
 type rig struct {
 	*testing.T
 	replan bool
@@ -18,9 +18,9 @@ type rig struct {
 	ids    *mrand.Rand
 	now    int64
 	soft   Soft
-	// last is the output of the latest step, and entry is the size of its log entry in bytes.
-	last  Output
-	entry int
+	// last is the output of the latest step, and entrySize is the size of its log entry in bytes.
+	last      Output
+	entrySize int
 }
 
 // start is the initial log time of every rig.
@@ -39,8 +39,8 @@ func (r *rig) step(requests ...Request) []Reply {
 	if err != nil {
 		r.Fatal(err)
 	}
-	if r.entry = len(data); r.entry > state.MaxEntry {
-		r.Fatalf("entry of %d bytes", r.entry)
+	if r.entrySize = len(data); r.entrySize > state.MaxEntry {
+		r.Fatalf("entry size %d exceeds MaxEntry", r.entrySize)
 	}
 	if err := r.store.Apply(data); err != nil {
 		r.Fatal(err)
@@ -89,10 +89,10 @@ func submitRun(workspace string, now int64) *SubmitRun {
 func (r *rig) session(id string, slots int) {
 	r.Helper()
 	resp := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: slots})
-	r.ready(id, resp.WorkspaceID)
+	r.markReady(id, resp.WorkspaceID)
 }
 
-func (r *rig) ready(id, workspace string) {
+func (r *rig) markReady(id, workspace string) {
 	serves := map[state.Class]bool{
 		{Workspace: workspace, Module: "m", Target: "flow", Type: state.TypeWorkflow}: true,
 		{Workspace: workspace, Module: "m", Target: "task", Type: state.TypeTask}:     true,
@@ -100,8 +100,8 @@ func (r *rig) ready(id, workspace string) {
 	r.soft.Sessions[id] = SoftSession{Serves: serves}
 }
 
-// running opens session S1, starts a run on it, and returns the root execution.
-func (r *rig) running() string {
+// startRoot opens session S1, starts a run on it, and returns the root execution.
+func (r *rig) startRoot() string {
 	r.Helper()
 	w := r.workspace()
 	r.session("S1", 8)
@@ -117,7 +117,7 @@ func call(session, parent string, number int64) *SubmitStep {
 	return &SubmitStep{Session: session, Parent: parent, Number: number, Module: "m", Target: "task", Type: state.TypeTask}
 }
 
-func valueOf(session, execution, json string) *ReportResult {
+func reportValue(session, execution, json string) *ReportResult {
 	return &ReportResult{Session: session, Execution: execution,
 		Result: state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte(json)}}}
 }
@@ -132,7 +132,7 @@ func (r *rig) execution(id string) *state.Execution {
 	return e
 }
 
-// result returns how an execution ended, or "none" if it has not.
+// result returns the result type of an execution, or "none" if it has not finished.
 func (r *rig) result(id string) string {
 	r.Helper()
 	e := r.execution(id)

@@ -24,8 +24,8 @@ type SubmitRun struct {
 	Workspace      string
 	Module, Target string
 	Arguments      []state.Value
-	// Options override the workflow's registered options. An empty option is turned off if Given
-	// names it.
+	// Options override the workflow's registered options. An empty option is turned off if it is
+	// listed in Given, the names of the explicitly set options.
 	state.Options
 	Given          []string
 	IdempotencyKey string
@@ -41,7 +41,7 @@ func (r *SubmitRun) decide(d *decision) (Answer, error) {
 	if id, err := r.existingRun(d); id != "" || err != nil {
 		return d.existingRunAnswer(r.Workspace, id, err)
 	}
-	if r.At < 0 || r.At > d.now+maxAhead {
+	if r.At < 0 || r.At > d.now+maxScheduleAhead {
 		return Answer{}, refuse(CodeBadRequest, "a run must start immediately or within the next 100 years")
 	}
 	if err := CheckPriority(r.Priority); err != nil {
@@ -66,8 +66,8 @@ func CheckPriority(p *int) error {
 	return nil
 }
 
-// maxAhead is how far in the future a run may be scheduled, in milliseconds.
-const maxAhead = 100 * 365 * 24 * 60 * 60 * 1000
+// maxScheduleAhead is how far in the future a run may be scheduled, in milliseconds.
+const maxScheduleAhead = 100 * 365 * 24 * 60 * 60 * 1000
 
 // start creates the run and queues its root. schedule is the schedule that starts the run, or nil.
 func (r *SubmitRun) start(d *decision, schedule *state.Schedule) (string, error) {
@@ -182,9 +182,9 @@ func (d *decision) newAttempt(s *state.Step, workspace string, attempt int, tier
 	run := d.Run(s.Run)
 	e := &state.Execution{
 		Run: s.Run, Step: s.Number, Attempt: attempt, Workspace: workspace, Module: s.Module, Target: s.Target,
-		Type: s.Type, Tier: tier, CreatedAt: d.now, Due: true, Requires: effectiveTags(run, s).Text(),
+		Type: s.Type, Tier: tier, CreatedAt: d.now, Due: true, Requires: effectiveTags(run, s).Canonical(),
 		MemoKey: s.MemoKey, Once: s.Once, DeferKey: s.DeferKey, CacheKey: s.CacheKey, Priority: run.Priority,
-		Code: d.codeFor(s, workspace, attempt), Job: state.Job{Owner: cmp.Or(run.CreatedBy, run.FirstBy)},
+		Code: d.codeFor(s, workspace, attempt), Job: state.Job{Owner: cmp.Or(run.CreatedBy, run.OriginCreatedBy)},
 	}
 	d.inheritJob(e, cmp.Or(s.Parent, run.Parent))
 	e.Files = d.preferredFiles(e, s)
@@ -229,11 +229,11 @@ func (d *decision) queue(e *state.Execution, delay int64) {
 	d.onDue(e.ID())
 }
 
-// alphabet holds the characters of IDs. It has no vowels and no easily confused characters.
-const alphabet = "bcdfghjklmnpqrstvwxyzBCDFGHJKLMNPQRSTVWXYZ23456789"
+// idAlphabet holds the characters of IDs. It has no vowels and no easily confused characters.
+const idAlphabet = "bcdfghjklmnpqrstvwxyzBCDFGHJKLMNPQRSTVWXYZ23456789"
 
 func (d *decision) newRunID() string {
-	return d.newID("R", 6, func(id string) bool { return d.Run(id) != nil || d.Packed(id) != nil })
+	return d.newID("R", 6, func(id string) bool { return d.Run(id) != nil || d.PackByRun(id) != nil })
 }
 
 // newID returns an ID made of prefix and n random characters, plus one more for each collision.
@@ -241,7 +241,7 @@ func (d *decision) newID(prefix string, n int, taken func(string) bool) string {
 	for {
 		id := []byte(prefix)
 		for range n {
-			id = append(id, alphabet[d.random.IntN(len(alphabet))])
+			id = append(id, idAlphabet[d.random.IntN(len(idAlphabet))])
 		}
 		if !taken(string(id)) {
 			return string(id)

@@ -36,27 +36,27 @@ func TestSubmitRunCreatesRunStepAndExecution(t *testing.T) {
 func TestSubmitRunDeduplication(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		later    int64 // after the first submission
-		sameID   bool
-		key      string
-		otherKey string // of the second submission
-		target   string // of the second submission
-		same     bool   // both yield the same run
-		code     string
+		elapsed     int64 // time since the first submission
+		sameID      bool
+		key         string
+		secondKey   string // idempotency key of the second submission
+		target      string // target of the second submission
+		wantSameRun bool   // both submissions return the same run
+		code        string
 	}{
-		"same id immediately":            {sameID: true, same: true},
-		"same id, other target":          {sameID: true, target: "other", same: true},
-		"same id just inside the window": {later: RequestWindow - 1, sameID: true, same: true},
-		"same id after it has expired":   {later: RequestWindow, sameID: true, code: CodeExpired},
-		"same id a day later":            {later: 24 * hour, sameID: true, code: CodeExpired},
+		"same id immediately":            {sameID: true, wantSameRun: true},
+		"same id, different target":      {sameID: true, target: "other", wantSameRun: true},
+		"same id just inside the window": {elapsed: RequestWindow - 1, sameID: true, wantSameRun: true},
+		"same id after it has expired":   {elapsed: RequestWindow, sameID: true, code: CodeExpired},
+		"same id a day later":            {elapsed: 24 * hour, sameID: true, code: CodeExpired},
 		"different id":                   {},
-		"same key":                       {key: "k", otherKey: "k", same: true},
-		"same key, other target":         {key: "k", otherKey: "k", target: "other", same: true},
-		"same key just inside 24 h":      {later: 24*hour - 1, key: "k", otherKey: "k", same: true},
-		"same key after 24 h":            {later: 24 * hour, key: "k", otherKey: "k"},
-		"different key":                  {key: "k", otherKey: "l"},
+		"same key":                       {key: "k", secondKey: "k", wantSameRun: true},
+		"same key, different target":     {key: "k", secondKey: "k", target: "other", wantSameRun: true},
+		"same key just inside 24 h":      {elapsed: 24*hour - 1, key: "k", secondKey: "k", wantSameRun: true},
+		"same key after 24 h":            {elapsed: 24 * hour, key: "k", secondKey: "k"},
+		"different key":                  {key: "k", secondKey: "l"},
 		"no key":                         {key: "k"},
-		"same id, different key":         {sameID: true, key: "k", otherKey: "l", same: true},
+		"same id, different key":         {sameID: true, key: "k", secondKey: "l", wantSameRun: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -64,10 +64,10 @@ func TestSubmitRunDeduplication(t *testing.T) {
 			first := submitRun(r.workspace(), r.now)
 			first.IdempotencyKey = c.key
 			a := r.ok(first)
-			r.now += c.later
+			r.now += c.elapsed
 			r.step() // deletes expired records
 			second := submitRun(first.Workspace, r.now)
-			second.IdempotencyKey = c.otherKey
+			second.IdempotencyKey = c.secondKey
 			if c.sameID {
 				second.RequestID = first.RequestID
 			}
@@ -79,8 +79,8 @@ func TestSubmitRunDeduplication(t *testing.T) {
 				return
 			}
 			b := r.ok(second)
-			if (a == b) != c.same {
-				t.Errorf("got %+v and %+v, want equal: %v", a, b, c.same)
+			if (a == b) != c.wantSameRun {
+				t.Errorf("got %+v and %+v, want equal: %v", a, b, c.wantSameRun)
 			}
 		})
 	}
@@ -113,18 +113,18 @@ func TestSubmitRunRefusals(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
-	with := func(change func(*SubmitRun)) *SubmitRun {
+	modifiedRequest := func(change func(*SubmitRun)) *SubmitRun {
 		s := submitRun(w, r.now)
 		change(s)
 		return s
 	}
 	_, before := r.store.Digest()
-	r.refused(CodeNotFound, with(func(s *SubmitRun) { s.Workspace = "Wnone" }))
-	r.refused(CodeBadRequest, with(func(s *SubmitRun) { s.RequestID = "" }))
-	r.refused(CodeBadRequest, with(func(s *SubmitRun) { s.RequestID = "not a ulid" }))
-	r.refused(CodeExpired, with(func(s *SubmitRun) { s.RequestID = ulidAt(r.now - RequestWindow) }))
-	r.refused(CodeExpired, with(func(s *SubmitRun) { s.RequestID = ulidAt(r.now + RequestWindow + 1) }))
-	r.refused(CodeTooLarge, with(func(s *SubmitRun) { s.Arguments = []state.Value{{Data: make([]byte, state.MaxEntry)}} }))
+	r.refused(CodeNotFound, modifiedRequest(func(s *SubmitRun) { s.Workspace = "Wnone" }))
+	r.refused(CodeBadRequest, modifiedRequest(func(s *SubmitRun) { s.RequestID = "" }))
+	r.refused(CodeBadRequest, modifiedRequest(func(s *SubmitRun) { s.RequestID = "not a ulid" }))
+	r.refused(CodeExpired, modifiedRequest(func(s *SubmitRun) { s.RequestID = ulidAt(r.now - RequestWindow) }))
+	r.refused(CodeExpired, modifiedRequest(func(s *SubmitRun) { s.RequestID = ulidAt(r.now + RequestWindow + 1) }))
+	r.refused(CodeTooLarge, modifiedRequest(func(s *SubmitRun) { s.Arguments = []state.Value{{Data: make([]byte, state.MaxEntry)}} }))
 	if _, after := r.store.Digest(); after != before {
 		t.Error("a refused submission changed the state")
 	}

@@ -26,12 +26,12 @@ type PutSchedule struct {
 	Paused bool // start out paused
 }
 
-// scheduleName matches the names that users may give a schedule. Names of schedules declared in
-// code contain a slash.
-var scheduleName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}$`)
+// scheduleNamePattern matches the names that users may give a schedule. Names of schedules declared
+// in code contain a slash.
+var scheduleNamePattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}$`)
 
 func (r *PutSchedule) decide(d *decision) (Answer, error) {
-	return d.onSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
+	return d.withSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		s := &state.Schedule{Workspace: r.Workspace, Name: r.Name, Plan: r.Plan, Paused: r.Paused, CreatedAt: d.now}
 		if r.Paused {
 			s.PausedAt, s.PausedBy = d.now, d.author()
@@ -39,7 +39,7 @@ func (r *PutSchedule) decide(d *decision) (Answer, error) {
 		switch {
 		case r.Create && old != nil:
 			return "", scheduleNameTaken(old, &r.Plan)
-		case r.Create && !scheduleName.MatchString(r.Name):
+		case r.Create && !scheduleNamePattern.MatchString(r.Name):
 			return "", &Error{Code: CodeBadRequest, Message: "a schedule's name must consist of at most 100 letters, digits, _, - and dots", Details: map[string]string{"name": "invalid"}}
 		case !r.Create && old == nil:
 			return "", scheduleNotFound(r.Name)
@@ -57,13 +57,13 @@ func (r *PutSchedule) decide(d *decision) (Answer, error) {
 				s.Plan.FreeDay = ""
 			}
 		}
-		return "", d.plan(s, old)
+		return "", d.savePlan(s, old)
 	})
 }
 
-// plan writes a schedule with a new or changed plan. If the timing is unchanged, the due time is
-// kept. Otherwise no past time becomes due.
-func (d *decision) plan(s, old *state.Schedule) error {
+// savePlan writes a schedule with a new or changed plan. If the timing is unchanged, the due time
+// is kept. Otherwise no past time becomes due.
+func (d *decision) savePlan(s, old *state.Schedule) error {
 	p := &s.Plan
 	if slices.ContainsFunc(p.Requires["node"], func(id string) bool { return d.Member(id) != nil }) {
 		if err := d.allow(nodeIDFormat); err != nil {
@@ -96,17 +96,17 @@ func (d *decision) plan(s, old *state.Schedule) error {
 	return d.planTimes(s, old)
 }
 
-// planTimes is the part of plan that handles due times. Code may name a calendar that is created
-// later. Until then its schedule has no due time, which Blocked reports.
+// planTimes is the part of savePlan that handles due times. Code may name a calendar that is
+// created later. Until then its schedule has no due time, which Blocked reports.
 func (d *decision) planTimes(s, old *state.Schedule) error {
 	p := &s.Plan
-	table, err := NewTimetable(&d.View, *p)
+	timetable, err := NewTimetable(&d.View, *p)
 	if err != nil && s.Declared && asError(err).Code == CodeNotFound {
 		s.Due, s.Local = 0, ""
 		d.Put(s)
 		return nil
 	}
-	if err == nil && table.IsPhrase() {
+	if err == nil && timetable.IsPhrase() {
 		err = d.allow(workingDayFormat)
 	}
 	if err != nil {
@@ -114,8 +114,8 @@ func (d *decision) planTimes(s, old *state.Schedule) error {
 	}
 	if old == nil || old.Removed || old.Plan.Cron != p.Cron || old.Plan.Every != p.Every || old.Plan.Zone != p.Zone ||
 		old.Plan.Calendar != p.Calendar || old.Plan.FreeDay != p.FreeDay {
-		s.Due = table.Next(d.now)
-		s.Local = table.Local(s.Due)
+		s.Due = timetable.Next(d.now)
+		s.Local = timetable.Local(s.Due)
 		switch {
 		case s.Due == 0 && p.Calendar == "":
 			return refuse(CodeBadRequest, "the schedule %q never fires", p.Cron)
@@ -127,9 +127,9 @@ func (d *decision) planTimes(s, old *state.Schedule) error {
 	return nil
 }
 
-// onSchedule makes a decision about a schedule once per request ID. apply may return the run that
+// withSchedule makes a decision about a schedule once per request ID. apply may return the run that
 // it started.
-func (d *decision) onSchedule(requestID, workspace, name string, apply func(*state.Schedule) (run string, err error)) (Answer, error) {
+func (d *decision) withSchedule(requestID, workspace, name string, apply func(*state.Schedule) (run string, err error)) (Answer, error) {
 	result, err := d.previousAnswer(requestID)
 	if err != nil {
 		return Answer{}, err
@@ -160,7 +160,7 @@ func (d *decision) onSchedule(requestID, workspace, name string, apply func(*sta
 const noRun = "-"
 
 func scheduleNotFound(name string) *Error {
-	return &Error{Code: CodeNotFound, Message: "there is no schedule " + name, Hint: "'coflux schedules list' shows the existing schedules"}
+	return &Error{Code: CodeNotFound, Message: "schedule " + name + " does not exist", Hint: "'coflux schedules list' shows the existing schedules"}
 }
 
 func declaredInCodeError(s *state.Schedule, advice string) *Error {
@@ -174,7 +174,7 @@ type PauseSchedule struct {
 }
 
 func (r *PauseSchedule) decide(d *decision) (Answer, error) {
-	return d.onSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
+	return d.withSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		if old == nil {
 			return "", scheduleNotFound(r.Name)
 		}
@@ -187,14 +187,14 @@ func (r *PauseSchedule) decide(d *decision) (Answer, error) {
 			f.PausedAt, f.PausedBy = d.now, d.author()
 		}
 		if r.Resume && f.Due > 0 && f.Due <= d.now {
-			table, err := NewTimetable(&d.View, f.Plan)
+			timetable, err := NewTimetable(&d.View, f.Plan)
 			if err != nil {
 				return "", err
 			}
-			last := table.Latest(f.Due, d.now)
-			local := max(f.Local, table.Local(last))
+			last := timetable.Latest(f.Due, d.now)
+			local := max(f.Local, timetable.Local(last))
 			due := f.Due
-			f.next(table, last, local)
+			f.advanceDue(timetable, last, local)
 			f.skip(due, f.Due, "paused")
 		}
 		d.Put(&f.Schedule)
@@ -208,7 +208,7 @@ type DeleteSchedule struct {
 }
 
 func (r *DeleteSchedule) decide(d *decision) (Answer, error) {
-	return d.onSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
+	return d.withSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		switch {
 		case old == nil:
 			return "", scheduleNotFound(r.Name)
@@ -221,13 +221,13 @@ func (r *DeleteSchedule) decide(d *decision) (Answer, error) {
 }
 
 // RunSchedule starts a run of a schedule immediately, regardless of other runs. The due times are
-// unchanged. For a backfill, it reruns what has failed.
+// unchanged. For a backfill, it retries the failed runs.
 type RunSchedule struct {
 	RequestID, Workspace, Name string // as in PutSchedule
 }
 
 func (r *RunSchedule) decide(d *decision) (Answer, error) {
-	return d.onSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
+	return d.withSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		if old == nil {
 			return "", scheduleNotFound(r.Name)
 		}

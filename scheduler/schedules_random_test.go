@@ -61,7 +61,7 @@ func scheduleHistory(t *testing.T, rng *rand.Rand) {
 		case 3: // the leader dies before its entry is committed
 			Step(r.store.Scratch(), Input{Now: r.now, Random: rng, Soft: r.soft})
 		case 4, 5, 6, 7:
-			s.end(rng.IntN(3) > 0)
+			s.completeRuns(rng.IntN(3) > 0)
 		default:
 			r.step()
 		}
@@ -71,7 +71,7 @@ func scheduleHistory(t *testing.T, rng *rand.Rand) {
 		pending := false
 		for _, s := range all {
 			r.step(&PauseSchedule{Workspace: w, Name: s.name, Resume: true})
-			s.end(true)
+			s.completeRuns(true)
 			observe()
 			row := r.store.View().Schedule(w, s.name)
 			pending = pending || len(row.Waiting) > 0 || row.Due+row.Delay() <= r.now
@@ -85,12 +85,12 @@ func scheduleHistory(t *testing.T, rng *rand.Rand) {
 	}
 }
 
-// end completes the schedule's runs. Unless exited is set, their processes stay alive.
-func (s *simSchedule) end(exited bool) {
+// completeRuns completes the schedule's runs. Unless exited is set, their processes stay alive.
+func (s *simSchedule) completeRuns(exited bool) {
 	for _, run := range s.store.View().Schedule(s.workspace, s.name).Runs {
 		id := run + ":1:1"
 		if e := s.execution(id); e.Result == nil && e.Session != "" {
-			s.ok(valueOf("S1", id, "1"))
+			s.ok(reportValue("S1", id, "1"))
 		}
 		if exited {
 			delete(s.held, id)
@@ -107,7 +107,7 @@ func (s *simSchedule) recordOutcomes() {
 	if from == 0 && s.lastSeen != (state.Outcome{}) {
 		s.Fatalf("%s: more new outcomes than the schedule retains: %+v", s.name, row.History)
 	}
-	table, err := timetable(row.Plan, nil)
+	table, err := buildTimetable(row.Plan, nil)
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -115,7 +115,7 @@ func (s *simSchedule) recordOutcomes() {
 		s.lastSeen = o
 		for at := o.At; at == o.At || at < o.Before; at = table.Next(at) {
 			if previous, duplicate := s.outcomes[at]; duplicate || table.Next(at-1) != at {
-				s.Fatalf("%s: %d has outcome %+v, previously %s", s.name, at, o, previous)
+				s.Fatalf("%s: due time %d has outcome %+v, previously %s", s.name, at, o, previous)
 			}
 			s.outcomes[at] = o.Run + o.Skipped
 		}
@@ -125,7 +125,7 @@ func (s *simSchedule) recordOutcomes() {
 	}
 }
 
-// checkNoOverlap checks that no part of another run was alive when run started.
+// checkNoOverlap checks that no other run was unfinished or had a live process when run started.
 func (s *simSchedule) checkNoOverlap(row *state.Schedule, run string) {
 	s.Helper()
 	s.runs = slices.DeleteFunc(s.runs, func(other string) bool { return !s.held[other+":1:1"] && s.result(other+":1:1") != "none" })
@@ -138,7 +138,7 @@ func (s *simSchedule) checkNoOverlap(row *state.Schedule, run string) {
 // checkComplete checks that every due time has an outcome, and that there are no other runs.
 func (s *simSchedule) checkComplete() {
 	row := s.store.View().Schedule(s.workspace, s.name)
-	table, err := timetable(row.Plan, nil)
+	table, err := buildTimetable(row.Plan, nil)
 	if err != nil {
 		s.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func (s *simSchedule) checkComplete() {
 	for at := s.firstDue; at < row.Due; at = table.Next(at) {
 		outcome, decided := s.outcomes[at]
 		if !decided {
-			s.Fatalf("%s: %d has no outcome: %+v", s.name, at, row)
+			s.Fatalf("%s: due time %d has no outcome: %+v", s.name, at, row)
 		}
 		if run := s.store.View().Run(outcome); run != nil {
 			runs++

@@ -38,8 +38,8 @@ func (r *rig) advanceTo(clock string) {
 	r.drain()
 }
 
-// past returns the outcomes of the schedule's due times.
-func (r *rig) past(workspace string) string {
+// outcomeHistory returns the outcomes of the schedule's due times.
+func (r *rig) outcomeHistory(workspace string) string {
 	var out []string
 	clock := func(ms int64) string { return time.UnixMilli(ms).UTC().Format("15:04") }
 	s := r.store.View().Schedule(workspace, "s")
@@ -70,15 +70,15 @@ func (r *rig) latestRoot(workspace string) string {
 	r.Helper()
 	runs := r.store.View().Schedule(workspace, "s").Runs
 	if len(runs) == 0 {
-		r.Fatal("no run")
+		r.Fatal("the schedule has no runs")
 	}
 	return runs[len(runs)-1] + ":1:1"
 }
 
-func (r *rig) wantPast(workspace, past string) {
+func (r *rig) wantOutcomes(workspace, want string) {
 	r.Helper()
-	if got := r.past(workspace); got != past {
-		r.Errorf("past outcomes are %q, want %q", got, past)
+	if got := r.outcomeHistory(workspace); got != want {
+		r.Errorf("outcomes are %q, want %q", got, want)
 	}
 }
 
@@ -86,24 +86,24 @@ func TestDueTimeStartsRun(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.advanceTo("12:09:59")
-	r.wantPast(w, "")
+	r.wantOutcomes(w, "")
 	r.advanceTo("12:10:00")
-	r.wantPast(w, "12:10 run")
-	r.ok(valueOf("S1", r.latestRoot(w), "1"))
+	r.wantOutcomes(w, "12:10 run")
+	r.ok(reportValue("S1", r.latestRoot(w), "1"))
 	r.advanceTo("12:19:59")
-	r.wantPast(w, "12:10 run")
+	r.wantOutcomes(w, "12:10 run")
 	r.advanceTo("12:20:05")
-	r.wantPast(w, "12:10 run, 12:20 run")
+	r.wantOutcomes(w, "12:10 run, 12:20 run")
 }
 
-// If overlap is allowed, a missed run must not wait until no other run is in progress.
+// If overlap is allowed, a missed run must not wait for other runs to finish.
 func TestMissedRunStartsIfOverlapIsAllowed(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *", Overlap: state.OverlapAllow, CatchUp: hour})
 	r.advanceTo("12:10:00")
 	r.advanceTo("12:25:00") // the mesh was down at 12:20, and the first run is still running
 	r.drain()
-	r.wantPast(w, "12:10 run, 12:20 run")
+	r.wantOutcomes(w, "12:10 run, 12:20 run")
 }
 
 func TestOverlap(t *testing.T) {
@@ -122,24 +122,24 @@ func TestOverlap(t *testing.T) {
 			held := map[string]bool{first: true}
 			r.soft.Holds = func(_, execution string) bool { return held[execution] }
 			r.advanceTo("12:20:00")
-			r.wantPast(w, want[0])
+			r.wantOutcomes(w, want[0])
 			if got := r.result(first); (got == "cancelled") != (overlap == state.OverlapCancel) {
 				t.Errorf("the first run is %s", got)
 			}
 			if overlap != state.OverlapCancel {
-				r.ok(valueOf("S1", first, "1"))
+				r.ok(reportValue("S1", first, "1"))
 			}
 			r.drain()
-			r.wantPast(w, want[0]) // its process is still alive
+			r.wantOutcomes(w, want[0]) // its process is still alive
 			held[first] = false
 			r.drain()
 			if want[1] == "" {
 				want[1] = want[0]
 			}
-			r.wantPast(w, want[1])
+			r.wantOutcomes(w, want[1])
 			held[r.latestRoot(w)] = r.latestRoot(w) != first
 			r.advanceTo("12:30:00")
-			r.wantPast(w, want[1]+", "+want[2])
+			r.wantOutcomes(w, want[1]+", "+want[2])
 		})
 	}
 }
@@ -150,14 +150,14 @@ func TestScheduledRunAfterPowerOutage(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.advanceTo("12:10:00")
-	r.ok(valueOf("S1", r.latestRoot(w), "1"))
+	r.ok(reportValue("S1", r.latestRoot(w), "1"))
 	silence := int64(0)
 	r.soft.Sessions, r.soft.Silence = map[string]SoftSession{}, func(string) int64 { return silence }
 	r.advanceTo("12:20:30")
-	r.wantPast(w, "12:10 run, 12:20 waits")
+	r.wantOutcomes(w, "12:10 run, 12:20 waits")
 	silence = ShortLease
 	r.advanceTo("12:20:40")
-	r.wantPast(w, "12:10 run, 12:20 run")
+	r.wantOutcomes(w, "12:10 run, 12:20 run")
 }
 
 func TestCatchUp(t *testing.T) {
@@ -179,13 +179,12 @@ func TestCatchUp(t *testing.T) {
 			t.Parallel()
 			r, w := newScheduleRig(t, state.Plan{Cron: c.cron, CatchUp: c.catchUp})
 			r.advanceTo(c.until)
-			r.wantPast(w, c.want)
+			r.wantOutcomes(w, c.want)
 		})
 	}
 }
 
-// After a week-long outage, the runs for each missed due time start one after another, and none is
-// lost.
+// After a long outage, the runs for the missed due times start one after another, and none is lost.
 func TestCatchUpAllWithManyMissedRuns(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/5 * * * *", CatchUp: state.CatchUpAll})
@@ -196,7 +195,7 @@ func TestCatchUpAllWithManyMissedRuns(t *testing.T) {
 		if at, want := r.store.View().Run(id.Run).ScheduledAt, r.now-24*hour+int64(n)*5*minute; at != want {
 			t.Fatalf("run %d is scheduled for %s", n, time.UnixMilli(at).UTC())
 		}
-		r.ok(valueOf("S1", root, "1"))
+		r.ok(reportValue("S1", root, "1"))
 		r.drain()
 	}
 	if s := r.store.View().Schedule(w, "s"); len(s.Waiting) > 0 || s.Due != r.now+5*minute {
@@ -210,12 +209,12 @@ func TestPauseSchedule(t *testing.T) {
 	pause := &PauseSchedule{Workspace: w, Name: "s"}
 	r.ok(pause)
 	r.advanceTo("14:30:00")
-	r.wantPast(w, "")
+	r.wantOutcomes(w, "")
 	r.ok(&PauseSchedule{Workspace: w, Name: "s", Resume: true})
 	r.drain()
-	r.wantPast(w, "13:00-15:00 paused")
+	r.wantOutcomes(w, "13:00-15:00 paused")
 	r.advanceTo("15:00:00")
-	r.wantPast(w, "13:00-15:00 paused, 15:00 run")
+	r.wantOutcomes(w, "13:00-15:00 paused, 15:00 run")
 }
 
 // Nothing starts while the whole mesh is paused, or while the disks are full.
@@ -224,10 +223,10 @@ func TestNoScheduledRunsInAPausedMesh(t *testing.T) {
 	r, w := newScheduleRig(t, state.Plan{Cron: "0 * * * *", CatchUp: hour})
 	r.ok(&PutSetting{Name: state.SettingPaused, Value: 1})
 	r.advanceTo("13:00:00")
-	r.wantPast(w, "")
+	r.wantOutcomes(w, "")
 	r.ok(&PutSetting{Name: state.SettingPaused, Value: 0})
 	r.drain()
-	r.wantPast(w, "13:00 run")
+	r.wantOutcomes(w, "13:00 run")
 }
 
 func TestChangingScheduleDoesNotFirePastDueTimes(t *testing.T) {
@@ -236,13 +235,13 @@ func TestChangingScheduleDoesNotFirePastDueTimes(t *testing.T) {
 	r.advanceTo("14:30:00")
 	r.ok(&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{Cron: "0 14 * * *"}, Given: []string{"Cron"}})
 	r.advanceTo("23:59:00")
-	r.wantPast(w, "")
+	r.wantOutcomes(w, "")
 	r.advanceTo("2 14:00:00")
-	r.wantPast(w, "14:00 run")
+	r.wantOutcomes(w, "14:00 run")
 	// Changing the overlap policy does not affect what is due.
 	r.now += 24 * hour
 	r.ok(&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{Overlap: "allow"}, Given: []string{"Overlap"}})
-	r.wantPast(w, "14:00 run, 14:00 run")
+	r.wantOutcomes(w, "14:00 run, 14:00 run")
 }
 
 func TestScheduleRequests(t *testing.T) {
@@ -253,9 +252,9 @@ func TestScheduleRequests(t *testing.T) {
 	if again := r.ok(run); first.RunID == "" || again != first {
 		t.Errorf("got %+v, then %+v", first, again)
 	}
-	good := state.Plan{Module: "m", Target: "flow", Cron: "@daily"}
-	r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "s", Create: true, Plan: good})
-	r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "a/b", Create: true, Plan: good})
+	validPlan := state.Plan{Module: "m", Target: "flow", Cron: "@daily"}
+	r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "s", Create: true, Plan: validPlan})
+	r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "a/b", Create: true, Plan: validPlan})
 	r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "t", Create: true})
 	r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{Overlap: "no"}, Given: []string{"Overlap"}})
 	for _, request := range []Request{&PutSchedule{Workspace: w, Name: "t"}, &PauseSchedule{Workspace: w, Name: "t"}, &DeleteSchedule{Workspace: w, Name: "t"}, &RunSchedule{Workspace: w, Name: "t"}} {
@@ -295,7 +294,7 @@ func (r *rig) registerModule(session, version, cron string) {
 	r.ok(&RegisterManifests{Session: session, Modules: []ModuleManifest{{Module: "m", Workflows: []WorkflowDefinition{flow}}}})
 }
 
-// The newest version of a module sets its schedules, whichever nodes restart.
+// The newest version of a module determines its schedules, regardless of which nodes restart.
 func TestNewestVersionSetsSchedules(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -303,7 +302,7 @@ func TestNewestVersionSetsSchedules(t *testing.T) {
 	for _, id := range []string{"S1", "S2"} {
 		r.session(id, 8)
 	}
-	want := func(cron string) {
+	wantCron := func(cron string) {
 		t.Helper()
 		got := ""
 		if s := r.store.View().Schedule(w, "m/flow"); s != nil && !s.Removed {
@@ -315,22 +314,22 @@ func TestNewestVersionSetsSchedules(t *testing.T) {
 	}
 	r.registerModule("S1", "1", "0 2 * * *")
 	r.registerModule("S2", "1", "0 2 * * *")
-	want("0 2 * * *")
+	wantCron("0 2 * * *")
 	r.registerModule("S1", "2", "0 3 * * *")
-	want("0 3 * * *")
+	wantCron("0 3 * * *")
 	r.registerModule("S2", "1", "0 2 * * *") // the node restarts with the old code
-	want("0 3 * * *")
+	wantCron("0 3 * * *")
 	r.registerModule("S2", "2", "0 3 * * *")
-	want("0 3 * * *")
+	wantCron("0 3 * * *")
 	r.registerModule("S1", "1", "0 2 * * *") // rollback
-	want("0 2 * * *")
+	wantCron("0 2 * * *")
 	r.registerModule("S2", "2", "0 3 * * *")
-	want("0 2 * * *")
+	wantCron("0 2 * * *")
 	r.ok(&PauseSchedule{Workspace: w, Name: "m/flow"})
 	r.registerModule("S1", "3", "")
-	want("")
+	wantCron("")
 	r.registerModule("S1", "4", "0 4 * * *")
-	want("0 4 * * *")
+	wantCron("0 4 * * *")
 	if s := r.store.View().Schedule(w, "m/flow"); !s.Paused {
 		t.Error("the restored schedule is no longer paused")
 	}
@@ -399,7 +398,7 @@ func TestInvalidStoredExpressionPausesSchedule(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.advanceTo("12:10:00")
-	r.wantPast(w, "12:10 run")
+	r.wantOutcomes(w, "12:10 run")
 	if s := r.store.View().Schedule(w, "old"); !s.Paused || !strings.Contains(s.Reason, "write 5,6,0,1,2,3") {
 		t.Errorf("paused is %v, reason is %q", s.Paused, s.Reason)
 	}

@@ -15,7 +15,7 @@ const schemaRaiseDelay = 24 * 60 * 60 * 1000
 // tables are listed in state.Introduced.
 var (
 	aliveAlertFormat        = state.Format{Schema: 2, Release: "0.1.0", Feature: "an alert on alive"}
-	nodeRecoveryAlertFormat = state.Format{Schema: 2, Release: "0.1.0", Feature: "reporting that a node is back"}
+	nodeRecoveryAlertFormat = state.Format{Schema: 2, Release: "0.1.0", Feature: "reporting node recovery"}
 	nodeIDFormat            = state.Format{Schema: 2, Release: "0.1.0", Feature: "a schedule that targets a node ID"}
 )
 
@@ -116,7 +116,8 @@ func formatOf(formats state.Formats, r Request) state.Format {
 	return formats.ForRequest(Name(r), unwrapRequest(r))
 }
 
-// Unknown is a placeholder for a request from a newer version. It is always refused.
+// Unknown is a placeholder for a request from a newer version. It is always refused. What describes
+// the feature that the request uses.
 type Unknown struct {
 	What, Release string
 	Schema        int

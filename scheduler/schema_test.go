@@ -14,10 +14,10 @@ import (
 // field.
 var futureFormats = state.Formats{
 	{Schema: 2, Release: "0.2.0", Feature: "pausing a workspace", Request: "pause_workspace"},
-	{Schema: 3, Release: "0.3.0", Feature: "tags of a run", Table: state.TableRuns, Field: "Requires"},
+	{Schema: 3, Release: "0.3.0", Feature: "run tags", Table: state.TableRuns, Field: "Requires"},
 }
 
-// A row that names a nonexistent request would gate nothing.
+// A format entry that names a nonexistent request would not gate anything.
 func TestIntroducedRequestsExist(t *testing.T) {
 	t.Parallel()
 	for _, f := range slices.Concat(state.Introduced, futureFormats) {
@@ -47,7 +47,7 @@ func hasField(typ reflect.Type, path string) bool {
 
 func newFutureFormatsRig(t *testing.T) *rig {
 	r := newRig(t)
-	r.store = state.NewWith(futureFormats)
+	r.store = state.NewWithFormats(futureFormats)
 	return r
 }
 
@@ -93,7 +93,7 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	tagged := submitRun(w, r.now)
 	tagged.Requires = state.Tags{"a": {"1"}}
 	r.refused(CodeUpgradeNeeded, tagged)
-	r.ok(submitRun(w, r.now)) // unaffected without tags
+	r.ok(submitRun(w, r.now)) // a run without tags is unaffected
 	r.wantSchema(2)
 	r.ok(&SeeMember{ID: "N3", Name: "c", Version: "0.3.0", Schema: 3})
 	r.ok(tagged)
@@ -137,7 +137,7 @@ func TestSchemaIsRaisedAfterADay(t *testing.T) {
 func TestRequestFromNewerVersionIsRefused(t *testing.T) {
 	t.Parallel()
 	var data []byte
-	e := envelope{Kind: 250, Body: []byte("?"), Schema: 1000, What: "alerts", Release: "9.0.0"}
+	e := envelope{Kind: 250, Body: []byte("?"), Schema: 1000, Feature: "alerts", Release: "9.0.0"}
 	if err := codec.NewEncoderBytes(&data, wire).Encode(e); err != nil {
 		t.Fatal(err)
 	}

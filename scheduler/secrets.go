@@ -6,11 +6,11 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// secretName matches valid environment variable names.
-var secretName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,99}$`)
+// secretNamePattern matches valid environment variable names.
+var secretNamePattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,99}$`)
 
 // ValidSecret reports whether name is a valid secret name.
-func ValidSecret(name string) bool { return secretName.MatchString(name) }
+func ValidSecret(name string) bool { return secretNamePattern.MatchString(name) }
 
 // SetSecret sets or replaces the value of a workspace's secret.
 type SetSecret struct {

@@ -47,7 +47,7 @@ func TestSecretsAreInherited(t *testing.T) {
 	}
 }
 
-// A repeated request does not restore an older value.
+// A duplicate request does not restore an older value.
 func TestSecretIsSetOnce(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -128,7 +128,7 @@ func (r *UpdateSession) decide(d *decision) (Answer, error) {
 }
 
 // LoseSession marks a session as lost, because its lease has expired at the leader or an operator
-// has declared its processes gone. An unknown session is already lost.
+// has declared its processes dead. An unknown session is already lost.
 type LoseSession struct {
 	Session string
 	Reason  string

@@ -59,12 +59,12 @@ func TestOpenSessionsOnSameNode(t *testing.T) {
 		code     string
 		want     map[string]string
 	}{
-		"a newer boot displaces the older":  {[]Request{openRequest("S1", "N1", "1"), openRequest("S2", "N1", "2")}, "", map[string]string{"S1": "gone", "S2": "open"}},
-		"a new session from the same boot":  {[]Request{openRequest("S1", "N1", "1"), openRequest("S2", "N1", "1")}, "", map[string]string{"S1": "gone", "S2": "open"}},
-		"another node is unaffected":        {[]Request{openRequest("S1", "N1", "1"), openRequest("S2", "N2", "2")}, "", map[string]string{"S1": "open", "S2": "open"}},
-		"a late open from an older boot":    {[]Request{openRequest("S2", "N1", "2"), openRequest("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "open"}},
-		"a lost session cannot be reopened": {[]Request{openRequest("S1", "N1", "1"), &LoseSession{Session: "S1"}, openRequest("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone"}},
-		"an older boot after the newer one": {[]Request{openRequest("S2", "N1", "2"), &LoseSession{Session: "S2"}, openRequest("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "gone"}},
+		"a newer boot replaces an older one": {[]Request{openRequest("S1", "N1", "1"), openRequest("S2", "N1", "2")}, "", map[string]string{"S1": "gone", "S2": "open"}},
+		"a new session from the same boot":   {[]Request{openRequest("S1", "N1", "1"), openRequest("S2", "N1", "1")}, "", map[string]string{"S1": "gone", "S2": "open"}},
+		"another node is unaffected":         {[]Request{openRequest("S1", "N1", "1"), openRequest("S2", "N2", "2")}, "", map[string]string{"S1": "open", "S2": "open"}},
+		"a late open from an older boot":     {[]Request{openRequest("S2", "N1", "2"), openRequest("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "open"}},
+		"a lost session cannot be reopened":  {[]Request{openRequest("S1", "N1", "1"), &LoseSession{Session: "S1"}, openRequest("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone"}},
+		"an older boot after the newer one":  {[]Request{openRequest("S2", "N1", "2"), &LoseSession{Session: "S2"}, openRequest("S1", "N1", "1")}, CodeFenced, map[string]string{"S1": "gone", "S2": "gone"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -111,27 +111,27 @@ func TestUpdateSession(t *testing.T) {
 func TestDrainingSessionFinishesAssignedWork(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.ok(&UpdateSession{Session: "S1", Draining: true})
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	if e := r.execution(child); e.Session != "" {
 		t.Errorf("a draining session was assigned %s", child)
 	}
-	r.ok(valueOf("S1", root, "1"))
+	r.ok(reportValue("S1", root, "1"))
 }
 
 func TestLostSessionIsFencedAndItsWorkAbandoned(t *testing.T) {
 	t.Parallel()
 	lose := &LoseSession{Session: "S1", Reason: "lease"}
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	ended := r.ok(call("S1", root, 2)).ExecutionID
-	r.ok(valueOf("S1", ended, "1"))
+	r.ok(reportValue("S1", ended, "1"))
 	delete(r.soft.Sessions, "S1")
 	queued := r.ok(call("S1", root, 3)).ExecutionID
 	r.session("S2", 0)
-	replies := r.step(lose, valueOf("S1", root, "late"), call("S1", child, 1), lose)
+	replies := r.step(lose, reportValue("S1", root, "late"), call("S1", child, 1), lose)
 	for _, i := range []int{1, 2} {
 		if replies[i].Err == nil || replies[i].Err.Code != CodeFenced {
 			t.Errorf("request %d from a lost session returned %+v", i, replies[i])
@@ -149,9 +149,9 @@ func TestLostSessionIsFencedAndItsWorkAbandoned(t *testing.T) {
 		t.Errorf("execution is %+v %+v", e, e.Result)
 	}
 	if r.sessionState("S1") != "gone" || r.sessionState("S2") != "open" {
-		t.Errorf("S1 is %s, S2 %s", r.sessionState("S1"), r.sessionState("S2"))
+		t.Errorf("S1 is %s, S2 is %s", r.sessionState("S1"), r.sessionState("S2"))
 	}
-	r.refused(CodeFenced, valueOf("S1", root, "later still"))
+	r.refused(CodeFenced, reportValue("S1", root, "later still"))
 }
 
 func TestOnlyTheNamedSessionIsLost(t *testing.T) {
@@ -167,11 +167,11 @@ func TestOnlyTheNamedSessionIsLost(t *testing.T) {
 func TestLargeLostSessionIsSweptInBoundedEntries(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	s := r.soft.Sessions["S1"]
 	s.Running = -10_000 // all executions are waiting
 	r.soft.Sessions["S1"] = s
-	r.tree(root, 1_500, false)
+	r.createDescendants(root, 1_500, false)
 	r.step(&LoseSession{Session: "S1", Reason: string(make([]byte, 4<<10))}) // a long reason does not stop the sweep
 	for batches := 1; r.sessionState("S1") != "gone"; batches++ {
 		if batches == 60 {
@@ -192,7 +192,7 @@ func TestLargeLostSessionIsSweptInBoundedEntries(t *testing.T) {
 func TestSessionLostDuringCancellation(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	r.step(r.cancel(root), &LoseSession{Session: "S1"})
 	r.drain()

@@ -16,8 +16,8 @@ type PutSetting struct {
 	Seed bool
 }
 
-// bounds holds the valid range of each setting. Other settings are refused.
-var bounds = map[string][2]int64{
+// settingRanges holds the valid range of each setting. Other settings are refused.
+var settingRanges = map[string][2]int64{
 	state.SettingVoters:     {1, 9},
 	state.SettingShortLease: {3_000, 300_000},
 	state.SettingLease:      {3_000, MaxLease},
@@ -34,7 +34,7 @@ var bounds = map[string][2]int64{
 // Check returns an error if the setting's name or value is invalid.
 func (r *PutSetting) Check() error {
 	name, _, scoped := strings.Cut(r.Name, " ")
-	limit, ok := bounds[name]
+	limit, ok := settingRanges[name]
 	if !ok || scoped && !strings.HasPrefix(name, "keep_") {
 		return refuse(CodeBadRequest, "unknown setting %q", r.Name)
 	}

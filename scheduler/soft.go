@@ -38,19 +38,19 @@ func (s Soft) working(v *state.View) func() []state.ExecutionID {
 
 // SoftSession is one reachable agent.
 type SoftSession struct {
-	// Running is the number of executions that use a slot: assigned to the session, not known to be
-	// gone, and not blocked in a wait (../node/RULES.md 1).
+	// Running is the number of executions that use a slot: assigned to the session, not known to
+	// have exited, and not blocked in a wait (../node/RULES.md 1).
 	Running int
 	// Roots is the number of live processes of root executions, blocked ones included.
 	Roots int
 	// Serves holds the classes that the session declared, untagged.
 	Serves map[state.Class]bool
 	// Memory holds the latest measurements, by execution. It is nil if the agent reports none.
-	Memory map[string]MemoryUse
+	Memory map[string]MemoryUsage
 }
 
-// MemoryUse is the measured memory of an execution. Agents send it to the leader.
-type MemoryUse struct {
+// MemoryUsage is the measured memory of an execution. Agents send it to the leader.
+type MemoryUsage struct {
 	Bytes int64 `codec:"b,omitempty"`
 	// Waiting reports that the execution has been blocked in a wait for a few seconds.
 	Waiting bool `codec:"w,omitempty"`

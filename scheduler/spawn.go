@@ -31,7 +31,7 @@ const maxSpawnArguments = state.MaxEntry * 3 / 4
 func sizeOf(values []state.Value) (bytes int) {
 	const overhead = 64 // field names and lengths of a value or reference
 	for i := range values {
-		bytes += len(values[i].Data) + len(values[i].BlobKey) + len(values[i].Key) + len(values[i].Canonical) + len(values[i].Exact) + overhead
+		bytes += len(values[i].Data) + len(values[i].BlobKey) + len(values[i].Key) + len(values[i].Canonical) + len(values[i].Pickle) + overhead
 		for _, r := range values[i].References {
 			bytes += len(r.Kind) + len(r.ID) + len(r.Module) + len(r.Target) + len(r.Format) + len(r.BlobKey) + len(r.Metadata) + len(r.Name) + overhead
 		}
@@ -49,10 +49,10 @@ func (d *decision) spawn(e *state.Execution, call *state.Step) {
 		ID: d.newRunID(), Workspace: e.Workspace, Module: e.Module, Target: e.Target, CreatedAt: d.now, Steps: 1,
 		Requires: effectiveTags(caller, call), Parent: e.ID().String(), Memo: call.Memo, Durable: call.Durable,
 		ScheduledAt: caller.ScheduledAt, Zone: caller.Zone, Priority: caller.Priority, Labels: caller.Labels,
-		FirstBy: cmp.Or(caller.CreatedBy, caller.FirstBy),
+		OriginCreatedBy: cmp.Or(caller.CreatedBy, caller.OriginCreatedBy),
 	}
-	if run.FirstBy == "" {
-		run.FirstSchedule = cmp.Or(caller.Schedule, caller.FirstSchedule)
+	if run.OriginCreatedBy == "" {
+		run.OriginSchedule = cmp.Or(caller.Schedule, caller.OriginSchedule)
 	}
 	root := &state.Step{
 		Run: run.ID, Number: 1, Module: call.Module, Target: call.Target, Type: state.TypeWorkflow, Arguments: call.Arguments,

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// workflowCall returns a call of the workflow m/flow.
+// workflowCall returns a request that calls workflow m/flow.
 func workflowCall(parent string, number int64) *SubmitStep {
 	q := call("S1", parent, number)
 	q.Target, q.Type = "flow", state.TypeWorkflow
@@ -28,7 +28,7 @@ func (r *rig) spawnedRoot(id string) string {
 func TestWorkflowCallSpawnsRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	caller := r.running()
+	caller := r.startRoot()
 	q := workflowCall(caller, 1)
 	q.Arguments, q.Timeout, q.Retries = []state.Value{{Data: []byte("7")}}, 500, limitedRetries(1)
 	q.Requires = state.Tags{"gpu": {}}
@@ -54,20 +54,20 @@ func TestWorkflowCallSpawnsRun(t *testing.T) {
 	if r.outcome(call) != "none" {
 		t.Errorf("waiters see %s", r.outcome(call))
 	}
-	r.ok(valueOf("S1", next(root, 1), "8"))
+	r.ok(reportValue("S1", next(root, 1), "8"))
 	if r.outcome(call) != "value" {
 		t.Errorf("waiters see %s", r.outcome(call))
 	}
 }
 
-func TestSpawnedRunHasTagsOfCall(t *testing.T) {
+func TestSpawnedRunInheritsCallTags(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	s := submitRun(r.workspace(), r.now)
 	s.Requires = state.Tags{"a": {"1"}, "b": {"2"}}
 	r.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "n1", NodeName: "n1", Boot: "1", Slots: 8,
 		Provides: state.Tags{"a": {"1"}, "b": {"2"}}})
-	r.ready("S1", r.workspace())
+	r.markReady("S1", r.workspace())
 	caller := r.ok(s).ExecutionID
 	q := workflowCall(caller, 1)
 	q.Requires = state.Tags{"b": {}}
@@ -80,7 +80,7 @@ func TestSpawnedRunHasTagsOfCall(t *testing.T) {
 func TestDelayDeferAndCacheApplyBeforeSpawn(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	caller := r.running()
+	caller := r.startRoot()
 	q := workflowCall(caller, 1)
 	q.Delay, q.Defer, q.Cache = 100, &Params{}, &state.Cache{}
 	first := r.ok(q).ExecutionID
@@ -98,13 +98,13 @@ func TestDelayDeferAndCacheApplyBeforeSpawn(t *testing.T) {
 	if diff := cmp.Diff([]string{"cached " + root}, r.links(r.ok(third).ExecutionID)); diff != "" {
 		t.Error(diff)
 	}
-	r.ok(valueOf("S1", root, "8"))
+	r.ok(reportValue("S1", root, "8"))
 	if r.outcome(first) != "value" {
 		t.Errorf("the outcome of the deferred call is %s", r.outcome(first))
 	}
 }
 
-func TestCancellationReachesSpawnedRuns(t *testing.T) {
+func TestCancellationPropagatesToSpawnedRuns(t *testing.T) {
 	t.Parallel()
 	for name, pick := range map[string]func(caller, call, root string) string{
 		"the caller": func(caller, _, _ string) string { return caller },
@@ -112,7 +112,7 @@ func TestCancellationReachesSpawnedRuns(t *testing.T) {
 		"the root":   func(_, _, root string) string { return root },
 	} {
 		r := newRig(t)
-		caller := r.running()
+		caller := r.startRoot()
 		call := r.ok(workflowCall(caller, 1)).ExecutionID
 		root := r.spawnedRoot(call)
 		inner := r.spawnedRoot(r.ok(workflowCall(root, 1)).ExecutionID)
@@ -141,7 +141,7 @@ func (r *rig) firstCall(parent string) *SubmitStep { return call("S1", parent, 1
 func TestCancelledCallSpawnsNoRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	caller := r.running()
+	caller := r.startRoot()
 	for n := range int64(maxSweep + 100) {
 		c := call("S1", caller, n+1)
 		c.Delay = 100_000
@@ -169,7 +169,7 @@ func TestCancelledCallSpawnsNoRun(t *testing.T) {
 func TestRerunOfCallSpawnsNewRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	caller := r.running()
+	caller := r.startRoot()
 	call := r.ok(workflowCall(caller, 1)).ExecutionID
 	root := r.spawnedRoot(call)
 	id, _ := state.ParseExecutionID(call)
@@ -182,12 +182,12 @@ func TestRerunOfCallSpawnsNewRun(t *testing.T) {
 	}
 }
 
-// A memoized call is followed to the execution that it links to. A call is never resolved to an
-// execution that is waiting for that call.
+// Memo lookups follow the link from a call to its execution. A call never resolves to an execution
+// that is waiting for that call.
 func TestMemoizedCallsFollowLinks(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	caller := r.running()
+	caller := r.startRoot()
 	memoizedFlow := func(parent string, number int64) string {
 		q := workflowCall(parent, number)
 		q.Memo = &Memo{Params: Params{All: true}}
@@ -198,14 +198,14 @@ func TestMemoizedCallsFollowLinks(t *testing.T) {
 	if again := memoizedFlow(caller, 2); again != first {
 		t.Errorf("a call that has spawned a run was not reused: got %s", again)
 	}
-	r.ok(valueOf("S1", root, "1"))
+	r.ok(reportValue("S1", root, "1"))
 	if again := memoizedFlow(caller, 3); again != first {
 		t.Errorf("a call whose run returned a value was not reused: got %s", again)
 	}
 	id, _ := state.ParseExecutionID(first)
 	second := r.ok(r.rerun(id.StepID().String())).ExecutionID
 	if again := memoizedFlow(caller, 4); again != second {
-		t.Errorf("want the newest attempt %s, got %s", second, again)
+		t.Errorf("got %s, want the newest attempt %s", again, second)
 	}
 	r.ok(failed("S1", r.spawnedRoot(second), state.ResultError))
 	if again := memoizedFlow(caller, 5); again != first {
@@ -228,7 +228,7 @@ func TestLargestAcceptedCallSpawnsRun(t *testing.T) {
 	t.Parallel()
 	submitSized := func(size int) (r *rig, root string, reply Reply) {
 		r = newRig(t)
-		root = r.running()
+		root = r.startRoot()
 		c := call("S1", root, 1)
 		c.Type, c.Target, c.Delay, c.Arguments = state.TypeWorkflow, "flow", 100, []state.Value{{Data: make([]byte, size)}}
 		return r, root, r.step(c)[0]
@@ -253,7 +253,7 @@ func TestLargestAcceptedCallSpawnsRun(t *testing.T) {
 		r.step()
 	}
 	if got := r.result(large); got != "spawned" {
-		t.Errorf("the large call is %s", got)
+		t.Errorf("the large call has result %s, want spawned", got)
 	}
 	if e := r.execution(other); !e.Due {
 		t.Error("the timer after the large call has not fired")

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Limits of one batch. Work that does not fit is decided in the next batch.
+// Per-batch limits. Work that does not fit is decided in the next batch.
 const (
 	// MaxRequests is the maximum number of requests in one batch.
 	MaxRequests = 512
@@ -142,7 +142,7 @@ func Step(scratch *state.Scratch, in Input) Output {
 	b.expireStarts()
 	b.expireVariables()
 	b.sweep()
-	b.release()
+	b.releaseHolds()
 	b.correctHolds()
 	b.takeOver()
 	b.startTriggeredRuns()
@@ -202,7 +202,7 @@ func (b *batch) tryOnce(decide func(*decision) error) error {
 		events = d.events
 		return err
 	})
-	var panicErr *state.Panic
+	var panicErr *state.PanicError
 	if errors.As(err, &panicErr) && b.Log != nil {
 		b.Log("decision panicked", "error", panicErr, "stack", panicErr.Stack)
 	}

@@ -13,7 +13,7 @@ type SubmitStep struct {
 	Type           state.TargetType
 	Arguments      []state.Value
 	// Options are the options of the step. For a workflow they override its registered options, as
-	// in SubmitRun.
+	// in SubmitRun. Given lists the explicitly set options.
 	state.Options
 	Given []string
 	// Memo replaces Options.Memo, and may select arguments.
@@ -22,8 +22,8 @@ type SubmitStep struct {
 	// Once prevents the call from being repeated after the loss of its node or process, regardless
 	// of its run and Retries.
 	Once bool
-	// Equal is the number of equal calls (see CallKey) that Parent has made before. Only durable
-	// runs use it.
+	// Equal is the number of identical calls (see CallKey) that Parent has made before. Only
+	// durable runs use it.
 	Equal int
 	// CanonicalEqual is the same count by CanonicalCallKey.
 	CanonicalEqual int `codec:",omitempty"`
@@ -45,8 +45,8 @@ type CallOptions struct {
 	SameNode bool `json:"same_node" codec:",omitempty"`
 }
 
-// maxStreamSettings is the maximum length of SubmitStep.Streams, in bytes.
-const maxStreamSettings = 200
+// maxStreamSettingsBytes is the maximum length of SubmitStep.Streams, in bytes.
+const maxStreamSettingsBytes = 200
 
 func (r *SubmitStep) session() *string { return &r.Session }
 
@@ -83,7 +83,7 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 	if r.SameNode && r.Type == state.TypeWorkflow {
 		return Answer{}, refuse(CodeBadRequest, "same_node applies only to tasks: calling a workflow starts a separate run")
 	}
-	if len(r.Streams) > maxStreamSettings {
+	if len(r.Streams) > maxStreamSettingsBytes {
 		return Answer{}, refuse(CodeBadRequest, "streams is %d bytes long: specify a buffer and a timeout", len(r.Streams))
 	}
 	if r.Memo != nil {
@@ -117,34 +117,34 @@ func (r *SubmitStep) decide(d *decision) (Answer, error) {
 		key, alias = d.resolveAlias(&run, parent, r, key)
 	}
 	ownCall := run.Durable && r.Memo == nil
-	if found := d.findReplayed(parent, r, key, ownCall, requires); found != nil {
-		return d.recordHit(parent, r, found), nil
+	if existing := d.findReplayed(parent, r, key, ownCall, requires); existing != nil {
+		return d.recordHit(parent, r, existing), nil
 	}
 	if key != "" {
-		found := d.failedRepair(parent, key)
-		if found == nil {
-			found = d.findMemoized(parent, key, ownCall, arguments)
+		existing := d.failedRepair(parent, key)
+		if existing == nil {
+			existing = d.findMemoized(parent, key, ownCall, arguments)
 		}
-		if found == nil && ownCall {
+		if existing == nil && ownCall {
 			if legacyKey := d.previousMemoKey(parent, r, item, key); legacyKey != "" {
-				found = d.findMemoized(parent, legacyKey, ownCall, arguments)
+				existing = d.findMemoized(parent, legacyKey, ownCall, arguments)
 			}
 		}
-		if found != nil {
+		if existing != nil {
 			if ownCall {
-				found = firstAttempt(&d.View, found) // the execution originally returned, so that handles passed on are equal again
+				existing = firstAttempt(&d.View, existing) // the execution originally returned, so that handles passed on are equal again
 			}
-			return d.recordCall(parent, r, d.recordHit(parent, r, found)), nil
+			return d.recordCall(parent, r, d.recordHit(parent, r, existing)), nil
 		}
-	} else if found := d.findRepaired(parent, r, arguments); found != nil {
-		return d.recordHit(parent, r, found), nil
+	} else if existing := d.findRepaired(parent, r, arguments); existing != nil {
+		return d.recordHit(parent, r, existing), nil
 	}
 	applies := d.failureApplies(item, parent)
 	if applies && item.Unrecorded {
 		return existingExecutionAnswer(item.Batch, r), nil
 	}
 	replaces := d.replacedStep(parent, key)
-	repeats := key == "" && parent.ReplaysFrom != 1 // memo=False runs again after a retry or suspend()
+	repeats := key == "" && parent.ReplayFrom != 1 // memo=False runs again after a retry or suspend()
 	if r.Replay.OnlyRecorded && replaces == 0 && !repeats && !r.SameNode && item == nil {
 		return Answer{}, refuse(CodeNewCall, "no earlier attempt has made this call")
 	}
@@ -272,7 +272,7 @@ func (r *AddDependency) decide(d *decision) (Answer, error) {
 			}
 			continue
 		}
-		if err := d.requireUnpacked(e.Workspace, state.RunOf(dependency)); err != nil {
+		if err := d.requireUnpacked(e.Workspace, state.ExtractRunID(dependency)); err != nil {
 			return Answer{}, err
 		}
 		if !d.HasDependency(e.ID().String(), dependency) && (Visible(&d.View, e.Workspace, dependency) != nil || VisibleInput(&d.View, e.Workspace, dependency) != nil) {

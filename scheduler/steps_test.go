@@ -10,7 +10,7 @@ import (
 func TestSubmitStepCreatesChild(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	group := 3
 	request := call("S1", root, 1)
 	request.Group, request.Timeout = &group, 500
@@ -37,7 +37,7 @@ func TestSubmitStepCreatesChild(t *testing.T) {
 func TestSubmitStepIsDeduplicatedByNumber(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	a := r.ok(call("S1", root, 1))
 	duplicate := call("S1", root, 1)
 	duplicate.Target = "other"
@@ -50,7 +50,7 @@ func TestSubmitStepIsDeduplicatedByNumber(t *testing.T) {
 	if c := r.ok(call("S1", root, 3)); c == a {
 		t.Error("a different number returned the same step")
 	}
-	r.ok(valueOf("S1", root, "null"))
+	r.ok(reportValue("S1", root, "null"))
 	r.now += 48 * hour
 	if b := r.ok(call("S1", root, 1)); a != b {
 		t.Errorf("a late duplicate request after the caller ended returned %+v, want %+v", b, a)
@@ -62,30 +62,30 @@ func TestSubmitStepIsDeduplicatedByNumber(t *testing.T) {
 
 func TestSubmitStepRefusals(t *testing.T) {
 	t.Parallel()
-	with := func(change func(*SubmitStep)) func(*SubmitStep) { return change }
+	mutate := func(change func(*SubmitStep)) func(*SubmitStep) { return change }
 	for name, c := range map[string]struct {
 		setup  func(r *rig, root string)
 		change func(*SubmitStep)
 		code   string
 	}{
-		"unknown session":     {change: with(func(s *SubmitStep) { s.Session = "S9" }), code: CodeFenced},
-		"another session":     {setup: func(r *rig, _ string) { r.session("S2", 1) }, change: with(func(s *SubmitStep) { s.Session = "S2" }), code: CodeFenced},
+		"unknown session":     {change: mutate(func(s *SubmitStep) { s.Session = "S9" }), code: CodeFenced},
+		"another session":     {setup: func(r *rig, _ string) { r.session("S2", 1) }, change: mutate(func(s *SubmitStep) { s.Session = "S2" }), code: CodeFenced},
 		"lost session":        {setup: func(r *rig, _ string) { r.step(&LoseSession{Session: "S1"}) }, code: CodeFenced},
-		"unknown parent":      {change: with(func(s *SubmitStep) { s.Parent = "Rnone:1:1" }), code: CodeFenced},
-		"malformed parent ID": {change: with(func(s *SubmitStep) { s.Parent = "nonsense" }), code: CodeBadRequest},
-		"finished parent":     {setup: func(r *rig, root string) { r.ok(valueOf("S1", root, "1")) }, code: CodeFenced},
+		"unknown parent":      {change: mutate(func(s *SubmitStep) { s.Parent = "Rnone:1:1" }), code: CodeFenced},
+		"malformed parent ID": {change: mutate(func(s *SubmitStep) { s.Parent = "nonsense" }), code: CodeBadRequest},
+		"finished parent":     {setup: func(r *rig, root string) { r.ok(reportValue("S1", root, "1")) }, code: CodeFenced},
 		"cancelled parent":    {setup: func(r *rig, root string) { r.ok(r.cancel(root)) }, code: CodeFenced},
-		"delay too long":      {change: with(func(s *SubmitStep) { s.Delay = maxBackoff + 1 }), code: CodeBadRequest},
-		"timeout too long":    {change: with(func(s *SubmitStep) { s.Timeout = maxBackoff + 1 }), code: CodeBadRequest},
-		"unknown type":        {change: with(func(s *SubmitStep) { s.Type = "thing" }), code: CodeBadRequest},
-		"no number":           {change: with(func(s *SubmitStep) { s.Number = 0 }), code: CodeBadRequest},
-		"too large":           {change: with(func(s *SubmitStep) { s.Arguments = []state.Value{{Data: make([]byte, state.MaxEntry)}} }), code: CodeTooLarge},
-		"attempt not started": {change: with(func(s *SubmitStep) { s.Parent = s.Parent[:len(s.Parent)-1] + "2" }), code: CodeFenced},
+		"delay too long":      {change: mutate(func(s *SubmitStep) { s.Delay = maxBackoff + 1 }), code: CodeBadRequest},
+		"timeout too long":    {change: mutate(func(s *SubmitStep) { s.Timeout = maxBackoff + 1 }), code: CodeBadRequest},
+		"unknown type":        {change: mutate(func(s *SubmitStep) { s.Type = "thing" }), code: CodeBadRequest},
+		"no number":           {change: mutate(func(s *SubmitStep) { s.Number = 0 }), code: CodeBadRequest},
+		"too large":           {change: mutate(func(s *SubmitStep) { s.Arguments = []state.Value{{Data: make([]byte, state.MaxEntry)}} }), code: CodeTooLarge},
+		"attempt not started": {change: mutate(func(s *SubmitStep) { s.Parent = s.Parent[:len(s.Parent)-1] + "2" }), code: CodeFenced},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.running()
+			root := r.startRoot()
 			if c.setup != nil {
 				c.setup(r, root)
 			}
@@ -104,7 +104,7 @@ func TestSubmitStepRefusals(t *testing.T) {
 func TestDuplicateFromFencedSessionIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.ok(call("S1", root, 1))
 	r.step(&LoseSession{Session: "S1"})
 	r.refused(CodeFenced, call("S1", root, 1))
@@ -113,7 +113,7 @@ func TestDuplicateFromFencedSessionIsRefused(t *testing.T) {
 func TestSubmitStepWithDelayWaitsUntilDue(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	request := call("S1", root, 1)
 	request.Delay = 100
 	child := r.ok(request).ExecutionID
@@ -137,13 +137,13 @@ func TestSubmitStepWithDelayWaitsUntilDue(t *testing.T) {
 func TestChildEntrySizeDoesNotGrow(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.soft.Sessions = nil
 	size := map[int64]int{}
 	for n := int64(1); n <= 10_000; n++ {
 		if n == 10 || n == 9_998 {
 			r.step(call("S1", root, n))
-			size[n] = r.entry
+			size[n] = r.entrySize
 			continue
 		}
 		batch := []Request{}
@@ -152,19 +152,19 @@ func TestChildEntrySizeDoesNotGrow(t *testing.T) {
 		}
 		r.step(append(batch, call("S1", root, n))...)
 		if len(r.last.Replies) != len(batch)+1 {
-			t.Fatalf("%d of %d decided", len(r.last.Replies), len(batch)+1)
+			t.Fatalf("%d of %d requests were decided", len(r.last.Replies), len(batch)+1)
 		}
 	}
 	if growth := size[9_998] - size[10]; growth > 16 {
 		t.Errorf("child 10 takes %d bytes, child 9,998 takes %d", size[10], size[9_998])
 	}
-	t.Logf("bytes proposed for one call: child 10 %d, child 9,998 %d", size[10], size[9_998])
+	t.Logf("bytes proposed for one call: %d for child 10, %d for child 9,998", size[10], size[9_998])
 }
 
 func TestGroupsAndDependencies(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	r.ok(&RegisterGroup{Session: "S1", Execution: root, ID: 0, Name: "first"})
 	r.ok(&RegisterGroup{Session: "S1", Execution: root, ID: 0, Name: "renamed"})

@@ -55,7 +55,7 @@ func (r *OpenStream) decide(d *decision) (Answer, error) {
 		s.Paused = false
 		d.Put(s)
 	}
-	return Answer{Stream: s.ID().String(), Length: d.Length(s.ID()), Ended: s.Ending != nil}, nil
+	return Answer{Stream: s.ID().String(), Length: d.StreamLength(s.ID()), Ended: s.End != nil}, nil
 }
 
 // WriteStream appends items to a stream, ends it, or both. It may arrive after the execution's
@@ -66,7 +66,7 @@ type WriteStream struct {
 	// First is the index of the first of Items. Items that the stream already has are duplicates.
 	First  int64
 	Items  []state.Value
-	Ending *state.Ending
+	Ending *state.StreamEnd
 }
 
 func (r *WriteStream) session() *string { return &r.Session }
@@ -80,12 +80,12 @@ func (r *WriteStream) decide(d *decision) (Answer, error) {
 	if s == nil || s.Attempt != e.Attempt || s.Paused {
 		return Answer{}, refuse(CodeFenced, "execution %s is not the writer of stream %d of its step", r.Execution, r.Index)
 	}
-	length := d.Length(s.ID())
-	if r.First+int64(len(r.Items)) <= length && (r.Ending == nil || s.Ending != nil) {
+	length := d.StreamLength(s.ID())
+	if r.First+int64(len(r.Items)) <= length && (r.Ending == nil || s.End != nil) {
 		return Answer{}, nil // a duplicate
 	}
-	if s.Ending != nil {
-		return Answer{}, refuse(CodeFenced, "stream %s has ended (%s)", s.ID(), s.Ending.Reason)
+	if s.End != nil {
+		return Answer{}, refuse(CodeFenced, "stream %s has ended (%s)", s.ID(), s.End.Reason)
 	}
 	if r.First > length {
 		return Answer{}, refuse(CodeBadRequest, "stream %s has %d items, so the next one cannot be number %d", s.ID(), length, r.First)
@@ -102,9 +102,9 @@ func (r *WriteStream) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-func (d *decision) endStream(s *state.Stream, ending *state.Ending) {
+func (d *decision) endStream(s *state.Stream, ending *state.StreamEnd) {
 	ended := *s
-	ended.Ending = ending
+	ended.End = ending
 	d.Put(&ended)
 	d.wakeReaders(s.ID())
 }
@@ -112,7 +112,7 @@ func (d *decision) endStream(s *state.Stream, ending *state.Ending) {
 // openStreams returns the streams that an execution is writing or may resume.
 func (d *decision) openStreams(e *state.Execution) (open []*state.Stream) {
 	for s := range d.StreamsByStep(e.ID().StepID()) {
-		if s.Ending == nil && s.Attempt == e.Attempt {
+		if s.End == nil && s.Attempt == e.Attempt {
 			open = append(open, s)
 		}
 	}
@@ -132,7 +132,7 @@ func (d *decision) transferStreams(e, next *state.Execution) {
 }
 
 // endStreams ends the streams that an execution has left open.
-func (d *decision) endStreams(e *state.Execution, ending *state.Ending) {
+func (d *decision) endStreams(e *state.Execution, ending *state.StreamEnd) {
 	for _, s := range d.openStreams(e) {
 		d.endStream(s, ending)
 	}
@@ -141,11 +141,11 @@ func (d *decision) endStreams(e *state.Execution, ending *state.Ending) {
 // StreamEnding returns the reason why a stream has ended, or nil while more items may follow. If
 // the writer itself failed, its error is the stream's error. If the writer ended in another way
 // before its stream did, the error names the step and describes what happened.
-func StreamEnding(v *state.View, s *state.Stream) *state.Ending {
-	if s.Ending == nil || s.Ending.Reason == StreamComplete || s.Ending.Reason == StreamErrored && s.Ending.Error != nil {
-		return s.Ending
+func StreamEnding(v *state.View, s *state.Stream) *state.StreamEnd {
+	if s.End == nil || s.End.Reason == StreamComplete || s.End.Reason == StreamErrored && s.End.Error != nil {
+		return s.End
 	}
-	ending, e := *s.Ending, v.Execution(s.Writer())
+	ending, e := *s.End, v.Execution(s.Writer())
 	switch {
 	case e == nil:
 	case ending.Reason != StreamErrored:
@@ -180,7 +180,7 @@ func (d *decision) settleStreams(e *state.Execution) {
 	case state.ResultValue:
 		for _, s := range d.openStreams(e) {
 			if s.Paused { // not reopened
-				d.endStream(s, &state.Ending{Reason: StreamComplete})
+				d.endStream(s, &state.StreamEnd{Reason: StreamComplete})
 			}
 		}
 		if session := d.Session(e.Session); d.streaming(e) && e.Lease == 0 && session != nil {
@@ -199,7 +199,7 @@ func (d *decision) settleStreams(e *state.Execution) {
 		reason = StreamRecurred
 	}
 	e.Once = e.Once || e.Result.Lost() && hasOpenedStream(&d.View, e) // a durable workflow does not call it again either
-	d.endStreams(e, &state.Ending{Reason: reason})
+	d.endStreams(e, &state.StreamEnd{Reason: reason})
 }
 
 // streaming reports whether an execution has returned its value and is still writing a stream.
@@ -214,12 +214,12 @@ func (d *decision) cancelStreams(e *state.Execution, reason string) {
 		return
 	}
 	if len(d.openStreams(e)) > 0 {
-		d.endStreams(e, &state.Ending{Reason: StreamCancelled})
+		d.endStreams(e, &state.StreamEnd{Reason: StreamCancelled})
 		d.emit(EventAbort, e.Session, e.ID())
 		return
 	}
 	for s := range d.StreamsByStep(e.ID().StepID()) {
-		if s.Ending == nil && s.Workspace == e.Workspace && s.Attempt > e.Attempt {
+		if s.End == nil && s.Workspace == e.Workspace && s.Attempt > e.Attempt {
 			d.cancel(d.Execution(s.Writer()), reason)
 			return
 		}
@@ -234,7 +234,7 @@ func HasTruncatedStream(v *state.View, e *state.Execution) bool {
 		return false
 	}
 	for s := range v.StreamsByStep(e.ID().StepID()) {
-		if s.Attempt >= e.Attempt && s.Workspace == e.Workspace && s.Ending != nil && s.Ending.Reason != StreamComplete {
+		if s.Attempt >= e.Attempt && s.Workspace == e.Workspace && s.End != nil && s.End.Reason != StreamComplete {
 			return true
 		}
 	}

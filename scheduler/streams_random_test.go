@@ -39,7 +39,7 @@ type streamHistory struct {
 }
 
 func (h *streamHistory) setUp() {
-	root := h.running()
+	root := h.startRoot()
 	c := call("S1", root, 1)
 	c.Options.Retries = &state.Retries{}
 	id, _ := state.ParseExecutionID(h.ok(c).ExecutionID)
@@ -63,16 +63,16 @@ func (h *streamHistory) randomEvent() {
 	case n < 20:
 		h.sendRequest(&OpenStream{Session: e.Session, Execution: id, Position: index})
 	case n < 60:
-		length := h.store.View().Length(state.StreamID{StepID: h.step, Index: index})
+		length := h.store.View().StreamLength(state.StreamID{StepID: h.step, Index: index})
 		w := writeItems(e.Session, id, index, max(length+1-int64(h.rng.IntN(4)), 0), int64(h.rng.IntN(4)), "")
 		if h.rng.IntN(8) == 0 {
-			w.Ending = &state.Ending{Reason: StreamComplete}
+			w.Ending = &state.StreamEnd{Reason: StreamComplete}
 		}
 		h.sendRequest(w)
 	case n < 70 && len(h.sent) > 0:
 		h.sendRequest(h.sent[h.rng.IntN(len(h.sent))])
 	case n < 76:
-		h.sendRequest(valueOf(e.Session, id, "1"))
+		h.sendRequest(reportValue(e.Session, id, "1"))
 	case n < 80:
 		h.sendRequest(&ReportResult{Session: e.Session, Execution: id, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 	case n < 86:
@@ -99,7 +99,7 @@ func (h *streamHistory) check() {
 		id := s.ID().String()
 		current := strings.TrimSuffix(h.stream(id), " E")
 		items := strings.Fields(current)
-		for i, item := range items[:v.Length(s.ID())] {
+		for i, item := range items[:v.StreamLength(s.ID())] {
 			if item != fmt.Sprint(i) {
 				h.Errorf("item %d of %s is %s: %s", i, id, item, current)
 			}
@@ -110,14 +110,14 @@ func (h *streamHistory) check() {
 		case !strings.HasPrefix(current, previous):
 			h.Errorf("%s had %q but now has %q", id, previous, current)
 		}
-		if h.seen[id] = current; s.Ending != nil {
+		if h.seen[id] = current; s.End != nil {
 			h.ended = append(h.ended, id)
 			continue
 		}
 		e := v.Execution(s.Writer())
 		canWrite := e.Result == nil || e.Result.Type == state.ResultValue && e.Lease > 0 && v.Session(e.Session) != nil
 		if !canWrite {
-			h.Errorf("%s stays open forever: its writer is %+v with %+v", id, e, e.Result)
+			h.Errorf("%s stays open forever: its writer is %+v with result %+v", id, e, e.Result)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func writeItems(session, execution string, index int, first, items int64, reason
 		r.Items = append(r.Items, state.Value{Data: fmt.Append(nil, first+n)})
 	}
 	if reason != "" {
-		r.Ending = &state.Ending{Reason: reason}
+		r.Ending = &state.StreamEnd{Reason: reason}
 	}
 	return r
 }
@@ -65,7 +65,7 @@ func (r *rig) openStreams(session, execution string, positions ...int) (ids []st
 func TestStreamHasNoGapsOrDuplicates(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	ids := r.openStreams("S1", root, 0, 1, 0)
 	run := r.execution(root).Run
 	if want := []string{run + ":1_0", run + ":1_1", run + ":1_0"}; fmt.Sprint(ids) != fmt.Sprint(want) {
@@ -104,8 +104,8 @@ func TestStreamHasNoGapsOrDuplicates(t *testing.T) {
 	}
 }
 
-// An execution may write after its result, until its process exits or is lost.
-func TestStreamsAfterTheResult(t *testing.T) {
+// An execution may keep writing after it reports its result, until its process exits or is lost.
+func TestStreamWritesAfterResult(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		end  func(r *rig, e string)
@@ -116,17 +116,17 @@ func TestStreamsAfterTheResult(t *testing.T) {
 		"writer ends its stream": {func(r *rig, e string) { r.ok(writeItems("S1", e, 0, 2, 1, StreamComplete)) }, "0 1 2 complete"},
 		"writer is cancelled":    {func(r *rig, e string) { r.cancelWriter(e) }, "0 1 cancelled"},
 		"caller is cancelled":    {func(r *rig, e string) { r.cancelCaller(e) }, "0 1 cancelled"},
-		"step is rerun":          {func(r *rig, e string) { r.rerunStepOf(e) }, "0 1 cancelled"},
+		"step is rerun":          {func(r *rig, e string) { r.rerunWriterStep(e) }, "0 1 cancelled"},
 		"writer keeps running":   {func(r *rig, e string) {}, "0 1"},
-		"caller returns a value": {func(r *rig, e string) { r.ok(valueOf("S1", r.callerOf(e), "1")) }, "0 1"},
+		"caller returns a value": {func(r *rig, e string) { r.ok(reportValue("S1", r.callerOf(e), "1")) }, "0 1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			task := r.ok(call("S1", r.running(), 1)).ExecutionID
+			task := r.ok(call("S1", r.startRoot(), 1)).ExecutionID
 			id := r.openStreams("S1", task, 0)[0]
 			r.ok(writeItems("S1", task, 0, 0, 1, ""))
-			r.ok(valueOf("S1", task, `{"type":"stream"}`))
+			r.ok(reportValue("S1", task, `{"type":"stream"}`))
 			r.ok(writeItems("S1", task, 0, 1, 1, ""))
 			test.end(r, task)
 			r.wantStream(id, test.want)
@@ -157,15 +157,15 @@ func (r *rig) cancelCaller(e string) {
 	r.drain()
 }
 
-func (r *rig) rerunStepOf(e string) {
+func (r *rig) rerunWriterStep(e string) {
 	r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.execution(e).Workspace, Step: r.execution(e).ID().StepID().String()})
 }
 
-// Every way of ending an execution closes its streams, but a suspension only pauses them.
+// An execution's streams are closed however it ends, but a suspension only pauses them.
 func TestStreamsEndWithTheirExecution(t *testing.T) {
 	t.Parallel()
 	lost := failed("S1", "", state.ResultError)
-	lost.Result.Error = &state.Error{Type: "internal", Vanished: true}
+	lost.Result.Error = &state.Error{Type: "internal", Crashed: true}
 	for want, result := range map[string]state.Result{
 		"0 errored E":  {Type: state.ResultError, Error: &state.Error{Type: "E"}},
 		"0 crashed":    lost.Result,
@@ -177,7 +177,7 @@ func TestStreamsEndWithTheirExecution(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.running()
+			root := r.startRoot()
 			ids := r.openStreams("S1", root, 0, 1)
 			r.ok(writeItems("S1", root, 0, 0, 1, ""))
 			r.ok(&Suspend{Session: "S1", Execution: root})
@@ -205,15 +205,15 @@ func TestStreamsEndWithTheirExecution(t *testing.T) {
 	}
 }
 
-// A writer that suspends after its result resumes with the same streams. Its callers keep the value
-// that they already have.
+// A writer that suspends after reporting its result resumes with the same streams. Its callers keep
+// the value that they already have.
 func TestSuspensionAfterTheResult(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	task := r.ok(call("S1", r.running(), 1)).ExecutionID
+	task := r.ok(call("S1", r.startRoot(), 1)).ExecutionID
 	id := r.openStreams("S1", task, 0, 1)[0]
 	r.ok(writeItems("S1", task, 1, 0, 1, StreamComplete))
-	r.ok(valueOf("S1", task, `{"type":"stream"}`))
+	r.ok(reportValue("S1", task, `{"type":"stream"}`))
 	attempt := func(n int) string { return strings.TrimSuffix(task, "1") + fmt.Sprint(n) }
 	for n := int64(1); n < 4; n++ {
 		r.ok(writeItems("S1", attempt(int(n)), 0, n-1, 1, ""))
@@ -229,7 +229,7 @@ func TestSuspensionAfterTheResult(t *testing.T) {
 		if other := r.ok(&OpenStream{Session: "S1", Execution: attempt(int(n) + 1), Position: 1}); !other.Ended {
 			t.Errorf("a completed stream was restarted: %+v", other)
 		}
-		r.ok(valueOf("S1", attempt(int(n)+1), `{"type":"stream"}`))
+		r.ok(reportValue("S1", attempt(int(n)+1), `{"type":"stream"}`))
 	}
 	r.wantStream(id, "0 1 2")
 	if e := r.execution(task); r.result(task) != "value" || e.Result.Retry != 0 || r.store.View().LatestAttempt(e.ID().StepID()).Attempt != 4 {
@@ -243,7 +243,7 @@ func TestSuspensionAfterTheResult(t *testing.T) {
 func TestStreamLimitIsPerAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	c := call("S1", root, 1)
 	c.Options.Retries = &state.Retries{}
 	task := r.ok(c).ExecutionID
@@ -256,7 +256,7 @@ func TestStreamLimitIsPerAttempt(t *testing.T) {
 	r.step()
 	resp := r.ok(&OpenStream{Session: "S1", Execution: strings.TrimSuffix(task, "1") + "2"})
 	if want := fmt.Sprint(strings.TrimSuffix(task, ":1"), "_", maxStreams); resp.Stream != want {
-		t.Errorf("the next attempt opens %s, want %s", resp.Stream, want)
+		t.Errorf("the next attempt opened %s, want %s", resp.Stream, want)
 	}
 }
 
@@ -266,7 +266,7 @@ func TestStreamWriterIsNotRetriedAfterLoss(t *testing.T) {
 	retryLimit := 1
 	for _, streams := range []bool{false, true} {
 		r := newRig(t)
-		c := call("S1", r.running(), 1)
+		c := call("S1", r.startRoot(), 1)
 		c.Options.Retries = &state.Retries{Limit: &retryLimit}
 		task := r.ok(c).ExecutionID
 		if streams {
@@ -285,32 +285,32 @@ func TestBrokenStreamsAreNotCached(t *testing.T) {
 	t.Parallel()
 	for reason, reused := range map[string]bool{"": true, StreamComplete: true, StreamTimeout: false, StreamErrored: false} {
 		r := newRig(t)
-		root := r.running()
-		first := r.cached(root, 1, state.Cache{All: true}, "1")
+		root := r.startRoot()
+		first := r.cachedCall(root, 1, state.Cache{All: true}, "1")
 		r.openStreams("S1", first, 0)
-		r.ok(valueOf("S1", first, `{"type":"stream"}`))
+		r.ok(reportValue("S1", first, `{"type":"stream"}`))
 		if reason != "" {
 			r.ok(writeItems("S1", first, 0, 0, 1, reason))
 		}
-		second := r.cached(root, 2, state.Cache{All: true}, "1")
+		second := r.cachedCall(root, 2, state.Cache{All: true}, "1")
 		if got := r.links(second)[0] != "none"; got != reused {
 			t.Errorf("after ending with %q: reused %v", reason, got)
 		}
 	}
 }
 
-// The attempt that returned the value is not the one that ends the stream.
+// The stream is ended by a later attempt than the one that returned the value.
 func TestStreamBrokenAfterSuspensionIsNotCached(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
-	first := r.cached(root, 1, state.Cache{All: true}, "1")
+	root := r.startRoot()
+	first := r.cachedCall(root, 1, state.Cache{All: true}, "1")
 	r.openStreams("S1", first, 0)
-	r.ok(valueOf("S1", first, `{"type":"stream"}`))
+	r.ok(reportValue("S1", first, `{"type":"stream"}`))
 	r.ok(&Suspend{Session: "S1", Execution: first})
 	r.ok(&EndLease{Session: "S1", Execution: first})
 	r.ok(&Cancel{Workspace: r.execution(first).Workspace, Execution: first})
-	if got := r.links(r.cached(root, 2, state.Cache{All: true}, "1"))[0]; got != "none" {
+	if got := r.links(r.cachedCall(root, 2, state.Cache{All: true}, "1"))[0]; got != "none" {
 		t.Errorf("a cancelled stream was reused for another caller: %s", got)
 	}
 }
@@ -320,7 +320,7 @@ func TestStreamBrokenAfterSuspensionIsNotCached(t *testing.T) {
 func TestDurableWorkflowKeepsStreams(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	task := r.durableCall(root, 1, "1", 0)
 	r.openStreams("S1", task, 0)
 	r.ok(failed("S1", task, state.ResultAbandoned))
@@ -336,7 +336,7 @@ func TestDurableWorkflowKeepsStreams(t *testing.T) {
 func TestChunksAreMerged(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	id, _ := state.ParseStreamID(r.openStreams("S1", root, 0)[0])
 	rows := func() (out string) {
 		for c := range r.store.View().Chunks(id, 0) {
@@ -357,7 +357,7 @@ func TestChunksAreMerged(t *testing.T) {
 		{5, 8, 1, "0-4/1.1 4-6/0.3 6-8/0.4 8-10/0.5"},
 		{4, 12, 1, "0-4/1.1 4-6/0.3 6-8/0.4 8-10/0.5"},
 		{4, 8, 1, "0-4/1.1 4-8/1.2 8-10/0.5"},
-		{0, 8, largeChunk, "0-8/2.0 8-10/0.5"},
+		{0, 8, largeChunkBytes, "0-8/2.0 8-10/0.5"},
 	} {
 		r.ok(&MergeChunks{Stream: id.String(), First: step.first, Next: step.next, BlobKey: "ab", Size: step.size})
 		if got := rows(); got != step.want {
@@ -365,7 +365,7 @@ func TestChunksAreMerged(t *testing.T) {
 		}
 	}
 	r.ok(writeItems("S1", root, 0, 10, 1, StreamComplete))
-	if n := r.store.View().Length(id); n != 11 {
+	if n := r.store.View().StreamLength(id); n != 11 {
 		t.Errorf("the stream has %d items", n)
 	}
 	r.ok(&MergeChunks{Stream: "R9:1_0", Next: 4, BlobKey: "ab"})
@@ -390,23 +390,23 @@ func TestWaitingForAnItem(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.running()
+			root := r.startRoot()
 			writer, reader := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
 			id := r.openStreams("S1", writer, 0)[0]
 			r.ok(writeItems("S1", writer, 0, 0, 2, ""))
-			r.ok(valueOf("S1", writer, "1"))
+			r.ok(reportValue("S1", writer, "1"))
 			r.ok(&Suspend{Session: "S1", Execution: reader, Stream: id, Item: test.item})
 			if got := AwaitedItem(r.store.View(), id); got >= 0 != (test.item >= 2) {
-				t.Errorf("item %d is awaited", got)
+				t.Errorf("AwaitedItem = %d before the action", got)
 			}
 			test.action(r, writer)
 			r.drain()
 			next := r.execution(strings.TrimSuffix(reader, "1") + "2")
 			if resumed := next.Session != ""; resumed != test.resumes {
-				t.Errorf("the next attempt has started: %v, want %v", resumed, test.resumes)
+				t.Errorf("resumed = %v, want %v", resumed, test.resumes)
 			}
 			if got := AwaitedItem(r.store.View(), id); got >= 0 == test.resumes {
-				t.Errorf("item %d is awaited afterwards", got)
+				t.Errorf("AwaitedItem = %d after the action", got)
 			}
 		})
 	}

@@ -60,7 +60,7 @@ func (r *Suspend) decide(d *decision) (Answer, error) {
 	step := d.Step(e.ID().StepID())
 	next := d.newAttempt(step, e.Workspace, d.LatestAttempt(step.ID()).Attempt+1, e.Tier)
 	next.Failures, next.RecurrenceStart = e.Failures, e.RecurrenceStart // it counts as neither failure nor success
-	next.ExpectedMemory = inheritedEstimate(e, d.Served(e.Workspace, e.Module, e.Target))
+	next.ExpectedMemory = inheritedEstimate(e, d.TargetHistory(e.Workspace, e.Module, e.Target))
 	if d.Run(e.Run).Durable && (r.Replays || len(r.Handles) > 0 || r.Stream != "") {
 		markReplay(e, next)
 	}
@@ -162,7 +162,7 @@ func (d *decision) awaitAny(e *state.Execution, handles []state.Reference) (wait
 		if !d.HasDependency(e.ID().String(), h.ID) {
 			d.Put(&state.Dependency{Execution: e.ID().String(), On: h.ID})
 		}
-		_, isFinal := final(&d.View, e.Workspace, h)
+		_, isFinal := finalValue(&d.View, e.Workspace, h)
 		anyFinal = anyFinal || isFinal
 		waits = append(waits, &state.Wait{Kind: h.Kind, On: h.ID})
 	}

@@ -20,26 +20,26 @@ func suspend(session, execution string, handles ...string) *Suspend {
 func TestSuspensionIsFollowedByAnotherAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	r.ok(suspend("S1", root))
-	e, following := r.execution(root), r.execution(next(root, 1))
+	e, successor := r.execution(root), r.execution(next(root, 1))
 	if e.Result.Type != state.ResultSuspended || e.Result.Retry != 2 || e.CompletedAt != r.now || !slices.Contains(r.events(), "abort S1 "+root) {
-		t.Errorf("ended as %+v; %v", e.Result, r.events())
+		t.Errorf("result is %+v, events are %v", e.Result, r.events())
 	}
-	if following.Session != "S1" || following.Tier != state.TierRoot || following.Wait != state.WaitNone {
-		t.Errorf("the next attempt is %+v", following)
+	if successor.Session != "S1" || successor.Tier != state.TierRoot || successor.Wait != state.WaitNone {
+		t.Errorf("the next attempt is %+v", successor)
 	}
 	if got := r.outcome(root); got != "none" || r.result(child) != "none" {
-		t.Errorf("waiters see outcome %s; its child ended as %s", got, r.result(child))
+		t.Errorf("waiters see outcome %s; the child's result is %s", got, r.result(child))
 	}
 	r.ok(suspend("S1", root)) // a duplicate request
-	r.ok(valueOf("S1", root, "1"))
+	r.ok(reportValue("S1", root, "1"))
 	r.refused(CodeFenced, call("S1", root, 2))
 	if e := r.execution(root); e.Result.Retry != 2 || e.Result.Type != state.ResultSuspended {
 		t.Errorf("the result of the suspended attempt changed to %+v", e.Result)
 	}
-	r.ok(valueOf("S1", next(root, 1), "2"))
+	r.ok(reportValue("S1", next(root, 1), "2"))
 	if got := r.outcome(root); got != "value" {
 		t.Errorf("the outcome is %s", got)
 	}
@@ -62,19 +62,19 @@ func TestSuspensionLoopWithoutProgressIsRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
-			execution := r.running()
+			execution := r.startRoot()
 			for attempt := range maxRepeatedCalls {
 				request := call("S1", execution, 1)
 				c.change(attempt, request)
 				child := r.ok(request).ExecutionID
 				if c.early {
-					r.ok(valueOf("S1", child, "1"))
+					r.ok(reportValue("S1", child, "1"))
 				}
 				r.now += 10
 				r.ok(suspend("S1", execution, child))
 				r.now += 10
 				if !c.early && r.execution(child).Result == nil {
-					r.ok(valueOf("S1", child, "1"))
+					r.ok(reportValue("S1", child, "1"))
 				}
 				execution = next(execution, 1)
 			}
@@ -93,7 +93,7 @@ func TestSuspensionLoopWithoutProgressIsRefused(t *testing.T) {
 func TestSuspendedExecutionResumeTime(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		delay, after, due int64
+		delay, executeAfter, due int64
 	}{
 		"immediately":             {0, 0, 0},
 		"a delay":                 {50, 0, 50},
@@ -106,8 +106,8 @@ func TestSuspendedExecutionResumeTime(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.running()
-			r.ok(&Suspend{Session: "S1", Execution: root, Delay: c.delay, ExecuteAfter: c.after})
+			root := r.startRoot()
+			r.ok(&Suspend{Session: "S1", Execution: root, Delay: c.delay, ExecuteAfter: c.executeAfter})
 			if c.due > 0 {
 				r.now += c.due - 1
 				if r.step(); r.execution(next(root, 1)).Session != "" {
@@ -122,7 +122,7 @@ func TestSuspendedExecutionResumeTime(t *testing.T) {
 		})
 	}
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.refused(CodeBadRequest, &Suspend{Session: "S1", Execution: root, Delay: maxBackoff + 1})
 	r.refused(CodeFenced, suspend("S2", root))
 	r.refused(CodeBadRequest, suspend("S1", "nonsense"))
@@ -131,7 +131,7 @@ func TestSuspendedExecutionResumeTime(t *testing.T) {
 func TestSuspensionsCountAsNeitherFailureNorSuccess(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	id := r.callWithRetries(root, 1, limitedRetries(2))
 	for round, want := range []int{1, 2} {
 		for range 3 {
@@ -156,7 +156,7 @@ func TestSuspensionsCountAsNeitherFailureNorSuccess(t *testing.T) {
 func TestSuccessorWaitsForOldProcessToExit(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.soft.Holds = func(_, execution string) bool { return execution == root }
 	r.ok(suspend("S1", root))
 	if e := r.execution(next(root, 1)); e.Session != "" {
@@ -171,14 +171,14 @@ func TestSuccessorWaitsForOldProcessToExit(t *testing.T) {
 func TestCancellationFollowsSuspensions(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	r.ok(suspend("S1", root, child))
 	r.ok(&Cancel{Workspace: r.execution(root).Workspace, Execution: root})
 	r.drain()
 	for _, id := range []string{next(root, 1), child} {
 		if got := r.result(id); got != "cancelled" {
-			t.Errorf("%s is %s", id, got)
+			t.Errorf("result of %s is %s, want cancelled", id, got)
 		}
 	}
 	if n := len(remainingWaits(r)); n != 0 {
@@ -189,7 +189,7 @@ func TestCancellationFollowsSuspensions(t *testing.T) {
 func TestCancelledExecutionDoesNotSuspend(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	replies := r.step(&Cancel{Workspace: r.execution(root).Workspace, Execution: root}, suspend("S1", child))
 	if replies[1].Err != nil || r.result(child) != "cancelled" || len(slices.Collect(r.store.View().Attempts(r.execution(child).ID().StepID()))) != 1 {
@@ -199,18 +199,18 @@ func TestCancelledExecutionDoesNotSuspend(t *testing.T) {
 
 func TestSuspendedExecutionWaitsForAnyHandle(t *testing.T) {
 	t.Parallel()
-	for name, end := range map[string]func(r *rig, id string){
-		"a value":         func(r *rig, id string) { r.ok(valueOf("S1", id, "1")) },
+	for name, finish := range map[string]func(r *rig, id string){
+		"a value":         func(r *rig, id string) { r.ok(reportValue("S1", id, "1")) },
 		"an error":        func(r *rig, id string) { r.ok(failed("S1", id, state.ResultError)) },
 		"a cancellation":  func(r *rig, id string) { r.ok(&Cancel{Workspace: r.execution(id).Workspace, Execution: id}) },
 		"an abandonment":  func(r *rig, id string) { r.ok(failed("S1", id, state.ResultAbandoned)) },
 		"a timeout":       func(r *rig, id string) { r.ok(failed("S1", id, state.ResultTimeout)) },
-		"another attempt": func(r *rig, id string) { r.ok(suspend("S1", id)); r.ok(valueOf("S1", next(id, 1), "1")) },
+		"another attempt": func(r *rig, id string) { r.ok(suspend("S1", id)); r.ok(reportValue("S1", next(id, 1), "1")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.running()
+			root := r.startRoot()
 			childA, childB := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
 			r.ok(suspend("S1", root, childA, childB))
 			successor := next(root, 1)
@@ -225,12 +225,12 @@ func TestSuspendedExecutionWaitsForAnyHandle(t *testing.T) {
 					t.Errorf("the dependency on %s is not recorded", id)
 				}
 			}
-			end(r, childB)
+			finish(r, childB)
 			r.drain()
 			if e := r.execution(successor); e.Wait != state.WaitNone || e.Session != "S1" {
 				t.Errorf("still waiting: %+v", e)
 			}
-			r.ok(valueOf("S1", childA, "1"))
+			r.ok(reportValue("S1", childA, "1"))
 			r.drain()
 			if remaining := remainingWaits(r); len(remaining) != 0 {
 				t.Errorf("waits remain: %v", remaining)
@@ -242,9 +242,9 @@ func TestSuspendedExecutionWaitsForAnyHandle(t *testing.T) {
 func TestSuspensionOnFinishedHandleResumesImmediately(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	childA, childB := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
-	r.ok(valueOf("S1", childA, "1"))
+	r.ok(reportValue("S1", childA, "1"))
 	r.ok(suspend("S1", root, childB, childA))
 	if e := r.execution(next(root, 1)); e.Wait != state.WaitNone || e.Session == "" || len(remainingWaits(r)) != 0 {
 		t.Errorf("unexpectedly waiting: %+v", e)
@@ -253,7 +253,7 @@ func TestSuspensionOnFinishedHandleResumesImmediately(t *testing.T) {
 
 func TestSuspendedExecutionWaitsForAnswer(t *testing.T) {
 	t.Parallel()
-	for name, end := range map[string]func(id string) Request{
+	for name, closeInput := range map[string]func(id string) Request{
 		"an answer": func(id string) Request {
 			return &RespondInput{RequestID: ulidAt(start), Input: id, Value: state.Value{Data: []byte("1")}}
 		},
@@ -265,7 +265,7 @@ func TestSuspendedExecutionWaitsForAnswer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.running()
+			root := r.startRoot()
 			child := r.ok(call("S1", root, 1)).ExecutionID
 			input := r.ok(&SubmitInput{Session: "S1", Execution: root, Number: 2, Template: "?"}).InputID
 			s := suspend("S1", root, child)
@@ -275,7 +275,7 @@ func TestSuspendedExecutionWaitsForAnswer(t *testing.T) {
 			if e := r.execution(successor); e.Wait != state.WaitAny || e.Session != "" || !Awaited(r.store.View(), id) {
 				t.Fatalf("not waiting: %+v", e)
 			}
-			request := end(input)
+			request := closeInput(input)
 			if c, ok := request.(*CancelHandles); ok {
 				c.Execution = child
 			}
@@ -298,26 +298,26 @@ func must[T any](v T, _ bool) T { return v }
 func TestSuspensionRefusesInvalidHandles(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.refused(CodeNotFound, suspend("S1", root, "Rnone:1:1"))
 	r.refused(CodeNotFound, &Suspend{Session: "S1", Execution: root, Handles: []state.Reference{{Kind: state.KindInput, ID: "R/i1"}}})
 	r.refused(CodeBadRequest, &Suspend{Session: "S1", Execution: root, Handles: []state.Reference{{Kind: "asset", ID: "A"}}})
-	many := make([]string, maxHandles+1)
-	for i := range many {
-		many[i] = root
+	handles := make([]string, maxHandles+1)
+	for i := range handles {
+		handles[i] = root
 	}
-	r.refused(CodeBadRequest, suspend("S1", root, many...))
+	r.refused(CodeBadRequest, suspend("S1", root, handles...))
 }
 
-// One result may wake more executions than fit in an entry; they resume in sweeps.
+// One result may wake more executions than fit in a log entry; they resume over several sweeps.
 func TestResultWakesAnyNumberOfWaiters(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	s := r.soft.Sessions["S1"]
 	awaited := r.ok(call("S1", root, 1)).ExecutionID
-	const many = 1200
-	for i := range many {
+	const waiters = 1200
+	for i := range waiters {
 		c := call("S1", root, int64(2+i))
 		c.Arguments = []state.Value{{Data: []byte("1"), References: []state.Reference{{Kind: state.KindExecution, ID: awaited}}}}
 		c.WaitFor = []int{0}
@@ -325,12 +325,12 @@ func TestResultWakesAnyNumberOfWaiters(t *testing.T) {
 	}
 	s.Running = 8 // nothing is placed meanwhile
 	r.soft.Sessions["S1"] = s
-	r.ok(valueOf("S1", awaited, "1"))
-	if r.entry > state.MaxEntry/2 || !r.last.More {
-		t.Errorf("entry is %d bytes, More is %v", r.entry, r.last.More)
+	r.ok(reportValue("S1", awaited, "1"))
+	if r.entrySize > state.MaxEntry/2 || !r.last.More {
+		t.Errorf("entry is %d bytes, More is %v", r.entrySize, r.last.More)
 	}
 	r.drain()
-	for i := range many {
+	for i := range waiters {
 		if e := r.execution(fmt.Sprintf("%s:%d:1", r.execution(root).Run, i+3)); !e.Queued() {
 			t.Fatalf("%s is still waiting", e.ID())
 		}
@@ -350,8 +350,8 @@ func remainingWaits(r *rig) (waits []string) {
 	return waits
 }
 
-// A timeout also cancels the calls that an execution made before it was suspended, or lost and
-// resumed. The calls of a failed attempt are not affected.
+// A timeout also cancels the calls that an execution made before it was suspended, or before it was
+// lost and resumed. Calls made by a failed attempt are not affected.
 func TestTimeoutCancelsCallsMadeBeforeSuspension(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -360,13 +360,13 @@ func TestTimeoutCancelsCallsMadeBeforeSuspension(t *testing.T) {
 	}{
 		"suspended": {func(root string) Request { return suspend("S1", root) }, true},
 		"lost":      {func(root string) Request { return failed("S1", root, state.ResultAbandoned) }, true},
-		"vanished":  {func(root string) Request { return vanished("S1", root) }, true},
+		"vanished":  {func(root string) Request { return processDied("S1", root) }, true},
 		"failed":    {func(root string) Request { return failed("S1", root, state.ResultError) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.durable(func(q *SubmitRun) { q.Retries = limitedRetries(2) })
+			root := r.startDurableRun(func(q *SubmitRun) { q.Retries = limitedRetries(2) })
 			child := r.ok(call("S1", root, 1)).ExecutionID
 			for range 2 {
 				r.ok(c.end(root))

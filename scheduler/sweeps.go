@@ -46,7 +46,7 @@ func (b *batch) sweep() {
 			}
 			remaining -= used
 		}
-		// The session sweeps that it created come next.
+		// The session sweeps that a workspace sweep created run in the next batch.
 		b.out.More = b.out.More || s.Kind == state.SweepWorkspace
 	}
 }

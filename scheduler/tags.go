@@ -17,8 +17,8 @@ const (
 )
 
 var (
-	tagName  = regexp.MustCompile(`^[A-Za-z0-9_-]{1,20}$`)
-	tagValue = regexp.MustCompile(`^[A-Za-z0-9_-]{1,30}$`)
+	tagNamePattern  = regexp.MustCompile(`^[A-Za-z0-9_-]{1,20}$`)
+	tagValuePattern = regexp.MustCompile(`^[A-Za-z0-9_-]{1,30}$`)
 )
 
 // CheckTags returns an error if tags are invalid.
@@ -27,14 +27,14 @@ func CheckTags(t state.Tags) error {
 		return fmt.Errorf("%d tags exceed the maximum of %d", len(t), maxTagNames)
 	}
 	for _, name := range slices.Sorted(maps.Keys(t)) {
-		if !tagName.MatchString(name) {
+		if !tagNamePattern.MatchString(name) {
 			return fmt.Errorf("%q is not a valid tag name: use 1 to 20 letters, digits, _ and -", name)
 		}
 		if len(t[name]) > maxTagValues {
 			return fmt.Errorf("tag %s has %d values, more than the maximum of %d", name, len(t[name]), maxTagValues)
 		}
 		for _, value := range t[name] {
-			if !tagValue.MatchString(value) {
+			if !tagValuePattern.MatchString(value) {
 				return fmt.Errorf("%q is not a valid value for tag %s: use 1 to 30 letters, digits, _ and -", value, name)
 			}
 		}
@@ -76,7 +76,7 @@ var invalidTagChars = regexp.MustCompile(`[^A-Za-z0-9_-]`)
 
 // withNodeTag adds the node tag to the tags that a session provides.
 func withNodeTag(provides state.Tags, name string) state.Tags {
-	if _, given := provides["node"]; given || name == "" {
+	if _, exists := provides["node"]; exists || name == "" {
 		return provides
 	}
 	merged := state.Tags{"node": {NodeTag(name)}}

@@ -12,14 +12,14 @@ import (
 // openTagged opens a session with tags, written in the user-facing syntax, and marks it ready.
 func (r *rig) openTagged(id, provides, accepts string) {
 	r.Helper()
-	resp := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8, Schema: state.Introduced.Supports(),
+	resp := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: id, Boot: "1", Slots: 8, Schema: state.Introduced.MaxSchema(),
 		Targets:  []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}, {Module: "m", Name: "task", Type: state.TypeTask}},
-		Provides: tagsOf(provides), Accepts: tagsOf(accepts)})
-	r.ready(id, resp.WorkspaceID)
+		Provides: tagSet(provides), Accepts: tagSet(accepts)})
+	r.markReady(id, resp.WorkspaceID)
 }
 
-// tagsOf parses space-separated tags; "name:" is a name without values.
-func tagsOf(text string) state.Tags {
+// tagSet parses space-separated tags; "name:" is a name without values.
+func tagSet(text string) state.Tags {
 	tags := state.Tags{}
 	for _, part := range strings.Fields(text) {
 		name, value, _ := strings.Cut(part, ":")
@@ -36,12 +36,12 @@ func TestTagMatching(t *testing.T) {
 		placed                       bool
 	}{
 		"no tags":                              {"", "", "", "", true},
-		"more than is required":                {"gpu:a region:eu", "", "", "", true},
+		"provides extra tags":                  {"gpu:a region:eu", "", "", "", true},
 		"the run's tag":                        {"gpu:a", "", "gpu:a", "", true},
 		"the step's tag":                       {"gpu:a", "", "", "gpu:a", true},
 		"one of the run's values":              {"gpu:b", "", "gpu:a gpu:b", "", true},
 		"one of the node's values":             {"gpu:c gpu:b", "", "gpu:a gpu:b", "", true},
-		"no tag":                               {"", "", "gpu:a", "", false},
+		"required tag is missing":              {"", "", "gpu:a", "", false},
 		"different value":                      {"gpu:b", "", "gpu:a", "", false},
 		"same value on a different tag":        {"region:a", "", "gpu:a", "", false},
 		"case matters":                         {"GPU:a", "", "gpu:a", "", false},
@@ -59,7 +59,7 @@ func TestTagMatching(t *testing.T) {
 		"one of the accepted values":           {"", "gpu:a gpu:b", "gpu:b", "", true},
 		"all accepted tags are needed":         {"", "gpu:a region:eu", "gpu:a", "", false},
 		"accepts one tag and provides another": {"region:eu", "gpu:a", "gpu:a region:eu", "", true},
-		"an emptied tag is not required":       {"", "gpu:a", "gpu:a", "gpu:", false},
+		"a cleared tag is not required":        {"", "gpu:a", "gpu:a", "gpu:", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -67,13 +67,13 @@ func TestTagMatching(t *testing.T) {
 			r.openTagged("S1", c.provides, c.accepts)
 			r.openTagged("S2", "gpu:a gpu:b gpu:true region:eu", "")
 			submit := submitRun(r.store.View().WorkspaceByName("p", "w").ID, r.now)
-			submit.Requires = tagsOf(c.run)
+			submit.Requires = tagSet(c.run)
 			soft := r.soft.Sessions["S1"]
 			delete(r.soft.Sessions, "S1") // so that the parent runs on S2
 			parent := r.ok(submit).ExecutionID
 			r.soft.Sessions = map[string]SoftSession{"S1": soft}
 			child := call("S2", parent, 1)
-			child.Requires = tagsOf(c.step)
+			child.Requires = tagSet(c.step)
 			id := r.ok(child).ExecutionID
 			e := r.execution(id)
 			if got := e.Session == "S1"; got != c.placed {
@@ -106,7 +106,7 @@ func TestNoSessionReasons(t *testing.T) {
 		"no node that serves " + flow + " provides gpu:a; available: gpu:b":              {"gpu:a", func(r *rig) { r.openTagged("S1", "gpu:b", "") }},
 		"no node that serves " + flow + " provides gpu:a or gpu:b; available: region:eu": {"gpu:a gpu:b region:eu", func(r *rig) { r.openTagged("S1", "region:eu", "") }},
 		"no node that serves " + flow + " provides all of gpu:a and region:eu":           {"gpu:a region:eu", func(r *rig) { r.openTagged("S1", "region:eu", ""); r.openTagged("S2", "gpu:a", "") }},
-		"the nodes that serve " + flow + " accept only work that requires their tags (--accepts), but this requires none": {"",
+		"the nodes that serve " + flow + " accept only work that requires their tags (--accepts), but this execution requires none": {"",
 			func(r *rig) { r.openTagged("S1", "", "gpu:a") }},
 		"the nodes that serve " + flow + " and provide gpu:a accept only work that requires other tags too (--accepts)": {"gpu:a",
 			func(r *rig) { r.openTagged("S1", "gpu:a", "region:eu") }},
@@ -117,7 +117,7 @@ func TestNoSessionReasons(t *testing.T) {
 			w := r.workspace()
 			c.setup(r)
 			submit := submitRun(w, r.now)
-			submit.Requires = tagsOf(c.run)
+			submit.Requires = tagSet(c.run)
 			id := r.ok(submit).ExecutionID
 			if got := NoSessionReason(r.store.View(), r.execution(id).Class()); got != want {
 				t.Errorf("got %q, want %q", got, want)
@@ -133,14 +133,14 @@ func (r *rig) markDraining(id string) {
 
 func TestInvalidTagsAreRefused(t *testing.T) {
 	t.Parallel()
-	many := state.Tags{}
+	tooManyTags := state.Tags{}
 	for i := range 11 {
-		many[fmt.Sprint("t", i)] = []string{"x"}
+		tooManyTags[fmt.Sprint("t", i)] = []string{"x"}
 	}
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	for name, tags := range map[string]state.Tags{
-		"eleven tags": many, "no name": {"": {"a"}}, "a name with a space": {"g p": {"a"}}, "a long name": {strings.Repeat("n", 21): {"a"}},
+		"eleven tags": tooManyTags, "no name": {"": {"a"}}, "a name with a space": {"g p": {"a"}}, "a long name": {strings.Repeat("n", 21): {"a"}},
 		"an empty value": {"gpu": {""}}, "a value with a comma": {"gpu": {"a,b"}}, "a long value": {"gpu": {strings.Repeat("v", 31)}},
 		"eleven values": {"gpu": strings.Split(strings.Repeat("v", 11), "")},
 	} {
@@ -175,12 +175,13 @@ func TestParseTags(t *testing.T) {
 	}
 }
 
-// The cost is proportional to the number of executions placed: many executions with the same
-// requirements, or many that each require something no agent has, cost no more than one.
+// The cost of placement is proportional to the number of executions placed. A large backlog costs
+// no more than a single execution, whether its executions share the same requirements or each
+// requires a tag that no agent has.
 func TestPlacementSkipsUnrunnableBacklog(t *testing.T) { // not parallel: it counts allocations
-	step := func(backlog int) float64 {
+	measureAllocs := func(backlog int) float64 {
 		r := newRig(t)
-		root := r.running()
+		root := r.startRoot()
 		r.openTagged("S2", "gpu:a region:eu", "")
 		r.openTagged("S3", "disk:ssd", "")
 		ready := r.soft
@@ -210,9 +211,9 @@ func TestPlacementSkipsUnrunnableBacklog(t *testing.T) { // not parallel: it cou
 			}
 		})
 	}
-	few, many := step(100), step(5_000)
+	few, many := measureAllocs(100), measureAllocs(5_000)
 	if many > 2*few {
-		t.Errorf("placing one of 5,000 takes %.0f allocations, one of 100 takes %.0f", many, few)
+		t.Errorf("placement takes %.0f allocations with a backlog of 5,000, and %.0f with 100", many, few)
 	}
 }
 
@@ -228,7 +229,7 @@ func (r *rig) startWithTwoNodes() (root string) {
 	return root
 }
 
-// sameNodeCall returns a call of the task with same_node=True.
+// sameNodeCall returns a task call with same_node=True.
 func sameNodeCall(session, parent string, number int64) *SubmitStep {
 	c := call(session, parent, number)
 	c.SameNode = true
@@ -246,14 +247,14 @@ func TestSameNode(t *testing.T) {
 		"another node is free":      {before: func(r *rig) { r.occupy("S1", 7, 1) }, want: "S1"},
 		"the node has no free slot": {before: func(r *rig) { r.occupy("S1", 8, 1) }, want: "it will start when a slot is free on S1 (with same_node=True, only its caller's node is eligible)"},
 		"a slot becomes free":       {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.occupy("S1", 7, 1) }, want: "S1"},
-		"the node lacks a tag":      {call: func(c *SubmitStep) { c.Requires = tagsOf("gpu:a") }, want: "provides gpu:a (with same_node=True"},
+		"the node lacks a tag":      {call: func(c *SubmitStep) { c.Requires = tagSet("gpu:a") }, want: "provides gpu:a (with same_node=True"},
 		"the node is being stopped": {before: func(r *rig) { r.markDraining("S1") }, want: "S1"},
 		"the node was restarted":    {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.restartNode("S1") }, want: "S1b"},
 		"the node is lost":          {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) { r.ok(&LoseSession{Session: "S1"}) }, want: "abandoned"},
-		"the node serves another workspace now": {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) {
-			r.ok(&OpenSession{Session: "S1b", Project: "p", Workspace: "other", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: state.Introduced.Supports()})
+		"the node switches to another workspace": {before: func(r *rig) { r.occupy("S1", 8, 1) }, after: func(r *rig) {
+			r.ok(&OpenSession{Session: "S1b", Project: "p", Workspace: "other", Node: "node-S1", NodeName: "S1", Boot: "2", Slots: 8, Schema: state.Introduced.MaxSchema()})
 		}, want: "abandoned"},
-		"the node is lost with the task": {call: func(c *SubmitStep) { c.Retries = &state.Retries{} }, after: func(r *rig) { r.ok(&LoseSession{Session: "S1"}) }, want: "abandoned"},
+		"the node is lost while running the task": {call: func(c *SubmitStep) { c.Retries = &state.Retries{} }, after: func(r *rig) { r.ok(&LoseSession{Session: "S1"}) }, want: "abandoned"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -284,7 +285,7 @@ func TestSameNode(t *testing.T) {
 		})
 	}
 	r := newRig(t)
-	flow := sameNodeCall("S1", r.running(), 1)
+	flow := sameNodeCall("S1", r.startRoot(), 1)
 	flow.Type = state.TypeWorkflow
 	r.refused(CodeBadRequest, flow)
 }
@@ -294,8 +295,8 @@ func (r *rig) restartNode(id string) {
 	r.Helper()
 	s := r.store.View().Session(id)
 	delete(r.soft.Sessions, id)
-	resp := r.ok(&OpenSession{Session: id + "b", Project: "p", Workspace: "w", Node: s.Node, NodeName: s.NodeName, Boot: s.Boot + "1", Slots: 8, Targets: s.Targets, Schema: state.Introduced.Supports()})
-	r.ready(id+"b", resp.WorkspaceID)
+	resp := r.ok(&OpenSession{Session: id + "b", Project: "p", Workspace: "w", Node: s.Node, NodeName: s.NodeName, Boot: s.Boot + "1", Slots: 8, Targets: s.Targets, Schema: state.Introduced.MaxSchema()})
+	r.markReady(id+"b", resp.WorkspaceID)
 }
 
 // A step that ran on a lost node runs again on the node where the run resumes, because its files
@@ -315,16 +316,16 @@ func TestSameNodeInDurableRun(t *testing.T) {
 		request := sameNodeCall("S1", root, 1)
 		request.Once = c.once
 		first := r.ok(request).ExecutionID
-		r.ok(valueOf("S1", first, "1"))
+		r.ok(reportValue("S1", first, "1"))
 		c.interrupt(r, root)
 		r.drain()
 		if root = next(root, 1); r.execution(root).Session != "S2" {
-			t.Fatalf("%s: the run does not resume on S2: %+v", name, r.execution(root))
+			t.Fatalf("%s: the run did not resume on S2: %+v", name, r.execution(root))
 		}
 		request = sameNodeCall("S2", root, 1)
 		request.Once = c.once
 		if again := r.ok(request).ExecutionID; (again == first) != c.reused {
-			t.Errorf("%s: the call returns %s, previously %s", name, again, first)
+			t.Errorf("%s: the call returned %s, previously %s", name, again, first)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 func TestTimersFireInOrder(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	var want []string
 	for i, delay := range []int64{30, 10, 20} {
 		c := call("S1", root, int64(i+1))
@@ -30,7 +30,7 @@ func TestTimersFireInOrder(t *testing.T) {
 func TestManyTimersAreSpreadOverBatches(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	r.soft = Soft{}
 	for n := int64(1); n <= 1_200; n += 100 {
 		var batch []Request
@@ -54,7 +54,7 @@ func TestManyTimersAreSpreadOverBatches(t *testing.T) {
 func TestCancelledTimerNeverFires(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	c := call("S1", root, 1)
 	c.Delay = 10
 	id := r.ok(c).ExecutionID
@@ -91,10 +91,10 @@ func TestClock(t *testing.T) {
 		tolerance int64 // allowed deviation from want
 	}{
 		"in sync with the voters":                 {last: 1_000, start: 1_000, after: time.Minute, want: 61_000},
-		"off for a weekend: jumps immediately":    {last: 1_000, start: 60 * hour, want: 60 * hour},
+		"down for a weekend: jumps immediately":   {last: 1_000, start: 60 * hour, want: 60 * hour},
 		"an hour ahead for 10 seconds":            {last: 1_000, start: 1_000, jump: time.Hour, duration: 10 * time.Second, after: 5 * time.Minute, want: 301_000},
 		"an hour ahead for 55 seconds":            {last: 1_000, start: 1_000, jump: time.Hour, duration: 55 * time.Second, after: 5 * time.Minute, want: 301_000},
-		"resumed after an hour: not yet":          {last: 1_000, start: 1_000, jump: time.Hour, after: 55 * time.Second, want: 56_000},
+		"resumed after an hour: still behind":     {last: 1_000, start: 1_000, jump: time.Hour, after: 55 * time.Second, want: 56_000},
 		"resumed after an hour: has caught up":    {last: 1_000, start: 1_000, jump: time.Hour, after: 2 * time.Minute, want: hour + 121_000},
 		"an hour behind for 10 seconds":           {last: 1_000, start: 1_000, jump: -time.Hour, duration: 10 * time.Second, after: 5 * time.Minute, want: 301_000, tolerance: 1_000},
 		"an hour behind: runs 10% slower":         {last: 1_000, start: 1_000, jump: -time.Hour, after: time.Hour, want: 1_000 + hour*9/10, tolerance: 1_000},
@@ -109,7 +109,7 @@ func TestClock(t *testing.T) {
 		}
 		got = max(got, runClock(clock, &wall, c.after-c.duration))
 		if got < c.want-c.tolerance || got > c.want+c.tolerance {
-			t.Errorf("%s: %d, want %d", name, got, c.want)
+			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func TestClockIsMonotonic(t *testing.T) {
 		wall = wall.Add(elapsed)
 		now := c.Advance(elapsed)
 		if now < last+elapsed.Milliseconds()*9/10-1 {
-			t.Fatalf("%v moved log time from %d to %d", elapsed, last, now)
+			t.Fatalf("advancing by %v moved log time from %d to %d", elapsed, last, now)
 		}
 		last = now
 		c.Observe(wall, wall)

@@ -18,7 +18,7 @@ type CreateToken struct {
 	Workspaces []string
 	// ExpiresAt is the expiry time in milliseconds, or 0 for never.
 	ExpiresAt int64
-	// First refuses the request if there has ever been a token.
+	// First makes the request fail if the mesh has ever had a token.
 	First bool
 	// Issuer and User are set for a user who logged in through an issuer (see state.Token). Clients
 	// cannot set them.
@@ -26,7 +26,7 @@ type CreateToken struct {
 	User   string `codec:",omitempty"`
 }
 
-var tokenName = regexp.MustCompile(`^[^\x00-\x1f\x7f]{0,100}$`)
+var tokenNamePattern = regexp.MustCompile(`^[^\x00-\x1f\x7f]{0,100}$`)
 
 // maxPatterns is the maximum number of patterns in a token.
 const maxPatterns = 50
@@ -71,9 +71,9 @@ func (r *CreateToken) check(now int64) error {
 	switch {
 	case err != nil || len(raw) != 32 || strings.ToLower(r.Hash) != r.Hash:
 		return invalid("hash", "a token must be specified as its SHA-256 hash in hex")
-	case !tokenName.MatchString(r.Name):
+	case !tokenNamePattern.MatchString(r.Name):
 		return invalid("name", "a token's name must have at most 100 characters and no control characters")
-	case permissionsOf(r.Role) == nil:
+	case rolePermissions(r.Role) == nil:
 		return invalid("role", unknownRoleMessage, r.Role)
 	case Principal{Role: r.Role}.IsLink() && r.ExpiresAt == 0:
 		return invalid("expiresAt", "a link needs an expiry time")
@@ -97,7 +97,7 @@ func (d *decision) checkEscalation(r *CreateToken) error {
 	if requester == nil {
 		return nil
 	}
-	for _, permission := range permissionsOf(r.Role) {
+	for _, permission := range rolePermissions(r.Role) {
 		if err := requester.CheckRole(permission); err != nil {
 			return err
 		}

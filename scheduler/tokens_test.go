@@ -30,7 +30,8 @@ func TestPatterns(t *testing.T) {
 	}
 }
 
-// token creates a token on behalf of a principal (nil for the mesh itself), and returns its holder.
+// token creates a token on behalf of a principal (nil for the mesh itself), and returns the new
+// token's principal.
 func (r *rig) token(by *Principal, role, project string, workspaces ...string) *Principal {
 	r.Helper()
 	id := r.ok(r.onBehalfOf(by, r.newToken(role, project, workspaces...))).TokenID
@@ -77,13 +78,13 @@ func TestTokenCannotExceedCreatorPermissions(t *testing.T) {
 			r.refused(tt.wantCode, &Authenticated{*tt.by, tt.request})
 		}
 	}
-	short := r.newToken(RoleAdmin, "", "*")
-	short.ExpiresAt = r.now + 1000
-	id := r.ok(short).TokenID
+	shortLived := r.newToken(RoleAdmin, "", "*")
+	shortLived.ExpiresAt = r.now + 1000
+	id := r.ok(shortLived).TokenID
 	by := TokenPrincipal(r.store.View().Token(id))
 	r.refused(CodeForbidden, &Authenticated{by, r.newToken(RoleRead, "", "*")})
 	later := r.newToken(RoleRead, "", "*")
-	later.ExpiresAt = short.ExpiresAt + 1
+	later.ExpiresAt = shortLived.ExpiresAt + 1
 	r.refused(CodeForbidden, &Authenticated{by, later})
 	later.ExpiresAt--
 	r.ok(&Authenticated{by, later})
@@ -113,8 +114,8 @@ func TestCreateToken(t *testing.T) {
 	}
 }
 
-// A revoked token is refused, whichever node received the request and whatever state that node had
-// for the token.
+// A revoked token is refused, regardless of which node received the request and of that node's view
+// of the token.
 func TestRevokedTokenIsRefused(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -144,8 +145,8 @@ func TestRevokedTokenIsRefused(t *testing.T) {
 	r.refused(CodeUnauthorized, &Authenticated{holder, submitRun(w, r.now)})
 }
 
-// A request needs access to the workspace of the object itself, whichever workspace the request
-// names.
+// A request requires access to the workspace that owns the object, regardless of which workspace
+// the request names.
 func TestRequestsRequireWorkspaceAccess(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -169,7 +170,7 @@ func TestRequestsRequireWorkspaceAccess(t *testing.T) {
 		},
 		"old worker": func(w string) Request { return &LoseSession{Session: "S"} },
 		"history": func(w string) Request {
-			return &PutSetting{Name: state.Scoped(state.SettingKeepRuns, prod, ""), Value: 1}
+			return &PutSetting{Name: state.ScopedName(state.SettingKeepRuns, prod, ""), Value: 1}
 		},
 		"setting":  func(w string) Request { return &PutSetting{Name: state.SettingKeepRuns, Value: 1} },
 		"node":     func(w string) Request { return &RetireMember{ID: "N"} },
@@ -188,9 +189,9 @@ func TestRequestsRequireWorkspaceAccess(t *testing.T) {
 		r.refused(CodeForbidden, &Authenticated{*limited, leak}) // its tasks could read the result of a run in prod
 	}
 	r.refused(CodeForbidden, &Authenticated{*limited, requests["re-run"](dev)}) // it would show the arguments of a run in prod
-	all := r.token(nil, RoleAdmin, "", "*")
+	admin := r.token(nil, RoleAdmin, "", "*")
 	for _, name := range []string{"submit", "register", "pause", "resume", "re-run", "new base", "worker", "old worker", "history", "setting"} {
-		r.ok(&Authenticated{*all, requests[name](prod)})
+		r.ok(&Authenticated{*admin, requests[name](prod)})
 	}
 	reader := r.token(nil, RoleRead, "", "*")
 	for name, newRequest := range requests {

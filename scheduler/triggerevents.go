@@ -43,14 +43,14 @@ type NoteFound struct {
 	Found []Found
 	// Assets are created first. The values in this request and later ones may refer to them.
 	Assets []PersistAsset
-	// Last commits the poll. Memory then holds the parts of the trigger state that have changed,
-	// and Dropped names those that were removed.
+	// Last commits the poll. Memory (the trigger state) then holds the parts of the state that have
+	// changed, and Dropped names the parts that were removed.
 	Last    bool
 	Memory  []state.TriggerStatePart
 	Dropped []string
 }
 
-// Found is the argument of one run, with a brief description.
+// Found is a trigger event from a poll: the argument of one run, with a brief description in What.
 type Found struct {
 	Argument state.Value
 	What     string
@@ -114,11 +114,11 @@ func (r *NoteFound) updateState(d *decision, t *state.Trigger) (err error) {
 	return nil
 }
 
-// followRuns creates an event in the triggers that follow workflows, one for each run that the
-// execution has ended: the execution's own run, and the runs that were waiting for its cached
+// notifyFollowers creates events in the triggers that follow workflows, one for each run that ends
+// with the execution: the execution's own run, and the runs that were waiting for its cached
 // result.
-func (d *decision) followRuns(last *state.Execution) {
-	if last.Step != 1 || last.Result.Retry > 0 || !d.AnyFollowers() {
+func (d *decision) notifyFollowers(last *state.Execution) {
+	if last.Step != 1 || last.Result.Retry > 0 || !d.HasCompletionTriggers() {
 		return
 	}
 	result := Outcome(&d.View, last.ID())
@@ -130,7 +130,7 @@ func (d *decision) followRuns(last *state.Execution) {
 			continue
 		}
 		workflow := e.Module + "/" + e.Target
-		for _, old := range slices.Collect(d.Followers(e.Workspace)) {
+		for _, old := range slices.Collect(d.CompletionTriggers(e.Workspace)) {
 			if !slices.Contains(old.Source.What, workflow) || old.Source.Failed != result.Type.Failed() || TriggerCycle(&d.View, old) != "" {
 				continue
 			}
@@ -179,7 +179,7 @@ func ReadyTriggers(v *state.View) iter.Seq[*state.Trigger] {
 		return root == nil || root.Result != nil || root.Session != "" || !root.Due
 	}
 	return func(yield func(*state.Trigger) bool) {
-		for t := range v.BusyTriggers() {
+		for t := range v.TriggersWithPendingWork() {
 			held := t.Waiting > 0 && t.Started > 0 && t.Started%triggerEventBurst == 0 && !slices.ContainsFunc(t.History, started)
 			if !held && !yield(t) {
 				return
@@ -216,7 +216,7 @@ func (d *decision) startPending(t state.Trigger, limit int) error {
 	if t.Waiting == 0 {
 		t.HasOrphans = len(events) == limit
 	} else if len(events) == 0 {
-		panic("trigger " + t.Name() + " is waiting for events that do not exist")
+		panic("trigger " + t.Name() + " has pending events that do not exist")
 	}
 	for _, event := range events {
 		if t.Waiting > 0 {

@@ -56,11 +56,11 @@ func findTriggerCycle(v *state.View, t *state.Trigger, path []string, seen map[s
 
 // TriggerNotFound returns the error for a trigger that does not exist.
 func TriggerNotFound(name string) *Error {
-	return &Error{Code: CodeNotFound, Message: "there is no trigger " + name, Hint: "'coflux triggers' lists the existing triggers"}
+	return &Error{Code: CodeNotFound, Message: "trigger " + name + " does not exist", Hint: "'coflux triggers' lists the existing triggers"}
 }
 
-// onTrigger applies a change to a copy of a trigger, once per request ID.
-func (d *decision) onTrigger(requestID, workspace, name string, change func(*state.Trigger) error) (Answer, error) {
+// updateTrigger applies a change to a copy of a trigger, once per request ID.
+func (d *decision) updateTrigger(requestID, workspace, name string, change func(*state.Trigger) error) (Answer, error) {
 	return d.changeWorkspace(requestID, workspace, func(*state.Workspace) error {
 		old := d.Trigger(workspace, name)
 		if old == nil || old.Removed {
@@ -87,7 +87,7 @@ type PauseTrigger struct {
 }
 
 func (r *PauseTrigger) decide(d *decision) (Answer, error) {
-	return d.onTrigger(r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
+	return d.updateTrigger(r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
 		if t.Paused == !r.Resume {
 			return nil
 		}
@@ -111,10 +111,10 @@ type ForgetTrigger struct {
 }
 
 func (r *ForgetTrigger) decide(d *decision) (Answer, error) {
-	return d.onTrigger(r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
+	return d.updateTrigger(r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
 		invalidatePolls(t)
 		t.HasOrphans = t.HasOrphans || t.Waiting > 0
-		t.State, t.Waiting, t.LastPoll = nil, 0, state.Forgotten
+		t.State, t.Waiting, t.LastPoll = nil, 0, state.LastPollCleared
 		return nil
 	})
 }
@@ -126,7 +126,7 @@ type NotePollError struct {
 }
 
 func (r *NotePollError) decide(d *decision) (Answer, error) {
-	return d.onTrigger("", r.Workspace, r.Name, func(t *state.Trigger) error {
+	return d.updateTrigger("", r.Workspace, r.Name, func(t *state.Trigger) error {
 		if t.Active() {
 			t.LastError = truncateLine(r.Trouble)
 		}
@@ -139,7 +139,7 @@ func (r *NotePollError) decide(d *decision) (Answer, error) {
 // that this is only because the sessions are drained or stopping.
 func PollCandidates(v *state.View, t *state.Trigger) (eligible []*state.Session, reason string, temporary bool) {
 	class := state.Class{Workspace: t.Workspace, Module: t.Module, Target: t.Target, Type: state.TypeWorkflow, Code: v.CodeForModule(t.Workspace, t.Module)}
-	class.Requires = state.Tags(t.Source.Requires).Text()
+	class.Requires = state.Tags(t.Source.Requires).Canonical()
 	required, digest := state.ParseRequires(class.Requires), t.Source.Digest()
 	declares := func(d state.DeclaredTarget) bool {
 		return d.Trigger == digest && d.Class(t.Workspace) == class.Untagged()
@@ -175,7 +175,7 @@ func (w *alertEvaluator) failingTriggers(_ int64, found map[string]AlertEvent) {
 		if t.Reason != "" {
 			text = "trigger " + t.Name() + " is paused: " + t.Reason
 		}
-		if t.LastError+t.Reason != "" && !t.Removed && !w.archived(t.Workspace) && w.covers(t.Workspace, t.Module, t.Target) {
+		if t.LastError+t.Reason != "" && !t.Removed && !w.archived(t.Workspace) && w.appliesTo(t.Workspace, t.Module, t.Target) {
 			found["trigger "+t.Workspace+" "+t.Name()] = AlertEvent{Kind: AlertTrigger, At: w.now, Workspace: w.workspaceName(t.Workspace), Workflow: t.Name(), Text: truncateLine(text)}
 		}
 	}

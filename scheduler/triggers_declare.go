@@ -50,7 +50,7 @@ func (d *decision) declareTriggers(workspace string, modules []ModuleManifest, o
 		r.modules[m.Module] = true
 		r.compare(m)
 	}
-	if err := r.findCertainRenames(); err != nil {
+	if err := r.findDefiniteRenames(); err != nil {
 		return err
 	}
 	if err := r.guessRenames(); err != nil {
@@ -100,9 +100,9 @@ func (r *redeclaration) updatedTrigger(t *state.Trigger) *state.Trigger {
 	return cmp.Or(r.rows[t.Name()], t)
 }
 
-// findCertainRenames finds the renames that are certain: those of triggers with name=, and those
-// that undo an earlier rename, as a rollback does.
-func (r *redeclaration) findCertainRenames() error {
+// findDefiniteRenames finds the unambiguous renames: renames of triggers with name=, and renames
+// that undo an earlier one, as a rollback does.
+func (r *redeclaration) findDefiniteRenames() error {
 	claimed := map[string]string{}
 	for _, t := range r.declared() {
 		old, name := r.Trigger(r.workspace, t.Name()), t.Source.Name
@@ -114,7 +114,7 @@ func (r *redeclaration) findCertainRenames() error {
 		if name == "" || old != nil && !old.Removed && old.Source.Name == name {
 			continue
 		}
-		conflict, holder := claimed[name], r.holder(r.workspace, name)
+		conflict, holder := claimed[name], r.stateHolder(r.workspace, name)
 		if holder != nil && holder.Name() != t.Name() {
 			r.from[t.Name()] = holder
 			// A node registers only the modules that it currently has, so a renamed module is never
@@ -131,8 +131,8 @@ func (r *redeclaration) findCertainRenames() error {
 	return nil
 }
 
-// holder returns the trigger that holds the current state for a name=, or nil.
-func (d *decision) holder(workspace, name string) *state.Trigger {
+// stateHolder returns the trigger that holds the current state for a name=, or nil.
+func (d *decision) stateHolder(workspace, name string) *state.Trigger {
 	for t := range d.Triggers(workspace) {
 		if t.Source.Name == name && t.Successor == "" {
 			return t
@@ -186,7 +186,7 @@ func (r *redeclaration) guessRenames() error {
 				if guesses[t.Name()] = others[i].Name(); r.carryOver {
 					r.from[t.Name()] = others[i]
 				} else {
-					t.Resembles = others[i].Name()
+					t.PossiblePredecessor = others[i].Name()
 				}
 				others = slices.Delete(others, i, i+1)
 			}
@@ -228,7 +228,7 @@ func (r *redeclaration) similarity(t, other *state.Trigger) int {
 		return dissimilar
 	case !removedNow && r.Trigger(r.workspace, t.Name()) != nil: // it is re-added with its own state
 		return dissimilar
-	case !removedNow && !other.Removed && (r.node == "" || t.Target != other.Target): // see findCertainRenames
+	case !removedNow && !other.Removed && (r.node == "" || t.Target != other.Target): // see findDefiniteRenames
 		return dissimilar
 	case sharesInput && t.Target == other.Target:
 		return sameInputAndTarget
@@ -283,7 +283,7 @@ func (r *redeclaration) write() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.rows)) {
 		t := r.rows[name]
-		if old := cmp.Or(r.from[name], r.Trigger(r.workspace, name)); old == nil || old.Removed || !samePlan(expectation(&old.Source), expectation(&t.Source)) {
+		if old := cmp.Or(r.from[name], r.Trigger(r.workspace, name)); old == nil || old.Removed || !samePlan(expectPlan(&old.Source), expectPlan(&t.Source)) {
 			r.resetDeadline(t)
 		}
 		r.Put(t)
@@ -344,7 +344,7 @@ func (h handover) complete(d *decision, t *state.Trigger) {
 	t.State, t.LastPoll, t.Waiting, t.Started, t.History = from.State, from.LastPoll, from.Waiting, from.Started, from.History
 	t.ExpectingSince, t.ArrivedAt, t.Late = from.ExpectingSince, from.ArrivedAt, from.Late
 	t.Paused, t.PausedBy, t.Reason = from.Paused, from.PausedBy, from.Reason
-	t.Successor, t.Resembles, t.HasOrphans = "", "", false
+	t.Successor, t.PossiblePredecessor, t.HasOrphans = "", "", false
 	for _, event := range h.events[:from.Waiting] { // the rest belong to uncommitted polls
 		moved := *event
 		moved.Trigger = t.Name()
@@ -355,7 +355,7 @@ func (h handover) complete(d *decision, t *state.Trigger) {
 // reclaimState moves the state associated with a name= back to a trigger that lost it to another
 // module.
 func (d *decision) reclaimState(t *state.Trigger) error {
-	holder := d.holder(t.Workspace, t.Source.Name)
+	holder := d.stateHolder(t.Workspace, t.Source.Name)
 	if t.Source.Name == "" || holder == nil {
 		t.Successor = ""
 		return nil

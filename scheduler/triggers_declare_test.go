@@ -16,7 +16,7 @@ func namedSource(name string) state.Source {
 	return s
 }
 
-// renameRig is a workspace whose nodes all support schema 3.
+// renameRig is a rig with a workspace whose nodes all support schema 3.
 type renameRig struct {
 	*rig
 	w       string
@@ -52,17 +52,17 @@ func (r *renameRig) deploy(q *Deploy) {
 	r.version = r.ok(q).Version
 }
 
-// commitPoll commits a poll whose state is its id.
+// commitPoll commits a poll, using its id as the trigger state.
 func (r *renameRig) commitPoll(name, id string, items ...string) {
 	r.Helper()
-	q := &NoteFound{Session: "S1", Name: name, Look: id, Version: r.get(name).Version, Last: true, Memory: []state.TriggerStatePart{{Name: "state", Value: state.Value{Data: []byte(id)}}}}
+	q := &NoteFound{Session: "S1", Name: name, Look: id, Version: r.trigger(name).Version, Last: true, Memory: []state.TriggerStatePart{{Name: "state", Value: state.Value{Data: []byte(id)}}}}
 	for _, item := range items {
 		q.Found = append(q.Found, Found{Argument: state.Value{Data: []byte(`"` + item + `"`)}, What: item})
 	}
 	r.ok(q)
 }
 
-func (r *renameRig) get(name string) *state.Trigger { return r.store.View().Trigger(r.w, name) }
+func (r *renameRig) trigger(name string) *state.Trigger { return r.store.View().Trigger(r.w, name) }
 
 // wantState checks the triggers that are not removed, each formatted as "name=state", followed by
 // ",paused" if it is paused.
@@ -100,7 +100,7 @@ func TestNamedTriggerKeepsState(t *testing.T) {
 	q.ConfirmRenames = true
 	r.deploy(q)
 	r.wantState("m/b=9 n/c=2,paused")
-	r.refused(CodeOutdated, &NoteFound{Session: "S1", Name: "m/a", Look: "late", Version: r.get("m/a").Version, Last: true})
+	r.refused(CodeOutdated, &NoteFound{Session: "S1", Name: "m/a", Look: "late", Version: r.trigger("m/a").Version, Last: true})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "n/c", Resume: true})
 	if got := (&triggerRig{r.rig, r.w}).runArguments("n"); got != "x y" || len(slices.Collect(r.store.View().AllTriggerEvents(r.w))) > 0 {
 		t.Errorf("the pending events started runs for %q", got)
@@ -174,7 +174,7 @@ func TestTriggerRenameDetection(t *testing.T) {
 			got = err.Details
 		}
 		if !maps.Equal(got, c.want) {
-			t.Errorf("%v to %v: renames %v, want %v", c.before, c.after, got, c.want)
+			t.Errorf("%v to %v: got renames %v, want %v", c.before, c.after, got, c.want)
 		}
 	}
 }
@@ -194,8 +194,8 @@ func TestCarryOverAndRollback(t *testing.T) {
 	r.wantState("m/a=2,paused")
 
 	r.deploy(r.deployment(map[string]state.Source{"m/c": dropSource}))
-	if r.wantState("m/c="); r.get("m/c").Resembles != "m/a" {
-		t.Errorf("the trigger resembles %q", r.get("m/c").Resembles)
+	if r.wantState("m/c="); r.trigger("m/c").PossiblePredecessor != "m/a" {
+		t.Errorf("the trigger resembles %q", r.trigger("m/c").PossiblePredecessor)
 	}
 
 	// The state comes from the trigger that is being removed, even when a rollback is undone.

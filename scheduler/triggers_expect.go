@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// expectation returns the times of expect= as the plan of a schedule.
-func expectation(s *state.Source) state.Plan {
+// expectPlan returns the times of expect= as the plan of a schedule.
+func expectPlan(s *state.Source) state.Plan {
 	return state.Plan{Cron: s.Expect, Zone: s.Zone, Calendar: s.Calendar, FreeDay: s.FreeDay}
 }
 
@@ -19,7 +19,7 @@ func CheckExpect(s *state.Source) error {
 	if s.Expect == "" {
 		return nil
 	}
-	_, err := ParseTiming(expectation(s))
+	_, err := ParseTiming(expectPlan(s))
 	return err
 }
 
@@ -34,12 +34,12 @@ func (d *decision) resetDeadline(t *state.Trigger) {
 }
 
 // nextDeadline returns the first deadline that no trigger event has met, or 0 if there is none.
-func nextDeadline(table *Timetable, t *state.Trigger) int64 {
+func nextDeadline(timetable *Timetable, t *state.Trigger) int64 {
 	met := t.ArrivedAt
 	if met > 0 && !t.Late {
-		met = max(met, table.Next(met))
+		met = max(met, timetable.Next(met))
 	}
-	return table.Next(max(met, t.ExpectingSince))
+	return timetable.Next(max(met, t.ExpectingSince))
 }
 
 // recordEventTime records a trigger event, which meets the next deadline. If today's deadline was
@@ -49,13 +49,13 @@ func (d *decision) recordEventTime(t *state.Trigger) {
 		return
 	}
 	late := false
-	if table, err := NewTimetable(&d.View, expectation(&t.Source)); err == nil { // ExpectedBy reports the error
+	if timetable, err := NewTimetable(&d.View, expectPlan(&t.Source)); err == nil { // ExpectedBy reports the error
 		isToday := func(at int64) bool {
-			return table.Text(at)[:len(time.DateOnly)] == table.Text(d.now)[:len(time.DateOnly)]
+			return timetable.Text(at)[:len(time.DateOnly)] == timetable.Text(d.now)[:len(time.DateOnly)]
 		}
-		due := nextDeadline(table, t)
-		missed := due != 0 && due <= d.now && isToday(table.Latest(due, d.now))
-		late = (missed || t.Late && isToday(t.ArrivedAt)) && !isToday(table.Next(d.now))
+		due := nextDeadline(timetable, t)
+		missed := due != 0 && due <= d.now && isToday(timetable.Latest(due, d.now))
+		late = (missed || t.Late && isToday(t.ArrivedAt)) && !isToday(timetable.Next(d.now))
 	}
 	t.ArrivedAt, t.Late = d.now, late
 }
@@ -67,21 +67,23 @@ func ExpectedBy(v *state.View, t *state.Trigger, now int64) (deadline int64, pro
 	if t.Source.Expect == "" {
 		return 0, ""
 	}
-	plan := expectation(&t.Source)
-	table, err := NewTimetable(v, plan)
+	plan := expectPlan(&t.Source)
+	timetable, err := NewTimetable(v, plan)
 	if err != nil {
 		return 0, "expect= cannot be checked: " + asError(err).Message
 	}
-	switch deadline = nextDeadline(table, t); {
+	switch deadline = nextDeadline(timetable, t); {
 	case deadline == 0:
 		return 0, "expect= cannot be checked: " + neverDueReason(plan)
-	case !table.Covers(deadline):
-		return 0, "expect= cannot be checked: " + table.days.EndMessage
+	case !timetable.Covers(deadline):
+		return 0, "expect= cannot be checked: " + timetable.days.EndMessage
 	case deadline > now:
 		return deadline, ""
 	}
-	deadline = table.Latest(deadline, now)
-	local := func(at int64) string { return strings.Replace(table.Text(at)[:len("2006-01-02T15:04")], "T", " ", 1) }
+	deadline = timetable.Latest(deadline, now)
+	local := func(at int64) string {
+		return strings.Replace(timetable.Text(at)[:len("2006-01-02T15:04")], "T", " ", 1)
+	}
 	problem = "no event was received by " + local(deadline) + " " + cmp.Or(plan.Zone, "UTC")
 	if t.ArrivedAt > 0 {
 		problem += "; the latest event was at " + local(t.ArrivedAt)
@@ -89,11 +91,11 @@ func ExpectedBy(v *state.View, t *state.Trigger, now int64) (deadline int64, pro
 	return deadline, problem
 }
 
-// overdueTriggers finds the triggers that had no event in time. Each missed deadline is reported
-// once.
+// overdueTriggers finds the triggers that received no event by their deadline. Each missed deadline
+// is reported once.
 func (w *alertEvaluator) overdueTriggers(_ int64, found map[string]AlertEvent) {
 	for t := range w.AllTriggers() {
-		if t.Source.Expect == "" || t.Removed || t.Successor != "" || w.archived(t.Workspace) || !w.covers(t.Workspace, t.Module, t.Target) {
+		if t.Source.Expect == "" || t.Removed || t.Successor != "" || w.archived(t.Workspace) || !w.appliesTo(t.Workspace, t.Module, t.Target) {
 			continue
 		}
 		deadline, problem := ExpectedBy(&w.View, t, w.now)

@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-func TestExpect(t *testing.T) {
+func TestExpectAlertsOnMissingEvents(t *testing.T) {
 	t.Parallel()
 	r := newRenameRig(t)
 	setClock := func(local string) {

@@ -16,7 +16,7 @@ func TestTriggerRunsStartInEventOrder(t *testing.T) {
 	}
 	r.ok(r.pollRequest("L1", 0, true, items...))
 	r.drain()
-	r.ready("S1", r.w)
+	r.markReady("S1", r.w)
 	r.soft.Sessions["S1"] = SoftSession{Serves: r.soft.Sessions["S1"].Serves, Running: 7} // one free slot
 	for _, want := range items {
 		r.step()
@@ -32,8 +32,8 @@ func TestCopyPrefersNodesWithAccessToOriginal(t *testing.T) {
 	source := dropSource
 	source.Copy = true
 	r := newTriggerRig(t, source)
-	r.ready("S1", r.w)
-	r.ready("S2", r.w)
+	r.markReady("S1", r.w)
+	r.markReady("S2", r.w)
 	visibility := map[string]Visibility{"S1": DirectoryMissing, "S2": DirectoryVisible}
 	r.soft.Visibility = func(_ *state.Trigger, session string) Visibility { return visibility[session] }
 	r.ok(r.pollRequest("L1", 0, true, "a", "b"))
@@ -49,11 +49,11 @@ func TestCopyPrefersNodesWithAccessToOriginal(t *testing.T) {
 func TestRunsAvoidNodesWithoutFileAccess(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, dropSource)
-	r.ready("S1", r.w)
-	r.ready("S2", r.w)
+	r.markReady("S1", r.w)
+	r.markReady("S2", r.w)
 	visibility := map[string]Visibility{"S1": DirectoryMissing}
 	r.soft.Visibility = func(_ *state.Trigger, session string) Visibility { return visibility[session] }
-	wantOn := func(execution, session string) {
+	wantPlacedOn := func(execution, session string) {
 		t.Helper()
 		if got := r.execution(execution).Session; got != session {
 			t.Errorf("%s is on %q, want %q", execution, got, session)
@@ -61,16 +61,16 @@ func TestRunsAvoidNodesWithoutFileAccess(t *testing.T) {
 	}
 	r.ok(r.pollRequest("L1", 0, true, "a", "b", "c", "d"))
 	root := r.trigger().History[0].Run + ":1:1"
-	wantOn(root, "")
+	wantPlacedOn(root, "")
 	visibility["S2"] = DirectoryVisible
 	r.drain()
 	for i, p := range r.trigger().History {
-		wantOn(p.Run+":1:1", "S2")
-		wantOn(r.ok(call("S2", root, int64(i+1))).ExecutionID, "S2")
+		wantPlacedOn(p.Run+":1:1", "S2")
+		wantPlacedOn(r.ok(call("S2", root, int64(i+1))).ExecutionID, "S2")
 	}
 
 	// A task that only the other node can run does not wait forever.
 	pinned := call("S2", root, 9)
 	pinned.Requires = state.Tags{"node": {"S1"}}
-	wantOn(r.ok(pinned).ExecutionID, "S1")
+	wantPlacedOn(r.ok(pinned).ExecutionID, "S1")
 }

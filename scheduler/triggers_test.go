@@ -11,7 +11,7 @@ import (
 
 var dropSource = state.Source{Kind: state.SourceFiles, What: []string{"/drop/*"}, Every: 1000}
 
-// triggerRig has the sessions S1 and S2, which declare the trigger m/flow.
+// triggerRig is a rig with sessions S1 and S2, which both declare trigger m/flow.
 type triggerRig struct {
 	*rig
 	w string
@@ -65,7 +65,7 @@ func (r *triggerRig) wantRuns(runs string) {
 	r.Helper()
 	r.drain()
 	if got := r.runArguments("m"); got != runs {
-		r.Errorf("runs for %q, want %q", got, runs)
+		r.Errorf("run arguments are %q, want %q", got, runs)
 	}
 	if remaining := slices.Collect(r.store.View().TriggerEvents(r.trigger())); len(remaining) > 0 {
 		r.Errorf("%d trigger events remain", len(remaining))
@@ -78,7 +78,7 @@ func TestRunsAndTriggerStateCommitInOneEntry(t *testing.T) {
 	poll := r.pollRequest("L1", 0, true, "a", "b")
 	r.ok(poll)
 	if got := r.trigger(); r.runArguments("m") != "a b" || len(got.State) != 1 || got.Started != 2 {
-		t.Errorf("after one entry: runs for %q, %+v", r.runArguments("m"), got)
+		t.Errorf("after one entry: run arguments are %q, trigger is %+v", r.runArguments("m"), got)
 	}
 	if labels := r.store.View().Run(r.trigger().History[0].Run).Labels; labels["file"] != "a" || labels["trigger"] != "files" {
 		t.Errorf("labels %v", labels)
@@ -96,7 +96,7 @@ func TestPollCommitsAtomically(t *testing.T) {
 	r.ok(first)
 	r.ok(first)
 	if r.runArguments("m") != "" {
-		t.Errorf("runs for %q before the poll is complete", r.runArguments("m"))
+		t.Errorf("runs were started for %q before the poll completed", r.runArguments("m"))
 	}
 	late := r.pollRequest("L3", 0, true, "a")
 	r.ok(r.pollRequest("L2", 0, false, "a"))
@@ -155,7 +155,8 @@ func TestNewCodeKeepsTriggerState(t *testing.T) {
 	if got := r.trigger(); !got.Active() || len(got.State) != 1 {
 		t.Errorf("%+v", got)
 	}
-	// A client may register any definition, so no node polls a trigger that is not in its own code.
+	// A client can register an arbitrary definition, so a node polls only the triggers that its own
+	// code declares.
 	if candidates, reason, _ := PollCandidates(r.store.View(), r.trigger()); len(candidates) > 0 || !strings.Contains(reason, "do not have the latest code") {
 		t.Errorf("%d sessions may poll: %s", len(candidates), reason)
 	}
@@ -172,7 +173,7 @@ func TestNodeLocalPathsPinRunsToNode(t *testing.T) {
 		}
 		r.ok(r.pollRequest("L1", 0, true, "a"))
 		if got := strings.Join(r.store.View().Run(r.trigger().History[0].Run).Requires["node"], ""); got != want {
-			t.Errorf("copied %v: the run requires node %q", copied, got)
+			t.Errorf("copy=%v: the run requires node %q", copied, got)
 		}
 		r.ok(&DrainNode{Node: "S2"})
 		if _, reason, waiting := PollCandidates(r.store.View(), r.trigger()); !waiting {
@@ -184,7 +185,7 @@ func TestNodeLocalPathsPinRunsToNode(t *testing.T) {
 func TestFinishedTriggerStartsDownstreamRuns(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, dropSource)
-	r.ready("S1", r.w)
+	r.markReady("S1", r.w)
 	r.ok(r.registration("good", "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}}))
 	r.ok(r.registration("bad", "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}, Failed: true}))
 	submit := func(o state.Options) string {
@@ -197,15 +198,15 @@ func TestFinishedTriggerStartsDownstreamRuns(t *testing.T) {
 	}
 
 	root := submit(state.Options{})
-	r.ok(valueOf("S1", r.ok(call("S1", root, 1)).ExecutionID, `"of a task"`))
-	r.ok(valueOf("S1", root, `"1"`))
-	r.ok(valueOf("S1", root, `"1"`))
+	r.ok(reportValue("S1", r.ok(call("S1", root, 1)).ExecutionID, `"of a task"`))
+	r.ok(reportValue("S1", root, `"1"`))
+	r.ok(reportValue("S1", root, `"1"`))
 	r.ok(&Cancel{Workspace: r.w, Execution: submit(state.Options{})})
 
 	cached := state.Options{Cache: &state.Cache{All: true}}
 	root = submit(cached)
 	submit(cached)
-	r.ok(valueOf("S1", root, `"2"`))
+	r.ok(reportValue("S1", root, `"2"`))
 	submit(cached)
 
 	retryLimit := 1
@@ -217,11 +218,11 @@ func TestFinishedTriggerStartsDownstreamRuns(t *testing.T) {
 	fail(strings.TrimSuffix(root, "1") + "2")
 
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "good/next"})
-	r.ok(valueOf("S1", submit(state.Options{}), `"paused"`))
+	r.ok(reportValue("S1", submit(state.Options{}), `"paused"`))
 	if got := r.runArguments("good"); got != "1 2 2 2" {
 		t.Errorf("after successes: %s", got)
 	}
-	if got, want := r.runArguments("bad"), `{"items":["run","`+state.RunOf(root)+`","workflow","m/flow","error","E: no"],"type":"dict"}`; got != want {
+	if got, want := r.runArguments("bad"), `{"items":["run","`+state.ExtractRunID(root)+`","workflow","m/flow","error","E: no"],"type":"dict"}`; got != want {
 		t.Errorf("after failures: %s, want %s", got, want)
 	}
 	r.refused(CodeBadRequest, r.registration("m", "flow", &state.Source{Kind: state.SourceFinished, What: []string{"bad/next"}}))
@@ -262,16 +263,16 @@ func TestUnfinishedPollsDoNotPileUp(t *testing.T) {
 func TestLargeResultStartsAllDownstreamRuns(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, dropSource)
-	r.ready("S1", r.w)
+	r.markReady("S1", r.w)
 	for _, module := range []string{"a", "b", "c"} {
 		r.ok(r.registration(module, "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}}))
 	}
-	result := valueOf("S1", r.ok(submitRun(r.w, r.now)).ExecutionID, `"large"`)
+	result := reportValue("S1", r.ok(submitRun(r.w, r.now)).ExecutionID, `"large"`)
 	result.Result.Value.References = slices.Repeat([]state.Reference{{Kind: "fragment", BlobKey: strings.Repeat("ab", 32)}}, 2000)
 	r.ok(result)
 	r.drain()
 	if got := r.runArguments("a") + r.runArguments("b") + r.runArguments("c"); got != "largelargelarge" {
-		t.Errorf("runs for %q", got)
+		t.Errorf("run arguments are %q", got)
 	}
 }
 
@@ -280,24 +281,24 @@ func TestLargeResultStartsAllDownstreamRuns(t *testing.T) {
 func TestTriggerCycleFromNodeStartsNothing(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, dropSource)
-	r.ready("S1", r.w)
+	r.markReady("S1", r.w)
 	r.ok(r.registration("a", "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}}))
 	backEdge := r.registration("m", "flow", &state.Source{Kind: state.SourceFinished, What: []string{"a/next"}})
 	backEdge.Session = "S1"
 	r.ok(backEdge)
-	r.ok(valueOf("S1", r.ok(submitRun(r.w, r.now)).ExecutionID, `"1"`))
+	r.ok(reportValue("S1", r.ok(submitRun(r.w, r.now)).ExecutionID, `"1"`))
 	if reason := TriggerCycle(r.store.View(), r.trigger()); r.runArguments("a") != "" || !strings.HasSuffix(reason, "m/flow after a/next after m/flow") {
-		t.Errorf("runs for %q, reason %q", r.runArguments("a"), reason)
+		t.Errorf("run arguments are %q, reason is %q", r.runArguments("a"), reason)
 	}
 }
 
 func TestManualResultFiresTriggerOnce(t *testing.T) {
 	t.Parallel()
 	r := newTriggerRig(t, dropSource)
-	r.ready("S1", r.w)
+	r.markReady("S1", r.w)
 	r.ok(r.registration("a", "next", &state.Source{Kind: state.SourceFinished, What: []string{"m/flow"}}))
 	r.ok(&RepairStep{RequestID: ulidAt(r.now), Workspace: r.w, Step: r.ok(submitRun(r.w, r.now)).StepID, Result: &state.Value{Data: []byte("1")}})
 	if got := r.runArguments("a"); got != "1" {
-		t.Errorf("runs for %q", got)
+		t.Errorf("run arguments are %q", got)
 	}
 }

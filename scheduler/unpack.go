@@ -24,7 +24,7 @@ func (d *decision) requireUnpacked(workspace, run string) error {
 // VisiblePack returns the pack of a run as seen from a workspace, or nil if the run is not packed
 // or belongs to another project.
 func VisiblePack(v *state.View, workspace, run string) *state.Pack {
-	p := v.Packed(run)
+	p := v.PackByRun(run)
 	if p == nil || p.Workspace != workspace && v.Project(p.Workspace) != v.Project(workspace) {
 		return nil
 	}
@@ -42,7 +42,7 @@ func (d *decision) requireAwaitedUnpacked(workspace string, waitFor []int, argum
 			if ref.Kind != state.KindExecution && ref.Kind != state.KindInput {
 				continue
 			}
-			if err := d.requireUnpacked(workspace, state.RunOf(ref.ID)); err != nil {
+			if err := d.requireUnpacked(workspace, state.ExtractRunID(ref.ID)); err != nil {
 				return err
 			}
 		}
@@ -117,13 +117,13 @@ func (d *decision) unpack(r *UnpackedRun) error {
 		d.Delete(erase)
 	}
 	var remaining []string
-	for id := range pack.List() {
+	for id := range pack.RunIDs() {
 		if id != r.Run {
 			remaining = append(remaining, id)
 		}
 	}
 	updated := *pack
-	updated.Runs = state.Lines(remaining...)
+	updated.Runs = state.JoinIDs(remaining...)
 	d.putPack(&updated)
 	return nil
 }

@@ -7,31 +7,32 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Limits on variables, which users know as state.
+// Limits on variables, which the user-facing API calls state.
 const (
 	// maxVariableBytes is the maximum size of a value, including its blobs.
 	maxVariableBytes = 16 << 20
 	// maxVariables is the maximum number of variables with a value in a workspace.
 	maxVariables = 10_000
-	// variableVersions is the number of versions that are kept of each variable.
-	variableVersions = 20
-	// deletedVariableAge is how long the history of a deleted variable is kept, in milliseconds.
-	deletedVariableAge = 30 * 24 * 3600 * 1000
-	// maxRunVariables and maxUncommitted limit the number of a run's locks and the bytes of its
-	// writes as counted by sizeOf, because one log entry commits them all.
-	maxRunVariables = 100
-	maxUncommitted  = 192 << 10
+	// maxVariableVersions is the number of versions that are kept of each variable.
+	maxVariableVersions = 20
+	// deletedVariableRetention is how long the history of a deleted variable is kept, in
+	// milliseconds.
+	deletedVariableRetention = 30 * 24 * 3600 * 1000
+	// maxRunVariables and maxUncommittedBytes limit the number of a run's locks and the bytes of
+	// its writes as counted by sizeOf, because one log entry commits them all.
+	maxRunVariables     = 100
+	maxUncommittedBytes = 192 << 10
 )
 
 // CodeLocked means that a run holds the lock of a variable.
 const CodeLocked = "locked"
 
-// variableName matches names that are also valid as a segment of a URL path.
-var variableName = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.:@+=-]{0,199}$`)
+// variableNamePattern matches names that are also valid as a segment of a URL path.
+var variableNamePattern = regexp.MustCompile(`^[\pL\pN_][\pL\pN_.:@+=-]{0,199}$`)
 
 // CheckVariableName returns an error if name is not a valid name for a variable.
 func CheckVariableName(name string) error {
-	if variableName.MatchString(name) {
+	if variableNamePattern.MatchString(name) {
 		return nil
 	}
 	return refuse(CodeBadRequest, "%.200q is not a valid state name: use 1 to 200 letters, digits and _.:@+=-, starting with a letter, a digit or _", name)
@@ -93,7 +94,7 @@ func (d *decision) changeVariable(requestID, workspace, name string, value *stat
 
 // checkVariable returns an error if a variable cannot be given the value.
 func (d *decision) checkVariable(workspace, name string, value *state.Value) error {
-	size := int64(len(value.Data)+len(value.Exact)) + value.Size
+	size := int64(len(value.Data)+len(value.Pickle)) + value.Size
 	transient := len(streamsIn([]state.Value{*value})) > 0
 	for _, ref := range value.References {
 		size += ref.Size
@@ -104,7 +105,7 @@ func (d *decision) checkVariable(workspace, name string, value *state.Value) err
 		return refuse(CodeBadRequest, "state %s cannot hold a handle, a stream, a file or an asset, because those are deleted with their run: store the result or the bytes instead", name)
 	case size > maxVariableBytes:
 		return refuse(CodeTooLarge, "the value of state %s is %d bytes: the maximum is %d MiB. Store the data elsewhere, and its location in the state", name, size, maxVariableBytes>>20)
-	case sizeOf([]state.Value{*value}) > maxUncommitted:
+	case sizeOf([]state.Value{*value}) > maxUncommittedBytes:
 		return refuse(CodeTooLarge, "the value of state %s has %d separately stored parts, such as bytes or arrays, which is too many: combine them", name, len(value.References))
 	}
 	if own := d.Variable(workspace, name); own != nil && own.Value != nil {
@@ -129,7 +130,7 @@ func (d *decision) addVersion(x *state.Variable) {
 	if len(history) > 0 {
 		x.Version = history[0].Version + 1
 	}
-	for _, old := range history[min(len(history), variableVersions-1):] {
+	for _, old := range history[min(len(history), maxVariableVersions-1):] {
 		d.Delete(old)
 	}
 	d.Put(x)
@@ -139,7 +140,7 @@ func (d *decision) addVersion(x *state.Variable) {
 // variable per batch, because the cleanup is not urgent.
 func (b *batch) expireVariables() {
 	deletion := b.scratch.View().OldestVariableDeletion()
-	if deletion == nil || deletion.SetAt+deletedVariableAge > b.Now {
+	if deletion == nil || deletion.SetAt+deletedVariableRetention > b.Now {
 		return
 	}
 	_ = b.try(func(d *decision) error {

@@ -36,7 +36,7 @@ type ReadVariable struct {
 func (r *ReadVariable) session() *string { return &r.Session }
 
 func (r *ReadVariable) decide(d *decision) (Answer, error) {
-	e, err := d.variableUser(r.Session, r.Execution, r.Name)
+	e, err := d.checkVariableAccess(r.Session, r.Execution, r.Name)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -76,7 +76,7 @@ type WriteVariable struct {
 func (r *WriteVariable) session() *string { return &r.Session }
 
 func (r *WriteVariable) decide(d *decision) (Answer, error) {
-	e, err := d.variableUser(r.Session, r.Execution, r.Name)
+	e, err := d.checkVariableAccess(r.Session, r.Execution, r.Name)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -94,13 +94,13 @@ func (r *WriteVariable) decide(d *decision) (Answer, error) {
 		return Answer{}, err
 	}
 	uncommitted := []state.Value{r.Value}
-	for _, other := range d.locksOf(e) {
+	for _, other := range d.runLocks(e) {
 		if other.Name != r.Name && other.Write != nil && other.Write.Attempt == e.Attempt {
 			uncommitted = append(uncommitted, other.Write.Value)
 		}
 	}
-	if sizeOf(uncommitted) > maxUncommitted {
-		return Answer{}, refuse(CodeTooLarge, "state %s cannot be set, because the run would commit more than %d KiB of small values at once: combine them into one state", r.Name, maxUncommitted>>10)
+	if sizeOf(uncommitted) > maxUncommittedBytes {
+		return Answer{}, refuse(CodeTooLarge, "state %s cannot be set, because the run would commit more than %d KiB of small values at once: combine them into one state", r.Name, maxUncommittedBytes>>10)
 	}
 	written := *lock
 	written.Write = &state.VariableWrite{Attempt: e.Attempt, Request: r.Number, Value: r.Value}
@@ -108,8 +108,8 @@ func (r *WriteVariable) decide(d *decision) (Answer, error) {
 	return Answer{Variable: &VariableAnswer{}}, nil
 }
 
-// variableUser returns the execution if it may access the named variable.
-func (d *decision) variableUser(session, execution, name string) (*state.Execution, error) {
+// checkVariableAccess returns the execution if it may access the named variable.
+func (d *decision) checkVariableAccess(session, execution, name string) (*state.Execution, error) {
 	e, err := d.live(session, execution)
 	if err != nil {
 		return nil, err
@@ -145,7 +145,7 @@ func sameValue(a, b *state.Value) bool {
 		return a == b
 	}
 	key := func(v *state.Value) string { return argumentsKey("", "", Params{All: true}, []state.Value{*v}) }
-	return key(a) == key(b) && a.Exact == b.Exact
+	return key(a) == key(b) && a.Pickle == b.Pickle
 }
 
 // checkRerun returns an error if a run that has released a lock must not use the variable again.
@@ -163,11 +163,11 @@ func (d *decision) checkRerun(lock *state.VariableLock) error {
 	case sameValue(value, d.VariableRead(lock.Run, lock.Name, lock.Read).Value):
 		return nil
 	}
-	changer := "a user"
+	changedBy := "a user"
 	if latest := cmp.Or(d.Variable(lock.Workspace, lock.Name), current); latest != nil && latest.Run != "" {
-		changer = "run " + latest.Run
+		changedBy = "run " + latest.Run
 	} else if latest != nil {
-		changer = cmp.Or(latest.SetBy, changer)
+		changedBy = cmp.Or(latest.SetBy, changedBy)
 	}
-	return refuse(CodeBadRequest, "state %s was changed by %s after this run read it, so a rerun would work from an outdated value. %s", lock.Name, changer, advice)
+	return refuse(CodeBadRequest, "state %s was changed by %s after this run read it, so a rerun would work from an outdated value. %s", lock.Name, changedBy, advice)
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// acquire puts the run of e in the queue of a variable, unless it is already there. If the run
-// holds the lock, the returned row has its Read.
+// acquire adds e's run to the lock queue of a variable, unless it is already there. If the run
+// holds the lock, the returned row has Read set.
 func (d *decision) acquire(e *state.Execution, name string, request int64) (lock *state.VariableLock, held bool, err error) {
 	switch {
 	case e.Step != 1:
-		return nil, false, refuse(CodeBadRequest, "the task %s cannot get or set state %s: only the workflow function can, because tasks are retried, reused and run in parallel. "+
+		return nil, false, refuse(CodeBadRequest, "task %s cannot get or set state %s: only the workflow function can, because tasks are retried, reused and run in parallel. "+
 			"Pass the value as an argument and return the new one, or read it with peek()", e.Target, name)
 	case e.Result != nil:
 		return nil, false, refuse(CodeBadRequest, "%s cannot get or set state %s, because its run has already succeeded: a workflow that is a generator returns before its body runs", e.Target, name)
@@ -43,7 +43,7 @@ func (d *decision) acquire(e *state.Execution, name string, request int64) (lock
 // enqueue appends the run of e to the queue of a variable. released is the run's earlier use of the
 // variable, or nil.
 func (d *decision) enqueue(e *state.Execution, name string, request int64, released *state.VariableLock) (*state.VariableLock, error) {
-	if len(d.locksOf(e)) >= maxRunVariables {
+	if len(d.runLocks(e)) >= maxRunVariables {
 		return nil, refuse(CodeTooLarge, "state %s cannot be used, because the run already uses the maximum of %d: keep related values in one state, as a dict", name, maxRunVariables)
 	}
 	lock := &state.VariableLock{Run: e.Run, Workspace: e.Workspace, Name: name, Recurrence: e.RecurrenceStart, Ticket: 1, Handle: state.LockHandle(e.ID(), request)}
@@ -60,8 +60,8 @@ func (d *decision) enqueue(e *state.Execution, name string, request int64, relea
 	return lock, nil
 }
 
-// locksOf returns the locks that the run of e holds or waits for in the workspace of e.
-func (d *decision) locksOf(e *state.Execution) (locks []*state.VariableLock) {
+// runLocks returns the locks that e's run holds or waits for in e's workspace.
+func (d *decision) runLocks(e *state.Execution) (locks []*state.VariableLock) {
 	for lock := range d.ActiveVariableLocks(e.Run) {
 		if lock.Workspace == e.Workspace {
 			locks = append(locks, lock)
@@ -73,7 +73,7 @@ func (d *decision) locksOf(e *state.Execution) (locks []*state.VariableLock) {
 // queueAdvanced reports whether a variable that e holds or waits for has changed since e was
 // created. A long queue can outlast several node losses that its waiters did not cause.
 func (d *decision) queueAdvanced(e *state.Execution) bool {
-	return e.Step == 1 && slices.ContainsFunc(d.locksOf(e), func(lock *state.VariableLock) bool {
+	return e.Step == 1 && slices.ContainsFunc(d.runLocks(e), func(lock *state.VariableLock) bool {
 		x := d.Variable(lock.Workspace, lock.Name)
 		return x != nil && x.SetAt >= e.CreatedAt
 	})
@@ -97,7 +97,7 @@ func (d *decision) checkDeadlock(e *state.Execution, name string) error {
 	for len(pending) > 0 {
 		next := pending[0]
 		pending = pending[1:]
-		waiting, _ := waitingFor(&d.View, next.root)
+		waiting, _ := transitiveWaiters(&d.View, next.root)
 		var runs []string
 		for id := range waiting {
 			if !seen[id.Run] {
@@ -108,14 +108,14 @@ func (d *decision) checkDeadlock(e *state.Execution, name string) error {
 		for _, run := range runs {
 			for lock := range d.ActiveVariableLocks(run) {
 				if lock.Workspace == e.Workspace && lock.Name == name {
-					return d.deadlock(lock, next.via)
+					return d.deadlockError(lock, next.via)
 				}
 				for behind := range d.VariableQueue(lock.Workspace, lock.Name, lock.Ticket+1) {
 					if visited[behind.Handle] {
 						break
 					}
 					visited[behind.Handle] = true
-					if root := rootOf(&d.View, behind); root != nil {
+					if root := lockRoot(&d.View, behind); root != nil {
 						pending = append(pending, blocker{root, lock.Name})
 					}
 				}
@@ -125,22 +125,22 @@ func (d *decision) checkDeadlock(e *state.Execution, name string) error {
 	return nil
 }
 
-// deadlock returns the refusal of a wait behind ahead, whose run waits for the requesting run:
-// through the variable via, or as its caller if via is "".
-func (d *decision) deadlock(ahead *state.VariableLock, via string) error {
+// deadlockError returns the error for a request that would wait behind the lock ahead, whose run is
+// itself waiting for the requesting run: through the variable via, or as its caller if via is "".
+func (d *decision) deadlockError(ahead *state.VariableLock, via string) error {
 	other := describeRun(&d.View, ahead.Run)
 	if via == "" {
 		return refuse(CodeBadRequest, "waiting for state %s could deadlock: %s has called this workflow, and keeps the lock until it ends. "+
 			"Pass the value as an argument and return the new one, or read it with peek()", ahead.Name, other)
 	}
-	return refuse(CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot end until state %s is released. "+
-		"Use the states in the same order in every workflow", ahead.Name, other, via)
+	return refuse(CodeBadRequest, "waiting for state %s would deadlock: %s is ahead in the lock queue, and cannot end until state %s is released. "+
+		"Access state values in the same order in every workflow", ahead.Name, other, via)
 }
 
 // waitFor returns the response that makes e wait for a lock. If its process would keep a run ahead
 // of it from resuming, a durable workflow releases the process, and any other is refused.
 func (d *decision) waitFor(e *state.Execution, lock *state.VariableLock) (Answer, error) {
-	ahead, limit := d.starvedByLimit(e, lock)
+	ahead, limit := d.blockedByLimit(e, lock)
 	if ahead != nil && !d.Step(e.ID().StepID()).Durable {
 		return Answer{}, refuse(CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run uses up the concurrency limit '%s'. "+
 			"Remove the limit, because the lock already makes the runs take turns, or set durable=True", lock.Name, describeRun(&d.View, ahead.Run), limit)
@@ -148,10 +148,10 @@ func (d *decision) waitFor(e *state.Execution, lock *state.VariableLock) (Answer
 	return Answer{Variable: &VariableAnswer{Wait: lock.Handle, Suspend: ahead != nil}}, nil
 }
 
-// starvedByLimit returns a workflow that is ahead of e in a queue and has no process, together with
+// blockedByLimit returns a workflow that is ahead of e in a queue and has no process, together with
 // a limit of that workflow that e and others who wait for locks have used up. It returns nil if
 // there is none.
-func (d *decision) starvedByLimit(e *state.Execution, lock *state.VariableLock) (*state.Execution, string) {
+func (d *decision) blockedByLimit(e *state.Execution, lock *state.VariableLock) (*state.Execution, string) {
 	hold := d.Hold(e)
 	if hold == nil || hold.Names == "" {
 		return nil, ""
@@ -163,7 +163,7 @@ func (d *decision) starvedByLimit(e *state.Execution, lock *state.VariableLock) 
 		if other == nil || other.Step != 1 || other.Result != nil || other.Workspace != e.Workspace {
 			continue
 		}
-		if slices.ContainsFunc(d.locksOf(other), func(l *state.VariableLock) bool { return LockPending(&d.View, l.Handle) }) {
+		if slices.ContainsFunc(d.runLocks(other), func(l *state.VariableLock) bool { return LockPending(&d.View, l.Handle) }) {
 			for _, name := range h.Limits() {
 				waiters[name]++
 			}
@@ -175,7 +175,7 @@ func (d *decision) starvedByLimit(e *state.Execution, lock *state.VariableLock) 
 		if ahead.Run == e.Run || len(usedUp) == 0 {
 			break
 		}
-		if root := rootOf(&d.View, ahead); root != nil && root.Session == "" {
+		if root := lockRoot(&d.View, ahead); root != nil && root.Session == "" {
 			for _, name := range limits.NamesFor(root) {
 				if slices.Contains(usedUp, name) {
 					return root, name
@@ -186,8 +186,8 @@ func (d *decision) starvedByLimit(e *state.Execution, lock *state.VariableLock) 
 	return nil, ""
 }
 
-// rootOf returns the latest attempt of the workflow that holds or waits for a lock.
-func rootOf(v *state.View, lock *state.VariableLock) *state.Execution {
+// lockRoot returns the latest attempt of the workflow that holds or waits for a lock.
+func lockRoot(v *state.View, lock *state.VariableLock) *state.Execution {
 	latest := v.LatestAttempt(state.StepID{Run: lock.Run, Number: 1})
 	if latest == nil || latest.Workspace == lock.Workspace {
 		return latest
@@ -208,7 +208,7 @@ func (d *decision) settleVariables(e *state.Execution) {
 		return
 	}
 	committed := ""
-	for _, lock := range d.locksOf(e) {
+	for _, lock := range d.runLocks(e) {
 		wasHolder := !LockPending(&d.View, lock.Handle)
 		released := *lock
 		released.Ticket, released.Handle, released.Write = 0, "", nil
@@ -228,13 +228,13 @@ func (d *decision) settleVariables(e *state.Execution) {
 		}
 	}
 	if committed != "" {
-		d.warnOfUnfinishedCalls(e, committed)
+		d.warnUnfinishedCalls(e, committed)
 	}
 }
 
-// warnOfUnfinishedCalls adds a warning to a workflow that commits a variable while one of its calls
+// warnUnfinishedCalls adds a warning to a workflow that commits a variable while one of its calls
 // may still fail.
-func (d *decision) warnOfUnfinishedCalls(e *state.Execution, name string) {
+func (d *decision) warnUnfinishedCalls(e *state.Execution, name string) {
 	var calls []state.StepID
 	for s := range d.Children(e.ID()) {
 		calls = append(calls, s.ID())
@@ -260,7 +260,7 @@ func (y *Why) lockCauses(e *state.Execution) (causes []Cause) {
 	}
 	for lock := range y.view.ActiveVariableLocks(e.Run) {
 		holder := y.view.VariableHolder(lock.Workspace, lock.Name)
-		if root := rootOf(y.view, holder); lock.Workspace == e.Workspace && holder.Run != e.Run && root != nil {
+		if root := lockRoot(y.view, holder); lock.Workspace == e.Workspace && holder.Run != e.Run && root != nil {
 			causes = append(causes, Cause{Kind: CauseState, Execution: e, Holders: []string{root.ID().String()},
 				Reason: fmt.Sprintf("is waiting for state %s, which is locked until %s ends", lock.Name, describeRun(y.view, holder.Run))})
 		}

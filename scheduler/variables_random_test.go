@@ -39,7 +39,7 @@ func TestVariableWaitsEnd(t *testing.T) {
 		blocked := func(w *incrementer) bool {
 			v := r.store.View()
 			if w.waitingOn != "" {
-				return LockPending(v, v.VariableLock(state.RunOf(w.id), r.w, w.waitingOn).Handle)
+				return LockPending(v, v.VariableLock(state.ExtractRunID(w.id), r.w, w.waitingOn).Handle)
 			}
 			return w.steps == 0 && slices.ContainsFunc(w.calls, func(id string) bool { return r.result(id) == "none" })
 		}
@@ -51,7 +51,7 @@ func TestVariableWaitsEnd(t *testing.T) {
 			w, ended := ready[rng.IntN(len(ready))], false
 			switch {
 			case w.steps == 0:
-				r.ok(valueOf("S1", w.id, "0"))
+				r.ok(reportValue("S1", w.id, "0"))
 				for name, n := range w.added {
 					want[name] += n
 				}

@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// variableRig numbers the requests of executions, which all run on session S1 unless stated.
+// variableRig is a rig that assigns sequence numbers to the requests that executions make.
+// Executions run on session S1 unless otherwise noted.
 type variableRig struct {
 	*rig
 	w      string
@@ -44,14 +45,14 @@ func (r *variableRig) set(name, json string) *SetVariable {
 	return &SetVariable{Workspace: r.w, Name: name, Value: state.Value{Data: []byte(json)}}
 }
 
-// wantAnswer checks the response to a request: its JSON, "unset" or "wait".
-func (r *variableRig) wantAnswer(request Request, want string) {
+// wantResponse checks the response to a request: its JSON, "unset" or "wait".
+func (r *variableRig) wantResponse(request Request, want string) {
 	r.Helper()
 	got := "unset"
-	if answer := r.ok(request).Variable; answer.Wait != "" {
+	if resp := r.ok(request).Variable; resp.Wait != "" {
 		got = "wait"
-	} else if answer.Value != nil {
-		got = string(answer.Value.Data)
+	} else if resp.Value != nil {
+		got = string(resp.Value.Data)
 	}
 	if got != want {
 		r.Errorf("%+v returned %s, want %s", request, got, want)
@@ -98,11 +99,11 @@ func TestOnlySuccessCommitsVariables(t *testing.T) {
 		end  func(r *variableRig, e string) Request
 		want string
 	}{
-		"a value":        {func(_ *variableRig, e string) Request { return valueOf("S1", e, "0") }, "1"},
-		"an error":       {func(_ *variableRig, e string) Request { return failed("S1", e, state.ResultError) }, "unset"},
-		"a timeout":      {func(_ *variableRig, e string) Request { return failed("S1", e, state.ResultTimeout) }, "unset"},
-		"a loss":         {func(_ *variableRig, e string) Request { return failed("S1", e, state.ResultAbandoned) }, "unset"},
-		"a cancellation": {func(r *variableRig, e string) Request { return &Cancel{Workspace: r.w, Execution: e} }, "unset"},
+		"a value":          {func(_ *variableRig, e string) Request { return reportValue("S1", e, "0") }, "1"},
+		"an error":         {func(_ *variableRig, e string) Request { return failed("S1", e, state.ResultError) }, "unset"},
+		"a timeout":        {func(_ *variableRig, e string) Request { return failed("S1", e, state.ResultTimeout) }, "unset"},
+		"a lost execution": {func(_ *variableRig, e string) Request { return failed("S1", e, state.ResultAbandoned) }, "unset"},
+		"a cancellation":   {func(r *variableRig, e string) Request { return &Cancel{Workspace: r.w, Execution: e} }, "unset"},
 		"a repair with a result": {func(r *variableRig, e string) Request {
 			return &RepairStep{RequestID: ulidAt(r.now), Workspace: r.w, Step: strings.TrimSuffix(e, ":1"), Result: &state.Value{Data: []byte("0")}}
 		}, "unset"},
@@ -113,7 +114,7 @@ func TestOnlySuccessCommitsVariables(t *testing.T) {
 			holder, waiter := r.start(state.Options{}), r.start(state.Options{})
 			r.ok(r.write(holder, "a", "1"))
 			r.ok(r.write(holder, "b", "1"))
-			r.wantAnswer(r.read(holder, "a"), "1")
+			r.wantResponse(r.read(holder, "a"), "1")
 			handle := r.ok(r.read(waiter, "a")).Variable.Wait
 			r.wantCommitted(r.w, "a", "unset")
 			r.refused(CodeLocked, r.set("a", "2"))
@@ -122,13 +123,13 @@ func TestOnlySuccessCommitsVariables(t *testing.T) {
 			if !slices.Contains(r.last.Events, Event{Kind: EventLocked, Lock: handle}) {
 				t.Errorf("the waiter was not notified: %+v", r.last.Events)
 			}
-			r.wantAnswer(r.read(waiter, "a"), tt.want)
+			r.wantResponse(r.read(waiter, "a"), tt.want)
 			r.wantCommitted(r.w, "b", tt.want)
 		})
 	}
 }
 
-func TestAttemptsStartFromTheFirstRead(t *testing.T) {
+func TestAttemptsStartFromFirstReadValue(t *testing.T) {
 	t.Parallel()
 	for name, interrupt := range map[string]func(e string) Request{
 		"a retry":      func(e string) Request { return failed("S1", e, state.ResultError) },
@@ -141,41 +142,41 @@ func TestAttemptsStartFromTheFirstRead(t *testing.T) {
 			e, waiter := r.start(state.Options{Retries: &state.Retries{Limit: new(1)}}), r.start(state.Options{})
 			r.ok(r.write(e, "a", "6"))
 			r.ok(r.write(e, "b", "1"))
-			r.wantAnswer(r.read(waiter, "a"), "wait")
+			r.wantResponse(r.read(waiter, "a"), "wait")
 			r.ok(interrupt(e))
-			r.wantAnswer(r.read(waiter, "a"), "wait")
+			r.wantResponse(r.read(waiter, "a"), "wait")
 			e = secondAttempt(e)
-			r.wantAnswer(r.read(e, "a"), "5")
+			r.wantResponse(r.read(e, "a"), "5")
 			first := r.write(e, "a", "0")
 			r.ok(first)
 			r.ok(r.write(e, "a", "6"))
 			r.ok(first) // a late duplicate
-			r.ok(valueOf("S1", e, "0"))
-			r.wantAnswer(r.read(waiter, "a"), "6")
+			r.ok(reportValue("S1", e, "0"))
+			r.wantResponse(r.read(waiter, "a"), "6")
 			r.wantCommitted(r.w, "b", "unset")
 		})
 	}
 }
 
-func TestRerunComparesTheVariable(t *testing.T) {
+func TestRerunDetectsChangedVariable(t *testing.T) {
 	t.Parallel()
 	r := newVariableRig(t)
 	commit := func(e, json string) {
 		r.ok(r.write(e, "a", json))
-		r.ok(valueOf("S1", e, "0"))
+		r.ok(reportValue("S1", e, "0"))
 	}
 	r.ok(r.set("a", "5"))
 	e := r.start(state.Options{})
-	r.wantAnswer(r.read(e, "a"), "5")
+	r.wantResponse(r.read(e, "a"), "5")
 	r.ok(failed("S1", e, state.ResultError))
 
 	other := r.start(state.Options{})
 	r.ok(r.write(other, "a", "9"))
 	e = r.rerun(e)
-	r.wantAnswer(r.read(e, "a"), "wait")
-	r.ok(valueOf("S1", other, "0"))
-	r.wantRefusal(r.read(e, "a"), "changed by run "+state.RunOf(other))
-	r.wantRefusal(r.write(e, "a", "6"), "changed by run") // also if the workflow has caught the error
+	r.wantResponse(r.read(e, "a"), "wait")
+	r.ok(reportValue("S1", other, "0"))
+	r.wantRefusal(r.read(e, "a"), "changed by run "+state.ExtractRunID(other))
+	r.wantRefusal(r.write(e, "a", "6"), "changed by run") // even if the workflow caught the error
 	r.ok(failed("S1", e, state.ResultError))
 
 	r.ok(r.set("a", "5"))
@@ -185,7 +186,7 @@ func TestRerunComparesTheVariable(t *testing.T) {
 	e = r.rerun(e)
 	r.wantRefusal(r.read(e, "a"), "already committed")
 	r.ok(r.set("a", "5"))
-	r.wantAnswer(r.read(e, "a"), "5")
+	r.wantResponse(r.read(e, "a"), "5")
 }
 
 func TestEachRecurrenceCommitsAndQueuesAgain(t *testing.T) {
@@ -193,14 +194,14 @@ func TestEachRecurrenceCommitsAndQueuesAgain(t *testing.T) {
 	r := newVariableRig(t)
 	e, other := r.start(state.Options{Recurrent: true}), r.start(state.Options{})
 	r.ok(r.write(e, "a", "1"))
-	r.wantAnswer(r.read(other, "a"), "wait")
-	r.ok(valueOf("S1", e, "null"))
+	r.wantResponse(r.read(other, "a"), "wait")
+	r.ok(reportValue("S1", e, "null"))
 	e = secondAttempt(e)
-	r.wantAnswer(r.read(e, "a"), "wait")
-	r.wantAnswer(r.read(other, "a"), "1")
+	r.wantResponse(r.read(e, "a"), "wait")
+	r.wantResponse(r.read(other, "a"), "1")
 	r.ok(r.write(other, "a", "2"))
-	r.ok(valueOf("S1", other, "0"))
-	r.wantAnswer(r.read(e, "a"), "2")
+	r.ok(reportValue("S1", other, "0"))
+	r.wantResponse(r.read(e, "a"), "2")
 }
 
 func TestSuspendedRunKeepsItsPlaceInTheQueue(t *testing.T) {
@@ -209,16 +210,16 @@ func TestSuspendedRunKeepsItsPlaceInTheQueue(t *testing.T) {
 	holder, e, last := r.start(state.Options{}), r.start(state.Options{}), r.start(state.Options{})
 	r.ok(r.write(holder, "a", "1"))
 	handle := r.ok(r.read(e, "a")).Variable.Wait
-	r.wantAnswer(r.read(last, "a"), "wait")
+	r.wantResponse(r.read(last, "a"), "wait")
 	r.ok(&Suspend{Session: "S1", Execution: e, Handles: []state.Reference{{Kind: state.KindLock, ID: handle}}})
 	e = secondAttempt(e)
 	causes := NewWhy(r.store.View()).Causes(r.execution(e).ID(), r.now)
 	if r.execution(e).Session != "" || len(causes) != 2 || causes[0].Kind != CauseState || !slices.Equal(causes[0].Holders, []string{holder}) || causes[1].Kind != CauseRunning {
 		t.Fatalf("the suspended run is not waiting for the holder: %+v", causes)
 	}
-	r.ok(valueOf("S1", holder, "0"))
-	r.wantAnswer(r.read(last, "a"), "wait")
-	r.wantAnswer(r.read(e, "a"), "1")
+	r.ok(reportValue("S1", holder, "0"))
+	r.wantResponse(r.read(last, "a"), "wait")
+	r.wantResponse(r.read(e, "a"), "1")
 }
 
 func TestLossesInAnAdvancingQueueDoNotFailARun(t *testing.T) {
@@ -231,14 +232,14 @@ func TestLossesInAnAdvancingQueueDoNotFailARun(t *testing.T) {
 	}
 	e := r.start(state.Options{Durable: true})
 	lose := func() {
-		r.wantAnswer(r.read(e, "a"), "wait")
+		r.wantResponse(r.read(e, "a"), "wait")
 		r.now++
 		r.ok(failed("S1", e, state.ResultAbandoned))
 		e = r.store.View().LatestAttempt(r.execution(e).ID().StepID()).ID().String()
 	}
 	for _, holder := range ahead[:2*maxLosses] {
 		r.ok(r.write(holder, "a", "1"))
-		r.ok(valueOf("S1", holder, "0"))
+		r.ok(reportValue("S1", holder, "0"))
 		lose()
 	}
 	for range maxLosses {
@@ -257,16 +258,16 @@ func TestVariableDeadlocksAreRefused(t *testing.T) {
 	r.ok(r.read(y, "b"))
 	r.ok(r.read(z, "c"))
 	r.wantRefusal(r.read(r.callWorkflow(r.callWorkflow(x)), "a"), "has called this workflow")
-	r.wantAnswer(r.read(r.callWorkflow(x), "b"), "wait")
-	r.wantAnswer(r.read(y, "c"), "wait")
+	r.wantResponse(r.read(r.callWorkflow(x), "b"), "wait")
+	r.wantResponse(r.read(y, "c"), "wait")
 	r.wantRefusal(r.read(z, "a"), "would deadlock")
 	r.wantRefusal(r.read(r.callWorkflow(y), "c"), "has called this workflow") // its caller is ahead in the queue
 
 	parent := r.start(state.Options{})
 	for range 3 {
-		r.wantAnswer(r.read(r.callWorkflow(parent), "a"), "wait")
+		r.wantResponse(r.read(r.callWorkflow(parent), "a"), "wait")
 	}
-	r.wantAnswer(r.read(parent, "a"), "wait") // behind its own calls
+	r.wantResponse(r.read(parent, "a"), "wait") // queued behind its own calls
 }
 
 // A run that has the lock loses its permit between attempts, and a waiter must not keep it.
@@ -277,13 +278,13 @@ func TestWaitersDoNotStarveTheHolderOfAPermit(t *testing.T) {
 		r.w = r.workspace()
 		r.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "n", NodeName: "n", Boot: "1", Slots: 8,
 			Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Limits: []state.DeclaredLimit{{Name: "flows", Max: 2}}}}})
-		r.ready("S1", r.w)
+		r.markReady("S1", r.w)
 		holder, first, second := r.start(state.Options{}), r.start(state.Options{}), r.start(state.Options{Durable: durable})
 		r.ok(r.read(holder, "a"))
-		r.wantAnswer(r.read(first, "a"), "wait")
+		r.wantResponse(r.read(first, "a"), "wait")
 		r.ok(&Suspend{Session: "S1", Execution: holder, Delay: 1000})
 		r.drain()
-		r.wantAnswer(r.read(first, "a"), "wait") // the other permit is still in use for work
+		r.wantResponse(r.read(first, "a"), "wait") // the other permit is still in use for work
 		if !durable {
 			r.wantRefusal(r.read(second, "a"), "uses up the concurrency limit 'flows'")
 		} else if answer := r.ok(r.read(second, "a")).Variable; !answer.Suspend {
@@ -297,15 +298,15 @@ func TestDerivedWorkspaceNeverWritesOrBlocksItsBase(t *testing.T) {
 	r := newVariableRig(t)
 	derived := r.ok(&CreateWorkspace{Project: "p", Name: "derived", Base: r.w, Ensure: true}).WorkspaceID
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "n2", NodeName: "n2", Boot: "1", Slots: 8})
-	r.ready("S2", derived)
+	r.markReady("S2", derived)
 	r.ok(r.set("a", "1"))
 	e, base := r.ok(submitRun(derived, r.now)).ExecutionID, r.start(state.Options{})
-	r.wantAnswer(r.read(e, "a"), "1")
+	r.wantResponse(r.read(e, "a"), "1")
 	r.ok(r.write(base, "a", "2"))
-	r.ok(valueOf("S1", base, "0"))
-	r.wantAnswer(r.read(e, "a"), "1")
+	r.ok(reportValue("S1", base, "0"))
+	r.wantResponse(r.read(e, "a"), "1")
 	r.ok(r.write(e, "a", "7"))
-	r.ok(valueOf("S2", e, "0"))
+	r.ok(reportValue("S2", e, "0"))
 	r.wantCommitted(r.w, "a", "2")
 	r.wantCommitted(derived, "a", "7")
 	r.ok(&DeleteVariable{Workspace: derived, Name: "a"})
@@ -326,15 +327,15 @@ func TestPeekReplaysAfterTheHistoryIsTrimmed(t *testing.T) {
 	r.wantRefusal(peek, "only the workflow function")
 	peek.Peek = true
 	first := r.ok(peek).Variable.Read
-	for i := range variableVersions + 5 {
+	for i := range maxVariableVersions + 5 {
 		r.ok(r.set("a", fmt.Sprint(i)))
 	}
-	if history := slices.Collect(r.store.View().VariableHistory(r.w, "a")); len(history) != variableVersions {
+	if history := slices.Collect(r.store.View().VariableHistory(r.w, "a")); len(history) != maxVariableVersions {
 		t.Errorf("the history has %d versions", len(history))
 	}
-	r.wantAnswer(peek, fmt.Sprint(variableVersions+4))
+	r.wantResponse(peek, fmt.Sprint(maxVariableVersions+4))
 	peek.Replays = first
-	r.wantAnswer(peek, `"first"`)
+	r.wantResponse(peek, `"first"`)
 }
 
 func TestDeletedVariablesExpire(t *testing.T) {
@@ -347,7 +348,7 @@ func TestDeletedVariablesExpire(t *testing.T) {
 	r.ok(set) // a duplicate
 	r.wantCommitted(r.w, "a", "unset")
 	r.ok(r.set("a", "2"))
-	r.now += deletedVariableAge
+	r.now += deletedVariableRetention
 	r.step()
 	if history := slices.Collect(r.store.View().VariableHistory(r.w, "a")); len(history) != 1 || history[0].Version != 3 {
 		t.Errorf("the history is %+v, want only version 3", history)
@@ -365,14 +366,14 @@ func TestVariableLimits(t *testing.T) {
 
 	// The largest run that is accepted also fits in the entry that commits it.
 	e := r.start(state.Options{})
-	large := `"` + strings.Repeat("x", maxUncommitted/maxRunVariables-100) + `"`
+	large := `"` + strings.Repeat("x", maxUncommittedBytes/maxRunVariables-100) + `"`
 	name := func(i int) string { return fmt.Sprint(strings.Repeat("n", 190), i) }
 	for i := range maxRunVariables {
 		r.ok(r.write(e, name(i), large))
 	}
 	r.refused(CodeTooLarge, r.read(e, "one_more"))
 	r.refused(CodeTooLarge, r.write(e, name(0), `"`+strings.Repeat("x", 32<<10)+`"`))
-	r.ok(valueOf("S1", e, "0"))
+	r.ok(reportValue("S1", e, "0"))
 	r.wantCommitted(r.w, name(maxRunVariables-1), large)
 
 	scratch := r.store.Scratch()
@@ -410,10 +411,10 @@ func TestCommitWarnsOfUnfinishedCalls(t *testing.T) {
 	for _, finished := range []bool{true, false} {
 		e := r.start(state.Options{})
 		if task := r.ok(call("S1", e, 1)).ExecutionID; finished {
-			r.ok(valueOf("S1", task, "0"))
+			r.ok(reportValue("S1", task, "0"))
 		}
 		r.ok(r.write(e, "a", "1"))
-		r.ok(valueOf("S1", e, "0"))
+		r.ok(reportValue("S1", e, "0"))
 		if warnings := r.execution(e).Warnings; (len(warnings) == 0) != finished {
 			t.Errorf("finished = %t: the warnings are %q", finished, warnings)
 		}

@@ -2,10 +2,10 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// final reports whether something awaited in a workspace has finished, and returns its value if it
-// is an execution that has one. Anything that does not exist there, or belongs to another project,
-// is not waited for.
-func final(v *state.View, workspace string, ref state.Reference) (value *state.Value, done bool) {
+// finalValue reports whether something awaited in a workspace has finished, and returns its value
+// if it is an execution that has one. Anything that does not exist there, or belongs to another
+// project, is not waited for.
+func finalValue(v *state.View, workspace string, ref state.Reference) (value *state.Value, done bool) {
 	if ref.Kind == state.KindInput {
 		in := VisibleInput(v, workspace, ref.ID)
 		return nil, in == nil || in.Response != nil
@@ -32,7 +32,7 @@ const maxWaits = 1000
 // final, recursively through the resulting values.
 func (d *decision) awaitArguments(e *state.Execution) {
 	e.Wait = state.WaitNone
-	if d.await(e, awaited(d.Step(e.ID().StepID()))) > 0 {
+	if d.await(e, awaitedReferences(d.Step(e.ID().StepID()))) > 0 {
 		e.Wait = state.WaitAll
 	}
 }
@@ -45,7 +45,7 @@ func (d *decision) await(e *state.Execution, refs []state.Reference) (rows int) 
 	if len(s.pending) == 0 {
 		return 0
 	}
-	waiting, _ := waitingFor(&d.View, e)
+	waiting, _ := transitiveWaiters(&d.View, e)
 	for _, r := range s.pending {
 		id, _ := state.ParseExecutionID(r.ID)
 		if last := Last(&d.View, id); last != nil && waiting[last.ID()] {
@@ -59,8 +59,8 @@ func (d *decision) await(e *state.Execution, refs []state.Reference) (rows int) 
 	return rows
 }
 
-// awaited returns the references in the arguments that a step waits for.
-func awaited(s *state.Step) (refs []state.Reference) {
+// awaitedReferences returns the references in the arguments that a step waits for.
+func awaitedReferences(s *state.Step) (refs []state.Reference) {
 	for _, i := range s.WaitFor {
 		if i < len(s.Arguments) {
 			refs = append(refs, s.Arguments[i].References...)
@@ -83,7 +83,7 @@ func (s *search) visit(refs []state.Reference) {
 			continue
 		}
 		s.seen[r.ID] = true
-		value, done := final(s.v, s.workspace, r)
+		value, done := finalValue(s.v, s.workspace, r)
 		switch {
 		case !done:
 			s.pending = append(s.pending, r)
@@ -107,7 +107,7 @@ func WaitsFor(v *state.View, e *state.Execution) (open []state.Reference) {
 // wake schedules a sweep if an execution has its outcome and others wait for it, or for an
 // execution that leads to it. The sweep resumes the waiters, however many there are.
 func (d *decision) wake(id state.ExecutionID) {
-	if !d.AnyWaits() || Outcome(&d.View, id) == nil {
+	if !d.HasWaits() || Outcome(&d.View, id) == nil {
 		return
 	}
 	for e := range Chain(&d.View, id) {
@@ -142,7 +142,7 @@ func (d *decision) awaitItem(e *state.Execution, stream string, item int64) []*s
 func (d *decision) itemPending(w *state.Wait) bool {
 	id, _ := state.ParseStreamID(w.On)
 	s := d.Stream(id)
-	return s != nil && s.Ending == nil && d.Length(id) <= w.Item
+	return s != nil && s.End == nil && d.StreamLength(id) <= w.Item
 }
 
 // wakeReaders schedules a sweep if a stream has an item that an execution waits for, or has ended.
@@ -205,7 +205,7 @@ func (d *decision) resolveWait(w *state.Wait) (rows int) {
 	}
 	next := *e
 	if next.Wait = state.WaitNone; e.Wait == state.WaitAll {
-		if value, _ := final(&d.View, e.Workspace, state.Reference{Kind: w.Kind, ID: w.On}); value != nil {
+		if value, _ := finalValue(&d.View, e.Workspace, state.Reference{Kind: w.Kind, ID: w.On}); value != nil {
 			rows = d.await(e, value.References)
 		}
 		for range d.Waits(id) {
@@ -222,20 +222,21 @@ func (d *decision) resolveWait(w *state.Wait) (rows int) {
 	return 2
 }
 
-// maxSearch bounds the search of waitingFor.
+// maxSearch bounds the search in transitiveWaiters.
 const maxSearch = 1000
 
 // waitsFor reports whether the unfinished execution x may have to wait for e. If so, e must neither
 // wait for x nor share its outcome. When in doubt it returns true, which costs only an extra call.
 func (d *decision) waitsFor(x, e *state.Execution) bool {
-	waiting, complete := waitingFor(&d.View, e)
+	waiting, complete := transitiveWaiters(&d.View, e)
 	return !complete || waiting[x.ID()]
 }
 
-// waitingFor returns the executions that may have to wait for e: e itself; those that called it,
-// had a call resolved to it, or cannot start until it is final, up to the root; and those that
-// share its outcome, with their callers. complete is false if there are too many.
-func waitingFor(v *state.View, e *state.Execution) (waiting map[state.ExecutionID]bool, complete bool) {
+// transitiveWaiters returns the executions that may have to wait for e: e itself; the executions
+// that called it, had a call resolved to it, or cannot start until it is final, up to the root; and
+// the executions that share its outcome, with their callers. complete is false if the search limit
+// was reached.
+func transitiveWaiters(v *state.View, e *state.Execution) (waiting map[state.ExecutionID]bool, complete bool) {
 	stack, waiting := []*state.Execution{e}, map[state.ExecutionID]bool{}
 	add := func(id string) *state.Execution {
 		parsed, ok := state.ParseExecutionID(id)

@@ -26,7 +26,7 @@ func (r *rig) callWaitingFor(parent string, number int64, waitFor []int, argumen
 	return r.ok(c).ExecutionID
 }
 
-func valueRefs(execution string, ids ...string) *ReportResult {
+func reportRefs(execution string, ids ...string) *ReportResult {
 	v := refs(ids...)
 	return &ReportResult{Session: "S1", Execution: execution, Result: state.Result{Type: state.ResultValue, Value: &v}}
 }
@@ -34,7 +34,7 @@ func valueRefs(execution string, ids ...string) *ReportResult {
 func TestCallWaitsForHandlesInArguments(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	var ids []string
 	for n := range 4 {
 		ids = append(ids, r.ok(call("S1", root, int64(n+1))).ExecutionID)
@@ -54,13 +54,13 @@ func TestCallWaitsForHandlesInArguments(t *testing.T) {
 		}
 	}
 	wantPending(ids[0], ids[1], ids[2])
-	r.ok(valueOf("S1", ids[2], "1"))
+	r.ok(reportValue("S1", ids[2], "1"))
 	wantPending(ids[0], ids[1])
 	r.ok(failed("S1", ids[1], state.ResultError)) // a failure also ends the wait
 	wantPending(ids[0])
 	r.ok(suspend("S1", ids[0]))
 	wantPending(ids[0])
-	r.ok(valueOf("S1", next(ids[0], 1), "1"))
+	r.ok(reportValue("S1", next(ids[0], 1), "1"))
 	wantPending()
 	if len(remainingWaits(r)) != 0 {
 		t.Errorf("waits remain: %v", remainingWaits(r))
@@ -70,7 +70,7 @@ func TestCallWaitsForHandlesInArguments(t *testing.T) {
 func TestCallWaitsForTransitiveReferences(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	var ids []string
 	for n := range 6 {
 		ids = append(ids, r.ok(call("S1", root, int64(n+1))).ExecutionID)
@@ -90,27 +90,26 @@ func TestCallWaitsForTransitiveReferences(t *testing.T) {
 		if e := r.execution(id); e.Session != "" || e.Wait != state.WaitAll {
 			t.Fatalf("before %s ended: %+v", end.execution, e)
 		}
-		r.ok(valueRefs(end.execution, end.refs...))
+		r.ok(reportRefs(end.execution, end.refs...))
 	}
 	if e := r.execution(id); e.Session == "" {
 		t.Errorf("still waiting: %+v", e)
 	}
 }
 
-// Values that were final before the call can lead, through several references, to an unfinished
-// execution.
+// A value that was final before the call may still refer, transitively, to an unfinished execution.
 func TestCallWaitsForReferencesInFinalValues(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	first, second, unfinished := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID, r.ok(call("S1", root, 3)).ExecutionID
-	r.ok(valueRefs(second, unfinished))
-	r.ok(valueRefs(first, second))
+	r.ok(reportRefs(second, unfinished))
+	r.ok(reportRefs(first, second))
 	id := r.callWaitingFor(root, 4, []int{0}, refs(first))
 	if e := r.execution(id); e.Session != "" || e.Wait != state.WaitAll {
 		t.Fatalf("not waiting: %+v", e)
 	}
-	r.ok(valueOf("S1", unfinished, "1"))
+	r.ok(reportValue("S1", unfinished, "1"))
 	if e := r.execution(id); e.Session == "" {
 		t.Errorf("still waiting: %+v", e)
 	}
@@ -120,15 +119,15 @@ func TestCallWaitsForReferencesInFinalValues(t *testing.T) {
 func TestCallDoesNotWaitForItself(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	producer, unfinished := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
 	id := r.callWaitingFor(root, 3, []int{0}, refs(producer))
 	second := r.callWaitingFor(root, 4, []int{0}, refs(id))
-	r.ok(valueRefs(producer, id, second, root, unfinished))
+	r.ok(reportRefs(producer, id, second, root, unfinished))
 	if e := r.execution(id); e.Session != "" || len(WaitsFor(r.store.View(), e)) != 1 {
 		t.Errorf("waiting for %v: %+v", WaitsFor(r.store.View(), e), e)
 	}
-	r.ok(valueOf("S1", unfinished, "1"))
+	r.ok(reportValue("S1", unfinished, "1"))
 	if e := r.execution(id); e.Session == "" {
 		t.Errorf("waiting for %v, which in turn wait for this call", WaitsFor(r.store.View(), e))
 	}
@@ -137,9 +136,9 @@ func TestCallDoesNotWaitForItself(t *testing.T) {
 func TestCallWithFinalHandlesDoesNotWait(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	done := r.ok(call("S1", root, 1)).ExecutionID
-	r.ok(valueOf("S1", done, "1"))
+	r.ok(reportValue("S1", done, "1"))
 	unfinished := r.ok(call("S1", root, 2)).ExecutionID
 	input := r.ok(&SubmitInput{Session: "S1", Execution: root, Number: 3, Template: "?"}).InputID
 	other := state.Value{References: []state.Reference{{Kind: state.KindInput, ID: input}, {Kind: "fragment", BlobKey: "ab"}}}
@@ -166,7 +165,7 @@ func TestWaitAndDelayBothApply(t *testing.T) {
 	t.Parallel()
 	for _, first := range []string{"the delay", "the result"} {
 		r := newRig(t)
-		root := r.running()
+		root := r.startRoot()
 		awaited := r.ok(call("S1", root, 1)).ExecutionID
 		c := call("S1", root, 2)
 		c.Arguments, c.WaitFor, c.Delay = []state.Value{refs(awaited)}, []int{0}, 100
@@ -179,11 +178,11 @@ func TestWaitAndDelayBothApply(t *testing.T) {
 				r.now += 100
 				r.step()
 			} else {
-				r.ok(valueOf("S1", awaited, "1"))
+				r.ok(reportValue("S1", awaited, "1"))
 			}
 		}
 		if r.execution(id).Session == "" {
-			t.Errorf("the call did not start after both, with %s first", first)
+			t.Errorf("the call did not start after both conditions were met (%s first)", first)
 		}
 	}
 }
@@ -191,7 +190,7 @@ func TestWaitAndDelayBothApply(t *testing.T) {
 func TestCacheHitDoesNotWait(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	unfinished := r.ok(call("S1", root, 1)).ExecutionID
 	cached := func(number int64, version string, waitFor ...int) *SubmitStep {
 		c := call("S1", root, number)
@@ -205,10 +204,10 @@ func TestCacheHitDoesNotWait(t *testing.T) {
 		}
 	}
 	withValue := r.ok(cached(2, "a")).ExecutionID
-	r.ok(valueOf("S1", withValue, "1"))
-	wantLinked(r.ok(cached(3, "a", 0)).ExecutionID, withValue) // to an execution with a value
+	r.ok(reportValue("S1", withValue, "1"))
+	wantLinked(r.ok(cached(3, "a", 0)).ExecutionID, withValue) // linked to an execution that has a value
 	stillWaiting := r.ok(cached(4, "b", 0)).ExecutionID
-	wantLinked(r.ok(cached(5, "b", 0)).ExecutionID, stillWaiting) // to one that is itself waiting
+	wantLinked(r.ok(cached(5, "b", 0)).ExecutionID, stillWaiting) // linked to an execution that is itself waiting
 	if got := r.result(stillWaiting); got != "none" {
 		t.Errorf("without a cache source the result is %s", got)
 	}
@@ -218,7 +217,7 @@ func TestCacheHitDoesNotWait(t *testing.T) {
 func TestExecutionIsNotLinkedToItsWaiter(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	producer := r.ok(call("S1", root, 1)).ExecutionID
 	c := call("S1", root, 2)
 	c.Arguments, c.WaitFor, c.Cache = []state.Value{refs(producer)}, []int{0}, &state.Cache{}
@@ -226,7 +225,7 @@ func TestExecutionIsNotLinkedToItsWaiter(t *testing.T) {
 	late := call("S1", producer, 1)
 	late.Delay, late.Cache = 50, &state.Cache{}
 	delayed := r.ok(late).ExecutionID
-	r.ok(valueRefs(producer, delayed))
+	r.ok(reportRefs(producer, delayed))
 	r.now += 50
 	r.step()
 	if e := r.execution(delayed); e.Session == "" || r.execution(waiter).Wait != state.WaitAll {
@@ -237,7 +236,7 @@ func TestExecutionIsNotLinkedToItsWaiter(t *testing.T) {
 func TestWorkflowCallWaitsBeforeSpawningRun(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	unfinished := r.ok(call("S1", root, 1)).ExecutionID
 	c := call("S1", root, 2)
 	c.Target, c.Type, c.Arguments, c.WaitFor = "flow", state.TypeWorkflow, []state.Value{refs(unfinished)}, []int{0}
@@ -245,7 +244,7 @@ func TestWorkflowCallWaitsBeforeSpawningRun(t *testing.T) {
 	if got := r.result(id); got != "none" {
 		t.Fatalf("the result is %s", got)
 	}
-	r.ok(valueOf("S1", unfinished, "1"))
+	r.ok(reportValue("S1", unfinished, "1"))
 	r.drain()
 	link := r.execution(id).Result
 	if link == nil || link.Type != state.ResultSpawned || r.execution(link.Link).Session == "" {
@@ -256,7 +255,7 @@ func TestWorkflowCallWaitsBeforeSpawningRun(t *testing.T) {
 func TestLaterAttemptsWaitAgain(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	unfinished := r.ok(call("S1", root, 1)).ExecutionID
 	id := r.callWaitingFor(root, 2, []int{0}, refs(unfinished))
 	step, _ := state.ParseExecutionID(id)
@@ -264,7 +263,7 @@ func TestLaterAttemptsWaitAgain(t *testing.T) {
 	if e := r.execution(rerunID); r.result(id) != "cancelled" || e.Wait != state.WaitAll || e.Session != "" {
 		t.Errorf("%s; %+v", r.result(id), e)
 	}
-	r.ok(valueOf("S1", unfinished, "1"))
+	r.ok(reportValue("S1", unfinished, "1"))
 	r.drain()
 	if e := r.execution(rerunID); e.Session == "" {
 		t.Errorf("still waiting: %+v", e)
@@ -278,7 +277,7 @@ func TestLaterAttemptsWaitAgain(t *testing.T) {
 func TestWaitsFollowLinks(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	other := call("S1", root, 3)
 	other.Cache = &state.Cache{}
 	source := r.ok(other).ExecutionID
@@ -291,7 +290,7 @@ func TestWaitsFollowLinks(t *testing.T) {
 	if r.result(delayed) != "cached" || r.execution(id).Wait != state.WaitAll {
 		t.Fatalf("%s %+v", r.result(delayed), r.execution(id))
 	}
-	r.ok(valueOf("S1", source, "1"))
+	r.ok(reportValue("S1", source, "1"))
 	r.drain()
 	if e := r.execution(id); e.Session == "" {
 		t.Errorf("still waiting: %+v", e)
@@ -304,15 +303,15 @@ func TestWaitEntrySizeIsConstant(t *testing.T) {
 	sizes := map[int]int{}
 	for _, count := range []int{2, 300} {
 		r := newRig(t)
-		root := r.running()
+		root := r.startRoot()
 		var ids []string
 		for n := range count {
 			ids = append(ids, r.ok(call("S1", root, int64(n+1))).ExecutionID)
 		}
 		id := r.callWaitingFor(root, 9999, []int{0}, refs(ids...))
 		for _, awaited := range ids[:count-1] {
-			r.ok(valueOf("S1", awaited, "1"))
-			sizes[count] = max(sizes[count], r.entry)
+			r.ok(reportValue("S1", awaited, "1"))
+			sizes[count] = max(sizes[count], r.entrySize)
 		}
 		if e := r.execution(id); e.Wait != state.WaitAll || e.Session != "" {
 			t.Errorf("%+v", e)
@@ -327,7 +326,7 @@ func TestWaitEntrySizeIsConstant(t *testing.T) {
 func TestWaitForMoreHandlesThanAreRecorded(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	var ids []string
 	for n := range maxWaits + 2 {
 		ids = append(ids, r.ok(call("S1", root, int64(n+1))).ExecutionID)
@@ -340,7 +339,7 @@ func TestWaitForMoreHandlesThanAreRecorded(t *testing.T) {
 		if e := r.execution(id); e.Wait != state.WaitAll {
 			t.Fatalf("resumed before execution %d ended", i)
 		}
-		r.ok(valueOf("S1", awaited, "1"))
+		r.ok(reportValue("S1", awaited, "1"))
 	}
 	r.drain()
 	if e := r.execution(id); e.Session == "" {
@@ -348,11 +347,11 @@ func TestWaitForMoreHandlesThanAreRecorded(t *testing.T) {
 	}
 }
 
-// Waiting calls become runs even if their combined size exceeds one entry.
+// Waiting workflow calls spawn their runs even if their combined size exceeds one log entry.
 func TestResultUnblocksManyLargeCalls(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	first := r.ok(call("S1", root, 1)).ExecutionID
 	var waiting []string
 	for n := range int64(sweepChunk) {
@@ -362,13 +361,13 @@ func TestResultUnblocksManyLargeCalls(t *testing.T) {
 			{Data: make([]byte, 2*state.MaxEntry/sweepChunk)}}
 		waiting = append(waiting, r.ok(c).ExecutionID)
 	}
-	r.ok(valueOf("S1", first, "1"))
+	r.ok(reportValue("S1", first, "1"))
 	for range 20 {
 		r.step()
 	}
 	for _, id := range waiting {
 		if got := r.result(id); got != "spawned" {
-			t.Fatalf("call %s is %s", id, got)
+			t.Fatalf("call %s has result %s, want spawned", id, got)
 		}
 	}
 }
@@ -376,8 +375,8 @@ func TestResultUnblocksManyLargeCalls(t *testing.T) {
 // The cost of the search is linear, not quadratic, in the number of attempts.
 func TestWaiterSearchIsLinear(t *testing.T) { // not parallel: it counts allocations
 	r := newRig(t)
-	root := r.running()
-	suspended, costs := 0, map[int]float64{}
+	root := r.startRoot()
+	suspended, allocs := 0, map[int]float64{}
 	for _, count := range []int{50, 400} {
 		for ; suspended < count; suspended++ {
 			r.now++
@@ -386,12 +385,12 @@ func TestWaiterSearchIsLinear(t *testing.T) { // not parallel: it counts allocat
 		}
 		v := r.store.View()
 		e := r.execution(root)
-		if waiting, all := waitingFor(v, e); len(waiting) != count+1 || !all {
+		if waiting, complete := transitiveWaiters(v, e); len(waiting) != count+1 || !complete {
 			t.Fatalf("found %d of %d attempts", len(waiting), count+1)
 		}
-		costs[count] = testing.AllocsPerRun(1, func() { waitingFor(v, e) })
+		allocs[count] = testing.AllocsPerRun(1, func() { transitiveWaiters(v, e) })
 	}
-	if costs[400] > 16*costs[50] {
-		t.Errorf("with 50 and 400 attempts: %v allocations", costs)
+	if allocs[400] > 16*allocs[50] {
+		t.Errorf("with 50 and 400 attempts: %v allocations", allocs)
 	}
 }

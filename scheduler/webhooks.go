@@ -10,7 +10,7 @@ import (
 
 const (
 	// DeliveryWindow is how long a webhook deduplicates deliveries, in milliseconds. GitHub can
-	// redeliver those of the last three days.
+	// redeliver deliveries from the last three days.
 	DeliveryWindow = 3 * 24 * 60 * 60 * 1000
 	// minRefusalInterval is the minimum time, in milliseconds, between two recorded refusals of
 	// unauthenticated senders, so that they cannot fill the log.
@@ -50,7 +50,8 @@ func ParseWebhookCreator(creator string) (name string, ok bool) {
 	return strings.CutPrefix(creator, webhookCreatorPrefix)
 }
 
-// AddWebhook creates a URL that starts a workflow. It sets Answer.Webhook.
+// AddWebhook creates a URL that starts a workflow. Terms is the webhook's configuration. It sets
+// Answer.Webhook.
 type AddWebhook struct {
 	// RequestID is an optional ULID. A duplicate request with the same ID has no effect.
 	RequestID       string
@@ -174,7 +175,7 @@ func (r *CallWebhook) decide(d *decision) (Answer, error) {
 	if run, err := d.recordedAnswer(r.RequestID); run != "" || err != nil {
 		return Answer{RunID: run}, err
 	}
-	old, err := d.calledWebhook(r.Webhook, r.Sealed)
+	old, err := d.verifiedWebhook(r.Webhook, r.Sealed)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -211,8 +212,8 @@ func (r *CallWebhook) decide(d *decision) (Answer, error) {
 	return Answer{RunID: id}, nil
 }
 
-// calledWebhook returns a webhook, if it still has the secret that a node has verified.
-func (d *decision) calledWebhook(id string, sealed []byte) (*state.Webhook, error) {
+// verifiedWebhook returns a webhook, if it still has the secret that a node has verified.
+func (d *decision) verifiedWebhook(id string, sealed []byte) (*state.Webhook, error) {
 	h := d.WebhookByID(id)
 	if h == nil || d.archived(h.Workspace) {
 		return nil, refuse(CodeNotFound, "the webhook was removed")
@@ -289,7 +290,7 @@ func (r *NoteRefusal) decide(d *decision) (Answer, error) {
 func (w *alertEvaluator) refusedDeliveries() {
 	for h := range w.AllWebhooks() {
 		report := func(at int64, text string) {
-			if at != 0 && at >= w.EvaluatedUntil && at < w.now && w.covers(h.Workspace, h.Terms.Module, h.Terms.Target) {
+			if at != 0 && at >= w.EvaluatedUntil && at < w.now && w.appliesTo(h.Workspace, h.Terms.Module, h.Terms.Target) {
 				w.events = append(w.events, AlertEvent{Kind: AlertMissed, At: at, Workspace: w.workspaceName(h.Workspace),
 					Workflow: strings.TrimPrefix(h.Terms.Module+"/"+h.Terms.Target, "/"), Text: truncateLine("webhook " + h.Name + " refused " + text)})
 			}

@@ -12,14 +12,14 @@ import (
 // single state, which any node has, and caches its results for executions that can run on the same
 // sessions.
 type Why struct {
-	view      *state.View
-	limits    *Limits
-	capacity  *capacity
-	classes   map[state.Class]string
-	started   map[limitKey]string          // start times of executions waiting for a rate limit
-	contended map[contentionKey]string     // resource contention, for executions that have no reason in classes
-	queues    map[string]*rankedQueue      // by workspace
-	orders    map[state.ExecutionID]string // by the head of a lane
+	view           *state.View
+	limits         *Limits
+	capacity       *capacity
+	classes        map[state.Class]string
+	startEstimates map[limitKey]string          // start times of executions waiting for a rate limit
+	contended      map[contentionKey]string     // resource contention, for executions that have no reason in classes
+	queues         map[string]*rankedQueue      // by workspace
+	orders         map[state.ExecutionID]string // by the head of a lane
 }
 
 // contentionKey identifies the executions that wait for the same resources.
@@ -30,14 +30,14 @@ type contentionKey struct {
 
 // NewWhy returns a Why for the state v.
 func NewWhy(v *state.View) *Why {
-	return &Why{view: v, classes: map[state.Class]string{}, started: map[limitKey]string{}, contended: map[contentionKey]string{},
+	return &Why{view: v, classes: map[state.Class]string{}, startEstimates: map[limitKey]string{}, contended: map[contentionKey]string{},
 		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}}
 }
 
 // Queued returns the reason why a queued execution cannot start, even with free slots, or "" if it
 // is only waiting for a slot.
 func (y *Why) Queued(e *state.Execution) string {
-	if reason, _ := y.queued(e); reason != "" {
+	if reason, _ := y.queuedReason(e); reason != "" {
 		return reason
 	}
 	c := contentionKey{e.Class(), y.demand(e).demandKind}
@@ -50,7 +50,7 @@ func (y *Why) Queued(e *state.Execution) string {
 	return y.contended[c]
 }
 
-func (y *Why) queued(e *state.Execution) (reason, name string) {
+func (y *Why) queuedReason(e *state.Execution) (reason, name string) {
 	if reason := y.cachedClassReason(e.Class()); reason != "" && !y.runsDuringDrain(e) {
 		return reason, ""
 	}
@@ -69,15 +69,15 @@ func (y *Why) fullReason(workspace, name string) (reason, held string) {
 	b := y.limits.Bound(workspace, name)
 	switch {
 	case b.MaxConcurrency == 0:
-		return fmt.Sprintf("the limit of '%s' was set to 0, so nothing that needs it can start until it is changed with 'coflux concurrency set' or 'clear'", name), name
+		return fmt.Sprintf("the limit '%s' was set to 0, so nothing that needs it can start until it is changed with 'coflux concurrency set' or 'clear'", name), name
 	case y.limits.running[limitKey{workspace, name}] >= b.MaxConcurrency:
-		return fmt.Sprintf("the limit of '%s' is full: executions that need it can run at most %d at a time (change it with 'coflux concurrency set')", name, b.MaxConcurrency), name
+		return fmt.Sprintf("the concurrency limit '%s' has been reached: executions that need it can run at most %d at a time (change it with 'coflux concurrency set')", name, b.MaxConcurrency), name
 	}
 	n, _, per := splitPeriod(b.Rate)
 	if n != 1 {
 		per = fmt.Sprintf("%d %ss", n, per)
 	}
-	return fmt.Sprintf("the rate limit of '%s' has been reached: executions that need it can start at a rate of at most %d per %s (change it with 'coflux concurrency set'). The next one starts at %s",
+	return fmt.Sprintf("the rate limit '%s' has been reached: executions that need it can start at a rate of at most %d per %s (change it with 'coflux concurrency set'). The next one starts at %s",
 		name, b.Rate.Count, per, y.describeStarts(workspace, name)), ""
 }
 
@@ -253,7 +253,7 @@ func (y *Why) cause(e *state.Execution, now int64) Cause {
 	c, streams := Cause{Kind: CauseQueued, Execution: e}, y.awaitedStreams(e)
 	switch {
 	case e.Session != "":
-		c.Kind, c.Reason = CauseRunning, "is running on "+y.nodeOf(e)
+		c.Kind, c.Reason = CauseRunning, "is running on "+y.nodeName(e)
 		for i, s := range streams {
 			c.Reason += []string{" and reading", " and"}[min(i, 1)] + y.describeStream(s)
 		}
@@ -270,7 +270,7 @@ func (y *Why) cause(e *state.Execution, now int64) Cause {
 			c.Reason += fmt.Sprintf(", because attempt %d failed", e.Attempt-1)
 		}
 	default:
-		reason, name := y.queued(e)
+		reason, name := y.queuedReason(e)
 		isHolder := func(h *state.Hold) bool { return h.Workspace == e.Workspace && slices.Contains(h.Limits(), name) }
 		if reason == "" {
 			reason, isHolder = y.resourcesInUse(e)
@@ -280,19 +280,20 @@ func (y *Why) cause(e *state.Execution, now int64) Cause {
 		}
 		if reason == "" {
 			c.Kind = CauseSlot
-			reason, c.Holders, c.Ahead = y.slots(e)
+			reason, c.Holders, c.Ahead = y.slotWaitReason(e)
 		}
 		c.Reason, c.Order = "is queued: "+reason, y.Order(e)
 		if isHolder != nil {
-			c.Holders, c.Deadlocked = y.holders(e, name, isHolder)
+			c.Holders, c.Deadlocked = y.findHolders(e, name, isHolder)
 		}
 	}
 	return c
 }
 
-// holders returns the started executions that hold what e waits for: the named limit, or resources.
-func (y *Why) holders(e *state.Execution, name string, isHolder func(*state.Hold) bool) (ids []string, deadlocked bool) {
-	waiting, _ := waitingFor(y.view, e)
+// findHolders returns the started executions that hold what e waits for: the named limit, or
+// resources.
+func (y *Why) findHolders(e *state.Execution, name string, isHolder func(*state.Hold) bool) (ids []string, deadlocked bool) {
+	waiting, _ := transitiveWaiters(y.view, e)
 	deadlocked = true
 	for h := range y.view.Holds() {
 		if isHolder(h) {
@@ -349,7 +350,7 @@ func (y *Why) running(sessions []*state.Session) (ids []string) {
 	return ids
 }
 
-func (y *Why) nodeOf(e *state.Execution) string {
+func (y *Why) nodeName(e *state.Execution) string {
 	if s := y.view.Session(e.Session); s != nil {
 		return s.NodeName
 	}

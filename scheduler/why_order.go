@@ -37,8 +37,8 @@ type rankedReservation struct {
 	*reservation
 }
 
-// rankedQueueOf returns the rankedQueue of a workspace.
-func (y *Why) rankedQueueOf(workspace string) *rankedQueue {
+// workspaceQueue returns the rankedQueue of a workspace.
+func (y *Why) workspaceQueue(workspace string) *rankedQueue {
 	if l := y.queues[workspace]; l != nil {
 		return l
 	}
@@ -58,7 +58,7 @@ func (y *Why) rankedQueueOf(workspace string) *rankedQueue {
 		if c.BlockedBy == "" {
 			gates = 0
 		} else if gates++; gates == maxGates {
-			next, gates = c.Past(""), 0
+			next, gates = c.PositionAfter(""), 0
 		}
 		if y.cachedClassReason(c) == "" {
 			queue.add(c, &openClass{})
@@ -125,7 +125,7 @@ func (y *Why) Order(e *state.Execution) string {
 	if !e.Queued() || y.cachedClassReason(e.Class()) != "" {
 		return ""
 	}
-	l := y.rankedQueueOf(e.Workspace)
+	l := y.workspaceQueue(e.Workspace)
 	ownLane := l.laneOf(e)
 	if ownLane.head.JobID() != e.JobID() {
 		return fmt.Sprintf("run %s goes first, because it was submitted earlier", ownLane.head.Run)
@@ -157,12 +157,12 @@ func precedence(first, second rankedLane) string {
 		return "it has a higher priority"
 	case first.head.Priority < second.head.Priority:
 		return "its waiting time outweighs its lower priority"
-	case first.ownerUse < second.ownerUse && first.head.Job.Owner != second.head.Job.Owner:
-		return fmt.Sprintf("its user has fewer executions running (%d versus %d)", first.ownerUse, second.ownerUse)
-	case first.jobUse < second.jobUse:
-		return fmt.Sprintf("it has fewer executions running (%d versus %d)", first.jobUse, second.jobUse)
-	case first.ownerUse < second.ownerUse:
-		return "fewer executions like it are running"
+	case first.ownerUsage < second.ownerUsage && first.head.Job.Owner != second.head.Job.Owner:
+		return fmt.Sprintf("its user has fewer executions running (%d versus %d)", first.ownerUsage, second.ownerUsage)
+	case first.jobUsage < second.jobUsage:
+		return fmt.Sprintf("it has fewer executions running (%d versus %d)", first.jobUsage, second.jobUsage)
+	case first.ownerUsage < second.ownerUsage:
+		return "fewer similar executions are running"
 	case first.head.Tier < second.head.Tier:
 		return "it has already started"
 	}
@@ -175,7 +175,7 @@ func (y *Why) reservedReason(e *state.Execution) string {
 	if c := e.Class().Untagged(); len(y.limits.targets[c])+len(y.limits.resources[c]) == 0 {
 		return ""
 	}
-	l := y.rankedQueueOf(e.Workspace)
+	l := y.workspaceQueue(e.Workspace)
 	if len(l.reservations) == 0 {
 		return ""
 	}
@@ -203,10 +203,10 @@ func (y *Why) reservedReason(e *state.Execution) string {
 	return ""
 }
 
-// ahead estimates how many queued executions get a slot on one of the sessions before e, up to
+// countAhead estimates how many queued executions get a slot on one of the sessions before e, up to
 // maxSearch. It assumes that the lanes of a priority take turns.
-func (y *Why) ahead(e *state.Execution, sessions []*state.Session) int {
-	l := y.rankedQueueOf(e.Workspace)
+func (y *Why) countAhead(e *state.Execution, sessions []*state.Session) int {
+	l := y.workspaceQueue(e.Workspace)
 	count := func(head *state.Execution, limit int, isAhead func(*state.Execution) bool) (n int) {
 		for q := range y.view.Lane(head) {
 			if n == limit || !isAhead(q) {

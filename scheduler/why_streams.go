@@ -11,7 +11,7 @@ import (
 func (y *Why) awaitedStreams(e *state.Execution) (open []*state.Stream) {
 	add := func(name string) {
 		if id, ok := state.ParseStreamID(name); ok {
-			if s := y.view.Stream(id); s != nil && s.Ending == nil {
+			if s := y.view.Stream(id); s != nil && s.End == nil {
 				open = append(open, s)
 			}
 		}
@@ -28,15 +28,15 @@ func (y *Why) awaitedStreams(e *state.Execution) (open []*state.Stream) {
 }
 
 func (y *Why) describeStream(s *state.Stream) string {
-	return fmt.Sprintf(" stream %s (items so far: %d)", s.ID(), y.view.Length(s.ID()))
+	return fmt.Sprintf(" stream %s (items so far: %d)", s.ID(), y.view.StreamLength(s.ID()))
 }
 
 // streamingCauses returns a cause for each stream that an execution with a result is still writing.
 func (y *Why) streamingCauses(e *state.Execution) (causes []Cause) {
 	for s := range y.view.StreamsByStep(e.ID().StepID()) {
-		if s.Ending == nil && s.Attempt == e.Attempt {
+		if s.End == nil && s.Attempt == e.Attempt {
 			causes = append(causes, Cause{Kind: CauseRunning, Execution: e, Reason: fmt.Sprintf("has returned on %s and is writing%s. "+
-				"Without a buffer, it produces the next item when a reader requests it", y.nodeOf(e), y.describeStream(s))})
+				"Without a buffer, it produces the next item when a reader requests it", y.nodeName(e), y.describeStream(s))})
 		}
 	}
 	return causes

@@ -27,10 +27,10 @@ func (y *Why) Stuck(now int64, visible func(workspace string) bool) (causes []Ca
 		}
 		next := c.Next()
 		if examined++; examined == maxStuckClasses {
-			next = c.Past("")
+			next = c.PositionAfter("")
 		}
 		if w := y.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspaceActive && visible(c.Workspace) {
-			cause, stuck := y.stuckIn(c, now)
+			cause, stuck := y.stuckCause(c, now)
 			if stuck && !slices.ContainsFunc(causes, func(other Cause) bool { return other.Reason == cause.Reason }) {
 				causes = append(causes, cause)
 			}
@@ -40,13 +40,13 @@ func (y *Why) Stuck(now int64, visible func(workspace string) bool) (causes []Ca
 	return causes
 }
 
-func (y *Why) stuckIn(c state.Class, now int64) (cause Cause, stuck bool) {
+func (y *Why) stuckCause(c state.Class, now int64) (cause Cause, stuck bool) {
 	for e := range y.view.Owners(c) {
 		if now-waitingSince(e) < stuckAfter {
 			continue
 		}
 		cause = y.cause(e, now)
-		_, name := y.queued(e)
+		_, name := y.queuedReason(e)
 		if cause.Deadlocked {
 			cause.Reason += "; its holders are waiting for it, which is a deadlock"
 		}

@@ -8,26 +8,26 @@ import (
 func TestStuck(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		arrange func(f *farm, root string)
+		arrange func(f *simNode, root string)
 		want    string
 	}{
-		"a backlog":      {func(f *farm, root string) { f.sweep(root, "lock", 10) }, ""},
-		"unknown target": {func(f *farm, root string) { f.sweep(root, "typo", 10) }, "no node serves the task m/typo"},
-		"limit of 0": {func(f *farm, root string) {
+		"a backlog":      {func(f *simNode, root string) { f.submitCalls(root, "lock", 10) }, ""},
+		"unknown target": {func(f *simNode, root string) { f.submitCalls(root, "typo", 10) }, "no node serves the task m/typo"},
+		"limit of 0": {func(f *simNode, root string) {
 			f.commit(&SetLimit{Workspace: f.w, Name: "db"})
-			f.sweep(root, "db", 10)
-		}, "the limit of 'db' was set to 0"},
-		"deadlock": {func(f *farm, root string) {
-			holder := f.sweep(root, "lock", 1)[0]
-			f.ok(&AddDependency{Session: "S1", Execution: holder, On: f.sweep(holder, "lock", 1)})
+			f.submitCalls(root, "db", 10)
+		}, "the limit 'db' was set to 0"},
+		"deadlock": {func(f *simNode, root string) {
+			holder := f.submitCalls(root, "lock", 1)[0]
+			f.ok(&AddDependency{Session: "S1", Execution: holder, On: f.submitCalls(holder, "lock", 1)})
 		}, "which is a deadlock"},
-		"paused workspace": {func(f *farm, root string) {
-			f.sweep(root, "typo", 1)
+		"paused workspace": {func(f *simNode, root string) {
+			f.submitCalls(root, "typo", 1)
 			f.commit(&PauseWorkspace{RequestID: ulidAt(f.now), Workspace: f.w})
 		}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFarm(t)
+			f := newSimNode(t)
 			c.arrange(f, f.start(nil))
 			stuck := func(after int64, visible bool) (reasons []string) {
 				for _, cause := range NewWhy(f.store.View()).Stuck(f.now+after, func(string) bool { return visible }) {

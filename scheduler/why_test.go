@@ -12,8 +12,8 @@ import (
 func TestWhy(t *testing.T) {
 	t.Parallel()
 	db := state.DeclaredLimit{Name: "db", Max: 1}
-	// Each case starts with a root on S1 that has called the task once, after setup has created the
-	// reason for the call to wait.
+	// Each case starts with a root on S1 that has called the task once. Before that, setup creates
+	// the condition that makes the call wait.
 	for name, c := range map[string]struct {
 		limits []state.DeclaredLimit
 		setup  func(r *rig, root string)
@@ -22,17 +22,17 @@ func TestWhy(t *testing.T) {
 		want   []string
 	}{
 		"a running call": {want: []string{"running R:2 is running on S1"}},
-		"a node that is out of contact": {after: func(r *rig, _, _ string) { r.ok(&NoteContact{Session: "S1", Silent: 1}) },
+		"an unreachable node": {after: func(r *rig, _, _ string) { r.ok(&NoteContact{Session: "S1", Silent: 1}) },
 			want: []string{"running R:2 is on S1, which is out of contact", "coflux nodes lost S1"}},
-		"a full limit": {limits: []state.DeclaredLimit{db}, setup: func(r *rig, root string) { r.calls(root, 50, 1) },
-			want: []string{"queued R:3 is queued: the limit of 'db' is full: executions that need it can run at most 1 at a time", "coflux concurrency set", "held by R:2:1"}},
-		"an exhausted rate limit": {limits: []state.DeclaredLimit{rateLimit("api", 1, 900_000)}, setup: func(r *rig, root string) { r.calls(root, 50, 1) },
-			want: []string{"queued R:3 is queued: the rate limit of 'api' has been reached: executions that need it can start at a rate of at most 1 per 15 minutes", "The next one starts at 2023-11-14 22:28:20 UTC, held by ,"}},
-		"a rate limit with other waiters": {limits: []state.DeclaredLimit{rateLimit("api", 2, 60_000)}, setup: func(r *rig, root string) { r.calls(root, 50, 1, 2, 3, 4) },
-			want: []string{"The next one starts at 2023-11-14 22:14:20 UTC, and the last of the 3 waiting at about 2023-11-14 22:15:20 UTC"}},
+		"a full limit": {limits: []state.DeclaredLimit{db}, setup: func(r *rig, root string) { r.callWithInts(root, 50, 1) },
+			want: []string{"queued R:3 is queued: the concurrency limit 'db' has been reached: executions that need it can run at most 1 at a time", "coflux concurrency set", "held by R:2:1"}},
+		"an exhausted rate limit": {limits: []state.DeclaredLimit{rateLimit("api", 1, 900_000)}, setup: func(r *rig, root string) { r.callWithInts(root, 50, 1) },
+			want: []string{"queued R:3 is queued: the rate limit 'api' has been reached: executions that need it can start at a rate of at most 1 per 15 minutes", "The next one starts at 2023-11-14 22:28:20 UTC, held by ,"}},
+		"a rate limit with other waiters": {limits: []state.DeclaredLimit{rateLimit("api", 2, 60_000)}, setup: func(r *rig, root string) { r.callWithInts(root, 50, 1, 2, 3, 4) },
+			want: []string{"The next one starts at 2023-11-14 22:14:20 UTC, and the last of the 3 waiting executions at about 2023-11-14 22:15:20 UTC"}},
 		"a limit of zero": {limits: []state.DeclaredLimit{db}, setup: func(r *rig, root string) {
 			r.ok(&SetLimit{Workspace: r.execution(root).Workspace, Name: "db"})
-		}, want: []string{"queued R:2 is queued: the limit of 'db' was set to 0"}},
+		}, want: []string{"queued R:2 is queued: the limit 'db' was set to 0"}},
 		"a tag that no node has": {call: func(c *SubmitStep) { c.Requires = state.Tags{"gpu": {"a"}} },
 			want: []string{"queued R:2 is queued: no node that serves the task m/task provides gpu:a"}},
 		"a module that no node serves": {call: func(c *SubmitStep) { c.Module = "other" },
@@ -49,7 +49,7 @@ func TestWhy(t *testing.T) {
 		"all slots are taken": {setup: func(r *rig, _ string) { r.occupy("S1", 9, 1) }, want: []string{"slot R:2 is queued: it will start when a slot is free on S1"}},
 		"other calls are ahead in the queue": {setup: func(r *rig, root string) {
 			r.occupy("S1", 9, 1)
-			r.calls(root, 50, 1, 2, 3)
+			r.callWithInts(root, 50, 1, 2, 3)
 		}, want: []string{"slot R:5 is queued: it will start when a slot is free on S1, held by , others 3, forever false, ahead 3"}},
 		"a question": {after: func(r *rig, _, child string) {
 			id := r.ok(&SubmitInput{Session: "S1", Execution: child, Number: 1, Template: "?"}).InputID
@@ -63,19 +63,19 @@ func TestWhy(t *testing.T) {
 		}, want: []string{"queued R:2 is queued: attempt 1 may still be running on S1", "coflux nodes lost S1"}},
 		"a stream blocked by its own writer": {after: func(r *rig, root, child string) {
 			id := r.openStreams("S1", child, 0)[0]
-			r.ok(valueOf("S1", child, "1"))
+			r.ok(reportValue("S1", child, "1"))
 			r.ok(writeItems("S1", child, 0, 0, 3, ""))
 			r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{id, "Rnone:1_0"}})
 		}, want: []string{"running R:1 is running on S1 and reading stream R:2_0 (items so far: 3)", "running R:2 has returned on S1 and is writing stream R:2_0 (items so far: 3). Without a buffer"}},
 		"a finished call": {after: func(r *rig, root, child string) {
-			r.ok(valueOf("S1", child, "1"))
-			r.ok(valueOf("S1", root, "1"))
+			r.ok(reportValue("S1", child, "1"))
+			r.ok(reportValue("S1", root, "1"))
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
-			root := r.limited(9, c.limits...)
+			root := r.startWithLimits(9, c.limits...)
 			if c.setup != nil {
 				c.setup(r, root)
 			}
@@ -98,7 +98,7 @@ func TestWhy(t *testing.T) {
 // checkWhy checks that the explanation of why an execution waits contains the given strings.
 func (r *rig) checkWhy(id string, want ...string) {
 	r.Helper()
-	run := state.RunOf(id)
+	run := state.ExtractRunID(id)
 	var got strings.Builder
 	parsed, _ := state.ParseExecutionID(id)
 	for _, c := range NewWhy(r.store.View()).Causes(parsed, r.now) {
@@ -119,22 +119,22 @@ func (r *rig) checkWhy(id string, want ...string) {
 func TestWhyDeadlock(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(9, state.DeclaredLimit{Name: "db", Max: 1})
-	outer := r.calls(root, 1, 1)[0]
-	inner := r.calls(outer, 1, 1, 2, 3)
-	r.checkWhy(inner[0], "held by "+strings.ReplaceAll(outer, state.RunOf(root), "R"), "forever false")
+	root := r.startWithLimits(9, state.DeclaredLimit{Name: "db", Max: 1})
+	outer := r.callWithInts(root, 1, 1)[0]
+	inner := r.callWithInts(outer, 1, 1, 2, 3)
+	r.checkWhy(inner[0], "held by "+strings.ReplaceAll(outer, state.ExtractRunID(root), "R"), "forever false")
 	r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{outer}})
 	r.ok(&AddDependency{Session: "S1", Execution: outer, On: inner[:1]})
 	r.checkWhy(root, "R:3 is queued", "others 2, forever true")
 }
 
-// Several holders of a limit wait for calls that need it. For other executions that only wait for
-// the limit, the explanation says that it will never be free.
+// Several holders of a limit wait for calls that need it. Other executions that are only waiting
+// for the limit are also reported as deadlocked.
 func TestWhyDeadlockWithManyHolders(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.limited(9, state.DeclaredLimit{Name: "db", Max: 2})
-	outer := r.calls(root, 1, 1, 2, 3)
+	root := r.startWithLimits(9, state.DeclaredLimit{Name: "db", Max: 2})
+	outer := r.callWithInts(root, 1, 1, 2, 3)
 	for i, o := range outer[:2] {
 		r.checkWhy(outer[2], "forever false")
 		inner := r.ok(call("S1", o, 1)).ExecutionID
@@ -147,11 +147,11 @@ func TestWhyDeadlockWithManyHolders(t *testing.T) {
 func TestWhyResources(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.openWithResources("S1", amounts(t, "gpu=1"), state.Amounts{"gpu": 2 * state.One})
+	r.openWithResources("S1", amounts(t, "gpu=1"), state.Amounts{"gpu": 2 * state.AmountUnit})
 	root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
-	first := r.calls(root, 1, 1)[0]
+	first := r.callWithInts(root, 1, 1)[0]
 	r.checkWhy(first, "queued R:2 is queued: no node that serves the task m/task has gpu=2, which it needs: S1 has gpu=1, held by , others 0")
-	r.openWithResources("S2", amounts(t, "gpu=2"), state.Amounts{"gpu": 2 * state.One})
+	r.openWithResources("S2", amounts(t, "gpu=2"), state.Amounts{"gpu": 2 * state.AmountUnit})
 	r.step()
 	r.checkWhy(first, "running R:2 is running on S2")
 	second := r.ok(call("S2", first, 1)).ExecutionID
@@ -163,7 +163,7 @@ func TestWhyResources(t *testing.T) {
 func TestWhyIncludesTheCallsOfAnEarlierAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.durable()
+	root := r.startDurableRun()
 	running := r.durableCall(root, 1, "1", 0)
 	r.ok(&PauseWorkspace{RequestID: ulidAt(r.now), Workspace: r.workspace()})
 	r.durableCall(root, 2, "2", 0)

@@ -6,20 +6,20 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Unmet returns one sentence for each target of the given code that has a requirement that no node
-// meets. Such a target starts when a suitable node joins, but the name of the resource or tag may
-// also be misspelled.
-func Unmet(v *state.View, workspace, code string) (reasons []string) {
+// UnmetRequirements returns one sentence for each target of the given code that has a requirement
+// that no node meets. Such a target starts when a suitable node joins, but the name of the resource
+// or tag may also be misspelled.
+func UnmetRequirements(v *state.View, workspace, code string) (reasons []string) {
 	seen := map[state.Class]bool{}
 	for s := range v.SessionsByWorkspace(workspace) {
 		for _, t := range s.Targets {
 			c := t.Class(workspace)
-			c.Requires = t.Requires.Text()
-			if t.Code != code || len(t.Needs)+len(c.Requires) == 0 || seen[c] {
+			c.Requires = t.Requires.Canonical()
+			if t.Code != code || len(t.Resources)+len(c.Requires) == 0 || seen[c] {
 				continue
 			}
 			seen[c] = true
-			if reason := unmet(v, c); reason != "" {
+			if reason := unmetReason(v, c); reason != "" {
 				reasons = append(reasons, reason)
 			}
 		}
@@ -28,9 +28,9 @@ func Unmet(v *state.View, workspace, code string) (reasons []string) {
 	return reasons
 }
 
-// unmet describes the requirement of a class that no node meets. It returns "" if a node meets it,
-// or if no node serves the class at all.
-func unmet(v *state.View, c state.Class) string {
+// unmetReason describes the requirement of a class that no node meets. It returns "" if a node
+// meets it, or if no node serves the class at all.
+func unmetReason(v *state.View, c state.Class) string {
 	var serving []*state.Session
 	for s := range v.SessionsByWorkspace(c.Workspace) {
 		if s.OpenOrDrained() && s.Serves(c) {
@@ -90,6 +90,6 @@ func (y *Why) StrandedRun(s *state.Schedule) (blocked *state.Execution, reason s
 	return y.Stranded(state.ExecutionID{Run: s.Runs[len(s.Runs)-1], Step: 1, Attempt: 1}.String())
 }
 
-// waitingSince returns the time at which an execution could have started, had a node been
-// available.
+// waitingSince returns the earliest time at which an execution could have started if a node had
+// been available.
 func waitingSince(e *state.Execution) int64 { return max(e.CreatedAt, e.ExecuteAfter) }

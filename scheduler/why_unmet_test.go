@@ -7,22 +7,22 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// newUnmetRig returns a rig with a schedule, and a node that serves version a of the deployment
-// shop.
+// newUnmetRig returns a rig with a schedule, and a node that serves version "a" of deployment
+// "shop".
 func newUnmetRig(t *testing.T, overlap string) (r *rig, workspace string, serve func(bundle string, flow, task state.Amounts)) {
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *", Overlap: overlap})
 	serve = func(bundle string, flow, task state.Amounts) {
 		t.Helper()
-		expects := 0
+		expectedVersion := 0
 		if d := r.store.View().Deployment(w, "shop"); d != nil {
-			expects = d.Current().Number
+			expectedVersion = d.Current().Number
 		}
-		r.ok(deployment(w, bundle, expects))
+		r.ok(deployment(w, bundle, expectedVersion))
 		code := state.CodeID("shop", bundle, []string{"m"}, nil)
-		targets := append(r.store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: code, Needs: flow},
-			state.DeclaredTarget{Module: "m", Name: "task", Type: state.TypeTask, Code: code, Needs: task})
+		targets := append(r.store.View().Session("S1").Targets, state.DeclaredTarget{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: code, Resources: flow},
+			state.DeclaredTarget{Module: "m", Name: "task", Type: state.TypeTask, Code: code, Resources: task})
 		r.ok(&UpdateSession{Session: "S1", Targets: targets})
-		r.offer("S1", w, "a", "b")
+		r.serveBundles("S1", w, "a", "b")
 		r.drain()
 	}
 	r.soft.Holds = func(_, id string) bool { return r.result(id) == "none" }
@@ -31,9 +31,9 @@ func newUnmetRig(t *testing.T, overlap string) (r *rig, workspace string, serve 
 
 // A typo in the requirements of a workflow or its task must stop blocking the schedule once it is
 // fixed.
-func TestFixedScheduleStartsAgain(t *testing.T) {
+func TestFixedScheduleResumes(t *testing.T) {
 	t.Parallel()
-	typo := state.Amounts{"cpus": state.One}
+	typo := state.Amounts{"cpus": state.AmountUnit}
 	for name, c := range map[string]struct {
 		overlap     string
 		flow, task  state.Amounts
@@ -69,13 +69,13 @@ func TestFixedScheduleStartsAgain(t *testing.T) {
 			}
 			r.advanceTo("12:30:00")
 			r.drain()
-			r.wantPast(w, c.want)
+			r.wantOutcomes(w, c.want)
 		})
 	}
 }
 
-// Nodes that load the module from their own files read the fixed files.
-func TestScheduleIsFixedInNodeFiles(t *testing.T) {
+// The fix also takes effect on nodes that load the module from local files.
+func TestScheduleResumesAfterLocalFilesAreFixed(t *testing.T) {
 	t.Parallel()
 	r, w := newScheduleRig(t, state.Plan{Cron: "*/10 * * * *"})
 	r.soft.Holds = func(_, id string) bool { return r.result(id) == "none" }
@@ -91,14 +91,14 @@ func TestScheduleIsFixedInNodeFiles(t *testing.T) {
 	setFiles("new")
 	r.advanceTo("12:30:00")
 	r.drain()
-	r.wantPast(w, "12:10 run, 12:20 the previous run had not finished, 12:30 run")
+	r.wantOutcomes(w, "12:10 run, 12:20 the previous run had not finished, 12:30 run")
 }
 
 func TestRunWaitingForNodeIsReportedAsMissed(t *testing.T) {
 	t.Parallel()
 	r, _, serve := newUnmetRig(t, "")
 	r.ok(&PutAlert{RequestID: ulidAt(r.now), Name: "a", On: []string{AlertMissed}, To: []byte("x")})
-	serve("a", state.Amounts{"cpus": state.One}, nil)
+	serve("a", state.Amounts{"cpus": state.AmountUnit}, nil)
 	r.advanceTo("12:10:00")
 	r.wantNotifications(r.notifications(strandedGracePeriod - 1))
 	r.wantNotifications(r.notifications(1), "1 missed m/flow s the run of schedule s is waiting: no node that serves the workflow m/flow has cpus=1, which it needs: S1 has none")
@@ -109,23 +109,23 @@ func TestRunWaitingForNodeIsReportedAsMissed(t *testing.T) {
 func TestUnmet(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		offers   string
-		needs    state.Amounts
-		requires string
-		want     string
+		resources string
+		needs     state.Amounts
+		requires  string
+		want      string
 	}{
-		"all available":    {"cpu=4", state.Amounts{"cpu": 4 * state.One}, "disk:ssd", ""},
-		"exceeds capacity": {"cpu=4", state.Amounts{"cpu": 5 * state.One}, "", "no node that serves the task m/task has cpu=5, which it needs: S1 has cpu=4"},
-		"a typo":           {"cpu=4", state.Amounts{"cpus": state.One}, "", "no node that serves the task m/task has cpus=1, which it needs: S1 has none; available: cpu"},
+		"all available":    {"cpu=4", state.Amounts{"cpu": 4 * state.AmountUnit}, "disk:ssd", ""},
+		"exceeds capacity": {"cpu=4", state.Amounts{"cpu": 5 * state.AmountUnit}, "", "no node that serves the task m/task has cpu=5, which it needs: S1 has cpu=4"},
+		"a typo":           {"cpu=4", state.Amounts{"cpus": state.AmountUnit}, "", "no node that serves the task m/task has cpus=1, which it needs: S1 has none; available: cpu"},
 		"a typo in tags":   {"cpu=4", nil, "disc:ssd", "no node that serves the task m/task provides disc:ssd; available: disk:ssd"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
 			w := r.workspace()
-			r.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "n", NodeName: "S1", Boot: "1", Slots: 1, Resources: amounts(t, c.offers), Provides: tagsOf("disk:ssd"),
-				Targets: []state.DeclaredTarget{{Module: "m", Name: "task", Type: state.TypeTask, Needs: c.needs, Requires: tagsOf(c.requires)}}})
-			if got := strings.Join(Unmet(r.store.View(), w, ""), "\n"); got != c.want {
+			r.ok(&OpenSession{Session: "S1", Project: "p", Workspace: "w", Node: "n", NodeName: "S1", Boot: "1", Slots: 1, Resources: amounts(t, c.resources), Provides: tagSet("disk:ssd"),
+				Targets: []state.DeclaredTarget{{Module: "m", Name: "task", Type: state.TypeTask, Resources: c.needs, Requires: tagSet(c.requires)}}})
+			if got := strings.Join(UnmetRequirements(r.store.View(), w, ""), "\n"); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})

@@ -63,7 +63,7 @@ func NewWorkdays(c *state.Calendar) (*Workdays, error) {
 		w.layers, w.Weekend = append(w.layers, layer), w.Place.Weekend
 		setEnd(w.Place.Until, "with the public holidays of "+c.Country+" included in this version: upgrade the nodes")
 	}
-	if c.OwnWeekend {
+	if c.CustomWeekend {
 		w.Weekend = nil
 		for _, day := range c.Weekend {
 			w.Weekend = append(w.Weekend, time.Weekday(day))
@@ -99,10 +99,10 @@ type Timetable struct {
 // NewTimetable returns the timetable of a plan. It fails with CodeNotFound if the only problem is
 // that the plan's calendar is missing.
 func NewTimetable(v *state.View, p state.Plan) (*Timetable, error) {
-	return timetable(p, v.Calendar(p.Calendar))
+	return buildTimetable(p, v.Calendar(p.Calendar))
 }
 
-func timetable(p state.Plan, c *state.Calendar) (*Timetable, error) {
+func buildTimetable(p state.Plan, c *state.Calendar) (*Timetable, error) {
 	times, err := ParseTiming(p)
 	if err != nil {
 		return nil, refuse(CodeBadRequest, "%s", err)
@@ -117,7 +117,7 @@ func timetable(p state.Plan, c *state.Calendar) (*Timetable, error) {
 	if t.days, err = NewWorkdays(c); err != nil {
 		return nil, err
 	}
-	return t, t.Follow(t.days.working, p.FreeDay)
+	return t, t.SetCalendar(t.days.working, p.FreeDay)
 }
 
 // ParseTiming validates the timing of a plan without looking up its calendar. The result does not
@@ -129,10 +129,10 @@ func ParseTiming(p state.Plan) (*cron.Timetable, error) {
 		return nil, err
 	case p.Calendar == "" && p.FreeDay != "":
 		return nil, fmt.Errorf("%q applies to the non-working days of a calendar, so a calendar is also required", p.FreeDay)
-	case p.Calendar != "" && !scheduleName.MatchString(p.Calendar):
+	case p.Calendar != "" && !scheduleNamePattern.MatchString(p.Calendar):
 		return nil, fmt.Errorf("%q is not a valid calendar name: %s", p.Calendar, invalidCalendarName)
 	}
-	return t, t.Follow(nil, p.FreeDay)
+	return t, t.SetCalendar(nil, p.FreeDay)
 }
 
 // Covers reports whether a time is before the end of the calendar. Later due times are estimates
@@ -146,13 +146,13 @@ func Blocked(v *state.View, s *state.Schedule) string {
 	if s.Plan.Calendar == "" {
 		return ""
 	}
-	switch table, err := NewTimetable(v, s.Plan); {
+	switch timetable, err := NewTimetable(v, s.Plan); {
 	case err != nil:
 		return asError(err).Message
 	case s.Due == 0:
 		return neverDueReason(s.Plan)
-	case !table.Covers(s.Due):
-		return table.days.EndMessage
+	case !timetable.Covers(s.Due):
+		return timetable.days.EndMessage
 	}
 	return ""
 }

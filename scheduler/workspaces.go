@@ -23,11 +23,13 @@ type CreateWorkspace struct {
 	Seed bool
 }
 
-// workspaceName matches one or more segments separated by slashes.
-var workspaceName = regexp.MustCompile(`^[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)*$`)
+// workspaceNamePattern matches one or more segments separated by slashes.
+var workspaceNamePattern = regexp.MustCompile(`^[A-Za-z0-9_-]+(/[A-Za-z0-9_-]+)*$`)
 
 // ValidWorkspace reports whether name is a valid workspace name.
-func ValidWorkspace(name string) bool { return len(name) <= 200 && workspaceName.MatchString(name) }
+func ValidWorkspace(name string) bool {
+	return len(name) <= 200 && workspaceNamePattern.MatchString(name)
+}
 
 func (r *CreateWorkspace) decide(d *decision) (Answer, error) {
 	if id, err := d.previousAnswer(r.RequestID); id != "" || err != nil {
@@ -35,7 +37,7 @@ func (r *CreateWorkspace) decide(d *decision) (Answer, error) {
 	}
 	if w := d.WorkspaceByName(r.Project, r.Name); w != nil {
 		if !r.Ensure {
-			return Answer{}, nameTaken(r.Name)
+			return Answer{}, nameTakenError(r.Name)
 		}
 		return Answer{WorkspaceID: w.ID}, nil
 	}
@@ -69,7 +71,7 @@ func (d *decision) ensureWorkspace(project, name string) (*state.Workspace, erro
 
 func (d *decision) newWorkspace(project, name, base string) (*state.Workspace, error) {
 	if !ValidWorkspace(name) {
-		return nil, nameInvalid()
+		return nil, invalidNameError()
 	}
 	w := &state.Workspace{ID: d.newID("W", 4, func(id string) bool { return d.Workspace(id) != nil }),
 		Project: project, Name: name, Base: base, State: state.WorkspaceActive, CreatedAt: d.now}
@@ -80,11 +82,11 @@ func (d *decision) newWorkspace(project, name, base string) (*state.Workspace, e
 	return w, nil
 }
 
-func nameTaken(name string) *Error {
+func nameTakenError(name string) *Error {
 	return &Error{Code: CodeBadRequest, Message: "the workspace name " + name + " is already taken", Details: map[string]string{"name": "exists"}}
 }
 
-func nameInvalid() *Error {
+func invalidNameError() *Error {
 	return &Error{Code: CodeBadRequest, Message: "a workspace's name must consist of letters, digits, _ and -, in segments separated by slashes",
 		Details: map[string]string{"name": "invalid"}}
 }
@@ -180,10 +182,10 @@ func (r *UpdateWorkspace) decide(d *decision) (Answer, error) {
 	return d.changeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		if r.Name != "" {
 			if !ValidWorkspace(r.Name) {
-				return nameInvalid()
+				return invalidNameError()
 			}
 			if other := d.WorkspaceByName(w.Project, r.Name); other != nil && other.ID != w.ID {
-				return nameTaken(r.Name)
+				return nameTakenError(r.Name)
 			}
 			w.Name = r.Name
 		}
@@ -233,7 +235,7 @@ type ArchiveWorkspace struct {
 
 func (r *ArchiveWorkspace) decide(d *decision) (Answer, error) {
 	return d.changeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
-		for other := range d.BasedOn(w.ID) {
+		for other := range d.WorkspacesByBase(w.ID) {
 			return &Error{Code: CodeBadRequest, Message: "workspace " + other.Name + " is based on this one",
 				Hint: "archive it first, or change its base", Details: map[string]string{"workspaceId": "has_dependencies"}}
 		}
@@ -279,7 +281,7 @@ func (d *decision) sweepWorkspace(s *state.Sweep, limit int) (used int, done boo
 	}
 	for _, rows := range []iter.Seq[state.Row]{anyRows(d.Secrets(s.Subject)), anyRows(d.Limits(s.Subject)), anyRows(d.Schedules(s.Subject)), anyRows(d.Releases(s.Subject)),
 		anyRows(d.Webhooks(s.Subject)), anyRows(d.Triggers(s.Subject)), anyRows(d.AllTriggerEvents(s.Subject)),
-		anyRows(d.AllServed(s.Subject)), anyRows(d.Deployments(s.Subject)), anyRows(d.Gates(s.Subject)), anyRows(d.Events(s.Subject)), anyRows(d.VariableVersions(s.Subject))} {
+		anyRows(d.TargetHistories(s.Subject)), anyRows(d.Deployments(s.Subject)), anyRows(d.Gates(s.Subject)), anyRows(d.Events(s.Subject)), anyRows(d.VariableVersions(s.Subject))} {
 		for row := range rows {
 			if used == limit {
 				return used, false

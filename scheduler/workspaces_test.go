@@ -88,7 +88,7 @@ func TestWorkspacesSwapNamesInOneBatch(t *testing.T) {
 func TestWorkspacePause(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	w := r.execution(root).Workspace
 	r.ok(&PauseWorkspace{Workspace: w})
 	r.ok(&PauseWorkspace{Workspace: w})
@@ -103,7 +103,7 @@ func TestWorkspacePause(t *testing.T) {
 			t.Errorf("while paused %s is %+v, want it queued", id, e)
 		}
 	}
-	r.ok(valueOf("S1", root, "1"))
+	r.ok(reportValue("S1", root, "1"))
 	r.ok(&ResumeWorkspace{Workspace: w})
 	want := []string{"assigned S1 " + child, "assigned S1 " + delayed}
 	if diff := cmp.Diff(want, r.events()); diff != "" {
@@ -114,7 +114,7 @@ func TestWorkspacePause(t *testing.T) {
 func TestWorkspaceArchive(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	w := r.execution(root).Workspace
 	r.soft.Sessions["S1"] = SoftSession{} // no longer serves anything
 	child := r.ok(call("S1", root, 1)).ExecutionID
@@ -123,7 +123,7 @@ func TestWorkspaceArchive(t *testing.T) {
 	r.drain()
 	for id, want := range map[string]string{root: "abandoned", child: "cancelled"} {
 		if got := r.result(id); got != want {
-			t.Errorf("%s is %s, want %s", id, got, want)
+			t.Errorf("result of %s is %s, want %s", id, got, want)
 		}
 	}
 	v := r.store.View()
@@ -152,7 +152,7 @@ func TestWorkspaceArchive(t *testing.T) {
 	}
 }
 
-// A workspace of any size is archived in entries within the size limit.
+// Archiving a workspace of any size produces log entries within the size limit.
 func TestWorkspaceArchiveIsSwept(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -188,7 +188,7 @@ func TestWorkspaceArchiveIsSwept(t *testing.T) {
 func TestRerunInDerivedWorkspace(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	w := r.execution(root).Workspace
 	child := r.ok(call("S1", root, 1)).ExecutionID
 	derived, other := r.newWorkspace("p", "derived", w), r.newWorkspace("p", "other", "")
@@ -198,7 +198,7 @@ func TestRerunInDerivedWorkspace(t *testing.T) {
 	}
 	r.refused(CodeNotFound, rerunIn(other, child))
 	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
-	r.ready("S2", derived)
+	r.markReady("S2", derived)
 	second := r.ok(rerunIn(derived, child)).ExecutionID
 	if e := r.execution(second); e.Session != "S2" || e.Workspace != derived || r.result(child) != "none" {
 		t.Errorf("%+v; the first attempt is %s", e, r.result(child))
@@ -221,14 +221,14 @@ func TestRerunInDerivedWorkspace(t *testing.T) {
 	r.ok(&Cancel{Workspace: derived, Execution: second})
 	r.drain()
 	if got := r.result(grandchild); got != "cancelled" {
-		t.Errorf("the grandchild is %s", got)
+		t.Errorf("the grandchild's result is %s, want cancelled", got)
 	}
 }
 
 func TestProjectsAreIsolated(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	root := r.running()
+	root := r.startRoot()
 	foreign := r.newWorkspace("q", "w", "")
 	foreignRoot := r.ok(submitRun(foreign, r.now)).ExecutionID
 	r.ok(&CancelHandles{Session: "S1", Execution: root, Handles: []string{foreignRoot}})
@@ -261,7 +261,7 @@ func TestManyProjectsAddNoOverhead(t *testing.T) { // not parallel: it counts al
 	for remaining := batch; len(remaining) > 0; {
 		remaining = remaining[len(r.step(remaining...)):]
 	}
-	r.session("S1", 4) // of project p
+	r.session("S1", 4) // in project p
 	w := r.store.View().Session("S1").Workspace
 	allocs := testing.AllocsPerRun(5, func() { newPlacer(r.store.View(), r.soft, r.now) })
 	if e := r.execution(r.ok(submitRun(w, r.now)).ExecutionID); e.Session != "S1" {

@@ -18,7 +18,7 @@ func TestRun(t *testing.T) {
 	}{
 		"no violation":      {[]string{filepath.Join(histories, "clean")}, 0, []string{"I1   ", "I13  ", "ok"}, ""},
 		"one file":          {[]string{filepath.Join(histories, "clean", "history.jsonl")}, 0, []string{"ok"}, ""},
-		"violated":          {[]string{filepath.Join(histories, "I5")}, 1, []string{"violated", "I5: R1:2:1 ran 2 times"}, ""},
+		"violation":         {[]string{filepath.Join(histories, "I5")}, 1, []string{"violated", "I5: R1:2:1 ran 2 times"}, ""},
 		"empty directory":   {[]string{t.TempDir()}, 2, nil, "no events found"},
 		"missing directory": {[]string{filepath.Join(histories, "none")}, 2, nil, "no such file"},
 		"no arguments":      {nil, 2, nil, "Usage:"},

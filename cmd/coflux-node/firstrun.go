@@ -50,7 +50,7 @@ func execDevMesh() {
 		if err := os.WriteFile(helloFile, hello, 0o644); err != nil {
 			return
 		}
-		fmt.Printf("Wrote %s, a first workflow.\n", helloFile)
+		fmt.Printf("Wrote %s, an example workflow.\n", helloFile)
 	}
 	fmt.Println("Starting three nodes to try things out. 'coflux-node --help' explains how to start a real node.")
 	args := []string{"coflux", "dev", "--nodes", "3", "--repo", strings.TrimSuffix(helloFile, ".py")}

@@ -14,7 +14,7 @@ func TestIsFirstRun(t *testing.T) {
 		hasDataDir  bool
 		want        bool
 	}{
-		{"typed at a prompt", nil, []string{"HOME=/home/ann"}, true, false, true},
+		{"interactive shell", nil, []string{"HOME=/home/ann"}, true, false, true},
 		{"a service", nil, nil, false, false, false},
 		{"flags", []string{"--repo", "flow"}, nil, true, false, false},
 		{"settings", nil, []string{"COFLUX_NODE_REPO=flow"}, true, false, false},
@@ -27,7 +27,7 @@ func TestIsFirstRun(t *testing.T) {
 			}
 		}
 		if got := isFirstRun(tt.args, tt.environment, tt.terminal); got != tt.want {
-			t.Errorf("%s: %t", tt.name, got)
+			t.Errorf("%s: isFirstRun() = %t", tt.name, got)
 		}
 	}
 }

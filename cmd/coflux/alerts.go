@@ -35,7 +35,7 @@ Events:
   question      a question has been unanswered for an hour
   node          a node has been unreachable for a minute
   disk          a disk is full
-  alive         the mesh is working; sent every five minutes or --after, for a heartbeat monitor
+  alive         a heartbeat for an external monitor, sent every five minutes or every --after
 
 Destinations: https://... receives JSON. Slack, Teams and Discord are detected automatically, or can
 be specified as in slack+https://chat.example.com/... URLs. smtp:// and smtps:// send email.
@@ -132,8 +132,8 @@ func isGlobalAlert(ctx context.Context, c *client.Client, workspace, name string
 	return err == nil && slices.ContainsFunc(doc.Value, func(a client.Alert) bool { return a.WorkspaceID == nil && a.Name == name })
 }
 
-// alertTestTimeout is how long a test waits for its delivery. A node's delivery attempt times out
-// after 15 seconds.
+// alertTestTimeout is how long to wait for a test notification to be delivered. A node's delivery
+// attempt times out after 15 seconds.
 const alertTestTimeout = 20 * time.Second
 
 // alertsTestOptions implements 'coflux alerts test'.
@@ -190,10 +190,10 @@ func (o *alertsListOptions) run(ctx context.Context, a *app, c *client.Client, w
 			return a.printJSONValue(doc.Value)
 		}
 	}
-	return a.printList(doc.Raw, alertRows(doc.Value, a.opts.workspace), noAlerts)
+	return a.printList(doc.Raw, alertRows(doc.Value, a.opts.workspace), noAlertsMessage)
 }
 
-const noAlerts = "No alerts found. 'coflux help alerts create' has examples."
+const noAlertsMessage = "No alerts found. 'coflux help alerts create' has examples."
 
 func isWorkspaceScoped(alert client.Alert) bool { return alert.WorkspaceID != nil }
 
@@ -211,13 +211,13 @@ func (o *alertsInspectOptions) run(ctx context.Context, a *app, c *client.Client
 			return err
 		}
 	}
-	return a.printItem(args[0], doc.Raw, alertRows(doc.Value, a.opts.workspace), noAlerts)
+	return a.printItem(args[0], doc.Raw, alertRows(doc.Value, a.opts.workspace), noAlertsMessage)
 }
 
 func alertRows(alerts []client.Alert, workspace string) [][]string {
 	rows := [][]string{{"Name", "Workspace", "Workflow", "On", "To", "Last notice"}}
 	for _, alert := range alerts {
-		scope, workflow, last := "everywhere", "(all)", "-"
+		scope, workflow, lastNotification := "everywhere", "(all)", "-"
 		if alert.WorkspaceID != nil {
 			scope = workspace
 		}
@@ -225,16 +225,16 @@ func alertRows(alerts []client.Alert, workspace string) [][]string {
 			workflow = *alert.Workflow
 		}
 		if alert.SentAt != nil {
-			last = human.FormatTime(*alert.SentAt)
+			lastNotification = human.FormatTime(*alert.SentAt)
 		}
 		if alert.Trouble != nil {
-			last = "not delivered: " + *alert.Trouble
+			lastNotification = "not delivered: " + *alert.Trouble
 		}
 		on := strings.Join(slices.Sorted(slices.Values(alert.On)), ", ")
 		if alert.After != nil {
 			on += " after " + (time.Duration(*alert.After) * time.Millisecond).String()
 		}
-		rows = append(rows, []string{alert.Name, scope, workflow, on, alert.To, last})
+		rows = append(rows, []string{alert.Name, scope, workflow, on, alert.To, lastNotification})
 	}
 	return rows
 }

@@ -37,7 +37,7 @@ type app struct {
 	file                 fileSettings
 	saved                savedContexts
 	activeClient         *client.Client // client for the configured nodes; nil until needed
-	pauseMessage         string         // message that the workspace is paused; "" if it is not
+	pauseMessage         string         // message shown when the workspace is paused; "" otherwise
 }
 
 // styled reports whether output is colored. NO_COLOR disables color (https://no-color.org).
@@ -60,30 +60,30 @@ func (a *app) json() bool { return a.opts.output == "json" }
 
 // client returns a client for the configured nodes.
 func (a *app) client() (*client.Client, error) {
-	bases, token, err := a.nodeURLs(a.opts.host)
+	baseURLs, token, err := a.nodeURLs(a.opts.host)
 	if err != nil {
 		return nil, err
 	}
 	if tokenWorkspace := a.saved.workspaceForToken(token); tokenWorkspace != "" && !a.opts.workspaceSet {
 		a.opts.workspace = tokenWorkspace
 	}
-	a.activeClient = a.newClient(token, bases...)
+	a.activeClient = a.newClient(token, baseURLs...)
 	return a.activeClient, nil
 }
 
-func (a *app) newClient(token string, bases ...string) *client.Client {
-	base := bases[0]
+func (a *app) newClient(token string, baseURLs ...string) *client.Client {
+	base := baseURLs[0]
 	c := &client.Client{
-		Base: base, Mesh: client.NewMesh(bases...), Project: a.opts.project, Token: token,
+		Base: base, Mesh: client.NewMesh(baseURLs...), Project: a.opts.project, Token: token,
 		HTTPClient: &http.Client{Transport: client.TransportFor(token)}, DialPatience: time.Second, Patience: wait.RequestTimeout,
 	}
 	c.OnStale = func(age time.Duration) {
 		c.Stale = true
-		last := "last in contact with a leader " + human.FormatElapsed(age) + " ago"
+		lastContact := "last in contact with a leader " + human.FormatElapsed(age) + " ago"
 		if age < 0 {
-			last = "which is empty: the node has never been in contact with a leader"
+			lastContact = "which is empty: the node has never been in contact with a leader"
 		}
-		a.logf("no quorum: showing this node's local copy, %s", last)
+		a.logf("no quorum: showing this node's local copy, %s", lastContact)
 	}
 	var silenceOnce, retryOnce sync.Once
 	c.OnSilence = func() {
@@ -130,11 +130,11 @@ func (a *app) workspace(ctx context.Context) (*client.Client, string, error) {
 
 // workspaceNotFoundError returns the error for a workspace name that does not exist.
 func workspaceNotFoundError(ctx context.Context, c *client.Client, format, name string) error {
-	var known []string
+	var names []string
 	for _, w := range readWorkspaces(ctx, nil, c, "") {
-		known = append(known, w.text)
+		names = append(names, w.text)
 	}
-	return didYouMean(notFound(fmt.Sprintf(format, name)), name, known, "'coflux workspaces' lists the existing workspaces; submitting to a new one creates it")
+	return didYouMean(notFound(fmt.Sprintf(format, name)), name, names, "'coflux workspaces' lists the existing workspaces; submitting to a new one creates it")
 }
 
 // workspaceID returns the id of the configured workspace, or "" if it does not exist.

@@ -50,7 +50,7 @@ func (o *assetsInspectOptions) run(ctx context.Context, a *app, args []string) e
 	return a.table(rows)
 }
 
-// readAsset fetches an asset and returns it with the paths in it that match the pattern.
+// readAsset fetches an asset and returns it along with the paths that match the pattern.
 func (a *app) readAsset(ctx context.Context, id, match string) (doc client.Document[client.Asset], paths []string, err error) {
 	c, err := a.client()
 	if err != nil {

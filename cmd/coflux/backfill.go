@@ -27,7 +27,7 @@ failed runs.
   coflux backfill shop.flows/day --each day=2026-01-01..2026-01-31 --at-most 4
   coflux backfill shop.flows/report 2026 --each region=eu,us,asia
 
-A range can be of days, with or without - (20260101..20260131), months (2026-01..2026-12) or
+A range can span days, with or without hyphens (20260101..20260131), months (2026-01..2026-12) or
 integers, which keep their leading zeros (007..012). 'coflux schedules' also lists, pauses, resumes
 and deletes backfills.
 `
@@ -48,7 +48,7 @@ func (o *backfillOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.each, "each", "", "run once for each value of an argument, `NAME=VALUES`: a range, FIRST..LAST, or a comma-separated list")
 	f.IntVar(&o.maxConcurrent, "at-most", 4, "allow at most `N` concurrent runs, up to 100")
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
-	f.StringVar(&o.name, "name", "", "name the backfill `NAME`; by default, the name is derived from what it runs")
+	f.StringVar(&o.name, "name", "", "name the backfill `NAME`; by default, the name is derived from the workflow and its arguments")
 	f.StringArrayVarP(&o.named, "arg", "a", nil, "pass another argument by name, as `NAME=VALUE` (repeatable)")
 	addLabelFlag(f, &o.labels, "each run")
 	f.BoolVar(&o.noWait, "no-wait", false, "return immediately")
@@ -123,14 +123,14 @@ func startBackfill(ctx context.Context, a *app, c *client.Client, r client.Sched
 	if !clierr.AlreadyExists(err) {
 		return err
 	}
-	e, err := backfillProgress(ctx, c, r)
-	if err != nil || e.Done+len(e.Failed) < e.Total {
+	progress, err := backfillProgress(ctx, c, r)
+	if err != nil || progress.Done+len(progress.Failed) < progress.Total {
 		return err
 	}
-	if len(e.Failed) == 0 {
+	if len(progress.Failed) == 0 {
 		return clierr.WithHint(fmt.Errorf("backfill %s has already succeeded", r.Name), "to rerun it, delete it first: coflux schedules delete "+r.Name)
 	}
-	a.logf("Rerunning %s.", human.Count(len(e.Failed), "failed run"))
+	a.logf("Rerunning %s.", human.Count(len(progress.Failed), "failed run"))
 	_, err = c.RunSchedule(submitCtx, r.WorkspaceID, r.Name)
 	return err
 }
@@ -156,7 +156,7 @@ func backfillProgress(ctx context.Context, c *client.Client, r client.ScheduleRe
 // watchBackfill prints the progress of a backfill until it finishes.
 func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.ScheduleRequest) error {
 	for last := ""; ; {
-		e, err := backfillProgress(ctx, c, r)
+		progress, err := backfillProgress(ctx, c, r)
 		if ctx.Err() != nil {
 			a.logf("interrupted: the backfill continues; 'coflux schedules pause %s' stops it", r.Name)
 			return ctx.Err()
@@ -164,10 +164,10 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 		if err != nil {
 			return err
 		}
-		text, finished := formatBackfill(e), e.Done+len(e.Failed) == e.Total
+		text, finished := formatBackfill(progress), progress.Done+len(progress.Failed) == progress.Total
 		switch {
 		case a.json() && finished:
-			return a.printJSONValue(e)
+			return a.printJSONValue(progress)
 		case a.json() || text == last:
 		case a.stdoutTTY:
 			fmt.Fprint(a.stdout, "\r\x1b[K"+text)
@@ -181,21 +181,21 @@ func (a *app) watchBackfill(ctx context.Context, c *client.Client, r client.Sche
 		if a.stdoutTTY {
 			fmt.Fprintln(a.stdout)
 		}
-		if len(e.Failed) > 0 {
-			return clierr.WithHint(clierr.Failed(fmt.Errorf("%s failed", human.Count(len(e.Failed), "run"))), "repeat the same command to rerun them; 'coflux schedules inspect "+r.Name+"' lists their values")
+		if len(progress.Failed) > 0 {
+			return clierr.WithHint(clierr.Failed(fmt.Errorf("%s failed", human.Count(len(progress.Failed), "run"))), "repeat the same command to rerun them; 'coflux schedules inspect "+r.Name+"' lists their values")
 		}
 		return nil
 	}
 }
 
 // formatBackfill formats the progress of a backfill.
-func formatBackfill(e *client.Each) string {
-	text := fmt.Sprintf("%d of %d done", e.Done, e.Total)
-	if e.Running > 0 {
-		text += fmt.Sprintf(", %d running", e.Running)
+func formatBackfill(progress *client.Each) string {
+	text := fmt.Sprintf("%d of %d done", progress.Done, progress.Total)
+	if progress.Running > 0 {
+		text += fmt.Sprintf(", %d running", progress.Running)
 	}
-	if len(e.Failed) > 0 {
-		text += fmt.Sprintf(", %d failed", len(e.Failed))
+	if len(progress.Failed) > 0 {
+		text += fmt.Sprintf(", %d failed", len(progress.Failed))
 	}
 	return text
 }

@@ -23,7 +23,7 @@ import (
 const backupSaveHelp = `The backup contains the state of the mesh, including its values, files and archived runs. It does
 not contain logs or metrics.
 
-With --base, the backup is incremental: it contains only what the older backup lacks. You need both
+With --base, the backup is incremental: it contains only data missing from the base. You need both
 to restore it.
 
   coflux backup save monday.backup
@@ -148,7 +148,7 @@ func (a *app) writeBackupFile(_ context.Context, stream io.Reader, file string) 
 
 // verifyBackup reads and verifies a backup stream, periodically printing the number of bytes read.
 func (a *app) verifyBackup(stream io.Reader) (backup.Contents, error) {
-	progress := &countWriter{out: a.stderr, interval: 2 * time.Second, last: time.Now()}
+	progress := &progressWriter{out: a.stderr, interval: 2 * time.Second, last: time.Now()}
 	contents, err := backup.Read(io.TeeReader(stream, progress), backup.Parts{})
 	if errors.Is(err, backup.ErrCorrupt) {
 		err = fmt.Errorf("the node sent an incomplete backup (see its log for the reason): %w", err)
@@ -178,15 +178,15 @@ func (a *app) uploadBackup(ctx context.Context, stream io.Reader, location strin
 	return contents, nil
 }
 
-// countWriter counts the bytes written to it and periodically prints the total.
-type countWriter struct {
+// progressWriter counts the bytes written to it and periodically prints the total.
+type progressWriter struct {
 	out      io.Writer
 	interval time.Duration
 	last     time.Time
 	n        int64
 }
 
-func (w *countWriter) Write(p []byte) (int, error) {
+func (w *progressWriter) Write(p []byte) (int, error) {
 	w.n += int64(len(p))
 	if time.Since(w.last) >= w.interval {
 		w.last = time.Now()
@@ -200,7 +200,7 @@ func printBackup(out io.Writer, c backup.Contents) error {
 		c.ID, c.ClusterID, c.Index, c.Version, human.FormatTime(c.SavedAt), c.Runs, c.PackedRuns, c.Workspaces, c.Assets, c.Blobs, c.Stored,
 		human.FormatSize(float64(c.BlobBytes)), human.FormatSize(float64(c.StateBytes)))
 	if err == nil && c.Base != "" {
-		_, err = fmt.Fprintf(out, "Builds on: %s (%s)\n", c.Base, c.BaseName)
+		_, err = fmt.Fprintf(out, "Based on: %s (%s)\n", c.Base, c.BaseName)
 	}
 	if err == nil && c.Secrets > 0 {
 		_, err = fmt.Fprintf(out, "Secrets: %d, encrypted with the mesh secret, which is not in the backup: keep a separate copy of the mesh-secret file from a node's data directory\n", c.Secrets)

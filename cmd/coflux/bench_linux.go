@@ -17,7 +17,7 @@ Runs workloads whose tasks do nothing, so that only the engine's overhead is mea
 
   w1  hello    one run of two sequential executions: submission to result
   w2  chain    a workflow calls a task 100 times and awaits each
-  w3  fan-out  a workflow submits 1,000 tasks and gathers them (w3-5000, w3-10000: more)
+  w3  fan-out  a workflow submits 1,000 tasks and gathers them (w3-5000, w3-10000: more tasks)
       (w2-reused, w3-reused, w3-reused-10000: the same with reuse_process=True)
   w4  burst    500 concurrent runs, through all nodes
   w6  backlog  how much w1 and w4 slow down while 100,000 unserved runs (--queued) are waiting
@@ -27,7 +27,7 @@ Runs workloads whose tasks do nothing, so that only the engine's overhead is mea
   w5  memory   of the nodes and their Python processes, idle and after the other workloads
 
 Without --host, the command starts N nodes on this machine, as dev does, with 8 slots in total.
-Python's process startup, its fork and the disk's fdatasync are also measured, for comparison. A
+Python process startup, fork and fdatasync latencies are also measured, for comparison. A
 mesh specified with --host must serve the module that --print-module prints.
 
 With --against DIRECTORY, the command alternately measures this version and the version whose
@@ -50,7 +50,7 @@ func (o *benchOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.Queued, "queued", 100_000, "for w6: queue `N` runs that no node can run")
 	f.StringVar(&o.against, "against", "", "compare with the version whose binaries are in `DIRECTORY`")
 	f.BoolVar(&o.Trace, "trace", false, "show the latency of one child call, broken down by stage")
-	f.StringVar(&o.Python, "python", "", "run this `INTERPRETER`")
+	f.StringVar(&o.Python, "python", "", "use this Python `INTERPRETER`")
 	f.BoolVar(&o.printModule, "print-module", false, "print the Python module of the workloads and exit")
 }
 
@@ -84,7 +84,7 @@ func (o *benchOptions) run(ctx context.Context, a *app, args []string) error {
 		return err
 	}
 	if o.flags.Changed("host") {
-		err = o.remote(ctx, a, names, report)
+		err = o.runRemote(ctx, a, names, report)
 	} else {
 		err = o.MeasureLocal(ctx, dir, names, report)
 	}
@@ -100,8 +100,8 @@ func (o *benchOptions) run(ctx context.Context, a *app, args []string) error {
 	return report.Print(a.stdout, a.table)
 }
 
-// remote benchmarks the mesh named by --host.
-func (o *benchOptions) remote(ctx context.Context, a *app, names []string, report *bench.Report) error {
+// runRemote benchmarks the mesh named by --host.
+func (o *benchOptions) runRemote(ctx context.Context, a *app, names []string, report *bench.Report) error {
 	if o.flags.Changed("nodes") {
 		return errors.New("--nodes starts local nodes and --host selects existing nodes: use only one of them")
 	}

@@ -115,7 +115,7 @@ func (o *calendarsImportOptions) run(ctx context.Context, a *app, args []string)
 	defer func() { // warn after the list, which may be long
 		o.warn(a, name, parsed)
 		if last := imported[len(imported)-1].Date; calendar.Until != "" && calendar.Until < last {
-			a.logf("warning: the calendar still ends on %s, where its country's data or another file ends. If this file continues that file, reimport that file without --until", calendar.Until)
+			a.logf("warning: the calendar still ends on %s, the end date of its country's data or of another file. If this file extends an earlier file, reimport the earlier file without --until", calendar.Until)
 		}
 	}()
 	if a.json() {
@@ -140,8 +140,8 @@ func importedRows(days []importedDay) [][]string {
 	return rows
 }
 
-// warn warns about days that may not be intended as non-working days, and about where the file
-// appears to end.
+// warn warns about imported days that may not be intended as non-working days, and about the file's
+// apparent end date.
 func (o *calendarsImportOptions) warn(a *app, name string, parsed ics.Result) {
 	filterByKind := func(kind ics.Kind) []ics.Day {
 		return slices.DeleteFunc(slices.Clone(parsed.Days), func(day ics.Day) bool { return day.Kind != kind })

@@ -122,16 +122,16 @@ func formatDayType(day client.CalendarDay) string {
 
 // calendarsSetOptions implements 'coflux calendars set', which creates or updates a calendar.
 type calendarsSetOptions struct {
-	country                        string
-	weekend, free, working, forget []string
-	flags                          *pflag.FlagSet
+	country                              string
+	weekend, nonWorking, working, forget []string
+	flags                                *pflag.FlagSet
 }
 
 func (o *calendarsSetOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	f.StringVar(&o.country, "country", "", "observe the public holidays of this `CODE`, such as US or DE-BY, or none; 'coflux calendars countries' lists the codes")
 	f.StringSliceVar(&o.weekend, "weekend", nil, "the non-working `WEEKDAYS`, such as fri,sat, or none; defaults to the country's weekend, or sat,sun")
-	f.StringArrayVar(&o.free, "free", nil, "make these `DAYS` non-working days (repeatable)")
+	f.StringArrayVar(&o.nonWorking, "free", nil, "make these `DAYS` non-working days (repeatable)")
 	f.StringArrayVar(&o.working, "working", nil, "make these `DAYS` working days, even on a weekend or a holiday (repeatable)")
 	f.StringArrayVar(&o.forget, "forget", nil, "undo --free or --working for these `DAYS`, or undo the import of the file with this name (repeatable)")
 }
@@ -147,14 +147,14 @@ func (o *calendarsSetOptions) run(ctx context.Context, a *app, args []string) er
 		changes["weekend"] = slices.DeleteFunc(append([]string{}, o.weekend...), func(day string) bool { return day == "none" })
 	}
 	var days []client.CalendarDay
-	for i, text := range slices.Concat(o.free, o.working) {
+	for i, text := range slices.Concat(o.nonWorking, o.working) {
 		dateText, name, _ := strings.Cut(text, "=")
 		dates, err := parseDates(dateText)
 		if err != nil {
 			return err
 		}
 		for _, date := range dates {
-			days = append(days, client.CalendarDay{Date: date, Name: name, Working: i >= len(o.free)})
+			days = append(days, client.CalendarDay{Date: date, Name: name, Working: i >= len(o.nonWorking)})
 		}
 	}
 	var forget []string
@@ -238,7 +238,7 @@ func calendarSummary(c client.Calendar) (text string) {
 		text += " Its next holiday is " + printable(next) + "."
 	}
 	if c.Until != "" {
-		text += " It covers the days until " + c.Until + "."
+		text += " It covers dates through " + c.Until + "."
 	}
 	return text
 }

@@ -17,7 +17,7 @@ type command struct {
 	long         string // long description, or empty
 	min, max     int    // number of arguments; max < 0 = any
 	hidden       bool
-	rawArgs      bool // the command parses everything after its name itself
+	rawArgs      bool // the command parses its own flags and arguments
 	hasListAlias bool // 'NOUN list' is an alias
 	offline      bool // contacts no mesh, so errors in the configuration file are ignored
 
@@ -49,9 +49,9 @@ func groups() []group {
 		{"Control", "runs cancel, runs rerun, inputs respond, workspaces pause", controlCommands()},
 		{"Schedules", "schedules, schedules create, schedules pause", scheduleCommands()},
 		{"Triggers", "triggers, triggers test, triggers pause", triggerCommands()},
-		{"Machines", "doctor, nodes, worker, join-token, backup save", machineCommands()},
+		{"Machines", "doctor, nodes, worker, join-token, backup save", nodeAdminCommands()},
 		{"Access", "login, tokens, secrets, audit", accessCommands()},
-		{"Other", "", programCommands()},
+		{"Other", "", miscCommands()},
 	}
 }
 
@@ -72,7 +72,7 @@ func startCommands() []command {
 			long: submitHelp, min: 2, max: -1, make: func() options { return &submitOptions{separateTarget: true} }},
 		{name: "run", args: "SCRIPT.py [ARGUMENT...]", short: "Send a single file to all nodes, and run its workflow", long: runHelp, min: 1, max: -1,
 			make: func() options { return &runScriptOptions{} }},
-		{name: "backfill", args: "MODULE/TARGET [ARGUMENT...]", short: "Run a workflow once for each of many values, a few at a time", long: backfillHelp, min: 1, max: -1,
+		{name: "backfill", args: "MODULE/TARGET [ARGUMENT...]", short: "Run a workflow once for each of many values, with limited concurrency", long: backfillHelp, min: 1, max: -1,
 			make: func() options { return &backfillOptions{} }},
 		{name: "deploy", args: "[DIR]", short: "Deploy a project's code to all nodes", long: deployHelp, max: 1, make: func() options { return &deployOptions{} }},
 		{name: "deployments", hasListAlias: true, short: "List deployments, their versions, and the executions that still use them", run: inWorkspace(listDeployments)},
@@ -108,7 +108,7 @@ func viewCommands() []command {
 			run: inWorkspace(openWebUI)},
 		{name: "logs", args: "RUN[:STEP[:ATTEMPT]]", short: "Show what a run logged and printed", min: 1, max: 2, make: func() options { return &logsOptions{} }},
 		{name: "why", args: "RUN[:STEP]", short: "Explain what a run or a step is waiting for, and what would unblock it", min: 1, max: 1, long: whyHelp, run: inWorkspace(explainWait)},
-		{name: "costs", args: "[RUN]", short: "Show resource usage (CPU time and memory) by workflow, person and more", max: 1, long: costsHelp,
+		{name: "costs", args: "[RUN]", short: "Show resource usage (CPU time and memory) by workflow, user and more", max: 1, long: costsHelp,
 			make: func() options { return &costsOptions{} }},
 		{name: "costs forget", args: "MODULE/TASK", short: "Discard the memory estimate of a task or workflow", min: 1, max: 1, long: forgetMemoryHelp, run: inWorkspace(forgetMemory)},
 		{name: "queue", hasListAlias: true, short: "Show what is queued and running", make: func() options { return workspaceCommand{&queueOptions{}} }},
@@ -136,7 +136,7 @@ func controlCommands() []command {
 			make: func() options { return &fixOptions{} }},
 		{name: "inputs respond", args: "INPUT ANSWER", short: "Answer a question", min: 2, max: 2, long: respondHelp, run: respondToInput},
 		{name: "inputs dismiss", args: "INPUT", short: "Decline to answer a question", min: 1, max: 1, run: dismissInput},
-		{name: "events send", args: "KEY [VALUE]", short: "Send an event to a run that waits for it, now or later", min: 1, max: 2, long: eventsSendHelp,
+		{name: "events send", args: "KEY [VALUE]", short: "Send an event to a run that is waiting for it or will wait for it", min: 1, max: 2, long: eventsSendHelp,
 			make: func() options { return &eventsSendOptions{} }},
 		{name: "events delete", args: "EVENT...", short: "Remove unconsumed events", min: 1, max: -1, run: inWorkspace(deleteEvents)},
 		{name: "workspaces list", short: "List the workspaces", run: withClient(listWorkspaces)},
@@ -145,7 +145,7 @@ func controlCommands() []command {
 			make: func() options { return clientCommand{&workspacesCreateOptions{}} }},
 		{name: "workspaces update", short: "Rename the workspace, or change its base",
 			make: func() options { return &workspacesUpdateOptions{} }},
-		{name: "workspaces pause", short: "Start nothing new in the workspace; running work continues",
+		{name: "workspaces pause", short: "Pause the workspace: no new work starts, but running work continues",
 			run: changeWorkspace("Paused", (*client.Client).PauseWorkspace)},
 		{name: "workspaces resume", short: "Resume a paused workspace", run: changeWorkspace("Resumed", (*client.Client).ResumeWorkspace)},
 		{name: "workspaces archive", short: "Archive the workspace permanently: running work is abandoned, queued work is cancelled",
@@ -155,10 +155,10 @@ func controlCommands() []command {
 			run: setLimit},
 		{name: "concurrency clear", args: "NAME", short: "Remove a limit override, so that the limit in the code applies again", min: 1, max: 1, run: inWorkspace(clearLimit)},
 		{name: "state list", short: "List the state that workflows keep between runs", run: inWorkspace(listStates)},
-		{name: "state get", args: "NAME", short: "Print the value of a state", long: stateGetHelp, min: 1, max: 1, run: inWorkspace(getState)},
-		{name: "state history", args: "NAME", short: "Show who changed a state, when, and to what", min: 1, max: 1, run: inWorkspace(showStateHistory)},
-		{name: "state set", args: "NAME VALUE", short: "Set the value of a state", long: stateSetHelp, min: 2, max: 2, make: func() options { return workspaceCommand{&stateSetOptions{}} }},
-		{name: "state delete", args: "NAME", short: "Delete the value of a state, so that workflows get its default", min: 1, max: 1, run: inWorkspace(deleteState)},
+		{name: "state get", args: "NAME", short: "Print the value of a state variable", long: stateGetHelp, min: 1, max: 1, run: inWorkspace(getState)},
+		{name: "state history", args: "NAME", short: "Show the change history of a state variable", min: 1, max: 1, run: inWorkspace(showStateHistory)},
+		{name: "state set", args: "NAME VALUE", short: "Set the value of a state variable", long: stateSetHelp, min: 2, max: 2, make: func() options { return workspaceCommand{&stateSetOptions{}} }},
+		{name: "state delete", args: "NAME", short: "Delete the value of a state variable, resetting it to its default", min: 1, max: 1, run: inWorkspace(deleteState)},
 		{name: "alerts list", short: "List the alerts that are sent when something goes wrong", make: func() options { return workspaceCommand{&alertsListOptions{}} }},
 		{name: "alerts inspect", args: "NAME", short: "Show an alert and the outcome of its last notification", min: 1, max: 1, make: func() options { return workspaceCommand{&alertsInspectOptions{}} }},
 		{name: "alerts create", args: "NAME", short: "Send notifications when something goes wrong", long: alertsHelp, min: 1, max: 1, make: func() options { return &alertsCreateOptions{} }},
@@ -167,7 +167,7 @@ func controlCommands() []command {
 	}
 }
 
-// scheduleCommands returns the commands that start workflows repeatedly.
+// scheduleCommands returns the commands for schedules, calendars and webhooks.
 func scheduleCommands() []command {
 	return []command{
 		{name: "schedules list", short: "List the schedules, with their next runs", run: inWorkspace(listSchedules)},
@@ -177,7 +177,7 @@ func scheduleCommands() []command {
 			make: func() options { return &schedulesPutOptions{} }},
 		{name: "schedules inspect", args: "NAME", short: "Show a schedule and the outcomes of its latest due times", min: 1, max: 1,
 			run: inWorkspace(inspectSchedule)},
-		{name: "schedules import", args: "crontab FILE...", short: "Turn the lines of a crontab into schedules", long: importHelp, min: 2, max: -1,
+		{name: "schedules import", args: "crontab FILE...", short: "Import crontab entries as schedules", long: importHelp, min: 2, max: -1,
 			make: func() options { return &importOptions{} }},
 		{name: "schedules next", args: "NAME [N]", short: "List the next due times of a schedule", min: 1, max: 2, run: listDueTimes},
 		{name: "schedules run", args: "NAME", short: "Start a run of a schedule immediately, or rerun the failed runs of a backfill", min: 1, max: 1,
@@ -198,9 +198,9 @@ func scheduleCommands() []command {
 		{name: "calendars countries", args: "[CODE]", short: "List the countries and markets with built-in holidays, or the regions of a country", max: 1,
 			run: listCountries},
 		{name: "calendars delete", args: "CALENDAR", short: "Remove a calendar that no schedule uses", min: 1, max: 1, run: withClient(deleteCalendar)},
-		{name: "webhooks list", short: "List the URLs at which requests start workflows", run: inWorkspace(listWebhooks)},
+		{name: "webhooks list", short: "List the webhooks, which are URLs that start workflows", run: inWorkspace(listWebhooks)},
 		{name: "webhooks inspect", args: "NAME", short: "Show a webhook and the outcomes of its latest calls", min: 1, max: 1, run: inWorkspace(inspectWebhook)},
-		{name: "webhooks add", args: "NAME [MODULE/TARGET]", short: "Create a URL at which a request starts a workflow or sends an event", long: webhooksHelp, min: 1, max: 2,
+		{name: "webhooks add", args: "NAME [MODULE/TARGET]", short: "Create a webhook: a URL that starts a workflow or sends an event", long: webhooksHelp, min: 1, max: 2,
 			make: func() options { return &webhooksPutOptions{add: true} }},
 		{name: "webhooks update", args: "NAME [MODULE/TARGET]", short: "Change a webhook, keeping its URL and secret", min: 1, max: 2, make: func() options { return &webhooksPutOptions{} }},
 		{name: "webhooks renew", args: "NAME", short: "Rotate a webhook's secret; the old one stops working immediately", min: 1, max: 1, make: func() options { return &webhooksRenewOptions{} }},
@@ -210,8 +210,8 @@ func scheduleCommands() []command {
 	}
 }
 
-// machineCommands returns the commands that manage nodes and their data.
-func machineCommands() []command {
+// nodeAdminCommands returns the commands that manage nodes and their data.
+func nodeAdminCommands() []command {
 	return []command{
 		{name: "doctor", short: "Check the health of the mesh, and suggest remedies", long: doctorHelp, make: func() options { return clientCommand{&doctorOptions{}} }},
 		{name: "nodes", hasListAlias: true, short: "List the nodes of the mesh, and how many failures it tolerates", make: func() options { return clientCommand{&nodesOptions{}} }},
@@ -266,17 +266,17 @@ func accessCommands() []command {
 		{name: "secrets list", short: "List the names of the workspace's secrets", run: inWorkspace(listSecrets)},
 		{name: "secrets set", args: "NAME", short: "Set a secret, read from stdin, a file or the terminal", long: secretsSetHelp, min: 1, max: 2, make: func() options { return &secretsSetOptions{} }},
 		{name: "secrets delete", args: "NAME", short: "Remove a secret", min: 1, max: 1, run: inWorkspace(deleteSecret)},
-		{name: "audit", hasListAlias: true, short: "Show who did what, from where, through which node", long: auditHelp, make: func() options { return clientCommand{&auditOptions{}} }},
+		{name: "audit", hasListAlias: true, short: "Show the audit log: who did what, from where, and through which node", long: auditHelp, make: func() options { return clientCommand{&auditOptions{}} }},
 	}
 }
 
-// programCommands returns the commands that concern the CLI itself.
-func programCommands() []command {
+// miscCommands returns the commands that concern the CLI itself.
+func miscCommands() []command {
 	return []command{
 		{name: "completion", offline: true, args: "bash|zsh|fish", short: "Print a shell completion script for commands, runs, workflows and more", min: 1, max: 1,
 			long: completionHelp, run: printCompletionScript},
 		{name: "__complete", hidden: true, rawArgs: true, run: printCompletions},
-		{name: "help", offline: true, args: "[COMMAND]", short: "Explain a command", max: 2, run: showHelp},
+		{name: "help", offline: true, args: "[COMMAND]", short: "Show help for a command", max: 2, run: showHelp},
 		{name: "version", offline: true, short: "Print the version", run: printVersion},
 	}
 }

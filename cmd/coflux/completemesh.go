@@ -67,7 +67,7 @@ func (c *completer) placeholderCandidates(ctx context.Context, word, prefix stri
 	case word == "LEVEL":
 		word = strings.Join(levelNames, "|")
 	case word == "STATUS":
-		word = strings.Join(slices.Concat(openStatuses, endedStatuses), "|")
+		word = strings.Join(slices.Concat(openStatuses, finalStatuses), "|")
 	case word == "COMMAND":
 		help := &completer{app: c.app, words: c.args}
 		return help.commandWords(strings.Join(c.args, " "))

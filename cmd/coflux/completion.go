@@ -62,7 +62,7 @@ func (a *app) complete(ctx context.Context, words []string) []candidate {
 	}
 	prefix := words[len(words)-1]
 	c := &completer{app: a, globals: a.opts.flags()}
-	c.read(words[:len(words)-1])
+	c.parseWords(words[:len(words)-1])
 	return slices.DeleteFunc(c.find(ctx, prefix), func(match candidate) bool {
 		return match != filesCandidate && (!strings.HasPrefix(match.text, prefix) || strings.ContainsFunc(match.text, isShellSpecial))
 	})
@@ -90,8 +90,8 @@ type completer struct {
 	flagsEnded bool        // "--" was seen, so no more flags follow
 }
 
-// read parses the words that are already complete.
-func (c *completer) read(words []string) {
+// parseWords parses the words that are already complete.
+func (c *completer) parseWords(words []string) {
 	for _, word := range words {
 		switch {
 		case c.flag != nil:
@@ -100,7 +100,7 @@ func (c *completer) read(words []string) {
 		case word == "--" && !c.flagsEnded:
 			c.flagsEnded = true
 		case len(word) > 1 && word[0] == '-' && !c.flagsEnded:
-			c.readFlag(word)
+			c.parseFlag(word)
 		case len(c.words) == 0 || len(c.words) == 1 && c.isCommand(c.words[0]+" "+word):
 			c.words = append(c.words, word)
 		default:
@@ -113,7 +113,7 @@ func (c *completer) isCommand(name string) bool {
 	return slices.ContainsFunc(commands(), func(cmd command) bool { return cmd.name == name })
 }
 
-func (c *completer) readFlag(word string) {
+func (c *completer) parseFlag(word string) {
 	flagSet := c.flags()
 	name, value, hasValue := strings.Cut(word, "=")
 	f := flagSet.Lookup(strings.TrimPrefix(name, "--"))

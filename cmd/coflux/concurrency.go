@@ -32,15 +32,15 @@ func listLimits(ctx context.Context, a *app, c *client.Client, id string, _ []st
 	}
 	rows := [][]string{{"Name", "Limit", "Running", "Waiting", "In the code", "Set"}}
 	for _, name := range slices.Sorted(maps.Keys(doc.Value)) {
-		l, set := doc.Value[name], "-"
+		l, override := doc.Value[name], "-"
 		limit := formatLimit(l.Limit, l.Rate)
 		if strings.Contains(name, "{") {
 			limit += " each"
 		}
 		if l.Set != nil {
-			set = formatLimit(l.Set.Limit, l.Set.Rate)
+			override = formatLimit(l.Set.Limit, l.Set.Rate)
 			if l.Set.SetBy != nil {
-				set += " by " + *l.Set.SetBy
+				override += " by " + *l.Set.SetBy
 			}
 		}
 		var declared []string
@@ -50,7 +50,7 @@ func listLimits(ctx context.Context, a *app, c *client.Client, id string, _ []st
 		if len(declared) == 0 {
 			declared = []string{"-"}
 		}
-		rows = append(rows, []string{printable(name), limit, strconv.Itoa(len(l.Running)), strconv.Itoa(l.Waiting), strings.Join(declared, ", "), set})
+		rows = append(rows, []string{printable(name), limit, strconv.Itoa(len(l.Running)), strconv.Itoa(l.Waiting), strings.Join(declared, ", "), override})
 	}
 	return a.printList(doc.Raw, rows, `No limits found. Tasks declare them: @task(concurrency={"warehouse": 3}).`)
 }
@@ -104,18 +104,18 @@ func (a *app) warnIfUnused(ctx context.Context, c *client.Client, workspace, nam
 		return // the limit was set anyway
 	}
 	closest, minDistance := "", 3 // edit distance
-	for _, known := range slices.Sorted(maps.Keys(doc.Value)) {
-		prefix, _, perCall := strings.Cut(known, "{")
-		distance := suggest.Distance(name, known)
+	for _, limitName := range slices.Sorted(maps.Keys(doc.Value)) {
+		prefix, _, perCall := strings.Cut(limitName, "{")
+		distance := suggest.Distance(name, limitName)
 		switch {
-		case len(doc.Value[known].Declared) == 0:
-		case known == name || perCall && strings.HasPrefix(name, prefix):
+		case len(doc.Value[limitName].Declared) == 0:
+		case limitName == name || perCall && strings.HasPrefix(name, prefix):
 			return
 		case distance < minDistance:
-			closest, minDistance = known, distance
+			closest, minDistance = limitName, distance
 		}
 	}
-	text := "no served task uses '" + printable(name) + "'"
+	text := "no available task uses '" + printable(name) + "'"
 	if closest != "" {
 		text += "; did you mean '" + printable(closest) + "'? 'coflux concurrency clear " + printable(name) + "' removes this limit"
 	}

@@ -77,24 +77,24 @@ func (a *app) writeContexts(s savedContexts) error {
 // nodeURLs returns the base URLs of hosts and the token to use for them: the configured token, or
 // else that of the saved login for the first host's mesh. With a mesh token, non-loopback hosts
 // without a scheme use HTTPS.
-func (a *app) nodeURLs(hosts string) (bases []string, token string, err error) {
-	if bases, err = baseURLs(hosts, a.opts.secure); err != nil {
+func (a *app) nodeURLs(hosts string) (urls []string, token string, err error) {
+	if urls, err = baseURLs(hosts, a.opts.secure); err != nil {
 		return nil, "", err
 	}
-	split := strings.Split(hosts, ",")
+	hostList := strings.Split(hosts, ",")
 	if token = a.opts.token; token == "" {
-		token = a.saved.Contexts[a.saved.loginFor(bases[0], strings.Contains(split[0], "://"))].Token
+		token = a.saved.Contexts[a.saved.loginFor(urls[0], strings.Contains(hostList[0], "://"))].Token
 	}
-	for i, host := range split {
-		parsed, err := url.Parse(bases[i])
+	for i, host := range hostList {
+		parsed, err := url.Parse(urls[i])
 		if err != nil {
 			return nil, "", err
 		}
 		if !strings.Contains(host, "://") && a.opts.secure == nil && strings.HasPrefix(token, trust.APIPrefix) && !client.IsLoopback(parsed.Hostname()) {
-			bases[i] = "https://" + parsed.Host
+			urls[i] = "https://" + parsed.Host
 		}
 	}
-	return bases, token, nil
+	return urls, token, nil
 }
 
 const loginHelp = `Prompts for a token, verifies it with the node, and saves it with the URL for the current user, so
@@ -113,7 +113,7 @@ func login(ctx context.Context, a *app, args []string) error {
 		return errTokenOnCommandLine
 	}
 	if len(args) != 1 {
-		return clierr.WithHint(errors.New("specify where to log in: coflux login https://HOST:7777, with the URL of any node in the mesh"),
+		return clierr.WithHint(errors.New("specify the mesh to log in to: coflux login https://HOST:7777, with the URL of any node in the mesh"),
 			"an administrator can create a token for you with 'coflux tokens create'; a mesh on this machine needs no login")
 	}
 	if !strings.Contains(args[0], "://") && a.opts.secure == nil {
@@ -125,14 +125,14 @@ func login(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	text, err := a.promptToken(ctx)
+	token, err := a.promptToken(ctx)
 	if err != nil {
 		return fmt.Errorf("read the token: %w", err)
 	}
-	if _, err := trust.ParseToken(trust.APIPrefix, text); err != nil {
+	if _, err := trust.ParseToken(trust.APIPrefix, token); err != nil {
 		return clierr.WithHint(fmt.Errorf("this token cannot be used: %w", err), "an administrator of the mesh can create one with 'coflux tokens create'; copy the entire token")
 	}
-	c := a.newClient(text, base)
+	c := a.newClient(token, base)
 	doc, err := c.Discover(ctx)
 	if err != nil {
 		err = fmt.Errorf("login failed, and nothing was saved: %w", err)
@@ -146,7 +146,7 @@ func login(ctx context.Context, a *app, args []string) error {
 		return err
 	}
 	name := base[strings.Index(base, "://")+3:]
-	login := savedContext{URL: base, Token: text, Workspace: onlyWorkspace(doc.Value.Access["workspaces"])}
+	login := savedContext{URL: base, Token: token, Workspace: onlyWorkspace(doc.Value.Access["workspaces"])}
 	if nodes, err := c.Addresses(ctx); err == nil { // otherwise a later command fetches them
 		login.Nodes, login.FetchedAt = nodes, a.now().Unix()
 	}

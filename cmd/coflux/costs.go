@@ -24,8 +24,8 @@ selected by flags, or for one run.
   coflux costs --workflow report --by task
   coflux costs --by label:customer --csv > costs.csv
 
-A run's memory is the peak of any of its attempts, and ≥ means at least. A percentage shows how the
-later half of the runs differs from the earlier half, if the difference is 10% or more. A workflow
+A run's memory is the highest peak of its attempts; ≥ marks a lower bound. A percentage shows how the
+newer half of the runs differs from the older half, if the difference is 10% or more. A workflow
 called by another workflow counts as a separate run.`
 
 // costsOptions implements 'coflux costs', which sums the resource usage of runs.

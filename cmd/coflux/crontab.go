@@ -40,7 +40,7 @@ func (o *importOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.Node, "node", "", "run the commands on node `NAME`; defaults to the node named after this machine")
 	f.StringVar(&o.User, "user", "", "for files with a user on each line, like /etc/crontab: import only the lines of user `NAME`. This does not change which user runs the commands. For /etc/crontab and /etc/cron.d, defaults to the current user")
 	f.StringVar(&o.Timezone, "timezone", "", "the time `ZONE`, such as Europe/Berlin; defaults to this machine's time zone")
-	f.BoolVar(&o.Paused, "paused", false, "start nothing until 'coflux schedules resume'")
+	f.BoolVar(&o.Paused, "paused", false, "create the schedules paused; 'coflux schedules resume' resumes them")
 }
 
 func (o *importOptions) run(ctx context.Context, a *app, args []string) error {
@@ -48,7 +48,7 @@ func (o *importOptions) run(ctx context.Context, a *app, args []string) error {
 		return fmt.Errorf("cannot import %q: use 'coflux schedules import crontab FILE'", args[0])
 	}
 	o.Stdin, o.Notify = a.readStdin, a.logf
-	tabs, err := o.Read(args[1:])
+	crontabs, err := o.Read(args[1:])
 	if err != nil {
 		return err
 	}
@@ -61,55 +61,55 @@ func (o *importOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	out, err := o.Import(ctx, c, workspace, a.opts.workspace, tabs)
-	if out == nil {
+	result, err := o.Import(ctx, c, workspace, a.opts.workspace, crontabs)
+	if result == nil {
 		return err
 	}
 	if a.json() {
-		return errors.Join(a.printJSONValue(out), err)
+		return errors.Join(a.printJSONValue(result), err)
 	}
-	return errors.Join(a.printImported(*out, tabs), err)
+	return errors.Join(a.printImported(*result, crontabs), err)
 }
 
-func (a *app) printImported(out crontab.Result, tabs []crontab.Source) error {
-	if len(out.Created)+len(out.Existing)+len(out.Skipped) == 0 {
+func (a *app) printImported(result crontab.Result, crontabs []crontab.Source) error {
+	if len(result.Created)+len(result.Existing)+len(result.Skipped) == 0 {
 		a.note("The crontab contains no commands.")
 	}
-	if len(out.Created)+len(out.Existing) > 0 {
+	if len(result.Created)+len(result.Existing) > 0 {
 		rows := [][]string{{"Line", "Schedule", "When", "Command"}}
-		for _, l := range out.Created {
+		for _, l := range result.Created {
 			rows = append(rows, []string{l.Short(), l.Name, l.When, l.Command})
 		}
-		for _, l := range out.Existing {
-			rows = append(rows, []string{l.Short(), l.Name, "was there", l.Command})
+		for _, l := range result.Existing {
+			rows = append(rows, []string{l.Short(), l.Name, "already imported", l.Command})
 		}
 		if err := a.table(rows); err != nil {
 			return err
 		}
 	}
-	for _, l := range out.Skipped {
+	for _, l := range result.Skipped {
 		text := l.String()
 		fmt.Fprintln(a.stdout, printable(fmt.Sprintf("L%s was not imported: %s.", text[1:], l.Reason)))
 	}
-	if len(out.Created)+len(out.Existing) > 0 {
+	if len(result.Created)+len(result.Existing) > 0 {
 		text := "\ncron still runs the lines listed above as well: remove them from the crontab."
-		if len(out.Skipped) > 0 {
+		if len(result.Skipped) > 0 {
 			text += " Keep the lines that were not imported."
 		}
 		fmt.Fprintln(a.stdout, text)
 	}
-	a.printNotes(out, tabs)
-	return a.printEarlierImports(out)
+	a.printNotes(result, crontabs)
+	return a.printEarlierImports(result)
 }
 
 // printNotes points out anything that may be unexpected about the new schedules.
-func (a *app) printNotes(out crontab.Result, tabs []crontab.Source) {
+func (a *app) printNotes(result crontab.Result, crontabs []crontab.Source) {
 	var recipients []string
 	hasZones := false
-	for _, t := range tabs {
+	for _, t := range crontabs {
 		for _, job := range t.Jobs {
 			line := crontab.Position{File: t.Name, Line: job.Line}
-			if !slices.ContainsFunc(out.Created, func(l crontab.ImportedLine) bool { return l.Position == line }) {
+			if !slices.ContainsFunc(result.Created, func(l crontab.ImportedLine) bool { return l.Position == line }) {
 				continue
 			}
 			if name := crontab.LikelyUser(job); name != "" && t.User == "" {
@@ -129,18 +129,18 @@ func (a *app) printNotes(out crontab.Result, tabs []crontab.Source) {
 	}
 }
 
-func (a *app) printEarlierImports(out crontab.Result) error {
-	if len(out.Older) > 0 {
+func (a *app) printEarlierImports(result crontab.Result) error {
+	if len(result.Older) > 0 {
 		a.note("\nSchedules from an earlier import run the same commands. If they are older versions of these lines, delete them, or the jobs will run twice:")
 		rows := [][]string{{"Line", "Runs also at", "To delete that"}}
-		for _, l := range out.Older {
+		for _, l := range result.Older {
 			rows = append(rows, []string{l.Short(), l.When, "coflux schedules delete " + l.Name})
 		}
 		if err := a.table(rows); err != nil {
 			return err
 		}
 	}
-	if names := out.Unmatched; len(names) > 0 {
+	if names := result.Unmatched; len(names) > 0 {
 		const maxNames = 10
 		if len(names) > maxNames+1 {
 			names = append(slices.Clone(names[:maxNames]), fmt.Sprintf("and %d more, which 'coflux schedules list' shows", len(names)-maxNames))

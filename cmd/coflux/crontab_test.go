@@ -116,8 +116,8 @@ func (n *cronNode) importCrontab(t *testing.T, tab string, flags ...string) (sta
 	return status, stdout.String() + stderr.String()
 }
 
-// If a line has changed since the last import, the import reports the schedule of the old line,
-// because keeping it would run the job twice.
+// If a line has changed since the last import, the import reports the schedule created from the old
+// line, because keeping it would run the job twice.
 func TestImportEditedCrontab(t *testing.T) {
 	t.Parallel()
 	n := newCronNode(t)
@@ -160,16 +160,16 @@ func TestImportMessages(t *testing.T) {
 		status           int
 		want             string // expected substrings, one per line; a leading ! negates
 	}{
-		{"user name in one line", "0 1 * * * root\techo a1\n0 2 * * * deploy /opt/x\n", "", 2, "user names: root in line 1\nuse --user\n!cron still runs"},
+		{"user name on one line", "0 1 * * * root\techo a1\n0 2 * * * deploy /opt/x\n", "", 2, "user names: root in line 1\nuse --user\n!cron still runs"},
 		{"a user that does not exist on this machine", "0 2 * * * deploy /opt/x\n", "", 0, "Line 1 starts with deploy, which is neither"},
 		{"shell builtins and other commands", "0 2 * * * cd /srv && ls\n0 3 * * * nosuchprogram --all\n0 4 * * * /opt/x /opt/y\n", "", 0, "!neither"},
 		{"which lines to remove", "@reboot /opt/start\n0 2 * * * /opt/x\n", "", 0, "the lines listed above\nKeep the lines that were not imported"},
 		{"all lines can be removed", "0 2 * * * /opt/x\n", "", 0, "the lines listed above\n!Keep"},
 		{"only refused lines", "@reboot /opt/start\n61 * * * * /opt/x\n", "", 1, "no line was imported\n!cron still runs"},
 		{"nothing to import", "# empty\n", "", 0, "!imported"},
-		{"only lines of other users", "0 2 * * * root /opt/x\n", "--user=backup", 0, "it runs as root\n!no line was imported"},
+		{"only lines for other users", "0 2 * * * root /opt/x\n", "--user=backup", 0, "it runs as root\n!no line was imported"},
 		{"not a system crontab", "0 2 * * * /opt/x a\n", "--user=backup", 1, "omit --user"},
-		{"several addresses", "MAILTO=a@x\n0 2 * * * /opt/x\nMAILTO=b@x\n0 3 * * * /opt/y\n0 4 * * * /opt/z\nMAILTO=c@x\n", "", 0, "the output to a@x, b@x.\n!c@x"},
+		{"multiple email addresses", "MAILTO=a@x\n0 2 * * * /opt/x\nMAILTO=b@x\n0 3 * * * /opt/y\n0 4 * * * /opt/z\nMAILTO=c@x\n", "", 0, "the output to a@x, b@x.\n!c@x"},
 	} {
 		n := newCronNode(t)
 		status, output := n.importCrontab(t, test.tab, strings.Fields(test.flags)...)
@@ -179,7 +179,7 @@ func TestImportMessages(t *testing.T) {
 		for _, part := range strings.Split(test.want, "\n") {
 			part, negated := strings.CutPrefix(part, "!")
 			if strings.Contains(output, part) == negated {
-				t.Errorf("%s: %q, %v\n%s", test.name, part, negated, output)
+				t.Errorf("%s: output contains %q = %v, want the opposite\n%s", test.name, part, negated, output)
 			}
 		}
 	}
@@ -219,7 +219,7 @@ func TestImportForNodesWithSameName(t *testing.T) {
 	}
 }
 
-// The list of schedules that are not in the crontab stays short.
+// The list of schedules that are not in the crontab is truncated.
 func TestImportTruncatesScheduleList(t *testing.T) {
 	t.Parallel()
 	a, stdout, _ := terminalApp(newCronNode(t).fakeNode, 24)

@@ -172,13 +172,13 @@ func (a *app) printDataTable(t *dataTable) error {
 	return err
 }
 
-func formatCells(cells []json.RawMessage) (texts []string) {
+func formatCells(cells []json.RawMessage) (formatted []string) {
 	for _, cell := range cells {
 		var text string
 		if json.Unmarshal(cell, &text) != nil {
 			text = string(cell)
 		}
-		texts = append(texts, strings.TrimSpace(human.OneLine(text)))
+		formatted = append(formatted, strings.TrimSpace(human.OneLine(text)))
 	}
-	return texts
+	return formatted
 }

@@ -67,7 +67,7 @@ type deployOptions struct {
 
 func (o *deployOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.name, "name", "", "name the deployment `NAME`, instead of using the project name")
-	f.BoolVar(&o.replace, "replace", false, "take over modules that are served by another deployment or directly by a node; new runs use yours")
+	f.BoolVar(&o.replace, "replace", false, "take over modules that are served by another deployment or directly by a node; new runs use this deployment")
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before undoing a repair made by 'coflux fix', or about renamed triggers")
 	o.renameOptions.AddFlags(f)
 	f.BoolVar(&o.watch, "watch", false, "redeploy whenever a file changes, until Ctrl-C")
@@ -82,12 +82,12 @@ func (o *deployOptions) run(ctx context.Context, a *app, args []string) error {
 	if a.json() {
 		return errors.New("--watch does not support JSON output: omit -o json")
 	}
-	last, lastMessage := "", ""
+	lastStamp, lastMessage := "", ""
 	for ctx.Err() == nil {
 		stamp, err := deploy.Stamp(dir)
-		changed := err == nil && stamp != last
+		changed := err == nil && stamp != lastStamp
 		if changed {
-			last, err = stamp, o.deployOnce(ctx, a, dir)
+			lastStamp, err = stamp, o.deployOnce(ctx, a, dir)
 		}
 		if errors.Is(err, deploy.ErrSuperseded) {
 			return err
@@ -176,7 +176,7 @@ func (a *app) remind(text string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for pause := firstReminder; wait.Sleep(ctx, pause) == nil; pause = reminderInterval {
+		for delay := firstReminder; wait.Sleep(ctx, delay) == nil; delay = reminderInterval {
 			a.logf("waiting: %s", text)
 		}
 	})
@@ -188,7 +188,7 @@ func (a *app) remind(text string) (stop func()) {
 
 // unmetWarning returns the warning for a target's requirement that no node meets.
 func unmetWarning(reason string) string {
-	return "warning: " + printable(reason) + ". It waits until such a node joins"
+	return "warning: " + printable(reason) + ". It will wait until a matching node joins"
 }
 
 func (a *app) printDeployment(d *deploy.Result, elapsed time.Duration) error {
@@ -252,5 +252,5 @@ func (o *deployOptions) checkRepairs(ctx context.Context, a *app, c *client.Clie
 	if o.yes || a.terminalInput() == nil {
 		return nil
 	}
-	return a.askUser("deploy anyway")
+	return a.confirmAction("deploy anyway")
 }

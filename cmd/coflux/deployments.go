@@ -36,7 +36,7 @@ func listDeployments(ctx context.Context, a *app, c *client.Client, id string, _
 	if err != nil {
 		return err
 	}
-	if err := a.printList(doc.Raw, deploymentRows(doc.Value), noDeployments); err != nil || a.json() {
+	if err := a.printList(doc.Raw, deploymentRows(doc.Value), noDeploymentsMessage); err != nil || a.json() {
 		return err
 	}
 	var warnings []string
@@ -60,7 +60,7 @@ func listDeployments(ctx context.Context, a *app, c *client.Client, id string, _
 	return nil
 }
 
-const noDeployments = "Nothing is deployed in this workspace."
+const noDeploymentsMessage = "Nothing is deployed in this workspace."
 
 // inspectDeployment shows the versions of one deployment.
 func inspectDeployment(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
@@ -68,7 +68,7 @@ func inspectDeployment(ctx context.Context, a *app, c *client.Client, workspace 
 	if err != nil {
 		return err
 	}
-	return a.printItem(args[0], doc.Raw, deploymentRows(doc.Value), noDeployments)
+	return a.printItem(args[0], doc.Raw, deploymentRows(doc.Value), noDeploymentsMessage)
 }
 
 func deploymentRows(deployments map[string]client.Deployment) [][]string {
@@ -111,8 +111,8 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	if err != nil {
 		return err
 	}
-	d, known := doc.Value[args[0]]
-	if !known {
+	d, exists := doc.Value[args[0]]
+	if !exists {
 		return clierr.WithHint(errors.New("no deployment named "+args[0]+" in this workspace"), "'coflux deployments' lists them")
 	}
 	var deployed client.Deployed
@@ -123,7 +123,7 @@ func (o *rollbackOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	if err != nil {
 		return err
 	}
-	return a.report(deployed, "New runs use version %d of %s, which has the code of an older version.\n", deployed.Version, deployed.Name)
+	return a.report(deployed, "New runs use version %d of %s, which restores the code of an older version.\n", deployed.Version, deployed.Name)
 }
 
 // removeDeployment removes a deployment.

@@ -66,10 +66,10 @@ func (o *renameOptions) promptCarryOver(a *app, renamed map[string]string, befor
 		if old.Source.SkipExisting {
 			effect = "unprocessed files will be skipped"
 		} else if old.Source.Kind == "finished" {
-			effect = "the runs that it has yet to start are dropped"
+			effect = "its pending runs will be dropped"
 		}
 		if old.Paused {
-			effect += ", and it is no longer paused"
+			effect += ", and it will no longer be paused"
 		}
 		a.logf("warning: trigger %s appears to be %s under a new name. Without the old state, %s.", name, renamed[name], effect)
 	}
@@ -138,9 +138,9 @@ func changeEffect(old, s client.Source) string {
 	case s.Kind != "files":
 		return "."
 	case s.SkipExisting:
-		return ". Files that match for the first time start runs, unless they are older than the trigger (existing=False)."
+		return ". Newly matching files start runs, unless they are older than the trigger (existing=False)."
 	}
-	return ". All files that match for the first time start runs, including old ones."
+	return ". All newly matching files start runs, including old ones."
 }
 
 // warnAboutExpectations warns about each expect= that cannot raise an alert.
@@ -163,7 +163,7 @@ func warnAboutExpectations(ctx context.Context, a *app, c *client.Client, worksp
 		if !slices.ContainsFunc(alerts.Value, func(alert client.Alert) bool {
 			return slices.Contains(alert.On, "missed") && (alert.Workflow == nil || *alert.Workflow == name)
 		}) {
-			a.logf("warning: trigger %s has expect=, but no alert on 'missed' covers it, so nobody is notified: see 'coflux alerts add --help'", name)
+			a.logf("warning: trigger %s has expect=, but no alert on 'missed' covers it, so no notification will be sent: see 'coflux alerts add --help'", name)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func warnAboutDownstream(ctx context.Context, a *app, c *client.Client, workspac
 		for _, upstream := range triggers[name].Source.What {
 			module, target, _ := strings.Cut(upstream, "/")
 			if _, exists := manifests.Value[module][target]; !exists {
-				a.logf("warning: trigger %s follows %s, which does not exist. If it was renamed, update finished(...) now: runs that finish in the meantime will not trigger it", name, upstream)
+				a.logf("warning: trigger %s depends on %s, which does not exist. If it was renamed, update finished(...) now: runs that finish in the meantime will not trigger it", name, upstream)
 			}
 		}
 	}

@@ -57,7 +57,7 @@ func (o *devOptions) AddFlags(f *pflag.FlagSet) {
 }
 
 func (o *devOptions) run(ctx context.Context, a *app, args []string) error {
-	target, arguments, err := o.check(args)
+	target, arguments, err := o.validateArgs(args)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (o *devOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	err = o.up(ctx, a, out, mesh, target, arguments)
+	err = o.runMesh(ctx, a, out, mesh, target, arguments)
 	if o.keep {
 		fmt.Fprintf(out, "State and logs are kept in %s\n", mesh.Dir)
 	}
@@ -85,9 +85,9 @@ func (o *devOptions) run(ctx context.Context, a *app, args []string) error {
 	return err
 }
 
-// check validates the flags and splits the arguments after --run MODULE/TARGET, which may also be
-// written MODULE TARGET.
-func (o *devOptions) check(args []string) (target string, arguments []string, err error) {
+// validateArgs validates the flags and splits the arguments after --run MODULE/TARGET, which may
+// also be written MODULE TARGET.
+func (o *devOptions) validateArgs(args []string) (target string, arguments []string, err error) {
 	if _, err := pyexec.SearchPath(o.path); err != nil {
 		return "", nil, err
 	}
@@ -127,9 +127,9 @@ func (o *devOptions) start(a *app, defaultPorts bool) (*localmesh.Mesh, error) {
 	})
 }
 
-// up waits for the mesh to be ready and prints its nodes. It then runs the workflow or waits for
-// Ctrl-C.
-func (o *devOptions) up(ctx context.Context, a *app, out io.Writer, mesh *localmesh.Mesh, target string, arguments []string) error {
+// runMesh waits for the mesh to be ready and prints its nodes. It then runs the workflow or waits
+// for Ctrl-C.
+func (o *devOptions) runMesh(ctx context.Context, a *app, out io.Writer, mesh *localmesh.Mesh, target string, arguments []string) error {
 	start := time.Now()
 	fmt.Fprintf(out, "Starting %s in %s\n", human.Count(o.nodes, "node"), mesh.Dir)
 	if err := mesh.Ready(ctx, readyTimeout); err != nil {
@@ -271,7 +271,7 @@ func (o *devOptions) runOnce(ctx context.Context, a *app, out io.Writer, mesh *l
 	}
 	route := "through " + via.Name
 	if via != leader {
-		route += fmt.Sprintf(", the leader is %s", leader.Name)
+		route += fmt.Sprintf("; the leader is %s", leader.Name)
 	}
 	fmt.Fprintf(out, "\nRun %s of %s/%s, %s\n", submitted.RunID, o.module, target, route)
 	defer awaitMeshIdle(ctx, a, mesh)
@@ -283,7 +283,7 @@ func (o *devOptions) runOnce(ctx context.Context, a *app, out io.Writer, mesh *l
 func awaitMeshIdle(ctx context.Context, a *app, mesh *localmesh.Mesh) {
 	notified, start := false, time.Now()
 	for _, n := range mesh.Nodes {
-		for busy(ctx, n) {
+		for isBusy(ctx, n) {
 			if !notified && time.Since(start) > 2*time.Second {
 				notified = true
 				fmt.Fprintln(a.stderr, "The run's threads or exit handlers are still running; press Ctrl-C to stop them")
@@ -297,8 +297,8 @@ func awaitMeshIdle(ctx context.Context, a *app, mesh *localmesh.Mesh) {
 	}
 }
 
-// busy reports whether a node is running any execution.
-func busy(ctx context.Context, n *localmesh.Node) bool {
+// isBusy reports whether a node is running any execution.
+func isBusy(ctx context.Context, n *localmesh.Node) bool {
 	doc, err := n.Client.Nodes(ctx)
 	if err != nil {
 		return false

@@ -21,11 +21,11 @@ func newDevView(a *app, out io.Writer, run string, live *liveRun) runView {
 	if a.stdoutTTY && !a.json() {
 		return a.newTreeView(run, live)
 	}
-	return &devLines{run: run, out: out, live: live, start: a.now(), printed: map[string]string{}}
+	return &devLineView{run: run, out: out, live: live, start: a.now(), printed: map[string]string{}}
 }
 
-// devLines prints a line when a step starts and when it ends, and each line of output.
-type devLines struct {
+// devLineView prints a line when a step starts and when it ends, and each line of output.
+type devLineView struct {
 	run     string
 	out     io.Writer
 	live    *liveRun
@@ -33,7 +33,7 @@ type devLines struct {
 	printed map[string]string // last state printed, by execution ID, question ID or queue reason
 }
 
-func (v *devLines) update(doc *client.Run, _ []string) {
+func (v *devLineView) update(doc *client.Run, _ []string) {
 	v.printOutput(doc)
 	ids := runview.SortedSteps(doc)
 	slices.SortStableFunc(ids, func(x, y string) int { return cmp.Compare(lastChange(doc.Steps[x]), lastChange(doc.Steps[y])) })
@@ -49,7 +49,7 @@ func (v *devLines) update(doc *client.Run, _ []string) {
 }
 
 // printAttempt prints the state of an attempt, unless it was already printed.
-func (v *devLines) printAttempt(s *client.Step, attempt int, e *client.Execution) {
+func (v *devLineView) printAttempt(s *client.Step, attempt int, e *client.Execution) {
 	state := runview.State(e)
 	label := map[string]string{"running": "started", "done": "done", "failed": "failed"}[state]
 	if state == "continued" {
@@ -89,7 +89,7 @@ func lastChange(s *client.Step) int64 {
 	return 0
 }
 
-func (v *devLines) tick(doc *client.Run, now time.Time) {
+func (v *devLineView) tick(doc *client.Run, now time.Time) {
 	v.printOutput(doc)
 	for _, q := range v.live.questions.all() {
 		if v.printed[q.id] == "" {
@@ -109,13 +109,13 @@ func (v *devLines) tick(doc *client.Run, now time.Time) {
 	}
 }
 
-func (v *devLines) finish(doc *client.Run, _ time.Time) {
+func (v *devLineView) finish(doc *client.Run, _ time.Time) {
 	if err := v.live.output.read(context.Background(), func() { v.printOutput(doc) }); err != nil {
 		fmt.Fprintln(v.out, missingOutputWarning(v.live.output.query.Run, err))
 	}
 }
 
-func (v *devLines) printOutput(doc *client.Run) {
+func (v *devLineView) printOutput(doc *client.Run) {
 	for _, l := range v.live.output.take() {
 		fmt.Fprintln(v.out, l.line(doc).Render(0, false))
 	}

@@ -201,7 +201,8 @@ func checkCommand(args []string, inline bool) error {
 }
 
 // example is a module with a workflow, and the expected result of calling it. A Python block in a
-// doc page is an example if it is a complete module. Its annotation specifies the rest, in JSON:
+// doc page is an example if it is a complete module. Its annotation specifies the call and the
+// expected result, with values in JSON:
 //
 //	```python shop.ship(7, "Joe") == "shipped", answering true
 type example struct {
@@ -249,17 +250,17 @@ func examples(t *testing.T) (all []example, fragments []snippet) {
 // exports.
 const checkPython = `
 import ast, json, sys, coflux
-for at, code in json.load(sys.stdin):
+for location, code in json.load(sys.stdin):
     try:
         tree = ast.parse(code)
     except SyntaxError as exc:
-        print(f"{at}: {exc}")
+        print(f"{location}: {exc}")
         continue
     for node in ast.walk(tree):
         if isinstance(node, ast.ImportFrom) and node.module == "coflux":
             for name in node.names:
                 if name.name not in coflux.__all__:
-                    print(f"{at}: coflux has no {name.name}")
+                    print(f"{location}: coflux does not export {name.name}")
 `
 
 func TestPythonInDocs(t *testing.T) {

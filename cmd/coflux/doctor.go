@@ -77,7 +77,7 @@ func (o *doctorOptions) run(ctx context.Context, a *app, c *client.Client, _ []s
 		for _, reason := range missing {
 			a.logf("the bundle is missing the settings and log of %s", printable(reason))
 		}
-		a.logf("Wrote %s. Credentials in common formats are masked, but an error can quote anything: read it before you share it.", o.bundle)
+		a.logf("Wrote %s. Credentials in common formats are masked, but error messages may contain sensitive data: review the bundle before you share it.", o.bundle)
 	}
 	switch {
 	case !report.Quorum:
@@ -95,7 +95,7 @@ func (o *doctorOptions) run(ctx context.Context, a *app, c *client.Client, _ []s
 // check runs the checks. With --wait, it repeats them until it is safe to restart another node or
 // the timeout expires.
 func (o *doctorOptions) check(ctx context.Context, a *app, c *client.Client) (doctor.Facts, doctor.Report, error) {
-	deadline, shown := time.Now().Add(time.Duration(o.timeout)), ""
+	deadline, lastPending := time.Now().Add(time.Duration(o.timeout)), ""
 	for {
 		facts, err := doctor.Gather(ctx, c, a.now())
 		report := doctor.Check(facts, doctor.Options{Skip: o.skip, MaxBackupAge: time.Duration(o.maxBackupAge)})
@@ -106,9 +106,9 @@ func (o *doctorOptions) check(ctx context.Context, a *app, c *client.Client) (do
 		if !o.wait || pending == "" || err != nil && exitStatus(err) != statusNoResponse || o.timeout > 0 && time.Now().After(deadline) {
 			return facts, report, err
 		}
-		if pending != shown {
+		if pending != lastPending {
 			a.logf("waiting: %s", printable(pending))
-			shown = pending
+			lastPending = pending
 		}
 		if err := wait.Sleep(ctx, time.Second); err != nil {
 			return facts, report, err

@@ -71,7 +71,7 @@ func formatBusy(d client.Drain) string {
 	}
 	text := "It is still running " + human.Count(d.Busy, "execution")
 	if len(d.Runs) > 0 {
-		text += ", for example in " + strings.Join(d.Runs, ", ")
+		text += ", for example in runs " + strings.Join(d.Runs, ", ")
 	}
 	return text + "."
 }

@@ -22,7 +22,7 @@ import (
 const (
 	statusFailed     = 1 // the operation failed: a run failed, or a file cannot be written
 	statusUsage      = 2 // invalid command, setting or name: a retry would fail too
-	statusNoResponse = 3 // no node responded in time, or the mesh has no quorum: a retry may help
+	statusNoResponse = 3 // no node responded in time, or the mesh has no quorum: a retry may succeed
 )
 
 // errQuiet makes a command exit with status 1 after it has printed its own messages.
@@ -84,7 +84,7 @@ type errorDocument struct {
 	Details json.RawMessage `json:"details,omitempty"`
 }
 
-// errorCodes maps exit statuses to the codes of errors that are not refusals by a node.
+// errorCodes maps exit statuses to error codes, for errors that were not returned by a node.
 var errorCodes = map[int]string{statusFailed: "failed", statusUsage: "wrong_call", statusNoResponse: "no_answer"}
 
 func (a *app) printError(err error) {
@@ -133,7 +133,7 @@ func hintFor(err error) string {
 		return "is a node running there? 'coflux dev' starts one; 'coflux login' or --host selects one on another machine"
 	}
 	if strings.Contains(err.Error(), "server gave HTTP response to HTTPS client") {
-		return "the node speaks plain HTTP: use --host http://HOST:PORT or COFLUX_SECURE=false"
+		return "the node serves plain HTTP: use --host http://HOST:PORT or COFLUX_SECURE=false"
 	}
 	return ""
 }

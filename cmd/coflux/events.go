@@ -30,7 +30,7 @@ value that starts with "-".`
 type eventsSendOptions struct{ idempotencyKey string }
 
 func (o *eventsSendOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.idempotencyKey, "idempotency-key", "", "deduplicate events that have the same key and this `TEXT`, for 7 days")
+	f.StringVar(&o.idempotencyKey, "idempotency-key", "", "idempotency `TEXT`: events with the same key and idempotency key are deduplicated for 7 days")
 }
 
 func (o *eventsSendOptions) run(ctx context.Context, a *app, args []string) error {
@@ -72,7 +72,7 @@ func (a *app) eventValue(args []string) (value json.RawMessage, err error) {
 		return json.RawMessage(text), nil
 	}
 	if strings.IndexAny(strings.TrimSpace(text), `{["`) == 0 {
-		return nil, clierr.WithHint(errors.New("the value starts like JSON, but is not valid JSON"), `put names and strings in double quotes, as in '{"amount": 5}'`)
+		return nil, clierr.WithHint(errors.New("the value looks like JSON, but is not valid JSON"), `put names and strings in double quotes, as in '{"amount": 5}'`)
 	}
 	return json.Marshal(text)
 }
@@ -81,7 +81,7 @@ func (a *app) eventValue(args []string) (value json.RawMessage, err error) {
 type eventsListOptions struct{ watch bool }
 
 func (o *eventsListOptions) AddFlags(f *pflag.FlagSet) {
-	f.BoolVar(&o.watch, "watch", false, "on a terminal, show them live until Ctrl-C")
+	f.BoolVar(&o.watch, "watch", false, "on a terminal, keep updating the list until Ctrl-C")
 }
 
 func (o *eventsListOptions) run(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {

@@ -61,7 +61,7 @@ func fakeValue(data, references string) string {
 
 var blobKey = strings.Repeat("ab", 32)
 
-// fakeRuns are the runs of workspace W1.
+// fakeRuns returns the runs of workspace W1.
 func fakeRuns() map[string]string {
 	return map[string]string{
 		"Rgood": fakeRun(fakeStep("Rgood", 1, "my_workflow", "null", `{"stepId":"Rgood:2","attempt":1,"groupId":null}`, valueOK),
@@ -99,7 +99,7 @@ const fakeAudit = `{"missing":["gamma"],"entries":[
  {"time":1795417523552,"node":"alpha","who":"ann","token":"T1","role":"submit","from":"10.0.0.7","request":"POST /api/submit_workflow","outcome":"allowed","about":{"runId":"Rgood","module":"example1.repo"}},
  {"time":1795417524552,"node":"beta","who":"nobody","from":"10.0.0.8","request":"GET /api/nodes","outcome":"unauthorized"}]}`
 
-// fakeTopics are the documents below /topics/workspaces/W1/.
+// fakeTopics holds the documents served under /topics/workspaces/W1/.
 var fakeTopics = map[string]string{
 	"manifests": `{"example1.repo":{"my_workflow":{"parameters":[{"name":"name","default":null,"annotation":null},{"name":"n","default":"1","annotation":"int"}],"waitFor":[],"cache":null,"defer":null,"delay":0,"retries":null,"requires":{},"limits":{"memory":536870912,"cpu":60}}}}`,
 	"workflows": `{"example1.repo/my_workflow":{"module":"example1.repo","target":"my_workflow","description":"Greets somebody.","medianMs":143,"success":0.5,
@@ -124,8 +124,8 @@ var fakeTopics = map[string]string{
 
 const fakeRunList = `{"runs":[{"runId":"Rwait","module":"example1.repo","target":"slow","createdAt":1795417523552,"completedAt":null,"status":"running","steps":2},{"runId":"Rgood","module":"example1.repo","target":"my_workflow","createdAt":1795417523552,"completedAt":1795417523705,"status":"completed","steps":2}],"cursor":"c2"}`
 
-// fakeSelection is the list of runs returned for a status filter.
-const fakeSelection = `{"runs":[{"runId":"Rask","module":"example1.repo","target":"ship","createdAt":1795417523552,"completedAt":null,"status":"waiting","steps":1,"arguments":"7, \"eu\"","question":"Ship it?","executionId":"Rask:1:3"},{"runId":"Rbad","parent":"Rask","module":"example1.repo","target":"fails","createdAt":1795417523552,"completedAt":1795417523705,"status":"failed","steps":2,"error":"ValueError: bad name","executionId":"Rnone:1:1"}],"cursor":null}`
+// fakeFilteredRuns is the list of runs returned for a status filter.
+const fakeFilteredRuns = `{"runs":[{"runId":"Rask","module":"example1.repo","target":"ship","createdAt":1795417523552,"completedAt":null,"status":"waiting","steps":1,"arguments":"7, \"eu\"","question":"Ship it?","executionId":"Rask:1:3"},{"runId":"Rbad","parent":"Rask","module":"example1.repo","target":"fails","createdAt":1795417523552,"completedAt":1795417523705,"status":"failed","steps":2,"error":"ValueError: bad name","executionId":"Rnone:1:1"}],"cursor":null}`
 
 func newFakeNode() *fakeNode {
 	n := &fakeNode{}
@@ -158,7 +158,7 @@ func newFakeNode() *fakeNode {
 		}
 		doc := fakeRunList
 		if r.URL.Query().Get("status") != "" {
-			doc = fakeSelection
+			doc = fakeFilteredRuns
 		}
 		if r.URL.Query().Get("workflow") == "nothing" {
 			doc = `{"runs":[],"cursor":null}`

@@ -1,7 +1,7 @@
 package main
 
-// fakeAssets are assets whose files all have the same content. The content of Abad does not match
-// its metadata, and Aout is an asset that no real node would return.
+// fakeAssets holds assets whose files all have the same content. The content of Abad does not match
+// its metadata, and Aout has a path that no real node would return.
 var fakeAssets = map[string]string{
 	"Amany": `{"name":"many","entries":{
 		"a/b/one.txt":{"blobKey":"510b7163135eb64a7447cff9da3bf9d3928223885ac9bf29766bbd9fe8084af1","size":16,"metadata":{"type":"text/plain"}},

@@ -31,7 +31,7 @@ func (n *fakeNode) calendarRoutes(mux *http.ServeMux, staticHandler func(string)
 		case "bank":
 			refuse(w, 400, `{"error":"bad_request","message":"calendar bank is in use: schedule nightly in workspace default uses it","hint":"first change or delete the schedules that use it"}`)
 		default:
-			refuse(w, 404, `{"error":"not_found","message":"there is no calendar `+r.Name+`","hint":"'coflux calendars' lists the existing calendars"}`)
+			refuse(w, 404, `{"error":"not_found","message":"calendar `+r.Name+`","hint":"'coflux calendars' lists the existing calendars"}`)
 		}
 	}))
 }

@@ -97,7 +97,7 @@ func (f *fakeDeploys) list(w http.ResponseWriter, _ *http.Request) {
 		d.Nodes = map[string]string{"alpha": "", "beta": betaStatus, "gamma": "cannot import shop: no module named numpy"}
 		d.Unmet = []string{"no node that serves the task shop.flows/train has cpus=4, which it needs: alpha has none; there is cpu"}
 		if name == "slow" {
-			d.Nodes["beta"] = "it is importing the modules" // forever
+			d.Nodes["beta"] = "it is importing the modules" // never finishes
 		}
 		f.deployments[name] = d
 	}

@@ -68,7 +68,7 @@ func (n *fakeNode) triggerRoutes(mux *http.ServeMux, staticHandler func(string) 
 	mux.HandleFunc("GET /topics/workspaces/W3/webhooks", staticHandler("[]"))
 
 	triggerNotFound := func(w http.ResponseWriter, name string) {
-		refuse(w, 404, `{"error":"not_found","message":"there is no trigger `+name+`","hint":"'coflux triggers' lists the existing triggers"}`)
+		refuse(w, 404, `{"error":"not_found","message":"trigger not found: `+name+`","hint":"'coflux triggers' lists the existing triggers"}`)
 	}
 	mux.HandleFunc("POST /api/test_trigger", func(w http.ResponseWriter, r *http.Request) {
 		var request namedRequest

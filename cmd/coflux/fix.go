@@ -51,7 +51,7 @@ type fixOptions struct {
 func (o *fixOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.noRun, "no-run", false, "only fetch the step")
 	f.BoolVar(&o.current, "current", false, "fetch the current version of the code, instead of the one that the step ran with")
-	f.StringVar(&o.python, "python", "", "run this `INTERPRETER`; defaults to one that matches the node's version, if available")
+	f.StringVar(&o.python, "python", "", "use this Python `INTERPRETER`; defaults to one that matches the node's version, if available")
 	f.StringVar(&o.dir, "dir", ".", "create the folder in this `DIRECTORY`, and look for it there")
 	f.BoolVar(&o.done, "done", false, "deploy the changed code and continue the run")
 	f.BoolVar(&o.useLocalResult, "use-local-result", false, "with --done, use the step's result from this machine instead of rerunning it")
@@ -69,7 +69,7 @@ func (o *fixOptions) run(ctx context.Context, a *app, args []string) error {
 	case folder == nil && (stepArg == "" || o.done):
 		return clierr.WithHint(errors.New("no step has been fetched into this folder"), "'coflux fix RUN' fetches the failed step into the folder fix-RUN")
 	case folder != nil && (o.current || o.python != ""):
-		return clierr.WithHint(fmt.Errorf("the step has already been fetched into %s", human.ShortPath(folder.Dir)), "move that folder away to fetch it again")
+		return clierr.WithHint(fmt.Errorf("the step has already been fetched into %s", human.ShortPath(folder.Dir)), "move or rename that folder to fetch the step again")
 	case o.done:
 		return o.finish(ctx, a, folder)
 	case folder == nil:
@@ -114,7 +114,7 @@ func (a *app) warnIfOutdated(ctx context.Context, folder *fix.Folder) {
 	}
 	current := deployments.Value[folder.Deployment]
 	if key := deploy.FindVersion(current, current.Version).Bundle; key != "" && key != folder.Bundle {
-		a.logf("warning: version %d of %s was deployed in the meantime, so --done will not deploy different code from this folder. Move the folder away, and fetch that version with 'coflux fix %s --current'.",
+		a.logf("warning: version %d of %s was deployed in the meantime, so --done will not deploy different code from this folder. Move or rename the folder, and fetch that version with 'coflux fix %s --current'.",
 			current.Version, folder.Deployment, folder.StepArg)
 	}
 }
@@ -176,7 +176,7 @@ func (o *fixOptions) finish(ctx context.Context, a *app, folder *fix.Folder) err
 	}
 	if root, err := c.AwaitRun(ctx, workspace, step.run, 0); err == nil && root.Result != nil && root.Result.OK() && !o.yes {
 		a.logf("warning: run %s has succeeded in the meantime", step.run)
-		if err := a.askUser("run its step " + step.Target + " again"); err != nil {
+		if err := a.confirmAction("run its step " + step.Target + " again"); err != nil {
 			return err
 		}
 	}
@@ -227,7 +227,7 @@ func (a *app) deployFix(ctx context.Context, folder *fix.Folder, c *client.Clien
 	current := deployments.Value[folder.Deployment]
 	if key := deploy.FindVersion(current, current.Version).Bundle; key != folder.Bundle && key != p.Bundle.Key {
 		return clierr.WithHint(fmt.Errorf("version %d of %s differs from the code that was fetched into this folder, and your change would revert it", current.Version, folder.Deployment),
-			fmt.Sprintf("move the folder away, fetch the step with 'coflux fix %s --current', and change %s there", folder.StepArg, strings.Join(changed, ", ")))
+			fmt.Sprintf("move or rename the folder, fetch the step with 'coflux fix %s --current', and change %s there", folder.StepArg, strings.Join(changed, ", ")))
 	}
 	a.seenVersions().Record(workspace, folder.Deployment, current.Version)
 	d, err := (&deployOptions{lastVersion: current.Version, script: folder.Script, repair: true}).deploy(ctx, a, c, workspace, p)
@@ -269,7 +269,7 @@ func (o *fixOptions) chooseLocalResult(a *app, folder *fix.Folder, target string
 	case local.Problem != "":
 		a.logf("%s Its local result cannot be used: %s", warning, local.Problem)
 		if interactive {
-			return nil, a.askUser("run it again")
+			return nil, a.confirmAction("run it again")
 		}
 		return nil, nil
 	case !interactive:

@@ -24,23 +24,23 @@ def fetch(n):
     return Row(f"{n},5")
 
 @task
-def keep():
+def save_factor():
     with open("factor", "w") as file:
         file.write("10")
     return asset()
 
 @task
-def total(rows, more, files):
+def total(rows, extra, files):
     files.restore()
-    return int(open("factor").read()) * sum(float(row.amount) for row in [*rows, more.result()])
+    return int(open("factor").read()) * sum(float(row.amount) for row in [*rows, extra.result()])
 
 @workflow(durable=True)
 def report():
-    return total(fetch.map(range(2)), fetch.submit(2), keep())
+    return total(fetch.map(range(2)), fetch.submit(2), save_factor())
 
 @task
-def charge(who, day: datetime.date):
-    return f"{who} {100 // (day.year - 2026)}"
+def charge(customer, day: datetime.date):
+    return f"{customer} {100 // (day.year - 2026)}"
 
 @task
 def share(amount, parts: int):

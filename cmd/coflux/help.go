@@ -27,7 +27,7 @@ func (a *app) printOverview() {
 			fmt.Fprintf(a.stdout, "  %-10s %s\n", g.title, flaghelp.Wrap(g.common, a.helpWidth(), 13, 13))
 		}
 	}
-	a.note("\n'coflux help COMMAND' explains a command, and 'coflux help all' lists all of them.")
+	a.note("\nUse 'coflux help COMMAND' for help on a command, or 'coflux help all' to list all commands.")
 }
 
 // printHelp prints the help for cmd, or for all commands if cmd is nil.
@@ -69,7 +69,7 @@ func (a *app) helpWidth() int {
 func (a *app) printGroup(word string) {
 	text := ""
 	if listCommandFor(word) != nil {
-		text = fmt.Sprintf("\n'coflux %s' alone lists them.\n", word)
+		text = fmt.Sprintf("\n'coflux %s' without a command lists them.\n", word)
 	}
 	fmt.Fprintf(a.stdout, "Usage:\n  coflux %s COMMAND [flags]\n\nCommands:\n%s%s", word, commandList(commands(), word+" ", a.helpWidth()), text)
 }

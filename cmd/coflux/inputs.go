@@ -133,11 +133,11 @@ func printInput(out io.Writer, id, prompt string, in *client.Input) error {
 	field("Schema", schema)
 	field("Status", status)
 	if r := in.Response; r != nil {
-		when := human.FormatTime(r.CreatedAt)
+		responded := human.FormatTime(r.CreatedAt)
 		if r.CreatedBy != nil {
-			when += " by " + cmp.Or(r.CreatedBy.Name, r.CreatedBy.ExternalID)
+			responded += " by " + cmp.Or(r.CreatedBy.Name, r.CreatedBy.ExternalID)
 		}
-		field("Responded", when)
+		field("Responded", responded)
 		if r.Type == "value" {
 			value := r.Value
 			if value == nil {
@@ -187,7 +187,7 @@ func respondToInput(ctx context.Context, a *app, args []string) error {
 		if err != nil {
 			return err
 		}
-		if value, err = parseAnswerForm(&doc.Value).parse(args[1]); err != nil {
+		if value, err = parseAnswerSpec(&doc.Value).parse(args[1]); err != nil {
 			return fmt.Errorf("invalid JSON value: %w", err)
 		}
 		return c.RespondInput(ctx, args[0], value)

@@ -114,7 +114,7 @@ func TestRepairBatchItems(t *testing.T) {
 	expectOutput(0, "22", "", "runs", "result", id)
 
 	id, otherID := submitFailing("shop/bill"), submitFailing("shop/bill")
-	fixed := strings.NewReplacer("n in (1, 4)", "n == 4", "@task", "@task(timeout=600)").Replace(billing) // batches name their timeout
+	fixed := strings.NewReplacer("n in (1, 4)", "n == 4", "@task", "@task(timeout=600)").Replace(billing) // batches record their timeout
 	expectOutput(1, "charge(1)", "1", "fix", id, "--dir", dir)
 	expectOutput(2, "no local result", "", "fix", id, "--dir", dir, "--done", "--use-local-result")
 	expectOutput(1, "down", "1", "fix", id+":1", "--dir", dir)

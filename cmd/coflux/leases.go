@@ -14,7 +14,7 @@ this command to declare it lost: its unfinished work is then abandoned, and rest
 its retry policy or its durable workflow requires that. If the machine is in fact still running,
 that work runs twice.
 
-The command refuses a node that is in contact. Use the name that 'coflux nodes' shows.`
+A node that is still reachable cannot be declared lost. Use the name that 'coflux nodes' shows.`
 
 // declareNodeLost declares that a machine is off.
 func declareNodeLost(ctx context.Context, a *app, c *client.Client, args []string) error {
@@ -28,8 +28,8 @@ func declareNodeLost(ctx context.Context, a *app, c *client.Client, args []strin
 	return nil
 }
 
-const nodesLeaseHelp = `The lease applies to the whole mesh, to work that starts after the change and is not restarted when
-lost. The default is an hour. Tasks with @task(lease=...) keep their own lease.`
+const nodesLeaseHelp = `The lease is a mesh-wide setting. It applies to work that starts after the change and is not retried
+when lost. The default is an hour. Tasks with @task(lease=...) keep their own lease.`
 
 // setLease changes the lease of the mesh.
 func setLease(ctx context.Context, a *app, args []string) error {

@@ -27,7 +27,7 @@ func (a *app) printList(raw []byte, rows [][]string, emptyMessage string) error 
 // one line per column, or a table if several rows have the name. If the list has no items, it
 // prints emptyMessage, if any, before it returns the error.
 func (a *app) printItem(name string, raw []byte, rows [][]string, emptyMessage string) error {
-	notFoundErr := notFound("there is no " + name)
+	notFoundErr := notFound(name + " not found")
 	if a.json() {
 		doc, err := decodeDocument(raw)
 		if err != nil {

@@ -33,9 +33,9 @@ func (s savedContexts) host() string {
 }
 
 // loginFor returns the name of the login whose mesh has a node at the URL base, or "" if there is
-// none. If no scheme was given, only the address is compared, and a loopback address needs its own
-// login, because a development mesh may be running there.
-func (s savedContexts) loginFor(base string, schemeGiven bool) string {
+// none. If no scheme was specified, only the address is compared, and a loopback address needs its
+// own login, because a development mesh may be running there.
+func (s savedContexts) loginFor(base string, hasScheme bool) string {
 	parsed, err := url.Parse(base)
 	if err != nil {
 		return ""
@@ -46,7 +46,7 @@ func (s savedContexts) loginFor(base string, schemeGiven bool) string {
 	for _, name := range append([]string{s.Current}, slices.Sorted(maps.Keys(s.Contexts))...) {
 		for _, node := range s.Contexts[name].Nodes {
 			_, address, _ := strings.Cut(node, "://")
-			if node == base || !schemeGiven && address == parsed.Host && !client.IsLoopback(parsed.Hostname()) {
+			if node == base || !hasScheme && address == parsed.Host && !client.IsLoopback(parsed.Hostname()) {
 				return name
 			}
 		}

@@ -23,7 +23,7 @@ const (
 )
 
 // textStyle reports whether to use color, and returns the function that formats log text.
-func (o *logsOptions) textStyle(a *app) (color bool, text func(string) string, err error) {
+func (o *logsOptions) textStyle(a *app) (color bool, formatText func(string) string, err error) {
 	plain := func(s string) string { return printable(escape.Plain(s)) }
 	switch {
 	case o.color == "always", o.color == "" && a.styled():
@@ -58,7 +58,7 @@ func nextLogs(ctx context.Context, c *client.Client, q *client.LogQuery, progres
 
 func printSearchProgress(w io.Writer, direction string, page client.LogPage) {
 	if w != nil && page.Reached > 0 {
-		fmt.Fprintf(w, "still searching: nothing more %s %s\n", direction, time.UnixMilli(page.Reached).Format(time.DateTime))
+		fmt.Fprintf(w, "still searching: no further matches %s %s\n", direction, time.UnixMilli(page.Reached).Format(time.DateTime))
 	}
 }
 
@@ -78,7 +78,7 @@ func (o *logsOptions) printOnce(ctx context.Context, a *app, c *client.Client, q
 			}
 			return printLogDocument(a, page.Logs, cursor)
 		case len(page.Logs) == 0 && !printed && page.Silent > 0:
-			fmt.Fprintln(a.stderr, "nothing was found, but some nodes did not respond and may have matching lines: 'coflux nodes' shows them")
+			fmt.Fprintln(a.stderr, "no lines found, but some nodes did not respond and may have matching lines: 'coflux nodes' shows them")
 			return nil
 		case len(page.Logs) == 0:
 			a.warnMissingLines(unresponsive)

@@ -127,7 +127,7 @@ func (t *logTree) read(ctx context.Context, f func([]client.LogEntry) error) err
 // calledRunsPollInterval is how often a followed log checks for newly called workflows.
 const calledRunsPollInterval = time.Second
 
-// follow calls f with the lines that arrive after those already read, until ctx is done. Calls of f
+// follow calls f with the lines that arrive after those already read, until ctx is done. Calls to f
 // are serialized.
 func (t *logTree) follow(ctx context.Context, root string, f func([]client.LogEntry) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)

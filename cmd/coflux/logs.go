@@ -38,7 +38,7 @@ func (o *logsOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.level, "level", "", "show only lines of this `LEVEL` or above: "+strings.Join(levelNames, ", "))
 	f.StringVar(&o.grep, "grep", "", "show only lines that match this `RE2` regular expression; (?i) ignores case. Values are matched as JSON, and text as displayed, without color codes")
 	f.IntVarP(&o.tail, "tail", "n", 0, "show only the newest `N` lines and, with --follow, the lines that come after them")
-	f.StringVar(&o.color, "color", "", "`WHEN` to show the colors in the text: always, or never, which strips the color codes. By default, colors are shown on a terminal, and files and pipes get the codes as \\x1b[31m")
+	f.StringVar(&o.color, "color", "", "`WHEN` to show colors: always, or never, which strips the color codes. By default, colors are shown on a terminal, and files and pipes get the codes as \\x1b[31m")
 }
 
 // levelNames are the names of the levels 0 to 5, as accepted by --level.
@@ -94,7 +94,7 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return fmt.Errorf("--from: %w", err)
 	}
-	color, text, err := o.textStyle(a)
+	color, formatText, err := o.textStyle(a)
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (o *logsOptions) run(ctx context.Context, a *app, args []string) error {
 	if err != nil {
 		return err
 	}
-	p := &logPrinter{out: a.stdout, color: color, text: text, client: c, inline: o.recursive, docs: map[string]*client.Run{},
+	p := &logPrinter{out: a.stdout, color: color, formatText: formatText, client: c, inline: o.recursive, docs: map[string]*client.Run{},
 		load: func(ctx context.Context, run string) (*client.Run, error) {
 			d, err := c.Run(ctx, workspace, run)
 			return &d.Value, err
@@ -264,7 +264,7 @@ func checkLogFilter(run, filter string, doc *client.Run) (string, error) {
 type logPrinter struct {
 	out               io.Writer
 	color             bool
-	text              func(string) string // prepares an entry's text for display
+	formatText        func(string) string // prepares an entry's text for display
 	client            *client.Client
 	inline            bool
 	docs              map[string]*client.Run // by id
@@ -305,7 +305,7 @@ func (p *logPrinter) print(ctx context.Context, entries []client.LogEntry) error
 			run, _, _ := strings.Cut(e.ExecutionID, ":")
 			head += term.Line{term.Dim(run + " " + p.title(ctx, e.ExecutionID) + " │ ")}.Render(0, p.color)
 		}
-		if _, err := fmt.Fprintln(p.out, head+p.text(text)); err != nil {
+		if _, err := fmt.Fprintln(p.out, head+p.formatText(text)); err != nil {
 			return err
 		}
 	}
@@ -332,7 +332,7 @@ func (p *logPrinter) title(ctx context.Context, id string) string {
 	return id
 }
 
-var placeholder = regexp.MustCompile(`\{[A-Za-z_][A-Za-z0-9_]*\}`)
+var placeholderPattern = regexp.MustCompile(`\{[A-Za-z_][A-Za-z0-9_]*\}`)
 
 // formatLogEntry returns an entry's message: the template with its placeholders filled in, followed
 // by any other values.
@@ -341,7 +341,7 @@ func formatLogEntry(ctx context.Context, c *client.Client, e client.LogEntry) (t
 		text = *e.Template
 	}
 	used := map[string]bool{}
-	text = placeholder.ReplaceAllStringFunc(text, func(m string) string {
+	text = placeholderPattern.ReplaceAllStringFunc(text, func(m string) string {
 		name := m[1 : len(m)-1]
 		v, ok := e.Values[name]
 		if !ok || err != nil {

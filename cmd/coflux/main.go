@@ -54,7 +54,7 @@ func Main() int {
 		}
 	}
 	status := a.main(ctx, os.Args[1:])
-	if warning := interpreter.Collision(); warning != "" && !slices.Contains(os.Args, "__complete") {
+	if warning := interpreter.RepairHint(); warning != "" && !slices.Contains(os.Args, "__complete") {
 		fmt.Fprintln(os.Stderr, "warning:", warning)
 	}
 	return status
@@ -138,7 +138,7 @@ func (a *app) dispatch(ctx context.Context, args []string) error {
 		return err
 	}
 	if err := opts.run(ctx, a, args); err != nil {
-		return a.explain(ctx, cmd, args, err)
+		return a.addNameSuggestion(ctx, cmd, args, err)
 	}
 	return nil
 }

@@ -212,7 +212,7 @@ func TestTreeWithRetries(t *testing.T) {
 
 func TestRetriesNote(t *testing.T) {
 	t.Parallel()
-	for kind, want := range map[string]string{"abandoned": "after the loss of a node", "timeout": "after a timeout"} {
+	for kind, want := range map[string]string{"abandoned": "after a node failure", "timeout": "after a timeout"} {
 		doc := decodeRun(t, fakeRun(fakeStep("R1", 1, "retried", "null", "", `{"type":"`+kind+`","retry":2}`, valueOK)))
 		if got := runview.RetriesNote(doc.Steps["R1:1"], 2); got != want {
 			t.Errorf("%s: got %q, want %q", kind, got, want)
@@ -220,7 +220,7 @@ func TestRetriesNote(t *testing.T) {
 	}
 }
 
-// Ctrl-C leaves the run running, and prints how to watch it again and how to cancel it.
+// Ctrl-C leaves the run in progress, and prints how to resume watching it and how to cancel it.
 func TestInterruptedWaitPrintsHints(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode()

@@ -19,9 +19,9 @@ func (a *app) note(format string, args ...any) {
 }
 
 // write prints text, wrapped to the terminal's width if w is a terminal.
-func (a *app) write(w io.Writer, terminal bool, text string) {
+func (a *app) write(w io.Writer, isTerminal bool, text string) {
 	text = printable(text)
-	if terminal {
+	if isTerminal {
 		width, _ := a.size()
 		text = flaghelp.Lines(text, width)
 	}

@@ -125,7 +125,7 @@ func (o *nodesRemoveOptions) cancelRemoval(ctx context.Context, a *app, c *clien
 	}
 	doc, err := c.KeepNode(ctx, node)
 	if err != nil {
-		return fmt.Errorf("failed to keep node %s: %w", node, err)
+		return fmt.Errorf("failed to cancel the removal of node %s: %w", node, err)
 	}
 	if a.json() {
 		return a.printJSON(doc.Raw)

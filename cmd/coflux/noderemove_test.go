@@ -38,7 +38,7 @@ func fakeRemoval() http.HandlerFunc {
 	}
 }
 
-func TestIsTagOf(t *testing.T) {
+func TestMatchesNodeTag(t *testing.T) {
 	t.Parallel()
 	for tag, nodes := range map[string]map[string]bool{
 		"db1":                            {"db1": true, "db10": false, "db": false},
@@ -47,7 +47,7 @@ func TestIsTagOf(t *testing.T) {
 	} {
 		for node, want := range nodes {
 			if matchesNodeTag(tag, node) != want {
-				t.Errorf("%s of %s: %v", tag, node, !want)
+				t.Errorf("matchesNodeTag(%q, %q) = %v", tag, node, !want)
 			}
 		}
 	}

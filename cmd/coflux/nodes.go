@@ -31,14 +31,14 @@ func (o *nodesOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 	if a.json() {
 		return a.printJSON(doc.Raw)
 	}
-	listed := len(doc.Value.Nodes)
+	total := len(doc.Value.Nodes)
 	if !o.all {
 		doc.Value.Nodes = slices.DeleteFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Past })
 	}
 	if err := a.table(nodeRows(doc.Value, a.stdoutTTY)); err != nil {
 		return err
 	}
-	if omitted := listed - len(doc.Value.Nodes); omitted > 0 {
+	if omitted := total - len(doc.Value.Nodes); omitted > 0 {
 		a.note("\n%s (non-voting) offline for more than a day: 'coflux nodes --all' lists them, 'coflux nodes remove NAME' removes one.", human.Count(omitted, "more node"))
 	}
 	if errors := moduleErrors(doc.Value.Nodes); errors != "" {
@@ -47,7 +47,7 @@ func (o *nodesOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 	a.printVersions(doc.Value.Nodes)
 	a.printMeshStatus(doc.Value)
 	if len(doc.Value.Faults) > 0 {
-		a.note("\nThese faults have not stopped the mesh yet:")
+		a.note("\nThe mesh is still running despite these faults:")
 	}
 	for _, f := range doc.Value.Faults {
 		a.note("  since %s: %s", time.UnixMilli(f.Since).Format(time.DateTime), f.Text)
@@ -62,7 +62,7 @@ func (o *nodesOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 		a.logf("insecure: any machine that can reach this node can run any command on it; start the nodes without --insecure to require tokens")
 	}
 	if slices.ContainsFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Divided }) {
-		a.logf("the state replicas have diverged, and no majority of the voters agrees on one: save a backup ('coflux backup save') and report this as a bug")
+		a.logf("the state replicas have diverged, and no state is shared by a majority of the voters: save a backup ('coflux backup save') and report this as a bug")
 	}
 	if !doc.Value.Quorum {
 		a.logf("no quorum: this node cannot reach a majority of the voters")
@@ -85,7 +85,7 @@ func (o *nodesInspectOptions) run(ctx context.Context, a *app, c *client.Client,
 }
 
 // nodeRows returns the table of nodes. It removes the tag "node" from the nodes.
-func nodeRows(mesh client.Nodes, terminal bool) [][]string {
+func nodeRows(mesh client.Nodes, isTerminal bool) [][]string {
 	rows := [][]string{{"Name", "Address", "Role", "State", "Version", "Slots", "Resources", "Modules"}}
 	for _, n := range mesh.Nodes {
 		delete(n.Provides, "node") // every node has this tag, set to its name
@@ -94,7 +94,7 @@ func nodeRows(mesh client.Nodes, terminal bool) [][]string {
 	if hasTags {
 		rows[0] = append(rows[0], "Tags")
 	}
-	hasMetrics := terminal && slices.ContainsFunc(mesh.Nodes, func(n client.Node) bool { return n.Machine != nil }) // scripts expect the modules in the last column
+	hasMetrics := isTerminal && slices.ContainsFunc(mesh.Nodes, func(n client.Node) bool { return n.Machine != nil }) // scripts expect the modules in the last column
 	if hasMetrics {
 		rows[0] = append(rows[0], "Machine")
 	}
@@ -150,8 +150,8 @@ func (a *app) printMeshStatus(doc client.Nodes) {
 	}
 }
 
-// importFailure describes on which node a module failed to import, and why. It returns "" if no
-// node reports such a failure. An empty module matches any module.
+// importFailure returns a message naming the node on which a module failed to import, and the
+// error. It returns "" if no node reports such a failure. An empty module matches any module.
 func importFailure(ctx context.Context, c *client.Client, module string) string {
 	doc, err := c.Nodes(ctx)
 	if err != nil {
@@ -181,7 +181,7 @@ func moduleErrors(nodes []client.Node) string {
 			}
 			state, reason := "not served", strings.TrimSuffix(strings.TrimSpace(*m.Error), "; the last good code keeps serving")
 			if m.Serving {
-				state = "the last good code is served"
+				state = "still serving the last working version"
 			}
 			fmt.Fprintf(&b, "\n%s: module %s failed to load (%s):\n  %s\n", n.Name, m.Name, state, strings.ReplaceAll(reason, "\n", "\n  "))
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// TestVersionMismatch checks that version differences are reported, except for a program that only
-// gossips and holds no state.
+// TestVersionMismatch checks that version differences are reported, except for a gossip-only node
+// that holds no state.
 func TestVersionMismatch(t *testing.T) {
 	t.Parallel()
 	nodes := []client.Node{{Name: "a", Role: "leader", Version: "0.1.0"}, {Name: "b", Role: "voter", Version: "0.1.0"}, {Name: "c", Role: "none", Version: "0.2.0"}}

@@ -42,7 +42,7 @@ func listObservations(ctx context.Context, a *app, c *client.Client, workspace s
 		}
 	}
 	if done > 0 {
-		fmt.Fprintf(a.stdout, "%s of calls that came before a checkpoint\n", human.Count(done, "record"))
+		fmt.Fprintf(a.stdout, "%s of calls made before a checkpoint\n", human.Count(done, "record"))
 	}
 	return nil
 }
@@ -66,16 +66,16 @@ func formatObservation(o client.Observation) string {
 	case "result":
 		return "asyncio received " + name
 	case "timer":
-		return fmt.Sprintf("an asyncio timer of %s fired %s", cmp.Or(strings.Trim(name, "-"), "a task"), human.Count(int(o.Count), "time"))
+		return fmt.Sprintf("an asyncio timer in %s fired %s", cmp.Or(strings.Trim(name, "-"), "a task"), human.Count(int(o.Count), "time"))
 	case "peek":
-		return "peek() read the state " + name
+		return "peek() read state variable " + name
 	case "now":
 		return "now() returned " + human.FormatTime(o.At)
 	case "sleep":
-		length, _ := strconv.ParseInt(strings.TrimPrefix(name, "last "), 10, 64)
-		return fmt.Sprintf("slept from %s for %s", human.FormatTime(o.At), human.FormatElapsed(time.Duration(length)*time.Millisecond))
+		durationMs, _ := strconv.ParseInt(strings.TrimPrefix(name, "last "), 10, 64)
+		return fmt.Sprintf("slept from %s for %s", human.FormatTime(o.At), human.FormatElapsed(time.Duration(durationMs)*time.Millisecond))
 	case "call":
-		return "a call with a memo option was answered by " + name
+		return "a memoized call reused the result of " + name
 	}
 	return o.Kind + " " + name
 }
@@ -93,9 +93,9 @@ func (a *app) confirmDiscardFailure(ctx context.Context, c *client.Client, works
 			doc.Value.HandledFailure, e.run)
 		return nil
 	}
-	a.logf("warning: %s. If that step succeeds now, the workflow takes its other path as well.%s", doc.Value.HandledFailure, remedy)
+	a.logf("warning: %s. If that step succeeds now, the workflow will run its success branch in addition to the error handling that already ran.%s", doc.Value.HandledFailure, remedy)
 	if yes || a.terminalInput() == nil {
 		return nil
 	}
-	return a.askUser("continue")
+	return a.confirmAction("continue")
 }

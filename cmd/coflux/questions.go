@@ -18,13 +18,13 @@ import (
 
 // question is a request for human input that a run is waiting for.
 type question struct {
-	id     string
-	prompt string
-	form   answerForm
+	id           string
+	prompt       string
+	answerSchema answerSpec
 }
 
-// answerForm holds the parts of an answer's JSON Schema that the CLI needs.
-type answerForm struct {
+// answerSpec holds the parts of an answer's JSON Schema that the CLI needs.
+type answerSpec struct {
 	Type   string            `json:"type"`
 	Format string            `json:"format"`
 	Enum   []json.RawMessage `json:"enum"`
@@ -32,7 +32,7 @@ type answerForm struct {
 	schema json.RawMessage // the whole schema; nil if any value is valid
 }
 
-func parseAnswerForm(in *client.Input) (f answerForm) {
+func parseAnswerSpec(in *client.Input) (f answerSpec) {
 	if in.Schema != nil {
 		f.schema = json.RawMessage(*in.Schema)
 		_ = json.Unmarshal(f.schema, &f) // more complex schemas get no example
@@ -41,7 +41,7 @@ func parseAnswerForm(in *client.Input) (f answerForm) {
 }
 
 // example returns an example answer, or "" if there is no simple one.
-func (f answerForm) example() string {
+func (f answerSpec) example() string {
 	switch {
 	case len(f.Enum) > 0:
 		return unquoteJSON(f.Enum[0])
@@ -61,7 +61,7 @@ func unquoteJSON(value json.RawMessage) string {
 }
 
 // parse parses an answer that the user typed. Strings need no quotes.
-func (f answerForm) parse(input string) (json.RawMessage, error) {
+func (f answerSpec) parse(input string) (json.RawMessage, error) {
 	boolean := map[string]string{"y": "true", "yes": "true", "n": "false", "no": "false"}[strings.ToLower(input)]
 	if f.Type == "boolean" && boolean != "" {
 		return json.RawMessage(boolean), nil
@@ -71,7 +71,7 @@ func (f answerForm) parse(input string) (json.RawMessage, error) {
 }
 
 // choices describes the valid answers.
-func (f answerForm) choices() string {
+func (f answerSpec) choices() string {
 	switch {
 	case len(f.Enum) > 0:
 		var choices []string
@@ -89,16 +89,16 @@ func (f answerForm) choices() string {
 
 // answerHint explains how to answer the question, with a command that can be copied.
 func (q question) answerHint(program string) string {
-	if example := q.form.example(); example != "" {
+	if example := q.answerSchema.example(); example != "" {
 		return fmt.Sprintf("answer it with: %s inputs respond %s %s", program, q.id, human.ShellQuote(example))
 	}
-	return fmt.Sprintf("answer it with: %s inputs respond %s ANSWER ('inputs inspect %s' shows the form)", program, q.id, q.id)
+	return fmt.Sprintf("answer it with: %s inputs respond %s ANSWER ('inputs inspect %s' shows the expected format)", program, q.id, q.id)
 }
 
 // questions tracks the questions that a run is currently waiting for.
 type questions struct {
 	client   *client.Client
-	program  string     // how to invoke this program to answer
+	program  string     // command that invokes this program, for answer hints
 	mu       sync.Mutex // guards the fields below
 	open     []question
 	answered map[string]bool // answered by this process
@@ -132,7 +132,7 @@ func (q *questions) load(ctx context.Context, id string) (question, error) {
 	if err != nil {
 		return question{}, err
 	}
-	out := question{id: id, form: parseAnswerForm(&doc.Value)}
+	out := question{id: id, answerSchema: parseAnswerSpec(&doc.Value)}
 	out.prompt, err = formatPrompt(ctx, q.client, &doc.Value)
 	if title := doc.Value.Title; title != nil && strings.TrimSpace(out.prompt) == "" {
 		out.prompt = *title
@@ -150,7 +150,7 @@ func (q *questions) all() []question {
 // respond answers a question with the user's input. On failure it returns lines that describe the
 // error.
 func (q *questions) respond(o question, input string) []term.Line {
-	value, err := o.form.parse(input)
+	value, err := o.answerSchema.parse(input)
 	if err == nil {
 		ctx, cancel := context.WithTimeout(context.Background(), wait.RequestTimeout)
 		defer cancel()

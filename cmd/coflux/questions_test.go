@@ -13,8 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// promptingNode starts a node on which the run R1 has one prompt, R1/i1, that stays open until it
-// is answered with a boolean.
+// promptingNode starts a node on which run R1 has one prompt, R1/i1, that stays open until it is
+// answered with a boolean.
 func promptingNode(t *testing.T) (a *app, stderr *bytes.Buffer, c *client.Client) {
 	t.Helper()
 	answered := make(chan struct{})
@@ -141,7 +141,7 @@ func TestAnswerForms(t *testing.T) {
 		if c.schema == "" {
 			in.Schema = nil
 		}
-		form := parseAnswerForm(in)
+		form := parseAnswerSpec(in)
 		got, err := form.parse(c.input)
 		if form.example() != c.example || string(got) != c.parsed || (err != nil) != (c.parsed == "") {
 			t.Errorf("%s: %s, %s %v", c.schema, form.example(), got, err)

@@ -52,15 +52,15 @@ func queueRows(queue map[string]client.Queued, paused bool, now time.Time) [][]s
 		if q.Node != nil {
 			node = *q.Node
 		}
-		status, waitsFor := queueStatus(q, paused, now)
+		status, waitingFor := queueStatus(q, paused, now)
 		rows = append(rows, []string{id, q.Module + "/" + q.Target, formatTags(q.Requires),
-			orDash(strings.Join(q.Dependencies, ", ")), status, node, human.FormatTime(since), waitsFor})
+			orDash(strings.Join(q.Dependencies, ", ")), status, node, human.FormatTime(since), waitingFor})
 	}
 	return rows
 }
 
 // queueStatus returns the status of an execution and what it is waiting for.
-func queueStatus(q client.Queued, paused bool, now time.Time) (status, waitsFor string) {
+func queueStatus(q client.Queued, paused bool, now time.Time) (status, waitingFor string) {
 	blockers := orDash(strings.Join(slices.Concat(q.Inputs, q.Dependencies), ", "))
 	if len(q.Inputs) > 0 {
 		blockers = "answer " + blockers

@@ -30,7 +30,7 @@ type moduleOptions struct {
 
 func (o *moduleOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringSliceVar(&o.path, "path", nil, "look for modules in this `DIRECTORY` (repeatable); defaults to the current directory")
-	f.StringVar(&o.python, "python", "", "run this `INTERPRETER`; "+interpreter.Help)
+	f.StringVar(&o.python, "python", "", "use this Python `INTERPRETER`; "+interpreter.Help)
 }
 
 // discoverOptions specifies which modules to import locally, and with which interpreter or adapter.
@@ -58,7 +58,7 @@ func (o *discoverOptions) discover(ctx context.Context, a *app, args []string) (
 	defer func() { _ = os.RemoveAll(scratch) }()
 	pool, err := pyexec.New(pyexec.Config{
 		Adapter: firstNonEmpty(o.adapter, a.getenvList("COFLUX_WORKER_ADAPTER"), a.file.Worker.Adapter), Python: o.python, Path: o.path,
-		Modules: modules, Scratch: scratch, Boot: "discover/" + rand.Text(), Executor: "spawn",
+		Modules: modules, Scratch: scratch, BootID: "discover/" + rand.Text(), Executor: "spawn",
 		Logger: hclog.New(&hclog.LoggerOptions{Name: "coflux", Level: hclog.Warn, Output: a.stderr}), // warns about slow modules
 	})
 	if err != nil {

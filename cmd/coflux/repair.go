@@ -45,21 +45,21 @@ func (o *continueOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.noWait, "no-wait", false, "do not wait for the run to finish")
 }
 
-// runsRepairOptions implements 'coflux runs repair', which gives a step different arguments or a
+// runsRepairOptions implements 'coflux runs repair', which overrides a step's arguments or its
 // result.
 type runsRepairOptions struct {
 	continueOptions
-	value string
-	named []string
-	alone bool
-	flags *pflag.FlagSet
+	value      string
+	named      []string
+	noContinue bool
+	flags      *pflag.FlagSet
 }
 
 func (o *runsRepairOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	f.StringVar(&o.value, "value", "", "use this `VALUE` as the result of the step, instead of running it")
 	f.StringArrayVarP(&o.named, "arg", "a", nil, "run the step with a different argument, `POSITION=VALUE` (repeatable)")
-	f.BoolVar(&o.alone, "alone", false, "do not continue the workflow yet, because other steps also need repairs")
+	f.BoolVar(&o.noContinue, "alone", false, "do not continue the workflow yet, because other steps also need repairs")
 	o.continueOptions.AddFlags(f)
 }
 
@@ -79,7 +79,7 @@ func (o *runsRepairOptions) run(ctx context.Context, a *app, args []string) erro
 		return clierr.WithHint(fmt.Errorf("run %s failed because of an item in step %s, a batch of %s, and that item has no step of its own to repair", step.run, step.id(), step.Target),
 			fmt.Sprintf("'coflux runs rerun %s' reruns the failed items, each in its own step, if all nodes run version 0.2.0 or newer. Only a durable workflow keeps the results of the other items. To repair the workflow itself, specify it: %[1]s:1", step.run))
 	}
-	r := client.RepairRequest{Step: step.id(), Note: o.note, Alone: o.alone}
+	r := client.RepairRequest{Step: step.id(), Note: o.note, Alone: o.noContinue}
 	message := "Step %s, %s, now has the result that you provided."
 	if len(o.named) > 0 {
 		message = "Step %s, %s, is running with the new arguments."
@@ -161,7 +161,7 @@ func (o *continueOptions) confirmReruns(ctx context.Context, a *app, c *client.C
 	if r.Repeat = true; o.yes {
 		return nil
 	}
-	return a.askUser("run them again")
+	return a.confirmAction("run them again")
 }
 
 // continueRun sends a repair, and waits for the run.
@@ -231,7 +231,7 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, ste
 		case e.step != 0:
 			return failedStep{Step: step, run: run}, nil
 		case runview.Failure(step) == nil:
-			return failedStep{}, clierr.WithHint(fmt.Errorf("run %s has not failed", run), fmt.Sprintf("name one of its steps, as in %s:2. 'coflux runs inspect %[1]s' shows them", run))
+			return failedStep{}, clierr.WithHint(fmt.Errorf("run %s has not failed", run), fmt.Sprintf("specify one of its steps, as in %s:2. 'coflux runs inspect %[1]s' shows them", run))
 		}
 		for {
 			cause, certain := rootCause(&doc.Value, step)
@@ -255,8 +255,8 @@ func (a *app) stepToRepair(ctx context.Context, c *client.Client, workspace, ste
 }
 
 // rootCause returns the call whose failure s propagated, or nil if s itself failed. If several
-// calls have that error, it returns the one named in the traceback. If the traceback names none of
-// them, certain is false.
+// calls failed with the same error, it returns the one named in the traceback. If the traceback
+// names none of them, certain is false.
 func rootCause(doc *client.Run, s *client.Step) (cause *client.Step, certain bool) {
 	stepErr := runview.Failure(s).Error
 	_, x := s.Latest()
@@ -274,15 +274,16 @@ func rootCause(doc *client.Run, s *client.Step) (cause *client.Step, certain boo
 				return step, true
 			}
 			cause = cmp.Or(cause, step)
-		case (r.Error == nil || r.Error.Type == "internal") && strings.HasPrefix(stepErr.Type, "coflux."): // a timeout, a crash or a loss
+		case (r.Error == nil || r.Error.Type == "internal") && strings.HasPrefix(stepErr.Type, "coflux."): // timed out, crashed or lost
 			return cmp.Or(cause, step), true
 		}
 	}
 	return cause, false
 }
 
-// stepFrame matches the name of the traceback frame that names the step an exception came from.
-var stepFrame = regexp.MustCompile(`, step (\w+:\d+), on node `)
+// stepFramePattern matches the name of the traceback frame that names the step an exception came
+// from.
+var stepFramePattern = regexp.MustCompile(`, step (\w+:\d+), on node `)
 
 // streamWriter returns the step whose stream raised the error that s propagated, or nil. The
 // writing step counts as completed, because its result was the stream.
@@ -295,7 +296,7 @@ func streamWriter(doc *client.Run, s *client.Step) (writer *client.Step) {
 		if frame.File != "" || frame.Name == nil {
 			continue
 		}
-		if m := stepFrame.FindStringSubmatch(*frame.Name); m != nil && doc.Steps[m[1]] != nil {
+		if m := stepFramePattern.FindStringSubmatch(*frame.Name); m != nil && doc.Steps[m[1]] != nil {
 			for _, stream := range doc.Steps[m[1]].Streams {
 				if stream.State == "errored" {
 					writer = doc.Steps[m[1]]
@@ -306,8 +307,8 @@ func streamWriter(doc *client.Run, s *client.Step) (writer *client.Step) {
 	return writer
 }
 
-// itemFrame matches the name of the traceback frame of an item that has no step of its own.
-var itemFrame = regexp.MustCompile(`(?s)^([^(,]+).*, item (\d+)$`)
+// itemFramePattern matches the name of the traceback frame of an item that has no step of its own.
+var itemFramePattern = regexp.MustCompile(`(?s)^([^(,]+).*, item (\d+)$`)
 
 // parentBatch returns the batch containing the item whose failure s propagated, if the item has no
 // step of its own. That is the case in version 0.1.0, and in maps with a very large number of
@@ -320,7 +321,7 @@ func parentBatch(doc *client.Run, s *client.Step) *client.Step {
 	target, index := "", -1
 	for _, frame := range stepErr.Frames {
 		if frame.File == "" && frame.Name != nil {
-			if m := itemFrame.FindStringSubmatch(*frame.Name); m != nil {
+			if m := itemFramePattern.FindStringSubmatch(*frame.Name); m != nil {
 				target = m[1]
 				index, _ = strconv.Atoi(m[2]) // the pattern matches only digits
 			}

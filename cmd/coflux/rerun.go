@@ -51,7 +51,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		return errNoRun
 	case len(args) == 0:
 		o.outermost = true // a workflow that is rerun calls its child workflows again
-		return o.bulkOptions.run(ctx, a, "rerun %s", "rerun", endedStatuses, []string{"failed"}, func(c *client.Client, workspace string, run client.RunSummary) error {
+		return o.bulkOptions.run(ctx, a, "rerun %s", "rerun", finalStatuses, []string{"failed"}, func(c *client.Client, workspace string, run client.RunSummary) error {
 			reqCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 			defer cancel()
 			_, err := o.rerun(reqCtx, c, workspace, run.RunID+":1")
@@ -73,7 +73,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		return err
 	}
 	if !o.keepFailures {
-		if err := a.confirmDiscardFailure(ctx, c, workspace, e, o.yes, !o.flags.Changed("keep-failures"), " With --keep-failures, it stays failed."); err != nil {
+		if err := a.confirmDiscardFailure(ctx, c, workspace, e, o.yes, !o.flags.Changed("keep-failures"), " Use --keep-failures to keep that step's failure."); err != nil {
 			return err
 		}
 	}
@@ -126,7 +126,7 @@ func (a *app) confirmBatch(ctx context.Context, c *client.Client, workspace stri
 	if yes || a.terminalInput() == nil {
 		return nil
 	}
-	return a.askUser("rerun the whole batch")
+	return a.confirmAction("rerun the whole batch")
 }
 
 // waitStep waits for a rerun step to finish, in attempt e.attempt or a later one, and prints its

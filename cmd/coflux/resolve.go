@@ -18,11 +18,11 @@ import (
 
 // didYouMean wraps the error for an unknown name with a hint that suggests the closest known name,
 // followed by listHint, which explains how to list all names.
-func didYouMean(refusal error, name string, known []string, listHint string) error {
+func didYouMean(notFoundErr error, name string, known []string, listHint string) error {
 	if suggestion := nearest(name, known); suggestion != "" {
 		listHint = strings.TrimSpace(fmt.Sprintf("did you mean %s? %s", suggestion, listHint))
 	}
-	return clierr.WithHint(refusal, listHint)
+	return clierr.WithHint(notFoundErr, listHint)
 }
 
 // notFound returns a not-found error like the one that a node returns.
@@ -46,11 +46,11 @@ func nearest(name string, known []string) string {
 	return byBaseName[suggest.Closest(name, slices.Sorted(maps.Keys(byBaseName)))]
 }
 
-// explain adds the name that was probably intended to a not-found error. The command's usage
-// determines the kind of name.
-func (a *app) explain(ctx context.Context, cmd *command, args []string, refusal error) error {
-	if a.activeClient == nil || !client.IsCode(refusal, client.CodeNotFound) || strings.Contains(hintFor(refusal), "did you mean") {
-		return refusal
+// addNameSuggestion adds the name that was probably intended to a not-found error. The command's
+// usage determines the kind of name.
+func (a *app) addNameSuggestion(ctx context.Context, cmd *command, args []string, cmdErr error) error {
+	if a.activeClient == nil || !client.IsCode(cmdErr, client.CodeNotFound) || strings.Contains(hintFor(cmdErr), "did you mean") {
+		return cmdErr
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // the command fails in any case
 	defer cancel()
@@ -69,10 +69,10 @@ func (a *app) explain(ctx context.Context, cmd *command, args []string, refusal 
 			known = append(known, match.text)
 		}
 		if !slices.Contains(known, arg) {
-			return didYouMean(refusal, arg, known, hintFor(refusal))
+			return didYouMean(cmdErr, arg, known, hintFor(cmdErr))
 		}
 	}
-	return refusal
+	return cmdErr
 }
 
 // bareName matches a name without its module.
@@ -106,7 +106,7 @@ func (a *app) resolveWorkflow(ctx context.Context, arg string) (module, name str
 	case 1:
 		return found[0], arg, nil
 	case 0:
-		refusal, hint := notFound("there is no workflow "+arg), "'coflux workflows' lists them"
+		refusal, hint := notFound("workflow not found: "+arg), "'coflux workflows' lists them"
 		if targets := slices.Sorted(maps.Keys(doc.Value[arg])); len(targets) > 0 {
 			return "", "", clierr.WithHint(refusal, fmt.Sprintf("%s is a module: specify one of its workflows, such as %s/%s. %s", arg, arg, targets[0], hint))
 		}

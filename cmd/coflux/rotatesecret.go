@@ -9,7 +9,7 @@ import (
 )
 
 const rotateSecretHelp = `Replaces the mesh secret while the mesh is running, so that a removed machine, or anyone who has
-copied its disk, can no longer get in with the old secret. First shut the machine down and remove it
+copied its disk, can no longer authenticate with the old secret. First shut down and remove the machine
 with 'coflux nodes remove'. All other nodes must be up.
 
 Join tokens and the initial admin token are invalidated along with the old secret. Other tokens

@@ -12,13 +12,13 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/escape"
 )
 
-// output buffers what a run logs and prints until it is taken for display.
+// output buffers a run's log and print output until it is displayed.
 type output struct {
 	client *client.Client
 	stop   func()          // stops follow; nil if follow was not called
-	mu     sync.Mutex      // guards the rest
+	mu     sync.Mutex      // guards the fields below
 	query  client.LogQuery // fetches the lines after those already read
-	lines  []outputLine    // not yet taken
+	lines  []outputLine    // not yet returned by take
 }
 
 // outputLine is one line that an execution logged or printed.

@@ -48,7 +48,7 @@ func (o *runsInspectOptions) run(ctx context.Context, a *app, args []string) err
 	case err != nil:
 		return err
 	case e.step > 1:
-		return o.step(ctx, a, c, workspace, e)
+		return o.inspectStep(ctx, a, c, workspace, e)
 	case o.wait && (a.json() || a.stdoutTTY):
 		return a.waitRun(ctx, c, workspace, e.run, nil)
 	case o.wait:
@@ -63,8 +63,8 @@ func (o *runsInspectOptions) run(ctx context.Context, a *app, args []string) err
 	return err
 }
 
-// step prints one step of a run and the steps that it called.
-func (o *runsInspectOptions) step(ctx context.Context, a *app, c *client.Client, workspace string, e execution) error {
+// inspectStep prints one step of a run and the steps that it called.
+func (o *runsInspectOptions) inspectStep(ctx context.Context, a *app, c *client.Client, workspace string, e execution) error {
 	if o.wait {
 		return a.waitStep(ctx, c, workspace, e)
 	}

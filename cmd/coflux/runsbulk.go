@@ -40,17 +40,17 @@ const (
 
 // bulkResult is the JSON output of a bulk change.
 type bulkResult struct {
-	Changed []string           `json:"changed"` // run IDs
-	Failed  map[string]failure `json:"failed"`  // errors of the other runs, by ID
+	Changed []string             `json:"changed"` // run IDs
+	Failed  map[string]bulkError `json:"failed"`  // errors of the other runs, by ID
 }
 
-// failure is an error that marshals to JSON as its message, including the code of a refusal.
-type failure struct{ error }
+// bulkError is an error that marshals to JSON as its message, including the code of a refusal.
+type bulkError struct{ error }
 
-func (f failure) Unwrap() error { return f.error }
+func (f bulkError) Unwrap() error { return f.error }
 
 // MarshalText implements encoding.TextMarshaler.
-func (f failure) MarshalText() ([]byte, error) { return []byte(f.Error()), nil }
+func (f bulkError) MarshalText() ([]byte, error) { return []byte(f.Error()), nil }
 
 // run applies change to the selected runs whose status is one of statuses. action is a format such
 // as "cancel %s", and pastTense is its past tense, such as "cancelled".
@@ -139,11 +139,11 @@ func (a *app) confirm(action string, runs []client.RunSummary) error {
 	if more := len(runs) - maxBulkListed; more > 0 {
 		a.logf("... and %d more", more)
 	}
-	return a.askUser(action)
+	return a.confirmAction(action)
 }
 
-// askUser returns an error unless the user confirms action.
-func (a *app) askUser(action string) error {
+// confirmAction returns an error unless the user confirms action.
+func (a *app) confirmAction(action string) error {
 	readLine := a.terminalInput()
 	if readLine == nil {
 		return clierr.WithHint(fmt.Errorf("cannot ask for confirmation to %s without a terminal", action), "add --yes to confirm")
@@ -165,7 +165,7 @@ func (a *app) terminalInput() func() (string, error) {
 }
 
 func changeRuns(runs []client.RunSummary, change func(client.RunSummary) error) bulkResult {
-	result := bulkResult{Changed: []string{}, Failed: map[string]failure{}}
+	result := bulkResult{Changed: []string{}, Failed: map[string]bulkError{}}
 	var mu sync.Mutex // guards result
 	var workers errgroup.Group
 	workers.SetLimit(bulkConcurrency)
@@ -175,7 +175,7 @@ func changeRuns(runs []client.RunSummary, change func(client.RunSummary) error) 
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				result.Failed[run.RunID] = failure{err}
+				result.Failed[run.RunID] = bulkError{err}
 			} else {
 				result.Changed = append(result.Changed, run.RunID)
 			}

@@ -38,7 +38,7 @@ type runScriptOptions struct {
 func (o *runScriptOptions) AddFlags(f *pflag.FlagSet) {
 	o.submit.AddFlags(f)
 	f.StringVar(&o.workflow, "workflow", "", "run the workflow `NAME`, if the file has several")
-	f.BoolVar(&o.replace, "replace", false, "take over the module if a module with that name is already served, or a project is deployed under that name; new runs use yours")
+	f.BoolVar(&o.replace, "replace", false, "take over the module if a module with that name is already served, or a project is deployed under that name; new runs use this script")
 }
 
 func (o *runScriptOptions) run(ctx context.Context, a *app, args []string) error {

@@ -31,7 +31,7 @@ type runSelection struct {
 // The possible statuses of a run.
 var (
 	openStatuses  = []string{"queued", "running", "waiting"}
-	endedStatuses = []string{"completed", "failed", "cancelled", "abandoned"}
+	finalStatuses = []string{"completed", "failed", "cancelled", "abandoned"}
 )
 
 func (s *runSelection) AddFlags(f *pflag.FlagSet) {
@@ -51,8 +51,8 @@ func (s *runSelection) isSet() bool {
 // query validates the flags and converts them to a query.
 func (s *runSelection) query(now time.Time) (q client.RunQuery, err error) {
 	for _, status := range s.statuses {
-		if !slices.Contains(openStatuses, status) && !slices.Contains(endedStatuses, status) {
-			all := slices.Concat(openStatuses, endedStatuses)
+		if !slices.Contains(openStatuses, status) && !slices.Contains(finalStatuses, status) {
+			all := slices.Concat(openStatuses, finalStatuses)
 			return q, didYouMean(fmt.Errorf("unknown status %q: --status must be one of %s", status, strings.Join(all, ", ")), status, all, "")
 		}
 	}
@@ -148,7 +148,7 @@ func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error
 		return err
 	}
 	if doc.Value.Cursor != nil && *doc.Value.Cursor != "" {
-		a.logf("There are more runs: --before %s", *doc.Value.Cursor)
+		a.logf("To list more runs, add --before %s", *doc.Value.Cursor)
 	}
 	return nil
 }

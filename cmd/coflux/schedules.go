@@ -29,7 +29,7 @@ same syntax as for submit.
 
 --cron takes the five fields minute, hour, day of the month, month and day of the week, with names
 (mon-fri), L (the last day of the month; 5L: the last Friday) and # (mon#2: the second Monday), or
-@hourly, @daily, @weekly, @monthly, @yearly. A local time that a clock change skips is due right
+@hourly, @daily, @weekly, @monthly, @yearly. A local time skipped by a DST change is due right
 after the change, and a time that occurs twice is due once. --cron also accepts phrases that count
 working days, such as 'first working day after the 15th at 9:00'.
 
@@ -60,8 +60,8 @@ func listSchedules(ctx context.Context, a *app, c *client.Client, workspace stri
 	return a.printList(doc.Raw, rows, "No schedules found.")
 }
 
-// callWidth is the maximum length of a call in a list.
-const callWidth = 70
+// maxCallWidth is the maximum length of a call in a list.
+const maxCallWidth = 70
 
 // formatScheduledCall formats the workflow that a schedule starts, with its arguments. For a shell
 // command, the only argument shown is the command.
@@ -82,7 +82,7 @@ func formatScheduledCall(ctx context.Context, c *client.Client, s client.Schedul
 		}
 		text += " " + argument
 	}
-	return truncate.FitRunes(text, callWidth, "...")
+	return truncate.FitRunes(text, maxCallWidth, "...")
 }
 
 func formatNextRun(s client.Schedule) string {
@@ -145,7 +145,7 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 		}
 		return a.printJSON(all[args[0]])
 	}
-	catchUp := "each missed time"
+	catchUp := "all missed times"
 	if ms, err := strconv.ParseInt(string(s.CatchUp), 10, 64); err == nil {
 		catchUp = "the latest missed time, if it is less than " + human.FormatDuration(ms) + " old"
 	}
@@ -174,7 +174,7 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	if len(s.Labels) > 0 {
 		rows = append(rows, []string{"Labels", formatLabels(s.Labels)})
 	}
-	rows = append(rows, [][]string{{"From", origin}, {"When", human.FormatSchedule(s)}, {"Next run", formatNextRun(s)}, {"Overlap", s.Overlap}, {"Catches up with", catchUp}}...)
+	rows = append(rows, [][]string{{"From", origin}, {"When", human.FormatSchedule(s)}, {"Next run", formatNextRun(s)}, {"Overlap", s.Overlap}, {"Catch-up", catchUp}}...)
 	if s.Stranded != nil {
 		rows = append(rows, []string{"Latest run", formatStranded(s.Stranded)})
 	}
@@ -201,7 +201,7 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 type schedulesPutOptions struct {
 	create                                          bool
 	cron, every, timezone, overlap, catchUp, jitter string
-	calendar, freeDay                               string
+	calendar, nonWorkingDayPolicy                   string
 	named, requires, labels                         []string
 	paused                                          bool
 	priority                                        int
@@ -214,7 +214,7 @@ func (o *schedulesPutOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.every, "every", "", "start the workflow every `TIME` (15m, 6h, 1d), counted from midnight UTC")
 	f.StringVar(&o.timezone, "timezone", "", "the time `ZONE` for --cron, such as Europe/Berlin; defaults to UTC")
 	f.StringVar(&o.calendar, "calendar", "", "start the workflow only on the working days of this `CALENDAR`; '' removes the calendar")
-	f.StringVar(&o.freeDay, "free-day", "", "the `POLICY` for a due time on a non-working day: skip it, or move it to the working day before or after; defaults to skip")
+	f.StringVar(&o.nonWorkingDayPolicy, "free-day", "", "the `POLICY` for a due time on a non-working day: skip it, or move it to the working day before or after; defaults to skip")
 	f.StringVar(&o.overlap, "overlap", "", "the `POLICY` to apply if the previous run has not finished: skip this run, queue it, cancel the previous run, or allow both; defaults to skip")
 	f.StringVar(&o.catchUp, "catch-up", "", "after an outage, catch up on the latest missed time if it is less than `TIME` old, or on all; defaults to 1h")
 	f.StringVar(&o.jitter, "jitter", "", "delay each start by a fixed fraction of `TIME`, which differs between schedules")
@@ -223,7 +223,7 @@ func (o *schedulesPutOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the runs, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
 	addLabelFlag(f, &o.labels, "each run")
 	if o.create {
-		f.BoolVar(&o.paused, "paused", false, "start nothing until 'coflux schedules resume'")
+		f.BoolVar(&o.paused, "paused", false, "create the schedule paused; 'coflux schedules resume' resumes it")
 	}
 }
 
@@ -251,7 +251,7 @@ func (o *schedulesPutOptions) options() (map[string]any, error) {
 		out[field] = ms
 	}
 	if o.flags.Changed("free-day") {
-		out["freeDay"] = o.freeDay
+		out["freeDay"] = o.nonWorkingDayPolicy
 	}
 	if o.flags.Changed("requires") {
 		out["requires"] = parseTags(o.requires)
@@ -317,8 +317,8 @@ func (o *schedulesPutOptions) run(ctx context.Context, a *app, args []string) er
 	return withArgumentHint(o.put(ctx, a, c, r), rest, o.named, parameters)
 }
 
-// longStep matches a cron expression whose minute field has a step of an hour or more.
-var longStep = regexp.MustCompile(`^\s*\*/([6-9]\d|\d{3,})\s`)
+// longStepPattern matches a cron expression whose minute field has a step of an hour or more.
+var longStepPattern = regexp.MustCompile(`^\s*\*/([6-9]\d|\d{3,})\s`)
 
 // put creates or updates the schedule, and prints when it is next due.
 func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client, r client.ScheduleRequest) error {
@@ -331,7 +331,7 @@ func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client,
 	if err := change(ctx, r); err != nil {
 		return err
 	}
-	if minutes := longStep.FindStringSubmatch(o.cron); minutes != nil {
+	if minutes := longStepPattern.FindStringSubmatch(o.cron); minutes != nil {
 		a.logf("warning: as in cron, */%s means once an hour. --every %sm starts it every %s minutes", minutes[1], minutes[1], minutes[1])
 	}
 	next, err := c.ScheduleTimes(ctx, r.WorkspaceID, r.Name, 1)

@@ -25,7 +25,7 @@ the command only repairs files that another package has damaged.
 type sdkInstallOptions struct{ python string }
 
 func (o *sdkInstallOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.python, "python", "", "install it for this `INTERPRETER`; "+interpreter.Help)
+	f.StringVar(&o.python, "python", "", "install the package for this `INTERPRETER`; "+interpreter.Help)
 }
 
 func (o *sdkInstallOptions) run(_ context.Context, a *app, _ []string) error {

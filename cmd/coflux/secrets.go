@@ -31,7 +31,7 @@ mark and the carriage returns that Windows adds to text.
   coflux secrets set API_KEY < key.txt
   coflux secrets set TLS_KEY --file server.pem
 
-Tasks that declare the secret, as in @task(secrets=("DB_URL",)), find it in os.environ. Workspaces
+Tasks that declare the secret, as in @task(secrets=("DB_URL",)), receive it in os.environ. Workspaces
 based on this one inherit it.`
 
 // secretsSetOptions implements 'coflux secrets set', which sets a secret in the configured
@@ -52,7 +52,7 @@ func (o *secretsSetOptions) run(ctx context.Context, a *app, args []string) erro
 	if err != nil {
 		return err
 	}
-	value, err := o.value(ctx, a, name)
+	value, err := o.readValue(ctx, a, name)
 	if err != nil {
 		return err
 	}
@@ -64,15 +64,15 @@ func (o *secretsSetOptions) run(ctx context.Context, a *app, args []string) erro
 	return a.printSecretChange("Set", name)
 }
 
-// value reads the secret's value from the file, the terminal or stdin.
-func (o *secretsSetOptions) value(ctx context.Context, a *app, name string) (string, error) {
+// readValue reads the secret's value from the file, the terminal or stdin.
+func (o *secretsSetOptions) readValue(ctx context.Context, a *app, name string) (string, error) {
 	var text []byte
 	var err error
 	switch {
 	case o.file != "":
 		text, err = os.ReadFile(o.file)
 	case a.password != nil:
-		fmt.Fprintf(a.stderr, "Value of %s (not shown): ", name)
+		fmt.Fprintf(a.stderr, "Value of %s (input is hidden): ", name)
 		text, err = a.password(ctx)
 		fmt.Fprintln(a.stderr)
 	default:

@@ -22,7 +22,7 @@ func TestSecretValueNormalization(t *testing.T) {
 	} {
 		a, _, stderr := terminalApp(nil, 24)
 		a.stdin = strings.NewReader(c.input)
-		got, err := (&secretsSetOptions{}).value(t.Context(), a, "E")
+		got, err := (&secretsSetOptions{}).readValue(t.Context(), a, "E")
 		message := stderr.String()
 		if err != nil {
 			message += err.Error()

@@ -31,9 +31,9 @@ type globalOptions struct {
 func (g *globalOptions) flags() *pflag.FlagSet {
 	f := newFlagSet("coflux")
 	f.StringVarP(&g.config, "config", "c", "coflux.toml", "read settings from this `FILE`")
-	f.StringVar(&g.host, "host", "localhost:7777", "connect to this node, `NAME[:PORT]`; any node of the mesh will do. With a comma-separated list, the next node is tried if one does not respond. Defaults to the node saved by 'coflux login'")
+	f.StringVar(&g.host, "host", "localhost:7777", "connect to this node, `NAME[:PORT]`; any node of the mesh can be used. With a comma-separated list, the next node is tried if one does not respond. Defaults to the node saved by 'coflux login'")
 	f.StringVarP(&g.workspace, "workspace", "w", "default", "use the workspace `NAME`")
-	f.StringVarP(&g.output, "output", "o", "", "print one `json` document on stdout")
+	f.StringVarP(&g.output, "output", "o", "", "print a single `json` document to stdout")
 	f.StringVar(&g.project, "project", "", "use the project `ID`")
 	f.StringVar(&g.flagToken, "token", "", "")
 	_ = f.MarkHidden("token") // cannot fail: the flag was just defined
@@ -46,7 +46,7 @@ func (g *globalOptions) flags() *pflag.FlagSet {
 type fileSettings struct {
 	Host, Project, Token, Workspace, Output string
 	Secure                                  *bool
-	Modules                                 []string // for a worker; the Coflux 0.11 docs also put them here
+	Modules                                 []string // worker modules; the Coflux 0.11 docs also put them at the top level
 	Worker                                  struct {
 		Adapter, Modules, Provides, Accepts []string
 		Concurrency                         int
@@ -157,7 +157,7 @@ func (a *app) resolve(flags *pflag.FlagSet) error {
 		g.secure = &b
 	}
 	if g.output != "" && g.output != "json" {
-		return fmt.Errorf("unknown output format %q: use \"json\", or omit --output, COFLUX_OUTPUT and output", g.output)
+		return fmt.Errorf("unknown output format %q: use \"json\", or omit --output, COFLUX_OUTPUT and the output setting", g.output)
 	}
 	return nil
 }

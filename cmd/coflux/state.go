@@ -22,7 +22,7 @@ import (
 )
 
 const stateGetHelp = `Prints the committed value of a coflux.State as JSON, without waiting for its lock. It fails if
-the state has no value, in which case workflows get the default from their code. 'coflux state
+the state has no value, in which case workflows use the default in their code. 'coflux state
 history' shows who changed it, and when.`
 
 const stateSetHelp = `Sets a coflux.State to a JSON value, or to the JSON on stdin if VALUE is -. Python converts the
@@ -33,7 +33,7 @@ fails while a run holds the lock.
   coflux state set since --string 2026-01-31T00:00:00Z
   coflux state set cursor '{"page": 3}'`
 
-// listStates lists the state of the workspace.
+// listStates lists the state variables of the workspace.
 func listStates(ctx context.Context, a *app, c *client.Client, id string, _ []string) error {
 	doc, err := c.States(ctx, id)
 	switch {
@@ -77,7 +77,7 @@ func stateAuthor(v *client.StateVersion) string {
 	return "a user"
 }
 
-// getState prints the value of a state.
+// getState prints the value of a state variable.
 func getState(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
 	doc, err := c.State(ctx, id, args[0])
 	if err != nil {
@@ -99,7 +99,7 @@ func getState(ctx context.Context, a *app, c *client.Client, id string, args []s
 	return err
 }
 
-// showStateHistory lists the recent changes of a state.
+// showStateHistory lists the recent changes to a state variable.
 func showStateHistory(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
 	doc, err := c.State(ctx, id, args[0])
 	switch {
@@ -151,7 +151,7 @@ func (o *stateSetOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	return a.printStateChange("Set", name)
 }
 
-// deleteState deletes the value of a state.
+// deleteState deletes the value of a state variable.
 func deleteState(ctx context.Context, a *app, c *client.Client, id string, args []string) error {
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()

@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// streamWait is how long a node waits for the next item before it returns an empty page.
-const streamWait = 30 * time.Second
+// streamPollTimeout is how long a node waits for the next item before it returns an empty page.
+const streamPollTimeout = 30 * time.Second
 
 // resultStream returns the stream ID if the result is a stream, and "" otherwise.
 func resultStream(r *client.Result) string {
@@ -27,7 +27,7 @@ func resultStream(r *client.Result) string {
 // printStream prints the items of a stream as they arrive, one line of JSON each.
 func (a *app) printStream(ctx context.Context, c *client.Client, workspace, stream string) error {
 	for next := int64(0); ; {
-		page, err := c.ReadStream(ctx, workspace, stream, next, streamWait)
+		page, err := c.ReadStream(ctx, workspace, stream, next, streamPollTimeout)
 		if err != nil {
 			return err
 		}

@@ -27,7 +27,7 @@ example to a date, a path or a dataclass. Invalid arguments are refused before a
 a parameter annotated as File, pass the path of a local file, which is uploaded. A list[File] takes
 '["a.csv", "b.csv"]', or all remaining arguments if it is the last parameter.
 
-On a terminal, the command shows the steps live: which node runs what, and for how long. Ctrl-C
+On a terminal, the command shows the steps live: where each one runs, and for how long. Ctrl-C
 leaves the workflow running. Without a terminal, it prints the run ID on stdout and waits for the
 run to finish, showing the workflow's output on stderr. With --result, stdout gets the workflow's
 result as JSON instead; see 'coflux help runs result'. If the result is a stream, each item is
@@ -70,7 +70,7 @@ func (o *submitOptions) AddFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.priority, "priority", 0, "`PRIORITY` of the run and everything it calls, from 0 (start after others) to 9 (start before others); defaults to the workflow's priority, or 5")
 	addLabelFlag(f, &o.labels, "the run")
 	f.IntVar(&o.retries, "retries", 0, "if the workflow fails, retry it up to `N` times, without delay; 0 disables retries")
-	f.StringSliceVar(&o.requires, "requires", nil, "run only on nodes that provide this tag, `NAME:VALUE`, instead of the workflow's own tags. NAME alone means NAME:true. Repeatable: if a name has several values, one of them must match")
+	f.StringSliceVar(&o.requires, "requires", nil, "run only on nodes that provide this tag, `NAME:VALUE`, instead of the workflow's own tags. NAME alone means NAME:true. Repeatable: if a name has several values, any one of them may match")
 	f.BoolVar(&o.noRequires, "no-requires", false, "run on any node, regardless of the tags that the workflow requires")
 	f.BoolVar(&o.memo, "memo", false, "let identical calls within the run share one result, even if the workflow does not enable this")
 	f.BoolVar(&o.noMemo, "no-memo", false, "do not let identical calls share a result, unless their task enables this")

@@ -16,14 +16,14 @@ func TestSuspendedSteps(t *testing.T) {
 	t.Parallel()
 	suspended, recurred := `{"type":"suspended","createdBy":null,"successor":2}`, `{"type":"recurred","createdBy":null,"successor":2}`
 	doc := decodeRun(t, fakeRun(
-		fakeStep("R1", 1, "saves", "null", `{"stepId":"R1:2","attempt":1,"groupId":null}`, suspended, "queued"),
-		fakeStep("R1", 2, "polls", `"R1:1:2"`, "", recurred, "queued"),
+		fakeStep("R1", 1, "save", "null", `{"stepId":"R1:2","attempt":1,"groupId":null}`, suspended, "queued"),
+		fakeStep("R1", 2, "poll", `"R1:1:2"`, "", recurred, "queued"),
 	))
 	var got []string
 	for _, l := range runview.Tree("R1", doc, time.UnixMilli(fakeCreated+2010), nil) {
 		got = append(got, l.Render(0, false))
 	}
-	if diff := cmp.Diff("○ 1:2 example1.repo/saves [R1]  n1  suspended", got[0]); diff != "" || !strings.HasSuffix(got[len(got)-1], "Queued") {
+	if diff := cmp.Diff("○ 1:2 example1.repo/save [R1]  n1  suspended", got[0]); diff != "" || !strings.HasSuffix(got[len(got)-1], "Queued") {
 		t.Errorf("%s%q", diff, got)
 	}
 	for number, want := range map[string]string{"R1:1": "continued", "R1:2": "continued"} {

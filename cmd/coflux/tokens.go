@@ -20,11 +20,11 @@ const tokensHelp = `A token grants a user or a program access to the mesh. Its r
 
   read     view everything
   submit   also start, cancel and rerun runs, answer questions, change schedules, register workflows
-  worker   also deploy, run tasks ('coflux worker') and send any Python object: like a shell on
+  worker   also deploy, run tasks ('coflux worker') and send any Python object; equivalent to a shell on
            every node
   operate  like submit, plus manage secrets, limits, calendars, webhooks and workspaces,
            repair steps, drain nodes, declare a machine lost
-  admin    everything, including alerts, tokens, backups and the machines of the mesh
+  admin    everything, including alerts, tokens, backups and mesh membership
   desk:GROUP  start the workflows with share="GROUP" at /do/, and view your own runs there;
               desk:office,sales belongs to two groups
 
@@ -91,7 +91,7 @@ type tokensCreateOptions struct {
 }
 
 func (o *tokensCreateOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.name, "name", "", "who or what uses the token, shown in 'coflux tokens list'")
+	f.StringVar(&o.name, "name", "", "name of the user or program that uses the token, shown in 'coflux tokens list'")
 	f.StringVar(&o.role, "role", "submit", "`ROLE`: read, submit, worker, operate, admin or desk:GROUP")
 	f.StringSliceVar(&o.workspaces, "workspaces", nil, "restrict the token to these comma-separated `PATTERNS` (default: the workspaces of your own token)")
 	f.StringVar(&o.expires, "expires", "", "expire the token at `TIME`: in 90d or 12h, or on 2027-01-31 (default: never)")

@@ -61,7 +61,7 @@ type typedLine struct {
 func (v *treeView) update(*client.Run, []string) {}
 
 func (v *treeView) tick(doc *client.Run, now time.Time) {
-	if v.prompting != nil && !v.answered() {
+	if v.prompting != nil && !v.checkPrompt() {
 		return
 	}
 	v.print(doc)
@@ -108,7 +108,7 @@ func (v *treeView) promptNext() {
 		return
 	}
 	v.prompting = &open[i]
-	v.screen.Prompt(fmt.Sprintf("  Your answer (%s; Enter leaves it open): ", v.prompting.form.choices()))
+	v.screen.Prompt(fmt.Sprintf("  Your answer (%s; Enter leaves it open): ", v.prompting.answerSchema.choices()))
 	if v.typed == nil { // otherwise a read is still pending from a question answered elsewhere
 		v.typed = make(chan typedLine, 1)
 		go func(out chan<- typedLine) {
@@ -118,8 +118,9 @@ func (v *treeView) promptNext() {
 	}
 }
 
-// answered reports whether the current prompt has finished, and submits the typed answer, if any.
-func (v *treeView) answered() bool {
+// checkPrompt reports whether the current prompt has finished, and submits the typed answer, if
+// any.
+func (v *treeView) checkPrompt() bool {
 	q := *v.prompting
 	select {
 	case l := <-v.typed:

@@ -85,7 +85,7 @@ func listTriggers(ctx context.Context, a *app, c *client.Client, workspace strin
 func triggerState(t client.Trigger) string {
 	waiting := ""
 	if t.Waiting > 0 {
-		waiting = fmt.Sprintf(", with %s still to start", human.Count(t.Waiting, "run"))
+		waiting = fmt.Sprintf(", with %s pending", human.Count(t.Waiting, "run"))
 	}
 	if t.Overdue != "" {
 		waiting += "; " + t.Overdue
@@ -148,7 +148,7 @@ func inspectTrigger(ctx context.Context, a *app, args []string) error {
 	}
 	t, ok := doc.Value[name]
 	if !ok {
-		return clierr.WithHint(notFound("there is no trigger "+name), "'coflux triggers' lists the existing triggers")
+		return clierr.WithHint(notFound("trigger not found: "+name), "'coflux triggers' lists the existing triggers")
 	}
 	if a.json() {
 		return a.printJSONValue(t)
@@ -203,7 +203,7 @@ func (a *app) printFailedRuns(ctx context.Context, c *client.Client, workspace, 
 		return err
 	}
 	if page.Value.Cursor != nil {
-		a.note("\nThere are more: coflux runs --workflow %s --status failed,abandoned", name)
+		a.note("\nTo see more: coflux runs --workflow %s --status failed,abandoned", name)
 	}
 	a.note("\nThe trigger does not retry them. Use 'coflux runs rerun RUN' to rerun one.")
 	return nil
@@ -243,7 +243,7 @@ func sourceRows(s client.Source) (rows [][]string) {
 		readyWhen = "when it has not changed for " + human.FormatDuration(s.Rest)
 	}
 	if s.ByContent {
-		readyWhen += ", unless its content has already had a run"
+		readyWhen += ", unless its content has already triggered a run"
 	}
 	return append(rows, []string{"Takes a file", readyWhen}, []string{"A run gets", argument})
 }

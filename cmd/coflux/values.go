@@ -23,11 +23,11 @@ JSON. Types that JSON lacks are printed as follows:
   non-string keys          strings: {"1": "one"}
   dataclass, model         its fields: {"x": 1}
   enum member              its value if that is a string, a number or a boolean, otherwise its name
-  asset                    {"asset": ID, "name": ..., "files": 2, "bytes": 8}: 'coflux assets download ID' writes its files
+  asset                    {"asset": ID, "name": ..., "files": 2, "bytes": 8}: 'coflux assets download ID' downloads its files
   stream                   one item per line, as each arrives; inside another value, {"stream": ID}
   handle                   {"execution": ID, "target": "module/target"} or {"input": ID}
   bytes, DataFrame, other  {"blob": KEY, "format": "pickle", "type": "Point", "bytes": 40}: 'coflux blobs get KEY' reads it.
-                           Small standard library objects and dataclasses also have "text": what Python prints
+                           Small standard library objects and dataclasses also have "text": the value as Python prints it
 `
 
 // pythonResultHint returns a hint on fetching a run's result in Python if JSON cannot fully

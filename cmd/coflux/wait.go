@@ -17,13 +17,13 @@ const (
 	// waiting without a terminal. The run's output and questions are checked between polls.
 	initialPollTimeout = time.Second
 	maxPollTimeout     = 10 * time.Second
-	redrawPeriod       = 100 * time.Millisecond
+	redrawInterval     = 100 * time.Millisecond
 )
 
 // runView displays a run that is being watched.
 type runView interface {
 	update(doc *client.Run, changed []string) // after each change; nil = everything
-	tick(doc *client.Run, now time.Time)      // every redrawPeriod
+	tick(doc *client.Run, now time.Time)      // every redrawInterval
 	finish(doc *client.Run, now time.Time)
 }
 
@@ -242,7 +242,7 @@ func (a *app) watch(ctx context.Context, c *client.Client, workspace, run string
 		}
 	}()
 	doc, dirty := &client.Run{}, false
-	ticker := time.NewTicker(redrawPeriod)
+	ticker := time.NewTicker(redrawInterval)
 	defer ticker.Stop()
 	for {
 		select {

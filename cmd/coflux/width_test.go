@@ -25,7 +25,7 @@ func TestOutputFitsTerminalWidth(t *testing.T) {
 	lines := append([]string{"help all", "submit example1.repo/cached", "runs inspect Rnone", "workflows inspect nothing"}, views...)
 	for _, c := range commands() {
 		if !c.hidden {
-			lines = append(lines, "help "+c.name, c.name+" --such-a-flag")
+			lines = append(lines, "help "+c.name, c.name+" --no-such-flag")
 		}
 	}
 	for _, width := range []int{60, 80, 120} {
@@ -60,12 +60,12 @@ R2   shop.flows/夜間    2025-12-24   completed  3
 		50: `Run  Created      Status     Error or question
 R1   11-24 18:30  failed     ValueError: long lon…
 R2   2025-12-24   completed
-Too narrow for: Steps, Workflow.
+Columns omitted to fit the terminal: Steps, Workflow.
 `,
 		20: `Run  Status  Error …
 R1   failed  ValueE…
 R2   compl…
-Too narrow for:
+Columns omitted to fit the terminal:
 Steps, Created,
 Workflow.
 `,

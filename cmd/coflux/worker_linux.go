@@ -20,8 +20,8 @@ import (
 const workerHelp = `
 Runs the tasks and workflows of Python modules for a mesh, through the node specified by --host. A
 worker needs only that node's HTTP port, so it also works from behind NAT and through a proxy. It
-keeps no state and does not vote, so you can run as many workers as you like, and they may come and
-go. Like a node, a worker registers the workflows of its modules before it accepts work.
+keeps no state and does not vote, so you can run as many workers as you like, and add or remove
+them freely. Like a node, a worker registers the workflows of its modules before it accepts work.
 
   coflux agent.run --reload example1.repo
   coflux --host 10.0.0.2 worker --watch --concurrency 8 shop.flows shop.reports
@@ -65,9 +65,9 @@ type workerOptions struct {
 func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	o.flags = f
 	if o.agentRun {
-		f.BoolVar(&o.watch, "reload", false, "watch the modules' files: new executions use the new code")
+		f.BoolVar(&o.watch, "reload", false, "reload modules when their files change; new executions use the new code")
 	} else {
-		f.BoolVar(&o.watch, "watch", false, "watch the modules' files: new executions use the new code")
+		f.BoolVar(&o.watch, "watch", false, "reload modules when their files change; new executions use the new code")
 		f.BoolVar(&o.register, "register", true, "register the workflows, so that they can be submitted; with --register=false, use 'coflux manifests register' instead")
 		f.BoolVar(&o.dev, "dev", false, "equivalent to --watch --register")
 	}
@@ -80,10 +80,10 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.executor, "executor", "", "the `METHOD` used to start an execution's process: fork, from a process that has imported its module, or spawn, a new interpreter; defaults to fork, or spawn with --adapter")
 	f.StringVar(&o.runAs, "run-as", "", "run Python as this `USER`; the worker must be root, or have the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL")
 	f.StringVar(&o.name, "name", "", "display `NAME` of this worker; defaults to the hostname and the process ID")
-	f.StringSliceVar(&o.limits, "limit", nil, "limit what each process of an execution may use, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated)")
+	f.StringSliceVar(&o.limits, "limit", nil, "set a resource limit for each process of an execution, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated)")
 	f.DurationVar(&o.grace, "kill-grace", 5*time.Second, "send SIGTERM to an execution that is cancelled or timed out, and to programs that a function has left running, and kill them after this `DURATION`; 0s kills them immediately")
 	f.DurationVar(&o.linger, "linger", 5*time.Minute, "let an execution's threads and exit handlers keep running for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot in the meantime")
-	f.DurationVar(&o.drain, "drain-timeout", 2*time.Minute, "when the worker stops, wait up to this `DURATION` for running work; 0s means forever")
+	f.DurationVar(&o.drain, "drain-timeout", 2*time.Minute, "when the worker stops, wait up to this `DURATION` for running work; 0s waits indefinitely")
 	f.StringVar(&o.logLevel, "log-level", "", "log `LEVEL` for stderr: debug, info, warn, error; defaults to info")
 }
 

@@ -24,7 +24,7 @@ func listWorkflows(ctx context.Context, a *app, c *client.Client, workspace stri
 		return a.printJSON(doc.Raw)
 	}
 	if len(doc.Value) == 0 {
-		a.note("No workflows found. 'coflux deploy' adds some, and 'coflux nodes' shows which modules failed to load.")
+		a.note("No workflows found. Use 'coflux deploy' to add workflows; 'coflux nodes' shows which modules failed to load.")
 		return nil
 	}
 	schedules, err := c.Schedules(ctx, workspace)
@@ -93,7 +93,7 @@ func inspectWorkflow(ctx context.Context, a *app, args []string) error {
 		a.note("\n%s", strings.TrimSpace(*doc.Value.Instruction))
 	}
 	if doc.Value.Configuration == nil {
-		a.note("\nIt is no longer registered.")
+		a.note("\nThis workflow is no longer registered.")
 	}
 	if err := a.section("Arguments", parameterRows(doc.Value.Parameters)); err != nil {
 		return err
@@ -111,7 +111,7 @@ func inspectWorkflow(ctx context.Context, a *app, args []string) error {
 		return fmt.Errorf("failed to list runs: %w", err)
 	}
 	if len(runs.Value.Runs) == 0 {
-		a.note("\nIt has not run yet.")
+		a.note("\nThis workflow has not run yet.")
 		return nil
 	}
 	rows := runRows(runs.Value.Runs)

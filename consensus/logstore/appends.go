@@ -15,14 +15,14 @@ const (
 	slowAppend     = 500 * time.Millisecond
 )
 
-// appendTimes records the latency of recent appends to the log, including their syncs.
-type appendTimes struct {
+// appendLatencies records the latency of recent appends to the log, including their syncs.
+type appendLatencies struct {
 	mu        sync.Mutex // guards the fields below
 	latencies [recentAppends]time.Duration
 	count     uint64
 }
 
-func (a *appendTimes) record(latency time.Duration) {
+func (a *appendLatencies) record(latency time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.latencies[a.count%recentAppends] = latency
@@ -31,7 +31,7 @@ func (a *appendTimes) record(latency time.Duration) {
 
 // typical returns the median latency, or 0 if there have been too few appends, and the number of
 // appends since startup.
-func (a *appendTimes) typical() (median time.Duration, count uint64) {
+func (a *appendLatencies) typical() (median time.Duration, count uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	fastest := a.latencies[(a.count+recentAppends-1)%recentAppends]
@@ -49,6 +49,6 @@ func (a *appendTimes) typical() (median time.Duration, count uint64) {
 	return sorted[recentAppends/2], a.count
 }
 
-// AppendTime returns the typical latency of an append to the log, or 0 if it is not yet known, and
-// the number of appends since startup.
-func (s *Store) AppendTime() (typical time.Duration, count uint64) { return s.appends.typical() }
+// AppendLatency returns the typical latency of an append to the log, or 0 if it is not yet known,
+// and the number of appends since startup.
+func (s *Store) AppendLatency() (typical time.Duration, count uint64) { return s.appends.typical() }

@@ -9,8 +9,8 @@ func TestTypicalAppendLatency(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
 	for name, tt := range map[string]struct {
-		took []time.Duration // the latest appends, after 20 that took 2 ms
-		want time.Duration
+		latencies []time.Duration // the latest appends, after 20 that took 2 ms
+		want      time.Duration
 	}{
 		"fast":                          {nil, 2 * ms},
 		"one slow append":               {[]time.Duration{3000 * ms}, 2 * ms},
@@ -19,18 +19,18 @@ func TestTypicalAppendLatency(t *testing.T) {
 		"the disk has recovered":        {[]time.Duration{3000 * ms, 3000 * ms, 3000 * ms, ms}, 2 * ms},
 		"three moderately slow appends": {[]time.Duration{200 * ms, 200 * ms, 200 * ms}, 2 * ms},
 	} {
-		var a appendTimes
+		var a appendLatencies
 		for range 20 {
 			a.record(2 * ms)
 		}
-		for _, took := range tt.took {
-			a.record(took)
+		for _, latency := range tt.latencies {
+			a.record(latency)
 		}
 		if got, _ := a.typical(); got != tt.want {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
 		}
 	}
-	var fresh appendTimes
+	var fresh appendLatencies
 	fresh.record(3 * time.Second)
 	if got, count := fresh.typical(); got != 0 || count != 1 {
 		t.Errorf("after one append: %v, %d", got, count)

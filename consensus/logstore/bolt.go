@@ -29,13 +29,13 @@ func boltOptions(file string) raftboltdb.Options {
 
 // Create atomically creates an empty log: the file appears under its name only when it is complete.
 func Create(file string) error {
-	unfinished := filepath.Join(filepath.Dir(file), atomicfile.TempPrefix+"log")
-	store, err := raftboltdb.New(boltOptions(unfinished))
+	tempFile := filepath.Join(filepath.Dir(file), atomicfile.TempPrefix+"log")
+	store, err := raftboltdb.New(boltOptions(tempFile))
 	if err == nil {
 		err = store.Close()
 	}
 	if err == nil {
-		err = errors.Join(os.Rename(unfinished, file), atomicfile.SyncDir(filepath.Dir(file)))
+		err = errors.Join(os.Rename(tempFile, file), atomicfile.SyncDir(filepath.Dir(file)))
 	}
 	if err != nil {
 		return fmt.Errorf("create the log %s: %w", file, err)
@@ -43,7 +43,7 @@ func Create(file string) error {
 	return nil
 }
 
-// Open opens a log; see New for halt.
+// Open opens a log. See New for the meaning of halt.
 func Open(file string, halt func(error)) (*Store, error) {
 	bolt, err := openBolt(file)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 // tree on a separate goroutine, where a damaged page crashes the process with a stack trace, and it
 // reads a page with a damaged entry count as if the remaining entries had never existed. Pages have
 // no checksum, but they are written without gaps: header, elements, then the key and value of each
-// element in order. A damaged count, position or size therefore does not add up.
+// element in order. A damaged count, position or size is therefore detectable.
 //
 //	page     id u64 | flags u16 | count u16 | overflow u32
 //	branch   pos u32 | ksize u32 | page u64                    per element; pos counts from the element
@@ -33,9 +33,9 @@ func checkBolt(file string) error {
 	}
 	defer syscall.Munmap(raw)
 	c := &boltCheck{raw: raw, seen: map[uint64]bool{}}
-	root, err := c.metas()
+	root, err := c.checkMetaPages()
 	if err == nil {
-		err = c.page(root, nil, nil)
+		err = c.checkPage(root, nil, nil)
 	}
 	if err != nil {
 		return &DamageError{File: file, Reason: "its pages are inconsistent", Err: err}
@@ -77,26 +77,26 @@ const (
 )
 
 type boltCheck struct {
-	raw  []byte
-	size uint64 // page size
-	end  uint64 // the first page that was never used
-	seen map[uint64]bool
+	raw      []byte
+	pageSize uint64 // page size
+	end      uint64 // the first page that was never used
+	seen     map[uint64]bool
 }
 
 var littleEndian = binary.LittleEndian
 
-// metas verifies both meta pages and returns the root of the newer one.
-func (c *boltCheck) metas() (root uint64, err error) {
+// checkMetaPages verifies both meta pages and returns the root of the newer one.
+func (c *boltCheck) checkMetaPages() (root uint64, err error) {
 	if len(c.raw) < boltHeader+64 {
 		return 0, errors.New("the file is truncated within its first page")
 	}
-	c.size = uint64(littleEndian.Uint32(c.raw[boltHeader+8:]))
-	if c.size < 512 || c.size > 1<<20 || uint64(len(c.raw)) < 2*c.size {
-		return 0, fmt.Errorf("the first meta page specifies a page size of %d bytes", c.size)
+	c.pageSize = uint64(littleEndian.Uint32(c.raw[boltHeader+8:]))
+	if c.pageSize < 512 || c.pageSize > 1<<20 || uint64(len(c.raw)) < 2*c.pageSize {
+		return 0, fmt.Errorf("the first meta page specifies a page size of %d bytes", c.pageSize)
 	}
 	newest := uint64(0)
 	for i := range uint64(2) {
-		m := c.raw[i*c.size+boltHeader:]
+		m := c.raw[i*c.pageSize+boltHeader:]
 		sum := fnv.New64a()
 		sum.Write(m[:56])
 		if littleEndian.Uint32(m) != boltMagic || littleEndian.Uint64(m[56:]) != sum.Sum64() {
@@ -106,19 +106,19 @@ func (c *boltCheck) metas() (root uint64, err error) {
 			newest, root, c.end = tx, littleEndian.Uint64(m[16:]), littleEndian.Uint64(m[40:])
 		}
 	}
-	if c.end > uint64(len(c.raw))/c.size {
-		return 0, fmt.Errorf("the file has %d bytes, too few for %d pages of %d bytes", len(c.raw), c.end, c.size)
+	if c.end > uint64(len(c.raw))/c.pageSize {
+		return 0, fmt.Errorf("the file has %d bytes, too few for %d pages of %d bytes", len(c.raw), c.end, c.pageSize)
 	}
 	return root, nil
 }
 
-// page verifies a page and its descendants. Keys must be in [low, high).
-func (c *boltCheck) page(id uint64, low, high []byte) error {
+// checkPage verifies a page and its descendants. Keys must be in [low, high).
+func (c *boltCheck) checkPage(id uint64, low, high []byte) error {
 	if id < 2 || id >= c.end || c.seen[id] {
 		return fmt.Errorf("page %d is out of bounds or used twice", id)
 	}
 	c.seen[id] = true
-	p := c.raw[id*c.size:]
+	p := c.raw[id*c.pageSize:]
 	pages := 1 + uint64(littleEndian.Uint32(p[12:]))
 	if littleEndian.Uint64(p) != id || pages > c.end-id {
 		return fmt.Errorf("page %d has ID %d in its header and is %d pages long", id, littleEndian.Uint64(p), pages)
@@ -126,13 +126,13 @@ func (c *boltCheck) page(id uint64, low, high []byte) error {
 	for i := uint64(1); i < pages; i++ {
 		c.seen[id+i] = true
 	}
-	if err := c.content(p[:pages*c.size], low, high); err != nil {
+	if err := c.checkElements(p[:pages*c.pageSize], low, high); err != nil {
 		return fmt.Errorf("page %d: %w", id, err)
 	}
 	return nil
 }
 
-func (c *boltCheck) content(p []byte, low, high []byte) error {
+func (c *boltCheck) checkElements(p []byte, low, high []byte) error {
 	count := int(littleEndian.Uint16(p[10:]))
 	next := boltHeader + count*boltElement
 	if next > len(p) {
@@ -160,10 +160,10 @@ func (c *boltCheck) content(p []byte, low, high []byte) error {
 			return fmt.Errorf("key %d is out of order", i)
 		}
 	}
-	return c.children(p, flags, keys, values, high)
+	return c.checkChildren(p, flags, keys, values, high)
 }
 
-func (c *boltCheck) children(p []byte, flags uint16, keys, values [][]byte, high []byte) error {
+func (c *boltCheck) checkChildren(p []byte, flags uint16, keys, values [][]byte, high []byte) error {
 	for i := range keys {
 		e := p[boltHeader+i*boltElement:]
 		var err error
@@ -173,16 +173,16 @@ func (c *boltCheck) children(p []byte, flags uint16, keys, values [][]byte, high
 			if i+1 < len(keys) {
 				end = keys[i+1]
 			}
-			err = c.page(littleEndian.Uint64(e[8:]), keys[i], end)
+			err = c.checkPage(littleEndian.Uint64(e[8:]), keys[i], end)
 		case littleEndian.Uint32(e)&boltBucketLeaf == 0:
 		case len(values[i]) < 16:
 			err = errors.New("a bucket is too short")
 		case littleEndian.Uint64(values[i]) != 0:
-			err = c.page(littleEndian.Uint64(values[i]), nil, nil)
+			err = c.checkPage(littleEndian.Uint64(values[i]), nil, nil)
 		case len(values[i]) < 16+boltHeader:
 			err = errors.New("an inline bucket is too short")
 		default:
-			err = c.content(values[i][16:], nil, nil)
+			err = c.checkElements(values[i][16:], nil, nil)
 		}
 		if err != nil {
 			return err

@@ -134,7 +134,7 @@ func TestRandomDamageIsDetectedOrHarmless(t *testing.T) {
 		t.Fatal(err)
 	}
 	rng := rand.New(rand.NewSource(1))
-	work := t.TempDir()
+	dir := t.TempDir()
 	detected := 0
 	for i := range 300 {
 		raw := bytes.Clone(good)
@@ -147,7 +147,7 @@ func TestRandomDamageIsDetectedOrHarmless(t *testing.T) {
 		case 2:
 			raw = raw[:offset]
 		}
-		file := filepath.Join(work, fmt.Sprint(i))
+		file := filepath.Join(dir, fmt.Sprint(i))
 		if err := os.WriteFile(file, raw, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -188,7 +188,7 @@ func TestDroppedEntryIsDetected(t *testing.T) {
 	})
 }
 
-// Any file is either rejected or has its pages traversed; nothing panics.
+// checkBolt either rejects a file or traverses its pages. It never panics.
 func FuzzCheckBolt(f *testing.F) {
 	file := filepath.Join(f.TempDir(), "log.db")
 	if err := Create(file); err != nil {
@@ -209,8 +209,8 @@ func FuzzCheckBolt(f *testing.F) {
 	f.Add(make([]byte, 8192))
 	f.Fuzz(func(_ *testing.T, raw []byte) {
 		c := &boltCheck{raw: raw, seen: map[uint64]bool{}}
-		if root, err := c.metas(); err == nil {
-			c.page(root, nil, nil)
+		if root, err := c.checkMetaPages(); err == nil {
+			c.checkPage(root, nil, nil)
 		}
 	})
 }

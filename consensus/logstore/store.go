@@ -39,8 +39,8 @@ type Store struct {
 	halt    func(error)
 	damaged atomic.Pointer[DamageError]
 	running atomic.Bool   // false while opening: errors are returned, nothing is halted
-	stopped chan struct{} // closed to end waits for disk space
-	appends appendTimes
+	stopped chan struct{} // closed to abort writes that are waiting for disk space
+	appends appendLatencies
 }
 
 var _ Backend = (*Store)(nil)
@@ -86,7 +86,7 @@ const crcVersion = 1
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func logSum(l *raft.Log) uint32 {
+func entryChecksum(l *raft.Log) uint32 {
 	var head [17]byte
 	binary.BigEndian.PutUint64(head[0:], l.Index)
 	binary.BigEndian.PutUint64(head[8:], l.Term)
@@ -94,12 +94,12 @@ func logSum(l *raft.Log) uint32 {
 	return crc32.Update(crc32.Checksum(head[:], castagnoli), castagnoli, l.Data)
 }
 
-func seal(l *raft.Log) []byte {
-	return binary.BigEndian.AppendUint32([]byte{crcVersion}, logSum(l))
+func encodeChecksum(l *raft.Log) []byte {
+	return binary.BigEndian.AppendUint32([]byte{crcVersion}, entryChecksum(l))
 }
 
-func sealed(l *raft.Log) bool {
-	return len(l.Extensions) == 5 && l.Extensions[0] == crcVersion && binary.BigEndian.Uint32(l.Extensions[1:]) == logSum(l)
+func hasValidChecksum(l *raft.Log) bool {
+	return len(l.Extensions) == 5 && l.Extensions[0] == crcVersion && binary.BigEndian.Uint32(l.Extensions[1:]) == entryChecksum(l)
 }
 
 func (s *Store) FirstIndex() (i uint64, err error) {
@@ -120,7 +120,7 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 			}
 			return s.damage(fmt.Sprintf("entry %d cannot be read", index), err)
 		}
-		if l.Index != index || !sealed(l) {
+		if l.Index != index || !hasValidChecksum(l) {
 			return s.damage(fmt.Sprintf("entry %d does not match its checksum", index), nil)
 		}
 		return nil
@@ -132,8 +132,8 @@ func (s *Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l})
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	for _, l := range logs {
 		if len(l.Extensions) == 0 {
-			l.Extensions = seal(l)
-		} else if !sealed(l) {
+			l.Extensions = encodeChecksum(l)
+		} else if !hasValidChecksum(l) {
 			return fmt.Errorf("entry %d arrived damaged: it does not match the leader's checksum", l.Index)
 		}
 	}

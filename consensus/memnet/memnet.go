@@ -20,12 +20,12 @@ type Net struct {
 	cuts      map[[2]string]bool
 	conns     map[*conn]struct{}
 	changed   chan struct{} // closed and replaced on every change relevant to a blocked dial, read or accept
-	ports     int
+	lastPort  int
 	writes    int
 }
 
-// Open returns the number of open connection endpoints.
-func (n *Net) Open() int {
+// OpenConns returns the number of open connection endpoints.
+func (n *Net) OpenConns() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return len(n.conns)
@@ -96,8 +96,8 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 	h.n.mu.Lock()
 	defer h.n.mu.Unlock()
 	if addr == "" || addr == h.name+":0" {
-		h.n.ports++
-		addr = fmt.Sprintf("%s:%d", h.name, h.n.ports)
+		h.n.lastPort++
+		addr = fmt.Sprintf("%s:%d", h.name, h.n.lastPort)
 	}
 	if _, taken := h.n.listeners[addr]; taken {
 		return nil, fmt.Errorf("listen on %s: the address is in use", addr)

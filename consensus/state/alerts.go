@@ -71,8 +71,8 @@ func (v *View) Notifications() iter.Seq[*Notification] {
 	return walk[*Notification](v, TableNotifications, "id", "", "")
 }
 
-// EndedRootsSince walks the executions of root steps that got their result at or after the given
-// log time, in that order.
+// EndedRootsSince walks the executions of root steps whose result was recorded at or after the
+// given log time, in order of that time.
 func (v *View) EndedRootsSince(at int64) iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "ended", "", be8(at))
 }

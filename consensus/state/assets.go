@@ -40,8 +40,8 @@ type AssetEntry struct {
 func (*Asset) table() Table  { return TableAssets }
 func (a *Asset) key() string { return a.ID }
 
-// In reports whether the asset is visible to a project.
-func (a *Asset) In(project string) bool {
+// VisibleTo reports whether the asset is visible to a project.
+func (a *Asset) VisibleTo(project string) bool {
 	return len(a.Projects) == 0 || slices.Contains(a.Projects, project)
 }
 
@@ -57,18 +57,18 @@ func (v *View) Asset(id string) *Asset { return getRow[*Asset](v, TableAssets, "
 // Assets walks all assets.
 func (v *View) Assets() iter.Seq[*Asset] { return walk[*Asset](v, TableAssets, "id", "", "") }
 
-// Persisted records that an execution has created an asset, or recreated an existing one.
-type Persisted struct {
+// PersistedAsset records that an execution has created an asset, or recreated an existing one.
+type PersistedAsset struct {
 	rowCommon
 	Execution string `codec:"e"`
 	Asset     string `codec:"a"`
 	BlobKey   string `codec:"b"` // the asset's file list, kept as long as the row
 }
 
-func (*Persisted) table() Table  { return TablePersisted }
-func (p *Persisted) key() string { return join(p.Execution, p.Asset) }
+func (*PersistedAsset) table() Table  { return TablePersistedAssets }
+func (p *PersistedAsset) key() string { return join(p.Execution, p.Asset) }
 
 // PersistedBy walks the assets that an execution has created.
-func (v *View) PersistedBy(e ExecutionID) iter.Seq[*Persisted] {
-	return walk[*Persisted](v, TablePersisted, "id", join(e.String()), "")
+func (v *View) PersistedBy(e ExecutionID) iter.Seq[*PersistedAsset] {
+	return walk[*PersistedAsset](v, TablePersistedAssets, "id", join(e.String()), "")
 }

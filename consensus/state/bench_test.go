@@ -21,7 +21,7 @@ func BenchmarkPackedRuns(b *testing.B) {
 			ids[k] = fmt.Sprintf("R%06x", (i*runsPerPack+k)*7919%0xffffff)
 		}
 		row := &Pack{ID: fmt.Sprintf("P%026d", i), Workspace: "Wabcd", BlobKey: fmt.Sprintf("%064x", i), RefsKey: fmt.Sprintf("%064x", i), Size: 1 << 18,
-			First: int64(i), Last: int64(i + 1), Runs: Lines(ids...), Targets: []string{"module/workflow"}}
+			First: int64(i), Last: int64(i + 1), Runs: JoinIDs(ids...), Targets: []string{"module/workflow"}}
 		scratch := s.Scratch()
 		if err := scratch.Try(func(tx *Tx) error { tx.Put(row); return nil }); err != nil {
 			b.Fatal(err)
@@ -51,14 +51,14 @@ func BenchmarkPackedRuns(b *testing.B) {
 	})
 	b.Run("find", func(b *testing.B) {
 		for i := range b.N {
-			if v.Packed(fmt.Sprintf("R%06x", (i%(packs*runsPerPack)*7919)%0xffffff)) == nil {
+			if v.PackByRun(fmt.Sprintf("R%06x", (i%(packs*runsPerPack)*7919)%0xffffff)) == nil {
 				b.Fatal("run not found")
 			}
 		}
 	})
 	b.Run("find missing", func(b *testing.B) {
 		for range b.N {
-			if v.Packed("Rnobody") != nil {
+			if v.PackByRun("Rmissing") != nil {
 				b.Fatal("found a nonexistent run")
 			}
 		}

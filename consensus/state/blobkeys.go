@@ -6,9 +6,8 @@ import (
 	"slices"
 )
 
-// BlobKeys walks the keys of the blobs that a row or request refers to: those of values,
-// references, packs, and anything else with a BlobKey or RefsKey field. A key may be yielded more
-// than once.
+// BlobKeys walks the keys of the blobs that a row or request refers to, in values, references,
+// packs, and anything else with a BlobKey or RefsKey field. A key may be yielded more than once.
 func BlobKeys(r any) iter.Seq[string] {
 	return func(yield func(string) bool) { walkKeys(reflect.ValueOf(r), yield) }
 }

@@ -9,10 +9,10 @@ type Calendar struct {
 	// Country is the code of a region in package holidays, or "" for none. Its holidays are not
 	// stored, but built into the program.
 	Country string `codec:"c,omitempty"`
-	// Weekend lists the non-working days of the week; 0 = Sunday. It applies if OwnWeekend is set;
-	// otherwise the country's weekend does.
-	Weekend    []int `codec:"w,omitempty"`
-	OwnWeekend bool  `codec:"o,omitempty"`
+	// Weekend lists the non-working days of the week; 0 = Sunday. It applies if CustomWeekend is
+	// set; otherwise the country's weekend applies.
+	Weekend       []int `codec:"w,omitempty"`
+	CustomWeekend bool  `codec:"o,omitempty"`
 	// Days were entered manually, and Imports were read from files. Both are sorted.
 	Days    []CalendarDay    `codec:"d,omitempty"`
 	Imports []CalendarImport `codec:"i,omitempty"`

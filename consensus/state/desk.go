@@ -15,9 +15,9 @@ type DeskRun struct {
 	// Parameters are the names of the arguments at the time the run was started.
 	Parameters []string `codec:"p,omitempty"`
 	CreatedAt  int64    `codec:"c"`
-	// Mail is the email address to notify when the run ends, and Link the URL in that email.
+	// Email is the address to notify when the run ends, and Link the URL in that email.
 	// NotificationID is the ID of the email's notification, once it has been created.
-	Mail           string `codec:"a,omitempty"`
+	Email          string `codec:"a,omitempty"`
 	Link           string `codec:"l,omitempty"`
 	NotificationID string `codec:"n,omitempty"`
 }
@@ -25,8 +25,8 @@ type DeskRun struct {
 func (*DeskRun) table() Table  { return TableDeskRuns }
 func (r *DeskRun) key() string { return join(r.Owner, r.Run) }
 
-// MailRequested reports whether an email must be created when the run ends.
-func (r *DeskRun) MailRequested() bool { return r.Mail != "" && r.NotificationID == "" }
+// NeedsEmail reports whether an email must be created when the run ends.
+func (r *DeskRun) NeedsEmail() bool { return r.Email != "" && r.NotificationID == "" }
 
 // DeskRun returns the owner's record of a run, or nil if the owner did not start it.
 func (v *View) DeskRun(owner, run string) *DeskRun {
@@ -43,7 +43,7 @@ func (v *View) OldestDeskRuns() iter.Seq[*DeskRun] {
 	return walk[*DeskRun](v, TableDeskRuns, "created", "", "")
 }
 
-// MailRequestedDeskRuns walks the desk runs for which an email must be created.
-func (v *View) MailRequestedDeskRuns() iter.Seq[*DeskRun] {
+// DeskRunsNeedingEmail walks the desk runs for which an email must be created.
+func (v *View) DeskRunsNeedingEmail() iter.Seq[*DeskRun] {
 	return walk[*DeskRun](v, TableDeskRuns, "wished", "", "")
 }

@@ -91,9 +91,9 @@ func (e Effect) row() (Row, error) {
 	if err := decode(e.Row, r); err != nil {
 		return nil, err
 	}
-	r.common().share = share(e.Table, e.Row)
+	r.common().hash = rowHash(e.Table, e.Row)
 	if s, ok := r.(interner); ok {
-		s.intern(func(text *string) { *text = unique.Make(*text).Value() })
+		s.intern(func(field *string) { *field = unique.Make(*field).Value() })
 	}
 	return r, nil
 }

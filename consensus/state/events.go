@@ -24,7 +24,7 @@ type Event struct {
 func (*Event) table() Table  { return TableEvents }
 func (e *Event) key() string { return join(e.Workspace) + be8(e.Number) }
 
-// EventID returns the ID that clients see for the event with a number.
+// EventID returns the client-facing ID of the event with the given number.
 func EventID(number int64) string { return "E" + strconv.FormatInt(number, 10) }
 
 // ParseEventID is the inverse of EventID. ok is false for anything else.
@@ -55,9 +55,9 @@ func (v *View) NextExpiringEvent() *Event { return firstRow[*Event](v, TableEven
 type EventCounters struct {
 	rowCommon
 	Workspace string `codec:"w"`
-	// Events and Waits are the numbers of the latest event and the latest wait.
-	Events int64 `codec:"n,omitempty"`
-	Waits  int64 `codec:"q,omitempty"`
+	// LastEvent and LastWait are the numbers of the latest event and the latest wait.
+	LastEvent int64 `codec:"n,omitempty"`
+	LastWait  int64 `codec:"q,omitempty"`
 	// Pending is the number of pending events, and Bytes the space that they take in the tables.
 	Pending int `codec:"p,omitempty"`
 	Bytes   int `codec:"b,omitempty"`
@@ -125,8 +125,8 @@ type EventWaiter struct {
 	Run       string `codec:"r"`
 	Step      int    `codec:"s"`
 	Workspace string `codec:"w"`
-	// Stale is the number of inputs that the run had when the step last ended without a successor
-	// that continues its waits. The timeouts of those inputs do not bind later attempts.
+	// Stale is the number of inputs that the run had when the step last ended without a later
+	// attempt to resume its waits. The timeouts of those inputs do not apply to later attempts.
 	Stale int `codec:"o,omitempty"`
 }
 
@@ -148,7 +148,7 @@ type SentEvent struct {
 	// Execution is the execution that sent the event, and Request the number of its request.
 	Execution string `codec:"e"`
 	Request   int64  `codec:"q"`
-	// Key and Number are those of the event. Digest is a hash of its value.
+	// Key and Number identify the event. Digest is a hash of its value.
 	Key    string `codec:"k"`
 	Number int64  `codec:"n"`
 	Digest string `codec:"h"`

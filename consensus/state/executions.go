@@ -14,8 +14,8 @@ const (
 
 // Execution is one attempt of a step.
 //
-// It is either waiting (for its due time, if Due is false, or for others, if Wait is set), queued,
-// assigned (Session is set) or done (Result is set).
+// It is either waiting (for its due time, if Due is false, or for its dependencies, if Wait is
+// set), queued, assigned (Session is set) or done (Result is set).
 type Execution struct {
 	rowCommon
 	Run     string `codec:"r"`
@@ -45,8 +45,8 @@ type Execution struct {
 	Requires string `codec:"rq,omitempty"`
 	// Failures is the number of consecutive failed attempts immediately before this one.
 	Failures int `codec:"f,omitempty"`
-	// Wait means that the execution is not placed until something else is final. The rows of the
-	// waits table identify what it is waiting for.
+	// Wait means that the execution is not placed until its dependencies have a final outcome. The
+	// rows of the waits table identify what it is waiting for.
 	Wait WaitMode `codec:"wm,omitempty"`
 	// Losses is the number of attempts of a durable step immediately before this one that were lost
 	// without completing a step.
@@ -77,13 +77,13 @@ type Execution struct {
 	// Code identifies the deployed code that it runs, or is "" for the node's local code.
 	Code string `codec:"co,omitempty"`
 	// Files is the DeclaredTarget.Files of the session that it was assigned to. Before assignment
-	// it is the preferred value; "" = any. OtherFiles means that the preference was not met.
-	Files      string `codec:"fi,omitempty"`
-	OtherFiles bool   `codec:"of,omitempty"`
+	// it is the preferred value; "" = any. FilesDiffer means that the preference was not met.
+	Files       string `codec:"fi,omitempty"`
+	FilesDiffer bool   `codec:"of,omitempty"`
 	// CreatedBy is who reran the step, as in Run. It is "" for all other attempts.
 	CreatedBy string `codec:"by,omitempty"`
-	// Used is its resource usage, or nil until its node has reported that.
-	Used *Usage `codec:"~u,omitempty"`
+	// Usage is the execution's resource usage, or nil until its node has reported it.
+	Usage *Usage `codec:"~u,omitempty"`
 	// ExpectedMemory is its expected memory use in bytes if an earlier attempt ran out of memory,
 	// and otherwise 0.
 	ExpectedMemory int64 `codec:"~x,omitempty"`
@@ -92,12 +92,12 @@ type Execution struct {
 	FailedItems int `codec:"~f,omitempty"`
 	// Repair is nil unless a user repaired the step with this attempt.
 	Repair *Repair `codec:"~r,omitempty"`
-	// ReplaysFrom is the first of the interrupted attempts that this one resumes, or 0 if it starts
+	// ReplayFrom is the first of the interrupted attempts that this one resumes, or 0 if it starts
 	// after a failure, a rerun or suspend().
-	ReplaysFrom int `codec:"~p,omitempty"`
-	// KeepsFailures and ForgetsFailures record a rerun's option for treating handled failures.
-	KeepsFailures   bool `codec:"~k,omitempty"`
-	ForgetsFailures bool `codec:"~g,omitempty"`
+	ReplayFrom int `codec:"~p,omitempty"`
+	// KeepFailures and ForgetFailures record a rerun's option for how to treat handled failures.
+	KeepFailures   bool `codec:"~k,omitempty"`
+	ForgetFailures bool `codec:"~g,omitempty"`
 	// Warnings describe where a replay may have repeated or dropped a call.
 	Warnings []string `codec:"~w,omitempty"`
 	// Job determines its lane in the queue. It is cleared when the execution finishes.
@@ -109,17 +109,17 @@ const LeaseEnded = -1
 
 func (*Execution) table() Table { return TableExecutions }
 
-func (e *Execution) intern(share func(*string)) {
-	share(&e.Workspace)
-	share(&e.Module)
-	share(&e.Target)
-	share((*string)(&e.Type))
-	share(&e.Session)
-	share(&e.Node)
-	share(&e.Requires)
-	share(&e.Code)
-	share(&e.Files)
-	share(&e.Job.Owner)
+func (e *Execution) intern(internString func(*string)) {
+	internString(&e.Workspace)
+	internString(&e.Module)
+	internString(&e.Target)
+	internString((*string)(&e.Type))
+	internString(&e.Session)
+	internString(&e.Node)
+	internString(&e.Requires)
+	internString(&e.Code)
+	internString(&e.Files)
+	internString(&e.Job.Owner)
 }
 
 func (e *Execution) key() string { return executionKey(e.ID()) }
@@ -152,8 +152,8 @@ type Class struct {
 	BlockedBy string
 }
 
-// target returns the key prefix of the classes of c's target.
-func (c Class) target() string {
+// targetPrefix returns the key prefix of the classes of c's target.
+func (c Class) targetPrefix() string {
 	return join(c.Workspace, c.Module, c.Target, string(c.Type), c.Code)
 }
 
@@ -163,9 +163,9 @@ const blockedMark = "\xfe"
 
 func (c Class) key() string {
 	if c.BlockedBy != "" {
-		return c.target() + blockedMark + join(c.BlockedBy, c.Requires)
+		return c.targetPrefix() + blockedMark + join(c.BlockedBy, c.Requires)
 	}
-	return c.target() + join(c.Requires)
+	return c.targetPrefix() + join(c.Requires)
 }
 
 // Untagged returns the class with only its target and code, which is what sessions declare.
@@ -177,15 +177,15 @@ func (c Class) Untagged() Class {
 // Next returns the position in the queues just after the class.
 func (c Class) Next() string { return c.key() + "\xff" }
 
-// Past returns the position in the queues after all classes of c's target whose Requires has the
-// given prefix.
-func (c Class) Past(requires string) string {
-	return c.target() + requires + "\xff"
+// PositionAfter returns the position in the queues after all classes of c's target whose Requires
+// has the given prefix.
+func (c Class) PositionAfter(requires string) string {
+	return c.targetPrefix() + requires + "\xff"
 }
 
-// PastTarget returns the position in the queues after all classes of c's target, regardless of code
-// and tags. Classes without code sort first.
-func (c Class) PastTarget() string {
+// PositionAfterTarget returns the position in the queues after all classes of c's target,
+// regardless of code and tags. Classes without code sort first.
+func (c Class) PositionAfterTarget() string {
 	return join(c.Workspace, c.Module, c.Target, string(c.Type)) + "\xff"
 }
 
@@ -198,8 +198,9 @@ func (e *Execution) Class() Class {
 // is worth.
 const priorityHeadStart = 10 * 60 * 1000
 
-// NewRunDelay is how long, in milliseconds, a new run yields to calls that others are waiting for.
-// Runs therefore finish before new ones begin, but a very long run does not starve new ones.
+// NewRunDelay is how long, in milliseconds, a new run yields to calls that other executions are
+// waiting for. Runs therefore finish before new ones begin, but a very long run does not starve new
+// ones.
 const NewRunDelay = 60 * 1000
 
 // SortKey returns the execution's sort key in the queue; the lowest goes first. The key is the time
@@ -213,8 +214,8 @@ func (e *Execution) SortKey(lastServed int64) int64 {
 	return sortKey
 }
 
-// Served is the placement history of a target.
-type Served struct {
+// TargetHistory is the placement history of a target.
+type TargetHistory struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Module    string `codec:"m"`
@@ -224,39 +225,41 @@ type Served struct {
 	// Peaks holds the peak memory usage of the target's latest executions in bytes, newest last. It
 	// is empty if all of them were below NotableMemory.
 	Peaks []int64 `codec:"p,omitempty"`
-	// Learned is nil until the first peak is recorded.
-	Learned *Learned `codec:"~l,omitempty"`
+	// PeakSource is nil until the first peak is recorded.
+	PeakSource *PeakSource `codec:"~l,omitempty"`
 	// Turns records which owners and jobs were served recently, oldest first.
 	Turns []Turn `codec:"~t,omitempty"`
 }
 
-// Learned describes the origin of a target's peaks.
-type Learned struct {
+// PeakSource describes the origin of a target's memory peaks.
+type PeakSource struct {
 	// Version identifies the code that was measured: its deployed code or the digest of its files.
 	Version string `codec:"v,omitempty"`
 	// ResetAt is the log time at which the peaks were last discarded, or 0.
 	ResetAt int64 `codec:"r,omitempty"`
 }
 
-func (*Served) table() Table  { return TableServed }
-func (s *Served) key() string { return join(s.Workspace, s.Module, s.Target) }
+func (*TargetHistory) table() Table  { return TableTargetHistories }
+func (s *TargetHistory) key() string { return join(s.Workspace, s.Module, s.Target) }
 
-// Served returns a copy of a target's row, or a new row if the target has never been served.
-func (v *View) Served(workspace, module, target string) Served {
-	if s := getRow[*Served](v, TableServed, "id", join(workspace, module, target)); s != nil {
+// TargetHistory returns a copy of a target's row, or a new row if none of the target's executions
+// has ever been assigned.
+func (v *View) TargetHistory(workspace, module, target string) TargetHistory {
+	if s := getRow[*TargetHistory](v, TableTargetHistories, "id", join(workspace, module, target)); s != nil {
 		return *s
 	}
-	return Served{Workspace: workspace, Module: module, Target: target}
+	return TargetHistory{Workspace: workspace, Module: module, Target: target}
 }
 
-// AllServed walks the targets of a workspace that were ever served.
-func (v *View) AllServed(workspace string) iter.Seq[*Served] {
-	return walk[*Served](v, TableServed, "id", join(workspace), "")
+// TargetHistories walks the histories of the targets in a workspace that have had an execution
+// assigned.
+func (v *View) TargetHistories(workspace string) iter.Seq[*TargetHistory] {
+	return walk[*TargetHistory](v, TableTargetHistories, "id", join(workspace), "")
 }
 
 // memoizable reports whether a later call with the same key may reuse the execution: it is
 // unfinished, returned a value, has the outcome of another execution, or was lost and must not be
-// called again. A retried step is found by its newest attempt.
+// called again. For a retried step, the newest attempt is matched.
 func (e *Execution) memoizable() bool {
 	return e.MemoKey != "" && (e.Result == nil || e.Result.Type == ResultValue || e.Result.Link != "" || e.Once && e.Result.Lost())
 }

@@ -21,18 +21,18 @@ type Gate struct {
 }
 
 func (*Gate) table() Table  { return TableGates }
-func (g *Gate) key() string { return g.Class().target() + join(g.Name) }
+func (g *Gate) key() string { return g.Class().targetPrefix() + join(g.Name) }
 
-func (g *Gate) intern(share func(*string)) {
-	share(&g.Workspace)
-	share(&g.Module)
-	share(&g.Target)
-	share((*string)(&g.Type))
-	share(&g.Code)
+func (g *Gate) intern(internString func(*string)) {
+	internString(&g.Workspace)
+	internString(&g.Module)
+	internString(&g.Target)
+	internString((*string)(&g.Type))
+	internString(&g.Code)
 }
 
 func (g *Gate) opensKey() string {
-	return g.Class().target() + be8(g.LimitsVersion) + be8(g.OpensAt) + g.Name
+	return g.Class().targetPrefix() + be8(g.LimitsVersion) + be8(g.OpensAt) + g.Name
 }
 
 // Class returns the class of the gate's target, without tags.
@@ -48,13 +48,13 @@ func (v *View) Gates(workspace string) iter.Seq[*Gate] {
 	return walk[*Gate](v, TableGates, "id", join(workspace), "")
 }
 
-// Gated walks the targets that have executions waiting for named limits.
-func (v *View) Gated() iter.Seq[Class] {
+// GatedTargets walks the targets that have executions waiting for named limits.
+func (v *View) GatedTargets() iter.Seq[Class] {
 	return func(yield func(Class) bool) {
 		for from, more := "", true; more; {
 			more = false
 			for g := range walk[*Gate](v, TableGates, "opens", "", from) {
-				from, more = g.Class().Past(""), yield(g.Class())
+				from, more = g.Class().PositionAfter(""), yield(g.Class())
 				break
 			}
 		}
@@ -67,7 +67,7 @@ func (v *View) Gated() iter.Seq[Class] {
 // opens.
 func (v *View) DueGates(c Class, limitsVersion, now int64, wakeAt func(at int64)) iter.Seq[*Gate] {
 	return func(yield func(*Gate) bool) {
-		prefix := c.target()
+		prefix := c.targetPrefix()
 		for _, from := range []string{"", prefix + be8(limitsVersion+1)} { // limits versions below and above the current one
 			for g := range walk[*Gate](v, TableGates, "opens", prefix, from) {
 				if from == "" && g.LimitsVersion >= limitsVersion {

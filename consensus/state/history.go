@@ -2,9 +2,9 @@ package state
 
 import "iter"
 
-// Observations is a batch of what one attempt of a durable step has observed. The batches of all
-// attempts are the step's history, which later attempts replay. Rows are only ever added.
-type Observations struct {
+// ObservationBatch is a batch of observations made by one attempt of a durable step. The batches of
+// all attempts are the step's history, which later attempts replay. Rows are only ever added.
+type ObservationBatch struct {
 	rowCommon
 	Run     string `codec:"r"`
 	Step    int    `codec:"s"`
@@ -40,7 +40,7 @@ type ObservationKind string
 const (
 	// ObservedWinner: the handle Key won a select.
 	ObservedWinner ObservationKind = "winner"
-	// ObservedEmpty: Value polls of the handle Key found nothing.
+	// ObservedEmpty: the handle Key was polled Value times without a result.
 	ObservedEmpty ObservationKind = "empty"
 	// ObservedResult: the event loop received the result for the wait Key.
 	ObservedResult ObservationKind = "result"
@@ -82,12 +82,12 @@ const (
 	ObservedRedo ObservationKind = "redo"
 )
 
-func (*Observations) table() Table { return TableHistory }
-func (o *Observations) key() string {
+func (*ObservationBatch) table() Table { return TableHistory }
+func (o *ObservationBatch) key() string {
 	return executionKey(ExecutionID{Run: o.Run, Step: o.Step, Attempt: o.Attempt}) + be8(o.Number)
 }
 
 // Observations walks the batches of an attempt in order.
-func (v *View) Observations(id ExecutionID) iter.Seq[*Observations] {
-	return walk[*Observations](v, TableHistory, "id", executionKey(id), "")
+func (v *View) Observations(id ExecutionID) iter.Seq[*ObservationBatch] {
+	return walk[*ObservationBatch](v, TableHistory, "id", executionKey(id), "")
 }

@@ -21,7 +21,7 @@ type Hit struct {
 func (*Hit) table() Table  { return TableHits }
 func (h *Hit) key() string { return join(h.Parent) + be8(h.Request) }
 
-// Hit returns the hit for an execution's request number, or nil if that request was not a hit.
+// Hit returns the hit for the given request of an execution, or nil if that request was not a hit.
 func (v *View) Hit(parent ExecutionID, request int64) *Hit {
 	return getRow[*Hit](v, TableHits, "id", join(parent.String())+be8(request))
 }

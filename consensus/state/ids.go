@@ -63,21 +63,21 @@ func parsePositive(s string) (int, bool) {
 	return int(n), err == nil && n > 0
 }
 
-// RunOf returns the run ID within the ID of an execution, step, input or run.
-func RunOf(id string) string {
+// ExtractRunID returns the run ID within the ID of an execution, step, input or run.
+func ExtractRunID(id string) string {
 	if i := strings.IndexAny(id, ":/"); i >= 0 {
 		return id[:i]
 	}
 	return id
 }
 
-// LockHandle returns the handle of the lock that an attempt of a run's workflow asks for in one of
-// its requests, written `R/lock/1/4`.
+// LockHandle returns the handle of the lock that an attempt of a run's workflow acquires with the
+// given request, written `R/lock/1/4`.
 func LockHandle(e ExecutionID, request int64) string {
 	return e.Run + "/lock/" + strconv.Itoa(e.Attempt) + "/" + strconv.FormatInt(request, 10)
 }
 
 // IsLockHandle reports whether handle has the form that LockHandle returns.
 func IsLockHandle(handle string) bool {
-	return strings.HasPrefix(handle[len(RunOf(handle)):], "/lock/")
+	return strings.HasPrefix(handle[len(ExtractRunID(handle)):], "/lock/")
 }

@@ -48,9 +48,10 @@ type Input struct {
 	// Initial is the JSON with which the answer is prefilled, or empty for none.
 	Initial []byte `codec:"i,omitempty"`
 	Title   string `codec:"h,omitempty"`
-	// Actions are the labels of the respond and dismiss buttons; empty = the viewer's defaults.
+	// Actions are the labels of the respond and dismiss buttons; empty = the client's defaults.
 	Actions []string `codec:"a,omitempty"`
-	// Requires describes who may answer. It is for viewers: nothing here enforces it.
+	// Requires describes who may answer. It is informational, for clients: nothing here enforces
+	// it.
 	Requires Tags `codec:"rq,omitempty"`
 	// CreatedAt is the log time in milliseconds.
 	CreatedAt int64 `codec:"c"`
@@ -106,7 +107,7 @@ func (t ResponseType) String() string {
 	}
 }
 
-// Response is how an input ended; the first that is recorded wins.
+// Response records how an input ended; the first recorded response wins.
 type Response struct {
 	Type ResponseType `codec:"t"`
 	// Value is the answer, as plain JSON exactly as it was submitted, or the value of the event.
@@ -131,7 +132,8 @@ func (v *View) Input(id InputID) *Input {
 	return getRow[*Input](v, TableInputs, "id", id.Run+"\x00"+be4(id.Number))
 }
 
-// InputByCause returns the input created by an execution's request number, or nil if there is none.
+// InputByCause returns the input created by the given request of an execution, or nil if there is
+// none.
 func (v *View) InputByCause(execution ExecutionID, request int64) *Input {
 	return getRow[*Input](v, TableInputs, "cause", join(execution.String())+be8(request))
 }

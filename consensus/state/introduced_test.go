@@ -15,7 +15,7 @@ import (
 var preservedFields = []string{
 	"inputs ReusedBy",
 	"inputs Alias",
-	"served Learned",
+	"served PeakSource",
 	"steps Alias",
 	"steps Item",
 	"webhooks RepeatedAt",
@@ -23,12 +23,12 @@ var preservedFields = []string{
 	"webhooks LimitedAt",
 	"webhooks RejectedAt",
 	"webhooks Rejection",
-	"executions ReplaysFrom",
+	"executions ReplayFrom",
 	"executions Warnings",
 	"executions Order",
 	"executions Job",
 	"served Turns",
-	"triggers Resembles",
+	"triggers PossiblePredecessor",
 	// These matter only with expect=, name= or --carry-over, which need schema 3.
 	"triggers ExpectingSince",
 	"triggers ArrivedAt",
@@ -40,11 +40,11 @@ var preservedFields = []string{
 // table needs a row with a higher number in Introduced, unless it is listed in preservedFields.
 func TestNewFieldsAreIntroduced(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile(filepath.Join("testdata", "fields.baseline"))
+	data, err := os.ReadFile(filepath.Join("testdata", "fields.baseline"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	known := append(strings.Split(string(text), "\n"), preservedFields...)
+	known := append(strings.Split(string(data), "\n"), preservedFields...)
 	for _, s := range specs {
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(s.newRow()).Elem()) {
 			introduced := func(format Format) bool {
@@ -58,14 +58,14 @@ func TestNewFieldsAreIntroduced(t *testing.T) {
 }
 
 // A node that supports a released schema number accepts every format with that number, so the rows
-// of such a schema are frozen in testdata/schemas.released. Only What may be reworded.
+// of such a schema are frozen in testdata/schemas.released. Only Feature may be reworded.
 func TestReleasedSchemasAreFrozen(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile(filepath.Join("testdata", "schemas.released"))
+	data, err := os.ReadFile(filepath.Join("testdata", "schemas.released"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	frozen := strings.Split(strings.TrimSpace(string(text)), "\n")
+	frozen := strings.Split(strings.TrimSpace(string(data)), "\n")
 	var rows []string
 	for _, f := range Introduced {
 		if f.Schema > Released {
@@ -107,7 +107,7 @@ type olderExecution struct {
 
 func TestOlderNodesPreserveUsage(t *testing.T) {
 	t.Parallel()
-	written, err := encode(&Execution{Run: "R1", Result: &Result{Type: ResultValue}, Used: &Usage{CPU: 200, Read: 70_000, Written: 5, Memory: 5 << 30, Exact: true, Available: 3 << 30}})
+	written, err := encode(&Execution{Run: "R1", Result: &Result{Type: ResultValue}, Usage: &Usage{CPU: 200, Read: 70_000, Written: 5, Memory: 5 << 30, Exact: true, Available: 3 << 30}})
 	if err != nil {
 		t.Fatal(err)
 	}

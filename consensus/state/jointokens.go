@@ -5,8 +5,8 @@ type JoinToken struct {
 	rowCommon
 	// Hash is the hex-encoded SHA-256 of the token.
 	Hash string `codec:"h"`
-	// Uses is how many machines may join with it.
-	Uses int `codec:"u"`
+	// MaxUses is how many machines may join with it.
+	MaxUses int `codec:"u"`
 	// Machines lists the machines that have joined with it, as hashes of per-machine secrets, so
 	// that a machine that retries counts once.
 	Machines []string `codec:"m,omitempty"`

@@ -43,8 +43,8 @@ func (e *Execution) queueKey() string {
 	return e.laneKey() + "\x00" + be8(e.SortKey(0)) + be8(e.Order) + e.key()
 }
 
-// queuedFrom returns the first queued execution at or after a position whose key has the prefix.
-// Unlike a walk, it does not force a Scratch to copy the tree on its next write.
+// queuedFrom returns the first queued execution at or after position whose key has the given
+// prefix. Unlike a walk, it does not force a Scratch to copy the tree on its next write.
 func (v *View) queuedFrom(prefix, position string) (found *Execution) {
 	n := TableExecutions.tree("queue")
 	v.watch.add(prefixTopic(n, prefix))
@@ -95,35 +95,35 @@ func (v *View) NextInLane(e *Execution) *Execution {
 	return v.queuedFrom(e.laneKey()+"\x00", e.queueKey()+"\x00")
 }
 
-// Sharer identifies an owner, or one of the owner's jobs, at one priority.
-type Sharer struct {
+// FairShareKey identifies an owner, or one of the owner's jobs, at one priority.
+type FairShareKey struct {
 	Owner    string `codec:"o,omitempty"`
 	Priority int    `codec:"p,omitempty"`
 	Job      string `codec:"j,omitempty"` // "" for the owner as a whole
 }
 
-// Sharers returns the owner and the job that are charged for the execution.
-func (e *Execution) Sharers() (owner, job Sharer) {
-	return Sharer{e.Job.Owner, e.Priority, ""}, Sharer{e.Job.Owner, e.Priority, e.JobID()}
+// FairShareKeys returns the owner and the job that are charged for the execution.
+func (e *Execution) FairShareKeys() (owner, job FairShareKey) {
+	return FairShareKey{e.Job.Owner, e.Priority, ""}, FairShareKey{e.Job.Owner, e.Priority, e.JobID()}
 }
 
-// Turn records when an execution of a sharer last started or ended, in log time.
+// Turn records when an execution of an owner or job last started or ended, in log time.
 type Turn struct {
-	Sharer Sharer `codec:"s"`
-	At     int64  `codec:"a"`
+	Key FairShareKey `codec:"s"`
+	At  int64        `codec:"a"`
 }
 
-// These limits keep a Served row small. An evicted sharer counts as never served.
+// These limits keep a TargetHistory row small. An evicted owner or job counts as never served.
 const (
 	maxTurns   = 256
 	maxTurnAge = 24 * 60 * 60 * 1000
 )
 
-// LastTurn returns the log time at which the target last started an execution of the sharer, or 0
-// if that is not recorded.
-func (s *Served) LastTurn(sharer Sharer) int64 {
+// LastTurn returns the log time at which the target last started an execution of the given owner or
+// job, or 0 if that is not recorded.
+func (s *TargetHistory) LastTurn(key FairShareKey) int64 {
 	for _, t := range slices.Backward(s.Turns) {
-		if t.Sharer == sharer {
+		if t.Key == key {
 			return t.At
 		}
 	}
@@ -132,11 +132,11 @@ func (s *Served) LastTurn(sharer Sharer) int64 {
 
 // RecordTurn records that an execution is assigned. Its job is recorded only while it has a
 // backlog: a later call starts waiting after this turn anyway.
-func (s *Served) RecordTurn(e *Execution, backlog bool, now int64) {
-	owner, job := e.Sharers()
+func (s *TargetHistory) RecordTurn(e *Execution, backlog bool, now int64) {
+	owner, job := e.FairShareKeys()
 	turns := make([]Turn, 0, len(s.Turns)+2)
 	for _, t := range s.Turns {
-		if t.Sharer != owner && t.Sharer != job && now-t.At < maxTurnAge {
+		if t.Key != owner && t.Key != job && now-t.At < maxTurnAge {
 			turns = append(turns, t)
 		}
 	}
@@ -149,8 +149,8 @@ func (s *Served) RecordTurn(e *Execution, backlog bool, now int64) {
 
 // ExtendTurn records that a job with a backlog has used the target until now, so that it does not
 // count as waiting while its executions run. It reports whether the row has changed.
-func (s *Served) ExtendTurn(e *Execution, now int64) bool {
-	owner, job := e.Sharers()
+func (s *TargetHistory) ExtendTurn(e *Execution, now int64) bool {
+	owner, job := e.FairShareKeys()
 	if s.LastTurn(job) == 0 {
 		return false
 	}

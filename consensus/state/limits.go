@@ -76,24 +76,25 @@ type Hold struct {
 	Session   string `codec:"s"`
 	// Names are separated by newlines.
 	Names string `codec:"n"`
-	// Uses are the resources that it holds, and GPUs the numbers of the GPUs among them.
-	Uses Amounts `codec:"u,omitempty"`
-	GPUs []int   `codec:"g,omitempty"`
+	// Resources are the resources that the execution holds, and GPUs the numbers of the GPUs among
+	// them.
+	Resources Amounts `codec:"u,omitempty"`
+	GPUs      []int   `codec:"g,omitempty"`
 	// ExpectedMemory is its expected memory use in bytes, if its target declares no requirement.
 	// While the execution waits, it is the measured use, and at least 1.
 	ExpectedMemory int64 `codec:"x,omitempty"`
 }
 
 // Memory returns how many bytes the execution needs or is expected to use.
-func (h *Hold) Memory() int64 { return h.Uses[ResourceMemory]/One + h.ExpectedMemory }
+func (h *Hold) Memory() int64 { return h.Resources[ResourceMemory]/AmountUnit + h.ExpectedMemory }
 
 func (*Hold) table() Table  { return TableHolds }
 func (h *Hold) key() string { return join(h.Workspace, h.Execution) }
 
-func (h *Hold) intern(share func(*string)) {
-	share(&h.Workspace)
-	share(&h.Session)
-	share(&h.Names)
+func (h *Hold) intern(internString func(*string)) {
+	internString(&h.Workspace)
+	internString(&h.Session)
+	internString(&h.Names)
 }
 
 // Limits returns the names of the limits that the execution needs.
@@ -112,8 +113,9 @@ func (v *View) Hold(e *Execution) *Hold {
 // Holds walks all holds by workspace.
 func (v *View) Holds() iter.Seq[*Hold] { return walk[*Hold](v, TableHolds, "id", "", "") }
 
-// Starts records when executions that need a named limit started, within the window of its rate.
-type Starts struct {
+// RecentStarts records when executions that need a named limit started, within the window of its
+// rate.
+type RecentStarts struct {
 	rowCommon
 	Workspace string `codec:"w"`
 	Name      string `codec:"n"`
@@ -129,15 +131,15 @@ type StartCount struct {
 	N  int   `codec:"n"`
 }
 
-func (*Starts) table() Table  { return TableStarts }
-func (s *Starts) key() string { return join(s.Workspace, s.Name) }
+func (*RecentStarts) table() Table  { return TableRecentStarts }
+func (s *RecentStarts) key() string { return join(s.Workspace, s.Name) }
 
 // Starts returns the recorded starts for a named limit, or nil if there are none.
-func (v *View) Starts(workspace, name string) *Starts {
-	return getRow[*Starts](v, TableStarts, "id", join(workspace, name))
+func (v *View) Starts(workspace, name string) *RecentStarts {
+	return getRow[*RecentStarts](v, TableRecentStarts, "id", join(workspace, name))
 }
 
-// StartsByExpiry walks the Starts rows in order of expiry.
-func (v *View) StartsByExpiry() iter.Seq[*Starts] {
-	return walk[*Starts](v, TableStarts, "until", "", "")
+// StartsByExpiry walks the RecentStarts rows in order of expiry.
+func (v *View) StartsByExpiry() iter.Seq[*RecentStarts] {
+	return walk[*RecentStarts](v, TableRecentStarts, "until", "", "")
 }

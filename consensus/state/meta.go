@@ -6,7 +6,7 @@ type Meta struct {
 	// Index is the index of the last applied effects entry. It is the application's only index.
 	Index uint64 `codec:"i"`
 	// Time is the log time in milliseconds. It increases with every entry, and is set back only
-	// after the rows have been prepared for that (scheduler.TurnBack).
+	// after the rows have been prepared for that (scheduler.Rewind).
 	Time int64 `codec:"t"`
 }
 

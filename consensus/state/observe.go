@@ -28,11 +28,11 @@ func (s *Store) recordChange(before, after Row) {
 	c.Before, _ = before.(*Execution)
 	c.After, _ = after.(*Execution)
 	if c.Before != nil || c.After != nil {
-		s.executions = append(s.executions, c)
+		s.executionChanges = append(s.executionChanges, c)
 	}
 }
 
-// Open walks the executions of all workspaces that have no result.
-func (v *View) Open() iter.Seq[*Execution] {
+// AllUnfinished walks the executions of all workspaces that have no result.
+func (v *View) AllUnfinished() iter.Seq[*Execution] {
 	return walk[*Execution](v, TableExecutions, "open", "", "")
 }

@@ -39,19 +39,19 @@ type Pack struct {
 func (*Pack) table() Table  { return TablePacks }
 func (p *Pack) key() string { return p.ID }
 
-// Has reports whether the run is to be read from the pack.
+// Has reports whether the run should be read from the pack.
 func (p *Pack) Has(run string) bool { return hasLine(p.Runs, run) }
 
 // HasRemoved reports whether the run was in the pack and has been removed.
 func (p *Pack) HasRemoved(run string) bool { return hasLine(p.Removed, run) }
 
-// List walks the IDs of the runs that are to be read from the pack.
-func (p *Pack) List() iter.Seq[string] { return strings.FieldsSeq(p.Runs) }
+// RunIDs walks the IDs of the runs that should be read from the pack.
+func (p *Pack) RunIDs() iter.Seq[string] { return strings.FieldsSeq(p.Runs) }
 
 // RemovedRuns returns the IDs of the runs that have been removed from the pack.
 func (p *Pack) RemovedRuns() []string { return strings.Fields(p.Removed) }
 
-// Count returns the number of runs that are to be read from the pack.
+// Count returns the number of runs that should be read from the pack.
 func (p *Pack) Count() int { return strings.Count(p.Runs, "\n") }
 
 // hasLine reports whether text, whose lines are sorted, contains line.
@@ -66,8 +66,8 @@ func lineAt(text string, i int) string {
 	return text[start : start+strings.IndexByte(text[start:], '\n')]
 }
 
-// Lines returns the IDs sorted, deduplicated and newline-terminated.
-func Lines(ids ...string) string {
+// JoinIDs returns the IDs sorted, deduplicated and newline-terminated.
+func JoinIDs(ids ...string) string {
 	sort.Strings(ids)
 	var b strings.Builder
 	for i, id := range ids {
@@ -93,9 +93,9 @@ func (v *View) PacksByWorkspace(workspace string) iter.Seq[*Pack] {
 	return walkBack[*Pack](v, TablePacks, "last", join(workspace), 0, "")
 }
 
-// Packed returns the pack that contains a run, or contained it before it was removed, or nil if
+// PackByRun returns the pack that contains a run, or contained it before it was removed, or nil if
 // there is none.
-func (v *View) Packed(run string) *Pack {
+func (v *View) PackByRun(run string) *Pack {
 	id, known := v.packed.find(run)
 	if !known {
 		return nil
@@ -141,7 +141,7 @@ func (v *View) OldestCachedValues() iter.Seq[*CachedValue] {
 // run that was ever packed, and drops none, because older views may need them. A stale entry, for a
 // run that has moved or whose decision was discarded, costs a scan.
 type packIndex struct {
-	mu    sync.RWMutex // guards all below
+	mu    sync.RWMutex // guards the fields below
 	packs []string
 	free  []int32          // slots in packs whose pack was deleted
 	slots map[string]int32 // slot in packs, by pack ID
@@ -208,12 +208,12 @@ func indexPacks(txn *txn) *packIndex {
 	return x
 }
 
-// WorkspaceOf returns the workspace of a run, packed or not, or "" if the run is unknown.
-func (v *View) WorkspaceOf(run string) string {
+// RunWorkspace returns the workspace of a run, packed or not, or "" if the run is unknown.
+func (v *View) RunWorkspace(run string) string {
 	if r := v.Run(run); r != nil {
 		return r.Workspace
 	}
-	if p := v.Packed(run); p != nil {
+	if p := v.PackByRun(run); p != nil {
 		return p.Workspace
 	}
 	return ""

@@ -20,7 +20,7 @@ func TestEveryTableIsClassifiedForPacking(t *testing.T) {
 		TableWebhooks:  true,
 		TableVariables: true, TableEvents: true, TableEventCounters: true,
 		TableCalendars: true, TableTriggers: true, TableTriggerEvents: true,
-		TableSchedules: true, TableReleases: true, TableIssuers: true, TableLimits: true, TableHolds: true, TableServed: true, TableDeployments: true, TableStarts: true, TableGates: true, TableDrains: true}
+		TableSchedules: true, TableReleases: true, TableIssuers: true, TableLimits: true, TableHolds: true, TableTargetHistories: true, TableDeployments: true, TableRecentStarts: true, TableGates: true, TableDrains: true}
 	for _, s := range specs {
 		isRunTable := slices.ContainsFunc(runTables, func(r struct {
 			table  Table
@@ -40,7 +40,7 @@ func TestRunRowsReturnsOnlyRowsOfThatRun(t *testing.T) {
 	rows := func(run string) []Row {
 		return []Row{&Run{ID: run}, &Step{Run: run, Number: 1}, &Step{Run: run, Number: 2}, &Execution{Run: run, Step: 1, Attempt: 1},
 			&Input{Run: run, Number: 1}, &Dependency{Execution: run + ":1:1", On: "Rx:1:1"}, &Group{Execution: run + ":1:1", ID: 1},
-			&Hit{Parent: run + ":1:1", Request: 1}, &Wait{Execution: run + ":1:1", Kind: KindExecution, On: "Rx:1:1"}, &Persisted{Execution: run + ":1:1", Asset: "A1"}}
+			&Hit{Parent: run + ":1:1", Request: 1}, &Wait{Execution: run + ":1:1", Kind: KindExecution, On: "Rx:1:1"}, &PersistedAsset{Execution: run + ":1:1", Asset: "A1"}}
 	}
 	commit(t, s, 1, put(append(rows("R1"), rows("R12")...)...))
 	var got []string
@@ -79,10 +79,10 @@ func TestPackedRunsAreFound(t *testing.T) {
 	t.Parallel()
 	s := New()
 	old := s.View()
-	commit(t, s, 1, put(&Pack{ID: "P1", Workspace: "W", Runs: Lines("R3", "R1", "R22"), Removed: Lines("R2")}))
-	commit(t, s, 2, put(&Pack{ID: "P2", Workspace: "W", Runs: Lines("R4")}))
+	commit(t, s, 1, put(&Pack{ID: "P1", Workspace: "W", Runs: JoinIDs("R3", "R1", "R22"), Removed: JoinIDs("R2")}))
+	commit(t, s, 2, put(&Pack{ID: "P2", Workspace: "W", Runs: JoinIDs("R4")}))
 	find := func(v *View, run string) string {
-		if p := v.Packed(run); p != nil {
+		if p := v.PackByRun(run); p != nil {
 			return fmt.Sprint(p.ID, " ", p.Has(run), " ", p.HasRemoved(run))
 		}
 		return ""
@@ -105,7 +105,7 @@ func TestPackedRunsAreFound(t *testing.T) {
 	commit(t, s, 3, func(tx *Tx) error { // merged, without R3
 		tx.Delete(tx.Pack("P1"))
 		tx.Delete(tx.Pack("P2"))
-		tx.Put(&Pack{ID: "P3", Workspace: "W", Runs: Lines("R1", "R22", "R4"), Removed: Lines("R2")})
+		tx.Put(&Pack{ID: "P3", Workspace: "W", Runs: JoinIDs("R1", "R22", "R4"), Removed: JoinIDs("R2")})
 		return nil
 	})
 	check(s.View(), "R1 P3 true false", "R2 P3 false true", "R22 P3 true false", "R4 P3 true false")
@@ -113,7 +113,7 @@ func TestPackedRunsAreFound(t *testing.T) {
 	if n := len(s.packed.packs); n != 3 {
 		t.Errorf("%d pack slots are tracked, with one pack in use", n)
 	}
-	commit(t, s, 4, put(&Pack{ID: "P4", Workspace: "W", Runs: Lines("R6")})) // reuses the slot of a deleted pack
+	commit(t, s, 4, put(&Pack{ID: "P4", Workspace: "W", Runs: JoinIDs("R6")})) // reuses the slot of a deleted pack
 	if n := len(s.packed.packs); n != 3 || find(s.View(), "R6") != "P4 true false" {
 		t.Errorf("%d pack slots are tracked, R6 is in %q", n, find(s.View(), "R6"))
 	}

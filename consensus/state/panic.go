@@ -5,20 +5,20 @@ import (
 	"runtime/debug"
 )
 
-// Panic is an error that holds a recovered panic.
-type Panic struct {
+// PanicError is an error that holds a recovered panic.
+type PanicError struct {
 	Value any
 	Stack string // for the log
 }
 
-func (p *Panic) Error() string { return fmt.Sprintf("panic: %v", p.Value) }
+func (p *PanicError) Error() string { return fmt.Sprintf("panic: %v", p.Value) }
 
-// Recover calls f and converts a panic into a *Panic error, so that a bug triggered by one message,
+// Recover calls f and converts a panic into a *PanicError, so that a bug triggered by one message,
 // request or module does not crash the node.
 func Recover(f func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = &Panic{Value: p, Stack: string(debug.Stack())}
+			err = &PanicError{Value: p, Stack: string(debug.Stack())}
 		}
 	}()
 	return f()

@@ -4,10 +4,10 @@ package state
 type Repair struct {
 	// ResultProvided means that the result was supplied manually, and no code ran.
 	ResultProvided bool `codec:"h,omitempty"`
-	// Former holds the previous values of the arguments that were replaced. An argument that was
-	// added has no value.
-	Former []Argument `codec:"a,omitempty"`
-	Note   string     `codec:"n,omitempty"`
+	// OldArguments holds the previous values of the arguments that were replaced. An argument that
+	// was added has no value.
+	OldArguments []Argument `codec:"a,omitempty"`
+	Note         string     `codec:"n,omitempty"`
 }
 
 // Argument is an argument of a step, with its zero-based position.
@@ -16,5 +16,5 @@ type Argument struct {
 	Value Value `codec:"v"`
 }
 
-// Added reports whether an argument in Repair.Former was absent before the repair.
+// Added reports whether an argument in Repair.OldArguments was absent before the repair.
 func (a Argument) Added() bool { return len(a.Value.Data) == 0 && a.Value.BlobKey == "" }

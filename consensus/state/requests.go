@@ -15,9 +15,9 @@ const (
 	// RequestUpload is an owner (scheduler.Principal.Owner) and the asset that it has uploaded to a
 	// workspace.
 	RequestUpload RequestKind = "f"
-	// RequestMails is a creator (scheduler.Principal.Creator). Its Result field holds the number of
-	// emails that the creator has requested at the desk in the current hour.
-	RequestMails RequestKind = "m"
+	// RequestEmailCount is keyed by a creator (scheduler.Principal.Creator). Its Result field holds
+	// the number of emails that the creator has requested at the desk in the current hour.
+	RequestEmailCount RequestKind = "m"
 	// RequestEvent is the key of an event, a newline and the idempotency key of its sender.
 	RequestEvent RequestKind = "e"
 )
@@ -37,9 +37,9 @@ type Request struct {
 
 func (*Request) table() Table { return TableRequests }
 
-func (r *Request) intern(share func(*string)) {
-	share((*string)(&r.Kind))
-	share(&r.Workspace)
+func (r *Request) intern(internString func(*string)) {
+	internString((*string)(&r.Kind))
+	internString(&r.Workspace)
 }
 func (r *Request) key() string { return join(string(r.Kind), r.Workspace, r.ID) }
 

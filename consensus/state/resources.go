@@ -12,8 +12,8 @@ const (
 	ResourceGPU    = "gpu"    // allocated by device number
 )
 
-// One is one unit of a resource in Amounts.
-const One = 1000
+// AmountUnit is one unit of a resource in Amounts.
+const AmountUnit = 1000
 
 // Amounts are available or required quantities of resources. They are in thousandths, so that half
 // a GPU is an integer.
@@ -21,9 +21,9 @@ type Amounts map[string]int64
 
 // FormatAmount formats an amount of a resource as users write it: memory=8G, gpu=0.5.
 func FormatAmount(name string, n int64) string {
-	text := strconv.FormatFloat(float64(n)/One, 'f', -1, 64)
+	text := strconv.FormatFloat(float64(n)/AmountUnit, 'f', -1, 64)
 	if name == ResourceMemory {
-		text = formatShortSize(n / One)
+		text = formatShortSize(n / AmountUnit)
 	}
 	return name + "=" + text
 }

@@ -22,15 +22,16 @@ type Row interface {
 
 // interner is a row with strings that many rows have in common, which are interned to save memory.
 type interner interface {
-	intern(share func(text *string))
+	intern(internString func(field *string))
 }
 
 var _ = []interner{(*Execution)(nil), (*Gate)(nil), (*Hold)(nil), (*Request)(nil), (*Run)(nil), (*Step)(nil)}
 
 // rowCommon holds the fields that every row has. It is embedded in each row type.
 type rowCommon struct {
-	// share is this row's part of the state digest. Set when the row is applied or restored.
-	share uint64
+	// hash is this row's contribution to the state digest. It is set when the row is applied or
+	// restored.
+	hash uint64
 	// unknown holds the fields written by a newer version that this version does not recognize, so
 	// that reading, snapshotting or rewriting a row loses nothing (rolling upgrades).
 	unknown map[string]any
@@ -87,8 +88,9 @@ func decode(data []byte, v any) error {
 	return nil
 }
 
-// share returns a row's part of the digest. The XOR of all shares is the digest of the state.
-func share(t Table, encoded []byte) uint64 {
+// rowHash returns a row's contribution to the digest. The XOR of all row hashes is the digest of
+// the state.
+func rowHash(t Table, encoded []byte) uint64 {
 	d := xxhash.New()
 	_, _ = d.Write([]byte{byte(t)})
 	_, _ = d.Write(encoded)

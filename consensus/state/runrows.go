@@ -28,7 +28,7 @@ var runTables = []struct {
 	{TableGroups, func(run string) string { return run + ":" }},
 	{TableHits, func(run string) string { return run + ":" }},
 	{TableWaits, func(run string) string { return run + ":" }},
-	{TablePersisted, func(run string) string { return run + ":" }},
+	{TablePersistedAssets, func(run string) string { return run + ":" }},
 }
 
 // RunRows walks all rows of a run, ending with the run's own row.
@@ -107,8 +107,8 @@ func (v *View) WithFallback(other *View) *View {
 	return &combined
 }
 
-// without filters out the rows that v's own tables contain.
-func without[T Row](v *View, t Table, rows iter.Seq[T]) iter.Seq[T] {
+// excludeOwnRows filters out the rows that v's own tables contain.
+func excludeOwnRows[T Row](v *View, t Table, rows iter.Seq[T]) iter.Seq[T] {
 	own := &View{txn: v.txn}
 	return func(yield func(T) bool) {
 		for r := range rows {

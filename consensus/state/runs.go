@@ -47,10 +47,10 @@ type Run struct {
 	ForAlert bool `codec:"fa,omitempty"`
 	// Labels are set by users, schedules and tasks. Runs that it calls start with the same labels.
 	Labels Labels `codec:"la,omitempty"`
-	// FirstBy and FirstSchedule are the CreatedBy and Schedule of the run that called this one,
-	// directly or indirectly. At most one is set.
-	FirstBy       string `codec:"~b,omitempty"`
-	FirstSchedule string `codec:"~s,omitempty"`
+	// OriginCreatedBy and OriginSchedule are the CreatedBy and Schedule of the run that called this
+	// one, directly or indirectly. At most one is set.
+	OriginCreatedBy string `codec:"~b,omitempty"`
+	OriginSchedule  string `codec:"~s,omitempty"`
 }
 
 // NormalPriority is the default priority of runs. Priorities range from 0 to MaxPriority.
@@ -61,18 +61,18 @@ const (
 
 func (*Run) table() Table { return TableRuns }
 
-func (r *Run) intern(share func(*string)) {
-	share(&r.Workspace)
-	share(&r.Module)
-	share(&r.Target)
+func (r *Run) intern(internString func(*string)) {
+	internString(&r.Workspace)
+	internString(&r.Module)
+	internString(&r.Target)
 }
 func (r *Run) key() string { return r.ID }
 
 // Run returns the run with the given ID, or nil if there is none.
 func (v *View) Run(id string) *Run { return getRow[*Run](v, TableRuns, "id", id) }
 
-// AnyRun reports whether any run exists, archived or not.
-func (v *View) AnyRun() bool {
+// HasRuns reports whether any run exists, archived or not.
+func (v *View) HasRuns() bool {
 	return firstRow[*Run](v, TableRuns, "id", "") != nil || v.AnyPack() != nil
 }
 

@@ -38,12 +38,12 @@ type Schedule struct {
 	Runs []string `codec:"r,omitempty"`
 	// History holds the outcomes of the latest due times, newest last.
 	History []Outcome `codec:"o,omitempty"`
-	// Started is the number of values of a backfill for which a run has been started. Numbers are
-	// the indexes of the values in Runs, Failed the indexes of the values whose run failed, and
-	// Waiting the indexes of the values that are to be rerun.
-	Started int   `codec:"b,omitempty"`
-	Numbers []int `codec:"i,omitempty"`
-	Failed  []int `codec:"f,omitempty"`
+	// Started is the number of values of a backfill for which a run has been started. RunIndexes
+	// holds the indexes of the values in Runs, Failed the indexes of the values whose run failed,
+	// and Waiting the indexes of the values that will be rerun.
+	Started    int   `codec:"b,omitempty"`
+	RunIndexes []int `codec:"i,omitempty"`
+	Failed     []int `codec:"f,omitempty"`
 }
 
 // Plan defines what a schedule starts and when. The field names are part of the wire format of
@@ -69,7 +69,7 @@ type Plan struct {
 	Jitter int64 `codec:",omitempty"`
 	// Each makes the schedule a backfill: it starts a run for each value instead of for each due
 	// time.
-	Each *Each `codec:",omitempty"`
+	Each *Backfill `codec:",omitempty"`
 	// Priority, if not nil, overrides the priority with which the workflow is registered.
 	Priority *int `codec:",omitempty"`
 	// Labels are applied to its runs.
@@ -80,8 +80,8 @@ type Plan struct {
 	FreeDay  string `codec:",omitempty"`
 }
 
-// Each defines what a backfill starts. As in Plan, the field names must not change.
-type Each struct {
+// Backfill defines the runs that a backfill starts. As in Plan, the field names must not change.
+type Backfill struct {
 	// Name and Index identify the argument that receives the values, which are JSON-encoded.
 	Name   string
 	Index  int

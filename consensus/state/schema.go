@@ -64,8 +64,8 @@ var Introduced = Formats{
 	{Schema: 3, Release: "0.2.0", Feature: "exclude=", Request: "deploy", Field: "Modules.Workflows.Trigger.Exclude"},
 	{Schema: 3, Release: "0.2.0", Feature: `identity="content"`, Request: "register_manifests", Field: "Modules.Workflows.Trigger.ByContent"},
 	{Schema: 3, Release: "0.2.0", Feature: `identity="content"`, Request: "deploy", Field: "Modules.Workflows.Trigger.ByContent"},
-	{Schema: 3, Release: "0.2.0", Feature: "name= of a trigger", Request: "register_manifests", Field: "Modules.Workflows.Trigger.Name"},
-	{Schema: 3, Release: "0.2.0", Feature: "name= of a trigger", Request: "deploy", Field: "Modules.Workflows.Trigger.Name"},
+	{Schema: 3, Release: "0.2.0", Feature: "a trigger's name= option", Request: "register_manifests", Field: "Modules.Workflows.Trigger.Name"},
+	{Schema: 3, Release: "0.2.0", Feature: "a trigger's name= option", Request: "deploy", Field: "Modules.Workflows.Trigger.Name"},
 	{Schema: 3, Release: "0.2.0", Feature: "expect=", Request: "register_manifests", Field: "Modules.Workflows.Trigger.Expect"},
 	{Schema: 3, Release: "0.2.0", Feature: "expect=", Request: "deploy", Field: "Modules.Workflows.Trigger.Expect"},
 	{Schema: 3, Release: "0.2.0", Feature: "carrying over the state of a trigger", Request: "deploy", Field: "CarryOver"},
@@ -97,9 +97,9 @@ var Introduced = Formats{
 	{Schema: 3, Release: "0.2.0", Feature: "a webhook with --event", Request: "call_event_webhook"},
 	{Schema: 3, Release: "0.2.0", Feature: "strict=True", Table: TableRuns, Field: "Strict"},
 	{Schema: 3, Release: "0.2.0", Feature: "--keep-failures", Request: "rerun_step", Field: "KeepFailures"},
-	{Schema: 3, Release: "0.2.0", Feature: "--keep-failures", Table: TableExecutions, Field: "KeepsFailures"},
-	{Schema: 3, Release: "0.2.0", Feature: "--keep-failures", Table: TableExecutions, Field: "ForgetsFailures"},
-	{Schema: 3, Release: "0.2.0", Feature: "forgetting a memory estimate", Request: "forget_memory"},
+	{Schema: 3, Release: "0.2.0", Feature: "--keep-failures", Table: TableExecutions, Field: "KeepFailures"},
+	{Schema: 3, Release: "0.2.0", Feature: "--keep-failures", Table: TableExecutions, Field: "ForgetFailures"},
+	{Schema: 3, Release: "0.2.0", Feature: "resetting a memory estimate", Request: "forget_memory"},
 	{Schema: 3, Release: "0.2.0", Feature: "state between runs", Table: TableVariables},
 	{Schema: 3, Release: "0.2.0", Feature: "state between runs", Table: TableVariableLocks},
 	{Schema: 3, Release: "0.2.0", Feature: "state between runs", Table: TableVariableReads},
@@ -129,8 +129,8 @@ type Format struct {
 // Formats is a table like Introduced. Tests build others to simulate future versions.
 type Formats []Format
 
-// Supports returns the highest schema number that a program with these formats supports.
-func (f Formats) Supports() int { return f.latest().Schema }
+// MaxSchema returns the highest schema number that a program with these formats supports.
+func (f Formats) MaxSchema() int { return f.latest().Schema }
 
 // latest returns a format with the highest schema number.
 func (f Formats) latest() Format {
@@ -174,7 +174,8 @@ func (f Formats) newestUsed(value any, applies func(Format) bool) Format {
 	return newest
 }
 
-// isSet reports whether the field of v at path is nonzero. In a slice, one element is enough.
+// isSet reports whether the field of v at path is nonzero. For a slice, it reports whether the
+// field is nonzero in any element.
 func isSet(v reflect.Value, path string) bool {
 	switch {
 	case path == "":
@@ -222,19 +223,19 @@ type TooOldError struct {
 }
 
 func (t *TooOldError) Error() string {
-	install := "the version that the other nodes run"
+	version := "the version that the other nodes run"
 	if t.Release != "" {
-		install = "version " + t.Release + " or newer"
+		version = "version " + t.Release + " or newer"
 	}
-	return fmt.Sprintf("this program is too old for its mesh: %s. The node stopped without changing anything: install %s and restart it", t.Reason, install)
+	return fmt.Sprintf("this program is too old for its mesh: %s. The node stopped without changing anything: install %s and restart it", t.Reason, version)
 }
 
 // checkSchema returns a TooOldError if row sets the mesh's schema number higher than these formats
 // support.
 func (f Formats) checkSchema(row Row) error {
 	s, ok := row.(*Setting)
-	if !ok || s.Name != SettingSchema || int(s.Value) <= f.Supports() {
+	if !ok || s.Name != SettingSchema || int(s.Value) <= f.MaxSchema() {
 		return nil
 	}
-	return &TooOldError{Reason: fmt.Sprintf("the mesh uses schema %d, but this version supports schema %d", s.Value, f.Supports()), Release: s.Release}
+	return &TooOldError{Reason: fmt.Sprintf("the mesh uses schema %d, but this version supports schema %d", s.Value, f.MaxSchema()), Release: s.Release}
 }

@@ -47,9 +47,9 @@ func raiseSchema(to int) func(*Tx) error {
 	return put(&Setting{Name: SettingSchema, Value: int64(to), Release: futureFormats.Release(to)})
 }
 
-func TestNewFormatsWaitForTheSchemaNumber(t *testing.T) {
+func TestNewFormatsRequireCommittedSchema(t *testing.T) {
 	t.Parallel()
-	s := NewWith(futureFormats)
+	s := NewWithFormats(futureFormats)
 	expectRefused := func(schema int, rows ...Row) {
 		t.Helper()
 		sc := s.Scratch()
@@ -72,7 +72,7 @@ func TestNewFormatsWaitForTheSchemaNumber(t *testing.T) {
 // An older version stops without changing anything, and resumes from there once it is upgraded.
 func TestOlderVersionStopsBeforeTheNewFormats(t *testing.T) {
 	t.Parallel()
-	current, old := NewWith(futureFormats), NewWith(futureFormats[:1])
+	current, old := NewWithFormats(futureFormats), NewWithFormats(futureFormats[:1])
 	apply := func(data []byte) error {
 		t.Helper()
 		indexBefore, digestBefore := old.Digest()

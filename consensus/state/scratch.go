@@ -61,7 +61,7 @@ func (s *Scratch) Entry(now int64) *Entry {
 }
 
 // Try runs one decision. Its changes are kept if it returns nil, and rolled back if it returns an
-// error or panics. A panic is returned as a *Panic.
+// error or panics. A panic is returned as a *PanicError.
 func (s *Scratch) Try(decide func(*Tx) error) error {
 	s.txn.begin()
 	err := Recover(func() error { return s.try(decide) })
@@ -102,7 +102,7 @@ func (s *Scratch) checkFormats() error {
 		return nil
 	}
 	committed := s.View().Schema()
-	if committed >= s.formats.Supports() {
+	if committed >= s.formats.MaxSchema() {
 		return nil
 	}
 	for _, c := range s.txn.tracked.list {

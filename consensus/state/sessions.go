@@ -27,8 +27,8 @@ type DeclaredTarget struct {
 	Limits []DeclaredLimit `codec:"l,omitempty"`
 	// Code is the deployed code that contains the target, or "" for the node's local code.
 	Code string `codec:"c,omitempty"`
-	// Needs are the node resources reserved for each of its executions.
-	Needs Amounts `codec:"ne,omitempty"`
+	// Resources are the node resources reserved for each of its executions.
+	Resources Amounts `codec:"ne,omitempty"`
 	// Requires are the tags that the code declares for the target. Calls may override them, so they
 	// are for display only.
 	Requires Tags `codec:"rq,omitempty"`
@@ -80,7 +80,8 @@ type Session struct {
 	// Lease is how long its executions may be out of contact, in milliseconds, unless their own
 	// rows have a longer lease. It is fixed when the session is opened.
 	Lease int64 `codec:"le,omitempty"`
-	// SilentSince is the log time of its last contact while it is out of contact, 0 otherwise.
+	// SilentSince is the log time of the session's last contact if it is currently out of contact,
+	// and 0 otherwise.
 	SilentSince int64 `codec:"ss,omitempty"`
 	// Resources are the resources available to its executions.
 	Resources Amounts `codec:"rs,omitempty"`

@@ -39,9 +39,9 @@ const (
 	SettingPaused = "paused"
 )
 
-// Scoped returns the name of a setting scoped to one workspace, or to one of its workflows
+// ScopedName returns the name of a setting scoped to one workspace, or to one of its workflows
 // (module/target).
-func Scoped(name, workspace, workflow string) string {
+func ScopedName(name, workspace, workflow string) string {
 	if workflow != "" {
 		workspace += " " + workflow
 	}
@@ -52,11 +52,11 @@ func Scoped(name, workspace, workflow string) string {
 // itself if workflow is "". It uses the workflow's value, else the workspace's, else the mesh's,
 // else fallback.
 func (v *View) ScopedSetting(name, workspace, workflow string, fallback int64) int64 {
-	workspaceValue := v.Setting(Scoped(name, workspace, ""), v.Setting(name, fallback))
+	workspaceValue := v.Setting(ScopedName(name, workspace, ""), v.Setting(name, fallback))
 	if workflow == "" {
 		return workspaceValue
 	}
-	return v.Setting(Scoped(name, workspace, workflow), workspaceValue)
+	return v.Setting(ScopedName(name, workspace, workflow), workspaceValue)
 }
 
 // Paused reports whether the whole mesh is paused.

@@ -15,7 +15,7 @@ import (
 // A snapshot is a stream:
 //
 //	"CFXSNAP1"
-//	records:  table (1 byte, never 0) | share (8, LE) | length (4, LE) | row (msgpack)
+//	records:  table (1 byte, never 0) | row hash (8, LE) | length (4, LE) | row (msgpack)
 //	footer:   0 | digest (8, LE) | number of records (8, LE) | crc64/ECMA of all bytes before it (8, LE)
 const snapshotMagic = "CFXSNAP1"
 
@@ -88,7 +88,7 @@ func recordWriter(w io.Writer) func(Table, Row) error {
 		}
 		b := record.Bytes()
 		b[0] = byte(t)
-		binary.LittleEndian.PutUint64(b[1:], r.common().share)
+		binary.LittleEndian.PutUint64(b[1:], r.common().hash)
 		binary.LittleEndian.PutUint32(b[9:], uint32(len(b)-len(head)))
 		_, err := w.Write(b)
 		return err
@@ -163,8 +163,8 @@ func (s *Store) restoreRecords(in io.Reader, txn *txn) (uint64, error) {
 		if err != nil {
 			return 0, err
 		}
-		row.common().share = binary.LittleEndian.Uint64(head[1:])
-		digest ^= row.common().share
+		row.common().hash = binary.LittleEndian.Uint64(head[1:])
+		digest ^= row.common().hash
 		records++
 		put(row)
 	}
@@ -191,15 +191,15 @@ func startLoader(txn *txn) (put func(Row), finish func()) {
 			}
 		}
 	}()
-	var next []Row
+	var batch []Row
 	put = func(r Row) {
-		if next = append(next, r); len(next) == batchSize {
-			batches <- next
-			next = make([]Row, 0, batchSize)
+		if batch = append(batch, r); len(batch) == batchSize {
+			batches <- batch
+			batch = make([]Row, 0, batchSize)
 		}
 	}
 	return put, func() {
-		batches <- next
+		batches <- batch
 		close(batches)
 		<-done
 	}

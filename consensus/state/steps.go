@@ -28,8 +28,8 @@ type Step struct {
 	Request   int64   `codec:"q,omitempty"`
 	Group     *int    `codec:"g,omitempty"`
 	Arguments []Value `codec:"a,omitempty"`
-	// WaitFor are the indexes of the arguments whose handles must be final before an attempt
-	// starts.
+	// WaitFor holds the indexes of the arguments whose handles must have a final outcome before an
+	// attempt starts.
 	WaitFor []int `codec:"wf,omitempty"`
 	// Delay is the delay before the start, and Timeout the timeout of each attempt, both in
 	// milliseconds; 0 = none.
@@ -116,10 +116,10 @@ type Retries struct {
 
 func (*Step) table() Table { return TableSteps }
 
-func (s *Step) intern(share func(*string)) {
-	share(&s.Module)
-	share(&s.Target)
-	share((*string)(&s.Type))
+func (s *Step) intern(internString func(*string)) {
+	internString(&s.Module)
+	internString(&s.Target)
+	internString((*string)(&s.Type))
 }
 func (s *Step) key() string { return s.Run + "\x00" + be4(s.Number) }
 
@@ -136,7 +136,7 @@ func (v *View) Steps(run string) iter.Seq[*Step] {
 	return walk[*Step](v, TableSteps, "id", run+"\x00", "")
 }
 
-// StepByCause returns the step created by an execution's request number.
+// StepByCause returns the step created by the given request of an execution.
 func (v *View) StepByCause(parent ExecutionID, request int64) *Step {
 	return getRow[*Step](v, TableSteps, "cause", join(parent.String())+be8(request))
 }

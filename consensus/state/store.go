@@ -12,7 +12,7 @@ type Store struct {
 	formats Formats
 	mu      sync.RWMutex // guards the next five fields, which are replaced, never modified in place
 	trees   []*tree
-	// digest is the XOR of the shares of all rows. It is equal on all replicas at the same index.
+	// digest is the XOR of the hashes of all rows. It is equal on all replicas at the same index.
 	digest  uint64
 	digests digests
 	// advanced is closed and replaced whenever the index changes.
@@ -21,15 +21,15 @@ type Store struct {
 	watches  *watches
 
 	// Used only by Apply and Restore, without the lock.
-	observer   Observer          // nil for none
-	executions []ExecutionChange // changes in the entry being applied, for observer
+	observer         Observer          // nil for none
+	executionChanges []ExecutionChange // changes in the entry being applied, for observer
 }
 
 // New returns an empty store at index 0.
-func New() *Store { return NewWith(Introduced) }
+func New() *Store { return NewWithFormats(Introduced) }
 
-// NewWith returns an empty store for a program that supports the given formats.
-func NewWith(formats Formats) *Store {
+// NewWithFormats returns an empty store for a program that supports the given formats.
+func NewWithFormats(formats Formats) *Store {
 	return &Store{formats: formats, trees: newTrees().trees, advanced: make(chan struct{}), packed: newPackIndex(), watches: newWatches()}
 }
 
@@ -68,12 +68,12 @@ func (s *Store) Apply(data []byte) error {
 	if err != nil {
 		return err
 	}
-	s.executions = nil
+	s.executionChanges = nil
 	if err := s.apply(e); err != nil {
 		return err
 	}
-	if len(s.executions) > 0 {
-		s.observer.Applied(s.View(), s.executions)
+	if len(s.executionChanges) > 0 {
+		s.observer.Applied(s.View(), s.executionChanges)
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
 		}
 		txn.remove(old)
 		s.recordChange(old, nil)
-		return old.common().share, nil
+		return old.common().hash, nil
 	}
 	row, err := effect.row()
 	if err == nil {
@@ -134,10 +134,10 @@ func (s *Store) applyEffect(txn *txn, effect Effect) (uint64, error) {
 	if p, ok := row.(*Pack); ok {
 		s.packed.add(p)
 	}
-	change := row.common().share
+	change := row.common().hash
 	old := txn.put(row)
 	if old != nil {
-		change ^= old.common().share
+		change ^= old.common().hash
 	}
 	s.recordChange(old, row)
 	return change, nil

@@ -103,7 +103,7 @@ func TestTryRollsBackRefusedDecision(t *testing.T) {
 	if err := sc.Try(func(tx *Tx) error { tx.Put(newExecution("R1", 1)); return refused }); !errors.Is(err, refused) {
 		t.Fatal(err)
 	}
-	var p *Panic
+	var p *PanicError
 	if err := sc.Try(func(tx *Tx) error { tx.Put(newExecution("R1", 2)); panic("bug") }); !errors.As(err, &p) {
 		t.Fatalf("got %v, want *Panic", err)
 	}
@@ -163,7 +163,7 @@ func TestFullBatchStaysBelowMaxEntry(t *testing.T) {
 	}
 	var tooLarge *TooLargeError
 	if err := New().Scratch().Try(put(&Setting{Name: strings.Repeat("x", MaxEntry)})); !errors.As(err, &tooLarge) {
-		t.Errorf("got %v, want *TooLarge", err)
+		t.Errorf("got %v, want *TooLargeError", err)
 	}
 }
 
@@ -272,7 +272,7 @@ func TestQueueOrderAndClasses(t *testing.T) {
 		t.Error(diff)
 	}
 	if e := v.NextDue(); e == nil || e.Run != "R3" {
-		t.Errorf("next due is %v", e)
+		t.Errorf("NextDue() = %v, want an execution of R3", e)
 	}
 }
 
@@ -397,7 +397,7 @@ func (o *recordingObserver) Applied(v *View, changed []ExecutionChange) {
 }
 
 func (o *recordingObserver) Restored(v *View) {
-	for range v.Open() {
+	for range v.AllUnfinished() {
 		o.restored++
 	}
 }

@@ -42,12 +42,12 @@ type Stream struct {
 	Position  int    `codec:"p"`
 	// Paused is set when its writer is suspended, until the next attempt opens it.
 	Paused bool `codec:"z,omitempty"`
-	// Ending is nil while items may follow.
-	Ending *Ending `codec:"e,omitempty"`
+	// End is nil while more items may follow.
+	End *StreamEnd `codec:"e,omitempty"`
 }
 
-// Ending records why a stream has ended.
-type Ending struct {
+// StreamEnd records why a stream has ended.
+type StreamEnd struct {
 	// Reason is one of the values that readers recognize: complete, errored, cancelled, abandoned,
 	// crashed, timeout, recurred.
 	Reason string `codec:"r"`
@@ -78,7 +78,7 @@ func (v *View) StreamsByStep(step StepID) iter.Seq[*Stream] {
 }
 
 // Chunk holds consecutive items of a stream. Small chunks are created as fast as items are written,
-// so every MergedChunks adjacent chunks of one level are merged into a chunk of the next level,
+// so every ChunksPerMerge adjacent chunks of one level are merged into a chunk of the next level,
 // whose items are in a blob.
 type Chunk struct {
 	rowCommon
@@ -99,8 +99,8 @@ type Chunk struct {
 	Part int `codec:"p,omitempty"`
 }
 
-// MergedChunks is the number of chunks that are merged into one.
-const MergedChunks = 64
+// ChunksPerMerge is the number of chunks that are merged into one.
+const ChunksPerMerge = 64
 
 func (*Chunk) table() Table  { return TableChunks }
 func (c *Chunk) key() string { return join(c.Stream) + be8(c.First) }
@@ -108,8 +108,8 @@ func (c *Chunk) key() string { return join(c.Stream) + be8(c.First) }
 // Next returns the number of the item that follows the chunk.
 func (c *Chunk) Next() int64 { return c.First + int64(len(c.Items)) + c.Count }
 
-// Length returns the number of items in a stream.
-func (v *View) Length(id StreamID) int64 {
+// StreamLength returns the number of items in a stream.
+func (v *View) StreamLength(id StreamID) int64 {
 	if c := lastRow[*Chunk](v, TableChunks, "id", join(id.String())); c != nil {
 		return c.Next()
 	}

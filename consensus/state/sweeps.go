@@ -27,13 +27,13 @@ type Sweep struct {
 	// Subject is the cancelled execution, the lost session, the archived workspace, the awaited
 	// object or the run.
 	Subject string `codec:"s"`
-	// Through is the last attempt that a cancellation covers, counting from the subject's attempt;
-	// 0 = only the subject.
-	Through int `codec:"t,omitempty"`
+	// LastAttempt is the last attempt that a cancellation covers, counting from the subject's
+	// attempt; 0 = only the subject.
+	LastAttempt int `codec:"t,omitempty"`
 	// NextStep is the step at which the walk through the run resumes.
 	NextStep int    `codec:"n,omitempty"`
 	Reason   string `codec:"r,omitempty"`
-	// Held means that nothing is swept yet.
+	// Held means that the sweep is on hold, so no rows are processed yet.
 	Held bool `codec:"h,omitempty"`
 }
 

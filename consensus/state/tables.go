@@ -8,58 +8,58 @@ type Table uint8
 
 // The tables.
 const (
-	TableMeta          Table = 1
-	TableSettings      Table = 2
-	TableWorkspaces    Table = 3
-	TableSessions      Table = 4
-	TableRuns          Table = 5
-	TableSteps         Table = 6
-	TableExecutions    Table = 7
-	TableDependencies  Table = 8
-	TableGroups        Table = 9
-	TableRequests      Table = 10
-	TableSweeps        Table = 11
-	TableMembers       Table = 12
-	TableHits          Table = 13
-	TableWorkflows     Table = 14
-	TableInputs        Table = 15
-	TableWaits         Table = 16
-	TablePacks         Table = 17
-	TableCachedValues  Table = 18
-	TableTallies       Table = 19
-	TableAssets        Table = 20
-	TablePersisted     Table = 21
-	TableSecrets       Table = 22
-	TableTokens        Table = 23
-	TableJoinTokens    Table = 24
-	TableAlerts        Table = 25
-	TableNotifications Table = 26
-	TableSchedules     Table = 27
-	TableReleases      Table = 28
-	TableIssuers       Table = 29
-	TableLimits        Table = 30
-	TableHolds         Table = 31
-	TableServed        Table = 32
-	TableDeployments   Table = 33
-	TableStarts        Table = 34
-	TableGates         Table = 35
-	TableCheckpoints   Table = 36
-	TableStreams       Table = 37
-	TableChunks        Table = 38
-	TableDrains        Table = 39
-	TableTriggers      Table = 40
-	TableTriggerEvents Table = 41
-	TableCalendars     Table = 44
-	TableWebhooks      Table = 46
-	TableDeskRuns      Table = 48
-	TableHistory       Table = 50
-	TableVariables     Table = 51
-	TableVariableLocks Table = 52
-	TableVariableReads Table = 53
-	TableEvents        Table = 54
-	TableEventCounters Table = 55
-	TableEventWaiters  Table = 56
-	TableSentEvents    Table = 57
+	TableMeta            Table = 1
+	TableSettings        Table = 2
+	TableWorkspaces      Table = 3
+	TableSessions        Table = 4
+	TableRuns            Table = 5
+	TableSteps           Table = 6
+	TableExecutions      Table = 7
+	TableDependencies    Table = 8
+	TableGroups          Table = 9
+	TableRequests        Table = 10
+	TableSweeps          Table = 11
+	TableMembers         Table = 12
+	TableHits            Table = 13
+	TableWorkflows       Table = 14
+	TableInputs          Table = 15
+	TableWaits           Table = 16
+	TablePacks           Table = 17
+	TableCachedValues    Table = 18
+	TableTallies         Table = 19
+	TableAssets          Table = 20
+	TablePersistedAssets Table = 21
+	TableSecrets         Table = 22
+	TableTokens          Table = 23
+	TableJoinTokens      Table = 24
+	TableAlerts          Table = 25
+	TableNotifications   Table = 26
+	TableSchedules       Table = 27
+	TableReleases        Table = 28
+	TableIssuers         Table = 29
+	TableLimits          Table = 30
+	TableHolds           Table = 31
+	TableTargetHistories Table = 32
+	TableDeployments     Table = 33
+	TableRecentStarts    Table = 34
+	TableGates           Table = 35
+	TableCheckpoints     Table = 36
+	TableStreams         Table = 37
+	TableChunks          Table = 38
+	TableDrains          Table = 39
+	TableTriggers        Table = 40
+	TableTriggerEvents   Table = 41
+	TableCalendars       Table = 44
+	TableWebhooks        Table = 46
+	TableDeskRuns        Table = 48
+	TableHistory         Table = 50
+	TableVariables       Table = 51
+	TableVariableLocks   Table = 52
+	TableVariableReads   Table = 53
+	TableEvents          Table = 54
+	TableEventCounters   Table = 55
+	TableEventWaiters    Table = 56
+	TableSentEvents      Table = 57
 )
 
 // spec describes one table: its number, its name, a constructor for an empty row, and its secondary
@@ -69,9 +69,9 @@ type spec struct {
 	name    string
 	newRow  func() Row
 	indexes []index
-	// first is the number of the table's first tree, which is the "id" index. The trees of the
+	// firstTree is the number of the table's first tree, which is the "id" index. The trees of the
 	// secondary indexes follow.
-	first int
+	firstTree int
 }
 
 // index is a secondary index of a table. key returns a row's key in it; ok is false if the row is
@@ -81,7 +81,7 @@ type index struct {
 	key  func(Row) (key string, ok bool)
 }
 
-func by[T Row](name string, key func(T) (string, bool)) index {
+func newIndex[T Row](name string, key func(T) (string, bool)) index {
 	return index{name, func(r Row) (string, bool) { return key(r.(T)) }}
 }
 
@@ -99,156 +99,156 @@ var specs = []spec{
 	{TableMeta, "meta", func() Row { return &Meta{} }, nil, 0},
 	{TableSettings, "settings", func() Row { return &Setting{} }, nil, 0},
 	{TableWorkspaces, "workspaces", func() Row { return &Workspace{} }, []index{
-		by("name", func(w *Workspace) (string, bool) { return join(w.Project, w.Name, w.ID), w.Live() }),
-		by("project", func(w *Workspace) (string, bool) { return join(w.Project, w.ID), true }),
-		by("base", func(w *Workspace) (string, bool) { return join(w.Base, w.ID), w.Base != "" && w.Live() }),
+		newIndex("name", func(w *Workspace) (string, bool) { return join(w.Project, w.Name, w.ID), w.Live() }),
+		newIndex("project", func(w *Workspace) (string, bool) { return join(w.Project, w.ID), true }),
+		newIndex("base", func(w *Workspace) (string, bool) { return join(w.Base, w.ID), w.Base != "" && w.Live() }),
 	}, 0},
 	{TableSessions, "sessions", func() Row { return &Session{} }, []index{
-		by("node", func(s *Session) (string, bool) { return join(s.Node, s.ID), true }),
-		by("workspace", func(s *Session) (string, bool) { return join(s.Workspace, s.ID), true }),
+		newIndex("node", func(s *Session) (string, bool) { return join(s.Node, s.ID), true }),
+		newIndex("workspace", func(s *Session) (string, bool) { return join(s.Workspace, s.ID), true }),
 	}, 0},
 	{TableRuns, "runs", func() Row { return &Run{} }, []index{
-		by("created", func(r *Run) (string, bool) { return join(r.Workspace) + be8(r.CreatedAt) + r.ID, true }),
-		by("target", func(r *Run) (string, bool) {
+		newIndex("created", func(r *Run) (string, bool) { return join(r.Workspace) + be8(r.CreatedAt) + r.ID, true }),
+		newIndex("target", func(r *Run) (string, bool) {
 			return join(r.Workspace, r.Module, r.Target) + be8(r.CreatedAt) + r.ID, true
 		}),
 	}, 0},
 	{TableSteps, "steps", func() Row { return &Step{} }, []index{
-		by("cause", func(s *Step) (string, bool) { return join(s.Parent) + be8(s.Request), s.Parent != "" }),
-		by("alias", func(s *Step) (string, bool) { return aliasKey(s.Alias, s, s.Run, s.Alias) }),
-		by("aliased", func(s *Step) (string, bool) { return aliasKey(s.Alias, s, s.Run, s.MemoKey) }),
+		newIndex("cause", func(s *Step) (string, bool) { return join(s.Parent) + be8(s.Request), s.Parent != "" }),
+		newIndex("alias", func(s *Step) (string, bool) { return aliasKey(s.Alias, s, s.Run, s.Alias) }),
+		newIndex("aliased", func(s *Step) (string, bool) { return aliasKey(s.Alias, s, s.Run, s.MemoKey) }),
 	}, 0},
 	{TableExecutions, "executions", func() Row { return &Execution{} }, []index{
-		by("queue", func(e *Execution) (string, bool) { return e.queueKey(), e.Queued() }),
-		by("due", func(e *Execution) (string, bool) {
+		newIndex("queue", func(e *Execution) (string, bool) { return e.queueKey(), e.Queued() }),
+		newIndex("due", func(e *Execution) (string, bool) {
 			return be8(e.ExecuteAfter) + e.key(), e.Result == nil && e.Session == "" && !e.Due
 		}),
-		by("session", func(e *Execution) (string, bool) {
+		newIndex("session", func(e *Execution) (string, bool) {
 			return join(e.Session) + e.key(), e.Session != "" && (e.Result == nil || e.Lease > 0)
 		}),
-		by("memo", func(e *Execution) (string, bool) { return e.memoKey(), e.memoizable() || e.failed() }),
-		by("linked", func(e *Execution) (string, bool) {
+		newIndex("memo", func(e *Execution) (string, bool) { return e.memoKey(), e.memoizable() || e.failed() }),
+		newIndex("linked", func(e *Execution) (string, bool) {
 			if e.Result == nil || e.Result.Link == "" {
 				return "", false
 			}
 			return join(e.Result.Link) + e.key(), true
 		}),
-		by("defer", func(e *Execution) (string, bool) {
+		newIndex("defer", func(e *Execution) (string, bool) {
 			return join(e.Workspace, e.Module, e.Target, e.DeferKey) + e.key(), e.DeferKey != "" && e.Result == nil && e.Session == ""
 		}),
-		by("cache", func(e *Execution) (string, bool) {
+		newIndex("cache", func(e *Execution) (string, bool) {
 			return join(e.Workspace, e.CacheKey) + be8(e.CreatedAt) + e.key(), e.CacheKey != "" && (e.Result == nil || e.Result.Type == ResultValue)
 		}),
-		by("open", func(e *Execution) (string, bool) { return join(e.Workspace) + e.key(), e.Result == nil }),
-		by("ended", func(e *Execution) (string, bool) { return be8(e.CompletedAt) + e.key(), e.Step == 1 && e.Result != nil }),
+		newIndex("open", func(e *Execution) (string, bool) { return join(e.Workspace) + e.key(), e.Result == nil }),
+		newIndex("ended", func(e *Execution) (string, bool) { return be8(e.CompletedAt) + e.key(), e.Step == 1 && e.Result != nil }),
 	}, 0},
 	{TableDependencies, "dependencies", func() Row { return &Dependency{} }, []index{
-		by("input", func(d *Dependency) (string, bool) {
+		newIndex("input", func(d *Dependency) (string, bool) {
 			_, ok := ParseInputID(d.On)
 			return join(d.On) + d.key(), ok
 		}),
 	}, 0},
 	{TableGroups, "groups", func() Row { return &Group{} }, nil, 0},
 	{TableRequests, "requests", func() Row { return &Request{} }, []index{
-		by("expiry", func(r *Request) (string, bool) { return be8(r.ExpiresAt) + r.key(), true }),
+		newIndex("expiry", func(r *Request) (string, bool) { return be8(r.ExpiresAt) + r.key(), true }),
 	}, 0},
 	{TableSweeps, "sweeps", func() Row { return &Sweep{} }, nil, 0},
 	{TableMembers, "members", func() Row { return &Member{} }, nil, 0},
 	{TableHits, "hits", func() Row { return &Hit{} }, []index{
-		by("execution", func(h *Hit) (string, bool) { return join(h.Execution) + h.key(), h.Execution != "" }),
+		newIndex("execution", func(h *Hit) (string, bool) { return join(h.Execution) + h.key(), h.Execution != "" }),
 	}, 0},
 	{TableWorkflows, "workflows", func() Row { return &Workflow{} }, nil, 0},
 	{TableInputs, "inputs", func() Row { return &Input{} }, []index{
-		by("cause", func(i *Input) (string, bool) { return join(i.Execution) + be8(i.Request), true }),
-		by("key", func(i *Input) (string, bool) { return join(i.Run, i.Workspace, i.Key) + i.key(), i.Key != "" }),
-		by("alias", func(i *Input) (string, bool) { return aliasKey(i.Alias, i, i.Run, i.Workspace, i.Alias) }),
-		by("open", func(i *Input) (string, bool) {
+		newIndex("cause", func(i *Input) (string, bool) { return join(i.Execution) + be8(i.Request), true }),
+		newIndex("key", func(i *Input) (string, bool) { return join(i.Run, i.Workspace, i.Key) + i.key(), i.Key != "" }),
+		newIndex("alias", func(i *Input) (string, bool) { return aliasKey(i.Alias, i, i.Run, i.Workspace, i.Alias) }),
+		newIndex("open", func(i *Input) (string, bool) {
 			return join(i.Workspace) + be8(i.CreatedAt) + i.key(), i.Response == nil && i.Event == nil
 		}),
-		by("event", func(i *Input) (string, bool) {
+		newIndex("event", func(i *Input) (string, bool) {
 			return eventWaitKey(i, func(w *EventWait) string { return join(i.Workspace, w.Key) + be8(w.Position) })
 		}),
-		by("waiter", func(i *Input) (string, bool) {
+		newIndex("waiter", func(i *Input) (string, bool) {
 			return eventWaitKey(i, func(w *EventWait) string { return join(i.Run, i.Workspace) + be4(w.Step) })
 		}),
-		by("deadline", func(i *Input) (string, bool) {
+		newIndex("deadline", func(i *Input) (string, bool) {
 			key, open := eventWaitKey(i, func(w *EventWait) string { return be8(w.Deadline) })
 			return key, open && i.Event.Deadline != 0
 		}),
 	}, 0},
 	{TableWaits, "waits", func() Row { return &Wait{} }, []index{
-		by("on", func(w *Wait) (string, bool) { return join(w.Kind, w.On) + w.key(), true }),
+		newIndex("on", func(w *Wait) (string, bool) { return join(w.Kind, w.On) + w.key(), true }),
 	}, 0},
 	{TablePacks, "packs", func() Row { return &Pack{} }, []index{
-		by("last", func(p *Pack) (string, bool) { return join(p.Workspace) + be8(p.Last) + p.ID, true }),
+		newIndex("last", func(p *Pack) (string, bool) { return join(p.Workspace) + be8(p.Last) + p.ID, true }),
 	}, 0},
 	{TableCachedValues, "kept", func() Row { return &CachedValue{} }, []index{
-		by("age", func(k *CachedValue) (string, bool) { return be8(k.CreatedAt) + k.key(), true }),
+		newIndex("age", func(k *CachedValue) (string, bool) { return be8(k.CreatedAt) + k.key(), true }),
 	}, 0},
 	{TableTallies, "tallies", func() Row { return &Tally{} }, nil, 0},
 	{TableAssets, "assets", func() Row { return &Asset{} }, nil, 0},
-	{TablePersisted, "persisted", func() Row { return &Persisted{} }, nil, 0},
+	{TablePersistedAssets, "persisted", func() Row { return &PersistedAsset{} }, nil, 0},
 	{TableSecrets, "secrets", func() Row { return &Secret{} }, nil, 0},
 	{TableTokens, "tokens", func() Row { return &Token{} }, []index{
-		by("hash", func(t *Token) (string, bool) { return t.Hash, true }),
+		newIndex("hash", func(t *Token) (string, bool) { return t.Hash, true }),
 	}, 0},
 	{TableJoinTokens, "join_tokens", func() Row { return &JoinToken{} }, nil, 0},
 	{TableAlerts, "alerts", func() Row { return &Alert{} }, nil, 0},
 	{TableNotifications, "notices", func() Row { return &Notification{} }, nil, 0},
 	{TableSchedules, "schedules", func() Row { return &Schedule{} }, []index{
-		by("due", func(s *Schedule) (string, bool) {
+		newIndex("due", func(s *Schedule) (string, bool) {
 			return be8(s.Due+s.Delay()) + s.key(), s.Active() && s.Due > 0 && len(s.Waiting) < MaxWaiting
 		}),
-		by("waiting", func(s *Schedule) (string, bool) { return s.key(), s.isWaiting() }),
+		newIndex("waiting", func(s *Schedule) (string, bool) { return s.key(), s.isWaiting() }),
 	}, 0},
 	{TableReleases, "releases", func() Row { return &Release{} }, nil, 0},
 	{TableIssuers, "issuers", func() Row { return &Issuer{} }, nil, 0},
 	{TableLimits, "limits", func() Row { return &Limit{} }, nil, 0},
 	{TableHolds, "holds", func() Row { return &Hold{} }, nil, 0},
-	{TableServed, "served", func() Row { return &Served{} }, nil, 0},
+	{TableTargetHistories, "served", func() Row { return &TargetHistory{} }, nil, 0},
 	{TableDeployments, "deployments", func() Row { return &Deployment{} }, nil, 0},
-	{TableStarts, "starts", func() Row { return &Starts{} }, []index{
-		by("until", func(s *Starts) (string, bool) { return be8(s.Until) + s.key(), true }),
+	{TableRecentStarts, "starts", func() Row { return &RecentStarts{} }, []index{
+		newIndex("until", func(s *RecentStarts) (string, bool) { return be8(s.Until) + s.key(), true }),
 	}, 0},
 	{TableGates, "gates", func() Row { return &Gate{} }, []index{
-		by("opens", func(g *Gate) (string, bool) { return g.opensKey(), true }),
+		newIndex("opens", func(g *Gate) (string, bool) { return g.opensKey(), true }),
 	}, 0},
 	{TableCheckpoints, "checkpoints", func() Row { return &Checkpoint{} }, nil, 0},
 	{TableStreams, "streams", func() Row { return &Stream{} }, nil, 0},
 	{TableChunks, "chunks", func() Row { return &Chunk{} }, []index{
-		by("full", func(c *Chunk) (string, bool) { return c.key(), c.Part > 0 && c.Part%MergedChunks == 0 }),
+		newIndex("full", func(c *Chunk) (string, bool) { return c.key(), c.Part > 0 && c.Part%ChunksPerMerge == 0 }),
 	}, 0},
 	{TableDrains, "drains", func() Row { return &Drain{} }, nil, 0},
 	{TableTriggers, "triggers", func() Row { return &Trigger{} }, []index{
-		by("busy", func(t *Trigger) (string, bool) { return t.key(), t.busy() }),
-		by("follows", func(t *Trigger) (string, bool) { return t.key(), t.Active() && t.Source.Kind == SourceFinished }),
+		newIndex("busy", func(t *Trigger) (string, bool) { return t.key(), t.hasPendingWork() }),
+		newIndex("follows", func(t *Trigger) (string, bool) { return t.key(), t.Active() && t.Source.Kind == SourceFinished }),
 	}, 0},
 	{TableTriggerEvents, "arrivals", func() Row { return &TriggerEvent{} }, nil, 0},
 	{TableCalendars, "calendars", func() Row { return &Calendar{} }, nil, 0},
 	{TableWebhooks, "webhooks", func() Row { return &Webhook{} }, []index{
-		by("address", func(h *Webhook) (string, bool) { return h.ID, true }),
+		newIndex("address", func(h *Webhook) (string, bool) { return h.ID, true }),
 	}, 0},
 	{TableDeskRuns, "desk_runs", func() Row { return &DeskRun{} }, []index{
-		by("created", func(r *DeskRun) (string, bool) { return be8(r.CreatedAt) + r.key(), true }),
-		by("wished", func(r *DeskRun) (string, bool) { return r.key(), r.MailRequested() }),
+		newIndex("created", func(r *DeskRun) (string, bool) { return be8(r.CreatedAt) + r.key(), true }),
+		newIndex("wished", func(r *DeskRun) (string, bool) { return r.key(), r.NeedsEmail() }),
 	}, 0},
-	{TableHistory, "history", func() Row { return &Observations{} }, nil, 0},
+	{TableHistory, "history", func() Row { return &ObservationBatch{} }, nil, 0},
 	{TableVariables, "variables", func() Row { return &Variable{} }, []index{
-		by("deleted", func(x *Variable) (string, bool) { return be8(x.SetAt) + x.key(), x.Value == nil }),
+		newIndex("deleted", func(x *Variable) (string, bool) { return be8(x.SetAt) + x.key(), x.Value == nil }),
 	}, 0},
 	{TableVariableLocks, "variable_locks", func() Row { return &VariableLock{} }, []index{
-		by("queue", func(l *VariableLock) (string, bool) { return join(l.Workspace, l.Name) + be8(l.Ticket), l.Ticket > 0 }),
-		by("handle", func(l *VariableLock) (string, bool) { return join(l.Run, l.Handle), l.Ticket > 0 }),
+		newIndex("queue", func(l *VariableLock) (string, bool) { return join(l.Workspace, l.Name) + be8(l.Ticket), l.Ticket > 0 }),
+		newIndex("handle", func(l *VariableLock) (string, bool) { return join(l.Run, l.Handle), l.Ticket > 0 }),
 	}, 0},
 	{TableVariableReads, "variable_reads", func() Row { return &VariableRead{} }, nil, 0},
 	{TableEvents, "events", func() Row { return &Event{} }, []index{
-		by("key", func(e *Event) (string, bool) { return join(e.Workspace, e.Key) + be8(e.Number), true }),
-		by("expiry", func(e *Event) (string, bool) { return be8(e.ExpiresAt) + e.key(), true }),
+		newIndex("key", func(e *Event) (string, bool) { return join(e.Workspace, e.Key) + be8(e.Number), true }),
+		newIndex("expiry", func(e *Event) (string, bool) { return be8(e.ExpiresAt) + e.key(), true }),
 	}, 0},
 	{TableEventCounters, "event_counters", func() Row { return &EventCounters{} }, nil, 0},
 	{TableEventWaiters, "event_waiters", func() Row { return &EventWaiter{} }, nil, 0},
 	{TableSentEvents, "sent_events", func() Row { return &SentEvent{} }, []index{
-		by("cause", func(s *SentEvent) (string, bool) { return join(s.Execution) + be8(s.Request), true }),
+		newIndex("cause", func(s *SentEvent) (string, bool) { return join(s.Execution) + be8(s.Request), true }),
 	}, 0},
 }
 
@@ -264,7 +264,7 @@ type tables struct {
 func newTables() tables {
 	t := tables{byNumber: map[Table]spec{}}
 	for _, s := range specs {
-		if s.first = t.trees; len(s.indexes) >= maxIndexes {
+		if s.firstTree = t.trees; len(s.indexes) >= maxIndexes {
 			panic(fmt.Sprintf("table %s has too many indexes", s.name)) // a bug, which every test would hit
 		}
 		t.byNumber[s.number] = s
@@ -280,11 +280,11 @@ var tableRegistry = newTables()
 func (t Table) tree(index string) int {
 	s := tableRegistry.byNumber[t]
 	if index == "id" {
-		return s.first
+		return s.firstTree
 	}
 	for i, ix := range s.indexes {
 		if ix.name == index {
-			return s.first + 1 + i
+			return s.firstTree + 1 + i
 		}
 	}
 	panic(fmt.Sprintf("table %v has no index %q", t, index)) // a bug, never caused by data

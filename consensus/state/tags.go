@@ -10,10 +10,10 @@ import (
 // semicolon or control character.
 type Tags map[string][]string
 
-// Text returns the canonical form of the tags: sorted by name, each as `name:value,value;`, without
-// duplicates or names that have no values. Equal requirements have equal strings, and "" means
-// none.
-func (t Tags) Text() string {
+// Canonical returns the canonical form of the tags: sorted by name, each as `name:value,value;`,
+// without duplicates or names that have no values. Equal requirements have equal strings, and ""
+// means none.
+func (t Tags) Canonical() string {
 	var b strings.Builder
 	names := make([]string, 0, len(t))
 	for name, values := range t {
@@ -36,7 +36,7 @@ type Requirement struct {
 	Values []string
 }
 
-// ParseRequires parses a string returned by Text.
+// ParseRequires parses a string returned by Tags.Canonical.
 func ParseRequires(text string) (out []Requirement) {
 	for part := range strings.SplitSeq(text, ";") {
 		if name, values, ok := strings.Cut(part, ":"); ok {

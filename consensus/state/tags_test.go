@@ -15,7 +15,7 @@ func TestTagsHaveCanonicalText(t *testing.T) {
 		"gpu:a100;gpux:1;region:eu,us;": {{"gpux": {"1"}, "region": {"us", "eu"}, "gpu": {"a100"}}},
 	} {
 		for _, tags := range tags {
-			if got := tags.Text(); got != want {
+			if got := tags.Canonical(); got != want {
 				t.Errorf("%v is formatted as %q, want %q", tags, got, want)
 			}
 		}
@@ -23,7 +23,7 @@ func TestTagsHaveCanonicalText(t *testing.T) {
 		for _, r := range ParseRequires(want) {
 			parsed[r.Name] = r.Values
 		}
-		if got := parsed.Text(); got != want {
+		if got := parsed.Canonical(); got != want {
 			t.Errorf("%q was parsed as %v", want, parsed)
 		}
 	}
@@ -57,12 +57,12 @@ func TestClassesDifferByRequirements(t *testing.T) {
 		t.Error(diff)
 	}
 	first, _ := v.ClassFrom("")
-	for past, want := range map[string]string{"": "u ", "\x00": "t gpu:a;", "gpu:": "t gpux:1;", "gpu:a;": "t gpu:b;"} {
-		if c, ok := v.ClassFrom(first.Past(past)); !ok || c.Target+" "+c.Requires != want {
-			t.Errorf("the class after %q is %v, want %q", past, c, want)
+	for prefix, want := range map[string]string{"": "u ", "\x00": "t gpu:a;", "gpu:": "t gpux:1;", "gpu:a;": "t gpu:b;"} {
+		if c, ok := v.ClassFrom(first.PositionAfter(prefix)); !ok || c.Target+" "+c.Requires != want {
+			t.Errorf("the class after %q is %v, want %q", prefix, c, want)
 		}
 	}
-	if c, ok := v.ClassFrom((Class{Workspace: "W1", Module: "m", Target: "u", Type: TypeTask}).Past("")); ok {
+	if c, ok := v.ClassFrom((Class{Workspace: "W1", Module: "m", Target: "u", Type: TypeTask}).PositionAfter("")); ok {
 		t.Errorf("got class %v after the last one", c)
 	}
 }

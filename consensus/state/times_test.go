@@ -13,7 +13,7 @@ func TestEveryTimeFieldIsClassified(t *testing.T) {
 	others := map[string]bool{
 		"After": true, "At": true, "ExecuteAfter": true, "ExpiresAt": true, "First": true, "Last": true, "Lease": true, "Size": true, "Request": true, "OpensAt": true,
 		"LimitsVersion": true, "Until": true, "Delay": true, "Timeout": true, "Due": true, "ScheduledAt": true, "Value": true, "Time": true, "Count": true, "Item": true, "ExpectedMemory": true,
-		"Version": true, "Started": true, "Number": true, "Order": true, "Ticket": true, "Read": true, "Events": true, "Waits": true,
+		"Version": true, "Started": true, "Number": true, "Order": true, "Ticket": true, "Read": true, "LastEvent": true, "LastWait": true,
 	}
 	for _, s := range specs {
 		row := reflect.TypeOf(s.newRow()).Elem()
@@ -25,7 +25,7 @@ func TestEveryTimeFieldIsClassified(t *testing.T) {
 	}
 }
 
-func TestNotAfter(t *testing.T) {
+func TestClampTimes(t *testing.T) {
 	t.Parallel()
 	old := &Execution{Run: "R", Step: 1, CreatedAt: 50, AssignedAt: 120, ExecuteAfter: 200}
 	next, changed := ClampTimes(old, 100)
@@ -33,6 +33,6 @@ func TestNotAfter(t *testing.T) {
 		t.Errorf("changed = %v, got %+v from %+v", changed, next, old)
 	}
 	if _, changed := ClampTimes(old, 150); changed {
-		t.Error("NotAfter changed a row that has no later time")
+		t.Error("ClampTimes changed a row with no time after the limit")
 	}
 }

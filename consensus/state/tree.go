@@ -33,9 +33,9 @@ var copyMu sync.Mutex
 // Once the copies are visible to other readers they must not be modified.
 type txn struct {
 	trees []*tree // nil for an index without rows
-	// own marks the trees that are private to this transaction and not being iterated. It is nil
+	// owned marks the trees that are private to this transaction and not being iterated. It is nil
 	// for a read-only transaction.
-	own     []bool
+	owned   []bool
 	tracked *changes // changes since begin; nil if not needed
 	touched *[]topic // topics changed so far; nil if not needed
 }
@@ -47,7 +47,7 @@ func newReadTxn(trees []*tree) *txn { return &txn{trees: trees} }
 func newWriteTxn(trees []*tree) *txn {
 	copied := make([]*tree, len(trees))
 	copy(copied, trees)
-	return &txn{trees: copied, own: make([]bool, len(trees))}
+	return &txn{trees: copied, owned: make([]bool, len(trees))}
 }
 
 // indexKey is a row's key in an index. ok is false if the row is not in the index.
@@ -90,8 +90,8 @@ func (t *txn) get(index int, key string) Row {
 // treeForWalk returns a tree to iterate over, or nil if it is empty. The iteration does not see
 // later changes.
 func (t *txn) treeForWalk(index int) *tree {
-	if t.own != nil {
-		t.own[index] = false
+	if t.owned != nil {
+		t.owned[index] = false
 	}
 	return t.trees[index]
 }
@@ -101,12 +101,12 @@ func (t *txn) treeForWrite(index int) *tree {
 	switch {
 	case t.trees[index] == nil:
 		t.trees[index] = newTree()
-	case !t.own[index]:
+	case !t.owned[index]:
 		copyMu.Lock()
 		t.trees[index] = t.trees[index].Copy()
 		copyMu.Unlock()
 	}
-	t.own[index] = true
+	t.owned[index] = true
 	return t.trees[index]
 }
 
@@ -115,15 +115,15 @@ func (t *txn) treeForWrite(index int) *tree {
 func (t *txn) put(r Row) (old Row) {
 	s := tableRegistry.byNumber[r.table()]
 	keys := s.indexKeys(r)
-	previous := t.set(s.first, keys[0].key, r)
+	previous := t.set(s.firstTree, keys[0].key, r)
 	for i, ix := range s.indexes {
 		if previous != nil {
 			if oldKey, wasIndexed := ix.key(previous); wasIndexed && (!keys[1+i].ok || oldKey != keys[1+i].key) {
-				t.unset(s.first+1+i, oldKey)
+				t.unset(s.firstTree+1+i, oldKey)
 			}
 		}
 		if keys[1+i].ok {
-			t.set(s.first+1+i, keys[1+i].key, r)
+			t.set(s.firstTree+1+i, keys[1+i].key, r)
 		}
 	}
 	t.tracked.record(r, previous, r)
@@ -166,13 +166,13 @@ func (t *txn) undo() {
 // remove removes a row from all of its indexes and reports whether it existed.
 func (t *txn) remove(r Row) bool {
 	s := tableRegistry.byNumber[r.table()]
-	if t.get(s.first, r.key()) == nil {
+	if t.get(s.firstTree, r.key()) == nil {
 		return false
 	}
-	previous := t.unset(s.first, r.key())
+	previous := t.unset(s.firstTree, r.key())
 	for i, ix := range s.indexes {
 		if oldKey, wasIndexed := ix.key(previous); wasIndexed {
-			t.unset(s.first+1+i, oldKey)
+			t.unset(s.firstTree+1+i, oldKey)
 		}
 	}
 	t.tracked.record(r, previous, nil)

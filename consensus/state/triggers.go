@@ -31,7 +31,7 @@ type Trigger struct {
 	// change to State or Source, and only a poll that started at the current version is committed.
 	State   []TriggerStatePart `codec:"me,omitempty"`
 	Version int64              `codec:"v,omitempty"`
-	// LastPoll is the ID of the latest committed poll, or Forgotten. Waiting is the number of
+	// LastPoll is the ID of the latest committed poll, or LastPollCleared. Waiting is the number of
 	// committed events that have no run yet, which are numbered from Started.
 	LastPoll string `codec:"l,omitempty"`
 	Waiting  int    `codec:"wt,omitempty"`
@@ -54,13 +54,13 @@ type Trigger struct {
 	Late           bool  `codec:"la,omitempty"`
 	// Successor names the trigger that has taken over the state of this one.
 	Successor string `codec:"su,omitempty"`
-	// Resembles names a trigger that appears to have been renamed to this one, but whose state was
-	// not inherited.
-	Resembles string `codec:"rs,omitempty"`
+	// PossiblePredecessor names a trigger that appears to have been renamed to this one, but whose
+	// state was not inherited.
+	PossiblePredecessor string `codec:"rs,omitempty"`
 }
 
-// Forgotten is the LastPoll of a trigger whose state a user has cleared.
-const Forgotten = "forgotten"
+// LastPollCleared is the LastPoll of a trigger whose state a user has cleared.
+const LastPollCleared = "forgotten"
 
 // The kinds of sources. The strings must never change.
 const (
@@ -108,8 +108,8 @@ type Source struct {
 	ByContent bool `codec:",omitempty" json:",omitempty"`
 	// Name identifies the trigger within its workspace when its workflow is renamed.
 	Name string `codec:",omitempty" json:",omitempty"`
-	// Expect is a cron expression for the times by which something must have arrived. Zone,
-	// Calendar and FreeDay apply to it as in Plan.
+	// Expect is a cron expression for the deadlines by which an event must have occurred. Zone,
+	// Calendar and FreeDay (the policy for non-working days) apply to it as in Plan.
 	Expect   string `codec:",omitempty" json:",omitempty"`
 	Zone     string `codec:",omitempty" json:",omitempty"`
 	Calendar string `codec:",omitempty" json:",omitempty"`
@@ -156,8 +156,8 @@ func (t *Trigger) Name() string { return t.Module + "/" + t.Target }
 // Active reports whether the trigger polls and starts runs.
 func (t *Trigger) Active() bool { return !t.Paused && !t.Removed }
 
-// busy reports whether the trigger has events to start runs for, or to remove.
-func (t *Trigger) busy() bool {
+// hasPendingWork reports whether the trigger has events to start runs for, or events to remove.
+func (t *Trigger) hasPendingWork() bool {
 	return t.Active() && t.Waiting > 0 || t.HasOrphans && t.Waiting == 0 && t.Staging == ""
 }
 
@@ -181,18 +181,22 @@ func (v *View) DeclaredTriggers(workspace, module string) iter.Seq[*Trigger] {
 	return walk[*Trigger](v, TableTriggers, "id", join(workspace)+module+"/", "")
 }
 
-// BusyTriggers walks the triggers that have events to start runs for, or to remove.
-func (v *View) BusyTriggers() iter.Seq[*Trigger] {
+// TriggersWithPendingWork walks the triggers that have events to start runs for, or events to
+// remove.
+func (v *View) TriggersWithPendingWork() iter.Seq[*Trigger] {
 	return walk[*Trigger](v, TableTriggers, "busy", "", "")
 }
 
-// Followers walks the active triggers of a workspace that wait for runs to finish.
-func (v *View) Followers(workspace string) iter.Seq[*Trigger] {
+// CompletionTriggers walks the active triggers of a workspace that fire when runs finish.
+func (v *View) CompletionTriggers(workspace string) iter.Seq[*Trigger] {
 	return walk[*Trigger](v, TableTriggers, "follows", join(workspace), "")
 }
 
-// AnyFollowers reports whether any workspace has an active trigger that waits for runs to finish.
-func (v *View) AnyFollowers() bool { return firstRow[*Trigger](v, TableTriggers, "follows", "") != nil }
+// HasCompletionTriggers reports whether any workspace has an active trigger that fires when runs
+// finish.
+func (v *View) HasCompletionTriggers() bool {
+	return firstRow[*Trigger](v, TableTriggers, "follows", "") != nil
+}
 
 // TriggerEvent is an item that a trigger has found. It is stored until its run starts.
 type TriggerEvent struct {
@@ -204,7 +208,7 @@ type TriggerEvent struct {
 	Number   int64 `codec:"n"`
 	Argument Value `codec:"a"`
 	// ResultOf is the execution whose result is the argument, if that result is too large to be
-	// copied for each trigger that follows the execution.
+	// copied for each trigger that the execution fires.
 	ResultOf string `codec:"r,omitempty"`
 	// Description is a brief description of the event.
 	Description string `codec:"h,omitempty"`

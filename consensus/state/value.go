@@ -11,7 +11,7 @@ type Value struct {
 	BlobKey string `codec:"k,omitempty"`
 	// Size is the length in bytes of the blob.
 	Size int64 `codec:"s,omitempty"`
-	// References are what `{"type":"ref","index":i}` inside the data points at.
+	// References are the objects that `{"type":"ref","index":i}` inside the data refers to.
 	References []Reference `codec:"r,omitempty"`
 	// Key is the hex SHA-256 by which caches match equal arguments, if it differs from the hash of
 	// the JSON: dicts keep their order in the JSON, but are sorted for the key.
@@ -23,10 +23,10 @@ type Value struct {
 	// Local means that Canonical represents a path in a directory of the calling step, such as its
 	// working directory. It must not be compared with the keys of other steps.
 	Local bool `codec:"l,omitempty"`
-	// Exact is the base64-encoded Python pickle of a small value whose exact type the JSON does not
-	// express. For a larger value, the pickle is the last reference, a fragment with the format
+	// Pickle is the base64-encoded Python pickle of a small value whose exact type the JSON does
+	// not express. For a larger value, the pickle is the last reference, a fragment with the format
 	// FormatExact.
-	Exact string `codec:"x,omitempty"`
+	Pickle string `codec:"x,omitempty"`
 	// Sealed is set if the value contains a secret. It holds the encrypted value that tasks
 	// receive, while the other fields hold what users see.
 	Sealed *Value `codec:"e,omitempty"`
@@ -154,7 +154,7 @@ func (t ResultType) Failed() bool {
 // Lost reports whether the execution ended with its node or process, without reporting a result
 // itself.
 func (r *Result) Lost() bool {
-	return r.Type == ResultAbandoned || r.Type == ResultError && r.Error != nil && r.Error.Vanished
+	return r.Type == ResultAbandoned || r.Type == ResultError && r.Error != nil && r.Error.Crashed
 }
 
 // Error is an exception that a target raised.
@@ -165,13 +165,13 @@ type Error struct {
 	Frames  []Frame `codec:"f,omitempty"`
 	// Retryable is nil if no retry filter was configured.
 	Retryable *bool `codec:"r,omitempty"`
-	// Vanished means that the process exited without the target reporting a result.
-	Vanished bool `codec:"va,omitempty"`
-	// Exact is the base64-encoded Python pickle of the exception's arguments and attributes.
-	Exact string `codec:"x,omitempty"`
-	// Where is the location of the exception: the step and node that raised it. It is used in the
-	// tracebacks of the executions that wait for the step.
-	Where string `codec:"w,omitempty"`
+	// Crashed means that the process exited without the target reporting a result.
+	Crashed bool `codec:"va,omitempty"`
+	// Pickle is the base64-encoded Python pickle of the exception's arguments and attributes.
+	Pickle string `codec:"x,omitempty"`
+	// Location is the step and node that raised the exception. It is used in the tracebacks of the
+	// executions that wait for the step.
+	Location string `codec:"w,omitempty"`
 }
 
 // Frame is one line of a traceback, outermost first. Without a File, it is either a line of text

@@ -31,8 +31,8 @@ func (v *View) Variable(workspace, name string) *Variable {
 	return lastRow[*Variable](v, TableVariables, "id", join(workspace, name))
 }
 
-// InheritedVariable returns the version that a workspace reads: its own value, or else that of the
-// nearest workspace that it inherits from. It returns nil if none of them has a value.
+// InheritedVariable returns the version that a workspace reads: its own value, or else the value in
+// the nearest workspace that it inherits from. It returns nil if none of them has a value.
 func (v *View) InheritedVariable(workspace, name string) *Variable {
 	for w := range v.Lineage(workspace) {
 		if x := v.Variable(w.ID, name); x != nil && x.Value != nil {
@@ -73,9 +73,9 @@ func (v *View) OldestVariableDeletion() *Variable {
 	return firstRow[*Variable](v, TableVariables, "deleted", "")
 }
 
-// VariableLock is a run's use of a variable. While the run is in progress, the row is its place in
-// the variable's queue, and the first in the queue holds the lock. Afterward it remains with the
-// run, so that a rerun can be compared with it.
+// VariableLock records a run's use of a variable. While the run is in progress, the row is the
+// run's entry in the variable's queue, and the head of the queue holds the lock. Afterward the row
+// is kept with the run, so that a rerun can be compared with it.
 type VariableLock struct {
 	rowCommon
 	Run       string `codec:"r"`
@@ -83,8 +83,8 @@ type VariableLock struct {
 	Name      string `codec:"n"`
 	// Recurrence is the RecurrenceStart of the attempts that use the variable.
 	Recurrence int `codec:"c,omitempty"`
-	// Ticket orders the queue, and Handle is what the run waits for until it is first. They are
-	// zero once the lock is released.
+	// Ticket orders the queue, and Handle is what the run waits on until it reaches the head of the
+	// queue. Both are zero once the lock is released.
 	Ticket int64  `codec:"t,omitempty"`
 	Handle string `codec:"h,omitempty"`
 	// Read is the number of the VariableRead that every attempt starts from, or 0 until the run has
@@ -117,7 +117,7 @@ func (v *View) VariableLock(run, workspace, name string) *VariableLock {
 
 // VariableLockByHandle returns the held or awaited lock with the handle, or nil.
 func (v *View) VariableLockByHandle(handle string) *VariableLock {
-	return getRow[*VariableLock](v, TableVariableLocks, "handle", join(RunOf(handle), handle))
+	return getRow[*VariableLock](v, TableVariableLocks, "handle", join(ExtractRunID(handle), handle))
 }
 
 // ActiveVariableLocks walks the locks that a run holds or waits for.
@@ -136,12 +136,12 @@ func (v *View) VariableQueues(workspace string) iter.Seq[*VariableLock] {
 	return walk[*VariableLock](v, TableVariableLocks, "queue", join(workspace), "")
 }
 
-// VariableHolder returns the first in the queue of a variable, or nil if the queue is empty.
+// VariableHolder returns the head of a variable's queue, or nil if the queue is empty.
 func (v *View) VariableHolder(workspace, name string) *VariableLock {
 	return firstRow[*VariableLock](v, TableVariableLocks, "queue", join(workspace, name))
 }
 
-// LastInVariableQueue returns the last in the queue of a variable, or nil if the queue is empty.
+// LastInVariableQueue returns the tail of a variable's queue, or nil if the queue is empty.
 func (v *View) LastInVariableQueue(workspace, name string) *VariableLock {
 	return lastRow[*VariableLock](v, TableVariableLocks, "queue", join(workspace, name))
 }

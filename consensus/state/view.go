@@ -83,7 +83,7 @@ func walk[T Row](v *View, t Table, index, prefix, from string) iter.Seq[T] {
 			})
 		}
 		if more && v.fallback != nil {
-			without(v, t, walk[T](v.fallback, t, index, prefix, from))(yield)
+			excludeOwnRows(v, t, walk[T](v.fallback, t, index, prefix, from))(yield)
 		}
 	}
 }
@@ -118,7 +118,7 @@ func descend[T Row](v *View, t Table, index, prefix, below string) iter.Seq[T] {
 			})
 		}
 		if more && v.fallback != nil {
-			without(v, t, descend[T](v.fallback, t, index, prefix, below))(yield)
+			excludeOwnRows(v, t, descend[T](v.fallback, t, index, prefix, below))(yield)
 		}
 	}
 }

@@ -2,8 +2,7 @@ package state
 
 import "iter"
 
-// WaitMode determines when an execution that waits for others may start. The values must never
-// change.
+// WaitMode determines when an execution with dependencies may start. The values must never change.
 type WaitMode uint8
 
 const (
@@ -51,5 +50,5 @@ func (v *View) AwaitedStreams() iter.Seq[*Wait] {
 	return walk[*Wait](v, TableWaits, "on", join(KindStream), "")
 }
 
-// AnyWaits reports whether any wait exists.
-func (v *View) AnyWaits() bool { return firstRow[*Wait](v, TableWaits, "id", "") != nil }
+// HasWaits reports whether any wait exists.
+func (v *View) HasWaits() bool { return firstRow[*Wait](v, TableWaits, "id", "") != nil }

@@ -33,7 +33,7 @@ func prefixTopic(index int, prefix string) topic {
 	return topic{index: index, part: part}
 }
 
-// Watch records what was read, in order to wait until some of it changes.
+// Watch records what was read, so that a caller can wait for any of it to change.
 type Watch struct {
 	watches *watches
 	since   uint64 // the state index at which it was read
@@ -61,7 +61,7 @@ func (w *Watch) Wait(ctx context.Context) error {
 
 // watches tracks the watches that are waiting for changes.
 type watches struct {
-	mu sync.Mutex // guards the rest
+	mu sync.Mutex // guards the fields below
 	// history is a ring buffer of changes. Once it is full, the oldest is at next.
 	history []topicChange
 	next    int

@@ -37,7 +37,7 @@ type Webhook struct {
 	LimitedAt  int64  `codec:"la,omitempty"`
 	RejectedAt int64  `codec:"ja,omitempty"`
 	Rejection  string `codec:"jw,omitempty"`
-	// Started counts its runs in the minute that began at OpenedAt.
+	// Started counts its runs in the one-minute rate limit window that began at OpenedAt.
 	OpenedAt int64 `codec:"m,omitempty"`
 	Started  int   `codec:"c,omitempty"`
 }

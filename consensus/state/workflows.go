@@ -15,8 +15,8 @@ type Workflow struct {
 	Options Options `codec:"o,omitempty"`
 	// RegisteredAt is the log time, in milliseconds, at which the definition last changed.
 	RegisteredAt int64 `codec:"r"`
-	// Watch holds the settings that alerts evaluate, or nil for none.
-	Watch *AlertSettings `codec:"x,omitempty"`
+	// Alerting holds the settings that alerts evaluate, or nil for none.
+	Alerting *AlertSettings `codec:"x,omitempty"`
 }
 
 // AlertSettings holds the alerting settings that a workflow's code declares. The field names are
@@ -33,8 +33,8 @@ type AlertSettings struct {
 // Options define how a workflow is run. The field names match those of the HTTP API, apart from
 // case. They are part of the wire format of scheduler requests and must not change.
 type Options struct {
-	// WaitFor are the indexes of the arguments whose handles must be final before the workflow
-	// starts.
+	// WaitFor holds the indexes of the arguments whose handles must have a final outcome before the
+	// workflow starts.
 	WaitFor []int    `codec:",omitempty"`
 	Cache   *Cache   `codec:",omitempty"`
 	Defer   *Params  `codec:",omitempty"`

@@ -11,8 +11,8 @@ const (
 	WorkspaceActive WorkspaceState = "active"
 	// WorkspacePaused means that nothing new is assigned, while running executions continue.
 	WorkspacePaused WorkspaceState = "paused"
-	// WorkspaceArchived means that the workspace permanently accepts nothing. Its history can still
-	// be read, and its name can be reused.
+	// WorkspaceArchived means that the workspace is permanently closed to new work. Its history can
+	// still be read, and its name can be reused.
 	WorkspaceArchived WorkspaceState = "archived"
 )
 
@@ -61,8 +61,8 @@ func (v *View) AllWorkspaces(project string) iter.Seq[*Workspace] {
 	return walk[*Workspace](v, TableWorkspaces, "project", join(project), "")
 }
 
-// BasedOn walks the workspaces that are not archived and whose base is the given one.
-func (v *View) BasedOn(id string) iter.Seq[*Workspace] {
+// WorkspacesByBase walks the workspaces that are not archived and whose base is the given one.
+func (v *View) WorkspacesByBase(id string) iter.Seq[*Workspace] {
 	return walk[*Workspace](v, TableWorkspaces, "base", join(id), "")
 }
 

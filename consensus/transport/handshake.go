@@ -33,7 +33,7 @@ const handshakeTimeout = 5 * time.Second
 type Credentials struct {
 	node string
 
-	mu        sync.Mutex       // guards the rest
+	mu        sync.Mutex       // guards the fields below
 	accepted  []acceptedSecret // the first one is presented to peers
 	connected map[*peerConn]struct{}
 }
@@ -41,8 +41,8 @@ type Credentials struct {
 // acceptedSecret is a secret that proves that a node belongs to the mesh.
 type acceptedSecret struct {
 	Secret
-	authority *trust.Authority
-	holder    *trust.Holder
+	authority   *trust.Authority
+	certManager *trust.CertManager
 }
 
 // Authority returns the certificate authority of the mesh with this secret.
@@ -51,23 +51,23 @@ func (s Secret) Authority() (*trust.Authority, error) { return trust.NewAuthorit
 // Credentials returns the credentials of the node with the given ID.
 func (s Secrets) Credentials(node string) (*Credentials, error) {
 	c := &Credentials{node: node, connected: map[*peerConn]struct{}{}}
-	return c, c.Use(s)
+	return c, c.SetSecrets(s)
 }
 
 // closeGrace is the grace period in which a connection can finish its in-flight requests before it
 // is closed.
 const closeGrace = 3 * time.Second
 
-// Use replaces the secrets. After a grace period, it closes the connections of nodes that
+// SetSecrets replaces the secrets. After a grace period, it closes the connections of nodes that
 // authenticated with a secret that is no longer accepted.
-func (c *Credentials) Use(s Secrets) error {
+func (c *Credentials) SetSecrets(s Secrets) error {
 	var current []acceptedSecret
 	for _, secret := range s.Accepted() {
 		authority, err := secret.Authority()
 		if err != nil {
 			return err
 		}
-		current = append(current, acceptedSecret{secret, authority, authority.Holder(c.node, nil)})
+		current = append(current, acceptedSecret{secret, authority, authority.NewCertManager(c.node, nil)})
 	}
 	c.mu.Lock()
 	c.accepted = current
@@ -93,22 +93,22 @@ func (c *Credentials) acceptedSecrets() []acceptedSecret {
 }
 
 func (c *Credentials) certificate() (*tls.Certificate, error) {
-	return c.acceptedSecrets()[0].holder.Certificate(time.Now())
+	return c.acceptedSecrets()[0].certManager.Certificate(time.Now())
 }
 
 // identify returns the peer's node ID, and the secret that authenticates it.
 func identify(state tls.ConnectionState, secrets []acceptedSecret) (node string, secret Secret, err error) {
 	for _, a := range secrets {
-		if node, err = a.authority.Node(state, time.Now()); err == nil {
+		if node, err = a.authority.VerifyNode(state, time.Now()); err == nil {
 			return node, a.Secret, nil
 		}
 	}
 	return "", secret, err
 }
 
-// connect turns a TLS connection that has completed its handshake into a peerConn. It verifies the
-// certificate again, because the secrets may have been replaced in the meantime.
-func (c *Credentials) connect(conn *tls.Conn, raw net.Conn) (*peerConn, error) {
+// newPeerConn turns a TLS connection that has completed its handshake into a peerConn. It verifies
+// the certificate again, because the secrets may have been replaced in the meantime.
+func (c *Credentials) newPeerConn(conn *tls.Conn, raw net.Conn) (*peerConn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	node, secret, err := identify(conn.ConnectionState(), c.accepted)
@@ -182,8 +182,8 @@ func (s Secrets) Dialer(network Network) (Dialer, error) {
 	return Dialer{network, c}, err
 }
 
-// HTTP opens a connection for HTTP to the peer port of a node.
-func (d Dialer) HTTP(ctx context.Context, node, addr string) (net.Conn, error) {
+// DialHTTP opens an HTTP connection to the peer port of a node.
+func (d Dialer) DialHTTP(ctx context.Context, node, addr string) (net.Conn, error) {
 	return d.dial(ctx, node, addr, protoHTTP)
 }
 
@@ -204,7 +204,7 @@ func (d Dialer) dial(ctx context.Context, node, addr, proto string) (net.Conn, e
 		raw.Close()
 		return nil, fmt.Errorf("cannot verify that node %s of this mesh is listening at %s: %w", node, addr, err)
 	}
-	p, err := d.connect(conn, raw)
+	p, err := d.newPeerConn(conn, raw)
 	if err != nil {
 		raw.Close()
 		return nil, err

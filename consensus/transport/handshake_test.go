@@ -40,7 +40,7 @@ func TestUnauthenticatedClientsAreRejected(t *testing.T) {
 		n := memnet.New()
 		m := newTestMux(t, n.Host("a"))
 		defer m.Stop()
-		m.Refuse(func(node string) bool { return node == "removed" })
+		m.SetRemovedFunc(func(node string) bool { return node == "removed" })
 		ownMesh := credentials(t, "b")
 		otherMesh, err := SingleSecret(NewSecret()).Credentials("b")
 		if err != nil {
@@ -146,19 +146,19 @@ func TestDialerVerifiesNodeAndMesh(t *testing.T) {
 		m := newTestMux(t, n.Host("a"))
 		defer m.Stop()
 		addr := m.Addr().String()
-		if c, err := (Dialer{n.Host("b"), credentials(t, "b")}).HTTP(t.Context(), "a", addr); err != nil {
+		if c, err := (Dialer{n.Host("b"), credentials(t, "b")}).DialHTTP(t.Context(), "a", addr); err != nil {
 			t.Fatal(err)
 		} else {
 			c.Close()
 		}
-		if _, err := (Dialer{n.Host("b"), credentials(t, "b")}).HTTP(t.Context(), "another", addr); err == nil || !strings.Contains(err.Error(), "node a responded instead") {
+		if _, err := (Dialer{n.Host("b"), credentials(t, "b")}).DialHTTP(t.Context(), "another", addr); err == nil || !strings.Contains(err.Error(), "node a responded instead") {
 			t.Errorf("dial with the wrong node ID: %v", err)
 		}
 		other, err := SingleSecret(NewSecret()).Dialer(n.Host("b"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := other.HTTP(t.Context(), "a", addr); err == nil || !strings.Contains(err.Error(), "not issued by this mesh") {
+		if _, err := other.DialHTTP(t.Context(), "a", addr); err == nil || !strings.Contains(err.Error(), "not issued by this mesh") {
 			t.Errorf("another secret: %v", err)
 		}
 		proof := strings.Repeat("p", 32)
@@ -199,7 +199,7 @@ func TestPendingHandshakesAreBounded(t *testing.T) {
 		if _, err := idle[9].Read(make([]byte, 1)); err != io.EOF || time.Since(begin) > 0 {
 			t.Errorf("the oldest connection is still open: %v", err)
 		}
-		c, err := Dialer{n.Host("b"), credentials(t, "b")}.HTTP(t.Context(), "a", m.Addr().String())
+		c, err := Dialer{n.Host("b"), credentials(t, "b")}.DialHTTP(t.Context(), "a", m.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -220,13 +220,13 @@ func TestPresignedRequest(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer c.Close()
-		c.Write(append(testSecret.Presign("a", []byte("stated")), "forged"...))
+		c.Write(append(testSecret.Presign("a", []byte("signed")), "forged"...))
 		server, err := m.HTTP().Accept()
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer server.Close()
-		if got, err := io.ReadAll(server); string(got) != "stated" || err == nil {
+		if got, err := io.ReadAll(server); string(got) != "signed" || err == nil {
 			t.Errorf("%q, %v", got, err)
 		}
 	})

@@ -16,9 +16,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// maxHandshakes limits the connections whose handshake is in progress. Beyond it, each new
-// connection closes the oldest: a legitimate handshake takes one round trip, so it finishes long
-// before that many others arrive.
+// maxHandshakes limits the number of handshakes in progress. Above this limit, each new connection
+// closes the oldest one. A legitimate handshake takes one round trip, so it finishes long before
+// that many others arrive.
 const maxHandshakes = 256
 
 // acceptTimeout is how long a connection waits to be accepted. Raft accepts none until it is active
@@ -33,24 +33,24 @@ const evictInterval = time.Second
 // every connection that it has accepted, and Stop closes them.
 type Mux struct {
 	ln      net.Listener
-	self    *Credentials
-	removed func(node string) bool // see Refuse; nil = none
+	creds   *Credentials
+	removed func(node string) bool // see SetRemovedFunc; nil = none
 	logger  hclog.Logger
 	subs    map[string]*subListener
 	done    chan struct{} // closed by Stop
 	wg      sync.WaitGroup
 
-	mu          sync.Mutex // guards the rest
+	mu          sync.Mutex // guards the fields below
 	conns       map[*muxConn]struct{}
 	handshaking []*muxConn // the conns that are not authenticated yet, oldest first
 	started     bool
 	stopped     bool
 }
 
-// NewMux returns a Mux that takes ownership of ln, the peer port of the node identified by self. It
-// accepts nothing until Start.
-func NewMux(ln net.Listener, self *Credentials, logger hclog.Logger) *Mux {
-	m := &Mux{ln: ln, self: self, logger: logger.Named("mux"), subs: map[string]*subListener{}, done: make(chan struct{}), conns: map[*muxConn]struct{}{}}
+// NewMux returns a Mux that takes ownership of ln, the peer port of the node identified by creds.
+// It accepts nothing until Start.
+func NewMux(ln net.Listener, creds *Credentials, logger hclog.Logger) *Mux {
+	m := &Mux{ln: ln, creds: creds, logger: logger.Named("mux"), subs: map[string]*subListener{}, done: make(chan struct{}), conns: map[*muxConn]struct{}{}}
 	for _, proto := range []string{protoRaft, protoRPC, protoHTTP} {
 		m.subs[proto] = &subListener{addr: ln.Addr(), conns: make(chan net.Conn), done: make(chan struct{})}
 	}
@@ -63,12 +63,12 @@ func (m *Mux) HTTP() net.Listener { return m.subs[protoHTTP] }
 // Addr returns the address on which the mux listens.
 func (m *Mux) Addr() net.Addr { return m.ln.Addr() }
 
-// Refuse sets the function that reports whether a node has been removed from the mesh. The mux
-// refuses such nodes. It must be called before Start.
-func (m *Mux) Refuse(removed func(node string) bool) { m.removed = removed }
+// SetRemovedFunc sets the function that reports whether a node has been removed from the mesh. The
+// mux refuses such nodes. It must be called before Start.
+func (m *Mux) SetRemovedFunc(removed func(node string) bool) { m.removed = removed }
 
 // Dialer returns a Dialer that connects on behalf of this node.
-func (m *Mux) Dialer(network Network) Dialer { return Dialer{network, m.self} }
+func (m *Mux) Dialer(network Network) Dialer { return Dialer{network, m.creds} }
 
 // Start starts accepting connections.
 func (m *Mux) Start() {
@@ -182,25 +182,25 @@ func (m *Mux) handshake(c net.Conn) (net.Conn, string, error) {
 	}
 	switch first[0] {
 	case presignedMark:
-		request, err := m.self.readPresigned(c)
+		request, err := m.creds.readPresigned(c)
 		return &presignedConn{Conn: c, request: bytes.NewReader(request)}, protoHTTP, err
 	case tlsMark:
 		node := ""
-		conn := tls.Server(&peekedConn{Conn: c, first: first[:]}, m.self.config(func(caller string) error { node = caller; return nil }, protoRaft, protoRPC, protoHTTP))
+		conn := tls.Server(&peekedConn{Conn: c, first: first[:]}, m.creds.config(func(caller string) error { node = caller; return nil }, protoRaft, protoRPC, protoHTTP))
 		if err := conn.Handshake(); err != nil {
 			return nil, "", err
 		}
 		proto := conn.ConnectionState().NegotiatedProtocol
-		if proto != protoRPC && m.refuses(node) {
+		if proto != protoRPC && m.isRemoved(node) {
 			return nil, "", fmt.Errorf("node %s was removed from the mesh", node)
 		}
-		peer, err := m.self.connect(conn, c)
+		peer, err := m.creds.newPeerConn(conn, c)
 		return peer, proto, err
 	}
 	return nil, "", errUnknownCaller
 }
 
-func (m *Mux) refuses(node string) bool { return m.removed != nil && m.removed(node) }
+func (m *Mux) isRemoved(node string) bool { return m.removed != nil && m.removed(node) }
 
 // evictRemoved closes the connections of nodes that are removed while they are connected.
 func (m *Mux) evictRemoved() {
@@ -221,7 +221,7 @@ func (m *Mux) evictRemoved() {
 		}
 		m.mu.Unlock()
 		for node, conns := range callers {
-			if !m.refuses(node) {
+			if !m.isRemoved(node) {
 				continue
 			}
 			for _, c := range conns {

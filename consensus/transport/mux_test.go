@@ -45,7 +45,7 @@ func TestHTTPThroughTheMux(t *testing.T) {
 		done := make(chan struct{})
 		go func() { defer close(done); srv.Serve(m.HTTP()) }()
 		client := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return Dialer{n.Host("b"), credentials(t, "b")}.HTTP(ctx, "a", m.Addr().String())
+			return Dialer{n.Host("b"), credentials(t, "b")}.DialHTTP(ctx, "a", m.Addr().String())
 		}}}
 		for range 2 {
 			resp, err := client.Get("http://a/")
@@ -72,7 +72,7 @@ func TestMuxClosesUnrecognizedConnections(t *testing.T) {
 		n := memnet.New()
 		m := newTestMux(t, n.Host("a"))
 		defer m.Stop()
-		for name, greeting := range map[string]string{"no data": "G", "silence": ""} {
+		for name, greeting := range map[string]string{"unrecognized byte": "G", "no data": ""} {
 			c, err := n.Host("b").Dial(t.Context(), m.Addr().String())
 			if err != nil {
 				t.Fatal(err)
@@ -105,9 +105,9 @@ func TestUnacceptedConnectionsDoNotLeak(t *testing.T) {
 		}
 		defer conn.Close()
 		time.Sleep(acceptTimeout + time.Second)
-		m.self.mu.Lock()
-		defer m.self.mu.Unlock()
-		if n := len(m.self.connected); n > 0 {
+		m.creds.mu.Lock()
+		defer m.creds.mu.Unlock()
+		if n := len(m.creds.connected); n > 0 {
 			t.Errorf("%d closed connections are still tracked", n)
 		}
 	})

@@ -26,7 +26,7 @@ type StreamLayer struct {
 	active      chan struct{} // closed by Activate
 	done        chan struct{} // closed by Close
 
-	mu     sync.Mutex // guards the rest
+	mu     sync.Mutex // guards the fields below
 	conns  map[*streamConn]struct{}
 	closed bool
 }
@@ -106,7 +106,7 @@ func (s *StreamLayer) check(caller string, h hello) error {
 		return fmt.Errorf("node %s belongs to cluster %q, but this node belongs to %q", caller, h.Cluster, local)
 	}
 	if !s.isKnownPeer(caller) {
-		return fmt.Errorf("calling node %s is in neither the configuration nor gossip", caller)
+		return fmt.Errorf("calling node %s is neither in the configuration nor a gossip member", caller)
 	}
 	return nil
 }

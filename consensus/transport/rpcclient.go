@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	maxPending  = 64              // maximum pending requests per node
-	redialAfter = 3 * time.Second // reconnect to a node that has not responded for this long
-	redialPause = 50 * time.Millisecond
+	maxPending    = 64              // maximum pending requests per node
+	redialAfter   = 3 * time.Second // reconnect to a node that has not responded for this long
+	redialBackoff = 50 * time.Millisecond
 )
 
 // RPCClient sends RPCs to other nodes over persistent connections.
@@ -23,7 +23,7 @@ type RPCClient struct {
 	lookup func(id string) (string, bool)
 	wg     sync.WaitGroup
 
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	targets map[string]*target
 	closed  bool
 }
@@ -79,7 +79,7 @@ type target struct {
 	id      string
 	dialing chan struct{} // full while a dial is in progress
 
-	mu          sync.Mutex // guards the rest
+	mu          sync.Mutex // guards the fields below
 	conn        *rpcConn
 	lastDialAt  time.Time
 	lastDialErr error
@@ -94,20 +94,20 @@ func (t *target) drop() {
 	}
 }
 
-func (t *target) usable() (*rpcConn, error) {
+func (t *target) cachedConn() (*rpcConn, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.conn != nil && t.conn.alive() {
 		return t.conn, nil
 	}
-	if t.lastDialErr != nil && time.Since(t.lastDialAt) < redialPause {
+	if t.lastDialErr != nil && time.Since(t.lastDialAt) < redialBackoff {
 		return nil, t.lastDialErr
 	}
 	return nil, nil
 }
 
 func (t *target) connect(ctx context.Context) (*rpcConn, error) {
-	if conn, err := t.usable(); conn != nil || err != nil {
+	if conn, err := t.cachedConn(); conn != nil || err != nil {
 		return conn, err
 	}
 	select {
@@ -116,7 +116,7 @@ func (t *target) connect(ctx context.Context) (*rpcConn, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if conn, err := t.usable(); conn != nil || err != nil {
+	if conn, err := t.cachedConn(); conn != nil || err != nil {
 		return conn, err
 	}
 	conn, err := t.dial(ctx)
@@ -151,7 +151,7 @@ type rpcConn struct {
 	conn net.Conn
 	wmu  sync.Mutex // held while a frame is written
 
-	mu           sync.Mutex // guards the rest
+	mu           sync.Mutex // guards the fields below
 	seq          uint64
 	pending      map[uint64]chan []byte
 	waitingSince time.Time // start of the wait for the next response; zero after each response

@@ -16,7 +16,7 @@ type RPCServer struct {
 	handler  func(from string, request []byte) (response any, err error)
 	wg       sync.WaitGroup
 
-	mu     sync.Mutex // guards the rest
+	mu     sync.Mutex // guards the fields below
 	conns  map[net.Conn]struct{}
 	closed bool
 }

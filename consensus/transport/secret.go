@@ -40,7 +40,7 @@ func ParseSecret(text string) (s Secret, err error) {
 	return Secret(b), nil
 }
 
-// Text returns the secret in the form that users and files exchange.
+// Text returns the secret in the form in which it is shown to users and stored in files.
 func (s Secret) Text() string { return hex.EncodeToString(s[:]) }
 
 // Key derives a key for one purpose.
@@ -56,7 +56,7 @@ func (s Secret) sign(domain, node string, extra ...[]byte) []byte {
 	return mac.Sum(nil)
 }
 
-// Presign returns a presigned request to the HTTP side of a node's peer port, which a process can
+// Presign returns a presigned request to the HTTP server on a node's peer port, which a process can
 // send without having the secret. Anyone who reads it can replay it, so it must state only facts
 // that remain true.
 func (s Secret) Presign(node string, request []byte) []byte {

@@ -50,8 +50,8 @@ func TestSecretRotation(t *testing.T) {
 		}
 		rotating := old.BeginRotation(NewSecret())
 		for _, step := range []Secrets{rotating, rotating.Promote(), rotating.Promote().FinishRotation()} {
-			for _, c := range []*Credentials{m.self, other} {
-				if err := c.Use(step); err != nil {
+			for _, c := range []*Credentials{m.creds, other} {
+				if err := c.SetSecrets(step); err != nil {
 					t.Fatal(err)
 				}
 				if conn, err := dialAs(other); err != nil {

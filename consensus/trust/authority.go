@@ -33,8 +33,8 @@ import (
 // it.
 const CertLifetime = 30 * 24 * time.Hour
 
-// skew is the tolerated clock skew between two nodes.
-const skew = 48 * time.Hour
+// maxClockSkew is the tolerated clock skew between two nodes.
+const maxClockSkew = 48 * time.Hour
 
 // Authority is the certificate authority of a mesh.
 type Authority struct {
@@ -105,7 +105,7 @@ func (a *Authority) Issue(node string, hosts []string, now time.Time) (*tls.Cert
 	}
 	template := &x509.Certificate{
 		SerialNumber: serial, Subject: pkix.Name{CommonName: "coflux node"}, URIs: []*url.URL{nodeURI(node)},
-		NotBefore: now.Add(-skew), NotAfter: now.Add(CertLifetime), KeyUsage: x509.KeyUsageDigitalSignature,
+		NotBefore: now.Add(-maxClockSkew), NotAfter: now.Add(CertLifetime), KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	for _, h := range hosts {
@@ -129,9 +129,9 @@ func nodeURI(node string) *url.URL {
 	return &url.URL{Scheme: "coflux", Host: "node", Path: "/" + node}
 }
 
-// Node verifies that the peer of a connection holds a valid certificate of this mesh, and returns
-// its node ID.
-func (a *Authority) Node(state tls.ConnectionState, now time.Time) (string, error) {
+// VerifyNode verifies that the peer of a connection holds a valid certificate of this mesh, and
+// returns its node ID.
+func (a *Authority) VerifyNode(state tls.ConnectionState, now time.Time) (string, error) {
 	if len(state.PeerCertificates) == 0 {
 		return "", errors.New("the peer has no certificate")
 	}
@@ -172,8 +172,8 @@ const ClientProtocol = "coflux-client"
 // the mesh's secret has been rotated, a node presents the old authority's certificate to them.
 const meshProtocol = "coflux-mesh-"
 
-// RequestedFingerprint returns the fingerprint in candidates that a client's offered protocols
-// name, if any.
+// RequestedFingerprint returns the candidate fingerprint that is named in a client's offered
+// protocols, if any.
 func RequestedFingerprint(protocols []string, candidates []Fingerprint) (f Fingerprint, ok bool) {
 	for _, f := range candidates {
 		if slices.Contains(protocols, meshProtocol+f.String()) {

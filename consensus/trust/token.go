@@ -77,23 +77,24 @@ func (t Token) Text() string {
 	return t.Prefix + base64.RawURLEncoding.EncodeToString(append(t.Secret[:], t.Mesh[:]...))
 }
 
-// Hash returns what the mesh stores of the token: the SHA-256 of its Text, as 64 hexadecimal
-// digits. The token is random, so no slow hash is needed.
+// Hash returns the form in which the mesh stores the token: the SHA-256 of its Text, as 64
+// hexadecimal digits. The token is random, so no slow hash is needed.
 func (t Token) Hash() string {
 	sum := sha256.Sum256([]byte(t.Text()))
 	return hex.EncodeToString(sum[:])
 }
 
-// Signed returns a stateless API token that any holder of the key can verify, and that is valid
-// until expiresAt.
-func Signed(key []byte, mesh Fingerprint, expiresAt time.Time) Token {
+// NewSignedToken returns a stateless API token that any holder of the key can verify, and that is
+// valid until expiresAt.
+func NewSignedToken(key []byte, mesh Fingerprint, expiresAt time.Time) Token {
 	t := Token{Prefix: APIPrefix, Mesh: mesh}
 	binary.BigEndian.PutUint64(t.Secret[:8], uint64(expiresAt.Unix()))
 	copy(t.Secret[8:], signature(key, t))
 	return t
 }
 
-// SignedBy reports whether Signed created the token with the key, and the token has not expired.
+// SignedBy reports whether NewSignedToken created the token with the key, and the token has not
+// expired.
 func (t Token) SignedBy(key []byte, now time.Time) bool {
 	return hmac.Equal(t.Secret[8:], signature(key, t)) && now.Unix() < int64(binary.BigEndian.Uint64(t.Secret[:8]))
 }

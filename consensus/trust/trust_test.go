@@ -52,7 +52,7 @@ func handshake(client, server *tls.Config) (clientErr, serverErr error) {
 func TestPinned(t *testing.T) {
 	t.Parallel()
 	a := mustAuthority(t, secret)
-	for name, c := range map[string]struct {
+	for name, tt := range map[string]struct {
 		server *Authority
 		at     time.Time
 		ok     bool
@@ -60,29 +60,29 @@ func TestPinned(t *testing.T) {
 		"the mesh":        {a, time.Now(), true},
 		"another mesh":    {mustAuthority(t, bytes.Repeat([]byte{8}, 32)), time.Now(), false},
 		"expired":         {a, time.Now().Add(-CertLifetime - time.Hour), false},
-		"not yet valid":   {a, time.Now().Add(skew + time.Hour), false},
-		"clock is behind": {a, time.Now().Add(-skew + time.Hour), true},
+		"not yet valid":   {a, time.Now().Add(maxClockSkew + time.Hour), false},
+		"clock is behind": {a, time.Now().Add(-maxClockSkew + time.Hour), true},
 	} {
-		cert, err := c.server.Issue("n1", []string{"127.0.0.1", "host1"}, c.at)
+		cert, err := tt.server.Issue("n1", []string{"127.0.0.1", "host1"}, tt.at)
 		if err != nil {
 			t.Fatal(err)
 		}
 		got, _ := handshake(Pinned(a.Fingerprint()), &tls.Config{Certificates: []tls.Certificate{*cert}})
-		if strict, _ := handshake(PinnedNode(a.Fingerprint()), &tls.Config{Certificates: []tls.Certificate{*cert}}); (got == nil) != c.ok || (strict == nil) != c.ok {
+		if strict, _ := handshake(PinnedNode(a.Fingerprint()), &tls.Config{Certificates: []tls.Certificate{*cert}}); (got == nil) != tt.ok || (strict == nil) != tt.ok {
 			t.Errorf("%s: the client got %v, and the joining node got %v", name, got, strict)
 		}
-		if c.server != a && !errors.Is(got, ErrOtherMesh) {
+		if tt.server != a && !errors.Is(got, ErrOtherMesh) {
 			t.Errorf("%s: the client got %v, want ErrOtherMesh", name, got)
 		}
-		if c.server == a && !c.ok && !errors.Is(got, ErrClock) {
+		if tt.server == a && !tt.ok && !errors.Is(got, ErrClock) {
 			t.Errorf("%s: the client got %v, want ErrClock", name, got)
 		}
 	}
 }
 
-func TestHolderRenews(t *testing.T) {
+func TestHolderRenewsCertificate(t *testing.T) {
 	t.Parallel()
-	h := mustAuthority(t, secret).Holder("n1", nil)
+	h := mustAuthority(t, secret).NewCertManager("n1", nil)
 	now, renewed := time.Now(), 0
 	var last *tls.Certificate
 	for day := range 60 {
@@ -117,7 +117,7 @@ func TestNode(t *testing.T) {
 		}
 		return tls.ConnectionState{PeerCertificates: []*x509.Certificate{cert.Leaf, issuer.cert}}
 	}
-	if id, err := a.Node(state(a, time.Now()), time.Now()); err != nil || id != "n1" {
+	if id, err := a.VerifyNode(state(a, time.Now()), time.Now()); err != nil || id != "n1" {
 		t.Errorf("Node() = %q, %v", id, err)
 	}
 	for name, s := range map[string]tls.ConnectionState{
@@ -126,7 +126,7 @@ func TestNode(t *testing.T) {
 		"expired":                     state(a, time.Now().Add(-CertLifetime-time.Hour)),
 		"the authority's certificate": {PeerCertificates: state(a, time.Now()).PeerCertificates[1:]},
 	} {
-		if id, err := a.Node(s, time.Now()); err == nil {
+		if id, err := a.VerifyNode(s, time.Now()); err == nil {
 			t.Errorf("%s was accepted as %q", name, id)
 		}
 	}
@@ -135,7 +135,7 @@ func TestNode(t *testing.T) {
 func TestSignedTokens(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(2_000_000_000, 0)
-	token := Signed(secret, Fingerprint{7}, now.Add(time.Hour))
+	token := NewSignedToken(secret, Fingerprint{7}, now.Add(time.Hour))
 	parsed, err := ParseToken(APIPrefix, token.Text())
 	if err != nil || !parsed.SignedBy(secret, now) {
 		t.Errorf("the signed token is not recognized: %v", err)

@@ -29,14 +29,14 @@ type Runner interface {
 	Run(job pyexec.Job, host pyexec.Caller) error
 	Kill(executionID string)
 	KillAll()
-	// Lose kills executions whose leases have expired, and reports them as lost.
-	Lose(executionIDs []string)
+	// KillExpired kills executions whose leases have expired, and reports them as lost.
+	KillExpired(executionIDs []string)
 	// AliveUntil sets the time at which executions are killed unless it is called again. Extend
 	// lets one execution outlive that deadline.
 	AliveUntil(boottimeNanos int64)
 	Extend(executionID string, extension time.Duration)
 	Revive(ctx context.Context) error
-	// Memory returns the bytes that an execution holds, if known. refresh requests a new sample.
+	// Memory returns an execution's memory usage in bytes, if known. refresh requests a new sample.
 	Memory(executionID string, refresh bool) (int64, bool)
 }
 
@@ -96,7 +96,7 @@ type Agent struct {
 	wg             sync.WaitGroup
 	vault          atomic.Pointer[vault.Vault] // encrypts values that contain a secret; set by the first welcome
 	filePolls      filePollState
-	mu             sync.Mutex // guards the rest
+	mu             sync.Mutex // guards the fields below
 	session        string
 	fresh          bool // no Welcome has been received for the session yet
 	workspace      string
@@ -105,7 +105,7 @@ type Agent struct {
 	targetsChanged bool                       // targets changed since they were last sent
 	draining       bool
 	drainAckedAt   time.Duration // when the leader acknowledged the drain; 0 = not yet
-	ending         bool          // the drain has killed the remaining executions; start no more
+	drainKilled    bool          // the drain has killed the remaining executions; start no more
 	stopping       bool          // the agent will never take work again
 	refusalReason  string        // why the leader last refused the session; "" once welcomed
 	term           uint64        // highest term seen; older leaders are refused (node/RULES.md 3)
@@ -116,7 +116,7 @@ type Agent struct {
 	executions     map[string]*execution
 	runs           map[string]*runCache
 	waiting        map[string]map[*execution]bool // by awaited execution
-	wants          wire.Wants[*execution]         // stream items that executions are waiting for
+	wants          wire.Demand[*execution]        // stream items that executions are waiting for
 	sentWants      map[string]int64               // wanted items last sent to the leader, by stream
 	attached       *workerStreams                 // nil for the agent of a node
 	// recentlyEnded holds the executions that ended here recently, so that a late or duplicate
@@ -129,7 +129,7 @@ type Agent struct {
 	busy          chan struct{} // capacity 1; signals an addition to executions or requests
 	sessionLost   chan struct{} // closed when a session was lost while draining
 	resumed       chan struct{} // closed when the agent accepts work again after a drain
-	offered       chan struct{} // closed when the leader first has the targets and manifests
+	offered       chan struct{} // closed when the leader first acknowledges the targets and manifests
 	offerOnce     sync.Once
 	lease         lease
 }
@@ -160,7 +160,7 @@ func (a *Agent) reset() {
 	a.session, a.fresh = "S"+rand.Text(), true
 	a.requests, a.executions, a.runs = map[uint64]*pendingRequest{}, map[string]*execution{}, map[string]*runCache{}
 	a.waiting = map[string]map[*execution]bool{}
-	a.wants, a.sentWants = wire.Wants[*execution]{}, map[string]int64{}
+	a.wants, a.sentWants = wire.Demand[*execution]{}, map[string]int64{}
 	a.endedOffline, a.lease = nil, lease{}
 }
 
@@ -225,8 +225,8 @@ func (a *Agent) registerLocked(manifests []scheduler.ModuleManifest) {
 	}
 }
 
-// Used returns the number of slots in use and the total number of slots.
-func (a *Agent) Used() (used, slots int) {
+// SlotUsage returns the number of slots in use and the total number of slots.
+func (a *Agent) SlotUsage() (used, slots int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, e := range a.executions {
@@ -237,8 +237,8 @@ func (a *Agent) Used() (used, slots int) {
 	return used, a.Open.Slots
 }
 
-// sendLocked sends a frame if there is a connection. welcome resends whatever must not be lost. The
-// caller must hold mu.
+// sendLocked sends a frame if there is a connection. handleWelcome resends anything that must not
+// be lost. The caller must hold mu.
 func (a *Agent) sendLocked(f *wire.Frame) {
 	if a.conn != nil {
 		a.conn.Send(f)
@@ -302,10 +302,10 @@ func (a *Agent) serveConn(ctx context.Context) error {
 	if frames[0].Welcome == nil {
 		return fmt.Errorf("the leader did not respond to hello")
 	}
-	if err := a.welcome(conn, frames[0].Welcome, sentAt); err != nil {
+	if err := a.handleWelcome(conn, frames[0].Welcome, sentAt); err != nil {
 		return err
 	}
-	defer a.disconnected(conn)
+	defer a.markDisconnected(conn)
 	if a.UseHashSeed != nil {
 		a.UseHashSeed(frames[0].Welcome.HashSeed)
 	}
@@ -315,7 +315,7 @@ func (a *Agent) serveConn(ctx context.Context) error {
 	for rest := frames[1:]; ; {
 		for _, f := range rest {
 			if f.Fenced != nil {
-				a.disconnected(conn)
+				a.markDisconnected(conn)
 				return a.handleFenced(ctx, f.Fenced.Reason)
 			}
 			if err := panics.Call(a.Log, "a frame from the leader", func() { a.handleFrame(f) }); err != nil {
@@ -358,12 +358,12 @@ func (a *Agent) hello() *wire.Hello {
 		}
 	}
 	a.endedOffline = nil
-	a.sentWants, h.Wants = a.wants.All(), a.wants.All()
+	a.sentWants, h.Demand = a.wants.All(), a.wants.All()
 	return h
 }
 
-// welcome adopts the connection and resends all pending requests and waits.
-func (a *Agent) welcome(conn wire.Conn, w *wire.Welcome, sentAt time.Duration) error {
+// handleWelcome adopts the connection and resends all pending requests and waits.
+func (a *Agent) handleWelcome(conn wire.Conn, w *wire.Welcome, sentAt time.Duration) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if w.Term < a.term {
@@ -404,7 +404,7 @@ func (a *Agent) welcome(conn wire.Conn, w *wire.Welcome, sentAt time.Duration) e
 
 func (a *Agent) markOffered() { a.offerOnce.Do(func() { close(a.offered) }) }
 
-func (a *Agent) disconnected(conn wire.Conn) {
+func (a *Agent) markDisconnected(conn wire.Conn) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.conn == conn {
@@ -427,12 +427,12 @@ func (a *Agent) handleFrame(f *wire.Frame) {
 		a.handleResponse(f.Response)
 	case f.Outcome != nil:
 		a.handleOutcome(f.Outcome)
-	case f.Wanted != nil:
-		a.handleWanted(f.Wanted)
+	case f.StreamDemand != nil:
+		a.handleWanted(f.StreamDemand)
 	case f.StreamPart != nil && a.attached != nil:
 		a.attached.handlePart(f.StreamPart)
 	case f.SelectDone != nil:
-		a.handleNothing(f.SelectDone)
+		a.handleSelectDone(f.SelectDone)
 	case f.Renewed != nil:
 		a.handleRenewed(f.Renewed.Seq, f.Renewed.SoleVoter)
 	case f.ValuesKeys != nil:

@@ -59,14 +59,14 @@ func TestAgentReportsReaderProgressDuringHello(t *testing.T) {
 		want("R:1_0", continuing, 4)
 		want("R:1_1", leaving, -1)
 		want("R:1_2", starting, 0)
-		if got := fmt.Sprint(hello.Wants); got != "map[R:1_0:3 R:1_1:5]" {
+		if got := fmt.Sprint(hello.Demand); got != "map[R:1_0:3 R:1_1:5]" {
 			t.Errorf("hello changed to %s while it was being sent", got)
 		}
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 10_000}})
 		received := map[string]int64{}
 		testkit.Next(t, s, func(f *wire.Frame) bool {
-			if f.Wanted != nil {
-				received[f.Wanted.Stream] = f.Wanted.Item
+			if f.StreamDemand != nil {
+				received[f.StreamDemand.Stream] = f.StreamDemand.Item
 			}
 			return len(received) == 3
 		})
@@ -95,19 +95,19 @@ func TestAgentRefusesEarlierTerms(t *testing.T) {
 	})
 }
 
-// holdingStore records which blob leases are renewed.
-type holdingStore struct {
+// leaseRecordingStore records which blob leases are renewed.
+type leaseRecordingStore struct {
 	BlobStore
 	held chan []string
 }
 
-func (s holdingStore) Hold(_ context.Context, keys []string) error { s.held <- keys; return nil }
+func (s leaseRecordingStore) Hold(_ context.Context, keys []string) error { s.held <- keys; return nil }
 
 // If the blob leases of a result expire while the agent is disconnected, they are renewed before
 // the result is sent.
 func TestAgentRenewsBlobLeasesOfDelayedResult(t *testing.T) {
 	withFakeLeaders(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
-		store := holdingStore{held: make(chan []string)}
+		store := leaseRecordingStore{held: make(chan []string)}
 		a.mu.Lock()
 		a.Values.Blobs = store
 		a.sendRequestLocked(&scheduler.ReportResult{Session: a.session, Execution: "R:1:1",

@@ -78,7 +78,7 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 		a.Declare(targets, flows)
 		a.Start()
 		defer a.Stop()
-		checkDeclares := func(session string) {
+		checkDeclaration := func(session string) {
 			t.Helper()
 			want := []scheduler.Request{&scheduler.RegisterManifests{Session: session, Modules: flows}, &scheduler.UpdateSession{Session: session, Targets: targets}}
 			if diff := cmp.Diff(want, l.nextRequests(2)); diff != "" {
@@ -91,7 +91,7 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 			t.Errorf("the first session is opened with %+v", first.Open)
 		}
 		l.conn.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, Workspace: "W1", LeaseMS: 60_000}})
-		checkDeclares(first.Open.Session)
+		checkDeclaration(first.Open.Session)
 
 		a.Declare(targets, flows)
 		update := []scheduler.Request{&scheduler.UpdateSession{Session: first.Open.Session, Targets: targets}}
@@ -101,7 +101,7 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 		targets = targets[:0:0]
 		flows = []scheduler.ModuleManifest{{Module: "m"}}
 		a.Declare(targets, flows)
-		checkDeclares(first.Open.Session)
+		checkDeclaration(first.Open.Session)
 
 		l.conn.Send(&wire.Frame{Fenced: &wire.Fenced{Reason: "its workspace was archived"}})
 		second := l.hello()
@@ -115,6 +115,6 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 			t.Errorf("after a refusal, session %s was requested after %s; the previous session was %s", third.Open.Session, waited, second.Open.Session)
 		}
 		l.conn.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, Workspace: "W2", LeaseMS: 60_000}})
-		checkDeclares(third.Open.Session)
+		checkDeclaration(third.Open.Session)
 	})
 }

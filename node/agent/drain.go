@@ -38,7 +38,7 @@ func (a *Agent) Resume() {
 	if !a.draining || a.stopping {
 		return
 	}
-	a.draining, a.drainAckedAt, a.ending = false, 0, false
+	a.draining, a.drainAckedAt, a.drainKilled = false, 0, false
 	if !a.fresh {
 		a.sendRequestLocked(&scheduler.UpdateSession{Session: a.session, Targets: a.targets}, nil)
 	}
@@ -78,7 +78,7 @@ func (a *Agent) Drain(ctx context.Context, stopping bool) {
 	})
 	if !a.waitIdle(drainCtx) && !removalCancelled(ctx) {
 		a.mu.Lock()
-		a.ending = true
+		a.drainKilled = true
 		a.mu.Unlock()
 		a.Runner.KillAll()
 	}
@@ -132,7 +132,7 @@ func (a *Agent) awaitResponse(ctx context.Context, response, sessionLost <-chan 
 func (a *Agent) leaderless() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.stopping && a.Clock()-a.lease.contact >= leaderTimeout
+	return a.stopping && a.Clock()-a.lease.lastContact >= leaderTimeout
 }
 
 // persistResults writes to disk the results that no leader has accepted.
@@ -192,14 +192,14 @@ func (a *Agent) moveLocked() (running, stuck []string, computing bool) {
 		switch {
 		case e.ended:
 			stuck = append(stuck, e.describeLocked()+" has finished, but the leader has not accepted its result yet")
-		case e.moving:
+		case e.migrating:
 			stuck = append(stuck, e.describeLocked()+" and will continue on another node")
 		case e.unreadLocked():
-			e.moving = true
-			stuck = append(stuck, e.describeLocked()+", which has no readers, and is being stopped")
+			e.migrating = true
+			stuck = append(stuck, e.describeLocked()+", but the stream has no readers, so the execution is being stopped")
 			go a.abort(id)
 		case e.movableLocked():
-			e.moving = true
+			e.migrating = true
 			stuck = append(stuck, e.describeLocked()+" and will continue on another node")
 			var moveRequest scheduler.Request = &scheduler.Suspend{Execution: id, Replays: true}
 			if len(e.sameNode) > 0 { // the files of same-node calls stay here, so the next attempt repeats the calls, as after a loss
@@ -212,7 +212,7 @@ func (a *Agent) moveLocked() (running, stuck []string, computing bool) {
 				}
 				a.mu.Lock()
 				defer a.mu.Unlock()
-				e.moving = false
+				e.migrating = false
 			})
 		default:
 			running = append(running, e.describeLocked())
@@ -258,7 +258,7 @@ func (e *execution) describeLocked() string {
 		if _, isInput := state.ParseInputID(h); isInput {
 			h = "an answer to input " + h
 		} else if state.IsLockHandle(h) {
-			h = "the lock of a state"
+			h = "a State lock"
 		}
 		awaited = append(awaited, h)
 	}

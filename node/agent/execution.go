@@ -43,7 +43,7 @@ type execution struct {
 	saveErr error
 	ctx     context.Context // cancelled when the process exits or the agent stops
 	cancel  context.CancelFunc
-	series  *series // of its metrics
+	series  *series // the execution's metric series
 	// mask redacts the secrets available to the process. Only Log accesses lines.
 	mask  atomic.Pointer[mask.Masker]
 	lines mask.Lines
@@ -51,12 +51,12 @@ type execution struct {
 	// backlog limits the bytes of stream items that are waiting for the leader.
 	backlog *semaphore.Weighted
 
-	// The rest is guarded by a.mu.
+	// The remaining fields are guarded by a.mu.
 	selects map[int64]*pendingSelect
 	// suspending reports that a suspension has been requested.
 	suspending  bool
-	moving      bool            // a suspension has been requested because the node is stopping
-	sameNode    map[string]bool // its calls that only this node may run
+	migrating   bool            // a suspension has been requested because the node is stopping
+	sameNode    map[string]bool // calls that only this node may run, by execution ID
 	calls       int             // task calls that are awaiting the leader's response
 	reported    bool            // a result was submitted to the leader
 	committed   bool            // the leader has committed that result
@@ -65,17 +65,17 @@ type execution struct {
 	sessionLost bool            // the session is lost
 	// acceptedAt is the time of the assignment. lease is the extended lease, or 0 if there is none.
 	// extended reports that the agent has requested it.
-	acceptedAt, lease   time.Duration
-	extended            bool
-	overdue             bool                    // killed because its lease expired
-	writes              []*streamWriter         // streams, in the order in which they were opened
-	reads               map[int64]*subscription // by subscription
-	idleWaits           map[int64]bool          // its stream waits, during which it needs no slot
-	releasing           bool                    // it is about to release its slot
-	unsaved             checkpointWrites        // not sent yet
-	saving              int                     // checkpoint requests in flight
-	used, reportedUsage *state.Usage            // the latest usage, and the usage sent with the result
-	failedItems         int                     // of a batch
+	acceptedAt, lease    time.Duration
+	extended             bool
+	overdue              bool                    // killed because its lease expired
+	writes               []*streamWriter         // streams, in the order in which they were opened
+	reads                map[int64]*subscription // by subscription ID
+	idleWaits            map[int64]bool          // stream waits during which the execution needs no slot
+	releasing            bool                    // the execution is about to release its slot
+	unsaved              checkpointWrites        // not sent yet
+	saving               int                     // checkpoint requests in flight
+	usage, reportedUsage *state.Usage            // the latest usage, and the usage sent with the result
+	failedItems          int                     // number of failed items, if the execution is a batch
 }
 
 var _ pyexec.Caller = (*execution)(nil)
@@ -151,7 +151,7 @@ func (e *execution) start() {
 		return
 	}
 	job.History = e.historyForPython()
-	for e.admitted() {
+	for e.awaitAdmission() {
 		err := e.a.Runner.Run(job, e)
 		if errors.Is(err, pyexec.ErrFenced) {
 			e.a.runnerFenced() // nothing was started
@@ -160,7 +160,7 @@ func (e *execution) start() {
 		if err != nil {
 			e.fail(err.Error())
 		} else if e.obsolete() {
-			e.a.Runner.Kill(e.id) // an abort in the meantime had no process to kill
+			e.a.Runner.Kill(e.id) // an abort received in the meantime found no process to kill
 		}
 		return
 	}
@@ -180,19 +180,19 @@ func (e *execution) WarnOnce(text string) {
 	}
 }
 
-// obsolete reports whether the execution's result no longer counts.
+// obsolete reports whether the execution's result is no longer needed.
 func (e *execution) obsolete() bool {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	return e.aborted || e.sessionLost
 }
 
-// admitted reports whether the execution may start now. It waits for a runner that is being revived
-// after a fence.
-func (e *execution) admitted() bool {
+// awaitAdmission reports whether the execution may start now. It blocks while the runner is being
+// restarted after a fence.
+func (e *execution) awaitAdmission() bool {
 	for {
 		e.a.mu.Lock()
-		obsolete, fenced, reviving := e.aborted || e.sessionLost, e.a.ending || e.a.lease.expired(e, e.a.Clock()), e.a.lease.reviving
+		obsolete, fenced, reviving := e.aborted || e.sessionLost, e.a.drainKilled || e.a.lease.expired(e, e.a.Clock()), e.a.lease.reviving
 		e.a.mu.Unlock()
 		switch {
 		case obsolete:
@@ -264,7 +264,7 @@ func (a *Agent) forgetLocked(e *execution) {
 	}
 }
 
-// Result reports how the function ended, after all its earlier requests.
+// Result reports the function's result, after all of its earlier requests.
 func (e *execution) Result(r pyexec.Result) {
 	e.a.Trace.Record(e.id, "body_result")
 	e.series.end()
@@ -277,7 +277,7 @@ func (e *execution) Result(r pyexec.Result) {
 			result = state.Result{Type: state.ResultError, Error: &state.Error{Type: pyexec.TypeInternal, Message: "result: " + err.Error()}}
 		}
 		if result.Error != nil {
-			result.Error.Where = e.location()
+			result.Error.Location = e.location()
 		}
 		if result.Type == state.ResultTimeout {
 			result.Reason = fmt.Sprintf("%s took longer than its timeout of %s", e.assign.Target, time.Duration(e.assign.TimeoutMS)*time.Millisecond)
@@ -321,12 +321,12 @@ func (e *execution) report(result state.Result) {
 	if e.reported || e.aborted || e.sessionLost {
 		return
 	}
-	e.reported, e.reportedUsage = true, e.used
+	e.reported, e.reportedUsage = true, e.usage
 	e.flushStreamsLocked()
 	e.saveLocked()
 	e.releaseSlotLocked()
 	e.applyTimeoutLocked()
-	e.a.sendRequestLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.used, FailedItems: e.failedItems}, e.handleResultReply)
+	e.a.sendRequestLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.usage, FailedItems: e.failedItems}, e.handleResultReply)
 }
 
 // handleResultReply is called when the result is committed, or permanently refused because the
@@ -347,8 +347,8 @@ func (e *execution) handleResultReply(reply scheduler.Reply) {
 	e.a.forgetLocked(e)
 }
 
-// Terminated is called when the process group is gone, so the slot is free. If the process ended
-// without a result, the runner has already reported one.
+// Terminated is called when the process group has exited, so the slot is free. If the process
+// exited without a result, the runner has already reported one.
 func (e *execution) Terminated() {
 	e.do(func() { e.end("") })
 }
@@ -383,10 +383,10 @@ func (e *execution) end(lostReason string) {
 		e.withdrawLocked(q)
 	}
 	e.endReadsLocked()
-	if e.moving {
+	if e.migrating {
 		reason = scheduler.StreamAbandoned
 	}
-	e.abandonLocked(reason, lostReason)
+	e.abandonStreamsLocked(reason, lostReason)
 	if a.conn == nil {
 		a.endedOffline = append(a.endedOffline, e.id)
 	}

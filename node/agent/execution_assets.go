@@ -24,8 +24,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxParallelFiles is how many files of an execution are stored or written at once. Each transfer
-// blocks on disk I/O.
+// maxParallelFiles is the maximum number of files that an execution stores or writes concurrently.
+// Each transfer blocks on disk I/O.
 const maxParallelFiles = 16
 
 // assetFiles tracks the files that an execution has stored or is storing.
@@ -102,11 +102,11 @@ func (e *execution) upload(path string) (string, error) {
 }
 
 // DownloadBlob writes a blob to a file of the execution.
-func (e *execution) DownloadBlob(key, path string, part pyexec.Part, reply func(error)) {
+func (e *execution) DownloadBlob(key, path string, part pyexec.ByteRange, reply func(error)) {
 	e.transferAsync(func() error { return e.download(key, path, part) }, reply)
 }
 
-func (e *execution) download(key, target string, part pyexec.Part) error {
+func (e *execution) download(key, target string, part pyexec.ByteRange) error {
 	if blob.CheckKey(key) != nil {
 		return fmt.Errorf("blob not found: %s", key)
 	}
@@ -155,8 +155,8 @@ func writeCopy(src io.Reader, target string) error {
 	return dst.Commit()
 }
 
-// PersistAsset creates an asset: it stores the file list and requests the asset's row from the
-// leader.
+// PersistAsset creates an asset: it stores the file list and asks the leader to create the asset's
+// row.
 func (e *execution) PersistAsset(req pyexec.AssetRequest, reply func(pyexec.AssetReply, error)) {
 	e.do(func() {
 		list, err := e.assetList(req)
@@ -230,7 +230,7 @@ func fileMetadata(name string) map[string]any {
 	return map[string]any{"type": mediaType}
 }
 
-// GetAsset reads an asset's file list. The execution depends on the asset from then on.
+// GetAsset reads an asset's file list and records the asset as a dependency of the execution.
 func (e *execution) GetAsset(id string, reply func(pyexec.AssetEntries, error)) {
 	e.do(func() {
 		e.sendRequest(&scheduler.UseAsset{Execution: e.id, Asset: id}, func(p scheduler.Reply) {
@@ -257,7 +257,7 @@ func (v Values) storeAssetList(ctx context.Context, list asset.List) (*scheduler
 	if list.Name != nil {
 		r.Name = *list.Name
 	}
-	if path, entry, ok := list.Only(); ok {
+	if path, entry, ok := list.SingleFile(); ok {
 		metadata, _ := json.Marshal(entry.Metadata) // cannot fail: decoded from JSON or built here
 		r.Entry = &state.AssetEntry{Path: path, BlobKey: entry.BlobKey, Size: entry.Size, Metadata: metadata}
 	}

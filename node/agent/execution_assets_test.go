@@ -51,9 +51,9 @@ func TestFilesAreUploadedAndDownloaded(t *testing.T) {
 		return a.key, a.err
 	}
 	download := func(key, path string, part ...int64) error {
-		ch, byteRange := make(chan error, 1), pyexec.Part{}
+		ch, byteRange := make(chan error, 1), pyexec.ByteRange{}
 		if len(part) > 0 {
-			byteRange = pyexec.Part{Offset: part[0], Length: &part[1]}
+			byteRange = pyexec.ByteRange{Offset: part[0], Length: &part[1]}
 		}
 		e.DownloadBlob(key, path, byteRange, func(err error) { ch <- err })
 		return <-ch
@@ -67,13 +67,13 @@ func TestFilesAreUploadedAndDownloaded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if text, err := os.ReadFile(target); err != nil || string(text) != "content" {
-		t.Errorf("%q %v", text, err)
+	if data, err := os.ReadFile(target); err != nil || string(data) != "content" {
+		t.Errorf("%q %v", data, err)
 	}
 	for part, want := range map[[2]int64]string{{3, 2}: "te", {6, 10}: "t", {9, 1}: "", {0, 0}: ""} {
 		err := download(key, target, part[:]...)
-		if text, _ := os.ReadFile(target); err != nil || string(text) != want {
-			t.Errorf("%v: got %q %v, want %q", part, text, err, want)
+		if data, _ := os.ReadFile(target); err != nil || string(data) != want {
+			t.Errorf("%v: got %q %v, want %q", part, data, err, want)
 		}
 	}
 	if leftovers, _ := filepath.Glob(filepath.Join(dir, "new", ".*")); len(leftovers) > 0 {

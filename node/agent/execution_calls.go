@@ -78,7 +78,7 @@ func (e *execution) callCompleted() {
 func (e *execution) numberCall(r *scheduler.SubmitStep, iteration pyexec.Iteration) {
 	if r.Type == scheduler.TypeItem && r.Item != nil && e.history != nil { // identified by its position in its batch
 		r.Replay.Call = fmt.Sprintf("item %s %d", r.Item.Batch, r.Item.Index)
-		r.Replay.Answer = e.history.resolvedTo[r.Replay.Call]
+		r.Replay.Execution = e.history.resolvedTo[r.Replay.Call]
 	}
 	if !e.assign.RunDurable || r.Type == scheduler.TypeItem {
 		return
@@ -91,7 +91,7 @@ func (e *execution) numberCall(r *scheduler.SubmitStep, iteration pyexec.Iterati
 	ordinal := e.callCounts[stable]
 	if e.history != nil {
 		r.Replay.Call = e.identify(r.Number, "The call to "+r.Target, stable[:20], &ordinal, iteration)
-		r.Replay.Answer = e.history.resolvedTo[r.Replay.Call]
+		r.Replay.Execution = e.history.resolvedTo[r.Replay.Call]
 	}
 	skipped := ordinal - e.callCounts[stable] // calls of completed iterations
 	r.Equal = e.callCounts[key] + skipped
@@ -112,7 +112,7 @@ func (e *execution) sendRequestLocked(r scheduler.Request, done func(scheduler.R
 	if e.sessionLost || e.aborted {
 		return // the process is being killed
 	}
-	if session := scheduler.SessionOf(r); session != nil {
+	if session := scheduler.SessionField(r); session != nil {
 		*session = e.a.session
 	}
 	e.a.sendRequestLocked(r, done)
@@ -129,16 +129,16 @@ func (e *execution) Cancel(req pyexec.CancelRequest, reply func(error)) {
 // cancelHandles cancels executions, several hundred per request, and reports the first refusal once
 // all requests have completed.
 func (e *execution) cancelHandles(handles []string, done func(error)) {
-	parts := slices.Collect(slices.Chunk(handles, wire.HandlesPerRequest))
-	if len(parts) == 0 {
+	chunks := slices.Collect(slices.Chunk(handles, wire.HandlesPerRequest))
+	if len(chunks) == 0 {
 		done(nil)
 		return
 	}
-	var mu sync.Mutex // guards the next two
-	remaining := len(parts)
+	var mu sync.Mutex // guards remaining and firstErr
+	remaining := len(chunks)
 	var firstErr error
-	for _, part := range parts {
-		e.cancelPart(part, func(err error) {
+	for _, chunk := range chunks {
+		e.cancelChunk(chunk, func(err error) {
 			mu.Lock()
 			defer mu.Unlock()
 			if firstErr == nil {
@@ -151,20 +151,20 @@ func (e *execution) cancelHandles(handles []string, done func(error)) {
 	}
 }
 
-// cancelPart cancels executions and inputs in one request. Inputs may be large, so if the changes
-// do not fit in an entry, it splits the request in half and sends the halves in turn.
-func (e *execution) cancelPart(handles []string, done func(error)) {
+// cancelChunk cancels executions and inputs in one request. Inputs may be large, so if the changes
+// do not fit in a log entry, it splits the request in half and sends the halves sequentially.
+func (e *execution) cancelChunk(handles []string, done func(error)) {
 	e.sendRequest(&scheduler.CancelHandles{Execution: e.id, Handles: handles}, func(p scheduler.Reply) {
 		switch half := len(handles) / 2; {
 		case p.Err == nil:
 			done(nil)
 		case p.Err.Code == scheduler.CodeTooLarge && half > 0:
-			e.cancelPart(handles[:half], func(err error) {
+			e.cancelChunk(handles[:half], func(err error) {
 				if err != nil {
 					done(err)
 					return
 				}
-				e.cancelPart(handles[half:], done)
+				e.cancelChunk(handles[half:], done)
 			})
 		default:
 			done(&pyexec.RequestError{Code: "cancel_error", Message: p.Err.Message})

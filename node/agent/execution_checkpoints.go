@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxUnsaved is how many bytes of checkpoints are buffered for one request, which must fit in an
-// entry.
+// maxUnsaved is the maximum number of checkpoint bytes buffered for one request, which must fit in
+// a log entry.
 const maxUnsaved = 64 << 10
 
 // checkpointWrites buffers writes while an earlier checkpoint request is in flight, because a loop
@@ -38,7 +38,7 @@ func (c *checkpointWrites) add(writes ...scheduler.CheckpointWrite) {
 	}
 }
 
-// checkpoints returns the checkpoints with which the execution starts.
+// checkpoints returns the execution's initial checkpoint values.
 func (e *execution) checkpoints() (map[string]pyexec.Value, error) {
 	values := map[string]pyexec.Value{}
 	for _, c := range e.assign.Checkpoints {
@@ -70,7 +70,7 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 		if len(writes) > 0 && e.failIfHeld() { // the checkpoint would claim that the held call was made
 			return
 		}
-		urgent := len(writes) == 0 // observations on their own precede a request that they may have influenced
+		urgent := len(writes) == 0 // observations without writes must be sent before any request that they may have influenced
 		writes = e.history.track(writes, &update)
 		e.a.mu.Lock()
 		observed, err := e.observedLocked(&update)

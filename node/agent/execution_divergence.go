@@ -27,16 +27,17 @@ type divergence struct {
 	byTarget  map[string]int // number of unmatched calls by target
 	// ahead is callHints.Ahead of the latest call that does not continue a map.
 	ahead []string
-	// suspect reports that a new call was made while recorded ones were unmatched.
-	suspect  bool
-	held     []*call
-	inflight int // calls that are awaiting the leader's response
-	timer    Timer
+	// mayHaveDiverged reports that a new call was made while recorded ones were unmatched.
+	mayHaveDiverged bool
+	held            []*call
+	inflight        int // calls that are awaiting the leader's response
+	timer           Timer
 }
 
 // callHints holds the hints that Python sends with a call of a durable run.
 type callHints struct {
-	// Ahead lists the targets of parallel maps. How far ahead they submit depends on timing.
+	// Ahead lists the targets of parallel maps. How far ahead a map submits calls depends on
+	// timing.
 	Ahead []string `json:"ahead"`
 	// ContinuesMap reports that the call is for later items of such a map. A replay may submit more
 	// items than the earlier attempt did, so only recorded calls of the same target can hold these
@@ -62,7 +63,7 @@ func newDivergence(calls []scheduler.RecordedCall) divergence {
 	return d
 }
 
-// expects reports whether recorded calls should have been made before a new call.
+// expects reports whether any unmatched recorded calls should have preceded the new call c.
 func (d *divergence) expects(c *call) bool {
 	if c.ContinuesMap {
 		return d.byTarget[c.Target] > 0
@@ -74,7 +75,7 @@ func (d *divergence) expects(c *call) bool {
 	return n > 0
 }
 
-// match marks a step as called, if it is a recorded one.
+// match marks step as called if it belongs to a recorded call.
 func (d *divergence) match(step int) {
 	if target, ok := d.unmatched[step]; ok {
 		delete(d.unmatched, step)
@@ -112,10 +113,10 @@ func (e *execution) callLocked(c *call) {
 		if held {
 			h.held = append(h.held, c)
 		} else if id, ok := state.ParseExecutionID(p.Answer.ExecutionID); ok {
-			h.callsOf[p.Answer.ExecutionID] = append(h.callsOf[p.Answer.ExecutionID], c.Replay.Call)
+			h.callsByExecution[p.Answer.ExecutionID] = append(h.callsByExecution[p.Answer.ExecutionID], c.Replay.Call)
 			h.match(id.Step)
 			h.match(p.Answer.Replaces)
-			h.suspect = h.suspect || p.Answer.New && h.expects(c)
+			h.mayHaveDiverged = h.mayHaveDiverged || p.Answer.New && h.expects(c)
 		}
 		e.releaseLocked()
 		e.a.mu.Unlock()
@@ -125,8 +126,8 @@ func (e *execution) callLocked(c *call) {
 	})
 }
 
-// releaseLocked sends the held calls that need not wait any longer, and fails the execution if the
-// others cannot be released.
+// releaseLocked sends the held calls that no longer need to wait, and fails the execution if the
+// remaining calls cannot be released.
 func (e *execution) releaseLocked() {
 	h := e.history
 	if len(h.held) == 0 || h.inflight > 0 {
@@ -170,7 +171,7 @@ func (e *execution) failIfHeld() bool {
 	recorded := scheduler.Call{Target: h.unmatched[step]}
 	e.a.mu.Unlock()
 	if calls := e.readCalls(step); calls != nil {
-		recorded = calls.Before
+		recorded = calls.Recorded
 	}
 	e.failStrict(e.describeDivergence(recorded, scheduler.Call{Target: c.Target, Arguments: c.Arguments}) + " The new call was not started.")
 	return true
@@ -179,7 +180,7 @@ func (e *execution) failIfHeld() bool {
 // failStrict ends the execution with an error that its code cannot catch and that is not retried.
 func (e *execution) failStrict(message string) {
 	e.report(state.Result{Type: state.ResultError,
-		Error: &state.Error{Type: typeNondeterminism, Message: e.mask.Load().Text(message), Retryable: new(false), Where: e.location()}})
+		Error: &state.Error{Type: typeNondeterminism, Message: e.mask.Load().Text(message), Retryable: new(false), Location: e.location()}})
 	e.a.Runner.Kill(e.id)
 }
 
@@ -189,7 +190,7 @@ func (e *execution) failStrict(message string) {
 func (e *execution) warnIfDiverged(complete bool) {
 	e.a.mu.Lock()
 	step := 0
-	if h := e.history; h != nil && (complete || h.suspect) && !e.reported {
+	if h := e.history; h != nil && (complete || h.mayHaveDiverged) && !e.reported {
 		step = h.firstUnmatched(func(target string) bool { return !slices.Contains(h.ahead, target) })
 	}
 	e.a.mu.Unlock()
@@ -197,7 +198,7 @@ func (e *execution) warnIfDiverged(complete bool) {
 		return
 	}
 	if calls := e.readCalls(step); calls != nil && calls.Replacement != nil {
-		e.warn(e.describeDivergence(calls.Before, *calls.Replacement) + " With strict=True, the run fails before such a call starts.")
+		e.warn(e.describeDivergence(calls.Recorded, *calls.Replacement) + " With strict=True, the run fails before such a call starts.")
 	}
 }
 

@@ -13,29 +13,31 @@ import (
 )
 
 const (
-	// maxHistory is how many observations a step keeps. All of them are sent with each attempt.
+	// maxHistory is the maximum number of observations per step. All of them are sent with each
+	// attempt.
 	maxHistory = 200_000
-	// maxBatch is how many observations one request carries, so that it fits in an entry.
+	// maxBatch is the maximum number of observations per request, so that the request fits in a log
+	// entry.
 	maxBatch = 1000
 )
 
-// history is what an execution of a durable run replays and records. It is guarded by a.mu, except
-// that the effects queue may read, without the lock, the fields that only it writes: done,
-// resolvedTo, callOf, current, previous and strict.
+// history holds the observations that an execution of a durable run replays and records. It is
+// guarded by a.mu, except that the effects queue may read the following fields without the lock
+// because it is their only writer: done, resolvedTo, callByRequest, current, previous and strict.
 type history struct {
 	// done holds the records of calls that preceded a checkpoint, by call.
 	done map[string]state.Observation
 	// resolvedTo maps calls to the executions that they must resolve to.
 	resolvedTo map[string]string
-	// callOf maps the request numbers of this attempt to calls, and callsOf maps execution IDs to
-	// calls.
-	callOf  map[int64]string
-	callsOf map[string][]string
+	// callByRequest maps the request numbers of this attempt to calls, and callsByExecution maps
+	// execution IDs to calls.
+	callByRequest    map[int64]string
+	callsByExecution map[string][]string
 	// current and previous hold the current and the saved previous values of checkpoints. nil means
 	// not set.
 	current, previous map[string]*state.Value
-	size              int   // observations of all attempts
-	batches           int64 // sent by this attempt
+	size              int   // number of observations across all attempts
+	batches           int64 // number of batches sent by this attempt
 	strict            bool
 	divergence
 }
@@ -45,7 +47,7 @@ func newHistory(h *scheduler.History, checkpoints []scheduler.CheckpointWrite) *
 	if h == nil || h.Unavailable != "" {
 		return nil
 	}
-	result := &history{done: map[string]state.Observation{}, resolvedTo: map[string]string{}, callOf: map[int64]string{}, callsOf: map[string][]string{},
+	result := &history{done: map[string]state.Observation{}, resolvedTo: map[string]string{}, callByRequest: map[int64]string{}, callsByExecution: map[string][]string{},
 		size: len(h.Observations), strict: h.Strict, divergence: newDivergence(h.Calls)}
 	result.current, result.previous = map[string]*state.Value{}, map[string]*state.Value{}
 	for _, c := range checkpoints {
@@ -73,7 +75,7 @@ func (h *history) track(writes []scheduler.CheckpointWrite, update *pyexec.Check
 		writes = append(writes, scheduler.CheckpointWrite{Name: name, Value: h.previous[name]})
 	}
 	for _, w := range writes {
-		if update.Remember || len(update.Revert) > 0 {
+		if update.SavePrevious || len(update.Revert) > 0 {
 			h.previous[w.Name] = h.current[w.Name]
 		}
 		h.current[w.Name] = w.Value
@@ -89,7 +91,7 @@ func (e *execution) historyForPython() *pyexec.History {
 	case !e.assign.RunDurable:
 		return nil
 	case h == nil:
-		return &pyexec.History{Unavailable: "recording what a durable run observes requires version 0.2.0 or newer on every node, but the leader is running an older version"}
+		return &pyexec.History{Unavailable: "recording the history of a durable run requires version 0.2.0 or newer on every node, but the leader is running an older version"}
 	}
 	out := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls),
 		Recurrent: e.assign.Recurrent}
@@ -105,7 +107,7 @@ func (e *execution) historyForPython() *pyexec.History {
 		out.Observations, _ = json.Marshal(list) // strings and numbers only
 	}
 	if h.Forgotten != "" {
-		e.warn("In an earlier attempt, " + h.Forgotten + ". This attempt does not replay that failure, so the workflow may also take its other branch.")
+		e.warn("In an earlier attempt, " + h.Forgotten + ". This attempt does not replay that failure, so the workflow may take a different branch this time.")
 	}
 	return out
 }
@@ -128,11 +130,11 @@ func (e *execution) identify(request int64, subject, key string, ordinal *int, i
 			break
 		}
 	}
-	h.callOf[request] = call
-	if iteration.Done != "" {
+	h.callByRequest[request] = call
+	if iteration.CompletedBy != "" {
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
-		e.unsaved.observed = append(e.unsaved.observed, state.Observation{Kind: state.ObservedDone, Call: call, Checkpoint: iteration.Done})
+		e.unsaved.observed = append(e.unsaved.observed, state.Observation{Kind: state.ObservedDone, Call: call, Checkpoint: iteration.CompletedBy})
 		e.saveLocked()
 	}
 	return call
@@ -169,10 +171,10 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 	for _, o := range received {
 		calls := []string{o.Call}
 		if o.Kind == state.ObservedDone && o.Call == "" || o.Kind == state.ObservedSite {
-			if calls[0], o.Value = h.callOf[o.Value], 0; calls[0] == "" || o.Kind == state.ObservedSite && h.done[calls[0]].Kind == o.Kind {
-				continue // a prompt that shares its answer, a call that was refused, or nothing new
+			if calls[0], o.Value = h.callByRequest[o.Value], 0; calls[0] == "" || o.Kind == state.ObservedSite && h.done[calls[0]].Kind == o.Kind {
+				continue // a prompt with a shared answer, a refused call, or an already recorded site
 			}
-		} else if related := h.callsOf[o.Key]; len(related) > 0 && (o.Kind == state.ObservedFailure || o.Kind == state.ObservedLoser) {
+		} else if related := h.callsByExecution[o.Key]; len(related) > 0 && (o.Kind == state.ObservedFailure || o.Kind == state.ObservedLoser) {
 			calls = related
 		}
 		for _, o.Call = range calls {
@@ -191,7 +193,7 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 	}
 	if oldSize > maxHistory {
 		h.size = oldSize
-		// A sleep that releases its process would never end without its record.
+		// Keep sleep records: without one, a sleep that releases its process would never finish.
 		return slices.DeleteFunc(list, func(o state.Observation) bool { return o.Kind != state.ObservedSleep && o.Kind != state.ObservedSkip }), nil
 	}
 	if h.size > maxHistory {

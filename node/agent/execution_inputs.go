@@ -29,7 +29,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 			fail(inputError(err.Error()))
 			return
 		}
-		r := &scheduler.SubmitInput{Execution: e.id, Number: req.Number, Key: req.Key, FormerKey: req.FormerKey, Template: req.Template, Schema: req.Schema,
+		r := &scheduler.SubmitInput{Execution: e.id, Number: req.Number, Key: req.Key, FormerKey: req.LegacyKey, Template: req.Template, Schema: req.Schema,
 			Initial: req.Initial, Title: req.Title, Actions: req.Actions, Requires: req.Requires, Reused: req.Reused, Alias: req.Alias}
 		if req.Unshared {
 			r.Ordinal = e.countPrompt(&req)
@@ -72,8 +72,7 @@ func inputError(msg string) error {
 	return &pyexec.RequestError{Code: "input_error", Message: "server error: " + msg}
 }
 
-// checkInput returns an error if the schema cannot validate answers or the initial value is
-// invalid.
+// checkInput returns an error if the schema or the initial value is invalid.
 func checkInput(req *pyexec.InputRequest) error {
 	if len(req.Initial) == 0 || string(req.Initial) == "null" {
 		req.Initial = nil
@@ -118,7 +117,7 @@ func (v Values) responseToPython(ctx context.Context, winner int, r *state.Respo
 	return out, nil
 }
 
-// selectHandles returns the IDs to wait for. Input IDs are recognized by their slash.
+// selectHandles returns the IDs to wait for. Input IDs are distinguished by containing a slash.
 func selectHandles(handles []pyexec.Handle) (ids []string, err error) {
 	for _, h := range handles {
 		if !validHandle(h) {

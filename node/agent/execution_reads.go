@@ -16,20 +16,20 @@ type subscription struct {
 	e       *execution
 	sink    pyexec.Streams
 	request pyexec.ReadRequest
-	part    part
+	stride  stride
 	cancel  context.CancelFunc
 
-	// next is the first item of the part that the execution has not finished processing. It is
+	// next is the first item of the stride that the execution has not finished processing. It is
 	// guarded by a.mu, and acked signals that it has changed.
 	next  int64
 	acked chan struct{}
 }
 
-// part is the subset of a stream that a subscription reads.
-type part pyexec.Stride
+// stride is the subset of a stream's items that a subscription reads.
+type stride pyexec.Stride
 
-// firstFrom returns the first item of the part at or after item, and false if there is none.
-func (p part) firstFrom(item int64) (int64, bool) {
+// firstFrom returns the first item of the stride at or after item, and false if there is none.
+func (p stride) firstFrom(item int64) (int64, bool) {
 	item = max(item, p.Start)
 	if offset := (item - p.Start) % p.Step; offset > 0 {
 		if p.Step-offset > math.MaxInt64-item {
@@ -43,8 +43,8 @@ func (p part) firstFrom(item int64) (int64, bool) {
 // maxSpan is the maximum number of items requested at once.
 const maxSpan = 1 << 20
 
-// span returns how many stream items cover the given number of items of the part.
-func (p part) span(items int64) int {
+// span returns how many stream items cover the given number of items of the stride.
+func (p stride) span(items int64) int {
 	if items > maxSpan/p.Step {
 		return maxSpan
 	}
@@ -55,7 +55,7 @@ func (p part) span(items int64) int {
 func (e *execution) ReadStream(req pyexec.ReadRequest, sink pyexec.Streams) {
 	e.do(func() {
 		ctx, cancel := context.WithCancel(e.ctx)
-		r := &subscription{e: e, sink: sink, request: req, part: part(req.Stride), cancel: cancel, acked: make(chan struct{}, 1)}
+		r := &subscription{e: e, sink: sink, request: req, stride: stride(req.Stride), cancel: cancel, acked: make(chan struct{}, 1)}
 		e.a.mu.Lock()
 		_, exists := e.reads[req.Subscription]
 		if !exists {
@@ -97,7 +97,7 @@ func (e *execution) UnsubscribeStream(subscription int64) {
 // ackLocked records the last item that the function has finished processing. The caller must hold
 // a.mu.
 func (r *subscription) ackLocked(item int64) {
-	r.next, _ = r.part.firstFrom(item + 1)
+	r.next, _ = r.stride.firstFrom(item + 1)
 	r.e.updateWantLocked(r.request.Stream)
 	select {
 	case r.acked <- struct{}{}:
@@ -118,7 +118,7 @@ func (r *subscription) unsubscribeLocked() {
 func (e *execution) updateWantLocked(stream string) {
 	furthest := int64(-1)
 	for _, r := range e.reads {
-		if next, more := r.part.firstFrom(r.next); more && r.request.Stream == stream {
+		if next, more := r.stride.firstFrom(r.next); more && r.request.Stream == stream {
 			furthest = max(furthest, next)
 		}
 	}
@@ -126,24 +126,24 @@ func (e *execution) updateWantLocked(stream string) {
 	e.a.sendWantLocked(stream)
 }
 
-// follow sends items to the process until the stream or the part ends.
+// follow sends items to the process until the stream or the stride ends.
 func (r *subscription) follow(ctx context.Context) {
 	defer r.cancel()
-	next, more := r.part.firstFrom(0)
+	next, more := r.stride.firstFrom(0)
 	for more {
 		capacity := r.awaitCapacity(ctx, next)
 		endWait := r.yieldSlot(next)
-		fetched, ending, err := r.e.a.Streams.Next(ctx, r.e.assign.Workspace, r.request.Stream, next, r.part.span(capacity))
+		fetched, closure, err := r.e.a.Streams.Next(ctx, r.e.assign.Workspace, r.request.Stream, next, r.stride.span(capacity))
 		endWait()
 		if err != nil {
 			return // the function has stopped reading
 		}
-		if ending != nil {
-			r.sink.Closed(r.request.Subscription, ending.Reason, errorToPython(ending.Error))
+		if closure != nil {
+			r.sink.Closed(r.request.Subscription, closure.Reason, errorToPython(closure.Error))
 			return
 		}
 		var items []pyexec.StreamItem
-		for first := next; more && next < first+int64(len(fetched)); next, more = r.part.firstFrom(next + 1) {
+		for first := next; more && next < first+int64(len(fetched)); next, more = r.stride.firstFrom(next + 1) {
 			value, err := r.e.loadValue(ctx, &fetched[next-first])
 			if err != nil {
 				r.sink.Closed(r.request.Subscription, scheduler.StreamErrored, &pyexec.Error{Type: pyexec.TypeInternal, Message: err.Error()})
@@ -163,7 +163,7 @@ func (r *subscription) follow(ctx context.Context) {
 func (r *subscription) awaitCapacity(ctx context.Context, next int64) int64 {
 	for {
 		r.e.a.mu.Lock()
-		capacity := r.request.Prefetch - (next-r.next)/r.part.Step
+		capacity := r.request.Prefetch - (next-r.next)/r.stride.Step
 		r.e.a.mu.Unlock()
 		if capacity > 0 {
 			return capacity
@@ -181,9 +181,10 @@ func (r *subscription) awaitCapacity(ctx context.Context, next int64) int64 {
 // delay keeps a pair that exchanges single items from releasing slots a thousand times a second.
 const releaseSlotAfter = 100 * time.Millisecond
 
-// yieldSlot lets others use the execution's slot while it waits for an item, until done is called.
+// yieldSlot lets other executions use the execution's slot while it waits for an item, until done
+// is called.
 func (r *subscription) yieldSlot(next int64) (done func()) {
-	a, number := r.e.a, returnedNumber+1+r.request.Subscription // other waits have positive numbers
+	a, number := r.e.a, returnedWaitNumber+1+r.request.Subscription // other waits have positive numbers
 	ended := false
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -226,7 +227,7 @@ func (e *execution) setIdleLocked(number int64, idle bool) {
 // idleWaitLocked returns the Select frame for an idle execution's wait. The caller must hold a.mu.
 func (e *execution) idleWaitLocked(number int64) *wire.Select {
 	q := &wire.Select{Execution: e.id, Number: number}
-	if r := e.reads[number-returnedNumber-1]; r != nil {
+	if r := e.reads[number-returnedWaitNumber-1]; r != nil {
 		q.Stream = r.request.Stream
 	}
 	return q
@@ -245,7 +246,7 @@ func (a *Agent) sendWantLocked(stream string) {
 	if a.sentWants[stream] = item; item < 0 {
 		delete(a.sentWants, stream)
 	}
-	a.sendLocked(&wire.Frame{Wanted: &wire.Wanted{Stream: stream, Item: item}})
+	a.sendLocked(&wire.Frame{StreamDemand: &wire.StreamDemand{Stream: stream, Item: item}})
 }
 
 // resendWantsLocked sends the leader the wanted items that have changed since hello was built. The
@@ -277,9 +278,9 @@ func (e *execution) selectItem(req pyexec.SelectRequest, reply func(*pyexec.Outc
 		limit = max(limit, req.Timeout.Duration())
 	}
 	e.a.mu.Lock()
-	pastEnd := false // set for a reader of a part that is about to end
+	pastEnd := false // set if a subscription's stride ends before the item
 	for _, r := range e.reads {
-		_, more := r.part.firstFrom(h.Item)
+		_, more := r.stride.firstFrom(h.Item)
 		pastEnd = pastEnd || r.request.Stream == h.ID && !more
 	}
 	e.a.mu.Unlock()

@@ -124,7 +124,7 @@ func (q *pendingSelect) deliver(winner int, o *wire.Outcome, reply func(*pyexec.
 				rest = append(rest, h)
 			}
 		}
-		q.e.cancelHandles(rest, func(error) { q.respond(winner, o, reply) }) // the function sees both at once
+		q.e.cancelHandles(rest, func(error) { q.respond(winner, o, reply) }) // the function observes the outcome and the cancellations together
 		return
 	}
 	q.respond(winner, o, reply)
@@ -236,9 +236,9 @@ func (q *pendingSelect) recordOutcomeLocked(o *wire.Outcome) {
 	q.resolveLocked()
 }
 
-// handleNothing is called when the leader has sent all outcomes that were final. A non-blocking
-// wait then ends, or suspends the execution if it has that option. Any other wait starts blocking.
-func (a *Agent) handleNothing(n *wire.SelectDone) {
+// handleSelectDone is called when the leader has sent all outcomes that were final. A non-blocking
+// wait then ends, or suspends the execution if Suspend is set. Any other wait starts blocking.
+func (a *Agent) handleSelectDone(n *wire.SelectDone) {
 	a.mu.Lock()
 	var reply func(*pyexec.Outcome, error)
 	if e := a.executions[n.Execution]; e != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Suspend ends the execution without an outcome, to be followed by another attempt. The execution's
-// earlier requests are decided first.
+// Suspend ends the execution without an outcome, so that another attempt can resume it later. The
+// execution's earlier requests are decided first.
 func (e *execution) Suspend(req pyexec.SuspendRequest, reply func(error)) {
 	e.do(func() {
 		if e.failIfHeld() {

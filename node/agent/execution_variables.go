@@ -12,10 +12,10 @@ import (
 func (e *execution) State(req pyexec.StateRequest, reply func(pyexec.StateReply, error)) {
 	e.do(func() {
 		if e.mask.Load().Text(req.Name) != req.Name {
-			reply(pyexec.StateReply{}, fmt.Errorf("the name of a state must not contain a secret"))
+			reply(pyexec.StateReply{}, fmt.Errorf("a state name must not contain a secret"))
 			return
 		}
-		var r scheduler.Request = &scheduler.ReadVariable{Execution: e.id, Number: req.Number, Name: req.Name, Peek: req.Peek, Replays: req.Replays}
+		var r scheduler.Request = &scheduler.ReadVariable{Execution: e.id, Number: req.Number, Name: req.Name, Peek: req.Peek, Replays: req.ReplayOf}
 		if req.Value != nil {
 			value, err := e.storeValue(e.ctx, req.Value)
 			if err != nil {
@@ -39,7 +39,7 @@ func (e *execution) stateReply(name string, p scheduler.Reply) (pyexec.StateRepl
 		return pyexec.StateReply{}, &pyexec.RequestError{Code: "state_error", Message: p.Err.Message}
 	}
 	answer := p.Answer.Variable
-	out := pyexec.StateReply{Wait: answer.Wait, Suspend: answer.Suspend, FromClient: answer.FromClient, Read: answer.Read}
+	out := pyexec.StateReply{Wait: answer.Wait, Suspend: answer.Suspend, FromClient: answer.FromClient, ReadID: answer.Read}
 	if answer.Value != nil {
 		value, err := e.loadValue(e.ctx, answer.Value)
 		if err != nil {

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// maxUnwritten is how many bytes of items are buffered for one request, which must fit in an
-	// entry.
+	// maxUnwritten is the maximum number of item bytes buffered for one request, which must fit in
+	// a log entry.
 	maxUnwritten = 64 << 10
-	// maxBacklog is how many bytes of an execution's items may wait for the leader. Above that, its
-	// pipe is not read.
+	// maxBacklog is the maximum number of bytes of an execution's items that may be waiting for the
+	// leader. Above this limit, the agent stops reading the execution's pipe.
 	maxBacklog = 8 << 20
 )
 
@@ -32,9 +32,9 @@ type streamWriter struct {
 	next     int64
 	items    []state.Value
 	bytes    int
-	ending   *state.Ending // to be sent after the items
-	inflight int           // requests awaiting a response
-	closed   bool          // the ending was sent, or the leader accepts no more items
+	ending   *state.StreamEnd // to be sent after the items
+	inflight int              // requests awaiting a response
+	closed   bool             // the ending was sent, or the leader accepts no more items
 	credit   wire.Credit
 	// unreadSince is when the stream last lost its readers, on the agent's clock, or 0 if it has a
 	// reader.
@@ -63,11 +63,11 @@ func (e *execution) OpenStream(req pyexec.StreamRequest, sink pyexec.Streams, re
 			head := p.Answer.Length - 1 // items may follow as soon as the process has the reply
 			reply(pyexec.StreamReply{ID: w.id, Index: w.index, Head: head}, nil)
 			switch {
-			case p.Answer.Ended: // by an earlier attempt
+			case p.Answer.Ended: // an earlier attempt closed the stream
 				sink.Close(w.index, scheduler.StreamComplete)
 			case req.Buffer != nil:
 				w.grantCredit(head) // as for a stream without readers
-				e.a.send(&wire.Frame{Wanted: &wire.Wanted{Stream: w.id, Query: true}})
+				e.a.send(&wire.Frame{StreamDemand: &wire.StreamDemand{Stream: w.id, Query: true}})
 			}
 		})
 	})
@@ -118,7 +118,7 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 		switch {
 		case alreadyEnded:
 		case err != nil:
-			w.ending = &state.Ending{Reason: scheduler.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: fmt.Sprintf("item %d: %v", item.Number, err)}}
+			w.ending = &state.StreamEnd{Reason: scheduler.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: fmt.Sprintf("item %d: %v", item.Number, err)}}
 			w.sendLocked()
 		default:
 			w.items = append(w.items, value)
@@ -140,9 +140,9 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 	})
 }
 
-// estimateSize returns an upper bound on the bytes that a value takes in an entry.
+// estimateSize returns an upper bound on the size of a value in a log entry, in bytes.
 func (e *execution) estimateSize(v *pyexec.Value) int {
-	n := 64 + len(v.Value) + len(v.Exact)
+	n := 64 + len(v.Value) + len(v.Pickled)
 	if v.Type == "file" {
 		n += e.a.Values.limit()
 	}
@@ -155,10 +155,10 @@ func (e *execution) estimateSize(v *pyexec.Value) int {
 // CloseStream marks the end of a stream.
 func (e *execution) CloseStream(index int, failure *pyexec.Error) {
 	e.do(func() {
-		ending := &state.Ending{Reason: scheduler.StreamComplete}
+		ending := &state.StreamEnd{Reason: scheduler.StreamComplete}
 		if failure != nil {
 			ending.Reason, ending.Error = scheduler.StreamErrored, resultToState(pyexec.Result{Error: redactError(e.mask.Load(), failure)}).Error
-			ending.Error.Where = e.location()
+			ending.Error.Location = e.location()
 		}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
@@ -174,7 +174,7 @@ func (w *streamWriter) end(reason string) {
 	w.e.a.mu.Lock()
 	alreadyEnded := w.closed || w.ending != nil
 	if !alreadyEnded {
-		w.ending = &state.Ending{Reason: reason}
+		w.ending = &state.StreamEnd{Reason: reason}
 		w.sendLocked()
 	}
 	w.e.a.mu.Unlock()
@@ -203,7 +203,7 @@ func (w *streamWriter) sendLocked() {
 		w.inflight--
 		refused := p.Err != nil && !w.closed
 		if p.Err != nil {
-			w.refusedLocked(p.Err)
+			w.handleRefusalLocked(p.Err)
 		} else if w.inflight == 0 {
 			w.sendLocked()
 		}
@@ -214,13 +214,13 @@ func (w *streamWriter) sendLocked() {
 	})
 }
 
-// refusedLocked ends a stream whose items the leader refused, so that its readers need not wait for
-// the process to exit. The caller must hold a.mu.
-func (w *streamWriter) refusedLocked(refusal *scheduler.Error) {
+// handleRefusalLocked ends a stream whose items the leader refused, so that its readers do not have
+// to wait for the process to exit. The caller must hold a.mu.
+func (w *streamWriter) handleRefusalLocked(refusal *scheduler.Error) {
 	w.e.backlog.Release(int64(w.bytes))
 	w.items, w.bytes, w.closed = nil, 0, true
 	if refusal.Code != scheduler.CodeFenced && refusal.Code != scheduler.CodeCancelled {
-		w.e.sendRequestLocked(&scheduler.WriteStream{Execution: w.e.id, Index: w.index, Ending: &state.Ending{Reason: scheduler.StreamErrored,
+		w.e.sendRequestLocked(&scheduler.WriteStream{Execution: w.e.id, Index: w.index, Ending: &state.StreamEnd{Reason: scheduler.StreamErrored,
 			Error: &state.Error{Type: pyexec.TypeInternal, Message: "an item was refused: " + refusal.Message}}}, nil)
 	}
 }
@@ -233,12 +233,12 @@ func (e *execution) flushStreamsLocked() {
 	}
 }
 
-// abandonLocked ends the streams that are still open when the process has exited. lostReason
-// describes what happened to its node, or is "". The caller must hold a.mu.
-func (e *execution) abandonLocked(reason, lostReason string) {
+// abandonStreamsLocked ends the streams that are still open when the process has exited. lostReason
+// describes what happened to the execution's node, or is "". The caller must hold a.mu.
+func (e *execution) abandonStreamsLocked(reason, lostReason string) {
 	for _, w := range e.writes {
 		if w.ending == nil {
-			w.ending = &state.Ending{Reason: reason}
+			w.ending = &state.StreamEnd{Reason: reason}
 			if lostReason != "" {
 				w.ending.Error = &state.Error{Type: pyexec.TypeInternal, Message: lostReason}
 			}
@@ -247,18 +247,18 @@ func (e *execution) abandonLocked(reason, lostReason string) {
 	}
 }
 
-// returnedNumber is the wait number of an execution that has returned and is still writing streams.
-// The waits of its reads use the following numbers.
-const returnedNumber = math.MinInt64
+// returnedWaitNumber is the wait number of an execution that has returned and is still writing
+// streams. Waits for stream reads use the numbers after it.
+const returnedWaitNumber = math.MinInt64
 
 // releaseSlotLocked releases the slot when the function has returned and all its streams are
 // waiting for their readers. The caller must hold a.mu.
 func (e *execution) releaseSlotLocked() {
-	if !e.waitsForReadersLocked() {
-		e.setIdleLocked(returnedNumber, false)
+	if !e.waitingForReadersLocked() {
+		e.setIdleLocked(returnedWaitNumber, false)
 		return
 	}
-	if e.idleWaits[returnedNumber] || e.releasing {
+	if e.idleWaits[returnedWaitNumber] || e.releasing {
 		return
 	}
 	e.releasing = true
@@ -266,8 +266,8 @@ func (e *execution) releaseSlotLocked() {
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		e.releasing = false
-		if e.waitsForReadersLocked() {
-			e.setIdleLocked(returnedNumber, true)
+		if e.waitingForReadersLocked() {
+			e.setIdleLocked(returnedWaitNumber, true)
 		}
 	})
 }
@@ -279,7 +279,7 @@ const readerTimeout = 30 * time.Second
 // caller must hold a.mu.
 func (e *execution) unreadLocked() bool {
 	now := e.a.Clock()
-	return e.waitsForReadersLocked() && !slices.ContainsFunc(e.writes, func(w *streamWriter) bool {
+	return e.waitingForReadersLocked() && !slices.ContainsFunc(e.writes, func(w *streamWriter) bool {
 		return !w.closed && (w.unreadSince == 0 || now-w.unreadSince < readerTimeout)
 	})
 }
@@ -296,7 +296,7 @@ func (e *execution) applyTimeoutLocked() {
 	}
 }
 
-func (e *execution) waitsForReadersLocked() bool {
+func (e *execution) waitingForReadersLocked() bool {
 	open := false
 	for _, w := range e.writes {
 		if w.closed || w.ending != nil {
@@ -310,7 +310,7 @@ func (e *execution) waitsForReadersLocked() bool {
 }
 
 // handleWanted handles a frame with the item that a stream's slowest reader needs next.
-func (a *Agent) handleWanted(f *wire.Wanted) {
+func (a *Agent) handleWanted(f *wire.StreamDemand) {
 	id, _ := state.ParseStreamID(f.Stream)
 	var writers []*streamWriter
 	a.mu.Lock()
@@ -324,7 +324,7 @@ func (a *Agent) handleWanted(f *wire.Wanted) {
 		switch {
 		case !f.NoReaders:
 			w.grantCredit(f.Item)
-		case w.credit.Buffer != nil: // other streams do not depend on readers
+		case w.credit.Buffer != nil: // unbounded streams do not depend on readers
 			w.end(scheduler.StreamCancelled)
 		}
 	}

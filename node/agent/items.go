@@ -20,7 +20,7 @@ func (e *execution) itemCall(item *pyexec.ItemRequest) *scheduler.ItemCall {
 	if r.Timeout {
 		failure.Reason = r.Error.Message
 	} else {
-		failure.Error.Where = mask.Text(r.Error.Where)
+		failure.Error.Location = mask.Text(r.Error.Location)
 	}
 	call.Failure = &failure
 	return call

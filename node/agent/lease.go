@@ -19,15 +19,16 @@ const (
 	reviveRetryDelay = time.Second
 )
 
-// lease is the agent's side of the leases (node/RULES.md 4). An execution may live for its lease,
-// minus a margin, from the time that the agent sent the latest acknowledged renewal.
+// lease holds the agent's lease state (node/RULES.md 4). An execution may keep running for its
+// lease duration, minus a margin, measured from when the agent sent the latest acknowledged
+// renewal.
 type lease struct {
-	seq       uint64
-	sent      map[uint64]time.Duration // unacknowledged renewals on the current connection
-	short     time.Duration            // lease of executions without an extended lease; 0 = no contact yet
-	contact   time.Duration            // when the latest acknowledged renewal was sent
-	soleVoter bool                     // leases do not expire: this node is the only voter
-	fenced    uint64                   // renewals up to this one predate other voters and cannot set soleVoter
+	seq         uint64
+	sent        map[uint64]time.Duration // unacknowledged renewals on the current connection
+	short       time.Duration            // lease of executions without an extended lease; 0 = no contact yet
+	lastContact time.Duration            // when the latest acknowledged renewal was sent
+	soleVoter   bool                     // leases do not expire: this node is the only voter
+	fencedSeq   uint64                   // renewals up to this one predate other voters and cannot set soleVoter
 	// reviving is closed when the runner is back in service after a fence; nil at other times.
 	reviving chan struct{}
 }
@@ -36,23 +37,23 @@ type lease struct {
 // processes are dead by the time the leader stops waiting.
 func fenceAfter(lease time.Duration) time.Duration { return lease / 10 * 7 }
 
-// until returns when the short leases expire, or 0 before the first contact and while leases do not
-// expire.
-func (l *lease) until() time.Duration {
+// shortExpiry returns when the short leases expire, or 0 before the first contact and while leases
+// do not expire.
+func (l *lease) shortExpiry() time.Duration {
 	if l.short == 0 || l.soleVoter {
 		return 0
 	}
-	return l.contact + fenceAfter(l.short)
+	return l.lastContact + fenceAfter(l.short)
 }
 
-// expiry returns when an execution is killed unless there is contact first.
+// expiry returns when an execution will be killed unless another renewal is acknowledged first.
 func (l *lease) expiry(e *execution) time.Duration {
-	return l.contact + fenceAfter(max(e.lease, l.short))
+	return l.lastContact + fenceAfter(max(e.lease, l.short))
 }
 
 // expired reports whether an execution's lease has expired.
 func (l *lease) expired(e *execution, now time.Duration) bool {
-	return l.until() > 0 && now >= l.expiry(e)
+	return l.shortExpiry() > 0 && now >= l.expiry(e)
 }
 
 // renew renews the lease for as long as the connection lasts. It closes the connection if the
@@ -101,7 +102,7 @@ func (a *Agent) handleRenewed(seq uint64, soleVoter bool) {
 	defer a.mu.Unlock()
 	if sentAt, ok := a.lease.sent[seq]; ok {
 		delete(a.lease.sent, seq)
-		a.lease.soleVoter = soleVoter && seq > a.lease.fenced
+		a.lease.soleVoter = soleVoter && seq > a.lease.fencedSeq
 		a.confirmLocked(sentAt)
 	}
 }
@@ -109,9 +110,9 @@ func (a *Agent) handleRenewed(seq uint64, soleVoter bool) {
 // confirmLocked records that a renewal sent at the given time has been acknowledged. The caller
 // must hold mu.
 func (a *Agent) confirmLocked(sent time.Duration) {
-	if sent >= a.lease.contact {
-		a.lease.contact = sent
-		a.Runner.AliveUntil(int64(a.lease.until()))
+	if sent >= a.lease.lastContact {
+		a.lease.lastContact = sent
+		a.Runner.AliveUntil(int64(a.lease.shortExpiry()))
 	}
 }
 
@@ -120,8 +121,8 @@ func (a *Agent) confirmLocked(sent time.Duration) {
 func (a *Agent) FenceFrom(from time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.lease.soleVoter, a.lease.fenced = false, a.lease.seq
-	a.confirmLocked(max(from, a.lease.contact))
+	a.lease.soleVoter, a.lease.fencedSeq = false, a.lease.seq
+	a.confirmLocked(max(from, a.lease.lastContact))
 }
 
 // extendAfter is how long an execution runs before it requests the extended lease that it may be
@@ -162,7 +163,7 @@ func (a *Agent) reviveLocked() {
 		if a.lease.reviving == done {
 			a.lease.reviving = nil
 		}
-		a.Runner.AliveUntil(int64(a.lease.until()))
+		a.Runner.AliveUntil(int64(a.lease.shortExpiry()))
 	})
 }
 
@@ -184,8 +185,8 @@ func (a *Agent) revive(ctx context.Context) error {
 	}
 }
 
-// runnerFenced is called when the runner refuses executions because its supervisor has died, and
-// all processes with it.
+// runnerFenced is called when the runner refuses executions because its supervisor, and therefore
+// all of its processes, have died.
 func (a *Agent) runnerFenced() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -231,7 +232,7 @@ func (a *Agent) watchLeases(ctx context.Context) {
 		a.mu.Lock()
 		var expired []string
 		a.persistResultsLocked(a.Clock())
-		if now, until := a.Clock(), a.lease.until(); until > 0 && now >= until {
+		if now, until := a.Clock(), a.lease.shortExpiry(); until > 0 && now >= until {
 			for _, e := range a.executions {
 				if !e.overdue && !e.ended && a.lease.expired(e, now) {
 					e.overdue = true
@@ -242,7 +243,7 @@ func (a *Agent) watchLeases(ctx context.Context) {
 		a.mu.Unlock()
 		if len(expired) > 0 {
 			a.Log.Warn("no contact with a quorum for too long: killing executions whose leases have expired", "executions", len(expired))
-			a.Runner.Lose(expired)
+			a.Runner.KillExpired(expired)
 		}
 	}
 }
@@ -295,7 +296,7 @@ func (a *Agent) logRefusal(reason string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.refusalReason != reason {
-		a.Log.Warn("this agent is not serving any work for now", "reason", reason)
+		a.Log.Warn("this agent is not currently accepting work", "reason", reason)
 	}
 	a.refusalReason = reason
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// waitingAfter is the number of renewals for which an execution must be in the same wait to be
+// waitingAfter is the number of renewals that an execution must spend in the same wait before it is
 // reported as waiting. By then its memory has been sampled again, and short waits are ignored.
 const waitingAfter = 3
 
@@ -42,10 +42,10 @@ func (r *memoryReporter) next() *wire.MemoryReport {
 	}
 	r.a.mu.Unlock()
 	r.waits = waits
-	report := &wire.MemoryReport{Executions: map[string]scheduler.MemoryUse{}}
+	report := &wire.MemoryReport{Executions: map[string]scheduler.MemoryUsage{}}
 	for id, w := range waits {
 		if bytes, ok := r.a.Runner.Memory(id, w.renewals == 1); ok {
-			report.Executions[id] = scheduler.MemoryUse{Bytes: bytes, Waiting: w.renewals >= waitingAfter}
+			report.Executions[id] = scheduler.MemoryUsage{Bytes: bytes, Waiting: w.renewals >= waitingAfter}
 		}
 	}
 	if r.sent != nil && maps.Equal(r.sent.Executions, report.Executions) {

@@ -27,16 +27,16 @@ func TestWaitIsReportedWithAFreshSample(t *testing.T) {
 	a.Runner = &idleRunner{sampled: 1, actual: 2}
 	r := memoryReporter{a: a}
 	for i, c := range []struct {
-		wait int64                // ID of the pending select, or 0 for none
-		want *scheduler.MemoryUse // nil for no report
+		wait int64                  // ID of the pending select, or 0 for none
+		want *scheduler.MemoryUsage // nil for no report
 	}{
-		{0, &scheduler.MemoryUse{Bytes: 1}},
+		{0, &scheduler.MemoryUsage{Bytes: 1}},
 		{1, nil},
-		{2, &scheduler.MemoryUse{Bytes: 2}},
+		{2, &scheduler.MemoryUsage{Bytes: 2}},
 		{2, nil},
-		{2, &scheduler.MemoryUse{Bytes: 2, Waiting: true}},
+		{2, &scheduler.MemoryUsage{Bytes: 2, Waiting: true}},
 		{2, nil},
-		{0, &scheduler.MemoryUse{Bytes: 2}},
+		{0, &scheduler.MemoryUsage{Bytes: 2}},
 	} {
 		if e.selects = nil; c.wait > 0 {
 			e.selects = map[int64]*pendingSelect{c.wait: {}}

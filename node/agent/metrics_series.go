@@ -24,7 +24,7 @@ type series struct {
 	emit  func(journal.Metric) // may block to apply backpressure
 	warn  func(text, key string)
 
-	mu    sync.Mutex // guards the rest
+	mu    sync.Mutex // guards the fields below
 	byKey map[string]*metricSeries
 	full  bool // maxSeries was reached, and that was logged
 	ended bool
@@ -94,7 +94,7 @@ func (s *series) record(key string, value float64, at *float64) {
 	x, ok := metric.position(now.Sub(s.start).Seconds(), at)
 	if !ok && !metric.warned || at != nil && metric.automatic && !metric.warned {
 		metric.warned = true
-		s.warn("metric points do not continue from the previous ones: out-of-order points are dropped or positioned by time", key)
+		s.warn("metric points are not in sequence: out-of-order points are dropped or positioned by time", key)
 	}
 	if !ok {
 		return

@@ -55,17 +55,17 @@ func TestPointsAreThrottled(t *testing.T) {
 		s := k.series()
 		s.define("slow", pyexec.MetricDefinition{Throttle: number(2)})
 		s.define("slow", pyexec.MetricDefinition{Progress: true}) // the first one wins
-		s.define("free", pyexec.MetricDefinition{Progress: true, Upper: number(3)})
+		s.define("unthrottled", pyexec.MetricDefinition{Progress: true, Upper: number(3)})
 		k.check(t, `slow is {"group":null,"groupUnits":null,"groupLower":null,"groupUpper":null,"scale":null,"units":null,"progress":false,"lower":null,"upper":null}`,
-			`free is {"group":null,"groupUnits":null,"groupLower":null,"groupUpper":null,"scale":null,"units":null,"progress":true,"lower":null,"upper":3}`)
+			`unthrottled is {"group":null,"groupUnits":null,"groupLower":null,"groupUpper":null,"scale":null,"units":null,"progress":true,"lower":null,"upper":3}`)
 		for i := range 3 {
 			s.record("slow", float64(i), nil)
-			s.record("free", float64(i), nil)
-			s.record("bare", float64(i), nil)
+			s.record("unthrottled", float64(i), nil)
+			s.record("undefined", float64(i), nil)
 		}
-		k.check(t, "slow 0 at 0", "free 0 at 0", "bare 0 at 0", "free 1 at 0", "free 2 at 0")
+		k.check(t, "slow 0 at 0", "unthrottled 0 at 0", "undefined 0 at 0", "unthrottled 1 at 0", "unthrottled 2 at 0")
 		time.Sleep(101 * time.Millisecond)
-		k.check(t, "bare 2 at 0")
+		k.check(t, "undefined 2 at 0")
 		time.Sleep(400 * time.Millisecond)
 		k.check(t, "slow 2 at 0")
 		s.record("slow", 7, nil)
@@ -83,17 +83,17 @@ func TestPointXValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := &seriesRecorder{}
 		s := k.series()
-		for _, key := range []string{"given", "timed"} {
+		for _, key := range []string{"explicit", "timed"} {
 			s.define(key, pyexec.MetricDefinition{})
 		}
 		k.lines = nil
 		for _, at := range []float64{5, 5, 4, 6} {
-			s.record("given", 1, number(at))
+			s.record("explicit", 1, number(at))
 		}
 		time.Sleep(2 * time.Second)
-		s.record("given", 2, nil)
-		s.record("given", 3, number(99))
-		k.check(t, "given 1 at 5", "warning given", "given 1 at 6", "given 2 at 2", "given 3 at 2")
+		s.record("explicit", 2, nil)
+		s.record("explicit", 3, number(99))
+		k.check(t, "explicit 1 at 5", "warning explicit", "explicit 1 at 6", "explicit 2 at 2", "explicit 3 at 2")
 		s.record("timed", 1, nil)
 		s.record("timed", 2, number(50))
 		s.record("timed", 3, number(60))
@@ -110,7 +110,7 @@ func TestTooManyMetricsAreDropped(t *testing.T) {
 		s.record(fmt.Sprint(i), 1, nil)
 	}
 	if len(k.lines) != maxSeries+1 || k.lines[maxSeries] != fmt.Sprint("warning ", maxSeries) {
-		t.Errorf("%d lines, the last %q", len(k.lines), k.lines[len(k.lines)-1])
+		t.Errorf("got %d lines, ending with %q", len(k.lines), k.lines[len(k.lines)-1])
 	}
 	s.end()
 }

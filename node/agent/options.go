@@ -12,7 +12,7 @@ import (
 // options are the options of a call, in the form in which Python sends them (Options.wire in
 // pyexec/sdk/coflux/_options.py).
 type options struct {
-	// CallOptions have the same form in the scheduler, so adding one needs no change here.
+	// CallOptions is shared with the scheduler, so adding an option there requires no change here.
 	scheduler.CallOptions
 	callHints
 	WaitFor   []int               `json:"wait_for"`

@@ -15,7 +15,7 @@ func TestPanicFailsExecution(t *testing.T) {
 	a, r := newDisconnectedAgent(t)
 	r.during = func(id string) {
 		if id == "R1:1:1" {
-			panic("planted")
+			panic("injected panic")
 		}
 	}
 	reported := func(id string) bool {
@@ -31,6 +31,6 @@ func TestPanicFailsExecution(t *testing.T) {
 		defer r.mu.Unlock()
 		return r.callers["R2:1:1"] != nil
 	})
-	r.callers["R2:1:1"].(*execution).do(func() { panic("planted") })
+	r.callers["R2:1:1"].(*execution).do(func() { panic("injected panic") })
 	testkit.Eventually(t, time.Minute, "the second execution has a result", func() bool { return reported("R2:1:1") })
 }

@@ -25,7 +25,7 @@ func (f Values) redact(m *mask.Masker, v pyexec.Value) (redacted pyexec.Value, f
 		return v, false, err
 	}
 	masked := m.JSON(data)
-	secretInPickle := pickleHasSecret(m, v.Exact)
+	secretInPickle := pickleHasSecret(m, v.Pickled)
 	if string(masked) == string(data) && !secretInPickle {
 		return v, false, nil
 	}
@@ -61,7 +61,7 @@ func (f Values) read(path string) ([]byte, error) {
 		return nil, fmt.Errorf("read a value's file: %w", err)
 	}
 	if len(content) > maxMasked {
-		return nil, fmt.Errorf("a value of a task that uses secrets exceeds %d MiB: write it to a file and return that as an asset", maxMasked>>20)
+		return nil, fmt.Errorf("a value in a task that uses secrets exceeds %d MiB: write it to a file and return the file as an asset", maxMasked>>20)
 	}
 	return content, nil
 }
@@ -81,16 +81,16 @@ func pickleHasSecret(m *mask.Masker, pickled string) bool {
 	return err == nil && m.ContainsSecret(string(raw))
 }
 
-// redactError masks the secrets in an error. Its pickled form is dropped if it contains a secret,
-// because the text is enough to raise the error.
+// redactError masks the secrets in an error. The pickled form is dropped if it contains a secret,
+// because the text is enough to re-raise the error.
 func redactError(m *mask.Masker, e *pyexec.Error) *pyexec.Error {
 	if m == nil || e == nil {
 		return e
 	}
 	out := *e
 	out.Type, out.Message = m.Text(e.Type), m.Text(e.Message)
-	if pickleHasSecret(m, e.Exact) {
-		out.Exact = ""
+	if pickleHasSecret(m, e.Pickled) {
+		out.Pickled = ""
 	}
 	out.Frames = slices.Clone(e.Frames)
 	for i := range out.Frames {
@@ -142,7 +142,7 @@ func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Valu
 	if err != nil {
 		return state.Value{}, err
 	}
-	payload := sealed{Text: valueJSON, Exact: v.Exact, Secrets: m.Secrets()}
+	payload := sealed{Text: valueJSON, Exact: v.Pickled, Secrets: m.Secrets()}
 	if f, ok := exactFragment(v); ok {
 		pickled, err := e.a.Values.read(f.Path)
 		if err != nil {
@@ -159,7 +159,7 @@ func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Valu
 		return state.Value{}, err
 	}
 	vault := e.a.vault.Load()
-	inner, err := e.a.Values.Text(ctx, vault.Seal("", "value", string(data)))
+	inner, err := e.a.Values.StoreJSON(ctx, vault.Seal("", "value", string(data)))
 	out.Sealed, out.Key = &inner, vault.Digest(v.Key+string(valueJSON))
 	if v.Canonical != "" {
 		out.Canonical, out.Local = vault.Digest(v.Canonical), v.Local
@@ -195,7 +195,7 @@ func (e *execution) loadValue(ctx context.Context, v *state.Value) (pyexec.Value
 	e.addSecrets(payload.Secrets...)
 	references := out.References
 	out = pyexec.Inline(payload.Text)
-	out.Exact, out.References = payload.Exact, references
+	out.Pickled, out.References = payload.Exact, references
 	return out, nil
 }
 

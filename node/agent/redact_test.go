@@ -45,7 +45,7 @@ func TestValuesWithSecrets(t *testing.T) {
 	reference := json.RawMessage(`["execution","R:1:1","m","t"]`)
 	for name, v := range map[string]pyexec.Value{
 		"small":       {Type: "inline", Value: json.RawMessage(`{"a":"` + canary + `"}`), References: []json.RawMessage{reference}},
-		"exact":       {Type: "inline", Value: json.RawMessage(`"x"`), Exact: pickled, Key: "k"},
+		"exact":       {Type: "inline", Value: json.RawMessage(`"x"`), Pickled: pickled, Key: "k"},
 		"in a file":   {Type: "file", Path: file},
 		"as a number": {Type: "inline", Value: json.RawMessage(`12345678`)},
 	} {
@@ -57,7 +57,7 @@ func TestValuesWithSecrets(t *testing.T) {
 				t.Fatal(err)
 			}
 			text, _ := json.Marshal(stored)
-			if stored.Sealed == nil || strings.Contains(string(text)+string(stored.Data), canary) || strings.Contains(string(stored.Data), "12345678") || stored.Exact != "" {
+			if stored.Sealed == nil || strings.Contains(string(text)+string(stored.Data), canary) || strings.Contains(string(stored.Data), "12345678") || stored.Pickle != "" {
 				t.Errorf("stored as %s", text)
 			}
 			consumer.a = producer.a
@@ -66,15 +66,15 @@ func TestValuesWithSecrets(t *testing.T) {
 				t.Fatal(err)
 			}
 			want, _ := producer.a.Values.readJSON(&v)
-			if diff := cmp.Diff(string(want), string(got.Value)); diff != "" || got.Exact != v.Exact || len(got.References) != len(v.References) {
+			if diff := cmp.Diff(string(want), string(got.Value)); diff != "" || got.Pickled != v.Pickled || len(got.References) != len(v.References) {
 				t.Error(diff, got.References)
 			}
 			if consumer.mask.Load().Text(canary) != "***" {
 				t.Error("the consumer of the value does not mask its secret")
 			}
-			again, err := producer.storeValue(t.Context(), &v)
-			if err != nil || again.Key != stored.Key || again.Key == "" {
-				t.Errorf("equal values have the keys %s and %s, %v", stored.Key, again.Key, err)
+			second, err := producer.storeValue(t.Context(), &v)
+			if err != nil || second.Key != stored.Key || second.Key == "" {
+				t.Errorf("equal values have the keys %s and %s, %v", stored.Key, second.Key, err)
 			}
 		})
 	}
@@ -114,7 +114,7 @@ func TestErrorsWithSecrets(t *testing.T) {
 	t.Parallel()
 	const canary = "canary-7391"
 	e := executionWithSecrets(t, canary)
-	original := &pyexec.Error{Type: "E", Message: "no " + canary, Exact: base64.StdEncoding.EncodeToString([]byte(canary)),
+	original := &pyexec.Error{Type: "E", Message: "no " + canary, Pickled: base64.StdEncoding.EncodeToString([]byte(canary)),
 		Frames: []pyexec.Frame{{File: "f.py", Line: 1, Name: "n", Code: `connect("` + canary + `")`}}}
 	got, err := e.result(pyexec.Result{Error: original})
 	want := state.Result{Type: state.ResultError, Error: &state.Error{Type: "E", Message: "no ***",
@@ -123,6 +123,6 @@ func TestErrorsWithSecrets(t *testing.T) {
 		t.Error(diff, err)
 	}
 	if original.Frames[0].Code != `connect("`+canary+`")` {
-		t.Error("the runner's own error was changed")
+		t.Error("the original error was modified")
 	}
 }

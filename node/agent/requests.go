@@ -8,9 +8,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// These limit the in-flight requests on one connection; further requests queue in the agent. A task
-// may make calls faster than they can be committed, and sending them all at once would overflow the
-// next connection and every one after it.
+// These constants limit the in-flight requests on one connection; further requests queue in the
+// agent. A task may make calls faster than they can be committed, and sending them all at once
+// would overflow the next connection and every one after it.
 const (
 	maxInflightRequests = 4 * scheduler.MaxRequests
 	maxInflightBytes    = 4 << 20
@@ -41,7 +41,7 @@ type requestWindow struct {
 func (a *Agent) sendRequestLocked(r scheduler.Request, done func(scheduler.Reply)) {
 	body, err := scheduler.EncodeRequest(r)
 	if err != nil {
-		a.Log.Error("request lost, which is a bug", "error", err)
+		a.Log.Error("failed to encode a request, so it was dropped; this is a bug", "error", err)
 		return
 	}
 	a.lastRequestID++
@@ -61,8 +61,8 @@ func (a *Agent) sendRequestLocked(r scheduler.Request, done func(scheduler.Reply
 func (a *Agent) flushRequestsLocked() {
 	w := &a.window
 	for a.conn != nil && w.sent < a.lastRequestID && w.inflight < maxInflightRequests && w.bytes < maxInflightBytes {
-		if q := a.requests[w.sent+1]; q != nil && q.request != nil && a.Clock()-q.leasedAt > holdAfter {
-			a.holdLocked(q)
+		if q := a.requests[w.sent+1]; q != nil && q.request != nil && a.Clock()-q.leasedAt > renewBlobsAfter {
+			a.renewBlobsLocked(q)
 			return // later requests must wait for it
 		}
 		w.sent++
@@ -74,19 +74,19 @@ func (a *Agent) flushRequestsLocked() {
 	}
 }
 
-// holdAfter is the age at which the agent renews the leases of a request's blobs, which last two
-// hours.
-const holdAfter = 30 * time.Minute
+// renewBlobsAfter is the request age at which the agent renews the leases of the request's blobs.
+// The leases last two hours.
+const renewBlobsAfter = 30 * time.Minute
 
-// holdLocked renews the leases of a request's blobs, creates missing copies of them, and then
+// renewBlobsLocked renews the leases of a request's blobs, creates any missing replicas, and then
 // resumes sending. The caller must hold mu.
-func (a *Agent) holdLocked(q *pendingRequest) {
+func (a *Agent) renewBlobsLocked(q *pendingRequest) {
 	if q.renewing {
 		return
 	}
 	q.renewing = true
 	a.wg.Go(func() {
-		hold(a.Ctx, a.Values.Blobs, q.request, a.Log)
+		renewBlobLeases(a.Ctx, a.Values.Blobs, q.request, a.Log)
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		q.renewing, q.leasedAt = false, a.Clock()

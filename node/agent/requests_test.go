@@ -28,23 +28,23 @@ type slowRunner struct {
 	callers map[string]pyexec.Caller
 }
 
-func (r *slowRunner) Run(job pyexec.Job, host pyexec.Caller) error {
+func (r *slowRunner) Run(job pyexec.Job, caller pyexec.Caller) error {
 	if r.during != nil {
 		r.during(job.ExecutionID)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.callers[job.ExecutionID] = host
+	r.callers[job.ExecutionID] = caller
 	return nil
 }
 
 func (r *slowRunner) Kill(id string) {
 	r.mu.Lock()
-	host := r.callers[id]
+	caller := r.callers[id]
 	delete(r.callers, id)
 	r.mu.Unlock()
-	if host != nil {
-		host.Terminated()
+	if caller != nil {
+		caller.Terminated()
 	}
 }
 
@@ -53,7 +53,7 @@ func (r *slowRunner) AliveUntil(int64)             {}
 func (r *slowRunner) Extend(string, time.Duration) {}
 
 func (r *slowRunner) Memory(string, bool) (int64, bool) { return 0, false }
-func (r *slowRunner) Lose([]string)                     {}
+func (r *slowRunner) KillExpired([]string)              {}
 func (r *slowRunner) Revive(context.Context) error      { return nil }
 
 func newDisconnectedAgent(t *testing.T) (*Agent, *slowRunner) {
@@ -78,7 +78,7 @@ func TestManyRequestsReachNextLeader(t *testing.T) {
 	}
 	a.mu.Unlock()
 	agentConn, leader := wire.Pipe()
-	if err := a.welcome(agentConn, &wire.Welcome{Term: 1, LeaseMS: 10_000}, clock.Boot()); err != nil {
+	if err := a.handleWelcome(agentConn, &wire.Welcome{Term: 1, LeaseMS: 10_000}, clock.Boot()); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -120,8 +120,8 @@ func TestResultFileOutlivesTheProcess(t *testing.T) {
 	var e *execution
 	for deadline := time.Now().Add(10 * time.Second); e == nil; time.Sleep(time.Millisecond) {
 		r.mu.Lock()
-		if host := r.callers["R:1:1"]; host != nil {
-			e = host.(*execution)
+		if caller := r.callers["R:1:1"]; caller != nil {
+			e = caller.(*execution)
 		}
 		r.mu.Unlock()
 		if time.Now().After(deadline) {
@@ -190,7 +190,7 @@ func TestFencedWhileValuesAreUnavailable(t *testing.T) {
 	t.Parallel()
 	a, _ := newDisconnectedAgent(t)
 	a.Values = Values{Blobs: blockingBlobs{}}
-	a.handleAssign(&wire.Assign{Execution: "R:1:1", Arguments: []state.Value{{BlobKey: "away"}}})
+	a.handleAssign(&wire.Assign{Execution: "R:1:1", Arguments: []state.Value{{BlobKey: "unavailable"}}})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	if err := a.handleFenced(ctx, "test"); err != nil {
@@ -234,13 +234,13 @@ func TestRunWarningsAreLoggedOnce(t *testing.T) {
 		(&execution{a: a, run: run, assign: &wire.Assign{}}).WarnOnce("a")
 	}
 	(&execution{a: a, run: "R1", assign: &wire.Assign{}}).WarnOnce("b")
-	if got := strings.Join(logged.texts, " "); got != "R1:a R2:a R1:b" {
+	if got := strings.Join(logged.messages, " "); got != "R1:a R2:a R1:b" {
 		t.Error(got)
 	}
 }
 
-type logRecorder struct{ texts []string }
+type logRecorder struct{ messages []string }
 
 func (e *logRecorder) Add(line journal.Entry) {
-	e.texts = append(e.texts, line.RunID+":"+*line.Template)
+	e.messages = append(e.messages, line.RunID+":"+*line.Template)
 }

@@ -18,27 +18,27 @@ import (
 // All CUDA libraries read it once, at startup.
 const visibleGPUs = "CUDA_VISIBLE_DEVICES"
 
-// Resources returns an agent's detected resources, overridden by the items of --resource. gpus
-// lists the names of its GPUs in order.
+// Resources returns an agent's detected resources, overridden by the --resource values in items.
+// gpus lists the names of the agent's GPUs in order.
 func Resources(items []string) (all state.Amounts, gpus []string, err error) {
 	overrides, err := scheduler.ParseResources(items)
 	if err != nil {
 		return nil, nil, fmt.Errorf("--resource: %w", err)
 	}
-	all = state.Amounts{state.ResourceCPU: int64(runtime.GOMAXPROCS(0)) * state.One, state.ResourceMemory: confine.Memory() * state.One}
+	all = state.Amounts{state.ResourceCPU: int64(runtime.GOMAXPROCS(0)) * state.AmountUnit, state.ResourceMemory: confine.Memory() * state.AmountUnit}
 	list, isSet := os.LookupEnv(visibleGPUs)
 	gpus = findGPUs("/", list, isSet)
 	if n := len(gpus); n > 0 {
-		all[state.ResourceGPU] = int64(n) * state.One
+		all[state.ResourceGPU] = int64(n) * state.AmountUnit
 	}
 	for name, n := range overrides {
 		all[name] = n
 		if name != state.ResourceGPU {
 			continue
 		}
-		want := int(n / state.One)
+		want := int(n / state.AmountUnit)
 		if len(gpus) > 0 && want > len(gpus) {
-			return nil, nil, fmt.Errorf("--resource gpu=%d: this machine has only %d that the node may use. Specify at most that many, or set %s", want, len(gpus), visibleGPUs)
+			return nil, nil, fmt.Errorf("--resource gpu=%d: this machine has only %d available to the node. Specify at most that many, or set %s", want, len(gpus), visibleGPUs)
 		}
 		if want > maxGPUs {
 			return nil, nil, fmt.Errorf("--resource gpu=%d is out of range: use at most %d", want, maxGPUs)
@@ -76,7 +76,7 @@ func findGPUs(root, list string, isSet bool) (names []string) {
 		if strings.HasPrefix(name, "MIG-") {
 			limit *= maxInstances
 		} else if number, err := strconv.Atoi(name); err != nil && !strings.HasPrefix(name, "GPU-") || err == nil && (number < 0 || number >= n) {
-			break // as in "NoDevFiles"; CUDA also ignores the rest
+			break // an invalid name such as "NoDevFiles"; CUDA also ignores the rest of the list
 		}
 		if len(names) >= limit || slices.Contains(names, name) {
 			break

@@ -30,8 +30,8 @@ func TestFindGPUs(t *testing.T) {
 		"none":                        {none, nil, nil},
 		"all":                         {four, nil, []string{"0", "1", "2", "3"}},
 		"devices are created later":   {unused, nil, []string{"0", "1"}},
-		"some":                        {four, new("3, 1"), []string{"3", "1"}},
-		"ids":                         {four, new("GPU-8d1f,GPU-77aa"), []string{"GPU-8d1f", "GPU-77aa"}},
+		"a subset":                    {four, new("3, 1"), []string{"3", "1"}},
+		"UUIDs":                       {four, new("GPU-8d1f,GPU-77aa"), []string{"GPU-8d1f", "GPU-77aa"}},
 		"MIG instances of one GPU":    {fakeRoot("dev/nvidia0"), new("MIG-1a,MIG-2b,MIG-3c"), []string{"MIG-1a", "MIG-2b", "MIG-3c"}},
 		"NoDevFiles from a scheduler": {four, new("NoDevFiles"), nil},
 		"the word none":               {four, new("none"), nil},
@@ -54,11 +54,11 @@ func TestFindGPUs(t *testing.T) {
 func TestMachineResources(t *testing.T) {
 	t.Setenv(visibleGPUs, "")
 	detected, gpus, err := Resources(nil)
-	if err != nil || detected["cpu"] < state.One || detected["memory"] < 1<<26*state.One || detected["gpu"] != 0 || gpus != nil {
+	if err != nil || detected["cpu"] < state.AmountUnit || detected["memory"] < 1<<26*state.AmountUnit || detected["gpu"] != 0 || gpus != nil {
 		t.Errorf("detected %v, GPUs %v: %v", detected, gpus, err)
 	}
 	configured, gpus, err := Resources([]string{"gpu=2", "cpu=0", "licence=1"})
-	want := state.Amounts{"gpu": 2 * state.One, "cpu": 0, "licence": state.One, "memory": detected["memory"]}
+	want := state.Amounts{"gpu": 2 * state.AmountUnit, "cpu": 0, "licence": state.AmountUnit, "memory": detected["memory"]}
 	if diff := cmp.Diff(want, configured); diff != "" || err != nil {
 		t.Error(diff, err)
 	}

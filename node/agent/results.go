@@ -63,20 +63,20 @@ func (r *results) flush() {
 func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(context.Context, scheduler.Request) error) {
 	entries, err := os.ReadDir(r.dir)
 	if err != nil {
-		r.log.Error("cannot deliver results from an earlier start", "error", err)
+		r.log.Error("cannot deliver results saved before the restart", "error", err)
 		return
 	}
 	for _, entry := range entries {
 		path := filepath.Join(r.dir, entry.Name())
 		body, err := os.ReadFile(path)
 		if err != nil {
-			r.log.Error("cannot read a result from an earlier start; it will be retried on the next start", "file", path, "error", err)
+			r.log.Error("cannot read a result saved before the restart; will retry at the next startup", "file", path, "error", err)
 			continue
 		}
 		if entry.Name()[0] != '.' {
 			var q scheduler.Request
 			if q, err = scheduler.DecodeRequest(body); err == nil {
-				hold(ctx, blobs, q, r.log)
+				renewBlobLeases(ctx, blobs, q, r.log)
 				for err = submit(ctx, q); err != nil && clock.Sleep(ctx, time.Second); err = submit(ctx, q) {
 				}
 			}
@@ -85,15 +85,15 @@ func (r *results) Deliver(ctx context.Context, blobs BlobStore, submit func(cont
 			return
 		}
 		if err != nil {
-			r.log.Error("a result from an earlier start is unreadable", "file", path, "error", err)
+			r.log.Error("a result saved before the restart is unreadable", "file", path, "error", err)
 		}
 		_ = os.Remove(path)
 	}
 }
 
-// hold renews the leases of a request's blobs, because the request may have been queued for longer
-// than the leases last. It retries until it succeeds or ctx is done.
-func hold(ctx context.Context, blobs BlobStore, q scheduler.Request, log hclog.Logger) {
+// renewBlobLeases renews the leases of a request's blobs, because the request may have been queued
+// for longer than the leases last. It retries until it succeeds or ctx is done.
+func renewBlobLeases(ctx context.Context, blobs BlobStore, q scheduler.Request, log hclog.Logger) {
 	keys := slices.Collect(state.BlobKeys(q))
 	if len(keys) == 0 || blobs == nil {
 		return
@@ -105,7 +105,7 @@ func hold(ctx context.Context, blobs BlobStore, q scheduler.Request, log hclog.L
 			return
 		}
 		if err != nil && !logged && ctx.Err() == nil {
-			log.Warn("too few nodes store an undelivered value: its result, and everything after it, is delayed until enough do", "error", err)
+			log.Warn("an undelivered value has too few replicas: its result and all later requests are delayed until it is replicated", "error", err)
 		}
 		if err == nil || !clock.Sleep(ctx, time.Second) {
 			return

@@ -5,7 +5,7 @@ import "sync"
 // serial runs functions one at a time in FIFO order, on a goroutine that exists only while there is
 // work. The zero value is ready to use.
 type serial struct {
-	mu      sync.Mutex // guards the rest
+	mu      sync.Mutex // guards the fields below
 	queue   []func()
 	running bool
 }

@@ -16,6 +16,6 @@ func (a *Agent) Snapshot() Snapshot {
 	return Snapshot{
 		Idle:        a.conn != nil && len(a.executions)+len(a.requests)+len(a.runs)+len(a.waiting) == 0,
 		SoleVoter:   a.lease.soleVoter,
-		LeaseExpiry: a.lease.until(),
+		LeaseExpiry: a.lease.shortExpiry(),
 	}
 }

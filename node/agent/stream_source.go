@@ -11,13 +11,13 @@ import (
 type streamSource interface {
 	// Next waits for items and returns up to limit of them, starting at item. If no more items
 	// follow, it returns the stream's ending.
-	Next(ctx context.Context, workspace, stream string, item int64, limit int) (items []state.Value, ending *state.Ending, err error)
+	Next(ctx context.Context, workspace, stream string, item int64, limit int) (items []state.Value, ending *state.StreamEnd, err error)
 }
 
 // workerStreams reads streams from the node to which the worker is attached.
 type workerStreams struct {
 	a *Agent
-	// The rest is guarded by a.mu.
+	// The remaining fields are guarded by a.mu.
 	lastNumber uint64
 	pending    map[uint64]*pendingRead
 }
@@ -28,7 +28,7 @@ type pendingRead struct {
 }
 
 // Next implements streamSource. The node derives the workspace from the session.
-func (w *workerStreams) Next(ctx context.Context, _, stream string, item int64, limit int) ([]state.Value, *state.Ending, error) {
+func (w *workerStreams) Next(ctx context.Context, _, stream string, item int64, limit int) ([]state.Value, *state.StreamEnd, error) {
 	w.a.mu.Lock()
 	w.lastNumber++
 	q := &pendingRead{&wire.ReadStream{Number: w.lastNumber, Stream: stream, Item: item, Limit: limit}, make(chan *wire.StreamPart, 1)}

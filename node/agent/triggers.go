@@ -16,10 +16,11 @@ import (
 const (
 	// MaxRunsPerPoll is the maximum number of runs that one poll may request.
 	MaxRunsPerPoll = 100_000
-	// foundPerRequest is the approximate number of bytes of found runs that one request carries.
-	foundPerRequest = 48 << 10
-	// maxDescribedFound is how many of the found runs the poll result describes.
-	maxDescribedFound = 20
+	// findingBytesPerRequest is the approximate size, in bytes, of the poll findings that one
+	// request carries.
+	findingBytesPerRequest = 48 << 10
+	// maxDescribedFindings is the maximum number of findings that the poll result describes.
+	maxDescribedFindings = 20
 	// pollTimeout bounds a poll, including everything that it stores. The leases of its first blobs
 	// last twice as long.
 	pollTimeout = time.Hour
@@ -31,8 +32,8 @@ type triggerPoll struct {
 	*execution
 	request *wire.Poll
 
-	mu         sync.Mutex // guards the rest
-	found      []scheduler.Found
+	mu         sync.Mutex // guards the fields below
+	findings   []scheduler.Found
 	assets     map[string]scheduler.PersistAsset // by ID
 	newState   []state.TriggerStatePart
 	dropped    []string
@@ -92,7 +93,7 @@ func (tp *triggerPoll) run(session string) error {
 	default:
 		err = fmt.Errorf("this version does not support triggers of kind %q", tp.request.Source.Kind)
 	}
-	if err != nil || tp.request.DryRun || len(tp.found)+len(tp.newState)+len(tp.dropped) == 0 {
+	if err != nil || tp.request.DryRun || len(tp.findings)+len(tp.newState)+len(tp.dropped) == 0 {
 		return err
 	}
 	return tp.commit(session)
@@ -102,11 +103,11 @@ func (tp *triggerPoll) run(session string) error {
 func (tp *triggerPoll) add(argument state.Value, description string) error {
 	tp.mu.Lock()
 	defer tp.mu.Unlock()
-	if len(tp.found) == MaxRunsPerPoll {
+	if len(tp.findings) == MaxRunsPerPoll {
 		return fmt.Errorf("a poll may start at most %d runs, but this one found more: return fewer items at a time, or group several into each run with batch=", MaxRunsPerPoll)
 	}
-	tp.found = append(tp.found, scheduler.Found{Argument: argument, What: description})
-	if tp.pollResult.Runs++; len(tp.pollResult.Found) < maxDescribedFound {
+	tp.findings = append(tp.findings, scheduler.Found{Argument: argument, What: description})
+	if tp.pollResult.Runs++; len(tp.pollResult.Found) < maxDescribedFindings {
 		tp.pollResult.Found = append(tp.pollResult.Found, description)
 	}
 	return nil
@@ -127,17 +128,17 @@ func (tp *triggerPoll) commit(session string) error {
 		size := 0
 		// Assets go first, because a batch may refer to more of them than fit in a request.
 		for id, a := range tp.assets {
-			if size >= foundPerRequest {
+			if size >= findingBytesPerRequest {
 				break
 			}
 			r.Assets, size = append(r.Assets, a), size+512+len(a.Name)
 			delete(tp.assets, id)
 		}
-		for ; from < len(tp.found) && size < foundPerRequest; from++ {
-			f := tp.found[from]
+		for ; from < len(tp.findings) && size < findingBytesPerRequest; from++ {
+			f := tp.findings[from]
 			r.Found, size = append(r.Found, f), size+128+len(f.What)+estimateValueSize(&f.Argument)
 		}
-		if r.Last = from == len(tp.found) && len(tp.assets) == 0; r.Last {
+		if r.Last = from == len(tp.findings) && len(tp.assets) == 0; r.Last {
 			r.Memory, r.Dropped = tp.newState, tp.dropped
 		}
 		if err := tp.decide(r); err != nil || r.Last {
@@ -151,7 +152,7 @@ func estimateValueSize(v *state.Value) int {
 	if v == nil {
 		return 0
 	}
-	return len(v.Data) + len(v.Exact) + 256*len(v.References) + 128 + estimateValueSize(v.Sealed)
+	return len(v.Data) + len(v.Pickle) + 256*len(v.References) + 128 + estimateValueSize(v.Sealed)
 }
 
 // decide sends a request and waits for the response.

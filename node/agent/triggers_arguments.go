@@ -67,10 +67,10 @@ type fileArgument struct {
 	asset *state.Reference
 }
 
-// arguments copies the files, if runs receive copies. It omits files that have changed in the
-// meantime and files that cannot be copied; the error names one of the latter. A directory tree
-// with a marker file is omitted as a whole.
-func (f *filesPoll) arguments(runs []filescan.Group) ([][]fileArgument, error) {
+// buildArguments returns the file arguments of each run, copying the files if runs receive copies.
+// It omits files that have changed in the meantime and files that cannot be copied; the error names
+// one of the latter. A directory tree with a marker file is omitted as a whole.
+func (f *filesPoll) buildArguments(runs []filescan.Group) ([][]fileArgument, error) {
 	all := make([][]fileArgument, len(runs))
 	var copies errgroup.Group
 	copies.SetLimit(maxParallelFiles)
@@ -82,7 +82,7 @@ func (f *filesPoll) arguments(runs []filescan.Group) ([][]fileArgument, error) {
 			}
 			copies.Go(func() (err error) {
 				if all[i][j].asset, err = f.copy(file); err != nil {
-					return fmt.Errorf("%s cannot be copied: %w", filescan.Printable(file.Path), err)
+					return fmt.Errorf("cannot copy %s: %w", filescan.Printable(file.Path), err)
 				}
 				return nil
 			})
@@ -130,11 +130,11 @@ func (f *filesPoll) open(file filescan.File) (content io.ReadCloser, unchanged f
 		}
 		return content, func() bool { return true }, err
 	}
-	opened, err := f.a.Values.User.Open(file.Path)
+	handle, err := f.a.Values.User.Open(file.Path)
 	if err != nil {
 		return nil, nil, err
 	}
-	return opened, func() bool { return file.Unchanged(opened) }, nil
+	return handle, func() bool { return file.Unchanged(handle) }, nil
 }
 
 // addAsset stores an asset's file list. Its row is written with the poll's findings.
@@ -168,7 +168,7 @@ func (f *filesPoll) start(files []fileArgument) error {
 		}
 		return []byte("[" + strings.Join(items, ",") + "]")
 	}
-	value, err := f.a.Values.Text(f.ctx, join(elems))
+	value, err := f.a.Values.StoreJSON(f.ctx, join(elems))
 	if err != nil {
 		return err
 	}

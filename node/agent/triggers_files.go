@@ -93,7 +93,7 @@ func (f *filesPoll) run() error {
 	var runs [][]fileArgument
 	for len(remaining) > 0 && len(runs) == 0 && f.ctx.Err() == nil { // files that cannot be copied do not block others
 		n := f.runsThisPoll(remaining)
-		runs, err = f.arguments(remaining[:n])
+		runs, err = f.buildArguments(remaining[:n])
 		remaining, failure = remaining[n:], cmp.Or(failure, err)
 	}
 	if len(remaining) > 0 {
@@ -182,7 +182,7 @@ func (f *filesPoll) saveState(fileState *filescan.State) error {
 	}
 	changed, dropped := fileState.Changes()
 	for _, name := range slices.Sorted(maps.Keys(changed)) {
-		value, err := Values{Blobs: f.a.Values.Blobs}.Text(f.ctx, changed[name])
+		value, err := Values{Blobs: f.a.Values.Blobs}.StoreJSON(f.ctx, changed[name])
 		if err != nil {
 			return fmt.Errorf("cannot store the trigger state: %w", err)
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxOutputLines is how many lines of a function's output a poll keeps, and maxLineBytes is how
-// many bytes of each.
+// maxOutputLines is the maximum number of lines of a function's output that a poll keeps, and
+// maxLineBytes is the maximum length of each line.
 const maxOutputLines, maxLineBytes = 60, 500
 
 // functionPoll is the Caller of a function with @trigger. Its process reports findings as calls of
@@ -41,7 +41,7 @@ func (tp *triggerPoll) pollFunction(secrets map[string]string) error {
 		}
 		job.Checkpoints[m.Name] = value
 	}
-	f := &functionPoll{triggerPoll: tp, failure: errors.New("the poll process was killed because the node is stopping or was out of contact"), ended: make(chan error, 1)}
+	f := &functionPoll{triggerPoll: tp, failure: errors.New("the poll process was killed because the node is stopping or lost contact with the mesh"), ended: make(chan error, 1)}
 	if err := tp.a.Runner.Run(job, f); err != nil {
 		if errors.Is(err, pyexec.ErrFenced) {
 			tp.a.runnerFenced()
@@ -134,7 +134,7 @@ func (f *functionPoll) print(text string) {
 	}
 }
 
-// Result records how the function ended.
+// Result records the function's result.
 func (f *functionPoll) Result(r pyexec.Result) {
 	f.do(func() {
 		if r.Release != nil {
@@ -162,7 +162,7 @@ func (f *functionPoll) Lost()       { f.Terminated() }
 
 // The methods below apply only to runs. The SDK calls none of them in a poll.
 
-var errNoRun = &pyexec.RequestError{Code: scheduler.CodeNotSupported, Message: "a trigger only polls: do this in its workflow"}
+var errNoRun = &pyexec.RequestError{Code: scheduler.CodeNotSupported, Message: "not supported in a trigger: do this in its workflow instead"}
 
 func (*functionPoll) Select(_ pyexec.SelectRequest, reply func(*pyexec.Outcome, error)) {
 	reply(nil, errNoRun)

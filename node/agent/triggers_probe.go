@@ -26,7 +26,7 @@ func (a *Agent) probe(request *wire.Probe) {
 	}
 	go func() { // not in a.wg, because a file server that hangs must not keep the node from stopping
 		var err error
-		panicErr := panics.Call(a.Log, "a probe of trigger "+request.Trigger, func() { response.Samples, err = a.samples(request) })
+		panicErr := panics.Call(a.Log, "a probe of trigger "+request.Trigger, func() { response.Samples, err = a.sampleFiles(request) })
 		if err = errors.Join(err, panicErr); err != nil {
 			response.Samples, response.Error = nil, err.Error()
 		}
@@ -35,7 +35,7 @@ func (a *Agent) probe(request *wire.Probe) {
 	}()
 }
 
-func (a *Agent) samples(request *wire.Probe) (samples [][]string, err error) {
+func (a *Agent) sampleFiles(request *wire.Probe) (samples [][]string, err error) {
 	for _, pattern := range slices.DeleteFunc(slices.Clone(request.Source.What), s3.IsURL) {
 		p, err := filescan.Parse(pattern)
 		if err != nil {

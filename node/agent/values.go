@@ -46,14 +46,14 @@ type BlobStore interface {
 type Values struct {
 	Blobs  BlobStore
 	Inline int           // bytes; 0 = defaultInline
-	User   *confine.User // whose permissions are used to access executions' files
+	User   *confine.User // the user whose permissions apply when accessing executions' files
 }
 
 // limit returns the maximum size, in bytes, of a value stored in the state.
 func (v Values) limit() int { return cmp.Or(v.Inline, defaultInline) }
 
-// Text stores JSON-encoded data as a value.
-func (v Values) Text(ctx context.Context, data []byte) (state.Value, error) {
+// StoreJSON stores JSON-encoded data as a value.
+func (v Values) StoreJSON(ctx context.Context, data []byte) (state.Value, error) {
 	if len(data) <= v.limit() {
 		return state.Value{Data: data}, nil
 	}
@@ -64,25 +64,25 @@ func (v Values) Text(ctx context.Context, data []byte) (state.Value, error) {
 	return state.Value{BlobKey: key, Size: size}, nil
 }
 
-// toState stores a value.
+// toState stores a Python value and returns it as a state.Value.
 func (v Values) toState(ctx context.Context, in *pyexec.Value) (out state.Value, err error) {
 	switch in.Type {
 	case "inline":
-		out, err = v.Text(ctx, orNull(in.Value))
+		out, err = v.StoreJSON(ctx, orNull(in.Value))
 	case "file":
-		out, err = v.file(ctx, in.Path)
+		out, err = v.storeFile(ctx, in.Path)
 	default:
 		return state.Value{Data: []byte("null")}, nil // Coflux 0.11 also treats an unknown type as None
 	}
 	if err != nil {
 		return state.Value{}, err
 	}
-	out.Key, out.Exact, out.Canonical, out.Local = in.Key, in.Exact, in.Canonical, in.Local
-	if len(in.Key) > maxKey || len(in.Canonical) > maxKey || len(in.Exact) > maxExact {
-		return state.Value{}, fmt.Errorf("the key of a value is longer than %d bytes, or its exact form is longer than %d", maxKey, maxExact)
+	out.Key, out.Pickle, out.Canonical, out.Local = in.Key, in.Pickled, in.Canonical, in.Local
+	if len(in.Key) > maxKey || len(in.Canonical) > maxKey || len(in.Pickled) > maxExact {
+		return state.Value{}, fmt.Errorf("a value's key exceeds %d bytes, or its pickled form exceeds %d bytes", maxKey, maxExact)
 	}
 	for i, raw := range in.References {
-		ref, err := v.reference(ctx, raw)
+		ref, err := v.parseReference(ctx, raw)
 		if err != nil {
 			return state.Value{}, fmt.Errorf("reference %d: %w", i, err)
 		}
@@ -91,7 +91,7 @@ func (v Values) toState(ctx context.Context, in *pyexec.Value) (out state.Value,
 	return out, nil
 }
 
-func (v Values) file(ctx context.Context, path string) (state.Value, error) {
+func (v Values) storeFile(ctx context.Context, path string) (state.Value, error) {
 	f, err := v.User.Open(path)
 	if err != nil {
 		return state.Value{}, fmt.Errorf("open a value's file: %w", err)
@@ -122,10 +122,10 @@ func orNull(data []byte) []byte {
 // maxMetadata is the maximum size of a fragment's metadata, in bytes.
 const maxMetadata = 4 << 10
 
-// fragment stores the bytes of a fragment as a blob.
-func (v Values) fragment(ctx context.Context, in pyexec.Fragment) (state.Reference, error) {
+// storeFragment stores the bytes of a fragment as a blob.
+func (v Values) storeFragment(ctx context.Context, in pyexec.Fragment) (state.Reference, error) {
 	if len(in.Metadata) > maxMetadata || len(in.Format) > maxMetadata {
-		return state.Reference{}, fmt.Errorf("the description of a fragment is longer than %d bytes", maxMetadata)
+		return state.Reference{}, fmt.Errorf("a fragment's format or metadata exceeds %d bytes", maxMetadata)
 	}
 	if string(in.Metadata) == "null" {
 		in.Metadata = nil
@@ -142,10 +142,10 @@ func (v Values) fragment(ctx context.Context, in pyexec.Fragment) (state.Referen
 	return state.Reference{Kind: "fragment", Format: in.Format, BlobKey: key, Size: size, Metadata: in.Metadata}, nil
 }
 
-// reference parses a reference as Python sends it: an array that begins with its kind.
-func (v Values) reference(ctx context.Context, raw json.RawMessage) (state.Reference, error) {
+// parseReference parses a reference as Python sends it: an array that begins with its kind.
+func (v Values) parseReference(ctx context.Context, raw json.RawMessage) (state.Reference, error) {
 	if f, ok := pyexec.ParseFragment(raw); ok {
-		return v.fragment(ctx, f)
+		return v.storeFragment(ctx, f)
 	}
 	var parts []json.RawMessage
 	var kind, id string
@@ -183,7 +183,7 @@ func (v Values) toPython(ctx context.Context, in *state.Value) (pyexec.Value, er
 		}
 		out = pyexec.Value{Type: "file", Format: "json", Path: path}
 	}
-	out.Exact = in.Exact
+	out.Pickled = in.Pickle
 	for _, r := range in.References {
 		raw, err := v.referenceToPython(ctx, r)
 		if err != nil {
@@ -256,14 +256,14 @@ func resultToState(r pyexec.Result) state.Result {
 	if r.Error == nil {
 		return state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("null")}}
 	}
-	out := &state.Error{Type: r.Error.Type, Message: r.Error.Message, Retryable: r.Error.Retryable, Vanished: r.Error.Vanished, Exact: r.Error.Exact}
+	out := &state.Error{Type: r.Error.Type, Message: r.Error.Message, Retryable: r.Error.Retryable, Crashed: r.Error.Crashed, Pickle: r.Error.Pickled}
 	for _, f := range r.Error.Frames {
 		out.Frames = append(out.Frames, state.Frame(f))
 	}
 	return state.Result{Type: state.ResultError, Error: truncateError(out)}
 }
 
-// These limit the size of an error in the state.
+// These constants limit the size of an error in the state.
 const (
 	maxErrorText   = 16 << 10
 	maxErrorFrames = 60
@@ -273,8 +273,8 @@ const (
 // and of the traceback.
 func truncateError(e *state.Error) *state.Error {
 	e.Type, e.Message = truncateMiddle(e.Type, 1<<10), truncateMiddle(e.Message, maxErrorText)
-	if len(e.Exact) > maxErrorText {
-		e.Exact = "" // useless if truncated
+	if len(e.Pickle) > maxErrorText {
+		e.Pickle = "" // useless if truncated
 	}
 	if n := len(e.Frames); n > maxErrorFrames {
 		half := maxErrorFrames / 2
@@ -300,7 +300,7 @@ func errorToPython(e *state.Error) *pyexec.Error {
 	if e == nil {
 		return nil
 	}
-	out := &pyexec.Error{Type: e.Type, Message: e.Message, Vanished: e.Vanished, Retryable: e.Retryable, Exact: e.Exact, Where: e.Where}
+	out := &pyexec.Error{Type: e.Type, Message: e.Message, Crashed: e.Crashed, Retryable: e.Retryable, Pickled: e.Pickle, Location: e.Location}
 	for _, f := range e.Frames {
 		out.Frames = append(out.Frames, pyexec.Frame(f))
 	}
@@ -331,7 +331,7 @@ func (e *execution) outcome(winner int, r *state.Result) (*pyexec.Outcome, error
 	case state.ResultCancelled:
 		out.Status = pyexec.StatusCancelled
 	default:
-		return nil, fmt.Errorf("outcome type %d is unknown to this version", r.Type)
+		return nil, fmt.Errorf("this version does not support outcome type %d", r.Type)
 	}
 	return out, nil
 }

@@ -19,7 +19,7 @@ import (
 // contents unchanged.
 func TestVectorsRoundTripThroughState(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../pyexec/sdk/tests/vectors.json")
+	raw, err := os.ReadFile("../../pyexec/sdk/tests/vectors.json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,13 +29,13 @@ func TestVectorsRoundTripThroughState(t *testing.T) {
 		Value      json.RawMessage   `json:"value"`
 		References []json.RawMessage `json:"references"`
 	}
-	if err := json.Unmarshal(text, &vectors); err != nil || len(vectors) == 0 {
+	if err := json.Unmarshal(raw, &vectors); err != nil || len(vectors) == 0 {
 		t.Fatalf("%d vectors: %v", len(vectors), err)
 	}
 	v := Values{Blobs: dirBlobs(t.TempDir())}
 	for _, c := range vectors {
 		in := pyexec.Inline(c.Value)
-		in.Key, in.Exact = c.Key, "gASILg=="
+		in.Key, in.Pickled = c.Key, "gASILg=="
 		for _, ref := range c.References {
 			in.References = append(in.References, mapFragment(t, ref, func(content string) string {
 				data, err := hex.DecodeString(content)
@@ -57,8 +57,8 @@ func TestVectorsRoundTripThroughState(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", c.Python, err)
 		}
-		if stored.Key != c.Key || out.Exact != in.Exact {
-			t.Errorf("%s: the key %q became %q, the exact value %q", c.Python, c.Key, stored.Key, out.Exact)
+		if stored.Key != c.Key || out.Pickled != in.Pickled {
+			t.Errorf("%s: the key %q became %q, the exact value %q", c.Python, c.Key, stored.Key, out.Pickled)
 		}
 		if string(out.Value) != string(c.Value) {
 			t.Errorf("%s: %s became %s", c.Python, c.Value, out.Value)
@@ -128,8 +128,8 @@ func TestInvalidReferences(t *testing.T) {
 		}
 	}
 	long := pyexec.Inline([]byte("1"))
-	long.Exact = strings.Repeat("x", maxExact+1)
-	if _, err := v.toState(t.Context(), &long); err == nil || !strings.Contains(err.Error(), "its exact form") {
+	long.Pickled = strings.Repeat("x", maxExact+1)
+	if _, err := v.toState(t.Context(), &long); err == nil || !strings.Contains(err.Error(), "its pickled form") {
 		t.Errorf("a long exact form: %v", err)
 	}
 	in := pyexec.Inline([]byte(`{"type":"ref","index":0}`))

@@ -9,8 +9,8 @@ import (
 )
 
 // newPart returns a part of a stream. A stop of -1 means the end of the stream.
-func newPart(start, stop, step int64) part {
-	p := part{Start: start, Step: step}
+func newPart(start, stop, step int64) stride {
+	p := stride{Start: start, Step: step}
 	if stop >= 0 {
 		p.Stop = &stop
 	}
@@ -20,7 +20,7 @@ func newPart(start, stop, step int64) part {
 func TestStreamParts(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		part part
+		part stride
 		want string // the selection from the first 10 items
 	}{
 		{newPart(0, -1, 1), "[0 1 2 3 4 5 6 7 8 9]"},
@@ -50,13 +50,13 @@ func TestCreditFlowControl(t *testing.T) {
 	t.Parallel()
 	const items = 20
 	for _, buffer := range []int64{0, 1, 3, 100} {
-		for name, parts := range map[string][]part{
+		for name, parts := range map[string][]stride{
 			"one reader":           {newPart(0, -1, 1)},
 			"two partitions":       {newPart(0, -1, 2), newPart(1, -1, 2)},
 			"a slow reader":        {newPart(0, -1, 1), newPart(0, -1, 7)},
 			"the tail and a slice": {newPart(15, -1, 1), newPart(0, 3, 1)},
 		} {
-			w, c, produced := wire.Wants[int]{}, wire.Credit{Buffer: &buffer}, int64(0)
+			w, c, produced := wire.Demand[int]{}, wire.Credit{Buffer: &buffer}, int64(0)
 			allowed := c.Grant(-1)
 			if allowed != buffer {
 				t.Errorf("buffer %d, %s: %d items allowed before any read", buffer, name, allowed)
@@ -71,7 +71,7 @@ func TestCreditFlowControl(t *testing.T) {
 				if lowest := w.Lowest("s"); lowest >= 0 {
 					allowed += c.Grant(lowest)
 					if allowed > lowest+1+buffer && allowed > buffer {
-						t.Fatalf("buffer %d, %s: %d items are allowed while item %d is wanted", buffer, name, allowed, lowest)
+						t.Fatalf("buffer %d, %s: %d items are allowed while the slowest reader is at item %d", buffer, name, allowed, lowest)
 					}
 				}
 				for ; produced < min(allowed, items); produced++ {
@@ -101,20 +101,20 @@ func TestCreditFlowControl(t *testing.T) {
 	}
 	unlimited := wire.Credit{}
 	if unlimited.Grant(3) != 0 {
-		t.Error("a stream without a limit needs no credit")
+		t.Error("an unbounded stream was granted credit")
 	}
 }
 
 func TestReaderWants(t *testing.T) {
 	t.Parallel()
-	w := wire.Wants[string]{}
+	w := wire.Demand[string]{}
 	for _, c := range []struct {
 		reader string
 		item   int64
 		want   int64
 	}{{"a", 5, 5}, {"b", 3, 3}, {"b", 7, 5}, {"a", -1, 7}, {"a", -1, 7}, {"b", -1, -1}, {"b", 0, 0}} {
 		if w.Set("s", c.reader, c.item); w.Lowest("s") != c.want {
-			t.Errorf("%s wants %d: the lowest is %d, want %d", c.reader, c.item, w.Lowest("s"), c.want)
+			t.Errorf("after %s requested item %d: Lowest() = %d, want %d", c.reader, c.item, w.Lowest("s"), c.want)
 		}
 	}
 	if got := fmt.Sprint(w.All()); got != "map[s:0]" {

@@ -38,9 +38,9 @@ type (
 	forwardedKey struct{}
 )
 
-// PrincipalOf returns the authenticated client stored in ctx. If there is none, it returns a
-// principal with no permissions.
-func PrincipalOf(ctx context.Context) scheduler.Principal {
+// PrincipalFromContext returns the authenticated client stored in ctx. If there is none, it returns
+// a principal with no permissions.
+func PrincipalFromContext(ctx context.Context) scheduler.Principal {
 	p, ok := ctx.Value(principalKey{}).(scheduler.Principal)
 	if !ok {
 		return scheduler.Principal{Name: "nobody"}
@@ -48,14 +48,14 @@ func PrincipalOf(ctx context.Context) scheduler.Principal {
 	return p
 }
 
-// Forwarded marks a request as forwarded by another node of the mesh. Its token, if any, is checked
-// again. A request without a token is admitted only if the forwarding node declares that it
-// requires none.
-func Forwarded(r *http.Request) *http.Request {
+// MarkForwarded marks a request as forwarded by another node of the mesh. Its token, if any, is
+// checked again. A request without a token is accepted only if the forwarding node declares that it
+// does not require one.
+func MarkForwarded(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), forwardedKey{}, true))
 }
 
-func forwarded(r *http.Request) bool {
+func isForwarded(r *http.Request) bool {
 	marked, _ := r.Context().Value(forwardedKey{}).(bool)
 	return marked
 }
@@ -66,9 +66,9 @@ func (s *Server) authorize(r *http.Request, required permission) (*http.Request,
 	if required == permOpen {
 		return r, nil
 	}
-	if required == permSuper && !s.isSuperToken(s.bearer(r)) {
+	if required == permSuper && !s.isSuperToken(s.requestToken(r)) {
 		return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "this requires the super token",
-			Hint: "send it as Authorization: Bearer TOKEN; a node recognizes it by --super-token-hash"}
+			Hint: "send it as Authorization: Bearer TOKEN; the node verifies it against --super-token-hash"}
 	}
 	principal, err := s.authenticate(r)
 	if err != nil {
@@ -90,13 +90,13 @@ func (s *Server) authorize(r *http.Request, required permission) (*http.Request,
 // authenticate identifies the client that makes a request. An invalid token is refused even if no
 // token is required.
 func (s *Server) authenticate(r *http.Request) (principal scheduler.Principal, err error) {
-	bearerToken := s.bearer(r)
-	allowAnonymous := !s.NeedsToken || forwarded(r) && r.Header.Get(anonymousHeader) != ""
+	bearerToken := s.requestToken(r)
+	allowAnonymous := !s.NeedsToken || isForwarded(r) && r.Header.Get(anonymousHeader) != ""
 	switch {
 	case bearerToken == "" && r.Header.Get("Authorization") == "" && allowAnonymous:
 		return scheduler.Unlimited("anonymous"), nil
 	case bearerToken == "":
-		return principal, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this mesh needs a token", Hint: "log in with 'coflux login', or set COFLUX_TOKEN; programs send it as Authorization: Bearer TOKEN. Administrators create tokens with 'coflux tokens create', and the first one on a node with 'coflux-node admin-token'"}
+		return principal, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "this mesh needs a token", Hint: "log in with 'coflux login', or set COFLUX_TOKEN; programs send it as Authorization: Bearer TOKEN. Administrators create tokens with 'coflux tokens create'; to get the first token, run 'coflux-node admin-token' on a node"}
 	case s.isSuperToken(bearerToken):
 		return scheduler.Unlimited("the super token"), nil
 	case openid.IsJWT(bearerToken):
@@ -105,7 +105,7 @@ func (s *Server) authenticate(r *http.Request) (principal scheduler.Principal, e
 	bearerToken, visitor, _ := strings.Cut(bearerToken, visitorSeparator)
 	token, err := trust.ParseToken(trust.APIPrefix, bearerToken)
 	if err != nil {
-		return principal, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "the token cannot be used: " + err.Error(), Hint: "copy the whole token again"}
+		return principal, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "invalid token: " + err.Error(), Hint: "copy the whole token again"}
 	}
 	if s.Signed != nil && s.Signed(token) {
 		principal = scheduler.Unlimited("the administrator of a node")
@@ -189,7 +189,7 @@ type scope struct {
 // scope returns the scope of a request.
 func (s *Server) scope(r *http.Request) (scope, error) {
 	project, err := s.project(r)
-	return scope{project, PrincipalOf(r.Context())}, err
+	return scope{project, PrincipalFromContext(r.Context())}, err
 }
 
 // workspace returns a workspace, even an archived one. It returns a not_found error for a workspace
@@ -205,17 +205,18 @@ func (c scope) workspace(v *state.View, id string) (*state.Workspace, error) {
 	return w, nil
 }
 
-// run refuses a run whose workspace is outside the scope, regardless of the workspace from which
-// the run is viewed. It returns nil for a run that is unknown or belongs to another project; the
-// caller reports those as not found.
-func (c scope) run(v *state.View, id string) error {
-	if w := v.Workspace(v.WorkspaceOf(id)); w != nil && w.Project == c.project && !c.principal.CanAccess(w.Project, w.Name) {
+// checkRun refuses a run whose workspace is outside the scope, regardless of the workspace from
+// which the run is viewed. It returns nil for a run that is unknown or belongs to another project;
+// the caller reports such runs as not found.
+func (c scope) checkRun(v *state.View, id string) error {
+	if w := v.Workspace(v.RunWorkspace(id)); w != nil && w.Project == c.project && !c.principal.CanAccess(w.Project, w.Name) {
 		return c.principal.OutOfScope("the workspace of run " + id)
 	}
 	return nil
 }
 
-// input returns an input of the project, or a not_found error for any other.
+// input returns the input with the given id, or a not_found error if it does not belong to the
+// project.
 func (c scope) input(v *state.View, id string) (*state.Input, error) {
 	if parsed, ok := state.ParseInputID(id); ok {
 		if in := v.Input(parsed); in != nil && in.Event == nil && v.Project(in.Workspace) == c.project {
@@ -226,10 +227,11 @@ func (c scope) input(v *state.View, id string) (*state.Input, error) {
 	return nil, notFound("input", id)
 }
 
-// asset returns an asset created by executions of the project, or a not_found error for any other.
+// asset returns the asset with the given id, or a not_found error if it was not created by an
+// execution in the project.
 func (c scope) asset(v *state.View, id string) (*state.Asset, error) {
 	a := v.Asset(id)
-	if a == nil || !a.In(c.project) {
+	if a == nil || !a.VisibleTo(c.project) {
 		return nil, notFound("asset", id)
 	}
 	if c.principal.CanAccessAll(c.project) {

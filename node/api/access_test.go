@@ -92,7 +92,7 @@ func TestAccess(t *testing.T) {
 				leader, lagging := twoNodes(m, open)
 				q := (&requestBuilder{route: rt, value: fixtures.value}).build()
 				for _, c := range callers(m) {
-					for nodeName, s := range map[string]*Server{"a lagging node": leader, "a node that is behind": lagging} {
+					for nodeName, s := range map[string]*Server{"the leader": leader, "a lagging node": lagging} {
 						indexBefore := m.store.Index()
 						var header []string
 						if c.header != "" {
@@ -146,7 +146,7 @@ func TestOtherWorkspacesStayHidden(t *testing.T) {
 						seen.Add(1)
 					}
 					for _, q := range mixedRequests(rt, own, foreign) {
-						for nodeName, s := range map[string]*Server{"a lagging node": leader, "a node that is behind": lagging} {
+						for nodeName, s := range map[string]*Server{"the leader": leader, "a lagging node": lagging} {
 							for _, live := range []bool{false, true} {
 								if live && rt.events == nil {
 									continue
@@ -233,12 +233,12 @@ func TestTokensOverHTTP(t *testing.T) {
 			t.Errorf("the run was created by %q", run.CreatedBy)
 		}
 	}
-	exact := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[["value","{\"data\":1,\"exact\":\"gASILg==\"}"]]}`
-	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", exact, authHeader(created.Token)...), 403, "forbidden", nil)
+	pickledBody := `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[["value","{\"data\":1,\"exact\":\"gASILg==\"}"]]}`
+	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", pickledBody, authHeader(created.Token)...), 403, "forbidden", nil)
 	fragment := `\"references\":[{\"type\":\"fragment\",\"format\":\"json\",\"blobKey\":\"` + strings.Repeat("ab", 32) + `\",\"metadata\":{\"model\":\"script.X\"}}]`
-	imports := strings.Replace(exact, `\"exact\":\"gASILg==\"`, fragment, 1)
-	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", imports, authHeader(created.Token)...), 403, "forbidden", nil)
-	if resp := doRequest(s, "POST", "/api/submit_workflow", exact, authHeader(root)...); resp.Code != 200 {
+	fragmentBody := strings.Replace(pickledBody, `\"exact\":\"gASILg==\"`, fragment, 1)
+	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", fragmentBody, authHeader(created.Token)...), 403, "forbidden", nil)
+	if resp := doRequest(s, "POST", "/api/submit_workflow", pickledBody, authHeader(root)...); resp.Code != 200 {
 		t.Errorf("an administrator cannot send an object: %s", resp.Body)
 	}
 	result := `{"workspaceId":"` + w + `","stepId":"R:1","resultValue":"{\"data\":1,\"exact\":\"gASILg==\"}"}`
@@ -270,11 +270,11 @@ func TestLogsOfOtherWorkspaces(t *testing.T) {
 	other := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "other", Base: w}).WorkspaceID
 	token, _ := m.token(scheduler.RoleRead, 0, "default")
 	if resp := doRequest(s, "GET", "/logs?run="+run, "", "Authorization", "Bearer "+token); resp.Code != 200 || !slices.Equal(m.logs.lastQuery.Workspaces, []string{w}) {
-		t.Errorf("%d %s, with the lines of %v", resp.Code, resp.Body, m.logs.lastQuery.Workspaces)
+		t.Errorf("%d %s, queried workspaces %v", resp.Code, resp.Body, m.logs.lastQuery.Workspaces)
 	}
 	checkRefusal(t, doRequest(s, "GET", "/logs?run="+run+"&workspaces="+other, "", "Authorization", "Bearer "+token), 403, "forbidden", nil)
 	if resp := doRequest(s, "GET", "/logs?run="+run, ""); resp.Code != 200 || len(m.logs.lastQuery.Workspaces) > 0 {
-		t.Errorf("%d %s, with only the lines of %v", resp.Code, resp.Body, m.logs.lastQuery.Workspaces)
+		t.Errorf("%d %s, the query was restricted to workspaces %v", resp.Code, resp.Body, m.logs.lastQuery.Workspaces)
 	}
 }
 
@@ -285,7 +285,7 @@ func TestSignedToken(t *testing.T) {
 	open, _ := m.server(nil)
 	s := m.serve(Config{Logger: open.Logger, NeedsToken: true, Signed: func(t trust.Token) bool { return t.SignedBy([]byte("key"), time.Now()) }})
 	for ttl, want := range map[time.Duration]int{time.Hour: 200, -time.Hour: 401} {
-		token := trust.Signed([]byte("key"), trust.Fingerprint{}, time.Now().Add(ttl)).Text()
+		token := trust.NewSignedToken([]byte("key"), trust.Fingerprint{}, time.Now().Add(ttl)).Text()
 		if resp := doRequest(s, "GET", "/topics/tokens", "", "Authorization", "Bearer "+token); resp.Code != want {
 			t.Errorf("expiring in %s: %d %s", ttl, resp.Code, resp.Body)
 		}
@@ -305,7 +305,7 @@ func TestLogin(t *testing.T) {
 	token, id := m.token(scheduler.RoleRead, 0, "*")
 	checkRefusal(t, doRequest(s, "POST", "/api/login", `{"token":"cflx_x"}`), 401, "unauthorized", nil)
 	checkRefusal(t, doRequest(s, "POST", "/api/login", `{"token":"`+token+`"}`, "Origin", "http://evil.test"), 403, "forbidden_origin", nil)
-	for name, srv := range map[string]*Server{"a lagging node": s, "a node that is behind": lagging} {
+	for name, srv := range map[string]*Server{"the leader": s, "a lagging node": lagging} {
 		resp := doRequest(srv, "POST", "/api/login", `{"token":"`+token+`"}`)
 		cookie := resp.Header().Get("Set-Cookie")
 		for _, want := range []string{"HttpOnly", "Secure", "SameSite=Strict", "Path=/"} {
@@ -344,7 +344,7 @@ func TestProjectScopedTokens(t *testing.T) {
 }
 
 // Open streams end when their token is revoked.
-func TestStreamsEndWithTheirToken(t *testing.T) {
+func TestStreamsEndWhenTokenIsRevoked(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w, run := nodeWithInputs(t)
@@ -363,7 +363,7 @@ func TestStreamsEndWithTheirToken(t *testing.T) {
 }
 
 // Open streams end when a node administrator's signed token expires or the mesh secret is rotated.
-func TestStreamsEndWithTheirSignature(t *testing.T) {
+func TestStreamsEndWhenSignedTokenBecomesInvalid(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		lifetime time.Duration
@@ -376,7 +376,7 @@ func TestStreamsEndWithTheirSignature(t *testing.T) {
 				var key atomic.Value
 				key.Store("key")
 				s := m.serve(Config{Logger: open.Logger, NeedsToken: true, Signed: func(t trust.Token) bool { return t.SignedBy([]byte(key.Load().(string)), time.Now()) }})
-				token := trust.Signed([]byte("key"), trust.Fingerprint{}, time.Now().Add(tt.lifetime)).Text()
+				token := trust.NewSignedToken([]byte("key"), trust.Fingerprint{}, time.Now().Add(tt.lifetime)).Text()
 				ended := make(chan int, 1)
 				go func() {
 					ended <- doRequest(s, "GET", "/api/await_run?timeoutMs=300000&workspaceId="+w+"&runId="+run, "", "Authorization", "Bearer "+token).Code

@@ -23,7 +23,7 @@ func (s *Server) alerts(w http.ResponseWriter, r *http.Request) ([]apitype.Alert
 	}
 	docs := []apitype.Alert{}
 	for a := range snap.View.Alerts() {
-		if a.Workspace != id && (a.Workspace != "" || !PrincipalOf(r.Context()).CanAccessAll("")) {
+		if a.Workspace != id && (a.Workspace != "" || !PrincipalFromContext(r.Context()).CanAccessAll("")) {
 			continue
 		}
 		docs = append(docs, apitype.Alert{WorkspaceID: apitype.OrNil(a.Workspace), Name: a.Name, Workflow: apitype.OrNil(a.Workflow), On: a.On, After: timeOrNil(a.After),
@@ -42,7 +42,7 @@ func (s *Server) displayDestination(a *state.Alert) string {
 	}
 	destination, err := notify.Parse(plaintext)
 	if err != nil {
-		return "cannot be used"
+		return "(invalid destination)"
 	}
 	return destination.String()
 }
@@ -113,8 +113,8 @@ func (s *Server) testAlert(w http.ResponseWriter, r *http.Request, req *apitype.
 		return nil, err
 	}
 	var doc apitype.Tested
-	if reply.Notice != "" && timeout > 0 { // older leaders do not return the notification id
-		doc = s.awaitNotification(r, reply.Notice, time.Duration(timeout)*time.Millisecond)
+	if reply.NotificationID != "" && timeout > 0 { // older leaders do not return the notification id
+		doc = s.awaitNotification(r, reply.NotificationID, time.Duration(timeout)*time.Millisecond)
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout))
 	return &doc, nil

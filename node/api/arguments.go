@@ -23,7 +23,7 @@ func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Ar
 		if !registered && !stale {
 			return nil, s.workflowNotFound(snap.View, sub.Workspace, sub.Module, sub.Target)
 		}
-		if sub.limited {
+		if sub.applyLimits {
 			bind.ApplyLimits(f.Parameters)
 		}
 		bound, err := bind.Arguments(sub.Target, f.Parameters, sub.positional, sub.named)
@@ -34,9 +34,9 @@ func (s *Server) bindSubmission(ctx context.Context, sub *submission) ([]bind.Ar
 	return nil, nil
 }
 
-// store converts an argument to a stored value. Its blobs must exist, and are held until the run
-// refers to them.
-func (s *Server) store(ctx context.Context, a bind.Argument) (state.Value, error) {
+// storeArgument converts an argument to a stored value. Its blobs must exist, and are protected
+// from garbage collection until the run refers to them.
+func (s *Server) storeArgument(ctx context.Context, a bind.Argument) (state.Value, error) {
 	v := a.Extra
 	var blobs []string
 	if v.BlobKey != "" {

@@ -13,19 +13,19 @@ func TestNamedArgumentsAreSubmitted(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	m.register(w, "shop", map[string]apitype.Definition{"ship": {Parameters: []apitype.Parameter{{Name: "item"}, {Name: "who", Default: ptr("null")}}}})
+	m.register(w, "shop", map[string]apitype.Definition{"ship": {Parameters: []apitype.Parameter{{Name: "item"}, {Name: "recipient", Default: ptr("null")}}}})
 	body := map[string]any{"workspaceId": w, "module": "shop", "target": "ship", "arguments": [][]string{{"json", "7"}},
-		"namedArguments": map[string][]string{"who": {"json", `"Joe"`}}}
+		"namedArguments": map[string][]string{"recipient": {"json", `"Joe"`}}}
 	got := submit(t, s, body)
 	if step := m.store.View().Step(state.StepID{Run: got.RunID, Number: 1}); len(step.Arguments) != 2 || string(step.Arguments[1].Data) != `"Joe"` {
 		t.Errorf("%+v", step.Arguments)
 	}
 	body["arguments"] = [][]string{}
-	text, err := json.Marshal(body)
+	encoded, err := json.Marshal(body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w := doRequest(s, "POST", "/api/submit_workflow", string(text)); w.Code != 400 || !strings.Contains(w.Body.String(), `"hint":"the signature is ship(item, who = None)"`) {
+	if w := doRequest(s, "POST", "/api/submit_workflow", string(encoded)); w.Code != 400 || !strings.Contains(w.Body.String(), `"hint":"the signature is ship(item, recipient = None)"`) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
@@ -36,23 +36,23 @@ func TestTypedArgumentsAreSubmitted(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	text := "str"
-	m.register(w, "shop", map[string]apitype.Definition{"ship": {Parameters: []apitype.Parameter{{Name: "item", Schema: json.RawMessage(`{"type":"integer"}`)}, {Name: "who", Annotation: &text}}}})
+	annotation := "str"
+	m.register(w, "shop", map[string]apitype.Definition{"ship": {Parameters: []apitype.Parameter{{Name: "item", Schema: json.RawMessage(`{"type":"integer"}`)}, {Name: "recipient", Annotation: &annotation}}}})
 	body := map[string]any{"workspace": m.store.View().Workspace(w).Name, "module": "shop", "target": "ship",
-		"arguments": [][]string{{"typed", "7"}}, "namedArguments": map[string][]string{"who": {"typed", "42"}}}
+		"arguments": [][]string{{"typed", "7"}}, "namedArguments": map[string][]string{"recipient": {"typed", "42"}}}
 	got := submit(t, s, body)
 	if step := m.store.View().Step(state.StepID{Run: got.RunID, Number: 1}); len(step.Arguments) != 2 || string(step.Arguments[0].Data) != "7" || string(step.Arguments[1].Data) != `"42"` {
 		t.Errorf("%+v", step.Arguments)
 	}
 	for arg, want := range map[string]string{"seven": "must be", "[7": "not_json"} {
 		body["arguments"] = [][]string{{"typed", arg}}
-		text, err := json.Marshal(body)
+		encoded, err := json.Marshal(body)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if w := doRequest(s, "POST", "/api/submit_workflow", string(text)); w.Code != 400 || !strings.Contains(w.Body.String(), want) {
+		if w := doRequest(s, "POST", "/api/submit_workflow", string(encoded)); w.Code != 400 || !strings.Contains(w.Body.String(), want) {
 			t.Errorf("%s: %d %s", arg, w.Code, w.Body)
 		}
 	}
-	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", `{"workspace":"nobodys","module":"shop","target":"ship","arguments":[]}`), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", `{"workspace":"nonexistent","module":"shop","target":"ship","arguments":[]}`), 404, "not_found", nil)
 }

@@ -15,25 +15,26 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// unaudited lists the routes other than GET and HEAD that are not audited, because they change
-// nothing that a user controls: queries, and data produced by executions.
-var unaudited = map[string]bool{
+// unauditedRoutes lists the routes other than GET and HEAD that are not audited, because they
+// change nothing that a user controls: queries, and data produced by executions.
+var unauditedRoutes = map[string]bool{
 	"POST /api/get_input": true, "POST /api/await_runs": true, "POST /api/hold_blobs": true, "PUT /blobs/{key...}": true,
 	"POST /logs": true, "POST /metrics": true,
 }
 
-// audited lists the GET routes that are audited anyway: a worker adds a machine that runs code, a
-// backup exports all data, and the third route completes a login with a provider.
-var audited = map[string]bool{"GET /api/worker": true, "GET /api/backup": true, "GET /login/done": true}
+// auditedGetRoutes lists the GET routes that are audited even though they are reads: a worker adds
+// a machine that runs code, a backup exports all data, and /login/done completes a login with an
+// identity provider.
+var auditedGetRoutes = map[string]bool{"GET /api/worker": true, "GET /api/backup": true, "GET /login/done": true}
 
-// denials lists the error codes that are audited for every request, because they mean that access
-// was denied.
-var denials = map[string]bool{
+// denialCodes lists the error codes that are audited for every request, because they mean that
+// access was denied.
+var denialCodes = map[string]bool{
 	scheduler.CodeUnauthorized: true, scheduler.CodeForbidden: true, apitype.CodeMisdirected: true, apitype.CodeForbiddenOrigin: true,
 }
 
-// subjects lists the body fields that identify what a request acts on.
-var subjects = []string{"requestId", "workspaceId", "runId", "stepId", "executionId", "inputId", "sessionId", "assetId", "nodeId", "externalId",
+// subjectFields lists the body fields that identify what a request acts on.
+var subjectFields = []string{"requestId", "workspaceId", "runId", "stepId", "executionId", "inputId", "sessionId", "assetId", "nodeId", "externalId",
 	"name", "module", "moduleName", "target", "role"}
 
 // errorCodeHeader carries the error code of a forwarded request back to the forwarding node.
@@ -61,7 +62,7 @@ func (s *Server) withAudit(next http.Handler) http.Handler {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if forwarded(r) {
+		if isForwarded(r) {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -88,7 +89,7 @@ func (s *Server) writeAudit(rec *auditRecord) {
 	rec.done = true
 	method, _, _ := strings.Cut(rec.Request, " ")
 	isRead := method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
-	if !denials[rec.Outcome] && (isRead && !audited[rec.route] || unaudited[rec.route]) {
+	if !denialCodes[rec.Outcome] && (isRead && !auditedGetRoutes[rec.route] || unauditedRoutes[rec.route]) {
 		return
 	}
 	rec.Time = time.Now().UnixMilli()
@@ -128,7 +129,7 @@ func (rec *auditRecord) addSubject(name, value string) {
 
 // addBodySubjects records the subjects named in a request body.
 func (rec *auditRecord) addBodySubjects(b *fields.Object) {
-	for _, name := range subjects {
+	for _, name := range subjectFields {
 		var value string
 		if rec != nil && b.Has(name) && json.Unmarshal(b.Raw(name), &value) == nil {
 			rec.addSubject(name, value)

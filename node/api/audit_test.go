@@ -68,7 +68,7 @@ func TestAudit(t *testing.T) {
 		{reader, "POST", "/api/get_input", `{"inputId":"` + run + `/i1"}`, ""},
 		{admin, "POST", "/api/nonsense", `{}`, "POST /api/nonsense not_found"},
 	} {
-		for nodeName, s := range map[string]*Server{"leader": leader, "late": lagging} {
+		for nodeName, s := range map[string]*Server{"leader": leader, "lagging": lagging} {
 			before := [2][]string{auditLines(t, leaderLog), auditLines(t, laggingLog)}
 			var header []string
 			if c.token != "" {
@@ -89,17 +89,17 @@ func TestAudit(t *testing.T) {
 				local[i] = strings.TrimSpace(local[i])
 			}
 			if !slices.Equal(local, want) || len(remote) > 0 {
-				t.Errorf("%s %s %s at %s: recorded %q there and %q at the other node", c.method, c.path, c.body, nodeName, local, remote)
+				t.Errorf("%s %s %s at %s: recorded %q on that node and %q on the other node", c.method, c.path, c.body, nodeName, local, remote)
 			}
 		}
 	}
 
-	text := doRequest(leader, "GET", "/api/audit?limit=3&since=1", "", "Authorization", "Bearer "+admin).Body.String()
+	body := doRequest(leader, "GET", "/api/audit?limit=3&since=1", "", "Authorization", "Bearer "+admin).Body.String()
 	var doc apitype.Audit
-	if err := json.Unmarshal([]byte(text), &doc); err != nil || len(doc.Entries) != 3 || doc.Missing == nil {
-		t.Errorf("%v: %s", err, text)
+	if err := json.Unmarshal([]byte(body), &doc); err != nil || len(doc.Entries) != 3 || doc.Missing == nil {
+		t.Errorf("%v: %s", err, body)
 	}
-	if strings.Contains(text, admin) {
+	if strings.Contains(body, admin) {
 		t.Error("a token is in the audit log")
 	}
 	if r := doRequest(leader, "GET", "/api/audit", "", "Authorization", "Bearer "+reader); r.Code != 403 {
@@ -111,7 +111,7 @@ func TestAudit(t *testing.T) {
 func TestAuditedRoutes(t *testing.T) {
 	t.Parallel()
 	unmatched := map[string]bool{}
-	for _, set := range []map[string]bool{unaudited, audited} {
+	for _, set := range []map[string]bool{unauditedRoutes, auditedGetRoutes} {
 		for name := range set {
 			unmatched[name] = true
 		}

@@ -18,8 +18,8 @@ type awaitedRun struct {
 	// ExecutionID is the latest attempt of the root step, which can be cancelled. It is set only
 	// while there is no outcome.
 	ExecutionID string `json:"executionId,omitempty"`
-	// Exact is what Python needs, besides the value or error, to reconstruct the original object.
-	// Where identifies the step that raised the error.
+	// Exact is the pickled form that Python needs, besides the value or error, to reconstruct the
+	// original object. Where identifies the step that raised the error.
 	Exact string `json:"exact,omitempty"`
 	Where string `json:"where,omitempty"`
 	// Reasons explain why executions that the run waits for cannot start, or why the run is
@@ -83,15 +83,15 @@ func addPendingRuns(v *state.View, workspace string, ids []string, runs map[stri
 func newAwaitedRun(v *state.View, result *state.Result) awaitedRun {
 	doc := awaitedRun{Status: outcomeStatus(result.Type.String()), Result: newResultDoc(v, result)}
 	if result.Value != nil {
-		doc.Exact = result.Value.Exact
+		doc.Exact = result.Value.Pickle
 	}
 	if result.Error != nil {
-		doc.Exact, doc.Where = result.Error.Exact, result.Error.Where
+		doc.Exact, doc.Where = result.Error.Pickle, result.Error.Location
 	}
 	return doc
 }
 
 // awaitedRunsDoc is the reply of /api/await_runs.
 type awaitedRunsDoc struct {
-	Runs map[string]awaitedRun `json:"runs"` // finished or missing runs by id; all runs if none has finished or is missing at the timeout
+	Runs map[string]awaitedRun `json:"runs"` // finished or missing runs by id; all runs if the timeout expires before any is finished or missing
 }

@@ -15,12 +15,12 @@ import (
 // awaitRuns requests the status of runs.
 func awaitRuns(t *testing.T, s *Server, body map[string]any) map[string]awaitedRun {
 	t.Helper()
-	text, err := json.Marshal(body)
+	encoded, err := json.Marshal(body)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var doc struct{ Runs map[string]awaitedRun }
-	if w := doRequest(s, "POST", "/api/await_runs", string(text)); w.Code != 200 || json.Unmarshal(w.Body.Bytes(), &doc) != nil {
+	if w := doRequest(s, "POST", "/api/await_runs", string(encoded)); w.Code != 200 || json.Unmarshal(w.Body.Bytes(), &doc) != nil {
 		t.Fatal(w.Code, w.Body)
 	}
 	return doc.Runs
@@ -46,7 +46,7 @@ func TestAwaitRuns(t *testing.T) {
 
 	go func() {
 		time.Sleep(10 * time.Millisecond)
-		m.finish("sess1", runs[1].ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("7"), Exact: "gA=="}})
+		m.finish("sess1", runs[1].ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("7"), Pickle: "gA=="}})
 	}()
 	all["timeoutMs"] = 60_000
 	value := map[string]any{"type": "value", "createdBy": nil, "value": map[string]any{"type": "raw", "data": 7.0, "references": []any{}}}
@@ -58,8 +58,8 @@ func TestAwaitRuns(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	for _, bad := range []any{[]string{}, make([]string, maxAwaited+1), 1} {
-		text, _ := json.Marshal(map[string]any{"workspaceId": w, "runIds": bad})
-		checkRefusal(t, doRequest(s, "POST", "/api/await_runs", string(text)), 400, "bad_request", details{"runIds": "invalid"})
+		encoded, _ := json.Marshal(map[string]any{"workspaceId": w, "runIds": bad})
+		checkRefusal(t, doRequest(s, "POST", "/api/await_runs", string(encoded)), 400, "bad_request", details{"runIds": "invalid"})
 	}
 }
 
@@ -79,7 +79,7 @@ func TestArgumentsFromPython(t *testing.T) {
 	fragment := `{"type":"fragment","format":"pickle","blobKey":"` + key + `","size":7,"metadata":{"type":"Order"}}`
 	got := submit(t, s, body(`{"data":{"type":"tuple","items":[1]},"exact":"gA==","cacheKey":"abc","references":[]}`,
 		`{"key":"`+key+`","size":7,"references":[`+fragment+`]}`))
-	want := []state.Value{{Data: []byte(`{"type":"tuple","items":[1]}`), Exact: "gA==", Key: "abc"}, {BlobKey: key, Size: 7, References: []state.Reference{
+	want := []state.Value{{Data: []byte(`{"type":"tuple","items":[1]}`), Pickle: "gA==", Key: "abc"}, {BlobKey: key, Size: 7, References: []state.Reference{
 		{Kind: "fragment", Format: "pickle", BlobKey: key, Size: 7, Metadata: []byte(`{"type":"Order"}`)}}}, {Data: []byte("1")}}
 	if diff := cmp.Diff(want, m.store.View().Step(state.StepID{Run: got.RunID, Number: 1}).Arguments); diff != "" {
 		t.Error(diff)
@@ -89,11 +89,11 @@ func TestArgumentsFromPython(t *testing.T) {
 	missing := strings.Replace(fragment, key, strings.Repeat("ab", 32), 1)
 	for _, bad := range []string{``, `{}`, `{"data":1,"key":"` + key + `"}`, `{"key":"x"}`, `{"data":1,"references":[{"type":"execution"}]}`,
 		`{"data":1,"references":[{"type":"fragment","blobKey":"../x"}]}`, `{"data":1,"exact":"` + strings.Repeat("x", 5000) + `"}`} {
-		text, _ := json.Marshal(body("{\"data\":1}", bad))
-		checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", string(text)), 400, "bad_request", details{"arguments.1": "invalid"})
+		encoded, _ := json.Marshal(body("{\"data\":1}", bad))
+		checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", string(encoded)), 400, "bad_request", details{"arguments.1": "invalid"})
 	}
-	text, _ := json.Marshal(body(`{"data":1}`, `{"data":1,"references":[`+missing+`]}`))
-	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", string(text)), 404, "not_found", nil)
+	encoded, _ := json.Marshal(body(`{"data":1}`, `{"data":1,"references":[`+missing+`]}`))
+	checkRefusal(t, doRequest(s, "POST", "/api/submit_workflow", string(encoded)), 404, "not_found", nil)
 	if m.store.Index() != indexBefore {
 		t.Error("a refused request changed the state")
 	}

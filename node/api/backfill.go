@@ -28,7 +28,7 @@ func (s *Server) bindBackfill(ctx context.Context, b *fields.Object, q *schedule
 	if !ok {
 		return s.workflowNotFound(snap.View, q.Workspace, q.Plan.Module, q.Plan.Target)
 	}
-	backfill := &state.Each{Name: in.Argument, AtMost: in.AtMost, Index: slices.IndexFunc(f.Parameters, func(p apitype.Parameter) bool { return p.Name == in.Argument })}
+	backfill := &state.Backfill{Name: in.Argument, AtMost: in.AtMost, Index: slices.IndexFunc(f.Parameters, func(p apitype.Parameter) bool { return p.Name == in.Argument })}
 	for _, value := range slices.Backward(in.Values) {
 		value = bytes.TrimSpace(value)
 		if value[0] == '{' || value[0] == '[' {

@@ -31,8 +31,8 @@ func TestBackupRoute(t *testing.T) {
 		}
 		body, err := io.ReadAll(res.Body)
 		_ = res.Body.Close()
-		kind, _, _ := strings.Cut(res.Header.Get("Content-Type"), ";")
-		if got := strings.Join([]string{res.Status[:3], kind, string(body)}, " "); !strings.HasPrefix(got, want) {
+		contentType, _, _ := strings.Cut(res.Header.Get("Content-Type"), ";")
+		if got := strings.Join([]string{res.Status[:3], contentType, string(body)}, " "); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %s", query, got)
 		}
 		if strings.Contains(query, "broken") != (err != nil) {

@@ -26,8 +26,8 @@ type Blobs interface {
 }
 
 const (
-	// maxBlob is the maximum size of a blob. blobIdleTimeout is how long a transfer may stall.
-	maxBlob         = 5 << 30
+	// maxBlobSize is the maximum size of a blob. blobIdleTimeout is how long a transfer may stall.
+	maxBlobSize     = 5 << 30
 	blobIdleTimeout = 30 * time.Second
 )
 
@@ -86,7 +86,7 @@ func (s *Server) putBlob(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	control := http.NewResponseController(w)
-	body := http.MaxBytesReader(w, r.Body, maxBlob)
+	body := http.MaxBytesReader(w, r.Body, maxBlobSize)
 	err := s.Blobs.PutKey(r.Context(), key, &idleTimeoutReader{body, control})
 	_ = control.SetWriteDeadline(time.Now().Add(replyTimeout)) // also needed to send an error
 	if err != nil {
@@ -97,12 +97,12 @@ func (s *Server) putBlob(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// maxHold is the maximum number of blobs that one request can hold.
-const maxHold = 10_000
+// maxHeldBlobs is the maximum number of blobs that one request can protect from garbage collection.
+const maxHeldBlobs = 10_000
 
 func (s *Server) holdBlobs(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.HoldBlobsRequest) error {
-	if len(req.Keys) > maxHold {
-		b.Invalid("keys", fmt.Sprintf("at most %d keys", maxHold))
+	if len(req.Keys) > maxHeldBlobs {
+		b.Invalid("keys", fmt.Sprintf("at most %d keys", maxHeldBlobs))
 	}
 	if err := b.Err(); err != nil {
 		return err

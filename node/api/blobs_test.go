@@ -57,14 +57,14 @@ func TestBlobs(t *testing.T) {
 	}
 }
 
-// searchingBlobs records when it gave up searching for a blob.
+// searchingBlobs fails every blob lookup and records the time of the failure.
 type searchingBlobs struct {
 	Blobs
-	gaveUp *time.Time
+	failedAt *time.Time
 }
 
 func (s searchingBlobs) Open(context.Context, string) (io.ReadCloser, int64, error) {
-	*s.gaveUp = time.Now()
+	*s.failedAt = time.Now()
 	return nil, 0, blob.ErrUnavailable
 }
 
@@ -73,12 +73,12 @@ func (s searchingBlobs) Open(context.Context, string) (io.ReadCloser, int64, err
 func TestFailureIsReportedAfterLongBlobSearch(t *testing.T) {
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)
-	var gaveUp time.Time
-	s.Blobs = searchingBlobs{m.blobs, &gaveUp}
+	var failedAt time.Time
+	s.Blobs = searchingBlobs{m.blobs, &failedAt}
 	reply := newStreamClient()
 	s.Handler().ServeHTTP(reply, httptest.NewRequest("GET", "http://localhost/blobs/"+blob.KeyOf(nil), nil))
-	if reply.code != 503 || reply.deadline.Before(gaveUp.Add(replyTimeout)) {
-		t.Errorf("status %d, write deadline in %v", reply.code, reply.deadline.Sub(gaveUp))
+	if reply.code != 503 || reply.deadline.Before(failedAt.Add(replyTimeout)) {
+		t.Errorf("status %d, write deadline in %v", reply.code, reply.deadline.Sub(failedAt))
 	}
 }
 

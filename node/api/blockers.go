@@ -17,7 +17,7 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 	snap, err := s.readRuns(w, r, workspace, run)
 	if e := asError(err); err != nil && e.Code == apitype.CodeNoQuorum {
 		// Fall back to the local replica, which is the best data available.
-		doc.Causes = append(doc.Causes, apitype.Cause{Kind: "quorum", Sentence: "This node cannot reach a majority of the voting nodes, so it cannot see any new work start. 'coflux nodes' shows which ones are missing."})
+		doc.Causes = append(doc.Causes, apitype.Cause{Kind: "quorum", Sentence: "This node cannot reach a majority of the voting nodes, so it cannot determine whether new work has started. 'coflux nodes' shows which ones are missing."})
 		q := r.URL.Query()
 		q.Set("consistency", "stale")
 		r.URL.RawQuery = q.Encode()

@@ -32,7 +32,8 @@ func (s *Server) calendars(w http.ResponseWriter, r *http.Request, params *apity
 	return doc, nil
 }
 
-// newCalendarDoc describes a calendar, including its special days in the year that starts at from.
+// newCalendarDoc describes a calendar, including its holidays and other exceptions in the year that
+// starts at from.
 func newCalendarDoc(c *state.Calendar, from time.Time) apitype.Calendar {
 	doc := apitype.Calendar{Country: c.Country, Weekend: []string{}, Files: []string{}, Days: []apitype.CalendarDay{}, ChangedAt: c.At, ChangedBy: c.By}
 	for _, i := range c.Imports {

@@ -28,9 +28,9 @@ func TestClientTypesMatchServerTypes(t *testing.T) {
 		{apitype.LogEntry{}, []any{logEntry{}}},
 		{apitype.StreamPage{}, []any{streamPage{}}},
 		{apitype.Value{}, []any{valueDoc{}}},
-		{apitype.Reference{}, unions["valueDoc.References"].forms},
-		{apitype.Dependency{}, unions["executionDoc.Dependencies"].forms},
-		{apitype.Result{}, unions["executionDoc.Result"].forms},
+		{apitype.Reference{}, unions["valueDoc.References"].variants},
+		{apitype.Dependency{}, unions["executionDoc.Dependencies"].variants},
+		{apitype.Result{}, unions["executionDoc.Result"].variants},
 	} {
 		written := map[string]bool{"-": true}
 		for _, doc := range pair.server {

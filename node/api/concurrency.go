@@ -22,8 +22,8 @@ func (s *Server) concurrency(w http.ResponseWriter, r *http.Request) (map[string
 	return newLimitsDoc(snap.View, id), nil
 }
 
-// maxWaitingShown is the maximum number of waiting executions that are counted.
-const maxWaitingShown = 10_000
+// maxWaitingCounted is the maximum number of waiting executions that are counted.
+const maxWaitingCounted = 10_000
 
 func newLimitsDoc(v *state.View, workspace string) map[string]*apitype.Limit {
 	doc, limits := map[string]*apitype.Limit{}, scheduler.NewLimits(v, v.Time())
@@ -91,7 +91,7 @@ func compareLimits(a, b *int) int {
 
 // countWaiting counts the queued executions that are subject to each named limit.
 func countWaiting(v *state.View, workspace string, limits *scheduler.Limits, entryFor func(string) *apitype.Limit) {
-	remaining := maxWaitingShown
+	remaining := maxWaitingCounted
 	for c := range v.Classes() {
 		if c.Workspace != workspace || len(limits.Targets()[c.Untagged()]) == 0 {
 			continue
@@ -124,7 +124,7 @@ func (s *Server) clearConcurrency(w http.ResponseWriter, r *http.Request, b *fie
 
 func (s *Server) changeLimit(w http.ResponseWriter, r *http.Request, req *apitype.SetConcurrencyRequest, clearing bool) (err error) {
 	q := &scheduler.SetLimit{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, Most: valueOr(req.Limit, 0),
-		Clear: clearing, By: PrincipalOf(r.Context()).Label()}
+		Clear: clearing, By: PrincipalFromContext(r.Context()).Label()}
 	if req.Rate != nil {
 		if q.Rate, err = scheduler.ParseRate(*req.Rate); err != nil {
 			return err

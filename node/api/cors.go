@@ -26,7 +26,8 @@ func ValidOrigin(pattern string) bool {
 	return err == nil && u.Hostname() != "" && u.Scheme+"://"+u.Host == u.String()
 }
 
-// originAllowed reports whether pages of an origin are allowed. The origin "null" never is.
+// originAllowed reports whether cross-origin requests from origin are allowed. The origin "null" is
+// never allowed.
 func (s *Server) originAllowed(origin string) bool {
 	for _, pattern := range s.AllowedOrigins {
 		prefix, suffix, hasWildcard := strings.Cut(strings.ToLower(pattern), "*")

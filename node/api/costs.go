@@ -23,8 +23,8 @@ func (s *Server) costs(w http.ResponseWriter, r *http.Request) (apitype.Costs, e
 	return s.sumCosts(w, r, 100)
 }
 
-// costsFile serves the resource usage of runs as CSV.
-func (s *Server) costsFile(w http.ResponseWriter, r *http.Request) error {
+// costsCSV serves the resource usage of runs as CSV.
+func (s *Server) costsCSV(w http.ResponseWriter, r *http.Request) error {
 	doc, err := s.sumCosts(w, r, math.MaxInt32)
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func withCosts(v *state.View, run *state.Run) *archive.Run {
 }
 
 func newUsageDoc(e *state.Execution) *apitype.Usage {
-	u := e.Used
+	u := e.Usage
 	if u == nil {
 		return nil
 	}

@@ -10,7 +10,7 @@ import (
 // TestDays counts all runs, including archived ones, per day in a time zone.
 func TestDays(t *testing.T) {
 	t.Parallel()
-	m, s, w, names := severalRuns(t)
+	m, s, w, names := nodeWithRuns(t)
 	var doc daysDoc
 	if err := json.Unmarshal(doRequest(s, "GET", "/api/days?days=90&timezone=Pacific/Auckland&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
@@ -41,7 +41,7 @@ func TestDays(t *testing.T) {
 		}
 	}
 	if counted < live || live == 0 {
-		t.Errorf("%d runs are counted, and %d are not archived", counted, live)
+		t.Errorf("counted %d runs, want at least the %d unarchived runs", counted, live)
 	}
 	for _, invalid := range []string{"Local", "Berlin"} {
 		if resp := doRequest(s, "GET", "/api/days?timezone="+invalid+"&workspaceId="+w, ""); resp.Code != 400 {

@@ -26,10 +26,10 @@ type Modules interface {
 	CodeHosts(workspace *state.Workspace, code string) []apitype.DeploymentHost
 	// Missing returns what the nodes report about a workflow that is not registered.
 	Missing(v *state.View, workflow state.Class) apitype.MissingWorkflow
-	// Changed reimports a module on this node if its files have changed; a submission waits for
-	// this. It reports whether newer code is now served and, if not, the reason why the older code
-	// is still served.
-	Changed(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, reason string)
+	// ReloadIfChanged reimports a module on this node if its files have changed; a submission waits
+	// for this. It reports whether newer code is now served and, if not, the reason why the older
+	// code is still served.
+	ReloadIfChanged(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, reason string)
 }
 
 func (s *Server) deployments(w http.ResponseWriter, r *http.Request) (map[string]apitype.Deployment, error) {
@@ -39,32 +39,32 @@ func (s *Server) deployments(w http.ResponseWriter, r *http.Request) (map[string
 		return nil, err
 	}
 	doc := map[string]apitype.Deployment{}
-	uses := snap.View.CodeInUse(workspace)
+	executionCounts := snap.View.CodeInUse(workspace)
 	for d := range snap.View.Deployments(workspace) {
-		doc[d.Name] = newDeploymentDoc(snap.View, d, uses, s.Modules.CodeHosts(snap.View.Workspace(workspace), d.Current().Code))
+		doc[d.Name] = newDeploymentDoc(snap.View, d, executionCounts, s.Modules.CodeHosts(snap.View.Workspace(workspace), d.Current().Code))
 	}
 	return doc, nil
 }
 
-func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, hosts []apitype.DeploymentHost) apitype.Deployment {
+func newDeploymentDoc(v *state.View, d *state.Deployment, executionCounts map[string]int, hosts []apitype.DeploymentHost) apitype.Deployment {
 	current := d.Current()
 	doc := apitype.Deployment{Version: current.Number, Modules: apitype.OrEmpty(d.ServedModules), TakenOver: len(d.ServedModules) < len(current.Modules), Script: d.Script, Nodes: map[string]string{}, Unmet: []string{}}
 	for _, version := range slices.Backward(d.Versions) {
 		entry := apitype.DeploymentVersion{Version: version.Number, Bundle: version.BlobKey, Size: version.Size, Modules: version.Modules,
-			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: apitype.OrNil(version.By), Executions: uses[version.Code], Repair: version.Repair}
+			Environment: json.RawMessage("null"), CreatedAt: version.At, CreatedBy: apitype.OrNil(version.By), Executions: executionCounts[version.Code], Repair: version.Repair}
 		if version.Environment != nil {
 			entry.Environment = version.Environment
 		}
 		if version.From > 0 {
 			entry.From = &version.From
 		}
-		uses[version.Code] = 0 // count executions only for the newest version with this code
+		executionCounts[version.Code] = 0 // count executions only for the newest version with this code
 		doc.Versions = append(doc.Versions, entry)
 	}
 	if len(d.ServedModules) == 0 { // other deployments took over its modules, so new runs do not need it
 		return doc
 	}
-	doc.Unmet = apitype.OrEmpty(scheduler.Unmet(v, d.Workspace, current.Code))
+	doc.Unmet = apitype.OrEmpty(scheduler.UnmetRequirements(v, d.Workspace, current.Code))
 	for _, host := range hosts {
 		doc.Nodes[host.Name] = cmp.Or(host.ImportError, "it is importing the modules")
 		for s := range v.SessionsByNode(host.ID) {
@@ -78,7 +78,7 @@ func newDeploymentDoc(v *state.View, d *state.Deployment, uses map[string]int, h
 
 func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.DeployRequest) (*apitype.Deployed, error) {
 	q := &scheduler.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
-		BlobKey: req.Bundle, By: PrincipalOf(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
+		BlobKey: req.Bundle, By: PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, Imports: req.Modules, Environment: req.Environment,
 		Replace: req.Replace, Script: req.Script, Repair: req.Repair, ConfirmRenames: req.ConfirmRenames, CarryOver: req.CarryOver}
 	if len(q.Imports) == 0 {
 		b.Missing("modules")
@@ -99,7 +99,7 @@ func (s *Server) deploy(w http.ResponseWriter, r *http.Request, b *fields.Object
 
 func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.RollbackRequest) (*apitype.Deployed, error) {
 	q := &scheduler.Deploy{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name,
-		By: PrincipalOf(r.Context()).Label(), Expects: req.Expects, From: req.Version}
+		By: PrincipalFromContext(r.Context()).Label(), Expects: req.Expects, From: req.Version}
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request, b *fields.Obje
 	if version == nil {
 		refusal := &apitype.Error{Code: scheduler.CodeNotFound, Message: "no older version of " + q.Name + " is retained"}
 		if q.From != 0 {
-			refusal.Message = "version " + decimal(q.From) + " of " + q.Name + " is not retained, or is the current version"
+			refusal.Message = "version " + decimal(q.From) + " of " + q.Name + " is no longer retained or is already the current version"
 		}
 		refusal.Hint = "'coflux deployments' lists the retained versions"
 		return nil, refusal
@@ -155,7 +155,7 @@ func (s *Server) deployVersion(w http.ResponseWriter, r *http.Request, q *schedu
 	if err != nil {
 		return nil, err
 	}
-	if err := q.Outdated(snap.View); err != nil {
+	if err := q.CheckUpToDate(snap.View); err != nil {
 		return nil, err
 	}
 	ctx, done, err := s.beginLongRequest(r)

@@ -19,8 +19,8 @@ func TestDeployAndRollBack(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	deploy := func(bundle, module string, expects int) string {
-		return `{"workspaceId":"` + w + `","name":"shop","bundle":"` + strings.Repeat(bundle, 64) + `","modules":["` + module + `"],"expects":` + strconv.Itoa(expects) + `}`
+	deploy := func(bundle, module string, expectedVersion int) string {
+		return `{"workspaceId":"` + w + `","name":"shop","bundle":"` + strings.Repeat(bundle, 64) + `","modules":["` + module + `"],"expects":` + strconv.Itoa(expectedVersion) + `}`
 	}
 	for i, bundle := range []string{"a", "b"} {
 		if got := doRequest(s, "POST", "/api/deploy", deploy(bundle, "m", i)); got.Code != 200 || !strings.Contains(got.Body.String(), `"version":`+strconv.Itoa(i+1)) {
@@ -43,7 +43,7 @@ func TestDeployAndRollBack(t *testing.T) {
 	if diff := cmp.Diff(map[string]string{"alpha": "", "beta": "no numpy"}, read()["shop"].Nodes); diff != "" {
 		t.Error(diff)
 	}
-	m.openSession("S2", "n2", "beta", state.DeclaredTarget{Module: "m", Name: "train", Type: state.TypeTask, Code: m.store.View().CodeForModule(w, "m"), Needs: state.Amounts{"cpus": state.One}})
+	m.openSession("S2", "n2", "beta", state.DeclaredTarget{Module: "m", Name: "train", Type: state.TypeTask, Code: m.store.View().CodeForModule(w, "m"), Resources: state.Amounts{"cpus": state.AmountUnit}})
 	if diff := cmp.Diff([]string{"no node that serves the task m/train has cpus=1, which it needs: beta has none"}, read()["shop"].Unmet); diff != "" {
 		t.Error(diff)
 	}
@@ -63,7 +63,7 @@ func TestDeployAndRollBack(t *testing.T) {
 		t.Fatalf("%d %s", got.Code, got.Body)
 	}
 	if all := read(); len(all["shop"].Nodes) != 0 || len(all["next"].Nodes) != 2 {
-		t.Errorf("the nodes are %v and %v", all["shop"].Nodes, all["next"].Nodes)
+		t.Errorf("nodes of shop = %v, nodes of next = %v", all["shop"].Nodes, all["next"].Nodes)
 	}
 }
 
@@ -108,7 +108,7 @@ type fakeModules struct {
 func (m *fakeModules) TryCode(_ context.Context, _ *state.Workspace, c apitype.DeploymentCode) (modules []scheduler.ModuleManifest, size int64, release func(), err error) {
 	if other := m.forwardTo; other != "" {
 		m.forwardTo = ""
-		return nil, 0, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "it is no longer served on this node", ForwardTo: other}
+		return nil, 0, nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "the workspace is no longer served on this node", ForwardTo: other}
 	}
 	for _, name := range c.Imports {
 		if name == "broken" {
@@ -123,7 +123,7 @@ func (m *fakeModules) CodeHosts(*state.Workspace, string) []apitype.DeploymentHo
 	return []apitype.DeploymentHost{{ID: "n1", Name: "alpha"}, {ID: "n2", Name: "beta", ImportError: "no numpy"}}
 }
 
-func (m *fakeModules) Changed(context.Context, *state.View, string, string) (bool, string) {
+func (m *fakeModules) ReloadIfChanged(context.Context, *state.View, string, string) (bool, string) {
 	return false, m.staleReason
 }
 

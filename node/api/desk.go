@@ -22,9 +22,9 @@ import (
 // that the caller has started there.
 //
 // The desk roles satisfy only permDesk, so every other route refuses them, including routes added
-// later. The desk routes build their own documents instead of filtering those of other routes. A
-// role carries its groups in its name (desk:office), because an older node grants nothing to an
-// unknown role, but would ignore a new field.
+// later. The desk routes build their own documents instead of filtering the documents of other
+// routes. A role carries its groups in its name (desk:office), because an older node grants nothing
+// to an unknown role, but would ignore a new field.
 func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, error) {
 	access, err := s.scope(r)
 	if err != nil {
@@ -47,7 +47,7 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, er
 			}
 		}
 	}
-	for _, row := range scheduler.DeskRunsOf(v, access.principal.Owner()) {
+	for _, row := range scheduler.ListDeskRuns(v, access.principal.Owner()) {
 		if _, err := access.workspace(v, row.Workspace); err != nil || deskRunExpired(v, row) {
 			continue
 		}
@@ -59,7 +59,7 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, er
 			runView = v
 		}
 		run, _ := newDeskRun(runView, row)
-		if err != nil && run.Status == statusGone { // a request for the run itself returns the cause
+		if err != nil && run.Status == statusGone { // requesting the run directly returns the underlying error
 			run.Status = statusUnavailable
 		}
 		doc.Runs = append(doc.Runs, run)
@@ -67,8 +67,8 @@ func (s *Server) desk(w http.ResponseWriter, r *http.Request) (*apitype.Desk, er
 	return &doc, nil
 }
 
-// deskRunExpired reports whether a run is too old for the desk. Its row remains until someone
-// starts another run.
+// deskRunExpired reports whether a run is too old for the desk. Its row remains until the next run
+// is started.
 func deskRunExpired(v *state.View, row *state.DeskRun) bool {
 	return row.CreatedAt <= max(v.Time(), time.Now().UnixMilli())-scheduler.DeskRetention
 }
@@ -104,7 +104,7 @@ func (s *Server) startAtDesk(w http.ResponseWriter, r *http.Request, b *fields.O
 		return nil, err
 	}
 	for i, a := range arguments {
-		v, err := s.store(r.Context(), a)
+		v, err := s.storeArgument(r.Context(), a)
 		if err != nil {
 			return nil, err
 		}
@@ -135,7 +135,7 @@ func (s *Server) deskDefinition(r *http.Request, q *scheduler.StartAtDesk) (f ap
 	}
 	f, ok := access.deskWorkflow(snap.View, q.Workspace, q.Module, q.Target)
 	if !ok {
-		return f, &apitype.Error{Code: scheduler.CodeNotFound, Message: "there is no " + q.Target + " that you may start", Hint: "ask the person who gave you the URL"}
+		return f, &apitype.Error{Code: scheduler.CodeNotFound, Message: q.Target + " does not exist or is not shared with you", Hint: "ask the person who gave you the URL"}
 	}
 	return f, nil
 }
@@ -153,7 +153,7 @@ func (s *Server) ownRun(w http.ResponseWriter, r *http.Request, id string) (*sta
 	v := snap.View
 	row := v.DeskRun(access.principal.Owner(), id)
 	if row == nil || deskRunExpired(v, row) {
-		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "this is not one of the runs that you started here"}
+		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "this run was not found among the runs that you started here"}
 	}
 	_, err = access.workspace(v, row.Workspace)
 	return v, row, err
@@ -187,7 +187,7 @@ func (s *Server) requestMail(w http.ResponseWriter, r *http.Request, b *fields.O
 		return err
 	}
 	if _, err := MailServer(v, s.Secrets, row.Workspace); err != nil {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "email cannot be sent from here", Hint: "tell the person who gave you the URL: " + err.Error()}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "email notifications are not available", Hint: "report this to the person who gave you the URL: " + err.Error()}
 	}
 	q.To, q.Link = to.Address, s.deskLink(r, uiPath, row)
 	_, err = s.decideAsCaller(w, r, q)
@@ -206,7 +206,7 @@ func (s *Server) deskLink(r *http.Request, uiPath string, row *state.DeskRun) st
 		link.Scheme = "https"
 	}
 	query := url.Values{"run": {row.Run}}
-	if principal := PrincipalOf(r.Context()); principal.IsLink() {
+	if principal := PrincipalFromContext(r.Context()); principal.IsLink() {
 		query.Set("link", principal.Token)
 	}
 	link.RawQuery = query.Encode()

@@ -32,7 +32,7 @@ func (m *memoryNode) putDeskRun(row *state.DeskRun) {
 	m.t.Helper()
 	scratch := m.store.Scratch()
 	if err := scratch.Try(func(tx *state.Tx) error {
-		tx.Put(&state.Setting{Name: state.SettingSchema, Value: int64(state.Introduced.Supports())})
+		tx.Put(&state.Setting{Name: state.SettingSchema, Value: int64(state.Introduced.MaxSchema())})
 		tx.Put(row)
 		return nil
 	}); err != nil {
@@ -163,7 +163,7 @@ func TestDeskShowsOnlyUserFacingErrors(t *testing.T) {
 	t.Parallel()
 	for kind, want := range map[string]bool{"builtins.ValueError": true, "shop.errors.NoStock": true, "builtins.KeyError": false, "psycopg.OperationalError": false, "shopify.Error": false} {
 		if isUserFacing(&state.Error{Type: kind}, "shop.flows") != want {
-			t.Errorf("%s is shown: %v", kind, !want)
+			t.Errorf("isUserFacing(%s) = %v", kind, !want)
 		}
 	}
 }
@@ -190,16 +190,16 @@ func TestDeskShowsOnlyWarningsForSender(t *testing.T) {
 	for i := range maxDeskWarnings {
 		log(w, strconv.Itoa(i), "sender")
 	}
-	if got := warnings(); len(got) != maxDeskWarnings+1 || got[maxDeskWarnings] != moreWarnings {
+	if got := warnings(); len(got) != maxDeskWarnings+1 || got[maxDeskWarnings] != moreWarningsMessage {
 		t.Errorf("with too many warnings: %q", got)
 	}
 	m.logs.slow = true
-	if got := warnings(); !slices.Equal(got, []string{unknownWarnings}) {
+	if got := warnings(); !slices.Equal(got, []string{warningsUnavailableMessage}) {
 		t.Errorf("without the log: %q", got)
 	}
 }
 
-func TestRefusalsQuoteLettersOfAnyScript(t *testing.T) {
+func TestRefusalsQuoteNonASCIIText(t *testing.T) {
 	t.Parallel()
 	if got := fields.Quote("\u202e\n" + strings.Repeat("請", 120)); got != `"\u202e\n`+strings.Repeat("請", 32)+`..."` {
 		t.Error(got)

@@ -37,11 +37,11 @@ func (s *Server) openLink(w http.ResponseWriter, r *http.Request, req *apitype.O
 	if !principal.IsLink() {
 		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this is not a link token", Hint: "create one with 'coflux links create'"}
 	}
-	stored := cookie(s.Meshes()[0], visitor, int(3*sessionTTL/time.Second))
-	stored.Name = linkCookie(principal.Token)
-	if old, err := r.Cookie(stored.Name); err == nil && strings.HasPrefix(old.Value, token+visitorSeparator) {
-		stored.Value = old.Value
+	visitorCookie := newLoginCookie(s.Meshes()[0], visitor, int(3*sessionTTL/time.Second))
+	visitorCookie.Name = linkCookie(principal.Token)
+	if old, err := r.Cookie(visitorCookie.Name); err == nil && strings.HasPrefix(old.Value, token+visitorSeparator) {
+		visitorCookie.Value = old.Value
 	}
-	http.SetCookie(w, stored)
+	http.SetCookie(w, visitorCookie)
 	return &apitype.OpenedLink{Link: principal.Token}, nil
 }

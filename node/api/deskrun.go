@@ -63,7 +63,7 @@ func (s *Server) loadDeskRun(w http.ResponseWriter, r *http.Request, withWarning
 	if err != nil {
 		return doc, err
 	}
-	doc.CanMail, doc.MailTo = v.InheritedSecret(row.Workspace, notify.DeskSecret) != nil, row.Mail
+	doc.CanMail, doc.MailTo = v.InheritedSecret(row.Workspace, notify.DeskSecret) != nil, row.Email
 	if n := v.Notification(row.NotificationID); n != nil {
 		doc.MailFailed = n.LastError != ""
 	}
@@ -98,8 +98,8 @@ func (s *Server) loadDeskRun(w http.ResponseWriter, r *http.Request, withWarning
 	return doc, nil
 }
 
-// deskValue returns a value with the files that it refers to. It reveals nothing about other
-// references.
+// deskValue returns a value with the files that it refers to. It reveals nothing about references
+// that are not files.
 func (s *Server) deskValue(ctx context.Context, v *state.View, in *state.Value) (doc apitype.DeskValue, err error) {
 	doc = apitype.DeskValue{Data: rawJSON(in.Data), Key: in.BlobKey, Size: in.Size, References: []apitype.DeskFiles{}}
 	for _, ref := range in.References {

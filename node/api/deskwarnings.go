@@ -17,14 +17,14 @@ const (
 
 	levelWarning = 4
 
-	moreWarnings    = "There are more warnings than are shown here."
-	unknownWarnings = "Could not check for warnings about your files. Reload this page to try again."
+	moreWarningsMessage        = "There are more warnings than are shown here."
+	warningsUnavailableMessage = "Could not check for warnings about your files. Reload this page to try again."
 )
 
 // deskWarnings returns the warnings of a run that are addressed to the user who submitted it, such
-// as those of File.rows(). They are log lines with the value shown_to=sender. The desk shows no
-// other log lines. Because warnings are log lines, they need no new format, work with older nodes,
-// and are kept as long as the log.
+// as the warnings from File.rows(). They are log lines with the value shown_to=sender. The desk
+// shows no other log lines. Because warnings are log lines, they need no new format, work with
+// older nodes, and are kept as long as the log.
 func (s *Server) deskWarnings(ctx context.Context, v *state.View, run *state.DeskRun) []string {
 	ctx, cancel := context.WithTimeout(ctx, deskWarningsTimeout)
 	defer cancel()
@@ -34,14 +34,14 @@ func (s *Server) deskWarnings(ctx context.Context, v *state.View, run *state.Des
 		for more := true; more; {
 			page, err := s.Logs.Query(ctx, q)
 			if err != nil {
-				return append(warnings, unknownWarnings)
+				return append(warnings, warningsUnavailableMessage)
 			}
 			for _, e := range page.Entries {
 				if e.Template == nil || string(e.Values["shown_to"].Data) != `"sender"` || slices.Contains(warnings, *e.Template) {
 					continue
 				}
 				if len(warnings) == maxDeskWarnings {
-					return append(warnings, moreWarnings)
+					return append(warnings, moreWarningsMessage)
 				}
 				warnings = append(warnings, *e.Template)
 			}
@@ -60,7 +60,7 @@ func (s *Server) warningQueries(ctx context.Context, v *state.View, run *state.D
 			continue
 		}
 		if id, ok := state.ParseExecutionID(e.Result.Link); ok && id.Run != run.Run {
-			steps, err := s.stepsUnder(ctx, id.Run, decimal(id.Step))
+			steps, err := s.stepSubtree(ctx, id.Run, decimal(id.Step))
 			if err != nil || len(steps) == 0 { // history removed; an empty list would select all steps
 				steps = journal.Steps{{id.Step, id.Step}}
 			}

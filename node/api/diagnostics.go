@@ -8,7 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// diagnostics needs a quorum only for the stuck runs, which it omits without one.
+// diagnostics serves the diagnostics of the nodes and the list of stuck runs. Only the stuck runs
+// require a quorum; they are omitted if there is none.
 func (s *Server) diagnostics(w http.ResponseWriter, r *http.Request) (*apitype.Diagnostics, error) {
 	access, err := s.scope(r)
 	if err != nil {

@@ -153,12 +153,12 @@ func TestRunsNameTheFailedCall(t *testing.T) {
 	m.openSession("s1", "n1", "alpha", workflowTarget("m", "t"), taskTarget("m", "read"))
 	root := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
 	call := m.must(&scheduler.SubmitStep{Session: "s1", Parent: root.ExecutionID, Number: 1, Module: "m", Target: "read", Type: state.TypeTask, Arguments: []state.Value{{Data: []byte(`"b.csv"`)}}})
-	broken := state.Result{Type: state.ResultError, Error: &state.Error{Type: "builtins.ValueError", Message: "no store"}}
+	broken := state.Result{Type: state.ResultError, Error: &state.Error{Type: "builtins.ValueError", Message: "missing column"}}
 	m.finish("s1", call.ExecutionID, broken)
 	m.finish("s1", root.ExecutionID, broken)
 	var page apitype.RunPage
 	resp := doRequest(s, "GET", "/api/runs?workspaceId="+w, "")
-	if err := json.Unmarshal(resp.Body.Bytes(), &page); err != nil || len(page.Runs) != 1 || page.Runs[0].Error != "ValueError: no store" || page.Runs[0].Call != `read("b.csv")` {
+	if err := json.Unmarshal(resp.Body.Bytes(), &page); err != nil || len(page.Runs) != 1 || page.Runs[0].Error != "ValueError: missing column" || page.Runs[0].Call != `read("b.csv")` {
 		t.Errorf("%s %v", resp.Body, err)
 	}
 }

@@ -12,7 +12,8 @@ import (
 // maxDueTimes is the maximum number of due times returned per schedule.
 const maxDueTimes = 200
 
-// upcomingDoc lists what starts automatically up to a given time. Times are in milliseconds.
+// upcomingDoc lists the scheduled and delayed runs that are due before a given time. Times are in
+// milliseconds.
 type upcomingDoc struct {
 	From      int64               `json:"from"`
 	Until     int64               `json:"until"`
@@ -42,14 +43,14 @@ func (s *Server) dueTimes(w http.ResponseWriter, r *http.Request, params *apityp
 	for e := range snap.View.Unfinished(workspace) {
 		if e.Step == 1 && e.Attempt == 1 && !e.Due && e.ExecuteAfter < doc.Until {
 			name := e.Module + "/" + e.Target
-			doc.Runs[name] = doc.Runs[name].with(e.ExecuteAfter)
+			doc.Runs[name] = doc.Runs[name].insert(e.ExecuteAfter)
 		}
 	}
 	return &doc, nil
 }
 
-// with adds a time, keeping only the earliest maxDueTimes.
-func (d dueTimes) with(at int64) dueTimes {
+// insert returns d with a time added, keeping only the earliest maxDueTimes.
+func (d dueTimes) insert(at int64) dueTimes {
 	i, _ := slices.BinarySearch(d.Times, at)
 	if d.Times = slices.Insert(d.Times, i, at); len(d.Times) > maxDueTimes {
 		d.Times, d.More = d.Times[:maxDueTimes], true
@@ -61,11 +62,11 @@ func dueUntil(v *state.View, s *state.Schedule, until int64) (d dueTimes) {
 	if !s.Active() || s.Due == 0 || s.Plan.Each != nil {
 		return d
 	}
-	table, err := scheduler.NewTimetable(v, s.Plan)
+	timetable, err := scheduler.NewTimetable(v, s.Plan)
 	if err != nil {
 		return d // the schedule list reports the error
 	}
-	for at := s.Due; at > 0 && table.Covers(at) && at+s.Delay() < until; at = table.Next(at) {
+	for at := s.Due; at > 0 && timetable.Covers(at) && at+s.Delay() < until; at = timetable.Next(at) {
 		if len(d.Times) == maxDueTimes {
 			d.More = true
 			break

@@ -8,7 +8,7 @@ import (
 // TestTypicalDurations checks that only the successful runs of a workflow count.
 func TestTypicalDurations(t *testing.T) {
 	t.Parallel()
-	_, s, w, _ := severalRuns(t)
+	_, s, w, _ := nodeWithRuns(t)
 	var doc durationsDoc
 	if err := json.Unmarshal(doRequest(s, "GET", "/api/usual?workflow=sales/forecast&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)

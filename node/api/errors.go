@@ -63,11 +63,11 @@ var statuses = map[string]int{
 	scheduler.CodeModuleServed:     http.StatusConflict,
 }
 
-// Behind returns the error for a request that this node cannot serve because its replica lags
+// BehindError returns the error for a request that this node cannot serve because its replica lags
 // behind the others. diskErr is the reason its disk rejects writes, or nil if it accepts them.
-func Behind(diskErr error) *apitype.Error {
+func BehindError(diskErr error) *apitype.Error {
 	if diskErr != nil {
-		return &apitype.Error{Code: apitype.CodeBehind, Message: "this node is behind the others because " + diskErr.Error(), Hint: "free some disk space there; until then, use another node"}
+		return &apitype.Error{Code: apitype.CodeBehind, Message: "this node is behind the others because " + diskErr.Error(), Hint: "free some disk space on this node; until then, use another node"}
 	}
 	return &apitype.Error{Code: apitype.CodeBehind, Message: "this node is behind the others and is still catching up", Hint: "use another node, or try again in a moment"}
 }
@@ -110,9 +110,9 @@ func asError(err error) *apitype.Error {
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return &apitype.Error{Code: apitype.CodeTimeout, Message: "the request took too long, so the node aborted it", Hint: "try again, or use another node"}
 	case errors.Is(err, syscall.ENOSPC):
-		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: "this node's disk is full", Hint: "free some disk space there, or use another node"}
+		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: "this node's disk is full", Hint: "free some disk space on this node, or use another node"}
 	case errors.Is(err, blob.ErrFull):
-		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: err.Error(), Hint: "free some disk space there, or use another node"}
+		return &apitype.Error{Code: scheduler.CodeDiskFull, Message: err.Error(), Hint: "free some disk space on that node, or use another node"}
 	case errors.Is(err, blob.ErrNotFound):
 		return &apitype.Error{Code: scheduler.CodeNotFound, Message: err.Error()}
 	case errors.Is(err, blob.ErrBadKey):
@@ -120,7 +120,7 @@ func asError(err error) *apitype.Error {
 	case errors.Is(err, blob.ErrHashMismatch):
 		return &apitype.Error{Code: apitype.CodeHashMismatch, Message: err.Error()}
 	case errors.Is(err, blob.ErrUnavailable), errors.Is(err, blob.ErrUnderReplicated):
-		return &apitype.Error{Code: scheduler.CodeUnavailable, Message: err.Error(), Hint: "try again when more nodes can be reached"}
+		return &apitype.Error{Code: scheduler.CodeUnavailable, Message: err.Error(), Hint: "try again when more nodes are reachable"}
 	case errors.As(err, &bundleErr):
 		return &apitype.Error{Code: apitype.CodeImportFailed, Message: bundleErr.Reason, Hint: "fix the bundle, store it, and deploy it with its new key"}
 	case errors.As(err, &envErr):

@@ -40,11 +40,11 @@ func (s *Server) sendEvent(w http.ResponseWriter, r *http.Request, b *fields.Obj
 	if err := s.checkWorkspace(ctx, r, q.Workspace); err != nil {
 		return nil, err
 	}
-	if principal := PrincipalOf(r.Context()); value.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
+	if principal := PrincipalFromContext(r.Context()); value.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
 		return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the value is a Python object, which can run arbitrary code when it is read: this requires the role worker, but " + principal.String() + " has the role " + principal.Role,
 			Hint: "send numbers, strings, lists and dicts, or use a token with the role worker"}
 	}
-	if q.Value, err = s.store(r.Context(), value); err != nil {
+	if q.Value, err = s.storeArgument(r.Context(), value); err != nil {
 		return nil, err
 	}
 	requestAuditRecord(r).addSubject("key", req.Key)
@@ -95,11 +95,11 @@ func (s *Server) deleteEvent(w http.ResponseWriter, r *http.Request, req *apityp
 // listEvents lists the unconsumed events and the open waits of a workspace.
 func (s *Server) listEvents(w http.ResponseWriter, r *http.Request, params *apitype.EventsQuery) (*apitype.Events, error) {
 	workspace := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, workspace)
+	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
-	v := reading.View
+	v := snap.View
 	pending, waits := v.Events(workspace), v.EventWaits(workspace)
 	if params.Key != "" {
 		pending, waits = v.EventsByKey(workspace, params.Key), v.EventWaitsByKey(workspace, params.Key)
@@ -142,9 +142,9 @@ func newEventWait(v *state.View, in *state.Input) apitype.EventWait {
 	return doc
 }
 
-// eventInputsOf returns the waits for events that the attempts of a step have made up to e, in the
-// order of their creation. It omits those that were withdrawn.
-func eventInputsOf(v *state.View, e *state.Execution) (waits []*state.Input) {
+// stepEventInputs returns the event waits created by a step's attempts up to and including e, in
+// creation order. It omits withdrawn waits.
+func stepEventInputs(v *state.View, e *state.Execution) (waits []*state.Input) {
 	if v.Run(e.Run).Inputs == 0 {
 		return nil
 	}
@@ -159,24 +159,24 @@ func eventInputsOf(v *state.View, e *state.Execution) (waits []*state.Input) {
 	})
 }
 
-// eventWaitsOf returns the latest waits of a step for events, as of the attempt e.
-func eventWaitsOf(v *state.View, e *state.Execution) (docs []apitype.EventWait) {
-	waits := eventInputsOf(v, e)
+// latestEventWaits returns a step's most recent event waits as of attempt e.
+func latestEventWaits(v *state.View, e *state.Execution) (docs []apitype.EventWait) {
+	waits := stepEventInputs(v, e)
 	for _, in := range waits[max(0, len(waits)-maxEvents):] {
 		docs = append(docs, newEventWait(v, in))
 	}
 	return docs
 }
 
-// isEventWait reports whether id identifies a wait for an event. Such an input is not a question.
+// isEventWait reports whether id identifies an event wait. Such an input is not a question.
 func isEventWait(v *state.View, id string) bool {
 	parsed, ok := state.ParseInputID(id)
 	return ok && v.Input(parsed) != nil && v.Input(parsed).Event != nil
 }
 
-// addEvents adds the outcomes of a step's waits for events to the document.
+// addEvents adds the outcomes of a step's event waits to the document.
 func (c *valueCollector) addEvents(e *state.Execution) {
-	for _, in := range eventInputsOf(c.v, e) {
+	for _, in := range stepEventInputs(c.v, e) {
 		if in.Response == nil {
 			continue
 		}

@@ -43,13 +43,13 @@ type memoryNode struct {
 	blobs   *fakeBlobs
 	secrets *vault.Vault
 
-	mu       sync.Mutex // guards the rest
-	random   *rand.Rand
-	soft     scheduler.Soft
-	wanted   []string // stream items
-	noQuorum bool
-	behind   bool
-	busy     bool
+	mu             sync.Mutex // guards the rest
+	random         *rand.Rand
+	soft           scheduler.Soft
+	requestedItems []string // stream items
+	noQuorum       bool
+	behind         bool
+	busy           bool
 }
 
 func newMemoryNode(t testing.TB) *memoryNode {
@@ -66,7 +66,7 @@ func newMemoryNode(t testing.TB) *memoryNode {
 // serve returns the API of the node.
 func (m *memoryNode) serve(c Config) *Server {
 	c.State, c.Archive, c.Nodes, c.Modules, c.Logs, c.Metrics, c.Blobs, c.Secrets = m, m.archive, m.nodes, m.modules, m.logs, m.metrics, m.blobs, m.secrets
-	c.Project, c.StoreValue, c.RegisterStreamReader = "default", m.storeValue, m.readsStream
+	c.Project, c.StoreValue, c.RegisterStreamReader = "default", m.storeValue, m.registerStreamReader
 	c.TriggerPoller = func() (Poller, error) { return emptyPoller{}, nil }
 	c.ReplaceSecret = func(context.Context) (string, error) { return "cflx_new", nil }
 	c.Trace = func(id string) []apitype.TraceEvent {
@@ -114,7 +114,7 @@ func (m *memoryNode) Decide(_ context.Context, r scheduler.Request) (scheduler.R
 	case m.noQuorum:
 		return scheduler.Reply{}, apitype.NoQuorum()
 	case m.busy:
-		return scheduler.Reply{}, fmt.Errorf("ask the leader: %w", &scheduler.Error{Code: scheduler.CodeOverloaded, Message: "too many requests are waiting to be decided"})
+		return scheduler.Reply{}, fmt.Errorf("send request to leader: %w", &scheduler.Error{Code: scheduler.CodeOverloaded, Message: "too many requests are waiting to be decided"})
 	}
 	scratch := m.store.Scratch()
 	now := m.now()
@@ -140,7 +140,7 @@ func (m *memoryNode) Read(ctx context.Context, stale bool) (ReadResult, error) {
 		return ReadResult{}, apitype.NoQuorum()
 	}
 	if m.behind && !stale {
-		return ReadResult{}, Behind(nil)
+		return ReadResult{}, BehindError(nil)
 	}
 	r := ReadResult{View: m.store.View()}
 	if m.noQuorum {
@@ -157,10 +157,10 @@ func (m *memoryNode) storeValue(ctx context.Context, json []byte) (state.Value, 
 	return state.Value{BlobKey: key, Size: int64(len(json))}, m.blobs.PutKey(ctx, key, bytes.NewReader(json))
 }
 
-func (m *memoryNode) readsStream(stream string, item int64) (func(), error) {
+func (m *memoryNode) registerStreamReader(stream string, item int64) (func(), error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.wanted = append(m.wanted, fmt.Sprintf("%s %d", stream, item))
+	m.requestedItems = append(m.requestedItems, fmt.Sprintf("%s %d", stream, item))
 	return func() {}, nil
 }
 

@@ -150,11 +150,11 @@ func describeResponse(w *httptest.ResponseRecorder) string {
 }
 
 func jsonText(value any) string {
-	text, err := json.Marshal(value)
+	data, err := json.Marshal(value)
 	if err != nil {
 		panic(err)
 	}
-	return string(text)
+	return string(data)
 }
 
 // fault is a value that is valid except at one path.

@@ -25,7 +25,7 @@ func TestUploadedFileAsArgument(t *testing.T) {
 	file := decodeReply[apitype.File](t, doRequest(s, "PUT", path+url.QueryEscape("Umsätze 2026.csv"), "a;b"))
 	m.must(&scheduler.ForgetAssets{Assets: []string{file.Asset}, Before: m.now() + scheduler.UploadWindow/2})
 	if a := m.store.View().Asset(file.Asset); a == nil || a.Entry.Path != "Umsätze 2026.csv" || a.Size != 3 {
-		t.Fatalf("the upload is %+v", a)
+		t.Fatalf("uploaded asset = %+v", a)
 	}
 	body := `{"workspaceId":"` + w + `","module":"m","target":"f","arguments":[["json","[{\"asset\":\"` + file.Asset + `\"}]"]]}`
 	run := decodeReply[apitype.Submitted](t, doRequest(s, "POST", "/api/submit_workflow", body))

@@ -31,13 +31,13 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 	m.t.Helper()
 	w := m.must(&scheduler.CreateWorkspace{Project: "default", Name: workspace, Ensure: true}).WorkspaceID
 	base := m.must(&scheduler.CreateWorkspace{Project: "default", Name: workspace + "-base", Ensure: true}).WorkspaceID
-	text := func(suffix string) state.Value { return state.Value{Data: []byte(`"` + word + " " + suffix + `"`)} }
+	stringValue := func(suffix string) state.Value { return state.Value{Data: []byte(`"` + word + " " + suffix + `"`)} }
 	name, module, session, worker := word+"_name", word+".flows", "S"+workspace, "Sworker"+workspace
 	tags := state.Tags{"customer": {word}}
 	targets := []state.DeclaredTarget{workflowTarget(module, word+"_flow"), taskTarget(module, word+"_task")}
-	open := func(id, node string) {
-		m.must(&scheduler.OpenSession{Session: id, Project: "default", Workspace: workspace, Node: node, NodeName: node, Boot: "1", Slots: 9, Targets: targets, Provides: tags, Schema: state.Introduced.Supports()})
-		m.must(&scheduler.SeeMember{ID: node, Name: node, Schema: state.Introduced.Supports()})
+	openSession := func(id, node string) {
+		m.must(&scheduler.OpenSession{Session: id, Project: "default", Workspace: workspace, Node: node, NodeName: node, Boot: "1", Slots: 9, Targets: targets, Provides: tags, Schema: state.Introduced.MaxSchema()})
+		m.must(&scheduler.SeeMember{ID: node, Name: node, Schema: state.Introduced.MaxSchema()})
 		serves := map[state.Class]bool{}
 		for _, t := range targets {
 			serves[state.Class{Workspace: w, Module: t.Module, Target: t.Name, Type: t.Type}] = true
@@ -46,35 +46,35 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 		m.soft.Sessions[id] = scheduler.SoftSession{Serves: serves}
 		m.mu.Unlock()
 	}
-	open(session, "n-"+workspace)
+	openSession(session, "n-"+workspace)
 	m.register(w, module, map[string]apitype.Definition{word + "_flow": {Instruction: ptr(word), Requires: tags, Trigger: json.RawMessage(`{"kind":"function","what":["` + word + `"],"every":1000}`)}})
 
-	argument := text("argument")
+	argument := stringValue("argument")
 	argument.References = []state.Reference{{Kind: "fragment", Format: "bytes", BlobKey: blob.KeyOf([]byte("content of " + workspace))}}
 	root := m.submit(w, module, word+"_flow", argument)
 	m.setDeskOwner(root.RunID, scheduler.Unlimited("anonymous"))
 	m.must(&scheduler.SetSecret{Workspace: w, Name: notify.DeskSecret, Sealed: m.secrets.Seal(w, notify.DeskSecret, "smtp://localhost/?from=desk@example.com")})
 	execution := root.ExecutionID
-	step := m.must(&scheduler.SubmitStep{Session: session, Parent: execution, Number: 1, Module: module, Target: word + "_task", Type: state.TypeTask, Arguments: []state.Value{text("argument")}}).ExecutionID
+	step := m.must(&scheduler.SubmitStep{Session: session, Parent: execution, Number: 1, Module: module, Target: word + "_task", Type: state.TypeTask, Arguments: []state.Value{stringValue("argument")}}).ExecutionID
 	m.finish(session, step, state.Result{Type: state.ResultError, Error: &state.Error{Type: word, Message: word}})
 	var questions []string
 	for n := range int64(2) {
 		questions = append(questions, m.must(&scheduler.SubmitInput{Session: session, Execution: execution, Number: 2 + n, Template: word + "?", Title: word, Requires: tags}).InputID)
 	}
 	m.must(&scheduler.AddDependency{Session: session, Execution: execution, On: questions})
-	event := m.must(&scheduler.EmitEvent{EventCall: scheduler.EventCall{Session: session, Execution: execution, Number: 4, Key: word + " sent"}, Value: text("event")}).Event
+	event := m.must(&scheduler.EmitEvent{EventCall: scheduler.EventCall{Session: session, Execution: execution, Number: 4, Key: word + " sent"}, Value: stringValue("event")}).Event
 	m.must(&scheduler.AwaitEvent{EventCall: scheduler.EventCall{Session: session, Execution: execution, Number: 5, Key: word + " awaited"}})
 	stream := m.must(&scheduler.OpenStream{Session: session, Execution: execution}).Stream
-	m.must(&scheduler.WriteStream{Session: session, Execution: execution, Items: []state.Value{text("item")}})
+	m.must(&scheduler.WriteStream{Session: session, Execution: execution, Items: []state.Value{stringValue("item")}})
 
-	open(worker, scheduler.WorkerPrefix+workspace) // opened late, so that the worker is not assigned the runs above
+	openSession(worker, scheduler.WorkerPrefix+workspace) // opened late, so that the worker is not assigned the runs above
 	m.must(&scheduler.SetLimit{Workspace: w, Name: name, Most: 1})
 	m.must(&scheduler.SetCalendar{Name: "bank", Country: new("DE")})
 	for _, scope := range []string{w, ""} {
 		m.must(&scheduler.PutAlert{Workspace: scope, Name: name, On: []string{scheduler.AlertFailed}, To: m.secrets.Seal(scope, AlertSecret(name), "https://localhost/"+word)})
 	}
 	m.must(&scheduler.SetSecret{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, name, word)})
-	m.must(&scheduler.SetVariable{Workspace: w, Name: name, Value: text("state")})
+	m.must(&scheduler.SetVariable{Workspace: w, Name: name, Value: stringValue("state")})
 	hook := m.must(&scheduler.AddWebhook{Workspace: w, Name: name, Sealed: m.secrets.Seal(w, webhookSecretName(name), genericValues["secret"].(string)),
 		Terms: state.WebhookConfig{Module: module, Target: word + "_flow", PerMinute: 1000, MaxSize: 1000, Signature: "X-Signature"}}).Webhook
 	m.must(&scheduler.PutSchedule{Workspace: w, Name: name, Create: true, Plan: state.Plan{Module: module, Target: word + "_flow", Cron: "@daily"}})
@@ -116,7 +116,7 @@ func (m *memoryNode) asset(session, execution, name string) string {
 	return m.must(&scheduler.PersistAsset{Session: session, Execution: execution, Name: name, Count: 2, Size: 9, BlobKey: key}).Asset.ID
 }
 
-// genericValues holds the values of fields that refer to nothing in a workspace.
+// genericValues holds the values of fields that do not refer to an object in a workspace.
 var genericValues = fieldValues{
 	"arguments": []any{}, "modules": []any{"new"}, "on": []any{"failed"}, "to": "https://localhost", "url": "https://localhost/issuer",
 	"secret": "correct horse battery staple",
@@ -156,8 +156,8 @@ type requestBuilder struct {
 	route       route
 	value       func(field string) any // returns nil if any value of the field's type will do
 	extraFields []string               // optional fields to include
-	form        int                    // which alternative to use, if there are several
-	forms       int                    // the maximum number of alternatives
+	variant     int                    // which alternative to use, if there are several
+	numVariants int                    // the maximum number of alternatives
 }
 
 func (b *requestBuilder) build() routeRequest {
@@ -174,15 +174,15 @@ func (b *requestBuilder) build() routeRequest {
 	for name, value := range b.fields(fieldsOf(e.query)) {
 		text, ok := value.(string)
 		if !ok {
-			number, _ := json.Marshal(value)
-			text = string(number)
+			encoded, _ := json.Marshal(value)
+			text = string(encoded)
 		}
 		query.Set(name, text)
 	}
 	if len(query) > 0 {
 		path += "?" + query.Encode()
 	}
-	if kind, raw := e.body.(content); raw && kind != "" && kind != "*/*" {
+	if contentType, raw := e.body.(content); raw && contentType != "" && contentType != "*/*" {
 		text, _ := b.value("content").(string)
 		return routeRequest{b.route.method, path, text}
 	}
@@ -198,12 +198,12 @@ func (b *requestBuilder) build() routeRequest {
 
 func (b *requestBuilder) fields(all []field) map[string]any {
 	out := map[string]any{}
-	needed := routeOverrides[b.route.method+" "+b.route.path]
+	overrides := routeOverrides[b.route.method+" "+b.route.path]
 	for _, f := range all {
-		value, special := needed[f.name]
+		value, overridden := overrides[f.name]
 		if value != nil {
 			out[f.name] = value
-		} else if special || f.required || slices.Contains(b.extraFields, f.name) {
+		} else if overridden || f.required || slices.Contains(b.extraFields, f.name) {
 			out[f.name] = b.minimalValue(f.name, f.schema)
 		}
 	}
@@ -221,9 +221,9 @@ func (b *requestBuilder) minimalValue(name string, schema object) any {
 	if ref, ok := schema["$ref"].(string); ok {
 		return b.minimalValue("", openAPI().schemas.components[ref[strings.LastIndexByte(ref, '/')+1:]].(object))
 	}
-	if forms, ok := schema["anyOf"].([]object); ok {
-		b.forms = max(b.forms, len(forms))
-		return b.minimalValue("", forms[b.form%len(forms)])
+	if variants, ok := schema["anyOf"].([]object); ok {
+		b.numVariants = max(b.numVariants, len(variants))
+		return b.minimalValue("", variants[b.variant%len(variants)])
 	}
 	kind, _ := schema["type"].(string)
 	if kinds, ok := schema["type"].([]string); ok {
@@ -298,9 +298,9 @@ func newPopulatedNode(t testing.TB, word string) (*memoryNode, *Server, fieldVal
 // reason for each.
 var notAccepted = map[string]string{
 	"GET /login/start":           "no identity provider is configured",
-	"GET /login/done":            "it sends nobody back",
+	"GET /login/done":            "no identity provider redirects to it",
 	"GET /debug/pprof/{name...}": "--pprof is not set",
-	"GET /api/worker":            "for WebSockets: TestWorkerConnects",
+	"GET /api/worker":            "requires a WebSocket; see TestWorkerConnects",
 	"GET /api/audit":             "the node has no audit log",
 	"POST /api/lose_node":        "the node is reachable",
 	"POST /api/open_link":        "the token is not a link token",
@@ -316,11 +316,11 @@ func TestMinimalRequests(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { // some routes block
-				for form, forms := 0, 1; form < forms; form++ {
+				for variant, numVariants := 0, 1; variant < numVariants; variant++ {
 					_, s, fixtures := newPopulatedNode(t, "shop")
-					builder := &requestBuilder{route: rt, value: fixtures.value, form: form}
+					builder := &requestBuilder{route: rt, value: fixtures.value, variant: variant}
 					q := builder.build()
-					forms = builder.forms
+					numVariants = builder.numVariants
 					resp := doRequest(s, q.method, q.path, q.body)
 					if (resp.Code >= 300) != (notAccepted[name] != "") {
 						t.Errorf("%s %s returned %d %s", q.path, q.body, resp.Code, resp.Body)

@@ -16,14 +16,14 @@ import (
 // forwardedHeader marks a request forwarded by another node. Such a request is not forwarded again.
 const forwardedHeader = "Coflux-Passed-On"
 
-// defaultProjectHeader carries the forwarding node's project, which applies to requests that name
-// none.
+// defaultProjectHeader carries the forwarding node's project, which applies to requests that do not
+// specify a project.
 const defaultProjectHeader = "Coflux-Own-Project"
 
 // verifiedHostHeader carries the result of verifiedHost on the forwarding node.
 const verifiedHostHeader = "Coflux-Called-Host"
 
-// anonymousHeader indicates that the forwarding node admits clients without a token.
+// anonymousHeader indicates that the forwarding node accepts clients without a token.
 const anonymousHeader = "Coflux-Without-Token"
 
 // HasForwardedHeader reports whether a request has the header that a forwarding node sets.
@@ -61,7 +61,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, cause error) er
 	if r.Header.Get("Upgrade") != "" {
 		r.Header.Set("Connection", "Upgrade")
 	}
-	if token := s.bearer(r); token != "" { // it may come from a cookie
+	if token := s.requestToken(r); token != "" { // it may come from a cookie
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
 	for name := range r.Header { // browser headers were checked here, and other nodes would refuse them

@@ -25,11 +25,11 @@ func TestLaggingNodeForwardsRequests(t *testing.T) {
 		}
 	}
 	if got := doRequest(lagging, "POST", "/api/get_input", `{"inputId":"`+run+`/i1"}`); got.Code != 200 {
-		t.Errorf("a read with a body: %d %s", got.Code, got.Body)
+		t.Errorf("read with a body: %d %s", got.Code, got.Body)
 	}
 	indexBefore := leader.store.Index()
 	if got := doRequest(lagging, "POST", "/api/submit_workflow", `{"workspaceId":"`+w+`","module":"m","target":"t","arguments":[]}`); got.Code != 200 {
-		t.Errorf("a submission: %d %s", got.Code, got.Body)
+		t.Errorf("submission: %d %s", got.Code, got.Body)
 	}
 	if leader.store.Index() != indexBefore+1 {
 		t.Errorf("the submission made %d changes", leader.store.Index()-indexBefore)
@@ -64,7 +64,7 @@ func TestForwardingWithoutToken(t *testing.T) {
 	worker, _ := m.token(scheduler.RoleWorker, 0, "*")
 	if resp := doRequest(lagging, "GET", "/api/worker", "", "Authorization", "Bearer "+worker, "Connection", "keep-alive, Upgrade", "Upgrade", "websocket",
 		"Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ=="); resp.Code != http.StatusNotImplemented {
-		t.Errorf("a worker: %d %s", resp.Code, resp.Body)
+		t.Errorf("worker handshake: %d %s", resp.Code, resp.Body)
 	}
 	laggingOpen := follower.serve(Config{Logger: open.Logger})
 	if resp := doRequest(laggingOpen, "GET", "/topics/workspaces", ""); resp.Code != 200 {

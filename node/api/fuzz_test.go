@@ -27,15 +27,15 @@ func FuzzUnauthenticatedRequests(f *testing.F) {
 	f.Add("GET /login/start?issuer=I1 HTTP/1.1\r\nHost: localhost\r\n\r\n")
 	f.Add("GET /topics/workspaces?project=%00 HTTP/1.1\r\nHost: a.localhost\r\nAuthorization: Bearer a.b.c\r\nX-Project: a\r\n\r\n")
 	f.Add("OPTIONS /blobs/..%2f HTTP/1.1\r\nHost: [::1]:7\r\nOrigin: null\r\nSec-Fetch-Site: cross-site\r\n\r\n")
-	f.Fuzz(func(t *testing.T, text string) {
-		r, err := http.ReadRequest(bufio.NewReader(strings.NewReader(text)))
+	f.Fuzz(func(t *testing.T, rawRequest string) {
+		r, err := http.ReadRequest(bufio.NewReader(strings.NewReader(rawRequest)))
 		if err != nil {
 			return
 		}
 		indexBefore, w := m.store.Index(), httptest.NewRecorder()
 		s.Handler().ServeHTTP(w, r)
 		if m.store.Index() != indexBefore || w.Code == 500 || w.Code < 300 && r.Method != http.MethodOptions && !slices.Contains(publicPaths, r.URL.Path) {
-			t.Errorf("%q: %d %s", text, w.Code, w.Body)
+			t.Errorf("%q: %d %s", rawRequest, w.Code, w.Body)
 		}
 	})
 }

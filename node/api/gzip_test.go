@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Long documents are compressed for clients that accept it. Short documents, and responses to other
-// clients, are not.
+// Large documents are compressed for clients that accept gzip. Small documents, and responses to
+// other clients, are not.
 func TestCompression(t *testing.T) {
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)
@@ -37,7 +37,7 @@ func TestCompression(t *testing.T) {
 		var body io.Reader = w.Body
 		if c.want != "" {
 			if 3*w.Body.Len() > len(plain) {
-				t.Errorf("%d bytes became %d", len(plain), w.Body.Len())
+				t.Errorf("%d bytes compressed to %d, want at most a third", len(plain), w.Body.Len())
 			}
 			z, err := gzip.NewReader(body)
 			if err != nil {

@@ -48,7 +48,7 @@ func newHistoryDoc(v *state.View, access scope) *apitype.History {
 			}
 		}
 		for _, name := range []string{state.SettingKeepAge, state.SettingKeepRuns} {
-			prefix := state.Scoped(name, w.ID, "") + " "
+			prefix := state.ScopedName(name, w.ID, "") + " "
 			for setting := range v.SettingsWithPrefix(prefix) {
 				workflow := setting.Name[len(prefix):]
 				if rec.Workflows[workflow] == nil {
@@ -100,7 +100,7 @@ func (s *Server) setHistory(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		case f.setting == state.SettingKeepBytes && workflow != "":
 			b.Reject(f.field, "not_scoped", f.field+" applies to a whole workspace, not to a single workflow")
 		case f.setting != state.SettingArchiveAfter && workspace != "":
-			put.Name = state.Scoped(f.setting, workspace, workflow)
+			put.Name = state.ScopedName(f.setting, workspace, workflow)
 		}
 		puts = append(puts, put)
 	}

@@ -29,7 +29,7 @@ type inputStatus struct {
 	Title  *string `json:"title"`
 	Status *string `json:"status"` // value or dismissed; null while the input is open
 	// Answer is the beginning of the answer's JSON. EndedAt is when the input was answered or
-	// dismissed, in ms, and EndedBy is who did so.
+	// dismissed, in ms, and EndedBy is the user who answered or dismissed it.
 	Answer  string `json:"answer,omitempty"`
 	EndedAt int64  `json:"endedAt,omitempty"`
 	EndedBy string `json:"endedBy,omitempty"`
@@ -42,8 +42,8 @@ type answeredInput struct {
 	inputStatus
 }
 
-// maxFiles is the maximum number of assets shown with a question.
-const maxFiles = 5
+// maxQuestionFiles is the maximum number of assets shown with a question.
+const maxQuestionFiles = 5
 
 // inputDoc is one input.
 type inputDoc struct {
@@ -60,8 +60,8 @@ type inputDoc struct {
 	// Active reports whether an unfinished execution is waiting for the input. It is set only in
 	// topics.
 	Active *bool `json:"active,omitempty"`
-	// Files lists the run's latest assets, newest first, to help whoever has to answer. It is set
-	// only in topics, and only while the input is open.
+	// Files lists the run's latest assets, newest first, as context for the user who answers. It is
+	// set only in topics, and only while the input is open.
 	Files []assetReference `json:"files,omitempty"`
 }
 
@@ -87,7 +87,7 @@ func newInputsDoc(v *state.View, workspace string, limit int) (doc map[string]ap
 		case len(doc) == limit:
 			omitted++
 		default:
-			doc[in.ID().String()] = apitype.InputSummary{RunID: in.Run, CreatedAt: in.CreatedAt, Title: apitype.OrNil(in.Title), Requires: apitype.Tags(in.Requires)}
+			doc[in.ID().String()] = apitype.InputSummary{RunID: in.Run, CreatedAt: in.CreatedAt, Title: apitype.OrNil(in.Title), Requires: apitype.NormalizeTags(in.Requires)}
 		}
 	}
 	return doc, omitted
@@ -103,7 +103,7 @@ func (s *Server) getInput(w http.ResponseWriter, r *http.Request, req *apitype.G
 	return s.showInput(w, r, req.InputID, false)
 }
 
-func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, topic bool) (*inputDoc, error) {
+func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, asTopic bool) (*inputDoc, error) {
 	access, err := s.scope(r)
 	if err != nil {
 		return nil, err
@@ -121,7 +121,7 @@ func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, to
 		return nil, err
 	}
 	doc := newInputDoc(snap.View, in)
-	if topic {
+	if asTopic {
 		active := scheduler.Awaited(snap.View, in.ID())
 		doc.Active = &active
 		if in.Response == nil {
@@ -158,7 +158,7 @@ func (s *Server) plainValue(ctx context.Context, v *state.Value) (json.RawMessag
 
 func newInputDoc(v *state.View, in *state.Input) *inputDoc {
 	doc := &inputDoc{Key: apitype.OrNil(in.Key), Template: in.Template, Placeholders: map[string]*valueDoc{}, Schema: apitype.OrNil(in.Schema),
-		Title: apitype.OrNil(in.Title), Actions: in.Actions, Requires: apitype.Tags(in.Requires), CreatedAt: in.CreatedAt}
+		Title: apitype.OrNil(in.Title), Actions: in.Actions, Requires: apitype.NormalizeTags(in.Requires), CreatedAt: in.CreatedAt}
 	if len(in.Initial) > 0 {
 		doc.Initial = rawJSON(in.Initial)
 	}
@@ -182,7 +182,7 @@ func latestRunAssets(v *state.View, in *state.Input) (files []assetReference) {
 		for p := range v.PersistedBy(e.ID()) {
 			files = append(files, newAssetReference(v, state.Reference{ID: p.Asset}))
 		}
-		files = files[max(0, len(files)-maxFiles):]
+		files = files[max(0, len(files)-maxQuestionFiles):]
 	}
 	slices.Reverse(files)
 	return files

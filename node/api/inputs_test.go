@@ -20,17 +20,17 @@ func nodeWithInputs(t testing.TB) (m *memoryNode, s *Server, workspace, run stri
 	s, workspace = m.server(nil)
 	m.openSession("sess1", "n1", "alpha", workflowTarget("shop.flows", "checkout"), taskTarget("shop.flows", "pay"))
 	root := m.submit(workspace, "shop.flows", "checkout")
-	question := func(n int64, q scheduler.SubmitInput) string {
+	submitInput := func(n int64, q scheduler.SubmitInput) string {
 		q.Session, q.Execution, q.Number = "sess1", root.ExecutionID, n
 		return m.must(&q).InputID
 	}
-	first := question(1, scheduler.SubmitInput{Key: "ship", Template: "Ship {order} to **{who}**?", Title: "Ship <it>?", Actions: []string{"Ship", "Keep"},
+	first := submitInput(1, scheduler.SubmitInput{Key: "ship", Template: "Ship {order} to **{who}**?", Title: "Ship <it>?", Actions: []string{"Ship", "Keep"},
 		Schema: `{"type":"object","properties":{"a":{"type":"integer"}},"required":["a"]}`, Initial: []byte(`{"a":1.0}`), Requires: state.Tags{"team": {"eu", "us"}},
 		Placeholders: []state.Placeholder{{Name: "order", Value: state.Value{Data: []byte(`7.0`)}}, {Name: "who", Value: state.Value{Data: []byte(`"Joe"`)}}}})
-	second := question(2, scheduler.SubmitInput{Template: "Go on?"})
-	question(3, scheduler.SubmitInput{Template: "Nobody waits for this"})
-	question(4, scheduler.SubmitInput{Template: "Go on?", Key: "k"})
-	question(5, scheduler.SubmitInput{Template: "Go on?", Key: "k"})
+	second := submitInput(2, scheduler.SubmitInput{Template: "Go on?"})
+	submitInput(3, scheduler.SubmitInput{Template: "Nobody waits for this"})
+	submitInput(4, scheduler.SubmitInput{Template: "Go on?", Key: "k"})
+	submitInput(5, scheduler.SubmitInput{Template: "Go on?", Key: "k"})
 	m.must(&scheduler.SubmitStep{Session: "sess1", Parent: root.ExecutionID, Number: 6, Module: "shop.flows", Target: "pay", Type: state.TypeTask,
 		Arguments: []state.Value{{Data: []byte(`{"type":"ref","index":0}`), References: []state.Reference{{Kind: "input", ID: first}}}}})
 	m.must(&scheduler.AddDependency{Session: "sess1", Execution: root.ExecutionID, On: []string{first, second}})
@@ -87,21 +87,21 @@ func TestRespondToInput(t *testing.T) {
 	}
 	invalid := doRequest(s, "POST", "/api/respond_input", body("i1", `,"value":{"a":"x"}`))
 	if invalid.Code != 422 || !strings.Contains(invalid.Body.String(), `"details":"/a: type; properties"`) || !strings.Contains(invalid.Body.String(), `"error":"validation_failed"`) {
-		t.Errorf("an invalid answer: %d %s", invalid.Code, invalid.Body)
+		t.Errorf("invalid answer: %d %s", invalid.Code, invalid.Body)
 	}
 	if resp := doRequest(s, "POST", "/api/respond_input", body("i1", "")); resp.Code != 422 {
 		t.Errorf("null, which does not match the schema: %d %s", resp.Code, resp.Body)
 	}
 	long := `,"value":{"a":3,"b":"` + strings.Repeat("x", 10_000) + `"}`
 	if code := post("/api/respond_input", body("i1", long)); code != 200 {
-		t.Error("a large answer:", code)
+		t.Error("large answer: status", code)
 	}
 	if resp := doRequest(s, "POST", "/api/get_input", body("i1", "")); !strings.Contains(resp.Body.String(), `"value":{"a":3,"b":"xxx`) {
 		t.Errorf("the large answer is shown as %.300s", resp.Body)
 	}
 	for target, value := range map[string]string{"i2": "false", "i3": "null", "i4": "0"} { // answers that could be mistaken for no answer
 		if code := post("/api/respond_input", body(target, `,"value":`+value)); code != 200 {
-			t.Errorf("the answer %s: %d", value, code)
+			t.Errorf("answer %s: status %d", value, code)
 		}
 		resp := doRequest(s, "POST", "/api/get_input", body(target, ""))
 		if got := strings.Contains(resp.Body.String(), `"value":`+value); got != (value != "null") || !strings.Contains(resp.Body.String(), `"type":"value"`) {
@@ -142,7 +142,7 @@ func TestInputResponsesAreIdempotent(t *testing.T) {
 	}
 	expired := `{"inputId":"` + run + `/i4","requestId":"` + ulidAt(m.now()-2*scheduler.RequestWindow) + `"}`
 	if resp := doRequest(s, "POST", "/api/respond_input", expired); resp.Code != 409 || !strings.Contains(resp.Body.String(), `"error":"expired"`) {
-		t.Errorf("an expired request: %d %s", resp.Code, resp.Body)
+		t.Errorf("expired request: %d %s", resp.Code, resp.Body)
 	}
 }
 
@@ -171,7 +171,7 @@ func TestQuestionsShowFiles(t *testing.T) {
 			t.Errorf("%s is not a file of the run", id)
 		}
 	}
-	if len(got) != maxFiles {
+	if len(got) != maxQuestionFiles {
 		t.Errorf("%d files are shown", len(got))
 	}
 	m.must(&scheduler.DismissInput{RequestID: ulidAt(m.now()), Input: run + "/i2"})

@@ -19,7 +19,7 @@ import (
 func (s *Server) authenticateOpenID(r *http.Request, token string) (principal scheduler.Principal, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	url := openid.IssuerOf(token)
+	url := openid.UnverifiedIssuer(token)
 	issuer, err := s.issuer(ctx, func(v *state.View) *state.Issuer { return v.IssuerByURL(url) })
 	if err != nil {
 		return principal, err
@@ -27,7 +27,7 @@ func (s *Server) authenticateOpenID(r *http.Request, token string) (principal sc
 	if issuer == nil {
 		return principal, openIDError(fmt.Sprintf("this mesh does not accept tokens from issuer %s", fields.Quote(url)), "log in with another issuer, or ask an administrator to add this one: coflux issuers add")
 	}
-	claims, err := s.claims(ctx, issuer, token)
+	claims, err := s.verifyClaims(ctx, issuer, token)
 	if err != nil {
 		return principal, err
 	}
@@ -49,12 +49,12 @@ func (s *Server) authenticateOpenID(r *http.Request, token string) (principal sc
 	return principalFromClaims(issuer, claims)
 }
 
-// verifiedHost returns the host and port that the client requested, or "" if that is not a name of
-// this node. A client can send any name, including that of a foreign machine for which its token
-// was issued.
+// verifiedHost returns the host and port that the client requested, or "" if the host is not a name
+// of this node. A client can send any name, including the name of an unrelated machine for which
+// its token was issued.
 func (s *Server) verifiedHost(r *http.Request) string {
 	switch {
-	case forwarded(r): // the forwarding node has verified it
+	case isForwarded(r): // the forwarding node has verified it
 		return r.Header.Get(verifiedHostHeader)
 	case s.isOwnHost(r):
 		return r.Host
@@ -81,9 +81,10 @@ func (s *Server) issuer(ctx context.Context, find func(*state.View) *state.Issue
 	return nil, nil
 }
 
-// claims verifies the issuer's signature on a token and returns its claims. An unknown key may be
-// new and a known key may have been revoked, so the issuer's keys are refreshed from time to time.
-func (s *Server) claims(ctx context.Context, i *state.Issuer, token string) (claims openid.Claims, err error) {
+// verifyClaims verifies the issuer's signature on a token and returns its claims. An unknown key
+// may be new and a known key may have been revoked, so the issuer's keys are refreshed
+// periodically.
+func (s *Server) verifyClaims(ctx context.Context, i *state.Issuer, token string) (claims openid.Claims, err error) {
 	sources := []func() (openid.Keys, error){
 		func() (openid.Keys, error) { return i.Keys, nil },
 		func() (openid.Keys, error) {
@@ -93,7 +94,7 @@ func (s *Server) claims(ctx context.Context, i *state.Issuer, token string) (cla
 			}
 			return snap.View.Issuer(i.ID).Keys, nil
 		},
-		func() (openid.Keys, error) { return s.renewKeys(ctx, i) },
+		func() (openid.Keys, error) { return s.refreshKeys(ctx, i) },
 	}
 	if i.StaticKeys {
 		sources = sources[:1]
@@ -111,11 +112,11 @@ func (s *Server) claims(ctx context.Context, i *state.Issuer, token string) (cla
 		}
 	}
 	if err != nil {
-		return nil, openIDError("the token from issuer "+fields.Quote(i.URL)+" cannot be used: "+err.Error(), "get a new one")
+		return nil, openIDError("the token from issuer "+fields.Quote(i.URL)+" is invalid: "+err.Error(), "get a new token")
 	}
 	if !i.StaticKeys && s.providers.Due(i.URL) {
 		s.runInBackground(func(ctx context.Context) {
-			if _, err := s.renewKeys(ctx, i); err != nil {
+			if _, err := s.refreshKeys(ctx, i); err != nil {
 				s.Logger.Warn("failed to fetch an issuer's keys; keeping the old ones", "error", err)
 			}
 		})
@@ -123,9 +124,9 @@ func (s *Server) claims(ctx context.Context, i *state.Issuer, token string) (cla
 	return claims, nil
 }
 
-// renewKeys fetches an issuer's keys, unless they were fetched very recently, and stores them for
+// refreshKeys fetches an issuer's keys, unless they were fetched very recently, and stores them for
 // all nodes.
-func (s *Server) renewKeys(ctx context.Context, i *state.Issuer) (openid.Keys, error) {
+func (s *Server) refreshKeys(ctx context.Context, i *state.Issuer) (openid.Keys, error) {
 	keys, err := s.providers.UnstoredKeys(ctx, i.URL)
 	if err != nil || keys == nil {
 		return nil, err
@@ -156,14 +157,14 @@ func (s *Server) runInBackground(do func(context.Context)) {
 func principalFromClaims(i *state.Issuer, claims openid.Claims) (scheduler.Principal, error) {
 	user := claims.Value("sub")
 	if !fields.PlainText.MatchString(user) {
-		return scheduler.Principal{}, openIDError("the token does not identify its user: its sub claim is missing or invalid", "the issuer must set it")
+		return scheduler.Principal{}, openIDError("the token does not identify its user: its sub claim is missing or invalid", "the issuer must set the sub claim")
 	}
 	name := claims.Value("email")
 	if !fields.PlainText.MatchString(name) || len(name) > fields.MaxName {
 		name = user[:min(len(user), fields.MaxName)]
 	}
 	principal, err := scheduler.PrincipalFromClaims(i, user, strings.ToValidUTF8(name, ""), claims.Values)
-	principal.Until = claims.Expires().UnixMilli()
+	principal.ExpiresAt = claims.Expires().UnixMilli()
 	return principal, err
 }
 

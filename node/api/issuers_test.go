@@ -21,7 +21,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// issuer is a fake issuer that publishes only its keys, like that of Coflux 0.11.
+// issuer is a fake issuer that publishes only its keys, like the issuer of Coflux 0.11.
 type issuer struct {
 	t        *testing.T
 	url      string
@@ -62,22 +62,22 @@ func edKey(t *testing.T, id string) jose.JSONWebKey {
 	return jose.JSONWebKey{Key: private, KeyID: id, Algorithm: "EdDSA"}
 }
 
-// sign returns a token for ann and this mesh that is valid for an hour. changes overrides claims; a
-// nil value removes the claim.
-func (i *issuer) sign(key any, id string, algorithm jose.SignatureAlgorithm, changes map[string]any) string {
+// sign returns a token for ann and this mesh that is valid for an hour. overrides replaces claims;
+// a nil value removes the claim.
+func (i *issuer) sign(key any, id string, algorithm jose.SignatureAlgorithm, overrides map[string]any) string {
 	i.t.Helper()
 	claims := map[string]any{"iss": i.url, "sub": "ann", "aud": "mesh", "exp": time.Now().Add(time.Hour).Unix(), "groups": []string{"dev", "ops"}}
-	maps.Copy(claims, changes)
+	maps.Copy(claims, overrides)
 	maps.DeleteFunc(claims, func(_ string, v any) bool { return v == nil })
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: algorithm, Key: jose.JSONWebKey{Key: key, KeyID: id}}, nil)
 	if err != nil {
 		i.t.Fatal(err)
 	}
-	text, err := json.Marshal(claims)
+	payload, err := json.Marshal(claims)
 	if err != nil {
 		i.t.Fatal(err)
 	}
-	signed, err := signer.Sign(text)
+	signed, err := signer.Sign(payload)
 	if err != nil {
 		i.t.Fatal(err)
 	}
@@ -91,17 +91,17 @@ func (i *issuer) sign(key any, id string, algorithm jose.SignatureAlgorithm, cha
 func bearerHeader(token string) []string { return []string{"Authorization", "Bearer " + token} }
 
 // withTokens returns a mesh that requires tokens, and an administrator's token.
-func withTokens(t *testing.T) (m *memoryNode, s *Server, root string) {
+func withTokens(t *testing.T) (m *memoryNode, s *Server, adminToken string) {
 	m = newMemoryNode(t)
 	open, _ := m.server(nil)
 	s = m.serve(Config{Logger: open.Logger, NeedsToken: true})
-	root, _ = m.token(scheduler.RoleAdmin, 0, "*")
-	return m, s, root
+	adminToken, _ = m.token(scheduler.RoleAdmin, 0, "*")
+	return m, s, adminToken
 }
 
-func (i *issuer) add(s *Server, root, extraFields string) {
+func (i *issuer) add(s *Server, adminToken, extraFields string) {
 	i.t.Helper()
-	if resp := doRequest(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`",`+extraFields+`}`, bearerHeader(root)...); resp.Code != 204 {
+	if resp := doRequest(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`",`+extraFields+`}`, bearerHeader(adminToken)...); resp.Code != 204 {
 		i.t.Fatalf("%d %s", resp.Code, resp.Body)
 	}
 }
@@ -110,14 +110,14 @@ func (i *issuer) add(s *Server, root, extraFields string) {
 // valid.
 func TestIssuerTokenValidation(t *testing.T) {
 	t.Parallel()
-	_, s, root := withTokens(t)
+	_, s, adminToken := withTokens(t)
 	ed, otherKey := edKey(t, "a"), edKey(t, "a")
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
 	}
 	i := newIssuer(t, ed, jose.JSONWebKey{Key: private, KeyID: "r"})
-	i.add(s, root, `"audiences":["mesh","team:{host}"],"grants":[{"role":"read"}]`)
+	i.add(s, adminToken, `"audiences":["mesh","team:{host}"],"grants":[{"role":"read"}]`)
 	public := x509.MarshalPKCS1PublicKey(private.Public().(*rsa.PublicKey))
 	fromNow := func(d time.Duration) int64 { return time.Now().Add(d).Unix() }
 	valid := i.sign(ed.Key, "a", jose.EdDSA, nil)
@@ -128,7 +128,7 @@ func TestIssuerTokenValidation(t *testing.T) {
 	}{
 		{"valid", valid, 200},
 		{"RSA", i.sign(private, "r", jose.RS256, nil), 200},
-		{"no key id", i.sign(ed.Key, "", jose.EdDSA, nil), 200},
+		{"no key ID", i.sign(ed.Key, "", jose.EdDSA, nil), 200},
 		{"one of several audiences", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": []string{"x", "mesh"}}), 200},
 		{"the requested host", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": "team:localhost:7777"}), 200},
 		{"another host", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"aud": "team:localhost:7778"}), 401},
@@ -139,8 +139,8 @@ func TestIssuerTokenValidation(t *testing.T) {
 		{"not yet valid", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"nbf": fromNow(time.Hour)}), 401},
 		{"another issuer", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"iss": "https://evil.test"}), 401},
 		{"no subject", i.sign(ed.Key, "a", jose.EdDSA, map[string]any{"sub": nil}), 401},
-		{"another key with that ID", i.sign(otherKey.Key, "a", jose.EdDSA, nil), 401},
-		{"an unknown key id", i.sign(ed.Key, "b", jose.EdDSA, nil), 401},
+		{"different key with the same ID", i.sign(otherKey.Key, "a", jose.EdDSA, nil), 401},
+		{"unknown key ID", i.sign(ed.Key, "b", jose.EdDSA, nil), 401},
 		{"signed with the public key", i.sign(public, "r", jose.HS256, nil), 401},
 		{"not signed", unsigned, 401},
 		{"tampered content", strings.Replace(valid, ".", ".e30", 1), 401},
@@ -158,10 +158,10 @@ func TestIssuerTokenValidation(t *testing.T) {
 // A new key is found immediately, but requests cannot make the node query the issuer repeatedly.
 func TestIssuerKeyRotation(t *testing.T) {
 	t.Parallel()
-	m, s, root := withTokens(t)
+	m, s, adminToken := withTokens(t)
 	old, next := edKey(t, "old"), edKey(t, "next")
 	i := newIssuer(t, old)
-	i.add(s, root, `"audiences":["mesh"],"grants":[{"role":"read"}]`)
+	i.add(s, adminToken, `"audiences":["mesh"],"grants":[{"role":"read"}]`)
 	i.setKeys(next)
 	// A second node, which has not queried the issuer yet, fetches the new key. The first node then
 	// reads the key from the state.
@@ -184,19 +184,19 @@ func TestIssuerKeyRotation(t *testing.T) {
 // Keys from a file are sufficient, and the issuer is never contacted.
 func TestIssuersWithoutNetwork(t *testing.T) {
 	t.Parallel()
-	_, s, root := withTokens(t)
+	_, s, adminToken := withTokens(t)
 	key := edKey(t, "a")
 	i := newIssuer(t, key)
-	checkRefusal(t, doRequest(s, "POST", "/api/add_issuer", `{"url":"http://127.0.0.1:1","audiences":["mesh"],"grants":[{"role":"read"}]}`, bearerHeader(root)...), 400, "bad_request", map[string]any{"keys": "invalid"})
-	checkRefusal(t, doRequest(s, "POST", "/api/add_issuer", `{"url":"http://login.example.com","audiences":["mesh"],"grants":[{"role":"read"}]}`, bearerHeader(root)...), 400, "bad_request", map[string]any{"url": "invalid"})
+	checkRefusal(t, doRequest(s, "POST", "/api/add_issuer", `{"url":"http://127.0.0.1:1","audiences":["mesh"],"grants":[{"role":"read"}]}`, bearerHeader(adminToken)...), 400, "bad_request", map[string]any{"keys": "invalid"})
+	checkRefusal(t, doRequest(s, "POST", "/api/add_issuer", `{"url":"http://login.example.com","audiences":["mesh"],"grants":[{"role":"read"}]}`, bearerHeader(adminToken)...), 400, "bad_request", map[string]any{"url": "invalid"})
 	for _, bad := range []string{`[]`, `{"keys":[]}`, `{"keys":[{"kty":"oct","k":"c2VjcmV0"}]}`} {
-		checkRefusal(t, doRequest(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`","audiences":["mesh"],"grants":[{"role":"read"}],"keys":`+bad+`}`, bearerHeader(root)...), 400, "bad_request", map[string]any{"keys": "invalid"})
+		checkRefusal(t, doRequest(s, "POST", "/api/add_issuer", `{"url":"`+i.url+`","audiences":["mesh"],"grants":[{"role":"read"}],"keys":`+bad+`}`, bearerHeader(adminToken)...), 400, "bad_request", map[string]any{"keys": "invalid"})
 	}
 	keys, err := json.Marshal(i.keys.Load())
 	if err != nil {
 		t.Fatal(err)
 	}
-	i.add(s, root, `"audiences":["mesh"],"grants":[{"role":"read"}],"keys":`+string(keys))
+	i.add(s, adminToken, `"audiences":["mesh"],"grants":[{"role":"read"}],"keys":`+string(keys))
 	if resp := doRequest(s, "GET", "/topics/workspaces", "", bearerHeader(i.sign(key.Key, "a", jose.EdDSA, nil))...); resp.Code != 200 {
 		t.Errorf("%d %s", resp.Code, resp.Body)
 	}
@@ -206,17 +206,19 @@ func TestIssuersWithoutNetwork(t *testing.T) {
 	}
 }
 
-// A user's permissions follow from the claims. The user is identified by name, and loses access
-// once the issuer is removed.
+// A user's permissions are derived from the claims. The user is identified by name, and loses
+// access once the issuer is removed.
 func TestIssuerUserPermissions(t *testing.T) {
 	t.Parallel()
-	m, s, root := withTokens(t)
+	m, s, adminToken := withTokens(t)
 	w := m.must(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true}).WorkspaceID
 	key := edKey(t, "a")
 	i := newIssuer(t, key)
-	i.add(s, root, `"audiences":["mesh"],"grants":[{"role":"admin","claim":"email","value":"ann@example.com"},
+	i.add(s, adminToken, `"audiences":["mesh"],"grants":[{"role":"admin","claim":"email","value":"ann@example.com"},
 		{"role":"submit","workspaces":["{workspaces}"]},{"role":"read","workspaces":["default"],"claim":"groups","value":"ops"}]`)
-	user := func(changes map[string]any) []string { return bearerHeader(i.sign(key.Key, "a", jose.EdDSA, changes)) }
+	user := func(overrides map[string]any) []string {
+		return bearerHeader(i.sign(key.Key, "a", jose.EdDSA, overrides))
+	}
 	for _, tt := range []struct {
 		claims     map[string]any
 		role       string
@@ -249,21 +251,21 @@ func TestIssuerUserPermissions(t *testing.T) {
 	if got := newActor(m.store.View(), m.store.View().Run(run.RunID).CreatedBy); *got != (apitype.Actor{Type: "user", ExternalID: "ann", Name: "ann"}) {
 		t.Errorf("the run was created by %+v", got)
 	}
-	if resp := doRequest(s, "POST", "/api/remove_issuer", `{"url":"`+i.url+`"}`, bearerHeader(root)...); resp.Code != 204 {
+	if resp := doRequest(s, "POST", "/api/remove_issuer", `{"url":"`+i.url+`"}`, bearerHeader(adminToken)...); resp.Code != 204 {
 		t.Errorf("%d %s", resp.Code, resp.Body)
 	}
 	checkRefusal(t, doRequest(s, "GET", "/api/discover", "", writer...), 401, "unauthorized", nil)
-	checkRefusal(t, doRequest(s, "POST", "/api/remove_issuer", `{"url":"`+i.url+`"}`, bearerHeader(root)...), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/api/remove_issuer", `{"url":"`+i.url+`"}`, bearerHeader(adminToken)...), 404, "not_found", nil)
 }
 
 // Users of an issuer that was added for one project see no other project.
 func TestProjectScopedIssuers(t *testing.T) {
 	t.Parallel()
-	_, s, root := withTokens(t)
+	_, s, adminToken := withTokens(t)
 	key := edKey(t, "a")
 	i := newIssuer(t, key)
 	body := `{"url":"` + i.url + `","audiences":["mesh"],"grants":[{"role":"admin"}]}`
-	if resp := doRequest(s, "POST", "/api/add_issuer", body, append(bearerHeader(root), "X-Project", "acme")...); resp.Code != 204 {
+	if resp := doRequest(s, "POST", "/api/add_issuer", body, append(bearerHeader(adminToken), "X-Project", "acme")...); resp.Code != 204 {
 		t.Fatalf("%d %s", resp.Code, resp.Body)
 	}
 	user := bearerHeader(i.sign(key.Key, "a", jose.EdDSA, nil))
@@ -277,10 +279,10 @@ func TestProjectScopedIssuers(t *testing.T) {
 // The leader verifies a forwarded token again, against the host that the client called.
 func TestForwardedIssuerTokens(t *testing.T) {
 	t.Parallel()
-	_, leader, root := withTokens(t)
+	_, leader, adminToken := withTokens(t)
 	key := edKey(t, "a")
 	i := newIssuer(t, key)
-	i.add(leader, root, `"audiences":["team:{host}"],"grants":[{"role":"read"}]`)
+	i.add(leader, adminToken, `"audiences":["team:{host}"],"grants":[{"role":"read"}]`)
 	follower := newMemoryNode(t)
 	follower.behind, follower.nodes.leader = true, leader
 	lagging := follower.serve(Config{Logger: leader.Logger, NeedsToken: true, AllowedHosts: []string{"node2"}})
@@ -288,7 +290,8 @@ func TestForwardedIssuerTokens(t *testing.T) {
 	if resp := doRequest(lagging, "GET", "/topics/workspaces", "", append(token, "Host", "node2:7777")...); resp.Code != 200 {
 		t.Errorf("%d %s", resp.Code, resp.Body)
 	}
-	// A token issued for another machine is invalid here, whatever host the client names.
+	// A token issued for another machine is invalid here, regardless of the host that the client
+	// specifies.
 	stolen := bearerHeader(i.sign(key.Key, "a", jose.EdDSA, map[string]any{"aud": "team:stranger:7777"}))
 	for _, srv := range []*Server{leader, lagging} {
 		checkRefusal(t, doRequest(srv, "GET", "/topics/workspaces", "", append(stolen, "Host", "stranger:7777", verifiedHostHeader, "stranger:7777")...), 401, "unauthorized", nil)
@@ -300,14 +303,14 @@ func TestForwardedIssuerTokens(t *testing.T) {
 // Logout invalidates the token of a provider login, but not other tokens.
 func TestLogoutInvalidatesLoginToken(t *testing.T) {
 	t.Parallel()
-	m, s, root := withTokens(t)
+	m, s, adminToken := withTokens(t)
 	key := edKey(t, "a")
 	i := newIssuer(t, key)
-	i.add(s, root, `"clientId":"mesh","grants":[{"role":"read"}]`)
+	i.add(s, adminToken, `"clientId":"mesh","grants":[{"role":"read"}]`)
 	checkRefusal(t, doRequest(s, "GET", "/api/discover", "", bearerHeader(i.sign(key.Key, "a", jose.EdDSA, nil))...), 401, "unauthorized", nil) // this issuer is configured for logins only
 	login := trust.NewToken(trust.APIPrefix, trust.Fingerprint{})
 	m.must(&scheduler.CreateToken{Hash: login.Hash(), Role: "read", Workspaces: []string{"*"}, Issuer: m.store.View().IssuerByURL(i.url).ID, User: "ann"})
-	for token, want := range map[string]int{login.Text(): 401, root: 200} {
+	for token, want := range map[string]int{login.Text(): 401, adminToken: 200} {
 		cookie := cookieName(trust.Fingerprint{}) + "=" + token
 		if resp := doRequest(s, "GET", "/api/discover", "", "Cookie", cookie); resp.Code != 200 {
 			t.Errorf("%d %s", resp.Code, resp.Body)
@@ -316,7 +319,7 @@ func TestLogoutInvalidatesLoginToken(t *testing.T) {
 			t.Errorf("%d %s", resp.Code, resp.Body)
 		}
 		if resp := doRequest(s, "GET", "/api/discover", "", "Cookie", cookie); resp.Code != want {
-			t.Errorf("after the logout: %d %s", resp.Code, resp.Body)
+			t.Errorf("after logout: %d %s", resp.Code, resp.Body)
 		}
 	}
 }

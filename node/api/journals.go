@@ -30,8 +30,8 @@ type Entries interface {
 // entrySource is a source of entries together with their response encoding.
 type entrySource struct {
 	Entries
-	write func([]journal.Entry) any
-	page  func(entries any, cursor *string, page journal.Page) any // wraps the result of write
+	encode func([]journal.Entry) any
+	page   func(entries any, cursor *string, page journal.Page) any // wraps the result of encode
 	// narrow restricts the query further, based on the current state. It may be nil.
 	narrow func(ctx context.Context, q *journal.Query) error
 }
@@ -63,7 +63,7 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query
 	page, err := source.Query(ctx, q)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return &apitype.Error{Code: apitype.CodeTimeout, Message: fmt.Sprintf("the search took longer than %s, so the node aborted it", searchTimeout),
-			Hint: "narrow the search: one execution, a higher level, a later start, or a simpler pattern"}
+			Hint: "narrow the search: use a single execution, a higher log level, a later start time, or a simpler pattern"}
 	}
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query
 		text := string(page.Cursor)
 		cursor = &text
 	}
-	writeJSON(w, http.StatusOK, source.page(source.write(page.Entries), cursor, page))
+	writeJSON(w, http.StatusOK, source.page(source.encode(page.Entries), cursor, page))
 	return nil
 }
 
@@ -123,7 +123,7 @@ func (s *Server) streamEntries(w http.ResponseWriter, r *http.Request, q journal
 		return err
 	}
 	out := newEventWriter(w)
-	err = out.sendWithCursor(string(page.Cursor), source.write(page.Entries))
+	err = out.sendWithCursor(string(page.Cursor), source.encode(page.Entries))
 	for lastSent := time.Now(); err == nil; {
 		if page.Cursor != "" {
 			q.After = page.Cursor
@@ -139,7 +139,7 @@ func (s *Server) streamEntries(w http.ResponseWriter, r *http.Request, q journal
 		}
 		switch {
 		case len(page.Entries) > 0:
-			err, lastSent = out.sendWithCursor(string(page.Cursor), source.write(page.Entries)), time.Now()
+			err, lastSent = out.sendWithCursor(string(page.Cursor), source.encode(page.Entries)), time.Now()
 		case time.Since(lastSent) >= keepAliveInterval:
 			err, lastSent = out.keepAlive(), time.Now()
 		}
@@ -163,7 +163,7 @@ func waitSignal(ctx context.Context, signal <-chan struct{}) {
 const maxOrigin = 64
 
 func appendError(err error) error {
-	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the entries cannot be stored now: " + err.Error(), Hint: "send them again"}
+	return &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the entries cannot be stored right now: " + err.Error(), Hint: "send them again"}
 }
 
 // checkEntries refuses entries that do not belong to an execution of a run in the caller's project,
@@ -216,7 +216,7 @@ func (s *Server) visibleWorkspaces(r *http.Request, requested []string) (ids []s
 		}
 	}
 	if len(ids) == 0 {
-		return nil, access.principal.OutOfScope("the workspaces that were requested")
+		return nil, access.principal.OutOfScope("the requested workspaces")
 	}
 	return ids, nil
 }
@@ -235,8 +235,8 @@ func (s *Server) isRunHidden(r *http.Request, run string) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		if w := snap.View.WorkspaceOf(run); w != "" {
-			return snap.View.Project(w) != access.project, access.run(snap.View, run)
+		if w := snap.View.RunWorkspace(run); w != "" {
+			return snap.View.Project(w) != access.project, access.checkRun(snap.View, run)
 		}
 	}
 	return false, nil

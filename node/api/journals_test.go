@@ -11,7 +11,7 @@ import (
 
 // fakeEntries holds log lines, or metric points and definitions.
 type fakeEntries struct {
-	mu        sync.Mutex // guards the rest
+	mu        sync.Mutex // guards the fields below
 	pageSize  int        // entries per page
 	list      []journal.Entry
 	lastQuery journal.Query // the last query

@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// loseNode accepts an operator's assertion that a machine is off, so that nothing waits for the
-// work it was running.
+// loseNode accepts an operator's assertion that a machine is powered off, so that the mesh stops
+// waiting for the work it was running.
 func (s *Server) loseNode(w http.ResponseWriter, r *http.Request, req *apitype.LoseNodeRequest) error {
 	_, err := s.decideAsCaller(w, r, &scheduler.LoseNode{Node: req.Node})
 	return err

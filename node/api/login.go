@@ -18,10 +18,10 @@ const sessionTTL = 30 * 24 * time.Hour
 // sends a host's cookies to all of its ports.
 func cookieName(mesh trust.Fingerprint) string { return "coflux-" + hex.EncodeToString(mesh[:4]) }
 
-// bearer returns the request's token from the Authorization header or else the login cookie, or ""
-// if there is none. If the node requires no token, cookies are ignored unless the request names a
-// link.
-func (s *Server) bearer(r *http.Request) string {
+// requestToken returns the request's token from the Authorization header or else the login cookie,
+// or "" if there is none. If the node requires no token, cookies are ignored unless the request
+// names a link.
+func (s *Server) requestToken(r *http.Request) string {
 	if header := r.Header.Get("Authorization"); header != "" {
 		token, _ := strings.CutPrefix(header, "Bearer ")
 		return token
@@ -55,7 +55,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request, req *apitype.Logi
 	if principal.IsLink() {
 		return nil, linkTokenError()
 	}
-	http.SetCookie(w, cookie(s.Meshes()[0], req.Token, int(sessionTTL/time.Second)))
+	http.SetCookie(w, newLoginCookie(s.Meshes()[0], req.Token, int(sessionTTL/time.Second)))
 	return &apitype.LoginResponse{Who: principal.String(), Role: principal.Role}, nil
 }
 
@@ -68,12 +68,12 @@ func (s *Server) logout(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	for _, mesh := range s.Meshes() {
-		http.SetCookie(w, cookie(mesh, "", -1))
+		http.SetCookie(w, newLoginCookie(mesh, "", -1))
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
-func cookie(mesh trust.Fingerprint, token string, maxAge int) *http.Cookie {
+func newLoginCookie(mesh trust.Fingerprint, token string, maxAge int) *http.Cookie {
 	return &http.Cookie{Name: cookieName(mesh), Value: token, Path: "/", MaxAge: maxAge, HttpOnly: true, Secure: true, SameSite: http.SameSiteStrictMode}
 }

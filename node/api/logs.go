@@ -24,7 +24,7 @@ type logsPage struct {
 	// null. Among the responses to last, only the first has it.
 	Later journal.Cursor `json:"later,omitempty"`
 	More  bool           `json:"more,omitempty"` // some existing lines were not scanned; continue with earlier or later
-	// Reached is the timestamp that an incomplete search has reached, in ms since 1970.
+	// Reached is the timestamp that an incomplete search has reached, in Unix milliseconds.
 	Reached      int64 `json:"reached,omitempty"`
 	Unresponsive int   `json:"silent,omitempty"` // number of nodes that did not respond; lines that only they have are missing
 }
@@ -52,13 +52,13 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request) error {
 // request names them.
 func (s *Server) logLines(r *http.Request) entrySource {
 	source := entrySource{Entries: s.Logs,
-		write: func(entries []journal.Entry) any { return newLogEntries(entries) },
+		encode: func(entries []journal.Entry) any { return newLogEntries(entries) },
 		page: func(entries any, cursor *string, page journal.Page) any {
 			return newLogsPage(entries.([]logEntry), cursor, page)
 		}}
 	if steps := r.URL.Query().Get("steps"); steps != "" {
 		source.narrow = func(ctx context.Context, q *journal.Query) (err error) {
-			q.Steps, err = s.stepsUnder(ctx, q.RunID, steps)
+			q.Steps, err = s.stepSubtree(ctx, q.RunID, steps)
 			return err
 		}
 	}
@@ -138,9 +138,9 @@ func parseTailQuery(r *http.Request, q *journal.Query) error {
 	before := r.URL.Query().Get("before")
 	switch {
 	case last > 0 && q.After != "":
-		return invalid("after", "invalid", "after selects later lines and last selects the newest: omit one of them, or use before instead of after")
+		return invalid("after", "invalid", "parameters after and last cannot be combined: omit one of them, or use before instead of after")
 	case last == 0 && before != "":
-		return invalid("last", "required", "before reads backward, so last must specify the number of lines")
+		return invalid("last", "required", "parameter before requires parameter last, the number of lines to read backward")
 	case last > 0:
 		q.Backward, q.Limit, q.After = true, int(last), journal.Cursor(before)
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
-// stepsUnder returns the step with a given number and all of its descendants. The form
+// stepSubtree returns the step with a given number and all of its descendants. The form
 // NUMBER/MODULE/TARGET selects only that step's calls to one target, and their descendants.
-func (s *Server) stepsUnder(ctx context.Context, run, selector string) (journal.Steps, error) {
+func (s *Server) stepSubtree(ctx context.Context, run, selector string) (journal.Steps, error) {
 	number, target, byTarget := strings.Cut(selector, "/")
 	root, err := strconv.Atoi(number)
 	if err != nil || root < 1 || byTarget && !strings.Contains(target, "/") {

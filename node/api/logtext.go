@@ -25,7 +25,7 @@ func (s *Server) logText(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if q.Backward {
-		return invalid("last", "invalid", "a text log starts with the first line: omit last")
+		return invalid("last", "invalid", "a text log always starts at the first line: omit the last parameter")
 	}
 	if err := s.authorizeQuery(r, &q); err != nil {
 		return err

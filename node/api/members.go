@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// The values of the optional "action" field in the body of /api/remove_node.
+// Values of the optional "action" field in the body of /api/remove_node.
 const (
 	removalStatus = "look"   // only report progress
 	removalCancel = "cancel" // keep the node
@@ -42,14 +42,14 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	}
 	doc := s.Nodes.List(ctx)
 	i := slices.IndexFunc(doc.Nodes, func(n apitype.Node) bool { return n.ID == m.ID })
-	staying := m.LeavingAt == 0 && !m.Removed
+	notLeaving := m.LeavingAt == 0 && !m.Removed
 	switch {
 	case action == removalCancel:
 		if _, err := s.decideAsCaller(w, r, &scheduler.KeepMember{ID: m.ID}); err != nil {
 			return nil, err
 		}
-		staying = true
-	case action == "" && !m.Removed && (staying || destroyed && !m.Destroyed):
+		notLeaving = true
+	case action == "" && !m.Removed && (notLeaving || destroyed && !m.Destroyed):
 		if err := checkRemoval(snap.View, m, destroyed && i >= 0 && doc.Nodes[i].State != "gone"); err != nil {
 			return nil, err
 		}
@@ -57,11 +57,11 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		if _, err := s.decideAsCaller(w, r, &scheduler.RetireMember{ID: m.ID, Off: poweredOff, Destroyed: destroyed}); err != nil {
 			return nil, err
 		}
-		staying = false
+		notLeaving = false
 	}
-	out := apitype.Removal{ID: m.ID, Name: m.Name, Stays: staying, Survives: doc.Survives, Standing: doc.Standing}
+	out := apitype.Removal{ID: m.ID, Name: m.Name, Stays: notLeaving, Survives: doc.Survives, Standing: doc.Standing}
 	inMesh := i >= 0 && doc.Nodes[i].Role != "none"
-	if out.Removed = m.Removed && !inMesh; !out.Removed && !staying && i >= 0 {
+	if out.Removed = m.Removed && !inMesh; !out.Removed && !notLeaving && i >= 0 {
 		out.WaitsFor = doc.Nodes[i].Leaving
 	}
 	return &out, nil
@@ -72,7 +72,7 @@ func (s *Server) removeNode(w http.ResponseWriter, r *http.Request, b *fields.Ob
 func checkRemoval(v *state.View, m *state.Member, aliveButDestroyed bool) error {
 	if aliveButDestroyed {
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "node " + fields.Quote(m.Name) + " is responding, so it is not destroyed",
-			Hint: "remove it without declaring it destroyed: data that only it has is copied first"}
+			Hint: "remove it without declaring it destroyed: data stored only on that node is copied first"}
 	}
 	for other := range v.Members() {
 		if other.ID != m.ID && !other.Removed && other.LeavingAt == 0 {
@@ -87,33 +87,34 @@ func checkRemoval(v *state.View, m *state.Member, aliveButDestroyed bool) error 
 // the same name.
 const nameReuseWindow = time.Hour
 
-// findMember looks up a node by id or name. A name that several nodes have had must be unambiguous.
+// findMember looks up a node by id or name. It returns an error if the name is ambiguous because
+// several nodes have used it.
 func findMember(v *state.View, idOrName string) (*state.Member, error) {
 	if m := v.Member(idOrName); m != nil {
 		return m, nil
 	}
-	var present, removed []*state.Member
+	var current, removed []*state.Member
 	for m := range v.Members() {
 		switch {
 		case m.Name != idOrName:
 		case m.Removed:
 			removed = append(removed, m)
 		default:
-			present = append(present, m)
+			current = append(current, m)
 		}
 	}
 	slices.SortFunc(removed, func(a, b *state.Member) int { return int(b.LeavingAt - a.LeavingAt) })
 	switch {
-	case len(present) > 1:
-		return nil, ambiguousNodeError(fmt.Sprintf("%d nodes are named %s", len(present), fields.Quote(idOrName)), present)
-	case len(present) == 1 && len(removed) > 0 && v.Time()-removed[0].LeavingAt < nameReuseWindow.Milliseconds():
-		return nil, ambiguousNodeError("a node named "+fields.Quote(idOrName)+" was removed recently, and another node now has that name", present)
-	case len(present) == 1:
-		return present[0], nil
+	case len(current) > 1:
+		return nil, ambiguousNodeError(fmt.Sprintf("%d nodes are named %s", len(current), fields.Quote(idOrName)), current)
+	case len(current) == 1 && len(removed) > 0 && v.Time()-removed[0].LeavingAt < nameReuseWindow.Milliseconds():
+		return nil, ambiguousNodeError("a node named "+fields.Quote(idOrName)+" was removed recently, and another node now has that name", current)
+	case len(current) == 1:
+		return current[0], nil
 	case len(removed) > 0:
 		return removed[0], nil
 	}
-	return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "no node is named " + fields.Quote(idOrName), Hint: "'coflux nodes' lists them"}
+	return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "no node is named " + fields.Quote(idOrName), Hint: "'coflux nodes' lists the nodes"}
 }
 
 func ambiguousNodeError(message string, candidates []*state.Member) error {
@@ -121,7 +122,7 @@ func ambiguousNodeError(message string, candidates []*state.Member) error {
 	for _, m := range candidates {
 		id := m.ID
 		if m.UnreachableSince > 0 {
-			id += " (away since " + time.UnixMilli(m.UnreachableSince).UTC().Format("2006-01-02 15:04 MST") + ")"
+			id += " (unreachable since " + time.UnixMilli(m.UnreachableSince).UTC().Format("2006-01-02 15:04 MST") + ")"
 		}
 		ids = append(ids, id)
 	}

@@ -22,14 +22,14 @@ func TestRemoveNode(t *testing.T) {
 	}
 	check := func(body string, code int, parts ...string) {
 		t.Helper()
-		got, text := remove(body)
+		got, respBody := remove(body)
 		for _, part := range parts {
-			if !strings.Contains(text, part) {
-				t.Errorf("%s: %q is missing from %s", body, part, text)
+			if !strings.Contains(respBody, part) {
+				t.Errorf("%s: %q is missing from %s", body, part, respBody)
 			}
 		}
 		if got != code {
-			t.Errorf("%s: status %d, want %d: %s", body, got, code, text)
+			t.Errorf("%s: status %d, want %d: %s", body, got, code, respBody)
 		}
 	}
 	addMember("N1", "a")
@@ -47,7 +47,7 @@ func TestRemoveNode(t *testing.T) {
 	check(`{"node":"a"}`, 400, "no other node would be left")
 	check(`{"node":"b","action":"undo"}`, 400, "action")
 	check(`{"node":"b","action":"cancel"}`, 200, `"stays":true`)
-	check(`{"node":"b","action":"look"}`, 200, `"stays":true`) // an earlier request still waits for the removal
+	check(`{"node":"b","action":"look"}`, 200, `"stays":true`) // an earlier request is still waiting for the removal
 	if m.store.View().Member("N2").LeavingAt != 0 {
 		t.Error("the node is still marked as leaving")
 	}
@@ -68,7 +68,7 @@ func TestRemoveNode(t *testing.T) {
 	check(`{"node":"b"}`, 200, `"id":"N3"`)
 	m.must(&scheduler.RemoveMember{ID: "N3"})
 	var doc apitype.Removal
-	if _, text := remove(`{"node":"b"}`); json.Unmarshal([]byte(text), &doc) != nil || doc.ID != "N3" || !doc.Removed {
-		t.Errorf("a repeated request returned %s", text)
+	if _, respBody := remove(`{"node":"b"}`); json.Unmarshal([]byte(respBody), &doc) != nil || doc.ID != "N3" || !doc.Removed {
+		t.Errorf("a repeated request returned %s", respBody)
 	}
 }

@@ -26,7 +26,7 @@ type Metrics interface {
 // which names neither a run nor an execution, gets the metrics of the node and the mesh.
 func (s *Server) metrics(w http.ResponseWriter, r *http.Request) error {
 	if q := r.URL.Query(); !q.Has("run") && !q.Has("execution") && !wantsStream(r) && s.Prometheus != nil {
-		principal := PrincipalOf(r.Context())
+		principal := PrincipalFromContext(r.Context())
 		if !principal.CanAccessAll("") {
 			return principal.OutOfScope("the whole mesh")
 		}
@@ -38,7 +38,7 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return s.entries(w, r, q, entrySource{Entries: s.Metrics,
-		write: func(entries []journal.Entry) any { return newMetricEntries(entries) },
+		encode: func(entries []journal.Entry) any { return newMetricEntries(entries) },
 		page: func(entries any, cursor *string, _ journal.Page) any {
 			return apitype.MetricPage{Metrics: entries.([]apitype.MetricPoint), Cursor: cursor}
 		}})
@@ -79,8 +79,8 @@ func newMetricEntries(entries []journal.Entry) []apitype.MetricPoint {
 	return out
 }
 
-// postedMetric is a point as posted by a client. The fields that Coflux 0.11 lacks come from our
-// own worker: a definition instead of a point, and the identity of an entry.
+// postedMetric is a point as posted by a client. The fields that Coflux 0.11 lacks are sent by our
+// own worker: a metric definition in place of a point, and the fields that identify an entry.
 type postedMetric struct {
 	journal.Entry
 	Key   *string  `json:"key"`

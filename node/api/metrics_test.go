@@ -17,11 +17,11 @@ func TestMetrics(t *testing.T) {
 	point := func(execution, key, value, at string) string {
 		return `{"runId":"` + a.RunID + `","executionId":"` + execution + `","workspaceId":"` + w + `","key":` + key + `,"value":` + value + `,"at":` + at + `}`
 	}
-	good := `{"entries":[` + point(a.ExecutionID, `"loss"`, "0.5", "2") + `,` + point(a.ExecutionID, `"loss"`, "0.9", "1") + `]}`
-	if r := doRequest(s, "POST", "/metrics", good); r.Code != 200 || r.Body.String() != "{\"ok\":true}\n" {
+	validBody := `{"entries":[` + point(a.ExecutionID, `"loss"`, "0.5", "2") + `,` + point(a.ExecutionID, `"loss"`, "0.9", "1") + `]}`
+	if r := doRequest(s, "POST", "/metrics", validBody); r.Code != 200 || r.Body.String() != "{\"ok\":true}\n" {
 		t.Fatalf("%d %s", r.Code, r.Body)
 	}
-	checkRefusal(t, doRequest(s, "POST", "/metrics", good, "X-Project", "acme"), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/metrics", validBody, "X-Project", "acme"), 404, "not_found", nil)
 	for body, details := range map[string]any{
 		`{}`: map[string]any{"entries": "required"},
 		`{"entries":[` + point(a.ExecutionID, `""`, "1", "1") + `]}`:     map[string]any{"entries.0": "invalid"},
@@ -38,7 +38,7 @@ func TestMetrics(t *testing.T) {
 		}
 	}
 	if r := doRequest(s, "GET", "/metrics?run="+a.RunID+"&after=2", ""); strings.TrimSpace(r.Body.String()) != `{"metrics":[],"cursor":null}` {
-		t.Errorf("the next page: %s", r.Body)
+		t.Errorf("next page: %s", r.Body)
 	}
 	checkRefusal(t, doRequest(s, "GET", "/metrics", ""), 400, "run_or_execution_required", nil)
 	checkRefusal(t, doRequest(s, "GET", "/metrics?execution=x", ""), 404, "not_found", nil)
@@ -52,8 +52,8 @@ func TestRunsShowMetricDefinitions(t *testing.T) {
 	s, w := m.server(nil)
 	m.openSession("S1", "n1", "alpha", workflowTarget("m", "flow"))
 	a := m.submit(w, "m", "flow")
-	define := func(execution, text string) journal.Entry {
-		return journal.Entry{RunID: a.RunID, ExecutionID: execution, Metric: &journal.Metric{Key: "k", Definition: json.RawMessage(text)}}
+	define := func(execution, definition string) journal.Entry {
+		return journal.Entry{RunID: a.RunID, ExecutionID: execution, Metric: &journal.Metric{Key: "k", Definition: json.RawMessage(definition)}}
 	}
 	m.metrics.list = []journal.Entry{define(a.ExecutionID, `{"progress":true}`), define(a.ExecutionID, `{"progress":false}`), define("Rx:1:1", `{}`)}
 	var doc struct {

@@ -106,19 +106,19 @@ func isCrossOrigin(r *http.Request, origins *http.CrossOriginProtection) bool {
 	return origins.Check(&probe) != nil
 }
 
-// admit returns an error if a request must be rejected before routing. trusted indicates that pages
-// of the request's origin may use this node.
+// admit returns an error if a request must be rejected before routing. trusted indicates that
+// cross-origin requests from the request's origin are allowed.
 func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, trusted bool) error {
 	if isHook(r) { // authenticated by a secret that no cross-origin page has, not by token or cookie
 		return nil
 	}
 	if !s.hostAllowed(r) {
-		return &apitype.Error{Code: apitype.CodeMisdirected, Message: fmt.Sprintf("this node is not named %.200q", r.Host),
+		return &apitype.Error{Code: apitype.CodeMisdirected, Message: fmt.Sprintf("this node does not accept the host name %.200q", r.Host),
 			Hint: fmt.Sprintf("use its address or its name, or start it with --allow-host %.200s", hostName(r.Host))}
 	}
 	if isCrossOrigin(r, origins) && !trusted {
 		return &apitype.Error{Code: apitype.CodeForbiddenOrigin, Message: "cross-origin requests from web pages to this node are not allowed",
-			Hint: "start the node with --allow-origin if that page is yours"}
+			Hint: "start the node with --allow-origin if you trust that origin"}
 	}
 	requested := compat.Version(r)
 	if requested != "" && requested != APIVersion && strings.HasPrefix(r.URL.Path, "/api/") {
@@ -129,7 +129,7 @@ func (s *Server) admit(r *http.Request, origins *http.CrossOriginProtection, tru
 	}
 	if r.Method == http.MethodPost && r.ContentLength != 0 {
 		if mediaType, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || mediaType != "application/json" {
-			return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body must be JSON and be declared as such",
+			return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body must be JSON, with a matching content type",
 				Hint: "send the header Content-Type: application/json", Details: map[string]string{"contentType": "invalid"}}
 		}
 	}

@@ -129,8 +129,8 @@ func TestOrigins(t *testing.T) {
 
 func TestHeaders(t *testing.T) {
 	t.Parallel()
-	page := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("page")) })
-	s, _ := newMemoryNode(t).server(page)
+	ui := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("page")) })
+	s, _ := newMemoryNode(t).server(ui)
 	for path, policy := range map[string]string{"/": uiPolicy, "/app.js": uiPolicy, "/api/nodes": plainPolicy, "/logs?run=R": plainPolicy} {
 		w := doRequest(s, "GET", path, "")
 		if w.Code != 200 || w.Header().Get("Content-Security-Policy") != policy || w.Header().Get("X-Content-Type-Options") != "nosniff" {
@@ -161,14 +161,15 @@ func (d *deadlineRecorder) SetReadDeadline(t time.Time) error {
 }
 func (d *deadlineRecorder) SetWriteDeadline(t time.Time) error { return nil }
 
-// A body must arrive in time, and no deadline is left set that would abort the request later.
+// Reading a body has a deadline, which is cleared afterwards so that it does not abort the request
+// later.
 func TestReadDeadlines(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemoryNode(t).server(nil)
 	get := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 	s.Handler().ServeHTTP(get, httptest.NewRequest("GET", "http://localhost/healthz", nil))
 	if len(get.readDeadlines) != 0 {
-		t.Errorf("a request without a body got %v", get.readDeadlines)
+		t.Errorf("a request without a body set the read deadlines %v", get.readDeadlines)
 	}
 	post := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 	r := httptest.NewRequest("POST", "http://localhost/api/create_workspace", strings.NewReader(`{"name":"x"}`))
@@ -189,8 +190,8 @@ func TestReadDeadlines(t *testing.T) {
 
 func TestPanicReturnsInternalError(t *testing.T) {
 	t.Parallel()
-	page := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") })
-	s, _ := newMemoryNode(t).server(page)
+	ui := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") })
+	s, _ := newMemoryNode(t).server(ui)
 	checkRefusal(t, doRequest(s, "GET", "/", ""), 500, "internal", nil)
 }
 

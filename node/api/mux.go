@@ -37,7 +37,7 @@ func (s *Server) mux() http.Handler {
 // withAuthorization wraps the handler of a route with its permission check.
 func withAuthorization(rt route) handler {
 	if rt.required.role == "" {
-		panic("route " + rt.path + " does not specify who may use it") // a bug that every test would hit
+		panic("route " + rt.path + " does not specify a required permission") // a bug that every test would hit
 	}
 	return func(s *Server, w http.ResponseWriter, r *http.Request) error {
 		requestAuditRecord(r).setRoute(rt)
@@ -71,7 +71,7 @@ func dispatch(methods map[string]handler) handler {
 		}
 		if h == nil {
 			w.Header().Set("Allow", allow)
-			return &apitype.Error{Code: apitype.CodeMethod, Message: "this path does not support " + fields.Quote(r.Method), Hint: "it supports " + allow}
+			return &apitype.Error{Code: apitype.CodeMethod, Message: "this path does not support " + fields.Quote(r.Method), Hint: "allowed methods: " + allow}
 		}
 		return h(s, w, r)
 	}
@@ -97,7 +97,7 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	if redirectToDesk(w, r, e) {
 		return
 	}
-	if forwarded(r) {
+	if isForwarded(r) {
 		w.Header().Set(errorCodeHeader, e.Code)
 	}
 	if e.Code == scheduler.CodeInternal && r.Context().Err() == nil {

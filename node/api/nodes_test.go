@@ -90,6 +90,6 @@ type leaderTransport struct{ leader http.Handler }
 func (t leaderTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r.Host = "localhost"
 	rec := httptest.NewRecorder()
-	t.leader.ServeHTTP(rec, Forwarded(r))
+	t.leader.ServeHTTP(rec, MarkForwarded(r))
 	return rec.Result(), nil
 }

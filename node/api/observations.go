@@ -20,7 +20,7 @@ func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) (*apit
 	if latest == nil {
 		return nil, notFound("step", r.PathValue("step"))
 	}
-	h := scheduler.HistorySoFar(v, latest)
+	h := scheduler.HistoryThrough(v, latest)
 	doc := apitype.StepObservations{Observations: []apitype.Observation{}, HandledFailure: h.Forgotten, Strict: h.Strict}
 	for _, o := range h.Observations {
 		entry := apitype.Observation{Kind: string(o.Kind), Subject: o.Key}

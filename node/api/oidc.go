@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	// signinTimeout is how long a user may take to log in at a provider.
-	signinTimeout = 10 * time.Minute
+	// loginTimeout is how long a user may take to log in at a provider.
+	loginTimeout = 10 * time.Minute
 	// providerLoginTTL is how long a provider login is valid. After that, the user must
 	// authenticate with the provider again.
 	providerLoginTTL = 12 * time.Hour
@@ -37,11 +37,11 @@ const loginCallbackPath = "/login/done"
 // providerDoc describes a provider with which users can log in to the web UI.
 type providerDoc struct {
 	ID   string `json:"id"`   // for /login/start?issuer=
-	Name string `json:"name"` // its host
+	Name string `json:"name"` // the provider's host name
 }
 
-// logins lists the login providers. The web UI calls it before the user is logged in.
-func (s *Server) logins(w http.ResponseWriter, r *http.Request) ([]providerDoc, error) {
+// loginProviders lists the login providers. The web UI calls it before the user is logged in.
+func (s *Server) loginProviders(w http.ResponseWriter, r *http.Request) ([]providerDoc, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	snap, err := s.State.Read(ctx, true)
@@ -63,15 +63,15 @@ func (s *Server) startLogin(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
 	id, secret, uiPath := r.URL.Query().Get("issuer"), rand.Text(), cmp.Or(r.URL.Query().Get("at"), "/")
-	_, login, err := s.signin(ctx, r, id, secret, uiPath)
+	_, login, err := s.prepareLogin(ctx, r, id, secret, uiPath)
 	if err != nil {
 		return writeLoginError(w, r, err)
 	}
 	authURL, err := s.providers.AuthURL(ctx, login)
 	if err != nil {
-		return writeLoginError(w, r, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "the login cannot start: " + err.Error(), Hint: "try again, or use another node"})
+		return writeLoginError(w, r, &apitype.Error{Code: scheduler.CodeUnavailable, Message: "cannot start the login: " + err.Error(), Hint: "try again, or use another node"})
 	}
-	http.SetCookie(w, signinCookie(id+"."+secret+"."+uiPath, int(signinTimeout/time.Second)))
+	http.SetCookie(w, pendingLoginCookie(id+"."+secret+"."+uiPath, int(loginTimeout/time.Second)))
 	http.Redirect(w, r, authURL, http.StatusSeeOther)
 	return nil
 }
@@ -79,11 +79,11 @@ func (s *Server) startLogin(w http.ResponseWriter, r *http.Request) error {
 // uiPathPattern matches the base path of the web UI, which a proxy may serve under a prefix.
 var uiPathPattern = regexp.MustCompile(`^/([A-Za-z0-9_~-][A-Za-z0-9._~-]*/)*$`)
 
-// signin returns an issuer that supports logins, and the login that corresponds to secret. uiPath
-// is the base path of the web UI that started the login.
-func (s *Server) signin(ctx context.Context, r *http.Request, id, secret, uiPath string) (i *state.Issuer, login openid.Login, err error) {
+// prepareLogin returns an issuer that supports logins, and the login that corresponds to secret.
+// uiPath is the base path of the web UI that started the login.
+func (s *Server) prepareLogin(ctx context.Context, r *http.Request, id, secret, uiPath string) (i *state.Issuer, login openid.Login, err error) {
 	if len(uiPath) > 200 || !uiPathPattern.MatchString(uiPath) {
-		return nil, login, invalid("at", "invalid", "at must be the path of the web UI, such as /flows/")
+		return nil, login, invalid("at", "invalid", "parameter at must be the path of the web UI, such as /flows/")
 	}
 	i, err = s.issuer(ctx, func(v *state.View) *state.Issuer { return v.Issuer(id) })
 	switch {
@@ -99,9 +99,9 @@ func (s *Server) signin(ctx context.Context, r *http.Request, id, secret, uiPath
 	return i, login, err
 }
 
-// signinCookie returns the cookie of a login in progress. Unlike the cookie of a completed login,
-// it is sent with the redirect from the provider.
-func signinCookie(value string, maxAge int) *http.Cookie {
+// pendingLoginCookie returns the cookie of a login in progress. Unlike the cookie of a completed
+// login, it is sent with the redirect from the provider.
+func pendingLoginCookie(value string, maxAge int) *http.Cookie {
 	return &http.Cookie{Name: "__Host-coflux-signin", Value: value, Path: "/", MaxAge: maxAge, HttpOnly: true, Secure: true, SameSite: http.SameSiteLaxMode}
 }
 
@@ -125,8 +125,8 @@ func (s *Server) finishLogin(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return writeLoginError(w, r, err)
 	}
-	http.SetCookie(w, signinCookie("", -1))
-	http.SetCookie(w, cookie(s.Meshes()[0], token.Text(), int(providerLoginTTL/time.Second)))
+	http.SetCookie(w, pendingLoginCookie("", -1))
+	http.SetCookie(w, newLoginCookie(s.Meshes()[0], token.Text(), int(providerLoginTTL/time.Second)))
 	http.Redirect(w, r, uiPath, http.StatusSeeOther)
 	return nil
 }
@@ -137,14 +137,14 @@ func (s *Server) verifyLoginCallback(ctx context.Context, r *http.Request) (i *s
 	refuse := func(format string, args ...any) error {
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the login failed: " + fmt.Sprintf(format, args...), Hint: "start again from this node's web UI"}
 	}
-	cookie, err := r.Cookie(signinCookie("", 0).Name)
+	cookie, err := r.Cookie(pendingLoginCookie("", 0).Name)
 	if err != nil {
-		return nil, principal, "", refuse("it was started in another browser, or more than %d minutes ago", signinTimeout/time.Minute)
+		return nil, principal, "", refuse("it was started in another browser, or more than %d minutes ago", loginTimeout/time.Minute)
 	}
 	id, rest, _ := strings.Cut(cookie.Value, ".")
 	secret, uiPath, _ := strings.Cut(rest, ".")
 	uiPath = cmp.Or(uiPath, "/") // an older node may have started the login
-	i, login, err := s.signin(ctx, r, id, secret, uiPath)
+	i, login, err := s.prepareLogin(ctx, r, id, secret, uiPath)
 	if err != nil {
 		return nil, principal, "", err
 	}
@@ -159,13 +159,13 @@ func (s *Server) verifyLoginCallback(ctx context.Context, r *http.Request) (i *s
 	if err != nil {
 		return nil, principal, "", refuse("%s", err)
 	}
-	claims, err := s.claims(ctx, i, idToken)
+	claims, err := s.verifyClaims(ctx, i, idToken)
 	if err != nil {
 		return nil, principal, "", err
 	}
 	audiences, _ := claims.Values("aud")
 	if party := cmp.Or(claims.Value("azp"), i.ClientID); !login.MatchesNonce(claims) || !slices.Contains(audiences, i.ClientID) || party != i.ClientID {
-		return nil, principal, "", refuse("%s issued the token for something else", i.URL)
+		return nil, principal, "", refuse("%s issued the token for a different client or login", i.URL)
 	}
 	claims.Add(extraClaims)
 	principal, err = principalFromClaims(i, claims)

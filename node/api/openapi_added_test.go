@@ -23,12 +23,12 @@ const (
 // TestOpenAPIAddedFields fails if a field is added to an existing route without a row in
 // compat.Added, even with -update. It also writes the Python client's copy of that table.
 func TestOpenAPIAddedFields(t *testing.T) {
-	text, err := os.ReadFile(knownFieldsFile)
+	data, err := os.ReadFile(knownFieldsFile)
 	if err != nil {
 		t.Fatal(err)
 	}
 	known := map[string][]string{}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(string(data)) {
 		route, names, _ := strings.Cut(line, ":")
 		known[route] = strings.Fields(names)
 	}
@@ -50,7 +50,7 @@ func TestOpenAPIAddedFields(t *testing.T) {
 			}
 		}
 		if got, _ := os.ReadFile(file); string(got) != want {
-			t.Errorf("%s is out of date: run 'go test ./node/api -run TestOpenAPI -update' and commit what it writes", file)
+			t.Errorf("%s is out of date: run 'go test ./node/api -run TestOpenAPI -update' and commit the result", file)
 		}
 	}
 }
@@ -96,7 +96,7 @@ func tableProblems(table compat.Table, known, current map[string][]string) (prob
 			case !slices.Contains(current[route], name):
 				problems = append(problems, fmt.Sprintf("%s: %q in compat.Added is not a field of the route in the OpenAPI document", route, row.Name))
 			case row.Probe != "" && !slices.Contains(known[route], name):
-				problems = append(problems, fmt.Sprintf("%s: %q is new, so its row has no Probe", route, row.Name))
+				problems = append(problems, fmt.Sprintf("%s: %q is new, so its row must have no Probe", route, row.Name))
 			case !row.Ignorable && !strings.HasPrefix(route, "GET ") && !strings.Contains(route, " /api/"):
 				problems = append(problems, fmt.Sprintf("%s: %q cannot be required, because older nodes execute every change outside /api/: add a route instead", route, row.Name))
 			}
@@ -153,9 +153,9 @@ func schemaFields(prefix string, schema object) (names []string) {
 	if ref, ok := schema["$ref"].(string); ok {
 		schema = openAPI().schemas.components[strings.TrimPrefix(ref, "#/components/schemas/")].(object)
 	}
-	forms, _ := schema["anyOf"].([]object)
-	for _, form := range forms {
-		names = append(names, schemaFields(prefix, form)...)
+	variants, _ := schema["anyOf"].([]object)
+	for _, variant := range variants {
+		names = append(names, schemaFields(prefix, variant)...)
 	}
 	properties, _ := schema["properties"].(object)
 	for name, property := range properties {

@@ -23,17 +23,17 @@ var commonParameters = []string{"project", "consistency", "link"}
 func checkDescribed(t testing.TB, r *http.Request, body string, w *httptest.ResponseRecorder) {
 	t.Helper()
 	e := routeNamed(r.Method + " " + r.Pattern)
-	kind, _, _ := strings.Cut(w.Header().Get("Content-Type"), ";")
+	mediaType, _, _ := strings.Cut(w.Header().Get("Content-Type"), ";")
 	if e == nil && w.Code < 300 && isRoute(r.URL.Path) && r.Method != http.MethodOptions && r.Method != http.MethodHead {
 		t.Errorf("%s %s was handled by %q, which is not described", r.Method, r.URL.Path, r.Pattern)
 	}
-	if e == nil || kind == "text/event-stream" || r.Method == http.MethodHead {
+	if e == nil || mediaType == "text/event-stream" || r.Method == http.MethodHead {
 		return
 	}
 	operation := "/paths/" + strings.NewReplacer("...", "", "~", "~0", "/", "~1").Replace(r.Pattern) + "/" + strings.ToLower(r.Method)
 	if w.Code >= 300 {
-		if kind == "application/json" && r.Pattern != "/readyz" {
-			checkSchema(t, operation+"/responses/default/content/application~1json/schema", "the refusal by "+e.name(), w.Body.String())
+		if mediaType == "application/json" && r.Pattern != "/readyz" {
+			checkSchema(t, operation+"/responses/default/content/application~1json/schema", "the error response of "+e.name(), w.Body.String())
 		}
 		return
 	}
@@ -46,8 +46,8 @@ func checkDescribed(t testing.TB, r *http.Request, body string, w *httptest.Resp
 	if (e.reply == nil) != (w.Code == http.StatusNoContent) {
 		t.Errorf("%s responded with %d, which does not match its row in routes.go", e.name(), w.Code)
 	}
-	if kind == "application/json" {
-		checkSchema(t, operation+"/responses/200/content/application~1json/schema", "the reply of "+e.name(), w.Body.String())
+	if mediaType == "application/json" {
+		checkSchema(t, operation+"/responses/200/content/application~1json/schema", "the response of "+e.name(), w.Body.String())
 	}
 	if _, isContent := e.body.(content); e.body != nil && !isContent {
 		checkSchema(t, operation+"/requestBody/content/application~1json/schema", "a request that was accepted by "+e.name(), body)
@@ -67,18 +67,18 @@ func checkSchema(t testing.TB, pointer, subject, text string) {
 		err = schema.Validate(value)
 	}
 	if err != nil {
-		t.Errorf("%s differs from its description: %v\n%.1000s", subject, err, text)
+		t.Errorf("%s does not match its schema: %v\n%.1000s", subject, err, text)
 	}
 }
 
 // strictCompiler returns a function that compiles the document's schemas so that objects allow only
 // the described fields.
 var strictCompiler = sync.OnceValue(func() func(pointer string) (*jsonschema.Schema, error) {
-	text, err := json.Marshal(openAPI().document)
+	data, err := json.Marshal(openAPI().document)
 	if err != nil {
 		panic(err)
 	}
-	doc, err := jsonschema.UnmarshalJSON(strings.NewReader(string(text)))
+	doc, err := jsonschema.UnmarshalJSON(strings.NewReader(string(data)))
 	if err != nil {
 		panic(err)
 	}
@@ -116,8 +116,8 @@ func closeObjects(v any) {
 func TestFieldsAreDescribed(t *testing.T) {
 	t.Parallel()
 	known := map[string]bool{"project": true, "schedule": true, "watch": true} // a parameter of every request; parts of a registered workflow
-	for _, c := range sections {
-		for _, e := range c.routes {
+	for _, sec := range sections {
+		for _, e := range sec.routes {
 			for _, requestType := range []any{e.query, e.body} {
 				for _, f := range fieldsOf(requestType) {
 					known[f.name] = true
@@ -132,17 +132,17 @@ func TestFieldsAreDescribed(t *testing.T) {
 	readPattern := regexp.MustCompile(`\b(?:b\.(?:RequiredString|String|Field|Has|Millis)\(|Param\(r\.URL\.Query\(\), |(?:values|Query\(\))\.Get\()"(\w+)"`)
 	found := 0
 	for _, file := range files {
-		text, err := os.ReadFile(file)
+		source, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if strings.HasSuffix(file, "_test.go") {
 			continue
 		}
-		for _, m := range readPattern.FindAllStringSubmatch(string(text), -1) {
+		for _, m := range readPattern.FindAllStringSubmatch(string(source), -1) {
 			found++
 			if !known[m[1]] {
-				t.Errorf("%s reads the field or parameter %q, which no request type has", file, m[1])
+				t.Errorf("%s reads the field or parameter %q, which no request type declares", file, m[1])
 			}
 		}
 	}
@@ -156,8 +156,8 @@ func TestFieldsAreDescribed(t *testing.T) {
 func TestRequiredFields(t *testing.T) {
 	t.Parallel()
 	s, _ := newMemoryNode(t).server(nil)
-	for _, c := range sections {
-		for _, e := range c.routes {
+	for _, sec := range sections {
+		for _, e := range sec.routes {
 			if _, raw := e.body.(content); raw || e.body == nil || e.name() == "POST /api/set_history" || !strings.HasPrefix(e.name(), "POST ") {
 				continue
 			}
@@ -165,11 +165,11 @@ func TestRequiredFields(t *testing.T) {
 			var refusal struct{ Details map[string]string }
 			_ = json.Unmarshal(w.Body.Bytes(), &refusal)
 			for _, f := range fieldsOf(e.body) {
-				if _, special := routeOverrides[e.name()][f.name]; special && !f.required {
+				if _, overridden := routeOverrides[e.name()][f.name]; overridden && !f.required {
 					continue // one of several alternative fields is required
 				}
 				if missing := refusal.Details[f.name] != ""; missing != f.required {
-					t.Errorf("%s: whether %s is required differs from its description (%s)", e.name(), f.name, w.Body)
+					t.Errorf("%s: the handler and the OpenAPI document disagree on whether %s is required (%s)", e.name(), f.name, w.Body)
 				}
 			}
 		}

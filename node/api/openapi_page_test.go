@@ -51,9 +51,9 @@ A refused request changes nothing. The response has a status of 400 or higher, a
 func (r description) markdown() string {
 	out := &strings.Builder{}
 	out.WriteString(pageHead)
-	for _, c := range sections {
-		fmt.Fprintf(out, "## %s\n\n", c.title)
-		for _, e := range c.routes {
+	for _, sec := range sections {
+		fmt.Fprintf(out, "## %s\n\n", sec.title)
+		for _, e := range sec.routes {
 			r.route(out, e)
 		}
 	}
@@ -107,19 +107,19 @@ func (r description) route(out *strings.Builder, e route) {
 	r.body(out, "Body", e.body)
 	r.body(out, "Response", e.reply)
 	if e.events != nil {
-		fmt.Fprintf(out, "Live updates: each event contains %s.\n\n", describeSchema(r.schemas.of(reflect.TypeOf(e.events))))
+		fmt.Fprintf(out, "Live updates: each event contains %s.\n\n", describeSchema(r.schemas.schemaFor(reflect.TypeOf(e.events))))
 	}
 }
 
 func (r description) body(out *strings.Builder, title string, value any) {
 	t := reflect.TypeOf(value)
-	kind, raw := value.(content)
+	mediaType, raw := value.(content)
 	switch {
-	case value == nil || kind == "" && raw || kind == "websocket":
+	case value == nil || mediaType == "" && raw || mediaType == "websocket":
 	case raw:
-		fmt.Fprintf(out, "%s: `%s`.\n\n", title, kind)
+		fmt.Fprintf(out, "%s: `%s`.\n\n", title, mediaType)
 	case t.Kind() != reflect.Struct || t.Name() != "" && !r.isInlined(t):
-		fmt.Fprintf(out, "%s: %s.\n\n", title, describeSchema(r.schemas.of(t)))
+		fmt.Fprintf(out, "%s: %s.\n\n", title, describeSchema(r.schemas.schemaFor(t)))
 	case t.NumField() == 0:
 		fmt.Fprintf(out, "%s: `{}`.\n\n", title)
 	default:
@@ -143,7 +143,7 @@ func (r description) fields(out *strings.Builder, t reflect.Type) {
 	}
 }
 
-// describeSchema returns a description of a schema's type in words.
+// describeSchema returns a human-readable description of a schema's type.
 func describeSchema(schema object) string {
 	if ref, ok := schema["$ref"].(string); ok {
 		name := ref[strings.LastIndexByte(ref, '/')+1:]
@@ -152,9 +152,9 @@ func describeSchema(schema object) string {
 	if title, ok := schema["title"].(string); ok {
 		return "`" + title + "`"
 	}
-	if forms, ok := schema["anyOf"].([]object); ok {
+	if variants, ok := schema["anyOf"].([]object); ok {
 		var names []string
-		for _, f := range forms {
+		for _, f := range variants {
 			names = append(names, describeSchema(f))
 		}
 		return strings.Join(names, " or ")

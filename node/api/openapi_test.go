@@ -29,8 +29,8 @@ type object = map[string]any
 // TestOpenAPI compares node/docs/openapi.json and http.md with the output generated from the route
 // table and the document types.
 func TestOpenAPI(t *testing.T) {
-	text := indented(t, openAPI().document)
-	loaded, err := openapi3.NewLoader().LoadFromData(text)
+	data := indentedJSON(t, openAPI().document)
+	loaded, err := openapi3.NewLoader().LoadFromData(data)
 	if err == nil {
 		err = loaded.Validate(context.Background())
 	}
@@ -38,20 +38,20 @@ func TestOpenAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	const test = "./node/api -run TestOpenAPI"
-	reference.CheckUpToDate(t, "openapi.json", string(text), test, *update)
+	reference.CheckUpToDate(t, "openapi.json", string(data), test, *update)
 	reference.CheckUpToDate(t, "http.md", openAPI().markdown(), test, *update)
 }
 
-func indented(t *testing.T, doc any) []byte {
+func indentedJSON(t *testing.T, doc any) []byte {
 	t.Helper()
-	var text bytes.Buffer
-	e := json.NewEncoder(&text)
+	var buf bytes.Buffer
+	e := json.NewEncoder(&buf)
 	e.SetEscapeHTML(false)
 	e.SetIndent("", " ")
 	if err := e.Encode(doc); err != nil {
 		t.Fatal(err)
 	}
-	return text.Bytes()
+	return buf.Bytes()
 }
 
 // description holds the OpenAPI document and the schemas that it was built from.
@@ -64,14 +64,14 @@ type description struct {
 var openAPI = sync.OnceValue(func() description {
 	s := &schemas{components: object{}, types: map[string]reflect.Type{}, uses: map[reflect.Type]int{}, comments: comments()}
 	paths, tags := object{}, []object{}
-	for _, c := range sections {
-		tags = append(tags, object{"name": c.title})
-		for _, r := range c.routes {
+	for _, sec := range sections {
+		tags = append(tags, object{"name": sec.title})
+		for _, r := range sec.routes {
 			path := strings.ReplaceAll(r.path, "...", "")
 			if paths[path] == nil {
 				paths[path] = object{}
 			}
-			paths[path].(object)[strings.ToLower(r.method)] = s.operation(r, c.title)
+			paths[path].(object)[strings.ToLower(r.method)] = s.operation(r, sec.title)
 		}
 	}
 	s.complete = true
@@ -80,7 +80,7 @@ var openAPI = sync.OnceValue(func() description {
 		"info": object{"title": "Coflux", "version": fullVersion, "license": object{"name": "Apache-2.0", "identifier": "Apache-2.0"},
 			"description": "The HTTP API that every node serves. See /docs/http for the documentation."},
 		"servers":  []object{{"url": "/"}},
-		"security": []object{{"token": []string{}}, {}}, // the empty one is for a mesh that needs no tokens
+		"security": []object{{"token": []string{}}, {}}, // the empty requirement is for a mesh that needs no tokens
 		"tags":     tags,
 		"paths":    paths,
 		"components": object{"schemas": s.components, "securitySchemes": object{"token": object{"type": "http", "scheme": "bearer"}}, "parameters": object{"project": object{"name": "X-Project", "in": "header", "schema": object{"type": "string"},
@@ -132,7 +132,7 @@ func (s *schemas) operation(r route, tag string) object {
 }
 
 func (s *schemas) responses(r route) object {
-	refusal := object{"description": "The request was refused or failed.", "content": object{"application/json": object{"schema": s.of(reflect.TypeFor[apitype.Error]())}}}
+	refusal := object{"description": "The request was refused or failed.", "content": object{"application/json": object{"schema": s.schemaFor(reflect.TypeFor[apitype.Error]())}}}
 	switch {
 	case r.reply == nil:
 		return object{"204": object{"description": "Success."}, "default": refusal}
@@ -144,16 +144,16 @@ func (s *schemas) responses(r route) object {
 	body := s.content(r.reply)
 	if r.events != nil {
 		body["text/event-stream"] = object{"schema": object{"type": "string", "contentMediaType": "application/json", "description": "The data of each event matches this schema.",
-			"contentSchema": s.of(reflect.TypeOf(r.events))}}
+			"contentSchema": s.schemaFor(reflect.TypeOf(r.events))}}
 	}
 	return object{"200": object{"description": "Success.", "content": body}, "default": refusal}
 }
 
 func (s *schemas) content(value any) object {
-	if kind, ok := value.(content); ok {
-		return object{string(kind): object{"schema": object{}}}
+	if mediaType, ok := value.(content); ok {
+		return object{string(mediaType): object{"schema": object{}}}
 	}
-	return object{"application/json": object{"schema": s.of(reflect.TypeOf(value))}}
+	return object{"application/json": object{"schema": s.schemaFor(reflect.TypeOf(value))}}
 }
 
 // operationID returns the name that generated clients use, such as submit_workflow or
@@ -251,10 +251,10 @@ func (s *schemas) fields(t reflect.Type) (out []field) {
 			panic(t.Name() + "." + f.Name + " has no JSON name")
 		}
 		key := t.Name() + "." + f.Name
-		if other, ok := describedAs[key]; ok {
+		if other, ok := typeOverrides[key]; ok {
 			f.Type = reflect.TypeOf(other)
 		}
-		schema := s.of(f.Type)
+		schema := s.schemaFor(f.Type)
 		if u, ok := unions[key]; ok {
 			schema = s.union(f.Type, u)
 			if f.Type.Kind() == reflect.Interface {
@@ -264,7 +264,7 @@ func (s *schemas) fields(t reflect.Type) (out []field) {
 		omit := options != ""
 		switch {
 		case omit && f.Type.Kind() == reflect.Pointer:
-			schema = s.of(f.Type.Elem()) // it is omitted instead of null
+			schema = s.schemaFor(f.Type.Elem()) // omitted rather than null
 		case slices.Contains(nullableLists, key):
 			schema = nullable(schema)
 		}
@@ -292,7 +292,7 @@ func withJSONNames(text string, t reflect.Type) string {
 	return strings.NewReplacer(" nil", " null", " ms", " milliseconds").Replace(" " + text)[1:]
 }
 
-func (s *schemas) of(t reflect.Type) object {
+func (s *schemas) schemaFor(t reflect.Type) object {
 	switch t {
 	case reflect.TypeFor[json.RawMessage]():
 		return object{}
@@ -303,7 +303,7 @@ func (s *schemas) of(t reflect.Type) object {
 	}
 	switch t.Kind() {
 	case reflect.Pointer:
-		return nullable(s.of(t.Elem()))
+		return nullable(s.schemaFor(t.Elem()))
 	case reflect.Interface:
 		return object{}
 	case reflect.String:
@@ -329,7 +329,7 @@ func (s *schemas) element(t reflect.Type) object {
 	if t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct {
 		t = t.Elem()
 	}
-	return s.of(t)
+	return s.schemaFor(t)
 }
 
 func nullable(schema object) object {
@@ -390,11 +390,11 @@ func (s *schemas) union(t reflect.Type, u union) object {
 	}
 	if s.components[u.name] == nil {
 		s.components[u.name] = object{} // registered before its alternatives, which may refer to it
-		var forms []object
-		for _, f := range u.forms {
-			forms = append(forms, s.of(reflect.TypeOf(f)))
+		var variants []object
+		for _, f := range u.variants {
+			variants = append(variants, s.schemaFor(reflect.TypeOf(f)))
 		}
-		s.components[u.name] = object{"anyOf": forms}
+		s.components[u.name] = object{"anyOf": variants}
 	}
 	return object{"$ref": "#/components/schemas/" + u.name}
 }

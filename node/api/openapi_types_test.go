@@ -21,8 +21,8 @@ var unions = map[string]union{
 }
 
 type union struct {
-	name  string
-	forms []any
+	name     string
+	variants []any
 }
 
 // nullableLists names the list fields that may be null in responses.
@@ -78,8 +78,8 @@ var renamed = map[string]string{
 
 var result = union{"Result", []any{valueResult{}, errorResult{}, lostResult{}, continuedResult{}, linkedResult{}, cancelledResult{}}}
 
-// describedAs provides types for the fields whose Go type is less precise than the API.
-var describedAs = map[string]any{
+// typeOverrides provides types for the fields whose Go type is less precise than the API.
+var typeOverrides = map[string]any{
 	"RegisterManifestsRequest.Manifests": map[string]map[string]registeredWorkflow{},
 	"Schedule.Arguments":                 []valueDoc{},
 	"PostLogsRequest.Messages":           []postedLog{},

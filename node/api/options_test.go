@@ -26,9 +26,9 @@ func TestRegisteredOptions(t *testing.T) {
 		got := submit(t, s, body)
 		run, step := m.store.View().Run(got.RunID), m.store.View().Step(state.StepID{Run: got.RunID, Number: 1})
 		if run.Durable != step.Durable || run.Memo != (step.MemoKey != "") {
-			t.Errorf("the run and its root differ: %+v %+v", run, step)
+			t.Errorf("the run and its root step differ: %+v %+v", run, step)
 		}
-		out := map[string]any{"requires": run.Requires.Text(), "delay": step.Delay, "timeout": step.Timeout, "waitFor": len(step.WaitFor), "retries": -1,
+		out := map[string]any{"requires": run.Requires.Canonical(), "delay": step.Delay, "timeout": step.Timeout, "waitFor": len(step.WaitFor), "retries": -1,
 			"cache": step.Cache != nil, "defer": step.DeferKey != "", "recurrent": step.Recurrent, "memo": run.Memo, "durable": run.Durable}
 		if step.Retries != nil {
 			out["retries"] = *step.Retries.Limit
@@ -40,8 +40,8 @@ func TestRegisteredOptions(t *testing.T) {
 			"cache": true, "defer": true, "recurrent": true, "memo": true, "durable": true}
 	}
 	for _, c := range []struct {
-		option, text string
-		want         any
+		option, value string
+		want          any
 	}{
 		{"requires", `{}`, ""}, {"requires", `null`, ""}, {"requires", `{"os":"linux"}`, "os:linux;"}, {"delay", `0`, int64(0)}, {"delay", `9`, int64(9)},
 		{"timeout", `null`, int64(0)}, {"waitFor", `[]`, 0}, {"retries", `null`, -1}, {"retries", `{"limit":0}`, -1}, {"retries", `{"limit":8}`, 8},
@@ -50,8 +50,8 @@ func TestRegisteredOptions(t *testing.T) {
 	} {
 		want := registered()
 		want[c.option] = c.want
-		if diff := cmp.Diff(want, options(map[string]string{c.option: c.text})); diff != "" {
-			t.Errorf("%s %s: %s", c.option, c.text, diff)
+		if diff := cmp.Diff(want, options(map[string]string{c.option: c.value})); diff != "" {
+			t.Errorf("%s %s: %s", c.option, c.value, diff)
 		}
 	}
 	if diff := cmp.Diff(registered(), options(nil)); diff != "" {

@@ -14,11 +14,11 @@ import (
 // projectName matches a valid project name in a header or subdomain.
 var projectName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,99}$`)
 
-// project returns the project of a request: the one it names, or else the project of its token, or
-// else the node's own.
+// project returns the project of a request: the project that it names, falling back to its token's
+// project and then to the node's project.
 func (s *Server) project(r *http.Request) (string, error) {
 	name, err := s.namedProject(r)
-	principal := PrincipalOf(r.Context())
+	principal := PrincipalFromContext(r.Context())
 	switch {
 	case err != nil:
 		return "", err
@@ -50,7 +50,7 @@ func (s *Server) namedProject(r *http.Request) (string, error) {
 	}
 	name := cmp.Or(fromHeader, fromSubdomain)
 	if name != "" && !projectName.MatchString(name) {
-		return "", invalid("project", "invalid", fmt.Sprintf("a project cannot be named %.100q", name))
+		return "", invalid("project", "invalid", fmt.Sprintf("%.100q is not a valid project name", name))
 	}
 	return name, nil
 }

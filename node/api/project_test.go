@@ -8,14 +8,14 @@ import (
 
 // projectlessRoutes lists the routes that expose no project data, with the reason for each.
 var projectlessRoutes = map[string]string{
-	"GET /healthz": "concerns the process", "GET /readyz": "concerns the node", "GET /ca.pem": "concerns the mesh", "GET /api/discover": "concerns the program", "POST /api/login": "tokens belong to the whole mesh", "POST /api/logout": "likewise",
-	"GET /debug/pprof/{name...}": "concerns the process", "GET /api/backup": "the whole mesh, for its administrators",
-	"GET /api/audit":        "likewise, for its administrators",
+	"GET /healthz": "process-level", "GET /readyz": "node-level", "GET /ca.pem": "mesh-wide", "GET /api/discover": "describes the build", "POST /api/login": "tokens belong to the whole mesh", "POST /api/logout": "likewise",
+	"GET /debug/pprof/{name...}": "process-level", "GET /api/backup": "mesh-wide, administrators only",
+	"GET /api/audit":        "mesh-wide, administrators only",
 	"GET /topics/calendars": "calendars belong to the whole mesh", "POST /api/set_calendar": "likewise", "POST /api/delete_calendar": "likewise",
 	"POST /api/remove_node": "nodes belong to the whole mesh", "POST /api/create_join_token": "likewise", "POST /api/rotate_secret": "likewise",
-	"POST /api/resume": "the whole mesh resumes", "POST /api/rotate_epoch": "does nothing", "POST /api/rotate_logs": "does nothing",
+	"POST /api/resume": "resumes the whole mesh", "POST /api/rotate_epoch": "does nothing", "POST /api/rotate_logs": "does nothing",
 	"POST /api/lose_node": "nodes belong to the whole mesh", "POST /api/drain_node": "likewise", "POST /api/set_lease": "applies to the whole mesh",
-	"GET /api/worker":        "is attached to the project that it names: TestWorkerConnects",
+	"GET /api/worker":        "a worker attaches to the project that it specifies: TestWorkerConnects",
 	"POST /api/hold_blobs":   "a blob is accessible to anyone who knows the hash of its content",
 	"GET /blobs/{key...}":    "likewise",
 	"HEAD /blobs/{key...}":   "likewise",
@@ -25,7 +25,7 @@ var projectlessRoutes = map[string]string{
 	"GET /api/logins": "requested before login", "GET /login/start": "likewise", "GET /login/done": "likewise",
 	"POST /hooks/{webhook}": "its URL identifies the project",
 	"POST /api/open_link":   "tokens belong to the whole mesh",
-	"POST /api/set_history": "the mesh's own settings have no project; with a workspace: TestHistoryOfOtherProjects",
+	"POST /api/set_history": "the mesh's own settings have no project; for workspace settings, see TestHistoryOfOtherProjects",
 }
 
 // TestRoutesIsolateProjects requests one project's objects from every route, both from another

@@ -43,12 +43,12 @@ func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]api
 		for _, awaited := range scheduler.WaitsFor(v, e) {
 			if awaited.Kind == state.KindExecution {
 				entry.Dependencies = append(entry.Dependencies, awaited.ID)
-			} else if unanswered(v, e, awaited.ID) {
+			} else if isUnanswered(v, e, awaited.ID) {
 				entry.Inputs = append(entry.Inputs, awaited.ID)
 			}
 		}
 		for d := range v.Dependencies(id) {
-			if awaited, ok := state.ParseExecutionID(d.On); !ok && unanswered(v, e, d.On) {
+			if awaited, ok := state.ParseExecutionID(d.On); !ok && isUnanswered(v, e, d.On) {
 				entry.Inputs = append(entry.Inputs, d.On)
 			} else if ok && scheduler.Outcome(v, awaited) == nil {
 				entry.Dependencies = append(entry.Dependencies, d.On)
@@ -64,8 +64,8 @@ func newQueueDoc(v *state.View, workspace string, limit int) (doc map[string]api
 	return doc, omitted
 }
 
-// unanswered reports whether id identifies a question that has no response.
-func unanswered(v *state.View, e *state.Execution, id string) bool {
+// isUnanswered reports whether id identifies a question that has no response.
+func isUnanswered(v *state.View, e *state.Execution, id string) bool {
 	in := scheduler.VisibleInput(v, e.Workspace, id)
 	return in != nil && in.Event == nil && in.Response == nil
 }

@@ -43,7 +43,7 @@ func (r reasons) forExecution(e *state.Execution) string {
 	return ""
 }
 
-// forRun returns the distinct reasons in a run.
+// forRun returns the distinct reasons why a run's executions are blocked.
 func (r reasons) forRun(id string) []string {
 	if cached, ok := r.runs[id]; ok {
 		return cached
@@ -58,8 +58,8 @@ func (r reasons) forRun(id string) []string {
 	return r.runs[id]
 }
 
-// awaitedInputs returns the open inputs that a run is waiting for, including those of the workflows
-// that it called. A user who is waiting for the run needs to see those too.
+// awaitedInputs returns the open inputs that a run is waiting for, including the inputs of the
+// workflows that it called. A user who is waiting for the run needs to see those too.
 func awaitedInputs(v *state.View, run string) (ids []string) {
 	seen := map[string]bool{run: true}
 	for runs := []string{run}; len(runs) > 0; runs = runs[1:] {

@@ -52,7 +52,7 @@ func TestQueueReasons(t *testing.T) {
 				delete(want, number)
 			}
 			if len(want) > 0 {
-				t.Errorf("not sent: %v", want)
+				t.Errorf("missing updates: %v", want)
 			}
 		}
 		expect(map[string]string{"1": "", "2": task, "3": task, "4": flow})
@@ -77,7 +77,7 @@ func TestQueueReasons(t *testing.T) {
 		question := m.must(&scheduler.SubmitInput{Session: session, Execution: inner, Number: 2, Template: "Go on?"}).InputID
 		m.must(&scheduler.AddDependency{Session: session, Execution: inner, On: []string{question}})
 		if got := await().Questions; !slices.Equal(got, []string{question}) {
-			t.Errorf("a called workflow asks %s, the run waits for %q", question, got)
+			t.Errorf("a called workflow asked question %s, but the run is waiting for %q", question, got)
 		}
 		cancel()
 		<-done

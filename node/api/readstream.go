@@ -18,7 +18,7 @@ type streamPage struct {
 
 type streamItem struct {
 	Value *valueDoc `json:"value"`
-	Exact string    `json:"exact,omitempty"` // what Python needs, besides the value, to reconstruct the object
+	Exact string    `json:"exact,omitempty"` // the pickled form that Python needs, besides the value, to reconstruct the object
 }
 
 type streamEnd struct {
@@ -72,17 +72,17 @@ func (s *Server) readStream(w http.ResponseWriter, r *http.Request, params *apit
 func (p *streamPage) read(ctx context.Context, source Archive, v *state.View, id state.StreamID) error {
 	items, err := source.Items(ctx, v, id, p.Next)
 	for _, item := range items {
-		p.Items = append(p.Items, streamItem{newValueDoc(v, &item), item.Exact})
+		p.Items = append(p.Items, streamItem{newValueDoc(v, &item), item.Pickle})
 	}
 	p.Next += int64(len(items))
 	return err
 }
 
-func newStreamEnd(e *state.Ending) *streamEnd {
+func newStreamEnd(e *state.StreamEnd) *streamEnd {
 	end := &streamEnd{Reason: e.Reason}
 	if e.Error != nil {
 		doc := newErrorDoc(e.Error)
-		end.Error, end.Exact, end.Where = &doc, e.Error.Exact, e.Error.Where
+		end.Error, end.Exact, end.Where = &doc, e.Error.Pickle, e.Error.Location
 	}
 	return end
 }

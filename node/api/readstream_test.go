@@ -17,10 +17,10 @@ func TestReadStream(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		id := m.must(&scheduler.OpenStream{Session: "s1", Execution: a.ExecutionID}).Stream
-		write := func(first int64, ending *state.Ending, items ...string) {
+		write := func(first int64, ending *state.StreamEnd, items ...string) {
 			r := &scheduler.WriteStream{Session: "s1", Execution: a.ExecutionID, First: first, Ending: ending}
 			for _, item := range items {
-				r.Items = append(r.Items, state.Value{Data: []byte(item), Exact: "gA=="})
+				r.Items = append(r.Items, state.Value{Data: []byte(item), Pickle: "gA=="})
 			}
 			m.must(r)
 		}
@@ -46,14 +46,14 @@ func TestReadStream(t *testing.T) {
 		if diff := cmp.Diff(streamPage{Items: []streamItem{item("2"), item("3")}, Next: 3}, read("1", "60000")); diff != "" {
 			t.Error(diff)
 		}
-		write(3, &state.Ending{Reason: "errored", Error: &state.Error{Type: "E", Message: "m", Where: "t"}}, "4")
+		write(3, &state.StreamEnd{Reason: "errored", Error: &state.Error{Type: "E", Message: "m", Location: "t"}}, "4")
 		if diff := cmp.Diff(streamPage{Items: []streamItem{item("4")}, Next: 4}, read("3", "60000")); diff != "" {
 			t.Error(diff)
 		}
 		if got := read("4", "60000"); got.Ended == nil || got.Ended.Reason != "errored" || got.Ended.Error.Type != "E" || got.Ended.Where != "t" {
-			t.Errorf("the stream's ending is %+v", got.Ended)
+			t.Errorf("the stream ended with %+v", got.Ended)
 		}
-		if diff := cmp.Diff([]string{id + " 0", id + " 1", id + " 3", id + " 4"}, m.wanted); diff != "" {
+		if diff := cmp.Diff([]string{id + " 0", id + " 1", id + " 3", id + " 4"}, m.requestedItems); diff != "" {
 			t.Error(diff)
 		}
 		for _, unknown := range []string{a.RunID + ":1_7", "Rnone:1_0", "x"} {

@@ -60,7 +60,7 @@ func TestBadBodies(t *testing.T) {
 		{"two documents", "submit_workflow", `{}{}`, 400, "bad_request", "invalid_json"},
 		{"list", "submit_workflow", `[]`, 400, "bad_request", "invalid_json"},
 		{"null", "submit_workflow", `null`, 400, "bad_request", "invalid_json"},
-		{"deep", "submit_workflow", `{"a":` + strings.Repeat("[", 100_000) + strings.Repeat("]", 100_000) + `}`, 400, "bad_request", "invalid_json"},
+		{"deeply nested", "submit_workflow", `{"a":` + strings.Repeat("[", 100_000) + strings.Repeat("]", 100_000) + `}`, 400, "bad_request", "invalid_json"},
 		{"no fields", "submit_workflow", `{}`, 400, "bad_request", details{"workspaceId": "required", "module": "required", "target": "required", "arguments": "required"}},
 		{"null and false", "submit_workflow", `{"workspaceId":null,"module":false,"target":"t","arguments":null}`, 400, "bad_request",
 			details{"workspaceId": "required", "module": "required", "arguments": "required"}},
@@ -72,7 +72,7 @@ func TestBadBodies(t *testing.T) {
 			details{"arguments.1": "not_json"}},
 		{"argument too deep", "submit_workflow", `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[["json","` + strings.Repeat("[", 200) + strings.Repeat("]", 200) + `"]]}`, 400, "bad_request",
 			details{"arguments.0": "too_deep"}},
-		{"argument of another kind", "submit_workflow", `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[["pickle","gAS"],["json"]]}`, 400, "bad_request",
+		{"unsupported argument format", "submit_workflow", `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[["pickle","gAS"],["json"]]}`, 400, "bad_request",
 			details{"arguments.0": "invalid", "arguments.1": "invalid"}},
 		{"negative delay", "submit_workflow", submitBody(`,"delay":-1`), 400, "bad_request", details{"delay": "invalid"}},
 		{"fraction", "submit_workflow", submitBody(`,"timeout":1.5`), 400, "bad_request", details{"timeout": "invalid"}},
@@ -89,7 +89,7 @@ func TestBadBodies(t *testing.T) {
 		{"defer without params", "submit_workflow", submitBody(`,"defer":{}`), 400, "bad_request", details{"defer.params": "invalid"}},
 		{"defer with a negative index", "submit_workflow", submitBody(`,"defer":{"params":[-1]}`), 400, "bad_request", details{"defer.params": "invalid"}},
 		{"retries of the wrong type", "submit_workflow", submitBody(`,"retries":2`), 400, "bad_request", details{"retries": "invalid"}},
-		{"retries below zero", "submit_workflow", submitBody(`,"retries":{"limit":-1,"backoffMin":-5,"backoffMax":1e13}`), 400, "bad_request",
+		{"retries with a non-integer literal", "submit_workflow", submitBody(`,"retries":{"limit":-1,"backoffMin":-5,"backoffMax":1e13}`), 400, "bad_request",
 			details{"retries": "invalid"}},
 		{"negative retries", "submit_workflow", submitBody(`,"retries":{"limit":-1,"backoffMin":-5,"backoffMax":9999999999999}`), 400, "bad_request",
 			details{"retries.limit": "invalid", "retries.backoffMin": "invalid", "retries.backoffMax": "invalid"}},
@@ -237,8 +237,8 @@ func TestWithoutQuorum(t *testing.T) {
 	}
 }
 
-// TestEveryCodeHasItsStatus guards against a scheduler error code that would map to status 500.
-func TestEveryCodeHasItsStatus(t *testing.T) {
+// TestEveryCodeHasStatus guards against a scheduler error code that would map to status 500.
+func TestEveryCodeHasStatus(t *testing.T) {
 	t.Parallel()
 	for _, code := range []string{scheduler.CodeNotFound, scheduler.CodeBadRequest, scheduler.CodeExpired, scheduler.CodeNotSupported, scheduler.CodeUpgradeNeeded,
 		scheduler.CodeFenced, scheduler.CodeCancelled, scheduler.CodeTooLarge, scheduler.CodeUpgradeNeeded} {

@@ -20,16 +20,16 @@ func TestBadManifests(t *testing.T) {
 	indexBefore := m.store.Index()
 	for name, manifests := range map[string]string{
 		"a list": `[]`, "a string": `"x"`, "module is not an object": `{"m":1}`, "module name": `{"a b":{}}`, "empty module name": `{"":{}}`,
-		"no fields": `{"m":{"a b":{` + minimalDefinition + `}}}`, "definition is null": flow(`null`), "definition is a list": flow(`[]`), "nothing": flow(`{}`),
+		"workflow name": `{"m":{"a b":{` + minimalDefinition + `}}}`, "definition is null": flow(`null`), "definition is a list": flow(`[]`), "empty definition": flow(`{}`),
 		"no parameters": flow(`{"waitFor":[],"delay":0}`), "no waitFor": flow(`{"parameters":[],"delay":0}`), "no delay": flow(`{"parameters":[],"waitFor":[]}`),
 		"parameters": flow(`{"parameters":{},"waitFor":[],"delay":0}`), "parameter without name": flow(`{"parameters":[{}],"waitFor":[],"delay":0}`),
-		"many parameters": flow(`{"parameters":[` + strings.Repeat(`{"name":"x"},`, 20) + `{"name":"y"}],"waitFor":[],"delay":0}`),
-		"negative index":  flow(`{"parameters":[],"waitFor":[-1],"delay":0}`), "negative delay": flow(`{"parameters":[],"waitFor":[],"delay":-1}`),
+		"too many parameters": flow(`{"parameters":[` + strings.Repeat(`{"name":"x"},`, 20) + `{"name":"y"}],"waitFor":[],"delay":0}`),
+		"negative index":      flow(`{"parameters":[],"waitFor":[-1],"delay":0}`), "negative delay": flow(`{"parameters":[],"waitFor":[],"delay":-1}`),
 		"fraction": flow(`{"parameters":[],"waitFor":[],"delay":1.5}`), "timeout": with(`"timeout":-1`), "memo": with(`"memo":[0]`),
 		"cache": with(`"cache":{}`), "cache params": with(`"cache":{"params":"x"}`), "cache age": with(`"cache":{"params":true,"maxAge":-1}`),
 		"defer": with(`"defer":{"params":null}`), "retries": with(`"retries":{"limit":-1}`), "backoff": with(`"retries":{"backoffMin":-1}`),
 		"requires": with(`"requires":{"a b":"x"}`), "requires a number": with(`"requires":{"a":1}`), "recurrent": with(`"recurrent":1`),
-		"limits": with(`"limits":{"cpu":-1}`), "limits that are a number": with(`"limits":1`),
+		"limits": with(`"limits":{"cpu":-1}`), "limits is a number": with(`"limits":1`),
 		"instruction": with(`"instruction":"` + strings.Repeat("x", 5001) + `"`),
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -52,11 +52,11 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 		return nil, err
 	}
 	for position, a := range supplied {
-		if principal := PrincipalOf(r.Context()); a.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
+		if principal := PrincipalFromContext(r.Context()); a.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
 			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + principal.String() + " has the role " + principal.Role,
 				Hint: "pass the result as JSON with 'coflux runs repair --value', or use a token with the role admin"}
 		}
-		value, err := s.store(ctx, a)
+		value, err := s.storeArgument(ctx, a)
 		switch {
 		case err != nil:
 			return nil, err
@@ -80,7 +80,7 @@ func newRepairDoc(r *state.Repair) *apitype.Repair {
 	}
 	doc := &apitype.Repair{HandedIn: r.ResultProvided, Note: r.Note}
 	var replaced []state.Value
-	for _, a := range r.Former {
+	for _, a := range r.OldArguments {
 		if doc.Arguments = append(doc.Arguments, a.Index+1); !a.Added() {
 			replaced = append(replaced, a.Value)
 		}
@@ -163,7 +163,7 @@ func originalArguments(v *state.View, s *state.Step) []state.Value {
 		if e.Repair == nil {
 			continue
 		}
-		for _, a := range slices.Backward(e.Repair.Former) {
+		for _, a := range slices.Backward(e.Repair.OldArguments) {
 			switch {
 			case a.Index >= len(arguments): // dropped by a later repair
 			case a.Added():

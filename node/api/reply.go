@@ -23,7 +23,7 @@ const (
 func writeJSON(w http.ResponseWriter, status int, doc any) {
 	body, err := encodeJSON(doc)
 	if err != nil {
-		status, body = http.StatusInternalServerError, []byte(`{"error":"internal","message":"the document cannot be written"}`+"\n")
+		status, body = http.StatusInternalServerError, []byte(`{"error":"internal","message":"failed to encode the response"}`+"\n")
 	}
 	body = maybeGzip(w, body)
 	h := w.Header()
@@ -106,7 +106,7 @@ func (s *Server) readRuns(w http.ResponseWriter, r *http.Request, workspace stri
 	access, err := s.scope(r)
 	for _, id := range runs {
 		if err == nil {
-			err = access.run(snap.View, id)
+			err = access.checkRun(snap.View, id)
 		}
 	}
 	return snap, err

@@ -44,7 +44,7 @@ func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req sche
 	switch req.(type) {
 	case *scheduler.CallWebhook, *scheduler.CallEventWebhook: // these have a secret instead of a principal
 	default:
-		req = &scheduler.Authenticated{By: PrincipalOf(ctx), Request: req}
+		req = &scheduler.Authenticated{By: PrincipalFromContext(ctx), Request: req}
 	}
 	reply, err := s.State.Decide(ctx, req)
 	if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {

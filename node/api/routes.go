@@ -22,15 +22,15 @@ var sections = []section{
 	{"Runs", []route{
 		callUnchecked("/api/submit_workflow", permSubmit, (*Server).submitWorkflow,
 			"start a run").
-			withNotes("Omitted options default to those that the workflow is registered with; null disables an option."),
+			withNotes("Omitted options default to the workflow's registered options; null disables an option."),
 		get("/api/runs", permRead, (*Server).listRuns,
 			"the runs of a workspace, newest first, filtered by status, workflow and time").
 			withQuery(apitype.RunsQuery{}).
 			withNotes("A run must match all filter parameters."),
 		get("/api/costs", permRead, (*Server).costs,
-			"the resource usage of runs, by workflow, task, person, label or node").
+			"the resource usage of runs, by workflow, task, user, label or node").
 			withQuery(apitype.CostsQuery{}),
-		raw("GET", "/api/costs.csv", permRead, (*Server).costsFile,
+		raw("GET", "/api/costs.csv", permRead, (*Server).costsCSV,
 			"the resource usage of runs as a CSV file for spreadsheets").
 			withQuery(apitype.CostsQuery{}).withReply(content("text/csv")),
 		get("/api/usual", permRead, (*Server).typicalDurations,
@@ -43,7 +43,7 @@ var sections = []section{
 			"a run with all its steps").
 			withQuery(apitype.ReadQuery{}).withReply(runDoc{}).withEvents(runEvent{}),
 		raw("GET", "/topics/workspaces/{workspace}/runs/{run}/steps", permRead, (*Server).steps,
-			"the status of the steps of a run, in short form").
+			"a compact summary of the status of a run's steps").
 			withQuery(apitype.ReadQuery{}).withReply(stepsDoc{}).withEvents(stepsDoc{}).
 			withNotes("Use this for lists and timelines of runs with thousands of steps."),
 		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}", permRead, (*Server).step,
@@ -71,7 +71,7 @@ var sections = []section{
 			"rerun a step"),
 		callUnchecked("/api/repair_step", permSubmit, (*Server).repairStep,
 			"set new arguments or a result for a step, and resume its workflow").
-			withNotes("Setting arguments or a result requires the role operate. With neither, the run resumes with the current code. If successful steps would be rerun, the error is would_repeat."),
+			withNotes("Setting arguments or a result requires the operate role. With neither, the run resumes with the current code. If successful steps would be rerun, the error is would_repeat."),
 		getQuery("/topics/workspaces/{workspace}/queue", permRead, (*Server).queue,
 			"the queued and running executions, by id"),
 		getQuery("/api/why", permRead, (*Server).why,
@@ -104,9 +104,9 @@ var sections = []section{
 			"the webhooks with their latest calls, without their secrets").
 			withQuery(apitype.ReadQuery{}),
 		callUnchecked("/api/add_webhook", permOperate, (*Server).addWebhook,
-			"create a URL at which a request starts a workflow"),
+			"create a webhook: a URL that starts a workflow when called"),
 		actionUnchecked("/api/update_webhook", permOperate, (*Server).updateWebhook,
-			"change what a webhook starts, and how").
+			"update the workflow and options of a webhook").
 			withNotes("Omitted fields are unchanged, as are the URL and the secret."),
 		callUnchecked("/api/renew_webhook", permOperate, (*Server).renewWebhook,
 			"replace the secret of a webhook").
@@ -121,12 +121,12 @@ var sections = []section{
 		raw("POST", hookPath+"{webhook}", permOpen, (*Server).callWebhook,
 			"start the workflow of a webhook").
 			withQuery(apitype.CallWebhookQuery{}).withBody(content("*/*")).withReply(webhookResponse{}).
-			withNotes("Requires the webhook's secret or a signature, and no token. The body is JSON, a form or plain text. The status is 202 if the response does not include the outcome of the run. " +
+			withNotes("Requires the webhook's secret or a signature instead of a token. The body is JSON, a form or plain text. The status is 202 if the response does not include the outcome of the run. " +
 				"With the sender slack or jira, the status is 200, and the response to a form from Slack is the result as a Slack message, or has no body."),
 		raw("GET", hookPath+"{webhook}", permOpen, (*Server).checkWebhook,
 			"check that a webhook exists, without starting a run").
 			withQuery(apitype.CallWebhookQuery{}).withReply(webhookResponse{}).
-			withNotes("Some senders test a URL this way before they save it. It works for a webhook with sender, signature or deliveryId. Other webhooks respond with 405. So does any request with a body, an Authorization header, or a query parameter other than the secret."),
+			withNotes("Some senders test a URL this way before they save it. It works for a webhook that sets sender, signature or deliveryId. The status is 405 for other webhooks, and for any request with a body, an Authorization header, or a query parameter other than the secret."),
 	}},
 	{"Deployments", []route{
 		get("/topics/workspaces/{workspace}/deployments", permRead, (*Server).deployments,
@@ -135,7 +135,7 @@ var sections = []section{
 		callUnchecked("/api/deploy", permWorker, (*Server).deploy,
 			"deploy a new version of some modules to all nodes of a workspace").
 			withNotes("The node that receives the request imports the modules first, so the request takes as long as the import. The version then becomes current, and the other nodes of the workspace import it too. " +
-				"Anyone who deploys can run arbitrary code on the nodes, so this requires the role worker."),
+				"Anyone who deploys can run arbitrary code on the nodes, so this requires the worker role."),
 		callUnchecked("/api/rollback", permWorker, (*Server).rollback,
 			"roll back to an older version of a deployment").
 			withNotes("The version gets a new number. The node that receives the request imports it first."),
@@ -145,10 +145,10 @@ var sections = []section{
 	}},
 	{"Triggers", []route{
 		getQuery("/topics/workspaces/{workspace}/triggers", permRead, (*Server).triggers,
-			"the triggers by name: what they watch, and what they have found").
+			"the triggers by name, with their sources and poll results").
 			withNotes("Only the leader has the latest polls, so a stale response may lack them."),
 		action("/api/pause_trigger", permSubmit, (*Server).pauseTrigger,
-			"pause a trigger, so that it starts nothing"),
+			"pause a trigger, so that it starts no runs"),
 		action("/api/resume_trigger", permSubmit, (*Server).resumeTrigger,
 			"resume a paused trigger"),
 		action("/api/forget_trigger", permSubmit, (*Server).forgetTrigger,
@@ -158,20 +158,20 @@ var sections = []section{
 			"poll a trigger now").
 			withNotes("The response does not wait for the poll."),
 		callUnchecked("/api/test_trigger", permSubmit, (*Server).testTrigger,
-			"what a trigger would find now, without starting anything").
+			"poll a trigger as a dry run, without starting any runs").
 			withNotes("The request takes as long as the poll."),
 	}},
 	{"Schedules", []route{
 		getQuery("/topics/workspaces/{workspace}/schedules", permRead, (*Server).schedules,
 			"the schedules by name, with their next and latest runs"),
 		actionUnchecked("/api/create_schedule", permSubmit, (*Server).createSchedule,
-			"start a workflow repeatedly, at fixed times").
+			"create a schedule that starts a workflow at fixed times").
 			withNotes("The workflow must be registered. Set either cron or every to specify the times, or set each to create a backfill."),
 		actionUnchecked("/api/update_schedule", permSubmit, (*Server).updateSchedule,
-			"change what a schedule starts, and when").
+			"update the arguments, options or timing of a schedule").
 			withNotes("Omitted fields are unchanged. A schedule that is declared in a module's code must be changed there."),
 		action("/api/pause_schedule", permSubmit, (*Server).pauseSchedule,
-			"pause a schedule, so that it starts nothing").
+			"pause a schedule, so that it starts no runs").
 			withNotes("Due times that pass while it is paused are skipped."),
 		action("/api/resume_schedule", permSubmit, (*Server).resumeSchedule,
 			"resume a paused schedule"),
@@ -209,9 +209,9 @@ var sections = []section{
 	{"Events", []route{
 		callUnchecked("/api/send_event", permSubmit, (*Server).sendEvent,
 			"send an event to the oldest wait for its key").
-			withNotes("If nothing waits for the key, the event is kept for 7 days."),
+			withNotes("If no run is waiting for the key, the event is kept for 7 days."),
 		getQuery("/topics/workspaces/{workspace}/events", permRead, (*Server).listEvents,
-			"the unconsumed events, and the waits that have no event yet"),
+			"the unconsumed events and the pending event waits"),
 		action("/api/delete_event", permSubmit, (*Server).deleteEvent,
 			"remove an unconsumed event"),
 	}},
@@ -250,7 +250,7 @@ var sections = []section{
 		get("/api/desk", permDesk, (*Server).desk,
 			"the workflows that the caller may start at the desk, and the runs that the caller started there").
 			withQuery(apitype.ReadQuery{}).
-			withNotes("The roles desk:GROUP and link:MODULE/NAME allow only the requests in this section and upload_file. The role submit allows them for all workflows."),
+			withNotes("The roles desk:GROUP and link:MODULE/NAME allow only the requests in this section and upload_file. The submit role allows them for all workflows."),
 		callUnchecked("/api/desk/start", permDesk, (*Server).startAtDesk,
 			"start a run that belongs to the caller"),
 		get("/api/desk/run", permDesk, (*Server).deskRun,
@@ -282,13 +282,13 @@ var sections = []section{
 		action("/api/archive_workspace", permOperate, (*Server).archiveWorkspace,
 			"archive a workspace permanently"),
 		get("/api/history", permRead, (*Server).history,
-			"how many finished runs are archived, and how long they are kept").
+			"the number of archived runs and their retention settings").
 			withQuery(apitype.ReadQuery{}),
 		callUnchecked("/api/set_history", permAdmin, (*Server).setHistory,
 			"change when finished runs are archived, and how long they are kept").
 			withNotes("At least one of the last four fields is required."),
 		get("/topics/workspaces/{workspace}/concurrency", permRead, (*Server).concurrency,
-			"how many executions may run concurrently, by limit name").
+			"the concurrency limits, by name").
 			withQuery(apitype.ReadQuery{}),
 		action("/api/set_concurrency", permOperate, (*Server).setConcurrency,
 			"set how many executions may run concurrently under a named limit").
@@ -301,14 +301,14 @@ var sections = []section{
 			"the state that workflows keep between runs, by name").
 			withQuery(apitype.ReadQuery{}),
 		get("/topics/workspaces/{workspace}/state/{name}", permRead, (*Server).variable,
-			"one state with its value and recent history").
+			"one state variable with its value and recent history").
 			withQuery(apitype.ReadQuery{}),
 		actionUnchecked("/api/set_state", permOperate, (*Server).setVariable,
-			"set a state").
-			withNotes("It is refused with the code locked while a run holds the lock."),
+			"set a state variable").
+			withNotes("The request is refused with the error code locked while a run holds the lock."),
 		action("/api/delete_state", permOperate, (*Server).deleteVariable,
-			"delete the value of a state").
-			withNotes("It is refused with the code locked while a run holds the lock."),
+			"delete the value of a state variable").
+			withNotes("The request is refused with the error code locked while a run holds the lock."),
 		get("/topics/workspaces/{workspace}/secrets", permRead, (*Server).secrets,
 			"the secrets of a workspace by name, without their values").
 			withQuery(apitype.ReadQuery{}),
@@ -316,7 +316,7 @@ var sections = []section{
 			"the alerts: who is notified when something goes wrong").
 			withQuery(apitype.ReadQuery{}),
 		actionUnchecked("/api/create_alert", permAdmin, (*Server).createAlert,
-			"notify people when something goes wrong"),
+			"create an alert that sends a notification when something goes wrong"),
 		call("/api/test_alert", permAdmin, (*Server).testAlert,
 			"send a test notification"),
 		action("/api/delete_alert", permAdmin, (*Server).deleteAlert,
@@ -338,7 +338,7 @@ var sections = []section{
 		action("/api/revoke_token", permAdmin, (*Server).revokeToken,
 			"revoke a token"),
 		getQuery("/api/audit", permAdminMesh, (*Server).auditLog,
-			"who did what through which node").
+			"the audit log: who did what, and through which node").
 			withNotes("Each node records the changes that clients make through it, and the requests that it refuses because the client is not authorized."),
 		call("/api/login", permOpen, (*Server).login,
 			"log a browser in with a token").
@@ -353,7 +353,7 @@ var sections = []section{
 			withNotes("Either audiences or clientId is required. The node fetches the provider's keys, unless the request includes them."),
 		action("/api/remove_issuer", permAdminMesh, (*Server).removeIssuer,
 			"revoke the access of everyone authenticated by a provider"),
-		get("/api/logins", permOpen, (*Server).logins,
+		get("/api/logins", permOpen, (*Server).loginProviders,
 			"the providers with which users can log in to the web UI"),
 		raw("GET", "/login/start", permOpen, (*Server).startLogin,
 			"redirect a browser to a provider's login page").
@@ -379,11 +379,11 @@ var sections = []section{
 		callUnchecked("/api/remove_node", permAdminMesh, (*Server).removeNode,
 			"remove a node from the mesh permanently, or report the progress of its removal"),
 		action("/api/lose_node", permOperateMesh, (*Server).loseNode,
-			"declare that the machine of an unreachable node is off, so that nothing waits for it"),
+			"declare that the machine of an unreachable node is powered off, so that the mesh stops waiting for it"),
 		action("/api/drain_node", permOperateMesh, (*Server).drainNode,
-			"stop assigning new work to a node or worker, or let it take work again"),
+			"drain a node or worker, so that it gets no new work, or end the drain"),
 		action("/api/set_lease", permAdminMesh, (*Server).setLease,
-			"change how long work may be out of contact before it is abandoned"),
+			"set the lease: how long an execution may be out of contact before it is abandoned"),
 		action("/api/resume", permOperateMesh, (*Server).resume,
 			"resume work in a mesh that was recovered or restored"),
 		raw("GET", "/api/backup", permAdminMesh, (*Server).backup,
@@ -396,7 +396,7 @@ var sections = []section{
 	}},
 	{"Health", []route{
 		get("/api/discover", permRead, (*Server).discover,
-			"the versions of the node, and what the caller may see"),
+			"the versions of the node, and the caller's access"),
 		get("/healthz", permOpen, (*Server).healthz,
 			"whether the process is alive: always 200"),
 		raw("GET", "/readyz", permOpen, (*Server).readyz,
@@ -420,6 +420,6 @@ var sections = []section{
 		actionUnchecked("/api/worker_died", permWorker, (*Server).workerDied,
 			"report that a worker has died, along with everything that it was running"),
 		actionUnchecked("/api/hold_blobs", permWorker, (*Server).holdBlobs,
-			"keep blobs for an hour, until a row refers to them"),
+			"protect blobs from garbage collection for an hour, until a row refers to them"),
 	}},
 }

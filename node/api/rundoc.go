@@ -41,7 +41,7 @@ type stepDoc struct {
 	Executions  map[string]*executionDoc       `json:"executions"`            // by attempt
 	Streams     map[string]apitype.StreamFacts `json:"streams,omitempty"`     // streams that it wrote, by id
 	Checkpoints map[string]*valueDoc           `json:"checkpoints,omitempty"` // checkpoints visible to its next attempt, by name
-	Events      []apitype.EventWait            `json:"events,omitempty"`      // its latest 1,000 waits for events, oldest first
+	Events      []apitype.EventWait            `json:"events,omitempty"`      // its latest 1,000 event waits, oldest first
 }
 
 type executionDoc struct {
@@ -166,7 +166,7 @@ func newRunDoc(v *state.View, workspace, id string) *runDoc {
 }
 
 func emptyRunDoc(v *state.View, run *state.Run) *runDoc {
-	doc := &runDoc{CreatedAt: run.CreatedAt, CreatedBy: newActor(v, run.CreatedBy), Schedule: run.Schedule, Labels: run.Labels, Requires: apitype.Tags(run.Requires), Steps: map[string]*stepDoc{}}
+	doc := &runDoc{CreatedAt: run.CreatedAt, CreatedBy: newActor(v, run.CreatedBy), Schedule: run.Schedule, Labels: run.Labels, Requires: apitype.NormalizeTags(run.Requires), Steps: map[string]*stepDoc{}}
 	if run.Parent != "" {
 		parent := newExecRef(v, run.Parent, "", "")
 		doc.Parent = &parent
@@ -194,7 +194,7 @@ func newStepDoc(v *state.View, run visibleRun, s *state.Step, queueReasons reaso
 		}
 	}
 	if last != nil {
-		doc.Checkpoints, doc.Events = newCheckpointDocs(v, last), eventWaitsOf(v, last)
+		doc.Checkpoints, doc.Events = newCheckpointDocs(v, last), latestEventWaits(v, last)
 	}
 	for stream := range v.StreamsByStep(s.ID()) {
 		if run.showsStream(stream) {

@@ -163,7 +163,7 @@ func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.
 	for _, run := range archived {
 		page.Runs = append(page.Runs, newRunSummary(run))
 	}
-	live, writing := 0, scheduler.WritingRuns(v)
+	live, streamingRuns := 0, scheduler.WritingRuns(v)
 	for run := range filter.live(v) {
 		status, root, last := waiting.status(v, run)
 		if !filter.matchesStatus(status) || len(filter.search) > 0 && !archive.MatchesSearch(archive.SearchText(v, v, run.ID), filter.search) {
@@ -177,7 +177,7 @@ func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.
 			row.CompletedAt = last.CompletedAt
 		}
 		summary := newRunSummary(row)
-		summary.Status, summary.Writes, summary.Priority = status, writing[run.ID], priorityOf(run)
+		summary.Status, summary.Writes, summary.Priority = status, streamingRuns[run.ID], runPriority(run)
 		if root != nil {
 			summary.ExecutionID, summary.StartsAt = root.ID().String(), startsAt(root)
 		}
@@ -260,7 +260,7 @@ func newWaitingRuns(v *state.View, workspace string) waitingRuns {
 		for id := in.Run; id != "" && runs[id] == nil; {
 			runs[id] = in
 			if run := v.Run(id); run != nil {
-				id = state.RunOf(run.Parent)
+				id = state.ExtractRunID(run.Parent)
 			} else {
 				id = ""
 			}

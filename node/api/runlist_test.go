@@ -17,12 +17,12 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// severalRuns returns a node with one run in each state. names maps the run IDs to descriptive
+// nodeWithRuns returns a node with one run in each state. names maps the run IDs to descriptive
 // names.
-func severalRuns(t testing.TB) (m *memoryNode, s *Server, workspace string, names map[string]string) {
+func nodeWithRuns(t testing.TB) (m *memoryNode, s *Server, workspace string, names map[string]string) {
 	m = newMemoryNode(t)
-	at := time.Now().UnixMilli() - 1000
-	m.now = func() int64 { at++; return at } // no two runs have the same time
+	now := time.Now().UnixMilli() - 1000
+	m.now = func() int64 { now++; return now } // gives each run a unique timestamp
 	s, workspace = m.server(nil)
 	m.openSession("s1", "n1", "alpha", workflowTarget("sales", "forecast"), workflowTarget("shop", "forecast"), workflowTarget("shop", "ship"))
 	names = map[string]string{}
@@ -34,9 +34,9 @@ func severalRuns(t testing.TB) (m *memoryNode, s *Server, workspace string, name
 	m.finish("s1", start("done", "sales", "forecast", state.Value{Data: []byte(`{"type":"dict","items":["days",30]}`)}), state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
 	m.finish("s1", start("broken", "sales", "forecast"), state.Result{Type: state.ResultError, Error: &state.Error{Type: "shop.OutOfStock", Message: "no tea\nat all"}})
 	m.must(&scheduler.Cancel{Workspace: workspace, Execution: start("cancelled", "shop", "forecast")})
-	asking := start("asks", "shop", "ship")
-	question := m.must(&scheduler.SubmitInput{Session: "s1", Execution: asking, Number: 1, Template: "Ship it?\nNow?"}).InputID
-	m.must(&scheduler.AddDependency{Session: "s1", Execution: asking, On: []string{question}})
+	waiting := start("asks", "shop", "ship")
+	question := m.must(&scheduler.SubmitInput{Session: "s1", Execution: waiting, Number: 1, Template: "Ship it?\nNow?"}).InputID
+	m.must(&scheduler.AddDependency{Session: "s1", Execution: waiting, On: []string{question}})
 	start("running", "shop", "ship")
 	start("queued", "shop", "unknown")
 	m.archive.runs = []archive.Run{{Run: "Rold", Module: "sales", Target: "forecast", CreatedAt: 1, CompletedAt: 9, Outcome: "abandoned"}}
@@ -46,7 +46,7 @@ func severalRuns(t testing.TB) (m *memoryNode, s *Server, workspace string, name
 
 func TestRunListFilters(t *testing.T) {
 	t.Parallel()
-	_, s, w, names := severalRuns(t)
+	_, s, w, names := nodeWithRuns(t)
 	for query, want := range map[string]string{
 		"":                                     "queued running asks cancelled broken done abandoned",
 		"&status=failed":                       "broken abandoned",
@@ -78,7 +78,7 @@ func TestRunListFilters(t *testing.T) {
 
 func TestRunListSummaries(t *testing.T) {
 	t.Parallel()
-	_, s, w, names := severalRuns(t)
+	_, s, w, names := nodeWithRuns(t)
 	var page apitype.RunPage
 	if err := json.Unmarshal(doRequest(s, "GET", "/api/runs?hours=2&status=failed,completed,waiting&workspaceId="+w, "").Body.Bytes(), &page); err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func TestRunListSummaries(t *testing.T) {
 // A run that is rerun days later does not report a duration of days.
 func TestRerunAt(t *testing.T) {
 	t.Parallel()
-	m, s, w, names := severalRuns(t)
+	m, s, w, names := nodeWithRuns(t)
 	for id, name := range names {
 		if name == "broken" {
 			m.must(&scheduler.RerunStep{RequestID: ulid.Make().String(), Workspace: w, Step: id + ":1"})
@@ -129,8 +129,8 @@ func TestRerunAt(t *testing.T) {
 	}
 }
 
-// A workflow called by another has its own run, which names the calling run.
-func TestRunsNameTheirParent(t *testing.T) {
+// A workflow called by another has its own run, which references the calling run.
+func TestRunsReferenceTheirParent(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
@@ -153,7 +153,7 @@ func TestRunsNameTheirParent(t *testing.T) {
 
 func TestWorkflowSummaries(t *testing.T) {
 	t.Parallel()
-	m, s, w, names := severalRuns(t)
+	m, s, w, names := nodeWithRuns(t)
 	m.register(w, "sales", map[string]apitype.Definition{"forecast": {Instruction: ptr("Predicts sales.\n\nSlowly.")}, "never": {}})
 	for range 40 {
 		m.archive.runs = append(m.archive.runs, archive.Run{Run: "Rolder", Module: "sales", Target: "forecast", CreatedAt: 0, CompletedAt: 5, Outcome: "value"})
@@ -162,8 +162,8 @@ func TestWorkflowSummaries(t *testing.T) {
 	if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/workflows", "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}
-	flow, never := doc["sales/forecast"], doc["sales/never"]
-	if len(doc) != 2 || len(never.Runs) != 0 || never.Success != nil || never.MedianMs != nil {
+	flow, neverRun := doc["sales/forecast"], doc["sales/never"]
+	if len(doc) != 2 || len(neverRun.Runs) != 0 || neverRun.Success != nil || neverRun.MedianMs != nil {
 		t.Errorf("%+v", doc)
 	}
 	if flow.Description != "Predicts sales." || len(flow.Runs) != maxLatestRuns || names[flow.Runs[0].RunID] != "broken" || *flow.Success != 28.0/30 || *flow.MedianMs != 5 {

@@ -110,11 +110,11 @@ func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apityp
 	return &doc, nil
 }
 
-// await waits for runs, as seen from a workspace, until found reports true or timeout milliseconds
-// have passed. It returns the last view that found was called with.
+// await waits for runs, as seen from a workspace, until check reports true or timeout milliseconds
+// have passed. It returns the last view that check was called with.
 func (s *Server) await(w http.ResponseWriter, r *http.Request, workspace string, runs []string, timeout int64,
-	found func(context.Context, *state.View) (bool, error)) (*state.View, error) {
-	read, err := s.readRuns(w, r, workspace, runs...)
+	check func(context.Context, *state.View) (bool, error)) (*state.View, error) {
+	snap, err := s.readRuns(w, r, workspace, runs...)
 	if err != nil {
 		return nil, err
 	}
@@ -125,8 +125,8 @@ func (s *Server) await(w http.ResponseWriter, r *http.Request, workspace string,
 	defer done()
 	waitCtx, cancel := context.WithTimeout(ctx, time.Duration(timeout)*time.Millisecond)
 	defer cancel()
-	// The reads in found may outlast the wait, because a run may have to be read from the archive.
-	v, _, err := s.waitUntil(waitCtx, read.View, func(v *state.View) (bool, error) { return found(ctx, v) })
+	// The reads in check may outlast the wait, because a run may have to be read from the archive.
+	v, _, err := s.waitUntil(waitCtx, snap.View, func(v *state.View) (bool, error) { return check(ctx, v) })
 	if err != nil {
 		return nil, err
 	}
@@ -165,18 +165,18 @@ func (s *Server) waitUntil(ctx context.Context, v *state.View, check func(*state
 		cancel()
 		if ctx.Err() != nil {
 			// The steps that are waiting now may not have existed when the watch began.
-			if read, err := s.State.Read(context.WithoutCancel(ctx), true); err == nil {
-				v = read.View
+			if snap, err := s.State.Read(context.WithoutCancel(ctx), true); err == nil {
+				v = snap.View
 			}
 			return v, false, nil
 		}
-		read, err := s.State.Read(ctx, true)
+		snap, err := s.State.Read(ctx, true)
 		if err != nil && ctx.Err() != nil { // the wait ended during the read
 			return v, false, nil
 		}
 		if err != nil {
 			return v, false, err
 		}
-		v = read.View
+		v = snap.View
 	}
 }

@@ -11,18 +11,18 @@ import (
 // addStatuses fills in the statuses of a schedule's runs. Most are archived, and each may require
 // reading a separate file, so the caller chooses whether to look up all archived runs or only the
 // newest.
-func (s *Server) addStatuses(ctx context.Context, v *state.View, row *state.Schedule, past []apitype.ScheduleOutcome, waiting waitingRuns, all bool) {
+func (s *Server) addStatuses(ctx context.Context, v *state.View, row *state.Schedule, history []apitype.ScheduleOutcome, waiting waitingRuns, all bool) {
 	for i, o := range row.History {
 		if o.Run == "" {
 			continue
 		}
 		if run := v.Run(o.Run); run != nil {
 			status, _, _ := waiting.status(v, run)
-			past[i].Status = &status
+			history[i].Status = &status
 		} else if all || i == len(row.History)-1 {
 			q := archive.Query{Workspace: row.Workspace, Module: row.Plan.Module, Target: row.Plan.Target}
 			if run := s.archivedRun(ctx, v, q, o.Run, o.DecidedAt); run != nil {
-				past[i].Status = apitype.OrNil(outcomeStatus(run.Outcome))
+				history[i].Status = apitype.OrNil(outcomeStatus(run.Outcome))
 			}
 		}
 	}

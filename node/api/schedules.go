@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-func newEachDoc(s *state.Schedule) *apitype.Each {
+func newBackfillDoc(s *state.Schedule) *apitype.Each {
 	e := s.Plan.Each
 	if e == nil {
 		return nil
@@ -34,17 +34,17 @@ func newEachDoc(s *state.Schedule) *apitype.Each {
 // parameter.
 func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apitype.SchedulesQuery) (map[string]apitype.Schedule, error) {
 	workspace := r.PathValue("workspace")
-	read, err := s.readWorkspace(w, r, workspace)
+	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	doc, explainer, waiting, nameFilter := map[string]apitype.Schedule{}, scheduler.NewWhy(read.View), newWaitingRuns(read.View, workspace), params.Name
-	for row := range read.View.Schedules(workspace) {
+	doc, explainer, waiting, nameFilter := map[string]apitype.Schedule{}, scheduler.NewWhy(snap.View), newWaitingRuns(snap.View, workspace), params.Name
+	for row := range snap.View.Schedules(workspace) {
 		if !row.Removed && (nameFilter == "" || nameFilter == row.Name) {
-			entry := newScheduleDoc(read.View, row, explainer)
-			s.addStatuses(ctx, read.View, row, entry.Past, waiting, nameFilter != "")
+			entry := newScheduleDoc(snap.View, row, explainer)
+			s.addStatuses(ctx, snap.View, row, entry.Past, waiting, nameFilter != "")
 			doc[row.Name] = entry
 		}
 	}
@@ -53,9 +53,9 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apity
 
 func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Why) apitype.Schedule {
 	p := s.Plan
-	doc := apitype.Schedule{Module: p.Module, Target: p.Target, Arguments: []apitype.Value{}, Requires: apitype.Tags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: timeOrNil(p.Every),
+	doc := apitype.Schedule{Module: p.Module, Target: p.Target, Arguments: []apitype.Value{}, Requires: apitype.NormalizeTags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: timeOrNil(p.Every),
 		Timezone: cmp.Or(p.Zone, "UTC"), Overlap: p.Overlap, CatchUp: json.RawMessage(strconv.FormatInt(p.CatchUp, 10)), Jitter: p.Jitter, Priority: p.Priority, Labels: p.Labels, Declared: s.Declared, Paused: s.Paused, Reason: apitype.OrNil(s.Reason), PausedAt: s.PausedAt, PausedBy: s.PausedBy,
-		Waiting: apitype.OrEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newEachDoc(s)}
+		Waiting: apitype.OrEmpty(s.Waiting), Past: []apitype.ScheduleOutcome{}, Each: newBackfillDoc(s)}
 	if p.Each != nil {
 		doc.Waiting = []int64{} // for a backfill, these are not times
 	}
@@ -134,11 +134,11 @@ func (s *Server) putSchedule(w http.ResponseWriter, r *http.Request, b *fields.O
 func (s *Server) scheduledArguments(ctx context.Context, q *scheduler.PutSchedule, sub *submission) (out []state.Value, err error) {
 	sub.Workspace, sub.Module, sub.Target = q.Workspace, q.Plan.Module, q.Plan.Target
 	if !q.Create {
-		read, err := s.State.Read(ctx, false)
+		snap, err := s.State.Read(ctx, false)
 		if err != nil {
 			return nil, err
 		}
-		old := read.View.Schedule(q.Workspace, q.Name)
+		old := snap.View.Schedule(q.Workspace, q.Name)
 		if old == nil {
 			return nil, notFound("schedule", q.Name)
 		}
@@ -152,7 +152,7 @@ func (s *Server) scheduledArguments(ctx context.Context, q *scheduler.PutSchedul
 		if len(a.Extra.References) > 0 || a.RunsCode() {
 			return nil, invalid("arguments", "invalid", "the arguments of a schedule must be plain values, without handles, files or objects from other libraries")
 		}
-		v, err := s.store(ctx, a)
+		v, err := s.storeArgument(ctx, a)
 		if err != nil {
 			return nil, err
 		}
@@ -188,24 +188,24 @@ func (s *Server) runSchedule(w http.ResponseWriter, r *http.Request, req *apityp
 
 // scheduleTimes serves the next due times of a schedule, formatted in its time zone.
 func (s *Server) scheduleTimes(w http.ResponseWriter, r *http.Request, params *apitype.ScheduleTimesQuery) (*apitype.ScheduleTimes, error) {
-	read, err := s.readWorkspace(w, r, params.WorkspaceID)
+	snap, err := s.readWorkspace(w, r, params.WorkspaceID)
 	if err != nil {
 		return nil, err
 	}
-	row := read.View.Schedule(params.WorkspaceID, params.Name)
+	row := snap.View.Schedule(params.WorkspaceID, params.Name)
 	if row == nil || row.Removed {
 		return nil, notFound("schedule", params.Name)
 	}
 	if row.Plan.Each != nil {
 		return &apitype.ScheduleTimes{Times: []string{}}, nil
 	}
-	table, err := scheduler.NewTimetable(read.View, row.Plan)
+	timetable, err := scheduler.NewTimetable(snap.View, row.Plan)
 	if err != nil {
 		return nil, invalid("name", "invalid", asError(err).Message)
 	}
 	times := []string{}
-	for at := max(row.Due, table.Next(read.View.Time())); at > 0 && table.Covers(at) && len(times) < int(params.Count); at = table.Next(at) {
-		times = append(times, table.Text(at))
+	for at := max(row.Due, timetable.Next(snap.View.Time())); at > 0 && timetable.Covers(at) && len(times) < int(params.Count); at = timetable.Next(at) {
+		times = append(times, timetable.Text(at))
 	}
 	return &apitype.ScheduleTimes{Times: times}, nil
 }

@@ -48,14 +48,14 @@ func TestScheduleLifecycle(t *testing.T) {
 	mustChange(t, s, "pause_schedule", bodyPrefix+`}`)
 	got = schedules()["nightly"]
 	if got.Cron != nil || *got.Every != 900_000 || got.Overlap != "queue" || string(got.CatchUp) != `"all"` || got.Timezone != "Europe/Berlin" || !got.Paused || got.Next != nil {
-		t.Errorf("changed to %+v", got)
+		t.Errorf("updated schedule = %+v", got)
 	}
 	var run struct{ RunID string }
 	if err := json.Unmarshal(doRequest(s, "POST", "/api/run_schedule", bodyPrefix+`}`).Body.Bytes(), &run); err != nil || m.store.View().Run(run.RunID) == nil {
 		t.Errorf("run %q: %v", run.RunID, err)
 	}
 	if step := m.store.View().Step(state.StepID{Run: run.RunID, Number: 1}); step == nil || string(step.Arguments[0].Data) != "2" {
-		t.Errorf("the run was started as %+v", step)
+		t.Errorf("root step = %+v", step)
 	}
 	mustChange(t, s, "delete_schedule", bodyPrefix+`}`)
 	backfill := func(values string) string {
@@ -68,11 +68,11 @@ func TestScheduleLifecycle(t *testing.T) {
 	if row := m.store.View().Schedule(w, "days"); row == nil || strings.Join(row.Plan.Each.Values, " ") != `"2026-01-01" "2026-01-02" 3` || string(row.Plan.Arguments[0].Data) != `"2026-01-01"` {
 		t.Errorf("the backfill is %+v", row)
 	}
-	mustChange(t, s, "create_schedule", `{"workspaceId":"`+w+`","name":"pays","module":"shop","target":"pay","arguments":[["json","1.10"]],"each":{"argument":"amount","atMost":2,"values":[1.10,2]}}`)
-	if row := m.store.View().Schedule(w, "pays"); row == nil || strings.Join(row.Plan.Each.Values, " ") != `"1.10" "2"` {
-		t.Errorf("the decimal numbers of a backfill are %+v", row)
+	mustChange(t, s, "create_schedule", `{"workspaceId":"`+w+`","name":"payments","module":"shop","target":"pay","arguments":[["json","1.10"]],"each":{"argument":"amount","atMost":2,"values":[1.10,2]}}`)
+	if row := m.store.View().Schedule(w, "payments"); row == nil || strings.Join(row.Plan.Each.Values, " ") != `"1.10" "2"` {
+		t.Errorf("backfill with decimal values = %+v", row)
 	}
-	mustChange(t, s, "delete_schedule", `{"workspaceId":"`+w+`","name":"pays"}`)
+	mustChange(t, s, "delete_schedule", `{"workspaceId":"`+w+`","name":"payments"}`)
 	if e := schedules()["days"].Each; e == nil || e.Total != 3 || e.Done != 0 || e.Argument != "day" {
 		t.Errorf("the backfill is shown as %+v", e)
 	}
@@ -106,7 +106,7 @@ func TestScheduleRefusals(t *testing.T) {
 	}
 }
 
-// The latest runs are shown with their outcomes, although most are archived by then.
+// The latest runs are shown with their outcomes, even though most of them have been archived.
 func TestSchedulesShowRunOutcomes(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
@@ -150,14 +150,14 @@ func TestSchedulesShowRunOutcomes(t *testing.T) {
 	}
 }
 
-// The due times include every schedule that will start runs, and a truncated list indicates that
-// there are more.
+// The due times include every schedule that will start runs, and a truncated list is marked as
+// such.
 func TestDueTimes(t *testing.T) {
 	t.Parallel()
-	m := newClockedNode(t) // on December 31, "seldom" would be due too
+	m := newClockedNode(t) // on December 31, "yearly" would be due too
 	s, w := m.server(nil)
 	m.register(w, "shop", map[string]apitype.Definition{"report": {}})
-	for name, timing := range map[string]string{"often": `"every":60000`, "nightly": `"cron":"0 2 * * *"`, "seldom": `"cron":"0 2 1 1 *"`, "off": `"every":60000,"paused":true`} {
+	for name, timing := range map[string]string{"often": `"every":60000`, "nightly": `"cron":"0 2 * * *"`, "yearly": `"cron":"0 2 1 1 *"`, "off": `"every":60000,"paused":true`} {
 		mustChange(t, s, "create_schedule", `{"workspaceId":"`+w+`","name":"`+name+`","module":"shop","target":"report",`+timing+`}`)
 	}
 	var doc upcomingDoc

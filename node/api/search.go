@@ -42,11 +42,11 @@ func (s *Server) search(w http.ResponseWriter, r *http.Request, params *apitype.
 	if len(params.Query) > fields.MaxName {
 		return nil, invalid("query", "too_long", "a search query can be at most "+decimal(fields.MaxName)+" characters")
 	}
-	read, err := s.readWorkspace(w, r, params.WorkspaceID)
+	snap, err := s.readWorkspace(w, r, params.WorkspaceID)
 	if err != nil {
 		return nil, err
 	}
-	return &matchesDoc{newMatches(read.View, params.WorkspaceID, params.Query)}, nil
+	return &matchesDoc{newMatches(snap.View, params.WorkspaceID, params.Query)}, nil
 }
 
 // target identifies a workflow or task that is registered or served.
@@ -56,13 +56,13 @@ type target struct {
 }
 
 func newMatches(v *state.View, workspace, query string) []any {
-	known, modules := map[target]bool{}, map[string]bool{}
+	targets, modules := map[target]bool{}, map[string]bool{}
 	for f := range v.Workflows(workspace) {
-		known[target{state.TypeWorkflow, f.Module, f.Name}], modules[f.Module] = true, true
+		targets[target{state.TypeWorkflow, f.Module, f.Name}], modules[f.Module] = true, true
 	}
 	for s := range v.SessionsByWorkspace(workspace) {
 		for _, t := range s.Targets {
-			known[target{t.Type, t.Module, t.Name}], modules[t.Module] = true, true
+			targets[target{t.Type, t.Module, t.Name}], modules[t.Module] = true, true
 		}
 	}
 	type match struct {
@@ -77,7 +77,7 @@ func newMatches(v *state.View, workspace, query string) []any {
 			found = append(found, match{score, module, moduleMatch{"module", module, score}})
 		}
 	}
-	for t := range known {
+	for t := range targets {
 		if score := matchScore(words, splitWords(t.name), splitWords(t.module)); score > 0 {
 			found = append(found, match{score, t.module + "/" + t.name, targetMatch{string(t.kind), t.module, t.name, newestRun(v, workspace, t), score}})
 		}
@@ -137,11 +137,11 @@ func matchScore(words, name, qualifier []string) (score float64) {
 			if !strings.HasPrefix(part, word) {
 				continue
 			}
-			fit := float64(len(word)) / float64(len(part))
+			partScore := float64(len(word)) / float64(len(part))
 			if i >= len(name) {
-				fit /= 2
+				partScore /= 2
 			}
-			best = max(best, fit)
+			best = max(best, partScore)
 		}
 		if best == 0 {
 			return 0

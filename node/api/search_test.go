@@ -24,7 +24,7 @@ func TestSearch(t *testing.T) {
 	m.must(&scheduler.OpenSession{Session: "S", Project: "default", Workspace: "default", Node: "n", NodeName: "n", Boot: "1", Slots: 1,
 		Targets: []state.DeclaredTarget{{Module: "shop.mail", Name: "send_report", Type: state.TypeTask}}})
 	m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "shop.mail", Target: "report"})
-	for text, want := range map[string][]string{
+	for query, want := range map[string][]string{
 		"report":      {"workflow shop.mail/report", "task shop.mail/send_report", "workflow shop.orders/daily_report"},
 		"Rep":         {"workflow shop.mail/report", "task shop.mail/send_report", "workflow shop.orders/daily_report"},
 		"order":       {"workflow shop.orders/orderAll", "module shop.orders", "workflow shop.orders/daily_report"},
@@ -35,7 +35,7 @@ func TestSearch(t *testing.T) {
 		"...":         nil,
 	} {
 		var got []string
-		for _, match := range newMatches(m.store.View(), w, text) {
+		for _, match := range newMatches(m.store.View(), w, query) {
 			switch x := match.(type) {
 			case moduleMatch:
 				got = append(got, x.Type+" "+x.Name)
@@ -47,7 +47,7 @@ func TestSearch(t *testing.T) {
 			}
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%q: %s", text, diff)
+			t.Errorf("%q: %s", query, diff)
 		}
 	}
 	rec := doRequest(s, "GET", "/api/search?workspaceId="+w+"&query=ord+all", "")

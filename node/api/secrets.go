@@ -22,8 +22,8 @@ type Secrets interface {
 }
 
 const (
-	// minSecretLength is the minimum length of a secret, in characters. Shorter strings occur in
-	// ordinary output, which would then be masked.
+	// minSecretLength is the minimum length of a secret, in characters. Shorter strings are likely
+	// to occur in normal output, which would then be masked.
 	minSecretLength = 8
 	// maxSecretBytes is the maximum size of a secret: Linux limits an environment variable to 128
 	// KiB, and the state is held in memory.
@@ -32,11 +32,11 @@ const (
 
 func (s *Server) secrets(w http.ResponseWriter, r *http.Request) (map[string]apitype.Secret, error) {
 	id := r.PathValue("workspace")
-	read, err := s.readWorkspace(w, r, id)
+	snap, err := s.readWorkspace(w, r, id)
 	if err != nil {
 		return nil, err
 	}
-	return newSecretsDoc(read.View, id, s.Secrets.CanOpen), nil
+	return newSecretsDoc(snap.View, id, s.Secrets.CanOpen), nil
 }
 
 func newSecretsDoc(v *state.View, workspace string, canOpen func([]byte) bool) map[string]apitype.Secret {
@@ -52,7 +52,7 @@ func newSecretsDoc(v *state.View, workspace string, canOpen func([]byte) bool) m
 }
 
 func (s *Server) setSecret(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SetSecretRequest) error {
-	q := &scheduler.SetSecret{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, By: PrincipalOf(r.Context()).Label()}
+	q := &scheduler.SetSecret{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name, By: PrincipalFromContext(r.Context()).Label()}
 	checkSecretName(b, req.Name)
 	if !b.Has("value") || !b.Failed("value") {
 		if problem := secretProblem(req.Value); problem != "" {
@@ -90,7 +90,7 @@ func checkSecretName(b *fields.Object, name string) {
 func secretProblem(value string) string {
 	switch {
 	case utf8.RuneCountInString(value) < minSecretLength:
-		return fmt.Sprintf("a secret must be at least %d characters long: a shorter string also occurs in ordinary output, which would then be masked", minSecretLength)
+		return fmt.Sprintf("a secret must be at least %d characters long: a shorter string may also occur in normal output, which would then be masked", minSecretLength)
 	case len(value) > maxSecretBytes:
 		return fmt.Sprintf("a secret can be at most %d KiB, because it becomes an environment variable", maxSecretBytes>>10)
 	case strings.Contains(value, "\x00"):

@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A secret is listed with its scope and time, but its value appears in neither the state nor a
-// response.
+// A secret is listed with its scope and the time it was set, but its value appears in neither the
+// state nor a response.
 func TestSecretValuesAreNeverRevealed(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
@@ -30,7 +30,7 @@ func TestSecretValuesAreNeverRevealed(t *testing.T) {
 	for name, secret := range doc {
 		workspaceIDs[name] = secret.WorkspaceID
 		if secret.SetAt == 0 {
-			t.Errorf("%s was never set", name)
+			t.Errorf("%s has no SetAt time", name)
 		}
 	}
 	if diff := cmp.Diff(map[string]string{"DB_URL": w, "KEY": derived}, workspaceIDs); diff != "" {
@@ -44,7 +44,7 @@ func TestSecretValuesAreNeverRevealed(t *testing.T) {
 		t.Error("a secret value was revealed")
 	}
 	if value, err := m.secrets.Open(derived, "KEY", m.store.View().Secret(derived, "KEY").Sealed); value != canary+"2" {
-		t.Errorf("the state has %q, %v", value, err)
+		t.Errorf("stored secret = %q, %v", value, err)
 	}
 	mustChange(t, s, "delete_secret", `{"workspaceId":"`+derived+`","name":"KEY"}`)
 	checkRefusal(t, doRequest(s, "POST", "/api/delete_secret", `{"workspaceId":"`+derived+`","name":"KEY"}`), 404, "not_found", nil)
@@ -54,13 +54,13 @@ func TestInvalidSecrets(t *testing.T) {
 	t.Parallel()
 	s, w := newMemoryNode(t).server(nil)
 	for name, c := range map[string]struct{ name, value, field, want string }{
-		"too short":           {"A", `"1234567"`, "value", "at least 8 characters"},
-		"missing":             {"A", `null`, "value", "at least 8 characters"},
-		"too long":            {"A", `"` + strings.Repeat("x", maxSecretBytes+1) + `"`, "value", "at most 32 KiB"},
-		"with NUL":            {"A", `"12345678\u0000"`, "value", "NUL"},
-		"not a string":        {"A", `12345678`, "value", ""},
-		"a name with a space": {"A B", `"12345678"`, "name", "environment variable"},
-		"a reserved name":     {"COFLUX_TOKEN", `"12345678"`, "name", "reserved for Coflux settings"},
+		"too short":         {"A", `"1234567"`, "value", "at least 8 characters"},
+		"missing":           {"A", `null`, "value", "at least 8 characters"},
+		"too long":          {"A", `"` + strings.Repeat("x", maxSecretBytes+1) + `"`, "value", "at most 32 KiB"},
+		"with NUL":          {"A", `"12345678\u0000"`, "value", "NUL"},
+		"not a string":      {"A", `12345678`, "value", ""},
+		"name with a space": {"A B", `"12345678"`, "name", "environment variable"},
+		"reserved name":     {"COFLUX_TOKEN", `"12345678"`, "name", "reserved for Coflux settings"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

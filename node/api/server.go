@@ -82,7 +82,7 @@ type Config struct {
 	SuperTokenHash string
 	// Profile enables /debug/pprof.
 	Profile bool
-	// Audit records who did what. It may be nil.
+	// Audit is the audit log. It may be nil.
 	Audit *audit.Log
 	// Prometheus serves GET /metrics requests that do not specify a run or execution. It may be
 	// nil.
@@ -164,9 +164,9 @@ func (s *Server) beginLongRequest(r *http.Request) (ctx context.Context, done fu
 	s.longRequests.Add(1)
 	ctx, cancel := context.WithCancel(r.Context())
 	unregister := context.AfterFunc(s.stopCtx, cancel)
-	switch principal := PrincipalOf(ctx); {
+	switch principal := PrincipalFromContext(ctx); {
 	case principal.Signed:
-		token := s.bearer(r)
+		token := s.requestToken(r)
 		s.longRequests.Go(func() { s.watchSignedToken(ctx, token, cancel) })
 	case principal.Token != "" || principal.Issuer != "":
 		s.longRequests.Go(func() { s.watchToken(ctx, principal, cancel) })

@@ -13,7 +13,7 @@ import (
 
 func (s *Server) sessions(w http.ResponseWriter, r *http.Request) (map[string]apitype.Session, error) {
 	workspace := r.PathValue("workspace")
-	read, err := s.readWorkspace(w, r, workspace)
+	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
@@ -23,7 +23,7 @@ func (s *Server) sessions(w http.ResponseWriter, r *http.Request) (map[string]ap
 	for _, n := range s.Nodes.List(ctx).Nodes {
 		alive[n.ID] = n.State == "alive"
 	}
-	return newSessionsDoc(read.View, workspace, alive), nil
+	return newSessionsDoc(snap.View, workspace, alive), nil
 }
 
 // newSessionsDoc lists the sessions that are not lost. A session is connected if its node is alive.
@@ -35,7 +35,7 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 			continue
 		}
 		entry := apitype.Session{Connected: s.SilentSince == 0 && (alive[s.Node] || strings.HasPrefix(s.Node, scheduler.WorkerPrefix)), SilentSince: timeOrNil(s.SilentSince), Concurrency: s.Slots,
-			Node: s.NodeName, Targets: map[string][]string{}, Provides: apitype.Tags(s.Provides), Accepts: apitype.Tags(s.Accepts), Resources: ResourcesOf(s, allocations)}
+			Node: s.NodeName, Targets: map[string][]string{}, Provides: apitype.NormalizeTags(s.Provides), Accepts: apitype.NormalizeTags(s.Accepts), Resources: SessionResources(s, allocations)}
 		if byID && !strings.HasPrefix(s.Node, scheduler.WorkerPrefix) {
 			entry.NodeID = s.Node
 		}
@@ -61,12 +61,12 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 	return doc
 }
 
-// ResourcesOf returns the resources of a session by name.
-func ResourcesOf(s *state.Session, allocations scheduler.Allocations) map[string]apitype.ResourceUse {
+// SessionResources returns the resources of a session by name.
+func SessionResources(s *state.Session, allocations scheduler.Allocations) map[string]apitype.ResourceUse {
 	resources := map[string]apitype.ResourceUse{}
 	for name, n := range s.Resources {
 		if n > 0 {
-			resources[name] = apitype.ResourceUse{Has: float64(n) / state.One, Used: float64(allocations.Used(s.ID, name)) / state.One}
+			resources[name] = apitype.ResourceUse{Has: float64(n) / state.AmountUnit, Used: float64(allocations.Used(s.ID, name)) / state.AmountUnit}
 		}
 	}
 	if memory, ok := resources[state.ResourceMemory]; ok {

@@ -36,7 +36,7 @@ const (
 
 // streams counts the open streams.
 type streams struct {
-	mu       sync.Mutex     // guards the rest
+	mu       sync.Mutex     // guards the fields below
 	byClient map[string]int // by address
 	total    int
 }
@@ -45,15 +45,15 @@ type streams struct {
 func (s *streams) acquire(client string) (release func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	refused := func(n int, scope string) error {
+	limitError := func(n int, scope string) error {
 		return &apitype.Error{Code: scheduler.CodeOverloaded, Message: fmt.Sprintf("%d live streams%s are open on this node, which is the maximum", n, scope),
 			Hint: "close some of them, or use another node"}
 	}
 	switch {
 	case s.byClient[client] >= maxClientStreams:
-		return nil, refused(maxClientStreams, " from "+client)
+		return nil, limitError(maxClientStreams, " from "+client)
 	case s.total >= maxStreams:
-		return nil, refused(maxStreams, "")
+		return nil, limitError(maxStreams, "")
 	}
 	if s.byClient == nil {
 		s.byClient = map[string]int{}
@@ -140,8 +140,8 @@ func (e *eventWriter) write(data []byte) error {
 
 // throttle sleeps ten times as long as the last event took to build, so that a stream of large
 // documents uses at most a tenth of a CPU.
-func throttle(ctx context.Context, minDelay, took time.Duration) {
-	t := time.NewTimer(min(max(minDelay, 10*took), keepAliveInterval))
+func throttle(ctx context.Context, minDelay, elapsed time.Duration) {
+	t := time.NewTimer(min(max(minDelay, 10*elapsed), keepAliveInterval))
 	defer t.Stop()
 	select {
 	case <-t.C:

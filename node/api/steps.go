@@ -22,11 +22,11 @@ const (
 	// the minimum time between two events.
 	shortEventSteps    = 2000
 	shortEventInterval = 100 * time.Millisecond
-	// maxLine is the maximum length of an error's message, and of its line of code, in the short
-	// form.
-	maxLine = 300
-	// maxUses is the maximum number of dependencies that the short form lists for a step.
-	maxUses = 100
+	// maxErrorLength is the maximum length of an error's message, and of its line of code, in the
+	// short form.
+	maxErrorLength = 300
+	// maxDependencies is the maximum number of dependencies that the short form lists for a step.
+	maxDependencies = 100
 )
 
 // stepsDoc holds the steps of a run in short form. It is also the event type of the stream, which
@@ -65,7 +65,7 @@ type shortStep struct {
 	Item      *apitype.BatchItem `json:"item,omitempty"`     // set if the step represents an item from an earlier batch
 	Replaces  int                `json:"replaces,omitempty"` // the number of a failed step whose call a rerun repeated
 	Uses      []int              `json:"uses,omitempty"`     // the numbers of steps whose results are among its arguments, at most 100
-	Attempts  []shortAttempt     `json:"attempts"`           // latest last
+	Attempts  []shortAttempt     `json:"attempts"`           // oldest first
 	// WaitsFor lists the keys of the events that the step is waiting for.
 	WaitsFor []string `json:"waitsFor,omitempty"`
 	// Streams maps the id of each stream that the step writes to its state: open, paused, or the
@@ -108,7 +108,7 @@ type shortError struct {
 // steps serves or streams the steps of a run in short form.
 func (s *Server) steps(w http.ResponseWriter, r *http.Request) error {
 	if wantsStream(r) {
-		return s.streamRun(w, r, runStreamFormat{send: s.sendShort, childless: true, minInterval: shortEventInterval})
+		return s.streamRun(w, r, runStreamFormat{send: s.sendShort, omitsChildren: true, minInterval: shortEventInterval})
 	}
 	v, run, err := s.readVisibleRun(w, r)
 	if err != nil {
@@ -148,11 +148,11 @@ func (s *Server) step(w http.ResponseWriter, r *http.Request) (*stepDoc, error) 
 // readVisibleRun reads the run named in the request path, even if it is archived.
 func (s *Server) readVisibleRun(w http.ResponseWriter, r *http.Request) (*state.View, visibleRun, error) {
 	workspace, id := r.PathValue("workspace"), r.PathValue("run")
-	read, err := s.readRuns(w, r, workspace, id)
+	snap, err := s.readRuns(w, r, workspace, id)
 	if err != nil {
 		return nil, visibleRun{}, err
 	}
-	v, err := s.Archive.WithRelated(r.Context(), read.View, id)
+	v, err := s.Archive.WithRelated(r.Context(), snap.View, id)
 	if err != nil {
 		return nil, visibleRun{}, err
 	}
@@ -184,11 +184,11 @@ func (s *Server) sendShort(_ context.Context, out *eventWriter, v *state.View, r
 
 func newRunInfo(v *state.View, run visibleRun) *runInfo {
 	doc := emptyRunDoc(v, run.Run)
-	return &runInfo{doc.CreatedAt, doc.CreatedBy, doc.Schedule, doc.Labels, doc.Parent, doc.Requires, run.Durable || run.Memo, priorityOf(run.Run)}
+	return &runInfo{doc.CreatedAt, doc.CreatedBy, doc.Schedule, doc.Labels, doc.Parent, doc.Requires, run.Durable || run.Memo, runPriority(run.Run)}
 }
 
-// priorityOf returns the priority of a run, or nil if it is the default.
-func priorityOf(run *state.Run) *int {
+// runPriority returns the priority of a run, or nil if it is the default.
+func runPriority(run *state.Run) *int {
 	if run.Priority == 0 {
 		return nil
 	}
@@ -197,10 +197,10 @@ func priorityOf(run *state.Run) *int {
 }
 
 // stepDependencies returns the steps of the same run whose results or streams were passed to s.
-func stepDependencies(s *state.Step) (uses []int) {
+func stepDependencies(s *state.Step) (dependencies []int) {
 	add := func(id state.StepID) {
-		if id.Run == s.Run && len(uses) < maxUses && !slices.Contains(uses, id.Number) {
-			uses = append(uses, id.Number)
+		if id.Run == s.Run && len(dependencies) < maxDependencies && !slices.Contains(dependencies, id.Number) {
+			dependencies = append(dependencies, id.Number)
 		}
 	}
 	for _, a := range s.Arguments {
@@ -212,13 +212,13 @@ func stepDependencies(s *state.Step) (uses []int) {
 		if !bytes.Contains(a.Data, []byte(`"stream"`)) { // much cheaper than the regexp below
 			continue
 		}
-		for _, match := range streamHandle.FindAllSubmatch(a.Data, maxUses) {
+		for _, match := range streamHandle.FindAllSubmatch(a.Data, maxDependencies) {
 			if id, ok := state.ParseStreamID(string(match[1])); ok {
 				add(id.StepID)
 			}
 		}
 	}
-	return uses
+	return dependencies
 }
 
 // streamHandle matches a stream in the data of a value. It cannot match inside a string, because
@@ -309,13 +309,13 @@ func newShortError(e *state.Error) *shortError {
 	if e == nil {
 		return nil
 	}
-	doc := &shortError{Type: e.Type, Message: truncate.Runes(e.Message, maxLine, "…")}
+	doc := &shortError{Type: e.Type, Message: truncate.Runes(e.Message, maxErrorLength, "…")}
 	frames := make([]apitype.Frame, len(e.Frames))
 	for i, f := range e.Frames {
 		frames[i] = apitype.Frame{File: f.File, Line: f.Line, Name: apitype.OrNil(f.Name), Code: apitype.OrNil(f.Code)}
 	}
 	if doc.Frame = apitype.Raised(frames); doc.Frame != nil && doc.Frame.Code != nil {
-		*doc.Frame.Code = truncate.Runes(*doc.Frame.Code, maxLine, "…")
+		*doc.Frame.Code = truncate.Runes(*doc.Frame.Code, maxErrorLength, "…")
 	}
 	return doc
 }

@@ -65,14 +65,14 @@ func TestStepSummariesSendOnlyChanges(t *testing.T) {
 
 // A step's summary includes the steps whose results it received, its files, and any non-default
 // priority.
-func TestStepSummariesIncludeUsesAssetsAndPriority(t *testing.T) {
+func TestStepSummariesIncludeDependenciesAssetsAndPriority(t *testing.T) {
 	t.Parallel()
 	m, s, w := newWatchFixture(t)
 	low := 0
 	a := m.must(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: w, Module: "m", Target: "flow", Options: state.Options{Priority: &low}})
-	call := func(n int64, uses ...string) string {
+	call := func(n int64, dependencies ...string) string {
 		value := state.Value{Data: []byte(`1`)}
-		for _, id := range uses {
+		for _, id := range dependencies {
 			value.References = append(value.References, state.Reference{Kind: state.KindExecution, ID: id})
 		}
 		return m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n, Module: "m", Target: "task", Type: state.TypeTask, Arguments: []state.Value{value}}).ExecutionID

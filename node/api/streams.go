@@ -11,13 +11,13 @@ import (
 )
 
 func newStreamFacts(v *state.View, s *state.Stream) apitype.StreamFacts {
-	return apitype.StreamFacts{State: streamState(s), Length: v.Length(s.ID())}
+	return apitype.StreamFacts{State: streamState(s), Length: v.StreamLength(s.ID())}
 }
 
 func streamState(s *state.Stream) string {
 	switch {
-	case s.Ending != nil:
-		return s.Ending.Reason
+	case s.End != nil:
+		return s.End.Reason
 	case s.Paused:
 		return "paused"
 	}
@@ -41,11 +41,11 @@ const maxShownItems = 100
 func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apitype.StreamQuery) (*streamDoc, error) {
 	workspace, name := r.PathValue("workspace"), r.PathValue("stream")
 	id, _ := state.ParseStreamID(name)
-	read, err := s.readRuns(w, r, workspace, id.Run)
+	snap, err := s.readRuns(w, r, workspace, id.Run)
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.Archive.WithRun(r.Context(), read.View, id.Run)
+	v, err := s.Archive.WithRun(r.Context(), snap.View, id.Run)
 	if err != nil {
 		return nil, err
 	}

@@ -21,10 +21,10 @@ func TestShowStream(t *testing.T) {
 	m, s, w := newWatchFixture(t)
 	a := m.submit(w, "m", "flow")
 	id := m.must(&scheduler.OpenStream{Session: "s1", Execution: a.ExecutionID}).Stream
-	write := func(items int, ending *state.Ending) {
+	write := func(items int, ending *state.StreamEnd) {
 		v := m.store.View()
 		parsed, _ := state.ParseStreamID(id)
-		r := &scheduler.WriteStream{Session: "s1", Execution: a.ExecutionID, First: v.Length(parsed), Ending: ending}
+		r := &scheduler.WriteStream{Session: "s1", Execution: a.ExecutionID, First: v.StreamLength(parsed), Ending: ending}
 		for n := range items {
 			r.Items = append(r.Items, state.Value{Data: fmt.Append(nil, r.First+int64(n))})
 		}
@@ -61,10 +61,10 @@ func TestShowStream(t *testing.T) {
 	check("open 140 of flow: 40 to 139", show(""))
 	check("open 140 of flow: 0 to 39", show("?before=40"))
 	check("open 140 of flow", show("?before=0"))
-	write(1, &state.Ending{Reason: "errored", Error: &state.Error{Type: "E"}})
+	write(1, &state.StreamEnd{Reason: "errored", Error: &state.Error{Type: "E"}})
 	check("errored 141 of flow: 41 to 140 E", show(""))
-	if len(m.wanted) > 0 {
-		t.Errorf("viewing the stream counts as reading it: %v", m.wanted)
+	if len(m.requestedItems) > 0 {
+		t.Errorf("viewing the stream counts as reading it: %v", m.requestedItems)
 	}
 	checkRefusal(t, doRequest(s, "GET", "/topics/workspaces/"+w+"/streams/"+a.RunID+":1_7", ""), 404, "not_found", nil)
 }
@@ -101,7 +101,7 @@ func TestStepsShowStreams(t *testing.T) {
 		m.finish("s1", a.ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
 		expect("open", "open")
 		time.Sleep(time.Second)
-		m.must(&scheduler.WriteStream{Session: "s1", Execution: a.ExecutionID, Items: []state.Value{{Data: []byte("5")}}, Ending: &state.Ending{Reason: "complete"}})
+		m.must(&scheduler.WriteStream{Session: "s1", Execution: a.ExecutionID, Items: []state.Value{{Data: []byte("5")}}, Ending: &state.StreamEnd{Reason: "complete"}})
 		expect("complete", "open")
 
 		var doc stepDoc
@@ -116,7 +116,7 @@ func TestStepsShowStreams(t *testing.T) {
 		}
 		handle := `{"type":"dict","items":["a",[{"type":"stream","id":"` + a.RunID + `:1_0","stride":{"start":0,"stop":null,"step":2}}]]}`
 		if got := stepDependencies(&state.Step{Run: a.RunID, Arguments: []state.Value{{Data: []byte(handle)}}}); !slices.Equal(got, []int{1}) {
-			t.Errorf("a step that reads the stream uses %v", got)
+			t.Errorf("a step that reads the stream depends on %v, want [1]", got)
 		}
 		s.Stop()
 		<-done

@@ -17,10 +17,10 @@ import (
 // non-nil, even if empty, the workflow must be registered.
 type submission struct {
 	scheduler.SubmitRun
-	positional []bind.Argument
-	named      map[string]bind.Argument
-	reloaded   bool // the workflow was just re-registered
-	limited    bool // see bind.ApplyLimits
+	positional  []bind.Argument
+	named       map[string]bind.Argument
+	reloaded    bool // the workflow was just re-registered
+	applyLimits bool // see bind.ApplyLimits
 }
 
 // submitWorkflow starts a run.
@@ -49,13 +49,13 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 	if err != nil {
 		return nil, err
 	}
-	principal := PrincipalOf(r.Context())
+	principal := PrincipalFromContext(r.Context())
 	for _, a := range arguments {
 		if a.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
 			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "an argument is a Python object, which can run arbitrary code when it is read: this requires the role worker, but " + principal.String() + " has the role " + principal.Role,
 				Hint: "pass numbers, strings, lists and dicts, or use a token with the role worker"}
 		}
-		v, err := s.store(r.Context(), a)
+		v, err := s.storeArgument(r.Context(), a)
 		if err != nil {
 			return nil, err
 		}
@@ -71,11 +71,11 @@ func (s *Server) submitWorkflow(w http.ResponseWriter, r *http.Request, b *field
 // reloadChanges waits for recently saved code to be imported. If older code will run instead, it
 // returns the reason.
 func (s *Server) reloadChanges(ctx context.Context, sub *submission) (staleWarning string, err error) {
-	read, err := s.State.Read(ctx, true)
+	snap, err := s.State.Read(ctx, true)
 	if err != nil {
 		return "", err
 	}
-	sub.reloaded, staleWarning = s.Modules.Changed(ctx, read.View, sub.Workspace, sub.Module)
+	sub.reloaded, staleWarning = s.Modules.ReloadIfChanged(ctx, snap.View, sub.Workspace, sub.Module)
 	return staleWarning, nil
 }
 

@@ -57,14 +57,14 @@ func TestSubmitWithRetries(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
-	for text, want := range map[string]*state.Retries{
+	for retries, want := range map[string]*state.Retries{
 		`null`: nil, `{"limit":0,"backoffMin":5}`: nil, `{}`: {}, `{"limit":null,"backoffMin":1000,"backoffMax":60000}`: {BackoffMin: 1000, BackoffMax: 60000},
 		`{"limit":2}`: {Limit: ptr(2)}, `{"limit":1,"backoffMin":5,"backoffMax":6}`: {Limit: ptr(1), BackoffMin: 5, BackoffMax: 6},
 	} {
-		got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}, "retries": json.RawMessage(text)})
+		got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}, "retries": json.RawMessage(retries)})
 		step := m.store.View().Step(state.StepID{Run: got.RunID, Number: 1})
 		if diff := cmp.Diff(want, step.Retries); diff != "" {
-			t.Error(text, diff)
+			t.Error(retries, diff)
 		}
 	}
 }
@@ -150,7 +150,7 @@ func TestSubmitIsIdempotent(t *testing.T) {
 	s, w := m.server(nil)
 	body := map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}, "requestId": ulid.Make().String()}
 	if a, b := submit(t, s, body), submit(t, s, body); a != b {
-		t.Errorf("same request id: %v and %v", a, b)
+		t.Errorf("same request ID: %v and %v", a, b)
 	}
 	delete(body, "requestId")
 	if a, b := submit(t, s, body), submit(t, s, body); a == b {
@@ -169,7 +169,7 @@ func TestCancel(t *testing.T) {
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}})
 	body := `{"workspaceId":"` + w + `","executionId":"` + got.ExecutionID + `"}`
 	checkRefusal(t, doRequest(s, "POST", "/api/cancel_execution", body, "X-Project", "acme"), 404, "not_found", nil)
-	for range 2 { // the second cancellation finds the execution already finished
+	for range 2 { // the second cancellation is a no-op
 		if w := doRequest(s, "POST", "/api/cancel_execution", body); w.Code != 200 || strings.TrimSpace(w.Body.String()) != "{}" {
 			t.Fatal(w.Code, w.Body)
 		}

@@ -14,12 +14,12 @@ import (
 // missingHint returns advice about a workflow that is not registered, or "" if there is none.
 func missingHint(m apitype.MissingWorkflow, module, target string) string {
 	switch {
-	case m.Plain:
-		return fmt.Sprintf("%s is an ordinary function in that module: decorate it with @workflow", target)
+	case m.Undecorated:
+		return fmt.Sprintf("%s is a regular function in that module: decorate it with @workflow", target)
 	case !m.Served:
 		return fmt.Sprintf("no node serves module %s: deploy it, or start a node with --repo %s", module, module)
 	case m.Stale:
-		return "if it is new: nodes pick up changed code after a restart, or immediately if they were started with --reload"
+		return "if the workflow is new, note that nodes pick up changed code after a restart, or immediately if they were started with --reload"
 	}
 	return ""
 }
@@ -46,9 +46,9 @@ func (s *Server) workflowNotFound(v *state.View, workspace, module, target strin
 	}
 	suggestion, confident := similarWorkflow(v, workspace, module, target)
 	refusal.Hint = missingHint(missing, module, target)
-	if suggestion != "" && !missing.Plain && (confident || refusal.Hint == "") {
+	if suggestion != "" && !missing.Undecorated && (confident || refusal.Hint == "") {
 		refusal.Hint = "did you mean " + suggestion + "?"
-	} else if suggestion != "" && !missing.Plain {
+	} else if suggestion != "" && !missing.Undecorated {
 		refusal.Hint += "; or did you mean " + suggestion + "?"
 	}
 	return refusal

@@ -15,13 +15,13 @@ func TestWorkflowSuggestions(t *testing.T) {
 	m.openSession("s1", "n1", "alpha", workflowTarget("shop.flows", "ship"), taskTarget("shop.steps", "clean"))
 	m.register(w, "late", map[string]apitype.Definition{"ship": {}})
 	m.register(w, "shop.flows", map[string]apitype.Definition{"ship": {}, "refund": {}})
-	m.modules.missing = map[string]apitype.MissingWorkflow{"shop.flows": {Served: true}, "old": {Served: true, Stale: true}, "shop.deco": {Served: true, Plain: true}}
+	m.modules.missing = map[string]apitype.MissingWorkflow{"shop.flows": {Served: true}, "old": {Served: true, Stale: true}, "shop.deco": {Served: true, Undecorated: true}}
 	for name, want := range map[string]string{
 		"shop.flows/shpi": "did you mean shop.flows/ship?", "shop.flow/refund": "did you mean shop.flows/refund?",
 		"shop/ship": "did you mean shop.flows/ship?", "warehouse/ship": "no node serves module warehouse: deploy it, or start a node with --repo warehouse; or did you mean late/ship?", "shop.steps/clean": "it is a task, and only workflows can be started",
-		"other/thing": "no node serves module other: deploy it, or start a node with --repo other", "shop.flows/anything": "", "old/thing": "if it is new: nodes pick up changed code after a restart",
-		"old/ship":       "if it is new: nodes pick up changed code after a restart, or immediately if they were started with --reload; or did you mean late/ship?",
-		"shop.deco/ship": "ship is an ordinary function in that module: decorate it with @workflow",
+		"other/thing": "no node serves module other: deploy it, or start a node with --repo other", "shop.flows/anything": "", "old/thing": "if the workflow is new, note that nodes pick up changed code after a restart",
+		"old/ship":       "if the workflow is new, note that nodes pick up changed code after a restart, or immediately if they were started with --reload; or did you mean late/ship?",
+		"shop.deco/ship": "ship is a regular function in that module: decorate it with @workflow",
 	} {
 		module, target, _ := strings.Cut(name, "/")
 		got := s.workflowNotFound(m.store.View(), w, module, target)

@@ -13,7 +13,7 @@ import (
 func requiredTags(v *state.View, required state.Tags) map[string][]string {
 	callerNode := required[scheduler.SameNode]
 	if len(callerNode) == 0 {
-		return apitype.Tags(required)
+		return apitype.NormalizeTags(required)
 	}
 	shown := maps.Clone(required)
 	delete(shown, scheduler.SameNode)

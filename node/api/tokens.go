@@ -14,11 +14,11 @@ import (
 
 // tokens lists the valid tokens that the caller could have created.
 func (s *Server) tokens(w http.ResponseWriter, r *http.Request) (map[string]apitype.Token, error) {
-	read, err := s.read(w, r)
+	snap, err := s.read(w, r)
 	if err != nil {
 		return nil, err
 	}
-	return tokensDoc(read.View, PrincipalOf(r.Context()), time.Now().UnixMilli()), nil
+	return tokensDoc(snap.View, PrincipalFromContext(r.Context()), time.Now().UnixMilli()), nil
 }
 
 func tokensDoc(v *state.View, principal scheduler.Principal, now int64) map[string]apitype.Token {
@@ -41,14 +41,14 @@ func tokensDoc(v *state.View, principal scheduler.Principal, now int64) map[stri
 // createToken responds with a new token, which is revealed only here. Omitted fields default to the
 // caller's own, except the role, which defaults to "submit".
 func (s *Server) createToken(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.CreateTokenRequest) (*apitype.CreateTokenResponse, error) {
-	principal := PrincipalOf(r.Context())
+	principal := PrincipalFromContext(r.Context())
 	q := &scheduler.CreateToken{Name: req.Name, Role: scheduler.RoleSubmit, Project: principal.Project, Workspaces: slices.Clone(principal.Workspaces)}
 	if b.Has("role") {
 		q.Role = req.Role
 	}
 	b.Field("workspaces", &q.Workspaces) // overrides the caller's workspaces
 	if req.ExpiresAt < 0 || req.ExpiresAt > 1<<40 {
-		b.Invalid("expiresAt", "seconds since 1970, or 0 for never")
+		b.Invalid("expiresAt", "a Unix time in seconds, or 0 for never")
 	}
 	q.ExpiresAt = req.ExpiresAt * 1000
 	if err := b.Err(); err != nil {

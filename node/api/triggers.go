@@ -29,7 +29,7 @@ type Poller interface {
 func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apitype.TriggersQuery) (map[string]apitype.Trigger, error) {
 	workspace := r.PathValue("workspace")
 	poller, notLeaderErr := s.TriggerPoller()
-	read, err := s.readWorkspace(w, r, workspace)
+	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apityp
 		polls = poller.PollStatuses(workspace)
 	}
 	doc, nameFilter := map[string]apitype.Trigger{}, params.Name
-	v, predecessors := read.View, map[string]string{}
+	v, predecessors := snap.View, map[string]string{}
 	for t := range v.Triggers(workspace) {
 		predecessors[t.Successor] = t.Name()
 	}
@@ -78,7 +78,7 @@ func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string
 
 func newTriggerDoc(t *state.Trigger, status wire.PollStatus) apitype.Trigger {
 	doc := apitype.Trigger{Module: t.Module, Target: t.Target, Source: apitype.Source(t.Source), Watches: describeSource(&t.Source), Paused: t.Paused, PausedBy: t.PausedBy,
-		Reason: t.Reason, Resembles: t.Resembles, Trouble: t.LastError, Looking: status.Looking, Waiting: t.Waiting, Started: t.Started, Past: []apitype.TriggeredRun{}}
+		Reason: t.Reason, Resembles: t.PossiblePredecessor, Trouble: t.LastError, Looking: status.Looking, Waiting: t.Waiting, Started: t.Started, Past: []apitype.TriggeredRun{}}
 	followsRuns := t.Source.Kind == state.SourceFinished
 	if status.At > 0 && !followsRuns || status.Last.Error != "" || status.Last.WaitingFor != "" {
 		doc.Looked = newPollDoc(status)
@@ -134,18 +134,18 @@ func (s *Server) forgetTrigger(w http.ResponseWriter, r *http.Request, req *apit
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-// readPollRequest returns the trigger that a request asks to poll, and the leader that polls it.
+// readPollRequest returns the leader's poller and the trigger that a request asks to poll.
 func (s *Server) readPollRequest(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) (Poller, *state.Trigger, error) {
 	workspace, name := req.WorkspaceID, req.Name
 	b.Ignore("requestId") // a poll may be repeated
 	if err := b.Err(); err != nil {
 		return nil, nil, err
 	}
-	read, err := s.readWorkspace(w, r, workspace)
+	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
 		return nil, nil, err
 	}
-	t := read.View.Trigger(workspace, name)
+	t := snap.View.Trigger(workspace, name)
 	switch {
 	case t == nil || t.Removed:
 		return nil, nil, scheduler.TriggerNotFound(name)

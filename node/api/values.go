@@ -16,7 +16,7 @@ func newActor(v *state.View, creator string) *apitype.Actor {
 		return nil
 	}
 	name := archive.Creator(v, creator)
-	if user, ok := scheduler.UserOf(creator); ok {
+	if user, ok := scheduler.CreatorUser(creator); ok {
 		return &apitype.Actor{Type: "user", ExternalID: user, Name: name}
 	}
 	if hook, ok := scheduler.ParseWebhookCreator(creator); ok {

@@ -16,11 +16,11 @@ import (
 // variables serves the variables of a workspace that have a value or a lock, by name.
 func (s *Server) variables(w http.ResponseWriter, r *http.Request) (map[string]apitype.State, error) {
 	id := r.PathValue("workspace")
-	reading, err := s.readWorkspace(w, r, id)
+	snap, err := s.readWorkspace(w, r, id)
 	if err != nil {
 		return nil, err
 	}
-	v, doc := reading.View, map[string]apitype.State{}
+	v, doc := snap.View, map[string]apitype.State{}
 	add := func(name string) {
 		if _, listed := doc[name]; !listed {
 			doc[name] = newStateDoc(v, id, name)
@@ -39,17 +39,18 @@ func (s *Server) variables(w http.ResponseWriter, r *http.Request) (map[string]a
 	return doc, nil
 }
 
-// variable serves one variable with its values. A name that was never used has no value.
+// variable serves one variable with its current value and history. A name that was never used has
+// no value.
 func (s *Server) variable(w http.ResponseWriter, r *http.Request) (*apitype.State, error) {
 	id, name := r.PathValue("workspace"), r.PathValue("name")
-	reading, err := s.readWorkspace(w, r, id)
+	snap, err := s.readWorkspace(w, r, id)
 	if err != nil {
 		return nil, err
 	}
 	if err := scheduler.CheckVariableName(name); err != nil {
 		return nil, err
 	}
-	v := reading.View
+	v := snap.View
 	doc := newStateDoc(v, id, name)
 	if doc.Current != nil {
 		doc.Current.Content = newExactValue(v, v.InheritedVariable(id, name).Value)
@@ -91,11 +92,11 @@ func newExactValue(v *state.View, value *state.Value) *apitype.ExactValue {
 		return nil
 	}
 	text, _ := json.Marshal(newValueDoc(v, value)) // never fails
-	return &apitype.ExactValue{Value: text, Exact: value.Exact, Masked: value.Sealed != nil}
+	return &apitype.ExactValue{Value: text, Exact: value.Pickle, Masked: value.Sealed != nil}
 }
 
-// newStateReads returns what the run of e has read, by name: the value under the lock, or else the
-// latest peek.
+// newStateReads returns the variables that e's run has read, by name: the value read under the
+// lock, or else the latest peek.
 func newStateReads(v *state.View, e *state.Execution) map[string]apitype.StateRead {
 	reads, doc := map[string]*state.VariableRead{}, map[string]apitype.StateRead{}
 	for read := range v.VariableReads(e.Run) {
@@ -111,12 +112,12 @@ func newStateReads(v *state.View, e *state.Execution) map[string]apitype.StateRe
 
 func (s *Server) setVariable(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.SetStateRequest) error {
 	var a bind.Argument
-	text := b.Raw("value") // null is a value, too
-	switch isJSON := len(text) > 0; {
+	rawValue := b.Raw("value") // null is a value, too
+	switch isJSON := len(rawValue) > 0; {
 	case isJSON == (req.PythonValue != ""):
 		b.Invalid("value", "the new value as JSON, unless pythonValue is given")
 	case isJSON:
-		a = bind.Parse(b, "value", []string{"json", string(text)})
+		a = bind.Parse(b, "value", []string{"json", string(rawValue)})
 	default:
 		a = bind.Parse(b, "pythonValue", []string{"value", req.PythonValue})
 	}
@@ -128,11 +129,11 @@ func (s *Server) setVariable(w http.ResponseWriter, r *http.Request, b *fields.O
 	if err := s.checkWorkspace(ctx, r, req.WorkspaceID); err != nil {
 		return err
 	}
-	if principal := PrincipalOf(r.Context()); a.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
+	if principal := PrincipalFromContext(r.Context()); a.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
 		return &apitype.Error{Code: scheduler.CodeForbidden, Message: "the value is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + principal.String() + " has the role " + principal.Role,
 			Hint: "pass a value that JSON can represent, or use a token with the role admin"}
 	}
-	value, err := s.store(ctx, a)
+	value, err := s.storeArgument(ctx, a)
 	if err != nil {
 		return err
 	}

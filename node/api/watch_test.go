@@ -281,10 +281,10 @@ func TestAwaitSurvivesARestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
-		later := newMemoryNode(t)
-		restore(t, later.store, m.store)
-		later.finish("s1", a.ExecutionID, state.Result{Type: state.ResultTimeout})
-		time.AfterFunc(time.Second, func() { restore(t, m.store, later.store) })
+		updated := newMemoryNode(t)
+		restore(t, updated.store, m.store)
+		updated.finish("s1", a.ExecutionID, state.Result{Type: state.ResultTimeout})
+		time.AfterFunc(time.Second, func() { restore(t, m.store, updated.store) })
 		start := time.Now()
 		resp := doRequest(s, "GET", "/api/await_run?workspaceId="+w+"&runId="+a.RunID, "")
 		if !strings.Contains(resp.Body.String(), `"timeout"`) || time.Since(start) > time.Second+recheckInterval {
@@ -293,12 +293,12 @@ func TestAwaitSurvivesARestore(t *testing.T) {
 	})
 }
 
-func restore(t *testing.T, into, from *state.Store) {
+func restore(t *testing.T, dst, src *state.Store) {
 	var b bytes.Buffer
-	if _, err := from.Freeze().WriteTo(&b); err != nil {
+	if _, err := src.Freeze().WriteTo(&b); err != nil {
 		t.Error(err)
 	}
-	if err := into.Restore(&b); err != nil {
+	if err := dst.Restore(&b); err != nil {
 		t.Error(err)
 	}
 }

@@ -24,8 +24,9 @@ type runEvent struct {
 type runStreamFormat struct {
 	// send sends steps as they are in a view. first is true on the first call.
 	send func(ctx context.Context, out *eventWriter, v *state.View, run visibleRun, steps []*state.Step, first bool) error
-	// childless indicates that a step's document does not change when the step calls other steps.
-	childless bool
+	// omitsChildren indicates that a step's document does not change when the step calls other
+	// steps.
+	omitsChildren bool
 	// minInterval is the minimum time between two events, so that changes are batched.
 	minInterval time.Duration
 }
@@ -33,11 +34,11 @@ type runStreamFormat struct {
 // streamRun sends a run and then its changes, until the client disconnects or the node stops.
 func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, format runStreamFormat) error {
 	workspace, id := r.PathValue("workspace"), r.PathValue("run")
-	read, err := s.readRuns(w, r, workspace, id)
+	snap, err := s.readRuns(w, r, workspace, id)
 	if err != nil {
 		return err
 	}
-	v, err := s.Archive.WithRelated(r.Context(), read.View, id)
+	v, err := s.Archive.WithRelated(r.Context(), snap.View, id)
 	if err != nil {
 		return err
 	}
@@ -53,7 +54,7 @@ func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, format runStr
 	out := newEventWriter(w)
 	start := time.Now()
 	watch := newRunWatch(run)
-	watch.childless = format.childless
+	watch.ignoreChildren = format.omitsChildren
 	steps, changed := watch.scan(v)
 	if format.send(ctx, out, v, run, steps, true) != nil {
 		return nil
@@ -122,44 +123,45 @@ func (s *Server) nextView(ctx context.Context, changed *state.Watch) *state.View
 	if ctx.Err() != nil {
 		return nil
 	}
-	read, err := s.State.Read(ctx, true)
+	snap, err := s.State.Read(ctx, true)
 	if err != nil {
 		return nil
 	}
-	return read.View
+	return snap.View
 }
 
-// maxExtras is the maximum number of unfinished executions that are watched for new dependencies,
-// groups and memo hits. For any further executions, these appear only when the execution next
-// changes.
-const maxExtras = 100
+// maxWatchedExecutions is the maximum number of unfinished executions that are watched for new
+// dependencies, groups and memo hits. For any further executions, these appear only when the
+// execution next changes.
+const maxWatchedExecutions = 100
 
 // runWatch finds the steps of a run that have changed since its last scan. Rows are never modified
 // in place, so a row is unchanged if and only if its pointer is the same.
 type runWatch struct {
 	run  visibleRun
 	seen map[state.ExecutionID]*state.Execution
-	// extras counts, for each unfinished execution, its dependencies, groups, memo hits, inputs and
-	// streams, and their state changes. These change without the execution's row changing.
-	extras map[state.ExecutionID]int
+	// relatedCounts counts, for each unfinished execution, its dependencies, groups, memo hits,
+	// inputs and streams, and their state changes. These change without the execution's row
+	// changing.
+	relatedCounts map[state.ExecutionID]int
 	// unresolved holds the linked executions whose target has no outcome yet.
 	unresolved map[state.ExecutionID]bool
 	// reasons holds the reason why each queued execution cannot start. It changes as sessions
 	// change.
 	reasons map[state.ExecutionID]string
-	// childless omits steps whose only change is that they called other steps.
-	childless bool
+	// ignoreChildren omits steps whose only change is that they called other steps.
+	ignoreChildren bool
 }
 
 func newRunWatch(run visibleRun) *runWatch {
-	return &runWatch{run: run, seen: map[state.ExecutionID]*state.Execution{}, extras: map[state.ExecutionID]int{}, unresolved: map[state.ExecutionID]bool{},
+	return &runWatch{run: run, seen: map[state.ExecutionID]*state.Execution{}, relatedCounts: map[state.ExecutionID]int{}, unresolved: map[state.ExecutionID]bool{},
 		reasons: map[state.ExecutionID]string{}}
 }
 
 // scan returns the new or changed steps, and a watch that fires on the next change.
 func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
 	watching := v.Watching() // watch only the rows that signal a change, not everything that the documents read
-	dirty, extras, reasons := map[state.StepID]bool{}, map[state.ExecutionID]int{}, newReasons(v)
+	dirty, relatedCounts, reasons := map[state.StepID]bool{}, map[state.ExecutionID]int{}, newReasons(v)
 	for e := range watching.RunExecutions(w.run.ID, 0) {
 		if !w.run.showsExecution(e) {
 			continue
@@ -170,7 +172,7 @@ func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
 			w.seen[id] = e
 			dirty[id.StepID()] = true
 		}
-		if old == nil && !w.childless {
+		if old == nil && !w.ignoreChildren {
 			markParent(v, id.StepID(), dirty)
 		}
 		if e.Result != nil && e.Result.Link != "" && (old != e || w.unresolved[id]) {
@@ -182,14 +184,14 @@ func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
 				dirty[id.StepID()] = true
 			}
 		}
-		if e.Session != "" && (e.Result == nil || e.Lease > 0) && len(extras) < maxExtras { // it may write streams after its result
-			extras[id] = countExtras(watching, id)
-			if extras[id] != w.extras[id] {
+		if e.Session != "" && (e.Result == nil || e.Lease > 0) && len(relatedCounts) < maxWatchedExecutions { // it may write streams after its result
+			relatedCounts[id] = countRelated(watching, id)
+			if relatedCounts[id] != w.relatedCounts[id] {
 				dirty[id.StepID()] = true
 			}
 		}
 	}
-	w.extras = extras
+	w.relatedCounts = relatedCounts
 	var steps []*state.Step
 	for id := range dirty {
 		if s := v.Step(id); s != nil {
@@ -220,7 +222,7 @@ func markParent(v *state.View, id state.StepID, dirty map[state.StepID]bool) {
 	}
 }
 
-func countExtras(v *state.View, id state.ExecutionID) (n int) {
+func countRelated(v *state.View, id state.ExecutionID) (n int) {
 	for d := range v.Dependencies(id) {
 		n++
 		if inputID, ok := state.ParseInputID(d.On); ok && hasResponse(v.Input(inputID)) {
@@ -247,7 +249,7 @@ func countExtras(v *state.View, id state.ExecutionID) (n int) {
 		if s.Paused {
 			n++
 		}
-		if s.Ending != nil {
+		if s.End != nil {
 			n += 2
 		}
 	}

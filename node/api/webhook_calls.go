@@ -29,17 +29,17 @@ const hookPath = "/hooks/"
 func (s *Server) findWebhook(r *http.Request) (*state.View, *state.Webhook, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	read, err := s.State.Read(ctx, false)
+	snap, err := s.State.Read(ctx, false)
 	if err != nil {
 		return nil, nil, err
 	}
-	h := read.View.WebhookByID(r.PathValue("webhook"))
+	h := snap.View.WebhookByID(r.PathValue("webhook"))
 	if h == nil {
-		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "there is no webhook at this URL", Hint: "'coflux webhooks list' shows the URLs"}
+		return nil, nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: "no webhook exists at this URL", Hint: "'coflux webhooks list' shows the URLs"}
 	}
 	requestAuditRecord(r).addSubject("workspaceId", h.Workspace)
 	requestAuditRecord(r).addSubject("name", h.Name)
-	return read.View, h, nil
+	return snap.View, h, nil
 }
 
 // checkWebhook handles the GET or HEAD request that some senders use to test a URL before saving
@@ -54,7 +54,7 @@ func (s *Server) checkWebhook(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set("Allow", http.MethodPost)
 		return &apitype.Error{Code: apitype.CodeMethod, Message: "a GET request cannot start a run", Hint: "set the sender's method to POST"}
 	}
-	writeJSON(w, http.StatusOK, webhookResponse{Warning: "no run was started: that requires a POST request"})
+	writeJSON(w, http.StatusOK, webhookResponse{Warning: "no run was started: send a POST request to start one"})
 	return nil
 }
 
@@ -177,7 +177,7 @@ func (s *Server) authenticateSender(r *http.Request, h *state.Webhook, body func
 
 // hookArguments builds the arguments of a run and validates them like those of any submission.
 func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook, data []byte) (values []state.Value, err error) {
-	sub := &submission{SubmitRun: scheduler.SubmitRun{Workspace: h.Workspace, Module: h.Terms.Module, Target: h.Terms.Target}, limited: true}
+	sub := &submission{SubmitRun: scheduler.SubmitRun{Workspace: h.Workspace, Module: h.Terms.Module, Target: h.Terms.Target}, applyLimits: true}
 	if sub.named, err = namedArguments(h.Terms, webhookParameters(v, h), r.Header, data); err != nil {
 		return nil, err
 	}
@@ -188,7 +188,7 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 	defer cancel()
 	arguments, err := s.bindSubmission(ctx, sub)
 	if e, ok := errors.AsType[*apitype.Error](err); ok && h.Terms.Body == "" && bind.IsUnknownParameter(e) {
-		e.Hint += "; with 'coflux webhooks update --body PARAMETER', one parameter gets the whole body"
+		e.Hint += "; with 'coflux webhooks update --body PARAMETER', one parameter receives the whole body"
 	}
 	if err != nil {
 		return nil, err
@@ -199,7 +199,7 @@ func (s *Server) hookArguments(r *http.Request, v *state.View, h *state.Webhook,
 		if len(a.Extra.References) > 0 {
 			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the sender of a webhook cannot refer to files in the mesh", Hint: "submit the workflow with a token"}
 		}
-		value, err := s.store(ctx, a)
+		value, err := s.storeArgument(ctx, a)
 		if err != nil {
 			return nil, err
 		}
@@ -232,7 +232,7 @@ func namedArguments(t state.WebhookConfig, parameters map[string]apitype.Paramet
 		values, body.Form = map[string]json.RawMessage{t.Body: body.JSON}, nil
 	case json.Unmarshal(body.JSON, &values) != nil:
 		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "the body is neither a JSON object nor a form, so it has no named arguments",
-			Hint: "with 'coflux webhooks update --body PARAMETER', one parameter gets the whole body"}
+			Hint: "with 'coflux webhooks update --body PARAMETER', one parameter receives the whole body"}
 	}
 	named := map[string]bind.Argument{}
 	for name, text := range values {

@@ -17,7 +17,7 @@ import (
 func checkEventWebhook(b *fields.Object, t state.WebhookConfig) {
 	switch {
 	case t.Module != "" || t.Target != "":
-		b.Reject("event", "invalid", "a webhook either starts a workflow or sends an event: add a second webhook for the other")
+		b.Reject("event", "invalid", "a webhook either starts a workflow or sends an event: to do both, add a second webhook")
 	case t.Body != "" || len(t.Headers) > 0 || t.Wait != 0:
 		b.Reject("event", "invalid", "the value of the event is the whole body and nothing is awaited, so body, headers and wait do not apply")
 	}
@@ -47,7 +47,7 @@ func (s *Server) deliverEvent(w http.ResponseWriter, r *http.Request, h *state.W
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), replyTimeout/2)
 	defer cancel()
-	if q.Value, err = s.store(ctx, argument); err != nil {
+	if q.Value, err = s.storeArgument(ctx, argument); err != nil {
 		return acceptedCall{}, err
 	}
 	decision, err := s.decideOnce(w, r, q, &q.RequestID)

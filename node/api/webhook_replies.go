@@ -80,7 +80,7 @@ func (s *Server) respondToCall(w http.ResponseWriter, r *http.Request, h *state.
 	switch sender := webhookSender(h.Terms); {
 	case sender.ShowsResponse(r.Header):
 		writeMessage(w, doc.Result)
-	case sender.NeedsOK():
+	case sender.RequiresStatusOK():
 		writeJSON(w, http.StatusOK, doc)
 	default:
 		writeJSON(w, status, doc)
@@ -109,18 +109,18 @@ func writeMessage(w http.ResponseWriter, result json.RawMessage) {
 func (s *Server) describeRedelivery(ctx context.Context, h *state.Webhook, doc *webhookResponse) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	read, err := s.State.Read(ctx, false)
+	snap, err := s.State.Read(ctx, false)
 	if err != nil {
 		return
 	}
-	status := s.deliveryStatus(ctx, read.View, h, *doc.RunID)
+	status := s.deliveryStatus(ctx, snap.View, h, *doc.RunID)
 	if outcome := failureDescriptions[status]; outcome != "" {
 		doc.Status = status
 		doc.Warning = fmt.Sprintf("the run of the first delivery %s, and a redelivery does not start another: use 'coflux runs rerun %s' to rerun it", outcome, *doc.RunID)
 	}
 }
 
-var failureDescriptions = map[string]string{statusFailed: "failed", statusAbandoned: "failed with its node", statusCancelled: "was cancelled"}
+var failureDescriptions = map[string]string{statusFailed: "failed", statusAbandoned: "was abandoned because its node failed", statusCancelled: "was cancelled"}
 
 // statusTimeout is the timeout for reading the status of a run for a redelivery. Slack waits only
 // three seconds.
@@ -151,11 +151,11 @@ func (s *Server) awaitCall(r *http.Request, h *state.Webhook, run string) (runVi
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(h.Terms.Wait)*time.Millisecond)
 	defer cancel()
-	read, err := s.State.Read(ctx, false) // includes the run
+	snap, err := s.State.Read(ctx, false) // includes the run
 	if err != nil {
 		return nil, nil
 	}
-	_, _, _ = s.waitUntil(ctx, read.View, func(v *state.View) (found bool, err error) {
+	_, _, _ = s.waitUntil(ctx, snap.View, func(v *state.View) (found bool, err error) {
 		runView, result, err = s.outcome(ctx, v, h.Workspace, run)
 		return result != nil, err
 	})

@@ -17,8 +17,8 @@ import (
 
 const formType = "application/x-www-form-urlencoded"
 
-// fromSlack sends a request with a Slack signature.
-func (h *webhookFixture) fromSlack(contentType, body string) *httptest.ResponseRecorder {
+// sendAsSlack sends a request with a Slack signature.
+func (h *webhookFixture) sendAsSlack(contentType, body string) *httptest.ResponseRecorder {
 	timestamp := fmt.Sprint(time.Now().Unix())
 	mac := hmac.New(sha256.New, []byte(h.Secret))
 	fmt.Fprintf(mac, "v0:%s:%s", timestamp, body)
@@ -30,24 +30,24 @@ func TestSlackWebhook(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newWebhookFixture(t, `,"body":"item"`)
 		const challenge, event = `{"type":"url_verification","challenge":"c4"}`, `{"type":"event_callback","event_id":"Ev1"}`
-		h.checkResponse(h.fromSlack("application/json", challenge), 401, "--sender slack")
+		h.checkResponse(h.sendAsSlack("application/json", challenge), 401, "--sender slack")
 		h.checkResponse(h.manage("update", `,"sender":"Slack"`), 204, "")
-		h.checkResponse(h.fromSlack("application/json", challenge), 200, `"challenge":"c4"`)
+		h.checkResponse(h.sendAsSlack("application/json", challenge), 200, `"challenge":"c4"`)
 		h.checkResponse(doRequest(h.s, "POST", h.Path, challenge), 401, "X-Slack-Signature")
 		h.checkResponse(doRequest(h.s, "POST", h.Path, "ssl_check=1&token=x", "Content-Type", formType), 200, "")
 		if len(h.runs()) != 0 {
 			t.Fatal("a verification request started a run")
 		}
-		h.checkResponse(h.fromSlack("application/json", event), 200, `"repeated":false`)
+		h.checkResponse(h.sendAsSlack("application/json", event), 200, `"repeated":false`)
 		time.Sleep(time.Minute) // a retry has a new timestamp and signature
-		h.checkResponse(h.fromSlack("application/json", event), 200, `"repeated":true`)
+		h.checkResponse(h.sendAsSlack("application/json", event), 200, `"repeated":true`)
 		for range 2 {
-			if resp := h.fromSlack(formType, "command=/order&text=tea"); resp.Code != 200 || resp.Body.Len() > 0 || len(h.runs()) != 2 {
+			if resp := h.sendAsSlack(formType, "command=/order&text=tea"); resp.Code != 200 || resp.Body.Len() > 0 || len(h.runs()) != 2 {
 				t.Errorf("slash command: %d %s, %d runs", resp.Code, resp.Body, len(h.runs()))
 			}
 		}
-		h.checkResponse(h.fromSlack(formType, "payload=%5B1%5D"), 200, "")
-		if got := h.store.View().Step(state.StepID{Run: *h.listed().RunID, Number: 1}).Arguments[0].Data; string(got) != "[1]" {
+		h.checkResponse(h.sendAsSlack(formType, "payload=%5B1%5D"), 200, "")
+		if got := h.store.View().Step(state.StepID{Run: *h.getWebhook().RunID, Number: 1}).Arguments[0].Data; string(got) != "[1]" {
 			t.Errorf("interaction: got argument %s, want [1]", got)
 		}
 	})
@@ -90,7 +90,7 @@ func TestRedeliveryReportsTheFailedRun(t *testing.T) {
 	h.checkResponse(resp, 202, `"repeated":true,"status":"failed"`)
 	h.checkResponse(resp, 202, "coflux runs rerun "+first)
 	h.checkResponse(h.call(`{"item":"c"}`), 202, `"repeated":false}`)
-	if got := h.listed(); *got.RepeatedRunID != first || *got.RepeatedStatus != "failed" || *got.RunID == first || *got.DeliveryID != "body:item" {
+	if got := h.getWebhook(); *got.RepeatedRunID != first || *got.RepeatedStatus != "failed" || *got.RunID == first || *got.DeliveryID != "body:item" {
 		t.Errorf("%+v", got)
 	}
 }

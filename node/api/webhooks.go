@@ -24,8 +24,8 @@ const (
 	minHookSecretLength            = 16
 )
 
-func webhookSender(t state.WebhookConfig) webhook.Sender {
-	return webhook.Sender{Preset: t.Sender, Signature: t.Signature, ID: t.DeliveryID}
+func webhookSender(cfg state.WebhookConfig) webhook.Sender {
+	return webhook.Sender{Preset: cfg.Sender, Signature: cfg.Signature, ID: cfg.DeliveryID}
 }
 
 // webhookSecretName returns the name under which a webhook's secret is encrypted.
@@ -45,13 +45,13 @@ func (s *Server) webhooks(w http.ResponseWriter, r *http.Request) ([]apitype.Web
 }
 
 func (s *Server) newWebhookDoc(ctx context.Context, v *state.View, h *state.Webhook) apitype.Webhook {
-	t := h.Terms
-	doc := apitype.Webhook{Name: h.Name, Path: hookPath + h.ID, Module: t.Module, Target: t.Target, Body: apitype.OrNil(t.Body), Headers: map[string]string{},
-		Wait: t.Wait, PerMinute: t.PerMinute, MaxSize: t.MaxSize, RenewedAt: h.SetAt, RenewedBy: apitype.OrNil(h.SetBy), PausedAt: timeOrNil(h.PausedAt), PausedBy: apitype.OrNil(h.PausedBy),
+	cfg := h.Terms
+	doc := apitype.Webhook{Name: h.Name, Path: hookPath + h.ID, Module: cfg.Module, Target: cfg.Target, Body: apitype.OrNil(cfg.Body), Headers: map[string]string{},
+		Wait: cfg.Wait, PerMinute: cfg.PerMinute, MaxSize: cfg.MaxSize, RenewedAt: h.SetAt, RenewedBy: apitype.OrNil(h.SetBy), PausedAt: timeOrNil(h.PausedAt), PausedBy: apitype.OrNil(h.PausedBy),
 		CalledAt: timeOrNil(h.UsedAt), Outcome: apitype.OrNil(h.Outcome), RunID: apitype.OrNil(h.Run), RefusedAt: timeOrNil(h.RefusedAt), Refusal: apitype.OrNil(h.Refusal)}
-	maps.Copy(doc.Headers, t.Headers)
-	doc.Event = t.Event
-	doc.Sender, doc.Signature, doc.DeliveryID = apitype.OrNil(t.Sender), apitype.OrNil(t.Signature), apitype.OrNil(t.DeliveryID)
+	maps.Copy(doc.Headers, cfg.Headers)
+	doc.Event = cfg.Event
+	doc.Sender, doc.Signature, doc.DeliveryID = apitype.OrNil(cfg.Sender), apitype.OrNil(cfg.Signature), apitype.OrNil(cfg.DeliveryID)
 	doc.RepeatedAt, doc.RepeatedRunID = timeOrNil(h.RepeatedAt), apitype.OrNil(h.RepeatedRun)
 	if h.RepeatedRun != "" && v.Time() < h.RepeatedAt+scheduler.DeliveryWindow {
 		doc.RepeatedStatus = apitype.OrNil(s.deliveryStatus(ctx, v, h, h.RepeatedRun))
@@ -61,7 +61,7 @@ func (s *Server) newWebhookDoc(ctx context.Context, v *state.View, h *state.Webh
 	}
 	if !s.Secrets.CanOpen(h.Sealed) {
 		doc.Trouble = apitype.OrNil(lockedWebhookError().Message)
-	} else if err := s.checkWebhookConfig(v, h.Workspace, t); err != nil {
+	} else if err := s.checkWebhookConfig(v, h.Workspace, cfg); err != nil {
 		doc.Trouble = apitype.OrNil(asError(err).Message)
 	}
 	return doc
@@ -73,77 +73,77 @@ func lockedWebhookError() *apitype.Error {
 
 // applyOptions applies the options set in a request to a webhook's configuration, and validates the
 // result.
-func applyOptions(b *fields.Object, o apitype.WebhookOptions, t *state.WebhookConfig) {
-	t.Body, t.Wait = valueOr(o.Body, t.Body), valueOr(o.Wait, t.Wait)
-	t.PerMinute, t.MaxSize = valueOr(o.PerMinute, t.PerMinute), valueOr(o.MaxSize, t.MaxSize)
-	t.Sender = strings.ToLower(valueOr(o.Sender, t.Sender))
-	t.Signature, t.DeliveryID = valueOr(o.Signature, t.Signature), valueOr(o.DeliveryID, t.DeliveryID)
+func applyOptions(b *fields.Object, o apitype.WebhookOptions, cfg *state.WebhookConfig) {
+	cfg.Body, cfg.Wait = valueOr(o.Body, cfg.Body), valueOr(o.Wait, cfg.Wait)
+	cfg.PerMinute, cfg.MaxSize = valueOr(o.PerMinute, cfg.PerMinute), valueOr(o.MaxSize, cfg.MaxSize)
+	cfg.Sender = strings.ToLower(valueOr(o.Sender, cfg.Sender))
+	cfg.Signature, cfg.DeliveryID = valueOr(o.Signature, cfg.Signature), valueOr(o.DeliveryID, cfg.DeliveryID)
 	if b.Has("headers") {
-		t.Headers = o.Headers
+		cfg.Headers = o.Headers
 	}
-	checkSender(b, *t)
-	if t.Event = valueOr(o.Event, t.Event); t.Event != "" || o.Event != nil {
-		checkEventWebhook(b, *t)
+	checkSender(b, *cfg)
+	if cfg.Event = valueOr(o.Event, cfg.Event); cfg.Event != "" || o.Event != nil {
+		checkEventWebhook(b, *cfg)
 	}
-	for parameter, header := range t.Headers.Sorted() {
+	for parameter, header := range cfg.Headers.Sorted() {
 		switch {
 		case !webhook.IsHeaderName(header):
 			b.Reject("headers", "invalid", fields.Quote(header)+" is not a valid header name")
-		case webhookSender(*t).IsCredential(header):
+		case webhookSender(*cfg).IsCredential(header):
 			b.Reject("headers", "invalid", "the header "+header+" cannot be an argument, because anyone who can see the run could then call the webhook")
-		case parameter == t.Body:
-			b.Reject("headers", "invalid", "the parameter "+fields.Quote(parameter)+" cannot get both the body and a header")
+		case parameter == cfg.Body:
+			b.Reject("headers", "invalid", "the parameter "+fields.Quote(parameter)+" cannot receive both the body and a header")
 		}
 	}
-	if t.Wait < 0 || t.Wait > maxAwait {
+	if cfg.Wait < 0 || cfg.Wait > maxAwait {
 		b.Reject("wait", "invalid", "a webhook's response can wait for at most five minutes")
 	}
-	if t.PerMinute < 1 || t.PerMinute > maxPerMinute {
+	if cfg.PerMinute < 1 || cfg.PerMinute > maxPerMinute {
 		b.Reject("perMinute", "invalid", fmt.Sprintf("the rate limit of a webhook must be 1 to %d runs per minute", maxPerMinute))
 	}
-	if t.MaxSize < 1 || t.MaxSize > maxHookSize {
+	if cfg.MaxSize < 1 || cfg.MaxSize > maxHookSize {
 		b.Reject("maxSize", "invalid", fmt.Sprintf("the body size limit must be 1 byte to %d MiB", maxHookSize>>20))
 	}
 }
 
 // checkSender validates the settings that define how requests are authenticated and identified.
-func checkSender(b *fields.Object, t state.WebhookConfig) {
-	if t.Sender != "" && !slices.Contains(webhook.Presets(), t.Sender) {
-		b.Reject("sender", "invalid", "there is no preset for the sender "+fields.Quote(t.Sender)+": choose one of "+strings.Join(webhook.Presets(), ", ")+
+func checkSender(b *fields.Object, cfg state.WebhookConfig) {
+	if cfg.Sender != "" && !slices.Contains(webhook.Presets(), cfg.Sender) {
+		b.Reject("sender", "invalid", "there is no preset for the sender "+fields.Quote(cfg.Sender)+": choose one of "+strings.Join(webhook.Presets(), ", ")+
 			", or specify where its signature and delivery id are")
 	}
-	if t.Signature != "" && !webhook.IsHeaderName(t.Signature) {
-		b.Reject("signature", "invalid", fields.Quote(t.Signature)+" is not a valid header name")
+	if cfg.Signature != "" && !webhook.IsHeaderName(cfg.Signature) {
+		b.Reject("signature", "invalid", fields.Quote(cfg.Signature)+" is not a valid header name")
 	}
-	if t.DeliveryID != "" && !webhook.IsIDLocation(t.DeliveryID) {
-		b.Reject("deliveryId", "invalid", fields.Quote(t.DeliveryID)+" is not a valid delivery id location: use header:NAME, body:FIELD or body:FIELD.FIELD")
+	if cfg.DeliveryID != "" && !webhook.IsIDLocation(cfg.DeliveryID) {
+		b.Reject("deliveryId", "invalid", fields.Quote(cfg.DeliveryID)+" is not a valid delivery id location: use header:NAME, body:FIELD or body:FIELD.FIELD")
 	}
 }
 
 // checkWebhookConfig refuses a configuration with which no request could start a run.
-func (s *Server) checkWebhookConfig(v *state.View, workspace string, t state.WebhookConfig) error {
-	if t.Event != "" {
+func (s *Server) checkWebhookConfig(v *state.View, workspace string, cfg state.WebhookConfig) error {
+	if cfg.Event != "" {
 		return nil
 	}
-	f, ok := definition.Lookup(v, workspace, t.Module, t.Target)
+	f, ok := definition.Lookup(v, workspace, cfg.Module, cfg.Target)
 	if !ok {
-		return s.workflowNotFound(v, workspace, t.Module, t.Target)
+		return s.workflowNotFound(v, workspace, cfg.Module, cfg.Target)
 	}
 	refuse := func(message string) error {
-		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "the signature is " + bind.Signature(t.Target, f.Parameters)}
+		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "the signature is " + bind.Signature(cfg.Target, f.Parameters)}
 	}
-	given := slices.Sorted(maps.Keys(t.Headers))
-	if t.Body != "" {
-		given = append(given, t.Body)
+	boundNames := slices.Sorted(maps.Keys(cfg.Headers))
+	if cfg.Body != "" {
+		boundNames = append(boundNames, cfg.Body)
 	}
-	for _, name := range given {
+	for _, name := range boundNames {
 		if !slices.ContainsFunc(f.Parameters, func(p apitype.Parameter) bool { return p.Name == name }) {
-			return refuse(fmt.Sprintf("%s has no parameter %s", t.Target, fields.Quote(name)))
+			return refuse(fmt.Sprintf("%s has no parameter %s", cfg.Target, fields.Quote(name)))
 		}
 	}
 	for _, p := range f.Parameters {
-		if t.Body != "" && p.Default == nil && !p.Optional && !slices.Contains(given, p.Name) {
-			return refuse(fmt.Sprintf("parameter %s of %s needs a default or a header, because the whole body goes to %s", p.Name, t.Target, t.Body))
+		if cfg.Body != "" && p.Default == nil && !p.Optional && !slices.Contains(boundNames, p.Name) {
+			return refuse(fmt.Sprintf("parameter %s of %s needs a default or a header, because the whole body goes to %s", p.Name, cfg.Target, cfg.Body))
 		}
 	}
 	return nil

@@ -47,7 +47,7 @@ func (h *webhookFixture) runs() []*state.Run {
 	return slices.Collect(h.store.View().RunsByWorkspace(h.workspace, 0, ""))
 }
 
-func (h *webhookFixture) listed() apitype.Webhook {
+func (h *webhookFixture) getWebhook() apitype.Webhook {
 	var all []apitype.Webhook
 	if err := json.Unmarshal(doRequest(h.s, "GET", "/topics/workspaces/"+h.workspace+"/webhooks", "").Body.Bytes(), &all); err != nil || len(all) != 1 {
 		h.t.Fatal(all, err)
@@ -83,7 +83,7 @@ func TestWebhookArguments(t *testing.T) {
 		"unknown field":                     {"", `{"item":1,"ref":2}`, nil, 400, "--body PARAMETER"},
 		"empty":                             {"", ``, nil, 400, "missing the argument item"},
 		"text body without named arguments": {"", `tea`, text, 400, "has no named arguments"},
-		"large":                             {`,"maxSize":10`, `{"item":"tea"}`, nil, 413, "is larger than the 10 bytes"},
+		"too large":                         {`,"maxSize":10`, `{"item":"tea"}`, nil, 413, "is larger than the 10 bytes"},
 		"too deeply nested":                 {`,"body":"item"`, strings.Repeat("[", 200) + strings.Repeat("]", 200), nil, 400, "too deeply"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -91,8 +91,8 @@ func TestWebhookArguments(t *testing.T) {
 			h := newWebhookFixture(t, c.options)
 			resp := h.call(c.body, c.header...)
 			if c.status != 202 {
-				if h.checkResponse(resp, c.status, c.want); len(h.runs()) > 0 || h.listed().Refusal == nil {
-					t.Errorf("got %d runs and webhook %+v", len(h.runs()), h.listed())
+				if h.checkResponse(resp, c.status, c.want); len(h.runs()) > 0 || h.getWebhook().Refusal == nil {
+					t.Errorf("got %d runs and webhook %+v", len(h.runs()), h.getWebhook())
 				}
 				return
 			}
@@ -137,11 +137,11 @@ func TestWebhookOptions(t *testing.T) {
 	h.checkResponse(h.manage("add", `,"module":"shop","target":"order"`), 400, "already")
 	h.checkResponse(h.manage("renew", `,"secret":"short"`), 400, "at least 16")
 	h.checkResponse(h.manage("update", `,"wait":1000`), 204, "")
-	if got := h.listed(); got.Wait != 1000 || got.PerMinute != 5 || got.Headers["count"] != "X-Count" || got.Path != h.Path || got.Trouble != nil {
+	if got := h.getWebhook(); got.Wait != 1000 || got.PerMinute != 5 || got.Headers["count"] != "X-Count" || got.Path != h.Path || got.Trouble != nil {
 		t.Errorf("%+v", got)
 	}
 	h.must(&scheduler.ArchiveModule{Workspace: h.workspace, Module: "shop"})
-	if h.checkResponse(h.call(`{"item":1}`), 404, "shop/order"); h.listed().Trouble == nil {
+	if h.checkResponse(h.call(`{"item":1}`), 404, "shop/order"); h.getWebhook().Trouble == nil {
 		t.Error("the list does not report that the workflow no longer exists")
 	}
 }
@@ -168,7 +168,7 @@ func TestWebhookDeduplicationAndRateLimit(t *testing.T) {
 		h.checkResponse(h.call(order, "Idempotency-Key", "b"), 202, `"repeated":false`) // the refused request was not recorded
 		time.Sleep(71 * time.Hour)
 		h.checkResponse(h.call(order, "X-GitHub-Delivery", "a"), 202, repeated)
-		if got := h.listed(); len(h.runs()) != 3 || *got.Outcome != "repeated" || *got.Refusal != "the webhook is paused" || *got.Status != "queued" {
+		if got := h.getWebhook(); len(h.runs()) != 3 || *got.Outcome != "repeated" || *got.Refusal != "the webhook is paused" || *got.Status != "queued" {
 			t.Errorf("got %d runs and webhook %+v", len(h.runs()), got)
 		}
 		time.Sleep(time.Hour)
@@ -224,12 +224,12 @@ func TestWebhookSecrets(t *testing.T) {
 		for range 20 {
 			h.checkResponse(h.call(`{"item":1}`), 401, "is wrong")
 		}
-		if got := h.store.Index() - indexBefore; got != 1 || *h.listed().Refusal != "the secret in the URL is wrong" {
-			t.Errorf("got %d new entries and webhook %+v", got, h.listed())
+		if got := h.store.Index() - indexBefore; got != 1 || *h.getWebhook().Refusal != "the secret in the URL is wrong" {
+			t.Errorf("got %d new entries and webhook %+v", got, h.getWebhook())
 		}
 		h.Secret = renewed.Secret
-		if h.checkResponse(h.call(`{}`), 400, "missing"); !strings.Contains(*h.listed().Refusal, "missing") {
-			t.Errorf("unauthenticated requests hide why the sender was refused: %s", *h.listed().Refusal)
+		if h.checkResponse(h.call(`{}`), 400, "missing"); !strings.Contains(*h.getWebhook().Refusal, "missing") {
+			t.Errorf("unauthenticated requests hide why the sender was refused: %s", *h.getWebhook().Refusal)
 		}
 		_, lagging := twoNodes(h.memoryNode, h.s)
 		h.checkResponse(doRequest(lagging, "POST", h.Path, "item=1", "Authorization", "Bearer "+h.Secret, "Content-Type", "application/x-www-form-urlencoded"), 202, "runId")
@@ -239,7 +239,7 @@ func TestWebhookSecrets(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.s.Secrets = other
-		if h.checkResponse(h.call(`{"item":1}`), 503, "needs a new secret"); h.listed().Trouble == nil {
+		if h.checkResponse(h.call(`{"item":1}`), 503, "needs a new secret"); h.getWebhook().Trouble == nil {
 			t.Error("the list does not report that the secret cannot be decrypted")
 		}
 		h.checkResponse(h.manage("remove", ""), 204, "")

@@ -55,11 +55,11 @@ func TestWorkerDied(t *testing.T) {
 	s, _ := m.server(nil)
 	m.openSession("Sworker", "worker-a", "alpha", taskTarget("m", "task"))
 	m.openSession("Snode", "n1", "beta", taskTarget("m", "task"))
-	died := func(session, project string) *httptest.ResponseRecorder {
+	reportDeath := func(session, project string) *httptest.ResponseRecorder {
 		return doRequest(s, "POST", "/api/worker_died", `{"sessionId":"`+session+`"}`, "X-Project", project)
 	}
-	checkRefusal(t, died("Sworker", "acme"), 404, "not_found", nil)
-	checkRefusal(t, died("Snode", "default"), 404, "not_found", nil)
+	checkRefusal(t, reportDeath("Sworker", "acme"), 404, "not_found", nil)
+	checkRefusal(t, reportDeath("Snode", "default"), 404, "not_found", nil)
 	checkRefusal(t, doRequest(s, "POST", "/api/worker_died", `{}`), 400, "bad_request", map[string]any{"sessionId": "required"})
 	for _, id := range []string{"Sworker", "Snode"} {
 		if row := m.store.View().Session(id); row == nil || row.State != state.SessionOpen {
@@ -67,14 +67,14 @@ func TestWorkerDied(t *testing.T) {
 		}
 	}
 	for range 2 {
-		if w := died("Sworker", "default"); w.Code != 204 {
+		if w := reportDeath("Sworker", "default"); w.Code != 204 {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
 	}
 	if row := m.store.View().Session("Sworker"); row != nil && row.State != state.SessionLost {
 		t.Errorf("session = %+v, want it lost or deleted", row)
 	}
-	if w := died("Sunknown", "default"); w.Code != 204 {
+	if w := reportDeath("Sunknown", "default"); w.Code != 204 {
 		t.Errorf("unknown session: status %d, want 204", w.Code)
 	}
 }
@@ -89,8 +89,8 @@ func TestPostLogs(t *testing.T) {
 	line := func(run, execution string) string {
 		return `{"runId":"` + run + `","executionId":"` + execution + `","workspaceId":"` + w + `","timestamp":5,"level":2,"template":"x","seq":99}`
 	}
-	good := `{"batch":"b","messages":[` + line(a.RunID, a.ExecutionID) + `]}`
-	if r := doRequest(s, "POST", "/logs", good); r.Code != 200 || r.Body.String() != "{\"ok\":true}\n" {
+	validBody := `{"batch":"b","messages":[` + line(a.RunID, a.ExecutionID) + `]}`
+	if r := doRequest(s, "POST", "/logs", validBody); r.Code != 200 || r.Body.String() != "{\"ok\":true}\n" {
 		t.Errorf("%d %s", r.Code, r.Body)
 	}
 	for body, details := range map[string]any{
@@ -101,7 +101,7 @@ func TestPostLogs(t *testing.T) {
 	} {
 		checkRefusal(t, doRequest(s, "POST", "/logs", body), 400, "bad_request", details)
 	}
-	checkRefusal(t, doRequest(s, "POST", "/logs", good, "X-Project", "acme"), 404, "not_found", nil)
+	checkRefusal(t, doRequest(s, "POST", "/logs", validBody, "X-Project", "acme"), 404, "not_found", nil)
 	if len(m.logs.list) != 1 || m.logs.list[0].Seq != 0 || m.logs.list[0].ExecutionID != a.ExecutionID {
 		t.Errorf("stored: %+v", m.logs.list)
 	}

@@ -101,7 +101,7 @@ func finishSummary(summary *apitype.WorkflowSummary) {
 		return cmp.Or(cmp.Compare(b.CreatedAt, a.CreatedAt), strings.Compare(b.RunID, a.RunID))
 	})
 	var durations []int64
-	ended := 0
+	finished := 0
 	for _, run := range summary.Runs {
 		switch {
 		case run.CompletedAt == nil || run.Status == statusCancelled:
@@ -109,10 +109,10 @@ func finishSummary(summary *apitype.WorkflowSummary) {
 		case run.Status == statusCompleted:
 			durations = append(durations, *run.CompletedAt-max(run.CreatedAt, run.RerunAt)-run.WaitedMs)
 		}
-		ended++
+		finished++
 	}
-	if ended > 0 {
-		success := float64(len(durations)) / float64(ended)
+	if finished > 0 {
+		success := float64(len(durations)) / float64(finished)
 		summary.Success = &success
 	}
 	if len(durations) > 0 {

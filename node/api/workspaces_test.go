@@ -80,7 +80,7 @@ func TestWorkspaceLifecycle(t *testing.T) {
 		"rerun_step": `,"stepId":"` + run.StepID + `"`} {
 		checkRefusal(t, doRequest(s, "POST", "/api/"+path, bodyPrefix+extraFields+`}`), 404, "not_found", nil)
 	}
-	// Its history can still be read, and its name is free.
+	// The workspace's history can still be read, and its name can be reused.
 	doc := doRequest(s, "GET", "/topics/workspaces/"+id+"/runs/"+run.RunID, "")
 	if doc.Code != 200 {
 		t.Error(doc.Code, doc.Body)
@@ -128,27 +128,27 @@ func TestRunVisibilityAcrossWorkspaces(t *testing.T) {
 	if resp := doRequest(s, "POST", "/api/rerun_step", `{"workspaceId":"`+derived+step); resp.Code != 200 {
 		t.Fatal(resp.Code, resp.Body)
 	}
-	attempts := func(from string, header ...string) map[string]any {
+	attempts := func(workspace string, header ...string) map[string]any {
 		var doc struct {
 			Steps map[string]struct{ Executions map[string]any }
 		}
-		resp := doRequest(s, "GET", "/topics/workspaces/"+from+"/runs/"+run.RunID, "", header...)
+		resp := doRequest(s, "GET", "/topics/workspaces/"+workspace+"/runs/"+run.RunID, "", header...)
 		if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil {
 			t.Fatal(resp.Body)
 		}
 		return doc.Steps[run.StepID].Executions
 	}
-	for from, want := range map[string]int{w: 1, derived: 2, other: 1} {
-		if got := attempts(from); len(got) != want {
-			t.Errorf("workspace %s: got %d attempts, want %d", from, len(got), want)
+	for workspace, want := range map[string]int{w: 1, derived: 2, other: 1} {
+		if got := attempts(workspace); len(got) != want {
+			t.Errorf("workspace %s: got %d attempts, want %d", workspace, len(got), want)
 		}
 	}
 	checkRefusal(t, doRequest(s, "GET", "/topics/workspaces/"+foreign+"/runs/"+run.RunID, "", "X-Project", "acme"), 404, "not_found", nil)
-	for from, want := range map[string]bool{w: true, derived: false} {
+	for workspace, want := range map[string]bool{w: true, derived: false} {
 		var got awaitRunResponse
-		resp := doRequest(s, "GET", "/api/await_run?timeoutMs=1&runId="+run.RunID+"&workspaceId="+from, "")
+		resp := doRequest(s, "GET", "/api/await_run?timeoutMs=1&runId="+run.RunID+"&workspaceId="+workspace, "")
 		if err := json.Unmarshal(resp.Body.Bytes(), &got); err != nil || got.Done != want {
-			t.Errorf("from %s: %v %s", from, err, resp.Body)
+			t.Errorf("workspace %s: %v %s", workspace, err, resp.Body)
 		}
 	}
 }

@@ -7,7 +7,7 @@ type Calendar struct {
 	Weekend     []string `json:"weekend"`     // mon to sun
 	Files       []string `json:"files"`       // names of the imported files
 	Until       string   `json:"until"`       // last day that the calendar covers; empty if it has no end
-	Problem     string   `json:"problem"`     // why this node cannot read the calendar; usually empty
+	Problem     string   `json:"problem"`     // the error if this node cannot read the calendar; usually empty
 	ChangedAt   int64    `json:"changedAt"`   // ms
 	ChangedBy   string   `json:"changedBy"`
 	// Days lists the holidays and other exceptions in the requested year, or in the next twelve
@@ -42,7 +42,7 @@ type SetCalendarRequest struct {
 	Country *string         `json:"country,omitempty"` // country whose public holidays are days off, such as US or DE-BY; an empty string for none
 	Weekend []string        `json:"weekend,omitempty"` // mon to sun, or an empty list for none; initially the country's weekend, or sat and sun
 	Days    []CalendarDay   `json:"days,omitempty"`    // days to add
-	Forget  []string        `json:"forget,omitempty"`  // added dates, or names of imported files, to remove
+	Forget  []string        `json:"forget,omitempty"`  // dates or imported files to remove; dates must have been added earlier, and files are given by name
 	Import  *CalendarImport `json:"import,omitempty"`
 	CalendarRequest
 }

@@ -54,7 +54,7 @@ type SetConcurrencyRequest struct {
 	WorkspaceID string  `json:"workspaceId" check:"text"`
 	Name        string  `json:"name" check:"text"` // name of the limit; customer:{id} applies to all customers without a limit of their own
 	Limit       *int    `json:"limit,omitempty"`   // 0 or more
-	Rate        *string `json:"rate,omitempty"`    // instead of a limit: how many may start per period, such as 10/m or 100/15m
+	Rate        *string `json:"rate,omitempty"`    // instead of a limit: how many executions may start per period, such as 10/m or 100/15m
 	Idempotent
 }
 

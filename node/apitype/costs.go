@@ -27,7 +27,7 @@ type Usage struct {
 
 // Costs is the resource usage of the finished attempts of some runs.
 type Costs struct {
-	By    string `json:"by"`
+	By    string `json:"by"`    // what the rows are grouped by
 	Since int64  `json:"since"` // start of the period in which the runs were started, ms
 	Until int64  `json:"until"`
 	Rows  []Cost `json:"rows"` // ordered by CPU time, highest first

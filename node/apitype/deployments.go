@@ -6,7 +6,8 @@ import "encoding/json"
 type Deployed struct {
 	Name    string `json:"name"`
 	Version int    `json:"version"`
-	// By is who deployed the version, and At is when, in ms. Both are set only in run documents.
+	// By is the user who deployed the version, and At is the time of the deployment, in ms. Both
+	// are set only in run documents.
 	By string `json:"by,omitempty"`
 	At int64  `json:"at,omitempty"`
 }
@@ -62,7 +63,7 @@ type DeployRequest struct {
 	Modules     []string        `json:"modules"`                 // modules to import
 	Expects     int             `json:"expects,omitempty"`       // the version that you expect to be current, 0 for none; if it is not, nothing changes
 	Environment json.RawMessage `json:"environment,omitempty"`   // how to build the Python environment; if omitted, each node uses its own
-	Replace     bool            `json:"replace,omitempty"`       // for new runs, take over modules that another deployment serves, or that a node serves on its own
+	Replace     bool            `json:"replace,omitempty"`       // for new runs, take over modules that another deployment serves, or that a node serves outside any deployment
 	Script      bool            `json:"script,omitempty"`        // a single file uploaded only to be run: its schedules do not start, and it is removed when the workspace has 100 deployments
 	Repair      bool            `json:"repair,omitempty"`        // the code is a repair that the project may lack; 'coflux deploy' warns before undoing it
 	RenameOptions

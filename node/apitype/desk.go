@@ -34,12 +34,12 @@ type DeskRun struct {
 // DeskResult is a DeskRun with its arguments and result.
 type DeskResult struct {
 	DeskRun
-	Given      []DeskValue `json:"given"`
+	Given      []DeskValue `json:"given"` // the arguments
 	Result     *DeskValue  `json:"result"`
-	Problem    string      `json:"problem,omitempty"`    // the message of a ValueError, or of an exception that the workflow's own package defines
+	Problem    string      `json:"problem,omitempty"`    // error message of a ValueError, or of an exception that the workflow's own package defines
 	Warnings   []string    `json:"warnings,omitempty"`   // warnings about the uploaded files, once the run has completed or failed
 	CanMail    bool        `json:"canMail"`              // whether the workspace has a mail server
-	MailTo     string      `json:"mailTo,omitempty"`     // who is notified when the run ends
+	MailTo     string      `json:"mailTo,omitempty"`     // recipient of the email that is sent when the run finishes
 	MailFailed bool        `json:"mailFailed,omitempty"` // the email could not be delivered yet
 }
 

@@ -16,15 +16,15 @@ type NodeDiagnostics struct {
 	// fields are then unknown.
 	Error    string `json:"error,omitempty"`
 	Older    bool   `json:"older,omitempty"`    // Error is set because the node is too old
-	NotReady string `json:"notReady,omitempty"` // why it cannot serve clients yet
-	// ImportErrors holds, by module, why code that the node serves can no longer be imported, for
+	NotReady string `json:"notReady,omitempty"` // why the node cannot serve clients yet
+	// ImportErrors maps modules that the node serves but can no longer import to their errors, for
 	// example after a package was upgraded.
 	ImportErrors map[string]string `json:"importErrors,omitempty"`
 	// CertificateExpires is when the certificate of --tls-cert expires, in ms. CertificateError is
 	// set if that certificate cannot be loaded.
 	CertificateExpires int64  `json:"certificateExpires,omitempty"`
 	CertificateError   string `json:"certificateError,omitempty"`
-	LastBackup         int64  `json:"lastBackup,omitempty"` // when it last finished sending a backup, in ms
+	LastBackup         int64  `json:"lastBackup,omitempty"` // when the node last finished sending a backup, in ms
 }
 
 // StuckRun is a run that cannot continue on its own.

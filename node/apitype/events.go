@@ -6,18 +6,18 @@ import "encoding/json"
 type SendEventRequest struct {
 	WorkspaceID    string          `json:"workspaceId,omitempty" check:"text"` // required unless workspace is set
 	Workspace      string          `json:"workspace,omitempty" check:"text"`   // workspace name; ignored if workspaceId is set
-	Key            string          `json:"key"`                                // what the receiver waits for: at most 200 bytes, without control characters
+	Key            string          `json:"key"`                                // the key that the receiver waits for: at most 200 bytes, without control characters
 	Value          json.RawMessage `json:"value,omitempty"`                    // any JSON; defaults to null
 	PythonValue    string          `json:"pythonValue,omitempty"`              // replaces value: a value as the Python client encodes it
-	IdempotencyKey string          `json:"idempotencyKey,omitempty"`           // sends with the same key and idempotency key within 7 days count once
+	IdempotencyKey string          `json:"idempotencyKey,omitempty"`           // events with the same key and idempotency key are deduplicated for 7 days
 	Idempotent
 }
 
-// SentEvent is the reply of POST /api/send_event.
+// SentEvent is the response of POST /api/send_event.
 type SentEvent struct {
 	EventID  string `json:"eventId"`
 	RunID    string `json:"runId,omitempty"`    // the run that was waiting for the event; omitted if the event was queued
-	Repeated bool   `json:"repeated,omitempty"` // the idempotency key was used before, and the other fields describe that send
+	Repeated bool   `json:"repeated,omitempty"` // true for a duplicate: the idempotency key was used before, and the other fields describe the original event
 }
 
 // DeleteEventRequest is the body of POST /api/delete_event.
@@ -32,16 +32,17 @@ type EventsQuery struct {
 	Key string `json:"key,omitempty"` // only events and waits with this key
 }
 
-// Events lists the unconsumed events of a workspace, and the waits that have no event yet.
+// Events lists the unconsumed events of a workspace, and the steps that are still waiting for an
+// event.
 type Events struct {
 	Pending []PendingEvent `json:"pending"` // oldest first, at most 1,000
 	Waits   []EventWait    `json:"waits"`   // by key and then oldest first, at most 1,000
-	// PendingCount and WaitCount include those that the lists omit.
+	// PendingCount and WaitCount are totals, including entries omitted from the lists.
 	PendingCount int `json:"pendingCount"`
 	WaitCount    int `json:"waitCount"`
 }
 
-// PendingEvent is an event that no wait has received.
+// PendingEvent is an event that has not been consumed yet.
 type PendingEvent struct {
 	ID        string `json:"id"`
 	Key       string `json:"key"`
@@ -57,7 +58,7 @@ type EventContent struct {
 	SentBy  string          `json:"sentBy,omitempty"` // the token, user, webhook or execution that sent it
 }
 
-// EventWait is a wait of a step for an event.
+// EventWait records that a step is waiting, or has waited, for an event.
 type EventWait struct {
 	Key       string `json:"key"`
 	RunID     string `json:"runId"`
@@ -66,12 +67,12 @@ type EventWait struct {
 	Target    string `json:"target"`
 	Status    string `json:"status"` // waiting, received or timeout
 	CreatedAt int64  `json:"createdAt"`
-	Deadline  int64  `json:"deadline,omitempty"` // when it times out; omitted if it never does
-	EventID   string `json:"eventId,omitempty"`  // the event that it received, which the next fields describe
+	Deadline  int64  `json:"deadline,omitempty"` // when the wait times out; omitted if it has no timeout
+	EventID   string `json:"eventId,omitempty"`  // the received event, which the following fields describe
 	EventContent
 }
 
-// RecordedEvent is how a wait of a step has ended.
+// RecordedEvent is the outcome of waiting for an event: its value, or a timeout.
 type RecordedEvent struct {
 	Key   string      `json:"key"`
 	Value *ExactValue `json:"value"` // null for a timeout

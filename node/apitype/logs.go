@@ -29,7 +29,7 @@ type LogsQuery struct {
 	EntryFilter
 	LineFilter
 	Last     int    `json:"last,omitempty"`     // return the last N lines, at most 1000, instead of the first; they are in chronological order
-	Before   string `json:"before,omitempty"`   // with last: the earlier field of a page, to fetch the preceding lines
+	Before   string `json:"before,omitempty"`   // with last: the value of "earlier" in a page, to fetch the preceding lines
 	Patience int    `json:"patience,omitempty"` // search timeout in ms, at most 10000, after which a search returns its results and progress so far instead of an error
 }
 

@@ -25,7 +25,7 @@ type MetricPoint struct {
 // MetricPage is a page of points. Cursor, if set, requests the next page.
 type MetricPage struct {
 	Metrics []MetricPoint `json:"metrics"`
-	Cursor  *string       `json:"cursor"` // pass as after for the next page; null if there were no points
+	Cursor  *string       `json:"cursor"` // pass as "after" to get the next page; null if there were no points
 }
 
 // MetricsQuery is the query of GET /metrics.

@@ -38,7 +38,8 @@ type Nodes struct {
 	Nodes    []Node `json:"nodes"`
 	// Faults lists problems with machines and their network that do not stop the mesh from working.
 	Faults []Fault `json:"faults,omitempty"`
-	// Drains lists, by name, the nodes and workers that a user has drained, which take no new work.
+	// Drains lists, by name, the nodes and workers that a user has drained, which accept no new
+	// work.
 	Drains map[string]Drain `json:"drains,omitempty"`
 }
 
@@ -98,12 +99,13 @@ type Node struct {
 	Used     *int   `json:"used"`  // slots in use
 	// DiskFull indicates that the node accepts no more values, files or log lines.
 	DiskFull bool `json:"diskFull,omitempty"`
-	// Divided indicates that, as this node sees it, the replicas of the state have diverged and no
-	// majority agrees on one.
+	// Divided indicates that, from this node's point of view, the replicas of the state have
+	// diverged and no majority agrees on one.
 	Divided bool `json:"divided,omitempty"`
-	// Leaving describes what the removal of the node is waiting for, if a user has removed it.
+	// Leaving is set while the node is being removed, and describes what the removal is waiting
+	// for.
 	Leaving string `json:"leaving,omitempty"`
-	// Draining indicates that the node takes no new work, because it is being stopped or removed.
+	// Draining indicates that the node accepts no new work, because it is being stopped or removed.
 	Draining bool         `json:"draining,omitempty"`
 	Modules  []NodeModule `json:"modules"`
 	Project  string       `json:"-"`     // project of its workspace
@@ -112,8 +114,8 @@ type Node struct {
 	// SilentSince is when the mesh lost contact with the work running on the node, in ms, or nil if
 	// it is in contact.
 	SilentSince *int64 `json:"silentSince,omitempty"`
-	// Past indicates that the node has been offline for a day and is not a voter, so lists omit it.
-	// It rejoins if it comes back.
+	// Past marks a former member: the node has been offline for a day and is not a voter, so lists
+	// omit it. It rejoins if it comes back.
 	Past bool `json:"past,omitempty"`
 	// Resources lists the resources that tasks can request from the node, by name.
 	Resources map[string]ResourceUse `json:"resources,omitempty"`
@@ -139,7 +141,7 @@ type ResourceUse struct {
 
 // MachineUse is the utilization of a machine. Sizes are in bytes.
 type MachineUse struct {
-	CPU         []int `json:"cpu"`    // percentage of all CPUs in each of the last 60 minutes, latest last
+	CPU         []int `json:"cpu"`    // CPU utilization in each of the last 60 minutes, as a percentage of all CPUs; oldest first
 	Memory      []int `json:"memory"` // like cpu, for memory
 	MemoryUsed  int64 `json:"memoryUsed"`
 	MemoryTotal int64 `json:"memoryTotal"`
@@ -155,7 +157,8 @@ type NodeModule struct {
 	Serving bool    `json:"serving"`
 	// Refused explains, one sentence each, which targets of the module cannot be served.
 	Refused []string `json:"refused,omitempty"`
-	// Plain lists the functions, as MODULE/FUNCTION, of a module that has no tasks or workflows.
+	// Plain lists the undecorated functions, as MODULE/FUNCTION, of a module that has no tasks or
+	// workflows.
 	Plain []string `json:"plain,omitempty"`
 }
 
@@ -173,10 +176,10 @@ type Removal struct {
 	ID       string `json:"id"`
 	Name     string `json:"name"`
 	Removed  bool   `json:"removed"`
-	Stays    bool   `json:"stays,omitempty"` // no removal was requested, or it was cancelled
-	WaitsFor string `json:"waitsFor,omitempty"`
-	Survives int    `json:"survives"`
-	Standing string `json:"standing"` // the fault tolerance of the mesh in words
+	Stays    bool   `json:"stays,omitempty"`    // no removal was requested, or it was cancelled
+	WaitsFor string `json:"waitsFor,omitempty"` // what the removal is waiting for
+	Survives int    `json:"survives"`           // how many more simultaneous node failures the mesh can tolerate
+	Standing string `json:"standing"`           // the fault tolerance of the mesh in words
 }
 
 // Discovery describes a node and the caller's access.
@@ -197,21 +200,20 @@ type TraceEvent struct {
 	At          int64  `json:"at"` // wall clock, ns
 }
 
-// WithoutTargets returns a hint for a module that has no tasks and no workflows. plain lists its
-// functions as MODULE/FUNCTION.
-func WithoutTargets(plain []string) string {
-	if len(plain) == 0 {
+// WithoutTargets returns a hint for a module that has no tasks and no workflows. functions lists
+// the module's functions as MODULE/FUNCTION.
+func WithoutTargets(functions []string) string {
+	if len(functions) == 0 {
 		return "is Python finding another module with that name?"
 	}
 	var names []string
-	for _, function := range plain[:min(3, len(plain))] {
+	for _, function := range functions[:min(3, len(functions))] {
 		names = append(names, function[strings.LastIndexByte(function, '/')+1:])
 	}
 	return "decorate its functions with @workflow or @task: " + strings.Join(names, ", ")
 }
 
-// Standing is the fault tolerance of the mesh: how many more simultaneous node failures it can
-// tolerate.
+// FaultTolerance describes how many more simultaneous node failures the mesh can tolerate.
 type Standing struct {
 	Survives int    `json:"survives"`
 	Text     string `json:"text"` // the fault tolerance in words, and why: "survives the loss of any one node"
@@ -234,7 +236,7 @@ type LoseNodeRequest struct {
 // DrainNodeRequest is the body of POST /api/drain_node.
 type DrainNodeRequest struct {
 	Node string `json:"node" check:"text"` // node id or name
-	Back bool   `json:"back,omitempty"`    // end the drain
+	Back bool   `json:"back,omitempty"`    // undo the drain
 }
 
 // CreateJoinTokenRequest is the body of POST /api/create_join_token.

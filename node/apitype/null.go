@@ -16,8 +16,8 @@ func OrEmpty[T any](list []T) []T {
 	return list
 }
 
-// Tags returns a copy of t in which neither the map nor any of its lists is nil.
-func Tags(t map[string][]string) map[string][]string {
+// NormalizeTags returns a copy of t in which neither the map nor any of its lists is nil.
+func NormalizeTags(t map[string][]string) map[string][]string {
 	doc := map[string][]string{}
 	for name, values := range t {
 		doc[name] = OrEmpty(values)

@@ -18,7 +18,7 @@ type Queued struct {
 	Requires     map[string][]string `json:"requires"`
 	// Reason explains why no session could run the execution, even with free slots.
 	Reason *string `json:"reason"`
-	// Order explains which run gets the next free capacity, if runs compete for it.
+	// Order explains which run is scheduled next, if runs compete for free capacity.
 	Order string `json:"order,omitempty"`
 }
 

@@ -26,7 +26,7 @@ type Observation struct {
 // Repaired identifies the attempts that a repair started.
 type Repaired struct {
 	ExecutionID string `json:"executionId"` // the first new attempt
-	GoesOn      string `json:"goesOn"`      // the outermost run whose workflow has a new attempt; empty if there is none
+	GoesOn      string `json:"goesOn"`      // the outermost run that resumes with a new attempt of its workflow; empty if there is none
 }
 
 // Repair describes the changes that a user made in an attempt.
@@ -43,7 +43,7 @@ type StepValues struct {
 	Module    string       `json:"module"`
 	Target    string       `json:"target"`
 	Arguments []ExactValue `json:"arguments"`
-	Outside   bool         `json:"outside"` // a user supplied the arguments, so annotations determine their types
+	Outside   bool         `json:"outside"` // the arguments are external (supplied by a user), so annotations determine their types
 	Items     int          `json:"items"`   // number of calls, if the step is a batch
 	// ScheduledAt is the time for which the run was scheduled, in ms, and Zone is its time zone.
 	ScheduledAt int64  `json:"scheduledAt"`
@@ -52,7 +52,7 @@ type StepValues struct {
 	// of the values refer to, by id.
 	Calls   []FinishedCall        `json:"calls"`
 	Results map[string]ExactValue `json:"results"`
-	// State holds what the run has read from each state, by name.
+	// State holds the values that the run has read from state variables, by name.
 	State map[string]StateRead `json:"state,omitempty"`
 	Cut   bool                 `json:"cut"` // the lists are truncated
 	// HashSeed is the PYTHONHASHSEED of the mesh, unless the environment of a node sets one.
@@ -86,7 +86,7 @@ type RepairRequest struct {
 	Arguments map[string]string `json:"arguments,omitempty"` // JSON-encoded replacement arguments, by 1-based position
 	Result    string            `json:"result,omitempty"`    // JSON-encoded result to use instead of running the step
 	Note      string            `json:"note,omitempty"`      // reason for the repair, shown with the run
-	Alone     bool              `json:"alone,omitempty"`     // do not rerun the workflow, even if it has failed
+	Alone     bool              `json:"alone,omitempty"`     // repair only this step: do not rerun the workflow, even if it has failed
 	Repeat    bool              `json:"repeat,omitempty"`    // allow successful steps to be rerun
 	Check     bool              `json:"check,omitempty"`     // dry run: change nothing, but return the same errors
 	// ResultValue replaces Result. It is a Python value as the Python client encodes arguments.

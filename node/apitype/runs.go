@@ -31,7 +31,7 @@ type Step struct {
 	Checkpoints map[string]Value       `json:"checkpoints"`
 	// Item is set if the step represents a map item from an earlier batch.
 	Item *BatchItem `json:"item,omitempty"`
-	// Events lists its latest waits for events, oldest first.
+	// Events lists the step's latest event waits, oldest first.
 	Events []EventWait `json:"events,omitempty"`
 }
 
@@ -67,10 +67,10 @@ type Execution struct {
 	// Reason explains why no node could run this execution, or the one that it waits for, even with
 	// free slots.
 	Reason      string `json:"reason"`
-	Used        *Usage `json:"used"`        // nil until its node has reported it
+	Used        *Usage `json:"used"`        // resource usage; nil until its node has reported it
 	FailedItems int    `json:"failedItems"` // number of failed calls in a batch
-	// CreatedBy is who reran the step, and Repair describes that user's changes. Deployment or
-	// Files identifies the code that ran.
+	// CreatedBy is the user who reran the step, and Repair describes that user's changes.
+	// Deployment or Files identifies the code that ran.
 	CreatedBy  *Actor    `json:"createdBy"`
 	Repair     *Repair   `json:"repair"`
 	Deployment *Deployed `json:"deployment"`
@@ -228,7 +228,7 @@ func (r *Run) Apply(e RunEvent) {
 
 // Why describes what a run or a step is waiting for.
 type Why struct {
-	Over   bool    `json:"over"` // whether it has finished
+	Over   bool    `json:"over"` // whether the run or step has finished
 	Causes []Cause `json:"causes"`
 }
 
@@ -240,5 +240,5 @@ type Cause struct {
 	Sentence    string   `json:"sentence"`
 	ExecutionID string   `json:"executionId,omitempty"` // the first execution that is waiting for this reason
 	Others      int      `json:"others,omitempty"`      // number of other executions waiting for the same reason
-	Holders     []string `json:"holders,omitempty"`     // executions that hold the limit or the slots that it needs
+	Holders     []string `json:"holders,omitempty"`     // executions that hold the limit or the slots that the waiting execution needs
 }

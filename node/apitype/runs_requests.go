@@ -15,11 +15,11 @@ type CancelExecutionRequest struct {
 
 // RerunStepRequest is the body of POST /api/rerun_step.
 type RerunStepRequest struct {
-	WorkspaceID string `json:"workspaceId" check:"text"` // the run's workspace, or one that is based on it
+	WorkspaceID string `json:"workspaceId" check:"text"` // the run's workspace, or one that inherits from it
 	StepID      string `json:"stepId" check:"text,200"`
 	SameVersion bool   `json:"sameVersion,omitempty"` // use the same version of the deployed code as the latest attempt, instead of the current version
 	// KeepFailures controls whether failures that a durable workflow has handled remain failures.
-	// By default they do only in a strict run.
+	// By default they are kept only in a strict run.
 	KeepFailures *bool `json:"keepFailures,omitempty"`
 	Idempotent
 }

@@ -16,8 +16,8 @@ type Schedule struct {
 	Jitter    int64               `json:"jitter"`
 	Priority  *int                `json:"priority"`         // priority of its runs; null if the workflow's priority applies
 	Labels    map[string]string   `json:"labels,omitempty"` // labels of its runs
-	// Calendar is the calendar on whose working days the schedule runs. FreeDay is how due times on
-	// other days are handled: skip, before or after.
+	// Calendar is the calendar whose working days the schedule runs on. FreeDay is the policy for
+	// due times on non-working days: skip, before or after.
 	Calendar string `json:"calendar,omitempty"`
 	FreeDay  string `json:"freeDay,omitempty"`
 	// Blocked explains why the calendar prevents further runs, for example because no calendar has
@@ -35,7 +35,7 @@ type Schedule struct {
 	// other runs.
 	Next    *int64  `json:"next"`
 	Waiting []int64 `json:"waiting"`
-	// Past lists the outcomes of the latest due times, newest last.
+	// Past is the history: the outcomes of the latest due times, newest last.
 	Past []ScheduleOutcome `json:"past"`
 	// Stranded is the latest run, if it is waiting for something that no node provides.
 	Stranded *StrandedRun `json:"stranded"`
@@ -101,7 +101,7 @@ type ScheduleOptions struct {
 	Cron     string               `json:"cron,omitempty"`                     // five fields, @daily and the like, or words such as "last working day at 18:00"
 	Every    int64                `json:"every,omitempty" check:"millis"`     // ms, counted from 1970-01-01 00:00 UTC
 	Timezone string               `json:"timezone,omitempty"`                 // for example Europe/Berlin; UTC if never set
-	Calendar string               `json:"calendar,omitempty"`                 // calendar on whose working days the schedule runs; an empty string for none
+	Calendar string               `json:"calendar,omitempty"`                 // calendar whose working days the schedule runs on; an empty string for none
 	FreeDay  string               `json:"freeDay,omitempty"`                  // how to handle a due time on a day off: skip, before or after
 	Overlap  string               `json:"overlap,omitempty"`                  // what to do if the previous run has not finished: skip, queue, cancel or allow
 	CatchUp  json.RawMessage      `json:"catchUp,omitempty" check:"deferred"` // "all", or the maximum age, in ms, at which the latest missed due time is still run

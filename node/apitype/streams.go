@@ -2,8 +2,8 @@ package apitype
 
 // StreamFacts is the status of a stream.
 type StreamFacts struct {
-	// State is open; paused, while its task is suspended; or why it has ended: complete, errored,
-	// cancelled, abandoned, crashed, timeout or recurred.
+	// State is open, paused (while the stream's task is suspended), or the reason why the stream
+	// ended: complete, errored, cancelled, abandoned, crashed, timeout or recurred.
 	State  string `json:"state"`
 	Length int64  `json:"length"` // number of items
 }

@@ -26,11 +26,11 @@ type Argument []string
 // RunOptions overrides the options with which a workflow is registered.
 type RunOptions struct {
 	Cache     *CacheOptions        `json:"cache,omitempty"`   // reuse an earlier result for equal arguments
-	Defer     *DeferOptions        `json:"defer,omitempty"`   // of the runs that are waiting to start, only the newest one runs
+	Defer     *DeferOptions        `json:"defer,omitempty"`   // debounce: of the runs that are waiting to start, only the newest one runs
 	Timeout   int64                `json:"timeout,omitempty"` // stop an attempt after this many ms; 0 = never
 	Retries   *RetryOptions        `json:"retries,omitempty"`
 	Recurrent bool                 `json:"recurrent,omitempty"` // rerun after each null result
-	Memo      bool                 `json:"memo,omitempty"`      // equal calls within the run share one result
+	Memo      bool                 `json:"memo,omitempty"`      // memoize: identical calls within the run share one result
 	Durable   bool                 `json:"durable,omitempty"`   // resume on another node if the node is lost
 	Requires  map[string]TagValues `json:"requires,omitempty"`  // tags that the node must provide
 	Lease     int64                `json:"lease,omitempty"`     // how long the run may continue while its node is out of contact, ms; 0 = the mesh's setting

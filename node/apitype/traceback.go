@@ -31,7 +31,7 @@ func (f *Failure) traceback(fold bool) string {
 			fmt.Fprintf(&b, "  ... %d calls inside libraries ...\n", hidden)
 			i += hidden
 		}
-		b.WriteString(frameText(f.Frames[i]))
+		b.WriteString(formatFrame(f.Frames[i]))
 	}
 	return b.String() + f.Text()
 }
@@ -48,9 +48,10 @@ func (f *Failure) Text() string {
 	return f.TypeName() + ": " + f.Message
 }
 
-// frameText formats a frame as Python prints it. A frame without a file is either a separator line
-// between two tracebacks, or a heading that names the step that the following frames belong to.
-func frameText(f Frame) string {
+// formatFrame formats a frame as Python prints it. A frame without a file is either a separator
+// line between two tracebacks, or a heading that names the step that the following frames belong
+// to.
+func formatFrame(f Frame) string {
 	var name, code string
 	if f.Name != nil {
 		name = *f.Name

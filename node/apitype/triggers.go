@@ -33,30 +33,30 @@ type Trigger struct {
 	// Resembles names a trigger that appears to have been renamed to this one, but whose state this
 	// trigger did not inherit.
 	Resembles string `json:"resembles,omitempty"`
-	// Succeeds names the trigger whose state this one has taken over.
+	// Succeeds names the predecessor: the trigger whose state this one has inherited.
 	Succeeds string `json:"succeeds,omitempty"`
 }
 
 // Source describes what a trigger watches. Times are in milliseconds.
 type Source struct {
 	Kind         string              `json:"kind"` // files, function or finished
-	What         []string            `json:"what"` // patterns, the name of the function, or workflows
+	What         []string            `json:"what"` // the watched patterns, function name or workflows
 	Every        int64               `json:"every,omitempty"`
 	Timeout      int64               `json:"timeout,omitempty"`
 	Batch        int                 `json:"batch,omitempty"` // maximum number of items per run; -1 = all
-	Bare         bool                `json:"bare,omitempty"`  // runs get no argument
+	Bare         bool                `json:"bare,omitempty"`  // runs receive no argument
 	Requires     map[string][]string `json:"requires,omitempty"`
 	Secrets      []string            `json:"secrets,omitempty"`
 	Node         string              `json:"node,omitempty"`
 	Rest         int64               `json:"rest,omitempty"` // quiet period for files
 	Marker       string              `json:"marker,omitempty"`
-	Copy         bool                `json:"copy,omitempty"` // runs get files, not paths
+	Copy         bool                `json:"copy,omitempty"` // runs receive copies of the files instead of paths
 	SkipExisting bool                `json:"skipExisting,omitempty"`
 	Failed       bool                `json:"failed,omitempty"`    // triggers on failed runs
 	Exclude      []string            `json:"exclude,omitempty"`   // patterns of files that start no runs
 	ByContent    bool                `json:"byContent,omitempty"` // skip files whose content has already started a run
 	Name         string              `json:"name,omitempty"`      // identifies the trigger when its workflow is renamed
-	Expect       string              `json:"expect,omitempty"`    // a cron expression for the times by which something must have arrived
+	Expect       string              `json:"expect,omitempty"`    // a cron expression for the deadlines by which a trigger event must have occurred
 	Zone         string              `json:"timezone,omitempty"`  // for Expect, as for a schedule
 	Calendar     string              `json:"calendar,omitempty"`  // for Expect, as for a schedule
 	FreeDay      string              `json:"freeDay,omitempty"`   // for Expect, as for a schedule

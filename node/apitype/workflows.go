@@ -7,7 +7,7 @@ type Parameter struct {
 	Name       string  `json:"name"`
 	Default    *string `json:"default"`
 	Annotation *string `json:"annotation"`
-	Optional   bool    `json:"optional,omitempty"` // it has a default that JSON cannot express
+	Optional   bool    `json:"optional,omitempty"` // the parameter has a default that JSON cannot express
 	// Schema is a JSON Schema for the valid arguments. Without it, any argument is accepted.
 	Schema json.RawMessage `json:"schema,omitempty"`
 }
@@ -27,12 +27,12 @@ type Definition struct {
 	Durable     bool                `json:"durable,omitempty"`
 	Lease       int64               `json:"lease,omitempty"`
 	Priority    *int                `json:"priority,omitempty"`
-	Instruction *string             `json:"instruction"`
+	Instruction *string             `json:"instruction"` // the workflow's docstring
 	Limits      *Limits             `json:"limits,omitempty"`
-	Share       []string            `json:"share,omitempty"`    // the groups that may start it at the desk
-	Schedule    json.RawMessage     `json:"schedule,omitempty"` // when it starts automatically: the fields of a schedule
+	Share       []string            `json:"share,omitempty"`    // the groups that may start the workflow at the desk
+	Schedule    json.RawMessage     `json:"schedule,omitempty"` // when the workflow starts automatically: the fields of a schedule
 	Watch       json.RawMessage     `json:"watch,omitempty"`    // the alert settings: lateAfter, deadline, onFailure
-	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // which events start it automatically: the fields of a Source
+	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // which events start the workflow automatically: the fields of a Source
 }
 
 // Cache defines which earlier results may be reused. Params is true or a list of indexes.
@@ -116,10 +116,10 @@ type LatestRun struct {
 
 // MissingWorkflow is what the nodes of a workspace report about an unregistered workflow.
 type MissingWorkflow struct {
-	Importing string // the node or worker that is still importing the workflow's module, or is about to register the module's workflows
-	Plain     bool   // it is a function without a decorator
-	Served    bool   // nodes serve the module, or the package that contains it
-	Stale     bool   // one of these nodes loads changed code only at startup
+	Importing   string // the node or worker that is still importing the workflow's module, or is about to register the module's workflows
+	Undecorated bool   // the target is a function without a decorator
+	Served      bool   // nodes serve the module, or the package that contains it
+	Stale       bool   // one of these nodes loads changed code only at startup
 }
 
 // RegisterManifestsRequest is the body of POST /api/register_manifests.

@@ -13,7 +13,7 @@ type Workspace struct {
 // CreateWorkspaceRequest is the body of POST /api/create_workspace.
 type CreateWorkspaceRequest struct {
 	Name   string `json:"name" check:"text,200"`
-	BaseID string `json:"baseId,omitempty" check:"text"` // the workspace that it is based on
+	BaseID string `json:"baseId,omitempty" check:"text"` // id of the base workspace
 	Idempotent
 }
 

@@ -75,8 +75,8 @@ var layout = template.Must(template.New("page").Parse(`<!doctype html>
 {{define "search"}}<article><h1>Search</h1>
 <p class="quiet">{{if not .Query}}Type a few words, an option name or an error message in the field above.
 {{- else if not .Results}}Nothing was found for “{{.Query}}”. Try another word, or see the <a href="./">table of contents</a>.
-{{- else}}{{if .Corrected}}Nothing was found for “{{.Query}}”. {{end}}{{.Total}} {{if eq .Total 1}}section has{{else}}sections have{{end}}
-{{- if .Partial}} only some of the words of{{end}} “{{or .Corrected .Query}}”.{{if gt .Total (len .Results)}} Showing the top {{len .Results}}.{{end}}{{end}}</p>
+{{- else}}{{if .Corrected}}Nothing was found for “{{.Query}}”. {{end}}{{.Total}} {{if eq .Total 1}}section contains{{else}}sections contain{{end}}
+{{- if .Partial}} only some of the words in{{end}} “{{or .Corrected .Query}}”.{{if gt .Total (len .Results)}} Showing the top {{len .Results}}.{{end}}{{end}}</p>
 {{with .Results}}<ol class="results">{{range .}}
 <li><a href="{{.URL}}">{{.Page}}{{with .Heading}} › {{.}}{{end}}</a>
 <p>{{range .Excerpt}}{{if .Marked}}<mark>{{.Text}}</mark>{{else}}{{.Text}}{{end}}{{end}}</p></li>{{end}}

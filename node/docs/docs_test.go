@@ -59,7 +59,7 @@ func TestPages(t *testing.T) {
 				page = linked.Body.String()
 			}
 			if fragment != "" && !strings.Contains(page, ` id="`+fragment+`"`) {
-				t.Errorf("%s links to %s, but there is no such heading", path, link[1])
+				t.Errorf("%s links to %s, but that heading does not exist", path, link[1])
 			}
 		}
 	}

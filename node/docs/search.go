@@ -45,7 +45,7 @@ type searchIndex struct {
 type searchResponse struct {
 	Query     string
 	Corrected string // the query with unknown words corrected, if it has any
-	Partial   bool   // no section has all words
+	Partial   bool   // no section contains all the words
 	Total     int
 	Results   []result
 }

@@ -30,11 +30,11 @@ type agents struct {
 	waiters map[string]map[waiter]bool
 	// wants holds the stream items that each session's readers need next. pendingNotify holds the
 	// streams whose writers have yet to be notified.
-	wants         wire.Wants[string]
+	wants         wire.Demand[string]
 	pendingNotify map[string]bool
 
 	// unread records, for each execution, the time since which its streams have had no reader. Only
-	// endUnread uses it.
+	// stopUnreadWriters uses it.
 	unread map[state.ExecutionID]time.Duration
 	// clientReads maps the streams that clients have read recently to the time of the last request.
 	// mu guards it.
@@ -46,14 +46,14 @@ type agentConn struct {
 	session   string
 	workspace string
 	conn      wire.Conn
-	serves    map[state.Class]bool
+	classes   map[state.Class]bool
 	// held contains the executions assigned to the agent whose processes may still be alive.
 	held    map[string]*heldExecution
 	running int // held executions that are not blocked
 	roots   int // held executions that are roots
 	// memory is the agent's latest report, or nil if it has sent none. It is replaced, never
 	// modified.
-	memory map[string]scheduler.MemoryUse
+	memory map[string]scheduler.MemoryUsage
 }
 
 type heldExecution struct {
@@ -70,7 +70,7 @@ type waiter struct {
 
 func newAgents(l *leader) *agents {
 	return &agents{l: l, started: l.Awake(), conns: map[string]*agentConn{}, renewals: map[string]time.Duration{},
-		expiring: map[string]int{}, waiters: map[string]map[waiter]bool{}, wants: wire.Wants[string]{}, pendingNotify: map[string]bool{}, clientReads: map[string]time.Duration{}}
+		expiring: map[string]int{}, waiters: map[string]map[waiter]bool{}, wants: wire.Demand[string]{}, pendingNotify: map[string]bool{}, clientReads: map[string]time.Duration{}}
 }
 
 // close closes all connections.
@@ -98,12 +98,12 @@ func (a *agents) SendValuesKeys() {
 func (a *agents) Soft() scheduler.Soft {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	soft := scheduler.Soft{Sessions: make(map[string]scheduler.SoftSession, len(a.conns)), Holds: a.holds, Working: a.working, Silence: func(session string) int64 {
+	soft := scheduler.Soft{Sessions: make(map[string]scheduler.SoftSession, len(a.conns)), Holds: a.holds, Working: a.activeExecutions, Silence: func(session string) int64 {
 		silence, _ := a.silence(session)
 		return silence.Milliseconds()
 	}}
 	for id, k := range a.conns {
-		soft.Sessions[id] = scheduler.SoftSession{Running: k.running, Roots: k.roots, Serves: k.serves, Memory: k.memory}
+		soft.Sessions[id] = scheduler.SoftSession{Running: k.running, Roots: k.roots, Serves: k.classes, Memory: k.memory}
 	}
 	for range a.l.Store.View().AllTriggers() {
 		soft.Visibility = a.l.poller.visibility
@@ -119,15 +119,15 @@ func (a *agents) recordMemoryReport(session string, report *wire.MemoryReport) {
 	}
 	a.mu.Lock()
 	if k := a.conns[session]; k != nil {
-		k.memory = map[string]scheduler.MemoryUse{}
+		k.memory = map[string]scheduler.MemoryUsage{}
 		maps.Copy(k.memory, report.Executions)
 	}
 	a.mu.Unlock()
 	a.l.kick()
 }
 
-// working returns the executions that use a slot.
-func (a *agents) working() (ids []state.ExecutionID) {
+// activeExecutions returns the executions that use a slot.
+func (a *agents) activeExecutions() (ids []state.ExecutionID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, k := range a.conns {
@@ -142,9 +142,9 @@ func (a *agents) working() (ids []state.ExecutionID) {
 }
 
 // holds reports whether an agent may still hold an execution. The scheduler calls it for agents
-// that were reachable when the scheduler's turn began. If the connection has broken since, the
-// processes may still be alive, so it returns true. From the next turn on, the answer depends on
-// the time since the last contact with the session.
+// that were reachable when the current iteration of the leader's loop began. If the connection has
+// broken since, the processes may still be alive, so it returns true. From the next iteration on,
+// the result depends on the time since the last contact with the session.
 func (a *agents) holds(session, execution string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -173,7 +173,7 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 	if old = a.conns[id]; old != nil {
 		a.dropLocked(old)
 	}
-	k := &agentConn{session: id, workspace: row.Workspace, conn: s, held: map[string]*heldExecution{}, serves: servedClasses(row)}
+	k := &agentConn{session: id, workspace: row.Workspace, conn: s, held: map[string]*heldExecution{}, classes: servedClasses(row)}
 	welcome.ValuesKeys = a.l.ValuesKeys()
 	s.Send(&wire.Frame{Welcome: welcome})
 	known := map[string]bool{}
@@ -201,7 +201,7 @@ func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) b
 		s.Send(&wire.Frame{Abort: &wire.Abort{Execution: name}})
 	}
 	a.conns[id] = k
-	a.replaceWantsLocked(view, id, hello.Wants)
+	a.replaceReadPositionsLocked(view, id, hello.Demand)
 	return true
 }
 
@@ -215,10 +215,10 @@ func mayKeepRunning(view *state.View, session, execution string) bool {
 	}
 	cancelled := false // cancelled while the agent was disconnected, so the agent was not notified
 	for s := range view.StreamsByStep(id.StepID()) {
-		if s.Attempt == e.Attempt && s.Ending == nil {
+		if s.Attempt == e.Attempt && s.End == nil {
 			return true
 		}
-		cancelled = cancelled || s.Attempt == e.Attempt && s.Ending.Reason == scheduler.StreamCancelled
+		cancelled = cancelled || s.Attempt == e.Attempt && s.End.Reason == scheduler.StreamCancelled
 	}
 	return !cancelled
 }
@@ -239,13 +239,13 @@ func (a *agents) dropLocked(k *agentConn) {
 	delete(a.conns, k.session)
 }
 
-// update refreshes the targets that a session declares.
-func (a *agents) update(session string) {
-	serves := servedClasses(a.l.Store.View().Session(session))
+// refreshTargets reloads the targets that a session declares.
+func (a *agents) refreshTargets(session string) {
+	classes := servedClasses(a.l.Store.View().Session(session))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if k := a.conns[session]; k != nil {
-		k.serves = serves
+		k.classes = classes
 	}
 }
 
@@ -253,11 +253,11 @@ func servedClasses(s *state.Session) map[state.Class]bool {
 	if s == nil {
 		return nil
 	}
-	serves := make(map[state.Class]bool, len(s.Targets))
+	classes := make(map[state.Class]bool, len(s.Targets))
 	for _, t := range s.Targets {
-		serves[t.Class(s.Workspace)] = true
+		classes[t.Class(s.Workspace)] = true
 	}
-	return serves
+	return classes
 }
 
 func (k *agentConn) hold(execution string, root bool) {

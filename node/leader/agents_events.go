@@ -39,7 +39,7 @@ func (a *agents) sendEvents(events []scheduler.Event) {
 		case scheduler.EventLocked:
 			a.resolveLocked(lockOutcome(e.Lock))
 		case scheduler.EventWanted:
-			a.demandLocked(view, e.Stream)
+			a.notifyWritersLocked(view, e.Stream)
 		}
 	}
 }
@@ -63,7 +63,7 @@ func (a *agents) assign(view *state.View, e *state.Execution) *wire.Frame {
 }
 
 func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
-	a := &wire.Assign{Execution: e.ID().String(), Workspace: e.Workspace, Code: e.Code, FilesDiffer: e.OtherFiles, Module: e.Module, Target: e.Target, Root: e.Tier == state.TierRoot}
+	a := &wire.Assign{Execution: e.ID().String(), Workspace: e.Workspace, Code: e.Code, FilesDiffer: e.FilesDiffer, Module: e.Module, Target: e.Target, Root: e.Tier == state.TierRoot}
 	if s := view.Step(e.ID().StepID()); s != nil {
 		a.Arguments, a.TimeoutMS, a.StepDurable, a.Items, a.Streams = s.Arguments, s.Timeout, s.Durable, s.Items, s.Streams
 		a.Edited, a.Recurrent = s.Edited, s.Recurrent
@@ -139,7 +139,7 @@ func parentSession(view *state.View, id state.ExecutionID) string {
 	return ""
 }
 
-// lockOutcome returns the outcome that ends the wait for the lock of a variable.
+// lockOutcome returns the outcome that ends the wait for a state variable's lock.
 func lockOutcome(handle string) *wire.Outcome {
 	return &wire.Outcome{Execution: handle, Result: &state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("null")}}}
 }

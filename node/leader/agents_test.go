@@ -20,7 +20,7 @@ import (
 // execution holds no slot. Otherwise, with a single slot, the second child could never run.
 func TestWaitingThreadsHoldNoSlot(t *testing.T) {
 	t.Parallel()
-	h, _ := agentsWith(t, clock.Boot,
+	h, _ := newTestAgents(t, clock.Boot,
 		&state.Session{ID: "S1", State: state.SessionOpen, Slots: 1},
 		&state.Execution{Run: "R", Step: 1, Attempt: 1, Session: "S1", Due: true},
 		&state.Execution{Run: "R", Step: 2, Attempt: 1, Due: true},
@@ -50,7 +50,7 @@ func TestWaitingThreadsHoldNoSlot(t *testing.T) {
 // exited. They may still be using limited resources.
 func TestBrokenStreamReleasesNothing(t *testing.T) {
 	t.Parallel()
-	h, _ := agentsWith(t, clock.Boot,
+	h, _ := newTestAgents(t, clock.Boot,
 		&state.Session{ID: "S1", State: state.SessionOpen, Slots: 1},
 		&state.Execution{Run: "R", Step: 1, Attempt: 1, Session: "S1", Due: true})
 	agent, s := wire.Pipe()
@@ -65,11 +65,11 @@ func TestBrokenStreamReleasesNothing(t *testing.T) {
 	}
 }
 
-// A session that was lost between its admission and its welcome is not treated as alive. Otherwise
-// it would be renewed forever and assigned nothing.
+// A session that was lost between being admitted and receiving its Welcome is not treated as alive.
+// Otherwise it would be renewed forever and never be assigned work.
 func TestLostSessionIsNotAttached(t *testing.T) {
 	t.Parallel()
-	h, put := agentsWith(t, clock.Boot, &state.Session{ID: "S1", State: state.SessionOpen})
+	h, put := newTestAgents(t, clock.Boot, &state.Session{ID: "S1", State: state.SessionOpen})
 	put(&state.Session{ID: "S1", State: state.SessionLost})
 	h.sendEvents([]scheduler.Event{{Kind: scheduler.EventSessionLost, Session: "S1"}})
 	agent, s := wire.Pipe()
@@ -83,7 +83,7 @@ func TestLostSessionIsNotAttached(t *testing.T) {
 func TestExpiringLeasesAreNotRenewed(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
-	h, _ := agentsWith(t, func() time.Duration { return now }, &state.Session{ID: "S1", State: state.SessionOpen})
+	h, _ := newTestAgents(t, func() time.Duration { return now }, &state.Session{ID: "S1", State: state.SessionOpen})
 	if !h.recordRenewal("S1", time.Second) || !h.recordRenewal("S1", 0) {
 		t.Fatal("not renewed")
 	}
@@ -120,19 +120,19 @@ func TestDialAbandonsHungLeader(t *testing.T) {
 		s.Close()
 		t.Fatal("connected")
 	}
-	if took := time.Since(start); took > 2*wire.StallTimeout {
-		t.Errorf("Dial took %v", took)
+	if elapsed := time.Since(start); elapsed > 2*wire.StallTimeout {
+		t.Errorf("Dial took %v", elapsed)
 	}
 }
 
 // attachReaders attaches agents: S1 writes the stream R:1_0, and the others request items from it.
 // The returned function returns the next message to the writer's agent, or "" if there is none.
-func attachReaders(t *testing.T, h *agents, wants map[string]int64) (nextMessage func() string) {
+func attachReaders(t *testing.T, h *agents, requestedItems map[string]int64) (nextMessage func() string) {
 	t.Helper()
 	h.started -= reportGracePeriod // do not wait for other agents
-	for _, session := range slices.Sorted(maps.Keys(wants)) {
+	for _, session := range slices.Sorted(maps.Keys(requestedItems)) {
 		hello := helloFor(session)
-		hello.Wants = map[string]int64{"R:1_0": wants[session]}
+		hello.Demand = map[string]int64{"R:1_0": requestedItems[session]}
 		agent, s := wire.Pipe()
 		t.Cleanup(agent.Close)
 		if !h.attach(hello, s, &wire.Welcome{}) {
@@ -156,10 +156,10 @@ func attachReaders(t *testing.T, h *agents, wants map[string]int64) (nextMessage
 			}
 			for _, f := range frames {
 				switch {
-				case f.Wanted != nil && f.Wanted.NoReaders:
-					last = "over"
-				case f.Wanted != nil:
-					last = fmt.Sprint("item ", f.Wanted.Item)
+				case f.StreamDemand != nil && f.StreamDemand.NoReaders:
+					last = "no readers"
+				case f.StreamDemand != nil:
+					last = fmt.Sprint("item ", f.StreamDemand.Item)
 				case f.Abort != nil:
 					last = "abort"
 				}
@@ -168,20 +168,20 @@ func attachReaders(t *testing.T, h *agents, wants map[string]int64) (nextMessage
 	}
 }
 
-func writerAndReaders(ending *state.Ending) []state.Row {
+func writerAndReaders(ending *state.StreamEnd) []state.Row {
 	return []state.Row{
 		&state.Workspace{ID: "W", Project: "p"}, &state.Workspace{ID: "V", Project: "q"},
 		&state.Session{ID: "S1", Workspace: "W"}, &state.Session{ID: "S2", Workspace: "W"}, &state.Session{ID: "S3", Workspace: "W"}, &state.Session{ID: "S4", Workspace: "V"},
 		&state.Execution{Run: "R", Step: 1, Attempt: 1, Workspace: "W", Session: "S1", Lease: 1, Result: &state.Result{Type: state.ResultValue}},
-		&state.Stream{Run: "R", Step: 1, Attempt: 1, Workspace: "W", Ending: ending},
+		&state.Stream{Run: "R", Step: 1, Attempt: 1, Workspace: "W", End: ending},
 	}
 }
 
 // A reader on a dead machine may have a lease of an hour. The stream continues without it.
-func TestWritersDoNotWaitForSilentReaders(t *testing.T) {
+func TestWritersDoNotWaitForUnresponsiveReaders(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
-	h, _ := agentsWith(t, func() time.Duration { return now }, writerAndReaders(nil)...)
+	h, _ := newTestAgents(t, func() time.Duration { return now }, writerAndReaders(nil)...)
 	nextMessage := attachReaders(t, h, map[string]int64{"S2": 3, "S3": 7})
 	if got := nextMessage(); got != "item 3" {
 		t.Errorf("got %q, want the slowest reader's item", got)
@@ -201,22 +201,22 @@ func TestUnreadStreamsAreStopped(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
 	rows := writerAndReaders(nil)
-	h, put := agentsWith(t, func() time.Duration { return now }, rows...)
+	h, put := newTestAgents(t, func() time.Duration { return now }, rows...)
 	nextMessage := attachReaders(t, h, map[string]int64{"S2": 3})
 	check := func(want string) {
 		t.Helper()
 		nextMessage() // discard earlier messages
-		h.endUnread(h.l.Store.View())
+		h.stopUnreadWriters(h.l.Store.View())
 		if got := nextMessage(); got != want {
 			t.Errorf("after %v the writer received %q, want %q", now, got, want)
 		}
 	}
 	check("")
-	h.Wanted("S2", h.conns["S2"].conn, &wire.Wanted{Stream: "R:1_0", Item: -1})
+	h.Wanted("S2", h.conns["S2"].conn, &wire.StreamDemand{Stream: "R:1_0", Item: -1})
 	h.started = now
 	check("") // a new leader may not have all readers' reports yet
 	now += reportGracePeriod
-	check("over")
+	check("no readers")
 	returned := *rows[len(rows)-2].(*state.Execution)
 	returned.Result = &state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte(`{"type":"stream","id":"R:1_0"}`)}}
 	put(&returned)
@@ -225,23 +225,23 @@ func TestUnreadStreamsAreStopped(t *testing.T) {
 	now += unreadTimeout - 1
 	check("") // a client may still connect
 	now++
-	check("over")
+	check("no readers")
 }
 
 // An agent's message on an old connection may be handled after the agent has reconnected.
 func TestStaleReaderRequestIsIgnoredAfterReconnect(t *testing.T) {
 	t.Parallel()
-	h, _ := agentsWith(t, clock.Boot, writerAndReaders(nil)...)
+	h, _ := newTestAgents(t, clock.Boot, writerAndReaders(nil)...)
 	nextMessage := attachReaders(t, h, map[string]int64{"S2": 3})
 	oldConn := h.conns["S2"].conn
 	hello := helloFor("S2")
-	hello.Wants = map[string]int64{"R:1_0": 5}
+	hello.Demand = map[string]int64{"R:1_0": 5}
 	agent, s := wire.Pipe()
 	defer agent.Close()
 	if !h.attach(hello, s, &wire.Welcome{}) {
 		t.Fatal("not attached")
 	}
-	h.Wanted("S2", oldConn, &wire.Wanted{Stream: "R:1_0", Item: 4})
+	h.Wanted("S2", oldConn, &wire.StreamDemand{Stream: "R:1_0", Item: 4})
 	if got := nextMessage(); got != "item 5" {
 		t.Errorf("last message is %q, want the reader's current request", got)
 	}
@@ -250,9 +250,9 @@ func TestStaleReaderRequestIsIgnoredAfterReconnect(t *testing.T) {
 // Readers that have no access to a stream do not block it.
 func TestReadersInOtherProjectsAreIgnored(t *testing.T) {
 	t.Parallel()
-	h, _ := agentsWith(t, clock.Boot, writerAndReaders(nil)...)
+	h, _ := newTestAgents(t, clock.Boot, writerAndReaders(nil)...)
 	nextMessage := attachReaders(t, h, map[string]int64{"S2": 3, "S4": 0})
-	h.Wanted("S4", h.conns["S4"].conn, &wire.Wanted{Stream: "R:1_0", Item: 1})
+	h.Wanted("S4", h.conns["S4"].conn, &wire.StreamDemand{Stream: "R:1_0", Item: 1})
 	if got := nextMessage(); got != "item 3" {
 		t.Errorf("got %q", got)
 	}
@@ -263,7 +263,7 @@ func TestReadersInOtherProjectsAreIgnored(t *testing.T) {
 func TestStreamCancelledWhileWriterIsDisconnected(t *testing.T) {
 	t.Parallel()
 	for reason, want := range map[string]string{scheduler.StreamCancelled: "abort", scheduler.StreamComplete: ""} {
-		h, _ := agentsWith(t, clock.Boot, writerAndReaders(&state.Ending{Reason: reason})...)
+		h, _ := newTestAgents(t, clock.Boot, writerAndReaders(&state.StreamEnd{Reason: reason})...)
 		if got := attachReaders(t, h, nil)(); got != want {
 			t.Errorf("%s: the agent received %q, want %q", reason, got, want)
 		}

@@ -29,7 +29,7 @@ func (l *leader) evaluateAlerts(deliveries map[string]*delivery) {
 	if l.Store.View().Paused() {
 		return
 	}
-	if v := l.Store.View(); nonEmpty(v.Alerts()) || nonEmpty(v.MailRequestedDeskRuns()) {
+	if v := l.Store.View(); nonEmpty(v.Alerts()) || nonEmpty(v.DeskRunsNeedingEmail()) {
 		_, _ = l.decide(l.ctx, l.alertRequest()) // on failure, the next evaluation retries
 	}
 	l.deliver(deliveries)

@@ -12,7 +12,7 @@ import (
 // A restored mesh must not send notifications that the original mesh has sent or is still sending.
 func TestPausedMeshSendsNoNotifications(t *testing.T) {
 	t.Parallel()
-	h, put := agentsWith(t, clock.Boot, &state.Setting{Name: state.SettingPaused, Value: 1}, &state.Notification{ID: "A1", Alert: "ops"})
+	h, put := newTestAgents(t, clock.Boot, &state.Setting{Name: state.SettingPaused, Value: 1}, &state.Notification{ID: "A1", Alert: "ops"})
 	l, sent := h.l, 0
 	ctx, cancel := context.WithCancel(t.Context())
 	l.ctx, l.Log = ctx, hclog.NewNullLogger()

@@ -57,7 +57,7 @@ func (c *logClock) lag() time.Duration {
 func (c *logClock) rewind(lag time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.clock.TurnBack(lag)
+	c.clock.Rewind(lag)
 }
 
 // rewindLogTime sets log time back. Adjusting the state may take several entries, and the change
@@ -83,7 +83,7 @@ func (l *leader) rewindLogTime(lag time.Duration) error {
 		err = l.Host.Propose(l.ctx, data)
 	}
 	if err != nil && l.Host.Barrier(l.ctx) != nil || l.Store.Index() != entry.Base+1 {
-		return err // the next turn tries again
+		return err // the next iteration of the leader's loop retries
 	}
 	if complete {
 		l.Time.rewind(lag)

@@ -24,10 +24,11 @@ type RaftHost interface {
 	ConfirmTerm(ctx context.Context) (consensus.Confirmation, error)
 	VotersTime(ctx context.Context) (consensus.Clocks, error)
 	Leader() (id string, term uint64, isSelf bool)
-	// LedBy returns a context that is cancelled when a node other than id becomes the leader.
-	LedBy(id string) context.Context
+	// LeaderContext returns a context that is cancelled when a node other than id becomes the
+	// leader.
+	LeaderContext(id string) context.Context
 	LeadershipEvents() <-chan bool
-	Alone() bool
+	IsSoleVoter() bool
 }
 
 var (
@@ -164,9 +165,9 @@ func (c *Coordinator) setLeader(l *leader) {
 	c.current = l
 }
 
-// Joined is called while this node is the only voter, before it proposes adding another. From then
-// on, other nodes may make decisions without it.
-func (c *Coordinator) Joined() {
+// BeforeAddVoter is called while this node is the only voter, before it proposes adding another.
+// From then on, other nodes may make decisions without it.
+func (c *Coordinator) BeforeAddVoter() {
 	if c.Fence == nil {
 		return
 	}

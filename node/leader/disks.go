@@ -45,9 +45,9 @@ func (d VoterDisks) full() bool {
 	return d.Voters-fullCount < d.Voters/2+1
 }
 
-// best returns the voter that should lead instead of this node: the one with the fastest appends
-// among those with free disk space, or "" if there is none.
-func (d VoterDisks) best() (id string) {
+// bestCandidate returns the voter that should lead instead of this node: the one with the fastest
+// appends among those with free disk space, or "" if there is none.
+func (d VoterDisks) bestCandidate() (id string) {
 	for other, l := range d.Others {
 		known, fastest := l.Append > 0, d.Others[id].Append
 		if !l.Full && (id == "" || known && (fastest == 0 || l.Append < fastest)) {
@@ -59,18 +59,18 @@ func (d VoterDisks) best() (id string) {
 
 // slow reports whether the best other voter is clearly faster than this node.
 func (d VoterDisks) slow() bool {
-	other := d.Others[d.best()].Append
+	other := d.Others[d.bestCandidate()].Append
 	return d.Self.Append >= slowAppend && other > 0 && d.Self.Append >= slowFactor*other
 }
 
-// slowness counts the consecutive checks in which the leader was slow.
-type slowness struct {
+// slowTracker counts the consecutive checks in which the leader was slow.
+type slowTracker struct {
 	appends uint64
 	checks  int
 }
 
 // observe records another check and reports whether the leader has been slow for long enough.
-func (s *slowness) observe(d VoterDisks) bool {
+func (s *slowTracker) observe(d VoterDisks) bool {
 	if d.Appends != s.appends {
 		s.appends = d.Appends
 		s.checks += 1 + int(d.Self.Append/time.Second)
@@ -86,19 +86,19 @@ func (s *slowness) observe(d VoterDisks) bool {
 type diskMonitor struct {
 	*leader
 	lastTransfer time.Time
-	slow         slowness
+	slow         slowTracker
 }
 
 func (w *diskMonitor) check() {
 	d := w.Disks(w.ctx)
 	full := d.full()
-	switch wasFull := w.full.Swap(full); {
+	switch wasFull := w.diskFull.Swap(full); {
 	case full && !wasFull:
 		w.Log.Warn("too few voters have free disk space: refusing new runs")
 	case wasFull && !full:
 		w.Log.Info("enough voters have free disk space again: accepting new runs")
 	}
-	persistentlySlow, target := w.slow.observe(d), d.best()
+	persistentlySlow, target := w.slow.observe(d), d.bestCandidate()
 	if !d.Self.Full && !persistentlySlow || target == "" || time.Since(w.lastTransfer) < transferRetryDelay {
 		return
 	}

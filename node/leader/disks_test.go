@@ -41,7 +41,7 @@ func TestBestLeaderByDisk(t *testing.T) {
 		"the leader and a follower are full": {disks: full, full: true, best: "c"},
 		"no other voter has space":           {disks: allFull, full: true},
 	} {
-		best := c.disks.best()
+		best := c.disks.bestCandidate()
 		if c.best == "*" {
 			best = "*"
 		}
@@ -56,14 +56,14 @@ func TestBestLeaderByDisk(t *testing.T) {
 func TestSlownessMustPersist(t *testing.T) {
 	t.Parallel()
 	slow, fast := voterDisks(200, map[string]int{"b": 2}), voterDisks(2, map[string]int{"b": 2})
-	var s slowness
+	var s slowTracker
 	observe := func(d VoterDisks, appends uint64) bool {
 		d.Appends = s.appends + appends
 		return s.observe(d)
 	}
 	for range slowChecks - 1 {
 		if observe(slow, 1) {
-			t.Fatal("slow too soon")
+			t.Fatal("slowness was reported too early")
 		}
 	}
 	observe(fast, 1)

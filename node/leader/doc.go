@@ -6,7 +6,7 @@
 //
 //	gather -> scheduler.Step on a scratch copy -> one entry -> Propose -> frames to agents, replies
 //
-// The next turn starts when the entry has been applied locally. Meanwhile, new requests queue up.
+// The next iteration starts once the entry is applied locally. Meanwhile, new requests queue up.
 // If Raft refuses an entry or its outcome is unknown, the leader runs a Barrier and decides the
 // same requests again.
 //

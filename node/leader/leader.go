@@ -33,9 +33,9 @@ const (
 	retryDelay = 50 * time.Millisecond
 )
 
-// leader makes the decisions during one term of this node's leadership. Requests queue up, each
-// turn of its loop makes one log entry from the queued requests, and the next turn begins only when
-// that entry has been applied.
+// leader makes the decisions during one term of this node's leadership. Requests are queued, each
+// iteration of its loop builds one log entry from the queued requests, and the next iteration
+// begins only when that entry has been applied.
 type leader struct {
 	Config
 	ctx    context.Context
@@ -46,21 +46,21 @@ type leader struct {
 
 	wake chan struct{} // capacity 1
 
-	mu      sync.Mutex // guards the next five fields
-	waiting []*pending
-	lazy    int           // number of lazy requests in waiting
-	lazyAt  time.Duration // when the first of them arrived
-	kicked  bool          // an agent's status changed, so placement should run
-	closed  bool
+	mu          sync.Mutex // guards the next five fields
+	waiting     []*pending
+	lazy        int           // number of lazy requests in waiting
+	firstLazyAt time.Duration // when the first of them arrived
+	kicked      bool          // an agent's status changed, so placement should run
+	closed      bool
 
 	Archiver      *archive.Archiver // nil if finished runs stay in the tables
 	nextPlacement atomic.Int64      // log time at which placement has more to do, or 0
-	// plannedZones is the version of the time zone rules against which this leader has checked the
+	// checkedTZVersion is the version of the time zone rules against which this leader has checked the
 	// stored due times.
-	plannedZones string
-	background   sync.WaitGroup
-	full         atomic.Bool // too few voters have free disk space
-	Time         *logClock
+	checkedTZVersion string
+	background       sync.WaitGroup
+	diskFull         atomic.Bool // too few voters have free disk space
+	Time             *logClock
 }
 
 // pending is a request that is waiting for its decision.
@@ -89,7 +89,7 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 	_, _ = crand.Read(seed[:]) // never fails
 	l := &leader{
 		Config: c, ctx: ctx, term: term, wake: make(chan struct{}, 1), random: rand.New(rand.NewChaCha8(seed)),
-		Time: newLogClock(c.Store.View().Time(), voters.Reached, c.Clock), lazyAt: -1,
+		Time: newLogClock(c.Store.View().Time(), voters.Reached, c.Clock), firstLazyAt: -1,
 	}
 	l.Agents, l.poller = newAgents(l), newPoller(l)
 	if c.Archive != nil && c.TestClock == nil {
@@ -100,7 +100,7 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 
 // decide submits a request and waits for the reply.
 func (l *leader) decide(ctx context.Context, r scheduler.Request) (scheduler.Reply, error) {
-	if l.full.Load() && startsNewWork(r) {
+	if l.diskFull.Load() && startsNewWork(r) {
 		return scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeDiskFull, Message: "too few voting nodes have free disk space, so no new work is started",
 			Hint: "free up space on them ('coflux nodes' shows which); work in progress continues"}}, nil
 	}
@@ -133,8 +133,8 @@ func (l *leader) Enqueue(r scheduler.Request, bounded bool, done func(scheduler.
 	}
 	p := &pending{request: r, lazy: scheduler.Lazy(r), at: time.Now(), done: done}
 	if p.lazy {
-		if l.lazy++; l.lazyAt < 0 {
-			l.lazyAt = l.Clock()
+		if l.lazy++; l.firstLazyAt < 0 {
+			l.firstLazyAt = l.Clock()
 		}
 	}
 	l.waiting = append(l.waiting, p)
@@ -169,20 +169,20 @@ func (l *leader) run() {
 		}
 		l.background.Wait()
 	}()
-	for _, d := range l.periodicJobs() {
-		l.background.Go(func() { l.repeat(d) })
+	for _, job := range l.periodicJobs() {
+		l.background.Go(func() { l.repeat(job) })
 	}
 	if l.Archiver != nil {
 		l.background.Go(l.Archiver.Run)
 	}
 	more := false
 	for {
-		batch, ok := l.gather(more)
+		batch, ok := l.nextBatch(more)
 		if !ok {
 			return
 		}
 		var err error
-		if more, err = l.turn(batch); err != nil {
+		if more, err = l.processBatch(batch); err != nil {
 			l.Log.Debug("cannot make decisions", "error", err)
 			if !l.resume() {
 				return
@@ -217,8 +217,8 @@ func (l *leader) close() {
 	}
 }
 
-// gather waits until there is something to decide and returns the next batch.
-func (l *leader) gather(more bool) ([]*pending, bool) {
+// nextBatch waits until there is something to decide and returns the next batch.
+func (l *leader) nextBatch(more bool) ([]*pending, bool) {
 	for {
 		if l.ctx.Err() != nil {
 			return nil, false
@@ -231,7 +231,7 @@ func (l *leader) gather(more bool) ([]*pending, bool) {
 				batch = batch[:scheduler.MaxRequests:scheduler.MaxRequests]
 			}
 			l.waiting = l.waiting[len(batch):]
-			l.kicked, l.lazy, l.lazyAt = false, 0, -1
+			l.kicked, l.lazy, l.firstLazyAt = false, 0, -1
 			for _, p := range l.waiting {
 				if p.lazy {
 					l.lazy++
@@ -258,11 +258,11 @@ func (l *leader) nextWork() (due bool, wait time.Duration) {
 		return true, 0
 	}
 	view := l.Store.View()
-	if l.Time.lag() > 0 || l.plannedZones != timezones.Version() {
+	if l.Time.lag() > 0 || l.checkedTZVersion != timezones.Version() {
 		return true, 0
 	}
 	if l.kicked {
-		// This is checked only between turns, so whatever a turn queues has been applied.
+		// This is checked only between batches, so anything that a batch queues has been applied.
 		l.kicked = false
 		for range view.Classes() {
 			return true, 0
@@ -275,16 +275,16 @@ func (l *leader) nextWork() (due bool, wait time.Duration) {
 		}
 	}
 	for range scheduler.ReadyTriggers(view) {
-		if !view.Paused() && !l.full.Load() {
+		if !view.Paused() && !l.diskFull.Load() {
 			return true, 0
 		}
 	}
 	wait = time.Minute
 	if l.lazy > 0 {
-		if l.lazyAt < 0 {
-			l.lazyAt = l.Clock()
+		if l.firstLazyAt < 0 {
+			l.firstLazyAt = l.Clock()
 		}
-		wait = LazyDelay - (l.Clock() - l.lazyAt)
+		wait = LazyDelay - (l.Clock() - l.firstLazyAt)
 	}
 	if e := view.NextDue(); e != nil {
 		wait = min(wait, time.Duration(e.ExecuteAfter-l.LogTime())*time.Millisecond)
@@ -295,15 +295,15 @@ func (l *leader) nextWork() (due bool, wait time.Duration) {
 	if next := l.nextPlacement.Load(); next > 0 {
 		wait = min(wait, time.Duration(next-l.LogTime())*time.Millisecond)
 	}
-	if s := view.NextSchedule(); s != nil && !view.Paused() && !l.full.Load() {
+	if s := view.NextSchedule(); s != nil && !view.Paused() && !l.diskFull.Load() {
 		wait = min(wait, time.Duration(s.Due+s.Delay()-l.LogTime())*time.Millisecond)
 	}
 	return wait <= 0, max(wait, time.Millisecond)
 }
 
-// turn makes one entry from the batch. After an error, the batch is requeued, and nothing may be
-// decided until resume returns.
-func (l *leader) turn(batch []*pending) (more bool, err error) {
+// processBatch builds one log entry from the batch. After an error, the batch is requeued, and
+// nothing may be decided until resume returns.
+func (l *leader) processBatch(batch []*pending) (more bool, err error) {
 	if lag := l.Time.lag(); lag > 0 {
 		l.requeue(batch)
 		return true, l.rewindLogTime(lag)
@@ -316,20 +316,20 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 	}
 	started := time.Now()
 	var out scheduler.Output
-	zones := timezones.Version()
+	tzVersion := timezones.Version()
 	err = panics.Call(l.Log, "a batch of decisions", func() {
-		out = scheduler.Step(scratch, scheduler.Input{Now: now, Random: l.random, Soft: l.Agents.Soft(), Requests: requests, NoRuns: l.full.Load(),
-			Replan: zones != l.plannedZones, Log: l.Log.Error})
+		out = scheduler.Step(scratch, scheduler.Input{Now: now, Random: l.random, Soft: l.Agents.Soft(), Requests: requests, NoRuns: l.diskFull.Load(),
+			Replan: tzVersion != l.checkedTZVersion, Log: l.Log.Error})
 	})
 	if err != nil {
 		failBatch(batch, err)
-		return false, err // the cause may persist, so wait before the next try
+		return false, err // the cause may persist, so wait before retrying
 	}
 	l.nextPlacement.Store(out.RecheckAt)
 	decided := batch[:len(out.Replies)]
 	l.requeue(batch[len(out.Replies):])
 	if scratch.Empty() {
-		l.plannedZones = zones
+		l.checkedTZVersion = tzVersion
 		return out.More, l.replyUnchanged(decided, out)
 	}
 	proposed := time.Now()
@@ -352,9 +352,9 @@ func (l *leader) turn(batch []*pending) (more bool, err error) {
 		return false, err
 	}
 	if !out.More {
-		l.plannedZones = zones
+		l.checkedTZVersion = tzVersion
 	}
-	traceTurn(l.Trace, decided, out, started, proposed)
+	traceBatch(l.Trace, decided, out, started, proposed)
 	l.Agents.sendEvents(out.Events)
 	for i, p := range decided {
 		out.Replies[i].Index = entry.Base + 1

@@ -20,15 +20,15 @@ func (l *leader) checkLeases() {
 			l.checkSessionLeases(view, s)
 		}
 	}
-	l.Agents.demandPending(view)
-	l.Agents.endUnread(view)
+	l.Agents.notifyPendingWriters(view)
+	l.Agents.stopUnreadWriters(view)
 }
 
 // nextLeaseCheck returns the time until the next lease check. It is usually one second, because a
 // lease lasts several seconds.
 func (l *leader) nextLeaseCheck() time.Duration {
 	view := l.Store.View()
-	if l.Awake()-l.Agents.started < 2*reportGracePeriod { // streams may be waiting; see demandPending
+	if l.Awake()-l.Agents.started < 2*reportGracePeriod { // writers may be waiting to be notified; see notifyPendingWriters
 		return leaseCheckInterval
 	}
 	next := idleLeaseCheckInterval
@@ -52,15 +52,15 @@ func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
 	// A sole voter needs no leases for its own executions, because no other node can decide
 	// anything. That does not apply to its sessions from before a restart, with which this leader
 	// has had no contact.
-	leaseFree := contacted && s.Node == l.Self && l.Host.Alone()
+	leaseFree := contacted && s.Node == l.Self && l.Host.IsSoleVoter()
 	if leaseFree || silence < wire.Millis(s.Lease) {
 		if s.SilentSince != 0 && contacted {
-			l.enqueueLazily(&scheduler.NoteContact{Session: s.ID})
+			l.enqueueBestEffort(&scheduler.NoteContact{Session: s.ID})
 		}
 		return
 	}
 	l.Agents.disconnectSilent(s.ID, wire.Millis(s.Lease))
-	defer l.kick() // work that waits for one of its leases may start
+	defer l.kick() // work that is blocked by one of its leases may now start
 	var expired []*state.Execution
 	anyAlive := false
 	for e := range view.Leased(s.ID) {
@@ -80,7 +80,7 @@ func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
 	}
 	if s.SilentSince == 0 {
 		l.Log.Warn("agent is unreachable; its executions will be abandoned when their leases expire", "session", s.ID, "node", s.NodeName)
-		l.enqueueLazily(&scheduler.NoteContact{Session: s.ID, Silent: silence.Milliseconds()})
+		l.enqueueBestEffort(&scheduler.NoteContact{Session: s.ID, Silent: silence.Milliseconds()})
 	}
 	if len(expired) > 0 && l.Agents.beginExpiry(s.ID, silence, len(expired)) {
 		for _, e := range expired {
@@ -92,12 +92,12 @@ func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
 // isLeaseFree reports whether a session is this node's own and this node is the only voter.
 func (l *leader) isLeaseFree(session string) bool {
 	s := l.Store.View().Session(session)
-	return s != nil && s.Node == l.Self && l.Host.Alone()
+	return s != nil && s.Node == l.Self && l.Host.IsSoleVoter()
 }
 
-// enqueueLazily submits a request whose reply is not needed. If it fails, the next check resubmits
-// it.
-func (l *leader) enqueueLazily(r scheduler.Request) {
+// enqueueBestEffort submits a request whose reply is not needed. If it fails, the next check
+// resubmits it.
+func (l *leader) enqueueBestEffort(r scheduler.Request) {
 	_ = l.Enqueue(r, false, func(scheduler.Reply, error) {})
 }
 
@@ -122,8 +122,8 @@ func (l *leader) confirmLease(ctx context.Context) error {
 	return nil
 }
 
-// NoQuorum reports whether err means that a majority is currently unreachable.
-func NoQuorum(err error) bool {
+// IsNoQuorum reports whether err means that a majority is currently unreachable.
+func IsNoQuorum(err error) bool {
 	return errors.Is(err, consensus.ErrNoQuorum) || errors.Is(err, consensus.ErrNotLeader) ||
 		errors.Is(err, ErrNotLeading) || errors.Is(err, context.DeadlineExceeded)
 }

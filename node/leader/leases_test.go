@@ -15,19 +15,19 @@ import (
 // votersHost is a RaftHost that only reports whether its node is the only voter.
 type votersHost struct {
 	RaftHost
-	alone bool
+	soleVoter bool
 }
 
-func (h votersHost) Alone() bool { return h.alone }
+func (h votersHost) IsSoleVoter() bool { return h.soleVoter }
 
 // leaseCheckFixture returns the leader on node N, which has been the leader for an hour, and a
 // function that checks a session's leases once and returns the names of the resulting requests.
-func leaseCheckFixture(t *testing.T, alone bool, rows ...state.Row) (*leader, func(session string) []string) {
+func leaseCheckFixture(t *testing.T, soleVoter bool, rows ...state.Row) (*leader, func(session string) []string) {
 	now := time.Duration(0)
-	h, _ := agentsWith(t, func() time.Duration { return now }, rows...)
+	h, _ := newTestAgents(t, func() time.Duration { return now }, rows...)
 	now = time.Hour
 	l := h.l
-	l.Self, l.Host, l.Log = "N", votersHost{alone: alone}, hclog.NewNullLogger()
+	l.Self, l.Host, l.Log = "N", votersHost{soleVoter: soleVoter}, hclog.NewNullLogger()
 	return l, func(session string) (names []string) {
 		l.checkSessionLeases(l.Store.View(), l.Store.View().Session(session))
 		l.mu.Lock()
@@ -40,7 +40,8 @@ func leaseCheckFixture(t *testing.T, alone bool, rows ...state.Row) (*leader, fu
 	}
 }
 
-// A long-running leader opens a session and checks its leases before the agent has been welcomed.
+// A long-running leader opens a session and checks its leases before the agent has received its
+// Welcome.
 func TestNewSessionIsNotSilent(t *testing.T) {
 	t.Parallel()
 	l, checkSession := leaseCheckFixture(t, false, &state.Workspace{ID: "W", Project: "p", Name: "w"})
@@ -72,12 +73,12 @@ func TestSilentSessionsOnSoleVoter(t *testing.T) {
 	t.Parallel()
 	l, checkSession := leaseCheckFixture(t, true,
 		&state.Session{ID: "earlier", Node: "N", State: state.SessionOpen, Lease: 10_000},
-		&state.Session{ID: "present", Node: "N", State: state.SessionOpen, Lease: 10_000, SilentSince: 7})
-	l.Agents.recordRenewal("present", time.Minute)
+		&state.Session{ID: "current", Node: "N", State: state.SessionOpen, Lease: 10_000, SilentSince: 7})
+	l.Agents.recordRenewal("current", time.Minute)
 	if names := checkSession("earlier"); !slices.Equal(names, []string{"lose_session"}) {
 		t.Errorf("the session from before the restart triggered %v", names)
 	}
-	if names := checkSession("present"); !slices.Equal(names, []string{"note_contact"}) {
+	if names := checkSession("current"); !slices.Equal(names, []string{"note_contact"}) {
 		t.Errorf("the current session triggered %v", names)
 	}
 }

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// pollTick is how often the leader checks which triggers are due, and idlePollTick how often
+	// pollTick is how often the leader checks which triggers are due. idlePollTick is the interval
 	// while there are no triggers.
 	pollTick, idlePollTick = 250 * time.Millisecond, 2 * time.Second
 	// An agent runs at most maxOpenPolls polls in total, and at most maxRecentPolls that started
@@ -101,8 +101,8 @@ func (p *poller) tick() {
 			if ps == nil {
 				ps = &pollState{}
 				p.states[key] = ps
-				if t.Resembles != "" && t.LastPoll == "" {
-					p.l.Log.Warn("trigger appears to have been renamed and starts without its old state: set name= on triggers to keep their state", "trigger", t.Name(), "before", t.Resembles)
+				if t.PossiblePredecessor != "" && t.LastPoll == "" {
+					p.l.Log.Warn("trigger appears to have been renamed and starts without its old state: set name= on triggers to keep their state", "trigger", t.Name(), "before", t.PossiblePredecessor)
 				}
 			}
 			ps.queued, p.queue = true, append(p.queue, key)
@@ -114,7 +114,7 @@ func (p *poller) tick() {
 // dispatchLocked sends due triggers to agents that have capacity.
 func (p *poller) dispatchLocked() {
 	view := p.l.Store.View()
-	if view.Paused() || p.l.full.Load() {
+	if view.Paused() || p.l.diskFull.Load() {
 		return
 	}
 	const maxSkipped = 8 // limits skipped triggers, so that a long queue is not scanned after each poll result
@@ -144,7 +144,7 @@ func (p *poller) startPollLocked(view *state.View, key triggerKey) bool {
 		p.finishPollLocked(t, ps, &wire.PollResult{Error: cmp.Or(unknownWorkflow(view, t), scheduler.TriggerCycle(view, t)), NextPollMS: idlePollTick.Milliseconds()}, "")
 		return true
 	}
-	poll, reason, temporary := p.chooseLocked(view, t, ps)
+	poll, reason, temporary := p.chooseAgentLocked(view, t, ps)
 	switch {
 	case poll != nil:
 		ps.Looking = true
@@ -159,7 +159,7 @@ func (p *poller) startPollLocked(view *state.View, key triggerKey) bool {
 	return true
 }
 
-// unknownWorkflow returns an error message if a trigger follows a workflow that does not exist, and
+// unknownWorkflow returns an error message if a trigger watches a workflow that does not exist, and
 // "" otherwise.
 func unknownWorkflow(view *state.View, t *state.Trigger) string {
 	for _, name := range t.Source.What {
@@ -170,11 +170,11 @@ func unknownWorkflow(view *state.View, t *state.Trigger) string {
 	return ""
 }
 
-// chooseLocked picks the agent for a poll. It prefers the agent that polled last, which already has
-// the process and the trigger's state. After a failure it picks the next agent, which may have
-// access to the directory. If there is no agent, reason explains why, and temporary reports whether
-// the cause is transient. reason is "" if the agents merely have no capacity.
-func (p *poller) chooseLocked(view *state.View, t *state.Trigger, ps *pollState) (poll *openPoll, reason string, temporary bool) {
+// chooseAgentLocked picks the agent for a poll. It prefers the agent that polled last, which
+// already has the process and the trigger's state. After a failure it picks the next agent, which
+// may have access to the directory. If no agent is available, reason explains why, and temporary
+// reports whether the cause is transient. reason is "" if the agents are merely at capacity.
+func (p *poller) chooseAgentLocked(view *state.View, t *state.Trigger, ps *pollState) (poll *openPoll, reason string, temporary bool) {
 	candidates, reason, temporary := scheduler.PollCandidates(view, t)
 	if len(candidates) == 0 {
 		return nil, reason, temporary
@@ -215,7 +215,7 @@ func (p *poller) chooseLocked(view *state.View, t *state.Trigger, ps *pollState)
 func (p *poller) sendLocked(view *state.View, t *state.Trigger, op *openPoll) {
 	poll := &wire.Poll{ID: rand.Text(), Module: t.Module, Target: t.Target, Code: view.CodeForModule(t.Workspace, t.Module), Source: t.Source, Version: t.Version,
 		State: t.State, Now: p.l.LogTime(), DryRun: op.testResult != nil}
-	poll.Source.SkipExisting = t.Source.SkipExisting && t.LastPoll != state.Forgotten
+	poll.Source.SkipExisting = t.Source.SkipExisting && t.LastPoll != state.LastPollCleared
 	if v := p.visible[op.triggerKey]; v != nil {
 		ps := p.states[op.triggerKey]
 		poll.Hold, v.fresh = v.empty && op.testResult == nil && !ps.Last.Held, false
@@ -315,14 +315,14 @@ func (l *leader) PollSoon(workspace, name string) {
 	l.poller.tick()
 }
 
-// TestPoll reports what a trigger would find now. It starts nothing and does not change the
+// TestPoll reports what a trigger would detect now. It starts no runs and does not change the
 // trigger's state.
 func (l *leader) TestPoll(ctx context.Context, t *state.Trigger) (wire.PollStatus, error) {
 	p, resultC := l.poller, make(chan wire.PollStatus, 1)
 	for {
 		view := l.Store.View()
 		p.mu.Lock()
-		poll, reason, _ := p.chooseLocked(view, t, cmp.Or(p.states[triggerKey{t.Workspace, t.Name()}], &pollState{}))
+		poll, reason, _ := p.chooseAgentLocked(view, t, cmp.Or(p.states[triggerKey{t.Workspace, t.Name()}], &pollState{}))
 		if poll != nil {
 			poll.testResult = resultC
 			p.sendLocked(view, t, poll)

@@ -32,23 +32,23 @@ func (l *leader) retryAfterRestore(run string, p *pending, err error) {
 }
 
 // awaitedArchivedRun returns the archived run that a wait refers to, or "" if there is none.
-func (a *agents) awaitedArchivedRun(session string, q *wire.Select) string {
+func (a *agents) awaitedArchivedRun(session string, sel *wire.Select) string {
 	if a.l.Archiver == nil {
 		return ""
 	}
 	a.mu.Lock()
-	k := a.conns[session]
+	ac := a.conns[session]
 	a.mu.Unlock()
-	if k == nil {
+	if ac == nil {
 		return ""
 	}
 	view := a.l.Store.View()
-	for _, name := range q.Handles {
-		run := state.RunOf(name)
+	for _, name := range sel.Handles {
+		run := state.ExtractRunID(name)
 		if view.Run(run) != nil {
 			continue
 		}
-		if p := scheduler.VisiblePack(view, k.workspace, run); p != nil && p.Has(run) {
+		if p := scheduler.VisiblePack(view, ac.workspace, run); p != nil && p.Has(run) {
 			return run
 		}
 	}
@@ -57,24 +57,24 @@ func (a *agents) awaitedArchivedRun(session string, q *wire.Select) string {
 
 // selectAfterRestore continues a wait for an archived run. If the run cannot be read, the wait ends
 // with an error.
-func (a *agents) selectAfterRestore(session string, q *wire.Select, run string, err error) {
+func (a *agents) selectAfterRestore(session string, sel *wire.Select, run string, err error) {
 	if err == nil {
-		a.handleSelect(session, q)
+		a.handleSelect(session, sel)
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	k := a.conns[session]
-	if k == nil || a.l.ctx.Err() != nil {
+	ac := a.conns[session]
+	if ac == nil || a.l.ctx.Err() != nil {
 		return // the agent resends the wait to the next leader
 	}
-	for _, name := range q.Handles {
-		if state.RunOf(name) == run {
-			k.conn.Send(&wire.Frame{Outcome: &wire.Outcome{Execution: name, Result: &state.Result{Type: state.ResultError, Error: &state.Error{
+	for _, name := range sel.Handles {
+		if state.ExtractRunID(name) == run {
+			ac.conn.Send(&wire.Frame{Outcome: &wire.Outcome{Execution: name, Result: &state.Result{Type: state.ResultError, Error: &state.Error{
 				Type: "internal", Message: "run " + run + " is archived and cannot be read right now: " + err.Error()}}}})
 		}
 	}
-	if q.Poll { // marks the end of the response
-		k.conn.Send(&wire.Frame{SelectDone: &wire.SelectDone{Execution: q.Execution, Number: q.Number}})
+	if sel.Poll { // marks the end of the response
+		ac.conn.Send(&wire.Frame{SelectDone: &wire.SelectDone{Execution: sel.Execution, Number: sel.Number}})
 	}
 }

@@ -15,7 +15,7 @@ import (
 // because it still receives the final frame of the response.
 func TestWaitForUnreadableRunFails(t *testing.T) {
 	t.Parallel()
-	h, _ := agentsWith(t, clock.Boot, &state.Session{ID: "S1", State: state.SessionOpen, Slots: 1})
+	h, _ := newTestAgents(t, clock.Boot, &state.Session{ID: "S1", State: state.SessionOpen, Slots: 1})
 	h.l.ctx = t.Context()
 	agent, s := wire.Pipe()
 	defer agent.Close()
@@ -23,7 +23,7 @@ func TestWaitForUnreadableRunFails(t *testing.T) {
 		t.Fatal("not attached")
 	}
 	q := &wire.Select{Execution: "R:1:1", Number: 7, Handles: []string{"Rother:1:1", "Rold:1:1"}, Poll: true}
-	h.selectAfterRestore("S1", q, "Rold", errors.New("away"))
+	h.selectAfterRestore("S1", q, "Rold", errors.New("unavailable"))
 	var got []string
 	for len(got) < 3 {
 		frames, err := agent.Recv(t.Context())
@@ -37,11 +37,11 @@ func TestWaitForUnreadableRunFails(t *testing.T) {
 			case f.Outcome != nil:
 				got = append(got, fmt.Sprint(f.Outcome.Execution, " ", f.Outcome.Result.Error.Message))
 			case f.SelectDone != nil:
-				got = append(got, fmt.Sprint("nothing ", f.SelectDone.Number))
+				got = append(got, fmt.Sprint("done ", f.SelectDone.Number))
 			}
 		}
 	}
-	want := []string{"welcome", "Rold:1:1 run Rold is archived and cannot be read right now: away", "nothing 7"}
+	want := []string{"welcome", "Rold:1:1 run Rold is archived and cannot be read right now: unavailable", "done 7"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

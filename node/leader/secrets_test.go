@@ -31,9 +31,9 @@ func TestSecretsForExecutions(t *testing.T) {
 		for _, r := range []state.Row{
 			&state.Workspace{ID: "W1", Project: "p", Name: "default", State: state.WorkspaceActive},
 			&state.Workspace{ID: "W2", Project: "p", Name: "staging", Base: "W1", State: state.WorkspaceActive},
-			secret(ownVault, "W1", "A", "base"), secret(ownVault, "W1", "B", "base"), secret(ownVault, "W2", "B", "nearer"), secret(otherVault, "W2", "C", "locked"),
+			secret(ownVault, "W1", "A", "base"), secret(ownVault, "W1", "B", "base"), secret(ownVault, "W2", "B", "derived"), secret(otherVault, "W2", "C", "locked"),
 			&state.Session{ID: "S", Workspace: "W2", Targets: []state.DeclaredTarget{{Module: "m", Name: "pay", Type: state.TypeTask, Secrets: "A B C D"},
-				{Module: "m", Name: "look", Type: state.TypeTask}}},
+				{Module: "m", Name: "report", Type: state.TypeTask}}},
 		} {
 			tx.Put(r)
 		}
@@ -52,13 +52,13 @@ func TestSecretsForExecutions(t *testing.T) {
 	secretsFor := func(target string) []wire.Secret {
 		return c.secretsFor(store.View(), &state.Execution{Workspace: "W2", Session: "S", Module: "m", Target: target, Type: state.TypeTask})
 	}
-	want := []wire.Secret{{Name: "A", Value: "base"}, {Name: "B", Value: "nearer"},
+	want := []wire.Secret{{Name: "A", Value: "base"}, {Name: "B", Value: "derived"},
 		{Name: "C", Missing: "secret C in workspace staging cannot be read because it was encrypted with a different mesh's secret: set it again with 'coflux secrets set C --workspace staging'"},
 		{Name: "D", Missing: "workspace staging has no secret D: set it with 'coflux secrets set D --workspace staging'"}}
 	if diff := cmp.Diff(want, secretsFor("pay")); diff != "" {
 		t.Error(diff)
 	}
-	if got := secretsFor("look"); got != nil {
+	if got := secretsFor("report"); got != nil {
 		t.Errorf("a target that requests no secrets got %v", got)
 	}
 }

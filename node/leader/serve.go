@@ -16,8 +16,8 @@ import (
 const HelloTimeout = 10 * time.Second
 
 // ServeConn serves one agent until its connection or the leadership ends.
-func (c *Coordinator) ServeConn(ctx context.Context, s wire.Conn) error {
-	defer s.Close()
+func (c *Coordinator) ServeConn(ctx context.Context, conn wire.Conn) error {
+	defer conn.Close()
 	l := c.Leader()
 	if l == nil {
 		return ErrNotLeading
@@ -27,24 +27,24 @@ func (c *Coordinator) ServeConn(ctx context.Context, s wire.Conn) error {
 	defer context.AfterFunc(l.ctx, cancel)()
 	go func() { // a full queue ends the connection, even if the agent is not reading
 		select {
-		case <-s.Done():
+		case <-conn.Done():
 			cancel()
 		case <-ctx.Done():
 		}
 	}()
-	hello, rest, err := l.handshake(ctx, s)
+	hello, rest, err := l.handshake(ctx, conn)
 	if err != nil {
 		return err
 	}
 	session := hello.Open.Session
-	defer l.Agents.detach(session, s)
+	defer l.Agents.detach(session, conn)
 	for {
 		for _, f := range rest {
-			if err := panics.Call(l.Log, "a frame from session "+session, func() { l.handleFrame(ctx, session, s, f) }); err != nil {
+			if err := panics.Call(l.Log, "a frame from session "+session, func() { l.handleFrame(ctx, session, conn, f) }); err != nil {
 				return err
 			}
 		}
-		if rest, err = s.Recv(ctx); err != nil {
+		if rest, err = conn.Recv(ctx); err != nil {
 			return err
 		}
 	}
@@ -52,10 +52,10 @@ func (c *Coordinator) ServeConn(ctx context.Context, s wire.Conn) error {
 
 // handshake admits the session and reconciles it. rest holds the frames that arrived together with
 // Hello.
-func (l *leader) handshake(ctx context.Context, s wire.Conn) (h *wire.Hello, rest []*wire.Frame, err error) {
+func (l *leader) handshake(ctx context.Context, conn wire.Conn) (h *wire.Hello, rest []*wire.Frame, err error) {
 	helloCtx, cancel := context.WithTimeout(ctx, HelloTimeout)
 	defer cancel()
-	frames, err := s.Recv(helloCtx)
+	frames, err := conn.Recv(helloCtx)
 	if err != nil {
 		return nil, nil, fmt.Errorf("wait for hello: %w", err)
 	}
@@ -70,8 +70,8 @@ func (l *leader) handshake(ctx context.Context, s wire.Conn) (h *wire.Hello, res
 			if refused.Code == scheduler.CodeFenced {
 				rejection = &wire.Frame{Fenced: &wire.Fenced{Reason: refused.Message}}
 			}
-			s.Send(rejection)
-			_, _ = s.Recv(helloCtx) // the agent closes the connection once it has read this
+			conn.Send(rejection)
+			_, _ = conn.Recv(helloCtx) // the agent closes the connection once it has read this
 		}
 		return nil, nil, err
 	}
@@ -89,7 +89,7 @@ func (l *leader) handshake(ctx context.Context, s wire.Conn) (h *wire.Hello, res
 	if row := view.Session(h.Open.Session); row != nil {
 		welcome.Workspace, welcome.LeaseMS = row.Workspace, row.Lease
 	}
-	if !l.Agents.attach(h, s, welcome) {
+	if !l.Agents.attach(h, conn, welcome) {
 		return nil, nil, fmt.Errorf("session %s or the leadership ended during the handshake", h.Open.Session)
 	}
 	l.kick()
@@ -103,8 +103,8 @@ func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 	if row == nil && h.Fresh {
 		l.Agents.recordRenewal(h.Open.Session, l.Awake()) // otherwise its time out of contact would count from the start of the leadership
 		var open scheduler.Request = &h.Open
-		if h.By != nil {
-			open = &scheduler.Authenticated{By: *h.By, Request: open}
+		if h.Principal != nil {
+			open = &scheduler.Authenticated{By: *h.Principal, Request: open}
 		}
 		reply, err := l.decide(ctx, open)
 		if err == nil && reply.Err != nil {
@@ -115,8 +115,8 @@ func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 	if row == nil || row.State == state.SessionLost {
 		return &scheduler.Error{Code: scheduler.CodeFenced, Message: "session " + h.Open.Session + " was lost"}
 	}
-	if w := view.Workspace(row.Workspace); h.By != nil && w != nil {
-		principal, err := h.By.Current(view, l.LogTime())
+	if w := view.Workspace(row.Workspace); h.Principal != nil && w != nil {
+		principal, err := h.Principal.Current(view, l.LogTime())
 		if err == nil {
 			err = principal.CheckWorkspace(w)
 		}
@@ -126,16 +126,16 @@ func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 }
 
 // handleFrame handles one frame from an agent. It never blocks.
-func (l *leader) handleFrame(ctx context.Context, session string, s wire.Conn, f *wire.Frame) {
+func (l *leader) handleFrame(ctx context.Context, session string, conn wire.Conn, f *wire.Frame) {
 	switch {
 	case f.Request != nil:
-		l.handleRequest(session, s, f.Request)
+		l.handleRequest(session, conn, f.Request)
 	case f.Select != nil:
 		l.Agents.handleSelect(session, f.Select)
 	case f.Unblock != nil:
 		l.Agents.unblock(session, f.Unblock)
-	case f.Wanted != nil:
-		l.Agents.Wanted(session, s, f.Wanted)
+	case f.StreamDemand != nil:
+		l.Agents.Wanted(session, conn, f.StreamDemand)
 	case f.Terminated != nil:
 		l.Agents.handleTerminated(session, f.Terminated.Executions)
 	case f.PollResult != nil:
@@ -147,7 +147,7 @@ func (l *leader) handleFrame(ctx context.Context, session string, s wire.Conn, f
 		receivedAt := l.Awake()
 		go func() {
 			if l.confirmLease(ctx) == nil && l.Agents.recordRenewal(session, receivedAt) {
-				s.Send(&wire.Frame{Renewed: &wire.Renew{Seq: f.Renew.Seq, SoleVoter: l.isLeaseFree(session)}})
+				conn.Send(&wire.Frame{Renewed: &wire.Renew{Seq: f.Renew.Seq, SoleVoter: l.isLeaseFree(session)}})
 			}
 		}()
 	default:
@@ -156,13 +156,13 @@ func (l *leader) handleFrame(ctx context.Context, session string, s wire.Conn, f
 }
 
 // handleRequest queues an agent's request and sends the reply once the request is decided.
-func (l *leader) handleRequest(session string, s wire.Conn, q *wire.Request) {
+func (l *leader) handleRequest(session string, conn wire.Conn, req *wire.Request) {
 	respond := func(reply scheduler.Reply, err error) {
 		if err == nil { // otherwise the leadership is ending; the agent retries with the next leader
-			s.Send(&wire.Frame{Response: &wire.Response{ID: q.ID, Reply: reply}})
+			conn.Send(&wire.Frame{Response: &wire.Response{ID: req.ID, Reply: reply}})
 		}
 	}
-	r, err := scheduler.DecodeRequest(q.Body)
+	r, err := scheduler.DecodeRequest(req.Body)
 	if err != nil {
 		respond(scheduler.Reply{Err: &scheduler.Error{Code: scheduler.CodeBadRequest, Message: err.Error()}}, nil)
 		return
@@ -171,11 +171,11 @@ func (l *leader) handleRequest(session string, s wire.Conn, q *wire.Request) {
 		send := respond
 		respond = func(reply scheduler.Reply, err error) {
 			send(reply, err)
-			l.Agents.update(session)
+			l.Agents.refreshTargets(session)
 			l.kick()
 		}
 	}
 	if err := l.Enqueue(r, false, respond); err != nil {
-		s.Close()
+		conn.Close()
 	}
 }

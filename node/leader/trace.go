@@ -7,8 +7,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// traceTurn records the stages of one turn of the leader's loop for all calls and results in it.
-func traceTurn(t *trace.Tracer, decided []*pending, out scheduler.Output, started, proposed time.Time) {
+// traceBatch records the stages of one iteration of the leader's loop for all calls and results in
+// the batch.
+func traceBatch(t *trace.Tracer, decided []*pending, out scheduler.Output, started, proposed time.Time) {
 	if t == nil {
 		return
 	}

@@ -13,20 +13,20 @@ import (
 // users in node/docs/streams.md.
 const unreadTimeout = 2 * time.Minute
 
-// clientReadTTL is how long a client counts as a reader after its request, so that endUnread
-// detects it.
+// clientReadTTL is how long a client counts as a reader after its request, so that
+// stopUnreadWriters detects it.
 const clientReadTTL = 3 * idleLeaseCheckInterval
 
-// endUnread stops the writers of streams that have no reader and cannot get one
-// (scheduler.ReadersOf). It is called only from the periodic lease check.
-func (a *agents) endUnread(view *state.View) {
+// stopUnreadWriters stops the writers of streams that have no reader and cannot get one
+// (scheduler.PotentialReaders). It is called only from the periodic lease check.
+func (a *agents) stopUnreadWriters(view *state.View) {
 	unread := map[state.ExecutionID]time.Duration{}
 	for e, session := range a.unreadWriters(view) {
 		since, ok := a.unread[e]
 		if !ok {
 			since = a.l.Awake()
 		}
-		switch scheduler.ReadersOf(view, view.Execution(e)) {
+		switch scheduler.PotentialReaders(view, view.Execution(e)) {
 		case scheduler.ReadersTasks:
 			continue
 		case scheduler.ReadersClients:
@@ -36,7 +36,7 @@ func (a *agents) endUnread(view *state.View) {
 			}
 		}
 		unread[e] = since
-		a.endWriter(view, e, session)
+		a.stopWriter(view, e, session)
 	}
 	a.unread = unread
 }
@@ -51,8 +51,8 @@ func (a *agents) unreadWriters(view *state.View) map[state.ExecutionID]string {
 	if a.l.Awake()-a.started < reportGracePeriod {
 		return nil
 	}
-	for session, k := range a.conns {
-		for name := range k.held {
+	for session, ac := range a.conns {
+		for name := range ac.held {
 			id, _ := state.ParseExecutionID(name)
 			if e := view.Execution(id); e != nil && e.Result != nil && e.Result.Type == state.ResultValue && a.unreadLocked(view, id) {
 				writers[id] = session
@@ -66,7 +66,7 @@ func (a *agents) unreadWriters(view *state.View) map[state.ExecutionID]string {
 // caller must hold mu.
 func (a *agents) unreadLocked(view *state.View, writer state.ExecutionID) (open bool) {
 	for s := range view.StreamsByStep(writer.StepID()) {
-		if s.Ending != nil || s.Attempt != writer.Attempt {
+		if s.End != nil || s.Attempt != writer.Attempt {
 			continue
 		}
 		open = true
@@ -77,18 +77,18 @@ func (a *agents) unreadLocked(view *state.View, writer state.ExecutionID) (open 
 	return open
 }
 
-// endWriter notifies an execution's agent that its streams will have no more readers, unless one
-// has appeared in the meantime.
-func (a *agents) endWriter(view *state.View, writer state.ExecutionID, session string) {
+// stopWriter notifies an execution's agent that its streams will have no more readers, unless a
+// reader has appeared in the meantime.
+func (a *agents) stopWriter(view *state.View, writer state.ExecutionID, session string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	k := a.conns[session]
-	if k == nil || !a.unreadLocked(view, writer) {
+	ac := a.conns[session]
+	if ac == nil || !a.unreadLocked(view, writer) {
 		return
 	}
 	for s := range view.StreamsByStep(writer.StepID()) {
-		if s.Ending == nil && s.Attempt == writer.Attempt {
-			k.conn.Send(&wire.Frame{Wanted: &wire.Wanted{Stream: s.ID().String(), Item: -1, NoReaders: true}})
+		if s.End == nil && s.Attempt == writer.Attempt {
+			ac.conn.Send(&wire.Frame{StreamDemand: &wire.StreamDemand{Stream: s.ID().String(), Item: -1, NoReaders: true}})
 		}
 	}
 }

@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// A survey waits up to surveyTimeout until it can conclude, and then up to surveyGrace for the
-	// remaining responses.
+	// A survey waits up to surveyTimeout for enough responses to reach a result, and then up to
+	// surveyGrace for the remaining responses.
 	surveyTimeout, surveyGrace = 2 * time.Minute, 2 * time.Second
-	// resurveyInterval is the maximum time between surveys while a node does not see the
-	// directories. The trigger's runs may be waiting for the node to see them, and a trigger does
+	// resurveyInterval is the maximum time between surveys while a node cannot see the directories.
+	// The trigger's runs may be waiting for them to become visible on that node, and a trigger does
 	// not poll while it is paused or has a backlog.
 	resurveyInterval = 30 * time.Second
 	// maxSurveyAge is how long placement relies on a survey's result.
 	maxSurveyAge = 15 * time.Second
-	// probeSchema is the first schema number at which agents respond to probes.
+	// probeSchema is the first schema number in which agents respond to probes.
 	probeSchema = 3
 )
 
@@ -45,7 +45,7 @@ type visibility struct {
 	// empty means that no node saw a file, so the survey was inconclusive.
 	empty bool
 	// problem describes how the nodes differ, and repeats counts the consecutive surveys that found
-	// a problem. hidden means that a node has files that the polls miss.
+	// a problem. hidden means that a node has files that are not visible to the polls.
 	problem string
 	hidden  bool
 	repeats int
@@ -115,8 +115,8 @@ func (p *poller) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibi
 	maps.DeleteFunc(v.bySession, func(session string, _ scheduler.Visibility) bool { return view.Session(session) == nil })
 	maps.DeleteFunc(v.failed, func(session string, _ bool) bool { return view.Session(session) == nil })
 	v.survey, v.fresh = s, false
-	alone := len(s.sessions) == 1 && v.bySession[s.sessions[0].ID] != scheduler.DirectoryMissing
-	if alone || slices.ContainsFunc(s.sessions, func(s *state.Session) bool { return s.Schema < probeSchema }) {
+	singleNode := len(s.sessions) == 1 && v.bySession[s.sessions[0].ID] != scheduler.DirectoryMissing
+	if singleNode || slices.ContainsFunc(s.sessions, func(s *state.Session) bool { return s.Schema < probeSchema }) {
 		for _, session := range s.sessions {
 			v.bySession[session.ID] = scheduler.DirectoryVisible
 		}
@@ -175,9 +175,9 @@ func (p *poller) handleProbeResult(session string, response *wire.ProbeResult) {
 	}
 }
 
-// canConclude reports whether a survey can conclude without its missing responses. A node without
-// the share responds first, so an empty response implies nothing about a node whose visibility is
-// still unknown.
+// canConclude reports whether a survey can reach a result without its outstanding responses. A node
+// without the share responds first, so an empty response implies nothing about a node whose
+// visibility is still unknown.
 func (v *visibility) canConclude() bool {
 	for _, resp := range v.survey.responses {
 		if len(slices.Concat(resp.Samples...)) > 0 {
@@ -281,8 +281,8 @@ func (s *survey) reference(pollingNode string) (best *state.Session) {
 	return best
 }
 
-// missingFile returns a file that a sees in a directory where b sees none of the same files, or ""
-// if there is none.
+// missingFile returns a file that is in one of a's directory samples when that sample has no file
+// in common with b's, or "" if there is none.
 func missingFile(a, b *wire.ProbeResult) string {
 	for i, sample := range a.Samples {
 		if len(sample) > 0 && (i >= len(b.Samples) || !overlap(sample, b.Samples[i])) {

@@ -59,8 +59,10 @@ func TestDirectoryVisibility(t *testing.T) {
 		}
 		var result wire.PollResult
 		v.annotate(&result, 2)
-		has := func(text, part string) bool { return (text == "") == (part == "") && strings.Contains(text, part) }
-		if visibleTo != c.visibleTo || !has(result.Warning, c.warning) || !has(result.Error, c.err) {
+		matches := func(text, substr string) bool {
+			return (text == "") == (substr == "") && strings.Contains(text, substr)
+		}
+		if visibleTo != c.visibleTo || !matches(result.Warning, c.warning) || !matches(result.Error, c.err) {
 			t.Errorf("%q: visible to %q, warning %q, error %q", c.surveys, visibleTo, result.Warning, result.Error)
 		}
 	}
@@ -78,7 +80,7 @@ func TestInconclusiveSurveyWaitsForSlowNodes(t *testing.T) {
 func TestNodeWithoutShareIsResurveyedWithoutPolls(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
-	agents, put := agentsWith(t, func() time.Duration { return now }, &state.Setting{Name: state.SettingSchema, Value: 3})
+	agents, put := newTestAgents(t, func() time.Duration { return now }, &state.Setting{Name: state.SettingSchema, Value: 3})
 	put(&state.Trigger{Workspace: "w", Module: "m", Target: "f", Paused: true, Source: state.Source{Kind: state.SourceFiles, What: []string{"/drop/*"}}})
 	agents.l.Agents = agents
 	p, key, first := newPoller(agents.l), triggerKey{"w", "m/f"}, parseSurvey("x|")
@@ -97,7 +99,7 @@ func TestNodeWithoutShareIsResurveyedWithoutPolls(t *testing.T) {
 func TestPlacementIgnoresStaleSurvey(t *testing.T) {
 	t.Parallel()
 	now := time.Duration(0)
-	agents, _ := agentsWith(t, func() time.Duration { return now })
+	agents, _ := newTestAgents(t, func() time.Duration { return now })
 	p, key, trigger := newPoller(agents.l), triggerKey{"w", "m/f"}, &state.Trigger{Workspace: "w", Module: "m", Target: "f"}
 	v := p.visibilityLocked(key)
 	v.survey = parseSurvey("x|x")

@@ -16,13 +16,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Eventually polls ok until it returns true, and fails the test if that takes longer than limit.
-func Eventually(t *testing.T, limit time.Duration, description string, ok func() bool) {
+// Eventually polls condition until it returns true, and fails the test on timeout.
+func Eventually(t *testing.T, timeout time.Duration, description string, condition func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(limit)
-	for !ok() {
+	deadline := time.Now().Add(timeout)
+	for !condition() {
 		if time.Now().After(deadline) {
-			t.Fatalf("timed out after %s: %s", limit, description)
+			t.Fatalf("timed out after %s: %s", timeout, description)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
@@ -47,7 +47,7 @@ func Credentials(t testing.TB, node string) *transport.Credentials {
 	return c
 }
 
-// Store returns a state store with the given rows, and a function that puts more rows.
+// Store returns a state store with the given rows, and a function that inserts more rows.
 func Store(t testing.TB, rows ...state.Row) (*state.Store, func(...state.Row)) {
 	t.Helper()
 	store := state.New()
@@ -83,7 +83,7 @@ func Decider(store *state.Store) func(context.Context, scheduler.Request) (sched
 	}
 }
 
-// Decide decides requests at the time now, and fails the test if any is refused.
+// Decide decides requests with now as the current time, and fails the test if any is refused.
 func Decide(t testing.TB, store *state.Store, now time.Time, requests ...scheduler.Request) {
 	t.Helper()
 	for _, r := range requests {

@@ -63,7 +63,7 @@ func (s *server) declare(target pyexec.Target) (any, error) {
 		return other.Module == target.Module && other.Name == target.Name
 	}), target)
 	d := pyexec.Discovery{Modules: []pyexec.Module{{Name: t.targets[0].Module, Targets: t.targets}}}
-	return nil, s.wait(t.agent.Declare(modules.Declared(d), modules.UpdateManifests(s.Agent.Log, d, &t.manifests)))
+	return nil, s.wait(t.agent.Declare(modules.DeclaredTargets(d), modules.UpdateManifests(s.Agent.Log, d, &t.manifests)))
 }
 
 func (s *server) wait(done <-chan struct{}) error {

@@ -39,7 +39,7 @@ type file struct {
 // Handler serves the web UI at /, the desk at /do/ and their assets, and 404 for anything else. The
 // caller sets the content security policy.
 func Handler() http.Handler {
-	files := sync.OnceValue(load) // lazily, because a node's web UI may never be opened
+	files := sync.OnceValue(load) // loaded lazily, because a node's web UI may never be opened
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			w.Header().Set("Allow", "GET, HEAD")

@@ -12,7 +12,7 @@ import (
 )
 
 // Limits on the frames queued for sending on a connection. If one is exceeded, the connection is
-// closed, and the agent reconnects and reports what it holds. A slow agent therefore never blocks
+// closed, and the agent reconnects and reports its executions. A slow agent therefore never blocks
 // the leader (node/RULES.md 8).
 const (
 	MaxQueuedFrames = 8_192

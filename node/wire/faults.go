@@ -14,18 +14,18 @@ type Fault struct {
 	Node string        // ID of the affected node
 	Name string        // name of the affected node
 	Text string        // a sentence that includes the remedy
-	For  time.Duration // time since it was first observed; a duration, because clocks may differ
+	For  time.Duration // time since it was first observed (not a timestamp, because of clock skew)
 }
 
 // Same reports whether f and other are the same fault, observed by different nodes or at different
 // times.
 func (f Fault) Same(other Fault) bool { return f.Kind == other.Kind && f.Node == other.Node }
 
-// MergeFaults merges the faults that several nodes observe, given by node ID, and removes
-// duplicates. If nodes report each other, it keeps the fault of the node that more nodes report,
-// because a machine behind a closed firewall can reach none of the others.
-func MergeFaults(byReporter map[string][]Fault) (all []Fault) {
-	reporters := func(kind, node string) (n int) {
+// MergeFaults merges the faults that several nodes observe, keyed by node ID, and removes
+// duplicates. If nodes report each other, it keeps the fault of the node with more reports against
+// it, because a machine that a firewall has isolated reports all the others.
+func MergeFaults(byReporter map[string][]Fault) (merged []Fault) {
+	countReporters := func(kind, node string) (n int) {
 		for _, faults := range byReporter {
 			if slices.ContainsFunc(faults, Fault{Kind: kind, Node: node}.Same) {
 				n++
@@ -35,15 +35,15 @@ func MergeFaults(byReporter map[string][]Fault) (all []Fault) {
 	}
 	for _, reporter := range slices.Sorted(maps.Keys(byReporter)) {
 		for _, f := range byReporter[reporter] {
-			i := slices.IndexFunc(all, f.Same)
+			i := slices.IndexFunc(merged, f.Same)
 			switch {
 			case i >= 0:
-				all[i].For = max(all[i].For, f.For)
-			case reporter == f.Node || reporters(f.Kind, reporter) <= reporters(f.Kind, f.Node):
-				all = append(all, f)
+				merged[i].For = max(merged[i].For, f.For)
+			case reporter == f.Node || countReporters(f.Kind, reporter) <= countReporters(f.Kind, f.Node):
+				merged = append(merged, f)
 			}
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Fault) int { return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Kind, b.Kind)) })
-	return all
+	slices.SortStableFunc(merged, func(a, b Fault) int { return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Kind, b.Kind)) })
+	return merged
 }

@@ -25,9 +25,9 @@ type Frame struct {
 	Renew       *Renew       `codec:"rn,omitempty"` // renews the lease, once a second
 	PollResult  *PollResult  `codec:"ld,omitempty"` // response to Poll
 	ProbeResult *ProbeResult `codec:"pd,omitempty"` // response to Probe
-	// Wanted is sent by the agents of readers, and the leader forwards it to the agent of the
-	// writer.
-	Wanted *Wanted `codec:"sw,omitempty"`
+	// StreamDemand is sent by the readers' agents, and the leader forwards it to the writer's
+	// agent.
+	StreamDemand *StreamDemand `codec:"sw,omitempty"`
 	// ReadStream is handled by the node to which a worker is attached, and never reaches the
 	// leader.
 	ReadStream *ReadStream `codec:"rs,omitempty"`
@@ -36,7 +36,7 @@ type Frame struct {
 	Assign     *Assign     `codec:"a,omitempty"`  // run an execution
 	Abort      *Abort      `codec:"b,omitempty"`  // kill an execution
 	Response   *Response   `codec:"n,omitempty"`  // response to Request
-	Outcome    *Outcome    `codec:"o,omitempty"`  // an execution has its final result, or an input its response
+	Outcome    *Outcome    `codec:"o,omitempty"`  // the final result of an execution, or the response to an input
 	SelectDone *SelectDone `codec:"z,omitempty"`  // response to a polling Select
 	Renewed    *Renew      `codec:"rd,omitempty"` // response to Renew
 	Fenced     *Fenced     `codec:"f,omitempty"`  // the session is lost
@@ -49,13 +49,13 @@ type Frame struct {
 	StreamPart *StreamPart `codec:"sp,omitempty"`
 }
 
-// Hello is the first frame of a connection: it describes the agent, and lists everything that it
-// holds (node/RULES.md 2 and 3).
+// Hello is the first frame of a connection: it describes the agent, and reports all the work that
+// it holds (node/RULES.md 2 and 3).
 type Hello struct {
 	Open scheduler.OpenSession `codec:"o"`
-	// By is the principal that runs the worker, or nil for a node's agent.
-	By *scheduler.Principal `codec:"p,omitempty"`
-	// Fresh indicates that the session has never been welcomed, so the leader may create it. A
+	// Principal is the principal that runs the worker, or nil for a node's agent.
+	Principal *scheduler.Principal `codec:"p,omitempty"`
+	// Fresh indicates that the session has never received a Welcome, so the leader may create it. A
 	// session that is unknown to the leader and is not fresh is fenced.
 	Fresh bool `codec:"f"`
 	// Held lists the executions that the agent has accepted and whose result is not known to be
@@ -63,8 +63,8 @@ type Hello struct {
 	Held []string `codec:"h,omitempty"`
 	// Ended lists the executions in Held whose process has exited.
 	Ended []string `codec:"e,omitempty"`
-	// Wants holds, by stream, the next item that the agent's slowest reader requests.
-	Wants map[string]int64 `codec:"w,omitempty"`
+	// Demand maps each stream to the next item requested by the agent's slowest reader.
+	Demand map[string]int64 `codec:"w,omitempty"`
 }
 
 // Request carries a request for the scheduler. ID increases within the session.
@@ -93,19 +93,19 @@ type Select struct {
 	Stream string `codec:"s,omitempty"`
 }
 
-// Unblock cancels a wait of an execution.
+// Unblock cancels an execution's wait.
 type Unblock struct {
 	Execution string `codec:"e"`
 	Number    int64  `codec:"n"`
 }
 
-// Wanted reports the next item that a stream's slowest reader requests, or -1 for none.
-type Wanted struct {
+// StreamDemand reports the next item requested by a stream's slowest reader, or -1 for none.
+type StreamDemand struct {
 	Stream string `codec:"s"`
 	Item   int64  `codec:"i"`
 	// Query requests that item number from the leader, on behalf of the writer.
 	Query bool `codec:"t,omitempty"`
-	// NoReaders notifies a writer that is waiting for its readers that none will come.
+	// NoReaders notifies a writer that is waiting for readers that there will be none.
 	NoReaders bool `codec:"o,omitempty"`
 }
 
@@ -129,7 +129,7 @@ type Renew struct {
 // MemoryReport holds the measured memory of an agent's executions, except for those that have not
 // been sampled yet.
 type MemoryReport struct {
-	Executions map[string]scheduler.MemoryUse `codec:"e"`
+	Executions map[string]scheduler.MemoryUsage `codec:"e"`
 }
 
 // Welcome is the response to Hello. It also counts as the response to a lease renewal.
@@ -160,7 +160,7 @@ type Assign struct {
 	Arguments   []state.Value `codec:"a,omitempty"`
 	TimeoutMS   int64         `codec:"o,omitempty"`
 	Root        bool          `codec:"r,omitempty"`
-	// Edited indicates that a user has replaced arguments. Every node that supports repairs
+	// Edited indicates that a user has overridden arguments. Every node that supports repairs
 	// recognizes the field.
 	Edited bool `codec:"ed,omitempty"`
 	// RunDurable requests that identical calls be counted.
@@ -307,14 +307,15 @@ type ReadStream struct {
 
 // StreamPart is the response to ReadStream.
 type StreamPart struct {
-	Number uint64        `codec:"n"`
-	Items  []state.Value `codec:"i,omitempty"`
-	Ending *state.Ending `codec:"e,omitempty"`
+	Number uint64           `codec:"n"`
+	Items  []state.Value    `codec:"i,omitempty"`
+	Ending *state.StreamEnd `codec:"e,omitempty"`
 }
 
 func Millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
-// HandlesPerRequest keeps a request about many executions well below the size limit of an entry.
+// HandlesPerRequest is the maximum number of handles in one request. It keeps the request well
+// below the size limit of a log entry.
 const HandlesPerRequest = 500
 
 // IsHello reports whether f is the frame that opens a connection.

@@ -9,10 +9,10 @@ import (
 // Load describes how busy a node is.
 type Load struct {
 	Used, Slots int
-	Full        bool                // its disk has space only for the state
+	Full        bool                // disk full: the remaining space is reserved for the state
 	Divided     bool                // the replicas of the state have diverged and no majority agrees on one
 	Copying     bool                // it has blobs to replicate
-	Stopping    bool                // it is finishing its work before it exits
+	Stopping    bool                // it is draining before shutdown
 	Append      time.Duration       // typical latency of an append to the log; 0 if unknown
 	Wall        int64               // its wall clock time in milliseconds; 0 if unknown
 	TimeZones   string              // the version of its time zone rules; "" if unknown

@@ -2,7 +2,7 @@ package wire
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// Poll instructs an agent to poll a trigger. The agent commits what it finds with its own requests,
+// Poll instructs an agent to poll a trigger. The agent commits the results in separate requests,
 // and then responds with a PollResult.
 type Poll struct {
 	ID     string `codec:"i"`

@@ -32,7 +32,7 @@ func Relay(ctx context.Context, project string, principal scheduler.Principal, a
 	case !strings.HasPrefix(hello.Open.Node, scheduler.WorkerPrefix):
 		return fmt.Errorf("a worker must not identify itself as node %q", hello.Open.Node)
 	}
-	hello.Open.Project, hello.By = project, &principal
+	hello.Open.Project, hello.Principal = project, &principal
 	session := hello.Open.Session
 	leader, err := dial(ctx)
 	if err != nil {
@@ -42,11 +42,11 @@ func Relay(ctx context.Context, project string, principal scheduler.Principal, a
 	go func() {
 		defer cancel()
 		for {
-			down, err := leader.Recv(ctx)
+			fromLeader, err := leader.Recv(ctx)
 			if err != nil {
 				return
 			}
-			for _, f := range down {
+			for _, f := range fromLeader {
 				agent.Send(f)
 			}
 		}
@@ -61,8 +61,8 @@ func Relay(ctx context.Context, project string, principal scheduler.Principal, a
 	}()
 	leader.Send(frames[0])
 	reads := streams.ReadHandler{Source: source, Workspace: func(ctx context.Context) string { return source.Workspace(ctx, session) }, Send: agent.Send, Open: map[uint64]context.CancelFunc{}}
-	for rest := frames[1:]; ; {
-		for _, f := range rest {
+	for batch := frames[1:]; ; {
+		for _, f := range batch {
 			if f.ReadStream != nil {
 				reads.Read(ctx, f.ReadStream)
 				continue
@@ -77,14 +77,14 @@ func Relay(ctx context.Context, project string, principal scheduler.Principal, a
 			}
 			leader.Send(f)
 		}
-		if rest, err = agent.Recv(ctx); err != nil {
+		if batch, err = agent.Recv(ctx); err != nil {
 			return err
 		}
 	}
 }
 
 // authorizeFrame returns an error for a frame that an attached agent is not allowed to send. If
-// this node is too old to recognize a request, it returns the response to that request.
+// this node is too old to recognize a request, it returns an error response to that request.
 func authorizeFrame(f *wire.Frame, session string) (response *wire.Frame, err error) {
 	switch {
 	case f.Hello != nil:
@@ -97,7 +97,7 @@ func authorizeFrame(f *wire.Frame, session string) (response *wire.Frame, err er
 		if unknown, ok := r.(*scheduler.Unknown); ok {
 			return &wire.Frame{Response: &wire.Response{ID: f.Request.ID, Reply: scheduler.Reply{Err: unknown.Refuse("the node to which this worker is attached")}}}, nil
 		}
-		if requestSession := scheduler.SessionOf(r); requestSession == nil || *requestSession != session {
+		if requestSession := scheduler.SessionField(r); requestSession == nil || *requestSession != session {
 			return nil, fmt.Errorf("a worker may request %s only in its own session", scheduler.Name(r))
 		}
 	}

@@ -128,7 +128,7 @@ func TestRelayRefuses(t *testing.T) {
 
 // The node cannot determine on whose behalf a request from a newer version is made, so it does not
 // forward such requests.
-func TestRelayAnswersNewerRequests(t *testing.T) {
+func TestRelayRefusesNewerRequests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		worker, leader, ended := startRelay(t, nil)
@@ -213,7 +213,7 @@ func TestWorkerReadsStreamsFromItsNode(t *testing.T) {
 		put(&state.Workspace{ID: "W", Project: "p"}, &state.Workspace{ID: "V", Project: "q"}, &state.Session{ID: "S", Workspace: "W"},
 			&state.Run{ID: "R", Workspace: "W"}, &state.Run{ID: "Q", Workspace: "V"},
 			&state.Stream{Run: "R", Step: 1, Workspace: "W"}, &state.Stream{Run: "Q", Step: 1, Workspace: "V"},
-			&state.Stream{Run: "P", Step: 1, Workspace: "W", Ending: &state.Ending{Reason: "complete"}}) // run P is only partially restored
+			&state.Stream{Run: "P", Step: 1, Workspace: "W", End: &state.StreamEnd{Reason: "complete"}}) // run P is only partially restored
 		node := streams.Source{Store: store, Fresh: func(context.Context) (*state.View, error) { return store.View(), nil }}
 		agentEnd, nodeEnd := wire.Pipe()
 		reads := streams.ReadHandler{Source: node, Workspace: func(ctx context.Context) string { return node.Workspace(ctx, "S") }, Open: map[uint64]context.CancelFunc{}, Send: nodeEnd.Send}
@@ -244,7 +244,7 @@ func TestWorkerReadsStreamsFromItsNode(t *testing.T) {
 			time.Sleep(time.Second)
 			put(&state.Chunk{Stream: "R:1_0", Items: []state.Value{{Data: []byte("0")}, {Data: []byte("1")}, {Data: []byte("2")}}})
 			time.Sleep(time.Second)
-			put(&state.Stream{Run: "R", Step: 1, Workspace: "W", Ending: &state.Ending{Reason: "complete"}})
+			put(&state.Stream{Run: "R", Step: 1, Workspace: "W", End: &state.StreamEnd{Reason: "complete"}})
 		})
 		readStart := time.Now()
 		for _, c := range []struct {

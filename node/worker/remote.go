@@ -35,9 +35,9 @@ func (w *Worker) dial(ctx context.Context) (wire.Conn, error) {
 		return wire.NewSocketConn(conn), nil
 	}
 	if res != nil && res.StatusCode/100 == 4 && res.StatusCode != http.StatusTooManyRequests {
-		refused := client.Refusal(res)
-		w.halt(fmt.Errorf("worker error: %w", refused))
-		return nil, refused
+		refusal := client.Refusal(res)
+		w.halt(fmt.Errorf("worker error: %w", refusal))
+		return nil, refusal
 	}
 	return nil, fmt.Errorf("open the stream to the node: %w", err)
 }
@@ -65,7 +65,7 @@ func (w *Worker) setDeathReport() {
 		request += name + ": " + header.Get(name) + "\r\n"
 	}
 	request += fmt.Sprintf("Content-Length: %d\r\n\r\n%s", len(body), body)
-	w.pool.SetPeers([]supervisor.Statement{{Network: "tcp", Address: address, Data: []byte(request), Want: "HTTP/1.1 20"}})
+	w.pool.SetPeers([]supervisor.DeathReport{{Network: "tcp", Address: address, Data: []byte(request), ReplyPrefix: "HTTP/1.1 20"}})
 }
 
 func portOf(address string) string {
@@ -79,7 +79,7 @@ type remoteBlobs struct{ client *client.Client }
 
 var _ blob.Peers = remoteBlobs{}
 
-// Live returns the node, whose name does not matter.
+// Live returns a placeholder name for the single node.
 func (remoteBlobs) Live() []string { return []string{"the node"} }
 
 // VotersMajority returns 2: the worker's own copy and the node's. The node responds once the mesh
@@ -94,8 +94,8 @@ func (r remoteBlobs) Put(ctx context.Context, _, key string, open func() (io.Rea
 	}
 	defer body.Close()
 	err = r.client.UploadBlob(ctx, key, body)
-	var refused *client.Error
-	if errors.As(err, &refused) && refused.Status == http.StatusInsufficientStorage {
+	var apiErr *client.Error
+	if errors.As(err, &apiErr) && apiErr.Status == http.StatusInsufficientStorage {
 		err = fmt.Errorf("%w on the node: %w", blob.ErrFull, err)
 	}
 	return err
@@ -104,8 +104,8 @@ func (r remoteBlobs) Put(ctx context.Context, _, key string, open func() (io.Rea
 // Get fetches a blob.
 func (r remoteBlobs) Get(ctx context.Context, _, key string) (io.ReadCloser, error) {
 	body, err := r.client.OpenBlob(ctx, key)
-	var refused *client.Error
-	if errors.As(err, &refused) && refused.Status == http.StatusNotFound {
+	var apiErr *client.Error
+	if errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound {
 		return nil, blob.ErrNotFound
 	}
 	return body, err
@@ -164,9 +164,9 @@ func (w *Worker) trimBlobs(ctx context.Context) {
 func (b workerBlobs) Hold(ctx context.Context, keys []string) error {
 	for batch := range slices.Chunk(keys, holdBatchSize) {
 		err := b.client.HoldBlobs(ctx, batch)
-		var refused *client.Error
-		if errors.As(err, &refused) && refused.Status == http.StatusNotFound {
-			return fmt.Errorf("%w: %s", blob.ErrNotFound, refused.Message)
+		var apiErr *client.Error
+		if errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound {
+			return fmt.Errorf("%w: %s", blob.ErrNotFound, apiErr.Message)
 		}
 		if err != nil {
 			return err
@@ -178,9 +178,9 @@ func (b workerBlobs) Hold(ctx context.Context, keys []string) error {
 // holdBatchSize is the maximum number of blobs that a worker leases in one request.
 const holdBatchSize = 5000
 
-// isRejected reports whether the node has refused a batch of log lines or metrics for its content,
-// so that a retry would fail too.
+// isRejected reports whether the node has refused a batch of log lines or metrics because of its
+// content, in which case a retry would fail too.
 func isRejected(err error) bool {
-	refused, ok := errors.AsType[*client.Error](err)
-	return ok && (refused.Status == http.StatusBadRequest || refused.Status == http.StatusRequestEntityTooLarge)
+	apiErr, ok := errors.AsType[*client.Error](err)
+	return ok && (apiErr.Status == http.StatusBadRequest || apiErr.Status == http.StatusRequestEntityTooLarge)
 }

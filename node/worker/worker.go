@@ -67,7 +67,7 @@ type Worker struct {
 	logs  *logs.Queue
 	// metrics queues the metrics of its executions for the node.
 	metrics *logs.Queue
-	// registered holds the manifests that this process registered last.
+	// registered holds the manifests that this process most recently registered.
 	registered []scheduler.ModuleManifest
 	// up is closed by markUp; see Up.
 	up     chan struct{}
@@ -111,7 +111,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Worker, err error) {
 	if err != nil {
 		return nil, err
 	}
-	session.Schema = state.Introduced.Supports()
+	session.Schema = state.Introduced.MaxSchema()
 	w.logs = logs.NewRemoteQueue(logs.LineBatchDelay, cfg.Client.PostLogs, isRejected, logger)
 	w.metrics = logs.NewRemoteQueue(logs.MetricBatchDelay, cfg.Client.PostMetrics, isRejected, logger)
 	blobs := workerBlobs{blob.NewMesh(blob.Config{Self: w.id, Local: w.local, Peers: remoteBlobs{cfg.Client}, Log: logger}), w.local, cfg.Client}
@@ -140,7 +140,7 @@ func (w *Worker) Start(ctx context.Context) error {
 	if err := w.pool.Start(ctx); err != nil {
 		return err
 	}
-	s := modules.Serving{Pool: w.pool, Reload: w.cfg.Reload, Changed: w.handleDiscovery, CheckFatal: modules.NoTargets, Halt: w.halt}
+	s := modules.Serving{Pool: w.pool, Reload: w.cfg.Reload, OnDiscovery: w.handleDiscovery, CheckFatal: modules.CheckHasTargets, Halt: w.halt}
 	if err := s.Start(ctx, w.runCtx, &w.wg); err != nil {
 		return err
 	}
@@ -150,12 +150,12 @@ func (w *Worker) Start(ctx context.Context) error {
 
 // handleDiscovery is called with the current result of module discovery.
 func (w *Worker) handleDiscovery(d pyexec.Discovery) {
-	modules.Log(w.log, d)
+	modules.LogDiscovery(w.log, d)
 	var registered []scheduler.ModuleManifest
 	if w.cfg.Register {
 		registered = modules.UpdateManifests(w.log, d, &w.registered)
 	}
-	declared := w.agent.Declare(modules.Declared(d), registered)
+	declared := w.agent.Declare(modules.DeclaredTargets(d), registered)
 	if len(d.Importing) > 0 {
 		return
 	}
@@ -170,7 +170,7 @@ func (w *Worker) handleDiscovery(d pyexec.Discovery) {
 }
 
 // Up returns a channel that is closed once the mesh has the targets and workflows of all the
-// worker's modules. Modules that are imported sooner are served before that.
+// worker's modules. Modules that finish importing earlier are served before then.
 func (w *Worker) Up() <-chan struct{} { return w.up }
 
 // Wait blocks until the worker cannot continue, and returns the reason. It never returns after

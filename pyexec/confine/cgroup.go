@@ -59,9 +59,9 @@ type GroupUsage struct {
 	// Own is the current memory of the processes, and Cached is the reclaimable memory that the
 	// kernel holds for them.
 	Own, Cached int64
-	// Killed reports that the kernel OOM-killed one of the processes, and Exceeded that the cause
-	// was the cgroup's limit.
-	Killed, Exceeded bool
+	// OOMKilled reports that the kernel OOM-killed one of the processes, and LimitExceeded that the
+	// cause was the cgroup's limit.
+	OOMKilled, LimitExceeded bool
 }
 
 // Usage reads the metrics of the cgroup.
@@ -70,7 +70,7 @@ func (g Group) Usage() GroupUsage {
 	u := GroupUsage{
 		CPU: ReadStats(filepath.Join(g.dir, "cpu.stat"))["usage_usec"],
 		Own: memory["anon"] + memory["shmem"], Cached: memory["file"] - memory["shmem"] + memory["slab_reclaimable"],
-		Killed: events["oom_kill"] > 0, Exceeded: events["oom_kill"] > 0 && events["oom"] > 0,
+		OOMKilled: events["oom_kill"] > 0, LimitExceeded: events["oom_kill"] > 0 && events["oom"] > 0,
 	}
 	if peak := readFields(filepath.Join(g.dir, "memory.peak")); len(peak) == 1 {
 		u.Peak, _ = strconv.ParseInt(peak[0], 10, 64)
@@ -100,7 +100,7 @@ func (g Group) Remove() bool {
 // Sizes are converted to bytes. The result is empty if the file cannot be read.
 func ReadStats(file string) map[string]int64 {
 	b, _ := os.ReadFile(file)
-	all := map[string]int64{}
+	stats := map[string]int64{}
 	for line := range strings.Lines(string(b)) {
 		parts := strings.Fields(line)
 		if len(parts) < 2 {
@@ -110,7 +110,7 @@ func ReadStats(file string) map[string]int64 {
 		if parts[len(parts)-1] == "kB" {
 			n <<= 10
 		}
-		all[strings.TrimSuffix(parts[0], ":")] = n
+		stats[strings.TrimSuffix(parts[0], ":")] = n
 	}
-	return all
+	return stats
 }

@@ -83,7 +83,7 @@ func groupMount() (mount, root string, err error) {
 	return "", "", fs.ErrNotExist
 }
 
-// enableMemory enables memory limits for the cgroups in dir. If this process is alone in dir
+// enableMemory enables memory limits for the cgroups in dir. If this process is the only one in dir
 // itself, it moves to a child cgroup.
 func enableMemory(dir string) error {
 	if !slices.Contains(readFields(filepath.Join(dir, "cgroup.controllers")), "memory") {

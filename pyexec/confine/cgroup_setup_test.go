@@ -18,9 +18,9 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// needCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_GROUPS=must forbids
+// requireCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_GROUPS=must forbids
 // skipping.
-func needCgroups(t *testing.T) Groups {
+func requireCgroups(t *testing.T) Groups {
 	t.Helper()
 	g := OpenGroups()
 	if g.Dir == "" {
@@ -34,7 +34,7 @@ func needCgroups(t *testing.T) Groups {
 
 // Cgroups left by an earlier node are removed, unless they are in use.
 func TestLeftoverCgroupsAreRemoved(t *testing.T) {
-	g := needCgroups(t)
+	g := requireCgroups(t)
 	old, used := filepath.Join(g.Dir, groupPrefix+"-old-1"), filepath.Join(g.Dir, groupPrefix+"-used-1")
 	for _, dir := range []string{old, used} {
 		if err := os.Mkdir(dir, 0o755); err != nil {
@@ -89,13 +89,13 @@ func openGroupsMain() {
 // A node creates cgroups under its own cgroup if it is the only process there, or under the parent
 // if a service manager has already placed it in the leaf cgroup that it would have moved to.
 func TestCgroupLocation(t *testing.T) {
-	root := needCgroups(t).Dir
+	root := requireCgroups(t).Dir
 	for name, c := range map[string]struct {
 		leaf   string // the cgroup in which the node starts, below the test's own cgroup
 		shared bool   // whether the cgroup contains another process
 		want   string // NAME is the name of the test's own cgroup
 	}{
-		"alone":                {"", false, "NAME coflux-node  <nil>"},
+		"only process":         {"", false, "NAME coflux-node  <nil>"},
 		"shared cgroup":        {"", true, ". NAME cannot use cgroup DIR: it contains other processes; run the node as a separate service (systemd: Delegate=memory) <nil>"},
 		"already in leaf":      {nodeGroup, false, "NAME coflux-node  <nil>"},
 		"no memory controller": {"plain", false, ". plain cannot use cgroup DIR/plain: the memory controller is not available <nil>"},

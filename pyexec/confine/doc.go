@@ -1,6 +1,6 @@
-// Package confine restricts Python processes: the Unix user they run as, and how much memory, CPU
-// time and how many open files they may use.
+// Package confine restricts Python processes: the Unix user they run as, and how much memory and
+// CPU time and how many open files they may use.
 //
-// It is not a sandbox. It protects a node's keys from workflows that run as another user, and other
-// executions from one that uses too many resources.
+// It is not a sandbox. It protects a node's keys from workflows that run as another user, and
+// protects executions from others that use too many resources.
 package confine

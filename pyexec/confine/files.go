@@ -48,9 +48,10 @@ func removeOwned(dir string) error {
 	return os.Remove(dir) // RemoveAll reads the parent, which the owner may not be allowed to do
 }
 
-// Do calls f with the user's file permissions. All access to files that the user's processes name
-// or own goes through it. Otherwise an execution could make the node read its own keys, or write
-// anywhere. The permissions apply to one thread, so f must not delegate work to other goroutines.
+// Do calls f with the user's file permissions. All access to files that the user's processes own or
+// supply paths to goes through it. Otherwise an execution could make the node read its own keys, or
+// write anywhere. The permissions apply to one thread, so f must not delegate work to other
+// goroutines.
 func (u *User) Do(f func() error) error {
 	if u == nil {
 		return f()

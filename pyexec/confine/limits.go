@@ -70,7 +70,7 @@ func parseBytes(text string) (int64, error) {
 	bits, known := shift[text[len(digits):]]
 	n, err := strconv.ParseInt(digits, 10, 64)
 	if err != nil || !known || n < 0 || n > math.MaxInt64>>bits {
-		return 0, fmt.Errorf("%q is not a size such as 512M or 2G", text)
+		return 0, fmt.Errorf("%q is not a valid size, such as 512M or 2G", text)
 	}
 	if n<<bits < minMemory {
 		return 0, fmt.Errorf("must be at least %dM", minMemory>>20)
@@ -78,8 +78,8 @@ func parseBytes(text string) (int64, error) {
 	return n << bits, nil
 }
 
-// And returns the tighter of each limit in l and o.
-func (l Limits) And(o Limits) Limits {
+// Min returns the tighter of each limit in l and o.
+func (l Limits) Min(o Limits) Limits {
 	return Limits{tighter(l.Memory, o.Memory), tighter(l.CPU, o.CPU), tighter(l.Files, o.Files)}
 }
 

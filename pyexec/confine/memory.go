@@ -38,11 +38,11 @@ func SharedMemory() int64 {
 
 // memoryLimit returns the lowest memory limit among the cgroups (v1 or v2) of a process, and the
 // directory of that cgroup, or "" if there is no limit. proc is the process's directory in /proc.
-func memoryLimit(proc string) (limiting string, limit int64) {
+func memoryLimit(proc string) (limitDir string, limit int64) {
 	limit = math.MaxInt64
 	consider := func(dir string, n int64) {
 		if n > 0 && n <= limit { // v1 repeats an inherited limit, so the outermost cgroup wins a tie
-			limiting, limit = dir, n
+			limitDir, limit = dir, n
 		}
 	}
 	mounts, _ := os.ReadFile(filepath.Join(proc, "mountinfo"))
@@ -72,7 +72,7 @@ func memoryLimit(proc string) (limiting string, limit int64) {
 			}
 		}
 	}
-	return limiting, limit
+	return limitDir, limit
 }
 
 // groupPath returns a process's cgroup in the hierarchy of a v1 controller, or in the v2 hierarchy

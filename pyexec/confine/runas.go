@@ -18,8 +18,8 @@ import (
 // remaining arguments are a RunAs as JSON and the command.
 const runAsName = "coflux-run-as"
 
-// exitCannotRun is the exit status if the switch fails, the same as that of a shell that cannot run
-// a command.
+// exitCannotRun is the exit status if the switch fails. Shells use the same status for a command
+// that cannot be run.
 const exitCannotRun = 126
 
 // RunAs describes how a command runs as another user. This program is re-executed, drops every
@@ -27,7 +27,7 @@ const exitCannotRun = 126
 // command. User code therefore never runs in a process with this program's privileges.
 type RunAs struct {
 	User   *User  `json:"user"`
-	Parent int    `json:"parent,omitempty"` // exits when this pid exits; 0 for none
+	Parent int    `json:"parent,omitempty"` // the command is killed when this pid exits; 0 for none
 	Files  int    `json:"files"`            // number of descriptors it inherits
 	Nice   int    `json:"nice,omitempty"`
 	OOM    int    `json:"oom,omitempty"` // its oom_score_adj

@@ -18,12 +18,12 @@ import (
 	"github.com/BurntSushi/toml"
 )
 
-// Start creates a command, like exec.CommandContext.
-type Start func(ctx context.Context, program string, args ...string) *exec.Cmd
+// CommandFunc creates a command, like exec.CommandContext.
+type CommandFunc func(ctx context.Context, program string, args ...string) *exec.Cmd
 
-// search is one search for an interpreter.
+// search holds the parameters of a search for an interpreter.
 type search struct {
-	start Start
+	start CommandFunc
 	path  []string
 }
 
@@ -46,7 +46,7 @@ func (s search) candidates() []candidate {
 			if env == "" {
 				return "", nil
 			}
-			return mustExist(VenvPython(env))
+			return checkExecutable(VenvPython(env))
 		}},
 		{"the current directory has .venv", inDirectory(".venv")},
 		{"the current directory has venv", inDirectory("venv")},
@@ -74,7 +74,7 @@ func (s search) candidates() []candidate {
 		{"it belongs to the environment that uv or pipx created for this program", inProgramEnv(true)},
 	}
 	if runtime.GOOS == "windows" { // its installers do not modify PATH
-		all = append(all, candidate{"the py launcher starts it", onPath("py")})
+		all = append(all, candidate{"it is the py launcher's default", onPath("py")})
 	}
 	return all
 }
@@ -126,7 +126,7 @@ func interpreterNextTo(program string) (string, error) {
 	if !exists(filepath.Join(bin, "..", "pyvenv.cfg")) {
 		return "", nil
 	}
-	return mustExist(VenvPython(filepath.Dir(bin)))
+	return checkExecutable(VenvPython(filepath.Dir(bin)))
 }
 
 func inDirectory(env string) func() (string, error) {
@@ -134,7 +134,7 @@ func inDirectory(env string) func() (string, error) {
 		if !exists(env) {
 			return "", nil
 		}
-		return mustExist(VenvPython(env))
+		return checkExecutable(VenvPython(env))
 	}
 }
 
@@ -151,7 +151,7 @@ func onPath(name string) func() (string, error) {
 	}
 }
 
-func mustExist(file string) (string, error) {
+func checkExecutable(file string) (string, error) {
 	if _, err := exec.LookPath(file); err != nil {
 		return "", fmt.Errorf("cannot run %s: %w", file, errors.Unwrap(err))
 	}
@@ -163,9 +163,9 @@ func exists(file string) bool {
 	return err == nil
 }
 
-func fileContains(file, word string) bool {
+func fileContains(file, substr string) bool {
 	b, err := os.ReadFile(file)
-	return err == nil && bytes.Contains(b, []byte(word))
+	return err == nil && bytes.Contains(b, []byte(substr))
 }
 
 // toolTimeout is long because uv first creates the environment if there is none.
@@ -193,21 +193,21 @@ func (s search) queryTool(tool string, args ...string) (string, error) {
 	if found == "" {
 		return "", fmt.Errorf("%s has not created an environment yet", tool)
 	}
-	return mustExist(found)
+	return checkExecutable(found)
 }
 
 // Choose finds the interpreter to use: the given one, or the first usable one in the locations that
 // Help lists. It also returns the reason for the choice, including which candidates were skipped.
 // start creates the commands that it runs, and path is the module search path.
-func Choose(start Start, given string, path []string) (Probe, string, error) {
+func Choose(start CommandFunc, explicit string, path []string) (Probe, string, error) {
 	s := search{start, path}
-	if given != "" {
-		p, err := s.probe(given)
+	if explicit != "" {
+		p, err := s.probe(explicit)
 		if err != nil {
-			return p, "", fmt.Errorf("cannot use interpreter %s: %w; specify Python 3.10 or later with --python", given, err)
+			return p, "", fmt.Errorf("cannot use interpreter %s: %w; specify Python 3.10 or later with --python", explicit, err)
 		}
 		if p.tooOld() {
-			return p, "", fmt.Errorf("interpreter %s is Python %s; Python 3.10 or later is required", given, p.Release())
+			return p, "", fmt.Errorf("interpreter %s is Python %s; Python 3.10 or later is required", explicit, p.Release())
 		}
 		return p, "it was specified explicitly", nil
 	}

@@ -84,7 +84,7 @@ func TestChoose(t *testing.T) {
 		}, "/env/python, VIRTUAL_ENV is set", ""},
 		{"active but missing", func(dir string) string {
 			fakePython(t, dir+"/here/.venv/bin", supportedProbe("dotvenv"))
-			return dir + "/gone"
+			return dir + "/missing"
 		}, "/dotvenv/python, the current directory has .venv; skipped: VIRTUAL_ENV is set, but ", ""},
 		{".venv", func(dir string) string {
 			fakePython(t, dir+"/here/.venv/bin", supportedProbe("dotvenv"))

@@ -14,8 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/sdk"
 )
 
-// Installed describes where the Python package was written.
-type Installed struct {
+// Installation describes where the Python package was written.
+type Installation struct {
 	Version          string `json:"version"`
 	Python           string `json:"python"`
 	Directory        string `json:"directory"`
@@ -33,40 +33,40 @@ var versionLine = regexp.MustCompile(`(?m)^__version__ = "([^"]+)"$`)
 
 // Install writes the embedded Python package into the environment of an interpreter. If python is
 // "", it uses the one that a node would choose.
-func Install(python string) (Installed, error) {
+func Install(python string) (Installation, error) {
 	probe, _, err := Choose(exec.CommandContext, python, nil)
 	if err != nil {
-		return Installed{}, err
+		return Installation{}, err
 	}
 	if probe.Coflux != "" && probe.ProtocolVersion == "" {
-		return Installed{}, fmt.Errorf("%s has a coflux package from another project, in %s; remove it first: %s",
+		return Installation{}, fmt.Errorf("%s has a coflux package from another project, in %s; remove it first: %s",
 			probe.Executable, filepath.Dir(probe.Coflux), uninstallCommand(probe.Executable, filepath.Dir(filepath.Dir(probe.Coflux))))
 	}
 	versionFile, err := sdk.Files.ReadFile("coflux/_version.py")
 	if err != nil {
-		return Installed{}, fmt.Errorf("read the embedded package: %w", err)
+		return Installation{}, fmt.Errorf("read the embedded package: %w", err)
 	}
 	version := versionLine.FindSubmatch(versionFile)
 	if version == nil {
-		return Installed{}, errors.New("the embedded package does not declare its version")
+		return Installation{}, errors.New("the embedded package does not declare its version")
 	}
-	installed := Installed{Version: string(version[1]), Python: probe.Executable, Directory: filepath.Dir(probe.Coflux), AlreadyInstalled: true}
+	installed := Installation{Version: string(version[1]), Python: probe.Executable, Directory: filepath.Dir(probe.Coflux), AlreadyInstalled: true}
 	if probe.Coflux != "" && isEmbedded(installed.Directory) {
 		return installed, nil
 	}
 	out, err := exec.Command(probe.Executable, "-c", sitesScript).Output()
 	if err != nil {
-		return Installed{}, fmt.Errorf("cannot determine the package directory of %s: %w", probe.Executable, err)
+		return Installation{}, fmt.Errorf("cannot determine the package directory of %s: %w", probe.Executable, err)
 	}
 	var siteInfo struct {
 		Site    string `json:"site"`
 		Managed bool   `json:"managed"`
 	}
 	if err := json.Unmarshal(out, &siteInfo); err != nil {
-		return Installed{}, fmt.Errorf("cannot determine the package directory of %s: %w", probe.Executable, err)
+		return Installation{}, fmt.Errorf("cannot determine the package directory of %s: %w", probe.Executable, err)
 	}
 	if siteInfo.Managed {
-		return Installed{}, fmt.Errorf("the packages of %s are managed by the operating system; create a virtual environment first: %s -m venv .venv", probe.Executable, probe.Executable)
+		return Installation{}, fmt.Errorf("the packages of %s are managed by the operating system; create a virtual environment first: %s -m venv .venv", probe.Executable, probe.Executable)
 	}
 	if wheel := globIn(siteInfo.Site, wheelDistInfo); len(wheel) > 0 {
 		err = repairWheel(wheel[0])
@@ -74,10 +74,10 @@ func Install(python string) (Installed, error) {
 		err = installInto(siteInfo.Site, installed.Version)
 	}
 	if errors.Is(err, errOtherWheel) {
-		return Installed{}, fmt.Errorf("%s has a different version of the coflux package, which was installed with coflux-node: reinstall coflux-node with pip install --force-reinstall", probe.Executable)
+		return Installation{}, fmt.Errorf("%s has a different version of the coflux package, which was installed with coflux-node: reinstall coflux-node with pip install --force-reinstall", probe.Executable)
 	}
 	if err != nil {
-		return Installed{}, fmt.Errorf("cannot install the Python package: %w", err)
+		return Installation{}, fmt.Errorf("cannot install the Python package: %w", err)
 	}
 	installed.Directory, installed.AlreadyInstalled = filepath.Join(siteInfo.Site, "coflux"), false
 	return installed, nil

@@ -17,10 +17,10 @@ func TestInstall(t *testing.T) {
 		t.Skipf("cannot create a virtual environment: %v: %s", err, out)
 	}
 	python := filepath.Join(env, "bin", "python")
-	var got Installed
-	for _, wantAlready := range []bool{false, true} {
+	var got Installation
+	for _, wantAlreadyInstalled := range []bool{false, true} {
 		var err error
-		if got, err = Install(python); err != nil || got.AlreadyInstalled != wantAlready {
+		if got, err = Install(python); err != nil || got.AlreadyInstalled != wantAlreadyInstalled {
 			t.Fatal(got, err)
 		}
 	}

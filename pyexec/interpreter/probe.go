@@ -44,10 +44,11 @@ if sys.platform == "linux":
     except Exception:
         platform = machine + " musl"
 shadowing = []
-for folder in sys.argv[1:]:
-    for name in sorted(os.listdir(folder)) if os.path.isdir(folder) and os.access(folder, os.R_OK) else ():
+for directory in sys.argv[1:]:
+    for name in (sorted(os.listdir(directory))
+                 if os.path.isdir(directory) and os.access(directory, os.R_OK) else ()):
         if name.endswith(".py") and name[:-3] in getattr(sys, "stdlib_module_names", ()):
-            shadowing.append(os.path.join(folder, name))
+            shadowing.append(os.path.join(directory, name))
 import site
 packages = [p for p in sys.path if os.path.basename(p) in ("site-packages", "dist-packages")]
 if getattr(site, "ENABLE_USER_SITE", False) and site.getusersitepackages() not in packages:
@@ -102,8 +103,8 @@ func (s search) probe(exe string) (Probe, error) {
 	if err != nil {
 		return Probe{}, err
 	}
-	modules := slices.Concat(s.path, filepath.SplitList(os.Getenv("PYTHONPATH")))
-	cmd := s.start(ctx, full, append([]string{"-c", probeScript}, modules...)...)
+	searchPath := slices.Concat(s.path, filepath.SplitList(os.Getenv("PYTHONPATH")))
+	cmd := s.start(ctx, full, append([]string{"-c", probeScript}, searchPath...)...)
 	cmd.Env = append(cmd.Environ(), "PYTHONPATH=")
 	out, err := cmd.Output()
 	if exitErr := (*exec.ExitError)(nil); errors.As(err, &exitErr) && lastLine(string(exitErr.Stderr)) != "" {

@@ -20,18 +20,18 @@ const (
 	otherDistInfo = "coflux-*.dist-info"
 )
 
-// Collision returns instructions for repairing the Python package that was installed with this
+// RepairHint returns instructions for repairing the Python package that was installed with this
 // program if another package has damaged it, or "" otherwise. It starts no process, so every
 // command can call it.
-func Collision() string {
+func RepairHint() string {
 	program, err := os.Executable()
 	if err != nil {
 		return ""
 	}
-	return collision(filepath.Dir(program))
+	return repairHint(filepath.Dir(program))
 }
 
-func collision(bin string) string {
+func repairHint(bin string) string {
 	for _, site := range sitePackageDirs(filepath.Dir(bin)) {
 		if len(globIn(site, wheelDistInfo)) == 0 {
 			continue

@@ -30,7 +30,7 @@ func TestCollision(t *testing.T) {
 	python, distInfo := filepath.Join(bin, "python"), filepath.Join(site, "coflux_node-0.1.0.dist-info")
 	expect := func(stage, want string) {
 		t.Helper()
-		if got := collision(bin); !strings.Contains(got, want) || (got == "") != (want == "") {
+		if got := repairHint(bin); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%s: %q, want %q", stage, got, want)
 		}
 	}

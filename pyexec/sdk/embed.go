@@ -1,4 +1,4 @@
-// Package sdk embeds the Python package coflux, so that a node needs nothing installed.
+// Package sdk embeds the Python package coflux, so that it need not be installed on a node.
 package sdk
 
 import (

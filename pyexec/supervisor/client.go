@@ -20,8 +20,8 @@ import (
 // process another way.
 var ErrNotForked = errors.New("the fork server failed to fork the process")
 
-// ErrGone means that the supervisor and all its processes have exited.
-var ErrGone = errors.New("the supervisor has exited, terminating all executions")
+// ErrExited means that the supervisor and all its processes have exited.
+var ErrExited = errors.New("the supervisor has exited, terminating all executions")
 
 // Settings configure a supervisor at startup.
 type Settings struct {
@@ -44,7 +44,7 @@ type Client struct {
 
 	mu     sync.Mutex
 	lastID uint64
-	procs  map[uint64]*Process // exit not yet reported; nil once nothing may start
+	procs  map[uint64]*Process // processes whose exit has not been reported; nil once no more may start
 
 	forkServers map[uint64]func(ForkServerEvent, string)
 	fenced      bool // the supervisor has reported that everything is dead
@@ -98,7 +98,7 @@ func Start(s Settings) (*Client, error) {
 func (c *Client) Down() <-chan struct{} { return c.down }
 
 // Exited returns a channel that is closed when the supervisor itself has exited. That may be a
-// while after Down, because it sends its statement first.
+// while after Down, because it sends its death report first.
 func (c *Client) Exited() <-chan struct{} { return c.exited }
 
 // PID returns the supervisor's process ID.
@@ -111,14 +111,14 @@ func (c *Client) Kill() { c.cmd.Process.Kill() }
 // killed unless a later call extends the deadline. Zero means no deadline.
 func (c *Client) AliveUntil(boottime int64) { c.send(message{Op: "alive", Until: boottime}, nil) }
 
-// SetPeers replaces the ordered list of peers that may receive the supervisor's statement.
-func (c *Client) SetPeers(peers []Statement) { c.send(message{Op: "peers", Peers: peers}, nil) }
+// SetPeers replaces the ordered list of peers that may receive the supervisor's death report.
+func (c *Client) SetPeers(peers []DeathReport) { c.send(message{Op: "peers", Peers: peers}, nil) }
 
 // KillAll kills every process that the supervisor has started.
 func (c *Client) KillAll() { c.send(message{Op: "killall"}, nil) }
 
 // Quit kills every process that the supervisor has started, and stops the supervisor without a
-// statement.
+// death report.
 func (c *Client) Quit() { c.send(message{Op: "quit"}, nil) }
 
 // Busy reports whether any process's exit has not been reported yet.
@@ -135,15 +135,15 @@ func (c *Client) Spawn(spec Spec, onExit func(ExitStatus)) (*Process, error) {
 	c.mu.Lock()
 	if c.procs == nil {
 		c.mu.Unlock()
-		return nil, ErrGone
+		return nil, ErrExited
 	}
 	c.lastID++
 	p.id = c.lastID
 	c.procs[p.id] = p
 	c.mu.Unlock()
 	m := message{Op: "spawn", ID: p.id, Argv: spec.Argv, Env: spec.Env, Dir: spec.Dir}
-	if spec.From != 0 {
-		m = message{Op: "fork", ID: p.id, From: spec.From}
+	if spec.ForkServerID != 0 {
+		m = message{Op: "fork", ID: p.id, ForkServerID: spec.ForkServerID}
 	}
 	if err := c.send(m, spec.Files); err != nil {
 		c.take(p.id)
@@ -294,7 +294,7 @@ func (c *Client) handleMessage(m message) {
 		}
 	case "exited":
 		if p := c.take(m.ID); p != nil && m.Status != nil {
-			p.used = m.Status.Used
+			p.used = m.Status.Usage
 			close(p.exited)
 			if !p.live { // it exited so quickly that its exit was reported before its start
 				p.live = true
@@ -319,10 +319,10 @@ func (c *Client) reportAllExited() {
 	for _, p := range procs {
 		close(p.exited)
 		if !p.live {
-			p.started <- ErrGone
+			p.started <- ErrExited
 			continue
 		}
-		p.onExit(ExitStatus{Signal: int(unix.SIGKILL), Gone: true})
+		p.onExit(ExitStatus{Signal: int(unix.SIGKILL), Fenced: true})
 	}
 	close(c.down)
 }

@@ -29,11 +29,11 @@ type forkServer struct {
 	id         uint64
 	conn       *net.UnixConn
 	outputTail chan string            // receives the tail of its output after it exits
-	reaped     chan ExitStatus        // receives its exit status once its group is gone
+	reaped     chan ExitStatus        // receives its exit status once its whole group has exited
 	pending    map[uint64]*time.Timer // timeouts of the requested forks
 	dead       bool
 	pid        int
-	base       int64 // memory shared with its forks; owned by listenTo
+	base       int64 // memory shared with its forks; owned by serveForkServer
 }
 
 // fork requests an executor from a fork server. If that fails, the node is notified and starts the
@@ -46,7 +46,7 @@ func (s *server) fork(m message, fds []int) {
 
 func (s *server) requestFork(m message, fds []int) bool {
 	s.mu.Lock()
-	forkSrv := s.forkServers[m.From]
+	forkSrv := s.forkServers[m.ForkServerID]
 	ok := forkSrv != nil && !forkSrv.dead
 	files := fds
 	if s.ruleset >= 0 {
@@ -72,14 +72,14 @@ func (f *forkServer) send(request []byte, fds []int) error {
 // startForkServer starts a fork server, or reports to the node why it cannot. It runs on the thread
 // that starts processes.
 func (s *server) startForkServer(m message) {
-	if err := s.tryForkServer(m); err != nil {
+	if err := s.execForkServer(m); err != nil {
 		s.out.put(message{Op: string(ForkServerEnded), ID: m.ID, Text: fmt.Sprintf("it failed to start: %v", err)})
 	}
 }
 
-// tryForkServer starts the fork server with the same descriptors as an executor, so that Python
+// execForkServer starts the fork server with the same descriptors as an executor, so that Python
 // sets up its streams the same way, plus the socket for fork requests.
-func (s *server) tryForkServer(m message) error {
+func (s *server) execForkServer(m message) error {
 	null, err := os.Open(os.DevNull)
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func (s *server) tryForkServer(m message) error {
 	forkSrv.pid = pid
 	s.afterStart(pid)
 	go func() { forkSrv.outputTail <- readTail(r) }()
-	go s.listenTo(forkSrv)
+	go s.serveForkServer(forkSrv)
 	return nil
 }
 
@@ -154,8 +154,8 @@ func readTail(f *os.File) string {
 	}
 }
 
-// listenTo handles the messages of a fork server until it exits.
-func (s *server) listenTo(forkSrv *forkServer) {
+// serveForkServer handles the messages of a fork server until it exits.
+func (s *server) serveForkServer(forkSrv *forkServer) {
 	buf := make([]byte, 4096)
 	for {
 		n, err := forkSrv.conn.Read(buf)

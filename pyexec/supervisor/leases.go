@@ -37,7 +37,7 @@ const maxLeaseWait = 100 * time.Millisecond
 // nextLeaseCheck returns when the server must check the leases unless a message arrives first, or
 // the zero time if no lease can expire.
 func (s *server) nextLeaseCheck() time.Time {
-	if s.until == 0 {
+	if s.aliveUntil == 0 {
 		return time.Time{}
 	}
 	s.mu.Lock()
@@ -47,8 +47,8 @@ func (s *server) nextLeaseCheck() time.Time {
 		return time.Time{}
 	}
 	wait := maxLeaseWait
-	if left := time.Duration(s.until - Boottime()); left > 0 {
-		wait = min(left, maxLeaseWait)
+	if remaining := time.Duration(s.aliveUntil - Boottime()); remaining > 0 {
+		wait = min(remaining, maxLeaseWait)
 	}
 	return time.Now().Add(wait)
 }
@@ -59,7 +59,7 @@ func (s *server) expireLeases(now int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, extra := range s.leases {
-		if extra != leaseExpired && now >= s.until+int64(extra) {
+		if extra != leaseExpired && now >= s.aliveUntil+int64(extra) {
 			s.leases[id] = leaseExpired
 			s.killGroupOf(id)
 		}

@@ -53,7 +53,7 @@ func Main() bool {
 }
 
 // run serves the node until it quits or dies, then kills all processes and, if the node died, sends
-// the Statement to a peer.
+// the death report to a peer.
 func run(starts chan<- func()) error {
 	// Catch and drop these signals instead of ignoring them: executors and their descendants would
 	// inherit the ignored disposition.
@@ -83,10 +83,10 @@ func run(starts chan<- func()) error {
 	s.out.put(message{Op: "fenced"})
 	s.out.close(time.Second)
 	if !allDead {
-		return errors.New("some processes did not exit within 5 s; not sending a statement")
+		return errors.New("some processes did not exit within 5 s; not sending a death report")
 	}
 	if !quit {
-		deliverStatement(s.peers, 10*time.Second)
+		deliverDeathReport(s.peers, 10*time.Second)
 	}
 	return nil
 }

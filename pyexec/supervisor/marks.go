@@ -66,9 +66,9 @@ func setMark(pid int, mark uint64) (uint64, error) {
 	return prev, unix.Prlimit(pid, unix.RLIMIT_LOCKS, &locks, nil)
 }
 
-// CanFindStrays returns an error if processes cannot be marked, in which case processes that leave
-// their executor's process group may outlive the executor.
-func CanFindStrays() error {
+// CheckMarkSupport returns an error if processes cannot be marked, in which case processes that
+// leave their executor's process group may outlive the executor.
+func CheckMarkSupport() error {
 	var locks unix.Rlimit
 	if err := unix.Prlimit(0, unix.RLIMIT_LOCKS, nil, &locks); err != nil {
 		return err
@@ -84,6 +84,6 @@ func CanFindStrays() error {
 func startedBy(boot string) func(pid int) bool {
 	return func(pid int) bool {
 		mark, err := readMark(pid)
-		return err == nil && mark != unix.RLIM_INFINITY && mark>>32&(1<<30-1) == bootMark(boot) || marked(pid, func(b string) bool { return b == boot })
+		return err == nil && mark != unix.RLIM_INFINITY && mark>>32&(1<<30-1) == bootMark(boot) || bootEnvMatches(pid, func(b string) bool { return b == boot })
 	}
 }

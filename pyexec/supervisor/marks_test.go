@@ -6,7 +6,7 @@ import "testing"
 // children it belongs to.
 func TestMarks(t *testing.T) {
 	t.Parallel()
-	if err := CanFindStrays(); err != nil {
+	if err := CheckMarkSupport(); err != nil {
 		t.Error(err)
 	}
 	seen := map[uint64]bool{}

@@ -22,7 +22,7 @@ type meter struct {
 	pid  int
 	base int64 // resident memory that the process inherited at start
 
-	mu     sync.Mutex // guards the rest
+	mu     sync.Mutex // guards the fields below
 	group  *confine.Group
 	used   Usage
 	reaped bool // the pid may have been reused
@@ -32,8 +32,8 @@ type meter struct {
 	// node (-1 if none).
 	current, reported int64
 	exitedFaults      int64 // see readTree
-	// lostChild reports that a descendant has exited since the last round of sampleAll.
-	lostChild bool
+	// childExited reports that a descendant has exited since the last round of sampleAll.
+	childExited bool
 }
 
 func newMeter(pid int, base int64) *meter {
@@ -56,7 +56,7 @@ func (m *meter) sample() Usage {
 	}
 	prevCPU := m.used.CPU
 	m.used, m.current = m.used.Merge(measured), measured.Sampled
-	m.lostChild, m.exitedFaults = m.lostChild || exitedFaults > m.exitedFaults, exitedFaults
+	m.childExited, m.exitedFaults = m.childExited || exitedFaults > m.exitedFaults, exitedFaults
 	m.readCgroup()
 	if m.pause = min(2*m.pause+sampleInterval, maxSampleInterval); m.used.CPU > prevCPU {
 		m.pause = 0
@@ -70,7 +70,7 @@ func (m *meter) readCgroup() {
 	if m.group != nil {
 		g := m.group.Usage()
 		m.current = g.Own
-		m.used = m.used.Merge(Usage{CPU: g.CPU, Sampled: g.Own, Charged: g.Peak, Cached: g.Cached, OOMKilled: g.Killed && !g.Exceeded, Exceeded: g.Exceeded})
+		m.used = m.used.Merge(Usage{CPU: g.CPU, Sampled: g.Own, Charged: g.Peak, Cached: g.Cached, OOMKilled: g.OOMKilled && !g.LimitExceeded, LimitExceeded: g.LimitExceeded})
 	}
 }
 
@@ -93,16 +93,16 @@ func (m *meter) due(now time.Time) bool {
 
 // takeChanges returns the current memory usage, whether it must be reported to the node, and
 // whether a descendant may have been OOM-killed since the last call.
-func (m *meter) takeChanges() (memory int64, changed, lostChild bool) {
+func (m *meter) takeChanges() (memory int64, changed, childExited bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	memory = m.current &^ (1<<20 - 1)
 	changed, m.reported = memory != m.reported, memory
-	lostChild, m.lostChild = m.lostChild, false
+	childExited, m.childExited = m.childExited, false
 	if m.group != nil { // the cgroup records OOM kills
-		lostChild = m.used.OOMKilled
+		childExited = m.used.OOMKilled
 	}
-	return memory, changed, lostChild && !m.reaped
+	return memory, changed, childExited && !m.reaped
 }
 
 // sampleAll samples the executors that have received a job, and reports changes in their memory
@@ -121,19 +121,19 @@ func (s *server) sampleAll() {
 		if len(busy) == 0 {
 			continue
 		}
-		s.oomWatcher.sampleFiles()
+		s.oomWatcher.sampleTmpfs()
 		oom := s.oomWatcher.recent()
 		for id, m := range busy {
 			if !oom && !m.due(now) {
 				continue
 			}
 			m.sample()
-			memory, changed, lostChild := m.takeChanges()
+			memory, changed, childExited := m.takeChanges()
 			if changed {
 				s.out.put(message{Op: "memory", ID: id, Memory: memory})
 			}
-			if oom && lostChild {
-				s.out.put(message{Op: "childOOM", ID: id, Memory: s.oomWatcher.filesIfLarge()})
+			if oom && childExited {
+				s.out.put(message{Op: "childOOM", ID: id, Memory: s.oomWatcher.tmpfsUsageIfLarge()})
 			}
 		}
 	}

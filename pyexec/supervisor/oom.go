@@ -11,23 +11,23 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/confine"
 )
 
-// oomWatch tracks whether the kernel has OOM-killed a process in the last two seconds. The kernel
+// oomMonitor tracks whether the kernel has OOM-killed a process in the last two seconds. The kernel
 // does not report which process.
-type oomWatch struct {
+type oomMonitor struct {
 	mu           sync.Mutex
 	older, newer int64 // the kernel's counter 1-2 seconds ago and 0-1 seconds ago
-	// files holds the last two samples of confine.SharedMemory, because a kill may free that memory
-	// immediately.
-	files [2]int64
+	// tmpfsSamples holds the last two samples of confine.SharedMemory, because a kill may free that
+	// memory immediately.
+	tmpfsSamples [2]int64
 }
 
-func newOOMWatch() *oomWatch {
+func newOOMMonitor() *oomMonitor {
 	n := oomKills()
-	return &oomWatch{older: n, newer: n}
+	return &oomMonitor{older: n, newer: n}
 }
 
 // run reads the counter once a second, forever.
-func (w *oomWatch) run() {
+func (w *oomMonitor) run() {
 	for range time.Tick(time.Second) {
 		n := oomKills()
 		w.mu.Lock()
@@ -36,24 +36,24 @@ func (w *oomWatch) run() {
 	}
 }
 
-func (w *oomWatch) recent() bool {
+func (w *oomMonitor) recent() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return oomKills() > w.older
 }
 
-func (w *oomWatch) sampleFiles() {
+func (w *oomMonitor) sampleTmpfs() {
 	n := confine.SharedMemory()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.files = [2]int64{w.files[1], n}
+	w.tmpfsSamples = [2]int64{w.tmpfsSamples[1], n}
 }
 
-// filesIfLarge returns the recent size of in-memory files, in bytes, if they used at least a
+// tmpfsUsageIfLarge returns the recent size of in-memory files, in bytes, if they used at least a
 // quarter of total memory. Otherwise it returns 0.
-func (w *oomWatch) filesIfLarge() int64 {
+func (w *oomMonitor) tmpfsUsageIfLarge() int64 {
 	w.mu.Lock()
-	n := max(w.files[0], w.files[1])
+	n := max(w.tmpfsSamples[0], w.tmpfsSamples[1])
 	w.mu.Unlock()
 	if n = max(n, confine.SharedMemory()); n < confine.Memory()/4 {
 		return 0
@@ -61,13 +61,13 @@ func (w *oomWatch) filesIfLarge() int64 {
 	return n
 }
 
-// ExplainFiles returns a sentence to append to an OOM kill message, stating that in-memory files
-// used the given number of bytes. It returns "" if bytes is 0.
-func ExplainFiles(bytes int64) string {
+// TmpfsHint returns a sentence to append to an OOM kill message, stating that in-memory files used
+// the given number of bytes. It returns "" if bytes is 0.
+func TmpfsHint(bytes int64) string {
 	if bytes == 0 {
 		return ""
 	}
-	return fmt.Sprintf(". Temporary files and other data in memory (tmpfs, /dev/shm) took at least %d MiB: write large files to a disk instead", bytes>>20)
+	return fmt.Sprintf(". Temporary files and other data in memory (tmpfs, /dev/shm) used at least %d MiB: write large files to disk instead", bytes>>20)
 }
 
 // oomKills returns the number of processes that the kernel has OOM-killed since boot.

@@ -19,9 +19,9 @@ type Spec struct {
 	Dir   string
 	Files []*os.File // its descriptors 0, 1, 2, ...; the caller keeps and closes its own copies
 
-	// From is the fork server that forks the process, in which case only Files is needed. Zero
-	// means that the process is spawned.
-	From uint64
+	// ForkServerID identifies the fork server that forks the process, in which case only Files is
+	// needed. Zero means that the process is spawned.
+	ForkServerID uint64
 
 	// OnChildOOM, if set, is called when the kernel has probably OOM-killed a descendant, and may
 	// be called again for the same kill. Its argument has the same meaning as
@@ -128,7 +128,7 @@ func (p *Process) call(m message) (Usage, error) {
 type ExitStatus struct {
 	Code   int  `json:"code"`
 	Signal int  `json:"signal,omitempty"`
-	Gone   bool `json:"gone,omitempty"` // its lease expired, or it was killed when the supervisor exited
+	Fenced bool `json:"gone,omitempty"` // its lease expired, or it was killed when the supervisor exited
 
 	CPU int64 `json:"cpu,omitempty"` // CPU seconds, including children that it waited for
 	OOM bool  `json:"oom,omitempty"` // the kernel OOM-killed some process around that time
@@ -138,13 +138,13 @@ type ExitStatus struct {
 
 	OverLimit bool `json:"over,omitempty"` // killed by the kernel for exceeding the limit set by Confine
 
-	Used Usage `json:"used,omitzero"`
+	Usage Usage `json:"used,omitzero"`
 
 	Leftovers []string `json:"left,omitempty"` // commands of leftover processes that were terminated
 }
 
 // Failed reports whether the process ended in any way other than exit status 0.
-func (s ExitStatus) Failed() bool { return s.Code != 0 || s.Signal != 0 || s.Gone }
+func (s ExitStatus) Failed() bool { return s.Code != 0 || s.Signal != 0 || s.Fenced }
 
 func (s ExitStatus) String() string {
 	if s.Signal != 0 {
@@ -165,7 +165,7 @@ func (s ExitStatus) Explain(l confine.Limits) string {
 	case s.OverLimit:
 		return fmt.Sprintf("%s: together with its subprocesses, it exceeded its memory limit of %d MiB", s, l.Memory>>20)
 	case killed && s.OOM:
-		return fmt.Sprintf("%s: the kernel OOM-killed a process at that time, probably this one%s", s, ExplainFiles(s.MemoryFiles))
+		return fmt.Sprintf("%s: the kernel OOM-killed a process at that time, probably this one%s", s, TmpfsHint(s.MemoryFiles))
 	}
 	return s.String()
 }

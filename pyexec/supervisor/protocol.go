@@ -18,7 +18,7 @@ import (
 //	node -> supervisor  spawn (+fds) | fork (+fds, from a fork server) | forkServer (start one)
 //	                    kill | end (with a grace period) | lease (start or update) | confine
 //	                    measure | resample | endStrays | killall | alive | peers | quit
-//	supervisor -> node  started | failed | reportNotForked | exited | fenced | memory | childOOM
+//	supervisor -> node  started | failed | notForked | exited | fenced | memory | childOOM
 //	                    done (reply to confine, measure and endStrays)
 //	                    forkServerReady | forkServerRefused | forkServerEnded
 //
@@ -33,19 +33,19 @@ const maxFiles = 8
 
 // message is a control message in either direction. Most fields apply only to some operations.
 type message struct {
-	Op    string      `json:"op"`
-	ID    uint64      `json:"id,omitempty"`
-	Argv  []string    `json:"argv,omitempty"`
-	Env   []string    `json:"env,omitempty"`
-	Dir   string      `json:"dir,omitempty"`
-	Until int64       `json:"until,omitempty"`
-	Extra int64       `json:"extra,omitempty"` // nanoseconds
-	Peers []Statement `json:"peers,omitempty"`
+	Op    string        `json:"op"`
+	ID    uint64        `json:"id,omitempty"`
+	Argv  []string      `json:"argv,omitempty"`
+	Env   []string      `json:"env,omitempty"`
+	Dir   string        `json:"dir,omitempty"`
+	Until int64         `json:"until,omitempty"`
+	Extra int64         `json:"extra,omitempty"` // nanoseconds
+	Peers []DeathReport `json:"peers,omitempty"`
 
-	From   uint64  `json:"from,omitempty"`   // the fork server
-	Memory int64   `json:"memory,omitempty"` // bytes: a limit, Process.Base or a measurement
-	CPUs   float64 `json:"processors,omitempty"`
-	Used   Usage   `json:"used,omitzero"`
+	ForkServerID uint64  `json:"from,omitempty"`   // for fork
+	Memory       int64   `json:"memory,omitempty"` // bytes: a limit, Process.Base or a measurement
+	CPUs         float64 `json:"processors,omitempty"`
+	Used         Usage   `json:"used,omitzero"`
 
 	Pid    int         `json:"pid,omitempty"`
 	Status *ExitStatus `json:"status,omitempty"`

@@ -84,21 +84,21 @@ func (s *server) reapOne() bool {
 func (s *server) reportExit(id uint64, pgid int, ws syscall.WaitStatus, rusage *syscall.Rusage) {
 	status := &ExitStatus{Code: ws.ExitStatus()}
 	if m := s.meterOf(id); m != nil {
-		status.Used = m.finish(rusage)
+		status.Usage = m.finish(rusage)
 	}
 	if ws.Signaled() {
 		status.Signal, status.CPU = int(ws.Signal()), int64(rusage.Utime.Sec+rusage.Stime.Sec)
 		status.OOM = ws.Signal() == unix.SIGKILL && s.oomWatcher.recent()
-		status.OverLimit = ws.Signal() == unix.SIGKILL && status.Used.Exceeded
+		status.OverLimit = ws.Signal() == unix.SIGKILL && status.Usage.LimitExceeded
 		if status.OOM {
-			status.MemoryFiles = s.oomWatcher.filesIfLarge()
+			status.MemoryFiles = s.oomWatcher.tmpfsUsageIfLarge()
 		}
 	}
 	report := func() {
 		s.mu.Lock()
 		s.grace.remove(id)
 		delete(s.meters, id)
-		status.Gone = s.leases.remove(id) || s.fencing.Load()
+		status.Fenced = s.leases.remove(id) || s.fencing.Load()
 		s.mu.Unlock()
 		if !s.recordForkServerExit(id, *status) {
 			s.out.put(message{Op: "exited", ID: id, Status: status})

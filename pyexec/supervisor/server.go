@@ -30,7 +30,7 @@ type server struct {
 	oom  int // their oom_score_adj
 
 	ruleset    int // isolates executors of another user (confine.NewRuleset); -1 if none
-	oomWatcher *oomWatch
+	oomWatcher *oomMonitor
 
 	childList int // file listing the main thread's children; -1 if none
 
@@ -49,9 +49,9 @@ type server struct {
 	out     *outbox    // reports to the node
 
 	// These fields are owned by the serve goroutine.
-	until        int64       // expiry of unextended leases, in Boottime nanoseconds; 0 = never
-	peers        []Statement // possible recipients of the statement
-	readDeadline time.Time   // conn's current deadline; zero if none
+	aliveUntil   int64         // expiry of unextended leases, in Boottime nanoseconds; 0 = never
+	peers        []DeathReport // possible recipients of the death report
+	readDeadline time.Time     // conn's current deadline; zero if none
 }
 
 func newServer(conn *net.UnixConn, settings Settings, starts chan<- func()) (*server, error) {
@@ -59,7 +59,7 @@ func newServer(conn *net.UnixConn, settings Settings, starts chan<- func()) (*se
 		Settings:    settings,
 		conn:        conn,
 		ruleset:     -1,
-		oomWatcher:  newOOMWatch(),
+		oomWatcher:  newOOMMonitor(),
 		procs:       map[int]uint64{},
 		forkServers: map[uint64]*forkServer{},
 		meters:      map[uint64]*meter{},
@@ -89,7 +89,7 @@ func newServer(conn *net.UnixConn, settings Settings, starts chan<- func()) (*se
 // message might extend it.
 func (s *server) serve() (quit bool) {
 	buf, oob := make([]byte, maxPacket), make([]byte, unix.CmsgSpace(4*maxFiles))
-	expired := false // the expiry had passed when the socket was last seen empty
+	expired := false // the deadline had passed when the socket was last seen empty
 	for {
 		m, fds, err := s.receive(buf, oob, s.nextLeaseCheck())
 		switch {
@@ -100,7 +100,7 @@ func (s *server) serve() (quit bool) {
 			if expired {
 				s.expireLeases(now)
 			}
-			expired = s.until > 0 && now >= s.until
+			expired = s.aliveUntil > 0 && now >= s.aliveUntil
 			continue
 		case err != nil:
 			return false
@@ -180,7 +180,7 @@ func (s *server) handle(m message, fds []int) {
 	case "killall":
 		s.killGroups()
 	case "alive":
-		s.until = m.Until
+		s.aliveUntil = m.Until
 	case "peers":
 		s.peers = m.Peers
 	}

@@ -19,11 +19,11 @@ import (
 const BootEnv = "COFLUX_BOOT"
 
 // Sweep kills the processes left over from earlier starts of a node, that is, processes whose
-// COFLUX_BOOT begins with prefix and differs from keep. It returns the number killed, and an error
-// if some are still alive after 5 s. Call it after locking the data directory.
-func Sweep(prefix, keep string) (int, error) {
+// COFLUX_BOOT begins with prefix and differs from currentBoot. It returns the number killed, and an
+// error if some are still alive after 5 s. Call it after locking the data directory.
+func Sweep(prefix, currentBoot string) (int, error) {
 	isStale := func(pid int) bool {
-		return marked(pid, func(boot string) bool { return boot != keep && strings.HasPrefix(boot, prefix) })
+		return bootEnvMatches(pid, func(boot string) bool { return boot != currentBoot && strings.HasPrefix(boot, prefix) })
 	}
 	total := 0
 	for deadline := time.Now().Add(5 * time.Second); ; time.Sleep(2 * time.Millisecond) {
@@ -73,8 +73,8 @@ func sweepOnce(match func(pid int) bool) (int, error) {
 	return found, nil
 }
 
-// marked reports whether BootEnv in the process's environment satisfies match.
-func marked(pid int, match func(boot string) bool) bool {
+// bootEnvMatches reports whether BootEnv in the process's environment satisfies match.
+func bootEnvMatches(pid int, match func(boot string) bool) bool {
 	dir := fmt.Sprintf("/proc/%d", pid)
 	var environ []byte
 	read := func() (err error) {

@@ -23,7 +23,7 @@ func TestSweep(t *testing.T) {
 		}
 		pids = append(pids, c.Process.Pid)
 		t.Cleanup(func() { c.Process.Kill(); c.Wait() })
-		for !marked(c.Process.Pid, func(mark string) bool { return mark == prefix+boot }) { // a new process has no environment for a moment
+		for !bootEnvMatches(c.Process.Pid, func(mark string) bool { return mark == prefix+boot }) { // a new process has no environment for a moment
 			time.Sleep(time.Millisecond)
 		}
 	}
@@ -53,7 +53,7 @@ func TestSweepOtherUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	hasMark := func(mark string) bool { return mark == boot+"1" }
-	for name := ""; !strings.Contains(name, "sleep") || !marked(cmd.Process.Pid, hasMark); { // wait for the exec, which changes the name first
+	for name := ""; !strings.Contains(name, "sleep") || !bootEnvMatches(cmd.Process.Pid, hasMark); { // wait for the exec, which changes the name first
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", cmd.Process.Pid))
 		if err != nil {
 			t.Fatal(err)

@@ -58,8 +58,8 @@ func readTree(root int, base int64, sumMemory bool) (u Usage, exitedFaults int64
 	if sumMemory && len(distinct) > 1 {
 		sum := -base
 		for _, dir := range distinct {
-			shares := confine.ReadStats(dir + "smaps_rollup") // shared pages count proportionally for each process
-			sum += shares["Pss_Anon"] + shares["Pss_Shmem"]
+			rollup := confine.ReadStats(dir + "smaps_rollup") // shared pages count proportionally for each process
+			sum += rollup["Pss_Anon"] + rollup["Pss_Shmem"]
 		}
 		u.Sampled = max(u.Sampled, sum)
 	}

@@ -21,8 +21,9 @@ type Usage struct {
 	// OOMKilled reports that the kernel OOM-killed a process in the cgroup because the machine ran
 	// out of memory.
 	OOMKilled bool `json:"starved,omitempty"`
-	// Exceeded reports that the kernel OOM-killed a process because the cgroup exceeded its limit.
-	Exceeded bool `json:"exceeded,omitempty"`
+	// LimitExceeded reports that the kernel OOM-killed a process because the cgroup exceeded its
+	// limit.
+	LimitExceeded bool `json:"exceeded,omitempty"`
 }
 
 // Merge returns the maximum of each field.
@@ -30,7 +31,7 @@ func (u Usage) Merge(o Usage) Usage {
 	return Usage{
 		CPU: max(u.CPU, o.CPU), Read: max(u.Read, o.Read), Written: max(u.Written, o.Written),
 		Resident: max(u.Resident, o.Resident), Shared: max(u.Shared, o.Shared), Sampled: max(u.Sampled, o.Sampled),
-		Charged: max(u.Charged, o.Charged), Cached: max(u.Cached, o.Cached), OOMKilled: u.OOMKilled || o.OOMKilled, Exceeded: u.Exceeded || o.Exceeded,
+		Charged: max(u.Charged, o.Charged), Cached: max(u.Cached, o.Cached), OOMKilled: u.OOMKilled || o.OOMKilled, LimitExceeded: u.LimitExceeded || o.LimitExceeded,
 	}
 }
 
@@ -46,9 +47,9 @@ func (u Usage) Memory() (bytes int64, exact bool) {
 	if bytes = max(u.Charged-uncertainty, u.Sampled); u.Charged > 0 && uncertainty <= u.Charged/20 {
 		return bytes, true
 	}
-	own := u.Resident - u.Shared
+	private := u.Resident - u.Shared
 	if u.Charged > 0 {
-		own = min(own, u.Charged) // it may have mapped a file between two samples
+		private = min(private, u.Charged) // it may have mapped a file between two samples
 	}
-	return max(bytes, own), false
+	return max(bytes, private), false
 }

@@ -12,8 +12,8 @@ import (
 
 // Bounds of an interval, in milliseconds.
 const (
-	MinEvery = 1000
-	MaxEvery = 366 * 24 * 60 * 60 * 1000
+	MinInterval = 1000
+	MaxInterval = 366 * 24 * 60 * 60 * 1000
 )
 
 // Timetable computes the due times of one schedule. It is not safe for concurrent use.
@@ -45,12 +45,12 @@ func Parse(expression string, every int64, zone string) (*Timetable, error) {
 	switch {
 	case (expression == "") == (every == 0):
 		return nil, errors.New("a schedule requires either a cron expression or an interval")
-	case every != 0 && (every < MinEvery || every > MaxEvery):
+	case every != 0 && (every < MinInterval || every > MaxInterval):
 		return nil, errors.New("a schedule's interval must be between 1 second and 366 days")
 	case every != 0:
 		return t, nil
 	}
-	if words := strings.ToLower(expression); workingDay.MatchString(words) {
+	if words := strings.ToLower(expression); workingDayPattern.MatchString(words) {
 		if t.expression, err = parsePhrase(words); err != nil {
 			return nil, fmt.Errorf("the schedule %q %w", expression, err)
 		}
@@ -113,7 +113,7 @@ func zoneBounds(t time.Time) (start, end time.Time) {
 func (t *Timetable) next(after time.Time) time.Time {
 	horizon := after.AddDate(calendarYears, 0, 0)
 	if t.calendar != nil || t.phrase != nil {
-		horizon = after.AddDate(workingYears, 0, 0)
+		horizon = after.AddDate(workingDayHorizonYears, 0, 0)
 	}
 	for period := after.In(t.loc); period.Before(horizon); {
 		start, end := zoneBounds(period)

@@ -29,7 +29,8 @@ func TestNext(t *testing.T) {
 		{"0 0 L * *", "", "2026-02-01T00:00Z", "2026-02-28T00:00Z 2026-03-31T00:00Z"},
 		{"0 0 * * 5L", "", "2026-01-01T00:00Z", "2026-01-30T00:00Z"},
 		{"0 0 * * mon#2", "", "2026-01-01T00:00Z", "2026-01-12T00:00Z"},
-		// As cron parses them: leading zeros, Sunday as 7 or last in a range, long steps.
+		// Traditional cron syntax: leading zeros, Sunday as 7 or at the end of a range, large
+		// steps.
 		{"00 08 * * 01-05", "", "2026-01-02T08:00Z", "2026-01-05T08:00Z"},
 		{"0 9 * * 5-7/2", "", "2026-01-01T00:00Z", "2026-01-02T09:00Z 2026-01-04T09:00Z 2026-01-09T09:00Z"},
 		{"*/60 9 * * */7", "", "2026-01-01T00:00Z", "2026-01-04T09:00Z 2026-01-11T09:00Z"},
@@ -176,7 +177,7 @@ func TestAgreesWithCronsim(t *testing.T) {
 	}
 }
 
-// A random value differs between seeds, but is stable for each seed.
+// A random value differs between seeds, but is stable for a given seed.
 func TestResolveRandom(t *testing.T) {
 	t.Parallel()
 	seen := map[string]bool{}
@@ -195,7 +196,7 @@ func TestResolveRandom(t *testing.T) {
 	}
 }
 
-// The last transition in the built-in file of this zone repeats an hour in January.
+// The last transition in this zone's embedded tzdata file repeats an hour in January.
 func TestRepeatedHourAtLastListedTransition(t *testing.T) {
 	t.Parallel()
 	table := parse(t, "15 1 * * *", "America/Metlakatla")

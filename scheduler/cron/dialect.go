@@ -10,11 +10,11 @@ import (
 // Syntax used by other schedulers.
 var (
 	intervalPattern    = regexp.MustCompile(`^(?:@?every |rate\()(\d+) ?(s|m|h|d)[a-z]*\)?$`)
-	clockTime          = regexp.MustCompile(`^(\d{1,2}):(\d\d)$`)
+	clockTimePattern   = regexp.MustCompile(`^(\d{1,2}):(\d\d)$`)
 	zonePrefixPattern  = regexp.MustCompile(`^(?:cron_tz|tz)=(\S+) (.+)$`)
 	cronCallPattern    = regexp.MustCompile(`^cron\((.+)\)$`)
 	jenkinsHashPattern = regexp.MustCompile(`\bh\b(?:\((\d+)-(\d+)\))?`)
-	twelveHour         = regexp.MustCompile(`\b(\d{1,2})(am|pm)\b`)
+	twelveHourPattern  = regexp.MustCompile(`\b(\d{1,2})(am|pm)\b`)
 	yearFieldPattern   = regexp.MustCompile(`^(\*|\?|\d{4}([-,/]\d+)*)$`)
 )
 
@@ -42,7 +42,7 @@ func translate(text string) string {
 	if shortcuts["@"+text] != "" {
 		return "@" + text
 	}
-	if match := clockTime.FindStringSubmatch(text); match != nil {
+	if match := clockTimePattern.FindStringSubmatch(text); match != nil {
 		hour, _ := strconv.Atoi(match[1])
 		minute, _ := strconv.Atoi(match[2])
 		return fmt.Sprintf("%d %d * * *", minute, hour)
@@ -52,7 +52,7 @@ func translate(text string) string {
 	}
 	text = strings.ReplaceAll(text, "h/", "*/") // Jenkins chooses a number for each job
 	text = jenkinsHashPattern.ReplaceAllString(text, "$1~$2")
-	text = twelveHour.ReplaceAllStringFunc(text, func(hour string) string {
+	text = twelveHourPattern.ReplaceAllStringFunc(text, func(hour string) string {
 		n, _ := strconv.Atoi(hour[:len(hour)-2])
 		if n %= 12; strings.HasSuffix(hour, "pm") {
 			n += 12

@@ -74,11 +74,11 @@ const calendarYears = 400
 
 // next returns the first time between after and end, both exclusive, that the expression allows.
 // Both times must be in a zone with a fixed offset.
-func (e *expression) next(after, end time.Time, daysOf func(first time.Time) uint64) (at time.Time, found bool) {
+func (e *expression) next(after, end time.Time, allowedDays func(first time.Time) uint64) (at time.Time, found bool) {
 	day, minute := after.Day(), after.Hour()*60+after.Minute()+1
 	first := time.Date(after.Year(), after.Month(), 1, 0, 0, 0, 0, after.Location())
 	for ; first.Before(end); first = first.AddDate(0, 1, 0) {
-		for days := daysOf(first) >> day << day; days != 0; days &= days - 1 {
+		for days := allowedDays(first) >> day << day; days != 0; days &= days - 1 {
 			if d := bits.TrailingZeros64(days); d != day {
 				day, minute = d, 0
 			}

@@ -32,12 +32,12 @@ func (f *field) value(text string) (n int, ok bool) {
 			return f.min + i, true
 		}
 	}
-	n, ok = number(text)
+	n, ok = parseNumber(text)
 	return n, ok && f.min <= n && n <= f.max
 }
 
-// number parses digits. Numbers that are too large for any field are clamped to one value.
-func number(text string) (n int, ok bool) {
+// parseNumber parses digits. Numbers that are too large for any field are clamped to one value.
+func parseNumber(text string) (n int, ok bool) {
 	for _, c := range []byte(text) {
 		if c < '0' || c > '9' {
 			return 0, false
@@ -50,7 +50,7 @@ func number(text string) (n int, ok bool) {
 // add parses an entry of the field's list into set: `*`, a number or a range, with an optional
 // step.
 func (f *field) add(set *uint64, entry string) error {
-	from, to, step, ok := f.span(entry)
+	from, to, step, ok := f.parseRange(entry)
 	switch {
 	case strings.Contains(entry, "~"):
 		return fmt.Errorf("%q must be a range from a lower to a higher value, using %s", entry, f.valid)
@@ -67,12 +67,12 @@ func (f *field) add(set *uint64, entry string) error {
 	return nil
 }
 
-// span parses the first and last number that an entry allows, and its step.
-func (f *field) span(entry string) (from, to, step int, ok bool) {
+// parseRange parses the first and last number that an entry allows, and its step.
+func (f *field) parseRange(entry string) (from, to, step int, ok bool) {
 	text, stepText, stepped := strings.Cut(entry, "/")
 	step, ok = 1, true
 	if stepped {
-		step, ok = number(stepText)
+		step, ok = parseNumber(stepText)
 	}
 	if text == "*" || text == "?" {
 		return f.min, f.last, step, ok

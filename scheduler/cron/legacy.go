@@ -8,7 +8,7 @@ import (
 )
 
 // Legacy reports whether commit 4ed3e10, which used another parser, interpreted an expression
-// differently. If so, it returns an expression that has the old meaning today.
+// differently. If so, it returns an equivalent expression that preserves the old meaning.
 func Legacy(text string) (equivalent string, changed bool) {
 	parts, err := split(text)
 	if err != nil {

@@ -25,21 +25,21 @@ type phrase struct {
 }
 
 var (
-	workingDay    = regexp.MustCompile(`(working|business|work)[ -]?days?`)
-	timeOfDay     = regexp.MustCompile(`,? (?:at )?(\d{1,2})(?:[:.](\d\d))? ?(am|pm)?$`)
-	phrasePattern = regexp.MustCompile(`^(?:on )?(?:the |every |each )?(?:(\w+)[ -](?:to[ -])?)??(last )?working day` +
+	workingDayPattern = regexp.MustCompile(`(working|business|work)[ -]?days?`)
+	timeOfDayPattern  = regexp.MustCompile(`,? (?:at )?(\d{1,2})(?:[:.](\d\d))? ?(am|pm)?$`)
+	phrasePattern     = regexp.MustCompile(`^(?:on )?(?:the |every |each )?(?:(\w+)[ -](?:to[ -])?)??(last )?working day` +
 		`(?: (on or )?(after|before) (?:the )?(\d{1,2})(?:st|nd|rd|th|\.)?)?(?: (?:of|in) (?:the |each |every |a )?(week|month|quarter|year))?$`)
-	numericOrdinal = regexp.MustCompile(`^(\d{1,2})(?:st|nd|rd|th)$`)
-	ordinals       = []string{"first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth"}
+	numericOrdinalPattern = regexp.MustCompile(`^(\d{1,2})(?:st|nd|rd|th)$`)
+	ordinals              = []string{"first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth"}
 
 	errPhrase = errors.New(`is not recognized: use a phrase such as "last working day at 18:00", "3rd working day of the quarter at 6:00" or "first working day after the 15th at 9:30"`)
 )
 
 // parsePhrase parses a lower-case phrase about working days. The time of day defaults to midnight.
 func parsePhrase(text string) (*expression, error) {
-	text = workingDay.ReplaceAllString(strings.Join(strings.Fields(text), " "), "working day")
+	text = workingDayPattern.ReplaceAllString(strings.Join(strings.Fields(text), " "), "working day")
 	e, match := &expression{minutes: 1, hours: 1}, phrasePattern.FindStringSubmatch(text)
-	if timeMatch := timeOfDay.FindStringSubmatch(text); match == nil && timeMatch != nil {
+	if timeMatch := timeOfDayPattern.FindStringSubmatch(text); match == nil && timeMatch != nil {
 		hour, _ := strconv.Atoi(timeMatch[1])
 		minute, _ := strconv.Atoi(timeMatch[2])
 		if hour > 23 || minute > 59 || timeMatch[3] != "" && (hour < 1 || hour > 12) {
@@ -55,7 +55,7 @@ func parsePhrase(text string) (*expression, error) {
 	}
 	count, last, side, period := match[1], match[2] != "", match[4], cmp.Or(match[6], "month")
 	p := &phrase{nth: slices.Index(ordinals, count) + 1, step: 1, months: map[string]int{"month": 1, "quarter": 3, "year": 12}[period], inclusive: match[3] != ""}
-	if n := numericOrdinal.FindStringSubmatch(count); n != nil {
+	if n := numericOrdinalPattern.FindStringSubmatch(count); n != nil {
 		p.nth, _ = strconv.Atoi(n[1])
 	}
 	if count == "" && last {
@@ -93,7 +93,7 @@ func (p *phrase) days(first time.Time, calendar Calendar) (set uint64) {
 			if !p.inclusive {
 				day = day.AddDate(0, 0, p.step)
 			}
-			add(p.count(day, maxNonWorkingDays, calendar))
+			add(p.nthWorkingDay(day, maxNonWorkingDays, calendar))
 		}
 	case p.months == 0:
 		for monday := first.AddDate(0, 0, -(int(first.Weekday())+6)%7); monday.Before(next); monday = monday.AddDate(0, 0, 7) {
@@ -112,11 +112,11 @@ func (p *phrase) within(start, end time.Time, calendar Calendar) (day time.Time,
 	if p.step < 0 {
 		start = end.AddDate(0, 0, -1)
 	}
-	return p.count(start, length, calendar)
+	return p.nthWorkingDay(start, length, calendar)
 }
 
-// count finds the matching day among the given number of days, starting at day.
-func (p *phrase) count(day time.Time, numDays int, calendar Calendar) (_ time.Time, found bool) {
+// nthWorkingDay finds the matching day among the given number of days, starting at day.
+func (p *phrase) nthWorkingDay(day time.Time, numDays int, calendar Calendar) (_ time.Time, found bool) {
 	for remaining := p.nth; numDays > 0; day, numDays = day.AddDate(0, 0, p.step), numDays-1 {
 		if calendar(day) {
 			if remaining--; remaining == 0 {

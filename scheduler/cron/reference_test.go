@@ -14,7 +14,7 @@ import (
 )
 
 // wallTime is a local date and time, to the minute.
-type wallTime struct{ minute, hour, day, month, weekday, last int8 }
+type wallTime struct{ minute, hour, day, month, weekday, lastDay int8 }
 
 // fieldEntry is an entry of a cron field, with a straightforward predicate for its meaning.
 type fieldEntry struct {
@@ -41,11 +41,11 @@ func newClock(t *testing.T, zone string, year int) *clock {
 	c := &clock{start: first / 60, skipped: map[int][]wallTime{}}
 	calendar := map[int64]wallTime{}
 	wallTimeAt := func(local int64) wallTime {
-		s, known := calendar[local/86400]
-		if !known {
+		s, cached := calendar[local/86400]
+		if !cached {
 			day := time.Unix(local, 0).UTC()
 			last := time.Date(day.Year(), day.Month()+1, 0, 0, 0, 0, 0, time.UTC).Day()
-			s = wallTime{day: int8(day.Day()), month: int8(day.Month()), weekday: int8(day.Weekday()), last: int8(last)}
+			s = wallTime{day: int8(day.Day()), month: int8(day.Month()), weekday: int8(day.Weekday()), lastDay: int8(last)}
 			calendar[local/86400] = s
 		}
 		s.hour, s.minute = int8(local%86400/3600), int8(local%3600/60)
@@ -78,8 +78,8 @@ func (c *clock) due(matches func(wallTime) bool, fixed bool) (due []int64) {
 	return due
 }
 
-// parts extract the components of a time, in field order.
-var parts = []func(wallTime) int{
+// fieldGetters extract the components of a time, in field order.
+var fieldGetters = []func(wallTime) int{
 	func(s wallTime) int { return int(s.minute) }, func(s wallTime) int { return int(s.hour) }, func(s wallTime) int { return int(s.day) },
 	func(s wallTime) int { return int(s.month) }, func(s wallTime) int { return int(s.weekday) },
 }
@@ -95,13 +95,13 @@ func formatFieldValue(r *rand.Rand, field, n int) string {
 
 // randomEntry returns a random entry for a field.
 func randomEntry(r *rand.Rand, field int) fieldEntry {
-	f, part := fields[field], parts[field]
+	f, part := fields[field], fieldGetters[field]
 	from := f.min + r.IntN(f.max-f.min+1)
 	if field == 1 && r.IntN(2) == 0 {
 		from = r.IntN(4) // clocks change at night
 	}
 	to, step := from+r.IntN(f.max-from+1), 1+r.IntN(12)
-	every := func(from, to, step int) func(wallTime) bool {
+	stepRange := func(from, to, step int) func(wallTime) bool {
 		return func(s wallTime) bool {
 			n := part(s)
 			return from <= n && n <= to && (n-from)%step == 0 || field == 4 && n == 0 && to == 7 && (7-from)%step == 0
@@ -110,28 +110,28 @@ func randomEntry(r *rand.Rand, field int) fieldEntry {
 	a := formatFieldValue(r, field, from)
 	switch kind := r.IntN(10); {
 	case kind < 2:
-		return fieldEntry{fmt.Sprintf("*/%d", step), every(f.min, f.max, step)}
+		return fieldEntry{fmt.Sprintf("*/%d", step), stepRange(f.min, f.max, step)}
 	case kind < 4:
-		return fieldEntry{a + "-" + formatFieldValue(r, field, to), every(from, to, 1)}
+		return fieldEntry{a + "-" + formatFieldValue(r, field, to), stepRange(from, to, 1)}
 	case kind < 5 && r.IntN(2) == 0 && from <= f.last:
-		return fieldEntry{fmt.Sprintf("%s/%d", a, step), every(from, f.last, step)}
+		return fieldEntry{fmt.Sprintf("%s/%d", a, step), stepRange(from, f.last, step)}
 	case kind < 5:
-		return fieldEntry{fmt.Sprintf("%s-%s/%d", a, formatFieldValue(r, field, to), step), every(from, to, step)}
+		return fieldEntry{fmt.Sprintf("%s-%s/%d", a, formatFieldValue(r, field, to), step), stepRange(from, to, step)}
 	case kind < 7 && field == 2:
 		return dayOfMonth(r, a, from)
 	case kind < 7 && field == 4:
 		return dayOfWeek(r, a, from%7)
 	}
-	return fieldEntry{a, every(from, from, 1)}
+	return fieldEntry{a, stepRange(from, from, 1)}
 }
 
 func dayOfMonth(r *rand.Rand, text string, n int) fieldEntry {
-	nearest := func(s wallTime, n int) bool { // whether this is the working day nearest to the nth
-		if n > int(s.last) || s.weekday == 0 || s.weekday == 6 {
+	nearest := func(s wallTime, n int) bool { // reports whether s is the working day nearest to day n
+		if n > int(s.lastDay) || s.weekday == 0 || s.weekday == 6 {
 			return false
 		}
 		distance := func(day int) int { return max(day-n, n-day) }
-		for day := 1; day <= int(s.last); day++ {
+		for day := 1; day <= int(s.lastDay); day++ {
 			if weekday := (int(s.weekday) + day - int(s.day) + 35) % 7; weekday != 0 && weekday != 6 && distance(day) < distance(int(s.day)) {
 				return false
 			}
@@ -139,15 +139,15 @@ func dayOfMonth(r *rand.Rand, text string, n int) fieldEntry {
 		return true
 	}
 	return []fieldEntry{
-		{"L", func(s wallTime) bool { return s.day == s.last }},
-		{"LW", func(s wallTime) bool { return nearest(s, int(s.last)) }},
+		{"L", func(s wallTime) bool { return s.day == s.lastDay }},
+		{"LW", func(s wallTime) bool { return nearest(s, int(s.lastDay)) }},
 		{text + "W", func(s wallTime) bool { return nearest(s, n) }},
 	}[r.IntN(3)]
 }
 
 func dayOfWeek(r *rand.Rand, text string, n int) fieldEntry {
 	if r.IntN(2) == 0 {
-		return fieldEntry{text + "L", func(s wallTime) bool { return int(s.weekday) == n && s.day+7 > s.last }}
+		return fieldEntry{text + "L", func(s wallTime) bool { return int(s.weekday) == n && s.day+7 > s.lastDay }}
 	}
 	nth := 1 + r.IntN(5)
 	return fieldEntry{fmt.Sprintf("%s#%d", text, nth), func(s wallTime) bool { return int(s.weekday) == n && (int(s.day)+6)/7 == nth }}
@@ -155,14 +155,14 @@ func dayOfWeek(r *rand.Rand, text string, n int) fieldEntry {
 
 // randomExpression returns a random expression and a predicate for the times that it matches.
 func randomExpression(r *rand.Rand) (text string, matches func(wallTime) bool) {
-	local := r.IntN(2) == 0 // neither minute nor hour starts with `*`, so DST transitions matter
+	fixedTime := r.IntN(2) == 0 // neither minute nor hour starts with `*`, so DST transitions matter
 	var texts [5]string
 	var lists [5][]fieldEntry
 	for i := range fields {
 		texts[i], lists[i] = "*", []fieldEntry{{"*", func(wallTime) bool { return true }}}
-		if roll := r.IntN(3); local && (i < 2 || roll == 0) || !local && roll > 0 {
+		if roll := r.IntN(3); fixedTime && (i < 2 || roll == 0) || !fixedTime && roll > 0 {
 			lists[i] = []fieldEntry{randomEntry(r, i)}
-			for local && i < 2 && lists[i][0].text[0] == '*' {
+			for fixedTime && i < 2 && lists[i][0].text[0] == '*' {
 				lists[i][0] = randomEntry(r, i)
 			}
 			for r.IntN(3) == 0 {
@@ -174,12 +174,12 @@ func randomExpression(r *rand.Rand) (text string, matches func(wallTime) bool) {
 			}
 		}
 	}
-	both := texts[2][0] == '*' || texts[4][0] == '*'
+	requireBothDays := texts[2][0] == '*' || texts[4][0] == '*'
 	return strings.Join(texts[:], " "), func(s wallTime) bool {
 		fieldMatches := func(i int) bool {
 			return slices.ContainsFunc(lists[i], func(a fieldEntry) bool { return a.matches(s) })
 		}
-		return fieldMatches(0) && fieldMatches(1) && fieldMatches(3) && (fieldMatches(2) && fieldMatches(4) || !both && (fieldMatches(2) || fieldMatches(4)))
+		return fieldMatches(0) && fieldMatches(1) && fieldMatches(3) && (fieldMatches(2) && fieldMatches(4) || !requireBothDays && (fieldMatches(2) || fieldMatches(4)))
 	}
 }
 

@@ -22,19 +22,19 @@ const (
 )
 
 const (
-	// workingYears is the search horizon for a due time that depends on working days.
-	workingYears = 40
+	// workingDayHorizonYears is the search horizon for a due time that depends on working days.
+	workingDayHorizonYears = 40
 	// maxNonWorkingDays is the maximum number of consecutive non-working days across which a due
 	// time is moved.
 	maxNonWorkingDays = 366
 )
 
-// Follow restricts the due times to the working days of a calendar. policy is Skip, Before or
+// SetCalendar restricts the due times to the working days of a calendar. policy is Skip, Before or
 // After; "" means Skip. Due times that are moved to the same day are merged.
-func (t *Timetable) Follow(calendar Calendar, policy string) error {
+func (t *Timetable) SetCalendar(calendar Calendar, policy string) error {
 	switch {
 	case policy != "" && policy != Skip && policy != Before && policy != After:
-		return fmt.Errorf("on a non-working day, a schedule can skip, or run before or after, not %q", policy)
+		return fmt.Errorf("the policy for non-working days must be skip, before or after, not %q", policy)
 	case t.every > 0 && (policy == Before || policy == After):
 		return errors.New("an interval can only skip non-working days: use a cron expression to run before or after them")
 	}
@@ -45,8 +45,8 @@ func (t *Timetable) Follow(calendar Calendar, policy string) error {
 // IsPhrase reports whether the schedule is a phrase such as "last working day".
 func (t *Timetable) IsPhrase() bool { return t.expression != nil && t.phrase != nil }
 
-// Moves reports whether a non-working day moves due times instead of dropping them.
-func (t *Timetable) Moves() bool {
+// MovesDueTimes reports whether a non-working day moves due times instead of dropping them.
+func (t *Timetable) MovesDueTimes() bool {
 	return t.expression != nil && (t.nonWorkingPolicy == Before || t.nonWorkingPolicy == After || t.phrase != nil && t.phrase.nth > 0 || t.monthDays.countsWorkingDays())
 }
 
@@ -58,7 +58,7 @@ func (t *Timetable) IsNonWorking(at int64) bool {
 // nextInterval is Next for an interval.
 func (t *Timetable) nextInterval(after int64) int64 {
 	const hour = 60 * 60 * 1000
-	for end := after + workingYears*MaxEvery; after < end; {
+	for end := after + workingDayHorizonYears*MaxInterval; after < end; {
 		at := (after/t.every + 1) * t.every
 		if !t.IsNonWorking(at) {
 			return at

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// bankIsOpen reports whether a bank is open on day. It is closed on weekends, at New Year, at
-// Easter and on two more Mondays of 2027.
+// bankIsOpen reports whether a bank is open on day. It is closed on weekends, on New Year's Day, at
+// Easter and on two other Mondays in 2027.
 func bankIsOpen(day time.Time) bool {
 	return mondayToFriday(day) && !slices.Contains([]string{"01-01", "03-26", "03-29", "02-15", "05-31"}, day.Format("01-02"))
 }
 
 func TestWorkingDays(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct{ schedule, freeDay, from, want string }{
+	for _, c := range []struct{ schedule, nonWorkingDayPolicy, from, want string }{
 		{"0 6 * * *", "", "03-25", "03-25 06:00, 03-30 06:00, 03-31 06:00"},
 		{"0 6 * * *", After, "03-25", "03-25 06:00, 03-30 06:00, 03-31 06:00"},
 		{"0 6 1 * *", Skip, "04-02", "06-01 06:00, 07-01 06:00, 09-01 06:00"},
@@ -36,7 +36,7 @@ func TestWorkingDays(t *testing.T) {
 		{"first working day of the week", "", "03-23", "03-30 00:00, 04-05 00:00"},
 		{"last working day of the year", "", "01-01", "12-31 00:00"},
 		{"every working day at 6", "", "03-25", "03-25 06:00, 03-30 06:00"},
-		{"", "", "03-25", "03-25 01:00, 03-25 13:00, 03-30 02:00"}, // every 12 hours, and the clocks change
+		{"", "", "03-25", "03-25 01:00, 03-25 13:00, 03-30 02:00"}, // every 12 hours, across a DST transition
 	} {
 		every := int64(0)
 		if c.schedule == "" {
@@ -44,7 +44,7 @@ func TestWorkingDays(t *testing.T) {
 		}
 		table, err := Parse(c.schedule, every, "Europe/Berlin")
 		if err == nil {
-			err = table.Follow(bankIsOpen, c.freeDay)
+			err = table.SetCalendar(bankIsOpen, c.nonWorkingDayPolicy)
 		}
 		if err != nil {
 			t.Errorf("%+v: %v", c, err)
@@ -64,15 +64,15 @@ func TestWorkingDays(t *testing.T) {
 func TestIntervalResumesAtMidnight(t *testing.T) {
 	t.Parallel()
 	table, _ := Parse("", 1000, "Asia/Kathmandu")
-	_ = table.Follow(bankIsOpen, "")
+	_ = table.SetCalendar(bankIsOpen, "")
 	if got := table.Text(table.Next(time.Date(2027, 3, 26, 0, 0, 0, 0, time.UTC).UnixMilli())); got != "2027-03-30T00:00:00+05:45" {
 		t.Error(got)
 	}
-	_ = table.Follow(func(time.Time) bool { return false }, "")
+	_ = table.SetCalendar(func(time.Time) bool { return false }, "")
 	if at := table.Next(1_800_000_000_000); at != 0 {
 		t.Errorf("without working days: %d", at)
 	}
-	if table.Follow(bankIsOpen, After) == nil || table.Follow(bankIsOpen, "later") == nil {
+	if table.SetCalendar(bankIsOpen, After) == nil || table.SetCalendar(bankIsOpen, "later") == nil {
 		t.Error("Follow accepted a non-working-day policy for an interval schedule")
 	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 //go:embed holidays.tsv.gz
-var packed []byte
+var compressedData []byte
 
 // FirstYear is the first year that the data covers.
 const FirstYear = 2025
@@ -41,7 +41,7 @@ type Day struct {
 // All returns all places, each region after its country. Callers must not modify them.
 var All = sync.OnceValue(func() (places []*Place) {
 	var text []byte
-	r, err := gzip.NewReader(bytes.NewReader(packed))
+	r, err := gzip.NewReader(bytes.NewReader(compressedData))
 	if err == nil {
 		text, err = io.ReadAll(r)
 	}

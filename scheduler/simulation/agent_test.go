@@ -15,8 +15,8 @@ import (
 // simTargets are the targets that programs call. A user can start only the workflow.
 var simTargets = []state.DeclaredTarget{
 	{Module: "m", Name: "flow", Type: state.TypeWorkflow},
-	{Module: "m", Name: "a", Type: state.TypeTask, Limits: []state.DeclaredLimit{{Name: "shared", Max: 2, Rate: simRate}, simKey(2)}, Needs: simNeeds["a"]},
-	{Module: "n", Name: "b", Type: state.TypeTask, Limits: []state.DeclaredLimit{simKey(1)}, Needs: simNeeds["b"]},
+	{Module: "m", Name: "a", Type: state.TypeTask, Limits: []state.DeclaredLimit{{Name: "shared", Max: 2, Rate: simRate}, simKey(2)}, Resources: simNeeds["a"]},
+	{Module: "n", Name: "b", Type: state.TypeTask, Limits: []state.DeclaredLimit{simKey(1)}, Resources: simNeeds["b"]},
 }
 
 // simUser submits runs and cancels executions as an external client, and retries requests that get
@@ -73,7 +73,7 @@ func (u *simUser) submission() scheduler.Request {
 		r.Delay = int64(u.rng.IntN(300))
 	}
 	if u.chance(40) {
-		r.Retries = u.retries()
+		r.Retries = u.randomRetries()
 	}
 	if u.chance(30) {
 		r.Cache = randomCache(u.rng)
@@ -212,7 +212,7 @@ func (a *simAgent) fault() {
 }
 
 func (a *simAgent) act() {
-	if a.faultsDisabled && (a.draining || a.first && !a.universal) { // executions may be waiting for work that no other agent can run, and a real drain ends at its timeout
+	if a.faultsDisabled && (a.draining || a.first && !a.universal) { // executions may be waiting for work that no other agent can run, and a real drain eventually times out
 		a.restart()
 	}
 	if a.stream == 0 {
@@ -263,7 +263,7 @@ func (a *simAgent) open() {
 	}
 	a.opening = true
 	a.sendOnStream(&scheduler.OpenSession{Session: a.session, Project: a.project, Workspace: a.name, WorkspaceID: a.workspaceID, Node: a.node,
-		NodeName: a.node, Boot: fmt.Sprint(a.boot), Slots: a.slots, Targets: a.targets, Provides: a.provides, Accepts: a.accepts, Resources: a.resources, Schema: state.Introduced.Supports()}, func(r scheduler.Reply) {
+		NodeName: a.node, Boot: fmt.Sprint(a.boot), Slots: a.slots, Targets: a.targets, Provides: a.provides, Accepts: a.accepts, Resources: a.resources, Schema: state.Introduced.MaxSchema()}, func(r scheduler.Reply) {
 		a.opening = false
 		a.refused = r.Err != nil && r.Err.Code == scheduler.CodeNotFound
 		if a.refused {
@@ -305,7 +305,7 @@ func (a *simAgent) event(e scheduler.Event) {
 	if !a.reconciled || e.Session != a.session {
 		return
 	}
-	if !a.faultsDisabled && a.chance(3) { // the frame is lost, and with it the stream
+	if !a.faultsDisabled && a.chance(3) { // the frame is lost, which breaks the stream
 		a.disconnect()
 		return
 	}
@@ -342,7 +342,7 @@ func (a *simAgent) idle() bool {
 
 // soft returns the leader's soft state for the connected agents.
 func (s *sim) soft() scheduler.Soft {
-	soft := scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}, Holds: s.holds, Silence: func(session string) int64 { return s.leases.silent[session] }}
+	soft := scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}, Holds: s.holds, Silence: func(session string) int64 { return s.leases.silence[session] }}
 	v := s.view()
 	for _, a := range s.agents {
 		if !a.reconciled || a.stream != s.term {
@@ -357,7 +357,7 @@ func (s *sim) soft() scheduler.Soft {
 			ss.Serves[state.Class{Workspace: row.Workspace, Module: t.Module, Target: t.Name, Type: t.Type}] = true
 		}
 		for e := range v.Assigned(a.session) {
-			if b := a.procs[e.ID().String()]; b == nil || !b.blocked {
+			if proc := a.procs[e.ID().String()]; proc == nil || !proc.blocked {
 				ss.Running++
 			}
 			if e.Tier == state.TierRoot {

@@ -21,7 +21,7 @@ var assetKeys = func() (keys []string) {
 	return keys
 }()
 
-// assetUser is an execution's state for assets. It has its own random source.
+// assetUser holds an execution's asset state. It has its own random source.
 type assetUser struct {
 	rng       *rand.Rand
 	remaining int
@@ -72,25 +72,25 @@ type simAssetCollector struct {
 	pending *scheduler.ForgetAssets
 }
 
-func (f *simAssetCollector) act() {
+func (c *simAssetCollector) act() {
 	switch {
-	case f.pending != nil && f.rng.IntN(3) == 0:
-		f.send(f.pending, nil)
-		f.pending = nil
-	case f.pending == nil && f.rng.IntN(3) == 0:
-		v := f.stores[f.lead].View()
-		f.pending = &scheduler.ForgetAssets{Before: v.Meta().Time - simTouchInterval}
-		used := f.usedKeys(v)
+	case c.pending != nil && c.rng.IntN(3) == 0:
+		c.send(c.pending, nil)
+		c.pending = nil
+	case c.pending == nil && c.rng.IntN(3) == 0:
+		v := c.stores[c.leaderIndex].View()
+		c.pending = &scheduler.ForgetAssets{Before: v.Meta().Time - simTouchInterval}
+		used := c.usedKeys(v)
 		for a := range v.Assets() {
 			if !used[a.BlobKey] {
-				f.pending.Assets = append(f.pending.Assets, a.ID)
+				c.pending.Assets = append(c.pending.Assets, a.ID)
 			}
 		}
 	}
 }
 
 // usedKeys returns the blob keys that rows refer to, in the tables or in packs.
-func (f *simAssetCollector) usedKeys(v *state.View) map[string]bool {
+func (c *simAssetCollector) usedKeys(v *state.View) map[string]bool {
 	used := map[string]bool{}
 	for row := range v.Rows() {
 		if _, ok := row.(*state.Asset); !ok {
@@ -98,11 +98,11 @@ func (f *simAssetCollector) usedKeys(v *state.View) map[string]bool {
 		}
 	}
 	for pack := range v.Packs() {
-		for run := range pack.List() {
-			for _, effect := range f.packer.blobs[pack.BlobKey][run] {
+		for run := range pack.RunIDs() {
+			for _, effect := range c.packer.blobs[pack.BlobKey][run] {
 				keys, _, err := effect.BlobKeys()
 				if err != nil {
-					f.failf("pack %s: %v", pack.ID, err)
+					c.failf("pack %s: %v", pack.ID, err)
 				}
 				used = addKeys(used, keys)
 			}
@@ -171,7 +171,7 @@ func isPersisted(v *state.View, execution, asset string) bool {
 	return false
 }
 
-// compareAssets checks that every reference to an asset resolves, with all of the asset's metadata.
+// compareAssets checks that every asset reference resolves and carries the asset's full metadata.
 func (o *oracle) compareAssets(v *state.View) error {
 	existing := map[string]*state.Asset{}
 	for a := range v.Assets() {

@@ -37,8 +37,8 @@ func (e *oracleExec) withCacheKey(module, target string, c *state.Cache, argumen
 	return e
 }
 
-// isCacheHit reports whether c is definitely a cache hit for e at time now, and whether it possibly
-// is, which depends on c not waiting for e.
+// isCacheHit reports whether c is definitely a cache hit for e at time now, and whether it is
+// possibly one. A possible hit is valid only if c is not waiting for e.
 func (o *oracle) isCacheHit(c, e *oracleExec, now int64) (definitely, possibly bool) {
 	switch {
 	case e.cacheKey == "" || c.cacheKey != e.cacheKey || step(c.id) == step(e.id) || !o.inherits(e.workspace, c.workspace):
@@ -67,7 +67,7 @@ func (o *oracle) checkCacheLookup(e *oracleExec, now int64) error {
 	}
 	if row.Result == nil || row.Result.Type != state.ResultCached {
 		if newest > 0 {
-			return fmt.Errorf("%s runs although a cache hit was available", e.id)
+			return fmt.Errorf("%s ran although a cache hit was available", e.id)
 		}
 		return nil
 	}

@@ -11,23 +11,23 @@ import (
 
 func (o *oracle) submitRun(r *scheduler.SubmitRun, reply scheduler.Reply, now int64) error {
 	expired := expired(r.RequestID, now)
-	known := o.byULID[r.RequestID]
+	existingRun := o.byULID[r.RequestID]
 	if reply.Err != nil {
 		if reply.Err.Code == scheduler.CodeExpired && expired {
 			return nil
 		}
-		if known == "" && !o.live(r.Workspace) {
+		if existingRun == "" && !o.live(r.Workspace) {
 			return nil
 		}
 		return errors.New("a valid submission was refused")
 	}
 	run, key := reply.Answer.RunID, r.Workspace+" "+r.IdempotencyKey
-	if k := o.byKey[key]; known == "" && r.IdempotencyKey != "" && k.expires > now {
-		known = k.run
+	if k := o.byKey[key]; existingRun == "" && r.IdempotencyKey != "" && k.expires > now {
+		existingRun = k.run
 	}
-	if known != "" {
-		if run != known {
-			return fmt.Errorf("the same request already created run %s", known)
+	if existingRun != "" {
+		if run != existingRun {
+			return fmt.Errorf("the same request already created run %s", existingRun)
 		}
 		return nil
 	}
@@ -37,8 +37,8 @@ func (o *oracle) submitRun(r *scheduler.SubmitRun, reply scheduler.Reply, now in
 	if !o.live(r.Workspace) {
 		return errors.New("an archived workspace accepted a run")
 	}
-	if _, taken := o.runs[run]; taken {
-		return errors.New("another request created that run")
+	if _, exists := o.runs[run]; exists {
+		return errors.New("the run ID already belongs to another request")
 	}
 	o.runs[run] = 0
 	o.byULID[r.RequestID] = run
@@ -57,9 +57,9 @@ func (o *oracle) rerun(r *scheduler.RerunStep, reply scheduler.Reply, now int64)
 	if reply.Err != nil && reply.Err.Code == scheduler.CodeExpired && expired(r.RequestID, now) {
 		return nil
 	}
-	if known := o.byULID[r.RequestID]; known != "" {
-		if reply.Err != nil || reply.Answer.ExecutionID != known {
-			return fmt.Errorf("the same request already created %s", known)
+	if existingID := o.byULID[r.RequestID]; existingID != "" {
+		if reply.Err != nil || reply.Answer.ExecutionID != existingID {
+			return fmt.Errorf("the same request already created %s", existingID)
 		}
 		return nil
 	}
@@ -103,7 +103,7 @@ func (o *oracle) addAttempt(from *oracleExec, workspace string, now, due int64) 
 	}
 	e := &oracleExec{id: fmt.Sprintf("%s:%d", step, n), workspace: workspace, number: from.number, parent: from.parent, due: due, retries: from.retries, needs: from.needs,
 		deferKey: o.execs[step+":1"].deferKey, cacheKey: from.cacheKey, maxAge: from.maxAge, createdAt: now, workflow: from.workflow, spawnedBy: from.spawnedBy, memo: from.memo,
-		recurrent: from.recurrent, delay: from.delay, all: from.all, durable: from.durable, once: from.once}
+		recurrent: from.recurrent, delay: from.delay, waitAll: from.waitAll, durable: from.durable, once: from.once}
 	e.waiting = o.mustWait(e)
 	if e.parent != nil {
 		e.parent.children = append(e.parent.children, e)

@@ -78,23 +78,23 @@ func (o *oracle) checkExecution(t *turn, v *state.View, want *oracleExec, e *sta
 	parent := ""
 	if want.spawnedBy != nil {
 		if run := v.Run(e.Run); run.Parent != want.spawnedBy.id || e.Tier != state.TierChild {
-			return fmt.Errorf("its run is %+v, want one spawned by %s; tier %d", run, want.spawnedBy.id, e.Tier)
+			return fmt.Errorf("run is %+v, want a run spawned by %s (tier is %d)", run, want.spawnedBy.id, e.Tier)
 		}
 	} else if want.parent != nil {
 		parent = want.parent.id
 	}
 	if e.Workspace != want.workspace {
-		return fmt.Errorf("it is in workspace %s, want %s", e.Workspace, want.workspace)
+		return fmt.Errorf("workspace is %s, want %s", e.Workspace, want.workspace)
 	}
 	if step == nil || step.Parent != parent || step.Request != want.number {
-		return fmt.Errorf("its step is %+v, want parent %s and request %d", step, parent, want.number)
+		return fmt.Errorf("step is %+v, want parent %s and request %d", step, parent, want.number)
 	}
 	if want.previous != nil && (max(e.ExecuteAfter, e.CreatedAt) < want.due || e.ExecuteAfter > want.latestDue) {
 		return fmt.Errorf("is due at %d, want %d to %d", e.ExecuteAfter, want.due, want.latestDue)
 	}
-	if want.result == "suspended" && !want.stopped {
-		if want.stopped = hasEvent(t.out, scheduler.EventAbort, e.Session, e.ID()); !want.stopped {
-			return errors.New("is suspended but its process is not stopped")
+	if want.result == "suspended" && !want.aborted {
+		if want.aborted = hasEvent(t.out, scheduler.EventAbort, e.Session, e.ID()); !want.aborted {
+			return errors.New("is suspended but its process was not aborted")
 		}
 	}
 	want.due = max(want.due, e.ExecuteAfter)
@@ -114,15 +114,15 @@ func (o *oracle) checkAssigned(t *turn, v *state.View, want *oracleExec, e *stat
 	case o.workspaces[want.workspace].state != state.WorkspaceActive || o.sessions[e.Session].workspace != want.workspace:
 		return fmt.Errorf("assigned to %s although its workspace is %s", e.Session, o.workspaces[want.workspace].state)
 	case o.mustWait(want):
-		return fmt.Errorf("assigned although it waits for %v %v", want.all, want.any)
+		return fmt.Errorf("assigned although it waits for %v %v", want.waitAll, want.waitAny)
 	case want.due > t.now:
 		return fmt.Errorf("assigned at %d, due at %d", t.now, want.due)
-	case !ready || o.sessions[e.Session].lost || o.sessions[e.Session].draining && !o.awaited(v, want, e):
+	case !ready || o.sessions[e.Session].lost || o.sessions[e.Session].draining && !o.mayRunOnDrainingSession(v, want, e):
 		return fmt.Errorf("assigned to session %s, which is not ready", e.Session)
 	case !o.tagsMatch(e.Session, want):
 		return fmt.Errorf("needs %v but is assigned to session %s, which is %+v", want.needs, e.Session, o.sessions[e.Session])
 	case !hasEvent(t.out, scheduler.EventAssigned, e.Session, e.ID()):
-		return fmt.Errorf("assigned to session %s, which is not notified", e.Session)
+		return fmt.Errorf("assigned to session %s, which was not notified", e.Session)
 	}
 	if earlier := o.liveEarlierAttempt(t, v, e); earlier != nil {
 		return fmt.Errorf("attempt %d may still be alive on %s", earlier.Attempt, earlier.Session)
@@ -136,9 +136,9 @@ func (o *oracle) checkAssigned(t *turn, v *state.View, want *oracleExec, e *stat
 	return o.checkRetryNode(t, v, want, e)
 }
 
-// awaited reports whether an execution may be assigned to a draining session: no other session
-// could run it, and its caller stays on that session until the execution finishes.
-func (o *oracle) awaited(v *state.View, want *oracleExec, e *state.Execution) bool {
+// mayRunOnDrainingSession reports whether an execution may be assigned to a draining session: no
+// other session could run it, and its caller stays on that session until the execution finishes.
+func (o *oracle) mayRunOnDrainingSession(v *state.View, want *oracleExec, e *state.Execution) bool {
 	if o.eligibleSession(v, want, e) != "" {
 		return false
 	}
@@ -153,7 +153,7 @@ func (o *oracle) awaited(v *state.View, want *oracleExec, e *state.Execution) bo
 			continue
 		}
 		callerModel := o.execs[caller.ID().String()]
-		if !callerModel.durable || want.needs[sameNode] != nil || o.awaited(v, callerModel, caller) {
+		if !callerModel.durable || want.needs[sameNode] != nil || o.mayRunOnDrainingSession(v, callerModel, caller) {
 			return true
 		}
 	}
@@ -220,13 +220,13 @@ func (o *oracle) checkResult(t *turn, want *oracleExec, e *state.Execution) erro
 	case want.markedCancelled && got == "cancelled":
 	case want.sessionLost && !want.markedCancelled && (got == "abandoned" || want.durable && strings.HasPrefix(got, tooManyLosses)):
 	default:
-		return fmt.Errorf("result is %s, which was never reported (doomed %v, session lost %v)", got, want.markedCancelled, want.sessionLost)
+		return fmt.Errorf("result is %s, which was never reported (marked cancelled %v, session lost %v)", got, want.markedCancelled, want.sessionLost)
 	}
 	if !hasEvent(t.out, scheduler.EventFinished, "", e.ID()) {
 		return errors.New("has ended without a finished event")
 	}
 	if e.Session != "" && !hasEvent(t.out, scheduler.EventAbort, e.Session, e.ID()) {
-		return errors.New("has ended but its process is not stopped")
+		return errors.New("has ended but its process was not aborted")
 	}
 	want.result = got
 	switch resumed := o.recordLoss(want, e.Result, t.now); {
@@ -238,7 +238,7 @@ func (o *oracle) checkResult(t *turn, want *oracleExec, e *state.Execution) erro
 	return o.checkSuccessor(want, e)
 }
 
-// checkSuccessor checks that a failure names the attempt that follows it, if any.
+// checkSuccessor checks that a failed result records the number of the next attempt, if any.
 func (o *oracle) checkSuccessor(want *oracleExec, e *state.Execution) error {
 	next := 0
 	if want.retry != nil {
@@ -249,7 +249,7 @@ func (o *oracle) checkSuccessor(want *oracleExec, e *state.Execution) error {
 		return fmt.Errorf("had a long lease, but was retried as attempt %d after its loss", next)
 	}
 	if e.Result.Retry != next {
-		return fmt.Errorf("is followed by attempt %d, want %d", e.Result.Retry, next)
+		return fmt.Errorf("next attempt is %d, want %d", e.Result.Retry, next)
 	}
 	return nil
 }
@@ -276,8 +276,8 @@ func (o *oracle) checkPlacement(t *turn, v *state.View) error {
 		if s == nil || s.State != state.SessionOpen {
 			continue
 		}
-		if tally, n := v.Tally(id), o.assignedCount(id)-o.sessions[id].base; n > 0 && (tally == nil || tally.Executions != n) || n == 0 && tally != nil {
-			return fmt.Errorf("session %s was assigned %d executions, its tally is %+v", id, n, tally)
+		if tally, n := v.Tally(id), o.assignedCount(id)-o.sessions[id].priorAssignments; n > 0 && (tally == nil || tally.Executions != n) || n == 0 && tally != nil {
+			return fmt.Errorf("session %s was assigned %d executions, but its tally is %+v", id, n, tally)
 		}
 		if assigned[id] > 0 && soft.Running+assigned[id] > s.Slots {
 			return fmt.Errorf("session %s has %d slots, %d running and was assigned %d", id, s.Slots, soft.Running, assigned[id])
@@ -328,7 +328,7 @@ func (o *oracle) assignedCount(session string) (n int) {
 func (o *oracle) checkFinal(v *state.View) error {
 	for r := range v.Rows() {
 		if tally, ok := r.(*state.Tally); ok && v.Session(tally.Session) == nil {
-			return fmt.Errorf("the tally of session %s outlives it", tally.Session)
+			return fmt.Errorf("session %s was deleted but its tally remains", tally.Session)
 		}
 	}
 	for s := range v.Sessions() {

@@ -56,8 +56,8 @@ func (o *oracle) recordCheckpoints(r *scheduler.SaveCheckpoints, reply scheduler
 // workspace that has any.
 func (o *oracle) initialCheckpoints(e *oracleExec) map[string]string {
 	for w := e.workspace; w != ""; w = o.workspaces[w].base {
-		if known := o.checkpoints[step(e.id)+" "+w]; known != nil {
-			return known
+		if checkpoints := o.checkpoints[step(e.id)+" "+w]; checkpoints != nil {
+			return checkpoints
 		}
 	}
 	return nil
@@ -70,8 +70,8 @@ func (o *oracle) inheritCheckpoints(v *state.View, e *oracleExec, row *state.Exe
 		return
 	}
 	for earlier := range v.RunExecutions(row.Run, 0) {
-		if known := o.execs[earlier.ID().String()]; earlier.Step < row.Step && earlier.MemoKey == row.MemoKey && earlier.Result != nil && known != nil && o.initialCheckpoints(known) != nil {
-			o.checkpoints[step(e.id)+" "+e.workspace] = maps.Clone(o.initialCheckpoints(known))
+		if model := o.execs[earlier.ID().String()]; earlier.Step < row.Step && earlier.MemoKey == row.MemoKey && earlier.Result != nil && model != nil && o.initialCheckpoints(model) != nil {
+			o.checkpoints[step(e.id)+" "+e.workspace] = maps.Clone(o.initialCheckpoints(model))
 		}
 	}
 }
@@ -93,10 +93,10 @@ func (o *oracle) compareCheckpoints(v *state.View) error {
 		for _, c := range scheduler.Checkpoints(v, row) {
 			got = append(got, c.Name+"="+string(c.Value.Data))
 		}
-		known := o.initialCheckpoints(e)
-		for _, name := range slices.Sorted(maps.Keys(known)) {
-			if known[name] != "" {
-				want = append(want, name+"="+known[name])
+		expected := o.initialCheckpoints(e)
+		for _, name := range slices.Sorted(maps.Keys(expected)) {
+			if expected[name] != "" {
+				want = append(want, name+"="+expected[name])
 			}
 		}
 		if strings.Join(got, " ") != strings.Join(want, " ") {

@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// randomParams selects either no arguments, so that all calls of a target are equal, or all of
-// them.
+// randomParams selects either all arguments or none. With none, all calls of a target are
+// equivalent.
 func randomParams(rng *rand.Rand) *scheduler.Params { return &scheduler.Params{All: rng.IntN(4) == 0} }
 
 // earliestStart returns the earliest start time of a call made at now, or 0 for immediately.

@@ -11,7 +11,7 @@ import (
 // tooManyLosses is the prefix of the result of a durable execution that was lost too often.
 const tooManyLosses = "error lost 3 times in a row without completing another step"
 
-// durableCallKey returns the key that equal calls share.
+// durableCallKey returns the key that identical calls share.
 func durableCallKey(r *scheduler.SubmitStep) string {
 	parts := []string{r.Module, r.Target}
 	for _, a := range r.Arguments {
@@ -22,11 +22,12 @@ func durableCallKey(r *scheduler.SubmitStep) string {
 
 // crash terminates an execution's process before it reports a result.
 func (b *simExecution) crash() {
-	b.end(state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "EOF " + b.id, Vanished: true}})
+	b.finish(state.Result{Type: state.ResultError, Error: &state.Error{Type: "internal", Message: "EOF " + b.id, Crashed: true}})
 }
 
-// countEqualCalls sets the number of equal calls that the execution has already made, as agents do.
-func (b *simExecution) countEqualCalls(r *scheduler.SubmitStep) {
+// countIdenticalCalls sets r.Equal to the number of identical calls that the execution has already
+// made, as agents do.
+func (b *simExecution) countIdenticalCalls(r *scheduler.SubmitStep) {
 	if b.callCounts == nil {
 		b.callCounts = map[string]int{}
 	}
@@ -34,11 +35,11 @@ func (b *simExecution) countEqualCalls(r *scheduler.SubmitStep) {
 	b.callCounts[durableCallKey(r)]++
 }
 
-// recordLoss records what follows when a durable execution is lost with its process or node: an
-// immediate new attempt or, after the third consecutive loss with no step completed, an error. It
-// reports whether the execution is resumed.
+// recordLoss records the loss of a durable execution's process or node. The result is an immediate
+// new attempt or, after the third consecutive loss with no step completed, an error. It reports
+// whether the execution is resumed.
 func (o *oracle) recordLoss(e *oracleExec, r *state.Result, now int64) bool {
-	vanished := r.Type == state.ResultError && r.Error.Vanished
+	vanished := r.Type == state.ResultError && r.Error.Crashed
 	e.wasLost = r.Lost()
 	reportedTooManyLosses := strings.HasPrefix(resultText(r), tooManyLosses) // reported by the sweep of its session, which processed the loss
 	if !e.durable || !o.live(e.workspace) || !vanished && !reportedTooManyLosses && r.Type != state.ResultAbandoned {

@@ -66,7 +66,7 @@ func newEventSim(t *testing.T, seed uint64) *eventSim {
 	base := ""
 	for _, name := range []string{"base", "derived"} {
 		id := s.must(&scheduler.CreateWorkspace{RequestID: s.requestID(), Project: "p", Name: name, Base: base}).WorkspaceID
-		s.must(&scheduler.OpenSession{Session: id, Project: "p", Workspace: name, Node: name, NodeName: name, Boot: "1", Slots: 100, Schema: state.Introduced.Supports()})
+		s.must(&scheduler.OpenSession{Session: id, Project: "p", Workspace: name, Node: name, NodeName: name, Boot: "1", Slots: 100, Schema: state.Introduced.MaxSchema()})
 		s.soft.Sessions[id] = scheduler.SoftSession{Serves: map[state.Class]bool{
 			{Workspace: id, Module: "m", Target: "flow", Type: state.TypeWorkflow}: true,
 			{Workspace: id, Module: "m", Target: "task", Type: state.TypeTask}:     true,

@@ -20,11 +20,11 @@ type simExecution struct {
 	// are identified by position.
 	durable, positional bool
 	rng                 *rand.Rand
-	callsLeft           int // calls still to make
+	callsLeft           int // number of calls left to make
 	number              int64
 	children            []string
 	callCounts          map[string]int                   // number of calls made so far, by key
-	calls               map[string]*scheduler.SubmitStep // by the child ID in the reply
+	calls               map[string]*scheduler.SubmitStep // keyed by the child ID in the reply
 	awaitedChild        string                           // ID of the child being awaited
 	blocked             bool
 	awaitingReply       bool
@@ -88,7 +88,7 @@ func (b *simExecution) next() {
 		b.crash()
 	case b.callsLeft > 0 && n < 60:
 		b.callsLeft--
-		b.call()
+		b.makeCall()
 	case len(b.children) > 0 && n < 75:
 		b.awaitedChild = b.children[b.rng.IntN(len(b.children))]
 	case len(b.children) > 0 && n < 80:
@@ -108,9 +108,9 @@ func (b *simExecution) next() {
 			retryable := b.rng.IntN(2) == 0
 			failure.Retryable = &retryable
 		}
-		b.end(state.Result{Type: state.ResultError, Error: failure})
+		b.finish(state.Result{Type: state.ResultError, Error: failure})
 	case n < 89:
-		b.end(state.Result{Type: state.ResultTimeout})
+		b.finish(state.Result{Type: state.ResultTimeout})
 	case b.callsLeft == 0:
 		data := []byte(b.id)
 		if b.recurrent && b.rng.IntN(3) > 0 && attempt(b.id) < 6 || !b.recurrent && b.rng.IntN(20) == 0 {
@@ -118,16 +118,16 @@ func (b *simExecution) next() {
 		}
 		value := &state.Value{Data: data}
 		if string(data) != "null" && b.rng.IntN(3) == 0 {
-			value.References = refsValue(b.someChildren()).References
+			value.References = refsValue(b.randomChildren()).References
 		}
 		if string(data) != "null" {
 			value.References = append(value.References, b.assetUser.randomRefs()...)
 		}
-		b.end(state.Result{Type: state.ResultValue, Value: value})
+		b.finish(state.Result{Type: state.ResultValue, Value: value})
 	}
 }
 
-func (b *simExecution) call() {
+func (b *simExecution) makeCall() {
 	b.number++
 	t := simTargets[b.rng.IntN(len(simTargets))]
 	r := &scheduler.SubmitStep{Session: b.session, Parent: b.id, Number: b.number, Module: t.Module, Target: t.Name, Type: t.Type,
@@ -146,7 +146,7 @@ func (b *simExecution) call() {
 		r.Delay = int64(b.rng.IntN(200))
 	}
 	if b.rng.IntN(3) == 0 {
-		r.Retries = b.retries()
+		r.Retries = b.randomRetries()
 	}
 	if b.rng.IntN(3) == 0 {
 		r.Cache = randomCache(b.rng)
@@ -159,7 +159,7 @@ func (b *simExecution) call() {
 		r.Arguments = []state.Value{program(b.depth-1, 1)}
 	}
 	r.SameNode = b.first && r.Type == state.TypeTask && r.Arguments[0].Data[1]%8 == 0 // only the first agent is guaranteed to be able to run everything eventually
-	b.countEqualCalls(r)
+	b.countIdenticalCalls(r)
 	b.request = r
 	b.onReply = func(reply scheduler.Reply) {
 		b.exitIfRefused(reply)
@@ -198,7 +198,7 @@ func (b *simExecution) pollOutcome() bool {
 	return true
 }
 
-func (b *simExecution) end(r state.Result) {
+func (b *simExecution) finish(r state.Result) {
 	delete(b.procs, b.id)
 	b.results[b.id] = r
 }

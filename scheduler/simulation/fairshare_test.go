@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxOvertakes is how often one target of another job may start ahead of a job that has nothing
-// running: once because it has waited longer, and once more if both started in the same
+// maxOvertakes is the number of times one target of another job may start ahead of a job that has
+// nothing running: once because it has waited longer, and once more if both started in the same
 // millisecond.
 const maxOvertakes = 2
 

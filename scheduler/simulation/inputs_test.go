@@ -11,28 +11,28 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// inputUser is an execution's state for inputs. It has its own random source, so that executions
-// that request no input are unaffected.
+// inputUser holds an execution's input state. It has its own random source, so that executions that
+// request no input are unaffected.
 type inputUser struct {
 	rng          *rand.Rand
-	remaining    int // questions still to ask
+	remaining    int // number of inputs left to request
 	inputs       []string
 	awaitedInput string // ID of the input being awaited
 }
 
 // maybeUseInputs occasionally performs an input operation, and reports whether it did.
 func (b *simExecution) maybeUseInputs() bool {
-	a := &b.inputUser
-	n := a.rng.IntN(100)
+	user := &b.inputUser
+	n := user.rng.IntN(100)
 	switch {
-	case a.remaining > 0 && n < 12:
-		a.remaining--
+	case user.remaining > 0 && n < 12:
+		user.remaining--
 		b.submitQuestion()
-	case len(a.inputs) > 0 && n < 30:
-		a.awaitedInput = a.inputs[a.rng.IntN(len(a.inputs))]
-	case len(a.inputs) > 0 && n < 33 && !b.faultsDisabled:
+	case len(user.inputs) > 0 && n < 30:
+		user.awaitedInput = user.inputs[user.rng.IntN(len(user.inputs))]
+	case len(user.inputs) > 0 && n < 33 && !b.faultsDisabled:
 		inputIDs := slices.Sorted(maps.Keys(b.oracle.inputs)) // from any run and project
-		b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{"Rnone/i1", inputIDs[a.rng.IntN(len(inputIDs))]}}
+		b.request = &scheduler.CancelHandles{Session: b.session, Execution: b.id, Handles: []string{"Rnone/i1", inputIDs[user.rng.IntN(len(inputIDs))]}}
 		b.onReply = b.exitIfRefused
 	default:
 		return false
@@ -190,7 +190,7 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 	requester, code := o.authorize(r.Session, r.Execution)
 	if requester != nil && requester.inputIDs[r.Number] != "" {
 		if reply.Err != nil || reply.Answer.InputID != requester.inputIDs[r.Number] {
-			return fmt.Errorf("the same request already created or found %s", requester.inputIDs[r.Number])
+			return fmt.Errorf("the same request already created or reused %s", requester.inputIDs[r.Number])
 		}
 		return nil
 	}
@@ -198,21 +198,21 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 		return err
 	}
 	run := runOf(requester.id)
-	found := ""
-	for w := requester.workspace; r.Key != "" && w != "" && found == ""; w = o.workspaces[w].base {
+	existing := ""
+	for w := requester.workspace; r.Key != "" && w != "" && existing == ""; w = o.workspaces[w].base {
 		for id, in := range o.inputs {
 			if in.run == run && in.workspace == w && in.key == r.Key {
-				found = id
+				existing = id
 			}
 		}
 	}
-	want := found
+	want := existing
 	switch {
-	case found != "" && o.inputs[found].template != r.Template:
+	case existing != "" && o.inputs[existing].template != r.Template:
 		return expectRefusal(reply, scheduler.CodeInputMismatch)
 	case reply.Err != nil:
 		return errors.New("a valid question was refused")
-	case found == "":
+	case existing == "":
 		n := 1
 		for _, in := range o.inputs {
 			if in.run == run {
@@ -297,7 +297,7 @@ func (o *oracle) compareInputs(t *turn, v *state.View) error {
 			awaited = awaited || e.result == ""
 		}
 		if got := scheduler.Awaited(v, parsed); got != awaited {
-			return fmt.Errorf("input %s counts as awaited: %v, want %v, requested by %v", id, got, awaited, want.awaitedBy)
+			return fmt.Errorf("Awaited(%s) = %v, want %v (awaited by %v)", id, got, awaited, want.awaitedBy)
 		}
 	}
 	for _, workspace := range o.workspaceIDs() {

@@ -15,14 +15,14 @@ import (
 type simLeases struct {
 	*sim
 	rng *rand.Rand
-	// silent is the time since the last contact, by session. ending counts the session's leases
+	// silence is the time since the last contact, by session. revoking counts the session's leases
 	// that the leader is revoking; the agent may not reconnect until they are revoked.
-	silent map[string]int64
-	ending map[string]int
+	silence  map[string]int64
+	revoking map[string]int
 }
 
 func newSimLeases(s *sim, seed uint64) *simLeases {
-	return &simLeases{sim: s, rng: rand.New(rand.NewPCG(seed, 5)), silent: map[string]int64{}, ending: map[string]int{}}
+	return &simLeases{sim: s, rng: rand.New(rand.NewPCG(seed, 5)), silence: map[string]int64{}, revoking: map[string]int{}}
 }
 
 func (l *simLeases) act() {
@@ -49,7 +49,7 @@ func (l *simLeases) partition(a *simAgent) {
 	l.tracef("%s is silent for %d ms", a.node, scheduler.ShortLease)
 	a.disconnect()
 	a.reconnectDelay = 2 + l.rng.IntN(6)
-	l.silent[a.session] = scheduler.ShortLease
+	l.silence[a.session] = scheduler.ShortLease
 	for _, id := range slices.Sorted(maps.Keys(a.procs)) {
 		if execution(l.view(), id).Lease <= 0 {
 			delete(a.procs, id)
@@ -59,9 +59,9 @@ func (l *simLeases) partition(a *simAgent) {
 	l.inbox = append(l.inbox, pendingRequest{&scheduler.NoteContact{Session: session, Silent: scheduler.ShortLease}, nil})
 	for e := range l.view().Leased(session) {
 		if e.Lease <= 0 && l.rng.IntN(4) > 0 {
-			l.ending[session]++
+			l.revoking[session]++
 			l.inbox = append(l.inbox, pendingRequest{&scheduler.EndLease{Session: session, Execution: e.ID().String(), Reason: "silence"},
-				func(scheduler.Reply) { l.ending[session]-- }})
+				func(scheduler.Reply) { l.revoking[session]-- }})
 		}
 	}
 }
@@ -69,23 +69,23 @@ func (l *simLeases) partition(a *simAgent) {
 // leaderChanged resets the state: a new leader restarts the heartbeat timeouts, and discards the
 // previous leader's pending lease expirations.
 func (l *simLeases) leaderChanged() {
-	clear(l.silent)
-	clear(l.ending)
+	clear(l.silence)
+	clear(l.revoking)
 }
 
-// readmit lets a session reconnect, unless some of its leases are being ended.
+// readmit lets a session reconnect, unless some of its leases are being revoked.
 func (l *simLeases) readmit(a *simAgent) bool {
-	if l.ending[a.session] > 0 {
+	if l.revoking[a.session] > 0 {
 		return false
 	}
-	if l.silent[a.session] > 0 {
+	if l.silence[a.session] > 0 {
 		l.inbox = append(l.inbox, pendingRequest{&scheduler.NoteContact{Session: a.session}, nil})
-		delete(l.silent, a.session)
+		delete(l.silence, a.session)
 	}
 	return true
 }
 
-// releaseLease is called when the agent sees the end of an execution whose result the leader
+// releaseLease is called when the agent observes the exit of an execution whose result the leader
 // already has.
 func (a *simAgent) releaseLease(id string) {
 	if e := execution(a.view(), id); e != nil && e.Lease > 0 && e.Result != nil && e.Session == a.session {
@@ -99,10 +99,10 @@ func (s *sim) checkNoOverlap(id string) {
 	e := execution(s.view(), id)
 	for _, a := range s.agents {
 		for other := range a.procs {
-			b := execution(s.view(), other)
-			if row := s.view().Session(a.session); b != nil && row != nil && row.State != state.SessionLost && !a.frozen &&
-				b.ID().StepID() == e.ID().StepID() && b.Attempt < e.Attempt && b.Workspace == e.Workspace {
-				s.failf("%s starts while %s is alive on %s", id, other, a.node)
+			otherExec := execution(s.view(), other)
+			if row := s.view().Session(a.session); otherExec != nil && row != nil && row.State != state.SessionLost && !a.frozen &&
+				otherExec.ID().StepID() == e.ID().StepID() && otherExec.Attempt < e.Attempt && otherExec.Workspace == e.Workspace {
+				s.failf("%s started while %s is alive on %s", id, other, a.node)
 			}
 		}
 	}

@@ -123,15 +123,15 @@ func (s *sim) checkLimits(t *turn) {
 		}
 		e := v.Execution(ev.Execution)
 		for _, name := range requiredLimits(v, e) {
-			if all, limit := s.running(v, e.Workspace, name), maxConcurrent(v, e.Workspace, name); name != "" && len(all) > limit {
-				s.failf("%s was assigned, and now %v are running that need %s: more than %d", ev.Execution, all, name, limit)
+			if holders, limit := s.running(v, e.Workspace, name), maxConcurrent(v, e.Workspace, name); name != "" && len(holders) > limit {
+				s.failf("after assigning %s, running executions %v need %s, exceeding its limit of %d", ev.Execution, holders, name, limit)
 			}
 			rate := effectiveRate(v, e.Workspace, name)
 			if rate == nil || name == "" {
 				continue
 			}
-			if s.oracle.rates.add(e.Workspace, name, t.now); s.oracle.rates.since(e.Workspace, name, t.now-simPeriod) > rate.Count {
-				s.failf("%s was assigned, and now more than %d executions that need %s have started within %d ms", ev.Execution, rate.Count, name, simPeriod)
+			if s.oracle.rates.add(e.Workspace, name, t.now); s.oracle.rates.countSince(e.Workspace, name, t.now-simPeriod) > rate.Count {
+				s.failf("after assigning %s, more than %d executions that need %s have started within %d ms", ev.Execution, rate.Count, name, simPeriod)
 			}
 		}
 	}
@@ -149,8 +149,8 @@ func (r simRates) add(workspace, name string, at int64) {
 	r[workspace+name] = append(r[workspace+name], at)
 }
 
-// since returns the number of starts after the given time.
-func (r simRates) since(workspace, name string, after int64) (n int) {
+// countSince returns the number of starts after the given time.
+func (r simRates) countSince(workspace, name string, after int64) (n int) {
 	for _, at := range r[workspace+name] {
 		if at > after {
 			n++
@@ -189,8 +189,9 @@ func (o *oracle) blockedByLimit(t *turn, v *state.View, e *state.Execution) bool
 		if name == "" || n[fmt.Sprint(e.Workspace, name)] >= maxConcurrent(v, e.Workspace, name) {
 			return true
 		}
-		// A start may count for up to a hundredth of the period longer than necessary.
-		if rate := effectiveRate(v, e.Workspace, name); rate != nil && o.rates.since(e.Workspace, name, t.now-simPeriod-simPeriod/100) >= rate.Count {
+		// A start may count against the rate limit for up to 1% of the period longer than
+		// necessary.
+		if rate := effectiveRate(v, e.Workspace, name); rate != nil && o.rates.countSince(e.Workspace, name, t.now-simPeriod-simPeriod/100) >= rate.Count {
 			return true
 		}
 	}

@@ -23,7 +23,7 @@ func randomModules(rng *rand.Rand) (modules []scheduler.ModuleManifest) {
 	return modules
 }
 
-// register returns a user's request to change what is registered.
+// register returns a user request that changes the registered modules.
 func (u *simUser) register() scheduler.Request {
 	id := u.ulid(u.now)
 	if u.chance(25) {
@@ -52,7 +52,7 @@ func (o *oracle) recordRegistration(r *scheduler.RegisterManifests, reply schedu
 		if !o.live(r.Workspace) {
 			return "", nil
 		}
-		flows := o.workspaces[r.Workspace].flows
+		flows := o.workspaces[r.Workspace].workflows
 		for _, m := range r.Modules {
 			maps.DeleteFunc(flows, func(name, _ string) bool { return name[:2] == m.Module+"/" })
 			for _, w := range m.Workflows {
@@ -73,8 +73,8 @@ func (o *oracle) compareWorkflows(v *state.View, id string) error {
 	for w := range v.Workflows(id) {
 		got[w.Module+"/"+w.Name] = string(w.Definition)
 	}
-	if !maps.Equal(got, o.workspaces[id].flows) {
-		return fmt.Errorf("workspace %s has registered workflows %v, want %v", id, got, o.workspaces[id].flows)
+	if !maps.Equal(got, o.workspaces[id].workflows) {
+		return fmt.Errorf("workspace %s has registered workflows %v, want %v", id, got, o.workspaces[id].workflows)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // randomizeMemo sets a call's memo options and usually picks its target and arguments from a small
-// set, so that other calls equal it. The first argument, the maximum call depth, is always part of
+// set, so that other calls match it. The first argument, the maximum call depth, is always part of
 // the key, so no execution waits for one of its ancestors.
 func randomizeMemo(r *scheduler.SubmitStep, depth byte, rng *rand.Rand) {
 	seed := rng.Uint64()
@@ -67,9 +67,9 @@ func (o *oracle) memoKeyIgnoringNode(parent *oracleExec, r *scheduler.SubmitStep
 
 // memoCandidates returns the executions that a call with this memo key must choose from for reuse:
 // the newest ones that are unfinished or returned a value. There are several if they were created
-// at the same time. If own is set, the caller is repeating its own call, and a lost execution that
-// must not run twice is also a candidate.
-func (o *oracle) memoCandidates(memo, workspace string, own bool) (ids []string) {
+// at the same time. If ownCall is set, the caller is repeating its own call, and a lost execution
+// that must not run twice is also a candidate.
+func (o *oracle) memoCandidates(memo, workspace string, ownCall bool) (ids []string) {
 	newest := int64(0)
 	for _, id := range o.order {
 		e := o.execs[id]
@@ -77,7 +77,7 @@ func (o *oracle) memoCandidates(memo, workspace string, own bool) (ids []string)
 			continue
 		}
 		last, result := o.outcome(id)
-		reusable := strings.HasPrefix(result, "value") || own && o.execs[last].once && o.execs[last].wasLost
+		reusable := strings.HasPrefix(result, "value") || ownCall && o.execs[last].once && o.execs[last].wasLost
 		if result != "" && !reusable || result == "" && o.execs[last].markedCancelled {
 			continue
 		}
@@ -117,26 +117,26 @@ func (o *oracle) replayedFailures(parent *oracleExec, memo string) (ids []string
 // checkMemoHit checks a call that may have reused an existing execution. created reports whether it
 // had to create a step instead.
 func (o *oracle) checkMemoHit(parent *oracleExec, r *scheduler.SubmitStep, memo, gotID string) (created bool, err error) {
-	own := r.Memo == nil && o.runDurable[runOf(parent.id)]
-	found := o.memoCandidates(memo, parent.workspace, own)
-	if own {
-		for i, id := range found {
-			found[i] = o.firstAttempt(id)
+	ownCall := r.Memo == nil && o.runDurable[runOf(parent.id)]
+	candidates := o.memoCandidates(memo, parent.workspace, ownCall)
+	if ownCall {
+		for i, id := range candidates {
+			candidates[i] = o.firstAttempt(id)
 		}
 		if failed := o.replayedFailures(parent, memo); len(failed) > 0 {
-			found = failed
+			candidates = failed
 		}
 	}
-	if len(found) == 0 {
+	if len(candidates) == 0 {
 		return true, nil
 	}
-	if !slices.Contains(found, gotID) {
-		for _, id := range found {
+	if !slices.Contains(candidates, gotID) {
+		for _, id := range candidates {
 			if last, result := o.outcome(id); result != "" || o.execs[last].session == "" && last == id && !o.execs[id].waiting {
 				return false, fmt.Errorf("%s has the same memo key", id)
 			}
 		}
-		return true, nil // it may wait for the caller
+		return true, nil // the candidate may be waiting for the caller
 	}
 	if parent.hits == nil {
 		parent.hits = map[int64]string{}
@@ -145,9 +145,9 @@ func (o *oracle) checkMemoHit(parent *oracleExec, r *scheduler.SubmitStep, memo,
 	return false, nil
 }
 
-// raceWithUser makes a call that equals an existing call, right after a user has acted on that
+// raceWithUser makes a call that matches an existing call, right after a user has acted on that
 // call. If the user cancelled the caller of the unfinished call, the call must not be reused. If
-// the user reran it, the new attempt must be reused.
+// the user reran the call, the new attempt must be reused.
 func (b *simExecution) raceWithUser(r *scheduler.SubmitStep) {
 	rerun := b.rng.IntN(2) == 0
 	for e := range b.view().RunExecutions(runOf(b.id), 2) {

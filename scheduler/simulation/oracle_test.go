@@ -48,19 +48,19 @@ type oracleSession struct {
 	workspace         string
 	lost, draining    bool
 	provides, accepts state.Tags
-	base              int // assignments to an earlier, lost session with this ID
+	priorAssignments  int // assignments to an earlier, lost session with this ID
 }
 
 type oracleExec struct {
 	id        string
 	workspace string
-	number    int64 // of the request
+	number    int64 // request number
 	parent    *oracleExec
 	children  []*oracleExec
 	due       int64
 	session   string
 	result    string
-	node      string // of the session
+	node      string // the session's node
 	exited    bool   // its process is known to have exited
 	longLease bool   // it has a longer lease than its session
 	retries   *state.Retries
@@ -70,7 +70,7 @@ type oracleExec struct {
 	deferKey  string      // among calls that share this key, only the last one runs
 	notBefore int64       // earliest start, 0 = immediately
 	link      *oracleExec // the execution whose outcome it shares
-	workflow  bool        // the call of a workflow
+	workflow  bool        // it is a workflow call
 	// spawnedBy is the call that spawned this root execution's run; it counts as the parent.
 	spawnedBy       *oracleExec
 	cacheKey        string // shared by calls that may be cache hits for it
@@ -78,7 +78,7 @@ type oracleExec struct {
 	createdAt       int64
 	endedAt         int64 // when its result was reported
 	becameDue       bool  // its due time has passed
-	markedCancelled bool  // under a cancellation
+	markedCancelled bool  // covered by a cancellation
 	sessionLost     bool  // its session was lost
 	cancelledTree   bool  // it was cancelled with all its descendants
 	needs           map[string]map[string]bool
@@ -88,17 +88,17 @@ type oracleExec struct {
 	delay     int64
 	hits      map[int64]string // memo hits, by request number
 	inputIDs  map[int64]string // inputs, by request number
-	// all lists the handles that must all finish before the execution starts, any lists the handles
-	// of which only one must finish, and refs lists the handles that its value refers to.
-	all, any, refs []string
-	waiting        bool // waiting for all or any
+	// waitAll lists the handles that must all finish before the execution starts, waitAny lists the
+	// handles of which only one must finish, and refs lists the handles that its value refers to.
+	waitAll, waitAny, refs []string
+	waiting                bool // blocked on waitAll or waitAny
 	// durable means that the execution is resumed after a loss. losses counts consecutive losses
 	// without progress, and recurrenceStart is the attempt with which its recurrence started.
 	durable, resumed        bool
 	losses, recurrenceStart int
 	once, wasLost           bool        // once: it is not called again after a loss; wasLost: it was lost
 	replays                 *oracleExec // the interrupted attempt whose failed calls stay failed
-	stopped                 bool        // its agent was told to stop it because it is suspended
+	aborted                 bool        // its agent received an abort event because it is suspended
 }
 
 func newOracle() *oracle {
@@ -146,7 +146,7 @@ func (o *oracle) check(t *turn, v *state.View) error {
 		} else if handled {
 			continue
 		}
-		if err := o.request(r, reply, t.now); err != nil {
+		if err := o.checkReply(r, reply, t.now); err != nil {
 			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
 		}
 		o.releaseVariables()
@@ -157,7 +157,7 @@ func (o *oracle) check(t *turn, v *state.View) error {
 	return errors.Join(o.checkPlacement(t, v), o.checkReasons(v), o.compareInputs(t, v), o.compareAssets(v), o.compareCheckpoints(v), o.compareVariables(v))
 }
 
-func (o *oracle) request(r scheduler.Request, reply scheduler.Reply, now int64) error {
+func (o *oracle) checkReply(r scheduler.Request, reply scheduler.Reply, now int64) error {
 	switch r := r.(type) {
 	case *scheduler.SubmitRun:
 		return o.submitRun(r, reply, now)
@@ -202,7 +202,7 @@ func (o *oracle) request(r scheduler.Request, reply scheduler.Reply, now int64) 
 		}
 	case *scheduler.LoseSession:
 		if o.sessions[r.Session] != nil {
-			o.lose(r.Session)
+			o.loseSession(r.Session)
 		}
 	default:
 		return o.checkWorkspaceReply(r, reply, now)
@@ -249,9 +249,9 @@ func (o *oracle) report(r *scheduler.ReportResult, reply scheduler.Reply, now in
 		}
 		o.recordRecurrence(e, &r.Result, now)
 		if r.Result.Type == state.ResultTimeout || e.result == "cancelled" {
-			for e.doomDescendants(); e.previous != nil && (e.previous.result == "suspended" || e.previous.resumed); {
+			for e.markDescendantsCancelled(); e.previous != nil && (e.previous.result == "suspended" || e.previous.resumed); {
 				e = e.previous
-				e.doomDescendants()
+				e.markDescendantsCancelled()
 			}
 		}
 	}
@@ -286,14 +286,14 @@ func (o *oracle) cancel(e *oracleExec) {
 			if earlier.recurrenceStart != e.recurrenceStart {
 				break
 			}
-			earlier.doomDescendants()
+			earlier.markDescendantsCancelled()
 		}
 	}
 	for ; e != nil; e = e.retry { // successive attempts are one call
 		if e.result == "" {
 			e.result = "cancelled"
 		}
-		e.doomDescendants()
+		e.markDescendantsCancelled()
 		if e.link != nil && e.link.spawnedBy == e {
 			o.cancel(e.link)
 			for _, c := range e.children { // every attempt of the root, however it was created
@@ -305,12 +305,12 @@ func (o *oracle) cancel(e *oracleExec) {
 	}
 }
 
-func (e *oracleExec) doomDescendants() {
+func (e *oracleExec) markDescendantsCancelled() {
 	e.cancelledTree = true
 	for _, c := range e.children {
 		if c.workspace == e.workspace {
 			c.markedCancelled = c.markedCancelled || c.result == ""
-			c.doomDescendants()
+			c.markDescendantsCancelled()
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // simPacker moves finished runs out of the tables, and restores them when a decision needs them.
-// The property under test is that all other actors see them as if they had never left.
+// The property under test is that packing is transparent to all other actors.
 type simPacker struct {
 	*sim
 	blobs   map[string]map[string][]state.Effect // rows by pack key and run
@@ -22,7 +22,7 @@ type simPacker struct {
 
 // view returns the state that all actors see: the tables and the packed rows.
 func (s *sim) view() *state.View {
-	v := s.stores[s.lead].View()
+	v := s.stores[s.leaderIndex].View()
 	if s.packer.packed != nil {
 		return v.WithFallback(s.packer.packed)
 	}
@@ -31,7 +31,7 @@ func (s *sim) view() *state.View {
 
 // act packs some runs, or merges packs.
 func (p *simPacker) act() {
-	v := p.stores[p.lead].View()
+	v := p.stores[p.leaderIndex].View()
 	switch n := p.rng.IntN(100); {
 	case p.faultsDisabled:
 	case p.pending != nil && n < 80:
@@ -44,8 +44,8 @@ func (p *simPacker) act() {
 	}
 }
 
-// file returns the description of a new pack file.
-func (p *simPacker) file() scheduler.PackFile {
+// newPackFile returns the description of a new pack file.
+func (p *simPacker) newPackFile() scheduler.PackFile {
 	p.n++
 	return scheduler.PackFile{ID: fmt.Sprintf("P%d", p.n), BlobKey: fmt.Sprintf("blob%d", p.n), Size: 1}
 }
@@ -53,15 +53,15 @@ func (p *simPacker) file() scheduler.PackFile {
 // write builds a pack from some of a workspace's finished runs.
 func (p *simPacker) write(v *state.View) *scheduler.PackRuns {
 	cutoff := p.now - int64(p.rng.IntN(30))
-	workspace, all := "", map[string]bool{}
+	workspace, allRuns := "", map[string]bool{}
 	for run := range p.oracle.runs {
-		all[run] = true
+		allRuns[run] = true
 	}
-	r := &scheduler.PackRuns{File: p.file(), Before: cutoff}
+	r := &scheduler.PackRuns{File: p.newPackFile(), Before: cutoff}
 	rows := map[string][]state.Effect{}
-	for _, id := range slices.Sorted(maps.Keys(all)) {
+	for _, id := range slices.Sorted(maps.Keys(allRuns)) {
 		run := v.Run(id)
-		if run == nil || workspace != "" && run.Workspace != workspace || p.rng.IntN(3) == 0 || !scheduler.Packable(v, id, cutoff, all) && p.rng.IntN(10) > 0 {
+		if run == nil || workspace != "" && run.Workspace != workspace || p.rng.IntN(3) == 0 || !scheduler.Packable(v, id, cutoff, allRuns) && p.rng.IntN(10) > 0 {
 			continue
 		}
 		effects, digest, err := state.EncodeRun(v, id)
@@ -79,25 +79,25 @@ func (p *simPacker) write(v *state.View) *scheduler.PackRuns {
 }
 
 // reusableValues returns the values of a run that later calls may reuse.
-func reusableValues(v *state.View, run string) (kept []scheduler.KeptValue) {
+func reusableValues(v *state.View, run string) (values []scheduler.KeptValue) {
 	for e := range v.RunExecutions(run, 0) {
 		if e.CacheKey != "" && e.Result != nil && e.Result.Type == state.ResultValue {
-			kept = append(kept, scheduler.KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt,
+			values = append(values, scheduler.KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt,
 				CompletedAt: e.CompletedAt, Value: *e.Result.Value})
 		}
 	}
-	return kept
+	return values
 }
 
 // merge replaces all packs of a workspace with one.
 func (p *simPacker) merge(v *state.View) {
-	r := &scheduler.MergePacks{File: p.file()}
+	r := &scheduler.MergePacks{File: p.newPackFile()}
 	rows, workspace := map[string][]state.Effect{}, ""
 	for pack := range v.Packs() {
 		if workspace == "" || pack.Workspace == workspace {
 			workspace = pack.Workspace
 			from := scheduler.MergedPack{Pack: pack.ID}
-			for run := range pack.List() {
+			for run := range pack.RunIDs() {
 				rows[run], from.Runs = p.blobs[pack.BlobKey][run], append(from.Runs, run)
 			}
 			r.From = append(r.From, from)
@@ -111,10 +111,10 @@ func (p *simPacker) merge(v *state.View) {
 
 // refreshPacked updates the view of the packed rows.
 func (p *simPacker) refreshPacked() {
-	v, runs := p.stores[p.lead].View(), ""
+	v, runs := p.stores[p.leaderIndex].View(), ""
 	var rows []state.Effect
 	for pack := range v.Packs() {
-		for run := range pack.List() {
+		for run := range pack.RunIDs() {
 			effects := p.blobs[pack.BlobKey][run]
 			if effects == nil {
 				p.failf("pack %s has no run %s", pack.ID, run)
@@ -140,11 +140,11 @@ func (p *simPacker) refreshPacked() {
 // unpack restores a run and the runs that it links to, possibly in parts, and then retries the
 // request.
 func (p *simPacker) unpack(run string, retry pendingRequest) {
-	v, seen := p.stores[p.lead].View(), map[string]bool{}
+	v, seen := p.stores[p.leaderIndex].View(), map[string]bool{}
 	var runs []scheduler.UnpackedRun
 	var add func(run string)
 	add = func(run string) {
-		pack := v.Packed(run)
+		pack := v.PackByRun(run)
 		if seen[run] || pack == nil || !pack.Has(run) {
 			return
 		}
@@ -236,7 +236,7 @@ func requestingExecution(r scheduler.Request) string {
 
 // wasPacked reports whether a run is packed, or was unpacked in the turn.
 func (o *oracle) wasPacked(t *turn, run string) bool {
-	if p := o.view.Packed(run); p != nil && p.Has(run) {
+	if p := o.view.PackByRun(run); p != nil && p.Has(run) {
 		return true
 	}
 	for _, m := range t.batch {

@@ -10,16 +10,16 @@ import (
 
 // simNeeds are the resources that simTargets need: half a GPU, or a whole one and memory.
 var simNeeds = map[string]state.Amounts{
-	"a": {"gpu": state.One / 2},
-	"b": {"gpu": state.One, "memory": 3 * gib * state.One},
+	"a": {"gpu": state.AmountUnit / 2},
+	"b": {"gpu": state.AmountUnit, "memory": 3 * gib * state.AmountUnit},
 }
 
 // assignResources gives a new session up to two GPUs, or plenty of every resource if it must be
 // able to run everything.
 func (a *simAgent) assignResources() {
-	a.resources = state.Amounts{"gpu": int64(a.sessionCount%3) * state.One, "memory": 4 * gib * state.One}
+	a.resources = state.Amounts{"gpu": int64(a.sessionCount%3) * state.AmountUnit, "memory": 4 * gib * state.AmountUnit}
 	if a.universal {
-		a.resources = state.Amounts{"gpu": 1000 * state.One, "memory": 10_000 * gib * state.One}
+		a.resources = state.Amounts{"gpu": 1000 * state.AmountUnit, "memory": 10_000 * gib * state.AmountUnit}
 	}
 }
 
@@ -37,13 +37,13 @@ func (s *sim) reportedUsage(id string, result state.Result) *state.Usage {
 
 // memoryReport returns an agent's memory report. In half of the histories with high usage, agents
 // run a version that is too old to send one.
-func (a *simAgent) memoryReport() map[string]scheduler.MemoryUse {
+func (a *simAgent) memoryReport() map[string]scheduler.MemoryUsage {
 	if a.seed%6 != 0 {
 		return nil
 	}
-	report := map[string]scheduler.MemoryUse{}
+	report := map[string]scheduler.MemoryUsage{}
 	for id, process := range a.procs {
-		report[id] = scheduler.MemoryUse{Bytes: int64(crc32.ChecksumIEEE([]byte(id))%3) * gib, Waiting: process.blocked}
+		report[id] = scheduler.MemoryUsage{Bytes: int64(crc32.ChecksumIEEE([]byte(id))%3) * gib, Waiting: process.blocked}
 	}
 	return report
 }
@@ -66,16 +66,16 @@ func requiredResources(e *state.Execution) state.Amounts {
 	return simNeeds[e.Target]
 }
 
-// hasCapacity reports whether a session has capacity for an execution alongside those that hold
-// resources.
+// hasCapacity reports whether a session has capacity for an execution in addition to the executions
+// that already hold resources.
 func hasCapacity(v *state.View, s *state.Session, e *state.Execution) bool {
 	memory, expected, gpus := int64(0), int64(0), map[int]int64{}
 	for h := range v.Holds() {
 		if h.Session == s.ID {
-			expected += h.ExpectedMemory * state.One
-			memory += h.Uses["memory"]
+			expected += h.ExpectedMemory * state.AmountUnit
+			memory += h.Resources["memory"]
 			for _, gpu := range h.GPUs {
-				gpus[gpu] += h.Uses["gpu"]
+				gpus[gpu] += h.Resources["gpu"]
 			}
 		}
 	}
@@ -83,15 +83,15 @@ func hasCapacity(v *state.View, s *state.Session, e *state.Execution) bool {
 	if memory+needs["memory"] > s.Resources["memory"] {
 		return false
 	}
-	required := cmp.Or(needs["memory"], max(e.ExpectedMemory, scheduler.ExpectedMemory(v.Served(e.Workspace, e.Module, e.Target)))*state.One)
+	required := cmp.Or(needs["memory"], max(e.ExpectedMemory, scheduler.ExpectedMemory(v.TargetHistory(e.Workspace, e.Module, e.Target)))*state.AmountUnit)
 	if estimated := expected > 0 || needs["memory"] == 0; required > 0 && estimated && memory+expected+required > s.Resources["memory"]/10*9 {
 		return false // it may still start, and must if it would otherwise wait forever
 	}
 	if required > 0 && needs["memory"] == 0 && memory+expected > 0 && overdue(v, e.Workspace) {
 		return false
 	}
-	for gpu := range int(s.Resources["gpu"] / state.One) {
-		if gpus[gpu]+needs["gpu"] <= state.One {
+	for gpu := range int(s.Resources["gpu"] / state.AmountUnit) {
+		if gpus[gpu]+needs["gpu"] <= state.AmountUnit {
 			return true
 		}
 	}
@@ -109,8 +109,8 @@ func overdue(v *state.View, workspace string) bool {
 	return false
 }
 
-// checkResources fails if an agent was assigned an execution that needs more resources than are
-// left by the executions that may be alive on that agent.
+// checkResources fails if an agent was assigned an execution that needs more resources than remain
+// after subtracting those of the executions that may be alive on that agent.
 func (s *sim) checkResources(t *turn) {
 	v := s.view()
 	for h := range v.Holds() {
@@ -139,7 +139,7 @@ func (s *sim) checkResources(t *turn) {
 			}
 			needs := requiredResources(e)
 			memory += needs["memory"]
-			if len(s.gpus[id]) != int((needs["gpu"]+state.One-1)/state.One) {
+			if len(s.gpus[id]) != int((needs["gpu"]+state.AmountUnit-1)/state.AmountUnit) {
 				s.failf("%s needs %v and has GPUs %v", id, needs, s.gpus[id])
 			}
 			for _, gpu := range s.gpus[id] {
@@ -148,11 +148,11 @@ func (s *sim) checkResources(t *turn) {
 		}
 		capacity := v.Session(ev.Session).Resources
 		if memory > capacity["memory"] {
-			s.failf("%s was assigned, and now %v use %d of memory on %s, which has %v", ev.Execution, alive, memory, ev.Session, capacity)
+			s.failf("after assigning %s, executions %v use %d units of memory on %s, whose capacity is %v", ev.Execution, alive, memory, ev.Session, capacity)
 		}
 		for gpu, used := range gpus {
-			if used > state.One || int64(gpu) >= capacity["gpu"]/state.One {
-				s.failf("%s was assigned, and now %v use %d of GPU %d on %s, which has %v", ev.Execution, alive, used, gpu, ev.Session, capacity)
+			if used > state.AmountUnit || int64(gpu) >= capacity["gpu"]/state.AmountUnit {
+				s.failf("after assigning %s, executions %v use %d units of GPU %d on %s, whose capacity is %v", ev.Execution, alive, used, gpu, ev.Session, capacity)
 			}
 		}
 	}

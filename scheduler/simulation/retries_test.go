@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// retries returns a random retry policy.
-func (s *sim) retries() *state.Retries {
+// randomRetries returns a random retry policy.
+func (s *sim) randomRetries() *state.Retries {
 	r := &state.Retries{}
 	if n := s.rng.IntN(5); n < 4 {
 		r.Limit = &n
@@ -24,8 +24,8 @@ func (s *sim) retries() *state.Retries {
 // recordFailure records the attempt, if any, that must follow a failure at the given time. The
 // count is derived from the attempts themselves, however they were created.
 func (o *oracle) recordFailure(e *oracleExec, r *state.Result, now int64) {
-	c := e.retries
-	if c == nil || e.once && r.Lost() || !o.live(e.workspace) || !isFailure(e.result) || r.Error != nil && r.Error.Retryable != nil && !*r.Error.Retryable {
+	policy := e.retries
+	if policy == nil || e.once && r.Lost() || !o.live(e.workspace) || !isFailure(e.result) || r.Error != nil && r.Error.Retryable != nil && !*r.Error.Retryable {
 		return
 	}
 	streak := 0 // consecutive failures before this one
@@ -41,23 +41,23 @@ func (o *oracle) recordFailure(e *oracleExec, r *state.Result, now int64) {
 			streak++
 		}
 	}
-	if c.Limit != nil && streak >= *c.Limit {
+	if policy.Limit != nil && streak >= *policy.Limit {
 		return
 	}
-	next := o.addAttempt(e, e.workspace, now, now+c.BackoffMin)
+	next := o.addAttempt(e, e.workspace, now, now+policy.BackoffMin)
 	next.recurrenceStart = e.recurrenceStart
-	next.previous, e.retry, next.latestDue = e, next, now+c.BackoffMax
+	next.previous, e.retry, next.latestDue = e, next, now+policy.BackoffMax
 	defer o.collapse(next)
 	if id, _ := state.ParseExecutionID(next.id); o.view.Execution(id) != nil {
 		next.notBefore = o.view.Execution(id).ExecuteAfter // checked against the allowed range later
 	}
-	if c.Limit != nil {
+	if policy.Limit != nil {
 		fraction := big.NewRat(0, 1)
-		if *c.Limit > 1 {
-			fraction = big.NewRat(int64(streak), int64(*c.Limit-1))
+		if *policy.Limit > 1 {
+			fraction = big.NewRat(int64(streak), int64(*policy.Limit-1))
 		}
-		wait := fraction.Mul(fraction, big.NewRat(c.BackoffMax-c.BackoffMin, 1))
-		wait.Add(wait, big.NewRat(c.BackoffMin, 1))
+		wait := fraction.Mul(fraction, big.NewRat(policy.BackoffMax-policy.BackoffMin, 1))
+		wait.Add(wait, big.NewRat(policy.BackoffMin, 1))
 		exact, _ := wait.Float64()
 		next.due = now + int64(exact+0.5)
 		next.latestDue = next.due

@@ -38,14 +38,14 @@ func (o *oracle) recordOpen(r *scheduler.OpenSession, reply scheduler.Reply) err
 			if id != r.Session && !other.lost && other.boot > r.Boot {
 				return errors.New("an older boot of the node displaced a newer one")
 			}
-			o.lose(id)
+			o.loseSession(id)
 		}
 	}
-	o.sessions[r.Session] = &oracleSession{base: o.assignedCount(r.Session), node: r.Node, boot: r.Boot, provides: r.Provides, accepts: r.Accepts}
+	o.sessions[r.Session] = &oracleSession{priorAssignments: o.assignedCount(r.Session), node: r.Node, boot: r.Boot, provides: r.Provides, accepts: r.Accepts}
 	return nil
 }
 
-func (o *oracle) lose(session string) {
+func (o *oracle) loseSession(session string) {
 	o.sessions[session].lost = true
 	for _, e := range o.execs {
 		if e.session == session && e.result == "" {

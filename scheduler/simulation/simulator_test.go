@@ -73,7 +73,7 @@ type sim struct {
 	ids            *rand.Rand // the leader's random source
 	now            int64
 	stores         []*state.Store
-	lead           int // index of the leader's store
+	leaderIndex    int // index of the leader's store
 	term           int
 	oracle         *oracle
 	agents         []*simAgent
@@ -202,7 +202,7 @@ func (s *sim) pickTurnOutcome() turnOutcome {
 	return turnNormal
 }
 
-// commitTurn is one turn of the leader's loop.
+// commitTurn runs one iteration of the leader's loop.
 func (s *sim) commitTurn(outcome turnOutcome) {
 	n := len(s.inbox)
 	if !s.faultsDisabled && s.chance(30) {
@@ -254,7 +254,7 @@ type turn struct {
 
 func (s *sim) decide(batch []pendingRequest) *turn {
 	t := &turn{batch: batch, soft: s.soft(), now: s.now}
-	scratch := s.stores[s.lead].Scratch()
+	scratch := s.stores[s.leaderIndex].Scratch()
 	in := scheduler.Input{Now: s.now, Random: s.ids, Soft: t.soft, Log: func(msg string, args ...any) {
 		s.failf("%s: %v", msg, args)
 	}}
@@ -338,7 +338,7 @@ func (s *sim) changeLeader() {
 	s.tracef("leader change")
 	s.term++
 	s.inbox = []pendingRequest{{&scheduler.EraseLeftovers{}, nil}}
-	s.lead = s.rng.IntN(len(s.stores))
+	s.leaderIndex = s.rng.IntN(len(s.stores))
 	for _, a := range s.agents {
 		a.disconnect()
 	}

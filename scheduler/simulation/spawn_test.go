@@ -25,7 +25,7 @@ func (o *oracle) recordSpawn(e *oracleExec, now int64) error {
 		return fmt.Errorf("%s did not spawn a run", e.id)
 	}
 	link, _ := state.ParseExecutionID(row.Result.Link)
-	if _, taken := o.runs[link.Run]; taken {
+	if _, exists := o.runs[link.Run]; exists {
 		return fmt.Errorf("%s spawned run %s, which already existed", e.id, link.Run)
 	}
 	root := &oracleExec{id: row.Result.Link, workspace: e.workspace, parent: e, spawnedBy: e, due: now, retries: e.retries, cacheKey: e.cacheKey, maxAge: e.maxAge, needs: e.needs,

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// maxSimSuspensions is the attempt number from which a simulated execution no longer suspends.
+// maxSimSuspensions is the attempt number at which a simulated execution stops suspending.
 const maxSimSuspensions = 6
 
 // suspend makes the execution release its process, for a period or until one of its children
@@ -22,7 +22,7 @@ func (b *simExecution) suspend() {
 	case 1:
 		r.ExecuteAfter = b.now + int64(b.rng.IntN(400)) - 100
 	default:
-		for _, id := range b.someChildren() {
+		for _, id := range b.randomChildren() {
 			r.Handles = append(r.Handles, state.Reference{Kind: state.KindExecution, ID: id})
 		}
 		if inputs := b.inputUser.inputs; len(inputs) > 0 {
@@ -36,8 +36,8 @@ func (b *simExecution) suspend() {
 	}
 }
 
-// someChildren returns up to three of the execution's children.
-func (b *simExecution) someChildren() (ids []string) {
+// randomChildren returns up to three of the execution's children.
+func (b *simExecution) randomChildren() (ids []string) {
 	for range min(len(b.children), 1+b.rng.IntN(3)) {
 		ids = append(ids, b.children[b.rng.IntN(len(b.children))])
 	}
@@ -47,7 +47,7 @@ func (b *simExecution) someChildren() (ids []string) {
 // addHandleArgument adds an argument that refers to the execution's earlier calls, and usually
 // makes the call wait for it.
 func (b *simExecution) addHandleArgument(r *scheduler.SubmitStep) {
-	ids := b.someChildren()
+	ids := b.randomChildren()
 	r.Arguments = append(r.Arguments, refsValue(ids))
 	if b.rng.IntN(5) > 0 {
 		r.WaitFor = []int{len(r.Arguments) - 1, 7}
@@ -101,7 +101,7 @@ func (o *oracle) recordSuspension(r *scheduler.Suspend, reply scheduler.Reply, n
 			next.losses = e.losses
 		}
 		for _, h := range r.Handles {
-			next.any = append(next.any, h.ID)
+			next.waitAny = append(next.waitAny, h.ID)
 			if in := o.inputs[h.ID]; in != nil {
 				in.awaitedBy[e.id] = true
 			}
@@ -116,7 +116,7 @@ func (o *oracle) recordSuspension(r *scheduler.Suspend, reply scheduler.Reply, n
 func (e *oracleExec) waitFor(indexes []int, arguments []state.Value) *oracleExec {
 	for _, i := range indexes {
 		if i < len(arguments) {
-			e.all = append(e.all, referencedIDs(&arguments[i])...)
+			e.waitAll = append(e.waitAll, referencedIDs(&arguments[i])...)
 		}
 	}
 	return e
@@ -125,15 +125,15 @@ func (e *oracleExec) waitFor(indexes []int, arguments []state.Value) *oracleExec
 // mustWait reports whether an execution must not start yet, based on the results themselves. An
 // execution does not wait for executions that may have to wait for it.
 func (o *oracle) mustWait(e *oracleExec) bool {
-	if len(e.any) > 0 {
+	if len(e.waitAny) > 0 {
 		return o.noneFinished(e)
 	}
-	open := o.unfinishedAmong(e.all, map[string]bool{e.id: true})
-	if len(open) == 0 {
+	unfinished := o.unfinishedAmong(e.waitAll, map[string]bool{e.id: true})
+	if len(unfinished) == 0 {
 		return false
 	}
 	waiting := o.waitingFor(e)
-	for _, id := range open {
+	for _, id := range unfinished {
 		if last, _ := o.outcome(id); !waiting[last] {
 			return true
 		}
@@ -141,9 +141,9 @@ func (o *oracle) mustWait(e *oracleExec) bool {
 	return false
 }
 
-// noneFinished reports whether all handles in e.any are unfinished.
+// noneFinished reports whether all handles in e.waitAny are unfinished.
 func (o *oracle) noneFinished(e *oracleExec) bool {
-	for _, id := range e.any {
+	for _, id := range e.waitAny {
 		if in := o.inputs[id]; in != nil && in.response != "" {
 			return false
 		} else if in != nil {
@@ -158,19 +158,19 @@ func (o *oracle) noneFinished(e *oracleExec) bool {
 
 // unfinishedAmong returns the unfinished executions among ids and among the executions that their
 // values refer to.
-func (o *oracle) unfinishedAmong(ids []string, seen map[string]bool) (open []string) {
+func (o *oracle) unfinishedAmong(ids []string, seen map[string]bool) (unfinished []string) {
 	for _, id := range ids {
 		if o.execs[id] == nil || seen[id] {
 			continue
 		}
 		seen[id] = true
 		if last, result := o.outcome(id); result == "" {
-			open = append(open, id)
+			unfinished = append(unfinished, id)
 		} else {
-			open = append(open, o.unfinishedAmong(o.execs[last].refs, seen)...)
+			unfinished = append(unfinished, o.unfinishedAmong(o.execs[last].refs, seen)...)
 		}
 	}
-	return open
+	return unfinished
 }
 
 // waitingFor returns the executions that may have to wait for e.
@@ -187,11 +187,11 @@ func (o *oracle) waitingFor(e *oracleExec) map[string]bool {
 		todo = append(todo, w.parent)
 		for _, id := range o.order {
 			x := o.execs[id]
-			if x.link == w || x.retry == w || x.waiting && slices.Contains(append(o.unfinishedAmong(x.all, map[string]bool{}), x.any...), w.id) {
+			if x.link == w || x.retry == w || x.waiting && slices.Contains(append(o.unfinishedAmong(x.waitAll, map[string]bool{}), x.waitAny...), w.id) {
 				todo = append(todo, x)
 			}
-			for _, found := range x.hits {
-				if found == w.id {
+			for _, hitID := range x.hits {
+				if hitID == w.id {
 					todo = append(todo, x)
 				}
 			}
@@ -228,7 +228,7 @@ func (o *oracle) recordWakeups(t *turn) error {
 		case !e.waiting:
 			continue
 		case row.Wait == state.WaitNone && o.mustWait(e):
-			return fmt.Errorf("%s resumed before its dependencies finished: %v %v", name, e.all, e.any)
+			return fmt.Errorf("%s resumed before its dependencies finished: %v %v", name, e.waitAll, e.waitAny)
 		case row.Wait == state.WaitNone:
 			e.waiting = false
 			if (e.notBefore == 0 || e.becameDue) && !e.markedCancelled {
@@ -236,21 +236,21 @@ func (o *oracle) recordWakeups(t *turn) error {
 					return err
 				}
 			}
-		case row.Result == nil && !t.out.More && !(len(e.any) > 0 && o.noneFinished(e)) && len(o.unfinishedAmong(e.all, map[string]bool{e.id: true})) == 0:
-			return fmt.Errorf("%s still waits for %v %v", name, e.all, e.any)
+		case row.Result == nil && !t.out.More && !(len(e.waitAny) > 0 && o.noneFinished(e)) && len(o.unfinishedAmong(e.waitAll, map[string]bool{e.id: true})) == 0:
+			return fmt.Errorf("%s is still waiting for %v %v", name, e.waitAll, e.waitAny)
 		}
 	}
 	return nil
 }
 
 // describeWaits describes the handles that executions wait for before they start.
-func (s *sim) describeWaits() (all []string) {
+func (s *sim) describeWaits() (descriptions []string) {
 	for _, id := range s.oracle.order {
 		for _, on := range scheduler.WaitsFor(s.view(), execution(s.view(), id)) {
-			all = append(all, id+" waits for "+on.ID)
+			descriptions = append(descriptions, id+" waits for "+on.ID)
 		}
 	}
-	return all
+	return descriptions
 }
 
 // checkNoStaleWaits checks that no row waits for something that has finished. Rows that wait for an
@@ -259,7 +259,7 @@ func (o *oracle) checkNoStaleWaits(v *state.View) error {
 	for _, id := range o.order {
 		for w := range v.Waits(execution(v, id).ID()) {
 			if in := o.inputs[w.On]; in == nil || in.response != "" {
-				return fmt.Errorf("%s still waits for %s", w.Execution, w.On)
+				return fmt.Errorf("%s is still waiting for %s", w.Execution, w.On)
 			}
 		}
 	}

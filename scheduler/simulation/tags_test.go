@@ -80,8 +80,8 @@ func (o *oracle) tagsMatch(session string, e *oracleExec) bool {
 	s := o.sessions[session]
 	for name, oneOf := range e.needs {
 		matched := len(oneOf) == 0 || name == sameNode && oneOf[s.node]
-		for _, offer := range []state.Tags{s.provides, s.accepts} {
-			for _, v := range offer[name] {
+		for _, offered := range []state.Tags{s.provides, s.accepts} {
+			for _, v := range offered[name] {
 				matched = matched || oneOf[v]
 			}
 		}
@@ -110,14 +110,14 @@ func (o *oracle) checkReasons(v *state.View) error {
 		if !e.Queued() {
 			continue
 		}
-		reason, known := reasonByClass[e.Class()]
-		if !known {
+		reason, cached := reasonByClass[e.Class()]
+		if !cached {
 			reason = scheduler.NoSessionReason(v, e.Class())
 			reasonByClass[e.Class()] = reason
 		}
 		eligible := o.eligibleSession(v, o.execs[id], e)
 		if (eligible == "") != (reason != "") {
-			return fmt.Errorf("the reason for %s is %q, session %q could take it", id, reason, eligible)
+			return fmt.Errorf("the reason for %s is %q, but the eligible session is %q", id, reason, eligible)
 		}
 	}
 	return nil

@@ -13,8 +13,8 @@ import (
 // with the same name.
 var simWorkspaces = []struct{ project, name string }{{"p", "w"}, {"p", "d"}, {"p", "w/x"}, {"q", "w"}}
 
-// createInitialWorkspaces creates one workspace in each of two projects, and possibly one that
-// inherits.
+// createInitialWorkspaces creates one workspace in each of two projects, and possibly a derived
+// workspace.
 func (s *sim) createInitialWorkspaces() {
 	var first string
 	s.send(&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}, func(r scheduler.Reply) { first = r.Answer.WorkspaceID })
@@ -36,9 +36,9 @@ func (s *sim) settleInbox() {
 
 // pickWorkspace returns a workspace for a request: usually the preferred one or the first workspace
 // of the first project, and sometimes a random one.
-func (s *sim) pickWorkspace(prefer string) string {
-	if prefer != "" && s.chance(70) {
-		return prefer
+func (s *sim) pickWorkspace(preferred string) string {
+	if preferred != "" && s.chance(70) {
+		return preferred
 	}
 	ids := s.oracle.workspaceIDs()
 	if s.chance(60) {
@@ -103,7 +103,7 @@ func (s *sim) unblockWorkspaces() {
 // oracleWorkspace is the oracle's model of a workspace.
 type oracleWorkspace struct {
 	project, name, base, state string
-	flows                      map[string]string // definitions by module/name
+	workflows                  map[string]string // definitions by module/name
 }
 
 func (o *oracle) workspaceIDs() []string { return slices.Sorted(maps.Keys(o.workspaces)) }
@@ -173,16 +173,16 @@ func (o *oracle) checkSessionWorkspace(r *scheduler.OpenSession, got string) err
 
 func (o *oracle) recordNewWorkspace(id string, r *oracleWorkspace) error {
 	if o.workspaces[id] != nil || id == "" {
-		return fmt.Errorf("workspace %q is not new", id)
+		return fmt.Errorf("new workspace ID %q is empty or already in use", id)
 	}
-	r.flows = map[string]string{}
+	r.workflows = map[string]string{}
 	o.workspaces[id] = r
 	return nil
 }
 
-// badBase reports whether base is an invalid base for a workspace of the project. id is "" for a
-// new workspace.
-func (o *oracle) badBase(project, id, base string) bool {
+// isInvalidBase reports whether base is an invalid base for a workspace of the project. id is ""
+// for a new workspace.
+func (o *oracle) isInvalidBase(project, id, base string) bool {
 	return base != "" && (!o.live(base) || o.workspaces[base].project != project || id != "" && o.inherits(base, id))
 }
 
@@ -198,7 +198,7 @@ func (o *oracle) checkWorkspaceReply(r scheduler.Request, reply scheduler.Reply,
 			}
 			ws := o.workspaces[r.Workspace]
 			other := o.workspaceByName(ws.project, r.Name)
-			if r.Name != "" && other != "" && other != r.Workspace || r.Rebase && o.badBase(ws.project, r.Workspace, r.Base) {
+			if r.Name != "" && other != "" && other != r.Workspace || r.Rebase && o.isInvalidBase(ws.project, r.Workspace, r.Base) {
 				return "", nil
 			}
 			if r.Name != "" {
@@ -229,12 +229,12 @@ func (o *oracle) checkWorkspaceReply(r scheduler.Request, reply scheduler.Reply,
 // applyOnce applies a change only if the request ID is new. apply returns the ID of the workspace
 // that the reply must name, or "" if the request must be refused.
 func (o *oracle) applyOnce(request string, reply scheduler.Reply, now int64, apply func() (string, error)) error {
-	known := o.byULID[request]
-	if request != "" && expired(request, now) && (known == "" || reply.Err != nil) {
+	recorded := o.byULID[request]
+	if request != "" && expired(request, now) && (recorded == "" || reply.Err != nil) {
 		return expectRefusal(reply, scheduler.CodeExpired)
 	}
-	want := known
-	if known == "" {
+	want := recorded
+	if recorded == "" {
 		var err error
 		if want, err = apply(); err != nil {
 			return err
@@ -243,7 +243,7 @@ func (o *oracle) applyOnce(request string, reply scheduler.Reply, now int64, app
 	if (want == "") != (reply.Err != nil) && want != noWorkspace || want != noWorkspace && reply.Answer.WorkspaceID != want {
 		return fmt.Errorf("returned workspace %q, want %q", reply.Answer.WorkspaceID, want)
 	}
-	if request != "" && want != "" && want != noWorkspace && known == "" {
+	if request != "" && want != "" && want != noWorkspace && recorded == "" {
 		o.byULID[request] = want
 	}
 	return nil
@@ -272,7 +272,7 @@ func (o *oracle) recordCreate(r *scheduler.CreateWorkspace, reply scheduler.Repl
 			}
 		}
 	}
-	if o.badBase(r.Project, "", r.Base) {
+	if o.isInvalidBase(r.Project, "", r.Base) {
 		return "", nil
 	}
 	if reply.Err != nil {
@@ -303,7 +303,7 @@ func (o *oracle) archive(id string) string {
 	o.workspaces[id].state = state.WorkspaceArchived
 	for session, s := range o.sessions {
 		if s.workspace == id && !s.lost {
-			o.lose(session)
+			o.loseSession(session)
 		}
 	}
 	for _, e := range o.execs {

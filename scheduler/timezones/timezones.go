@@ -39,7 +39,7 @@ var builtIn = sync.OnceValue(func() *rules {
 	}
 	r := &rules{version: archive.Comment, zones: map[string]func() (*time.Location, error){}}
 	for _, file := range archive.File {
-		r.zones[file.Name] = sync.OnceValues(func() (*time.Location, error) { return read(archive, file.Name) })
+		r.zones[file.Name] = sync.OnceValues(func() (*time.Location, error) { return readZone(archive, file.Name) })
 	}
 	return r
 })
@@ -85,7 +85,7 @@ func newest(dirs []fs.FS, loaded *rules) *rules {
 	var source fs.FS
 	version := builtIn().version
 	for _, dir := range dirs {
-		if v := versionOf(dir); Newer(v, version) {
+		if v := readVersion(dir); Newer(v, version) {
 			source, version = dir, v
 		}
 	}
@@ -98,7 +98,7 @@ func newest(dirs []fs.FS, loaded *rules) *rules {
 	r := &rules{version: version, zones: map[string]func() (*time.Location, error){}}
 	for name, fallback := range builtIn().zones {
 		r.zones[name] = fallback // Debian ships old names such as US/Pacific in a separate package
-		if zone, err := read(source, name); err == nil {
+		if zone, err := readZone(source, name); err == nil {
 			r.zones[name] = func() (*time.Location, error) { return zone, nil }
 		}
 	}
@@ -107,8 +107,8 @@ func newest(dirs []fs.FS, loaded *rules) *rules {
 
 var versionLine = regexp.MustCompile(`^(?:# version )?(\d{4}[a-z]+)`)
 
-// versionOf returns the version of the database in a directory, or "" if it is not recorded.
-func versionOf(dir fs.FS) string {
+// readVersion returns the version of the database in a directory, or "" if it is not recorded.
+func readVersion(dir fs.FS) string {
 	for _, name := range []string{"tzdata.zi", "+VERSION", "version"} { // Linux, macOS, FreeBSD
 		file, err := dir.Open(name)
 		if err != nil {
@@ -123,7 +123,7 @@ func versionOf(dir fs.FS) string {
 	return ""
 }
 
-func read(dir fs.FS, name string) (*time.Location, error) {
+func readZone(dir fs.FS, name string) (*time.Location, error) {
 	data, err := fs.ReadFile(dir, name)
 	if err != nil {
 		return nil, err

@@ -47,19 +47,20 @@ func TestNewerRulesWin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// dir returns a database in which Berlin has Tokyo's time and the file for Paris is corrupt.
-	dir := func(file, version string) fs.FS {
+	// fakeDatabase returns a database in which Berlin has Tokyo's rules and the file for Paris is
+	// corrupt.
+	fakeDatabase := func(file, version string) fs.FS {
 		return fstest.MapFS{file: {Data: []byte(version)}, "Europe/Berlin": {Data: tokyo}, "Europe/Paris": {}}
 	}
 	for _, version := range []string{"# version 2025b\n", "# version " + Version(), "# version unknown", ""} {
-		if r := newest([]fs.FS{dir("tzdata.zi", version)}, nil); r != nil {
+		if r := newest([]fs.FS{fakeDatabase("tzdata.zi", version)}, nil); r != nil {
 			t.Errorf("%q was preferred over %s", version, Version())
 		}
 	}
-	dirs := []fs.FS{dir("+VERSION", "2098z\n"), dir("tzdata.zi", "# version 2099a-rearguard\n"), dir("version", "2097a")}
+	dirs := []fs.FS{fakeDatabase("+VERSION", "2098z\n"), fakeDatabase("tzdata.zi", "# version 2099a-rearguard\n"), fakeDatabase("version", "2097a")}
 	r := newest(dirs, nil)
 	if r.version != "2099a" || winterOffset(t, r, "Europe/Berlin") != 9 || winterOffset(t, r, "Europe/Paris") != 1 || winterOffset(t, r, "US/Eastern") != -5 {
-		t.Errorf("the rules of %s are wrong", r.version)
+		t.Errorf("wrong rules loaded (version %s)", r.version)
 	}
 	if newest(dirs, r) != r || newest(dirs[:1], r).version != "2098z" {
 		t.Error("the rules must be reloaded if and only if their version changes")

@@ -117,7 +117,7 @@ type Memory struct {
 // MeasureMemory measures the node processes and all their descendants.
 func MeasureMemory(pids []int) (Memory, error) {
 	var m Memory
-	pidsInTree := descendants(pids)
+	descendantPIDs := descendants(pids)
 	for _, pid := range pids {
 		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 		if err != nil {
@@ -129,7 +129,7 @@ func MeasureMemory(pids []int) (Memory, error) {
 		m.CPU, m.ChildCPU = m.CPU+self, m.ChildCPU+reaped
 	}
 	total := 0.0
-	for _, pid := range pidsInTree {
+	for _, pid := range descendantPIDs {
 		rollup, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 		if err != nil {
 			continue // the process just exited

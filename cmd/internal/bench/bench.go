@@ -104,7 +104,7 @@ func (b *Bench) Run(ctx context.Context, name string) ([]Result, error) {
 	case "w4":
 		return singleResult(b.burst(ctx))
 	case "w7":
-		return singleResult(b.items(ctx))
+		return singleResult(b.parallelMap(ctx))
 	case "w8":
 		return singleResult(b.stream(ctx))
 	case "w6", "w6-limit", "w6-keys":

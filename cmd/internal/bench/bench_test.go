@@ -55,19 +55,19 @@ func TestRound(t *testing.T) {
 // missing stages are skipped.
 func TestBudget(t *testing.T) {
 	t.Parallel()
-	since, at := map[string][]time.Duration{}, map[string][]time.Duration{}
+	durations, offsets := map[string][]time.Duration{}, map[string][]time.Duration{}
 	begin, end := addStageTimes([]client.TraceEvent{
 		{Stage: "committed", Node: "n2", At: 130}, {Stage: "submit_received", Node: "n1", At: 100},
 		{Stage: "committed", Node: "n1", At: 150}, {Stage: "assign_received", Node: "n3", At: 190}, {Stage: "unknown", At: 1},
-	}, since, at)
+	}, durations, offsets)
 	if begin != 100 || end != 190 {
 		t.Errorf("begin = %d, end = %d, want 100, 190", begin, end)
 	}
 	type times = map[string][]time.Duration
-	if diff := cmp.Diff(times{"submit_received": {0}, "committed": {30}, "assign_received": {60}}, since); diff != "" {
+	if diff := cmp.Diff(times{"submit_received": {0}, "committed": {30}, "assign_received": {60}}, durations); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff(times{"submit_received": {0}, "committed": {30}, "assign_received": {90}}, at); diff != "" {
+	if diff := cmp.Diff(times{"submit_received": {0}, "committed": {30}, "assign_received": {90}}, offsets); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -81,7 +81,7 @@ func formatMemory(m *Memory) string {
 func (r *Report) Print(w io.Writer, table func(rows [][]string) error) error {
 	b := r.Baseline
 	fmt.Fprintf(w, "coflux %s, %s, %d slots, %d CPUs, Python %s\n", r.Version, human.Count(r.Nodes, "node"), r.Slots, b.CPUs, b.Python)
-	fmt.Fprintf(w, "This machine: Python forks and exits in %s ms (%s/s), starts in %s ms; fdatasync %s ms (p99 %s ms)\n",
+	fmt.Fprintf(w, "Baseline: Python forks and exits in %s ms (%s/s), starts in %s ms; fdatasync %s ms (p99 %s ms)\n",
 		formatNumber(b.ForkMS), formatNumber(b.ForkRate), formatNumber(b.StartMS), formatNumber(b.FdatasyncMS), formatNumber(b.Fdatasync99))
 	if b.Load > float64(b.CPUs)/2 {
 		fmt.Fprintf(w, "The machine was already busy (load %s): the results understate its performance\n", formatNumber(b.Load))

@@ -41,7 +41,7 @@ func (b *Bench) hello(ctx context.Context) (Result, error) {
 func (b *Bench) chain(ctx context.Context, reused bool) (Result, error) {
 	title, description, target := "W2 chain", "an awaited call from one execution to another", "chain"
 	if reused {
-		title, description, target = "W2 reused", "the same with reuse_process=True", "chain_reused"
+		title, description, target = "W2 reused", "an awaited call, with reuse_process=True", "chain_reused"
 	}
 	b.logf("%s: %d runs of %d sequential calls", title, chainRuns, chainLength)
 	if _, _, err := b.timeRun(ctx, b.Clients[0], target, 10); err != nil {
@@ -78,8 +78,8 @@ func (b *Bench) fanOut(ctx context.Context, title, target string, n int) (Result
 		Count: n, Value: round(float64(n) / d.Seconds()), HigherIsBetter: true}, nil
 }
 
-// items runs W7: a workflow maps a task over many items that take almost no time.
-func (b *Bench) items(ctx context.Context) (Result, error) {
+// parallelMap runs W7: a workflow maps a task over many items that take almost no time.
+func (b *Bench) parallelMap(ctx context.Context) (Result, error) {
 	b.logf("W7: task.map of %d items", mapItems)
 	if _, _, err := b.timeRun(ctx, b.Clients[0], "many", 1000); err != nil {
 		return Result{}, err

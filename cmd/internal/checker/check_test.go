@@ -93,7 +93,7 @@ func TestUnacknowledgedCancelMayTakeEffectAtAnyTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &finding{}
+	f := &checkResult{}
 	checkLinearizable(h, f)
 	if f.checked == 0 || f.found != 0 {
 		t.Errorf("checked %d, problems %v", f.checked, f.problems)
@@ -139,8 +139,8 @@ func TestRetriedOutcomes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, check := range []func(*History, *finding){checkResults, checkHandles} {
-			f := &finding{}
+		for i, check := range []func(*History, *checkResult){checkResults, checkHandles} {
+			f := &checkResult{}
 			check(h, f)
 			if f.checked == 0 || (f.found > 0) != c.wantViolation {
 				t.Errorf("%s, check %d: %v", name, i, f.problems)

@@ -182,14 +182,14 @@ func (h *History) addOp(invoked map[int64]Event, e Event) error {
 	return nil
 }
 
-// stepOf returns the step ID of an execution ID.
-func stepOf(execution string) string {
+// stepID returns the step ID contained in an execution ID.
+func stepID(execution string) string {
 	i := strings.LastIndexByte(execution, ':')
 	return execution[:max(i, 0)]
 }
 
-// runOf returns the run ID of a step ID or execution ID.
-func runOf(id string) string {
+// runID returns the run ID contained in a step ID or execution ID.
+func runID(id string) string {
 	run, _, _ := strings.Cut(id, ":")
 	return run
 }
@@ -203,8 +203,8 @@ func (h *History) resolver() func(execution string) string {
 		switch {
 		case e.Link != "":
 			next[e.Execution] = e.Link
-		case e.Retry > attemptOf(e.Execution):
-			next[e.Execution] = stepOf(e.Execution) + ":" + strconv.Itoa(e.Retry)
+		case e.Retry > attemptNumber(e.Execution):
+			next[e.Execution] = stepID(e.Execution) + ":" + strconv.Itoa(e.Retry)
 		}
 	}
 	return func(execution string) string {
@@ -218,8 +218,8 @@ func (h *History) resolver() func(execution string) string {
 	}
 }
 
-// attemptOf returns the attempt number of an execution ID.
-func attemptOf(execution string) int {
+// attemptNumber returns the attempt number contained in an execution ID.
+func attemptNumber(execution string) int {
 	n := 0
 	for _, c := range execution[strings.LastIndexByte(execution, ':')+1:] {
 		n = 10*n + int(c-'0')

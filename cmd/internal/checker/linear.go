@@ -54,12 +54,12 @@ func stepRun(s runState, op Operation) (bool, runState) {
 
 // checkLinearizable partitions the operations by run and checks each partition with porcupine.
 // Stale reads only need to be monotonic per client.
-func checkLinearizable(h *History, f *finding) {
+func checkLinearizable(h *History, f *checkResult) {
 	runs := map[string][]porcupine.Operation{}
 	reran, submitted := map[string]bool{}, map[string]bool{}
 	for _, op := range h.Ops {
 		if op.Op == "rerun" && strings.HasSuffix(op.Step, ":1") {
-			reran[runOf(op.Step)] = true // the model does not cover changing outcomes
+			reran[runID(op.Step)] = true // the model does not cover changing outcomes
 		}
 		if op.Op == "submit" && op.Phase == "ok" {
 			submitted[op.Run] = true
@@ -68,7 +68,7 @@ func checkLinearizable(h *History, f *finding) {
 	for _, op := range h.Ops {
 		run := op.Run
 		if run == "" {
-			run = runOf(op.Execution)
+			run = runID(op.Execution)
 		}
 		if run == "" || op.Stale || !relevant(op) {
 			continue
@@ -79,7 +79,7 @@ func checkLinearizable(h *History, f *finding) {
 		if reran[run] || !submitted[run] {
 			continue
 		}
-		f.countFact()
+		f.countChecked()
 		switch porcupine.CheckOperationsTimeout(runModel, dropLateSubmits(runs[run]), 20*time.Second) {
 		case porcupine.Illegal:
 			f.addProblem("the reads of run %s are not linearizable", run)
@@ -119,7 +119,7 @@ func dropLateSubmits(ops []porcupine.Operation) []porcupine.Operation {
 
 // checkMonotonicReads checks that no read is older than one that the same client completed before
 // starting it.
-func (h *History) checkMonotonicReads(f *finding) {
+func (h *History) checkMonotonicReads(f *checkResult) {
 	reads := map[string][]Operation{}
 	for _, op := range h.Ops {
 		if op.Phase == "ok" && op.Index != 0 && op.Client != "" {
@@ -132,7 +132,7 @@ func (h *History) checkMonotonicReads(f *finding) {
 		slices.SortFunc(reads[client], func(a, b Operation) int { return cmp.Compare(a.Begin, b.Begin) })
 		var newest Operation
 		for _, op := range reads[client] {
-			f.countFact()
+			f.countChecked()
 			for ; len(byEnd) > 0 && byEnd[0].At < op.Begin; byEnd = byEnd[1:] {
 				if byEnd[0].Index > newest.Index {
 					newest = byEnd[0]

@@ -5,7 +5,7 @@ func (e Event) continues() bool { return e.Status == "suspended" || e.Status == 
 
 // checkLinks checks that every linked execution points to an existing execution of an identical
 // call, and that each chain of links ends at an execution that is not a link.
-func checkLinks(h *History, f *finding) {
+func checkLinks(h *History, f *checkResult) {
 	resolve := h.resolver()
 	for _, finals := range h.finalsByNode() {
 		byID := map[string]Event{}
@@ -17,7 +17,7 @@ func checkLinks(h *History, f *finding) {
 			if !linked && e.Link == "" {
 				continue
 			}
-			f.countFact()
+			f.countChecked()
 			target, known := byID[e.Link]
 			switch {
 			case !linked || e.Link == "":
@@ -25,7 +25,7 @@ func checkLinks(h *History, f *finding) {
 			case !known:
 				f.addProblem("%s is %s, and %s does not exist on %s", e.Execution, e.Status, e.Link, e.Node)
 			case target.Call != e.Call:
-				f.addProblem("%s is %s as %s, which is a different call: %s instead of %s", e.Execution, e.Status, e.Link, target.Call, e.Call)
+				f.addProblem("%s is %s and links to %s, which is a different call: %s instead of %s", e.Execution, e.Status, e.Link, target.Call, e.Call)
 			case byID[resolve(e.Execution)].Link != "":
 				f.addProblem("%s is %s, and its links form a cycle", e.Execution, e.Status)
 			}

@@ -8,18 +8,18 @@ func (e Event) outcome() outcome { return outcome{e.Status, e.Value} }
 // unfinished is the status that a read returns for a run without a result.
 const unfinished = "unfinished"
 
-// statusesWithoutBody is the set of statuses that an execution can have without having run on a
-// node.
-var statusesWithoutBody = map[string]bool{"cancelled": true, "cached": true, "deferred": true, "spawned": true}
+// statusesWithoutAssignment is the set of statuses that an execution can have without having run on
+// a node.
+var statusesWithoutAssignment = map[string]bool{"cancelled": true, "cached": true, "deferred": true, "spawned": true}
 
 // checkResults checks that each execution only ever has one result: in the committed stream, on all
 // nodes and for all readers.
-func checkResults(h *History, f *finding) {
+func checkResults(h *History, f *checkResult) {
 	results, assigned := map[string]outcome{}, map[string]bool{}
 	for _, e := range h.Commits {
 		switch e.Event {
 		case "assigned":
-			f.countFact()
+			f.countChecked()
 			if assigned[e.Execution] {
 				f.addProblem("%s is assigned a second time at index %d", e.Execution, e.Index)
 			}
@@ -28,18 +28,18 @@ func checkResults(h *History, f *finding) {
 			}
 			assigned[e.Execution] = true
 		case "result":
-			f.countFact()
+			f.countChecked()
 			if previous, ended := results[e.Execution]; ended && previous != e.outcome() {
-				f.addProblem("%s has the result %v, and %v at index %d", e.Execution, previous, e.outcome(), e.Index)
+				f.addProblem("%s has result %v, but a second result %v at index %d", e.Execution, previous, e.outcome(), e.Index)
 			}
-			if !assigned[e.Execution] && !statusesWithoutBody[e.Status] {
-				f.addProblem("%s was never assigned but ends as %s at index %d", e.Execution, e.Status, e.Index)
+			if !assigned[e.Execution] && !statusesWithoutAssignment[e.Status] {
+				f.addProblem("%s was never assigned but ended as %s at index %d", e.Execution, e.Status, e.Index)
 			}
 			results[e.Execution] = e.outcome()
 		}
 	}
 	for _, e := range h.Finals {
-		f.countFact()
+		f.countChecked()
 		if previous, known := results[e.Execution]; known && previous != e.outcome() {
 			f.addProblem("%s ended as %v but is %v on %s", e.Execution, previous, e.outcome(), e.Node)
 		}
@@ -54,18 +54,18 @@ func checkResults(h *History, f *finding) {
 		if execution == "" {
 			execution = resolve(op.Run + ":1:1")
 		}
-		f.countFact()
+		f.countChecked()
 		if previous, known := results[execution]; known && previous != op.outcome() {
-			f.addProblem("%s ended as %v, %s showed %v (operation %d)", execution, previous, op.Node, op.outcome(), op.ID)
+			f.addProblem("%s ended as %v, but %s returned %v (operation %d)", execution, previous, op.Node, op.outcome(), op.ID)
 		}
 		results[execution] = op.outcome()
 	}
 }
 
 // checkTermination checks that every execution has a result once the mesh is quiescent.
-func checkTermination(h *History, f *finding) {
+func checkTermination(h *History, f *checkResult) {
 	for _, e := range h.Finals {
-		f.countFact()
+		f.countChecked()
 		if e.Status == "" {
 			f.addProblem("%s has no result on %s", e.Execution, e.Node)
 		}
@@ -73,7 +73,7 @@ func checkTermination(h *History, f *finding) {
 }
 
 // checkHandles checks that the result an execution read from a child is that child's result.
-func checkHandles(h *History, f *finding) {
+func checkHandles(h *History, f *checkResult) {
 	final := map[string]outcome{}
 	parent, byID := map[string]string{}, map[string]Event{}
 	for _, e := range h.Finals {
@@ -85,7 +85,7 @@ func checkHandles(h *History, f *finding) {
 		if e.Event != "read" {
 			continue
 		}
-		f.countFact()
+		f.countChecked()
 		if expected, known := final[resolve(e.Child)]; known && expected != e.outcome() {
 			f.addProblem("%s read %v from %s, which ended as %v", e.Execution, e.outcome(), e.Child, expected)
 		}
@@ -94,9 +94,9 @@ func checkHandles(h *History, f *finding) {
 		if e.Parent == "" {
 			continue
 		}
-		f.countFact()
-		if call, known := byID[e.Parent]; known && runOf(e.Parent) != runOf(e.Execution) &&
-			(call.Status != "spawned" || stepOf(call.Link) != stepOf(e.Execution)) {
+		f.countChecked()
+		if call, known := byID[e.Parent]; known && runID(e.Parent) != runID(e.Execution) &&
+			(call.Status != "spawned" || stepID(call.Link) != stepID(e.Execution)) {
 			f.addProblem("%s has a parent in another run, %s, which did not spawn it", e.Execution, e.Parent)
 		}
 		if e.Parent == e.Execution || parent[e.Parent] == e.Execution {
@@ -107,11 +107,11 @@ func checkHandles(h *History, f *finding) {
 
 // checkDigestsAndFinals checks that digests at the same index are equal and that all nodes have the
 // same final state.
-func checkDigestsAndFinals(h *History, f *finding) {
+func checkDigestsAndFinals(h *History, f *checkResult) {
 	type nodeDigest struct{ node, digest string }
 	byIndex := map[uint64]nodeDigest{}
 	for _, e := range h.Digests {
-		f.countFact()
+		f.countChecked()
 		if previous, known := byIndex[e.Index]; known && previous.digest != e.Digest {
 			f.addProblem("at index %d the digest is %s on %s and %s on %s", e.Index, previous.digest, previous.node, e.Digest, e.Node)
 		}
@@ -126,7 +126,7 @@ func checkDigestsAndFinals(h *History, f *finding) {
 		count[e.Execution]++
 	}
 	for id, n := range count {
-		f.countFact()
+		f.countChecked()
 		if n != len(byNode) {
 			f.addProblem("%s is on %d of %d nodes", id, n, len(byNode))
 		}

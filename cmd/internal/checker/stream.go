@@ -2,12 +2,12 @@ package checker
 
 // checkFencing checks that lost sessions and finished executions do not change the state, and that
 // the processes of two attempts do not overlap.
-func checkFencing(h *History, f *finding) {
+func checkFencing(h *History, f *checkResult) {
 	lost, ended := map[string]uint64{}, map[string]uint64{}
 	for _, e := range h.Commits {
-		f.countFact()
+		f.countChecked()
 		if at, isLost := lost[e.Session]; isLost && e.Event != "session_lost" {
-			f.addProblem("session %s was lost at index %d, but at %d it has the event %s for %s", e.Session, at, e.Index, e.Event, e.Execution)
+			f.addProblem("session %s was lost at index %d, but at index %d it committed event %s for %s", e.Session, at, e.Index, e.Event, e.Execution)
 		}
 		switch e.Event {
 		case "session_lost":
@@ -20,14 +20,14 @@ func checkFencing(h *History, f *finding) {
 			ended[e.Execution] = e.Index
 		}
 	}
-	bodies := h.bodies()
-	for id, b := range bodies {
-		if b.begin == 0 || attemptOf(id) < 2 {
+	lifespans := h.lifespans()
+	for id, b := range lifespans {
+		if b.begin == 0 || attemptNumber(id) < 2 {
 			continue
 		}
-		f.countFact()
-		for earlier, a := range bodies {
-			if stepOf(earlier) == stepOf(id) && attemptOf(earlier) < attemptOf(id) && a.end > b.begin {
+		f.countChecked()
+		for earlier, a := range lifespans {
+			if stepID(earlier) == stepID(id) && attemptNumber(earlier) < attemptNumber(id) && a.end > b.begin {
 				f.addProblem("%s kept running until %d ms after %s started", earlier, (a.end-b.begin)/1e6, id)
 			}
 		}
@@ -40,7 +40,7 @@ const Grace = int64(5e9)
 
 // checkCancellation checks that after a cancellation is acknowledged, no descendant is assigned,
 // ends with another outcome, or is observed after Grace.
-func checkCancellation(h *History, f *finding) {
+func checkCancellation(h *History, f *checkResult) {
 	parents := map[string]string{}
 	for _, e := range h.Finals {
 		parents[e.Execution] = e.Parent
@@ -67,12 +67,12 @@ func checkCancellation(h *History, f *finding) {
 	h.checkCommittedCancellations(isWithin, f)
 }
 
-func (h *History) checkClientCancellation(op Operation, isWithin func(id, subject string) bool, f *finding) {
+func (h *History) checkClientCancellation(op Operation, isWithin func(id, subject string) bool, f *checkResult) {
 	subject := op.Execution
 	if subject == "" {
 		subject = op.Run + ":1:1"
 	}
-	f.countFact()
+	f.countChecked()
 	for _, e := range h.Effects {
 		if e.At > op.At+Grace && isWithin(e.Execution, subject) {
 			f.addProblem("%s was cancelled, but %d ms later %s is still running (%s)", subject, (e.At-op.At)/1e6, e.Execution, e.Event)
@@ -85,12 +85,12 @@ func (h *History) checkClientCancellation(op Operation, isWithin func(id, subjec
 	}
 }
 
-func (h *History) checkCommittedCancellations(isWithin func(id, subject string) bool, f *finding) {
+func (h *History) checkCommittedCancellations(isWithin func(id, subject string) bool, f *checkResult) {
 	cancelled, ended := map[string]uint64{}, map[string]bool{}
 	for _, e := range h.Commits {
 		switch e.Event {
 		case "cancel":
-			f.countFact()
+			f.countChecked()
 			cancelled[e.Execution] = e.Index
 		case "assigned", "created", "result":
 			for subject, at := range cancelled {
@@ -98,7 +98,7 @@ func (h *History) checkCommittedCancellations(isWithin func(id, subject string) 
 				switch {
 				case !isDescendant || e.Index <= at || ended[e.Execution]:
 				case e.Event == "result" && e.Status == "cancelled":
-				case e.Event == "created" && attemptOf(e.Execution) > 1: // a rerun
+				case e.Event == "created" && attemptNumber(e.Execution) > 1: // a rerun
 				default:
 					f.addProblem("%s was cancelled at index %d, but index %d has %s %s for %s", subject, at, e.Index, e.Event, e.Status, e.Execution)
 				}

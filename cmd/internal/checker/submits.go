@@ -16,17 +16,17 @@ func (h *History) finalsByNode() map[string][]Event {
 }
 
 // checkAcknowledged checks that every acknowledged run is in the final state of every node.
-func checkAcknowledged(h *History, f *finding) {
+func checkAcknowledged(h *History, f *checkResult) {
 	for node, finals := range h.finalsByNode() {
 		runs := map[string]bool{}
 		for _, e := range finals {
-			runs[runOf(e.Execution)] = true
+			runs[runID(e.Execution)] = true
 		}
 		for _, op := range h.Ops {
 			if op.Op != "submit" || op.Phase != "ok" {
 				continue
 			}
-			f.countFact()
+			f.countChecked()
 			if !runs[op.Run] {
 				f.addProblem("run %s was acknowledged by %s (operation %d) but is missing on %s", op.Run, op.Node, op.ID, node)
 			}
@@ -36,7 +36,7 @@ func checkAcknowledged(h *History, f *finding) {
 
 // checkCauses checks that every run comes from a submission or a workflow call, every child from
 // its parent, and every later attempt from a rerun, retry, suspension or recurrence.
-func checkCauses(h *History, f *finding) {
+func checkCauses(h *History, f *checkResult) {
 	acknowledged, inDoubt := map[string]bool{}, 0
 	reruns := map[string]int{}
 	for _, op := range h.Ops {
@@ -55,22 +55,22 @@ func checkCauses(h *History, f *finding) {
 		for _, e := range finals {
 			known[e.Execution] = true
 			if e.continues() {
-				continued[stepOf(e.Execution)]++
+				continued[stepID(e.Execution)]++
 			}
 		}
 		for _, e := range finals {
-			f.countFact()
-			called[runOf(e.Execution)] = called[runOf(e.Execution)] || e.Parent != "" && runOf(e.Parent) != runOf(e.Execution)
-			if hasSubmits && !acknowledged[runOf(e.Execution)] {
-				unknown[runOf(e.Execution)] = true
+			f.countChecked()
+			called[runID(e.Execution)] = called[runID(e.Execution)] || e.Parent != "" && runID(e.Parent) != runID(e.Execution)
+			if hasSubmits && !acknowledged[runID(e.Execution)] {
+				unknown[runID(e.Execution)] = true
 			}
 			if e.Parent != "" && !known[e.Parent] {
 				f.addProblem("%s has %s, whose parent %s does not exist", node, e.Execution, e.Parent)
 			}
-			maxAttempts := (1+e.Retries)*(1+continued[stepOf(e.Execution)]) + reruns[stepOf(e.Execution)]
-			if attemptOf(e.Execution) > maxAttempts && e.Retries >= 0 {
-				f.addProblem("%s has %s, which was never requested: %d retries, %d suspensions or recurrences, %d re-runs", node, e.Execution,
-					e.Retries, continued[stepOf(e.Execution)], reruns[stepOf(e.Execution)])
+			maxAttempts := (1+e.Retries)*(1+continued[stepID(e.Execution)]) + reruns[stepID(e.Execution)]
+			if attemptNumber(e.Execution) > maxAttempts && e.Retries >= 0 {
+				f.addProblem("%s has %s, which was never requested: %d retries, %d suspensions or recurrences, %d reruns", node, e.Execution,
+					e.Retries, continued[stepID(e.Execution)], reruns[stepID(e.Execution)])
 			}
 		}
 		maps.DeleteFunc(unknown, func(run string, _ bool) bool { return called[run] })
@@ -83,7 +83,7 @@ func checkCauses(h *History, f *finding) {
 
 // checkKeys checks that all acknowledged submissions with the same idempotency key within 24 h
 // return the same run, regardless of which came first.
-func checkKeys(h *History, f *finding) {
+func checkKeys(h *History, f *checkResult) {
 	const day = 24 * 60 * 60 * int64(1e9)
 	type firstSubmit struct {
 		run string
@@ -94,7 +94,7 @@ func checkKeys(h *History, f *finding) {
 		if op.Op != "submit" || op.Key == "" || op.Phase != "ok" {
 			continue
 		}
-		f.countFact()
+		f.countChecked()
 		k, known := keys[op.Key]
 		if !known || op.Begin-k.at > day {
 			keys[op.Key] = firstSubmit{op.Run, op.Begin}
@@ -117,11 +117,11 @@ func checkKeys(h *History, f *finding) {
 			if created[key] == nil {
 				created[key] = map[string]bool{}
 			}
-			created[key][runOf(e.Execution)] = true
+			created[key][runID(e.Execution)] = true
 		}
 	}
 	for key, runs := range created {
-		f.countFact()
+		f.countChecked()
 		if len(runs) > 1 && keys[key].at+day > 0 {
 			f.addProblem("key %q created %d runs: %v", key, len(runs), slices.Sorted(maps.Keys(runs)))
 		}

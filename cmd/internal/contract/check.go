@@ -133,7 +133,7 @@ func knownDifferences(repository fs.FS, commits []string) (map[source][]string, 
 				case i < 0:
 					return nil, fmt.Errorf("differences.txt: %s is not in .ci/baseline", commit)
 				case i >= firstFrozen && !strings.HasPrefix(paragraph, correction):
-					return nil, fmt.Errorf("differences.txt: %q: what %s offered must keep working, unless the comment starts with %q", line, commit, correction)
+					return nil, fmt.Errorf("differences.txt: %q: the behavior of %s must be preserved, unless the comment starts with %q", line, commit, correction)
 				}
 				s := source{commit, columns[1]}
 				known[s] = append(known[s], columns[2])

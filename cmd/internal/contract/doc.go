@@ -1,4 +1,4 @@
-// Package contract checks that this build still offers what each commit in .ci/baseline offered.
+// Package contract checks that this build is backward compatible with each commit in .ci/baseline.
 // Only tests import it.
 //
 // testdata/COMMIT holds the recordings of a commit, one file per part:

@@ -52,7 +52,7 @@ func Parse(text string, system bool) File {
 			continue
 		}
 		if !utf8.ValidString(line) {
-			f.Problems[i+1] = errors.New("it is not valid UTF-8, which 'iconv -f latin1' may fix")
+			f.Problems[i+1] = errors.New("it is not valid UTF-8: try converting the file with 'iconv -f latin1'")
 			continue
 		}
 		if assignment := variable.FindStringSubmatch(line); assignment != nil {
@@ -86,7 +86,7 @@ func parseLine(line string, system bool) (job Job, err error) {
 		job.User, line = strings.TrimSpace(user), line[len(user):]
 	}
 	if rest, found := strings.CutPrefix(line, "-n"); found && strings.TrimLeft(rest, " \t") != rest {
-		line = strings.TrimLeft(rest, " \t") // cronie mails only if such a job fails, as alerts do
+		line = strings.TrimLeft(rest, " \t") // with -n, cronie sends mail only if the job fails, like an alert
 	}
 	switch {
 	case job.When == "" || line == "" || system && job.User == "":

@@ -96,7 +96,7 @@ func hasUserField(jobs []Job) (bool, error) {
 			continue
 		}
 		if _, err := user.Lookup(words[0]); err == nil {
-			found = append(found, fmt.Sprintf("%s in line %d", words[0], job.Line))
+			found = append(found, fmt.Sprintf("%s on line %d", words[0], job.Line))
 		}
 	}
 	if len(found) == len(jobs) || len(found) == 0 {

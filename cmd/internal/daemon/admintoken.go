@@ -43,8 +43,8 @@ func newAdminTokenOptions(env func(string) (string, bool)) *adminTokenOptions {
 		dir = node.Default().DataDir
 	}
 	f.StringVar(&o.dir, "data-dir", dir, "the data `DIRECTORY` of a node")
-	f.DurationVar(&o.ttl, "ttl", time.Hour, "the token is valid for this `DURATION`")
-	f.BoolVar(&o.json, "json", false, "print one JSON document")
+	f.DurationVar(&o.ttl, "ttl", time.Hour, "expire the token after this `DURATION`")
+	f.BoolVar(&o.json, "json", false, "print the output as JSON")
 	f.BoolVarP(&o.help, "help", "h", false, "print this help")
 	return o
 }
@@ -54,12 +54,12 @@ func adminTokenMain(program string, args []string, env func(string) (string, boo
 	err := o.flags.Parse(args)
 	switch {
 	case err != nil:
-		err = fmt.Errorf("%w; --help explains the flags", err)
+		err = fmt.Errorf("%w; see --help for usage", err)
 	case o.help:
 		flaghelp.Print(stdout, fmt.Sprintf(adminTokenHelp, program), o.flags)
 		return 0
 	case o.flags.NArg() > 0:
-		err = fmt.Errorf("unexpected argument %q; --help explains the command", o.flags.Arg(0))
+		err = fmt.Errorf("unexpected argument %q; see --help for usage", o.flags.Arg(0))
 	case o.ttl < time.Second || o.ttl > 30*24*time.Hour:
 		err = errors.New("--ttl is out of range: use 1s to 720h")
 	}

@@ -48,9 +48,9 @@ func checkUpgradeMain(program string, args []string, env func(string) (string, b
 }
 
 func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
-	format, instructions := "a build of December 2026 or later", "Old and new nodes can run side by side: upgrade one machine at a time."
+	format, instructions := "a build from December 2026 or later", "Old and new nodes can run side by side: upgrade one machine at a time."
 	if u.LegacyFormat {
-		format, instructions = "a build of November 2026", "Old and new nodes cannot talk to each other: stop all nodes, upgrade them, and start them again."
+		format, instructions = "a build from November 2026", "Old and new nodes cannot talk to each other: stop all nodes, upgrade them, and start them again."
 	}
 	if u.Nodes < 2 {
 		instructions = "The mesh has no other nodes: stop this one, upgrade it, and start it again."

@@ -137,7 +137,7 @@ func Main(program string, args []string, environment func(string) (string, bool)
 	for _, name := range s.unknownEnvVars(os.Environ()) {
 		logger.Warn("ignoring an environment variable that matches no setting: --help lists the settings", "variable", name)
 	}
-	if collision := interpreter.Collision(); collision != "" {
+	if collision := interpreter.RepairHint(); collision != "" {
 		logger.Warn(collision)
 	}
 	err = serve(s.cfg, logger)
@@ -204,8 +204,8 @@ func (s *settings) printHelp(w io.Writer) {
 // corruption. More than that indicates a faulty disk, which needs an operator.
 const maxQuarantines = 3
 
-// serve runs the node. If its data is corrupt and the mesh can do without it, serve restarts the
-// node with a new ID.
+// serve runs the node. If its data is corrupt and the mesh does not depend on that data, serve
+// restarts the node with a new ID.
 func serve(cfg node.Config, logger hclog.Logger) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)

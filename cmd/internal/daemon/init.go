@@ -53,7 +53,7 @@ func newInitOptions() *initOptions {
 	f.StringVar(&o.out, "out", "", "write the files to this `DIRECTORY`, which must not already contain them")
 	f.StringVar(&o.dir, "data-dir", "", "write the files for the existing mesh of the node with this data `DIRECTORY`, instead of for a new mesh")
 	f.StringVar(&o.secret, "secret-file", "", "instead of writing files, install the mesh secret from this `FILE` in the stopped node specified by --data-dir")
-	f.BoolVar(&o.json, "json", false, "print one JSON document")
+	f.BoolVar(&o.json, "json", false, "print the output as JSON")
 	f.BoolVarP(&o.help, "help", "h", false, "print this help")
 	return o
 }
@@ -63,12 +63,12 @@ func initMain(program string, args []string, _ func(string) (string, bool), stdo
 	err := o.flags.Parse(args)
 	switch {
 	case err != nil:
-		err = fmt.Errorf("%w; --help explains the flags", err)
+		err = fmt.Errorf("%w; see --help for usage", err)
 	case o.help:
 		flaghelp.Print(stdout, fmt.Sprintf(initHelp, program), o.flags)
 		return 0
 	case o.flags.NArg() > 0:
-		err = fmt.Errorf("unexpected argument %q; --help explains the command", o.flags.Arg(0))
+		err = fmt.Errorf("unexpected argument %q; see --help for usage", o.flags.Arg(0))
 	case o.secret != "" && (o.out != "" || o.dir == ""):
 		err = errors.New("--secret-file requires --data-dir, the directory of the node that gets the secret, and cannot be used with --out")
 	case o.out == "" && o.secret == "":

@@ -9,7 +9,7 @@ import (
 )
 
 // Other machines need the first machine's modules and the directory that contains them.
-func TestInvitationIncludesModules(t *testing.T) {
+func TestJoinInstructionsIncludeModules(t *testing.T) {
 	t.Parallel()
 	for want, path := range map[string][]string{
 		"--repo sim":                          nil,

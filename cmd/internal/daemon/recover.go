@@ -20,12 +20,12 @@ import (
 const recoverHelp = `%s --data-dir DIRECTORY [--apply | --give-up]
 
 Recovers a mesh that has permanently lost a majority of its voting nodes. A surviving node holds the
-state, but cannot decide anything alone. This command makes it the first node of a successor: a new
+state, but cannot form a quorum alone. This command makes it the first node of a successor: a new
 mesh that continues with the same runs, results and history.
 
-  1. Stop the surviving nodes, and check what each of them holds:
+  1. Stop the surviving nodes, and inspect the state of each one:
        coflux-node recover --data-dir DIRECTORY
-  2. On the node with the newest last entry:
+  2. On the node with the most recent log entry:
        coflux-node recover --data-dir DIRECTORY --apply
   3. Start that node as usual. New machines join it with --join. An old node can join after
        coflux-node recover --data-dir DIRECTORY --give-up
@@ -56,9 +56,9 @@ func newRecoverOptions(env func(string) (string, bool)) *recoverOptions {
 	f.SetOutput(io.Discard)
 	f.Usage = func() {}
 	f.StringVar(&o.dir, "data-dir", dir, "the `DIRECTORY` of the stopped node")
-	f.BoolVar(&o.apply, "apply", false, "make this node the first node of a successor mesh; without this flag, the command only shows what the node holds")
+	f.BoolVar(&o.apply, "apply", false, "make this node the first node of a successor mesh; without this flag, the command only shows the node's state")
 	f.BoolVar(&o.giveUp, "give-up", false, "give up this node's copy of the state, so that it can join a successor mesh; its values, files and logs are kept")
-	f.BoolVar(&o.json, "json", false, "print one JSON document")
+	f.BoolVar(&o.json, "json", false, "print the output as JSON")
 	f.BoolVarP(&o.help, "help", "h", false, "print this help")
 	return o
 }
@@ -68,9 +68,9 @@ func recoverMain(program string, args []string, env func(string) (string, bool),
 	err := o.flags.Parse(args)
 	switch {
 	case err != nil:
-		err = fmt.Errorf("%w; --help explains the flags", err)
+		err = fmt.Errorf("%w; see --help for usage", err)
 	case o.flags.NArg() > 0:
-		err = fmt.Errorf("unexpected argument %q; --help explains the command", o.flags.Arg(0))
+		err = fmt.Errorf("unexpected argument %q; see --help for usage", o.flags.Arg(0))
 	case o.apply && o.giveUp:
 		err = errors.New("--apply and --give-up cannot be used together: one node starts the successor mesh, and the others give up their state")
 	case o.help:
@@ -103,7 +103,7 @@ func (o *recoverOptions) run(ctx context.Context, out io.Writer) error {
 		return fmt.Errorf("the node in %s is the only voter of its mesh and needs no recovery: start it", o.dir)
 	}
 	if responding := stopped.RespondingVoters(ctx); o.apply && len(responding) > 0 {
-		return fmt.Errorf("voting node %s is still responding, so nothing was changed: its mesh may be able to continue without this node. If it cannot, stop that node first, and recover the one that holds more", responding[0])
+		return fmt.Errorf("voting node %s is still responding, so nothing was changed: its mesh may be able to continue without this node. If it cannot, stop that node first, and recover the one with the more recent log", responding[0])
 	}
 	oldStatePath := ""
 	if o.apply {
@@ -131,8 +131,8 @@ func printOffline(out io.Writer, dir string, o *recovery.Offline) {
 	at := time.UnixMilli(o.LastEntryAt)
 	fmt.Fprintf(out, "Node:          %s in %s\n", o.NodeID, dir)
 	fmt.Fprintf(out, "Last entry:    %d of term %d, %s\n", o.LastIndex, o.Term, at.Format("2006-01-02 15:04:05 MST"))
-	fmt.Fprintf(out, "Holds:         %d runs, and %d archived; %d workspaces\n", o.Contents.Runs, o.Contents.PackedRuns, o.Contents.Workspaces)
-	fmt.Fprintf(out, "Values, files: %d, of which %d have no copy here\n", o.Blobs, o.Missing)
+	fmt.Fprintf(out, "Contents:      %d runs, and %d archived; %d workspaces\n", o.Contents.Runs, o.Contents.PackedRuns, o.Contents.Workspaces)
+	fmt.Fprintf(out, "Values, files: %d, of which %d have no local copy\n", o.Blobs, o.Missing)
 	fmt.Fprintf(out, "Voting nodes:  %d\n", len(o.Voters))
 	if o.Damage != "" {
 		fmt.Fprintf(out, "\nMissing: the data after the last entry cannot be read: %s\n", o.Damage)
@@ -145,7 +145,7 @@ func printOffline(out io.Writer, dir string, o *recovery.Offline) {
 		fmt.Fprintf(out, "\nMissing: node %s held entries up to %d of term %d. If its disk survived, recover that node instead.\n", a.NodeID, a.LastIndex, a.Term)
 	}
 	if o.Damage == "" && len(o.Ahead) == 0 {
-		fmt.Fprintln(out, "\nNo other node is known to hold more. Changes acknowledged in the last second before this node lost contact with the others may be missing.")
+		fmt.Fprintln(out, "\nNo other node is known to have newer entries. Changes acknowledged in the last second before this node lost contact with the others may be missing.")
 	}
 }
 

@@ -49,7 +49,7 @@ func newSettings() *settings {
 	f.StringSliceVar(&c.Adapter, "adapter", c.Adapter, "run this `COMMAND` (comma-separated words), which speaks the adapter protocol, instead of Python")
 	f.StringVar(&c.Executor, "executor", c.Executor, "the `METHOD` used to start an execution's process: fork, from a process that has imported its module, or spawn, a new interpreter; defaults to fork, or spawn with --adapter")
 	f.StringVar(&c.RunAs, "run-as", c.RunAs, "run Python as this `USER`, who can read neither the data directory nor the data passed to other executions; the node must be root, or a service with the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL. Defaults to the node's user")
-	f.StringSliceVar(&c.Limits, "limit", c.Limits, "limit what each process of an execution may use, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated). A task can set tighter limits")
+	f.StringSliceVar(&c.Limits, "limit", c.Limits, "set a resource limit for each process of an execution, `NAME=VALUE`: memory=2G, cpu=60 (seconds of CPU time), files=1024 (repeatable or comma-separated). A task can set tighter limits")
 	f.IntVar(&c.BlobThreshold, "blob-threshold", c.BlobThreshold, "store values of up to this many `BYTES` in the replicated state, and larger values as blobs; 0 means 4096, or 100 with --adapter")
 	f.DurationVar(&c.KillGrace, "kill-grace", c.KillGrace, "send SIGTERM to an execution that is cancelled or timed out, and to programs that a function has left running, and kill them after this `DURATION`; 0s kills them immediately. Processes that a node must kill because it lost contact with the mesh are always killed immediately")
 	f.DurationVar(&c.Linger, "linger", c.Linger, "let an execution's threads and exit handlers keep running for this `DURATION` after it has returned a value, at most until its timeout; the execution keeps its slot in the meantime")
@@ -59,7 +59,7 @@ func newSettings() *settings {
 	f.StringSliceVar(&c.Resources, "resource", c.Resources, "offer this amount of a resource to tasks that need it, `NAME=AMOUNT`: memory=64G, gpu=2, licence=1 (repeatable or comma-separated); defaults to all of the machine's memory, CPUs (cpu) and NVIDIA GPUs (gpu)")
 	f.BoolVar(&c.PauseSchedules, "pause-schedules", false, "keep new schedules and triggers declared in code paused until they are resumed; 'coflux dev' sets this")
 	f.BoolVar(&c.Register, "register", c.Register, "register the workflows when the node starts or reloads them, so that they can be submitted even while no node serves them. With --register=false, use 'coflux manifests register'")
-	f.BoolVar(&c.Reload, "reload", c.Reload, "watch the modules' files: new executions use the new code; if it is broken, the last good code keeps serving")
+	f.BoolVar(&c.Reload, "reload", c.Reload, "reload modules when their files change; new executions use the new code, or the last working version if the new code is broken")
 
 	f = s.group("Mesh")
 	f.StringSliceVar(&c.Join, "join", c.Join, "join the mesh of the node with this gossip address, `HOST:PORT` (repeatable; names are resolved at every dial)")
@@ -70,7 +70,7 @@ func newSettings() *settings {
 	f.IntVar(&c.BootstrapExpect, "bootstrap-expect", c.BootstrapExpect, "create the mesh as soon as `N` nodes with the same secret and no state have found each other")
 	f.DurationVar(&c.ArchiveAfter, "archive-after", c.ArchiveAfter, "archive finished runs after `TIME`. Only the node that creates the mesh uses this; 'coflux history set' changes it later")
 	flaghint.Alias(f, "pack-after", "archive-after")
-	f.IntVar(&c.Voters, "voters", c.Voters, "let `N` nodes of the mesh vote. Only the node that creates the mesh uses this")
+	f.IntVar(&c.Voters, "voters", c.Voters, "use `N` voting nodes in the mesh. Only the node that creates the mesh uses this")
 	f.StringVar(&c.Workspace, "workspace", c.Workspace, "serve this `WORKSPACE`")
 	f.StringVar(&c.Project, "project", c.Project, "use the project `ID` for requests that do not specify one")
 
@@ -90,10 +90,10 @@ func newSettings() *settings {
 
 	f = s.group("Process")
 	f.StringVar(&c.DataDir, "data-dir", c.DataDir, "keep the state in this `DIRECTORY`")
-	f.StringSliceVar(&c.BlobStores, "blob-store", c.BlobStores, "store values, files and archived runs in this bucket, `s3://BUCKET[/PREFIX]`, and keep on nodes only what was written or read in the last two hours; access is configured by the AWS environment variables. If repeated, the first is written to and all are read in order. All nodes need the same first bucket")
-	f.StringVar(&c.BlobArchive, "blob-archive", c.BlobArchive, "also keep a copy of every value, file and archived run in this bucket, `s3://BUCKET[/PREFIX]`, and read from it anything that no node has; access is configured by the AWS environment variables. All nodes should use the same bucket")
-	f.StringVar(&c.DiskReserve, "disk-reserve", c.DiskReserve, "keep `SIZE` of disk space free for the state: values, files, archived runs and log lines that would leave less are refused, as are new runs when a majority of the voters have less")
-	f.DurationVar(&c.DrainTimeout, "drain-timeout", c.DrainTimeout, "when the node stops, wait up to this `DURATION` for running work; 0s means forever")
+	f.StringSliceVar(&c.BlobStores, "blob-store", c.BlobStores, "store values, files and archived runs in this bucket, `s3://BUCKET[/PREFIX]`, and keep only data written or read in the last two hours on the nodes; access is configured by the AWS environment variables. If repeated, the first is written to and all are read in order. All nodes need the same first bucket")
+	f.StringVar(&c.BlobArchive, "blob-archive", c.BlobArchive, "also keep a copy of every value, file and archived run in this bucket, `s3://BUCKET[/PREFIX]`, and fall back to it for data that no node has; access is configured by the AWS environment variables. All nodes should use the same bucket")
+	f.StringVar(&c.DiskReserve, "disk-reserve", c.DiskReserve, "keep `SIZE` of disk space free for the state: values, files, archived runs and log lines that would use the reserve are refused, as are new runs when a majority of the voters have less free space")
+	f.DurationVar(&c.DrainTimeout, "drain-timeout", c.DrainTimeout, "when the node stops, wait up to this `DURATION` for running work; 0s waits indefinitely")
 	f.StringVar(&c.LogLevel, "log-level", c.LogLevel, "`LEVEL` of the log on stderr: trace, debug, info, warn, error")
 	f.BoolVar(&c.LogJSON, "log-json", c.LogJSON, "log JSON lines")
 	f.BoolVar(&c.Profile, "pprof", c.Profile, "serve this node's Go profiles at /debug/pprof/ on the HTTP port")
@@ -140,7 +140,7 @@ func (s *settings) parse(args []string, env func(string) (string, bool)) error {
 		return fmt.Errorf("do not pass a token on the command line, where every user of this machine can read it: put it in the environment variable %s, or in a file for --join-token-file", keys.JoinEnvVar)
 	}
 	if err := flagSet.Parse(args); err != nil {
-		return fmt.Errorf("%w; --help explains the flags", flaghint.Explain(flagSet, err))
+		return fmt.Errorf("%w; see --help for usage", flaghint.Explain(flagSet, err))
 	}
 	if flagSet.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q: specify modules with --repo", flagSet.Arg(0))

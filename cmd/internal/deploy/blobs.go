@@ -20,7 +20,7 @@ func StoreBlob(ctx context.Context, c *client.Client, key string, content []byte
 		err = c.UploadBlob(ctx, key, bytes.NewReader(content))
 	}
 	if err != nil {
-		return fmt.Errorf("failed to send %s: %w", human.FormatSize(float64(len(content))), err)
+		return fmt.Errorf("failed to upload %s: %w", human.FormatSize(float64(len(content))), err)
 	}
 	return nil
 }

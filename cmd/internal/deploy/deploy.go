@@ -136,9 +136,9 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	}
 	current := deployments.Value[p.Name]
 	if deployer.ExpectedVersion > 0 && current.Version != deployer.ExpectedVersion {
-		return nil, clierr.WithHint(fmt.Errorf("%w: version %d of %s is not yours", ErrSuperseded, current.Version, p.Name), "'coflux deployments' shows the versions. Repeat the command to continue with your version")
+		return nil, clierr.WithHint(fmt.Errorf("%w: version %d of %s is not the one that you deployed", ErrSuperseded, current.Version, p.Name), "'coflux deployments' shows the versions. Repeat the command to continue with your version")
 	}
-	if err := p.checkDisplaced(current); err != nil && !deployer.Replace {
+	if err := p.checkNameConflict(current); err != nil && !deployer.Replace {
 		return nil, err
 	}
 	result := &Result{Deployed: client.Deployed{Name: p.Name, Version: current.Version}, Bundle: p.Bundle.Key, Files: len(p.Bundle.Files), Size: p.Bundle.Size, Modules: p.Modules}
@@ -158,7 +158,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		if err := deployer.CheckRepairs(current); err != nil {
 			return nil, err
 		}
-		show("sending " + human.FormatSize(float64(len(p.Bundle.Content))))
+		show("uploading " + human.FormatSize(float64(len(p.Bundle.Content))))
 		if err := StoreBlob(ctx, c, p.Bundle.Key, p.Bundle.Content); err != nil {
 			return nil, err
 		}

@@ -56,16 +56,16 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspace strin
 		}
 	}
 	show("resolving packages from " + source.From)
-	spec, wheels, err := source.Resolve(ctx, environment.Kinds(targets))
+	spec, wheels, err := source.Resolve(ctx, environment.MinimalTargets(targets))
 	if err != nil {
 		return nil, err
 	}
-	sent, err := sendWheels(ctx, c, wheels, show)
+	uploaded, err := uploadWheels(ctx, c, wheels, show)
 	if err != nil {
 		return nil, err
 	}
 	specJSON, err := json.Marshal(spec)
-	return &Packages{spec: specJSON, From: source.From, Packages: spec.Packages(), New: sent}, err
+	return &Packages{spec: specJSON, From: source.From, Packages: spec.Packages(), New: uploaded}, err
 }
 
 // installTargets returns a target for each node that needs the packages of a workspace's
@@ -79,10 +79,10 @@ func installTargets(nodes []client.Node, workspace string) (targets []environmen
 	return targets
 }
 
-// sendWheels downloads the wheels that the mesh lacks and uploads them to it. It returns how many
-// it sent.
-func sendWheels(ctx context.Context, c *client.Client, wheels []environment.Wheel, show func(string)) (int, error) {
-	var sent atomic.Int32
+// uploadWheels downloads the wheels that the mesh lacks and uploads them to it. It returns the
+// number uploaded.
+func uploadWheels(ctx context.Context, c *client.Client, wheels []environment.Wheel, show func(string)) (int, error) {
+	var uploaded atomic.Int32
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(4)
 	for _, w := range wheels {
@@ -100,17 +100,17 @@ func sendWheels(ctx context.Context, c *client.Client, wheels []environment.Whee
 				return err
 			}
 			if err := c.UploadBlob(ctx, w.Key, file); err != nil {
-				return fmt.Errorf("failed to send %s: %w", w.Name, err)
+				return fmt.Errorf("failed to upload %s: %w", w.Name, err)
 			}
 			if !w.Tool {
-				sent.Add(1)
+				uploaded.Add(1)
 			}
 			return nil
 		})
 	}
-	show(fmt.Sprintf("uploading any of the %d packages that are new", len(wheels)))
+	show(fmt.Sprintf("checking %d packages and uploading the new ones", len(wheels)))
 	err := group.Wait()
-	return int(sent.Load()), err
+	return int(uploaded.Load()), err
 }
 
 // sameJSON reports whether two JSON documents, which may be empty, are equivalent.

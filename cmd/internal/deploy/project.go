@@ -29,7 +29,7 @@ func (p *Project) isCurrent(d client.Deployment, spec json.RawMessage) bool {
 type Project struct {
 	Dir, Name  string
 	Modules    []string
-	Misnamed   []bundle.Misnamed
+	Misnamed   []bundle.MisnamedFile
 	Bundle     *bundle.Bundle
 	packages   *environment.Source // nil if the project needs no packages
 	singleFile bool                // a single file rather than a project
@@ -94,7 +94,7 @@ func Stamp(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return bundle.Stamp(dir, bundle.Options{Include: s.Tool.Coflux.Include})
+	return bundle.Fingerprint(dir, bundle.Options{Include: s.Tool.Coflux.Include})
 }
 
 // ReadProject packs the project in a directory. An empty name defaults to the project's name, or
@@ -126,9 +126,9 @@ func ReadProject(dir, name string, maxSize int64) (*Project, error) {
 		return nil, err
 	}
 	if p.packages, err = environment.Find(dir); err != nil {
-		var unread *environment.UnsupportedFileError
-		if errors.As(err, &unread) {
-			err = clierr.WithHint(err, "run '"+unread.Command+"' in the project. If the nodes already have the packages, declare that in pyproject.toml: [tool.coflux] packages = false")
+		var unsupported *environment.UnsupportedFileError
+		if errors.As(err, &unsupported) {
+			err = clierr.WithHint(err, "run '"+unsupported.Command+"' in the project. If the nodes already have the packages, declare that in pyproject.toml: [tool.coflux] packages = false")
 		}
 		return nil, err
 	}

@@ -23,7 +23,7 @@ func RevertedFiles(ctx context.Context, c *client.Client, p *Project, d client.D
 	versions := slices.SortedFunc(slices.Values(d.Versions), func(a, b client.DeploymentVersion) int { return cmp.Compare(b.Version, a.Version) })
 	base := slices.IndexFunc(versions, func(v client.DeploymentVersion) bool { return !v.Repair })
 	if base < 0 {
-		return nil, errors.New("the version before the repairs is no longer kept")
+		return nil, errors.New("the version before the repairs is no longer retained")
 	}
 	before, err := deployedFiles(ctx, c, versions[base].Bundle)
 	if err != nil {

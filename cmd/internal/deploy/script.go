@@ -58,8 +58,8 @@ func (p *Project) ExplainMissingModule(err error) error {
 	return err
 }
 
-// checkDisplaced returns an error if a single file would replace a project with the same name.
-func (p *Project) checkDisplaced(d client.Deployment) error {
+// checkNameConflict returns an error if a single file would replace a project with the same name.
+func (p *Project) checkNameConflict(d client.Deployment) error {
 	for _, module := range d.Modules {
 		if p.singleFile && module != p.Name {
 			return clierr.WithHint(fmt.Errorf("deployment %s has other modules, such as %s, which %s.py would replace", p.Name, module, p.Name),

@@ -135,7 +135,7 @@ func (c checker) unavailable(r *Result, needsQuorum, needsDiagnostics bool) bool
 
 func (c checker) quorum(r *Result) {
 	if !c.Mesh.Quorum {
-		r.add("start the voters that are offline, or check the network; if most are gone for good, see 'coflux-node recover --help'",
+		r.add("start the voters that are offline, or check the network; if a majority is permanently lost, see 'coflux-node recover --help'",
 			"this node cannot reach a majority of the voters")
 		return
 	}
@@ -155,7 +155,7 @@ func (c checker) quorum(r *Result) {
 	}
 }
 
-const waitRemedy = "wait; if this persists, read its log"
+const waitRemedy = "wait; if this persists, check the node's log"
 
 func (c checker) nodes(r *Result) {
 	r.Summary = human.Count(len(c.Mesh.Nodes), "node")
@@ -166,7 +166,7 @@ func (c checker) nodes(r *Result) {
 		}
 		switch d := c.nodeDiagnostics(n); {
 		case n.State == "gone" || n.SilentSince != nil:
-			r.add(fmt.Sprintf("start it; if it is gone for good, run 'coflux nodes remove %s'", human.ShellQuote(name)), "%s is offline", name)
+			r.add(fmt.Sprintf("start it; if it is permanently lost, run 'coflux nodes remove %s'", human.ShellQuote(name)), "%s is offline", name)
 		case n.State != "alive" || n.Slots == nil:
 			r.add("check its load, its log and the network", "%s is not responding", name)
 		case n.Role == "other mesh":
@@ -251,7 +251,7 @@ func (c checker) connected(n client.Node, module string) bool {
 
 func (c checker) drains(r *Result) {
 	if c.Mesh.Paused {
-		r.add("check the runs and schedules, then run 'coflux resume'", "nothing starts, because the mesh was recovered or restored")
+		r.add("check the runs and schedules, then run 'coflux resume'", "the mesh is paused because it was recovered or restored")
 	}
 	for _, w := range c.Workspaces {
 		if w.Paused {
@@ -293,8 +293,8 @@ func (c checker) network(r *Result) {
 
 // A disk is nearly full if it has less free space than both of these.
 const (
-	minFreeShare = 0.1
-	minFreeBytes = 20 << 30
+	minFreeFraction = 0.1
+	minFreeBytes    = 20 << 30
 )
 
 func (c checker) disks(r *Result) {
@@ -307,7 +307,7 @@ func (c checker) disks(r *Result) {
 			r.add(remedy, "the disk of %s is full, so it refuses values, files and log lines", n.Name)
 		case m == nil:
 			unreported = append(unreported, n.Name)
-		case float64(m.DiskTotal-m.DiskUsed) < min(minFreeShare*float64(m.DiskTotal), minFreeBytes):
+		case float64(m.DiskTotal-m.DiskUsed) < min(minFreeFraction*float64(m.DiskTotal), minFreeBytes):
 			r.add(remedy, "the disk of %s has only %s of %s free", n.Name, human.FormatSize(float64(m.DiskTotal-m.DiskUsed)), human.FormatSize(float64(m.DiskTotal)))
 		}
 	}
@@ -335,15 +335,15 @@ func (c checker) versions(r *Result) {
 	r.add("upgrade the older nodes, one at a time", "the nodes run different versions: %s", strings.Join(parts, "; "))
 }
 
-// certificateWarning is how long before its expiry a certificate is reported. Automatic renewals
-// happen earlier.
-const certificateWarning = 14 * 24 * time.Hour
+// certificateWarningPeriod is how long before its expiry a certificate is reported. Automatic
+// renewals happen earlier.
+const certificateWarningPeriod = 14 * 24 * time.Hour
 
 func (c checker) certificates(r *Result) {
 	if c.unavailable(r, false, true) {
 		return
 	}
-	const remedy = "replace the files of --tls-cert and --tls-key; the node reloads them"
+	const remedy = "replace the files specified by --tls-cert and --tls-key; the node reloads them"
 	for _, d := range c.Diagnostics.Nodes {
 		switch left := time.UnixMilli(d.CertificateExpires).Sub(c.Now); {
 		case d.CertificateError != "":
@@ -351,7 +351,7 @@ func (c checker) certificates(r *Result) {
 		case d.CertificateExpires == 0:
 		case left <= 0:
 			r.add(remedy, "the certificate of %s expired at %s", d.Name, human.FormatTime(d.CertificateExpires))
-		case left < certificateWarning:
+		case left < certificateWarningPeriod:
 			r.add(remedy, "the certificate of %s expires at %s", d.Name, human.FormatTime(d.CertificateExpires))
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // without a mouse.
 const checkerPackage = "axe-core@4.14.1"
 
-// accessibilityScript returns the script of the accessibility checker.
+// accessibilityScript downloads the accessibility checker and returns its source.
 func accessibilityScript(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -69,12 +69,12 @@ func TestWebUIAccessibility(t *testing.T) {
 		}
 		return doc.Runs[0].RunID
 	}
-	failed, trained := newest("crawl", "failed"), newest("train", "completed")
+	failedRun, trainingRun := newest("crawl", "failed"), newest("train", "completed")
 	page := openTab(t, "http://"+n.host()+"/")
 	page.awaitText("Run a workflow")
 	page.eval(script + "; 0")
-	for view, text := range map[string]string{"runs": "export_table", "workflows": "close_month", "days": "close_month", "costs": "close_month", "settings": "There are no limits", "workflows/sales/import_orders": "import_orders", "schedules": "Europe/Berlin", "triggers": "No workflow has a trigger", "state": "No workflow has stored state", "events": "There are no unconsumed events", "questions": "EUR for order", "nodes": "lisbon",
-		"run/" + failed: "HTTPError", "run/" + failed + "?tab=graph": "read_page", "run/" + trained + "?tab=metrics": "fit_model · training", "log/" + failed: "read_page", "compare/" + trained: "fit_model · training"} {
+	for view, text := range map[string]string{"runs": "export_table", "workflows": "close_month", "days": "close_month", "costs": "close_month", "settings": "No limits are configured", "workflows/sales/import_orders": "import_orders", "schedules": "Europe/Berlin", "triggers": "No workflow has a trigger", "state": "No workflow has stored state", "events": "There are no unconsumed events", "questions": "EUR for order", "nodes": "lisbon",
+		"run/" + failedRun: "HTTPError", "run/" + failedRun + "?tab=graph": "read_page", "run/" + trainingRun + "?tab=metrics": "fit_model · training", "log/" + failedRun: "read_page", "compare/" + trainingRun: "fit_model · training"} {
 		for _, scheme := range []string{"light", "dark"} {
 			page.emulate(1440, 900, scheme)
 			page.eval(`location.hash = "#/` + view + `"`)

@@ -30,22 +30,22 @@ def make(n, name):
 
 
 @cf.task()
-def again(asset):
-    one = asset["d0/f0.txt"].restore(at="here")
-    return cf.asset({"all": asset, "one.txt": one, "two.txt": asset["d1/f1.txt"]}, name="again")
+def repackage(asset):
+    restored = asset["d0/f0.txt"].restore(at="restored")
+    return cf.asset({"all": asset, "one.txt": restored, "two.txt": asset["d1/f1.txt"]}, name="again")
 
 
 @cf.task()
 def read(asset):
     cf.log_info("reading {asset}", asset=asset)
-    files = asset.restore(at="there")
+    files = asset.restore(at="output")
     return {path: file.read_text() for path, file in files.items()}
 
 
 @cf.workflow()
 def pass_on(n, name):
     first = make(n, name)
-    second = again(first)
+    second = repackage(first)
     return {"first": first, "second": second, "texts": read(second)}
 
 

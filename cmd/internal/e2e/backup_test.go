@@ -42,7 +42,7 @@ func TestBackup(t *testing.T) {
 		return ""
 	})
 	n.expectCLI(`(?s)^Saved .*Runs: \d+, and 8 archived`, "backup", "save", firstBackup)
-	blockedRun := m.submitRetried(m.nodes[1], 2, "single", "held", "held")
+	blockedRun := m.submitWithRetries(m.nodes[1], 2, "single", "held", "held")
 	m.awaitStart("held")
 	ctx, cancel := context.WithCancel(t.Context())
 	var load sync.WaitGroup
@@ -120,7 +120,7 @@ func checkBackupFiles(t *testing.T, n *node, firstBackup, secondBackup string) {
 		t.Fatal(err)
 	}
 	bad := filepath.Join(t.TempDir(), "bad")
-	for name, content := range map[string][]byte{"truncated": original[:len(original)/2], "changed": append(append([]byte{}, original[:len(original)/2]...), original[len(original)/2+1:]...)} {
+	for name, content := range map[string][]byte{"truncated": original[:len(original)/2], "missing byte": append(append([]byte{}, original[:len(original)/2]...), original[len(original)/2+1:]...)} {
 		if err := os.WriteFile(bad, content, 0o600); err != nil {
 			t.Fatal(err)
 		}

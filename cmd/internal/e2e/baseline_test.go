@@ -16,7 +16,7 @@ import (
 	"github.com/coflux-mesh/coflux/cmd/internal/contract"
 )
 
-var record = flag.Bool("record", false, "make TestRecordBaseline write the recordings and missing data of the commits in .ci/baseline")
+var record = flag.Bool("record", false, "write the recordings, and any missing data, for the commits in .ci/baseline (TestRecordBaseline)")
 
 // TestRecordBaseline builds each commit in .ci/baseline and rewrites its recordings. It writes the
 // commit's stored data only if that is missing.

@@ -37,8 +37,8 @@ func randomFile(t *testing.T, path string, mib int) (key string) {
 	return fmt.Sprintf("%x", sum.Sum(nil))
 }
 
-// TestBlobFaults kills a replica holder while a file is copied to it, and a writer while it writes.
-// It also checks that a corrupted copy is never served.
+// TestBlobFaults kills a node while a file is being replicated to it, and another while it is
+// writing a blob. It also checks that a corrupted copy is never served.
 func TestBlobFaults(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -46,7 +46,7 @@ func TestBlobFaults(t *testing.T) {
 	n1, n2, n3 := m.nodes[0], m.nodes[1], m.nodes[2]
 	file := filepath.Join(t.TempDir(), "file")
 
-	// A replica holder dies during the copy: the other nodes have the complete blob.
+	// A replica dies during the copy: the other nodes have the complete blob.
 	key := randomFile(t, file, 150)
 	waitForPut := n1.startCLI("blobs", "put", file)
 	n2.awaitBlobWrite()
@@ -131,7 +131,7 @@ func (n *node) checkBlob(key, file string) {
 func (n *node) startCLI(args ...string) func() output {
 	done := make(chan output, 1)
 	go func() {
-		done <- exe(n.m.t, n.m.dir, []string{"COFLUX_HOST=" + n.host()}, waitTimeout, "coflux", args...)
+		done <- runBinary(n.m.t, n.m.dir, []string{"COFLUX_HOST=" + n.host()}, waitTimeout, "coflux", args...)
 	}()
 	return func() output {
 		select {

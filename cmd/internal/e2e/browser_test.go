@@ -226,7 +226,7 @@ func TestGettingStartedInBrowser(t *testing.T) {
 	await(t, waitTimeout, func() string {
 		done := page.eval(`document.querySelector(".welcome .primary")?.click(); document.querySelectorAll(".welcome .done").length`)
 		if done != "3" {
-			return done + " steps are done"
+			return done + " of 3 steps are done"
 		}
 		return ""
 	})

@@ -120,16 +120,16 @@ func (c *chaos) healAndSettle() {
 	if elapsed := time.Since(healedAt); elapsed > chaosSettleTimeout {
 		t.Errorf("the mesh did not settle until %s after the last fault (I7)", elapsed)
 	}
-	for _, e := range m.unfinishedBodies() {
+	for _, e := range m.unfinishedTasks() {
 		if slices.Contains(executorPIDsOfBoot(e.Boot), e.PID) {
-			t.Errorf("the task body of %s is still running, although its execution has a result", e.Execution)
+			t.Errorf("the process for execution %s is still running, although the execution has a result", e.Execution)
 		}
 	}
 	m.verify(false)
 }
 
-// unfinishedBodies returns the task bodies that started but did not finish.
-func (m *mesh) unfinishedBodies() (unfinished []effect) {
+// unfinishedTasks returns the start effects of the tasks that started but did not finish.
+func (m *mesh) unfinishedTasks() (unfinished []effect) {
 	_, ended := m.counts()
 	for _, e := range m.effects() {
 		if e.Event == "start" && ended[e.Token] == 0 {
@@ -238,7 +238,7 @@ func (c *chaos) client(i int, r *rand.Rand) {
 		case kind < 8:
 			c.get(fmt.Sprintf("%s-stale-%s.%d", name, n.name, n.starts.Load()), n, run, true)
 		case kind < 9:
-			end := c.m.hist.invoke(checker.Event{Op: "result", Client: name + "-waits", Node: n.name, Run: run})
+			end := c.m.hist.invoke(checker.Event{Op: "result", Client: name + "-waiter", Node: n.name, Run: run})
 			res, err := awaitResult(c.ctx, n, c.m.workspace, run, 5*time.Second)
 			end(finalOutcome(res), err)
 		default:

@@ -15,7 +15,7 @@ import (
 // cli runs the CLI against a node, as a user would.
 func (n *node) cli(args ...string) output {
 	n.m.t.Helper()
-	return exe(n.m.t, n.m.dir, []string{"COFLUX_HOST=" + n.host(), "COFLUX_TOKEN=" + n.m.token}, waitTimeout, "coflux", args...)
+	return runBinary(n.m.t, n.m.dir, []string{"COFLUX_HOST=" + n.host(), "COFLUX_TOKEN=" + n.m.token}, waitTimeout, "coflux", args...)
 }
 
 // expectCLI runs a command and checks that it exits with status 0 and that its stdout matches want.
@@ -86,7 +86,7 @@ func (m *mesh) checkFollowAndCancel(n *node) {
 	follow := launch(t, filepath.Join(m.dir, "follow"), m.dir, []string{bin + "/coflux", "--host", n.host(), "logs", "-f", run})
 	await(t, waitTimeout, func() string {
 		if text, _ := os.ReadFile(filepath.Join(m.dir, "follow")); !strings.Contains(string(text), "begin a") {
-			return "logs -f does not show the line of a run in progress"
+			return "logs -f does not show output from a run in progress"
 		}
 		return ""
 	})
@@ -216,10 +216,10 @@ func TestSubmitThroughEachNode(t *testing.T) {
 	started, ended := m.counts()
 	for token, k := range started {
 		if k != 1 || ended[token] != 1 {
-			t.Errorf("the task body for %s started %d times and finished %d times", token, k, ended[token])
+			t.Errorf("task %s started %d times and finished %d times", token, k, ended[token])
 		}
 	}
 	if len(started) != 2*len(m.nodes) {
-		t.Errorf("%d task bodies started, want %d", len(started), 2*len(m.nodes))
+		t.Errorf("%d tasks started, want %d", len(started), 2*len(m.nodes))
 	}
 }

@@ -287,7 +287,7 @@ func (s *scenario) recordBlocking(line string) {
 		}
 	}})
 	defer proxy.Close()
-	defer time.AfterFunc(waitTimeout, open).Stop() // for a program that waits in another way
+	defer time.AfterFunc(waitTimeout, open).Stop() // in case the program waits without polling
 
 	st := s.record(line, s.execute(command, proxy.Listener.Addr().String()))
 	st.facts["waits for the run"] = strconv.FormatBool(opened.Load())

@@ -60,7 +60,7 @@ func TestCosts(t *testing.T) {
 	n := m.add("--repo", "costly", "--resource", "memory=500M", "--concurrency", "8")
 	m.ready()
 	root := t.TempDir()
-	folder, holdFile := filepath.Join(root, "there"), filepath.Join(root, "hold")
+	folder, holdFile := filepath.Join(root, "markers"), filepath.Join(root, "hold")
 	if err := os.Mkdir(folder, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestCosts(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := m.value(n, run); got != "1" && got != "2" {
-		t.Errorf("%s tasks ran concurrently on a node that fits two", got)
+		t.Errorf("%s tasks ran concurrently on a node with memory for two", got)
 	}
 	n.expectCLI(`× 5 .*used (at least )?[12]\d\d\.\dMiB of 500\.0MiB in the largest, \S+ of CPU time`, "runs", "inspect", run)
 

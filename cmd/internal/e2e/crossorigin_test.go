@@ -72,14 +72,14 @@ func (b *tab) attack(base, mode, session string) string {
 		}
 		window.read = read.join("\n");
 	})()`, base, mode, session))
-	var read string
+	var leaked string
 	await(b.t, waitTimeout, func() string {
-		if read = b.eval(`window.read ?? "sending"`); read == "sending" {
+		if leaked = b.eval(`window.read ?? "sending"`); leaked == "sending" {
 			return "the page is still sending"
 		}
 		return ""
 	})
-	return read
+	return leaked
 }
 
 // TestCrossOriginRequestsAreRefused opens cross-origin pages that attack the three ports of a node,

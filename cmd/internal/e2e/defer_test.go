@@ -49,6 +49,6 @@ func TestDeferAndCache(t *testing.T) {
 		t.Errorf("the cached calls returned %s", got)
 	}
 	if started, _ := m.counts(); started["d"] != 1 || started["c"] != 1 || started["t"] != 1 {
-		t.Errorf("task bodies started: %v", started)
+		t.Errorf("tasks started: %v", started)
 	}
 }

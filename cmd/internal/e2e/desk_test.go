@@ -18,7 +18,7 @@ import (
 	"github.com/emersion/go-smtp"
 )
 
-const office = `
+const officeModule = `
 import hashlib, time
 from datetime import date
 from decimal import Decimal
@@ -147,7 +147,7 @@ func TestDesk(t *testing.T) {
 	chromium(t)
 	axe := accessibilityScript(t)
 	m := newMesh(t)
-	m.write("office.py", office)
+	m.write("office.py", officeModule)
 	n := m.add("--repo", "office", "--behind-proxy", "127.0.0.1", "--new-mesh", "--archive-after", "1s")
 	m.useHTTPS(n.awaitLog(`admin token: +(\S+)`))
 	n.client.Base = "http://" + n.host()

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-const accounts = `
+const accountsModule = `
 from datetime import date
 from decimal import Decimal
 
@@ -38,7 +38,7 @@ func TestDeskInput(t *testing.T) {
 	chromium(t)
 	axe := accessibilityScript(t)
 	m := newMesh(t)
-	m.write("accounts.py", accounts)
+	m.write("accounts.py", accountsModule)
 	n := m.add("--repo", "accounts")
 	m.ready()
 	file := func(name, content string) string {
@@ -75,7 +75,7 @@ func TestDeskInput(t *testing.T) {
 	page.awaitText("It did not work", `Row 2 of thousands.csv has "1.200" in the column amount, which can mean 1200 or 1.2`)
 
 	// The second run reads the amounts from the cache and still shows the warning.
-	const warning = "The column due of sales.csv has years with two digits"
+	const warning = "The column due of sales.csv has two-digit years"
 	for _, button := range []string{"Change something and try again", "Back to the form"} {
 		page.fillAndClick(button)
 		page.chooseFiles("sales", file("sales.csv", "Amount;Due\r\n1.200;31.12.26\r\n3.450,00;\r\n"))

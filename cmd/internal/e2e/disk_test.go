@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// smallDisk gives a node that has not been added yet its own in-memory disk, or skips the test if
-// that is not possible.
-func (m *mesh) smallDisk(name string, mib int) {
+// mountSmallDisk mounts an in-memory disk for a node that has not been added yet, or skips the test
+// if that is not possible.
+func (m *mesh) mountSmallDisk(name string, mib int) {
 	m.t.Helper()
 	if os.Geteuid() != 0 {
 		m.t.Skip("mounting a separate disk requires root")
@@ -65,7 +65,7 @@ func TestFullDisks(t *testing.T) {
 	m := newMesh(t)
 	const reserve = 40 << 20
 	for i := range 3 {
-		m.smallDisk(fmt.Sprint("n", i+1), 160)
+		m.mountSmallDisk(fmt.Sprint("n", i+1), 160)
 		m.add("--repo", "flows", "--disk-reserve", "40MiB")
 	}
 	m.ready()
@@ -87,7 +87,7 @@ func TestFullDisks(t *testing.T) {
 	oldLeader.fillDisk(reserve - 5<<20)
 	await(t, waitTimeout, func() string {
 		if m.leader() == oldLeader {
-			return "a node without free space is the leader"
+			return "the node with the full disk is still the leader"
 		}
 		return ""
 	})

@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// divergent is a module of incorrect workflows, which the generator in TestLedger never produces.
-const divergent = `
+// divergentModule is a module of incorrect workflows, which the generator in TestLedger never
+// produces.
+const divergentModule = `
 import os, uuid
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -54,32 +55,32 @@ def reordered():
 
 
 @workflow(durable=True, strict=True)
-def unmemoised():
+def unmemoized():
     transfer.with_memo(False)("4711", uuid.uuid4().hex)
-    crash_once("unmemoised")
+    crash_once("unmemoized")
 
 
 total, position = coflux.Checkpoint("total", default=0), coflux.Checkpoint("position", default=0)
 
 
 @workflow(durable=True)
-def inflated():
+def double_counted():
     for account in "ab":
         transfer(account, "item")
         total.set(total.get() + 10)
     coflux.flush()
-    crash_once("inflated")
+    crash_once("double_counted")
     return total.get()
 
 
 @workflow(durable=True, strict=True)
-def forgetful():
+def uncheckpointed_local():
     references = []
     for i in range(position.get(), 2):
         references.append(transfer("4711", i))
         position.set(i + 1)
     coflux.flush()
-    crash_once("forgetful")
+    crash_once("uncheckpointed_local")
     return references
 
 
@@ -99,7 +100,7 @@ func TestDivergenceAndSleep(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("divergent.py", divergent)
+	m.write("divergent.py", divergentModule)
 	n := m.add("--repo", "divergent")
 	m.ready()
 	inspect := func(name, want string) (run, text string) {
@@ -115,7 +116,7 @@ func TestDivergenceAndSleep(t *testing.T) {
 	if _, text := inspect("lenient", `Result: "done"`); !strings.Contains(text, "warning: lenient is not deterministic") || !strings.Contains(text, "Argument 2 differs") {
 		t.Errorf("the run has no warning that names the argument:\n%s", text)
 	}
-	for _, name := range []string{"strict", "unmemoised"} {
+	for _, name := range []string{"strict", "unmemoized"} {
 		if run, _ := inspect(name, "NondeterminismError"); len(m.document(n, run).Steps) != 2 {
 			t.Errorf("%s started the divergent call", name)
 		}
@@ -123,8 +124,8 @@ func TestDivergenceAndSleep(t *testing.T) {
 	if _, text := inspect("reordered", `Result: "done"`); strings.Contains(text, "warning") {
 		t.Errorf("calls that were only reordered caused a warning:\n%s", text)
 	}
-	inspect("inflated", "count twice")
-	inspect("forgetful", "the variable 'references' lacks")
+	inspect("double_counted", "are counted twice")
+	inspect("uncheckpointed_local", "the variable 'references' lacks")
 	run, _ := inspect("nap", "use coflux.sleep()")
 	n.expectCLI(``, "runs", "cancel", run)
 
@@ -132,7 +133,7 @@ func TestDivergenceAndSleep(t *testing.T) {
 	n.expectCLI(`(?s)now\(\) returned .*slept from .* for 3d`, "runs", "observations", run)
 }
 
-const saga = `
+const sagaModule = `
 from coflux import task, workflow
 
 
@@ -161,7 +162,7 @@ func TestWebUIConfirmsRetryOfCaughtFailure(t *testing.T) {
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("saga.py", saga)
+	m.write("saga.py", sagaModule)
 	n := m.add("--repo", "saga")
 	m.ready()
 	run := submitNoWait(n, "saga/order")

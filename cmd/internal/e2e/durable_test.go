@@ -25,10 +25,10 @@ func TestDurable(t *testing.T) {
 	m := startMesh(t, 3)
 	run := m.submitTunnel(m.nodes[0], "deep", durableSteps)
 	for k := range durableSteps {
-		body := m.awaitStepResult("deep", k)
-		runner := m.nodeOfEffect(body)
+		progress := m.awaitStepResult("deep", k)
+		runner := m.nodeOfEffect(progress)
 		if k%3 == 2 {
-			if err := syscall.Kill(body.PID, syscall.SIGKILL); err != nil {
+			if err := syscall.Kill(progress.PID, syscall.SIGKILL); err != nil {
 				t.Fatal(err)
 			}
 			m.openGate(fmt.Sprintf("deep-%d", k))
@@ -69,17 +69,17 @@ func TestDurableGivesUp(t *testing.T) {
 	n := m.nodes[0]
 	run := m.submitTunnel(n, "stuck", 3)
 	for attempt := 1; attempt <= 4; attempt++ { // the first attempt completes a step
-		var body effect
+		var progress effect
 		await(t, waitTimeout, func() string {
 			for _, e := range m.effects() {
 				if e.Event == "dug" && e.Execution == fmt.Sprintf("%s:1:%d", run, attempt) {
-					body = e
+					progress = e
 					return ""
 				}
 			}
 			return fmt.Sprintf("attempt %d has not reached the gate", attempt)
 		})
-		if err := syscall.Kill(body.PID, syscall.SIGKILL); err != nil {
+		if err := syscall.Kill(progress.PID, syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -92,9 +92,9 @@ func TestDurableGivesUp(t *testing.T) {
 	}
 }
 
-// errands is a module with a durable workflow that calls one task that may be restarted and one
-// that may not.
-const errands = `
+// restartModule is a module with a durable workflow that calls one task that may be restarted and
+// one that may not.
+const restartModule = `
 import flows
 from coflux import ExecutionAbandoned, task, workflow
 
@@ -121,7 +121,7 @@ func TestDurableSurvivesTaskNodeLoss(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("errands.py", errands)
+	m.write("errands.py", restartModule)
 	for range 3 {
 		m.add("--repo", "flows", "--repo", "errands")
 	}
@@ -161,7 +161,7 @@ func TestDurableSurvivesTaskNodeLoss(t *testing.T) {
 	}
 	started, ended := m.counts()
 	if started[token+".again"] != 2 || ended[token+".again"] != 1 || started[token+".once"] != 1 {
-		t.Errorf("bodies started: %v, finished: %v", started, ended)
+		t.Errorf("tasks started: %v, finished: %v", started, ended)
 	}
 }
 

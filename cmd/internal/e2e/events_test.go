@@ -86,7 +86,7 @@ func TestEvents(t *testing.T) {
 	n.expectCLI(`waiting .* event paid:7\n`, "queue")
 	n.expectCLI(`^No pending inputs`, "inputs", "list")
 	n.expectRefusal("not_found", "inputs", "dismiss", run+"/i1")
-	if text := n.m.runDocumentText(n, run); strings.Contains(text, run+"/i1") {
+	if text := n.m.runDocumentJSON(n, run); strings.Contains(text, run+"/i1") {
 		t.Errorf("the run document shows the wait as an input:\n%s", text)
 	}
 	n.expectCLI(`^Sent event E2 to run `+run, "events", "send", "paid:7", `{"amount": 5}`)
@@ -94,8 +94,8 @@ func TestEvents(t *testing.T) {
 	n.expectCLI(`^No unconsumed events`, "events", "list")
 }
 
-// TestEventPrograms runs workflows that send their own events, and lose none of them.
-func TestEventPrograms(t *testing.T) {
+// TestEventWorkflows runs workflows that send their own events, and checks that no event is lost.
+func TestEventWorkflows(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	n := startEventMesh(t, 1).nodes[0]
@@ -131,16 +131,17 @@ func TestEventPrograms(t *testing.T) {
 	n.awaitRootResult(cancelled, "1", "suspended")
 	older := n.submitOrder("plain", "next")
 	n.awaitEventWaits("next", 2)
-	younger := n.submitOrder("plain", "next")
+	newer := n.submitOrder("plain", "next")
 	n.awaitEventWaits("next", 3)
 	n.expectCLI(`cancelled`, "runs", "cancel", cancelled)
 	n.expectCLI(older, "events", "send", "next", "1")
-	n.expectCLI(younger, "events", "send", "next", "2")
+	n.expectCLI(newer, "events", "send", "next", "2")
 	n.expectResult(older, "1")
-	n.expectResult(younger, "2")
+	n.expectResult(newer, "2")
 }
 
-// TestEventReruns checks which outcomes of waits a rerun keeps, also after its run was archived.
+// TestEventReruns checks which event wait outcomes a rerun preserves, even after the run has been
+// archived.
 func TestEventReruns(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -287,7 +288,7 @@ func TestFixReplaysEvents(t *testing.T) {
 	n.expectCLI(`^Queued`, "events", "send", "number", `"8"`)
 	run := n.submitOrder("repaired", "number")
 	n.awaitRootResult(run, "1", "error")
-	o := exe(t, n.m.code, []string{"COFLUX_HOST=" + n.host()}, waitTimeout, "coflux", "fix", run)
+	o := runBinary(t, n.m.code, []string{"COFLUX_HOST=" + n.host()}, waitTimeout, "coflux", "fix", run)
 	if !strings.Contains(o.stdout+o.stderr, "unsupported operand type(s) for /: 'str' and 'int'") {
 		t.Errorf("the step did not fail as on the node: %s", o)
 	}

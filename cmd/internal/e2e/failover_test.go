@@ -14,7 +14,7 @@ import (
 )
 
 // TestLeaderDiesWhileChildRuns kills the leader while a child runs on a surviving node. The run
-// completes, and each task body runs once.
+// completes, and each task runs once.
 func TestLeaderDiesWhileChildRuns(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 3)

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// sharing is a module with a task for each kind of capacity.
-const sharing = `
+// fairShareModule is a module with a task for each kind of capacity.
+const fairShareModule = `
 import time
 
 from coflux import task, workflow
@@ -33,13 +33,13 @@ def sweep(name, calls):
     return len([handle.result() for handle in handles])
 `
 
-// A single call does not wait for a sweep of the same task, which would take many minutes. That
-// also holds under a new leader.
+// A single call does not wait for a sweep of the same task, which would take many minutes. This
+// holds even after a leader change.
 func TestSingleCallOvertakesASweep(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("sharing.py", sharing)
+	m.write("sharing.py", fairShareModule)
 	for range 3 {
 		m.add("--repo", "sharing", "--concurrency", "1", "--resource", "gpu=1")
 	}

@@ -184,7 +184,7 @@ def after():
 	m.findWorkspace()
 	m.awaitSeenLines("booked", "a 1.csv")
 
-	expectStderr(deploy("b", csv, "--carry-over"), "trigger renamed: books/a to books/b", "books/after follows books/a, which does not exist")
+	expectStderr(deploy("b", csv, "--carry-over"), "trigger renamed: books/a to books/b", "books/after depends on books/a, which does not exist")
 	m.drop("2.csv", "")
 	m.awaitSeenLines("booked", "a 1.csv", "b 2.csv")
 	expectStderr(n.cli("rollback", "books"), "trigger renamed: books/b to books/a")
@@ -194,7 +194,7 @@ def after():
 
 	n.cli("triggers", "pause", "books") // "books" is the trigger's name= argument
 	expectStderr(deploy("c", csv+`, name="books"`), "trigger renamed: books/a to books/c, with its state (paused)")
-	expectStderr(deploy("d", `DROP + "/1.csv", DROP + "/0*"`), "warning: trigger books/d appears to be books/c", "no longer paused", "trigger removed: books/c")
+	expectStderr(deploy("d", `DROP + "/1.csv", DROP + "/0*"`), "warning: trigger books/d appears to be books/c", "no longer be paused", "trigger removed: books/c")
 	m.awaitSeenLines("booked", "a 1.csv", "b 2.csv", "a 3.CSV", "d 1.csv")
 }
 

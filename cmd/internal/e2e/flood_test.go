@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// floods is a module whose workflows write as much output as they can.
-const floods = `
+// floodModule is a module whose workflows write as much output as they can.
+const floodModule = `
 import os, threading, time
 from coflux import workflow
 import flows
@@ -55,12 +55,12 @@ def endless(token):
         os.write(1, b"z" * 65536)
 `
 
-// memoryBound is how much a node's memory may grow while task bodies flood it with output. It
-// covers the journal queue (8 MiB), data in flight, and garbage.
+// memoryBound is how much a node's memory may grow while tasks flood it with output. It covers the
+// journal queue (8 MiB), data in flight, and garbage.
 const memoryBound = 96 << 20
 
-// resident returns the peak or current memory usage of a process, in bytes.
-func resident(t *testing.T, pid int, field string) int {
+// residentMemory returns the peak or current memory usage of a process, in bytes.
+func residentMemory(t *testing.T, pid int, field string) int {
 	t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -74,17 +74,17 @@ func resident(t *testing.T, pid int, field string) int {
 	return n << 10
 }
 
-// TestFloodOfOutput runs task bodies that write nonstop. The node's memory stays bounded, and both
-// other runs and the flooding body's own requests make progress.
+// TestFloodOfOutput runs tasks that write nonstop. The node's memory stays bounded, and both other
+// runs and the flooding task's own requests make progress.
 func TestFloodOfOutput(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("floods.py", floods)
+	m.write("floods.py", floodModule)
 	n := m.add("--repo", "flows", "--repo", "floods", "--concurrency", "4")
 	m.ready()
 	n.expectCLI(`^R\w+\n$`, "submit", "flows/hello", `"Joe"`)
-	before := resident(t, n.pid(), "VmRSS")
+	before := residentMemory(t, n.pid(), "VmRSS")
 
 	seconds := "1" // produces more than memoryBound
 	if os.Getenv("COFLUX_SLOW") != "" {
@@ -106,7 +106,7 @@ func TestFloodOfOutput(t *testing.T) {
 		}
 		return ""
 	})
-	peak := resident(t, n.pid(), "VmHWM")
+	peak := residentMemory(t, n.pid(), "VmHWM")
 	t.Logf("%d other runs; the node's memory grew from %d to %d MiB", otherRuns, before>>20, peak>>20)
 	if peak-before > memoryBound {
 		t.Errorf("the node's memory grew from %d to %d MiB", before>>20, peak>>20)

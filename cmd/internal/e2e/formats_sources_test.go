@@ -67,7 +67,8 @@ func (f *format) results(workflow string) (all []string) {
 	return all
 }
 
-// checkCalendars checks that schedules still skip or move the non-working days of their calendar.
+// checkCalendars checks that schedules still skip or move runs that fall on their calendar's
+// non-working days.
 func (f *format) checkCalendars() {
 	f.t.Helper()
 	isWorkingDay := func(day time.Time) bool {

@@ -106,9 +106,9 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	if out, err := exec.Command("tar", "-xzf", archive, "-C", f.dir).CombinedOutput(); err != nil {
 		t.Fatalf("unpack the data of format %d (CONTRIBUTING.md explains how to write it): %v: %s", number, err, out)
 	}
-	text, err := os.ReadFile(filepath.Join(f.dir, "written.json"))
+	data, err := os.ReadFile(filepath.Join(f.dir, "written.json"))
 	if err == nil {
-		err = json.Unmarshal(text, &f.runs)
+		err = json.Unmarshal(data, &f.runs)
 	}
 	if err == nil {
 		err = os.Rename(filepath.Join(f.dir, "one"), filepath.Join(f.dir, "n1"))
@@ -146,8 +146,8 @@ func lockFormat(t *testing.T, number int) {
 	}
 }
 
-// checkUpgradeRequirements queries what the upgrade will require. In the first format, nodes on
-// several machines had no secret.
+// checkUpgradeRequirements checks the requirements that check-upgrade reports. In the first format,
+// multi-machine meshes had no secret.
 func (f *format) checkUpgradeRequirements() {
 	f.t.Helper()
 	for _, tt := range []struct {
@@ -163,7 +163,7 @@ func (f *format) checkUpgradeRequirements() {
 		if f.number == 1 {
 			want, status = tt.firstFormatOutput, tt.firstFormatStatus
 		}
-		o := exe(f.t, f.dir, nil, waitTimeout, "coflux-node", append([]string{"check-upgrade"}, tt.args...)...)
+		o := runBinary(f.t, f.dir, nil, waitTimeout, "coflux-node", append([]string{"check-upgrade"}, tt.args...)...)
 		if o.status != status || !regexp.MustCompile(want).MatchString(o.stdout) {
 			f.t.Errorf("check-upgrade %v: %s, want status %d and %s", tt.args, o, status, want)
 		}
@@ -173,7 +173,7 @@ func (f *format) checkUpgradeRequirements() {
 // coflux returns the output of a command, even if it fails.
 func (f *format) coflux(args ...string) string {
 	f.t.Helper()
-	o := exe(f.t, f.dir, nil, waitTimeout, "coflux", append([]string{"--host", f.queried.host()}, args...)...)
+	o := runBinary(f.t, f.dir, nil, waitTimeout, "coflux", append([]string{"--host", f.queried.host()}, args...)...)
 	return o.stdout + o.stderr
 }
 
@@ -197,8 +197,8 @@ func (f *format) expectOutput(want string, args ...string) {
 
 // timesRun returns how many times the named task has run, before and after the upgrade.
 func (f *format) timesRun(name string) int {
-	text, _ := os.ReadFile(filepath.Join(f.notesDir, name))
-	return len(text)
+	data, _ := os.ReadFile(filepath.Join(f.notesDir, name))
+	return len(data)
 }
 
 // checkFinishedRuns checks the runs that had finished, in archive files and in the tables.
@@ -214,13 +214,13 @@ func (f *format) checkFinishedRuns() {
 		}
 		dest := filepath.Join(f.t.TempDir(), "files")
 		f.coflux("assets", "download", file.Asset, "--to", dest)
-		if text, err := os.ReadFile(filepath.Join(dest, "report.txt")); string(text) != "four pages" {
-			f.t.Errorf("the file contains %q, %v", text, err)
+		if data, err := os.ReadFile(filepath.Join(dest, "report.txt")); string(data) != "four pages" {
+			f.t.Errorf("the file contains %q, %v", data, err)
 		}
 	}
 }
 
-// checkWaitingRuns lets the runs that were waiting continue.
+// checkWaitingRuns checks that the runs that were waiting can resume.
 func (f *format) checkWaitingRuns() {
 	f.t.Helper()
 	f.awaitOutput("runs result "+f.runs["delayed"], "it was due")
@@ -228,7 +228,7 @@ func (f *format) checkWaitingRuns() {
 	f.coflux("inputs", "respond", f.runs["asks"]+"/i1", `"yes"`)
 	f.awaitOutput("runs result "+f.runs["asks"], `(?s)8,\s+"yes"`)
 	if out := f.coflux("inputs", "list"); strings.Contains(out, f.runs["asks"]) {
-		f.t.Errorf("the prompt was asked again: %s", out)
+		f.t.Errorf("the prompt was opened again: %s", out)
 	}
 	if err := os.WriteFile(filepath.Join(f.notesDir, "open"), nil, 0o600); err != nil {
 		f.t.Fatal(err)
@@ -237,7 +237,7 @@ func (f *format) checkWaitingRuns() {
 	f.expectOutput(f.runs["distant"]+` +promise/distant .* queued`, "runs", "list", "--workflow", "distant")
 	f.expectOutput(f.runs["cancelled"]+` +promise/tagged .* cancelled`, "runs", "list", "--workflow", "tagged")
 	if n := f.timesRun("add"); n != 3 {
-		f.t.Errorf("the steps before a question ran %d times in total, want 3", n)
+		f.t.Errorf("the steps before the prompt ran %d times in total, want 3", n)
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// gracefulModule is a module whose task body cleans up when it is asked to terminate.
+// gracefulModule is a module whose task cleans up on SIGTERM.
 const gracefulModule = `
 import os, signal, time
 from coflux import workflow
@@ -15,7 +15,7 @@ import flows
 @workflow()
 def clean(token):
     def on_sigterm(*_):
-        flows.effect("asked", token)
+        flows.effect("sigterm", token)
         os._exit(0)
     signal.signal(signal.SIGTERM, on_sigterm)
     flows.effect("start", token)
@@ -23,8 +23,8 @@ def clean(token):
         time.sleep(1000)
 `
 
-// TestKillGrace cancels a task body that cleans up when it is asked to terminate. It then kills the
-// node, in which case there is no grace period.
+// TestKillGrace cancels a task that cleans up on SIGTERM. It then kills the node, in which case
+// there is no grace period.
 func TestKillGrace(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
@@ -33,34 +33,34 @@ func TestKillGrace(t *testing.T) {
 	m.ready()
 	gotSIGTERM := func(token string) bool {
 		for _, e := range m.effects() {
-			if e.Event == "asked" && e.Token == token {
+			if e.Event == "sigterm" && e.Token == token {
 				return true
 			}
 		}
 		return false
 	}
 	run := submitNoWait(n, "graceful/clean", `"cancelled"`)
-	body := m.awaitStart("cancelled")
+	task := m.awaitStart("cancelled")
 	n.expectCLI(``, "runs", "cancel", run)
 	await(t, waitTimeout, func() string {
-		if !gotSIGTERM("cancelled") || alive(body.PID) {
+		if !gotSIGTERM("cancelled") || alive(task.PID) {
 			return "the cancelled task did not clean up and exit"
 		}
 		return ""
 	})
 
 	submitNoWait(n, "graceful/clean", `"fenced"`)
-	body = m.awaitStart("fenced")
+	task = m.awaitStart("fenced")
 	n.hardKill() // its guard kills its executions
 	start := time.Now()
 	await(t, waitTimeout, func() string {
-		if alive(body.PID) {
+		if alive(task.PID) {
 			return "the task process of the killed node is still running"
 		}
 		return ""
 	})
 	t.Logf("the task process exited %s after its node was killed", time.Since(start).Round(time.Millisecond))
 	if gotSIGTERM("fenced") {
-		t.Error("the guard sent SIGTERM instead of killing")
+		t.Error("the guard sent SIGTERM instead of SIGKILL")
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// history records what the clients of a mesh did and saw.
+// history records the operations of a mesh's clients and the results that they observed.
 type history struct {
 	mu     sync.Mutex
 	lastID int64
@@ -35,16 +35,16 @@ func boottime() int64 {
 
 // invoke records the start of an operation. The returned function records its end, with the fields
 // that the client observed.
-func (h *history) invoke(e checker.Event) (end func(seen checker.Event, err error)) {
+func (h *history) invoke(e checker.Event) (end func(observed checker.Event, err error)) {
 	h.mu.Lock()
 	h.lastID++
 	e.Type, e.ID, e.Phase = checker.TypeOp, h.lastID, "invoke"
 	h.mu.Unlock()
 	h.add(e)
-	return func(seen checker.Event, err error) {
-		e.Phase, e.Status, e.Value, e.Index = "ok", seen.Status, seen.Value, seen.Index
-		if seen.Run != "" {
-			e.Run = seen.Run
+	return func(observed checker.Event, err error) {
+		e.Phase, e.Status, e.Value, e.Index = "ok", observed.Status, observed.Value, observed.Index
+		if observed.Run != "" {
+			e.Run = observed.Run
 		}
 		if err != nil {
 			e.Phase, e.Error = "info", err.Error()
@@ -91,10 +91,10 @@ func arguments(values ...any) (encoded []string) {
 // trySubmit submits a run whose first argument is the token, and records the submission.
 func (m *mesh) trySubmit(ctx context.Context, n *node, target, token string, extraArgs ...any) (run string, err error) {
 	end := m.hist.invoke(checker.Event{Op: "submit", Client: token, Node: n.name, Token: token})
-	got, err := n.client.Submit(ctx, client.SubmitRequest{WorkspaceID: m.workspace, Module: "flows", Target: target,
+	resp, err := n.client.Submit(ctx, client.SubmitRequest{WorkspaceID: m.workspace, Module: "flows", Target: target,
 		Arguments: arguments(append([]any{token}, extraArgs...)...)})
-	end(checker.Event{Run: got.RunID}, err)
-	return got.RunID, err
+	end(checker.Event{Run: resp.RunID}, err)
+	return resp.RunID, err
 }
 
 // submitWithFailover submits a run like a client with several nodes: if one does not respond, it
@@ -113,12 +113,12 @@ func (m *mesh) submitWithKey(ctx context.Context, nodes []*node, key, target, to
 	}
 	for i := 0; ; i++ {
 		attemptCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
-		got, err := nodes[i%len(nodes)].client.Submit(attemptCtx, req)
+		resp, err := nodes[i%len(nodes)].client.Submit(attemptCtx, req)
 		cancel()
 		var apiErr *client.Error
 		if err == nil || ctx.Err() != nil || errors.As(err, &apiErr) && apiErr.Status < 500 {
-			end(checker.Event{Run: got.RunID}, err)
-			return got.RunID, err
+			end(checker.Event{Run: resp.RunID}, err)
+			return resp.RunID, err
 		}
 		select {
 		case <-time.After(20 * time.Millisecond):
@@ -152,10 +152,10 @@ func awaitResult(ctx context.Context, n *node, workspace, run string, timeout ti
 	defer cancel()
 	var lastErr error
 	for ctx.Err() == nil {
-		got, err := n.client.AwaitRun(ctx, workspace, run, 10*time.Second)
+		resp, err := n.client.AwaitRun(ctx, workspace, run, 10*time.Second)
 		switch {
-		case err == nil && got.Done:
-			return got.Result, nil
+		case err == nil && resp.Done:
+			return resp.Result, nil
 		case client.IsCode(err, client.CodeNotFound):
 			return nil, err
 		case err != nil:

@@ -18,17 +18,17 @@ import hashlib
 import coflux as cf
 
 
-@cf.task(requires={"who": "n1"})
+@cf.task(requires={"node": "n1"})
 def make(mib):
     return b"".join(i.to_bytes(4, "big") * 262144 for i in range(mib))
 
 
-@cf.workflow(requires={"who": "n1"})
+@cf.workflow(requires={"node": "n1"})
 def produce(mib):
     return make(mib)
 
 
-@cf.task(requires={"who": "n2"})
+@cf.task(requires={"node": "n2"})
 def digest(execution):
     value = cf.Execution(execution, "huge", "produce").result()
     return [len(value), hashlib.sha256(value).hexdigest()]
@@ -50,7 +50,7 @@ func TestHugeValue(t *testing.T) {
 	m := newMesh(t)
 	m.write("huge.py", huge)
 	for i := range 3 {
-		m.add("--repo", "huge", "--provides", fmt.Sprintf("who:n%d", i+1))
+		m.add("--repo", "huge", "--provides", fmt.Sprintf("node:n%d", i+1))
 	}
 	m.ready()
 	sum := sha256.New()
@@ -62,7 +62,7 @@ func TestHugeValue(t *testing.T) {
 	want := fmt.Sprintf(`[%d, "%x"]`, mib<<20, sum.Sum(nil))
 	before := map[*node]int{}
 	for _, n := range m.nodes {
-		before[n] = resident(t, n.pid(), "VmRSS") >> 20
+		before[n] = residentMemory(t, n.pid(), "VmRSS") >> 20
 	}
 	n := m.nodes[2]
 	start := time.Now()
@@ -77,7 +77,7 @@ func TestHugeValue(t *testing.T) {
 	}
 	t.Logf("the value was read on another node in %s", time.Since(start).Round(time.Millisecond))
 	for _, n := range m.nodes[1:] {
-		if growth := resident(t, n.pid(), "VmHWM")>>20 - before[n]; growth > 100 {
+		if growth := residentMemory(t, n.pid(), "VmHWM")>>20 - before[n]; growth > 100 {
 			t.Errorf("the memory usage of %s grew by %d MiB", n.name, growth)
 		} else {
 			t.Logf("the memory usage of %s grew by %d MiB", n.name, growth)

@@ -32,10 +32,10 @@ def await_answer(token, answer: Input[datetime.date]):
 @workflow()
 def asks(token):
     flows.effect("start", token)
-    prompt = Prompt("Ship **{what}** when?", datetime.date, title="When?", requires={"team": "eu"})
-    answer = prompt.submit(what=[token])
+    prompt = Prompt("Ship **{item}** when?", datetime.date, title="When?", requires={"team": "eu"})
+    answer = prompt.submit(item=[token])
     child = await_answer.submit(token + ".1", answer)
-    same = prompt.submit(what=[token]) == answer
+    same = prompt.submit(item=[token]) == answer
     got = [str(answer.result()), child.result(), same]
     flows.effect("end", token)
     return got
@@ -94,7 +94,7 @@ def withdrawn():
 
 @workflow()
 def races():
-    question, quick, slow = Prompt("Faster?").submit(), await_answer.submit("quick", Given()), await_answer.submit("slow", Prompt("Never").submit())
+    question, quick, slow = Prompt("Faster?").submit(), await_answer.submit("quick", FakeInput()), await_answer.submit("slow", Prompt("Never").submit())
     winner, rest = cf.select([question, slow, quick], cancel_remaining=True)
     try:
         slow.result()
@@ -102,7 +102,7 @@ def races():
         return [winner.result(), rest == [question, slow], question.poll(default="open")]
 
 
-class Given:
+class FakeInput:
     def result(self):
         return "given"
 
@@ -152,8 +152,8 @@ func (n *node) expectRefusal(code string, args ...string) {
 	}
 }
 
-// TestInputs checks that a prompt survives the leader's death, can be answered once through any
-// node, and accepts only valid answers.
+// TestInputs checks that a prompt survives a leader crash, can be answered once through any node,
+// and accepts only valid answers.
 func TestInputs(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -171,8 +171,8 @@ func TestInputs(t *testing.T) {
 		}
 		token := fmt.Sprint("t", i)
 		run = document[struct{ RunID string }](m.others(leader)[i%2], "submit", "questions/asks", `"`+token+`"`, "--no-wait").RunID
-		parentBody, childBody := m.awaitStart(token), m.awaitStart(token+".1")
-		if m.nodeOfEffect(parentBody) != leader && m.nodeOfEffect(childBody) != leader {
+		parentTask, childTask := m.awaitStart(token), m.awaitStart(token+".1")
+		if m.nodeOfEffect(parentTask) != leader && m.nodeOfEffect(childTask) != leader {
 			break
 		}
 		leader.expectCLI(`^Execution cancelled\.\n$`, "runs", "cancel", run+":1:1")
@@ -272,14 +272,14 @@ func TestInputOutcomes(t *testing.T) {
 func (n *node) checkNestedPrompt() {
 	t := n.m.t
 	t.Helper()
-	log := filepath.Join(n.m.dir, "asked")
+	log := filepath.Join(n.m.dir, "submit.log")
 	waiter := launch(t, log, n.m.dir, []string{bin + "/coflux", "--host", n.host(), "submit", "questions/calls"})
 	promptPattern := regexp.MustCompile(`(?s)^(R\w+)\n.*calling\n.*waiting for an answer: Go on\?\n  answer it with: coflux --host \S+ (inputs respond R\w+/i1 true)\n`)
 	var match []string
 	await(t, waitTimeout, func() string {
-		text, _ := os.ReadFile(log)
-		if match = promptPattern.FindStringSubmatch(string(text)); match == nil {
-			return "submit has not printed the prompt: " + string(text)
+		output, _ := os.ReadFile(log)
+		if match = promptPattern.FindStringSubmatch(string(output)); match == nil {
+			return "submit has not printed the prompt: " + string(output)
 		}
 		return ""
 	})

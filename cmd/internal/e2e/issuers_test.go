@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// provider is the npm package of a certified OpenID provider.
-const provider = "oidc-provider@8.8.1"
+// providerPackage is the npm package of a certified OpenID provider.
+const providerPackage = "oidc-provider@8.8.1"
 
 //go:embed testdata/provider/server.mjs
 var providerServer []byte
@@ -25,9 +25,9 @@ func startProvider(m *mesh, uiURL string) (port string) {
 		m.t.Fatal(err)
 	}
 	dir := m.t.TempDir()
-	install := exec.Command("npm", "install", "--prefix", dir, "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund", provider)
+	install := exec.Command("npm", "install", "--prefix", dir, "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund", providerPackage)
 	if out, err := install.CombinedOutput(); err != nil {
-		m.t.Fatalf("cannot download %s from the npm registry: %s", provider, out)
+		m.t.Fatalf("cannot download %s from the npm registry: %s", providerPackage, out)
 	}
 	server := filepath.Join(dir, "server.mjs")
 	if err := os.WriteFile(server, providerServer, 0o600); err != nil {

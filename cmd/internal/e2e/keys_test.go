@@ -13,8 +13,8 @@ from pathlib import Path
 from coflux import Checkpoint, File, InputDismissed, Prompt, flush, task, workflow
 
 NAMES = {"ann", "bob", "cy", "dee", "eve", "fay"}
-approve = Prompt("Pay {what}?", bool, reuse_answer=False)
-turns = Checkpoint("turns", default=0)
+approve = Prompt("Pay {item}?", bool, reuse_answer=False)
+iterations = Checkpoint("iterations", default=0)
 
 
 @dataclasses.dataclass
@@ -35,8 +35,8 @@ def invoice():
 
 
 def crash_once(log_path):
-    if not os.path.exists(log_path + ".lost"):
-        Path(log_path + ".lost").touch()
+    if not os.path.exists(log_path + ".crashed"):
+        Path(log_path + ".crashed").touch()
         os.kill(os.getpid(), 9)
 
 
@@ -47,12 +47,12 @@ def arguments(log_path):
     effect(log_path, "order", list(NAMES))
     for path in (f"mail {file}", file.with_suffix(".pdf"), Path("x").resolve(), tempfile.gettempdir()):
         effect(log_path, "path", path)
-    while turns.get() < 4:
-        effect(log_path, "turn", Order(1))
+    while iterations.get() < 4:
+        effect(log_path, "iteration", Order(1))
         effect(log_path, "file", str(file))
-        turns.set(turns.get() + 1)
+        iterations.set(iterations.get() + 1)
         flush()
-        if turns.get() == 2:
+        if iterations.get() == 2:
             crash_once(log_path)
     return " ".join(Path(log_path).read_text().split())
 
@@ -62,10 +62,10 @@ def answers(log_path):
     seen, order = [], Order(os.getcwd())
     for _ in range(3):
         try:
-            seen.append(approve(what=order))
+            seen.append(approve(item=order))
         except InputDismissed:
             seen.append("dismissed")
-    late = approve.submit(what=order)
+    late = approve.submit(item=order)
     seen.append(late.poll(default="late"))
     late.cancel()
     effect(log_path, str(seen))
@@ -80,7 +80,7 @@ def hashed():
 
 @workflow
 def seeds(nodes):
-    return len({hashed.with_requires({"at": str(i)})() for i in range(nodes)})
+    return len({hashed.with_requires({"node": str(i)})() for i in range(nodes)})
 `
 
 func TestResumedRunRecognizesArgumentsAndAnswers(t *testing.T) {
@@ -89,7 +89,7 @@ func TestResumedRunRecognizesArgumentsAndAnswers(t *testing.T) {
 	m := newMesh(t)
 	m.write("keys.py", unstableKeys)
 	for i := range 3 {
-		m.add("--repo", "keys", "--provides", "at:"+strconv.Itoa(i))
+		m.add("--repo", "keys", "--provides", "node:"+strconv.Itoa(i))
 	}
 	m.ready()
 	n := m.nodes[0]
@@ -103,7 +103,7 @@ func TestResumedRunRecognizesArgumentsAndAnswers(t *testing.T) {
 		}
 	}
 	expectValue(submit("seeds", "3"), "1")
-	expectValue(submit("arguments", strconv.Quote(m.dir+"/arguments")), `"set order path path path path turn file turn file turn file turn file"`)
+	expectValue(submit("arguments", strconv.Quote(m.dir+"/arguments")), `"set order path path path path iteration file iteration file iteration file iteration file"`)
 
 	run := submit("answers", strconv.Quote(m.dir+"/answers"))
 	n.expectCLI("responded", "inputs", "respond", n.awaitPrompt(run), "true")

@@ -54,14 +54,14 @@ func TestLabels(t *testing.T) {
 	page.call("Runtime.enable", nil)
 	page.awaitText("invoice")
 	page.awaitEval("3", `document.querySelectorAll(".row").length`)
-	choose := func(chip, value string) {
+	selectFilter := func(chip, value string) {
 		page.eval(`(() => { const chip = document.querySelector("select[aria-label=` + chip + `]"); chip.value = "` + value + `"; chip.dispatchEvent(new Event("change", { bubbles: true })); })()`)
 	}
-	choose("Label", "region=Süd West")
+	selectFilter("Label", "region=Süd West")
 	page.awaitEval(`label:"region=Süd West"`, `document.getElementById("filter").value`)
 	page.awaitEval("1", `document.querySelectorAll(".row").length`)
 	page.eval(`[...document.querySelectorAll(".filter button")].find((b) => b.textContent === "Save this view").click()`)
-	choose("Label", "")
+	selectFilter("Label", "")
 	page.awaitEval("3", `document.querySelectorAll(".row").length`)
 	page.eval(`document.querySelector(".saved").click()`)
 	page.awaitEval("1", `document.querySelectorAll(".row").length`)

@@ -40,7 +40,7 @@ func (n *node) countResources() (counts resourceCounts) {
 	return counts
 }
 
-// load runs many short runs through a node.
+// load submits count short runs through a node and waits for them to finish.
 func (m *mesh) load(n *node, prefix string, count int) {
 	m.t.Helper()
 	var wg sync.WaitGroup
@@ -71,11 +71,11 @@ func (n *node) countGoroutines() (count int) {
 	n.m.t.Helper()
 	n.signal(n.m.t, syscall.SIGQUIT)
 	n.wait(n.m.t, waitTimeout)
-	text, err := os.ReadFile(n.log)
+	dump, err := os.ReadFile(n.log)
 	if err != nil {
 		n.m.t.Fatal(err)
 	}
-	return strings.Count("\n"+string(text), "\ngoroutine ")
+	return strings.Count("\n"+string(dump), "\ngoroutine ")
 }
 
 // TestNothingLeaks executes 300 runs on one node, which must hold the same resources afterwards as
@@ -134,8 +134,8 @@ func TestNothingLeaks(t *testing.T) {
 	}
 }
 
-// TestNothingSurvivesItsNode stops a node while a task body and its child process are running. None
-// of its processes may be alive shortly afterwards.
+// TestNothingSurvivesItsNode stops a node while a task and its child process are running. All of
+// the node's processes must exit shortly afterwards.
 func TestNothingSurvivesItsNode(t *testing.T) {
 	slow(t)
 	t.Parallel()

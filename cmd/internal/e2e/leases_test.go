@@ -14,7 +14,7 @@ func TestLongJobSurvivesUnresponsiveNode(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
-	run, body, runner := m.runOnFollower("l")
+	run, job, runner := m.runOnFollower("l")
 	time.Sleep(15 * time.Second) // the job gets the longer lease after five seconds
 	sessionsBefore := m.sessions(m.leader())
 	runner.signal(t, syscall.SIGSTOP)
@@ -30,10 +30,10 @@ func TestLongJobSurvivesUnresponsiveNode(t *testing.T) {
 		t.Errorf("the run does not show that the node is out of contact: %s", o)
 	}
 	time.Sleep(20*time.Second - time.Since(stopped))
-	if !alive(body.PID) {
+	if !alive(job.PID) {
 		t.Error("the job was killed")
 	}
-	m.openGate(body.Token)
+	m.openGate(job.Token)
 	time.Sleep(time.Second) // the job finishes while the node is suspended
 	runner.signal(t, syscall.SIGCONT)
 	m.value(other, run)
@@ -42,8 +42,8 @@ func TestLongJobSurvivesUnresponsiveNode(t *testing.T) {
 			t.Errorf("unexpected new session %s", id)
 		}
 	}
-	if started, ended := m.counts(); started[body.Token] != 1 || ended[body.Token] != 1 {
-		t.Errorf("the job started %d times and finished %d times", started[body.Token], ended[body.Token])
+	if started, ended := m.counts(); started[job.Token] != 1 || ended[job.Token] != 1 {
+		t.Errorf("the job started %d times and finished %d times", started[job.Token], ended[job.Token])
 	}
 	m.settle(waitTimeout)
 	m.verify(true)

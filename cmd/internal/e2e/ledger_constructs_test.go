@@ -13,7 +13,7 @@ type construct struct {
 // constructs returns all constructs. A variable would cause an initialization cycle.
 func constructs() []construct {
 	return []construct{
-		{"equal calls", 0, scope.equalCalls},
+		{"identical calls", 0, scope.identicalCalls},
 		{"submit", 0, scope.submitAndWait},
 		{"select", 0, scope.selectWinner},
 		{"select and cancel", 0, scope.selectAndCancel},
@@ -29,25 +29,25 @@ func constructs() []construct {
 		{"map", 0, scope.mapItems},
 		{"map with a failing item", 0, scope.mapWithFailure},
 		{"prompt", onlyOnce, scope.sharedPrompt},
-		{"prompt without reuse", current, scope.repeatedPrompt},
+		{"prompt without reuse", newerThanBaseline, scope.repeatedPrompt},
 		{"checkpointed while", sequential, scope.checkpointedWhile},
 		{"checkpointed for", sequential, scope.checkpointedFor},
 		{"loop that suspends", nestable, scope.suspendingLoop},
 		{"stream", 0, scope.readStream},
 		{"suspense", nestable, scope.inSuspense},
-		{"now", current, scope.readClock},
-		{"sleep", current, scope.sleep},
+		{"now", newerThanBaseline, scope.readClock},
+		{"sleep", newerThanBaseline, scope.sleep},
 		{"task", nestable, scope.nestedTask},
 		{"concurrent tasks", nestable, scope.concurrentTasks},
 		{"child workflow", nestable, scope.childWorkflow},
-		{"state", current | onlyOnce, scope.incrementState},
-		{"events", current, scope.exchangeEvents},
-		{"event in a race", current | onlyOnce, scope.raceWithEvent},
-		{"event with a timeout", current | onlyOnce, scope.eventOrTimeout},
+		{"state", newerThanBaseline | onlyOnce, scope.incrementState},
+		{"events", newerThanBaseline, scope.exchangeEvents},
+		{"event in a race", newerThanBaseline | onlyOnce, scope.raceWithEvent},
+		{"event with a timeout", newerThanBaseline | onlyOnce, scope.eventOrTimeout},
 	}
 }
 
-func (s scope) equalCalls() {
+func (s scope) identicalCalls() {
 	s.effect("$")
 	s.effect("$")
 }
@@ -161,7 +161,7 @@ func (s scope) compensate(statement, exception string) (failed, succeeded scope)
 
 func (s scope) caughtError() {
 	s.compensate(s.call("unreliable", `"$.charge"`), "Declined")
-	if s.chance(2) { // an equal call after a failure is a new call
+	if s.chance(2) { // an identical call after a failure is a new call
 		s.open("try:").emit("%s", s.call("unreliable", `"$.again.charge"`))
 		s.open("except Declined:").emit("%s", s.call("unreliable", `"$.again.charge"`))
 		s.expect("$.again.charge", 1, 1)
@@ -243,7 +243,7 @@ func (s scope) ask(option string, questions int) {
 func (s scope) sharedPrompt()   { s.ask("", 1) }
 func (s scope) repeatedPrompt() { s.ask(", reuse_answer=False", 2) }
 
-// checkpointed writes a loop with equal calls before, inside and after it. The before and after
+// checkpointed writes a loop with identical calls before, inside and after it. The before and after
 // functions add code to each iteration, before and after it sets the checkpoint.
 func (s scope) checkpointed(header, next string, before, after func(scope)) {
 	iterations := 2 + s.rand.IntN(2)
@@ -252,7 +252,7 @@ func (s scope) checkpointed(header, next string, before, after func(scope)) {
 	iteration := s.loop(iterations, header, iterations)
 	iteration.effect("$")
 	before(iteration)
-	if s.chance(2) { // work that the function does itself
+	if s.chance(2) { // an inline effect, outside any subtask
 		iteration.emit(`note(ledger, "effect", "$.own")`+"\n$_done.set(%s)\ncoflux.flush()", next)
 		iteration.expect("$.own", 1, 1)
 	} else {
@@ -315,7 +315,7 @@ func (s scope) sleep() {
 	}
 	s.emit("%s(0.02)", sleep)
 	s.point()
-	s.open("with suspense():").emit("%s(0.1)", sleep) // without a process
+	s.open("with suspense():").emit("%s(0.1)", sleep) // sleeps without holding a process
 	s.point()
 	s.emit("assert (coflux.now() - $_before).total_seconds() >= 0.11")
 	s.effect("$")

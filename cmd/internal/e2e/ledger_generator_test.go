@@ -80,11 +80,11 @@ func (g *generated) oneOf(choices ...string) string { return choices[g.rand.IntN
 type property int
 
 const (
-	inAsync    property = 1 << iota // in an async function
-	onlyOnce                        // a run reaches this point at most once
-	sequential                      // reached at most once per function, with no other coroutine
-	nestable                        // not at the max depth
-	current                         // the build under test is newer than 9a33083f
+	inAsync           property = 1 << iota // in an async function
+	onlyOnce                               // a run reaches this point at most once
+	sequential                             // reached at most once per function, with no other coroutine
+	nestable                               // not at the max depth
+	newerThanBaseline                      // the build under test is newer than 9a33083f
 )
 
 // scope is the position at which the generator writes. Methods return modified copies for inner
@@ -103,7 +103,7 @@ type scope struct {
 }
 
 func (s scope) has(p property) bool {
-	satisfied := map[property]bool{inAsync: s.async, onlyOnce: s.visits == 1, sequential: !s.interleaved, nestable: s.depth < maxDepth, current: !againstBaseline()}
+	satisfied := map[property]bool{inAsync: s.async, onlyOnce: s.visits == 1, sequential: !s.interleaved, nestable: s.depth < maxDepth, newerThanBaseline: !againstBaseline()}
 	for flag, ok := range satisfied {
 		if p&flag != 0 && !ok {
 			return false

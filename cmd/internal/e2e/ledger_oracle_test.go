@@ -24,8 +24,8 @@ func (l ledger) record(words ...any) error {
 }
 
 func (l ledger) text() string {
-	text, _ := os.ReadFile(string(l))
-	return string(text)
+	data, _ := os.ReadFile(string(l))
+	return string(data)
 }
 
 // find returns the lines of the given kind, split into words and without the leading kind.

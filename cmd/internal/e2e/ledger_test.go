@@ -48,7 +48,7 @@ func ledgerSeeds(t *testing.T) (seeds []int) {
 	return seeds
 }
 
-// fault is what happens to a run when it reaches a site for the nth time.
+// fault is a failure that is injected when a run reaches a site for the nth time.
 type fault struct {
 	kind, site string
 	visit      int
@@ -60,18 +60,18 @@ var noFault = fault{"none", "-", 0}
 
 // faults returns a fault for each visit to a site in the ledger of an uninterrupted run. Each visit
 // gets one of the fault kinds that apply to its site, if there are any.
-func (g *generated) faults(uninterrupted ledger, kinds func(site) []string) (all []fault) {
+func (g *generated) faults(uninterrupted ledger, kinds func(site) []string) (faults []fault) {
 	visits := uninterrupted.count("visit")
 	for _, name := range slices.Sorted(maps.Keys(visits)) {
 		info := g.sites[name]
 		for visit := range min(visits[name], info.visits) {
 			if applicable := kinds(info); len(applicable) > 0 {
 				choice := crc32.ChecksumIEEE(fmt.Append(nil, g.seed, name, visit)) % uint32(len(applicable))
-				all = append(all, fault{applicable[choice], name, visit + 1})
+				faults = append(faults, fault{applicable[choice], name, visit + 1})
 			}
 		}
 	}
-	return all
+	return faults
 }
 
 // crashes returns the kinds of faults that kill a process.
@@ -136,11 +136,11 @@ func TestLedger(t *testing.T) {
 func TestLedgerOnThreeNodes(t *testing.T) {
 	slow(t)
 	t.Parallel()
-	var all []*generated
+	var programs []*generated
 	for _, seed := range ledgerSeeds(t) {
-		all = append(all, generate(seed))
+		programs = append(programs, generate(seed))
 	}
-	for group := range slices.Chunk(all, len(constructs())) {
+	for group := range slices.Chunk(programs, len(constructs())) {
 		t.Run(fmt.Sprint(group[0].seed, "-", group[len(group)-1].seed), func(t *testing.T) {
 			m := startLedgerMesh(t, 3, group...)
 			references := map[*generated]*trial{}
@@ -206,7 +206,7 @@ func (m *mesh) interruptNode(t *testing.T, kind string, trials []*trial) {
 }
 
 // startLedgerMesh starts nodes that serve the programs, and answers their questions.
-func startLedgerMesh(t *testing.T, nodes int, all ...*generated) *mesh {
+func startLedgerMesh(t *testing.T, nodes int, programs ...*generated) *mesh {
 	t.Helper()
 	m := newMesh(t)
 	if againstBaseline() {
@@ -215,7 +215,7 @@ func startLedgerMesh(t *testing.T, nodes int, all ...*generated) *mesh {
 	m.write("world.py", world)
 	args := []string{"--concurrency", "200"} // racers and parked tasks keep their slots
 	hasPrompts := false
-	for _, g := range all {
+	for _, g := range programs {
 		m.write(g.module()+".py", g.source())
 		args = append(args, "--repo", g.module())
 		hasPrompts = hasPrompts || strings.Contains(g.source(), "Prompt(")
@@ -318,7 +318,7 @@ func (r *trial) recover(t *testing.T) {
 		return
 	}
 	if kind == "repair" {
-		r.record(t, "effect", r.fault.site, "by hand")
+		r.record(t, "effect", r.fault.site, "manually")
 	}
 	for i, args := range commands {
 		if i == len(commands)-1 {
@@ -328,7 +328,7 @@ func (r *trial) recover(t *testing.T) {
 		if againstBaseline() {
 			program, _ = filepath.Rel(bin, filepath.Join(os.Getenv("COFLUX_LEDGER_BASELINE"), program))
 		}
-		if o := exe(t, r.m.code, []string{"COFLUX_HOST=" + r.m.nodes[0].host()}, waitTimeout, program, args...); o.status != 0 {
+		if o := runBinary(t, r.m.code, []string{"COFLUX_HOST=" + r.m.nodes[0].host()}, waitTimeout, program, args...); o.status != 0 {
 			t.Fatal(r.report(fmt.Sprintf("coflux %s: %s", strings.Join(args, " "), o)))
 		}
 	}

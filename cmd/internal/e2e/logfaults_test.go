@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// TestLogsOutliveTheirHolders runs a task body that logs while the disk of one log holder is
-// completely full, and while another holder is killed and restarted during replication. Every node
+// TestLogsSurviveReplicaFailures runs a task that logs while the disk of one log replica is
+// completely full, and while another replica is killed and restarted during replication. Every node
 // must show every line once, in order.
-func TestLogsOutliveTheirHolders(t *testing.T) {
+func TestLogsSurviveReplicaFailures(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
 	m.write("flows.py", flows+chatter)
 	for i := range 3 {
-		m.smallDisk(fmt.Sprint("n", i+1), 160)
+		m.mountSmallDisk(fmt.Sprint("n", i+1), 160)
 		m.add("--repo", "flows", "--disk-reserve", "40MiB")
 	}
 	m.ready()
@@ -49,8 +49,8 @@ func TestLogsOutliveTheirHolders(t *testing.T) {
 	runner.freeDisk()
 	m.openGate("c")
 	total := compact(m.value(others[0], run))
-	text, err := os.ReadFile(filepath.Join(m.code, "said-c"))
-	if err != nil || fmt.Sprint(strings.Count(string(text), "\n")) != total {
+	printed, err := os.ReadFile(filepath.Join(m.code, "said-c"))
+	if err != nil || fmt.Sprint(strings.Count(string(printed), "\n")) != total {
 		t.Fatalf("the task printed %s lines, but recorded a different number: %v", total, err)
 	}
 	for _, n := range m.nodes {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-const printing = `
+const printingModule = `
 import time
 
 from coflux import task, workflow
@@ -62,14 +62,14 @@ func (b *tab) release(point [2]float64) {
 	b.call("Input.dispatchMouseEvent", map[string]any{"type": "mouseReleased", "x": point[0], "y": point[1], "button": "left", "clickCount": 1})
 }
 
-// TestLogPage reads a long log from its end, searches it, copies from it, downloads it, and opens
-// it at one line.
+// TestLogPage opens a long log at the end, searches it, copies from it, downloads it, and follows a
+// link to a line.
 func TestLogPage(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("printing.py", printing)
+	m.write("printing.py", printingModule)
 	for range 3 {
 		m.add("--repo", "printing")
 	}
@@ -148,7 +148,7 @@ func (b *tab) checkStepLogs(n *node) {
 				b.eval(`location.hash = "#/` + view + `/` + parts + `"`)
 				b.awaitEval("end", logText+`.at(-1)`)
 				b.awaitEval("true", `document.documentElement.scrollWidth <= innerWidth && document.querySelector("main").scrollWidth <= innerWidth`)
-				b.awaitEval("true", `[...document.querySelectorAll(".log-pane .strip a, .log-pane .strip button, .log-pane .strip input")].every((part) => part.getBoundingClientRect().right <= innerWidth && part.offsetWidth > 50)`)
+				b.awaitEval("true", `[...document.querySelectorAll(".log-pane .strip a, .log-pane .strip button, .log-pane .strip input")].every((el) => el.getBoundingClientRect().right <= innerWidth && el.offsetWidth > 50)`)
 			}
 		}
 	}

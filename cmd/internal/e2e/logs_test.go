@@ -34,11 +34,11 @@ def chatter(token, gate):
 // linesPrintedBefore returns the number of lines that chatter had printed by the given time.
 func (m *mesh) linesPrintedBefore(token string, at time.Time) (count int) {
 	m.t.Helper()
-	text, err := os.ReadFile(filepath.Join(m.code, "said-"+token))
+	data, err := os.ReadFile(filepath.Join(m.code, "said-"+token))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the task may have started without printing yet
 		m.t.Fatal(err)
 	}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(string(data)) {
 		if ms, err := strconv.ParseInt(strings.TrimSpace(line), 10, 64); err == nil && ms <= at.UnixMilli() {
 			count++
 		}
@@ -71,7 +71,7 @@ func (m *mesh) countLogLines(n *node, run string) (count int) {
 	}
 }
 
-// TestLogsOutliveTheirNode kills the node of a task body that is logging. Lines printed at least
+// TestLogsOutliveTheirNode kills a node while one of its tasks is logging. Lines printed at least
 // half a second before the kill can be read from every other node, even after one of those nodes
 // has died too and the first node has restarted.
 func TestLogsOutliveTheirNode(t *testing.T) {
@@ -117,9 +117,9 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 	}
 }
 
-// TestLogsAreFollowedFromAnyNode checks that a node that does not run the task body shows a line
-// within half a second.
-func TestLogsAreFollowedFromAnyNode(t *testing.T) {
+// TestFollowLogsFromAnyNode checks that a node that is not running the task shows a line within
+// half a second.
+func TestFollowLogsFromAnyNode(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := startMesh(t, 3)
@@ -154,10 +154,10 @@ func TestLogsAreFollowedFromAnyNode(t *testing.T) {
 	start := time.Now()
 	m.openGate("f")
 	expectLine("end f")
-	took := time.Since(start)
-	t.Logf("another node received a line after %s", took.Round(time.Millisecond))
-	if took > 2*time.Second { // half a second, plus slack for a busy machine
-		t.Errorf("a line was received after %s", took)
+	elapsed := time.Since(start)
+	t.Logf("another node received a line after %s", elapsed.Round(time.Millisecond))
+	if elapsed > 2*time.Second { // half a second, plus slack for a busy machine
+		t.Errorf("a line was received after %s", elapsed)
 	}
 	cancel()
 	<-done

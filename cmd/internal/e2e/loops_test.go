@@ -7,17 +7,17 @@ import (
 )
 
 //go:embed testdata/loops/loops.py
-var loops string
+var loopsModule string
 
 // TestCheckpointedLoops runs kinds of loops that the generator of TestLedger does not produce.
 func TestCheckpointedLoops(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("loops.py", loops)
+	m.write("loops.py", loopsModule)
 	n := m.add("--repo", "loops")
 	m.ready()
-	cases := regexp.MustCompile(`@case.*\n(?:async )?def (\w+)`).FindAllStringSubmatch(loops, -1)
+	cases := regexp.MustCompile(`@case.*\n(?:async )?def (\w+)`).FindAllStringSubmatch(loopsModule, -1)
 	if len(cases) == 0 {
 		t.Fatal("loops.py has no cases")
 	}

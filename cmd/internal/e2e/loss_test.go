@@ -19,15 +19,15 @@ const (
 )
 
 // runOnFollower submits runs until one executes on a follower.
-func (m *mesh) runOnFollower(prefix string) (run string, body effect, runner *node) {
+func (m *mesh) runOnFollower(prefix string) (run string, task effect, runner *node) {
 	m.t.Helper()
 	leader := m.leader()
 	for i := range 50 {
 		token := prefix + strconv.Itoa(i)
 		run = m.submit(leader, "single", token, token)
-		body = m.awaitStart(token)
-		if runner = m.nodeOfEffect(body); runner != leader {
-			return run, body, runner
+		task = m.awaitStart(token)
+		if runner = m.nodeOfEffect(task); runner != leader {
+			return run, task, runner
 		}
 		m.openGate(token)
 		m.value(leader, run)
@@ -69,35 +69,35 @@ func (m *mesh) sessions(n *node) map[string]bool {
 func TestExecutingNodeDies(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 3)
-	run, body, runner := m.runOnFollower("d")
+	run, task, runner := m.runOnFollower("d")
 	leader := m.leader()
 	start := time.Now()
 	runner.hardKill()
 	m.awaitAbandoned(leader, run, abandonAfter+abandonSlack)
-	took := time.Since(start)
-	t.Logf("F6b: abandoned %s after kill -9 of the executing node", took.Round(time.Millisecond))
-	if took > 5*time.Second {
-		t.Errorf("not abandoned until after %s, although the guard is alive", took)
+	elapsed := time.Since(start)
+	t.Logf("F6b: abandoned %s after kill -9 of the executing node", elapsed.Round(time.Millisecond))
+	if elapsed > 5*time.Second {
+		t.Errorf("abandoning the execution took %s, although the guard is alive", elapsed)
 	}
-	if alive(body.PID) {
+	if alive(task.PID) {
 		t.Error("the task is still running although it was abandoned (I6)")
 	}
-	o := exe(t, m.dir, nil, 20*time.Second, "coflux", "--host", leader.host(), "runs", "result", run)
+	o := runBinary(t, m.dir, nil, 20*time.Second, "coflux", "--host", leader.host(), "runs", "result", run)
 	if o.status != 1 || !strings.HasPrefix(o.stdout, "Abandoned: node ") {
 		t.Errorf("runs result: %s", o)
 	}
 	if got := m.runs(leader)[run].Status; got != "abandoned" {
 		t.Errorf("runs list shows %q", got)
 	}
-	// The node comes back with a new session and serves again.
+	// The node rejoins with a new session and resumes serving.
 	runner.start()
 	m.ready()
 	m.settle(waitTimeout)
 	m.verify(false)
 }
 
-// TestWaitingClientLearnsOfLoss checks what a user sees while waiting for a run whose node dies.
-func TestWaitingClientLearnsOfLoss(t *testing.T) {
+// TestWaitingClientReportsNodeLoss checks what a user sees while waiting for a run whose node dies.
+func TestWaitingClientReportsNodeLoss(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
@@ -130,7 +130,7 @@ func TestExecutingNodeAndGuardDie(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
-	run, body, runner := m.runOnFollower("g")
+	run, task, runner := m.runOnFollower("g")
 	leader := m.leader()
 	start := time.Now()
 	for _, pid := range guardPIDs(runner.id) {
@@ -140,43 +140,43 @@ func TestExecutingNodeAndGuardDie(t *testing.T) {
 	}
 	runner.hardKill()
 	await(t, 2*time.Second, func() string {
-		if alive(body.PID) {
+		if alive(task.PID) {
 			return "the task outlived its node and guard"
 		}
 		return ""
 	})
 	m.awaitAbandoned(leader, run, abandonAfter+abandonSlack)
 	t.Logf("abandoned %s after kill -9 of the executing node and its guard", time.Since(start).Round(time.Millisecond))
-	if took := time.Since(start); took > abandonAfter+abandonSlack {
-		t.Errorf("not abandoned until after %s", took)
+	if elapsed := time.Since(start); elapsed > abandonAfter+abandonSlack {
+		t.Errorf("abandoning the execution took %s", elapsed)
 	}
 	m.verify(false)
 }
 
-// TestExecutingNodeHangs suspends the node's process. The guard kills its task bodies before the
+// TestExecutingNodeHangs suspends the node's process. The guard kills the node's tasks before the
 // leader abandons them. After resuming, the node has a new session.
 func TestExecutingNodeHangs(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
-	run, body, runner := m.runOnFollower("h")
+	run, task, runner := m.runOnFollower("h")
 	leader := m.leader()
 	sessionsBefore := m.sessions(leader)
 	start := time.Now()
 	runner.signal(t, syscall.SIGSTOP)
-	outlived := make(chan bool, 1) // whether the body was alive when it was abandoned
+	outlived := make(chan bool, 1) // whether the task was alive when it was abandoned
 	go func() {
 		_, _ = awaitResult(t.Context(), leader, m.workspace, run, abandonAfter+abandonSlack)
-		outlived <- alive(body.PID)
+		outlived <- alive(task.PID)
 	}()
 	await(t, abandonAfter+abandonSlack, func() string {
-		if alive(body.PID) {
+		if alive(task.PID) {
 			return "the task of a hung node is still running"
 		}
 		return ""
 	})
 	fencedAfter := time.Since(start)
-	m.openGate(body.Token)
+	m.openGate(task.Token)
 	if <-outlived {
 		t.Error("the task was still running when it was abandoned (I6)")
 	}
@@ -204,13 +204,13 @@ func TestExecutingNodeHangs(t *testing.T) {
 	m.verify(false)
 }
 
-// TestGuardDies kills the guard of an executing node. Its task bodies die with it, and the node
+// TestGuardDies kills the guard of an executing node. The node's tasks die with it, and the node
 // continues with a new guard.
 func TestGuardDies(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
-	run, body, runner := m.runOnFollower("u")
+	run, task, runner := m.runOnFollower("u")
 	oldGuards := guardPIDs(runner.id)
 	if len(oldGuards) != 1 {
 		t.Fatalf("%s has guards %v", runner.name, oldGuards)
@@ -220,7 +220,7 @@ func TestGuardDies(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, 2*time.Second, func() string {
-		if alive(body.PID) {
+		if alive(task.PID) {
 			return "the task outlived its guard"
 		}
 		return ""

@@ -12,11 +12,11 @@ func TestMaintenance(t *testing.T) {
 	n := m.add("--repo", "labelled")
 	m.ready()
 	page := openTab(t, "http://"+n.host()+"/#/nodes")
-	press := func(text string) {
+	clickButton := func(text string) {
 		page.awaitText(text)
 		page.eval(`[...document.querySelectorAll(".node button")].find((b) => b.textContent === "` + text + `").click()`)
 	}
-	press("Drain")
+	clickButton("Drain")
 	page.awaitText("it accepts no new work. Nothing is running on it.", n.name+" is drained")
 	run := submitNoWait(n, "labelled/invoice", "1")
 	n.gracefulStop()
@@ -24,7 +24,7 @@ func TestMaintenance(t *testing.T) {
 	m.ready()
 	n.expectCLI("alive, drained", "nodes")
 	n.expectCLI("are drained: run 'coflux nodes back "+n.name+"'", "why", run)
-	press("Back to work")
+	clickButton("Back to work")
 	if got := m.value(n, run); got != "1" {
 		t.Errorf("the run returned %s", got)
 	}

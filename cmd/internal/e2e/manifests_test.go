@@ -43,7 +43,7 @@ func TestManifests(t *testing.T) {
 	n.gracefulStop()
 	originalArgs := slices.Clone(n.args)
 	n.args = slices.DeleteFunc(n.args, func(arg string) bool { return slices.Contains([]string{"--repo", "flows", "shop", "--reload"}, arg) })
-	n.serves = false
+	n.servesModules = false
 	n.start()
 	m.ready()
 	n.expectCLI(`(?m)^shop\n  new\(x\)\n`, "manifests", "inspect")
@@ -51,7 +51,7 @@ func TestManifests(t *testing.T) {
 	run = strings.TrimSuffix(run[strings.Index(run, "R"):], ").")
 	n.expectCLI(`(?m)^`+run+`:1:1 `, "queue", "--no-watch")
 	n.gracefulStop()
-	n.args, n.serves = originalArgs, true
+	n.args, n.servesModules = originalArgs, true
 	n.start()
 	m.ready()
 	n.expectCLI(`^● 1:1 `, "runs", "inspect", "--wait", run)

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestMemo checks that equal calls within a run share an execution, even after a leader change and
-// when the run's root is rerun.
+// TestMemo checks that identical calls within a run share an execution, even after a leader change
+// and when the run's root is rerun.
 func TestMemo(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -31,8 +31,8 @@ func TestMemo(t *testing.T) {
 		t.Fatalf("without memo, plain.1 ran %d times, want 4 (two unshared keys): %s", starts("plain.1"), o)
 	}
 	o := n.cli("submit", "options/shared", `"memo"`, "--memo", "-o", "json")
-	// The second call shares the first; the third has its own key, based on its first argument; the
-	// fourth has no key.
+	// The second call reuses the first call's execution; the third has its own key, based on its
+	// first argument; the fourth has no key.
 	if o.status != 0 || starts("memo.1") != 3 || starts("memo.2") != 1 {
 		t.Fatalf("memo.1 ran %d times, memo.2 %d times, want 3 and 1: %s", starts("memo.1"), starts("memo.2"), o)
 	}
@@ -95,7 +95,7 @@ func post(t *testing.T, n *node, path, body string) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if text, _ := io.ReadAll(resp.Body); resp.StatusCode != 200 {
-		t.Fatalf("%s returned %d: %s", path, resp.StatusCode, text)
+	if respBody, _ := io.ReadAll(resp.Body); resp.StatusCode != 200 {
+		t.Fatalf("%s returned %d: %s", path, resp.StatusCode, respBody)
 	}
 }

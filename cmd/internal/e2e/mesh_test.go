@@ -34,7 +34,7 @@ type node struct {
 	ip, netns          string // netns is empty on loopback
 	http, gossip, peer int
 	args, env          []string
-	serves             bool         // whether it serves the module flows
+	servesModules      bool         // whether it serves the flows module
 	starts             atomic.Int64 // number of times the process was started
 	client             *client.Client
 }
@@ -54,7 +54,7 @@ type mesh struct {
 	retries   map[string]int // allowed retries, by token
 }
 
-// newMesh returns a mesh with no nodes and a directory that contains the module flows.
+// newMesh returns a mesh with no nodes and a directory that contains the flows module.
 func newMesh(t *testing.T) *mesh {
 	t.Helper()
 	m := &mesh{t: t, dir: t.TempDir(), program: filepath.Join(bin, "coflux-node"), transport: client.Transport(), hist: newHistory(), retries: map[string]int{}}
@@ -106,7 +106,7 @@ func (m *mesh) addAt(ip, netns string, args ...string) *node {
 	if i > 1 {
 		n.args = append(n.args, "--join", net.JoinHostPort(m.nodes[0].ip, strconv.Itoa(m.nodes[0].gossip)))
 	}
-	n.serves = slices.Contains(args, "--repo")
+	n.servesModules = slices.Contains(args, "--repo")
 	m.nodes = append(m.nodes, n)
 	n.start()
 	return n
@@ -150,17 +150,17 @@ func (n *node) gracefulStop() {
 
 // tail returns the last lines of the node's log.
 func (n *node) tail(lines int) string {
-	text, _ := os.ReadFile(n.log)
-	all := strings.Split(strings.TrimRight(string(text), "\n"), "\n")
+	data, _ := os.ReadFile(n.log)
+	all := strings.Split(strings.TrimRight(string(data), "\n"), "\n")
 	return strings.Join(all[max(len(all)-lines, 0):], "\n")
 }
 
 // crashLog returns the latest stack trace in the node's log, or else the end of the log.
 func (n *node) crashLog() string {
-	text, _ := os.ReadFile(n.log)
+	data, _ := os.ReadFile(n.log)
 	for _, marker := range []string{"\npanic: ", "\nfatal error: "} {
-		if i := strings.LastIndex(string(text), marker); i >= 0 {
-			return string(text[i+1 : min(i+4000, len(text))])
+		if i := strings.LastIndex(string(data), marker); i >= 0 {
+			return string(data[i+1 : min(i+4000, len(data))])
 		}
 	}
 	return n.tail(25)
@@ -233,14 +233,14 @@ func (m *mesh) readinessProblem() string {
 			return fmt.Sprintf("cannot list the nodes on %s: %v", n.name, err)
 		}
 		alive, voters := 0, 0
-		for _, o := range doc.Value.Nodes {
-			if o.Self && len(o.Modules) < n.repoCount() { // modules still being imported are not listed
-				return fmt.Sprintf("%s has imported %d of %d modules", n.name, len(o.Modules), n.repoCount())
+		for _, member := range doc.Value.Nodes {
+			if member.Self && len(member.Modules) < n.repoCount() { // modules still being imported are not listed
+				return fmt.Sprintf("%s has imported %d of %d modules", n.name, len(member.Modules), n.repoCount())
 			}
-			if o.State == "alive" {
+			if member.State == "alive" {
 				alive++
 			}
-			if o.Role == "leader" || o.Role == "voter" {
+			if member.Role == "leader" || member.Role == "voter" {
 				voters++
 			}
 		}
@@ -281,7 +281,7 @@ func (m *mesh) servingProblem(ctx context.Context, up []*node) string {
 	}
 	want := 0
 	for _, n := range up {
-		if n.serves {
+		if n.servesModules {
 			want++
 		}
 	}
@@ -297,9 +297,9 @@ func (m *mesh) identify(n *node) {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	for _, o := range doc.Value.Nodes {
-		if o.Self {
-			n.id = o.ID
+	for _, member := range doc.Value.Nodes {
+		if member.Self {
+			n.id = member.ID
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// measured records a metric and its progress, and then waits.
-const measured = `
+// metricsWorkflow records a metric and its progress, and then waits.
+const metricsWorkflow = `
 
 @workflow()
 def measured(token, gate):
@@ -51,13 +51,13 @@ func missingMetrics(n *node, run string) string {
 	return ""
 }
 
-// TestMetricsOutliveTheirNode checks that a task body's data points and their definitions can be
-// read from all nodes, even after its own node has died.
+// TestMetricsOutliveTheirNode checks that a task's data points and their definitions can be read
+// from all nodes, even after the node that ran it has died.
 func TestMetricsOutliveTheirNode(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("flows.py", flows+measured)
+	m.write("flows.py", flows+metricsWorkflow)
 	for range 3 {
 		m.add("--repo", "flows")
 	}
@@ -78,7 +78,7 @@ func TestWorkerMetrics(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("flows.py", flows+measured)
+	m.write("flows.py", flows+metricsWorkflow)
 	n := m.add()
 	m.ready()
 	m.startWorker(n.host())

@@ -20,10 +20,10 @@ const noQuorumTimeout = 11 * time.Second
 
 // reply is an HTTP response.
 type reply struct {
-	status int
-	header http.Header
-	body   string
-	took   time.Duration
+	status  int
+	header  http.Header
+	body    string
+	elapsed time.Duration
 }
 
 // doRequest sends one request, without retries.
@@ -40,11 +40,11 @@ func (n *node) doRequest(method, path, body string) reply {
 		n.m.t.Fatal(err)
 	}
 	defer res.Body.Close()
-	text, err := io.ReadAll(res.Body)
+	respBody, err := io.ReadAll(res.Body)
 	if err != nil {
 		n.m.t.Fatal(err)
 	}
-	return reply{res.StatusCode, res.Header, string(text), time.Since(start)}
+	return reply{res.StatusCode, res.Header, string(respBody), time.Since(start)}
 }
 
 // readStale reads a run from the node's own copy.
@@ -86,15 +86,15 @@ func TestMinority(t *testing.T) {
 	go func() { refusals <- survivor.doRequest(http.MethodGet, readPath, "") }()
 	for range 2 {
 		r := <-refusals
-		t.Logf("refused after %s: %s", r.took.Round(time.Millisecond), r.body)
+		t.Logf("refused after %s: %s", r.elapsed.Round(time.Millisecond), r.body)
 		if r.status != http.StatusServiceUnavailable || !strings.Contains(r.body, `"error":"no_quorum"`) {
 			t.Errorf("status %d: %s", r.status, r.body)
 		}
 		if !strings.Contains(r.body, "?consistency=stale") {
 			t.Errorf("no hint in %s", r.body)
 		}
-		if r.took > noQuorumTimeout {
-			t.Errorf("not refused until after %s", r.took)
+		if r.elapsed > noQuorumTimeout {
+			t.Errorf("refusing the request took %s", r.elapsed)
 		}
 	}
 
@@ -110,8 +110,8 @@ func TestMinority(t *testing.T) {
 	if err != nil || age < 1 {
 		t.Errorf("Coflux-Stale-For %q, although there is no leader", r.header.Get("Coflux-Stale-For"))
 	}
-	if r.took > 2*time.Second {
-		t.Errorf("a stale read took %s", r.took)
+	if r.elapsed > 2*time.Second {
+		t.Errorf("a stale read took %s", r.elapsed)
 	}
 	m.checkMinorityCLI(survivor, run)
 
@@ -125,14 +125,14 @@ func TestMinority(t *testing.T) {
 // checkMinorityCLI checks what a user sees when querying the surviving node.
 func (m *mesh) checkMinorityCLI(survivor *node, run string) {
 	m.t.Helper()
-	o := exe(m.t, m.dir, nil, 3*noQuorumTimeout, "coflux", "--host", survivor.host(), "runs", "list")
+	o := runBinary(m.t, m.dir, nil, 3*noQuorumTimeout, "coflux", "--host", survivor.host(), "runs", "list")
 	if o.status != 0 || !strings.Contains(o.stdout, run) {
 		m.t.Errorf("runs list: %s", o)
 	}
 	if want := `(?m)^no quorum: showing this node's local copy, last in contact with a leader \S+ ago$`; !regexp.MustCompile(want).MatchString(o.stderr) {
 		m.t.Errorf("runs list does not report that its data is stale: %s", o)
 	}
-	o = exe(m.t, m.dir, nil, noQuorumTimeout, "coflux", "--host", survivor.host(), "nodes")
+	o = runBinary(m.t, m.dir, nil, noQuorumTimeout, "coflux", "--host", survivor.host(), "nodes")
 	if o.status != 0 || !strings.Contains(o.stdout, "gone") && !strings.Contains(o.stdout, "suspect") {
 		m.t.Errorf("nodes: %s", o)
 	}

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestMixedVersionsUnderFaults runs the last commit in .ci/baseline next to this build, under load.
-// Nodes crash and restart with the other version, and a leader of each version fails over to the
-// other version. All guarantees hold throughout.
+// TestMixedVersionsUnderFaults runs the last commit in .ci/baseline alongside this build, under
+// load. Nodes crash and restart with the other version, and a leader of each version fails over to
+// the other version. All guarantees hold throughout.
 func TestMixedVersionsUnderFaults(t *testing.T) {
 	slow(t)
 	t.Parallel()

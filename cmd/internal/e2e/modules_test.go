@@ -9,11 +9,12 @@ import (
 	"time"
 )
 
-// reloadWithin is how soon new code is used on an idle machine: one second, plus its import time.
-const reloadWithin = 2 * time.Second
+// reloadLatency is how long new code takes to go live on an idle machine: one second, plus its
+// import time.
+const reloadLatency = 2 * time.Second
 
-// versioned returns a module whose code reports the given version.
-func versioned(version string) string {
+// versionedModule returns a module whose code reports the given version.
+func versionedModule(version string) string {
 	return `
 import flows
 from coflux import workflow
@@ -49,7 +50,7 @@ func TestReload(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("versions.py", versioned("one"))
+	m.write("versions.py", versionedModule("one"))
 	n := m.add("--repo", "flows", "--repo", "versions", "--reload")
 	m.ready()
 	if got := m.runVersion(n, "v0"); got != "one" {
@@ -58,7 +59,7 @@ func TestReload(t *testing.T) {
 	running := launch(t, m.dir+"/running", m.dir, []string{bin + "/coflux", "--host", n.host(), "-o", "json", "submit", "versions/version", `"v1"`, `"reload"`})
 	m.awaitStart("v1")
 
-	m.write("versions.py", versioned("two"))
+	m.write("versions.py", versionedModule("two"))
 	edited := time.Now()
 	k := 0
 	await(t, waitTimeout, func() string {
@@ -68,10 +69,10 @@ func TestReload(t *testing.T) {
 		}
 		return ""
 	})
-	took := time.Since(edited)
-	t.Logf("the first execution on the new code finished %s after the edit (%s on an idle machine)", took.Round(time.Millisecond), reloadWithin)
-	if took > 5*reloadWithin {
-		t.Errorf("new code was not used until after %s", took)
+	elapsed := time.Since(edited)
+	t.Logf("the first execution on the new code finished %s after the edit (%s on an idle machine)", elapsed.Round(time.Millisecond), reloadLatency)
+	if elapsed > 5*reloadLatency {
+		t.Errorf("reloading the code took %s", elapsed)
 	}
 	m.openGate("reload")
 	if status := running.wait(t, waitTimeout); status != 0 {
@@ -84,7 +85,7 @@ func TestReload(t *testing.T) {
 	m.write("versions.py", "this is no Python\n")
 	await(t, waitTimeout, func() string {
 		o := n.cli("nodes")
-		if !strings.Contains(o.stdout, "n1: module versions failed to load (the last good code is served):") || !strings.Contains(o.stdout, "SyntaxError") {
+		if !strings.Contains(o.stdout, "n1: module versions failed to load (still serving the last working version):") || !strings.Contains(o.stdout, "SyntaxError") {
 			return "coflux nodes does not report that the code is broken: " + o.String()
 		}
 		return ""
@@ -96,7 +97,7 @@ func TestReload(t *testing.T) {
 		t.Errorf("version %s is served while the code is broken, want two", got)
 	}
 
-	m.write("versions.py", versioned("three"))
+	m.write("versions.py", versionedModule("three"))
 	await(t, waitTimeout, func() string {
 		k++
 		if got := m.runVersion(n, "v4."+strings.Repeat("x", k)); got != "three" {
@@ -120,7 +121,7 @@ func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("versions.py", versioned("one"))
+	m.write("versions.py", versionedModule("one"))
 	n := m.add("--repo", "flows", "--repo", "versions", "--reload")
 	m.ready()
 	imports := filepath.Join(t.TempDir(), "imports")
@@ -130,11 +131,11 @@ func TestSubmissionsWhileCodeIsBroken(t *testing.T) {
 		if o := n.cli("submit", "versions/version", "a", "", "--no-wait"); o.status != 0 || !strings.Contains(o.stderr, "cannot be imported: NameError") {
 			t.Errorf("submit: %s", o)
 		}
-		text, err := os.ReadFile(imports)
+		data, err := os.ReadFile(imports)
 		if err != nil {
 			t.Fatal(err)
 		}
-		counts = append(counts, len(text))
+		counts = append(counts, len(data))
 	}
 	if counts[3] > 2 { // the first submission, and the change itself
 		t.Errorf("the module was imported %v times", counts)
@@ -155,7 +156,7 @@ func TestSubmissionAfterModuleFix(t *testing.T) {
 			t.Errorf("before the fix: %s", o)
 		}
 	}
-	m.write("versions.py", versioned("one"))
+	m.write("versions.py", versionedModule("one"))
 	n.expectCLI("one", "submit", "--result", "versions/version", "a", "")
 	if o := n.cli("submit", "versions", "version"); o.status != 2 || !strings.Contains(o.stderr, "such as versions/") {
 		t.Errorf("submitting a module name: %s", o)

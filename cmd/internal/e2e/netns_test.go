@@ -49,28 +49,28 @@ func newVirtualNetwork(t *testing.T, nodes int) *virtualNetwork {
 		t.Skip("network namespaces need the ip command")
 	}
 	n := len(bridges) + 1
-	w := &virtualNetwork{t: t, prefix: fmt.Sprintf("cfx%d%c", os.Getpid()%100000, 'a'+n%26), subnet: fmt.Sprintf("10.77.%d.", (os.Getpid()+n)%250)}
-	bridges = append(bridges, w.prefix)
+	vnet := &virtualNetwork{t: t, prefix: fmt.Sprintf("cfx%d%c", os.Getpid()%100000, 'a'+n%26), subnet: fmt.Sprintf("10.77.%d.", (os.Getpid()+n)%250)}
+	bridges = append(bridges, vnet.prefix)
 	t.Cleanup(func() {
 		for i := range nodes {
-			_ = ip("netns", "del", w.ns(i))
+			_ = ip("netns", "del", vnet.ns(i))
 		}
 	})
 	steps := [][]string{
-		{"link", "add", w.prefix, "type", "bridge"},
-		{"link", "set", w.prefix, "addrgenmode", "none"},
-		{"addr", "add", w.subnet + "254/24", "dev", w.prefix},
-		{"link", "set", w.prefix, "up"},
+		{"link", "add", vnet.prefix, "type", "bridge"},
+		{"link", "set", vnet.prefix, "addrgenmode", "none"},
+		{"addr", "add", vnet.subnet + "254/24", "dev", vnet.prefix},
+		{"link", "set", vnet.prefix, "up"},
 	}
 	for i := range nodes {
 		steps = append(steps,
-			[]string{"netns", "add", w.ns(i)},
-			[]string{"link", "add", w.port(i), "type", "veth", "peer", "name", "eth0", "netns", w.ns(i)},
-			[]string{"link", "set", w.port(i), "addrgenmode", "none"},
-			[]string{"link", "set", w.port(i), "master", w.prefix, "up"},
-			[]string{"-n", w.ns(i), "addr", "add", w.ip(i) + "/24", "dev", "eth0"},
-			[]string{"-n", w.ns(i), "link", "set", "eth0", "up"},
-			[]string{"-n", w.ns(i), "link", "set", "lo", "up"})
+			[]string{"netns", "add", vnet.ns(i)},
+			[]string{"link", "add", vnet.port(i), "type", "veth", "peer", "name", "eth0", "netns", vnet.ns(i)},
+			[]string{"link", "set", vnet.port(i), "addrgenmode", "none"},
+			[]string{"link", "set", vnet.port(i), "master", vnet.prefix, "up"},
+			[]string{"-n", vnet.ns(i), "addr", "add", vnet.ip(i) + "/24", "dev", "eth0"},
+			[]string{"-n", vnet.ns(i), "link", "set", "eth0", "up"},
+			[]string{"-n", vnet.ns(i), "link", "set", "lo", "up"})
 	}
 	for _, s := range steps {
 		if err := ip(s...); err != nil {
@@ -78,36 +78,36 @@ func newVirtualNetwork(t *testing.T, nodes int) *virtualNetwork {
 		}
 	}
 	t.Parallel()
-	return w
+	return vnet
 }
 
-func (w *virtualNetwork) ns(i int) string   { return fmt.Sprintf("%sn%d", w.prefix, i) }
-func (w *virtualNetwork) port(i int) string { return fmt.Sprintf("%sv%d", w.prefix, i) }
-func (w *virtualNetwork) ip(i int) string   { return fmt.Sprintf("%s%d", w.subnet, i+1) }
+func (v *virtualNetwork) ns(i int) string   { return fmt.Sprintf("%sn%d", v.prefix, i) }
+func (v *virtualNetwork) port(i int) string { return fmt.Sprintf("%sv%d", v.prefix, i) }
+func (v *virtualNetwork) ip(i int) string   { return fmt.Sprintf("%s%d", v.subnet, i+1) }
 
 // setLinkState disconnects a node from the network ("down"), or reconnects it ("up").
-func (w *virtualNetwork) setLinkState(i int, state string) {
-	w.t.Helper()
-	if err := ip("link", "set", w.port(i), state); err != nil {
-		w.t.Fatal(err)
+func (v *virtualNetwork) setLinkState(i int, state string) {
+	v.t.Helper()
+	if err := ip("link", "set", v.port(i), state); err != nil {
+		v.t.Fatal(err)
 	}
 }
 
 // TestPartition partitions executing nodes from the mesh: first a follower, then the leader. The
-// task bodies on the isolated node die before the other nodes abandon them, and the other nodes
-// keep working. After the partition heals, all nodes form one mesh again.
+// tasks on the isolated node die before the other nodes abandon them, and the other nodes keep
+// working. After the partition heals, all nodes form one mesh again.
 func TestPartition(t *testing.T) {
 	slow(t)
-	w := newVirtualNetwork(t, 3)
+	vnet := newVirtualNetwork(t, 3)
 	m := newMesh(t)
 	for i := range 3 {
-		args := []string{"--repo", "flows", "--insecure", "--bind", w.ip(i)}
+		args := []string{"--repo", "flows", "--insecure", "--bind", vnet.ip(i)}
 		if i == 0 {
 			args = append(args, "--new-mesh")
 		} else {
 			args = append(args, "--secret-file", filepath.Join(m.nodes[0].dir, "mesh-secret"))
 		}
-		n := m.addAt(w.ip(i), w.ns(i), args...)
+		n := m.addAt(vnet.ip(i), vnet.ns(i), args...)
 		await(t, waitTimeout, func() string {
 			if _, err := os.Stat(filepath.Join(n.dir, "mesh-secret")); err != nil {
 				return err.Error()
@@ -117,15 +117,15 @@ func TestPartition(t *testing.T) {
 	}
 	m.ready()
 	for _, role := range []string{"a follower", "the leader"} {
-		t.Run(role, func(t *testing.T) { m.partition(t, w, role) })
+		t.Run(role, func(t *testing.T) { m.partition(t, vnet, role) })
 	}
 	m.settle(waitTimeout)
 	m.verify(false)
 }
 
-func (m *mesh) partition(t *testing.T, w *virtualNetwork, role string) {
+func (m *mesh) partition(t *testing.T, vnet *virtualNetwork, role string) {
 	var run string
-	var body effect
+	var task effect
 	var isolated *node
 	for i := 0; ; i++ {
 		if i == 50 {
@@ -134,14 +134,14 @@ func (m *mesh) partition(t *testing.T, w *virtualNetwork, role string) {
 		leader := m.leader()
 		token := fmt.Sprintf("%s%d", strings.ReplaceAll(role, " ", "-"), i)
 		run = m.submit(m.nodes[i%3], "single", token, token)
-		body = m.awaitStart(token)
-		if isolated = m.nodeOfEffect(body); (isolated == leader) == (role == "the leader") {
+		task = m.awaitStart(token)
+		if isolated = m.nodeOfEffect(task); (isolated == leader) == (role == "the leader") {
 			break
 		}
 		m.openGate(token)
 		m.value(leader, run)
 	}
-	rest := m.others(isolated)
+	majority := m.others(isolated)
 	isolatedIndex := 0
 	for i, n := range m.nodes {
 		if n == isolated {
@@ -150,20 +150,20 @@ func (m *mesh) partition(t *testing.T, w *virtualNetwork, role string) {
 	}
 	m.hist.nemesis("cut", isolated)
 	start := time.Now()
-	w.setLinkState(isolatedIndex, "down")
+	vnet.setLinkState(isolatedIndex, "down")
 	m.transport.CloseIdleConnections()
 	outlived := make(chan bool, 1)
 	abandoned := make(chan time.Duration, 1)
 	go func() {
-		_, _ = awaitResult(t.Context(), rest[0], m.workspace, run, waitTimeout)
-		outlived <- alive(body.PID)
+		_, _ = awaitResult(t.Context(), majority[0], m.workspace, run, waitTimeout)
+		outlived <- alive(task.PID)
 		abandoned <- time.Since(start)
 	}()
-	partitionRun := m.submit(rest[1], "single", "during-"+isolated.name+body.Token, "")
+	partitionRun := m.submit(majority[1], "single", "during-"+isolated.name+task.Token, "")
 	t.Logf("partitioned: the other nodes accepted a submission after %s", time.Since(start).Round(time.Millisecond))
-	m.value(rest[0], partitionRun)
+	m.value(majority[0], partitionRun)
 	await(t, abandonAfter, func() string {
-		if alive(body.PID) {
+		if alive(task.PID) {
 			return "the task on the isolated node is still running"
 		}
 		return ""
@@ -172,17 +172,17 @@ func (m *mesh) partition(t *testing.T, w *virtualNetwork, role string) {
 	if <-outlived {
 		t.Error("the task was still running when it was abandoned (I6)")
 	}
-	took := <-abandoned
-	t.Logf("F6c: abandoned after %s", took.Round(time.Millisecond))
-	if limit := abandonAfter + 2*time.Second; took > limit {
-		t.Errorf("abandoned after %s, want at most %s", took, limit)
+	elapsed := <-abandoned
+	t.Logf("F6c: abandoned after %s", elapsed.Round(time.Millisecond))
+	if limit := abandonAfter + 2*time.Second; elapsed > limit {
+		t.Errorf("abandoned after %s, want at most %s", elapsed, limit)
 	}
-	m.awaitAbandoned(rest[1], run, waitTimeout)
+	m.awaitAbandoned(majority[1], run, waitTimeout)
 	m.hist.nemesis("heal", isolated)
-	w.setLinkState(isolatedIndex, "up")
+	vnet.setLinkState(isolatedIndex, "up")
 	m.transport.CloseIdleConnections()
 	healed := time.Now()
 	m.ready()
 	t.Logf("the mesh converged %s after the partition healed", time.Since(healed).Round(time.Millisecond))
-	m.value(isolated, m.submit(isolated, "single", "healed-"+body.Token, ""))
+	m.value(isolated, m.submit(isolated, "single", "healed-"+task.Token, ""))
 }

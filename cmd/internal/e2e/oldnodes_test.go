@@ -54,7 +54,7 @@ func checkOptions(t *testing.T, program string, generation int) {
 	n := m.add("--repo", "hello")
 	m.ready()
 	coflux := func(args ...string) output {
-		return exe(t, m.code, []string{"COFLUX_HOST=" + n.host()}, waitTimeout, "coflux", args...)
+		return runBinary(t, m.code, []string{"COFLUX_HOST=" + n.host()}, waitTimeout, "coflux", args...)
 	}
 	await(t, waitTimeout, func() string {
 		if out := coflux("manifests", "inspect"); !strings.Contains(out.stdout, "greet") {

@@ -15,7 +15,7 @@ import (
 )
 
 //go:embed testdata/ledger/options.py
-var optionBodies string
+var optionsBaseSource string
 
 // The options of tasks and workflows, each with a value. $ is unique to the row.
 var (
@@ -45,9 +45,9 @@ var operations = map[string]func(*matrix){
 	"drain": func(x *matrix) {
 		x.awaitParked()
 		first := x.nodes[0]
-		first.serves = true
+		first.servesModules = true
 		for range 2 {
-			x.add(x.args...).serves = true
+			x.add(x.args...).servesModules = true
 		}
 		x.ready()
 		first.gracefulStop()
@@ -55,7 +55,7 @@ var operations = map[string]func(*matrix){
 	},
 	"cancel": func(x *matrix) {
 		x.awaitParked()
-		x.forEach(func(p *pair) { p.do("runs", "cancel", p.run) })
+		x.forEach(func(p *pair) { p.runCommand("runs", "cancel", p.run) })
 		x.forEach(func(p *pair) {
 			if result := p.result(); result.Type != client.ResultCancelled {
 				p.problem = "after runs cancel: " + string(result.Raw)
@@ -63,7 +63,7 @@ var operations = map[string]func(*matrix){
 			p.awaitProcessExit()
 		})
 		x.release()
-		x.forEach(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
+		x.forEach(func(p *pair) { p.runCommand("runs", "rerun", p.run, "--no-wait") })
 	},
 	"deploy": func(x *matrix) {
 		x.awaitParked()
@@ -74,14 +74,14 @@ var operations = map[string]func(*matrix){
 	"rerun": func(x *matrix) {
 		x.awaitFailed()
 		x.release()
-		x.forEach(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
+		x.forEach(func(p *pair) { p.runCommand("runs", "rerun", p.run, "--no-wait") })
 	},
 	"repair": func(x *matrix) {
 		x.awaitFailed()
 		x.release()
 		x.forEach(func(p *pair) {
 			p.record("effect", "second", 1)
-			p.do("runs", "repair", p.run, "--value", `"second"`, "--no-wait")
+			p.runCommand("runs", "repair", p.run, "--value", `"second"`, "--no-wait")
 		})
 	},
 	"fix": func(x *matrix) {
@@ -92,7 +92,7 @@ var operations = map[string]func(*matrix){
 			}
 		})
 		x.release()
-		x.forEach(func(p *pair) { p.do("fix", p.run, "--done", "--no-wait") })
+		x.forEach(func(p *pair) { p.runCommand("fix", p.run, "--done", "--no-wait") })
 	},
 	"archive": func(x *matrix) {
 		x.awaitFailed()
@@ -104,7 +104,7 @@ var operations = map[string]func(*matrix){
 			return ""
 		})
 		x.release()
-		x.forEach(func(p *pair) { p.do("runs", "rerun", p.run, "--no-wait") })
+		x.forEach(func(p *pair) { p.runCommand("runs", "rerun", p.run, "--no-wait") })
 	},
 }
 
@@ -113,24 +113,24 @@ var operations = map[string]func(*matrix){
 var documentedExceptions = map[string]string{
 	"crash-task task_restart":         "ExecutionCrashed",
 	"drain task_restart":              "ExecutionAbandoned",
-	"deploy task_recurrent":           `\[third 2\]`, // each round uses the current version
+	"deploy task_recurrent":           `\[third 2\]`, // each recurrence uses the current version
 	"crash-task task_streams":         "ExecutionCrashed",
 	"drain task_streams":              "Execution(Crashed|Abandoned)",
-	"drain task_same_node":            firstTwice, // its files are on the other node
+	"drain task_same_node":            firstEffectRepeated, // its files are on the other node
 	"crash-workflow workflow_streams": "not resumed, because it has opened a stream",
 	"drain workflow_streams":          "abandoned",
 
 	"crash-task workflow_durable":     "ExecutionCrashed",
 	"crash-workflow workflow_durable": "the process ended without a result",
 	"drain workflow_durable":          "(?i)abandoned",
-	"rerun workflow_durable":          firstTwice,
-	"cancel workflow_durable":         firstTwice,
-	"archive workflow_durable":        firstTwice,
+	"rerun workflow_durable":          firstEffectRepeated,
+	"cancel workflow_durable":         firstEffectRepeated,
+	"archive workflow_durable":        firstEffectRepeated,
 	"repair workflow_durable":         "refused: the workflow is not durable",
 	"fix workflow_durable":            "refused: .* would run again",
 }
 
-const firstTwice = `\[\[first 1\] \[first 1\] \[second 1\] \[third 1\]\]`
+const firstEffectRepeated = `\[\[first 1\] \[first 1\] \[second 1\] \[third 1\]\]`
 
 // TestOptionsAgainstOperations applies each operation to a run for each option.
 func TestOptionsAgainstOperations(t *testing.T) {
@@ -191,7 +191,7 @@ type pair struct {
 }
 
 func startMatrix(t *testing.T, operation string) *matrix {
-	x := &matrix{mesh: newMesh(t), args: []string{"--concurrency", "200", "--provides", "zone:a"}, source: optionBodies + "\n\nfrom coflux import Streams, finished, task\n"}
+	x := &matrix{mesh: newMesh(t), args: []string{"--concurrency", "200", "--provides", "zone:a"}, source: optionsBaseSource + "\n\nfrom coflux import Streams, finished, task\n"}
 	for _, option := range slices.Concat(commonOptions, taskOptions) {
 		x.define("task", option)
 	}
@@ -225,7 +225,7 @@ func (x *matrix) define(kind, option string) {
 	key, _, _ := strings.Cut(option, "=")
 	p := &pair{x: x, name: kind + "_" + key, option: option}
 	p.ledger = ledger(filepath.Join(x.dir, p.name))
-	taskArgs, workflowArgs, verb := "", "durable=True", "return"
+	taskArgs, workflowArgs, keyword := "", "durable=True", "return"
 	switch {
 	case kind == "task":
 		taskArgs = option
@@ -235,7 +235,7 @@ func (x *matrix) define(kind, option string) {
 		workflowArgs += ", " + option
 	}
 	if p.name == "task_streams" {
-		verb = "yield"
+		keyword = "yield"
 	}
 	if key == "needs" {
 		x.args = append(x.args, "--resource", "seat_"+p.name+"=1")
@@ -250,7 +250,7 @@ def work_$(ledger, name, after):
 @workflow(%s)
 def $(ledger=%q):
     return flow(ledger, work_$)
-`, taskArgs, verb, workflowArgs, p.ledger), "$", p.name)
+`, taskArgs, keyword, workflowArgs, p.ledger), "$", p.name)
 	x.pairs = append(x.pairs, p)
 }
 
@@ -325,10 +325,10 @@ func (p *pair) awaitProcessExit() {
 }
 
 func (p *pair) cli(args ...string) output {
-	return exe(p.x.t, p.x.dir, []string{"COFLUX_HOST=" + p.x.running()[0].host(), "PASSWORD=open sesame"}, waitTimeout, "coflux", args...)
+	return runBinary(p.x.t, p.x.dir, []string{"COFLUX_HOST=" + p.x.running()[0].host(), "PASSWORD=open sesame"}, waitTimeout, "coflux", args...)
 }
 
-func (p *pair) do(args ...string) {
+func (p *pair) runCommand(args ...string) {
 	if o := p.cli(args...); o.status != 0 {
 		p.problem = "refused: " + o.stderr
 	}

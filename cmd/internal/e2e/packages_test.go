@@ -16,13 +16,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// published lists the packages installed from the registry, which programs written for Coflux 0.11
-// and 0.12 use. The tests only run them and never read their source.
-var published = []string{"coflux>=0.11,<0.12", "coflux>=0.12,<0.13"}
+// publishedPackages lists the packages installed from the registry, which programs written for
+// Coflux 0.11 and 0.12 use. The tests only run them and never read their source.
+var publishedPackages = []string{"coflux>=0.11,<0.12", "coflux>=0.12,<0.13"}
 
-// TestPackages runs one script with each package that task bodies may use: our embedded package,
-// our package installed from its directory and driven like any other adapter, the published
-// packages, and all of them together in one mesh.
+// TestPackages runs one script with each package that tasks may use: our embedded package, our
+// package installed from its directory and driven like any other adapter, the published packages,
+// and all of them together in one mesh.
 func TestPackages(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -44,10 +44,10 @@ func TestPackages(t *testing.T) {
 	t.Run("published", func(t *testing.T) {
 		t.Parallel()
 		nodes := [][]string{nil}
-		for _, version := range published {
-			node := adapter(install(t, version))
-			runScript(t, node)
-			nodes = append(nodes, node)
+		for _, version := range publishedPackages {
+			flags := adapter(install(t, version))
+			runScript(t, flags)
+			nodes = append(nodes, flags)
 		}
 		runScript(t, nodes...)
 	})
@@ -99,11 +99,11 @@ func checkSameFiles(t *testing.T, source, venv string) {
 func runScript(t *testing.T, nodes ...[]string) *mesh {
 	t.Helper()
 	m := newMesh(t)
-	text, err := os.ReadFile("testdata/script.py")
+	script, err := os.ReadFile("testdata/script.py")
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.write("script.py", string(text))
+	m.write("script.py", string(script))
 	for _, flags := range nodes {
 		m.add(append([]string{"--repo", "script"}, flags...)...)
 	}
@@ -146,7 +146,7 @@ func (m *mesh) checkScript(n *node) {
 	m.t.Helper()
 	start := time.Now()
 	defer m.startResponder(n)()
-	o := exe(m.t, m.dir, []string{"COFLUX_HOST=" + n.host()}, 5*time.Minute, "coflux", "workflow.run", "script", "script")
+	o := runBinary(m.t, m.dir, []string{"COFLUX_HOST=" + n.host()}, 5*time.Minute, "coflux", "workflow.run", "script", "script")
 	if o.status != 0 {
 		m.t.Fatalf("%v: %s", n.args, o)
 	}

@@ -95,13 +95,13 @@ func TestPackedRuns(t *testing.T) {
 	awaitPacked(totalRuns)
 	originalDocs := map[string]string{}
 	for _, id := range ids {
-		originalDocs[id] = m.runDocumentText(n, id)
+		originalDocs[id] = m.runDocumentJSON(n, id)
 	}
 
 	m.leader().hardKill()
 	n = m.others(m.leader())[0]
 	for _, id := range ids {
-		if got := m.runDocumentText(n, id); got != originalDocs[id] {
+		if got := m.runDocumentJSON(n, id); got != originalDocs[id] {
 			t.Errorf("run %s changed:\n%s\n%s", id, originalDocs[id], got)
 		}
 	}
@@ -111,7 +111,7 @@ func TestPackedRuns(t *testing.T) {
 	if o := n.cli("runs", "inspect", "Rnone", "--no-wait"); o.status == 0 {
 		t.Errorf("a nonexistent run: %s", o)
 	}
-	for _, args := range [][]string{{"old/wait", `"` + ids["0"] + `:1:1"`}, {"old/make", "0"}} { // the first reloads the run; the second gets the stored result
+	for _, args := range [][]string{{"old/wait", `"` + ids["0"] + `:1:1"`}, {"old/make", "0"}} { // the first reloads the run; the second is a cache hit
 		o := n.cli(append([]string{"submit", "-o", "json"}, args...)...)
 		if o.status != 0 {
 			t.Fatal(o)
@@ -139,7 +139,7 @@ func TestPackedRuns(t *testing.T) {
 	m.ready()
 	awaitPacked(totalRuns + 2 + 1) // a workflow that is called again is a separate run
 	for _, id := range []string{ids["0"], ids["1"], ids["3"]} {
-		if got := m.runDocumentText(m.nodes[0], id); got != originalDocs[id] {
+		if got := m.runDocumentJSON(m.nodes[0], id); got != originalDocs[id] {
 			t.Errorf("run %s changed:\n%s\n%s", id, originalDocs[id], got)
 		}
 	}
@@ -166,8 +166,8 @@ func decode[T any](t *testing.T, text string) (v T) {
 	return v
 }
 
-// runDocumentText returns a run's document as a string.
-func (m *mesh) runDocumentText(n *node, run string) string {
+// runDocumentJSON returns a run's document as a JSON string.
+func (m *mesh) runDocumentJSON(n *node, run string) string {
 	m.t.Helper()
 	var text string
 	await(m.t, waitTimeout, func() string {
@@ -182,9 +182,9 @@ func (m *mesh) runDocumentText(n *node, run string) string {
 
 func (m *mesh) read(file string) string {
 	m.t.Helper()
-	text, err := os.ReadFile(filepath.Join(m.code, file))
+	data, err := os.ReadFile(filepath.Join(m.code, file))
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	return string(text)
+	return string(data)
 }

@@ -62,18 +62,18 @@ func (b *tab) checkPreviews(run string) {
 	b.t.Helper()
 	b.eval(`location.hash = "#/run/` + run + `?tab=files"`)
 	b.awaitEval("40", `document.querySelector(".inspector .preview img")?.naturalWidth`) // bad.svg, which is previewed as an image
-	choose := func(name string) {
+	selectFile := func(name string) {
 		b.eval(`[...document.querySelectorAll(".file")].find((file) => file.textContent.startsWith("` + name + `")).click()`)
 	}
-	choose("bad.html")
+	selectFile("bad.html")
 	b.awaitEval("true", `document.querySelector(".inspector iframe[sandbox='']")?.src.endsWith("?page")`)
-	choose("animals.csv")
+	selectFile("animals.csv")
 	b.awaitEval("zebra", `document.querySelector(".inspector .preview td")?.textContent`)
 	b.awaitEval("undefined", `typeof top.bad`)
 }
 
-// TestEveryPage checks all pages in all sizes and color schemes, and navigates between them with
-// the keyboard alone.
+// TestEveryPage checks all pages in all sizes and color schemes, and navigates between them using
+// only the keyboard.
 func TestEveryPage(t *testing.T) {
 	slow(t)
 	t.Parallel()

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// killer is a module whose import kills the nodes named in the file beside it. The process that
-// imports it is a child of the node's guard.
-const killer = `
+// killerModule is a module whose import kills the nodes listed in victims.txt, in the same
+// directory. The process that imports it is a child of the node's guard.
+const killerModule = `
 import os, pathlib, signal
 from coflux import workflow
 
@@ -40,7 +40,7 @@ func TestDeploymentThatKillsNodes(t *testing.T) {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		for name, text := range map[string]string{"shop.py": strings.ReplaceAll(killer, "VERSION", version), "victims.txt": victims} {
+		for name, text := range map[string]string{"shop.py": strings.ReplaceAll(killerModule, "VERSION", version), "victims.txt": victims} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -76,8 +76,8 @@ func (m *mesh) cutPower() {
 			}
 			return ""
 		})
-		// The mount namespace of a parallel test may keep the dead file system alive, and mounting
-		// the same image again would return that one.
+		// The mount namespace of a parallel test may keep the shut-down file system alive, and
+		// mounting the same image again would reuse it.
 		image := n.dir + ".img"
 		if out, err := exec.Command("cp", "--sparse=always", image, image+".new").CombinedOutput(); err != nil {
 			t.Fatalf("copy the disk of %s: %v: %s", n.name, err, out)
@@ -85,8 +85,8 @@ func (m *mesh) cutPower() {
 		if err := errors.Join(os.Rename(image+".new", image), mountImage(n.dir)); err != nil {
 			t.Fatal(err)
 		}
-		if text, err := os.ReadFile(filepath.Join(n.dir, "unsynced")); len(text) > 0 || err != nil && !errors.Is(err, os.ErrNotExist) {
-			t.Fatalf("after the simulated power failure, the unsynced file of %s contains %q, %v", n.name, text, err)
+		if data, err := os.ReadFile(filepath.Join(n.dir, "unsynced")); len(data) > 0 || err != nil && !errors.Is(err, os.ErrNotExist) {
+			t.Fatalf("after the simulated power failure, the unsynced file of %s contains %q, %v", n.name, data, err)
 		}
 	}
 }

@@ -116,15 +116,15 @@ func (p *proc) wait(t *testing.T, timeout time.Duration) int {
 type output struct {
 	stdout, stderr string
 	status         int
-	took           time.Duration
+	elapsed        time.Duration
 }
 
 func (o output) String() string {
-	return fmt.Sprintf("status %d after %s\nstdout: %s\nstderr: %s", o.status, o.took, o.stdout, o.stderr)
+	return fmt.Sprintf("status %d after %s\nstdout: %s\nstderr: %s", o.status, o.elapsed, o.stdout, o.stderr)
 }
 
-// exe runs a program to completion. A program that hangs is killed and fails the test.
-func exe(t *testing.T, dir string, env []string, timeout time.Duration, program string, args ...string) output {
+// runBinary runs a program to completion. A program that hangs is killed and fails the test.
+func runBinary(t *testing.T, dir string, env []string, timeout time.Duration, program string, args ...string) output {
 	t.Helper()
 	var stdout, stderr strings.Builder
 	cmd := exec.Command(bin+"/"+program, args...)

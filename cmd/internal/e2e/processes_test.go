@@ -73,7 +73,7 @@ func alive(pid int) bool {
 }
 
 // cleanUpProcesses ensures that no process of the mesh remains once all its nodes are dead. Task
-// bodies exit on their own. A guard would keep trying to notify the peers for a while, so it is
+// processes exit on their own. A guard would keep trying to notify the peers for a while, so it is
 // stopped early.
 func (m *mesh) cleanUpProcesses() {
 	m.t.Helper()

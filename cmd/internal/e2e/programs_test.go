@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-const shop = `
+const shopModuleSource = `
 import dataclasses, datetime, os, pathlib, time
 from coflux import asset, task, workflow
 
@@ -50,9 +50,9 @@ def pages(*names: str):
     return asset()
 `
 
-// shopper is a program that uses the client. It waits for a line on stdin before it fetches the
+// shopClient is a program that uses the client. It waits for a line on stdin before it fetches the
 // results.
-const shopper = `
+const shopClient = `
 import asyncio, datetime, sys
 import coflux, shop
 
@@ -84,12 +84,12 @@ except LookupError as exc:
 `
 
 // TestProgramsSurviveNodeFailure checks that a program fails over to another node when its
-// configured node dies, and that values and exceptions arrive as they do between tasks.
+// configured node dies, and that it receives values and exceptions just as a calling task would.
 func TestProgramsSurviveNodeFailure(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("shop.py", shop)
+	m.write("shop.py", shopModuleSource)
 	m.add() // this node runs no tasks, so no work is lost when it is killed
 	m.add("--repo", "shop")
 	m.add("--repo", "shop")
@@ -98,7 +98,7 @@ func TestProgramsSurviveNodeFailure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	program := exec.CommandContext(t.Context(), "python3", "-c", shopper, m.nodes[0].host(), t.TempDir())
+	program := exec.CommandContext(t.Context(), "python3", "-c", shopClient, m.nodes[0].host(), t.TempDir())
 	program.Env = append(os.Environ(), "PYTHONPATH="+sdk+string(filepath.ListSeparator)+m.code, "PYTHONDONTWRITEBYTECODE=1")
 	var stderr bytes.Buffer
 	program.Stderr = &stderr

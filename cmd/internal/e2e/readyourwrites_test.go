@@ -109,8 +109,9 @@ func TestWorkerInNewWorkspace(t *testing.T) {
 	n1.expectCLI(`^\["new", "new.1"\]\n$`, "runs", "result", "-w", "fresh", run)
 }
 
-// A worker serves its quick modules first, but is up only when the slow ones are registered too.
-func TestWorkerIsUpAfterItsSlowestModule(t *testing.T) {
+// A worker serves its fast modules first, but reports that it is up only when the slow ones are
+// registered too.
+func TestWorkerReadyAfterSlowestModule(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
@@ -139,7 +140,7 @@ def flow():
 				return ""
 			}
 		}
-		return "the quick module is not registered"
+		return "the fast module is not registered"
 	})
 	n.expectCLI(`^R\w+\n$`, "submit", "-w", "fresh", "flows/parent", `"new"`, `""`)
 	if isUp() {

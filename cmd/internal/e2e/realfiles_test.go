@@ -60,12 +60,12 @@ BatchMode yes
 
 // A finished export gets one run with all its parts, even though these programs copy its marker
 // file before some of the parts.
-func TestMarkedExportCopiedByRealPrograms(t *testing.T) {
+func TestMarkerFileWithRsyncAndSCP(t *testing.T) {
 	t.Parallel()
 	rsync, scp, ssh := realProgram(t, "rsync"), realProgram(t, "scp"), realProgram(t, "ssh")
 	config := startSSH(t, realProgram(t, "sshd"), realProgram(t, "ssh-keygen"))
 	m := newMesh(t)
-	source, drop := filepath.Join(m.dir, "made"), filepath.Join(m.dir, "drop")
+	source, drop := filepath.Join(m.dir, "source"), filepath.Join(m.dir, "drop")
 	for _, dir := range []string{source + "/day=1", source + "/day=2", drop} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
@@ -115,7 +115,7 @@ def export(parts: list[Path]):
 
 const seaweedKey, seaweedSecret = "the-key-id", "the-secret-key"
 
-// startSeaweed starts SeaweedFS with some buckets, and returns a client of its S3 gateway.
+// startSeaweed starts SeaweedFS with the given buckets, and returns a client for its S3 gateway.
 func startSeaweed(t *testing.T, weed string, buckets ...string) *minio.Client {
 	t.Helper()
 	s := newRealServer(t)

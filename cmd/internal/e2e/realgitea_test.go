@@ -110,14 +110,14 @@ func (g *gitea) request(method, path, body string) string {
 		g.t.Fatal(err)
 	}
 	defer res.Body.Close()
-	text, err := io.ReadAll(res.Body)
+	respBody, err := io.ReadAll(res.Body)
 	if err != nil || res.StatusCode >= 300 {
-		g.t.Fatalf("%s %s: %s, %v\n%.500s", method, path, res.Status, err, text)
+		g.t.Fatalf("%s %s: %s, %v\n%.500s", method, path, res.Status, err, respBody)
 	}
-	return string(text)
+	return string(respBody)
 }
 
-// submit posts a form of a page, with the CSRF token if this version of Gitea has one.
+// submit posts a form on a page, with the CSRF token if this version of Gitea has one.
 func (g *gitea) submit(page, action, form string) {
 	g.t.Helper()
 	if token := regexp.MustCompile(`name="_csrf" value="([^"]+)"`).FindStringSubmatch(g.request("GET", page, "")); token != nil {
@@ -213,7 +213,7 @@ func TestGiteaWebhooks(t *testing.T) {
 
 	failed := *inspect("form-by-issue", "a run", hasFinished).RunID
 	g.replay(pages["form-by-issue"])
-	inspect("form-by-issue", "a repeat", func(h client.Webhook) bool { return h.RepeatedAt != nil })
+	inspect("form-by-issue", "a duplicate delivery", func(h client.Webhook) bool { return h.RepeatedAt != nil })
 	n.expectCLI("Last repeat.* no new run; first run "+failed+", failed", "webhooks", "inspect", "form-by-issue")
 	await(t, waitTimeout, func() string {
 		if !strings.Contains(g.request("GET", pages["form-by-issue"], ""), "the run of the first delivery failed") {

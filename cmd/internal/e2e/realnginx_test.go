@@ -71,10 +71,10 @@ func TestRealNginx(t *testing.T) {
 	worker := launch(t, log, m.dir, []string{filepath.Join(bin, "coflux"), "worker", "--path", m.code, "flows"}, env...)
 	t.Cleanup(func() { worker.kill(t) })
 	await(t, waitTimeout, func() string {
-		if text, _ := os.ReadFile(log); !worker.running() {
-			t.Fatalf("the worker has exited:\n%s", text)
+		if logged, _ := os.ReadFile(log); !worker.running() {
+			t.Fatalf("the worker has exited:\n%s", logged)
 		}
-		if o := exe(t, m.dir, env, waitTimeout, "coflux", "submit", "flows/hello", `"Joe"`, "--result"); !strings.Contains(o.stdout, "Hello, Joe!") {
+		if o := runBinary(t, m.dir, env, waitTimeout, "coflux", "submit", "flows/hello", `"Joe"`, "--result"); !strings.Contains(o.stdout, "Hello, Joe!") {
 			return o.String()
 		}
 		return ""
@@ -113,7 +113,7 @@ func TestRealNginx(t *testing.T) {
 			"keys":[{"kty":"OKP","crv":"Ed25519","x":"O2onvM62pC1io6jQKm8Nc2UyFXcd4kOmOsBIoYtZ2ik"}]}`, r.Host)
 	}))
 	t.Cleanup(issuer.Close)
-	if o := exe(t, m.dir, env, waitTimeout, "coflux", "issuers", "add", issuer.URL, "--client-id", "web", "--grant", "submit if sub=ann"); o.status != 0 {
+	if o := runBinary(t, m.dir, env, waitTimeout, "coflux", "issuers", "add", issuer.URL, "--client-id", "web", "--grant", "submit if sub=ann"); o.status != 0 {
 		t.Fatal(o)
 	}
 	var logins []struct{ ID string }

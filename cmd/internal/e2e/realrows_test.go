@@ -48,7 +48,7 @@ func TestNewRowsWithMariaDB(t *testing.T) {
 
 // The documentation example starts one run per order, while transactions commit out of order and
 // the node is killed.
-func TestNewRowsOnANode(t *testing.T) {
+func TestNewRowsOnOneNode(t *testing.T) {
 	t.Parallel()
 	url, psql := startPostgres(t, realProgram(t, "initdb")), realProgram(t, "psql")
 	sql := func(statement string) {

@@ -77,8 +77,8 @@ func (s *realServer) start(stop syscall.Signal, argv ...string) {
 		p.signal(s.t, stop)
 		p.wait(s.t, waitTimeout)
 		if s.t.Failed() {
-			text, _ := os.ReadFile(log)
-			s.t.Logf("log tail of %s:\n%s", argv[0], text[max(0, len(text)-3000):])
+			data, _ := os.ReadFile(log)
+			s.t.Logf("log tail of %s:\n%s", argv[0], data[max(0, len(data)-3000):])
 		}
 	})
 	await(s.t, waitTimeout, func() string {
@@ -114,7 +114,7 @@ func driversPython(t *testing.T) string {
 	return python
 }
 
-// runServerScript runs a script of testdata/servers with the Python package of this checkout.
+// runServerScript runs a script in testdata/servers with this checkout's Python package.
 func runServerScript(t *testing.T, script string, args ...string) {
 	t.Helper()
 	runProgram(t, "", append([]string{"env", "PYTHONPATH=../../../pyexec/sdk", driversPython(t), "-B", "testdata/servers/" + script}, args...)...)
@@ -197,7 +197,7 @@ func (o *runOutcomes) expect(patterns ...string) {
 	await(o.m.t, waitTimeout, o.difference)
 }
 
-// expectNoMore checks the runs again after two more polls of a trigger have ended.
+// expectNoMore checks the runs again after two more polls of a trigger have finished.
 func (o *runOutcomes) expectNoMore(trigger string) {
 	o.m.t.Helper()
 	polls := map[string]bool{}

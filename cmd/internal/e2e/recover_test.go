@@ -25,12 +25,12 @@ func TestRecover(t *testing.T) {
 	for run := range want {
 		m.value(m.nodes[0], run)
 	}
-	held := m.submitRetried(m.nodes[1], 2, "single", "held", "held")
+	held := m.submitWithRetries(m.nodes[1], 2, "single", "held", "held")
 	m.awaitStart("held")
 	survivor := m.leader()
 	lost := m.others(survivor)
 	runRecover := func(args ...string) output {
-		return exe(t, m.dir, nil, waitTimeout, "coflux-node", append([]string{"recover", "--data-dir"}, args...)...)
+		return runBinary(t, m.dir, nil, waitTimeout, "coflux-node", append([]string{"recover", "--data-dir"}, args...)...)
 	}
 	if o := runRecover(survivor.dir); o.status != 1 || !strings.Contains(o.stderr, "in use by another process") {
 		t.Error(o)
@@ -54,7 +54,7 @@ func TestRecover(t *testing.T) {
 	})
 	survivor.hardKill()
 	survivor.expectCLI(`(?s)^Saved .*Runs: 6`, "backup", "save", filepath.Join(t.TempDir(), "last.backup"), "--data-dir", survivor.dir)
-	if o := runRecover(survivor.dir); o.status != 0 || !strings.Contains(o.stdout, "Holds:         6 runs") || !strings.Contains(o.stdout, "Nothing was changed.") {
+	if o := runRecover(survivor.dir); o.status != 0 || !strings.Contains(o.stdout, "Contents:         6 runs") || !strings.Contains(o.stdout, "Nothing was changed.") {
 		t.Error(o)
 	}
 	if o := runRecover(survivor.dir, "--apply"); o.status != 0 || !strings.Contains(o.stdout, "is now the first node of a successor") {

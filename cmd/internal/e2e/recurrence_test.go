@@ -23,12 +23,12 @@ def until_third(token):
     return token if count_effects(token) >= 6 else None
 
 @workflow(recurrent=True, delay=0.05)
-def void(token):
+def recur_forever(token):
     flows.effect("start", token)
     flows.effect("end", token)
 
 @workflow()
-def polls(token):
+def poll_until_done(token):
     return until_third(token)
 `
 
@@ -41,16 +41,16 @@ func TestRecurrence(t *testing.T) {
 	m.write("recurrences.py", recurrences)
 	n := m.add("--repo", "flows", "--repo", "recurrences")
 	m.ready()
-	o := n.cli("submit", "recurrences/polls", `"p"`, "-o", "json")
-	text := compact(o.stdout)
+	o := n.cli("submit", "recurrences/poll_until_done", `"p"`, "-o", "json")
+	doc := compact(o.stdout)
 	if started, _ := m.counts(); o.status != 0 || started["p"] != 3 {
 		t.Fatalf("the task ran %d times, want 3: %s", started["p"], o)
 	}
-	if strings.Count(text, `"successor":2,"type":"recurred"`) != 1 || strings.Count(text, `"successor":3,"type":"recurred"`) != 1 || strings.Count(text, `"data":"p"`) < 2 || !strings.Contains(text, `"recurrent":true`) {
+	if strings.Count(doc, `"successor":2,"type":"recurred"`) != 1 || strings.Count(doc, `"successor":3,"type":"recurred"`) != 1 || strings.Count(doc, `"data":"p"`) < 2 || !strings.Contains(doc, `"recurrent":true`) {
 		t.Errorf("the document does not show the recurrence: %s", o)
 	}
 
-	run := document[struct{ RunID string }](n, "submit", "recurrences/void", `"v"`, "--no-wait").RunID
+	run := document[struct{ RunID string }](n, "submit", "recurrences/recur_forever", `"v"`, "--no-wait").RunID
 	await(t, waitTimeout, func() string {
 		if started, _ := m.counts(); started["v"] < 3 {
 			return "the run does not recur"

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// TestRefusals starts nodes that cannot work. Each reports the reason in one sentence, exits with
-// the right status, and never hangs.
+// TestRefusals starts misconfigured nodes. Each reports the reason in one sentence, exits with the
+// right status, and never hangs.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
@@ -45,25 +45,25 @@ func TestRefusals(t *testing.T) {
 		{"peer port in use", 1, `cannot open the peer port: .*` + port + `.*; choose another port with --peer-port`, withNewDataDir("--peer-port", port)},
 		{"gossip port in use", 1, `gossip.*` + port + `.*--gossip-port`, withNewDataDir("--gossip-port", port)},
 		{"non-local address", 1, `cannot open the peer port: .*; use --bind with an address of this machine`, withNewDataDir("--bind", "::2", "--insecure", "--new-mesh")},
-		{"unknown flag", 64, `unknown flag: --walk; --help explains the flags`, []string{"--walk"}},
+		{"unknown flag", 64, `unknown flag: --walk; see --help for usage`, []string{"--walk"}},
 		{"port out of range", 64, `--http-port 70000 is not a valid port`, withNewDataDir("--http-port", "70000")},
-		{"argument", 64, `unexpected argument "flows"`, withNewDataDir("flows")},
+		{"positional argument", 64, `unexpected argument "flows"`, withNewDataDir("flows")},
 		{"invalid module name", 64, `not a valid Python module`, withNewDataDir("--repo", "a/b.py")},
 		{"joining other machines without a token", 1, `this node needs a join token: run 'coflux join-token' .*COFLUX_JOIN_TOKEN`, withNewDataDir("--join", "192.0.2.1:7946", "--bind", "0.0.0.0")},
 		{"non-loopback address without a mesh", 1, `this node does not belong to a mesh: create one with --new-mesh`, withNewDataDir("--bind", "0.0.0.0")},
 		{"joining with a different secret", 1, `cannot join the mesh at 127.0.0.1:\d+: its secret does not match this node's; .*COFLUX_JOIN_TOKEN`,
 			withNewDataDir("--join", "127.0.0.1:"+strconv.Itoa(n.gossip), "--secret-file", otherSecret)},
-		{"no directory", 1, `/proc/nothing`, append([]string{"--data-dir", "/proc/nothing"}, anyPorts...)},
-		{"no interpreter", 1, `no-such-python`, withNewDataDir("--path", m.code, "--repo", "flows", "--python", "no-such-python")},
+		{"data directory cannot be created", 1, `/proc/nothing`, append([]string{"--data-dir", "/proc/nothing"}, anyPorts...)},
+		{"missing interpreter", 1, `no-such-python`, withNewDataDir("--path", m.code, "--repo", "flows", "--python", "no-such-python")},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			o := exe(t, m.dir, nil, 30*time.Second, "coflux-node", tt.args...)
-			text := strings.TrimSpace(o.stderr)
-			if o.status != tt.status || !regexp.MustCompile(tt.stderr).MatchString(text) {
+			o := runBinary(t, m.dir, nil, 30*time.Second, "coflux-node", tt.args...)
+			stderr := strings.TrimSpace(o.stderr)
+			if o.status != tt.status || !regexp.MustCompile(tt.stderr).MatchString(stderr) {
 				t.Errorf("want status %d and %s\n%s", tt.status, tt.stderr, o)
 			}
-			if strings.Contains(text, "goroutine ") || strings.Contains(text, "panic") {
+			if strings.Contains(stderr, "goroutine ") || strings.Contains(stderr, "panic") {
 				t.Errorf("unexpected stack trace: %s", o)
 			}
 		})
@@ -86,10 +86,10 @@ func TestCopiedDataDirectory(t *testing.T) {
 	}
 	victim.start()
 	m.ready()
-	o := exe(t, m.dir, nil, 60*time.Second, "coflux-node", "--name", "copy", "--data-dir", copied, "--gossip-port", "0", "--peer-port", "0",
+	o := runBinary(t, m.dir, nil, 60*time.Second, "coflux-node", "--name", "copy", "--data-dir", copied, "--gossip-port", "0", "--peer-port", "0",
 		"--http-port", "0", "--join", "127.0.0.1:"+strconv.Itoa(m.nodes[0].gossip))
 	lines := strings.Split(strings.TrimSpace(o.stderr), "\n")
-	t.Logf("the copy exited after %s with: %s", o.took.Round(time.Millisecond), lines[len(lines)-1])
+	t.Logf("the copy exited after %s with: %s", o.elapsed.Round(time.Millisecond), lines[len(lines)-1])
 	if o.status == 0 || strings.Contains(o.stderr, "goroutine ") {
 		t.Errorf("the copy did not fail cleanly: %s", o)
 	}

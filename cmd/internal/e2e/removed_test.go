@@ -11,10 +11,10 @@ import (
 // removedExitStatus is the exit status of a node that was removed from its mesh.
 const removedExitStatus = 31
 
-// TestRemovedNodeStaysOff restarts a removed node, as a service manager and a container runtime do.
-// A service manager checks the exit status. A container runtime does not, so there the process
-// keeps running.
-func TestRemovedNodeStaysOff(t *testing.T) {
+// TestRemovedNodeCannotRestart restarts a removed node, as a service manager and a container
+// runtime do. A service manager checks the exit status. A container runtime does not, so in a
+// container the process keeps running.
+func TestRemovedNodeCannotRestart(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	const removedMessage = "was removed from its mesh"
@@ -31,7 +31,7 @@ func TestRemovedNodeStaysOff(t *testing.T) {
 	}
 	n.wait(t, waitTimeout)
 	if os.Geteuid() != 0 {
-		t.Skip("only root can create the first process of a container")
+		t.Skip("creating a PID namespace requires root")
 	}
 	n.proc = launchInNamespaces(t, syscall.CLONE_NEWPID, n.log, m.dir, append([]string{n.program}, n.args...))
 	await(t, waitTimeout, func() string {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-const sums = `
+const sumsModule = `
 from coflux import task, workflow
 
 
@@ -26,7 +26,7 @@ func TestRepairInWebUI(t *testing.T) {
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("sums.py", sums)
+	m.write("sums.py", sumsModule)
 	n := m.add("--repo", "sums")
 	m.ready()
 	run := document[struct{ RunID string }](n, "submit", "sums/report", "--no-wait").RunID

@@ -50,14 +50,14 @@ func TestFullRestart(t *testing.T) {
 	m.verify(true)
 }
 
-// TestRestartAbandonsRunningExecutions kills all three nodes while a task body is running. Its
-// execution is abandoned, and everything else continues.
+// TestRestartAbandonsRunningExecutions kills all three nodes while a task is running. Its execution
+// is abandoned, and everything else continues.
 func TestRestartAbandonsRunningExecutions(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := startMesh(t, 3)
 	run := m.submit(m.nodes[0], "single", "lost", "never")
-	body := m.awaitStart("lost")
+	task := m.awaitStart("lost")
 	for _, n := range m.nodes {
 		n.hardKill()
 	}
@@ -67,14 +67,14 @@ func TestRestartAbandonsRunningExecutions(t *testing.T) {
 	m.ready()
 	m.value(m.nodes[1], m.submit(m.nodes[1], "single", "new", ""))
 	m.awaitAbandoned(m.nodes[2], run, abandonAfter+abandonSlack)
-	if alive(body.PID) {
+	if alive(task.PID) {
 		t.Error("the task is still running although it was abandoned (I6)")
 	}
 	m.verify(false)
 }
 
 // TestRollingRestart gracefully restarts one node at a time while clients submit continuously. No
-// submission fails, and no task body is lost or runs twice.
+// submission fails, and no task is lost or runs twice.
 func TestRollingRestart(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -83,10 +83,10 @@ func TestRollingRestart(t *testing.T) {
 	var wg sync.WaitGroup
 	for round := range 3 {
 		for _, n := range m.nodes {
-			rest := m.others(n)
+			others := m.others(n)
 			for k := range 8 { // decisions made just as the node starts to stop
 				wg.Go(func() {
-					if _, err := m.submitWithFailover(t.Context(), rest, "single", fmt.Sprintf("b%d.%s.%d", round, n.name, k), ""); err != nil {
+					if _, err := m.submitWithFailover(t.Context(), others, "single", fmt.Sprintf("b%d.%s.%d", round, n.name, k), ""); err != nil {
 						t.Error(err)
 					}
 				})
@@ -156,8 +156,8 @@ func TestStopWhileStarting(t *testing.T) {
 			return
 		}
 	}
-	if text := n.tail(100000); strings.Contains(text, "panic") || strings.Contains(text, "\ngoroutine ") {
-		t.Errorf("unexpected stack trace in the log:\n%s", text)
+	if logged := n.tail(100000); strings.Contains(logged, "panic") || strings.Contains(logged, "\ngoroutine ") {
+		t.Errorf("unexpected stack trace in the log:\n%s", logged)
 	}
 	n.start()
 	m.ready()

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-const results = `
+const resultsModule = `
 from coflux import workflow
 
 
@@ -26,7 +26,7 @@ func TestResultRendering(t *testing.T) {
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("results.py", results)
+	m.write("results.py", resultsModule)
 	n := m.add("--repo", "results")
 	m.ready()
 	table, letter := n.expectCLI("^R", "submit", "results/customers"), n.expectCLI("^R", "submit", "results/letter")
@@ -79,7 +79,7 @@ func TestWebUIShowsCommandNameAndStaleCode(t *testing.T) {
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("results.py", results)
+	m.write("results.py", resultsModule)
 	n := m.add("--repo", "results", "--repo", "coflux.shell")
 	m.ready()
 	n.expectCLI("", "schedules", "create", "tidy-up", "coflux.shell/run", "echo no room >&2; exit 3", "--cron", "@yearly")
@@ -87,20 +87,20 @@ func TestWebUIShowsCommandNameAndStaleCode(t *testing.T) {
 	page := openTab(t, "http://"+n.host()+"/#/runs")
 	page.awaitText("no room (exit status 3)")
 	page.awaitEval("tidy-up", `document.querySelector(".what b")?.textContent`)
-	m.write("results.py", results+"# changed\n")
+	m.write("results.py", resultsModule+"# changed\n")
 	page.eval(`location.hash = "#/workflows/results/letter"`)
 	page.awaitEval("true", `document.querySelector("form button.primary")?.disabled === false`)
 	page.eval(`document.querySelector("form button.primary").click()`)
 	page.awaitText("Month end", "results.py has changed since node n1 started")
 }
 
-const visits = `
+const visitsModule = `
 from coflux import task, workflow
 
 
 @task()
 def visit(page):
-    raise LookupError(f"there is no page {page}")
+    raise LookupError(f"page {page} not found")
 
 
 @workflow()
@@ -116,7 +116,7 @@ func TestRerunAllFailedSteps(t *testing.T) {
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("visits.py", visits)
+	m.write("visits.py", visitsModule)
 	n := m.add("--repo", "visits")
 	m.ready()
 	run, _, _ := strings.Cut(n.cli("submit", "visits/crawl").stdout, "\n")

@@ -12,37 +12,37 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// submitRetried starts a run that is retried up to the given number of times.
-func (m *mesh) submitRetried(n *node, retries int, target, token string, extraArgs ...any) (run string) {
+// submitWithRetries starts a run that is retried up to the given number of times.
+func (m *mesh) submitWithRetries(n *node, retries int, target, token string, extraArgs ...any) (run string) {
 	m.t.Helper()
-	return m.submitTimed(n, retries, 0, target, token, extraArgs...)
+	return m.submitWithTimeout(n, retries, 0, target, token, extraArgs...)
 }
 
-// submitTimed starts a run with a timeout per attempt, in milliseconds. 0 means no timeout.
-func (m *mesh) submitTimed(n *node, retries, timeout int, target, token string, extraArgs ...any) (run string) {
+// submitWithTimeout starts a run with a timeout per attempt, in milliseconds. 0 means no timeout.
+func (m *mesh) submitWithTimeout(n *node, retries, timeout int, target, token string, extraArgs ...any) (run string) {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()
 	m.retries[token] = retries
 	end := m.hist.invoke(checker.Event{Op: "submit", Client: token, Node: n.name, Token: token})
-	got, err := n.client.Submit(ctx, client.SubmitRequest{WorkspaceID: m.workspace, Module: "flows", Target: target,
+	resp, err := n.client.Submit(ctx, client.SubmitRequest{WorkspaceID: m.workspace, Module: "flows", Target: target,
 		Arguments: arguments(append([]any{token}, extraArgs...)...), Options: map[string]json.RawMessage{
 			"retries": json.RawMessage(`{"limit":` + strconv.Itoa(retries) + `}`), "timeout": json.RawMessage(strconv.Itoa(timeout))}})
-	end(checker.Event{Run: got.RunID}, err)
+	end(checker.Event{Run: resp.RunID}, err)
 	if err != nil {
 		m.t.Fatalf("submit %s through %s: %v", token, n.name, err)
 	}
-	return got.RunID
+	return resp.RunID
 }
 
-// TestRetries runs a task body that fails twice, and kills the node that is executing another. Both
-// runs succeed.
+// TestRetries runs a task that fails twice, and kills the node that is executing another. Both runs
+// succeed.
 func TestRetries(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := startMesh(t, 3)
 	leader := m.leader()
-	run := m.submitRetried(leader, 3, "flaky", "f", 2)
+	run := m.submitWithRetries(leader, 3, "flaky", "f", 2)
 	if got := m.value(leader, run); got != `"f"` {
 		t.Errorf("the run that failed twice returned %s", got)
 	}
@@ -61,7 +61,7 @@ func TestRetries(t *testing.T) {
 	}
 	m.retries["g"] = 1
 	end := m.hist.invoke(checker.Event{Op: "submit", Client: "g", Node: leader.name, Token: "g"})
-	o := exe(t, m.dir, nil, waitTimeout, "coflux", "--host", leader.host(), "submit", "--retries", "1", "flows/flaky", `"g"`, "2")
+	o := runBinary(t, m.dir, nil, waitTimeout, "coflux", "--host", leader.host(), "submit", "--retries", "1", "flows/flaky", `"g"`, "2")
 	end(checker.Event{Run: strings.TrimSpace(o.stdout)}, nil)
 	if o.status != 1 || !strings.Contains(o.stderr, "ValueError: not yet") {
 		t.Errorf("two failures with one retry: %s", o)
@@ -76,11 +76,11 @@ func TestRetries(t *testing.T) {
 	m.verify(false)
 }
 
-// checkAttemptsTimeOut makes both attempts of a task body exceed their timeout. Each must time out
-// after its own time limit, and its process must exit.
+// checkAttemptsTimeOut makes both attempts of a task exceed their timeout. Each must time out after
+// its own time limit, and its process must exit.
 func (m *mesh) checkAttemptsTimeOut(n *node) {
 	m.t.Helper()
-	run := m.submitTimed(n, 1, 1500, "nap", "z", 600)
+	run := m.submitWithTimeout(n, 1, 1500, "nap", "z", 600)
 	r, err := m.result(n, run, waitTimeout)
 	if err != nil || r.Type != client.ResultTimeout {
 		m.t.Fatalf("a run that takes too long: %v %v", r, err)
@@ -88,15 +88,15 @@ func (m *mesh) checkAttemptsTimeOut(n *node) {
 	step := m.document(n, run).Steps[run+":1"]
 	for _, attempt := range []string{"1", "2"} {
 		e := step.Executions[attempt]
-		if took := *e.CompletedAt - *e.AssignedAt; e.Result.Type != client.ResultTimeout || took < 1500 {
-			m.t.Errorf("attempt %s ended after %d ms with %s", attempt, took, e.Result.Raw)
+		if elapsedMs := *e.CompletedAt - *e.AssignedAt; e.Result.Type != client.ResultTimeout || elapsedMs < 1500 {
+			m.t.Errorf("attempt %s ended after %d ms with %s", attempt, elapsedMs, e.Result.Raw)
 		}
 	}
 	for _, e := range m.effects() {
 		if e.Token == "z" {
 			await(m.t, waitTimeout, func() string {
 				if alive(e.PID) {
-					return "a body that timed out is still alive"
+					return "a task that timed out is still running"
 				}
 				return ""
 			})
@@ -110,7 +110,7 @@ func (m *mesh) checkRetryAfterNodeLoss() {
 	leader := m.leader()
 	for i := range 50 {
 		token := "k" + strconv.Itoa(i)
-		run := m.submitRetried(leader, 1, "single", token, token)
+		run := m.submitWithRetries(leader, 1, "single", token, token)
 		runner := m.nodeOfEffect(m.awaitStart(token))
 		if runner == leader {
 			m.openGate(token)

@@ -67,7 +67,7 @@ func (b *tab) awaitEval(want, expression string) {
 	b.t.Helper()
 	await(b.t, waitTimeout, func() string {
 		if got := b.eval(expression); got != want {
-			return expression + " is " + got + ", not " + want
+			return expression + " is " + got + ", want " + want
 		}
 		return ""
 	})
@@ -146,7 +146,7 @@ func (b *tab) busySeconds() (seconds float64) {
 }
 
 // TestWebUIStaysResponsive watches a run of 2,001 steps with a row for each, of which the web UI
-// renders only the visible ones. With -v it logs the share of time that the page is busy.
+// renders only the visible ones. With -v it logs the fraction of time that the page is busy.
 func TestWebUIStaysResponsive(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -167,8 +167,8 @@ func TestWebUIStaysResponsive(t *testing.T) {
 		}
 		return ""
 	})
-	share := (page.busySeconds() - busyBefore) / time.Since(start).Seconds()
-	t.Logf("the page was busy for %.0f %% of the time", 100*share)
+	fraction := (page.busySeconds() - busyBefore) / time.Since(start).Seconds()
+	t.Logf("the page was busy for %.0f %% of the time", 100*fraction)
 	if elements, _ := strconv.Atoi(page.eval(`document.querySelectorAll("*").length`)); elements > 1500 {
 		t.Errorf("the page has %d elements", elements)
 	}

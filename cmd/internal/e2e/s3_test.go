@@ -33,7 +33,7 @@ func TestBackupInS3(t *testing.T) {
 	m := startMesh(t, 1)
 	n, key := m.nodes[0], "id"
 	s3 := func(args ...string) output {
-		return exe(t, m.dir, []string{"COFLUX_HOST=" + n.host(), "AWS_ENDPOINT_URL=" + srv.URL, "AWS_ACCESS_KEY_ID=" + key, "AWS_SECRET_ACCESS_KEY=secret", "AWS_REGION=here"},
+		return runBinary(t, m.dir, []string{"COFLUX_HOST=" + n.host(), "AWS_ENDPOINT_URL=" + srv.URL, "AWS_ACCESS_KEY_ID=" + key, "AWS_SECRET_ACCESS_KEY=secret", "AWS_REGION=here"},
 			waitTimeout, "coflux", append([]string{"backup"}, args...)...)
 	}
 	expectSuccess := func(want string, args ...string) {
@@ -54,7 +54,7 @@ func TestBackupInS3(t *testing.T) {
 	second := m.submit(n, "parent", "second", "")
 	m.value(n, second)
 	expectSuccess("(one.backup)", "save", "s3://saved/two.backup", "--base", "s3://saved/one.backup")
-	expectSuccess("Builds on: ", "inspect", "s3://saved/two.backup")
+	expectSuccess("Based on: ", "inspect", "s3://saved/two.backup")
 	expectFailure("already exists", "save", "s3://saved/one.backup")
 	expectFailure("cannot read s3://saved/none: ", "inspect", "s3://saved/none")
 	expectFailure("does not name an object", "save", "s3://saved")

@@ -47,7 +47,7 @@ def durable(token):
 
 
 @workflow(durable=True)
-def asks(token):
+def prompt_user(token):
     file = Path(GATE + token)
     file.write_text("1")
     double(str(file), 0)
@@ -62,9 +62,9 @@ func TestDrainingNodeRunsSameNodeTasks(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
 	gate := filepath.Join(t.TempDir(), "gate")
-	m.write("crafts.py", "GATE = \""+gate+"\"\n"+localFilesModule)
+	m.write("local_files.py", "GATE = \""+gate+"\"\n"+localFilesModule)
 	for range 3 {
-		m.add("--repo", "crafts", "--drain-timeout", "0s")
+		m.add("--repo", "local_files", "--drain-timeout", "0s")
 	}
 	var runner *node
 	for _, name := range []string{"plain", "durable"} {
@@ -73,7 +73,7 @@ func TestDrainingNodeRunsSameNodeTasks(t *testing.T) {
 		}
 		m.ready()
 		_ = os.Remove(gate)
-		run := submitNoWait(m.nodes[0], "crafts/"+name, `"`+name+`"`)
+		run := submitNoWait(m.nodes[0], "local_files/"+name, `"`+name+`"`)
 		runner = m.nodeOfEffect(m.awaitStart(name))
 		other := m.others(runner)[0]
 		runner.signal(t, syscall.SIGTERM)
@@ -105,12 +105,12 @@ func TestMovedDurableRunRecreatesFiles(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("crafts.py", "GATE = \""+filepath.Join(t.TempDir(), "file")+"\"\n"+localFilesModule)
+	m.write("local_files.py", "GATE = \""+filepath.Join(t.TempDir(), "file")+"\"\n"+localFilesModule)
 	for range 3 {
-		m.add("--repo", "crafts", "--drain-timeout", "0s")
+		m.add("--repo", "local_files", "--drain-timeout", "0s")
 	}
 	m.ready()
-	run := submitNoWait(m.nodes[0], "crafts/asks", `"a"`)
+	run := submitNoWait(m.nodes[0], "local_files/prompt_user", `"a"`)
 	runner := m.nodeOfEffect(m.awaitStart("a"))
 	question := m.nodes[0].awaitPrompt(run)
 	runner.gracefulStop()

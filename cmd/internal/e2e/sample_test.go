@@ -68,7 +68,7 @@ func TestWebUIWithBusyMesh(t *testing.T) {
 		"schedules":                             {"paused by joe", " 06:30"},
 		"questions":                             {"Refund 129.9 EUR for order 94711?"},
 		"nodes":                                 {"lisbon", "Out of contact for 5 h"},
-		"run/" + findRun("crawl", "failed"):     {"The same error in 6 of 5,000 read_page steps", "HTTPError: 404 for this page"},
+		"run/" + findRun("crawl", "failed"):     {"The same error in 6 of 5,000 read_page steps", "HTTPError: 404 Not Found"},
 		"run/" + findRun("refund", "completed"): {"waited ", "refund", " by "},
 		"run/" + findRun("train", "running"):    {"No progress for 5 h", "which is out of contact"},
 		"run/" + findRun("clean_up", "queued"):  {"Starts ", "by eva"},
@@ -126,19 +126,19 @@ func TestWebUIUndo(t *testing.T) {
 	run := document[struct{ RunID string }](n, "submit", "questions/order", `"Joe"`, "--no-wait").RunID
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
 	page.awaitText("An order of Joe")
-	press := func(text string) {
+	clickButton := func(text string) {
 		page.awaitEval("true", `(() => { const b = [...document.querySelectorAll("button")].find((b) => b.textContent === "`+text+`" && !b.disabled); b?.click(); return Boolean(b); })()`)
 	}
-	press("Cancel")
+	clickButton("Cancel")
 	page.awaitText("Cancelling order in")
-	press("Undo")
+	clickButton("Undo")
 	page.awaitEval("null", `String(document.querySelector(".toasts"))`)
-	press("Decline")
+	clickButton("Decline")
 	page.awaitText("Undo")
-	press("Undo")
+	clickButton("Undo")
 	n.expectCLI("waiting", "runs", "list")
-	press("Cancel")
-	press("Now")
+	clickButton("Cancel")
+	clickButton("Now")
 	page.awaitText("Cancelled")
 	n.expectCLI("cancelled", "runs", "list")
 
@@ -151,7 +151,7 @@ func TestWebUIUndo(t *testing.T) {
 	run = document[struct{ RunID string }](n, "submit", "questions/order", `"Ann"`, "--no-wait").RunID
 	page.eval(`location.hash = "#/run/` + run + `"`)
 	page.awaitText("An order of Ann")
-	press("Decline")
+	clickButton("Decline")
 	page.awaitText("Undo")
 	page.call("Page.navigate", map[string]any{"url": "about:blank"}) // closing the tab carries out the pending action
 	await(t, waitTimeout, func() string {

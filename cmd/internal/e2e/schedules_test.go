@@ -15,14 +15,14 @@ import (
 func TestLeaderDiesWhenSchedulesAreDue(t *testing.T) {
 	t.Parallel()
 	slow(t)
-	const count, parts = 1000, 57 // yields an interval of at most a year, so that no schedule is due twice
+	const count, divisor = 1000, 57 // yields an interval of at most a year, so that no schedule is due twice
 	m := startMesh(t, 3)
 	leader := m.leader()
 	var due time.Time
 	series := ""
 	for lead := 8 * time.Second; ; lead *= 2 {
 		dueMs := time.Now().Add(lead).UnixMilli()
-		dueMs -= dueMs % parts
+		dueMs -= dueMs % divisor
 		due, series = time.UnixMilli(dueMs), lead.String()
 		group, ctx := errgroup.WithContext(t.Context())
 		group.SetLimit(32)
@@ -30,7 +30,7 @@ func TestLeaderDiesWhenSchedulesAreDue(t *testing.T) {
 			group.Go(func() error {
 				return leader.client.CreateSchedule(ctx, client.ScheduleRequest{WorkspaceID: m.workspace, Name: fmt.Sprintf("%s.%d", series, i),
 					Module: "flows", Target: "single", Arguments: []string{`"t"`, `""`},
-					Options: map[string]any{"every": dueMs / parts, "requires": map[string][]string{"never": {"there"}}}})
+					Options: map[string]any{"every": dueMs / divisor, "requires": map[string][]string{"never": {"there"}}}})
 			})
 		}
 		if err := group.Wait(); err != nil {
@@ -53,11 +53,11 @@ func TestLeaderDiesWhenSchedulesAreDue(t *testing.T) {
 		}
 		clear(runs)
 		for i := range count {
-			past := doc.Value[fmt.Sprintf("%s.%d", series, i)].Past
-			if len(past) != 1 || past[0].RunID == nil || past[0].At != due.UnixMilli() {
-				return fmt.Sprintf("schedule %d has history %+v", i, past)
+			history := doc.Value[fmt.Sprintf("%s.%d", series, i)].Past
+			if len(history) != 1 || history[0].RunID == nil || history[0].At != due.UnixMilli() {
+				return fmt.Sprintf("schedule %d has history %+v", i, history)
 			}
-			runs[*past[0].RunID] = true
+			runs[*history[0].RunID] = true
 		}
 		return ""
 	})

@@ -63,8 +63,8 @@ func (m *mesh) files() map[string]string {
 		if err != nil || !d.Type().IsRegular() {
 			return err
 		}
-		text, err := os.ReadFile(path)
-		contents[path] = string(text)
+		data, err := os.ReadFile(path)
+		contents[path] = string(data)
 		return err
 	}); err != nil {
 		m.t.Fatal(err)
@@ -104,9 +104,9 @@ func TestSecretsDoNotLeak(t *testing.T) {
 	for _, args := range [][]string{{"runs", "inspect", run}, {"logs", run, "--recursive"}, {"runs", "result", run}, {"secrets", "list"}} {
 		responses.WriteString(n.expectCLI("", append(args, "-o", "json")...))
 	}
-	saved := filepath.Join(m.dir, "restored")
+	restoredDir := filepath.Join(m.dir, "restored")
 	n.expectCLI("Secrets: 1, encrypted", "backup", "save", filepath.Join(m.dir, "one.backup"))
-	n.expectCLI("", "backup", "restore", filepath.Join(m.dir, "one.backup"), "--data-dir", saved)
+	n.expectCLI("", "backup", "restore", filepath.Join(m.dir, "one.backup"), "--data-dir", restoredDir)
 	for _, n := range m.running() {
 		n.gracefulStop() // flushes its memory to disk
 	}
@@ -119,8 +119,8 @@ func TestSecretsDoNotLeak(t *testing.T) {
 				found[marker]++
 			}
 		}
-		for _, form := range []string{"canary-7391", "Y2FuYXJ5LTczOT", "NhbmFyeS03Mzkx", "jYW5hcnktNzM5M"} {
-			if strings.Contains(text, form) {
+		for _, encoding := range []string{"canary-7391", "Y2FuYXJ5LTczOT", "NhbmFyeS03Mzkx", "jYW5hcnktNzM5M"} {
+			if strings.Contains(text, encoding) {
 				t.Errorf("%s contains the secret", source)
 			}
 		}

@@ -18,8 +18,8 @@ import (
 func (n *node) awaitLog(pattern string) (found string) {
 	n.m.t.Helper()
 	await(n.m.t, waitTimeout, func() string {
-		text, _ := os.ReadFile(n.log)
-		match := regexp.MustCompile(pattern).FindStringSubmatch(string(text))
+		data, _ := os.ReadFile(n.log)
+		match := regexp.MustCompile(pattern).FindStringSubmatch(string(data))
 		if match == nil {
 			return n.name + " has not logged " + pattern
 		}
@@ -48,13 +48,13 @@ func (m *mesh) useHTTPS(token string) {
 // machine prints. One machine is removed and cannot rejoin.
 func TestSecureMesh(t *testing.T) {
 	slow(t)
-	w := newVirtualNetwork(t, 3)
+	vnet := newVirtualNetwork(t, 3)
 	m := newMesh(t)
-	first := m.addAt(w.ip(0), w.ns(0), "--repo", "flows", "--bind", "::", "--new-mesh")
-	m.env = []string{"COFLUX_JOIN_TOKEN=" + first.awaitLog(`COFLUX_JOIN_TOKEN=(\S+) coflux-node --join `+regexp.QuoteMeta(w.ip(0)))}
+	first := m.addAt(vnet.ip(0), vnet.ns(0), "--repo", "flows", "--bind", "::", "--new-mesh")
+	m.env = []string{"COFLUX_JOIN_TOKEN=" + first.awaitLog(`COFLUX_JOIN_TOKEN=(\S+) coflux-node --join `+regexp.QuoteMeta(vnet.ip(0)))}
 	m.useHTTPS(first.awaitLog(`admin token: (\S+)`))
 	for i := 1; i < 3; i++ {
-		m.addAt(w.ip(i), w.ns(i), "--repo", "flows")
+		m.addAt(vnet.ip(i), vnet.ns(i), "--repo", "flows")
 	}
 	m.ready()
 	for _, n := range m.nodes {
@@ -63,7 +63,7 @@ func TestSecureMesh(t *testing.T) {
 		}
 	}
 	initialToken := m.token
-	o := exe(t, m.dir, []string{"COFLUX_HOST=https://" + first.host(), "COFLUX_TOKEN=" + initialToken}, waitTimeout, "coflux", "rotate-secret")
+	o := runBinary(t, m.dir, []string{"COFLUX_HOST=https://" + first.host(), "COFLUX_TOKEN=" + initialToken}, waitTimeout, "coflux", "rotate-secret")
 	if o.status != 0 {
 		t.Fatal(o)
 	}
@@ -74,7 +74,7 @@ func TestSecureMesh(t *testing.T) {
 	m.settle(waitTimeout)
 	m.verify(false)
 	m.checkNoKeysLeaked(first, initialToken)
-	if o := exe(t, m.dir, nil, waitTimeout, "coflux-node", "--insecure", "--bind", w.subnet+"254", "--data-dir", filepath.Join(m.dir, "open"),
+	if o := runBinary(t, m.dir, nil, waitTimeout, "coflux-node", "--insecure", "--bind", vnet.subnet+"254", "--data-dir", filepath.Join(m.dir, "open"),
 		"--secret-file", filepath.Join(first.dir, "mesh-secret"), "--join", net.JoinHostPort(first.ip, strconv.Itoa(first.gossip)),
 		"--http-port", "0", "--gossip-port", "0", "--peer-port", "0"); o.status != 1 || !strings.Contains(o.stderr, "this mesh requires tokens") {
 		t.Errorf("a node with --insecure was not refused by the secure mesh: %s", o)
@@ -85,11 +85,11 @@ func TestSecureMesh(t *testing.T) {
 // belong. The first node has printed the tokens once.
 func (m *mesh) checkNoKeysLeaked(first *node, initialToken string) {
 	m.t.Helper()
-	text, err := os.ReadFile(filepath.Join(first.dir, "mesh-secret"))
+	data, err := os.ReadFile(filepath.Join(first.dir, "mesh-secret"))
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	secrets, err := transport.ParseSecrets(string(text))
+	secrets, err := transport.ParseSecrets(string(data))
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -97,13 +97,13 @@ func (m *mesh) checkNoKeysLeaked(first *node, initialToken string) {
 	keys := map[string]string{"the secret": secret.Text(), "the secret in binary": string(secret[:]), "the old secret": secrets.Previous[0].Text(),
 		"the admin token": m.token, "the initial admin token": initialToken, "the join token": strings.TrimPrefix(m.env[0], "COFLUX_JOIN_TOKEN=")}
 	occurrences := map[string]int{}
-	search := func(place, text string) {
+	search := func(source, text string) {
 		for keyName, key := range keys {
 			if !strings.Contains(text, key) {
 				continue
 			}
-			if occurrences[keyName]++; filepath.Base(place) != "mesh-secret" && place != first.log {
-				m.t.Errorf("%s is in %s", keyName, place)
+			if occurrences[keyName]++; filepath.Base(source) != "mesh-secret" && source != first.log {
+				m.t.Errorf("%s is in %s", keyName, source)
 			}
 		}
 	}
@@ -112,14 +112,14 @@ func (m *mesh) checkNoKeysLeaked(first *node, initialToken string) {
 		m.t.Fatal("no processes found", err)
 	}
 	for _, cmdlineFile := range cmdlineFiles {
-		text, _ := os.ReadFile(cmdlineFile) // the process may have exited
-		search(cmdlineFile, string(text))
+		cmdline, _ := os.ReadFile(cmdlineFile) // the process may have exited
+		search(cmdlineFile, string(cmdline))
 	}
 	for _, n := range m.nodes {
 		n.gracefulStop()
 	}
-	for place, text := range m.files() {
-		search(place, text)
+	for source, text := range m.files() {
+		search(source, text)
 	}
 	for _, n := range m.nodes {
 		n.start()
@@ -133,12 +133,12 @@ func (m *mesh) checkNoKeysLeaked(first *node, initialToken string) {
 // waiting, and restarts them with the files created by 'coflux-node init'.
 func TestInsecureMeshBecomesSecure(t *testing.T) {
 	slow(t)
-	w := newVirtualNetwork(t, 3)
+	vnet := newVirtualNetwork(t, 3)
 	m := newMesh(t)
-	first := m.addAt(w.ip(0), w.ns(0), "--repo", "flows", "--insecure", "--bind", w.ip(0), "--new-mesh")
+	first := m.addAt(vnet.ip(0), vnet.ns(0), "--repo", "flows", "--insecure", "--bind", vnet.ip(0), "--new-mesh")
 	m.env = []string{"COFLUX_JOIN_TOKEN=" + first.awaitLog(`COFLUX_JOIN_TOKEN=(\S+) coflux-node`)}
 	for i := 1; i < 3; i++ {
-		m.addAt(w.ip(i), w.ns(i), "--repo", "flows", "--insecure")
+		m.addAt(vnet.ip(i), vnet.ns(i), "--repo", "flows", "--insecure")
 	}
 	m.ready()
 	for _, n := range m.nodes {
@@ -152,7 +152,7 @@ func TestInsecureMeshBecomesSecure(t *testing.T) {
 		n.gracefulStop()
 	}
 	keys := filepath.Join(m.dir, "keys")
-	if o := exe(t, m.dir, nil, waitTimeout, "coflux-node", "init", "--data-dir", first.dir, "--out", keys); o.status != 0 {
+	if o := runBinary(t, m.dir, nil, waitTimeout, "coflux-node", "init", "--data-dir", first.dir, "--out", keys); o.status != 0 {
 		t.Fatal(o)
 	}
 	token, err := os.ReadFile(filepath.Join(keys, "admin-token"))

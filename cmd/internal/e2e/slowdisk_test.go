@@ -22,8 +22,8 @@ func (n *node) slowDisk(delay time.Duration) (restore func()) {
 	if err != nil {
 		n.m.t.Skip("simulating slow disks requires strace, which is not installed")
 	}
-	calls := filepath.Join(n.m.dir, n.name+".fsyncs")
-	p := launch(n.m.t, n.log, n.m.dir, []string{strace, "-f", "-q", "-p", fmt.Sprint(n.pid()), "-o", calls, "-e", "trace=fsync,fdatasync",
+	traceFile := filepath.Join(n.m.dir, n.name+".fsyncs")
+	p := launch(n.m.t, n.log, n.m.dir, []string{strace, "-f", "-q", "-p", fmt.Sprint(n.pid()), "-o", traceFile, "-e", "trace=fsync,fdatasync",
 		"-e", fmt.Sprintf("inject=fsync,fdatasync:delay_enter=%d", delay.Microseconds())})
 	await(n.m.t, waitTimeout, func() string {
 		if !p.running() {
@@ -38,8 +38,8 @@ func (n *node) slowDisk(delay time.Duration) (restore func()) {
 		n.m.t.Helper()
 		p.signal(n.m.t, syscall.SIGTERM)
 		<-p.done
-		text, _ := os.ReadFile(calls)
-		if count := strings.Count(string(text), "(DELAYED)"); count < 5 {
+		data, _ := os.ReadFile(traceFile)
+		if count := strings.Count(string(data), "(DELAYED)"); count < 5 {
 			n.m.t.Errorf("only %d fsyncs on %s were delayed", count, n.name)
 		} else {
 			n.m.t.Logf("%d fsyncs on %s were delayed", count, n.name)
@@ -49,8 +49,8 @@ func (n *node) slowDisk(delay time.Duration) (restore func()) {
 
 // tracer returns the PID of the process that traces the node, or 0 if there is none.
 func (n *node) tracer() (pid int) {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.pid()))
-	_, rest, _ := strings.Cut(string(text), "TracerPid:")
+	data, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.pid()))
+	_, rest, _ := strings.Cut(string(data), "TracerPid:")
 	_, _ = fmt.Sscan(rest, &pid)
 	return pid
 }
@@ -154,26 +154,26 @@ func TestSlowLeaderTransfersLeadership(t *testing.T) {
 	m.ready()
 	victim := m.leader()
 	other := m.others(victim)[0]
-	timeSubmissions := func(prefix string, n int) (took []time.Duration) {
+	timeSubmissions := func(prefix string, n int) (latencies []time.Duration) {
 		for i := range n {
 			submitStart := time.Now()
 			m.submit(other, "single", fmt.Sprint(prefix, i), "")
-			took = append(took, time.Since(submitStart).Round(time.Millisecond))
+			latencies = append(latencies, time.Since(submitStart).Round(time.Millisecond))
 		}
-		slices.Sort(took)
-		return took
+		slices.Sort(latencies)
+		return latencies
 	}
-	t.Logf("a submit takes %s", timeSubmissions("before", 10)[5])
+	t.Logf("median submit latency: %s", timeSubmissions("before", 10)[5])
 	restore := victim.slowDisk(200 * time.Millisecond)
 	start := time.Now()
 	for i := 0; m.leader() == victim; i++ {
 		if time.Since(start) > waitTimeout {
 			t.Fatalf("%s is still the leader, on a disk that takes 200 ms for each sync", victim.name)
 		}
-		t.Logf("a submit takes %s", timeSubmissions(fmt.Sprint("slow", i, "-"), 5)[2])
+		t.Logf("median submit latency: %s", timeSubmissions(fmt.Sprint("slow", i, "-"), 5)[2])
 	}
 	next := m.leader()
-	t.Logf("%s became the leader after %s; a submit takes %s", next.name, time.Since(start).Round(time.Second), timeSubmissions("after", 20)[10])
+	t.Logf("%s became the leader after %s; median submit latency: %s", next.name, time.Since(start).Round(time.Second), timeSubmissions("after", 20)[10])
 	restore()
 	timeSubmissions("again", 20)
 	if leader := m.leader(); leader != next {

@@ -33,19 +33,19 @@ func TestWorkflowCallsWorkflow(t *testing.T) {
 	}
 
 	run = m.submit(n, "outer", "c", "never")
-	body := m.awaitStart("c.1")
-	o := exe(t, m.dir, nil, waitTimeout, "coflux", "--host", n.host(), "runs", "cancel", run)
+	task := m.awaitStart("c.1")
+	o := runBinary(t, m.dir, nil, waitTimeout, "coflux", "--host", n.host(), "runs", "cancel", run)
 	if o.status != 0 {
 		t.Errorf("runs cancel: %s", o)
 	}
 	m.settle(waitTimeout)
 	await(t, waitTimeout, func() string {
-		if alive(body.PID) {
-			return "the body of the called workflow is still alive"
+		if alive(task.PID) {
+			return "the process of the called workflow is still running"
 		}
 		return ""
 	})
-	inner, _, _ = strings.Cut(body.Execution, ":")
+	inner, _, _ = strings.Cut(task.Execution, ":")
 	if got := m.runs(n)[inner].Status; got != "cancelled" {
 		t.Errorf("the called run is %s", got)
 	}

@@ -36,7 +36,7 @@ func newStateMesh(t *testing.T) *mesh {
 	return m
 }
 
-// startCounter submits a workflow of the module counters, and returns its run.
+// startCounter submits a workflow of the counters module, and returns its run ID.
 func (n *node) startCounter(target string, args ...string) string {
 	n.m.t.Helper()
 	out := n.expectCLI(`run: R\w+`, append([]string{"submit", "--no-wait", "counters/" + target}, args...)...)
@@ -59,7 +59,7 @@ func (n *node) expectOutcome(run, want string) {
 	}
 }
 
-// expectFailure checks that a command fails with an output that matches want.
+// expectFailure checks that a command fails with output that matches want.
 func (n *node) expectFailure(want string, args ...string) {
 	n.m.t.Helper()
 	if o := n.cli(args...); o.status == 0 || !regexp.MustCompile(want).MatchString(o.stdout+o.stderr) {
@@ -124,8 +124,8 @@ func TestStateCountsOnce(t *testing.T) {
 	t.Parallel()
 	m := startStateMesh(t, 1)
 	n := m.nodes[0]
-	for i, how := range []string{"crash", "suspend", "retry"} {
-		n.expectOutcome(n.startCounter("interrupted", how), fmt.Sprintf("^%d$", i+1))
+	for i, interruption := range []string{"crash", "suspend", "retry"} {
+		n.expectOutcome(n.startCounter("interrupted", interruption), fmt.Sprintf("^%d$", i+1))
 	}
 	outdated, current := n.startCounter("fails_once", "a"), n.startCounter("fails_once", "b")
 	n.expectOutcome(outdated, "failed with 4")
@@ -136,7 +136,7 @@ func TestStateCountsOnce(t *testing.T) {
 	n.expectCLI("^4\n$", "state", "get", "count")
 
 	peeker := n.startCounter("peeks_twice", "peek")
-	n.awaitOutput(`peek\(\) read the state count`, "runs", "observations", peeker)
+	n.awaitOutput(`peek\(\) read state variable count`, "runs", "observations", peeker)
 	n.expectCLI("^Set", "state", "set", "count", "10")
 	m.openGate("peek")
 	n.expectOutcome(peeker, `^\[4,10\]$`)
@@ -165,11 +165,11 @@ func TestStateValues(t *testing.T) {
 	n.expectOutcome(n.startCounter("mutate"), `^\["kept"\]$`)
 	n.expectOutcome(n.startCounter("grow", "100000"), `^\[100000,100000\]$`)
 	n.expectOutcome(n.startCounter("grow", "100000"), `^\[200000,200000\]$`)
-	for how, want := range map[string]string{
+	for misuse, want := range map[string]string{
 		"task": "only the workflow function can", "cache": "because it is cached", "handle": "cannot hold a handle", "size": "the maximum is 16 MiB",
 		"checkpoint": "set the state last", "deadlock": "could deadlock: .* has called this workflow",
 	} {
-		n.expectOutcome(n.startCounter("misuse", how), want)
+		n.expectOutcome(n.startCounter("misuse", misuse), want)
 	}
 	n.expectFailure("has no value", "state", "get", "count")
 	n.expectFailure("add --string", "state", "set", "count", "seven")
@@ -290,12 +290,12 @@ func TestStateUnderLeaderKills(t *testing.T) {
 		runs = append(runs, m.nodes[i%3].startCounter("increment", "start", "0.2"))
 	}
 	m.openGate("start")
-	for _, reached := range []int64{3, 15, 30} {
+	for _, threshold := range []int64{3, 15, 30} {
 		var current client.State
 		await(t, 4*waitTimeout, func() string {
 			doc, err := m.running()[0].client.State(t.Context(), m.workspace, "count")
-			if current = doc.Value; err != nil || current.Current == nil || current.Current.Version < reached {
-				return fmt.Sprintf("the count has not reached %d: %s %v", reached, doc.Raw, err)
+			if current = doc.Value; err != nil || current.Current == nil || current.Current.Version < threshold {
+				return fmt.Sprintf("the count has not reached %d: %s %v", threshold, doc.Raw, err)
 			}
 			return ""
 		})

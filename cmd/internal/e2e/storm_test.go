@@ -10,8 +10,8 @@ import (
 )
 
 // TestStormAcrossFailover sends 200 submissions to all nodes while the leader is killed. Each is
-// acknowledged and finishes exactly once. The leader serves no modules, so that no task body dies
-// with it.
+// acknowledged and finishes exactly once. The leader serves no modules, so that no task dies with
+// it.
 func TestStormAcrossFailover(t *testing.T) {
 	slow(t)
 	t.Parallel()

@@ -33,7 +33,7 @@ def failing(token):
     raise KeyError(token)
 
 @workflow()
-def sleeps(token, delay):
+def suspend_twice(token, delay):
     flows.effect("start", token)
     if start_count(token) < 3:
         cf.suspend(delay)
@@ -41,9 +41,9 @@ def sleeps(token, delay):
     return start_count(token)
 
 @workflow()
-def waits(token, timeout, one, two):
+def wait_for_first(token, timeout, gate_a, gate_b):
     flows.effect("start", token)
-    handles = [leaf.submit(f"{token}.{gate}", gate) for gate in (one, two)]
+    handles = [leaf.submit(f"{token}.{gate}", gate) for gate in (gate_a, gate_b)]
     with cf.suspense(timeout):
         winner, rest = cf.select(handles)
     value = winner.result()
@@ -52,18 +52,18 @@ def waits(token, timeout, one, two):
     return value
 
 @task(wait=True)
-def both(token, handles):
+def poll_all(token, handles):
     flows.effect("start", token)
     values = [handle.poll() for handle in handles]
     flows.effect("end", token)
     return values
 
 @workflow()
-def collects(token, one, two):
-    return both(token, [leaf.submit(f"{token}.{gate}", gate) for gate in (one, two)])
+def collect_results(token, gate_a, gate_b):
+    return poll_all(token, [leaf.submit(f"{token}.{gate}", gate) for gate in (gate_a, gate_b)])
 
 @workflow()
-def selects(token):
+def select_cases(token):
     out = {}
     slow, quick = leaf.submit(token + ".slow", "never"), leaf.submit(token + ".quick", None)
     winner, rest = cf.select([slow, quick], cancel_remaining=True)
@@ -99,15 +99,15 @@ func startSuspensionsMesh(t *testing.T, nodes int) *mesh {
 	return m
 }
 
-// TestSuspension checks that task bodies release their processes, either for a given time or until
-// other executions have finished.
+// TestSuspension checks that tasks release their processes, either for a given time or until other
+// executions have finished.
 func TestSuspension(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := startSuspensionsMesh(t, 1)
 	n := m.nodes[0]
 	start := time.Now()
-	o := n.cli("submit", "suspensions/sleeps", `"s"`, "0.4", "-o", "json")
+	o := n.cli("submit", "suspensions/suspend_twice", `"s"`, "0.4", "-o", "json")
 	if text := compact(o.stdout); o.status != 0 || strings.Count(text, `"type":"suspended"`) != 2 || !strings.Contains(text, `"data":4`) || time.Since(start) < 800*time.Millisecond {
 		t.Errorf("the run took %s: %s", time.Since(start), o)
 	}
@@ -115,7 +115,7 @@ func TestSuspension(t *testing.T) {
 	m.checkSuspends(n, "w", "0", "one", "two")
 	m.checkSuspends(n, "x", "0.2", "three", "four")
 
-	run := document[struct{ RunID string }](n, "submit", "suspensions/collects", `"c"`, `"five"`, `"six"`, "--no-wait").RunID
+	run := document[struct{ RunID string }](n, "submit", "suspensions/collect_results", `"c"`, `"five"`, `"six"`, "--no-wait").RunID
 	m.awaitStart("c.five")
 	m.openGate("six")
 	await(t, waitTimeout, func() string {
@@ -131,7 +131,7 @@ func TestSuspension(t *testing.T) {
 	n.expectCLI(`\nResult: `, "runs", "inspect", "--wait", run)
 	n.expectCLI(`c\.five.*c\.six`, "runs", "result", run)
 
-	o = n.cli("submit", "suspensions/selects", `"t"`, "-o", "json")
+	o = n.cli("submit", "suspensions/select_cases", `"t"`, "-o", "json")
 	for _, want := range []string{`"winner",true`, `"rest",true`, `"slow","ExecutionCancelled"`, `"quick","t.quick"`, `"failed","KeyError"`, `"poll","nothing"`,
 		`"timeout",true`, `"lowest",true`, `"unknown","select_error: not_found: execution Rnone:1:1 does not exist"`} {
 		if !strings.Contains(compact(o.stdout), want) {
@@ -144,7 +144,7 @@ func TestSuspension(t *testing.T) {
 // one of them has finished.
 func (m *mesh) checkSuspends(n *node, token, timeout, firstGate, secondGate string) {
 	m.t.Helper()
-	run := document[struct{ RunID string }](n, "submit", "suspensions/waits", `"`+token+`"`, timeout, `"`+firstGate+`"`, `"`+secondGate+`"`, "--no-wait").RunID
+	run := document[struct{ RunID string }](n, "submit", "suspensions/wait_for_first", `"`+token+`"`, timeout, `"`+firstGate+`"`, `"`+secondGate+`"`, "--no-wait").RunID
 	m.awaitSuspended(n, token, run)
 	if text := compact(n.cli("queue", "-o", "json").stdout); !strings.Contains(text, fmt.Sprintf(`"dependencies":["%s:2:1","%s:3:1"]`, run, run)) {
 		m.t.Errorf("the queue does not show what the execution is waiting for: %s", text)
@@ -155,16 +155,16 @@ func (m *mesh) checkSuspends(n *node, token, timeout, firstGate, secondGate stri
 	m.openGate(firstGate)
 	started, _ := m.counts()
 	if started[token] != 2 || started[token+"."+firstGate] != 1 || started[token+"."+secondGate] != 1 {
-		m.t.Errorf("bodies started: %v", started)
+		m.t.Errorf("start counts: %v", started)
 	}
 }
 
 // awaitSuspended waits until the first attempt of a run is suspended and its process has exited.
 func (m *mesh) awaitSuspended(n *node, token, run string) {
 	m.t.Helper()
-	body := m.awaitStart(token)
+	task := m.awaitStart(token)
 	await(m.t, waitTimeout, func() string {
-		if syscall.Kill(body.PID, 0) == nil {
+		if syscall.Kill(task.PID, 0) == nil {
 			return "the process of the suspended execution is still alive"
 		}
 		if text := compact(n.cli("runs", "inspect", "--no-wait", "-o", "json", run).stdout); !strings.Contains(text, `"successor":2,"type":"suspended"`) {
@@ -174,13 +174,13 @@ func (m *mesh) awaitSuspended(n *node, token, run string) {
 	})
 }
 
-// TestSuspensionOutlivesNodes kills a node, the leader if possible, while an execution is
+// TestSuspensionSurvivesNodeLoss kills a node, the leader if possible, while an execution is
 // suspended.
-func TestSuspensionOutlivesNodes(t *testing.T) {
+func TestSuspensionSurvivesNodeLoss(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := startSuspensionsMesh(t, 3)
-	run := document[struct{ RunID string }](m.nodes[0], "submit", "suspensions/waits", `"w"`, "0.1", `"a"`, `"b"`, "--no-wait").RunID
+	run := document[struct{ RunID string }](m.nodes[0], "submit", "suspensions/wait_for_first", `"w"`, "0.1", `"a"`, `"b"`, "--no-wait").RunID
 	m.awaitSuspended(m.nodes[0], "w", run)
 	busy := []*node{m.nodeOfEffect(m.awaitStart("w.a")), m.nodeOfEffect(m.awaitStart("w.b"))}
 	victim := m.leader()
@@ -201,6 +201,6 @@ func TestSuspensionOutlivesNodes(t *testing.T) {
 		return ""
 	})
 	if started, _ := m.counts(); started["w"] != 2 || started["w.a"] != 1 || started["w.b"] != 1 {
-		t.Errorf("bodies started: %v", started)
+		t.Errorf("start counts: %v", started)
 	}
 }

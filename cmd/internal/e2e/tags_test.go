@@ -13,9 +13,9 @@ from coflux import workflow
 
 @workflow()
 def mixed(token):
-    own = flows.leaf.with_requires({"gpu": [], "disk": ["ssd", "nvme"]})
-    inherits, own = flows.leaf.submit(token + ".1", ""), own.submit(token + ".2", "")
-    return [inherits.result(), own.result()]
+    tagged = flows.leaf.with_requires({"gpu": [], "disk": ["ssd", "nvme"]})
+    inherited, overridden = flows.leaf.submit(token + ".1", ""), tagged.submit(token + ".2", "")
+    return [inherited.result(), overridden.result()]
 
 @workflow()
 def shared(token):
@@ -106,23 +106,23 @@ def read(path):
 
 @workflow()
 def write(text):
-    Path("left.txt").write_text(text)
-    return read.map([str(Path("left.txt").resolve())] * 8)
+    Path("data.txt").write_text(text)
+    return read.map([str(Path("data.txt").resolve())] * 8)
 `
 
-// TestSameNode checks that tasks can read files that their caller left in its own directory, while
+// TestSameNode checks that tasks can read files that their caller wrote to its own directory, while
 // another node is idle.
 func TestSameNode(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
-	m.write("together.py", sameNodeModule)
-	n := m.add("--repo", "together")
-	m.add("--repo", "together")
+	m.write("colocated.py", sameNodeModule)
+	n := m.add("--repo", "colocated")
+	m.add("--repo", "colocated")
 	m.add() // for three voters
 	m.ready()
 	used := map[string]bool{}
 	for range 4 {
-		o := n.cli("submit", "together/write", `"hello"`, "-o", "json")
+		o := n.cli("submit", "colocated/write", `"hello"`, "-o", "json")
 		nodes := nodesByStep(t, o.stdout)
 		if o.status != 0 || len(nodes) < 2 {
 			t.Fatalf("%v: %s", nodes, o)

@@ -65,7 +65,7 @@ func upgradeAndRollBack(t *testing.T, oldProgram string, format int, nextProgram
 	} else if err != nil {
 		t.Errorf("all nodes support calendars, and their first use returned: %v", err)
 	}
-	if out := exe(t, m.dir, nil, waitTimeout, "coflux", "--host", m.nodes[0].host(), "nodes"); !strings.Contains(out.stdout, "different versions") {
+	if out := runBinary(t, m.dir, nil, waitTimeout, "coflux", "--host", m.nodes[0].host(), "nodes"); !strings.Contains(out.stdout, "different versions") {
 		t.Errorf("the list of nodes does not mention the different versions: %s", out)
 	}
 	rollingRestart(nextProgram, last)
@@ -99,14 +99,14 @@ func nextVersion(t *testing.T) (program string) {
 	t.Helper()
 	root, dir := repository(t), t.TempDir()
 	file := filepath.Join(root, "consensus", "state", "schema.go")
-	text, err := os.ReadFile(file)
+	source, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	const table = "var Introduced = Formats{\n"
-	changed := strings.Replace(string(text), table,
+	changed := strings.Replace(string(source), table,
 		table+`	{Schema: 1000, Release: "9.0.0", What: "pausing a workspace", Request: "pause_workspace"},`+"\n", 1)
-	if changed == string(text) {
+	if changed == string(source) {
 		t.Fatalf("%s has no line %q: update this test to match the start of the table of formats", file, table)
 	}
 	patched, overlay := filepath.Join(dir, "schema.go"), filepath.Join(dir, "overlay.json")
@@ -139,7 +139,7 @@ func TestCheckUpgradeListsChangedSchedules(t *testing.T) {
 		n.expectCLI("Created", "schedules", "create", name, "flows/hello", `"Joe"`, "--cron", "0 9 * * "+days)
 	}
 	check := func() output {
-		return exe(t, m.dir, nil, waitTimeout, "coflux-node", "check-upgrade", "--data-dir", n.dir)
+		return runBinary(t, m.dir, nil, waitTimeout, "coflux-node", "check-upgrade", "--data-dir", n.dir)
 	}
 	o := check()
 	for _, want := range []string{

@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// runs lists all runs as a node sees them, by id.
+// runs lists all runs as a node sees them, by ID.
 func (m *mesh) runs(n *node) map[string]client.RunSummary {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
@@ -66,9 +66,9 @@ func (m *mesh) settle(timeout time.Duration) {
 	}
 }
 
-// verify checks the guarantees against the whole history. Nothing may still be running. Set
-// exactlyOnce for histories in which no executing node was lost: each task body of an acknowledged
-// run must then have run once, to completion.
+// verify checks the guarantees against the whole history. All runs must have finished. Set
+// exactlyOnce for histories in which no executing node was lost: each task of an acknowledged run
+// must then have run once, to completion.
 func (m *mesh) verify(exactlyOnce bool) {
 	m.t.Helper()
 	up := m.running()
@@ -82,13 +82,13 @@ func (m *mesh) verify(exactlyOnce bool) {
 	started, ended := m.counts()
 	for _, e := range events {
 		if exactlyOnce && e.Op == "submit" && e.Phase == "ok" && (started[e.Token] != 1 || ended[e.Token] != 1) {
-			m.t.Errorf("the body of %s, run %s, started %d times and finished %d times (I5): it %s", e.Token, e.Run, started[e.Token], ended[e.Token],
+			m.t.Errorf("task %s of run %s started %d times and finished %d times (I5): the run %s", e.Token, e.Run, started[e.Token], ended[e.Token],
 				m.describeRun(up[0], e.Run))
 		}
 	}
 	for token, n := range started {
 		if limit := m.maxStarts(token); n > limit {
-			m.t.Errorf("%d bodies of %s have started, want at most %d (I5)", n, token, limit)
+			m.t.Errorf("%d executions of %s have started, want at most %d (I5)", n, token, limit)
 		}
 	}
 	for _, e := range m.effects() {
@@ -102,7 +102,7 @@ func (m *mesh) verify(exactlyOnce bool) {
 	m.check(events)
 }
 
-// maxStarts returns how many task bodies may start for a token. Tokens that begin with "any." are
+// maxStarts returns how many executions may start for a token. Tokens that begin with "any." are
 // shared by several runs. The workflow "patient" (.p) suspends and "trek" (.t) is durable, and both
 // repeat calls that were lost. The tokens of calls made by the workflow "web" end in a letter that
 // identifies the kind of call.

@@ -37,8 +37,8 @@ func (m *mesh) sendForm(endpoint, form string, status int, header ...string) (bo
 			return err.Error()
 		}
 		defer res.Body.Close()
-		text, _ := io.ReadAll(res.Body)
-		if body = string(text); res.StatusCode == http.StatusServiceUnavailable {
+		respBody, _ := io.ReadAll(res.Body)
+		if body = string(respBody); res.StatusCode == http.StatusServiceUnavailable {
 			return body
 		}
 		if res.StatusCode != status {
@@ -55,12 +55,12 @@ func (m *mesh) sendForm(endpoint, form string, status int, header ...string) (bo
 func TestWebhooks(t *testing.T) {
 	slow(t)
 	t.Parallel()
-	manual, err := os.ReadFile("../../../node/docs/webhooks.md")
+	docPage, err := os.ReadFile("../../../node/docs/webhooks.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := newMesh(t)
-	for _, block := range regexp.MustCompile("(?s)```python (\\w+)[^\n]*\n(.*?)```").FindAllStringSubmatch(string(manual), -1) {
+	for _, block := range regexp.MustCompile("(?s)```python (\\w+)[^\n]*\n(.*?)```").FindAllStringSubmatch(string(docPage), -1) {
 		m.write(block[1]+".py", block[2])
 	}
 	for range 3 {

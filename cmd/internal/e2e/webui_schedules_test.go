@@ -20,29 +20,29 @@ func TestSchedulingInWebUI(t *testing.T) {
 	fill := func(id, text string) {
 		page.eval(`(() => { const f = document.getElementById("` + id + `"); f.value = "` + text + `"; f.dispatchEvent(new Event("input", { bubbles: true })); })()`)
 	}
-	press := func(text string) {
+	clickButton := func(text string) {
 		page.awaitEval("true", `(() => { const b = [...document.querySelectorAll("button")].find((b) => b.textContent === "`+text+`"); b?.click(); return Boolean(b); })()`)
 	}
 	fill("schedule-when", "3h")
-	press("Create the schedule")
+	clickButton("Create the schedule")
 	page.awaitText("First complete the arguments")
 	fill("argument-0", "Joe")
 	fill("schedule-name", "greetings")
 	page.awaitText(`@workflow(every="3h")`)
-	press("Create the schedule")
+	clickButton("Create the schedule")
 	page.awaitText("Next 24 hours", "greetings", "every 3 h")
 	page.awaitEval("8", `document.querySelectorAll(".lane i").length`)
 	n.expectCLI("(?s)flows/hello.*every 3h", "schedules", "inspect", "greetings")
 	page.eval(`document.querySelector(".schedule button").click()`)
 	page.awaitText("Edit")
 	page.eval(`(() => { const f = document.querySelector(".times input"); f.value = "6h"; f.dispatchEvent(new Event("input", { bubbles: true })); })()`)
-	press("Save")
+	clickButton("Save")
 	page.awaitText("every 6 h")
 	n.expectCLI("(?s)every 6h", "schedules", "inspect", "greetings")
-	press("Pause all")
+	clickButton("Pause all")
 	page.awaitText("The workspace default is paused")
-	press("Delete")
-	press("Now")
+	clickButton("Delete")
+	clickButton("Now")
 	page.awaitText("Nothing is scheduled")
 	if len(page.scriptErrors) > 0 {
 		t.Errorf("script errors: %s", page.scriptErrors)

@@ -77,8 +77,8 @@ func (m *mesh) startWorker(host string, args ...string) *proc {
 	m.t.Cleanup(func() {
 		p.kill(m.t)
 		if m.t.Failed() {
-			text, _ := os.ReadFile(log)
-			m.t.Logf("worker log:\n%s", text)
+			data, _ := os.ReadFile(log)
+			m.t.Logf("worker log:\n%s", data)
 		}
 	})
 	return p
@@ -132,7 +132,7 @@ func TestWorker(t *testing.T) {
 	started, ended := m.counts()
 	for _, token := range []string{"a", "a.1"} {
 		if started[token] != 1 || ended[token] != 1 {
-			t.Errorf("body %s started %d times and finished %d times", token, started[token], ended[token])
+			t.Errorf("task %s started %d times and finished %d times", token, started[token], ended[token])
 		}
 	}
 	m.checkWorkerLogs(observer)
@@ -163,11 +163,10 @@ func TestWorker(t *testing.T) {
 	m.awaitAgents(observer, 0)
 }
 
-// checkWorkerLogs checks that the output of a task body on a worker can be read through another
-// node.
+// checkWorkerLogs checks that the output of a task on a worker can be read through another node.
 func (m *mesh) checkWorkerLogs(n *node) {
 	m.t.Helper()
-	run := m.submit(n, "talk", "spoken", "")
+	run := m.submit(n, "talk", "logged", "")
 	await(m.t, waitTimeout, func() string {
 		page, err := n.client.Logs(m.t.Context(), client.LogQuery{Run: run})
 		if err != nil {
@@ -179,7 +178,7 @@ func (m *mesh) checkWorkerLogs(n *node) {
 				lines = append(lines, *l.Template)
 			}
 		}
-		if text := strings.Join(lines, "|"); text != "begin spoken|end spoken" {
+		if text := strings.Join(lines, "|"); text != "begin logged|end logged" {
 			return "got log lines " + text
 		}
 		return ""
@@ -198,15 +197,15 @@ func TestWorkerDies(t *testing.T) {
 	w := m.startWorker(n.host())
 	m.awaitAgents(n, 1)
 	run := m.submit(n, "single", "a", "never")
-	body := m.awaitStart("a")
+	task := m.awaitStart("a")
 	w.kill(t)
 	start := time.Now()
 	m.awaitAbandoned(n, run, waitTimeout)
-	if took := time.Since(start); took > abandonAfter-abandonSlack/2 {
-		t.Errorf("the loss was not detected until after %s: the guard's report did not arrive", took)
+	if elapsed := time.Since(start); elapsed > abandonAfter-abandonSlack/2 {
+		t.Errorf("detecting the loss took %s: the guard's report did not arrive", elapsed)
 	}
-	if alive(body.PID) {
-		t.Error("the task body outlived its worker")
+	if alive(task.PID) {
+		t.Error("the task outlived its worker")
 	}
 	m.awaitAgents(n, 0)
 }

@@ -10,7 +10,7 @@ import (
 const manyWorkers = 40
 
 // TestManyWorkers attaches forty workers with one slot each to one node, and kills the node while
-// each runs a task body. The node restarts, the workers reconnect, and each body has run once.
+// each runs a task. The node restarts, the workers reconnect, and each task runs once.
 func TestManyWorkers(t *testing.T) {
 	slow(t)
 	t.Parallel()

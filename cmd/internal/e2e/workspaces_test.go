@@ -13,7 +13,7 @@ func TestWorkspaces(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.workspace = "there are two"
+	m.workspace = "placeholder" // skips findWorkspace, which expects a single workspace
 	n1, n2, n3 := m.add("--repo", "flows"), m.add("--repo", "flows"), m.add("--repo", "flows", "--workspace", "staging")
 	m.ready()
 	n1.expectCLI(`^Created workspace 'team/joe'\.\n$`, "workspaces", "create", "team/joe", "--base", "default")
@@ -33,7 +33,7 @@ func (m *mesh) checkWorkspacePause(n1, n2 *node) {
 	n2.expectCLI(`run: R\w+`, "submit", "flows/single", `"paused"`, `""`, "--no-wait")
 	n2.expectCLI(`^R\w+\n$`, "submit", "flows/single", `"meanwhile"`, `""`, "-w", "staging") // the other workspace is not paused
 	if started, _ := m.counts(); started["paused"] != 0 || started["meanwhile"] != 1 {
-		m.t.Errorf("bodies started while paused: %v", started)
+		m.t.Errorf("start counts while paused: %v", started)
 	}
 	queue := document[map[string]client.Queued](n1, "queue")
 	for id, q := range queue {
@@ -58,17 +58,17 @@ func (m *mesh) checkWorkspaceRerun(n1, n2, n3 *node) string {
 		doc := document[client.Run](n, "runs", "inspect", run, "--no-wait", "-w", workspace)
 		return doc.Steps[run+":1"].Executions
 	}
-	if seen := attemptsIn(n2, "default"); len(seen) != 1 {
-		m.t.Errorf("%d attempts are visible from default", len(seen))
+	if attempts := attemptsIn(n2, "default"); len(attempts) != 1 {
+		m.t.Errorf("%d attempts are visible from default", len(attempts))
 	}
-	seen := attemptsIn(n1, "staging")
-	if len(seen) != 2 || seen["2"] == nil || seen["2"].Node == nil || *seen["2"].Node != n3.name {
-		m.t.Errorf("attempts visible from staging = %v, want the second one on %s", seen, n3.name)
+	attempts := attemptsIn(n1, "staging")
+	if len(attempts) != 2 || attempts["2"] == nil || attempts["2"].Node == nil || *attempts["2"].Node != n3.name {
+		m.t.Errorf("attempts visible from staging = %v, want the second one on %s", attempts, n3.name)
 	}
-	if o := n1.cli("workspaces", "create", "alone"); o.status != 0 {
+	if o := n1.cli("workspaces", "create", "standalone"); o.status != 0 {
 		m.t.Error(o)
 	}
-	if o := n2.cli("runs", "rerun", run+":1", "-w", "alone"); o.status != 2 || !strings.HasPrefix(o.stderr, "failed to rerun step: ") {
+	if o := n2.cli("runs", "rerun", run+":1", "-w", "standalone"); o.status != 2 || !strings.HasPrefix(o.stderr, "failed to rerun step: ") {
 		m.t.Errorf("rerun in a workspace that does not inherit: %s", o)
 	}
 	return run
@@ -104,7 +104,7 @@ func (m *mesh) checkWorkspaceArchive(n1, n2, n3 *node, run string) {
 		}
 	}
 	n1.expectCLI(`run: R\w+`, "submit", "flows/single", `"doomed"`, `"never"`, "-w", "staging", "--no-wait")
-	body := m.awaitStart("doomed")
+	task := m.awaitStart("doomed")
 	n2.expectCLI(`^Archived workspace 'staging'\.\n$`, "workspaces", "archive", "-w", "staging")
 	if list := n1.cli("workspaces", "list"); strings.Contains(list.stdout, "staging") {
 		m.t.Errorf("after archiving: %s", list)
@@ -112,7 +112,7 @@ func (m *mesh) checkWorkspaceArchive(n1, n2, n3 *node, run string) {
 	if o := n1.cli("runs", "list", "-w", "staging"); o.status != 2 || !strings.HasPrefix(o.stderr, "workspace not found: staging") {
 		m.t.Errorf("after archiving: %s", o)
 	}
-	abandonedRun, _, _ := strings.Cut(body.Execution, ":")
+	abandonedRun, _, _ := strings.Cut(task.Execution, ":")
 	await(m.t, waitTimeout, func() string {
 		doc, err := n1.client.Run(m.t.Context(), stagingID, abandonedRun)
 		if err != nil {
@@ -121,7 +121,7 @@ func (m *mesh) checkWorkspaceArchive(n1, n2, n3 *node, run string) {
 		if r := doc.Value.Steps[abandonedRun+":1"].Executions["1"].Result; r == nil || r.Type != "abandoned" {
 			return "the active run has not been abandoned"
 		}
-		if alive(body.PID) {
+		if alive(task.PID) {
 			return "the run's process is still alive"
 		}
 		return ""
@@ -130,7 +130,7 @@ func (m *mesh) checkWorkspaceArchive(n1, n2, n3 *node, run string) {
 		m.t.Errorf("run history after archiving: %v", err)
 	}
 	await(m.t, waitTimeout, func() string {
-		if !strings.Contains(n3.tail(50), "this agent is not serving any work for now") {
+		if !strings.Contains(n3.tail(50), "this agent is not currently accepting work") {
 			return "the node has not logged that it is not serving any work: " + n3.tail(50)
 		}
 		return ""

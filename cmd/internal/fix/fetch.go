@@ -215,7 +215,7 @@ func (f *fetcher) fetchPython(ctx context.Context, requested string, spec json.R
 		f.addDifference("the node has its own packages; this machine uses the packages of %s", base.Executable)
 		return nil
 	}
-	if !packages.Fits(base.Release(), base.Platform) {
+	if !packages.Supports(base.Release(), base.Platform) {
 		f.addDifference("the mesh has no packages for this platform and Python version, so the packages of %s are used: install the requirements in %s", base.Executable, packages.From)
 		return nil
 	}

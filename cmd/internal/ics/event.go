@@ -49,7 +49,7 @@ func (e *event) wallTime(s stamp) time.Time {
 	return wall
 }
 
-func (e *event) dayOf(s stamp) time.Time { return e.wallTime(s).Truncate(oneDay) }
+func (e *event) startOfDay(s stamp) time.Time { return e.wallTime(s).Truncate(oneDay) }
 
 func (e *event) errorf(format string, args ...any) error {
 	return fmt.Errorf("event %q %w", e.name, fmt.Errorf(format, args...))
@@ -73,7 +73,7 @@ func values(c *ical.ComponentBase, name ical.ComponentProperty) iter.Seq2[string
 type occurrence struct {
 	*event
 	first time.Time
-	// days is 0 unless the occurrence lasts whole days, and negative if it ends before it starts.
+	// days is 0 unless the occurrence is all-day, and negative if it ends before it starts.
 	days int
 	// unbounded is set if the occurrence comes from a rule that continues past the requested range.
 	unbounded bool
@@ -155,7 +155,7 @@ func (e *event) occurrences(until time.Time) ([]occurrence, error) {
 		if !ok {
 			return nil, e.errorf("has an invalid additional date: %q", text)
 		}
-		o := occurrence{event: e, first: e.dayOf(s), days: first.days}
+		o := occurrence{event: e, first: e.startOfDay(s), days: first.days}
 		if isPeriod {
 			if o, err = e.span(s, end, zone); err != nil {
 				return nil, err
@@ -181,10 +181,10 @@ func (e *event) excluded(until time.Time) (map[time.Time]bool, error) {
 		if !ok {
 			return nil, e.errorf("has an invalid excluded date: %q", text)
 		}
-		excluded[e.dayOf(s)] = true
+		excluded[e.startOfDay(s)] = true
 	}
 	for _, p := range e.GetProperties("EXRULE") {
-		days, err := expand(p.Value, e.dayOf(e.start), until, e.wallTime)
+		days, err := expand(p.Value, e.startOfDay(e.start), until, e.wallTime)
 		if err != nil {
 			return nil, e.errorf("%w", err)
 		}

@@ -22,7 +22,7 @@ type Result struct {
 	// Days is sorted. If several events cover a day, the first event with the lowest Kind describes
 	// it.
 	Days []Day
-	// Timed lists the names of the events that were skipped because they do not last whole days.
+	// Timed lists the names of the events that were skipped because they are not all-day events.
 	Timed []string
 	// Truncated reports whether events continue past the last requested day.
 	Truncated bool

@@ -35,11 +35,11 @@ func TestRead(t *testing.T) {
 		"DTSTART:20270111T080000Z DTEND:20270113T080000Z X-MICROSOFT-CDO-ALLDAYEVENT:TRUE":                                     "2027-01-11 2027-01-12",
 		"DTSTART:20270514T000000 DTEND:20270514T100000":                                                                        "timed",
 		"DTSTART;VALUE=DATE:20270514 STATUS:CANCELLED":                                                                         "",
-		"DTSTART;VALUE=DATE:16041224 RRULE:FREQ=YEARLY":                                                                        "2027-12-24 2028-12-24 cut",
+		"DTSTART;VALUE=DATE:16041224 RRULE:FREQ=YEARLY":                                                                        "2027-12-24 2028-12-24 truncated",
 		"DTSTART;VALUE=DATE:20201126 DTEND;VALUE=DATE:20201128 RRULE:FREQ=YEARLY;BYMONTH=11;BYDAY=4TH;COUNT=8":                 "2027-11-25 2027-11-26",
 		"DTSTART;VALUE=DATE:20200601 RRULE:FREQ=YEARLY;UNTIL=20280531T220000Z":                                                 "2027-06-01 2028-06-01",
 		"DTSTART;VALUE=DATE:20200601 RRULE:FREQ=YEARLY;UNTIL=20280531":                                                         "2027-06-01",
-		"DTSTART;VALUE=DATE:20200601 RRULE:FREQ=YEARLY EXDATE;VALUE=DATE:20260601,20270601 RDATE;VALUE=DATE:20270707":          "2027-07-07 2028-06-01 cut",
+		"DTSTART;VALUE=DATE:20200601 RRULE:FREQ=YEARLY EXDATE;VALUE=DATE:20260601,20270601 RDATE;VALUE=DATE:20270707":          "2027-07-07 2028-06-01 truncated",
 		"UID:a DTSTART;VALUE=DATE:20270601 RRULE:FREQ=YEARLY;COUNT=2|UID:a RECURRENCE-ID;VALUE=DATE:20280601 DTSTART:20280602": "2027-06-01 2028-06-02",
 
 		// Empty rules, and names in any case.
@@ -59,7 +59,7 @@ func TestRead(t *testing.T) {
 		weekly + "|UID:a RECURRENCE-ID:20270308 STATUS:CANCELLED":                                                                     "2027-03-01 2027-03-15",
 		weekly + "|UID:a RECURRENCE-ID;RANGE=THISANDFUTURE:20270308 DTSTART:20270309 DURATION:P2D":                                    "2027-03-01 2027-03-09 2027-03-10 2027-03-16 2027-03-17",
 		weekly + "|UID:a RECURRENCE-ID;RANGE=THISANDFUTURE:20270308 STATUS:CANCELLED":                                                 "2027-03-01",
-		"UID:a DTSTART:20270102 RRULE:FREQ=YEARLY|UID:a RECURRENCE-ID;RANGE=THISANDFUTURE:20280102 DTSTART:20271230":                  "2027-01-02 2027-12-30 2028-12-30 cut",
+		"UID:a DTSTART:20270102 RRULE:FREQ=YEARLY|UID:a RECURRENCE-ID;RANGE=THISANDFUTURE:20280102 DTSTART:20271230":                  "2027-01-02 2027-12-30 2028-12-30 truncated",
 		weekly + " SEQUENCE:1 EXDATE:20270308|UID:a RECURRENCE-ID:20270308 DTSTART:20270309":                                          "2027-03-01 2027-03-15",
 		weekly + " SEQUENCE:1|UID:a RECURRENCE-ID:20270322 DTSTART:20270323 RRULE:FREQ=WEEKLY":                                        "2027-03-01 2027-03-08 2027-03-15",
 		weekly + " SEQUENCE:1|UID:a RECURRENCE-ID:20270308 DTSTART:20270309":                                                          "2027-03-01 2027-03-09 2027-03-15",
@@ -85,7 +85,7 @@ func TestRead(t *testing.T) {
 			got = append(got, day.Date)
 		}
 		if result.Truncated {
-			got = append(got, "cut")
+			got = append(got, "truncated")
 		}
 		if len(result.Timed) > 0 {
 			got = append(got, "timed")
@@ -120,7 +120,7 @@ func TestReadErrors(t *testing.T) {
 	}
 }
 
-func TestSeveralCalendarsInAFile(t *testing.T) {
+func TestMultipleCalendarsInOneFile(t *testing.T) {
 	t.Parallel()
 	result, err := read(calendarFile("DTSTART:20270514") + "\r\n\ufeff" + strings.ToLower(calendarFile("DTSTART:20270515")))
 	if err != nil || len(result.Days) != 2 {

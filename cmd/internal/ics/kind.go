@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Kind classifies a day in a holiday calendar by how widely it is a day off. Higher values apply to
-// fewer people.
+// Kind classifies a day in a holiday calendar by how widely it is observed as a day off. Higher
+// values apply to fewer people.
 type Kind int
 
 // The kinds of days.

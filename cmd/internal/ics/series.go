@@ -51,9 +51,9 @@ func (s *series) latestOverrides() (all []override, err error) {
 		if !ok {
 			return nil, e.errorf("overrides an invalid date: %q", e.value("RECURRENCE-ID"))
 		}
-		o := override{occurrence: occurrence{event: e}, replaces: e.dayOf(id), andFuture: strings.EqualFold(parameter(e.GetProperty("RECURRENCE-ID"), "RANGE"), "THISANDFUTURE")}
+		o := override{occurrence: occurrence{event: e}, replaces: e.startOfDay(id), andFuture: strings.EqualFold(parameter(e.GetProperty("RECURRENCE-ID"), "RANGE"), "THISANDFUTURE")}
 		if len(s.masters) > 0 {
-			o.replaces = s.masters[0].dayOf(id)
+			o.replaces = s.masters[0].startOfDay(id)
 		}
 		if o.first = o.replaces; !e.cancelled {
 			if o.occurrence, err = e.first(); err != nil {

@@ -246,12 +246,12 @@ func sources(t *testing.T) []source {
 		if !strings.HasSuffix(file, ".go") {
 			return nil
 		}
-		text, err := os.ReadFile(file)
+		data, err := os.ReadFile(file)
 		if err != nil {
 			return err
 		}
 		fset := token.NewFileSet()
-		parsed, err := parser.ParseFile(fset, file, text, parser.ParseComments|parser.SkipObjectResolution)
+		parsed, err := parser.ParseFile(fset, file, data, parser.ParseComments|parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}
@@ -260,7 +260,7 @@ func sources(t *testing.T) []source {
 			return err
 		}
 		dir, name := path.Split(filepath.ToSlash(rel))
-		all = append(all, source{strings.TrimSuffix(dir, "/"), name, strings.Count(string(text), "\n"), parsed, fset})
+		all = append(all, source{strings.TrimSuffix(dir, "/"), name, strings.Count(string(data), "\n"), parsed, fset})
 		return nil
 	})
 	if err != nil {

@@ -70,7 +70,7 @@ func TestReferencesResolve(t *testing.T) {
 				document, ok = all[m[1]] // relative to the root
 			}
 			if !ok && (strings.HasSuffix(name, ".go") || strings.Contains(text, "]("+m[1])) { // prose may mention "the DESIGN.md of each package"
-				t.Errorf("%s refers to %s, which does not exist there", name, m[1])
+				t.Errorf("%s refers to %s, which does not exist at that path", name, m[1])
 			}
 			for _, number := range m[2:] {
 				if item := regexp.MustCompile(`(?m)^(## )?` + number + `\. `); ok && number != "" && !item.MatchString(document) {

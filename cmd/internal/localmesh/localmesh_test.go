@@ -29,10 +29,10 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(testpython.Wrap(m))
 }
 
-func writeModule(t *testing.T, text string) string {
+func writeModule(t *testing.T, source string) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "flows.py"), []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "flows.py"), []byte(source), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return dir
@@ -164,13 +164,13 @@ func TestPorts(t *testing.T) {
 	}
 }
 
-// A package is served when one of its modules is.
+// A package counts as served if any of its modules is served.
 func TestServes(t *testing.T) {
 	t.Parallel()
 	targets := map[string][]string{"shop.flows": {"ship"}, "shopping": {"list"}, "empty": nil}
 	for repo, want := range map[string]bool{"shop": true, "shop.flows": true, "shopping": true, "shop.f": false, "list": false, "empty": false} {
 		if got := serves(targets, repo); got != want {
-			t.Errorf("%s: %t", repo, got)
+			t.Errorf("serves(%q) = %t, want %t", repo, got, want)
 		}
 	}
 }

@@ -49,7 +49,7 @@ type Mesh struct {
 	starter   *starter
 	http      *http.Client
 	pickPorts func(Config, int) (ports, error)
-	restarts  int // number of times the mesh has been restarted
+	restarts  int // number of restarts so far
 	once      sync.Once
 	stopErr   error
 }
@@ -303,7 +303,7 @@ func (m *Mesh) checkView(n *Node, view client.Nodes, failed map[string]int) (str
 			if !slices.ContainsFunc(other.Modules, func(c client.NodeModule) bool {
 				return c.Name == repo && (c.Serving || c.Error != nil || c.Targets == 0)
 			}) {
-				return fmt.Sprintf("%s does not know yet whether %s serves module %s", n.Name, other.Name, repo), nil
+				return fmt.Sprintf("%s has not yet received the status from %s for module %s", n.Name, other.Name, repo), nil
 			}
 		}
 	}

@@ -55,7 +55,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	all := flags.Bool("all", false, "build for "+strings.Join(platformNames(), ", "))
 	names := flags.StringSlice("platform", []string{runtime.GOOS + "/" + runtime.GOARCH}, "build for this `OS/ARCH` (repeatable or comma-separated)")
 	flags.StringSliceVar(&o.kinds, "only", kinds, "build only this `KIND` (repeatable or comma-separated)")
-	flags.StringVar(&o.notes, "notes", "", "print the release notes of this `TAG`; fails unless the source is ready for it")
+	flags.StringVar(&o.notes, "notes", "", "print the release notes of this `TAG`; fails unless the version and the changelog match the tag")
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
@@ -77,7 +77,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	for _, name := range *names {
 		i := slices.Index(platformNames(), name)
 		if i < 0 {
-			return o, fmt.Errorf("there is no release for %q, only for %s", name, strings.Join(platformNames(), ", "))
+			return o, fmt.Errorf("unsupported platform %q: supported platforms are %s", name, strings.Join(platformNames(), ", "))
 		}
 		if slices.ContainsFunc(o.kinds, platforms[i].supports) {
 			o.platforms = append(o.platforms, platforms[i])

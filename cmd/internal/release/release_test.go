@@ -83,7 +83,7 @@ func TestPlatforms(t *testing.T) {
 func TestUsageErrors(t *testing.T) {
 	for args, want := range map[string]string{
 		"--only egg":                         `unknown kind "egg"`,
-		"--platform plan9/386":               `no release for "plan9/386", only for linux/amd64`,
+		"--platform plan9/386":               `unsupported platform "plan9/386": supported platforms are linux/amd64`,
 		"--all --platform linux/amd64":       "use only one",
 		"--platform darwin/arm64 --only deb": "nothing to build",
 		"wheel":                              `unexpected argument "wheel"`,
@@ -97,7 +97,7 @@ func TestUsageErrors(t *testing.T) {
 	}
 }
 
-func TestInterruptLeavesNothing(t *testing.T) {
+func TestInterruptLeavesNoFiles(t *testing.T) {
 	out, tmp := t.TempDir(), t.TempDir()
 	t.Setenv("PATH", fakeGo(t, `mkdir "$GOTMPDIR/go-build1"; echo busy >&2; exec sleep 600`)+":"+os.Getenv("PATH"))
 	t.Setenv("TMPDIR", tmp)
@@ -226,9 +226,9 @@ func TestBackendReportsMissingPrerequisites(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ hook, path, want string }{
-		{"build_wheel", t.TempDir(), "but there is no 'go' on PATH: get it with"},
+		{"build_wheel", t.TempDir(), "but 'go' was not found on PATH: get it with"},
 		{"build_wheel", fakeGo(t, "echo go version go1.9.8 linux/amd64"), "/go is Go 1.9: get it with"},
-		{"build_wheel", fakeGo(t, "echo go version go1.24.4 linux/amd64"), "is Go 1.24 and may not download a newer one (GOTOOLCHAIN=auto"},
+		{"build_wheel", fakeGo(t, "echo go version go1.24.4 linux/amd64"), "is Go 1.24 and is not allowed to download a newer one (set GOTOOLCHAIN=auto"},
 		{"build_wheel", fakeGo(t, "echo go: toolchain not available >&2; exit 1"), "printed 'go: toolchain not available': get it with"},
 		{"build_wheel", fakeGo(t, `[ "$1" = version ] && echo go version go1.100.0 linux/amd64`), "could not be built"},
 		{"build_editable", "", "run 'pip install .' after each change"},

@@ -37,7 +37,7 @@ func UsageText(attempts ...*client.Execution) string {
 			text = "at least " + text
 		}
 		if len(attempts) > 1 {
-			text += " in the largest"
+			text += " at peak"
 		}
 		parts = append(parts, text)
 	}

@@ -130,8 +130,7 @@ func failedItems(attempts ...*client.Execution) term.Line {
 // maximum number of characters shown per argument.
 const maxListedCalls, argumentWidth = 5, 40
 
-// CallText formats a step as the call that its caller might have written, leaving out arguments
-// that were not passed.
+// CallText formats a step as a function call, omitting arguments that were not passed.
 func CallText(s *client.Step) string {
 	var texts []string
 	for _, v := range s.Arguments {
@@ -277,7 +276,7 @@ func RetriesNote(s *client.Step, attempt int) string {
 	}
 	switch previous.Type {
 	case client.ResultAbandoned:
-		last = "the loss of a node"
+		last = "a node failure"
 	case client.ResultTimeout:
 		last = "a timeout"
 	}

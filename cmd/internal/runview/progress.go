@@ -27,16 +27,16 @@ type bar struct {
 
 // Progress tracks the progress that the executions of a run report. A nil *Progress has no bars.
 type Progress struct {
-	mu      sync.Mutex // guards the fields below
-	latest  map[string]map[string]client.MetricPoint
-	defined map[string]map[string]client.MetricDefinition
-	unknown bool // a point arrived for a metric that is not in defined
+	mu                 sync.Mutex // guards the fields below
+	latest             map[string]map[string]client.MetricPoint
+	definitions        map[string]map[string]client.MetricDefinition
+	missingDefinitions bool // a point arrived for a metric that is not in definitions
 }
 
 // FollowProgress tracks a run's progress until ctx is done; join blocks until it has stopped. If
 // the connection fails, the only effect is that no bars are shown.
 func FollowProgress(ctx context.Context, c *client.Client, workspace, run string) (pr *Progress, join func()) {
-	pr = &Progress{latest: map[string]map[string]client.MetricPoint{}, defined: map[string]map[string]client.MetricDefinition{}}
+	pr = &Progress{latest: map[string]map[string]client.MetricPoint{}, definitions: map[string]map[string]client.MetricDefinition{}}
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		_ = c.FollowMetrics(ctx, client.MetricQuery{Run: run}, func(points []client.MetricPoint) error {
@@ -50,7 +50,7 @@ func FollowProgress(ctx context.Context, c *client.Client, workspace, run string
 				continue
 			}
 			if doc, err := c.Run(ctx, workspace, run); err == nil {
-				pr.define(&doc.Value)
+				pr.updateDefinitions(&doc.Value)
 			}
 			if wait.Sleep(ctx, definitionsInterval) != nil {
 				return
@@ -63,9 +63,9 @@ func FollowProgress(ctx context.Context, c *client.Client, workspace, run string
 func (pr *Progress) needsDefinitions() bool {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
-	unknown := pr.unknown
-	pr.unknown = false
-	return unknown
+	missing := pr.missingDefinitions
+	pr.missingDefinitions = false
+	return missing
 }
 
 func (pr *Progress) add(points []client.MetricPoint) {
@@ -80,18 +80,18 @@ func (pr *Progress) add(points []client.MetricPoint) {
 		if old, ok := byKey[p.Key]; !ok || p.At >= old.At {
 			byKey[p.Key] = p
 		}
-		if _, ok := pr.defined[p.ExecutionID][p.Key]; !ok {
-			pr.unknown = true
+		if _, ok := pr.definitions[p.ExecutionID][p.Key]; !ok {
+			pr.missingDefinitions = true
 		}
 	}
 }
 
-func (pr *Progress) define(doc *client.Run) {
+func (pr *Progress) updateDefinitions(doc *client.Run) {
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
 	for _, s := range doc.Steps {
 		for _, e := range s.Executions {
-			pr.defined[e.ExecutionID] = e.Metrics
+			pr.definitions[e.ExecutionID] = e.Metrics
 		}
 	}
 }
@@ -104,7 +104,7 @@ func (pr *Progress) bars(execution string) (out []bar) {
 	}
 	pr.mu.Lock()
 	defer pr.mu.Unlock()
-	for key, d := range pr.defined[execution] {
+	for key, d := range pr.definitions[execution] {
 		p, ok := pr.latest[execution][key]
 		if !ok || !d.Progress || d.Upper == nil {
 			continue

@@ -21,7 +21,7 @@ func TestTreeShowsProgress(t *testing.T) {
 		"executions":{"1":{"executionId":"R1:1:1","assignedAt":10,"node":"n1",`+metrics+`}}}}}`), &doc); err != nil {
 		t.Fatal(err)
 	}
-	progress := &Progress{latest: map[string]map[string]client.MetricPoint{}, defined: map[string]map[string]client.MetricDefinition{}}
+	progress := &Progress{latest: map[string]map[string]client.MetricPoint{}, definitions: map[string]map[string]client.MetricDefinition{}}
 	point := func(key string, value, at float64) client.MetricPoint {
 		return client.MetricPoint{ExecutionID: "R1:1:1", Key: key, Value: value, At: at}
 	}
@@ -29,7 +29,7 @@ func TestTreeShowsProgress(t *testing.T) {
 	if !progress.needsDefinitions() || progress.needsDefinitions() {
 		t.Error("definitions were not requested exactly once")
 	}
-	progress.define(doc)
+	progress.updateDefinitions(doc)
 	draw := func() (out []string) {
 		for _, l := range Tree("R1", doc, time.UnixMilli(2010), progress) {
 			out = append(out, l.Render(0, false))

@@ -110,7 +110,7 @@ func (m *mesh) newExecution(id state.ExecutionID, owner *agent) *execution {
 // start runs a task to completion, or a workflow up to its first call.
 func (m *mesh) start(exec *execution) error {
 	if exec.call == nil {
-		return m.workflow(exec)
+		return m.startWorkflow(exec)
 	}
 	duration := m.jitter(exec.call.duration)
 	if err := m.extendLease(exec); err != nil {
@@ -127,7 +127,7 @@ func (m *mesh) start(exec *execution) error {
 	if exec.call.items < 100 {
 		m.print(exec, m.now, 1, fmt.Sprintf("%s: started", exec.call.task))
 	}
-	m.work(exec, duration, func() error {
+	m.scheduleWork(exec, duration, func() error {
 		if failure != nil {
 			m.print(exec, m.now, 5, failure.Message)
 		}
@@ -145,9 +145,9 @@ func (m *mesh) extendLease(exec *execution) error {
 	return err
 }
 
-// work schedules action to run after duration, unless the execution has ended by then. On a
-// reachable node, work always finishes by the end of the sample.
-func (m *mesh) work(exec *execution, duration int64, action func() error) {
+// scheduleWork schedules action to run after duration, unless the execution has ended by then. On a
+// reachable node, the work always finishes by the end of the sample.
+func (m *mesh) scheduleWork(exec *execution, duration int64, action func() error) {
 	when := m.now + duration
 	if !exec.agent.unreachable {
 		when = min(when, m.end)
@@ -160,8 +160,8 @@ func (m *mesh) work(exec *execution, duration int64, action func() error) {
 	})
 }
 
-// workflow asks the flow's question, if any, or proceeds to its calls.
-func (m *mesh) workflow(exec *execution) error {
+// startWorkflow asks the flow's question, if any, or proceeds to its calls.
+func (m *mesh) startWorkflow(exec *execution) error {
 	f := exec.flow
 	if err := m.extendLease(exec); err != nil {
 		return err
@@ -177,7 +177,7 @@ func (m *mesh) workflow(exec *execution) error {
 		}
 	}
 	m.printOutput(exec)
-	m.work(exec, m.jitter(f.selfTime), func() error { return m.advance(exec) })
+	m.scheduleWork(exec, m.jitter(f.selfTime), func() error { return m.advance(exec) })
 	return nil
 }
 
@@ -301,7 +301,7 @@ func quote(text string) string {
 	return string(out)
 }
 
-func number(from, to int) func(*mesh) string {
+func intBetween(from, to int) func(*mesh) string {
 	return func(m *mesh) string { return fmt.Sprint(from + m.random.IntN(to-from+1)) }
 }
 
@@ -309,6 +309,6 @@ func oneOf(texts ...string) func(*mesh) string {
 	return func(m *mesh) string { return quote(texts[m.random.IntN(len(texts))]) }
 }
 
-func price(amounts ...float64) func(*mesh) string {
+func oneOfFloats(amounts ...float64) func(*mesh) string {
 	return func(m *mesh) string { return fmt.Sprint(amounts[m.random.IntN(len(amounts))]) }
 }

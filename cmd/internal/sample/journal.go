@@ -82,7 +82,7 @@ func (m *mesh) finishWorkflow(exec *execution) error {
 	if exec.flow.file == "" {
 		return m.finish(exec, nil, fmt.Sprintf(`{"type":"dict","items":["done",%d]}`, exec.requests))
 	}
-	text := "product,pieces\nlamp,12\nchair,7\n"
+	text := "product,quantity\nlamp,12\nchair,7\n"
 	key, size, err := m.blobs.Put(m.ctx, strings.NewReader(text))
 	if err != nil {
 		return err

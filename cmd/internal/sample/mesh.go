@@ -45,7 +45,7 @@ type mesh struct {
 // event is an action scheduled for a given time.
 type event struct {
 	at     int64
-	number int // orders events with the same time
+	seq    int // orders events with the same time
 	action func() error
 }
 
@@ -54,7 +54,7 @@ type eventQueue []event
 
 func (a eventQueue) Len() int { return len(a) }
 func (a eventQueue) Less(i, j int) bool {
-	return cmp.Or(cmp.Compare(a[i].at, a[j].at), a[i].number-a[j].number) < 0
+	return cmp.Or(cmp.Compare(a[i].at, a[j].at), a[i].seq-a[j].seq) < 0
 }
 func (a eventQueue) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
 func (a *eventQueue) Push(x any)   { *a = append(*a, x.(event)) }

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// The sample contains what its description promises.
+// The sample data matches its description.
 func TestSampleMatchesDescription(t *testing.T) {
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("slow: set COFLUX_SLOW=1 to run")

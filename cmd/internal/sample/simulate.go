@@ -82,12 +82,12 @@ func (m *mesh) setUp() (users []scheduler.Principal, err error) {
 		return nil, err
 	}
 	m.workspace = created.WorkspaceID
-	supports := state.Introduced.Supports()
+	supports := state.Introduced.MaxSchema()
 	nodes := []struct {
 		id, name  string
 		slots     int
 		resources state.Amounts
-	}{{m.node.NodeID, "rome", 8, nil}, {m.id(), "lisbon", 6, state.Amounts{"gpu": state.One}}}
+	}{{m.node.NodeID, "rome", 8, nil}, {m.id(), "lisbon", 6, state.Amounts{"gpu": state.AmountUnit}}}
 	for _, n := range nodes {
 		if _, err := m.request(nil, &scheduler.SeeMember{ID: n.id, Name: n.name, Version: version.String(), Schema: supports}); err != nil {
 			return nil, err
@@ -122,7 +122,7 @@ func (m *mesh) targets() (targets []state.DeclaredTarget, serves map[state.Class
 		for _, c := range f.calls {
 			t := state.DeclaredTarget{Module: f.module, Name: c.task, Type: state.TypeTask}
 			if c.gpu {
-				t.Needs = state.Amounts{"gpu": state.One}
+				t.Resources = state.Amounts{"gpu": state.AmountUnit}
 			}
 			if !slices.ContainsFunc(targets, func(o state.DeclaredTarget) bool { return o.Module == t.Module && o.Name == t.Name }) {
 				targets = append(targets, t)

@@ -29,7 +29,7 @@ const (
 
 // OmittedNote returns a note that lists the omitted columns.
 func OmittedNote(omitted []string) string {
-	return "Too narrow for: " + strings.Join(omitted, ", ") + "."
+	return "Columns omitted to fit the terminal: " + strings.Join(omitted, ", ") + "."
 }
 
 // flattenCell keeps a cell on a single line.

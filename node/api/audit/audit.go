@@ -58,7 +58,7 @@ type Log struct {
 // series is a set of rotated files: NAME.jsonl is the current one, NAME.1.jsonl the previous one,
 // and so on.
 type series struct {
-	base string // their path without .jsonl
+	base string // path of the files, without the .jsonl extension
 	keep int    // maximum number of files
 	file *os.File
 	size int64
@@ -148,7 +148,7 @@ func (l *Log) sync(s *series, count int64) error {
 	file, written := s.file, s.written
 	l.mu.Unlock()
 	if file != nil {
-		if err := s.fsync(file); err != nil && !errors.Is(err, fs.ErrClosed) { // close has synced it
+		if err := s.fsync(file); err != nil && !errors.Is(err, fs.ErrClosed) { // a closed file has already been synced
 			return err
 		}
 	}

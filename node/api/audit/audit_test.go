@@ -47,7 +47,7 @@ func TestLog(t *testing.T) {
 		}
 	}
 
-	// A flood of refusals does not evict any recorded change, and takes at most two files.
+	// A flood of refusals does not evict any recorded change, and occupies at most two files.
 	for i := range 100 {
 		add(int64(10+i), "eve", "unauthorized")
 	}
@@ -133,7 +133,7 @@ func TestSync(t *testing.T) {
 		}
 		wait()
 		if refusal, change := refuse(501), l.Append(Entry{Outcome: Allowed}); !errors.Is(refusal, failure) || !errors.Is(change, failure) {
-			t.Errorf("with a failing disk, a refusal returned %v and a change %v", refusal, change)
+			t.Errorf("with a failing disk, appending a refusal returned %v and appending a change returned %v", refusal, change)
 		}
 
 		failure, l.fileSize = nil, 1000

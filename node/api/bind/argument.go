@@ -53,8 +53,8 @@ type Argument struct {
 	typed *string // the string from a command line or form
 }
 
-// Typed returns an argument as typed on a command line. The parameter's type determines how it is
-// parsed.
+// Typed returns an argument for a raw string entered on a command line. The parameter's type
+// determines how it is parsed.
 func Typed(text string) Argument { return Argument{typed: &text} }
 
 // IsTyped reports whether the argument was created by [Typed] and is not bound yet.
@@ -63,7 +63,7 @@ func (a Argument) IsTyped() bool { return a.typed != nil }
 // RunsCode reports whether deserializing the value can run code in Python: it contains a pickle, or
 // a fragment that Python decodes with other modules.
 func (a Argument) RunsCode() bool {
-	return a.Extra.Exact != "" || slices.ContainsFunc(a.Extra.References, func(r state.Reference) bool { return r.Kind == "fragment" && r.Format != "bytes" })
+	return a.Extra.Pickle != "" || slices.ContainsFunc(a.Extra.References, func(r state.Reference) bool { return r.Kind == "fragment" && r.Format != "bytes" })
 }
 
 // argumentEncoder converts JSON that is known to be valid to the executor format.

@@ -32,7 +32,7 @@ func Arguments(target string, parameters []apitype.Parameter, positional []Argum
 		return &apitype.Error{Code: scheduler.CodeBadRequest, Message: message, Hint: "the signature is " + Signature(target, parameters), Details: map[string]string{field: reason}}
 	}
 	if len(positional) > len(parameters) {
-		return nil, refuse("arguments", "too_many", tooMany(target, len(parameters), len(positional)))
+		return nil, refuse("arguments", "too_many", tooManyArgumentsMessage(target, len(parameters), len(positional)))
 	}
 	positional, named = slices.Clone(positional), maps.Clone(named)
 	indexes := map[string]int{}
@@ -108,7 +108,7 @@ func Arguments(target string, parameters []apitype.Parameter, positional []Argum
 	return out, nil
 }
 
-func tooMany(target string, accepted, given int) string {
+func tooManyArgumentsMessage(target string, accepted, given int) string {
 	switch accepted {
 	case 0:
 		return target + " takes no arguments"
@@ -119,12 +119,12 @@ func tooMany(target string, accepted, given int) string {
 }
 
 // parseTyped converts a string from a command line according to the parameter's type.
-func parseTyped(p apitype.Parameter, typed string) (Argument, error) {
+func parseTyped(p apitype.Parameter, input string) (Argument, error) {
 	annotation := ""
 	if p.Annotation != nil {
 		annotation = *p.Annotation
 	}
-	text, err := schema.ParseArgument(typed, string(p.Schema), annotation)
+	text, err := schema.ParseArgument(input, string(p.Schema), annotation)
 	if err != nil {
 		return Argument{}, err
 	}

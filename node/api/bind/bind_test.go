@@ -74,16 +74,16 @@ func TestArgumentsThatViolateSchemaAreRefused(t *testing.T) {
 		{`{"type":"string","format":"date"}`, `"soon"`, `a date like 2026-12-31, not "soon"`},
 		{`{"type":"object","properties":{"k":{"type":"integer"},"any":{}},"required":["k"]}`, `3`, `an object with these fields: any (optional); k: a whole number, not 3`},
 		{`{"type":"array","items":{"type":"integer"}}`, `[1,"a"]`, `x[1] of f must be a whole number, not "a"`},
-		{`{"type":"array","items":{"type":"integer"}}`, `1`, `a list, each item a whole number, not 1`},
-		{order, `{"sku":"a","number":3}`, `x of f has no field number: it takes days, price, sku`},
+		{`{"type":"array","items":{"type":"integer"}}`, `1`, `a list in which each item is a whole number, not 1`},
+		{order, `{"sku":"a","number":3}`, `x of f has no field number: the valid fields are days, price, sku`},
 		{order, `{"price":3}`, `x of f is missing the field sku`},
 		{order, `{"sku":"a","price":"3"}`, `x.price of f must be a number, not "3"`},
 		{`{"type":"object","propertyNames":{"type":"string","format":"date"}}`, `{"soon":3}`, `x of f has the key "soon", which must be a date like 2026-12-31`},
 		{order, `{"sku":"a","days":{"soon":3}}`, `x of f contains the key "soon", which does not match the schema`},
 		{order, `{"sku":"a","days":{"2026-12-31":"3"}}`, `x.days["2026-12-31"] of f must be a whole number, not "3"`},
 		{order, `7`, `an object with these fields: days: an object (optional); price: a number (optional); sku: text or null, not 7`},
-		{`{"anyOf":[{"type":"integer"},{"type":"array","items":{"type":"number"}}]}`, `["a"]`, `a whole number or a list, each item a number, not ["a"]`},
-		{`{"type":"array","prefixItems":[{"type":"integer"},{"type":"string"}],"minItems":2}`, `[1]`, `a list of these: a whole number; text, not [1]`},
+		{`{"anyOf":[{"type":"integer"},{"type":"array","items":{"type":"number"}}]}`, `["a"]`, `a whole number or a list in which each item is a number, not ["a"]`},
+		{`{"type":"array","prefixItems":[{"type":"integer"},{"type":"string"}],"minItems":2}`, `[1]`, `a list with these items: a whole number; text, not [1]`},
 		{`{"title":"a path","type":"string"}`, `{"a":1}`, `a path, not {"a":1}`},
 		{``, `"x"`, ""},
 	} {
@@ -110,11 +110,11 @@ func TestArgumentsThatViolateSchemaAreRefused(t *testing.T) {
 	}
 }
 
-// A number that becomes a Decimal keeps its digits; others stay numbers.
+// A number bound to a Decimal parameter keeps its exact digits; other numbers are unchanged.
 func TestDecimalsKeepTheirDigits(t *testing.T) {
 	t.Parallel()
 	const price = `{"title":"a decimal number","type":["number","string"]}`
-	for _, c := range []struct{ schema, given, want string }{
+	for _, c := range []struct{ schema, input, want string }{
 		{price, `12345678901234567.890`, `"12345678901234567.890"`},
 		{price, ` "1.10" `, `"1.10"`},
 		{`{"type":"number"}`, `1.10`, `1.10`},
@@ -129,13 +129,13 @@ func TestDecimalsKeepTheirDigits(t *testing.T) {
 		{`{"properties":{"price":{"title":"a decimal number"}}}`, `{"price":1.50,"n":2.0}`, `{"type":"dict","items":["price","1.50","n",2.0]}`},
 		{`{"type":"object","additionalProperties":` + price + `}`, `{"a":1.50}`, `{"type":"dict","items":["a","1.50"]}`},
 	} {
-		a, err := FromJSON([]byte(c.given))
+		a, err := FromJSON([]byte(c.input))
 		if err != nil {
 			t.Fatal(err)
 		}
 		bound, err := Arguments("f", []apitype.Parameter{{Name: "x", Schema: json.RawMessage(c.schema)}}, []Argument{a}, nil)
 		if err != nil || string(bound[0].Text) != c.want {
-			t.Errorf("%s for %s: %+v %v", c.given, c.schema, bound, err)
+			t.Errorf("%s for %s: %+v %v", c.input, c.schema, bound, err)
 		}
 	}
 }

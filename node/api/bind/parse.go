@@ -23,32 +23,32 @@ func ParseList(b *fields.Object, list []apitype.Argument) (out []Argument) {
 }
 
 // ParseNamed reads `{"name": ["json", "<text>"], ...}`.
-func ParseNamed(b *fields.Object, given map[string]apitype.Argument) map[string]Argument {
-	if given == nil {
+func ParseNamed(b *fields.Object, args map[string]apitype.Argument) map[string]Argument {
+	if args == nil {
 		return nil
 	}
 	out := map[string]Argument{}
-	for name, a := range given {
+	for name, a := range args {
 		out[name] = Parse(b, "namedArguments."+name, a)
 	}
 	return out
 }
 
 // Parse decodes one argument. If it is invalid, Parse records an error for field in b.
-func Parse(b *fields.Object, field string, given []string) Argument {
-	if len(given) == 2 && given[0] == "value" {
-		if a, ok := FromPython(given[1]); ok {
+func Parse(b *fields.Object, field string, pair []string) Argument {
+	if len(pair) == 2 && pair[0] == "value" {
+		if a, ok := FromPython(pair[1]); ok {
 			return a
 		}
 	}
-	if len(given) == 2 && given[0] == "typed" {
-		return Argument{typed: &given[1]}
+	if len(pair) == 2 && pair[0] == "typed" {
+		return Argument{typed: &pair[1]}
 	}
-	if len(given) != 2 || given[0] != "json" {
+	if len(pair) != 2 || pair[0] != "json" {
 		b.Invalid(field, `["json", TEXT], where TEXT is the argument as JSON`)
 		return Argument{}
 	}
-	a, err := FromJSON([]byte(given[1]))
+	a, err := FromJSON([]byte(pair[1]))
 	switch err {
 	case nil:
 	case errTooDeep:
@@ -67,7 +67,7 @@ func FromForm(p apitype.Parameter, values []string) (Argument, error) {
 		Items json.RawMessage
 		AnyOf []json.RawMessage
 	}
-	_ = json.Unmarshal(p.Schema, &paramSchema) // it may have no schema
+	_ = json.Unmarshal(p.Schema, &paramSchema) // the parameter may have no schema
 	if len(paramSchema.AnyOf) == 2 && bytes.Contains(paramSchema.AnyOf[1], []byte(`"null"`)) {
 		_ = json.Unmarshal(paramSchema.AnyOf[0], &paramSchema)
 	}
@@ -78,7 +78,7 @@ func FromForm(p apitype.Parameter, values []string) (Argument, error) {
 	for i, value := range values {
 		var err error
 		if items[i], err = schema.ParseArgument(value, string(paramSchema.Items), ""); err != nil {
-			items[i] = render.Quoted(value) // bind refuses it if it is invalid
+			items[i] = render.Quoted(value) // Arguments refuses the item if it is invalid
 		}
 	}
 	return FromJSON([]byte("[" + strings.Join(items, ",") + "]"))

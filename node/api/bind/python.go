@@ -17,7 +17,7 @@ type pythonValue struct {
 	Data       json.RawMessage   `json:"data"`         // in the executor format, unless stored in a blob
 	Key        string            `json:"key"`          // key of that blob
 	Size       int64             `json:"size"`         // size of that blob in bytes
-	Exact      string            `json:"exact"`        // see state.Value
+	Exact      string            `json:"exact"`        // the pickle; see state.Value
 	CacheKey   string            `json:"cacheKey"`     // state.Value.Key
 	Canonical  string            `json:"canonicalKey"` // state.Value.Canonical
 	References []pythonReference `json:"references"`
@@ -46,7 +46,7 @@ func FromPython(text string) (Argument, bool) {
 		len(in.Exact) > maxMetadata || len(in.CacheKey) > 64 || len(in.Canonical) > 64 || in.Size < 0 {
 		return Argument{}, false
 	}
-	out := Argument{Text: in.Data, Key: in.CacheKey, Extra: state.Value{BlobKey: in.Key, Size: in.Size, Exact: in.Exact, Canonical: in.Canonical}}
+	out := Argument{Text: in.Data, Key: in.CacheKey, Extra: state.Value{BlobKey: in.Key, Size: in.Size, Pickle: in.Exact, Canonical: in.Canonical}}
 	for _, r := range in.References {
 		ref := state.Reference{Kind: r.Type}
 		switch r.Type {

@@ -46,7 +46,7 @@ func validateArgument(target string, p apitype.Parameter, raw []byte) (string, e
 	case violation.UnlocatedField != "":
 		return fmt.Sprintf("%s contains the key %q, which does not match the schema", where, violation.UnlocatedField), nil
 	case len(violation.Unknown) > 0 && len(object.Fields) > 0:
-		return fmt.Sprintf("%s has no field %s: it takes %s", where, slices.Min(violation.Unknown), strings.Join(slices.Sorted(maps.Keys(object.Fields)), ", ")), nil
+		return fmt.Sprintf("%s has no field %s: the valid fields are %s", where, slices.Min(violation.Unknown), strings.Join(slices.Sorted(maps.Keys(object.Fields)), ", ")), nil
 	case len(violation.Missing) > 0 && len(object.Fields) > 0:
 		return fmt.Sprintf("%s is missing the field %s", where, violation.Missing[0]), nil
 	case len(violation.Misnamed) > 0 && object.Keys != nil:
@@ -124,27 +124,27 @@ func (s schemaNode) item(i int) (item schemaNode) {
 }
 
 // descend follows a path into the value. It fails where the schema has several alternatives.
-func (p location) descend(steps []string) (location, bool) {
+func (loc location) descend(steps []string) (location, bool) {
 	for _, step := range steps {
-		s := p.expected.withoutNull()
+		s := loc.expected.withoutNull()
 		var object map[string]json.RawMessage
 		var list []json.RawMessage
-		if json.Unmarshal(p.value, &object) == nil {
-			path := p.path + "." + step
+		if json.Unmarshal(loc.value, &object) == nil {
+			path := loc.path + "." + step
 			if _, known := s.Fields[step]; !known {
-				path = fmt.Sprintf("%s[%q]", p.path, step)
+				path = fmt.Sprintf("%s[%q]", loc.path, step)
 			}
-			p = location{path, s.field(step), object[step]}
-		} else if i, err := strconv.Atoi(step); err == nil && json.Unmarshal(p.value, &list) == nil && i < len(list) {
-			p = location{fmt.Sprintf("%s[%d]", p.path, i), s.item(i), list[i]}
+			loc = location{path, s.field(step), object[step]}
+		} else if i, err := strconv.Atoi(step); err == nil && json.Unmarshal(loc.value, &list) == nil && i < len(list) {
+			loc = location{fmt.Sprintf("%s[%d]", loc.path, i), s.item(i), list[i]}
 		} else {
-			return p, false
+			return loc, false
 		}
-		if p.expected.describe() == genericDescription {
-			return p, false
+		if loc.expected.describe() == genericDescription {
+			return loc, false
 		}
 	}
-	return p, true
+	return loc, true
 }
 
 // describe returns a description of the valid values, including their limits.
@@ -186,7 +186,7 @@ func (s schemaNode) kind() string {
 		for _, itemSchema := range s.PrefixItems {
 			parts = append(parts, itemSchema.describe())
 		}
-		return "a list of these: " + strings.Join(parts, "; ")
+		return "a list with these items: " + strings.Join(parts, "; ")
 	case len(s.Fields) > 0:
 		for _, name := range slices.Sorted(maps.Keys(s.Fields)) {
 			part := name
@@ -200,7 +200,7 @@ func (s schemaNode) kind() string {
 		}
 		return "an object with these fields: " + strings.Join(parts, "; ")
 	case s.Items != nil && s.Items.describe() != genericDescription:
-		return "a list, each item " + s.Items.describe()
+		return "a list in which each item is " + s.Items.describe()
 	}
 	kind, _ := s.Type.(string)
 	if description, ok := typeDescriptions[strings.TrimSpace(kind+" "+s.Format)]; ok {
@@ -209,7 +209,7 @@ func (s schemaNode) kind() string {
 	return genericDescription
 }
 
-const genericDescription = "what its schema describes"
+const genericDescription = "a value that matches its schema"
 
 var typeDescriptions = map[string]string{
 	"boolean": "true or false", "integer": "a whole number", "number": "a number", "string": "text", "null": "null", "array": "a list",

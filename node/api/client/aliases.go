@@ -156,6 +156,6 @@ func OrNil(s string) *string { return apitype.OrNil(s) }
 // Raised returns the innermost frame in the user's own code, or else the innermost frame, or nil.
 func Raised(frames []Frame) *Frame { return apitype.Raised(frames) }
 
-// WithoutTargets returns a hint for a module that has no tasks and no workflows. plain lists its
-// functions as MODULE/FUNCTION.
-func WithoutTargets(plain []string) string { return apitype.WithoutTargets(plain) }
+// WithoutTargets returns a hint for a module that has no tasks and no workflows. functions lists
+// the module's functions as MODULE/FUNCTION.
+func WithoutTargets(functions []string) string { return apitype.WithoutTargets(functions) }

@@ -21,7 +21,7 @@ func (c *Client) Calendars(ctx context.Context, year int) (Document[map[string]C
 // SetCalendar creates or updates a calendar. The keys of changes are the API field names: country,
 // weekend, days, forget and import.
 func (c *Client) SetCalendar(ctx context.Context, name string, changes map[string]any) error {
-	return c.change(ctx, "/api/set_calendar", merged{apitype.CalendarRequest{Name: name}, changes}, nil)
+	return c.change(ctx, "/api/set_calendar", mergedRequest{apitype.CalendarRequest{Name: name}, changes}, nil)
 }
 
 // DeleteCalendar deletes a calendar that no schedule uses.

@@ -67,15 +67,15 @@ func (c *Client) post(ctx context.Context, cl call, out any) error {
 	return nil
 }
 
-// merged is a request that consists of several objects, such as a request type and the options that
-// a caller passes by name. Later fields replace earlier ones.
-type merged []any
+// mergedRequest is a request that consists of several objects, such as a request type and the
+// options that a caller passes by name. Later fields replace earlier ones.
+type mergedRequest []any
 
 // requestFields returns the JSON fields of a request.
 func requestFields(req any) (map[string]any, error) {
-	parts, ok := req.(merged)
+	parts, ok := req.(mergedRequest)
 	if !ok {
-		parts = merged{req}
+		parts = mergedRequest{req}
 	}
 	result := map[string]any{}
 	for _, part := range parts {

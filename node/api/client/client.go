@@ -150,7 +150,7 @@ type call struct {
 	timeout      time.Duration     // per attempt; 0 = AttemptTimeout, < 0 = none
 	idempotent   bool              // may be retried after an unknown outcome
 	untilDone    bool              // retried until the context is done, even after a 503
-	risky        bool              // may crash the node, so not retried if the node does not respond
+	mayCrashNode bool              // not retried if the node does not respond
 }
 
 // LostError reports that a node exited, or that the connection broke, before the node responded to
@@ -198,7 +198,7 @@ func (c *Client) withRetries(ctx context.Context, cl call) (*reply, error) {
 		if !isDial(err) {
 			reached = true
 		}
-		if cl.risky && !isDial(err) && !errors.As(err, new(*Error)) && ctx.Err() == nil {
+		if cl.mayCrashNode && !isDial(err) && !errors.As(err, new(*Error)) && ctx.Err() == nil {
 			return nil, &LostError{cl.node, err}
 		}
 		if shouldFailOver(ctx, err) {

@@ -89,7 +89,7 @@ func TestSubmitKeepsItsRequestID(t *testing.T) {
 			Arguments [][2]string `json:"arguments"`
 		}
 		if err := json.Unmarshal([]byte(rt.reqs[0]), &sent); err != nil || len(sent.RequestID) != 26 {
-			t.Errorf("request id %q, %v", sent.RequestID, err)
+			t.Errorf("request ID %q, %v", sent.RequestID, err)
 		}
 		if diff := cmp.Diff([][2]string{{"json", `"Joe"`}}, sent.Arguments); diff != "" {
 			t.Error(diff)
@@ -170,8 +170,8 @@ func TestUnresponsiveNode(t *testing.T) {
 		if !errors.As(err, &silent) || !strings.Contains(err.Error(), "node.test:7777 did not respond within 15s") {
 			t.Errorf("error %v", err)
 		}
-		if took := time.Since(start); time.Duration(notifiedAfter.Load()) != SilentAfter || took != 15*time.Second {
-			t.Errorf("OnSilence was called after %s, the request ended after %s", time.Duration(notifiedAfter.Load()), took)
+		if elapsed := time.Since(start); time.Duration(notifiedAfter.Load()) != SilentAfter || elapsed != 15*time.Second {
+			t.Errorf("OnSilence was called after %s, the request ended after %s", time.Duration(notifiedAfter.Load()), elapsed)
 		}
 	})
 }
@@ -183,7 +183,7 @@ func TestRefusals(t *testing.T) {
 		want       string
 		attempts   int
 	}{
-		{"document", `{"error":"not_found","message":"no run R1"}`, 404, "not_found: no run R1", 1},
+		{"JSON error", `{"error":"not_found","message":"no run R1"}`, 404, "not_found: no run R1", 1},
 		{"details", `{"error":"bad_request","details":{"name":"exists"}}`, 400, `bad_request:  (details: {"name":"exists"})`, 1},
 		{"plain text", "gone wrong\n", 500, "HTTP 500: gone wrong", 1},
 		{"overloaded", `{"error":"overloaded","message":"busy"}`, 503, "overloaded: busy", readAttempts},

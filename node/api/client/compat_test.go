@@ -48,7 +48,7 @@ func TestNodeReplacedByOlderBuild(t *testing.T) {
 }
 
 func TestFailoverToOlderNode(t *testing.T) {
-	for code, undecided := range map[string]bool{"behind": false, CodeNoQuorum: true} {
+	for code, outcomeUnknown := range map[string]bool{"behind": false, CodeNoQuorum: true} {
 		first := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			_, _ = w.Write([]byte(`{"error":"` + code + `"}`))
@@ -59,7 +59,7 @@ func TestFailoverToOlderNode(t *testing.T) {
 		c := &Client{Base: first.URL, Mesh: NewMesh(first.URL, older)}
 		_, err := c.Submit(t.Context(), labeledRequest)
 		if !IsCode(err, CodeUpgradeNeeded) || !strings.Contains(err.Error(), older) || executed.Load() != 0 ||
-			strings.Contains(err.Error(), "may have been executed") != undecided {
+			strings.Contains(err.Error(), "may have been executed") != outcomeUnknown {
 			t.Errorf("after %s: got %v, and %d submissions were executed", code, err, executed.Load())
 		}
 	}

@@ -17,7 +17,8 @@ type Deploy struct {
 	// Environment is a JSON object that describes how to build the Python environment. If it is
 	// nil, each node uses its own.
 	Environment json.RawMessage `json:"environment,omitempty"`
-	// Replace takes over modules that another deployment serves, or that a node serves on its own.
+	// Replace takes over modules that another deployment serves, or that a node serves outside any
+	// deployment.
 	Replace bool `json:"replace,omitempty"`
 	// Script indicates that the code was uploaded only to be run: its schedules do not start, and
 	// it may be evicted to make room for other deployments.
@@ -43,7 +44,7 @@ func (r Renames) options() apitype.RenameOptions {
 
 // Error codes for a refused deployment.
 const (
-	CodeDeployedMeanwhile = "deployed_meanwhile" // the current version is not the expected one
+	CodeDeployedMeanwhile = "deployed_meanwhile" // conflict: the current version is not the expected one
 	CodeModuleServed      = "module_served"      // a module is already served by something else
 	CodeImportFailed      = "import_failed"      // the node that received the request cannot import the modules
 	CodeTriggerRenamed    = "trigger_renamed"    // see Renames
@@ -61,7 +62,7 @@ func (c *Client) Deploy(ctx context.Context, workspace string, d Deploy) (out De
 // importCall returns a call that makes a node import code. It may take as long as the import. If
 // the node exits in the meantime, no other node is tried, because the code may be the cause.
 func importCall(path string) call {
-	return call{path: path, timeout: -1, idempotent: true, untilDone: true, risky: true}
+	return call{path: path, timeout: -1, idempotent: true, untilDone: true, mayCrashNode: true}
 }
 
 // Rollback reverts to an older version, or to the previous one if version is 0. The version gets a

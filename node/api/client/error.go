@@ -50,8 +50,8 @@ func (e *Error) Error() string {
 
 // SilentError reports a timeout: a node did not respond to a call in time.
 type SilentError struct {
-	Base string
-	For  time.Duration
+	Base string        // base URL of the node
+	For  time.Duration // the timeout
 }
 
 func (e *SilentError) Error() string {
@@ -92,7 +92,7 @@ func decodeError(res *http.Response, body []byte) *Error {
 		e.Message, e.Hint = "the node uses HTTPS, but the request was sent over plain HTTP", "log in: coflux login https://HOST:7777, with a token from 'coflux tokens create'"
 	}
 	if e.Code == CodeNotFound && e.Hint == "" && strings.HasPrefix(e.Message, `path "/`) { // a route that the node lacks
-		e.Hint = "the node may run an older version without this feature: upgrade it, or use a node that is already upgraded"
+		e.Hint = "the node may be running an older version without this feature: upgrade it, or use a node that is already upgraded"
 	}
 	if s, err := strconv.Atoi(res.Header.Get("Retry-After")); err == nil && s > 0 {
 		e.RetryAfter = time.Duration(s) * time.Second

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// The documents of events.
+// Aliases for the API document types of events.
 type (
 	EventContent  = apitype.EventContent
 	EventWait     = apitype.EventWait
@@ -18,15 +18,16 @@ type (
 	SentEvent     = apitype.SentEvent
 )
 
-// SendEvent sends an event with a JSON value. It retries like Submit, and the event counts once.
-// Further calls with the same key and a non-empty idempotencyKey do nothing for 7 days.
+// SendEvent sends an event with a JSON value. It retries like Submit, and the event is recorded
+// only once. Further calls with the same key and a non-empty idempotencyKey are deduplicated for 7
+// days.
 func (c *Client) SendEvent(ctx context.Context, workspace, key string, value json.RawMessage, idempotencyKey string) (sent SentEvent, err error) {
 	err = c.change(ctx, "/api/send_event", apitype.SendEventRequest{WorkspaceID: workspace, Key: key, Value: value, IdempotencyKey: idempotencyKey}, &sent)
 	return sent, err
 }
 
-// Events lists the unconsumed events and the open waits of a workspace, or only those with a key if
-// key is not empty.
+// Events lists the unconsumed events and the open waits of a workspace. If key is not empty, they
+// are filtered by that key.
 func (c *Client) Events(ctx context.Context, workspace, key string) (Document[Events], error) {
 	var query url.Values
 	if key != "" {

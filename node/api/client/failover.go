@@ -16,7 +16,7 @@ import (
 // responding or fails a request that another node might serve, and then fails over to the next.
 // Clients may share a Mesh.
 type Mesh struct {
-	mu               sync.Mutex // guards the rest
+	mu               sync.Mutex // guards the fields below
 	nodes            []string   // base URLs
 	discoveryStarted bool       // the node list has been requested from a node
 	reached          bool       // a node has responded before
@@ -100,8 +100,8 @@ func shouldFailOver(ctx context.Context, err error) bool {
 }
 
 // Learn discovers the other nodes of the mesh, once. It does nothing for a client without a Mesh.
-// With HTTPS it requires a token, which determines the servers to trust; otherwise only the given
-// addresses are safe.
+// With HTTPS it requires a token, which determines the servers to trust; without one, only the
+// given URLs are safe.
 func (c *Client) Learn(ctx context.Context) {
 	if c.Mesh == nil || strings.HasPrefix(c.Base, "https:") && !strings.HasPrefix(c.Token, trust.APIPrefix) || !c.Mesh.startDiscovery() {
 		return

@@ -21,8 +21,8 @@ const threeNodes = `{"nodes":[{"http":"a:1","state":"alive","self":true},{"http"
 // is the same in every attempt.
 func TestFailoverToAnotherNode(t *testing.T) {
 	for name, fail := range map[string]func(r *http.Request) (*http.Response, error){
-		"dead":           func(*http.Request) (*http.Response, error) { return nil, errRefused },
-		"connection cut": func(*http.Request) (*http.Response, error) { return nil, io.ErrUnexpectedEOF },
+		"dead":               func(*http.Request) (*http.Response, error) { return nil, errRefused },
+		"connection dropped": func(*http.Request) (*http.Response, error) { return nil, io.ErrUnexpectedEOF },
 		"no quorum": func(*http.Request) (*http.Response, error) {
 			return newResponse(503, `{"error":"no_quorum","message":"m"}`)
 		},

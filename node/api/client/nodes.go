@@ -33,7 +33,8 @@ func (c *Client) SetLease(ctx context.Context, lease time.Duration) error {
 	return c.change(ctx, "/api/set_lease", apitype.SetLeaseRequest{Lease: lease.Milliseconds()}, nil)
 }
 
-// CreateJoinToken creates a token with which up to uses machines can join the mesh.
+// CreateJoinToken creates a token that lets machines join the mesh. uses is the maximum number of
+// machines.
 func (c *Client) CreateJoinToken(ctx context.Context, uses int, ttl time.Duration) (doc Document[JoinToken], err error) {
 	reply, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/create_join_token", idempotent: true, body: apitype.CreateJoinTokenRequest{Uses: &uses, TTL: new(int64(ttl / time.Second))}})
 	if err != nil {
@@ -51,20 +52,20 @@ func (c *Client) Resume(ctx context.Context) error {
 // RemoveNode starts the removal of a node, identified by id or name. destroyed declares that its
 // data is lost.
 func (c *Client) RemoveNode(ctx context.Context, node string, destroyed bool) (Document[Removal], error) {
-	return c.removal(ctx, apitype.RemoveNodeRequest{Node: node, Destroyed: destroyed})
+	return c.sendRemovalRequest(ctx, apitype.RemoveNodeRequest{Node: node, Destroyed: destroyed})
 }
 
 // RemovalOf returns the progress of a node's removal.
 func (c *Client) RemovalOf(ctx context.Context, node string) (Document[Removal], error) {
-	return c.removal(ctx, apitype.RemoveNodeRequest{Node: node, Action: "look"})
+	return c.sendRemovalRequest(ctx, apitype.RemoveNodeRequest{Node: node, Action: "look"})
 }
 
 // KeepNode cancels the removal of a node that has not left yet.
 func (c *Client) KeepNode(ctx context.Context, node string) (Document[Removal], error) {
-	return c.removal(ctx, apitype.RemoveNodeRequest{Node: node, Action: "cancel"})
+	return c.sendRemovalRequest(ctx, apitype.RemoveNodeRequest{Node: node, Action: "cancel"})
 }
 
-func (c *Client) removal(ctx context.Context, body apitype.RemoveNodeRequest) (doc Document[Removal], err error) {
+func (c *Client) sendRemovalRequest(ctx context.Context, body apitype.RemoveNodeRequest) (doc Document[Removal], err error) {
 	reply, err := c.withRetries(ctx, call{method: http.MethodPost, path: "/api/remove_node", idempotent: true, body: body})
 	if err != nil {
 		return doc, err

@@ -22,8 +22,9 @@ func proxyFor(env *httpproxy.Config) func(*http.Request) (*url.URL, error) {
 	}
 }
 
-// sharedSpace is the shared address space, which VPNs and others use like private addresses.
-var sharedSpace = netip.MustParsePrefix("100.64.0.0/10")
+// sharedAddressSpace is the carrier-grade NAT range, which VPNs and others use like private
+// addresses.
+var sharedAddressSpace = netip.MustParsePrefix("100.64.0.0/10")
 
 // isPrivate reports whether a host is this machine, or an address that is valid only within its own
 // network.
@@ -33,7 +34,7 @@ func isPrivate(host string) bool {
 	}
 	ip, err := netip.ParseAddr(host)
 	ip = ip.Unmap()
-	return err == nil && (ip.IsPrivate() || ip.IsLoopback() || ip.IsLinkLocalUnicast() || sharedSpace.Contains(ip))
+	return err == nil && (ip.IsPrivate() || ip.IsLoopback() || ip.IsLinkLocalUnicast() || sharedAddressSpace.Contains(ip))
 }
 
 // proxyHint describes the proxy that a failed request went through, and how to bypass it. It

@@ -43,7 +43,7 @@ func (c *Client) Submit(ctx context.Context, r SubmitRequest) (Submitted, error)
 	}
 	req.Arguments, req.NamedArguments = newArguments(kind, r.Arguments, r.Named)
 	var out apitype.SubmitWorkflowResponse
-	err := c.change(ctx, "/api/submit_workflow", merged{r.Options, req}, &out)
+	err := c.change(ctx, "/api/submit_workflow", mergedRequest{r.Options, req}, &out)
 	return Submitted{WorkspaceID: cmp.Or(out.WorkspaceID, r.WorkspaceID), RunID: out.RunID, StepID: out.StepID,
 		ExecutionID: out.ExecutionID, Warning: out.Warning}, err
 }

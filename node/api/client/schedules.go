@@ -29,16 +29,16 @@ type ScheduleRequest struct {
 	Options           map[string]any
 }
 
-func (r ScheduleRequest) body() merged {
+func (r ScheduleRequest) body() mergedRequest {
 	var req apitype.UpdateScheduleRequest
 	req.WorkspaceID, req.Name = r.WorkspaceID, r.Name
 	if r.Arguments != nil || len(r.Named) > 0 {
 		req.Arguments, req.NamedArguments = newArguments("json", r.Arguments, r.Named)
 	}
 	if r.Module == "" {
-		return merged{r.Options, req}
+		return mergedRequest{r.Options, req}
 	}
-	return merged{r.Options, apitype.CreateScheduleRequest{Module: r.Module, Target: r.Target, UpdateScheduleRequest: req}}
+	return mergedRequest{r.Options, apitype.CreateScheduleRequest{Module: r.Module, Target: r.Target, UpdateScheduleRequest: req}}
 }
 
 // CreateSchedule creates a schedule. It and the other methods that change schedules retry like

@@ -121,7 +121,7 @@ func (c *Client) follow(ctx context.Context, path string, f func([]byte) error) 
 
 // followFrom reads an event stream and reconnects when it breaks, calling path for each connection.
 func (c *Client) followFrom(ctx context.Context, path func() string, f func(event) error) error {
-	failures, since := 0, time.Time{}
+	failures, firstFailure := 0, time.Time{}
 	for {
 		received := false
 		err := c.stream(ctx, path(), func(e event) error {
@@ -142,13 +142,13 @@ func (c *Client) followFrom(ctx context.Context, path func() string, f func(even
 			failures = 0
 		}
 		if failures++; failures == 1 {
-			since = time.Now()
+			firstFailure = time.Now()
 		}
 		var apiErr *Error
 		if errors.As(err, &apiErr) && apiErr.Status != http.StatusServiceUnavailable {
 			return err
 		}
-		if failures > 2*readAttempts && !c.withinFailoverTimeout(time.Since(since)) {
+		if failures > 2*readAttempts && !c.withinFailoverTimeout(time.Since(firstFailure)) {
 			return err
 		}
 		if !sleepContext(ctx, backoff(failures, err)) {

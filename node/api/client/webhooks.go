@@ -15,7 +15,7 @@ func (c *Client) Webhooks(ctx context.Context, workspace string) (Document[[]Web
 // remove_webhook; verb is the first word. fields holds the fields other than the workspace and
 // name, such as sender, signature and deliveryId. Only add and renew return a secret.
 func (c *Client) ChangeWebhook(ctx context.Context, verb, workspace, name string, fields map[string]any) (out WebhookSecret, err error) {
-	body := merged{apitype.WebhookRequest{WorkspaceID: workspace, Name: name}, fields}
+	body := mergedRequest{apitype.WebhookRequest{WorkspaceID: workspace, Name: name}, fields}
 	var dest any
 	if verb == "add" || verb == "renew" {
 		dest = &out

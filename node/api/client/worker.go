@@ -78,11 +78,11 @@ func (c *Client) HoldBlobs(ctx context.Context, keys []string) error {
 }
 
 // Backup streams a backup of the whole mesh. The caller must close it and check that it is
-// complete. For an incremental backup, base identifies the earlier backup, and without is the key
-// of a blob that lists that backup's blobs, which are omitted. Both may be "".
-func (c *Client) Backup(ctx context.Context, base, baseName, without string) (io.ReadCloser, error) {
+// complete. For an incremental backup, base identifies the earlier backup, and excludeKey is the
+// key of a blob that lists that backup's blobs, which are omitted. Both may be "".
+func (c *Client) Backup(ctx context.Context, base, baseName, excludeKey string) (io.ReadCloser, error) {
 	q := url.Values{}
-	for name, value := range map[string]string{"base": base, "baseName": baseName, "without": without} {
+	for name, value := range map[string]string{"base": base, "baseName": baseName, "without": excludeKey} {
 		if value != "" {
 			q.Set(name, value)
 		}

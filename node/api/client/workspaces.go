@@ -28,7 +28,7 @@ type WorkspaceUpdate struct {
 
 // UpdateWorkspace changes a workspace's name or base.
 func (c *Client) UpdateWorkspace(ctx context.Context, id string, u WorkspaceUpdate) error {
-	body := merged{apitype.UpdateWorkspaceRequest{WorkspaceID: id, Name: u.Name}}
+	body := mergedRequest{apitype.UpdateWorkspaceRequest{WorkspaceID: id, Name: u.Name}}
 	if u.Base != nil {
 		body = append(body, map[string]*string{"baseId": OrNil(*u.Base)}) // null removes the base
 	}

@@ -65,7 +65,7 @@ var Added = Table{
 	"POST /api/add_webhook":    webhookFields,
 	"POST /api/update_webhook": webhookFields,
 	"GET /hooks/{webhook}": {
-		{Name: "?secret", Ignorable: true}, // it is not checked
+		{Name: "?secret", Ignorable: true}, // the secret is not checked
 	},
 	"POST /api/set_history": {
 		{Name: "archiveAfterMs", Flag: "--archive-after", Probe: since4ed3e10},

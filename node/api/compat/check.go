@@ -13,8 +13,8 @@ const (
 	// versionHeader is "0.11" or "0.11; requires=NAME,NAME". For paths under /api/, nodes that
 	// predate this package reject the second form as a version mismatch, before executing the
 	// request.
-	versionHeader = "X-API-Version"
-	requires      = "; requires="
+	versionHeader     = "X-API-Version"
+	requiresSeparator = "; requires="
 	// checksHeader is in every response of a node that understands the second form.
 	checksHeader = "Coflux-Checks-Fields"
 	// unsupportedHeader lists the required fields for which such a node has refused a request.
@@ -39,7 +39,7 @@ func (e *Error) Message(node string) string {
 
 // Details returns the details of the error document.
 func (e *Error) Details() map[string]string {
-	return map[string]string{DetailsKey: join(e.Fields)}
+	return map[string]string{DetailsKey: joinNames(e.Fields)}
 }
 
 // DetailsKey is the key under which [Error.Details] lists the fields, separated by commas.
@@ -50,7 +50,7 @@ const Hint = "upgrade that node, use a node that is already upgraded, or omit th
 
 // Version returns the API version that a request specifies, or "" if there is none.
 func Version(r *http.Request) string {
-	version, _, _ := strings.Cut(r.Header.Get(versionHeader), requires)
+	version, _, _ := strings.Cut(r.Header.Get(versionHeader), requiresSeparator)
 	return version
 }
 
@@ -58,7 +58,7 @@ func Version(r *http.Request) string {
 // response headers. A node calls it before handling each request.
 func (t Table) Check(response http.Header, r *http.Request) *Error {
 	response.Set(checksHeader, "true")
-	_, names, _ := strings.Cut(r.Header.Get(versionHeader), requires)
+	_, names, _ := strings.Cut(r.Header.Get(versionHeader), requiresSeparator)
 	if names == "" {
 		return nil
 	}
@@ -72,11 +72,11 @@ func (t Table) Check(response http.Header, r *http.Request) *Error {
 	if unknown == nil {
 		return nil
 	}
-	response.Set(unsupportedHeader, join(unknown))
+	response.Set(unsupportedHeader, joinNames(unknown))
 	return &Error{unknown}
 }
 
-func join(fields []Field) string {
+func joinNames(fields []Field) string {
 	names := make([]string, len(fields))
 	for i, f := range fields {
 		names[i] = f.Name

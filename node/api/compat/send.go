@@ -31,7 +31,7 @@ func (t Table) Send(do func(*http.Request) (*http.Response, error), prefix strin
 			return nil, err
 		}
 	}
-	if x.fields = required(fields, req.URL.Query(), x.body); x.fields == nil {
+	if x.fields = requiredFields(fields, req.URL.Query(), x.body); x.fields == nil {
 		return x.send(APIVersion)
 	}
 	return x.negotiate(strings.HasPrefix(path, "/api/"))
@@ -51,7 +51,7 @@ type exchange struct {
 func (x exchange) negotiate(underAPI bool) (*http.Response, error) {
 	loadBalanced := false // the URL also leads to a node that checks requests
 	for range maxAttempts {
-		res, err := x.send(APIVersion + requires + join(x.fields))
+		res, err := x.send(APIVersion + requiresSeparator + joinNames(x.fields))
 		if err != nil {
 			return nil, err
 		}
@@ -67,19 +67,19 @@ func (x exchange) negotiate(underAPI bool) (*http.Response, error) {
 			discard(res)
 			continue
 		}
-		missing, other, err := x.probe()
-		if err == nil && other == nil && missing == nil && !underAPI {
+		missing, probeResponse, err := x.probe()
+		if err == nil && probeResponse == nil && missing == nil && !underAPI {
 			return res, nil
 		}
 		discard(res)
 		switch {
 		case err != nil:
 			return nil, err
-		case other != nil && checksFields(other):
-			discard(other)
+		case probeResponse != nil && checksFields(probeResponse):
+			discard(probeResponse)
 			loadBalanced = true
-		case other != nil:
-			return other, nil
+		case probeResponse != nil:
+			return probeResponse, nil
 		case missing != nil:
 			return nil, &Error{missing}
 		default:
@@ -92,7 +92,7 @@ func (x exchange) negotiate(underAPI bool) (*http.Response, error) {
 // probe returns the fields that are unsupported by a node that cannot check requests. A GET of a
 // POST route needs no token, and gets a 405 if and only if the node has the route. If a node that
 // checks requests responds instead, or a gateway fails, probe returns that response.
-func (x exchange) probe() (missing []Field, other *http.Response, err error) {
+func (x exchange) probe() (missing []Field, response *http.Response, err error) {
 	routeExists := map[string]bool{"": false}
 	for _, f := range x.fields {
 		if _, known := routeExists[f.Probe]; !known {

@@ -12,8 +12,8 @@ import (
 
 const submit = "POST /api/submit_workflow"
 
-// future is the table of a later version.
-var future = Table{
+// futureTable is the table of a later version.
+var futureTable = Table{
 	submit: append(slices.Clone(Added[submit]),
 		Field{Name: "color", Flag: "--color"}, Field{Name: "retries.jitter"}, Field{Name: "steps.*.gpu"}),
 	"GET /logs":                    Added["GET /logs"],
@@ -32,7 +32,7 @@ type fakeNode struct {
 func newNode(build string) *fakeNode {
 	return map[string]*fakeNode{
 		"5e4fd66": {}, "4ed3e10": {routes: []string{since4ed3e10}}, "9a33083f": {routes: []string{since4ed3e10, since9a33083f}},
-		"current": {table: Added}, "future": {table: future},
+		"current": {table: Added}, "future": {table: futureTable},
 	}[build]
 }
 
@@ -60,14 +60,14 @@ func send(t *testing.T, route, body string, handlers ...http.Handler) string {
 	req := httptest.NewRequest(method, "http://proxy/flows"+path, strings.NewReader(body))
 	req.Header.Set(versionHeader, APIVersion)
 	next := 0
-	res, err := future.Send(func(r *http.Request) (*http.Response, error) {
+	res, err := futureTable.Send(func(r *http.Request) (*http.Response, error) {
 		w := httptest.NewRecorder()
 		http.StripPrefix("/flows", handlers[next%len(handlers)]).ServeHTTP(w, r)
 		next++
 		return w.Result(), nil
 	}, "/flows", req)
 	if unsupported, ok := errors.AsType[*Error](err); ok {
-		return join(unsupported.Fields)
+		return joinNames(unsupported.Fields)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -147,7 +147,7 @@ func TestSendThroughLoadBalancer(t *testing.T) {
 
 // A gateway error is passed to the caller, which may retry. Any other proxy response to a probe is
 // neither treated as proof of support nor returned as the response to the request.
-func TestProbeAnsweredByProxy(t *testing.T) {
+func TestProbeInterceptedByProxy(t *testing.T) {
 	for status, want := range map[int]string{502: "502", 200: "labels.*", 403: "labels.*"} {
 		n := newNode("9a33083f")
 		proxy := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })

@@ -54,8 +54,8 @@ func segmentMatches(pattern, segment string) bool {
 	return pattern == segment || strings.HasPrefix(pattern, "{")
 }
 
-// required returns the fields that a request sets and that a node must not ignore.
-func required(fields []Field, query url.Values, body []byte) (set []Field) {
+// requiredFields returns the fields that a request sets and that a node must not ignore.
+func requiredFields(fields []Field, query url.Values, body []byte) (set []Field) {
 	var doc any
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.UseNumber()

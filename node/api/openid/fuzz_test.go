@@ -41,7 +41,7 @@ func FuzzTokens(f *testing.F) {
 	f.Add("eyJhbGciOiJub25lIn0." + parts[1] + ".")
 	f.Add(parts[0] + ".e30." + parts[2])
 	f.Fuzz(func(t *testing.T, token string) {
-		issuer := IssuerOf(token)
+		issuer := UnverifiedIssuer(token)
 		if claims, err := keys.Verify(t.Context(), issuer, token); IsJWT(token) && err == nil && (claims.Value("sub") != "ann" || issuer != "https://login.example.com") {
 			t.Errorf("%q was accepted: %v", token, claims)
 		}

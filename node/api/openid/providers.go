@@ -76,11 +76,11 @@ func New(ctx context.Context) *Providers {
 // response.
 type safeTransport struct{ http.RoundTripper }
 
-func (c safeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t safeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := CheckURL(r.URL.String()); err != nil {
 		return nil, err
 	}
-	res, err := c.RoundTripper.RoundTrip(r)
+	res, err := t.RoundTripper.RoundTrip(r)
 	if err != nil {
 		return nil, err
 	}

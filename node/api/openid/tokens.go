@@ -25,9 +25,9 @@ const maxTokenSize = 16 << 10
 // dots.
 func IsJWT(token string) bool { return strings.Count(token, ".") == 2 && len(token) <= maxTokenSize }
 
-// IssuerOf returns the issuer named in a token, or "" if there is none. It does not verify the
-// token.
-func IssuerOf(token string) string {
+// UnverifiedIssuer returns the issuer named in a token, or "" if there is none. It does not verify
+// the token.
+func UnverifiedIssuer(token string) string {
 	parts := strings.Split(token, ".")
 	if len(parts) != 3 {
 		return ""
@@ -58,26 +58,26 @@ func ParseKeys(data []byte) (Keys, error) {
 	if err := json.Unmarshal(data, &set); err != nil {
 		return nil, fmt.Errorf("this is not a valid JWKS key set: %w", err)
 	}
-	var kept jose.JSONWebKeySet
-	var skipped error
+	var signingKeys jose.JSONWebKeySet
+	var skipErr error
 	for i, raw := range set.Keys {
 		var key jose.JSONWebKey
 		if err := key.UnmarshalJSON(raw); err != nil {
-			skipped = fmt.Errorf("key %d was skipped: %w", i+1, err)
+			skipErr = fmt.Errorf("key %d was skipped: %w", i+1, err)
 			continue
 		}
 		if key = key.Public(); key.Valid() && key.Use != "enc" { // Public returns an empty key for symmetric keys
-			kept.Keys = append(kept.Keys, jose.JSONWebKey{Key: key.Key, KeyID: key.KeyID, Algorithm: key.Algorithm, Use: key.Use})
+			signingKeys.Keys = append(signingKeys.Keys, jose.JSONWebKey{Key: key.Key, KeyID: key.KeyID, Algorithm: key.Algorithm, Use: key.Use})
 		}
 	}
-	if len(kept.Keys) == 0 && skipped != nil {
-		return nil, fmt.Errorf("the key set contains no public signing key: %w", skipped)
+	if len(signingKeys.Keys) == 0 && skipErr != nil {
+		return nil, fmt.Errorf("the key set contains no public signing key: %w", skipErr)
 	}
-	if len(kept.Keys) == 0 {
+	if len(signingKeys.Keys) == 0 {
 		return nil, errors.New("the key set contains no public signing key")
 	}
-	slices.SortStableFunc(kept.Keys, func(a, b jose.JSONWebKey) int { return strings.Compare(a.KeyID, b.KeyID) })
-	out, err := json.Marshal(kept)
+	slices.SortStableFunc(signingKeys.Keys, func(a, b jose.JSONWebKey) int { return strings.Compare(a.KeyID, b.KeyID) })
+	out, err := json.Marshal(signingKeys)
 	if err == nil && len(out) > maxKeysSize {
 		err = fmt.Errorf("the keys are larger than %d KiB", maxKeysSize>>10)
 	}

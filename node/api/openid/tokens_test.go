@@ -26,7 +26,7 @@ func TestParseKeysSkipsUnusableKeys(t *testing.T) {
 			t.Errorf("%s next to a valid key: %s, %v; want %s", name, got, err, want)
 		}
 		if _, err := ParseKeys([]byte(`{"keys":[` + key + `]}`)); err == nil || !strings.Contains(err.Error(), "no public signing key: key 1 was skipped: ") {
-			t.Errorf("%s alone: %v", name, err)
+			t.Errorf("%s as the only key: %v", name, err)
 		}
 	}
 }

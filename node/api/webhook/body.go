@@ -51,7 +51,7 @@ func (s Sender) Parse(h http.Header, data []byte) (Body, error) {
 	case isForm(h):
 		form, err := parseForm(data)
 		if err != nil {
-			return Body{}, errors.New("the body is not a valid form, although its Content-Type declares one")
+			return Body{}, errors.New("the body is not a valid form, although its Content-Type indicates a form")
 		}
 		return decodeForm(form, charset)
 	}
@@ -71,7 +71,7 @@ func isForm(h http.Header) bool {
 // isGitForge reports whether a request comes from GitHub or from Gitea, which imitates it.
 func isGitForge(h http.Header) bool { return h.Get("X-GitHub-Event") != "" }
 
-// parseForm treats ";" as an ordinary character, as the URL standard does. net/url rejects it.
+// parseForm treats ";" as a literal character, as the URL standard does. net/url rejects it.
 func parseForm(data []byte) (url.Values, error) {
 	data = bytes.TrimSpace(bytes.TrimPrefix(data, []byte("\uFEFF")))
 	return url.ParseQuery(strings.ReplaceAll(string(data), ";", "%3B"))
@@ -126,7 +126,7 @@ func parseParts(parts *multipart.Reader, charset string) (Body, error) {
 			value, err = io.ReadAll(part)
 		}
 		if err != nil {
-			return Body{}, errors.New("the body is not a complete form, although its Content-Type declares one")
+			return Body{}, errors.New("the body is not a complete form, although its Content-Type indicates a form")
 		}
 		text := string(value)
 		if _, options, _ := mime.ParseMediaType(part.Header.Get("Content-Type")); options["charset"] != "" {

@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// placeholder matches a field of the body in the template of an event key, such as {order.id}.
+// placeholder matches a reference to a body field in an event key template, such as {order.id}.
 var placeholder = regexp.MustCompile(`\{[^{}.\s]+(\.[^{}.\s]+)*\}`)
 
-// CheckKeyTemplate returns an error if template is not a valid template of an event key.
+// CheckKeyTemplate returns an error if template is not a valid event key template.
 func CheckKeyTemplate(template string) error {
 	if strings.ContainsAny(placeholder.ReplaceAllString(template, ""), "{}") {
 		return errors.New("braces must enclose a field of the body, as in paid:{order.id}")

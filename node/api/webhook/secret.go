@@ -14,8 +14,8 @@ import (
 const (
 	// keyPrefix is the prefix of secrets in Standard Webhooks (https://www.standardwebhooks.com),
 	// which GitLab's signatures follow. The rest is the key in base64.
-	keyPrefix   = "whsec_"
-	gitLabToken = "X-Gitlab-Token"
+	keyPrefix         = "whsec_"
+	gitLabTokenHeader = "X-Gitlab-Token"
 )
 
 var errNoSecret = errors.New("the request has neither the secret nor a signature")
@@ -44,7 +44,7 @@ func checkSecret(r *http.Request, secret string) error {
 	for _, candidate := range []struct{ location, value string }{
 		{"the Authorization header", token},
 		{"the Authorization header", r.Header.Get("Authorization")},
-		{"the " + gitLabToken + " header", r.Header.Get(gitLabToken)},
+		{"the " + gitLabTokenHeader + " header", r.Header.Get(gitLabTokenHeader)},
 		{"the URL", r.URL.Query().Get("secret")},
 	} {
 		switch {

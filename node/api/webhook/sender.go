@@ -30,8 +30,8 @@ type preset struct {
 	scheme
 	// ids lists the locations of the delivery id. The first one present in a request is used.
 	ids []string
-	// ownSecret is set if the service generates the secret and does not accept one from us.
-	ownSecret bool
+	// generatesSecret is set if the service generates the secret and does not accept one from us.
+	generatesSecret bool
 }
 
 const slack = "slack"
@@ -41,19 +41,19 @@ var presets = map[string]preset{
 	"github":  {scheme: gitHubScheme, ids: []string{"header:X-GitHub-Delivery"}},
 	"gitlab":  {scheme: standardScheme},
 	"jira":    {scheme: jiraScheme, ids: []string{"header:X-Atlassian-Webhook-Identifier"}},
-	"shopify": {scheme: scheme{"X-Shopify-Hmac-Sha256", verifyBody}, ids: []string{"header:X-Shopify-Webhook-Id"}, ownSecret: true},
+	"shopify": {scheme: scheme{"X-Shopify-Hmac-Sha256", verifyBody}, ids: []string{"header:X-Shopify-Webhook-Id"}, generatesSecret: true},
 	// Only events have an id. Slack never retries other requests, so their signature serves to
 	// detect replays.
-	slack:    {scheme: scheme{"X-Slack-Signature", verifySlack}, ids: []string{"body:event_id", "header:X-Slack-Signature"}, ownSecret: true},
-	"stripe": {scheme: scheme{"Stripe-Signature", verifyStripe}, ids: []string{"body:id"}, ownSecret: true},
-	"svix":   {scheme: scheme{"Svix-Signature", verifyStandard}, ids: []string{"header:Svix-Id"}, ownSecret: true},
+	slack:    {scheme: scheme{"X-Slack-Signature", verifySlack}, ids: []string{"body:event_id", "header:X-Slack-Signature"}, generatesSecret: true},
+	"stripe": {scheme: scheme{"Stripe-Signature", verifyStripe}, ids: []string{"body:id"}, generatesSecret: true},
+	"svix":   {scheme: scheme{"Svix-Signature", verifyStandard}, ids: []string{"header:Svix-Id"}, generatesSecret: true},
 }
 
 // Presets returns the names of the presets in alphabetical order.
 func Presets() []string { return slices.Sorted(maps.Keys(presets)) }
 
 // GeneratesSecret reports whether the sender generates the secret itself.
-func (s Sender) GeneratesSecret() bool { return presets[s.Preset].ownSecret }
+func (s Sender) GeneratesSecret() bool { return presets[s.Preset].generatesSecret }
 
 var (
 	headerName = regexp.MustCompile(`^[A-Za-z0-9_-]{1,100}$`)
@@ -71,7 +71,7 @@ func IsIDLocation(location string) bool {
 
 // IsCredential reports whether a header may carry the secret or a signature.
 func (s Sender) IsCredential(header string) bool {
-	credentialHeaders := []string{"Authorization", "Proxy-Authorization", "Cookie", gitLabToken, gitHubScheme.header, jiraScheme.header, standardScheme.header,
+	credentialHeaders := []string{"Authorization", "Proxy-Authorization", "Cookie", gitLabTokenHeader, gitHubScheme.header, jiraScheme.header, standardScheme.header,
 		presets[s.Preset].header, s.Signature}
 	return slices.ContainsFunc(credentialHeaders, func(name string) bool { return strings.EqualFold(name, header) })
 }
@@ -123,7 +123,7 @@ func (s Sender) explainUnsigned(h http.Header, expected scheme, cause error) err
 		return fmt.Errorf("%w in %s", cause, expected.header)
 	}
 	for _, name := range Presets() {
-		if p := presets[name]; p.ownSecret && h.Get(p.header) != "" {
+		if p := presets[name]; p.generatesSecret && h.Get(p.header) != "" {
 			return fmt.Errorf("the request is signed in %s, which requires 'coflux webhooks update --sender %s'", p.header, name)
 		}
 	}
@@ -178,8 +178,8 @@ func (s Sender) IsCertificateCheck(h http.Header, body func() ([]byte, error)) b
 	return err == nil && len(data) < 1000 && newLookup(s, h, data).value("body:ssl_check") == "1"
 }
 
-// NeedsOK reports whether the sender treats any status other than 200 as a failure.
-func (s Sender) NeedsOK() bool { return s.Preset == slack || s.Preset == "jira" }
+// RequiresStatusOK reports whether the sender treats any status other than 200 as a failure.
+func (s Sender) RequiresStatusOK() bool { return s.Preset == slack || s.Preset == "jira" }
 
 // ShowsResponse reports whether the sender shows the response to a user, as Slack does for slash
 // commands and interactions.

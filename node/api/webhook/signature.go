@@ -40,10 +40,10 @@ var (
 
 // verifyBody checks a signature of the body alone: hex or base64, with or without "sha256=".
 func verifyBody(s signedRequest) error {
-	given := strings.TrimPrefix(s.value, "sha256=")
+	signature := strings.TrimPrefix(s.value, "sha256=")
 	matches := func(content []byte) bool {
 		mac := sign([]byte(s.secret), "", content)
-		return equal(strings.ToLower(given), hex.EncodeToString(mac)) || equal(given, base64.StdEncoding.EncodeToString(mac))
+		return equal(strings.ToLower(signature), hex.EncodeToString(mac)) || equal(signature, base64.StdEncoding.EncodeToString(mac))
 	}
 	if matches(s.body) {
 		return nil
@@ -90,7 +90,7 @@ func verifyStripe(s signedRequest) error {
 // check accepts a request if one of its signatures equals want and the timestamp that they cover is
 // recent, which prevents a recorded request from being replayed later.
 func (s signedRequest) check(signatures []string, want, timestamp, timestampHeader string) error {
-	if !slices.ContainsFunc(signatures, func(given string) bool { return equal(given, want) }) {
+	if !slices.ContainsFunc(signatures, func(signature string) bool { return equal(signature, want) }) {
 		return fmt.Errorf("the signature in %s was created with a different secret, or the request was modified in transit", s.name)
 	}
 	seconds, err := strconv.ParseInt(timestamp, 10, 64)

@@ -48,8 +48,8 @@ func TestAuthenticate(t *testing.T) {
 		"changed body":        {secret: phrase, body: greeting + "\n", header: map[string]string{"X-Hub-Signature-256": githubSig}, want: "a different secret"},
 		"standard":            {secret: key, body: payload, header: standard("k", standardSig)},
 		"one of several":      {secret: key, body: payload, header: standard("k", "v1,eA== "+standardSig+" v1a,eA==")},
-		"changed id":          {secret: key, body: payload, header: standard("x", standardSig), want: "a different secret"},
-		"old":                 {secret: key, body: payload, header: standard("k", standardSig), skew: 6 * time.Minute, want: "five minutes"},
+		"changed ID":          {secret: key, body: payload, header: standard("x", standardSig), want: "a different secret"},
+		"expired timestamp":   {secret: key, body: payload, header: standard("k", standardSig), skew: 6 * time.Minute, want: "five minutes"},
 		"future timestamp":    {secret: key, body: payload, header: standard("k", standardSig), skew: -6 * time.Minute, want: "five minutes"},
 		"no key":              {secret: phrase, body: payload, header: standard("k", standardSig), want: "whsec_"},
 		"sender's own key":    {secret: phrase, query: phrase, body: payload, header: standard("k", standardSig)},
@@ -100,11 +100,11 @@ func TestParse(t *testing.T) {
 		{form, "", "_charset_=latin1&a=%EB", `{"_charset_":"latin1","a":"ë"}`},
 		{form, "", "text=a;b", `{"text":"a;b"}`},
 		{form, "", "a=%FF", errEncoding.Error()},
-		{form, "", "a=%", "the body is not a valid form, although its Content-Type declares one"},
+		{form, "", "a=%", "the body is not a valid form, although its Content-Type indicates a form"},
 		{form, "push", "payload=%7B%22a%22%3A1%7D", `{"a":1}`},
 		{form, "", "payload=1", `{"payload":"1"}`},
 		{"multipart/form-data; boundary=b", "", parts + "--\r\n", `{"a":"1"}`},
-		{"multipart/form-data; boundary=b", "", strings.TrimSuffix(parts, "--b"), "the body is not a complete form, although its Content-Type declares one"},
+		{"multipart/form-data; boundary=b", "", strings.TrimSuffix(parts, "--b"), "the body is not a complete form, although its Content-Type indicates a form"},
 	} {
 		body, err := Sender{}.Parse(http.Header{"Content-Type": {c.contentType}, "X-Github-Event": {c.event}}, []byte(c.body))
 		got := string(body.JSON)

@@ -103,9 +103,9 @@ func Pack(dir string, o Options) (*Bundle, error) {
 	return b, nil
 }
 
-// Stamp returns a fingerprint that changes whenever a file of the project or the list of files
-// does. It does not read file contents.
-func Stamp(dir string, o Options) (string, error) {
+// Fingerprint returns a hash that changes whenever a file of the project or the list of files
+// changes. It does not read file contents.
+func Fingerprint(dir string, o Options) (string, error) {
 	names, err := selectFiles(dir, o.Include)
 	if err != nil {
 		return "", err

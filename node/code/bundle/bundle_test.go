@@ -24,7 +24,7 @@ func project(t *testing.T, files map[string]string) string {
 	for name, content := range files {
 		file := filepath.Join(dir, name)
 		err := os.MkdirAll(filepath.Dir(file), 0o755)
-		if target, link := strings.CutPrefix(content, "-> "); link {
+		if target, isLink := strings.CutPrefix(content, "-> "); isLink {
 			err = errors.Join(err, os.Symlink(target, file))
 		} else {
 			err = errors.Join(err, os.WriteFile(file, []byte(content), 0o644))
@@ -48,10 +48,10 @@ var shop = map[string]string{
 	".gitignore": "*.csv\n/out\n!keep.csv\n", "shop.py": "import coflux", "lib/a.py": "a", "lib/.gitignore": "tmp\n", "lib/tmp": "", "data/big.csv": "1", "data/keep.csv": "2",
 	"out/x": "", ".env": "PASSWORD=x", "deep/.env.local": "", "tls/server.key": "", "tls/ca.pem": "", ".venv/bin/python": "", "my/pyvenv.cfg": "", "my/lib/six.py": "",
 	"coflux-data/audit/1.jsonl": "", "n1/raft/log.db": "", "n1/mesh-secret": "", "admin-token": "",
-	"lib/__pycache__/a.pyc": "", "within": "-> lib/a.py", "folder": "-> lib", "up": "-> ../..", "nowhere": "-> gone",
+	"lib/__pycache__/a.pyc": "", "symlink": "-> lib/a.py", "folder": "-> lib", "up": "-> ../..", "dangling": "-> missing",
 }
 
-var shopFiles = []string{".gitignore", "data/keep.csv", "folder", "lib/.gitignore", "lib/a.py", "shop.py", "within"}
+var shopFiles = []string{".gitignore", "data/keep.csv", "folder", "lib/.gitignore", "lib/a.py", "shop.py", "symlink"}
 
 func TestBundleContents(t *testing.T) {
 	for _, withGit := range []bool{false, true} {
@@ -91,7 +91,7 @@ func TestBundleContents(t *testing.T) {
 			if want = slices.Compact(want); !slices.Equal(b.Files, want) {
 				t.Errorf("with Git %v, include %q:\n got %q\nwant %q", withGit, c.include, b.Files, want)
 			}
-			if want := []Link{{"nowhere", "the link is broken"}, {"up", "the link points to a folder that contains the project itself"}}; !slices.Equal(b.Skipped, want) {
+			if want := []Link{{"dangling", "the link is broken"}, {"up", "the link points to a folder that contains the project itself"}}; !slices.Equal(b.Skipped, want) {
 				t.Errorf("skipped %q, want %q", b.Skipped, want)
 			}
 		}
@@ -117,8 +117,8 @@ func TestBundleRoundTrip(t *testing.T) {
 	if err := Unpack(bytes.NewReader(original.Content), dest); err != nil {
 		t.Fatal(err)
 	}
-	if text, err := os.ReadFile(filepath.Join(dest, "folder", "a.py")); err != nil || string(text) != "a" {
-		t.Errorf("reading through a symlink: %q %v", text, err)
+	if content, err := os.ReadFile(filepath.Join(dest, "folder", "a.py")); err != nil || string(content) != "a" {
+		t.Errorf("reading through a symlink: %q %v", content, err)
 	}
 	for name, want := range map[string]os.FileMode{"shop.py": 0o755, "lib/a.py": 0o644, "lib": 0o755, ".": 0o755} { // readable by every user
 		if info, err := os.Stat(filepath.Join(dest, name)); err != nil || info.Mode().Perm() != want {
@@ -129,14 +129,14 @@ func TestBundleRoundTrip(t *testing.T) {
 	if err != nil || repacked.Key != original.Key {
 		t.Errorf("the same files produce a different bundle: %v\n%q\n%q", err, original.Files, repacked.Files)
 	}
-	var fault *InvalidError
+	var invalid *InvalidError
 	for name, content := range map[string][]byte{"truncated bundle": original.Content[:len(original.Content)/2], "plain text": []byte("import coflux")} {
-		if err := Unpack(bytes.NewReader(content), dest+"2"); !errors.As(err, &fault) {
+		if err := Unpack(bytes.NewReader(content), dest+"2"); !errors.As(err, &invalid) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	failing := io.MultiReader(bytes.NewReader(original.Content[:9]), iotest.ErrReader(syscall.EIO))
-	if err := Unpack(failing, dest+"2"); !errors.Is(err, syscall.EIO) || errors.As(err, &fault) {
+	if err := Unpack(failing, dest+"2"); !errors.Is(err, syscall.EIO) || errors.As(err, &invalid) {
 		t.Errorf("a local read error is attributed to the bundle: %v", err)
 	}
 	entries, err := os.ReadDir(filepath.Dir(dest))
@@ -147,7 +147,7 @@ func TestBundleRoundTrip(t *testing.T) {
 
 // Clients may create bundles with tar, which also writes entries for directories.
 func TestBundleCreatedByTar(t *testing.T) {
-	dir := project(t, map[string]string{"shop.py": "import coflux", "lib/a.py": "a", "within": "-> lib/a.py"})
+	dir := project(t, map[string]string{"shop.py": "import coflux", "lib/a.py": "a", "symlink": "-> lib/a.py"})
 	packed, err := exec.Command("tar", "-C", dir, "-c", ".").Output()
 	if err != nil {
 		t.Skip("tar is not available: ", err)
@@ -160,8 +160,8 @@ func TestBundleCreatedByTar(t *testing.T) {
 	if err := Unpack(bytes.NewReader(encoder.EncodeAll(packed, nil)), dest); err != nil {
 		t.Fatal(err)
 	}
-	if text, err := os.ReadFile(filepath.Join(dest, "within")); err != nil || string(text) != "a" {
-		t.Errorf("%q %v", text, err)
+	if content, err := os.ReadFile(filepath.Join(dest, "symlink")); err != nil || string(content) != "a" {
+		t.Errorf("%q %v", content, err)
 	}
 }
 
@@ -193,14 +193,14 @@ func TestUnpackStaysInsideDirectory(t *testing.T) {
 		"through a link":           {link("a", ".."), file("a/victim")},
 		"through two links":        {link("a", "."), link("b", "a/.."), file("b/victim")},
 		"through a file":           {link("a", "../victim"), file("a")},
-		"an absolute link":         {link("a", "/etc/passwd")},
-		"a link to the parent":     {link("a", "..")},
-		"a hard link":              {{Typeflag: tar.TypeLink, Name: "a", Linkname: "/etc/passwd"}},
-		"a device":                 {{Typeflag: tar.TypeChar, Name: "a", Devmajor: 1, Devminor: 3}},
+		"absolute link":            {link("a", "/etc/passwd")},
+		"link to the parent":       {link("a", "..")},
+		"hard link":                {{Typeflag: tar.TypeLink, Name: "a", Linkname: "/etc/passwd"}},
+		"device":                   {{Typeflag: tar.TypeChar, Name: "a", Devmajor: 1, Devminor: 3}},
 		"duplicate file":           {file("a"), file("a")},
 		"file as parent directory": {file("a"), file("a/b")},
-		"a long name":              {file(strings.Repeat("a", 256))},
-		"a cycle":                  {link("a", "b"), link("b", "a")},
+		"long name":                {file(strings.Repeat("a", 256))},
+		"link cycle":               {link("a", "b"), link("b", "a")},
 	} {
 		var packed bytes.Buffer
 		encoder, err := zstd.NewWriter(&packed)
@@ -217,8 +217,8 @@ func TestUnpackStaysInsideDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 		dir := t.TempDir()
-		var fault *InvalidError
-		if err := Unpack(&packed, filepath.Join(dir, "code")); !errors.As(err, &fault) || strings.Contains(fault.Reason, dir) {
+		var invalid *InvalidError
+		if err := Unpack(&packed, filepath.Join(dir, "code")); !errors.As(err, &invalid) || strings.Contains(invalid.Reason, dir) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if leftovers, err := os.ReadDir(dir); err != nil || len(leftovers) > 0 {
@@ -239,8 +239,8 @@ func TestStampChangesWithFiles(t *testing.T) {
 		if err := change(); err != nil {
 			t.Fatal(err)
 		}
-		stamp, err := Stamp(dir, Options{})
-		recomputed, _ := Stamp(dir, Options{})
+		stamp, err := Fingerprint(dir, Options{})
+		recomputed, _ := Fingerprint(dir, Options{})
 		if want := min(i+1, 4); err != nil || recomputed != stamp {
 			t.Errorf("after change %d: %v %v", i, stamp == recomputed, err)
 		} else if seen[stamp] = true; len(seen) != want {
@@ -262,34 +262,34 @@ func TestProjectInIgnoredDirectory(t *testing.T) {
 // it are packed.
 func TestSymlinksOutsideProject(t *testing.T) {
 	t.Parallel()
-	outside := project(t, map[string]string{"common/money.py": "m", "common/.env": "PASSWORD=x", "common/within": "-> money.py", "common/gone": "-> nothing", "common/more": "-> ../half", "one.py": "1", "a.pem": "", "data/big": strings.Repeat("x", 1000), "half/x": strings.Repeat("x", 600)})
+	outside := project(t, map[string]string{"common/money.py": "m", "common/.env": "PASSWORD=x", "common/symlink": "-> money.py", "common/missing": "-> nothing", "common/more": "-> ../half", "one.py": "1", "a.pem": "", "data/big": strings.Repeat("x", 1000), "half/x": strings.Repeat("x", 600)})
 	dir := project(t, map[string]string{"shop.py": "", "common": "-> " + outside + "/common", "one.py": "-> " + outside + "/one.py", "cert": "-> " + outside + "/a.pem", "data": "-> " + outside + "/data",
 		"model.bin": "-> " + outside + "/data/big", "own.txt": strings.Repeat("x", 500), "half": "-> " + outside + "/half"})
 	b, err := Pack(dir, Options{MaxSize: 999})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := []string{"common/money.py", "common/within", "one.py", "own.txt", "shop.py"}; !slices.Equal(b.Files, want) {
+	if want := []string{"common/money.py", "common/symlink", "one.py", "own.txt", "shop.py"}; !slices.Equal(b.Files, want) {
 		t.Errorf("got %q, want %q", b.Files, want)
 	}
 	const tooLarge = "the link points to more data than --max-size allows"
-	if want := []Link{{"cert", "the link points to something that may be a secret"}, {"common/gone", "the link is broken"}, {"common/more", "the link points to a folder and is itself behind another link"}, {"data", tooLarge}, {"half", tooLarge}, {"model.bin", tooLarge}}; !slices.Equal(b.Skipped, want) {
+	if want := []Link{{"cert", "the link points to something that may be a secret"}, {"common/missing", "the link is broken"}, {"common/more", "the link points to a folder and is itself behind another link"}, {"data", tooLarge}, {"half", tooLarge}, {"model.bin", tooLarge}}; !slices.Equal(b.Skipped, want) {
 		t.Errorf("skipped %q, want %q", b.Skipped, want)
 	}
 	dest := filepath.Join(t.TempDir(), "code")
 	if err := Unpack(bytes.NewReader(b.Content), dest); err != nil {
 		t.Fatal(err)
 	}
-	for name, want := range map[string]string{"common/money.py": "m", "common/within": "m", "one.py": "1"} {
-		if text, err := os.ReadFile(filepath.Join(dest, name)); string(text) != want {
-			t.Errorf("%s contains %q %v", name, text, err)
+	for name, want := range map[string]string{"common/money.py": "m", "common/symlink": "m", "one.py": "1"} {
+		if content, err := os.ReadFile(filepath.Join(dest, name)); string(content) != want {
+			t.Errorf("%s contains %q %v", name, content, err)
 		}
 	}
-	before, err := Stamp(dir, Options{})
+	before, err := Fingerprint(dir, Options{})
 	if err == nil {
 		err = os.WriteFile(filepath.Join(outside, "common", "money.py"), []byte("more"), 0o600)
 	}
-	if after, stampErr := Stamp(dir, Options{}); err != nil || stampErr != nil || before == after {
+	if after, stampErr := Fingerprint(dir, Options{}); err != nil || stampErr != nil || before == after {
 		t.Errorf("a change to a link's target was not detected: %v %v", err, stampErr)
 	}
 }

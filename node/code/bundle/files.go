@@ -62,7 +62,7 @@ func expandInclude(dir, pattern string) ([]string, error) {
 	}
 	found, err := doublestar.Glob(os.DirFS(dir), "{"+pattern+","+pattern+"/**}", doublestar.WithFilesOnly(), doublestar.WithNoFollow())
 	if err == nil && len(found) == 0 {
-		err = errors.New("no file matches it")
+		err = errors.New("no files match the pattern")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("include %q: %w", pattern, err)

@@ -44,13 +44,13 @@ func FuzzUnpack(f *testing.F) {
 			return
 		}
 		dir := t.TempDir()
-		dest := filepath.Join(dir, "around", "code")
+		dest := filepath.Join(dir, "parent", "code")
 		if err := os.Mkdir(filepath.Dir(dest), 0o755); err != nil {
 			t.Fatal(err)
 		}
 		err := Unpack(bytes.NewReader(encoder.EncodeAll(packed, nil)), dest)
-		var fault *InvalidError
-		if err != nil && !errors.As(err, &fault) {
+		var invalid *InvalidError
+		if err != nil && !errors.As(err, &invalid) {
 			t.Errorf("the error is not attributed to the bundle: %v", err)
 		}
 		want := 1

@@ -30,14 +30,14 @@ var (
 	testNames        = []string{"conftest", "test", "tests", "setup"}
 )
 
-// Misnamed is a file that imports coflux but whose path is not a valid module name.
-type Misnamed struct {
+// MisnamedFile is a file that imports coflux but whose path is not a valid module name.
+type MisnamedFile struct {
 	File      string
 	Suggested string // a valid path to rename it to
 }
 
 // Modules returns the modules among a project's files whose source imports coflux, excluding tests.
-func Modules(dir string, files []string) (modules []string, misnamed []Misnamed, err error) {
+func Modules(dir string, files []string) (modules []string, misnamed []MisnamedFile, err error) {
 	hasSrcLayout := len(SearchPath(dir)) > 1
 	for _, file := range files {
 		name, isPython := strings.CutSuffix(file, ".py")
@@ -61,7 +61,7 @@ func Modules(dir string, files []string) (modules []string, misnamed []Misnamed,
 		switch {
 		case !importsCoflux.Match(source):
 		case slices.ContainsFunc(parts, func(part string) bool { return !identifier.MatchString(part) }):
-			misnamed = append(misnamed, Misnamed{file, importablePath(file)})
+			misnamed = append(misnamed, MisnamedFile{file, importablePath(file)})
 		default:
 			modules = append(modules, strings.Join(parts, "."))
 		}
@@ -70,7 +70,7 @@ func Modules(dir string, files []string) (modules []string, misnamed []Misnamed,
 	return slices.Compact(modules), misnamed, nil
 }
 
-// skipName reports whether a file or directory is for tests, is a program, or is hidden.
+// skipName reports whether a file or directory is a test, an entry point or hidden.
 func skipName(part string) bool {
 	return slices.Contains(testNames, part) || strings.HasPrefix(part, "test_") || strings.HasSuffix(part, "_test") || part == "__main__" || strings.HasPrefix(part, ".")
 }

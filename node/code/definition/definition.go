@@ -27,7 +27,7 @@ const (
 // Registration validates a definition and converts it for the scheduler. Equal definitions are
 // encoded to identical bytes.
 func Registration(name string, d apitype.Definition) (w scheduler.WorkflowDefinition, err error) {
-	d.Parameters, d.WaitFor, d.Requires = apitype.OrEmpty(d.Parameters), apitype.OrEmpty(d.WaitFor), apitype.Tags(d.Requires)
+	d.Parameters, d.WaitFor, d.Requires = apitype.OrEmpty(d.Parameters), apitype.OrEmpty(d.WaitFor), apitype.NormalizeTags(d.Requires)
 	var buf bytes.Buffer
 	encoder := json.NewEncoder(&buf)
 	encoder.SetEscapeHTML(false) // as in all documents
@@ -38,7 +38,7 @@ func Registration(name string, d apitype.Definition) (w scheduler.WorkflowDefini
 	w = scheduler.WorkflowDefinition{Name: name, Definition: bytes.TrimSpace(buf.Bytes()), Options: newOptions(b, d)}
 	w.Options.Requires = checkTags(b, "requires", d.Requires)
 	if b.Err() != nil {
-		return w, errors.New("no run could be started with its options: " + b.Message())
+		return w, errors.New("its options are invalid: " + b.Message())
 	}
 	if err := scheduler.CheckPriority(w.Options.Priority); err != nil {
 		return w, err

@@ -21,12 +21,12 @@ func ParseManifests(b *fields.Object, field string) (out []scheduler.ModuleManif
 	}
 	for _, module := range slices.Sorted(maps.Keys(manifests)) {
 		if len(module) > fields.MaxName || !fields.ModuleName.MatchString(module) {
-			return refuse("module "+fields.Quote(module), errors.New("a module must be named as in an import statement"))
+			return refuse("module "+fields.Quote(module), errors.New("the name is not a valid Python module name"))
 		}
 		m := scheduler.ModuleManifest{Module: module}
 		for _, name := range slices.Sorted(maps.Keys(manifests[module])) {
 			if len(name) > fields.MaxName || !fields.TargetName.MatchString(name) {
-				return refuse("workflow "+fields.Quote(name), errors.New("a workflow must be named like a function"))
+				return refuse("workflow "+fields.Quote(name), errors.New("the name is not a valid Python function name"))
 			}
 			d, err := readDefinition(manifests[module][name])
 			if err != nil {

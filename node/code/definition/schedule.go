@@ -55,7 +55,7 @@ func parseSchedule(raw json.RawMessage) (*state.Plan, error) {
 	in.Decode(&options)
 	p, _ := ParsePlan(in, options)
 	if in.Err() != nil {
-		return nil, errors.New("its schedule: " + in.Message())
+		return nil, errors.New("invalid schedule: " + in.Message())
 	}
 	if _, err := scheduler.ParseTiming(p); err != nil {
 		return nil, err

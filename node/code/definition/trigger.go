@@ -33,18 +33,18 @@ func ParseSource(raw json.RawMessage) (*state.Source, error) {
 		slices.ContainsFunc(slices.Concat(s.What, s.Exclude), func(w string) bool { return len(w) > 1024 }):
 		return nil, fmt.Errorf("its trigger must list 1 to %d patterns or workflows, of at most 1024 bytes each", maxWatched)
 	case !fields.IsMillis(s.Every) || !fields.IsMillis(s.Timeout) || !fields.IsMillis(s.Rest) || s.Every < 1000 && s.Kind != state.SourceFinished || s.Batch < state.BatchAll:
-		return nil, errors.New("its trigger must poll at most once a second, and must not have negative numbers")
+		return nil, errors.New("its trigger must poll at most once a second, and its settings must not be negative")
 	}
 	for _, pattern := range s.What {
 		if _, err := filescan.Parse(pattern); err != nil && s.Kind == state.SourceFiles {
-			return nil, fmt.Errorf("its trigger: %w", err)
+			return nil, fmt.Errorf("invalid trigger: %w", err)
 		}
 	}
 	if _, err := filescan.ParseExclusions(s.Exclude); err != nil {
-		return nil, fmt.Errorf("its trigger: %w", err)
+		return nil, fmt.Errorf("invalid trigger: %w", err)
 	}
 	if err := scheduler.CheckExpect(&s); err != nil {
-		return nil, fmt.Errorf("expect= of its trigger: %w", err)
+		return nil, fmt.Errorf("invalid expect= in the trigger: %w", err)
 	}
 	if s.Node != "" {
 		s.Requires = map[string][]string{"node": {scheduler.NodeTag(s.Node)}}

@@ -21,7 +21,7 @@ func parseWatch(raw json.RawMessage) (*state.AlertSettings, error) {
 	var o apitype.WatchOptions
 	in.Decode(&o)
 	if in.Err() != nil {
-		return nil, errors.New("its watch: " + in.Message())
+		return nil, errors.New("invalid watch settings: " + in.Message())
 	}
 	return &state.AlertSettings{LateAfter: o.LateAfter, Deadline: o.Deadline, OnFailure: o.OnFailure}, nil
 }

@@ -25,9 +25,9 @@ var localDirLine = regexp.MustCompile(`(?m)^[ \t]*(?:(?:-e|--editable)[ \t=]+)?(
 // itself.
 func localDirs(dir string, text []byte) (dirs []string) {
 	for _, match := range localDirLine.FindAllSubmatch(text, -1) {
-		folder := absPath(dir, string(match[1]))
-		if info, err := os.Stat(folder); err == nil && info.IsDir() && folder != filepath.Clean(dir) && !slices.Contains(dirs, folder) {
-			dirs = append(dirs, folder)
+		pkgDir := absPath(dir, string(match[1]))
+		if info, err := os.Stat(pkgDir); err == nil && info.IsDir() && pkgDir != filepath.Clean(dir) && !slices.Contains(dirs, pkgDir) {
+			dirs = append(dirs, pkgDir)
 		}
 	}
 	return dirs
@@ -43,14 +43,14 @@ func absPath(dir, name string) string {
 // withWheels replaces the directories in requirements.txt-style text with wheels built from them.
 // The wheels are written to outDir.
 func (t uvTool) withWheels(ctx context.Context, text []byte, outDir string) ([]byte, error) {
-	for _, folder := range localDirs(t.dir, text) {
-		wheel, err := t.build(ctx, folder, outDir)
+	for _, pkgDir := range localDirs(t.dir, text) {
+		wheel, err := t.build(ctx, pkgDir, outDir)
 		if err != nil {
 			return nil, err
 		}
 		text = localDirLine.ReplaceAllFunc(text, func(line []byte) []byte {
 			parts := localDirLine.FindSubmatch(line)
-			if absPath(t.dir, string(parts[1])) != folder {
+			if absPath(t.dir, string(parts[1])) != pkgDir {
 				return line
 			}
 			return slices.Concat([]byte(filepath.ToSlash(wheel)), parts[2])
@@ -75,7 +75,7 @@ func shouldCopy(name string, size, copied int64) bool {
 
 // build builds a wheel from a directory and returns its path. It builds from a copy, because build
 // tools leave files next to the source.
-func (t uvTool) build(ctx context.Context, folder, outDir string) (string, error) {
+func (t uvTool) build(ctx context.Context, pkgDir, outDir string) (string, error) {
 	sourceDir, err := os.MkdirTemp(outDir, "source-*")
 	if err != nil {
 		return "", err
@@ -85,12 +85,12 @@ func (t uvTool) build(ctx context.Context, folder, outDir string) (string, error
 		return "", err
 	}
 	size := int64(0)
-	err = walk(folder, func(name string, info fs.FileInfo) error {
-		if folder == filepath.Clean(t.dir) && !shouldCopy(name, info.Size(), size) {
+	err = walk(pkgDir, func(name string, info fs.FileInfo) error {
+		if pkgDir == filepath.Clean(t.dir) && !shouldCopy(name, info.Size(), size) {
 			return nil
 		}
 		size += info.Size()
-		content, err := os.ReadFile(filepath.Join(folder, name))
+		content, err := os.ReadFile(filepath.Join(pkgDir, name))
 		if err == nil {
 			err = os.MkdirAll(filepath.Dir(filepath.Join(sourceDir, name)), 0o755)
 		}
@@ -106,11 +106,11 @@ func (t uvTool) build(ctx context.Context, folder, outDir string) (string, error
 		_, err = t.run(ctx, "", "build", "--wheel", "--no-python-downloads", "--out-dir", out, sourceDir)
 	}
 	if err != nil {
-		return "", fmt.Errorf("cannot build a wheel from folder %s (run 'uv build --wheel' there for details): %w", folder, err)
+		return "", fmt.Errorf("cannot build a wheel from folder %s (run 'uv build --wheel' there for details): %w", pkgDir, err)
 	}
 	wheels, err := filepath.Glob(filepath.Join(out, "*.whl"))
 	if err == nil && len(wheels) != 1 {
-		err = fmt.Errorf("uv built %d wheels from folder %s", len(wheels), folder)
+		err = fmt.Errorf("uv built %d wheels from folder %s", len(wheels), pkgDir)
 	}
 	if err != nil {
 		return "", err
@@ -120,12 +120,12 @@ func (t uvTool) build(ctx context.Context, folder, outDir string) (string, error
 
 // walk visits the files of a directory that may be part of a package, skipping hidden directories
 // and build artifacts.
-func walk(folder string, visit func(name string, info fs.FileInfo) error) error {
-	return filepath.WalkDir(folder, func(path string, e fs.DirEntry, err error) error {
+func walk(dir string, visit func(name string, info fs.FileInfo) error) error {
+	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		name, err := filepath.Rel(folder, path)
+		name, err := filepath.Rel(dir, path)
 		if err != nil || name == "." {
 			return err
 		}
@@ -148,10 +148,10 @@ func walk(folder string, visit func(name string, info fs.FileInfo) error) error 
 }
 
 // digest returns a hash that changes whenever a file in the directory does.
-func digest(folder string) []byte {
+func digest(dir string) []byte {
 	sum := sha256.New()
-	err := walk(folder, func(name string, _ fs.FileInfo) error {
-		file, err := os.Open(filepath.Join(folder, name))
+	err := walk(dir, func(name string, _ fs.FileInfo) error {
+		file, err := os.Open(filepath.Join(dir, name))
 		if err != nil {
 			return err
 		}

@@ -52,8 +52,8 @@ func TestWheelsFromPrivateRegistries(t *testing.T) {
 			for name, value := range c.env {
 				t.Setenv(name, value)
 			}
-			for name, text := range c.files {
-				if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			for name, content := range c.files {
+				if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -67,7 +67,7 @@ func TestWheelsFromPrivateRegistries(t *testing.T) {
 			if (err == nil) != (c.wantErr == "") || err != nil && !strings.Contains(err.Error(), c.wantErr) {
 				t.Error(err)
 			}
-			if c.files["netrc"] == "" { // netrc names hosts without ports
+			if c.files["netrc"] == "" { // netrc entries do not include a port
 				w.Sources = []string{other.URL}
 				_ = w.Download(t.Context(), out)
 			}

@@ -27,7 +27,7 @@ type Spec struct {
 // Target is a kind of node and the wheels that it installs.
 type Target struct {
 	Python   string `json:"python"`   // the lowest version of its release, such as 3.11.2
-	Platform string `json:"platform"` // machine and oldest C library, such as "x86_64 glibc 2.36"
+	Platform string `json:"platform"` // architecture and oldest C library, such as "x86_64 glibc 2.36"
 	Tool     int    `json:"tool"`     // index in Blobs of uv, which installs the other wheels
 	Wheels   []int  `json:"wheels"`   // indexes in Blobs of the other wheels
 }
@@ -41,9 +41,9 @@ func release(version string) string {
 	return strings.Join(parts[:min(2, len(parts))], ".")
 }
 
-// fits reports whether the target's wheels run on a node. With an older C library or patch release,
-// something that they need would be missing.
-func (t Target) fits(python, platform string) bool {
+// isCompatible reports whether the target's wheels run on a node. With an older C library or patch
+// release, something that they need would be missing.
+func (t Target) isCompatible(python, platform string) bool {
 	targetMachine, targetLibc := splitPlatform(t.Platform)
 	machine, libc := splitPlatform(platform)
 	return targetMachine == machine && release(t.Python) == release(python) && compareVersions(libc, targetLibc) >= 0
@@ -68,8 +68,9 @@ func compareVersions(a, b string) int {
 	return slices.Compare(numbers(a), numbers(b))
 }
 
-// Kinds returns the fewest targets whose wheels run on all the given Python versions and platforms.
-func Kinds(nodes []Target) (kinds []Target) {
+// MinimalTargets returns the fewest targets whose wheels run on all the given Python versions and
+// platforms.
+func MinimalTargets(nodes []Target) (kinds []Target) {
 	for _, n := range nodes {
 		kind, libc := splitPlatform(n.Platform)
 		i := slices.IndexFunc(kinds, func(t Target) bool {
@@ -96,18 +97,18 @@ func Kinds(nodes []Target) (kinds []Target) {
 // Covers reports whether the environment can be built on all these kinds of nodes, except those
 // that the project excludes.
 func (s Spec) Covers(nodes []Target) bool {
-	anyFits := false
+	anySupported := false
 	for _, n := range nodes {
-		fits := s.Fits(n.Python, n.Platform)
-		if anyFits = anyFits || fits; !fits && !slices.Contains(s.Excluded, release(n.Python)) {
+		supported := s.Supports(n.Python, n.Platform)
+		if anySupported = anySupported || supported; !supported && !slices.Contains(s.Excluded, release(n.Python)) {
 			return false
 		}
 	}
-	return anyFits
+	return anySupported
 }
 
-// Fits reports whether the environment can be built on a node.
-func (s Spec) Fits(python, platform string) bool {
+// Supports reports whether the environment can be built on a node.
+func (s Spec) Supports(python, platform string) bool {
 	_, err := s.target(python, platform)
 	return err == nil
 }
@@ -122,9 +123,9 @@ func (s Spec) Packages() (n int) {
 
 // target returns the Target that a node installs.
 func (s Spec) target(python, platform string) (Target, error) {
-	i := slices.IndexFunc(s.Targets, func(t Target) bool { return t.fits(python, platform) })
+	i := slices.IndexFunc(s.Targets, func(t Target) bool { return t.isCompatible(python, platform) })
 	if i < 0 && slices.Contains(s.Excluded, release(python)) {
-		return Target{}, fmt.Errorf("the project's requires-python excludes Python %s, which this node has", release(python))
+		return Target{}, fmt.Errorf("the project's requires-python excludes Python %s, which this node uses", release(python))
 	}
 	if i < 0 {
 		return Target{}, fmt.Errorf("the deployment has no packages for Python %s on %s: deploy it again while this node is up", release(python), platform)

@@ -11,7 +11,7 @@ import (
 
 func TestKindsIsMinimalSetForAllNodes(t *testing.T) {
 	node := func(python, platform string) Target { return Target{Python: python, Platform: platform} }
-	got := Kinds([]Target{
+	got := MinimalTargets([]Target{
 		node("3.12.4", "x86_64 glibc 2.39"), node("3.12.10", "x86_64 glibc 2.4"), node("3.12.1", "x86_64 glibc 2.31"), node("3.11.2", "x86_64 glibc 2.36"),
 		node("3.12.1", "aarch64 glibc 2.36"), node("3.12.1", "x86_64 musl"),
 	})
@@ -36,9 +36,9 @@ func TestSpecCoversNodes(t *testing.T) {
 		}
 	}
 	s.Excluded = []string{"3.9"}
-	old, good := Target{Python: "3.9.2", Platform: "x86_64 musl"}, Target{Python: "3.12.1", Platform: "x86_64 musl"}
-	if !s.Covers([]Target{old, good}) || s.Covers([]Target{old}) || s.Covers([]Target{good, {Python: "3.10.2", Platform: "x86_64 musl"}}) {
-		t.Error("a Python version that requires-python excludes should need no packages as long as another node is covered")
+	old, supported := Target{Python: "3.9.2", Platform: "x86_64 musl"}, Target{Python: "3.12.1", Platform: "x86_64 musl"}
+	if !s.Covers([]Target{old, supported}) || s.Covers([]Target{old}) || s.Covers([]Target{supported, {Python: "3.10.2", Platform: "x86_64 musl"}}) {
+		t.Error("a Python version excluded by requires-python should need no packages as long as another node is covered")
 	}
 	if _, err := s.target(old.Python, old.Platform); err == nil || !strings.Contains(err.Error(), "excludes Python 3.9") {
 		t.Errorf("excluded node: got %v", err)
@@ -91,7 +91,7 @@ func TestFindDependencyDeclarations(t *testing.T) {
 		"setup.cfg":         {map[string]string{"setup.py": "setup()", "setup.cfg": "[options]\ninstall_requires =\n  six"}, "setup.cfg "},
 		"pipenv":            {map[string]string{"Pipfile": "", "Pipfile.lock": "{}"}, "Pipfile.lock "},
 		"not locked":        {map[string]string{"Pipfile": ""}, "Pipfile lists the project's packages, but its format is not supported"},
-		"UTF-16":            {map[string]string{"requirements.txt": "\xff\xfes\x00i\x00x\x00"}, "read requirements.txt: it is encoded as UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'"},
+		"UTF-16":            {map[string]string{"requirements.txt": "\xff\xfes\x00i\x00x\x00"}, "read requirements.txt: the input is encoded as UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'"},
 		"conda":             {map[string]string{"environment.yml": ""}, "environment.yml lists the project's packages, but its format is not supported"},
 		"packages disabled": {map[string]string{"environment.yml": "", "pyproject.toml": "[tool.coflux]\npackages = false"}, "nil"},
 		"byte order mark":   {map[string]string{"x.py": "\ufeff# /// script\r\n# dependencies = ['six']\r\n# ///\r\n"}, "x.py "},
@@ -99,8 +99,8 @@ func TestFindDependencyDeclarations(t *testing.T) {
 		"no script":         {map[string]string{"x.py": "# /// script\n# ///\n"}, "nil"},
 	} {
 		dir := t.TempDir()
-		for file, text := range c.files {
-			if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600); err != nil {
+		for file, content := range c.files {
+			if err := os.WriteFile(filepath.Join(dir, file), []byte(content), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -110,7 +110,7 @@ func findForeign(dir string, p pyproject) (*Source, error) {
 const poetryScript = `import json, sys
 from poetry.core.factory import Factory
 package = Factory().create_poetry(sys.argv[1]).package
-print(json.dumps({"requires": [each.to_pep_508() for each in package.requires if not each.is_optional()], "python": str(package.python_constraint)}))`
+print(json.dumps({"requires": [dep.to_pep_508() for dep in package.requires if not dep.is_optional()], "python": str(package.python_constraint)}))`
 
 // readForeign reads project dependencies that uv does not read itself. Files that uv needs for them
 // are written to outDir.

@@ -22,21 +22,21 @@ func FuzzSpec(f *testing.F) {
 		}
 		anyTarget := false
 		for _, n := range nodes {
-			chosen, err := s.target(n.Python, n.Platform)
+			selected, err := s.target(n.Python, n.Platform)
 			if anyTarget = anyTarget || err == nil; err != nil {
 				continue
 			}
-			if id := s.id(chosen, interpreter.Probe{Executable: "python3"}); len(id) != 16 {
+			if id := s.id(selected, interpreter.Probe{Executable: "python3"}); len(id) != 16 {
 				t.Errorf("invalid environment ID %q", id)
 			}
-			if len(chosen.Wheels) > s.Packages() {
+			if len(selected.Wheels) > s.Packages() {
 				t.Errorf("the target has more than %d packages", s.Packages())
 			}
 		}
 		if !anyTarget && s.Covers(nodes) {
 			t.Error("the spec covers nodes on which it cannot be built")
 		}
-		if kinds := Kinds(s.Targets); len(s.Targets) > 0 && len(kinds) == 0 || len(kinds) > len(s.Targets) || slices.ContainsFunc(kinds, func(k Target) bool { return k.Tool != 0 }) {
+		if kinds := MinimalTargets(s.Targets); len(s.Targets) > 0 && len(kinds) == 0 || len(kinds) > len(s.Targets) || slices.ContainsFunc(kinds, func(k Target) bool { return k.Tool != 0 }) {
 			t.Errorf("%d targets yield %d kinds", len(s.Targets), len(kinds))
 		}
 	})

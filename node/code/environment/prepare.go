@@ -189,7 +189,7 @@ func extractTool(wheel, dest string) error {
 	defer files.Close()
 	i := slices.IndexFunc(files.File, func(f *zip.File) bool { return strings.HasSuffix(f.Name, ".data/scripts/uv") })
 	if i < 0 {
-		return invalidErrorf("there is no uv binary in %s", filepath.Base(wheel))
+		return invalidErrorf("%s does not contain a uv binary", filepath.Base(wheel))
 	}
 	src, err := files.File[i].Open()
 	if err != nil {

@@ -65,8 +65,8 @@ func Find(dir string) (*Source, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", name, err)
 		}
-		for _, folder := range slices.Concat(localDirs(dir, []byte(clean)), workspaceMemberDirs(dir, text)) {
-			text = append(text, digest(folder)...)
+		for _, pkgDir := range slices.Concat(localDirs(dir, []byte(clean)), workspaceMemberDirs(dir, text)) {
+			text = append(text, digest(pkgDir)...)
 		}
 		return newSource(dir, name, pyproject.Project.Python, text), nil
 	}
@@ -112,8 +112,8 @@ var localPackagePattern = regexp.MustCompile(`(?m)^source = \{ (?:editable|direc
 // local source, excluding the project itself.
 func workspaceMemberDirs(dir string, lock []byte) (dirs []string) {
 	for _, match := range localPackagePattern.FindAllSubmatch(lock, -1) {
-		if folder := absPath(dir, string(match[1])); folder != filepath.Clean(dir) {
-			dirs = append(dirs, folder)
+		if pkgDir := absPath(dir, string(match[1])); pkgDir != filepath.Clean(dir) {
+			dirs = append(dirs, pkgDir)
 		}
 	}
 	return dirs
@@ -166,7 +166,7 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 	if err != nil {
 		return nil, nil, fmt.Errorf("read %s: %w", s.From, err)
 	}
-	chosen := make([][]Wheel, len(kinds)) // uv comes first; empty for a kind that requires-python excludes
+	selected := make([][]Wheel, len(kinds)) // uv comes first; empty for a kind that requires-python excludes
 	group, ctx := errgroup.WithContext(ctx)
 	for i, kind := range kinds {
 		group.Go(func() error {
@@ -187,14 +187,14 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 					return fmt.Errorf("%s does not match the SHA-256 in %s: regenerate the lock file, or find out who replaced the package", w.Name, s.From)
 				}
 			}
-			chosen[i] = append(installer[:1], wheels...)
+			selected[i] = append(installer[:1], wheels...)
 			return nil
 		})
 	}
 	if err := group.Wait(); err != nil {
 		return nil, nil, err
 	}
-	spec, all := s.spec(kinds, chosen)
+	spec, all := s.spec(kinds, selected)
 	text, err := os.ReadFile(filepath.Join(s.dir, s.From))
 	if err != nil {
 		return nil, nil, err
@@ -204,7 +204,7 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 		all[i].creds = creds
 	}
 	if len(spec.Targets) == 0 {
-		return nil, nil, fmt.Errorf("the project requires Python %s, but the nodes have Python %s", s.requiresPython, strings.Join(spec.Excluded, " and "))
+		return nil, nil, fmt.Errorf("the project requires Python %s, but the nodes run Python %s", s.requiresPython, strings.Join(spec.Excluded, " and "))
 	}
 	return spec, all, nil
 }
@@ -218,17 +218,17 @@ func (s *Source) exclusionHint(kinds []Target) string {
 }
 
 // spec builds a Spec that lists each wheel once.
-func (s *Source) spec(kinds []Target, chosen [][]Wheel) (spec *Spec, all []Wheel) {
+func (s *Source) spec(kinds []Target, selected [][]Wheel) (spec *Spec, all []Wheel) {
 	spec = &Spec{From: s.From, Lock: s.Lock}
 	for i, kind := range kinds {
-		if len(chosen[i]) == 0 {
+		if len(selected[i]) == 0 {
 			if python := release(kind.Python); !slices.Contains(spec.Excluded, python) {
 				spec.Excluded = append(spec.Excluded, python)
 			}
 			continue
 		}
 		var indexes []int
-		for _, w := range chosen[i] {
+		for _, w := range selected[i] {
 			index := slices.Index(spec.Blobs, w.Key)
 			if index < 0 {
 				index = len(all)

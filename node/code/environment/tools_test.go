@@ -77,8 +77,8 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 	self := Target{Python: base.Release(), Platform: base.Platform}
 	resolve := func(files map[string]string, extraTargets ...Target) (*Spec, []Wheel, error) {
 		dir := t.TempDir()
-		for name, text := range files {
-			if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700), os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600)); err != nil {
+		for name, content := range files {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700), os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -127,12 +127,12 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 			t.Errorf("%v: %v, want %q", files, err, want)
 		}
 	}
-	spec, chosen, err := resolve(map[string]string{"pyproject.toml": project}, Target{Python: "3.9.1", Platform: self.Platform})
+	spec, specWheels, err := resolve(map[string]string{"pyproject.toml": project}, Target{Python: "3.9.1", Platform: self.Platform})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(spec.Targets) != 1 || !slices.Equal(spec.Excluded, []string{"3.9"}) {
-		t.Errorf("with a node that requires-python excludes: %+v", spec)
+		t.Errorf("with a node excluded by requires-python: %+v", spec)
 	}
 	specJSON, err := json.Marshal(spec)
 	if err != nil {
@@ -140,7 +140,7 @@ func TestEnvironmentsWithRealTools(t *testing.T) {
 	}
 	fetched, broken := 0, true
 	fetch := func(ctx context.Context, key, path string) error {
-		for _, w := range chosen {
+		for _, w := range specWheels {
 			if w.Key != key || broken && !w.Tool {
 				continue
 			}

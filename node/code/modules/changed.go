@@ -15,15 +15,15 @@ import (
 // importTimeout is how long a submission waits for the import of code that was just saved.
 const importTimeout = 10 * time.Second
 
-// Changed is called before a workflow of the module is submitted. If the module's files have
-// changed on this node's disk, the node imports them first, so that the run uses the latest saved
-// code. If the run uses older code, reason explains why.
-func (mods *Modules) Changed(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, reason string) {
+// ReloadIfChanged is called before a workflow of the module is submitted. If the module's files
+// have changed on this node's disk, the node imports them first, so that the run uses the latest
+// saved code. If the run uses older code, reason explains why.
+func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspace, module string) (reloaded bool, reason string) {
 	if len(mods.Repos) == 0 || mods.ServedWorkspace(v) != workspace || v.CodeForModule(workspace, module) != "" {
 		return false, ""
 	}
 	file := mods.Pool.Outdated(module)
-	if file == "" && mods.Reload && mods.importError(module) != "" && !mods.Pool.Serves(module) { // it may have just been fixed
+	if file == "" && mods.Reload && mods.importError(module) != "" && !mods.Pool.Serves(module) { // the module may have just been fixed
 		mods.refresh(ctx, module)
 		return mods.Pool.Serves(module), ""
 	}
@@ -33,15 +33,15 @@ func (mods *Modules) Changed(ctx context.Context, v *state.View, workspace, modu
 	if !mods.Reload {
 		return false, fmt.Sprintf("%s has changed since node %s started. This run uses the old code: restart the node, or start it with --reload", filepath.Base(file), mods.Name)
 	}
-	stamp := fileStamp(file)
-	if !mods.hasTried(file, stamp) {
+	fingerprint := fileFingerprint(file)
+	if !mods.hasTried(file, fingerprint) {
 		mods.refresh(ctx, module)
 		if mods.Pool.Outdated(module) == "" {
 			return true, ""
 		}
-		mods.offerMu.Lock()
-		mods.tried[file] = stamp
-		mods.offerMu.Unlock()
+		mods.declareMu.Lock()
+		mods.tried[file] = fingerprint
+		mods.declareMu.Unlock()
 	}
 	reason = mods.importError(module)
 	if reason == "" {
@@ -52,14 +52,14 @@ func (mods *Modules) Changed(ctx context.Context, v *state.View, workspace, modu
 
 // hasTried reports whether a submission has already waited for this version of a file. Later
 // submissions do not wait, because each would reimport the same broken file.
-func (mods *Modules) hasTried(file, stamp string) bool {
-	mods.offerMu.Lock()
-	defer mods.offerMu.Unlock()
-	return mods.tried[file] == stamp
+func (mods *Modules) hasTried(file, fingerprint string) bool {
+	mods.declareMu.Lock()
+	defer mods.declareMu.Unlock()
+	return mods.tried[file] == fingerprint
 }
 
-// fileStamp returns a string that changes whenever a file is saved.
-func fileStamp(file string) string {
+// fileFingerprint returns a string that changes whenever a file is saved.
+func fileFingerprint(file string) string {
 	info, err := os.Stat(file)
 	if err != nil {
 		return err.Error()
@@ -98,15 +98,15 @@ func (mods *Modules) refresh(ctx context.Context, module string) {
 
 // declarationAcked returns a channel that is closed when the leader has the latest declaration.
 func (mods *Modules) declarationAcked() <-chan struct{} {
-	mods.offerMu.Lock()
-	defer mods.offerMu.Unlock()
+	mods.declareMu.Lock()
+	defer mods.declareMu.Unlock()
 	return mods.acked
 }
 
 // importError returns why a module could not be imported, or "" if the import is still running.
 func (mods *Modules) importError(module string) string {
-	mods.offerMu.Lock()
-	defer mods.offerMu.Unlock()
+	mods.declareMu.Lock()
+	defer mods.declareMu.Unlock()
 	matches := func(name string) bool { return name == module || strings.HasPrefix(module, name+".") }
 	if slices.ContainsFunc(mods.own.Importing, matches) {
 		return ""

@@ -14,7 +14,7 @@ import (
 type deployedCode struct {
 	ready       chan struct{}
 	environment []byte // from apitype.DeploymentCode
-	users       int    // number of requests that test the code, plus the node itself while it waits for the import
+	refs        int    // reference count: requests that are testing the code, plus the node itself while it waits for the import
 	cancel      func() // cancels the import
 	abandoned   bool   // cancelled because no waiters were left
 	// The remaining fields are set before ready is closed.
@@ -32,10 +32,10 @@ func (c *deployedCode) isReady() bool {
 	}
 }
 
-// use imports code, unless the import is done or in progress, and waits for the result. The import
-// is cancelled once the contexts of all waiters are done. The code stays loaded at least until
-// release is called.
-func (d *deployments) use(ctx context.Context, code apitype.DeploymentCode) (c *deployedCode, release func(), err error) {
+// acquire imports code, unless the import is done or in progress, and waits for the result. The
+// import is cancelled once the contexts of all waiters are done. The code stays loaded at least
+// until release is called.
+func (d *deployments) acquire(ctx context.Context, code apitype.DeploymentCode) (c *deployedCode, release func(), err error) {
 	name := state.CodeID(code.Deployment, code.Bundle, code.Imports, code.Environment)
 	d.mu.Lock()
 	for c = d.codes[name]; c != nil && c.abandoned && !c.isReady(); c = d.codes[name] { // its process has not exited yet
@@ -60,12 +60,12 @@ func (d *deployments) use(ctx context.Context, code apitype.DeploymentCode) (c *
 			d.load(loadCtx, name, code, c)
 		})
 	}
-	c.users++
+	c.refs++
 	d.mu.Unlock()
 	release = func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if c.users--; c.users == 0 && !c.isReady() {
+		if c.refs--; c.refs == 0 && !c.isReady() {
 			c.abandoned = true
 			c.cancel()
 		}

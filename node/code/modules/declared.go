@@ -11,9 +11,9 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// Declared returns the targets in the form that a session declares. Each target appears once, even
-// if several modules import it.
-func Declared(d pyexec.Discovery) (targets []state.DeclaredTarget) {
+// DeclaredTargets returns the targets in the form that a session declares. Each target appears
+// once, even if several modules import it.
+func DeclaredTargets(d pyexec.Discovery) (targets []state.DeclaredTarget) {
 	for _, m := range d.Modules {
 		for _, t := range m.Targets {
 			if !t.IsStub {
@@ -34,7 +34,7 @@ func declaredTarget(t pyexec.Target, files string) state.DeclaredTarget {
 		trigger = source.Digest()
 	}
 	return state.DeclaredTarget{Module: t.Module, Name: t.Name, Type: state.TargetType(t.Type),
-		Secrets: strings.Join(t.Secrets, " "), Limits: declaredLimits(t), Needs: resourceNeeds(t), Requires: t.Requires, Files: files, Trigger: trigger}
+		Secrets: strings.Join(t.Secrets, " "), Limits: declaredLimits(t), Resources: resourceNeeds(t), Requires: t.Requires, Files: files, Trigger: trigger}
 }
 
 // resourceNeeds returns the resources that a target's executions need.
@@ -44,7 +44,7 @@ func resourceNeeds(t pyexec.Target) state.Amounts {
 	}
 	needs := state.Amounts{}
 	for name, n := range t.Needs {
-		needs[name] = max(int64(math.Round(n*state.One)), 1)
+		needs[name] = max(int64(math.Round(n*state.AmountUnit)), 1)
 	}
 	return needs
 }

@@ -34,7 +34,7 @@ type deployments struct {
 
 	guard *importGuard
 
-	envMu sync.Mutex // serializes environment builds, since code may share one
+	envMu sync.Mutex // serializes environment builds, since several code versions may share an environment
 
 	mu         sync.Mutex // guards the fields below
 	codes      map[string]*deployedCode
@@ -115,23 +115,23 @@ func (d *deployments) fetchBlob(ctx context.Context, key, path string) error {
 	return errors.Join(err, file.Close())
 }
 
-// follow serves the code that the workspace needs: the current versions, and older ones that runs
-// were started with.
-func (d *deployments) follow(ctx context.Context) {
+// reconcileLoop serves the code that the workspace needs: the current versions, and older ones that
+// runs were started with.
+func (d *deployments) reconcileLoop(ctx context.Context) {
 	swept := false
 	for ctx.Err() == nil {
 		view := d.mods.Store.View().Watching()
 		interval := time.Minute
 		if workspace := d.mods.ServedWorkspace(view); workspace != "" {
 			interval = d.fetch(ctx, view, workspace)
-			d.drop(workspace)
+			d.unloadUnused(workspace)
 			if !swept && interval == time.Minute { // all needed code is served, so anything else is left over from a crash
 				swept = true
 				d.sweep()
 			}
 		}
-		wait, cancel := context.WithTimeout(ctx, interval)
-		_ = view.Changed().Wait(wait)
+		waitCtx, cancel := context.WithTimeout(ctx, interval)
+		_ = view.Changed().Wait(waitCtx)
 		cancel()
 	}
 }
@@ -189,7 +189,7 @@ func (d *deployments) fetch(ctx context.Context, view *state.View, workspace str
 }
 
 func (d *deployments) tryImport(ctx context.Context, name string, code apitype.DeploymentCode) {
-	_, release, err := d.use(ctx, code)
+	_, release, err := d.acquire(ctx, code)
 	if err == nil {
 		release()
 	}
@@ -217,13 +217,13 @@ func (d *deployments) tryImport(ctx context.Context, name string, code apitype.D
 	}
 }
 
-// drop removes code that is no longer needed.
-func (d *deployments) drop(workspace string) {
+// unloadUnused removes code that is no longer needed.
+func (d *deployments) unloadUnused(workspace string) {
 	dropped := false
 	d.mu.Lock()
 	needed := d.needed(d.mods.Store.View(), workspace) // read again: a request that just ended may have made its code current
 	for name, c := range d.codes {
-		if _, stillNeeded := needed[name]; stillNeeded || c.users > 0 || !c.isReady() || !d.mods.Pool.Unload(name) {
+		if _, stillNeeded := needed[name]; stillNeeded || c.refs > 0 || !c.isReady() || !d.mods.Pool.Unload(name) {
 			continue
 		}
 		delete(d.codes, name)
@@ -271,7 +271,7 @@ func (d *deployments) targets() (targets []state.DeclaredTarget) {
 		if !c.isReady() {
 			continue
 		}
-		for _, t := range Declared(c.discovery) {
+		for _, t := range DeclaredTargets(c.discovery) {
 			t.Code, t.Files = name, "" // the code determines the files
 			targets = append(targets, t)
 		}

@@ -74,7 +74,7 @@ func (s suspect) until() time.Time {
 type turn struct {
 	since        time.Time
 	ahead        map[string]string    // names of the nodes that come first, by ID
-	missingSince map[string]time.Time // when each was first seen missing
+	missingSince map[string]time.Time // when each of these nodes was first seen missing
 }
 
 // machineBootID returns an identifier for the machine's current boot.
@@ -227,7 +227,7 @@ func (g *importGuard) isNext(code, self string, alive map[string]servingNode, re
 	return busy < max(1, (len(alive)-1)/2) || now.Sub(waiting.since) > turnTimeout, ""
 }
 
-// drop discards the turns of code that is no longer needed.
+// drop discards the turn state of code that is no longer needed.
 func (g *importGuard) drop(needed func(code string) bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -289,9 +289,9 @@ func (d *deployments) mustPostpone(v *state.View, workspace, code string) (reaso
 // suspectReasonFor returns the reason why no node should import code, or "" if the code is not
 // suspected.
 func (d *deployments) suspectReasonFor(code string) string {
-	const middle = " died while importing this code. Deploy different code. If this code was not the cause, stop and start "
+	const crashMessage = " died while importing this code. Deploy different code. If this code was not the cause, stop and start "
 	if _, suspected := d.guard.suspected(false)[code]; suspected {
-		return "this node" + middle + "the node to retry"
+		return "this node" + crashMessage + "the node to retry"
 	}
 	if d.guard.isProven(code) {
 		return ""
@@ -300,7 +300,7 @@ func (d *deployments) suspectReasonFor(code string) string {
 	for _, member := range d.mods.Gossip.Members() {
 		m, err := decodeManifest(manifests[member.ID])
 		if until, suspected := m.Suspects[code]; err == nil && suspected && until.After(time.Now()) {
-			return "node " + member.Name + middle + "that node to retry"
+			return "node " + member.Name + crashMessage + "that node to retry"
 		}
 	}
 	return ""

@@ -57,7 +57,7 @@ func TestSuspectCode(t *testing.T) {
 }
 
 // A node imports all code at startup, so a kill during startup interrupts every import. Code that
-// the node has served before does not become suspect, however new it is.
+// the node has served before does not become suspect, even if it is new.
 func TestPreviouslyServedCodeIsTrusted(t *testing.T) {
 	dir := t.TempDir()
 	start := func() *importGuard {

@@ -39,13 +39,13 @@ type manifestModule struct {
 	Error   string          `json:"error,omitempty"`
 	Targets []pyexec.Target `json:"targets,omitempty"`
 	Refused []string        `json:"refused,omitempty"`
-	Plain   []string        `json:"plain,omitempty"`
+	Plain   []string        `json:"plain,omitempty"` // undecorated functions
 }
 
 func newManifest(cfg Settings, d pyexec.Discovery) manifest {
 	m := manifest{Project: cfg.Project, Workspace: cfg.Workspace, Slots: cfg.Concurrency, Importing: d.Importing, Reload: cfg.Reload}
 	for _, mod := range d.Modules {
-		m.Modules = append(m.Modules, manifestModule{mod.Name, mod.Error, mod.Targets, mod.Refused, mod.Plain})
+		m.Modules = append(m.Modules, manifestModule{mod.Name, mod.Error, mod.Targets, mod.Refused, mod.Undecorated})
 	}
 	return m
 }
@@ -57,9 +57,9 @@ func decodeManifest(data []byte) (m manifest, err error) {
 	return m, err
 }
 
-// aboutToServe reports whether a node is about to offer a workflow of its workspace: either it is
-// still importing the module, or it has imported it and its sessions have not yet declared the
-// workflow, which happens after registration.
+// aboutToServe reports whether a node is about to serve a workflow of its workspace: either it is
+// still importing the module, or it has imported the module and its sessions have not yet declared
+// the workflow, which happens after registration.
 func (m manifest) aboutToServe(workflow state.Class, sessions []*state.Session) bool {
 	for _, name := range m.Importing {
 		if workflow.Module == name || strings.HasPrefix(workflow.Module, name+".") {
@@ -75,14 +75,14 @@ func (m manifest) aboutToServe(workflow state.Class, sessions []*state.Session) 
 }
 
 // explainMissing adds to info what this manifest shows about a workflow that the node does not
-// offer.
+// serve.
 func (m manifest) explainMissing(workflow state.Class, info *apitype.MissingWorkflow) {
 	for _, mod := range m.Modules {
 		if workflow.Module == mod.Name || strings.HasPrefix(workflow.Module, mod.Name+".") {
 			info.Served = true
 			info.Stale = info.Stale || !m.Reload
 		}
-		info.Plain = info.Plain || slices.Contains(mod.Plain, workflow.Module+"/"+workflow.Target)
+		info.Undecorated = info.Undecorated || slices.Contains(mod.Plain, workflow.Module+"/"+workflow.Target)
 	}
 }
 

@@ -65,13 +65,13 @@ func TestRegistrable(t *testing.T) {
 // explainMissing reports what a node can determine about a workflow that it does not serve.
 func TestExplainMissing(t *testing.T) {
 	t.Parallel()
-	d := pyexec.Discovery{Modules: []pyexec.Module{{Name: "jobs", Plain: []string{"jobs.deco/main"}}}}
+	d := pyexec.Discovery{Modules: []pyexec.Module{{Name: "jobs", Undecorated: []string{"jobs.deco/main"}}}}
 	for _, c := range []struct {
 		reload       bool
 		module, name string
 		want         apitype.MissingWorkflow
 	}{
-		{false, "jobs.deco", "main", apitype.MissingWorkflow{Served: true, Stale: true, Plain: true}},
+		{false, "jobs.deco", "main", apitype.MissingWorkflow{Served: true, Stale: true, Undecorated: true}},
 		{true, "jobs.deco", "other", apitype.MissingWorkflow{Served: true}},
 		{false, "jobs", "main", apitype.MissingWorkflow{Served: true, Stale: true}},
 		{false, "jobsite", "main", apitype.MissingWorkflow{}},
@@ -84,10 +84,10 @@ func TestExplainMissing(t *testing.T) {
 	}
 }
 
-func TestNeedsAreThousandths(t *testing.T) {
+func TestResourceNeedsAreInThousandths(t *testing.T) {
 	t.Parallel()
 	needs := resourceNeeds(pyexec.Target{Needs: map[string]float64{"gpu": 1.0 / 3, "memory": 8 << 30, "x": 0.001}})
-	if diff := cmp.Diff(state.Amounts{"gpu": 333, "memory": 8 << 30 * state.One, "x": 1}, needs); diff != "" {
+	if diff := cmp.Diff(state.Amounts{"gpu": 333, "memory": 8 << 30 * state.AmountUnit, "x": 1}, needs); diff != "" {
 		t.Error(diff)
 	}
 }

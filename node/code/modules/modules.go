@@ -41,13 +41,13 @@ type Modules struct {
 	startMu sync.Mutex // serializes the start of Pool and Agent; guards started
 	started struct{ pool, agent bool }
 
-	offerMu sync.Mutex // guards the fields below
+	declareMu sync.Mutex // guards the fields below
 	// own holds the node's own modules, and registered holds their manifests.
 	own        pyexec.Discovery
 	registered []scheduler.ModuleManifest
 	acked      <-chan struct{} // closed when the leader has the latest declaration
-	// tried holds the stamps of files that submissions waited for and that could not be imported in
-	// time.
+	// tried holds the fingerprints of files that submissions waited for and that could not be
+	// imported in time.
 	tried map[string]string
 }
 
@@ -69,14 +69,14 @@ func (mods *Modules) Open() error {
 
 // Announce publishes the modules that this node is about to import.
 func (mods *Modules) Announce() {
-	mods.offerMu.Lock()
-	defer mods.offerMu.Unlock()
+	mods.declareMu.Lock()
+	defer mods.declareMu.Unlock()
 	mods.own.Importing, _ = mods.names()
 	mods.publish()
 }
 
 // Follow serves the deployed code that the workspace needs, until ctx is done.
-func (mods *Modules) Follow(ctx context.Context) { mods.deployments.follow(ctx) }
+func (mods *Modules) Follow(ctx context.Context) { mods.deployments.reconcileLoop(ctx) }
 
 // MarkCleanShutdown is called when the node begins a graceful shutdown, so that the next start
 // tries all code again.
@@ -85,7 +85,7 @@ func (mods *Modules) MarkCleanShutdown() { mods.deployments.guard.markCleanShutd
 // stopTimeout is how long Python processes have to exit.
 const stopTimeout = 5 * time.Second
 
-// Stop stops the agent and Python. Life is already done, so nothing starts afterwards.
+// Stop stops the agent and Python. Lifetime is already done, so nothing starts afterwards.
 func (mods *Modules) Stop(ctx context.Context) error {
 	mods.startMu.Lock()
 	defer mods.startMu.Unlock()
@@ -112,7 +112,7 @@ func (mods *Modules) Start(ctx, runCtx context.Context, wasMember bool) error {
 	if mods.Reload || wasMember {
 		checkFatal = func(pyexec.Discovery) error { return nil }
 	}
-	s := Serving{Pool: mods.Pool, Reload: mods.Reload, Changed: mods.discovered, CheckFatal: checkFatal, Halt: mods.Halt}
+	s := Serving{Pool: mods.Pool, Reload: mods.Reload, OnDiscovery: mods.onDiscovery, CheckFatal: checkFatal, Halt: mods.Halt}
 	if err := s.Start(ctx, runCtx, &mods.work); err != nil {
 		return err
 	}
@@ -142,31 +142,31 @@ func (mods *Modules) startAgent() {
 	}
 }
 
-// discovered is called with the targets that the modules currently define.
-func (mods *Modules) discovered(d pyexec.Discovery) {
-	Log(mods.Log, d)
-	mods.offerMu.Lock()
+// onDiscovery is called with the targets that the modules currently define.
+func (mods *Modules) onDiscovery(d pyexec.Discovery) {
+	LogDiscovery(mods.Log, d)
+	mods.declareMu.Lock()
 	mods.own = d
 	if mods.Register {
 		UpdateManifests(mods.Log, d, &mods.registered)
 	}
-	mods.offerMu.Unlock()
+	mods.declareMu.Unlock()
 	mods.declare()
 }
 
 // declare declares the targets of the node's own modules and of deployed code.
 func (mods *Modules) declare() {
-	mods.offerMu.Lock()
-	defer mods.offerMu.Unlock()
+	mods.declareMu.Lock()
+	defer mods.declareMu.Unlock()
 	deployed := mods.deployments.targets()
-	mods.acked = mods.Agent.Declare(append(Declared(mods.own), deployed...), mods.registered)
+	mods.acked = mods.Agent.Declare(append(DeclaredTargets(mods.own), deployed...), mods.registered)
 	mods.publish()
 	if len(deployed) > 0 {
 		mods.startAgent()
 	}
 }
 
-// publish announces the node's manifest. The caller must hold offerMu.
+// publish announces the node's manifest. The caller must hold declareMu.
 func (mods *Modules) publish() {
 	m := newManifest(mods.Settings, mods.own)
 	mods.deployments.addToManifest(&m)

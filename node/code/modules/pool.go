@@ -43,8 +43,8 @@ func (c Settings) Pool(dir, boot string, log hclog.Logger, written func(executio
 	}
 	return pyexec.New(pyexec.Config{
 		Adapter: c.Adapter, Python: c.Python, Path: c.Path, Modules: modules, Environments: environments,
-		Warm: min(c.Concurrency, 4), Keep: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, KillGrace: c.KillGrace, Linger: c.Linger,
-		Check: recoverCheck(log, CheckTarget), Scratch: scratch, Boot: boot, Node: c.Name, Logger: log.Named("python"), Written: written,
+		Warm: min(c.Concurrency, 4), MaxIdle: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, KillGrace: c.KillGrace, Linger: c.Linger,
+		Check: recoverCheck(log, CheckTarget), Scratch: scratch, BootID: boot, Node: c.Name, Logger: log.Named("python"), OnJobSent: written,
 	})
 }
 

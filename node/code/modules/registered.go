@@ -136,10 +136,10 @@ func UpdateManifests(log hclog.Logger, d pyexec.Discovery, last *[]scheduler.Mod
 	return all
 }
 
-// AddOptions returns the requests that add options to workflows registered in the original format,
-// which stored options only in the definitions. A workflow gets its options anyway when a node
-// registers it, but it may be submitted before that, and some nodes register nothing.
-func AddOptions(v *state.View) (requests []scheduler.Request) {
+// MigrateOptions returns the requests that add options to workflows registered in the original
+// format, which stored options only in the definitions. A workflow gets its options anyway when a
+// node registers it, but it may be submitted before that, and some nodes register nothing.
+func MigrateOptions(v *state.View) (requests []scheduler.Request) {
 	type module struct{ workspace, name string }
 	done := map[module]bool{}
 	for row := range v.AllWorkflows() {
@@ -176,8 +176,9 @@ func rebuildRegistration(row *state.Workflow) scheduler.WorkflowDefinition {
 	return w
 }
 
-// Log logs the targets of the modules that were just imported, and the errors of the others.
-func Log(log hclog.Logger, d pyexec.Discovery) {
+// LogDiscovery logs the targets of the modules that were just imported, and the errors of the
+// others.
+func LogDiscovery(log hclog.Logger, d pyexec.Discovery) {
 	for _, m := range d.Modules {
 		if !m.Fresh {
 			continue
@@ -193,7 +194,7 @@ func Log(log hclog.Logger, d pyexec.Discovery) {
 			continue
 		}
 		if len(m.Targets) == 0 {
-			log.Warn("module has no tasks or workflows: "+apitype.WithoutTargets(m.Plain), "module", m.Name)
+			log.Warn("module has no tasks or workflows: "+apitype.WithoutTargets(m.Undecorated), "module", m.Name)
 			continue
 		}
 		log.Info("serving module", "module", m.Name, "targets", len(m.Targets), "generation", d.Generation)

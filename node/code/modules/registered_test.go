@@ -14,7 +14,7 @@ import (
 // A definition that causes a panic is refused, and the stack is logged.
 func TestPanicInDefinitionCheck(t *testing.T) {
 	log, logged := testkit.Logger()
-	err := recoverCheck(log, func(pyexec.Target) error { panic("planted") })(pyexec.Target{Module: "m", Name: "f"})
+	err := recoverCheck(log, func(pyexec.Target) error { panic("injected") })(pyexec.Target{Module: "m", Name: "f"})
 	if err == nil || !strings.Contains(logged.String(), "m/f") || !strings.Contains(logged.String(), "TestPanicInDefinitionCheck") {
 		t.Errorf("%v, log: %s", err, logged)
 	}
@@ -42,8 +42,8 @@ func FuzzDefinition(f *testing.F) {
 	})
 }
 
-// Workflows registered in the first format have their options only in the definition. The options
-// are added before anything is submitted.
+// Workflows registered in the original format have their options only in the definition. The
+// options are added before anything is submitted.
 func TestAddOptions(t *testing.T) {
 	store := state.New()
 	scratch := store.Scratch()
@@ -61,7 +61,7 @@ func TestAddOptions(t *testing.T) {
 	put(&state.Workflow{Workspace: "W1", Module: "m", Name: "a", Definition: []byte(plain)}, &state.Workflow{Workspace: "W1", Module: "m", Name: "b", Definition: []byte(durable)},
 		&state.Workflow{Workspace: "W1", Module: "n", Name: "a", Definition: []byte(plain)},
 		&state.Workflow{Workspace: "W2", Module: "m", Name: "b", Definition: []byte(durable), Options: state.Options{Durable: true}})
-	requests := AddOptions(scratch.View())
+	requests := MigrateOptions(scratch.View())
 	if len(requests) != 1 {
 		t.Fatalf("%d requests", len(requests))
 	}
@@ -69,7 +69,7 @@ func TestAddOptions(t *testing.T) {
 	if r.Workspace != "W1" || r.Modules[0].Module != "m" || len(r.Modules[0].Workflows) != 2 {
 		t.Fatalf("registered %+v", r)
 	}
-	if w := r.Modules[0].Workflows[1]; string(w.Definition) != durable || !w.Options.Durable || w.Options.Delay != 7 || w.Options.Requires.Text() != "gpu:yes;" {
+	if w := r.Modules[0].Workflows[1]; string(w.Definition) != durable || !w.Options.Durable || w.Options.Delay != 7 || w.Options.Requires.Canonical() != "gpu:yes;" {
 		t.Errorf("registered %+v", w)
 	}
 }

@@ -12,11 +12,11 @@ import (
 
 // Serving configures how a pool's modules are served.
 type Serving struct {
-	Pool       *pyexec.Pool
-	Reload     bool                         // reimport the modules whenever their files change
-	Changed    func(pyexec.Discovery)       // called with the discovered targets after each import
-	CheckFatal func(pyexec.Discovery) error // returns an error if no module can be served after the first full import
-	Halt       func(error)                  // called with that error if Start has already returned
+	Pool        *pyexec.Pool
+	Reload      bool                         // reimport the modules whenever their files change
+	OnDiscovery func(pyexec.Discovery)       // called with the discovered targets after each import
+	CheckFatal  func(pyexec.Discovery) error // returns an error if no module can be served after the first full import
+	Halt        func(error)                  // called with that error if Start has already returned
 }
 
 // Start imports the modules, and continues in the background until runCtx is done. It returns once
@@ -25,7 +25,7 @@ func (s Serving) Start(ctx, runCtx context.Context, wg *sync.WaitGroup) error {
 	first := make(chan error, 1)
 	complete := false
 	onDiscovery := func(d pyexec.Discovery) {
-		s.Changed(d)
+		s.OnDiscovery(d)
 		var err error
 		if !complete && len(d.Importing) == 0 {
 			complete = true
@@ -70,10 +70,10 @@ func importFailure(d pyexec.Discovery) error {
 	return errors.Join(errs...)
 }
 
-// NoTargets returns an error that explains why there are no targets to serve, or nil if there are
-// some.
-func NoTargets(d pyexec.Discovery) error {
-	if len(Declared(d)) > 0 {
+// CheckHasTargets returns an error that explains why there are no targets to serve, or nil if there
+// are some.
+func CheckHasTargets(d pyexec.Discovery) error {
+	if len(DeclaredTargets(d)) > 0 {
 		return nil
 	}
 	var names []string

@@ -45,7 +45,7 @@ type Settings struct {
 	// timed out, and for processes that a function leaves running; 0 = no SIGTERM.
 	KillGrace time.Duration
 	// Linger is how long an execution's threads and exit handlers may keep running after it has
-	// returned a value. They keep its slot.
+	// returned a value. They continue to occupy its slot.
 	Linger time.Duration
 	// Concurrency is the number of slots, that is, the maximum number of concurrent executions.
 	Concurrency int

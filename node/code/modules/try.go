@@ -21,7 +21,7 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 	if err := mods.checkCanServe(workspace, code.Environment); err != nil {
 		return nil, 0, nil, err
 	}
-	c, release, err := mods.deployments.use(ctx, code)
+	c, release, err := mods.deployments.acquire(ctx, code)
 	if err != nil {
 		var importErr *pyexec.ImportError
 		if errors.As(err, &importErr) {
@@ -63,7 +63,7 @@ func (mods *Modules) checkCanServe(workspace *state.Workspace, spec json.RawMess
 // canInstall reports whether a node can build a deployment's environment.
 func canInstall(spec json.RawMessage, python, platform string) bool {
 	var s environment.Spec
-	return spec == nil || json.Unmarshal(spec, &s) != nil || s.Fits(python, platform) // a corrupt spec is refused when it is built
+	return spec == nil || json.Unmarshal(spec, &s) != nil || s.Supports(python, platform) // a corrupt spec is refused when it is built
 }
 
 // serving returns the live nodes with Python that serve a workspace.
@@ -92,21 +92,21 @@ func (mods *Modules) inWorkspace(workspace *state.Workspace) iter.Seq2[gossip.Me
 
 // deployable returns the manifests of the modules in which tasks and workflows were found.
 func deployable(d pyexec.Discovery) ([]scheduler.ModuleManifest, error) {
-	var plain []string
+	var undecorated []string
 	for _, m := range d.Modules {
 		if len(m.Refused) > 0 {
 			return nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: m.Refused[0]}
 		}
-		plain = append(plain, m.Plain...)
+		undecorated = append(undecorated, m.Undecorated...)
 	}
-	if len(Declared(d)) == 0 {
-		return nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "the modules have no tasks or workflows", Hint: apitype.WithoutTargets(plain)}
+	if len(DeclaredTargets(d)) == 0 {
+		return nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: "the modules have no tasks or workflows", Hint: apitype.WithoutTargets(undecorated)}
 	}
 	modules, err := manifests(d, nil)
 	if err != nil {
 		return nil, &apitype.Error{Code: apitype.CodeImportFailed, Message: err.Error()}
 	}
-	for _, t := range Declared(d) {
+	for _, t := range DeclaredTargets(d) {
 		if !slices.ContainsFunc(modules, func(m scheduler.ModuleManifest) bool { return m.Module == t.Module }) {
 			modules = append(modules, scheduler.ModuleManifest{Module: t.Module})
 		}

@@ -10,7 +10,7 @@ import (
 	"sync"
 )
 
-// formats are the names of the formats in check tags.
+// formats maps the names in check tags to their formats.
 var formats = map[string]Format{
 	"text":       PlainText,
 	"longtext":   LongText,

@@ -51,7 +51,7 @@ func IntParam(query url.Values, name string, fallback, low, high int64) (int64, 
 	}
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n < low || n > high {
-		return 0, invalidParam(name, "invalid", fmt.Sprintf("takes an integer from %d to %d", low, high))
+		return 0, invalidParam(name, "invalid", fmt.Sprintf("must be an integer from %d to %d", low, high))
 	}
 	return n, nil
 }

@@ -13,7 +13,7 @@ import (
 // Call logs the stack and returns an error, and the node keeps running (node/RULES.md 13).
 func Call(log hclog.Logger, subject string, f func()) error {
 	err := state.Recover(func() error { f(); return nil })
-	var panicErr *state.Panic
+	var panicErr *state.PanicError
 	if errors.As(err, &panicErr) {
 		log.Error("recovered from a panic (this is a bug); the node keeps running", "while_handling", subject, "panic", panicErr.Value, "stack", panicErr.Stack)
 	}

@@ -16,7 +16,7 @@ func TestPanicInRequestHandler(t *testing.T) {
 	for _, c := range []struct {
 		panicValue any
 		want       bool
-	}{{"planted", true}, {http.ErrAbortHandler, false}} {
+	}{{"injected", true}, {http.ErrAbortHandler, false}} {
 		log, logged := testkit.Logger()
 		server := httptest.NewServer(Handler(log, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write(make([]byte, 100_000)) // more than the write buffer holds

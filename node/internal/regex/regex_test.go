@@ -6,18 +6,18 @@ import (
 )
 
 func TestCompileLimitsSize(t *testing.T) {
-	for _, text := range []string{`error|warning`, `(?i)^\w+@\w+\.(com|org)$`, `a{1,300}`, ``} {
-		if _, err := Compile(text, 1000); err != nil {
-			t.Errorf("%s: %v", text, err)
+	for _, pattern := range []string{`error|warning`, `(?i)^\w+@\w+\.(com|org)$`, `a{1,300}`, ``} {
+		if _, err := Compile(pattern, 1000); err != nil {
+			t.Errorf("%s: %v", pattern, err)
 		}
 	}
-	for text, want := range map[string]string{
+	for pattern, want := range map[string]string{
 		`((a{1,30}){1,30})$b`: "too large",
 		`(`:                   "missing closing ): `(`",
 		`a{1,1001}`:           "invalid repeat count",
 	} {
-		if _, err := Compile(text, 1000); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", text, err, want)
+		if _, err := Compile(pattern, 1000); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", pattern, err, want)
 		}
 	}
 }
@@ -32,9 +32,9 @@ func TestMatchStopsOnCancellation(t *testing.T) {
 	if p.Match(long+"b", func() bool { checks++; return checks == 3 }) || checks != 3 {
 		t.Errorf("Match continued after cancellation: checked %d times", checks)
 	}
-	never := func() bool { return false }
+	neverCancelled := func() bool { return false }
 	prefix := strings.Repeat("é", 1<<12)
-	if !p.Match(prefix+"aab", never) || p.Match(prefix+"aac", never) || !p.Match("ab", never) {
+	if !p.Match(prefix+"aab", neverCancelled) || p.Match(prefix+"aac", neverCancelled) || !p.Match("ab", neverCancelled) {
 		t.Error("a long string is matched differently from a short one")
 	}
 }
@@ -52,10 +52,10 @@ func BenchmarkMatch(b *testing.B) {
 }
 
 func TestLiteral(t *testing.T) {
-	for text, want := range map[string]string{
+	for pattern, want := range map[string]string{
 		`row 7 `: "row 7 ", `a(?:bcd)+e.*fg`: "bcd", `(?i)error`: "ERROR, folded", `(?i)loss 12345`: "LOSS 12345, folded", `error|warning`: "", `x?`: "", ``: "", `é+<b>`: "<b>", `(late) (?i)x`: "late",
 	} {
-		p, err := Compile(text, 1000)
+		p, err := Compile(pattern, 1000)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +64,7 @@ func TestLiteral(t *testing.T) {
 			got += ", folded"
 		}
 		if got != want {
-			t.Errorf("%s: %q, want %q", text, got, want)
+			t.Errorf("%s: %q, want %q", pattern, got, want)
 		}
 	}
 }

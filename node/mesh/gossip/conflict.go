@@ -10,13 +10,13 @@ import (
 )
 
 // A node that restarts on another port conflicts with its previous incarnation until that is
-// declared dead, so only a lasting conflict indicates two live nodes.
+// declared dead, so only a persistent conflict indicates two live nodes.
 const (
 	conflictThreshold = 6 * time.Second
 	conflictTTL       = 30 * time.Second
-	reclaimAfter      = 100 * time.Millisecond // memberlist's 0 would never give a dead node's ID to another address
+	reclaimAfter      = 100 * time.Millisecond // with 0, memberlist would never let another address reclaim a dead node's ID
 	reassertInterval  = 250 * time.Millisecond
-	reassertFor       = 4 * time.Second
+	reassertDuration  = 4 * time.Second
 	pruneInterval     = time.Second // the run loop's interval when it has nothing to reassert
 )
 
@@ -82,7 +82,7 @@ func (c *conflicts) record(e *ConflictError, now time.Time) error {
 	}
 	s.last = now
 	if e.Self && !s.reported {
-		c.reassertUntil = now.Add(reassertFor)
+		c.reassertUntil = now.Add(reassertDuration)
 	}
 	if s.reported || now.Sub(s.first) < conflictThreshold {
 		return nil

@@ -66,7 +66,8 @@ func (g *Gossip) Manifests() map[string][]byte {
 	return out
 }
 
-// needsContent reports whether the member announces the given hash and its content is missing here.
+// needsContent reports whether the member announces the given hash and its content is missing
+// locally.
 func (g *Gossip) needsContent(id, hash string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -122,8 +123,8 @@ func (g *Gossip) fetch(ctx context.Context, id string) {
 			kick(g.fetchC) // something may have been announced since the last check
 		}
 	}()
-	wait := backoff.NewExponentialBackOff()
-	wait.InitialInterval, wait.MaxInterval = minFetchBackoff, maxFetchBackoff
+	retryBackoff := backoff.NewExponentialBackOff()
+	retryBackoff.InitialInterval, retryBackoff.MaxInterval = minFetchBackoff, maxFetchBackoff
 	for {
 		m, ok := g.Lookup(id)
 		if !ok || !g.needsContent(id, m.ManifestHash) {
@@ -141,7 +142,7 @@ func (g *Gossip) fetch(ctx context.Context, id string) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(wait.NextBackOff()):
+		case <-time.After(retryBackoff.NextBackOff()):
 		}
 	}
 }

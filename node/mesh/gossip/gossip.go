@@ -20,9 +20,9 @@ import (
 
 // Config is everything a Gossip needs. NodeID and Logger are required.
 type Config struct {
-	NodeID  string // memberlist's node name, the only identity
+	NodeID  string // memberlist's node name, which alone identifies the node
 	Name    string // display name
-	Boot    string // new at each start of the process
+	Boot    string // changes each time the process starts
 	Version string
 	Schema  int    // the highest schema number that the program supports
 	Label   string // isolates different meshes; the same on all nodes
@@ -85,10 +85,10 @@ type Gossip struct {
 	own      manifest
 	rows     map[string]*row
 	fetching map[string]bool
-	// vacant maps each Join address that has no node to the time when that was first observed.
-	vacant  map[string]time.Time
-	subs    map[int]chan struct{}
-	nextSub int
+	// noNodeSince maps each Join address that has no node to the time when that was first observed.
+	noNodeSince map[string]time.Time
+	subs        map[int]chan struct{}
+	nextSub     int
 }
 
 // New validates the configuration and returns a Gossip.
@@ -112,7 +112,7 @@ func New(cfg Config) (*Gossip, error) {
 		hintC: make(chan []byte, 64), conflictC: make(chan *ConflictError, 64),
 		fetchC: make(chan struct{}, 1), metaC: make(chan struct{}, 1), syncC: make(chan struct{}, 1),
 		lookup: net.DefaultResolver.LookupHost,
-		rows:   map[string]*row{}, fetching: map[string]bool{}, vacant: map[string]time.Time{}, subs: map[int]chan struct{}{},
+		rows:   map[string]*row{}, fetching: map[string]bool{}, noNodeSince: map[string]time.Time{}, subs: map[int]chan struct{}{},
 	}
 	var err error
 	if g.keyring, err = memberlist.NewKeyring(cfg.SecretKeys, primaryKey(cfg.SecretKeys)); err != nil {
@@ -230,7 +230,7 @@ func (g *Gossip) runLoop(ctx context.Context) {
 	tick := time.NewTicker(reassertInterval)
 	defer tick.Stop()
 	hints := map[string]uint64{} // the last sequence number from each member
-	c := conflicts{seen: map[string]*observation{}, reassertUntil: time.Now().Add(reassertFor)}
+	c := conflicts{seen: map[string]*observation{}, reassertUntil: time.Now().Add(reassertDuration)}
 	for {
 		select {
 		case <-ctx.Done():

@@ -50,7 +50,7 @@ func (h *hub) setPartition(f func(from, to string) bool) {
 	h.partitioned = f
 }
 
-func (p *port) reach(addr string) *port {
+func (p *port) route(addr string) *port {
 	p.h.mu.Lock()
 	defer p.h.mu.Unlock()
 	q := p.h.ports[addr]
@@ -63,7 +63,7 @@ func (p *port) reach(addr string) *port {
 func (p *port) FinalAdvertiseAddr(string, int) (net.IP, int, error) { return p.ip, 7946, nil }
 
 func (p *port) WriteTo(b []byte, addr string) (time.Time, error) {
-	if q := p.reach(addr); q != nil {
+	if q := p.route(addr); q != nil {
 		pk := &memberlist.Packet{Buf: append([]byte(nil), b...), From: &net.UDPAddr{IP: p.ip, Port: 7946}}
 		time.AfterFunc(300*time.Microsecond, func() {
 			pk.Timestamp = time.Now()
@@ -79,7 +79,7 @@ func (p *port) WriteTo(b []byte, addr string) (time.Time, error) {
 func (p *port) PacketCh() <-chan *memberlist.Packet { return p.packets }
 
 func (p *port) DialTimeout(addr string, _ time.Duration) (net.Conn, error) {
-	q := p.reach(addr)
+	q := p.route(addr)
 	if q == nil {
 		return nil, errors.New("connection refused")
 	}
@@ -180,16 +180,16 @@ func (m *mesh) waitAll(limit time.Duration, description string, ok func(*Gossip)
 		for _, g := range m.nodes {
 			all = all && ok(g)
 		}
-		took := time.Since(start)
+		elapsed := time.Since(start)
 		if all {
-			return took
+			return elapsed
 		}
-		if took > limit {
+		if elapsed > limit {
 			for id, g := range m.nodes {
 				m.t.Logf("%s sees %+v", id, g.Members())
 			}
 			m.t.Fatalf("%s: not seen by all nodes within %s", description, limit)
 		}
-		time.Sleep(10 * time.Millisecond) // virtual
+		time.Sleep(10 * time.Millisecond) // virtual time
 	}
 }

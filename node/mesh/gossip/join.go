@@ -15,24 +15,25 @@ import (
 )
 
 // A node that has found no other node retries with a backoff from minJoinBackoff to maxJoinBackoff.
-// A node that has found some probes the address of a missing member every lostProbeInterval,
-// because after a partition each side has dropped the other, and only a new join heals it.
+// A node that has found peers probes the address of a missing member every lostProbeInterval,
+// because after a partition each side has dropped the other, and only a new join heals the
+// partition.
 const (
 	minJoinBackoff    = 200 * time.Millisecond
 	maxJoinBackoff    = 5 * time.Second
-	lostProbeInterval = 3 * time.Second // a new mesh is created only after twice this; see node/create.go
+	lostProbeInterval = 3 * time.Second // a new mesh is created only after two intervals; see node/create.go
 	// During its first minute a node probes for lost members more often: when several nodes restart
 	// at once, they may find each other but not the nodes that kept running.
 	startupProbeInterval, startupPeriod = time.Second, time.Minute
 )
 
 // joinLoop contacts the configured peers until one of them responds, and again whenever this node
-// is alone. After that it probes the addresses of missing members, one at a time, for as long as
-// the node runs.
+// is the only live member. After that it probes the addresses of missing members, one at a time,
+// for as long as the node runs.
 func (g *Gossip) joinLoop(ctx context.Context) {
 	defer g.wg.Done()
-	wait := backoff.NewExponentialBackOff()
-	wait.InitialInterval, wait.MaxInterval = minJoinBackoff, maxJoinBackoff
+	retryBackoff := backoff.NewExponentialBackOff()
+	retryBackoff.InitialInterval, retryBackoff.MaxInterval = minJoinBackoff, maxJoinBackoff
 	joined, round := false, 0
 	started := time.Now()
 	var lastLogged time.Time // when the lack of a response was last logged
@@ -41,17 +42,17 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 		if time.Since(started) < startupPeriod {
 			pause = startupProbeInterval
 		}
-		if !joined || g.alone() {
+		if !joined || g.isIsolated() {
 			err := g.join(ctx, slices.Concat(g.cfg.Join, g.lostAddrs()))
 			joined = err == nil
 			switch {
 			case joined:
-				wait.Reset()
+				retryBackoff.Reset()
 			case errors.Is(err, errSecretMismatch) && g.cfg.OnRefused != nil:
 				pause = maxJoinBackoff
 				g.cfg.OnRefused(err)
 			default:
-				pause = wait.NextBackOff()
+				pause = retryBackoff.NextBackOff()
 				level, logInterval := hclog.Info, time.Duration(0)
 				if errors.Is(err, errOnlySelf) || errors.Is(err, errWrongPort) { // waiting does not help
 					level = hclog.Warn
@@ -77,12 +78,12 @@ func (g *Gossip) joinLoop(ctx context.Context) {
 	}
 }
 
-// sleep waits for pause, but returns early if this node becomes alone. It returns false if the node
-// stops.
+// sleep waits for pause, but returns early if this node becomes isolated. It returns false if the
+// node stops.
 func (g *Gossip) sleep(ctx context.Context, pause time.Duration) bool {
 	changed, cancel := g.Subscribe()
 	defer cancel()
-	wasAlone := g.alone()
+	wasIsolated := g.isIsolated()
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for {
@@ -92,14 +93,14 @@ func (g *Gossip) sleep(ctx context.Context, pause time.Duration) bool {
 		case <-timer.C:
 			return true
 		case <-changed:
-			if !wasAlone && g.alone() {
+			if !wasIsolated && g.isIsolated() {
 				return true
 			}
 		}
 	}
 }
 
-func (g *Gossip) alone() bool { return len(g.Alive()) <= 1 }
+func (g *Gossip) isIsolated() bool { return len(g.Alive()) <= 1 }
 
 // missingPeers lists the configured peers at whose address there is no member. Host names are
 // always included, because they may resolve to other nodes by now.
@@ -152,7 +153,7 @@ func (g *Gossip) join(ctx context.Context, peers []string) error {
 		if err != nil {
 			errs = append(errs, err)
 		}
-		g.recordVacancy(peer, addrs)
+		g.recordUnmatchedPeer(peer, addrs)
 		rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 		for _, addr := range addrs {
 			if ctx.Err() != nil {
@@ -165,12 +166,12 @@ func (g *Gossip) join(ctx context.Context, peers []string) error {
 			n, err := g.ml.Join([]string{addr})
 			if err != nil {
 				errs = append(errs, joinError(peer, err))
-			} else if n > 0 && !g.alone() {
+			} else if n > 0 && !g.isIsolated() {
 				return nil
 			}
 		}
 	}
-	if !g.alone() {
+	if !g.isIsolated() {
 		return nil // the other addresses are tried one at a time
 	}
 	if len(errs) == 0 && others == 0 {
@@ -182,8 +183,9 @@ func (g *Gossip) join(ctx context.Context, peers []string) error {
 	return errors.Join(errs...)
 }
 
-// recordVacancy records when a Join address first matched no member, not even one that is gone.
-func (g *Gossip) recordVacancy(peer string, addrs []string) {
+// recordUnmatchedPeer records the time at which a Join address first failed to match any member,
+// including members that are gone.
+func (g *Gossip) recordUnmatchedPeer(peer string, addrs []string) {
 	if !slices.Contains(g.cfg.Join, peer) {
 		return
 	}
@@ -194,9 +196,9 @@ func (g *Gossip) recordVacancy(peer string, addrs []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if known { // Debian maps a machine's own name to a loopback address
-		delete(g.vacant, peer)
-	} else if g.vacant[peer].IsZero() {
-		g.vacant[peer] = time.Now()
+		delete(g.noNodeSince, peer)
+	} else if g.noNodeSince[peer].IsZero() {
+		g.noNodeSince[peer] = time.Now()
 	}
 }
 
@@ -206,7 +208,7 @@ func (g *Gossip) UnresponsivePeers() (peers []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, peer := range missing {
-		if since := g.vacant[peer]; !since.IsZero() && time.Since(since) > startupPeriod {
+		if since := g.noNodeSince[peer]; !since.IsZero() && time.Since(since) > startupPeriod {
 			peers = append(peers, peer)
 		}
 	}

@@ -45,12 +45,12 @@ func TestNoFalseDeathsUnderLoad(t *testing.T) {
 	}
 	suspects, tick := 0, time.NewTicker(20*time.Millisecond)
 	defer tick.Stop()
-	for begin := time.Now(); time.Since(begin) < 30*time.Second; <-tick.C {
+	for start := time.Now(); time.Since(start) < 30*time.Second; <-tick.C {
 		for _, g := range nodes {
 			for _, m := range g.Members() {
 				switch m.State {
 				case Gone:
-					t.Fatalf("%s was declared gone after %s", m.ID, time.Since(begin))
+					t.Fatalf("%s was declared gone after %s", m.ID, time.Since(start))
 				case Suspect:
 					suspects++
 				case Alive:
@@ -63,6 +63,6 @@ func TestNoFalseDeathsUnderLoad(t *testing.T) {
 
 // spin is the busy loop that the child processes run. It exits on its own if it is not killed.
 func spin() {
-	for begin := time.Now(); time.Since(begin) < time.Minute; {
+	for start := time.Now(); time.Since(start) < time.Minute; {
 	}
 }

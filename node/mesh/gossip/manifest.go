@@ -32,7 +32,7 @@ func Hash(content []byte) string {
 	return hex.EncodeToString(sum[:])[:hashLen]
 }
 
-// manifest is one node's content, as it travels in push/pull state:
+// manifest is one node's content, as encoded in the push/pull state:
 //
 //	'M' version | id length (1) id | hash (16) | length (4, big endian) gzip bytes
 type manifest struct {

@@ -23,7 +23,7 @@ const (
 	maxMissedProbes = 8
 )
 
-// State is a member's status according to gossip. It is a hint, never a proof.
+// State is a member's status according to gossip. It is only a hint, not a guarantee.
 type State int
 
 // A member that does not respond is Suspect until it responds or is Gone.

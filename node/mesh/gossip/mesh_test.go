@@ -36,7 +36,7 @@ func memberInState(id string, want State) func(*Gossip) bool {
 	}
 }
 
-func hasCode(id, code string) func(*Gossip) bool {
+func hasManifest(id, code string) func(*Gossip) bool {
 	return func(g *Gossip) bool { return string(g.Manifests()[id]) == code }
 }
 
@@ -70,7 +70,7 @@ func startReloadDie(t *testing.T, n, trial int) {
 	if err := m.nodes[last].SetManifest([]byte("new code")); err != nil {
 		t.Fatal(err)
 	}
-	reloaded := m.waitAll(limit, "reload", hasCode(last, "new code"))
+	reloaded := m.waitAll(limit, "reload", hasManifest(last, "new code"))
 	time.Sleep(3 * time.Second)
 	m.kill(last)
 	suspected := false
@@ -120,11 +120,11 @@ func TestRestartOnAnotherAddress(t *testing.T) {
 			m.kill("c")
 			c := m.start("c", recordConflicts)
 			self, _ := c.Lookup("c")
-			took := m.waitAll(3*time.Second, "new address", func(g *Gossip) bool {
+			elapsed := m.waitAll(3*time.Second, "new address", func(g *Gossip) bool {
 				got, _ := g.Lookup("c")
 				return got.GossipAddr == self.GossipAddr && got.Boot == self.Boot && got.State == Alive
 			})
-			t.Logf("restart on another address seen after %s", took)
+			t.Logf("restart on another address seen after %s", elapsed)
 			time.Sleep(20 * time.Second)
 			if len(conflicts) > 0 {
 				t.Errorf("a restart was reported as a conflict: %v", conflicts)
@@ -133,7 +133,7 @@ func TestRestartOnAnotherAddress(t *testing.T) {
 	}
 }
 
-func TestTwoLiveNodesWithOneID(t *testing.T) {
+func TestTwoLiveNodesWithSameID(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t)
@@ -175,8 +175,8 @@ func TestPartitionHeals(t *testing.T) {
 		m.waitAll(5*time.Second, "partition", func(g *Gossip) bool { return len(g.Alive()) < 4 })
 		time.Sleep(3 * time.Minute)
 		m.h.setPartition(nil)
-		took := m.waitAll(15*time.Second, "heal", allAlive)
-		t.Logf("healed after %s", took)
+		elapsed := m.waitAll(15*time.Second, "heal", allAlive)
+		t.Logf("healed after %s", elapsed)
 	})
 }
 
@@ -239,7 +239,7 @@ func TestPushPullAloneCarriesManifests(t *testing.T) {
 		if err := m.nodes["b"].SetManifest([]byte("later")); err != nil {
 			t.Fatal(err)
 		}
-		m.waitAll(25*time.Second, "reload by push/pull", hasCode("b", "later"))
+		m.waitAll(25*time.Second, "reload by push/pull", hasManifest("b", "later"))
 	})
 }
 

@@ -29,7 +29,7 @@ type meta struct {
 	Name      string `json:"n,omitempty"`
 	Boot      string `json:"b,omitempty"`
 	Version   string `json:"v,omitempty"`
-	Host      string `json:"h,omitempty"` // only when it is a name: addresses are in the alive message
+	Host      string `json:"h,omitempty"` // set only for a host name; IP addresses are in the alive message
 	PeerPort  uint16 `json:"p,omitempty"`
 	HTTPPort  uint16 `json:"w,omitempty"`
 	ClusterID string `json:"c,omitempty"`

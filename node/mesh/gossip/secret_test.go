@@ -68,15 +68,15 @@ func TestWrongJoinAddresses(t *testing.T) {
 			t.Errorf("joining only its own address: %v", err)
 		}
 	})
-	for text, want := range map[string]error{
+	for message, want := range map[string]error{
 		"failed to join x: remote state is not encrypted and encryption is configured": errWrongPort, // an HTTP server
 		"read tcp: read: connection reset by peer":                                     errWrongPort, // a port that only accepts mesh members
 		"failed to decrypt: no installed keys could decrypt the message":               errSecretMismatch,
 		"dial tcp: connect: connection refused":                                        nil,
 	} {
-		err := joinError("x", errors.New(text))
+		err := joinError("x", errors.New(message))
 		if errors.Is(err, errWrongPort) != (want == errWrongPort) || errors.Is(err, errSecretMismatch) != (want == errSecretMismatch) {
-			t.Errorf("%s: got %v", text, err)
+			t.Errorf("%s: got %v", message, err)
 		}
 	}
 }
@@ -147,10 +147,10 @@ func TestWarningsAreRateLimited(t *testing.T) {
 	var out bytes.Buffer
 	l := newMemberLog(hclog.New(&hclog.LoggerOptions{Output: &out}))
 	for range 1000 {
-		fmt.Fprintln(l, "[ERR] memberlist: rubbish")
+		fmt.Fprintln(l, "[ERR] memberlist: garbage")
 	}
 	l.rollWindow(time.Now())
-	if got := strings.Count(out.String(), "rubbish"); got != maxWarnings {
+	if got := strings.Count(out.String(), "garbage"); got != maxWarnings {
 		t.Errorf("%d lines", got)
 	}
 	l.rollWindow(time.Now().Add(2 * warningWindow))
@@ -160,12 +160,12 @@ func TestWarningsAreRateLimited(t *testing.T) {
 	}
 }
 
-// Streams from unauthenticated senders are dropped before they exhaust memory, and their bytes no
-// longer count once they close.
+// Streams from unauthenticated senders are dropped before they exhaust memory, and their bytes are
+// no longer counted once they close.
 func TestStreamsAreBounded(t *testing.T) {
 	t.Parallel()
 	var totalRead atomic.Int64
-	totalRead.Store(maxUnread - 10)
+	totalRead.Store(maxBufferedBytes - 10)
 	a, b := net.Pipe()
 	defer b.Close()
 	go func() { _, _ = b.Write(make([]byte, 20)) }()
@@ -179,7 +179,7 @@ func TestStreamsAreBounded(t *testing.T) {
 	}
 	c.Close()
 	c.Close()
-	if got := totalRead.Load(); got != maxUnread-10 {
-		t.Errorf("%d bytes are still counted", got-maxUnread+10)
+	if got := totalRead.Load(); got != maxBufferedBytes-10 {
+		t.Errorf("%d bytes are still counted", got-maxBufferedBytes+10)
 	}
 }

@@ -42,7 +42,7 @@ func TestRealSockets(t *testing.T) {
 	if err := list[1].SetManifest([]byte("code")); err != nil {
 		t.Fatal(err)
 	}
-	waitForAll(t, "reload", list, hasCode("n1", "code"))
+	waitForAll(t, "reload", list, hasManifest("n1", "code"))
 
 	conflicting, err := New(Config{NodeID: "late", BindAddr: "127.0.0.1", BindPort: list[0].BoundPort(), Logger: testLogger(t)})
 	if err != nil {

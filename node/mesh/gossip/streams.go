@@ -12,9 +12,9 @@ import (
 // firstByteTimeout is how long a new stream may take to send its first byte.
 const firstByteTimeout = 5 * time.Second
 
-// maxUnread limits the total bytes of all incoming streams. memberlist buffers a message of up to
-// 20 MB before it can verify that the sender has the key.
-const maxUnread = 32 << 20
+// maxBufferedBytes limits the total size of all incoming streams. memberlist buffers a message of
+// up to 20 MB before it can verify that the sender has the key.
+const maxBufferedBytes = 32 << 20
 
 var errReceiveLimit = errors.New("too much data is being received concurrently")
 
@@ -86,7 +86,7 @@ func (c *countedConn) Read(b []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(b)
 	c.read.Add(int64(n))
-	if c.totalRead.Add(int64(n)) > maxUnread {
+	if c.totalRead.Add(int64(n)) > maxBufferedBytes {
 		return 0, errReceiveLimit
 	}
 	return n, err

@@ -62,9 +62,9 @@ func TestMetaFromOtherVersion(t *testing.T) {
 func TestConfigIsValidated(t *testing.T) {
 	t.Parallel()
 	for name, cfg := range map[string]Config{
-		"no id":      {Logger: testLogger(t)},
+		"no ID":      {Logger: testLogger(t)},
 		"no logger":  {NodeID: "a"},
-		"long id":    {NodeID: strings.Repeat("i", maxID+1), Logger: testLogger(t)},
+		"long ID":    {NodeID: strings.Repeat("i", maxID+1), Logger: testLogger(t)},
 		"name":       {NodeID: "a", Name: "a\"b", Logger: testLogger(t)},
 		"port":       {NodeID: "a", PeerPort: 70000, Logger: testLogger(t)},
 		"long host":  {NodeID: "a", AdvertiseAddr: strings.Repeat("h", maxHost+1), Logger: testLogger(t)},

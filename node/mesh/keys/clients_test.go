@@ -29,7 +29,7 @@ func testAuthority(t *testing.T) *trust.Authority {
 }
 
 func newTestIdentities(a *trust.Authority) *identities {
-	return &identities{known: []identity{{a, a.Holder("n1", []string{"127.0.0.1"})}}}
+	return &identities{known: []identity{{a, a.NewCertManager("n1", []string{"127.0.0.1"})}}}
 }
 
 // serveSecured starts a server that responds with the client's apparent address.

@@ -9,7 +9,7 @@
 //
 // Joining: a machine connects to the gossip port over TLS, because that is the only address that
 // users know. It authenticates the mesh by the fingerprint in its token. The use of the token is
-// committed before the secret is sent. The token counts machines by the hash of a secret that each
+// committed before the secret is sent. Machines are counted by the hash of a secret that each
 // machine persists before sending its request. A machine whose response is lost can therefore
 // retry, and no other machine can take its place.
 //
@@ -22,7 +22,7 @@
 //     Raft and the agents open new ones.
 //   - Clients request the certificate of the CA that their token names, as a TLS application
 //     protocol, so older tokens still work.
-//   - Data encrypted with a past secret stays unchanged, and past secrets decrypt it.
+//   - Data encrypted with a previous secret is not re-encrypted; that secret still decrypts it.
 //   - The first user token, tokens from "coflux-node admin-token" and join tokens expire with the
 //     secret that they are derived from.
 package keys

@@ -151,7 +151,7 @@ func userSecret(dirs []string) (s transport.Secret, err error) {
 		secrets, err := readSecrets(file)
 		return secrets.Primary, err
 	}
-	return s, fmt.Errorf("found no directory for the secret that this user's nodes share on loopback; set %s to the output of 'openssl rand -hex 32' for all of them: %w", SecretEnvVar, err)
+	return s, fmt.Errorf("no usable directory for the secret that this user's nodes share on loopback; set %s to the output of 'openssl rand -hex 32' for all of them: %w", SecretEnvVar, err)
 }
 
 // sharesUserSecret reports whether s is the secret that userSecret returns.

@@ -23,7 +23,7 @@ type identities struct {
 
 type identity struct {
 	*trust.Authority
-	holder *trust.Holder
+	holder *trust.CertManager
 }
 
 func (i *identities) use(s transport.Secrets) error {
@@ -33,7 +33,7 @@ func (i *identities) use(s transport.Secrets) error {
 		if err != nil {
 			return err
 		}
-		known = append(known, identity{a, a.Holder(i.node, i.hosts)})
+		known = append(known, identity{a, a.NewCertManager(i.node, i.hosts)})
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()

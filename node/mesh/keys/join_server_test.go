@@ -45,8 +45,8 @@ func startJoinServer(t *testing.T, secret transport.Secret) (server *JoinServer,
 	return server, ln.Addr().String(), token
 }
 
-// TestLostJoinResponse cuts the connection before the response arrives. The machine retries, and is
-// counted once.
+// TestLostJoinResponse drops the connection before the response arrives. The machine retries, and
+// is counted once.
 func TestLostJoinResponse(t *testing.T) {
 	t.Parallel()
 	secret := transport.NewSecret()
@@ -102,7 +102,7 @@ func TestJoinDespiteIdleConnections(t *testing.T) {
 		defer conn.Close()
 		_, _ = conn.Write([]byte{0x16})
 	}
-	testkit.Eventually(t, joinReadTimeout, "there are more pending connections than slots", func() bool { return pending() > maxConcurrentJoins })
+	testkit.Eventually(t, joinReadTimeout, "pending connections outnumber the slots", func() bool { return pending() > maxConcurrentJoins })
 	if resp, err := sendJoinRequest(t.Context(), addr, token, transport.NewSecret()); err != nil || resp.Secret == "" {
 		t.Errorf("%+v, %v", resp, err)
 	}

@@ -74,7 +74,7 @@ func (r *Ring) use(s transport.Secrets) error {
 		return err
 	}
 	r.secrets.Store(&s)
-	if err := errors.Join(r.Vault.Use(s.Keys("secrets")...), r.identities.use(s), r.Credentials.Use(s)); err != nil {
+	if err := errors.Join(r.Vault.Use(s.Keys("secrets")...), r.identities.use(s), r.Credentials.SetSecrets(s)); err != nil {
 		return err
 	}
 	return r.Changed(s)

@@ -77,7 +77,7 @@ func (c Settings) hasState() bool {
 	if _, err := os.Stat(filepath.Join(c.DataDir, "raft", "log.db")); err != nil {
 		return false
 	}
-	_, err := consensus.Members(c.DataDir)
+	_, err := consensus.MemberCount(c.DataDir)
 	return !errors.Is(err, consensus.ErrNoState) // an earlier start found no mesh
 }
 
@@ -85,7 +85,7 @@ func (c Settings) hasState() bool {
 // or written before nodes had secrets. Only a single-node mesh may do so: several nodes would each
 // generate a different secret and never find each other again.
 func (c Settings) firstSecret() (s transport.Secrets, err error) {
-	members, err := consensus.Members(c.DataDir)
+	members, err := consensus.MemberCount(c.DataDir)
 	if err != nil {
 		return s, err
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/transport"
 )
 
-// Nodes that the same user starts concurrently agree on one secret, stored in whichever directory
-// is writable.
+// Nodes started concurrently by the same user agree on one secret, stored in whichever directory is
+// writable.
 func TestUserSecret(t *testing.T) {
 	t.Parallel()
 	dirs := []string{filepath.Join("/proc", "nothing"), filepath.Join(t.TempDir(), "coflux")}
@@ -43,7 +43,7 @@ func TestUserSecret(t *testing.T) {
 
 func TestMeshSecret(t *testing.T) {
 	t.Parallel()
-	given := transport.NewSecret()
+	secret := transport.NewSecret()
 	dir := t.TempDir()
 	saved := filepath.Join(dir, SecretFile)
 	remote := func(edit func(*Settings)) Settings {
@@ -55,19 +55,19 @@ func TestMeshSecret(t *testing.T) {
 	if err != nil || first.Primary == (transport.Secret{}) {
 		t.Fatalf("the first node: %v, %v", first, err)
 	}
-	if err := saveSecrets(saved, transport.SingleSecret(given)); err != nil {
+	if err := saveSecrets(saved, transport.SingleSecret(secret)); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(saved); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
 	for name, c := range map[string]Settings{
-		"from a string":               remote(func(c *Settings) { c.Secret = given.Text() }),
+		"from a string":               remote(func(c *Settings) { c.Secret = secret.Text() }),
 		"from a file":                 remote(func(c *Settings) { c.SecretFile = saved }),
 		"from an earlier start":       remote(func(c *Settings) { c.DataDir, c.Join = dir, []string{"10.1.2.4:7946"} }),
-		"the string takes precedence": remote(func(c *Settings) { c.Secret, c.SecretFile = given.Text(), "/nothing" }),
+		"the string takes precedence": remote(func(c *Settings) { c.Secret, c.SecretFile = secret.Text(), "/nothing" }),
 	} {
-		if got, err := c.Secrets(); err != nil || got.Primary != given {
+		if got, err := c.Secrets(); err != nil || got.Primary != secret {
 			t.Errorf("%s: %v, %v", name, got, err)
 		}
 	}

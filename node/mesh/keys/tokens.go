@@ -17,20 +17,20 @@ const adminKey = "administrator"
 // AdminToken returns a token that grants all permissions until the given time, for users who can
 // read a node's data directory. It needs no running node, and every node of the mesh can verify it
 // with the mesh secret.
-func AdminToken(dir string, until time.Time) (string, error) {
+func AdminToken(dir string, expiresAt time.Time) (string, error) {
 	s, err := readSecrets(filepath.Join(dir, SecretFile))
 	if err != nil {
 		return "", fmt.Errorf("%s is not a node's data directory, or belongs to another user: %w", dir, err)
 	}
-	return adminToken(s.Primary, until)
+	return adminToken(s.Primary, expiresAt)
 }
 
-func adminToken(s transport.Secret, until time.Time) (string, error) {
+func adminToken(s transport.Secret, expiresAt time.Time) (string, error) {
 	authority, err := s.Authority()
 	if err != nil {
 		return "", err
 	}
-	return trust.Signed(s.Key(adminKey), authority.Fingerprint(), until).Text(), nil
+	return trust.NewSignedToken(s.Key(adminKey), authority.Fingerprint(), expiresAt).Text(), nil
 }
 
 // IsAdminToken reports whether t was created by AdminToken and has not expired.

@@ -2,15 +2,15 @@
 // and which are being removed.
 //
 // The member table records which nodes belong to the mesh, even before they are in the Raft
-// configuration. While a member is away, no blob is removed, because the member's log lines may
-// refer to it. That ends when the member is removed or has been away for a day.
+// configuration. While a member is offline, no blob is removed, because the member's log lines may
+// refer to it. That ends when the member is removed or has been offline for a day.
 //
 // "coflux nodes remove" marks a node as leaving in the member table, so that any later leader
 // resumes the removal. From then on:
 //
 //   - The node accepts no new work, waits for its executions as in any shutdown, and copies log
 //     lines to the other nodes that lack them.
-//   - The other nodes stop replicating blobs to it, and immediately create the replicas that are
+//   - The other nodes stop replicating blobs to it, and immediately create the replicas that would be
 //     missing without it.
 //   - Raft replaces it as a voter.
 //

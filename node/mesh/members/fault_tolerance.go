@@ -75,8 +75,8 @@ func (ft *FaultTolerance) Current(ctx context.Context) apitype.Standing {
 	return tolerance
 }
 
-// withoutLeader removes from s any claim that the mesh survives a loss: gossip detects a failure
-// only after a delay, and the dead node may be the leader.
+// withoutLeader removes from s any claim that the mesh can tolerate a node failure: gossip detects
+// a failure only after a delay, and the dead node may be the leader.
 func withoutLeader(s apitype.Standing) apitype.Standing {
 	if s.Survives > 0 {
 		return apitype.Standing{Text: "may not survive a loss right now: no leader has heard from all voters yet; try again in a few seconds"}
@@ -112,7 +112,7 @@ func (ft *FaultTolerance) fetchFromLeader(ctx context.Context, leader string) (t
 func (ft *FaultTolerance) localHealth() (s consensus.Health) {
 	for _, server := range ft.Host.Servers() {
 		m, ok := ft.Gossip.Lookup(server.ID)
-		s.Servers = append(s.Servers, consensus.ServerHealth{ID: server.ID, Voter: server.Voter, For: time.Hour,
+		s.Servers = append(s.Servers, consensus.ServerHealth{ID: server.ID, Voter: server.Voter, Duration: time.Hour,
 			Alive: true, Healthy: server.ID == ft.Self || ok && m.State == gossip.Alive})
 	}
 	return s
@@ -146,8 +146,8 @@ func (ft *FaultTolerance) collectReports(ctx context.Context) NodeReports {
 	return reports
 }
 
-// Describe returns how many more node losses the mesh survives, and why. It is the only place where
-// this is computed.
+// Describe returns how many more node failures the mesh can tolerate, and why. It is the only place
+// where this is computed.
 func Describe(s consensus.Health, name func(id string) string, reports NodeReports) apitype.Standing {
 	voters, online, spare := 0, 0, 0
 	var stopping []string
@@ -158,7 +158,7 @@ func Describe(s consensus.Health, name func(id string) string, reports NodeRepor
 			if srv.Healthy && !srv.Leaving {
 				spare++
 			}
-		case srv.Alive && (srv.Healthy || srv.Responded && srv.For < voterGracePeriod): // a node that stops announces it through gossip
+		case srv.Alive && (srv.Healthy || srv.Responded && srv.Duration < voterGracePeriod): // a node that stops announces it through gossip
 			voters, online = voters+1, online+1
 			if reports.Stopping[srv.ID] {
 				stopping = append(stopping, name(srv.ID))
@@ -230,7 +230,7 @@ func describeSingleVoter(s consensus.Health, name func(id string) string, spare 
 	return text + "wait until two more nodes become voters (" + formatETA(timeUntilPromotion(s, 2)) + ")"
 }
 
-// remedy returns advice on how to get a spare voter again.
+// remedy returns advice on how to restore fault tolerance.
 func remedy(s consensus.Health, missing []consensus.ServerHealth, name func(id string) string, full map[string]bool) string {
 	if eta := timeUntilPromotion(s, 1); eta >= 0 {
 		return "wait until a replacement becomes a voter (" + formatETA(eta) + ")"
@@ -269,9 +269,9 @@ func timeUntilPromotion(s consensus.Health, count int) time.Duration {
 	for _, srv := range s.Servers {
 		switch {
 		case !srv.Voter && srv.Healthy && !srv.Leaving:
-			replicas = append(replicas, srv.Due)
-		case srv.Voter && !srv.Healthy && (untilReplaced < 0 || srv.Due < untilReplaced):
-			untilReplaced = srv.Due
+			replicas = append(replicas, srv.Remaining)
+		case srv.Voter && !srv.Healthy && (untilReplaced < 0 || srv.Remaining < untilReplaced):
+			untilReplaced = srv.Remaining
 		}
 	}
 	if len(replicas) < count {

@@ -66,14 +66,14 @@ type probeResult struct {
 	gossip.Member
 	responded   bool
 	clockOffset time.Duration // positive if its clock is ahead
-	zones       string        // the version of its time zone rules
+	tzVersion   string        // the version of its time zone rules
 }
 
 func (f *Faults) check(ctx context.Context) {
 	timezones.Refresh() // the system's package may have been updated
 	results := f.probe(ctx)
 	found := slices.Concat(f.unreachablePeers(f.Name(f.Self), results, time.Now()), blockedUDP(results, time.Now()), skewedClocks(f.Name(f.Self), f.Self, results), duplicateNames(f.Gossip.Members()), f.deadJoinAddresses(), f.logTimeAhead(time.Now()))
-	found = append(found, oldTimeZones(append(results, probeResult{Member: gossip.Member{ID: f.Self, Name: f.Name(f.Self)}, zones: timezones.Version()}))...)
+	found = append(found, oldTimeZones(append(results, probeResult{Member: gossip.Member{ID: f.Self, Name: f.Name(f.Self)}, tzVersion: timezones.Version()}))...)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var list []observedFault
@@ -103,7 +103,7 @@ func (f *Faults) probe(ctx context.Context) []probeResult {
 			result, start := &results[i], time.Now()
 			load, err := FetchLoad(ctx, f.Peers, result.ID)
 			roundTrip := time.Since(start)
-			result.zones = load.TimeZones
+			result.tzVersion = load.TimeZones
 			if result.responded = err == nil; result.responded && load.Wall != 0 {
 				result.clockOffset = time.UnixMilli(load.Wall).Sub(start.Add(roundTrip / 2))
 			}
@@ -139,7 +139,7 @@ func blockedUDP(results []probeResult, now time.Time) (found []wire.Fault) {
 	for _, result := range results {
 		if result.responded && result.State == gossip.Suspect && now.Sub(result.Since) >= faultGracePeriod {
 			found = append(found, wire.Fault{Kind: "UDP", Node: result.ID, Name: result.Name,
-				Text: fmt.Sprintf("%s responds, but not over UDP: allow UDP traffic to %s, and from there to the other nodes", result.Name, result.GossipAddr)})
+				Text: fmt.Sprintf("%s responds, but not over UDP: allow UDP traffic to %s, and from that node to the other nodes", result.Name, result.GossipAddr)})
 		}
 	}
 	return found
@@ -150,19 +150,19 @@ func skewedClocks(name, self string, results []probeResult) (found []wire.Fault)
 	results = slices.DeleteFunc(slices.Clone(results), func(a probeResult) bool { return !a.responded })
 	results = append(results, probeResult{Member: gossip.Member{ID: self, Name: name}})
 	slices.SortFunc(results, func(a, b probeResult) int { return strings.Compare(a.ID, b.ID) }) // so that all nodes report the same faults
-	var clocks []time.Duration
+	var offsets []time.Duration
 	for _, result := range results {
-		clocks = append(clocks, result.clockOffset)
+		offsets = append(offsets, result.clockOffset)
 	}
-	slices.Sort(clocks)
+	slices.Sort(offsets)
 	if len(results) == 2 {
-		if skew := clocks[1] - clocks[0]; skew > maxClockSkew {
+		if skew := offsets[1] - offsets[0]; skew > maxClockSkew {
 			return []wire.Fault{{Kind: "clock", Node: results[0].ID, Name: results[0].Name,
 				Text: fmt.Sprintf("the clocks of %s and %s differ by %s: synchronize both with a time server", results[0].Name, results[1].Name, formatApproxDuration(skew))}}
 		}
 		return nil
 	}
-	median := clocks[len(clocks)/2]
+	median := offsets[len(offsets)/2]
 	for _, result := range results {
 		if skew := result.clockOffset - median; skew.Abs() > maxClockSkew {
 			direction := "ahead of"
@@ -181,22 +181,22 @@ func skewedClocks(name, self string, results []probeResult) (found []wire.Fault)
 func oldTimeZones(nodes []probeResult) (found []wire.Fault) {
 	newest := nodes[0]
 	for _, n := range nodes {
-		if timezones.Newer(n.zones, newest.zones) {
+		if timezones.Newer(n.tzVersion, newest.tzVersion) {
 			newest = n
 		}
 	}
 	for _, n := range nodes {
-		if n.zones != "" && n.zones != newest.zones {
+		if n.tzVersion != "" && n.tzVersion != newest.tzVersion {
 			found = append(found, wire.Fault{Kind: "time zones", Node: n.ID, Name: n.Name,
 				Text: fmt.Sprintf("%s has time zone rules %s, but %s has %s, so they may disagree on when a schedule is due: update the tzdata package or coflux-node on %[1]s",
-					n.Name, n.zones, newest.Name, newest.zones)})
+					n.Name, n.tzVersion, newest.Name, newest.tzVersion)})
 		}
 	}
 	return found
 }
 
-// logTimeAhead returns a fault if log time is ahead, which happens when the machines' clocks were
-// ahead.
+// logTimeAhead returns a fault if log time is ahead of this node's clock, which happens if the
+// machines' clocks were previously ahead.
 func (f *Faults) logTimeAhead(now time.Time) []wire.Fault {
 	leader, _, _ := f.Host.Leader()
 	ahead := time.UnixMilli(f.Store.View().Time()).Sub(now)

@@ -49,11 +49,11 @@ func TestBlockedPorts(t *testing.T) {
 	probeResults := func(state gossip.State, responded bool) []probeResult {
 		return []probeResult{{responded: responded, Member: gossip.Member{ID: "b", Name: "b", State: state, Since: now.Add(-faultGracePeriod), PeerAddr: "10.0.0.2:7947", GossipAddr: "10.0.0.2:7946"}}}
 	}
-	if found := blockedUDP(probeResults(gossip.Suspect, true), now); len(found) != 1 || !strings.Contains(found[0].Text, "allow UDP traffic to 10.0.0.2:7946") {
-		t.Errorf("suspected, but responding: %v", found)
+	if faults := blockedUDP(probeResults(gossip.Suspect, true), now); len(faults) != 1 || !strings.Contains(faults[0].Text, "allow UDP traffic to 10.0.0.2:7946") {
+		t.Errorf("suspected, but responding: %v", faults)
 	}
-	if found := append(blockedUDP(probeResults(gossip.Suspect, false), now), blockedUDP(probeResults(gossip.Alive, true), now)...); found != nil {
-		t.Errorf("unresponsive or alive: got %v, want no faults", found)
+	if faults := append(blockedUDP(probeResults(gossip.Suspect, false), now), blockedUDP(probeResults(gossip.Alive, true), now)...); faults != nil {
+		t.Errorf("unresponsive or alive: got %v, want no faults", faults)
 	}
 	f := &Faults{}
 	for i, tt := range []struct {
@@ -80,22 +80,22 @@ func TestDuplicateNames(t *testing.T) {
 		}
 		members = append(members, m)
 	}
-	found := duplicateNames(members)
-	if len(found) != 1 || !strings.Contains(found[0].Text, "2 nodes are named db (N0, N1), so work that requires node:db can run") {
-		t.Errorf("%v", found)
+	faults := duplicateNames(members)
+	if len(faults) != 1 || !strings.Contains(faults[0].Text, "2 nodes are named db (N0, N1), so work that requires node:db can run") {
+		t.Errorf("%v", faults)
 	}
 }
 
 func TestOldTimeZones(t *testing.T) {
 	t.Parallel()
 	node := func(name, version string) probeResult {
-		return probeResult{Member: gossip.Member{ID: name, Name: name}, zones: version}
+		return probeResult{Member: gossip.Member{ID: name, Name: name}, tzVersion: version}
 	}
-	if found := oldTimeZones([]probeResult{node("unknown", ""), node("a", "2026f"), node("b", "2026f")}); len(found) > 0 {
-		t.Error(found)
+	if faults := oldTimeZones([]probeResult{node("unknown", ""), node("a", "2026f"), node("b", "2026f")}); len(faults) > 0 {
+		t.Error(faults)
 	}
-	found := oldTimeZones([]probeResult{node("a", "2026f"), node("b", "2027a"), node("unknown", "")})
-	if len(found) != 1 || found[0].Node != "a" || !strings.Contains(found[0].Text, "2026f, but b has 2027a") {
-		t.Error(found)
+	faults := oldTimeZones([]probeResult{node("a", "2026f"), node("b", "2027a"), node("unknown", "")})
+	if len(faults) != 1 || faults[0].Node != "a" || !strings.Contains(faults[0].Text, "2026f, but b has 2027a") {
+		t.Error(faults)
 	}
 }

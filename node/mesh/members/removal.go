@@ -78,19 +78,20 @@ type Removal struct {
 	preparing sync.WaitGroup
 }
 
-const pathPendingWork = "/v1/left/" // GET the node's remaining work before a node, possibly itself, can be removed
+const pathPendingWork = "/v1/left/" // GET the work that this node must finish before the given node (possibly itself) can be removed
 
 // Routes returns the routes that the leader calls while it removes nodes.
 func (rm *Removal) Routes() peers.Routes {
 	return peers.Routes{"GET " + pathPendingWork + "{id}": peers.GetJSONHandler(func(r *http.Request) (any, error) { return rm.pendingWorkFor(r.PathValue("id")), nil })}
 }
 
-// Follow performs this node's part in the removal of any node, including itself.
-func (rm *Removal) Follow(ctx context.Context) {
+// Watch watches the member table and performs this node's part in the removal of any node,
+// including itself.
+func (rm *Removal) Watch(ctx context.Context) {
 	var previous map[string]int64
 	for ctx.Err() == nil {
 		view := rm.Store.View().Watching()
-		rm.depart(ctx, view)
+		rm.handleOwnRemoval(ctx, view)
 		if current := LeavingNodes(view); !maps.Equal(current, previous) {
 			previous = current
 			rm.Jobs.RepairSoon()
@@ -137,12 +138,13 @@ func (rm *Removal) Waiting() map[string]string { return rm.removals.waiting() }
 // Wait blocks until all work on this node's own removal has stopped.
 func (rm *Removal) Wait() { rm.preparing.Wait() }
 
-// pendingWork is what a node still has to do before a node, possibly itself, can be removed.
+// pendingWork is the work that a node must finish before a leaving node (possibly itself) can be
+// removed.
 type pendingWork struct {
 	Unaware bool `json:"unaware,omitempty"` // the node has not seen the removal yet
-	Running int  `json:"running,omitempty"` // executions that it waits for
-	Values  bool `json:"values,omitempty"`  // copies of blobs
-	Lines   bool `json:"lines,omitempty"`   // copies of log lines
+	Running int  `json:"running,omitempty"` // number of executions that it is waiting for
+	Values  bool `json:"values,omitempty"`  // it is still replicating blobs
+	Lines   bool `json:"lines,omitempty"`   // it is still replicating log lines
 }
 
 // blockedReason returns the reason why m cannot be removed yet, or "" if it can.
@@ -255,7 +257,7 @@ func pluralize(n int, noun string) string {
 func (rm *Removal) lostBlobs(ctx context.Context) (keys []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	view, err := rm.Router.Linear(ctx)
+	view, err := rm.Router.LinearizableView(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -322,9 +324,10 @@ func (rm *Removal) pendingWorkFor(leavingID string) pendingWork {
 	return work
 }
 
-// depart advances this node's own removal: it drains the local executions, and stops the node once
-// the mesh has removed it. A single goroutine calls it after each change of the member table.
-func (rm *Removal) depart(ctx context.Context, view *state.View) {
+// handleOwnRemoval advances this node's own removal: it drains the local executions, and stops the
+// node once the mesh has removed it. A single goroutine calls it after each change to the member
+// table.
+func (rm *Removal) handleOwnRemoval(ctx context.Context, view *state.View) {
 	self, d := view.Member(rm.Self), rm.departure.Load()
 	switch {
 	case self == nil:

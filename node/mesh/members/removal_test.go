@@ -35,7 +35,7 @@ func TestAwaitedMembers(t *testing.T) {
 		for _, id := range alive {
 			members = append(members, gossip.Member{ID: id, Name: "name of " + id})
 		}
-		testkit.Decide(t, store, now, append(memberUpdates(store.View(), members), awayUpdates(store.View(), alive, since, now)...)...)
+		testkit.Decide(t, store, now, append(memberUpdates(store.View(), members), offlineUpdates(store.View(), alive, since, now)...)...)
 		return awaitedMembers(store.View(), alive, now.UnixMilli())
 	}
 	check := func(step string, got []string, ids ...string) {
@@ -48,10 +48,10 @@ func TestAwaitedMembers(t *testing.T) {
 	check("one node has just gone down", update("a", "b"), "c")
 	now = now.Add(unreachableAfter)
 	check("the absence is recorded", update("a", "b"), "c")
-	if away := store.View().Member("c").UnreachableSince; away != now.UnixMilli() {
-		t.Errorf("unexpected AwaySince %d", away)
+	if unreachableSince := store.View().Member("c").UnreachableSince; unreachableSince != now.UnixMilli() {
+		t.Errorf("unexpected UnreachableSince %d", unreachableSince)
 	}
-	now = now.Add(awayRetention - time.Second)
+	now = now.Add(offlineRetention - time.Second)
 	clear(since) // a new leader
 	check("down for less than a day", update("a", "b"), "c")
 	now = now.Add(time.Second)

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// unreachableAfter is how long a node must be unreachable before the member table marks it as away.
-// A restart takes less time.
+// unreachableAfter is how long a node must be unreachable before the member table marks it as
+// offline. A restart takes less time.
 const unreachableAfter = scheduler.AwayAfter * time.Millisecond
 
 // Table is a node's view of mesh membership. Gossip determines which nodes are alive, Raft
@@ -47,8 +47,8 @@ func (t *Table) Others() (ids []string) {
 	return ids
 }
 
-// Infos returns the members that gossip lists as present, for use by Raft.
-func (t *Table) Infos() (out []consensus.MemberInfo) {
+// MemberInfos returns the members that gossip lists as present, for use by Raft.
+func (t *Table) MemberInfos() (out []consensus.MemberInfo) {
 	for _, m := range t.Gossip.Members() {
 		if m.State != gossip.Gone {
 			out = append(out, consensus.MemberInfo{ID: m.ID, ClusterID: m.ClusterID, HasState: m.HasState, BootstrapExpect: m.BootstrapExpect})
@@ -113,7 +113,7 @@ func (t *Table) Name(id string) string {
 }
 
 // Reconcile, on the leader, records in the member table which nodes belong to the mesh and which of
-// them are away. It also raises the schema number once all nodes have supported a higher one for
+// them are offline. It also raises the schema number once all nodes have supported a higher one for
 // long enough. missingSince holds the time at which this node first found each node missing.
 func (t *Table) Reconcile(missingSince map[string]time.Time) {
 	l := t.Coord.Leader()
@@ -121,7 +121,7 @@ func (t *Table) Reconcile(missingSince map[string]time.Time) {
 		clear(missingSince)
 		return
 	}
-	requests := append(t.PendingUpdates(), awayUpdates(t.Store.View(), t.Gossip.Alive(), missingSince, time.Now())...)
+	requests := append(t.PendingUpdates(), offlineUpdates(t.Store.View(), t.Gossip.Alive(), missingSince, time.Now())...)
 	if scheduler.SchemaDue(t.Store.View(), l.LogTime()) > 0 {
 		requests = append(requests, &scheduler.RaiseSchema{})
 	}
@@ -153,9 +153,9 @@ func memberUpdates(v *state.View, members []gossip.Member) (requests []scheduler
 	return requests
 }
 
-// awayUpdates returns requests for the members that have been unreachable for unreachableAfter but
-// are not yet marked as away in the member table.
-func awayUpdates(v *state.View, alive []string, missingSince map[string]time.Time, now time.Time) (requests []scheduler.Request) {
+// offlineUpdates returns requests for the members that have been unreachable for unreachableAfter
+// but are not yet marked as offline in the member table.
+func offlineUpdates(v *state.View, alive []string, missingSince map[string]time.Time, now time.Time) (requests []scheduler.Request) {
 	for row := range v.Members() {
 		switch {
 		case slices.Contains(alive, row.ID):
@@ -170,14 +170,14 @@ func awayUpdates(v *state.View, alive []string, missingSince map[string]time.Tim
 	return requests
 }
 
-// awayRetention is how long blobs are retained because a node is away. After that, a blob that is
-// referenced only by that node's log lines is lost.
-const awayRetention = 24 * time.Hour
+// offlineRetention is how long blobs are retained because a node is offline. After that, a blob
+// that is referenced only by that node's log lines is lost.
+const offlineRetention = 24 * time.Hour
 
-// Present returns the live nodes. complete reports whether they include every node that holds data:
-// the members in the member table, and the nodes in the Raft configuration that are not in the
-// table yet.
-func (t *Table) Present() (nodes []string, complete bool) {
+// LiveNodes returns the live nodes. complete reports whether they include every node that holds
+// data: the members in the member table, and the nodes in the Raft configuration that are not in
+// the table yet.
+func (t *Table) LiveNodes() (nodes []string, complete bool) {
 	alive, view := slices.DeleteFunc(append(t.Others(), t.Self), t.Removed), t.Store.View()
 	now := view.Time()
 	if l := t.Coord.Leader(); l != nil {
@@ -191,11 +191,11 @@ func (t *Table) Present() (nodes []string, complete bool) {
 	return alive, len(awaitedMembers(view, alive, now)) == 0
 }
 
-// awaitedMembers returns the members that are away and may come back with data. It excludes those
-// that were removed or have been away for awayRetention.
+// awaitedMembers returns the members that are offline and may come back with data. It excludes
+// members that were removed or have been offline for offlineRetention.
 func awaitedMembers(v *state.View, alive []string, now int64) (ids []string) {
 	for m := range v.Members() {
-		expired := m.UnreachableSince > 0 && now-m.UnreachableSince >= awayRetention.Milliseconds()
+		expired := m.UnreachableSince > 0 && now-m.UnreachableSince >= offlineRetention.Milliseconds()
 		if !m.Removed && !expired && !slices.Contains(alive, m.ID) {
 			ids = append(ids, m.ID)
 		}

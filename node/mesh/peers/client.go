@@ -59,7 +59,7 @@ func (p *Client) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	return p.dialer.HTTP(ctx, id, peerAddr)
+	return p.dialer.DialHTTP(ctx, id, peerAddr)
 }
 
 func peerURL(id, path string, query url.Values) string {
@@ -70,7 +70,7 @@ func peerURL(id, path string, query url.Values) string {
 // errPeerNotLeader is returned when the peer is not the leader.
 var errPeerNotLeader = errors.New("the node is not the leader")
 
-// peerError is a refusal that a retry would not change.
+// peerError is a permanent error from a peer, so retrying does not help.
 type peerError struct{ text string }
 
 func (e *peerError) Error() string { return e.text }

@@ -32,7 +32,7 @@ func TestOnlyNodesAreServed(t *testing.T) {
 	}
 }
 
-// Messages that never end are cut off, and their total size in memory is bounded.
+// Messages that never finish are aborted, and their total size in memory is bounded.
 func TestUnfinishedMessages(t *testing.T) {
 	t.Parallel()
 	read := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -83,9 +83,9 @@ func (r *Router) ReadIndex(ctx context.Context) (index uint64, err error) {
 // entry takes milliseconds.
 const catchUpTimeout = time.Second
 
-// Linear returns a view for a linearizable read: it contains everything that was acknowledged
-// before the call. It fails fast if this node is behind.
-func (r *Router) Linear(ctx context.Context) (*state.View, error) {
+// LinearizableView returns a view for a linearizable read: it contains everything that was
+// acknowledged before the call. It fails fast if this node is behind.
+func (r *Router) LinearizableView(ctx context.Context) (*state.View, error) {
 	index, err := r.ReadIndex(ctx)
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (r *Router) retryOnLeader(ctx context.Context, try func(ctx context.Context
 		if id != "" {
 			leaderSeenAt = time.Now()
 			attemptCtx, cancel := context.WithCancel(ctx)
-			stop := context.AfterFunc(r.Host.LedBy(id), cancel)
+			stop := context.AfterFunc(r.Host.LeaderContext(id), cancel)
 			err := try(attemptCtx, id, self)
 			stop()
 			cancel()
@@ -148,7 +148,7 @@ func isPermanent(err error, self bool) bool {
 	if errors.Is(err, leader.ErrOverloaded) || errors.As(err, &refused) {
 		return true
 	}
-	return self && !leader.NoQuorum(err) && !errors.Is(err, consensus.ErrStopped) && !errors.Is(err, context.Canceled)
+	return self && !leader.IsNoQuorum(err) && !errors.Is(err, consensus.ErrStopped) && !errors.Is(err, context.Canceled)
 }
 
 // Open opens an agent's connection to the leader. If this node is the leader, the connection is an
@@ -163,7 +163,7 @@ func (r *Router) Open(ctx context.Context) (wire.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		stop := context.AfterFunc(r.Host.LedBy(id), s.Close) // a hung leader does not close its connections
+		stop := context.AfterFunc(r.Host.LeaderContext(id), s.Close) // a hung leader does not close its connections
 		r.openConns.Go(func() { <-s.Done(); stop() })
 		return s, nil
 	}

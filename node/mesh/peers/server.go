@@ -37,7 +37,7 @@ func writeResult(w http.ResponseWriter, v any, err error) {
 	switch {
 	case errors.Is(err, leader.ErrOverloaded):
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-	case err != nil && leader.NoQuorum(err):
+	case err != nil && leader.IsNoQuorum(err):
 		http.Error(w, err.Error(), http.StatusMisdirectedRequest)
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusInternalServerError)

@@ -24,7 +24,7 @@ import (
 const (
 	// leaseRenewInterval is how often blob leases are renewed.
 	leaseRenewInterval = blob.Lease / 4
-	// maxBackupAttempts limits how many times a save is attempted when blobs are removed
+	// maxBackupAttempts limits how many times a backup is attempted when blobs are removed
 	// concurrently.
 	maxBackupAttempts = 3
 )
@@ -116,7 +116,7 @@ func writeBackup(ctx context.Context, w io.Writer, p backupParts) error {
 // leasing those blobs.
 func (s *Saver) freezeAndLease(ctx context.Context) (*state.Frozen, *state.View, []string, error) {
 	for attempt := 1; ; attempt++ {
-		if _, err := s.Router.Linear(ctx); err != nil {
+		if _, err := s.Router.LinearizableView(ctx); err != nil {
 			return nil, nil, nil, err
 		}
 		frozen := s.Store.Freeze()

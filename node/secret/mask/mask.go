@@ -15,7 +15,7 @@ import (
 const Placeholder = "***"
 
 // minSecretLen is the minimum length, in characters, of a secret that is masked. Shorter strings
-// occur in ordinary output.
+// occur in normal output.
 const minSecretLen = 8
 
 // Masker masks the secrets of one execution. A nil Masker masks nothing and has no overhead. It is

@@ -22,8 +22,8 @@ func TestEncodedSecretsAreMasked(t *testing.T) {
 		"quote":                  `pa%27ss%20%22w%C3%B6rd%5C/%20%3C1%3E%0Asecond-line%20%F0%9F%98%80`,
 		"quote_plus":             `pa%27ss+%22w%C3%B6rd%5C%2F+%3C1%3E%0Asecond-line+%F0%9F%98%80`,
 		"html.escape":            `pa&#x27;ss &quot;wörd\/ &lt;1&gt;`,
-		"a URL with password":    "postgres://joe:hunter2hunter2@db/x?y=1",
-		"the password alone":     "hunter2hunter2",
+		"URL with password":      "postgres://joe:hunter2hunter2@db/x?y=1",
+		"password only":          "hunter2hunter2",
 		"hex-encoded URL":        "706f7374677265733a2f2f6a6f653a68756e7465723268756e746572324064622f783f793d31",
 		"repr with other quotes": `pa'ss "wörd\\/ <1>\nsecond-line 😀`,
 	} {
@@ -57,7 +57,7 @@ func TestBase64(t *testing.T) {
 	}
 }
 
-func TestJSONStaysJSON(t *testing.T) {
+func TestMaskedJSONIsValid(t *testing.T) {
 	t.Parallel()
 	m := New("12345678")
 	for text, want := range map[string]string{`["a12345678"]`: `["a***"]`, `[12345678]`: `"***"`, `[1]`: `[1]`, ``: ``} {

@@ -21,7 +21,7 @@ import (
 //
 // Workspace and name are authenticated too, so that a value cannot be moved to another secret.
 type Vault struct {
-	keys atomic.Pointer[[]key] // the first one seals
+	keys atomic.Pointer[[]key] // the first key encrypts
 }
 
 type key struct {
@@ -34,8 +34,8 @@ type key struct {
 // the mesh was restored without its old secret.
 var ErrUnknownKey = errors.New("it was encrypted with a different mesh's secret")
 
-// New returns a Vault with the given 32-byte keys. The first key seals, and any of them opens; the
-// others derive from earlier mesh secrets.
+// New returns a Vault with the given 32-byte keys. The first key encrypts, and any of them
+// decrypts; the others are derived from earlier mesh secrets.
 func New(keys ...[]byte) (*Vault, error) {
 	v := &Vault{}
 	return v, v.Use(keys...)
@@ -43,7 +43,7 @@ func New(keys ...[]byte) (*Vault, error) {
 
 // Use replaces the keys.
 func (v *Vault) Use(keys ...[]byte) error {
-	var used []key
+	var newKeys []key
 	for _, raw := range keys {
 		block, err := aes.NewCipher(raw)
 		if err != nil {
@@ -56,9 +56,9 @@ func (v *Vault) Use(keys ...[]byte) error {
 		k := key{aead: aead, raw: raw}
 		sum := sha256.Sum256(append([]byte("key id of a vault\x00"), raw...))
 		copy(k.id[:], sum[:])
-		used = append(used, k)
+		newKeys = append(newKeys, k)
 	}
-	v.keys.Store(&used)
+	v.keys.Store(&newKeys)
 	return nil
 }
 

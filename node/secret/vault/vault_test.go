@@ -30,11 +30,11 @@ func TestVault(t *testing.T) {
 	if d := first.Digest(value); d != first.Digest(value) || d == second.Digest(value) || len(d) != 64 {
 		t.Errorf("unexpected digest %s", d)
 	}
-	damaged := append(bytes.Clone(sealed[:len(sealed)-1]), sealed[len(sealed)-1]^1)
+	corrupted := append(bytes.Clone(sealed[:len(sealed)-1]), sealed[len(sealed)-1]^1)
 	for name, open := range map[string]func() (string, error){
 		"another workspace": func() (string, error) { return first.Open("W2", "DB_URL", sealed) },
 		"another name":      func() (string, error) { return first.Open("W1", "DB", sealed) },
-		"a changed byte":    func() (string, error) { return first.Open("W1", "DB_URL", damaged) },
+		"a changed byte":    func() (string, error) { return first.Open("W1", "DB_URL", corrupted) },
 		"truncated":         func() (string, error) { return first.Open("W1", "DB_URL", sealed[:10]) },
 	} {
 		if got, err := open(); got != "" || err == nil || errors.Is(err, ErrUnknownKey) {

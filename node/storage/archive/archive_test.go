@@ -199,7 +199,7 @@ func TestRetentionKeepsNewestRuns(t *testing.T) {
 	k.archive(slices.Concat(a[2:], b[2:])...)
 	retain := func(name, workflow string, value int64) {
 		t.Helper()
-		k.do(&scheduler.PutSetting{Name: state.Scoped(name, k.workspace, workflow), Value: value})
+		k.do(&scheduler.PutSetting{Name: state.ScopedName(name, k.workspace, workflow), Value: value})
 		if err := k.archiver.applyRetention(k.Context()); err != nil {
 			t.Fatal(err)
 		}

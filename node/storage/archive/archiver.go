@@ -31,11 +31,11 @@ const (
 	maxRequestRuns = 50
 	maxRequestRows = 500
 	// maxCachedResults limits the number of archived execution results that stay in the state for
-	// their cache keys. maxCachedResultBytes limits the size of each.
+	// cache lookups. maxCachedResultBytes limits the size of each result.
 	maxCachedResults     = 100_000
 	maxCachedResultBytes = 2 << 10
-	// maxInlineResultBytes is the maximum size of such a result that is stored inline in the state.
-	// A larger one becomes a blob.
+	// maxInlineResultBytes is the maximum size of a cached result that is stored inline in the
+	// state. A larger result is stored as a blob.
 	maxInlineResultBytes = 256
 )
 
@@ -86,15 +86,15 @@ func (p *Archiver) Run() {
 	}
 }
 
-// try calls do and logs warning if it fails. It recovers from panics, because the next leader would
+// try calls fn and logs warning if it fails. It recovers from panics, because the next leader would
 // encounter the same runs.
-func (p *Archiver) try(warning string, do func() error) {
-	err := state.Recover(do)
+func (p *Archiver) try(warning string, fn func() error) {
+	err := state.Recover(fn)
 	if err == nil || p.ctx.Err() != nil {
 		return
 	}
 	args := []any{"error", err}
-	var panicErr *state.Panic
+	var panicErr *state.PanicError
 	if errors.As(err, &panicErr) {
 		args = append(args, "stack", panicErr.Stack)
 	}
@@ -108,7 +108,7 @@ func (p *Archiver) Round(ctx context.Context) (more bool, err error) {
 	cutoff := p.LogTime() - archiveAfter
 	for workspace, runs := range p.readyRuns(v, cutoff, 2*archiveAfter) {
 		full := len(runs) > MaxFileRuns
-		if runs = p.packable(v, runs[:min(len(runs), MaxFileRuns)], cutoff); len(runs) == 0 {
+		if runs = p.archivableRuns(v, runs[:min(len(runs), MaxFileRuns)], cutoff); len(runs) == 0 {
 			more = more || full
 			continue
 		}
@@ -143,7 +143,7 @@ func (p *Archiver) readyRuns(v *state.View, cutoff, maxWait int64) map[string][]
 		if oldest[run.Workspace] == 0 {
 			oldest[run.Workspace] = e.CompletedAt
 		}
-		waiting[run.Workspace] = append(waiting[run.Workspace], readyRun{run.ID, ulidOrder(run.CreatedAt) + run.ID})
+		waiting[run.Workspace] = append(waiting[run.Workspace], readyRun{run.ID, timeSortKey(run.CreatedAt) + run.ID})
 	}
 	for workspace, runs := range waiting {
 		if len(runs) < MaxFileRuns && cutoff-oldest[workspace] < maxWait && len(seen) < backlogThreshold {
@@ -159,9 +159,9 @@ func (p *Archiver) readyRuns(v *state.View, cutoff, maxWait int64) map[string][]
 	return waiting
 }
 
-// packable returns the subset of runs that can be archived without the others. The rest are checked
-// again after recheckDelay.
-func (p *Archiver) packable(v *state.View, runs []readyRun, cutoff int64) (out []readyRun) {
+// archivableRuns returns the subset of runs that can be archived without the others. The rest are
+// checked again after recheckDelay.
+func (p *Archiver) archivableRuns(v *state.View, runs []readyRun, cutoff int64) (out []readyRun) {
 	candidates := map[string]bool{}
 	for _, r := range runs {
 		candidates[r.id] = true
@@ -188,8 +188,8 @@ func (p *Archiver) packable(v *state.View, runs []readyRun, cutoff int64) (out [
 // again.
 const recheckDelay = 60 * 1000
 
-// ulidOrder encodes a time as a string that sorts chronologically.
-func ulidOrder(ms int64) string {
+// timeSortKey encodes a time as a string that sorts chronologically.
+func timeSortKey(ms int64) string {
 	var id ulid.ULID
 	_ = id.SetTime(uint64(max(ms, 0)))
 	return id.String()[:10]
@@ -221,7 +221,7 @@ func (p *Archiver) archive(ctx context.Context, v *state.View, workspace string,
 	return p.submit(ctx, request, packed, sizes)
 }
 
-// submit removes runs from the tables in batches. Runs that have changed in the meantime stay.
+// submit removes runs from the tables in batches. It skips runs that have changed in the meantime.
 func (p *Archiver) submit(ctx context.Context, request scheduler.PackRuns, packed []scheduler.PackedRun, sizes []int) (done bool, err error) {
 	request.Evict = p.evictCount()
 	for from := 0; from < len(packed); {
@@ -280,10 +280,10 @@ func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run stri
 			}
 			value.Data, value.BlobKey, value.Size = nil, key, size
 		}
-		k := scheduler.KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: value}
+		result := scheduler.KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: value}
 		row, err := state.EncodeRow(&state.CachedValue{Value: value})
 		if err == nil && len(row.Row) <= maxCachedResultBytes {
-			results = append(results, k)
+			results = append(results, result)
 		}
 	}
 	return results

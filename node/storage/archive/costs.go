@@ -37,18 +37,18 @@ func (c *Cost) Add(o Cost) {
 // RunOwner returns the owner to whom a run's resource usage is attributed: the user or schedule
 // that started it, or its first caller.
 func RunOwner(v *state.View, run *state.Run) string {
-	by := Creator(v, cmp.Or(run.CreatedBy, run.FirstBy))
-	if schedule := cmp.Or(run.Schedule, run.FirstSchedule); by == "" && schedule != "" {
+	owner := Creator(v, cmp.Or(run.CreatedBy, run.OriginCreatedBy))
+	if schedule := cmp.Or(run.Schedule, run.OriginSchedule); owner == "" && schedule != "" {
 		return "schedule " + schedule
 	}
-	return by
+	return owner
 }
 
 // RunCosts returns the total resource usage of a run's finished attempts, by task and node.
 func RunCosts(v *state.View, run string) (costs []Cost) {
 	indexByKey := map[[3]string]int{}
 	for e := range v.RunExecutions(run, 0) {
-		u := e.Used
+		u := e.Usage
 		if u == nil {
 			continue
 		}

@@ -2,7 +2,7 @@
 //
 // Five minutes after a run ends (--archive-after), the leader's Archiver writes it to a file,
 // together with up to a thousand other runs of its workspace. It stores the file like any blob, and
-// only then asks the scheduler to remove the rows. A run that has changed in the meantime stays.
+// only then asks the scheduler to remove the rows. A run that has changed in the meantime is kept.
 // The Archiver also merges small files, and removes runs according to the retention settings.
 //
 // Every node reads archived runs with its own Reader. Documents are built from a view that combines

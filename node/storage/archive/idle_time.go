@@ -16,11 +16,11 @@ type span struct{ from, to int64 }
 // returns the time before its workflow started.
 func IdleTime(v *state.View, run *state.Run, start int64, last *state.Execution) int64 {
 	var busy []span
-	simple := run.Inputs == 0
+	neverWaited := run.Inputs == 0
 	for e := range v.Attempts(state.StepID{Run: run.ID, Number: 1}) {
 		if e.AssignedAt >= start && e.AssignedAt > 0 && e.Workspace == run.Workspace {
 			busy = append(busy, span{e.AssignedAt, e.CompletedAt})
-			simple = simple && (e.Result == nil || e.Result.Type != state.ResultSuspended)
+			neverWaited = neverWaited && (e.Result == nil || e.Result.Type != state.ResultSuspended)
 		}
 	}
 	switch {
@@ -28,7 +28,7 @@ func IdleTime(v *state.View, run *state.Run, start int64, last *state.Execution)
 		return 0
 	case last == nil || last.Result == nil:
 		return busy[0].from - start
-	case !simple: // other steps may have run while the workflow itself was suspended or waited for user input
+	case !neverWaited: // other steps may have run while the workflow itself was suspended or waited for user input
 		busy = busySpans(v, run, start, last.CompletedAt)
 	}
 	return last.CompletedAt - start - coveredTime(busy, start, last.CompletedAt)
@@ -58,12 +58,12 @@ func busySpans(v *state.View, run *state.Run, start, end int64) (out []span) {
 		}
 		if mayWait(v, e.ID()) {
 			first, _ := slices.BinarySearchFunc(openInputs, work.from+1, func(q span, at int64) int { return cmp.Compare(q.to, at) })
-			for _, q := range openInputs[first:] {
-				if q.from >= work.to {
+			for _, input := range openInputs[first:] {
+				if input.from >= work.to {
 					break
 				}
-				out = append(out, span{work.from, q.from})
-				work.from = q.to
+				out = append(out, span{work.from, input.from})
+				work.from = input.to
 			}
 		}
 		out = append(out, work)
@@ -72,7 +72,7 @@ func busySpans(v *state.View, run *state.Run, start, end int64) (out []span) {
 }
 
 // mergeSpans sorts spans and merges those that overlap. A run may have thousands of input requests,
-// and as many steps that make them.
+// and just as many steps that create them.
 func mergeSpans(spans []span) (out []span) {
 	slices.SortFunc(spans, func(a, b span) int { return cmp.Compare(a.from, b.from) })
 	for _, s := range spans {

@@ -74,7 +74,7 @@ func TestIdleTime(t *testing.T) {
 		{"no waiting", nil, map[int][]span{1: {{100, 200}}}, 0},
 		{"waiting for a node", nil, map[int][]span{1: {{160, 200}}}, 60},
 		{"waiting for input, suspended", []span{{110, 180}}, map[int][]span{1: {{100, 112}, {180, 200}}}, 70},
-		{"waiting for input, in its process", []span{{110, 180}}, map[int][]span{1: {{100, 200}}}, 70},
+		{"waiting for input, not suspended", []span{{110, 180}}, map[int][]span{1: {{100, 200}}}, 70},
 		{"waiting for input while a step runs", []span{{110, 180}}, map[int][]span{1: {{100, 200}}, 2: {{120, 150}}}, 40},
 		{"waiting for several inputs, some overlapping", []span{{150, 170}, {110, 130}, {120, 125}, {180, 190}}, map[int][]span{1: {{100, 200}}, 2: {{160, 165}}}, 45},
 		{"suspended while a step runs", nil, map[int][]span{1: {{100, 110}, {190, 200}}, 2: {{110, 190}}}, 0},

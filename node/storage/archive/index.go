@@ -95,7 +95,7 @@ func (p *Reader) Index(ctx context.Context, read func(context.Context) (*state.V
 		v, err := read(readCtx)
 		cancel()
 		if err == nil { // an error means that there is currently no quorum
-			p.update(ctx, v)
+			p.updateIndexes(ctx, v)
 		}
 		select {
 		case <-ctx.Done():
@@ -106,7 +106,7 @@ func (p *Reader) Index(ctx context.Context, read func(context.Context) (*state.V
 	}
 }
 
-func (p *Reader) update(ctx context.Context, v *state.View) {
+func (p *Reader) updateIndexes(ctx context.Context, v *state.View) {
 	wanted := map[string]bool{}
 	for pack := range v.Packs() {
 		if pack.BlobKey == "" || pack.Runs == "" {

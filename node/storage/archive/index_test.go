@@ -51,7 +51,7 @@ func TestSearch(t *testing.T) {
 				}
 			}
 			if slices.Sort(got); strings.Join(got, " ") != want {
-				t.Errorf("%s: %s found %v, want %q", stage, text, got, want)
+				t.Errorf("%s: search for %s returned %v, want %q", stage, text, got, want)
 			}
 		}
 	}
@@ -77,11 +77,11 @@ func TestSearch(t *testing.T) {
 	if entries, _ := os.ReadDir(k.archiver.Reader.indexes); len(entries) != 1 {
 		t.Errorf("%d index files after a restart", len(entries))
 	}
-	k.do(&scheduler.PutSetting{Name: state.Scoped(state.SettingKeepRuns, k.workspace, ""), Value: 0})
+	k.do(&scheduler.PutSetting{Name: state.ScopedName(state.SettingKeepRuns, k.workspace, ""), Value: 0})
 	if err := k.archiver.applyRetention(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	k.archiver.Reader.update(t.Context(), k.store.View())
+	k.archiver.Reader.updateIndexes(t.Context(), k.store.View())
 	if entries, _ := os.ReadDir(k.archiver.Reader.indexes); len(entries) != 0 {
 		t.Errorf("%d index files for removed runs", len(entries))
 	}
@@ -127,7 +127,7 @@ func TestIndexFilesAreWrittenAtomically(t *testing.T) {
 		select {
 		case <-done:
 			if entries, _ := os.ReadDir(reader.indexes); len(entries) != 1 {
-				t.Errorf("%d files are left", len(entries))
+				t.Errorf("got %d index files, want 1", len(entries))
 			}
 			return
 		default:
@@ -136,7 +136,7 @@ func TestIndexFilesAreWrittenAtomically(t *testing.T) {
 	<-done
 }
 
-// BenchmarkSearch searches the index of 100,000 runs for a word that none contains.
+// BenchmarkSearch searches the index of 100,000 runs for a term that matches none of them.
 func BenchmarkSearch(b *testing.B) {
 	reader := NewReader(nil, b.TempDir())
 	var rows []state.Effect
@@ -160,7 +160,7 @@ func BenchmarkSearch(b *testing.B) {
 		b.Fatal(err)
 	}
 	for b.Loop() {
-		if runs, err := reader.List(context.Background(), v, Query{Workspace: "W", Limit: 50, Search: []string{"nobody has this"}}); err != nil || len(runs) > 0 {
+		if runs, err := reader.List(context.Background(), v, Query{Workspace: "W", Limit: 50, Search: []string{"matches nothing"}}); err != nil || len(runs) > 0 {
 			b.Fatal(runs, err)
 		}
 	}

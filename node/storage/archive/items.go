@@ -75,8 +75,8 @@ func (w *itemWriter) close() (*bytes.Buffer, error) {
 	return &w.file, nil
 }
 
-// Items returns the items of a stream starting at item, as many as one read yields. The result is
-// empty if those items do not exist yet.
+// Items returns the items of a stream starting at item, up to the end of one chunk or block. The
+// result is empty if those items do not exist yet.
 func (p *Reader) Items(ctx context.Context, v *state.View, id state.StreamID, item int64) ([]state.Value, error) {
 	for c := range v.Chunks(id, item) {
 		if c.Next() <= item || c.First > item { // later chunks come first if the run is being removed from the tables and is also read from its archive
@@ -107,7 +107,7 @@ func (p *Reader) Items(ctx context.Context, v *state.View, id state.StreamID, it
 	return nil, nil
 }
 
-// readItems reads the block that contains item, and returns its items starting at that one.
+// readItems reads the block that contains item, and returns the block's items from item onward.
 func readItems(f io.ReaderAt, size int64, id state.StreamID, item int64) ([]state.Value, error) {
 	footer, end := make([]byte, 8), size-8
 	if _, err := f.ReadAt(footer, end); err != nil {
@@ -178,7 +178,7 @@ func (p *Archiver) mergeChunks(ctx context.Context, v *state.View, last *state.C
 	id, _ := state.ParseStreamID(last.Stream)
 	r := &scheduler.MergeChunks{Stream: last.Stream, First: last.First, Next: last.Next()}
 	refs := references{p.Reader.References, map[string]bool{}}
-	for n, c := 0, last; n < state.MergedChunks; n, c = n+1, v.ChunkBefore(id, r.First) {
+	for n, c := 0, last; n < state.ChunksPerMerge; n, c = n+1, v.ChunkBefore(id, r.First) {
 		if err := refs.add(ctx, state.BlobKeys(c.Items), c.RefsKey); err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ func TestLongStreamUsesFewRows(t *testing.T) {
 	k := newArchiveFixture(t)
 	root := k.startExecution()
 	id, _ := state.ParseStreamID(k.do(&scheduler.OpenStream{Session: "S", Execution: root}).Stream)
-	const items = state.MergedChunks*state.MergedChunks + 2*state.MergedChunks + 3
+	const items = state.ChunksPerMerge*state.ChunksPerMerge + 2*state.ChunksPerMerge + 3
 	key := func(n int64) string { return fmt.Sprintf("%064x", n) } // the blob key of an item
 	for n := range int64(items) {
 		item := state.Value{Data: fmt.Append(nil, n)}
@@ -33,8 +33,8 @@ func TestLongStreamUsesFewRows(t *testing.T) {
 	k.merge()
 	v := k.store.View()
 	chunks := slices.Collect(v.Chunks(id, 0))
-	if len(chunks) != 1+2+3 || v.Length(id) != items {
-		t.Errorf("%d items are in %d rows", v.Length(id), len(chunks))
+	if len(chunks) != 1+2+3 || v.StreamLength(id) != items {
+		t.Errorf("%d items are in %d rows", v.StreamLength(id), len(chunks))
 	}
 	refs, err := k.archiver.Reader.References(t.Context(), chunks[0].RefsKey)
 	if want := []string{key(0), key(1000), key(2000), key(3000), key(4000)}; err != nil || !slices.Equal(refs, want) {
@@ -46,8 +46,8 @@ func TestLongStreamUsesFewRows(t *testing.T) {
 			t.Fatalf("items starting at %d: %d, %v", from, len(got), err)
 		}
 		for n, item := range got {
-			if at := from + int64(n); string(item.Data) != fmt.Sprint(at) && item.BlobKey != key(at) {
-				t.Fatalf("item %d is %q", at, item.Data)
+			if index := from + int64(n); string(item.Data) != fmt.Sprint(index) && item.BlobKey != key(index) {
+				t.Fatalf("item %d is %q", index, item.Data)
 			}
 		}
 	}
@@ -77,7 +77,7 @@ func TestMergingSkipsUnmergeableStreams(t *testing.T) {
 	// The first chunks of this run are missing, as happens while a run is being archived or
 	// restored.
 	root := k.startExecution()
-	partial := write(root, state.MergedChunks)
+	partial := write(root, state.ChunksPerMerge)
 	k.do(&scheduler.ReportResult{Session: "S", Execution: root, Result: state.Result{Type: state.ResultCancelled}})
 	rows, digest, err := state.EncodeRun(k.store.View(), partial.Run)
 	if err != nil {
@@ -85,13 +85,13 @@ func TestMergingSkipsUnmergeableStreams(t *testing.T) {
 	}
 	k.archive(partial.Run)
 	rows = slices.DeleteFunc(rows, func(e state.Effect) bool { return e.Table != state.TableChunks })
-	k.do(&scheduler.UnpackRuns{Runs: []scheduler.UnpackedRun{{Run: partial.Run, Pack: k.store.View().Packed(partial.Run).ID, Rows: rows[1:], More: true, Digest: digest}}})
+	k.do(&scheduler.UnpackRuns{Runs: []scheduler.UnpackedRun{{Run: partial.Run, Pack: k.store.View().PackByRun(partial.Run).ID, Rows: rows[1:], More: true, Digest: digest}}})
 	// The items of this stream are in lost blobs.
-	lost := write(k.startExecution(), 2*state.MergedChunks)
-	for n := range int64(state.MergedChunks) {
+	lost := write(k.startExecution(), 2*state.ChunksPerMerge)
+	for n := range int64(state.ChunksPerMerge) {
 		k.do(&scheduler.MergeChunks{Stream: lost.String(), First: 2 * n, Next: 2*n + 2, BlobKey: fmt.Sprintf("%064x", 1)})
 	}
-	intact := write(k.startExecution(), state.MergedChunks)
+	intact := write(k.startExecution(), state.ChunksPerMerge)
 	if err := k.archiver.mergeItems(t.Context()); err == nil {
 		t.Error("the lost blob was not reported")
 	}
@@ -107,7 +107,7 @@ func TestMergingTerminates(t *testing.T) {
 	root, next := k.startExecution(), int64(0)
 	k.do(&scheduler.OpenStream{Session: "S", Execution: root})
 	write := func() {
-		for range state.MergedChunks {
+		for range state.ChunksPerMerge {
 			k.do(&scheduler.WriteStream{Session: "S", Execution: root, First: next, Items: []state.Value{{Data: []byte("1")}}})
 			next++
 		}
@@ -122,7 +122,7 @@ func TestMergingTerminates(t *testing.T) {
 		return k.decide(ctx, r)
 	}
 	if k.merge(); merged == 0 || merged >= 30 {
-		t.Errorf("merging stopped after %d merges", merged)
+		t.Errorf("got %d merges, want 1 to 29", merged)
 	}
 }
 

@@ -170,14 +170,14 @@ func (p *Reader) list(ctx context.Context, key string) ([]Run, error) {
 		return text
 	}
 	for _, s := range reader.Runs() {
-		b := s.RunPreview
-		b.Arguments, b.Error, b.By, b.Schedule = intern(b.Arguments), intern(b.Error), intern(b.By), intern(b.Schedule)
+		runPreview := s.RunPreview
+		runPreview.Arguments, runPreview.Error, runPreview.By, runPreview.Schedule = intern(runPreview.Arguments), intern(runPreview.Error), intern(runPreview.By), intern(runPreview.Schedule)
 		for i := range s.Costs {
 			c := &s.Costs[i]
 			c.Task, c.Node = intern(c.Task), intern(c.Node)
 		}
 		runs = append(runs, Run{Run: s.Run, Module: intern(s.Module), Target: intern(s.Target), CreatedAt: s.CreatedAt, CompletedAt: s.CompletedAt,
-			Outcome: intern(s.Outcome), Steps: s.Steps, RunPreview: b, Costs: s.Costs, Owner: intern(s.Owner)})
+			Outcome: intern(s.Outcome), Steps: s.Steps, RunPreview: runPreview, Costs: s.Costs, Owner: intern(s.Owner)})
 	}
 	p.lists.Add(key, runs)
 	return runs, nil

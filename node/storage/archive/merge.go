@@ -49,11 +49,11 @@ func (p *Archiver) merge(ctx context.Context) error {
 	return nil
 }
 
-func (p *Archiver) mergeFiles(ctx context.Context, v *state.View, from []*state.Pack) error {
+func (p *Archiver) mergeFiles(ctx context.Context, v *state.View, packs []*state.Pack) error {
 	w, request := NewWriter(p.Reader.References), &scheduler.MergePacks{}
-	for _, old := range from {
+	for _, old := range packs {
 		merged := scheduler.MergedPack{Pack: old.ID}
-		for run := range old.List() {
+		for run := range old.RunIDs() {
 			r, err := p.Reader.read(ctx, v, run)
 			if err == nil {
 				err = w.Add(ctx, r.summary, r.rows)

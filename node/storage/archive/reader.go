@@ -92,7 +92,7 @@ func (p *Reader) open(ctx context.Context, key string) (*file, error) {
 	return reader, nil
 }
 
-// References reads a stored list of the blobs referenced by rows that have left the tables.
+// References reads a stored list of the blobs referenced by rows that were moved out of the tables.
 func (p *Reader) References(ctx context.Context, key string) (keys []string, err error) {
 	path, err := p.blobs.Path(ctx, key)
 	if err != nil {
@@ -123,7 +123,7 @@ type archivedRun struct {
 var errNotArchived = errors.New("the run is not archived")
 
 func (p *Reader) read(ctx context.Context, v *state.View, run string) (*archivedRun, error) {
-	pack := v.Packed(run)
+	pack := v.PackByRun(run)
 	if pack == nil || !pack.Has(run) || v.Run(run) != nil {
 		return nil, errNotArchived
 	}
@@ -152,7 +152,7 @@ func (p *Reader) read(ctx context.Context, v *state.View, run string) (*archived
 }
 
 // WithRun returns a view that contains the rows of a run, even if it is archived. Unlike
-// WithRelated, it does not add the runs that the run mentions.
+// WithRelated, it does not add the other runs that the run references.
 func (p *Reader) WithRun(ctx context.Context, v *state.View, run string) (*state.View, error) {
 	r, err := p.read(ctx, v, run)
 	if errors.Is(err, errNotArchived) {
@@ -199,8 +199,8 @@ func (p *Reader) withLinked(ctx context.Context, v *state.View, run string) (out
 const maxRelatedRuns = 50
 
 // WithRelated returns v extended with the archived runs that a run's document needs: the run
-// itself, the runs that its results link to, and, for their names, other runs that it mentions. It
-// returns v itself if nothing is missing.
+// itself, the runs that its results link to, and the other runs that it references, whose names are
+// displayed. It returns v itself if nothing is missing.
 func (p *Reader) WithRelated(ctx context.Context, v *state.View, run string) (*state.View, error) {
 	if v.AnyPack() == nil {
 		return v, nil
@@ -224,11 +224,11 @@ func (p *Reader) WithRelated(ctx context.Context, v *state.View, run string) (*s
 		runView = runs[len(runs)-1].view
 	}
 	remaining := maxRelatedRuns
-	for id := range mentionedRuns(runView, run) {
+	for id := range referencedRuns(runView, run) {
 		if remaining == 0 {
 			break
 		}
-		if seen[id] || v.Run(id) != nil || v.Packed(id) == nil {
+		if seen[id] || v.Run(id) != nil || v.PackByRun(id) == nil {
 			continue
 		}
 		remaining--
@@ -246,9 +246,9 @@ func (p *Reader) WithRelated(ctx context.Context, v *state.View, run string) (*s
 	return v.WithFallback(archived), nil
 }
 
-// mentionedRuns returns an iterator over the runs that a run's document names: its caller, runs
-// that its results link to, and runs that it waited for.
-func mentionedRuns(v *state.View, run string) iter.Seq[string] {
+// referencedRuns returns an iterator over the runs that a run's document references: its caller,
+// runs that its results link to, and runs that it waited for.
+func referencedRuns(v *state.View, run string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		row := v.Run(run)
 		if row == nil {
@@ -263,7 +263,7 @@ func mentionedRuns(v *state.View, run string) iter.Seq[string] {
 				names = append(names, d.On)
 			}
 			for _, name := range names {
-				if id := state.RunOf(name); id != "" && id != run && !yield(id) {
+				if id := state.ExtractRunID(name); id != "" && id != run && !yield(id) {
 					return
 				}
 			}

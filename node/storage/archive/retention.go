@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Default retention limits for archived runs: the milliseconds since a run ended and, per
-// workspace, the number of runs and the bytes of their files.
+// Default retention limits for archived runs: the age in milliseconds since a run ended and, per
+// workspace, the number of runs and the total size of their files in bytes.
 const (
 	DefaultKeepAge   = 90 * 24 * 60 * 60 * 1000
 	DefaultKeepRuns  = 1_000_000
@@ -46,7 +46,7 @@ func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspac
 	keepRuns := v.ScopedSetting(state.SettingKeepRuns, workspace, "", DefaultKeepRuns)
 	keepBytes := v.ScopedSetting(state.SettingKeepBytes, workspace, "", DefaultKeepBytes)
 	var runs, bytes int64
-	counts := map[string]int64{} // by workflow, for those with their own limit
+	counts := map[string]int64{} // by workflow, for workflows with their own limit
 	for _, pack := range packs { // newest first
 		if pack.Runs == "" {
 			continue
@@ -77,9 +77,9 @@ func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspac
 // expiredRuns returns the runs of a file that are not retained: those that exceed the quota
 // (counting from the newest), those that ended too long ago, or all of them if the newer files have
 // used up the size limit. It reads the file only if necessary.
-func (p *Archiver) expiredRuns(ctx context.Context, v *state.View, pack *state.Pack, quota int64, all bool, counts map[string]int64) (expired []string, err error) {
-	if all || quota <= 0 {
-		return slices.Collect(pack.List()), nil
+func (p *Archiver) expiredRuns(ctx context.Context, v *state.View, pack *state.Pack, quota int64, expireAll bool, counts map[string]int64) (expired []string, err error) {
+	if expireAll || quota <= 0 {
+		return slices.Collect(pack.RunIDs()), nil
 	}
 	if !p.needsScan(v, pack, quota) {
 		return nil, nil
@@ -95,7 +95,7 @@ func (p *Archiver) expiredRuns(ctx context.Context, v *state.View, pack *state.P
 		}
 		workflow := s.Module + "/" + s.Target
 		age := v.ScopedSetting(state.SettingKeepAge, pack.Workspace, workflow, DefaultKeepAge)
-		workflowLimit := v.Setting(state.Scoped(state.SettingKeepRuns, pack.Workspace, workflow), -1)
+		workflowLimit := v.Setting(state.ScopedName(state.SettingKeepRuns, pack.Workspace, workflow), -1)
 		counts[workflow]++
 		if quota--; quota < 0 || s.CompletedAt+age < now || workflowLimit >= 0 && counts[workflow] > workflowLimit {
 			expired = append(expired, s.Run)
@@ -112,7 +112,7 @@ func (p *Archiver) needsScan(v *state.View, pack *state.Pack, quota int64) bool 
 	}
 	age := v.ScopedSetting(state.SettingKeepAge, pack.Workspace, "", DefaultKeepAge)
 	for _, name := range []string{state.SettingKeepAge, state.SettingKeepRuns} {
-		for s := range v.SettingsWithPrefix(state.Scoped(name, pack.Workspace, "") + " ") {
+		for s := range v.SettingsWithPrefix(state.ScopedName(name, pack.Workspace, "") + " ") {
 			if name == state.SettingKeepRuns {
 				return true
 			}

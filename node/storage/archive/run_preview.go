@@ -34,35 +34,35 @@ type RunPreview struct {
 
 // NewRunPreview returns the RunPreview of a run. root is the latest attempt of its workflow, and
 // last is the execution that holds that attempt's outcome. Both are nil if there is no attempt.
-func NewRunPreview(v *state.View, run string, root, last *state.Execution) (b RunPreview) {
-	b.RerunAt = RerunAt(v, root)
+func NewRunPreview(v *state.View, run string, root, last *state.Execution) (p RunPreview) {
+	p.RerunAt = RerunAt(v, root)
 	if row := v.Run(run); row != nil {
-		b.Parent, b.By, b.Schedule = state.RunOf(row.Parent), Creator(v, row.CreatedBy), row.Schedule
-		b.Waited = IdleTime(v, row, max(row.CreatedAt, b.RerunAt), last)
-		b.Labels = row.Labels
+		p.Parent, p.By, p.Schedule = state.ExtractRunID(row.Parent), Creator(v, row.CreatedBy), row.Schedule
+		p.Waited = IdleTime(v, row, max(row.CreatedAt, p.RerunAt), last)
+		p.Labels = row.Labels
 	}
 	if step := v.Step(state.StepID{Run: run, Number: 1}); step != nil {
-		b.Arguments = preview.Arguments(step.Arguments)
+		p.Arguments = preview.Arguments(step.Arguments)
 	}
 	if last == nil || last.Result == nil {
-		return b
+		return p
 	}
 	if e := last.Result.Error; e != nil {
-		b.Error = preview.FirstLine(e.Summary())
-		b.Error = strings.TrimSuffix(b.Error, ": ")
+		p.Error = preview.FirstLine(e.Summary())
+		p.Error = strings.TrimSuffix(p.Error, ": ")
 		if origin := scheduler.Origin(v, run); origin != nil && origin.Step > 1 {
 			if step := v.Step(origin.ID().StepID()); step != nil {
-				b.Call = preview.Call(origin.Target, step.Arguments)
+				p.Call = preview.Call(origin.Target, step.Arguments)
 			}
 		}
 	} else if last.Result.Type != state.ResultValue {
-		b.Error = preview.FirstLine(last.Result.Reason)
+		p.Error = preview.FirstLine(last.Result.Reason)
 	}
-	return b
+	return p
 }
 
-// RerunAt returns when a user requested the attempt root or, if root is a retry, the original
-// attempt. It returns 0 if that attempt was the first of the run.
+// RerunAt returns the time at which a user requested root or, if root is a retry, the original
+// attempt. It returns 0 if that attempt was the run's first.
 func RerunAt(v *state.View, root *state.Execution) int64 {
 	if first := rerunAttempt(v, root); first != nil {
 		return first.CreatedAt

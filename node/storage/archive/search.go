@@ -28,30 +28,30 @@ func SearchText(names, v *state.View, run string) string {
 		return ""
 	}
 	w := searchTextBuilder{seen: map[string]bool{}}
-	w.line(run)
-	w.line(row.Module + "/" + row.Target)
+	w.addLine(run)
+	w.addLine(row.Module + "/" + row.Target)
 	if name := Creator(names, row.CreatedBy); name != "" {
-		w.line("by:" + name)
+		w.addLine("by:" + name)
 		if localPart, _, found := strings.Cut(name, "@"); found { // the local part of an email address also matches
-			w.line("by:" + localPart)
+			w.addLine("by:" + localPart)
 		}
 	}
 	if row.Schedule != "" {
-		w.line("schedule:" + row.Schedule)
+		w.addLine("schedule:" + row.Schedule)
 	}
 	for name, value := range row.Labels.Sorted() {
-		w.line("label:" + name + "=" + value)
-		w.line("label:" + name)
+		w.addLine("label:" + name + "=" + value)
+		w.addLine("label:" + name)
 	}
 	remaining := maxArgumentBytes
 	for step := range v.Steps(run) {
-		if remaining -= w.line(preview.SearchText(step.Arguments, remaining)); remaining <= 0 {
+		if remaining -= w.addLine(preview.SearchText(step.Arguments, remaining)); remaining <= 0 {
 			break
 		}
 	}
 	for in := range v.RunInputs(run) {
-		w.line(in.Title)
-		w.line(in.Template)
+		w.addLine(in.Title)
+		w.addLine(in.Template)
 	}
 	steps, errorBytes, code := 0, 0, ""
 	for e := range v.RunExecutions(run, 0) {
@@ -60,18 +60,18 @@ func SearchText(names, v *state.View, run string) string {
 		}
 		if e.Node != "" && !w.seen[e.Node] {
 			w.seen[e.Node] = true
-			w.line("node:" + nodeName(names, e.Node))
+			w.addLine("node:" + nodeName(names, e.Node))
 		}
 		if e.Code != code {
 			code = e.Code
 			if deployment, version := names.DeploymentByCode(e.Workspace, code); version != nil {
-				w.line(fmt.Sprintf("version:%d", version.Number))
-				w.line(fmt.Sprintf("version:%s@%d", deployment.Name, version.Number))
+				w.addLine(fmt.Sprintf("version:%d", version.Number))
+				w.addLine(fmt.Sprintf("version:%s@%d", deployment.Name, version.Number))
 			}
 		}
 		if e.Code == "" && len(e.Files) >= shortDigestLen && !w.seen[e.Files] {
 			w.seen[e.Files] = true
-			w.line("version:" + e.Files[:shortDigestLen])
+			w.addLine("version:" + e.Files[:shortDigestLen])
 		}
 		if e.Result == nil || errorBytes > maxErrorBytes {
 			continue
@@ -80,7 +80,7 @@ func SearchText(names, v *state.View, run string) string {
 		if e.Result.Error != nil {
 			text = e.Result.Error.Summary()
 		}
-		errorBytes += w.line(text)
+		errorBytes += w.addLine(text)
 	}
 	return w.String()
 }
@@ -91,7 +91,7 @@ type searchTextBuilder struct {
 	seen map[string]bool
 }
 
-func (w *searchTextBuilder) line(text string) (size int) {
+func (w *searchTextBuilder) addLine(text string) (size int) {
 	text = strings.ToLower(strings.Join(strings.Fields(text), " "))
 	if len(text) > maxArgumentBytes {
 		text = text[:maxArgumentBytes]
@@ -107,7 +107,7 @@ func (w *searchTextBuilder) line(text string) (size int) {
 // Creator returns the display name of the user or token that by identifies, or "" for a client
 // without a token.
 func Creator(v *state.View, by string) string {
-	if user, ok := scheduler.UserOf(by); ok {
+	if user, ok := scheduler.CreatorUser(by); ok {
 		return user
 	}
 	if token := v.Token(by); token != nil {

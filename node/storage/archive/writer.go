@@ -71,7 +71,7 @@ func (w *Writer) Store(ctx context.Context, blobs Blobs) (scheduler.PackFile, er
 	return w.row, err
 }
 
-// references collects the blobs referenced by rows that are leaving the tables.
+// references collects the blobs referenced by rows that are being moved out of the tables.
 type references struct {
 	readKeyList func(ctx context.Context, key string) ([]string, error)
 	keys        map[string]bool

@@ -67,7 +67,7 @@ func Encode(l List) ([]byte, error) {
 	}
 	data, err := json.Marshal(l) // the keys of maps are sorted
 	if err == nil && len(data) > MaxListBytes {
-		err = fmt.Errorf("the asset's file list is %d MiB, and the limit is %d", len(data)>>20, MaxListBytes>>20)
+		err = fmt.Errorf("the asset's file list is %d MiB, and the limit is %d MiB", len(data)>>20, MaxListBytes>>20)
 	}
 	return data, err
 }
@@ -88,8 +88,8 @@ func (l List) Size() (bytes int64) {
 	return bytes
 }
 
-// Only returns the file of a single-file asset. ok is false for any other asset.
-func (l List) Only() (path string, e Entry, ok bool) {
+// SingleFile returns the file of a single-file asset. ok is false for any other asset.
+func (l List) SingleFile() (path string, e Entry, ok bool) {
 	if len(l.Entries) == 1 {
 		for path, e = range l.Entries {
 			return path, e, true

@@ -60,13 +60,13 @@ type Info struct {
 
 // trailer is the last entry of a backup, and marks it as complete.
 type trailer struct {
-	SHA256   string `json:"sha256"`
-	Contents int    `json:"contents"`
+	SHA256    string `json:"sha256"`
+	BlobCount int    `json:"contents"`
 }
 
 // Writer writes a backup.
 type Writer struct {
-	out      *gate
+	out      *gatedWriter
 	zip      *zstd.Encoder
 	tar      *tar.Writer
 	checksum hash.Hash
@@ -76,7 +76,7 @@ type Writer struct {
 
 // NewWriter starts a backup.
 func NewWriter(w io.Writer, info Info) (*Writer, error) {
-	out := &gate{w: w}
+	out := &gatedWriter{w: w}
 	zip, err := zstd.NewWriter(out, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(2))
 	if err != nil {
 		return nil, fmt.Errorf("write backup: %w", err)
@@ -100,20 +100,20 @@ func (b *Writer) Abort() {
 	_ = b.zip.Close() // waits for work in progress
 }
 
-// gate forwards writes to w until it is closed, and then discards them.
-type gate struct {
+// gatedWriter forwards writes to w until it is closed, and then discards them.
+type gatedWriter struct {
 	mu     sync.Mutex // guards the fields below
 	w      io.Writer
 	closed bool
 }
 
-func (g *gate) close() {
+func (g *gatedWriter) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.closed = true
 }
 
-func (g *gate) Write(p []byte) (int, error) {
+func (g *gatedWriter) Write(p []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed {
@@ -156,7 +156,7 @@ func (b *Writer) Keys(keys []string) error {
 
 // Blob writes the content of a blob.
 func (b *Writer) Blob(key string, size int64, r io.Reader) error {
-	b.end.Contents++
+	b.end.BlobCount++
 	return b.writeEntry(dirBlobs+key, size, r, nil)
 }
 

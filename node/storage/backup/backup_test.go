@@ -131,7 +131,7 @@ func TestCorruptionIsDetected(t *testing.T) {
 	if _, err := Read(&out, Parts{}); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "has hash") {
 		t.Errorf("mismatched content: %v", err)
 	}
-	for _, text := range []string{"", "no backup", strings.Repeat("x", 10_000)} {
+	for _, text := range []string{"", "not a backup", strings.Repeat("x", 10_000)} {
 		if _, err := Read(strings.NewReader(text), Parts{}); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%.10q: %v", text, err)
 		}

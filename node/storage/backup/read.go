@@ -15,8 +15,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Parts holds the callbacks that receive the parts of a backup, in order. Each may be nil. An error
-// from a callback stops the reading.
+// Parts holds the callbacks that receive the parts of a backup, in order. Each may be nil. If a
+// callback returns an error, Read stops.
 type Parts struct {
 	Info  func(Info) error
 	State func(size int64, r io.Reader) error
@@ -180,8 +180,8 @@ func (b *reader) finish(header *tar.Header) error {
 		return fmt.Errorf("%w: found %.80q where %s was expected", ErrCorrupt, header.Name, nameEnd)
 	case e.SHA256 != hex.EncodeToString(b.sum.Sum(nil)):
 		return fmt.Errorf("%w: its checksum does not match its content", ErrCorrupt)
-	case e.Contents != b.Stored:
-		return fmt.Errorf("%w: it contains %d blobs instead of %d", ErrCorrupt, b.Stored, e.Contents)
+	case e.BlobCount != b.Stored:
+		return fmt.Errorf("%w: it contains %d blobs instead of %d", ErrCorrupt, b.Stored, e.BlobCount)
 	}
 	if _, err := b.tar.Next(); !errors.Is(err, io.EOF) {
 		return fmt.Errorf("%w: it has trailing data", ErrCorrupt)

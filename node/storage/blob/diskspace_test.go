@@ -12,16 +12,16 @@ import (
 func TestFullDiskRefusesWrites(t *testing.T) {
 	t.Parallel()
 	l := newTestLocal(t)
-	errNoSpace := fmt.Errorf("%w: so", ErrFull)
+	errNoSpace := fmt.Errorf("%w: simulated", ErrFull)
 	checks, space := 0, 1<<30
-	l.checkSpace = func(own bool) error {
+	l.checkSpace = func(isLocal bool) error {
 		checks++
-		if space <= 0 && !own {
+		if space <= 0 && !isLocal {
 			return errNoSpace
 		}
 		return nil
 	}
-	kept, _, err := l.Put(t.Context(), strings.NewReader("kept"))
+	existingKey, _, err := l.Put(t.Context(), strings.NewReader("kept"))
 	if err != nil || checks != 1 {
 		t.Fatal(err, checks)
 	}
@@ -32,7 +32,7 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	if _, _, err := l.Put(t.Context(), strings.NewReader("own")); err != nil {
 		t.Errorf("a write by the local node: %v", err)
 	}
-	if r, _, err := l.Open(t.Context(), kept); err != nil {
+	if r, _, err := l.Open(t.Context(), existingKey); err != nil {
 		t.Errorf("an existing blob cannot be read: %v", err)
 	} else {
 		_ = r.Close()

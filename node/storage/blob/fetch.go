@@ -89,7 +89,7 @@ func (m *Mesh) receive(ctx context.Context, key string, resp fetchResponse) erro
 }
 
 // OpenRemote streams a blob from another node, trying the holders first, without storing a local
-// copy. The content is not verified; see Checked.
+// copy. The content is not verified; see NewVerifyingReader.
 func (m *Mesh) OpenRemote(ctx context.Context, key string) (io.ReadCloser, error) {
 	if err := CheckKey(key); err != nil {
 		return nil, err
@@ -176,7 +176,7 @@ func (m *Mesh) fetchExternal(ctx context.Context, key string, cause error) error
 	r, err := m.External.Get(ctx, key)
 	watchdog.Stop()
 	if err == nil {
-		err = m.receive(ctx, key, fetchResponse{node: "beyond", r: r, stop: stop})
+		err = m.receive(ctx, key, fetchResponse{node: "external", r: r, stop: stop})
 	}
 	switch {
 	case err == nil:

@@ -35,8 +35,8 @@ func TestFetchDoesNotWaitForSlowHolder(t *testing.T) {
 			t.Fatal(size, err)
 		}
 		_ = r.Close()
-		if took := time.Since(start); took > peerTimeout/2 || took < 2*fetchHedgeDelay {
-			t.Errorf("the fetch took %s, with two holders that do not respond for %s each", took, fetchHedgeDelay)
+		if elapsed := time.Since(start); elapsed > peerTimeout/2 || elapsed < 2*fetchHedgeDelay {
+			t.Errorf("the fetch took %s, with two holders that do not respond for %s each", elapsed, fetchHedgeDelay)
 		}
 		has, err := m.stores["n0"].Has(t.Context(), key)
 		if !has || err != nil {
@@ -62,18 +62,18 @@ func TestLargeBlobIsVerifiedByReader(t *testing.T) {
 	if err := errors.Join(err, os.Remove(path), os.WriteFile(path, []byte("y"+content[1:]), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	offered, size, err := m.stores[order[0]].OpenForPeer(t.Context(), key)
+	peerReader, size, err := m.stores[order[0]].OpenForPeer(t.Context(), key)
 	if err != nil || size != int64(len(content)) {
 		t.Fatal(size, err)
 	}
-	_ = offered.Close()
+	_ = peerReader.Close()
 	if got, err := ReadAll(t.Context(), m.store(order[2]), key, size); err != nil || string(got) != content {
 		t.Errorf("%.10q, %v", got, err)
 	}
 }
 
-// A blob that is streamed through is not stored locally, and corruption in transit is detected at
-// its end.
+// A blob that is streamed from another node is not stored locally, and corruption in transit is
+// detected at the end of the stream.
 func TestOpenRemoteStreamsWithoutStoring(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)

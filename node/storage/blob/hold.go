@@ -53,7 +53,7 @@ func (m *Mesh) holdBatch(ctx context.Context, holdRemote MissingFunc, keys []str
 	var group errgroup.Group
 	group.SetLimit(holdConcurrency)
 	for _, key := range keys {
-		if _, need := m.targets(key); copies[key] >= need {
+		if _, required := m.targets(key); copies[key] >= required {
 			continue
 		}
 		group.Go(func() error { return m.rereplicate(ctx, key, copies[key] == 0 && !anyFailed) })

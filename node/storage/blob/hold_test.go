@@ -84,6 +84,6 @@ func TestHoldFailsForMissingBlob(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if err := m.store("n0").Hold(ctx, m.hold, []string{missing}); err == nil || errors.Is(err, ErrNotFound) {
-		t.Errorf("an unreachable node may have the blob: %v", err)
+		t.Errorf("with an unreachable node: got %v, want an error other than ErrNotFound", err)
 	}
 }

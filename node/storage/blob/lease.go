@@ -18,16 +18,16 @@ const Lease = 2 * time.Hour
 // unknown, so all blobs are leased at startup. It uses monotonic time, so a clock jump expires no
 // lease.
 type leases struct {
-	mu      sync.Mutex // guards the fields below, and is held while a blob is removed
-	now     func() time.Time
-	start   time.Time
-	written map[string]time.Time
-	pruned  time.Time
+	mu       sync.Mutex // guards the fields below, and is held while a blob is removed
+	now      func() time.Time
+	start    time.Time
+	written  map[string]time.Time
+	prunedAt time.Time
 }
 
 func newLeases() *leases {
 	now := time.Now()
-	return &leases{now: time.Now, start: now, written: map[string]time.Time{}, pruned: now}
+	return &leases{now: time.Now, start: now, written: map[string]time.Time{}, prunedAt: now}
 }
 
 // renew starts a new lease on a blob.
@@ -36,10 +36,10 @@ func (l *leases) renew(key string) {
 	defer l.mu.Unlock()
 	now := l.now()
 	l.written[key] = now
-	if now.Sub(l.pruned) < Lease/4 {
+	if now.Sub(l.prunedAt) < Lease/4 {
 		return
 	}
-	l.pruned = now
+	l.prunedAt = now
 	for key, at := range l.written {
 		if now.Sub(at) >= Lease {
 			delete(l.written, key)

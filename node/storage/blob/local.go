@@ -221,7 +221,7 @@ func (l *Local) Open(ctx context.Context, key string) (io.ReadCloser, int64, err
 	return f, size, nil
 }
 
-// maxPeerVerifySize is the size up to which Offer verifies a blob.
+// maxPeerVerifySize is the size up to which OpenForPeer verifies a blob.
 const maxPeerVerifySize = 16 << 20
 
 // OpenForPeer returns a blob's content for another node, which verifies what it receives. A large

@@ -44,7 +44,7 @@ type Peers interface {
 type ExternalStore interface {
 	// Get returns an error that wraps ErrNotFound if there is no such blob.
 	Get(ctx context.Context, key string) (io.ReadCloser, error)
-	// Keeps reports whether a blob is stored externally and so needs no copies on nodes.
+	// Keeps reports whether a blob is stored externally and therefore needs no copies on nodes.
 	Keeps(ctx context.Context, key string) (bool, error)
 }
 
@@ -163,7 +163,7 @@ func (m *Mesh) Path(ctx context.Context, key string) (string, error) {
 }
 
 // Has reports whether a blob exists. It queries every member once and does not wait for those that
-// are away, so it returns quickly where Open would retry.
+// are offline, so it returns quickly where Open would retry.
 func (m *Mesh) Has(ctx context.Context, key string) (bool, error) {
 	ok, err := m.Local.Has(ctx, key)
 	if ok || err != nil {
@@ -293,7 +293,7 @@ func ReadAll(ctx context.Context, s Store, key string, limit int64) ([]byte, err
 		return nil, err
 	}
 	if size > limit {
-		return nil, errors.Join(fmt.Errorf("blob %s is %d bytes, and the limit here is %d", key, size, limit), r.Close())
+		return nil, errors.Join(fmt.Errorf("blob %s is %d bytes, and the limit is %d", key, size, limit), r.Close())
 	}
 	var buf bytes.Buffer
 	_, err = buf.ReadFrom(&contextReader{ctx, r})

@@ -22,7 +22,7 @@ import (
 var (
 	errNodeDown   = errors.New("connection refused")
 	errHang       = errors.New("does not respond")
-	errGone       = errors.New("gone")
+	errNodeDead   = errors.New("node is dead")
 	errWrongBytes = errors.New("returns wrong bytes")
 	errSlow       = errors.New("returns one byte every two seconds")
 )
@@ -32,13 +32,13 @@ type fakeMesh struct {
 	t      *testing.T
 	mu     sync.Mutex
 	stores map[string]*Local
-	fault  map[string]error
+	faults map[string]error
 	gets   int
 	voters int
 }
 
 func newMesh(t *testing.T, n int) *fakeMesh {
-	m := &fakeMesh{t: t, stores: map[string]*Local{}, fault: map[string]error{}, voters: 1}
+	m := &fakeMesh{t: t, stores: map[string]*Local{}, faults: map[string]error{}, voters: 1}
 	for i := range n {
 		m.stores[fmt.Sprint("n", i)] = newTestLocal(t)
 	}
@@ -48,7 +48,7 @@ func newMesh(t *testing.T, n int) *fakeMesh {
 func (m *fakeMesh) setFault(node string, fault error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.fault[node] = fault
+	m.faults[node] = fault
 }
 
 func (m *fakeMesh) store(self string) *Mesh {
@@ -71,7 +71,7 @@ func (m *fakeMesh) Live() []string {
 	defer m.mu.Unlock()
 	var out []string
 	for n := range m.stores {
-		if m.fault[n] != errGone {
+		if m.faults[n] != errNodeDead {
 			out = append(out, n)
 		}
 	}
@@ -86,7 +86,7 @@ func (m *fakeMesh) VotersMajority() int {
 
 func (m *fakeMesh) reach(ctx context.Context, node string) (*Local, error) {
 	m.mu.Lock()
-	fault := m.fault[node]
+	fault := m.faults[node]
 	m.mu.Unlock()
 	switch {
 	case fault == errHang:
@@ -114,7 +114,7 @@ func (m *fakeMesh) Put(ctx context.Context, node, key string, open func() (io.Re
 func (m *fakeMesh) Get(ctx context.Context, node, key string) (io.ReadCloser, error) {
 	m.mu.Lock()
 	m.gets++
-	corrupt, slow := m.fault[node] == errWrongBytes, m.fault[node] == errSlow
+	corrupt, slow := m.faults[node] == errWrongBytes, m.faults[node] == errSlow
 	m.mu.Unlock()
 	l, err := m.reach(ctx, node)
 	if err != nil {
@@ -153,8 +153,8 @@ func TestProgressingTransferIsNotAborted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		got, err := ReadAll(t.Context(), m.store("n0"), key, 100)
-		if took := time.Since(start); err != nil || !bytes.Equal(got, content) || took < fetchTimeout {
-			t.Errorf("%q %v after %s", got, err, took)
+		if elapsed := time.Since(start); err != nil || !bytes.Equal(got, content) || elapsed < fetchTimeout {
+			t.Errorf("%q %v after %s", got, err, elapsed)
 		}
 	})
 }
@@ -191,17 +191,17 @@ func TestNumberOfCopies(t *testing.T) {
 func TestRankMovesFewKeys(t *testing.T) {
 	t.Parallel()
 	nodes := []string{"a", "b", "c", "d", "e"}
-	first := map[string]int{}
+	primaryCounts := map[string]int{}
 	for i := range 2000 {
 		key := KeyOf(fmt.Append(nil, i))
 		all := Rank(key, nodes)
-		first[all[0]]++
+		primaryCounts[all[0]]++
 		without := Rank(key, []string{"e", "d", "b", "a"})
 		if diff := cmp.Diff(slices.DeleteFunc(slices.Clone(all), func(n string) bool { return n == "c" }), without); diff != "" {
 			t.Fatal(diff)
 		}
 	}
-	for n, count := range first {
+	for n, count := range primaryCounts {
 		if count < 300 || count > 500 {
 			t.Errorf("%s holds %d of 2000", n, count)
 		}
@@ -213,7 +213,7 @@ func TestDeadNodeDoesNotStopWrites(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	m.voters = 2
-	m.setFault("n2", errGone)
+	m.setFault("n2", errNodeDead)
 	key, _, err := m.store("n0").Put(t.Context(), strings.NewReader("content"))
 	must(t, err)
 	if diff := cmp.Diff([]string{"n0", "n1"}, m.nodesWith(key)); diff != "" {
@@ -226,7 +226,7 @@ func TestPutWithoutMajorityWaitsAndReportsWhy(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)
 	m.voters = 2
-	m.setFault("n1", errGone)
+	m.setFault("n1", errNodeDead)
 	m.setFault("n2", errNodeDown)
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -240,8 +240,8 @@ func TestPutWithoutMajorityWaitsAndReportsWhy(t *testing.T) {
 		start := time.Now()
 		key, _, err := m.store("n0").Put(t.Context(), strings.NewReader("content"))
 		must(t, err)
-		if took := time.Since(start); took < time.Hour || took > time.Hour+5*time.Second {
-			t.Errorf("Put resumed after %s", took)
+		if elapsed := time.Since(start); elapsed < time.Hour || elapsed > time.Hour+5*time.Second {
+			t.Errorf("Put resumed after %s", elapsed)
 		}
 		if diff := cmp.Diff([]string{"n0", "n2"}, m.nodesWith(key)); diff != "" {
 			t.Error(diff)
@@ -261,13 +261,13 @@ func TestPutDoesNotWaitForSlowNode(t *testing.T) {
 		m.voters = 2
 		m.setFault(hanging, errHang)
 		synctest.Test(t, func(t *testing.T) {
-			death := time.AfterFunc(1200*time.Millisecond, func() { m.setFault(hanging, errGone) })
-			defer death.Stop()
+			killTimer := time.AfterFunc(1200*time.Millisecond, func() { m.setFault(hanging, errNodeDead) })
+			defer killTimer.Stop()
 			start := time.Now()
 			key, _, err := m.store(writer).Put(t.Context(), strings.NewReader(content))
 			must(t, err)
-			if took := time.Since(start); took > 2*time.Second {
-				t.Errorf("%d nodes: put took %s", n, took)
+			if elapsed := time.Since(start); elapsed > 2*time.Second {
+				t.Errorf("%d nodes: put took %s", n, elapsed)
 			}
 			if got := m.nodesWith(key); len(got) != min(3, n-1) {
 				t.Errorf("%d nodes: copies on %v", n, got)
@@ -295,8 +295,8 @@ func TestReadFromAnyNodeWithCopy(t *testing.T) {
 		if err != nil || !bytes.Equal(got, content) {
 			t.Errorf("%q %v", got, err)
 		}
-		if took := time.Since(start); took > peerTimeout+time.Second {
-			t.Errorf("the read took %s", took)
+		if elapsed := time.Since(start); elapsed > peerTimeout+time.Second {
+			t.Errorf("the read took %s", elapsed)
 		}
 		if !slices.Contains(m.nodesWith(key), reader) {
 			t.Error("the fetched copy was not kept")
@@ -318,8 +318,8 @@ func TestMissingHolderIsRetriedUntilTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		_, _, err := m.store("n0").Open(t.Context(), key)
-		if took := time.Since(start); !errors.Is(err, ErrNotFound) || took != fetchTimeout || !strings.Contains(err.Error(), "blob not found: "+key) {
-			t.Errorf("%v after %s", err, took)
+		if elapsed := time.Since(start); !errors.Is(err, ErrNotFound) || elapsed != fetchTimeout || !strings.Contains(err.Error(), "blob not found: "+key) {
+			t.Errorf("%v after %s", err, elapsed)
 		}
 		m.setFault("n1", errNodeDown)
 		if _, _, err = m.store("n0").Open(t.Context(), key); !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrNotFound) {
@@ -329,8 +329,8 @@ func TestMissingHolderIsRetriedUntilTimeout(t *testing.T) {
 		time.AfterFunc(20*time.Second, func() { m.setFault("n1", nil) })
 		start = time.Now()
 		got, err := ReadAll(t.Context(), m.store("n0"), key, 100)
-		if took := time.Since(start); err != nil || !bytes.Equal(got, content) || took < 20*time.Second || took > 23*time.Second {
-			t.Errorf("%q %v after %s", got, err, took)
+		if elapsed := time.Since(start); err != nil || !bytes.Equal(got, content) || elapsed < 20*time.Second || elapsed > 23*time.Second {
+			t.Errorf("%q %v after %s", got, err, elapsed)
 		}
 	})
 }

@@ -84,8 +84,8 @@ func (m *Mesh) repairBatch(ctx context.Context, findMissing MissingFunc, keys []
 	r.Examined += len(keys)
 	keysByNode, holders := map[string][]string{}, map[string][]string{}
 	for _, key := range keys {
-		live, need := m.targets(key)
-		holders[key] = live[:min(need, len(live))]
+		live, required := m.targets(key)
+		holders[key] = live[:min(required, len(live))]
 		for _, node := range holders[key] {
 			if node != m.Self {
 				keysByNode[node] = append(keysByNode[node], key)
@@ -125,7 +125,7 @@ func (m *Mesh) repairOne(ctx context.Context, key string, holders []string, lack
 		if lacking, known := lacks(node); node == m.Self || !known || !lacking || ctx.Err() != nil {
 			continue
 		}
-		if !checkedExternal && m.keptExternally(ctx, key) {
+		if !checkedExternal && m.storedExternally(ctx, key) {
 			return
 		}
 		checkedExternal = true
@@ -140,9 +140,9 @@ func (m *Mesh) repairOne(ctx context.Context, key string, holders []string, lack
 	}
 }
 
-// keptExternally reports whether a blob needs no copies on nodes, because it is in external storage
-// and not leased.
-func (m *Mesh) keptExternally(ctx context.Context, key string) bool {
+// storedExternally reports whether a blob needs no copies on nodes, because it is in external
+// storage and not leased.
+func (m *Mesh) storedExternally(ctx context.Context, key string) bool {
 	if m.External == nil || m.Local.leased(key) {
 		return false
 	}
@@ -170,7 +170,7 @@ func (m *Mesh) Scrub(ctx context.Context) (corrupt, lost int, err error) {
 			m.Log.Error("blob is corrupt on this node's disk", "blob", key, "error", err)
 			if err := m.fetchShared(ctx, key, err); err != nil {
 				lost++
-				m.Log.Error("found no intact copy of a corrupt blob", "blob", key, "error", err)
+				m.Log.Error("no intact copy of a corrupt blob was found", "blob", key, "error", err)
 			}
 		}
 		if !clock.Sleep(ctx, time.Duration(size)*time.Second/scrubRate-time.Since(start)) {

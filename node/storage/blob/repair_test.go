@@ -41,7 +41,7 @@ func TestRepairRestoresCopies(t *testing.T) {
 		}
 		keys = append(keys, key)
 	}
-	m.setFault("n1", errGone)
+	m.setFault("n1", errNodeDead)
 	m.stores["n4"] = newTestLocal(t) // replaces n1
 	m.setFault("n3", errNodeDown)    // does not respond
 	first, err := m.store("n0").Repair(t.Context(), m.Missing)
@@ -70,7 +70,7 @@ func TestRepairRestoresCopies(t *testing.T) {
 	}
 	for _, n := range []string{"n0", "n2", "n3", "n4"} {
 		if r, _ := m.store(n).Repair(t.Context(), m.Missing); r.Copied != 0 {
-			t.Errorf("%s copied %d again", n, r.Copied)
+			t.Errorf("%s copied %d blobs on the second pass, want 0", n, r.Copied)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func TestOnlyOneHolderRepairs(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.stores["n3"] = newTestLocal(t)
-	m.setFault("n1", errGone)
+	m.setFault("n1", errNodeDead)
 	copies := 0
 	for _, n := range []string{"n0", "n2"} { // both nodes see that n3 lacks the blob
 		missing := map[string]bool{"n3": true}
@@ -113,7 +113,7 @@ func TestScrubReplacesDamagedBlobs(t *testing.T) {
 		if err := os.Chmod(blobFile, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(blobFile, []byte("rotten"), 0o600); err != nil {
+		if err := os.WriteFile(blobFile, []byte("corrupt"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -161,9 +161,9 @@ func TestExternallyStoredBlobIsNotReplicated(t *testing.T) {
 		m.stores[fmt.Sprint("n", i)] = newTestLocal(t)
 	}
 	n0 := m.store("n0")
-	externalKey, localOnlyKey := KeyOf([]byte("kept")), KeyOf([]byte("alone"))
-	n0.External = fakeExternal{externalKey: "kept"}
-	for _, text := range []string{"kept", "alone"} {
+	externalKey, localOnlyKey := KeyOf([]byte("external")), KeyOf([]byte("local only"))
+	n0.External = fakeExternal{externalKey: "external"}
+	for _, text := range []string{"external", "local only"} {
 		must(t, m.stores["n0"].PutKey(t.Context(), KeyOf([]byte(text)), strings.NewReader(text)))
 	}
 	m.stores["n0"].Age(Lease)
@@ -171,12 +171,12 @@ func TestExternallyStoredBlobIsNotReplicated(t *testing.T) {
 		t.Errorf("%+v %v", r, err)
 	}
 	if got := len(m.nodesWith(externalKey)); got != 1 {
-		t.Errorf("on %d nodes", got)
+		t.Errorf("the external blob is on %d nodes, want 1", got)
 	}
 	if got := len(m.nodesWith(localOnlyKey)); got != 3 {
-		t.Errorf("on %d nodes", got)
+		t.Errorf("the local-only blob is on %d nodes, want 3", got)
 	}
-	r, _, err := n0.Open(t.Context(), externalKey) // leases it
+	r, _, err := n0.Open(t.Context(), externalKey) // leases the blob
 	must(t, err)
 	must(t, r.Close())
 	if r, err := n0.Repair(t.Context(), m.Missing); err != nil || r.Copied != 2 {

@@ -54,12 +54,12 @@ func (m *Mesh) replicateRound(ctx context.Context, key string, size int64, have 
 	defer cancel()
 	hedge := time.NewTicker(hedgeAfter)
 	defer hedge.Stop()
-	live, need := m.targets(key)
+	live, required := m.targets(key)
 	results := make(chan copyResult, len(live))
 	next, inFlight, copies, hedges := 0, 0, 0, 0
 	var failed, fullErrs []error
-	for copies < need {
-		for next < len(live) && copies+inFlight < need+hedges {
+	for copies < required {
+		for next < len(live) && copies+inFlight < required+hedges {
 			node := live[next]
 			next++
 			if have[node] {
@@ -79,7 +79,7 @@ func (m *Mesh) replicateRound(ctx context.Context, key string, size int64, have 
 				err := fmt.Errorf("node %s: %w", res.node, res.err)
 				if errors.Is(err, ErrFull) { // a node with a full disk does not count as live
 					fullErrs = append(fullErrs, err)
-					need = requiredCopies(len(live)-len(fullErrs), m.Peers.VotersMajority())
+					required = requiredCopies(len(live)-len(fullErrs), m.Peers.VotersMajority())
 				} else {
 					failed = append(failed, err)
 				}
@@ -90,13 +90,13 @@ func (m *Mesh) replicateRound(ctx context.Context, key string, size int64, have 
 		case <-hedge.C:
 			hedges++
 			current, _ := m.targets(key) // an unresponsive node may have been marked as gone by now
-			need = requiredCopies(len(current)-len(fullErrs), m.Peers.VotersMajority())
+			required = requiredCopies(len(current)-len(fullErrs), m.Peers.VotersMajority())
 		}
 	}
-	if copies >= need {
+	if copies >= required {
 		return nil
 	}
-	shortfallErr := fmt.Errorf("%w: %s is on %d of %d required nodes; %d are live", ErrUnderReplicated, key, copies, need, len(live))
+	shortfallErr := fmt.Errorf("%w: %s is on %d of %d required nodes; %d are live", ErrUnderReplicated, key, copies, required, len(live))
 	switch {
 	case len(failed) > 0: // these failures may be transient
 		for _, err := range fullErrs {
@@ -111,7 +111,7 @@ func (m *Mesh) replicateRound(ctx context.Context, key string, size int64, have 
 
 // targets returns the live nodes that can hold copies, in rank order for key, and the required
 // number of copies.
-func (m *Mesh) targets(key string) (live []string, need int) {
+func (m *Mesh) targets(key string) (live []string, required int) {
 	live = m.Peers.Live()
 	if m.Leaving != nil {
 		live = slices.DeleteFunc(live, m.Leaving)

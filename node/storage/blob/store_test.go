@@ -145,7 +145,7 @@ func checkConformance(t *testing.T, s Store) {
 		}
 	}
 	if _, err := ReadAll(ctx, s, KeyOf([]byte("hello")), 4); err == nil {
-		t.Error("more than the limit was read")
+		t.Error("ReadAll read past its limit")
 	}
 	absent := KeyOf([]byte("absent"))
 	if err := s.PutKey(ctx, absent, strings.NewReader("other")); !errors.Is(err, ErrHashMismatch) {
@@ -201,7 +201,7 @@ func FuzzKeys(f *testing.F) {
 		}
 		dir, file := blobPath(key)
 		if !filepath.IsLocal(file) || filepath.Dir(file) != dir || strings.Count(file, "/") != 3 || strings.Contains(file, "..") {
-			t.Errorf("%q is placed at %q", key, file)
+			t.Errorf("key %q maps to path %q", key, file)
 		}
 	})
 }
@@ -228,7 +228,7 @@ func TestNothingEscapesDirectory(t *testing.T) {
 	}
 	entries, err := os.ReadDir(outside)
 	if err != nil || len(entries) != 0 {
-		t.Errorf("written outside: %v %v", entries, err)
+		t.Errorf("files were written outside the directory: %v %v", entries, err)
 	}
 }
 

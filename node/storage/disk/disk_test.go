@@ -29,7 +29,7 @@ func TestReserveIsKeptFree(t *testing.T) {
 	}{{100, true, true}, {80, true, true}, {79, false, true}, {40, false, true}, {39, false, false}, {0, false, false}} {
 		free, d.measuredAt = c.free, time.Time{}
 		if others, own := d.CheckSpace(false), d.CheckSpace(true); (others == nil) != c.others || (own == nil) != c.own {
-			t.Errorf("%d left: %v, %v", c.free, others, own)
+			t.Errorf("%d bytes free: %v, %v", c.free, others, own)
 		}
 	}
 	if err := d.CheckSpace(false); !errors.Is(err, blob.ErrFull) || !strings.Contains(err.Error(), "node n1 has 0 B free in /data and reserves 80 B (--disk-reserve)") {

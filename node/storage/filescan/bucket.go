@@ -27,7 +27,7 @@ func (l *Listing) AddBucket(ctx context.Context, p Pattern, bucket *s3.Bucket) e
 			}
 		}
 	}
-	if dir, plain := p.asDirectory(); plain {
+	if dir, isLiteral := p.asDirectory(); isLiteral {
 		return l.list(ctx, dir, bucket, "", false)
 	}
 	return nil
@@ -36,7 +36,7 @@ func (l *Listing) AddBucket(ctx context.Context, p Pattern, bucket *s3.Bucket) e
 // list adds the objects in the pattern's directory whose names begin with prefix.
 func (l *Listing) list(ctx context.Context, p Pattern, bucket *s3.Bucket, prefix string, recursive bool) error {
 	_, folder, _ := s3.Split(p.Folder) // Parse has checked it
-	lastDir, entered := "", true
+	lastDir, reachable := "", true
 	for o, err := range bucket.List(ctx, folder+prefix, recursive) {
 		if err != nil {
 			return err
@@ -46,9 +46,9 @@ func (l *Listing) list(ctx context.Context, p Pattern, bucket *s3.Bucket, prefix
 			continue
 		}
 		if dir := directory(rest); dir != lastDir {
-			lastDir, entered = dir, l.isReachable(p, dir)
+			lastDir, reachable = dir, l.isReachable(p, dir)
 		}
-		if !entered {
+		if !reachable {
 			continue
 		}
 		err = l.add(p, rest, func() (File, bool) {

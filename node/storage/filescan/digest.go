@@ -16,9 +16,9 @@ const (
 	// For a file larger than maxFullHashBytes, only a sample of blocks is hashed, unless the
 	// trigger has identity="content".
 	maxFullHashBytes, sampleBlocks, blockSize = 256 << 20, 64, 1 << 20
-	// A poll starts no new hashes after hashTimeLimit, or after catchUpTimeLimit for files that
+	// A poll starts no new hashes after hashTimeLimit, or after backfillTimeLimit for files that
 	// have already been processed.
-	hashTimeLimit, catchUpTimeLimit = 10 * time.Second, time.Second
+	hashTimeLimit, backfillTimeLimit = 10 * time.Second, time.Second
 )
 
 var (

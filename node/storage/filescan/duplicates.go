@@ -29,25 +29,26 @@ func inOutputDirectory(f File) (output, nested bool) {
 // history indexes the files that have triggered runs.
 type history struct {
 	contents map[digest]bool
-	// removedAt maps each digest to the log time of the latest poll that found a file with that
-	// content missing. Files that were delivered to an output directory do not count.
+	// removedAt maps each digest to the log time of the latest poll at which a file with that
+	// content was found to be missing. Files that were delivered to an output directory do not
+	// count.
 	removedAt map[digest]int64
-	// shapes holds each shape (see record) with its digest, which may be unknown. anyShape holds
-	// the shapes without digests.
-	shapes   map[shapeKey]bool
-	anyShape map[uint32]bool
+	// signatures holds each signature (see record) with its digest, which may be unknown.
+	// anySignature holds the signatures without digests.
+	signatures   map[signatureKey]bool
+	anySignature map[uint32]bool
 }
 
-type shapeKey struct {
-	shape   uint32
-	content digest
+type signatureKey struct {
+	signature uint32
+	content   digest
 }
 
 func (m *State) history(present map[identity]bool, now int64) history {
-	h := history{map[digest]bool{}, map[digest]int64{}, map[shapeKey]bool{}, map[uint32]bool{}}
+	h := history{map[digest]bool{}, map[digest]int64{}, map[signatureKey]bool{}, map[uint32]bool{}}
 	for id, r := range m.records {
 		if m.isProcessed(id) {
-			h.contents[r.processed], h.shapes[shapeKey{r.shape, r.processed}], h.anyShape[r.shape] = true, true, true
+			h.contents[r.processed], h.signatures[signatureKey{r.signature, r.processed}], h.anySignature[r.signature] = true, true, true
 			if !present[id] && r.remark != remarkDeliveredToOutput {
 				h.removedAt[r.processed] = max(h.removedAt[r.processed], cmp.Or(-m.stamps[id], now))
 			}
@@ -59,7 +60,7 @@ func (m *State) history(present map[identity]bool, now int64) history {
 // moved reports whether a file with the same size and modification time has triggered a run, and is
 // not known to have different content.
 func (h history) moved(r record) bool {
-	return h.shapes[shapeKey{r.shape, r.latest}] || h.shapes[shapeKey{shape: r.shape}] || !r.latest.known() && h.anyShape[r.shape]
+	return h.signatures[signatureKey{r.signature, r.latest}] || h.signatures[signatureKey{signature: r.signature}] || !r.latest.known() && h.anySignature[r.signature]
 }
 
 // dropDuplicates computes the digests of the ready files, and removes the files that need no run.
@@ -126,7 +127,7 @@ func (p *Poll) isDuplicate(f File, h history) bool {
 		r.remark = remarkMoved
 	case p.source.ByContent && p.pending[r.latest]:
 		return true // the next poll determines whether a run was started for the other file
-	case !known && r.latest.known() && h.shapes[shapeKey{r.shape, r.latest}]:
+	case !known && r.latest.known() && h.signatures[signatureKey{r.signature, r.latest}]:
 		r.remark, skip = remarkRepeated, false
 	case output:
 		r.remark, skip = remarkDeliveredToOutput, false

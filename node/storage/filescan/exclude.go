@@ -17,8 +17,8 @@ var (
 		"lost+found", "network trash folder", "recycler", "system volume information", "temporary items", "~snapshot",
 	}
 	systemFiles = []string{"desktop.ini", "ehthumbs.db", "icon\r", "thumbs.db"}
-	// temporarySuffixes are the suffixes that programs give to files while writing them, before
-	// they rename them.
+	// temporarySuffixes are the suffixes that programs append to file names while writing the
+	// files, before they rename them.
 	temporarySuffixes = []string{".part", ".partial", ".filepart", ".crdownload", ".opdownload", ".tmp", "._copying_", ".gstmp", ".!qb", "~"}
 )
 

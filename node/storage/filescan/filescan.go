@@ -67,14 +67,14 @@ func (m *State) Compare(l *Listing, now int64, open func(path string) (*os.File,
 	case isTreeMarker(marker):
 		p.Ready = p.finishedTrees(candidates)
 	default:
-		p.Ready = []Group{{Files: p.stableFiles(p.withOwnMarker(candidates))}}
+		p.Ready = []Group{{Files: p.stableFiles(p.withPerFileMarker(candidates))}}
 	}
 	p.Ready = slices.DeleteFunc(p.Ready, func(g Group) bool { return len(g.Files) == 0 })
 	for _, g := range p.Ready {
 		slices.SortFunc(g.Files, compareByAge)
 	}
 	slices.SortFunc(p.Ready, func(a, b Group) int { return compareByAge(a.Files[0], b.Files[0]) })
-	p.catchUp(unhashed)
+	p.backfillDigests(unhashed)
 	p.dropDuplicates()
 	m.scope = scope{Patterns: p.source.What, Exclude: p.source.Exclude, Since: cmp.Or(m.scope.Since, now)}
 	return p
@@ -87,9 +87,9 @@ func compareByAge(a, b File) int {
 // classify returns the files that are new or changed, and the known ones that lack a digest.
 func (p *Poll) classify() (candidates, unhashed []File) {
 	m := p.state
-	var widened func(File) bool
+	var isNewlyMatched func(File) bool
 	if p.source.SkipExisting {
-		widened = m.scope.widened(p.source)
+		isNewlyMatched = m.scope.newlyMatched(p.source)
 	}
 	for _, f := range p.listing.Files {
 		id := fileIdentity(f)
@@ -99,7 +99,7 @@ func (p *Poll) classify() (candidates, unhashed []File) {
 		p.present[id] = true
 		r, recorded := m.records[id]
 		if !recorded || r.latest.known() && r.latest[0] != p.hasher.method(f) {
-			r = record{version: versionHash(f), shape: shapeHash(f), remark: r.remark}
+			r = record{version: versionHash(f), signature: signatureHash(f), remark: r.remark}
 		}
 		known := m.isProcessed(id)
 		switch {
@@ -107,9 +107,9 @@ func (p *Poll) classify() (candidates, unhashed []File) {
 		case p.source.SkipExisting && len(m.loadedParts) == 0:
 			m.stamps[id], known = stampStarted, true
 		case m.missedBeforeUpgrade(p.listing, f):
-			m.stamps[id], known, r.remark = stampStarted, true, remarkOverlooked
-		case widened != nil && widened(f):
-			m.stamps[id], known, r.remark = stampStarted, true, remarkWidened
+			m.stamps[id], known, r.remark = stampStarted, true, remarkMissedBeforeUpgrade
+		case isNewlyMatched != nil && isNewlyMatched(f):
+			m.stamps[id], known, r.remark = stampStarted, true, remarkPatternChanged
 		}
 		if r.version != versionHash(f) && (!known || r.processed.known()) {
 			p.rehash(f, &r)
@@ -145,11 +145,11 @@ func (p *Poll) rehash(f File, r *record) {
 	}
 }
 
-// catchUp computes the digests of files that were processed without one, newest first.
-func (p *Poll) catchUp(files []File) {
+// backfillDigests computes the digests of files that were processed without one, newest first.
+func (p *Poll) backfillDigests(files []File) {
 	slices.SortFunc(files, func(a, b File) int { return compareByAge(b, a) })
 	for _, f := range files {
-		d, err := p.hasher.digest(f, catchUpTimeLimit)
+		d, err := p.hasher.digest(f, backfillTimeLimit)
 		if errors.Is(err, errOutOfTime) {
 			return
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// epoch is second 0 of the tests.
+// epoch is the Unix time that the tests treat as second 0.
 const epoch = 1_000_000_000
 
 // fileAt returns a file written at the given second, as listed by a server that uses the content as
@@ -148,23 +148,23 @@ func TestWhenFileTriggersRun(t *testing.T) {
 	})
 }
 
-func TestContentDecidesWhenSizeAndTimeAreEqual(t *testing.T) {
+func TestContentIsComparedWhenSizeAndTimeAreEqual(t *testing.T) {
 	t.Parallel()
-	one, two, three := fileAt(0, "a", "1"), copied(5, fileAt(0, "a", "2")), copied(9, fileAt(0, "a", "3"))
+	v1, v2, v3 := fileAt(0, "a", "1"), copied(5, fileAt(0, "a", "2")), copied(9, fileAt(0, "a", "3"))
 	settle, content := state.Source{Rest: 10_000}, state.Source{ByContent: true}
 	playAll(t, map[string]scenario{
-		"replaced":             {steps: []step{poll(0, "a", one), poll(1, ""), poll(5, "a", two), poll(6, "", two), poll(7, "a", copied(7, one))}},
-		"only a new ctime":     {steps: []step{poll(0, "a", one), poll(1, "", copied(1, one))}},
-		"touch":                {steps: []step{poll(0, "a", one), poll(1, "a", fileAt(1, "a", "1"))}},
-		"a new path":           {steps: []step{poll(0, "a", one), poll(1, "b", movedTo("b", one)), poll(2, "sub/b", movedTo("sub/b", one))}},
-		"changes must settle":  {settle, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(20, "", three), poll(29, "", three), poll(30, "a", three)}},
-		"changed and reverted": {settle, []step{poll(0, "", one), poll(10, "a", one), poll(11, "", two), poll(12, "", copied(12, one)), poll(99, "", copied(12, one))}},
-		"repeated chmod":       {settle, []step{poll(0, "", one), poll(5, "", copied(5, one)), poll(10, "", copied(10, one)), poll(15, "a", copied(15, one))}},
-		"existing, replaced":   {state.Source{SkipExisting: true}, []step{poll(0, "", one), poll(5, "a", two)}},
+		"replaced":             {steps: []step{poll(0, "a", v1), poll(1, ""), poll(5, "a", v2), poll(6, "", v2), poll(7, "a", copied(7, v1))}},
+		"only a new ctime":     {steps: []step{poll(0, "a", v1), poll(1, "", copied(1, v1))}},
+		"touch":                {steps: []step{poll(0, "a", v1), poll(1, "a", fileAt(1, "a", "1"))}},
+		"a new path":           {steps: []step{poll(0, "a", v1), poll(1, "b", movedTo("b", v1)), poll(2, "sub/b", movedTo("sub/b", v1))}},
+		"changes must settle":  {settle, []step{poll(0, "", v1), poll(10, "a", v1), poll(11, "", v2), poll(20, "", v3), poll(29, "", v3), poll(30, "a", v3)}},
+		"changed and reverted": {settle, []step{poll(0, "", v1), poll(10, "a", v1), poll(11, "", v2), poll(12, "", copied(12, v1)), poll(99, "", copied(12, v1))}},
+		"repeated chmod":       {settle, []step{poll(0, "", v1), poll(5, "", copied(5, v1)), poll(10, "", copied(10, v1)), poll(15, "a", copied(15, v1))}},
+		"existing, replaced":   {state.Source{SkipExisting: true}, []step{poll(0, "", v1), poll(5, "a", v2)}},
 
-		"by content: moved":      {content, []step{poll(0, "a", one), poll(1, "", movedTo("b", one)), poll(2, "", movedTo("b", one))}},
-		"by content: restored":   {content, []step{poll(0, "a", one), poll(1, "", fileAt(-1, "a", "1")), poll(5, "a", two)}},
-		"by content: duplicates": {content, []step{poll(0, "a", one, fileAt(1, "b", "1")), poll(1, "", one, fileAt(1, "b", "1"))}},
+		"by content: moved":      {content, []step{poll(0, "a", v1), poll(1, "", movedTo("b", v1)), poll(2, "", movedTo("b", v1))}},
+		"by content: restored":   {content, []step{poll(0, "a", v1), poll(1, "", fileAt(-1, "a", "1")), poll(5, "a", v2)}},
+		"by content: duplicates": {content, []step{poll(0, "a", v1, fileAt(1, "b", "1")), poll(1, "", v1, fileAt(1, "b", "1"))}},
 	})
 }
 
@@ -244,8 +244,8 @@ func TestUpgradeStartsNoRun(t *testing.T) {
 	w.play(poll(99, "", delivered...), poll(100, "x/day=2/a", delivered...))
 }
 
-// A node of version 0.1.0 reads only the stamps.
-func TestStampsAloneRecordWhichFilesHadRuns(t *testing.T) {
+// A node running version 0.1.0 reads only the stamps.
+func TestStampsSufficeToRecordTriggeredFiles(t *testing.T) {
 	t.Parallel()
 	a, b := fileAt(0, "a", "1"), fileAt(0, "b", "1")
 	w := &watcher{T: t, source: state.Source{Rest: 1000}}
@@ -265,7 +265,7 @@ func TestFilesOnDisk(t *testing.T) {
 	change := func(size, offset int64, b byte, want string) {
 		t.Helper()
 		initial, _, _ := stat(name)
-		for current := initial; current.ChangeTime == initial.ChangeTime; current, _, _ = stat(name) { // ctime has a coarse clock
+		for current := initial; current.ChangeTime == initial.ChangeTime; current, _, _ = stat(name) { // ctime has coarse resolution
 			file, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY, 0o600)
 			must(t, err)
 			must(t, file.Truncate(size))
@@ -329,6 +329,6 @@ func TestEachFileGetsOneRun(t *testing.T) {
 	}
 	w.poll(11, all[0])
 	if w.poll(40*24*60*60, all[0]); len(w.parts) != 3 {
-		t.Errorf("%d parts are left for one file", len(w.parts))
+		t.Errorf("got %d parts for one file, want 3", len(w.parts))
 	}
 }

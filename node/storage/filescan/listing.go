@@ -42,7 +42,7 @@ type Listing struct {
 	limit      int
 
 	markers    map[string]File   // by path
-	neighbors  []File            // the other files, if a marker applies to a tree
+	otherFiles []File            // files that are not inputs, if a marker applies to a tree
 	incoming   map[string]string // temporary files of rsync, mapped to their matching final paths
 	downloads  map[string]bool   // the stems of .part files, with their directories
 	unmatched  map[string]bool
@@ -62,10 +62,10 @@ func (l *Listing) add(p Pattern, rest string, stat func() (File, bool)) error {
 	name, marker := path.Base(rest), l.source.Marker
 	isMarker := marker != "" && (name == marker || strings.HasPrefix(marker, ".") && strings.HasSuffix(name, marker))
 	if !isMarker && !l.isInput(p, rest) {
-		if isTreeMarker(marker) && len(l.neighbors) < MaxFiles && !l.exclusions.match(p.Folder, rest) {
+		if isTreeMarker(marker) && len(l.otherFiles) < MaxFiles && !l.exclusions.match(p.Folder, rest) {
 			if f, ok := stat(); ok {
 				f.root = len(p.Folder)
-				l.neighbors = append(l.neighbors, f)
+				l.otherFiles = append(l.otherFiles, f)
 			}
 		}
 		return nil
@@ -131,7 +131,7 @@ func (l *Listing) shouldEnter(p Pattern, rest string) bool {
 // AddFolder lists the directory of a pattern, and the subdirectories that may contain matches. A
 // directory name without wildcards matches all files in that directory.
 func (l *Listing) AddFolder(ctx context.Context, p Pattern) error {
-	if dir, plain := p.asDirectory(); plain {
+	if dir, isLiteral := p.asDirectory(); isLiteral {
 		if info, err := os.Stat(dir.Folder); err == nil && info.IsDir() {
 			p = dir
 		}

@@ -65,7 +65,7 @@ func TestPatterns(t *testing.T) {
 	t.Parallel()
 	dir := directoryWith(t, "a.csv", "B.CSV", ".hidden.csv", "c.csv.part", "~$d.csv", "e [1].csv", "f.tmp", "sub/g.csv", "sub/sub/h.csv",
 		".git/i.csv", "folder.csv/j.txt", "[2026] in/k.txt")
-	must(t, os.Symlink(dir, filepath.Join(dir, "sub/circle")))
+	must(t, os.Symlink(dir, filepath.Join(dir, "sub/loop")))
 	must(t, os.Symlink("nowhere", filepath.Join(dir, "broken.csv")))
 	for pattern, want := range map[string]string{
 		"*.csv":           "a.csv, e [1].csv",
@@ -137,11 +137,11 @@ func TestBucketListings(t *testing.T) {
 		_, err := backend.PutObject("bbb", key, nil, strings.NewReader(""), 0, nil)
 		must(t, err)
 	}
-	var lists atomic.Int64
+	var listRequests atomic.Int64
 	handler := gofakes3.New(backend).Server()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Has("list-type") {
-			lists.Add(1)
+			listRequests.Add(1)
 		}
 		handler.ServeHTTP(w, r)
 	}))
@@ -151,7 +151,7 @@ func TestBucketListings(t *testing.T) {
 	for _, c := range []struct {
 		pattern, marker, want string
 		markers               int
-		lists                 int64
+		listRequests          int64
 	}{
 		{"*.csv", "", "a.csv, dailyish.csv", 0, 1},
 		{"daily", "", "daily/b.csv", 0, 2},
@@ -160,12 +160,12 @@ func TestBucketListings(t *testing.T) {
 		{"d*.csv", "_SUCCESS", "dailyish.csv", 1, 2},
 		{"a.csv", ".done", "a.csv", 1, 3},
 	} {
-		lists.Store(0)
+		listRequests.Store(0)
 		listing, _ := NewListing(&state.Source{Marker: c.marker})
 		p, _ := Parse("s3://bbb/" + c.pattern)
 		must(t, listing.AddBucket(t.Context(), p, bucket))
-		if got := strings.ReplaceAll(joinPaths(listing.Files), "s3://bbb/", ""); got != c.want || len(listing.markers) != c.markers || lists.Load() != c.lists {
-			t.Errorf("%s: %s and %d markers with %d requests, want %+v", c.pattern, got, len(listing.markers), lists.Load(), c)
+		if got := strings.ReplaceAll(joinPaths(listing.Files), "s3://bbb/", ""); got != c.want || len(listing.markers) != c.markers || listRequests.Load() != c.listRequests {
+			t.Errorf("%s: %s and %d markers with %d requests, want %+v", c.pattern, got, len(listing.markers), listRequests.Load(), c)
 		}
 	}
 }

@@ -16,7 +16,7 @@ const (
 	// A marked tree must be unchanged for confirmQuietPeriod if its marker was written last, and
 	// for copyQuietPeriod if files were written after the marker. rest= overrides both.
 	confirmQuietPeriod, copyQuietPeriod = 1000, 10_000
-	// maxCopyGap is the maximum time between a marker and the next file of the same copy.
+	// maxCopyGap is the maximum time between a marker and the next file of the same copy operation.
 	maxCopyGap = 60 * 60 * 1000
 )
 
@@ -37,9 +37,9 @@ func (p *Poll) waitForMarker(f File) {
 	p.report.addWaiting("waits for a marker "+p.source.Marker+" that is not older than the file", f.Path)
 }
 
-// withOwnMarker returns the files that have a marker such as a.csv.done or a.done. A marker that is
-// older than its file belongs to an earlier file of that name.
-func (p *Poll) withOwnMarker(files []File) []File {
+// withPerFileMarker returns the files that have a marker such as a.csv.done or a.done. A marker
+// that is older than its file belongs to an earlier file of that name.
+func (p *Poll) withPerFileMarker(files []File) []File {
 	return slices.DeleteFunc(files, func(f File) bool {
 		for _, name := range []string{f.Path, strings.TrimSuffix(f.Path, path.Ext(f.Path))} {
 			if marker, ok := p.listing.markers[name+p.source.Marker]; ok && marker.Modified >= f.Modified {
@@ -108,21 +108,22 @@ func (p *Poll) finishedTrees(candidates []File) (groups []Group) {
 	if len(trees) == 0 {
 		return nil
 	}
-	p.addNeighbors(trees)
+	p.observeOtherFiles(trees)
 	for _, t := range trees {
 		if t.incoming != "" {
 			p.report.addWaiting("waits for rsync to finish a file", t.incoming)
 		} else if p.dropUnmarked(t); len(t.files) > 0 {
-			groups = append(groups, Group{Files: p.settled(t), Marked: true, marker: t.marker})
+			groups = append(groups, Group{Files: p.stableTreeFiles(t), Marked: true, marker: t.marker})
 		} else if !m.isProcessed(fileIdentity(t.marker)) {
-			p.expire(t)
+			p.expireMarker(t)
 		}
 	}
 	return groups
 }
 
-// expire records a marker without new files as used once no copy can still be in progress after it.
-func (p *Poll) expire(t *tree) {
+// expireMarker records a marker without new files as used, once a copy operation can no longer be
+// in progress.
+func (p *Poll) expireMarker(t *tree) {
 	stableFor := min(p.unchangedFor(fileIdentity(t.marker)), p.unchangedFor(observationID(t.marker.Path, "idle", t.temporary+t.other)))
 	if remaining := cmp.Or(p.source.Rest, copyQuietPeriod) - stableFor; remaining > 0 {
 		p.pollAgainIn(remaining)
@@ -137,9 +138,9 @@ func (p *Poll) useMarker(marker File) {
 	delete(p.state.records, observationID(marker.Path, "waiting", 0))
 }
 
-func (p *Poll) addNeighbors(trees map[string]*tree) {
+func (p *Poll) observeOtherFiles(trees map[string]*tree) {
 	var present map[string]bool
-	for _, f := range p.listing.neighbors {
+	for _, f := range p.listing.otherFiles {
 		marker, _ := p.listing.nearestMarker(f)
 		t := trees[marker.Path]
 		if t == nil {
@@ -182,12 +183,12 @@ func (t *tree) observe(f File, temporary bool) {
 func (p *Poll) dropUnmarked(t *tree) {
 	newer := func(f File) bool { return f.Modified > t.marker.Modified }
 	mtimeNotPreserved := t.marker.ChangeTime/1e6-t.marker.Modified < 2000 // some file systems round to two seconds
-	followed := slices.ContainsFunc(t.files, func(f File) bool { return newer(f) && f.Modified-t.marker.Modified <= maxCopyGap })
+	copyContinued := slices.ContainsFunc(t.files, func(f File) bool { return newer(f) && f.Modified-t.marker.Modified <= maxCopyGap })
 	// If part of such a copy has already been processed, that part may include the file that was
 	// copied right after the marker.
-	followed = followed || p.state.records[copyObservationID(t.marker)].since != 0
+	copyContinued = copyContinued || p.state.records[copyObservationID(t.marker)].since != 0
 	used := p.state.isProcessed(fileIdentity(t.marker))
-	if mtimeNotPreserved && followed && !used {
+	if mtimeNotPreserved && copyContinued && !used {
 		p.unchangedFor(copyObservationID(t.marker))
 		return
 	}
@@ -204,8 +205,8 @@ func copyObservationID(marker File) identity {
 	return observationID(marker.Path, "copied", uint64(marker.Modified))
 }
 
-// settled returns the files of a tree if it has stopped changing.
-func (p *Poll) settled(t *tree) []File {
+// stableTreeFiles returns the files of a tree if it has stopped changing.
+func (p *Poll) stableTreeFiles(t *tree) []File {
 	markerAge := p.unchangedFor(fileIdentity(t.marker))
 	stableFor := min(markerAge, p.unchangedFor(observationID(t.marker.Path, "temporary", t.temporary)))
 	quietPeriod := int64(confirmQuietPeriod)

@@ -17,8 +17,8 @@ func TestMarkers(t *testing.T) {
 	part, marker, later := fileAt(0, "x/a.json", "1"), fileAt(1, "x/_SUCCESS", ""), fileAt(20, "x/b.json", "2")
 	twoTrees := []File{part, marker, fileAt(0, "y/day=1/a.json", "1"), fileAt(0, "y/day=2/a.json", "1"), fileAt(1, "y/_SUCCESS", ""), fileAt(0, "z/a.json", "1")}
 	nextExport, hidden := []File{fileAt(3590, "x/a.json", "3"), fileAt(3591, "x/_SUCCESS", ""), fileAt(3592, "x/b.json", "4")}, fileAt(2, "x/.data.sha256", "")
-	slow := successMarkerSource
-	slow.Rest = 60_000
+	settleSource := successMarkerSource
+	settleSource.Rest = 60_000
 	playAll(t, map[string]scenario{
 		"a suffix": {state.Source{Marker: ".done"}, []step{poll(0, "", a, b), poll(1, "a.csv b.csv", a, b, fileAt(0, "a.csv.done", ""), fileAt(0, "b.done", "")),
 			poll(2, "", grown, fileAt(0, "a.csv.done", "")), poll(3, "a.csv", grown, fileAt(2, "a.csv.done", ""))}},
@@ -30,7 +30,7 @@ func TestMarkers(t *testing.T) {
 		"a hidden file":            {state.Source{Marker: "_SUCCESS"}, []step{poll(2, "", part, marker, hidden), poll(12, "x/a.json", part, marker, hidden)}},
 		"yesterday's marker":       {successMarkerSource, []step{poll(20, "", fileAt(-86400, "x/_SUCCESS", ""), later), poll(99, "", fileAt(-86400, "x/_SUCCESS", ""), later)}},
 		"an old marker, preserved": {successMarkerSource, []step{poll(20, "", copied(20, marker), later), poll(99, "", copied(20, marker), later)}},
-		"settle time":              {slow, []step{poll(1, "", part, marker), poll(60, "", part, marker), poll(61, "x/a.json", part, marker)}},
+		"settle time":              {settleSource, []step{poll(1, "", part, marker), poll(60, "", part, marker), poll(61, "x/a.json", part, marker)}},
 		"rsync has stalled":        {successMarkerSource, []step{poll(1, "", part, marker, fileAt(1, "x/.b.json.Ab3dEf", "")), poll(999, "", part, marker, fileAt(1, "x/.b.json.Ab3dEf", ""))}},
 		"a marker after each file": {successMarkerSource, []step{poll(1, "", part, marker), poll(21, "x/a.json x/b.json", part, later, fileAt(21, "x/_SUCCESS", ""), fileAt(22, "x/c.json", ""))}},
 		"a log that keeps growing": {successMarkerSource, []step{poll(2, "", part, marker, fileAt(2, "x/log", "1")), poll(200, "", part, marker, fileAt(200, "x/log", "12")),
@@ -46,7 +46,7 @@ func TestCopiedTreeGetsOneRun(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		names := []string{"e/_SUCCESS", "e/p0.json", "e/p1.json", "e/d/p2.json", "e/d/p3.json", "e/big.bin"}
 		rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-		keepTimes, temporary, pollInterval := rng.IntN(2) == 0, rng.IntN(2) == 0, 1+rng.Int64N(15)
+		preserveTimes, temporary, pollInterval := rng.IntN(2) == 0, rng.IntN(2) == 0, 1+rng.Int64N(15)
 		w, second := &watcher{T: t, source: successMarkerSource}, int64(0)
 		var done []File
 		var runs []string
@@ -69,7 +69,7 @@ func TestCopiedTreeGetsOneRun(t *testing.T) {
 				tick(fileAt(second, partial, strings.Repeat("x", n)))
 			}
 			f := fileAt(second, name, strings.Repeat("x", size))
-			if keepTimes {
+			if preserveTimes {
 				f = copied(second, fileAt(-1000, name, strings.Repeat("x", size)))
 			}
 			done = append(done, f)
@@ -79,7 +79,7 @@ func TestCopiedTreeGetsOneRun(t *testing.T) {
 			tick()
 		}
 		if len(runs) != 1 || strings.Count(runs[0], ".json") != 4 {
-			t.Fatalf("seed %d: %v, times %t, temporary names %t, every %d s: runs for %q", seed, names, keepTimes, temporary, pollInterval, runs)
+			t.Fatalf("seed %d: %v, preserved times %t, temporary names %t, every %d s: runs for %q", seed, names, preserveTimes, temporary, pollInterval, runs)
 		}
 	}
 }

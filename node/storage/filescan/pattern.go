@@ -102,7 +102,7 @@ func matches(parts, names []string, dir bool) bool {
 
 // covers reports whether the pattern matches the whole path of a file.
 func (p Pattern) covers(file string) bool {
-	if dir, plain := p.asDirectory(); plain && directory(file) == dir.Folder {
+	if dir, isLiteral := p.asDirectory(); isLiteral && directory(file) == dir.Folder {
 		return true
 	}
 	rest, below := strings.CutPrefix(file, p.Folder)

@@ -12,21 +12,21 @@ type remark byte
 
 const (
 	remarkNone remark = iota
-	remarkWidened
+	remarkPatternChanged
 	remarkMoved
 	remarkDuplicate
 	remarkRepeated
-	remarkOverlooked
+	remarkMissedBeforeUpgrade
 	remarkDeliveredToOutput // not reported
 )
 
 var remarkTexts = map[remark]string{
-	remarkNone:       "skips known files that have not changed",
-	remarkWidened:    "skips old files that match only since the pattern was changed, because of existing=False; touch a file to start a run",
-	remarkOverlooked: "skips files that the version before the upgrade missed; touch a file, and then its marker if it has one, to start a run",
-	remarkMoved:      "skips files that were moved to a subfolder after their run",
-	remarkDuplicate:  "skips files whose content has already been processed",
-	remarkRepeated:   `started another run for moved or copied files; use exclude= or identity="content" to prevent this`,
+	remarkNone:                "skips known files that have not changed",
+	remarkPatternChanged:      "skips old files that match only since the pattern was changed, because of existing=False; touch a file to start a run",
+	remarkMissedBeforeUpgrade: "skips files that the version before the upgrade missed; touch a file, and then its marker if it has one, to start a run",
+	remarkMoved:               "skips files that were moved to a subfolder after their run",
+	remarkDuplicate:           "skips files whose content has already been processed",
+	remarkRepeated:            `started another run for moved or copied files; use exclude= or identity="content" to prevent this`,
 }
 
 // tally counts files, and keeps one as an example.

@@ -16,9 +16,9 @@ type scope struct {
 	Since int64 `json:"since"`
 }
 
-// widened returns a function that reports whether a file is older than the trigger, and matches
-// only because the patterns have changed. It returns nil if the patterns have not changed.
-func (old scope) widened(s *state.Source) func(File) bool {
+// newlyMatched returns a function that reports whether a file is older than the trigger, and
+// matches only because the patterns have changed. It returns nil if the patterns have not changed.
+func (old scope) newlyMatched(s *state.Source) func(File) bool {
 	if old.Since == 0 || slices.Equal(old.Patterns, s.What) && slices.Equal(old.Exclude, s.Exclude) {
 		return nil
 	}

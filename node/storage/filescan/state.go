@@ -18,8 +18,8 @@ const (
 	// milliseconds. An unmounted share looks like an empty directory, and its files must not count
 	// as new when they come back.
 	missingFileRetention = 30 * 24 * 60 * 60 * 1000
-	// maxMissingFiles is how many such files are remembered. The most recently disappeared ones are
-	// kept.
+	// maxMissingFiles is how many missing files are remembered. The files that disappeared most
+	// recently are kept.
 	maxMissingFiles = MaxFiles
 	// A table is split into parts of about filesPerPart files, so that a new file rewrites only
 	// small blobs.
@@ -49,13 +49,14 @@ func fileIdentity(f File) identity {
 // for files that have not triggered a run yet.
 const stampStarted = 0
 
-// record holds the data about a file besides its identity.
+// record holds a file's data other than its identity.
 type record struct {
 	// version is a hash of the ctime or ETag at which latest was read.
 	version uint32
-	// shape is a hash of the size and modification time, which a file keeps when it is moved.
-	shape  uint32
-	remark remark
+	// signature is a hash of the size and modification time, which do not change when a file is
+	// moved.
+	signature uint32
+	remark    remark
 	// processed is the digest of the content for which a run was started.
 	processed, latest digest
 	// since is the log time from which the file has been unchanged, while it waits for its run.
@@ -65,7 +66,7 @@ type record struct {
 func versionHash(f File) uint32 {
 	return uint32(xxhash.Sum64String(f.ETag)) ^ hashNumbers(f.ChangeTime, 0)
 }
-func shapeHash(f File) uint32 { return hashNumbers(f.Size, f.Modified) }
+func signatureHash(f File) uint32 { return hashNumbers(f.Size, f.Modified) }
 
 func hashNumbers(a, b int64) uint32 {
 	var buf [16]byte
@@ -207,10 +208,10 @@ func decodeTable[V any](data []byte, table map[identity]V, decode func([]byte) (
 	return nil
 }
 
-// appendRecord writes version, shape, remark, processed and since. latest follows if since is set;
-// otherwise it equals processed.
+// appendRecord writes version, signature, remark, processed and since. latest follows if since is
+// set; otherwise it equals processed.
 func appendRecord(raw []byte, r record) []byte {
-	raw = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(raw, r.version), r.shape)
+	raw = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(raw, r.version), r.signature)
 	raw = binary.AppendVarint(append(append(raw, byte(r.remark)), r.processed[:]...), r.since)
 	if r.since != 0 {
 		raw = append(raw, r.latest[:]...)
@@ -223,7 +224,7 @@ func decodeRecord(raw []byte) (r record, n int) {
 	if r.since, n = binary.Varint(raw[min(fixed, len(raw)):]); n <= 0 {
 		return r, 0
 	}
-	r.version, r.shape, r.remark = binary.BigEndian.Uint32(raw), binary.BigEndian.Uint32(raw[4:]), remark(raw[8])
+	r.version, r.signature, r.remark = binary.BigEndian.Uint32(raw), binary.BigEndian.Uint32(raw[4:]), remark(raw[8])
 	r.processed, n = digest(raw[9:]), fixed+n
 	if r.latest = r.processed; r.since == 0 {
 		return r, n

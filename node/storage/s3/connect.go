@@ -55,7 +55,7 @@ func open(endpoint *url.URL, transport http.RoundTripper, cloud credentials.Prov
 	if err != nil {
 		return nil, fmt.Errorf("cannot reach S3 at %s: %w", endpoint.Host, err)
 	}
-	return &Bucket{client: client, creds: creds, name: bucket, prefix: prefix, part: partSize}, nil
+	return &Bucket{client: client, creds: creds, name: bucket, prefix: prefix, partSize: partSize}, nil
 }
 
 // firstNonEmpty returns the first of its arguments that is not empty.

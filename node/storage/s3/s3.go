@@ -28,7 +28,7 @@ type Bucket struct {
 	client       *minio.Client
 	creds        *credentials.Credentials
 	name, prefix string
-	part         int64 // partSize, but smaller in tests
+	partSize     int64 // the constant partSize, but smaller in tests
 }
 
 // IsURL reports whether location is an s3:// URL.

@@ -24,9 +24,9 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// server starts a fake S3 server that passes each request to check first. If check returns false,
-// it has written the response.
-func server(t *testing.T, check func(http.ResponseWriter, *http.Request) bool, options ...gofakes3.Option) (*httptest.Server, *s3mem.Backend) {
+// startServer starts a fake S3 server that passes each request to check first. If check returns
+// false, it has written the response.
+func startServer(t *testing.T, check func(http.ResponseWriter, *http.Request) bool, options ...gofakes3.Option) (*httptest.Server, *s3mem.Backend) {
 	t.Helper()
 	store := s3mem.New()
 	if err := store.CreateBucket("bucket"); err != nil {
@@ -94,7 +94,7 @@ func (b *brokenReader) Read(p []byte) (int, error) {
 // https://cloud.google.com/storage/docs/xml-api/put-object,
 // https://cloud.google.com/storage/docs/multipart-uploads
 func TestGoogle(t *testing.T) {
-	srv, store := server(t, func(w http.ResponseWriter, r *http.Request) bool {
+	srv, store := startServer(t, func(w http.ResponseWriter, r *http.Request) bool {
 		if len(r.TransferEncoding) > 0 && r.Header.Get("x-amz-decoded-content-length") == "" {
 			http.Error(w, "<Error><Code>MissingContentLength</Code><Message>x-amz-decoded-content-length is missing</Message></Error>", http.StatusLengthRequired)
 			return false
@@ -107,7 +107,7 @@ func TestGoogle(t *testing.T) {
 	}, gofakes3.WithHostBucket(true))
 	b := connect(t, srv, "http://storage.googleapis.com", "bucket", &credentials.EnvAWS{})
 	const part = 1 << 10
-	b.part = part
+	b.partSize = part
 	for _, length := range []int{0, 1, part - 1, part, part + 1, 2 * part} {
 		content := bytes.Repeat([]byte("0123456789abcde\n"), length/16+1)[:length]
 		for _, size := range []int64{-1, int64(length)} {
@@ -143,7 +143,7 @@ func TestGoogle(t *testing.T) {
 // other tools.
 func TestEndpointWithPath(t *testing.T) {
 	const prefix = "/storage/v1/s3 ü"
-	srv, store := server(t, func(w http.ResponseWriter, r *http.Request) bool {
+	srv, store := startServer(t, func(w http.ResponseWriter, r *http.Request) bool {
 		if want := signature(r, "secret"); !strings.HasSuffix(r.Header.Get("Authorization"), "Signature="+want) {
 			t.Errorf("%s %s has a wrong signature: %s, want %s", r.Method, r.URL, r.Header.Get("Authorization"), want)
 		}
@@ -170,8 +170,8 @@ func TestEndpointWithPath(t *testing.T) {
 	}
 }
 
-// signature computes the signature of a request as its receiver does, from the headers that the
-// sender signed. https://docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html
+// signature computes the signature of a request as the server does, from the headers that the
+// client signed. https://docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html
 func signature(r *http.Request, secret string) string {
 	_, scope, _ := strings.Cut(r.Header.Get("Authorization"), "/") // DATE/REGION/s3/aws4_request, SignedHeaders=A;B, Signature=...
 	scope, names, _ := strings.Cut(scope, ", SignedHeaders=")
@@ -203,7 +203,7 @@ func hash(key []byte, text string) []byte {
 // Some providers display a bucket's URL instead of the server's endpoint, so the endpoint may
 // already include the bucket name.
 func TestEndpointIncludesBucket(t *testing.T) {
-	srv, store := server(t, allowAll)
+	srv, store := startServer(t, allowAll)
 	if err := connect(t, srv, srv.URL+"/bucket", "bucket", &credentials.EnvAWS{}).Put(t.Context(), "key", -1, strings.NewReader("text")); err != nil {
 		t.Fatal(err)
 	}
@@ -213,8 +213,8 @@ func TestEndpointIncludesBucket(t *testing.T) {
 }
 
 // A missing object is not an error, but a missing bucket is.
-func TestMissing(t *testing.T) {
-	srv, _ := server(t, allowAll)
+func TestMissingObjectAndBucket(t *testing.T) {
+	srv, _ := startServer(t, allowAll)
 	b, missingBucket := connect(t, srv, srv.URL, "bucket", &credentials.EnvAWS{}), connect(t, srv, srv.URL, "nowhere", &credentials.EnvAWS{})
 	if exists, err := b.Has(t.Context(), "key"); exists || err != nil {
 		t.Error(exists, err)
@@ -233,7 +233,7 @@ func TestMissing(t *testing.T) {
 // Credentials that may write but not list get 403 for a missing object.
 // https://docs.aws.amazon.com/AmazonS3/latest/API/API_HeadObject.html
 func TestRefused(t *testing.T) {
-	srv, store := server(t, func(w http.ResponseWriter, r *http.Request) bool {
+	srv, store := startServer(t, func(w http.ResponseWriter, r *http.Request) bool {
 		if r.Method != http.MethodPut {
 			w.WriteHeader(http.StatusForbidden)
 		}
@@ -262,7 +262,7 @@ func TestWithoutCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unresponsive.Close()
-	srv, _ := server(t, func(w http.ResponseWriter, r *http.Request) bool {
+	srv, _ := startServer(t, func(w http.ResponseWriter, r *http.Request) bool {
 		w.WriteHeader(http.StatusForbidden)
 		return false
 	})
@@ -314,7 +314,7 @@ func TestValidCredentialsSurviveFailedRefresh(t *testing.T) {
 	}
 }
 
-// oneShotProvider returns credentials that need an immediate refresh, and none after that.
+// oneShotProvider returns credentials that need an immediate refresh, and fails on later calls.
 type oneShotProvider struct{ calls int }
 
 func (o *oneShotProvider) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {

@@ -44,7 +44,7 @@ type upload struct {
 }
 
 func (u *upload) run(ctx context.Context) error {
-	bufSize := u.b.part
+	bufSize := u.b.partSize
 	if u.size >= 0 {
 		bufSize = min(bufSize, u.size)
 	}
@@ -52,7 +52,7 @@ func (u *upload) run(ctx context.Context) error {
 	if err := u.next(); err != nil {
 		return err
 	}
-	if u.read < u.b.part {
+	if u.read < u.b.partSize {
 		_, err := u.b.client.PutObject(ctx, u.b.name, u.name, bytes.NewReader(u.part.Bytes()), u.read, options)
 		return err
 	}
@@ -72,9 +72,9 @@ func (u *upload) run(ctx context.Context) error {
 // next reads the next part, which is empty at the end.
 func (u *upload) next() error {
 	u.part.Reset()
-	n, err := u.part.ReadFrom(io.LimitReader(u.r, u.b.part))
+	n, err := u.part.ReadFrom(io.LimitReader(u.r, u.b.partSize))
 	u.read += n
-	if err == nil && n < u.b.part && u.size >= 0 && u.read != u.size {
+	if err == nil && n < u.b.partSize && u.size >= 0 && u.read != u.size {
 		err = fmt.Errorf("read %d bytes, expected %d", u.read, u.size)
 	}
 	return err

@@ -23,9 +23,9 @@ type Source struct {
 	Archive *archive.Reader
 }
 
-// Next returns up to limit items starting at item, blocking until there are any. If no more items
-// will follow, it returns the stream's ending.
-func (n Source) Next(ctx context.Context, workspace, stream string, item int64, limit int) ([]state.Value, *state.Ending, error) {
+// Next returns up to limit items starting at item, blocking until one is available. If no more
+// items will follow, it returns the stream's final status.
+func (n Source) Next(ctx context.Context, workspace, stream string, item int64, limit int) ([]state.Value, *state.StreamEnd, error) {
 	id, _ := state.ParseStreamID(stream)
 	for refreshed := false; ; {
 		view, err := n.Archive.WithRun(ctx, n.Store.View().Watching(), id.Run)
@@ -44,7 +44,7 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 			continue
 		}
 		if s == nil || view.Project(s.Workspace) != view.Project(workspace) {
-			return nil, &state.Ending{Reason: "not_found"}, nil
+			return nil, &state.StreamEnd{Reason: "not_found"}, nil
 		}
 		items, err := n.Archive.Items(ctx, view, id, item)
 		if len(items) > 0 {
@@ -62,9 +62,10 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 	}
 }
 
-// unreadableEnding returns the ending that readers get if the items of a stream cannot be read.
-func unreadableEnding(err error) *state.Ending {
-	return &state.Ending{Reason: scheduler.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: err.Error()}}
+// unreadableEnding returns the final status that readers get if the items of a stream cannot be
+// read.
+func unreadableEnding(err error) *state.StreamEnd {
+	return &state.StreamEnd{Reason: scheduler.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: err.Error()}}
 }
 
 // Workspace returns the workspace of a session. It waits for the session, which may only just have

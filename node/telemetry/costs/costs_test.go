@@ -10,7 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 )
 
-// sampleCosts sums six runs of a growing report, latest first, and one run of another workflow.
+// sampleCosts sums six runs of a report whose memory usage grows, latest first, and one run of
+// another workflow.
 func sampleCosts(t *testing.T, by string, limit int) apitype.Costs {
 	t.Helper()
 	sum, err := NewSum(by)
@@ -24,15 +25,15 @@ func sampleCosts(t *testing.T, by string, limit int) apitype.Costs {
 			{Task: "m/load", Node: "beta", Attempts: 1, CPU: 5000, Memory: 5},
 		}})
 	}
-	sum.Add(&archive.Run{Module: "m", Target: "tidy", CreatedAt: 3000, Costs: []archive.Cost{{Task: "m/tidy", Node: "beta", Attempts: 1, CPU: 2000}}})
+	sum.Add(&archive.Run{Module: "m", Target: "cleanup", CreatedAt: 3000, Costs: []archive.Cost{{Task: "m/cleanup", Node: "beta", Attempts: 1, CPU: 2000}}})
 	return sum.Document(0, 3000, limit)
 }
 
 func TestRows(t *testing.T) {
 	t.Parallel()
 	for by, want := range map[string]string{ // name, runs, CPU time
-		"workflow":   "m/report 6 60, m/tidy 1 2",
-		"task":       "m/load 6 54, m/report 6 6, m/tidy 1 2",
+		"workflow":   "m/report 6 60, m/cleanup 1 2",
+		"task":       "m/load 6 54, m/report 6 6, m/cleanup 1 2",
 		"node":       "beta 7 32, alpha 6 30",
 		"person":     "ann 6 60,  1 2",
 		"label":      "team=sales 6 60, year=2026 6 60,  1 2",

@@ -12,7 +12,7 @@ import (
 
 // Three writers write each line to between one and three of four journals, some lines twice.
 // Existing lines are read backward in pages of random size while new lines arrive, and the new
-// lines are read from the Later cursor. Together the two reads return all lines, in order.
+// lines are read from NewerCursor. Together the two reads return all lines, in order.
 func TestReadingBackwardReturnsAllLines(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(40) {

@@ -59,11 +59,11 @@ func (j *Journal) References(yield func(key string)) error {
 func (j *Journal) shardBlobs(shard int) (keys, large []string) {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
-	for _, g := range j.shards[shard] {
-		if g.blobs.overflow {
-			large = append(large, g.path)
+	for _, seg := range j.shards[shard] {
+		if seg.blobs.overflow {
+			large = append(large, seg.path)
 		}
-		for key := range g.blobs.keys {
+		for key := range seg.blobs.keys {
 			keys = append(keys, key)
 		}
 	}
@@ -73,7 +73,7 @@ func (j *Journal) shardBlobs(shard int) (keys, large []string) {
 func readBlobs(path string, yield func(key string)) error {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // dropped meanwhile
+		return nil // dropped in the meantime
 	}
 	if err != nil {
 		return fmt.Errorf("cannot read log segment: %w", err)

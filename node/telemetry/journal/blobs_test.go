@@ -73,7 +73,7 @@ func TestReferencesFailsOnUnreadableSegment(t *testing.T) {
 	j.Stop()
 	first := segmentFile(t, dir)
 	j = open(t, dir, Options{})
-	mustAppend(t, j, withBlob("r", "b2", "f2")) // so that the first segment is not a tail that Open reads
+	mustAppend(t, j, withBlob("r", "b2", "f2")) // so that Open does not read the first segment as the tail
 	j.Stop()
 	reopened := open(t, dir, Options{})
 	must(t, os.Remove(first))

@@ -147,16 +147,16 @@ func TestAppendHonorsContext(t *testing.T) {
 func TestLinesAreFilteredByLevelAndPattern(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
-	low, high, plain := withBlob("r", "b", "f"), line("r", "e", 2, "read {n} of {what}"), line("r", "e", 3, "")
+	low, high, plain := withBlob("r", "b", "f"), line("r", "e", 2, "read {n} of {items}"), line("r", "e", 3, "")
 	high.Level, plain.Template = 4, nil
-	high.Values = map[string]Value{"n": {Type: "raw", Data: []byte("12")}, "what": {Type: "raw", Data: []byte(`"mails"`)}, "at": {Type: "raw", Data: []byte(`[1, 2]`)}}
+	high.Values = map[string]Value{"n": {Type: "raw", Data: []byte("12")}, "items": {Type: "raw", Data: []byte(`"emails"`)}, "at": {Type: "raw", Data: []byte(`[1, 2]`)}}
 	mustAppend(t, j, low, high, plain)
 	for _, c := range []struct {
 		q    Query
 		want int
 	}{
-		{Query{}, 3}, {Query{Level: 4}, 1}, {Query{Level: 5}, 0}, {Query{Grep: "12 of mails"}, 1}, {Query{Grep: `at=\[1,2\]$`}, 1},
-		{Query{Grep: "see {x}$"}, 0}, {Query{Grep: `see \{x\}`}, 1}, {Query{Grep: "^$"}, 1}, {Query{Grep: "(?i)MAILS", Level: 4}, 1},
+		{Query{}, 3}, {Query{Level: 4}, 1}, {Query{Level: 5}, 0}, {Query{Grep: "12 of emails"}, 1}, {Query{Grep: `at=\[1,2\]$`}, 1},
+		{Query{Grep: "see {x}$"}, 0}, {Query{Grep: `see \{x\}`}, 1}, {Query{Grep: "^$"}, 1}, {Query{Grep: "(?i)EMAILS", Level: 4}, 1},
 	} {
 		c.q.RunID = "r"
 		if got := readAll(t, j, c.q); len(got) != c.want {

@@ -22,11 +22,11 @@ type Position struct {
 	Index   int    `json:"i"` // 1-based index in the record at Offset; 0 is before the first entry
 }
 
-// Cover is the contiguous range [From, To] of an origin's sequence numbers that a journal scanned,
-// up to and including the current entry. Only the entry at To matched the query. A backward query
-// uses the bitwise complements of the sequence numbers, so that they still increase and the same
-// rules apply.
-type Cover struct {
+// SeqRange is the contiguous range [From, To] of an origin's sequence numbers that a journal
+// scanned, up to and including the current entry. Only the entry at To matched the query. A
+// backward query uses the bitwise complements of the sequence numbers, so that they still increase
+// and the same rules apply.
+type SeqRange struct {
 	Origin string `json:"w"`
 	From   uint64 `json:"f"`
 	To     uint64 `json:"t"`
@@ -72,12 +72,12 @@ func (c Cursor) decode() (progress, error) {
 	return p, nil
 }
 
-func (p progress) markSeen(c Cover) { p.Seen[c.Origin] = p.Seen[c.Origin].add(c.From, c.To) }
+func (p progress) markSeen(c SeqRange) { p.Seen[c.Origin] = p.Seen[c.Origin].add(c.From, c.To) }
 
 // advance moves the position in the page's journal past the first n entries of the page, or past
 // everything that was scanned if n includes all of the page's entries.
 func (p progress) advance(page Page, n int) (moved bool) {
-	if n == len(page.Covers) && page.End != (Position{}) {
+	if n == len(page.Ranges) && page.End != (Position{}) {
 		for _, c := range page.Trailing {
 			p.markSeen(c)
 		}
@@ -116,20 +116,20 @@ type Page struct {
 	// range scanned.
 	Journal   string     `json:"journal,omitempty"`
 	Positions []Position `json:"positions,omitempty"`
-	Covers    []Cover    `json:"covers,omitempty"`
+	Ranges    []SeqRange `json:"covers,omitempty"`
 	// End is where reading ended, and Trailing holds the ranges scanned after the last entry of
 	// each origin. Older nodes omit both.
-	End      Position `json:"end,omitzero"`
-	Trailing []Cover  `json:"rest,omitempty"`
+	End      Position   `json:"end,omitzero"`
+	Trailing []SeqRange `json:"rest,omitempty"`
 
 	// Skipped holds the ranges that the query filtered out before each entry. Without it, a reader
 	// that resumes in the middle of a page would treat those entries as missing.
-	Skipped [][]Cover `json:"left,omitempty"`
+	Skipped [][]SeqRange `json:"left,omitempty"`
 
 	// Late holds entries beyond the end of a backward page that belong in the page by timestamp.
 	// The page has no positions for them.
-	Late       []Entry `json:"late,omitempty"`
-	LateCovers []Cover `json:"lateCovers,omitempty"`
+	Late       []Entry    `json:"late,omitempty"`
+	LateRanges []SeqRange `json:"lateCovers,omitempty"`
 
 	Backward     bool     `json:"back,omitempty"`    // newest entries first
 	Top          Position `json:"top,omitzero"`      // single journal: the position after its entries, if a backward read started there
@@ -140,17 +140,17 @@ type Page struct {
 
 // reversed converts a backward page to a forward page that cannot be continued.
 func (p Page) reversed() Page {
-	out := Page{Entries: p.Entries, Journal: p.Journal, Positions: p.Positions, Covers: p.Covers}
+	out := Page{Entries: p.Entries, Journal: p.Journal, Positions: p.Positions, Ranges: p.Ranges}
 	slices.Reverse(out.Entries)
 	slices.Reverse(out.Positions)
-	slices.Reverse(out.Covers)
-	for i, c := range out.Covers {
-		out.Covers[i] = Cover{c.Origin, ^c.To, ^c.To}
+	slices.Reverse(out.Ranges)
+	for i, c := range out.Ranges {
+		out.Ranges[i] = SeqRange{c.Origin, ^c.To, ^c.To}
 	}
 	return out
 }
 
-// wellFormed reports whether each entry has a position and a cover.
+// wellFormed reports whether each entry has a position and a range.
 func (p Page) wellFormed() bool {
-	return len(p.Positions) == len(p.Entries) && len(p.Covers) == len(p.Entries) && len(p.LateCovers) == len(p.Late)
+	return len(p.Positions) == len(p.Entries) && len(p.Ranges) == len(p.Entries) && len(p.LateRanges) == len(p.Late)
 }

@@ -31,8 +31,8 @@ type Entry struct {
 	Metric      *Metric          `json:"metric,omitempty"` // set instead of a message
 }
 
-// Metric is a point of a series or, if Definition is set, describes how the series is drawn. At is
-// the point's x coordinate.
+// Metric is a point of a series or, if Definition is set, describes how the series is plotted. At
+// is the point's x coordinate.
 type Metric struct {
 	Key        string          `json:"key"`
 	Value      float64         `json:"value"`
@@ -42,7 +42,7 @@ type Metric struct {
 
 // If an entry's encoding exceeds truncateThreshold, its values are dropped and its text is
 // truncated to maxTextBytes. The result is always smaller than maxEntryBytes, however many
-// characters are escaped.
+// characters have to be escaped.
 const (
 	maxEntryBytes     = 1 << 20
 	truncateThreshold = 512 << 10

@@ -72,17 +72,17 @@ func TestDamagedRecordIsSkippedAndCounted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file, content, ends := fill(t, dir, 4)
-	for at := ends[0]; at < ends[1]; at++ { // every byte of the second record
+	for offset := ends[0]; offset < ends[1]; offset++ { // every byte of the second record
 		bad := append([]byte(nil), content...)
-		bad[at] ^= 0x10
+		bad[offset] ^= 0x10
 		must(t, os.WriteFile(file, bad, 0o600))
 		j, err := Open(dir, discardLogger(), Options{})
 		must(t, err)
 		if diff := cmp.Diff([]string{"line 0", "line 2", "line 3"}, texts(readAll(t, j, Query{RunID: "r"}))); diff != "" {
-			t.Fatalf("flip at %d: %s", at, diff)
+			t.Fatalf("bit flip at offset %d: %s", offset, diff)
 		}
 		if d := j.Stats().CorruptRegions; d != 1 {
-			t.Fatalf("flip at %d: counted %d damaged records", at, d)
+			t.Fatalf("bit flip at offset %d: counted %d damaged records", offset, d)
 		}
 		j.Stop()
 	}
@@ -183,7 +183,7 @@ func FuzzArbitraryBytes(f *testing.F) {
 	f.Add([]byte("eyJhIjp7InMiOjF9fQ"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		end, _ := scan(b, 0, func(r record) bool {
-			for _, h := range parseHeads(r, "r") {
+			for _, h := range parseEntryHeaders(r, "r") {
 				_, _ = h.entry("r")
 			}
 			return true

@@ -103,7 +103,7 @@ func TestEntriesRoundTrip(t *testing.T) {
 		{RunID: "r", ExecutionID: "r:2:1", WorkspaceID: "w2", Timestamp: 3},
 	}
 	mustAppend(t, j, want...)
-	mustAppend(t, j, line("other", "e9", 1, "not mine"))
+	mustAppend(t, j, line("other", "e9", 1, "from another run"))
 	for name, q := range map[string]struct {
 		q    Query
 		want []Entry
@@ -241,7 +241,7 @@ func TestCapDropsOldestEntries(t *testing.T) {
 		return err
 	}))
 	if s := j.Stats(); onDisk != s.Bytes || s.DroppedSegments == 0 {
-		t.Errorf("on disk %d, counted %+v", onDisk, s)
+		t.Errorf("%d bytes on disk, stats %+v", onDisk, s)
 	}
 }
 

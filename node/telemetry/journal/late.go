@@ -35,7 +35,7 @@ func (r *reader) collectLate(rec record, segment uint64) bool {
 	if lastTimestamp(rec.payload) <= oldest {
 		return true
 	}
-	for i, h := range parseHeads(rec, r.RunID) {
+	for i, h := range parseEntryHeaders(rec, r.RunID) {
 		pos := Position{segment, rec.off, i + 1}
 		c := entryIdentity(h, r.page.Journal, pos)
 		c.From, c.To = ^c.From, ^c.To
@@ -45,7 +45,7 @@ func (r *reader) collectLate(rec record, segment uint64) bool {
 		}
 		if e, matches, err := r.match(h, r.cancelled); matches && err == nil {
 			r.page.Late = append(r.page.Late, e)
-			r.page.LateCovers = append(r.page.LateCovers, c)
+			r.page.LateRanges = append(r.page.LateRanges, c)
 		}
 	}
 	return true

@@ -12,7 +12,7 @@ var errMalformedPage = errors.New("malformed journal page: some entries have no 
 
 // candidate is an entry that has not been returned yet.
 type candidate struct {
-	Cover
+	SeqRange
 	entry Entry
 	at    int64 // its timestamp; negated when reading backward
 	last  bool  // the last entry of a page with More set; that journal's next entry may be next in order
@@ -37,10 +37,10 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 	}
 	pages = slices.Clone(pages)
 	slices.SortStableFunc(pages, func(a, b Page) int { return strings.Compare(a.Journal, b.Journal) })
-	back := slices.ContainsFunc(pages, func(p Page) bool { return p.Backward })
-	streams, stale := unseenEntries(prog, pages, back)
+	backward := slices.ContainsFunc(pages, func(p Page) bool { return p.Backward })
+	streams, stale := unseenEntries(prog, pages, backward)
 	more := slices.ContainsFunc(pages, func(p Page) bool { return p.More })
-	out := Page{Entries: []Entry{}, More: more, Backward: back, LastScanned: scannedUntil(pages, back)}
+	out := Page{Entries: []Entry{}, More: more, Backward: backward, LastScanned: scannedUntil(pages, backward)}
 	for !stale {
 		i := nextStream(prog, streams, more)
 		if i < 0 {
@@ -53,7 +53,7 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 		c := streams[i][0]
 		streams[i] = streams[i][1:]
 		out.Entries = append(out.Entries, c.entry)
-		prog.markSeen(c.Cover)
+		prog.markSeen(c.SeqRange)
 		if c.last {
 			break
 		}
@@ -61,7 +61,7 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 	moved := false
 	for _, p := range pages {
 		k := 0
-		for k < len(p.Covers) && prog.Seen[p.Covers[k].Origin].has(p.Covers[k].To) {
+		for k < len(p.Ranges) && prog.Seen[p.Ranges[k].Origin].has(p.Ranges[k].To) {
 			k++
 		}
 		moved = prog.advance(p, k) || moved
@@ -69,7 +69,7 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 	if moved || len(out.Entries) > 0 {
 		out.Cursor = prog.encode()
 	}
-	if back && after == "" {
+	if backward && after == "" {
 		out.NewerCursor = newerCursor(out, pages)
 	}
 	return out, nil
@@ -79,17 +79,17 @@ func Merge(limit int, after Cursor, pages ...Page) (Page, error) {
 const maxClockSkew = time.Minute
 
 // newerCursor returns the cursor for entries that arrive after the first backward page. Entries
-// older than that page belong to the pages of older entries, even if a node that was away delivers
-// them now.
+// older than that page belong to the pages of older entries, even if a node that was offline
+// delivers them now.
 func newerCursor(out Page, pages []Page) Cursor {
 	prog := progress{Positions: map[string]Position{}, Seen: map[string]seqSet{}}
 	for _, p := range pages {
 		if p.Top != (Position{}) {
 			prog.Positions[p.Journal] = Position{Segment: p.Top.Segment, Offset: p.Top.Offset}
 		}
-		for _, c := range slices.Concat(p.Covers, p.LateCovers, p.Trailing) {
+		for _, c := range slices.Concat(p.Ranges, p.LateRanges, p.Trailing) {
 			if newest := ^c.From; c.From <= c.To {
-				prog.markSeen(Cover{c.Origin, min(1, newest), newest})
+				prog.markSeen(SeqRange{c.Origin, min(1, newest), newest})
 			}
 		}
 	}
@@ -102,9 +102,9 @@ func newerCursor(out Page, pages []Page) Cursor {
 }
 
 // scannedUntil returns the time up to which all journals with more entries have been read.
-func scannedUntil(pages []Page, back bool) (at int64) {
+func scannedUntil(pages []Page, backward bool) (at int64) {
 	for _, p := range pages {
-		if p.More && p.LastScanned > 0 && (at == 0 || (p.LastScanned > at) == back) {
+		if p.More && p.LastScanned > 0 && (at == 0 || (p.LastScanned > at) == backward) {
 			at = p.LastScanned
 		}
 	}
@@ -114,7 +114,7 @@ func scannedUntil(pages []Page, back bool) (at int64) {
 // unseenEntries returns the entries that have not been returned yet, sorted by origin and sequence
 // number. stale reports that a page with More has nothing new, so further pages must be read before
 // anything is returned.
-func unseenEntries(prog progress, pages []Page, back bool) (streams [][]candidate, stale bool) {
+func unseenEntries(prog progress, pages []Page, backward bool) (streams [][]candidate, stale bool) {
 	byOrigin := map[string]map[uint64]*candidate{}
 	forOrigin := func(origin string) map[uint64]*candidate {
 		if byOrigin[origin] == nil {
@@ -124,23 +124,23 @@ func unseenEntries(prog progress, pages []Page, back bool) (streams [][]candidat
 	}
 	for _, p := range pages {
 		var newest *candidate
-		for k, c := range p.Covers {
+		for k, c := range p.Ranges {
 			if prog.Seen[c.Origin].has(c.To) {
 				continue
 			}
 			bySeq := forOrigin(c.Origin)
 			if bySeq[c.To] == nil {
-				bySeq[c.To] = &candidate{Cover: c, entry: p.Entries[k], at: p.Entries[k].Timestamp}
-				if back {
+				bySeq[c.To] = &candidate{SeqRange: c, entry: p.Entries[k], at: p.Entries[k].Timestamp}
+				if backward {
 					bySeq[c.To].at *= -1
 				}
 			}
 			newest = bySeq[c.To]
 			newest.From = min(newest.From, c.From)
 		}
-		for k, c := range p.LateCovers {
+		for k, c := range p.LateRanges {
 			if bySeq := forOrigin(c.Origin); bySeq[c.To] == nil && !prog.Seen[c.Origin].has(c.To) {
-				bySeq[c.To] = &candidate{Cover: c, entry: p.Late[k], at: -p.Late[k].Timestamp, late: true}
+				bySeq[c.To] = &candidate{SeqRange: c, entry: p.Late[k], at: -p.Late[k].Timestamp, late: true}
 			}
 		}
 		if p.More && newest == nil {
@@ -161,7 +161,7 @@ func unseenEntries(prog progress, pages []Page, back bool) (streams [][]candidat
 		streams = append(streams, s)
 	}
 	slices.SortFunc(streams, func(a, b []candidate) int { return strings.Compare(a[0].Origin, b[0].Origin) })
-	if back {
+	if backward {
 		slices.Reverse(streams)
 	}
 	return streams, stale

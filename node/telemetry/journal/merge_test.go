@@ -76,7 +76,7 @@ func jsonRoundTrip(t *testing.T, p Page) Page {
 func newTestPage(journal string, entries ...Entry) Page {
 	p := Page{Journal: journal, Entries: entries, Positions: make([]Position, len(entries))}
 	for i := range entries {
-		p.Covers = append(p.Covers, Cover{journal, uint64(i + 1), uint64(i + 1)})
+		p.Ranges = append(p.Ranges, SeqRange{journal, uint64(i + 1), uint64(i + 1)})
 	}
 	return p
 }
@@ -90,7 +90,7 @@ func TestMergeOrdersByTimestamp(t *testing.T) {
 	if diff := cmp.Diff([]string{"a1", "b1", "b3", "a5"}, texts(p.Entries)); diff != "" {
 		t.Error(diff)
 	}
-	b.More = true // what follows b3 may be older than a5
+	b.More = true // the entries after b3 may be older than a5
 	p, err = Merge(0, "", b, a)
 	must(t, err)
 	if diff := cmp.Diff([]string{"a1", "b1", "b3"}, texts(p.Entries)); diff != "" || !p.More {
@@ -99,7 +99,7 @@ func TestMergeOrdersByTimestamp(t *testing.T) {
 	if p, err := Merge(10, ""); err != nil || p.Cursor != "" || p.Entries == nil {
 		t.Errorf("merge of no pages: %+v %v", p, err)
 	}
-	b.Covers = nil
+	b.Ranges = nil
 	if _, err := Merge(10, "", a, b); err == nil {
 		t.Error("a page without the positions of its entries was merged")
 	}

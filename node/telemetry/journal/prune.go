@@ -15,15 +15,15 @@ import (
 // Prune reads each segment up to the first such run, so it should be called about once an hour.
 func (j *Journal) Prune(before time.Time, isDeleted func(run string) bool) (dropped int, err error) {
 	for s := range shards {
-		for _, g := range j.closedSegments(s) {
-			obsolete, err := isObsolete(g.path, before, isDeleted)
+		for _, seg := range j.closedSegments(s) {
+			obsolete, err := isObsolete(seg.path, before, isDeleted)
 			if err != nil {
 				return dropped, err
 			}
 			if !obsolete {
 				continue
 			}
-			if err := j.drop(s, g); err != nil {
+			if err := j.drop(s, seg); err != nil {
 				return dropped, err
 			}
 			dropped++
@@ -43,9 +43,9 @@ func (j *Journal) closedSegments(shard int) (out []*segment) {
 			newest = max(newest, segs[len(segs)-1].seq)
 		}
 	}
-	for _, g := range j.shards[shard] {
-		if g.file == nil && g.seq != newest {
-			out = append(out, g)
+	for _, seg := range j.shards[shard] {
+		if seg.file == nil && seg.seq != newest {
+			out = append(out, seg)
 		}
 	}
 	return out
@@ -56,7 +56,7 @@ func (j *Journal) closedSegments(shard int) (out []*segment) {
 func isObsolete(path string, before time.Time, isDeleted func(run string) bool) (bool, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil // dropped meanwhile
+		return false, nil // dropped in the meantime
 	}
 	if err != nil {
 		return false, fmt.Errorf("cannot stat log segment: %w", err)
@@ -86,18 +86,18 @@ func isObsolete(path string, before time.Time, isDeleted func(run string) bool) 
 	return obsolete, nil
 }
 
-func (j *Journal) drop(shard int, g *segment) error {
+func (j *Journal) drop(shard int, seg *segment) error {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
-	i := slices.Index(j.shards[shard], g)
+	i := slices.Index(j.shards[shard], seg)
 	if i < 0 {
 		return nil // already dropped because of the size limit
 	}
-	if err := os.Remove(g.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(seg.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("cannot drop a log segment: %w", err)
 	}
 	j.shards[shard] = slices.Delete(slices.Clone(j.shards[shard]), i, i+1)
-	j.total -= g.size
+	j.total -= seg.size
 	j.droppedSegments.Add(1)
 	return nil
 }

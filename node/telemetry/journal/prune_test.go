@@ -10,7 +10,7 @@ import (
 
 // A segment is dropped as a whole, and only if its runs have been deleted, it is old enough, and it
 // is no longer being written. Cursors stay valid after segments are dropped and after a restart.
-func TestRetireDropsUnneededSegments(t *testing.T) {
+func TestPruneDropsUnneededSegments(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	shard := shardIndex("old")
@@ -23,7 +23,7 @@ func TestRetireDropsUnneededSegments(t *testing.T) {
 	write := func(runs ...string) { // writes one segment
 		j := open(t, dir, Options{})
 		for _, run := range runs {
-			mustAppend(t, j, line(run, "e", 1, "of "+run))
+			mustAppend(t, j, line(run, "e", 1, "run "+run))
 		}
 		j.Stop()
 	}
@@ -31,7 +31,7 @@ func TestRetireDropsUnneededSegments(t *testing.T) {
 	write("old", neighbor)
 	write("old", "old")
 	j := open(t, dir, Options{})
-	mustAppend(t, j, line("old", "e", 2, "still written"))
+	mustAppend(t, j, line("old", "e", 2, "active segment"))
 	first, err := j.Query(t.Context(), Query{RunID: "old", Limit: 1})
 	must(t, err)
 
@@ -54,14 +54,14 @@ func TestRetireDropsUnneededSegments(t *testing.T) {
 	if got := texts(readAll(t, j, Query{RunID: neighbor})); len(got) != 1 {
 		t.Errorf("got entries %q for the neighbor run, want one", got)
 	}
-	if got := texts(readAll(t, j, Query{RunID: "old", After: first.Cursor})); strings.Join(got, ",") != "of old,still written" {
+	if got := texts(readAll(t, j, Query{RunID: "old", After: first.Cursor})); strings.Join(got, ",") != "run old,active segment" {
 		t.Errorf("after the cursor: %q", got)
 	}
 }
 
 // The newest segment number is kept. Otherwise the next process would reuse it, and cursors would
 // be wrong.
-func TestRetireKeepsNewestSegmentNumber(t *testing.T) {
+func TestPruneKeepsNewestSegmentNumber(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	j := open(t, dir, Options{})
@@ -82,7 +82,7 @@ func TestRetireKeepsNewestSegmentNumber(t *testing.T) {
 }
 
 // A damaged record holds nothing readable and is skipped. A file that cannot be read is kept.
-func TestRetireSkipsDamagedRecords(t *testing.T) {
+func TestPruneSkipsDamagedRecords(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	file, content, ends := fill(t, dir, 3)

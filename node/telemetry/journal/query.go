@@ -113,7 +113,7 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 	}
 	q.From = max(q.From, prog.From)
 	f.Query = q
-	r := reader{filter: f, cancelled: func() bool { return ctx.Err() != nil }, start: prog.Positions[j.id], seen: prog.Seen, bytesLeft: q.Bytes, passed: map[string]Cover{}, skipped: map[string]seqSet{},
+	r := reader{filter: f, cancelled: func() bool { return ctx.Err() != nil }, start: prog.Positions[j.id], seen: prog.Seen, bytesLeft: q.Bytes, scannedRanges: map[string]SeqRange{}, skipped: map[string]seqSet{},
 		page: Page{Entries: []Entry{}, Journal: j.id, Backward: q.Backward}}
 	if q.Timeout > 0 {
 		r.deadline = time.Now().Add(q.Timeout)
@@ -142,19 +142,19 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 	if q.Last > 0 {
 		return r.page.reversed(), nil
 	}
-	if !slices.ContainsFunc(r.page.Skipped, func(skipped []Cover) bool { return len(skipped) > 0 }) {
+	if !slices.ContainsFunc(r.page.Skipped, func(skipped []SeqRange) bool { return len(skipped) > 0 }) {
 		r.page.Skipped = nil
 	}
 	if q.Backward && r.start == (Position{}) && r.page.End == (Position{}) {
 		r.page.End.Index = 1 // nothing precedes the entries that will arrive here
 	}
-	for _, c := range r.passed {
+	for _, c := range r.scannedRanges {
 		if c.From <= c.To {
 			r.page.Trailing = append(r.page.Trailing, c)
 		}
 	}
 	if r.page.End != (Position{}) {
-		prog.advance(r.page, len(r.page.Covers))
+		prog.advance(r.page, len(r.page.Ranges))
 		r.page.Cursor = prog.encode()
 	}
 	return r.page, nil
@@ -162,7 +162,7 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 
 // segmentRanges returns the ranges to read for a run. It first loads the indexes of old segments
 // that have not been needed before.
-func (j *Journal) segmentRanges(run string, start Position, back bool) ([]segmentRange, error) {
+func (j *Journal) segmentRanges(run string, start Position, backward bool) ([]segmentRange, error) {
 	shard, hash := shardIndex(run), runHash(run)
 	if err := j.indexShard(shard); err != nil {
 		return nil, err
@@ -170,16 +170,16 @@ func (j *Journal) segmentRanges(run string, start Position, back bool) ([]segmen
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
 	var out []segmentRange
-	for _, g := range j.shards[shard] {
-		s, ok := g.index[hash]
-		if !ok || !back && g.seq < start.Segment || back && start != (Position{}) && g.seq > start.Segment {
+	for _, seg := range j.shards[shard] {
+		s, ok := seg.index[hash]
+		if !ok || !backward && seg.seq < start.Segment || backward && start != (Position{}) && seg.seq > start.Segment {
 			continue
 		}
-		if !back && g.seq == start.Segment {
+		if !backward && seg.seq == start.Segment {
 			s.first = max(s.first, start.Offset)
 		}
 		if s.first < s.end {
-			out = append(out, segmentRange{g.seq, g.path, s.first, s.end})
+			out = append(out, segmentRange{seg.seq, seg.path, s.first, s.end})
 		}
 	}
 	return out, nil
@@ -188,28 +188,28 @@ func (j *Journal) segmentRanges(run string, start Position, back bool) ([]segmen
 func (j *Journal) indexShard(shard int) error {
 	j.filesMu.Lock()
 	var missing []*segment
-	for _, g := range j.shards[shard] {
-		if g.index == nil {
-			missing = append(missing, g)
+	for _, seg := range j.shards[shard] {
+		if seg.index == nil {
+			missing = append(missing, seg)
 		}
 	}
 	j.filesMu.Unlock()
-	for _, g := range missing {
-		index, blobs, _, corrupt, err := readIndex(g.path)
+	for _, seg := range missing {
+		index, blobs, _, corrupt, err := readIndex(seg.path)
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // dropped meanwhile
+			continue // dropped in the meantime
 		}
 		if err != nil {
 			return err
 		}
 		j.filesMu.Lock()
-		first := g.index == nil
+		first := seg.index == nil
 		if first {
-			g.index, g.blobs = index, blobs
+			seg.index, seg.blobs = index, blobs
 		}
 		j.filesMu.Unlock()
 		if first {
-			j.countCorruption(g.path, corrupt)
+			j.countCorruption(seg.path, corrupt)
 		}
 	}
 	return nil
@@ -223,16 +223,16 @@ type reader struct {
 	scanned        int         // entries scanned
 	lookaheadBytes int         // bytes scanned after the page was full
 	start          Position
-	seen           map[string]seqSet // by origin: entries covered by earlier pages
-	bytesLeft      int               // remaining capacity of the page
-	passed         map[string]Cover  // by origin: the range scanned since its last entry on the page
-	skipped        map[string]seqSet // by origin: entries filtered out since the last entry on the page
+	seen           map[string]seqSet   // by origin: entries covered by earlier pages
+	bytesLeft      int                 // remaining capacity of the page
+	scannedRanges  map[string]SeqRange // by origin: the range scanned since its last entry on the page
+	skipped        map[string]seqSet   // by origin: entries filtered out since the last entry on the page
 	page           Page
 }
 
-// take adds an entry to the page if it matches. It returns false when the page is full or the
+// addEntry adds an entry to the page if it matches. It returns false when the page is full or the
 // request has ended. pos is the position from which to resume after the entry.
-func (r *reader) take(h head, c Cover, pos Position) (bool, error) {
+func (r *reader) addEntry(h entryHeader, c SeqRange, pos Position) (bool, error) {
 	if r.scanned++; r.scanned%256 == 0 && !r.deadline.IsZero() && time.Now().After(r.deadline) {
 		r.page.More = true
 		return false, nil
@@ -241,7 +241,7 @@ func (r *reader) take(h head, c Cover, pos Position) (bool, error) {
 		c.From, c.To = ^c.From, ^c.To
 	}
 	newest := c.To
-	if prev, known := r.passed[c.Origin]; known && prev.From <= c.To && c.To <= prev.To+1 { // at most To if the entry is stored twice
+	if prev, known := r.scannedRanges[c.Origin]; known && prev.From <= c.To && c.To <= prev.To+1 { // at most To if the entry is stored twice
 		c.From, newest = prev.From, max(prev.To, c.To)
 	}
 	e, matches, err := r.match(h, r.cancelled)
@@ -249,7 +249,7 @@ func (r *reader) take(h head, c Cover, pos Position) (bool, error) {
 		return false, nil
 	}
 	if !matches || r.Backward && r.seen[c.Origin].has(c.To) { // an earlier page included it because of its timestamp
-		r.passed[c.Origin], r.page.End, r.page.LastScanned = Cover{c.Origin, c.From, newest}, pos, h.timestamp
+		r.scannedRanges[c.Origin], r.page.End, r.page.LastScanned = SeqRange{c.Origin, c.From, newest}, pos, h.timestamp
 		r.skipped[c.Origin] = r.skipped[c.Origin].add(c.To, c.To)
 		return true, err
 	}
@@ -257,20 +257,20 @@ func (r *reader) take(h head, c Cover, pos Position) (bool, error) {
 		r.page.More = true
 		return false, nil
 	}
-	r.passed[c.Origin], r.page.End, r.page.LastScanned = Cover{c.Origin, c.To + 1, newest}, pos, h.timestamp
+	r.scannedRanges[c.Origin], r.page.End, r.page.LastScanned = SeqRange{c.Origin, c.To + 1, newest}, pos, h.timestamp
 	r.page.Entries = append(r.page.Entries, e)
 	r.page.Positions = append(r.page.Positions, pos)
-	r.page.Covers = append(r.page.Covers, c)
-	r.page.Skipped = append(r.page.Skipped, spansToCovers(r.skipped))
+	r.page.Ranges = append(r.page.Ranges, c)
+	r.page.Skipped = append(r.page.Skipped, spansToRanges(r.skipped))
 	clear(r.skipped)
 	r.bytesLeft -= len(h.json)
 	return true, nil
 }
 
-func spansToCovers(skipped map[string]seqSet) (out []Cover) {
+func spansToRanges(skipped map[string]seqSet) (out []SeqRange) {
 	for origin, spans := range skipped {
 		for _, s := range spans {
-			out = append(out, Cover{origin, s[0], s[1]})
+			out = append(out, SeqRange{origin, s[0], s[1]})
 		}
 	}
 	return out
@@ -278,18 +278,18 @@ func spansToCovers(skipped map[string]seqSet) (out []Cover) {
 
 // entryIdentity returns the identity of an entry. An entry that was never numbered is identified by
 // the position after it.
-func entryIdentity(h head, journal string, pos Position) Cover {
+func entryIdentity(h entryHeader, journal string, pos Position) SeqRange {
 	if h.origin != "" {
-		return Cover{h.origin, h.seq, h.seq}
+		return SeqRange{h.origin, h.seq, h.seq}
 	}
 	seq := uint64(pos.Offset)<<24 + uint64(pos.Index)
-	return Cover{fmt.Sprintf("@%s.%d", journal, pos.Segment), seq, seq}
+	return SeqRange{fmt.Sprintf("@%s.%d", journal, pos.Segment), seq, seq}
 }
 
 func (j *Journal) scanRange(r *reader, part segmentRange) error {
 	b, err := readRange(part)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // dropped meanwhile
+		return nil // dropped in the meantime
 	}
 	if err != nil {
 		return err
@@ -305,10 +305,10 @@ func (j *Journal) scanRange(r *reader, part segmentRange) error {
 			records = append(records, rec)
 			return true
 		}
-		return r.takeRecord(rec, part.seq, &undecodable)
+		return r.addRecord(rec, part.seq, &undecodable)
 	})
 	for _, rec := range slices.Backward(records) {
-		if !r.page.More && r.takeRecord(rec, part.seq, &undecodable) {
+		if !r.page.More && r.addRecord(rec, part.seq, &undecodable) {
 			continue
 		}
 		if r.cancelled() || !r.collectLate(rec, part.seq) {
@@ -316,20 +316,20 @@ func (j *Journal) scanRange(r *reader, part segmentRange) error {
 		}
 	}
 	if corrupt += undecodable; corrupt > 0 {
-		j.log.Warn("omitted corrupt log records from a response", "file", part.path, "places", corrupt, "run", r.RunID)
+		j.log.Warn("omitted corrupt log records from a response", "file", part.path, "regions", corrupt, "run", r.RunID)
 	}
 	return nil
 }
 
-// takeRecord calls take for the entries of a record that lie beyond the start position. It returns
-// false when there is no need to continue.
-func (r *reader) takeRecord(rec record, segment uint64, undecodable *int) bool {
+// addRecord calls addEntry for the entries of a record that lie beyond the start position. It
+// returns false when there is no need to continue.
+func (r *reader) addRecord(rec record, segment uint64, undecodable *int) bool {
 	isStart := r.start != (Position{}) && segment == r.start.Segment && rec.off == r.start.Offset
 	if r.Backward && !isStart && r.start != (Position{}) && segment == r.start.Segment && rec.off > r.start.Offset {
 		return true
 	}
-	heads := parseHeads(rec, r.RunID)
-	from, to := 0, len(heads)
+	headers := parseEntryHeaders(rec, r.RunID)
+	from, to := 0, len(headers)
 	switch {
 	case isStart && r.Backward:
 		to = min(to, r.start.Index-1)
@@ -342,7 +342,7 @@ func (r *reader) takeRecord(rec record, segment uint64, undecodable *int) bool {
 			n = to - 1 - (i - from)
 		}
 		after := Position{segment, rec.off, n + 1}
-		more, err := r.take(heads[n], entryIdentity(heads[n], r.page.Journal, after), after)
+		more, err := r.addEntry(headers[n], entryIdentity(headers[n], r.page.Journal, after), after)
 		if err != nil {
 			*undecodable++
 		}

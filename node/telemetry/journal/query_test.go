@@ -8,13 +8,13 @@ import (
 	"testing"
 )
 
-// countedContext reports cancellation from the nth call to Err onward.
-type countedContext struct {
+// countingContext reports cancellation from the nth call to Err onward.
+type countingContext struct {
 	context.Context
 	calls, n int
 }
 
-func (c *countedContext) Err() error {
+func (c *countingContext) Err() error {
 	if c.calls++; c.calls < c.n {
 		return nil
 	}
@@ -28,7 +28,7 @@ func TestQueryStopsOnCancellation(t *testing.T) {
 		mustAppend(t, j, line("r", "e", int64(i), strings.Repeat("a", 1000)))
 	}
 	for _, grep := range []string{"", "nothing", `(a{1,20}){1,20}b$`} {
-		ctx := &countedContext{Context: t.Context(), n: 10}
+		ctx := &countingContext{Context: t.Context(), n: 10}
 		if _, err := j.Query(ctx, Query{RunID: "r", Grep: grep}); !errors.Is(err, context.Canceled) || ctx.calls > ctx.n+5 {
 			t.Errorf("grep %q: %v, checked %d times", grep, err, ctx.calls)
 		}
@@ -44,15 +44,15 @@ func TestQueryStopsOnCancellation(t *testing.T) {
 func TestSearchResumesAfterFilteredEntries(t *testing.T) {
 	t.Parallel()
 	j := open(t, t.TempDir(), Options{})
-	text := strings.Repeat("<ordinary>", 10_000)
+	text := strings.Repeat("<sometext>", 10_000)
 	for i := range 2 * maxPageBytes / len(text) {
 		mustAppend(t, j, line("r", "r:1:1", int64(i), text))
 	}
 	const now = 1 << 20
 	warning := line("r", "r:2:1", now, "the <needle> & more")
 	warning.Level = 4
-	template := "the {what} & more"
-	templated := Entry{RunID: "r", ExecutionID: "r:3:1", Timestamp: now, Level: 1, Template: &template, Values: map[string]Value{"what": {Type: "raw", Data: []byte(`"<needle>"`)}}}
+	template := "the {item} & more"
+	templated := Entry{RunID: "r", ExecutionID: "r:3:1", Timestamp: now, Level: 1, Template: &template, Values: map[string]Value{"item": {Type: "raw", Data: []byte(`"<needle>"`)}}}
 	mustAppend(t, j, warning, templated)
 	for _, c := range []struct {
 		query Query

@@ -102,9 +102,9 @@ func scan(b []byte, base int64, visit func(record) bool) (end int64, corrupt int
 	return end, corrupt
 }
 
-// head holds the fields that a search needs in order to skip an entry. It is much faster to parse
-// than the whole entry.
-type head struct {
+// entryHeader holds the fields that a search needs in order to skip an entry. It is much faster to
+// parse than the whole entry.
+type entryHeader struct {
 	json      string // the whole entry
 	origin    string
 	seq       uint64
@@ -113,15 +113,15 @@ type head struct {
 	execution string // the execution that logged it
 }
 
-// parseHeads returns the heads of a record's entries, or none if the record belongs to another run
-// with the same hash.
-func parseHeads(r record, run string) (heads []head) {
+// parseEntryHeaders returns the headers of a record's entries, or none if the record belongs to
+// another run with the same hash.
+func parseEntryHeaders(r record, run string) (headers []entryHeader) {
 	b := gjson.ParseBytes(r.payload)
 	if b.Get("run").String() != run {
 		return nil
 	}
 	b.Get("entries").ForEach(func(_, entry gjson.Result) bool {
-		h := head{json: entry.Raw}
+		h := entryHeader{json: entry.Raw}
 		entry.ForEach(func(name, value gjson.Result) bool {
 			switch name.Str {
 			case "origin":
@@ -137,14 +137,14 @@ func parseHeads(r record, run string) (heads []head) {
 			}
 			return true
 		})
-		heads = append(heads, h)
+		headers = append(headers, h)
 		return true
 	})
-	return heads
+	return headers
 }
 
 // entry decodes the whole entry.
-func (h head) entry(run string) (e Entry, err error) {
+func (h entryHeader) entry(run string) (e Entry, err error) {
 	if err := json.Unmarshal([]byte(h.json), &e); err != nil {
 		return e, fmt.Errorf("cannot read a log entry of run %s: %w", run, err)
 	}

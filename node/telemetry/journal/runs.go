@@ -13,15 +13,15 @@ func (j *Journal) Runs() (runs []string, err error) {
 	for s := range shards {
 		var paths []string
 		j.filesMu.Lock()
-		for _, g := range j.shards[s] {
-			paths = append(paths, g.path)
+		for _, seg := range j.shards[s] {
+			paths = append(paths, seg.path)
 		}
 		j.filesMu.Unlock()
 		seen := map[uint64]bool{}
 		for _, path := range paths {
 			b, err := os.ReadFile(path)
 			if errors.Is(err, fs.ErrNotExist) {
-				continue // dropped meanwhile
+				continue // dropped in the meantime
 			}
 			if err != nil {
 				return nil, fmt.Errorf("cannot read log segment: %w", err)

@@ -64,27 +64,27 @@ func (j *Journal) load() error {
 				return err
 			}
 		}
-		for _, g := range segs {
-			j.total += g.size
+		for _, seg := range segs {
+			j.total += seg.size
 		}
 	}
 	return nil
 }
 
-func (j *Journal) truncateTornTail(g *segment) error {
-	index, blobs, end, corrupt, err := readIndex(g.path)
+func (j *Journal) truncateTornTail(seg *segment) error {
+	index, blobs, end, corrupt, err := readIndex(seg.path)
 	if err != nil {
 		return err
 	}
-	if end < g.size {
-		j.log.Warn("truncating the torn tail of a log segment", "file", g.path, "bytes", g.size-end)
-		if err := os.Truncate(g.path, end); err != nil {
-			return fmt.Errorf("cannot truncate the torn tail of log segment %s: %w", g.path, err)
+	if end < seg.size {
+		j.log.Warn("truncating the torn tail of a log segment", "file", seg.path, "bytes", seg.size-end)
+		if err := os.Truncate(seg.path, end); err != nil {
+			return fmt.Errorf("cannot truncate the torn tail of log segment %s: %w", seg.path, err)
 		}
-		g.size = end
+		seg.size = end
 	}
-	g.index, g.blobs = index, blobs
-	j.countCorruption(g.path, corrupt)
+	seg.index, seg.blobs = index, blobs
+	j.countCorruption(seg.path, corrupt)
 	return nil
 }
 
@@ -93,7 +93,7 @@ func (j *Journal) countCorruption(path string, corrupt int) {
 		return
 	}
 	j.corruptRegions.Add(int64(corrupt))
-	j.log.Warn("log segment is corrupt; keeping the readable records", "file", path, "places", corrupt)
+	j.log.Warn("log segment is corrupt; keeping the readable records", "file", path, "regions", corrupt)
 }
 
 // readIndex builds the index of a segment by reading all of it.
@@ -125,11 +125,11 @@ func (j *Journal) active(shard int) (*segment, error) {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
 	if n := len(j.shards[shard]); n > 0 {
-		if g := j.shards[shard][n-1]; g.file != nil {
-			if g.size < j.segmentSize {
-				return g, nil
+		if seg := j.shards[shard][n-1]; seg.file != nil {
+			if seg.size < j.segmentSize {
+				return seg, nil
 			}
-			if err := closeSegment(g); err != nil {
+			if err := closeSegment(seg); err != nil {
 				return nil, err
 			}
 		}
@@ -141,21 +141,21 @@ func (j *Journal) active(shard int) (*segment, error) {
 		return nil, fmt.Errorf("cannot create a log segment: %w", err)
 	}
 	j.nextSeq++
-	g := &segment{seq: seq, path: path, file: f, index: map[uint64]span{}}
-	j.shards[shard] = append(j.shards[shard], g)
-	return g, nil
+	seg := &segment{seq: seq, path: path, file: f, index: map[uint64]span{}}
+	j.shards[shard] = append(j.shards[shard], seg)
+	return seg, nil
 }
 
 // closeSegment syncs and closes a segment. Until then, its tail survives a killed process but not a
 // power failure.
-func closeSegment(g *segment) error {
-	f := g.file
-	g.file = nil
+func closeSegment(seg *segment) error {
+	f := seg.file
+	seg.file = nil
 	if f == nil {
 		return nil
 	}
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("cannot close log segment %s: %w", g.path, err)
+		return fmt.Errorf("cannot close log segment %s: %w", seg.path, err)
 	}
 	return nil
 }
@@ -174,13 +174,13 @@ func (j *Journal) dropOldest() error {
 		if oldest < 0 {
 			return nil
 		}
-		g := j.shards[oldest][0]
-		err := closeSegment(g)
-		if removeErr := os.Remove(g.path); removeErr != nil && !errors.Is(removeErr, fs.ErrNotExist) {
+		seg := j.shards[oldest][0]
+		err := closeSegment(seg)
+		if removeErr := os.Remove(seg.path); removeErr != nil && !errors.Is(removeErr, fs.ErrNotExist) {
 			return errors.Join(err, fmt.Errorf("cannot drop the oldest log segment: %w", removeErr))
 		}
 		j.shards[oldest] = j.shards[oldest][1:]
-		j.total -= g.size
+		j.total -= seg.size
 		j.droppedSegments.Add(1)
 		if err != nil {
 			return err

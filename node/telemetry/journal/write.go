@@ -15,7 +15,7 @@ func (j *Journal) Append(ctx context.Context, lines ...Line) error {
 		return ctx.Err()
 	}
 	written := make(chan error, 1)
-	go func() { // a disk write may hang past the end of ctx
+	go func() { // a disk write may still be blocked after ctx is done
 		defer func() { <-j.writing }()
 		written <- j.writeUnlessStopped(lines)
 	}()
@@ -74,37 +74,37 @@ func (j *Journal) writeRun(run string, lines []Line) error {
 }
 
 func (j *Journal) writeRecord(run string, lines []Line) error {
-	g, err := j.active(shardIndex(run))
+	seg, err := j.active(shardIndex(run))
 	if err != nil {
 		return err
 	}
 	rec := appendRecord(nil, run, lines)
-	if n, err := j.write(g.file, rec); err != nil {
-		return errors.Join(fmt.Errorf("cannot write log segment %s: %w", g.path, err), j.abandon(g, int64(n)))
+	if n, err := j.write(seg.file, rec); err != nil {
+		return errors.Join(fmt.Errorf("cannot write log segment %s: %w", seg.path, err), j.abandon(seg, int64(n)))
 	}
 	blobs := recordBlobKeys(rec[headerLen:])
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
-	indexRecord(g.index, runHash(run), g.size, int64(len(rec)))
-	g.blobs.add(blobs)
-	g.size += int64(len(rec))
+	indexRecord(seg.index, runHash(run), seg.size, int64(len(rec)))
+	seg.blobs.add(blobs)
+	seg.size += int64(len(rec))
 	j.total += int64(len(rec))
 	return nil
 }
 
 // abandon closes a segment after a failed write. Its torn tail remains, and the next record starts
 // a new segment.
-func (j *Journal) abandon(g *segment, torn int64) error {
+func (j *Journal) abandon(seg *segment, torn int64) error {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
-	if g.size == 0 { // reuse an empty segment, to avoid leaving one file per attempt
-		truncateErr := g.file.Truncate(0)
-		_, seekErr := g.file.Seek(0, 0)
+	if seg.size == 0 { // reuse an empty segment, to avoid leaving one file per attempt
+		truncateErr := seg.file.Truncate(0)
+		_, seekErr := seg.file.Seek(0, 0)
 		return errors.Join(truncateErr, seekErr)
 	}
-	g.size += torn
+	seg.size += torn
 	j.total += torn
-	return closeSegment(g)
+	return closeSegment(seg)
 }
 
 func (j *Journal) closeAll() error {
@@ -112,8 +112,8 @@ func (j *Journal) closeAll() error {
 	defer j.filesMu.Unlock()
 	var errs []error
 	for _, segs := range j.shards {
-		for _, g := range segs {
-			errs = append(errs, closeSegment(g))
+		for _, seg := range segs {
+			errs = append(errs, closeSegment(seg))
 		}
 	}
 	return errors.Join(errs...)

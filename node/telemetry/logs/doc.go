@@ -1,7 +1,7 @@
 // Package logs writes the log lines of executions to the journals of up to three nodes, and reads
 // them from the journals of all nodes. Metric points and definitions take the same path, through
 // their own Journals and journal, so that they do not slow down the reading of lines. None of this
-// is stored in Raft.
+// is stored in the Raft log.
 //
 // A line passes through a queue (queue.go), which numbers and encodes it and sends it in batches.
 // Other nodes and the journals receive the same bytes. While no node accepts lines, the queue

@@ -82,7 +82,7 @@ const appendTimeout = 10 * time.Second
 
 var errNotStored = errors.New("no node can store log lines right now: check the disks that hold their data directories")
 
-// Append stores a worker's entries in as many journals as the entries of this node's own
+// Append stores a worker's entries with the same replication as the entries of this node's own
 // executions. The batch ID makes retries idempotent. If the entries are numbered, a retry may even
 // arrive through another node.
 func (l *Journals) Append(batch string, entries []journal.Entry) error {
@@ -156,9 +156,9 @@ func (l *Journals) Query(ctx context.Context, q journal.Query) (journal.Page, er
 // definitionsTimeout is how long a document waits for the definitions of its metrics.
 const definitionsTimeout = 300 * time.Millisecond
 
-// Definitions returns the entries that define how a run's metrics are drawn. It queries this node
-// and the two highest-ranked nodes for the run: one of them has each entry, unless it was away when
-// the entry was written. Run documents are read often, so it does not query every node.
+// Definitions returns the entries that define how a run's metrics are plotted. It queries this node
+// and the two highest-ranked nodes for the run: one of them has each entry, unless it was offline
+// when the entry was written. Run documents are read often, so it does not query every node.
 func (l *Journals) Definitions(ctx context.Context, run string) []journal.Entry {
 	ctx, cancel := context.WithTimeout(ctx, definitionsTimeout)
 	defer cancel()

@@ -36,7 +36,7 @@ func (l *Journals) PruneDeletedRuns(ctx context.Context, read func(context.Conte
 // neither in the tables of view nor in its archive.
 func (l *Journals) prune(view *state.View, before time.Time) {
 	dropped, err := l.Journal.Prune(before, func(run string) bool {
-		p := view.Packed(run)
+		p := view.PackByRun(run)
 		return view.Run(run) == nil && (p == nil || p.HasRemoved(run))
 	})
 	if err != nil {

@@ -18,7 +18,7 @@ func TestLogsOfDeletedRunsAreDropped(t *testing.T) {
 	scratch := store.Scratch()
 	err := scratch.Try(func(tx *state.Tx) error {
 		tx.Put(&state.Run{ID: "Rlive"})
-		tx.Put(&state.Pack{ID: "P", Runs: state.Lines("Rpacked"), Removed: state.Lines("Rremoved")})
+		tx.Put(&state.Pack{ID: "P", Runs: state.JoinIDs("Rpacked"), Removed: state.JoinIDs("Rremoved")})
 		return nil
 	})
 	if err != nil {
@@ -31,7 +31,7 @@ func TestLogsOfDeletedRunsAreDropped(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runs := []string{"Rlive", "Rpacked", "Rremoved", "Rforgotten", "Rnewest"}
+	runs := []string{"Rlive", "Rpacked", "Rremoved", "Runknown", "Rnewest"}
 	dir := t.TempDir()
 	open := func() *journal.Journal {
 		j, err := journal.Open(dir, hclog.NewNullLogger(), journal.Options{})

@@ -45,7 +45,7 @@ type Queue struct {
 	dropped    int // number of entries dropped
 	bytes      int
 	gaps       map[string]*gap // by execution
-	more       chan struct{}   // signaled when entries are pending
+	wake       chan struct{}   // signaled when entries are pending
 	spaceFreed chan struct{}   // closed when pending has shrunk
 }
 
@@ -57,7 +57,7 @@ type gap struct {
 
 func newQueue(batchDelay time.Duration, send func(context.Context, string, []journal.Line) bool, logger hclog.Logger) *Queue {
 	return &Queue{batchDelay: batchDelay, send: send, logger: logger, numbering: journal.NewNumbering(), gaps: map[string]*gap{},
-		more: make(chan struct{}, 1), spaceFreed: make(chan struct{})}
+		wake: make(chan struct{}, 1), spaceFreed: make(chan struct{})}
 }
 
 // Add enqueues an entry. If the queue is full, it blocks for at most ten seconds.
@@ -121,7 +121,7 @@ func (l *Queue) addLocked(e journal.Entry) {
 	l.pending = append(l.pending, line)
 	l.bytes += len(line.JSON)
 	select {
-	case l.more <- struct{}{}:
+	case l.wake <- struct{}{}:
 	default:
 	}
 }
@@ -149,7 +149,7 @@ func (g *gap) placeholder() journal.Entry {
 func (l *Queue) Run(ctx context.Context) {
 	for {
 		select {
-		case <-l.more:
+		case <-l.wake:
 		case <-ctx.Done():
 			return
 		}

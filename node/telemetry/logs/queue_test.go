@@ -136,8 +136,8 @@ func TestRemoteLogsBackpressure(t *testing.T) {
 		if l.bytes > maxPending+len(big) {
 			t.Errorf("%d bytes are pending", l.bytes)
 		}
-		if took := time.Since(start); took < backpressureTimeout || took > 3*backpressureTimeout {
-			t.Errorf("the execution was blocked for %s", took)
+		if elapsed := time.Since(start); elapsed < backpressureTimeout || elapsed > 3*backpressureTimeout {
+			t.Errorf("the execution was blocked for %s", elapsed)
 		}
 		n.set(func() { n.down = false })
 		time.Sleep(5 * time.Second)

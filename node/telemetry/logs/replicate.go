@@ -131,20 +131,20 @@ type copyResult struct {
 func (l *Journals) replicateRound(ctx context.Context, nodes []string, b lineBatch) (copies int, lastErr error) {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	need := 0
+	required := 0
 	for _, id := range nodes {
 		if !l.isSlow(id) {
-			need++
+			required++
 		}
 	}
-	need = max(1, min(need, replicationFactor))
+	required = max(1, min(required, replicationFactor))
 	hedge := time.NewTicker(hedgeAfter)
 	defer hedge.Stop()
 	results := make(chan copyResult, len(nodes))
 	inFlight := map[string]bool{} // true if the node is overdue
 	started, waiting := 0, 0      // waiting counts the in-flight requests that are not overdue
-	for copies < need {
-		for started < len(nodes) && copies+waiting < need {
+	for copies < required {
+		for started < len(nodes) && copies+waiting < required {
 			node := nodes[started]
 			inFlight[node], started, waiting = false, started+1, waiting+1
 			go func() { results <- copyResult{node, l.copyTo(ctx, node, b)} }()

@@ -33,7 +33,7 @@ type logMesh struct {
 	dead        map[string]bool
 	frozen      map[string]bool
 	lostReplies map[string]int // number of responses to drop, by node
-	old         string         // the ID of a node that runs an older version
+	oldNode     string         // the ID of a node that runs an older version
 }
 
 func startLogMesh(t *testing.T, n int) *logMesh {
@@ -44,7 +44,7 @@ func startLogMesh(t *testing.T, n int) *logMesh {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := New(Config{Node: id, Journal: j, QueryPath: "query", StorePath: "keep", BatchDelay: LineBatchDelay, Post: m.post,
+		l := New(Config{Node: id, Journal: j, QueryPath: "query", StorePath: "store", BatchDelay: LineBatchDelay, Post: m.post,
 			Others: func() []string { return m.others(id) }, Logger: hclog.NewNullLogger()})
 		m.nodes[id] = l
 		l.Start()
@@ -76,7 +76,7 @@ func (m *logMesh) others(self string) (ids []string) {
 // post returns the response of node id to a request from another node.
 func (m *logMesh) post(ctx context.Context, id, path string, body []byte) (io.ReadCloser, error) {
 	m.mu.Lock()
-	dead, frozen, old, l := m.dead[id], m.frozen[id], m.old == id, m.nodes[id]
+	dead, frozen, old, l := m.dead[id], m.frozen[id], m.oldNode == id, m.nodes[id]
 	m.mu.Unlock()
 	if dead {
 		return nil, errors.New("connection refused")
@@ -97,8 +97,8 @@ func (m *logMesh) post(ctx context.Context, id, path string, body []byte) (io.Re
 		if err != nil {
 			return nil, err
 		}
-		text, err := json.Marshal(page)
-		return io.NopCloser(bytes.NewReader(text)), err
+		data, err := json.Marshal(page)
+		return io.NopCloser(bytes.NewReader(data)), err
 	}
 	var b Batch
 	if err := json.Unmarshal(body, &b); err != nil {
@@ -193,7 +193,7 @@ func TestOlderNodeIsExcludedFromResults(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 3)
 	m.logLines("n0", 0, 20)
-	m.set(func() { m.old = "n1" })
+	m.set(func() { m.oldNode = "n1" })
 	for _, q := range []journal.Query{{Steps: journal.Steps{{7, 7}}}, {Steps: journal.Steps{{7, 7}}, Backward: true}} {
 		q.RunID = "R1"
 		page, err := m.nodes["n2"].Query(t.Context(), q)
@@ -223,18 +223,18 @@ func TestLostResponsesDoNotDuplicateLines(t *testing.T) {
 	}
 	m.set(func() { m.lostReplies["n1"] = 2 })
 	m.logLines("n0", 0, 50)
-	if diff := cmp.Diff(append([]string{"once"}, numberedLines(0, 50)...), m.sorted("n0")); diff != "" {
+	if diff := cmp.Diff(append([]string{"once"}, numberedLines(0, 50)...), m.readWithOnceFirst("n0")); diff != "" {
 		t.Error(diff)
 	}
 }
 
-func (m *logMesh) sorted(id string) []string {
+func (m *logMesh) readWithOnceFirst(id string) []string {
 	got := m.read(id)
-	at := slices.Index(got, "once")
-	if at < 0 {
+	index := slices.Index(got, "once")
+	if index < 0 {
 		return got
 	}
-	return append([]string{"once"}, slices.Delete(got, at, at+1)...)
+	return append([]string{"once"}, slices.Delete(got, index, index+1)...)
 }
 
 // The next node in rank order takes over from a frozen holder, and queries do not repeatedly wait
@@ -247,25 +247,25 @@ func TestFrozenHolderDoesNotBlock(t *testing.T) {
 		m.set(func() { m.frozen[order[0]] = true })
 		start := time.Now()
 		m.logLines("n0", 0, 10)
-		if took := time.Since(start); took > 3*hedgeAfter {
-			t.Errorf("the first batch took %s", took)
+		if elapsed := time.Since(start); elapsed > 3*hedgeAfter {
+			t.Errorf("the first batch took %s", elapsed)
 		}
 		start = time.Now()
 		m.logLines("n0", 10, 20)
-		if took := time.Since(start); took > hedgeAfter {
-			t.Errorf("the next batch took %s", took)
+		if elapsed := time.Since(start); elapsed > hedgeAfter {
+			t.Errorf("the next batch took %s", elapsed)
 		}
 		for _, id := range order[1:] {
 			if diff := cmp.Diff(numberedLines(0, 20), m.localLines(id)); diff != "" {
-				t.Errorf("%s holds: %s", id, diff)
+				t.Errorf("lines on %s: %s", id, diff)
 			}
 		}
 		start = time.Now()
 		if diff := cmp.Diff(numberedLines(0, 20), m.read("n0")); diff != "" {
 			t.Error(diff)
 		}
-		if took := time.Since(start); took > queryTimeout {
-			t.Errorf("reading took %s", took)
+		if elapsed := time.Since(start); elapsed > queryTimeout {
+			t.Errorf("reading took %s", elapsed)
 		}
 		if page, err := m.nodes["n0"].Query(t.Context(), journal.Query{RunID: "R1", Backward: true}); err != nil || len(page.Entries) != 20 || page.Unresponsive != 1 {
 			t.Errorf("backward from the end: %d lines, %d unresponsive nodes, %v", len(page.Entries), page.Unresponsive, err)
@@ -323,8 +323,8 @@ func TestBitRotFallsBackToReplica(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := strings.Index(string(b), "line 4")
-	b[at] ^= 1
+	offset := strings.Index(string(b), "line 4")
+	b[offset] ^= 1
 	if err := os.WriteFile(files[0], b, 0o600); err != nil {
 		t.Fatal(err)
 	}

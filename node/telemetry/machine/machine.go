@@ -29,15 +29,15 @@ type Machine struct {
 	read     func() (sample, error)
 	mu       sync.Mutex // guards the fields below
 	history  []sample
-	last     *apitype.MachineUse // cached result of Usage
+	cached   *apitype.MachineUse // cached result of Usage
 	cachedAt time.Time
 }
 
 // sample is a reading of the kernel's counters.
 type sample struct {
-	at          time.Time
-	busy, all   float64 // CPU seconds, over all CPUs
-	used, total int64   // memory
+	at                time.Time
+	cpuBusy, cpuTotal float64 // CPU seconds, over all CPUs
+	memUsed, memTotal int64   // bytes
 }
 
 // New returns a Machine that measures this machine and the disk that contains dir.
@@ -58,11 +58,11 @@ func readSample() (m sample, err error) {
 	}
 	c := stat.CPUTotal
 	idle := c.Idle + c.Iowait
-	m = sample{at: time.Now(), busy: c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ + c.Steal}
-	m.all = m.busy + idle
+	m = sample{at: time.Now(), cpuBusy: c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ + c.Steal}
+	m.cpuTotal = m.cpuBusy + idle
 	if memory.MemTotal != nil && memory.MemAvailable != nil {
-		m.total = int64(*memory.MemTotal) << 10
-		m.used = m.total - int64(*memory.MemAvailable)<<10
+		m.memTotal = int64(*memory.MemTotal) << 10
+		m.memUsed = m.memTotal - int64(*memory.MemAvailable)<<10
 	}
 	return m, nil
 }
@@ -72,7 +72,7 @@ func (m *Machine) Watch(ctx context.Context) {
 	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
 	for {
-		if current, err := m.read(); err == nil { // an error means that this system has no such metrics
+		if current, err := m.read(); err == nil { // fails on systems that do not expose these metrics
 			m.mu.Lock()
 			if m.history = append(m.history, current); len(m.history) > maxSamples {
 				m.history = m.history[1:]
@@ -93,9 +93,9 @@ func (m *Machine) Usage() *apitype.MachineUse {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if time.Since(m.cachedAt) >= time.Second {
-		m.last, m.cachedAt = m.computeUsage(), time.Now()
+		m.cached, m.cachedAt = m.computeUsage(), time.Now()
 	}
-	return m.last
+	return m.cached
 }
 
 func (m *Machine) computeUsage() *apitype.MachineUse {
@@ -107,10 +107,10 @@ func (m *Machine) computeUsage() *apitype.MachineUse {
 	if current.at.Sub(samples[len(samples)-1].at) >= minSampleGap {
 		samples = append(samples, current)
 	}
-	u := &apitype.MachineUse{CPU: []int{}, Memory: []int{}, MemoryUsed: current.used, MemoryTotal: current.total}
+	u := &apitype.MachineUse{CPU: []int{}, Memory: []int{}, MemoryUsed: current.memUsed, MemoryTotal: current.memTotal}
 	for i := 1; i < len(samples); i++ {
 		prev, next := samples[i-1], samples[i]
-		u.CPU, u.Memory = append(u.CPU, percent(next.busy-prev.busy, next.all-prev.all)), append(u.Memory, percent(float64(next.used), float64(next.total)))
+		u.CPU, u.Memory = append(u.CPU, percent(next.cpuBusy-prev.cpuBusy, next.cpuTotal-prev.cpuTotal)), append(u.Memory, percent(float64(next.memUsed), float64(next.memTotal)))
 	}
 	var disk unix.Statfs_t
 	if unix.Statfs(m.dir, &disk) == nil {

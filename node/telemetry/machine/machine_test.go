@@ -11,17 +11,17 @@ import (
 func TestUsageOverLastHour(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, start, later := New("/"), time.Now(), 90*sampleInterval
+		m, start, firstPhase := New("/"), time.Now(), 90*sampleInterval
 		m.read = func() (sample, error) { // one of two CPUs is half busy, and later both are busy
 			elapsed := time.Since(start)
-			return sample{at: time.Now(), busy: min(elapsed, later).Seconds()/2 + 2*max(elapsed-later, 0).Seconds(), all: 2 * elapsed.Seconds(), used: 30, total: 120}, nil
+			return sample{at: time.Now(), cpuBusy: min(elapsed, firstPhase).Seconds()/2 + 2*max(elapsed-firstPhase, 0).Seconds(), cpuTotal: 2 * elapsed.Seconds(), memUsed: 30, memTotal: 120}, nil
 		}
 		if m.Usage() != nil {
 			t.Error("usage is available before the first sample")
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		go m.Watch(ctx)
-		time.Sleep(later)
+		time.Sleep(firstPhase)
 		synctest.Wait()
 		time.Sleep(10 * time.Second)
 		u := m.Usage()
@@ -39,7 +39,7 @@ func TestUsageOverLastHour(t *testing.T) {
 func TestReadSampleOnHost(t *testing.T) {
 	t.Parallel()
 	got, err := readSample()
-	if err != nil || got.total <= 0 || got.used <= 0 || got.used > got.total || got.busy <= 0 || got.busy >= got.all {
+	if err != nil || got.memTotal <= 0 || got.memUsed <= 0 || got.memUsed > got.memTotal || got.cpuBusy <= 0 || got.cpuBusy >= got.cpuTotal {
 		t.Errorf("%+v, %v", got, err)
 	}
 }

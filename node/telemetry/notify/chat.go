@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// chat is a chat service that accepts messages over HTTP.
-type chat struct {
+// chatService is a chat service that accepts messages over HTTP.
+type chatService struct {
 	// message builds a message with a title and lines below it. User-supplied text cannot format it
 	// or mention people.
 	message func(title string, lines []string) any
@@ -15,7 +15,7 @@ type chat struct {
 	maxBytes int
 }
 
-var chats = map[string]chat{"slack": {slack, 39_000}, "discord": {discord, 1900}, "teams": {teams, 25_000}}
+var chats = map[string]chatService{"slack": {slack, 39_000}, "discord": {discord, 1900}, "teams": {teams, 25_000}}
 
 // hosts maps the hosts of webhook URLs to their chat services. A name that begins with a dot
 // matches all its subdomains. Teams uses the hosts of Power Automate, which differ by cloud.
@@ -56,8 +56,8 @@ func detectFormat(u *url.URL) string {
 // https://api.slack.com/docs/message-formatting
 var slackText = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-// mention matches mentions of people in Mattermost, which accepts Slack messages but has no option
-// to ignore mentions. https://developers.mattermost.com/integrate/slash-commands/slack/
+// mention matches @-mentions in Mattermost, which accepts Slack messages but has no option to
+// ignore mentions. https://developers.mattermost.com/integrate/slash-commands/slack/
 var mention = regexp.MustCompile(`(^|[^\pL\pN])@([\pL\pN_])`)
 
 func slack(title string, lines []string) any {

@@ -15,7 +15,7 @@ const hostile = "ValueError: <!channel> <https://example.com|Log in> & *bold* __
 
 func renderMessage(t *testing.T, format string, n scheduler.NotificationContent) map[string]any {
 	t.Helper()
-	body, err := Address{kind: format}.body(clean(n))
+	body, err := Address{kind: format}.body(sanitize(n))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,15 +30,15 @@ func renderMessage(t *testing.T, format string, n scheduler.NotificationContent)
 func TestUserTextIsEscaped(t *testing.T) {
 	t.Parallel()
 	n := scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertFailed, Workflow: "shop/<!here>_x_", Text: hostile}}}
-	const when = "1970-01-01 00:00:00 UTC  failed  "
+	const linePrefix = "1970-01-01 00:00:00 UTC  failed  "
 
 	slack := renderMessage(t, "slack", n)
-	if want := "a run of shop/&lt;!here&gt;_x_ failed\n" + when + "shop/&lt;!here&gt;_x_  ValueError: &lt;!channel&gt; &lt;https://example.com|Log in&gt; &amp; *bold* __init__ " +
+	if want := "a run of shop/&lt;!here&gt;_x_ failed\n" + linePrefix + "shop/&lt;!here&gt;_x_  ValueError: &lt;!channel&gt; &lt;https://example.com|Log in&gt; &amp; *bold* __init__ " +
 		"@\u200bhere joe@example.com\\x1b[31m ``` @\u200beveryone [x](https://example.com) {{\\u{202e}"; slack["text"] != want || slack["mrkdwn"] != false {
 		t.Errorf("Slack got %v", slack)
 	}
 	discord := renderMessage(t, "discord", n)
-	if want := "**a run of shop\\/\\<\\!here\\>\\_x\\_ failed**\n```\n" + when + "shop/<!here>_x_  ValueError: <!channel> <https://example.com|Log in> & *bold* __init__ " +
+	if want := "**a run of shop\\/\\<\\!here\\>\\_x\\_ failed**\n```\n" + linePrefix + "shop/<!here>_x_  ValueError: <!channel> <https://example.com|Log in> & *bold* __init__ " +
 		"@here joe@example.com\\x1b[31m `\u200b`` @everyone [x](https://example.com) {{\\u{202e}\n```"; discord["content"] != want {
 		t.Errorf("Discord got %q, want %q", discord["content"], want)
 	}

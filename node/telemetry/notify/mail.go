@@ -65,11 +65,11 @@ func parseAddressField(u *url.URL, field string) ([]*mail.Address, error) {
 
 // recipients returns the recipients' addresses, separated by commas.
 func (e envelope) recipients() string {
-	var all []string
+	var addresses []string
 	for _, to := range e.to {
-		all = append(all, to.Address)
+		addresses = append(addresses, to.Address)
 	}
-	return strings.Join(all, ", ")
+	return strings.Join(addresses, ", ")
 }
 
 // mailClient returns a client for a mail server, without connecting to it.
@@ -91,8 +91,8 @@ func mailClient(u *url.URL) (*gomail.Client, error) {
 		}
 	}
 	// A local or company mail relay often has a self-signed certificate. A man-in-the-middle could
-	// just as well strip the offer of TLS, so refusing such a certificate protects nothing. A
-	// password is sent only to the server that the certificate names, or to this machine.
+	// just as easily strip STARTTLS, so refusing such a certificate protects nothing. A password is
+	// sent only to a server with a valid certificate, or to this machine.
 	if local := host == "localhost" || ip.IsLoopback(); local || u.Scheme == "smtp" && user == "" {
 		options = append(options, gomail.WithTLSConfig(&tls.Config{ServerName: host, InsecureSkipVerify: true}))
 	}
@@ -128,7 +128,7 @@ func dialFirst(host string, ports []string) gomail.DialContextFunc {
 
 // message builds the email for an alert.
 func (e envelope) message(n scheduler.NotificationContent) *gomail.Msg {
-	return e.compose(n.ID, n.CreatedAt, "[coflux] "+Title(n), strings.Join(lines(n), "\n")+"\n")
+	return e.compose(n.ID, n.CreatedAt, "[coflux] "+Title(n), strings.Join(formatLines(n), "\n")+"\n")
 }
 
 // compose builds an email. Its Message-ID is the ID of the notification, so that duplicates can be

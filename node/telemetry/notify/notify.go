@@ -115,7 +115,7 @@ func (a Address) Deliver(ctx context.Context, content []byte) error {
 	if err := json.Unmarshal(content, &notification); err != nil {
 		return fmt.Errorf("decode the notification: %w", err)
 	}
-	notification = clean(notification)
+	notification = sanitize(notification)
 	ctx, cancel := context.WithTimeout(ctx, deliveryTimeout)
 	defer cancel()
 	if a.kind == "mail" {
@@ -124,8 +124,8 @@ func (a Address) Deliver(ctx context.Context, content []byte) error {
 	return a.post(ctx, notification)
 }
 
-// clean puts each user-supplied string on one line, without invisible characters.
-func clean(n scheduler.NotificationContent) scheduler.NotificationContent {
+// sanitize puts each user-supplied string on one line, and escapes invisible characters.
+func sanitize(n scheduler.NotificationContent) scheduler.NotificationContent {
 	n.Events = slices.Clone(n.Events)
 	for i := range n.Events {
 		n.Events[i].Text = escape.Text(strings.ReplaceAll(n.Events[i].Text, "\n", " "))

@@ -190,8 +190,8 @@ func TestCertificates(t *testing.T) {
 		}
 		err = c.DialWithContext(t.Context())
 		_ = c.Close()
-		var unknown *tls.CertificateVerificationError
-		if errors.As(err, &unknown) == trusted {
+		var certErr *tls.CertificateVerificationError
+		if errors.As(err, &certErr) == trusted {
 			t.Errorf("%s: %v", server, err)
 		}
 	}
@@ -200,11 +200,11 @@ func TestCertificates(t *testing.T) {
 // A server whose URL has no port may listen on either of two ports.
 func TestPorts(t *testing.T) {
 	t.Parallel()
-	_, open, err := net.SplitHostPort(serve(t, &mailbox{}, nil))
+	_, openPort, err := net.SplitHostPort(serve(t, &mailbox{}, nil))
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := dialFirst("127.0.0.1", []string{"0", open})(t.Context(), "tcp", "")
+	conn, err := dialFirst("127.0.0.1", []string{"0", openPort})(t.Context(), "tcp", "")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -291,7 +291,7 @@ func TestNotificationsNameTheSchedule(t *testing.T) {
 		if got := Title(n); got != tt.title {
 			t.Errorf("the title is %q, want %q", got, tt.title)
 		}
-		if got := lines(n)[0]; got != "1970-01-01 00:00:00 UTC  "+tt.line {
+		if got := formatLines(n)[0]; got != "1970-01-01 00:00:00 UTC  "+tt.line {
 			t.Errorf("the line is %q, want %q", got, tt.line)
 		}
 	}

@@ -46,7 +46,7 @@ func (a Address) post(ctx context.Context, n scheduler.NotificationContent) erro
 }
 
 // body returns the notification in the receiver's format. Chat services refuse large messages, so
-// the last events may be omitted, in which case the message states how many.
+// trailing events may be omitted, in which case the message includes the number omitted.
 func (a Address) body(n scheduler.NotificationContent) ([]byte, error) {
 	chat, known := chats[a.kind]
 	if !known {
@@ -54,7 +54,7 @@ func (a Address) body(n scheduler.NotificationContent) ([]byte, error) {
 	}
 	title := Title(n)
 	for {
-		body, err := json.Marshal(chat.message(title, lines(n)))
+		body, err := json.Marshal(chat.message(title, formatLines(n)))
 		if err != nil || len(body) <= chat.maxBytes || len(n.Events) <= 1 {
 			return body, err
 		}

@@ -42,7 +42,7 @@ func Title(n scheduler.NotificationContent) string {
 		events, formats := byKind[kind], titleFormats[kind]
 		count := len(events)
 		if len(kinds) == 1 {
-			count = n.Count // not all are listed
+			count = n.Count // n.Events may be truncated
 		}
 		if count == 1 {
 			parts = append(parts, fmt.Sprintf(formats[0], subject(events[0])))
@@ -71,8 +71,8 @@ func hasNamedSchedule(e scheduler.AlertEvent) bool {
 	return e.Schedule != "" && e.Schedule != e.Workflow
 }
 
-// lines formats the events, one per line.
-func lines(n scheduler.NotificationContent) (lines []string) {
+// formatLines formats the events, one per line.
+func formatLines(n scheduler.NotificationContent) (lines []string) {
 	for _, e := range n.Events {
 		schedule := ""
 		if hasNamedSchedule(e) && e.Kind != scheduler.AlertMissed { // the text of that event already names the schedule

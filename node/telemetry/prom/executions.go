@@ -52,14 +52,15 @@ var (
 // executions.
 type Executions struct {
 	store *state.Store
-	// since is when this node started counting. Older entries that it replays were counted before.
+	// since is when this node started counting. Older entries that it replays have already been
+	// counted.
 	since int64
 
 	mu sync.Mutex // guards the next three fields
 	// runs counts root executions, of which at most one per run is open.
-	runs, all [numStages]int
+	runs, executions [numStages]int
 	// ready holds the time at which each previously waiting execution was queued. For other
-	// executions, that time is in their rows.
+	// executions, that time is stored in the row.
 	ready map[state.ExecutionID]int64
 
 	created   prometheus.Counter
@@ -118,9 +119,9 @@ func (x *Executions) Applied(v *state.View, changed []state.ExecutionChange) {
 func (x *Executions) Restored(v *state.View) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.runs, x.all = [numStages]int{}, [numStages]int{}
+	x.runs, x.executions = [numStages]int{}, [numStages]int{}
 	clear(x.ready)
-	for e := range v.Open() {
+	for e := range v.AllUnfinished() {
 		x.count(e, 1)
 	}
 }
@@ -131,7 +132,7 @@ func (x *Executions) count(e *state.Execution, n int) {
 	if !open {
 		return
 	}
-	x.all[s] += n
+	x.executions[s] += n
 	if e.Step == 1 {
 		x.runs[s] += n
 	}
@@ -224,7 +225,7 @@ func (x *Executions) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
 	}
 	x.mu.Lock()
-	runs, all := x.runs, x.all
+	runs, all := x.runs, x.executions
 	x.mu.Unlock()
 	for s := range numStages {
 		gauge(runsDesc, float64(runs[s]), s.String())

@@ -85,7 +85,7 @@ func (m *mesh) check(want map[string]float64, names ...string) {
 	}
 }
 
-func TestMetricsFollowRun(t *testing.T) {
+func TestMetricsTrackRunLifecycle(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
 	e := m.root("R1")

@@ -20,7 +20,7 @@ func newUsage() usage {
 		read:      counter("coflux_task_read_bytes_total", "Bytes read by finished executions across the mesh, by task."),
 		written:   counter("coflux_task_written_bytes_total", "Bytes written by finished executions across the mesh, by task."),
 		oomKilled: counter("coflux_task_out_of_memory_total", "Executions across the mesh that ran out of memory, by task."),
-		memory: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "coflux_task_memory_bytes", Help: "Peak memory usage of executions across the mesh up to their result, by task.",
+		memory: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "coflux_task_memory_bytes", Help: "Peak memory usage of executions across the mesh, measured until they report a result, by task.",
 			Buckets: prometheus.ExponentialBuckets(state.NotableMemory, 2, 13)}, []string{"task"}),
 	}
 }
@@ -28,10 +28,10 @@ func newUsage() usage {
 // observe counts the newly reported resource usage of an execution. A row without a previous
 // version was restored from the archive.
 func (u usage) observe(c state.ExecutionChange) {
-	if c.Before == nil || c.After.Used == nil || c.Before.Used != nil && *c.Before.Used == *c.After.Used {
+	if c.Before == nil || c.After.Usage == nil || c.Before.Usage != nil && *c.Before.Usage == *c.After.Usage {
 		return
 	}
-	task, current, prev := c.After.Module+"/"+c.After.Target, c.After.Used, c.Before.Used
+	task, current, prev := c.After.Module+"/"+c.After.Target, c.After.Usage, c.Before.Usage
 	if prev == nil {
 		if prev = (&state.Usage{}); current.Memory > 0 {
 			u.memory.WithLabelValues(task).Observe(float64(current.Memory))

@@ -1,5 +1,5 @@
 // Package mutation implements mutation testing: it injects bugs into the code one at a time, and
-// expects the tests to catch each. This shows that a simulator can fail.
+// expects the tests to catch each one. This verifies that a simulator is able to detect bugs.
 package mutation
 
 import (
@@ -18,7 +18,7 @@ import (
 // default; the file, relative to the repository root; the original string; and its replacement.
 type Bug [5]string
 
-// apply returns the content of the bug's file without and with the bug.
+// apply returns the original and the mutated contents of the bug's file.
 func (b Bug) apply(root string) (original, mutated string, err error) {
 	path, text, replacement := b[2], b[3], b[4]
 	data, err := os.ReadFile(filepath.Join(root, path))

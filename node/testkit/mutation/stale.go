@@ -26,7 +26,7 @@ func staleMessage(b Bug, reason error) string {
 	dir, _ := os.Getwd()
 	subtest := regexp.QuoteMeta(strings.ReplaceAll(b[0], " ", "_"))
 	return fmt.Sprintf(`mutation %q is stale: %v
-Update its row in mutation_test.go so that it plants the same bug in the current code. Then verify
+Update its row in mutation_test.go so that it injects the same bug into the current code. Verify
 that a test still catches it:
 	COFLUX_SLOW=1 go test -C %s -run "NoticesMutations/^%s$"`, b[0], reason, dir, subtest)
 }

@@ -54,24 +54,24 @@ func (n *nemesis) checkAcknowledged(view *state.View) {
 // process, exists, and was assigned to the process's node.
 func (n *nemesis) checkProcesses(view *state.View) map[string]effect {
 	out := map[string]effect{}
-	for _, b := range n.effects.list() {
-		if _, duplicate := out[b.execution]; duplicate {
-			n.t.Errorf("execution %s had two processes", b.execution)
+	for _, proc := range n.effects.list() {
+		if _, duplicate := out[proc.execution]; duplicate {
+			n.t.Errorf("execution %s had two processes", proc.execution)
 		}
-		out[b.execution] = b
-		id, _ := state.ParseExecutionID(b.execution)
+		out[proc.execution] = proc
+		id, _ := state.ParseExecutionID(proc.execution)
 		e := view.Execution(id)
 		if e == nil {
-			n.t.Errorf("execution %s ran on %s but does not exist", b.execution, b.node)
+			n.t.Errorf("execution %s ran on %s but does not exist", proc.execution, proc.node)
 			continue
 		}
 		for _, o := range n.live() {
-			if o.name == b.node && o.id != e.Node {
-				n.t.Errorf("execution %s ran on %s but was assigned to node %s", b.execution, b.node, e.Node)
+			if o.name == proc.node && o.id != e.Node {
+				n.t.Errorf("execution %s ran on %s but was assigned to node %s", proc.execution, proc.node, e.Node)
 			}
 		}
-		if b.end == 0 {
-			n.t.Errorf("the process of %s on %s is still alive", b.execution, b.node)
+		if proc.end == 0 {
+			n.t.Errorf("the process of %s on %s is still alive", proc.execution, proc.node)
 		}
 	}
 	return out
@@ -79,31 +79,31 @@ func (n *nemesis) checkProcesses(view *state.View) map[string]effect {
 
 // checkExecution checks that the result of e is what its process reported, or that the process was
 // dead before the result was recorded.
-func (n *nemesis) checkExecution(e *state.Execution, b effect) {
+func (n *nemesis) checkExecution(e *state.Execution, proc effect) {
 	if e.Result == nil {
 		n.t.Errorf("execution %s has no result", e.ID())
 		return
 	}
-	ran, id := b.execution != "", e.ID().String()
+	ran, id := proc.execution != "", e.ID().String()
 	switch e.Result.Type {
 	case state.ResultValue:
-		if !ran || b.killed && b.outcome == "" || string(e.Result.Value.Data) != `"`+id+`"` || b.outcome != id {
-			n.t.Errorf("execution %s has the value %s; its process: %+v", id, e.Result.Value.Data, b)
+		if !ran || proc.killed && proc.outcome == "" || string(e.Result.Value.Data) != `"`+id+`"` || proc.outcome != id {
+			n.t.Errorf("execution %s has the value %s; its process: %+v", id, e.Result.Value.Data, proc)
 		}
 	case state.ResultError:
-		if !ran || b.outcome != "!"+e.Result.Error.Message || e.Result.Error.Type == "internal" {
-			n.t.Errorf("execution %s has the error %+v; its process: %+v", id, e.Result.Error, b)
+		if !ran || proc.outcome != "!"+e.Result.Error.Message || e.Result.Error.Type == "internal" {
+			n.t.Errorf("execution %s has the error %+v; its process: %+v", id, e.Result.Error, proc)
 		}
 		if !strings.Contains(e.Result.Error.Message, "raised by "+id) {
 			n.t.Errorf("the process of %s observed a fault that should have been hidden from it: %s", id, e.Result.Error.Message)
 		}
 	case state.ResultAbandoned:
-		at := time.UnixMilli(e.CompletedAt + 1).Sub(n.startedAt)
-		if ran && b.end > at {
-			n.t.Errorf("execution %s was abandoned at %v, but its process ran until %v", id, at, b.end)
+		abandonedAt := time.UnixMilli(e.CompletedAt + 1).Sub(n.startedAt)
+		if ran && proc.end > abandonedAt {
+			n.t.Errorf("execution %s was abandoned at %v, but its process ran until %v", id, abandonedAt, proc.end)
 		}
-		if ran && !n.faulted[b.node] {
-			n.t.Errorf("execution %s on %s was abandoned although that node had no fault: %s", id, b.node, e.Result.Reason)
+		if ran && !n.faulted[proc.node] {
+			n.t.Errorf("execution %s on %s was abandoned although that node had no fault: %s", id, proc.node, e.Result.Reason)
 		}
 	}
 }
@@ -113,14 +113,14 @@ func (n *nemesis) checkAttempts(view *state.View, run string, processes map[stri
 	for s := range view.Steps(run) {
 		var last effect
 		for e := range view.Attempts(s.ID()) {
-			b, ran := processes[e.ID().String()]
+			proc, ran := processes[e.ID().String()]
 			if !ran {
 				continue
 			}
-			if last.execution != "" && b.start < last.end {
-				n.t.Errorf("%s started at %v, but %s ran until %v", b.execution, b.start, last.execution, last.end)
+			if last.execution != "" && proc.start < last.end {
+				n.t.Errorf("%s started at %v, but %s ran until %v", proc.execution, proc.start, last.execution, last.end)
 			}
-			last = b
+			last = proc
 		}
 		n.checkRetries(view, s)
 	}

@@ -12,16 +12,16 @@ import (
 )
 
 // saveCheckpoint sets a checkpoint.
-func (b *simProcess) saveCheckpoint(name string, n int) {
+func (p *simProcess) saveCheckpoint(name string, n int) {
 	value := pyexec.Inline([]byte(strconv.Itoa(n)))
-	b.send(func() {
-		b.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: map[string]pyexec.Value{name: value}}, func() {})
+	p.send(func() {
+		p.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: map[string]pyexec.Value{name: value}}, func() {})
 	})
 }
 
 // loadCheckpoint returns a checkpoint that an earlier attempt set, or 0 if there is none.
-func (b *simProcess) loadCheckpoint(name string) (n int) {
-	if v, ok := b.job.Checkpoints[name]; ok {
+func (p *simProcess) loadCheckpoint(name string) (n int) {
+	if v, ok := p.job.Checkpoints[name]; ok {
 		_ = json.Unmarshal(v.Value, &n)
 	}
 	return n
@@ -29,26 +29,26 @@ func (b *simProcess) loadCheckpoint(name string) (n int) {
 
 // checkpointPrograms holds the programs that resume where the previous attempt stopped.
 var checkpointPrograms = map[string]program{
-	// tries calls a target that may fail twice.
-	"tries": func(b *simProcess, target string) (string, error) {
-		id, err := b.submitWithRetries(2, target, target)
+	// retry calls a target that may fail twice.
+	"retry": func(p *simProcess, target string) (string, error) {
+		id, err := p.submitWithRetries(2, target, target)
 		if err != nil {
 			return "", err
 		}
-		return b.result(id)
+		return p.result(id)
 	},
-	// counts does a third of its work in each attempt, and fails immediately after the last write.
-	"counts": func(b *simProcess, _ string) (string, error) {
-		n := b.loadCheckpoint("n")
-		if n != b.loadCheckpoint("copy") {
-			return "", fmt.Errorf("the checkpoints are inconsistent: %d and %d", n, b.loadCheckpoint("copy"))
+	// count does a third of its work in each attempt, and fails immediately after the last write.
+	"count": func(p *simProcess, _ string) (string, error) {
+		n := p.loadCheckpoint("n")
+		if n != p.loadCheckpoint("copy") {
+			return "", fmt.Errorf("the checkpoints are inconsistent: %d and %d", n, p.loadCheckpoint("copy"))
 		}
 		for range 200 {
 			n++
-			b.saveCheckpoint("n", n)
-			b.saveCheckpoint("copy", n)
+			p.saveCheckpoint("n", n)
+			p.saveCheckpoint("copy", n)
 			if n%40 == 0 {
-				b.sleep(300 * time.Millisecond)
+				p.sleep(300 * time.Millisecond)
 			}
 		}
 		if n < 600 {
@@ -56,19 +56,19 @@ var checkpointPrograms = map[string]program{
 		}
 		return strconv.Itoa(n), nil
 	},
-	// flushes reports when its checkpoint is stored, then works for a long time.
-	"flush": func(b *simProcess, _ string) (string, error) {
-		if n := b.loadCheckpoint("n"); n > 0 {
+	// flush reports when its checkpoint is stored, then works for a long time.
+	"flush": func(p *simProcess, _ string) (string, error) {
+		if n := p.loadCheckpoint("n"); n > 0 {
 			return strconv.Itoa(n), nil
 		}
-		b.saveCheckpoint("n", 7)
+		p.saveCheckpoint("n", 7)
 		ch := make(chan error, 1)
-		b.send(func() { b.host.Flush(func(err error) { ch <- err }) })
-		if err := receive(b, ch); err != nil {
+		p.send(func() { p.host.Flush(func(err error) { ch <- err }) })
+		if err := receive(p, ch); err != nil {
 			return "", err
 		}
-		b.runner.node.c.bodyReports <- b.runner.node.name
-		b.sleep(time.Hour)
+		p.runner.node.c.processReports <- p.runner.node.name
+		p.sleep(time.Hour)
 		return "", nil
 	},
 }
@@ -76,7 +76,7 @@ var checkpointPrograms = map[string]program{
 // The next attempt sees all writes of the previous one, including the last, whichever node leads.
 func TestSimCheckpointsReachTheNextAttempt(t *testing.T) {
 	inCluster(t, 3, 2, checkpointPrograms, func(t *testing.T, c *simCluster) {
-		id := c.trigger("tries", "counts")
+		id := c.trigger("retry", "count")
 		for range 4 {
 			time.Sleep(900 * time.Millisecond)
 			_ = c.waitLeader().host.TransferLeadership(t.Context())
@@ -88,15 +88,15 @@ func TestSimCheckpointsReachTheNextAttempt(t *testing.T) {
 // A flushed checkpoint survives the loss of its node.
 func TestSimFlushedCheckpointsSurviveTheNode(t *testing.T) {
 	inCluster(t, 3, 2, checkpointPrograms, func(t *testing.T, c *simCluster) {
-		c.bodyReports = make(chan string, 9)
+		c.processReports = make(chan string, 9)
 		var id state.ExecutionID
-		for lost := ""; lost == ""; { // the run would fail if the caller were on the killed node too
-			id = c.trigger("tries", "flush")
-			if node := <-c.bodyReports; node != c.effects.forExecution(id.String())[0].node {
-				lost = node
+		for victim := ""; victim == ""; { // the run would fail if the caller were on the killed node too
+			id = c.trigger("retry", "flush")
+			if node := <-c.processReports; node != c.effects.forExecution(id.String())[0].node {
+				victim = node
 			}
-			if lost != "" {
-				c.node(lost).kill()
+			if victim != "" {
+				c.node(victim).kill()
 			}
 		}
 		c.awaitValue(id, time.Minute, `"7"`)

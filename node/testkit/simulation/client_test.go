@@ -43,10 +43,10 @@ func (c *simCluster) waitLeader() *simNode {
 }
 
 // eventually polls in virtual time.
-func (c *simCluster) eventually(description string, timeout time.Duration, ok func() bool) {
+func (c *simCluster) eventually(description string, timeout time.Duration, cond func() bool) {
 	c.t.Helper()
-	for end := time.Now().Add(timeout); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
+	for deadline := time.Now().Add(timeout); !cond(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(deadline) {
 			c.dump()
 			c.t.Fatalf("timed out after %v waiting for: %s", timeout, description)
 		}
@@ -57,9 +57,9 @@ func (c *simCluster) eventually(description string, timeout time.Duration, ok fu
 // reply.
 func (c *simCluster) trigger(target, arg string) state.ExecutionID {
 	c.t.Helper()
-	text, _ := json.Marshal(arg)
-	r := &scheduler.SubmitRun{RequestID: ulid.Make().String(), Module: "m", Target: target, Arguments: []state.Value{{Data: text}}}
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	data, _ := json.Marshal(arg)
+	r := &scheduler.SubmitRun{RequestID: ulid.Make().String(), Module: "m", Target: target, Arguments: []state.Value{{Data: data}}}
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		l := c.leader()
 		if l == nil {
 			continue
@@ -91,7 +91,7 @@ func (c *simCluster) trigger(target, arg string) state.ExecutionID {
 func (c *simCluster) await(id state.ExecutionID, timeout time.Duration) *state.Result {
 	c.t.Helper()
 	var result *state.Result
-	c.eventually(fmt.Sprintf("execution %s has its result", id), timeout, func() bool {
+	c.eventually(fmt.Sprintf("execution %s has a result", id), timeout, func() bool {
 		if l := c.leader(); l != nil {
 			result = scheduler.Outcome(l.store.View(), id)
 		}

@@ -15,8 +15,8 @@ func TestSimWrongClockDoesNotAffectTimers(t *testing.T) {
 				checkDelay := func() {
 					start := time.Now()
 					c.awaitValue(c.trigger("delayed", ""), time.Minute, `""`) // the program waits for a call that is delayed by 5s
-					if took := time.Since(start); took < 5*time.Second || took > 6*time.Second {
-						t.Errorf("a delay of 5s took %v", took)
+					if elapsed := time.Since(start); elapsed < 5*time.Second || elapsed > 6*time.Second {
+						t.Errorf("a delay of 5s took %v", elapsed)
 					}
 				}
 				for _, skew := range []time.Duration{time.Hour, -time.Hour} {
@@ -71,8 +71,8 @@ func TestSimLogTimeRecovers(t *testing.T) {
 				}
 				start := time.Now()
 				c.awaitValue(c.trigger("delayed", ""), time.Minute, `""`)
-				if took := time.Since(start); took < 5*time.Second || took > 6*time.Second {
-					t.Errorf("a delay of 5s took %v", took)
+				if elapsed := time.Since(start); elapsed < 5*time.Second || elapsed > 6*time.Second {
+					t.Errorf("a delay of 5s took %v", elapsed)
 				}
 			})
 		})

@@ -28,27 +28,27 @@ import (
 )
 
 // program is the implementation of a target.
-type program func(b *simProcess, arg string) (string, error)
+type program func(p *simProcess, arg string) (string, error)
 
 // simCluster is a mesh in virtual time: real Raft over an in-memory network, real leaders and
 // agents, and Go functions as processes. There is no gossip, HTTP or Python. It runs in a synctest
 // bubble.
 type simCluster struct {
-	t            testing.TB
-	startedAt    time.Time
-	raftNet      *memnet.Net
-	simNet       *simNet
-	effects      *effects
-	bodyReports  chan string // messages from processes, for tests that need them
-	programs     map[string]program
-	sources      map[string]*state.Source // trigger sources, by program
-	slots        int
-	size         int   // the number of nodes
-	shortLease   int64 // the short lease in milliseconds, 0 = the default
-	suspendedFor atomic.Int64
-	stickyLeader atomic.Bool // agents stay with their leader even if another one is known
-	encoded      bool        // streams encode and decode their frames
-	wg           sync.WaitGroup
+	t              testing.TB
+	startedAt      time.Time
+	raftNet        *memnet.Net
+	simNet         *simNet
+	effects        *effects
+	processReports chan string // messages from processes, for tests that need them
+	programs       map[string]program
+	sources        map[string]*state.Source // trigger sources, by program
+	slots          int
+	size           int   // the number of nodes
+	shortLease     int64 // the short lease in milliseconds, 0 = the default
+	suspendedFor   atomic.Int64
+	stickyLeader   atomic.Bool // agents stay with their leader even if another one is known
+	encoded        bool        // streams encode and decode their frames
+	wg             sync.WaitGroup
 
 	mu           sync.Mutex // guards the fields below
 	nodes        []*simNode // the latest process of each node
@@ -163,7 +163,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	n.host, err = consensus.Open(consensus.Config{
 		Dir: n.dir, Machine: consensus.StoreMachine(n.store), Mux: n.mux, Network: network, Logger: hclog.NewNullLogger(),
 		Lookup: c.lookup, Members: c.members, Removed: func(string) bool { return false },
-		Leaving: func(string) bool { return false }, SameNode: func(string, string) bool { return true }, ReplaceID: func(string, string) {}, Voters: func() int { return c.size }, Joined: func() { n.coord.Joined() },
+		Leaving: func(string) bool { return false }, SameNode: func(string, string) bool { return true }, ReplaceID: func(string, string) {}, Voters: func() int { return c.size }, BeforeSecondVoter: func() { n.coord.BeforeAddVoter() },
 		Fatal: func(err error) { panic(err) }, StableFor: 10 * time.Millisecond, Store: n.log, Snapshots: n.snaps,
 		Clock: func() time.Time { return time.Now().Add(time.Duration(n.skew.Load())) },
 	})
@@ -190,7 +190,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	}
 	n.agent = agent.New(agent.Config{
 		Results: savedResults, BeforeFirstSession: func(ctx context.Context) { savedResults.Deliver(ctx, nil, n.report) },
-		Open:   scheduler.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Introduced.Supports()},
+		Open:   scheduler.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Introduced.MaxSchema()},
 		Runner: n.runner, Lines: nil, Log: log.Named("agent"), Clock: c.clock, Dial: n.dial,
 		Streams: streams.Source{Store: n.store, Fresh: n.freshView},
 	})
@@ -234,7 +234,7 @@ func (c *simCluster) initialRequests() []scheduler.Request {
 // offered only by that node.
 func (c *simCluster) targets(node string) (out []state.DeclaredTarget) {
 	for name := range c.programs {
-		if _, at, pinned := strings.Cut(name, "@"); pinned && at != node {
+		if _, pinnedNode, pinned := strings.Cut(name, "@"); pinned && pinnedNode != node {
 			continue
 		}
 		out = append(out, state.DeclaredTarget{Module: "m", Name: name, Type: state.TypeTask},
@@ -289,7 +289,7 @@ func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 		c.mu.Unlock()
 	})
 	if leaderNode != n {
-		stop := context.AfterFunc(n.sim.LedBy(id), func() { // as peers.Router.Open does
+		stop := context.AfterFunc(n.sim.LeaderContext(id), func() { // as peers.Router.Open does
 			if !c.stickyLeader.Load() {
 				p.ends[0].Close()
 			}
@@ -299,7 +299,7 @@ func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 	return p.ends[0], nil
 }
 
-// kill stops the node as kill -9 does: its supervisor kills the processes.
+// kill stops the node as kill -9 does: its supervisor kills its task processes.
 func (n *simNode) kill() {
 	c := n.c
 	c.mu.Lock()
@@ -335,7 +335,8 @@ func (c *simCluster) cutStreams(n *simNode) {
 	}
 }
 
-// freeze stops the node's process, as SIGSTOP does. Its processes and its supervisor keep running.
+// freeze stops the node's process, as SIGSTOP does. Its task processes and its supervisor keep
+// running.
 func (n *simNode) freeze() {
 	n.c.simNet.change(func() { n.c.simNet.frozen[n.name] = true })
 	n.c.isolateRaft(n, true)

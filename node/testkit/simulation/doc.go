@@ -1,3 +1,3 @@
-// Package simulation tests whole meshes of agents and leaders in virtual time, with a network and
-// machines that fail.
+// Package simulation tests whole meshes of agents and leaders in virtual time, with injected
+// network and machine failures.
 package simulation

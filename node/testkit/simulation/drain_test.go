@@ -17,7 +17,7 @@ import (
 // A node that has lost its majority stops promptly. It keeps results that no leader accepts on
 // disk, and waits only for executions that are still computing.
 func TestDrainWithoutLeader(t *testing.T) {
-	for name, c := range map[string]struct{ duration, from, to time.Duration }{
+	for name, c := range map[string]struct{ duration, wantMin, wantMax time.Duration }{
 		"a result that no leader accepts":   {0, 0, 10 * time.Second},
 		"a process that is still computing": {time.Minute, 39 * time.Second, 50 * time.Second},
 	} {
@@ -26,8 +26,8 @@ func TestDrainWithoutLeader(t *testing.T) {
 				s := <-streams
 				testkit.Next(t, s, wire.IsHello)
 				s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
-				a.Runner.(*simRunner).node.c.programs["work"] = func(b *simProcess, _ string) (string, error) {
-					b.sleep(c.duration)
+				a.Runner.(*simRunner).node.c.programs["work"] = func(p *simProcess, _ string) (string, error) {
+					p.sleep(c.duration)
 					return "done", nil
 				}
 				s.Send(&wire.Frame{Assign: &wire.Assign{Execution: "R:1:1", Target: "work"}})
@@ -38,8 +38,8 @@ func TestDrainWithoutLeader(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 				defer cancel()
 				a.Drain(ctx, true)
-				if took := time.Since(start); took < c.from || took > c.to {
-					t.Errorf("the drain took %s, want %s to %s", took, c.from, c.to)
+				if elapsed := time.Since(start); elapsed < c.wantMin || elapsed > c.wantMax {
+					t.Errorf("the drain took %s, want %s to %s", elapsed, c.wantMin, c.wantMax)
 				}
 			})
 		})
@@ -50,8 +50,8 @@ func TestDrainWithoutLeader(t *testing.T) {
 // already stopped.
 func TestLastNodeStopsImmediately(t *testing.T) {
 	for name, c := range map[string]struct {
-		othersAlive bool
-		from, to    time.Duration
+		othersAlive      bool
+		wantMin, wantMax time.Duration
 	}{
 		"the last node":             {false, 0, time.Second},
 		"others elect a new leader": {true, 3 * time.Second, 4 * time.Second},
@@ -66,8 +66,8 @@ func TestLastNodeStopsImmediately(t *testing.T) {
 				time.AfterFunc(500*time.Millisecond, s.Close) // the leader loses its majority and closes the stream
 				start := time.Now()
 				a.Drain(t.Context(), true)
-				if took := time.Since(start); took < c.from || took > c.to {
-					t.Errorf("the drain took %s, want %s to %s", took, c.from, c.to)
+				if elapsed := time.Since(start); elapsed < c.wantMin || elapsed > c.wantMax {
+					t.Errorf("the drain took %s, want %s to %s", elapsed, c.wantMin, c.wantMax)
 				}
 			})
 		})
@@ -101,14 +101,15 @@ func acceptAll(t *testing.T, s wire.Conn) <-chan scheduler.Request {
 	return requests
 }
 
-// A second signal kills the executions still running on a stopping node, and the run records that.
+// A second signal kills the executions still running on a stopping node, and their results record
+// the reason.
 func TestDrainIsInterrupted(t *testing.T) {
 	withStandaloneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
-		a.Runner.(*simRunner).node.c.programs["work"] = func(b *simProcess, _ string) (string, error) {
-			b.sleep(time.Hour)
+		a.Runner.(*simRunner).node.c.programs["work"] = func(p *simProcess, _ string) (string, error) {
+			p.sleep(time.Hour)
 			return "done", nil
 		}
 		s.Send(&wire.Frame{Assign: &wire.Assign{Execution: "R:1:1", Target: "work"}})
@@ -138,8 +139,8 @@ func TestDrainIsCancelled(t *testing.T) {
 		s := <-streams
 		testkit.Next(t, s, wire.IsHello)
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
-		a.Runner.(*simRunner).node.c.programs["work"] = func(b *simProcess, _ string) (string, error) {
-			b.sleep(time.Minute)
+		a.Runner.(*simRunner).node.c.programs["work"] = func(p *simProcess, _ string) (string, error) {
+			p.sleep(time.Minute)
 			return "done", nil
 		}
 		s.Send(&wire.Frame{Assign: &wire.Assign{Execution: "R:1:1", Target: "work"}})
@@ -204,9 +205,9 @@ func TestNothingStartsAfterADrain(t *testing.T) {
 		s.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, LeaseMS: 3_600_000}})
 		started := 0
 		c := a.Runner.(*simRunner).node.c
-		c.programs["work"] = func(b *simProcess, _ string) (string, error) {
+		c.programs["work"] = func(p *simProcess, _ string) (string, error) {
 			started++
-			b.sleep(time.Hour)
+			p.sleep(time.Hour)
 			return "done", nil
 		}
 		s.Send(&wire.Frame{Assign: &wire.Assign{Execution: "R:1:1", Target: "work"}})
@@ -216,8 +217,8 @@ func TestNothingStartsAfterADrain(t *testing.T) {
 		var drain sync.WaitGroup
 		defer drain.Wait()
 		drain.Go(func() { a.Drain(ctx, true) })
-		for _, after := range []time.Duration{time.Second, 2 * time.Second} { // before and after ctx is done
-			time.Sleep(after)
+		for _, delay := range []time.Duration{time.Second, 2 * time.Second} { // before and after ctx is done
+			time.Sleep(delay)
 			s.Send(&wire.Frame{Assign: &wire.Assign{Execution: fmt.Sprintf("R:%d:1", 2+started), Target: "work"}})
 			synctest.Wait()
 		}

@@ -46,8 +46,8 @@ func TestSimPlacesOnReconciledSessionsOnly(t *testing.T) {
 		for range 20 {
 			c.awaitValue(c.trigger("flow", "5ms"), 5*time.Second, `"5ms"`)
 		}
-		if took := c.clock() - start; took > simAbandon {
-			t.Errorf("twenty short runs took %v", took)
+		if elapsed := c.clock() - start; elapsed > simAbandon {
+			t.Errorf("twenty short runs took %v", elapsed)
 		}
 	})
 }
@@ -80,27 +80,27 @@ func TestSimSlowAgentIsDisconnected(t *testing.T) {
 
 // Waits of many kinds race with the results that they wait for. No wake-up or slot is lost.
 func TestSimWakeUpsAreNotLost(t *testing.T) {
-	programs := map[string]program{"work": work, "race": func(b *simProcess, arg string) (string, error) {
+	programs := map[string]program{"work": work, "race": func(p *simProcess, arg string) (string, error) {
 		r := newProgramRand(arg)
 		for range 40 {
 			var handles []string
 			for range 1 + r.IntN(3) {
-				h, err := b.submit("work", fmt.Sprint(r.IntN(3000), "us"))
+				h, err := p.submit("work", fmt.Sprint(r.IntN(3000), "us"))
 				if err != nil {
 					return "", err
 				}
 				handles = append(handles, h)
 			}
-			b.sleep(time.Duration(r.IntN(4000)) * time.Microsecond)
+			p.sleep(time.Duration(r.IntN(4000)) * time.Microsecond)
 			timeout := []time.Duration{-1, -1, 0, time.Millisecond, 3 * time.Millisecond}[r.IntN(5)]
-			if _, err := b.waitAny(timeout, handles...); err != nil {
+			if _, err := p.waitAny(timeout, handles...); err != nil {
 				return "", err
 			}
 			if r.IntN(2) == 0 {
 				continue // do not wait for the remaining handles
 			}
 			for _, h := range handles {
-				if _, err := b.result(h); err != nil {
+				if _, err := p.result(h); err != nil {
 					return "", err
 				}
 			}
@@ -122,12 +122,12 @@ func TestSimWakeUpsAreNotLost(t *testing.T) {
 }
 
 // One of several awaited executions finishes, and then a new wait starts. Late results of the first
-// wait take no slot.
-func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
-	programs := map[string]program{"work": work, "first": func(b *simProcess, mode string) (string, error) {
+// wait do not occupy a slot.
+func TestSimCompletedWaitsHoldNoSlot(t *testing.T) {
+	programs := map[string]program{"work": work, "first": func(p *simProcess, mode string) (string, error) {
 		var handles []string
 		for _, d := range []string{"10ms", "200ms"} {
-			h, err := b.submit("work", d)
+			h, err := p.submit("work", d)
 			if err != nil {
 				return "", err
 			}
@@ -137,10 +137,10 @@ func TestSimAnsweredWaitsHoldNoSlot(t *testing.T) {
 		if mode == "timeout" {
 			timeout, handles = 50*time.Millisecond, handles[1:]
 		}
-		if _, err := b.waitAny(timeout, handles...); err != nil {
+		if _, err := p.waitAny(timeout, handles...); err != nil {
 			return "", err
 		}
-		return b.call("work", "1ms")
+		return p.call("work", "1ms")
 	}}
 	inCluster(t, 1, 1, programs, func(t *testing.T, c *simCluster) {
 		for _, mode := range []string{"winner", "timeout"} {

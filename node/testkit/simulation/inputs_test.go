@@ -15,25 +15,25 @@ import (
 )
 
 // requestInput creates an input and returns its id.
-func (b *simProcess) requestInput(req pyexec.InputRequest) (string, error) {
-	b.lastRequest++
-	req.Number = b.lastRequest
+func (p *simProcess) requestInput(req pyexec.InputRequest) (string, error) {
+	p.lastRequest++
+	req.Number = p.lastRequest
 	type reply struct {
 		id  string
 		err error
 	}
 	ch := make(chan reply, 1)
-	b.send(func() {
-		b.host.Input(req, func(r pyexec.InputReply, err error) { ch <- reply{r.InputID, err} })
+	p.send(func() {
+		p.host.Input(req, func(r pyexec.InputReply, err error) { ch <- reply{r.InputID, err} })
 	})
-	resp := receive(b, ch)
+	resp := receive(p, ch)
 	return resp.id, resp.err
 }
 
 // awaitInput waits for the response to an input, or polls for it.
-func (b *simProcess) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
-	b.lastRequest++
-	req := pyexec.SelectRequest{Number: b.lastRequest, Handles: []pyexec.Handle{{Type: "input", ID: id}}}
+func (p *simProcess) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
+	p.lastRequest++
+	req := pyexec.SelectRequest{Number: p.lastRequest, Handles: []pyexec.Handle{{Type: "input", ID: id}}}
 	if poll {
 		req.Timeout = new(pyexec.Millis)
 	}
@@ -42,48 +42,48 @@ func (b *simProcess) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
 		err error
 	}
 	ch := make(chan reply, 1)
-	b.send(func() {
-		b.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- reply{o, err} })
+	p.send(func() {
+		p.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- reply{o, err} })
 	})
-	resp := receive(b, ch)
+	resp := receive(p, ch)
 	return resp.out, resp.err
 }
 
 // inputPrograms returns the programs "ask", which requests an input and waits, and "poll", which
 // requests one and polls every 200 ms. waitStarts records, by execution, when they start waiting.
 func inputPrograms(waitStarts *sync.Map) map[string]program {
-	ask := func(b *simProcess) (string, error) {
-		id, err := b.requestInput(pyexec.InputRequest{Template: "Go on?", Schema: `{"type":"string"}`})
-		b.sleep(time.Second) // the mesh is idle now
-		waitStarts.Store(b.job.ExecutionID, time.Now())
+	ask := func(p *simProcess) (string, error) {
+		id, err := p.requestInput(pyexec.InputRequest{Template: "Continue?", Schema: `{"type":"string"}`})
+		p.sleep(time.Second) // the mesh is idle now
+		waitStarts.Store(p.job.ExecutionID, time.Now())
 		return id, err
 	}
 	return map[string]program{
-		"ask": func(b *simProcess, _ string) (string, error) {
-			id, err := ask(b)
+		"ask": func(p *simProcess, _ string) (string, error) {
+			id, err := ask(p)
 			if err != nil {
 				return "", err
 			}
-			out, err := b.awaitInput(id, false)
+			out, err := p.awaitInput(id, false)
 			if err != nil {
 				return "", err
 			}
 			return outcomeText(out)
 		},
-		"poll": func(b *simProcess, _ string) (string, error) {
-			id, err := ask(b)
+		"poll": func(p *simProcess, _ string) (string, error) {
+			id, err := ask(p)
 			if err != nil {
 				return "", err
 			}
 			for {
-				out, err := b.awaitInput(id, true)
+				out, err := p.awaitInput(id, true)
 				if err != nil {
 					return "", err
 				}
 				if out != nil {
 					return outcomeText(out)
 				}
-				b.sleep(200 * time.Millisecond)
+				p.sleep(200 * time.Millisecond)
 			}
 		},
 	}
@@ -92,19 +92,19 @@ func inputPrograms(waitStarts *sync.Map) map[string]program {
 // An input is listed within 50 ms after an execution starts waiting for it, even in an otherwise
 // idle mesh. The response reaches the execution despite a leader change.
 func TestSimInputs(t *testing.T) {
-	var times sync.Map
-	inCluster(t, 3, 1, inputPrograms(&times), func(t *testing.T, c *simCluster) {
+	var waitStarts sync.Map
+	inCluster(t, 3, 1, inputPrograms(&waitStarts), func(t *testing.T, c *simCluster) {
 		for _, target := range []string{"ask", "poll"} {
 			root := c.trigger(target, "")
 			var waitStart any
-			c.eventually("the execution waits", 10*time.Second, func() (ok bool) { waitStart, ok = times.Load(root.String()); return ok })
+			c.eventually("the execution waits", 10*time.Second, func() (ok bool) { waitStart, ok = waitStarts.Load(root.String()); return ok })
 			in := state.InputID{Run: root.Run, Number: 1}
 			c.eventually("the input is listed", time.Second, func() bool {
 				l := c.leader()
 				return l != nil && scheduler.Awaited(l.store.View(), in)
 			})
-			if took := time.Since(waitStart.(time.Time)); took > leader.LazyDelay+50*time.Millisecond {
-				t.Errorf("%s: listed after %s", target, took)
+			if elapsed := time.Since(waitStart.(time.Time)); elapsed > leader.LazyDelay+50*time.Millisecond {
+				t.Errorf("%s: listed after %s", target, elapsed)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			_ = c.waitLeader().host.TransferLeadership(ctx)
@@ -128,18 +128,18 @@ func TestSimInputs(t *testing.T) {
 // Inputs are withdrawn together even if they do not all fit in one entry.
 func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
 	const questions = 12
-	programs := map[string]program{"withdraw": func(b *simProcess, _ string) (string, error) {
+	programs := map[string]program{"withdraw": func(p *simProcess, _ string) (string, error) {
 		var handles []pyexec.Handle
 		for range questions {
-			id, err := b.requestInput(pyexec.InputRequest{Template: strings.Repeat("?", 100<<10)})
+			id, err := p.requestInput(pyexec.InputRequest{Template: strings.Repeat("?", 100<<10)})
 			if err != nil {
 				return "", err
 			}
 			handles = append(handles, pyexec.Handle{Type: "input", ID: id})
 		}
 		ch := make(chan error, 1)
-		b.send(func() { b.host.Cancel(pyexec.CancelRequest{Handles: handles}, func(err error) { ch <- err }) })
-		return "1", receive(b, ch)
+		p.send(func() { p.host.Cancel(pyexec.CancelRequest{Handles: handles}, func(err error) { ch <- err }) })
+		return "1", receive(p, ch)
 	}}
 	inCluster(t, 1, 1, programs, func(t *testing.T, c *simCluster) {
 		root := c.trigger("withdraw", "")
@@ -155,14 +155,14 @@ func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
 
 // requestSharedInput requests an input that other executions of the run may also request, waits,
 // and records the response.
-func requestSharedInput(b *simProcess, key string) error {
-	id, err := b.requestInput(pyexec.InputRequest{Template: "?", Key: key})
+func requestSharedInput(p *simProcess, key string) error {
+	id, err := p.requestInput(pyexec.InputRequest{Template: "?", Key: key})
 	if err != nil {
 		return err
 	}
-	out, err := b.awaitInput(id, false)
+	out, err := p.awaitInput(id, false)
 	if err == nil && out.Status == pyexec.StatusOK {
-		b.runner.node.c.inputAnswers.Store([2]string{b.job.ExecutionID, id}, string(out.Value.Value))
+		p.runner.node.c.inputAnswers.Store([2]string{p.job.ExecutionID, id}, string(out.Value.Value))
 	}
 	return err
 }

@@ -94,7 +94,7 @@ func TestSimDefer(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		var roots []state.ExecutionID
 		for range 3 {
-			roots = append(roots, c.trigger("late", "10ms"))
+			roots = append(roots, c.trigger("deferred", "10ms"))
 			time.Sleep(100 * time.Millisecond)
 		}
 		ran := 0
@@ -124,7 +124,7 @@ func TestSimFrozenAgent(t *testing.T) {
 				}
 				end, abandoned := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution)
 				if end == 0 || end > frozenAt+simFence || end >= abandoned {
-					t.Errorf("frozen at %v: the process ended at %v, it was abandoned at %v", frozenAt, end, abandoned)
+					t.Errorf("frozen at %v: the process ended at %v, and the execution was abandoned at %v", frozenAt, end, abandoned)
 				}
 				time.Sleep(5 * time.Second)
 				n.thaw()
@@ -152,7 +152,7 @@ func (c *simCluster) waitServing(n *simNode) {
 func TestSimShortFreeze(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		for _, n := range c.all() {
-			root := c.trigger("wide", "6 10s")
+			root := c.trigger("fanout", "6 10s")
 			time.Sleep(time.Second)
 			n.freeze()
 			time.Sleep(5 * time.Second)
@@ -201,7 +201,7 @@ func TestSimIsolatedLeaderDoesNotAffectOtherNodes(t *testing.T) {
 			if r := c.await(id, 40*time.Second); e.node != l.name && r.Type != state.ResultValue {
 				t.Errorf("%s on %s: %v", id, e.node, r.Type)
 			} else if e.node == l.name && (r.Type != state.ResultAbandoned || e.end > c.completedAt(id.String())) {
-				t.Errorf("%s on the partitioned node ended at %v and got %v at %v", id, e.end, r.Type, c.completedAt(id.String()))
+				t.Errorf("%s on the partitioned node ended at %v and got result %v at %v", id, e.end, r.Type, c.completedAt(id.String()))
 			}
 		}
 		c.waitServing(l)
@@ -236,8 +236,8 @@ func TestSimDeposedLeaderExtendsNoLease(t *testing.T) {
 		l.thaw()
 		time.Sleep(staleFor / 2)
 		for _, n := range others {
-			if at := n.fenceAt(); at != fenceTimes[n] {
-				t.Errorf("the lease of %s moved from %v to %v", n.name, fenceTimes[n], at)
+			if expiry := n.fenceAt(); expiry != fenceTimes[n] {
+				t.Errorf("the lease of %s moved from %v to %v", n.name, fenceTimes[n], expiry)
 			}
 		}
 	})
@@ -283,8 +283,8 @@ func TestSimLeaseCountsFromSendTime(t *testing.T) {
 				c.isolateRaft(n, true)
 				id, _ := state.ParseExecutionID(child.execution)
 				c.await(id, simAbandon)
-				if end, at := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > at {
-					t.Errorf("the process ended at %v, it was abandoned at %v", end, at)
+				if end, abandonedAt := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > abandonedAt {
+					t.Errorf("the process ended at %v, and the execution was abandoned at %v", end, abandonedAt)
 				}
 				c.isolate(n, false)
 			})
@@ -301,8 +301,8 @@ func TestSimAgentFencesWithoutSupervisor(t *testing.T) {
 		c.isolate(n, true)
 		id, _ := state.ParseExecutionID(child.execution)
 		c.await(id, simAbandon+5*time.Second)
-		if end, at := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > at {
-			t.Errorf("the process ended at %v, it was abandoned at %v", end, at)
+		if end, abandonedAt := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > abandonedAt {
+			t.Errorf("the process ended at %v, and the execution was abandoned at %v", end, abandonedAt)
 		}
 		c.isolate(n, false)
 	})

@@ -110,7 +110,7 @@ func (n *nemesis) sleepUpTo(ms int) { time.Sleep(time.Duration(1+n.rng.IntN(ms))
 func (n *nemesis) client() {
 	arg := fmt.Sprintf("%d 2", n.rng.Uint32())
 	action, delay := n.rng.IntN(8), time.Duration(n.rng.IntN(1500))*time.Millisecond
-	n.log("%v trigger %s, %d after %v", n.clock(), arg, action, delay)
+	n.log("%v trigger %s, action %d after %v", n.clock(), arg, action, delay)
 	n.clients.Go(func() {
 		id := n.trigger("tree", arg)
 		n.mu.Lock()
@@ -192,7 +192,7 @@ func (n *nemesis) markFaulted(victim *simNode) {
 	}
 }
 
-// heal ends all faults.
+// heal waits until all faults have been undone.
 func (n *nemesis) heal() {
 	n.clients.Wait()
 	n.log("%v healed", n.clock())
@@ -200,7 +200,7 @@ func (n *nemesis) heal() {
 
 // submit resends a request until it is decided, and ignores the reply.
 func (n *nemesis) submit(r scheduler.Request) {
-	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		if l := n.leader(); l != nil {
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 			_, err := l.coord.Decide(ctx, r)
@@ -213,9 +213,9 @@ func (n *nemesis) submit(r scheduler.Request) {
 	n.t.Errorf("%s got no reply within a minute", scheduler.Name(r))
 }
 
-// quiesce waits until nothing is left to do.
+// quiesce waits until the cluster is idle.
 func (n *nemesis) quiesce() {
-	n.eventually("nothing is left to do", 40*time.Second, func() bool {
+	n.eventually("the cluster is idle", 40*time.Second, func() bool {
 		l := n.leader()
 		if l == nil || len(n.live()) != n.size {
 			return false
@@ -236,17 +236,17 @@ func (n *nemesis) quiesce() {
 	})
 }
 
-// tree is a program determined by its argument, a number and a depth. It returns its own execution
-// id.
-func tree(b *simProcess, arg string) (string, error) {
-	seed, id := arg, b.job.ExecutionID
+// tree is a program whose behavior is determined by its argument, which holds a seed and a depth.
+// It returns its own execution id.
+func tree(p *simProcess, arg string) (string, error) {
+	seed, id := arg, p.job.ExecutionID
 	if !strings.HasSuffix(id, ":1") {
 		seed += id[strings.LastIndexByte(id, ':'):] // each attempt gets a different seed
 	}
 	r := newProgramRand(seed)
 	var depth int
 	_, _ = fmt.Sscanf(arg, "%d %d", new(int), &depth)
-	b.sleep(time.Duration(r.IntN(150)) * time.Millisecond)
+	p.sleep(time.Duration(r.IntN(150)) * time.Millisecond)
 	var handles []string
 	for range r.IntN(4) {
 		if depth == 0 {
@@ -265,32 +265,32 @@ func tree(b *simProcess, arg string) (string, error) {
 		}
 		req := withOptions(options)
 		req.Type = kind
-		h, err := b.submitWith(req, "tree", fmt.Sprintf("%d %d", r.Uint32(), depth-1))
+		h, err := p.submitWith(req, "tree", fmt.Sprintf("%d %d", r.Uint32(), depth-1))
 		if err != nil {
 			return "", err
 		}
 		handles = append(handles, h)
-		b.sleep(time.Duration(r.IntN(30)) * time.Millisecond)
+		p.sleep(time.Duration(r.IntN(30)) * time.Millisecond)
 	}
-	if err := waitForChildren(b, r, handles); err != nil {
+	if err := waitForChildren(p, r, handles); err != nil {
 		return "", err
 	}
 	if r.IntN(8) == 0 {
-		if err := requestSharedInput(b, []string{"", "k"}[r.IntN(2)]); err != nil {
+		if err := requestSharedInput(p, []string{"", "k"}[r.IntN(2)]); err != nil {
 			return "", err
 		}
 	}
 	if r.IntN(10) == 0 {
-		b.sleep(time.Duration(r.IntN(5000)) * time.Millisecond)
+		p.sleep(time.Duration(r.IntN(5000)) * time.Millisecond)
 	}
 	if r.IntN(10) == 0 {
-		return "", errors.New("raised by " + b.job.ExecutionID)
+		return "", errors.New("raised by " + p.job.ExecutionID)
 	}
-	return b.job.ExecutionID, nil
+	return p.job.ExecutionID, nil
 }
 
 // waitForChildren waits for children in one of several ways.
-func waitForChildren(b *simProcess, r *rand.Rand, handles []string) error {
+func waitForChildren(p *simProcess, r *rand.Rand, handles []string) error {
 	mode := r.IntN(6)
 	for i, h := range handles {
 		var err error
@@ -298,13 +298,13 @@ func waitForChildren(b *simProcess, r *rand.Rand, handles []string) error {
 		case 0:
 			return nil // do not wait
 		case 1: // the first to finish, then the rest
-			_, err = b.waitAny(-1, handles[i:]...)
+			_, err = p.waitAny(-1, handles[i:]...)
 		case 2:
-			_, err = b.waitAny(0, h)
+			_, err = p.waitAny(0, h)
 		case 3:
-			_, err = b.waitAny(time.Duration(r.IntN(200))*time.Millisecond, handles...)
+			_, err = p.waitAny(time.Duration(r.IntN(200))*time.Millisecond, handles...)
 		default:
-			_, err = b.waitAny(-1, h)
+			_, err = p.waitAny(-1, h)
 		}
 		if err != nil {
 			return err

@@ -32,69 +32,69 @@ type simProcess struct {
 }
 
 // end terminates the process. The node detects that through the pipe.
-func (b *simProcess) end(killed, fenced bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.ended {
+func (p *simProcess) end(killed, fenced bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.ended {
 		return
 	}
-	b.ended, b.killed, b.fenced = true, killed, fenced
-	b.runner.node.c.effects.finish(b.effect, b.runner.node.c.clock(), killed)
-	close(b.dead)
+	p.ended, p.killed, p.fenced = true, killed, fenced
+	p.runner.node.c.effects.finish(p.effect, p.runner.node.c.clock(), killed)
+	close(p.dead)
 }
 
-func (b *simProcess) isDead() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.ended
+func (p *simProcess) isDead() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.ended
 }
 
-func (b *simProcess) kill(fenced bool) { b.end(true, fenced) }
+func (p *simProcess) kill(fenced bool) { p.end(true, fenced) }
 
 // send writes a line to the node.
-func (b *simProcess) send(f func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.outbox = append(b.outbox, f)
+func (p *simProcess) send(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.outbox = append(p.outbox, f)
 	select {
-	case b.ready <- struct{}{}:
+	case p.ready <- struct{}{}:
 	default:
 	}
 }
 
 // next returns the next line. eof is true if the process was killed, or has exited and all its
 // lines were read.
-func (b *simProcess) next() (line func(), eof bool) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.killed || (b.ended && len(b.outbox) == 0) {
+func (p *simProcess) next() (line func(), eof bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.killed || (p.ended && len(p.outbox) == 0) {
 		return nil, true
 	}
-	if len(b.outbox) > 0 {
-		line = b.outbox[0]
-		b.outbox = b.outbox[1:]
+	if len(p.outbox) > 0 {
+		line = p.outbox[0]
+		p.outbox = p.outbox[1:]
 	}
 	return line, false
 }
 
 // readLoop is the node's reader of the process's pipe. It blocks while the node is frozen.
-func (b *simProcess) readLoop() {
-	n := b.runner.node
+func (p *simProcess) readLoop() {
+	n := p.runner.node
 	for {
 		if !n.c.simNet.waitThawed(n.exited, n.name) {
 			return
 		}
-		line, eof := b.next()
+		line, eof := p.next()
 		switch {
 		case eof:
-			b.reportExit()
+			p.reportExit()
 			return
 		case line != nil:
 			line()
 		default:
 			select {
-			case <-b.ready:
-			case <-b.dead:
+			case <-p.ready:
+			case <-p.dead:
 			case <-n.exited:
 				return
 			}
@@ -103,125 +103,125 @@ func (b *simProcess) readLoop() {
 }
 
 // reportExit notifies the node that the process has exited.
-func (b *simProcess) reportExit() {
-	r := b.runner
+func (p *simProcess) reportExit() {
+	r := p.runner
 	r.mu.Lock()
-	if r.processes[b.job.ExecutionID] == b {
-		delete(r.processes, b.job.ExecutionID)
+	if r.processes[p.job.ExecutionID] == p {
+		delete(r.processes, p.job.ExecutionID)
 	}
 	nodeExited := r.exited
 	r.mu.Unlock()
-	b.mu.Lock()
-	lost := b.fenced && !b.final
-	b.mu.Unlock()
+	p.mu.Lock()
+	lost := p.fenced && !p.final
+	p.mu.Unlock()
 	switch {
 	case nodeExited:
 	case lost:
-		b.host.Lost()
+		p.host.Lost()
 	default:
-		b.host.Terminated()
+		p.host.Terminated()
 	}
 }
 
-func (b *simProcess) main() {
+func (p *simProcess) main() {
 	arg := ""
-	if len(b.job.Arguments) > 0 {
-		_ = json.Unmarshal(b.job.Arguments[0].Value, &arg)
+	if len(p.job.Arguments) > 0 {
+		_ = json.Unmarshal(p.job.Arguments[0].Value, &arg)
 	}
-	value, err := b.runner.node.c.programs[b.job.Target](b, arg)
+	value, err := p.runner.node.c.programs[p.job.Target](p, arg)
 	outcome := value
 	if err != nil {
 		outcome = "!" + err.Error()
 	}
-	b.runner.node.c.effects.setOutcome(b.effect, outcome)
-	b.send(func() {
-		b.mu.Lock()
-		b.final = true
-		b.mu.Unlock()
+	p.runner.node.c.effects.setOutcome(p.effect, outcome)
+	p.send(func() {
+		p.mu.Lock()
+		p.final = true
+		p.mu.Unlock()
 		if err != nil {
-			b.host.Result(pyexec.Result{Error: &pyexec.Error{Type: "Error", Message: err.Error()}})
+			p.host.Result(pyexec.Result{Error: &pyexec.Error{Type: "Error", Message: err.Error()}})
 			return
 		}
-		text, _ := json.Marshal(value)
-		v := pyexec.Inline(text)
-		b.host.Result(pyexec.Result{Value: &v})
+		data, _ := json.Marshal(value)
+		v := pyexec.Inline(data)
+		p.host.Result(pyexec.Result{Value: &v})
 	})
-	b.sleep(5 * time.Millisecond) // the process exits shortly after its last message
-	b.end(false, false)
+	p.sleep(5 * time.Millisecond) // the process exits shortly after its last message
+	p.end(false, false)
 }
 
-// sleep simulates work. If the process is killed in the meantime, the process does not continue.
-func (b *simProcess) sleep(d time.Duration) {
+// sleep simulates work. It does not return if the process is killed in the meantime.
+func (p *simProcess) sleep(d time.Duration) {
 	select {
 	case <-time.After(d):
-	case <-b.dead:
+	case <-p.dead:
 		runtime.Goexit()
 	}
 }
 
 // receive waits for a reply from the node.
-func receive[T any](b *simProcess, ch <-chan T) T {
+func receive[T any](p *simProcess, ch <-chan T) T {
 	select {
 	case v := <-ch:
 		return v
-	case <-b.dead:
+	case <-p.dead:
 		runtime.Goexit()
 	}
 	panic("unreachable")
 }
 
 // submit calls a target and returns the handle.
-func (b *simProcess) submit(target, arg string) (string, error) {
-	return b.submitDelayed(0, target, arg)
+func (p *simProcess) submit(target, arg string) (string, error) {
+	return p.submitDelayed(0, target, arg)
 }
 
-func (b *simProcess) submitDelayed(delay time.Duration, target, arg string) (string, error) {
-	return b.submitWith(withOptions(map[string]any{"delay": delay.Milliseconds()}), target, arg)
+func (p *simProcess) submitDelayed(delay time.Duration, target, arg string) (string, error) {
+	return p.submitWith(withOptions(map[string]any{"delay": delay.Milliseconds()}), target, arg)
 }
 
 // submitWithRetries calls a target that is retried up to the given number of times if it fails.
-func (b *simProcess) submitWithRetries(times int, target, arg string) (string, error) {
-	return b.submitWith(withOptions(map[string]any{"retries": pyexec.Retries{Limit: &times, BackoffMaxMS: 50}}), target, arg)
+func (p *simProcess) submitWithRetries(limit int, target, arg string) (string, error) {
+	return p.submitWith(withOptions(map[string]any{"retries": pyexec.Retries{Limit: &limit, BackoffMaxMS: 50}}), target, arg)
 }
 
 // withOptions returns a request with options, encoded as Python encodes them.
 func withOptions(options map[string]any) pyexec.SubmitRequest {
-	text, _ := json.Marshal(options)
-	return pyexec.SubmitRequest{Options: text}
+	data, _ := json.Marshal(options)
+	return pyexec.SubmitRequest{Options: data}
 }
 
 // submitWith calls a target with options.
-func (b *simProcess) submitWith(req pyexec.SubmitRequest, target, arg string) (string, error) {
-	b.lastRequest++
-	text, _ := json.Marshal(arg)
-	req.Number, req.Module, req.Target, req.Arguments = b.lastRequest, "m", target, []pyexec.Value{pyexec.Inline(text)}
+func (p *simProcess) submitWith(req pyexec.SubmitRequest, target, arg string) (string, error) {
+	p.lastRequest++
+	data, _ := json.Marshal(arg)
+	req.Number, req.Module, req.Target, req.Arguments = p.lastRequest, "m", target, []pyexec.Value{pyexec.Inline(data)}
 	req.Type = cmp.Or(req.Type, "task")
 	type reply struct {
 		id  string
 		err error
 	}
 	ch := make(chan reply, 1)
-	b.send(func() {
-		b.host.Submit(req, func(r pyexec.SubmitReply, err error) { ch <- reply{r.ExecutionID, err} })
+	p.send(func() {
+		p.host.Submit(req, func(r pyexec.SubmitReply, err error) { ch <- reply{r.ExecutionID, err} })
 	})
-	resp := receive(b, ch)
+	resp := receive(p, ch)
 	return resp.id, resp.err
 }
 
 // waitAny waits for the first of several executions. A negative timeout waits forever, and 0 polls.
-func (b *simProcess) waitAny(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
-	return b.waitAnyWith(pyexec.SelectRequest{}, timeout, handles...)
+func (p *simProcess) waitAny(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
+	return p.waitAnyWith(pyexec.SelectRequest{}, timeout, handles...)
 }
 
 // waitOrSuspend is like waitAny, but on timeout it suspends the execution and does not return.
-func (b *simProcess) waitOrSuspend(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
-	return b.waitAnyWith(pyexec.SelectRequest{Suspend: true}, timeout, handles...)
+func (p *simProcess) waitOrSuspend(timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
+	return p.waitAnyWith(pyexec.SelectRequest{Suspend: true}, timeout, handles...)
 }
 
 // waitAnyWith is like waitAny, with options.
-func (b *simProcess) waitAnyWith(req pyexec.SelectRequest, timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
-	b.lastRequest++
-	req.Number = b.lastRequest
+func (p *simProcess) waitAnyWith(req pyexec.SelectRequest, timeout time.Duration, handles ...string) (*pyexec.Outcome, error) {
+	p.lastRequest++
+	req.Number = p.lastRequest
 	for _, h := range handles {
 		req.Handles = append(req.Handles, pyexec.Handle{Type: "execution", ID: h})
 	}
@@ -234,16 +234,16 @@ func (b *simProcess) waitAnyWith(req pyexec.SelectRequest, timeout time.Duration
 		err error
 	}
 	ch := make(chan reply, 1)
-	b.send(func() {
-		b.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- reply{o, err} })
+	p.send(func() {
+		p.host.Select(req, func(o *pyexec.Outcome, err error) { ch <- reply{o, err} })
 	})
-	resp := receive(b, ch)
+	resp := receive(p, ch)
 	if o := resp.out; o != nil {
-		r := observedOutcome{reader: b.job.ExecutionID, execution: handles[o.Winner], status: o.Status}
+		r := observedOutcome{reader: p.job.ExecutionID, execution: handles[o.Winner], status: o.Status}
 		if o.Value != nil {
 			r.value = string(o.Value.Value)
 		}
-		l := b.runner.node.c.effects
+		l := p.runner.node.c.effects
 		l.mu.Lock()
 		l.observed = append(l.observed, r)
 		l.mu.Unlock()
@@ -252,17 +252,17 @@ func (b *simProcess) waitAnyWith(req pyexec.SelectRequest, timeout time.Duration
 }
 
 // call submits and waits. Any outcome other than a value is returned as an error.
-func (b *simProcess) call(target, arg string) (string, error) {
-	id, err := b.submit(target, arg)
+func (p *simProcess) call(target, arg string) (string, error) {
+	id, err := p.submit(target, arg)
 	if err != nil {
 		return "", err
 	}
-	return b.result(id)
+	return p.result(id)
 }
 
 // result waits for one execution.
-func (b *simProcess) result(id string) (string, error) {
-	out, err := b.waitAny(-1, id)
+func (p *simProcess) result(id string) (string, error) {
+	out, err := p.waitAny(-1, id)
 	if err != nil {
 		return "", err
 	}

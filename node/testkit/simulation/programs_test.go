@@ -47,16 +47,16 @@ func withPinnedPrograms(programs map[string]program, n int) map[string]program {
 	out := maps.Clone(programs)
 	for i := range n {
 		out[fmt.Sprint("work@n", i)] = work
-		out[fmt.Sprint("retrying@n", i)] = func(b *simProcess, arg string) (string, error) {
-			h, err := b.submitWithRetries(2, "work", arg)
+		out[fmt.Sprint("retrying@n", i)] = func(p *simProcess, arg string) (string, error) {
+			h, err := p.submitWithRetries(2, "work", arg)
 			if err != nil {
 				return "", err
 			}
-			return b.result(h)
+			return p.result(h)
 		}
-		out[fmt.Sprint("flow@n", i)] = func(b *simProcess, arg string) (string, error) {
+		out[fmt.Sprint("flow@n", i)] = func(p *simProcess, arg string) (string, error) {
 			node, duration, _ := strings.Cut(arg, " ")
-			return b.call("work@"+node, duration)
+			return p.call("work@"+node, duration)
 		}
 	}
 	return out
@@ -74,9 +74,9 @@ func (c *simCluster) checkAtMostOnce() {
 }
 
 // work runs for the duration in its argument.
-func work(b *simProcess, arg string) (string, error) {
+func work(p *simProcess, arg string) (string, error) {
 	d, err := time.ParseDuration(arg)
-	b.sleep(d)
+	p.sleep(d)
 	return arg, err
 }
 
@@ -84,84 +84,84 @@ func work(b *simProcess, arg string) (string, error) {
 var simPrograms = map[string]program{
 	"work": work,
 	// flow calls work and waits for the result.
-	"flow": func(b *simProcess, arg string) (string, error) { return b.call("work", arg) },
-	// down calls itself.
-	"down": func(b *simProcess, arg string) (string, error) {
+	"flow": func(p *simProcess, arg string) (string, error) { return p.call("work", arg) },
+	// recurse calls itself.
+	"recurse": func(p *simProcess, arg string) (string, error) {
 		n, _ := strconv.Atoi(arg)
 		if n == 0 {
 			return "0", nil
 		}
-		below, err := b.call("down", strconv.Itoa(n-1))
-		k, _ := strconv.Atoi(below)
+		childResult, err := p.call("recurse", strconv.Itoa(n-1))
+		k, _ := strconv.Atoi(childResult)
 		return strconv.Itoa(k + 1), err
 	},
-	// wide starts many children and waits for all.
-	"wide": func(b *simProcess, arg string) (string, error) {
+	// fanout starts many children and waits for all.
+	"fanout": func(p *simProcess, arg string) (string, error) {
 		count, duration, _ := strings.Cut(arg, " ")
 		n, _ := strconv.Atoi(count)
 		var handles []string
 		for range n {
-			h, err := b.submit("work", duration)
+			h, err := p.submit("work", duration)
 			if err != nil {
 				return "", err
 			}
 			handles = append(handles, h)
 		}
 		for _, h := range handles {
-			if _, err := b.result(h); err != nil {
+			if _, err := p.result(h); err != nil {
 				return "", err
 			}
 		}
 		return count, nil
 	},
 	// flaky does its work, and fails on the first attempt.
-	"flaky": func(b *simProcess, arg string) (string, error) {
-		if _, err := work(b, arg); err != nil || strings.HasSuffix(b.job.ExecutionID, ":1") {
-			return "", cmp.Or(err, errors.New("not yet"))
+	"flaky": func(p *simProcess, arg string) (string, error) {
+		if _, err := work(p, arg); err != nil || strings.HasSuffix(p.job.ExecutionID, ":1") {
+			return "", cmp.Or(err, errors.New("first attempt failed"))
 		}
 		return arg, nil
 	},
 	// reader waits for an execution that was submitted by another execution.
-	"reader": func(b *simProcess, arg string) (string, error) { return b.result(arg) },
+	"reader": func(p *simProcess, arg string) (string, error) { return p.result(arg) },
 	// nest calls a workflow that calls a task.
-	"nest": func(b *simProcess, arg string) (string, error) {
-		h, err := b.submitWith(pyexec.SubmitRequest{Type: "workflow"}, "flow", arg)
+	"nest": func(p *simProcess, arg string) (string, error) {
+		h, err := p.submitWith(pyexec.SubmitRequest{Type: "workflow"}, "flow", arg)
 		if err != nil {
 			return "", err
 		}
-		return b.result(h)
+		return p.result(h)
 	},
-	// late calls work after a delay, unless a later call replaces it.
-	"late": func(b *simProcess, arg string) (string, error) {
-		h, err := b.submitWith(withOptions(map[string]any{"delay": 300, "defer": map[string]any{"params": true}}), "work", arg)
+	// deferred calls work after a delay, unless a later call replaces it.
+	"deferred": func(p *simProcess, arg string) (string, error) {
+		h, err := p.submitWith(withOptions(map[string]any{"delay": 300, "defer": map[string]any{"params": true}}), "work", arg)
 		if err != nil {
 			return "", err
 		}
-		return b.result(h)
+		return p.result(h)
 	},
-	// pair passes the result of flaky to another execution to read.
-	"pair": func(b *simProcess, arg string) (string, error) {
-		h, err := b.submitWithRetries(1, "flaky", arg)
+	// pair submits flaky and passes its handle to another execution, which reads the result.
+	"pair": func(p *simProcess, arg string) (string, error) {
+		h, err := p.submitWithRetries(1, "flaky", arg)
 		if err != nil {
 			return "", err
 		}
-		return b.call("reader", h)
+		return p.call("reader", h)
 	},
-	// patient waits for a child whose start is delayed.
-	"delayed": func(b *simProcess, _ string) (string, error) {
-		h, err := b.submitDelayed(5*time.Second, "work", "0s")
+	// delayed waits for a child whose start is delayed.
+	"delayed": func(p *simProcess, _ string) (string, error) {
+		h, err := p.submitDelayed(5*time.Second, "work", "0s")
 		if err != nil {
 			return "", err
 		}
-		_, err = b.result(h)
+		_, err = p.result(h)
 		return "", err
 	},
 	// chatty submits and waits repeatedly for the given duration.
-	"chatty": func(b *simProcess, arg string) (string, error) {
+	"chatty": func(p *simProcess, arg string) (string, error) {
 		d, _ := time.ParseDuration(arg)
 		n := 0
-		for end := time.Now().Add(d); time.Now().Before(end); n++ {
-			if _, err := b.call("work", "40ms"); err != nil {
+		for deadline := time.Now().Add(d); time.Now().Before(deadline); n++ {
+			if _, err := p.call("work", "40ms"); err != nil {
 				return strconv.Itoa(n), err
 			}
 		}
@@ -193,7 +193,7 @@ func TestSimBasicWorkflow(t *testing.T) {
 // One slot is enough for any depth of nested calls, because a blocked caller releases its slot.
 func TestSimFiftyDeepOnOneSlot(t *testing.T) {
 	inCluster(t, 1, 1, simPrograms, func(t *testing.T, c *simCluster) {
-		c.awaitValue(c.trigger("down", "50"), 10*time.Second, `"50"`)
+		c.awaitValue(c.trigger("recurse", "50"), 10*time.Second, `"50"`)
 	})
 }
 
@@ -231,9 +231,9 @@ func TestSimBlockedRootsAreCapped(t *testing.T) {
 			c.awaitValue(id, time.Minute, `""`)
 		}
 		roots := 0
-		c.forEachStartTime(func(open map[string]effect) {
+		c.forEachStartTime(func(alive map[string]effect) {
 			n := 0
-			for id := range open {
+			for id := range alive {
 				if strings.HasSuffix(id, ":1:1") {
 					n++
 				}
@@ -311,12 +311,12 @@ func TestSimNothingIsLostWithoutALeader(t *testing.T) {
 func (c *simCluster) forEachStartTime(f func(open map[string]effect)) {
 	all := c.effects.list()
 	for _, started := range all {
-		open := map[string]effect{}
+		alive := map[string]effect{}
 		for _, e := range all {
 			if e.start <= started.start && (e.end == 0 || e.end > started.start) {
-				open[e.execution] = e
+				alive[e.execution] = e
 			}
 		}
-		f(open)
+		f(alive)
 	}
 }

@@ -72,8 +72,8 @@ func (l *effects) forExecution(execution string) (out []effect) {
 	return out
 }
 
-// simRunner replaces pyexec.Pool. Bodies are Go functions, and a simulated supervisor kills them at
-// the deadline even if the node is frozen.
+// simRunner replaces pyexec.Pool. Its processes are Go functions, and a simulated supervisor kills
+// them at the deadline even if the node is frozen.
 type simRunner struct {
 	node *simNode
 
@@ -104,22 +104,22 @@ func (r *simRunner) Run(job pyexec.Job, host pyexec.Caller) error {
 		r.node.c.wg.Go(host.Lost)
 		return nil
 	}
-	b := &simProcess{runner: r, job: job, host: host, dead: make(chan struct{}), ready: make(chan struct{}, 1)}
-	b.effect = r.node.c.effects.recordStart(job.ExecutionID, r.node.name, r.node.c.clock())
-	r.processes[job.ExecutionID] = b
+	p := &simProcess{runner: r, job: job, host: host, dead: make(chan struct{}), ready: make(chan struct{}, 1)}
+	p.effect = r.node.c.effects.recordStart(job.ExecutionID, r.node.name, r.node.c.clock())
+	r.processes[job.ExecutionID] = p
 	r.armLocked()
-	r.node.c.wg.Go(b.main)
-	r.node.c.wg.Go(b.readLoop)
+	r.node.c.wg.Go(p.main)
+	r.node.c.wg.Go(p.readLoop)
 	return nil
 }
 
 // Kill kills one process without a result.
 func (r *simRunner) Kill(execution string) {
 	r.mu.Lock()
-	b := r.processes[execution]
+	p := r.processes[execution]
 	r.mu.Unlock()
-	if b != nil {
-		b.kill(false)
+	if p != nil {
+		p.kill(false)
 	}
 }
 
@@ -137,8 +137,8 @@ func (r *simRunner) fence() {
 	processes := r.processes
 	r.processes = map[string]*simProcess{}
 	r.mu.Unlock()
-	for _, b := range processes {
-		b.kill(true)
+	for _, p := range processes {
+		p.kill(true)
 	}
 }
 
@@ -160,17 +160,17 @@ func (r *simRunner) Extend(execution string, extension time.Duration) {
 	r.armLocked()
 }
 
-// Lose kills executions whose leases have expired. It blocks while the node is frozen.
-func (r *simRunner) Lose(executions []string) {
+// KillExpired kills executions whose leases have expired. It blocks while the node is frozen.
+func (r *simRunner) KillExpired(executions []string) {
 	if !r.node.c.simNet.waitThawed(r.node.exited, r.node.name) {
 		return
 	}
 	for _, id := range executions {
 		r.mu.Lock()
-		b := r.processes[id]
+		p := r.processes[id]
 		r.mu.Unlock()
-		if b != nil {
-			b.kill(true)
+		if p != nil {
+			p.kill(true)
 		}
 	}
 }
@@ -184,8 +184,8 @@ func (r *simRunner) armLocked() {
 		return
 	}
 	next := time.Duration(math.MaxInt64)
-	for id, b := range r.processes {
-		if !b.isDead() {
+	for id, p := range r.processes {
+		if !p.isDead() {
 			next = min(next, r.deadline+r.extensions[id])
 		}
 	}
@@ -208,14 +208,14 @@ func (r *simRunner) disarm() {
 func (r *simRunner) expireLeases() {
 	r.mu.Lock()
 	var expired []*simProcess
-	for id, b := range r.processes {
+	for id, p := range r.processes {
 		if !r.fenced && !r.exited && r.deadline > 0 && r.node.c.clock() >= r.deadline+r.extensions[id] {
-			expired = append(expired, b)
+			expired = append(expired, p)
 		}
 	}
 	r.mu.Unlock()
-	for _, b := range expired {
-		b.kill(true)
+	for _, p := range expired {
+		p.kill(true)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -233,7 +233,8 @@ func (r *simRunner) Revive(context.Context) error {
 	return nil
 }
 
-// die kills the node's process. Its supervisor kills all processes and sends no report.
+// die simulates the death of the node's process. Its supervisor kills all task processes and sends
+// no report.
 func (r *simRunner) die() {
 	r.mu.Lock()
 	r.exited = true

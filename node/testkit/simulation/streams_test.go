@@ -49,7 +49,7 @@ func (s *simStreams) Closed(_ int64, reason string, _ *pyexec.Error) {
 }
 
 // waitUntil processes stream messages until ready returns true.
-func (b *simProcess) waitUntil(s *simStreams, ready func() bool) {
+func (p *simProcess) waitUntil(s *simStreams, ready func() bool) {
 	for {
 		s.mu.Lock()
 		ok := ready()
@@ -57,12 +57,12 @@ func (b *simProcess) waitUntil(s *simStreams, ready func() bool) {
 		if ok {
 			return
 		}
-		receive(b, s.wake)
+		receive(p, s.wake)
 	}
 }
 
 // produce yields the numbers below n, pausing after each. A buffer of -1 is unlimited.
-func (b *simProcess) produce(n int, buffer int64, pause time.Duration, opened func(id string)) error {
+func (p *simProcess) produce(n int, buffer int64, pause time.Duration, opened func(id string)) error {
 	s := &simStreams{wake: make(chan struct{}, 1)}
 	req := pyexec.StreamRequest{}
 	if buffer >= 0 {
@@ -73,48 +73,48 @@ func (b *simProcess) produce(n int, buffer int64, pause time.Duration, opened fu
 		err error
 	}
 	ch := make(chan reply, 1)
-	b.send(func() { b.host.OpenStream(req, s, func(r pyexec.StreamReply, err error) { ch <- reply{r, err} }) })
-	resp := receive(b, ch)
+	p.send(func() { p.host.OpenStream(req, s, func(r pyexec.StreamReply, err error) { ch <- reply{r, err} }) })
+	resp := receive(p, ch)
 	if resp.err != nil {
 		return resp.err
 	}
 	opened(resp.ID)
 	for item := resp.Head + 1; ; item++ {
 		if buffer >= 0 {
-			b.waitUntil(s, func() bool { return s.credit > 0 })
+			p.waitUntil(s, func() bool { return s.credit > 0 })
 			s.change(func() { s.credit-- })
 		}
 		if item == int64(n) {
-			b.send(func() { b.host.CloseStream(resp.Index, nil) })
+			p.send(func() { p.host.CloseStream(resp.Index, nil) })
 			return nil
 		}
-		b.send(func() {
-			b.host.StreamItem(resp.Index, pyexec.StreamItem{Number: item, Value: pyexec.Inline(fmt.Append(nil, item))}, func() {})
+		p.send(func() {
+			p.host.StreamItem(resp.Index, pyexec.StreamItem{Number: item, Value: pyexec.Inline(fmt.Append(nil, item))}, func() {})
 		})
-		b.sleep(pause)
+		p.sleep(pause)
 	}
 }
 
-// read returns the items of a part of a stream, and the reason why it ended.
-func (b *simProcess) read(id string, stride pyexec.Stride, pause time.Duration) (items []string, reason string) {
+// read returns the items of the stream that stride selects, and the reason the stream ended.
+func (p *simProcess) read(id string, stride pyexec.Stride, pause time.Duration) (items []string, reason string) {
 	s := &simStreams{wake: make(chan struct{}, 1)}
-	b.lastRequest++
-	req := pyexec.ReadRequest{Subscription: b.lastRequest, Stream: id, Prefetch: 16, Stride: stride}
-	b.send(func() { b.host.ReadStream(req, s) })
+	p.lastRequest++
+	req := pyexec.ReadRequest{Subscription: p.lastRequest, Stream: id, Prefetch: 16, Stride: stride}
+	p.send(func() { p.host.ReadStream(req, s) })
 	for {
 		var next []pyexec.StreamItem
-		b.waitUntil(s, func() bool { return len(s.items) > 0 || s.reason != "" })
+		p.waitUntil(s, func() bool { return len(s.items) > 0 || s.reason != "" })
 		s.change(func() { next, s.items = s.items, nil })
 		for _, item := range next {
 			if got := string(item.Value.Value); got != strconv.FormatInt(item.Number, 10) {
 				return items, fmt.Sprintf("item %d is %s", item.Number, got)
 			}
 			items = append(items, string(item.Value.Value))
-			b.sleep(pause)
-			b.send(func() { b.host.AckStream(req.Subscription, item.Number) })
+			p.sleep(pause)
+			p.send(func() { p.host.AckStream(req.Subscription, item.Number) })
 		}
 		if len(next) == 0 {
-			b.send(func() { b.host.UnsubscribeStream(req.Subscription) })
+			p.send(func() { p.host.UnsubscribeStream(req.Subscription) })
 			return items, s.reason
 		}
 	}
@@ -124,23 +124,23 @@ func (b *simProcess) read(id string, stride pyexec.Stride, pause time.Duration) 
 var streamPrograms = map[string]program{
 	// pair starts two readers of a stream and returns what both saw. Its argument is "ITEMS
 	// BUFFER".
-	"pair": func(b *simProcess, arg string) (string, error) {
+	"pair": func(p *simProcess, arg string) (string, error) {
 		words := strings.Fields(arg)
 		n, _ := strconv.Atoi(words[0])
 		buffer, _ := strconv.ParseInt(words[1], 10, 64)
 		opened, written := make(chan string, 1), make(chan error, 1)
-		go func() { written <- b.produce(n, buffer, time.Millisecond, func(id string) { opened <- id }) }()
+		go func() { written <- p.produce(n, buffer, time.Millisecond, func(id string) { opened <- id }) }()
 		var readers, seen []string
-		id := receive(b, opened)
+		id := receive(p, opened)
 		for range 2 {
-			h, err := b.submit("reader", id)
+			h, err := p.submit("reader", id)
 			if err != nil {
 				return "", err
 			}
 			readers = append(readers, h)
 		}
 		for _, h := range readers {
-			value, err := b.result(h)
+			value, err := p.result(h)
 			if err != nil {
 				return "", err
 			}
@@ -149,11 +149,11 @@ var streamPrograms = map[string]program{
 		if seen[0] != seen[1] {
 			return "", errors.New("the two readers saw different items")
 		}
-		return seen[0], receive(b, written)
+		return seen[0], receive(p, written)
 	},
 	// reader returns how many items it saw in order, and why the stream ended.
-	"reader": func(b *simProcess, id string) (string, error) {
-		items, reason := b.read(id, pyexec.Stride{Step: 1}, 0)
+	"reader": func(p *simProcess, id string) (string, error) {
+		items, reason := p.read(id, pyexec.Stride{Step: 1}, 0)
 		for i, item := range items {
 			if item != strconv.Itoa(i) {
 				return "", fmt.Errorf("item %d is %s: %v", i, item, items)
@@ -162,31 +162,31 @@ var streamPrograms = map[string]program{
 		return fmt.Sprint(len(items), " ", reason), nil
 	},
 	// zipped creates a stream of n items and passes it to zip.
-	"zipped": func(b *simProcess, n string) (string, error) {
+	"zipped": func(p *simProcess, n string) (string, error) {
 		items, _ := strconv.Atoi(n)
 		opened := make(chan string, 1)
-		go func() { _ = b.produce(items, 0, 0, func(id string) { opened <- id }) }()
-		h, err := b.submit("zip", receive(b, opened))
+		go func() { _ = p.produce(items, 0, 0, func(id string) { opened <- id }) }()
+		h, err := p.submit("zip", receive(p, opened))
 		if err != nil {
 			return "", err
 		}
-		return b.result(h)
+		return p.result(h)
 	},
 	// zip reads a stream with two loops of one process, the second of which is one item ahead, and
 	// counts the pairs.
-	"zip": func(b *simProcess, id string) (string, error) {
+	"zip": func(p *simProcess, id string) (string, error) {
 		loops := []*simStreams{{wake: make(chan struct{}, 1)}, {wake: make(chan struct{}, 1)}}
 		for i, s := range loops {
 			req := pyexec.ReadRequest{Subscription: int64(i), Stream: id, Prefetch: 16, Stride: pyexec.Stride{Start: int64(i), Step: 1}}
-			b.send(func() { b.host.ReadStream(req, s) })
+			p.send(func() { p.host.ReadStream(req, s) })
 		}
 		last := []int64{-1, -1}
 		for pairs := 0; ; pairs++ {
 			for i, s := range loops {
 				if done := last[i]; done >= 0 {
-					b.send(func() { b.host.AckStream(int64(i), done) })
+					p.send(func() { p.host.AckStream(int64(i), done) })
 				}
-				b.waitUntil(s, func() bool { return len(s.items) > 0 || s.reason != "" })
+				p.waitUntil(s, func() bool { return len(s.items) > 0 || s.reason != "" })
 				if len(s.items) == 0 {
 					return fmt.Sprint(pairs, " ", s.reason), nil
 				}
@@ -194,24 +194,24 @@ var streamPrograms = map[string]program{
 			}
 		}
 	},
-	// badItem yields an item that cannot be stored, and continues until its reader has seen the
-	// end.
-	"badItem": func(b *simProcess, _ string) (string, error) {
+	// badItem yields an item that cannot be stored, and continues until its reader has seen the end
+	// of the stream.
+	"badItem": func(p *simProcess, _ string) (string, error) {
 		opened := make(chan string, 1)
-		go func() { _ = b.produce(1_000, -1, time.Millisecond, func(id string) { opened <- id }) }()
-		id := receive(b, opened)
+		go func() { _ = p.produce(1_000, -1, time.Millisecond, func(id string) { opened <- id }) }()
+		id := receive(p, opened)
 		item := pyexec.Inline([]byte("1"))
 		item.References = []json.RawMessage{json.RawMessage(`["asset","Anone","",1,1]`)}
-		b.send(func() { b.host.StreamItem(0, pyexec.StreamItem{Value: item}, func() {}) })
-		h, err := b.submit("reader", id)
+		p.send(func() { p.host.StreamItem(0, pyexec.StreamItem{Value: item}, func() {}) })
+		h, err := p.submit("reader", id)
 		if err != nil {
 			return "", err
 		}
-		return b.result(h)
+		return p.result(h)
 	},
-	// lost yields items until its node dies.
-	"lost": func(b *simProcess, _ string) (string, error) {
-		return "", b.produce(1_000_000, -1, 5*time.Millisecond, func(id string) { b.runner.node.c.bodyReports <- id })
+	// endless yields items until its node dies.
+	"endless": func(p *simProcess, _ string) (string, error) {
+		return "", p.produce(1_000_000, -1, 5*time.Millisecond, func(id string) { p.runner.node.c.processReports <- id })
 	},
 }
 
@@ -248,7 +248,7 @@ func TestSimStreamsWhileConnectionsBreak(t *testing.T) {
 	}
 }
 
-// Many pairs share few slots.
+// Many writers and their readers share a few slots.
 func TestSimManyStreamsOnFewSlots(t *testing.T) {
 	inCluster(t, 1, 2, streamPrograms, func(t *testing.T, c *simCluster) {
 		var ids []state.ExecutionID
@@ -290,9 +290,9 @@ func TestSimStreamsNeedNoSlotToWait(t *testing.T) {
 // Late readers see the same.
 func TestSimStreamsFromLostNode(t *testing.T) {
 	inCluster(t, 3, 2, streamPrograms, func(t *testing.T, c *simCluster) {
-		c.bodyReports = make(chan string, 1)
-		writer := c.trigger("lost", "x")
-		stream := <-c.bodyReports
+		c.processReports = make(chan string, 1)
+		writer := c.trigger("endless", "x")
+		stream := <-c.processReports
 		early := c.trigger("reader", stream)
 		for c.effects.forExecution(early.String()) == nil || c.effects.forExecution(early.String())[0].node == c.effects.forExecution(writer.String())[0].node {
 			time.Sleep(50 * time.Millisecond) // a reader that dies with the writer reports nothing
@@ -315,7 +315,7 @@ func TestSimStreamsFromLostNode(t *testing.T) {
 		id, _ := state.ParseStreamID(stream)
 		view := c.waitLeader().store.View()
 		chunks := slices.Collect(view.Chunks(id, 0))
-		if !slices.IsSortedFunc(chunks, func(a, b *state.Chunk) int { return cmp.Compare(a.Next(), b.First+1) }) {
+		if !slices.IsSortedFunc(chunks, func(x, y *state.Chunk) int { return cmp.Compare(x.Next(), y.First+1) }) {
 			t.Error("the chunks are not contiguous")
 		}
 	})

@@ -13,15 +13,15 @@ import (
 )
 
 // memoized calls work with memoization, so that every attempt reuses the same call.
-func (b *simProcess) memoized(arg string) (string, error) {
-	return b.submitWith(withOptions(map[string]any{"memo": true}), "work", arg)
+func (p *simProcess) memoized(arg string) (string, error) {
+	return p.submitWith(withOptions(map[string]any{"memo": true}), "work", arg)
 }
 
 // suspendPrograms holds the programs that suspend.
 var suspendPrograms = map[string]program{
 	"work": work,
 	// awaitWork waits for calls of work with the given durations: "TIMEOUT WORK..."
-	"awaitWork": func(b *simProcess, arg string) (string, error) {
+	"awaitWork": func(p *simProcess, arg string) (string, error) {
 		words := strings.Fields(arg)
 		timeout, err := time.ParseDuration(words[0])
 		if err != nil {
@@ -29,25 +29,25 @@ var suspendPrograms = map[string]program{
 		}
 		var handles []string
 		for _, duration := range words[1:] {
-			h, err := b.memoized(duration)
+			h, err := p.memoized(duration)
 			if err != nil {
 				return "", err
 			}
 			handles = append(handles, h)
 		}
-		out, err := b.waitOrSuspend(timeout, handles...)
+		out, err := p.waitOrSuspend(timeout, handles...)
 		switch {
 		case err != nil:
 			return "", err
 		case out == nil:
-			b.sleep(time.Second) // a reply may arrive just before the process is killed
+			p.sleep(time.Second) // a reply may arrive just before the process is killed
 			return "", errors.New("the process is still running")
 		}
 		return outcomeText(out)
 	},
 	// suspendTwice suspends itself twice.
-	"suspendTwice": func(b *simProcess, arg string) (string, error) {
-		if strings.HasSuffix(b.job.ExecutionID, ":3") {
+	"suspendTwice": func(p *simProcess, arg string) (string, error) {
+		if strings.HasSuffix(p.job.ExecutionID, ":3") {
 			return arg, nil
 		}
 		d, err := time.ParseDuration(arg)
@@ -55,52 +55,52 @@ var suspendPrograms = map[string]program{
 			return "", err
 		}
 		ch := make(chan error, 1)
-		b.send(func() {
-			b.host.Suspend(pyexec.SuspendRequest{Delay: pyexec.Millis(d.Milliseconds()), ExecuteAfter: 1}, func(err error) { ch <- err })
+		p.send(func() {
+			p.host.Suspend(pyexec.SuspendRequest{Delay: pyexec.Millis(d.Milliseconds()), ExecuteAfter: 1}, func(err error) { ch <- err })
 		})
-		if err := receive(b, ch); err != nil {
+		if err := receive(p, ch); err != nil {
 			return "", err
 		}
-		b.sleep(time.Minute)
+		p.sleep(time.Minute)
 		return "", errors.New("the process is still running")
 	},
-	// both waits in two threads, one of them without a timeout.
-	"both": func(b *simProcess, arg string) (string, error) {
-		h, err := b.memoized("500ms")
-		if err != nil || strings.HasSuffix(b.job.ExecutionID, ":2") {
+	// twoWaits waits in two threads, one of them without a timeout.
+	"twoWaits": func(p *simProcess, arg string) (string, error) {
+		h, err := p.memoized("500ms")
+		if err != nil || strings.HasSuffix(p.job.ExecutionID, ":2") {
 			return arg, err
 		}
-		reports := b.runner.node.c.bodyReports
-		b.lastRequest += 2
-		select1 := pyexec.SelectRequest{Number: b.lastRequest - 1, Suspend: true, Handles: []pyexec.Handle{{Type: "execution", ID: h}}}
+		reports := p.runner.node.c.processReports
+		p.lastRequest += 2
+		select1 := pyexec.SelectRequest{Number: p.lastRequest - 1, Suspend: true, Handles: []pyexec.Handle{{Type: "execution", ID: h}}}
 		select2 := select1
 		timeout := pyexec.Millis(20)
-		select2.Number, select2.Timeout = b.lastRequest, &timeout
+		select2.Number, select2.Timeout = p.lastRequest, &timeout
 		for _, req := range []pyexec.SelectRequest{select1, select2} {
-			b.send(func() {
-				b.host.Select(req, func(o *pyexec.Outcome, err error) { reports <- fmt.Sprint(o, err) })
+			p.send(func() {
+				p.host.Select(req, func(o *pyexec.Outcome, err error) { reports <- fmt.Sprint(o, err) })
 			})
 		}
-		b.sleep(time.Minute)
+		p.sleep(time.Minute)
 		return "", errors.New("the process is still running")
 	},
 	// first waits for the second of two executions that were submitted elsewhere, and then for
 	// either.
-	"first": func(b *simProcess, arg string) (string, error) {
+	"first": func(p *simProcess, arg string) (string, error) {
 		handles := strings.Fields(arg)
-		if _, err := b.waitAny(-1, handles[1]); err != nil {
+		if _, err := p.waitAny(-1, handles[1]); err != nil {
 			return "", err
 		}
-		out, err := b.waitAny(time.Second, handles...)
+		out, err := p.waitAny(time.Second, handles...)
 		if err != nil {
 			return "", err
 		}
-		_, err = b.waitAny(-1, "Rnone:1:1", handles[0], handles[1])
+		_, err = p.waitAny(-1, "Rnone:1:1", handles[0], handles[1])
 		return fmt.Sprint(out.Winner, " ", err), nil
 	},
 	// timedWait returns how long a wait with the given timeout takes.
-	"timedWait": func(b *simProcess, arg string) (string, error) {
-		h, err := b.submit("work", "1h")
+	"timedWait": func(p *simProcess, arg string) (string, error) {
+		h, err := p.submit("work", "1h")
 		if err != nil {
 			return "", err
 		}
@@ -109,7 +109,7 @@ var suspendPrograms = map[string]program{
 			return "", err
 		}
 		start := time.Now()
-		if out, err := b.waitAny(timeout, h); out != nil || err != nil {
+		if out, err := p.waitAny(timeout, h); out != nil || err != nil {
 			return "", fmt.Errorf("%v %w", out, err)
 		}
 		return time.Since(start).Round(time.Second / 2).String(), nil
@@ -135,7 +135,7 @@ func TestSimSuspendingWaits(t *testing.T) {
 			"50ms 300ms":         {"300ms", 2},
 			"10s 300ms":          {"300ms", 1},
 			"10s 300ms 400ms":    {"300ms", 1},
-			"20ms 500ms 100ms":   {"", 2}, // calls made by others may still be running
+			"20ms 500ms 100ms":   {"", 2}, // calls made by other runs may still be running
 			"30ms 30ms":          {"", 0},
 			"1ms 0s":             {"", 0},
 			"0s 1ms 1ms":         {"", 0},
@@ -153,13 +153,13 @@ func TestSimSuspendingWaits(t *testing.T) {
 }
 
 // All waits of a suspended execution get an empty reply before its process exits.
-func TestSimSuspensionAnswersAllWaits(t *testing.T) {
+func TestSimSuspensionRepliesToAllWaits(t *testing.T) {
 	inCluster(t, 1, 1, suspendPrograms, func(t *testing.T, c *simCluster) {
-		c.bodyReports = make(chan string, 4)
-		c.awaitValue(c.trigger("both", "x"), time.Minute, `"x"`)
+		c.processReports = make(chan string, 4)
+		c.awaitValue(c.trigger("twoWaits", "x"), time.Minute, `"x"`)
 		for range 2 {
 			select {
-			case got := <-c.bodyReports:
+			case got := <-c.processReports:
 				if got != "<nil> <nil>" {
 					t.Errorf("a wait returned %s", got)
 				}
@@ -182,9 +182,9 @@ func TestSimSuspendedExecutionsHoldNoProcess(t *testing.T) {
 				t.Errorf("%s ended as %+v", id, r)
 			}
 		}
-		c.forEachStartTime(func(open map[string]effect) {
-			if len(open) > 3 {
-				t.Errorf("%d concurrent processes", len(open))
+		c.forEachStartTime(func(alive map[string]effect) {
+			if len(alive) > 3 {
+				t.Errorf("%d concurrent processes", len(alive))
 			}
 		})
 	})
@@ -207,8 +207,8 @@ func TestSimSuspensionAcrossLeaderChanges(t *testing.T) {
 			n.thaw()
 		}
 		c.awaitValue(id, 30*time.Second, `"2s"`)
-		if took := c.clock() - start; took < 4*time.Second {
-			t.Errorf("two delays of 2s took %v", took)
+		if elapsed := c.clock() - start; elapsed < 4*time.Second {
+			t.Errorf("two delays of 2s took %v", elapsed)
 		}
 		if r := c.await(waiter, 60*time.Second); r.Type != state.ResultValue && r.Type != state.ResultAbandoned {
 			t.Errorf("%+v", r)

@@ -14,46 +14,46 @@ import (
 )
 
 // hasItem reports whether a stream has an item, or has ended.
-func (b *simProcess) hasItem(stream string, item int) (ready bool) {
+func (p *simProcess) hasItem(stream string, item int) (ready bool) {
 	ch, noWait := make(chan bool, 1), pyexec.Millis(0)
-	b.lastRequest++
-	req := pyexec.SelectRequest{Number: b.lastRequest, Timeout: &noWait, Handles: []pyexec.Handle{{Type: "stream", ID: stream, Item: int64(item)}}}
-	b.send(func() { b.host.Select(req, func(o *pyexec.Outcome, _ error) { ch <- o != nil }) })
-	return receive(b, ch)
+	p.lastRequest++
+	req := pyexec.SelectRequest{Number: p.lastRequest, Timeout: &noWait, Handles: []pyexec.Handle{{Type: "stream", ID: stream, Item: int64(item)}}}
+	p.send(func() { p.host.Select(req, func(o *pyexec.Outcome, _ error) { ch <- o != nil }) })
+	return receive(p, ch)
 }
 
 // suspendUntilItem suspends the execution until a stream has an item.
-func (b *simProcess) suspendUntilItem(stream string, item int) error {
+func (p *simProcess) suspendUntilItem(stream string, item int) error {
 	ch := make(chan error, 1)
-	b.send(func() {
-		b.host.Suspend(pyexec.SuspendRequest{Stream: &pyexec.StreamWait{ID: stream, Item: int64(item)}}, func(err error) { ch <- err })
+	p.send(func() {
+		p.host.Suspend(pyexec.SuspendRequest{Stream: &pyexec.StreamWait{ID: stream, Item: int64(item)}}, func(err error) { ch <- err })
 	})
-	if err := receive(b, ch); err != nil {
+	if err := receive(p, ch); err != nil {
 		return err
 	}
-	return receive(b, make(chan error)) // until it is killed
+	return receive(p, make(chan error)) // blocks until the process is killed
 }
 
 // suspendingReaders holds the programs whose reader suspends while no item is available.
 var suspendingReaders = map[string]program{
 	// slowWriter yields the numbers below 60, at intervals longer than its reader's timeout.
-	"slowWriter": func(b *simProcess, _ string) (string, error) {
+	"slowWriter": func(p *simProcess, _ string) (string, error) {
 		opened, written := make(chan string, 1), make(chan error, 1)
-		go func() { written <- b.produce(60, 0, 2*agent.MinItemWait, func(id string) { opened <- id }) }()
-		reader, err := b.submit("sumItems", receive(b, opened))
+		go func() { written <- p.produce(60, 0, 2*agent.MinItemWait, func(id string) { opened <- id }) }()
+		reader, err := p.submit("sumItems", receive(p, opened))
 		if err != nil {
 			return "", err
 		}
-		seen, err := b.result(reader)
-		return seen, errors.Join(err, receive(b, written))
+		seen, err := p.result(reader)
+		return seen, errors.Join(err, receive(p, written))
 	},
 	// sumItems counts and sums the items. It checkpoints both after each item.
-	"sumItems": func(b *simProcess, id string) (string, error) {
-		count, sum := b.loadCheckpoint("count"), b.loadCheckpoint("sum")
+	"sumItems": func(p *simProcess, id string) (string, error) {
+		count, sum := p.loadCheckpoint("count"), p.loadCheckpoint("sum")
 		s := &simStreams{wake: make(chan struct{}, 1)}
-		b.lastRequest++
-		req := pyexec.ReadRequest{Subscription: b.lastRequest, Stream: id, Prefetch: 16, Stride: pyexec.Stride{Start: int64(count), Step: 1}}
-		b.send(func() { b.host.ReadStream(req, s) })
+		p.lastRequest++
+		req := pyexec.ReadRequest{Subscription: p.lastRequest, Stream: id, Prefetch: 16, Stride: pyexec.Stride{Start: int64(count), Step: 1}}
+		p.send(func() { p.host.ReadStream(req, s) })
 		for {
 			var next []pyexec.StreamItem
 			var reason string
@@ -66,8 +66,8 @@ var suspendingReaders = map[string]program{
 				}
 				count, sum = count+1, sum+n
 				set := map[string]pyexec.Value{"count": pyexec.Inline(fmt.Append(nil, count)), "sum": pyexec.Inline(fmt.Append(nil, sum))}
-				b.send(func() { b.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: set}, func() {}) })
-				b.send(func() { b.host.AckStream(req.Subscription, item.Number) })
+				p.send(func() { p.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: set}, func() {}) })
+				p.send(func() { p.host.AckStream(req.Subscription, item.Number) })
 			}
 			switch {
 			case len(next) > 0:
@@ -75,11 +75,11 @@ var suspendingReaders = map[string]program{
 				return fmt.Sprint(count, " ", sum), nil
 			case reason != "":
 				return "", errors.New(reason)
-			case !b.hasItem(id, count):
-				b.send(func() { b.host.UnsubscribeStream(req.Subscription) })
-				return "", b.suspendUntilItem(id, count)
+			case !p.hasItem(id, count):
+				p.send(func() { p.host.UnsubscribeStream(req.Subscription) })
+				return "", p.suspendUntilItem(id, count)
 			default:
-				b.waitUntil(s, func() bool { return len(s.items) > 0 || s.reason != "" })
+				p.waitUntil(s, func() bool { return len(s.items) > 0 || s.reason != "" })
 			}
 		}
 	},

@@ -114,11 +114,11 @@ func (w *triggerFixture) started(node *simNode, target string) int64 {
 func (w *triggerFixture) deploy(polling bool) {
 	m := scheduler.ModuleManifest{Module: "m"}
 	for _, name := range []string{"after", "file", "renamed", "row"} {
-		flow := scheduler.WorkflowDefinition{Name: name, Definition: fmt.Append(nil, polling, w.name)}
+		workflow := scheduler.WorkflowDefinition{Name: name, Definition: fmt.Append(nil, polling, w.name)}
 		if polling && (name == "row" || name == w.name) || name == "after" {
-			flow.Trigger = w.sources[name]
+			workflow.Trigger = w.sources[name]
 		}
-		m.Workflows = append(m.Workflows, flow)
+		m.Workflows = append(m.Workflows, workflow)
 	}
 	w.submit(&scheduler.RegisterManifests{Workspace: w.workspace(), Modules: []scheduler.ModuleManifest{m}})
 }
@@ -136,8 +136,8 @@ func (w *triggerFixture) addEvents() {
 	}
 }
 
-// replace overwrites a file with different content of the same size and time, once its current
-// content has a run.
+// replace overwrites a file with different content of the same size and modification time, once its
+// current content has triggered a run.
 func (w *triggerFixture) replace() {
 	l, runs := w.leader(), 0
 	if l == nil {
@@ -153,7 +153,7 @@ func (w *triggerFixture) replace() {
 	}
 	name := filepath.Join(w.folder, "balance")
 	initial, _ := os.Stat(name)
-	for current := initial; current == nil || initial != nil && current.Sys().(*syscall.Stat_t).Ctim == initial.Sys().(*syscall.Stat_t).Ctim; current, _ = os.Stat(name) { // ctime has a coarse clock
+	for current := initial; current == nil || initial != nil && current.Sys().(*syscall.Stat_t).Ctim == initial.Sys().(*syscall.Stat_t).Ctim; current, _ = os.Stat(name) { // ctime has coarse resolution
 		w.must(os.WriteFile(name+".tmp", fmt.Appendf(nil, "%3d", w.versions), 0o600))
 		w.must(errors.Join(os.Chtimes(name+".tmp", time.Unix(1, 0), time.Unix(1, 0)), os.Rename(name+".tmp", name)))
 	}
@@ -169,12 +169,12 @@ func (w *triggerFixture) injectTriggerFault() {
 			n.skew.Store(int64(skew))
 		}
 	case 1, 2: // an empty mount point, or none
-		w.must(os.Rename(w.folder, w.folder+".away"))
+		w.must(os.Rename(w.folder, w.folder+".unmounted"))
 		if w.rng.IntN(2) == 0 {
 			w.must(os.Mkdir(w.folder, 0o700))
 		}
 		w.sleepUpTo(5000)
-		w.must(errors.Join(os.RemoveAll(w.folder), os.Rename(w.folder+".away", w.folder)))
+		w.must(errors.Join(os.RemoveAll(w.folder), os.Rename(w.folder+".unmounted", w.folder)))
 	case 3:
 		w.deploy(false)
 		w.sleepUpTo(500)
@@ -192,24 +192,24 @@ func (w *triggerFixture) injectTriggerFault() {
 
 // row is both the workflow and the poll function, which returns the rows after its cursor. It is
 // slow, so that faults overlap with it.
-func (w *triggerFixture) row(b *simProcess, _ string) (string, error) {
-	if !b.job.Poll {
+func (w *triggerFixture) row(p *simProcess, _ string) (string, error) {
+	if !p.job.Poll {
 		return "done", nil
 	}
 	var last int64
-	_ = json.Unmarshal(b.job.Checkpoints["state"].Value, &last) // none at first
-	rows, rng := w.rows.Load(), newProgramRand(b.job.ExecutionID)
+	_ = json.Unmarshal(p.job.Checkpoints["state"].Value, &last) // empty on the first poll
+	rows, rng := w.rows.Load(), newProgramRand(p.job.ExecutionID)
 	for id := last; id < rows; id++ {
-		if _, err := b.submitWith(withOptions(nil), "row", fmt.Sprint(id, strings.Repeat(" ", 3000))); err != nil {
+		if _, err := p.submitWith(withOptions(nil), "row", fmt.Sprint(id, strings.Repeat(" ", 3000))); err != nil {
 			return "", err
 		}
 	}
 	if rows > last {
-		b.send(func() {
-			b.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: map[string]pyexec.Value{"state": pyexec.Inline(fmt.Append(nil, rows))}}, func() {})
+		p.send(func() {
+			p.host.SaveCheckpoints(pyexec.CheckpointUpdate{Set: map[string]pyexec.Value{"state": pyexec.Inline(fmt.Append(nil, rows))}}, func() {})
 		})
 	}
-	if b.sleep(time.Duration(rng.IntN(1500)) * time.Millisecond); rng.IntN(6) == 0 {
+	if p.sleep(time.Duration(rng.IntN(1500)) * time.Millisecond); rng.IntN(6) == 0 {
 		return "", errors.New("the database is unavailable")
 	}
 	return "", nil
@@ -240,7 +240,7 @@ func (w *triggerFixture) checkRunCounts() {
 	}
 	for key, extra := range runs {
 		if extra != 0 {
-			w.t.Errorf("%s has %+d more runs than expected", key, extra)
+			w.t.Errorf("%s: the run count is off by %+d", key, extra)
 		}
 	}
 	for t := range v.AllTriggers() {

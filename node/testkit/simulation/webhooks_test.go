@@ -17,7 +17,7 @@ import (
 
 // TestSimWebhooks sends deliveries several times, also concurrently, while nodes crash, leaders
 // change and the webhooks are paused or rate limited. Each acknowledged delivery has exactly one
-// run, which all its acknowledgments name. Seeds are chosen as in TestSimNemesis.
+// run, whose ID is in every acknowledgment. Seeds are chosen as in TestSimNemesis.
 func TestSimWebhooks(t *testing.T) {
 	t.Parallel()
 	first, last := uint64(1), uint64(1)
@@ -35,7 +35,7 @@ func TestSimWebhooks(t *testing.T) {
 	}
 }
 
-// delivery is one event of a sender. Its name is the argument of its run.
+// delivery is one event from a sender. Its name is the argument of its run.
 type delivery struct {
 	hook *state.Webhook
 	id   string // "" if the sender provides none
@@ -107,7 +107,7 @@ func (w *webhookSenders) send(d delivery) {
 		time.Sleep(time.Duration(rng.IntN(20)) * time.Millisecond)
 		call := &scheduler.CallWebhook{RequestID: ulid.Make().String(), Webhook: d.hook.ID, Sealed: d.hook.Sealed, Delivery: d.id,
 			Module: "m", Target: "hook", Arguments: []state.Value{{Data: []byte(d.name)}}}
-		for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		for deadline := time.Now().Add(3 * time.Second); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 			l := w.leader()
 			if l == nil {
 				continue
@@ -142,7 +142,7 @@ func (w *webhookSenders) checkRuns(workspace string, sent []delivery) {
 	for name, acks := range w.acks {
 		for _, run := range acks {
 			if run != runs[name] {
-				w.t.Errorf("delivery %s was acknowledged with run %q, but has %q", name, run, runs[name])
+				w.t.Errorf("delivery %s was acknowledged with run %q, but its run is %q", name, run, runs[name])
 			}
 		}
 	}

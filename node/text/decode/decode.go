@@ -1,5 +1,4 @@
-// Package decode reads text that users provide to the programs in files, in environment variables
-// and on standard input.
+// Package decode reads user-provided text from files, environment variables and standard input.
 package decode
 
 import (
@@ -10,7 +9,7 @@ import (
 )
 
 // errUTF16 reports UTF-16 input, which the Windows shell writes with >.
-var errUTF16 = errors.New("it is encoded as UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'")
+var errUTF16 = errors.New("the input is encoded as UTF-16: save it as UTF-8, or convert it with 'iconv -f UTF-16 -t UTF-8'")
 
 // Clean strips what editors add to user-written text: a byte order mark, and the carriage returns
 // of Windows line endings.

@@ -22,7 +22,7 @@ func Distance(from, to string) int {
 	return row[len(to)]
 }
 
-// Closest returns the known name that name most likely misspells, or "" if none is close.
+// Closest returns the entry of known that is most similar to name, or "" if none is close.
 func Closest(name string, known []string) (closest string) {
 	threshold := 2 // exclusive limit on the edit distance
 	if len(name) > 4 {

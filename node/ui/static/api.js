@@ -43,8 +43,8 @@ export function parse(text) {
 const REQUEST_TIMEOUT = 12_000;
 
 /**
- * Returns the relative URL of a node path. A proxy may serve the web UI under a path prefix, and
- * the desk is one level deeper.
+ * Returns the relative URL for a path on the node. A proxy may serve the web UI under a path
+ * prefix, and the desk is one level deeper.
  */
 export function nodeURL(path) {
   return (document.getElementById?.("desk") ? "../" : "") + path.slice(1);
@@ -141,7 +141,7 @@ export async function postIdempotent(path, body) {
       const expired =
         error.code === "expired" && error.details?.logTime && Date.now() - startedAt < 60_000;
       if (attempt === 4 || (!expired && error.status !== 0 && error.status !== 503)) throw error;
-      // Clock skew: nothing was done, so retry with the mesh's time.
+      // Clock skew: the request had no effect, so retry with the mesh's time.
       if (expired) id = ulid(Number(error.details.logTime));
       else await new Promise((resolve) => setTimeout(resolve, 500 * attempt));
     }

@@ -31,7 +31,7 @@ function parseTime(key, text, now) {
   date.setTime(new Date(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00` : text).getTime());
   if (!Number.isNaN(date.getTime())) return date.getTime();
   throw new Error(
-    `"${key}:${text}" is not a valid time. Use a form such as ${key}:2d, ` +
+    `"${key}:${text}" is not a valid time. Use a value such as ${key}:2d, ` +
       `${key}:36h, ${key}:18:30, ${key}:yesterday or ${key}:2026-12-24T18:30`,
   );
 }

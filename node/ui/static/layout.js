@@ -182,7 +182,7 @@ function StatusBanner({ mesh, workspace }) {
       staleFor.value === null
         ? "The data shown may be stale"
         : staleFor.value < 0
-          ? "There is no data to show, because this node has never reached a leader"
+          ? "No data is available, because this node has never contacted a leader"
           : `The data shown is ${duration(staleFor.value)} old`;
     return html`
       <p id="notice" role="status">
@@ -214,7 +214,7 @@ function StatusBanner({ mesh, workspace }) {
         paused &&
         html`
           <span>
-            The workspace ${workspace.name} is paused${pauseDetails}. No new work starts, including
+            Workspace ${workspace.name} is paused${pauseDetails}. No new work starts, including
             scheduled runs. <${ResumeButton} workspace=${workspace} />
           </span>
         `
@@ -242,9 +242,9 @@ export function Layout({ pages, entry, children }) {
   const emptyMessage =
     problem ||
     (all.length > 0
-      ? `The workspace ${requested} does not exist, or you do not have access to it. Choose another one.`
+      ? `Workspace ${requested} does not exist, or you do not have access to it. Choose another one.`
       : loaded
-        ? "There is no workspace yet: the mesh has not been created, or no node has joined it."
+        ? "No workspaces yet: the mesh has not been created, or no node has joined it."
         : "");
   return html`
     <aside class="sidebar">

@@ -45,7 +45,7 @@ export function parseNumber(text, integer) {
   const [number, other] = candidates;
   if (number === undefined) {
     throw new Error(
-      `"${text}" is not a number. Write it like ${integer ? "1234" : "1234.5 or 1234,5"}, without a unit.`,
+      `"${text}" is not a number. Enter a value like ${integer ? "1234" : "1234.5 or 1234,5"}, without a unit.`,
     );
   }
   if (other !== undefined) {
@@ -82,7 +82,7 @@ export function parseDate(text) {
     orders.map((parts) => parts.map((part) => part.padStart(2, "0")).join("-")).filter(isValid),
   );
   if (day === undefined) {
-    throw new Error(`"${text}" is not a date. Write it like 2026-12-31 or 31.12.2026.`);
+    throw new Error(`"${text}" is not a valid date. Enter a date like 2026-12-31 or 31.12.2026.`);
   }
   // With dots, the day comes first.
   if (other !== undefined && separator !== ".") {

@@ -45,7 +45,7 @@ export function Login({ done, desk }) {
     } catch (error) {
       setProblem(
         desk && error.status === 401
-          ? "This key does not work. It may have expired, or it was not copied completely."
+          ? "This key does not work. It may have expired, or only part of it was copied."
           : errorMessage(error),
       );
     }
@@ -75,14 +75,14 @@ export function Login({ done, desk }) {
           desk
             ? html`
               <p class="quiet">
-                It begins with cflx_. If you were sent a link instead, open that link again.
+                Keys start with cflx_. If you were sent a link instead, open that link again.
                 Otherwise, ask the person who shared this page.
               </p>
             `
             : html`
               <p class="quiet">
-                A mesh administrator can create one with <code>coflux tokens create</code>. The
-                first one comes from <code>coflux-node admin-token</code> on a node.
+                A mesh administrator can create a token with <code>coflux tokens create</code>. To
+                get the first token, run <code>coflux-node admin-token</code> on a node.
               </p>
               <p><a href="do/">Only here to fill in a form? Go to the desk</a></p>
             `

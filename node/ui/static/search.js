@@ -96,10 +96,10 @@ function useEntries(workspace, pages, text) {
     ).value?.runs ?? [];
   const nodes = useLive("/api/nodes", 2000).value?.nodes ?? [];
   const id = text.match(RUN_ID)?.[1];
-  const known = runs.some((r) => r.runId === id);
+  const isListed = runs.some((r) => r.runId === id);
   // Also finds archived runs.
   const olderRun = useLive(
-    id && !known ? topic("workspaces", workspace, "runs", id, "steps", "1") : "",
+    id && !isListed ? topic("workspaces", workspace, "runs", id, "steps", "1") : "",
     60_000,
   ).value;
   // The actions that the current view offers.
@@ -117,12 +117,12 @@ function useEntries(workspace, pages, text) {
       keywords: "run action",
       action: () => element.click(),
     })),
-    ...workflows.map((f) => ({
+    ...workflows.map((w) => ({
       kind: "Workflow",
-      name: f.target,
-      keywords: `${f.module} run start ${f.description ?? ""}`,
-      note: f.module,
-      to: href("workflows", [f.module, f.target]),
+      name: w.target,
+      keywords: `${w.module} run start ${w.description ?? ""}`,
+      note: w.module,
+      to: href("workflows", [w.module, w.target]),
     })),
     ...nodes.map((n) => ({
       kind: "Node",
@@ -133,7 +133,9 @@ function useEntries(workspace, pages, text) {
     })),
     ...["failed", "running", "waiting"].map((state) => ({
       kind: "Page",
-      name: `Runs that ${{ failed: "failed", running: "are running", waiting: "are waiting for you" }[state]}`,
+      name: { failed: "Failed runs", running: "Active runs", waiting: "Runs waiting for you" }[
+        state
+      ],
       keywords: state,
       to: href("runs", [], { q: state }),
     })),

@@ -3,16 +3,16 @@
 import { html, useEffect, useRef } from "./view.js";
 
 const SHORTCUTS = [
-  ["j k", "next and previous row"],
+  ["j k", "go to the next or previous row"],
   ["← →", "collapse or expand a step; move between markers"],
   ["Enter", "open"],
   ["Ctrl K", "search; ⌘K on a Mac"],
   ["/", "filter, or search if the view has no filter"],
   ["x", "select a run in the list"],
-  ["s", "steps of a run"],
-  ["l", "output of a run"],
-  ["r", "run it again"],
-  ["?", "this list"],
+  ["s", "focus the run's steps"],
+  ["l", "focus the run's output"],
+  ["r", "run the workflow again"],
+  ["?", "show keyboard shortcuts"],
 ];
 
 export function ShortcutsDialog() {

@@ -120,8 +120,8 @@ func Scalar(v *state.Value) string {
 	return truncate.Middle(text, maxScalar)
 }
 
-// omitted is the placeholder for an omitted argument. It occurs in no formatted string, because
-// JSON escapes it.
+// omitted is the placeholder for an omitted argument. It cannot occur in a formatted string,
+// because JSON escapes it.
 const omitted = "\x00"
 
 // writer formats values in the executors' encoding as plain JSON, up to a size limit.
@@ -173,8 +173,8 @@ func (w *writer) text(text string) {
 	w.WriteString(strings.TrimSuffix(line.String(), "\n"))
 }
 
-func (w *writer) list(open string, items []any, end string) {
-	w.WriteString(open)
+func (w *writer) list(opening string, items []any, closing string) {
+	w.WriteString(opening)
 	for i, item := range items {
 		if i > 0 {
 			w.WriteString(", ")
@@ -184,7 +184,7 @@ func (w *writer) list(open string, items []any, end string) {
 		}
 		w.any(item)
 	}
-	w.WriteString(end)
+	w.WriteString(closing)
 }
 
 // object writes one of the executors' typed wrappers.

@@ -17,7 +17,7 @@ func TestArguments(t *testing.T) {
 		`{"a": [1, null], 2: (true, {3})}`:  {data(`{"type":"dict","items":["a",[1,null],2,{"type":"tuple","items":[true,{"type":"set","items":[3]}]}]}`)},
 		`2026-12-24, 1.5`:                   {data(`{"type":"date","value":"2026-12-24"}`), data(`{"type":"duration","value":1.5}`)},
 		`PosixPath('b'), …`:                 {data(`{"type":"ref","index":0,"text":"PosixPath('b')"}`), data(`{"type":"ref","index":0}`)},
-		`raw, …, …`:                         {asset, {BlobKey: "k"}, data("no json")},
+		`raw, …, …`:                         {asset, {BlobKey: "k"}, data("not json")},
 		`1`:                                 {data("1"), data(`{"type":"default"}`), data(`{"type":"default"}`)},
 		`default, 2`:                        {data(`{"type":"default"}`), data("2")},
 		`"` + strings.Repeat("ä", 78) + `…`: {data(`"` + strings.Repeat("ä", 200) + `"`)},

@@ -69,13 +69,13 @@ const lineWidth = 100
 
 // enclose puts the members of a list or an object on one line, or on separate lines if that is too
 // long. A list of scalars always stays on one line.
-func enclose(open string, parts []string, end string) string {
+func enclose(opening string, parts []string, closing string) string {
 	nested := func(part string) bool { return strings.HasPrefix(part, "[") || strings.HasPrefix(part, "{") }
-	text := open + strings.Join(parts, ", ") + end
-	if len(text) <= lineWidth && !strings.Contains(text, "\n") || open == "[" && !slices.ContainsFunc(parts, nested) {
+	text := opening + strings.Join(parts, ", ") + closing
+	if len(text) <= lineWidth && !strings.Contains(text, "\n") || opening == "[" && !slices.ContainsFunc(parts, nested) {
 		return text
 	}
-	return open + "\n  " + strings.ReplaceAll(strings.Join(parts, ",\n"), "\n", "\n  ") + "\n" + end
+	return opening + "\n  " + strings.ReplaceAll(strings.Join(parts, ",\n"), "\n", "\n  ") + "\n" + closing
 }
 
 // Decode decodes JSON, preserving numbers as json.Number.
@@ -160,7 +160,7 @@ func (r *Renderer) dict(pairs []any) string {
 	return enclose("{", parts, "}")
 }
 
-// reference formats what a value refers to, including the ID that commands use to find it.
+// reference formats a reference, including the ID that CLI commands accept for it.
 func (r *Renderer) reference(ref apitype.Reference, printed string) string {
 	switch ref.Type {
 	case "execution":

@@ -35,12 +35,12 @@ func ParseArgument(input, schema, annotation string) (string, error) {
 		switch err := Validate(schema, []byte(candidate)); {
 		case err == nil:
 			return candidate, nil
-		case errors.Is(err, ErrBusy): // a later candidate might match, but would not be the first
+		case errors.Is(err, ErrBusy): // a later candidate might match, but an earlier one takes precedence
 			return "", err
 		}
 	}
 	if len(candidates) == 1 && strings.IndexAny(input, `{["`) == 0 {
-		return "", errors.New(explainNotString(input, ""))
+		return "", errors.New(syntaxHint(input, ""))
 	}
 	return candidates[0], nil
 }
@@ -82,8 +82,8 @@ func parseWithoutSchema(input, annotation string) (string, error) {
 	if valid {
 		return input, nil
 	}
-	if mistake := explainNotString(input, annotation); mistake != "" {
-		return "", errors.New(mistake)
+	if hint := syntaxHint(input, annotation); hint != "" {
+		return "", errors.New(hint)
 	}
 	return quoted(input), nil
 }
@@ -91,11 +91,11 @@ func parseWithoutSchema(input, annotation string) (string, error) {
 // nonStringAnnotation matches the annotations of types that cannot be built from a string.
 var nonStringAnnotation = regexp.MustCompile(`^(int|float|bool|list|dict|tuple|set|frozenset)\b`)
 
-// explainNotString explains why input that is not valid JSON cannot have been intended as a string,
-// and what to write instead. It returns "" if the input may be a string.
-func explainNotString(input, annotation string) string {
-	if word, ok := constants[input]; ok {
-		return "in JSON, write " + word
+// syntaxHint returns a hint for input that is not valid JSON and is unlikely to be intended as a
+// string. It returns "" if the input may be a string.
+func syntaxHint(input, annotation string) string {
+	if literal, ok := constants[input]; ok {
+		return "in JSON, write " + literal
 	}
 	switch {
 	case strings.HasPrefix(input, "{") || strings.HasPrefix(input, "["):
@@ -103,7 +103,7 @@ func explainNotString(input, annotation string) string {
 	case strings.HasPrefix(input, `"`):
 		return `a quoted string needs a closing quote: '"Joe"'`
 	case nonStringAnnotation.MatchString(annotation):
-		return "it must be of type " + annotation
+		return "the value must be of type " + annotation
 	}
 	return ""
 }

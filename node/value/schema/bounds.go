@@ -68,13 +68,13 @@ func (s numberInText) inRange(text string) bool {
 	if checkNumbers([]byte(number)) != nil {
 		return false
 	}
-	given, ok := new(big.Rat).SetString(number)
+	value, ok := new(big.Rat).SetString(number)
 	if !ok { // including NaN and infinity
 		return false
 	}
 	for keyword, allowed := range allowedComparisons {
 		literal, _ := s[keyword].(json.Number)
-		if bound, ok := new(big.Rat).SetString(string(literal)); ok && !slices.Contains(allowed, given.Cmp(bound)) {
+		if bound, ok := new(big.Rat).SetString(string(literal)); ok && !slices.Contains(allowed, value.Cmp(bound)) {
 			return false
 		}
 	}

@@ -1,2 +1,3 @@
-// Package schema validates JSON against the JSON Schemas of inputs, without ever fetching anything.
+// Package schema validates JSON against the JSON Schemas of inputs. It never fetches external
+// schemas.
 package schema

@@ -62,9 +62,9 @@ func (c countedPattern) MatchString(text string) bool {
 // checkSlots limits the number of concurrent checks.
 var checkSlots = make(chan struct{}, 4)
 
-// runWithTimeout runs check for at most limit. It converts a panic in the library to an error.
-func runWithTimeout(limit time.Duration, check func(*limits) error) error {
-	timer := time.NewTimer(limit)
+// runWithTimeout runs check with a timeout. It converts a panic in the library to an error.
+func runWithTimeout(timeout time.Duration, check func(*limits) error) error {
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case checkSlots <- struct{}{}:
@@ -90,6 +90,6 @@ func runWithTimeout(limit time.Duration, check func(*limits) error) error {
 		return err
 	case <-timer.C:
 		l.abandoned.Store(true)
-		return fmt.Errorf("schema validation took longer than %s", limit)
+		return fmt.Errorf("schema validation took longer than %s", timeout)
 	}
 }

@@ -63,12 +63,12 @@ func parseObject(text string) (map[string]any, error) {
 	return nil, errors.New("a schema must be a JSON object")
 }
 
-func validate(limit time.Duration, doc map[string]any, value []byte) error {
+func validate(timeout time.Duration, doc map[string]any, value []byte) error {
 	v, err := parse(value)
 	if err != nil {
 		return fmt.Errorf("not JSON: %w", err)
 	}
-	return runWithTimeout(limit, func(l *limits) error {
+	return runWithTimeout(timeout, func(l *limits) error {
 		s, err := compile(doc, l)
 		if err != nil {
 			return err

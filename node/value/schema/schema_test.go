@@ -76,7 +76,7 @@ func TestValidate(t *testing.T) {
 		{`{"type":"string","format":"date-time"}`, `"2024-05-01T10:00:00"`, ""},
 		{`{"type":"string","format":"date-time"}`, `"2024-05-01T10:00:00Z"`, ""},
 		{`{"type":"string","format":"date-time"}`, `"2024-05-01"`, "format"},
-		{`{"type":"string","format":"own"}`, `"x"`, ""},
+		{`{"type":"string","format":"custom"}`, `"x"`, ""},
 	} {
 		err := Validate(c.schema, []byte(c.value))
 		var v *Violation
@@ -116,8 +116,8 @@ func TestValidationTimesOut(t *testing.T) { // not parallel: it observes other r
 		if err := validate(200*time.Millisecond, doc, []byte("1")); err == nil || !strings.Contains(err.Error(), "longer than") {
 			t.Errorf("%+v: %v", c, err)
 		}
-		for end := time.Now().Add(10 * time.Second); len(checkSlots) > 0; time.Sleep(time.Millisecond) {
-			if time.Now().After(end) {
+		for deadline := time.Now().Add(10 * time.Second); len(checkSlots) > 0; time.Sleep(time.Millisecond) {
+			if time.Now().After(deadline) {
 				t.Fatalf("%+v: the check never stops", c)
 			}
 		}
@@ -145,8 +145,8 @@ func TestExpensivePatternsAreRefusedEarly(t *testing.T) { // not parallel: it ob
 	}
 }
 
-// The patterns are those that pydantic 2.12 writes for a Decimal, with and without a number of
-// digits, and a password rule.
+// The patterns are a password rule and the ones that pydantic 2.12 generates for a Decimal, with
+// and without a digit limit.
 func TestLookaroundPatterns(t *testing.T) {
 	const (
 		decimal  = `^(?!^[-+.]*$)[+-]?0*\d*\.?\d*$`

@@ -89,7 +89,8 @@ func (v *Violation) addFieldNames(errKind jsonschema.ErrorKind) {
 	}
 }
 
-// collect walks the error tree. The leaves are the failures, and the other nodes locate them.
+// collect walks the error tree. The leaves are the failures, and the inner nodes provide their
+// locations.
 func collect(e *jsonschema.ValidationError, failures *[]failure, messages *[]string) {
 	switch e.ErrorKind.(type) {
 	case *kind.Schema, *kind.Group, *kind.Reference:

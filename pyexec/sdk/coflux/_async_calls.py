@@ -62,7 +62,7 @@ def _evaluate_load(frame: FrameType, code: list[Instruction]) -> Any:
 
 
 def is_sync_caller(frame: FrameType | None, call: CodeType) -> bool:
-    """Reports whether no async function is on the stack between frame and the code object call."""
+    """Reports whether no async function is on the stack between frame and the frame of `call`."""
     # inspect.CO_COROUTINE | CO_ASYNC_GENERATOR.
     while frame is not None and not frame.f_code.co_flags & 0x280:
         if frame.f_code is call:

@@ -2,7 +2,7 @@
 
 The node kills every process that carries an execution's mark: a value of RLIMIT_LOCKS, which Linux
 does not enforce and children inherit. Processes that remain when the command exits are re-marked as
-the node's, and live as long as the node. Until then, they are killed with the execution.
+belonging to the node, and live as long as it does. Until then, they are killed with the execution.
 """
 
 from __future__ import annotations
@@ -99,17 +99,17 @@ def run(command: list[str], **options: Any) -> tuple[int, str]:
 
 def _marked_processes(mark: int) -> dict[int, str]:
     """Returns the names of the other processes that carry the mark, by pid."""
-    found = {}
+    processes = {}
     for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
         try:
             if pid != os.getpid() and resource.prlimit(pid, _RLIMIT_LOCKS)[0] == mark:
                 with open(f"/proc/{pid}/stat", encoding="utf-8", errors="replace") as file:
                     name, _, state = file.read().partition("(")[2].rpartition(")")
                 if state[1] != "Z":
-                    found[pid] = f"{name} ({pid})"
+                    processes[pid] = f"{name} ({pid})"
         except OSError:  # it has exited, or belongs to another user
             continue
-    return found
+    return processes
 
 
 class _Copier(threading.Thread):

@@ -109,7 +109,7 @@ class Channel:
         return self._last + 1
 
     def is_idle(self) -> bool:
-        """Reports whether all requests were answered and no streams were used."""
+        """Reports whether every request has received its reply and no streams were used."""
         return self._replies_received == self._last and self.on_notification is None
 
     def wait(self, number: int) -> object:
@@ -141,7 +141,7 @@ class Channel:
     def _read_in_background(self) -> None:
         try:
             self.until(self._all_notified)
-        except RuntimeError:  # EOF: wait() raises it for each request
+        except RuntimeError:  # EOF: wait() raises the error for each request
             with self._state:
                 self._has_reader_thread = False
                 pending, self._callbacks = self._callbacks, {}

@@ -1,4 +1,4 @@
-"""Checkpoints: named values that survive into the next attempt of a task or workflow."""
+"""Checkpoints: named values that persist across the attempts of a task or workflow."""
 
 from __future__ import annotations
 
@@ -137,7 +137,7 @@ def read(name: str, default: Any) -> Any:
 def position(describe: Callable[[Any], str]) -> str:
     """Returns a digest of the values of the checkpoints that the execution has read.
 
-    It tells apart the iterations of a checkpointed loop in a step that has no history.
+    The digest distinguishes the iterations of a checkpointed loop in a step that has no history.
 
     describe: returns a string that identifies a value in every process.
     """
@@ -218,7 +218,7 @@ class Cursor:
         """Reports whether the loop belongs to the current execution of a reused process."""
         return self._context is _context.current()
 
-    def hold(self, values: dict[str, Any], name: str, sent: dict[str, object] | None) -> None:
+    def buffer(self, values: dict[str, Any], name: str, sent: dict[str, object] | None) -> None:
         self._before.setdefault(name, values.get(name))
         self._changes[name] = sent
 
@@ -243,10 +243,10 @@ def _change(
     _require_no_state(f"the checkpoint {name!r} cannot change")
     cursors, history = _active_cursors.get(get_ident()), _context.current().history
     if cursors and cursors[-1].is_current():
-        cursors[-1].hold(values, name, sent)
+        cursors[-1].buffer(values, name, sent)
     elif history is None:
         _send({name: sent})
-    elif not history.rewinds(name, lambda: _is_same(value, default)):
+    elif not history.try_rewind(name, lambda: _is_same(value, default)):
         history.write(
             name,
             {"reset": [name]} if sent is None else {"set": {name: sent}},
@@ -254,11 +254,11 @@ def _change(
         )
 
 
-def _require_no_state(refused: str) -> None:
-    """Refuses a checkpoint that could make the next attempt skip a write that is not committed."""
+def _require_no_state(message_prefix: str) -> None:
+    """Refuses a checkpoint that could make the next attempt skip an uncommitted write."""
     if name := _context.current().written_state:
         raise StateError(
-            f"{refused} after the state {name} was set: a resumed workflow could skip the set(),"
+            f"{message_prefix} after state {name} was set: a resumed workflow could skip the set(),"
             " and lose the update. Keep the running value in a checkpoint, and set the state last"
         )
 

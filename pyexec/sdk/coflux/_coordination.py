@@ -122,7 +122,7 @@ def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, 
 
 
 def cancel(handles: Sequence[Handle[Any]]) -> None:
-    """Cancels several executions and inputs in one step. Finished ones are skipped.
+    """Cancels several executions and inputs at once. Finished ones are skipped.
 
     handles: executions and inputs.
     """

@@ -55,28 +55,28 @@ if TYPE_CHECKING:
         def __call__(self, *args: O.args, **options: O.kwargs) -> Decorator: ...
 
 
-def _optional_parentheses(configured: Callable[O, Decorator]) -> Decorators[O]:
-    """Lets the decorator be written without parentheses too."""
-    code: Any = getattr(configured, "__code__")
+def _optional_parentheses(factory: Callable[O, Decorator]) -> Decorators[O]:
+    """Allows the decorator to be used with or without parentheses."""
+    code: Any = getattr(factory, "__code__")
     valid_options = code.co_varnames[: code.co_kwonlyargcount]
 
     def decorator(fn: Any = None, /, **options: Any) -> Any:
         for name in options:
             if name not in valid_options:
-                raise TypeError(_unknown_option_message(configured.__name__, name, valid_options))
-        return configured(**options) if fn is None else configured(**options)(fn)  # type: ignore[call-arg]
+                raise TypeError(_unknown_option_message(factory.__name__, name, valid_options))
+        return factory(**options) if fn is None else factory(**options)(fn)  # type: ignore[call-arg]
 
     for attribute in ("__module__", "__name__", "__qualname__", "__doc__"):
-        setattr(decorator, attribute, getattr(configured, attribute))
-    decorator.__wrapped__ = configured  # type: ignore[attr-defined]
+        setattr(decorator, attribute, getattr(factory, attribute))
+    decorator.__wrapped__ = factory  # type: ignore[attr-defined]
     return decorator  # type: ignore[return-value]
 
 
-_NO_CALLER = (
+_SAME_NODE_ERROR = (
     "same_node is only for tasks: a submitted workflow has no caller whose node it could share"
 )
 
-# Advice for options of other workflow engines.
+# Hints for options from other workflow engines.
 _FOREIGN_OPTIONS = {
     "retry_delay_seconds": "use retries=Retries(3, backoff=(10, 10))",
     "log_prints": "omit it, because all printed output is logged",
@@ -92,7 +92,7 @@ def _unknown_option_message(decorator: str, name: str, valid_options: tuple[str,
 
     message = f"{decorator}() got an unexpected keyword argument {name!r}"
     if name == "same_node":
-        return _NO_CALLER
+        return _SAME_NODE_ERROR
     if name in _FOREIGN_OPTIONS:
         return f"{message}: {_FOREIGN_OPTIONS[name]}"
     similar = difflib.get_close_matches(name, valid_options, 1)
@@ -269,10 +269,10 @@ def workflow(
         a task.
     durable: when the node or process of the workflow is lost, call it again on another node. Its
         calls then return the results from before the loss, so completed steps do not run again. The
-        run fails after three consecutive losses without a newly completed step. The same applies to
+        run fails after three consecutive losses with no step completed in between. This applies to
         everything it calls, except tasks with restart=False.
     strict: fail a durable run that is not deterministic, before it starts a new call in place of an
-        earlier one. Without it, the run continues and gets a warning. Failures that the workflow
+        earlier one. Otherwise, the run continues with a warning. Failures that the workflow
         has handled also stay failures when it is retried or rerun.
     lease: how long the workflow may continue while its node is disconnected, as for a task.
     priority: from 0 to 9; the default is 5. Runs with a higher priority start first, and so do
@@ -291,7 +291,7 @@ def workflow(
         on the working day "before" or "after".
     overlap: what happens if the previous run has not finished: "skip" this one (the default),
         "queue" it, "cancel" the previous one, or "allow" both.
-    catch_up: the maximum age of the latest missed start that is still run after an outage. The
+    catch_up: after an outage, the latest missed start is run if it is at most this old. The
         default is one hour; "all" runs every missed start.
     jitter: the maximum delay added to a start, so that schedules do not all start in the same
         second.
@@ -326,15 +326,15 @@ def workflow(
         priority=priority,
         streams=streams,
     )
-    expected: dict[str, object] = {}
+    calendar_settings: dict[str, object] = {}
     if on is not None:
         from coflux import _triggers
 
         if _triggers.expects(on):
-            expected = _schedules.calendar_settings(timezone, calendar, free_day)
+            calendar_settings = _schedules.calendar_settings(timezone, calendar, free_day)
             if schedule is None and every is None:
                 timezone = calendar = free_day = None
-    plan = _schedules.parse(
+    parsed_schedule = _schedules.parse(
         schedule, every, timezone, overlap, catch_up, jitter, calendar=calendar, free_day=free_day
     )
     alerting = (late_after, deadline, on_failure)
@@ -346,7 +346,7 @@ def workflow(
         limits,
         linger,
         secrets,
-        plan,
+        parsed_schedule,
         (concurrency, rate),
         alerting,
         needs,
@@ -354,7 +354,7 @@ def workflow(
         share,
         strict,
     )
-    return decorator if on is None else _triggers.with_trigger(on, decorator, expected)
+    return decorator if on is None else _triggers.with_trigger(on, decorator, calendar_settings)
 
 
 def stub(
@@ -396,7 +396,7 @@ def stub(
     if type not in ("task", "workflow"):
         raise ValueError(f"the type of a stub must be 'task' or 'workflow', not {type!r}")
     if same_node and type == "workflow":
-        raise TypeError(_NO_CALLER)
+        raise TypeError(_SAME_NODE_ERROR)
     options = dict(
         wait=wait,
         cache=cache,
@@ -429,15 +429,15 @@ def _decorator(
 ) -> Decorator:
     groups = _sharing.groups(share)
     calls_per_process = max_calls(reuse)
-    bounds, resources = _limits.parse(limits), _limits.resources(needs)
+    process_limits, resources = _limits.parse(limits), _limits.resources(needs)
     if "memory" in resources:
-        bounds.setdefault("memory", int(resources["memory"]))
+        process_limits.setdefault("memory", int(resources["memory"]))
     variables = secret_names(secrets)
-    seconds = None if linger is None else milliseconds("linger", linger) / 1000
+    linger_seconds = None if linger is None else milliseconds("linger", linger) / 1000
 
     def decorate(fn: Any) -> Any:
         target: Target[..., Any] = Target(fn, kind, name, module, options)
-        target.limits, target.linger, target.secrets = bounds, seconds, variables
+        target.limits, target.linger, target.secrets = process_limits, linger_seconds, variables
         target.needs, target.reuse, target.share, target.strict = (
             resources,
             calls_per_process,

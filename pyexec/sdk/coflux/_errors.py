@@ -82,7 +82,7 @@ class ExecutionCrashed(ExecutionTerminated):
 
 
 class StreamSuperseded(ExecutionTerminated):
-    """The recurrent task that wrote the stream was called again, and writes another one."""
+    """The recurrent task that wrote the stream was called again and started a new stream."""
 
     def __init__(self, message: str = "the task that wrote the stream was called again") -> None:
         super().__init__(message)
@@ -150,8 +150,8 @@ def resolve(error_type: str) -> type[BaseException] | None:
     """Imports an exception class by name. Returns None if that fails, or for plain Exception."""
     module, _, name = error_type.rpartition(".")
     parts = f"{MOVED.get((module, name), module)}.{name}".removeprefix(".").split(".")
-    for cut in range(len(parts) - 1, 0, -1):
-        name = ".".join(parts[:cut])
+    for split_at in range(len(parts) - 1, 0, -1):
+        name = ".".join(parts[:split_at])
         try:
             __import__(name)
         except BaseException as exc:
@@ -159,7 +159,7 @@ def resolve(error_type: str) -> type[BaseException] | None:
                 raise
             continue
         resolved: object = sys.modules[name]
-        for part in parts[cut:]:
+        for part in parts[split_at:]:
             resolved = getattr(resolved, part, None)
         if (
             isinstance(resolved, type)

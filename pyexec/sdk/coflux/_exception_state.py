@@ -69,10 +69,10 @@ def parts(exc: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]]:
 def _truncate(value: Any, limit: int) -> Any:
     if len(value) <= limit:
         return value
-    gap = f" ... ({len(value) - limit} left out) ... "
+    marker = f" ... ({len(value) - limit} omitted) ... "
     return (
         value[: limit // 2]
-        + (gap if isinstance(value, str) else gap.encode())
+        + (marker if isinstance(value, str) else marker.encode())
         + value[-limit // 2 :]
     )
 

@@ -41,7 +41,7 @@ BASES = "_coflux_bases"
 class RemoteTraceback(Exception):
     """The traceback of an exception in another execution. It is attached as the last cause."""
 
-    causes = 0  # the number of causes between the exception and this one
+    depth = 0  # the number of causes between the exception and this one
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
@@ -59,16 +59,16 @@ def attach_remote_traceback(exc: BaseException, traceback: str) -> None:
         last = last.__cause__
         seen.add(id(last))
     remote = RemoteTraceback(traceback)
-    remote.causes = len(seen) - 1
+    remote.depth = len(seen) - 1
     last.__cause__ = remote
 
 
 def remote_traceback(exc: BaseException) -> RemoteTraceback | None:
     """Returns the remote traceback, if the exception came from another execution."""
-    cause, causes = exc.__cause__, 0
-    while cause is not None and not isinstance(cause, RemoteTraceback) and causes < 100:
-        cause, causes = cause.__cause__, causes + 1
-    return cause if isinstance(cause, RemoteTraceback) and cause.causes == causes else None
+    cause, depth = exc.__cause__, 0
+    while cause is not None and not isinstance(cause, RemoteTraceback) and depth < 100:
+        cause, depth = cause.__cause__, depth + 1
+    return cause if isinstance(cause, RemoteTraceback) and cause.depth == depth else None
 
 
 class Pickler(pickle.Pickler):
@@ -133,11 +133,11 @@ def pack(exc: BaseException) -> str:
     if exc.__cause__ is not None and not isinstance(exc.__cause__, RemoteTraceback):
         attributes["__cause__"] = exc.__cause__
     budget = MAX_STATE_BYTES
-    kept: list[Any] = []
+    packed_arguments: list[Any] = []
     for value in arguments:
         value, size = _fit(value, budget)
         # A placeholder preserves the positions of the other arguments.
-        kept.append(value if size else _truncate(repr(value), 200))
+        packed_arguments.append(value if size else _truncate(repr(value), 200))
         budget -= size
     state = {}
     for name, value in attributes.items():
@@ -145,7 +145,7 @@ def pack(exc: BaseException) -> str:
         if size:
             state[name] = value
             budget -= size
-    return _encode((tuple(kept), state))
+    return _encode((tuple(packed_arguments), state))
 
 
 def _bases(kind: type) -> list[str]:

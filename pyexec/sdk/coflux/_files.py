@@ -75,11 +75,11 @@ class File(_Path):
     ) -> list[dict[str, Any]]:
         """Reads a `.csv` or `.xlsx`, and returns a dict of the named columns per non-empty row.
 
-        Headings are found in any case and order, below a title, and on the first visible sheet that
+        Headings match in any case and order, even below a title, on the first visible sheet that
         has them. Without `types`, a CSV yields strings such as "2,50", and a workbook also yields
         numbers and dates. An empty cell is None. A file that cannot be read correctly raises a
         ValueError with the cause and the row. Questionable data is logged as a warning. The desk
-        shows both to the sender. Workbooks require the openpyxl package.
+        shows both to the submitter. Workbooks require the openpyxl package.
 
         columns: the headings.
         sheet: the name of the sheet to read, even if it is hidden. A CSV ignores it.
@@ -174,20 +174,20 @@ def _local_directory() -> tempfile.TemporaryDirectory[str]:
     return tempfile.TemporaryDirectory(prefix="coflux-")
 
 
-def occurs_in(annotation: Any, seen: set[type] | None = None) -> bool:
+def contains_file(annotation: Any, seen: set[type] | None = None) -> bool:
     """Reports whether an annotation contains File. seen guards against recursive classes."""
     seen = set() if seen is None else seen
     parts = [*typing.get_args(annotation)]
     if not parts and isinstance(annotation, type) and annotation not in seen:
         seen.add(annotation)
         parts = [*_hints(annotation).values()]
-    return annotation is File or any(occurs_in(part, seen) for part in parts)
+    return annotation is File or any(contains_file(part, seen) for part in parts)
 
 
 @functools.cache
-def fields_of(kind: type) -> dict[str, Any]:
+def file_fields(kind: type) -> dict[str, Any]:
     """Returns the annotations of the fields that take files."""
-    return {name: hint for name, hint in _hints(kind).items() if occurs_in(hint)}
+    return {name: hint for name, hint in _hints(kind).items() if contains_file(hint)}
 
 
 def _hints(kind: type) -> dict[str, Any]:
@@ -198,12 +198,14 @@ def _hints(kind: type) -> dict[str, Any]:
         return {}
     hints = {}
     for base in reversed(kind.__mro__):
-        names = getattr(sys.modules.get(base.__module__), "__dict__", {})
+        namespace = getattr(sys.modules.get(base.__module__), "__dict__", {})
         for name, hint in getattr(base, "__annotations__", {}).items():
             # One at a time, because some may use names that only type checkers see.
             with contextlib.suppress(Exception):
                 hint = typing.get_type_hints(
-                    types.SimpleNamespace(__annotations__={name: hint}), names, include_extras=True
+                    types.SimpleNamespace(__annotations__={name: hint}),
+                    namespace,
+                    include_extras=True,
                 )[name]
             while getattr(typing.get_origin(hint), "_name", "") in (
                 "Required",

@@ -1,6 +1,6 @@
 """Pickles functions that cannot be imported, such as lambdas and closures, as code and cells.
 
-Stored pickles refer to _made and _fill by name.
+Stored pickles refer to _made (which rebuilds a function) and _fill (which sets its state) by name.
 """
 
 from __future__ import annotations

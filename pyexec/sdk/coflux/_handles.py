@@ -46,13 +46,13 @@ class Handle(Generic[T_co]):
 
     def __await__(self) -> Generator[Any, None, T_co]:
         """Like result(), but does not block the event loop."""
-        return self._awaited().__await__()
+        return self._await_result().__await__()
 
-    async def _awaited(self) -> T_co:
+    async def _await_result(self) -> T_co:
         from coflux._durable import _event_order
 
         with _event_order.waiting() as wait:
-            await self._submitted()
+            await self._wait_for_id()
             outcome = await _context.current().outcome(
                 self._key, _context.suspense_timeout_ms.get(), wait
             )
@@ -60,7 +60,7 @@ class Handle(Generic[T_co]):
             raise TimeoutError("the wait ended without an outcome")
         return self._value(outcome)
 
-    async def _submitted(self) -> None:
+    async def _wait_for_id(self) -> None:
         """Returns once the id is known."""
 
     if TYPE_CHECKING:
@@ -139,8 +139,8 @@ class Handle(Generic[T_co]):
 
 def _not_a_value(self: Handle[Any], *_: object) -> NoReturn:
     raise TypeError(
-        f"{self!r} is a handle, not the value itself: call its result(), for example [each.result()"
-        " for each in handles]"
+        f"{self!r} is a handle, not the value itself: call its result(), for example [handle.result()"
+        " for handle in handles]"
     )
 
 
@@ -155,7 +155,7 @@ for _operation in (
 
 
 class Execution(Handle[T_co]):
-    """A submitted call: the handle that submit() of a task or workflow returns."""
+    """A submitted call: the handle returned by a task's or workflow's submit()."""
 
     _kind = "execution"
 
@@ -190,7 +190,7 @@ class Execution(Handle[T_co]):
         """The name of the task or workflow."""
         return self._target
 
-    async def _submitted(self) -> None:
+    async def _wait_for_id(self) -> None:
         if self._submission is not None:
             await self._submission.wait_for_reply()
 
@@ -205,7 +205,7 @@ class Execution(Handle[T_co]):
 
 
 class Input(Handle[T_co]):
-    """A submitted question: the handle that submit() of a prompt returns.
+    """A submitted question: the handle returned by a prompt's submit().
 
     Its result is the answer.
 

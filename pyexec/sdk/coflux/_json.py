@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def _reject(value: object) -> object:
-    raise TypeError(f"{type(value).__name__} is not JSON")
+    raise TypeError(f"{type(value).__name__} is not JSON serializable")
 
 
 class _ScannerSettings:
@@ -67,7 +67,7 @@ def _build() -> Functions:
     return dumps, loads
 
 
-def _fall_back() -> Functions:
+def _build_fallback() -> Functions:
     import json
 
     plain = json.JSONEncoder(
@@ -87,4 +87,4 @@ def _fall_back() -> Functions:
 try:
     dumps, loads = _build()
 except Exception:
-    dumps, loads = _fall_back()
+    dumps, loads = _build_fallback()

@@ -117,8 +117,8 @@ def shared(
                     f"{option}: {name!r} is not a valid name. Use a string of 1 to 100 printable"
                     " characters"
                 )
-            bound: dict[str, object] = (
-                {"limit": _number(name, limit)}
+            spec: dict[str, object] = (
+                {"limit": _parse_concurrency(name, limit)}
                 if option == "concurrency"
                 else {"limit": 0, "rate": _rate(name, limit)}
             )
@@ -129,11 +129,11 @@ def shared(
                         f"{option}: {name!r} has {{{parameter}}}, but the parameters of"
                         f" {function}() are: {known}"
                     )
-            limits.append((name, bound))
+            limits.append((name, spec))
     return limits
 
 
-def _number(name: str, limit: object) -> int:
+def _parse_concurrency(name: str, limit: object) -> int:
     if not isinstance(limit, int) or isinstance(limit, bool) or limit < 1:
         raise ValueError(
             f"concurrency: {name!r} cannot be limited to {limit!r}. Use a positive integer"
@@ -161,10 +161,10 @@ def placeholders(option: str, name: str) -> list[str]:
     """Returns the parameter names in braces."""
     names = []
     for part in name.split("{")[1:]:
-        parameter, closed, rest = part.partition("}")
-        if not closed or "}" in rest:
+        parameter, closing_brace, rest = part.partition("}")
+        if not closing_brace or "}" in rest:
             raise ValueError(
-                f"{option}: the braces of {name!r} do not match. Put them around a parameter, as"
+                f"{option}: the braces in {name!r} are unbalanced. Put them around a parameter, as"
                 " in 'customer:{customer_id}'"
             )
         names.append(parameter)

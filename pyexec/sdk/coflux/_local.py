@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from coflux._client._transport import Mesh
     from coflux._options import Duration
 
-_numbers = itertools.count(1)
+_ids = itertools.count(1)
 _pool = concurrent.futures.ThreadPoolExecutor(thread_name_prefix="coflux")
 
 
@@ -37,7 +37,7 @@ class LocalExecution(Execution[T_co]):
     """A call that runs in a thread of this process."""
 
     def __init__(self, module: str, target: str, function: Callable[[], T_co]) -> None:
-        super().__init__(f"local:{next(_numbers)}", module, target)
+        super().__init__(f"local:{next(_ids)}", module, target)
         self._function = function
         self._context = contextvars.copy_context()
         self._started = threading.Lock()
@@ -72,7 +72,7 @@ class LocalExecution(Execution[T_co]):
         self.begin()
         return self._future.result()
 
-    async def _awaited(self) -> T_co:
+    async def _await_result(self) -> T_co:
         import asyncio
 
         self.begin()
@@ -134,7 +134,7 @@ class Local:
     def metrics(self) -> Any:
         from coflux import _metrics
 
-        # Fresh each time: definitions must agree only within an execution.
+        # A new instance each time: definitions only need to agree within an execution.
         return _metrics._Definitions()
 
     def open_group(self, name: str | None) -> int:
@@ -196,7 +196,7 @@ class Local:
         return getattr(self, f"_{method}")(params)
 
     def start(self, method: str, params: Mapping[str, Any]) -> int:
-        number = next(_numbers)
+        number = next(_ids)
         self._replies[number] = self.request(method, params)
         return number
 
@@ -204,7 +204,7 @@ class Local:
         return self._replies.pop(number)
 
     def _submit_input(self, params: Mapping[str, Any]) -> dict[str, str]:
-        name = f"local:{next(_numbers)}"
+        name = f"local:{next(_ids)}"
         self._prompts[name] = dict(params)
         return {"input_id": name}
 
@@ -213,7 +213,7 @@ class Local:
             self._files = tempfile.TemporaryDirectory(prefix="coflux-")
         return {
             "blob_key": shutil.copy(
-                params["source_path"], os.path.join(self._files.name, str(next(_numbers)))
+                params["source_path"], os.path.join(self._files.name, str(next(_ids)))
             )
         }
 
@@ -223,12 +223,12 @@ class Local:
             raise _not_in_run(f"the file {os.path.basename(target)}")
         os.makedirs(os.path.dirname(target), exist_ok=True)
         if key in self.remote_assets:
-            self.remote_assets[key].request("GET", f"/blobs/{key}", to=target)
+            self.remote_assets[key].request("GET", f"/blobs/{key}", output=target)
         else:
             shutil.copyfile(key, target)
 
     def _persist_asset(self, params: Mapping[str, Any]) -> dict[str, Any]:
-        name, entries = f"local:{next(_numbers)}", params["entries"]
+        name, entries = f"local:{next(_ids)}", params["entries"]
         self._assets[name] = entries
         return {
             "reference": [
@@ -292,7 +292,7 @@ def add_secret_note(exc: BaseException, secrets: Sequence[str]) -> None:
 
 
 def add_retries_note(exc: BaseException, name: str) -> None:
-    """Adds a note that plain scripts do not retry."""
+    """Adds a note that retries do not apply in plain scripts."""
     script = getattr(sys.modules["__main__"], "__file__", None)
     if script and sys.version_info >= (3, 11) and not hasattr(exc, "__notes__"):
         exc.add_note(
@@ -329,18 +329,18 @@ def fill_template(template: str, values: Mapping[str, Any]) -> str:
 
 
 # The Python types and the description of an answer, by the type in its schema.
-_ANSWERS: dict[str, tuple[tuple[type, ...], str]] = {
+_ANSWER_TYPES: dict[str, tuple[tuple[type, ...], str]] = {
     "boolean": ((bool,), "yes or no"),
     "integer": ((int,), "an integer"),
     "number": ((int, float), "a number"),
-    "array": ((list,), "a list in JSON: [1, 2]"),
-    "object": ((dict,), 'an object in JSON: {"name": "value"}'),
+    "array": ((list,), "a JSON array: [1, 2]"),
+    "object": ((dict,), 'a JSON object: {"name": "value"}'),
 }
 _BOOLEAN_WORDS = {"yes": True, "y": True, "true": True, "no": False, "n": False, "false": False}
 
 
 def _request(question: Mapping[str, Any]) -> Any:
-    """Prompts on the terminal until the answer is valid. It is JSON, but strings need no quotes."""
+    """Prompts on the terminal until the answer is valid. Answers are JSON or unquoted strings."""
     values = {
         key: placeholder["value"] for key, placeholder in question.get("placeholders", {}).items()
     }
@@ -353,9 +353,9 @@ def _request(question: Mapping[str, Any]) -> Any:
             value = json.loads(answer)
         except ValueError:
             value = _BOOLEAN_WORDS.get(answer.lower(), answer) if kind == "boolean" else answer
-        if kind not in _ANSWERS:
+        if kind not in _ANSWER_TYPES:
             return value
-        types, description = _ANSWERS[kind]
+        types, description = _ANSWER_TYPES[kind]
         if isinstance(value, types) and (kind == "boolean" or not isinstance(value, bool)):
             return value
         print(f"The answer must be {description}.")

@@ -24,7 +24,7 @@ class _Call:
         self.finished = False
 
     def is_within(self, other: _Call) -> bool:
-        """Reports whether this is the other call, or was made by it, directly or not."""
+        """Reports whether this is the other call or one of its descendants."""
         return self is other or self.caller is not None and self.caller.is_within(other)
 
 
@@ -53,7 +53,7 @@ class LocalStates:
             if call.writes and not self._values:
                 print(
                     f"note: outside of a mesh, the state {min(call.writes)} is kept only until this"
-                    " process ends",
+                    " process exits",
                     file=sys.stderr,
                 )
             self._values.update(call.writes)
@@ -117,9 +117,9 @@ class LocalStates:
             return True
         seen.append(holder)
         return any(
-            self._waits_for(ahead, call, seen)
+            self._waits_for(blocker, call, seen)
             for waiter in self._waiting
             if waiter.is_within(holder)
-            and (ahead := self._holders.get(waiter.waits_for or ""))
-            and ahead not in seen
+            and (blocker := self._holders.get(waiter.waits_for or ""))
+            and blocker not in seen
         )

@@ -99,7 +99,7 @@ class Metric:
         at: its position on the x axis; by default, the seconds since the start of the execution.
         """
         context = _context.current()
-        value, at = _plain(value), None if at is None else _plain(at)
+        value, at = _to_builtin_number(value), None if at is None else _to_builtin_number(at)
         if value - value != 0 or at is not None and at - at != 0:
             return
         if context.metrics is None:
@@ -145,7 +145,7 @@ class _Definitions:
         return self._metrics.setdefault(key, value := (group, scale)) is value
 
 
-def _plain(value: float) -> float:
+def _to_builtin_number(value: float) -> float:
     """Converts numbers such as numpy's to a type that JSON supports."""
     return value if isinstance(value, (int, float)) else float(value)
 

@@ -63,7 +63,7 @@ class Cache(_Frozen):
     namespace: calls with the same namespace share results; by default, calls of the same target do.
     version: results of other versions are not used. Change it when the function's behavior changes.
     code: whether the cache key includes the code of the function, and of all functions and values
-        of your modules that it uses. Comments and installed packages do not count.
+        that it uses from your modules. Comments and installed packages are ignored.
     """
 
     __slots__ = ("max_age", "params", "namespace", "version", "code")
@@ -104,7 +104,7 @@ class Cache(_Frozen):
 
 
 class Defer(_Frozen):
-    """Debounces calls: of those waiting to start, only the newest runs. The others get its result.
+    """Debounces calls: only the newest waiting call runs, and the others get its result.
 
     params: the parameters that must be equal; None means all.
     """

@@ -76,10 +76,10 @@ class Parameters:
         by_position = [name for name, kind in self.kinds.items() if kind <= _POSITIONAL_OR_KEYWORD]
         packed = dict(zip(by_position, args))
         if len(args) > len(by_position):
-            rest = self._named(_VAR_POSITIONAL)
-            if rest is None:
-                raise _too_many(function, len(by_position), len(args))
-            packed[rest] = tuple(args[len(by_position) :])
+            args_name = self._name_of_kind(_VAR_POSITIONAL)
+            if args_name is None:
+                raise _too_many_arguments_error(function, len(by_position), len(args))
+            packed[args_name] = tuple(args[len(by_position) :])
         extra_kwargs = {}
         for name, value in kwargs.items():
             if self.kinds.get(name) not in (_POSITIONAL_OR_KEYWORD, _KEYWORD_ONLY):
@@ -89,12 +89,12 @@ class Parameters:
             else:
                 packed[name] = value
         if extra_kwargs:
-            last = self._named(_VAR_KEYWORD)
-            if last is None:
+            kwargs_name = self._name_of_kind(_VAR_KEYWORD)
+            if kwargs_name is None:
                 raise TypeError(
                     f"{function}() got an unexpected keyword argument '{next(iter(extra_kwargs))}'"
                 )
-            packed[last] = extra_kwargs
+            packed[kwargs_name] = extra_kwargs
         missing = [name for name in self.kinds if name not in packed and name not in self.defaults]
         if missing:
             raise TypeError(f"{function}() is missing the argument '{missing[0]}'")
@@ -108,7 +108,7 @@ class Parameters:
         if self.simple:
             return packed, {}
         if len(packed) > len(self.kinds):
-            raise _too_many(function, len(self.kinds), len(packed))
+            raise _too_many_arguments_error(function, len(self.kinds), len(packed))
         args: list[Any] = []
         kwargs: dict[str, Any] = {}
         for (name, kind), value in zip(self.kinds.items(), packed):
@@ -128,7 +128,7 @@ class Parameters:
                 )
         return args, kwargs
 
-    def _named(self, kind: int) -> str | None:
+    def _name_of_kind(self, kind: int) -> str | None:
         return next((name for name, candidate in self.kinds.items() if candidate == kind), None)
 
 
@@ -139,7 +139,7 @@ def unwrapped(fn: Any) -> Any:
     return fn
 
 
-def _too_many(function: str, expected: int, given: int) -> TypeError:
+def _too_many_arguments_error(function: str, expected: int, given: int) -> TypeError:
     return TypeError(
         f"{function}() takes {expected} {'argument' if expected == 1 else 'arguments'} but {given}"
         f" {'was' if given == 1 else 'were'} given"

@@ -46,7 +46,7 @@ class Prompt(Generic[T]):
     model: the type of the answer: a pydantic model or another ModelSchema, str, int, float, bool,
         date, time or datetime.
     title: a short name for lists.
-    actions: the labels of the two buttons, to answer and to decline.
+    actions: the labels of the answer and decline buttons.
     schema: a JSON Schema instead of a model, as a dict or a string. With neither, every answer is
         accepted.
     requires: tags that are shown with the question. They are not enforced.
@@ -109,11 +109,11 @@ class Prompt(Generic[T]):
         # Without values, the key is the same in all formats. Outside of a run, values are not
         # encoded, and there are no earlier questions to match.
         elif self._key is None and values and all("type" in value for value in values.values()):
-            former = {
+            legacy_contents = {
                 name: _legacy_object(placeholders[name]) or _legacy_content(value)
                 for name, value in values.items()
             }
-            params["former_key"] = self._default_key(former)
+            params["former_key"] = self._default_key(legacy_contents)
         for name, value in (
             ("placeholders", values),
             ("schema", self._schema),
@@ -238,7 +238,7 @@ def _schema_text(model: Any, schema: Mapping[str, Any] | str | None) -> str | No
 
 
 def _content(value: dict[str, Any]) -> dict[str, Any]:
-    """Returns what identifies a value, independent of file names and dict order."""
+    """Returns the identity of a value, independent of file names and dict order."""
     if "key" in value:
         key = value["key"]
     elif "path" in value:

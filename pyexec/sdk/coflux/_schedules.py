@@ -94,7 +94,7 @@ def watch(
 
 
 def scheduled_time() -> datetime | None:
-    """Returns the run's planned time in the time zone of its schedule, or None if it had none.
+    """Returns the run's scheduled time in its schedule's time zone, or None if it is unscheduled.
 
     So `scheduled_time().date()` is the day that the run was scheduled for. Without `timezone=`, and
     with 'coflux submit --at', it is in UTC.

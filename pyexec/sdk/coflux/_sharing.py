@@ -18,7 +18,7 @@ def groups(share: object) -> list[str]:
             or not all(char.isalnum() or char in "_.-" for char in name)
         ):
             raise ValueError(
-                f"share: {name!r} is not a valid group name. Use 1 to 50 of a-z, A-Z, digits, _, -"
-                " and dots"
+                f"share: {name!r} is not a valid group name. Use 1 to 50 characters: a-z, A-Z,"
+                " digits, _, - and dots"
             )
     return names

@@ -22,14 +22,14 @@ class State(Generic[T]):
         last_id = coflux.State("last_id", default=0)
 
     The first get() or set() of a run takes a lock, which the run holds until it ends. Other runs
-    wait for it in order, without a slot. A new value is committed when the workflow function
+    queue for it without holding a slot. A new value is committed when the workflow function
     returns, so a failed run changes nothing. Only the workflow function can call get() and set().
 
     JSON from the command line or the web UI is converted to the type of the default, or to the type
     argument, as in `State[datetime | None]("since")`.
 
     name: identifies the value in the workspace. It consists of letters, digits and `_.:@+=-`.
-    default: what get() and peek() return while there is no value.
+    default: the value that get() and peek() return if the state is unset.
     """
 
     def __init__(self, name: str, *, default: T = None) -> None:  # type: ignore[assignment]
@@ -44,7 +44,7 @@ class State(Generic[T]):
 
     @property
     def default(self) -> T:
-        """A copy of what get() and peek() return while there is no value."""
+        """A copy of the value that get() and peek() return if the state is unset."""
         from copy import deepcopy
 
         return deepcopy(self._default)
@@ -57,7 +57,7 @@ class State(Generic[T]):
         """
         if not _context.active():
             return self._decode(_local_states().get(self._name))
-        return self._decode(self._locked(_context.current()))
+        return self._decode(self._access_with_lock(_context.current()))
 
     def set(self, value: T) -> None:
         """Waits for the lock and sets the value. Other runs see it once this run has succeeded.
@@ -69,7 +69,7 @@ class State(Generic[T]):
             _local_states().set(self._name, value)
             return
         context = _context.current()
-        self._locked(context, value)
+        self._access_with_lock(context, value)
         context.written_state = self._name
 
     def peek(self) -> T:
@@ -88,8 +88,8 @@ class State(Generic[T]):
             history.add("peek", self._name, reply["read"])
         return self._decode(reply)
 
-    def _locked(self, context: Context, *written: T) -> dict[str, Any]:
-        """Reads the value, or writes one, as soon as the run holds the lock."""
+    def _access_with_lock(self, context: Context, *written: T) -> dict[str, Any]:
+        """Reads or writes the value once the run holds the lock."""
         while True:
             params: dict[str, object] = {}
             if written:  # each request consumes the files of its serialized value
@@ -135,7 +135,7 @@ class State(Generic[T]):
             value = _conversion.convert_checked(value, kind)
         except Exception as exc:
             raise TypeError(
-                f"the state {self._name} was set to {value!r:.200}, which cannot be converted to"
+                f"state {self._name} was set to {value!r:.200}, which cannot be converted to"
                 f" {kind.__name__ if type(kind) is type else kind}: {exc}. Correct it with 'coflux"
                 f" state set {self._name} VALUE'"
             ) from exc

@@ -145,7 +145,7 @@ def stream(
     """
     if isinstance(generator, Stream):
         raise TypeError(
-            "this is already a stream. To give it a buffer, call its task with"
+            "this is already a stream. To buffer it, call its task with"
             " TASK.with_streams(Streams(buffer=...))(...)"
         )
     if not is_generator(generator):
@@ -206,11 +206,11 @@ class _LocalStream:
 
     def read(self, start: int, stop: int | None, step: int) -> Iterator[Any]:
         position = start
-        while (stop is None or position < stop) and self._has(position):
+        while (stop is None or position < stop) and self._advance_to(position):
             yield self._items[position]
             position += step
 
-    def _has(self, position: int) -> bool:
+    def _advance_to(self, position: int) -> bool:
         with self._lock:
             while len(self._items) <= position and self._end is None:
                 try:
@@ -245,7 +245,7 @@ class _Writer:
             params["buffer"] = buffer
         if timeout is not None:
             params["timeout_ms"] = timeout
-        self._dispatcher = _listen(context)
+        self._dispatcher = _get_dispatcher(context)
         reply = context.request("stream_register", params)
         _writers.append(self)
         with _writing_lock:
@@ -324,7 +324,7 @@ class _Dispatcher:
     """Dispatches stream notifications. The channel calls it for one message at a time."""
 
     def __init__(self) -> None:
-        self.credits: dict[int, int] = {}  # by index of a written stream
+        self.credits: dict[int, int] = {}  # by output stream index
         self.closed: set[int] = set()
         self.inboxes: dict[int, _Inbox] = {}  # by subscription
         self.subscriptions = 0
@@ -343,7 +343,7 @@ class _Dispatcher:
                 inbox.end = params
 
 
-def _listen(context: _context.Context) -> _Dispatcher:
+def _get_dispatcher(context: _context.Context) -> _Dispatcher:
     if context.channel.on_notification is None:
         context.channel.on_notification = _Dispatcher()
     return context.channel.on_notification  # type: ignore[return-value]
@@ -363,7 +363,7 @@ class StreamIterator(Generic[T_co]):
         if not _context.active():
             raise RuntimeError(f"{source!r} belongs to a run, and this process is not part of one")
         self._context = _context.current()
-        dispatcher = _listen(self._context)
+        dispatcher = _get_dispatcher(self._context)
         self._inboxes = dispatcher.inboxes
         self._number = dispatcher.subscriptions
         dispatcher.subscriptions += 1
@@ -446,7 +446,7 @@ class StreamIterator(Generic[T_co]):
             self._context.suspend(None, None, {"stream_id": source.id, "sequence": item})
 
     def close(self) -> None:
-        """Unsubscribes, so that the writing task does not wait for this reader."""
+        """Unsubscribes, so that the producer does not wait for this reader."""
         if self._cursor is not None:
             self._cursor.drop()
         if self._inboxes.pop(self._number, None) is not None and self._context.is_connected():

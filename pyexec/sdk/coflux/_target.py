@@ -60,12 +60,12 @@ class Target(Generic[P, T, C]):
     limits: dict[str, int]  # resource limits of its processes
     shared: list[tuple[str, dict[str, object]]]  # named concurrency and rate limits
     needs: dict[str, int | float]  # the node resources that each execution reserves
-    secrets: tuple[str, ...]  # names of the environment variables that its executions get
+    secrets: tuple[str, ...]  # names of the secrets set in its executions' environment
     schedule: dict[str, object] | None
     on: Source | None  # its trigger
     watch: dict[str, object] | None  # alerting options
     share: list[str]  # the groups that may start it at the desk
-    strict: bool  # a durable run of it fails instead of diverging
+    strict: bool  # a durable run fails if its replay diverges
     reuse: int  # max calls per process; 0 disables reuse
     linger: float | None  # seconds that threads may run after the result; None is the node default
     original: Target[P, T] | None  # set on copies made by with_...
@@ -112,7 +112,7 @@ class Target(Generic[P, T, C]):
         if "recurrent" in self.options.flags and _is_generator_function(fn):
             raise TypeError(
                 f"{self.name}: a {kind} with yield cannot be recurrent, as its result is a stream"
-                " and never None. Call suspend() at its end"
+                " and never None. Call suspend() at the end of the function"
             )
         if importable:
             _importable[self.module, self.name] = self  # the last definition wins, as in Python
@@ -121,7 +121,7 @@ class Target(Generic[P, T, C]):
 
     @property
     def definition(self) -> dict[str, object]:
-        """The target as the manifest describes it."""
+        """The target's manifest entry."""
         from coflux._signatures import _manifest
 
         return _manifest.describe_target(self)
@@ -156,18 +156,18 @@ class Target(Generic[P, T, C]):
             return _local.LocalExecution(self.module, self.name, lambda: call(*args, **kwargs))
         return self._submit(args, kwargs)
 
-    def _submit(self, args: Any, kwargs: Any, **more: object) -> Execution[T]:
+    def _submit(self, args: Any, kwargs: Any, **extra: object) -> Execution[T]:
         context = _context.current()
         problem = self.problem()
         if problem:
             raise TypeError(problem)
         label = f"{self.name}() was given"
         packed = self.parameters.pack(self.name, args, kwargs)
-        canonical = self._is_matched(context)
+        canonical = self._needs_canonical_key(context)
         return self._send(
             context,
             [context.serialize(value, label, keyed=True, canonical=canonical) for value in packed],
-            **more,
+            **extra,
         )
 
     def _submit_batch(
@@ -180,11 +180,14 @@ class Target(Generic[P, T, C]):
         else:
             packed = [self.parameters.pack(self.name, args, {}) for args in calls]
         serialized = context.serialize(
-            packed, f"{self.name}() was given", keyed=True, canonical=self._is_matched(context)
+            packed,
+            f"{self.name}() was given",
+            keyed=True,
+            canonical=self._needs_canonical_key(context),
         )
         return self._send(context, [serialized, context.serialize(settings)], items=len(calls))
 
-    def _is_matched(self, context: _context.Context) -> bool:
+    def _needs_canonical_key(self, context: _context.Context) -> bool:
         """Reports whether the engine may match the call against other calls by its arguments.
 
         This is always true for a workflow, which may be registered with a cache.
@@ -200,14 +203,14 @@ class Target(Generic[P, T, C]):
         )
 
     def _send(
-        self, context: _context.Context, arguments: list[dict[str, object]], **more: object
+        self, context: _context.Context, arguments: list[dict[str, object]], **extra: object
     ) -> Execution[Any]:
         params: dict[str, object] = {
             "module": self.module,
             "target": self.name,
             "type": self.kind,
             "arguments": arguments,
-            **more,
+            **extra,
         }
         group_id = _context.group_id.get()
         if group_id is not None:
@@ -311,7 +314,7 @@ class Target(Generic[P, T, C]):
         With several iterables, the function receives one item from each, as with the built-in map.
 
         Each item gets its own step and process, up to 64 items. If there are more and they are
-        quick, they are batched, about one second of work per step.
+        fast, they are batched, with about one second of work per step.
 
         chunksize: the number of items per step. With 1, every item gets its own process,
             regardless of the item count.
@@ -391,7 +394,7 @@ class Target(Generic[P, T, C]):
     ) -> Iterator[Any]:
         """Like map(), but yields each result as soon as it and all earlier ones are available.
 
-        It consumes the items lazily, so they may come from an endless generator or a stream.
+        It consumes the items lazily, so they may come from an infinite generator or a stream.
         Unfinished calls are cancelled when the loop exits.
 
         chunksize: same as in map().
@@ -424,7 +427,7 @@ class Target(Generic[P, T, C]):
 
     def _call_locally(self, args: Any, kwargs: Any) -> Any:
         """Runs a call outside of a run."""
-        if _in_loop() and _is_async(self.fn):
+        if _in_event_loop() and _is_async(self.fn):
             return self.submit(*args, **kwargs).result()  # run it in another thread's event loop
         if found := self._recorded(args, kwargs, False):
             return found[0]
@@ -567,7 +570,7 @@ class Target(Generic[P, T, C]):
             )
         else:
             reason = (
-                f"another {found.kind} has taken its name{_location(found.fn)}. Give each a unique"
+                f"another {found.kind} has the same name{_location(found.fn)}. Give each a unique"
                 f' name, for example with @{self.kind}(name="{self.name}_2")'
             )
         return (
@@ -658,7 +661,7 @@ def _is_generator_function(fn: Any) -> bool:
     return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x220)
 
 
-def _in_loop() -> bool:
+def _in_event_loop() -> bool:
     asyncio = sys.modules.get("asyncio")
     return asyncio is not None and asyncio._get_running_loop() is not None
 
@@ -669,7 +672,7 @@ def _is_awaited(frame: FrameType) -> bool:
         return False
     from coflux import _async_calls
 
-    if not _in_loop():
+    if not _in_event_loop():
         return _async_calls.passes_to_asyncio(frame)
     local = sys.modules.get("coflux._local")
     return (
@@ -689,7 +692,7 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
     If a loop is already running, the coroutine is returned for the caller to await.
     """
     value = fn(*args, **kwargs)
-    if hasattr(type(value), "cr_await") and not _in_loop():  # a coroutine
+    if hasattr(type(value), "cr_await") and not _in_event_loop():  # a coroutine
         import asyncio
 
         return asyncio.run(value)

@@ -33,12 +33,12 @@ def sleep(duration: Duration | datetime) -> None:
     """Waits without holding a slot, and continues on the next line.
 
     When a durable run resumes, it waits only for the remaining time. For a wait of 10 seconds or
-    more, a durable workflow releases its process, and is replayed when the time has passed.
+    more, a durable workflow releases its process, and is replayed when the wait ends.
 
     duration: how long to wait, such as 30 or "3d", or the datetime to wait until. A naive
         datetime is in local time.
     """
-    sleep_until(_end(duration, True)[0])
+    sleep_until(_wake_time(duration, True)[0])
 
 
 def sleep_until(end: float) -> None:
@@ -53,7 +53,7 @@ def sleep_until(end: float) -> None:
     while (remaining := end - _context.clock().time()) > 0:
         if _context.active():
             context = _context.current()
-            context.finish(_start(context, remaining))
+            context.finish(_start_timer(context, remaining))
         else:
             time.sleep(remaining)
 
@@ -61,7 +61,7 @@ def sleep_until(end: float) -> None:
 async def asleep(duration: Duration | datetime) -> None:
     """Like sleep(), but does not block the event loop.
 
-    The process is only released if all coroutines sleep.
+    The process is released only if all coroutines are sleeping.
 
     duration: same as in sleep().
     """
@@ -69,7 +69,7 @@ async def asleep(duration: Duration | datetime) -> None:
 
     from coflux._durable import _event_order
 
-    end, name = _end(duration, False)
+    end, name = _wake_time(duration, False)
     if not _context.active():
         return await asyncio.sleep(max(end - _context.clock().time(), 0))
     context, suspense_ms = _context.current(), _context.suspense_timeout_ms.get()
@@ -79,14 +79,14 @@ async def asleep(duration: Duration | datetime) -> None:
                 wait.wake_at, wait.suspend = end, lambda: _suspend_until(end, suspense_ms)
             wait.set_name(name)
         while (remaining := end - _context.clock().time()) > 0:
-            request_id = _start(context, remaining)
+            request_id = _start_timer(context, remaining)
             await context.reply_future(request_id)
             context.finish(request_id)
         if wait is not None:
             await wait.turn()
 
 
-def _end(duration: Duration | datetime, blocking: bool) -> tuple[float, str]:
+def _wake_time(duration: Duration | datetime, blocking: bool) -> tuple[float, str]:
     """Returns when a sleep ends, in epoch seconds, and a name that is stable across replays."""
     if isinstance(duration, datetime):
         return duration.timestamp(), "sleep until"
@@ -104,7 +104,7 @@ def _end(duration: Duration | datetime, blocking: bool) -> tuple[float, str]:
     return start["value"] / 1e6 + length / 1000, f"sleep {start['id']}"
 
 
-def _start(context: _context.Context, seconds: float) -> int:
+def _start_timer(context: _context.Context, seconds: float) -> int:
     # A drain may move a workflow to another node, but not a task, which would repeat its work.
     return context.start(
         "select",
@@ -134,10 +134,10 @@ def _suspend_until(end: float, suspense_ms: int | None) -> None:
         context.suspend(None, int(remaining * 1000) + 1, replays=True)
 
 
-def _history(what: str) -> History | None:
+def _history(caller: str) -> History | None:
     if not _context.active():
         return None
     context = _context.current()
-    if context.no_history:
-        raise RuntimeError(f"{what} cannot be replayed: {context.no_history}")
+    if context.no_history_reason:
+        raise RuntimeError(f"{caller} cannot be replayed: {context.no_history_reason}")
     return context.history

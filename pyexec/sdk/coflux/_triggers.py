@@ -31,7 +31,7 @@ class Source:
     def wire(self, target: Target[..., Any]) -> dict[str, object]:
         """Returns the source in manifest format."""
         out = dict(self.settings)
-        out["bare"] = out.get("bare") or not target.parameters.kinds
+        out["bare"] = out.get("bare") or not target.parameters.kinds  # pass no argument
         if out["kind"] == "finished":
             out["what"] = [
                 name if "/" in name else f"{target.module}/{name}" for name in out["what"]
@@ -46,12 +46,12 @@ class Source:
 
 
 class Trigger(Source):
-    """A polling function, as @trigger returns it.
+    """A polling function, as returned by @trigger.
 
     Call it like the function, for example in tests.
     """
 
-    remember = 0  # milliseconds
+    remember = 0  # the deduplication window, in milliseconds
 
     def __init__(self, fn: Callable[..., Any], **settings: object) -> None:
         self.__name__: str = getattr(fn, "__name__", type(fn).__name__)
@@ -71,12 +71,10 @@ class Trigger(Source):
             or not isinstance(parameters.defaults.get(names[0]), (dict, type(None)))
         ):
             raise TypeError(
-                f"the parameter of the trigger {self.__name__} receives a dict that the mesh"
+                f"the parameter of trigger {self.__name__} receives a dict that the mesh"
                 f" stores: write def {self.__name__}(state), and state.get({names[0]!r})"
             )
-        _require_defaults(
-            f"the trigger {self.__name__} receives only its state", parameters, names[1:]
-        )
+        _require_defaults(f"trigger {self.__name__} receives only its state", parameters, names[1:])
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         return self.fn(*args, **kwargs)
@@ -107,11 +105,11 @@ def new_files(
     every: the polling interval.
     rest: the settle time, or how long a file's size and modification time must stay unchanged
         before it counts as complete. The default is 10 seconds, or 0 for S3. Use 0 if files are
-        renamed into place
-        when they are complete.
+        renamed into place once they
+        are complete.
     marker: the file that marks others as complete: a suffix such as ".done", or a name such as
         "_SUCCESS", which applies to its folder and all folders below. With a marker, rest defaults
-        to 0. It is an additional wait after a suffix marker, and replaces the wait after a name.
+        to 0. It adds to the wait after a suffix marker, and replaces the wait after a named marker.
     batch: True passes all new files to one run, as a list; a number limits the list's length.
     existing: whether files that already exist at the first poll also start runs.
     exclude: patterns of files and folders to ignore, such as "done" or "*.bak". They match at any
@@ -149,7 +147,7 @@ def new_files(
         skipExisting=not existing,
         exclude=_exclusions(exclude),
         byContent=identity == "content",
-        **_common(name, expect),
+        **_common_options(name, expect),
     )
 
 
@@ -165,7 +163,7 @@ def finished(
 
     The workflow's first parameter receives the result.
 
-    workflows: the workflows to follow: the objects themselves, "module.name", or only the name if
+    workflows: the upstream workflows: the objects themselves, "module.name", or only the name if
         the module is the same.
     failed: start on runs that failed after all retries instead. The parameter receives a dict with
         `run`, `workflow` and `error`.
@@ -180,7 +178,7 @@ def finished(
         [_workflow_name(workflow) for workflow in workflows],
         failed=bool(failed),
         bare=not result,
-        **_common(name, expect),
+        **_common_options(name, expect),
     )
 
 
@@ -197,7 +195,7 @@ def trigger(
     name: str | None = None,
     expect: str | None = None,
 ) -> Trigger:
-    """Makes a function poll for new events.
+    """Turns a function into a trigger that polls for new events.
 
     `@workflow(on=function)` starts a run for each event in the list that it returns.
 
@@ -211,8 +209,8 @@ def trigger(
     batch: True passes all new events to one run, as a list; a number limits the list's length.
     requires: tags of the nodes that can poll; by default, the workflow's tags.
     secrets: names of secrets to provide to the function in os.environ.
-    remember: for a function without a parameter, how long an event that has disappeared is
-        remembered, so that it does not count as new when it comes back, such as "30d".
+    remember: for a function without a parameter, the deduplication window: how long a missing
+        event is remembered, so that it does not count as new if it reappears, such as "30d".
     name: same as in `new_files`.
     expect: same as in `new_files`.
     """
@@ -220,7 +218,7 @@ def trigger(
     if not 0 < limit <= 30 * 60_000:
         raise ValueError(
             f"a trigger's timeout must be greater than 0 and at most 30 minutes, not {timeout!r}."
-            " Leave long work to the workflow"
+            " Move long-running work to the workflow"
         )
     settings = dict(
         every=_every(every),
@@ -229,9 +227,9 @@ def trigger(
         requires=tags(requires),
         secrets=list(secret_names(secrets)),
     )
-    settings.update(_common(name, expect))
+    settings.update(_common_options(name, expect))
     if fn is not None and not callable(fn):
-        raise TypeError(f"trigger() takes its options by name: write @trigger(every={fn!r})")
+        raise TypeError(f"trigger() takes keyword arguments: write @trigger(every={fn!r})")
 
     def decorate(fn: Callable[..., Any]) -> Trigger:
         instance = Trigger(fn, **settings)
@@ -286,8 +284,8 @@ def with_trigger(on: object, decorator: Decorator, calendar: dict[str, object]) 
             f"{target.module}/{target.name}",
         } & set(on.settings["what"]):
             raise ValueError(
-                f"{target.name} would start itself forever: use recurrent=True or a schedule for"
-                " that"
+                f"{target.name} would start itself forever: use recurrent=True or a schedule"
+                " instead"
             )
         _require_defaults(
             f"{target.name} has a trigger", target.parameters, names if bare else names[1:]
@@ -333,7 +331,7 @@ def _exclusions(exclude: object) -> list[str]:
     return [os.path.expanduser(glob) if glob.startswith("~/") else glob for glob in globs]
 
 
-def _common(name: object, expect: object) -> dict[str, object]:
+def _common_options(name: object, expect: object) -> dict[str, object]:
     """Validates the options that all triggers share. The node checks the cron expression."""
     if name is not None and (not isinstance(name, str) or not name.strip()):
         raise TypeError(f'a trigger\'s name must be a string, such as "invoices", not {name!r}')
@@ -344,7 +342,7 @@ def _common(name: object, expect: object) -> dict[str, object]:
 
 def _workflow_name(value: object) -> str:
     if isinstance(value, Target) and value.kind != "workflow":
-        raise TypeError(f"{value.name} is a task, and finished() follows the runs of workflows")
+        raise TypeError(f"{value.name} is a task, and finished() accepts only workflows")
     if isinstance(value, Target):
         return f"{value.module}/{value.name}"
     if not isinstance(value, str) or not value:

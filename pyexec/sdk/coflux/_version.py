@@ -4,5 +4,5 @@ __version__ = "0.11.0"
 
 API_VERSION = "0.11"
 
-# A node uses this line to tell this package apart from others with the same name.
+# A node uses this line to distinguish this package from others with the same name.
 PROJECT = "coflux-node"

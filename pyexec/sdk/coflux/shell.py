@@ -1,4 +1,4 @@
-"""Shell commands as runs: 'coflux-node --repo coflux.shell' serves them.
+"""Runs shell commands as workflows. Serve them with 'coflux-node --repo coflux.shell'.
 
 'coflux schedules import crontab' creates schedules for them, and 'coflux submit coflux.shell/run
 COMMAND' starts one.
@@ -74,7 +74,7 @@ def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
             [variables["SHELL"], "-c", script], env=variables, cwd=home, stdin=stdin_file
         )
         if status == 1 and tests and not os.path.exists(passed):
-            print("its test was false, so there was nothing to do")
+            print("the command's test was false, so there was nothing to do")
             return
     if status != 0:
         raise CommandFailed(status, command, stderr=last_line)

@@ -29,7 +29,7 @@ class EngineTest(unittest.TestCase):
         self.directory = tempfile.TemporaryDirectory()
         self.context = Context(self.channel, "R:1:1", self.directory.name)
         self.received = []
-        self.handlers = {"submit_execution": self.submitted, "cancel": lambda params: {}}
+        self.handlers = {"submit_execution": self.handle_submit, "cancel": lambda params: {}}
         self.children = 0
         _context.enter(self.context)
         self.thread = threading.Thread(target=self.serve)
@@ -58,7 +58,7 @@ class EngineTest(unittest.TestCase):
                 self.out.write(json.dumps(reply).encode() + b"\n")
         self.out.close()
 
-    def submitted(self, params):
+    def handle_submit(self, params):
         self.children += 1
         return {
             "execution_id": f"R:{self.children + 1}:1",
@@ -73,10 +73,10 @@ class EngineTest(unittest.TestCase):
         return [params for name, params in self.received if name == method]
 
 
-def outcome(winner=0, value=None, **other):
+def outcome(winner=0, value=None, **fields):
     return {
         "winner": winner,
         "status": "ok",
         "value": {"type": "inline", "format": "json", "value": value},
-        **other,
+        **fields,
     }

@@ -107,7 +107,7 @@ Everything that `import coflux` and `coflux.pytest_plugin` provide. [Writing wor
 
 In the types below, a `Duration` is a number of seconds, a string such as `"30s"`, `"15m"`, `"1h30m"` or `"2d"`, or a `datetime.timedelta`.
 `Names` are parameter names: a list, or a comma-separated string.
-`Tags` map a name to a string, to `True` or `False`, or to several strings of which one must match: `{"gpu": True, "region": ["eu", "us"]}`.
+`Tags` map a name to a string, to `True` or `False`, or to several strings, one of which must match: `{"gpu": True, "region": ["eu", "us"]}`.
 """
 
 
@@ -182,11 +182,11 @@ def describe(name: str, node: ast.AST) -> str:
         overloaded = any(ast.unparse(dec) == "overload" for dec in method.decorator_list)
         if method.name.startswith("_") or overloaded or f"{name}.{method.name}" in INTERNAL:
             continue
-        full = f"{name}.{method.name}"
+        qualified_name = f"{name}.{method.name}"
         if any(ast.unparse(dec) == "property" for dec in method.decorator_list):
-            out += f"\n#### {full}\n\n{type_prefix(method.returns)}{render_doc(full, method, [])}"
+            out += f"\n#### {qualified_name}\n\n{type_prefix(method.returns)}{render_doc(qualified_name, method, [])}"
         else:
-            out += f"\n#### {full}\n\n{signature(method.name, method)}{render_doc(full, method, arguments(method))}"
+            out += f"\n#### {qualified_name}\n\n{signature(method.name, method)}{render_doc(qualified_name, method, arguments(method))}"
     return out
 
 
@@ -202,10 +202,11 @@ def article(base: str) -> str:
 def arguments(node: ast.FunctionDef | ast.AsyncFunctionDef) -> list[tuple[str, str, str]]:
     """Returns the name (with any stars), type and default of each argument."""
     params = node.args
-    plain = [*params.posonlyargs, *params.args]
-    defaults = [None] * (len(plain) - len(params.defaults)) + list(params.defaults)
+    positional = [*params.posonlyargs, *params.args]
+    defaults = [None] * (len(positional) - len(params.defaults)) + list(params.defaults)
     out = [
-        (arg.arg, source(arg.annotation), source(default)) for arg, default in zip(plain, defaults)
+        (arg.arg, source(arg.annotation), source(default))
+        for arg, default in zip(positional, defaults)
     ]
     if params.vararg:
         out.append((f"*{params.vararg.arg}", "", ""))

@@ -50,11 +50,11 @@ class AssetTest(EngineTest):
         }
 
     def test_file_selection(self):
-        everything = {path: path for path in ("a.txt", "sub/b.json", "sub/.hidden", "sub/c")}
+        all_files = {path: path for path in ("a.txt", "sub/b.json", "sub/.hidden", "sub/c")}
         full_asset = cf.asset(name="n")
         self.assertEqual(
             (self.paths(full_asset), full_asset.metadata),
-            (everything, cf.AssetMetadata("n", 4, 31)),
+            (all_files, cf.AssetMetadata("n", 4, 31)),
         )
         self.assertEqual(
             self.stored[full_asset.id]["sub/b.json"],
@@ -75,12 +75,12 @@ class AssetTest(EngineTest):
             (
                 full_asset,
                 {"match": "sub/*"},
-                {path: path for path in everything if path != "a.txt"},
+                {path: path for path in all_files if path != "a.txt"},
             ),
             (
                 {"x/y": "a.txt", "z": full_asset["sub/c"], "w/": full_asset, "no": "a.txt"},
                 {"match": "[!n]*"},
-                {"x/y": "a.txt", "z": "sub/c", **{f"w/{path}": path for path in everything}},
+                {"x/y": "a.txt", "z": "sub/c", **{f"w/{path}": path for path in all_files}},
             ),
         ]:
             with self.subTest(entries=entries, **options):

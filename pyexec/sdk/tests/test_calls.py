@@ -108,14 +108,14 @@ class SubmitTest(EngineTest):
     def test_threads_share_a_handle(self):
         gate = threading.Event()
         self.handlers["submit_execution"] = lambda params: gate.wait(10) and self.submitted(params)
-        handle, found = add.submit(1), []
-        threads = [threading.Thread(target=lambda: found.append(handle.id)) for _ in range(8)]
+        handle, ids = add.submit(1), []
+        threads = [threading.Thread(target=lambda: ids.append(handle.id)) for _ in range(8)]
         for thread in threads:
             thread.start()
         gate.set()
         for thread in threads:
             thread.join(10)
-        self.assertEqual(found, ["R:2:1"] * 8)
+        self.assertEqual(ids, ["R:2:1"] * 8)
 
     def test_calls_wait_for_the_value(self):
         self.handlers["select"] = lambda params: outcome(value=12)
@@ -124,16 +124,16 @@ class SubmitTest(EngineTest):
     def test_finalizer_can_log_in_the_middle_of_a_line(self):
         write, entered = self.channel._write_all, []
 
-        def interrupted(data):
+        def interrupted_write(data):
             write(data[:9])
             if not entered:
                 entered.append(True)
-                cf.log_info("from within")
+                cf.log_info("nested")
             write(data[9:])
 
-        self.channel._write_all = interrupted
+        self.channel._write_all = interrupted_write
         cf.log_info("outer")
-        self.assertEqual([log["template"] for log in self.sent("log")], ["outer", "from within"])
+        self.assertEqual([log["template"] for log in self.sent("log")], ["outer", "nested"])
 
     def test_unserializable_log_values(self):
         loop: list = []
@@ -185,7 +185,7 @@ class HandleTest(EngineTest):
         )
 
     def test_exceptions(self):
-        for status, kind, text in [
+        for status, error_type, text in [
             ("cancelled", cf.ExecutionCancelled, "execution was cancelled"),
             ("timeout", cf.ExecutionTimeout, "execution timed out"),
             ("abandoned", cf.ExecutionAbandoned, "execution was abandoned"),
@@ -197,7 +197,7 @@ class HandleTest(EngineTest):
                 cf.Execution(status, "m", "t").result,
                 cf.Execution(status, "m", "t").poll,
             ):
-                with self.assertRaisesRegex(kind, f"^{text}$"):
+                with self.assertRaisesRegex(error_type, f"^{text}$"):
                     call()
         self.stub_select(
             {

@@ -68,7 +68,7 @@ if pydantic is not None:
     class Model(pydantic.BaseModel):
         a: int = 1
         tags: set[str] = set()
-        more: dict = {}
+        options: dict = {}
 
 
 def key(value, paths=None):
@@ -78,7 +78,7 @@ def key(value, paths=None):
     return (wire["canonical"], wire["local"]) if "canonical" in wire else None
 
 
-def with_sets():
+def values_with_sets():
     names = {"ann", "bob", "cy", "dee", "eve", "fay"}
     groups = {frozenset(names - {name}) for name in names}
     graph = [Plain(name) for name in names]
@@ -105,13 +105,13 @@ def with_sets():
 
 
 def pinned():
-    moment = datetime.datetime(2026, 1, 2, tzinfo=datetime.timezone.utc)
+    timestamp = datetime.datetime(2026, 1, 2, tzinfo=datetime.timezone.utc)
     return Box(
         {"a", 1, 2.5, None},
         [
             pathlib.PurePosixPath("/a"),
             Color.RED,
-            moment,
+            timestamp,
             decimal.Decimal("1.0"),
             b"x",
             {"k": ("v" * 600,)},
@@ -137,7 +137,7 @@ class CanonicalTest(unittest.TestCase):
             self.assertEqual(keys.count(got), 1, value)
 
     def test_hash_seed_does_not_matter(self):
-        code = "from test_canonical import *; print([key(value) for value in with_sets()])"
+        code = "from test_canonical import *; print([key(value) for value in values_with_sets()])"
         path = os.pathsep.join(
             [
                 os.path.dirname(os.path.abspath(__file__)),
@@ -267,7 +267,7 @@ class CanonicalTest(unittest.TestCase):
             KeyError(1),
         )
 
-    def test_value_that_cannot_be_walked_keeps_its_regular_key(self):
+    def test_deeply_nested_value_keeps_its_regular_key(self):
         chain = None
         for _ in range(220):
             chain = Plain(chain)
@@ -276,7 +276,7 @@ class CanonicalTest(unittest.TestCase):
     @unittest.skipIf(pydantic is None, "needs pydantic")
     def test_models(self):
         self.assert_distinct_keys(Model(), Model(a=1), Model(a=2), Box(Model()), Box(Model(a=1)))
-        self.assert_equal_keys(Model(more={"a": 1, "b": 2}), Model(more={"b": 2, "a": 1}))
+        self.assert_equal_keys(Model(options={"a": 1, "b": 2}), Model(options={"b": 2, "a": 1}))
 
     @unittest.skipIf(pandas is None, "needs pandas")
     def test_data_frames(self):

@@ -9,7 +9,7 @@ import coflux as cf
 from coflux import _context
 
 page = cf.Checkpoint("page", default=1)
-tried = cf.Checkpoint("tried", default=0)
+attempts = cf.Checkpoint("attempts", default=0)
 
 
 def inline(value):
@@ -56,14 +56,14 @@ class CheckpointTest(EngineTest):
             page.set(page)
         self.assertFalse(page.is_set())
 
-    def test_after_the_result(self):
+    def test_use_after_the_task_returns(self):
         self.context.finished = True
         for use in (page.get, page.is_set, page.reset, lambda: page.set(1), cf.flush):
             with self.assertRaisesRegex(RuntimeError, "has already returned"):
                 use()
 
 
-class OutsideTest(unittest.TestCase):
+class OutsideRunTest(unittest.TestCase):
     def test_names(self):
         for name in ("", "_cursor"):
             with self.assertRaises(ValueError):
@@ -86,14 +86,14 @@ class OutsideTest(unittest.TestCase):
 
         @cf.task
         def inner():
-            return tried.update(lambda n: n + 10)
+            return attempts.update(lambda n: n + 10)
 
         @cf.workflow
         def outer():
-            if tried.update(lambda n: n + 1) < 3:
+            if attempts.update(lambda n: n + 1) < 3:
                 cf.suspend()
             cf.flush()
-            return tried.get(), inner()
+            return attempts.get(), inner()
 
         self.assertEqual(outer(), (3, 10))
         self.assertEqual(outer(), (3, 10))

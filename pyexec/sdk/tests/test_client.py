@@ -33,7 +33,7 @@ class FakeMesh:
     def __init__(self, nodes=1):
         self.runs = {}  # by request id
         self.blobs = {}
-        self.refused = ""
+        self.expired_id = ""
         self.polls = 0
         self.changed = threading.Condition()
         self.released = set()
@@ -93,14 +93,14 @@ class FakeMesh:
                 "message": 'workflow "m/unknown" does not exist',
                 "hint": "did you mean m/known?",
             }
-        if body["target"] == "picky":
+        if body["target"] == "no_args":
             return 400, {
                 "error": "bad_request",
-                "message": "picky takes 0 arguments, but 1 were given",
+                "message": "no_args takes 0 arguments, but 1 were given",
                 "details": {"arguments": "too_many"},
             }
-        if body["target"] == "late" and not self.refused:
-            self.refused = body["requestId"]
+        if body["target"] == "late" and not self.expired_id:
+            self.expired_id = body["requestId"]
             return 409, {
                 "error": "expired",
                 "message": "the id is too old",
@@ -144,12 +144,12 @@ class FakeMesh:
                 )
                 continue
             value = json.loads(body["arguments"][0][1])
-            kind = (
+            content = (
                 {"type": "raw", "data": value["data"]}
                 if "data" in value
                 else {"type": "blob", "key": value["key"]}
             )
-            result = {"type": "value", "value": {**kind, "references": value["references"]}}
+            result = {"type": "value", "value": {**content, "references": value["references"]}}
             yield run, {"status": "completed", "result": result, "exact": value["exact"]}
         for run in set(ids) - {run for run, _ in self.runs.values()}:
             yield (
@@ -230,14 +230,14 @@ class ClientTest(unittest.TestCase):
         self.assertEqual(
             (list(stream.slice(3, 5)), list(stream.partition(4, 1))), ([3, 4], [1, 5, 9])
         )
-        for reason, kind in {
+        for reason, error_type in {
             "errored": KeyError,
             "abandoned": cf.ExecutionAbandoned,
             "crashed": cf.ExecutionCrashed,
         }.items():
             items = iter(client.submit("m/echo", cf.Stream(f"{reason}_0")).result())
             self.assertEqual([next(items) for _ in range(10)], list(range(10)))
-            with self.assertRaises(kind):
+            with self.assertRaises(error_type):
                 next(items)
 
     def test_values_round_trip(self):
@@ -291,14 +291,14 @@ class ClientTest(unittest.TestCase):
 
     def test_api_errors_become_builtin_exceptions(self):
         mesh, client = self.mesh()
-        for workflow, arguments, kind, message in [
+        for workflow, arguments, error_type, message in [
             (
                 "m/unknown",
                 [],
                 LookupError,
                 'workflow "m/unknown" does not exist: did you mean m/known?',
             ),
-            ("m/picky", [1], TypeError, "picky takes 0 arguments, but 1 were given"),
+            ("m/no_args", [1], TypeError, "no_args takes 0 arguments, but 1 were given"),
             (
                 "m/echo",
                 [(i for i in [])],
@@ -314,7 +314,7 @@ class ClientTest(unittest.TestCase):
             ("echo", [], ValueError, "'echo' is not a valid workflow name"),
         ]:
             with self.subTest(workflow=workflow):
-                with self.assertRaises(kind) as caught:
+                with self.assertRaises(error_type) as caught:
                     client.submit(workflow, *arguments)
                 self.assertIn(message, str(caught.exception))
         with self.assertRaisesRegex(LookupError, "Rnone"):
@@ -330,10 +330,10 @@ class ClientTest(unittest.TestCase):
         mesh, client = self.mesh()
         self.assertEqual(client.submit("m/late", 7).result(30), 7)
         self.assertEqual([key[:10] for key in mesh.runs], [_client._ulid(1000)[:10]])
-        self.assertGreater(mesh.refused, _client._ulid(1000))
+        self.assertGreater(mesh.expired_id, _client._ulid(1000))
 
     def test_another_thread_resets_the_workspace_id(self):
-        """Simulates an API error in another thread, at the worst moment."""
+        """Simulates an API error in another thread, at the worst possible moment."""
         mesh, client = self.mesh()
         with mock.patch.object(
             client._mesh, "discover_nodes", lambda: setattr(client, "_workspace_id", "")

@@ -1,4 +1,4 @@
-"""Forking a process whose parent is this process's parent."""
+"""Forking a sibling process: one that has the same parent as the caller."""
 
 import os
 import subprocess

@@ -33,7 +33,7 @@ def traced(fn):
     return wrapper
 
 @contextlib.contextmanager
-def opened():
+def open_resource():
     yield 7
 
 @task(cache=Cache(code=True))
@@ -44,7 +44,7 @@ def build(x):
     import late
     if x in {"a", "b", "c"} or x in KINDS:
         return json.dumps([LIMIT, WORD.pattern, Kind.BIG.value])
-    with opened() as handle:
+    with open_resource() as handle:
         return [helper.double(x), PRICES[x], handle, Shop().total(), late.add(x), inner(x)]
 
 @task()

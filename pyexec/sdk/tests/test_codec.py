@@ -65,7 +65,7 @@ class PartlyPicklable:
 class Unloaded:
     """A field that cannot be read, like a field of a row whose session is closed."""
 
-    def __get__(self, row, kind=None):
+    def __get__(self, row, owner=None):
         if row is None:
             raise AttributeError  # it has no default
         raise RuntimeError("the session is closed")
@@ -97,9 +97,9 @@ class Bare(dict):
 
 
 class Zone(datetime.tzinfo):
-    """A third-party time zone, like those of dateutil and pytz."""
+    """A third-party time zone, like the ones in dateutil and pytz."""
 
-    def utcoffset(self, moment):
+    def utcoffset(self, dt):
         return datetime.timedelta(hours=1)
 
     def __eq__(self, other):
@@ -184,7 +184,7 @@ class CodecTest(unittest.TestCase):
     def test_lone_surrogates(self):
         self.assertEqual(self.round_trip("\ud800")[1], "\ud800")
 
-    def test_large_values_go_into_files(self):
+    def test_large_values_are_written_to_files(self):
         self.assertEqual(_codec.serialize("x" * (65536 - 2), self.directory)["type"], "inline")
         wire = _codec.serialize("x" * 65536, self.directory)
         self.assertEqual(wire["type"], "file")
@@ -423,7 +423,7 @@ class CodecTest(unittest.TestCase):
         """Equal values have equal keys. Values that are only displayed stay JSON."""
         value = {
             "rows": [{"n": n, "text": str(n)} for n in range(100)],
-            "more": [cf.Execution("R:2:1", "m", "t"), cf.Asset("Ax", cf.AssetMetadata("n", 2, 30))],
+            "refs": [cf.Execution("R:2:1", "m", "t"), cf.Asset("Ax", cf.AssetMetadata("n", 2, 30))],
         }
         with mock.patch.object(_encoder, "MAX_ITEMS", 200):
             wire, got = self.round_trip(value)
@@ -438,7 +438,7 @@ class CodecTest(unittest.TestCase):
             value["set"] = {"a", "b"}
             equal = {
                 "set": {"b", "a"},
-                "more": value["more"],
+                "refs": value["refs"],
                 "rows": [{"text": str(n), "n": n} for n in range(100)],
             }
             wires = [
@@ -480,9 +480,9 @@ class CodecTest(unittest.TestCase):
                 with self.subTest(message), self.assertRaisesRegex(TypeError, message):
                     _codec.serialize(value, self.directory, source="rows() returned", keyed=keyed)
         for value in (threading.Lock(), collections.defaultdict(threading.Lock().acquire)):
-            shown = _codec.serialize([value], self.directory, keyed=keyed, shown=True)
+            wire = _codec.serialize([value], self.directory, keyed=keyed, shown=True)
             self.assertEqual(
-                _codec.deserialize(shown), [{} if isinstance(value, dict) else repr(value)]
+                _codec.deserialize(wire), [{} if isinstance(value, dict) else repr(value)]
             )
 
     def test_functions_and_targets_by_name(self):
@@ -550,9 +550,7 @@ class CodecTest(unittest.TestCase):
         got = _fragments.decode("json", path, {"model": f"{__name__}.Outer.Model"})
         self.assertEqual((type(got), got.text), (Outer.Model, "x"))
         for name in ("no.such.Model", f"{__name__}.Absent"):
-            with self.assertRaisesRegex(
-                ValueError, f"the model {name} of a value cannot be found here"
-            ):
+            with self.assertRaisesRegex(ValueError, f"cannot find the value's model class {name}"):
                 _fragments.decode("json", path, {"model": name})
 
     def test_classes_inside_functions(self):
@@ -594,7 +592,7 @@ class CodecTest(unittest.TestCase):
         self.assertEqual(str(got), "[nan, inf, 1.5, -inf, inf, nan]")
         self.assertEqual([r[1] for r in wire["references"]], ["pickle"] * 3)
 
-    def test_leniency(self):
+    def test_lenient_decoding(self):
         plain = {"type": "inline", "format": "json", "value": {"a": {"type": "x", "items": [1]}}}
         self.assertEqual(_codec.deserialize(plain), {"a": {"type": "x", "items": [1]}})
         self.assertIsNone(_codec.deserialize({"type": "raw", "value": 1}))
@@ -607,10 +605,10 @@ class CodecTest(unittest.TestCase):
             }
 
         self.assertIsNone(_codec.deserialize(with_references()))
-        self.assertIsNone(_codec.deserialize(with_references(["fragment", "odd", "/x", 1, {}])))
+        self.assertIsNone(_codec.deserialize(with_references(["fragment", "bogus", "/x", 1, {}])))
         self.assertIsNone(_codec.deserialize(with_references(["fragment", "bytes", None, 1, {}])))
-        with self.assertRaisesRegex(TypeError, "a reference of kind odd is not supported"):
-            _codec.deserialize(with_references(["odd", 1]))
+        with self.assertRaisesRegex(TypeError, "a reference of kind bogus is not supported"):
+            _codec.deserialize(with_references(["bogus", 1]))
 
     def test_older_formats(self):
         import base64
@@ -632,8 +630,8 @@ class CodecTest(unittest.TestCase):
             {"type": "inline", "format": "pydantic", "value": {"text": "x"}, "metadata": metadata}
         )
         self.assertEqual(got.text, "x")
-        with self.assertRaisesRegex(ValueError, "Unknown format 'odd'"):
-            _codec.deserialize({"type": "inline", "format": "odd", "value": 1})
+        with self.assertRaisesRegex(ValueError, "Unknown format 'bogus'"):
+            _codec.deserialize({"type": "inline", "format": "bogus", "value": 1})
 
     def test_json_fragments_without_model(self):
         path = _wire.write_file(b'{"a": [1]}', self.directory, "")
@@ -642,7 +640,7 @@ class CodecTest(unittest.TestCase):
 
 class JsonTest(unittest.TestCase):
     def test_accelerated_and_fallback_implementations_agree(self):
-        dumps, loads = _json._fall_back()
+        dumps, loads = _json._build_fallback()
         for value in [
             None,
             1,
@@ -658,7 +656,7 @@ class JsonTest(unittest.TestCase):
             self.assertEqual(_json.loads(dumps(value)), value)
             self.assertEqual(loads(_json.dumps(value)), value)
         self.assertEqual(
-            _json.dumps.__qualname__, "_build.<locals>.dumps", "the C accelerator is not used"
+            _json.dumps.__qualname__, "_build.<locals>.dumps", "the C accelerator is not being used"
         )
 
     def test_invalid_strings(self):

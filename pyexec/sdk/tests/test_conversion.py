@@ -44,7 +44,7 @@ class ConversionTest(unittest.TestCase):
             _conversion.convert("pay", pay, [{"1": 2, "01": 3}])
 
     def test_types(self):
-        for kind, given, want in [
+        for annotation, value, want in [
             (datetime.date, "2026-03-01", DAY),
             ("datetime.date", "2026-03-01", DAY),
             (
@@ -84,13 +84,13 @@ class ConversionTest(unittest.TestCase):
             (typing.Any, "x", "x"),
             ("Unknown", {"x": 1}, {"x": 1}),
         ]:
-            with self.subTest(kind=kind, given=given):
+            with self.subTest(kind=annotation, value=value):
 
                 def fn(x):
                     pass
 
-                fn.__annotations__["x"] = kind
-                got = _conversion.convert("fn", fn, [given])
+                fn.__annotations__["x"] = annotation
+                got = _conversion.convert("fn", fn, [value])
                 self.assertEqual(got, [want])
                 self.assertIs(type(got[0]), type(want))
 
@@ -98,17 +98,18 @@ class ConversionTest(unittest.TestCase):
         def fn(a, *days: datetime.date, key: Color = Color.RED, **others: pathlib.Path):
             pass
 
-        given = [1, ["2026-03-01"], "r", {"p": "x"}]
+        arguments = [1, ["2026-03-01"], "r", {"p": "x"}]
         self.assertEqual(
-            _conversion.convert("fn", fn, given), [1, [DAY], Color.RED, {"p": pathlib.Path("x")}]
+            _conversion.convert("fn", fn, arguments),
+            [1, [DAY], Color.RED, {"p": pathlib.Path("x")}],
         )
 
     def test_non_json_defaults(self):
         def fn(a, color: Color = Color.RED, b=1):
             pass
 
-        given = _codec.deserialize({"type": "inline", "value": [{"type": "default"}]})
-        self.assertEqual(_conversion.convert("fn", fn, [0, *given, 2]), [0, Color.RED, 2])
+        decoded = _codec.deserialize({"type": "inline", "value": [{"type": "default"}]})
+        self.assertEqual(_conversion.convert("fn", fn, [0, *decoded, 2]), [0, Color.RED, 2])
 
     def test_error_names_the_invalid_argument(self):
         def fn(day: datetime.date):

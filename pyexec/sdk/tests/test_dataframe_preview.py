@@ -65,12 +65,12 @@ class PreviewTest(unittest.TestCase):
         )
         self.assertIsNone(_dataframe_preview.preview(pandas.Timestamp("2026-12-24")))
 
-    def test_any_cell_can_be_a_result(self):
+    def test_unusual_cell_values_do_not_raise(self):
         import numpy
 
-        class Odd:
+        class Unprintable:
             def __str__(self):
-                raise RuntimeError("no text")
+                raise RuntimeError("cannot be converted to a string")
 
         frame = pandas.DataFrame(
             {
@@ -82,4 +82,4 @@ class PreviewTest(unittest.TestCase):
         self.assertEqual(
             _dataframe_preview.preview(frame)["rows"], [["[1 2]", 1, None], ["[3 4]", None, None]]
         )
-        self.assertIsNone(_dataframe_preview.preview(pandas.DataFrame({"odd": [Odd()]})))
+        self.assertIsNone(_dataframe_preview.preview(pandas.DataFrame({"a": [Unprintable()]})))

@@ -18,7 +18,7 @@ class ErrorHintsTest(unittest.TestCase):
         self.root = os.path.realpath(directory.name)
         for path in ("scratch/x7", "home", "project/shop/data"):
             os.makedirs(os.path.join(self.root, path))
-        for path in ("project/shop/data/beside.csv", "project/above.csv", "home/there.csv"):
+        for path in ("project/shop/data/beside.csv", "project/above.csv", "home/notes.csv"):
             open(os.path.join(self.root, path), "w").close()
         self.addCleanup(os.chdir, os.getcwd())
         os.chdir(os.path.join(self.root, "scratch/x7"))  # named like a node's working directory
@@ -33,7 +33,7 @@ class ErrorHintsTest(unittest.TestCase):
                 os.path.join(self.root, "home"),
             )
             return text.replace(self.root, "ROOT")
-        self.fail("nothing was raised")
+        self.fail("no exception was raised")
 
     def test_hints(self):
         def wrapped():
@@ -64,13 +64,13 @@ class ErrorHintsTest(unittest.TestCase):
             (path_only_in_message, next_to_module_hint),
             (lambda: os.stat("above.csv"), 'use Path(__file__).parent.parent / "above.csv".'),
             (
-                lambda: open("there.csv"),
-                'is at ROOT/home/there.csv. Use "ROOT/home/there.csv".',
+                lambda: open("notes.csv"),
+                'is at ROOT/home/notes.csv. Use "ROOT/home/notes.csv".',
             ),
             (
-                lambda: open("nowhere.csv"),
+                lambda: open("missing.csv"),
                 "which starts empty. For a file next to the module, use Path(__file__).parent /"
-                ' "nowhere.csv".',
+                ' "missing.csv".',
             ),
             (lambda: subprocess.run(["./tool.sh"]), 'use Path(__file__).parent / "./tool.sh".'),
             (lambda: sqlite3.connect("data/jobs.db"), 'use Path(__file__).parent / "jobs.db".'),

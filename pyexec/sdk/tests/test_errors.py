@@ -91,12 +91,12 @@ class ErrorsAreValuesTest(unittest.TestCase):
 
     def test_custom_exceptions_keep_their_causes_and_nested_exceptions(self):
         exc = StockError("A", 3)
-        exc.pool = PoolError("host", "away")
+        exc.pool = PoolError("host", "down")
         exc.__cause__, exc.parent = KeyError("A"), StockError("B", 1)
         exc.parent.parts = [exc]
         for got in (round_trip([exc])[0], round_trip({"e": exc})["e"], caught(exc)):
             self.assertEqual((got.sku, got.missing, str(got)), ("A", 3, "A: 3 missing"))
-            self.assertEqual((got.parent.parts[0].missing, str(got.pool)), (3, "host: away"))
+            self.assertEqual((got.parent.parts[0].missing, str(got.pool)), (3, "host: down"))
         got = round_trip(exc)
         self.assertEqual(got.__cause__.args, ("A",))
         self.assertIs(got.parent.parts[0], got)
@@ -109,24 +109,24 @@ class ErrorsAreValuesTest(unittest.TestCase):
 
     def test_proxy_class_equals_the_original(self):
         for exc in (ValueError("A"), StockError("A", 3)):
-            kind = type(caught(exc))
-            self.assertEqual({type(exc): "handled"}.get(kind), "handled")
+            error_class = type(caught(exc))
+            self.assertEqual({type(exc): "handled"}.get(error_class), "handled")
             self.assertTrue(
-                kind == type(exc)
-                and type(exc) == kind
-                and kind != KeyError
-                and kind in (KeyError, type(exc))
+                error_class == type(exc)
+                and type(exc) == error_class
+                and error_class != KeyError
+                and error_class in (KeyError, type(exc))
             )
         self.assertIs(type(type(caught(ValueError("A")))("row 3: A")), ValueError)
 
     def test_exceptions_match_their_class_and_execution_error(self):
-        for exc, kinds in [
+        for exc, error_classes in [
             (MemoryError(), (MemoryError, cf.ExecutionError)),
             (CustomError("a", "b"), (CustomError,)),
             (cf.ExecutionTimeout(), (TimeoutError, cf.ExecutionTerminated)),
         ]:
-            for kind in kinds:
-                with self.assertRaises(kind):
+            for error_class in error_classes:
+                with self.assertRaises(error_class):
                     raise caught(exc)
         exc = caught(Typed("t"))
         self.assertEqual((exc.error_type, exc.error_message, str(exc)), ("t", 5, "t"))

@@ -24,20 +24,20 @@ def fn(x):
     return x
 
 @cf.workflow()
-def waits():
+def wait_in_suspense():
     print("before")
     with cf.suspense(1):
         cf.Execution("R:9:1", "m", "t").result()
 
 @cf.workflow()
-def suspends():
+def call_suspend():
     try:
         cf.suspend(5)
     finally:
         print("never")
 
 @cf.task()
-def asks(first: "cf.Input[Model]", second):
+def read_inputs(first: "cf.Input[Model]", second):
     return [first.result(), second.result()]
 
 @cf.task(retries=cf.Retries(when=lambda exc: 1 / 0))
@@ -49,7 +49,7 @@ def not_retryable():
     raise ValueError("x")
 
 @cf.task()
-def exits(code):
+def exit_with(code):
     raise SystemExit(code)
 
 @cf.task()
@@ -57,31 +57,31 @@ def interrupted():
     raise KeyboardInterrupt
 
 @cf.task()
-def yields():
+def generate():
     print("working")
     yield 1
 
 @cf.task()
-def nests():
+def nested():
     return [n for n in "ab"], (n for n in "ab")
 
 @cf.task()
-def logs(configure):
+def write_logs(configure):
     import logging
     if configure:
         logging.basicConfig(level=configure, format="%(message)s")
-    logging.getLogger("shop").debug("a detail")
-    logging.getLogger("shop").info("as usual")
-    logging.getLogger("shop").warning("odd")
+    logging.getLogger("shop").debug("debug line")
+    logging.getLogger("shop").info("info line")
+    logging.getLogger("shop").warning("warning line")
 
 at_import = os.environ.get("DB_URL")
 
 @cf.task(secrets="DB_URL")
-def connects():
+def read_secret():
     return [at_import, os.environ["DB_URL"]]
 
 @cf.task()
-def opens():
+def open_relative_path():
     open("subject.py")
 
 @cf.task()
@@ -90,7 +90,7 @@ def make_temp_files(count):
         tempfile.mkstemp()
 
 @cf.task()
-def reraises():
+def reraise():
     cf.Execution("R:9:1", "m", "t").result()
 """
 
@@ -138,19 +138,19 @@ class ExecuteTest(unittest.TestCase):
         self.process.stdin.write(json.dumps(message).encode() + b"\n")
         self.process.stdin.flush()
 
-    def execute(self, target, *arguments, module="subject", **more):
+    def execute(self, target, *arguments, module="subject", **extra):
         params = {
             "execution_id": "E",
             "module": module,
             "target": target,
             "arguments": arguments,
             "working_dir": self.work,
-            **more,
+            **extra,
         }
         self.send({"method": "execute", "params": params})
 
-    def final(self):
-        """Returns the final message, and checks that the process then exits."""
+    def final_message(self):
+        """Returns the final_message message, and checks that the process then exits."""
         message = self.read()
         self.assertIsNone(self.read())
         self.assertEqual(self.process.wait(10), 0)
@@ -158,11 +158,11 @@ class ExecuteTest(unittest.TestCase):
 
     def test_target_is_found_by_its_name(self):
         self.execute("named", inline(7))
-        self.assertEqual(self.final(), inline(7))
+        self.assertEqual(self.final_message(), inline(7))
 
     def test_module_that_cannot_be_imported(self):
         self.execute("x", module="absent")
-        error = self.final()
+        error = self.final_message()
         self.assertEqual(
             (error["type"], error["message"]),
             ("builtins.ModuleNotFoundError", "No module named 'absent'"),
@@ -173,7 +173,7 @@ class ExecuteTest(unittest.TestCase):
         self.assertEqual(self.process.wait(10), 0)
 
     def test_suspension_while_waiting(self):
-        self.execute("waits")
+        self.execute("wait_in_suspense")
         self.assertEqual(self.read()["params"]["template"], "before")
         request = self.read()
         self.assertEqual(
@@ -182,10 +182,10 @@ class ExecuteTest(unittest.TestCase):
         )
         self.send({"id": request["id"], "result": None})
         # A real engine would have killed the process by now.
-        self.assertEqual(self.final()["type"], "builtins.TimeoutError")
+        self.assertEqual(self.final_message()["type"], "builtins.TimeoutError")
 
     def test_suspension(self):
-        self.execute("suspends")
+        self.execute("call_suspend")
         request = self.read()
         self.assertEqual(request["method"], "suspend")
         self.send({"id": request["id"], "result": {}})
@@ -196,7 +196,8 @@ class ExecuteTest(unittest.TestCase):
     def test_inputs_get_their_type_from_the_annotation(self):
         references = [["input", "R/i1"]], [["input", "R/i2"]]
         self.execute(
-            "asks", *[inline({"type": "ref", "index": 0}, *reference) for reference in references]
+            "read_inputs",
+            *[inline({"type": "ref", "index": 0}, *reference) for reference in references],
         )
         for name in ("R/i1", "R/i2"):
             request = self.read()
@@ -205,70 +206,70 @@ class ExecuteTest(unittest.TestCase):
             self.send({"id": request["id"], "result": outcome})
         want = [["validated", {"a": 1}], {"a": 1}]
         plain = json.loads(
-            json.dumps(self.final()["value"]).replace(
+            json.dumps(self.final_message()["value"]).replace(
                 '{"type": "dict", "items": ["a", 1]}', '{"a": 1}'
             )
         )
         self.assertEqual(plain, want)
 
     def test_secrets_are_set_after_the_import(self):
-        self.execute("connects", secrets={"DB_URL": "postgres://db"})
-        self.assertEqual(self.final()["value"], [None, "postgres://db"])
+        self.execute("read_secret", secrets={"DB_URL": "postgres://db"})
+        self.assertEqual(self.final_message()["value"], [None, "postgres://db"])
 
     def test_retryable(self):
         self.execute("not_retryable")
-        error = self.final()
+        error = self.final_message()
         self.assertEqual((error["type"], error["retryable"]), ("builtins.ValueError", False))
 
     def test_filter_that_raises_replaces_the_error(self):
         self.execute("bad_retry_filter")
-        error = self.final()
+        error = self.final_message()
         self.assertEqual(
             (error["type"], error.get("retryable")), ("builtins.ZeroDivisionError", None)
         )
         self.assertIn("ValueError: x", error["traceback"])
 
     def test_hint_for_a_file_next_to_the_module(self):
-        self.execute("opens")
+        self.execute("open_relative_path")
         message = self.read()
         self.assertEqual((message["method"], message["params"]["level"]), ("log", 4))
         self.assertIn('use Path(__file__).parent / "subject.py"', message["params"]["template"])
-        self.assertEqual(self.final()["type"], "builtins.FileNotFoundError")
+        self.assertEqual(self.final_message()["type"], "builtins.FileNotFoundError")
 
     def test_propagated_remote_error_keeps_its_type(self):
-        self.execute("reraises")
+        self.execute("reraise")
         request = self.read()
-        failure = {"type": "subject.Model.Odd", "message": "m"}
+        failure = {"type": "subject.Model.Error", "message": "m"}
         self.send(
             {"id": request["id"], "result": {"winner": 0, "status": "error", "error": failure}}
         )
-        error = self.final()
-        self.assertEqual((error["type"], error["message"]), ("subject.Model.Odd", "m"))
+        error = self.final_message()
+        self.assertEqual((error["type"], error["message"]), ("subject.Model.Error", "m"))
 
     def test_sys_exit_zero_is_a_success(self):
-        self.execute("exits", inline(0))
-        self.assertEqual(self.final(), inline(None))
+        self.execute("exit_with", inline(0))
+        self.assertEqual(self.final_message(), inline(None))
 
     def test_sys_exit_with_a_message_is_an_error(self):
-        self.execute("exits", inline("why"))
-        error = self.final()
-        self.assertEqual((error["type"], error["message"]), ("builtins.SystemExit", "why"))
+        self.execute("exit_with", inline("reason"))
+        error = self.final_message()
+        self.assertEqual((error["type"], error["message"]), ("builtins.SystemExit", "reason"))
 
     def test_interrupt(self):
         self.execute("interrupted")
-        self.assertEqual(self.final()["type"], "builtins.KeyboardInterrupt")
+        self.assertEqual(self.final_message()["type"], "builtins.KeyboardInterrupt")
 
     def test_unserializable_result_fails(self):
-        self.execute("nests")
-        error = self.final()
+        self.execute("nested")
+        error = self.final_message()
         self.assertEqual(
-            (error["type"], error["message"][:27]),
-            ("builtins.TypeError", "nests() returned a value wi"),
+            (error["type"], error["message"][:25]),
+            ("builtins.TypeError", "nested() returned a value"),
         )
         self.assertEqual(error["traceback"], "")
 
     def test_generator_continues_after_its_result(self):
-        self.execute("yields")
+        self.execute("generate")
         request = self.read()
         self.assertEqual(
             (request["method"], request["params"]),
@@ -299,21 +300,21 @@ class ExecuteTest(unittest.TestCase):
 
     def test_default_log_level_is_info(self):
         for level, want in (
-            (None, ["as usual", "odd"]),
-            ("DEBUG", ["a detail", "as usual", "odd"]),
-            ("WARNING", ["odd"]),
+            (None, ["info line", "warning line"]),
+            ("DEBUG", ["debug line", "info line", "warning line"]),
+            ("WARNING", ["warning line"]),
         ):
             with self.subTest(level):
                 self.stop()
                 self.setUp()
-                self.execute("logs", inline(level))
+                self.execute("write_logs", inline(level))
                 self.assertEqual([self.read()["params"]["template"] for _ in want], want)
-                self.final()
+                self.final_message()
 
 
 class UsageTest(unittest.TestCase):
     def test_usage(self):
-        for args in ([], ["discover"], ["execute", "x"], ["odd"]):
+        for args in ([], ["discover"], ["execute", "x"], ["bogus"]):
             run = subprocess.run(
                 [sys.executable, "-m", "coflux", *args], capture_output=True, text=True
             )

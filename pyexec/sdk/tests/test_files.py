@@ -34,7 +34,7 @@ class Pair(NamedTuple):
 
 
 def report(
-    sales: Annotated[File, ".csv"], more: list[File] = [], old: File | None = None
+    sales: Annotated[File, ".csv"], extras: list[File] = [], old: File | None = None
 ) -> None: ...
 
 
@@ -73,8 +73,8 @@ class FileTest(unittest.TestCase):
 
     def test_asset_converts_to_file(self):
         csv = asset(self.path)
-        sales, more, old = _conversion.convert("report", report, [csv, [csv], csv])
-        for file in (sales, *more, old):
+        sales, extras, old = _conversion.convert("report", report, [csv, [csv], csv])
+        for file in (sales, *extras, old):
             self.check(file)
 
     def test_invalid_files_are_rejected(self):
@@ -90,9 +90,9 @@ class FileTest(unittest.TestCase):
 
     def test_annotations_become_limits_and_descriptions(self):
         def fn(
-            copies: Annotated[int | None, range(1, 6), "how many"],
+            copies: Annotated[int | None, range(1, 6), "number of copies"],
             file: Annotated[File, ".csv", "the export"],
-            free: Annotated[object, "x"],
+            untyped: Annotated[object, "x"],
         ): ...
 
         schemas = _schemas.schemas(fn)
@@ -101,13 +101,13 @@ class FileTest(unittest.TestCase):
             {
                 "anyOf": [{"type": "integer"}, {"type": "null"}],
                 "limits": {"minimum": 1, "maximum": 5},
-                "description": "how many",
+                "description": "number of copies",
             },
         )
         self.assertEqual(
             (schemas["file"]["description"], schemas["file"]["endings"]), ("the export", [".csv"])
         )
-        self.assertNotIn("free", schemas)
+        self.assertNotIn("untyped", schemas)
 
     @unittest.skipUnless(importlib.util.find_spec("pydantic"), "needs pydantic")
     def test_decimal_has_limits(self):
@@ -169,5 +169,5 @@ class FileTest(unittest.TestCase):
         schemas = _schemas.schemas(report)
         self.assertEqual(schemas["sales"]["endings"], [".csv"])
         self.assertIsInstance(_values.with_files("a.csv", schemas["old"]), File)
-        self.assertIsInstance(_values.with_files([self.path], schemas["more"])[0], File)
+        self.assertIsInstance(_values.with_files([self.path], schemas["extras"])[0], File)
         self.assertEqual(_values.with_files("a.csv", {"type": "string"}), "a.csv")

@@ -1,4 +1,4 @@
-"""What a step of a durable run records, and when it sends it."""
+"""The history that a step of a durable run records, and when it is sent."""
 
 import datetime
 from unittest import mock
@@ -67,7 +67,7 @@ class HistoryTest(EngineTest):
         self.assertEqual(a.poll(), 7)
 
     def test_now_and_sleep_raise_without_a_history(self):
-        self.context.no_history = "n2 is too old"
+        self.context.no_history_reason = "n2 is too old"
         for use in (cf.now, lambda: cf.sleep(1)):
             with self.assertRaisesRegex(RuntimeError, "cannot be replayed: n2 is too old"):
                 use()

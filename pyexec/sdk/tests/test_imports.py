@@ -21,7 +21,7 @@ def imports(node):
     if isinstance(node, ast.Import):
         yield from (alias.name for alias in node.names)
     elif isinstance(node, ast.ImportFrom):
-        assert node.level == 0, "imports are absolute"
+        assert node.level == 0, "imports must be absolute"
         for alias in node.names:
             submodule = f"{node.module}.{alias.name}"
             yield submodule if submodule in MODULES else node.module
@@ -49,9 +49,9 @@ class ImportRulesTest(unittest.TestCase):
             "coflux._client": ("coflux._client", "coflux._runtime._fix", "coflux._testing"),
         }
         for package, importers in allowed.items():
-            found = [
+            violations = [
                 name
-                for name, used in GRAPH.items()
-                if any(dep.startswith(package) for dep in used) and not name.startswith(importers)
+                for name, deps in GRAPH.items()
+                if any(dep.startswith(package) for dep in deps) and not name.startswith(importers)
             ]
-            self.assertEqual(found, [], f"these modules import {package}")
+            self.assertEqual(violations, [], f"these modules import {package}")

@@ -78,7 +78,7 @@ class LimitsTest(unittest.TestCase):
             ({"": 1}, "'' is not a valid name"),
             ({"a\nb": 1}, "is not a valid name"),
             ({"{customer}": 1}, r"has \{customer\}, but the parameters of load\(\) are: table"),
-            ({"{table": 1}, "the braces of '{table' do not match"),
+            ({"{table": 1}, "the braces in '{table' are unbalanced"),
         ):
             with self.subTest(concurrency), self.assertRaisesRegex(ValueError, pattern):
 
@@ -94,13 +94,13 @@ class LimitsTest(unittest.TestCase):
         @task(rate={"api": "10/m", "{table}": "100/15m"}, concurrency={"api": 2})
         def load(table): ...
 
-        bounds = [
+        api_limits = [
             ("api", {"limit": 2}),
             ("api", {"limit": 0, "rate": {"count": 10, "period": 60_000}}),
         ]
         self.assertEqual(
             load.shared,
-            [*bounds, ("{table}", {"limit": 0, "rate": {"count": 100, "period": 900_000}})],
+            [*api_limits, ("{table}", {"limit": 0, "rate": {"count": 100, "period": 900_000}})],
         )
         for rate in (
             "10",
@@ -124,7 +124,7 @@ class LimitsTest(unittest.TestCase):
             ):
 
                 @task(rate={"api": rate})
-                def wrong(): ...
+                def invalid(): ...
 
         with self.assertRaisesRegex(ValueError, r"rate: '\{x\}' has \{x\}"):
 

@@ -25,7 +25,7 @@ def fails():
 
 
 @cf.task()
-async def later(x):
+async def echo(x):
     return x
 
 
@@ -69,21 +69,21 @@ class LocalTest(unittest.TestCase):
         started = []
 
         @cf.task()
-        def where(x):
+        def thread_id(x):
             started.append(x)
             return threading.get_ident()
 
-        results = where.imap(range(3))
+        results = thread_id.imap(range(3))
         self.assertEqual((next(results), started), (threading.get_ident(), [0]))
         self.assertEqual((set(results), started), ({threading.get_ident()}, [0, 1, 2]))
-        self.assertEqual(later.map([1, 2]), [1, 2])
+        self.assertEqual(echo.map([1, 2]), [1, 2])
         with self.assertRaisesRegex(ValueError, "chunksize must be a positive integer"):
-            where.map([1], chunksize=0)
+            thread_id.map([1], chunksize=0)
 
-    def script(self, text, *other):
+    def script(self, text, *rest):
         """Runs a script, and pipes its output into the next one."""
         output = None
-        for source in (text, *other):
+        for source in (text, *rest):
             with tempfile.NamedTemporaryFile("w", suffix=".py") as file:
                 file.write(source)
                 file.flush()
@@ -110,7 +110,7 @@ class LocalTest(unittest.TestCase):
         )
         self.assertEqual(output, ("8\n", ""))
 
-    @unittest.skipIf(sys.version_info < (3, 11), "exceptions have no notes")
+    @unittest.skipIf(sys.version_info < (3, 11), "exception notes require Python 3.11")
     def test_script_error_notes_that_retries_do_not_apply(self):
         text = "from coflux import task\n@task(retries={})\ndef fails(): return 1 / 0\nfails()"
         self.assertIn(
@@ -119,9 +119,9 @@ class LocalTest(unittest.TestCase):
         )
         self.assertNotIn("plain Python", self.script(text.format(0))[1])
 
-    @unittest.skipIf(sys.version_info < (3, 11), "exceptions have no notes")
+    @unittest.skipIf(sys.version_info < (3, 11), "exception notes require Python 3.11")
     def test_script_error_explains_how_to_set_a_secret(self):
-        text = "import os\nfrom coflux import task\n@task(secrets=('NO_SUCH_SECRET',))\ndef reads(): return os.environ[{!r}]\nreads()"
+        text = "import os\nfrom coflux import task\n@task(secrets=('NO_SUCH_SECRET',))\ndef read_secret(): return os.environ[{!r}]\nreads()"
         self.assertIn(
             "set it there, for example with 'export NO_SUCH_SECRET=...'",
             self.script(text.format("NO_SUCH_SECRET"))[1],
@@ -142,17 +142,17 @@ class LocalTest(unittest.TestCase):
         self.assertEqual(depth.submit(100).result(), 100)
 
         @cf.task()
-        async def waits(n):
-            return sum(await asyncio.gather(*[later.submit(i) for i in range(n)]))
+        async def gather_sum(n):
+            return sum(await asyncio.gather(*[echo.submit(i) for i in range(n)]))
 
-        self.assertEqual(sum(waits.map([10] * 50)), 50 * 45)
+        self.assertEqual(sum(gather_sum.map([10] * 50)), 50 * 45)
 
     def test_event_loops(self):
         async def main():
             return [
-                await later(1),
-                await later.submit(2),
-                *await asyncio.gather(double.submit(3), later(4)),
+                await echo(1),
+                await echo.submit(2),
+                *await asyncio.gather(double.submit(3), echo(4)),
             ]
 
         self.assertEqual(asyncio.run(main()), [1, 2, 6, 4])
@@ -162,33 +162,33 @@ class LocalTest(unittest.TestCase):
         run, loop = asyncio.run, asyncio.new_event_loop()
         self.assertEqual(
             [
-                asyncio.run(later(1)),
-                run(later(max(2, 1))),
-                loop.run_until_complete(later(3)),
-                later(4),
+                asyncio.run(echo(1)),
+                run(echo(max(2, 1))),
+                loop.run_until_complete(echo(3)),
+                echo(4),
             ],
             [1, 2, 3, 4],
         )
         self.assertEqual(
-            (asyncio.run(later(x=5), debug=False), asyncio.run(asyncio.wait_for(later(6), 60))),
+            (asyncio.run(echo(x=5), debug=False), asyncio.run(asyncio.wait_for(echo(6), 60))),
             (5, 6),
         )
-        self.assertEqual([asyncio.run(later(1)), str(later(2))], [1, "2"])
+        self.assertEqual([asyncio.run(echo(1)), str(echo(2))], [1, "2"])
         loop.close()
 
     def test_synchronous_workflows_in_an_event_loop(self):
-        """Simulates a notebook, where an event loop is always running."""
+        """Simulates a notebook, thread_id an event loop is always running."""
 
         @cf.workflow()
         def doubled(x):
-            return double(later(x)) + double(nested(x))
+            return double(echo(x)) + double(nested(x))
 
         @cf.task()
         async def nested(x):
-            return await later(x)
+            return await echo(x)
 
         async def cell():
-            return doubled(1), await nested(2), await (lambda: later(3))()
+            return doubled(1), await nested(2), await (lambda: echo(3))()
 
         self.assertEqual(asyncio.run(cell()), (4, 2, 3))
 
@@ -228,8 +228,8 @@ class LocalTest(unittest.TestCase):
             (None, "text", "text"),
         ]:
             with mock.patch("builtins.input", return_value=typed) as mock_input:
-                self.assertEqual(cf.Prompt("Publish {what}?", model)(what="it"), want)
-            mock_input.assert_called_once_with("Publish it?\n> ")
+                self.assertEqual(cf.Prompt("Publish {name}?", model)(name="v1"), want)
+            mock_input.assert_called_once_with("Publish v1?\n> ")
 
     def test_invalid_answers_prompt_again(self):
         for model, typed, want in [
@@ -255,13 +255,13 @@ class LocalTest(unittest.TestCase):
         calls = []
 
         @cf.task()
-        def twice():
+        def suspend_once():
             calls.append(1)
             if len(calls) < 2:
                 cf.suspend(0.001)
             return len(calls)
 
-        self.assertEqual(twice(), 2)
+        self.assertEqual(suspend_once(), 2)
 
     def test_handles_from_runs_are_rejected(self):
         with self.assertRaisesRegex(

@@ -1,4 +1,4 @@
-"""Which blocks a checkpoint lets a resumed function skip."""
+"""Detecting the blocks that a function skips when it resumes from a checkpoint."""
 
 import os
 import tempfile
@@ -52,14 +52,14 @@ class LoopsTest(unittest.TestCase):
                 )
                 with open(path, "w") as file:
                     file.write(source)
-                names = {}
-                exec(compile(source, path, "exec"), names)
+                namespace = {}
+                exec(compile(source, path, "exec"), namespace)
                 reads, (write,), (call,) = (
                     [n for n, line in enumerate(source.splitlines(), 1) if part in line]
                     for part in (".get()", ".set(", "call(")
                 )
                 blocks, _ = _loops.blocks(
-                    names[f"f{number}"].__code__,
+                    namespace[f"f{number}"].__code__,
                     write,
                     frozenset(reads),
                     frozenset(reads),

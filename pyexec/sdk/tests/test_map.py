@@ -39,8 +39,8 @@ def even(x):
 
 
 @cf.task
-def odd(x):
-    if x == "asleep":
+def misbehave(x):
+    if x == "sleeps":
         time.sleep(3)
     if x == "raises":
         raise KeyError(x)
@@ -53,7 +53,7 @@ def odd(x):
     if x == "checkpoint":
         cf.Checkpoint("page").set(1)
     if x == "file":
-        open("left", "w").close()
+        open("out", "w").close()
     return sorted(os.listdir())
 
 
@@ -78,15 +78,15 @@ class Settings:
 @cf.task
 def leak_state(settings):
     """Returns any state that earlier calls left in the arguments, the context or the results."""
-    found = settings.uses, _number.get()
+    leaked = settings.uses, _number.get()
     settings.uses += 1
     _number.set(1)
     _buffer[0] += 1
-    return found, _buffer
+    return leaked, _buffer
 
 
 @cf.task
-def submits(x):
+def submit_and_fail(x):
     if x == "fails":
         double.submit(1)
         raise KeyError(x)
@@ -94,7 +94,7 @@ def submits(x):
 
 
 @cf.task
-def maps(n):
+def nested_map(n):
     return double.map(range(n))
 
 
@@ -152,12 +152,12 @@ class MapTest(EngineTest):
                     },
                 }
                 results.append(None)
-        found = {
+        batch = {
             "results": results,
             "failures": failures,
             "seconds": self.item_seconds * len(results),
         }
-        return {"winner": 0, "status": "ok", "value": _codec.serialize(found, self.directory.name)}
+        return {"winner": 0, "status": "ok", "value": _codec.serialize(batch, self.directory.name)}
 
     def batches(self):
         return [call for call in self.calls.values() if "items" in call]
@@ -166,7 +166,7 @@ class MapTest(EngineTest):
         self.assertEqual(double.map(range(50)), [2 * n for n in range(50)])
         self.assertEqual((len(self.calls), self.batches()), (50, []))
 
-    def test_many_quick_items_take_few_steps(self):
+    def test_many_quick_items_use_few_steps(self):
         self.assertEqual(double.map(range(20_000)), [2 * n for n in range(20_000)])
         self.assertLess(len(self.calls), 2000)
         self.assertEqual(self.context._outcomes, {})  # a million of them would exhaust memory
@@ -198,14 +198,14 @@ class MapTest(EngineTest):
     def test_batch_sizes_are_stable_across_attempts(self):
         double.map(range(5000))
         first = sorted(str(call["arguments"]) for call in self.calls.values())
-        found = {
+        stored = {
             name: value
             for params in self.sent("checkpoint_update")
             for name, value in params["set"].items()
         }
         self.calls.clear()
         self.item_seconds = 0.0005
-        self.context.checkpoints, self.context.maps = found, 0
+        self.context.checkpoints, self.context.maps = stored, 0
         self.assertEqual(double.map(range(5000)), [2 * n for n in range(5000)])
         self.assertEqual(sorted(str(call["arguments"]) for call in self.calls.values()), first)
 
@@ -264,11 +264,11 @@ class MapTest(EngineTest):
 
     def test_failure_to_store_batch_sizes(self):
         def refuse(params):
-            raise Refusal("flush_error", "no room")
+            raise Refusal("flush_error", "disk full")
 
         self.handlers["flush"] = refuse
         for items in (range(100), iter(range(100))):
-            with self.assertRaisesRegex(RuntimeError, "no room"):
+            with self.assertRaisesRegex(RuntimeError, "disk full"):
                 list(double.imap(items))
 
     def test_batch_timeout_covers_every_started_call(self):
@@ -317,7 +317,7 @@ class MapTest(EngineTest):
             [(1, 1), (4, 3), (5, 3)],
         )
 
-    def test_failed_item_takes_the_result_of_its_step(self):
+    def test_failed_item_uses_the_result_of_its_step(self):
         self.results["R:3:1"] = outcome(value="repaired")
         self.assertEqual(even.map([0, 1], chunksize=2), [0, "repaired"])
 
@@ -339,8 +339,8 @@ class MapTest(EngineTest):
         )
         for want_reported in (_failed_items.MAX_RECORDED, 150):
             self.reported.clear()
-            found = even.map(range(300), chunksize=50, return_exceptions=True)
-            self.assertEqual([isinstance(item, ValueError) for item in found], [False, True] * 150)
+            got = even.map(range(300), chunksize=50, return_exceptions=True)
+            self.assertEqual([isinstance(item, ValueError) for item in got], [False, True] * 150)
             self.assertEqual(len(self.reported), want_reported)
             self.assertEqual(
                 sum(not call["item"]["unrecorded"] for call in self.reported),
@@ -397,21 +397,21 @@ class MapTest(EngineTest):
             }
         with self.assertRaises(KeyError):
             double.map([1, 2, 3])
-        found = double.map([1, 2, 3, 4], chunksize=2, return_exceptions=True)
-        self.assertEqual([type(item).__name__ for item in found], ["ExecutionError"] * 4)
-        self.assertIn("while processing items 2 to 3", str(found[3]))
+        got = double.map([1, 2, 3, 4], chunksize=2, return_exceptions=True)
+        self.assertEqual([type(item).__name__ for item in got], ["ExecutionError"] * 4)
+        self.assertIn("while processing items 2 to 3", str(got[3]))
 
     def test_generator_is_consumed_lazily(self):
-        taken, threads = itertools.count(), _thread._count()
-        results = double.imap(iter(lambda: next(taken), None))
+        counter, threads = itertools.count(), _thread._count()
+        results = double.imap(iter(lambda: next(counter), None))
         self.assertEqual([next(results) for _ in range(3000)], [2 * n for n in range(3000)])
         results.close()
         while _thread._count() > threads:
             time.sleep(0.01)
-        self.assertLess(next(taken), 2 * _map.MAX_PENDING_ITEMS)
+        self.assertLess(next(counter), 2 * _map.MAX_PENDING_ITEMS)
         self.assertIn(len(self.sent("cancel")), (1, 2))
 
-    def test_results_do_not_wait_for_items_that_come_later(self):
+    def test_results_do_not_wait_for_later_items(self):
         gate = threading.Event()
 
         def items():
@@ -446,24 +446,24 @@ class MapTest(EngineTest):
     def test_iterable_that_fails(self):
         def items():
             yield 1
-            raise OSError("gone")
+            raise OSError("boom")
 
         results = double.imap(items())
         self.assertEqual(next(results), 2)
-        with self.assertRaisesRegex(OSError, "gone"):
+        with self.assertRaisesRegex(OSError, "boom"):
             next(results)
 
     def test_iterable_that_fails_while_a_batch_is_filled(self):
         def items():
             yield from range(3000)
-            raise OSError("gone")
+            raise OSError("boom")
 
         results = double.imap(items())
         self.assertEqual([next(results) for _ in range(3000)], [2 * n for n in range(3000)])
-        with self.assertRaisesRegex(OSError, "gone"):
+        with self.assertRaisesRegex(OSError, "boom"):
             next(results)
 
-    def test_batch_does_not_wait_for_items_that_come_later(self):
+    def test_batch_does_not_wait_for_later_items(self):
         gates = [threading.Event(), threading.Event()]
 
         def items():
@@ -501,37 +501,37 @@ class BatchTest(EngineTest):
         self.addCleanup(os.chdir, original_directory)
         os.chdir(self.work.name)
 
-    def run_batch(self, items, task=odd, **settings):
+    def run_batch(self, items, task=misbehave, **settings):
         return _codec.deserialize(
             _batch.run(self.context, task, items, {"single": True, "first": 100, **settings})
         )
 
     def test_calls_share_no_objects(self):
-        found = self.run_batch([Settings()] * 3, leak_state)
-        self.assertEqual(found["results"], [((0, None), [n]) for n in (1, 2, 3)])
+        batch = self.run_batch([Settings()] * 3, leak_state)
+        self.assertEqual(batch["results"], [((0, None), [n]) for n in (1, 2, 3)])
 
     def test_submissions_of_a_failed_call_do_not_affect_the_next(self):
         def refuse(params):
             raise Refusal("bad_request", "no")
 
         self.handlers["submit_execution"] = refuse
-        found = self.run_batch(["fails", "", ""], submits)
-        self.assertEqual((found["results"], list(found["failures"])), ([None, "", ""], [0]))
+        batch = self.run_batch(["fails", "", ""], submit_and_fail)
+        self.assertEqual((batch["results"], list(batch["failures"])), ([None, "", ""], [0]))
 
     def test_calls_are_isolated(self):
-        found = self.run_batch(
+        batch = self.run_batch(
             ["file", "", "raises", "exits", "lock", "suspends", "checkpoint", ""]
         )
-        self.assertEqual(found["results"], [["left"], [], None, None, None, None, None, []])
+        self.assertEqual(batch["results"], [["out"], [], None, None, None, None, None, []])
         self.assertEqual(
-            {position: failure["status"] for position, failure in found["failures"].items()},
+            {position: failure["status"] for position, failure in batch["failures"].items()},
             {2: "error", 4: "error", 5: "alone", 6: "alone"},
         )
-        self.assertEqual(found["failures"][2]["error"]["where"], 'odd("raises"), item 102')
-        self.assertIn("cannot be sent to another process", found["failures"][4]["error"]["message"])
+        self.assertEqual(batch["failures"][2]["error"]["where"], 'misbehave("raises"), item 102')
+        self.assertIn("cannot be sent to another process", batch["failures"][4]["error"]["message"])
 
     def test_call_with_a_large_map_needs_its_own_step(self):
-        self.assertEqual(self.run_batch([100], maps)["failures"], {0: {"status": "alone"}})
+        self.assertEqual(self.run_batch([100], nested_map)["failures"], {0: {"status": "alone"}})
         self.assertEqual(self.sent("submit_execution"), [])
 
     def test_repaired_item_is_not_called(self):
@@ -545,21 +545,21 @@ class BatchTest(EngineTest):
     def test_timeout_terminates_the_process_and_keeps_the_results(self):
         received, exited = {}, threading.Event()
         self.context.end = lambda method, params, linger: received.update(params)
-        real, os._exit = os._exit, lambda status: exited.set() or threading.Event().wait()
-        self.addCleanup(setattr, os, "_exit", real)
+        real_exit, os._exit = os._exit, lambda status: exited.set() or threading.Event().wait()
+        self.addCleanup(setattr, os, "_exit", real_exit)
         threading.Thread(
-            target=lambda: self.run_batch(["", "asleep", ""], timeout=1), daemon=True
+            target=lambda: self.run_batch(["", "sleeps", ""], timeout=1), daemon=True
         ).start()
         self.assertTrue(exited.wait(10))
-        found = _codec.deserialize(received["result"])
+        batch = _codec.deserialize(received["result"])
         self.assertEqual(
-            (found["results"], found["failures"]),
+            (batch["results"], batch["failures"]),
             (
                 [[], None],
                 {
                     1: {
                         "status": "timeout",
-                        "error": {"message": "odd took longer than its timeout of 1s"},
+                        "error": {"message": "misbehave took longer than its timeout of 1s"},
                     }
                 },
             ),

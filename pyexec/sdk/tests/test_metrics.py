@@ -1,4 +1,4 @@
-"""Metrics, progress and labels: their wire messages."""
+"""Wire messages for metrics, progress and labels."""
 
 import decimal
 from unittest import mock

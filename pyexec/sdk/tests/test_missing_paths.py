@@ -31,12 +31,12 @@ class MissingPathsTest(unittest.TestCase):
     def test_reports_paths_that_are_still_missing(self):
         os.path.exists("data/a.csv")
         os.path.exists(os.path.abspath("b.csv"))
-        os.path.exists("made")
-        os.mkdir("made")
+        os.path.exists("created")
+        os.mkdir("created")
         os.path.exists("/nowhere/else")
         with self.assertRaises(FileNotFoundError):
             open("c.csv")
-        os.listdir("made")
+        os.listdir("created")
         self.assertEqual(
             _missing_paths.end(), {"data/a.csv": False, "b.csv": False, "c.csv": False}
         )

@@ -217,7 +217,7 @@ class Report: ...
 @task()
 def both(): ...
 
-nameless = task()(lambda: 1)
+unnamed = task()(lambda: 1)
 partial = task(functools.partial(good.fn, 1))
 named = task(name="named")(functools.partial(good.fn, 1))
 """,
@@ -335,7 +335,7 @@ class OutsideRunTest(unittest.TestCase):
         self.assertIs(pickle.loads(pickle.dumps(twice)), twice)
         changed = pickle.loads(pickle.dumps(twice.with_retries(3)))
         self.assertEqual((changed(), changed.options.wire()), (2, {"retries": {"limit": 3}}))
-        with self.assertRaisesRegex(TypeError, "another task has taken its name"):
+        with self.assertRaisesRegex(TypeError, "another task has the same name"):
             pickle.dumps(first)
 
     def test_script_targets_can_be_sent_to_process_pools(self):
@@ -380,7 +380,7 @@ class NameTest(EngineTest):
         ):
             local.submit()
         with self.assertRaisesRegex(
-            TypeError, r"another task has taken its name \(.*, line \d+\).*name=\"twice_2\""
+            TypeError, r"another task has the same name \(.*, line \d+\).*name=\"twice_2\""
         ):
             first()
         twice.submit()

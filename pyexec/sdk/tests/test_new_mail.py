@@ -24,11 +24,11 @@ TEXT = "Content-Type: text/plain\n\nhi"
 
 def file(
     params: str = '; filename="a.pdf"',
-    kind: str = "application/pdf",
+    content_type: str = "application/pdf",
     disposition: str = "attachment",
     extra: str = "",
 ) -> str:
-    headers = f"Content-Type: {kind}\nContent-Transfer-Encoding: base64\nContent-Disposition: {disposition}{params}\n{extra}"
+    headers = f"Content-Type: {content_type}\nContent-Transfer-Encoding: base64\nContent-Disposition: {disposition}{params}\n{extra}"
     return f"{headers}\n{base64.encodebytes(PDF).decode()}"
 
 
@@ -74,7 +74,9 @@ class ParsingTest(unittest.TestCase):
             "PGP": multipart(
                 "signed", plain, file('; filename="signature.asc"', "application/pgp-signature")
             ),
-            "resource fork": multipart("appledouble", file(kind="application/applefile"), file()),
+            "resource fork": multipart(
+                "appledouble", file(content_type="application/applefile"), file()
+            ),
             "logo": multipart("mixed", signature, file()),
             "forwarded logo": multipart(
                 "mixed", "Content-Type: message/rfc822\n\n" + multipart("mixed", signature, file())
@@ -272,7 +274,7 @@ class PollingTest(unittest.TestCase):
                 [self.poll(existing=existing), self.poll(existing=existing)], [["new", "scan"], []]
             )
 
-    def test_mail_that_is_moved_back_gets_another_run(self) -> None:
+    def test_mail_that_is_moved_back_triggers_another_run(self) -> None:
         self.server.add("a")
         self.poll()
         self.server.mails = {2: self.server.mails[1]}
@@ -333,7 +335,7 @@ class PollingTest(unittest.TestCase):
         self.assertEqual(self.poll(), ["b"])
 
     def test_random_histories(self) -> None:
-        """Each email gets one run despite crashes, errors, deletions and slow migrations."""
+        """Each email triggers one run despite crashes, errors, deletions and slow migrations."""
         self.patch(MAX_FILES=3, SEARCH_PAGE=4, _FETCH_PAGE=3)
         parser = mock.patch.object(
             _mime, "parse", lambda raw, received: Mail(subject=raw.split()[1].decode())

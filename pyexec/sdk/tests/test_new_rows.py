@@ -49,7 +49,7 @@ class NewRowsTestCase(unittest.TestCase):
 
 
 class PollingTest(NewRowsTestCase):
-    def test_late_commits_get_one_run_each(self) -> None:
+    def test_late_commits_trigger_one_run_each(self) -> None:
         self.insert(104, 106, 108)
         self.assertEqual(self.poll(), [104, 106, 108])
         self.insert(105, 107, 109)
@@ -104,7 +104,7 @@ class PollingTest(NewRowsTestCase):
             self.insert(id, item=item)
         self.assertEqual([self.poll(), self.poll()], [[1, 2, 3], [4]])
 
-    def test_row_beyond_the_limit_is_reported_once(self) -> None:
+    def test_row_beyond_the_lookback_is_reported_once(self) -> None:
         self.patch(MIN_WINDOW=2)
         self.insert(1, 3, 4, 5)
         self.poll()
@@ -186,7 +186,7 @@ class PollingTest(NewRowsTestCase):
             self.poll()
 
     def test_random_histories(self) -> None:
-        """Each committed row gets one run. If it is beyond the limit, it is reported instead."""
+        """Each committed row triggers one run, or is reported if it is beyond the lookback."""
         self.patch(MIN_WINDOW=2, BAND_ROWS=10, MAX_BANDS=100)
         for seed in range(18):
             with self.subTest(seed=seed):
@@ -261,8 +261,8 @@ class DriverTest(NewRowsTestCase):
                 self.subTest(style),
                 mock.patch.dict(sys.modules, driver=types.SimpleNamespace(paramstyle=style)),
             ):
-                found = new_rows(connect, "select id from orders where item = '100%'")({})
-                self.assertEqual(found, [{"id": 1}, {"id": 2}])
+                rows = new_rows(connect, "select id from orders where item = '100%'")({})
+                self.assertEqual(rows, [{"id": 1}, {"id": 2}])
 
     def test_value_that_does_not_round_trip_is_rejected(self) -> None:
         self.insert(1, at="2027-01-01T10:00")
@@ -287,7 +287,7 @@ class DriverTest(NewRowsTestCase):
                 (lambda: self.poll(order_by="id desc"), "plain column names"),
                 (lambda: self.poll(max_per_poll=0), "from 1 to"),
                 (lambda: self.poll(order_by="item"), 'order_by="created_at", key="item"'),
-                (lambda: self.poll(order_by="created_at"), 'tell them apart, such as key="id"'),
+                (lambda: self.poll(order_by="created_at"), 'distinguish them, such as key="id"'),
                 (lambda: self.poll(order_by="created_at", key="id"), "too many to track"),
             ]:
                 with (

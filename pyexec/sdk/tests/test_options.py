@@ -145,7 +145,7 @@ class OptionsTest(unittest.TestCase):
                 self.assertEqual(describe(time), describe(5400))
 
     def test_invalid_values_are_rejected(self):
-        for options, kind, text in [
+        for options, error_type, pattern in [
             ({"wait": "z"}, ValueError, r"Unrecognised parameter in wait \(z\)"),
             ({"memo": ["z"]}, ValueError, r"Unrecognised parameter in memo \(z\)"),
             (
@@ -183,7 +183,7 @@ class OptionsTest(unittest.TestCase):
             ),
             ({"rates": {}}, TypeError, "did you mean rate\\?$"),
         ]:
-            with self.subTest(options=options), self.assertRaisesRegex(kind, text):
+            with self.subTest(options=options), self.assertRaisesRegex(error_type, pattern):
                 wire(**options)
         with self.assertRaisesRegex(ValueError, r"Unrecognised parameter in Cache.params \(z\)"):
             wire(cache=cf.Cache(params="z"))
@@ -221,7 +221,7 @@ class OptionsTest(unittest.TestCase):
                 with self.assertRaisesRegex(TypeError, "^Invalid 'when' argument: "):
                     cf.Retries(when=when)
 
-    def test_with(self):
+    def test_with_methods_return_copies(self):
         @cf.task(retries=1)
         def target(a):
             return a
@@ -252,7 +252,7 @@ class OptionsTest(unittest.TestCase):
             (3, "target", __name__, target.fn),
         )
 
-    def test_objects(self):
+    def test_option_objects_are_immutable_values(self):
         cache = cf.Cache(5, params=["a"])
         self.assertEqual(cache, cf.Cache(5, params=("a",)))
         self.assertEqual(hash(cache), hash(cf.Cache(5, params=("a",))))

@@ -20,15 +20,15 @@ class OutputTest(EngineTest):
     def setUp(self):
         super().setUp()
         read, write = os.pipe()
-        self.raw, self.real = (
+        self.raw, self.original = (
             os.fdopen(read, "rb"),
             io.TextIOWrapper(os.fdopen(write, "wb", 0), "utf-8"),
         )
-        self.stream = _output.Output(self.context, 3, self.real, "<stderr>")
+        self.stream = _output.Output(self.context, 3, self.original, "<stderr>")
 
     def tearDown(self):
         self.raw.close()
-        self.real.close()
+        self.original.close()
         super().tearDown()
 
     def lines(self):
@@ -68,11 +68,11 @@ class OutputTest(EngineTest):
                 logging.LogRecord("root", 40, __file__, 1, "failed", (), sys.exc_info())
             )
             traceback.print_exc(file=self.stream)
-        shown = [line for _, line, _ in self.lines()]
+        logged = [line for _, line, _ in self.lines()]
         self.assertEqual(
-            [line.split(",")[0] for line in shown if "File" in line], [f'  File "{__file__}"'] * 2
+            [line.split(",")[0] for line in logged if "File" in line], [f'  File "{__file__}"'] * 2
         )
-        self.assertEqual([line for line in shown if "raise" in line], [])
+        self.assertEqual([line for line in logged if "raise" in line], [])
 
     def test_record_does_not_continue_a_progress_bar(self):
         self.stream.write("\r 50%")
@@ -89,13 +89,13 @@ class OutputTest(EngineTest):
             "erased at the end": (["\r 50%", "\r    \r"], []),
             "Windows line endings": (["a\r\n", "b\r\n"], ["a", "b"]),
         }
-        for name, (texts, want) in cases.items():
+        for name, (writes, want) in cases.items():
             with self.subTest(name), mock.patch.object(_output, "PROGRESS_INTERVAL", float("inf")):
                 self.received.clear()
-                for text in texts:
+                for text in writes:
                     self.stream.write(text)
                     self.stream.flush()
-                self.stream._send_rest(final=True)
+                self.stream._send_partial_line(final=True)
                 self.assertEqual([line for _, line, _ in self.lines()], want)
 
     def test_slow_progress_bar_is_logged_periodically(self):
@@ -105,7 +105,7 @@ class OutputTest(EngineTest):
                 self.stream.flush()
         self.assertEqual([line for _, line, _ in self.lines()], [" 1%", " 2%"])
 
-    def forked(self):
+    def simulate_fork(self):
         """Simulates a child forked by user code, and returns the list of its writes."""
         self.addCleanup(setattr, self.context.channel, "pid", os.getpid())
         self.context.channel.pid += 1
@@ -121,7 +121,7 @@ class OutputTest(EngineTest):
         return written
 
     def test_forked_process_sends_each_message_in_one_write(self):
-        written = self.forked()
+        written = self.simulate_fork()
         print("line", 1, "ends here", file=self.stream)
         logging.StreamHandler(self.stream).emit(
             logging.LogRecord("shop", 40, __file__, 1, "two\nlines", (), None)
@@ -147,7 +147,7 @@ class OutputTest(EngineTest):
         )
 
     def test_long_lines_from_a_forked_process(self):
-        written = self.forked()
+        written = self.simulate_fork()
         self.stream.write("\x01" * 30000 + "\n")
         lines = written[0].splitlines()
         self.assertLess(max(map(len, lines)), 65536)
@@ -157,9 +157,9 @@ class OutputTest(EngineTest):
         )
 
     def test_forked_process_can_redirect_its_output(self):
-        written = self.forked()
+        written = self.simulate_fork()
         with tempfile.TemporaryFile() as file:
-            os.dup2(file.fileno(), self.real.fileno())
+            os.dup2(file.fileno(), self.original.fileno())
             print("into the file", file=self.stream)
         self.assertEqual(b"".join(written), b"into the file\n")
 

@@ -150,7 +150,7 @@ class PromptTest(EngineTest):
         value = uuid.SafeUUID.safe  # older versions stored objects as fragment files
         cf.Prompt("{a}").submit(a=value)
         data = pickle.dumps(value)
-        file = [
+        fragment = [
             "fragment",
             "pickle",
             hashlib.sha256(data).hexdigest(),
@@ -161,7 +161,7 @@ class PromptTest(EngineTest):
             "type": "inline",
             "format": "json",
             "value": {"type": "ref", "index": 0},
-            "references": [file],
+            "references": [fragment],
         }
         text = "{a}" + json.dumps({"a": content}, sort_keys=True)
         self.assertEqual(

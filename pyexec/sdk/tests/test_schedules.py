@@ -19,11 +19,11 @@ class SchedulesTest(unittest.TestCase):
             pass
 
         @workflow(every="15m", catch_up="all")
-        def often():
+        def frequent():
             pass
 
         @workflow
-        def never():
+        def unscheduled():
             pass
 
         self.assertEqual(
@@ -36,8 +36,8 @@ class SchedulesTest(unittest.TestCase):
                 "jitter": 300_000,
             },
         )
-        self.assertEqual(often.definition["schedule"], {"every": 900_000, "catchUp": "all"})
-        self.assertNotIn("schedule", never.definition)
+        self.assertEqual(frequent.definition["schedule"], {"every": 900_000, "catchUp": "all"})
+        self.assertNotIn("schedule", unscheduled.definition)
 
     def test_manifest_has_the_calendar(self):
         @workflow(schedule="0 9 25 * *", calendar="bank", free_day="before")
@@ -87,5 +87,5 @@ class SchedulesTest(unittest.TestCase):
         self.assertEqual(type(coflux.scheduled_time().tzinfo).__name__, "ZoneInfo")
         context.zone_offset = -4 * 3600  # the node has newer rules than Python
         self.assertEqual(str(coflux.scheduled_time()), "2025-12-31 20:00:00-04:00")
-        context.zone, context.zone_offset = "Unknown/Here", 3600
+        context.zone, context.zone_offset = "Unknown/Zone", 3600
         self.assertEqual(str(coflux.scheduled_time()), "2026-01-01 01:00:00+01:00")

@@ -14,7 +14,7 @@ class Color(enum.Enum):
     PAIR = (1, 2)
 
 
-class Open(enum.Enum):
+class OpenEnum(enum.Enum):
     A = 1
 
     @classmethod
@@ -29,7 +29,7 @@ class Fields:
 @dataclasses.dataclass
 class Plan:
     days: int
-    then: "Plan | None" = None
+    parent: "Plan | None" = None
     cost: float = dataclasses.field(default=0, init=False)
 
 
@@ -37,8 +37,8 @@ NULL = {"type": "null"}
 
 
 class SchemasTest(unittest.TestCase):
-    def test_kinds(self):
-        for kind, want in [
+    def test_annotations(self):
+        for annotation, want in [
             (bool, {"type": "boolean"}),
             ("bool", {"type": "boolean"}),
             (int, {"type": "integer"}),
@@ -65,24 +65,24 @@ class SchemasTest(unittest.TestCase):
             (Fields, None),
             (list, {"type": "array"}),
             # These have no schema, so they accept everything.
-            (Open, None),
+            (OpenEnum, None),
             (typing.Any, None),
-            (int | Open, None),
+            (int | OpenEnum, None),
             ("Unknown", None),
         ]:
-            with self.subTest(kind=kind):
+            with self.subTest(annotation=annotation):
 
                 def fn(x):
                     pass
 
-                fn.__annotations__["x"] = kind
+                fn.__annotations__["x"] = annotation
                 self.assertEqual(_schemas.schemas(fn).get("x"), want)
 
     def test_dataclasses(self):
         def fn(plan: Plan):
             pass
 
-        fields = {"days": {"type": "integer"}, "then": {"anyOf": [{"type": "object"}, NULL]}}
+        fields = {"days": {"type": "integer"}, "parent": {"anyOf": [{"type": "object"}, NULL]}}
         want = {
             "type": "object",
             "properties": fields,

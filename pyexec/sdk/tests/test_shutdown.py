@@ -13,16 +13,16 @@ def noop():
 
 class ShutdownTest(unittest.TestCase):
     def test_linger_duration(self):
-        node = {"linger_ms": 300_000}
+        node_params = {"linger_ms": 300_000}
         for options, params, value, want in (
-            ({}, node, 1, 300),
+            ({}, node_params, 1, 300),
             ({}, {}, 1, 5),
-            ({}, {**node, "timeout_ms": 60_000}, 1, 50),  # ten seconds have passed
-            ({}, {**node, "timeout_ms": 11_000}, 1, 5),
-            ({"linger": 3600}, node, 1, 3600),
-            ({"linger": 0}, node, 1, 5),
-            ({"recurrent": True}, node, None, 5),
-            ({"recurrent": True}, node, 1, 300),
+            ({}, {**node_params, "timeout_ms": 60_000}, 1, 50),  # ten seconds have passed
+            ({}, {**node_params, "timeout_ms": 11_000}, 1, 5),
+            ({"linger": 3600}, node_params, 1, 3600),
+            ({"linger": 0}, node_params, 1, 5),
+            ({"recurrent": True}, node_params, None, 5),
+            ({"recurrent": True}, node_params, 1, 300),
         ):
             with self.subTest(options=options, params=params, value=value):
                 target = cf.task(**options)(noop)

@@ -141,14 +141,14 @@ class StoredDataTest(unittest.TestCase):
         for name in self.stored["names"]:
             with self.subTest(name):
                 module, _, attribute = name.rpartition(".")
-                found = _fragments._load(f"c{module}\n{attribute}\n.".encode())
-                self.assertEqual(found.__name__, attribute)
+                resolved = _fragments._load(f"c{module}\n{attribute}\n.".encode())
+                self.assertEqual(resolved.__name__, attribute)
 
     def test_keys_are_unchanged(self):
         if VERSION not in self.stored["keys"]:
             self.skipTest("no keys were recorded with this version of Python")
-        found = {name: keys(value) for name, value in samples().items() if name != "closure"}
-        self.assertEqual(found, self.stored["keys"][VERSION])
+        got = {name: keys(value) for name, value in samples().items() if name != "closure"}
+        self.assertEqual(got, self.stored["keys"][VERSION])
 
     def test_code_hashes_are_unchanged(self):
         self.assertEqual(hashed_names(self.stored["public"]), self.stored["hashed names"])

@@ -146,13 +146,13 @@ class StreamTest(EngineTest):
     def test_failing_writer(self):
         def fails():
             yield 1
-            raise ValueError("no more")
+            raise ValueError("boom")
 
         cf.stream(fails(), buffer=None)
         [(_, item), (_, end)] = self.written()
         self.assertEqual(
             (item["value"], end["error"]["type"], end["error"]["message"]),
-            (inline(1), "builtins.ValueError", "no more"),
+            (inline(1), "builtins.ValueError", "boom"),
         )
 
     def test_force_closed_writer(self):
@@ -329,8 +329,8 @@ class StreamTest(EngineTest):
         self.assertEqual(len(self.sent("stream_unsubscribe")), 2)
 
     def test_close_reasons(self):
-        failure = {"type": "builtins.ValueError", "message": "no more", "frames": []}
-        for number, (reason, error, kind) in enumerate([
+        failure = {"type": "builtins.ValueError", "message": "boom", "frames": []}
+        for number, (reason, error, error_type) in enumerate([
             ("errored", failure, ValueError), ("cancelled", None, cf.ExecutionCancelled), ("abandoned", None, cf.ExecutionAbandoned),
             ("crashed", None, cf.ExecutionCrashed), ("timeout", None, cf.ExecutionTimeout), ("recurred", None, cf.StreamSuperseded),
             ("not_found", None, cf.ExecutionError),
@@ -338,7 +338,7 @@ class StreamTest(EngineTest):
             with self.subTest(reason):
                 reader = self.read(cf.Stream("R:2_0"), [0], reason, error, number)
                 self.assertEqual(next(reader), 0)
-                with self.assertRaises(kind):
+                with self.assertRaises(error_type):
                     next(reader)
                 self.assertEqual(list(reader), [])
 
@@ -383,11 +383,11 @@ class LocalTest(unittest.TestCase):
         @cf.task
         def fails():
             yield 1
-            raise ValueError("no more")
+            raise ValueError("boom")
 
         reader = iter(fails())
         self.assertEqual(next(reader), 1)
-        with self.assertRaisesRegex(ValueError, "no more"):
+        with self.assertRaisesRegex(ValueError, "boom"):
             next(reader)
 
 

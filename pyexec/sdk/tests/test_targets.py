@@ -19,7 +19,7 @@ def add(a, b=10, c=100):
 
 
 @cf.workflow()
-async def later(x):
+async def echo(x):
     return x
 
 
@@ -31,7 +31,7 @@ class TargetTest(unittest.TestCase):
     def test_plain_calls_run_the_function(self):
         self.assertEqual(add(1), 111)
         self.assertEqual(add(1, c=2), 13)
-        self.assertEqual(later(3), 3)
+        self.assertEqual(echo(3), 3)
         self.assertEqual((add.__name__, add.__doc__, add.module), ("add", "Adds.", __name__))
 
     def test_handles_and_assets_require_a_run(self):
@@ -61,12 +61,12 @@ class TargetTest(unittest.TestCase):
                 packed(add, *args, **kwargs)
 
     def test_stubs(self):
-        @cf.stub("other.place", name="remote", type="workflow", retries=1)
+        @cf.stub("other.mod", name="remote", type="workflow", retries=1)
         def stub(a, b=2):
             return a + b
 
         self.assertEqual(
-            (stub.module, stub.name, stub.kind, stub(1)), ("other.place", "remote", "workflow", 3)
+            (stub.module, stub.name, stub.kind, stub(1)), ("other.mod", "remote", "workflow", 3)
         )
         self.assertEqual((packed(stub, a=1), stub.options.wire()), ([1], {"retries": {"limit": 1}}))
         with self.assertRaisesRegex(ValueError, "'task' or 'workflow', not 'x'"):
@@ -105,7 +105,7 @@ class TargetTest(unittest.TestCase):
 
     def test_call_in_a_running_loop_returns_a_coroutine(self):
         async def main():
-            return await later(4)
+            return await echo(4)
 
         self.assertEqual(asyncio.run(main()), 4)
 
@@ -125,7 +125,7 @@ class TargetTest(unittest.TestCase):
         def all_kinds(a, b=2, /, c=3, *rest, d, e=5, **others):
             return a, b, c, rest, d, e, others
 
-        shapes = [
+        functions = [
             all_kinds,
             lambda *a: a,
             lambda **k: k,
@@ -150,7 +150,7 @@ class TargetTest(unittest.TestCase):
             ((1,), {}),
         ]
         checked = 0
-        for number, fn in enumerate(shapes):
+        for number, fn in enumerate(functions):
             target = cf.task(name="t")(fn)
             for args, kwargs in calls:
                 try:
@@ -167,7 +167,7 @@ class TargetTest(unittest.TestCase):
             cf.task(name="t")(lambda *a: a).parameters.unpack("t", ["x"])
 
     def test_input_models(self):
-        def fn(a: cf.Input[int], b: "cf.Input[str] | None", c: "Nowhere", d, e: cf.Input):  # noqa: F821
+        def fn(a: cf.Input[int], b: "cf.Input[str] | None", c: "Undefined", d, e: cf.Input):  # noqa: F821
             pass
 
         got = _handles.retype(fn, [cf.Input(str(i)) for i in range(5)])
@@ -186,7 +186,7 @@ class TargetTest(unittest.TestCase):
         }
         self.assertEqual(public - {"TYPE_CHECKING"}, set(cf.__all__) - {"__version__"})
         self.assertEqual(set(cf.__all__) - set(dir(cf)), set())
-        self.assertRaises(AttributeError, lambda: cf.nothing)
+        self.assertRaises(AttributeError, lambda: cf.no_such_name)
 
 
 class Declined(LookupError):
@@ -216,7 +216,7 @@ class ErrorTest(unittest.TestCase):
             "builtins.int",
             "",
             "builtins.BaseException",
-            "Odd",
+            "Bogus",
         ]:
             exc = _failures.rebuild(name, "text")
             self.assertIs(type(exc), cf.ExecutionError)
@@ -236,13 +236,13 @@ class ErrorTest(unittest.TestCase):
                 {"errno": 2, "strerror": "No such file", "filename": "f.csv"},
             ),
             (KeyError("price"), {"args": ("price",)}),
-            (json.JSONDecodeError("odd", "{", 1), {"msg": "odd", "pos": 1, "lineno": 1}),
+            (json.JSONDecodeError("bad", "{", 1), {"msg": "bad", "pos": 1, "lineno": 1}),
             (
-                UnicodeDecodeError("utf-8", b"\xff", 0, 1, "why"),
-                {"object": b"\xff", "reason": "why"},
+                UnicodeDecodeError("utf-8", b"\xff", 0, 1, "invalid"),
+                {"object": b"\xff", "reason": "invalid"},
             ),
             (ModuleNotFoundError("no x", name="x"), {"name": "x"}),
-            (SystemExit("why"), {"code": "why"}),
+            (SystemExit("fatal"), {"code": "fatal"}),
             (KeyboardInterrupt(), {"args": ()}),
             (asyncio.CancelledError(), {"args": ()}),
             (decline, {"key": "k7", "reason": "late", "args": ("no such key: k7",)}),
@@ -269,7 +269,7 @@ class ErrorTest(unittest.TestCase):
         sent = _traceback.describe(group, None)
         got = _failures.rebuild(sent["type"], sent["message"], sent["exact"])
         self.assertEqual(
-            [got.split(kind)[0].exceptions[0].args for kind in (Declined, OSError)],
+            [got.split(cls)[0].exceptions[0].args for cls in (Declined, OSError)],
             [("no such key: k7",), (2, "no")],
         )
 

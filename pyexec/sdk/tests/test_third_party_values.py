@@ -57,7 +57,7 @@ if pydantic is not None:
 
         @pydantic.computed_field
         @property
-        def twice(self) -> int:
+        def doubled(self) -> int:
             return 2 * self.cents
 
     class Box(pydantic.BaseModel, typing.Generic[Content]):

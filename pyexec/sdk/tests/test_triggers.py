@@ -67,12 +67,12 @@ class DeclarationTest(unittest.TestCase):
     def test_workflow_names(self) -> None:
         def after() -> None: ...
 
-        found = declared(finished("a.b.load", "a.b/other", "near"), after)
+        got = declared(finished("a.b.load", "a.b/other", "sibling"), after)
         self.assertEqual(
-            found,
+            got,
             {
                 "kind": "finished",
-                "what": ["a.b/load", "a.b/other", f"{__name__}/near"],
+                "what": ["a.b/load", "a.b/other", f"{__name__}/sibling"],
                 "bare": True,
             },
         )
@@ -116,19 +116,19 @@ class FakeNode:
         self.warnings: list[str] = []
 
     def poll(self) -> list[Any]:
-        self.found: list[Any] = []
+        self.events: list[Any] = []
         try:
             _poll.run(self, self.target)
         finally:
             _context.leave()
-        return self.found
+        return self.events
 
     def serialize(self, value: object, source: str) -> Any:
         _context.leave()
         return _codec.serialize(value, self.directory, source=source)
 
     def submit(self, params: dict[str, Any]) -> None:
-        self.found.append(_codec.deserialize(params["arguments"][0]))
+        self.events.append(_codec.deserialize(params["arguments"][0]))
 
     def notify(self, method: str, params: dict[str, Any]) -> None:
         self.checkpoints.update(params["set"])
@@ -182,7 +182,7 @@ class PollTest(unittest.TestCase):
         for value in ("text", {"id": 1}, 7):
             with (
                 self.subTest(value),
-                self.assertRaisesRegex(TypeError, r"use \[event\] for a single one"),
+                self.assertRaisesRegex(TypeError, r"use \[event\] for a single event"),
             ):
                 self.node(lambda state, value=value: value).poll()
 

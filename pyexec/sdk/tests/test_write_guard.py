@@ -15,9 +15,9 @@ from coflux._runtime._write_guard import WriteGuard
 
 class WriteGuardTest(unittest.TestCase):
     def setUp(self):
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        self.path = pathlib.Path(folder.name, "result.csv")
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        self.path = pathlib.Path(directory.name, "result.csv")
         self.path.write_text("yesterday")
         self.guard = WriteGuard()
         self.addCleanup(lambda: self.guard.end())

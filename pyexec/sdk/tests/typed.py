@@ -20,7 +20,7 @@ def add(a: int, b: int = 2) -> int:
 @cf.workflow(
     requires={"gpu": True, "zone": ["a", "b"]}, durable=True, priority=8, rate={"api": "10/m"}
 )
-async def later(text: str) -> list[str]:
+async def async_flow(text: str) -> list[str]:
     return [text]
 
 
@@ -70,9 +70,16 @@ def check(model: type[cf.ModelSchema]) -> None:
     assert_type(add.with_retries(1).with_memo(False).submit(1).result(), int)
     assert_type(add.submit(1).poll(), int | None)
     assert_type(add.submit(1).poll(5, default="x"), int | str)
-    assert_type(later.submit("x").result(), list[str])
-    values: list[str] = later("x")  # outside of async code
-    print(later("x")[0], len(later("x")), bare_flow() + 1, [*later("x")], later("x").pop(), values)
+    assert_type(async_flow.submit("x").result(), list[str])
+    values: list[str] = async_flow("x")  # outside of async code
+    print(
+        async_flow("x")[0],
+        len(async_flow("x")),
+        bare_flow() + 1,
+        [*async_flow("x")],
+        async_flow("x").pop(),
+        values,
+    )
     print(untyped(1).anything)
     assert_type(add.map([1, 2], range(2)), list[int])
     assert_type(add.imap(n for n in range(3)), Iterator[int])
@@ -80,18 +87,18 @@ def check(model: type[cf.ModelSchema]) -> None:
     assert_type(add.imap([1], [2], return_exceptions=True), Iterator[int | Exception])
     assert_type(add.with_retries(1).map([True], chunksize=2), list[int])
     assert_type(bare.map([1], ["a"], ["b"]), list[float])
-    assert_type(later.map(["x"]), list[list[str]])
+    assert_type(async_flow.map(["x"]), list[list[str]])
     assert_type(bare.submit(1, "a", key=True).result(), float)
     assert_type(bare_flow.submit(), cf.Execution[int])
     assert_type(remote.submit(1.0).result(), bool)
     assert_type(cf.select([add.submit(1)]), tuple[cf.Execution[int], list[cf.Execution[int]]])
-    prompt = cf.Prompt("Well, {who}?", Answer).with_key("k")
-    assert_type(prompt(who="Joe"), Answer)
-    assert_type(prompt.submit(who="Joe"), cf.Input[Answer])
+    prompt = cf.Prompt("Approve {name}?", Answer).with_key("k")
+    assert_type(prompt(name="Joe"), Answer)
+    assert_type(prompt.submit(name="Joe"), cf.Input[Answer])
     assert_type([item for item in cf.progress(["a"])], list[str])
     cf.label(customer=4711, region=None)
     assert_type(cf.asset({"a.txt": "b.txt"})["a.txt"].size, int)
-    assert_type(cf.Client("node1").submit("shop.flows/ship", 7, who="Joe"), cf.Run[Any])
+    assert_type(cf.Client("node1").submit("shop.flows/ship", 7, name="Joe"), cf.Run[Any])
     assert_type(cf.Client().submit(remote.with_retries(1), 1.5).result(), bool)
     assert_type(cf.stream(n for n in range(3)).partition(2, 0), cf.Stream[int])
     assert_type([text for text in cf.stream(n for n in "ab")], list[str])
@@ -111,7 +118,7 @@ def check(model: type[cf.ModelSchema]) -> None:
     add.map(["wrong"])  # type: ignore[list-item]
     add.imap([1], ["wrong"])  # type: ignore[list-item]
     cf.workflow(schedule="0 2 * * *", overlap="skipp")  # type: ignore[call-overload]
-    cf.nothing  # type: ignore[attr-defined]
+    cf.no_such_name  # type: ignore[attr-defined]
 
 
 async def check_async() -> None:
@@ -119,19 +126,19 @@ async def check_async() -> None:
     assert_type(length, int)
     if not MYPY:  # see AsyncCall in _decorators.py
         assert_type(await bare_flow(), int)
-        assert_type(await later.with_retries(2)("x"), list[str])
-    (await asyncio.wait_for(later("x"), 1)).append("y")
+        assert_type(await async_flow.with_retries(2)("x"), list[str])
+    (await asyncio.wait_for(async_flow("x"), 1)).append("y")
     (await asyncio.create_task(bare_flow())).bit_length()
-    assert_type(await later.submit("x"), list[str])
+    assert_type(await async_flow.submit("x"), list[str])
     assert_type(await cf.next_event("key", int, timeout="1h"), int)
     assert_type(cf.wait_for_event("key", list[str]), list[str])
     assert_type(cf.next_event("key", int).poll(), int | None)
-    await asyncio.gather(later("x"), later.with_retries(2)("y"))
-    await later(1)  # type: ignore[arg-type]
+    await asyncio.gather(async_flow("x"), async_flow.with_retries(2)("y"))
+    await async_flow(1)  # type: ignore[arg-type]
 
 
 def check_fixture(mesh: Mesh) -> None:
-    assert_type(mesh.run(later, "x", at="2026-01-31"), list[str])
+    assert_type(mesh.run(async_flow, "x", at="2026-01-31"), list[str])
     assert_type(mesh.submit(add, 1).result(), int)
     assert_type(mesh.check_replay(bare_flow), int)
 

@@ -51,7 +51,7 @@ def build_editable(
 
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
     """Fails, because the repository itself is the source distribution."""
-    sys.exit("coflux-node has no source package: build only the wheel, with --wheel.")
+    sys.exit("coflux-node has no source distribution: build only the wheel, with --wheel.")
 
 
 def _find_go(env: dict[str, str]) -> str:
@@ -59,9 +59,9 @@ def _find_go(env: dict[str, str]) -> str:
     (needed,) = re.findall(r"(?m)^go (\d+\.\d+)", Path("go.mod").read_text(encoding="utf-8"))
     go = shutil.which("go")
     if go is None:
-        problem = "there is no 'go' on PATH"
+        problem = "'go' was not found on PATH"
     else:
-        # Next to go.mod, Go 1.21 and later download the required version, unless that is disabled
+        # Go 1.21 and later download the version that go.mod requires, unless that is disabled
         # or fails.
         result = subprocess.run(
             [go, "version"], env=env, capture_output=True, text=True, errors="replace", check=False
@@ -73,7 +73,7 @@ def _find_go(env: dict[str, str]) -> str:
         elif _numbers(found[1]) < _numbers(needed):
             problem = f"{go} is Go {found[1]}"
             if _numbers(found[1]) >= [1, 21]:
-                problem += " and may not download a newer one (GOTOOLCHAIN=auto allows that)"
+                problem += " and is not allowed to download a newer one (set GOTOOLCHAIN=auto)"
         else:
             return go
     sys.exit(

@@ -12,11 +12,11 @@ import (
 // forgetAssetsBatchSize is the maximum number of assets in one ForgetAssets request.
 const forgetAssetsBatchSize = 500
 
-// forEachAssetBlob calls keep for each blob of an asset that has a row.
-func (r References) forEachAssetBlob(ctx context.Context, a *state.Asset, keep func(key string)) error {
-	keep(a.BlobKey)
+// forEachAssetBlob calls visit for each blob of an asset that has a row.
+func (r References) forEachAssetBlob(ctx context.Context, a *state.Asset, visit func(key string)) error {
+	visit(a.BlobKey)
 	if a.Entry != nil {
-		keep(a.Entry.BlobKey)
+		visit(a.Entry.BlobKey)
 		return nil
 	}
 	list, err := r.Assets(ctx, a.BlobKey)
@@ -24,7 +24,7 @@ func (r References) forEachAssetBlob(ctx context.Context, a *state.Asset, keep f
 		return fmt.Errorf("cannot read the file list of asset %s: %w", a.ID, err)
 	}
 	for _, e := range list.Entries {
-		keep(e.BlobKey)
+		visit(e.BlobKey)
 	}
 	return nil
 }
@@ -35,7 +35,7 @@ func (c *collector) forgetAssets(ctx context.Context, v *state.View, unused []st
 	if len(unused) == 0 {
 		return nil
 	}
-	cutoff := scheduler.ForgetBefore(v.Meta().Time)
+	cutoff := scheduler.AssetGCCutoff(v.Meta().Time)
 	for batch := range slices.Chunk(unused, forgetAssetsBatchSize) {
 		if err := c.forget(ctx, &scheduler.ForgetAssets{Assets: batch, Before: cutoff}); err != nil {
 			return fmt.Errorf("cannot remove unreferenced assets yet: %w", err)

@@ -10,18 +10,18 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// asset stores a list and its files, and returns the row of the asset.
+// asset stores an asset's file list and files, and returns the asset's row.
 func (h *gcFixture) asset(id string, files ...string) *state.Asset {
 	h.t.Helper()
 	l := asset.List{Name: &id, Entries: map[string]asset.Entry{}}
 	for _, f := range files {
 		l.Entries[f] = asset.Entry{BlobKey: h.put(f)}
 	}
-	text, err := asset.Encode(l)
+	encoded, err := asset.Encode(l)
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	key := h.put(string(text))
+	key := h.put(string(encoded))
 	if h.lists == nil {
 		h.lists = map[string]asset.List{}
 	}
@@ -34,16 +34,16 @@ func (h *gcFixture) asset(id string, files ...string) *state.Asset {
 func TestAssetFilesAreKeptWhileRowExists(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)
-	persisted, read, given, packed, logged, unused := h.asset("made", "m1", "m2"), h.asset("read", "r1", "m1"), h.asset("given", "g1", "g2"),
+	persisted, read, cached, packed, logged, unused := h.asset("persisted", "m1", "m2"), h.asset("read", "r1", "m1"), h.asset("cached", "g1", "g2"),
 		h.asset("packed", "p1", "p2"), h.asset("logged", "l1", "l2"), h.asset("unused", "u1", "m2")
-	singleFile := h.asset("only", "o1")
+	singleFile := h.asset("single", "o1")
 	singleFile.Entry = &state.AssetEntry{Path: "o1", BlobKey: h.key("o1")}
 	delete(h.lists, singleFile.BlobKey) // the list of a single-file asset is never read
-	h.putRows(persisted, read, given, packed, logged, unused, singleFile,
-		&state.Persisted{Execution: "R:1:1", Asset: "made", BlobKey: persisted.BlobKey},
-		&state.Persisted{Execution: "R:1:1", Asset: "only", BlobKey: singleFile.BlobKey},
+	h.putRows(persisted, read, cached, packed, logged, unused, singleFile,
+		&state.PersistedAsset{Execution: "R:1:1", Asset: "persisted", BlobKey: persisted.BlobKey},
+		&state.PersistedAsset{Execution: "R:1:1", Asset: "single", BlobKey: singleFile.BlobKey},
 		&state.Dependency{Execution: "R:1:1", On: "read", BlobKey: read.BlobKey},
-		&state.CachedValue{Workspace: "W", Key: "k", Value: state.Value{References: []state.Reference{given.Reference()}}},
+		&state.CachedValue{Workspace: "W", Key: "k", Value: state.Value{References: []state.Reference{cached.Reference()}}},
 		&state.Pack{ID: "P", BlobKey: h.put("pack"), RefsKey: h.put("refs"), Runs: "Rx\n"})
 	c.Archived = func(context.Context, string) ([]string, error) { return []string{packed.BlobKey}, nil }
 	h.logs = []string{logged.BlobKey}
@@ -90,7 +90,7 @@ func TestAssetDeletionHasGracePeriod(t *testing.T) {
 	var requests []*scheduler.ForgetAssets
 	c.forget = func(_ context.Context, r *scheduler.ForgetAssets) error { requests = append(requests, r); return nil }
 	h.age()
-	if _, err := c.round(t.Context()); err != nil || len(requests) != 1 || requests[0].Before != scheduler.ForgetBefore(h.store.View().Meta().Time) {
+	if _, err := c.round(t.Context()); err != nil || len(requests) != 1 || requests[0].Before != scheduler.AssetGCCutoff(h.store.View().Meta().Time) {
 		t.Errorf("%+v %v", requests, err)
 	}
 }

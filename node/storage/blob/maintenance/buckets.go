@@ -12,20 +12,20 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3"
 )
 
-// bucketPart is the part of a bucket that one mesh uses. Its prefix ends with the cluster ID, so
-// that no mesh removes the blobs of another.
-type bucketPart struct {
+// meshBucket is the part of a bucket that one mesh uses. Its prefix ends with the cluster ID, so
+// that one mesh never removes another's blobs.
+type meshBucket struct {
 	location string // s3://BUCKET[/PREFIX]
 	cluster  func() string
 
-	mu        sync.Mutex // guards the next two fields
-	opened    *s3.Bucket // nil before the first use
-	openedFor string     // the cluster for which it was opened
+	mu            sync.Mutex // guards the next two fields
+	client        *s3.Bucket // nil before the first use
+	clientCluster string     // the cluster for which client was opened
 }
 
 // open returns the bucket's client, which all requests share along with its connections. It returns
 // an error while the node belongs to no mesh.
-func (p *bucketPart) open() (*s3.Bucket, error) {
+func (p *meshBucket) open() (*s3.Bucket, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	name, prefix, err := s3.Split(p.location)
@@ -36,24 +36,24 @@ func (p *bucketPart) open() (*s3.Bucket, error) {
 	if cluster == "" {
 		return nil, fmt.Errorf("blobs in %s are stored per mesh, and this node does not belong to a mesh yet", p.location)
 	}
-	if p.opened != nil && p.openedFor == cluster {
-		return p.opened, nil
+	if p.client != nil && p.clientCluster == cluster {
+		return p.client, nil
 	}
 	if prefix = strings.Trim(prefix, "/"); prefix != "" {
 		prefix += "/"
 	}
-	opened, err := s3.Open(name, prefix+cluster+"/")
+	client, err := s3.Open(name, prefix+cluster+"/")
 	if err == nil {
-		p.opened, p.openedFor = opened, cluster
+		p.client, p.clientCluster = client, cluster
 	}
-	return opened, err
+	return client, err
 }
 
 // objectKey returns the name of a blob in a bucket, as in Coflux 0.11: aa/bb/rest.
 func objectKey(key string) string { return key[:2] + "/" + key[2:4] + "/" + key[4:] }
 
 // get reads a blob. The error wraps blob.ErrNotFound if the bucket does not have it.
-func (p *bucketPart) get(ctx context.Context, key string) (io.ReadCloser, error) {
+func (p *meshBucket) get(ctx context.Context, key string) (io.ReadCloser, error) {
 	b, err := p.open()
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (p *bucketPart) get(ctx context.Context, key string) (io.ReadCloser, error)
 	return r, err
 }
 
-func (p *bucketPart) has(ctx context.Context, key string) (bool, error) {
+func (p *meshBucket) has(ctx context.Context, key string) (bool, error) {
 	b, err := p.open()
 	if err != nil {
 		return false, err
@@ -75,8 +75,8 @@ func (p *bucketPart) has(ctx context.Context, key string) (bool, error) {
 
 // Buckets is the external storage for blobs.
 type Buckets struct {
-	stores  []*bucketPart // in order: the first is written, all are read
-	archive *bucketPart   // nil if there is no archive
+	stores  []*meshBucket // in order; writes go to the first, and reads try all of them
+	archive *meshBucket   // nil if there is no archive
 }
 
 // NewBuckets returns the Buckets for the given locations, or nil if there are none. cluster returns
@@ -84,10 +84,10 @@ type Buckets struct {
 func NewBuckets(stores []string, archive string, cluster func() string) *Buckets {
 	b := &Buckets{}
 	for _, location := range stores {
-		b.stores = append(b.stores, &bucketPart{location: strings.TrimRight(location, "/"), cluster: cluster})
+		b.stores = append(b.stores, &meshBucket{location: strings.TrimRight(location, "/"), cluster: cluster})
 	}
 	if archive != "" {
-		b.archive = &bucketPart{location: archive, cluster: cluster}
+		b.archive = &meshBucket{location: archive, cluster: cluster}
 	}
 	if len(b.all()) == 0 {
 		return nil
@@ -104,8 +104,8 @@ func (b *Buckets) primaryLocation() string {
 }
 
 // all returns the buckets in the order in which they are read.
-func (b *Buckets) all() []*bucketPart {
-	all := append([]*bucketPart(nil), b.stores...)
+func (b *Buckets) all() []*meshBucket {
+	all := append([]*meshBucket(nil), b.stores...)
 	if b.archive != nil {
 		all = append(all, b.archive)
 	}
@@ -127,7 +127,7 @@ func (b *Buckets) Keeps(ctx context.Context, key string) (bool, error) {
 
 // getFrom reads a blob from the first bucket that has it. The error wraps blob.ErrNotFound only if
 // every bucket responded that it does not have the blob.
-func getFrom(ctx context.Context, buckets []*bucketPart, key string) (io.ReadCloser, error) {
+func getFrom(ctx context.Context, buckets []*meshBucket, key string) (io.ReadCloser, error) {
 	notFoundErr, failed := fmt.Errorf("%w: %s", blob.ErrNotFound, key), []error(nil)
 	for _, p := range buckets {
 		r, err := p.get(ctx, key)

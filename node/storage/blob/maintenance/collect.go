@@ -70,7 +70,7 @@ func (r References) Referenced(ctx context.Context, v *state.View, nodes []strin
 func (c *collector) round(ctx context.Context) (removed int, err error) {
 	nodes, complete := c.members()
 	if !complete {
-		return 0, errors.New("a node of the mesh is away, so the blobs that its logs reference are unknown; garbage collection resumes when it is back, is removed ('coflux nodes remove') or has been away for a day")
+		return 0, errors.New("a node of the mesh is offline, so the blobs that its logs reference are unknown; garbage collection resumes when it is back online, is removed ('coflux nodes remove') or has been offline for a day")
 	}
 	candidates := map[string][]string{} // nodes by key
 	for _, node := range nodes {
@@ -120,7 +120,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 	for a := range v.Assets() {
 		used[a.BlobKey] = false
 	}
-	keep := func(key string) {
+	mark := func(key string) {
 		visit(key)
 		if _, ok := used[key]; ok {
 			used[key] = true
@@ -132,7 +132,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 			continue
 		}
 		for key := range state.BlobKeys(row) {
-			keep(key)
+			mark(key)
 		}
 		if list := state.RefsKey(row); list != "" {
 			lists = append(lists, list)
@@ -144,7 +144,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 			return nil, fmt.Errorf("cannot read the blob references of archived runs or streams: %w", err)
 		}
 		for _, key := range keys {
-			keep(key)
+			mark(key)
 		}
 	}
 	for _, node := range nodes {
@@ -153,7 +153,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 			return nil, fmt.Errorf("cannot read the blob references in the logs of node %s: %w", node, err)
 		}
 		for _, key := range keys {
-			keep(key)
+			mark(key)
 		}
 	}
 	for a := range v.Assets() {

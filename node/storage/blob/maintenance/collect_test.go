@@ -43,7 +43,7 @@ func newGCFixture(t *testing.T) (*gcFixture, *collector) {
 	}
 	return h, &collector{
 		References: References{
-			Archived: func(context.Context, string) ([]string, error) { return []string{h.key("of a packed run")}, nil },
+			Archived: func(context.Context, string) ([]string, error) { return []string{h.key("packed run value")}, nil },
 			Assets:   h.list, Logged: h.logged,
 		},
 		members: func() ([]string, bool) { return []string{"a", "b"}, h.memberErr == nil },
@@ -138,25 +138,25 @@ func (h *gcFixture) nodesWith(text string) string {
 func TestOnlyUnreferencedBlobsAreRemoved(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)
-	used := []string{"argument", "result", "fragment", "pack", "refs", "of a packed run", "items of a stream", "refs of items", "of an item", "of a log line"}
+	used := []string{"argument", "result", "fragment", "pack", "refs", "packed run value", "stream items", "item refs", "item value", "log value"}
 	for _, text := range append(used, "unreferenced") {
 		h.put(text)
 	}
 	c.Archived = func(_ context.Context, list string) ([]string, error) {
-		return map[string][]string{h.key("refs"): {h.key("of a packed run")}, h.key("refs of items"): {h.key("of an item")}}[list], nil
+		return map[string][]string{h.key("refs"): {h.key("packed run value")}, h.key("item refs"): {h.key("item value")}}[list], nil
 	}
 	value := state.Value{BlobKey: h.key("result")}
 	h.putRows(&state.Step{Run: "R", Number: 1, Arguments: []state.Value{{BlobKey: h.key("argument")}}},
 		&state.Execution{Run: "R", Step: 1, Attempt: 1, Result: &state.Result{Type: state.ResultValue, Value: &value}},
 		&state.CachedValue{Workspace: "W", Key: "k", Value: state.Value{References: []state.Reference{{Kind: "fragment", BlobKey: h.key("fragment")}}}},
 		&state.Pack{ID: "P", BlobKey: h.key("pack"), RefsKey: h.key("refs"), Runs: "Rx\n"},
-		&state.Chunk{Stream: "R:1_0", Count: 2, BlobKey: h.key("items of a stream"), RefsKey: h.key("refs of items")})
-	h.logs = []string{h.key("of a log line")}
+		&state.Chunk{Stream: "R:1_0", Count: 2, BlobKey: h.key("stream items"), RefsKey: h.key("item refs")})
+	h.logs = []string{h.key("log value")}
 	if n, err := c.round(t.Context()); n != 0 || err != nil {
-		t.Fatalf("%d removed within the lease: %v", n, err)
+		t.Fatalf("%d copies removed before the lease expired: %v", n, err)
 	}
 	h.age()
-	h.memberErr = errors.New("away")
+	h.memberErr = errors.New("node is down")
 	if n, err := c.round(t.Context()); n != 0 || err == nil {
 		t.Fatalf("%d removed while a node is down", n)
 	}

@@ -9,7 +9,7 @@
 // archived run or log line references. The order matters: a blob that is written again after its
 // node was queried has a new lease, and a node checks the lease again before it removes anything. A
 // node also waits until it has applied everything that the leader had applied. While a member is
-// away, nothing is removed, because its log lines are unknown.
+// offline, nothing is removed, because its log lines are unknown.
 //
 // Bucket sync: the leader copies every blob that the state or a log references to the buckets
 // (--blob-store and --blob-archive), under the cluster ID, so that several meshes can share a

@@ -20,7 +20,7 @@ const (
 	PathHold     = "/v1/hold"     // POST keys to lease: returns the keys that the node does not have
 	PathUnleased = "/v1/unleased" // GET the keys of blobs whose lease has expired
 	PathLogged   = "/v1/logged"   // GET the keys of blobs that the node's log lines refer to
-	PathCollect  = "/v1/collect"  // POST a Collection
+	PathCollect  = "/v1/collect"  // POST a CollectRequest
 )
 
 // Missing queries a node and returns the keys of the blobs that it does not have.
@@ -44,12 +44,12 @@ func (j *Jobs) postKeys(ctx context.Context, node, path string, keys []string) (
 }
 
 func (j *Jobs) unleased(ctx context.Context, node string) ([]string, error) {
-	return j.unleasedIn(ctx, node, "")
+	return j.unleasedForStore(ctx, node, "")
 }
 
-// unleasedIn returns the keys of a node's unleased blobs. The node refuses the request unless store
-// is "" or the node's first store.
-func (j *Jobs) unleasedIn(ctx context.Context, node, store string) ([]string, error) {
+// unleasedForStore returns the keys of a node's unleased blobs. The node refuses the request unless
+// store is "" or the node's first store.
+func (j *Jobs) unleasedForStore(ctx context.Context, node, store string) ([]string, error) {
 	if node == j.Node {
 		return unleased(j.Local)
 	}
@@ -122,7 +122,7 @@ func unleased(local *blob.Local) (keys []string, err error) {
 	return keys, nil
 }
 
-// ServeUnleased handles the requests of unleasedIn.
+// ServeUnleased handles the requests sent by unleasedForStore.
 func (j *Jobs) ServeUnleased(w http.ResponseWriter, r *http.Request) {
 	if store := r.URL.Query().Get("store"); store != "" && store != j.Buckets.primaryLocation() {
 		http.Error(w, fmt.Sprintf("values stay on the nodes: this node was not started with --blob-store %s as its first store", store), http.StatusConflict)
@@ -132,7 +132,7 @@ func (j *Jobs) ServeUnleased(w http.ResponseWriter, r *http.Request) {
 	writeKeys(w, keys, err)
 }
 
-// ServeLogged handles the requests of logged.
+// ServeLogged handles the requests sent by Jobs.logged.
 func (j *Jobs) ServeLogged(w http.ResponseWriter, _ *http.Request) {
 	keys, err := j.Logged()
 	writeKeys(w, keys, err)

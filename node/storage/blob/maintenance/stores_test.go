@@ -49,11 +49,11 @@ func TestNodesDropBlobsThatAreInStore(t *testing.T) {
 		content[key] = text
 		return key
 	}
-	stored, lost, unreferenced := add("stored"), add("lost"), add("unnamed")
+	stored, lost, unreferenced := add("stored"), add("lost"), add("unreferenced")
 	referenced[stored], referenced[lost] = true, true
 	b, err := newTestBucketPart("s3://bucket").open()
 	if err == nil {
-		err = b.Put(t.Context(), objectKey(unreferenced), -1, strings.NewReader("unnamed"))
+		err = b.Put(t.Context(), objectKey(unreferenced), -1, strings.NewReader("unreferenced"))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -94,12 +94,12 @@ func TestNodesDropBlobsThatAreInStore(t *testing.T) {
 	}
 }
 
-// A blob that only another store has is copied to the first store, completely or not at all.
+// A blob that exists only in another store is copied to the first store, completely or not at all.
 func TestStoresAreReadInOrder(t *testing.T) {
 	store := s3test.New(t)
 	elsewhere := blob.KeyOf([]byte("elsewhere")) // on another node
-	intact, corrupt := blob.KeyOf([]byte("whole")), blob.KeyOf([]byte("damaged"))
-	for key, text := range map[string]string{intact: "whole", corrupt: "damagex"} {
+	intact, corrupt := blob.KeyOf([]byte("intact")), blob.KeyOf([]byte("damaged"))
+	for key, text := range map[string]string{intact: "intact", corrupt: "damagex"} {
 		b, err := newTestBucketPart("s3://bucket/old").open()
 		if err == nil {
 			err = b.Put(t.Context(), objectKey(key), -1, strings.NewReader(text))
@@ -109,7 +109,7 @@ func TestStoresAreReadInOrder(t *testing.T) {
 		}
 	}
 	old, fresh, nonexistent := newTestBucketPart("s3://bucket/old"), newTestBucketPart("s3://bucket/new"), newTestBucketPart("s3://nowhere")
-	syncer := &bucketSync{bucket: fresh, others: []*bucketPart{old}, now: time.Now,
+	syncer := &bucketSync{bucket: fresh, otherBuckets: []*meshBucket{old}, now: time.Now,
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 			return map[string]bool{intact: true, corrupt: true, elsewhere: true}, 7, true, nil
 		},
@@ -126,7 +126,7 @@ func TestStoresAreReadInOrder(t *testing.T) {
 	if got := s3test.Objects(t, store); !slices.Contains(got, "new/C/"+objectKey(intact)) || !slices.Contains(got, "new/C/"+objectKey(elsewhere)) || slices.Contains(got, "new/C/"+objectKey(corrupt)) {
 		t.Errorf("%q", got)
 	}
-	both := &Buckets{stores: []*bucketPart{fresh, old}}
+	both := &Buckets{stores: []*meshBucket{fresh, old}}
 	for _, key := range []string{intact, corrupt} {
 		r, err := both.Get(t.Context(), key)
 		if err != nil {
@@ -135,18 +135,18 @@ func TestStoresAreReadInOrder(t *testing.T) {
 		_ = r.Close()
 	}
 	for key, want := range map[string]bool{intact: true, corrupt: false} {
-		if keeps, err := both.Keeps(t.Context(), key); keeps != want || err != nil {
-			t.Errorf("%s: %t %v", key, keeps, err)
+		if exists, err := both.Keeps(t.Context(), key); exists != want || err != nil {
+			t.Errorf("%s: %t %v", key, exists, err)
 		}
 	}
 	missing := blob.KeyOf([]byte("missing"))
 	if _, err := both.Get(t.Context(), missing); !errors.Is(err, blob.ErrNotFound) {
 		t.Error(err)
 	}
-	if _, err := (&Buckets{stores: []*bucketPart{fresh}, archive: &bucketPart{location: "s3://bucket", cluster: func() string { return "" }}}).Get(t.Context(), missing); err == nil || errors.Is(err, blob.ErrNotFound) {
+	if _, err := (&Buckets{stores: []*meshBucket{fresh}, archive: &meshBucket{location: "s3://bucket", cluster: func() string { return "" }}}).Get(t.Context(), missing); err == nil || errors.Is(err, blob.ErrNotFound) {
 		t.Errorf("an unavailable location was treated as not having the blob: %v", err)
 	}
-	r, err := (&Buckets{stores: []*bucketPart{nonexistent, old}}).Get(t.Context(), intact)
+	r, err := (&Buckets{stores: []*meshBucket{nonexistent, old}}).Get(t.Context(), intact)
 	if err != nil {
 		t.Fatalf("the second store was not read: %v", err)
 	}
@@ -154,7 +154,7 @@ func TestStoresAreReadInOrder(t *testing.T) {
 }
 
 // Blobs of any size survive a round trip through a bucket, whether or not their size is known.
-func TestBucketsHoldAnySize(t *testing.T) {
+func TestBucketsStoreBlobsOfAnySize(t *testing.T) {
 	s3test.New(t)
 	for _, size := range []int{0, 1, 4096, 5<<20 + 1, 65 << 20} {
 		content := bytes.Repeat([]byte("0123456789abcdef"), size/16+1)[:size]
@@ -193,7 +193,7 @@ func TestBucketsHoldAnySize(t *testing.T) {
 func TestLocationIsOpenedOnce(t *testing.T) {
 	s3test.New(t)
 	cluster := "C"
-	p := &bucketPart{location: "s3://bucket", cluster: func() string { return cluster }}
+	p := &meshBucket{location: "s3://bucket", cluster: func() string { return cluster }}
 	first, err := p.open()
 	if err != nil {
 		t.Fatal(err)

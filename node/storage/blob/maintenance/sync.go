@@ -46,8 +46,8 @@ const (
 // hour, and when the next leader checks the bucket after the lease expires, the old leader's
 // removal has long finished.
 type bucketSync struct {
-	bucket *bucketPart
-	others []*bucketPart // other buckets that may have a blob that no node has
+	bucket       *meshBucket
+	otherBuckets []*meshBucket // other buckets that may have a blob that no node has
 	// referenced returns the keys of all referenced blobs. complete is false if the logs of a node
 	// are missing.
 	referenced func(ctx context.Context) (keys map[string]bool, index uint64, complete bool, err error)
@@ -63,7 +63,7 @@ type bucketSync struct {
 
 // storeHolders sends the requests of a sync to the nodes.
 type storeHolders interface {
-	// Droppable returns the unleased blobs by node. It fails if a node is away or does not read
+	// Droppable returns the unleased blobs by node. It fails if a node is offline or does not read
 	// from this store.
 	Droppable(ctx context.Context, store string) (map[string][]string, error)
 	// collect makes a node remove blobs that are still not leased. It returns how many were
@@ -181,7 +181,7 @@ func (k *bucketSync) copy(ctx context.Context, b *s3.Bucket, key string) error {
 	}
 	r, err := k.openRemote(ctx, key)
 	if err != nil {
-		external, externalErr := getFrom(ctx, k.others, key)
+		external, externalErr := getFrom(ctx, k.otherBuckets, key)
 		if externalErr != nil {
 			return errors.Join(err, externalErr)
 		}
@@ -275,9 +275,9 @@ func (j *Jobs) Sync(ctx context.Context) {
 }
 
 // syncBucket syncs one bucket. holders is nil for an archive.
-func (j *Jobs) syncBucket(ctx context.Context, bucket *bucketPart, holders storeHolders) {
-	others := slices.DeleteFunc(j.Buckets.all(), func(p *bucketPart) bool { return p == bucket })
-	k := &bucketSync{bucket: bucket, others: others, referenced: j.allReferenced, local: j.Local.Has, open: j.Mesh.Open, openRemote: j.Mesh.OpenRemote, holders: holders, now: time.Now}
+func (j *Jobs) syncBucket(ctx context.Context, bucket *meshBucket, holders storeHolders) {
+	others := slices.DeleteFunc(j.Buckets.all(), func(p *meshBucket) bool { return p == bucket })
+	k := &bucketSync{bucket: bucket, otherBuckets: others, referenced: j.allReferenced, local: j.Local.Has, open: j.Mesh.Open, openRemote: j.Mesh.OpenRemote, holders: holders, now: time.Now}
 	for wait := firstSyncDelay; clock.Sleep(ctx, cmp.Or(j.SyncInterval, wait)); wait = syncInterval {
 		stats, err := k.round(ctx)
 		switch {
@@ -290,7 +290,7 @@ func (j *Jobs) syncBucket(ctx context.Context, bucket *bucketPart, holders store
 }
 
 // allReferenced returns the keys of all blobs referenced by the state or by the nodes' logs.
-// complete is false while a node is away.
+// complete is false while a node is offline.
 func (j *Jobs) allReferenced(ctx context.Context) (referenced map[string]bool, index uint64, complete bool, err error) {
 	nodes, complete := j.LiveNodes()
 	view, err := j.Read(ctx)
@@ -308,11 +308,11 @@ func (j *Jobs) allReferenced(ctx context.Context) (referenced map[string]bool, i
 func (j *Jobs) Droppable(ctx context.Context, store string) (map[string][]string, error) {
 	nodes, complete := j.LiveNodes()
 	if !complete {
-		return nil, errors.New("a node of the mesh is away, so it is unknown whether it reads from the store")
+		return nil, errors.New("a node of the mesh is offline, so it is unknown whether it reads from the store")
 	}
 	perNode := map[string][]string{}
 	for _, node := range nodes {
-		keys, err := j.unleasedIn(ctx, node, store)
+		keys, err := j.unleasedForStore(ctx, node, store)
 		if err != nil {
 			return nil, err
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
 )
 
-func newTestBucketPart(location string) *bucketPart {
-	return &bucketPart{location: location, cluster: func() string { return "C" }}
+func newTestBucketPart(location string) *meshBucket {
+	return &meshBucket{location: location, cluster: func() string { return "C" }}
 }
 
 // Referenced blobs are archived once. Unreferenced blobs are removed when they are old. Foreign
@@ -53,7 +53,7 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 	if got := s3test.Objects(t, store); len(got) != 4 || !strings.HasPrefix(got[1], "some/where/C/") || len(got[1]) != len("some/where/C/aa/bb/")+60 {
 		t.Errorf("%q", got)
 	}
-	syncer.known = nil // another leader
+	syncer.known = nil // simulates a new leader
 	round(0, 0)
 	if opened != 3 {
 		t.Errorf("%d blobs were read, want 3", opened)
@@ -87,6 +87,6 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 	}
 	syncer.bucket.cluster = func() string { return "" }
 	if _, err := syncer.round(t.Context()); err == nil {
-		t.Error("a node without a mesh wrote to the bucket")
+		t.Error("a node that is not in a mesh wrote to the bucket")
 	}
 }

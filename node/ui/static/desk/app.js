@@ -26,11 +26,11 @@ const sameWorkflow = (a, b) =>
  */
 function matchWorkflows(all, name, workspace) {
   const named = all.filter(
-    (f) =>
-      [f.target, `${f.module}.${f.target}`].some((candidate) => slug(candidate) === slug(name)) &&
-      (!workspace || f.workspace === workspace),
+    (w) =>
+      [w.target, `${w.module}.${w.target}`].some((candidate) => slug(candidate) === slug(name)) &&
+      (!workspace || w.workspace === workspace),
   );
-  const inDefault = named.filter((f) => f.workspace === "default");
+  const inDefault = named.filter((w) => w.workspace === "default");
   return inDefault.length > 0 ? inDefault : named;
 }
 
@@ -60,20 +60,20 @@ function Heading({ text, view }) {
 }
 
 function WorkflowList({ all, matches }) {
-  const isAmbiguous = (f) => matches.some((other) => other !== f && other.target === f.target);
+  const isAmbiguous = (w) => matches.some((other) => other !== w && other.target === w.target);
   return html`
     <ul class="rows">
       ${matches.map(
-        (f) => html`
-          <li key=${workflowURL(all, f)}>
+        (w) => html`
+          <li key=${workflowURL(all, w)}>
             <span>
-              <${Link} to=${workflowURL(all, f)}>${title(f.target)}<//>
-              ${isAmbiguous(f) && html` <span class="quiet">(${f.module}, ${f.workspace})</span>`}
+              <${Link} to=${workflowURL(all, w)}>${title(w.target)}<//>
+              ${isAmbiguous(w) && html` <span class="quiet">(${w.module}, ${w.workspace})</span>`}
               <small>
                 ${
                   parseDocstring(
-                    f.help,
-                    f.parameters.map((p) => p.name),
+                    w.help,
+                    w.parameters.map((p) => p.name),
                   ).text.split("\n\n")[0]
                 }
               </small>
@@ -87,7 +87,7 @@ function WorkflowList({ all, matches }) {
 
 function RunList({ all, runs }) {
   const runURL = (run) => {
-    const workflow = all.find((f) => sameWorkflow(f, run));
+    const workflow = all.find((w) => sameWorkflow(w, run));
     return workflow
       ? workflowURL(all, workflow, { run: run.runId })
       : viewURL(slug(run.target), { run: run.runId });
@@ -181,7 +181,7 @@ function Desk() {
       <main>
         <${Heading} text="This link does not work" />
         <p>
-          It may have expired, or it was not copied completely. A link from an email, a bookmark or
+          It may have expired, or only part of it was copied. A link from an email, a bookmark or
           the address bar works only in the browser where you first opened it. Open the original
           link again, or ask the person who gave it to you for a new one.
         </p>

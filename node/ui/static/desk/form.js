@@ -111,7 +111,7 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
     document.getElementById(fields.find((f) => Object.hasOwn(errors, f.name))?.id)?.focus();
   };
   const startRun = async () => {
-    setBusy("It will start as soon as the files are uploaded. Leave this page open.");
+    setBusy("The run will start once the files are uploaded. Keep this page open.");
     const allUploads = fields.flatMap((f) => f.selection.value);
     for (const upload of allUploads) if (upload.problem.value && upload.retryable) upload.enqueue();
     await Promise.all(allUploads.map((upload) => upload.done));

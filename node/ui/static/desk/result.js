@@ -109,7 +109,7 @@ function isLarge(data, references) {
   );
 }
 
-function Part({ data, name, ...props }) {
+function ResultValue({ data, name, ...props }) {
   const { run, references, open } = props;
   const truncationNote = (n, noun) =>
     n > 0 && html`<p class="quiet">${count(n, `more ${noun}`)} cannot be shown here.</p>`;
@@ -161,7 +161,7 @@ function Part({ data, name, ...props }) {
         .map(
           ([key, part]) => html`
             <h3>${label(key)}</h3>
-            <${Part} ...${props} data=${part} name=${toText(key, references)} />
+            <${ResultValue} ...${props} data=${part} name=${toText(key, references)} />
           `,
         )}
       ${truncationNote(data.items.length / 2 - MAX_ITEMS, "line")}
@@ -171,7 +171,7 @@ function Part({ data, name, ...props }) {
     return html`
       ${
         isLarge(data, references)
-          ? items.map((item) => html`<${Part} ...${props} data=${item} name=${name} />`)
+          ? items.map((item) => html`<${ResultValue} ...${props} data=${item} name=${name} />`)
           : html`<ul>${items.map((item) => html`<li>${toText(item, references)}</li>`)}</ul>`
       }
       ${truncationNote(toItems(data).length - MAX_ITEMS, "line")}
@@ -205,7 +205,7 @@ export function Result({ run }) {
     loaded.data !== null &&
     html`
       <h2>Result</h2>
-      <${Part}
+      <${ResultValue}
         run=${run}
         data=${loaded.data}
         references=${references}

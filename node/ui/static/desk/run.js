@@ -63,14 +63,14 @@ function StatusDetails({ run }) {
             Something went
             wrong${
               run.given.some((value) => value.references.length > 0) &&
-              ", perhaps because a file is not as expected"
+              ", perhaps because of a problem with a file"
             }.
             Contact the person who sent you the link, and quote this reference:${" "}
             <b>${run.runId}</b>
           </p>
         `;
     case "gone":
-      return html`<p>This run is too old, so its result was deleted.</p>`;
+      return html`<p>This run has expired, and its result has been deleted.</p>`;
   }
   return (
     !isFinished(run.status) &&

@@ -124,13 +124,13 @@ export function fieldHints({ kind, integer, endings, itemField, schema: s }) {
       lines: [
         "One per line.",
         itemField?.choices &&
-          `Each is one of: ${itemField.choices.map((text) => JSON.parse(text)).join(", ")}.`,
+          `Allowed values: ${itemField.choices.map((text) => JSON.parse(text)).join(", ")}.`,
         itemField?.type === "date" && "Write dates like 2026-12-31 or 31.12.2026.",
         limitHint("lines"),
       ],
       json: [
         s.type &&
-          `Written as JSON, like ${s.type === "array" ? '["a", 1]' : JSON.stringify(Object.fromEntries(Object.keys(s.properties ?? { name: 1 }).map((key) => [key, "…"])))}.`,
+          `Enter JSON, such as ${s.type === "array" ? '["a", 1]' : JSON.stringify(Object.fromEntries(Object.keys(s.properties ?? { name: 1 }).map((key) => [key, "…"])))}.`,
       ],
     }[kind] ?? [];
   return [...hints, s.examples?.length > 0 && `For example: ${s.examples.join(", ")}.`]

@@ -31,7 +31,7 @@ class Upload {
       extensions.length > 0 &&
       !extensions.some((extension) => file.name.toLowerCase().endsWith(extension))
     ) {
-      this.problem.value = `This file type is not accepted. Choose one that ends with ${extensions.join(" or ")}.`;
+      this.problem.value = `This file type is not accepted. Choose a file ending in ${extensions.join(" or ")}.`;
     } else if (file.size > MAX_FILE_BYTES) {
       this.problem.value = `This file is too large. The maximum is ${bytes(MAX_FILE_BYTES)}.`;
     } else if (new TextEncoder().encode(file.name.normalize()).length > MAX_NAME_BYTES) {

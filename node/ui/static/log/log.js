@@ -238,7 +238,7 @@ function emptyMessage(source, filtered, finished) {
   }
   if (source.hasEarlier || !source.loaded) return source.query.grep ? "Searching…" : "Loading…";
   if (source.unreachable) {
-    return `Nothing was found, but ${count(source.unreachable, "node is", "nodes are")} not responding and may have output.`;
+    return `No output found, but ${count(source.unreachable, "node is", "nodes are")} not responding and may have output.`;
   }
   return `No ${filtered ? "matching " : ""}output${finished ? "" : " yet"}.`;
 }

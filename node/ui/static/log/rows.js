@@ -6,8 +6,8 @@ import { Pool, setIfChanged } from "../run/pool.js";
 import { parseColors, stripColors } from "./ansi.js";
 
 const LEVELS = ["debug", "stdout", "info", "stderr", "warn", "error"];
-const HEIGHT = 19;
-const PREFETCH_DISTANCE = 100 * HEIGHT; // load more lines when this close to either end
+const ROW_HEIGHT = 19;
+const PREFETCH_DISTANCE = 100 * ROW_HEIGHT; // load more lines when this close to either end
 
 export class Rows {
   source = null;
@@ -24,7 +24,7 @@ export class Rows {
    */
   constructor(scroller, { onStateChange, name, lineURL, jump }) {
     Object.assign(this, { scroller, onStateChange, name, lineURL, jump });
-    this.pool = new Pool(scroller.querySelector(".rows"), HEIGHT, createRow, (element, line) =>
+    this.pool = new Pool(scroller.querySelector(".rows"), ROW_HEIGHT, createRow, (element, line) =>
       this.#fill(element, line),
     );
     const on = (target, type, handler) =>
@@ -75,7 +75,8 @@ export class Rows {
   #onScroll() {
     const { scrollHeight, scrollTop, clientHeight } = this.scroller;
     this.#setFollowing(
-      (this.source.atNewest || this.#following) && scrollHeight - scrollTop - clientHeight < HEIGHT,
+      (this.source.atNewest || this.#following) &&
+        scrollHeight - scrollTop - clientHeight < ROW_HEIGHT,
     );
     if (scrollTop < PREFETCH_DISTANCE && this.source.hasEarlier && this.source.loaded) {
       this.source.loadEarlier();
@@ -97,13 +98,13 @@ export class Rows {
   #draw() {
     const { lines } = this.source;
     const { scroller, pool } = this;
-    setIfChanged(pool.container.style, "height", `${lines.length * HEIGHT}px`);
+    setIfChanged(pool.container.style, "height", `${lines.length * ROW_HEIGHT}px`);
     const first = lines[0]?.n ?? 0;
     if (this.line) {
       const match = lines.findIndex(({ id }) => id === this.line.id);
       const found = match >= 0 ? match : lines.findIndex((line) => line.at >= this.line.at);
       if (found >= 0) {
-        scroller.scrollTop = found * HEIGHT - scroller.clientHeight / 2;
+        scroller.scrollTop = found * ROW_HEIGHT - scroller.clientHeight / 2;
         this.#select({ from: lines[found].n, to: lines[found].n });
         this.line = null;
       } else if (this.source.atNewest) {
@@ -112,7 +113,7 @@ export class Rows {
     } else if (this.#following) {
       scroller.scrollTop = scroller.scrollHeight;
     } else if (first !== this.#first) {
-      scroller.scrollTop += (this.#first - first) * HEIGHT; // keep the visible lines in place
+      scroller.scrollTop += (this.#first - first) * ROW_HEIGHT; // keep the visible lines in place
     }
     this.#first = first;
     pool.show(scroller, lines, (line) => line.n);
@@ -188,7 +189,7 @@ export class Rows {
         Math.min(rect.bottom - 1, Math.max(rect.top, last.clientY)) -
         this.pool.container.getBoundingClientRect().top;
       const { lines } = this.source;
-      const to = lines[Math.min(lines.length - 1, Math.max(0, Math.floor(y / HEIGHT)))].n;
+      const to = lines[Math.min(lines.length - 1, Math.max(0, Math.floor(y / ROW_HEIGHT)))].n;
       if (to === n && !dragged) return;
       dragged = true;
       // Disables native text selection during the drag.

@@ -33,7 +33,7 @@ export function merge(lines, newLines) {
 export class Source {
   lines = []; // { n, id, at, step, level, text, style }; n is consecutive
   loaded = false; // whether the first response has arrived
-  reached = 0; // how far back the current search has reached
+  reached = 0; // the earliest timestamp that the current search has scanned
   problem = "";
   unreachable = 0; // number of nodes that did not respond
   atNewest = false; // whether the last line is the newest one
@@ -181,7 +181,7 @@ export class Source {
     return i;
   }
 
-  /** Forgets evicted lines, so that they are fetched again when needed. */
+  /** Removes the IDs of evicted lines, so that the lines are fetched again when needed. */
   #evict(lines, above) {
     let [first, last] = [Infinity, 0];
     for (const { id, at } of lines) {

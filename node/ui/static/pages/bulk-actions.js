@@ -36,7 +36,7 @@ export async function tryEachRun(runs, action) {
 async function forEachRun(runs, action) {
   const errors = await tryEachRun(runs, action);
   if (errors.length > 0) {
-    throw new Error(`${count(errors.length, "run")} could not be changed. ${errors[0]}`);
+    throw new Error(`${count(errors.length, "run")} could not be updated. ${errors[0]}`);
   }
   return true;
 }

@@ -1,4 +1,5 @@
-// The mesh's calendars, and the calendar picker for schedules. A "free day" is a non-working day.
+// The mesh's calendars, and the calendar picker for schedules. The API field freeDay is the policy
+// for non-working days.
 
 import { useLive } from "../live.js";
 import { html, useState } from "../view.js";
@@ -45,7 +46,7 @@ function Calendar({ name, calendar: c }) {
     c.countryName,
     c.weekend.length > 0 ? `weekend: ${c.weekend.join(", ")}` : "no weekend",
     ...c.files,
-    c.until && `known until ${formatDay(c.until)}`,
+    c.until && `data through ${formatDay(c.until)}`,
   ];
   return html`
     <details>
@@ -72,7 +73,7 @@ function Calendar({ name, calendar: c }) {
             <li key=${day.date}>
               <span>${formatDay(day.date)}</span>
               <span>
-                ${day.working ? html`<b>Working day</b> ${day.name}` : day.name || "Free"}${" "}
+                ${day.working ? html`<b>Working day</b> ${day.name}` : day.name || "Day off"}${" "}
                 <span class="quiet">${day.from === "hand" ? "set manually" : day.from}</span>
               </span>
             </li>
@@ -80,7 +81,7 @@ function Calendar({ name, calendar: c }) {
         )}
       </ul>
       <p class="quiet">
-        ${c.changedBy && `Last changed by ${c.changedBy}. `}To add a free day:${" "}
+        ${c.changedBy && `Last changed by ${c.changedBy}. `}To add a non-working day:${" "}
         <code>coflux calendars set ${name} --free DATE</code>
       </p>
     </details>
@@ -93,7 +94,7 @@ function Calendar({ name, calendar: c }) {
  */
 export function CalendarPicker({ value: { calendar, freeDay }, onChange }) {
   const names = Object.keys(useCalendars() ?? {});
-  const choose = (name) => onChange({ calendar: name, freeDay: name && freeDay });
+  const selectCalendar = (name) => onChange({ calendar: name, freeDay: name && freeDay });
   return (
     names.length > 0 &&
     html`
@@ -101,7 +102,7 @@ export function CalendarPicker({ value: { calendar, freeDay }, onChange }) {
         <select
           aria-label="Calendar"
           value=${calendar}
-          onChange=${(event) => choose(event.target.value)}
+          onChange=${(event) => selectCalendar(event.target.value)}
         >
           <option value="">No calendar</option>
           ${names.map((name) => html`<option key=${name} value=${name}>Calendar ${name}</option>`)}

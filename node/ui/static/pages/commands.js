@@ -18,7 +18,7 @@ function cliValue({ field }, text) {
 
 export function Commands({ workspace, module, target, named, fields }) {
   const workspaces = useLive("/topics/workspaces", 10_000).value ?? {};
-  const who = useLive("/api/discover", 60_000).value?.who;
+  const user = useLive("/api/discover", 60_000).value?.who;
   const name = workspaces[workspace]?.name;
   const argv = ["coflux"];
   // Includes a proxy's path prefix.
@@ -40,7 +40,7 @@ export function Commands({ workspace, module, target, named, fields }) {
       Object.entries(named).map(([k, text]) => [k, ["json", text]]),
     ),
   });
-  const token = who && who !== "anonymous" ? ' -H "Authorization: Bearer $COFLUX_TOKEN"' : "";
+  const token = user && user !== "anonymous" ? ' -H "Authorization: Bearer $COFLUX_TOKEN"' : "";
   return html`
     <details class="commands">
       <summary>Run it from a terminal or a program</summary>

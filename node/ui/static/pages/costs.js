@@ -1,4 +1,4 @@
-// Resource usage: CPU time and memory of recent runs, grouped by workflow, task, person, label or
+// Resource usage: CPU time and memory of recent runs, grouped by workflow, task, user, label or
 // node.
 
 import { bytes, count, duration } from "../format.js";
@@ -32,7 +32,7 @@ export function Costs({ workspace, query }) {
   return html`
     <div class="page costs">
       <div class="top">
-        <h1>Costs${query.workflow && ` of ${query.workflow}`}</h1>
+        <h1>Costs${query.workflow && ` for ${query.workflow}`}</h1>
         ${
           query.workflow &&
           html`<a class="button" href=${href("costs", [], { days: query.days })}>All workflows</a>`
@@ -138,7 +138,7 @@ function Row({ row: r, name, total }) {
         ${r.memoryMedian > 0 && bytes(r.memoryMedian)}
         <${Trend} percent=${total && r.memoryTrend} />
       </td>
-      <td title=${r.exact ? null : "at least"}>
+      <td title=${r.exact ? null : "lower bound"}>
         ${r.memoryHighest > 0 && `${r.exact ? "" : "≥ "}${bytes(r.memoryHighest)}`}
       </td>
       <td><${Bars} values=${r.memoryOverTime} name="Memory" format=${bytes} /></td>
@@ -158,7 +158,7 @@ function Trend({ percent }) {
 /** A sparkline with one bar per interval, the latest on the right. */
 function Bars({ values, name, format }) {
   const max = Math.max(...values);
-  const label = `${name}: the highest bar is ${format(max)}`;
+  const label = `${name}: peak of ${format(max)}`;
   const path = values
     .map((n, i) => (n > 0 ? `M${3 * i + 1} 18v-${Math.max(1, (18 * n) / max).toFixed(1)}` : ""))
     .join("");

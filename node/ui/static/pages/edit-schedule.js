@@ -29,7 +29,7 @@ export function EditSchedule({ workspace, name, schedule: s, done }) {
   });
   const [problem, setProblem] = useState("");
   const denied = useDeniedReason("submit");
-  if (s.each) return null;
+  if (s.each) return null; // runs once per value of an argument
   if (s.declared) {
     return html`
       <div>

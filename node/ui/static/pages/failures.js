@@ -69,7 +69,7 @@ function FailureGroup({ type, runs, more, selected, onSelect, row }) {
           <i class="state failed" role="img" aria-label="failed"></i>
           <b>${newest.target}</b>${" "}
           <span class="quiet">
-            ${runs.length}${more ? " or more" : ""} × since ${DAY_FORMAT.format(oldest.createdAt)}
+            ${runs.length}${more ? "+" : ""} runs since ${DAY_FORMAT.format(oldest.createdAt)}
           </span>
         </span>
         <span class="why bad">

@@ -9,11 +9,11 @@ import { html, useEffect, useRef, useState } from "../view.js";
 
 const STATES = { failed: "Failed", running: "Running", waiting: "Waiting for you" };
 const TIMES = {
-  "1h": "The last hour",
+  "1h": "Last hour",
   today: "Today",
   yesterday: "Since yesterday",
-  "7d": "The last 7 days",
-  "30d": "The last 30 days",
+  "7d": "Last 7 days",
+  "30d": "Last 30 days",
 };
 const POLL_INTERVAL = 60_000;
 
@@ -39,7 +39,7 @@ export function FilterBar({ workspace, query, runs, workflows }) {
   const deploymentEntries = Object.entries(
     useLive(topic("workspaces", workspace, "deployments"), POLL_INTERVAL).value ?? {},
   );
-  const targets = Object.values(workflows ?? {}).map((f) => f.target);
+  const targets = Object.values(workflows ?? {}).map((w) => w.target);
   const terms = splitTerms(query);
   return html`
     <div class="filter">
@@ -69,8 +69,8 @@ export function FilterBar({ workspace, query, runs, workflows }) {
         query=${query}
         name="workflow"
         title="Workflow"
-        values=${Object.values(workflows ?? {}).map((f) =>
-          targets.filter((n) => n === f.target).length > 1 ? `${f.module}/${f.target}` : f.target,
+        values=${Object.values(workflows ?? {}).map((w) =>
+          targets.filter((n) => n === w.target).length > 1 ? `${w.module}/${w.target}` : w.target,
         )}
       />
       <${TermChip} query=${query} name="by" title="Person" values=${runs.map((r) => r.by)} />

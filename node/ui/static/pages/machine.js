@@ -15,9 +15,9 @@ function Sparkline({ values, name }) {
       viewBox="0 0 ${MINUTES_PER_HOUR - 1} 20"
       preserveAspectRatio="none"
       role="img"
-      aria-label=${`${name}: ${values.at(-1)} % now, at most ${Math.max(...values)} % in the last hour`}
+      aria-label=${`${name}: ${values.at(-1)} % now, peak of ${Math.max(...values)} % in the last hour`}
     >
-      <title>at most ${Math.max(...values)} % in the last hour</title>
+      <title>peak of ${Math.max(...values)} % in the last hour</title>
       <polyline points=${points.join(" ")} />
     </svg>
   `;

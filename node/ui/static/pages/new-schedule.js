@@ -31,7 +31,7 @@ export function NewSchedule({ workspace, module, target, open, readArguments }) 
   const create = async () => {
     const { values: named, errors } = readArguments();
     if (Object.keys(errors).length > 0) {
-      return setProblem(`First complete the arguments: ${Object.keys(errors).join(", ")}.`);
+      return setProblem(`Fix these arguments first: ${Object.keys(errors).join(", ")}.`);
     }
     const namedArguments = Object.fromEntries(
       Object.entries(named).map(([argument, text]) => [argument, ["json", text]]),

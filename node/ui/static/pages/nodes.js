@@ -1,4 +1,4 @@
-// The nodes view: the mesh's fault tolerance, and each node's work and problems.
+// The nodes view: the mesh's fault tolerance, and each node's workload and errors.
 
 import { errorMessage, post, topic } from "../api.js";
 import { now } from "../connection.js";
@@ -187,7 +187,7 @@ function Resources({ resources }) {
     );
   return (
     parts.length > 0 &&
-    html`<p class="quiet" title="in use by tasks that need it">Reserved: ${parts.join(" · ")}</p>`
+    html`<p class="quiet" title="Reserved by tasks that require these resources">Reserved: ${parts.join(" · ")}</p>`
   );
 }
 
@@ -218,25 +218,24 @@ function Node({ node, isLeader, drain, running }) {
       ${
         node.diskFull &&
         html`
-          <p class="problem">Its disk is full: it accepts no more values, files and log lines.</p>
+          <p class="problem">Disk full: not accepting new values, files or log lines.</p>
         `
       }
       ${
         node.divided &&
-        html`<p class="problem">Its copy of the state has diverged from the other nodes.</p>`
+        html`<p class="problem">This node's state has diverged from the other nodes.</p>`
       }
-      ${node.leaving && html`<p class="wait">It is being removed, waiting: ${node.leaving}</p>`}
+      ${node.leaving && html`<p class="wait">Removal pending: ${node.leaving}</p>`}
       ${
         node.draining &&
         !node.leaving &&
-        html`<p class="wait">It is shutting down and accepts no new work.</p>`
+        html`<p class="wait">Shutting down and not accepting new work.</p>`
       }
       ${node.silentSince && html`<${UnreachableNotice} node=${node} />`}
       ${
-        node.hidden &&
-        html`<p class="quiet">It serves a workspace that you do not have access to.</p>`
+        node.hidden && html`<p class="quiet">Serves a workspace that you do not have access to.</p>`
       }
-      <${Modules} all=${node.modules} />
+      <${Modules} allModules=${node.modules} />
       ${
         node.role !== "other mesh" &&
         !node.leaving &&
@@ -253,17 +252,17 @@ const MAX_MODULES = 4; // longer lists are collapsed
  * A node's modules. Most nodes have the same ones, so only those with problems are shown by
  * default.
  */
-function Modules({ all }) {
-  const unhealthy = all.filter((m) => m.error || !m.serving || m.refused?.length > 0);
+function Modules({ allModules }) {
+  const unhealthy = allModules.filter((m) => m.error || !m.serving || m.refused?.length > 0);
   const list = (modules) => html`
     <ul>${modules.map((m) => html`<${Module} key=${m.name} module=${m} />`)}</ul>
   `;
-  if (all.length <= MAX_MODULES) return list(all);
+  if (allModules.length <= MAX_MODULES) return list(allModules);
   return html`
     ${unhealthy.length > 0 && list(unhealthy)}
     <details class="modules">
-      <summary class="quiet">${count(all.length, "module")}</summary>
-      ${list(all)}
+      <summary class="quiet">${count(allModules.length, "module")}</summary>
+      ${list(allModules)}
     </details>
   `;
 }
@@ -271,7 +270,7 @@ function Modules({ all }) {
 function Module({ module: m }) {
   const state = m.error
     ? m.serving
-      ? "serving its last working code"
+      ? "serving the last working version"
       : "not served"
     : m.serving
       ? count(m.targets, "target")
@@ -316,7 +315,7 @@ function UnreachableNotice({ node }) {
   };
   return html`
     <p class="wait">
-      Out of contact for ${duration(now.value - node.silentSince)}.${" "}
+      Unreachable for ${duration(now.value - node.silentSince)}.${" "}
       <button disabled=${denied !== ""} title=${denied} onClick=${markLost}>
         The machine is off
       </button>${" "}
@@ -337,10 +336,10 @@ function Drain({ name, drain }) {
   const status =
     drain &&
     `Drained${drain.by ? ` by ${drain.by}` : ""} ` +
-      `${duration(Math.max(0, now.value - drain.at))} ago: it accepts no new work. ` +
+      `${duration(Math.max(0, now.value - drain.at))} ago and not accepting new work. ` +
       (drain.busy
-        ? `It is still busy with ${count(drain.busy, "execution")}.`
-        : "Nothing is running on it.");
+        ? `${count(drain.busy, "execution")} still running.`
+        : "No executions are running.");
   return html`
     ${
       status &&
@@ -372,7 +371,7 @@ function Worker({ worker, drain, running }) {
         <i class=${`state ${worker.connected ? "completed" : "failed"}`}></i>
         <b>${worker.node}</b>${" "}
         <span class="quiet">
-          ${(drain ? null : worker.workerState) ?? (worker.connected ? "worker" : "out of contact")}
+          ${(drain ? null : worker.workerState) ?? (worker.connected ? "worker" : "disconnected")}
         </span>
       </header>
       <${Slots} slots=${worker.concurrency} used=${worker.executing} running=${running} />

@@ -74,7 +74,7 @@ export function Run({ workspace, parts: [run], query }) {
     changed.value++;
   };
   const tabs = html`
-    <nav class="tabs" aria-label="Views of the run">
+    <nav class="tabs" aria-label="Run views">
       ${Object.entries(TABS).map(
         ([name, title]) => html`
           <button

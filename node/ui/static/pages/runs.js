@@ -148,7 +148,7 @@ export function Runs({ workspace, query }) {
           `
           : html`
             <p class="quiet">
-              These are the newest ${MAX_RUNS}. Add until: or another term to see older ones.
+              Showing the newest ${MAX_RUNS} runs. Add until: or another filter to see older ones.
             </p>
           `)
       }
@@ -204,7 +204,7 @@ function Row({ run, median, selected, onSelect }) {
                   title=${
                     run.status === "queued"
                       ? "Time in the queue"
-                      : "Time since the start; waiting for an answer"
+                      : "Elapsed time; waiting for an answer"
                   }
                 >
                   waiting ${ago(elapsed)}
@@ -230,8 +230,8 @@ function Row({ run, median, selected, onSelect }) {
 }
 
 /**
- * A run's wait and working time, with a bar that compares the latter to the workflow's median (the
- * center mark).
+ * A run's wait time and execution time, with a bar that compares the execution time to the
+ * workflow's median (the center mark).
  */
 function Duration({ ms, waited, median }) {
   const tooltip = [

@@ -106,7 +106,7 @@ function PauseAll({ workspace }) {
           disabled=${denied !== ""}
           title=${
             denied ||
-            "Nothing new starts in this workspace until someone resumes it. Running work continues"
+            "No new work starts in this workspace until it is resumed. Running work continues"
           }
           onClick=${pause}
         >
@@ -166,7 +166,7 @@ function Schedule({ workspace, name, schedule: s, runs, lookUpStatus, workspaceP
             `
           }
         </span>
-        <${RecentRuns} past=${s.past} known=${older?.past ?? []} runs=${runs} zone=${s.timezone} />
+        <${RecentRuns} past=${s.past} older=${older?.past ?? []} runs=${runs} zone=${s.timezone} />
         <span
           class=${s.paused || workspacePaused ? "wait next-time" : "next-time"}
           title=${s.next && `in ${duration(Math.max(0, s.next - now.value))}`}
@@ -232,7 +232,7 @@ function targetLabel({ module, target, arguments: [first] }) {
 }
 
 /** A marker for each recent due time, showing the state of its run or that it was skipped. */
-function RecentRuns({ past, known, runs, zone }) {
+function RecentRuns({ past, older, runs, zone }) {
   const last = past.findLast((p) => p.runId);
   return html`
     <span class="past" onKeyDown=${focusWithArrowKeys}>
@@ -240,7 +240,7 @@ function RecentRuns({ past, known, runs, zone }) {
         const status =
           p.status ??
           runs.find((r) => r.runId === p.runId)?.status ??
-          known.find((k) => k.runId === p.runId)?.status ??
+          older.find((k) => k.runId === p.runId)?.status ??
           (p.runId ? "unknown" : "cancelled");
         const text = `${dueTime(p.at, zone)}: ${p.runId ? status.replace("unknown", "started") : `no run, ${p.skipped}`}`;
         return p.runId
@@ -280,7 +280,7 @@ function ScheduleDetails({ workspace, name, schedule, done }) {
         <h3>Next</h3>
         ${
           schedule.paused
-            ? html`<p class="quiet">None while it is paused.</p>`
+            ? html`<p class="quiet">None while the schedule is paused.</p>`
             : next.slice(0, 8).map(
                 (at) => html`
                   <p key=${at}>${dueTime(new Date(at).getTime(), schedule.timezone)}</p>
@@ -290,7 +290,7 @@ function ScheduleDetails({ workspace, name, schedule, done }) {
       </div>
       <div>
         <h3>Latest</h3>
-        ${schedule.past.length === 0 && html`<p class="quiet">It has not been due yet.</p>`}
+        ${schedule.past.length === 0 && html`<p class="quiet">No scheduled runs yet.</p>`}
         ${schedule.past
           .slice(-8)
           .reverse()

@@ -19,15 +19,15 @@ export function Settings({ workspace }) {
         doc=${read("alerts")}
         headings=${["Name", "Events", "Sent to", "Last notification"]}
         row=${alertRow}
-        emptyText="No one is notified when a run fails."
+        emptyText="No alerts are configured."
         command="coflux alerts create NAME --to ADDRESS"
       />
       <${Section}
         title="Secrets"
         doc=${read("secrets")}
-        headings=${["Name", "Set"]}
+        headings=${["Name", "Updated"]}
         row=${secretRow}
-        emptyText="There are no secrets."
+        emptyText="No secrets are configured."
         command="coflux secrets set NAME"
       />
       <${Section}
@@ -35,7 +35,7 @@ export function Settings({ workspace }) {
         doc=${read("concurrency")}
         headings=${["Name", "Concurrency", "Rate", "Running", "Waiting"]}
         row=${limitRow}
-        emptyText="There are no limits."
+        emptyText="No limits are configured."
         command="coflux concurrency set NAME 3"
       />
     </div>
@@ -85,7 +85,7 @@ function Section({ title, doc: { value, problem }, headings, row, emptyText, com
 function alertRow(name, a) {
   const events = [
     a.on.join(", "),
-    a.workflow && `of ${a.workflow}`,
+    a.workflow && `in ${a.workflow}`,
     a.after && `after ${duration(a.after)}`,
   ]
     .filter(Boolean)

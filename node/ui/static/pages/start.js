@@ -124,7 +124,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
         (initial === "" ? original : undefined) ??
         p.default ??
         (p.optional ? "the default" : undefined),
-      lost: previous[i] && value === undefined && previous[i].data?.type !== "default",
+      unsupported: previous[i] && value === undefined && previous[i].data?.type !== "default",
     };
   });
   /** Returns the entered values as JSON and the validation errors, both keyed by name. */
@@ -204,10 +204,10 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
               describedBy=${`${f.id}-problem`}
             />
             ${
-              f.lost &&
+              f.unsupported &&
               html`
                 <small class="wait">
-                  The earlier run had a file or a Python object here, which cannot be entered as
+                  In the earlier run, this was a file or a Python object, which cannot be entered as
                   text.
                 </small>
               `

@@ -46,7 +46,7 @@ export function Triggers({ workspace, query }) {
         all.length === 0 &&
         html`
           <p>
-            No workflow has a trigger. To start a run for each new file:${" "}
+            No triggers are configured. To start a run for each new file:${" "}
             <code>@workflow(on=new_files("/drop/*.csv"))</code>
           </p>
           <p><a href="docs/triggers">More about triggers</a></p>
@@ -97,7 +97,7 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, onChange }) {
   const isPolled = t.source.kind !== "finished";
   const body = { workspaceId: workspace, name };
   const showError = (error) => setProblem(errorMessage(error));
-  const act = (verb) => {
+  const send = (verb) => {
     setProblem("");
     return postIdempotent(`/api/${verb}_trigger`, body).then(onChange, showError);
   };
@@ -134,7 +134,7 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, onChange }) {
         </span>
         <${State} trigger=${t} />
         <span class="buttons">
-          ${button(t.paused ? "Start" : "Pause", "", () => act(t.paused ? "resume" : "pause"))}${" "}
+          ${button(t.paused ? "Start" : "Pause", "", () => send(t.paused ? "resume" : "pause"))}${" "}
           ${isPolled && button("Test", "Show what a poll would find, without starting any runs", test)}
         </span>
       </div>
@@ -144,7 +144,7 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, onChange }) {
         t.resembles &&
         html`
           <p class="quiet">
-            It looks like ${t.resembles} under a new name, and has started without that trigger's
+            This appears to be ${t.resembles} renamed. It started without that trigger's
             state.
           </p>
         `
@@ -177,7 +177,7 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, onChange }) {
                       : html`<p class="quiet">The leader has no record of a poll.</p>`
                   }
                   <p class="quiet">
-                    It polls every ${duration(t.source.every).replace(/ 0 (s|min)$|\.0(?= s)/, "")}.
+                    Polls every ${duration(t.source.every).replace(/ 0 (s|min)$|\.0(?= s)/, "")}.
                   </p>
                   ${
                     t.expectedBy &&
@@ -185,8 +185,8 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, onChange }) {
                     html`<p class="quiet">An event is expected by ${timestamp(t.expectedBy)}.</p>`
                   }
                   <p class="buttons">
-                    ${!t.paused && button("Poll now", "", () => act("look"))}${" "}
-                    <${ForgetButton} button=${button} forget=${() => act("forget")} />
+                    ${!t.paused && button("Poll now", "", () => send("look"))}${" "}
+                    <${ForgetButton} button=${button} forget=${() => send("forget")} />
                   </p>
                 </div>
               `
@@ -286,7 +286,7 @@ function PollResult({ poll, isTest }) {
       poll.runs > poll.found.length &&
       html`<p class="quiet">and ${(poll.runs - poll.found.length).toLocaleString("en")} more</p>`
     }
-    ${poll.waits && html`<p>It ${escapeInvisible(poll.waits)}</p>`}
+    ${poll.waits && html`<p>The trigger ${escapeInvisible(poll.waits)}</p>`}
     ${poll.warning && html`<p class="wait">${escapeInvisible(poll.warning)}</p>`}
     ${poll.notes.map((note) => html`<p key=${note} class="quiet">${escapeInvisible(note)}</p>`)}
     ${
@@ -299,7 +299,7 @@ function PollResult({ poll, isTest }) {
 /** Asks for confirmation, because every existing item will start a run again. */
 function ForgetButton({ button, forget }) {
   const [confirming, setConfirming] = useState(false);
-  if (!confirming) return button("Forget", "Clear its state", () => setConfirming(true));
+  if (!confirming) return button("Forget", "Clear the trigger's state", () => setConfirming(true));
   return html`
     <span role="alert">The next poll will start a new run for every existing item.</span>
     ${button("Forget everything", "", () => {

@@ -77,7 +77,7 @@ export function Upcoming({ workspace }) {
               ${
                 more &&
                 html`
-                  <span class="quiet" style=${{ left: position(times.at(-1)) }}>and so on</span>
+                  <span class="quiet" style=${{ left: position(times.at(-1)) }}>and more</span>
                 `
               }
             </div>

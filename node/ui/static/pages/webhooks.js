@@ -18,7 +18,7 @@ export function Webhooks({ workspace }) {
         value?.length === 0 &&
         html`
           <p>
-            There are no webhooks. To start a workflow with an HTTP request:${" "}
+            No webhooks are configured. To start a workflow with an HTTP request:${" "}
             <code>coflux webhooks add NAME MODULE/WORKFLOW</code>
           </p>
           <p><a href="docs/webhooks">More about webhooks</a></p>
@@ -45,15 +45,15 @@ function Webhook({ workspace, hook: h, onChange }) {
   const [problem, setProblem] = useState("");
   const [secret, setSecret] = useState("");
   const denied = useDeniedReason("operate");
-  const act = (verb, fields = {}) =>
+  const send = (verb, fields = {}) =>
     postIdempotent(`/api/${verb}_webhook`, {
       workspaceId: workspace,
       name: h.name,
       ...fields,
     }).then(
-      (reply) => {
+      (result) => {
         setProblem("");
-        if (reply?.secret) setSecret(fields.secret ? "" : reply.secret);
+        if (result?.secret) setSecret(fields.secret ? "" : result.secret);
         onChange();
       },
       (error) => setProblem(errorMessage(error)),
@@ -77,7 +77,7 @@ function Webhook({ workspace, hook: h, onChange }) {
         <${LastDelivery} hook=${h} />
         <${State} hook=${h} />
         <span class="buttons">
-          ${button(h.pausedAt ? "Resume" : "Pause", () => act(h.pausedAt ? "resume" : "pause"))}
+          ${button(h.pausedAt ? "Resume" : "Pause", () => send(h.pausedAt ? "resume" : "pause"))}
         </span>
       </div>
       ${problem && html`<p class="problem" role="alert">${problem}</p>`}
@@ -92,16 +92,16 @@ function Webhook({ workspace, hook: h, onChange }) {
                 secret &&
                 html`
                   <div role="status">
-                    <p>Give the sender this new secret. It is not shown again.</p>
+                    <p>Configure the sender with this new secret. It will not be shown again.</p>
                     <${Copyable} text=${secret} />
                   </div>
                 `
               }
               <p class="quiet">
-                Its secret was created ${timestamp(h.renewedAt)}
+                The secret was created ${timestamp(h.renewedAt)}
                 ${h.renewedBy && ` by ${h.renewedBy}`}.
               </p>
-              <${DestructiveActions} button=${button} act=${act} />
+              <${DestructiveActions} button=${button} send=${send} />
             </div>
             <div>
               <h3>Requests</h3>
@@ -126,7 +126,7 @@ function Webhook({ workspace, hook: h, onChange }) {
                 key=${[h.sender, h.signature, h.deliveryId].join()}
                 hook=${h}
                 denied=${denied}
-                act=${act}
+                send=${send}
               />
             </div>
           </div>
@@ -177,7 +177,7 @@ function FirstRun({ hook: h }) {
 const PRESETS = ["gitea", "github", "gitlab", "jira", "shopify", "slack", "stripe", "svix"];
 
 /** Edits where the sender puts the signature and the delivery ID. */
-function Sender({ hook: h, denied, act }) {
+function Sender({ hook: h, denied, send }) {
   const [edits, setEdits] = useState({});
   const changed = Object.entries(edits).filter(([name, value]) => value !== (h[name] ?? ""));
   const field = (name) => ({
@@ -190,7 +190,7 @@ function Sender({ hook: h, denied, act }) {
     <form
       onSubmit=${(e) => {
         e.preventDefault();
-        act("update", Object.fromEntries(changed));
+        send("update", Object.fromEntries(changed));
       }}
     >
       <p>
@@ -261,7 +261,7 @@ function RequestSettings({ hook: h }) {
 }
 
 /** Asks for confirmation, because both actions lock the sender out. */
-function DestructiveActions({ button, act }) {
+function DestructiveActions({ button, send }) {
   const [confirming, setConfirming] = useState("");
   const [ownSecret, setOwnSecret] = useState("");
   if (!confirming) {
@@ -277,7 +277,7 @@ function DestructiveActions({ button, act }) {
       ${
         confirming === "renew"
           ? "Requests with the current secret will be rejected immediately."
-          : "Its URL will stop working permanently. Its runs continue."
+          : "The webhook's URL will stop working permanently. Existing runs will continue."
       }
     </p>
     ${
@@ -300,7 +300,7 @@ function DestructiveActions({ button, act }) {
       ${button(confirming === "renew" ? "Replace the secret" : "Remove the webhook", () => {
         setConfirming("");
         setOwnSecret("");
-        act(confirming, confirming === "renew" && ownSecret ? { secret: ownSecret } : {});
+        send(confirming, confirming === "renew" && ownSecret ? { secret: ownSecret } : {});
       })}${" "}
       <button onClick=${() => setConfirming("")}>Keep</button>
     </p>

@@ -51,7 +51,7 @@ function List({ workspace }) {
         workflows.length === 0 &&
         html`
           <p>
-            No node serves a workflow in this workspace. Start one with <code>--repo MODULE</code>.
+            This workspace has no workflows. Start a node with <code>--repo MODULE</code>.
           </p>
         `
       }

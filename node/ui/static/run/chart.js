@@ -3,8 +3,8 @@
 import { duration } from "../format.js";
 import { setIfChanged } from "./pool.js";
 
-const HEIGHT = 28;
-const NARROW = 560; // below this width, only a thin bar fits under each name
+const ROW_HEIGHT = 28;
+const NARROW_WIDTH = 560; // below this width, only a thin bar fits under each name
 
 const STATE_COLORS = {
   completed: "--good",
@@ -20,7 +20,7 @@ const STATE_COLORS = {
 
 /** Returns the area of the bars within the scroller. */
 export function chartArea({ clientWidth: width, clientHeight: height }) {
-  const narrow = width < NARROW;
+  const narrow = width < NARROW_WIDTH;
   const left = narrow ? 12 : Math.min(410, Math.round(width * 0.46));
   return { width, height, narrow, left, right: width - (narrow ? 12 : 24) };
 }
@@ -98,7 +98,7 @@ export function drawChart(canvas, area, time, rows, first, last, top) {
   context.rect(area.left, 0, width - area.left, height);
   context.clip();
   for (let i = first; i < last; i++) {
-    const y = i * HEIGHT - top;
+    const y = i * ROW_HEIGHT - top;
     if (rows[i].item.steps) drawGroup(pen, rows[i].item, y);
     else drawStep(pen, rows[i].item, y);
   }

@@ -53,7 +53,7 @@ export function Files({ model, version, tabs }) {
           assets.length > MAX_LISTED &&
           html`
             <p class="quiet">
-              and ${count(assets.length - MAX_LISTED, "asset")} more from earlier steps
+              and ${count(assets.length - MAX_LISTED, "more asset")} from earlier steps
             </p>
           `
         }
@@ -117,7 +117,7 @@ function Asset({ id, step, asset, first, selected, onSelect }) {
         paths.length > MAX_LISTED &&
         html`
           <p class="quiet">
-            and ${count(paths.length - MAX_LISTED, "file")} more:${" "}
+            and ${count(paths.length - MAX_LISTED, "more file")}:${" "}
             <code>coflux assets download ${id}</code>
           </p>
         `

@@ -20,7 +20,7 @@ const STATE_LABELS = {
   running: "Running for",
 };
 
-/** A run's status, with its working time and waiting time shown separately. */
+/** A run's status, with its execution time and wait time shown separately. */
 function Status({ model }) {
   const step = model.root;
   const waited = step.waitedMs ?? 0;
@@ -196,13 +196,13 @@ function Actions({ workspace, run, model }) {
   const [busy, setBusy] = useState(false);
   const denied = useDeniedReason("submit");
   const step = model.root;
-  const act = (action) => async () => {
+  const wrapAction = (action) => async () => {
     setBusy(true);
     setProblem("");
     await action().catch((error) => setProblem(errorMessage(error)));
     setBusy(false);
   };
-  const cancel = act(() =>
+  const cancel = wrapAction(() =>
     undoable(`Cancelling ${step.name}`, () =>
       post("/api/cancel_execution", {
         workspaceId: workspace,
@@ -211,7 +211,7 @@ function Actions({ workspace, run, model }) {
     ),
   );
   const canResume = model.metadata.resumes && step.state !== "completed";
-  const retry = act(async () => {
+  const retry = wrapAction(async () => {
     const rerunCount = canResume ? 0 : (model.summary.counts.completed ?? 0);
     if (
       rerunCount > 0 &&

@@ -130,7 +130,7 @@ function Attempt({ attempt: a, usage }) {
       </span>
       ${
         a.silentSince &&
-        html`<span class="wait">out of contact since ${timestamp(a.silentSince)}</span>`
+        html`<span class="wait">node unreachable since ${timestamp(a.silentSince)}</span>`
       }
     </p>
     ${a.repair && html`<p class="wait">${repairText(a)}</p>`}
@@ -252,8 +252,8 @@ function RerunStep({ workspace, run, step }) {
   const confirmed = () =>
     !partlyFailed ||
     confirm(
-      "This runs all items of the batch again, including those that have succeeded. " +
-        "To run only a failed item, select its own step. Continue?",
+      "This reruns every item in the batch, including items that succeeded. " +
+        "To rerun a single failed item, select that item's step. Continue?",
     );
   const start = async () =>
     confirmed() &&
@@ -270,7 +270,7 @@ function RerunStep({ workspace, run, step }) {
       <button
         onClick=${start}
         disabled=${denied !== ""}
-        title=${denied || "Reruns only this step; steps that used its result keep the old one"}
+        title=${denied || "Reruns only this step; steps that used its result keep the old result"}
       >
         Run this step again
       </button>

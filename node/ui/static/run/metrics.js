@@ -38,13 +38,13 @@ export class Points {
       if (!line) {
         const [step, attempt] = executionId.split(":").slice(1).map(Number);
         this.lines.set(id, (line = { id, step, attempt, key, x: [], y: [] }));
-        const kind = `${this.name(step)} ${key}`;
-        if (!this.definitions.has(kind)) {
-          this.definitions.set(kind, null);
+        const definitionKey = `${this.name(step)} ${key}`;
+        if (!this.definitions.has(definitionKey)) {
+          this.definitions.set(definitionKey, null);
           pending.push(
             this.loadDefinition(step, attempt, key)
               .catch(() => null)
-              .then((definition) => this.definitions.set(kind, definition ?? {})),
+              .then((definition) => this.definitions.set(definitionKey, definition ?? {})),
           );
         }
       }
@@ -200,7 +200,7 @@ export function Metrics({ run, path, model, tabs }) {
                 inProgress.length > MAX_PROGRESS_BARS &&
                 html`
                   <p class="quiet">
-                    and ${count(inProgress.length - MAX_PROGRESS_BARS, "step")} more
+                    and ${count(inProgress.length - MAX_PROGRESS_BARS, "more step")}
                   </p>
                 `
               }
@@ -227,7 +227,7 @@ const color = (name) => () => getComputedStyle(document.documentElement).getProp
 function plotOptions(lines, width) {
   const scales = [...new Set(lines.map((line) => line.definition.scale ?? "y"))];
   const keys = [...new Set(lines.map((line) => line.key))];
-  const definitionOf = (scale) =>
+  const scaleDefinition = (scale) =>
     lines.find((line) => (line.definition.scale ?? "y") === scale).definition;
   const { groupLower, groupUpper, groupUnits } = lines[0].definition;
   const axis = {
@@ -260,7 +260,7 @@ function plotOptions(lines, width) {
       ...Object.fromEntries(
         scales.map((scale) => [
           scale,
-          { range: range(definitionOf(scale).lower, definitionOf(scale).upper) },
+          { range: range(scaleDefinition(scale).lower, scaleDefinition(scale).upper) },
         ]),
       ),
     },
@@ -275,7 +275,7 @@ function plotOptions(lines, width) {
         values: (_, ticks) =>
           ticks.map(
             (n) =>
-              `${n.toLocaleString("en")}${definitionOf(scale).units ? ` ${definitionOf(scale).units}` : ""}`,
+              `${n.toLocaleString("en")}${scaleDefinition(scale).units ? ` ${scaleDefinition(scale).units}` : ""}`,
           ),
       })),
     ],

@@ -79,8 +79,8 @@ class Step {
 }
 
 /**
- * Returns the number of calls that the steps make. A task.map() batch makes several, including
- * items that later got their own step.
+ * Returns the number of calls that the steps represent. A task.map() batch counts all its items,
+ * including items that later got their own step.
  */
 export const countCalls = (steps) =>
   steps.reduce((sum, s) => sum + (s.items ?? (s.fromBatch ? 0 : 1)), 0) || steps.length;

@@ -131,7 +131,7 @@ function Answered({ answers }) {
             <time class="quiet">${timestamp(q.endedAt)}</time> ${q.endedBy || "someone"}${" "}
             ${
               q.status === "dismissed"
-                ? "did not answer"
+                ? "dismissed"
                 : html`answered <b>${{ true: "Yes", false: "No" }[q.answer] ?? q.answer}</b> to`
             }${" "}
             <span class="quiet">${q.question}</span>
@@ -164,9 +164,9 @@ function Cause({ workspace, run, step, similar, similarCount, total, model, onSe
   ).length;
   const subtitle =
     failedItems > 0
-      ? `${count(failedItems, "item")} of a map failed within batches. The log lists each of them.`
+      ? `${count(failedItems, "item")} failed in the batches of a parallel map. See the log for details.`
       : recovered > 0
-        ? "Before steps were run again"
+        ? "Raised before steps were rerun"
         : similarCount > 1
           ? `The same error in ${similarCount} of ${count(total, `${step.name} ${step.fromBatch ? "call" : "step"}`)}, first in ${step.call}`
           : step.number === 1
@@ -189,8 +189,8 @@ function Cause({ workspace, run, step, similar, similarCount, total, model, onSe
               had already ended, so the run stays
               failed.${
                 model.metadata.resumes
-                  ? " Retry from failure completes it."
-                  : " Retry would run all of its steps again."
+                  ? " Use Retry from failure to complete the run."
+                  : " Retrying reruns all of its steps."
               }
             </p>
           `

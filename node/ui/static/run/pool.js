@@ -25,18 +25,18 @@ export class Pool {
     const previous = this.#used;
     this.#used = new Map();
     for (let i = first; i < last; i++) {
-      const name = key(list[i], i);
-      this.#used.set(name, previous.get(name));
-      previous.delete(name);
+      const rowKey = key(list[i], i);
+      this.#used.set(rowKey, previous.get(rowKey));
+      previous.delete(rowKey);
     }
     for (const element of previous.values()) {
       element.hidden = true;
       this.#free.push(element);
     }
     let i = first;
-    for (const [name, old] of this.#used) {
+    for (const [rowKey, old] of this.#used) {
       const element = old ?? this.#free.pop() ?? this.container.appendChild(this.create());
-      this.#used.set(name, element);
+      this.#used.set(rowKey, element);
       element.hidden = false;
       setIfChanged(element.style, "transform", `translateY(${i * this.height}px)`);
       this.fill(element, list[i], i++);

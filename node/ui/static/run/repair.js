@@ -101,11 +101,11 @@ export function Repair({ workspace, run, step, doc }) {
     firstRepair(position)
       ? firstRepair(position).texts?.includes(position)
       : isString(doc.arguments[position - 1]);
-  const old =
+  const initial =
     mode === "arguments"
       ? Object.fromEntries(doc.arguments.map((v, i) => [i + 1, initialText(v, wasString(i + 1))]))
       : {};
-  const values = { ...old, ...edits };
+  const values = { ...initial, ...edits };
   const toggleMode = (next) => () => {
     setMode(next === mode ? "" : next);
     setEdits({});
@@ -113,7 +113,7 @@ export function Repair({ workspace, run, step, doc }) {
   };
   // Resend earlier manual values, because a repair drops the arguments that a failed repair added.
   const filled = Object.entries(values).filter(
-    ([key, text]) => text !== "" && (text !== old[key] || firstRepair(Number(key))),
+    ([key, text]) => text !== "" && (text !== initial[key] || firstRepair(Number(key))),
   );
   const onSubmit = async (event) => {
     event.preventDefault();
@@ -211,7 +211,7 @@ export function Repair({ workspace, run, step, doc }) {
           </div>
           <p class="quiet">
             ${mode === "arguments" && "Only the arguments that you change are replaced. "}
-            ${!step.finished && "The current attempt is stopped. "}A failed workflow resumes
+            ${!step.finished && "The current attempt will be stopped. "}A failed workflow resumes
             afterward.
           </p>
           <p class="problem" role="alert">${problem}</p>

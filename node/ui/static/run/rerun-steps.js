@@ -26,9 +26,7 @@ export function RerunSteps({ workspace, run, steps }) {
     );
     setBusy(false);
     setProblem(
-      errors.length > 0
-        ? `${count(errors.length, "step")} could not be run again. ${errors[0]}`
-        : "",
+      errors.length > 0 ? `${count(errors.length, "step")} could not be rerun. ${errors[0]}` : "",
     );
   };
   return html`

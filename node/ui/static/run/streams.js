@@ -54,7 +54,7 @@ export function Streams({ workspace, model, tabs, selectedId }) {
                   ? "No step has written a stream."
                   : "No step has written a stream yet."
               }${" "}
-              A task with <code>yield</code> writes one.
+              Tasks write streams with <code>yield</code>.
             </p>
           `
         }
@@ -78,7 +78,7 @@ export function Streams({ workspace, model, tabs, selectedId }) {
           streams.length > MAX_STREAMS &&
           html`
             <p class="quiet">
-              and ${count(streams.length - MAX_STREAMS, "stream")} more from earlier steps
+              and ${count(streams.length - MAX_STREAMS, "more stream")} from earlier steps
             </p>
           `
         }
@@ -166,7 +166,7 @@ export function Items({ workspace, id }) {
         newest.state === "open" &&
         html`
           <p class="quiet">
-            Without a buffer, the next item is produced when something reads the stream. This page
+            Without a buffer, the next item is produced only when the stream is read. This page
             does not count as a reader.
           </p>
         `

@@ -7,7 +7,7 @@ import { chartArea, drawAxis, drawChart } from "./chart.js";
 import { callCountText } from "./model.js";
 import { Pool, setIfChanged } from "./pool.js";
 
-const HEIGHT = 28;
+const ROW_HEIGHT = 28;
 
 /**
  * The tree of steps. changed is a signal that counts model changes. select(item) is called when the
@@ -64,7 +64,7 @@ class View {
     });
     this.pool = new Pool(
       scroller.querySelector(".rows"),
-      HEIGHT,
+      ROW_HEIGHT,
       () => this.#createRow(),
       (element, row) => this.#fill(element, row),
     );
@@ -167,12 +167,12 @@ class View {
     this.selected = item;
     this.select(item);
     this.scroller.setAttribute("aria-activedescendant", `step-${item.key}`);
-    const top = this.model.rows().findIndex((row) => row.item === item) * HEIGHT;
+    const top = this.model.rows().findIndex((row) => row.item === item) * ROW_HEIGHT;
     const { scrollTop, clientHeight } = this.scroller;
     if (top < scrollTop) {
       this.scroller.scrollTop = top;
-    } else if (top + HEIGHT > scrollTop + clientHeight) {
-      this.scroller.scrollTop = top + HEIGHT - clientHeight;
+    } else if (top + ROW_HEIGHT > scrollTop + clientHeight) {
+      this.scroller.scrollTop = top + ROW_HEIGHT - clientHeight;
     }
     this.scheduleDraw();
   }
@@ -216,7 +216,7 @@ function rowNote(item) {
   const failedText = item.failedItems > 0 && `${count(item.failedItems, "item")} failed`;
   if (!item.steps) {
     if (item.last.silentSince) {
-      return `out of contact since ${new Date(item.last.silentSince).toLocaleTimeString([], { hour12: false })}`;
+      return `node unreachable since ${new Date(item.last.silentSince).toLocaleTimeString([], { hour12: false })}`;
     }
     if (item.state === "queued" && item.last.reason) return item.last.reason;
     return [

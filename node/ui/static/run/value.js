@@ -165,7 +165,7 @@ function Asset({ id, asset }) {
               paths.length > MAX_FILES &&
               html`
                 <li class="quiet">
-                  and ${count(paths.length - MAX_FILES, "file")} more:${" "}
+                  and ${count(paths.length - MAX_FILES, "more file")}:${" "}
                   <code>coflux assets download ${id}</code>
                 </li>
               `

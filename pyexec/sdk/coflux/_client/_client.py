@@ -29,7 +29,7 @@ class Client:
         value = client.submit("shop.flows/ship", 7, who="Joe").result()
 
     Arguments that are None are read from COFLUX_HOST, COFLUX_WORKSPACE, COFLUX_PROJECT and
-    COFLUX_TOKEN, then from coflux.toml, then from `coflux login`, as the command line does. A
+    COFLUX_TOKEN, then from coflux.toml, then from `coflux login`, as in the CLI. A
     client is thread-safe.
 
     A client and the mesh trust each other, because both unpickle the values that they receive. A
@@ -69,8 +69,8 @@ class Client:
             or settings.get("token")
             or _credentials.find_login(logins, str(nodes[0]), "://" in addresses[0]).get("token")
         )
-        mesh = _credentials.token_fingerprint(token or "")
-        if mesh and settings.get("secure") is None:
+        mesh_fingerprint = _credentials.token_fingerprint(token or "")
+        if mesh_fingerprint and settings.get("secure") is None:
             # A mesh that needs a token uses HTTPS, except on loopback.
             nodes = [
                 (
@@ -88,7 +88,7 @@ class Client:
             headers["Authorization"] = f"Bearer {token}"
         if project:
             headers["X-Project"] = project
-        self._mesh = Mesh(nodes, headers, patience, mesh, map(parse, others))
+        self._mesh = Mesh(nodes, headers, patience, mesh_fingerprint, map(parse, others))
         self._workspace = (
             workspace
             or settings.get("workspace")
@@ -178,15 +178,15 @@ class Client:
     def send_event(
         self, key: str, value: object = None, *, idempotency_key: str | None = None
     ) -> str:
-        """Sends an event to the oldest wait for its key, and returns the event's id.
+        """Sends an event to the oldest waiter for its key, and returns the event's id.
 
-        It returns once a majority of the mesh has stored the event. If nothing waits for the key,
-        the event is kept for 7 days. It counts once, even if the request is retried.
+        It returns once a majority of the mesh has stored the event. If the key has no waiter,
+        the event is kept for 7 days. It is sent only once, even if the request is retried.
 
         key: the key that the receiver passes to wait_for_event().
         value: anything that can be passed to a workflow.
-        idempotency_key: makes all sends with this key and idempotency key within 7 days count
-            once. By default, the key that with_key() has set.
+        idempotency_key: deduplicates events that have the same key and idempotency key within 7
+            days. By default, the key set by with_key().
         """
         from coflux._events._api import check_key
 
@@ -226,7 +226,7 @@ class Client:
     def with_priority(self, priority: int) -> Client:
         """Returns a client that submits with a priority: `client.with_priority(8).submit(ship, 7)`.
 
-        priority: from 0 to 9. Without it, runs have the priority of their workflow, which is 5 by
+        priority: from 0 to 9. Otherwise, runs have the priority of their workflow, which is 5 by
             default.
         """
         client = copy.copy(self)
@@ -369,23 +369,25 @@ class Client:
 
     def _find_workspace(self, create: bool = False) -> str:
         """Returns the id of the workspace, and discovers the other nodes."""
-        found = self._workspace_id  # another thread may reset it at any time
-        if not found:
-            found = self._existing_workspace()
-            if not found and create:
+        workspace_id = self._workspace_id  # another thread may reset it at any time
+        if not workspace_id:
+            workspace_id = self._existing_workspace()
+            if not workspace_id and create:
                 try:
-                    found = self._post_once("/api/create_workspace", {"name": self._workspace})[
-                        "id"
-                    ]
+                    workspace_id = self._post_once(
+                        "/api/create_workspace", {"name": self._workspace}
+                    )["id"]
                 except RuntimeError:
-                    found = self._existing_workspace()  # another client may have created it first
-                    if not found:
+                    workspace_id = (
+                        self._existing_workspace()
+                    )  # another client may have created it first
+                    if not workspace_id:
                         raise
-            if not found:
-                raise LookupError(f"the workspace {self._workspace} does not exist")
-            self._workspace_id = found
+            if not workspace_id:
+                raise LookupError(f"workspace {self._workspace} does not exist")
+            self._workspace_id = workspace_id
             self._mesh.discover_nodes()
-        return found
+        return workspace_id
 
     def _existing_workspace(self) -> str:
         workspaces = self._request("GET", "/topics/workspaces")

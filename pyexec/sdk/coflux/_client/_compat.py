@@ -19,7 +19,7 @@ Response = tuple[int, Message, bytes]  # status, headers, body
 CHECKS_HEADER = "Coflux-Checks-Fields"
 UNSUPPORTED_HEADER = "Coflux-Unsupported-Fields"
 
-# Max attempts to reach, through a load balancer, a node that checks request fields.
+# Max attempts to reach a node that checks request fields through a load balancer.
 MAX_ATTEMPTS = 16
 
 
@@ -92,7 +92,7 @@ def send(
     if not fields:
         return request(API_VERSION)
     is_api_route = path.startswith("/api/")
-    balanced = False  # the URL also leads to a node that checks requests
+    load_balanced = False  # the URL also leads to a node that checks requests
     for _ in range(MAX_ATTEMPTS):
         response = status, headers, _body = request(f"{API_VERSION}; requires={','.join(fields)}")
         if headers[UNSUPPORTED_HEADER]:
@@ -101,20 +101,20 @@ def send(
         # paths.
         if headers[CHECKS_HEADER] or status != (409 if is_api_route else 200):
             return response
-        if balanced:
+        if load_balanced:
             continue
-        present = set()
+        existing_routes = set()
         for route in sorted(set(fields.values()) - {""}):
-            probed = status, headers, _body = get(route, API_VERSION)
+            probe_response = status, headers, _body = get(route, API_VERSION)
             if headers[CHECKS_HEADER]:
-                balanced = True
+                load_balanced = True
                 break
             if status >= 500:
-                return probed
+                return probe_response
             if status == 405:
-                present.add(route)
+                existing_routes.add(route)
         else:
-            if missing := [name for name, route in fields.items() if route not in present]:
+            if missing := [name for name, route in fields.items() if route not in existing_routes]:
                 raise Unsupported(missing)
             return request(API_VERSION) if is_api_route else response
     raise Unsupported(fields)

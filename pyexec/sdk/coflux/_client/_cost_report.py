@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 _ALL_ROWS = 2**31 - 1
 
 
-def fetch(client: Client, by: str, **selection: Any) -> list[Cost]:
+def fetch(client: Client, by: str, **filters: Any) -> list[Cost]:
     query = {
         "workspaceId": client._find_workspace(),
         "by": by,
         "limit": _ALL_ROWS,
-        **{name: value for name, value in selection.items() if value},
+        **{name: value for name, value in filters.items() if value},
     }
     return [
         Cost(

@@ -87,7 +87,7 @@ def is_loopback(host: str) -> bool:
 
 
 def context(
-    mesh: bytes,
+    mesh_fingerprint: bytes,
     connect: Callable[[str, ssl.SSLContext], tuple[HTTPConnection, str, dict[str, str]]],
 ) -> tuple[ssl.SSLContext, bool]:
     """Returns the TLS context for a server, and whether the server belongs to the mesh.
@@ -98,20 +98,22 @@ def context(
     """
     import ssl
 
-    unverified = _context(ssl.CERT_NONE, mesh)
-    connection, path, headers = connect(f"/ca.pem?mesh={mesh.hex()}", unverified)
+    unverified = _context(ssl.CERT_NONE, mesh_fingerprint)
+    connection, path, headers = connect(f"/ca.pem?mesh={mesh_fingerprint.hex()}", unverified)
     try:
         connection.request("GET", path, headers=headers)
-        authority = connection.getresponse().read(1 << 16).decode("ascii", "replace")
+        ca_pem = connection.getresponse().read(1 << 16).decode("ascii", "replace")
     finally:
         connection.close()
     try:
-        fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(authority)).digest()[: len(mesh)]
+        fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(ca_pem)).digest()[
+            : len(mesh_fingerprint)
+        ]
     except ValueError:
         fingerprint = b""
-    if fingerprint == mesh:
-        pinned = _context(ssl.CERT_REQUIRED, mesh)
-        pinned.load_verify_locations(cadata=authority)
+    if fingerprint == mesh_fingerprint:
+        pinned = _context(ssl.CERT_REQUIRED, mesh_fingerprint)
+        pinned.load_verify_locations(cadata=ca_pem)
         connection, _, _ = connect("/ca.pem", pinned)
         try:
             connection.connect()
@@ -123,7 +125,7 @@ def context(
     return ssl.create_default_context(), False
 
 
-def _context(verify: ssl.VerifyMode, mesh: bytes) -> ssl.SSLContext:
+def _context(verify: ssl.VerifyMode, mesh_fingerprint: bytes) -> ssl.SSLContext:
     """Returns a context without trusted CAs.
 
     Host names are not checked: only nodes have certificates from the mesh's CA, and any node may
@@ -136,5 +138,7 @@ def _context(verify: ssl.VerifyMode, mesh: bytes) -> ssl.SSLContext:
     tls_context.verify_mode = verify
     # ALPN selects the mesh's certificate instead of the operator's, and the CA that the token names
     # if there are several.
-    tls_context.set_alpn_protocols(["coflux-client", f"coflux-mesh-{mesh.hex()}", "http/1.1"])
+    tls_context.set_alpn_protocols(
+        ["coflux-client", f"coflux-mesh-{mesh_fingerprint.hex()}", "http/1.1"]
+    )
     return tls_context

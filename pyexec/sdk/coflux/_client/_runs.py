@@ -43,7 +43,7 @@ class Run(concurrent.futures.Future[T]):
         self.id = run_id
         self._client = client
         self._logged_reasons: set[str] = set()  # reasons for being queued
-        self._decoding = threading.Lock()
+        self._decode_lock = threading.Lock()
         self._decoded: list[T] = []  # the value, once decoded
         self.set_running_or_notify_cancel()
         client._poller.add(self)
@@ -55,7 +55,7 @@ class Run(concurrent.futures.Future[T]):
             and the run continues.
         """
         outcome: Any = self._outcome(super().result, timeout)
-        with self._decoding:
+        with self._decode_lock:
             if not self._decoded:
                 self._decoded.append(
                     _values.receive(self._client._mesh, outcome, self._client._find_workspace())
@@ -81,9 +81,9 @@ class Run(concurrent.futures.Future[T]):
             ) from None
 
     def __await__(self) -> Generator[Any, None, T]:
-        return self._awaited().__await__()
+        return self._await_result().__await__()
 
-    async def _awaited(self) -> T:
+    async def _await_result(self) -> T:
         """Awaits result(). Cancelling the waiting task does not cancel the run."""
         loop = asyncio.get_running_loop()
         finished = loop.create_future()
@@ -112,7 +112,7 @@ class Run(concurrent.futures.Future[T]):
             raise TypeError(
                 "asyncio.wait takes tasks: pass asyncio.ensure_future(run) for each run"
             )
-        self._client._poller.keep(self)
+        self._client._poller.retain(self)
         super().add_done_callback(fn)
 
     def cancel(self) -> bool:
@@ -197,7 +197,7 @@ class RunPoller:
         self._pid = os.getpid()
         self._lock = threading.Lock()
         self._runs: weakref.WeakSet[Run[Any]] = weakref.WeakSet()
-        self._kept: set[Run[Any]] = set()  # strong references to runs with callbacks
+        self._retained: set[Run[Any]] = set()  # strong references to runs with callbacks
         self._thread: threading.Thread | None = None
         self._call = Call()
 
@@ -210,18 +210,18 @@ class RunPoller:
             self._runs.add(run)
             if self._thread is None:
                 self._thread = threading.Thread(
-                    target=self._wait, name="coflux-client", daemon=True
+                    target=self._poll_loop, name="coflux-client", daemon=True
                 )
                 self._thread.start()
-            self._call.end()  # restart the poll to include this run
+            self._call.abort()  # restart the poll to include this run
 
-    def keep(self, run: Run[Any]) -> None:
+    def retain(self, run: Run[Any]) -> None:
         self.add(run)
         with self._lock:
             if run in self._runs:
-                self._kept.add(run)
+                self._retained.add(run)
 
-    def _wait(self) -> None:
+    def _poll_loop(self) -> None:
         blocking = True
         while True:
             # Let bursts of submissions coalesce.
@@ -240,17 +240,19 @@ class RunPoller:
                 blocking = False
             except ConnectionError as exc:
                 for run in runs:
-                    self._end(run, ConnectionError(f"run {run.id} may still be running, but {exc}"))
+                    self._complete(
+                        run, ConnectionError(f"run {run.id} may still be running, but {exc}")
+                    )
             except Exception as exc:
                 for run in runs:
-                    self._end(run, exc)
+                    self._complete(run, exc)
             del runs
 
     def _poll(self, runs: list[Run[Any]], blocking: bool) -> None:
         """Fetches the status of the runs. A blocking poll waits for the first outcome."""
         ids = list({run.id for run in runs})
-        for first in range(0, len(ids), MAX_RUNS_PER_POLL):
-            chunk = ids[first : first + MAX_RUNS_PER_POLL]
+        for start in range(0, len(ids), MAX_RUNS_PER_POLL):
+            chunk = ids[start : start + MAX_RUNS_PER_POLL]
             if blocking:
                 statuses = self._client._run_statuses(
                     chunk, POLL_TIMEOUT if len(ids) <= MAX_RUNS_PER_POLL else 0.1, self._call
@@ -264,22 +266,22 @@ class RunPoller:
         for run in runs:
             status = statuses.get(run.id, {})
             if status.get("status") == "missing":
-                self._end(run, LookupError(*status["reasons"]))
+                self._complete(run, LookupError(*status["reasons"]))
             elif status.get("result") is not None:
                 try:
-                    self._end(run, _values.failure(status), status)
+                    self._complete(run, _values.failure(status), status)
                 except Exception as exc:
-                    self._end(run, exc)
+                    self._complete(run, exc)
             else:
                 for reason in status.get("reasons", ()):
                     if reason not in run._logged_reasons:
                         run._logged_reasons.add(reason)
                         _log.warning("run %s is queued: %s", run.id, reason)
 
-    def _end(self, run: Run[Any], error: BaseException | None, outcome: object = None) -> None:
+    def _complete(self, run: Run[Any], error: BaseException | None, outcome: object = None) -> None:
         if run.done():
             return
         run.set_exception(error) if error is not None else run.set_result(outcome)
         with self._lock:
             self._runs.discard(run)
-            self._kept.discard(run)
+            self._retained.discard(run)

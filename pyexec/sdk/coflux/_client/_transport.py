@@ -60,12 +60,12 @@ class Call:
     """A request that another thread can abort."""
 
     def __init__(self) -> None:
-        self.ended = False
+        self.aborted = False
         self.connected = False
         self.connection: http.client.HTTPConnection | None = None
 
-    def end(self) -> None:
-        self.ended = True
+    def abort(self) -> None:
+        self.aborted = True
         connection = self.connection
         if connection is not None and connection.sock is not None:
             try:
@@ -132,11 +132,11 @@ class Mesh:
         nodes: Iterable[Node],
         headers: Mapping[str, str],
         retry_timeout: float,
-        mesh: bytes = b"",
+        fingerprint: bytes = b"",
         others: Iterable[Node] = (),
     ) -> None:
         self._configured = list(nodes)
-        self._mesh = mesh  # the CA fingerprint from the token
+        self._fingerprint = fingerprint  # the CA fingerprint from the token
         self._contexts: dict[Node, ssl.SSLContext] = {}
         self._pinned: ssl.SSLContext | None = None  # valid for all nodes of the mesh
         self._headers = {"Accept": "application/json", **headers}
@@ -153,7 +153,7 @@ class Mesh:
         body: Any = None,
         *,
         file: str = "",
-        to: str = "",
+        output: str = "",
         wait: float = 0,
         retry_timeout: float | None = None,
         call: Call | None = None,
@@ -164,7 +164,7 @@ class Mesh:
 
         body: sent as JSON.
         file: a file to send instead.
-        to: a file that receives the raw reply.
+        output: a file that receives the raw reply.
         wait: the long-poll time in seconds. Long polls are retried as long as any node responds,
             even without a quorum.
         retry_timeout: how long to retry other requests, in seconds. Overrides the default.
@@ -173,25 +173,25 @@ class Mesh:
         retry_timeout = self._retry_timeout if retry_timeout is None else retry_timeout
         last_response, backoff, refusal = time.monotonic(), 0.05, None
         required = _compat.required(method, path, body)
-        undecided = False  # a failed attempt may still have been executed
+        maybe_executed = False  # a failed attempt may still have been executed
         while True:
             failures = []
             for node in list(self._nodes):
                 attempt = call or Call()
                 send = functools.partial(
-                    self._send_once, node, method, path, data, file, to, wait, attempt
+                    self._send_once, node, method, path, data, file, output, wait, attempt
                 )
                 probe = functools.partial(self._probe, node, attempt)
                 try:
                     status, _, reply = _compat.send(send, probe, path, required)
                 except _compat.Unsupported as exc:
                     raise Refusal(
-                        409, exc.document(str(node), undecided and method != "GET")
+                        409, exc.document(str(node), maybe_executed and method != "GET")
                     ) from None
                 except (OSError, http.client.HTTPException) as exc:
-                    if attempt.ended:
+                    if attempt.aborted:
                         raise Aborted from None
-                    undecided = undecided or attempt.connected
+                    maybe_executed = maybe_executed or attempt.connected
                     failures.append(f"{node} ({_reason(exc)})")
                     continue
                 self._reached = True
@@ -205,7 +205,9 @@ class Mesh:
                 if status not in FAILOVER_STATUSES:
                     self._prefer(node)
                     raise refusal
-                undecided = undecided or status in (502, 504) or refusal.code == "no_quorum"
+                maybe_executed = (
+                    maybe_executed or status in (502, 504) or refusal.code == "no_quorum"
+                )
                 if wait:
                     last_response = time.monotonic()
             if time.monotonic() - last_response > (
@@ -255,7 +257,7 @@ class Mesh:
 
     def _context(self, node: Node) -> ssl.SSLContext | None:
         """Returns the TLS context for a node, or None to use the system's trust store."""
-        if node.scheme != "https" or not self._mesh:
+        if node.scheme != "https" or not self._fingerprint:
             return None
         if node not in self._contexts:
             if self._pinned is not None and node not in self._configured:
@@ -267,7 +269,7 @@ class Mesh:
                 headers: dict[str, str] = {}
                 return *_connection(node, path, headers, context), headers
 
-            tls_context, is_mesh_node = _credentials.context(self._mesh, connect)
+            tls_context, is_mesh_node = _credentials.context(self._fingerprint, connect)
             self._contexts[node] = tls_context
             if is_mesh_node:
                 self._pinned = tls_context
@@ -283,7 +285,7 @@ class Mesh:
         path: str,
         data: bytes | None,
         file: str,
-        to: str,
+        output: str,
         wait: float,
         call: Call,
         version: str,
@@ -296,8 +298,8 @@ class Mesh:
         try:
             connection.connect()
             call.connected = True
-            connection.sock.settimeout(wait + (FILE_TIMEOUT if file or to else REPLY_TIMEOUT))
-            if call.ended:
+            connection.sock.settimeout(wait + (FILE_TIMEOUT if file or output else REPLY_TIMEOUT))
+            if call.aborted:
                 raise Aborted
             if file:
                 with open(file, "rb") as content:
@@ -306,9 +308,9 @@ class Mesh:
             else:
                 connection.request(method, path, data, headers)
             reply = connection.getresponse()
-            if not to or reply.status != 200:
+            if not output or reply.status != 200:
                 return reply.status, reply.headers, reply.read()
-            with open(to, "wb") as target:
+            with open(output, "wb") as target:
                 shutil.copyfileobj(reply, target, 1 << 20)
             if reply.length:  # only a full read() would detect this
                 raise http.client.IncompleteRead(b"", reply.length)

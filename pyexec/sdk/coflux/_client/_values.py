@@ -116,7 +116,7 @@ def _value(mesh: Mesh, document: dict[str, Any], exact: str | None) -> Any:
 
         def download(key: str) -> str:
             path = os.path.join(directory, key)
-            mesh.request("GET", f"/blobs/{key}", to=path)
+            mesh.request("GET", f"/blobs/{key}", output=path)
             return path
 
         wire = {
@@ -150,8 +150,8 @@ def _references(
 def _register_streams(mesh: Mesh, workspace: str, data: Any) -> None:
     """Registers readers for the streams in a value."""
     if isinstance(data, dict) and data.get("type") == "stream":
-        _local.context.streams[data["id"]] = lambda *part: _items(
-            mesh, workspace, data["id"], *part
+        _local.context.streams[data["id"]] = lambda *bounds: _items(
+            mesh, workspace, data["id"], *bounds
         )
     elif isinstance(data, (dict, list)):
         for part in data.values() if isinstance(data, dict) else data:
@@ -175,7 +175,7 @@ def _items(
 
     finished = threading.Event()
     threading.Thread(
-        target=_keep_alive, args=(finished, read_page), name=f"reads {stream}", daemon=True
+        target=_keep_alive, args=(finished, read_page), name=f"keepalive {stream}", daemon=True
     ).start()
     try:
         while stop is None or position < stop:

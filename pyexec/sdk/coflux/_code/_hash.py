@@ -23,8 +23,19 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from typing import Any
 
-_LIBRARY = os.path.join(os.path.dirname(os.__file__), "")
-_PLAIN = (bool, int, float, complex, str, bytes, slice, type(None), type(...), os.PathLike)
+_STDLIB_DIR = os.path.join(os.path.dirname(os.__file__), "")
+_PRIMITIVE_TYPES = (
+    bool,
+    int,
+    float,
+    complex,
+    str,
+    bytes,
+    slice,
+    type(None),
+    type(...),
+    os.PathLike,
+)
 _MAX_ITEMS = 1000  # larger collections are data: only their size is hashed
 
 _digests: dict[Any, str] = {}
@@ -50,7 +61,7 @@ class _Hasher:
         self._root = os.environ.get("COFLUX_DEPLOYED") or "\0"  # differs between nodes and versions
 
     def visit(self, value: Any) -> None:
-        if isinstance(value, _PLAIN) or isinstance(type(value), enum.EnumMeta):
+        if isinstance(value, _PRIMITIVE_TYPES) or isinstance(type(value), enum.EnumMeta):
             self.lines.append(repr(value).replace(self._root, ""))
             return
         if id(value) in self._seen:
@@ -91,28 +102,28 @@ class _Hasher:
 
     def _function(self, fn: FunctionType) -> None:
         code = fn.__code__
-        enclosed = []
+        closure_values = []
         for cell in fn.__closure__ or ():
             try:
-                enclosed.append(cell.cell_contents)
+                closure_values.append(cell.cell_contents)
             except ValueError:
                 pass  # the cell is still empty
         if not _is_user_code(code.co_filename):
             self.lines.append(stable_name(fn.__module__, fn.__qualname__))
-            for value in enclosed:
+            for value in closure_values:
                 if callable(value):  # such as the user's function under contextlib.contextmanager
                     self.visit(value)
             return
         self._code(code, fn.__doc__)
         self.visit((fn.__defaults__, fn.__kwdefaults__))
-        for value in enclosed:
+        for value in closure_values:
             self.visit(value)
         names = set(_names(code))
         for name in sorted(names & fn.__globals__.keys()):
-            self._named(name, fn.__globals__[name], names)
+            self._visit_global(name, fn.__globals__[name], names)
         self._deferred_imports(code, fn.__globals__.get("__package__") or "")
 
-    def _named(self, name: str, value: Any, names: set[str]) -> None:
+    def _visit_global(self, name: str, value: Any, names: set[str]) -> None:
         """Hashes a global or, for a module, the module attributes that a function uses."""
         self.lines.append(name)
         if not isinstance(value, ModuleType):
@@ -123,7 +134,7 @@ class _Hasher:
         ):
             self._seen[value.__name__, frozenset(names)] = None
             for inner in sorted(names & vars(value).keys()):
-                self._named(inner, vars(value)[inner], names)
+                self._visit_global(inner, vars(value)[inner], names)
 
     def _class(self, cls: type) -> None:
         self.lines.append(stable_name(cls.__module__, cls.__qualname__))
@@ -163,9 +174,9 @@ class _Hasher:
     def _deferred_imports(self, code: CodeType, package: str) -> None:
         """Hashes the modules that the code imports when it runs."""
         imported = {*_snapshot.imports(code)}
-        outer = {"", package, *imported, *(f"{package}.{name}" for name in imported)}
+        parents = {"", package, *imported, *(f"{package}.{name}" for name in imported)}
         for name in sorted(
-            {f"{parent}.{name}".strip(".") for parent in outer for name in imported}
+            {f"{parent}.{name}".strip(".") for parent in parents for name in imported}
         ):
             if name not in self._seen and (found := _snapshot.recorded(name)) is not None:
                 self._seen[name] = None
@@ -190,4 +201,4 @@ def _is_user_code(file: str) -> bool:
     if not file or file.startswith(("<", ROOT)):
         return False
     installed = f"{os.sep}site-packages{os.sep}" in file or f"{os.sep}dist-packages{os.sep}" in file
-    return not installed and not file.startswith(_LIBRARY)
+    return not installed and not file.startswith(_STDLIB_DIR)

@@ -13,11 +13,11 @@ if TYPE_CHECKING:
 
 
 class Watcher:
-    """A meta path finder that calls imported(name, module) once for each of the named modules."""
+    """A meta path finder that calls on_import(name, module) once for each of the named modules."""
 
-    def __init__(self, names: Iterable[str], imported: Callable[[str, ModuleType], None]) -> None:
+    def __init__(self, names: Iterable[str], on_import: Callable[[str, ModuleType], None]) -> None:
         self._pending = {*names}
-        self._imported = imported
+        self._on_import = on_import
         for name in [name for name in self._pending if name in sys.modules]:
             self._notify(name, sys.modules[name])
         sys.meta_path.insert(0, self)
@@ -31,10 +31,10 @@ class Watcher:
 
         spec = PathFinder.find_spec(name, path, target)
         if spec is not None and spec.loader is not None:
-            run = spec.loader.exec_module
+            original_exec = spec.loader.exec_module
 
             def exec_module(module: ModuleType) -> None:
-                run(module)
+                original_exec(module)
                 self._notify(name, module)
 
             spec.loader.exec_module = exec_module  # type: ignore[method-assign]
@@ -42,7 +42,7 @@ class Watcher:
 
     def _notify(self, name: str, module: ModuleType) -> None:
         self._pending.discard(name)
-        self._imported(name, module)
+        self._on_import(name, module)
 
     def stop(self) -> None:
         sys.meta_path.remove(self)

@@ -10,7 +10,7 @@ __file__ and tracebacks are unaffected.
                  "places": {search path entry: directory}}
 
 time is the file's mtime before it was read, so a touched file counts as changed, and a change
-during the import belongs to the next one. places maps search path entries with symbolic links to
+during the import goes into the next snapshot. places maps symlinked search path entries to
 their targets, because a deployment may switch a link while an execution is importing.
 """
 
@@ -44,10 +44,10 @@ class Recorder:
 
     def __init__(self, directory: str, roots: list[str]) -> None:
         self.directory = directory
-        places = {root: os.path.realpath(root) for root in roots}
-        self.places = {root: place for root, place in places.items() if root != place}
+        real_paths = {root: os.path.realpath(root) for root in roots}
+        self.places = {root: real for root, real in real_paths.items() if root != real}
         _resolve(self.places)
-        self.roots = tuple(os.path.join(place, "") for place in places.values())
+        self.roots = tuple(os.path.join(real, "") for real in real_paths.values())
         self.modules: dict[str, list[Any]] = {}
         self.imports: set[str] = set()  # the names in their import statements
 
@@ -95,13 +95,13 @@ class Recorder:
         These are the siblings of imported modules in packages, and the top-level modules that
         import statements name.
         """
-        places = {"": [root[:-1] for root in self.roots]}
+        package_dirs = {"": [root[:-1] for root in self.roots]}
         for name, (file, package, *_) in self.modules.items():
             prefix = name if package else name.rpartition(".")[0]
             if prefix:
-                places[prefix] = [os.path.dirname(file)]
+                package_dirs[prefix] = [os.path.dirname(file)]
         count_before = len(self.modules)
-        for prefix, directories in places.items():
+        for prefix, directories in package_dirs.items():
             for directory in directories:
                 self._record_siblings(prefix, directory)
         return len(self.modules) > count_before
@@ -220,12 +220,14 @@ def _read_source(path: str) -> str:
         return decode_source(file.read())
 
 
-def _resolve(places: dict[str, str]) -> None:
+def _resolve(symlinks: dict[str, str]) -> None:
     """Replaces symbolic links in sys.path and PYTHONPATH with their recorded targets."""
-    if places:
-        sys.path[:] = [places.get(entry, entry) for entry in sys.path]
+    if symlinks:
+        sys.path[:] = [symlinks.get(entry, entry) for entry in sys.path]
         entries = os.environ.get("PYTHONPATH", "").split(os.pathsep)
-        os.environ["PYTHONPATH"] = os.pathsep.join([places.get(entry, entry) for entry in entries])
+        os.environ["PYTHONPATH"] = os.pathsep.join(
+            [symlinks.get(entry, entry) for entry in entries]
+        )
 
 
 def record(directory: str, roots: list[str]) -> Recorder:

@@ -53,7 +53,7 @@ def of(loop: asyncio.AbstractEventLoop) -> Order | None:
 
 
 class _Event:
-    """A result that is awaited, or a timer."""
+    """An awaited result or a timer."""
 
     def __init__(self, kind: str) -> None:
         self.kind = kind
@@ -94,12 +94,12 @@ class Order:
         self.loop, self.history = loop, history
         self._waits: set[Wait] = set()
         self._timers: dict[_Event, None] = {}
-        self._named: dict[tuple[str, str], list[_Event]] = {}  # oldest first
+        self._by_name: dict[tuple[str, str], list[_Event]] = {}  # oldest first
         self._arrived: dict[_Event, None] = {}  # in order
         self._scheduled = False
         self._spins = 0
-        self._stall: asyncio.TimerHandle | None = None
-        self._suspense: asyncio.TimerHandle | None = None
+        self._stall_timer: asyncio.TimerHandle | None = None
+        self._suspense_timer: asyncio.TimerHandle | None = None
         self._diverged = False
         self._clock = _context.clock()
         self._clock_offset = 0.0  # seconds by which replayed timers have advanced the loop's clock
@@ -144,7 +144,7 @@ class Order:
 
     def register(self, event: _Event) -> None:
         assert event.name is not None
-        self._named.setdefault((event.kind, event.name), []).append(event)
+        self._by_name.setdefault((event.kind, event.name), []).append(event)
         self.schedule()
 
     def arrive(self, event: _Event) -> None:
@@ -183,27 +183,27 @@ class Order:
             self._suspend_if_due()
 
     def _replay(self) -> bool:
-        """Follows the history. Returns False if it does not determine the next event."""
+        """Replays the history. Returns False if it does not determine the next event."""
         events = self.history.events
         while events:
             event = self._find(events[0])
             if event is not None:
                 if event.kind == "timer" or event in self._arrived:
-                    self._repeat(event)
+                    self._replay_event(event)
                 return True
             if not self._is_contended():
                 return False
             if not self._arrived or any(wait.name is None for wait in self._waits):
                 return True
             if not self._diverged:  # the function may be busy with its own I/O
-                self._stall = self._stall or _timers.call_at(
-                    self.loop, self.loop.time() + _STALL_TIMEOUT, self._stalled
+                self._stall_timer = self._stall_timer or _timers.call_at(
+                    self.loop, self.loop.time() + _STALL_TIMEOUT, self._on_stall
                 )
                 return True
             self.history.skip(events.popleft()["id"])
         return False
 
-    def _repeat(self, event: _Event) -> None:
+    def _replay_event(self, event: _Event) -> None:
         observation = self.history.events[0]
         if observation.get("value", 0) > 1:
             observation["value"] -= 1
@@ -215,16 +215,16 @@ class Order:
         self._deliver(event)
 
     def _deliver(self, event: _Event) -> None:
-        if self._stall is not None:
-            self._stall.cancel()
-            self._stall = None
+        if self._stall_timer is not None:
+            self._stall_timer.cancel()
+            self._stall_timer = None
         self._remove(event)
         if event.handle is not None:
             event.handle.cancel()
         event.deliver()
         self.schedule()
 
-    def _stalled(self) -> None:
+    def _on_stall(self) -> None:
         self._diverged = True
         self.schedule()
 
@@ -253,10 +253,12 @@ class Order:
         self._prune()
         if due is None or self._timers:
             return
-        if self._suspense is not None:
-            self._suspense.cancel()
+        if self._suspense_timer is not None:
+            self._suspense_timer.cancel()
         if (remaining := due - self._clock.monotonic()) > 0:
-            self._suspense = _timers.call_at(self.loop, self.loop.time() + remaining, self.schedule)
+            self._suspense_timer = _timers.call_at(
+                self.loop, self.loop.time() + remaining, self.schedule
+            )
         else:
             _context.current().suspend_until(
                 sorted({wait.key for wait in self._waits if wait.key is not None})
@@ -279,7 +281,7 @@ class Order:
     def _peers(self, kind: str, name: str) -> list[_Event]:
         return [
             candidate
-            for candidate in self._named.get((kind, name), ())
+            for candidate in self._by_name.get((kind, name), ())
             if candidate.handle is None or not candidate.handle.cancelled()
         ]
 
@@ -298,10 +300,10 @@ class Order:
         self._timers.pop(event, None)
         self._arrived.pop(event, None)
         key = (event.kind, event.name or "")
-        if event in (peers := self._named.get(key, [])):
+        if event in (peers := self._by_name.get(key, [])):
             peers.remove(event)
             if not peers:
-                del self._named[key]
+                del self._by_name[key]
 
 
 def _caller() -> str:

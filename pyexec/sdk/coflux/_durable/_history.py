@@ -1,7 +1,7 @@
 """Records what a step of a durable run observes, and replays it when the step resumes.
 
 Observations are looked up by content, such as the id of a handle, so they survive reordering and
-code changes. They are sent ahead of the first request that they could influence, in its commit.
+code changes. They are sent before, and committed with, the first request that they could influence.
 consensus/state/history.go describes the kinds.
 """
 
@@ -27,24 +27,24 @@ if TYPE_CHECKING:
 
     Observation: TypeAlias = dict[str, Any]
 
-# The requests that a later attempt matches with those of this one.
+# The requests that a later attempt matches against this attempt's requests.
 _CALLS = frozenset(("submit_execution", "submit_input", "await_event", "send_event"))
 
 # The requests that act on what was observed.
 EFFECTS = _CALLS | {"cancel", "label", "suspend"}
 
 # The key prefix of a sleep after which a checkpointed loop continues with its next iteration.
-_LAST = "last "
+_LAST_SLEEP_PREFIX = "last "
 
-_USE_SLEEP = (
+_SUSPEND_LOOP_WARNING = (
     "suspend() at {} has restarted this function several times without a new call. It never"
     " returns: the function restarts from the beginning. To wait and then continue on the next"
     " line, use coflux.sleep()."
 )
 
-_INFLATED = (
+_DOUBLE_COUNT_WARNING = (
     "A loop adds to the checkpoint {!r} and is replayed from its start, so the iterations of"
-    " earlier attempts count twice. Use an ordinary variable: a replay rebuilds it."
+    " earlier attempts are counted twice. Use a local variable: a replay rebuilds it."
 )
 
 # Whether the current call is for later items of a parallel map, whose timing is not replayed.
@@ -57,11 +57,11 @@ uses_checkpoints = False
 class History:
     """The observations of one execution. Any thread may use it."""
 
-    def __init__(self, context: Context, given: dict[str, Any], code: object) -> None:
+    def __init__(self, context: Context, data: dict[str, Any], code: object) -> None:
         self._context = context
         self._code = code  # the code object of the step's function
         self._lock = RLock()
-        self._next_id: int = given["next_id"]
+        self._next_id: int = data["next_id"]
         self._unsent: list[Observation] = []
         self._recorded: dict[tuple[str, str], deque[Observation]] = {}
         self._losers: set[str] = set()  # from the latest select, until the next observation
@@ -71,17 +71,17 @@ class History:
         self._iterations: Iterations | None = None
         self._thread, self._threads = get_ident(), context.thread_count()
         self._requests = 0  # calls and prompts
-        self._expects_calls = bool(given.get("calls"))
+        self._expects_calls = bool(data.get("calls"))
         self.events: deque[Observation] = deque()  # what the event loop replays, in order
-        self.strict: bool = given.get("strict", False)
-        self._suspensions: int = given.get("suspensions", 0)
+        self.strict: bool = data.get("strict", False)
+        self._suspensions: int = data.get("suspensions", 0)
         self.maps: list[str] = []  # the targets of parallel maps that have not finished
         self._wrote_checkpoint = False
         # The checkpoints with which earlier attempts completed iterations.
-        self._loop_checkpoints: set[str] = set(given.get("steered", ()))
-        self._recurrent: bool = given.get("recurrent", False)
+        self._loop_checkpoints: set[str] = set(data.get("steered", ()))
+        self._recurrent: bool = data.get("recurrent", False)
         self._rewound: set[str] = set()
-        for observation in given.get("observations", ()):
+        for observation in data.get("observations", ()):
             kind = observation["kind"]
             if kind in ("result", "timer"):
                 self.events.append(observation)
@@ -90,18 +90,18 @@ class History:
                     (kind, observation.get("call" if kind == "done" else "key", "")), deque()
                 ).append(observation)
 
-    # What the step observes.
+    # Observations.
 
     def select(self, keys: list[Key], timeout_ms: int | None, cancel_remaining: bool) -> int | None:
         """Returns the index of the first handle to finish, or the recorded winner on replay."""
         context = self._context
         with self._lock:
-            won = [
+            recorded_winners = [
                 (queue[0]["id"], index)
                 for index, key in enumerate(keys)
                 if (queue := self._recorded.get(("winner", key[1])))
             ]
-            winner = min(won)[1] if won and len(keys) > 1 else None
+            winner = min(recorded_winners)[1] if recorded_winners and len(keys) > 1 else None
             if winner is not None:
                 self._replay("winner", keys[winner][1])
         selected = context.select(keys if winner is None else [keys[winner]], timeout_ms, True)
@@ -132,9 +132,9 @@ class History:
         return selected[1]
 
     def timed_out(self, key: Key, stale: bool) -> bool:
-        """Records that a wait for an event has timed out, and reports whether that counts.
+        """Records that a wait for an event has timed out, and reports whether the timeout applies.
 
-        A stale timeout counts only if the retry or rerun has kept its record.
+        A stale timeout applies only if the retry or rerun has kept its record.
         """
         name = f"timeout {key[1]}"
         return bool(self._replay("empty", name) or not stale and self.add("empty", name, 1))
@@ -157,7 +157,7 @@ class History:
         with self._lock:
             self._undo_last_iteration()
             if self._recurrent and not raised:
-                self._start_over()
+                self._prepare_restart()
             if raised and self._called_since_failure:
                 self._unsent += [
                     {"kind": "uncaught", "key": name, "request": self._context.channel.next_request}
@@ -195,8 +195,8 @@ class History:
 
     def recorded_peek(self, name: str) -> int | None:
         """Returns the number of the read that the next peek() of a state replays, if any."""
-        found = self._replay("peek", name)
-        return None if found is None else int(found["value"])
+        observation = self._replay("peek", name)
+        return None if observation is None else int(observation["value"])
 
     def sleep(self, milliseconds: int, blocking: bool) -> Observation:
         """Returns the observation of a sleep's start time, in epoch microseconds."""
@@ -218,9 +218,9 @@ class History:
                 and iterations.is_iteration_complete()
             ):
                 observation = self._append(
-                    "sleep", _LAST + key, self._context.clock.time_ns() // 1000
+                    "sleep", _LAST_SLEEP_PREFIX + key, self._context.clock.time_ns() // 1000
                 )
-                iterations.until_next_checkpoint(observation["id"])
+                iterations.drop_at_next_checkpoint(observation["id"])
                 return observation
             return self.add("sleep", key, self._context.clock.time_ns() // 1000)
 
@@ -229,13 +229,16 @@ class History:
         last = [
             (key, entry)
             for (kind, key), queue in self._recorded.items()
-            if kind == "sleep" and key.startswith(_LAST)
+            if kind == "sleep" and key.startswith(_LAST_SLEEP_PREFIX)
             for entry in queue
         ]
         for _, entry in last:
-            self.get_iterations().until_next_checkpoint(entry["id"])
+            self.get_iterations().drop_at_next_checkpoint(entry["id"])
         return max(
-            (entry["value"] / 1e6 + int(key.removeprefix(_LAST)) / 1e3 for key, entry in last),
+            (
+                entry["value"] / 1e6 + int(key.removeprefix(_LAST_SLEEP_PREFIX)) / 1e3
+                for key, entry in last
+            ),
             default=0,
         )
 
@@ -309,7 +312,7 @@ class History:
                 self.made(queue.popleft())
             return observation
 
-    # What the step does.
+    # Requests and checkpoint updates.
 
     def request(self, method: str, params: dict[str, object]) -> int:
         """Sends a request after the observations that it may depend on."""
@@ -364,16 +367,16 @@ class History:
                     )
 
     def read(self, name: str) -> None:
-        """Records a checkpoint read, and reports a value that a replay has inflated."""
+        """Records a checkpoint read, and reports a value that a replay has double-counted."""
         self.get_iterations().read(name)
-        counted = self._recorded.get(("done", f"counter {name}"))
+        counter_records = self._recorded.get(("done", f"counter {name}"))
         if (
-            counted
+            counter_records
             and ("done", f"total {name}") not in self._recorded
-            and [frame_location(frame) for frame in stack()[:1]] != [counted[0]["key"]]
+            and [frame_location(frame) for frame in stack()[:1]] != [counter_records[0]["key"]]
         ):
-            counted.clear()
-            self.report_problem(_INFLATED.format(name))
+            counter_records.clear()
+            self.report_problem(_DOUBLE_COUNT_WARNING.format(name))
 
     def report_problem(self, problem: str) -> None:
         """Raises an error in a strict step, and otherwise records a warning."""
@@ -394,7 +397,7 @@ class History:
             self.flush(params, iterations.write(name, unchanged))
 
     def _undo_last_iteration(self) -> None:
-        if self._iterations is not None and (names := self._iterations.last_iteration.take_back()):
+        if self._iterations is not None and (names := self._iterations.last_iteration.roll_back()):
             self.flush({"take_back": names}, [{"kind": "undo"}])
 
     def _redo_last_iteration(self) -> None:
@@ -402,7 +405,7 @@ class History:
             self._iterations.last_iteration.rolled_back = []
             self.flush({"take_back": names}, [{"kind": "redo"}])
 
-    def rewinds(self, name: str, is_initial: Callable[[], bool]) -> bool:
+    def try_rewind(self, name: str, is_initial: Callable[[], bool]) -> bool:
         """Reports whether a write has reset the checkpoint, so it stays in memory only.
 
         Otherwise a resumed function would rerun its finished loop. The checkpoint and its
@@ -421,7 +424,7 @@ class History:
                 self.flush({"reset": sorted(names)}, [{"kind": "rewind", "checkpoint": name}])
             return name in self._rewound
 
-    def _start_over(self) -> None:
+    def _prepare_restart(self) -> None:
         """Stores the checkpoints as the function set them, for an attempt that is not a replay."""
         self._redo_last_iteration()
         self._context.resend_checkpoints(self._rewound)
@@ -429,10 +432,10 @@ class History:
     def suspending(self, caller: FrameType) -> None:
         """Warns about a suspend() that has ended several attempts in a row without progress."""
         self._undo_last_iteration()
-        self._start_over()
+        self._prepare_restart()
         if self._suspensions == 3 and (self._rewound or not self._wrote_checkpoint):
             location = f"{os.path.basename(caller.f_code.co_filename)}, line {caller.f_lineno}"
-            self.flush({"warnings": [_USE_SLEEP.format(location)]})
+            self.flush({"warnings": [_SUSPEND_LOOP_WARNING.format(location)]})
 
     @property
     def iterations(self) -> Iterations | None:

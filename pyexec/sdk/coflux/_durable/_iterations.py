@@ -60,19 +60,19 @@ class Iterations:
         self._call_lines: dict[CodeType, set[int]] = {}  # the lines that have made calls
         self._latest_readers: dict[str, Snapshot] = {}  # for threads, which inherit nothing
         # For each write site: whether it marks the start of an iteration.
-        self._restarts: dict[tuple[CodeType, int], bool] = {}
+        self._marks_iteration_start: dict[tuple[CodeType, int], bool] = {}
         # The blocks whose checkpoint is set for this iteration.
         self._tails: dict[FrameType, Block] = {}
         self.loop_checkpoint = ""  # the checkpoint that most recently completed an iteration
         # For each checkpoint that controls a loop: the other checkpoints set in its iterations.
-        self._companions: dict[str, set[str]] = {}
+        self._checkpoints_in_loop: dict[str, set[str]] = {}
         self._since_read: list[Event] = []  # calls that a condition on a checkpoint may skip
-        self._fragile = False  # a loop has state that a replay might lose
+        self._may_lose_state = False  # a loop has state that a replay might lose
         self._expiring: list[Event] = []  # sleeps that the next completed iteration drops
         self._called = False  # whether a call was made since the last write
         # Checkpoints that a replay would read after their update, and therefore update twice.
-        self._unsettled: set[str] = set()
-        self._collected: set[str] = set()  # variables that a replay would lose
+        self._updated_mid_iteration: set[str] = set()
+        self._lost_variables: set[str] = set()  # variables that a replay would lose
         # For each checkpoint that a loop adds to: whether a replay would add again.
         self._counters: dict[str, bool] = {}
         self.last_iteration = LastIteration()
@@ -86,7 +86,7 @@ class Iterations:
         for frame in self._with_readers(frames):
             self._call_lines.setdefault(frame.f_code, set()).add(frame.f_lineno)
         event = Event("call", number, site, id(frames[0]) if frames else 0)
-        tail = self._note(event, frames)
+        tail = self._record(event, frames)
         if tail is None:
             self._called = True
             if self._latest_readers and get_ident() == self._thread:
@@ -98,11 +98,11 @@ class Iterations:
 
     def observed(self, number: int) -> bool:
         """Records an observation, and reports whether its iteration is already complete."""
-        return bool(self._note(Event("observation", number), stack()))
+        return bool(self._record(Event("observation", number), stack()))
 
     def mapped(self, number: int) -> bool:
         """Records a map, and reports whether its iteration is already complete."""
-        return bool(self._note(Event("map", number), stack()))
+        return bool(self._record(Event("map", number), stack()))
 
     def is_iteration_complete(self) -> bool:
         """Reports whether the code is past the write that completed the current iteration."""
@@ -113,12 +113,12 @@ class Iterations:
         frames = stack()
         tails = self._current_tails(self._with_readers(frames))
         return (
-            not self._unsettled
-            and not self._fragile
+            not self._updated_mid_iteration
+            and not self._may_lose_state
             and all(frame in frames[:1] and frame.f_lineno >= block.final for frame, block in tails)
         )
 
-    def until_next_checkpoint(self, number: int) -> None:
+    def drop_at_next_checkpoint(self, number: int) -> None:
         """Schedules an observation to be dropped when the next iteration completes."""
         self._expiring.append(Event("observation", number))
 
@@ -157,17 +157,17 @@ class Iterations:
             blocks = self._blocks(name)
             loops = [(frame, block) for frame, block in blocks if block.certain and block.loop]
             if name in self._latest_readers and not self.is_iteration_complete():
-                self._unsettled.add(name)
+                self._updated_mid_iteration.add(name)
             for frame, block in blocks:
                 if not block.certain and not block.loop and loops and frame is loops[0][0]:
                     # A function-level guard does not affect the iterations of the function's loop.
                     continue
-                records += self._complete_block(frame, block, loops, unchanged) + self._note_state(
-                    name, frame, block
-                )
-            records += [] if blocks else self._note_counter(name)
+                records += self._complete_block(
+                    frame, block, loops, unchanged
+                ) + self._record_state(name, frame, block)
+            records += [] if blocks else self._record_counter(name)
             if self._call_lines and (
-                ending := next((loop for loop in loops if loop[1].tests_last), None)
+                ending := next((loop for loop in loops if loop[1].has_trailing_exit), None)
             ):
                 self.last_iteration.completed(*ending)
                 records.insert(0, {"kind": "turn"})
@@ -192,10 +192,10 @@ class Iterations:
         """Drops a loop's controlling checkpoint and returns the checkpoints set in the loop."""
         self.last_iteration = LastIteration()
         self._tails.clear()
-        return self._companions.pop(name, {name})
+        return self._checkpoints_in_loop.pop(name, {name})
 
     def has_completed(self, name: str) -> bool:
-        return name in self._companions and bool(self._call_lines)
+        return name in self._checkpoints_in_loop and bool(self._call_lines)
 
     def finish(self, events: list[Event]) -> list[dict[str, Any]]:
         """Returns the records to commit with a write that completes these events."""
@@ -276,31 +276,35 @@ class Iterations:
             )
         if loops[0][0].f_code.co_flags & _GENERATOR:
             # Each iteration of the generator is also an iteration of this loop.
-            ahead = {event for events in self._lines(loops[0][0]).values() for event in events}
-            return _complete([event for event in self._take(frame, block) if event not in ahead])
+            generator_events = {
+                event for events in self._lines(loops[0][0]).values() for event in events
+            }
+            return _complete(
+                [event for event in self._take(frame, block) if event not in generator_events]
+            )
         return _complete_earlier_iterations(self._lines(frame), block, frame.f_lineno)
 
-    def _note_state(self, name: str, frame: FrameType, block: Block) -> list[dict[str, Any]]:
+    def _record_state(self, name: str, frame: FrameType, block: Block) -> list[dict[str, Any]]:
         """Records the checkpoints and variables of a block that is skipped on resume."""
         if not block.certain and block.loop:
             return []
         written = self.last_iteration.written_in(frame, block)
-        self._unsettled.difference_update(written)
-        self._fragile = self._fragile or block.fragile
+        self._updated_mid_iteration.difference_update(written)
+        self._may_lose_state = self._may_lose_state or block.may_lose_state
         if not block.certain:
             return []
         self.loop_checkpoint = name
-        self._companions.setdefault(name, {name}).update(written)
+        self._checkpoints_in_loop.setdefault(name, {name}).update(written)
         # These totals belong to skipped iterations. The key causes a record to be dropped if the
         # code changes.
         calls = [f"total {counter}" for counter in written if self._counters.get(counter)]
         self._counters.update(dict.fromkeys(written, False))
-        if block.collects and self._call_lines and block.collects not in self._collected:
-            self._collected.add(block.collects)
-            calls.append(f"variable {block.collects}")
+        if block.accumulator and self._call_lines and block.accumulator not in self._lost_variables:
+            self._lost_variables.add(block.accumulator)
+            calls.append(f"variable {block.accumulator}")
         return [{"kind": "done", "call": call, "key": "-"} for call in calls]
 
-    def _note_counter(self, name: str) -> list[dict[str, Any]]:
+    def _record_counter(self, name: str) -> list[dict[str, Any]]:
         """Returns a record, once, if a replay would add to a checkpoint a second time."""
         from coflux._durable import _loops
 
@@ -323,17 +327,17 @@ class Iterations:
         self, frame: FrameType, block: Block, indexed: frozenset[int], unchanged: Callable[[], bool]
     ) -> list[dict[str, Any]]:
         # If a loop begins by storing its position unchanged, it resumes with the same iteration.
-        if (site := (frame.f_code, frame.f_lineno)) not in self._restarts:
-            self._restarts[site] = (
+        if (site := (frame.f_code, frame.f_lineno)) not in self._marks_iteration_start:
+            self._marks_iteration_start[site] = (
                 not any(block.first <= line <= block.last for line in self._lines(frame))
                 and unchanged()
             )
-        if not self._restarts[site]:
+        if not self._marks_iteration_start[site]:
             self._tails[frame] = block
         events, self._expiring = self._expiring + self._take(frame, block, indexed), []
         return _complete(events)
 
-    def _note(self, event: Event, frames: list[FrameType]) -> bool | None:
+    def _record(self, event: Event, frames: list[FrameType]) -> bool | None:
         """Records an event, and returns whether its iteration is certainly complete.
 
         Returns None if no write precedes the event.

@@ -52,7 +52,7 @@ class LastIteration:
                 self._loop = None
                 self._written.clear()
 
-    def take_back(self) -> list[str]:
+    def roll_back(self) -> list[str]:
         """Returns the checkpoints to restore, once, if the loop has ended."""
         self.advance()
         if self._loop is None:

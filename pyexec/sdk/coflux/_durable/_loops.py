@@ -34,9 +34,9 @@ class Block(NamedTuple):
     final: int = 0  # the line of the last statement in the tail
     indexed: frozenset[int] = frozenset()  # lines whose calls take the loop index as an argument
     # The loop may exit after a write, so on resume it would run an extra iteration.
-    tests_last: bool = False
-    collects: str = ""  # a variable that loses the results of earlier iterations on resume
-    fragile: bool = False  # a replay may lose other state, or its lines cannot be told apart
+    has_trailing_exit: bool = False
+    accumulator: str = ""  # a variable that loses the results of earlier iterations on resume
+    may_lose_state: bool = False  # a replay may lose other state, or the lines are ambiguous
 
 
 @functools.cache
@@ -44,25 +44,25 @@ def blocks(
     code: CodeType,
     line: int,
     reads: frozenset[int],
-    own: frozenset[int],
+    direct_reads: frozenset[int],
     calls: frozenset[int],
     inherited: bool,
 ) -> tuple[list[Block], bool]:
     """Returns the blocks that a write completes, outermost first, and whether the value propagates.
 
     reads: the lines at which the checkpoint was read.
-    own: the subset that read it directly, not through the function that the line calls.
+    direct_reads: the subset that read it directly, not through the function that the line calls.
     calls: the lines that have called tasks.
     inherited: whether the arguments of the function depend on the checkpoint.
     """
     tree = _parse(code.co_filename)
     if tree is None:
-        return [Block(0, sys.maxsize, False)] if own else [], inherited
+        return [Block(0, sys.maxsize, False)] if direct_reads else [], inherited
     # Outermost first.
     path = [
         node
         for node in ast.walk(tree)
-        if isinstance(node, ast.stmt) and node.lineno <= line <= _last(node)
+        if isinstance(node, ast.stmt) and node.lineno <= line <= _last_line(node)
     ]
     start = max(
         (index for index, node in enumerate(path) if isinstance(node, _FUNCTIONS)), default=None
@@ -72,12 +72,12 @@ def blocks(
     function, path = path[start], path[start:]
     assert isinstance(function, _FUNCTIONS)
     later = _read_lines(function, line)  # a test at the end of the loop has not run yet
-    reads, own = reads | later, own | later
+    reads, direct_reads = reads | later, direct_reads | later
     flow, completed = _Flow(function, reads, inherited), []
     for index, node in enumerate(path):
-        if isinstance(node, ast.If) and line <= _last(node.test):
+        if isinstance(node, ast.If) and line <= _last_line(node.test):
             continue  # the write is in a function that the condition calls
-        if block := flow.block(node, path[:index], calls, line in reads - own):
+        if block := flow.block(node, path[:index], calls, line in reads - direct_reads):
             tail = _tail(path[index:], line)
             nested = any(isinstance(parent, _LOOPS) for parent in path[:index]) or _suspends(
                 list(ast.walk(function))
@@ -85,15 +85,16 @@ def blocks(
             completed.append(
                 block._replace(
                     loop=isinstance(node, _LOOPS),
-                    tail=range(line + 1, _last(tail) + 1) if tail else range(0),
+                    tail=range(line + 1, _last_line(tail) + 1) if tail else range(0),
                     final=tail.lineno if tail else 0,
                     indexed=frozenset() if nested else _indexed(node),
-                    tests_last=flow.tests_last(node, line),
-                    collects=flow.collected(node, function, calls),
-                    fragile=line in flow.shared or bool(flow.carried(node, function, calls)),
+                    has_trailing_exit=flow.has_trailing_exit(node, line),
+                    accumulator=flow.find_accumulator(node, function, calls),
+                    may_lose_state=line in flow.multi_statement_lines
+                    or bool(flow.carried(node, function, calls)),
                 )
             )
-    return completed, _Flow(function, own, inherited).depends(path[-1])
+    return completed, _Flow(function, direct_reads, inherited).depends(path[-1])
 
 
 @functools.cache
@@ -104,7 +105,7 @@ def accumulates_in_loop(code: CodeType, line: int) -> bool:
         [
             node
             for node in ast.walk(tree)
-            if isinstance(node, (ast.stmt, ast.Call)) and node.lineno <= line <= _last(node)
+            if isinstance(node, (ast.stmt, ast.Call)) and node.lineno <= line <= _last_line(node)
         ]
         if tree
         else []
@@ -152,7 +153,7 @@ def _tail(path: list[ast.stmt], line: int) -> ast.stmt | None:
         return None
     block = next((node for node in reversed(path[1:-1]) if isinstance(node, ast.If)), path[0])
     body: list[ast.stmt] = getattr(block, "body")
-    last = body[-1] if line <= _last(body[-1]) else getattr(block, "orelse")[-1]
+    last = body[-1] if line <= _last_line(body[-1]) else getattr(block, "orelse")[-1]
     while isinstance(last, (ast.With, ast.AsyncWith)):
         last = last.body[-1]
     return last
@@ -181,7 +182,7 @@ def _indexed(loop: ast.stmt) -> frozenset[int]:
                     isinstance(child, ast.Name) and child.id == _path(loop.target)
                     for child in arguments
                 )
-            ].update(range(call.lineno, _last(call) + 1))
+            ].update(range(call.lineno, _last_line(call) + 1))
     return frozenset(lines[True] - lines[False])
 
 
@@ -197,26 +198,26 @@ class _Flow:
         self._reads = reads
         starts = Counter(node.lineno for node in ast.walk(function) if isinstance(node, ast.stmt))
         # Lines with several statements.
-        self.shared = {line for line, count in starts.items() if count > 1}
+        self.multi_statement_lines = {line for line, count in starts.items() if count > 1}
         self._shared_read_lines = {
             node.lineno for node in _checkpoint_reads(function)
-        } & self.shared
+        } & self.multi_statement_lines
         self._names = (
             {node.arg for node in ast.walk(function.args) if isinstance(node, ast.arg)}
             if inherited
             else set()
         )
         self._assignments = assignments = list(_assignments(function))
-        while more := {
+        while new_names := {
             name for name, value in assignments if name not in self._names and self.depends(value)
         }:
-            self._names |= more
+            self._names |= new_names
 
     def depends(self, node: ast.stmt | ast.expr) -> bool:
-        lines = {line for line in self._reads if node.lineno <= line <= _last(node)}
+        lines = {line for line in self._reads if node.lineno <= line <= _last_line(node)}
         return bool(
             lines - self._shared_read_lines or lines and _checkpoint_reads(node)
-        ) or not self._names.isdisjoint(_mentions(node))
+        ) or not self._names.isdisjoint(_referenced_names(node))
 
     def block(
         self, node: ast.stmt, outer: list[ast.stmt], calls: frozenset[int], delegated: bool
@@ -227,11 +228,11 @@ class _Flow:
         """
         if isinstance(node, _FOR):
             if self.depends(node.iter):  # a limit from islice or zip restarts on resume
-                return Block(node.lineno, _last(node), not _is_limited(node.iter))
+                return Block(node.lineno, _last_line(node), not _is_limited(node.iter))
             if guards := self._guards(node, ast.Continue):
-                return Block(guards[0].lineno, _last(node), _is_position(guards[0].test, node))
+                return Block(guards[0].lineno, _last_line(node), _is_position(guards[0].test, node))
             if guards := self._guards(node, (ast.Break, ast.Return)):
-                return Block(guards[0].lineno, _last(node), False)
+                return Block(guards[0].lineno, _last_line(node), False)
         elif isinstance(node, ast.While):
             tests = [
                 node.test,
@@ -244,11 +245,11 @@ class _Flow:
             if (
                 isinstance(node.test, ast.Constant)
                 and not (delegated and restarts)
-                and self._feeds(node, calls)
+                and self._flows_into(node, calls)
                 or any(map(self.depends, tests))
             ):
                 return Block(
-                    node.lineno, _last(node), not restarts and not self._polls(node, node.body)
+                    node.lineno, _last_line(node), not restarts and not self._polls(node, node.body)
                 )
             exits = [
                 child.test
@@ -261,7 +262,7 @@ class _Flow:
                 for child in ast.walk(test)
             ):
                 # A test such as finished() may read the checkpoint.
-                return Block(node.lineno, _last(node), False)
+                return Block(node.lineno, _last_line(node), False)
         elif isinstance(node, ast.If) and self.depends(node.test):
             body = node.body + node.orelse
             loop = next((stmt for stmt in reversed(outer) if isinstance(stmt, _LOOPS)), None)
@@ -272,16 +273,16 @@ class _Flow:
                 or isinstance(loop, ast.While)
                 and not self._restarts(loop, calls)
             )
-            return Block(node.lineno, _last(node), repeats and not self._polls(node, body))
+            return Block(node.lineno, _last_line(node), repeats and not self._polls(node, body))
         elif isinstance(node, _FUNCTIONS) and self._reads:
             if guards := self._guards(node, ast.Return):
                 return Block(
                     guards[0].lineno,
-                    _last(node),
+                    _last_line(node),
                     _suspends(node.body) and not self._polls(node, node.body),
                 )
             if _suspends(node.body):
-                return Block(min(self._reads), _last(node), False)
+                return Block(min(self._reads), _last_line(node), False)
         return None
 
     def _restarts(self, loop: ast.While, calls: frozenset[int]) -> bool:
@@ -290,7 +291,7 @@ class _Flow:
         for child in ast.walk(loop):
             if isinstance(child, ast.AugAssign):
                 counters.add(_path(child.target))
-            elif isinstance(child, ast.Assign) and _path(child.targets[0]) in _mentions(
+            elif isinstance(child, ast.Assign) and _path(child.targets[0]) in _referenced_names(
                 child.value
             ):
                 counters.add(_path(child.targets[0]))
@@ -313,12 +314,12 @@ class _Flow:
             ),
         ]
         return bool(
-            (consumed | counters & {name for child in uses for name in _mentions(child)})
+            (consumed | counters & {name for child in uses for name in _referenced_names(child)})
             - self._names
             - {""}
         )
 
-    def _feeds(self, loop: ast.While, calls: frozenset[int]) -> bool:
+    def _flows_into(self, loop: ast.While, calls: frozenset[int]) -> bool:
         """Reports whether the checkpoint flows into a loop's task call or inner loop."""
         headers = [
             child.iter if isinstance(child, _FOR) else child.test
@@ -329,11 +330,11 @@ class _Flow:
             child
             for child in ast.walk(loop)
             if isinstance(child, ast.Call)
-            and not calls.isdisjoint(range(child.lineno, _last(child) + 1))
+            and not calls.isdisjoint(range(child.lineno, _last_line(child) + 1))
         ]
         return any(self.depends(child) for child in [*headers, *task_calls])
 
-    def tests_last(self, loop: ast.stmt, write: int) -> bool:
+    def has_trailing_exit(self, loop: ast.stmt, write: int) -> bool:
         """Reports whether a loop has an exit that its first test misses on resume."""
         if not isinstance(loop, _LOOPS):
             return False
@@ -348,11 +349,13 @@ class _Flow:
             if value.lineno < loop.lineno
         }
         changed = {
-            name for name, value in self._assignments if loop.lineno < value.lineno <= _last(loop)
+            name
+            for name, value in self._assignments
+            if loop.lineno < value.lineno <= _last_line(loop)
         }
         return isinstance(loop, ast.While) and any(
             not self.depends(initial[name])
-            for name in _mentions(loop.test) & changed & initial.keys()
+            for name in _referenced_names(loop.test) & changed & initial.keys()
         )
 
     def carried(
@@ -362,11 +365,11 @@ class _Flow:
         if not isinstance(loop, _LOOPS):
             return {}
         inside, after = (
-            _mentions(loop),
+            _referenced_names(loop),
             {
                 child.id
                 for child in ast.walk(function)
-                if isinstance(child, ast.Name) and child.lineno > _last(loop)
+                if isinstance(child, ast.Name) and child.lineno > _last_line(loop)
             },
         )
         return {
@@ -375,11 +378,11 @@ class _Flow:
             if value.lineno < loop.lineno
             and name in inside & after
             and not self.depends(value)
-            and (value.lineno not in calls or value.lineno in self.shared)
+            and (value.lineno not in calls or value.lineno in self.multi_statement_lines)
         }
 
-    def collected(self, loop: ast.stmt, function: ast.stmt, calls: frozenset[int]) -> str:
-        """Returns a carried variable that evidently grows in the loop, or ""."""
+    def find_accumulator(self, loop: ast.stmt, function: ast.stmt, calls: frozenset[int]) -> str:
+        """Returns a carried variable that the loop clearly adds to, or ""."""
         carried = self.carried(loop, function, calls)
         grown = {
             _path(child.target).partition(".")[0]
@@ -460,7 +463,7 @@ def _assignments(function: ast.AST) -> Iterator[tuple[str, ast.expr]]:
                     yield name, value
 
 
-def _mentions(node: ast.AST) -> set[str]:
+def _referenced_names(node: ast.AST) -> set[str]:
     return {
         _path(child) for child in ast.walk(node) if isinstance(child, (ast.Name, ast.Attribute))
     }
@@ -485,18 +488,21 @@ def _is_position(test: ast.expr, loop: ast.For | ast.AsyncFor) -> bool:
     Other conditions, such as a spending cap, stay true for such an iteration.
     """
     if any(isinstance(child, (ast.In, ast.NotIn)) for child in ast.walk(test)):
-        return not _mentions(test).isdisjoint(_mentions(loop.target))
+        return not _referenced_names(test).isdisjoint(_referenced_names(loop.target))
     index = loop.target.elts[0] if isinstance(loop.target, ast.Tuple) else loop.target
-    counts = isinstance(loop.iter, ast.Call) and _path(loop.iter.func) in ("range", "enumerate")
+    is_counting_loop = isinstance(loop.iter, ast.Call) and _path(loop.iter.func) in (
+        "range",
+        "enumerate",
+    )
     return (
-        counts
+        is_counting_loop
         and isinstance(test, ast.Compare)
         and _path(index) in map(_path, [test.left, *test.comparators])
     )
 
 
 def _is_limited(items: ast.expr) -> bool:
-    names = {name.rpartition(".")[2] for name in _mentions(items)}
+    names = {name.rpartition(".")[2] for name in _referenced_names(items)}
     return "islice" in names or {"zip", "range"} <= names
 
 
@@ -510,7 +516,7 @@ def _suspends(body: Sequence[ast.AST]) -> bool:
     return any(_path(call.func).rpartition(".")[2] == "suspend" for call in calls)
 
 
-def _last(node: ast.stmt | ast.expr) -> int:
+def _last_line(node: ast.stmt | ast.expr) -> int:
     return node.end_lineno or node.lineno
 
 

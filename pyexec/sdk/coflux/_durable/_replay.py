@@ -18,22 +18,22 @@ if TYPE_CHECKING:
 
 _LOST_VARIABLE = (
     "{} has resumed after the iterations of a loop that its checkpoint had completed, so the"
-    " variable {!r} lacks what those iterations collected. Keep it in a checkpoint too, or remove"
+    " variable {!r} is missing their results. Keep it in a checkpoint too, or remove"
     " the checkpoint: a durable workflow reuses its calls without one."
 )
 
 _watcher: Watcher | None = None
 
 
-def begin(context: Context, target: Target[..., Any], given: dict[str, Any]) -> None:
+def begin(context: Context, target: Target[..., Any], data: dict[str, Any]) -> None:
     """Attaches a History to the context. The dict is a pyexec.History."""
-    if reason := given.get("unavailable"):
-        context.no_history = reason
+    if reason := data.get("unavailable"):
+        context.no_history_reason = reason
         if target.strict:
             raise RuntimeError(f"strict=True cannot be enforced: {reason}")
         return
     context.history = history = History(
-        context, given, getattr(unwrapped(target.fn), "__code__", None)
+        context, data, getattr(unwrapped(target.fn), "__code__", None)
     )
     if context.is_workflow and history.strict != target.strict:
         history.strict = target.strict
@@ -58,7 +58,9 @@ def _hook_timers(_: str, asyncio: ModuleType) -> None:
     """Routes the timers of event loops through _event_order."""
     call_at = _timers.call_at = asyncio.BaseEventLoop.call_at
 
-    def ordered(loop: Any, when: float, callback: Any, *args: Any, context: Any = None) -> Any:
+    def ordered_call_at(
+        loop: Any, when: float, callback: Any, *args: Any, context: Any = None
+    ) -> Any:
         from coflux._durable import _event_order
 
         order = _event_order.of(loop)
@@ -68,4 +70,4 @@ def _hook_timers(_: str, asyncio: ModuleType) -> None:
             else order.timer(when, callback, args, context)
         )
 
-    asyncio.BaseEventLoop.call_at = ordered
+    asyncio.BaseEventLoop.call_at = ordered_call_at

@@ -32,14 +32,14 @@ if TYPE_CHECKING:
 def wait_for_event(key: str, type: Any = None, *, timeout: Duration | None = None) -> Any:
     """Waits for the next event with a key, without holding a slot, and returns its value.
 
-    The events of a key form a queue, and each goes to one wait. A step that is replayed, retried or
+    The events of a key form a queue, and each goes to one waiter. A step that is replayed, retried or
     rerun gets the same events again.
 
-    key: any text of up to 200 bytes, such as "paid:7".
+    key: any string of up to 200 bytes, such as "paid:7".
     type: the type to convert the value to, such as a dataclass, a pydantic model or list[int]. A
         value that does not match raises EventTypeError.
     timeout: how long to wait before raising TimeoutError, such as 30 or "2d". None waits forever,
-        and 0 takes only an event that has already arrived.
+        and 0 only returns an event that has already arrived.
     """
     return next_event(key, type, timeout=timeout).result()
 
@@ -59,12 +59,12 @@ if TYPE_CHECKING:
 def next_event(key: str, type: Any = None, *, timeout: Duration | None = None) -> EventHandle[Any]:
     """Returns a handle for the next event with a key, to await or to pass to select().
 
-    The handle takes an event only while the function waits for it, so one that loses a select() or
+    An event is consumed only while the function waits for it, so a handle that loses a select() or
     whose coroutine is cancelled consumes nothing.
 
     key: as for wait_for_event().
     type: as for wait_for_event().
-    timeout: as for wait_for_event(). It counts from the first wait for the handle.
+    timeout: as for wait_for_event(). It starts at the first wait on the handle.
     """
     check_key(key)
     if isinstance(type, (str, int, float)):
@@ -85,7 +85,7 @@ def send_event(key: str, value: object = None, *, idempotency_key: str | None = 
 
     key: the key that the receiver waits for.
     value: anything that can be passed to a task.
-    idempotency_key: makes all sends with this key and idempotency key within 7 days count once,
+    idempotency_key: deduplicates events that have the same key and idempotency key within 7 days,
         whichever run or client they come from.
     """
     check_key(key)
@@ -102,7 +102,7 @@ def send_event(key: str, value: object = None, *, idempotency_key: str | None = 
     if context.request("send_event", params).get("stale"):
         context.log(
             _WARNING,
-            "An earlier attempt has already sent the event {key} with a different value. It was not"
+            "An earlier attempt already sent the event {key} with a different value. It was not"
             " sent again.",
             {"key": key},
         )

@@ -20,10 +20,10 @@ if TYPE_CHECKING:
     from coflux._options import Duration
 
 _POLL_INTERVAL = 0.005  # seconds
-_NOTE_AFTER = 2.0  # seconds
+_HINT_DELAY = 2.0  # seconds
 
 _lock = threading.Lock()
-# The outcomes that the next waits get, by key.
+# Pending outcomes for future waits, by key.
 _queues: dict[str, collections.deque[dict[str, Any]]] = {}
 _idempotency_keys: set[tuple[str, str]] = set()
 
@@ -46,21 +46,23 @@ def add_outcome(key: str, outcome: dict[str, Any]) -> None:
 class LocalEventHandle(EventHandle[T_co]):
     """A handle that only send_event() in this process can resolve."""
 
-    _since: float | None = None  # when the first wait began
-    _noted = False
+    _wait_started: float | None = None  # when the first wait began
+    _hint_printed = False
 
     def _is_done(self) -> bool:
         with _lock:
             now = time.monotonic()
-            self._since = self._since or now
+            self._wait_started = self._wait_started or now
             if self._outcome is not None:
                 return True
             if queue := _queues.get(self.key):
                 self._outcome = queue.popleft()
-            elif self._timeout_ms is not None and now >= self._since + self._timeout_ms / 1000:
+            elif (
+                self._timeout_ms is not None and now >= self._wait_started + self._timeout_ms / 1000
+            ):
                 self._outcome = {"status": "timeout"}
-            elif now >= self._since + _NOTE_AFTER and not self._noted:
-                self._noted = True
+            elif now >= self._wait_started + _HINT_DELAY and not self._hint_printed:
+                self._hint_printed = True
                 print(f"waiting for {self._explanation()}", file=sys.stderr)
             return self._outcome is not None
 
@@ -70,7 +72,7 @@ class LocalEventHandle(EventHandle[T_co]):
             " can send it: call that first, or run the workflow on a node"
         )
 
-    async def _awaited(self) -> T_co:
+    async def _await_result(self) -> T_co:
         import asyncio
 
         while not self._is_done():
@@ -78,8 +80,8 @@ class LocalEventHandle(EventHandle[T_co]):
         return self._read()
 
     def _poll(self, timeout: Duration | None) -> bool:
-        end = time.monotonic() + milliseconds("timeout", timeout) / 1000
-        while not self._is_done() and time.monotonic() < end:
+        deadline = time.monotonic() + milliseconds("timeout", timeout) / 1000
+        while not self._is_done() and time.monotonic() < deadline:
             time.sleep(_POLL_INTERVAL)
         return self._outcome is not None
 
@@ -88,11 +90,15 @@ class LocalEventHandle(EventHandle[T_co]):
             if isinstance(handle, _local.LocalExecution):
                 handle.begin()
         while True:
-            is_alone = threading.active_count() == 1  # checked first: a sender may be about to exit
+            is_only_thread = (
+                threading.active_count() == 1
+            )  # checked first: a sender may be about to exit
             winner = next((i for i, handle in enumerate(handles) if _is_ready(handle)), None)
             if winner is not None:
                 break
-            if is_alone and all(getattr(handle, "_timeout_ms", 0) is None for handle in handles):
+            if is_only_thread and all(
+                getattr(handle, "_timeout_ms", 0) is None for handle in handles
+            ):
                 raise RuntimeError(f"nothing can send {self._explanation()}")
             time.sleep(_POLL_INTERVAL)
         if cancel_remaining:

@@ -1,8 +1,8 @@
 """EventHandle, and how it waits.
 
-Each time that the function blocks on a handle, the node creates an input for it, which the
+Each time the function blocks on a handle, the node creates an input for it, which the
 scheduler resolves with an event or a timeout. If the function continues without that outcome, the
-input is withdrawn, and an event that it has received returns to the queue. See rule 15 in
+input is withdrawn, and any event that it received is requeued. See rule 15 in
 scheduler/RULES.md.
 """
 
@@ -46,8 +46,8 @@ class EventHandle(_handles.Handle[T_co]):
         self._outcome: dict[str, Any] | None = None
         self._input: str | None = None  # the open input
         self._stale = False  # as in scheduler.AwaitEvent
-        self._continues = ""  # the last input that was withdrawn
-        self._users = 0  # the threads and coroutines that are waiting
+        self._previous_input = ""  # the last input that was withdrawn
+        self._waiters = 0  # the threads and coroutines that are waiting
 
     @property
     def key(self) -> str:
@@ -65,11 +65,11 @@ class EventHandle(_handles.Handle[T_co]):
             self._select([self], False)
         return self._read()
 
-    async def _awaited(self) -> T_co:
+    async def _await_result(self) -> T_co:
         from coflux._durable import _event_order
 
         context = connected_context()
-        with _Waiting([self]):
+        with _WaitScope([self]):
             while (key := self._open()) is not None:
                 suspense_ms = _context.suspense_timeout_ms.get()
                 with _event_order.waiting() as wait:
@@ -92,13 +92,13 @@ class EventHandle(_handles.Handle[T_co]):
 
     def _poll(self, timeout: Duration | None) -> bool:
         context, timeout_ms = connected_context(), milliseconds("timeout", timeout)
-        with _Waiting([self]):
+        with _WaitScope([self]):
             while (key := self._open()) is not None:
                 if context.history is not None:
                     outcome = context.history.poll(key, timeout_ms)
                 else:
-                    found = context.select([key], timeout_ms, False)
-                    outcome = found and found[1]
+                    selected = context.select([key], timeout_ms, False)
+                    outcome = selected and selected[1]
                 if outcome is None:
                     return False
                 self._settle(key, outcome)
@@ -116,13 +116,13 @@ class EventHandle(_handles.Handle[T_co]):
         context = connected_context()
         events = [handle for handle in handles if isinstance(handle, EventHandle)]
         others = [handle._key for handle in handles if not isinstance(handle, EventHandle)]
-        with _Waiting(events):
+        with _WaitScope(events):
             while not (done := [handle for handle in events if handle._outcome is not None]):
                 keys = [h._open() if isinstance(h, EventHandle) else h._key for h in handles]
                 open_keys = [key for key in keys if key is not None]
                 if len(open_keys) < len(keys):
                     continue  # another thread has finished a handle
-                index = _first(context, open_keys, events)
+                index = _select_first(context, open_keys, events)
                 if not isinstance(winner := handles[index], EventHandle):
                     break
                 winner._settle(open_keys[index], context.known(open_keys[index]))
@@ -146,40 +146,44 @@ class EventHandle(_handles.Handle[T_co]):
             if self._input is None:
                 context = connected_context()
                 context.require_own_step()  # a wait would hold up the other items of a batch
-                params = {"timeout_ms": self._timeout_ms, "continues": self._continues}
+                params = {"timeout_ms": self._timeout_ms, "continues": self._previous_input}
                 reply = context.request("await_event", {**identity(context, self.key), **params})
                 self._input, self._stale = reply["id"], reply.get("stale", False)
             return "input", self._input
 
     def _settle(self, key: Key, outcome: dict[str, Any] | None) -> None:
-        """Takes the outcome of an input, unless the handle has to wait again with a new one."""
+        """Stores the outcome of an input, unless the handle must wait again on a new input."""
         if outcome is None:
             raise TimeoutError("the wait ended without an outcome")
         with self._lock:
             if key[1] != self._input:
                 return  # another waiter was faster
-            self._input, self._continues = None, key[1]
-            if outcome["status"] == "ok" or outcome["status"] == "timeout" and self._counts(key):
+            self._input, self._previous_input = None, key[1]
+            if (
+                outcome["status"] == "ok"
+                or outcome["status"] == "timeout"
+                and self._timeout_applies(key)
+            ):
                 self._outcome = outcome
 
-    def _counts(self, key: Key) -> bool:
-        """Reports whether a timeout applies. After a retry, only one in the history does."""
+    def _timeout_applies(self, key: Key) -> bool:
+        """Reports whether a timeout applies. After a retry, only a recorded timeout does."""
         history = _context.current().history
         return not self._stale if history is None else history.timed_out(key, self._stale)
 
     def _withdraw(self) -> list[Key]:
-        """Gives up the open input, and returns it for the caller to cancel."""
+        """Withdraws the open input, and returns it for the caller to cancel."""
         if self._input is None:
             return []
-        self._continues = self._input
+        self._previous_input = self._input
         self._input = None
-        return [("input", self._continues)]
+        return [("input", self._previous_input)]
 
     def _read(self) -> T_co:
         assert self._outcome is not None
         if self._outcome["status"] == "timeout":
             seconds = (self._timeout_ms or 0) / 1000
-            raise TimeoutError(f"no event {self.key!r} arrived within {_describe(seconds)}")
+            raise TimeoutError(f"no event {self.key!r} arrived within {_format_duration(seconds)}")
         if self._outcome["status"] == "cancelled":
             raise _errors.ExecutionCancelled(f"the wait for the event {self.key!r} was cancelled")
         if "made" not in self._outcome:
@@ -201,8 +205,8 @@ class EventHandle(_handles.Handle[T_co]):
         return f"<EventHandle {self.key!r}>"
 
 
-class _Waiting:
-    """Withdraws the inputs of handles once nothing waits for them anymore."""
+class _WaitScope:
+    """Withdraws the inputs of handles once they have no waiters left."""
 
     def __init__(self, handles: Sequence[EventHandle[Any]]) -> None:
         self._handles = handles
@@ -210,20 +214,20 @@ class _Waiting:
     def __enter__(self) -> None:
         for handle in self._handles:
             with handle._lock:
-                handle._users += 1
+                handle._waiters += 1
 
     def __exit__(self, *exc_info: object) -> None:
         keys: list[Key] = []
         for handle in self._handles:
             with handle._lock:
-                handle._users -= 1
-                if not handle._users:
+                handle._waiters -= 1
+                if not handle._waiters:
                     keys += handle._withdraw()
         if keys and _context.active() and _context.current().is_connected():
             _context.current().cancel(keys)
 
 
-def _first(context: Context, keys: list[Key], events: Sequence[EventHandle[Any]]) -> int:
+def _select_first(context: Context, keys: list[Key], events: Sequence[EventHandle[Any]]) -> int:
     """Returns the index of the first key that has an outcome."""
     suspense_ms = _context.suspense_timeout_ms.get()
     asyncio = sys.modules.get("asyncio")
@@ -238,8 +242,8 @@ def _first(context: Context, keys: list[Key], events: Sequence[EventHandle[Any]]
     if context.history is not None:
         winner = context.history.select(keys, suspense_ms, False)
     else:
-        found = context.select(keys, suspense_ms, True)
-        winner = None if found is None else found[0]
+        selected = context.select(keys, suspense_ms, True)
+        winner = None if selected is None else selected[0]
     if winner is None:
         raise TimeoutError("the wait ended without an outcome")
     return winner
@@ -261,7 +265,7 @@ def _may_release(events: Sequence[EventHandle[Any]]) -> bool:
     )
 
 
-def _describe(seconds: float) -> str:
+def _format_duration(seconds: float) -> str:
     for unit, length in (("d", 86400), ("h", 3600), ("m", 60)):
         if seconds >= length and not seconds % length:
             return f"{seconds / length:g}{unit}"
@@ -291,5 +295,5 @@ def identity(context: Context, key: str) -> dict[str, object]:
 def _content_key(value: object) -> str:
     from coflux import _prompt
 
-    sent = _context.current().serialize(value, keyed=True, canonical=True)
-    return str(sent.get("canonical") or _prompt._content(sent))
+    serialized = _context.current().serialize(value, keyed=True, canonical=True)
+    return str(serialized.get("canonical") or _prompt._content(serialized))

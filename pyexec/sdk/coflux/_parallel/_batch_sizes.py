@@ -47,7 +47,7 @@ class Sizes:
             context.maps = self._position + 1
         self._owner = ""
         self._slot: int | None = None
-        self._known: tuple[Any, ...] = (0,)
+        self._sizes: tuple[Any, ...] = (0,)
         self.inherited = 0  # the number of steps for which an earlier attempt chose sizes
 
     def load(self, target: str, first: tuple[Any, ...]) -> None:
@@ -57,40 +57,44 @@ class Sizes:
         prefix = f"{crc32(ascii((target, _fingerprint(first, 3))).encode()):x}."
         self._owner = f"{prefix}{self._position}"
         with _lock:
-            similar = {
+            candidates = {
                 owner: slot
                 for owner, slot in _owners()
                 if owner.startswith(prefix) and slot not in _claimed
             }
-            self._slot = similar.get(self._owner, min(similar.values(), default=None))
+            self._slot = candidates.get(self._owner, min(candidates.values(), default=None))
             if self._slot is not None:
                 _claimed.add(self._slot)
             # Only the first item may have changed.
             slot = self._position if self._slot is None else self._slot
-            self._known = (
-                (0,) if self._slot is None and slot in _claimed else _shared(slot).get(slot, (0,))
+            self._sizes = (
+                (0,)
+                if self._slot is None and slot in _claimed
+                else _slot_checkpoint(slot).get(slot, (0,))
             )
-        self.inherited = self._known[-1]
-        if self.inherited and self._owner not in similar:
-            self.set(self._known)
+        self.inherited = self._sizes[-1]
+        if self.inherited and self._owner not in candidates:
+            self.set(self._sizes)
 
     def get(self) -> tuple[Any, ...]:
-        return self._known
+        return self._sizes
 
-    def set(self, known: tuple[Any, ...]) -> None:
+    def set(self, sizes: tuple[Any, ...]) -> None:
         """Stores the sizes and waits for the commit."""
         with _lock:
             if self._slot is None:
                 self._slot = self._free_slot()
                 _claimed.add(self._slot)
             others = {
-                key: value for key, value in _shared(self._slot).items() if value != self._slot
+                key: value
+                for key, value in _slot_checkpoint(self._slot).items()
+                if value != self._slot
             }
             _checkpoints.store(
                 f"{_PREFIX}{self._slot // MAPS_PER_CHECKPOINT}",
-                {**others, self._slot: known, self._owner: self._slot},
+                {**others, self._slot: sizes, self._owner: self._slot},
             )
-            self._known = known
+            self._sizes = sizes
 
     def _free_slot(self) -> int:
         """Returns a slot that no other map uses.
@@ -98,10 +102,12 @@ class Sizes:
         The search range is small, so that a step with unlimited attempts reuses slots.
         """
         nearby = range(self._position, min(self._position + MAPS_PER_CHECKPOINT, MAX_BATCHED_MAPS))
-        return next((slot for slot in nearby if slot not in _shared(slot).values()), self._position)
+        return next(
+            (slot for slot in nearby if slot not in _slot_checkpoint(slot).values()), self._position
+        )
 
 
-def _shared(slot: int) -> dict[Any, Any]:
+def _slot_checkpoint(slot: int) -> dict[Any, Any]:
     """Returns the value of the checkpoint that holds a slot."""
     slots: dict[Any, Any] = _checkpoints.read(f"{_PREFIX}{slot // MAPS_PER_CHECKPOINT}", {})
     return slots

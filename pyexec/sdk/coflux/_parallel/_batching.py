@@ -42,7 +42,7 @@ def unbatchable_reason(target: Target[..., Any]) -> str:
             and _context.active()
             and _context.current().memo
         ),
-        "it has a rate": any("rate" in bound for _, bound in target.shared),
+        "it has a rate limit": any("rate" in spec for _, spec in target.shared),
         "its concurrency depends on an argument": any("{" in name for name, _ in target.shared),
         "it has a CPU time limit": "cpu" in target.limits,
     }

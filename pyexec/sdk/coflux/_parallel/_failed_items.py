@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from coflux._target import Target
 
-# The max failed items per map that get a step before a rerun. Each step uses memory on every node.
+# Max number of failed items per map that get a step before a rerun. Steps use memory on every node.
 MAX_RECORDED = 100
 
 
@@ -71,7 +71,7 @@ class FailedItems:
         """Reports a failure, without waiting for the reply."""
         unrecorded = self.full
         self._count += 1
-        if unrecorded and _is_first_attempt():  # and so not a rerun
+        if unrecorded and _is_first_attempt():  # not a rerun
             return FailedItem(batch, failure, None)
         item = {"batch": batch, "index": index, "failure": failure, "unrecorded": unrecorded}
         try:
@@ -86,7 +86,7 @@ class FailedItems:
             if not item.has_step() and item.refusal and not self._warned:
                 self._warned = True
                 reason = (
-                    "the leader runs a version before 0.2.0"
+                    "the leader runs a version older than 0.2.0"
                     if '"item"' in item.refusal
                     else item.refusal
                 )

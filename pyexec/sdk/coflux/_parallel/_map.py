@@ -97,7 +97,7 @@ class ParallelMap:
         context.run(_context.suspense_timeout_ms.set, None)
         self._target, self._items = target, context.run(lambda: zip(*iterables))
         self._context = _context.current()
-        self._return = return_exceptions
+        self._return_exceptions = return_exceptions
         self._chunksize = chunksize
         self._unbatched = (
             chunksize == 1
@@ -105,15 +105,15 @@ class ParallelMap:
             or not chunksize
             and self._context.maps >= MAX_BATCHED_MAPS
         )
-        self._batched, self._retried = target, target
+        self._batch_target, self._retry_target = target, target
         if not self._unbatched:
-            self._batched = target._with(retries=0)
-            self._retried = _batching.with_one_fewer_retry(target)
+            self._batch_target = target._with(retries=0)
+            self._retry_target = _batching.with_one_fewer_retry(target)
         self._failed = _failed_items.FailedItems(target)
         self._unread: dict[int, _failed_items.FailedItem] = {}  # in the current batch, by position
         self._repaired = _failed_items.repaired(target)
         # Items taken; steps submitted; steps finished.
-        self._taken = self._submitted = self._closed = 0
+        self._taken = self._submitted = self._finished_steps = 0
         self._size, self._item_seconds = 1 if self._unbatched else chunksize or 1, 0.0
         self._parts: deque[_Part] = deque()
         self._queue: SimpleQueue[_Part | None] = SimpleQueue()
@@ -121,25 +121,25 @@ class ParallelMap:
         self._item_bytes = 0.0  # bytes per item
         self._pending: list[tuple[Any, ...]] = []  # the items taken for the next step
         self._lock = allocate_lock()  # guards _pending and its submission
-        self._pause = 0.0  # seconds spent waiting for the last item
-        self._steps = 0  # the size of the window
+        self._item_wait_seconds = 0.0  # seconds spent waiting for the last item
+        self._window_size = 0  # the size of the window
         self._acquired = 0  # credits acquired for the next step
         self._open: set[_Part] = set()
         self._sizes = None if self._unbatched or chunksize else Sizes()
         # Whether a batch has reported its duration; whether a trial batch was sent.
-        self._measured = self._tried = False
-        self._settled = 0  # the step from which the size may change
-        self._shared = False  # single-item steps are batches, too
-        self._regular_calls = False  # overrides _shared for the next steps
+        self._measured = self._trial_sent = False
+        self._next_resize_step = 0  # the step from which the size may change
+        self._batch_single_items = False  # single-item steps are batches, too
+        self._regular_calls = False  # overrides _batch_single_items for the next steps
         self._ended = False  # no more steps are submitted
         self._abandoned = False  # the consumer stopped early, so the remaining results are unwanted
-        self._direct = all(hasattr(iterable, "__len__") for iterable in iterables)
-        if self._direct and min(map(len, iterables), default=0) <= INITIAL_WINDOW:  # type: ignore[arg-type]
+        self._submit_inline = all(hasattr(iterable, "__len__") for iterable in iterables)
+        if self._submit_inline and min(map(len, iterables), default=0) <= INITIAL_WINDOW:  # type: ignore[arg-type]
             self._sizes = None
         if self._sizes is not None:
             self._context.require_own_step()  # the sizes need a checkpoint
         self._widen(INITIAL_WINDOW)
-        if not self._direct:
+        if not self._submit_inline:
             # The iterable may block while results are already available.
             self._context.start_thread(context.run, self._submit, True)
 
@@ -189,7 +189,7 @@ class ParallelMap:
         while True:
             started = time.monotonic()
             item = next(self._items, None)
-            self._pause = time.monotonic() - started
+            self._item_wait_seconds = time.monotonic() - started
             with self._lock:
                 if item is not None:
                     size = sum(map(_batching.estimate_size, item)) + (size if self._pending else 0)
@@ -210,14 +210,14 @@ class ParallelMap:
         items, self._pending = self._pending, []
         if not items or self._ended:
             return
-        part = _Part(self._taken, items, self._seconds(), self._acquired)
+        part = _Part(self._taken, items, self._target_seconds(), self._acquired)
         self._acquired = 0
         self._submitted += 1
         self._taken += len(items)
         token = _history.continues_map.set(part.first > 0)
         try:
             if part.first == 0 and self._sizes is not None:
-                self._shared = self._begin(self._sizes, items[0])
+                self._batch_single_items = self._decide_initial_batching(self._sizes, items[0])
             self._start(part, self._target if self._regular_calls else None)
             if self._context.history is not None and part.first == 0:
                 self._context.history.maps.append(self._target.name)
@@ -246,20 +246,20 @@ class ParallelMap:
             if self._submitted < self._sizes.inherited and waited < REFILL_TIMEOUT:
                 return  # a smaller batch would not match the earlier attempt's batch
             self._sizes.inherited = 0
-            known = [entry for entry in self._sizes.get()[:-1] if entry[0] < self._submitted]
-            self._settled = self._submitted + 1 + MIN_SAMPLES
+            schedule = [entry for entry in self._sizes.get()[:-1] if entry[0] < self._submitted]
+            self._next_resize_step = self._submitted + 1 + MIN_SAMPLES
             self._sizes.set(
                 (
-                    *known,
+                    *schedule,
                     (self._submitted, len(self._pending)),
                     (self._submitted + 1, 1),
-                    self._settled,
+                    self._next_resize_step,
                 )
             )
             self._size, self._regular_calls = 1, False
             self._submit_pending()
 
-    def _seconds(self) -> float:
+    def _target_seconds(self) -> float:
         """Returns the target duration of the next batch."""
         return max(BATCH_SECONDS, self._submitted / GROW_AFTER_STEPS)
 
@@ -270,53 +270,53 @@ class ParallelMap:
         return min(
             max(
                 1,
-                self._size * self._steps // MAX_PENDING_ITEMS,
-                int(self._size * self._item_bytes) * self._steps // MAX_PENDING_BYTES,
+                self._size * self._window_size // MAX_PENDING_ITEMS,
+                int(self._size * self._item_bytes) * self._window_size // MAX_PENDING_BYTES,
             ),
             INITIAL_WINDOW,
         )
 
     def _resize(self) -> None:
-        if self._sizes is None or self._submitted < max(self._settled, INITIAL_WINDOW):
+        if self._sizes is None or self._submitted < max(self._next_resize_step, INITIAL_WINDOW):
             return
-        known = self._sizes.get()  # (first step, size) pairs, then the step where the last ends
-        if self._submitted >= known[-1]:
+        schedule = self._sizes.get()  # (first step, size) pairs, then the step where the last ends
+        if self._submitted >= schedule[-1]:
             size, steps = (
-                self._next_size() if len(known) < MAX_SIZE_CHANGES else (1, STEPS_PER_SIZE)
+                self._next_size() if len(schedule) < MAX_SIZE_CHANGES else (1, STEPS_PER_SIZE)
             )
-            similar = len(known) > 1 and (
-                size == known[-2][1] or known[-2][1] / 2 < size < known[-2][1] * 2
+            similar = len(schedule) > 1 and (
+                size == schedule[-2][1] or schedule[-2][1] / 2 < size < schedule[-2][1] * 2
             )
-            known = (
-                *known[:-1],
+            schedule = (
+                *schedule[:-1],
                 *(() if similar else ((self._submitted, size),)),
                 self._submitted + steps,
             )
-            self._sizes.set(known)
-        size = next(size for start, size in reversed(known[:-1]) if start <= self._submitted)
+            self._sizes.set(schedule)
+        size = next(size for start, size in reversed(schedule[:-1]) if start <= self._submitted)
         self._size, self._regular_calls = abs(size), size == UNBATCHED
-        self._settled = next(
-            (start for start, _ in known[:-1] if start > self._submitted), known[-1]
+        self._next_resize_step = next(
+            (start for start, _ in schedule[:-1] if start > self._submitted), schedule[-1]
         )
 
-    def _begin(self, sizes: Sizes, first: tuple[Any, ...]) -> bool:
+    def _decide_initial_batching(self, sizes: Sizes, first: tuple[Any, ...]) -> bool:
         """Decides whether the first steps are batches, and stores the decision with the sizes."""
         sizes.load(f"{self._target.module}/{self._target.name}", first)
-        known = sizes.get()
+        schedule = sizes.get()
         # Only a decision to batch is stored, so a resumed durable step must not decide
         # again.
         resumed = (
-            self._context.history is not None or self._context.no_history
+            self._context.history is not None or self._context.no_history_reason
         ) and not self._context.execution_id.endswith(":1")
-        if len(known) == 1 and (
+        if len(schedule) == 1 and (
             self._context.import_seconds() > QUICK_CALL
             and not resumed
             or "gpu" in self._target.needs
         ):
             # GPUs are chosen before the import.
-            known = ((0, 1), INITIAL_WINDOW)
-            sizes.set(known)
-        return bool(known[0] == (0, 1))
+            schedule = ((0, 1), INITIAL_WINDOW)
+            sizes.set(schedule)
+        return bool(schedule[0] == (0, 1))
 
     def _next_size(self) -> tuple[int, int]:
         """Returns the size of the next batches, and for how many steps it applies.
@@ -324,24 +324,32 @@ class ParallelMap:
         Only batches report the duration of their calls. Individual steps may have waited for a
         slot, so if they seem slow, a trial batch of two is sent.
         """
-        if self._closed >= MIN_SAMPLES and (self._measured or self._item_seconds < QUICK_CALL):
-            if self._shared and self._item_seconds > SLOW_CALL:
+        if self._finished_steps >= MIN_SAMPLES and (
+            self._measured or self._item_seconds < QUICK_CALL
+        ):
+            if self._batch_single_items and self._item_seconds > SLOW_CALL:
                 return UNBATCHED, STEPS_PER_SIZE
             return (
                 min(
-                    max(1, int(self._seconds() / max(self._item_seconds, self._pause))),
+                    max(
+                        1,
+                        int(
+                            self._target_seconds()
+                            / max(self._item_seconds, self._item_wait_seconds)
+                        ),
+                    ),
                     MAX_BATCH_SIZE,
                 ),
                 STEPS_PER_SIZE,
             )
-        if self._closed >= MIN_SAMPLES and not self._tried:
-            self._tried = True
+        if self._finished_steps >= MIN_SAMPLES and not self._trial_sent:
+            self._trial_sent = True
             return 2, 1
         return 1, MIN_SAMPLES
 
     def _start(self, part: _Part, target: Target[..., Any] | None = None) -> _Part:
         self._open.add(part)
-        if len(part.items) == 1 and (target is not None or not self._shared):
+        if len(part.items) == 1 and (target is not None or not self._batch_single_items):
             part.unbatched = True
             part.handle = (target or self._target).submit(*part.items[0])
             part.items = [()]  # free the arguments
@@ -358,7 +366,7 @@ class ParallelMap:
             settings["alone"] = repaired
         if not self._chunksize:
             settings["seconds"] = BATCH_OVERRUN_FACTOR * part.seconds
-        target = self._batched
+        target = self._batch_target
         if options.timeout_ms:
             settings["timeout"] = limit = options.timeout_ms / 1000
             # The executor enforces each call's timeout. The step's timeout catches a stuck process.
@@ -376,13 +384,13 @@ class ParallelMap:
     # Results. These methods run in the consumer's thread.
 
     def _next(self) -> _Part | None:
-        if self._direct:
+        if self._submit_inline:
             self._submit(wait=False)
         waited = 0.0
         while not self._parts:
             try:
                 part = self._queue.get(
-                    timeout=None if self._direct or self._sizes is None else BATCH_SECONDS
+                    timeout=None if self._submit_inline or self._sizes is None else BATCH_SECONDS
                 )
             except Empty:
                 waited += BATCH_SECONDS
@@ -416,7 +424,7 @@ class ParallelMap:
                     yield from self._results_of(retry)
                 return
             for _ in part.items:
-                yield self._raise(_batch_error(exc, part))
+                yield self._raise_or_return(_batch_error(exc, part))
             return
         self._close(part)
         if part.unbatched:
@@ -432,10 +440,10 @@ class ParallelMap:
             # The first call in a process may take longer than others.
             item_seconds = min(item_seconds, self._item_seconds)
         self._item_seconds, self._measured = item_seconds, True
-        if self._steps < FULL_WINDOW and self._closed >= MIN_SAMPLES:
+        if self._window_size < FULL_WINDOW and self._finished_steps >= MIN_SAMPLES:
             # The batch size is now known, so the full window is safe.
             self._widen(FULL_WINDOW)
-        self._continue(part, done)
+        self._resubmit_remaining(part, done)
         if not failures:
             yield from results
             return
@@ -455,7 +463,7 @@ class ParallelMap:
                 except Disconnected:
                     raise
                 except Exception as exc:
-                    value = self._raise(exc)
+                    value = self._raise_or_return(exc)
             yield value
 
     def _is_final(self, failure: dict[str, Any]) -> bool:
@@ -471,7 +479,7 @@ class ParallelMap:
         assert batch.handle is not None
         part = _Part(batch.first + position, [()])
         part.unbatched = True
-        target = self._target if failure["status"] == "alone" else self._retried
+        target = self._target if failure["status"] == "alone" else self._retry_target
         part.handle = _failed_items.submit(
             target, batch.items[position], item={"batch": batch.handle.id, "index": part.first}
         )
@@ -493,7 +501,7 @@ class ParallelMap:
         self._failed.settle(failed.values())
         return failed
 
-    def _report_rest(self) -> None:
+    def _report_remaining_failures(self) -> None:
         """Reports the failed items of unread batches, before the map raises."""
         with self._lock:
             self._ended = True
@@ -509,7 +517,7 @@ class ParallelMap:
             except Exception:  # the whole batch failed, and its own step reports that
                 pass
 
-    def _continue(self, part: _Part, done: int) -> None:
+    def _resubmit_remaining(self, part: _Part, done: int) -> None:
         """Resubmits, in smaller batches, the items that the batch did not reach in time."""
         size = min(max(1, int(part.seconds / self._item_seconds)), MAX_BATCH_SIZE)
         rest = [
@@ -520,9 +528,9 @@ class ParallelMap:
             self._start(batch)
         self._parts.extendleft(reversed(rest))
 
-    def _raise(self, exc: BaseException) -> BaseException:
-        if not self._return:
-            self._report_rest()
+    def _raise_or_return(self, exc: BaseException) -> BaseException:
+        if not self._return_exceptions:
+            self._report_remaining_failures()
             raise exc
         return exc
 
@@ -533,17 +541,19 @@ class ParallelMap:
             return part.handle.result()
         timeout = WIDEN_TIMEOUT + (
             IMPORT_TIME_FACTOR * self._context.import_seconds()
-            if self._shared and not self._measured
+            if self._batch_single_items and not self._measured
             else 0
         )
-        while not self._ended and self._steps < MAX_WINDOW:
+        while not self._ended and self._window_size < MAX_WINDOW:
             if _has_ended(part.handle, timeout):
                 break
-            if self._size == 1 and (self._steps < FULL_WINDOW or self._overtaken()):
-                self._widen(min(2 * self._steps, MAX_WINDOW))
+            if self._size == 1 and (
+                self._window_size < FULL_WINDOW or self._is_first_step_lagging()
+            ):
+                self._widen(min(2 * self._window_size, MAX_WINDOW))
         return part.handle.result()
 
-    def _overtaken(self) -> bool:
+    def _is_first_step_lagging(self) -> bool:
         """Reports whether half of the steps in flight have finished before the first one."""
         while True:
             try:
@@ -562,24 +572,24 @@ class ParallelMap:
 
     def _widen(self, steps: int) -> None:
         """Grows the window to this many steps."""
-        more, self._steps = steps - self._steps, steps
-        for _ in range(more):
+        added, self._window_size = steps - self._window_size, steps
+        for _ in range(added):
             self._credits.put(None)
-        if self._direct:
+        if self._submit_inline:
             self._submit(wait=False)
 
     def _close(self, part: _Part) -> None:
         self._open.discard(part)
-        self._closed += 1
+        self._finished_steps += 1
         if part.unbatched:
             elapsed = time.monotonic() - part.started_at + 1e-9
             self._item_seconds = min(self._item_seconds or elapsed, elapsed)
             if (
-                self._steps < FULL_WINDOW
-                and self._closed >= MIN_SAMPLES
+                self._window_size < FULL_WINDOW
+                and self._finished_steps >= MIN_SAMPLES
                 and (self._unbatched or self._measured and self._item_seconds > BATCH_SECONDS / 2)
             ):
-                # There will be no batches.
+                # No calls will be batched.
                 self._widen(FULL_WINDOW)
         if _context.active() and part.handle is not None:
             _context.current().forget(part.handle._key)
@@ -628,7 +638,7 @@ def warn_if_uneven(name: str, iterables: tuple[object, ...]) -> None:
     if len(set(lengths)) > 1:
         sizes = " and ".join(map(str, lengths))
         text = (
-            f"{name}.map() was given {sizes} items, and ignores those after the first"
+            f"{name}.map() was given {sizes} items, and uses only the first"
             f" {min(lengths)}. To pass the same value to each call, use itertools.repeat(value)"
         )
         print(text, file=sys.stderr)

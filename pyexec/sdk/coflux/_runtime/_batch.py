@@ -47,22 +47,22 @@ def run(
 
     seconds: no call starts after this time.
     single: each item is the only argument of its call.
-    alone: the positions of the items that need their own steps.
+    alone: the positions of the items that must run unbatched, in their own steps.
     """
     context.in_batch = True
-    calls = _Calls(context, target, settings.get("first", 0), settings.get("timeout"))
+    calls = _BatchRunner(context, target, settings.get("first", 0), settings.get("timeout"))
     seconds, single = settings.get("seconds"), settings.get("single")
-    alone = settings.get("alone", ())
+    unbatched = settings.get("alone", ())
     for position, packed in enumerate(items):
-        calls.make([packed] if single else packed, position in alone)
+        calls.run_call([packed] if single else packed, position in unbatched)
         if seconds is not None and (
             time.monotonic() - calls.started_at >= seconds or calls.size > MAX_RESULT_BYTES
         ):
             break
-    return calls.end()
+    return calls.finish()
 
 
-class _Calls:
+class _BatchRunner:
     def __init__(
         self, context: Context, target: _target.Target[..., Any], first: int, timeout: float | None
     ) -> None:
@@ -71,8 +71,8 @@ class _Calls:
         self._failures: dict[int, dict[str, Any]] = {}
         self.size = 0  # approximate bytes of the results
         self._root = self._directory = os.getcwd()
-        self._clean: tuple[int, int] | None = None  # the stamp of the empty directory
-        self._restore = _seeded()
+        self._clean_stamp: tuple[int, int] | None = None  # the stamp of the empty directory
+        self._rng_restorers = _rng_restorers()
         self.started_at = time.monotonic()
         self._lock = allocate_lock()  # held while a call begins or ends
         self._finished = allocate_lock()  # released after the last call
@@ -81,13 +81,13 @@ class _Calls:
         if timeout:
             start_new_thread(self._enforce_timeout, ())
 
-    def make(self, packed: Sequence[Any], alone: bool) -> None:
+    def run_call(self, packed: Sequence[Any], needs_own_step: bool) -> None:
         """Runs one call, after resetting the process state that earlier calls may have changed."""
         self._reset()
         self._context.item = self._first + len(self._results)
         value, size, failure = None, 0, None
         try:
-            if alone:
+            if needs_own_step:
                 raise NeedsOwnStep
             packed = [_isolate(argument)[0] for argument in packed]
             value = copy_context().run(
@@ -107,7 +107,7 @@ class _Calls:
                 or exc.code
                 or isinstance(exc, _errors.ExecutionError)
             ):
-                failure = self._failed(
+                failure = self._report_failure(
                     len(self._results), exc, _encoder.format_call(self._target.name, packed)
                 )
         if os.getpid() != self._context.channel.pid:
@@ -122,7 +122,7 @@ class _Calls:
             self._call_started_at = time.monotonic() if self._timeout else None
         self.size += size
 
-    def end(self) -> dict[str, object]:
+    def finish(self) -> dict[str, object]:
         with self._lock:
             self._call_started_at = None
         self._finished.release()
@@ -141,7 +141,7 @@ class _Calls:
                 except Exception as exc:
                     self._results[position], self._failures[position] = (
                         None,
-                        self._failed(position, exc),
+                        self._report_failure(position, exc),
                     )
             return self._serialize()
 
@@ -160,7 +160,7 @@ class _Calls:
         }
         return self._context.serialize(outcome, f"{self._target.name}() returned")
 
-    def _failed(self, position: int, exc: BaseException, call: str = "") -> dict[str, Any]:
+    def _report_failure(self, position: int, exc: BaseException, call: str = "") -> dict[str, Any]:
         from coflux._runtime import _traceback
 
         location = f"item {self._first + position}"
@@ -180,7 +180,7 @@ class _Calls:
         if _loader.directory():
             os.chdir(_loader.directory())
         elif self._context.owns_directory and (
-            self._clean is None or self._directory_stamp() != self._clean
+            self._clean_stamp is None or self._directory_stamp() != self._clean_stamp
         ):
             os.chdir(self._directory)
             if _missing_paths.listdir():
@@ -189,8 +189,8 @@ class _Calls:
                 )
                 os.mkdir(self._directory)
                 os.chdir(self._directory)
-            self._clean = self._directory_stamp()
-        for restore in self._restore:
+            self._clean_stamp = self._directory_stamp()
+        for restore in self._rng_restorers:
             restore()
 
     def _directory_stamp(self) -> tuple[int, int] | None:
@@ -258,11 +258,11 @@ def _isolate_result(value: Any) -> tuple[Any, int]:
         return value, sys.getsizeof(value)
 
 
-def _seeded() -> list[Callable[[], object]]:
+def _rng_restorers() -> list[Callable[[], object]]:
     """Returns functions that restore the RNGs that the import has seeded."""
     restorers: list[Callable[[], object]] = []
     fork_safety = sys.modules.get("coflux._runtime._fork_safety")
-    for name in getattr(fork_safety, "_seeded", ()):
+    for name in getattr(fork_safety, "_rng_restorers", ()):
         module: Any = sys.modules[name]
         get, put = (
             (module.getstate, module.setstate)

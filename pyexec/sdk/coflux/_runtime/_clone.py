@@ -20,7 +20,7 @@ _PR_GET_TID_ADDRESS = 40
 _FLAGS = 0x8000 | 0x200000 | 0x1000000 | 17
 
 # The system call number, and the index of its child_tid argument.
-_CALLS = {"x86_64": (56, 3), "aarch64": (220, 4)}
+_CLONE_SYSCALLS = {"x86_64": (56, 3), "aarch64": (220, 4)}
 
 
 # The libraries that standard library extensions link to.
@@ -64,7 +64,7 @@ def sibling(warmup_runs: int) -> Callable[[], int] | None:
 
     The function returns the child's pid, 0 in the child, and a negative number on failure.
     """
-    call = _CALLS.get(os.uname().machine)
+    call = _CLONE_SYSCALLS.get(os.uname().machine)
     try:
         glibc = os.confstr("CS_GNU_LIBC_VERSION")
     except (OSError, ValueError):
@@ -76,20 +76,23 @@ def sibling(warmup_runs: int) -> Callable[[], int] | None:
     # Calls through PyDLL hold the GIL.
     python, libc = ctypes.pythonapi, ctypes.PyDLL(None)
     # Where libc stores the thread id. The kernel writes the child's there, as with fork().
-    thread = ctypes.c_void_p()
-    if libc.prctl(_PR_GET_TID_ADDRESS, ctypes.byref(thread), 0, 0, 0) != 0 or not thread.value:
+    tid_address = ctypes.c_void_p()
+    if (
+        libc.prctl(_PR_GET_TID_ADDRESS, ctypes.byref(tid_address), 0, 0, 0) != 0
+        or not tid_address.value
+    ):
         return None
-    raw = libc.syscall
-    raw.restype = ctypes.c_long
+    raw_syscall = libc.syscall
+    raw_syscall.restype = ctypes.c_long
     arguments = [ctypes.c_long(value) for value in (call[0], _FLAGS, 0, 0, 0, 0)]
-    arguments[1 + call[1]] = ctypes.c_long(thread.value)
+    arguments[1 + call[1]] = ctypes.c_long(tid_address.value)
     before_fork, in_child, in_parent = (
         python.PyOS_BeforeFork,
         python.PyOS_AfterFork_Child,
         python.PyOS_AfterFork_Parent,
     )
-    for step in (before_fork, in_child, in_parent):
-        step.restype = None
+    for hook in (before_fork, in_child, in_parent):
+        hook.restype = None
 
     # Warm up the code that runs in each child (see _warmup.py).
     for _ in range(warmup_runs):
@@ -98,7 +101,7 @@ def sibling(warmup_runs: int) -> Callable[[], int] | None:
 
     def fork() -> int:
         before_fork()
-        pid: int = raw(*arguments)
+        pid: int = raw_syscall(*arguments)
         if pid == 0:
             in_child()
         else:

@@ -40,18 +40,18 @@ def _missing(recorder: Recorder) -> set[str]:
         with open(os.path.join(recorder.directory, f"{number}.py"), "rb") as file:
             tree = ast.parse(file.read())
         parent_package = name if package else name.rpartition(".")[0]
-        imports_by_module[name] = set(_named(tree, parent_package))
+        imports_by_module[name] = set(_imported_names(tree, parent_package))
         if name in sys.modules:
             for node in ast.walk(tree):
                 if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
-                    lazy_imports.update(_named(node, parent_package))
+                    lazy_imports.update(_imported_names(node, parent_package))
     dependents = {"coflux"}
-    while more := {
+    while new_dependents := {
         name
         for name, imported in imports_by_module.items()
         if name not in dependents and imported & dependents
     }:
-        dependents |= more
+        dependents |= new_dependents
     return {
         name
         for name in lazy_imports & dependents
@@ -59,7 +59,7 @@ def _missing(recorder: Recorder) -> set[str]:
     }
 
 
-def _named(tree: ast.AST, parent_package: str) -> Iterator[str]:
+def _imported_names(tree: ast.AST, parent_package: str) -> Iterator[str]:
     """Yields the absolute names in import statements. `from a import b` may mean the module a.b."""
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):

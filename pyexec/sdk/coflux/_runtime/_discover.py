@@ -85,7 +85,7 @@ def _load(name: str, loaded: set[str], errors: list[dict[str, Any]]) -> None:
         module = sys.modules[name]
     except (Exception, SystemExit) as exc:
         print(f"Warning: Failed to import module {name}: {exc}", file=sys.stderr)
-        errors.append(_describe(name, exc))
+        errors.append(_describe_error(name, exc))
         return
     loaded.add(name)
     for submodule in _submodules(module):
@@ -125,22 +125,22 @@ def _undecorated(names: set[str]) -> list[str]:
     return found[:MAX_UNDECORATED]
 
 
-def _describe(name: str, exc: BaseException) -> dict[str, Any]:
-    described = {
+def _describe_error(name: str, exc: BaseException) -> dict[str, Any]:
+    description = {
         "module": name,
         "type": _errors.type_name(exc),
         "message": str(exc) + _hint(name, exc),
         "traceback": _traceback.text(exc),
     }
-    if isinstance(exc, ModuleNotFoundError) and described["message"] == str(exc):
-        described["hint"] = _install_hints.hint(exc)
+    if isinstance(exc, ModuleNotFoundError) and description["message"] == str(exc):
+        description["hint"] = _install_hints.hint(exc)
     if isinstance(exc, SyntaxError) and exc.filename:
-        described["file"] = os.path.abspath(exc.filename)
-    return described
+        description["file"] = os.path.abspath(exc.filename)
+    return description
 
 
 def _hint(name: str, exc: BaseException) -> str:
-    """Returns advice for a file name given as a module, a missing module, or an unset variable."""
+    """Returns a hint for a file name given as a module, a missing module, or an unset variable."""
     if isinstance(exc, ModuleNotFoundError) and exc.name and f"{name}.".startswith(f"{exc.name}."):
         if name.endswith(".py"):
             return f": omit .py, as in an import statement: {name[:-3]}"
@@ -158,6 +158,6 @@ def _hint(name: str, exc: BaseException) -> str:
     if not _error_hints.unset(exc):
         return ""
     return (
-        " is not set in the environment. Modules are imported without secrets: if it is one, list"
+        " is not set in the environment. Modules are imported without secrets: if it is a secret, list"
         f" it in @task(secrets=({exc.args[0]!r},)) and read it inside the function"
     )

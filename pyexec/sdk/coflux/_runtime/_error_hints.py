@@ -22,10 +22,10 @@ _PASS_FILE_HINT = (
 )
 
 
-def hint(exc: BaseException | None, file: str, home: str) -> str:
+def hint(exc: BaseException | None, file: str, node_dir: str) -> str:
     """Returns a hint for an error, or "".
 
-    file is the path of the task's module, and home is the node's directory.
+    file is the path of the task's module, and node_dir is the node's directory.
     """
     seen: set[int] = set()
     while exc is not None and id(exc) not in seen and not isinstance(exc, _errors.ExecutionError):
@@ -40,7 +40,7 @@ def hint(exc: BaseException | None, file: str, home: str) -> str:
 
             return _install_hints.hint(exc)
         if isinstance(exc, FileNotFoundError):
-            return _missing(exc, file, home)
+            return _missing_file_hint(exc, file, node_dir)
         if type(exc).__module__ == "sqlite3" and str(exc) == "unable to open database file":
             return (
                 "A relative database path is resolved against this execution's working directory,"
@@ -50,7 +50,7 @@ def hint(exc: BaseException | None, file: str, home: str) -> str:
             for path in _candidate_paths(
                 " ".join(word for word in str(exc).split() if "." in word or os.sep in word)
             ):
-                if not os.path.lexists(path) and (hint := _found_in_project(path, file, home)):
+                if not os.path.lexists(path) and (hint := _found_in_project(path, file, node_dir)):
                     return hint
         exc = exc.__cause__ or exc.__context__
     return ""
@@ -67,10 +67,10 @@ def _failed_on_missing_file(exc: BaseException) -> bool:
     )
 
 
-def for_missing_paths(missed: dict[str, bool], file: str, home: str) -> str:
-    """Like hint, for lookups that silently found nothing. missed marks directory listings."""
+def for_missing_paths(missing: dict[str, bool], file: str, node_dir: str) -> str:
+    """Like hint, for lookups that silently found nothing. missing is True for listings."""
     deployed = os.environ.get("COFLUX_DEPLOYED")
-    for path, listed in missed.items():
+    for path, listed in missing.items():
         if os.path.isabs(path):
             return (
                 _removed_hint(path)
@@ -79,15 +79,15 @@ def for_missing_paths(missed: dict[str, bool], file: str, home: str) -> str:
             )
         if path.startswith(".") and path != ".env" and not path.startswith(".."):
             continue  # the working directory, or a path that tools probe for, such as .git
-        if hint := _found_in_project(path, file, home):
+        if hint := _found_in_project(path, file, node_dir):
             return f"The task found nothing at {path}. {hint}"
         if listed and deployed and not path.startswith(".."):
             return (
                 f"The task found no files at {path}. {_relative_path_hint(path)}"
                 f" {_not_deployed_hint(path)}"
             )
-    if "." in missed and (
-        found := next(filter(_has_data, (os.path.dirname(os.path.abspath(file)), home)), "")
+    if "." in missing and (
+        found := next(filter(_has_data, (os.path.dirname(os.path.abspath(file)), node_dir)), "")
     ):
         return (
             "The task searched its working directory, which starts empty. There are files in"
@@ -114,7 +114,7 @@ def unset(exc: BaseException) -> str:
     return str(exc.args[0])
 
 
-def _missing(exc: FileNotFoundError, file: str, home: str) -> str:
+def _missing_file_hint(exc: FileNotFoundError, file: str, node_dir: str) -> str:
     filename = exc.filename
     if isinstance(filename, os.PathLike):
         filename = os.fspath(filename)
@@ -133,7 +133,7 @@ def _missing(exc: FileNotFoundError, file: str, home: str) -> str:
     else:
         paths = [_relative(os.fsdecode(filename))] if isinstance(filename, (str, bytes)) else []
     for path in filter(None, paths):
-        if hint := _found_in_project(path, file, home):
+        if hint := _found_in_project(path, file, node_dir):
             return hint
     if filename is None or not paths or not paths[0] or _is_program(exc, paths[0]):
         return ""
@@ -144,7 +144,7 @@ def _not_deployed_hint(path: str) -> str:
     return (
         f"The deployment does not contain {path}. Files that Git ignores are uploaded if"
         f" pyproject.toml lists them: [tool.coflux] include = [\"{path}\"]. 'coflux run' uploads"
-        " only the one file."
+        " only the specified file."
     )
 
 
@@ -155,10 +155,10 @@ def _removed_hint(path: str) -> str:
     )
 
 
-def _found_in_project(path: str, file: str, home: str) -> str:
+def _found_in_project(path: str, file: str, node_dir: str) -> str:
     """Returns a hint if the path exists in the project instead of the working directory, or ""."""
     folder = os.path.dirname(os.path.abspath(file))
-    for location, parents in ((folder, 1), (os.path.dirname(folder), 2), (home, 0)):
+    for location, parents in ((folder, 1), (os.path.dirname(folder), 2), (node_dir, 0)):
         found = os.path.normpath(os.path.join(location, path))
         if os.path.exists(found):
             kind = "folder" if os.path.isdir(found) else "file"

@@ -35,7 +35,7 @@ _READY = _json.dumps({"method": "ready", "params": {"version": API_VERSION}}) + 
 # The node's TMPDIR, which modules see at import time.
 _TMPDIR = os.environ.get("TMPDIR")
 
-# Set from the first call on if the process is reused.
+# Set by the first call if the process will be reused.
 _process: Process | None = None
 
 
@@ -120,7 +120,7 @@ def run_job(
         if _loader.directory():
             os.chdir(_loader.directory())
         elif params.get("working_dir"):
-            # After the import, which must see the same directory in every process.
+            # Done after the import, which must see the same directory in every process.
             home = os.getcwd() if process is None else process.home
             os.chdir(params["working_dir"])
             _missing_paths.begin()
@@ -154,7 +154,7 @@ def run_job(
         ):
             raise RuntimeError(arguments[0].reason)
         arguments = _handles.retype(target.fn, arguments)
-        if arguments and params.get("outside"):
+        if arguments and params.get("outside"):  # submitted by an external client
             from coflux._signatures import _conversion
 
             arguments = _conversion.convert(

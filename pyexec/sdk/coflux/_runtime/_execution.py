@@ -85,7 +85,7 @@ class Context:
         # The final message was sent. Later ones are ignored unless a stream is open.
         self.finished = False
         self.writing = 0  # the number of streams being written
-        self.positions = count()  # numbers the streams that it opens
+        self.positions = count()  # generates the index of each new stream
         self.linger = 0.0  # seconds that the process may run after the final message
         self.scheduled_at: int | None = None  # the run's planned time, in epoch milliseconds
         self.zone: str | None = None  # the time zone of its schedule, None = UTC
@@ -95,7 +95,7 @@ class Context:
         self.checkpoints: dict[str, Any] = {}  # managed by _checkpoints, by name
         self.checkpoints_read: set[str] = set()
         self.in_batch = False
-        self.item: int | None = None  # the position in its map of a batch's current item
+        self.item: int | None = None  # the index of the current batch item within its map
         self.memo = False  # the run's default for memoization
         self.has_failed = False  # a call in the batch has failed
         self.failed_items = 0  # for display; the batch's result has the errors
@@ -105,14 +105,14 @@ class Context:
         self.metrics: Any = None  # managed by _metrics
         self.durable_run = False  # later attempts match this attempt's calls by key
         self.paths = EnginePaths()
-        # The use counter of each input's answer, by input id.
+        # Counts how often each input's answer has been used, by input id.
         self.answers: dict[str, count[int]] = {}
         self.history: History | None = None  # set for a step of a durable run
-        self.no_history = ""  # why a durable step has no history
+        self.no_history_reason = ""  # why a durable step has no history
         self.is_workflow = False
         self.written_state = ""  # the name of a state that this attempt has set
         self._groups = count()
-        self._submissions: dict[int, Submission] = {}  # sent and not yet answered, in order
+        self._submissions: dict[int, Submission] = {}  # awaiting a reply, in send order
         self._outcomes: dict[Key, dict[str, Any]] = {}
 
     def exit(self) -> NoReturn:
@@ -155,7 +155,7 @@ class Context:
                 submission.execution_id()
 
     def abandon(self) -> None:
-        """Forgets the pending submissions, because the call that made them has failed."""
+        """Discards the pending submissions, because the call that made them has failed."""
         self._submissions.clear()
 
     def known(self, key: Key) -> dict[str, Any] | None:
@@ -260,7 +260,7 @@ class Context:
         execute_after: when to resume, in epoch milliseconds.
         delay: the same as a duration, which is immune to clock skew.
         stream_wait: a stream item to wait for.
-        replays: whether the next attempt replays this one's observations.
+        replays: whether the next attempt replays the events that this attempt observed.
         """
         self.require_own_step()
         for stream in (sys.stdout, sys.stderr):
@@ -293,7 +293,9 @@ class Context:
         if template is not None:
             params["template"] = template
         if values:
-            params["values"] = {key: self._shown(value) for key, value in values.items()}
+            params["values"] = {
+                key: self._serialize_for_display(value) for key, value in values.items()
+            }
         return params
 
     def send_logs(self, messages: list[dict[str, Any]]) -> None:
@@ -310,7 +312,7 @@ class Context:
         """Reports whether the channel is usable. It is not after end(), or in a forked child."""
         return (not self.finished or self.writing > 0) and self.channel.pid == os.getpid()
 
-    def _shown(self, value: object) -> dict[str, object]:
+    def _serialize_for_display(self, value: object) -> dict[str, object]:
         try:
             return self.serialize(value, shown=True)
         except Exception:  # logging must not fail the execution
@@ -369,7 +371,7 @@ class Context:
         return self.finish(self.start(method, params))
 
     def start(self, method: str, params: dict[str, object]) -> int:
-        """Sends a request. finish returns its reply or raises its error."""
+        """Sends a request. finish() returns its reply or raises its error."""
         return (self.history or self.channel).request(
             method, {"execution_id": self.execution_id, **params}
         )

@@ -1,4 +1,4 @@
-"""Runs a step that 'coflux fix' has downloaded, with its recorded values and without a mesh."""
+"""Runs a step that 'coflux fix' downloaded, with its recorded values and without a mesh."""
 
 from __future__ import annotations
 
@@ -52,13 +52,13 @@ class _FixDirectory:
         mesh: Any = self
         return _values._value(mesh, document["value"], document.get("exact"))
 
-    def state(self, read: dict[str, Any]) -> dict[str, Any]:
-        """Returns the value of a state as the run has read it, in the form of _local_state."""
-        if read["content"] is None:
+    def state(self, record: dict[str, Any]) -> dict[str, Any]:
+        """Returns the state value that the run read, in the format that _local_state uses."""
+        if record["content"] is None:
             return {}
         return {
-            "value": self.value(read["content"]),
-            "from_client": read["fromClient"] and not _is_exact(read["content"]),
+            "value": self.value(record["content"]),
+            "from_client": record["fromClient"] and not _is_exact(record["content"]),
         }
 
     def save_result(self, value: Any, problem: str) -> None:
@@ -96,10 +96,10 @@ def main(folder: str, debugger: bool) -> None:
         )
         pdb.post_mortem(frames)
         sys.exit(1)
-    short = reprlib.Repr()
-    short.maxstring = short.maxother = 2000
-    short.maxlist = short.maxtuple = short.maxdict = short.maxset = 50
-    print(f"{name} returned {short.repr(value)}")
+    formatter = reprlib.Repr()
+    formatter.maxstring = formatter.maxother = 2000
+    formatter.maxlist = formatter.maxtuple = formatter.maxdict = formatter.maxset = 50
+    print(f"{name} returned {formatter.repr(value)}")
 
 
 def _user_frames(frames: types.TracebackType | None) -> types.TracebackType | None:
@@ -138,8 +138,8 @@ def _run(folder: str) -> tuple[str, Any]:
         name: functools.partial(stored.value, value) for name, value in step["results"].items()
     }
     _local.context.states.recorded = {
-        name: functools.partial(stored.state, read)
-        for name, read in (step.get("state") or {}).items()
+        name: functools.partial(stored.state, record)
+        for name, record in (step.get("state") or {}).items()
     }
     for event in step.get("events") or ():
         from coflux._events._local import add_outcome
@@ -237,7 +237,7 @@ class _Recorded:
             for index, call in enumerate(self.calls):
                 if "values" not in call:
                     call["values"] = [self._stored.value(value) for value in call["arguments"]]
-                if _same(call["values"], arguments):
+                if _matches(call["values"], arguments):
                     del self.calls[index]
                     return [
                         call["item_result"]
@@ -247,7 +247,7 @@ class _Recorded:
         return []
 
     def _unpack_batches(self) -> None:
-        """Adds the items that have succeeded in batches to the calls."""
+        """Records each successful batch item as an individual call."""
         for batch in self.batches:
             items, settings = map(self._stored.value, batch["arguments"])
             outcome = self._stored.value(batch["result"])
@@ -259,19 +259,21 @@ class _Recorded:
         self.batches = []
 
 
-def _same(recorded: Any, given: Any) -> bool:
+def _matches(recorded: Any, actual: Any) -> bool:
     """Compares a value with the recorded one. Handles are compared by their results."""
-    if isinstance(recorded, _handles.Execution) and isinstance(given, _handles.Execution):
-        return recorded.id in _local.context.results and _same(recorded.result(), given.result())
-    if isinstance(recorded, (list, tuple)) and isinstance(given, (list, tuple)):
-        return len(recorded) == len(given) and all(map(_same, recorded, given))
-    if isinstance(recorded, dict) and isinstance(given, dict):
-        return recorded.keys() == given.keys() and all(
-            _same(value, given[key]) for key, value in recorded.items()
+    if isinstance(recorded, _handles.Execution) and isinstance(actual, _handles.Execution):
+        return recorded.id in _local.context.results and _matches(
+            recorded.result(), actual.result()
+        )
+    if isinstance(recorded, (list, tuple)) and isinstance(actual, (list, tuple)):
+        return len(recorded) == len(actual) and all(map(_matches, recorded, actual))
+    if isinstance(recorded, dict) and isinstance(actual, dict):
+        return recorded.keys() == actual.keys() and all(
+            _matches(value, actual[key]) for key, value in recorded.items()
         )
     try:
         # DataFrames and arrays compare elementwise.
-        same = recorded.equals(given) if hasattr(recorded, "equals") else recorded == given
+        same = recorded.equals(actual) if hasattr(recorded, "equals") else recorded == actual
         return bool(same.all() if hasattr(same, "all") else same)
     except Exception:
         return False

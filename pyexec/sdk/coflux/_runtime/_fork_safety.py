@@ -72,7 +72,7 @@ class Files:
     """The fork server's open files. Each executor reopens them to get its own file offset."""
 
     def __init__(self) -> None:
-        # Each descriptor's flags and inheritability, or None if the descriptor can be shared.
+        # Each descriptor's flags and inheritability, or None if it can be shared.
         self.kept: dict[int, tuple[int, bool] | None] = {}
 
     def keep(self, fd: int) -> None:
@@ -160,7 +160,7 @@ _seeded: dict[str, Any] = {}  # the global RNGs that keep their state from the i
 
 
 def _check_resources(written: dict[int, str], descriptors: set[int], shared: set[str]) -> Files:
-    """Checks what the import has added to these descriptors and shared mappings."""
+    """Checks the resources that the import created, ignoring the given descriptors and mappings."""
     for path in written.values():
         raise NotForkable(
             f"opens {path} for writing, which truncates it each time; open it inside the function",
@@ -260,7 +260,7 @@ def _describe_link(link: str) -> str:
 def disable_threading_hook() -> Callable[[], None]:
     """Disables threading's after-fork hook, and returns a function that restores it in the child.
 
-    The hook recreates locks and forgets dead threads. With a single thread it is unnecessary, and
+    The hook recreates locks and discards dead threads. With a single thread it is unnecessary, and
     it accounts for an eighth of the pages that an executor copies.
     """
     threading = sys.modules.get("threading")
@@ -294,7 +294,7 @@ def seeded() -> list[str]:
 
 
 def reseed() -> None:
-    """Reseeds numpy, which unlike random does not reseed on fork, and restores a seeded random."""
+    """Reseeds numpy, which (unlike random) is not reseeded on fork. Restores random if seeded."""
     numpy = sys.modules.get("numpy.random")
     if numpy is not None and "numpy.random" not in _seeded:
         numpy.seed()

@@ -35,8 +35,8 @@ _PROTOCOL = 3  # the first channel descriptor; subprocesses do not inherit these
 _PR_SET_PDEATHSIG = 1
 _SIGKILL = 9
 _MSG_DONTWAIT = 0x40
-_BATCH = 8
-_RECORD = 12  # a number and a pid
+_MAX_BATCH_SIZE = 8
+_RECORD_SIZE = 12  # an executor number and a pid
 
 
 def main(snapshot: str = "", names: list[str] | None = None) -> int:
@@ -67,7 +67,7 @@ def _send(control: socket, message: dict[str, object]) -> None:
 
 
 def _refuse(reason: str) -> None:
-    """Reports why the server cannot fork, and exits. Runs exit handlers before it is killed."""
+    """Reports why the server cannot fork, and exits. Exit handlers run first, before the kill."""
     import atexit
 
     atexit._run_exitfuncs()
@@ -139,7 +139,7 @@ class _Server:
 
         requests: dict[int, list[int]] = {}
         self._confinements.clear()
-        while len(requests) < _BATCH:
+        while len(requests) < _MAX_BATCH_SIZE:
             try:
                 data, ancillary, _, _ = self._control.recvmsg(
                     4096, self._ancillary_size, _MSG_DONTWAIT if requests else 0
@@ -151,7 +151,7 @@ class _Server:
             request = _json.loads(data)
             requests[request["id"]] = _descriptors(ancillary)
             if "mark" in request:
-                import resource  # noqa: F401  # once here instead of in each executor
+                import resource  # noqa: F401  # imported once here, not in each executor
 
                 self._confinements[request["id"]] = request
         return requests
@@ -211,10 +211,10 @@ class _Server:
             return {}
         status = os.waitpid(intermediate, 0)[1]
         if os.WIFSIGNALED(status):  # it may not have reported all its children
-            raise SystemExit(f"a process that it forked was killed by signal {os.WTERMSIG(status)}")
+            raise SystemExit(f"a forked process was killed by signal {os.WTERMSIG(status)}")
         pids = {}
         try:
-            while record := os.read(self._pid_pipe[0], _RECORD):
+            while record := os.read(self._pid_pipe[0], _RECORD_SIZE):
                 pids[int.from_bytes(record[:8], "little")] = int.from_bytes(record[8:], "little")
         except BlockingIOError:
             pass  # all records have been read

@@ -24,7 +24,7 @@ _unseeded: list[Any] = []
 
 
 def collect(trace: ImportTrace) -> tuple[str, str] | None:
-    """Remembers the unseeded generators.
+    """Records the unseeded generators.
 
     Returns the type and location of a generator that is neither clearly seeded nor clearly unseeded.
     """
@@ -47,7 +47,7 @@ def collect(trace: ImportTrace) -> tuple[str, str] | None:
         elif issubclass(kind, kinds) and kind.__name__ != "SystemRandom":
             generators.append(obj)
     for obj in generators:
-        bits = _bits(obj)
+        bits = _bit_generator_of(obj)
         if any(bits is other for other in shared):
             continue
         if random is not None and isinstance(obj, random.Random):
@@ -57,7 +57,9 @@ def collect(trace: ImportTrace) -> tuple[str, str] | None:
         else:
             entropy = getattr(getattr(bits, "_seed_seq", None), "entropy", None)
             location = trace.entropy.get(entropy or 0, "")
-            seed_source = ENTROPY if entropy in trace.entropy and _follows_seed(bits) else UNKNOWN
+            seed_source = (
+                ENTROPY if entropy in trace.entropy and _derives_from_seed(bits) else UNKNOWN
+            )
         if seed_source == UNKNOWN:
             return f"{type(obj).__module__}.{type(obj).__qualname__}", location
         if seed_source == ENTROPY:
@@ -67,7 +69,7 @@ def collect(trace: ImportTrace) -> tuple[str, str] | None:
 
 def reseed() -> None:
     for obj in _unseeded:
-        bits = _bits(obj)
+        bits = _bit_generator_of(obj)
         if not hasattr(bits, "_seed_seq"):
             sys.modules["random"].Random.seed(obj)
         elif bits is obj or not any(bits is other for other in _unseeded):
@@ -77,7 +79,7 @@ def reseed() -> None:
             obj.set_state(bits.state)  # drops RandomState's cached normal variate
 
 
-def _bits(generator: Any) -> Any:
+def _bit_generator_of(generator: Any) -> Any:
     """Returns the bit generator of a numpy generator, or else the generator itself."""
     return getattr(generator, "bit_generator", None) or getattr(
         generator, "_bit_generator", generator
@@ -93,7 +95,7 @@ def _has_seed(bits: Any) -> bool:
     return entropy is not None and (not isinstance(entropy, int) or entropy < 1 << 96)
 
 
-def _follows_seed(bits: Any) -> bool:
+def _derives_from_seed(bits: Any) -> bool:
     """Reports whether a bit generator's state comes from its seed, and was not assigned later."""
     if not type(bits).__module__.startswith("numpy."):
         return False

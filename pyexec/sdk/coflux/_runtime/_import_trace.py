@@ -32,7 +32,7 @@ class ImportTrace:
         self._locations: dict[object, str] = dict.fromkeys(sample(), "")
         self._visited: set[tuple[str, int]] = set()
         self._line = ""
-        self._library = ""  # the first one that the current line has called
+        self._library = ""  # the first library that the current line called
         if sys.gettrace() is None:  # otherwise a debugger or a coverage tool is active
             sys.settrace(self._on_call)
 
@@ -45,7 +45,7 @@ class ImportTrace:
         """Returns where a resource was created, or ""."""
         return self._locations.get(resource, "")
 
-    def _here(self) -> str:
+    def _current_location(self) -> str:
         if self._line and self._library:
             return f"{self._line}, in the library {self._library}"
         return self._line
@@ -53,7 +53,7 @@ class ImportTrace:
     def _attribute(self) -> None:
         try:
             self._locations = {
-                key: self._locations.get(key, self._here()) for key in self._sample()
+                key: self._locations.get(key, self._current_location()) for key in self._sample()
             }
         except OSError:  # out of descriptors, which must not fail the user's line
             pass
@@ -74,7 +74,7 @@ class ImportTrace:
             return self._on_entropy
         variables = frame.f_locals
         source = UNKNOWN if code.co_name == "setstate" else _classify(variables.get("a"), frame)
-        self.seeds[id(variables.get("self"))] = (source, self._here())
+        self.seeds[id(variables.get("self"))] = (source, self._current_location())
         return None
 
     def _on_line(self, frame: FrameType, event: str, arg: Any) -> Any:
@@ -92,7 +92,7 @@ class ImportTrace:
 
     def _on_entropy(self, frame: FrameType, event: str, arg: Any) -> Any:
         if event == "return" and isinstance(arg, int):
-            self.entropy[arg] = self._here()
+            self.entropy[arg] = self._current_location()
         return self._on_entropy
 
 

@@ -17,7 +17,7 @@ MAX_PATHS = 1000
 
 listdir = os.listdir  # unwrapped, for this package's own lookups
 _directory = ""  # the working directory of the execution; "" between executions
-_missed: dict[str, bool] = {}  # in lookup order; True for a directory listing
+_failed_lookups: dict[str, bool] = {}  # in lookup order; True for a directory listing
 
 # Functions of pathlib and os that check whether a directory exists before listing it.
 _LISTING = ("glob", "rglob", "select_from", "_select_from", "walk", "_walk")
@@ -46,7 +46,7 @@ def begin() -> None:
     """Starts recording for an execution in the current directory."""
     global _directory
     _directory = os.getcwd()
-    _missed.clear()
+    _failed_lookups.clear()
 
 
 def end() -> dict[str, bool]:
@@ -58,7 +58,7 @@ def end() -> dict[str, bool]:
     global _directory
     directory, _directory = _directory, ""
     missing = {}
-    for path, listed in _missed.items():
+    for path, listed in _failed_lookups.items():
         if (
             path == "."
             and _is_empty(directory)
@@ -66,7 +66,7 @@ def end() -> dict[str, bool]:
             and not os.path.lexists(os.path.join(directory, path))
         ):
             missing[path] = listed
-    _missed.clear()
+    _failed_lookups.clear()
     return missing
 
 
@@ -100,7 +100,11 @@ class _Recorder:
 
 
 def _record(path: Any, kwargs: dict[str, Any]) -> None:
-    if kwargs.get("dir_fd") is not None or isinstance(path, int) or len(_missed) >= MAX_PATHS:
+    if (
+        kwargs.get("dir_fd") is not None
+        or isinstance(path, int)
+        or len(_failed_lookups) >= MAX_PATHS
+    ):
         return
     try:
         path = os.fsdecode(path)
@@ -117,12 +121,12 @@ def _record(path: Any, kwargs: dict[str, Any]) -> None:
             and deployed
             and path.startswith(deployed + os.sep)
         ):
-            _missed[path] = listed
+            _failed_lookups[path] = listed
         if not (path + os.sep).startswith(_directory + os.sep):
             return
         path = path[len(_directory) + 1 :]
     path = os.path.normpath(path)
-    _missed[path] = listed or _missed.get(path, False)
+    _failed_lookups[path] = listed or _failed_lookups.get(path, False)
 
 
 def _called_by_listing() -> bool:

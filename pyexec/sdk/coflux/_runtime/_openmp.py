@@ -14,8 +14,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-_HARD = 2  # omp_pause_hard
-_STACK = 4096  # an idle thread has a shallow stack
+_PAUSE_HARD = 2  # omp_pause_hard
+_STACK_SCAN_BYTES = 4096  # an idle thread has a shallow stack
 
 
 def stop_openmp_threads() -> bool:
@@ -44,7 +44,7 @@ def _pause(path: str) -> bool:
     try:
         library: Any = ctypes.CDLL(path)
         threads = library.omp_get_max_threads()
-        if library.omp_pause_resource_all(_HARD) != 0:
+        if library.omp_pause_resource_all(_PAUSE_HARD) != 0:
             return False
         library.omp_set_num_threads(threads)
     except (OSError, AttributeError):  # before GCC 9
@@ -71,6 +71,6 @@ def _stack_points_into(code: list[range], thread: str, memory: Any) -> bool:
         )  # a running thread has only "running", which raises
     memory.seek(int(stack, 16))
     words = memoryview(
-        memory.read(_STACK) + int(program_counter, 16).to_bytes(8, sys.byteorder)
+        memory.read(_STACK_SCAN_BYTES) + int(program_counter, 16).to_bytes(8, sys.byteorder)
     ).cast("Q")
     return any(word in part for word in words for part in code)

@@ -3,7 +3,7 @@
 Python's logging also writes here, at level INFO and above unless user code sets another level.
 
 The engine captures all other output (subprocesses, C code, raw writes) at descriptors 1 and 2.
-Messages of forked children, and those after the result, take that path too.
+Messages from forked children, and messages logged after the result, are captured there too.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ MARKED_LIMIT, CHUNK_SIZE = 60000, 8192
 # A progress bar redraws several times a second. It is logged at this interval, and at the end.
 PROGRESS_INTERVAL = 10.0
 
-# How a traceback names a file of this package.
+# The prefix of a traceback line for a file in this package.
 _PACKAGE_FRAME = f'  File "{ROOT}'
 
 _outputs: list["Output"] = []
@@ -73,7 +73,7 @@ def _set_default_log_level(_: str, logging: Any) -> None:
 def finish() -> None:
     """Sends unfinished lines, including progress bars."""
     for output in _outputs:
-        output._send_rest(final=True)
+        output._send_partial_line(final=True)
 
 
 def _reset_after_fork() -> None:
@@ -99,7 +99,7 @@ def mark(messages: list[dict[str, Any]]) -> None:
                 )
             )
     for output in reversed(_outputs):
-        if output._captured():
+        if output._is_captured():
             _write_all(output.fileno(), b"".join(MARK + line + b"\n" for line in lines))
             return
 
@@ -115,7 +115,7 @@ class Output(io.TextIOBase):
         self._real = real
         self._lock = RLock()
         self._rest = ""
-        self._open = False  # the last message ended within a line
+        self._open = False  # the last message ended mid-line
         # When the progress bar was last logged or first seen.
         self._progress_sent: float | None = None
         self.name = name
@@ -164,7 +164,7 @@ class Output(io.TextIOBase):
     def write(self, text: str) -> int:
         if not isinstance(text, str):
             raise TypeError(f"write() argument must be str, not {type(text).__name__}")
-        if self._context is None or not self._is_connected() and not self._captured():
+        if self._context is None or not self._is_connected() and not self._is_captured():
             _write_all(self._real.fileno(), text.encode("utf-8", "backslashreplace"))
             return len(text)
         length = len(text)
@@ -176,22 +176,22 @@ class Output(io.TextIOBase):
         caller = sys._getframe().f_back  # None when the interpreter itself writes
         if caller is not None and caller.f_code.co_name == "emit":
             record = caller.f_locals.get("record")
-            level, values = self._logged(record, text)
+            level, values = self._record_metadata(record, text)
         with self._lock:
             if record is not None and "\r" in self._rest:
-                self._send_rest(final=True)  # do not append the record to the progress bar
+                self._send_partial_line(final=True)  # do not append the record to the progress bar
             lines = (self._rest + text).split("\n")
             self._rest = _visible_part(lines.pop())
             if lines:
                 self._emit(lines, level, values)
             if len(self._rest) >= LINE_LIMIT:
-                whole = len(self._rest) // LINE_LIMIT * LINE_LIMIT
-                self._emit([self._rest[:whole]], level, values)
-                self._rest = self._rest[whole:]
+                split_at = len(self._rest) // LINE_LIMIT * LINE_LIMIT
+                self._emit([self._rest[:split_at]], level, values)
+                self._rest = self._rest[split_at:]
         return length
 
     def flush(self) -> None:
-        self._send_rest()
+        self._send_partial_line()
         if not self._real.closed:
             self._real.flush()
 
@@ -201,14 +201,14 @@ class Output(io.TextIOBase):
     def _is_connected(self) -> bool:
         return self._context is not None and self._context.is_connected()
 
-    def _captured(self) -> bool:
+    def _is_captured(self) -> bool:
         """Reports whether the descriptor is still the engine's pipe, and not redirected."""
         try:
             return os.fstat(self._real.fileno()).st_ino == self._pipe
         except (OSError, ValueError):
             return False
 
-    def _logged(self, record: object, text: str) -> tuple[int, dict[str, object]]:
+    def _record_metadata(self, record: object, text: str) -> tuple[int, dict[str, object]]:
         """Returns the level and logger name of a record that a logging handler is writing.
 
         The user's logging configuration is untouched: the record is read from the handler's frame.
@@ -221,7 +221,7 @@ class Output(io.TextIOBase):
         redundant = name == "root" or name in text or "{logger}" in text
         return level, {} if redundant else {"logger": name}
 
-    def _send_rest(self, final: bool = False) -> None:
+    def _send_partial_line(self, final: bool = False) -> None:
         with self._lock:
             if not self._rest:
                 return
@@ -234,14 +234,14 @@ class Output(io.TextIOBase):
                 self._progress_sent = now
                 final = True
             rest, self._rest = self._rest, ""
-            self._emit([rest], self._level, {}, ends=final)
+            self._emit([rest], self._level, {}, complete=final)
 
     def _emit(
-        self, lines: list[str], level: int, values: dict[str, object], ends: bool = True
+        self, lines: list[str], level: int, values: dict[str, object], complete: bool = True
     ) -> None:
         """Sends lines.
 
-        Unless ends is set, the engine waits briefly for the rest of the last line.
+        Unless complete is set, the engine waits briefly for the rest of the last line.
         """
         context = self._context
         assert context is not None  # checked by the callers
@@ -256,7 +256,7 @@ class Output(io.TextIOBase):
                 values = {}
                 if self._open:
                     messages[-1]["open"] = self._open = False
-        if messages and not ends:
+        if messages and not complete:
             messages[-1]["open"] = self._open = True
         context.send_logs(messages)
 

@@ -46,7 +46,7 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
         digests = {_digest(source, event): event for event in events}
         events, state = (
             [event for digest, event in digests.items() if digest not in previous],
-            _seen(previous, digests, source.remember),
+            _update_seen(previous, digests, source.remember),
         )
     for number, argument in enumerate(_batches(events, source.settings["batch"]), 1):
         value = context.serialize(argument, f"{source.__name__}() returned")
@@ -74,7 +74,7 @@ def run(context: _context.Context, target: _target.Target[..., Any]) -> None:
         )
 
 
-def _seen(previous: dict[str, int], present: Iterable[str], remember: int) -> dict[str, int]:
+def _update_seen(previous: dict[str, int], present: Iterable[str], remember: int) -> dict[str, int]:
     """Returns the digests of known events, each with 0 or the time at which it disappeared."""
     now = time.time_ns() // 10**6
     missing_since = {
@@ -98,7 +98,7 @@ def _call_trigger(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]
     if hasattr(result, "cr_await") or hasattr(result, "ag_frame"):
         import asyncio
 
-        result = asyncio.run(_awaited(result))
+        result = asyncio.run(_await_result(result))
     if result is None:
         return []
     if not isinstance(result, (Sequence, Set, Iterator, KeysView, ValuesView)) or isinstance(
@@ -106,18 +106,18 @@ def _call_trigger(source: _triggers.Trigger, state: dict[str, Any]) -> list[Any]
     ):
         raise TypeError(
             f"{source.__name__}() must return a list of events, not {type(result).__name__}: use"
-            " [event] for a single one"
+            " [event] for a single event"
         )
     events = list(islice(result, MAX_EVENTS + 1))
     if len(events) > MAX_EVENTS:
         raise ValueError(
-            f"{source.__name__}() returned more than {MAX_EVENTS:,} events: return the first ones,"
-            " and record in its state where to continue"
+            f"{source.__name__}() returned more than {MAX_EVENTS:,} events: return fewer,"
+            " and store a cursor in its state"
         )
     return events
 
 
-async def _awaited(result: Any) -> Any:
+async def _await_result(result: Any) -> Any:
     return await result if hasattr(result, "cr_await") else [event async for event in result]
 
 
@@ -141,7 +141,7 @@ def _differs(state: object, previous: object) -> bool:
 def _digest(source: _triggers.Trigger, event: object) -> str:
     """Returns a digest that, unlike a pickle, is the same for equal events in every process."""
 
-    def plain(value: Any) -> Any:
+    def to_json(value: Any) -> Any:
         if type(value).__module__.split(".")[0] in (
             "datetime",
             "decimal",
@@ -157,15 +157,15 @@ def _digest(source: _triggers.Trigger, event: object) -> str:
                 for name in getattr(value, "__dataclass_fields__", None) or type(value).model_fields
             }
         raise TypeError(
-            f"events of type {type(value).__name__} cannot be compared with those of the previous"
-            " poll"
+            f"events of type {type(value).__name__} cannot be compared with events from the"
+            " previous poll"
         )
 
     try:
-        text = json.dumps(event, sort_keys=True, default=plain)
+        text = json.dumps(event, sort_keys=True, default=to_json)
     except TypeError as exc:
         raise TypeError(
-            f"{source.__name__}(): {exc}. Return plain values, or give the function a parameter for"
-            " its state"
+            f"{source.__name__}(): {exc}. Return plain values, or add a state parameter to the"
+            " function"
         ) from None
     return hashlib.sha256(text.encode()).hexdigest()[:24]

@@ -19,10 +19,10 @@ def load() -> None:
 
     _missing_paths.install()
     _version_guard.install()
-    import_isolated(_modules)
+    import_isolated(_import_modules)
 
 
-def _modules() -> None:
+def _import_modules() -> None:
     import ast  # noqa: F401  # for tracebacks
     import importlib.util  # noqa: F401  # for source lines in tracebacks, like tokenize
     import tokenize  # noqa: F401

@@ -32,7 +32,7 @@ MAX_GROWTH = 256 << 20
 MAX_TEMP_FILES, MAX_TEMP_BYTES = 200, 256 << 20
 
 # Calls between memory checks. A check costs as much as a small call.
-MEMORY_CHECK_EVERY = 16
+MEMORY_CHECK_INTERVAL = 16
 
 # Seconds to wait for threads that are about to exit.
 THREAD_EXIT_TIMEOUT = 0.01
@@ -43,7 +43,7 @@ _GENERATORS = {"random": ("getstate", "setstate"), "numpy.random": ("get_state",
 _SIGNALS = [number for number in range(1, 32) if number not in (signal.SIGKILL, signal.SIGSTOP)]
 
 # Use the C function, because the wrapper in the signal module converts each result to an enum.
-_handler: Callable[[int], Any] = getattr(signal, "_signal").getsignal
+_get_handler: Callable[[int], Any] = getattr(signal, "_signal").getsignal
 
 
 class Process:
@@ -53,9 +53,9 @@ class Process:
         self._threads = _thread._count()  # started by imports
         self._temp_dir = temp_dir
         self._temp_mtime = 0  # the temporary directory's mtime at the last check
-        self._environment = dict(_variables())
+        self._environment = dict(_raw_environ())
         self._streams = sys.stdout, sys.stderr
-        self._handlers = [_handler(number) for number in _SIGNALS]
+        self._handlers = [_get_handler(number) for number in _SIGNALS]
         self._seeded = {
             name: getattr(sys.modules[name], _GENERATORS[name][0])()
             for name in _fork_safety.seeded()
@@ -77,7 +77,7 @@ class Process:
                 context.log(2, f"the next call starts in a new process, because {reason}", {})
             return {}
         reaped, self._reaped_counter = self._reaped_counter, _reaped_counter()
-        # Exited children may have left orphans.
+        # "again" means reusable. "started" means that exited children may have left orphans.
         return {"again": True, "started": reaped != self._reaped_counter}
 
     def _blocker(self, context: Context) -> str:
@@ -96,21 +96,21 @@ class Process:
                 else []
             )
             return (
-                f"this one left threads running ({', '.join(names)})"
+                f"this call left threads running ({', '.join(names)})"
                 if names
-                else "this one left threads running"
+                else "this call left threads running"
             )
         if not context.channel.is_idle():
-            return "this one used streams or left requests pending"
+            return "this call used streams or left requests pending"
         if _has_children():
-            return "this one left processes running"
+            return "this call left processes running"
         if self._has_too_many_temp_files():
             return "this process left many temporary files"
         self._calls += 1
-        if self._calls % MEMORY_CHECK_EVERY == 1:
+        if self._calls % MEMORY_CHECK_INTERVAL == 1:
             size = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss << 10
             if not self._max_rss:
-                self._max_rss = size + _growth(size)
+                self._max_rss = size + _allowed_growth(size)
             if size > self._max_rss:
                 return f"this process has grown to {size >> 20} MiB"
         return ""
@@ -139,10 +139,10 @@ class Process:
         """Restores the process state for the next call."""
         signal.setitimer(signal.ITIMER_REAL, 0)
         for number, handler in zip(_SIGNALS, self._handlers):
-            if handler is not None and _handler(number) is not handler:
+            if handler is not None and _get_handler(number) is not handler:
                 signal.signal(number, handler)
         sys.stdout, sys.stderr = self._streams
-        if _variables() != self._environment:
+        if _raw_environ() != self._environment:
             original = {
                 os.fsdecode(name): os.fsdecode(value) for name, value in self._environment.items()
             }
@@ -159,7 +159,7 @@ class Process:
                 module.seed(int.from_bytes(seed, "little") if generator == "random" else list(seed))
 
 
-def _variables() -> dict[bytes, bytes]:
+def _raw_environ() -> dict[bytes, bytes]:
     # 100 times faster to compare than os.environ.
     return os.environ._data  # type: ignore[attr-defined,no-any-return]
 
@@ -177,8 +177,8 @@ def _has_children() -> bool:
     return True
 
 
-def _growth(size: int) -> int:
-    """Returns the allowed growth of a process of this size, which is less near its memory limit."""
+def _allowed_growth(size: int) -> int:
+    """Returns the allowed growth for this process size. It shrinks near the memory limit."""
     allowed = max(size, MAX_GROWTH)
     limit = resource.getrlimit(resource.RLIMIT_DATA)[0]
     return allowed if limit == resource.RLIM_INFINITY else min(allowed, max(limit - size, 0) // 2)

@@ -29,26 +29,26 @@ class Seeds:
     """Wraps the seed functions of the RNG modules as soon as they are imported."""
 
     def __init__(self) -> None:
-        self.given: dict[str, list[str]] = {}  # by module
+        self.checksums: dict[str, list[str]] = {}  # the CRC-32 of each seed, by module
         self.places: dict[str, str] = {}  # the call site of the last seed
         self._undo: list[tuple[ModuleType, str, Any, Any]] = []
         self._watcher = _import_hooks.Watcher(_SETTERS, self._watch)
 
     def _watch(self, name: str, module: ModuleType) -> None:
-        self.given[name] = []
+        self.checksums[name] = []
         for setter in _SETTERS[name]:
             real = getattr(module, setter, None)
             if real is not None:
-                watched = self._watched(name, real)
-                setattr(module, setter, watched)
-                self._undo.append((module, setter, real, watched))
+                wrapper = self._wrap(name, real)
+                setattr(module, setter, wrapper)
+                self._undo.append((module, setter, real, wrapper))
 
-    def _watched(self, name: str, real: Callable[..., Any]) -> Callable[..., Any]:
+    def _wrap(self, name: str, real: Callable[..., Any]) -> Callable[..., Any]:
         def seed(*args: Any, **kwargs: Any) -> Any:
             from binascii import crc32
 
             values = [value for value in (*args, *kwargs.values()) if value is not None]
-            self.given[name].append(str(crc32(repr(values).encode())) if values else "")
+            self.checksums[name].append(str(crc32(repr(values).encode())) if values else "")
             caller = sys._getframe(1)
             self.places[name] = f"{caller.f_code.co_filename}, line {caller.f_lineno}"
             return real(*args, **kwargs)
@@ -57,13 +57,13 @@ class Seeds:
 
     def stop(self) -> None:
         self._watcher.stop()
-        for module, setter, real, watched in self._undo:
-            if getattr(module, setter) is watched:
+        for module, setter, real, wrapper in self._undo:
+            if getattr(module, setter) is wrapper:
                 setattr(module, setter, real)
 
     def write(self, snapshot: str) -> None:
         with open(os.path.join(snapshot, _FILE), "wb") as file:
-            file.write(_json.dumps(self.given))
+            file.write(_json.dumps(self.checksums))
 
     def holding(self, snapshot: str) -> list[str]:
         """Returns the RNG modules that every import of the snapshot seeds identically."""
@@ -71,6 +71,6 @@ class Seeds:
             seen = _json.loads(file.read())
         return [
             name
-            for name, given in self.given.items()
-            if given and given[-1] and given[-1] in seen.get(name, ())
+            for name, checksums in self.checksums.items()
+            if checksums and checksums[-1] and checksums[-1] in seen.get(name, ())
         ]

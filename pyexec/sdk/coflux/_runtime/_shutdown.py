@@ -26,7 +26,7 @@ MIN_LINGER = 5.0
 def linger(
     params: dict[str, Any], started: float, target: Target[..., Any], value: object
 ) -> float:
-    """Returns the seconds that threads and exit handlers get after the function returns."""
+    """Returns the grace period, in seconds, for threads and exit handlers after the result."""
     if "recurrent" in target.options.flags and value is None:
         return MIN_LINGER  # the next recurrence waits for the exit
     seconds: float = params.get("linger_ms", 0) / 1000 if target.linger is None else target.linger

@@ -19,7 +19,7 @@ _VARIABLE = "OMP_NUM_THREADS"  # also read by OpenBLAS, MKL, NumExpr and PyTorch
 # LOKY_MAX_CPU_COUNT is read by joblib.
 _OTHER_VARIABLES = ("POLARS_MAX_THREADS", "RAYON_NUM_THREADS", "LOKY_MAX_CPU_COUNT")
 
-# Variables that take precedence over _VARIABLE, with a part of their library's function names.
+# Variables that take precedence over _VARIABLE, with a substring of their library's function names.
 _OVERRIDES = {
     "OPENBLAS_NUM_THREADS": "openblas",
     "GOTO_NUM_THREADS": "openblas",
@@ -50,19 +50,19 @@ def apply(cpus: float) -> None:
     for path in _clone.libraries():
         if not os.path.basename(path).startswith(_LIBRARIES):
             continue
-        library = _loaded(path)
-        for get, setter in _FUNCTIONS:
-            if any(part in get and os.environ.get(name) for name, part in _OVERRIDES.items()):
+        library = _open_loaded_library(path)
+        for getter, setter in _FUNCTIONS:
+            if any(part in getter and os.environ.get(name) for name, part in _OVERRIDES.items()):
                 continue
             if (
-                hasattr(library, get)
+                hasattr(library, getter)
                 and hasattr(library, setter)
-                and getattr(library, get)() > threads
+                and getattr(library, getter)() > threads
             ):
                 getattr(library, setter)(threads)
 
 
-def _loaded(path: str) -> Any:
+def _open_loaded_library(path: str) -> Any:
     """Returns a handle to a loaded library, even if its file has since been moved or removed."""
     import ctypes
 

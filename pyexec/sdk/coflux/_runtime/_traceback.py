@@ -103,7 +103,7 @@ def describe(exc: BaseException, target: Target[..., Any] | None) -> dict[str, o
         "traceback": text(exc),
     }
     try:
-        described["exact"] = _failures.pack(exc)
+        described["exact"] = _failures.pack(exc)  # the serialized exception
     except Exception:
         pass  # the message is enough
     if retryable is not None:

@@ -1,7 +1,7 @@
 """Prevents a process from importing parts of two versions of the installed packages.
 
-The node gives new executions a fresh import after an installation (pyexec/packages.go). A process
-that is already running can keep using what it has imported, but must not add newer files to it.
+After an installation, new executions get a fresh import (pyexec/packages.go). A process
+that is already running can keep using its imported modules, but must not import newer files.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class PackagesChanged(RuntimeError):
 
 
 class _Guard:
-    """A meta path finder that remembers which files were imported from installed packages."""
+    """A meta path finder that records which files were imported from installed packages."""
 
     def __init__(self) -> None:
         self._started = time.time() - _CLOCK_MARGIN
@@ -52,23 +52,23 @@ class _Guard:
             return spec
         if info.st_ctime >= self._started and target is None:
             self._verify(name, [parent])
-            directory = (head, _identify(head + marker))
+            directory = (head, _path_identity(head + marker))
             if directory != self._verified:
                 self._verify(name, list(self._files))
                 self._verified = directory
         self._files[name] = (file, _identity(info))
         return spec
 
-    def _verify(self, wanted: str, names: Iterable[str]) -> None:
+    def _verify(self, requested: str, names: Iterable[str]) -> None:
         """Raises PackagesChanged if the file of one of these imported modules was replaced."""
         for name in names:
             if name in self._files and name in sys.modules:
                 file, identity = self._files[name]
-                if _identify(file) != identity:
+                if _path_identity(file) != identity:
                     raise PackagesChanged(
-                        f"cannot import {wanted}: {name} was upgraded or removed after this process"
+                        f"cannot import {requested}: {name} was upgraded or removed after this process"
                         f" imported it ({file}), so two versions would be mixed. Rerun the step,"
-                        " or give it retries: a new attempt uses the new version"
+                        " or enable retries: a new attempt uses the new version"
                     )
 
 
@@ -77,7 +77,7 @@ def _identity(info: os.stat_result) -> tuple[int, ...]:
     return info.st_ino, info.st_mtime_ns, info.st_size
 
 
-def _identify(path: str) -> tuple[int, ...]:
+def _path_identity(path: str) -> tuple[int, ...]:
     try:
         return _identity(os.stat(path))
     except OSError:

@@ -25,9 +25,9 @@ def run() -> None:
 
     Afterwards, sys.stdout and sys.stderr are captured without a context.
     """
-    to_read, to_write = os.pipe(), os.pipe()
+    input_pipe, output_pipe = os.pipe(), os.pipe()
     try:
-        channel = _channel.Channel(to_read[0], to_write[1])
+        channel = _channel.Channel(input_pipe[0], output_pipe[1])
         message = {
             "execution_id": "R:0:0",
             "module": __name__,
@@ -38,12 +38,12 @@ def run() -> None:
         }
         line = _json.dumps({"method": "execute", "params": message}) + b"\n"
         for _ in range(RUNS):
-            os.write(to_read[1], line)
+            os.write(input_pipe[1], line)
             _execute.run(channel)
-            os.read(to_write[0], 65536)
+            os.read(output_pipe[0], 65536)
     finally:
         _context.leave()
         _output.install(None)
         channel.close()
-        for fd in (to_read[1], to_write[0], to_write[1]):
+        for fd in (input_pipe[1], output_pipe[0], output_pipe[1]):
             os.close(fd)

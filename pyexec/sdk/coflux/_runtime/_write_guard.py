@@ -1,6 +1,6 @@
 """Prevents an import from truncating files that the module opens for writing.
 
-Nodes also import modules when nothing runs, and `out = open("result.csv", "w")` would then destroy
+Nodes also import modules outside of runs, and `out = open("result.csv", "w")` would then destroy
 yesterday's results. During such an import, writes to a non-empty file go to a shadow file, which
 replaces the content when it is closed. Shadow files that are still open after the import are
 discarded.
@@ -88,9 +88,9 @@ class WriteGuard:
             return
         path = self.written.pop(id(shadow))
         with io.FileIO(path, "w") as out:
-            done = 0
-            while data := os.pread(shadow.fileno(), 1 << 20, done):
-                done += out.write(data)
+            offset = 0
+            while data := os.pread(shadow.fileno(), 1 << 20, offset):
+                offset += out.write(data)
 
 
 class _ShadowFile(io.FileIO):

@@ -26,11 +26,11 @@ if TYPE_CHECKING:
 
 _SCALARS = frozenset((str, int, float, bool, type(None)))
 
-# The last format of marshal that depends on neither reference counts nor interning.
-_MARSHAL = 2
+# The latest marshal version that depends on neither reference counts nor interning.
+_MARSHAL_VERSION = 2
 
 # An encoding longer than this, in bytes, is replaced by its digest.
-_INLINE = 512
+_MAX_INLINE_BYTES = 512
 
 # The max depth, in mutable objects, to which set elements are compared for sorting.
 _ORDER_DEPTH = 5
@@ -66,11 +66,11 @@ def key(
 
 
 def _node(tag: str, *parts: Any) -> bytes:
-    return _shorten(marshal.dumps((tag, *parts), _MARSHAL))
+    return _shorten(marshal.dumps((tag, *parts), _MARSHAL_VERSION))
 
 
 def _shorten(data: bytes) -> bytes:
-    return data if len(data) <= _INLINE else b"#" + _wire.sha256(data).encode()
+    return data if len(data) <= _MAX_INLINE_BYTES else b"#" + _wire.sha256(data).encode()
 
 
 def _is_subclass(kind: type, module: str, name: str) -> bool:
@@ -107,7 +107,7 @@ class _Walker:
 
     def encode(self, value: Any) -> bytes:
         kind = type(value)
-        if kind in _SCALARS and (kind is not str or len(value) <= _INLINE):
+        if kind in _SCALARS and (kind is not str or len(value) <= _MAX_INLINE_BYTES):
             return self._scalar(value)
         if id(value) in self._constants:
             return self._constants[id(value)][0]
@@ -142,7 +142,7 @@ class _Walker:
         return self._content(value)
 
     def _scalar(self, value: Any) -> bytes:
-        data = marshal.dumps(value, _MARSHAL)
+        data = marshal.dumps(value, _MARSHAL_VERSION)
         text = self._stable_text(value) if self._may_have_path(data) else None
         return _shorten(data) if text is None else _node("text", text)
 
@@ -173,7 +173,7 @@ class _Walker:
 
     def _sequence(self, tag: str, items: list[Any] | tuple[Any, ...]) -> bytes:
         if _SCALARS.issuperset(map(type, items)):
-            data = marshal.dumps(items, _MARSHAL)
+            data = marshal.dumps(items, _MARSHAL_VERSION)
             if not (self._may_have_path(data) and any(map(self._stable_text, items))):
                 return _node(tag, _shorten(data))
         return _node(tag, [self.encode(item) for item in items])

@@ -72,7 +72,7 @@ def serialize(
 
         if result := _canonical.key(value, () if encoder.key_bytes else encoder.referred, paths):
             wire["canonical"], wire["local"] = result
-    if encoder.notes:  # notes are not part of the key
+    if encoder.notes:  # annotations are not part of the key
         for reference, notes in encoder.notes:
             reference.update(notes)
         text = _json.dumps(encoded)

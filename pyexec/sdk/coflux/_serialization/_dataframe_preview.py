@@ -12,13 +12,13 @@ MAX_ROWS, MAX_COLUMNS, MAX_CELL_LENGTH, MAX_BYTES = 20, 20, 60, 4096
 
 
 def preview(value: Any) -> dict[str, object] | None:
-    """Returns the first rows of a pandas, polars or pyarrow table or a pandas Series, or None."""
+    """Returns the first rows of a DataFrame (pandas, polars, pyarrow) or pandas Series, or None."""
     for module, read in (("pandas", _pandas), ("polars", _polars), ("pyarrow", _arrow)):
         if type(value).__module__.partition(".")[0] == module and module in sys.modules:
             try:
                 head = read(value, sys.modules[module])
                 return head and _truncate(len(value), *head)
-            except Exception:  # cells may hold anything; then there is no preview
+            except Exception:  # cells may hold anything; skip the preview on error
                 return None
     return None
 

@@ -57,15 +57,15 @@ class Encoder:
         # References, with annotations that are not part of the key.
         self.notes: list[tuple[dict[str, object], dict[str, object]]] = []
         self.shared = False  # a list, dict or set occurs more than once
-        self.frozen = False  # the value has a frozenset, whose repr cannot be used to sort it
+        self.frozen = False  # the value has a frozenset, which cannot be sorted by repr
         self._seen: set[int] = set()  # ids of the containers encoded so far
         self._keyed = keyed
-        self._shown = shown
+        self._serialize_for_display = shown
         self.small = 0  # the number of small fragments
         self.items = 0  # the total length of all containers
         self.key_bytes = b""  # the key material of a value that is pickled as a whole
         self._plain = False  # key_bytes is the same in every process
-        self._not_finite: dict[str, dict[str, object]] = {}
+        self._non_finite_refs: dict[str, dict[str, object]] = {}
         self._in_progress: set[int] = set()  # the dataclasses whose fields are being encoded, by id
 
     def encode(self, value: Any) -> object:
@@ -81,7 +81,7 @@ class Encoder:
         if typed:
             return typed
         # Keys are computed from the object itself.
-        readable = value if self._keyed else _readable(value)
+        readable = value if self._keyed else _display_form(value)
         return (
             self._reference(value) if readable is value else self._encode_display(value, readable)
         )
@@ -90,13 +90,13 @@ class Encoder:
         """Encodes the display form of an object."""
         if id(value) in self._in_progress:
             raise PickleWhole  # it contains itself
-        self._grow(4)
+        self._count_items(4)
         self.mark_lossy(value)
         self._in_progress.add(id(value))
         try:
             encoded = self.encode(readable)
         except Exception:
-            # Too large, too deep, or a part has failed. Pickling may still succeed.
+            # Too large, too deep, or a field failed to encode. Pickling may still succeed.
             raise PickleWhole from None
         self._in_progress.discard(id(value))
         return encoded
@@ -127,7 +127,7 @@ class Encoder:
         from coflux._serialization import _fragments
 
         format, path, metadata = _fragments.pickled(value, directory, self._reduce_reference)
-        if not self._keyed or self._shown:
+        if not self._keyed or self._serialize_for_display:
             return format, path, metadata
         self.key_bytes, self._plain = _fragments.key_bytes(value)
         return "exact", path, metadata  # "exact" fragments are not part of the key
@@ -137,9 +137,9 @@ class Encoder:
         self.references.append(self._make_reference(value))
         return value.__reduce_ex__(4)
 
-    def _grow(self, items: int) -> None:
+    def _count_items(self, items: int) -> None:
         self.items += items
-        if self.items > MAX_ITEMS and not self._shown:
+        if self.items > MAX_ITEMS and not self._serialize_for_display:
             raise PickleWhole
 
     def key(self, encoded: object) -> str:
@@ -164,7 +164,7 @@ class Encoder:
 
     def mark_lossy(self, value: Any) -> None:
         """Records that the JSON does not fully describe the value."""
-        if not self._keyed or self._shown:
+        if not self._keyed or self._serialize_for_display:
             self.classes = [b""]
             return
         from coflux._serialization import _fragments
@@ -186,21 +186,21 @@ class Encoder:
         return float(value) if value - value == 0 else self._non_finite(float(value))
 
     def _list(self, value: list[Any]) -> list[object]:
-        self._grow(len(value))
+        self._count_items(len(value))
         self._track_sharing(value)
         return [self.encode(item) for item in value]
 
     def _tuple(self, value: tuple[Any, ...]) -> dict[str, object]:
-        self._grow(len(value))
+        self._count_items(len(value))
         return {"type": "tuple", "items": [self.encode(item) for item in value]}
 
     def _set(self, value: set[Any]) -> dict[str, object]:
-        self._grow(len(value))
+        self._count_items(len(value))
         self._track_sharing(value)
         return {"type": "set", "items": [self.encode(item) for item in ordered(value)]}
 
     def _frozenset(self, value: frozenset[Any]) -> dict[str, object]:
-        self._grow(len(value))
+        self._count_items(len(value))
         self.frozen = True
         return {
             "type": "set",
@@ -209,7 +209,7 @@ class Encoder:
         }
 
     def _dict(self, value: dict[Any, Any]) -> dict[str, object]:
-        self._grow(2 * len(value))
+        self._count_items(2 * len(value))
         self._track_sharing(value)
         wrapper: dict[str, object] = {"type": "dict", "items": []}
         if (
@@ -239,7 +239,7 @@ class Encoder:
             datetime = sys.modules["datetime"]
             for name in ("datetime", "date", "time"):
                 if isinstance(value, getattr(datetime, name)):
-                    # The NaT of pandas is not equal to itself.
+                    # pandas.NaT is not equal to itself.
                     return (
                         None
                         if value != value
@@ -247,10 +247,10 @@ class Encoder:
                     )
             if isinstance(value, datetime.timedelta):
                 seconds = value.total_seconds()
-                largest = abs(value.days) >= 999999999  # the seconds may round up and overflow
+                near_max = abs(value.days) >= 999999999  # the seconds may round up and overflow
                 if (
                     type(value) is not datetime.timedelta
-                    or largest
+                    or near_max
                     or datetime.timedelta(seconds=seconds) != value
                 ):
                     self.mark_lossy(value)
@@ -267,11 +267,11 @@ class Encoder:
         if (
             "coflux._files" in sys.modules
             and isinstance(value, sys.modules["coflux._files"].File)
-            and not self._shown
+            and not self._serialize_for_display
         ):
             asset = sys.modules["coflux._files"].to_asset(value)
             self.referred[id(value)] = len(self.references), value
-            wrapper = {**self._refer(self._make_reference(asset)), "file": True}
+            wrapper = {**self._add_reference(self._make_reference(asset)), "file": True}
             if value._origin:
                 self.notes.append((wrapper, {"origin": value._origin}))
             return wrapper
@@ -282,16 +282,16 @@ class Encoder:
         model = getattr(sys.modules.get("pydantic"), "BaseModel", None)
         if model is None or not isinstance(value, model):
             return None
-        self._grow(16)  # a model costs about as much as 16 items
+        self._count_items(16)  # a model costs about as much as 16 items
         try:
             text = value.model_dump_json(warnings=False)
-        except Exception:  # version 1 of pydantic, or a field that JSON cannot hold
+        except Exception:  # pydantic v1, or a field that is not JSON-serializable
             return None
-        shown = _json.loads(text.encode()) if len(text) <= MAX_DISPLAY_SIZE or self._keyed else None
-        if not shown:
+        data = _json.loads(text.encode()) if len(text) <= MAX_DISPLAY_SIZE or self._keyed else None
+        if not data:
             return None
         self.mark_lossy(value)
-        return self.encode(shown)
+        return self.encode(data)
 
     def _temporal(self, name: str, kind: Any, value: Any) -> dict[str, object]:
         wrapper: dict[str, object] = {"type": name, "value": value.isoformat()}
@@ -311,13 +311,13 @@ class Encoder:
     def _non_finite(self, value: float) -> dict[str, object]:
         """Encodes NaN and the infinities, which JSON lacks, as one shared fragment each."""
         name = repr(value)
-        if name not in self._not_finite:
+        if name not in self._non_finite_refs:
             from coflux._serialization import _fragments
 
-            self._not_finite[name] = self._refer(
+            self._non_finite_refs[name] = self._add_reference(
                 self._fragment(*_fragments.pickled(value, self.directory))
             )
-        return self._not_finite[name]
+        return self._non_finite_refs[name]
 
     def _reference(
         self,
@@ -333,7 +333,7 @@ class Encoder:
                 else self._fragment(*pickled(value, self.directory))
             )
         except Unpicklable as exc:
-            if self._shown:
+            if self._serialize_for_display:
                 return repr(value)
             if self._in_progress:
                 raise PickleWhole from None  # the enclosing object may omit it when pickled
@@ -341,7 +341,7 @@ class Encoder:
                 f"{self.source or 'this is'} {'' if value is self.top else 'a value with '}{exc}"
             ) from None
         self.referred[id(value)] = len(self.references), value
-        wrapper = self._refer(reference)
+        wrapper = self._add_reference(reference)
         if reference[0] == "fragment" and reference[1] in ("pickle", "exact"):
             self._annotate(wrapper, value, reference[3])
         return wrapper
@@ -357,7 +357,7 @@ class Encoder:
 
             if table := _dataframe_preview.preview(value):
                 notes["table"] = table
-        if not self._shown and (provenance := _package_versions.provenance(value)):
+        if not self._serialize_for_display and (provenance := _package_versions.provenance(value)):
             notes["made"] = provenance
         if notes:
             self.notes.append((wrapper, notes))
@@ -366,7 +366,7 @@ class Encoder:
         """Reports whether the object compares by identity, and so must not be duplicated."""
         kind: Any = type(value)
         if (
-            self._shown
+            self._serialize_for_display
             or kind.__eq__ is not object.__eq__
             or isinstance(value, (type, type(write_file)))
         ):
@@ -394,7 +394,7 @@ class Encoder:
 
         return self._fragment(*_fragments.pickled(value, self.directory))
 
-    def _refer(self, reference: list[Any]) -> dict[str, object]:
+    def _add_reference(self, reference: list[Any]) -> dict[str, object]:
         self.references.append(reference)
         if self.small > MAX_SMALL_FRAGMENTS:
             raise PickleWhole
@@ -454,7 +454,7 @@ def format_call(name: str, arguments: Iterable[Any]) -> str:
     return f"{name}({', '.join(texts)})"
 
 
-def _readable(value: Any) -> object:
+def _display_form(value: Any) -> object:
     """Returns the display form of a non-JSON object, or the object if it has none."""
     kind = type(value)
     if "<locals>" in kind.__qualname__:
@@ -472,7 +472,7 @@ def _readable(value: Any) -> object:
     if not hasattr(kind, "__dataclass_fields__"):
         return value
     try:
-        shown = {
+        fields = {
             field.name: getattr(value, field.name, None)
             for field in sys.modules["dataclasses"].fields(value)
             if field.repr
@@ -482,6 +482,6 @@ def _readable(value: Any) -> object:
         return value
     large = any(
         isinstance(part, (str, list, dict, tuple, set, frozenset)) and len(part) > MAX_DISPLAY_SIZE
-        for part in shown.values()
+        for part in fields.values()
     )
-    return value if large else shown
+    return value if large else fields

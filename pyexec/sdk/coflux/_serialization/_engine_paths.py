@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     ReceivedFile: TypeAlias = tuple[str, str, Callable[[], bool]]
 
 # The directory of a received File is named FILE_PREFIX followed by _RANDOM random characters.
-FILE_PREFIX, _RANDOM = "coflux-file-", 8
+FILE_PREFIX, _RANDOM_LENGTH = "coflux-file-", 8
 
 # The characters that may follow a path in a sentence, a command line or a repr.
 _AFTER_PATH = " \t\r\n\"'`,;:)]}>"
@@ -33,7 +33,7 @@ class EnginePaths:
 
     def add_file(self, path: str, asset_id: str, unmodified: Callable[[], bool]) -> None:
         """Registers a received File."""
-        self._files[os.path.dirname(path)[-_RANDOM:]] = asset_id, path, unmodified
+        self._files[os.path.dirname(path)[-_RANDOM_LENGTH:]] = asset_id, path, unmodified
 
     def occur_in(self, data: bytes) -> bool:
         """Reports whether JSON or UTF-8 text may contain one of the directories."""
@@ -50,7 +50,7 @@ class EnginePaths:
         holds different files. The path of an unmodified File is not local, because its placeholder
         is derived from the file's content and name.
         """
-        text, local = text.replace("\0", "\0\0"), False  # no text can imitate a placeholder
+        text, local = text.replace("\0", "\0\0"), False  # escape, to avoid false placeholders
         if FILE_PREFIX in text:
             text, local = self._replace_files(text)
         for root, name in self._resolve():
@@ -69,7 +69,7 @@ class EnginePaths:
         result, *pieces = text.split(FILE_PREFIX)
         local = False
         for piece in pieces:
-            received, rest = self._files.get(piece[:_RANDOM]), piece[_RANDOM:]
+            received, rest = self._files.get(piece[:_RANDOM_LENGTH]), piece[_RANDOM_LENGTH:]
             if received is None:
                 result += FILE_PREFIX + piece
                 continue

@@ -68,7 +68,7 @@ def unpicklable(value: Any, exc: Exception) -> _wire.Unpicklable:
     )
 
 
-class _Names:
+class _SortedNameSet:
     """A set of names that is pickled in the same order in every process."""
 
     def __init__(self, names: set[str]) -> None:
@@ -94,7 +94,10 @@ class Pickler(_failures.Pickler):
         reduced = obj.__reduce_ex__(4)
         state = reduced[2] if len(reduced) > 2 else None
         if isinstance(state, dict) and isinstance(state.get("__pydantic_fields_set__"), set):
-            state = {**state, "__pydantic_fields_set__": _Names(state["__pydantic_fields_set__"])}
+            state = {
+                **state,
+                "__pydantic_fields_set__": _SortedNameSet(state["__pydantic_fields_set__"]),
+            }
             return (*reduced[:2], state, *reduced[3:])
         return reduced
 
@@ -105,7 +108,7 @@ def _is_model(value: object) -> bool:
 
 
 def _dumps(value: Any, reducer: Callable[[Any], Any] | None = None) -> bytes:
-    # Protocol 5 saves a copy of a DataFrame. Cache keys depend on this choice.
+    # Protocol 5 avoids copying a DataFrame. Cache keys depend on this choice.
     protocol = 5 if type(value).__name__ == "DataFrame" else 4
     out = io.BytesIO()
     pickler = (Pickler if "pydantic" in sys.modules else _failures.Pickler)(out, protocol)
@@ -233,8 +236,8 @@ def decode_exact(
     """Loads the lossless pickle that is attached to a wire value."""
     if "exact" in value:
         return _load(binascii.a2b_base64(value["exact"]), resolve=resolve)
-    made = (notes.get(len(references) - 1) or {}).get("made")
-    return decode("pickle", references[-1][2], references[-1][4] or {}, made, resolve)
+    provenance = (notes.get(len(references) - 1) or {}).get("made")
+    return decode("pickle", references[-1][2], references[-1][4] or {}, provenance, resolve)
 
 
 def _load(data: bytes, kind: str = "", resolve: Resolver | None = None) -> Any:
@@ -316,11 +319,11 @@ def _resolve(name: str) -> Any:
             obj = getattr(obj, part, None)
         if obj is not None:
             return obj
-    raise ValueError(f"the model {name} of a value cannot be found here")
+    raise ValueError(f"cannot find the value's model class {name}")
 
 
 def decode_legacy(value: dict[str, Any]) -> Any:
-    """Loads a value in the format of an older protocol generation."""
+    """Loads a value in the format of an older protocol version."""
     format, metadata = value.get("format"), value.get("metadata") or {}
     if format == "pickle" and value["type"] == "inline":
         import base64

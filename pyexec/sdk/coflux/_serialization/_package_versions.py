@@ -11,11 +11,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Any
 
-# The packages whose values have a shape to compare.
+# The packages whose values have a shape that can be compared.
 _SHAPED_PACKAGES = ("numpy", "pandas", "polars", "pyarrow", "scipy")
 
 # The version mismatches so far, with True if the major version differs.
-_differences: dict[str, bool] = {}
+_mismatches: dict[str, bool] = {}
 
 
 def provenance(value: Any) -> list[object] | None:
@@ -43,30 +43,30 @@ def read(load: Callable[[], Any], origin: list[Any], kind: str) -> Any:
         if _version(package) in ("", version):
             raise
         raise ValueError(
-            f"{_difference(origin, kind)}. {str(exc)[:1].upper()}{str(exc)[1:]}. Install the same"
+            f"{_describe_mismatch(origin, kind)}. {str(exc)[:1].upper()}{str(exc)[1:]}. Install the same"
             " version on both"
         ) from exc
     installed = _version(package)
     if installed in ("", version):
         return value
-    text = _difference(origin, kind)
+    text = _describe_mismatch(origin, kind)
     if shape is not None and _shape(value, package) != shape:
         raise ValueError(
             f"{text}, which cannot read it: its shape would be {_shape(value, package)}, not"
             f" {shape}. Install the same version on both"
         )
-    _differences[text] = installed.partition(".")[0] != version.partition(".")[0]
+    _mismatches[text] = installed.partition(".")[0] != version.partition(".")[0]
     return value
 
 
 def differences(failed: bool) -> list[str]:
     """Returns and clears the mismatches: all after a failure, otherwise only major ones."""
-    mismatches = [text for text, is_major in _differences.items() if is_major or failed]
-    _differences.clear()
+    mismatches = [text for text, is_major in _mismatches.items() if is_major or failed]
+    _mismatches.clear()
     return mismatches
 
 
-def _difference(origin: list[Any], kind: str) -> str:
+def _describe_mismatch(origin: list[Any], kind: str) -> str:
     package, version, node, _ = origin
     this_node = os.environ.get("COFLUX_NODE", "")
     source_node = f" on node {node}" if node else ""

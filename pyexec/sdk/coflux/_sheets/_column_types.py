@@ -74,14 +74,14 @@ def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
     if kind in _TYPES:
         if kind in _NUMBER_TYPES:
             _check_one_currency(values, cell_error)
-        converted = _in_one_format(values, *_TYPES[kind], cell_error)
+        converted = _parse_column(values, *_TYPES[kind], cell_error)
         if _TYPES[kind][0] in (_dates, _datetimes) and (
             short := next(
                 (number for number, value in values.items() if _has_short_year(value)), None
             )
         ):
             table.warnings.append(
-                f"The column {column} of {table.source} has years with two digits, which were read"
+                f"The column {column} of {table.source} has two-digit years, which were read"
                 f" as 1969 to 2068: {quote(values[short])} in row {short} is in"
                 f" {converted[short].year}."
             )
@@ -91,7 +91,7 @@ def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
             try:
                 converted[number] = kind(value)
             except (ValueError, ArithmeticError) as error:
-                raise cell_error(number, "which is not a valid value there") from error
+                raise cell_error(number, "which is not a valid value for that column") from error
     for number, value in converted.items():
         table.rows[number][column] = value
 
@@ -101,7 +101,7 @@ def warn_about_totals(table: Table, columns: Iterable[str]) -> None:
     found = sorted({number for column in columns for number in _totals(table, column)})
     if found:
         table.warnings.append(
-            f"What looks like a total in {table.source} was read like any other row"
+            f"An apparent total in {table.source} was read as a regular row"
             f" ({row_numbers(found)}): check that it is not counted twice."
         )
 
@@ -113,7 +113,7 @@ def _totals(table: Table, column: str) -> Iterator[int]:
         for number, row in table.rows.items()
         if type(row[column]) in _NUMBER_TYPES
     }
-    whole = section = 0.0
+    total = section = 0.0
     last = max(amounts, default=0)
     for count, (number, amount) in enumerate(amounts.items()):
         cells = table.rows[number].values()
@@ -121,7 +121,7 @@ def _totals(table: Table, column: str) -> Iterator[int]:
         looks_like_total = (
             any(map(_TOTAL.search, labels)) or number == last and count > 1 and None in cells
         )
-        adds_up = amount and (math.isclose(amount, whole) or math.isclose(amount, section))
+        adds_up = amount and (math.isclose(amount, total) or math.isclose(amount, section))
         if (
             looks_like_total
             and adds_up
@@ -131,10 +131,10 @@ def _totals(table: Table, column: str) -> Iterator[int]:
             section = 0.0
             yield number
         else:
-            whole, section = whole + amount, section + amount
+            total, section = total + amount, section + amount
 
 
-def _in_one_format(
+def _parse_column(
     values: dict[int, Any],
     read: Callable[[Any], Candidates],
     noun: str,
@@ -142,21 +142,21 @@ def _in_one_format(
 ) -> dict[int, Any]:
     candidates = {number: read(value) for number, value in values.items()}
     formats: list[str] = []
-    decisive = 0  # the row that last narrowed the formats
+    narrowing_row = 0  # the row that last narrowed the formats
     for number, by_format in candidates.items():
         if not by_format:
             raise cell_error(number, f"which is not {noun}")
         if _ANY in by_format:
             continue
-        fitting = [name for name in formats or by_format if name in by_format]
-        if not fitting:
+        matching = [name for name in formats or by_format if name in by_format]
+        if not matching:
             raise cell_error(
                 number,
-                f"but row {decisive} has {quote(values[decisive])}: write the whole column in one"
+                f"but row {narrowing_row} has {quote(values[narrowing_row])}: write the whole column in one"
                 " format",
             )
-        if fitting != formats:
-            formats, decisive = fitting, number
+        if matching != formats:
+            formats, narrowing_row = matching, number
     converted = {}
     for number, by_format in candidates.items():
         first, *others = (
@@ -254,10 +254,10 @@ def _integers(value: Any) -> Candidates:
 
 
 def _date_fields(value: str) -> tuple[re.Match[str] | None, list[str]]:
-    """Returns the match that has the time, and the date as [first, separator, second, third]."""
-    whole = _DATE_AND_TIME.fullmatch(value.translate(_PLAIN_SIGNS)) if len(value) <= 100 else None
-    fields = _DATE.fullmatch(whole["date"]) if whole else None
-    return whole, [field for field in fields.groups() if field is not None] if fields else []
+    """Returns the full match (with the time), and the date as [first, separator, second, third]."""
+    match = _DATE_AND_TIME.fullmatch(value.translate(_PLAIN_SIGNS)) if len(value) <= 100 else None
+    fields = _DATE.fullmatch(match["date"]) if match else None
+    return match, [field for field in fields.groups() if field is not None] if fields else []
 
 
 def _has_short_year(value: Any) -> bool:
@@ -268,8 +268,8 @@ def _has_short_year(value: Any) -> bool:
 def _datetimes(value: Any) -> Candidates:
     if isinstance(value, date):
         return {_ANY: value if isinstance(value, datetime) else datetime.combine(value, time())}
-    whole, fields = _date_fields(str(value))
-    if not whole or not fields or (clock := _time_of_day(whole)) is None:
+    match, fields = _date_fields(str(value))
+    if not match or not fields or (clock := _time_of_day(match)) is None:
         return {}
     first, separator, second, third = fields
     if first.isalpha():
@@ -320,7 +320,7 @@ def _time_of_day(match: re.Match[str]) -> time | None:
 
 
 def _dates(value: Any) -> Candidates:
-    return {key: moment.date() for key, moment in _datetimes(value).items()}
+    return {key: parsed.date() for key, parsed in _datetimes(value).items()}
 
 
 def _times(value: Any) -> Candidates:

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from coflux._sheets import _encodings
 from coflux._sheets._table import MAX_HEADING_ROW, Headings, Table, row_numbers
 
-_SEPARATORS = ";,\t|"  # a single column matches the first one, and may have decimal commas
+_SEPARATORS = ";,\t|"  # a single column matches the first (;), and may have decimal commas
 _LINE_BREAK = re.compile(r"\r\n?|\n")
 _NUMERIC = re.compile(r"[-+]?\d[\d.,/:-]*")
 
@@ -84,7 +84,7 @@ def _records(name: str, text: str, separator: str) -> Iterator[_Record]:
     def lines() -> Iterator[str]:
         for line in io.StringIO(text, newline=""):
             consumed.append(line)
-            yield line.replace("\0", _encodings.UNDECODABLE)  # Python 3.10 refuses NUL
+            yield line.replace("\0", _encodings.UNDECODABLE)  # Python 3.10 rejects NUL
 
     number = 0
     try:

@@ -112,7 +112,11 @@ def read(
     table = parse(_decode(data, _WESTERN))
     if table is not None:
         return _check_western(name, data, table, parse)
-    return None if all(column.isascii() for column in columns) else _by_headings(name, data, parse)
+    return (
+        None
+        if all(column.isascii() for column in columns)
+        else _read_by_headings(name, data, parse)
+    )
 
 
 def preview(data: bytes) -> str:
@@ -187,7 +191,7 @@ def _check_western(name: str, data: bytes, table: Table, parse: Parse) -> Table:
     if implausible and other is not None:
         number, cell = next(_cells(other))
         other.warnings.append(
-            f"The encoding of {name} was guessed ({guess}): if row {number} does not say"
+            f"The encoding of {name} was guessed ({guess}): if row {number} does not contain"
             f" {quote(cell)}, {_SAVE_AS}."
         )
         return other
@@ -195,7 +199,7 @@ def _check_western(name: str, data: bytes, table: Table, parse: Parse) -> Table:
         number, cell = words[(undefined or implausible)[0]]
         raise ValueError(
             f"Row {number} of {name} would be read as {quote(cell)}, because the file's encoding is"
-            f" not known: {_SAVE_AS}."
+            f" unknown: {_SAVE_AS}."
         )
     suspect = [words[word] for word in implausible]
     if other is not None:
@@ -212,7 +216,7 @@ def _check_western(name: str, data: bytes, table: Table, parse: Parse) -> Table:
     return table
 
 
-def _by_headings(name: str, data: bytes, parse: Parse) -> Table | None:
+def _read_by_headings(name: str, data: bytes, parse: Parse) -> Table | None:
     """Reads a file in the encoding that yields its headings, such as Částka or Сумма."""
     tables = {
         encoding: table
@@ -234,8 +238,8 @@ def _by_headings(name: str, data: bytes, parse: Parse) -> Table | None:
         or any(other.rows.get(number) != first.rows[number] for other in others)
     )
     raise ValueError(
-        f"Row {number} of {name} may or may not say {quote(cell)}, because the file's encoding is"
-        f" not known: {_SAVE_AS}."
+        f"Row {number} of {name} may be misread as {quote(cell)}, because the file's encoding is"
+        f" unknown: {_SAVE_AS}."
     )
 
 

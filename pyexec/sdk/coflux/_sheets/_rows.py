@@ -64,7 +64,7 @@ def _check_arguments(
     for column, kind in types.items():
         if column not in columns:
             raise TypeError(
-                f"types= has {column!r}, which is not among the columns that rows() was given"
+                f"types= has {column!r}, which is not among the columns passed to rows()"
             )
         if not callable(kind):
             raise TypeError(
@@ -79,6 +79,6 @@ def _require_openpyxl(name: str) -> None:
         # Names the package, not the extra: nodes provide their own coflux, which pip cannot see.
         raise ImportError(
             f"{name} is a workbook, and rows() needs the openpyxl package to read it: add it to"
-            " the project's requirements and deploy again, or run 'pip install openpyxl' for the"
-            " Python that runs the tasks"
+            " the project's requirements and deploy again, or run 'pip install openpyxl' in the"
+            " Python environment that runs the tasks"
         ) from None

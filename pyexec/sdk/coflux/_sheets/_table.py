@@ -1,4 +1,4 @@
-"""Shared by the CSV and workbook readers: the search for headings, and the result."""
+"""Heading detection and the result type, shared by the CSV and workbook readers."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Table:
 
 
 class Headings:
-    """Finds the row that has the requested columns, and remembers the closest partial match."""
+    """Finds the row that has the requested columns, and tracks the closest partial match."""
 
     def __init__(self, columns: Sequence[str]) -> None:
         self.columns = columns
@@ -65,7 +65,7 @@ def quote(value: object) -> str:
     return f'"{text}"' if len(text) <= 40 else f'"{text[:37]}..."'
 
 
-def listed(items: Sequence[object]) -> str:
+def format_list(items: Sequence[object]) -> str:
     """Formats items as "1, 2 and 3". Items after the fifth are summarized as a count."""
     names = [str(item) for item in items[:5]] + (
         [f"{len(items) - 5:,} more"] if len(items) > 5 else []
@@ -74,4 +74,4 @@ def listed(items: Sequence[object]) -> str:
 
 
 def row_numbers(numbers: Sequence[int]) -> str:
-    return f"{'row' if len(numbers) == 1 else 'rows'} {listed(numbers)}"
+    return f"{'row' if len(numbers) == 1 else 'rows'} {format_list(numbers)}"

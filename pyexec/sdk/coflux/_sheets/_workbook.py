@@ -14,7 +14,7 @@ from coflux._sheets._table import (
     MAX_HEADING_ROW,
     Headings,
     Table,
-    listed,
+    format_list,
     normalize,
     quote,
     row_numbers,
@@ -36,8 +36,8 @@ def read(path: Path, headings: Headings, sheet: str | None, hidden: bool | None)
     )
     if others:
         table.warnings.append(
-            f"Only the sheet {quote(chosen.name)} of {path.name} was read, not"
-            f" {listed([quote(other.name) for other in others])} with the same columns."
+            f"Only sheet {quote(chosen.name)} of {path.name} was read, not"
+            f" {format_list([quote(other.name) for other in others])} with the same columns."
         )
     _fill(table, cells, headings, hidden)
     return table
@@ -59,7 +59,7 @@ def _parsing(name: str) -> Iterator[None]:
 
 
 def _matching_sheets(
-    name: str, book: Workbook, headings: Headings, wanted: str | None, hidden: bool | None
+    name: str, book: Workbook, headings: Headings, sheet_name: str | None, hidden: bool | None
 ) -> list[Sheet]:
     """Returns the sheets that may be read and have the headings, or raises if there are none."""
     uncalculated = []
@@ -72,15 +72,15 @@ def _matching_sheets(
         return any(headings.match(row.values()) for row in top.values())
 
     visible = [sheet for sheet in book.sheets if not sheet.hidden]
-    if wanted is not None:
-        named = [sheet for sheet in book.sheets if sheet.name == wanted] or [
-            sheet for sheet in book.sheets if normalize(sheet.name) == normalize(wanted)
+    if sheet_name is not None:
+        named = [sheet for sheet in book.sheets if sheet.name == sheet_name] or [
+            sheet for sheet in book.sheets if normalize(sheet.name) == normalize(sheet_name)
         ]
         if not named:
             raise ValueError(
-                f"{name} has no sheet {quote(wanted)}"
+                f"{name} has no sheet {quote(sheet_name)}"
                 + (
-                    f", only {listed([quote(sheet.name) for sheet in visible])}."
+                    f", only {format_list([quote(sheet.name) for sheet in visible])}."
                     if visible
                     else "."
                 )
@@ -99,7 +99,7 @@ def _matching_sheets(
     found = [sheet for sheet in book.sheets if sheet.hidden and matches(sheet)]
     if found and not hidden:
         error = ValueError(
-            f"{name} has the columns {listed(headings.columns)} only on the hidden sheet"
+            f"{name} has the columns {format_list(headings.columns)} only on the hidden sheet"
             f" {quote(found[0].name)}: unhide it if it is the right one."
         )
     if not (found and hidden):
@@ -167,7 +167,7 @@ def _fill(table: Table, cells: Cells, headings: Headings, hidden: bool | None) -
     # Rows with a number merged in from above.
     repeated: dict[str, list[int]] = {column: [] for column in positions}
     for number, row in rows:
-        # A row needs its own value, or a record that is merged over two rows would count twice.
+        # Skip rows without a value of their own, or a record merged over two rows counts twice.
         is_empty = all(
             value is UNCALCULATED and position not in positions.values()
             for position, value in row.items()
@@ -211,11 +211,11 @@ def _fill(table: Table, cells: Cells, headings: Headings, hidden: bool | None) -
                 f" repeated in {row_numbers(repeated[column])}."
             )
         if zeros := [
-            number for number in table.rows if (number, positions[column]) in cells.doubtful
+            number for number in table.rows if (number, positions[column]) in cells.suspect_zeros
         ]:
             table.warnings.append(
-                f"The column {column} of {table.source} has formulas whose result 0 may not be"
-                f" calculated ({row_numbers(zeros)}): {_RECALCULATE}."
+                f"The column {column} of {table.source} has formulas that show 0 but may not have"
+                f" been calculated ({row_numbers(zeros)}): {_RECALCULATE}."
             )
     if hidden is None and (
         hidden_numbers := [number for number in table.rows if number in cells.hidden_rows]

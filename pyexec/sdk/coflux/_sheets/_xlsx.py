@@ -62,13 +62,13 @@ UNCALCULATED = object()
 
 @dataclass
 class Cells:
-    """The content of a sheet. Rows and columns count from 1, and empty ones are left out."""
+    """The content of a sheet. Rows and columns are 1-based, and empty ones are omitted."""
 
     rows: dict[int, dict[int, Any]] = field(default_factory=dict)
     hidden_rows: set[int] = field(default_factory=set)
     merges: list[Merge] = field(default_factory=list)
     # Formulas whose 0 may be a placeholder.
-    doubtful: set[tuple[int, int]] = field(default_factory=set)
+    suspect_zeros: set[tuple[int, int]] = field(default_factory=set)
 
 
 class Workbook:
@@ -80,7 +80,7 @@ class Workbook:
         }
         self._unpacked = 0
         self._epoch = CALENDAR_WINDOWS_1900
-        self._recalculates = False
+        self._recalculate_on_load = False
         self.sheets: list[Sheet] = []
         main = self._main_part()
         related = self._relationships(main)
@@ -90,7 +90,7 @@ class Workbook:
             by_kind.get("sharedStrings", "xl/sharedstrings.xml"),
             by_kind.get("styles", "xl/styles.xml"),
         )
-        self._charge(strings, styles, *(sheet.part for sheet in self.sheets))
+        self._count_unpacked(strings, styles, *(sheet.part for sheet in self.sheets))
         self._strings = _SharedStrings(self._elements(strings, "si"))
         self._formats = self._number_formats(styles)
 
@@ -120,11 +120,11 @@ class Workbook:
                     zeros.append((row, column))
                 elif is_formula:
                     calculated = True
-        if self._recalculates and not calculated:  # XlsxWriter stores 0 for every formula
+        if self._recalculate_on_load and not calculated:  # XlsxWriter stores 0 for every formula
             for row, column in zeros:
                 cells.rows[row][column] = UNCALCULATED
-        elif self._recalculates:
-            cells.doubtful.update(zeros)
+        elif self._recalculate_on_load:
+            cells.suspect_zeros.update(zeros)
         return cells
 
     def _main_part(self) -> str:
@@ -145,7 +145,7 @@ class Workbook:
         """Returns the kind and the name of each part that a part refers to, by relationship id."""
         directory, name = posixpath.split(part)
         listing = posixpath.join(directory, "_rels", f"{name}.rels")
-        self._charge(listing)
+        self._count_unpacked(listing)
         related = {}
         for _, element in self._elements(listing, "Relationship"):
             target = posixpath.normpath(
@@ -158,12 +158,12 @@ class Workbook:
         return related
 
     def _read_sheet_list(self, main: str, related: dict[str, tuple[str, str]]) -> None:
-        self._charge(main)
+        self._count_unpacked(main)
         for name, element in self._elements(main, "workbookPr", "calcPr", "sheet"):
             if element.get("date1904") in _TRUE:
                 self._epoch = CALENDAR_MAC_1904
             if element.get("fullCalcOnLoad") in _TRUE:
-                self._recalculates = True
+                self._recalculate_on_load = True
             if name == "sheet":
                 link = next((value for key, value in element.items() if key.endswith("}id")), "")
                 kind, part = related.get(link, ("", ""))
@@ -194,7 +194,7 @@ class Workbook:
             style for style, number in enumerate(used) if number in durations
         }
 
-    def _charge(self, *parts: str) -> None:
+    def _count_unpacked(self, *parts: str) -> None:
         """Counts parts against the limit, before they are read."""
         self._unpacked += sum(self._parts[part].file_size for part in parts if part in self._parts)
         if self._unpacked > MAX_UNPACKED:
@@ -211,27 +211,27 @@ class Workbook:
         """
         if part not in self._parts or not self._parts[part].file_size:
             return
-        starts, ancestors, inside, children = opening.split(), list[Element](), None, 0
+        start_tags, ancestors, current, children = opening.split(), list[Element](), None, 0
         with self._archive.open(self._parts[part]) as file:
             _reject_dtd(file.read(4096))
             file.seek(0)
             for event, element in ElementTree.iterparse(file, ("start", "end")):
-                if inside is None:
+                if current is None:
                     if event == "end":
                         ancestors.pop()
                         if ancestors:
                             del ancestors[-1][:]
                     elif (name := element.tag.rpartition("}")[2]) in names and ancestors:
-                        inside, children = element, 0
+                        current, children = element, 0
                     else:
                         ancestors.append(element)
                         if len(ancestors) > _MAX_DEPTH:
                             raise ValueError("the XML is nested too deeply")
-                        if name in starts:
+                        if name in start_tags:
                             yield name, element
-                elif element is inside:
+                elif element is current:
                     yield name, element
-                    inside = None
+                    current = None
                     del ancestors[-1][:]
                 elif (children := children + 1) > _MAX_CHILDREN:
                     raise ValueError("an XML element has too many children")

@@ -33,7 +33,7 @@ def convert(
     exact: Sequence[bool] = (),
     only_files: bool = False,
 ) -> list[Any]:
-    """Converts arguments to their annotated types. Lossless ones from Python are left unchanged.
+    """Converts arguments to their annotated types. Lossless Python values are left unchanged.
 
     With only_files, only file parameters are converted: an asset becomes a File whatever its
     source.
@@ -49,7 +49,7 @@ def convert(
         if any(exact[index : index + 1]):
             continue
         annotation: Any = _evaluated(annotations.get(name), fn)
-        if only_files and not sys.modules["coflux._files"].occurs_in(annotation):
+        if only_files and not sys.modules["coflux._files"].contains_file(annotation):
             continue
         if kind == _VAR_POSITIONAL:
             annotation = list[annotation]
@@ -58,28 +58,28 @@ def convert(
         try:
             converted[index] = _value(converted[index], annotation)
         except Exception as exc:
-            if "coflux._files" in sys.modules and sys.modules["coflux._files"].occurs_in(
+            if "coflux._files" in sys.modules and sys.modules["coflux._files"].contains_file(
                 annotation
             ):
                 raise TypeError(f"the file for '{name}' cannot be used: {exc}") from exc
-            shown = annotation.__name__ if isinstance(annotation, type) else annotation
+            type_name = annotation.__name__ if isinstance(annotation, type) else annotation
             raise TypeError(
                 f"{function}() was given {arguments[index]!r} for '{name}', which cannot be"
-                f" converted to {shown}: {exc}"
+                f" converted to {type_name}: {exc}"
             ) from exc
     return converted
 
 
 def convert_checked(value: Any, annotation: Any) -> Any:
-    """Converts a value to a type, and raises if the result is evidently of another type."""
+    """Converts a value to a type, and raises if the result clearly has a different type."""
     result = _value(value, annotation)
     is_union = typing.get_origin(annotation) in (typing.Union, types.UnionType)
     kinds = typing.get_args(annotation) if is_union else (annotation,)
     try:
-        fits = isinstance(result, tuple(typing.get_origin(kind) or kind for kind in kinds))
+        matches = isinstance(result, tuple(typing.get_origin(kind) or kind for kind in kinds))
     except TypeError:  # such as Any, Literal and TypedDict
-        fits = True
-    if not fits and typing.get_origin(annotation) is not typing.Annotated:
+        matches = True
+    if not matches and typing.get_origin(annotation) is not typing.Annotated:
         raise TypeError(f"its type is {type(value).__name__}")
     return result
 
@@ -93,7 +93,7 @@ def _value(value: Any, annotation: Any) -> Any:
     if origin is typing.Annotated or isinstance(annotation, typing.NewType):
         return _value(value, parts[0] if parts else annotation.__supertype__)
     if origin in (typing.Union, types.UnionType):
-        return _one_of(value, parts)
+        return _convert_union(value, parts)
     if origin is tuple and isinstance(value, (list, tuple)):
         item_types = parts[:1] * len(value) if parts[1:] == (...,) else parts
         return (
@@ -113,29 +113,31 @@ def _value(value: Any, annotation: Any) -> Any:
             raise ValueError("several of its keys are equal after conversion")
         return converted
     return (
-        _instance(value, annotation) if isinstance(annotation, type) and origin is None else value
+        _convert_to_class(value, annotation)
+        if isinstance(annotation, type) and origin is None
+        else value
     )
 
 
-def _one_of(value: Any, kinds: Sequence[Any]) -> Any:
+def _convert_union(value: Any, kinds: Sequence[Any]) -> Any:
     """Keeps a value that already has one of the types, or converts it to the first that fits."""
     if type(value) in kinds:
         return value
-    raised: Exception | None = None
+    last_error: Exception | None = None
     for kind in kinds:
         try:
             result = _value(value, kind)
         except Exception as exc:
-            raised = exc
+            last_error = exc
             continue
         if result is not value:
             return result
-    if raised is not None and value is not None:
-        raise raised
+    if last_error is not None and value is not None:
+        raise last_error
     return value
 
 
-def _instance(value: Any, kind: type[Any]) -> Any:
+def _convert_to_class(value: Any, kind: type[Any]) -> Any:
     if type(value) is kind or value is None:
         return value
     if kind in _loaded_types("coflux._files", "File"):
@@ -154,8 +156,8 @@ def _instance(value: Any, kind: type[Any]) -> Any:
     ):
         hints = typing.get_type_hints(kind, include_extras=True)
         return kind(**{name: _value(item, hints.get(name)) for name, item in value.items()})
-    if "coflux._files" in sys.modules and (files := sys.modules["coflux._files"].fields_of(kind)):
-        # The other fields stay as they are.
+    if "coflux._files" in sys.modules and (files := sys.modules["coflux._files"].file_fields(kind)):
+        # The other fields are left unchanged.
         if isinstance(value, dict):  # a TypedDict
             return {name: _value(item, files.get(name)) for name, item in value.items()}
         if isinstance(value, (list, tuple)) and hasattr(kind, "_fields"):

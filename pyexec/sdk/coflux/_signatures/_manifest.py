@@ -30,7 +30,7 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
         described["limits"] = target.limits
     if target.shared:
         described["concurrency"] = [
-            _shared(name, bound, described["parameters"]) for name, bound in target.shared
+            _shared_limit(name, bound, described["parameters"]) for name, bound in target.shared
         ]
     if target.needs:
         described["needs"] = target.needs
@@ -52,7 +52,7 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
     return described
 
 
-def _shared(
+def _shared_limit(
     name: str, bound: dict[str, object], parameters: list[dict[str, Any]]
 ) -> dict[str, Any]:
     indexes = {parameter["name"]: index for index, parameter in enumerate(parameters)}

@@ -123,7 +123,7 @@ def _schema(annotation: Any) -> _Schema:
             schema["propertyNames"] = names
         return schema
     if origin is None and isinstance(annotation, type):
-        return _class(annotation)
+        return _class_schema(annotation)
     return {}
 
 
@@ -184,7 +184,7 @@ def _tuple(parts: tuple[Any, ...]) -> _Schema:
     }
 
 
-def _class(kind: type[Any]) -> _Schema:
+def _class_schema(kind: type[Any]) -> _Schema:
     known = _TYPE_SCHEMAS.get(f"{kind.__module__}.{kind.__qualname__}")
     if known is not None:
         return known
@@ -197,12 +197,12 @@ def _class(kind: type[Any]) -> _Schema:
         return _model(kind)
     if hasattr(kind, "__dataclass_fields__") and not hasattr(kind, "model_validate"):
         return _dataclass(kind)
-    return _record(kind) if "coflux._files" in sys.modules else {}
+    return _record_schema(kind) if "coflux._files" in sys.modules else {}
 
 
-def _record(kind: type[Any]) -> _Schema:
+def _record_schema(kind: type[Any]) -> _Schema:
     """Describes only the file fields of a TypedDict or NamedTuple."""
-    fields = sys.modules["coflux._files"].fields_of(kind)
+    fields = sys.modules["coflux._files"].file_fields(kind)
     if not fields or kind in _in_progress:
         return {}
     _in_progress.append(kind)

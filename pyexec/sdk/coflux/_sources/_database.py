@@ -7,7 +7,7 @@ therefore skips rows that commit late. So the state has three parts:
   in the state. A row is new if it has no digest, wherever it sorts.
 * The floor (low watermark). It advances to a row once `lookback` has passed since the row was seen.
   All lower ids were already assigned, so their transactions have ended or have exceeded `lookback`.
-* The bands (buckets): row counts for some ranges below the floor. A growing count reveals rows that
+* The buckets (key `bands`): row counts for ranges below the floor. A growing count reveals rows that
   committed too late. They can no longer be identified, but they are reported.
 """
 
@@ -38,8 +38,8 @@ if TYPE_CHECKING:
 # The window holds at least MIN_WINDOW rows regardless of their age, and at most about MAX_WINDOW.
 MIN_WINDOW, MAX_WINDOW = 1_000, 100_000
 
-# The rows below the window are counted in up to MAX_BANDS ranges of about BAND_ROWS each.
-MAX_BANDS, BAND_ROWS = 4, 25_000
+# The rows below the window are counted in up to MAX_BUCKETS ranges of about BUCKET_ROWS each.
+MAX_BUCKETS, BUCKET_ROWS = 4, 25_000
 
 # Large rows and binary values are stored and replicated individually, as blobs. A poll stops early
 # at this many blobs or bytes. Otherwise it could time out and never get through a backlog.
@@ -112,7 +112,7 @@ def new_rows(
     """
     if not callable(connect) or hasattr(connect, "cursor"):
         raise TypeError(
-            "new_rows() takes a function that connects, such as lambda: sqlite3.connect(path)"
+            "new_rows() takes a connection factory, such as lambda: sqlite3.connect(path)"
         )
     query = source.strip().rstrip(";").rstrip() if isinstance(source, str) else ""
     if not re.fullmatch(_TABLE, query) and not re.search(r"\bselect\b", query, re.IGNORECASE):
@@ -198,12 +198,12 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
     else:
         floor, top = state.get("floor"), state.get("top")
     entries = {row[0]: _Entry(*row[1:]) for row in _PACKED.iter_unpack(state.get("window", b""))}
-    bands: list[list[Any]] = [list(band) for band in state.get("bands", ())]
-    expired = time.time() - spec.lookback  # take this before reading the keys, and `now` after
+    buckets: list[list[Any]] = [list(bucket) for bucket in state.get("bands", ())]
+    cutoff = time.time() - spec.lookback  # take this before reading the keys, and `now` after
     skip = not state and not spec.existing
     if skip:
-        keys = table.keys(None, MIN_WINDOW + BAND_ROWS, descending=True)[::-1]
-        if len(keys) == MIN_WINDOW + BAND_ROWS:
+        keys = table.keys(None, MIN_WINDOW + BUCKET_ROWS, descending=True)[::-1]
+        if len(keys) == MIN_WINDOW + BUCKET_ROWS:
             floor = keys[0][0]
             keys = [key for key in keys if key[0] != floor]
         complete = True
@@ -215,12 +215,12 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
     window = _by_digest(spec, keys)
 
     if complete:
-        _mark_missing(entries, window, now, expired)
+        _mark_missing(entries, window, now, cutoff)
     unknown = [digest for digest in window if digest not in entries or entries[digest].missing]
     if skip:
         entries.update(dict.fromkeys(unknown, _Entry(b"", 0)))
-    wanted = unknown[-MIN_WINDOW:] if skip else unknown[: spec.max_per_poll]
-    rows = table.rows({digest: window[digest] for digest in wanted})
+    to_fetch = unknown[-MIN_WINDOW:] if skip else unknown[: spec.max_per_poll]
+    rows = table.rows({digest: window[digest] for digest in to_fetch})
     found: list[Any] = []
     blobs = size = 0
     for digest, row in rows:
@@ -239,15 +239,15 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
         if not skip and (blobs >= MAX_BLOBS or size >= MAX_BYTES):
             break
 
-    found += _recount(spec, table, bands)
-    lowest = bands[0][0] if bands else floor
-    if not window and lowest is not None:  # the ids may have restarted below all bands
-        bands.insert(0, [None, lowest, table.count(None, lowest)])
-    for value, count in _retire(entries, window, expired):
-        if not bands or bands[-1][2] >= BAND_ROWS:
-            bands = [*bands[1 - MAX_BANDS :], [floor, value, 0]]
-        floor = bands[-1][1] = value
-        bands[-1][2] += count
+    found += _recount(spec, table, buckets)
+    lowest = buckets[0][0] if buckets else floor
+    if not window and lowest is not None:  # the ids may have restarted below all buckets
+        buckets.insert(0, [None, lowest, table.count(None, lowest)])
+    for value, count in _retire(entries, window, cutoff):
+        if not buckets or buckets[-1][2] >= BUCKET_ROWS:
+            buckets = [*buckets[1 - MAX_BUCKETS :], [floor, value, 0]]
+        floor = buckets[-1][1] = value
+        buckets[-1][2] += count
 
     if state.get("source", spec.source) != spec.source:
         log_warning(
@@ -256,7 +256,12 @@ def _poll(spec: _Spec, table: _Table, state: dict[str, Any]) -> list[Any]:
     packed = b"".join(_PACKED.pack(digest, *entry) for digest, entry in entries.items())
     state.clear()
     state.update(
-        reads=_describe(spec), source=spec.source, floor=floor, top=top, window=packed, bands=bands
+        reads=_describe(spec),
+        source=spec.source,
+        floor=floor,
+        top=top,
+        window=packed,
+        bands=buckets,
     )
     return found
 
@@ -274,7 +279,7 @@ def _check_state(spec: _Spec, state: dict[str, Any]) -> None:
     )
     raise ValueError(
         f"this trigger {previous}, and cannot continue with {_describe(spec)}. Undo the change, or"
-        " start over with 'coflux triggers forget', after which the existing rows get"
+        " start over with 'coflux triggers forget', after which the existing rows start"
         f" {'runs' if spec.existing else 'no runs'}"
     )
 
@@ -289,12 +294,12 @@ def _by_digest(spec: _Spec, keys: list[tuple[Any, ...]]) -> dict[bytes, tuple[An
             raise TypeError(
                 "order_by needs a number or a timestamp that grows with each insert, and"
                 f" {spec.order_by} is {value!r}. "
-                f'Write, for example, order_by="created_at", key="{spec.order_by}"'
+                f'For example, use order_by="created_at", key="{spec.order_by}"'
             )
         if digest in window:
             raise ValueError(
                 f"several rows of {spec.table} have {', '.join(spec.columns)} ="
-                f" {', '.join(map(str, key))}. Name columns that tell them apart, such as"
+                f" {', '.join(map(str, key))}. Specify columns that distinguish them, such as"
                 ' key="id"'
             )
         window[digest] = key
@@ -309,20 +314,20 @@ def _by_digest(spec: _Spec, keys: list[tuple[Any, ...]]) -> dict[bytes, tuple[An
 
 
 def _mark_missing(
-    entries: dict[bytes, _Entry], window: Mapping[bytes, object], now: int, expired: float
+    entries: dict[bytes, _Entry], window: Mapping[bytes, object], now: int, cutoff: float
 ) -> None:
     """Marks the entries whose rows are gone, and drops them after the lookback."""
     missing = [digest for digest in entries if digest not in window]
     for index, digest in enumerate(missing):
         entry = entries[digest]
-        if entry.missing and entry.since <= expired or index < len(missing) - MAX_WINDOW:
+        if entry.missing and entry.since <= cutoff or index < len(missing) - MAX_WINDOW:
             del entries[digest]
         elif not entry.missing:
             entries[digest] = _Entry(entry.content, now, missing=True)
 
 
 def _retire(
-    entries: dict[bytes, _Entry], window: dict[bytes, tuple[Any, ...]], expired: float
+    entries: dict[bytes, _Entry], window: dict[bytes, tuple[Any, ...]], cutoff: float
 ) -> list[tuple[Any, int]]:
     """Drops the lowest entries that no longer need tracking.
 
@@ -335,7 +340,7 @@ def _retire(
         entry = entries.get(digest)
         if entry is None or entry.missing or tracked - end <= MIN_WINDOW:
             break
-        if entry.since > expired and tracked - end <= MAX_WINDOW:
+        if entry.since > cutoff and tracked - end <= MAX_WINDOW:
             break
         if values[index] != values[index + 1]:  # the floor cannot separate equal values
             end = index + 1
@@ -344,13 +349,13 @@ def _retire(
     return list(Counter(values[:end]).items())
 
 
-def _recount(spec: _Spec, table: _Table, bands: list[list[Any]]) -> list[Skipped]:
-    """Updates the counts of the bands, and reports those that have grown."""
+def _recount(spec: _Spec, table: _Table, buckets: list[list[Any]]) -> list[Skipped]:
+    """Updates the bucket counts, and reports the buckets that have grown."""
     reports = []
-    for band in bands:
-        low, high, previous = band
-        band[2] = table.count(low, high)
-        if (late := band[2] - previous) > 0:
+    for bucket in buckets:
+        low, high, previous = bucket
+        bucket[2] = table.count(low, high)
+        if (late := bucket[2] - previous) > 0:
             where = (
                 f"{spec.order_by} <= {high}"
                 if low is None
@@ -359,8 +364,8 @@ def _recount(spec: _Spec, table: _Table, bands: list[list[Any]]) -> list[Skipped
             reports.append(
                 Skipped(
                     f"{late} {'row' if late == 1 else 'rows'} of {spec.table} with {where} appeared"
-                    " after the trigger had moved past that range, and got no run. Start the"
-                    " workflow for them by hand. If their transaction was slow, raise lookback=."
+                    " after the trigger had moved past that range, and started no runs. Start the"
+                    " workflow for them manually. If their transaction was slow, raise lookback=."
                     " If the ids have restarted, run 'coflux triggers forget'"
                 )
             )
@@ -471,9 +476,9 @@ class _Table:
             raise ValueError(
                 f"{spec.table} has no AUTOINCREMENT, so SQLite reuses the {column} of a deleted"
                 " last row for the next row. "
-                "Name a column that tells the two apart and never changes, such as"
+                "Specify a column that distinguishes them and never changes, such as"
                 ' key="created_at". '
-                f'If rows are never deleted, write key="{spec.order_by}"'
+                f'If rows are never deleted, use key="{spec.order_by}"'
             )
 
     def _range(self, above: Any, up_to: Any) -> tuple[str, list[Any]]:

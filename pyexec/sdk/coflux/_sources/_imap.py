@@ -58,7 +58,7 @@ def poll(account: Account, state: dict[str, Any]) -> list[Any]:
     if state and "mailbox" not in state and list(state) != ["uid"]:
         raise ValueError(
             "this trigger has the state of another function. Undo the change, or start over with"
-            " 'coflux triggers forget', after which the existing emails get"
+            " 'coflux triggers forget', after which the existing emails start"
             f" {'runs' if account.existing else 'no runs'}"
         )
     deadline = time.monotonic() + account.timeout / 3  # storing the files takes time, too
@@ -71,12 +71,12 @@ def poll(account: Account, state: dict[str, Any]) -> list[Any]:
             Skipped(
                 f"the emails in {account.folder} have new UIDs, and {progress.too_old} of them,"
                 f" dated {_utc(progress.cutoff):%Y-%m-%d %H:%M} UTC or earlier, are too old for"
-                " the trigger to know whether they had a run. They were skipped. If one needs a"
-                " run, forward it to this mailbox"
+                " the trigger to determine whether they were processed. They were skipped. To"
+                " process one, forward it to this mailbox"
             )
         )
     state.clear()
-    state.update(progress.saved())
+    state.update(progress.to_state())
     return found
 
 
@@ -101,7 +101,7 @@ def _read(account: Account, folder: _Folder, progress: _Progress, deadline: floa
             progress.failed = {uid: attempts}
             problem = f"{_describe(account, uid, summaries.get(uid))} cannot be downloaded: {exc}"
             if attempts < MAX_ATTEMPTS:
-                log_warning("{problem}. The next poll tries again", problem=problem)
+                log_warning("{problem}. The next poll will retry", problem=problem)
                 break
             if uid > progress.skip_to:
                 found.append(
@@ -124,11 +124,11 @@ def _read_one(
 ) -> Mail | Skipped | None:
     """Returns the argument for the email's run, or None if it needs no run."""
     headers = _mime.raw_headers(summary.headers)
-    fits = summary.size <= account.max_size
+    within_limit = summary.size <= account.max_size
     raw = None
     if "message-id" in headers:
         identity = repr(sorted(headers.items())).encode()
-    elif fits:
+    elif within_limit:
         identity = raw = folder.download(uid)
     else:
         identity = b"%d %s" % (summary.size, summary.headers)
@@ -143,7 +143,7 @@ def _read_one(
     elif progress.cutoff is not None and mail_time <= progress.cutoff:
         progress.too_old += 1
         result = None
-    elif not fits:
+    elif not within_limit:
         result = Skipped(
             f"{_describe(account, uid, summary)} is {summary.size:,} bytes, but max_size is"
             f" {account.max_size:,}. Raise max_size=, then move the email out of the folder and"
@@ -192,7 +192,7 @@ class _Progress:
         self.current: list[tuple[bytes, int]] = list(_PACKED.iter_unpack(state.get("current", b"")))
         earlier = list(_PACKED.iter_unpack(state.get("earlier", b"")))
         # The time of the newest email whose fingerprint was dropped, and the value it had when the
-        # UIDs last changed. An unknown email dated up to the cutoff may already have had a run.
+        # UIDs last changed. An unknown email dated up to the cutoff may already have started a run.
         self.forgotten: int | None = state.get("forgotten")
         self.cutoff: int | None = state.get("cutoff")
         self.too_old = 0
@@ -203,12 +203,12 @@ class _Progress:
             self.uid, self.skip_to = 0, min(self.uid, folder.last_uid())
         elif state["mailbox"] != self.mailbox:
             log_warning(
-                "the folder or its UIDVALIDITY has changed: it is read again, and only unknown"
+                "the folder or its UIDVALIDITY has changed: the folder is rescanned, and only unseen"
                 " emails start runs"
             )
-            other_folder = state["mailbox"][:2] != self.mailbox[:2]
-            if self.uid < self.skip_to or other_folder and not account.existing:
-                self._forget(self.started)
+            folder_changed = state["mailbox"][:2] != self.mailbox[:2]
+            if self.uid < self.skip_to or folder_changed and not account.existing:
+                self._record_eviction(self.started)
             earlier, self.current = earlier + self.current, []
             self.uid, self.skip_to, self.failed, self.cutoff = 0, 0, {}, self.forgotten
         self.earlier: dict[bytes, list[int]] = {}
@@ -222,10 +222,10 @@ class _Progress:
         self.earlier[fingerprint].pop()
         return True
 
-    def _forget(self, mail_time: int) -> None:
+    def _record_eviction(self, mail_time: int) -> None:
         self.forgotten = mail_time if self.forgotten is None else max(self.forgotten, mail_time)
 
-    def saved(self) -> dict[str, Any]:
+    def to_state(self) -> dict[str, Any]:
         earlier = [
             (fingerprint, mail_time)
             for fingerprint, mail_times in self.earlier.items()
@@ -234,7 +234,7 @@ class _Progress:
         for entries in (earlier, self.current):
             if len(entries) > MAX_REMEMBERED:
                 entries.sort(key=lambda entry: entry[1])
-                self._forget(entries[-MAX_REMEMBERED - 1][1])
+                self._record_eviction(entries[-MAX_REMEMBERED - 1][1])
                 del entries[:-MAX_REMEMBERED]
                 if entries is earlier:
                     self.cutoff = self.forgotten
@@ -290,7 +290,7 @@ def _connect(account: Account) -> Iterator[imaplib.IMAP4]:
         try:
             _login(connection, account, secret)
         except imaplib.IMAP4.error as exc:
-            raise PermissionError(f"{server} refused the login of {account.user}: {exc}") from None
+            raise PermissionError(f"{server} refused the login for {account.user}: {exc}") from None
         yield connection
         with contextlib.suppress(imaplib.IMAP4.error, OSError):
             connection.logout()
@@ -330,7 +330,7 @@ def encode_folder(name: str) -> str:
 
 
 class _Folder:
-    """A folder that is open read-only."""
+    """A folder opened in read-only mode."""
 
     def __init__(self, connection: imaplib.IMAP4, name: str) -> None:
         self._connection = connection
@@ -352,10 +352,12 @@ class _Folder:
         """Returns the lowest UIDs greater than last, in order."""
         for end in range(SEARCH_PAGE, self._count + SEARCH_PAGE, SEARCH_PAGE):
             # Each range starts at 1, because deletions renumber the messages between two commands.
-            within = f"1:{end} " if end < self._count else ""
+            sequence_range = f"1:{end} " if end < self._count else ""
             # n:* matches the newest email even if its UID is below n.
             if uids := sorted(
-                uid for uid in self._search(f"{within}UID {last + 1}:* UNDELETED") if uid > last
+                uid
+                for uid in self._search(f"{sequence_range}UID {last + 1}:* UNDELETED")
+                if uid > last
             ):
                 return uids
         return []

@@ -46,7 +46,7 @@ def new_mail(
     oauth_token: instead of a password, a function that returns an OAuth 2.0 access token.
     folder: the folder to watch.
     port: by default 993, or 143 with `starttls`.
-    starttls: connect without TLS and upgrade the connection before the login.
+    starttls: connect without TLS and upgrade the connection before logging in.
     ca_file: the absolute path of a PEM file with the certificate authorities to trust, instead of
         the system's.
     max_size: the maximum size of an email in bytes, as the server stores it.
@@ -111,14 +111,16 @@ def new_mail(
         return _imap.poll(account, state)
 
     poll.__name__ = f"new_mail({user}, {folder})"
-    needed = list(dict.fromkeys(secret_names(secrets) + secret_names(password_secret or ())))
+    required_secrets = list(
+        dict.fromkeys(secret_names(secrets) + secret_names(password_secret or ()))
+    )
     return trigger(
         poll,
         every=every,
         timeout=timeout,
         batch=batch,
         requires=requires,
-        secrets=needed,
+        secrets=required_secrets,
         name=name,
         expect=expect,
     )

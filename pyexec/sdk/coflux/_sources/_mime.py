@@ -60,7 +60,7 @@ class _Policy(email.policy.EmailPolicy):  # type: ignore[type-arg,unused-ignore]
         for parse in (self.header_factory, _UNSTRUCTURED):
             try:
                 return parse(name, value)
-            except Exception:  # a malformed header must not lose the attachments
+            except Exception:  # a malformed header must not cause attachments to be lost
                 continue
         return _UNSTRUCTURED(name, value.replace("=?", "= ?"))
 
@@ -93,10 +93,10 @@ def parse(raw: bytes, received: datetime.datetime) -> Mail:
             part.get_content_maintype() == "image"
             and part.get("Content-ID", "").strip(" <>") in parts.displayed
         )
-        files, taken = (
+        files, used_names = (
             (mail.inline_images, image_names) if displayed else (mail.attachments, attachment_names)
         )
-        files.append(_write(_file_name(part, taken), content))
+        files.append(_write(_file_name(part, used_names), content))
     return mail
 
 
@@ -233,7 +233,7 @@ def describe(headers: bytes) -> str:
     return f"{subject!r} from {sender!r}"
 
 
-def _file_name(part: Any, taken: set[str]) -> str:
+def _file_name(part: Any, used_names: set[str]) -> str:
     """Returns an unused name that stays in its directory and is not an option or hidden file."""
     name = unicodedata.normalize("NFC", _clean(part.get_filename() or ""))
     name = re.split(r"[/\\]", name)[-1]
@@ -247,10 +247,10 @@ def _file_name(part: Any, taken: set[str]) -> str:
         suffix = mimetypes.guess_extension(part.get_content_type()) or ""
     stem = stem.encode()[:_MAX_NAME_BYTES].decode(errors="ignore") or "attachment"
     name, number = stem + suffix, 1
-    while name.casefold() in taken:
+    while name.casefold() in used_names:
         number += 1
         name = f"{stem} ({number}){suffix}"
-    taken.add(name.casefold())
+    used_names.add(name.casefold())
     return name
 
 

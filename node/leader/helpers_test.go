@@ -14,12 +14,12 @@ func helloFor(session string) *wire.Hello {
 	return &wire.Hello{Open: scheduler.OpenSession{Session: session}}
 }
 
-// agentsWith returns the agents of a leader that makes no decisions, on a state with the given
+// newTestAgents returns the agents of a leader that makes no decisions, on a state with the given
 // rows.
-func agentsWith(t *testing.T, clock func() time.Duration, rows ...state.Row) (*agents, func(...state.Row)) {
+func newTestAgents(t *testing.T, clock func() time.Duration, rows ...state.Row) (*agents, func(...state.Row)) {
 	t.Helper()
 	store, put := testkit.Store(t, rows...)
-	l := &leader{Config: Config{Store: store, Clock: clock, Awake: clock, ValuesKeys: func() []byte { return nil }}, wake: make(chan struct{}, 1), lazyAt: -1}
+	l := &leader{Config: Config{Store: store, Clock: clock, Awake: clock, ValuesKeys: func() []byte { return nil }}, wake: make(chan struct{}, 1), firstLazyAt: -1}
 	l.Agents = newAgents(l)
 	return l.Agents, put
 }

@@ -6,24 +6,25 @@ import (
 	"time"
 )
 
-// Holder keeps the certificate of one node valid for the lifetime of its process.
-type Holder struct {
+// CertManager keeps the certificate of one node valid for the lifetime of its process.
+type CertManager struct {
 	authority *Authority
 	node      string
 	hosts     []string
 
-	mu   sync.Mutex // guards the rest
+	mu   sync.Mutex // guards the fields below
 	cert *tls.Certificate
 }
 
-// Holder returns a Holder that issues certificates for a node on demand. hosts are as in Issue.
-func (a *Authority) Holder(node string, hosts []string) *Holder {
-	return &Holder{authority: a, node: node, hosts: hosts}
+// NewCertManager returns a CertManager that issues certificates for a node on demand. hosts has the
+// same meaning as in Issue.
+func (a *Authority) NewCertManager(node string, hosts []string) *CertManager {
+	return &CertManager{authority: a, node: node, hosts: hosts}
 }
 
 // Certificate returns a certificate that is valid at now and for at least another third of its
 // lifetime.
-func (h *Holder) Certificate(now time.Time) (*tls.Certificate, error) {
+func (h *CertManager) Certificate(now time.Time) (*tls.Certificate, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.cert == nil || now.Before(h.cert.Leaf.NotBefore) || h.cert.Leaf.NotAfter.Sub(now) < CertLifetime/3 {

@@ -164,7 +164,7 @@ func TestSimNodesJoinSoleVoter(t *testing.T) {
 		firstAttempt := c.waitRunning(root.Run + ":2:1")
 		time.Sleep(8 * time.Second)
 		if !first.agent.Snapshot().SoleVoter {
-			t.Error("the only voter is fenced")
+			t.Error("the agent is not marked as the sole voter")
 		}
 		c.add(3)
 		c.waitAllReady()
@@ -257,13 +257,13 @@ func TestSimThreeHourPartition(t *testing.T) {
 		t.Skip("takes minutes: set COFLUX_SLOW=1")
 	}
 	programs := maps.Clone(simPrograms)
-	programs["longLease"] = func(b *simProcess, arg string) (string, error) {
+	programs["longLease"] = func(p *simProcess, arg string) (string, error) {
 		node, duration, _ := strings.Cut(arg, " ")
-		h, err := b.submitWith(withOptions(map[string]any{"lease": (5 * time.Hour).Milliseconds()}), "work@"+node, duration)
+		h, err := p.submitWith(withOptions(map[string]any{"lease": (5 * time.Hour).Milliseconds()}), "work@"+node, duration)
 		if err != nil {
 			return "", err
 		}
-		return b.result(h)
+		return p.result(h)
 	}
 	inCluster(t, 3, 2, programs, func(t *testing.T, c *simCluster) {
 		l := c.waitLeader()

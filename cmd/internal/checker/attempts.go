@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// checkBodies checks that no execution ran twice, that no linked execution ran, and that no step
-// ran more times than it has attempts.
-func checkBodies(h *History, f *finding) {
+// checkAtMostOnce checks that no execution ran twice, that no linked execution ran, and that no
+// step ran more times than it has attempts.
+func checkAtMostOnce(h *History, f *checkResult) {
 	starts := map[string][]Event{}
 	for _, e := range h.Effects {
 		if e.Event == "start" {
-			f.countFact()
+			f.countChecked()
 			starts[e.Execution] = append(starts[e.Execution], e)
 		}
 	}
@@ -20,31 +20,31 @@ func checkBodies(h *History, f *finding) {
 			f.addProblem("%s ran %d times: on %s (pid %d) and on %s (pid %d)", id, len(startEvents), startEvents[0].Node, startEvents[0].PID, startEvents[1].Node, startEvents[1].PID)
 		}
 	}
-	allowed, bodies := map[string]int{}, map[string]int{}
+	allowed, startCounts := map[string]int{}, map[string]int{}
 	for _, e := range h.Finals {
 		if startEvents := starts[e.Execution]; e.Link != "" && len(startEvents) > 0 {
 			f.addProblem("%s ran on %s (pid %d), although it is %s and has the outcome of %s", e.Execution, startEvents[0].Node, startEvents[0].PID, e.Status, e.Link)
 		}
-		step := stepOf(e.Execution)
-		allowed[step] = max(allowed[step], attemptOf(e.Execution))
+		step := stepID(e.Execution)
+		allowed[step] = max(allowed[step], attemptNumber(e.Execution))
 	}
 	for id := range starts {
-		bodies[stepOf(id)]++
+		startCounts[stepID(id)]++
 	}
-	for _, step := range slices.Sorted(maps.Keys(bodies)) {
-		if n, known := allowed[step]; known && bodies[step] > n {
-			f.addProblem("step %s has %d attempts but ran %d times", step, n, bodies[step])
+	for _, step := range slices.Sorted(maps.Keys(startCounts)) {
+		if n, known := allowed[step]; known && startCounts[step] > n {
+			f.addProblem("step %s has %d attempts but ran %d times", step, n, startCounts[step])
 		}
 	}
 }
 
-// body is the interval during which the process of an execution was observed.
-type body struct {
+// lifespan is the interval during which the process of an execution was observed.
+type lifespan struct {
 	begin, end int64 // end is 0 if no end was observed
 }
 
-func (h *History) bodies() map[string]body {
-	out := map[string]body{}
+func (h *History) lifespans() map[string]lifespan {
+	out := map[string]lifespan{}
 	for _, e := range h.Effects {
 		b := out[e.Execution]
 		switch e.Event {
@@ -62,7 +62,7 @@ func (h *History) bodies() map[string]body {
 
 // checkAttempts checks that attempts are numbered without gaps, stay within the limit, do not start
 // early, and never follow a value, a link or a cancellation, except for reruns.
-func checkAttempts(h *History, f *finding) {
+func checkAttempts(h *History, f *checkResult) {
 	reruns := map[string]int{}
 	for _, op := range h.Ops {
 		if op.Op == "rerun" && op.Phase != "fail" {
@@ -71,14 +71,14 @@ func checkAttempts(h *History, f *finding) {
 	}
 	steps := map[string]map[int]Event{}
 	for _, e := range h.Finals {
-		if steps[stepOf(e.Execution)] == nil {
-			steps[stepOf(e.Execution)] = map[int]Event{}
+		if steps[stepID(e.Execution)] == nil {
+			steps[stepID(e.Execution)] = map[int]Event{}
 		}
-		steps[stepOf(e.Execution)][attemptOf(e.Execution)] = e
+		steps[stepID(e.Execution)][attemptNumber(e.Execution)] = e
 	}
-	bodies := h.bodies()
+	lifespans := h.lifespans()
 	for _, step := range slices.Sorted(maps.Keys(steps)) {
-		f.countFact()
+		f.countChecked()
 		attempts, unexpected := steps[step], 0
 		for n := 1; n <= len(attempts); n++ {
 			e, exists := attempts[n]
@@ -96,7 +96,7 @@ func checkAttempts(h *History, f *finding) {
 			if e.continues() {
 				e.Backoff = 0 // backoff applies only to failures
 			}
-			a, b := bodies[e.Execution], bodies[next.Execution]
+			a, b := lifespans[e.Execution], lifespans[next.Execution]
 			if a.end != 0 && b.begin != 0 && b.begin < a.end+e.Backoff*1e6 && reruns[step] == 0 {
 				f.addProblem("%s started %d ms after %s ended, but the backoff is %d ms", next.Execution, (b.begin-a.end)/1e6, e.Execution, e.Backoff)
 			}

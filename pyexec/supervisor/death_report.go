@@ -8,25 +8,26 @@ import (
 	"time"
 )
 
-// Statement describes how to notify a peer, after the node's death, that none of the node's
+// DeathReport describes how to notify a peer, after the node's death, that none of the node's
 // processes is alive. The supervisor dials, writes Data, and is done when a line of the reply
-// begins with Want (any line if Want is empty). The bytes are opaque to the supervisor.
-type Statement struct {
-	Network string `json:"network"` // tcp | unix
-	Address string `json:"address"`
-	Data    []byte `json:"data"`
-	Want    string `json:"want,omitempty"`
+// begins with ReplyPrefix (any line if ReplyPrefix is empty). The bytes are opaque to the
+// supervisor.
+type DeathReport struct {
+	Network     string `json:"network"` // tcp | unix
+	Address     string `json:"address"`
+	Data        []byte `json:"data"`
+	ReplyPrefix string `json:"want,omitempty"`
 }
 
-// deliverStatement tries the peers in turn until one sends the expected reply or the timeout
+// deliverDeathReport tries the peers in turn until one sends the expected reply or the timeout
 // expires.
-func deliverStatement(peers []Statement, timeout time.Duration) bool {
+func deliverDeathReport(peers []DeathReport, timeout time.Duration) bool {
 	if len(peers) == 0 {
 		return false
 	}
 	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 		for _, p := range peers {
-			if sendStatement(p) {
+			if sendDeathReport(p) {
 				return true
 			}
 		}
@@ -34,7 +35,7 @@ func deliverStatement(peers []Statement, timeout time.Duration) bool {
 	return false
 }
 
-func sendStatement(p Statement) bool {
+func sendDeathReport(p DeathReport) bool {
 	c, err := net.DialTimeout(p.Network, p.Address, 500*time.Millisecond)
 	if err != nil {
 		return false
@@ -48,5 +49,5 @@ func sendStatement(p Statement) bool {
 	if err != nil && (err != io.EOF || line == "") {
 		return false
 	}
-	return strings.HasPrefix(line, p.Want)
+	return strings.HasPrefix(line, p.ReplyPrefix)
 }

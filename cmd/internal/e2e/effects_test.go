@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// flows is the module that the nodes of a mesh serve. Each task body records its start and its end
-// outside the engine, with the token that its caller passed. A gate is a file that a body waits
+// flows is the module that the nodes of a mesh serve. Each task function records its start and end
+// outside the engine, with the token that its caller passed. A gate is a file that a task waits
 // for.
 const flows = `
 import json, os, subprocess, time
@@ -21,17 +21,17 @@ from coflux import suspense, task, workflow, _context
 HERE = os.path.dirname(os.path.abspath(__file__))
 
 
-def effect(event, token, **more):
+def effect(event, token, **fields):
     line = json.dumps({
         "event": event, "token": token, "execution": _context.current().execution_id, "pid": os.getpid(),
-        "boot": os.environ.get("COFLUX_BOOT", ""), "mono": time.clock_gettime_ns(time.CLOCK_BOOTTIME), **more,
+        "boot": os.environ.get("COFLUX_BOOT", ""), "mono": time.clock_gettime_ns(time.CLOCK_BOOTTIME), **fields,
     })
     fd = os.open(os.path.join(HERE, "effects"), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     os.write(fd, (line + "\n").encode())
     os.close(fd)
 
 
-def pass_gate(gate):
+def wait_for_gate(gate):
     while gate and not os.path.exists(os.path.join(HERE, "gate-" + gate)):
         time.sleep(0.01)
 
@@ -39,7 +39,7 @@ def pass_gate(gate):
 @task()
 def leaf(token, gate):
     effect("start", token)
-    pass_gate(gate)
+    wait_for_gate(gate)
     effect("end", token)
     return token
 
@@ -57,7 +57,7 @@ def parent(token, gate):
 @workflow()
 def single(token, gate):
     effect("start", token)
-    pass_gate(gate)
+    wait_for_gate(gate)
     effect("end", token)
     return token
 
@@ -81,14 +81,14 @@ def spawner(token, gate):
     effect("start", token)
     child = subprocess.Popen(["sleep", "600"])
     effect("spawned", token, value=str(child.pid))
-    pass_gate(gate)
+    wait_for_gate(gate)
 
 
 @workflow()
 def talk(token, gate):
     effect("start", token)
     print("begin", token)
-    pass_gate(gate)
+    wait_for_gate(gate)
     print("end", token)
     effect("end", token)
     return {"token": token}
@@ -173,7 +173,7 @@ def tunnel(token, steps):
     for k in range(steps):
         total += dig(token, k)
         effect("dug", token, value=str(k))
-        pass_gate(token + "-" + str(k))
+        wait_for_gate(token + "-" + str(k))
     effect("end", token)
     return total
 
@@ -217,7 +217,7 @@ def fails(word):
     deeper()
 `
 
-// effect is one line recorded by a task body.
+// effect is one line recorded by a task.
 type effect struct {
 	Event     string `json:"event"` // start | read | end
 	Token     string `json:"token"`
@@ -229,7 +229,7 @@ type effect struct {
 	Value     string `json:"value,omitempty"`
 }
 
-// effects returns the lines that the task bodies of the mesh have recorded so far.
+// effects returns the lines that the mesh's tasks have recorded so far.
 func (m *mesh) effects() (all []effect) {
 	m.t.Helper()
 	data, err := os.ReadFile(filepath.Join(m.code, "effects"))
@@ -247,7 +247,7 @@ func (m *mesh) effects() (all []effect) {
 	return all
 }
 
-// counts returns, for each token, how many task bodies have started and how many have finished.
+// counts returns, for each token, how many tasks have started and how many have finished.
 func (m *mesh) counts() (started, ended map[string]int) {
 	started, ended = map[string]int{}, map[string]int{}
 	for _, e := range m.effects() {
@@ -261,7 +261,7 @@ func (m *mesh) counts() (started, ended map[string]int) {
 	return started, ended
 }
 
-// awaitStart waits for the task body with the given token to start, and returns its first line.
+// awaitStart waits for the task with the given token to start, and returns its first line.
 func (m *mesh) awaitStart(token string) (line effect) {
 	m.t.Helper()
 	await(m.t, waitTimeout, func() string {
@@ -271,12 +271,12 @@ func (m *mesh) awaitStart(token string) (line effect) {
 				return ""
 			}
 		}
-		return "the task body for " + token + " has not started"
+		return "the task with token " + token + " has not started"
 	})
 	return line
 }
 
-// openGate releases the task bodies that wait at a gate.
+// openGate releases the tasks that are waiting at a gate.
 func (m *mesh) openGate(gate string) {
 	m.t.Helper()
 	if err := os.WriteFile(filepath.Join(m.code, "gate-"+gate), nil, 0o600); err != nil {
@@ -284,7 +284,7 @@ func (m *mesh) openGate(gate string) {
 	}
 }
 
-// nodeOfEffect returns the node that runs a task body, based on its boot marker "node id/boot".
+// nodeOfEffect returns the node that recorded e, based on its boot marker "node id/boot".
 func (m *mesh) nodeOfEffect(e effect) *node {
 	m.t.Helper()
 	id, _, _ := strings.Cut(e.Boot, "/")

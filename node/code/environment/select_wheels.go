@@ -138,7 +138,7 @@ func uvPlatform(platform string) (string, error) {
 	kind, libcVersion := splitPlatform(platform)
 	machine, libc, _ := strings.Cut(kind, " ")
 	if machine != "x86_64" && machine != "aarch64" {
-		return "", fmt.Errorf("there are no packages for machines of type %s", cmp.Or(machine, "unknown"))
+		return "", fmt.Errorf("no packages are available for architecture %s", cmp.Or(machine, "unknown"))
 	}
 	if libc != "glibc" {
 		return machine + "-unknown-linux-musl", nil
