@@ -427,7 +427,7 @@ func TestRefusedTarget(t *testing.T) {
 	r.write("m.py", strings.Replace(answerModule, "@task()", "@task(name='refused')", 1))
 	r.waitForDiscovery("the refusal", func(d Discovery) bool {
 		m := d.Modules[0]
-		return strings.HasPrefix(m.Error, "m/refused: not allowed; the last working version") && len(m.Targets) == 1
+		return strings.HasPrefix(m.Error, "m/refused: not allowed; the last good code") && len(m.Targets) == 1
 	})
 	r.wantResult("m", "answer", "1")
 }

@@ -384,9 +384,9 @@ func TestImportsSeeSameWorkingDirectory(t *testing.T) {
 		distinct int
 	}{
 		{"RANDOM_AT_IMPORT = 0", 6},
-		{"import random\nrandom.seed(42)\nDRAWN = random.random()", 1},
-		{"import random, time\nrandom.seed(time.time_ns())\nDRAWN = 0", 6},
-		{"import random\nrandom.random()\nDRAWN = 0", 6},
+		{"import random\nrandom.seed(42)\nRANDOM_AT_IMPORT = random.random()", 1},
+		{"import random, time\nrandom.seed(time.time_ns())\nRANDOM_AT_IMPORT = 0", 6},
+		{"import random\nrandom.random()\nRANDOM_AT_IMPORT = 0", 6},
 	}
 	files, modules, seen := map[string]string{}, []string{}, map[string]map[string]bool{}
 	for i, kind := range kinds {

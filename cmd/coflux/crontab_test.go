@@ -160,7 +160,7 @@ func TestImportMessages(t *testing.T) {
 		status           int
 		want             string // expected substrings, one per line; a leading ! negates
 	}{
-		{"user name on one line", "0 1 * * * root\techo a1\n0 2 * * * deploy /opt/x\n", "", 2, "user names: root in line 1\nuse --user\n!cron still runs"},
+		{"user name on one line", "0 1 * * * root\techo a1\n0 2 * * * deploy /opt/x\n", "", 2, "user names: root on line 1\nuse --user\n!cron still runs"},
 		{"a user that does not exist on this machine", "0 2 * * * deploy /opt/x\n", "", 0, "Line 1 starts with deploy, which is neither"},
 		{"shell builtins and other commands", "0 2 * * * cd /srv && ls\n0 3 * * * nosuchprogram --all\n0 4 * * * /opt/x /opt/y\n", "", 0, "!neither"},
 		{"which lines to remove", "@reboot /opt/start\n0 2 * * * /opt/x\n", "", 0, "the lines listed above\nKeep the lines that were not imported"},

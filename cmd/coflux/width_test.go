@@ -60,12 +60,12 @@ R2   shop.flows/夜間    2025-12-24   completed  3
 		50: `Run  Created      Status     Error or question
 R1   11-24 18:30  failed     ValueError: long lon…
 R2   2025-12-24   completed
-Columns omitted to fit the terminal: Steps, Workflow.
+Hidden columns: Steps, Workflow.
 `,
 		20: `Run  Status  Error …
 R1   failed  ValueE…
 R2   compl…
-Columns omitted to fit the terminal:
+Hidden columns:
 Steps, Created,
 Workflow.
 `,

@@ -119,7 +119,7 @@ func TestInvalidReferences(t *testing.T) {
 		{`["fragment","bytes"]`, "is not a fragment"},
 		{`["fragment","bytes",7,1,{}]`, "is not a fragment"},
 		{`["fragment","bytes","/no/such/file",1,{}]`, "open a fragment's file: open /no/such/file"},
-		{`["fragment","bytes","` + file + `",0,{"x":"` + strings.Repeat("x", maxMetadata) + `"}]`, "is longer than 4096 bytes"},
+		{`["fragment","bytes","` + file + `",0,{"x":"` + strings.Repeat("x", maxMetadata) + `"}]`, "exceeds 4096 bytes"},
 	} {
 		in := pyexec.Inline([]byte(`{"type":"ref","index":0}`))
 		in.References = []json.RawMessage{json.RawMessage(c.ref)}

@@ -83,7 +83,7 @@ func TestDeskUsersAreConfinedToDesk(t *testing.T) {
 						for _, live := range []bool{false, true} {
 							indexBefore := m.store.Index()
 							response := captureResponse(s, q, token, live)
-							if !strings.HasPrefix(response, fmt.Sprint(want, " ")) || strings.Contains(strings.ReplaceAll(response, "no shop_flow", ""), "shop") {
+							if !strings.HasPrefix(response, fmt.Sprint(want, " ")) || strings.Contains(strings.ReplaceAll(response, "shop_flow does not exist", ""), "shop") {
 								t.Errorf("%s got %s, want %d and no data of other users", role, response, want)
 							}
 							if want != 200 && m.store.Index() != indexBefore {

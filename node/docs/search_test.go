@@ -78,7 +78,7 @@ func TestSearchPage(t *testing.T) {
 		"docker":                          "Subprocesses and containers › Docker containers</a>",
 		"dockers":                         "<mark>docker</mark>",
 		"shedule":                         "have “schedule”. Showing the top 30.",
-		"docker xylophone":                "only some of the words of “docker xylophone”",
+		"docker xylophone":                "only some of the words in “docker xylophone”",
 		"xylophone":                       "Nothing was found for “xylophone”",
 		"?!":                              "Nothing was found for “?!”",
 		`"><script>alert(1)</script>`:     `value="&#34;&gt;&lt;script&gt;`,

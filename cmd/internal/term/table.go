@@ -29,7 +29,7 @@ const (
 
 // OmittedNote returns a note that lists the omitted columns.
 func OmittedNote(omitted []string) string {
-	return "Columns omitted to fit the terminal: " + strings.Join(omitted, ", ") + "."
+	return "Hidden columns: " + strings.Join(omitted, ", ") + "."
 }
 
 // flattenCell keeps a cell on a single line.

@@ -52,7 +52,7 @@ func TestSpecCoversNodes(t *testing.T) {
 func TestUvPlatformNames(t *testing.T) {
 	for platform, want := range map[string]string{
 		"x86_64 glibc 2.36": "x86_64-manylinux_2_36", "x86_64 glibc 2.30": "x86_64-manylinux_2_28", "aarch64 glibc 2.99": "aarch64-manylinux_2_40",
-		"x86_64 musl": "x86_64-unknown-linux-musl", "x86_64 glibc 2.12": "the C library 2.12 is too old", "armv7l glibc 2.36": "machines of type armv7l", "": "of type unknown",
+		"x86_64 musl": "x86_64-unknown-linux-musl", "x86_64 glibc 2.12": "the C library 2.12 is too old", "armv7l glibc 2.36": "architecture armv7l", "": "architecture unknown",
 	} {
 		got, err := uvPlatform(platform)
 		if err != nil {

@@ -31,7 +31,7 @@ for (const input of [
   "-",
   "31.12.2026",
 ]) {
-  assert.throws(() => parseNumber(input), /not a number\. Write/, input);
+  assert.throws(() => parseNumber(input), /not a number\. Enter/, input);
 }
 assert.equal(parseNumber("1.200.300", true), "1200300");
 assert.equal(parseNumber("12,00", true), "12");

@@ -41,7 +41,7 @@ BASES = "_coflux_bases"
 class RemoteTraceback(Exception):
     """The traceback of an exception in another execution. It is attached as the last cause."""
 
-    depth = 0  # the number of causes between the exception and this one
+    causes = 0  # the number of causes between the exception and this one
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
@@ -59,7 +59,7 @@ def attach_remote_traceback(exc: BaseException, traceback: str) -> None:
         last = last.__cause__
         seen.add(id(last))
     remote = RemoteTraceback(traceback)
-    remote.depth = len(seen) - 1
+    remote.causes = len(seen) - 1
     last.__cause__ = remote
 
 
@@ -68,7 +68,7 @@ def remote_traceback(exc: BaseException) -> RemoteTraceback | None:
     cause, depth = exc.__cause__, 0
     while cause is not None and not isinstance(cause, RemoteTraceback) and depth < 100:
         cause, depth = cause.__cause__, depth + 1
-    return cause if isinstance(cause, RemoteTraceback) and cause.depth == depth else None
+    return cause if isinstance(cause, RemoteTraceback) and cause.causes == depth else None
 
 
 class Pickler(pickle.Pickler):

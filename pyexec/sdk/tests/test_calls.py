@@ -20,7 +20,9 @@ def flow():
 class SubmitTest(EngineTest):
     def test_submit_does_not_wait(self):
         gate = threading.Event()
-        self.handlers["submit_execution"] = lambda params: gate.wait(10) and self.submitted(params)
+        self.handlers["submit_execution"] = lambda params: (
+            gate.wait(10) and self.handle_submit(params)
+        )
         handles = [add.submit(i) for i in range(3)]
         self.assertIn("being submitted", repr(handles[0]))
         gate.set()
@@ -107,7 +109,9 @@ class SubmitTest(EngineTest):
 
     def test_threads_share_a_handle(self):
         gate = threading.Event()
-        self.handlers["submit_execution"] = lambda params: gate.wait(10) and self.submitted(params)
+        self.handlers["submit_execution"] = lambda params: (
+            gate.wait(10) and self.handle_submit(params)
+        )
         handle, ids = add.submit(1), []
         threads = [threading.Thread(target=lambda: ids.append(handle.id)) for _ in range(8)]
         for thread in threads:

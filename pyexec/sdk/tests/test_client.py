@@ -564,7 +564,7 @@ class AddressTest(unittest.TestCase):
             [str(node) for node in client._mesh._nodes],
             ["https://10.0.0.1:7777", "http://localhost:7777", "http://b:1"],
         )
-        self.assertEqual(client._mesh._mesh, bytes(16))
+        self.assertEqual(client._mesh._fingerprint, bytes(16))
         for other in ("secret", "cflx_x", "cflj_" + "A" * 64, ""):
             self.assertEqual(_credentials.token_fingerprint(other), b"", other)
 

@@ -121,7 +121,7 @@ class LocalTest(unittest.TestCase):
 
     @unittest.skipIf(sys.version_info < (3, 11), "exception notes require Python 3.11")
     def test_script_error_explains_how_to_set_a_secret(self):
-        text = "import os\nfrom coflux import task\n@task(secrets=('NO_SUCH_SECRET',))\ndef read_secret(): return os.environ[{!r}]\nreads()"
+        text = "import os\nfrom coflux import task\n@task(secrets=('NO_SUCH_SECRET',))\ndef read_secret(): return os.environ[{!r}]\nread_secret()"
         self.assertIn(
             "set it there, for example with 'export NO_SUCH_SECRET=...'",
             self.script(text.format("NO_SUCH_SECRET"))[1],

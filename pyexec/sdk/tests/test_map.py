@@ -117,7 +117,7 @@ class MapTest(EngineTest):
             self.reported.append(params)
             if self.item_handler:
                 return self.item_handler(params)
-        reply = self.submitted(params)
+        reply = self.handle_submit(params)
         self.calls[reply["execution_id"]] = params
         return reply
 
@@ -294,7 +294,7 @@ class MapTest(EngineTest):
         )
 
     def keep_failure(self, params):
-        return {**self.submitted(params), "execution_id": params["item"]["batch"]}
+        return {**self.handle_submit(params), "execution_id": params["item"]["batch"]}
 
     def next_attempt(self):
         """Starts another attempt, and returns the call arguments of the previous attempt."""
@@ -330,7 +330,9 @@ class MapTest(EngineTest):
             even.map([1, 3], chunksize=2)
         self.context.settle()
         self.context.request("flush", {})
-        self.assertEqual(["before 0.2.0" in line["template"] for line in self.sent("log")], [True])
+        self.assertEqual(
+            ["older than 0.2.0" in line["template"] for line in self.sent("log")], [True]
+        )
 
     def test_only_some_of_many_failures_get_a_step(self):
         self.item_handler = self.keep_failure
@@ -571,7 +573,7 @@ class BatchTest(EngineTest):
         random.seed(7)
         _fork_safety._seeded["random"] = random.getstate()
         self.addCleanup(_fork_safety._seeded.clear)
-        restore, draws = _batch._seeded(), []
+        restore, draws = _batch._rng_restorers(), []
         for _ in range(2):
             for reseed in restore:
                 reseed()

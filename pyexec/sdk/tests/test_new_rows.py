@@ -79,7 +79,7 @@ class PollingTest(NewRowsTestCase):
             )
 
     def test_existing_false_skips_old_rows_but_not_late_commits(self) -> None:
-        self.patch(MIN_WINDOW=3, BAND_ROWS=5)
+        self.patch(MIN_WINDOW=3, BUCKET_ROWS=5)
         self.insert(*range(1, 16), 17, 18, 20)
         self.assertEqual(self.poll(existing=False), [])
         self.insert(16, 19, 21)
@@ -91,12 +91,12 @@ class PollingTest(NewRowsTestCase):
         self.assertEqual(self.poll(existing=False), [1])
 
     def test_backlog_is_paginated_with_a_bounded_state(self) -> None:
-        self.patch(MIN_WINDOW=5, MAX_WINDOW=40, BAND_ROWS=20)
+        self.patch(MIN_WINDOW=5, MAX_WINDOW=40, BUCKET_ROWS=20)
         self.insert(*range(1, 1001, 2))
         for start in range(1, 1001, 50):
             self.assertEqual(self.poll(max_per_poll=25), list(range(start, start + 50, 2)))
             self.assertLessEqual(len(self.state["window"]), 40 * _database._PACKED.size)
-            self.assertLessEqual(len(self.state["bands"]), _database.MAX_BANDS)
+            self.assertLessEqual(len(self.state["bands"]), _database.MAX_BUCKETS)
 
     def test_large_and_binary_rows_end_a_poll_early(self) -> None:
         self.patch(MAX_BLOBS=2)
@@ -125,7 +125,7 @@ class PollingTest(NewRowsTestCase):
         self.assertEqual(self.poll(), [2])
 
     def test_restarted_ids_are_reported(self) -> None:
-        self.patch(MIN_WINDOW=2, MAX_WINDOW=4, BAND_ROWS=2)
+        self.patch(MIN_WINDOW=2, MAX_WINDOW=4, BUCKET_ROWS=2)
         self.insert(*range(1, 30))
         self.poll()
         self.db.execute("delete from orders")
@@ -187,7 +187,7 @@ class PollingTest(NewRowsTestCase):
 
     def test_random_histories(self) -> None:
         """Each committed row triggers one run, or is reported if it is beyond the lookback."""
-        self.patch(MIN_WINDOW=2, BAND_ROWS=10, MAX_BANDS=100)
+        self.patch(MIN_WINDOW=2, BUCKET_ROWS=10, MAX_BUCKETS=100)
         for seed in range(18):
             with self.subTest(seed=seed):
                 self.reset()
@@ -282,7 +282,7 @@ class DriverTest(NewRowsTestCase):
         self.insert(1, 2, at="2027-01-01")
         with closing(self.connect()) as connection:
             for invalid_call, pattern in [
-                (lambda: new_rows(connection, "orders"), "a function that connects"),
+                (lambda: new_rows(connection, "orders"), "a connection factory"),
                 (lambda: self.poll("all orders"), "name of a table or a SELECT"),
                 (lambda: self.poll(order_by="id desc"), "plain column names"),
                 (lambda: self.poll(max_per_poll=0), "from 1 to"),

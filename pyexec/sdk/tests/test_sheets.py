@@ -293,7 +293,7 @@ class TypesTest(RowsTestCase):
         )
 
     def test_total_is_kept_with_a_warning(self) -> None:
-        for label, warns in [("Total", "looks like a total .*row 4"), ("", "row 4"), ("c", "")]:
+        for label, warns in [("Total", "apparent total .*row 4"), ("", "row 4"), ("c", "")]:
             self.assertEqual(
                 len(
                     self.values(

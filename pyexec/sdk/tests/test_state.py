@@ -51,7 +51,7 @@ class StateTest(unittest.TestCase):
         with self.assertRaises(ZeroDivisionError):
             run(lambda: increment() / 0)
         self.assertEqual(run(lambda: (increment(), count.peek(), in_task(count.peek))), (3, 2, 2))
-        self.assertEqual(self.stderr.getvalue().count("kept only until this process ends"), 1)
+        self.assertEqual(self.stderr.getvalue().count("kept only until this process exits"), 1)
 
     def test_suspension_discards_writes(self):
         attempts = []

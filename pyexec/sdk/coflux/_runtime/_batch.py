@@ -262,7 +262,7 @@ def _rng_restorers() -> list[Callable[[], object]]:
     """Returns functions that restore the RNGs that the import has seeded."""
     restorers: list[Callable[[], object]] = []
     fork_safety = sys.modules.get("coflux._runtime._fork_safety")
-    for name in getattr(fork_safety, "_rng_restorers", ()):
+    for name in getattr(fork_safety, "_seeded", ()):
         module: Any = sys.modules[name]
         get, put = (
             (module.getstate, module.setstate)

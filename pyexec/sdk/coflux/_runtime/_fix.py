@@ -36,7 +36,7 @@ class _FixDirectory:
             return json.load(file)
 
     def request(
-        self, method: str, path: str, to: str | None = None, file: str | None = None
+        self, method: str, path: str, output: str | None = None, file: str | None = None
     ) -> Any:
         name = path.rpartition("/")[2]
         if file is not None:
@@ -44,9 +44,9 @@ class _FixDirectory:
                 raise TypeError("it has files")
             os.makedirs(os.path.join(self._path, "blobs"), exist_ok=True)
             return shutil.copyfile(file, os.path.join(self._path, "blobs", name))
-        if to is None:
+        if output is None:
             return self.read("assets.json")[name]
-        return shutil.copyfile(os.path.join(self._path, "blobs", name), to)
+        return shutil.copyfile(os.path.join(self._path, "blobs", name), output)
 
     def value(self, document: dict[str, Any]) -> Any:
         mesh: Any = self
