@@ -77,7 +77,7 @@ func TestSearchPage(t *testing.T) {
 		"":                                "Type a few words",
 		"docker":                          "Subprocesses and containers › Docker containers</a>",
 		"dockers":                         "<mark>docker</mark>",
-		"shedule":                         "have “schedule”. Showing the top 30.",
+		"shedule":                         "contain “schedule”. Showing the top 30.",
 		"docker xylophone":                "only some of the words in “docker xylophone”",
 		"xylophone":                       "Nothing was found for “xylophone”",
 		"?!":                              "Nothing was found for “?!”",

@@ -14,15 +14,15 @@ func TestParseLimits(t *testing.T) {
 	}
 	for item, want := range map[string]string{
 		"memory=2x":                  `"2x" is not a valid size, such as 512M or 2G`,
-		"memory=":                    `"" is not a size`,
-		"memory=-1G":                 "is not a size",
-		"memory=99999999999999T":     "is not a size",
+		"memory=":                    `"" is not a valid size`,
+		"memory=-1G":                 "is not a valid size",
+		"memory=99999999999999T":     "is not a valid size",
 		"memory=1M":                  "at least 32M",
 		"cpu=fast":                   `"fast" is not an integer`,
 		"cpu=0":                      "at least 1",
 		"files=3":                    "at least 32",
 		"disk=1":                     "valid limits are memory, cpu and files",
-		"memory":                     `"" is not a size`,
+		"memory":                     `"" is not a valid size`,
 		"files=99999999999999999999": "is not an integer",
 	} {
 		_, err := ParseLimits([]string{"cpu=1", item})

@@ -61,7 +61,7 @@ var mutations = []mutation.Bug{
 	{"a received event stays in its queue", "EventSimulator$", "scheduler/eventwaits.go", "d.removeEvent(e)", "_ = e"},
 	{"a withdrawn wait drops its event", "EventSimulator$", "scheduler/eventwaits.go", "\tif r != nil {\n\t\td.offerEvent", "\tif false {\n\t\td.offerEvent"},
 	{"a finished step keeps its waits", "EventSimulator$", "scheduler/results.go", "d.closeEventWaits(e, next)", ""},
-	{"a replay withdraws its waits", "EventSimulator$", "scheduler/eventwaits.go", " || next != nil && next.ReplaysFrom > 0", ""},
+	{"a replay withdraws its waits", "EventSimulator$", "scheduler/eventwaits.go", " || next != nil && next.ReplayFrom > 0", ""},
 	{"a retry extends the deadline of a wait", "EventSimulator$", "scheduler/eventwaits.go", "min(w.Deadline, old.Event.Deadline)", "max(w.Deadline, old.Event.Deadline)"},
 	{"a derived workspace shares an open wait", "EventSimulator$", "scheduler/eventwaits.go", " && (in.Workspace == caller.Workspace || in.Response != nil)", ""},
 	{"timers fire early", "", "scheduler/timers.go", "next == nil || next.ExecuteAfter > b.Now", "next == nil"},

@@ -69,7 +69,7 @@ assert.throws(
   /2026-02-01 for 1 February, or 2026-01-02 for 2 January/,
 );
 for (const input of ["30.02.2026", "31.12.26", "2026-13-01", "soon"]) {
-  assert.throws(() => parseDate(input), /not a date/, input);
+  assert.throws(() => parseDate(input), /not a valid date/, input);
 }
 
 process.stdout.write("passed");
