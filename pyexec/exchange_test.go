@@ -107,6 +107,10 @@ func (h *scriptHost) AwaitEvent(_ EventRequest, reply func(EventReply, error)) {
 	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the script has no events"})
 }
 
+func (h *scriptHost) ConsumeEvent(_ EventRequest, reply func(EventReply, error)) {
+	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the script has no events"})
+}
+
 func (h *scriptHost) SendEvent(_ EventRequest, reply func(EventReply, error)) {
 	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the script has no events"})
 }

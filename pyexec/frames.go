@@ -65,6 +65,7 @@ var handlers = map[string]messageHandler{
 	"state":            {request: true, code: "state_error", handle: onState},
 	"submit_input":     {request: true, code: "input_error", handle: onInput},
 	"await_event":      {request: true, code: "event_error", handle: onEvent(Caller.AwaitEvent)},
+	"consume_event":    {request: true, code: "event_error", handle: onEvent(Caller.ConsumeEvent)},
 	"send_event":       {request: true, code: "event_error", handle: onEvent(Caller.SendEvent)},
 	"suspend":          {request: true, code: "suspend_error", handle: onSuspend},
 	"persist_asset":    {request: true, code: "persist_error", handle: onPersistAsset},

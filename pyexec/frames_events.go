@@ -2,7 +2,8 @@ package pyexec
 
 import "encoding/json"
 
-// EventRequest waits for an event (await_event) or sends one (send_event).
+// EventRequest waits for an event (await_event), consumes it (consume_event) or sends one
+// (send_event).
 type EventRequest struct {
 	Number int64  `json:"-"`
 	Key    string `json:"key"`
@@ -12,9 +13,13 @@ type EventRequest struct {
 	Position string `json:"position"`
 	Iteration
 
-	// Timeout and Continues are as in scheduler.AwaitEvent.
-	Timeout   *int64 `json:"timeout_ms"`
-	Continues string `json:"continues"`
+	// Timeout, Continues and SkipBefore are as in scheduler.AwaitEvent.
+	Timeout    *int64 `json:"timeout_ms"`
+	Continues  string `json:"continues"`
+	SkipBefore int    `json:"skip_before"`
+
+	// Input is as in scheduler.ConsumeEvent.
+	Input string `json:"input"`
 
 	// Value and IdempotencyKey are as in scheduler.EmitEvent.
 	Value          Value  `json:"value"`
@@ -24,7 +29,11 @@ type EventRequest struct {
 // EventReply identifies the input of a wait, or the event that was sent.
 type EventReply struct {
 	ID    string `json:"id"`
-	Stale bool   `json:"stale,omitempty"` // as in scheduler.AwaitEvent and scheduler.EmitEvent
+	Stale bool   `json:"stale,omitempty"` // as in the scheduler's request
+	// Void, Consumed and Order are as in scheduler.WaitAnswer.
+	Void     bool    `json:"void,omitempty"`
+	Consumed bool    `json:"consumed,omitempty"`
+	Order    []int64 `json:"order,omitempty"`
 }
 
 // onEvent returns a message handler that calls the given method of Caller.

@@ -25,6 +25,7 @@ type Caller interface {
 	Label(labels map[string]string, reply func(error)) // "" removes a label
 	Input(req InputRequest, reply func(InputReply, error))
 	AwaitEvent(req EventRequest, reply func(EventReply, error))
+	ConsumeEvent(req EventRequest, reply func(EventReply, error))
 	SendEvent(req EventRequest, reply func(EventReply, error))
 	Suspend(req SuspendRequest, reply func(error)) // after a successful reply the host kills the execution
 	SaveCheckpoints(update CheckpointUpdate, done func())

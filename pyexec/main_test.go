@@ -320,6 +320,10 @@ func (h *testHost) AwaitEvent(_ EventRequest, reply func(EventReply, error)) {
 	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the test host has no events"})
 }
 
+func (h *testHost) ConsumeEvent(_ EventRequest, reply func(EventReply, error)) {
+	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the test host has no events"})
+}
+
 func (h *testHost) SendEvent(_ EventRequest, reply func(EventReply, error)) {
 	reply(EventReply{}, &RequestError{Code: "event_error", Message: "the test host has no events"})
 }

@@ -20,7 +20,7 @@ const (
 	// are blobs, which do not count.
 	maxPendingEvents = 100_000
 	maxPendingBytes  = 64 << 20
-	// maxEventBytes limits one value, as counted by sizeOf.
+	// maxEventBytes limits one value, as counted by storedSize.
 	maxEventBytes = 64 << 10
 )
 
@@ -113,7 +113,7 @@ func (d *decision) sendEvent(e state.Event, idempotencyKey string) (answer Answe
 	return answer, nil
 }
 
-func eventSize(e *state.Event) int { return len(e.Key) + sizeOf([]state.Value{e.Value}) }
+func eventSize(e *state.Event) int { return len(e.Key) + storedSize(e.Value) }
 
 // offerEvent delivers an event to the oldest live wait for its key, and returns that wait's run. If
 // no such wait exists, it queues the event and returns "".

@@ -160,3 +160,105 @@ func TestRewindKeepsTheRemainingTimeOfEvents(t *testing.T) {
 		t.Errorf("the wait ends after %d ms and the event after %d ms", deadline-start-1, expiry-start-1)
 	}
 }
+
+// pendingEvents returns the values of the unconsumed events, once all sweeps have finished.
+func (r *rig) pendingEvents() (values []string) {
+	r.drain()
+	for e := range r.store.View().Events(r.workspace()) {
+		values = append(values, string(e.Value.Data))
+	}
+	return values
+}
+
+// More events than fit in a log entry reach a step that has no process.
+func TestCancelledStepReturnsUnconsumedEvents(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root, count := r.startRoot(), 2*state.MaxEntry/(maxEventBytes/2)
+	suspension := &Suspend{Session: "S1", Execution: root, Delay: 1000}
+	for number := range int64(count) {
+		id := r.ok(eventWait(root, "k", number+1)).InputID
+		suspension.Handles = append(suspension.Handles, state.Reference{Kind: state.KindInput, ID: id})
+	}
+	r.ok(suspension)
+	var want []string
+	for number := range count {
+		want = append(want, strconv.Itoa(number+1)+strings.Repeat("0", maxEventBytes/2))
+		r.ok(r.eventFor("k", want[number]))
+	}
+	r.ok(&Cancel{Workspace: r.workspace(), Execution: root})
+	if got := r.pendingEvents(); !slices.Equal(got, want) {
+		t.Errorf("%d events are in the queue, want all %d in order", len(got), count)
+	}
+}
+
+func TestRepairClosesEventWaits(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.startRoot()
+	r.ok(eventWait(root, "paid:7", 1))
+	r.ok(r.repair(root, ""))
+	if run := r.ok(r.eventFor("paid:7", "1")).RunID; run != "" {
+		t.Errorf("the wait of the superseded attempt in %s received the event", run)
+	}
+}
+
+func TestGeneratorClosesEventWaits(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(r *rig, e string) Request{
+		"cancelled": func(r *rig, e string) Request { return &Cancel{Workspace: r.workspace(), Execution: e} },
+		"lost":      func(_ *rig, e string) Request { return &EndLease{Session: "S1", Execution: e} },
+	} {
+		r := newRig(t)
+		generator := r.ok(call("S1", r.startRoot(), 1)).ExecutionID
+		stream := r.ok(&OpenStream{Session: "S1", Execution: generator}).Stream
+		r.ok(reportValue("S1", generator, `{"type":"stream","id":"`+stream+`"}`))
+		id := r.ok(eventWait(generator, "k", 1)).InputID
+		r.ok(end(r, generator))
+		if r.waitInput(id).Response == nil {
+			t.Errorf("the wait of a %s generator is still open", name)
+		}
+	}
+}
+
+func TestEventSizeIncludesSealedValue(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	send := r.eventFor("k", "1")
+	send.Value.Sealed = &state.Value{Data: make([]byte, maxEventBytes)}
+	r.refused(CodeTooLarge, send)
+}
+
+func TestRerunKeepsHandledEventTimeout(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name, raises, want string
+		failsBefore        bool
+		keep               *bool
+	}{
+		{"the timeout is raised again", "TimeoutError", "winner empty", false, nil},
+		{"a handled failure precedes it", "ValueError", "winner empty", true, nil},
+		{"failures are discarded", "ValueError", "", true, new(false)},
+	} {
+		r := newRig(t)
+		root := r.startDurableRun()
+		if tt.failsBefore {
+			notify := r.ok(recordedCall(root, 1, "1")).ExecutionID
+			r.ok(failed("S1", notify, state.ResultError))
+			r.observe(root, 2, state.Observation{ID: 1, Kind: state.ObservedFailure, Key: notify})
+		}
+		id := r.ok(eventWait(root, "paid", 2)).InputID
+		r.observe(root, 3, state.Observation{ID: 2, Kind: state.ObservedWinner, Key: id}, state.Observation{ID: 3, Kind: state.ObservedEmpty, Key: "timeout " + id})
+		r.ok(reportValue("S1", r.ok(recordedCall(root, 3, "2")).ExecutionID, "1"))
+		for range 2 { // the second attempt makes no new call
+			r.now += 10
+			r.ok(&ReportResult{Session: "S1", Execution: root, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: tt.raises}}})
+			rerun := r.rerun(r.execution(root).ID().StepID().String())
+			rerun.KeepFailures = tt.keep
+			root = r.ok(rerun).ExecutionID
+			if _, kinds := r.historyOf(root); kinds != tt.want {
+				t.Errorf("%s: %s replays %q, want %q", tt.name, root, kinds, tt.want)
+			}
+		}
+	}
+}

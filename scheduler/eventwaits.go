@@ -3,6 +3,8 @@ package scheduler
 import (
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -11,9 +13,13 @@ import (
 // that ends the step.
 const maxEventWaits = 500
 
+// maxSkippedWaits bounds the work of one AwaitEvent.
+const maxSkippedWaits = 2000
+
 // AwaitEvent creates an input that receives the next event with a key, or reuses the input that an
-// earlier attempt created for the same call (RULES.md 15). It sets Answer.InputID. Answer.Stale
-// reports that the step was retried, rerun or restarted by suspend() since the input was created.
+// earlier attempt created for the same call (RULES.md 15). It sets Answer.InputID and Answer.Wait.
+// Answer.Stale reports that the step was retried, rerun or restarted by suspend() since the input
+// was created.
 type AwaitEvent struct {
 	EventCall
 	// Timeout is in milliseconds, or nil for none.
@@ -21,6 +27,21 @@ type AwaitEvent struct {
 	// Continues is the ID of a withdrawn wait of the same step, or "". The new wait keeps its
 	// deadline and its place among the waits for the key.
 	Continues string `codec:",omitempty"`
+	// SkipBefore allows skipping the void waits whose input number is lower. Each one increments
+	// the number at the end of Call.
+	SkipBefore int `codec:",omitempty"`
+}
+
+// WaitAnswer describes the input that AwaitEvent returns.
+type WaitAnswer struct {
+	// Skipped is the number of waits that were skipped.
+	Skipped int `codec:"s,omitempty"`
+	// Void reports that the wait was withdrawn or has a stale timeout, so the caller waits again.
+	Void bool `codec:"v,omitempty"`
+	// Consumed reports that an attempt has consumed the outcome.
+	Consumed bool `codec:"c,omitempty"`
+	// Order sorts the waits of earlier attempts by when they ended. It is empty for other waits.
+	Order []int64 `codec:"o,omitempty"`
 }
 
 func (r *AwaitEvent) session() *string { return &r.Session }
@@ -36,17 +57,57 @@ func (r *AwaitEvent) decide(d *decision) (Answer, error) {
 	if r.Timeout != nil && (*r.Timeout < 0 || *r.Timeout > maxBackoff) {
 		return Answer{}, refuse(CodeBadRequest, "the timeout is %d ms: it must be between 0 and 100 years", *r.Timeout)
 	}
-	step, key := caller.ID().StepID(), r.identity(d, caller)
-	// A derived workspace may read the outcome of a wait in its base workspace, but cannot share an
-	// open wait.
-	if in := d.findInput(caller, key, d.InputByKey); in != nil && (in.Workspace == caller.Workspace || in.Response != nil) {
-		if in.Execution != r.Execution {
-			d.Put(&state.Hit{Parent: r.Execution, Request: r.Number, Input: in.ID().String()})
-		}
-		return Answer{InputID: in.ID().String(), Stale: d.isStaleWait(in, caller)}, nil
+	wait, skipped := *r, 0
+	in := wait.find(d, caller)
+	for in != nil && skipped < maxSkippedWaits && in.Number < r.SkipBefore && d.isVoidWait(in, caller) {
+		wait.Call, wait.Continues = nextCall(wait.Call), in.ID().String()
+		in, skipped = wait.find(d, caller), skipped+1
 	}
+	if in == nil {
+		if in, err = wait.create(d, caller); err != nil {
+			return Answer{}, err
+		}
+	} else if in.Execution != r.Execution {
+		d.Put(&state.Hit{Parent: r.Execution, Request: r.Number, Input: in.ID().String()})
+	}
+	stale := d.isStaleWait(in, caller)
+	if in.Response == nil {
+		d.fillWait(in)
+	} else if stale && in.HasUnconsumedEvent() { // its sweep is still pending
+		d.withdrawWait(in)
+	}
+	in = d.Input(in.ID())
+	answer := &WaitAnswer{Skipped: skipped, Void: d.isVoidWait(in, caller), Consumed: in.Event.Consumed}
+	if in.Response != nil && in.Execution != r.Execution {
+		answer.Order = []int64{in.Response.CreatedAt, in.Event.Number}
+		if in.Response.Type == state.ResponseTimedOut { // its timer may have fired late
+			answer.Order[0] = in.Event.Deadline
+		}
+	}
+	return Answer{InputID: in.ID().String(), Stale: stale, Wait: answer}, nil
+}
+
+// find returns the input that an earlier attempt created for the call, or nil. A derived workspace
+// may read the final outcome of a wait in its base workspace, but cannot share any other wait.
+func (r *AwaitEvent) find(d *decision, caller *state.Execution) *state.Input {
+	in := d.findInput(caller, r.identity(d, caller), d.InputByKey)
+	if in != nil && in.Workspace != caller.Workspace && (in.Response == nil || in.HasUnconsumedEvent()) {
+		return nil
+	}
+	return in
+}
+
+// nextCall increments the number at the end of an EventCall.Call.
+func nextCall(call string) string {
+	name := strings.TrimRight(call, "0123456789")
+	ordinal, _ := strconv.Atoi(call[len(name):])
+	return name + strconv.Itoa(ordinal+1)
+}
+
+func (r *AwaitEvent) create(d *decision, caller *state.Execution) (*state.Input, error) {
+	step := caller.ID().StepID()
 	if len(slices.Collect(d.EventWaitsByStep(step, caller.Workspace))) >= maxEventWaits {
-		return Answer{}, refuse(CodeTooLarge, "a step can wait for at most %d events at a time: wait for them sequentially, or in separate tasks", maxEventWaits)
+		return nil, refuse(CodeTooLarge, "a step can wait for at most %d events at a time: wait for them sequentially, or in separate tasks", maxEventWaits)
 	}
 	if d.EventWaiter(step, caller.Workspace) == nil {
 		d.Put(&state.EventWaiter{Run: step.Run, Step: step.Number, Workspace: caller.Workspace})
@@ -54,20 +115,24 @@ func (r *AwaitEvent) decide(d *decision) (Answer, error) {
 	run := *d.Run(caller.Run)
 	run.Inputs++
 	d.Put(&run)
-	in := &state.Input{Run: run.ID, Number: run.Inputs, Workspace: caller.Workspace, Execution: r.Execution, Request: r.Number, Key: key,
+	in := &state.Input{Run: run.ID, Number: run.Inputs, Workspace: caller.Workspace, Execution: r.Execution, Request: r.Number, Key: r.identity(d, caller),
 		CreatedAt: d.now, Event: r.newWait(d, caller)}
 	d.Put(in)
-	for e := range d.EventsByKey(caller.Workspace, r.Key) {
+	return in, nil
+}
+
+// fillWait ends an open wait if its queue has an event, or if its deadline has passed.
+func (d *decision) fillWait(in *state.Input) {
+	for e := range d.EventsByKey(in.Workspace, in.Event.Key) {
 		if e.ExpiresAt > d.now && (in.Event.Deadline == 0 || e.CreatedAt <= in.Event.Deadline) {
 			d.removeEvent(e)
 			d.deliverEvent(in, e)
-			return Answer{InputID: in.ID().String()}, nil
+			return
 		}
 	}
 	if pastDeadline(in.Event, d.now) {
 		d.endInput(in, &state.Response{Type: state.ResponseTimedOut})
 	}
-	return Answer{InputID: in.ID().String()}, nil
 }
 
 func (r *AwaitEvent) newWait(d *decision, caller *state.Execution) *state.EventWait {
@@ -98,6 +163,12 @@ func (d *decision) isStaleWait(in *state.Input, caller *state.Execution) bool {
 	return in.Workspace != caller.Workspace || in.Event.Step != caller.Step || waiter != nil && in.Number <= waiter.Stale
 }
 
+// isVoidWait reports whether a wait has ended without an outcome that applies to caller.
+func (d *decision) isVoidWait(in *state.Input, caller *state.Execution) bool {
+	r := in.Response
+	return r != nil && (r.Type == state.ResponseCancelled || r.Type == state.ResponseTimedOut && d.isStaleWait(in, caller))
+}
+
 func pastDeadline(w *state.EventWait, now int64) bool { return w.Deadline != 0 && w.Deadline <= now }
 
 // EventReceiver returns the unfinished attempt that reads the outcome of an open wait, or nil if
@@ -125,39 +196,6 @@ func (d *decision) deliverEvent(in *state.Input, e *state.Event) {
 	wait.Number, wait.SentAt, wait.Sender = e.Number, e.CreatedAt, e.Sender
 	received.Event = &wait
 	d.endInput(&received, &state.Response{Type: state.ResponseEvent, Value: &value, CreatedBy: e.CreatedBy})
-}
-
-// withdrawWait ends a wait whose outcome its step will not read. An event that it has already
-// received goes to the next wait, or back to its place in the queue.
-func (d *decision) withdrawWait(caller *state.Execution, in *state.Input) {
-	r := in.Response
-	if in.Run != caller.Run || in.Workspace != caller.Workspace || r != nil && r.Type != state.ResponseEvent {
-		return
-	}
-	withdrawn, wait := *in, *in.Event
-	wait.Number, wait.SentAt, wait.Sender = 0, 0, ""
-	withdrawn.Event = &wait
-	d.endInput(&withdrawn, &state.Response{Type: state.ResponseCancelled})
-	if r != nil {
-		d.offerEvent(&state.Event{Workspace: in.Workspace, Key: wait.Key, Number: in.Event.Number, Value: *r.Value,
-			CreatedAt: in.Event.SentAt, CreatedBy: r.CreatedBy, Sender: in.Event.Sender})
-	}
-}
-
-// closeEventWaits withdraws the open waits of a step whose attempt has ended, unless the next
-// attempt continues them.
-func (d *decision) closeEventWaits(e, next *state.Execution) {
-	step := e.ID().StepID()
-	waiter := d.EventWaiter(step, e.Workspace)
-	if waiter == nil || next != nil && next.ReplayFrom > 0 {
-		return
-	}
-	for _, in := range slices.Collect(d.EventWaitsByStep(step, e.Workspace)) {
-		d.endInput(in, &state.Response{Type: state.ResponseCancelled})
-	}
-	closed := *waiter
-	closed.Stale = d.Run(e.Run).Inputs
-	d.Put(&closed)
 }
 
 // eventReason returns the Cause.Reason of an open wait.

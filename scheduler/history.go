@@ -62,7 +62,7 @@ func HistoryThrough(v *state.View, e *state.Execution) *History {
 	r := replayFor(v, e)
 	r.add(e)
 	h := r.history()
-	r.retry(false, timedOut(e))
+	r.retry(false, false, timedOut(e))
 	h.Forgotten = r.discardedFailure
 	return h
 }
@@ -80,6 +80,8 @@ func (p position) compare(q position) int {
 type positionedObservation struct {
 	state.Observation
 	at position
+	// pinned marks the timeout of a wait for an event that a call has followed.
+	pinned bool
 }
 
 type positionedCall struct {
@@ -157,7 +159,7 @@ func (r *replay) add(e *state.Execution) {
 	for row := range r.v.Observations(e.ID()) {
 		if batch = append(batch, row.List...); !row.More {
 			for _, o := range batch {
-				r.observe(positionedObservation{o, position{e.Attempt, o.Request}})
+				r.observe(positionedObservation{Observation: o, at: position{e.Attempt, o.Request}})
 			}
 			batch = nil
 		}
@@ -219,7 +221,7 @@ func (r *replay) restart(prev, next *state.Execution) {
 		r.calls = nil
 	default:
 		r.suspensions = 0
-		r.retry(next.KeepFailures || r.strict && !next.ForgetFailures, next.ForgetFailures || timedOut(prev))
+		r.retry(next.KeepFailures || r.strict && !next.ForgetFailures, next.ForgetFailures, next.ForgetFailures || timedOut(prev))
 	}
 	if prev.Code != next.Code || prev.Files != next.Files && next.Files != "" && prev.Files != "" || next.Repair != nil && len(next.Repair.OldArguments) > 0 {
 		r.calls = nil // different code or arguments may make different calls, from different call sites
@@ -241,8 +243,10 @@ func (r *replay) discard(drop func(positionedObservation) bool) {
 
 // retry discards the history from the first unsuccessful step onward, so that the step runs again.
 // If keep is set, failures that were followed by calls are kept. If timeout is set and there is no
-// other failure, the last empty poll or timer counts as a failure.
-func (r *replay) retry(keep, timeout bool) {
+// other failure, the last empty poll or timer counts as a failure. Handled timeouts of events are
+// kept unless forget is set.
+func (r *replay) retry(keep, forget, timeout bool) {
+	r.pinEventTimeouts(!forget)
 	losers := map[string]bool{} // cancelling them was intentional, not a failure
 	uncaught := map[string]bool{}
 	r.discard(func(o positionedObservation) bool {
@@ -267,7 +271,9 @@ func (r *replay) retry(keep, timeout bool) {
 		return r.unsuccessful(handle) && !losers[handle] && !(keep && handled[handle] && !wasRerun(r.v, handle, r.asOf))
 	})
 	for i := len(r.observed) - 1; i >= 0 && cut < 0 && timeout && !keep; i-- {
-		if o := r.observed[i]; o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer {
+		if o := r.observed[i]; o.pinned {
+			break
+		} else if o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer {
 			if cut = i; r.hasLaterEffect(o) {
 				r.discardedFailure = r.describe(o)
 			}
@@ -283,20 +289,43 @@ func (r *replay) retry(keep, timeout bool) {
 		r.calls = r.calls[:r.callsBefore(first.at)]
 		n, _ := slices.BinarySearchFunc(r.effects, first.at, position.compare)
 		r.effects = r.effects[:n]
-		r.observed = r.observed[:cut]
+		pinned := slices.DeleteFunc(r.observed[cut:], func(o positionedObservation) bool { return !o.pinned })
+		r.observed = r.observed[:cut+len(pinned)]
 	}
 	// Replaying a timeout or a clock reading on which no call depends would only make the next
 	// attempt fail in the same way. A task also repeats its sleeps, but a workflow need not wait
 	// for days again.
 	r.discard(func(o positionedObservation) bool {
 		timed := o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow || o.Kind == state.ObservedPeek
-		return !r.hasLaterEffect(o) && (timed || o.Kind == state.ObservedSleep && !r.isRoot)
+		return !o.pinned && !r.hasLaterEffect(o) && (timed || o.Kind == state.ObservedSleep && !r.isRoot)
 	})
 	// Failed calls and calls without a memo key are made again. They return new handles, so calls
 	// that take those handles get new arguments.
 	r.calls = slices.DeleteFunc(r.calls, func(c positionedCall) bool {
 		return c.MemoKey == "" || refersToCalls(c.Step) || r.unsuccessful(c.firstExecution())
 	})
+}
+
+// pinEventTimeouts pins or unpins the timeouts of events that were followed by calls, along with
+// the selects that they won. Waiting again could take an event whose absence was compensated for.
+func (r *replay) pinEventTimeouts(pin bool) {
+	waits := map[string]bool{}
+	for _, o := range r.observed {
+		if input := o.timedOutWait(); input != "" && (o.pinned || r.hasLaterEffect(o)) {
+			waits[input] = pin
+		}
+	}
+	for i, o := range r.observed {
+		r.observed[i].pinned = waits[o.timedOutWait()] || o.Kind == state.ObservedWinner && waits[o.Key]
+	}
+}
+
+// timedOutWait returns the input of the wait for an event whose timeout o records, or "".
+func (o positionedObservation) timedOutWait() string {
+	if input, ok := strings.CutPrefix(o.Key, "timeout "); ok && o.Kind == state.ObservedEmpty {
+		return input
+	}
+	return ""
 }
 
 // handle returns the execution, input or failed stream that an observation refers to, or "".

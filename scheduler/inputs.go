@@ -261,7 +261,9 @@ func (d *decision) cancelInput(caller *state.Execution, handle string) bool {
 		return false
 	}
 	if in := VisibleInput(&d.View, caller.Workspace, handle); in != nil && in.Event != nil {
-		d.withdrawWait(caller, in)
+		if in.Run == caller.Run && in.Workspace == caller.Workspace {
+			d.withdrawWait(in)
+		}
 	} else if in != nil && in.Response == nil {
 		d.endInput(in, &state.Response{Type: state.ResponseCancelled})
 	}

@@ -27,6 +27,13 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	}
 	first := d.Execution(state.ExecutionID{Run: parent.Run, Step: parent.Step, Attempt: cmp.Or(parent.ReplayFrom, parent.Attempt)})
 	keep := first.KeepFailures || d.Run(parent.Run).Strict && !first.ForgetFailures
+	if inner != call && !d.Run(parent.Run).Strict && !d.Run(inner.Run).Strict && inner.Result != nil && inner.Result.Type != state.ResultValue {
+		if name, err := d.outdatedVariable(inner); err != nil {
+			d.record(parent, &Observed{Warning: step.Target + " cannot resume, because state " + name + " has changed since it was read. " +
+				"It therefore restarts from scratch, and its completed calls are rerun."})
+			return nil, nil
+		}
+	}
 	switch {
 	case !compensated(&d.View, inner):
 	case keep:
@@ -93,7 +100,7 @@ func compensated(v *state.View, e *state.Execution) bool {
 	r.add(e)
 	for i := len(r.observed) - 1; i >= 0; i-- {
 		o := r.observed[i]
-		if o.Kind == state.ObservedUncaught {
+		if o.Kind == state.ObservedUncaught || o.timedOutWait() != "" { // a new step would wait again
 			return false
 		}
 		if o.Kind != state.ObservedFailure || r.skipped[o.ID] || !r.unsuccessful(o.Key) {

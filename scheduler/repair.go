@@ -289,6 +289,7 @@ func (d *decision) supersede(old, next *state.Execution) {
 		d.cancelStreams(old, "the step was repaired")
 		return
 	}
+	d.closeEventWaits(old, nil)
 	d.end(old, &state.Result{Type: state.ResultAbandoned, Reason: "the step was repaired", Retry: next.Attempt}, nil, 0)
 	if next.Repair != nil && next.Repair.ResultProvided {
 		d.cancelDescendants(d.resumedFrom(old).ID(), old.Attempt)

@@ -119,6 +119,7 @@ var kinds = []struct {
 	{112, "delete_event", func() Request { return &DeleteEvent{} }},            // events.go
 	{113, "await_event", func() Request { return &AwaitEvent{} }},              // eventwaits.go
 	{114, "call_event_webhook", func() Request { return &CallEventWebhook{} }}, // eventwebhooks.go
+	{115, "consume_event", func() Request { return &ConsumeEvent{} }},          // eventconsumption.go
 }
 
 // Name returns the name of a request, for logs.
@@ -190,6 +191,8 @@ type Answer struct {
 	// Event is the number of the event that was sent. See AwaitEvent and EmitEvent for Stale.
 	Event int64 `codec:"ev,omitempty"`
 	Stale bool  `codec:"es,omitempty"`
+	// Wait is the response to AwaitEvent.
+	Wait *WaitAnswer `codec:"ew,omitempty"`
 	// Calls is the response to ReadCalls.
 	Calls *Calls `codec:"cl,omitempty"`
 	// Variable is the response to ReadVariable and WriteVariable.

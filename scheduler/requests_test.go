@@ -138,8 +138,9 @@ func samples() []Request {
 		&SendEvent{RequestID: "q", Workspace: "W", Key: "k", Value: value, IdempotencyKey: "i"},
 		&EmitEvent{EventCall: EventCall{Session: "S", Execution: "R:1:1", Number: 1, Key: "k", Call: "c", Item: new(2)}, Value: value, IdempotencyKey: "i"},
 		&DeleteEvent{RequestID: "q", Workspace: "W", Event: 1},
-		&AwaitEvent{EventCall: EventCall{Session: "S", Execution: "R:1:1", Number: 1, Key: "k", Call: "c"}, Timeout: new(int64(2)), Continues: "R/i1"},
+		&AwaitEvent{EventCall: EventCall{Session: "S", Execution: "R:1:1", Number: 1, Key: "k", Call: "c"}, Timeout: new(int64(2)), Continues: "R/i1", SkipBefore: 3},
 		&CallEventWebhook{RequestID: "q", Webhook: "H", Sealed: []byte{1}, Delivery: "d", Key: "k", Value: value},
+		&ConsumeEvent{Session: "S", Execution: "R:1:1", Input: "R/i1"},
 	}
 }
 

@@ -47,6 +47,11 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 		// Whether the sweep would cancel the new attempt depends on how far it has progressed.
 		return Answer{}, refuse(CodeCancelled, "step %s is being cancelled through an ancestor: rerun it once the cancellation has finished", r.Step)
 	}
+	if id.Number == 1 && latest.Workspace == r.Workspace && latest.Result != nil && latest.Result.Type == state.ResultValue {
+		if _, err := d.outdatedVariable(latest); err != nil { // the attempt would turn a completed run into a failed one
+			return Answer{}, err
+		}
+	}
 	for e := range d.Attempts(id) {
 		if e.Workspace == r.Workspace && (e.Result == nil || d.spawned(e) != nil && Outcome(&d.View, e.ID()) == nil) {
 			d.cancel(e, "the step was rerun")

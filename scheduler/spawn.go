@@ -39,6 +39,17 @@ func sizeOf(values []state.Value) (bytes int) {
 	return bytes
 }
 
+// storedSize is like sizeOf, but includes the encrypted copies of values that contain secrets.
+func storedSize(values ...state.Value) int {
+	bytes := sizeOf(values)
+	for i := range values {
+		if sealed := values[i].Sealed; sealed != nil {
+			bytes += storedSize(*sealed)
+		}
+	}
+	return bytes
+}
+
 // spawn starts a run for a workflow call, with the call's arguments, tags, retries, cache and
 // timeout. Delay and defer apply before the start and have already been handled, except for the
 // interval of a recurrent workflow. The caller waits for the run's root, so the root is placed

@@ -133,8 +133,12 @@ func (d *decision) transferStreams(e, next *state.Execution) {
 
 // endStreams ends the streams that an execution has left open.
 func (d *decision) endStreams(e *state.Execution, ending *state.StreamEnd) {
-	for _, s := range d.openStreams(e) {
+	streams := d.openStreams(e)
+	for _, s := range streams {
 		d.endStream(s, ending)
+	}
+	if len(streams) > 0 && e.Result != nil && e.Result.Type == state.ResultValue {
+		d.closeEventWaits(e, nil) // a generator also waits after its result
 	}
 }
 

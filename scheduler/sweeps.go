@@ -34,7 +34,7 @@ func (b *batch) sweep() {
 			})
 			var tooLargeErr *state.TooLargeError
 			if errors.As(err, &tooLargeErr) && chunk > 1 { // waiters may become runs, which carry their arguments
-				chunk /= 2
+				chunk, done = chunk/2, false
 				continue
 			}
 			if errors.Is(err, state.ErrBatchFull) {
@@ -66,6 +66,8 @@ func (d *decision) advanceSweep(id string, limit int) (used int, done bool) {
 		used, done = d.sweepWake(s, limit)
 	case state.SweepErase:
 		used, done = d.sweepErase(s, limit)
+	case state.SweepEvents:
+		used, done = d.sweepEvents(s, limit)
 	default:
 		panic("sweep kind is unknown to this version: " + id)
 	}

@@ -19,7 +19,7 @@ const (
 	// milliseconds.
 	deletedVariableRetention = 30 * 24 * 3600 * 1000
 	// maxRunVariables and maxUncommittedBytes limit the number of a run's locks and the bytes of
-	// its writes as counted by sizeOf, because one log entry commits them all.
+	// its writes as counted by storedSize, because one log entry commits them all.
 	maxRunVariables     = 100
 	maxUncommittedBytes = 192 << 10
 )
@@ -105,19 +105,13 @@ func (d *decision) checkVariable(workspace, name string, value *state.Value) err
 		return refuse(CodeBadRequest, "state %s cannot hold a handle, a stream, a file or an asset, because those are deleted with their run: store the result or the bytes instead", name)
 	case size > maxVariableBytes:
 		return refuse(CodeTooLarge, "the value of state %s is %d bytes: the maximum is %d MiB. Store the data elsewhere, and its location in the state", name, size, maxVariableBytes>>20)
-	case sizeOf([]state.Value{*value}) > maxUncommittedBytes:
+	case storedSize(*value) > maxUncommittedBytes:
 		return refuse(CodeTooLarge, "the value of state %s has %d separately stored parts, such as bytes or arrays, which is too many: combine them", name, len(value.References))
 	}
 	if own := d.Variable(workspace, name); own != nil && own.Value != nil {
 		return nil
 	}
-	count := 0
-	for x := range d.Variables(workspace) {
-		if x.Value != nil {
-			count++
-		}
-	}
-	if count >= maxVariables {
+	if d.VariableCount(workspace) >= maxVariables {
 		return refuse(CodeTooLarge, "state %s cannot be added, because the workspace has the maximum of %d state values: delete some with 'coflux state delete'", name, maxVariables)
 	}
 	return nil
@@ -129,6 +123,11 @@ func (d *decision) addVersion(x *state.Variable) {
 	x.Version, x.SetAt = 1, d.now
 	if len(history) > 0 {
 		x.Version = history[0].Version + 1
+	}
+	if hadValue := len(history) > 0 && history[0].Value != nil; hadValue && x.Value == nil {
+		d.Put(&state.VariableCount{Workspace: x.Workspace, Values: d.VariableCount(x.Workspace) - 1})
+	} else if !hadValue && x.Value != nil {
+		d.Put(&state.VariableCount{Workspace: x.Workspace, Values: d.VariableCount(x.Workspace) + 1})
 	}
 	for _, old := range history[min(len(history), maxVariableVersions-1):] {
 		d.Delete(old)

@@ -99,7 +99,7 @@ func (r *WriteVariable) decide(d *decision) (Answer, error) {
 			uncommitted = append(uncommitted, other.Write.Value)
 		}
 	}
-	if sizeOf(uncommitted) > maxUncommittedBytes {
+	if storedSize(uncommitted...) > maxUncommittedBytes {
 		return Answer{}, refuse(CodeTooLarge, "state %s cannot be set, because the run would commit more than %d KiB of small values at once: combine them into one state", r.Name, maxUncommittedBytes>>10)
 	}
 	written := *lock
@@ -146,6 +146,19 @@ func sameValue(a, b *state.Value) bool {
 	}
 	key := func(v *state.Value) string { return argumentsKey("", "", Params{All: true}, []state.Value{*v}) }
 	return key(a) == key(b) && a.Pickle == b.Pickle
+}
+
+// outdatedVariable returns the name of a variable that another attempt of the ended workflow e
+// could not use, and the error that it would get. The error is nil if there is no such variable.
+func (d *decision) outdatedVariable(e *state.Execution) (string, error) {
+	for lock := range d.VariableLocks(e.Run, e.Workspace) {
+		if lock.Ticket == 0 && lock.Read > 0 && lock.Recurrence == e.RecurrenceStart {
+			if err := d.checkRerun(lock); err != nil {
+				return lock.Name, err
+			}
+		}
+	}
+	return "", nil
 }
 
 // checkRerun returns an error if a run that has released a lock must not use the variable again.

@@ -19,7 +19,7 @@ func (d *decision) acquire(e *state.Execution, name string, request int64) (lock
 	}
 	lock = d.VariableLock(e.Run, e.Workspace, name)
 	if lock == nil || lock.Ticket == 0 {
-		if lock, err = d.enqueue(e, name, request, lock); err != nil {
+		if lock, err = d.enqueue(e, name, request); err != nil {
 			return nil, false, err
 		}
 	}
@@ -40,15 +40,17 @@ func (d *decision) acquire(e *state.Execution, name string, request int64) (lock
 	return &granted, true, nil
 }
 
-// enqueue appends the run of e to the queue of a variable. released is the run's earlier use of the
-// variable, or nil.
-func (d *decision) enqueue(e *state.Execution, name string, request int64, released *state.VariableLock) (*state.VariableLock, error) {
+// enqueue appends the run of e to the queue of a variable.
+func (d *decision) enqueue(e *state.Execution, name string, request int64) (*state.VariableLock, error) {
 	if len(d.runLocks(e)) >= maxRunVariables {
 		return nil, refuse(CodeTooLarge, "state %s cannot be used, because the run already uses the maximum of %d: keep related values in one state, as a dict", name, maxRunVariables)
 	}
 	lock := &state.VariableLock{Run: e.Run, Workspace: e.Workspace, Name: name, Recurrence: e.RecurrenceStart, Ticket: 1, Handle: state.LockHandle(e.ID(), request)}
-	if released != nil && released.Recurrence == e.RecurrenceStart {
-		lock.Read, lock.Unverified, lock.Committed = released.Read, released.Read > 0, released.Committed
+	for w := range d.Lineage(e.Workspace) { // a rerun also reuses the results of its base workspace
+		if earlier := d.VariableLock(e.Run, w.ID, name); earlier != nil && earlier.Recurrence == e.RecurrenceStart {
+			lock.Read, lock.Unverified, lock.Committed = earlier.Read, earlier.Read > 0, earlier.Committed
+			break
+		}
 	}
 	if last := d.LastInVariableQueue(e.Workspace, name); last != nil {
 		if err := d.checkDeadlock(e, name); err != nil {
@@ -233,7 +235,7 @@ func (d *decision) settleVariables(e *state.Execution) {
 }
 
 // warnUnfinishedCalls adds a warning to a workflow that commits a variable while one of its calls
-// may still fail.
+// may still fail, or has failed unnoticed.
 func (d *decision) warnUnfinishedCalls(e *state.Execution, name string) {
 	var calls []state.StepID
 	for s := range d.Children(e.ID()) {
@@ -244,12 +246,26 @@ func (d *decision) warnUnfinishedCalls(e *state.Execution, name string) {
 			calls = append(calls, id.StepID())
 		}
 	}
-	for _, id := range calls {
-		if call := d.LatestAttempt(id); call != nil && Outcome(&d.View, call.ID()) == nil {
-			e.Warnings = append(slices.Clone(e.Warnings), fmt.Sprintf("%s returned and committed state %s while %s was still in progress. "+
-				"If that call fails, the state keeps its new value: wait for its result() before returning.", e.Target, name, call.Target))
-			return
+	awaited := map[state.StepID]bool{}
+	for dependency := range d.Dependencies(e.ID()) {
+		if id, ok := state.ParseExecutionID(dependency.On); ok {
+			awaited[id.StepID()] = true
 		}
+	}
+	for _, id := range calls {
+		call, problem := d.LatestAttempt(id), ""
+		if call == nil {
+			continue
+		}
+		if outcome := Outcome(&d.View, call.ID()); outcome == nil {
+			problem = "while " + call.Target + " was still in progress. If that call fails, the state keeps its new value"
+		} else if outcome.Type != state.ResultValue && outcome.Type != state.ResultCancelled && !awaited[id] {
+			problem = "although " + call.Target + " had failed. The failure went unnoticed"
+		} else {
+			continue
+		}
+		e.Warnings = append(slices.Clone(e.Warnings), fmt.Sprintf("%s returned and committed state %s %s: wait for its result() before returning.", e.Target, name, problem))
+		return
 	}
 }
 

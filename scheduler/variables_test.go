@@ -183,10 +183,14 @@ func TestRerunDetectsChangedVariable(t *testing.T) {
 	e = r.rerun(e)
 	commit(e, "6")
 	commit(r.start(state.Options{}), "5")
-	e = r.rerun(e)
-	r.wantRefusal(r.read(e, "a"), "already committed")
+	r.wantRefusal(r.rig.rerun(r.execution(e).ID().StepID().String()), "already committed")
 	r.ok(r.set("a", "5"))
-	r.wantResponse(r.read(e, "a"), "5")
+	e = r.rerun(e)
+	commit(r.start(state.Options{}), "5")
+	r.wantRefusal(r.read(e, "a"), "already committed")
+	r.ok(failed("S1", e, state.ResultError))
+	r.ok(r.set("a", "5"))
+	r.wantResponse(r.read(r.rerun(e), "a"), "5")
 }
 
 func TestEachRecurrenceCommitsAndQueuesAgain(t *testing.T) {
@@ -376,17 +380,14 @@ func TestVariableLimits(t *testing.T) {
 	r.ok(reportValue("S1", e, "0"))
 	r.wantCommitted(r.w, name(maxRunVariables-1), large)
 
-	scratch := r.store.Scratch()
-	for i := maxRunVariables; i < maxVariables; i++ {
-		if i%1000 == 0 {
-			r.apply(scratch)
-			scratch = r.store.Scratch()
-		}
-		_ = scratch.Try(func(tx *state.Tx) error {
-			tx.Put(&state.Variable{Workspace: r.w, Name: fmt.Sprint(i), Version: 1, Value: &state.Value{Data: []byte("1")}})
-			return nil
-		})
+	if count := r.store.View().VariableCount(r.w); count != maxRunVariables {
+		t.Errorf("%d values are counted, want %d", count, maxRunVariables)
 	}
+	scratch := r.store.Scratch()
+	_ = scratch.Try(func(tx *state.Tx) error {
+		tx.Put(&state.VariableCount{Workspace: r.w, Values: maxVariables})
+		return nil
+	})
 	r.apply(scratch)
 	r.refused(CodeTooLarge, r.set("new", "1"))
 	r.ok(r.set(name(0), "1"))
@@ -408,15 +409,88 @@ func (r *variableRig) apply(scratch *state.Scratch) {
 func TestCommitWarnsOfUnfinishedCalls(t *testing.T) {
 	t.Parallel()
 	r := newVariableRig(t)
-	for _, finished := range []bool{true, false} {
+	for outcome, want := range map[string]string{"running": "still in progress", "value": "", "error": "had failed", "handled": "", "cancelled": ""} {
 		e := r.start(state.Options{})
-		if task := r.ok(call("S1", e, 1)).ExecutionID; finished {
+		switch task := r.ok(call("S1", e, 1)).ExecutionID; outcome {
+		case "value":
 			r.ok(reportValue("S1", task, "0"))
+		case "cancelled":
+			r.ok(&Cancel{Workspace: r.w, Execution: task})
+		case "handled":
+			r.ok(&AddDependency{Session: "S1", Execution: e, On: []string{task}})
+			fallthrough
+		case "error":
+			r.failAll(task)
 		}
 		r.ok(r.write(e, "a", "1"))
 		r.ok(reportValue("S1", e, "0"))
-		if warnings := r.execution(e).Warnings; (len(warnings) == 0) != finished {
-			t.Errorf("finished = %t: the warnings are %q", finished, warnings)
+		if got := strings.Join(r.execution(e).Warnings, " "); (got == "") != (want == "") || !strings.Contains(got, want) {
+			t.Errorf("%s: the warnings are %q, want %q", outcome, got, want)
 		}
 	}
+}
+
+func TestFailedChildWorkflowRestartsIfItsStateHasChanged(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ changed, strict bool }{{false, false}, {true, false}, {true, true}} {
+		r := newVariableRig(t)
+		r.ok(r.set("a", "5"))
+		parent := r.start(state.Options{Durable: true})
+		r.ok(&SaveCheckpoints{Session: "S1", Execution: parent, Observed: &Observed{Strict: &tt.strict}})
+		callChild := func() string {
+			c := recordedCall(parent, 1, "1")
+			c.Target, c.Type, c.Durable = "flow", state.TypeWorkflow, true
+			id := r.ok(c).ExecutionID
+			r.drain()
+			return r.execution(id).Result.Link
+		}
+		first := callChild()
+		r.ok(r.read(first, "a"))
+		r.failAll(r.ok(recordedCall(first, 9, "2")).ExecutionID, first, parent)
+		if tt.changed {
+			r.ok(r.set("a", "6"))
+		}
+		r.now += 10
+		parent = r.rerun(parent)
+		switch second := callChild(); {
+		case tt.strict:
+			r.wantRefusal(r.read(second, "a"), "was changed by")
+		case tt.changed:
+			if r.wantResponse(r.read(second, "a"), "6"); len(r.execution(parent).Warnings) != 1 {
+				t.Errorf("the warnings are %q, want one about the restart", r.execution(parent).Warnings)
+			}
+		case second != secondAttempt(first):
+			t.Errorf("%s was not resumed: the call went to %s", first, second)
+		}
+	}
+}
+
+func TestRerunInDerivedWorkspaceDetectsChangedVariable(t *testing.T) {
+	t.Parallel()
+	r := newVariableRig(t)
+	derived := r.ok(&CreateWorkspace{Project: "p", Name: "derived", Base: r.w, Ensure: true}).WorkspaceID
+	r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "n2", NodeName: "n2", Boot: "1", Slots: 8})
+	r.markReady("S2", derived)
+	r.ok(r.set("a", "5"))
+	e := r.start(state.Options{Durable: true})
+	r.ok(r.write(e, "a", "6"))
+	r.ok(reportValue("S1", e, "0"))
+	r.w = derived
+	e = r.rerun(e)
+	r.wantRefusal(r.read(e, "a"), "was changed by")
+	r.ok(r.set("a", "5"))
+	r.wantResponse(r.read(e, "a"), "5")
+}
+
+func TestVariableSizeIncludesSealedValue(t *testing.T) {
+	t.Parallel()
+	r := newVariableRig(t)
+	e := r.start(state.Options{})
+	write := func(name string) *WriteVariable {
+		w := r.write(e, name, "1")
+		w.Value.Sealed = &state.Value{Data: make([]byte, maxUncommittedBytes/2)}
+		return w
+	}
+	r.ok(write("a"))
+	r.refused(CodeTooLarge, write("b"))
 }

@@ -156,7 +156,7 @@ func (o *runsListOptions) run(ctx context.Context, a *app, words []string) error
 // runRows returns a table of runs, including the header. Empty columns are omitted.
 func runRows(runs []client.RunSummary) [][]string {
 	showArguments := slices.ContainsFunc(runs, func(r client.RunSummary) bool { return r.Arguments != "" })
-	showReason := slices.ContainsFunc(runs, func(r client.RunSummary) bool { return r.Error+r.Question != "" })
+	showReason := slices.ContainsFunc(runs, func(r client.RunSummary) bool { return formatReason(r) != "" })
 	showStartedBy := slices.ContainsFunc(runs, func(r client.RunSummary) bool { return r.By+r.Schedule != "" })
 	row := func(cells []string, args, by string, rest []string, reasonText string) []string {
 		if showArguments {
@@ -177,6 +177,9 @@ func runRows(runs []client.RunSummary) [][]string {
 			elapsed = human.FormatElapsed(time.Duration(*r.CompletedAt-max(r.CreatedAt, r.RerunAt)-r.WaitedMs) * time.Millisecond)
 		}
 		status := r.Status
+		if r.Event != "" && r.Question == "" {
+			status = "awaiting event"
+		}
 		if r.Writes && r.CompletedAt != nil {
 			status += ", writing a stream"
 		}
@@ -186,10 +189,13 @@ func runRows(runs []client.RunSummary) [][]string {
 	return rows
 }
 
-// formatReason formats a run's error and the call that raised it, or the run's question.
+// formatReason formats a run's error and the call that raised it, or what the run waits for.
 func formatReason(r client.RunSummary) string {
 	if r.Call != "" {
 		return r.Error + " in " + r.Call
+	}
+	if r.Event != "" && r.Error+r.Question == "" {
+		return "event " + r.Event
 	}
 	return r.Error + r.Question
 }

@@ -88,6 +88,13 @@ type EventWait struct {
 	Number int64  `codec:"n,omitempty"`
 	SentAt int64  `codec:"t,omitempty"`
 	Sender string `codec:"e,omitempty"`
+	// Consumed reports that the step has accepted the event or the timeout.
+	Consumed bool `codec:"c,omitempty"`
+}
+
+// HasUnconsumedEvent reports whether the input has received an event that can still be taken back.
+func (i *Input) HasUnconsumedEvent() bool {
+	return i.Event != nil && !i.Event.Consumed && i.Response != nil && i.Response.Type == ResponseEvent
 }
 
 // waitsForEvent reports whether the input is an open wait for an event.
@@ -114,6 +121,16 @@ func (v *View) EventWaitsByKey(workspace, key string) iter.Seq[*Input] {
 // EventWaitsByStep walks the open waits of a step in a workspace.
 func (v *View) EventWaitsByStep(step StepID, workspace string) iter.Seq[*Input] {
 	return walk[*Input](v, TableInputs, "waiter", join(step.Run, workspace)+be4(step.Number), "")
+}
+
+// FirstEventWait returns an open wait of the earliest step of a run that has one, or nil.
+func (v *View) FirstEventWait(run, workspace string) *Input {
+	return firstRow[*Input](v, TableInputs, "waiter", join(run, workspace))
+}
+
+// UnconsumedEventWaits walks the waits of a step that have an unconsumed event, oldest first.
+func (v *View) UnconsumedEventWaits(step StepID, workspace string) iter.Seq[*Input] {
+	return walk[*Input](v, TableInputs, "unconsumed", join(step.Run, workspace)+be4(step.Number), "")
 }
 
 // NextEventTimeout returns the open wait with the earliest deadline, or nil if none has a deadline.

@@ -119,7 +119,8 @@ func schema3Rows() []Row {
 		&EventCounters{Workspace: "W1", LastEvent: 1, LastWait: 2, Pending: 3, Bytes: 4},
 		&EventWaiter{Run: "R1", Step: 1, Workspace: "W1", Stale: 2},
 		&SentEvent{Run: "R1", Workspace: "W1", Call: "c", Execution: "R1:1:1", Request: 1, Key: "paid:7", Number: 2, Digest: "d"},
-		&Input{Run: "R1", Number: 9, Event: &EventWait{Key: "paid:7", Step: 1, Position: 2, Deadline: 3, Number: 4, SentAt: 5, Sender: "R2:1:1"}, Response: &Response{Type: ResponseEvent}},
+		&Input{Run: "R1", Number: 9, Event: &EventWait{Key: "paid:7", Step: 1, Position: 2, Deadline: 3, Number: 4, SentAt: 5, Sender: "R2:1:1", Consumed: true}, Response: &Response{Type: ResponseEvent}},
+		&VariableCount{Workspace: "W1", Values: 2},
 		&Webhook{Workspace: "W1", Name: "paid", ID: "H2", Terms: WebhookConfig{Event: "paid:{id}"}},
 	}
 }

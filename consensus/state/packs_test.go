@@ -18,7 +18,7 @@ func TestEveryTableIsClassifiedForPacking(t *testing.T) {
 		TableSweeps: true, TableMembers: true, TableWorkflows: true, TablePacks: true, TableCachedValues: true, TableTallies: true, TableAssets: true, TableSecrets: true, TableTokens: true, TableJoinTokens: true, TableAlerts: true, TableNotifications: true,
 		TableDeskRuns:  true,
 		TableWebhooks:  true,
-		TableVariables: true, TableEvents: true, TableEventCounters: true,
+		TableVariables: true, TableVariableCounts: true, TableEvents: true, TableEventCounters: true,
 		TableCalendars: true, TableTriggers: true, TableTriggerEvents: true,
 		TableSchedules: true, TableReleases: true, TableIssuers: true, TableLimits: true, TableHolds: true, TableTargetHistories: true, TableDeployments: true, TableRecentStarts: true, TableGates: true, TableDrains: true}
 	for _, s := range specs {

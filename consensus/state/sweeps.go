@@ -16,6 +16,8 @@ const (
 	SweepWake
 	// SweepErase removes the rows of a run whose own row no longer exists, or does not exist yet.
 	SweepErase
+	// SweepEvents returns the events that an ended execution has not consumed.
+	SweepEvents
 )
 
 // Sweep marks a bulk change. It applies to every decision from the entry that wrote it onward, is

@@ -60,6 +60,7 @@ const (
 	TableEventCounters   Table = 55
 	TableEventWaiters    Table = 56
 	TableSentEvents      Table = 57
+	TableVariableCounts  Table = 58
 )
 
 // spec describes one table: its number, its name, a constructor for an empty row, and its secondary
@@ -171,6 +172,12 @@ var specs = []spec{
 		newIndex("waiter", func(i *Input) (string, bool) {
 			return eventWaitKey(i, func(w *EventWait) string { return join(i.Run, i.Workspace) + be4(w.Step) })
 		}),
+		newIndex("unconsumed", func(i *Input) (string, bool) {
+			if !i.HasUnconsumedEvent() {
+				return "", false
+			}
+			return join(i.Run, i.Workspace) + be4(i.Event.Step) + i.key(), true
+		}),
 		newIndex("deadline", func(i *Input) (string, bool) {
 			key, open := eventWaitKey(i, func(w *EventWait) string { return be8(w.Deadline) })
 			return key, open && i.Event.Deadline != 0
@@ -250,6 +257,7 @@ var specs = []spec{
 	{TableSentEvents, "sent_events", func() Row { return &SentEvent{} }, []index{
 		newIndex("cause", func(s *SentEvent) (string, bool) { return join(s.Execution) + be8(s.Request), true }),
 	}, 0},
+	{TableVariableCounts, "variable_counts", func() Row { return &VariableCount{} }, nil, 0},
 }
 
 // maxIndexes is the maximum number of indexes of a table, including "id".

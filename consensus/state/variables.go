@@ -73,6 +73,24 @@ func (v *View) OldestVariableDeletion() *Variable {
 	return firstRow[*Variable](v, TableVariables, "deleted", "")
 }
 
+// VariableCount counts the variables that have a value in a workspace.
+type VariableCount struct {
+	rowCommon
+	Workspace string `codec:"w"`
+	Values    int    `codec:"n,omitempty"`
+}
+
+func (*VariableCount) table() Table  { return TableVariableCounts }
+func (c *VariableCount) key() string { return c.Workspace }
+
+// VariableCount returns the number of variables that have a value in the workspace itself.
+func (v *View) VariableCount(workspace string) int {
+	if c := getRow[*VariableCount](v, TableVariableCounts, "id", workspace); c != nil {
+		return c.Values
+	}
+	return 0
+}
+
 // VariableLock records a run's use of a variable. While the run is in progress, the row is the
 // run's entry in the variable's queue, and the head of the queue holds the lock. Afterward the row
 // is kept with the run, so that a rerun can be compared with it.
@@ -118,6 +136,11 @@ func (v *View) VariableLock(run, workspace, name string) *VariableLock {
 // VariableLockByHandle returns the held or awaited lock with the handle, or nil.
 func (v *View) VariableLockByHandle(handle string) *VariableLock {
 	return getRow[*VariableLock](v, TableVariableLocks, "handle", join(ExtractRunID(handle), handle))
+}
+
+// VariableLocks walks a run's uses of variables in a workspace, including released locks.
+func (v *View) VariableLocks(run, workspace string) iter.Seq[*VariableLock] {
+	return walk[*VariableLock](v, TableVariableLocks, "id", join(run, workspace), "")
 }
 
 // ActiveVariableLocks walks the locks that a run holds or waits for.

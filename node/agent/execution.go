@@ -30,6 +30,10 @@ type execution struct {
 	assign *wire.Assign
 	// effects keeps the process's requests in order while values are moved to and from blobs.
 	effects serial
+	// wroteState reports that the function has set a variable. It is accessed only from the effects
+	// queue. seenFailures holds the failed handles that it has waited for, and is guarded by a.mu.
+	wroteState   bool
+	seenFailures map[string]bool
 	// callCounts counts the calls of a durable run by scheduler.CallKey. It is accessed only from
 	// the effects queue.
 	callCounts map[string]int
@@ -288,6 +292,7 @@ func (e *execution) Result(r pyexec.Result) {
 		if !result.Lost() { // otherwise the next attempt may still make the recorded calls
 			e.warnIfDiverged(result.Type == state.ResultValue)
 		}
+		e.reportSeenFailures()
 		e.report(result)
 	})
 }

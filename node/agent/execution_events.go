@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 
@@ -17,15 +18,45 @@ func (e *execution) AwaitEvent(req pyexec.EventRequest, reply func(pyexec.EventR
 			reply(pyexec.EventReply{}, err)
 			return
 		}
-		e.sendRequest(&scheduler.AwaitEvent{EventCall: call, Timeout: req.Timeout, Continues: req.Continues}, func(p scheduler.Reply) {
+		r := &scheduler.AwaitEvent{EventCall: call, Timeout: req.Timeout, Continues: req.Continues}
+		if e.history == nil || len(e.history.done) == 0 && req.CompletedBy == "" { // otherwise identify chooses each ordinal
+			r.SkipBefore = req.SkipBefore
+		}
+		e.sendRequest(r, func(p scheduler.Reply) {
 			if p.Err != nil {
 				reply(pyexec.EventReply{}, eventError(p.Err))
 				return
 			}
 			e.forgetOutcome(p.Answer.InputID) // an earlier attempt may have returned its event
-			reply(pyexec.EventReply{ID: p.Answer.InputID, Stale: p.Answer.Stale}, nil)
+			wait := cmp.Or(p.Answer.Wait, &scheduler.WaitAnswer{})
+			e.do(func() { // Python sends no other wait until it has the reply
+				e.skipEventCalls(&req, wait.Skipped)
+				reply(pyexec.EventReply{ID: p.Answer.InputID, Stale: p.Answer.Stale, Void: wait.Void, Consumed: wait.Consumed, Order: wait.Order}, nil)
+			})
 		})
 	})
+}
+
+// ConsumeEvent makes the outcome of a wait final.
+func (e *execution) ConsumeEvent(req pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
+	e.do(func() {
+		e.sendRequest(&scheduler.ConsumeEvent{Execution: e.id, Input: req.Input}, func(p scheduler.Reply) {
+			if p.Err != nil {
+				reply(pyexec.EventReply{}, eventError(p.Err))
+				return
+			}
+			reply(pyexec.EventReply{Stale: p.Answer.Stale}, nil)
+		})
+	})
+}
+
+// skipEventCalls advances the ordinal of a wait past the waits that the scheduler has skipped.
+func (e *execution) skipEventCalls(req *pyexec.EventRequest, skipped int) {
+	_, counter := eventCallNames(req, "wait")
+	e.promptCounts[counter] += skipped
+	if e.history != nil && skipped > 0 {
+		e.history.callByRequest[req.Number] = counter + "#" + strconv.Itoa(e.promptCounts[counter])
+	}
 }
 
 // forgetOutcome removes the outcome of a handle from the run's cache.
@@ -68,17 +99,24 @@ func (e *execution) eventCall(req *pyexec.EventRequest, verb, subject string) (s
 	if e.promptCounts == nil {
 		e.promptCounts = map[string]int{}
 	}
-	name := fmt.Sprintf("%s %q %q", verb, req.Position, req.IdempotencyKey)
-	counter := name + " " + req.Key
-	if req.Item != nil {
-		counter = strconv.Itoa(*req.Item) + " " + counter
-	}
+	name, counter := eventCallNames(req, verb)
 	ordinal := e.promptCounts[counter] + 1
 	if e.history != nil {
 		e.identify(req.Number, subject+req.Key, counter, &ordinal, req.Iteration)
 	}
 	e.promptCounts[counter] = ordinal
 	return scheduler.EventCall{Execution: e.id, Number: req.Number, Key: req.Key, Call: name + " " + strconv.Itoa(ordinal), Item: req.Item}, nil
+}
+
+// eventCallNames returns the prefix of a request's scheduler.EventCall.Call, and its key in
+// promptCounts.
+func eventCallNames(req *pyexec.EventRequest, verb string) (name, counter string) {
+	name = fmt.Sprintf("%s %q %q", verb, req.Position, req.IdempotencyKey)
+	counter = name + " " + req.Key
+	if req.Item != nil {
+		counter = strconv.Itoa(*req.Item) + " " + counter
+	}
+	return name, counter
 }
 
 func eventError(refusal *scheduler.Error) error {

@@ -110,6 +110,9 @@ func (q *pendingSelect) resolveLocked() bool {
 		return false
 	}
 	o, reply := q.found[winner], q.reply
+	if o.Result != nil && o.Result.Type != state.ResultValue {
+		q.e.noteFailureLocked(q.handles[winner])
+	}
 	q.e.withdrawLocked(q)
 	go q.deliver(winner, o, reply)
 	return true

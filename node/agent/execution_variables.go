@@ -2,7 +2,10 @@ package agent
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
+	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -23,11 +26,35 @@ func (e *execution) State(req pyexec.StateRequest, reply func(pyexec.StateReply,
 				return
 			}
 			r = &scheduler.WriteVariable{Execution: e.id, Number: req.Number, Name: req.Name, Value: value}
+			e.wroteState = true
 		}
 		e.sendRequest(r, func(p scheduler.Reply) {
 			go func() { reply(e.stateReply(req.Name, p)) }() // it may have to fetch blobs
 		})
 	})
+}
+
+// reportSeenFailures records a workflow's waits for failed calls before it commits a variable,
+// because the scheduler warns about all other failures. A wait that did not block has no record
+// yet. It is called only from the effects queue.
+func (e *execution) reportSeenFailures() {
+	if !e.wroteState {
+		return
+	}
+	e.a.mu.Lock()
+	defer e.a.mu.Unlock()
+	for chunk := range slices.Chunk(slices.Sorted(maps.Keys(e.seenFailures)), wire.HandlesPerRequest) {
+		e.sendRequestLocked(&scheduler.AddDependency{Execution: e.id, On: chunk}, nil)
+	}
+}
+
+// noteFailureLocked records that the function has received the failure of a handle. The caller must
+// hold a.mu.
+func (e *execution) noteFailureLocked(handle string) {
+	if e.seenFailures == nil {
+		e.seenFailures = map[string]bool{}
+	}
+	e.seenFailures[handle] = true
 }
 
 func (e *execution) stateReply(name string, p scheduler.Reply) (pyexec.StateReply, error) {

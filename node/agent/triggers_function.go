@@ -176,6 +176,10 @@ func (*functionPoll) AwaitEvent(_ pyexec.EventRequest, reply func(pyexec.EventRe
 	reply(pyexec.EventReply{}, errNoRun)
 }
 
+func (*functionPoll) ConsumeEvent(_ pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
+	reply(pyexec.EventReply{}, errNoRun)
+}
+
 func (*functionPoll) SendEvent(_ pyexec.EventRequest, reply func(pyexec.EventReply, error)) {
 	reply(pyexec.EventReply{}, errNoRun)
 }

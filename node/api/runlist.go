@@ -184,6 +184,9 @@ func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.
 		if status == statusWaiting {
 			summary.Question = questionLine(waiting[run.ID])
 		}
+		if in := v.FirstEventWait(run.ID, run.Workspace); in != nil && (last == nil || last.Result == nil) {
+			summary.Event = in.Event.Key
+		}
 		page.Runs = append(page.Runs, summary)
 	}
 	slices.SortFunc(page.Runs, func(a, b apitype.RunSummary) int {

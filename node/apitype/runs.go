@@ -169,6 +169,7 @@ type RunSummary struct {
 	StartsAt    int64             `json:"startsAt,omitempty"`  // scheduled start, ms, if the run is waiting for it
 	Labels      map[string]string `json:"labels,omitempty"`
 	Question    string            `json:"question,omitempty"` // the first line of the question that the run waits for
+	Event       string            `json:"event,omitempty"`    // the key of an event that the run waits for
 	Priority    *int              `json:"priority,omitempty"` // 0 to 9; omitted for the default, 5, and for archived runs
 	// ExecutionID is the latest attempt of the workflow, which is used to cancel an unfinished run.
 	// Archived runs have none.

@@ -23,6 +23,7 @@ type eventOracle struct {
 	idempotent map[string]oracleEvent
 	numbers    map[string]int64    // of the latest event, by workspace
 	cancelled  map[*simWaiter]bool // steps whose caller was cancelled in this batch
+	ended      []*simWaiter        // steps whose sweep is pending
 }
 
 type oracleEvent struct {
@@ -38,6 +39,7 @@ type oracleWait struct {
 	outcome          string // as in responseText
 	event            oracleEvent
 	stale, continued bool
+	consumed         bool
 }
 
 func newEventOracle() eventOracle {
@@ -107,12 +109,39 @@ func (o *eventOracle) find(owner *simWaiter, r *scheduler.AwaitEvent) *oracleWai
 	return nil
 }
 
-func (o *eventOracle) await(owner *simWaiter, r *scheduler.AwaitEvent, continued *oracleWait, reply scheduler.Reply) (*oracleWait, error) {
+// visible returns the wait of an earlier attempt that a request resolves to, or nil.
+func (o *eventOracle) visible(owner *simWaiter, r *scheduler.AwaitEvent) *oracleWait {
 	w := o.find(owner, r)
-	if inherited := o.find(owner.base, r); w == nil && inherited != nil && inherited.outcome != "" {
-		w = inherited
+	if inherited := o.find(owner.base, r); w == nil && inherited != nil && inherited.outcome != "" && !inherited.holdsEvent() {
+		return inherited
+	}
+	return w
+}
+
+func (w *oracleWait) holdsEvent() bool { return w.event.number != 0 && !w.consumed }
+
+func (w *oracleWait) isVoid(caller *simWaiter) bool {
+	return w.outcome == "cancelled" || w.outcome == "timeout" && (w.stale || w.owner != caller)
+}
+
+// await records a wait. ordinal is the number in its Call.
+func (o *eventOracle) await(owner *simWaiter, request *scheduler.AwaitEvent, ordinal int, continued *oracleWait, reply scheduler.Reply) (*oracleWait, error) {
+	r, skipped := new(*request), 0
+	w := o.visible(owner, r)
+	for ; w != nil && r.SkipBefore > 0 && w.isVoid(owner); w = o.visible(owner, r) {
+		skipped++
+		continued, r.Call = w, fmt.Sprint("wait", ordinal+skipped)
+	}
+	if reply.Err != nil || reply.Answer.Wait.Skipped != skipped {
+		return w, fmt.Errorf("want %d skipped waits", skipped)
 	}
 	if w != nil {
+		if w.stale && w.holdsEvent() {
+			o.withdraw(owner, w)
+		}
+		if got := reply.Answer.Wait; got.Void != w.isVoid(owner) || got.Consumed != w.consumed {
+			return w, fmt.Errorf("the wait is %+v, want %+v", got, w)
+		}
 		if stale := w.stale || w.owner != owner; reply.Answer.InputID != w.id || reply.Answer.Stale != stale {
 			return w, fmt.Errorf("want the earlier wait %s, stale: %v", w.id, stale)
 		}
@@ -143,7 +172,7 @@ func (o *eventOracle) await(owner *simWaiter, r *scheduler.AwaitEvent, continued
 }
 
 func (o *eventOracle) withdraw(caller *simWaiter, w *oracleWait) {
-	if w.owner != caller || w.outcome == "timeout" {
+	if w.owner != caller || w.outcome == "timeout" || w.consumed {
 		return
 	}
 	e := w.event
@@ -152,8 +181,17 @@ func (o *eventOracle) withdraw(caller *simWaiter, w *oracleWait) {
 	}
 }
 
+func (o *eventOracle) consume(caller *simWaiter, w *oracleWait, reply scheduler.Reply) error {
+	if reply.Err != nil || reply.Answer.Stale != (w.outcome == "cancelled") {
+		return fmt.Errorf("the wait is %s", w.outcome)
+	}
+	w.consumed = w.consumed || w.owner == caller && w.outcome != "cancelled"
+	return nil
+}
+
 // restart records that a step has ended, or starts anew.
 func (o *eventOracle) restart(owner *simWaiter) {
+	o.ended = append(o.ended, owner)
 	for _, w := range o.waits {
 		if w.owner == owner {
 			w.outcome, w.stale = cmp.Or(w.outcome, "cancelled"), true
@@ -161,7 +199,8 @@ func (o *eventOracle) restart(owner *simWaiter) {
 	}
 }
 
-// endBatch applies what follows the requests of a batch: timers, and then cancellations.
+// endBatch applies what follows the requests of a batch: timers, cancellations, and then the
+// sweeps that were pending before those cancellations.
 func (o *eventOracle) endBatch() {
 	for _, w := range o.waits {
 		if w.outcome == "" && w.expired(o.now) {
@@ -169,10 +208,25 @@ func (o *eventOracle) endBatch() {
 		}
 	}
 	o.pending = slices.DeleteFunc(o.pending, func(e oracleEvent) bool { return e.expiresAt <= o.now })
+	ended := o.ended
+	o.ended = nil
+	slices.SortFunc(ended, func(a, b *simWaiter) int { return cmp.Compare(a.step.String()+":", b.step.String()+":") })
 	for owner := range o.cancelled {
 		o.restart(owner)
 	}
 	clear(o.cancelled)
+	for _, owner := range ended {
+		o.sweep(owner)
+	}
+}
+
+// sweep returns the unconsumed events of a step whose attempt has ended.
+func (o *eventOracle) sweep(owner *simWaiter) {
+	for _, w := range o.waits {
+		if w.stale && w.holdsEvent() {
+			o.withdraw(owner, w)
+		}
+	}
 }
 
 // compare checks the tables against the model.

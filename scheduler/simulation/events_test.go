@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -198,8 +199,15 @@ func (s *eventSim) movesOf(w *simWaiter) []move {
 		return s.control(w)
 	case w.execution == "":
 		return nil
-	case n < 50:
+	case n < 42:
 		return s.await(w)
+	case n < 56 && len(w.waits) > 0:
+		wait := w.waits[s.rng.IntN(len(w.waits))]
+		if wait.outcome == "" {
+			return nil
+		}
+		return s.maybeTwice(move{&scheduler.ConsumeEvent{Session: w.workspace, Execution: w.execution, Input: wait.id},
+			func(reply scheduler.Reply) error { return s.oracle.consume(w, wait, reply) }})
 	case n < 65 && len(w.waits) > 0:
 		wait := w.waits[s.rng.IntN(len(w.waits))]
 		return s.maybeTwice(move{&scheduler.CancelHandles{Session: w.workspace, Execution: w.execution, Handles: []string{wait.id}},
@@ -215,6 +223,10 @@ func (s *eventSim) movesOf(w *simWaiter) []move {
 
 func (s *eventSim) await(w *simWaiter) []move {
 	r := &scheduler.AwaitEvent{EventCall: s.call(w, "wait")}
+	ordinal := w.calls["wait"+r.Key]
+	if s.rng.IntN(3) == 0 {
+		r.SkipBefore = math.MaxInt32
+	}
 	if s.rng.IntN(3) > 0 {
 		r.Timeout = new(int64(s.rng.IntN(4) * 50))
 	}
@@ -226,8 +238,10 @@ func (s *eventSim) await(w *simWaiter) []move {
 		}
 	}
 	return s.maybeTwice(move{r, func(reply scheduler.Reply) error {
-		wait, err := s.oracle.await(w, r, continued, reply)
-		w.waits = append(w.waits, wait)
+		wait, err := s.oracle.await(w, r, ordinal, continued, reply)
+		if err == nil {
+			w.waits, w.calls["wait"+r.Key] = append(w.waits, wait), ordinal+reply.Answer.Wait.Skipped
+		}
 		return err
 	}})
 }
@@ -258,12 +272,18 @@ func (s *eventSim) end(w *simWaiter) []move {
 	}}}
 }
 
-// control cancels or reruns a step, as a user does.
+// control cancels, repairs or reruns a step, as a user does.
 func (s *eventSim) control(w *simWaiter) []move {
 	if w.step.Number > 1 && w.base == nil && s.rng.IntN(3) == 0 {
 		root := state.ExecutionID{Run: w.step.Run, Step: 1, Attempt: 1}.String()
 		return []move{{&scheduler.Cancel{Workspace: w.workspace, Execution: root}, func(reply scheduler.Reply) error {
 			s.oracle.cancelled[w] = true
+			return expectRefusal(reply, "")
+		}}}
+	}
+	if latest := s.store.View().LatestAttempt(w.step); w.step.Number == 1 && w.base == nil && latest.ID().String() == w.execution && s.rng.IntN(2) == 0 {
+		return []move{{&scheduler.RepairStep{RequestID: s.requestID(), Workspace: w.workspace, Step: w.step.String()}, func(reply scheduler.Reply) error {
+			s.oracle.restart(w)
 			return expectRefusal(reply, "")
 		}}}
 	}

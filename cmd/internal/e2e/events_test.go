@@ -84,6 +84,7 @@ func TestEvents(t *testing.T) {
 	n.awaitRootResult(run, "1", "suspended")
 	n.expectCLI(`is waiting for the event "paid:7" until `, "why", run)
 	n.expectCLI(`waiting .* event paid:7\n`, "queue")
+	n.expectCLI(run+` .* awaiting event .* event paid:7\n`, "runs", "list", "--status", "queued")
 	n.expectCLI(`^No pending inputs`, "inputs", "list")
 	n.expectRefusal("not_found", "inputs", "dismiss", run+"/i1")
 	if text := n.m.runDocumentJSON(n, run); strings.Contains(text, run+"/i1") {
@@ -100,17 +101,23 @@ func TestEventWorkflows(t *testing.T) {
 	slow(t)
 	n := startEventMesh(t, 1).nodes[0]
 	for target, want := range map[string]string{
-		"race":           `["a0","a1","b0","b1","timeout"]`,
-		"race_with_task": `["task",["later"]]`,
-		"gives_up":       `["later"]`,
-		"beats_sleep":    `"in time"`,
-		"cancels_loser":  `"refunded"`,
-		"crashes":        `[[0,1],[2]]`,
-		"checkpointed":   `[[0,1,2],[]]`,
-		"batched":        `[0,1,2,3,4,5,6,7]`,
-		"batched_waits":  `[0,1,2,3]`,
-		"large":          `[300000,"Payment(amount=5)"]`,
-		"restarts":       `"after suspend()"`,
+		"race":                  `["a0","a1","b0","b1","timeout"]`,
+		"race_with_task":        `["task",["later"]]`,
+		"gives_up":              `["later"]`,
+		"beats_sleep":           `"in time"`,
+		"cancels_loser":         `"refunded"`,
+		"crashes":               `[[0,1],[2]]`,
+		"checkpointed":          `[[0,1,2],[]]`,
+		"batched":               `[0,1,2,3,4,5,6,7]`,
+		"batched_waits":         `[0,1,2,3]`,
+		"large":                 `[300000,"Payment(amount=5)"]`,
+		"restarts":              `"after suspend()"`,
+		"mistyped":              `[5,"refused",[6]]`,
+		"polls":                 `"polled"`,
+		"polls_durably":         `"polled"`,
+		"pays_late":             `["refunded",["shipped"]]`,
+		"selects_again":         `[[0,1],[],[]]`,
+		"selects_after_suspend": `[[0,1],[],[]]`,
 	} {
 		n.expectResult(n.submitOrder(target, target), want)
 	}
@@ -169,6 +176,24 @@ func TestEventReruns(t *testing.T) {
 	if events := n.awaitEventWaits("", 0); events.PendingCount != 1 || events.Pending[0].Key != "handled" {
 		t.Errorf("the unconsumed events are %+v, want only handled", events.Pending)
 	}
+}
+
+// TestFirstEventWins sends events while the run cannot resume, in the opposite order of its select.
+func TestFirstEventWins(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	n := startEventMesh(t, 1).nodes[0]
+	run, cancelled := n.submitOrder("first", "k"), n.submitOrder("paid", "paid:7")
+	n.awaitRootResult(run, "1", "suspended")
+	n.awaitRootResult(cancelled, "1", "suspended")
+	n.expectCLI(``, "workspaces", "pause")
+	for _, key := range []string{"k.cancel", "k.paid", "paid:7"} {
+		n.expectCLI(`^Sent`, "events", "send", key, "1")
+	}
+	n.expectCLI(`cancelled`, "runs", "cancel", cancelled)
+	n.expectCLI(``, "workspaces", "resume")
+	n.expectResult(run, `["k.cancel",[1]]`)
+	n.expectResult(n.submitOrder("plain", "paid:7"), "1")
 }
 
 // TestEventWebhook sends events with signed requests.

@@ -93,7 +93,8 @@ def suspend(delay: Duration | datetime | None = None) -> NoReturn:
 def select(handles: Sequence[H], *, cancel_remaining: bool = False) -> tuple[H, list[H]]:
     """Waits for the first of several handles to finish, and returns it and a list of the others.
 
-    If several have finished, the first one in the list wins. Its result() does not block.
+    If several have already finished, the first one in the list wins. Among events that arrive
+    during the wait, the earliest does. The winner's result() does not block.
 
     handles: executions, inputs and events.
     cancel_remaining: whether to cancel the others that have not finished.

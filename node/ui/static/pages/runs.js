@@ -185,9 +185,9 @@ function Row({ run, median, selected, onSelect }) {
           </span>
         </span>
         <span
-          class=${`why ${run.question ? "wait" : run.status === "cancelled" ? "quiet" : "bad"}`}
+          class=${`why ${run.question || run.event ? "wait" : run.status === "cancelled" ? "quiet" : "bad"}`}
         >
-          ${run.question ?? run.error ?? ""}
+          ${run.question ?? run.error ?? (run.event ? `Waiting for the event ${run.event}` : "")}
           ${run.call && html` <span class="quiet" title=${run.call}>in ${run.call}</span>`}
         </span>
         ${

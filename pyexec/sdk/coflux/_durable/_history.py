@@ -64,6 +64,7 @@ class History:
         self._next_id: int = data["next_id"]
         self._unsent: list[Observation] = []
         self._recorded: dict[tuple[str, str], deque[Observation]] = {}
+        self._recorded_inputs: list[int] | None = None
         self._losers: set[str] = set()  # from the latest select, until the next observation
         self._unhandled: set[str] = set()  # failures that no call has reacted to
         self._failure_frames: dict[FrameType, list[str]] = {}  # the frames that saw them
@@ -92,8 +93,17 @@ class History:
 
     # Observations.
 
-    def select(self, keys: list[Key], timeout_ms: int | None, cancel_remaining: bool) -> int | None:
-        """Returns the index of the first handle to finish, or the recorded winner on replay."""
+    def select(
+        self,
+        keys: list[Key],
+        timeout_ms: int | None,
+        cancel_remaining: bool,
+        eligible: list[Key] | None = None,
+    ) -> int | None:
+        """Returns the index of the first handle to finish, or the recorded winner on replay.
+
+        eligible: the keys that can become a new winner, by default all.
+        """
         context = self._context
         with self._lock:
             recorded_winners = [
@@ -104,11 +114,12 @@ class History:
             winner = min(recorded_winners)[1] if recorded_winners and len(keys) > 1 else None
             if winner is not None:
                 self._replay("winner", keys[winner][1])
-        selected = context.select(keys if winner is None else [keys[winner]], timeout_ms, True)
+        eligible = (eligible or keys) if winner is None else [keys[winner]]
+        selected = context.select(eligible, timeout_ms, True)
         if selected is None:
             return None
         if winner is None:
-            winner = selected[0]
+            winner = keys.index(eligible[selected[0]])
             if len(keys) > 1:
                 self.add("winner", keys[winner][1])
         losers = [key for key in keys if key != keys[winner] and key[0] == "execution"]
@@ -132,12 +143,22 @@ class History:
         return selected[1]
 
     def timed_out(self, key: Key, stale: bool) -> bool:
-        """Records that a wait for an event has timed out, and reports whether the timeout applies.
+        """Records that a wait for an event has failed, and reports whether the failure applies.
 
-        A stale timeout applies only if the retry or rerun has kept its record.
+        A stale timeout or type error applies only if the retry or rerun has kept its record.
         """
         name = f"timeout {key[1]}"
         return bool(self._replay("empty", name) or not stale and self.add("empty", name, 1))
+
+    def recorded_inputs(self) -> list[int]:
+        """Returns the sorted numbers of the inputs that the recorded observations refer to."""
+        if self._recorded_inputs is None:
+            with self._lock:
+                keys = [key for _, key in self._recorded]
+                keys += [event.get("key", "") for event in self.events]
+            numbers = (key.partition("/i")[2].partition(" ")[0] for key in keys)
+            self._recorded_inputs = sorted(int(number) for number in numbers if number.isdecimal())
+        return self._recorded_inputs
 
     def failed(self, name: str, kind: str = "failure") -> None:
         """Records that the step has seen a handle or a stream fail."""

@@ -1,15 +1,16 @@
 """EventHandle, and how it waits.
 
 Each time the function blocks on a handle, the node creates an input for it, which the
-scheduler resolves with an event or a timeout. If the function continues without that outcome, the
-input is withdrawn, and any event that it received is requeued. See rule 15 in
-scheduler/RULES.md.
+scheduler resolves with an event or a timeout. The handle consumes that outcome before the function
+sees it. If the function continues without it, the input is withdrawn, and any event that it
+received is requeued. See rule 15 in scheduler/RULES.md.
 """
 
 from __future__ import annotations
 
 import sys
 from _thread import RLock
+from bisect import bisect
 
 from coflux import _context, _errors, _handles, _time
 from coflux._events import _types
@@ -29,6 +30,11 @@ if TYPE_CHECKING:
 _RELEASE_AFTER_MS = 1000
 # How many handles a suspended execution can wait for (scheduler/suspend.go).
 _MAX_HANDLES = 1000
+# Higher than the number of any input.
+_NO_INPUT = 2**31 - 1
+
+# Serializes await_event requests, because the reply to one determines the ordinal of the next.
+_open_lock = RLock()
 
 
 class EventHandle(_handles.Handle[T_co]):
@@ -46,6 +52,8 @@ class EventHandle(_handles.Handle[T_co]):
         self._outcome: dict[str, Any] | None = None
         self._input: str | None = None  # the open input
         self._stale = False  # as in scheduler.AwaitEvent
+        self._void = self._consumed = False  # as in scheduler.WaitAnswer
+        self._order: list[int] = []  # likewise
         self._previous_input = ""  # the last input that was withdrawn
         self._waiters = 0  # the threads and coroutines that are waiting
 
@@ -93,7 +101,7 @@ class EventHandle(_handles.Handle[T_co]):
     def _poll(self, timeout: Duration | None) -> bool:
         context, timeout_ms = connected_context(), milliseconds("timeout", timeout)
         with _WaitScope([self]):
-            while (key := self._open()) is not None:
+            while (key := self._open(skip=True)) is not None:
                 if context.history is not None:
                     outcome = context.history.poll(key, timeout_ms)
                 else:
@@ -116,9 +124,10 @@ class EventHandle(_handles.Handle[T_co]):
         context = connected_context()
         events = [handle for handle in handles if isinstance(handle, EventHandle)]
         others = [handle._key for handle in handles if not isinstance(handle, EventHandle)]
+        skip = len(handles) == 1
         with _WaitScope(events):
             while not (done := [handle for handle in events if handle._outcome is not None]):
-                keys = [h._open() if isinstance(h, EventHandle) else h._key for h in handles]
+                keys = [h._open(skip) if isinstance(h, EventHandle) else h._key for h in handles]
                 open_keys = [key for key in keys if key is not None]
                 if len(open_keys) < len(keys):
                     continue  # another thread has finished a handle
@@ -138,16 +147,25 @@ class EventHandle(_handles.Handle[T_co]):
             context.cancel(losers)
         return next(index for index, handle in enumerate(handles) if handle is winner)
 
-    def _open(self) -> Key | None:
-        """Returns the input to wait for, or None if the handle has its outcome."""
+    def _open(self, skip: bool = False) -> Key | None:
+        """Returns the input to wait for, or None if the handle has its outcome.
+
+        skip: whether to pass over a series of void inputs in one request.
+        """
         with self._lock:
             if self._outcome is not None:
                 return None
             if self._input is None:
                 context = connected_context()
                 context.require_own_step()  # a wait would hold up the other items of a batch
-                params = {"timeout_ms": self._timeout_ms, "continues": self._previous_input}
-                reply = context.request("await_event", {**identity(context, self.key), **params})
+                params: dict[str, object] = {"timeout_ms": self._timeout_ms, "continues": self._previous_input}
+                if skip and self._void:
+                    params["skip_before"] = _next_recorded_input(context, self._previous_input)
+                params = {**identity(context, self.key), **params}
+                with _open_lock:
+                    reply = context.request("await_event", params)
+                self._void, self._consumed = reply.get("void", False), reply.get("consumed", False)
+                self._order = reply.get("order", [])
                 self._input, self._stale = reply["id"], reply.get("stale", False)
             return "input", self._input
 
@@ -159,22 +177,34 @@ class EventHandle(_handles.Handle[T_co]):
             if key[1] != self._input:
                 return  # another waiter was faster
             self._input, self._previous_input = None, key[1]
-            if (
-                outcome["status"] == "ok"
-                or outcome["status"] == "timeout"
-                and self._timeout_applies(key)
-            ):
+            if outcome["status"] not in ("ok", "timeout") or not self._consume(key):
+                return
+            if outcome["status"] == "ok" and self._has_valid_type(outcome) or self._fails(key):
                 self._outcome = outcome
 
-    def _timeout_applies(self, key: Key) -> bool:
-        """Reports whether a timeout applies. After a retry, only a recorded timeout does."""
+    def _has_valid_type(self, outcome: dict[str, Any]) -> bool:
+        if self._type is not None:
+            try:
+                self._convert(outcome)
+            except Exception as exc:  # _read raises it again
+                return not isinstance(exc, _errors.EventTypeError)
+        return True
+
+    def _consume(self, key: Key) -> bool:
+        """Makes the outcome of an input final. Returns False if it was withdrawn first."""
+        if self._consumed:
+            return True
+        return not connected_context().request("consume_event", {"input": key[1]}).get("stale")
+
+    def _fails(self, key: Key) -> bool:
+        """Reports whether a timeout or a type error applies: after a retry, only if recorded."""
         history = _context.current().history
         return not self._stale if history is None else history.timed_out(key, self._stale)
 
     def _withdraw(self) -> list[Key]:
         """Withdraws the open input, and returns it for the caller to cancel."""
-        if self._input is None:
-            return []
+        if self._input is None or self._consumed and not self._void:
+            return []  # a consumed outcome stays with its handle
         self._previous_input = self._input
         self._input = None
         return [("input", self._previous_input)]
@@ -186,9 +216,12 @@ class EventHandle(_handles.Handle[T_co]):
             raise TimeoutError(f"no event {self.key!r} arrived within {_format_duration(seconds)}")
         if self._outcome["status"] == "cancelled":
             raise _errors.ExecutionCancelled(f"the wait for the event {self.key!r} was cancelled")
-        if "made" not in self._outcome:
-            self._outcome["made"] = _context.current().deserialize(self._outcome.get("value"))
-        return _types.convert(self.key, self._outcome["made"], self._type)  # type: ignore[no-any-return]
+        return self._convert(self._outcome)
+
+    def _convert(self, outcome: dict[str, Any]) -> T_co:
+        if "made" not in outcome:
+            outcome["made"] = _context.current().deserialize(outcome.get("value"))
+        return _types.convert(self.key, outcome["made"], self._type)  # type: ignore[no-any-return]
 
     def __eq__(self, other: object) -> bool:
         return self is other
@@ -239,14 +272,45 @@ def _select_first(context: Context, keys: list[Key], events: Sequence[EventHandl
         and context.is_only_thread()
     ):
         suspense_ms = _RELEASE_AFTER_MS
+    eligible = _eligible(keys, events)
     if context.history is not None:
-        winner = context.history.select(keys, suspense_ms, False)
+        winner = context.history.select(keys, suspense_ms, False, eligible)
     else:
-        selected = context.select(keys, suspense_ms, True)
-        winner = None if selected is None else selected[0]
+        selected = context.select(eligible, suspense_ms, True)
+        winner = None if selected is None else keys.index(eligible[selected[0]])
     if winner is None:
         raise TimeoutError("the wait ended without an outcome")
     return winner
+
+
+def _eligible(keys: list[Key], events: Sequence[EventHandle[Any]]) -> list[Key]:
+    """Returns the keys that may win a select whose winner is not recorded.
+
+    The oldest outcome that an earlier attempt consumed wins again. Void inputs are replaced one at
+    a time, oldest first, so that no handle gets ahead of the select that consumed an outcome. Of
+    the outcomes that arrived while the step had no process, the first one wins.
+    """
+    inputs = {name: handle for handle in events if (name := handle._input) is not None}
+    if consumed := [name for name, h in inputs.items() if h._consumed and not h._void]:
+        return [("input", min(consumed, key=_input_number))]
+    if void := [name for name, handle in inputs.items() if handle._void]:
+        oldest = min(void, key=_input_number)
+        return [key for key in keys if key[1] == oldest or key[1] not in inputs]
+    if ended := [name for name, handle in inputs.items() if handle._order]:
+        first = min(ended, key=lambda name: inputs[name]._order)
+        return [key for key in keys if key[1] == first or key[1] not in inputs]
+    return keys
+
+
+def _input_number(name: str) -> int:
+    return int(name.rpartition("/i")[2])
+
+
+def _next_recorded_input(context: Context, after: str) -> int:
+    """Returns the number of the next input that the history replays, which must not be skipped."""
+    recorded = [] if context.history is None else context.history.recorded_inputs()
+    index = bisect(recorded, _input_number(after))
+    return recorded[index] if index < len(recorded) else _NO_INPUT
 
 
 def _may_release(events: Sequence[EventHandle[Any]]) -> bool:

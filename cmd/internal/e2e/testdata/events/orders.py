@@ -226,3 +226,95 @@ def cancels_loser(key):
         return slow.poll(default="running again")
     except coflux.ExecutionCancelled:
         return refunded
+
+
+def select_until_stopped(key):
+    items = []
+    while True:
+        winner, _ = select([next_event(key + ".stop"), next_event(key + ".item")])
+        if winner.key.endswith(".stop"):
+            return items
+        items.append(winner.result())
+        send_event(key + (".item" if len(items) < 2 else ".stop"), len(items))
+
+
+@workflow(retries=2)
+def selects_again(key):
+    """Each attempt gets the same winners, although a handle before them has an event by now."""
+    send_event(key + ".item", 0)
+    items = select_until_stopped(key)
+    if first_time(key):
+        raise ValueError("again")
+    return [items, drain(key + ".item"), drain(key + ".stop")]
+
+
+@workflow(durable=True)
+def selects_after_suspend(key):
+    send_event(key + ".item", 0)
+    items = select_until_stopped(key)
+    if first_time(key):
+        coflux.suspend()
+    return [items, drain(key + ".item"), drain(key + ".stop")]
+
+
+@task()
+def flaky_notify(key):
+    if first_time(key + "-notify"):
+        raise ValueError("no connection")
+
+
+@workflow(durable=True, retries=2)
+def pays_late(key):
+    """The payment arrives after the refund, and no retry may take it."""
+    try:
+        flaky_notify(key)
+    except ValueError:
+        pass
+    try:
+        return select([next_event(key + ".cancel"), next_event(key, timeout=0)])[0].result()
+    except TimeoutError:
+        refund(key)
+        send_event(key, "shipped")
+        if first_time(key) or first_time(key + "-second"):
+            raise
+    return ["refunded", drain(key)]
+
+
+def poll_or_suspend(key):
+    if (value := next_event(key).poll()) is not None:
+        return value
+    if not any(first_time(f"{key}-{number}") for number in range(5)):
+        send_event(key, "polled")
+    coflux.suspend()
+
+
+@workflow()
+def polls(key):
+    return poll_or_suspend(key)
+
+
+@workflow(durable=True)
+def polls_durably(key):
+    return poll_or_suspend(key)
+
+
+@workflow(durable=True)
+def first(key):
+    winner, _ = select([next_event(key + ".paid"), next_event(key + ".cancel")])
+    return [winner.key, drain(key + ".paid")]
+
+
+@workflow(durable=True, strict=True, retries=2)
+def mistyped(key):
+    """A retry skips an event of the wrong type, unless a call has followed the error."""
+    for value in ("uncaught", 5, "handled", 6):
+        send_event(key, value)
+    amount = wait_for_event(key, int)
+    try:
+        second = wait_for_event(key, int)
+    except coflux.EventTypeError:
+        refund(key)
+        second = "refused"
+    if first_time(key):
+        raise ValueError("again")
+    return [amount, second, drain(key)]
