@@ -332,3 +332,38 @@ func TestStateKeepsItsBlobs(t *testing.T) {
 		decide(&scheduler.SetVariable{Workspace: workspace, Name: "a", Value: state.Value{Data: []byte("1")}})
 	}
 }
+
+// The blob of an event is kept while the event is in its queue.
+func TestPendingEventKeepsItsBlob(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "a", func(*Config) {})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	decide := func(r scheduler.Request) scheduler.Answer {
+		t.Helper()
+		reply, err := decideWithRetry(ctx, n, r)
+		if err != nil || reply.Err != nil {
+			t.Fatal(err, reply.Err)
+		}
+		return reply.Answer
+	}
+	workspace := decide(&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}).WorkspaceID
+	key, size, err := n.blobs.Put(ctx, bytes.NewReader([]byte(`"a large value"`)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	expectBlob := func(want bool) {
+		t.Helper()
+		n.local.Age(blob.Lease)
+		if _, err := n.blobJobs.CollectOnce(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if has, err := n.local.Has(ctx, key); has != want || err != nil {
+			t.Fatalf("the blob exists: %t, %v; want %t", has, err, want)
+		}
+	}
+	event := decide(&scheduler.SendEvent{RequestID: ulid.Make().String(), Workspace: workspace, Key: "k", Value: state.Value{BlobKey: key, Size: size}}).Event
+	expectBlob(true)
+	decide(&scheduler.DeleteEvent{RequestID: ulid.Make().String(), Workspace: workspace, Event: event})
+	expectBlob(false)
+}

@@ -192,6 +192,33 @@ func TestCancelledStepReturnsUnconsumedEvents(t *testing.T) {
 	}
 }
 
+// A step that polls and suspends stores the same rows in each attempt, however many came before.
+func TestVoidWaitsAreSkipped(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.startRoot()
+	const polls = 5
+	for number := range int64(polls) {
+		r.ok(&CancelHandles{Session: "S1", Execution: root, Handles: []string{r.ok(eventWait(root, "k", number+1)).InputID}})
+	}
+	r.ok(suspend("S1", root))
+	r.drain()
+	root = next(root, 1)
+	wait := eventWait(root, "k", 1)
+	if wait.SkipBefore = 3; r.ok(wait).Wait.Skipped != 2 {
+		t.Error("the wait did not stop at the third input")
+	}
+	wait.SkipBefore = 100
+	for range 2 { // the second request is a duplicate
+		if answer := r.ok(wait); answer.Wait.Skipped != polls || r.waitInput(answer.InputID).Response != nil {
+			t.Errorf("the response is %+v, want an open wait after %d skipped ones", answer.Wait, polls)
+		}
+	}
+	if hits := slices.Collect(r.store.View().Hits(r.execution(root).ID())); len(hits) != 1 {
+		t.Errorf("the attempt has %d hits, want only the one for the third input", len(hits))
+	}
+}
+
 func TestRepairClosesEventWaits(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

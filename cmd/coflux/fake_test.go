@@ -111,6 +111,8 @@ var fakeTopics = map[string]string{
  "api":{"limit":2,"rate":"10/m","declared":[{"module":"shop","target":"call","limit":null,"rate":"20/m"}],"set":{"limit":null,"rate":"10/m","setAt":1795417523552,"setBy":null},"running":[],"waiting":3},
  "customer:{id}":{"limit":1,"declared":[{"module":"shop","target":"bill","limit":1}],"set":null,"running":[],"waiting":0},"old":{"limit":null,"declared":[],"set":null,"running":[],"waiting":0}}`,
 	"secrets": `{"DB_URL":{"workspaceId":"W1","setAt":1795417523552,"setBy":"joe"},"API_KEY":{"workspaceId":"W3","setAt":1795417523552,"setBy":null,"locked":true}}`,
+	"events": `{"pending":[{"id":"E1","key":"paid:8","preview":"{\"amount\": 5}","sentAt":1795417523552,"expiresAt":1796022323552}],"pendingCount":3,
+ "waits":[{"key":"paid:7","runId":"Rwait","stepId":"Rwait:1","module":"shop","target":"order","status":"waiting","createdAt":1795417523552}],"waitCount":1}`,
 	"state": `{"cursor":{"current":{"workspaceId":"W1","version":3,"preview":"{\"page\": 3}","setAt":1795417523552,"runId":"Rgood","workflow":"shop/load"},"lockedBy":null,"waiting":0},
  "pending":{"current":null,"lockedBy":"Rwait","waiting":2}}`,
 	"state/cursor": `{"current":{"content":{"value":{"type":"raw","data":{"type":"dict","items":["page",3]},"references":[]}}},"history":[
@@ -254,7 +256,7 @@ func newFakeNode() *fakeNode {
 	})
 	for _, path := range []string{"update_workspace", "pause_workspace", "resume_workspace", "archive_workspace", "rerun_step",
 		"register_manifests", "archive_module", "remove_deployment", "set_secret", "delete_secret", "revoke_token", "set_concurrency", "clear_concurrency", "forget_memory",
-		"set_state", "delete_state", "create_schedule", "update_schedule", "pause_schedule", "resume_schedule", "delete_schedule"} {
+		"send_event", "delete_event", "set_state", "delete_state", "create_schedule", "update_schedule", "pause_schedule", "resume_schedule", "delete_schedule"} {
 		mux.HandleFunc("POST /api/"+path, n.recordChange)
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { refuse(w, 404, `{"error":"not_found","message":""}`) })
@@ -390,6 +392,10 @@ func (n *fakeNode) recordChange(w http.ResponseWriter, r *http.Request) {
 	n.changed = append(n.changed, strings.TrimPrefix(r.URL.Path, "/api/")+" "+string(text))
 	step, _ := body["stepId"].(string)
 	switch {
+	case r.URL.Path == "/api/send_event" && body["key"] == "paid:7":
+		_, _ = io.WriteString(w, `{"eventId":"E3","runId":"Rwait"}`)
+	case r.URL.Path == "/api/send_event":
+		_, _ = fmt.Fprintf(w, `{"eventId":"E3","repeated":%t}`, body["idempotencyKey"] == "used")
 	case r.URL.Path == "/api/archive_workspace" && body["workspaceId"] == "W1":
 		refuse(w, 400, `{"error":"bad_request","message":"","details":{"workspaceId":"has_dependencies"}}`)
 	case strings.HasPrefix(fmt.Sprint(body["cron"]), "61 "):

@@ -119,6 +119,20 @@ func TestStateWithConcurrencyLimit(t *testing.T) {
 	n.expectOutcome(waiter, "^2$")
 }
 
+// A workflow that commits gets a warning about a failed call, unless it has seen the failure.
+func TestStateWarnsOfUnnoticedFailure(t *testing.T) {
+	t.Parallel()
+	slow(t)
+	n := startStateMesh(t, 1).nodes[0]
+	for noticed, want := range map[string]bool{"true": false, "false": true} {
+		run := n.startCounter("commits_after_failure", noticed)
+		n.expectOutcome(run, "^1$")
+		if text := n.m.runDocumentJSON(n, run); strings.Contains(text, "although broken had failed") != want {
+			t.Errorf("noticed = %s: want a warning: %t\n%s", noticed, want, text)
+		}
+	}
+}
+
 // An increment counts once, however its run is interrupted or rerun.
 func TestStateCountsOnce(t *testing.T) {
 	t.Parallel()

@@ -3,6 +3,7 @@
 import asyncio
 import dataclasses
 import os
+import pathlib
 
 import coflux
 from coflux import Checkpoint, next_event, select, send_event, task, wait_for_event, workflow
@@ -318,3 +319,35 @@ def mistyped(key):
     if first_time(key):
         raise ValueError("again")
     return [amount, second, drain(key)]
+
+
+@workflow()
+def send_files(key):
+    pathlib.Path("file.txt").write_text("a file")
+    pathlib.Path("asset.txt").write_text("an asset")
+    send_event(key, [coflux.File("file.txt"), coflux.asset("asset.txt")])
+
+
+@workflow()
+def read_files(key):
+    file, asset = wait_for_event(key)
+    asset.restore()
+    return [file.read_text(), pathlib.Path("asset.txt").read_text()]
+
+
+@task(secrets="TOKEN")
+def send_token(key, copies):
+    send_event(key, [os.environ["TOKEN"]] * copies)
+
+
+@workflow()
+def send_secrets(key):
+    send_token(key, 1)
+    send_token(key, 1000)
+
+
+@workflow(durable=True)
+def read_secrets(key):
+    values = [wait_for_event(key, list[str]) for _ in range(2)]
+    print("received", values[0][0])
+    return [[len(value[0]), len(value), value[0]] for value in values]
