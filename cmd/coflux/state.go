@@ -145,8 +145,12 @@ func (o *stateSetOptions) run(ctx context.Context, a *app, c *client.Client, id 
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
+	before, readErr := c.State(ctx, id, name)
 	if err := c.SetState(ctx, id, name, json.RawMessage(text)); err != nil {
 		return err
+	}
+	if readErr == nil && before.Value.Current == nil && !a.json() { // the name may be a typo
+		a.logf("State %s had no value before. 'coflux state list' shows the others.", name)
 	}
 	return a.printStateChange("Set", name)
 }

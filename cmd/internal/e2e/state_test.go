@@ -102,6 +102,7 @@ func TestStateLock(t *testing.T) {
 	}
 	n.expectCLI("^4\n$", "state", "get", "count")
 	n.expectCLI("^Deleted", "state", "delete", "count")
+	n.awaitOutput("State cuont had no value before", "state", "set", "cuont", "1")
 	n.expectCLI(`(?s)5 +\(deleted\) .*4 +4 .*`+runs[3]+` \(counters/increment\)`, "state", "history", "count")
 }
 

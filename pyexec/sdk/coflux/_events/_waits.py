@@ -158,7 +158,10 @@ class EventHandle(_handles.Handle[T_co]):
             if self._input is None:
                 context = connected_context()
                 context.require_own_step()  # a wait would hold up the other items of a batch
-                params: dict[str, object] = {"timeout_ms": self._timeout_ms, "continues": self._previous_input}
+                params: dict[str, object] = {
+                    "timeout_ms": self._timeout_ms,
+                    "continues": self._previous_input,
+                }
                 if skip and self._void:
                     params["skip_before"] = _next_recorded_input(context, self._previous_input)
                 params = {**identity(context, self.key), **params}
