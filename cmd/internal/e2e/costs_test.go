@@ -87,7 +87,7 @@ func TestCosts(t *testing.T) {
 	if got := m.value(n, run); got != "1" && got != "2" {
 		t.Errorf("%s tasks ran concurrently on a node with memory for two", got)
 	}
-	n.expectCLI(`× 5 .*used (at least )?[12]\d\d\.\dMiB of 500\.0MiB in the largest, \S+ of CPU time`, "runs", "inspect", run)
+	n.expectCLI(`× 5 .*used (at least )?[12]\d\d\.\dMiB of 500\.0MiB at peak, \S+ of CPU time`, "runs", "inspect", run)
 
 	t.Run("web UI", func(t *testing.T) {
 		page := openTab(t, "http://"+n.host()+"/#/run/"+run)

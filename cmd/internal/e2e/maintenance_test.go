@@ -17,7 +17,7 @@ func TestMaintenance(t *testing.T) {
 		page.eval(`[...document.querySelectorAll(".node button")].find((b) => b.textContent === "` + text + `").click()`)
 	}
 	clickButton("Drain")
-	page.awaitText("it accepts no new work. Nothing is running on it.", n.name+" is drained")
+	page.awaitText("not accepting new work. No executions are running.", n.name+" is drained")
 	run := submitNoWait(n, "labelled/invoice", "1")
 	n.gracefulStop()
 	n.start()

@@ -128,7 +128,7 @@ func TestRerunAllFailedSteps(t *testing.T) {
 	    ? Response.json({ error: "conflict", message: "refused by the test" }, { status: 409 })
 	    : realFetch(url, options);`)
 	page.eval(button + `.click()`)
-	page.awaitText("4 steps could not be run again.", "refused by the test")
+	page.awaitText("4 steps could not be rerun.", "refused by the test")
 	page.awaitEval("false", button+`.disabled`)
 
 	page.eval(`window.fetch = realFetch`)

@@ -105,7 +105,7 @@ func nextVersion(t *testing.T) (program string) {
 	}
 	const table = "var Introduced = Formats{\n"
 	changed := strings.Replace(string(source), table,
-		table+`	{Schema: 1000, Release: "9.0.0", What: "pausing a workspace", Request: "pause_workspace"},`+"\n", 1)
+		table+`	{Schema: 1000, Release: "9.0.0", Feature: "pausing a workspace", Request: "pause_workspace"},`+"\n", 1)
 	if changed == string(source) {
 		t.Fatalf("%s has no line %q: update this test to match the start of the table of formats", file, table)
 	}

@@ -25,7 +25,7 @@ func TestSchedulingInWebUI(t *testing.T) {
 	}
 	fill("schedule-when", "3h")
 	clickButton("Create the schedule")
-	page.awaitText("First complete the arguments")
+	page.awaitText("Fix these arguments first")
 	fill("argument-0", "Joe")
 	fill("schedule-name", "greetings")
 	page.awaitText(`@workflow(every="3h")`)

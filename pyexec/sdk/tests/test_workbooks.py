@@ -121,7 +121,7 @@ class WorkbookTest(test_sheets.RowsTestCase):
             {name: HEADINGS + row(2, name, 1) for name in ["old", "January", "February"]}
         )
         self.assertEqual(
-            self.values(content, warns='Only the sheet "January" .* not "February" with'),
+            self.values(content, warns='Only sheet "January" .* not "February" with'),
             [("January", 1)],
         )
         self.assertEqual(self.values(content, sheet="february"), [("February", 1)])
@@ -189,7 +189,7 @@ class WorkbookTest(test_sheets.RowsTestCase):
             zero + row(3, "b", "><f>2*3</f><v>6</v>"), extra='<calcPr fullCalcOnLoad="1"/>'
         )
         self.assertEqual(
-            self.values(partly_calculated, warns=r"may not be calculated \(row 2\)"),
+            self.values(partly_calculated, warns=r"may not have been calculated \(row 2\)"),
             [("a", 0), ("b", 6)],
         )
 
