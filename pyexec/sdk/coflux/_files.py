@@ -40,6 +40,8 @@ class File(_Path):
 
     # The uploaded asset, and the file's stat at that time.
     _cached_asset = cast("tuple[Asset, tuple[int, ...]] | None", None)
+    # The asset that is sent in place of the file, whatever has become of the path.
+    _pinned_asset = cast("Asset | None", None)
     _origin = cast("str | None", None)
 
     @property
@@ -94,6 +96,9 @@ class File(_Path):
         return _rows.rows(self, columns, sheet, hidden, encoding, types or {})
 
     def __reduce__(self) -> tuple[Any, ...]:
+        if (pinned := _pinned.get()) is not None:
+            pinned.append(to_asset(self))
+            return File, (str(self),), {"_origin": self._origin, "_pinned_asset": pinned[-1]}
         # Copies and subprocesses need only the path.
         result = (fetch, (to_asset(self),)) if uploader.get() else (File, (str(self),))
         return (*result, {"_origin": self._origin}) if self._origin else result
@@ -119,8 +124,26 @@ def uploading(upload: Callable[[pathlib.Path], Asset] = _upload) -> Iterator[Non
         uploader.reset(token)
 
 
+_pinned: contextvars.ContextVar[list[Asset] | None] = contextvars.ContextVar(
+    "coflux_pinned", default=None
+)
+
+
+@contextlib.contextmanager
+def pinning() -> Iterator[list[Asset]]:
+    """Makes pickling a File upload its content, and pin the copy to it. Yields the uploads."""
+    assets: list[Asset] = []
+    token = _pinned.set(assets)
+    try:
+        yield assets
+    finally:
+        _pinned.reset(token)
+
+
 def to_asset(file: File) -> Asset:
     """Returns an asset with the file's current content."""
+    if file._pinned_asset is not None:
+        return file._pinned_asset
     if not file.is_file():
         raise FileNotFoundError(
             f"{file.absolute()} is not a file, so it cannot be passed as a File"

@@ -77,7 +77,8 @@ class _BatchRunner:
         self._lock = allocate_lock()  # held while a call begins or ends
         self._finished = allocate_lock()  # released after the last call
         self._finished.acquire()
-        self._call_started_at: float | None = self.started_at  # when the current call began
+        self._now = context.clock.monotonic  # for timeouts
+        self._call_started_at: float | None = self._now()  # when the current call began
         if timeout:
             start_new_thread(self._enforce_timeout, ())
 
@@ -116,10 +117,12 @@ class _BatchRunner:
         if failure is not None:
             self._context.abandon()
         with self._lock:
+            if self._timeout and self._remaining() <= 0:  # a test's clock may have jumped
+                self._expire()
             if failure is not None:
                 self._failures[len(self._results)] = failure
             self._results.append(value)
-            self._call_started_at = time.monotonic() if self._timeout else None
+            self._call_started_at = self._now() if self._timeout else None
         self.size += size
 
     def finish(self) -> dict[str, object]:
@@ -207,16 +210,20 @@ class _BatchRunner:
 
     def _enforce_timeout(self) -> None:
         """Exits the process when a call times out, after sending the results so far."""
-        assert self._timeout is not None
         while True:
             with self._lock:
                 if self._call_started_at is None:
                     return
-                remaining = self._call_started_at + self._timeout - time.monotonic()
+                remaining = self._remaining()
                 if remaining <= 0:
                     self._expire()
             if self._finished.acquire(timeout=remaining):
                 return
+
+    def _remaining(self) -> float:
+        """Returns the seconds until the current call times out."""
+        assert self._timeout is not None and self._call_started_at is not None
+        return self._call_started_at + self._timeout - self._now()
 
     def _expire(self) -> None:
         reason = f"{self._target.name} took longer than its timeout of {self._timeout:g}s"
@@ -241,17 +248,18 @@ def _isolate(value: Any) -> tuple[Any, int]:
 
 
 def _isolate_result(value: Any) -> tuple[Any, int]:
-    """Like _isolate, but also copies Files, whose paths may name other files after later calls."""
+    """Like _isolate, but also uploads Files, whose paths may name other files after later calls."""
     files = sys.modules.get("coflux._files")
     if files is None or type(value) in _IMMUTABLE:
+        return _isolate(value)
+    if is_reference(value) and not isinstance(value, files.File):
         return _isolate(value)
     from coflux._serialization import _fragments
 
     try:
-        with files.uploading():
-            if isinstance(value, files.File):
-                return _fragments.round_trip(value)[0], MAX_RESULT_BYTES // MAX_REFERENCES
-            return _isolate(value) if is_reference(value) else _fragments.round_trip(value)
+        with files.pinning() as pinned:
+            copy, size = _fragments.round_trip(value)
+        return copy, size + len(pinned) * (MAX_RESULT_BYTES // MAX_REFERENCES)
     except OSError:  # a missing file fails the call
         raise
     except Exception:  # as in _isolate
