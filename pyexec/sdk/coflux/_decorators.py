@@ -230,7 +230,7 @@ def workflow(
     every: Duration | None = None,
     timezone: str | None = None,
     calendar: str | None = None,
-    free_day: Literal["skip", "before", "after"] | None = None,
+    free_day: str | None = None,
     overlap: Literal["skip", "queue", "cancel", "allow"] | None = None,
     catch_up: Duration | None = None,
     jitter: Duration | None = None,

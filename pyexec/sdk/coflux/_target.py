@@ -36,6 +36,13 @@ if TYPE_CHECKING:
     class Binary(Protocol[A, B, R]):
         def submit(self, a: A, b: B, /) -> Execution[R]: ...
 
+    # For a generic function, mypy infers Never as the type of the items. Any iterable matches this
+    # protocol in that case, and none otherwise, because no other type is both a str and an int.
+    class GenericItems(Protocol[A]):
+        def __iter__(self) -> Iterator[Any]: ...
+        def __format__(self, spec: A, /) -> str: ...  # type: ignore[override]
+        def __reduce_ex__(self, protocol: A, /) -> Any: ...  # type: ignore[override]
+
 
 # The targets defined at import time, by module and name. Executors look them up here.
 _importable: dict[tuple[str, str], Target[..., Any]] = {}
@@ -245,7 +252,7 @@ class Target(Generic[P, T, C]):
         @overload
         def map(
             self: Unary[A, R],
-            a: Iterable[A],
+            a: Iterable[A] | GenericItems[A],
             /,
             *,
             chunksize: int | None = None,
@@ -254,7 +261,7 @@ class Target(Generic[P, T, C]):
         @overload
         def map(
             self: Unary[A, R],
-            a: Iterable[A],
+            a: Iterable[A] | GenericItems[A],
             /,
             *,
             chunksize: int | None = None,
@@ -263,8 +270,8 @@ class Target(Generic[P, T, C]):
         @overload
         def map(
             self: Binary[A, B, R],
-            a: Iterable[A],
-            b: Iterable[B],
+            a: Iterable[A] | GenericItems[A],
+            b: Iterable[B] | GenericItems[B],
             /,
             *,
             chunksize: int | None = None,
@@ -273,8 +280,8 @@ class Target(Generic[P, T, C]):
         @overload
         def map(
             self: Binary[A, B, R],
-            a: Iterable[A],
-            b: Iterable[B],
+            a: Iterable[A] | GenericItems[A],
+            b: Iterable[B] | GenericItems[B],
             /,
             *,
             chunksize: int | None = None,
@@ -328,7 +335,7 @@ class Target(Generic[P, T, C]):
         @overload
         def imap(
             self: Unary[A, R],
-            a: Iterable[A],
+            a: Iterable[A] | GenericItems[A],
             /,
             *,
             chunksize: int | None = None,
@@ -337,7 +344,7 @@ class Target(Generic[P, T, C]):
         @overload
         def imap(
             self: Unary[A, R],
-            a: Iterable[A],
+            a: Iterable[A] | GenericItems[A],
             /,
             *,
             chunksize: int | None = None,
@@ -346,8 +353,8 @@ class Target(Generic[P, T, C]):
         @overload
         def imap(
             self: Binary[A, B, R],
-            a: Iterable[A],
-            b: Iterable[B],
+            a: Iterable[A] | GenericItems[A],
+            b: Iterable[B] | GenericItems[B],
             /,
             *,
             chunksize: int | None = None,
@@ -356,8 +363,8 @@ class Target(Generic[P, T, C]):
         @overload
         def imap(
             self: Binary[A, B, R],
-            a: Iterable[A],
-            b: Iterable[B],
+            a: Iterable[A] | GenericItems[A],
+            b: Iterable[B] | GenericItems[B],
             /,
             *,
             chunksize: int | None = None,

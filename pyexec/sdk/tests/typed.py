@@ -2,13 +2,14 @@
 
 import asyncio
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, TypeVar
 
 from typing_extensions import assert_type
 
 import coflux as cf
 from coflux.pytest_plugin import Mesh
 
+T = TypeVar("T")
 MYPY = False  # mypy treats this name as true
 
 
@@ -42,6 +43,11 @@ def untyped(a: int) -> Any:
 @cf.task(streams=cf.Streams(buffer=None, timeout=60))
 def count(n: int) -> Iterator[int]:
     yield from range(n)
+
+
+@cf.task
+def length(items: list[T]) -> int:
+    return len(items)
 
 
 @cf.stub("other.module", type="workflow")
@@ -86,6 +92,7 @@ def check(model: type[cf.ModelSchema]) -> None:
     assert_type(add.map([1], return_exceptions=True), list[int | Exception])
     assert_type(add.imap([1], [2], return_exceptions=True), Iterator[int | Exception])
     assert_type(add.with_retries(1).map([True], chunksize=2), list[int])
+    assert_type(length.map([[1], [2]]), list[int])
     assert_type(bare.map([1], ["a"], ["b"]), list[float])
     assert_type(async_flow.map(["x"]), list[list[str]])
     assert_type(bare.submit(1, "a", key=True).result(), float)
@@ -118,6 +125,7 @@ def check(model: type[cf.ModelSchema]) -> None:
     add.map(["wrong"])  # type: ignore[list-item]
     add.imap([1], ["wrong"])  # type: ignore[list-item]
     cf.workflow(schedule="0 2 * * *", overlap="skipp")  # type: ignore[call-overload]
+    cf.workflow(schedule="0 2 * * *", free_day=str(input()))
     cf.no_such_name  # type: ignore[attr-defined]
 
 
