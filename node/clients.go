@@ -63,7 +63,7 @@ func newAPI(n *Node) *api.Server {
 		Profile:        n.cfg.Profile,
 		SuperTokenHash: n.cfg.SuperTokenHash,
 		AllowedHosts:   append([]string{n.cfg.Name, n.cfg.Bind, n.cfg.Advertise}, n.cfg.AllowHosts...),
-		NeedsToken:     n.cfg.secured(),
+		NeedsToken:     n.cfg.secured() || n.cfg.testClock != nil,
 		Signed:         n.keys.IsAdminToken,
 		Meshes:         n.keys.Fingerprints,
 		Authority:      n.keys.Authority,

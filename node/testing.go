@@ -2,10 +2,14 @@ package node
 
 import (
 	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
 	"io"
 	"path/filepath"
 	"time"
 
+	"github.com/coflux-mesh/coflux/consensus/transport"
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/internal/clock"
 	"github.com/coflux-mesh/coflux/node/testnode"
@@ -15,17 +19,29 @@ import (
 // testSlots is the number of executions of a test that may be busy at once.
 const testSlots = 32
 
-// ServeTests runs a node for the pytest plugin until conn is closed. The node creates a new mesh in
-// dir, which must be empty. It takes no settings, listens on loopback, and has a random secret that
-// no other node knows, so the log time of no other mesh can be skipped.
+// testNodeConfig returns the settings of a test node, and the token that its clients need.
 //
-// The node is not shut down: the caller removes dir and exits.
-func ServeTests(ctx context.Context, dir, version string, conn io.ReadWriter, logger hclog.Logger) error {
-	cfg := Default()
+// Unlike other nodes on loopback, it does not use the secret that the user's nodes share, so the
+// log time of no other mesh can be skipped. The token keeps other users of the machine from calling
+// functions in the test's process.
+func testNodeConfig(dir, version string) (cfg Config, token string) {
+	cfg, token = Default(), rand.Text()
+	hash := sha256.Sum256([]byte(token))
+	cfg.SuperTokenHash = hex.EncodeToString(hash[:])
+	cfg.Secret = transport.SingleSecret(transport.NewSecret()).Text()
 	cfg.Name, cfg.Version, cfg.Concurrency = "test", version, testSlots
 	cfg.DataDir, cfg.DiskReserve, cfg.NewMesh = filepath.Join(dir, "data"), "0", true
 	cfg.Bind, cfg.GossipPort, cfg.PeerPort, cfg.HTTPPort = "127.0.0.1", 0, 0, 0
 	cfg.ArchiveAfter, cfg.testClock = 365*24*time.Hour, testnode.NewClock()
+	return cfg, token
+}
+
+// ServeTests runs a node for the pytest plugin until conn is closed. The node creates a new mesh in
+// dir, which must be empty. It takes no settings, and listens on loopback.
+//
+// The node is not shut down: the caller removes dir and exits.
+func ServeTests(ctx context.Context, dir, version string, conn io.ReadWriter, logger hclog.Logger) error {
+	cfg, token := testNodeConfig(dir, version)
 	n, err := New(cfg, logger)
 	if err != nil {
 		return err
@@ -40,7 +56,7 @@ func ServeTests(ctx context.Context, dir, version string, conn io.ReadWriter, lo
 	}
 	session.Schema = n.store.Formats().MaxSchema()
 	return testnode.Serve(ctx, testnode.Config{
-		Clock: cfg.testClock, Store: n.store, Coord: n.coord, Dir: dir, URL: n.URL(),
+		Clock: cfg.testClock, Store: n.store, Coord: n.coord, Dir: dir, URL: n.URL(), Token: token,
 		Agent: agent.Config{
 			Open:    session,
 			Values:  agent.Values{Blobs: n.blobs},

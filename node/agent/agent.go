@@ -66,7 +66,9 @@ type Config struct {
 	Clock func() time.Duration
 	// AfterFunc starts the timers whose durations the user's code sets. Nil means time.AfterFunc.
 	AfterFunc func(time.Duration, func()) Timer
-	Trace     *trace.Tracer
+	// Getenv looks up the secrets that the mesh does not have. Nil means os.Getenv.
+	Getenv func(name string) string
+	Trace  *trace.Tracer
 	// Dial opens a connection to the leader.
 	Dial func(ctx context.Context) (wire.Conn, error)
 	// PauseSchedules makes new schedules of modules start paused.

@@ -14,12 +14,15 @@ func (e *execution) secrets() (map[string]string, error) {
 	if len(e.assign.Secrets) == 0 {
 		return nil, nil
 	}
-	values := map[string]string{}
+	values, getenv := map[string]string{}, e.a.Getenv
+	if getenv == nil {
+		getenv = os.Getenv
+	}
 	for _, s := range e.assign.Secrets {
 		if strings.HasPrefix(s.Name, "COFLUX_") { // a worker's environment contains its own token
 			return nil, fmt.Errorf("the task requests the secret %s, but names that start with COFLUX_ are reserved for Coflux settings: choose another name", s.Name)
 		}
-		if fromEnv := os.Getenv(s.Name); s.Missing != "" && fromEnv != "" {
+		if fromEnv := getenv(s.Name); s.Missing != "" && fromEnv != "" {
 			s.Value = fromEnv
 		} else if s.Missing != "" {
 			return nil, errors.New(s.Missing)

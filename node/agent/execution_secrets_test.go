@@ -10,7 +10,7 @@ import (
 // A task cannot get its worker's token by requesting it as a secret.
 func TestSettingsCannotBeRequestedAsSecrets(t *testing.T) {
 	t.Setenv("COFLUX_TOKEN", "cflx_worker")
-	e := &execution{assign: &wire.Assign{Secrets: []wire.Secret{{Name: "COFLUX_TOKEN", Missing: "not set"}}}}
+	e := &execution{a: &Agent{}, assign: &wire.Assign{Secrets: []wire.Secret{{Name: "COFLUX_TOKEN", Missing: "not set"}}}}
 	if got, err := e.secrets(); got != nil || err == nil || !strings.Contains(err.Error(), "start with COFLUX_") {
 		t.Errorf("%v, %v", got, err)
 	}
@@ -19,7 +19,7 @@ func TestSettingsCannotBeRequestedAsSecrets(t *testing.T) {
 // An execution fails if one of its secrets is missing.
 func TestMissingSecretFailsExecution(t *testing.T) {
 	t.Parallel()
-	e := &execution{assign: &wire.Assign{Secrets: []wire.Secret{{Name: "A", Value: "v"}, {Name: "C", Missing: "the workspace has no secret C"}}}}
+	e := &execution{a: &Agent{}, assign: &wire.Assign{Secrets: []wire.Secret{{Name: "A", Value: "v"}, {Name: "C", Missing: "the workspace has no secret C"}}}}
 	if got, err := e.secrets(); got != nil || err == nil || !strings.Contains(err.Error(), "secret C") {
 		t.Errorf("%v, %v", got, err)
 	}

@@ -25,7 +25,7 @@ import (
 )
 
 // Protocol is the version of the protocol. The plugin refuses a node with another version.
-const Protocol = 1
+const Protocol = 2
 
 // commandAddress is the address of commands and their responses.
 const commandAddress = "-"
@@ -39,6 +39,7 @@ type Config struct {
 	Agent agent.Config
 	Dir   string // for the files of executions
 	URL   string // of the HTTP API
+	Token string // that its clients need
 }
 
 // server serves one pytest process, which runs one test at a time.
@@ -68,7 +69,7 @@ func Serve(ctx context.Context, cfg Config, conn io.ReadWriter) error {
 			return ctx.Err()
 		}
 	}
-	s.respond(map[string]any{"protocol": Protocol, "url": s.URL}, nil)
+	s.respond(map[string]any{"protocol": Protocol, "url": s.URL, "token": s.Token}, nil)
 	for lines := bufio.NewReaderSize(conn, 64<<10); ; {
 		line, err := lines.ReadBytes('\n')
 		if err != nil {
@@ -113,6 +114,8 @@ func (s *server) handle(message []byte) (any, error) {
 		return nil, s.end()
 	case "declare":
 		return withParams(c, s.declare)
+	case "set_environment":
+		return withParams(c, s.setEnvironment)
 	case "settle":
 		return withParams(c, s.settle)
 	case "skip":

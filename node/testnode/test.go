@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/agent"
@@ -22,6 +23,14 @@ type test struct {
 	targets   []pyexec.Target
 	manifests []scheduler.ModuleManifest
 	dir       string
+	// environment holds the variables of the test's process that targets declare as secrets.
+	environment sync.Map
+}
+
+func (t *test) getenv(name string) string {
+	value, _ := t.environment.Load(name)
+	text, _ := value.(string)
+	return text
 }
 
 // begin creates the workspace and the agent of a test.
@@ -41,6 +50,7 @@ func (s *server) begin() (any, error) {
 		AfterFunc: func(d time.Duration, f func()) func() bool { return s.Clock.AfterFunc(d, f).Stop },
 	})}
 	cfg.Open.Workspace, cfg.Runner, cfg.AfterFunc = fmt.Sprintf("test-%d", s.tests), t.threads, s.Clock.AfterFunc
+	cfg.Getenv = t.getenv
 	t.agent = agent.New(cfg)
 	offered := t.agent.Declare(nil, nil)
 	t.agent.Start()
@@ -64,6 +74,14 @@ func (s *server) declare(target pyexec.Target) (any, error) {
 	}), target)
 	d := pyexec.Discovery{Modules: []pyexec.Module{{Name: t.targets[0].Module, Targets: t.targets}}}
 	return nil, s.wait(t.agent.Declare(modules.DeclaredTargets(d), modules.UpdateManifests(s.Agent.Log, d, &t.manifests)))
+}
+
+// setEnvironment updates the variables from which the test's agent takes missing secrets.
+func (s *server) setEnvironment(variables map[string]string) (any, error) {
+	for name, value := range variables {
+		s.test.environment.Store(name, value)
+	}
+	return nil, nil
 }
 
 func (s *server) wait(done <-chan struct{}) error {

@@ -95,8 +95,8 @@ class ParallelMap:
         # not have been yielded yet. So disable suspense for the iterables.
         context = contextvars.copy_context()
         context.run(_context.suspense_timeout_ms.set, None)
-        self._target, self._items = target, context.run(lambda: zip(*iterables))
-        self._context = _context.current()
+        self._target, self._context = target, _context.current()
+        self._items = self._context.map_items(target, context.run(lambda: zip(*iterables)))
         self._return_exceptions = return_exceptions
         self._chunksize = chunksize
         self._unbatched = (

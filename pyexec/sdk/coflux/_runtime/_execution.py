@@ -16,7 +16,7 @@ from coflux._serialization._engine_paths import EnginePaths
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from asyncio import Future
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
     from typing import Any, NoReturn, Protocol
 
     from coflux._context import Key
@@ -136,6 +136,12 @@ class Context:
 
     def serve(self, target: Target[..., Any]) -> None:
         """Prepares a target for being called. A node has already discovered its targets."""
+
+    def map_items(
+        self, target: Target[..., Any], items: Iterator[tuple[Any, ...]]
+    ) -> Iterator[tuple[Any, ...]]:
+        """Returns the iterator from which a map takes its items. A test may observe them."""
+        return items
 
     def submit(self, params: dict[str, object]) -> Submission:
         """Sends a submission without waiting. settle() collects any unread replies."""

@@ -3,14 +3,33 @@
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import io
 import os
+import sys
 import threading
+import warnings
 from collections.abc import Callable
+from contextlib import suppress
+from types import FrameType
 from typing import Any, NoReturn
 
 from coflux._channel import Channel, Disconnected
 from coflux._testing._errors import Killed
+
+# A thread or coroutine that has been told to end this often is catching the exception in a loop.
+_MAX_UNWINDS = 100
+_unwinds = contextvars.ContextVar("coflux_unwinds", default=0)
+
+
+def user_frame(frame: FrameType | None) -> FrameType | None:
+    """Returns the innermost frame that belongs to neither Coflux nor the standard library."""
+    while frame is not None:
+        package = str(frame.f_globals.get("__name__")).partition(".")[0]
+        if package != "coflux" and package not in sys.stdlib_module_names:
+            break
+        frame = frame.f_back
+    return frame
 
 
 class ThreadChannel(Channel):
@@ -68,6 +87,9 @@ class ThreadChannel(Channel):
         """Raises the exception that ends the calling thread or coroutine."""
         is_first = threading.get_ident() not in self.unwinding
         self.unwinding.add(threading.get_ident())
+        _unwinds.set(_unwinds.get() + 1)
+        if _unwinds.get() > _MAX_UNWINDS and (frame := user_frame(sys._getframe())):
+            self._park(frame)
         if asyncio._get_running_loop() is None or asyncio.current_task() is None:
             raise Killed
         # Killed would leave the event loop with pending tasks. The garbage collector could then run
@@ -75,6 +97,20 @@ class ThreadChannel(Channel):
         for task in asyncio.all_tasks() if is_first else ():
             task.cancel()
         raise asyncio.CancelledError
+
+    def _park(self, frame: FrameType) -> NoReturn:
+        """Blocks the calling thread forever, so that it does not slow down the remaining tests."""
+        with suppress(Exception):  # warnings may be errors
+            warnings.warn_explicit(
+                "this code catches the exception that ends its execution, so its thread has been"
+                " blocked: use 'except Exception:' instead of 'except:'",
+                RuntimeWarning,
+                frame.f_code.co_filename,
+                frame.f_lineno,
+            )
+        with self._changed:  # the thread may hold it already, and only wait() releases it
+            while True:
+                self._changed.wait()
 
     def expects_message(self) -> bool:
         """Reports whether a thread or an event loop is waiting for the node."""

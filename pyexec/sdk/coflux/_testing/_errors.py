@@ -8,7 +8,7 @@ class StuckError(AssertionError):
 
 
 class ReplayError(AssertionError):
-    """A resumed workflow has repeated, dropped or changed a call. The message names the line."""
+    """A resumed workflow has repeated, dropped or changed a call, or has ended differently."""
 
 
 class Killed(SystemExit):

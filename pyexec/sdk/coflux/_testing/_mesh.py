@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from datetime import datetime, timezone
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from unittest import mock
 from zoneinfo import ZoneInfo
 
-from coflux import _target
 from coflux._client import _values
 from coflux._client._client import Client
 from coflux._client._runs import Run, RunPoller
@@ -19,7 +17,7 @@ from coflux._options import milliseconds
 from coflux._prompt import Prompt
 from coflux._state import State
 from coflux._target import Target
-from coflux._testing import _questions, _targets
+from coflux._testing import _questions, _redirection, _targets
 from coflux._testing._clock import real_time
 from coflux._testing._errors import ReplayError, StuckError
 from coflux._testing._node import Node
@@ -86,11 +84,17 @@ class Mesh:
         with ExitStack() as stack:
             workspace = node.call("begin")
             stack.callback(node.call, "end")
-            stack.enter_context(_client_settings(node.url, workspace["workspace"]))
+            stack.enter_context(
+                _redirection.client_settings(node.url, node.token, workspace["workspace"])
+            )
             self._client = _Client(workspace["workspace_id"])
             self._session = Session(node, self._client, fatal)
+            # These outlast the executions, which may use a client while they are unwound.
+            stack.enter_context(_redirection.redirecting_clients(self._client, self._session.serve))
+            stack.enter_context(
+                _redirection.refusing_direct_calls(self._session.targets.replacements)
+            )
             stack.callback(self._session.close)
-            stack.enter_context(_serving_submissions(self._session.targets))
             self._cleanup = stack.pop_all()
 
     def run(
@@ -124,12 +128,12 @@ class Mesh:
         at: as for run().
         """
         _targets.name_of(workflow, "submit")
-        name, targets = workflow.name, self._session.targets
+        name = workflow.name
         scheduled_at = None if at is None else self._schedule(workflow, at)
-        targets.extend_mocks()
+        self._session.targets.extend_mocks()
         for target in (workflow, *args, *kwargs.values()):
             if isinstance(target, Target):
-                targets.serve(target)
+                self._session.serve(target)
         if problem := workflow.problem():
             raise TypeError(problem)
         if workflow.kind == "task":
@@ -148,8 +152,9 @@ class Mesh:
     ) -> T:
         """Like run(), but interrupts and resumes a durable workflow after each step.
 
-        It raises ReplayError if a replay repeats, drops or changes a call. There is only one run,
-        so tasks run, and mocks, answers and events are used, as often as in run().
+        It raises ReplayError if a replay repeats, drops or changes a call, or ends differently.
+        There is only one run, so tasks run, and mocks, answers and events are used, as often as in
+        run().
 
         workflow: a durable workflow. The durable workflows that it calls are checked too.
         at: as for run().
@@ -229,13 +234,18 @@ class Mesh:
             prompt, (lambda _: value) if side_effect is None else _questions.responder(side_effect)
         )
 
-    def send_event(self, key: str, value: object = None) -> None:
+    def send_event(
+        self, key: str, value: object = None, *, idempotency_key: str | None = None
+    ) -> None:
         """Sends an event. If nothing waits for it yet, it is kept for 7 days of the test's time.
+
+        It does not wait for a run to react: wait_until_idle() does.
 
         key: the key that the workflow waits for.
         value: anything that can be passed to a workflow.
+        idempotency_key: as for Client.send_event().
         """
-        self._client.send_event(key, value)
+        self._client.send_event(key, value, idempotency_key=idempotency_key)
 
     def set_state(self, state: State[T] | str, value: T) -> None:
         """Sets the value of a State.
@@ -411,39 +421,3 @@ class _Client(Client):
         if path == "/api/submit_workflow" and self._scheduled_at is not None:
             body["at"] = self._scheduled_at
         return super()._post_once(path, body)
-
-
-@contextmanager
-def _client_settings(url: str, workspace: str) -> Iterator[None]:
-    """Points every new Client to the test's workspace, instead of the user's mesh."""
-    missing_file = os.path.join(os.devnull, "coflux.toml")
-    settings = {"COFLUX_HOST": url, "COFLUX_WORKSPACE": workspace, "COFLUX_CONFIG": missing_file}
-    names = (*settings, "COFLUX_PROJECT", "COFLUX_TOKEN", "COFLUX_SECURE")
-    originals = {name: os.environ.pop(name, None) for name in names}
-    os.environ.update(settings)
-    try:
-        yield
-    finally:
-        for name, value in originals.items():
-            if value is None:
-                os.environ.pop(name, None)
-            else:
-                os.environ[name] = value
-
-
-@contextmanager
-def _serving_submissions(targets: _targets.Targets) -> Iterator[None]:
-    """Serves the workflows that the code under test submits with its own Client."""
-    submit = Client.submit
-
-    def serve_and_submit(client: Client, workflow: Any, /, *args: Any, **kwargs: Any) -> Run[Any]:
-        found = workflow
-        if isinstance(workflow, str):
-            module, _, name = workflow.rpartition("/")
-            found = _target.find(module, name)
-        if isinstance(found, Target):
-            targets.serve(found)
-        return submit(client, workflow, *args, **kwargs)
-
-    with mock.patch.object(Client, "submit", serve_and_submit):
-        yield

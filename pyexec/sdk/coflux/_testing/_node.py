@@ -16,7 +16,7 @@ from collections.abc import Callable
 from queue import SimpleQueue
 from typing import Any
 
-PROTOCOL = 1  # testnode.Protocol
+PROTOCOL = 2  # testnode.Protocol
 PROGRAM_VARIABLE = "COFLUX_PYTEST_NODE"
 _COMMAND_ADDRESS = "-"
 _EXIT_TIMEOUT = 10.0  # seconds
@@ -83,6 +83,7 @@ class Node:
                 f" the Python package; {PROGRAM_VARIABLE} selects another program.{output}"
             )
         self.url: str = hello["url"]
+        self.token: str = hello["token"]
 
     def call(self, method: str, params: object = None) -> Any:
         """Sends a command and returns its result. A refusal is raised as a ValueError."""

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from coflux._errors import InputDismissed
+from coflux._local import fill_template
 from coflux._prompt import Prompt
 from coflux._serialization import _codec
 
@@ -68,9 +69,9 @@ class Questions:
                 self._asked[input_id] = question
                 self._respond(input_id)
 
-    def template(self, input_id: str) -> str | None:
+    def text(self, input_id: str) -> str | None:
         question = self._asked.get(input_id)
-        return question.template if question else None
+        return fill_template(question.template, question.placeholders) if question else None
 
     def _respond(self, input_id: str) -> None:
         question = self._asked[input_id]

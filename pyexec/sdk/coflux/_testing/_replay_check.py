@@ -12,13 +12,15 @@ import os
 import reprlib
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, NoReturn, Protocol
 
 from coflux import _checkpoints, _prompt
 from coflux._durable import _history, _stack
 from coflux._serialization import _codec
+from coflux._target import Target
 from coflux._testing._errors import ReplayError
 
 # Each interruption replays all earlier calls. After this many, a workflow is interrupted only
@@ -42,8 +44,20 @@ class Execution(Protocol):
     checkpoints: dict[str, Any]
     history: _history.History | None
 
+    def serialize(self, value: object, *, keyed: bool, canonical: bool) -> dict[str, object]: ...
     def interrupt(self) -> NoReturn: ...
     def exit(self) -> NoReturn: ...
+
+
+@dataclass
+class _Value:
+    """An item of a map, or the outcome of an attempt."""
+
+    key: object  # equal for equal values
+    text: str = field(compare=False)
+
+
+_NO_ITEM = _Value("end", "no more items")
 
 
 @dataclass(eq=False)
@@ -56,9 +70,19 @@ class _Call:
     is_step: bool
     positions: dict[str, int]  # the integer checkpoints when it was made
     id: str | None = None  # of its step or input, once the node has replied
+    items: list[_Value] = field(default_factory=list)  # if it is the first call of a map
 
     def __str__(self) -> str:
         return f"{self.text}  at {self.location}"
+
+
+@dataclass
+class _Map:
+    """A map of the current attempt."""
+
+    items: list[_Value] = field(default_factory=list)
+    compared: int = 0  # the number of items
+    call: _Call | None = None  # its first one
 
 
 @dataclass
@@ -68,8 +92,13 @@ class Step:
     calls: list[_Call] = field(default_factory=list)
     withheld: _Call | None = None
     ids: set[str] = field(default_factory=set)  # of all calls so far
+    keys: set[str] = field(default_factory=set)  # of all calls that have been sent
     interruptions: int = 0
-    has_ended: bool = False  # it was interrupted before its end
+    outcome: _Value | None = None  # set when it is interrupted before its end
+
+    @property
+    def has_ended(self) -> bool:
+        return self.outcome is not None
 
 
 class Attempt:
@@ -99,6 +128,7 @@ class Attempt:
         self._unexpected: list[_Call] = []  # made while calls were expected
         self._sent: dict[int, tuple[_Call, bool]] = {}  # by request; whether it must not be new
         self._writes_stream = False
+        self._starting: dict[int, _Map] = {}  # by thread, the map whose first call comes next
 
     def before_request(self, number: int, method: str, params: dict[str, Any]) -> None:
         if method == "stream_register":
@@ -109,8 +139,64 @@ class Attempt:
             call = self._describe(method, params)
             with self._lock:
                 interrupts = self._admit(number, call)
+                admitted, _ = self._sent.get(number, (call, False))
             if interrupts:
                 self._execution.interrupt()
+            self._step.keys.add(call.key)
+            if call.is_step and (started := self._starting.pop(threading.get_ident(), None)):
+                started.call = admitted
+                self._compare_items(started)
+
+    def map_items(
+        self, target: Target[..., Any], items: Iterator[tuple[Any, ...]]
+    ) -> Iterator[tuple[Any, ...]]:
+        """Yields the items of a map, and compares them with those of the earlier attempts."""
+        current = _Map()
+        while True:
+            self._starting.pop(threading.get_ident(), None)  # the iterable may make calls
+            item = next(items, None)
+            if item is not None:
+                text = f"{target.name}({', '.join(map(_repr.repr, item))})"
+                current.items.append(_Value(self._item_key(target, item), text))
+            elif current.items:
+                current.items.append(_NO_ITEM)
+            if current.call is not None:
+                self._compare_items(current)
+            elif current.items:
+                self._starting[threading.get_ident()] = current
+            if item is None:
+                return
+            yield item
+
+    def _item_key(self, target: Target[..., Any], item: tuple[Any, ...]) -> object:
+        options = target.options.wire()
+        cache: Any = options.get("cache") or {}
+        if isinstance(options.get("memo"), list) or isinstance(cache.get("params"), list):
+            return None  # the node matches such calls by only some of their arguments
+        return [self._key(argument) for argument in item]
+
+    def _key(self, value: object) -> object:
+        try:
+            return _identity(self._execution.serialize(value, keyed=True, canonical=True))
+        except Exception:
+            return None  # it fails again when it is sent
+
+    def _compare_items(self, current: _Map) -> None:
+        assert current.call is not None
+        earlier = current.call.items
+        for index in range(current.compared, len(current.items)):
+            item = current.items[index]
+            if index == len(earlier):
+                earlier.append(item)
+            elif earlier[index] != item:
+                lines = [
+                    f"item {index} of the map at {current.call.location}",
+                    f"before: {earlier[index].text}",
+                    f"now:    {item.text}",
+                ]
+                self._fail(self._error("made a different call", lines, self._advice()))
+                self._execution.exit()
+        current.compared = len(current.items)
 
     def _admit(self, number: int, call: _Call) -> bool:
         """Matches a call with an expected one. Reports whether to interrupt instead of sending."""
@@ -125,7 +211,7 @@ class Attempt:
                 step.calls.append(earlier)
                 self._check_position(earlier, call)
             return False
-        if not call.is_step and self._skips:
+        if not call.is_step and self._skips and call.key in step.keys:
             return False  # the node reports only which steps a checkpoint has skipped
         if not self._expected and not step.has_ended and self._may_interrupt():
             step.withheld = call
@@ -177,14 +263,31 @@ class Attempt:
             self._fail(self._error("has a wrong value", [f"at {self._caller()}"], warning))
             self._execution.exit()
 
-    def before_end(self) -> None:
-        """Is called when the function has returned or raised."""
+    def before_end(self, params: dict[str, Any]) -> None:
+        """Is called with the final message, when the function has returned or raised."""
         self._check_complete()
-        history = self._execution.history
-        if not self._step.has_ended and not self._writes_stream and history is not None:
-            self._step.has_ended = True
+        history, earlier = self._execution.history, self._step.outcome
+        if self._writes_stream or history is None:
+            return
+        outcome = self._outcome(params)
+        if earlier is None:
+            self._step.outcome = outcome
             history.flush()
             self._execution.interrupt()
+        if outcome != earlier:
+            lines = [f"at {self._location}", f"before: {earlier.text}", f"now:    {outcome.text}"]
+            self._fail(self._error("ended differently", lines, self._advice()))
+            self._execution.exit()
+
+    def _outcome(self, params: dict[str, Any]) -> _Value:
+        if error := params.get("error"):
+            kind = error["type"].removeprefix("builtins.")
+            return _Value(("error", kind), f"raised {kind}: {error['message']}".removesuffix(": "))
+        result, key = params["result"], None
+        if _is_self_contained(result):
+            with suppress(Exception):  # only its receiver has to be able to read it
+                key = self._key(_codec.deserialize(result))
+        return _Value(("result", key), f"returned {_show(result)}")
 
     def _check_complete(self) -> None:
         if error := self.divergence(has_ended=True):
@@ -221,8 +324,9 @@ class Attempt:
                 self._fail(self._error("dropped a call", lines, _CHECKPOINT_ADVICE))
 
     def _advice(self) -> str:
-        has_checkpoints = any(not name.startswith("_") for name in self._execution.checkpoints)
-        return _DETERMINISM_ADVICE + (f" {_CHECKPOINT_ADVICE}" if has_checkpoints else "")
+        if has_checkpoints(self._execution):
+            return f"{_DETERMINISM_ADVICE} {_CHECKPOINT_ADVICE}"
+        return _DETERMINISM_ADVICE
 
     def _error(self, problem: str, lines: list[str], advice: str) -> ReplayError:
         details = "".join(f"  {line}\n" for line in lines)
@@ -248,7 +352,7 @@ class Attempt:
         else:
             values = params["arguments"][:1] if params.get("items") else params["arguments"]
             key = [params["module"], params["target"]]
-            key += [value.get("canonical") or _prompt._content(value) for value in values]
+            key += map(_identity, values)
             text = f"{params['target']}({', '.join(map(_show, values))})"
         is_step = method == "submit_execution"
         return _Call(json.dumps(key), text, self._caller(), is_step, self._positions())
@@ -260,6 +364,11 @@ class Attempt:
             if type(value) is int and not name.startswith("_"):
                 positions[name] = value
         return positions
+
+
+def has_checkpoints(execution: Execution) -> bool:
+    """Reports whether it has checkpoints other than those that Coflux sets for itself."""
+    return any(not name.startswith("_") for name in list(execution.checkpoints))
 
 
 def format_location(file: str, line: int) -> str:
@@ -280,9 +389,18 @@ def _is_call(method: str, params: dict[str, Any]) -> bool:
     )
 
 
+def _identity(value: dict[str, Any]) -> object:
+    return value.get("canonical") or _prompt._content(value)
+
+
+def _is_self_contained(value: dict[str, Any]) -> bool:
+    """Reports whether a wire value has no handles, assets or files."""
+    return all(reference[0] == "fragment" for reference in value.get("references") or ())
+
+
 def _show(value: dict[str, Any]) -> str:
     """Returns a short representation of a wire value, without downloading its files."""
-    if all(reference[0] == "fragment" for reference in value.get("references") or ()):
+    if _is_self_contained(value):
         try:
             return _repr.repr(_codec.deserialize(value))
         except Exception:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 import sys
+import threading
 import time
 import urllib.parse
 from collections.abc import Iterator
@@ -53,7 +54,8 @@ class Session:
         self.targets = _targets.Targets(self._declare)
         self.questions = Questions(client._post_once)
         self.zones: dict[int, str] = {}  # of the runs' scheduled times
-        self.secrets: set[str] = set()  # those that the test has set
+        self._environment: dict[str, str] = {}  # the node's copy, for the declared secrets
+        self._environment_lock = threading.Lock()
         self.checks_replay = False
         self.attempts = 0  # the highest attempt number since the last wait began
         self.errors: dict[tuple[str, str], BaseException] = {}  # the first of each kind
@@ -101,21 +103,30 @@ class Session:
 
     def serve(self, target: Target[..., Any]) -> None:
         self.targets.serve(target)
+        self._sync_environment()
 
     def _declare(self, target: Target[..., Any]) -> None:
         try:
             self._node.call("declare", target.definition)
         except ValueError as exc:
             raise ValueError(f"a node would refuse {target!r}: {exc}") from None
-        for name in target.secrets:
-            # A node takes a secret that the mesh lacks from its environment.
-            if name not in self.secrets and (value := _process_state.original_variable(name)):
-                self.set_secret(name, value)
+        with self._environment_lock:
+            for name in target.secrets:
+                self._environment.setdefault(name, "")
+
+    def _sync_environment(self) -> None:
+        """Updates the variables from which the node takes the secrets that the test has not set."""
+        with self._environment_lock:
+            current = {
+                name: _process_state.original_variable(name) or "" for name in self._environment
+            }
+            if current != self._environment:
+                self._node.call("set_environment", current)
+                self._environment = current
 
     def set_secret(self, name: str, value: str) -> None:
         body = {"workspaceId": self._client._find_workspace(), "name": name, "value": value}
         self._client._post_once("/api/set_secret", body)
-        self.secrets.add(name)
 
     def prepare(self, worker: Worker) -> Target[..., Any]:
         resumes = worker.step in self._suspended
@@ -134,7 +145,7 @@ class Session:
             self._replayed[worker.step] = _replay_check.Step()
             self.attempts += 1
         recorded = None
-        if worker.checkpoints:
+        if _replay_check.has_checkpoints(worker):
             recorded = set(self._node.call("recorded_calls", worker.execution_id))
         location = _replay_check.format_location(*_targets.definition_site(target))
         self._attempts[worker.step] = worker.replay_check = _replay_check.Attempt(
@@ -190,6 +201,7 @@ class Session:
 
     def watch(self, runs: list[str]) -> Iterator[Snapshot]:
         """Yields the state whenever the mesh is idle, and at short intervals while it is busy."""
+        self._sync_environment()
         interval, last_settled = _POLL_INTERVAL, real_time()
         messages, quiet_since = self._messages, real_time()
         while True:
@@ -237,14 +249,19 @@ class Session:
             query = {"workspaceId": self._client._find_workspace(), "runId": run}
             why = self._client._request("GET", f"/api/why?{urllib.parse.urlencode(query)}")
             lines += [f"  {self._explain(cause)}" for cause in why["causes"]]
+        path = f"/topics/workspaces/{self._client._find_workspace()}/events"
+        events = self._client._request("GET", path)
+        if events["waits"] and events["pending"]:  # a key may be misspelled
+            keys = list(dict.fromkeys(event["key"] for event in events["pending"]))
+            lines.append(f"Events that nothing has received: {', '.join(map(repr, keys[:10]))}")
         return StuckError("\n".join([*lines, advice]).strip())
 
     def _explain(self, cause: dict[str, Any]) -> str:
         """Returns a cause with the advice for a test, and the line at which it waits."""
         sentence: str = cause["sentence"]
         if found := re.search(r": respond with 'coflux inputs respond (\S+) ANSWER'", sentence):
-            template = self.questions.template(found[1])
-            sentence = sentence.replace(found[0], f" to {template!r}: use coflux_mesh.answer()")
+            question = self.questions.text(found[1])
+            sentence = sentence.replace(found[0], f" to {question!r}: use coflux_mesh.answer()")
         sentence = sentence.replace("'coflux events send KEY VALUE'", "coflux_mesh.send_event()")
         worker = self._workers.get(cause.get("executionId", ""))
         location = worker.threads.location() if worker else None

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 import functools
+import inspect
 import sys
 import threading
 from collections import Counter
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any
 from unittest import mock
 
-from coflux import _target
+from coflux import _context, _target
 from coflux._parameters import unwrapped
 from coflux._target import Target
 from coflux._testing._worker import Worker
@@ -106,9 +109,10 @@ class Targets:
         return copy
 
     def extend_mocks(self) -> None:
-        """Gives map, imap and submit to the mocks that mock.patch has put in place of targets.
+        """Makes the mocks that mock.patch has put in place of targets behave like tasks.
 
-        They would otherwise return empty mocks, and the test would go on with no results.
+        Their map, imap and submit would otherwise return empty mocks, and each replay of a durable
+        workflow would call them again.
         """
         names = {name for _, name in list(_target._importable)}
         for module in {module for module, _ in list(_target._importable)}:
@@ -120,10 +124,7 @@ class Targets:
         if patched in self._mocks:
             return
 
-        def call(*args: Any, **kwargs: Any) -> Any:
-            return patched(*args, **kwargs)
-
-        task = make_target(call, "task", f"{name}_mock_{len(self._mocks) + 1}")
+        task = _mock_task(patched, f"{name}_mock_{len(self._mocks) + 1}")
         changed = self._mocks[patched] = []
         for method in ("map", "imap", "submit"):
             child = getattr(patched, method, None)
@@ -139,9 +140,52 @@ class Targets:
                     del _target._importable[name]
                 else:
                     _target._importable[name] = shadowed
-            for changed in self._mocks.values():
+            for patched, changed in self._mocks.items():
+                del type(patched).__call__
                 for child in changed:
                     child.side_effect = None
+
+
+@dataclass
+class _MockResult:
+    """Stands for a result that is itself a mock, which cannot be pickled."""
+
+    index: int
+
+
+def _mock_task(patched: mock.Mock, name: str) -> Target[..., Any]:
+    """Returns a task that calls a mock, and makes each call of the mock in a durable run a step."""
+    call_mock, is_async = patched.__call__, isinstance(patched, mock.AsyncMock)
+    mocks: list[object] = []
+
+    def call(*args: Any, **kwargs: Any) -> Any:
+        return call_mock(*args, **kwargs)
+
+    def call_as_step(*args: Any, **kwargs: Any) -> Any:
+        result = call_mock(*args, **kwargs)
+        if inspect.iscoroutine(result):
+            result = asyncio.run(result)
+        if not isinstance(result, mock.NonCallableMock):
+            return result
+        mocks.append(result)
+        return _MockResult(next(i for i, other in enumerate(mocks) if other is result))
+
+    step = make_target(call_as_step, "task", f"{name}_call")
+
+    def restore(result: object) -> object:
+        return mocks[result.index] if isinstance(result, _MockResult) else result
+
+    async def await_step(args: Any, kwargs: Any) -> object:
+        return restore(await step._call_async(args, kwargs))
+
+    def dispatch(_: mock.Mock, /, *args: Any, **kwargs: Any) -> Any:
+        if not _context.active() or _context.current().history is None:
+            return call_mock(*args, **kwargs)
+        return await_step(args, kwargs) if is_async else restore(step(*args, **kwargs))
+
+    # Each mock has its own class.
+    type(patched).__call__ = dispatch  # type: ignore[method-assign,assignment]
+    return make_target(call, "task", name)
 
 
 def definition_site(target: Target[..., Any]) -> tuple[str, int]:

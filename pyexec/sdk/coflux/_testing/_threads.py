@@ -16,7 +16,7 @@ from types import FrameType
 from typing import Any, NamedTuple
 from unittest import mock
 
-from coflux._testing._channel import ThreadChannel
+from coflux._testing._channel import ThreadChannel, user_frame
 from coflux._testing._clock import Clock
 from coflux._testing._errors import Killed
 
@@ -39,7 +39,7 @@ class Activity(enum.IntEnum):
     """What the threads of an execution are doing. The highest value applies."""
 
     WAITING = 0  # for the node, or for the timer of an event loop
-    TIMED = 1  # also, a thread waits with a timeout in real time
+    TIMED = 1  # also, a daemon thread or Coflux waits with a timeout in real time
     MIXED = 2  # some threads wait for the node, and others may be working
     BUSY = 3
 
@@ -66,7 +66,21 @@ class Threads:
         self.pools: weakref.WeakSet[ThreadPoolExecutor] = weakref.WeakSet()
         self.pool_threads: set[threading.Thread] = set()  # those that are running its items
         self.loops: list[asyncio.BaseEventLoop] = []
+        self.internal: set[threading.Thread] = set()  # the daemon threads of Coflux
         self._interrupted: set[int] = set()
+
+    def outlives(self, thread: threading.Thread) -> bool:
+        """Reports whether a thread continues after a kill, because a library may depend on it."""
+        return (
+            thread.daemon
+            and thread is not self.started[0]
+            and thread not in self.internal
+            and thread not in self.pool_threads
+        )
+
+    def has_released(self, thread: threading.Thread) -> bool:
+        """Reports whether a thread no longer belongs to the execution."""
+        return self._channel.killed and self.outlives(thread)
 
     def run(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Calls a function as part of the execution."""
@@ -74,7 +88,8 @@ class Threads:
         def call() -> Any:
             _current.set(self)
             self._enter()
-            self._channel.raise_if_killed()
+            if not self.outlives(threading.current_thread()):
+                self._channel.raise_if_killed()
             return function(*args, **kwargs)
 
         return contextvars.copy_context().run(call)
@@ -102,7 +117,8 @@ class Threads:
                 return Status(Activity.BUSY)  # it has been woken
             elif loop is None:
                 if frame.f_locals.get("timeout") not in (None, -1):
-                    activity = max(activity, Activity.TIMED)
+                    is_background = self.outlives(thread) or _is_called_by_coflux(frame)
+                    activity = max(activity, Activity.TIMED if is_background else Activity.MIXED)
             elif _has_sockets(loop):
                 activity = Activity.MIXED
             else:
@@ -117,18 +133,16 @@ class Threads:
 
     def location(self) -> str | None:
         """Returns the file and line of the user's code that the main thread is running."""
-        frame = sys._current_frames().get(self.started[0].ident or 0)
-        while frame is not None:
-            package = _package(frame)
-            if package != "coflux" and package not in sys.stdlib_module_names:
-                return f"{frame.f_code.co_filename}:{frame.f_lineno}"
-            frame = frame.f_back
-        return None
+        frame = user_frame(sys._current_frames().get(self.started[0].ident or 0))
+        return None if frame is None else f"{frame.f_code.co_filename}:{frame.f_lineno}"
 
     def wake_loops(self) -> None:
         """Makes the event loops check their timers, or stop if the execution is killed."""
         self.loops[:] = [loop for loop in self.loops if not loop.is_closed()]
+        released = {thread.ident for thread in self.started if self.has_released(thread)}
         for loop in list(self.loops):
+            if vars(loop)["_thread_id"] in released - {None}:
+                continue
             if self._channel.killed:
                 loop.set_exception_handler(lambda loop, context: None)
             try:
@@ -137,7 +151,8 @@ class Threads:
                 pass  # it has just been closed
 
     def _leave_loop_if_killed(self) -> None:
-        if threading.get_ident() not in self._channel.unwinding:
+        thread = threading.current_thread()
+        if thread.ident not in self._channel.unwinding and not self.outlives(thread):
             self._channel.raise_if_killed()
 
     def interrupt(self) -> bool:
@@ -167,6 +182,14 @@ def _function(frame: FrameType) -> tuple[str, str]:
 
 def _package(frame: FrameType) -> str:
     return _function(frame)[0].partition(".")[0]
+
+
+def _is_called_by_coflux(top: FrameType) -> bool:
+    """Reports whether a wait is a part of Coflux, and not of the user's code."""
+    frame: FrameType | None = top
+    while frame is not None and _package(frame) in sys.stdlib_module_names:
+        frame = frame.f_back
+    return frame is not None and _package(frame) == "coflux" and _function(frame)[0] != __name__
 
 
 def _is_interruptible(top: FrameType) -> bool:
@@ -206,6 +229,12 @@ def _is_asleep(thread: threading.Thread) -> bool:
 _open = open  # tests often replace builtins.open
 
 
+def _owner() -> Threads | None:
+    """Returns the threads of the execution for which the calling thread works."""
+    owner = _current.get()
+    return None if owner is None or owner.has_released(threading.current_thread()) else owner
+
+
 @contextmanager
 def inheritance() -> Iterator[None]:
     """Makes the threads, pool items and event loops that an execution starts belong to it."""
@@ -213,7 +242,7 @@ def inheritance() -> Iterator[None]:
     create_loop = asyncio.BaseEventLoop.__init__
 
     def start_in_execution(thread: threading.Thread) -> None:
-        owner, run = _current.get(), thread.run
+        owner, run = _owner(), thread.run
         if owner is not None:
 
             def run_in_execution() -> None:
@@ -231,7 +260,7 @@ def inheritance() -> Iterator[None]:
     def submit_in_execution(
         pool: ThreadPoolExecutor, fn: Callable[..., Any], /, *args: Any, **kwargs: Any
     ) -> Future[Any]:
-        owner = _current.get()
+        owner = _owner()
         if owner is None:
             return submit(pool, fn, *args, **kwargs)
 
@@ -247,7 +276,7 @@ def inheritance() -> Iterator[None]:
 
     def create_loop_in_execution(loop: asyncio.BaseEventLoop) -> None:
         create_loop(loop)
-        if (owner := _current.get()) is not None:
+        if (owner := _owner()) is not None:
             vars(loop)["time"] = owner.clock.monotonic
             owner.loops.append(loop)
 

@@ -7,7 +7,7 @@ import logging
 import os
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from typing import Any, NoReturn, Protocol
 
@@ -210,7 +210,14 @@ class Worker(Context):
         self.channel.unwind()
 
     def start_thread(self, function: Callable[..., object], *args: object) -> None:
-        threading.Thread(target=function, args=args, daemon=True).start()
+        thread = threading.Thread(target=function, args=args, daemon=True)
+        self.threads.internal.add(thread)
+        thread.start()
+
+    def map_items(
+        self, target: Target[..., Any], items: Iterator[tuple[Any, ...]]
+    ) -> Iterator[tuple[Any, ...]]:
+        return items if self.replay_check is None else self.replay_check.map_items(target, items)
 
     def thread_count(self) -> int:
         return len(self.threads.others())
@@ -271,7 +278,7 @@ class Worker(Context):
 
     def end(self, method: str, params: dict[str, object], linger: float) -> None:
         if self.replay_check is not None:
-            self.replay_check.before_end()
+            self.replay_check.before_end(params)
         super().end(method, params, linger)
 
 

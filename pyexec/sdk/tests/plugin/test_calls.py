@@ -90,6 +90,31 @@ def test_patched_task_has_map(coflux_mesh):
         assert coflux_mesh.run(total, [1, 2]) == 6
 
 
+@pytest.mark.parametrize("method", ["run", "check_replay"])
+def test_replays_do_not_call_a_patched_task_again(coflux_mesh, method):
+    @workflow(durable=True)
+    def remind():
+        fetch(1).close()
+        coflux.sleep("1d")
+        return double(number=2)
+
+    with mock.patch(f"{__name__}.fetch") as default:
+        with mock.patch(f"{__name__}.double", side_effect=["ok"]) as listed:
+            assert getattr(coflux_mesh, method)(remind) == "ok"
+    default.assert_called_once_with(1)
+    listed.assert_called_once_with(number=2)
+
+
+def test_replays_do_not_await_a_patched_task_again(coflux_mesh):
+    @workflow(durable=True)
+    async def remind():
+        return await fetch(1)
+
+    with mock.patch(f"{__name__}.fetch", mock.AsyncMock(return_value=3)) as patched:
+        assert coflux_mesh.check_replay(remind) == 3
+    patched.assert_awaited_once_with(1)
+
+
 def test_patched_function_of_task(coflux_mesh):
     with mock.patch.object(fetch, "fn", return_value=3):
         assert coflux_mesh.run(total, [1, 2]) == 6
@@ -250,6 +275,25 @@ def test_batched_calls_return_their_own_files(coflux_mesh, tmp_path, monkeypatch
     assert coflux_mesh.run(read_all) == ("a", "b", "c", "out.txt", "FileNotFoundError")
 
 
+def test_batch_does_not_download_the_files_that_it_returns(coflux_mesh, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)  # in case executions cannot have their own directories
+
+    @task
+    def write(text):
+        file = coflux.File("out.txt")
+        file.write_text(text)
+        return {"file": file}
+
+    @workflow
+    def read_all():
+        return [result["file"].read_text() for result in write.map("abc", chunksize=3)]
+
+    restore = coflux.AssetEntry.restore
+    with mock.patch.object(coflux.AssetEntry, "restore", autospec=True, side_effect=restore) as spy:
+        assert coflux_mesh.run(read_all) == ["a", "b", "c"]
+    assert spy.call_count == 3  # by the workflow
+
+
 def test_output_and_logs_are_captured(coflux_mesh, capsys, caplog):
     @workflow
     def noisy():
@@ -275,6 +319,19 @@ def test_secrets(coflux_mesh, monkeypatch):
     assert "SHOP_KEY" not in os.environ
 
 
+def test_secret_from_the_environment_may_be_short_and_change(coflux_mesh, monkeypatch):
+    @task(secrets=["SHOP_KEY"])
+    def login():
+        return os.environ["SHOP_KEY"]
+
+    for value in ("test", "other"):
+        monkeypatch.setenv("SHOP_KEY", value)
+        assert coflux_mesh.run(login) == value
+    monkeypatch.delenv("SHOP_KEY")
+    with pytest.raises(Exception, match="secret.*SHOP_KEY"):
+        coflux_mesh.run(login)
+
+
 @workflow
 def refund(amounts):
     return [approve(amount=amount) for amount in amounts]
@@ -297,7 +354,7 @@ def test_answers(coflux_mesh):
 
 def test_unanswered_question_fails_and_can_still_be_answered(coflux_mesh):
     run = coflux_mesh.submit(refund, [1])
-    with pytest.raises(StuckError, match=r"answer to 'Refund \{amount\}\?'.*test_calls.py:\d+"):
+    with pytest.raises(StuckError, match=r"answer to 'Refund 1\?'.*test_calls.py:\d+"):
         run.result()
     assert not run.done()
     coflux_mesh.answer(approve, True)
@@ -313,7 +370,7 @@ def test_deadlock_fails(coflux_mesh):
     def outer():
         inner()
 
-    with pytest.raises(StuckError, match="limit of 'database' is full"):
+    with pytest.raises(StuckError, match="limit 'database' has been reached"):
         coflux_mesh.run(outer)
 
 

@@ -6,6 +6,8 @@ import linecache
 import re
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -87,10 +89,38 @@ def checkpointed_loop():
     return position.get()
 
 
+def checkpointed_events():
+    coflux.send_event("start")
+    while position.get() < 3:
+        coflux.send_event("tick")
+        coflux.send_event("number", position.get())
+        step(coflux.wait_for_event("number"))
+        coflux.wait_for_event("tick")
+        position.set(position.get() + 1)
+    coflux.send_event("end")
+    return approve(), approve()
+
+
+def maps_with_equal_first_items():
+    nested = step.imap((step(n) for n in range(3)), chunksize=2)
+    return list(nested), step.map([0, 1]), step.map([0, 2, 3], chunksize=2), step.map([])
+
+
 @pytest.mark.parametrize("strict", [False, True])
 @pytest.mark.parametrize(
     "body",
-    [sequence, saga, race, timers_and_questions, maps, threads, coroutines, checkpointed_loop],
+    [
+        sequence,
+        saga,
+        race,
+        timers_and_questions,
+        maps,
+        threads,
+        coroutines,
+        checkpointed_loop,
+        checkpointed_events,
+        maps_with_equal_first_items,
+    ],
 )
 def test_correct_workflow_behaves_as_without_interruptions(coflux_mesh, body, strict):
     starts = itertools.count()
@@ -145,6 +175,35 @@ def random_event(seen):
     coflux.send_event("code", uuid.uuid4().hex)  # responsible
 
 
+def random_event_after_checkpoint(seen):
+    position.set(1)
+    step()
+    coflux.send_event("code", uuid.uuid4().hex)  # responsible
+
+
+def random_event_after_batches(seen):
+    step.map(range(200))
+    coflux.send_event("code", uuid.uuid4().hex)  # responsible
+
+
+def random_item(seen):
+    step.map(["a", uuid.uuid4().hex])  # responsible
+
+
+def random_batched_item(seen):
+    step.map([1, 2, 3, uuid.uuid4().hex], chunksize=2)  # responsible
+
+
+def growing_map(seen):
+    seen.append(len(seen))
+    step.map(seen)  # responsible
+
+
+def shrinking_map(seen):
+    seen.append(True)
+    step.map(range(9 - len(seen)))  # responsible
+
+
 def random_question(seen):
     Prompt("Is {code} right?", bool)(code=uuid.uuid4().hex)  # responsible
 
@@ -160,6 +219,12 @@ def random_question(seen):
         (checkpoint_before_call, "dropped a call"),
         (random_event, "made a different call"),
         (random_question, "made a different call"),
+        (random_event_after_checkpoint, "made a different call"),
+        (random_event_after_batches, "made a different call"),
+        (random_item, "made a different call"),
+        (random_batched_item, "made a different call"),
+        (growing_map, "made a different call"),
+        (shrinking_map, "made a different call"),
     ],
 )
 def test_incorrect_workflow_fails_with_its_line(coflux_mesh, body, problem, strict):
@@ -173,6 +238,59 @@ def test_incorrect_workflow_fails_with_its_line(coflux_mesh, body, problem, stri
         coflux_mesh.check_replay(subject)
     file, line = re.search(r" at (\S+):(\d+)", str(raised.value)).groups()
     assert "# responsible" in linecache.getline(file, int(line))
+
+
+@pytest.mark.parametrize(
+    "outcomes, before, now",
+    [
+        ([ValueError("first"), "ok"], "raised ValueError: first", "returned 'ok'"),
+        (["ok", KeyError], "returned 'ok'", "raised KeyError"),
+        ([ValueError, KeyError], "raised ValueError", "raised KeyError"),
+        ([{"id": 1}, {"id": 2}], "returned {'id': 1}", "returned {'id': 2}"),
+    ],
+)
+def test_different_outcome_fails(coflux_mesh, outcomes, before, now):
+    finish = mock.Mock(side_effect=outcomes)
+
+    @workflow(durable=True)
+    def subject():
+        step()
+        return finish()
+
+    with pytest.raises(ReplayError, match=f"(?s)ended differently.*before: {before}.*now: +{now}"):
+        coflux_mesh.check_replay(subject)
+
+
+def test_calls_of_a_patched_task_are_compared(coflux_mesh):
+    @workflow(durable=True)
+    def subject():
+        step(uuid.uuid4().hex)
+
+    with mock.patch(f"{__name__}.step"), pytest.raises(ReplayError, match="different call"):
+        coflux_mesh.check_replay(subject)
+
+
+def test_map_of_files_and_handles_is_accepted(coflux_mesh, tmp_path):
+    (tmp_path / "a.txt").write_text("a")
+
+    @workflow(durable=True)
+    def subject():
+        own = coflux.File(tmp_path / "a.txt")
+        return len(step.map([0, own, step(own), step.submit(1), Path.cwd(), {"b", "c"}]))
+
+    assert coflux_mesh.check_replay(subject) == 6
+
+
+def test_map_may_vary_arguments_that_the_node_ignores(coflux_mesh):
+    @task(memo="key")
+    def notify(key, nonce):
+        return key
+
+    @workflow(durable=True)
+    def subject():
+        return notify.map([1, 2], [0, uuid.uuid4().hex])
+
+    assert (coflux_mesh.check_replay(subject), coflux_mesh.calls(notify)) == ([1, 2], 2)
 
 
 def test_variable_lost_in_checkpointed_loop_fails(coflux_mesh):

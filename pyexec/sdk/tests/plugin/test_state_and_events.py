@@ -73,9 +73,11 @@ def test_timeout(coflux_mesh, method, subject, arguments):
 def test_missing_event_fails_and_can_still_be_sent(coflux_mesh):
     coflux_mesh.send_event("other")
     start, run = coflux_mesh.now(), coflux_mesh.submit(payments)
-    with pytest.raises(StuckError, match=r'waiting for the event "paid".*coflux_mesh.send_event'):
+    message = r"""waiting for the event "paid".*coflux_mesh.send_event.*\n.*received: 'other'"""
+    with pytest.raises(StuckError, match=message):
         run.result()
     assert (coflux_mesh.now() - start).days == 0  # it did not wait for the other event to expire
-    coflux_mesh.send_event("paid", 1)
+    for _ in range(2):
+        coflux_mesh.send_event("paid", 1, idempotency_key="first")
     coflux_mesh.send_event("paid", 2)
     assert run.result() == (1, 2, 1)

@@ -263,3 +263,88 @@ def test_cancelled_coroutines_are_unwound_within_their_execution(coflux_mesh):
     coflux_mesh.wait_until_idle()
     gc.collect()
     assert effects == []
+
+
+def test_pause_in_a_thread_does_not_expire_the_timeout_around_it(coflux_mesh):
+    @task
+    async def download():
+        return await asyncio.wait_for(asyncio.to_thread(threading.Event().wait, 0.05), 30)
+
+    assert coflux_mesh.run(download) is False
+
+
+def test_run_that_waits_for_its_own_timer_is_not_stuck(coflux_mesh, monkeypatch):
+    monkeypatch.setattr("coflux._testing._session.GRACE_PERIOD", 0.02)
+
+    @workflow
+    def wait():
+        threading.Timer(0.3, coflux.Client().send_event, ["ready", 1]).start()
+        return coflux.wait_for_event("ready")
+
+    assert coflux_mesh.run(wait) == 1
+
+
+def test_timeout_of_a_batched_call_follows_the_clock(coflux_mesh):
+    @task(timeout="1m")
+    async def nap(seconds):
+        await asyncio.sleep(seconds)
+
+    @workflow
+    def naps():
+        results = nap.map([50, 65, 50], chunksize=10, return_exceptions=True)
+        return [type(result).__name__ for result in results]
+
+    assert coflux_mesh.run(naps) == ["NoneType", "ExecutionTimeout", "NoneType"]
+
+
+def test_background_loop_of_a_library_outlives_the_execution_that_started_it(coflux_mesh):
+    loops, requests = [], queue.SimpleQueue()
+
+    async def serve():
+        wakeup = asyncio.Event()
+        requests.put(wakeup.set)
+        await wakeup.wait()
+        return await asyncio.to_thread(int, "7")
+
+    @workflow
+    def first_use():
+        loop = asyncio.new_event_loop()
+        thread = threading.Thread(target=loop.run_forever, daemon=True)
+        thread.start()
+        loops.append((loop, thread, asyncio.run_coroutine_threadsafe(serve(), loop)))
+        approve()
+
+    run = coflux_mesh.submit(first_use)
+    wake = requests.get()
+    coflux_mesh.wait_until_idle()
+    run.cancel()
+    coflux_mesh.wait_until_idle()
+    [(loop, thread, served)] = loops
+    loop.call_soon_threadsafe(wake)
+    assert served.result(30) == 7
+    loop.call_soon_threadsafe(loop.stop)
+    thread.join()
+    loop.close()
+
+
+def test_loop_with_a_bare_except_is_blocked_with_a_warning(coflux_mesh):
+    attempts = []
+
+    @workflow
+    def stubborn():
+        while True:
+            attempts.append(None)
+            try:
+                return approve()
+            except BaseException:
+                pass
+
+    run = coflux_mesh.submit(stubborn)
+    coflux_mesh.wait_until_idle()
+    with pytest.warns(RuntimeWarning, match="instead of 'except:'") as caught:
+        run.cancel()
+        coflux_mesh.wait_until_idle()
+    assert caught[0].filename == __file__
+    count = len(attempts)
+    assert coflux_mesh.run(work, "1h") == "1h"
+    assert len(attempts) == count

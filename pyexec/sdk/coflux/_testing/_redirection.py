@@ -1,0 +1,92 @@
+"""Keeps the code under test from reaching the user's mesh, and from bypassing the test's."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Container, Iterator
+from contextlib import ExitStack, contextmanager
+from typing import Any
+from unittest import mock
+
+from coflux import _context, _target
+from coflux._client._client import Client
+from coflux._client._runs import Run, RunPoller
+from coflux._target import Target
+
+
+@contextmanager
+def client_settings(url: str, token: str, workspace: str) -> Iterator[None]:
+    """Replaces the settings that new clients read, also in subprocesses."""
+    settings = {
+        "COFLUX_HOST": url,
+        "COFLUX_TOKEN": token,
+        "COFLUX_WORKSPACE": workspace,
+        "COFLUX_CONFIG": os.path.join(os.devnull, "coflux.toml"),  # a file that cannot exist
+    }
+    names = (*settings, "COFLUX_PROJECT", "COFLUX_SECURE")
+    originals = {name: os.environ.pop(name, None) for name in names}
+    os.environ.update(settings)
+    try:
+        yield
+    finally:
+        for name, value in originals.items():
+            if value is None:
+                os.environ.pop(name, None)
+            else:
+                os.environ[name] = value
+
+
+@contextmanager
+def redirecting_clients(own: Client, serve: Callable[[Target[..., Any]], None]) -> Iterator[None]:
+    """Makes every Client use the connection of the test's own, whenever it was created.
+
+    serve: is called with each workflow that a client submits.
+    """
+    submit = Client.submit
+
+    def serve_and_submit(client: Client, workflow: Any, /, *args: Any, **kwargs: Any) -> Run[Any]:
+        found = workflow
+        if isinstance(workflow, str):
+            module, _, name = workflow.rpartition("/")
+            found = _target.find(module, name)
+        if isinstance(found, Target):
+            serve(found)
+        return submit(client, workflow, *args, **kwargs)
+
+    def override(name: str, value: object) -> property:
+        """Returns a property that hides an attribute, and lets only __init__ set it."""
+
+        def initialize(client: Client, initial: object) -> None:
+            vars(client).setdefault(name, initial)
+
+        return property(lambda client: vars(own)[name] if client is own else value, initialize)
+
+    connection = {
+        "_mesh": own._mesh,
+        "_workspace": own._workspace,
+        "_workspace_id": own._workspace_id,
+        "_poller": RunPoller(own),
+    }
+    with ExitStack() as stack:
+        stack.enter_context(mock.patch.object(Client, "submit", serve_and_submit))
+        for name, value in connection.items():
+            stack.enter_context(mock.patch.object(Client, name, override(name, value), create=True))
+        yield
+
+
+@contextmanager
+def refusing_direct_calls(replaced: Container[tuple[str, str]]) -> Iterator[None]:
+    """Refuses local calls of workflows and replaced tasks, which would ignore the test's setup."""
+    call_locally = Target._call_locally
+
+    def check_and_call(target: Target[..., Any], args: Any, kwargs: Any) -> Any:
+        needs_mesh = target.kind == "workflow" or (target.module, target.name) in replaced
+        if needs_mesh and _context.entered() is None:
+            raise RuntimeError(
+                f"{target.name} was called directly, so it would not see the state, events, answers"
+                f" and replacements of coflux_mesh: use coflux_mesh.run({target.name}, ...)"
+            )
+        return call_locally(target, args, kwargs)
+
+    with mock.patch.object(Target, "_call_locally", check_and_call):
+        yield
