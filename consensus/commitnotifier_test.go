@@ -62,7 +62,7 @@ func TestLeadershipSurvivesShortPauses(t *testing.T) {
 }
 
 // The context returned by LeaderContext is cancelled as soon as the next leader is known.
-func TestLedByIsCancelledOnLeaderChange(t *testing.T) {
+func TestLeaderContextIsCancelledOnLeaderChange(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, voters(3))

@@ -13,7 +13,7 @@ import (
 // buggyHost panics on an execution's request.
 type buggyHost struct{ *testHost }
 
-func (buggyHost) Submit(SubmitRequest, func(SubmitReply, error)) { panic("planted") }
+func (buggyHost) Submit(SubmitRequest, func(SubmitReply, error)) { panic("injected") }
 
 // A message that the node cannot handle fails one execution, and the next one runs.
 func TestPanicWhileHandlingMessage(t *testing.T) {
@@ -25,7 +25,7 @@ func TestPanicWhileHandlingMessage(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.wait(t)
-	if h.res == nil || h.res.Error == nil || !strings.Contains(h.res.Error.Message, "(this is a bug): planted") {
+	if h.res == nil || h.res.Error == nil || !strings.Contains(h.res.Error.Message, "(this is a bug): injected") {
 		t.Errorf("the execution ended with %+v", h.res)
 	}
 	if next := e.run("fan", 1); next.res == nil || next.res.Error != nil {

@@ -60,7 +60,7 @@ func TestSuccessorsWaitForLease(t *testing.T) {
 	short := r.ok(call("S1", root, 2)).ExecutionID
 	silence := int64(ShortLease)
 	delete(r.soft.Sessions, "S1")
-	r.soft.Silence = func(string) int64 { return silence }
+	r.soft.LastMessageAge = func(string) int64 { return silence }
 	r.ok(&NoteContact{Session: "S1", Silent: silence})
 	r.session("S2", 8)
 	rerun := func(id string) string {

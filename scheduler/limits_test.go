@@ -98,7 +98,7 @@ func TestLimitIsHeldUntilProcessExits(t *testing.T) {
 	// A leader that has had no contact with the agent waits for the leases of its executions to
 	// expire.
 	silence := int64(0)
-	r.soft.Sessions, r.soft.Silence = map[string]SoftSession{}, func(string) int64 { return silence }
+	r.soft.Sessions, r.soft.LastMessageAge = map[string]SoftSession{}, func(string) int64 { return silence }
 	r.ok(reportValue("S1", ids[1], "1"))
 	r.openWithLimits("S2", 9, state.DeclaredLimit{Name: "db", Max: 1})
 	r.markReady("S2", r.execution(root).Workspace)

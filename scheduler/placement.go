@@ -400,7 +400,7 @@ func processesExited(v *state.View, soft Soft, e *state.Execution) bool {
 	if _, reachable := soft.Sessions[e.Session]; reachable {
 		return soft.Holds == nil || !soft.Holds(e.Session, e.ID().String())
 	}
-	return soft.Silence != nil && soft.Silence(e.Session) >= LeaseOf(session, e)
+	return soft.LastMessageAge != nil && soft.LastMessageAge(e.Session) >= LeaseOf(session, e)
 }
 
 // choose returns the least loaded agent among those that accept the execution and have the

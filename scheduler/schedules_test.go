@@ -152,7 +152,7 @@ func TestScheduledRunAfterPowerOutage(t *testing.T) {
 	r.advanceTo("12:10:00")
 	r.ok(reportValue("S1", r.latestRoot(w), "1"))
 	silence := int64(0)
-	r.soft.Sessions, r.soft.Silence = map[string]SoftSession{}, func(string) int64 { return silence }
+	r.soft.Sessions, r.soft.LastMessageAge = map[string]SoftSession{}, func(string) int64 { return silence }
 	r.advanceTo("12:20:30")
 	r.wantOutcomes(w, "12:10 run, 12:20 waits")
 	silence = ShortLease

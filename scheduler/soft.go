@@ -14,9 +14,9 @@ type Soft struct {
 	// Working returns the executions that use a slot on one of Sessions. If it is nil, all their
 	// unfinished executions do.
 	Working func() []state.ExecutionID
-	// Silence returns the time since the last message from a session, in milliseconds. If it is
-	// nil, all sessions are in contact.
-	Silence func(session string) int64
+	// LastMessageAge returns the time since the last message from a session, in milliseconds. If it
+	// is nil, all sessions are in contact.
+	LastMessageAge func(session string) int64
 	// Visibility reports whether a session can access the directories of a file trigger. If it is
 	// nil, all sessions can.
 	Visibility func(t *state.Trigger, session string) Visibility

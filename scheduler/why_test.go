@@ -58,7 +58,7 @@ func TestWhy(t *testing.T) {
 		"an earlier attempt that may be alive": {call: func(c *SubmitStep) { c.Retries = &state.Retries{} }, after: func(r *rig, _, child string) {
 			r.ok(&NoteContact{Session: "S1", Silent: 1})
 			r.soft.Sessions = map[string]SoftSession{}
-			r.soft.Silence = func(string) int64 { return 1 }
+			r.soft.LastMessageAge = func(string) int64 { return 1 }
 			r.ok(&ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 		}, want: []string{"queued R:2 is queued: attempt 1 may still be running on S1", "coflux nodes lost S1"}},
 		"a stream blocked by its own writer": {after: func(r *rig, root, child string) {

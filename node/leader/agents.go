@@ -98,7 +98,7 @@ func (a *agents) SendValuesKeys() {
 func (a *agents) Soft() scheduler.Soft {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	soft := scheduler.Soft{Sessions: make(map[string]scheduler.SoftSession, len(a.conns)), Holds: a.holds, Working: a.activeExecutions, Silence: func(session string) int64 {
+	soft := scheduler.Soft{Sessions: make(map[string]scheduler.SoftSession, len(a.conns)), Holds: a.holds, Working: a.activeExecutions, LastMessageAge: func(session string) int64 {
 		silence, _ := a.silence(session)
 		return silence.Milliseconds()
 	}}

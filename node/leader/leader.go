@@ -55,8 +55,8 @@ type leader struct {
 
 	Archiver      *archive.Archiver // nil if finished runs stay in the tables
 	nextPlacement atomic.Int64      // log time at which placement has more to do, or 0
-	// checkedTZVersion is the version of the time zone rules against which this leader has checked the
-	// stored due times.
+	// checkedTZVersion is the version of the time zone rules against which this leader has checked
+	// the stored due times.
 	checkedTZVersion string
 	background       sync.WaitGroup
 	diskFull         atomic.Bool // too few voters have free disk space

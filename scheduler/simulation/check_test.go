@@ -168,7 +168,7 @@ func (o *oracle) liveEarlierAttempt(t *turn, v *state.View, e *state.Execution) 
 			v.Session(earlier.Session) == nil || o.execs[earlier.ID().String()].exited || earlier.Lease == state.LeaseEnded {
 			continue
 		}
-		if t.soft.Silence(earlier.Session) >= scheduler.LeaseOf(v.Session(earlier.Session), earlier) {
+		if t.soft.LastMessageAge(earlier.Session) >= scheduler.LeaseOf(v.Session(earlier.Session), earlier) {
 			continue
 		}
 		if _, reachable := t.soft.Sessions[earlier.Session]; !reachable || t.soft.Holds(earlier.Session, earlier.ID().String()) {

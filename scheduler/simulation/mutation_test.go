@@ -84,7 +84,7 @@ var mutations = []mutation.Bug{
 	{"reservation: none is made", "WaitIsBounded", "scheduler/reservations.go", "p.limits.reserved.add(plan)", "_ = plan"},
 	{"reservation: it blocks the calls of a holder", "ReservationDoesNotBlock", "scheduler/reservations.go", " || r.waitsForQueue(e))", ")"},
 	{"two attempts of a step run concurrently when memory is low", "OvercommitWaitsForThePreviousAttempt", "scheduler/placement.go", " && p.earlierAttemptsExited(u.Execution) {", " {"},
-	{"lease: a successor does not wait for expiry", "", "scheduler/placement.go", "soft.Silence(e.Session) >= LeaseOf(session, e)", "true"},
+	{"lease: a successor does not wait for expiry", "", "scheduler/placement.go", "soft.LastMessageAge(e.Session) >= LeaseOf(session, e)", "true"},
 	{"lease: a long lease is treated as short", "", "scheduler/leases.go", "	if e.Lease > 0 {\n		return e.Lease\n	}\n", ""},
 	{"lease: a restartable execution gets a long lease", "", "scheduler/leases.go", "\tif d.willRestart(e) {\n\t\treturn 0\n\t}\n", ""},
 	{"lease: an ended lease does not unblock the successor", "", "scheduler/placement.go", " || e.Lease == state.LeaseEnded", ""},

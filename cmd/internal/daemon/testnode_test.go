@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Skipping time must be out of reach for a real mesh, so a test node cannot be given its directory.
+// A test node rejects --data-dir, so that time skipping can never affect the data of a real mesh.
 func TestTestNodeTakesNoSettings(t *testing.T) {
 	var output strings.Builder
 	noEnv := func(string) (string, bool) { return "", false }

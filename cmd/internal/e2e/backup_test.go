@@ -56,7 +56,7 @@ func TestBackup(t *testing.T) {
 	if got := m.value(m.nodes[2], last); compact(got) != want[last] {
 		t.Errorf("%s", got)
 	}
-	m.nodes[1].expectCLI(`(?s)^Saved .*Builds on: \w+ \(one.backup\)`, "backup", "save", secondBackup, "--base", firstBackup)
+	m.nodes[1].expectCLI(`(?s)^Saved .*Based on: \w+ \(one.backup\)`, "backup", "save", secondBackup, "--base", firstBackup)
 	cancel()
 	load.Wait()
 	checkBackupFiles(t, n, firstBackup, secondBackup)
@@ -105,7 +105,7 @@ func TestBackup(t *testing.T) {
 // checkBackupFiles checks the output of commands for valid and invalid backup files.
 func checkBackupFiles(t *testing.T, n *node, firstBackup, secondBackup string) {
 	t.Helper()
-	n.expectCLI(`(?s)Blobs: \d+, of which \d+ are in the file .*Builds on: `, "backup", "inspect", secondBackup)
+	n.expectCLI(`(?s)Blobs: \d+, of which \d+ are in the file .*Based on: `, "backup", "inspect", secondBackup)
 	if doc := document[struct{ Blobs, Stored, PackedRuns int }](n, "backup", "inspect", firstBackup); doc.PackedRuns != 8 || doc.Blobs != doc.Stored || doc.Blobs < 40 {
 		t.Errorf("%+v", doc)
 	}

@@ -97,7 +97,7 @@ func TestCosts(t *testing.T) {
 		page.eval(`location.hash = "#/costs"`)
 		page.awaitText("costly/outer")
 		page.eval(`document.querySelector(".costs tbody a").click()`)
-		page.awaitText("Costs of costly/loads")
+		page.awaitText("Costs for costly/loads")
 		page.awaitEval("costly/load", `document.querySelector(".costs tbody th")?.textContent`)
 	})
 

@@ -119,7 +119,7 @@ func TestEveryPage(t *testing.T) {
 	page.eval(`location.hash = "#/runs?q=Joe%20hello"`)
 	page.awaitEval("1", `document.querySelectorAll(".row").length`)
 	n.expectCLI("", "workspaces", "pause")
-	page.awaitText("The workspace default is paused")
+	page.awaitText("Workspace default is paused")
 	page.eval(`document.querySelector("#notice button").click()`)
 	page.awaitEval("null", `String(document.querySelector("#notice"))`)
 

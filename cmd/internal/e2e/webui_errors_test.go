@@ -25,7 +25,7 @@ func TestWebUIReportsMissingData(t *testing.T) {
 	page.eval(`location.hash = "#/compare/Rnothing"`)
 	page.awaitText(`run "Rnothing" does not exist`)
 	page.eval(`location.hash = "#/runs?workspace=gone"`)
-	page.awaitText("The workspace gone does not exist")
+	page.awaitText("Workspace gone does not exist")
 	page.eval(`(() => { const s = document.getElementById("workspace"); s.value = "default"; s.dispatchEvent(new Event("change", { bubbles: true })); })()`)
 	page.awaitText(`"Joe"`)
 

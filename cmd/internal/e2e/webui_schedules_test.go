@@ -40,7 +40,7 @@ func TestSchedulingInWebUI(t *testing.T) {
 	page.awaitText("every 6 h")
 	n.expectCLI("(?s)every 6h", "schedules", "inspect", "greetings")
 	clickButton("Pause all")
-	page.awaitText("The workspace default is paused")
+	page.awaitText("Workspace default is paused")
 	clickButton("Delete")
 	clickButton("Now")
 	page.awaitText("Nothing is scheduled")

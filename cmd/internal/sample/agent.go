@@ -29,7 +29,7 @@ func (m *mesh) softState() scheduler.Soft {
 			m.soft.Sessions[id] = scheduler.SoftSession{Running: a.running, Serves: a.serves}
 		}
 	}
-	m.soft.Silence = func(session string) int64 {
+	m.soft.LastMessageAge = func(session string) int64 {
 		if a := m.agents[session]; a != nil && a.unreachable {
 			return m.now - a.unreachableSince
 		}
