@@ -125,7 +125,7 @@ func TestDivergenceAndSleep(t *testing.T) {
 		t.Errorf("calls that were only reordered caused a warning:\n%s", text)
 	}
 	inspect("double_counted", "are counted twice")
-	inspect("uncheckpointed_local", "the variable 'references' lacks")
+	inspect("uncheckpointed_local", "the variable 'references' is missing")
 	run, _ := inspect("nap", "use coflux.sleep()")
 	n.expectCLI(``, "runs", "cancel", run)
 

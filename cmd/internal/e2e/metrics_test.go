@@ -18,7 +18,7 @@ def measured(token, gate):
     for i in progress(range(50)):
         loss.record(100 - i, at=i)
     effect("recorded", token)
-    pass_gate(gate)
+    wait_for_gate(gate)
     effect("end", token)
 `
 

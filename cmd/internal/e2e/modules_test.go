@@ -22,7 +22,7 @@ from coflux import workflow
 @workflow()
 def version(token, gate):
     flows.effect("start", token)
-    flows.pass_gate(gate)
+    flows.wait_for_gate(gate)
     flows.effect("end", token)
     return "` + version + `"
 `

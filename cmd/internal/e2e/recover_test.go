@@ -54,7 +54,7 @@ func TestRecover(t *testing.T) {
 	})
 	survivor.hardKill()
 	survivor.expectCLI(`(?s)^Saved .*Runs: 6`, "backup", "save", filepath.Join(t.TempDir(), "last.backup"), "--data-dir", survivor.dir)
-	if o := runRecover(survivor.dir); o.status != 0 || !strings.Contains(o.stdout, "Contents:         6 runs") || !strings.Contains(o.stdout, "Nothing was changed.") {
+	if o := runRecover(survivor.dir); o.status != 0 || !strings.Contains(o.stdout, "Contents:      6 runs") || !strings.Contains(o.stdout, "Nothing was changed.") {
 		t.Error(o)
 	}
 	if o := runRecover(survivor.dir, "--apply"); o.status != 0 || !strings.Contains(o.stdout, "is now the first node of a successor") {

@@ -14,7 +14,7 @@ import (
 const secretLeakModule = `
 import base64, glob, json, logging, os, subprocess
 from coflux import task, workflow
-from flows import effect, pass_gate
+from flows import effect, wait_for_gate
 
 logging.basicConfig(level=logging.INFO)
 assert "DB_URL" not in os.environ
@@ -23,7 +23,7 @@ assert "DB_URL" not in os.environ
 def fetch(gate):
     url = os.environ["DB_URL"]
     effect("start", "fetch")
-    pass_gate(gate)
+    wait_for_gate(gate)
     print(url, json.dumps([url]), base64.b64encode(b"x" + url.encode()).decode(), "marker-in-logs")
     logging.warning("connected to %s", url)
     subprocess.run(["sh", "-c", "echo $DB_URL; echo $DB_URL >&2"], check=True)

@@ -24,7 +24,7 @@ def start_count(token):
 @task(memo=True)
 def leaf(token, gate):
     flows.effect("start", token)
-    flows.pass_gate(gate)
+    flows.wait_for_gate(gate)
     flows.effect("end", token)
     return token
 

@@ -93,7 +93,7 @@ func TestTriggerDocumentationExamples(t *testing.T) {
 	if out := coflux("triggers", "test", "confirm"); !strings.Contains(out, "would start 1 run now") || !strings.Contains(out, `"Ada"`) {
 		t.Errorf("testing a paused trigger printed:\n%s", out)
 	}
-	for _, name := range []string{"report", "complain", "load", "merge", "confirm", "reprice"} {
+	for _, name := range []string{"report", "report_failure", "load", "merge", "confirm", "reprice"} {
 		coflux("triggers", "resume", name)
 	}
 	await(t, waitTimeout, func() string {
@@ -133,7 +133,7 @@ func TestTriggerDocumentationExamples(t *testing.T) {
 	for _, key := range []string{"mon/a.json", "mon/b.json", "tue/c.json", "mon/_SUCCESS"} {
 		put(key)
 	}
-	want := []string{"load 2", `report "2 rows were loaded"`, "load failed", "complain UnicodeDecodeError", `merge ["a.json", "b.json"]`, `confirm "thanks, Ada"`, "reprice 1"}
+	want := []string{"load 2", `report "2 rows were loaded"`, "load failed", "report_failure UnicodeDecodeError", `merge ["a.json", "b.json"]`, `confirm "thanks, Ada"`, "reprice 1"}
 	awaitResults(want...)
 
 	leader.hardKill()

@@ -26,6 +26,9 @@ func (m *mesh) runs(n *node) map[string]client.RunSummary {
 			m.t.Fatalf("list runs through %s: %v", n.name, err)
 		}
 		for _, r := range page.Value.Runs {
+			if r.CompletedAt != nil {
+				r.ExecutionID = "" // archiving drops it, which may happen between two listings
+			}
 			all[r.RunID] = r
 		}
 		if page.Value.Cursor == nil {
