@@ -92,7 +92,7 @@ func TestWebUIWithBusyMesh(t *testing.T) {
 	page.emulate(1024, 900, "light")
 	page.overrideFields("/api/discover", `{ who: "eve", role: "read" }`)
 	page.eval(`location.hash = "#/run/` + findRun("train", "running") + `"`)
-	page.awaitEval("true This requires the role submit, but eve has the role read.", `(() => { const b = document.querySelector(".run .actions button"); return b?.disabled + " " + b?.title; })()`)
+	page.awaitEval("true This requires the submit role, but eve has the read role.", `(() => { const b = document.querySelector(".run .actions button"); return b?.disabled + " " + b?.title; })()`)
 	page.overrideFields("/api/nodes", `{ faults: [{ kind: "time", text: "mesh time is 2 hours ahead of rome" }] }`)
 	page.awaitText("Times may be wrong: mesh time is 2 hours ahead of rome.")
 	if len(page.scriptErrors) > 0 {
