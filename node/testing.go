@@ -16,14 +16,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// testSlots is the number of executions of a test that may be busy at once.
+// testSlots is the maximum number of executions that a test can run concurrently.
 const testSlots = 32
 
 // testNodeConfig returns the settings of a test node, and the token that its clients need.
 //
-// Unlike other nodes on loopback, it does not use the secret that the user's nodes share, so the
-// log time of no other mesh can be skipped. The token keeps other users of the machine from calling
-// functions in the test's process.
+// Unlike other nodes on loopback, it does not use the secret that the user's nodes share, so time
+// skipping cannot affect the log time of another mesh. The token keeps other users of the machine
+// from calling functions in the test's process.
 func testNodeConfig(dir, version string) (cfg Config, token string) {
 	cfg, token = Default(), rand.Text()
 	hash := sha256.Sum256([]byte(token))

@@ -14,18 +14,18 @@ import (
 
 // ThreadsConfig configures Threads.
 type ThreadsConfig struct {
-	// Dir is the directory for the files of executions. The caller removes it.
+	// Dir is the directory for execution files. The caller removes it.
 	Dir string
 	// Send delivers a protocol line to an execution's thread. It must not call back into Threads.
 	Send func(executionID string, line []byte)
-	// AfterFunc starts the timer of a job's timeout, and returns the function that stops it.
+	// AfterFunc starts a job's timeout timer, and returns a function that stops it.
 	AfterFunc func(d time.Duration, f func()) (stop func() bool)
 	Logger    hclog.Logger
 }
 
-// Threads runs executions as threads of a Python process that it has not started: a test that uses
-// the pytest plugin (sdk/coflux/_testing). Like Pool, it implements the agent's Runner. The threads
-// use the executor protocol, with the messages "kill" and "eof" in place of signals and pipes.
+// Threads runs executions as threads of an external Python process: a test that uses the pytest
+// plugin (sdk/coflux/_testing). Like Pool, it implements the agent's Runner. The threads use the
+// executor protocol, with the messages "kill" and "eof" in place of signals and pipes.
 type Threads struct {
 	cfg  ThreadsConfig
 	pool *Pool // never started: it holds the settings that executions read
@@ -41,7 +41,7 @@ type thread struct {
 	stopTimer func() bool // nil if the job has no timeout
 }
 
-// NewThreads returns a runner without executions.
+// NewThreads returns a runner with no executions.
 func NewThreads(cfg ThreadsConfig) *Threads {
 	pool := &Pool{
 		codebase: codebase{py: &python{}, code: newCodeStore(cfg.Dir)},
@@ -127,7 +127,7 @@ func (ts *Threads) Receive(executionID string, line []byte) {
 	x.end(x.outcome(supervisor.ExitStatus{}))
 }
 
-// Kill ends an execution without a result.
+// Kill terminates an execution without a result.
 func (ts *Threads) Kill(executionID string) {
 	if t := ts.find(executionID); t != nil {
 		t.execution.kill(false)
@@ -154,7 +154,7 @@ func (ts *Threads) KillAll() {
 	ts.KillExpired(ids)
 }
 
-// AliveUntil does nothing: the node of a test is the only voter, so its leases do not expire.
+// AliveUntil does nothing: a test node is the only voter, so its leases do not expire.
 func (*Threads) AliveUntil(int64) {}
 
 // Extend does nothing, like AliveUntil.
@@ -163,7 +163,7 @@ func (*Threads) Extend(string, time.Duration) {}
 // Revive does nothing, because KillAll does not prevent further executions.
 func (*Threads) Revive(context.Context) error { return nil }
 
-// Memory reports that the memory of a thread is unknown.
+// Memory reports that a thread's memory usage is unknown.
 func (*Threads) Memory(string, bool) (int64, bool) { return 0, false }
 
 func (t *thread) Kill()      { t.send([]byte(`{"method":"kill"}` + "\n")) }

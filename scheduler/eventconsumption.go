@@ -35,8 +35,8 @@ func (r *ConsumeEvent) decide(d *decision) (Answer, error) {
 	return Answer{}, nil
 }
 
-// withdrawWait ends a wait whose outcome its step will not consume. An event that it has received
-// goes to the next wait, or back to its place in the queue.
+// withdrawWait ends a wait whose outcome its step will not consume. If the wait has received an
+// event, the event is delivered to the next wait or requeued at its original position.
 func (d *decision) withdrawWait(in *state.Input) {
 	r := in.Response
 	if r != nil && !in.HasUnconsumedEvent() {
@@ -53,7 +53,7 @@ func (d *decision) withdrawWait(in *state.Input) {
 }
 
 // closeEventWaits withdraws the waits of a step whose attempt has ended, unless the next attempt
-// continues them. Those with an unconsumed event are left to a sweep, because their values may not
+// resumes them. Waits with an unconsumed event are left to a sweep, because their values may not
 // fit in one log entry.
 func (d *decision) closeEventWaits(e, next *state.Execution) {
 	step := e.ID().StepID()
@@ -73,7 +73,7 @@ func (d *decision) closeEventWaits(e, next *state.Execution) {
 	}
 }
 
-// sweepEvents returns the events that an ended attempt has received but not consumed.
+// sweepEvents requeues the events that a finished attempt received but did not consume.
 func (d *decision) sweepEvents(s *state.Sweep, limit int) (used int, done bool) {
 	id, _ := state.ParseExecutionID(s.Subject)
 	e := d.Execution(id)

@@ -24,11 +24,11 @@ type AwaitEvent struct {
 	EventCall
 	// Timeout is in milliseconds, or nil for none.
 	Timeout *int64 `codec:",omitempty"`
-	// Continues is the ID of a withdrawn wait of the same step, or "". The new wait keeps its
-	// deadline and its place among the waits for the key.
+	// Continues is the ID of a withdrawn wait of the same step, or "". The new wait inherits that
+	// wait's deadline and its position among the waits for the key.
 	Continues string `codec:",omitempty"`
-	// SkipBefore allows skipping the void waits whose input number is lower. Each one increments
-	// the number at the end of Call.
+	// SkipBefore allows void waits with a lower input number to be skipped. Each skipped wait
+	// increments the number at the end of Call.
 	SkipBefore int `codec:",omitempty"`
 }
 
@@ -72,7 +72,7 @@ func (r *AwaitEvent) decide(d *decision) (Answer, error) {
 	}
 	stale := d.isStaleWait(in, caller)
 	if in.Response == nil {
-		d.fillWait(in)
+		d.tryResolveWait(in)
 	} else if stale && in.HasUnconsumedEvent() { // its sweep is still pending
 		d.withdrawWait(in)
 	}
@@ -121,8 +121,8 @@ func (r *AwaitEvent) create(d *decision, caller *state.Execution) (*state.Input,
 	return in, nil
 }
 
-// fillWait ends an open wait if its queue has an event, or if its deadline has passed.
-func (d *decision) fillWait(in *state.Input) {
+// tryResolveWait resolves an open wait if its queue has an event, or if its deadline has passed.
+func (d *decision) tryResolveWait(in *state.Input) {
 	for e := range d.EventsByKey(in.Workspace, in.Event.Key) {
 		if e.ExpiresAt > d.now && (in.Event.Deadline == 0 || e.CreatedAt <= in.Event.Deadline) {
 			d.removeEvent(e)
@@ -183,7 +183,7 @@ func EventReceiver(v *state.View, in *state.Input) *state.Execution {
 		return e
 	}
 	for e := range v.Attempts(id.StepID()) { // a generator continues after its result
-		if e.Workspace == in.Workspace && (e.Result == nil || e.Result.Type == state.ResultValue && writesStream(v, e)) {
+		if e.Workspace == in.Workspace && (e.Result == nil || e.Result.Type == state.ResultValue && hasOpenOutputStream(v, e)) {
 			return e
 		}
 	}
@@ -207,8 +207,8 @@ func eventReason(w *state.EventWait) string {
 	return fmt.Sprintf("is waiting for the event %q%s: send it with 'coflux events send KEY VALUE'", w.Key, until)
 }
 
-// writesStream reports whether an execution has an open stream.
-func writesStream(v *state.View, e *state.Execution) bool {
+// hasOpenOutputStream reports whether an execution has an open stream.
+func hasOpenOutputStream(v *state.View, e *state.Execution) bool {
 	for s := range v.StreamsByStep(e.ID().StepID()) {
 		if s.End == nil && s.Attempt == e.Attempt {
 			return true
@@ -217,8 +217,8 @@ func writesStream(v *state.View, e *state.Execution) bool {
 	return false
 }
 
-// exchangedEvent reports whether e has sent an event, or one of its waits has received one since e
-// was created.
+// exchangedEvent reports whether e has sent an event, or whether any of its waits has received an
+// event since e was created.
 func (d *decision) exchangedEvent(e *state.Execution) bool {
 	received := func(in *state.Input) bool {
 		return in != nil && in.Response != nil && in.Response.Type == state.ResponseEvent && in.Response.CreatedAt >= e.CreatedAt

@@ -13,13 +13,13 @@ const (
 	maxVariableBytes = 16 << 20
 	// maxVariables is the maximum number of variables with a value in a workspace.
 	maxVariables = 10_000
-	// maxVariableVersions is the number of versions that are kept of each variable.
+	// maxVariableVersions is the number of versions retained per variable.
 	maxVariableVersions = 20
 	// deletedVariableRetention is how long the history of a deleted variable is kept, in
 	// milliseconds.
 	deletedVariableRetention = 30 * 24 * 3600 * 1000
-	// maxRunVariables and maxUncommittedBytes limit the number of a run's locks and the bytes of
-	// its writes as counted by storedSize, because one log entry commits them all.
+	// maxRunVariables limits the number of locks per run, and maxUncommittedBytes limits the total
+	// size of a run's writes as counted by storedSize, because one log entry commits them all.
 	maxRunVariables     = 100
 	maxUncommittedBytes = 192 << 10
 )
@@ -50,8 +50,7 @@ func (r *SetVariable) decide(d *decision) (Answer, error) {
 	return d.changeVariable(r.RequestID, r.Workspace, r.Name, &r.Value)
 }
 
-// DeleteVariable is a client's request to delete the value that a variable has in the workspace
-// itself.
+// DeleteVariable is a client's request to delete a workspace's own value of a variable.
 type DeleteVariable struct {
 	RequestID, Workspace, Name string // as in SetVariable
 }
@@ -92,7 +91,7 @@ func (d *decision) changeVariable(requestID, workspace, name string, value *stat
 	return Answer{WorkspaceID: workspace}, nil
 }
 
-// checkVariable returns an error if a variable cannot be given the value.
+// checkVariable returns an error if the variable cannot be set to value.
 func (d *decision) checkVariable(workspace, name string, value *state.Value) error {
 	size := int64(len(value.Data)+len(value.Pickle)) + value.Size
 	transient := len(streamsIn([]state.Value{*value})) > 0
@@ -135,8 +134,8 @@ func (d *decision) addVersion(x *state.Variable) {
 	d.Put(x)
 }
 
-// expireVariables removes the history up to an old deletion, which frees its blobs. It handles one
-// variable per batch, because the cleanup is not urgent.
+// expireVariables removes a variable's history up to an expired deletion, which frees its blobs. It
+// handles one variable per batch, because the cleanup is not urgent.
 func (b *batch) expireVariables() {
 	deletion := b.scratch.View().OldestVariableDeletion()
 	if deletion == nil || deletion.SetAt+deletedVariableRetention > b.Now {

@@ -9,7 +9,7 @@ import (
 // VariableAnswer is the response to ReadVariable and WriteVariable.
 type VariableAnswer struct {
 	// Wait, if not empty, is the handle of the lock. The request had no other effect, and must be
-	// made again once the handle is final.
+	// retried once the handle is final.
 	Wait string `codec:"w,omitempty"`
 	// Suspend reports that the execution must wait without its process.
 	Suspend bool `codec:"s,omitempty"`
@@ -20,8 +20,8 @@ type VariableAnswer struct {
 	Read int64 `codec:"r,omitempty"`
 }
 
-// ReadVariable reads a variable on behalf of a running execution. It takes the lock, and returns
-// the attempt's own write or else the value that the run first read.
+// ReadVariable reads a variable on behalf of a running execution. It acquires the lock, and returns
+// the attempt's own write, if any, or the value that the run first read.
 type ReadVariable struct {
 	Session, Execution string
 	// Number is the sequence number of the request within Execution.
@@ -63,7 +63,7 @@ func readAnswer(read *state.VariableRead) Answer {
 	return Answer{Variable: &VariableAnswer{Value: read.Value, FromClient: read.FromClient, Read: read.Number}}
 }
 
-// WriteVariable takes the lock of a variable, and stores a value that is committed if the execution
+// WriteVariable acquires a variable's lock, and stores a value that is committed if the execution
 // succeeds.
 type WriteVariable struct {
 	Session, Execution string
@@ -148,8 +148,9 @@ func sameValue(a, b *state.Value) bool {
 	return key(a) == key(b) && a.Pickle == b.Pickle
 }
 
-// outdatedVariable returns the name of a variable that another attempt of the ended workflow e
-// could not use, and the error that it would get. The error is nil if there is no such variable.
+// outdatedVariable returns the name of a variable that a new attempt of the finished workflow e
+// could not use, and the error that the attempt would get. The error is nil if there is no such
+// variable.
 func (d *decision) outdatedVariable(e *state.Execution) (string, error) {
 	for lock := range d.VariableLocks(e.Run, e.Workspace) {
 		if lock.Ticket == 0 && lock.Read > 0 && lock.Recurrence == e.RecurrenceStart {
@@ -162,7 +163,7 @@ func (d *decision) outdatedVariable(e *state.Execution) (string, error) {
 }
 
 // checkRerun returns an error if a run that has released a lock must not use the variable again.
-// Its recorded results, times and arguments belong to the value that it first read (RULES.md 14).
+// Its recorded results, times and arguments depend on the value that it first read (RULES.md 14).
 func (d *decision) checkRerun(lock *state.VariableLock) error {
 	var value *state.Value
 	current := d.InheritedVariable(lock.Workspace, lock.Name)

@@ -81,14 +81,14 @@ func (d *decision) queueAdvanced(e *state.Execution) bool {
 	})
 }
 
-// LockPending reports whether the handle is that of a lock that another run holds.
+// LockPending reports whether handle refers to a lock that another run holds.
 func LockPending(v *state.View, handle string) bool {
 	lock := v.VariableLockByHandle(handle)
 	return lock != nil && v.VariableHolder(lock.Workspace, lock.Name).Run != lock.Run
 }
 
-// checkDeadlock returns an error if a run in the queue of the variable may have to wait for e. A
-// run waits for those ahead of it in each of its queues, and is assumed to wait for its calls.
+// checkDeadlock returns an error if a run in the variable's queue may have to wait for e. A run
+// waits for the runs ahead of it in each of its queues, and is assumed to wait for its calls.
 func (d *decision) checkDeadlock(e *state.Execution, name string) error {
 	type blocker struct {
 		root *state.Execution
@@ -139,8 +139,9 @@ func (d *decision) deadlockError(ahead *state.VariableLock, via string) error {
 		"Access state values in the same order in every workflow", ahead.Name, other, via)
 }
 
-// waitFor returns the response that makes e wait for a lock. If its process would keep a run ahead
-// of it from resuming, a durable workflow releases the process, and any other is refused.
+// waitFor returns the response that makes e wait for a lock. If e's process would prevent a run
+// ahead of it from resuming, a durable workflow releases the process, and a non-durable workflow is
+// refused.
 func (d *decision) waitFor(e *state.Execution, lock *state.VariableLock) (Answer, error) {
 	ahead, limit := d.blockedByLimit(e, lock)
 	if ahead != nil && !d.Step(e.ID().StepID()).Durable {
@@ -150,9 +151,9 @@ func (d *decision) waitFor(e *state.Execution, lock *state.VariableLock) (Answer
 	return Answer{Variable: &VariableAnswer{Wait: lock.Handle, Suspend: ahead != nil}}, nil
 }
 
-// blockedByLimit returns a workflow that is ahead of e in a queue and has no process, together with
-// a limit of that workflow that e and others who wait for locks have used up. It returns nil if
-// there is none.
+// blockedByLimit returns a workflow that is ahead of e in a queue and has no process, and the name
+// of one of its concurrency limits that e and other lock waiters have exhausted. It returns nil if
+// there is no such workflow.
 func (d *decision) blockedByLimit(e *state.Execution, lock *state.VariableLock) (*state.Execution, string) {
 	hold := d.Hold(e)
 	if hold == nil || hold.Names == "" {
@@ -172,14 +173,14 @@ func (d *decision) blockedByLimit(e *state.Execution, lock *state.VariableLock) 
 		}
 	}
 	limits := NewLimits(&d.View, d.now)
-	usedUp := slices.DeleteFunc(hold.Limits(), func(name string) bool { return waiters[name] < limits.Bound(e.Workspace, name).MaxConcurrency })
+	exhausted := slices.DeleteFunc(hold.Limits(), func(name string) bool { return waiters[name] < limits.Bound(e.Workspace, name).MaxConcurrency })
 	for ahead := range d.VariableQueue(lock.Workspace, lock.Name, 0) {
-		if ahead.Run == e.Run || len(usedUp) == 0 {
+		if ahead.Run == e.Run || len(exhausted) == 0 {
 			break
 		}
 		if root := lockRoot(&d.View, ahead); root != nil && root.Session == "" {
 			for _, name := range limits.NamesFor(root) {
-				if slices.Contains(usedUp, name) {
+				if slices.Contains(exhausted, name) {
 					return root, name
 				}
 			}
@@ -202,8 +203,8 @@ func lockRoot(v *state.View, lock *state.VariableLock) *state.Execution {
 	return nil
 }
 
-// settleVariables releases the locks of a run, or of one recurrence, that ends with the result of
-// e. If it has succeeded, the writes of e are committed. It may add a warning to e.
+// settleVariables releases the locks of the run or recurrence that ends with e's result. If e
+// succeeded, its writes are committed. It may add a warning to e.
 func (d *decision) settleVariables(e *state.Execution) {
 	succeeded := e.Result.Type == state.ResultValue || e.Result.Type == state.ResultRecurred
 	if e.Step != 1 || e.Result.Retry > 0 && !succeeded {
@@ -241,7 +242,7 @@ func (d *decision) warnUnfinishedCalls(e *state.Execution, name string) {
 	for s := range d.Children(e.ID()) {
 		calls = append(calls, s.ID())
 	}
-	for h := range d.Hits(e.ID()) { // the calls that it has taken over from earlier attempts
+	for h := range d.Hits(e.ID()) { // calls reused from earlier attempts
 		if id, ok := state.ParseExecutionID(h.Execution); ok {
 			calls = append(calls, id.StepID())
 		}

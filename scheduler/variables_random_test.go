@@ -14,16 +14,17 @@ import (
 // incrementer simulates a workflow that increments variables, and calls other workflows, in a
 // random order. It waits for its calls before it returns.
 type incrementer struct {
-	id        string
-	steps     int
-	depth     int
-	waitingOn string // the name of a variable
-	calls     []string
-	added     map[string]int
+	id              string
+	steps           int
+	depth           int
+	awaitedVariable string // the name of a variable
+	calls           []string
+	added           map[string]int
 }
 
-// TestVariableWaitsEnd checks that workflows never deadlock, in whatever order they take locks, and
-// that exactly the increments of the successful ones count.
+// TestVariableWaitsEnd checks that workflows never deadlock, regardless of the order in which they
+// acquire locks, and that the committed increments are exactly the ones made by successful
+// workflows.
 func TestVariableWaitsEnd(t *testing.T) {
 	t.Parallel()
 	names, refusals, waits := []string{"a", "b", "c", "d"}, 0, 0
@@ -38,8 +39,8 @@ func TestVariableWaitsEnd(t *testing.T) {
 		}
 		blocked := func(w *incrementer) bool {
 			v := r.store.View()
-			if w.waitingOn != "" {
-				return LockPending(v, v.VariableLock(state.ExtractRunID(w.id), r.w, w.waitingOn).Handle)
+			if w.awaitedVariable != "" {
+				return LockPending(v, v.VariableLock(state.ExtractRunID(w.id), r.w, w.awaitedVariable).Handle)
 			}
 			return w.steps == 0 && slices.ContainsFunc(w.calls, func(id string) bool { return r.result(id) == "none" })
 		}
@@ -56,15 +57,15 @@ func TestVariableWaitsEnd(t *testing.T) {
 					want[name] += n
 				}
 				ended = true
-			case w.waitingOn == "" && w.depth < 2 && rng.IntN(4) == 0:
+			case w.awaitedVariable == "" && w.depth < 2 && rng.IntN(4) == 0:
 				w.steps--
 				w.calls = append(w.calls, r.callWorkflow(w.id))
 				add(w.calls[len(w.calls)-1], w.depth+1)
 			default:
-				if w.waitingOn == "" {
-					w.waitingOn = names[rng.IntN(len(names))]
+				if w.awaitedVariable == "" {
+					w.awaitedVariable = names[rng.IntN(len(names))]
 				}
-				switch reply := r.step(r.read(w.id, w.waitingOn))[0]; {
+				switch reply := r.step(r.read(w.id, w.awaitedVariable))[0]; {
 				case reply.Err != nil && strings.Contains(reply.Err.Message, "deadlock"):
 					r.ok(failed("S1", w.id, state.ResultError))
 					refusals, ended = refusals+1, true
@@ -75,9 +76,9 @@ func TestVariableWaitsEnd(t *testing.T) {
 					if value := reply.Answer.Variable.Value; value != nil {
 						n, _ = strconv.Atoi(string(value.Data))
 					}
-					r.ok(r.write(w.id, w.waitingOn, fmt.Sprint(n+1)))
-					w.added[w.waitingOn]++
-					w.steps, w.waitingOn = w.steps-1, ""
+					r.ok(r.write(w.id, w.awaitedVariable, fmt.Sprint(n+1)))
+					w.added[w.awaitedVariable]++
+					w.steps, w.awaitedVariable = w.steps-1, ""
 				}
 			}
 			running = slices.DeleteFunc(running, func(other *incrementer) bool { return ended && other == w })

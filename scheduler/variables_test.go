@@ -73,7 +73,7 @@ func (r *variableRig) wantCommitted(workspace, name, want string) {
 func (r *variableRig) wantRefusal(request Request, want string) {
 	r.Helper()
 	if err := r.step(request)[0].Err; err == nil || !strings.Contains(err.Message, want) {
-		r.Errorf("%s returned %v, want a refusal with %q", Name(request), err, want)
+		r.Errorf("%s returned %v, want a refusal containing %q", Name(request), err, want)
 	}
 }
 
@@ -82,7 +82,7 @@ func (r *variableRig) rerun(e string) string {
 	return r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: r.w, Step: r.execution(e).ID().StepID().String()}).ExecutionID
 }
 
-// callWorkflow makes a call that becomes a run, and returns the root of that run.
+// callWorkflow makes a call that starts a new run, and returns the root execution of that run.
 func (r *variableRig) callWorkflow(caller string) string {
 	r.Helper()
 	r.number++
@@ -193,7 +193,7 @@ func TestRerunDetectsChangedVariable(t *testing.T) {
 	r.wantResponse(r.read(r.rerun(e), "a"), "5")
 }
 
-func TestEachRecurrenceCommitsAndQueuesAgain(t *testing.T) {
+func TestEachRecurrenceCommitsAndRequeues(t *testing.T) {
 	t.Parallel()
 	r := newVariableRig(t)
 	e, other := r.start(state.Options{Recurrent: true}), r.start(state.Options{})
@@ -235,7 +235,7 @@ func TestLossesInAnAdvancingQueueDoNotFailARun(t *testing.T) {
 		r.ok(r.read(ahead[len(ahead)-1], "a"))
 	}
 	e := r.start(state.Options{Durable: true})
-	lose := func() {
+	loseAttempt := func() {
 		r.wantResponse(r.read(e, "a"), "wait")
 		r.now++
 		r.ok(failed("S1", e, state.ResultAbandoned))
@@ -244,13 +244,13 @@ func TestLossesInAnAdvancingQueueDoNotFailARun(t *testing.T) {
 	for _, holder := range ahead[:2*maxLosses] {
 		r.ok(r.write(holder, "a", "1"))
 		r.ok(reportValue("S1", holder, "0"))
-		lose()
+		loseAttempt()
 	}
 	for range maxLosses {
-		lose()
+		loseAttempt()
 	}
 	if got := r.result(e); got != "error" {
-		t.Errorf("after %d losses in a queue that stands still, the result is %s", maxLosses, got)
+		t.Errorf("after %d losses in a stalled queue, result = %s, want error", maxLosses, got)
 	}
 }
 
@@ -274,8 +274,9 @@ func TestVariableDeadlocksAreRefused(t *testing.T) {
 	r.wantResponse(r.read(parent, "a"), "wait") // queued behind its own calls
 }
 
-// A run that has the lock loses its permit between attempts, and a waiter must not keep it.
-func TestWaitersDoNotStarveTheHolderOfAPermit(t *testing.T) {
+// A lock holder loses its concurrency permit between attempts, and a waiter must not keep that
+// permit.
+func TestWaitersDoNotStarveLockHolder(t *testing.T) {
 	t.Parallel()
 	for _, durable := range []bool{false, true} {
 		r := &variableRig{rig: newRig(t)}
@@ -288,7 +289,7 @@ func TestWaitersDoNotStarveTheHolderOfAPermit(t *testing.T) {
 		r.wantResponse(r.read(first, "a"), "wait")
 		r.ok(&Suspend{Session: "S1", Execution: holder, Delay: 1000})
 		r.drain()
-		r.wantResponse(r.read(first, "a"), "wait") // the other permit is still in use for work
+		r.wantResponse(r.read(first, "a"), "wait") // the other permit is held by a run that is still working
 		if !durable {
 			r.wantRefusal(r.read(second, "a"), "uses up the concurrency limit 'flows'")
 		} else if answer := r.ok(r.read(second, "a")).Variable; !answer.Suspend {
@@ -355,7 +356,7 @@ func TestDeletedVariablesExpire(t *testing.T) {
 	r.now += deletedVariableRetention
 	r.step()
 	if history := slices.Collect(r.store.View().VariableHistory(r.w, "a")); len(history) != 1 || history[0].Version != 3 {
-		t.Errorf("the history is %+v, want only version 3", history)
+		t.Errorf("history = %+v, want only version 3", history)
 	}
 }
 
@@ -368,7 +369,7 @@ func TestVariableLimits(t *testing.T) {
 	r.refused(CodeTooLarge, &SetVariable{Workspace: r.w, Name: "a", Value: state.Value{BlobKey: "k", Size: maxVariableBytes + 1}})
 	r.refused(CodeBadRequest, r.set("a", `{"type":"stream","id":"R:1_0"}`))
 
-	// The largest run that is accepted also fits in the entry that commits it.
+	// The writes of the largest accepted run fit in the log entry that commits them.
 	e := r.start(state.Options{})
 	large := `"` + strings.Repeat("x", maxUncommittedBytes/maxRunVariables-100) + `"`
 	name := func(i int) string { return fmt.Sprint(strings.Repeat("n", 190), i) }
@@ -381,7 +382,7 @@ func TestVariableLimits(t *testing.T) {
 	r.wantCommitted(r.w, name(maxRunVariables-1), large)
 
 	if count := r.store.View().VariableCount(r.w); count != maxRunVariables {
-		t.Errorf("%d values are counted, want %d", count, maxRunVariables)
+		t.Errorf("VariableCount() = %d, want %d", count, maxRunVariables)
 	}
 	scratch := r.store.Scratch()
 	_ = scratch.Try(func(tx *state.Tx) error {
@@ -406,7 +407,7 @@ func (r *variableRig) apply(scratch *state.Scratch) {
 	}
 }
 
-func TestCommitWarnsOfUnfinishedCalls(t *testing.T) {
+func TestCommitWarnsAboutUnfinishedCalls(t *testing.T) {
 	t.Parallel()
 	r := newVariableRig(t)
 	for outcome, want := range map[string]string{"running": "still in progress", "value": "", "error": "had failed", "handled": "", "cancelled": ""} {
@@ -425,7 +426,7 @@ func TestCommitWarnsOfUnfinishedCalls(t *testing.T) {
 		r.ok(r.write(e, "a", "1"))
 		r.ok(reportValue("S1", e, "0"))
 		if got := strings.Join(r.execution(e).Warnings, " "); (got == "") != (want == "") || !strings.Contains(got, want) {
-			t.Errorf("%s: the warnings are %q, want %q", outcome, got, want)
+			t.Errorf("%s: warnings = %q, want %q", outcome, got, want)
 		}
 	}
 }
@@ -457,7 +458,7 @@ func TestFailedChildWorkflowRestartsIfItsStateHasChanged(t *testing.T) {
 			r.wantRefusal(r.read(second, "a"), "was changed by")
 		case tt.changed:
 			if r.wantResponse(r.read(second, "a"), "6"); len(r.execution(parent).Warnings) != 1 {
-				t.Errorf("the warnings are %q, want one about the restart", r.execution(parent).Warnings)
+				t.Errorf("warnings = %q, want one about the restart", r.execution(parent).Warnings)
 			}
 		case second != secondAttempt(first):
 			t.Errorf("%s was not resumed: the call went to %s", first, second)

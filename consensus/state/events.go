@@ -58,7 +58,7 @@ type EventCounters struct {
 	// LastEvent and LastWait are the numbers of the latest event and the latest wait.
 	LastEvent int64 `codec:"n,omitempty"`
 	LastWait  int64 `codec:"q,omitempty"`
-	// Pending is the number of pending events, and Bytes the space that they take in the tables.
+	// Pending is the number of pending events, and Bytes is their total size in the tables.
 	Pending int `codec:"p,omitempty"`
 	Bytes   int `codec:"b,omitempty"`
 }
@@ -92,7 +92,7 @@ type EventWait struct {
 	Consumed bool `codec:"c,omitempty"`
 }
 
-// HasUnconsumedEvent reports whether the input has received an event that can still be taken back.
+// HasUnconsumedEvent reports whether the input has received an event that can still be reclaimed.
 func (i *Input) HasUnconsumedEvent() bool {
 	return i.Event != nil && !i.Event.Consumed && i.Response != nil && i.Response.Type == ResponseEvent
 }
@@ -136,7 +136,7 @@ func (v *View) UnconsumedEventWaits(step StepID, workspace string) iter.Seq[*Inp
 // NextEventTimeout returns the open wait with the earliest deadline, or nil if none has a deadline.
 func (v *View) NextEventTimeout() *Input { return firstRow[*Input](v, TableInputs, "deadline", "") }
 
-// EventWaiter exists for each step that has waited for an event in a workspace.
+// EventWaiter is the row for a step that has waited for an event in a workspace.
 type EventWaiter struct {
 	rowCommon
 	Run       string `codec:"r"`

@@ -179,7 +179,8 @@ type VariableRead struct {
 	Number int64 `codec:"i"`
 	// Value is nil if the variable had no value.
 	Value *Value `codec:"v,omitempty"`
-	// FromClient reports that a client set the value, so that Python converts it to its type.
+	// FromClient reports that a client set the value, in which case Python converts it to the
+	// variable's type.
 	FromClient bool `codec:"c,omitempty"`
 }
 

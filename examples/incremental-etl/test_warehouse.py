@@ -30,7 +30,7 @@ def test_loads_only_new_sales(coflux_mesh: Mesh) -> None:
     assert query("SELECT * FROM revenue") == [("2026-03-02", 2000), ("2026-03-03", 400)]
 
 
-def test_failed_run_loses_and_duplicates_nothing(coflux_mesh: Mesh) -> None:
+def test_failed_run_does_not_lose_or_duplicate_rows(coflux_mesh: Mesh) -> None:
     real_load = load.fn
 
     def load_and_fail(sales: list[Sale]) -> None:
@@ -48,7 +48,7 @@ def test_failed_run_loses_and_duplicates_nothing(coflux_mesh: Mesh) -> None:
     assert query("SELECT cents FROM revenue") == [(2000,)]
 
 
-def test_sales_during_a_run_are_left_for_the_next(coflux_mesh: Mesh) -> None:
+def test_sales_during_a_run_are_left_for_the_next_run(coflux_mesh: Mesh) -> None:
     coflux_mesh.replace(load, side_effect=lambda sales: add_sales(1))
     assert coflux_mesh.run(sync) == 5
     assert coflux_mesh.run(sync) == 3

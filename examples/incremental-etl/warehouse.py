@@ -25,7 +25,7 @@ class Sale(NamedTuple):
 
 @contextmanager
 def transaction(variable: str) -> Iterator[sqlite3.Connection]:
-    """Opens the database that an environment variable names, and commits on success."""
+    """Opens the database named by an environment variable, and commits on success."""
     # With mode=rw, a wrong path is an error instead of a new, empty database.
     uri = Path(os.environ[variable]).absolute().as_uri() + "?mode=rw"
     with closing(sqlite3.connect(uri, uri=True)) as db, db:
@@ -34,7 +34,7 @@ def transaction(variable: str) -> Iterator[sqlite3.Connection]:
 
 @task(retries=RETRIES, secrets=("SHOP_DB",))
 def newest_id() -> int:
-    """Returns the highest committed ID, even if its row has been deleted since."""
+    """Returns the highest committed ID, even if its row has since been deleted."""
     with transaction("SHOP_DB") as db:
         row = db.execute("SELECT seq FROM sqlite_sequence WHERE name = 'sales'").fetchone()
     return int(row[0]) if row else 0
@@ -49,10 +49,10 @@ def extract(after: int, until: int) -> list[Sale]:
 
 
 def utc_day(timestamp: str) -> str:
-    moment = datetime.fromisoformat(timestamp.replace("Z", "+00:00"))
-    if moment.tzinfo is None:
+    parsed = datetime.fromisoformat(timestamp.replace("Z", "+00:00"))
+    if parsed.tzinfo is None:
         raise ValueError(f"{timestamp!r} has no time zone")
-    return moment.astimezone(timezone.utc).date().isoformat()
+    return parsed.astimezone(timezone.utc).date().isoformat()
 
 
 @task(retries=RETRIES, secrets=("WAREHOUSE_DB",))
@@ -63,7 +63,7 @@ def load(sales: list[Sale]) -> None:
             try:
                 row = (sale.id, utc_day(sale.sold_at), sale.product, sale.cents)
             except (ValueError, OverflowError) as error:
-                # Raising would stop the watermark at this row, night after night.
+                # Raising would leave the watermark stuck at this row on every run.
                 log_warning("Rejected sale {id}: {error}", id=sale.id, error=str(error))
                 db.execute("REPLACE INTO rejected VALUES (?, ?)", (sale.id, str(error)))
             else:
@@ -73,9 +73,9 @@ def load(sales: list[Sale]) -> None:
 
 @workflow(schedule="0 2 * * *", durable=True, strict=True)
 def sync() -> int:
-    """Loads the sales since the last successful run, and returns how many it has read."""
+    """Loads the sales since the last successful run, and returns the number of sales read."""
     after = last_id.get()
-    until = newest_id()  # A fixed end, so that the run finishes while the shop keeps selling.
+    until = newest_id()  # A fixed upper bound, so the run ends even if sales keep arriving.
     if until < after:
         raise ValueError(
             f"the shop's newest sale is {until}, but the watermark is {after}; "

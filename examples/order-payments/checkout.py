@@ -1,4 +1,4 @@
-"""Reserves an item, waits for the payment and ships it, or undoes what it has done."""
+"""Reserves an item, waits for payment and ships the item, or undoes the completed steps."""
 
 import json
 import os
@@ -18,7 +18,7 @@ class Payment(TypedDict):
 
 
 class Rejected(Exception):
-    """The service has declined the request, and has changed nothing."""
+    """The service declined the request and made no changes."""
 
 
 class Unavailable(Exception):

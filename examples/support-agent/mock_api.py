@@ -33,7 +33,7 @@ class MockAPI(HTTPServer):
     def __init__(self, port: int = 0) -> None:
         super().__init__(("127.0.0.1", port), Handler)
         self.orders = {n: {"customer": "ann", "cents": 2500, "refunded": False} for n in (7, 8, 9)}
-        self.errors = [429]  # The statuses of the next requests to the model.
+        self.errors = [429]  # Status codes to return for the next requests to the model.
         self.completions = 0
 
     def respond(self, path: str, body: dict[str, Any]) -> tuple[int, Any]:

@@ -68,7 +68,7 @@ def refund_order(order: int) -> Any:
 
 
 def use_tool(customer: str, name: str, arguments: str) -> Any:
-    """Runs a tool call. The model's output is untrusted, and it gets its mistakes as errors."""
+    """Runs a tool call. The model's output is untrusted, so invalid calls return an error."""
     try:
         number = json.loads(arguments)["order"]
     except (ValueError, KeyError, TypeError):
@@ -98,7 +98,7 @@ def answer(customer: str, question: str) -> str:
         if not reply.get("tool_calls"):
             return str(reply["content"])
         if turn == MAX_TURNS:
-            break  # No turn is left to tell the customer what a tool has done.
+            break  # No turns remain to report a tool's result to the customer.
         messages.append(reply)
         for call in reply["tool_calls"]:
             result = use_tool(customer, call["function"]["name"], call["function"]["arguments"])

@@ -92,7 +92,7 @@ func (e *execution) SendEvent(req pyexec.EventRequest, reply func(pyexec.EventRe
 
 // eventCall numbers the sends or waits of an execution that have the same key, so that each of them
 // matches its counterpart in an earlier attempt.
-func (e *execution) eventCall(req *pyexec.EventRequest, verb, subject string) (scheduler.EventCall, error) {
+func (e *execution) eventCall(req *pyexec.EventRequest, verb, descriptionPrefix string) (scheduler.EventCall, error) {
 	if e.mask.Load().Text(req.Key+"\n"+req.IdempotencyKey) != req.Key+"\n"+req.IdempotencyKey {
 		return scheduler.EventCall{}, &pyexec.RequestError{Code: "event_error", Message: "the key contains a secret, but keys are visible to everyone who can read the workspace"}
 	}
@@ -102,7 +102,7 @@ func (e *execution) eventCall(req *pyexec.EventRequest, verb, subject string) (s
 	name, counter := eventCallNames(req, verb)
 	ordinal := e.promptCounts[counter] + 1
 	if e.history != nil {
-		e.identify(req.Number, subject+req.Key, counter, &ordinal, req.Iteration)
+		e.identify(req.Number, descriptionPrefix+req.Key, counter, &ordinal, req.Iteration)
 	}
 	e.promptCounts[counter] = ordinal
 	return scheduler.EventCall{Execution: e.id, Number: req.Number, Key: req.Key, Call: name + " " + strconv.Itoa(ordinal), Item: req.Item}, nil

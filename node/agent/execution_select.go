@@ -111,7 +111,7 @@ func (q *pendingSelect) resolveLocked() bool {
 	}
 	o, reply := q.found[winner], q.reply
 	if o.Result != nil && o.Result.Type != state.ResultValue {
-		q.e.noteFailureLocked(q.handles[winner])
+		q.e.recordSeenFailureLocked(q.handles[winner])
 	}
 	q.e.withdrawLocked(q)
 	go q.deliver(winner, o, reply)

@@ -48,9 +48,9 @@ func (e *execution) reportSeenFailures() {
 	}
 }
 
-// noteFailureLocked records that the function has received the failure of a handle. The caller must
-// hold a.mu.
-func (e *execution) noteFailureLocked(handle string) {
+// recordSeenFailureLocked records that the function has observed the failure of a handle. The
+// caller must hold a.mu.
+func (e *execution) recordSeenFailureLocked(handle string) {
 	if e.seenFailures == nil {
 		e.seenFailures = map[string]bool{}
 	}

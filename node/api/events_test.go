@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Reading a pickle runs code on a node, so sending one needs more than sending JSON.
+// Loading a pickle runs code on a node, so sending one requires a more privileged role than sending
+// JSON.
 func TestPickledEventsNeedTheWorkerRole(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
@@ -30,12 +31,12 @@ func TestPickledEventsNeedTheWorkerRole(t *testing.T) {
 		token, _ := m.token(tt.role, 0, "*")
 		resp := doRequest(s, "POST", "/api/send_event", `{"workspaceId":"`+workspace+`","key":"k",`+tt.value+`}`, "Authorization", "Bearer "+token)
 		if resp.Code != tt.want {
-			t.Errorf("%s sends %s: %d %s, want %d", tt.role, tt.value, resp.Code, resp.Body, tt.want)
+			t.Errorf("role %s, body %s: got %d %s, want %d", tt.role, tt.value, resp.Code, resp.Body, tt.want)
 		}
 	}
 }
 
-// The sender of a webhook has no token, and its body must not become a reference to a file.
+// A webhook request needs no token, and its body must not be interpreted as a file reference.
 func TestEventWebhookNeedsNoToken(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
@@ -45,11 +46,11 @@ func TestEventWebhookNeedsNoToken(t *testing.T) {
 		Terms: state.WebhookConfig{Event: "paid:{id}", PerMinute: 2, MaxSize: 1000}}).Webhook
 	for _, want := range []int{http.StatusOK, http.StatusOK, http.StatusTooManyRequests} {
 		if resp := doRequest(s, "POST", hookPath+hook+"?secret=secret", `{"id":7,"type":"ref","index":0}`); resp.Code != want {
-			t.Errorf("the response is %d %s, want %d", resp.Code, resp.Body, want)
+			t.Errorf("response = %d %s, want %d", resp.Code, resp.Body, want)
 		}
 	}
 	e := m.store.View().Event(workspace, 1)
 	if e == nil || e.Key != "paid:7" || e.CreatedBy != scheduler.WebhookCreator("paid") || !bytes.HasPrefix(e.Value.Data, []byte(`{"type":"dict"`)) {
-		t.Errorf("the event is %+v", e)
+		t.Errorf("unexpected event: %+v", e)
 	}
 }

@@ -27,7 +27,7 @@ func TestStateDocuments(t *testing.T) {
 	mustChange(t, s, "set_state", `{"workspaceId":"`+w+`","name":"größe:1","value":{"page":12345678901234567890}}`)
 	mustChange(t, s, "set_state", `{"workspaceId":"`+derived+`","name":"größe:1","value":null}`)
 	if own := fetchState[apitype.State](t, s, derived, "/state/größe:1").Current; own.WorkspaceID != derived || own.Preview != "null" {
-		t.Errorf("the derived workspace has %+v, want its own null", own)
+		t.Errorf("the derived workspace has %+v, want its own value, null", own)
 	}
 	mustChange(t, s, "delete_state", `{"workspaceId":"`+derived+`","name":"größe:1"}`)
 	doc := fetchState[apitype.State](t, s, derived, "/state/größe:1")
@@ -35,14 +35,14 @@ func TestStateDocuments(t *testing.T) {
 		t.Errorf("the derived workspace has %+v, want the value of its base", doc.Current)
 	}
 	if len(doc.History) != 2 || !doc.History[0].Deleted || doc.History[1].Version != 1 {
-		t.Errorf("the history is %+v", doc.History)
+		t.Errorf("unexpected history: %+v", doc.History)
 	}
 	list := fetchState[map[string]apitype.State](t, s, derived, "/state")
 	if len(list) != 1 || list["größe:1"].Current.Content != nil {
-		t.Errorf("the list is %+v, want one name without its content", list)
+		t.Errorf("list = %+v, want one entry without content", list)
 	}
 	if unused := fetchState[apitype.State](t, s, w, "/state/unused"); unused.Current != nil {
-		t.Errorf("an unused name has %+v", unused.Current)
+		t.Errorf("value of an unused name = %+v, want nil", unused.Current)
 	}
 	checkRefusal(t, doRequest(s, "POST", "/api/set_state", `{"workspaceId":"`+w+`","name":"a b","value":1}`), 400, "bad_request", nil)
 	checkRefusal(t, doRequest(s, "POST", "/api/delete_state", `{"workspaceId":"`+derived+`","name":"größe:1"}`), 404, "not_found", nil)
@@ -67,13 +67,13 @@ func TestStateRolesAndAudit(t *testing.T) {
 	} {
 		token, _ := m.token(tt.role, 0, "*")
 		if resp := doRequest(s, "POST", "/api/set_state", `{"workspaceId":"`+w+`","name":"count",`+tt.value+`}`, "Authorization", "Bearer "+token); resp.Code != tt.want {
-			t.Errorf("%s sets %s: %d %s, want %d", tt.role, tt.value, resp.Code, resp.Body, tt.want)
+			t.Errorf("role %s, body %s: got %d %s, want %d", tt.role, tt.value, resp.Code, resp.Body, tt.want)
 		}
 	}
 	if history := fetchState[apitype.State](t, open, w, "/state/count").History; len(history) != 2 || history[0].SetBy == nil {
-		t.Errorf("the history is %+v, want two changes with their authors", history)
+		t.Errorf("history = %+v, want two changes with their authors", history)
 	}
 	if lines := auditLines(t, log); !slices.ContainsFunc(lines, func(line string) bool { return strings.HasSuffix(line, "operate POST /api/set_state allowed count") }) {
-		t.Errorf("the audit log is %q", lines)
+		t.Errorf("the audit log is missing the set_state entry: %q", lines)
 	}
 }

@@ -2,7 +2,7 @@ package leader
 
 import "github.com/coflux-mesh/coflux/scheduler"
 
-// The methods in this file let the node of a test (node/testnode) skip to the next timer.
+// The methods in this file let a test node (node/testnode) skip to the next timer.
 
 // Flush makes the leader decide lazy requests without delay, and check its timers against log time.
 // It reports whether there is anything to decide.
@@ -18,8 +18,8 @@ func (l *leader) Flush() bool {
 	return due
 }
 
-// NextTimer returns the log time at which a run can next continue, or 0 if none waits for a time.
-// Schedules and the expiry of unconsumed events do not count.
+// NextTimer returns the earliest log time at which a run can continue, or 0 if no run is waiting on
+// a timer. It ignores schedules and the expiry of unconsumed events.
 func (l *leader) NextTimer() int64 {
 	view, next := l.Store.View(), l.nextPlacement.Load()
 	if e := view.NextDue(); e != nil {
@@ -31,7 +31,7 @@ func (l *leader) NextTimer() int64 {
 	return next
 }
 
-// Earliest returns the earlier of two times, of which 0 means never.
+// Earliest returns the earlier of two times, where 0 means never.
 func Earliest(a, b int64) int64 {
 	if a == 0 || b == 0 {
 		return max(a, b)

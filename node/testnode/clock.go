@@ -8,10 +8,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/leader"
 )
 
-// Clock is the time of a test node. It follows real time, but can be paused and moved forward.
+// Clock is the clock of a test node. It follows real time, but can be paused and advanced.
 type Clock struct {
-	mu     sync.Mutex // guards the rest
-	base   int64      // the time at since, in Unix milliseconds
+	mu     sync.Mutex // guards the fields below
+	base   int64      // the clock's value at the real time in since, in Unix milliseconds
 	since  time.Time
 	paused bool
 	timers map[*timer]int64 // the deadline of each active timer
@@ -45,7 +45,7 @@ func (c *Clock) skip(ms int64) {
 	c.rescheduleLocked()
 }
 
-// setPaused stops or restarts the clock.
+// setPaused pauses or resumes the clock.
 func (c *Clock) setPaused(paused bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -69,7 +69,8 @@ func (c *Clock) next() (deadline int64) {
 	return deadline
 }
 
-// reset stops all timers, and makes up for the time during which the clock was paused.
+// reset stops all timers, resumes the clock, and advances it to real time if it has fallen behind
+// while paused.
 func (c *Clock) reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,7 +85,7 @@ func (c *Clock) reset() {
 // timer is a timer on a Clock.
 type timer struct {
 	clock *Clock
-	real  *time.Timer // wakes up at the deadline, unless the clock is paused
+	real  *time.Timer // fires at the deadline, unless the clock is paused
 	f     func()
 }
 

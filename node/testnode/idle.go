@@ -10,11 +10,11 @@ import (
 // timer or the network.
 var activeGoroutine = regexp.MustCompile(`^goroutine \d+ \[(running|runnable|syscall|preempted|copystack|GC assist)`)
 
-// idleDetector reports whether the process has nothing to do.
+// idleDetector detects whether the process is idle.
 //
 // Work moves through many queues and goroutines on its way from an execution to the leader and
-// back. Instead of tracking each of them, it takes an atomic snapshot of all goroutines. That is
-// sufficient because a single node passes no work through the network.
+// back. Instead of tracking each of them, the detector takes an atomic snapshot of all goroutines.
+// That is sufficient because a single node sends no work over the network.
 type idleDetector struct{ stacks []byte }
 
 // idle reports whether all goroutines except the caller are blocked.

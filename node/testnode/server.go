@@ -37,9 +37,9 @@ type Config struct {
 	Coord *leader.Coordinator
 	// Agent is the template for the agent of each test.
 	Agent agent.Config
-	Dir   string // for the files of executions
-	URL   string // of the HTTP API
-	Token string // that its clients need
+	Dir   string // directory for execution files
+	URL   string // URL of the HTTP API
+	Token string // token that API clients need
 }
 
 // server serves one pytest process, which runs one test at a time.
@@ -47,20 +47,20 @@ type server struct {
 	Config
 	ctx      context.Context
 	detector idleDetector
-	tests    int   // the number of tests that have begun
+	tests    int   // the number of tests started so far
 	test     *test // nil between tests
 
 	writeMu sync.Mutex // guards conn
 	conn    io.Writer
 }
 
-// command is a request of the plugin.
+// command is a request from the plugin.
 type command struct {
 	Method string          `json:"method"`
 	Params json.RawMessage `json:"params"`
 }
 
-// Serve serves the plugin until it closes the connection. The plugin reads all the time, so writes
+// Serve serves the plugin until it closes the connection. The plugin reads continuously, so writes
 // do not block for long.
 func Serve(ctx context.Context, cfg Config, conn io.ReadWriter) error {
 	s := &server{Config: cfg, ctx: ctx, conn: conn}
@@ -87,7 +87,7 @@ func Serve(ctx context.Context, cfg Config, conn io.ReadWriter) error {
 func (s *server) send(address string, line []byte) {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
-	_, _ = s.conn.Write(append([]byte(address+" "), line...)) // Serve notices a closed connection
+	_, _ = s.conn.Write(append([]byte(address+" "), line...)) // Serve detects a closed connection
 }
 
 func (s *server) respond(result any, err error) {
@@ -145,16 +145,16 @@ func (s *server) decide(r scheduler.Request) (scheduler.Answer, error) {
 	return reply.Answer, err
 }
 
-// status describes a node that has nothing to do.
+// status describes an idle node.
 type status struct {
 	// NextTimer is the number of milliseconds until the next timer, or nil if there is none.
 	NextTimer *int64 `json:"next_timer"`
-	// Finished lists those of the given runs that have an outcome.
+	// Finished lists the requested runs that have an outcome.
 	Finished []string `json:"finished"`
 }
 
-// settle waits until the node has done everything that it can do without the test's process and
-// without more time passing.
+// settle waits until the node can make no further progress without input from the test's process or
+// the passage of time.
 func (s *server) settle(runs []string) (any, error) {
 	l := s.Coord.Leader()
 	if l == nil {
@@ -189,7 +189,7 @@ func (s *server) skip(ms int64) (any, error) {
 	return nil, nil // settle wakes the leader
 }
 
-// pause stops or restarts log time, so that nothing times out in a debugger.
+// pause pauses or resumes log time, so that nothing times out during a debugging session.
 func (s *server) pause(paused bool) (any, error) {
 	s.Clock.setPaused(paused)
 	return nil, nil

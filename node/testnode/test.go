@@ -15,15 +15,15 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// test holds what belongs to one test. Its workspace isolates it from other tests: caches, limits,
-// secrets, state and events all belong to a workspace.
+// test holds the resources of one test. Its workspace isolates it from other tests: caches, limits,
+// secrets, state and events are all scoped to a workspace.
 type test struct {
 	agent     *agent.Agent
 	threads   *pyexec.Threads
 	targets   []pyexec.Target
 	manifests []scheduler.ModuleManifest
 	dir       string
-	// environment holds the variables of the test's process that targets declare as secrets.
+	// environment holds the test process's environment variables that targets declare as secrets.
 	environment sync.Map
 }
 
@@ -61,12 +61,12 @@ func (s *server) begin() (any, error) {
 	return map[string]string{"workspace": cfg.Open.Workspace, "workspace_id": t.agent.Workspace()}, nil
 }
 
-// declare adds a target to those that the test's agent serves.
+// declare registers a target with the test's agent.
 func (s *server) declare(target pyexec.Target) (any, error) {
 	if err := modules.CheckTarget(target); err != nil {
 		return nil, err
 	}
-	// Nothing starts by itself, and the machine need not have the target's tags and resources.
+	// Nothing starts automatically, and the machine does not need the target's tags or resources.
 	target.Schedule, target.Trigger, target.Watch, target.Requires, target.Needs = nil, nil, nil, nil, nil
 	t := s.test
 	t.targets = append(slices.DeleteFunc(t.targets, func(other pyexec.Target) bool {
@@ -76,7 +76,8 @@ func (s *server) declare(target pyexec.Target) (any, error) {
 	return nil, s.wait(t.agent.Declare(modules.DeclaredTargets(d), modules.UpdateManifests(s.Agent.Log, d, &t.manifests)))
 }
 
-// setEnvironment updates the variables from which the test's agent takes missing secrets.
+// setEnvironment updates the environment variables that the test's agent uses as a fallback for
+// missing secrets.
 func (s *server) setEnvironment(variables map[string]string) (any, error) {
 	for name, value := range variables {
 		s.test.environment.Store(name, value)

@@ -18,11 +18,11 @@ func TestSkipFiresDueTimers(t *testing.T) {
 	c.AfterFunc(time.Minute, func() { fired <- "reset" }).Reset(2 * time.Hour)
 	for i, want := range []string{"first", "reset"} {
 		if got := c.next() - start; got != int64(i+1)*time.Hour.Milliseconds() {
-			t.Fatalf("the timer %q is due after %d ms", want, got)
+			t.Fatalf("timer %q is due after %d ms", want, got)
 		}
 		c.skip(time.Hour.Milliseconds())
 		if got := <-fired; got != want {
-			t.Fatalf("the timer %q fired, want %q", got, want)
+			t.Fatalf("timer %q fired, want %q", got, want)
 		}
 	}
 	if next := c.next(); next != 0 {
@@ -30,7 +30,7 @@ func TestSkipFiresDueTimers(t *testing.T) {
 	}
 }
 
-func TestPausedClockHoldsTimers(t *testing.T) {
+func TestPausedClockDoesNotFireTimers(t *testing.T) {
 	c := NewClock()
 	c.setPaused(true)
 	start, fired := c.Now(), make(chan struct{})
@@ -52,7 +52,7 @@ func TestIdleDetector(t *testing.T) {
 		}
 	}()
 	if d.idle() {
-		t.Error("the process is idle while a goroutine is running")
+		t.Error("idle() = true while a goroutine is running")
 	}
 	stop.Store(true)
 	for !d.idle() {

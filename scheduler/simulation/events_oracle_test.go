@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simPendingEvents is the limit of pending events in a workspace.
+// simPendingEvents is the maximum number of pending events in a workspace.
 const simPendingEvents = 4
 
 // eventOracle models events and waits as plain lists.
@@ -17,11 +17,11 @@ type eventOracle struct {
 	now     int64
 	pending []oracleEvent // by number
 	waits   []*oracleWait
-	// sent holds the numbers of events by request or call, and idempotent holds the events by
-	// idempotency key.
+	// sent maps requests and calls to event numbers, and idempotent maps idempotency keys to
+	// events.
 	sent       map[string]int64
 	idempotent map[string]oracleEvent
-	numbers    map[string]int64    // of the latest event, by workspace
+	numbers    map[string]int64    // latest event number, by workspace
 	cancelled  map[*simWaiter]bool // steps whose caller was cancelled in this batch
 	ended      []*simWaiter        // steps whose sweep is pending
 }
@@ -75,7 +75,7 @@ func (o *eventOracle) pendingIn(workspace string) (events []oracleEvent) {
 	return slices.DeleteFunc(slices.Clone(o.pending), func(e oracleEvent) bool { return e.workspace != workspace })
 }
 
-// send records a send. call is the same for sends that count once.
+// send records a send. Duplicate sends have the same call.
 func (o *eventOracle) send(call, idempotencyKey string, e oracleEvent, reply scheduler.Reply) error {
 	name := fmt.Sprint(e.workspace, e.key, idempotencyKey)
 	first, repeated := o.idempotent[name]
@@ -140,7 +140,7 @@ func (o *eventOracle) await(owner *simWaiter, request *scheduler.AwaitEvent, ord
 			o.withdraw(owner, w)
 		}
 		if got := reply.Answer.Wait; got.Void != w.isVoid(owner) || got.Consumed != w.consumed {
-			return w, fmt.Errorf("the wait is %+v, want %+v", got, w)
+			return w, fmt.Errorf("wait = %+v, want %+v", got, w)
 		}
 		if stale := w.stale || w.owner != owner; reply.Answer.InputID != w.id || reply.Answer.Stale != stale {
 			return w, fmt.Errorf("want the earlier wait %s, stale: %v", w.id, stale)
@@ -183,13 +183,13 @@ func (o *eventOracle) withdraw(caller *simWaiter, w *oracleWait) {
 
 func (o *eventOracle) consume(caller *simWaiter, w *oracleWait, reply scheduler.Reply) error {
 	if reply.Err != nil || reply.Answer.Stale != (w.outcome == "cancelled") {
-		return fmt.Errorf("the wait is %s", w.outcome)
+		return fmt.Errorf("unexpected reply for a wait with outcome %s", w.outcome)
 	}
 	w.consumed = w.consumed || w.owner == caller && w.outcome != "cancelled"
 	return nil
 }
 
-// restart records that a step has ended, or starts anew.
+// restart records that a step has ended or restarted.
 func (o *eventOracle) restart(owner *simWaiter) {
 	o.ended = append(o.ended, owner)
 	for _, w := range o.waits {
@@ -199,7 +199,7 @@ func (o *eventOracle) restart(owner *simWaiter) {
 	}
 }
 
-// endBatch applies what follows the requests of a batch: timers, cancellations, and then the
+// endBatch applies the work that follows a batch's requests: timers, cancellations, and then the
 // sweeps that were pending before those cancellations.
 func (o *eventOracle) endBatch() {
 	for _, w := range o.waits {
@@ -220,7 +220,7 @@ func (o *eventOracle) endBatch() {
 	}
 }
 
-// sweep returns the unconsumed events of a step whose attempt has ended.
+// sweep requeues the unconsumed events of a step whose attempt has ended.
 func (o *eventOracle) sweep(owner *simWaiter) {
 	for _, w := range o.waits {
 		if w.stale && w.holdsEvent() {
@@ -243,7 +243,7 @@ func (o *eventOracle) compare(v *state.View, workspaces []string) error {
 			got = append(got, oracleEvent{e.Workspace, e.Key, string(e.Value.Data), e.Number, e.CreatedAt, e.ExpiresAt})
 		}
 		if want := o.pendingIn(workspace); !slices.Equal(got, want) || v.EventCounters(workspace).Pending != len(want) {
-			return fmt.Errorf("the pending events are %v, counted as %d, want %v", got, v.EventCounters(workspace).Pending, want)
+			return fmt.Errorf("pending events = %v (counter: %d), want %v", got, v.EventCounters(workspace).Pending, want)
 		}
 		for in := range v.OpenInputs(workspace) {
 			return fmt.Errorf("wait %s is listed as a question", in.ID())

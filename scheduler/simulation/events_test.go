@@ -29,7 +29,8 @@ func TestEventSimulator(t *testing.T) {
 	}
 }
 
-// eventSim is one history. Its waiting steps run in a base workspace and in one derived from it.
+// eventSim simulates one history. Its waiting steps run in a base workspace and in a derived
+// workspace.
 type eventSim struct {
 	*testing.T
 	seed       uint64
@@ -37,7 +38,7 @@ type eventSim struct {
 	store      *state.Store
 	soft       scheduler.Soft
 	now        int64
-	workspaces []string // the base first
+	workspaces []string // base workspace first
 	steps      []*simWaiter
 	oracle     eventOracle
 }
@@ -48,15 +49,15 @@ type simWaiter struct {
 	workspace string
 	base      *simWaiter // the same step in the base workspace
 	durable   bool
-	// The other fields describe the running attempt.
+	// The remaining fields describe the running attempt.
 	execution string
 	number    int64
 	calls     map[string]int
 	waits     []*oracleWait
 }
 
-// move is a request, and the change that it makes to the oracle.
-type move struct {
+// eventAction is a request and the corresponding change to the oracle.
+type eventAction struct {
 	request scheduler.Request
 	apply   func(scheduler.Reply) error
 }
@@ -83,8 +84,8 @@ func newEventSim(t *testing.T, seed uint64) *eventSim {
 func (s *eventSim) requestID() string { return randomULID(s.now, s.rng) }
 func (s *eventSim) key() string       { return []string{"a", "a", "b"}[s.rng.IntN(3)] }
 
-// addWaiter starts a run whose workflow waits, or calls a task that waits. A session has the ID of
-// its workspace.
+// addWaiter starts a run whose workflow waits, or calls a task that waits. Each session uses its
+// workspace's ID as its own.
 func (s *eventSim) addWaiter() {
 	w := &simWaiter{workspace: s.workspaces[s.rng.IntN(4)/3], durable: s.rng.IntN(2) == 0}
 	options := state.Options{Retries: &state.Retries{Limit: new(1000)}, Durable: w.durable}
@@ -98,7 +99,7 @@ func (s *eventSim) addWaiter() {
 }
 
 func (s *eventSim) must(r scheduler.Request) (answer scheduler.Answer) {
-	s.commit(move{r, func(reply scheduler.Reply) error {
+	s.commit(eventAction{r, func(reply scheduler.Reply) error {
 		answer = reply.Answer
 		return expectRefusal(reply, "")
 	}})
@@ -106,10 +107,10 @@ func (s *eventSim) must(r scheduler.Request) (answer scheduler.Answer) {
 }
 
 // commit decides one batch, and checks the replies and the tables.
-func (s *eventSim) commit(moves ...move) {
+func (s *eventSim) commit(actions ...eventAction) {
 	in := scheduler.Input{Now: s.now, Random: s.rng, Soft: s.soft, Sizes: scheduler.Sizes{PendingEvents: simPendingEvents},
 		Log: func(msg string, args ...any) { s.Fatalf("seed %d: %s: %v", s.seed, msg, args) }}
-	for _, m := range moves {
+	for _, m := range actions {
 		in.Requests = append(in.Requests, m.request)
 	}
 	scratch := s.store.Scratch()
@@ -119,9 +120,9 @@ func (s *eventSim) commit(moves ...move) {
 		err = s.store.Apply(entry)
 	}
 	s.oracle.now = s.now
-	for i := 0; err == nil && i < len(moves); i++ {
-		if err = moves[i].apply(out.Replies[i]); err != nil {
-			err = fmt.Errorf("%s %+v returned %+v: %w", scheduler.Name(moves[i].request), moves[i].request, out.Replies[i], err)
+	for i := 0; err == nil && i < len(actions); i++ {
+		if err = actions[i].apply(out.Replies[i]); err != nil {
+			err = fmt.Errorf("%s %+v returned %+v: %w", scheduler.Name(actions[i].request), actions[i].request, out.Replies[i], err)
 		}
 	}
 	if s.oracle.endBatch(); err == nil {
@@ -132,26 +133,26 @@ func (s *eventSim) commit(moves ...move) {
 	}
 }
 
-// act advances the time, and commits a batch with at most one move of each run.
+// act advances the clock, and commits a batch with at most one action per run.
 func (s *eventSim) act() {
 	s.startAttempts()
 	if s.now += int64(s.rng.IntN(30)); s.rng.IntN(40) == 0 {
 		s.now += scheduler.EventRetention / 2
 	}
-	var moves []move
-	moved := map[string]bool{}
+	var actions []eventAction
+	acted := map[string]bool{}
 	for _, w := range s.steps {
-		if s.rng.IntN(2) == 0 && !moved[w.step.Run] {
-			moves, moved[w.step.Run] = append(moves, s.movesOf(w)...), true
+		if s.rng.IntN(2) == 0 && !acted[w.step.Run] {
+			actions, acted[w.step.Run] = append(actions, s.randomActions(w)...), true
 		}
 		if s.rng.IntN(5) == 0 {
-			moves = append(moves, s.send()...)
+			actions = append(actions, s.send()...)
 		}
 	}
-	s.commit(moves...)
+	s.commit(actions...)
 }
 
-// startAttempts reports the exit of ended attempts, and finds the attempts that have started.
+// startAttempts reports that finished attempts have exited, and detects newly started attempts.
 func (s *eventSim) startAttempts() {
 	for _, session := range s.workspaces {
 		for e := range s.store.View().Leased(session) {
@@ -173,15 +174,15 @@ func (s *eventSim) startAttempts() {
 	}
 }
 
-// maybeTwice duplicates a move, as a lost reply does.
-func (s *eventSim) maybeTwice(m move) []move {
-	return slices.Repeat([]move{m}, 1+s.rng.IntN(5)/4)
+// maybeDuplicate occasionally duplicates an action, to simulate a retry after a lost reply.
+func (s *eventSim) maybeDuplicate(m eventAction) []eventAction {
+	return slices.Repeat([]eventAction{m}, 1+s.rng.IntN(5)/4)
 }
 
-func (s *eventSim) send() []move {
+func (s *eventSim) send() []eventAction {
 	r := &scheduler.SendEvent{RequestID: s.requestID(), Workspace: s.workspaces[s.rng.IntN(4)/3], Key: s.key(),
 		Value: state.Value{Data: fmt.Append(nil, s.rng.Uint32())}, IdempotencyKey: []string{"", "", "x", "y"}[s.rng.IntN(4)]}
-	return s.maybeTwice(move{r, func(reply scheduler.Reply) error {
+	return s.maybeDuplicate(eventAction{r, func(reply scheduler.Reply) error {
 		return s.oracle.send("request "+r.RequestID, r.IdempotencyKey, oracleEvent{workspace: r.Workspace, key: r.Key, value: string(r.Value.Data)}, reply)
 	}})
 }
@@ -193,7 +194,7 @@ func (s *eventSim) call(w *simWaiter, verb string) scheduler.EventCall {
 	return scheduler.EventCall{Session: w.workspace, Execution: w.execution, Number: w.number, Key: key, Call: fmt.Sprint(verb, w.calls[verb+key])}
 }
 
-func (s *eventSim) movesOf(w *simWaiter) []move {
+func (s *eventSim) randomActions(w *simWaiter) []eventAction {
 	switch n := s.rng.IntN(100); {
 	case w.execution == "" && n < 40 || n < 5:
 		return s.control(w)
@@ -206,22 +207,22 @@ func (s *eventSim) movesOf(w *simWaiter) []move {
 		if wait.outcome == "" {
 			return nil
 		}
-		return s.maybeTwice(move{&scheduler.ConsumeEvent{Session: w.workspace, Execution: w.execution, Input: wait.id},
+		return s.maybeDuplicate(eventAction{&scheduler.ConsumeEvent{Session: w.workspace, Execution: w.execution, Input: wait.id},
 			func(reply scheduler.Reply) error { return s.oracle.consume(w, wait, reply) }})
 	case n < 65 && len(w.waits) > 0:
 		wait := w.waits[s.rng.IntN(len(w.waits))]
-		return s.maybeTwice(move{&scheduler.CancelHandles{Session: w.workspace, Execution: w.execution, Handles: []string{wait.id}},
+		return s.maybeDuplicate(eventAction{&scheduler.CancelHandles{Session: w.workspace, Execution: w.execution, Handles: []string{wait.id}},
 			func(reply scheduler.Reply) error { s.oracle.withdraw(w, wait); return expectRefusal(reply, "") }})
 	case n < 80:
 		r := &scheduler.EmitEvent{EventCall: s.call(w, "send"), Value: state.Value{Data: fmt.Append(nil, s.rng.Uint32())}}
-		return s.maybeTwice(move{r, func(reply scheduler.Reply) error {
+		return s.maybeDuplicate(eventAction{r, func(reply scheduler.Reply) error {
 			return s.oracle.send(fmt.Sprint(w.step, w.workspace, r.Key, r.Call), "", oracleEvent{workspace: w.workspace, key: r.Key, value: string(r.Value.Data)}, reply)
 		}})
 	}
 	return s.end(w)
 }
 
-func (s *eventSim) await(w *simWaiter) []move {
+func (s *eventSim) await(w *simWaiter) []eventAction {
 	r := &scheduler.AwaitEvent{EventCall: s.call(w, "wait")}
 	ordinal := w.calls["wait"+r.Key]
 	if s.rng.IntN(3) == 0 {
@@ -237,7 +238,7 @@ func (s *eventSim) await(w *simWaiter) []move {
 			break
 		}
 	}
-	return s.maybeTwice(move{r, func(reply scheduler.Reply) error {
+	return s.maybeDuplicate(eventAction{r, func(reply scheduler.Reply) error {
 		wait, err := s.oracle.await(w, r, ordinal, continued, reply)
 		if err == nil {
 			w.waits, w.calls["wait"+r.Key] = append(w.waits, wait), ordinal+reply.Answer.Wait.Skipped
@@ -246,43 +247,43 @@ func (s *eventSim) await(w *simWaiter) []move {
 	}})
 }
 
-// end ends the running attempt in one of the ways in which its process can.
-func (s *eventSim) end(w *simWaiter) []move {
+// end ends the running attempt with a random outcome that its process could produce.
+func (s *eventSim) end(w *simWaiter) []eventAction {
 	report := func(result state.Result) scheduler.Request {
 		return &scheduler.ReportResult{Session: w.workspace, Execution: w.execution, Result: result}
 	}
 	suspend := &scheduler.Suspend{Session: w.workspace, Execution: w.execution}
 	var request scheduler.Request = suspend
-	continues := false
+	resumes := false
 	switch n := s.rng.IntN(6); {
 	case n == 0:
 		request = report(state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
 	case n == 1:
 		request = report(state.Result{Type: state.ResultError, Error: &state.Error{Type: "ValueError"}})
 	case n == 2 && execution(s.store.View(), w.execution).Losses < 2: // a third loss may be final
-		request, continues = report(state.Result{Type: state.ResultAbandoned}), w.durable
+		request, resumes = report(state.Result{Type: state.ResultAbandoned}), w.durable
 	case n >= 4 && len(w.waits) > 0:
-		suspend.Handles, continues = []state.Reference{{Kind: state.KindInput, ID: w.waits[len(w.waits)-1].id}}, true
+		suspend.Handles, resumes = []state.Reference{{Kind: state.KindInput, ID: w.waits[len(w.waits)-1].id}}, true
 	}
-	return []move{{request, func(reply scheduler.Reply) error {
-		if !continues {
+	return []eventAction{{request, func(reply scheduler.Reply) error {
+		if !resumes {
 			s.oracle.restart(w)
 		}
 		return expectRefusal(reply, "")
 	}}}
 }
 
-// control cancels, repairs or reruns a step, as a user does.
-func (s *eventSim) control(w *simWaiter) []move {
+// control simulates a user who cancels, repairs or reruns a step.
+func (s *eventSim) control(w *simWaiter) []eventAction {
 	if w.step.Number > 1 && w.base == nil && s.rng.IntN(3) == 0 {
 		root := state.ExecutionID{Run: w.step.Run, Step: 1, Attempt: 1}.String()
-		return []move{{&scheduler.Cancel{Workspace: w.workspace, Execution: root}, func(reply scheduler.Reply) error {
+		return []eventAction{{&scheduler.Cancel{Workspace: w.workspace, Execution: root}, func(reply scheduler.Reply) error {
 			s.oracle.cancelled[w] = true
 			return expectRefusal(reply, "")
 		}}}
 	}
 	if latest := s.store.View().LatestAttempt(w.step); w.step.Number == 1 && w.base == nil && latest.ID().String() == w.execution && s.rng.IntN(2) == 0 {
-		return []move{{&scheduler.RepairStep{RequestID: s.requestID(), Workspace: w.workspace, Step: w.step.String()}, func(reply scheduler.Reply) error {
+		return []eventAction{{&scheduler.RepairStep{RequestID: s.requestID(), Workspace: w.workspace, Step: w.step.String()}, func(reply scheduler.Reply) error {
 			s.oracle.restart(w)
 			return expectRefusal(reply, "")
 		}}}
@@ -291,7 +292,7 @@ func (s *eventSim) control(w *simWaiter) []move {
 		w = &simWaiter{step: w.step, workspace: s.workspaces[1], base: w, durable: w.durable}
 		s.steps = append(s.steps, w)
 	}
-	return []move{{&scheduler.RerunStep{RequestID: s.requestID(), Workspace: w.workspace, Step: w.step.String()}, func(reply scheduler.Reply) error {
+	return []eventAction{{&scheduler.RerunStep{RequestID: s.requestID(), Workspace: w.workspace, Step: w.step.String()}, func(reply scheduler.Reply) error {
 		s.oracle.restart(w)
 		return expectRefusal(reply, "")
 	}}}

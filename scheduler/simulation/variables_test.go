@@ -11,8 +11,8 @@ import (
 )
 
 // maybeUseVariable occasionally reads or writes a variable in a workflow, and reports whether it
-// did. An execution that has to wait continues instead, and keeps its place in the queue, so that
-// the limits of a history cannot deadlock it. Only every third history has variables.
+// did. An execution that would have to wait continues instead, and keeps its place in the queue, so
+// that a history's limits cannot deadlock it. Only every third history uses variables.
 func (b *simExecution) maybeUseVariable() bool {
 	if b.seed%3 != 2 || step(b.id) != runOf(b.id)+":1" || b.variableRNG.IntN(2) > 0 {
 		return false
@@ -66,8 +66,8 @@ func (o *oracle) committedValue(workspace, name string) string {
 	return ""
 }
 
-// releaseVariables removes the runs and recurrences that have ended from the queues, and commits
-// the writes of those that have succeeded.
+// releaseVariables removes finished runs and recurrences from the queues, and commits their writes
+// if they succeeded.
 func (o *oracle) releaseVariables() {
 	for key, queue := range o.variables.queues {
 		o.variables.queues[key] = slices.DeleteFunc(queue, func(use *oracleUse) bool {
@@ -83,7 +83,7 @@ func (o *oracle) releaseVariables() {
 	}
 }
 
-// queueAdvanced reports whether a variable whose queue the execution is in has changed during the
+// queueAdvanced reports whether a variable that the execution is queued for has changed during the
 // execution's lifetime.
 func (o *oracle) queueAdvanced(e *oracleExec) bool {
 	for key, queue := range o.variables.queues {
@@ -112,7 +112,7 @@ func (o *oracle) useVariable(session, id, name string, number int64, peek bool, 
 	key, useKey := variableKey{e.workspace, name, ""}, variableKey{e.workspace, name, runOf(id)}
 	queue, use := o.variables.queues[key], o.variables.uses[useKey]
 	if len(queue) > 0 && queue[0] != use && reply.Err != nil && strings.Contains(reply.Err.Message, "deadlock") {
-		return nil // TestVariableWaitsEnd checks when
+		return nil // deadlock detection is covered by TestVariableWaitsEnd
 	}
 	if !slices.Contains(queue, use) {
 		earlier := use
@@ -145,7 +145,7 @@ func (o *oracle) useVariable(session, id, name string, number int64, peek bool, 
 
 func expectVariable(reply scheduler.Reply, want string) error {
 	if reply.Err != nil {
-		return errors.New("the use of a variable was refused")
+		return errors.New("variable access was refused")
 	}
 	got := ""
 	if answer := reply.Answer.Variable; answer.Wait != "" {
@@ -154,7 +154,7 @@ func expectVariable(reply scheduler.Reply, want string) error {
 		got = string(answer.Value.Data)
 	}
 	if got != want {
-		return fmt.Errorf("the variable is %q, want %q", got, want)
+		return fmt.Errorf("variable = %q, want %q", got, want)
 	}
 	return nil
 }
@@ -175,7 +175,7 @@ func (o *oracle) compareVariables(v *state.View) error {
 			value = string(x.Value.Data)
 		}
 		if !slices.Equal(got, want) || o.live(key.workspace) && value != o.variables.values[key] {
-			return fmt.Errorf("variable %v is %q with the queue %v, want %q and %v", key, value, got, o.variables.values[key], want)
+			return fmt.Errorf("variable %v is %q with queue %v, want %q and %v", key, value, got, o.variables.values[key], want)
 		}
 	}
 	return nil

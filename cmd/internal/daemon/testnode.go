@@ -33,7 +33,7 @@ func testNodeMain(program string, args []string, _ func(string) (string, bool), 
 	defer stop()
 	context.AfterFunc(ctx, func() { conn.Close() })
 	err = node.ServeTests(ctx, dir, version.String(), conn, hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: stderr}))
-	for range 10 { // the node may create another file meanwhile
+	for range 10 { // the node may still be creating files
 		if confine.RemoveTree(dir) == nil {
 			break
 		}

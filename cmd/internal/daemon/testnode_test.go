@@ -6,7 +6,7 @@ import (
 )
 
 // A test node rejects --data-dir, so that time skipping can never affect the data of a real mesh.
-func TestTestNodeTakesNoSettings(t *testing.T) {
+func TestTestNodeRejectsFlags(t *testing.T) {
 	var output strings.Builder
 	noEnv := func(string) (string, bool) { return "", false }
 	status := Main("coflux-node", []string{"pytest-node", "--data-dir", t.TempDir()}, noEnv, &output, &output)

@@ -38,7 +38,7 @@ func TestEventsAcrossDeploy(t *testing.T) {
 	n.expectResult(newer, `["version 2",2]`)
 }
 
-// Workflows on a worker send and receive events. A wait outlives the worker that began it.
+// Workflows on a worker can send and receive events. A wait outlives the worker that started it.
 func TestEventsOnWorker(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -75,7 +75,7 @@ func TestEventOutlivesItsSender(t *testing.T) {
 	n.expectResult(n.submitOrder("read_files", "files"), `["a file","an asset"]`)
 }
 
-// The receiver gets a secret in an event, but nothing shows or stores it as plain text.
+// A secret sent in an event reaches the receiver, but is never shown or stored as plain text.
 func TestSecretsInEvents(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -90,7 +90,7 @@ func TestSecretsInEvents(t *testing.T) {
 	run := n.submitOrder("read_secrets", "secret")
 	n.expectResult(run, `[[11,1,"***"],[11,1000,"***"]]`)
 	responses += n.expectCLI("", "runs", "inspect", run, "-o", "json") + n.expectCLI(`received \*\*\*`, "logs", run)
-	n.gracefulStop() // flushes its memory to disk
+	n.gracefulStop() // flushes in-memory data to disk
 	sources := m.files()
 	sources["a response"] = responses
 	for source, text := range sources {

@@ -17,7 +17,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// startEventMesh starts nodes that serve the module orders.
+// startEventMesh starts nodes that serve the orders module.
 func startEventMesh(t *testing.T, nodes int, args ...string) *mesh {
 	t.Helper()
 	source, err := os.ReadFile("testdata/events/orders.py")
@@ -174,11 +174,12 @@ func TestEventReruns(t *testing.T) {
 	n.expectCLI(`^"refunded"\n$`, "runs", "result", handled)
 	n.expectCLI(`^"arrived"\n$`, "runs", "result", forgotten)
 	if events := n.awaitEventWaits("", 0); events.PendingCount != 1 || events.Pending[0].Key != "handled" {
-		t.Errorf("the unconsumed events are %+v, want only handled", events.Pending)
+		t.Errorf("unconsumed events = %+v, want only the one with the key 'handled'", events.Pending)
 	}
 }
 
-// TestFirstEventWins sends events while the run cannot resume, in the opposite order of its select.
+// TestFirstEventWins sends events while the run cannot resume, in the reverse of the order in which
+// its select lists them.
 func TestFirstEventWins(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -210,7 +211,7 @@ func TestEventWebhook(t *testing.T) {
 		mac := hmac.New(sha256.New, []byte(secret))
 		mac.Write([]byte(body))
 		if got := n.m.sendForm(hook.Address, body, status, "X-Signature", hex.EncodeToString(mac.Sum(nil))); !strings.Contains(got, want) {
-			t.Errorf("the response to %s is %s, want %s", body, got, want)
+			t.Errorf("POST %s: got %s, want %s", body, got, want)
 		}
 	}
 	const body = `{"id":"d1","order":{"id":7}}`
@@ -237,7 +238,8 @@ print(client.send_event("file", coflux.File("note.txt")), client.send_event("exa
       client.with_key("k").send_event("once", 1), client.send_event("once", 2, idempotency_key="k"))
 `
 
-// TestEventsInBackups restores pending events from the Python client, and an open wait.
+// TestEventsInBackups checks that an open wait and pending events sent by the Python client survive
+// a backup and restore.
 func TestEventsInBackups(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -305,7 +307,7 @@ func TestEventsSurviveLeaderKills(t *testing.T) {
 	m.nodes[0].expectCLI(`^No unconsumed events`, "events", "list")
 }
 
-// TestFixReplaysEvents debugs a step that failed on the value of an event.
+// TestFixReplaysEvents runs 'coflux fix' on a step that failed because of an event's value.
 func TestFixReplaysEvents(t *testing.T) {
 	t.Parallel()
 	slow(t)
@@ -315,14 +317,15 @@ func TestFixReplaysEvents(t *testing.T) {
 	n.awaitRootResult(run, "1", "error")
 	o := runBinary(t, n.m.code, []string{"COFLUX_HOST=" + n.host()}, waitTimeout, "coflux", "fix", run)
 	if !strings.Contains(o.stdout+o.stderr, "unsupported operand type(s) for /: 'str' and 'int'") {
-		t.Errorf("the step did not fail as on the node: %s", o)
+		t.Errorf("the step did not fail the same way as on the node: %s", o)
 	}
 	if events := n.awaitEventWaits("", 0); events.PendingCount != 1 {
-		t.Errorf("the unconsumed events are %+v, want only the one that the node sent", events.Pending)
+		t.Errorf("unconsumed events = %+v, want only the one that the node sent", events.Pending)
 	}
 }
 
-// TestEventsInWebUI finds the key that a run waits for, and sends its event.
+// TestEventsInWebUI checks that the web UI shows the key that a run is waiting for, and can send
+// the event.
 func TestEventsInWebUI(t *testing.T) {
 	slow(t)
 	t.Parallel()

@@ -42,7 +42,7 @@ func TestStateAcrossDeploy(t *testing.T) {
 }
 
 // Neither the holder of a lock nor its waiters delay a drain. They resume on other nodes in the
-// same order, and the holder's uncommitted write counts once.
+// same order, and the holder's uncommitted write is applied exactly once.
 func TestStateAcrossDrain(t *testing.T) {
 	slow(t)
 	t.Parallel()

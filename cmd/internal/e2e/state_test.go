@@ -43,7 +43,7 @@ func (n *node) startCounter(target string, args ...string) string {
 	return regexp.MustCompile(`R\w+`).FindString(out)
 }
 
-// expectOutcome checks that the value of a run, or else its whole result, matches want.
+// expectOutcome checks that a run's value, or its raw result if it has no value, matches want.
 func (n *node) expectOutcome(run, want string) {
 	n.m.t.Helper()
 	r, err := awaitResult(n.m.t.Context(), n, n.m.workspace, run, waitTimeout)
@@ -78,7 +78,8 @@ func (n *node) awaitOutput(want string, args ...string) {
 	})
 }
 
-// Runs wait for the lock in order and without a slot, and users see who holds the lock.
+// Runs wait for the lock in order without occupying a slot, and users can see which run holds the
+// lock.
 func TestStateLock(t *testing.T) {
 	t.Parallel()
 	m := startStateMesh(t, 1, "--concurrency", "2")
@@ -106,7 +107,7 @@ func TestStateLock(t *testing.T) {
 	n.expectCLI(`(?s)5 +\(deleted\) .*4 +4 .*`+runs[3]+` \(counters/increment\)`, "state", "history", "count")
 }
 
-// A waiter gives up the only permit, which the suspended holder of the lock needs to resume.
+// A waiter releases the only permit, which the suspended lock holder needs in order to resume.
 func TestStateWithConcurrencyLimit(t *testing.T) {
 	t.Parallel()
 	m := startStateMesh(t, 1)
@@ -120,8 +121,9 @@ func TestStateWithConcurrencyLimit(t *testing.T) {
 	n.expectOutcome(waiter, "^2$")
 }
 
-// A workflow that commits gets a warning about a failed call, unless it has seen the failure.
-func TestStateWarnsOfUnnoticedFailure(t *testing.T) {
+// A workflow that commits state gets a warning about a failed call, unless it has observed the
+// failure.
+func TestStateWarnsAboutUnobservedFailure(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	n := startStateMesh(t, 1).nodes[0]
@@ -134,8 +136,8 @@ func TestStateWarnsOfUnnoticedFailure(t *testing.T) {
 	}
 }
 
-// An increment counts once, however its run is interrupted or rerun.
-func TestStateCountsOnce(t *testing.T) {
+// An increment is applied exactly once, even if its run is interrupted or rerun.
+func TestStateUpdatesExactlyOnce(t *testing.T) {
 	t.Parallel()
 	m := startStateMesh(t, 1)
 	n := m.nodes[0]
@@ -200,8 +202,8 @@ func TestStateValues(t *testing.T) {
 	}
 }
 
-// 'coflux fix' sees what the run has read, and changes nothing in the mesh.
-func TestStateUnderFix(t *testing.T) {
+// 'coflux fix' replays the values that the run read, and does not modify the mesh.
+func TestStateWithFixCommand(t *testing.T) {
 	t.Parallel()
 	m := startStateMesh(t, 1)
 	n := m.nodes[0]

@@ -25,7 +25,7 @@ func TestEventKey(t *testing.T) {
 	}
 	for _, template := range []string{"{", "a}", "{}", "{a..b}", "{{a}}", "{a b}"} {
 		if CheckKeyTemplate(template) == nil {
-			t.Errorf("the template %s was accepted", template)
+			t.Errorf("invalid template %s was accepted", template)
 		}
 	}
 }

@@ -14,7 +14,7 @@ from coflux._errors import StateError
 
 
 class _Call:
-    """A call of a task or workflow. A call of a workflow is a run."""
+    """A task or workflow call. A workflow call is a run."""
 
     def __init__(self, is_workflow: bool, caller: _Call | None) -> None:
         self.is_workflow = is_workflow
@@ -35,7 +35,7 @@ class LocalStates:
     """
 
     def __init__(self) -> None:
-        # Loaders of the values that 'coflux fix' has fetched, by name.
+        # Loaders for the values that 'coflux fix' has fetched, by name.
         self.recorded: dict[str, Callable[[], dict[str, Any]]] = {}
         self._values: dict[str, Any] = {}
         self._holders: dict[str, _Call] = {}

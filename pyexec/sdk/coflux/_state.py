@@ -119,7 +119,7 @@ class State(Generic[T]):
         return dict(reply)
 
     def _decode(self, reply: dict[str, Any]) -> T:
-        """Returns the value of a reply, converted to the state's type if a client has set it."""
+        """Returns the value of a reply, converted to the state's type if a client set it."""
         if "value" not in reply:
             return self.default
         value: T = reply["value"]

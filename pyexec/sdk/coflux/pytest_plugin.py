@@ -1,4 +1,4 @@
-"""The pytest plugin, which provides the fixture coflux_mesh.
+"""The pytest plugin, which provides the coflux_mesh fixture.
 
 pytest loads it in every project that has the package installed, so it imports and starts nothing
 until a test uses the fixture.
@@ -27,7 +27,7 @@ else:
 
 
 _node: Node | None = None
-_mesh: Mesh | None = None  # of the running test
+_mesh: Mesh | None = None  # the running test's mesh
 
 
 @pytest.fixture

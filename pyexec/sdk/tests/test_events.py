@@ -28,7 +28,7 @@ def pay(key):
 
 
 class LocalEventsTest(unittest.TestCase):
-    def test_events_of_a_key_form_a_queue(self):
+    def test_events_are_queued_per_key(self):
         for value in (1, 2, 3):
             cf.send_event(self.id(), value, idempotency_key="once" if value < 3 else None)
         self.assertEqual([cf.wait_for_event(self.id()) for _ in range(2)], [1, 3])
@@ -56,7 +56,7 @@ class LocalEventsTest(unittest.TestCase):
         run = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True)
         self.assertIn("RuntimeError: nothing can send the event 'k'", run.stderr)
 
-    def test_mistakes(self):
+    def test_invalid_usage(self):
         for key in ("", "k" * 201, "a\nb"):
             self.assertRaises(ValueError, cf.send_event, key)
         self.assertRaisesRegex(TypeError, "must be a string", cf.next_event, 7)

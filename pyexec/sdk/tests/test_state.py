@@ -1,4 +1,4 @@
-"""State: the conversion of JSON, and its behavior outside of a mesh."""
+"""State: JSON conversion, and behavior outside of a mesh."""
 
 import contextlib
 import dataclasses
@@ -64,7 +64,7 @@ class StateTest(unittest.TestCase):
         run(suspend_once)
         self.assertEqual((attempts, run(count.get)), ([1, 1], 1))
 
-    def test_concurrent_runs_take_turns(self):
+    def test_concurrent_runs_are_serialized(self):
         def slow_increment():
             count.set(in_task.submit(lambda: 1).result() + count.get())
             return count.get()
@@ -100,7 +100,7 @@ class StateTest(unittest.TestCase):
         with self.assertRaisesRegex(TypeError, "cannot be passed as a value"):
             pickle.dumps(count)
 
-    def test_opposite_order_is_refused_once(self):
+    def test_opposite_lock_order_is_refused_once(self):
         barrier = threading.Barrier(2)
 
         def lock_both(first, second):
@@ -140,7 +140,7 @@ class StateTest(unittest.TestCase):
                 got = self.read_json(state, value)
                 self.assertEqual((got, type(got)), (want, type(want)))
 
-    def test_json_of_another_type_is_refused(self):
+    def test_json_of_the_wrong_type_is_refused(self):
         for state, value in (
             (cf.State("a", default=0), "7"),
             (cf.State("a", default=0), None),

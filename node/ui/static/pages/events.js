@@ -1,4 +1,4 @@
-// The events view: the keys that runs are waiting for, and the events that nobody has consumed.
+// The events view: the keys that runs are waiting for, and the unconsumed events.
 
 import { errorMessage, postIdempotent, topic } from "../api.js";
 import { count, escapeInvisible, timestamp } from "../format.js";
@@ -133,7 +133,7 @@ function Sender({ workspace, eventKey, done }) {
   `;
 }
 
-/** Returns the JSON for a value, as the command line does. Numbers keep all their digits. */
+/** Converts a value to JSON, as the CLI does. Numbers keep their full precision. */
 function toJSON(text) {
   try {
     JSON.parse(text || "null");

@@ -9,7 +9,7 @@ import { Value } from "../run/value.js";
 import { Table } from "../table.js";
 import { html, useState } from "../view.js";
 
-const MAX_STATES = 200; // the filter finds the rest
+const MAX_STATES = 200; // the rest are reachable through the filter
 
 export function State({ workspace, parts: [name] }) {
   return name
@@ -145,7 +145,7 @@ function Editor({ workspace, name, deletable, done }) {
       setProblem('The value is not valid JSON. Put a string in double quotes: "2026-01-31".');
       return;
     }
-    send("/api/set_state", `${target.slice(0, -1)},"value":${text}}`); // keeps numbers exact
+    send("/api/set_state", `${target.slice(0, -1)},"value":${text}}`); // preserves precision
   };
   const remove = () => {
     if (confirm(`Delete the value of ${name}?`)) send("/api/delete_state", target);

@@ -1,4 +1,4 @@
-// Explains that a run, or a workflow that it has called, is waiting for the lock of a state.
+// Explains that a run, or a workflow that it has called, is waiting for a state lock.
 
 import { useLive } from "../live.js";
 import { href } from "../router.js";

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 def wait_for_event(key: str, type: Any = None, *, timeout: Duration | None = None) -> Any:
     """Waits for the next event with a key, without holding a slot, and returns its value.
 
-    The events of a key form a queue, and each goes to one waiter. A step that is replayed, retried or
+    Events are queued per key, and each goes to one waiter. A step that is replayed, retried or
     rerun gets the same events again.
 
     key: any string of up to 200 bytes, such as "paid:7".

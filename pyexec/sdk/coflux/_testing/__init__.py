@@ -1,1 +1,1 @@
-"""The fixture of the pytest plugin: runs workflows on a real node, in the process of a test."""
+"""The pytest plugin's fixture, which runs workflows in the test process against a real node."""

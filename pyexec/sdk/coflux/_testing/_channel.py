@@ -17,7 +17,7 @@ from typing import Any, NoReturn
 from coflux._channel import Channel, Disconnected
 from coflux._testing._errors import Killed
 
-# A thread or coroutine that has been told to end this often is catching the exception in a loop.
+# A thread or coroutine that is unwound this many times must be catching the exception in a loop.
 _MAX_UNWINDS = 100
 _unwinds = contextvars.ContextVar("coflux_unwinds", default=0)
 
@@ -33,12 +33,12 @@ def user_frame(frame: FrameType | None) -> FrameType | None:
 
 
 class ThreadChannel(Channel):
-    """Has messages delivered to it instead of reading a pipe, and knows which threads wait.
+    """Receives messages through deliver() instead of a pipe, and tracks waiting threads.
 
     Once it is killed, every use raises Killed, so the execution has no further effect on the run.
 
-    before_request: is called with the id, method and parameters of each request before it is sent.
-    on_warning: is called with each warning that the execution adds to its run.
+    before_request: called with the id, method and parameters of each request before it is sent.
+    on_warning: called with each warning that the execution adds to its run.
     """
 
     def __init__(
@@ -53,7 +53,7 @@ class ThreadChannel(Channel):
         self.waiting: set[int] = set()  # the threads that are blocked until the next message
         self.unwinding: set[int] = set()  # the threads in which unwind() has been called
         self.killed = False
-        self.closed = False  # the node sends no more messages
+        self.closed = False  # the node will send no more messages
 
     def deliver(self, message: dict[str, Any]) -> None:
         """Handles a message from the node."""
@@ -67,7 +67,7 @@ class ThreadChannel(Channel):
             self._wake(callbacks)
 
     def end(self, *, killed: bool) -> None:
-        """Ends all waits: with Killed if killed is set, and otherwise as if the pipe was closed."""
+        """Aborts all waits: with Killed if killed is set, otherwise as if the pipe had closed."""
         with self._changed:
             self.closed, self.killed = True, self.killed or killed
             pending, self._callbacks = self._callbacks, {}
@@ -84,7 +84,7 @@ class ThreadChannel(Channel):
             self.unwind()
 
     def unwind(self) -> NoReturn:
-        """Raises the exception that ends the calling thread or coroutine."""
+        """Raises the exception that terminates the calling thread or coroutine."""
         is_first = threading.get_ident() not in self.unwinding
         self.unwinding.add(threading.get_ident())
         _unwinds.set(_unwinds.get() + 1)
@@ -108,7 +108,7 @@ class ThreadChannel(Channel):
                 frame.f_code.co_filename,
                 frame.f_lineno,
             )
-        with self._changed:  # the thread may hold it already, and only wait() releases it
+        with self._changed:  # the thread may already hold the lock, and only wait() releases it
             while True:
                 self._changed.wait()
 

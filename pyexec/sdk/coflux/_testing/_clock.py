@@ -1,4 +1,4 @@
-"""The clock of a test."""
+"""The test clock."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ def real_time() -> float:
 
 
 class Clock:
-    """Follows real time from the start of a test, except when it is paused or moved forward.
+    """Tracks real time from the start of a test, except when it is paused or advanced.
 
-    The node's log time (node/testnode/clock.go) moves by the same amounts, but it started with the
+    The node's log time (node/testnode/clock.go) advances equally, but it started with the
     first test. So only durations may be sent to the node, never points in time.
     """
 

@@ -43,7 +43,7 @@ class MeshRun(Generic[T]):
     def result(self) -> T:
         """Waits for the run to finish, and returns its result or raises its exception.
 
-        Time skips ahead whenever everything waits. If the run cannot finish, it raises StuckError.
+        Time skips ahead whenever the mesh is idle. Raises StuckError if the run cannot finish.
         """
         client = self._mesh._client
         if self._outcome is None:
@@ -55,12 +55,12 @@ class MeshRun(Generic[T]):
         return value
 
     def done(self) -> bool:
-        """Waits until everything waits, without skipping time. Returns whether it has finished."""
+        """Returns whether the run has finished, once the mesh is idle. Does not skip time."""
         self._mesh.wait_until_idle()
         return self._run._fetch_status()["result"] is not None
 
     def cancel(self) -> bool:
-        """Cancels the run and everything it has called. Returns False if it has finished."""
+        """Cancels the run and everything it has called. Returns False if it already finished."""
         return self._run.cancel()
 
     def __repr__(self) -> str:
@@ -72,7 +72,7 @@ class Mesh:
 
     The node makes all decisions, and the functions run in threads of the test's process.
 
-    A wait fails with StuckError after `max_skips` skips of time (2,000), after as many attempts of
+    A wait fails with StuckError after `max_skips` time skips (2,000), after that many attempts of
     one step, or after `timeout` seconds of real time (60). A test may change both attributes.
     """
 
@@ -89,7 +89,7 @@ class Mesh:
             )
             self._client = _Client(workspace["workspace_id"])
             self._session = Session(node, self._client, fatal)
-            # These outlast the executions, which may use a client while they are unwound.
+            # These outlive the executions, which may use a client while they are unwound.
             stack.enter_context(_redirection.redirecting_clients(self._client, self._session.serve))
             stack.enter_context(
                 _redirection.refusing_direct_calls(self._session.targets.replacements)
@@ -105,12 +105,12 @@ class Mesh:
         at: datetime | str | None = None,
         **kwargs: Any,
     ) -> T:
-        """Runs a workflow or a task to its end, and returns its result or raises its exception.
+        """Runs a workflow or a task to completion, and returns its result or raises its exception.
 
         workflow: the workflow or task. The other arguments are passed to it.
         at: the run's scheduled_time(), as a datetime or in ISO 8601. Without a time zone, it is in
-            that of the workflow's schedule, or in UTC. The clock advances to that time. For the
-            first run of a test, it also goes back.
+            the time zone of the workflow's schedule, or in UTC. The clock advances to that time.
+            For the first run of a test, the clock can also move backward.
         """
         return self.submit(workflow, *args, at=at, **kwargs).result()
 
@@ -152,7 +152,7 @@ class Mesh:
     ) -> T:
         """Like run(), but interrupts and resumes a durable workflow after each step.
 
-        It raises ReplayError if a replay repeats, drops or changes a call, or ends differently.
+        It raises ReplayError if a replay repeats, drops or changes a call, or the outcome differs.
         There is only one run, so tasks run, and mocks, answers and events are used, as often as in
         run().
 
@@ -171,7 +171,7 @@ class Mesh:
             return self.run(workflow, *args, at=at, **kwargs)
         finally:
             self._session.checks_replay = False
-            self._session.raise_divergence()  # it is the cause of any other error
+            self._session.raise_divergence()  # a divergence is the root cause of any other error
 
     def replace(
         self,
@@ -182,7 +182,7 @@ class Mesh:
         return_value: Any = _UNSET,
         side_effect: Any = None,
     ) -> mock.Mock:
-        """Replaces the function of a task, workflow or stub, and returns a Mock of its calls.
+        """Replaces the function of a task, workflow or stub, and returns the replacement Mock.
 
         The options, such as retries and cache, still apply. So do submit() and map().
 
@@ -205,7 +205,7 @@ class Mesh:
         return replacement
 
     def calls(self, target: Target[..., Any]) -> int:
-        """Returns how often a task or workflow, or its replacement, has run in this test.
+        """Returns how many times a task or workflow, or its replacement, has run in this test.
 
         Retries and the items of a map count. Cache hits and the replays of a workflow do not.
 
@@ -237,9 +237,9 @@ class Mesh:
     def send_event(
         self, key: str, value: object = None, *, idempotency_key: str | None = None
     ) -> None:
-        """Sends an event. If nothing waits for it yet, it is kept for 7 days of the test's time.
+        """Sends an event. If nothing is waiting for it yet, it is kept for 7 days of test time.
 
-        It does not wait for a run to react: wait_until_idle() does.
+        It does not wait for a run to react. For that, call wait_until_idle().
 
         key: the key that the workflow waits for.
         value: anything that can be passed to a workflow.
@@ -256,7 +256,7 @@ class Mesh:
         self._client.set_state(state if isinstance(state, str) else state.name, value)
 
     def get_state(self, state: State[T] | str) -> T:
-        """Returns the committed value of a State, or its default. The default of a name is None.
+        """Returns the committed value of a State, or its default. For a name, the default is None.
 
         state: the State or its name.
         """
@@ -281,7 +281,7 @@ class Mesh:
         self.advance(0)
 
     def advance(self, duration: Duration) -> None:
-        """Moves time forward, runs everything that becomes due, and waits until the mesh is idle.
+        """Advances the clock, runs everything that becomes due, and waits until the mesh is idle.
 
         duration: such as 30 or "3d".
         """
@@ -300,7 +300,7 @@ class Mesh:
         finished_at = None
         for state, skip in self._watch([run]):
             if state.finished:
-                # Let the calls that it has not waited for finish, unless they take long.
+                # Give calls that the run did not wait for a grace period to finish.
                 finished_at = finished_at or real_time()
                 if state.is_idle or real_time() - finished_at > GRACE_PERIOD:
                     return
@@ -332,7 +332,7 @@ class Mesh:
         for state in session.watch([run.id for run in runs]):
             self._raise_failure()
             now = real_time()
-            if not session.clock.paused and "pydevd" not in sys.modules:  # the debugger of IDEs
+            if not session.clock.paused and "pydevd" not in sys.modules:  # the IDE debugger
                 elapsed += now - last
             last = now
             if not state.finished:
@@ -345,12 +345,12 @@ class Mesh:
             yield state, skip
 
     def _raise_failure(self) -> None:
-        """Raises the exception with which an execution has failed the test, if there is one."""
+        """Raises the test failure that an execution has reported, if any."""
         if (failure := self._session.take_failure()) is not None:
             for run in self._runs:
                 if run._outcome is None:
                     run.cancel()
-            self._session.take_failure()  # a consequence of the first
+            self._session.take_failure()  # discard any secondary failure
             raise failure
 
     def _schedule(self, workflow: Target[..., Any], at: datetime | str) -> int:
@@ -400,7 +400,7 @@ class _NoPoller(RunPoller):
 
 
 class _Client(Client):
-    """A client of the test's workspace."""
+    """A client for the test's workspace."""
 
     def __init__(self, workspace_id: str) -> None:
         super().__init__()

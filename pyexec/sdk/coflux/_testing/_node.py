@@ -25,7 +25,7 @@ _MAX_SKIPPED = 1000 * 365 * 24 * 3600 * 1000
 
 
 def find_program() -> str:
-    """Returns the path of coflux-node. The one that was installed with this package comes first."""
+    """Returns the path of coflux-node. Prefers the binary installed with this package."""
     if sys.platform != "linux":
         raise RuntimeError("the coflux_mesh fixture starts a node, and nodes run only on Linux")
     if configured := os.environ.get(PROGRAM_VARIABLE):
@@ -47,7 +47,7 @@ def find_program() -> str:
 
 
 class Node:
-    """A node that lives as long as its connection, and so no longer than this process."""
+    """A node that lives as long as its connection, so it never outlives this process."""
 
     def __init__(self) -> None:
         self._program = find_program()
@@ -58,12 +58,12 @@ class Node:
         self._closed = False
         self._skipped = 0  # milliseconds
         self._log = tempfile.TemporaryFile()
-        self._socket, theirs = socket.socketpair()
+        self._socket, child_socket = socket.socketpair()
         self._socket.settimeout(None)
-        with theirs:
+        with child_socket:
             self._process = subprocess.Popen(
                 [self._program, "pytest-node"],
-                stdin=theirs.fileno(),
+                stdin=child_socket.fileno(),
                 stdout=self._log,
                 stderr=self._log,
                 env={"TMPDIR": tempfile.gettempdir()},
@@ -110,7 +110,7 @@ class Node:
                 pass  # the next command reports that the node has exited
 
     def skip(self, milliseconds: int) -> None:
-        """Moves the node's log time forward."""
+        """Advances the node's log time."""
         self._skipped += milliseconds
         self.call("skip", milliseconds)
 

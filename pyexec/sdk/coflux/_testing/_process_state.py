@@ -1,4 +1,4 @@
-"""The parts of a process that an execution in a thread needs: a directory and an environment."""
+"""Process state for executions that run in threads: working directory and environment."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _CLONE_FS = 0x200
 _libc = ctypes.CDLL(None)
 
 _lock = threading.Lock()  # guards the next two variables
-_users: dict[str, int] = {}  # the number of running executions with each secret
+_ref_counts: dict[str, int] = {}  # the number of running executions with each secret
 _originals: dict[str, str | None] = {}  # the values that the secrets have replaced
 
 
@@ -39,15 +39,15 @@ def secrets_in_environment(secrets: Mapping[str, str]) -> Iterator[None]:
     with _lock:
         for name, value in secrets.items():
             _originals.setdefault(name, os.environ.get(name))
-            _users[name] = _users.get(name, 0) + 1
+            _ref_counts[name] = _ref_counts.get(name, 0) + 1
             os.environ[name] = value
     try:
         yield
     finally:
         with _lock:
             for name in secrets:
-                _users[name] -= 1
-                if _users[name] > 0:
+                _ref_counts[name] -= 1
+                if _ref_counts[name] > 0:
                     continue
                 if (original := _originals.pop(name)) is None:
                     os.environ.pop(name, None)

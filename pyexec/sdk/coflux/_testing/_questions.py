@@ -13,7 +13,7 @@ from coflux._local import fill_template
 from coflux._prompt import Prompt
 from coflux._serialization import _codec
 
-NO_ANSWER = object()  # the answers have run out
+NO_ANSWER = object()  # the side_effect list is exhausted
 
 Responder = Callable[["Question"], object]
 
@@ -87,7 +87,9 @@ class Questions:
             if answer is InputDismissed:
                 self._post("/api/dismiss_input", {"inputId": input_id})
             else:
-                self._post("/api/respond_input", {"inputId": input_id, "value": _plain(answer)})
+                self._post(
+                    "/api/respond_input", {"inputId": input_id, "value": _to_json_value(answer)}
+                )
         except (RuntimeError, TypeError) as exc:
             raise ValueError(
                 f"{answer!r} is not a valid answer to {question.template!r}: {exc}"
@@ -96,11 +98,11 @@ class Questions:
 
     def _has_ended(self, input_id: str) -> bool:
         """Reports whether a question was cancelled, or answered through the API."""
-        found: Any = self._post("/api/get_input", {"inputId": input_id})
-        return found["response"] is not None
+        input_details: Any = self._post("/api/get_input", {"inputId": input_id})
+        return input_details["response"] is not None
 
 
-def _plain(answer: object) -> object:
+def _to_json_value(answer: object) -> object:
     """Converts an answer to the JSON that a user would send."""
     if hasattr(type(answer), "model_dump"):
         return answer.model_dump(mode="json")  # type: ignore[attr-defined]

@@ -1,4 +1,4 @@
-"""Keeps the code under test from reaching the user's mesh, and from bypassing the test's."""
+"""Prevents the code under test from reaching the user's mesh or bypassing the test mesh."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from coflux._target import Target
 
 @contextmanager
 def client_settings(url: str, token: str, workspace: str) -> Iterator[None]:
-    """Replaces the settings that new clients read, also in subprocesses."""
+    """Replaces the settings that new clients read, including in subprocesses."""
     settings = {
         "COFLUX_HOST": url,
         "COFLUX_TOKEN": token,
@@ -38,19 +38,19 @@ def client_settings(url: str, token: str, workspace: str) -> Iterator[None]:
 
 @contextmanager
 def redirecting_clients(own: Client, serve: Callable[[Target[..., Any]], None]) -> Iterator[None]:
-    """Makes every Client use the connection of the test's own, whenever it was created.
+    """Makes every Client use the test client's connection, regardless of when it was created.
 
-    serve: is called with each workflow that a client submits.
+    serve: called with each workflow that a client submits.
     """
     submit = Client.submit
 
     def serve_and_submit(client: Client, workflow: Any, /, *args: Any, **kwargs: Any) -> Run[Any]:
-        found = workflow
+        resolved = workflow
         if isinstance(workflow, str):
             module, _, name = workflow.rpartition("/")
-            found = _target.find(module, name)
-        if isinstance(found, Target):
-            serve(found)
+            resolved = _target.find(module, name)
+        if isinstance(resolved, Target):
+            serve(resolved)
         return submit(client, workflow, *args, **kwargs)
 
     def override(name: str, value: object) -> property:
@@ -76,7 +76,7 @@ def redirecting_clients(own: Client, serve: Callable[[Target[..., Any]], None]) 
 
 @contextmanager
 def refusing_direct_calls(replaced: Container[tuple[str, str]]) -> Iterator[None]:
-    """Refuses local calls of workflows and replaced tasks, which would ignore the test's setup."""
+    """Refuses local calls to workflows and replaced tasks, which would ignore the test's setup."""
     call_locally = Target._call_locally
 
     def check_and_call(target: Target[..., Any], args: Any, kwargs: Any) -> Any:

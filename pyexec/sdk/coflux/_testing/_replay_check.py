@@ -1,8 +1,8 @@
-"""check_replay: interrupts durable workflows, and compares each replay with the attempt before it.
+"""check_replay: interrupts durable workflows, and compares each replay with the previous attempt.
 
 There is only one run, so each task runs as often as it would without interruptions, and mocks,
 answers, events and state are used once. A workflow is interrupted just before each new call and
-before its end. The call that it was about to make is withheld, and the replay must make it too.
+before it finishes. The call that it was about to make is withheld, and the replay must make it.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from coflux._target import Target
 from coflux._testing._errors import ReplayError
 
 # Each interruption replays all earlier calls. After this many, a workflow is interrupted only
-# before its end.
+# before it finishes.
 MAX_INTERRUPTIONS = 100
 
 _DETERMINISM_ADVICE = (
@@ -38,7 +38,7 @@ _repr.maxstring = _repr.maxother = 80
 
 
 class Execution(Protocol):
-    """What a check needs from a worker."""
+    """The worker interface that a replay check uses."""
 
     job: dict[str, Any]
     checkpoints: dict[str, Any]
@@ -62,14 +62,14 @@ _NO_ITEM = _Value("end", "no more items")
 
 @dataclass(eq=False)
 class _Call:
-    """A call of a task or workflow, a question, or the send of or wait for an event."""
+    """A task or workflow call, a question, an event send or an event wait."""
 
     key: str  # equal for equal calls
     text: str
     location: str
     is_step: bool
     positions: dict[str, int]  # the integer checkpoints when it was made
-    id: str | None = None  # of its step or input, once the node has replied
+    id: str | None = None  # the step or input ID, once the node has replied
     items: list[_Value] = field(default_factory=list)  # if it is the first call of a map
 
     def __str__(self) -> str:
@@ -78,23 +78,23 @@ class _Call:
 
 @dataclass
 class _Map:
-    """A map of the current attempt."""
+    """A parallel map in the current attempt."""
 
     items: list[_Value] = field(default_factory=list)
-    compared: int = 0  # the number of items
-    call: _Call | None = None  # its first one
+    compared: int = 0  # the number of items compared so far
+    call: _Call | None = None  # the map's first call
 
 
 @dataclass
 class Step:
-    """What a workflow has done in the attempts that the next one replays."""
+    """A record of a workflow's earlier attempts, which the next attempt replays."""
 
     calls: list[_Call] = field(default_factory=list)
     withheld: _Call | None = None
-    ids: set[str] = field(default_factory=set)  # of all calls so far
-    keys: set[str] = field(default_factory=set)  # of all calls that have been sent
+    ids: set[str] = field(default_factory=set)  # the IDs of all calls so far
+    keys: set[str] = field(default_factory=set)  # the keys of all calls sent so far
     interruptions: int = 0
-    outcome: _Value | None = None  # set when it is interrupted before its end
+    outcome: _Value | None = None  # set by the interruption just before the workflow finishes
 
     @property
     def has_ended(self) -> bool:
@@ -102,7 +102,7 @@ class Step:
 
 
 class Attempt:
-    """Checks one attempt of a durable workflow. Any thread may use it.
+    """Checks one attempt of a durable workflow. It is thread-safe.
 
     recorded: the steps that the node expects it to call, if a checkpoint may make it skip others.
     location: where the workflow is defined.
@@ -138,9 +138,9 @@ class Attempt:
         elif _is_call(method, params):
             call = self._describe(method, params)
             with self._lock:
-                interrupts = self._admit(number, call)
+                should_interrupt = self._admit(number, call)
                 admitted, _ = self._sent.get(number, (call, False))
-            if interrupts:
+            if should_interrupt:
                 self._execution.interrupt()
             self._step.keys.add(call.key)
             if call.is_step and (started := self._starting.pop(threading.get_ident(), None)):
@@ -150,7 +150,7 @@ class Attempt:
     def map_items(
         self, target: Target[..., Any], items: Iterator[tuple[Any, ...]]
     ) -> Iterator[tuple[Any, ...]]:
-        """Yields the items of a map, and compares them with those of the earlier attempts."""
+        """Yields the items of a map, and compares them with the items of earlier attempts."""
         current = _Map()
         while True:
             self._starting.pop(threading.get_ident(), None)  # the iterable may make calls
@@ -179,7 +179,7 @@ class Attempt:
         try:
             return _identity(self._execution.serialize(value, keyed=True, canonical=True))
         except Exception:
-            return None  # it fails again when it is sent
+            return None  # serialization will fail again when the value is sent
 
     def _compare_items(self, current: _Map) -> None:
         assert current.call is not None
@@ -258,13 +258,13 @@ class Attempt:
                 return
 
     def on_warning(self, warning: str) -> None:
-        """Fails if the replay has found a wrong value, for which only a strict run would fail."""
-        if not warning.startswith("suspend()"):  # that is advice for any attempt
+        """Fails the test on a wrong-value warning, which normally fails only a strict run."""
+        if not warning.startswith("suspend()"):  # this warning is not specific to replays
             self._fail(self._error("has a wrong value", [f"at {self._caller()}"], warning))
             self._execution.exit()
 
     def before_end(self, params: dict[str, Any]) -> None:
-        """Is called with the final message, when the function has returned or raised."""
+        """Handles the final message, after the function has returned or raised."""
         self._check_complete()
         history, earlier = self._execution.history, self._step.outcome
         if self._writes_stream or history is None:
@@ -285,7 +285,7 @@ class Attempt:
             return _Value(("error", kind), f"raised {kind}: {error['message']}".removesuffix(": "))
         result, key = params["result"], None
         if _is_self_contained(result):
-            with suppress(Exception):  # only its receiver has to be able to read it
+            with suppress(Exception):  # only the receiver needs to be able to deserialize it
                 key = self._key(_codec.deserialize(result))
         return _Value(("result", key), f"returned {_show(result)}")
 
@@ -300,11 +300,11 @@ class Attempt:
             missing = self._missing()
             # A strict run gets no reply to a new call while others are missing.
             held = [call for call, _ in self._sent.values() if call.id is None]
-            instead = self._unexpected or held
-            if not missing or not (has_ended or instead):
+            replacements = self._unexpected or held
+            if not missing or not (has_ended or replacements):
                 return None
-            if instead:
-                lines = [f"before: {missing[0]}", f"now:    {instead[0]}"]
+            if replacements:
+                lines = [f"before: {missing[0]}", f"now:    {replacements[0]}"]
                 return self._error("made a different call", lines, self._advice())
             return self._error("dropped a call", [f"{missing[0]}"], self._advice())
 
@@ -367,7 +367,7 @@ class Attempt:
 
 
 def has_checkpoints(execution: Execution) -> bool:
-    """Reports whether it has checkpoints other than those that Coflux sets for itself."""
+    """Reports whether the execution has checkpoints other than Coflux's internal ones."""
     return any(not name.startswith("_") for name in list(execution.checkpoints))
 
 
@@ -378,7 +378,7 @@ def format_location(file: str, line: int) -> str:
 def _is_call(method: str, params: dict[str, Any]) -> bool:
     """Reports whether a request is a call that every replay makes.
 
-    How many steps a map submits after its first one depends on timing.
+    The number of steps that a map submits after the first depends on timing.
     """
     if method == "submit_input":
         return "template" in params

@@ -24,28 +24,28 @@ from coflux._testing._questions import Question, Questions
 from coflux._testing._threads import Activity, Status
 from coflux._testing._worker import Worker
 
-# Real seconds without a message after which threads that may be working are considered to wait.
+# After this many real seconds without a message, threads that may be busy are treated as waiting.
 GRACE_PERIOD = 1.0
-_POLL_INTERVAL = 0.0005  # seconds between checks of the threads, at first
-_MAX_POLL_INTERVAL = 0.02  # and while they stay busy
+_POLL_INTERVAL = 0.0005  # initial interval between thread status checks, in seconds
+_MAX_POLL_INTERVAL = 0.02  # upper bound while the threads stay busy
 
 _sleep = time.sleep  # tests often replace it
 
 
 @dataclass
 class Snapshot:
-    """What the node and the threads are doing."""
+    """The current status of the node and the threads."""
 
-    finished: list[str]  # those of the given runs that have an outcome
+    finished: list[str]  # the watched runs that have an outcome
     is_idle: bool  # nothing happens until time passes or the test acts
     next_timer: float | None  # seconds
-    may_wake: bool  # a thread could still continue by itself
+    may_wake: bool  # a thread could still wake up spontaneously
 
 
 class Session:
     """The executions of one test.
 
-    fatal: the exceptions that end the test if an execution raises them.
+    fatal: the exceptions that abort the test if an execution raises them.
     """
 
     def __init__(self, node: Node, client: Client, fatal: tuple[type[BaseException], ...]) -> None:
@@ -53,7 +53,7 @@ class Session:
         self.clock = Clock()
         self.targets = _targets.Targets(self._declare)
         self.questions = Questions(client._post_once)
-        self.zones: dict[int, str] = {}  # of the runs' scheduled times
+        self.zones: dict[int, str] = {}  # time zones, by scheduled time
         self._environment: dict[str, str] = {}  # the node's copy, for the declared secrets
         self._environment_lock = threading.Lock()
         self.checks_replay = False
@@ -63,8 +63,8 @@ class Session:
         self._workers: dict[str, Worker] = {}
         self._suspended: set[str] = set()  # the steps whose next attempt continues a call
         self._replayed: dict[str, _replay_check.Step] = {}
-        self._attempts: dict[str, _replay_check.Attempt] = {}  # each checked step's latest
-        self._messages = 0  # changes with each message to or from an execution
+        self._attempts: dict[str, _replay_check.Attempt] = {}  # the latest attempt, by step
+        self._messages = 0  # incremented for each message to or from an execution
         self._closed = False
         self._patches = ExitStack()
         self._patches.enter_context(_threads.inheritance())
@@ -91,10 +91,10 @@ class Session:
             worker = Worker(self, message["params"])
             self._workers[execution_id] = worker
             worker.begin()
-        elif found := self._workers.get(execution_id):
-            found.deliver(message)
+        elif match := self._workers.get(execution_id):
+            match.deliver(message)
 
-    # The Host of workers.
+    # Implementation of the Host protocol.
 
     def send(self, worker: Worker, line: bytes) -> None:
         if not self._closed:
@@ -129,19 +129,19 @@ class Session:
         self._client._post_once("/api/set_secret", body)
 
     def prepare(self, worker: Worker) -> Target[..., Any]:
-        resumes = worker.step in self._suspended
+        is_resuming = worker.step in self._suspended
         self._suspended.discard(worker.step)
         name = worker.job["module"], worker.job["target"]
-        target = self.targets.runnable(name, worker, counted=not resumes)
+        target = self.targets.runnable(name, worker, counted=not is_resuming)
         worker.zone, worker.zone_offset = self.zones.get(worker.scheduled_at or 0), None
         if self.checks_replay and target.kind == "workflow" and worker.durable_run:
-            self._check_replay(worker, target, resumes)
+            self._check_replay(worker, target, is_resuming)
         else:
             self.attempts = max(self.attempts, int(worker.execution_id.rpartition(":")[2]))
         return target
 
-    def _check_replay(self, worker: Worker, target: Target[..., Any], resumes: bool) -> None:
-        if not resumes or worker.step not in self._replayed:
+    def _check_replay(self, worker: Worker, target: Target[..., Any], is_resuming: bool) -> None:
+        if not is_resuming or worker.step not in self._replayed:
             self._replayed[worker.step] = _replay_check.Step()
             self.attempts += 1
         recorded = None
@@ -210,8 +210,8 @@ class Session:
                 messages, quiet_since, interval = self._messages, real_time(), _POLL_INTERVAL
             is_quiet = real_time() - quiet_since >= GRACE_PERIOD
             limit = Activity.MIXED if is_quiet else Activity.TIMED
-            waits = not is_active and self._status(limit).activity <= limit
-            if waits or self._failure or real_time() - last_settled >= _MAX_POLL_INTERVAL:
+            is_waiting = not is_active and self._status(limit).activity <= limit
+            if is_waiting or self._failure or real_time() - last_settled >= _MAX_POLL_INTERVAL:
                 settled = self._node.call("settle", runs)
                 last_settled, threads = real_time(), self._status(limit)
                 timers = [] if threads.next_timer is None else [threads.next_timer]
@@ -219,7 +219,7 @@ class Session:
                     timers.append(settled["next_timer"] / 1000)
                 state = Snapshot(
                     settled["finished"],
-                    waits and threads.activity <= limit and messages == self._messages,
+                    is_waiting and threads.activity <= limit and messages == self._messages,
                     min(timers, default=None),
                     threads.activity >= (Activity.MIXED if is_quiet else Activity.TIMED),
                 )
@@ -243,7 +243,7 @@ class Session:
         return Status(activity, min(timers, default=None))
 
     def stuck_error(self, headline: str, runs: list[str], advice: str = "") -> StuckError:
-        """Returns an error that lists what the runs wait for, as 'coflux why' does."""
+        """Returns an error that lists what the runs are waiting for, as 'coflux why' does."""
         lines = [f"{headline}:"]
         for run in runs:
             query = {"workspaceId": self._client._find_workspace(), "runId": run}
@@ -257,11 +257,11 @@ class Session:
         return StuckError("\n".join([*lines, advice]).strip())
 
     def _explain(self, cause: dict[str, Any]) -> str:
-        """Returns a cause with the advice for a test, and the line at which it waits."""
+        """Formats a cause with test-specific advice and the source location of the wait."""
         sentence: str = cause["sentence"]
-        if found := re.search(r": respond with 'coflux inputs respond (\S+) ANSWER'", sentence):
-            question = self.questions.text(found[1])
-            sentence = sentence.replace(found[0], f" to {question!r}: use coflux_mesh.answer()")
+        if match := re.search(r": respond with 'coflux inputs respond (\S+) ANSWER'", sentence):
+            question = self.questions.text(match[1])
+            sentence = sentence.replace(match[0], f" to {question!r}: use coflux_mesh.answer()")
         sentence = sentence.replace("'coflux events send KEY VALUE'", "coflux_mesh.send_event()")
         worker = self._workers.get(cause.get("executionId", ""))
         location = worker.threads.location() if worker else None

@@ -1,4 +1,4 @@
-"""The tasks and workflows of a test: which the node knows, their replacements and their calls."""
+"""Tracks a test's tasks and workflows: their declarations, replacements and call counts."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def name_of(target: object, method: str) -> Name:
 
 
 def make_target(function: Callable[..., Any], kind: str, name: str) -> Target[..., Any]:
-    """Returns a target for a function of the plugin."""
+    """Returns a target for one of the plugin's own functions."""
     return Target(function, kind, name, None, {})
 
 
@@ -43,13 +43,13 @@ class Targets:
         self._declare = declare
         self._lock = threading.RLock()
         self._served: dict[Name, Target[..., Any]] = {}
-        self._shadowed: dict[Name, Target[..., Any] | None] = {}  # by targets of the test
-        self._mocks: dict[mock.NonCallableMock, list[Any]] = {}  # and their changed attributes
+        self._shadowed: dict[Name, Target[..., Any] | None] = {}  # shadowed by the test's targets
+        self._mocks: dict[mock.NonCallableMock, list[Any]] = {}  # changed attributes, by mock
         self.replacements: dict[Name, mock.Mock] = {}
         self.calls: Counter[Name] = Counter()
 
     def serve(self, target: Target[..., Any]) -> None:
-        """Makes the node accept calls of a target, unless a real node would refuse them."""
+        """Makes the node accept calls to a target, unless a real node would refuse them."""
         target = target.original or target
         name = target.module, target.name
         with self._lock:
@@ -65,19 +65,19 @@ class Targets:
     def _adopt(self, target: Target[..., Any]) -> bool:
         """Registers a target that the test has defined. Reports whether the target can be found."""
         name = target.module, target.name
-        found = _target.find(*name)
-        if found is not None and found.fn is target.fn:
+        registered = _target.find(*name)
+        if registered is not None and registered.fn is target.fn:
             return True
         is_local = "<locals>" in (target.__qualname__ or "")
-        if target.defined_in_run or found is not None and not is_local:
+        if target.defined_in_run or registered is not None and not is_local:
             return False
-        self._shadowed[name] = found
+        self._shadowed[name] = registered
         _target._importable[name] = target
         return True
 
     def _resolve_stub(self, stub: Target[..., Any]) -> Target[..., Any]:
-        if found := _target.find(stub.module, stub.name):
-            return found
+        if registered := _target.find(stub.module, stub.name):
+            return registered
         if (stub.module, stub.name) in self.replacements:
             return stub
         raise LookupError(
@@ -148,13 +148,13 @@ class Targets:
 
 @dataclass
 class _MockResult:
-    """Stands for a result that is itself a mock, which cannot be pickled."""
+    """A placeholder for a result that is itself a mock, which cannot be pickled."""
 
     index: int
 
 
 def _mock_task(patched: mock.Mock, name: str) -> Target[..., Any]:
-    """Returns a task that calls a mock, and makes each call of the mock in a durable run a step."""
+    """Returns a task that calls a mock, and makes each call to the mock in a durable run a step."""
     call_mock, is_async = patched.__call__, isinstance(patched, mock.AsyncMock)
     mocks: list[object] = []
 

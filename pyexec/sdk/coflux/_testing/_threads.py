@@ -1,4 +1,4 @@
-"""The threads of an execution: which they are, whether they are waiting, and how to stop them."""
+"""Tracks an execution's threads, detects whether they are waiting, and stops them."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from coflux._testing._clock import Clock
 from coflux._testing._errors import Killed
 
 # The functions in which a thread waits for another thread, by module and name.
-_WAITS = {
+_WAIT_FUNCTIONS = {
     ("threading", "wait"),
     ("threading", "join"),
     ("threading", "_wait_for_tstate_lock"),
@@ -36,10 +36,10 @@ _UNINTERRUPTIBLE = "threading concurrent asyncio logging importlib weakref _weak
 
 
 class Activity(enum.IntEnum):
-    """What the threads of an execution are doing. The highest value applies."""
+    """What the threads of an execution are doing. The highest value takes precedence."""
 
     WAITING = 0  # for the node, or for the timer of an event loop
-    TIMED = 1  # also, a daemon thread or Coflux waits with a timeout in real time
+    TIMED = 1  # like WAITING, but a daemon thread or Coflux is waiting with a real-time timeout
     MIXED = 2  # some threads wait for the node, and others may be working
     BUSY = 3
 
@@ -55,7 +55,7 @@ _current: contextvars.ContextVar[Threads | None] = contextvars.ContextVar(
 
 
 class Threads:
-    """The threads and event loops that work for one execution.
+    """The threads and event loops that belong to one execution.
 
     enter: makes the execution current in the calling thread.
     """
@@ -64,13 +64,13 @@ class Threads:
         self._channel, self.clock, self._enter = channel, clock, enter
         self.started: list[threading.Thread] = []  # the main thread comes first
         self.pools: weakref.WeakSet[ThreadPoolExecutor] = weakref.WeakSet()
-        self.pool_threads: set[threading.Thread] = set()  # those that are running its items
+        self.pool_threads: set[threading.Thread] = set()  # pool threads running its work items
         self.loops: list[asyncio.BaseEventLoop] = []
-        self.internal: set[threading.Thread] = set()  # the daemon threads of Coflux
+        self.internal: set[threading.Thread] = set()  # Coflux's own daemon threads
         self._interrupted: set[int] = set()
 
     def outlives(self, thread: threading.Thread) -> bool:
-        """Reports whether a thread continues after a kill, because a library may depend on it."""
+        """Reports whether a thread survives a kill, because a library may depend on it."""
         return (
             thread.daemon
             and thread is not self.started[0]
@@ -111,7 +111,7 @@ class Threads:
             if frame is None:
                 return Status(Activity.BUSY)
             loop = _selecting_loop(frame)
-            if loop is None and _function(frame) not in _WAITS:
+            if loop is None and _function(frame) not in _WAIT_FUNCTIONS:
                 activity = Activity.MIXED
             elif not _is_asleep(thread) or loop is not None and loop._ready:
                 return Status(Activity.BUSY)  # it has been woken
@@ -156,7 +156,7 @@ class Threads:
             self._channel.raise_if_killed()
 
     def interrupt(self) -> bool:
-        """Raises Killed in the threads that run the user's code. Reports whether any is left.
+        """Raises Killed in the threads that run the user's code. Reports whether any remain.
 
         A thread that is in a system call gets the exception when the call returns. Daemon threads
         are left alone, because libraries keep them for the lifetime of the process.
@@ -185,7 +185,7 @@ def _package(frame: FrameType) -> str:
 
 
 def _is_called_by_coflux(top: FrameType) -> bool:
-    """Reports whether a wait is a part of Coflux, and not of the user's code."""
+    """Reports whether a wait comes from Coflux rather than from user code."""
     frame: FrameType | None = top
     while frame is not None and _package(frame) in sys.stdlib_module_names:
         frame = frame.f_back
@@ -193,8 +193,8 @@ def _is_called_by_coflux(top: FrameType) -> bool:
 
 
 def _is_interruptible(top: FrameType) -> bool:
-    """Reports whether a thread runs the user's code, or a part of the standard library for it."""
-    is_blocked = _function(top) in _WAITS  # a wait cleans up after an exception
+    """Reports whether a thread is running user code, or standard library code on its behalf."""
+    is_blocked = _function(top) in _WAIT_FUNCTIONS  # a wait cleans up after an exception
     frame: FrameType | None = top
     while frame is not None and _package(frame) in sys.stdlib_module_names:
         if _package(frame) in _UNINTERRUPTIBLE and not is_blocked:
@@ -218,7 +218,7 @@ def _has_sockets(loop: Any) -> bool:
 
 
 def _is_asleep(thread: threading.Thread) -> bool:
-    """Reports whether the kernel has the thread blocked. A frame does not show a pending wakeup."""
+    """Reports whether the thread is blocked in the kernel. Frames do not show pending wakeups."""
     try:
         with _open(f"/proc/self/task/{thread.native_id}/stat", "rb", 0) as file:
             return file.read().rpartition(b") ")[2].startswith(b"S")
@@ -230,7 +230,7 @@ _open = open  # tests often replace builtins.open
 
 
 def _owner() -> Threads | None:
-    """Returns the threads of the execution for which the calling thread works."""
+    """Returns the threads of the execution that the calling thread belongs to."""
     owner = _current.get()
     return None if owner is None or owner.has_released(threading.current_thread()) else owner
 

@@ -40,7 +40,7 @@ _context.use_threads(_current)
 
 
 class Host(Protocol):
-    """What a worker needs from the test."""
+    """The interface through which a worker accesses the test."""
 
     clock: Clock
 
@@ -91,7 +91,7 @@ class Worker(Context):
 
     def _main(self) -> None:
         self.main_thread = threading.get_ident()
-        # It does not keep the process alive, but its threads must not inherit the flag.
+        # This is a daemon thread, but the threads that it starts must not inherit the flag.
         vars(self._thread)["_daemonic"] = False
         try:
             self.threads.run(self._run)
@@ -144,10 +144,10 @@ class Worker(Context):
         if self._stopped:
             _start_helper(self._exit_if_due)  # the thread that reads from the node must not write
 
-    # Ending.
+    # Shutdown.
 
     def kill(self) -> None:
-        """Cuts the execution off from the node, and stops its threads."""
+        """Disconnects the execution from the node, and stops its threads."""
         was_killed = self.channel.killed
         self.channel.end(killed=True)
         if not was_killed:
@@ -184,7 +184,7 @@ class Worker(Context):
 
     @property
     def stopped(self) -> bool:
-        """Whether its threads have stopped, or have been given up on."""
+        """Whether its threads have stopped, or have been abandoned."""
         return self._stopped
 
     def interrupt(self) -> NoReturn:
@@ -198,7 +198,7 @@ class Worker(Context):
         if exc is not None:
             self._host.on_error(self, exc)
 
-    # The methods that differ from those of an execution with its own process.
+    # Methods that behave differently than in an execution with its own process.
 
     def abort(self, exc: BaseException) -> NoReturn:
         """Fails the test, without letting the workflow handle or retry the error."""
@@ -251,7 +251,7 @@ class Worker(Context):
         return super().start(method, params)
 
     def _before_request(self, number: int, method: str, params: dict[str, Any]) -> None:
-        """Is called when a request is about to be sent, after the observations before it."""
+        """Runs just before a request is sent, after the observations that precede it."""
         if method == "suspend":
             self._suspensions[number] = bool(params.get("replays") or params.get("stream_wait"))
         elif method == "select" and params.get("suspend"):

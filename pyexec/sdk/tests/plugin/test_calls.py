@@ -55,7 +55,7 @@ def test_error_has_its_type_and_original_frames(coflux_mesh, monkeypatch):
     assert coflux_mesh.calls(fetch) == 3
 
 
-def test_task_runs_on_its_own(coflux_mesh):
+def test_task_runs_without_a_workflow(coflux_mesh):
     coflux_mesh.replace(fetch, side_effect=[ConnectionError, Order(3)])
     assert coflux_mesh.run(fetch, 1) == Order(3)
     with pytest.raises(TypeError, match="number"):
@@ -98,11 +98,11 @@ def test_replays_do_not_call_a_patched_task_again(coflux_mesh, method):
         coflux.sleep("1d")
         return double(number=2)
 
-    with mock.patch(f"{__name__}.fetch") as default:
-        with mock.patch(f"{__name__}.double", side_effect=["ok"]) as listed:
+    with mock.patch(f"{__name__}.fetch") as default_mock:
+        with mock.patch(f"{__name__}.double", side_effect=["ok"]) as side_effect_mock:
             assert getattr(coflux_mesh, method)(remind) == "ok"
-    default.assert_called_once_with(1)
-    listed.assert_called_once_with(number=2)
+    default_mock.assert_called_once_with(1)
+    side_effect_mock.assert_called_once_with(number=2)
 
 
 def test_replays_do_not_await_a_patched_task_again(coflux_mesh):
@@ -115,12 +115,12 @@ def test_replays_do_not_await_a_patched_task_again(coflux_mesh):
     patched.assert_awaited_once_with(1)
 
 
-def test_patched_function_of_task(coflux_mesh):
+def test_patched_task_function(coflux_mesh):
     with mock.patch.object(fetch, "fn", return_value=3):
         assert coflux_mesh.run(total, [1, 2]) == 6
 
 
-def test_used_up_side_effect_fails_the_test(coflux_mesh):
+def test_exhausted_side_effect_fails_the_test(coflux_mesh):
     coflux_mesh.replace(fetch, side_effect=[ConnectionError])
     with pytest.raises(AssertionError, match="side_effect of fetch has no item for call number 2"):
         coflux_mesh.run(total, [1])
@@ -146,7 +146,7 @@ async def fail_in_coroutine(number):
 )
 def test_failure_in_task_is_neither_retried_nor_handled(coflux_mesh, failure, kind):
     @workflow
-    def forgiving():
+    def catch_all():
         try:
             return fetch(1)
         except BaseException:
@@ -154,7 +154,7 @@ def test_failure_in_task_is_neither_retried_nor_handled(coflux_mesh, failure, ki
 
     coflux_mesh.replace(fetch, failure)
     with pytest.raises(kind):
-        coflux_mesh.run(forgiving)
+        coflux_mesh.run(catch_all)
     assert coflux_mesh.run(double, 4) == 8
     assert (coflux_mesh.calls(fetch), coflux_mesh.calls(double)) == (1, 1)
 

@@ -1,4 +1,4 @@
-"""check_replay accepts correct workflows, and names the line in incorrect ones."""
+"""check_replay accepts correct workflows, and reports the offending line in incorrect ones."""
 
 import asyncio
 import itertools
@@ -74,7 +74,7 @@ def threads():
 def coroutines():
     async def main():
         handles = [slow.submit(duration) for duration in ("3h", "1h", "2h")]
-        return [await step.submit(await each) for each in asyncio.as_completed(handles)]
+        return [await step.submit(await completed) for completed in asyncio.as_completed(handles)]
 
     return asyncio.run(main())
 
@@ -122,7 +122,7 @@ def maps_with_equal_first_items():
         maps_with_equal_first_items,
     ],
 )
-def test_correct_workflow_behaves_as_without_interruptions(coflux_mesh, body, strict):
+def test_correct_workflow_is_unaffected_by_interruptions(coflux_mesh, body, strict):
     starts = itertools.count()
 
     @workflow(durable=True, strict=strict)
@@ -146,7 +146,7 @@ def random_argument(seen):
     step(uuid.uuid4().hex)  # responsible
 
 
-def branch_on_outside_state(seen):
+def branch_on_external_state(seen):
     if not seen:
         step("welcome")  # responsible
         seen.append(True)
@@ -213,7 +213,7 @@ def random_question(seen):
     "body, problem",
     [
         (random_argument, "made a different call"),
-        (branch_on_outside_state, "(dropped a|made a different) call"),
+        (branch_on_external_state, "(dropped a|made a different) call"),
         (dropped_last_call, "dropped a call"),
         (repeated_call, "repeated a call"),
         (checkpoint_before_call, "dropped a call"),
@@ -227,7 +227,7 @@ def random_question(seen):
         (shrinking_map, "made a different call"),
     ],
 )
-def test_incorrect_workflow_fails_with_its_line(coflux_mesh, body, problem, strict):
+def test_incorrect_workflow_reports_the_offending_line(coflux_mesh, body, problem, strict):
     seen = []
 
     @workflow(durable=True, strict=strict)
@@ -261,7 +261,7 @@ def test_different_outcome_fails(coflux_mesh, outcomes, before, now):
         coflux_mesh.check_replay(subject)
 
 
-def test_calls_of_a_patched_task_are_compared(coflux_mesh):
+def test_calls_to_a_patched_task_are_compared(coflux_mesh):
     @workflow(durable=True)
     def subject():
         step(uuid.uuid4().hex)
@@ -275,8 +275,10 @@ def test_map_of_files_and_handles_is_accepted(coflux_mesh, tmp_path):
 
     @workflow(durable=True)
     def subject():
-        own = coflux.File(tmp_path / "a.txt")
-        return len(step.map([0, own, step(own), step.submit(1), Path.cwd(), {"b", "c"}]))
+        local_file = coflux.File(tmp_path / "a.txt")
+        return len(
+            step.map([0, local_file, step(local_file), step.submit(1), Path.cwd(), {"b", "c"}])
+        )
 
     assert coflux_mesh.check_replay(subject) == 6
 
@@ -306,7 +308,7 @@ def test_variable_lost_in_checkpointed_loop_fails(coflux_mesh):
         coflux_mesh.check_replay(subject)
 
 
-def test_suspend_starts_afresh(coflux_mesh):
+def test_suspend_restarts_the_workflow(coflux_mesh):
     @workflow(durable=True)
     def subject():
         if slow.submit("1h").poll() is None:
@@ -318,7 +320,7 @@ def test_suspend_starts_afresh(coflux_mesh):
     assert (coflux_mesh.calls(slow), coflux_mesh.calls(step)) == (1, 2)
 
 
-def test_error_of_the_workflow_is_raised(coflux_mesh):
+def test_workflow_error_is_raised(coflux_mesh):
     @workflow(durable=True, retries=1)
     def subject():
         step()

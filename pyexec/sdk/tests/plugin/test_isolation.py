@@ -1,4 +1,4 @@
-"""A test reaches only its own workspace, and nobody else reaches it."""
+"""A test can access only its own workspace, and outside clients cannot access it."""
 
 import http.client
 import os
@@ -26,7 +26,7 @@ def increment():
 
 @pytest.fixture(scope="module")
 def other_mesh():
-    """Returns a socket that stands for the user's mesh, and a client that is older than a test."""
+    """Returns a socket that stands in for the user's mesh, and a client that predates the test."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.setblocking(False)
         address = f"127.0.0.1:{listener.getsockname()[1]}"
@@ -40,7 +40,7 @@ def cache():
 
 @pytest.mark.parametrize("repetition", range(2))
 @pytest.mark.parametrize("origin", ["import", "first test"])
-def test_existing_client_uses_the_workspace_of_the_test(
+def test_existing_client_uses_the_test_workspace(
     other_mesh, cache, coflux_mesh, origin, repetition
 ):
     listener, client = other_mesh
@@ -54,13 +54,13 @@ def test_existing_client_uses_the_workspace_of_the_test(
         listener.accept()
 
 
-def test_client_has_its_own_settings_again_afterwards(other_mesh):
+def test_client_settings_are_restored_afterwards(other_mesh):
     listener, client = other_mesh
     assert [node.port for node in client._mesh._nodes] == [listener.getsockname()[1]]
     assert (client._workspace, client._workspace_id) == ("production", "")
 
 
-def test_node_needs_its_token(coflux_mesh):
+def test_node_requires_its_token(coflux_mesh):
     def status(headers):
         node = urllib.parse.urlsplit(os.environ["COFLUX_HOST"])
         connection = http.client.HTTPConnection(node.hostname, node.port)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-PAGE = Path(__file__).parents[4] / "node" / "docs" / "testing.md"
+DOC_PATH = Path(__file__).parents[4] / "node" / "docs" / "testing.md"
 
 WORKFLOW = """
 import os, time
@@ -44,8 +44,8 @@ def project(tmp_path):
     return start
 
 
-def assert_passes(process, typed=""):
-    output, _ = process.communicate(typed)
+def assert_passes(process, stdin_text=""):
+    output, _ = process.communicate(stdin_text)
     assert process.returncode == 0, output
     return output
 
@@ -63,7 +63,7 @@ def test_unused_plugin_imports_and_starts_nothing(project):
     "program, message",
     [("missing", "which is not an executable file"), ("false", "did not start as a test node")],
 )
-def test_wrong_program_is_explained(project, program, message):
+def test_invalid_node_binary_is_reported(project, program, message):
     process = project("def test_run(coflux_mesh): pass", COFLUX_PYTEST_NODE=program)
     assert message in process.communicate()[0]
 
@@ -85,7 +85,7 @@ def test_settings_are_ignored_and_no_files_remain(project, tmp_path):
     assert list((tmp_path / "tmp").iterdir()) == []
 
 
-def test_node_ends_with_a_killed_process(project, tmp_path):
+def test_node_exits_when_pytest_is_killed(project, tmp_path):
     tests = """
     def test_run(coflux_mesh):
         coflux_mesh.run(greet)
@@ -101,7 +101,7 @@ def test_node_ends_with_a_killed_process(project, tmp_path):
         time.sleep(0.01)
 
 
-def test_node_that_has_died_is_replaced(project):
+def test_dead_node_is_replaced(project):
     tests = """
     from coflux import pytest_plugin
 
@@ -130,7 +130,7 @@ def test_xdist(project):
     assert "8 passed" in assert_passes(project(tests, "-n", "2"))
 
 
-def test_time_stands_still_at_a_breakpoint(project):
+def test_clock_is_paused_at_a_breakpoint(project):
     tests = """
     @coflux.task
     def inspect(value):
@@ -141,12 +141,12 @@ def test_time_stands_still_at_a_breakpoint(project):
     def test_run(coflux_mesh):
         coflux_mesh.run(inspect.with_timeout("1h"), 21)
     """
-    typed = "p value * 2\np coflux.now() == (time.sleep(0.05) or coflux.now())\ncontinue\n"
-    assert re.search(r"42\n.*True\n", assert_passes(project(tests), typed))
+    stdin_text = "p value * 2\np coflux.now() == (time.sleep(0.05) or coflux.now())\ncontinue\n"
+    assert re.search(r"42\n.*True\n", assert_passes(project(tests), stdin_text))
 
 
-def test_examples_of_the_manual(project, tmp_path):
-    module, *tests = re.findall(r"^```python.*?\n(.*?)^```", PAGE.read_text(), re.M | re.S)
+def test_documentation_examples(project, tmp_path):
+    module, *tests = re.findall(r"^```python.*?\n(.*?)^```", DOC_PATH.read_text(), re.M | re.S)
     (tmp_path / "shop.py").write_text(module)
     count = sum(block.count("def test_") for block in tests)
     assert f"{count} passed" in assert_passes(project("\n".join(tests)))

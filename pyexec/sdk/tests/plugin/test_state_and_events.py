@@ -33,7 +33,7 @@ def payments(timeout=None):
 
 
 @workflow(durable=True)
-async def either():
+async def paid_or_cancelled():
     try:
         return await asyncio.wait_for(coflux.next_event("paid"), 3600)
     except asyncio.TimeoutError:
@@ -58,13 +58,13 @@ def test_overlapping_runs_wait_for_the_lock(coflux_mesh):
 
 @pytest.mark.parametrize("method", ["run", "check_replay"])
 def test_early_events(coflux_mesh, method):
-    for amount in (5, 6, 7):  # the last one must not reach the next test
+    for amount in (5, 6, 7):  # the last one must not leak into the next test
         coflux_mesh.send_event("paid", amount)
     assert getattr(coflux_mesh, method)(payments) == (5, 6, 5)
 
 
 @pytest.mark.parametrize("method", ["run", "check_replay"])
-@pytest.mark.parametrize("subject, arguments", [(payments, ["2d"]), (either, [])])
+@pytest.mark.parametrize("subject, arguments", [(payments, ["2d"]), (paid_or_cancelled, [])])
 def test_timeout(coflux_mesh, method, subject, arguments):
     with pytest.raises(TimeoutError, match="no event"):
         getattr(coflux_mesh, method)(subject, *arguments)

@@ -1,4 +1,4 @@
-"""Skipping time, and ending executions."""
+"""Time skipping and termination of executions."""
 
 import asyncio
 import gc
@@ -54,12 +54,12 @@ def test_suspend_delay_and_sensor(coflux_mesh):
         return "ready" if hours_since(start) >= 30 else None
 
     @workflow
-    def patient():
+    def suspend_then_poll():
         if hours_since(start) < 24:
             coflux.suspend(start + timedelta(days=1))
         return sensor(), hours_since(start)
 
-    assert coflux_mesh.run(patient) == ("ready", 30)
+    assert coflux_mesh.run(suspend_then_poll) == ("ready", 30)
     assert coflux_mesh.calls(sensor) == 6
 
 
@@ -84,31 +84,31 @@ def test_timers_fire_in_order(coflux_mesh):
     assert coflux_mesh.run(race) == ("1h", "no answer")
 
 
-def test_time_is_not_skipped_while_a_thread_works(coflux_mesh):
+def test_time_is_not_skipped_while_a_thread_is_busy(coflux_mesh):
     @task
     def slow():
         time.sleep(0.1)
         return "done"
 
     @workflow
-    def impatient():
+    def poll_with_timeout():
         return slow.submit().poll("1h")
 
-    assert coflux_mesh.run(impatient) == "done"
+    assert coflux_mesh.run(poll_with_timeout) == "done"
 
 
 @pytest.mark.parametrize("durable", [False, True])
 def test_asyncio_timers(coflux_mesh, durable):
     @task
-    async def nap(seconds):
+    async def async_sleep(seconds):
         await asyncio.sleep(seconds)
         return seconds
 
     @workflow(durable=durable)
     async def deadline():
-        first = await asyncio.wait_for(nap(3600), 7200)
+        first = await asyncio.wait_for(async_sleep(3600), 7200)
         try:
-            await asyncio.wait_for(nap(7200), 3600)
+            await asyncio.wait_for(async_sleep(7200), 3600)
         except asyncio.TimeoutError:
             await coflux.asleep("1d")
             return first
@@ -147,7 +147,7 @@ def test_scheduled_time(coflux_mesh):
         assert coflux_mesh.run(nightly, at=f"{day} 02:00") == (f"{day}T02:00:00+01:00", day)
     backfill = datetime(2019, 7, 1, tzinfo=timezone.utc)
     assert coflux_mesh.run(nightly, at=backfill) == ("2019-07-01T02:00:00+02:00", "2060-01-02")
-    assert coflux_mesh.calls(nightly) == 4  # the schedule has started nothing
+    assert coflux_mesh.calls(nightly) == 4  # the schedule did not start any runs
 
 
 def test_centuries_can_be_skipped(coflux_mesh):
@@ -160,7 +160,7 @@ def test_centuries_can_be_skipped(coflux_mesh):
     "wait, limit",
     [(lambda: coflux.sleep(60), "20 skips"), (coflux.suspend, "20 attempts")],
 )
-def test_endless_loop_fails(coflux_mesh, wait, limit):
+def test_infinite_loop_fails(coflux_mesh, wait, limit):
     @workflow
     def poll_forever():
         while True:
@@ -265,7 +265,7 @@ def test_cancelled_coroutines_are_unwound_within_their_execution(coflux_mesh):
     assert effects == []
 
 
-def test_pause_in_a_thread_does_not_expire_the_timeout_around_it(coflux_mesh):
+def test_pause_in_a_thread_does_not_expire_the_enclosing_timeout(coflux_mesh):
     @task
     async def download():
         return await asyncio.wait_for(asyncio.to_thread(threading.Event().wait, 0.05), 30)
@@ -284,17 +284,17 @@ def test_run_that_waits_for_its_own_timer_is_not_stuck(coflux_mesh, monkeypatch)
     assert coflux_mesh.run(wait) == 1
 
 
-def test_timeout_of_a_batched_call_follows_the_clock(coflux_mesh):
+def test_batched_call_timeout_uses_the_test_clock(coflux_mesh):
     @task(timeout="1m")
-    async def nap(seconds):
+    async def async_sleep(seconds):
         await asyncio.sleep(seconds)
 
     @workflow
-    def naps():
-        results = nap.map([50, 65, 50], chunksize=10, return_exceptions=True)
+    def sleep_batch():
+        results = async_sleep.map([50, 65, 50], chunksize=10, return_exceptions=True)
         return [type(result).__name__ for result in results]
 
-    assert coflux_mesh.run(naps) == ["NoneType", "ExecutionTimeout", "NoneType"]
+    assert coflux_mesh.run(sleep_batch) == ["NoneType", "ExecutionTimeout", "NoneType"]
 
 
 def test_background_loop_of_a_library_outlives_the_execution_that_started_it(coflux_mesh):
@@ -331,7 +331,7 @@ def test_loop_with_a_bare_except_is_blocked_with_a_warning(coflux_mesh):
     attempts = []
 
     @workflow
-    def stubborn():
+    def swallow_exceptions():
         while True:
             attempts.append(None)
             try:
@@ -339,7 +339,7 @@ def test_loop_with_a_bare_except_is_blocked_with_a_warning(coflux_mesh):
             except BaseException:
                 pass
 
-    run = coflux_mesh.submit(stubborn)
+    run = coflux_mesh.submit(swallow_exceptions)
     coflux_mesh.wait_until_idle()
     with pytest.warns(RuntimeWarning, match="instead of 'except:'") as caught:
         run.cancel()
