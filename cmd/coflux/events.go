@@ -51,7 +51,7 @@ func (o *eventsSendOptions) run(ctx context.Context, a *app, args []string) erro
 	case sent.Repeated:
 		return a.report(sent, "Not sent again: event %s has the same key and idempotency key.\n", sent.EventID)
 	case sent.RunID != "":
-		return a.report(sent, "Sent event %s to run %s.\n", sent.EventID, sent.RunID)
+		return a.report(sent, "Sent event %s to run %s. If the run does not consume it, it returns to the queue.\n", sent.EventID, sent.RunID)
 	}
 	return a.report(sent, "Queued event %s: no run is waiting for '%s'. It is kept for 7 days.\n", sent.EventID, printable(args[0]))
 }

@@ -85,6 +85,7 @@ func TestEvents(t *testing.T) {
 	n.expectCLI(`is waiting for the event "paid:7" until `, "why", run)
 	n.expectCLI(`waiting .* event paid:7\n`, "queue")
 	n.expectCLI(run+` .* awaiting event .* event paid:7\n`, "runs", "list", "--status", "queued")
+	n.expectCLI(`Waiting for the event "paid:7"`, "runs", "inspect", run)
 	n.expectCLI(`^No pending inputs`, "inputs", "list")
 	n.expectRefusal("not_found", "inputs", "dismiss", run+"/i1")
 	if text := n.m.runDocumentJSON(n, run); strings.Contains(text, run+"/i1") {

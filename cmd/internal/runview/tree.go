@@ -116,7 +116,7 @@ func (t *tree) stepLine(s *client.Step, depth int) term.Line {
 	if s.StepNumber == 1 {
 		l = append(l, term.Dim(" ["+t.runID+"]"))
 	}
-	l = append(l, t.statusSpans(e, s.Suspended(attempt))...)
+	l = append(l, t.statusSpans(e, s.Suspended(attempt), eventNote(s))...)
 	if retries := RetriesNote(s, attempt); retries != "" {
 		l = append(l, term.Dim("  "+retries))
 	}
@@ -131,8 +131,8 @@ func (t *tree) stepLine(s *client.Step, depth int) term.Line {
 }
 
 // statusSpans renders where an execution ran, how long it took and its status. suspended is set if
-// the previous attempt was suspended.
-func (t *tree) statusSpans(e *client.Execution, suspended bool) term.Line {
+// the previous attempt was suspended. waiting, if not empty, describes the events that it waits for.
+func (t *tree) statusSpans(e *client.Execution, suspended bool, waiting string) term.Line {
 	var l term.Line
 	if e != nil && e.Node != nil {
 		l = append(l, term.Cyan("  "+*e.Node))
@@ -143,6 +143,9 @@ func (t *tree) statusSpans(e *client.Execution, suspended bool) term.Line {
 	note := Annotation(e, t.now)
 	if suspended && note == "Queued" {
 		note = "suspended"
+	}
+	if waiting != "" && (note == "Running..." || note == "suspended") {
+		note = waiting
 	}
 	if note != "" {
 		style := term.StyleYellow
@@ -157,6 +160,23 @@ func (t *tree) statusSpans(e *client.Execution, suspended bool) term.Line {
 		}
 	}
 	return l
+}
+
+// eventNote describes the events that a step is waiting for. It returns "" if there are none.
+func eventNote(s *client.Step) string {
+	var keys []string
+	for _, wait := range s.Events {
+		if wait.Status == "waiting" {
+			keys = append(keys, wait.Key)
+		}
+	}
+	switch len(keys) {
+	case 0:
+		return ""
+	case 1:
+		return fmt.Sprintf("Waiting for the event %q", keys[0])
+	}
+	return fmt.Sprintf("Waiting for the event %q and %d more", keys[0], len(keys)-1)
 }
 
 // Elapsed returns the time since the execution was assigned to a node.
