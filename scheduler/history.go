@@ -266,9 +266,17 @@ func (r *replay) retry(keep, forget, timeout bool) {
 			handled[o.Key] = true
 		}
 	}
+	// An event loop replays its timers by position, so a pinned one needs the history before it.
+	kept := map[string]bool{}
+	for i, pinned := len(r.observed)-1, false; i >= 0; i-- {
+		o := r.observed[i]
+		if pinned = pinned || o.pinned && o.isLoopTimeout(); keep || pinned {
+			kept[o.handle()] = handled[o.handle()]
+		}
+	}
 	cut := slices.IndexFunc(r.observed, func(o positionedObservation) bool {
 		handle := o.handle()
-		return r.unsuccessful(handle) && !losers[handle] && !(keep && handled[handle] && !wasRerun(r.v, handle, r.asOf))
+		return r.unsuccessful(handle) && !losers[handle] && !(kept[handle] && !wasRerun(r.v, handle, r.asOf))
 	})
 	for i := len(r.observed) - 1; i >= 0 && cut < 0 && timeout && !keep; i-- {
 		if o := r.observed[i]; o.pinned {
@@ -289,7 +297,7 @@ func (r *replay) retry(keep, forget, timeout bool) {
 		r.calls = r.calls[:r.callsBefore(first.at)]
 		n, _ := slices.BinarySearchFunc(r.effects, first.at, position.compare)
 		r.effects = r.effects[:n]
-		pinned := slices.DeleteFunc(r.observed[cut:], func(o positionedObservation) bool { return !o.pinned })
+		pinned := slices.DeleteFunc(r.observed[cut:], func(o positionedObservation) bool { return !o.pinned || o.isLoopTimeout() })
 		r.observed = r.observed[:cut+len(pinned)]
 	}
 	// Replaying a timeout or a clock reading on which no call depends would only make the next
@@ -316,8 +324,28 @@ func (r *replay) pinEventTimeouts(pin bool) {
 		}
 	}
 	for i, o := range r.observed {
-		r.observed[i].pinned = waits[o.timedOutWait()] || o.Kind == state.ObservedWinner && waits[o.Key]
+		if o.isLoopTimeout() || r.isEmptyEventPoll(o) {
+			r.observed[i].pinned = pin && (o.pinned || r.hasLaterEffect(o))
+		} else {
+			r.observed[i].pinned = waits[o.timedOutWait()] || o.Kind == state.ObservedWinner && waits[o.Key]
+		}
 	}
+}
+
+// isLoopTimeout reports whether o records an asyncio timer or a sleep that timed out a wait for an
+// event.
+func (o positionedObservation) isLoopTimeout() bool {
+	return (o.Kind == state.ObservedTimer || o.Kind == state.ObservedResult) && o.Call != ""
+}
+
+// isEmptyEventPoll reports whether o records a poll that found no event.
+func (r *replay) isEmptyEventPoll(o positionedObservation) bool {
+	id, ok := state.ParseInputID(o.Key)
+	if !ok || o.Kind != state.ObservedEmpty {
+		return false
+	}
+	in := r.v.Input(id)
+	return in != nil && in.Event != nil
 }
 
 // timedOutWait returns the input of the wait for an event whose timeout o records, or "".

@@ -26,6 +26,7 @@ type Observation struct {
 	Key   string `codec:"y,omitempty" json:"key,omitempty"`
 	Value int64  `codec:"v,omitempty" json:"value,omitempty"`
 	// Call identifies a call by its content and by the number of identical calls that preceded it.
+	// For a timer or the result of a sleep, it is the input of the wait for an event that timed out.
 	Call string `codec:"c,omitempty" json:"call,omitempty"`
 	// Checkpoint names the checkpoint whose write created the record.
 	Checkpoint string `codec:"p,omitempty" json:"checkpoint,omitempty"`

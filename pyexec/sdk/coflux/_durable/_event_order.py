@@ -59,6 +59,7 @@ class _Event:
         self.kind = kind
         self.name: str | None = None  # None until the id of the handle is known
         self.variables = copy_context()
+        self.task: asyncio.Task[Any] | None = None  # the task that waits, or that set the timer
         self.handle: asyncio.TimerHandle | None = None
         self.deliver: Callable[[], object] = lambda: None
 
@@ -69,6 +70,8 @@ class Wait(_Event):
     def __init__(self, order: Order) -> None:
         super().__init__("result")
         self._order = order
+        self.task = asyncio.current_task(order.loop)
+        self.event_input = ""  # the input, if it waits for the event of a next_event() handle
         self.key: _context.Key | None = None  # the key of the awaited handle
         self.suspend_at: float | None = None  # inside suspense, on the monotonic clock
         self.only_if_idle = False  # suspend_at yields to threads and I/O, as a sleep does
@@ -123,7 +126,7 @@ class Order:
         variables: Variables | None,
     ) -> asyncio.TimerHandle:
         timer = _Event("timer")
-        timer.name = _caller()
+        timer.name, timer.task = _caller(), asyncio.current_task(self.loop)
         timer.deliver = lambda: self.loop.call_soon(
             callback, *args, context=variables or timer.variables
         )
@@ -174,13 +177,28 @@ class Order:
         if self._arrived:
             event = next(iter(self._arrived))
             if self._is_contended():
+                key, count = self._key(event), int(event.kind == "timer")
                 event.variables.run(
-                    self.history.add, event.kind, self._key(event), int(event.kind == "timer")
+                    self.history.add, event.kind, key, count, self._timed_out_input(event)
                 )
             self._deliver(event)
         elif not getattr(self.loop, "_stopping", False):  # its main coroutine has returned
             self._suspend_if_asleep()
             self._suspend_if_due()
+
+    def _timed_out_input(self, event: _Event) -> str:
+        """Returns the input of the next_event() wait that a timer or a sleep times out, or "".
+
+        A timer whose task awaits no handle, as with a sleep or a queue, may be the timeout of any
+        such wait.
+        """
+        if isinstance(event, Wait) and event.key is not None:
+            return ""
+        if not any(wait.event_input for wait in self._waits):
+            return ""
+        awaited = _awaited_by(event.task)
+        waits = [wait for wait in self._waits if wait.key is not None and wait.task in awaited]
+        return max(wait.event_input for wait in waits or self._waits)
 
     def _replay(self) -> bool:
         """Replays the history. Returns False if it does not determine the next event."""
@@ -304,6 +322,23 @@ class Order:
             peers.remove(event)
             if not peers:
                 del self._by_name[key]
+
+
+def _awaited_by(task: asyncio.Task[Any] | None) -> set[object]:
+    """Returns a task and the futures that it awaits, directly or via gather, wait or wait_for."""
+    found: set[object] = set()
+    pending: list[Any] = [task]
+    while pending:
+        if not isinstance(future := pending.pop(), asyncio.Future) or future in found:
+            continue
+        found.add(future)
+        pending += [getattr(future, "_fut_waiter", None), *getattr(future, "_children", ())]
+        coroutine: Any = future.get_coro() if isinstance(future, asyncio.Task) else None
+        while (frame := getattr(coroutine, "cr_frame", None)) is not None:
+            if frame.f_globals.get("__name__") == "asyncio.tasks":
+                pending += [frame.f_locals.get("fut"), *frame.f_locals.get("fs", ())]
+            coroutine = coroutine.cr_await
+    return found
 
 
 def _caller() -> str:

@@ -281,19 +281,25 @@ class History:
             if kind == "done" and key.startswith("variable ")
         ]
 
-    def add(self, kind: str, key: str, value: int = 0) -> Observation:
-        """Records a new observation. Repeated empty polls and timers are merged into a count."""
+    def add(self, kind: str, key: str, value: int = 0, call: str = "") -> Observation:
+        """Records a new observation. Repeated empty polls and timers are merged into a count.
+
+        call: the input of the wait for an event that a timer or a sleep has timed out, if any.
+        """
         with self._lock:
             if kind != "loser":
                 self._losers = set()
             if kind in ("empty", "timer"):
+                identity = kind, key, call
                 for earlier in reversed(self._unsent):
-                    if earlier["kind"] == kind and earlier["key"] == key:
+                    if (earlier["kind"], earlier.get("key"), earlier.get("call", "")) == identity:
                         earlier["value"] += 1
                         return earlier
                     if kind == "timer" or earlier["kind"] != "empty":  # only polls are unordered
                         break
             observation = self._append(kind, key, value)
+            if call:
+                observation["call"] = call
             self.made(observation)
             return observation
 

@@ -81,6 +81,8 @@ class EventHandle(_handles.Handle[T_co]):
             while (key := self._open()) is not None:
                 suspense_ms = _context.suspense_timeout_ms.get()
                 with _event_order.waiting() as wait:
+                    if wait is not None:
+                        wait.event_input = key[1]
                     if wait is not None and suspense_ms is None and _may_release([self]):
                         wait.suspend_at = context.clock.monotonic() + _RELEASE_AFTER_MS / 1000
                         wait.only_if_idle = True
