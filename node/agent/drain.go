@@ -255,7 +255,9 @@ func (e *execution) describeLocked() string {
 	}
 	var awaited []string
 	for _, h := range slices.Sorted(maps.Keys(handles)) {
-		if _, isInput := state.ParseInputID(h); isInput {
+		if key, isEvent := e.eventKeys[h]; isEvent {
+			h = fmt.Sprintf("the event %q", key)
+		} else if _, isInput := state.ParseInputID(h); isInput {
 			h = "an answer to input " + h
 		} else if state.IsLockHandle(h) {
 			h = "a State lock"

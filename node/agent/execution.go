@@ -57,6 +57,8 @@ type execution struct {
 
 	// The remaining fields are guarded by a.mu.
 	selects map[int64]*pendingSelect
+	// eventKeys holds the keys of the execution's waits for events, by input.
+	eventKeys map[string]string
 	// suspending reports that a suspension has been requested.
 	suspending  bool
 	migrating   bool            // a suspension has been requested because the node is stopping

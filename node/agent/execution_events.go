@@ -28,6 +28,7 @@ func (e *execution) AwaitEvent(req pyexec.EventRequest, reply func(pyexec.EventR
 				return
 			}
 			e.forgetOutcome(p.Answer.InputID) // an earlier attempt may have returned its event
+			e.setEventKey(p.Answer.InputID, req.Key)
 			wait := cmp.Or(p.Answer.Wait, &scheduler.WaitAnswer{})
 			e.do(func() { // Python sends no other wait until it has the reply
 				e.skipEventCalls(&req, wait.Skipped)
@@ -35,6 +36,16 @@ func (e *execution) AwaitEvent(req pyexec.EventRequest, reply func(pyexec.EventR
 			})
 		})
 	})
+}
+
+// setEventKey records that an input is a wait for an event, not a question.
+func (e *execution) setEventKey(input, key string) {
+	e.a.mu.Lock()
+	defer e.a.mu.Unlock()
+	if e.eventKeys == nil {
+		e.eventKeys = map[string]string{}
+	}
+	e.eventKeys[input] = key
 }
 
 // ConsumeEvent makes the outcome of a wait final.
