@@ -85,7 +85,9 @@ func TestEvents(t *testing.T) {
 	n.expectCLI(`is waiting for the event "paid:7" until `, "why", run)
 	n.expectCLI(`waiting .* event paid:7\n`, "queue")
 	n.expectCLI(run+` .* awaiting event .* event paid:7\n`, "runs", "list", "--status", "queued")
-	n.expectCLI(`Waiting for the event "paid:7"`, "runs", "inspect", run)
+	if o := n.cli("runs", "inspect", run); !strings.Contains(o.stdout, `Waiting for the event "paid:7"`) {
+		t.Errorf("'runs inspect' does not name the event:\n%s", o)
+	}
 	n.expectCLI(`^No pending inputs`, "inputs", "list")
 	n.expectRefusal("not_found", "inputs", "dismiss", run+"/i1")
 	if text := n.m.runDocumentJSON(n, run); strings.Contains(text, run+"/i1") {
@@ -117,6 +119,7 @@ func TestEventWorkflows(t *testing.T) {
 		"polls":                 `"polled"`,
 		"polls_durably":         `"polled"`,
 		"pays_late":             `["refunded",["shipped"]]`,
+		"pays_late_async":       `["refunded",["shipped"]]`,
 		"selects_again":         `[[0,1],[],[]]`,
 		"selects_after_suspend": `[[0,1],[],[]]`,
 	} {

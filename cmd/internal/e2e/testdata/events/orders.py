@@ -281,6 +281,23 @@ def pays_late(key):
     return ["refunded", drain(key)]
 
 
+@workflow(durable=True, retries=2)
+async def pays_late_async(key):
+    """Like pays_late, but with an asyncio timeout."""
+    try:
+        flaky_notify(key)
+    except ValueError:
+        pass
+    try:
+        return await asyncio.wait_for(next_event(key), 0.2)
+    except asyncio.TimeoutError:
+        refund(key)
+        send_event(key, "shipped")
+        if first_time(key) or first_time(key + "-second"):
+            raise
+    return ["refunded", drain(key)]
+
+
 def poll_or_suspend(key):
     if (value := next_event(key).poll()) is not None:
         return value
