@@ -118,8 +118,8 @@ type Agent struct {
 	executions     map[string]*execution
 	runs           map[string]*runCache
 	waiting        map[string]map[*execution]bool // by awaited execution
-	wants          wire.Demand[*execution]        // stream items that executions are waiting for
-	sentWants      map[string]int64               // wanted items last sent to the leader, by stream
+	demand         wire.Demand[*execution]        // stream items that executions are waiting for
+	sentDemand     map[string]int64               // wanted items last sent to the leader, by stream
 	attached       *workerStreams                 // nil for the agent of a node
 	// recentlyEnded holds the executions that ended here recently, so that a late or duplicate
 	// assignment does not start them again. It may evict the oldest, because an execution is added
@@ -162,7 +162,7 @@ func (a *Agent) reset() {
 	a.session, a.fresh = "S"+rand.Text(), true
 	a.requests, a.executions, a.runs = map[uint64]*pendingRequest{}, map[string]*execution{}, map[string]*runCache{}
 	a.waiting = map[string]map[*execution]bool{}
-	a.wants, a.sentWants = wire.Demand[*execution]{}, map[string]int64{}
+	a.demand, a.sentDemand = wire.Demand[*execution]{}, map[string]int64{}
 	a.endedOffline, a.lease = nil, lease{}
 }
 
@@ -360,7 +360,7 @@ func (a *Agent) hello() *wire.Hello {
 		}
 	}
 	a.endedOffline = nil
-	a.sentWants, h.Demand = a.wants.All(), a.wants.All()
+	a.sentDemand, h.Demand = a.demand.All(), a.demand.All()
 	return h
 }
 
@@ -396,7 +396,7 @@ func (a *Agent) handleWelcome(conn wire.Conn, w *wire.Welcome, sentAt time.Durat
 	for _, e := range a.executions {
 		e.resendSelectsLocked()
 	}
-	a.resendWantsLocked()
+	a.resendDemandLocked()
 	if a.attached != nil {
 		a.attached.resendLocked()
 	}

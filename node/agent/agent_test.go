@@ -48,8 +48,8 @@ func TestAgentReportsReaderProgressDuringHello(t *testing.T) {
 		want := func(stream string, r *execution, item int64) {
 			a.mu.Lock()
 			defer a.mu.Unlock()
-			a.wants.Set(stream, r, item)
-			a.sendWantLocked(stream)
+			a.demand.Set(stream, r, item)
+			a.sendDemandLocked(stream)
 		}
 		want("R:1_0", continuing, 3)
 		want("R:1_1", leaving, 5)

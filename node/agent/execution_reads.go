@@ -98,7 +98,7 @@ func (e *execution) UnsubscribeStream(subscription int64) {
 // a.mu.
 func (r *subscription) ackLocked(item int64) {
 	r.next, _ = r.stride.firstFrom(item + 1)
-	r.e.updateWantLocked(r.request.Stream)
+	r.e.updateDemandLocked(r.request.Stream)
 	select {
 	case r.acked <- struct{}{}:
 	default:
@@ -109,21 +109,21 @@ func (r *subscription) ackLocked(item int64) {
 func (r *subscription) unsubscribeLocked() {
 	r.cancel()
 	delete(r.e.reads, r.request.Subscription)
-	r.e.updateWantLocked(r.request.Stream)
+	r.e.updateDemandLocked(r.request.Stream)
 }
 
-// updateWantLocked records the item of a stream that the execution needs next: the furthest that
+// updateDemandLocked records the item of a stream that the execution needs next: the furthest that
 // any of its loops needs. Another loop may be waiting for that item, as in zip(s, s.slice(1)), so
 // the writer must not wait for the slowest loop. The caller must hold a.mu.
-func (e *execution) updateWantLocked(stream string) {
+func (e *execution) updateDemandLocked(stream string) {
 	furthest := int64(-1)
 	for _, r := range e.reads {
 		if next, more := r.stride.firstFrom(r.next); more && r.request.Stream == stream {
 			furthest = max(furthest, next)
 		}
 	}
-	e.a.wants.Set(stream, e, furthest)
-	e.a.sendWantLocked(stream)
+	e.a.demand.Set(stream, e, furthest)
+	e.a.sendDemandLocked(stream)
 }
 
 // follow sends items to the process until the stream or the stride ends.
@@ -233,28 +233,28 @@ func (e *execution) idleWaitLocked(number int64) *wire.Select {
 	return q
 }
 
-// sendWantLocked sends the leader the item that a stream's slowest reader needs, if it has changed.
-// Without a leader, resendWantsLocked sends it later. The caller must hold a.mu.
-func (a *Agent) sendWantLocked(stream string) {
+// sendDemandLocked sends the leader the item that a stream's slowest reader needs, if it has
+// changed. Without a leader, resendDemandLocked sends it later. The caller must hold a.mu.
+func (a *Agent) sendDemandLocked(stream string) {
 	if a.conn == nil {
 		return
 	}
-	item := a.wants.Lowest(stream)
-	if sent, ok := a.sentWants[stream]; ok && sent == item || !ok && item < 0 {
+	item := a.demand.Lowest(stream)
+	if sent, ok := a.sentDemand[stream]; ok && sent == item || !ok && item < 0 {
 		return
 	}
-	if a.sentWants[stream] = item; item < 0 {
-		delete(a.sentWants, stream)
+	if a.sentDemand[stream] = item; item < 0 {
+		delete(a.sentDemand, stream)
 	}
 	a.sendLocked(&wire.Frame{StreamDemand: &wire.StreamDemand{Stream: stream, Item: item}})
 }
 
-// resendWantsLocked sends the leader the wanted items that have changed since hello was built. The
+// resendDemandLocked sends the leader the wanted items that have changed since hello was built. The
 // caller must hold a.mu.
-func (a *Agent) resendWantsLocked() {
-	for _, streams := range []map[string]int64{maps.Clone(a.sentWants), a.wants.All()} {
+func (a *Agent) resendDemandLocked() {
+	for _, streams := range []map[string]int64{maps.Clone(a.sentDemand), a.demand.All()} {
 		for stream := range streams {
-			a.sendWantLocked(stream)
+			a.sendDemandLocked(stream)
 		}
 	}
 }

@@ -73,7 +73,7 @@ var layout = template.Must(template.New("page").Parse(`<!doctype html>
 </body>
 </html>
 {{define "search"}}<article><h1>Search</h1>
-<p class="quiet">{{if not .Query}}Type a few words, an option name or an error message in the field above.
+<p class="muted">{{if not .Query}}Type a few words, an option name or an error message in the field above.
 {{- else if not .Results}}Nothing was found for “{{.Query}}”. Try another word, or see the <a href="./">table of contents</a>.
 {{- else}}{{if .Corrected}}Nothing was found for “{{.Query}}”. {{end}}{{.Total}} {{if eq .Total 1}}section contains{{else}}sections contain{{end}}
 {{- if .Partial}} only some of the words in{{end}} “{{or .Corrected .Query}}”.{{if gt .Total (len .Results)}} Showing the top {{len .Results}}.{{end}}{{end}}</p>

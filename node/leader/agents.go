@@ -28,9 +28,9 @@ type agents struct {
 	expiring map[string]int
 	// waiters holds the waits for each execution or input.
 	waiters map[string]map[waiter]bool
-	// wants holds the stream items that each session's readers need next. pendingNotify holds the
+	// demand holds the stream items that each session's readers need next. pendingNotify holds the
 	// streams whose writers have yet to be notified.
-	wants         wire.Demand[string]
+	demand        wire.Demand[string]
 	pendingNotify map[string]bool
 
 	// unread records, for each execution, the time since which its streams have had no reader. Only
@@ -70,7 +70,7 @@ type waiter struct {
 
 func newAgents(l *leader) *agents {
 	return &agents{l: l, started: l.Awake(), conns: map[string]*agentConn{}, renewals: map[string]time.Duration{},
-		expiring: map[string]int{}, waiters: map[string]map[waiter]bool{}, wants: wire.Demand[string]{}, pendingNotify: map[string]bool{}, clientReads: map[string]time.Duration{}}
+		expiring: map[string]int{}, waiters: map[string]map[waiter]bool{}, demand: wire.Demand[string]{}, pendingNotify: map[string]bool{}, clientReads: map[string]time.Duration{}}
 }
 
 // close closes all connections.

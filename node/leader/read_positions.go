@@ -37,7 +37,7 @@ func (a *agents) setReadPositionLocked(view *state.View, session, stream string,
 	if readerSession != nil && (s == nil || view.Project(s.Workspace) != view.Project(readerSession.Workspace)) {
 		item = -1
 	}
-	a.wants.Set(stream, session, item)
+	a.demand.Set(stream, session, item)
 }
 
 // reportGracePeriod is how long a new leader waits for the agents to report their readers'
@@ -54,7 +54,7 @@ func (a *agents) notifyWritersLocked(view *state.View, streams ...string) {
 			continue
 		}
 		id, _ := state.ParseStreamID(stream)
-		item, s := a.wants.Lowest(stream), view.Stream(id)
+		item, s := a.demand.Lowest(stream), view.Stream(id)
 		if awaited := scheduler.AwaitedItem(view, stream); item < 0 || awaited >= 0 && awaited < item {
 			item = awaited
 		}
@@ -81,9 +81,9 @@ func (a *agents) allConnectedLocked(view *state.View) bool {
 // replaceReadPositionsLocked records the positions of all of a session's readers, as reported by
 // the agent when it connects. The caller must hold mu.
 func (a *agents) replaceReadPositionsLocked(view *state.View, session string, positions map[string]int64) {
-	streams := slices.Collect(maps.Keys(a.wants))
+	streams := slices.Collect(maps.Keys(a.demand))
 	for _, stream := range streams {
-		a.wants.Set(stream, session, -1)
+		a.demand.Set(stream, session, -1)
 	}
 	for stream, item := range positions {
 		a.setReadPositionLocked(view, session, stream, item)
@@ -100,9 +100,9 @@ func (a *agents) replaceReadPositionsLocked(view *state.View, session string, po
 // writers do not wait for them. If the session reconnects, it reports them again. The caller must
 // hold mu.
 func (a *agents) removeReadersLocked(view *state.View, session string) {
-	for _, stream := range slices.Collect(maps.Keys(a.wants)) {
-		if _, ok := a.wants[stream][session]; ok {
-			a.wants.Set(stream, session, -1)
+	for _, stream := range slices.Collect(maps.Keys(a.demand)) {
+		if _, ok := a.demand[stream][session]; ok {
+			a.demand.Set(stream, session, -1)
 			a.notifyWritersLocked(view, stream)
 		}
 	}

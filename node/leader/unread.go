@@ -70,7 +70,7 @@ func (a *agents) unreadLocked(view *state.View, writer state.ExecutionID) (open 
 			continue
 		}
 		open = true
-		if _, readByClient := a.clientReads[s.ID().String()]; readByClient || len(a.wants[s.ID().String()]) > 0 {
+		if _, readByClient := a.clientReads[s.ID().String()]; readByClient || len(a.demand[s.ID().String()]) > 0 {
 			return false
 		}
 	}

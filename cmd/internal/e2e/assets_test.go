@@ -88,14 +88,14 @@ func TestAssets(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("keeping.py", assetsModule)
+	m.write("asset_flows.py", assetsModule)
 	for range 3 {
-		m.add("--repo", "keeping", "--archive-after", "1s")
+		m.add("--repo", "asset_flows", "--archive-after", "1s")
 	}
 	m.ready()
 	n := m.nodes[0]
 	const files = 60
-	o := n.cli("submit", "keeping/pass_on", fmt.Sprint(files), `"first"`, "-o", "json")
+	o := n.cli("submit", "asset_flows/pass_on", fmt.Sprint(files), `"first"`, "-o", "json")
 	if o.status != 0 {
 		t.Fatal(o)
 	}
@@ -138,17 +138,17 @@ func TestAssets(t *testing.T) {
 func (m *mesh) checkAssetEdgeCases(n *node, key string) {
 	t := m.t
 	for _, text := range []string{"one", "two", "one"} {
-		run := n.expectCLI(`^R`, "submit", "keeping/single", fmt.Sprintf("%q", text))
+		run := n.expectCLI(`^R`, "submit", "asset_flows/single", fmt.Sprintf("%q", text))
 		n.expectCLI(`^\{"asset": "\w+", "name": null, "files": 1, "bytes": 3\}\n$`, "runs", "result", run)
 	}
-	o := n.cli("submit", "keeping/unknown", `"Anothing"`)
+	o := n.cli("submit", "asset_flows/unknown", `"Anothing"`)
 	if o.status == 0 || !strings.Contains(o.stdout+o.stderr, "get_asset_error: not_found: asset Anothing does not exist") {
 		t.Error(o)
 	}
-	if o := n.cli("submit", "keeping/smuggle", `"`+key+`"`); o.status != 0 {
+	if o := n.cli("submit", "asset_flows/smuggle", `"`+key+`"`); o.status != 0 {
 		t.Error(o) // the blob exists
 	}
-	if o := n.cli("submit", "keeping/smuggle", `"`+strings.Repeat("0", 64)+`"`); o.status == 0 || !strings.Contains(o.stdout+o.stderr, "blob not found") {
+	if o := n.cli("submit", "asset_flows/smuggle", `"`+strings.Repeat("0", 64)+`"`); o.status == 0 || !strings.Contains(o.stdout+o.stderr, "blob not found") {
 		t.Error(o)
 	}
 	for _, args := range [][]string{{"inspect", "Anothing"}, {"download", "Anothing"}, {"inspect", ".."}} {

@@ -16,9 +16,9 @@ func TestBackup(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("keeping.py", assetsModule)
+	m.write("asset_flows.py", assetsModule)
 	for range 3 {
-		m.add("--repo", "flows", "--repo", "keeping", "--archive-after", "1s")
+		m.add("--repo", "flows", "--repo", "asset_flows", "--archive-after", "1s")
 	}
 	m.ready()
 	n := m.nodes[0]
@@ -29,7 +29,7 @@ func TestBackup(t *testing.T) {
 		token := fmt.Sprintf("before%d", i)
 		want[m.submit(n, "parent", token, "")] = fmt.Sprintf(`["%s","%s.1"]`, token, token)
 	}
-	assetRun := n.expectCLI("^R", "submit", "keeping/pass_on", "40", `"first"`)
+	assetRun := n.expectCLI("^R", "submit", "asset_flows/pass_on", "40", `"first"`)
 	keyedRun, err := m.submitWithKey(t.Context(), m.nodes, "the key", "single", "keyed", "")
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestBackup(t *testing.T) {
 	}
 
 	restored := newMesh(t)
-	restored.write("keeping.py", assetsModule)
+	restored.write("asset_flows.py", assetsModule)
 	dir := filepath.Join(restored.dir, "n1")
 	if o := n.cli("backup", "restore", secondBackup, "--data-dir", dir); o.status == 0 || !strings.Contains(o.stderr, "which was named one.backup: specify that backup too") {
 		t.Error(o)
@@ -79,7 +79,7 @@ func TestBackup(t *testing.T) {
 	}
 	restored.openGate("held")
 	for range 3 {
-		restored.add("--repo", "flows", "--repo", "keeping", "--archive-after", "1s")
+		restored.add("--repo", "flows", "--repo", "asset_flows", "--archive-after", "1s")
 	}
 	restored.ready()
 	restored.nodes[1].expectCLI("^Resumed", "resume") // interrupted work is retried only now

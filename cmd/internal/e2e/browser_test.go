@@ -166,9 +166,9 @@ func TestWebUIInBrowser(t *testing.T) {
 	chromium(t)
 	m := newMesh(t)
 	m.write("questions.py", questions)
-	m.write("keeping.py", assetsModule)
+	m.write("asset_flows.py", assetsModule)
 	m.write("query.py", queryModule)
-	n := m.add("--repo", "flows", "--repo", "questions", "--repo", "keeping", "--repo", "query")
+	n := m.add("--repo", "flows", "--repo", "questions", "--repo", "asset_flows", "--repo", "query")
 	m.ready()
 	run := n.expectCLI("^R", "submit", "flows/hello", `"<b>Joe</b>"`)
 	page := openTab(t, "http://"+n.host()+"/")
@@ -235,7 +235,7 @@ func TestGettingStartedInBrowser(t *testing.T) {
 // checkAssetList lists the files of assets in the web UI, and follows a link to one.
 func (b *tab) checkAssetList(n *node) {
 	b.t.Helper()
-	run := n.expectCLI("^R", "submit", "keeping/pass_on", "3", `"<i>n</i>"`)
+	run := n.expectCLI("^R", "submit", "asset_flows/pass_on", "3", `"<i>n</i>"`)
 	b.eval(`location.hash = "#/run/` + run + `"`)
 	b.awaitText(`<asset "again" (5 files, `, `"<i>n</i>" (3 files, `)
 	await(b.t, waitTimeout, func() string {

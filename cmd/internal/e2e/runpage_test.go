@@ -117,7 +117,7 @@ func TestRunPage(t *testing.T) {
 	page.awaitEval("null", `String(document.getElementById("notice"))`)
 	page.eval(`[...document.querySelectorAll("button")].find((b) => b.textContent === "Retry").click()`)
 	page.awaitText(", rerun ")
-	page.awaitEval("false", `document.querySelector(".facts").textContent.includes("undefined")`)
+	page.awaitEval("false", `document.querySelector(".metadata").textContent.includes("undefined")`)
 	page.press("Home")
 	page.awaitText("#2")
 	if len(page.scriptErrors) > 0 {
@@ -162,7 +162,7 @@ func TestWebUIStaysResponsive(t *testing.T) {
 	page.call("Performance.enable", nil)
 	start, busyBefore := time.Now(), page.busySeconds()
 	await(t, 4*time.Minute, func() string {
-		if text := page.eval(`document.querySelector(".facts").innerText`); !strings.Contains(text, "Completed") {
+		if text := page.eval(`document.querySelector(".metadata").innerText`); !strings.Contains(text, "Completed") {
 			return text
 		}
 		return ""

@@ -30,7 +30,7 @@ func startSampleNode(t *testing.T) *node {
 // visible.
 const findLayoutErrors = `(() => {
   const visible = (e) => e.getClientRects().length > 0;
-  const clipped = [...document.querySelectorAll(".took, .took span, .row time, .number, .next, .next-time, .run .facts span, .buttons button, .mesh span, h1")]
+  const clipped = [...document.querySelectorAll(".duration, .duration span, .row time, .number, .next, .next-time, .run .metadata span, .buttons button, .mesh span, h1")]
     .filter((e) => visible(e) && e.scrollWidth > e.clientWidth + 1 && getComputedStyle(e).display !== "inline").map((e) => "clipped: " + e.textContent);
   const problems = [];
   for (const row of document.querySelectorAll(".row > a, .flow, .run header, .node header, .strip, .run, .middle")) {

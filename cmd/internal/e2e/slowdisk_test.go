@@ -121,14 +121,14 @@ func TestAssetsOnSlowDisks(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("keeping.py", assetsModule)
+	m.write("asset_flows.py", assetsModule)
 	for range 3 {
-		m.add("--repo", "keeping")
+		m.add("--repo", "asset_flows")
 	}
 	m.ready()
 	victim := m.others(m.leader())[0]
 	restore := victim.slowDisk(200 * time.Millisecond)
-	o := m.leader().cli("submit", "keeping/pass_on", "20", `"slow"`, "-o", "json")
+	o := m.leader().cli("submit", "asset_flows/pass_on", "20", `"slow"`, "-o", "json")
 	if o.status != 0 {
 		t.Fatal(o)
 	}

@@ -100,7 +100,7 @@ function MeshStatus({ mesh }) {
                   "wait",
                 ]
               : nodes.length === 1
-                ? ["no spare", "quiet"]
+                ? ["no spare", "muted"]
                 : mesh.survives
                   ? ["healthy", "good"]
                   : ["no spare", "wait"];

@@ -74,13 +74,13 @@ export function Login({ done, desk }) {
         ${
           desk
             ? html`
-              <p class="quiet">
+              <p class="muted">
                 Keys start with cflx_. If you were sent a link instead, open that link again.
                 Otherwise, ask the person who shared this page.
               </p>
             `
             : html`
-              <p class="quiet">
+              <p class="muted">
                 A mesh administrator can create a token with <code>coflux tokens create</code>. To
                 get the first token, run <code>coflux-node admin-token</code> on a node.
               </p>

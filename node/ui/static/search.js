@@ -238,12 +238,12 @@ function SearchDialog({ workspace, pages }) {
               <span class="kind">${entry.kind}</span>
               ${entry.state && html`<i class=${`state ${entry.state}`} title=${entry.state}></i>`}
               <b>${entry.name}</b>
-              <span class="quiet">${entry.note ?? ""}</span>
+              <span class="muted">${entry.note ?? ""}</span>
             </li>
           `,
         )}
       </ul>
-      ${results.length === 0 && html`<p class="quiet">No results.</p>`}
+      ${results.length === 0 && html`<p class="muted">No results.</p>`}
     </dialog>
   `;
 }

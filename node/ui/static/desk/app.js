@@ -68,7 +68,7 @@ function WorkflowList({ all, matches }) {
           <li key=${workflowURL(all, w)}>
             <span>
               <${Link} to=${workflowURL(all, w)}>${title(w.target)}<//>
-              ${isAmbiguous(w) && html` <span class="quiet">(${w.module}, ${w.workspace})</span>`}
+              ${isAmbiguous(w) && html` <span class="muted">(${w.module}, ${w.workspace})</span>`}
               <small>
                 ${
                   parseDocstring(
@@ -104,7 +104,7 @@ function RunList({ all, runs }) {
                 <${Link} to=${runURL(run)}>${title(run.target)}, ${formatTime(run.createdAt)}<//>
                 <small>${run.arguments}</small>
               </span>
-              <span class=${{ completed: "good", failed: "bad" }[run.status] ?? "quiet"}>
+              <span class=${{ completed: "good", failed: "bad" }[run.status] ?? "muted"}>
                 ${STATUS_LABELS[run.status]}
               </span>
             </li>
@@ -194,7 +194,7 @@ function Desk() {
       ${
         desk?.who &&
         html`
-          <span class="quiet">
+          <span class="muted">
             ${desk.who} · <button class="link" onClick=${logOut}>Log out</button>
           </span>
         `

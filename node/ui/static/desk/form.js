@@ -158,7 +158,7 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
               ${
                 (f.optional || f.field.nullable) &&
                 !f.initial &&
-                html`<span class="quiet">(optional)</span>`
+                html`<span class="muted">(optional)</span>`
               }
             </label>
             <p class="hint" id=${`${f.id}-hint`}>
@@ -182,7 +182,7 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
       <p class="problem" role="alert">${problem("")}</p>
       <p class="inline-row">
         <button class="primary" disabled=${busy !== ""}>Start</button>
-        <span class="quiet" role="status">${busy}</span>
+        <span class="muted" role="status">${busy}</span>
       </p>
     </form>
   `;

@@ -112,7 +112,7 @@ function isLarge(data, references) {
 function ResultValue({ data, name, ...props }) {
   const { run, references, open } = props;
   const truncationNote = (n, noun) =>
-    n > 0 && html`<p class="quiet">${count(n, `more ${noun}`)} cannot be shown here.</p>`;
+    n > 0 && html`<p class="muted">${count(n, `more ${noun}`)} cannot be shown here.</p>`;
   const asset = findAsset(data, references);
   const table = asTable(data);
   const pairs = toPairs(data)?.slice(0, MAX_ITEMS);
@@ -139,7 +139,7 @@ function ResultValue({ data, name, ...props }) {
     `;
   }
   if (pairs?.length === 0 || items?.length === 0) {
-    return html`<p class="quiet">The result is empty.</p>`;
+    return html`<p class="muted">The result is empty.</p>`;
   }
   if (pairs) {
     const label = (key) =>
@@ -200,7 +200,7 @@ export function Result({ run }) {
     `;
   }
   if (loaded.error) return html`<p class="problem" role="alert">${friendlyError(loaded.error)}</p>`;
-  if (loaded.data === undefined) return html`<p class="quiet">Loading…</p>`;
+  if (loaded.data === undefined) return html`<p class="muted">Loading…</p>`;
   return (
     loaded.data !== null &&
     html`

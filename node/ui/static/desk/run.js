@@ -56,7 +56,7 @@ function StatusDetails({ run }) {
       return run.problem
         ? html`
           <p class="lines">${run.problem}</p>
-          <p class="quiet">If you need help, quote this reference: ${run.runId}</p>
+          <p class="muted">If you need help, quote this reference: ${run.runId}</p>
         `
         : html`
           <p>

@@ -148,7 +148,7 @@ export function Log({ run, model, item, view, onViewChange }) {
         ${
           selected > 1 &&
           html`
-            <span class="quiet" role="status">
+            <span class="muted" role="status">
               ${count(selected, "line")}${" "}
               selected${
                 source?.hasEarlier &&
@@ -208,7 +208,7 @@ export function Log({ run, model, item, view, onViewChange }) {
         </span>
       </div>
       <div class="log-lines" ref=${scroller} role="log" tabindex="0">
-        <p class="quiet earlier" hidden=${!source?.hasEarlier || source.lines.length === 0}>
+        <p class="muted earlier" hidden=${!source?.hasEarlier || source.lines.length === 0}>
           ${
             source?.reached
               ? `Searching. No more matches since ${timestamp(source.reached)}…`
@@ -217,7 +217,7 @@ export function Log({ run, model, item, view, onViewChange }) {
         </p>
         <div class="rows"></div>
         <p
-          class=${source?.problem ? "problem" : "quiet"}
+          class=${source?.problem ? "problem" : "muted"}
           hidden=${source?.lines.length > 0 && !source.problem}
         >
           ${

@@ -52,7 +52,7 @@ function Calendar({ name, calendar: c }) {
     <details>
       <summary>
         <b>${name}</b>${" "}
-        <span class=${c.problem ? "problem" : "quiet"}>
+        <span class=${c.problem ? "problem" : "muted"}>
           ${c.problem || details.filter(Boolean).join(" · ")}
         </span>
       </summary>
@@ -66,7 +66,7 @@ function Calendar({ name, calendar: c }) {
           ${years.map((option) => html`<option key=${option}>${option}</option>`)}
         </select>
       </p>
-      ${days?.length === 0 && html`<p class="quiet">No holidays in this period.</p>`}
+      ${days?.length === 0 && html`<p class="muted">No holidays in this period.</p>`}
       <ul>
         ${days?.map(
           (day) => html`
@@ -74,13 +74,13 @@ function Calendar({ name, calendar: c }) {
               <span>${formatDay(day.date)}</span>
               <span>
                 ${day.working ? html`<b>Working day</b> ${day.name}` : day.name || "Day off"}${" "}
-                <span class="quiet">${day.from === "hand" ? "set manually" : day.from}</span>
+                <span class="muted">${day.from === "hand" ? "set manually" : day.from}</span>
               </span>
             </li>
           `,
         )}
       </ul>
-      <p class="quiet">
+      <p class="muted">
         ${c.changedBy && `Last changed by ${c.changedBy}. `}To add a non-working day:${" "}
         <code>coflux calendars set ${name} --free DATE</code>
       </p>

@@ -52,7 +52,7 @@ export function Compare({ workspace, parts: [run], query }) {
     return html`
       <div class="page">
         <h1>${run}</h1>
-        <p class=${error ? "problem" : "quiet"}>${error || "Loading…"}</p>
+        <p class=${error ? "problem" : "muted"}>${error || "Loading…"}</p>
       </div>
     `;
   }
@@ -76,7 +76,7 @@ export function Compare({ workspace, parts: [run], query }) {
       ${
         !other &&
         html`
-          <p class="quiet">
+          <p class="muted">
             This is the first run of its workflow, so there is nothing to compare it with.
           </p>
         `
@@ -205,7 +205,7 @@ function Comparison({ before, after }) {
         </tbody>
       </table>
     </div>
-    <p class="quiet">For tasks with several steps, the table shows the median.</p>
+    <p class="muted">For tasks with several steps, the table shows the median.</p>
     <${CombinedCharts} before=${before} after=${after} />
   `;
 }

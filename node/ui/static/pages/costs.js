@@ -48,7 +48,7 @@ export function Costs({ workspace, query }) {
         </span>
       </div>
       ${problem && html`<p class="problem">${problem}</p>`}
-      ${doc?.rows.length === 0 && html`<p class="quiet">No attempts finished in this period.</p>`}
+      ${doc?.rows.length === 0 && html`<p class="muted">No attempts finished in this period.</p>`}
       ${
         doc?.rows.length > 0 &&
         html`
@@ -109,7 +109,7 @@ export function Costs({ workspace, query }) {
               </p>
             `
           }
-          <p class="quiet">
+          <p class="muted">
             Only finished attempts are counted. "Per run" and "memory" are medians, and a percentage
             compares the later half of the runs with the earlier half.${" "}
             <a href="docs/costs">What is measured</a>
@@ -151,7 +151,7 @@ function Row({ row: r, name, total }) {
 function Trend({ percent }) {
   return (
     Math.abs(percent ?? 0) >= MIN_TREND &&
-    html` <span class="quiet">${percent > 0 ? "+" : "−"}${Math.abs(percent)} %</span>`
+    html` <span class="muted">${percent > 0 ? "+" : "−"}${Math.abs(percent)} %</span>`
   );
 }
 

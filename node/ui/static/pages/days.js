@@ -61,7 +61,7 @@ export function Days({ workspace }) {
         <a class="button" href=${href("workflows")}>Workflows</a>
       </div>
       ${problem && html`<p class="problem">${problem}</p>`}
-      ${doc && rows.length === 0 && html`<p class="quiet">No runs in this period.</p>`}
+      ${doc && rows.length === 0 && html`<p class="muted">No runs in this period.</p>`}
       ${
         rows.length > 0 &&
         html`

@@ -34,7 +34,7 @@ export function EditSchedule({ workspace, name, schedule: s, done }) {
     return html`
       <div>
         <h3>Edit</h3>
-        <p class="quiet">This schedule is declared in ${s.module}. Edit it there.</p>
+        <p class="muted">This schedule is declared in ${s.module}. Edit it there.</p>
       </div>
     `;
   }

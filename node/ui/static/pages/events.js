@@ -48,7 +48,7 @@ function Waits({ waits, total }) {
   return html`
     <section>
       <h2>Waiting runs</h2>
-      ${total === 0 && html`<p class="quiet">No run is waiting for an event.</p>`}
+      ${total === 0 && html`<p class="muted">No run is waiting for an event.</p>`}
       <${Table}
         headings=${["Key", "Step", "Since", "Times out"]}
         rows=${waits.map((w) => [
@@ -58,7 +58,7 @@ function Waits({ waits, total }) {
           w.deadline ? timestamp(w.deadline) : "never",
         ])}
       />
-      ${total > waits.length && html`<p class="quiet">and ${count(total - waits.length, "more wait")}</p>`}
+      ${total > waits.length && html`<p class="muted">and ${count(total - waits.length, "more wait")}</p>`}
     </section>
   `;
 }
@@ -76,7 +76,7 @@ function Pending({ workspace, events, total, done }) {
     <section>
       <h2>Unconsumed events</h2>
       ${problem && html`<p class="problem" role="alert">${problem}</p>`}
-      ${total === 0 && html`<p class="quiet">There are no unconsumed events.</p>`}
+      ${total === 0 && html`<p class="muted">There are no unconsumed events.</p>`}
       <${Table}
         headings=${["Key", "Value", "Sent", "Expires", "Action"]}
         rows=${events.map((e) => [
@@ -89,7 +89,7 @@ function Pending({ workspace, events, total, done }) {
           `,
         ])}
       />
-      ${total > events.length && html`<p class="quiet">and ${count(total - events.length, "more event")}</p>`}
+      ${total > events.length && html`<p class="muted">and ${count(total - events.length, "more event")}</p>`}
     </section>
   `;
 }

@@ -68,16 +68,16 @@ function FailureGroup({ type, runs, more, selected, onSelect, row }) {
         <span class="what">
           <i class="state failed" role="img" aria-label="failed"></i>
           <b>${newest.target}</b>${" "}
-          <span class="quiet">
+          <span class="muted">
             ${runs.length}${more ? "+" : ""} runs since ${DAY_FORMAT.format(oldest.createdAt)}
           </span>
         </span>
         <span class="why bad">
           ${messages.size === 1 ? newest.error : type}
-          ${newest.call && html` <span class="quiet">in ${newest.call.split("(")[0]}</span>`}
+          ${newest.call && html` <span class="muted">in ${newest.call.split("(")[0]}</span>`}
         </span>
-        <span class="took quiet">${open ? "Hide" : "Show all"}</span>
-        <time class="quiet" title=${`most recent: ${timestamp(newest.createdAt)}`}>
+        <span class="duration muted">${open ? "Hide" : "Show all"}</span>
+        <time class="muted" title=${`most recent: ${timestamp(newest.createdAt)}`}>
           ${ago(now.value - newest.createdAt)}
         </time>
       </button>

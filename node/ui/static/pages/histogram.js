@@ -61,14 +61,14 @@ export function Histogram({ hours, query, filter }) {
           (hour, i) => html`<${Bar} key=${hour.at} hour=${hour} max=${max} dim=${!inRange(i)} />`,
         )}
       </div>
-      <div class="hours quiet">
+      <div class="hours muted">
         ${hours.map(({ at }, i) => i % 6 === 0 && html`<span key=${at}>${formatHour(at)}</span>`)}
         <span>now</span>
       </div>
       ${
         filter?.search.length > 0 &&
         html`
-          <span class="quiet whole">
+          <span class="muted whole">
             All runs${filter.workflow && ` of ${filter.workflow}`}, ignoring the other filter terms
           </span>
         `

@@ -86,7 +86,7 @@ export function NewSchedule({ workspace, module, target, open, readArguments }) 
       <div class="field">
         <label for="schedule-when">
           When${" "}
-          <span class="quiet">
+          <span class="muted">
             a cron expression, an interval such as 15m, 6h or 1d, or a phrase such as "last working
             day at 18:00"
           </span>
@@ -119,7 +119,7 @@ export function NewSchedule({ workspace, module, target, open, readArguments }) 
           Create the schedule
         </button>
       </p>
-      <p class="quiet">To declare the same schedule in code, with the default arguments:</p>
+      <p class="muted">To declare the same schedule in code, with the default arguments:</p>
       <${Copyable} text=${code} />
     </details>
   `;

@@ -118,7 +118,7 @@ function FaultTolerance({ mesh }) {
     ${
       mesh.survives === 0 &&
       html`
-        <p class="quiet">
+        <p class="muted">
           To add a machine, run <code>coflux join-token</code> here, then run the command it prints
           on the new machine.
         </p>
@@ -129,7 +129,7 @@ function FaultTolerance({ mesh }) {
 
 /** One cell per slot. A used slot links to the step running in it. */
 function Slots({ slots, used, running }) {
-  if (slots === null) return html`<p class="quiet">has not reported its number of slots</p>`;
+  if (slots === null) return html`<p class="muted">has not reported its number of slots</p>`;
   if (slots > 64) return html`<meter max=${slots} value=${used}></meter>`;
   return html`
     <div class="slots">
@@ -167,11 +167,11 @@ function Running({ running, used }) {
           (e) => html`
             <li key=${`${e.runId}:${e.stepNumber}`}>
               <a href=${href("run", [e.runId])}>${e.target}</a>${" "}
-              <span class="quiet">for ${duration(now.value - e.assignedAt)}</span>
+              <span class="muted">for ${duration(now.value - e.assignedAt)}</span>
             </li>
           `,
         )}
-        ${used > shown.length && html`<li class="quiet">and ${used - shown.length} more</li>`}
+        ${used > shown.length && html`<li class="muted">and ${used - shown.length} more</li>`}
       </ul>
     `
   );
@@ -187,7 +187,7 @@ function Resources({ resources }) {
     );
   return (
     parts.length > 0 &&
-    html`<p class="quiet" title="Reserved by tasks that require these resources">Reserved: ${parts.join(" · ")}</p>`
+    html`<p class="muted" title="Reserved by tasks that require these resources">Reserved: ${parts.join(" · ")}</p>`
   );
 }
 
@@ -198,7 +198,7 @@ function Node({ node, isLeader, drain, running }) {
       <header>
         <i class=${`state ${down ? "failed" : "completed"}`} title=${node.state}></i>
         <b>${node.name}</b>
-        <span class="quiet">
+        <span class="muted">
           ${[
             isLeader ? "leader" : node.role === "none" ? "" : node.role,
             node.state,
@@ -233,7 +233,7 @@ function Node({ node, isLeader, drain, running }) {
       }
       ${node.silentSince && html`<${UnreachableNotice} node=${node} />`}
       ${
-        node.hidden && html`<p class="quiet">Serves a workspace that you do not have access to.</p>`
+        node.hidden && html`<p class="muted">Serves a workspace that you do not have access to.</p>`
       }
       <${Modules} allModules=${node.modules} />
       ${
@@ -241,7 +241,7 @@ function Node({ node, isLeader, drain, running }) {
         !node.leaving &&
         html`<${Drain} name=${node.name} drain=${drain} />`
       }
-      <footer class="quiet"><span>${node.http}</span><span>${node.version}</span></footer>
+      <footer class="muted"><span>${node.http}</span><span>${node.version}</span></footer>
     </section>
   `;
 }
@@ -261,7 +261,7 @@ function Modules({ allModules }) {
   return html`
     ${unhealthy.length > 0 && list(unhealthy)}
     <details class="modules">
-      <summary class="quiet">${count(allModules.length, "module")}</summary>
+      <summary class="muted">${count(allModules.length, "module")}</summary>
       ${list(allModules)}
     </details>
   `;
@@ -277,7 +277,7 @@ function Module({ module: m }) {
       : "not served";
   return html`
     <li>
-      ${m.name} <span class="quiet">${state}</span>
+      ${m.name} <span class="muted">${state}</span>
       ${
         m.error &&
         html`
@@ -370,7 +370,7 @@ function Worker({ worker, drain, running }) {
       <header>
         <i class=${`state ${worker.connected ? "completed" : "failed"}`}></i>
         <b>${worker.node}</b>${" "}
-        <span class="quiet">
+        <span class="muted">
           ${(drain ? null : worker.workerState) ?? (worker.connected ? "worker" : "disconnected")}
         </span>
       </header>
@@ -380,7 +380,7 @@ function Worker({ worker, drain, running }) {
         ${Object.entries(worker.targets).map(
           ([name, targets]) => html`
             <li key=${name}>
-              ${name} <span class="quiet">${count(targets.length, "target")}</span>
+              ${name} <span class="muted">${count(targets.length, "target")}</span>
             </li>
           `,
         )}

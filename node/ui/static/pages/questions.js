@@ -26,7 +26,7 @@ export function Questions({ workspace }) {
     <div class="page">
       <h1>Questions</h1>
       ${problem && html`<p class="problem">${problem}</p>`}
-      ${value && open.length === 0 && html`<p class="quiet">No runs are waiting for an answer.</p>`}
+      ${value && open.length === 0 && html`<p class="muted">No runs are waiting for an answer.</p>`}
       ${open.map(
         ([id, { runId }]) => html`
           <${Question}
@@ -135,18 +135,18 @@ export function Question({ id, run, done }) {
                     ? html`
                       <label for=${f.id}>
                         ${f.label}
-                        ${f.optional && html`<span class="quiet"> (optional)</span>`}
+                        ${f.optional && html`<span class="muted"> (optional)</span>`}
                       </label>
                     `
-                    : html`<label for=${f.id} class="quiet">Answer</label>`
+                    : html`<label for=${f.id} class="muted">Answer</label>`
                 }
                 <${Field} id=${f.id} field=${f.field} initial=${f.initial} />
-                ${f.help && html`<small class="quiet">${f.help}</small>`}
+                ${f.help && html`<small class="muted">${f.help}</small>`}
               </div>
             `,
           )
         }
-        <p class="facts">
+        <p class="metadata">
           ${
             isBoolean
               ? html`
@@ -185,8 +185,8 @@ export function Question({ id, run, done }) {
           </button>
         </p>
         <p class="problem" role="alert">${problem}</p>
-        ${denied && html`<p class="quiet">${denied}</p>`}
-        <p class="facts quiet asked">
+        ${denied && html`<p class="muted">${denied}</p>`}
+        <p class="metadata muted asked">
           <a href=${href("run", [run.runId])}>
             ${run.target ? `${run.target}(${run.arguments ?? ""})` : run.runId}
           </a>

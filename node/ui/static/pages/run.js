@@ -57,7 +57,7 @@ export function Run({ workspace, parts: [run], query }) {
         ${
           problem
             ? html`<h1>${run}</h1><p class="problem">${problem}</p>`
-            : html`<p class="quiet">Loading…</p>`
+            : html`<p class="muted">Loading…</p>`
         }
       </div>
     `;

@@ -136,7 +136,7 @@ export function Runs({ workspace, query }) {
       ${
         value?.runs.length === 0 &&
         filterText &&
-        html`<p class="quiet">No runs match this filter.</p>`
+        html`<p class="muted">No runs match this filter.</p>`
       }
       ${
         doc?.cursor &&
@@ -147,7 +147,7 @@ export function Runs({ workspace, query }) {
             </p>
           `
           : html`
-            <p class="quiet">
+            <p class="muted">
               Showing the newest ${MAX_RUNS} runs. Add until: or another filter to see older ones.
             </p>
           `)
@@ -177,7 +177,7 @@ function Row({ run, median, selected, onSelect }) {
             title=${run.status}
           ></i>
           <b>${displayName(run)}</b>${" "}
-          <span class="quiet">
+          <span class="muted">
             ${run.arguments ?? ""}
             ${Object.entries(run.labels ?? {}).map((pair) => ` · ${pair.join("=")}`)}
             ${startedBy(run) && ` · ${startedBy(run)}`}
@@ -185,22 +185,22 @@ function Row({ run, median, selected, onSelect }) {
           </span>
         </span>
         <span
-          class=${`why ${run.question || run.event ? "wait" : run.status === "cancelled" ? "quiet" : "bad"}`}
+          class=${`why ${run.question || run.event ? "wait" : run.status === "cancelled" ? "muted" : "bad"}`}
         >
           ${run.question ?? run.error ?? (run.event ? `Waiting for the event ${run.event}` : "")}
-          ${run.call && html` <span class="quiet" title=${run.call}>in ${run.call}</span>`}
+          ${run.call && html` <span class="muted" title=${run.call}>in ${run.call}</span>`}
         </span>
         ${
           run.startsAt
             ? html`
-              <span class="took quiet" title=${`starts ${dueTime(run.startsAt)}`}>
+              <span class="duration muted" title=${`starts ${dueTime(run.startsAt)}`}>
                 in ${duration(Math.max(0, run.startsAt - now.value))}
               </span>
             `
             : idle
               ? html`
                 <span
-                  class="took quiet"
+                  class="duration muted"
                   title=${
                     run.status === "queued"
                       ? "Time in the queue"
@@ -219,7 +219,7 @@ function Row({ run, median, selected, onSelect }) {
               `
         }
         <time
-          class="quiet"
+          class="muted"
           title=${`${run.runId}, started ${timestamp(run.createdAt)}${run.by || run.schedule ? ` by ${run.by ?? `schedule ${run.schedule}`}` : ""}`}
         >
           ${ago(now.value - run.createdAt)}
@@ -241,8 +241,8 @@ function Duration({ ms, waited, median }) {
     .filter(Boolean)
     .join("; ");
   return html`
-    <span class="took" title=${tooltip || null}>
-      ${waited >= 60_000 && html`<span class="quiet">${ago(waited)} +</span>`}
+    <span class="duration" title=${tooltip || null}>
+      ${waited >= 60_000 && html`<span class="muted">${ago(waited)} +</span>`}
       ${duration(ms)}
       <i class="vs-median" hidden=${!median}>
         <i style=${{ width: `${median ? Math.min(100, (50 * ms) / median) : 0}%` }}></i>

@@ -147,19 +147,19 @@ function Schedule({ workspace, name, schedule: s, runs, lookUpStatus, workspaceP
         <button class="link" aria-expanded=${open} onClick=${() => setOpen(!open)}>
           <b>${name}</b>
         </button>
-        <a class="quiet about" href=${href("workflows", [s.module, s.target])}>${targetLabel(s)}</a>
+        <a class="muted about" href=${href("workflows", [s.module, s.target])}>${targetLabel(s)}</a>
         <span class="timing">
           ${
             s.each
               ? `each ${s.each.argument}: ${s.each.done} of ${s.each.total} done`
               : s.cron
-                ? html`<code>${s.cron}</code> <span class="quiet">${s.timezone}</span>`
+                ? html`<code>${s.cron}</code> <span class="muted">${s.timezone}</span>`
                 : `every ${duration(s.every).replace(/ 0 (s|min)$/, "")}`
           }
           ${
             s.calendar &&
             html`
-              <span class="quiet calendar">
+              <span class="muted calendar">
                 calendar ${s.calendar}
                 ${s.freeDay === "skip" ? "" : `, ${FREE_DAY_LABELS[s.freeDay]}`}
               </span>
@@ -280,7 +280,7 @@ function ScheduleDetails({ workspace, name, schedule, done }) {
         <h3>Next</h3>
         ${
           schedule.paused
-            ? html`<p class="quiet">None while the schedule is paused.</p>`
+            ? html`<p class="muted">None while the schedule is paused.</p>`
             : next.slice(0, 8).map(
                 (at) => html`
                   <p key=${at}>${dueTime(new Date(at).getTime(), schedule.timezone)}</p>
@@ -290,7 +290,7 @@ function ScheduleDetails({ workspace, name, schedule, done }) {
       </div>
       <div>
         <h3>Latest</h3>
-        ${schedule.past.length === 0 && html`<p class="quiet">No scheduled runs yet.</p>`}
+        ${schedule.past.length === 0 && html`<p class="muted">No scheduled runs yet.</p>`}
         ${schedule.past
           .slice(-8)
           .reverse()
@@ -304,7 +304,7 @@ function ScheduleDetails({ workspace, name, schedule, done }) {
                     `
                     : html`
                       ${dueTime(p.at, schedule.timezone)}${" "}
-                      <span class="quiet">no run: ${p.skipped}</span>
+                      <span class="muted">no run: ${p.skipped}</span>
                     `
                 }
               </p>

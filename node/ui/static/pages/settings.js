@@ -75,7 +75,7 @@ function Section({ title, doc: { value, problem }, headings, row, emptyText, com
           </div>
         `
       }
-      <p class="quiet">
+      <p class="muted">
         ${value && rows.length === 0 && emptyText} To add one: <code>${command}</code>
       </p>
     </section>

@@ -42,7 +42,7 @@ export function Start({ workspace, module, target, like, recurring }) {
         `
       }
       ${problem && html`<p class="problem">${problem}</p>`}
-      ${workflow?.instruction && html`<p class="prompt quiet">${workflow.instruction}</p>`}
+      ${workflow?.instruction && html`<p class="prompt muted">${workflow.instruction}</p>`}
       ${
         workflow &&
         !workflow.parameters &&
@@ -195,7 +195,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
       ${fields.map(
         (f) => html`
           <div class="field" key=${f.name}>
-            <label for=${f.id}>${f.name} <span class="quiet">${typeHint(f)}</span></label>
+            <label for=${f.id}>${f.name} <span class="muted">${typeHint(f)}</span></label>
             <${Field}
               id=${f.id}
               field=${f.field}
@@ -219,7 +219,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
       <p class="problem" role="alert">${problems[""]}</p>
       <p>
         <button class="primary" disabled=${busy || denied !== ""} title=${denied}>Run</button>${" "}
-        <span class="quiet">${denied}</span>
+        <span class="muted">${denied}</span>
       </p>
       <${NewSchedule}
         workspace=${workspace}

@@ -66,7 +66,7 @@ function List({ workspace }) {
       />
       ${
         rows.length > MAX_STATES &&
-        html`<p class="quiet">${count(rows.length - MAX_STATES, "more name")}: use the filter.</p>`
+        html`<p class="muted">${count(rows.length - MAX_STATES, "more name")}: use the filter.</p>`
       }
     </div>
   `;
@@ -177,7 +177,7 @@ function Change({ workspace, version: { workspaceId, setAt, runId, workflow, set
 }
 
 function Lock({ state: { lockedBy, waiting } }) {
-  if (!lockedBy) return html`<span class="quiet">Not locked</span>`;
+  if (!lockedBy) return html`<span class="muted">Not locked</span>`;
   return html`
     Locked by <a href=${href("run", [lockedBy])}>${lockedBy}</a>${waiting > 0 && `, ${count(waiting, "run")} waiting`}
   `;

@@ -69,7 +69,7 @@ export function Triggers({ workspace, query }) {
       ${
         rows.length > MAX_TRIGGERS &&
         html`
-          <p class="quiet">
+          <p class="muted">
             ${count(rows.length - MAX_TRIGGERS, "more trigger")}: use the filter to find them.
           </p>
         `
@@ -129,7 +129,7 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, onChange }) {
                   ${count(t.started, "run")}, the latest ${timeAgo(last.at)}
                 </a>
               `
-              : html`<span class="quiet">no runs yet</span>`
+              : html`<span class="muted">no runs yet</span>`
           }
         </span>
         <${State} trigger=${t} />
@@ -143,7 +143,7 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, onChange }) {
         open &&
         t.resembles &&
         html`
-          <p class="quiet">
+          <p class="muted">
             This appears to be ${t.resembles} renamed. It started without that trigger's
             state.
           </p>
@@ -160,7 +160,7 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, onChange }) {
                   <h3>Test</h3>
                   ${
                     testResult === "polling"
-                      ? html`<p class="quiet">Polling...</p>`
+                      ? html`<p class="muted">Polling...</p>`
                       : html`<${PollResult} poll=${testResult} isTest />`
                   }
                 </div>
@@ -174,15 +174,15 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, onChange }) {
                   ${
                     t.looked?.at
                       ? html`<${PollResult} poll=${t.looked} />`
-                      : html`<p class="quiet">The leader has no record of a poll.</p>`
+                      : html`<p class="muted">The leader has no record of a poll.</p>`
                   }
-                  <p class="quiet">
+                  <p class="muted">
                     Polls every ${duration(t.source.every).replace(/ 0 (s|min)$|\.0(?= s)/, "")}.
                   </p>
                   ${
                     t.expectedBy &&
                     !t.overdue &&
-                    html`<p class="quiet">An event is expected by ${timestamp(t.expectedBy)}.</p>`
+                    html`<p class="muted">An event is expected by ${timestamp(t.expectedBy)}.</p>`
                   }
                   <p class="buttons">
                     ${!t.paused && button("Poll now", "", () => send("look"))}${" "}
@@ -193,7 +193,7 @@ function Trigger({ workspace, name, trigger: t, initiallyOpen, onChange }) {
             }
             <div>
               <h3>Latest runs</h3>
-              ${!last && html`<p class="quiet">No runs yet.</p>`}
+              ${!last && html`<p class="muted">No runs yet.</p>`}
               ${t.past.toReversed().map(
                 (p) => html`
                   <p key=${p.runId}>
@@ -266,7 +266,7 @@ function State({ trigger: t }) {
   return html`
     <span>
       ${polled}${waiting}
-      ${t.looked?.waits && html`<span class="quiet">, ${escapeInvisible(t.looked.waits)}</span>`}
+      ${t.looked?.waits && html`<span class="muted">, ${escapeInvisible(t.looked.waits)}</span>`}
     </span>
   `;
 }
@@ -284,11 +284,11 @@ function PollResult({ poll, isTest }) {
     ${poll.found.map((item, i) => html`<p key=${i}><code>${escapeInvisible(item)}</code></p>`)}
     ${
       poll.runs > poll.found.length &&
-      html`<p class="quiet">and ${(poll.runs - poll.found.length).toLocaleString("en")} more</p>`
+      html`<p class="muted">and ${(poll.runs - poll.found.length).toLocaleString("en")} more</p>`
     }
     ${poll.waits && html`<p>The trigger ${escapeInvisible(poll.waits)}</p>`}
     ${poll.warning && html`<p class="wait">${escapeInvisible(poll.warning)}</p>`}
-    ${poll.notes.map((note) => html`<p key=${note} class="quiet">${escapeInvisible(note)}</p>`)}
+    ${poll.notes.map((note) => html`<p key=${note} class="muted">${escapeInvisible(note)}</p>`)}
     ${
       poll.output.length > 0 &&
       html`<pre tabindex="0">${poll.output.map(escapeInvisible).join("\n")}</pre>`

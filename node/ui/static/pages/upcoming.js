@@ -36,7 +36,7 @@ export function Upcoming({ workspace }) {
         <div>
           ${hours.map(
             (at) => html`
-              <span key=${at} class="quiet" style=${{ left: position(at) }}>
+              <span key=${at} class="muted" style=${{ left: position(at) }}>
                 ${TIME_FORMAT.format(at)}
               </span>
             `,
@@ -65,7 +65,7 @@ export function Upcoming({ workspace }) {
                     <span
                       key=${at}
                       class=${
-                        (at - doc.from) / (doc.until - doc.from) > 0.85 ? "quiet before" : "quiet"
+                        (at - doc.from) / (doc.until - doc.from) > 0.85 ? "muted before" : "muted"
                       }
                       style=${{ left: position(at) }}
                     >
@@ -77,7 +77,7 @@ export function Upcoming({ workspace }) {
               ${
                 more &&
                 html`
-                  <span class="quiet" style=${{ left: position(times.at(-1)) }}>and more</span>
+                  <span class="muted" style=${{ left: position(times.at(-1)) }}>and more</span>
                 `
               }
             </div>

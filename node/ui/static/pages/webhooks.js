@@ -97,7 +97,7 @@ function Webhook({ workspace, hook: h, onChange }) {
                   </div>
                 `
               }
-              <p class="quiet">
+              <p class="muted">
                 The secret was created ${timestamp(h.renewedAt)}
                 ${h.renewedBy && ` by ${h.renewedBy}`}.
               </p>
@@ -138,7 +138,7 @@ function Webhook({ workspace, hook: h, onChange }) {
 
 /** The outcome of the last accepted request. */
 function LastDelivery({ hook: h }) {
-  if (!h.calledAt) return html`<span class="quiet">no ${h.event ? "events" : "runs"} yet</span>`;
+  if (!h.calledAt) return html`<span class="muted">no ${h.event ? "events" : "runs"} yet</span>`;
   if (h.event) {
     const outcome = { sent: "sent an event", repeated: "a duplicate, no new event" }[h.outcome];
     return html`<span>${timestamp(h.calledAt)}: ${outcome ?? "a ping, no event"}</span>`;

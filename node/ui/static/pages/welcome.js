@@ -77,7 +77,7 @@ export function Welcome({ workspace, runs }) {
           <span class="problem" role="alert">${problem}</span>
         <//>
       </ol>
-      <p class="quiet">Continue with the <a href="docs/tutorial">tutorial</a>.</p>
+      <p class="muted">Continue with the <a href="docs/tutorial">tutorial</a>.</p>
     </section>
   `;
 }

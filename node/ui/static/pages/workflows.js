@@ -59,7 +59,7 @@ function List({ workspace }) {
         ${
           workflows.length > 0 &&
           html`
-            <div class="flow heads" aria-hidden="true">
+            <div class="flow headings" aria-hidden="true">
               <span>Name</span>
               <span class="about"></span>
               <span class="latest">Latest runs</span>
@@ -85,9 +85,9 @@ function WorkflowRow({ workflow, next }) {
   return html`
     <div class="flow" role="listitem">
       <a class="name" href=${href("workflows", [workflow.module, workflow.target])}>
-        <b>${workflow.target}</b> <span class="quiet">${workflow.module}</span>
+        <b>${workflow.target}</b> <span class="muted">${workflow.module}</span>
       </a>
-      <span class="quiet about">${workflow.description ?? ""}</span>
+      <span class="muted about">${workflow.description ?? ""}</span>
       <${LatestRuns} runs=${workflow.runs} />
       <span class="number" title="Success rate of the latest runs that completed or failed">
         ${workflow.success === null ? "" : `${Math.floor(100 * workflow.success)} %`}
@@ -95,7 +95,7 @@ function WorkflowRow({ workflow, next }) {
       <span class="number" title="Median duration">
         ${workflow.medianMs === null ? "" : duration(workflow.medianMs)}
       </span>
-      <span class="quiet next" title=${untilNext === null ? null : dueTime(next)}>
+      <span class="muted next" title=${untilNext === null ? null : dueTime(next)}>
         ${untilNext === null ? "" : untilNext < 60_000 ? "now" : `in ${ago(untilNext)}`}
       </span>
       <a class="button" href=${href("workflows", [workflow.module, workflow.target])}>Run</a>

@@ -72,7 +72,7 @@ export function Table({ columns, rows, total, width, references }) {
         <tbody>${rows.map((row) => html`<tr>${row.map(cell)}</tr>`)}</tbody>
       </table>
     </div>
-    ${truncated.length > 0 && html`<p class="quiet">${truncated.join(", ")}</p>`}
+    ${truncated.length > 0 && html`<p class="muted">${truncated.join(", ")}</p>`}
   `;
 }
 

@@ -30,7 +30,7 @@ export function Files({ model, version, tabs }) {
         ${
           assets.length === 0 &&
           html`
-            <p class="quiet">
+            <p class="muted">
               ${model.root.finished ? "No step has saved a file." : "No step has saved a file yet."}${" "}
               Steps save files with <code>asset(PATH)</code>.
             </p>
@@ -52,7 +52,7 @@ export function Files({ model, version, tabs }) {
         ${
           assets.length > MAX_LISTED &&
           html`
-            <p class="quiet">
+            <p class="muted">
               and ${count(assets.length - MAX_LISTED, "more asset")} from earlier steps
             </p>
           `
@@ -64,7 +64,7 @@ export function Files({ model, version, tabs }) {
         selected &&
         html`
           <h2>${selected.path}</h2>
-          <p class="facts quiet">
+          <p class="metadata muted">
             <span>${bytes(Number(selected.entry.size))}</span>
             <a href=${`blobs/${selected.entry.blobKey}`} download=${selected.path.split("/").pop()}>
               Download
@@ -97,7 +97,7 @@ function Asset({ id, step, asset, first, selected, onSelect }) {
   return html`
     <section>
       <h3>
-        ${asset.name ?? "Files"} <span class="quiet">from ${step.name}, step ${step.number}</span>
+        ${asset.name ?? "Files"} <span class="muted">from ${step.name}, step ${step.number}</span>
       </h3>
       ${problem && html`<p class="problem">${problem}</p>`}
       ${paths.slice(0, MAX_LISTED).map(
@@ -109,14 +109,14 @@ function Asset({ id, step, asset, first, selected, onSelect }) {
             onClick=${() => onSelect({ path, entry: files[path] })}
           >
             <span>${path}</span>
-            <span class="quiet">${bytes(Number(files[path].size))}</span>
+            <span class="muted">${bytes(Number(files[path].size))}</span>
           </button>
         `,
       )}
       ${
         paths.length > MAX_LISTED &&
         html`
-          <p class="quiet">
+          <p class="muted">
             and ${count(paths.length - MAX_LISTED, "more file")}:${" "}
             <code>coflux assets download ${id}</code>
           </p>

@@ -130,7 +130,7 @@ export function Graph({ model, version, tabs, selected, select }) {
     <div class="timeline">
       <div class="strip">
         ${tabs}
-        <span class="quiet legend"><i></i> result <i class="calls"></i> call</span>
+        <span class="muted legend"><i></i> result <i class="calls"></i> call</span>
       </div>
       <div class="graph" ref=${area}>
         ${
@@ -177,7 +177,7 @@ export function Graph({ model, version, tabs, selected, select }) {
             </div>
           `
         }
-        ${!positions && html`<p class="quiet page">Loading…</p>`}
+        ${!positions && html`<p class="muted page">Loading…</p>`}
       </div>
     </div>
   `;

@@ -102,10 +102,10 @@ export function Header({ workspace, run, model, version, root, onToggleFailures 
       <h1>
         <i class=${`state ${step.state}`}></i>
         <b>${step.name}</b>
-        ${root && html`<span class="given" title=${argumentsText}>(${argumentsText})</span>`}
+        ${root && html`<span class="run-arguments" title=${argumentsText}>(${argumentsText})</span>`}
         <code>${run}</code>
       </h1>
-      <p class="facts">
+      <p class="metadata">
         <${Status} model=${model} version=${version} />
         <span>
           started ${timestamp(createdAt)}

@@ -48,7 +48,7 @@ export function Inspector({ workspace, run, path, model, item }) {
       <h2>
         ${item.name}${(item.steps || item.items) && ` ${callCountText(item.steps ?? [item])}`}
       </h2>
-      <p class="quiet">
+      <p class="muted">
         ${prefix}${step.module} · step ${step.number}
         ${
           step.fromBatch &&
@@ -58,7 +58,7 @@ export function Inspector({ workspace, run, path, model, item }) {
       <h3>Attempts</h3>
       ${
         typical &&
-        html`<p class="quiet">usually ${duration(typical.medianMs)} in recent successful runs</p>`
+        html`<p class="muted">usually ${duration(typical.medianMs)} in recent successful runs</p>`
       }
       ${step.attempts.slice(-20).map(
         (a) => html`
@@ -73,7 +73,7 @@ export function Inspector({ workspace, run, path, model, item }) {
       ${(liveDoc ?? doc) && html`<${Details} doc=${liveDoc ?? doc} />`}
       ${
         step.replacedBy &&
-        html`<p class="quiet">A rerun repeated this call as step ${step.replacedBy}.</p>`
+        html`<p class="muted">A rerun repeated this call as step ${step.replacedBy}.</p>`
       }
       ${
         step.state === "failed" &&
@@ -134,7 +134,7 @@ function Attempt({ attempt: a, usage }) {
       }
     </p>
     ${a.repair && html`<p class="wait">${repairText(a)}</p>`}
-    ${usage && html`<p class="used-by quiet">${usageText(usage)}</p>`}
+    ${usage && html`<p class="usage muted">${usageText(usage)}</p>`}
   `;
 }
 
@@ -188,13 +188,13 @@ function Details({ doc }) {
         ${written.slice(0, MAX_STREAMS).map(
           ([id, s]) => html`
             <${StreamLink} key=${id} id=${id}>
-              <span class="quiet"> ${count(s.length, "item")}, ${s.state}</span>
+              <span class="muted"> ${count(s.length, "item")}, ${s.state}</span>
             <//>
           `,
         )}
         ${
           written.length > MAX_STREAMS &&
-          html`<p class="quiet">and ${written.length - MAX_STREAMS} more</p>`
+          html`<p class="muted">and ${written.length - MAX_STREAMS} more</p>`
         }
       `
     }
@@ -235,10 +235,10 @@ function EventWaits({ waits }) {
     })[w.status] ?? `waiting${w.deadline ? ` until ${timestamp(w.deadline)}` : ""}`;
   return html`
     <h3>Events</h3>
-    ${waits.length > MAX_EVENTS && html`<p class="quiet">The latest ${MAX_EVENTS} waits</p>`}
+    ${waits.length > MAX_EVENTS && html`<p class="muted">The latest ${MAX_EVENTS} waits</p>`}
     ${waits.slice(-MAX_EVENTS).map(
       (w) => html`
-        <p><${EventKey} name=${w.key} /> <span class="quiet">${status(w)}</span></p>
+        <p><${EventKey} name=${w.key} /> <span class="muted">${status(w)}</span></p>
         ${w.value && html`<${Value} key=${w.eventId} value=${w.value} />`}
       `,
     )}
@@ -266,7 +266,7 @@ function RerunStep({ workspace, run, step }) {
       (error) => setProblem(errorMessage(error)),
     );
   return html`
-    <p class="again">
+    <p class="step-actions">
       <button
         onClick=${start}
         disabled=${denied !== ""}

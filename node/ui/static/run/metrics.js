@@ -170,7 +170,7 @@ export function Metrics({ run, path, model, tabs }) {
         ${
           charts.length + inProgress.length === 0 &&
           html`
-            <p class="quiet">
+            <p class="muted">
               ${
                 (points.lines.size > 0 && bars.length < points.lines.size) ||
                 (isSettled(model) && !points.complete)
@@ -188,9 +188,9 @@ export function Metrics({ run, path, model, tabs }) {
               ${inProgress.slice(0, MAX_PROGRESS_BARS).map(
                 ({ line, name, done, all }) => html`
                   <p key=${line.id}>
-                    <span>${name} <span class="quiet">step ${line.step}</span></span>
+                    <span>${name} <span class="muted">step ${line.step}</span></span>
                     <progress max=${all} value=${done} aria-label=${name}></progress>
-                    <span class="quiet">
+                    <span class="muted">
                       ${done.toLocaleString("en")} of ${all.toLocaleString("en")}
                     </span>
                   </p>
@@ -199,7 +199,7 @@ export function Metrics({ run, path, model, tabs }) {
               ${
                 inProgress.length > MAX_PROGRESS_BARS &&
                 html`
-                  <p class="quiet">
+                  <p class="muted">
                     and ${count(inProgress.length - MAX_PROGRESS_BARS, "more step")}
                   </p>
                 `
@@ -373,7 +373,7 @@ function Chart({ title, lines: allLines }) {
             `,
           )
         }
-        <span class="quiet">${hovered || caption}</span>
+        <span class="muted">${hovered || caption}</span>
       </h3>
       <div ref=${box}></div>
     </section>

@@ -73,7 +73,7 @@ function AwaitedEvents({ keys }) {
       <div>
         <h2>Waiting for ${keys.length === 1 ? "an event" : "events"}</h2>
         ${keys.slice(0, MAX_EVENT_KEYS).map((key) => html`<p key=${key}><${EventKey} name=${key} /></p>`)}
-        ${keys.length > MAX_EVENT_KEYS && html`<p class="quiet">and ${keys.length - MAX_EVENT_KEYS} more</p>`}
+        ${keys.length > MAX_EVENT_KEYS && html`<p class="muted">and ${keys.length - MAX_EVENT_KEYS} more</p>`}
       </div>
       <span class="buttons"><a class="button" href=${href("events")}>Events</a></span>
     </div>
@@ -128,19 +128,19 @@ function Answered({ answers }) {
       ${newest.slice(0, MAX_ANSWERS).map(
         (q) => html`
           <p key=${q.inputId}>
-            <time class="quiet">${timestamp(q.endedAt)}</time> ${q.endedBy || "someone"}${" "}
+            <time class="muted">${timestamp(q.endedAt)}</time> ${q.endedBy || "someone"}${" "}
             ${
               q.status === "dismissed"
                 ? "dismissed"
                 : html`answered <b>${{ true: "Yes", false: "No" }[q.answer] ?? q.answer}</b> to`
             }${" "}
-            <span class="quiet">${q.question}</span>
+            <span class="muted">${q.question}</span>
           </p>
         `,
       )}
       ${
         answers.length > MAX_ANSWERS &&
-        html`<p class="quiet">and ${count(answers.length - MAX_ANSWERS, "earlier answer")}</p>`
+        html`<p class="muted">and ${count(answers.length - MAX_ANSWERS, "earlier answer")}</p>`
       }
     </div>
   `;
@@ -178,7 +178,7 @@ function Cause({ workspace, run, step, similar, similarCount, total, model, onSe
         <h2>${title}</h2>
         ${
           error
-            ? html`<p class="quiet">${subtitle}</p>`
+            ? html`<p class="muted">${subtitle}</p>`
             : html`<p>${cancelled ? timestamp(step.to) : reason}</p>`
         }
         ${
@@ -199,7 +199,7 @@ function Cause({ workspace, run, step, similar, similarCount, total, model, onSe
           frame &&
           html`
             <pre title=${frame.file}>
-              <span class="quiet">${shortFile(frame.file)}:${frame.line}</span>  ${frame.code}
+              <span class="muted">${shortFile(frame.file)}:${frame.line}</span>  ${frame.code}
             </pre>
           `
         }

@@ -106,7 +106,7 @@ function Text({ path, text, complete }) {
     const truncated = complete && parseDelimited(text, separator, MAX_ROWS + 1)?.length > MAX_ROWS;
     return html`
       <${Cells} rows=${complete || rows.length === MAX_ROWS ? rows : rows.slice(0, -1)} />
-      ${truncated && html`<p class="quiet">Showing the first ${MAX_ROWS} rows.</p>`}
+      ${truncated && html`<p class="muted">Showing the first ${MAX_ROWS} rows.</p>`}
     `;
   }
   if (/\.(md|markdown)$/i.test(path) && complete) return html`<${Markdown} text=${text} />`;
@@ -144,17 +144,17 @@ export function Preview({ path, entry }) {
         sandbox=""
         src=${`${url}${url.includes("?") ? "&" : "?"}page`}
       ></iframe>
-      <p class="quiet">Scripts are disabled in the preview. Download the file to run them.</p>
+      <p class="muted">Scripts are disabled in the preview. Download the file to run them.</p>
     `;
   }
-  if (!content) return html`<div class="preview quiet">Loading…</div>`;
+  if (!content) return html`<div class="preview muted">Loading…</div>`;
   const { text, complete, problem } = content;
   if (problem) {
     return html`<div class="preview problem">Could not load the file: ${problem}.</div>`;
   }
   if (text === null) {
     return html`
-      <div class="preview quiet">No preview: this file is neither text nor an image.</div>
+      <div class="preview muted">No preview: this file is neither text nor an image.</div>
     `;
   }
   // Scripts and links in an SVG are inert inside <img>.
@@ -171,7 +171,7 @@ export function Preview({ path, entry }) {
       ${
         !complete &&
         html`
-          <p class="quiet">Only the beginning is shown. The full size is ${bytes(Number(size))}.</p>
+          <p class="muted">Only the beginning is shown. The full size is ${bytes(Number(size))}.</p>
         `
       }
     </div>

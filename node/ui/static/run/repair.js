@@ -165,7 +165,7 @@ export function Repair({ workspace, run, step, doc }) {
     </div>
   `;
   return html`
-    <p class="again">
+    <p class="step-actions">
       ${
         doc.arguments.length > 0 &&
         html`
@@ -209,7 +209,7 @@ export function Repair({ workspace, run, step, doc }) {
               onInput=${(event) => setNote(event.target.value)}
             />
           </div>
-          <p class="quiet">
+          <p class="muted">
             ${mode === "arguments" && "Only the arguments that you change are replaced. "}
             ${!step.finished && "The current attempt will be stopped. "}A failed workflow resumes
             afterward.

@@ -48,7 +48,7 @@ export function Streams({ workspace, model, tabs, selectedId }) {
         ${
           streams.length === 0 &&
           html`
-            <p class="quiet">
+            <p class="muted">
               ${
                 model.root.finished
                   ? "No step has written a stream."
@@ -68,16 +68,16 @@ export function Streams({ workspace, model, tabs, selectedId }) {
             >
               <span>
                 <${StateIcon} state=${s.state} /> ${s.step.name}${" "}
-                <span class="quiet">step ${s.step.number}</span>
+                <span class="muted">step ${s.step.number}</span>
               </span>
-              <span class="quiet">${s.id}</span>
+              <span class="muted">${s.id}</span>
             </button>
           `,
         )}
         ${
           streams.length > MAX_STREAMS &&
           html`
-            <p class="quiet">
+            <p class="muted">
               and ${count(streams.length - MAX_STREAMS, "more stream")} from earlier steps
             </p>
           `
@@ -120,7 +120,7 @@ export function Items({ workspace, id }) {
     resizeObserver.observe(box.current);
     return () => resizeObserver.disconnect();
   }, [Boolean(shown), pinned]);
-  if (!shown) return html`<p class=${problem ? "problem" : "quiet"}>${problem || "Loading…"}</p>`;
+  if (!shown) return html`<p class=${problem ? "problem" : "muted"}>${problem || "Loading…"}</p>`;
   const { first, items } = shown;
   const loadEarlier = () =>
     get(`${path}?before=${first}`).then(
@@ -135,12 +135,12 @@ export function Items({ workspace, id }) {
   };
   return html`
     <div class="stream">
-      <p class="facts">
+      <p class="metadata">
         <span>
           <${StateIcon} state=${newest.state} /> <b>${count(newest.length, "item")}</b>,${" "}
           ${stateLabel(newest.state)}
         </span>
-        <span class="quiet" title=${newest.writer.executionId}>
+        <span class="muted" title=${newest.writer.executionId}>
           written by ${newest.writer.target}
         </span>
       </p>
@@ -150,8 +150,8 @@ export function Items({ workspace, id }) {
         items.length > 0 &&
         newest.length > items.length &&
         html`
-          <p class="parts">
-            <span class="quiet">
+          <p class="pager">
+            <span class="muted">
               ${first.toLocaleString("en")} to ${(first + items.length - 1).toLocaleString("en")}
             </span>
             <button disabled=${first === 0} onClick=${loadEarlier}>Earlier</button>
@@ -165,7 +165,7 @@ export function Items({ workspace, id }) {
         items.length === 0 &&
         newest.state === "open" &&
         html`
-          <p class="quiet">
+          <p class="muted">
             Without a buffer, the next item is produced only when the stream is read. This page
             does not count as a reader.
           </p>

@@ -37,7 +37,7 @@ export function Timeline({ model, changed, tabs, selected, select }) {
     <div class="timeline">
       <div class="strip">
         ${tabs}
-        <span class="rows-count quiet"></span>
+        <span class="rows-count muted"></span>
         <div class="axis" aria-hidden="true"></div>
       </div>
       <div class="stage">
@@ -114,7 +114,7 @@ class View {
     element.className = "step";
     element.role = "treeitem";
     element.append(
-      ...["toggle", "state", "name", "note", "took"].map((name) => {
+      ...["toggle", "state", "name", "note", "duration"].map((name) => {
         const part = document.createElement(name === "state" ? "i" : "span");
         part.className = name;
         return part;
@@ -154,7 +154,7 @@ class View {
     const ms = this.model.elapsed(item, now.peek());
     const slow = this.model.slowdownFactor(item, ms);
     setIfChanged(elapsed, "textContent", item.from ? duration(ms) : "");
-    setIfChanged(elapsed, "className", slow ? "took slow" : "took");
+    setIfChanged(elapsed, "className", slow ? "duration slow" : "duration");
     setIfChanged(elapsed, "title", slow && `${Math.round(slow)} times as long as usual`);
   }
 

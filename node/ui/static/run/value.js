@@ -39,7 +39,7 @@ export function Value({ value: v, eager }) {
   }
   if (loaded) return loaded;
   return html`
-    <p class="blob quiet">
+    <p class="blob muted">
       ${bytes(v.size)} ${v.size <= MAX_LOAD_BYTES && html`<button onClick=${load}>Show</button>`}${" "}
       <a href=${`blobs/${v.key}`} download=${`${v.key}.json`}>Download</a>
     </p>
@@ -90,7 +90,7 @@ export function Failure({ error }) {
         library && parts.length > 1
           ? html`
             <details key=${i}>
-              <summary class="quiet">
+              <summary class="muted">
                 ${count(frames.length, "line")} in ${shortFile(frames[0].file)}
               </summary>
               ${frames.map((f, n) => html`<${Frame} key=${n} ...${f} />`)}
@@ -107,10 +107,10 @@ export function Failure({ error }) {
 const LIBRARY = /\/(site|dist)-packages\/|\/lib\/python3[.\d]*\/|^[^/]/;
 
 function Frame({ file, line, name, code }) {
-  if (!file) return html`<pre class="quiet">${name ?? code}</pre>`;
+  if (!file) return html`<pre class="muted">${name ?? code}</pre>`;
   return html`
     <pre title=${file}>
-      <span class="quiet">${shortFile(file)}:${line}${name && ` in ${name}`}</span>
+      <span class="muted">${shortFile(file)}:${line}${name && ` in ${name}`}</span>
       ${code && `\n  ${code}`}
     </pre>
   `;
@@ -164,7 +164,7 @@ function Asset({ id, asset }) {
             ${
               paths.length > MAX_FILES &&
               html`
-                <li class="quiet">
+                <li class="muted">
                   and ${count(paths.length - MAX_FILES, "more file")}:${" "}
                   <code>coflux assets download ${id}</code>
                 </li>
@@ -180,6 +180,6 @@ function Asset({ id, asset }) {
 function File({ path, entry }) {
   return html`
     <a href=${`blobs/${entry.blobKey}`} download=${path.split("/").pop()}>${path}</a>${" "}
-    <span class="quiet">${bytes(Number(entry.size))}</span>
+    <span class="muted">${bytes(Number(entry.size))}</span>
   `;
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/wire"
 )
 
-// newPart returns a part of a stream. A stop of -1 means the end of the stream.
-func newPart(start, stop, step int64) stride {
+// newStride returns a strided slice of a stream. A stop of -1 means the end of the stream.
+func newStride(start, stop, step int64) stride {
 	p := stride{Start: start, Step: step}
 	if stop >= 0 {
 		p.Stop = &stop
@@ -17,19 +17,19 @@ func newPart(start, stop, step int64) stride {
 	return p
 }
 
-func TestStreamParts(t *testing.T) {
+func TestStreamStrides(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		part stride
 		want string // the selection from the first 10 items
 	}{
-		{newPart(0, -1, 1), "[0 1 2 3 4 5 6 7 8 9]"},
-		{newPart(2, 5, 1), "[2 3 4]"},
-		{newPart(1, -1, 4), "[1 5 9]"},
-		{newPart(3, 4, 2), "[3]"},
-		{newPart(5, 5, 1), "[]"},
-		{newPart(6, 2, 1), "[]"},
-		{newPart(5, -1, math.MaxInt64), "[5]"},
+		{newStride(0, -1, 1), "[0 1 2 3 4 5 6 7 8 9]"},
+		{newStride(2, 5, 1), "[2 3 4]"},
+		{newStride(1, -1, 4), "[1 5 9]"},
+		{newStride(3, 4, 2), "[3]"},
+		{newStride(5, 5, 1), "[]"},
+		{newStride(6, 2, 1), "[]"},
+		{newStride(5, -1, math.MaxInt64), "[5]"},
 	} {
 		got := []int64{}
 		for item, more := c.part.firstFrom(0); more && item < 10; item, more = c.part.firstFrom(item + 1) {
@@ -51,10 +51,10 @@ func TestCreditFlowControl(t *testing.T) {
 	const items = 20
 	for _, buffer := range []int64{0, 1, 3, 100} {
 		for name, parts := range map[string][]stride{
-			"one reader":           {newPart(0, -1, 1)},
-			"two partitions":       {newPart(0, -1, 2), newPart(1, -1, 2)},
-			"a slow reader":        {newPart(0, -1, 1), newPart(0, -1, 7)},
-			"the tail and a slice": {newPart(15, -1, 1), newPart(0, 3, 1)},
+			"one reader":           {newStride(0, -1, 1)},
+			"two partitions":       {newStride(0, -1, 2), newStride(1, -1, 2)},
+			"a slow reader":        {newStride(0, -1, 1), newStride(0, -1, 7)},
+			"the tail and a slice": {newStride(15, -1, 1), newStride(0, 3, 1)},
 		} {
 			w, c, produced := wire.Demand[int]{}, wire.Credit{Buffer: &buffer}, int64(0)
 			allowed := c.Grant(-1)
@@ -105,7 +105,7 @@ func TestCreditFlowControl(t *testing.T) {
 	}
 }
 
-func TestReaderWants(t *testing.T) {
+func TestReaderDemand(t *testing.T) {
 	t.Parallel()
 	w := wire.Demand[string]{}
 	for _, c := range []struct {
