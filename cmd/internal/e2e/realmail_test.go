@@ -108,8 +108,8 @@ def count(mails: list[Mail]):
 	booked := func(name string) string { return `book \["` + name + `.pdf has 100 bytes"\]` }
 	runs := &runOutcomes{m: m}
 	runs.expect(booked("apple"), booked("bare"), booked("forwarded"), booked("signed"), booked("long"),
-		"book failed: RuntimeError: the mail 'huge' from .*", "book failed: RuntimeError: the mail 'broken' from .*",
-		"count 15000", "count 1000", "count failed: RuntimeError: the mail 'broken' from .*")
+		"book failed: RuntimeError: the email 'huge' from .*", "book failed: RuntimeError: the email 'broken' from .*",
+		"count 15000", "count 1000", "count failed: RuntimeError: the email 'broken' from .*")
 
 	m.killDuringPoll(func() { mailScript(s, "send", "INBOX", "during") })
 	runs.expect(booked("during"))

@@ -203,7 +203,7 @@ class _Progress:
             self.uid, self.skip_to = 0, min(self.uid, folder.last_uid())
         elif state["mailbox"] != self.mailbox:
             log_warning(
-                "the folder or its UIDVALIDITY has changed: the folder is rescanned, and only unseen"
+                "the folder or its UIDVALIDITY has changed: the folder is rescanned, and only unknown"
                 " emails start runs"
             )
             folder_changed = state["mailbox"][:2] != self.mailbox[:2]

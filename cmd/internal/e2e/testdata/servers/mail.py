@@ -127,10 +127,10 @@ class MailboxTest(unittest.TestCase):
             ({"host": "127.0.0.1"}, "is not trusted: IP address mismatch"),
             ({"ca_file": f"{DIRECTORY}/missing.pem"}, "missing.pem cannot be read"),
             ({"port": int(PORT) + 1}, "Check host, port and starttls"),
-            ({"password_secret": "OTHER_PASSWORD"}, "refused the login of invoices"),
+            ({"password_secret": "OTHER_PASSWORD"}, "refused the login for invoices"),
             (
                 {"password_secret": None, "oauth_token": lambda: "expired"},
-                "refused the login of invoices",
+                "refused the login for invoices",
             ),
             ({"folder": "Missing"}, "the folder Missing cannot be opened"),
         ]:
