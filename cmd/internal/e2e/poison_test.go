@@ -65,8 +65,18 @@ func TestDeploymentThatKillsNodes(t *testing.T) {
 		t.Fatal("another node has also exited")
 	}
 	expectVersion("one")
+	// The node reports the crash in its manifest. An extra module shows when gossip has replaced
+	// the manifest of its previous process.
+	m.write("restarted.py", "from coflux import workflow\n\n@workflow()\ndef noop(): ...\n")
+	first.args = append(first.args, "--repo", "restarted")
 	first.start()
 	m.ready()
+	await(t, waitTimeout, func() string {
+		if out, err := m.coflux(second, "nodes", "-o", "json"); err != nil || !strings.Contains(out, `"restarted"`) {
+			return "n2 has not received the new manifest of n1: " + out
+		}
+		return ""
+	})
 	if _, err = m.coflux(second, "deploy", dir); err == nil || !strings.Contains(err.Error(), "node n1 died while importing this code") {
 		t.Errorf("the second deploy: %v", err)
 	}
