@@ -300,12 +300,13 @@ func TestUnavailableStoreBlocksNothing(t *testing.T) {
 	}
 }
 
-// The blob of a state is kept while the value or its history refers to it.
-func TestStateKeepsItsBlobs(t *testing.T) {
-	t.Parallel()
+// startNodeWithBlob starts a node with a workspace, and stores a value as a blob. It also returns a
+// function that decides a request, or fails the test.
+func startNodeWithBlob(t *testing.T) (*Node, func(scheduler.Request) scheduler.Answer, string, state.Value) {
+	t.Helper()
 	n := startNode(t, "a", func(*Config) {})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	t.Cleanup(cancel)
 	decide := func(r scheduler.Request) scheduler.Answer {
 		t.Helper()
 		reply, err := decideWithRetry(ctx, n, r)
@@ -319,14 +320,22 @@ func TestStateKeepsItsBlobs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	decide(&scheduler.SetVariable{Workspace: workspace, Name: "a", Value: state.Value{BlobKey: key, Size: size}})
+	return n, decide, workspace, state.Value{BlobKey: key, Size: size}
+}
+
+// The blob of a state is kept while the value or its history refers to it.
+func TestStateKeepsItsBlobs(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	n, decide, workspace, value := startNodeWithBlob(t)
+	decide(&scheduler.SetVariable{Workspace: workspace, Name: "a", Value: value})
 	const versions = 20
 	for changes := range versions + 1 {
 		n.local.Age(blob.Lease)
 		if _, err := n.blobJobs.CollectOnce(ctx); err != nil {
 			t.Fatal(err)
 		}
-		if has, err := n.local.Has(ctx, key); has != (changes < versions) || err != nil {
+		if has, err := n.local.Has(ctx, value.BlobKey); has != (changes < versions) || err != nil {
 			t.Fatalf("after %d further changes, the blob exists: %t, %v", changes, has, err)
 		}
 		decide(&scheduler.SetVariable{Workspace: workspace, Name: "a", Value: state.Value{Data: []byte("1")}})
@@ -336,33 +345,19 @@ func TestStateKeepsItsBlobs(t *testing.T) {
 // The blob of an event is kept while the event is in its queue.
 func TestPendingEventKeepsItsBlob(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, "a", func(*Config) {})
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	decide := func(r scheduler.Request) scheduler.Answer {
-		t.Helper()
-		reply, err := decideWithRetry(ctx, n, r)
-		if err != nil || reply.Err != nil {
-			t.Fatal(err, reply.Err)
-		}
-		return reply.Answer
-	}
-	workspace := decide(&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}).WorkspaceID
-	key, size, err := n.blobs.Put(ctx, bytes.NewReader([]byte(`"a large value"`)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	ctx := t.Context()
+	n, decide, workspace, value := startNodeWithBlob(t)
 	expectBlob := func(want bool) {
 		t.Helper()
 		n.local.Age(blob.Lease)
 		if _, err := n.blobJobs.CollectOnce(ctx); err != nil {
 			t.Fatal(err)
 		}
-		if has, err := n.local.Has(ctx, key); has != want || err != nil {
+		if has, err := n.local.Has(ctx, value.BlobKey); has != want || err != nil {
 			t.Fatalf("the blob exists: %t, %v; want %t", has, err, want)
 		}
 	}
-	event := decide(&scheduler.SendEvent{RequestID: ulid.Make().String(), Workspace: workspace, Key: "k", Value: state.Value{BlobKey: key, Size: size}}).Event
+	event := decide(&scheduler.SendEvent{RequestID: ulid.Make().String(), Workspace: workspace, Key: "k", Value: value}).Event
 	expectBlob(true)
 	decide(&scheduler.DeleteEvent{RequestID: ulid.Make().String(), Workspace: workspace, Event: event})
 	expectBlob(false)
