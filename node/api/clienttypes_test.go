@@ -49,9 +49,14 @@ func TestClientTypesMatchServerTypes(t *testing.T) {
 // jsonFieldNames returns the names in the json tags of a struct, including embedded structs.
 func jsonFieldNames(doc any) (names []string) {
 	for _, f := range reflect.VisibleFields(reflect.TypeOf(doc)) {
-		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
+		if name := jsonName(f); name != "" {
 			names = append(names, name)
 		}
 	}
 	return names
+}
+
+func jsonName(f reflect.StructField) string {
+	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	return name
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/apitype"
-	"github.com/coflux-mesh/coflux/node/internal/fields"
 	"github.com/coflux-mesh/coflux/node/storage/archive"
 	"github.com/coflux-mesh/coflux/node/telemetry/costs"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -35,21 +34,18 @@ func (s *Server) costsCSV(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// sumCosts aggregates the resource usage of the runs that a request selects. rows is the default
-// row limit.
-func (s *Server) sumCosts(w http.ResponseWriter, r *http.Request, rows int64) (doc apitype.Costs, err error) {
-	filter, err := parseRunFilter(r)
+// sumCosts aggregates the resource usage of the runs that a request selects.
+func (s *Server) sumCosts(w http.ResponseWriter, r *http.Request, defaultRows int64) (doc apitype.Costs, err error) {
+	var params apitype.CostsQuery
+	filter, err := parseRunQuery(r, &params)
 	if err != nil {
 		return doc, err
 	}
-	if rows, err = fields.IntParam(r.URL.Query(), "limit", rows, 1, math.MaxInt32); err != nil {
-		return doc, err
-	}
-	sum, err := costs.NewSum(cmp.Or(r.URL.Query().Get("by"), "workflow"))
+	sum, err := costs.NewSum(cmp.Or(params.By, "workflow"))
 	if err != nil {
 		return doc, invalid("by", "invalid", err.Error())
 	}
-	id := r.URL.Query().Get("runId")
+	id, rows := params.RunID, int(cmp.Or(params.Limit, defaultRows))
 	snap, err := s.readRuns(w, r, filter.workspace, id)
 	if err != nil {
 		return doc, err
@@ -58,7 +54,7 @@ func (s *Server) sumCosts(w http.ResponseWriter, r *http.Request, rows int64) (d
 	if id == "" {
 		filter.since = cmp.Or(filter.since, until-defaultCostsPeriod.Milliseconds())
 		err = s.addRuns(r.Context(), snap.View, filter, sum)
-		return sum.Document(filter.since, until, int(rows)), err
+		return sum.Document(filter.since, until, rows), err
 	}
 	v, err := s.Archive.WithRun(r.Context(), snap.View, id)
 	if err != nil {
@@ -69,7 +65,7 @@ func (s *Server) sumCosts(w http.ResponseWriter, r *http.Request, rows int64) (d
 		return doc, runNotFound(v, filter.workspace, id)
 	}
 	sum.Add(withCosts(v, run.Run))
-	return sum.Document(run.CreatedAt, until, int(rows)), nil
+	return sum.Document(run.CreatedAt, until, rows), nil
 }
 
 func (s *Server) addRuns(ctx context.Context, v *state.View, filter runFilter, sum *costs.Sum) error {

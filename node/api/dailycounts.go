@@ -30,12 +30,9 @@ func dayBefore(now time.Time, daysAgo int) time.Time {
 
 // days counts runs per calendar day in a time zone.
 func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) {
-	filter, err := parseRunFilter(r)
-	if err != nil {
-		return nil, err
-	}
 	var params apitype.DaysQuery
-	if err := fields.DecodeQuery(r.URL.Query(), &params); err != nil {
+	filter, err := parseRunQuery(r, &params)
+	if err != nil {
 		return nil, err
 	}
 	zone, err := timezones.Load(cmp.Or(params.Timezone, "UTC"))

@@ -52,13 +52,9 @@ func isUserFacing(e *state.Error, module string) bool {
 	return e.Type == "builtins.ValueError" || strings.HasPrefix(e.Type, top+".")
 }
 
-// loadDeskRun builds the document for the caller's run named in the request. Warnings require a log
-// search, so they are optional.
-func (s *Server) loadDeskRun(w http.ResponseWriter, r *http.Request, withWarnings bool) (doc apitype.DeskResult, err error) {
-	id, err := fields.RequiredParam(r.URL.Query(), "runId")
-	if err != nil {
-		return doc, err
-	}
+// loadDeskRun builds the document for one of the caller's runs. Warnings require a log search, so
+// they are optional.
+func (s *Server) loadDeskRun(w http.ResponseWriter, r *http.Request, id string, withWarnings bool) (doc apitype.DeskResult, err error) {
 	v, row, err := s.ownRun(w, r, id)
 	if err != nil {
 		return doc, err
@@ -126,8 +122,8 @@ func (s *Server) deskValue(ctx context.Context, v *state.View, in *state.Value) 
 	return doc, nil
 }
 
-func (s *Server) deskRun(w http.ResponseWriter, r *http.Request) (*apitype.DeskResult, error) {
-	doc, err := s.loadDeskRun(w, r, true)
+func (s *Server) deskRun(w http.ResponseWriter, r *http.Request, params *apitype.DeskRunRequest) (*apitype.DeskResult, error) {
+	doc, err := s.loadDeskRun(w, r, params.RunID, true)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +132,11 @@ func (s *Server) deskRun(w http.ResponseWriter, r *http.Request) (*apitype.DeskR
 
 // deskFile serves a blob that appears in the document of one of the caller's runs.
 func (s *Server) deskFile(w http.ResponseWriter, r *http.Request) error {
-	doc, err := s.loadDeskRun(w, r, false)
+	id, err := fields.RequiredParam(r.URL.Query(), "runId")
+	if err != nil {
+		return err
+	}
+	doc, err := s.loadDeskRun(w, r, id, false)
 	if err != nil {
 		return err
 	}

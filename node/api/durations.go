@@ -31,7 +31,7 @@ func (s *Server) typicalDurations(w http.ResponseWriter, r *http.Request) (*dura
 	if _, err := fields.RequiredParam(r.URL.Query(), "workflow"); err != nil {
 		return nil, err
 	}
-	filter, err := parseRunFilter(r)
+	filter, err := parseRunFilter(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}

@@ -46,16 +46,24 @@ func (s entrySource) Query(ctx context.Context, q journal.Query) (journal.Page, 
 	return s.Entries.Query(ctx, q)
 }
 
+// newJournalQuery returns the query for the entries of a run that match a filter.
+func newJournalQuery(run string, f apitype.EntryFilter) journal.Query {
+	return journal.Query{RunID: run, ExecutionID: f.Execution, Workspaces: splitCommas(f.Workspaces), From: f.From, After: journal.Cursor(f.After)}
+}
+
 // searchTimeout limits a journal search. It is shorter than the client's timeout.
 const searchTimeout = 10 * time.Second
 
 // entries serves or streams the log lines or metric points of a run's executions. A search checks
 // the request's context on each line, and stops when it is done.
-func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query, source entrySource) error {
+func (s *Server) entries(w http.ResponseWriter, r *http.Request, q journal.Query, streamCursor string, source entrySource) error {
 	if err := s.authorizeQuery(r, &q); err != nil {
 		return err
 	}
 	if wantsStream(r) {
+		// A stream ignores "after", as in Coflux 0.11. Our clients use "cursor" to resume after a
+		// broken connection.
+		q.After = journal.Cursor(streamCursor)
 		return s.streamEntries(w, r, q, source)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), searchTimeout)
@@ -115,9 +123,7 @@ func (s *Server) streamEntries(w http.ResponseWriter, r *http.Request, q journal
 	defer done()
 	signal, cancel := source.Signal(q.RunID) // subscribe before the first query, to miss nothing
 	defer cancel()
-	// A stream ignores "after", as in Coflux 0.11. Our clients use "cursor" to resume after a
-	// broken connection.
-	q.After, q.Bytes = journal.Cursor(r.URL.Query().Get("cursor")), eventBytes
+	q.Bytes = eventBytes
 	page, err := source.Query(ctx, q)
 	if err != nil {
 		return err

@@ -41,22 +41,21 @@ type logEntry struct {
 
 // logs serves or streams the log lines of a run.
 func (s *Server) logs(w http.ResponseWriter, r *http.Request) error {
-	q, err := logQuery(r)
+	params, q, err := parseLogsQuery(r)
 	if err != nil {
 		return err
 	}
-	return s.entries(w, r, q, s.logLines(r))
+	return s.entries(w, r, q, params.Cursor, s.logLines(params.Steps))
 }
 
-// logLines returns the source of the requested log lines, restricted to certain steps if the
-// request names them.
-func (s *Server) logLines(r *http.Request) entrySource {
+// logLines returns the source of log lines, restricted to the selected steps unless steps is empty.
+func (s *Server) logLines(steps string) entrySource {
 	source := entrySource{Entries: s.Logs,
 		encode: func(entries []journal.Entry) any { return newLogEntries(entries) },
 		page: func(entries any, cursor *string, page journal.Page) any {
 			return newLogsPage(entries.([]logEntry), cursor, page)
 		}}
-	if steps := r.URL.Query().Get("steps"); steps != "" {
+	if steps != "" {
 		source.narrow = func(ctx context.Context, q *journal.Query) (err error) {
 			q.Steps, err = s.stepSubtree(ctx, q.RunID, steps)
 			return err
@@ -97,54 +96,27 @@ func (s *Server) postLogs(w http.ResponseWriter, r *http.Request, b *fields.Obje
 	return &apitype.OKResponse{OK: true}, nil
 }
 
-func logQuery(r *http.Request) (q journal.Query, err error) {
-	values := r.URL.Query()
-	q.RunID, q.ExecutionID = values.Get("run"), values.Get("execution")
-	if q.RunID == "" {
-		return q, &apitype.Error{Code: apitype.CodeRunRequired, Message: "the query does not specify a run", Hint: "pass the run's id with ?run="}
-	}
-	if !fields.PlainText.MatchString(q.RunID) {
-		return q, notFound("run", q.RunID)
-	}
-	q.Workspaces = splitCommas(values.Get("workspaces"))
-	q.After = journal.Cursor(values.Get("after"))
-	q.Grep = values.Get("grep")
-	level, err := fields.IntParam(r.URL.Query(), "level", 0, 0, 5)
-	if err != nil {
-		return q, err
-	}
-	q.Level = int(level)
-	if q.From, err = fields.IntParam(r.URL.Query(), "from", 0, 0, 1<<53); err != nil {
-		return q, err
-	}
-	return q, parseTailQuery(r, &q)
-}
-
-// parseTailQuery parses the parameters of a request that reads backward from the end of the log.
-// The "patience" parameter is a timeout in milliseconds.
-func parseTailQuery(r *http.Request, q *journal.Query) error {
-	last, err := fields.IntParam(r.URL.Query(), "last", 0, 1, journal.MaxPage)
-	if err != nil {
-		return err
-	}
-	if q.Until, err = fields.IntParam(r.URL.Query(), "until", 0, 0, 1<<53); err != nil {
-		return err
-	}
-	timeoutMs, err := fields.IntParam(r.URL.Query(), "patience", 0, 1, searchTimeout.Milliseconds())
-	if err != nil {
-		return err
-	}
-	q.Timeout = time.Duration(timeoutMs) * time.Millisecond
-	before := r.URL.Query().Get("before")
+// parseLogsQuery returns the parameters of a request for log lines, and the journal query for them.
+func parseLogsQuery(r *http.Request) (params apitype.LogsQuery, q journal.Query, err error) {
+	err = fields.DecodeQuery(r.URL.Query(), &params, "level", "from", "last")
 	switch {
-	case last > 0 && q.After != "":
-		return invalid("after", "invalid", "parameters after and last cannot be combined: omit one of them, or use before instead of after")
-	case last == 0 && before != "":
-		return invalid("last", "required", "parameter before requires parameter last, the number of lines to read backward")
-	case last > 0:
-		q.Backward, q.Limit, q.After = true, int(last), journal.Cursor(before)
+	case params.Run == "":
+		err = &apitype.Error{Code: apitype.CodeRunRequired, Message: "the query does not specify a run", Hint: "pass the run's id with ?run="}
+	case !fields.PlainText.MatchString(params.Run):
+		err = notFound("run", params.Run)
+	case err != nil:
+	case params.Last > 0 && params.After != "":
+		err = invalid("after", "invalid", "parameters after and last cannot be combined: omit one of them, or use before instead of after")
+	case params.Last == 0 && params.Before != "":
+		err = invalid("last", "required", "parameter before requires parameter last, the number of lines to read backward")
 	}
-	return nil
+	q = newJournalQuery(params.Run, params.EntryFilter)
+	q.Level, q.Grep, q.Until = int(params.Level), params.Grep, params.Until
+	q.Timeout = time.Duration(params.Patience) * time.Millisecond
+	if params.Last > 0 {
+		q.Backward, q.Limit, q.After = true, int(params.Last), journal.Cursor(params.Before)
+	}
+	return params, q, err
 }
 
 func newLogEntries(entries []journal.Entry) []logEntry {

@@ -20,7 +20,7 @@ var levelNames = []string{"debug", "stdout", "info", "stderr", "warning", "error
 // logText serves the log of a run as a text file, page by page. If it cannot finish, it aborts the
 // connection so that the client detects the truncation.
 func (s *Server) logText(w http.ResponseWriter, r *http.Request) error {
-	q, err := logQuery(r)
+	params, q, err := parseLogsQuery(r)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (s *Server) logText(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer done()
-	source := s.logLines(r)
+	source := s.logLines(params.Steps)
 	page, err := source.Query(ctx, q)
 	if err != nil {
 		return err

@@ -33,38 +33,37 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) error {
 		s.Prometheus.ServeHTTP(w, r)
 		return nil
 	}
-	q, err := metricQuery(r)
+	params, q, err := parseMetricsQuery(r)
 	if err != nil {
 		return err
 	}
-	return s.entries(w, r, q, entrySource{Entries: s.Metrics,
+	return s.entries(w, r, q, params.Cursor, entrySource{Entries: s.Metrics,
 		encode: func(entries []journal.Entry) any { return newMetricEntries(entries) },
 		page: func(entries any, cursor *string, _ journal.Page) any {
 			return apitype.MetricPage{Metrics: entries.([]apitype.MetricPoint), Cursor: cursor}
 		}})
 }
 
-// metricQuery parses the query parameters. An execution id implies its run.
-func metricQuery(r *http.Request) (q journal.Query, err error) {
-	values := r.URL.Query()
-	q.RunID, q.ExecutionID, q.Kind = values.Get("run"), values.Get("execution"), journal.Points
+// parseMetricsQuery returns the parameters of a request for points, and the journal query for them.
+// An execution id implies its run.
+func parseMetricsQuery(r *http.Request) (params apitype.MetricsQuery, q journal.Query, err error) {
+	err = fields.DecodeQuery(r.URL.Query(), &params)
+	q = newJournalQuery(params.Run, params.EntryFilter)
+	q.Kind, q.Keys = journal.Points, splitCommas(params.Keys)
 	if q.RunID == "" && q.ExecutionID == "" {
-		return q, &apitype.Error{Code: apitype.CodeRunOrExecution, Message: "the query specifies neither a run nor an execution", Hint: "pass an id with ?run= or ?execution="}
+		return params, q, &apitype.Error{Code: apitype.CodeRunOrExecution, Message: "the query specifies neither a run nor an execution", Hint: "pass an id with ?run= or ?execution="}
 	}
 	if q.ExecutionID != "" {
 		id, ok := state.ParseExecutionID(q.ExecutionID)
 		if !ok {
-			return q, notFound("execution", q.ExecutionID)
+			return params, q, notFound("execution", q.ExecutionID)
 		}
 		q.RunID = id.Run
 	}
 	if !fields.PlainText.MatchString(q.RunID) {
-		return q, notFound("run", q.RunID)
+		return params, q, notFound("run", q.RunID)
 	}
-	q.Workspaces, q.Keys = splitCommas(values.Get("workspaces")), splitCommas(values.Get("keys"))
-	q.After = journal.Cursor(values.Get("after"))
-	q.From, err = fields.IntParam(r.URL.Query(), "from", 0, 0, 1<<53)
-	return q, err
+	return params, q, err
 }
 
 // newMetricEntries returns the points of a response, sorted by their position on the x axis.

@@ -129,7 +129,7 @@ func TestFieldsAreDescribed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	readPattern := regexp.MustCompile(`\b(?:b\.(?:RequiredString|String|Field|Has|Millis)\(|Param\(r\.URL\.Query\(\), |(?:values|Query\(\))\.Get\()"(\w+)"`)
+	readPattern := regexp.MustCompile(`\b(?:b\.(?:RequiredString|String|Field|Has|Millis)\(|Param\((?:query|r\.URL\.Query\(\)), |Query\(\)\.Get\()"(\w+)"`)
 	found := 0
 	for _, file := range files {
 		source, err := os.ReadFile(file)

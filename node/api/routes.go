@@ -274,9 +274,8 @@ var sections = []section{
 			withNotes("The roles desk:GROUP and link:MODULE/NAME allow only the requests in this section and upload_file. The submit role allows them for all workflows."),
 		callUnchecked("/api/desk/start", permDesk, (*Server).startAtDesk,
 			"start a run that belongs to the caller"),
-		get("/api/desk/run", permDesk, (*Server).deskRun,
-			"the status of one of the caller's runs, with its arguments and result").
-			withQuery(apitype.DeskRunRequest{}),
+		getQuery("/api/desk/run", permDesk, (*Server).deskRun,
+			"the status of one of the caller's runs, with its arguments and result"),
 		raw("GET", "/api/desk/file", permDesk, (*Server).deskFile,
 			"a file in the arguments or result of one of the caller's runs").
 			withQuery(apitype.DeskFileQuery{}).withReply(content("application/octet-stream")),

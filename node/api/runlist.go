@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,11 +20,9 @@ import (
 )
 
 const (
-	// maxRuns is the maximum page size of a run list.
-	maxRuns = 500
-	// maxHours is the maximum number of hours for which runs are counted.
-	maxHours = 7 * 24
-	hour     = 60 * 60 * 1000
+	// defaultRunsLimit is the default page size of a run list.
+	defaultRunsLimit = 50
+	hour             = 60 * 60 * 1000
 )
 
 // Run statuses. In a filter, failed also matches abandoned runs.
@@ -77,12 +76,25 @@ func (f *runFilter) live(v *state.View) func(yield func(*state.Run) bool) {
 	}
 }
 
-// parseRunFilter parses the query parameters that select runs.
-func parseRunFilter(r *http.Request) (f runFilter, err error) {
-	if f.workspace, err = fields.RequiredParam(r.URL.Query(), "workspaceId"); err != nil {
+// parseRunQuery parses the query of a route that selects runs. It returns the filter, and decodes
+// the route's own parameters into params. Errors in the filter are reported first.
+func parseRunQuery(r *http.Request, params any) (runFilter, error) {
+	query := r.URL.Query()
+	filter, err := parseRunFilter(query)
+	if err != nil {
+		return filter, err
+	}
+	return filter, fields.DecodeQuery(query, params)
+}
+
+// parseRunFilter parses the workspace and the [apitype.RunFilter] of a query.
+func parseRunFilter(query url.Values) (f runFilter, err error) {
+	if f.workspace, err = fields.RequiredParam(query, "workspaceId"); err != nil {
 		return f, err
 	}
-	if text := r.URL.Query().Get("status"); text != "" {
+	var params apitype.RunFilter
+	rangeErr := fields.DecodeQuery(query, &params)
+	if text := params.Status; text != "" {
 		for status := range strings.SplitSeq(text, ",") {
 			if !slices.Contains(statusNames, status) {
 				return f, invalid("status", "invalid", "unknown status "+fields.Quote(status)+": use one or more of "+strings.Join(statusNames, ","))
@@ -93,7 +105,7 @@ func parseRunFilter(r *http.Request) (f runFilter, err error) {
 			}
 		}
 	}
-	if text := r.URL.Query().Get("workflow"); text != "" {
+	if text := params.Workflow; text != "" {
 		module, target, found := strings.Cut(text, "/")
 		if !found {
 			module, target = "", text
@@ -103,54 +115,39 @@ func parseRunFilter(r *http.Request) (f runFilter, err error) {
 		}
 		f.module, f.target = module, target
 	}
-	if f.search, err = archive.ParseSearch(r.URL.Query().Get("search")); err != nil {
+	if f.search, err = archive.ParseSearch(params.Search); err != nil {
 		return f, invalid("search", "invalid", err.Error())
 	}
-	if f.since, err = fields.IntParam(r.URL.Query(), "since", 0, 0, maxTime); err != nil {
-		return f, err
+	f.since = params.Since
+	f.before, f.beforeID, err = parseRunsCursor(params.Before)
+	if params.Until > 0 && (f.before == 0 || params.Until < f.before) {
+		f.before, f.beforeID = params.Until, ""
 	}
-	until, err := fields.IntParam(r.URL.Query(), "until", 0, 0, maxTime)
-	if err != nil {
-		return f, err
-	}
-	f.before, f.beforeID, err = parseRunsCursor(r.URL.Query().Get("before"))
-	if until > 0 && (f.before == 0 || until < f.before) {
-		f.before, f.beforeID = until, ""
-	}
-	return f, err
+	return f, cmp.Or(rangeErr, err)
 }
 
-// maxTime is the latest timestamp that a parameter accepts, in the year 5138.
-const maxTime = 100_000_000_000_000
-
 func (s *Server) listRuns(w http.ResponseWriter, r *http.Request) (*apitype.RunPage, error) {
-	filter, err := parseRunFilter(r)
+	var params apitype.RunsQuery
+	filter, err := parseRunQuery(r, &params)
 	if err != nil {
 		return nil, err
 	}
-	limit, err := fields.IntParam(r.URL.Query(), "limit", 50, 1, maxRuns)
-	if err != nil {
-		return nil, err
-	}
-	hours, err := fields.IntParam(r.URL.Query(), "hours", 0, 0, maxHours)
-	if err != nil {
-		return nil, err
-	}
+	limit := int(cmp.Or(params.Limit, defaultRunsLimit))
 	snap, err := s.readWorkspace(w, r, filter.workspace)
 	if err != nil {
 		return nil, err
 	}
 	var archived []archive.Run
-	if q, ok := filter.query(int(limit) + 1); ok {
+	if q, ok := filter.query(limit + 1); ok {
 		if archived, err = s.Archive.List(r.Context(), snap.View, q); err != nil {
 			return nil, err
 		}
 	}
 	waiting := newWaitingRuns(snap.View, filter.workspace)
-	page := newRunsPage(snap.View, filter, int(limit), archived, waiting)
+	page := newRunsPage(snap.View, filter, limit, archived, waiting)
 	page.Searched = r.URL.Query().Has("search")
-	if hours > 0 {
-		if page.Hours, err = s.countHours(r.Context(), snap.View, filter, int(hours), waiting); err != nil {
+	if params.Hours > 0 {
+		if page.Hours, err = s.countHours(r.Context(), snap.View, filter, int(params.Hours), waiting); err != nil {
 			return nil, err
 		}
 	}

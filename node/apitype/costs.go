@@ -99,20 +99,6 @@ func escapeCell(text string) string {
 	return b.String()
 }
 
-// CostsQuery is the query of GET /api/costs and GET /api/costs.csv.
-type CostsQuery struct {
-	WorkspaceID string `json:"workspaceId"`
-	By          string `json:"by,omitempty"`       // workflow, task, run, person, node, label, or label:NAME; default workflow
-	RunID       string `json:"runId,omitempty"`    // only this run, regardless of the other filters
-	Since       int64  `json:"since,omitempty"`    // only runs created at or after this time, ms; defaults to 30 days before until
-	Until       int64  `json:"until,omitempty"`    // only runs created before this time
-	Workflow    string `json:"workflow,omitempty"` // workflow, status and search work as for /api/runs
-	Status      string `json:"status,omitempty"`
-	Search      string `json:"search,omitempty"`
-	Limit       int    `json:"limit,omitempty"` // maximum number of rows; default 100, or unlimited for the CSV file
-	ReadQuery
-}
-
 // ForgetMemoryRequest is the body of POST /api/forget_memory.
 type ForgetMemoryRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`

@@ -28,33 +28,34 @@ type LogsQuery struct {
 	Run string `json:"run"`
 	EntryFilter
 	LineFilter
-	Last     int    `json:"last,omitempty"`     // return the last N lines, at most 1000, instead of the first; they are in chronological order
-	Before   string `json:"before,omitempty"`   // with last: the value of "earlier" in a page, to fetch the preceding lines
-	Patience int    `json:"patience,omitempty"` // search timeout in ms, at most 10000, after which a search returns its results and progress so far instead of an error
+	Last     int64  `json:"last,omitempty" range:"1,1000"`      // return the last N lines, at most 1000, instead of the first; they are in chronological order
+	Before   string `json:"before,omitempty"`                   // with last: the value of "earlier" in a page, to fetch the preceding lines
+	Patience int64  `json:"patience,omitempty" range:"1,10000"` // search timeout in ms, at most 10000, after which a search returns its results and progress so far instead of an error
 }
 
-// LogTextQuery is the query of GET /logs/text.
+// LogTextQuery is the query of GET /logs/text. The route parses a LogsQuery, but documents only the
+// parameters that are not about paging. TestPartialQueriesMatch checks that they agree.
 type LogTextQuery struct {
 	Run string `json:"run"`
 	LineFilter
-	Execution  string `json:"execution,omitempty"`  // only lines of this execution or step
-	Workspaces string `json:"workspaces,omitempty"` // only lines of these workspaces: comma-separated ids
-	From       int    `json:"from,omitempty"`       // only lines stored from this time on, ms since 1970
+	Execution  string `json:"execution,omitempty"`                       // only lines of this execution or step
+	Workspaces string `json:"workspaces,omitempty"`                      // only lines of these workspaces: comma-separated ids
+	From       int64  `json:"from,omitempty" range:"0,9007199254740992"` // only lines stored from this time on, ms since 1970
 }
 
 // LineFilter selects log lines.
 type LineFilter struct {
-	Level int    `json:"level,omitempty"` // only lines of this level or above: 0 debug, 1 stdout, 2 info, 3 stderr, 4 warning, 5 error
-	Grep  string `json:"grep,omitempty"`  // only lines that match this regular expression (RE2), with or without their color codes
-	Steps string `json:"steps,omitempty"` // only lines of the step with this number and its descendants; NUMBER/MODULE/TARGET selects only its calls to one target, and their descendants; FIRST-LAST/MODULE/TARGET selects a target's steps in that range of numbers, and their descendants (LAST is optional, commas separate several ranges, and TARGET may be *); `A > B` applies selector B to the direct calls of the steps that A selects
-	Until int    `json:"until,omitempty"` // only lines stored before this time, ms since 1970
+	Level int64  `json:"level,omitempty" range:"0,5"`                // only lines of this level or above: 0 debug, 1 stdout, 2 info, 3 stderr, 4 warning, 5 error
+	Grep  string `json:"grep,omitempty"`                             // only lines that match this regular expression (RE2), with or without their color codes
+	Steps string `json:"steps,omitempty"`                            // only lines of the step with this number and its descendants; NUMBER/MODULE/TARGET selects only its calls to one target, and their descendants; FIRST-LAST/MODULE/TARGET selects a target's steps in that range of numbers, and their descendants (LAST is optional, commas separate several ranges, and TARGET may be *); `A > B` applies selector B to the direct calls of the steps that A selects
+	Until int64  `json:"until,omitempty" range:"0,9007199254740992"` // only lines stored before this time, ms since 1970
 }
 
 // EntryFilter selects log lines or metric points.
 type EntryFilter struct {
-	Execution  string `json:"execution,omitempty"`  // only entries of this execution or step
-	Workspaces string `json:"workspaces,omitempty"` // only entries of these workspaces: comma-separated ids
-	From       int    `json:"from,omitempty"`       // only entries stored from this time on, ms since 1970
-	After      string `json:"after,omitempty"`      // cursor of an earlier page to continue after
-	Cursor     string `json:"cursor,omitempty"`     // like after, for a stream: the cursor field of the last event
+	Execution  string `json:"execution,omitempty"`                       // only entries of this execution or step
+	Workspaces string `json:"workspaces,omitempty"`                      // only entries of these workspaces: comma-separated ids
+	From       int64  `json:"from,omitempty" range:"0,9007199254740992"` // only entries stored from this time on, ms since 1970
+	After      string `json:"after,omitempty"`                           // cursor of an earlier page to continue after
+	Cursor     string `json:"cursor,omitempty"`                          // like after, for a stream: the cursor field of the last event
 }

@@ -24,24 +24,6 @@ type RerunStepRequest struct {
 	Idempotent
 }
 
-// RunsQuery is the query of GET /api/runs.
-type RunsQuery struct {
-	WorkspaceID string `json:"workspaceId"`
-	Limit       int    `json:"limit,omitempty"`  // 1 to 500; default 50
-	Before      string `json:"before,omitempty"` // cursor of an earlier page to continue after
-	// One or more of these, separated by commas: queued, running, waiting (for a user), completed,
-	// failed (includes abandoned runs), cancelled, abandoned.
-	Status   string `json:"status,omitempty"`
-	Workflow string `json:"workflow,omitempty"` // module/name, or the name alone
-	Since    int64  `json:"since,omitempty"`    // only runs created at or after this time, ms
-	Until    int64  `json:"until,omitempty"`    // only runs created before this time, ms
-	Search   string `json:"search,omitempty"`   // words that must appear in ids, arguments, errors or question titles. by:ann, node:alpha and schedule:nightly select by who started a run and where it ran. Quotes group "two words"
-	// Also count the runs of this many recent hours by status, at most 168. Of the other
-	// parameters, only workflow affects the counts.
-	Hours int `json:"hours,omitempty"`
-	ReadQuery
-}
-
 // AwaitRunQuery is the query of GET /api/await_run.
 type AwaitRunQuery struct {
 	WorkspaceID string `json:"workspaceId"`
@@ -56,20 +38,6 @@ type WhyQuery struct {
 	RunID       string `json:"runId"`
 	Step        int64  `json:"step,omitempty" range:"1,1073741824" default:"1"` // defaults to the whole run
 	ReadQuery
-}
-
-// UsualQuery is the query of GET /api/usual.
-type UsualQuery struct {
-	WorkspaceID string `json:"workspaceId"`
-	Workflow    string `json:"workflow"` // workflow name, or module/name
-}
-
-// DaysQuery is the query of GET /api/days.
-type DaysQuery struct {
-	WorkspaceID string `json:"workspaceId"`
-	Workflow    string `json:"workflow,omitempty"`                       // workflow name, or module/name
-	Days        int64  `json:"days,omitempty" range:"1,90" default:"30"` // 1 to 90; default 30
-	Timezone    string `json:"timezone,omitempty"`                       // for example Europe/Berlin; default UTC
 }
 
 // TraceQuery is the query of GET /api/trace.

@@ -104,7 +104,7 @@ var allowedImports = map[string][]string{
 	// Validates workflow definitions.
 	"node/code/definition": {"consensus/state", "node/apitype", "node/internal/fields", "node/storage/filescan", "node/value/schema", "scheduler"},
 	// The Go client of the HTTP API.
-	"node/api/client": {"node/api/compat", "consensus/trust", "node/apitype"},
+	"node/api/client": {"node/api/compat", "consensus/trust", "node/apitype", "node/internal/fields"},
 	// Prevents older nodes from ignoring request fields.
 	"node/api/compat": nil,
 	// The web UI.

@@ -2,19 +2,16 @@ package client
 
 import (
 	"context"
-	"net/url"
-	"strconv"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // Audit reads the audit log. actor is the name or id of a token, or "" for all callers.
 func (c *Client) Audit(ctx context.Context, since time.Time, actor string, limit int) (Document[Audit], error) {
-	q := url.Values{"limit": {strconv.Itoa(limit)}}
+	params := apitype.AuditQuery{Who: actor, Limit: int64(limit)}
 	if !since.IsZero() {
-		q.Set("since", strconv.FormatInt(since.UnixMilli(), 10))
+		params.Since = since.UnixMilli()
 	}
-	if actor != "" {
-		q.Set("who", actor)
-	}
-	return read[Audit](ctx, c, "/api/audit", q)
+	return read[Audit](ctx, c, "/api/audit", params)
 }

@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"net/url"
-	"strconv"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
@@ -11,11 +9,7 @@ import (
 // Calendars lists the calendars of the mesh by name, with their days in the given year. A year of 0
 // means the next twelve months.
 func (c *Client) Calendars(ctx context.Context, year int) (Document[map[string]Calendar], error) {
-	query := url.Values{}
-	if year != 0 {
-		query.Set("year", strconv.Itoa(year))
-	}
-	return read[map[string]Calendar](ctx, c, "/topics/calendars", query)
+	return read[map[string]Calendar](ctx, c, "/topics/calendars", apitype.CalendarsQuery{Year: int64(year)})
 }
 
 // SetCalendar creates or updates a calendar. The keys of changes are the API field names: country,

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"encoding/json"
-	"net/url"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
@@ -29,11 +28,7 @@ func (c *Client) SendEvent(ctx context.Context, workspace, key string, value jso
 // Events lists the unconsumed events and the open waits of a workspace. If key is not empty, they
 // are filtered by that key.
 func (c *Client) Events(ctx context.Context, workspace, key string) (Document[Events], error) {
-	var query url.Values
-	if key != "" {
-		query = url.Values{"key": {key}}
-	}
-	return read[Events](ctx, c, topic("workspaces", workspace, "events"), query)
+	return read[Events](ctx, c, topic("workspaces", workspace, "events"), apitype.EventsQuery{Key: key})
 }
 
 // DeleteEvent removes an unconsumed event.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -102,5 +101,5 @@ func (c *Client) Trace(ctx context.Context, execution string) (Document[struct {
 }], error) {
 	return read[struct {
 		Events []TraceEvent `json:"events"`
-	}](ctx, c, "/api/trace", url.Values{"execution": {execution}})
+	}](ctx, c, "/api/trace", apitype.TraceQuery{Execution: execution})
 }

@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
 // Document is the result of a read: the decoded value, the raw JSON, and its freshness.
@@ -20,8 +22,12 @@ type Document[T any] struct {
 }
 
 // read fetches a document. It falls back to the node's local replica if there is no quorum and the
-// client allows it.
-func read[T any](ctx context.Context, c *Client, path string, query url.Values) (Document[T], error) {
+// client allows it. params is a query type of package apitype, or nil.
+func read[T any](ctx context.Context, c *Client, path string, params any) (Document[T], error) {
+	var query url.Values
+	if params != nil {
+		query = fields.EncodeQuery(params)
+	}
 	return readCall[T](ctx, c, call{method: http.MethodGet, path: path, idempotent: true}, query)
 }
 

@@ -7,12 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
 // SubmitRequest describes a run to start. Options is passed through unchanged, keyed by API field
@@ -98,7 +97,7 @@ type RunQuery struct {
 
 // Runs lists the runs of a workspace.
 func (c *Client) Runs(ctx context.Context, workspace string, query RunQuery) (Document[RunPage], error) {
-	page, err := read[RunPage](ctx, c, "/api/runs", query.values(workspace))
+	page, err := read[RunPage](ctx, c, "/api/runs", query.params(workspace))
 	// Package compat cannot detect that a node of build 9a33083f has forwarded the request to an
 	// older node. The older node returns all runs unfiltered, and the caller may be about to cancel
 	// them.
@@ -108,25 +107,16 @@ func (c *Client) Runs(ctx context.Context, workspace string, query RunQuery) (Do
 	return page, err
 }
 
-func (query RunQuery) values(workspace string) url.Values {
-	q := url.Values{"workspaceId": {workspace}}
-	for name, value := range map[string]string{"status": strings.Join(query.Statuses, ","), "workflow": query.Workflow, "search": query.Search, "before": query.Before} {
-		if value != "" {
-			q.Set(name, value)
-		}
-	}
-	for name, n := range map[string]int64{"since": query.Since, "until": query.Until, "limit": int64(query.Limit)} {
-		if n > 0 {
-			q.Set(name, strconv.FormatInt(n, 10))
-		}
-	}
-	return q
+func (query RunQuery) params(workspace string) apitype.RunsQuery {
+	return apitype.RunsQuery{WorkspaceID: workspace, Limit: int64(max(query.Limit, 0)), RunFilter: apitype.RunFilter{
+		Status: strings.Join(query.Statuses, ","), Workflow: query.Workflow, Search: query.Search,
+		Since: max(query.Since, 0), Until: max(query.Until, 0), Before: query.Before,
+	}}
 }
 
 // AwaitRun waits up to wait for the final outcome of a run's root step.
 func (c *Client) AwaitRun(ctx context.Context, workspace, run string, wait time.Duration) (Awaited, error) {
-	q := url.Values{"workspaceId": {workspace}, "runId": {run},
-		"timeoutMs": {strconv.FormatInt(wait.Milliseconds(), 10)}}
+	q := fields.EncodeQuery(apitype.AwaitRunQuery{WorkspaceID: workspace, RunID: run, TimeoutMs: wait.Milliseconds()})
 	var out Awaited
 	rep, err := c.withRetries(ctx, call{method: http.MethodGet, path: withQuery("/api/await_run", q),
 		timeout: wait + 10*time.Second, idempotent: true})

@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"net/url"
-	"strconv"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
@@ -16,7 +14,7 @@ func (c *Client) Schedules(ctx context.Context, workspace string) (Document[map[
 // Schedule returns one schedule, with the status of all its runs. The document is empty if no
 // schedule has this name. Older nodes list all schedules.
 func (c *Client) Schedule(ctx context.Context, workspace, name string) (Document[map[string]Schedule], error) {
-	return read[map[string]Schedule](ctx, c, topic("workspaces", workspace, "schedules"), url.Values{"name": {name}})
+	return read[map[string]Schedule](ctx, c, topic("workspaces", workspace, "schedules"), apitype.SchedulesQuery{Name: name})
 }
 
 // ScheduleRequest creates or updates a schedule. Options is passed through unchanged, keyed by API
@@ -76,5 +74,5 @@ func (c *Client) RunSchedule(ctx context.Context, workspace, name string) (run s
 
 // ScheduleTimes returns the next due times of a schedule, in RFC 3339 format.
 func (c *Client) ScheduleTimes(ctx context.Context, workspace, name string, count int) (Document[struct{ Times []string }], error) {
-	return read[struct{ Times []string }](ctx, c, "/api/schedule_times", url.Values{"workspaceId": {workspace}, "name": {name}, "count": {strconv.Itoa(count)}})
+	return read[struct{ Times []string }](ctx, c, "/api/schedule_times", apitype.ScheduleTimesQuery{WorkspaceID: workspace, Name: name, Count: int64(count)})
 }

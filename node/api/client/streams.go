@@ -5,15 +5,15 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/url"
-	"strconv"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
 // ReadStream waits up to wait for the items of a stream, starting at index from.
 func (c *Client) ReadStream(ctx context.Context, workspace, stream string, from int64, wait time.Duration) (page StreamPage, err error) {
-	q := url.Values{"workspaceId": {workspace}, "streamId": {stream}, "from": {strconv.FormatInt(from, 10)},
-		"timeoutMs": {strconv.FormatInt(wait.Milliseconds(), 10)}}
+	q := fields.EncodeQuery(apitype.ReadStreamQuery{WorkspaceID: workspace, StreamID: stream, From: from, TimeoutMs: wait.Milliseconds()})
 	rep, err := c.withRetries(ctx, call{method: http.MethodGet, path: withQuery("/api/read_stream", q), timeout: wait + 10*time.Second, idempotent: true})
 	if err != nil {
 		return page, err

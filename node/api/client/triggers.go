@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"net/url"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
@@ -10,11 +9,7 @@ import (
 // Triggers lists the triggers of a workspace by name, or only the named trigger if name is not
 // empty.
 func (c *Client) Triggers(ctx context.Context, workspace, name string) (Document[map[string]Trigger], error) {
-	var query url.Values
-	if name != "" {
-		query = url.Values{"name": {name}}
-	}
-	return read[map[string]Trigger](ctx, c, topic("workspaces", workspace, "triggers"), query)
+	return read[map[string]Trigger](ctx, c, topic("workspaces", workspace, "triggers"), apitype.TriggersQuery{Name: name})
 }
 
 // ChangeTrigger applies verb to a trigger: "pause", "resume", "forget" (clear its state) or "look"

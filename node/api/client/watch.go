@@ -9,10 +9,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
 // streamIdleTimeout is how long a stream may be idle before it is considered broken. Nodes send a
@@ -52,57 +53,33 @@ type LogQuery struct {
 	Patience time.Duration
 }
 
-func (q LogQuery) path() string {
-	v := url.Values{"run": {q.Run}}
-	if q.Execution != "" {
-		v.Set("execution", q.Execution)
+func (q LogQuery) params() apitype.LogsQuery {
+	return apitype.LogsQuery{
+		Run: q.Run, Last: int64(max(q.Last, 0)), Before: q.Before, Patience: max(q.Patience.Milliseconds(), 0),
+		EntryFilter: apitype.EntryFilter{Execution: q.Execution, Workspaces: strings.Join(q.Workspaces, ","), From: max(q.From, 0), After: q.After},
+		LineFilter:  apitype.LineFilter{Level: int64(max(q.Level, 0)), Grep: q.Grep},
 	}
-	if len(q.Workspaces) > 0 {
-		v.Set("workspaces", strings.Join(q.Workspaces, ","))
-	}
-	if q.After != "" {
-		v.Set("after", q.After)
-	}
-	if q.From > 0 {
-		v.Set("from", strconv.FormatInt(q.From, 10))
-	}
-	if q.Level > 0 {
-		v.Set("level", strconv.Itoa(q.Level))
-	}
-	if q.Grep != "" {
-		v.Set("grep", q.Grep)
-	}
-	if q.Last > 0 {
-		v.Set("last", strconv.Itoa(q.Last))
-	}
-	if q.Before != "" {
-		v.Set("before", q.Before)
-	}
-	if q.Patience > 0 {
-		v.Set("patience", strconv.FormatInt(q.Patience.Milliseconds(), 10))
-	}
-	return withQuery("/logs", v)
 }
 
 // Logs reads at most 1000 entries.
 func (c *Client) Logs(ctx context.Context, q LogQuery) (Document[LogPage], error) {
-	return read[LogPage](ctx, c, q.path(), nil)
+	return read[LogPage](ctx, c, "/logs", q.params())
 }
 
 // FollowLogs calls f with the existing entries and then with new ones, in pages whose Cursor
 // selects the entries that follow. It starts after q.After, and resumes after the last page if the
 // connection breaks.
 func (c *Client) FollowLogs(ctx context.Context, q LogQuery, f func(LogPage) error) error {
-	cursor := q.After
-	q.After = ""
-	path := func() string { return q.path() + "&cursor=" + url.QueryEscape(cursor) }
+	params := q.params()
+	params.After, params.Cursor = "", q.After
+	path := func() string { return withQuery("/logs", fields.EncodeQuery(params)) }
 	return c.followFrom(ctx, path, func(e event) error {
 		var page LogPage
 		if err := json.Unmarshal(e.data, &page.Logs); err != nil {
 			return fmt.Errorf("decode log entries: %w", err)
 		}
 		if e.cursor != "" {
-			cursor, page.Cursor = e.cursor, &e.cursor
+			params.Cursor, page.Cursor = e.cursor, &e.cursor
 		}
 		return f(page)
 	})

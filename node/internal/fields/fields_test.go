@@ -63,6 +63,14 @@ func TestDecodeQuery(t *testing.T) {
 	}
 }
 
+func TestEncodeQuery(t *testing.T) {
+	t.Parallel()
+	// The zero timeout must be sent, because its default is not zero.
+	if got, want := EncodeQuery(apitype.ReadStreamQuery{StreamID: "a b"}).Encode(), "streamId=a+b&timeoutMs=0&workspaceId="; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 // Struct tags and patterns cannot refer to these constants, so they duplicate their values.
 func TestDuplicatedConstantsMatch(t *testing.T) {
 	t.Parallel()

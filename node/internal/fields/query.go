@@ -4,17 +4,21 @@ import (
 	"fmt"
 	"net/url"
 	"reflect"
+	"slices"
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// DecodeQuery decodes query parameters into the struct that out points to, and returns an error for
-// the first invalid one. The json tags name the parameters and mark the optional ones. Fields are
-// strings or integers. An integer has the tag range:"MIN,MAX", and also default:"N" unless its
-// default is 0.
-func DecodeQuery(query url.Values, out any) error {
+// DecodeQuery decodes query parameters into the struct that out points to. The json tags name the
+// parameters and mark the optional ones. Fields are strings or integers. An integer has the tag
+// range:"MIN,MAX", and also default:"N" unless its default is 0.
+//
+// It decodes all valid parameters, and returns an error for the first invalid one. The parameters
+// named in checkFirst come first, and the others follow in the order of their fields.
+func DecodeQuery(query url.Values, out any, checkFirst ...string) error {
 	v := reflect.ValueOf(out).Elem()
+	order, errs := slices.Clone(checkFirst), map[string]error{}
 	for _, f := range typeFields(v.Type()) {
 		var err error
 		switch target := v.FieldByIndex(f.index).Addr().Interface().(type) {
@@ -23,15 +27,32 @@ func DecodeQuery(query url.Values, out any) error {
 				_, err = RequiredParam(query, f.name)
 			}
 		case *int64:
-			*target, err = IntParam(query, f.name, f.fallback, f.min, f.max)
+			*target, err = intParam(query, f)
 		default:
 			panic(fmt.Sprintf("%s: parameter %s has type %T", v.Type(), f.name, target))
 		}
 		if err != nil {
+			order, errs[f.name] = append(order, f.name), err
+		}
+	}
+	for _, name := range order {
+		if err := errs[name]; err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// EncodeQuery is the inverse of [DecodeQuery], for a struct value. It omits an optional parameter
+// that has its zero value, unless the server would then use a different default.
+func EncodeQuery(params any) url.Values {
+	v, query := reflect.ValueOf(params), url.Values{}
+	for _, f := range typeFields(v.Type()) {
+		if value := v.FieldByIndex(f.index); f.required || f.fallback != 0 || !value.IsZero() {
+			query.Set(f.name, fmt.Sprint(value))
+		}
+	}
+	return query
 }
 
 // RequiredParam returns a query parameter that must not be empty.
@@ -43,15 +64,15 @@ func RequiredParam(query url.Values, name string) (string, error) {
 	return value, nil
 }
 
-// IntParam returns an integer query parameter in the range low to high, or fallback if it is empty.
-func IntParam(query url.Values, name string, fallback, low, high int64) (int64, error) {
-	value := query.Get(name)
+// intParam returns an integer query parameter, or its default if it is empty.
+func intParam(query url.Values, f field) (int64, error) {
+	value := query.Get(f.name)
 	if value == "" {
-		return fallback, nil
+		return f.fallback, nil
 	}
 	n, err := strconv.ParseInt(value, 10, 64)
-	if err != nil || n < low || n > high {
-		return 0, invalidParam(name, "invalid", fmt.Sprintf("must be an integer from %d to %d", low, high))
+	if err != nil || n < f.min || n > f.max {
+		return 0, invalidParam(f.name, "invalid", fmt.Sprintf("must be an integer from %d to %d", f.min, f.max))
 	}
 	return n, nil
 }
