@@ -11,26 +11,10 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/asset"
 )
 
-// assetReference refers to an asset in a value or among the dependencies of an execution.
-type assetReference struct {
-	Type    string               `json:"type"`
-	AssetID string               `json:"assetId"`
-	Asset   apitype.AssetSummary `json:"asset"`
-}
-
-// logAsset refers to an asset in a log line.
-type logAsset struct {
-	Type       string  `json:"type"`
-	AssetID    string  `json:"assetId"`
-	Name       *string `json:"name"`
-	TotalCount int     `json:"totalCount"`
-	TotalSize  int64   `json:"totalSize"`
-}
-
 // newAssetReference returns the document for an asset reference. If the asset is unknown, it uses
 // the details stored in ref.
-func newAssetReference(v *state.View, ref state.Reference) assetReference {
-	doc := assetReference{state.KindAsset, ref.ID, apitype.AssetSummary{Name: apitype.OrNil(ref.Name), TotalCount: ref.Count, TotalSize: ref.Size}}
+func newAssetReference(v *state.View, ref state.Reference) apitype.AssetReference {
+	doc := apitype.AssetReference{Type: state.KindAsset, AssetID: ref.ID, Asset: apitype.AssetSummary{Name: apitype.OrNil(ref.Name), TotalCount: ref.Count, TotalSize: ref.Size}}
 	a := v.Asset(ref.ID)
 	if a == nil {
 		return doc

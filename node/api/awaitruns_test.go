@@ -13,13 +13,13 @@ import (
 )
 
 // awaitRuns requests the status of runs.
-func awaitRuns(t *testing.T, s *Server, body map[string]any) map[string]awaitedRun {
+func awaitRuns(t *testing.T, s *Server, body map[string]any) map[string]apitype.AwaitedRun {
 	t.Helper()
 	encoded, err := json.Marshal(body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var doc struct{ Runs map[string]awaitedRun }
+	var doc struct{ Runs map[string]apitype.AwaitedRun }
 	if w := doRequest(s, "POST", "/api/await_runs", string(encoded)); w.Code != 200 || json.Unmarshal(w.Body.Bytes(), &doc) != nil {
 		t.Fatal(w.Code, w.Body)
 	}
@@ -50,7 +50,7 @@ func TestAwaitRuns(t *testing.T) {
 	}()
 	all["timeoutMs"] = 60_000
 	value := map[string]any{"type": "value", "createdBy": nil, "value": map[string]any{"type": "raw", "data": 7.0, "references": []any{}}}
-	if diff := cmp.Diff(map[string]awaitedRun{ids[1]: {Status: "completed", Result: value, Exact: "gA=="}}, awaitRuns(t, s, all)); diff != "" {
+	if diff := cmp.Diff(map[string]apitype.AwaitedRun{ids[1]: {Status: "completed", Result: value, Exact: "gA=="}}, awaitRuns(t, s, all)); diff != "" {
 		t.Error(diff)
 	}
 	all["runIds"] = []string{ids[0], "Rnone"}

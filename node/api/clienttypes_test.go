@@ -6,54 +6,88 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/node/telemetry/health"
 )
 
-// Documents that contain a value or a result are declared twice. The server encodes references,
-// results and dependencies with one struct per variant, while the Go client decodes each into a
-// single struct, whose field types are public API. This test checks that the server writes every
-// field that the client reads.
-func TestClientTypesMatchServerTypes(t *testing.T) {
+// Routes use only the types of apitype. That package is a leaf, so the same holds for nested types.
+func TestRoutesUseAPITypes(t *testing.T) {
 	t.Parallel()
-	for _, pair := range []struct {
-		client any
-		server []any
-	}{
-		{apitype.Run{}, []any{runDoc{}}},
-		{apitype.Step{}, []any{stepDoc{}}},
-		{apitype.Execution{}, []any{executionDoc{}}},
-		{apitype.RunEvent{}, []any{runEvent{}}},
-		{apitype.Awaited{}, []any{awaitRunResponse{}}},
-		{apitype.Input{}, []any{inputDoc{}}},
-		{apitype.LogPage{}, []any{logsPage{}}},
-		{apitype.LogEntry{}, []any{logEntry{}}},
-		{apitype.StreamPage{}, []any{streamPage{}}},
-		{apitype.Value{}, []any{valueDoc{}}},
-		{apitype.Reference{}, unions["valueDoc.References"].variants},
-		{apitype.Dependency{}, unions["executionDoc.Dependencies"].variants},
-		{apitype.Result{}, unions["executionDoc.Result"].variants},
-	} {
-		written := map[string]bool{"-": true}
-		for _, doc := range pair.server {
-			for _, name := range jsonFieldNames(doc) {
-				written[name] = true
+	for _, r := range routes {
+		for _, value := range []any{r.query, r.body, r.reply, r.events} {
+			switch value.(type) {
+			case nil, content, struct{}:
+				continue
+			case health.Report: // declared with the checks, which the CLI also runs itself
+				continue
 			}
-		}
-		for _, name := range jsonFieldNames(pair.client) {
-			if !written[name] {
-				t.Errorf("%T has the JSON field %q, which the server does not write", pair.client, name)
+			if _, element := typeShape(reflect.TypeOf(value)); element.PkgPath() != reflect.TypeFor[apitype.Error]().PkgPath() {
+				t.Errorf("%s uses %T: declare it in node/apitype", r.name(), value)
 			}
 		}
 	}
 }
 
-// jsonFieldNames returns the names in the json tags of a struct, including embedded structs.
-func jsonFieldNames(doc any) (names []string) {
-	for _, f := range reflect.VisibleFields(reflect.TypeOf(doc)) {
-		if name := jsonName(f); name != "" {
-			names = append(names, name)
+// Some documents have a server form and a client form; the comment on package apitype explains why.
+// The server must write every field that the client reads, with the same JSON type, at any depth.
+func TestClientTypesMatchServerTypes(t *testing.T) {
+	t.Parallel()
+	checked := map[reflect.Type]bool{}
+	var check func(client reflect.Type, variants []any)
+	check = func(client reflect.Type, variants []any) {
+		if checked[client] {
+			return
+		}
+		checked[client] = true
+		for _, read := range reflect.VisibleFields(client) {
+			name, found := jsonName(read), false
+			readShape, readElement := typeShape(read.Type)
+			for _, variant := range variants {
+				server := reflect.TypeOf(variant)
+				for _, written := range reflect.VisibleFields(server) {
+					if jsonName(written) != name {
+						continue
+					}
+					found = true
+					shape, element := typeShape(written.Type)
+					switch u, isUnion := unions[server.Name()+"."+written.Name]; {
+					case shape != readShape:
+						t.Errorf("%q is %s in %s, but %s in %s", name, written.Type, server, read.Type, client)
+					case isUnion:
+						check(readElement, u.variants)
+					case element.Kind() == reflect.Struct && element != readElement:
+						check(readElement, []any{reflect.Zero(element).Interface()})
+					}
+				}
+			}
+			if !found && name != "-" {
+				t.Errorf("%s has the JSON field %q, which the server does not write", client, name)
+			}
 		}
 	}
-	return names
+	for _, pair := range [][2]any{
+		{apitype.RunEvent{}, apitype.RunEventDoc{}}, // contains all types of a run
+		{apitype.Awaited{}, apitype.AwaitedDoc{}},
+		{apitype.Input{}, apitype.InputDoc{}},
+		{apitype.LogPage{}, apitype.LogPageDoc{}},
+		{apitype.StreamPage{}, apitype.StreamPageDoc{}},
+	} {
+		check(reflect.TypeOf(pair[0]), pair[1:])
+	}
+}
+
+// typeShape describes a type without its pointers and struct names, as in "map slice struct", and
+// returns its innermost element type. An interface counts as a struct.
+func typeShape(t reflect.Type) (shape string, element reflect.Type) {
+	switch t.Kind() {
+	case reflect.Pointer:
+		return typeShape(t.Elem())
+	case reflect.Map, reflect.Slice:
+		shape, element = typeShape(t.Elem())
+		return t.Kind().String() + " " + shape, element
+	case reflect.Interface:
+		return "struct", t
+	}
+	return t.Kind().String(), t
 }
 
 func jsonName(f reflect.StructField) string {

@@ -98,28 +98,15 @@ func runsOf(executions []string) []string {
 	return slices.Sorted(maps.Keys(runs))
 }
 
-// awaitedCallsDoc is the reply of /api/await_calls.
-type awaitedCallsDoc struct {
-	Calls   map[string]awaitedRun `json:"calls"`   // the finished and missing calls, by execution id
-	Started []string              `json:"started"` // the unfinished calls that have started
-	Runs    map[string]string     `json:"runs"`    // the runs that calls of workflows have started, by execution id
-	// NestedRuns lists the runs that the descendants of a finished call have started, at most 100,
-	// by execution id.
-	NestedRuns map[string][]string `json:"nestedRuns,omitempty"`
-	// Reasons explain why calls cannot start, even with free slots. They are set only if the
-	// timeout has expired.
-	Reasons []string `json:"reasons,omitempty"`
-}
-
 // awaitCalls responds as soon as any of the calls is finished or missing, and lists all such calls.
-func (s *Server) awaitCalls(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AwaitCallsRequest) (*awaitedCallsDoc, error) {
+func (s *Server) awaitCalls(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.AwaitCallsRequest) (*apitype.AwaitedCalls, error) {
 	if len(req.ExecutionIDs) == 0 || len(req.ExecutionIDs) > maxAwaitedCalls {
 		b.Invalid("executionIds", fmt.Sprintf("a list of 1 to %d execution ids", maxAwaitedCalls))
 	}
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	var doc *awaitedCallsDoc
+	var doc *apitype.AwaitedCalls
 	runs := runsOf(req.ExecutionIDs)
 	v, err := s.await(w, r, req.WorkspaceID, runs, min(req.TimeoutMs, maxAwait), func(ctx context.Context, v *state.View) (_ bool, err error) {
 		for _, run := range runs {
@@ -146,12 +133,12 @@ func (s *Server) awaitCalls(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	return doc, nil
 }
 
-func newAwaitedCallsDoc(v *state.View, workspace string, executions []string) *awaitedCallsDoc {
-	doc := &awaitedCallsDoc{Calls: map[string]awaitedRun{}, Started: []string{}, Runs: map[string]string{}, NestedRuns: map[string][]string{}}
+func newAwaitedCallsDoc(v *state.View, workspace string, executions []string) *apitype.AwaitedCalls {
+	doc := &apitype.AwaitedCalls{Calls: map[string]apitype.AwaitedRun{}, Started: []string{}, Runs: map[string]string{}, NestedRuns: map[string][]string{}}
 	for _, name := range executions {
 		e := scheduler.Visible(v, workspace, name)
 		if e == nil {
-			doc.Calls[name] = awaitedRun{Status: "missing", Reasons: []string{"execution " + name + " does not exist in this workspace"}}
+			doc.Calls[name] = apitype.AwaitedRun{Status: "missing", Reasons: []string{"execution " + name + " does not exist in this workspace"}}
 			continue
 		}
 		if e.Result != nil && e.Result.Type == state.ResultSpawned {

@@ -110,13 +110,13 @@ func TestAwaitCalls(t *testing.T) {
 		m, s, fixtures := newPopulatedNode(t, "shop")
 		w, queued := fixtures["workspaceId"].(string), fixtures["executionIds"].([]any)[1].(string)
 		body := jsonText(apitype.AwaitCallsRequest{WorkspaceID: w, ExecutionIDs: []string{queued}, TimeoutMs: 5000})
-		await := func() awaitedCallsDoc {
-			return decodeReply[awaitedCallsDoc](t, doRequest(s, "POST", "/api/await_calls", body))
+		await := func() apitype.AwaitedCalls {
+			return decodeReply[apitype.AwaitedCalls](t, doRequest(s, "POST", "/api/await_calls", body))
 		}
 		if doc := await(); len(doc.Calls) > 0 || len(doc.Reasons) != 1 || !strings.Contains(doc.Reasons[0], "runs Python 3.12") {
 			t.Errorf("after the timeout: %+v", doc)
 		}
-		done := make(chan awaitedCallsDoc)
+		done := make(chan apitype.AwaitedCalls)
 		go func() { done <- await() }()
 		synctest.Wait()
 		m.must(&scheduler.CancelCalls{Workspace: w, Executions: []string{queued}})

@@ -11,13 +11,6 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler/timezones"
 )
 
-// daysDoc holds the run counts of recent days by workflow and status.
-type daysDoc struct {
-	Days []int64 `json:"days"` // start of each day, ms; the last is today
-	// Workflows maps module/name to the number of runs started on each day, by status.
-	Workflows map[string][]map[string]int `json:"workflows"`
-}
-
 // dayBefore returns the start of the day that is daysAgo days before now. In some time zones, the
 // clocks skip midnight on one day a year.
 func dayBefore(now time.Time, daysAgo int) time.Time {
@@ -29,7 +22,7 @@ func dayBefore(now time.Time, daysAgo int) time.Time {
 }
 
 // days counts runs per calendar day in a time zone.
-func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) {
+func (s *Server) days(w http.ResponseWriter, r *http.Request) (*apitype.Days, error) {
 	var params apitype.DaysQuery
 	filter, err := parseRunQuery(r, &params)
 	if err != nil {
@@ -44,7 +37,7 @@ func (s *Server) days(w http.ResponseWriter, r *http.Request) (*daysDoc, error) 
 		return nil, err
 	}
 	now := time.UnixMilli(max(time.Now().UnixMilli(), snap.View.Time())).In(zone)
-	doc := daysDoc{Workflows: map[string][]map[string]int{}}
+	doc := apitype.Days{Workflows: map[string][]map[string]int{}}
 	dayIndex := map[int]int{} // index in doc.Days, by year and day of year
 	for daysAgo := int(params.Days) - 1; daysAgo >= 0; daysAgo-- {
 		day := dayBefore(now, daysAgo)

@@ -5,13 +5,15 @@ import (
 	"maps"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // TestDays counts all runs, including archived ones, per day in a time zone.
 func TestDays(t *testing.T) {
 	t.Parallel()
 	m, s, w, names := nodeWithRuns(t)
-	var doc daysDoc
+	var doc apitype.Days
 	if err := json.Unmarshal(doRequest(s, "GET", "/api/days?days=90&timezone=Pacific/Auckland&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/internal/fields"
 )
 
@@ -14,20 +15,9 @@ const (
 	maxSampledRuns, maxSampledSteps = 5, 20_000
 )
 
-// durationsDoc holds the typical durations of a workflow's tasks.
-type durationsDoc struct {
-	Runs  int                     `json:"runs"`  // number of runs sampled: the latest successful ones
-	Tasks map[string]taskDuration `json:"tasks"` // by module/name
-}
-
-type taskDuration struct {
-	MedianMs int64 `json:"medianMs"` // median of the successful attempts
-	Steps    int   `json:"steps"`
-}
-
 // typicalDurations serves typical task durations, computed from a workflow's latest successful
 // runs, including archived ones.
-func (s *Server) typicalDurations(w http.ResponseWriter, r *http.Request) (*durationsDoc, error) {
+func (s *Server) typicalDurations(w http.ResponseWriter, r *http.Request) (*apitype.Durations, error) {
 	if _, err := fields.RequiredParam(r.URL.Query(), "workflow"); err != nil {
 		return nil, err
 	}
@@ -63,10 +53,10 @@ func (s *Server) typicalDurations(w http.ResponseWriter, r *http.Request) (*dura
 			}
 		}
 	}
-	doc := durationsDoc{Runs: len(page.Runs), Tasks: map[string]taskDuration{}}
+	doc := apitype.Durations{Runs: len(page.Runs), Tasks: map[string]apitype.TaskDuration{}}
 	for name, durations := range times {
 		slices.Sort(durations)
-		doc.Tasks[name] = taskDuration{durations[len(durations)/2], len(durations)}
+		doc.Tasks[name] = apitype.TaskDuration{MedianMs: durations[len(durations)/2], Steps: len(durations)}
 	}
 	return &doc, nil
 }

@@ -3,13 +3,15 @@ package api
 import (
 	"encoding/json"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
 // TestTypicalDurations checks that only the successful runs of a workflow count.
 func TestTypicalDurations(t *testing.T) {
 	t.Parallel()
 	_, s, w, _ := nodeWithRuns(t)
-	var doc durationsDoc
+	var doc apitype.Durations
 	if err := json.Unmarshal(doRequest(s, "GET", "/api/usual?workflow=sales/forecast&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}

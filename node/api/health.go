@@ -15,18 +15,11 @@ func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) (*apitype.Healt
 
 func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
 	if ready, reason := s.Nodes.Ready(r.Context()); !ready {
-		writeJSON(w, http.StatusServiceUnavailable, struct {
-			Ready  bool   `json:"ready"`
-			Reason string `json:"reason"`
-		}{false, reason})
+		writeJSON(w, http.StatusServiceUnavailable, apitype.Readiness{Reason: &reason})
 		return nil
 	}
 	health := s.Nodes.Standing(r.Context())
-	writeJSON(w, http.StatusOK, struct {
-		Ready    bool   `json:"ready"`
-		Survives int    `json:"survives"` // node failures that the mesh can tolerate
-		Standing string `json:"standing"` // summary of the mesh's fault tolerance
-	}{true, health.Survives, health.Text})
+	writeJSON(w, http.StatusOK, apitype.Readiness{Ready: true, Survives: &health.Survives, Standing: &health.Text})
 	return nil
 }
 

@@ -23,47 +23,8 @@ import (
 // omitted.
 const maxInputs = 10_000
 
-// inputStatus is an input as it appears in the run document. Status is null while the input is
-// open.
-type inputStatus struct {
-	Title  *string `json:"title"`
-	Status *string `json:"status"` // value or dismissed; null while the input is open
-	// Answer is the beginning of the answer's JSON. EndedAt is when the input was answered or
-	// dismissed, in ms, and EndedBy is the user who answered or dismissed it.
-	Answer  string `json:"answer,omitempty"`
-	EndedAt int64  `json:"endedAt,omitempty"`
-	EndedBy string `json:"endedBy,omitempty"`
-}
-
-// answeredInput is a question that was answered or dismissed.
-type answeredInput struct {
-	InputID  string `json:"inputId"`
-	Question string `json:"question"` // its title, or else the first line of its text
-	inputStatus
-}
-
 // maxQuestionFiles is the maximum number of assets shown with a question.
 const maxQuestionFiles = 5
-
-// inputDoc is one input.
-type inputDoc struct {
-	Key          *string                `json:"key"`
-	Template     string                 `json:"template"` // Markdown, with {name} for a placeholder
-	Placeholders map[string]*valueDoc   `json:"placeholders"`
-	Schema       *string                `json:"schema"` // JSON Schema, encoded as a string
-	Initial      json.RawMessage        `json:"initial"`
-	Title        *string                `json:"title"`
-	Actions      []string               `json:"actions"` // labels: respond, dismiss
-	Requires     map[string][]string    `json:"requires"`
-	CreatedAt    int64                  `json:"createdAt"`
-	Response     *apitype.InputResponse `json:"response"`
-	// Active reports whether an unfinished execution is waiting for the input. It is set only in
-	// topics.
-	Active *bool `json:"active,omitempty"`
-	// Files lists the run's latest assets, newest first, as context for the user who answers. It is
-	// set only in topics, and only while the input is open.
-	Files []assetReference `json:"files,omitempty"`
-}
 
 // inputs lists the open inputs of a workspace that an execution is waiting for.
 func (s *Server) inputs(w http.ResponseWriter, r *http.Request) (map[string]apitype.InputSummary, error) {
@@ -94,16 +55,16 @@ func newInputsDoc(v *state.View, workspace string, limit int) (doc map[string]ap
 }
 
 // input serves one input as a topic.
-func (s *Server) input(w http.ResponseWriter, r *http.Request) (*inputDoc, error) {
+func (s *Server) input(w http.ResponseWriter, r *http.Request) (*apitype.InputDoc, error) {
 	return s.showInput(w, r, r.PathValue("input"), true)
 }
 
 // getInput serves the input named in the request body.
-func (s *Server) getInput(w http.ResponseWriter, r *http.Request, req *apitype.GetInputRequest) (*inputDoc, error) {
+func (s *Server) getInput(w http.ResponseWriter, r *http.Request, req *apitype.GetInputRequest) (*apitype.InputDoc, error) {
 	return s.showInput(w, r, req.InputID, false)
 }
 
-func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, asTopic bool) (*inputDoc, error) {
+func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, asTopic bool) (*apitype.InputDoc, error) {
 	access, err := s.scope(r)
 	if err != nil {
 		return nil, err
@@ -156,8 +117,8 @@ func (s *Server) plainValue(ctx context.Context, v *state.Value) (json.RawMessag
 	return rawJSON(data), nil
 }
 
-func newInputDoc(v *state.View, in *state.Input) *inputDoc {
-	doc := &inputDoc{Key: apitype.OrNil(in.Key), Template: in.Template, Placeholders: map[string]*valueDoc{}, Schema: apitype.OrNil(in.Schema),
+func newInputDoc(v *state.View, in *state.Input) *apitype.InputDoc {
+	doc := &apitype.InputDoc{Key: apitype.OrNil(in.Key), Template: in.Template, Placeholders: map[string]*apitype.ValueDoc{}, Schema: apitype.OrNil(in.Schema),
 		Title: apitype.OrNil(in.Title), Actions: in.Actions, Requires: apitype.NormalizeTags(in.Requires), CreatedAt: in.CreatedAt}
 	if len(in.Initial) > 0 {
 		doc.Initial = rawJSON(in.Initial)
@@ -174,7 +135,7 @@ func newInputDoc(v *state.View, in *state.Input) *inputDoc {
 
 // latestRunAssets returns the latest assets of an input's run that were created in the input's
 // workspace.
-func latestRunAssets(v *state.View, in *state.Input) (files []assetReference) {
+func latestRunAssets(v *state.View, in *state.Input) (files []apitype.AssetReference) {
 	for e := range v.RunExecutions(in.Run, 0) {
 		if e.Workspace != in.Workspace {
 			continue
@@ -188,8 +149,8 @@ func latestRunAssets(v *state.View, in *state.Input) (files []assetReference) {
 	return files
 }
 
-func newInputStatus(v *state.View, in *state.Input) inputStatus {
-	out := inputStatus{Title: apitype.OrNil(in.Title)}
+func newInputStatus(v *state.View, in *state.Input) apitype.InputStatus {
+	out := apitype.InputStatus{Title: apitype.OrNil(in.Title)}
 	if r := in.Response; r != nil {
 		out.Status, out.EndedAt, out.EndedBy = apitype.OrNil(r.Type.String()), r.CreatedAt, archive.Creator(v, r.CreatedBy)
 		if r.Value != nil {
@@ -200,10 +161,10 @@ func newInputStatus(v *state.View, in *state.Input) inputStatus {
 }
 
 // answeredInputs returns the questions of an execution that have been answered or dismissed.
-func answeredInputs(v *state.View, e state.ExecutionID) (out []answeredInput) {
+func answeredInputs(v *state.View, e state.ExecutionID) (out []apitype.AnsweredInput) {
 	for in := range v.InputsByExecution(e) {
 		if in.Event == nil && in.Response != nil && in.Response.Type != state.ResponseCancelled {
-			out = append(out, answeredInput{in.ID().String(), questionLine(in), newInputStatus(v, in)})
+			out = append(out, apitype.AnsweredInput{InputID: in.ID().String(), Question: questionLine(in), InputStatus: newInputStatus(v, in)})
 		}
 	}
 	return out
@@ -211,8 +172,8 @@ func answeredInputs(v *state.View, e state.ExecutionID) (out []answeredInput) {
 
 // submittedInputs returns the inputs that an execution submitted, including those that already
 // existed.
-func submittedInputs(v *state.View, e state.ExecutionID) map[string]inputStatus {
-	doc := map[string]inputStatus{}
+func submittedInputs(v *state.View, e state.ExecutionID) map[string]apitype.InputStatus {
+	doc := map[string]apitype.InputStatus{}
 	for in := range v.InputsByExecution(e) {
 		if in.Event == nil {
 			doc[in.ID().String()] = newInputStatus(v, in)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/node/storage/blob"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/oklog/ulid/v2"
@@ -156,7 +157,7 @@ func TestQuestionsShowFiles(t *testing.T) {
 		want = append(want, a.Asset.ID)
 	}
 	files := func() (ids []string) {
-		var doc inputDoc
+		var doc apitype.InputDoc
 		if err := json.Unmarshal(doRequest(s, "GET", "/topics/inputs/"+url.PathEscape(run+"/i2"), "").Body.Bytes(), &doc); err != nil {
 			t.Fatal(err)
 		}

@@ -13,32 +13,6 @@ import (
 	"github.com/coflux-mesh/coflux/node/telemetry/journal"
 )
 
-// logsPage is the response of /logs.
-type logsPage struct {
-	Logs   []logEntry `json:"logs"`
-	Cursor *string    `json:"cursor"` // pass as after for the next page; null if there were no lines
-	// Earlier is the value of the before parameter that fetches the preceding lines. It is set only
-	// in responses to last, if earlier lines remain.
-	Earlier journal.Cursor `json:"earlier,omitempty"`
-	// Later is the value of the after parameter that fetches the following lines when cursor is
-	// null. Among the responses to last, only the first has it.
-	Later journal.Cursor `json:"later,omitempty"`
-	More  bool           `json:"more,omitempty"` // some existing lines were not scanned; continue with earlier or later
-	// Reached is the timestamp that an incomplete search has reached, in Unix milliseconds.
-	Reached      int64 `json:"reached,omitempty"`
-	Unresponsive int   `json:"silent,omitempty"` // number of nodes that did not respond; lines that only they have are missing
-}
-
-type logEntry struct {
-	ID          string              `json:"id,omitempty"` // unique within the run
-	ExecutionID string              `json:"executionId"`
-	WorkspaceID string              `json:"workspaceId"`
-	Timestamp   int64               `json:"timestamp"`
-	Level       int                 `json:"level"`    // 0 debug, 1 stdout, 2 info, 3 stderr, 4 warning, 5 error
-	Template    *string             `json:"template"` // the message, with {name} placeholders for values
-	Values      map[string]valueDoc `json:"values"`
-}
-
 // logs serves or streams the log lines of a run.
 func (s *Server) logs(w http.ResponseWriter, r *http.Request) error {
 	params, q, err := parseLogsQuery(r)
@@ -53,7 +27,7 @@ func (s *Server) logLines(steps string) entrySource {
 	source := entrySource{Entries: s.Logs,
 		encode: func(entries []journal.Entry) any { return newLogEntries(entries) },
 		page: func(entries any, cursor *string, page journal.Page) any {
-			return newLogsPage(entries.([]logEntry), cursor, page)
+			return newLogsPage(entries.([]apitype.LogEntryDoc), cursor, page)
 		}}
 	if steps != "" {
 		source.narrow = func(ctx context.Context, q *journal.Query) (err error) {
@@ -64,18 +38,18 @@ func (s *Server) logLines(steps string) entrySource {
 	return source
 }
 
-func newLogsPage(entries []logEntry, cursor *string, page journal.Page) logsPage {
-	doc := logsPage{Logs: entries, Cursor: cursor, More: page.More, Unresponsive: page.Unresponsive}
+func newLogsPage(entries []apitype.LogEntryDoc, cursor *string, page journal.Page) apitype.LogPageDoc {
+	doc := apitype.LogPageDoc{Logs: entries, Cursor: cursor, More: page.More, Unresponsive: page.Unresponsive}
 	if page.More {
 		doc.Reached = page.LastScanned
 	}
 	switch {
 	case page.Backward && page.More:
-		doc.Cursor, doc.Earlier, doc.Later = nil, page.Cursor, page.NewerCursor
+		doc.Cursor, doc.Earlier, doc.Later = nil, string(page.Cursor), string(page.NewerCursor)
 	case page.Backward:
-		doc.Cursor, doc.Later = nil, page.NewerCursor
+		doc.Cursor, doc.Later = nil, string(page.NewerCursor)
 	case cursor == nil:
-		doc.Later = page.Cursor
+		doc.Later = string(page.Cursor)
 	}
 	return doc
 }
@@ -119,10 +93,10 @@ func parseLogsQuery(r *http.Request) (params apitype.LogsQuery, q journal.Query,
 	return params, q, err
 }
 
-func newLogEntries(entries []journal.Entry) []logEntry {
-	out := []logEntry{}
+func newLogEntries(entries []journal.Entry) []apitype.LogEntryDoc {
+	out := []apitype.LogEntryDoc{}
 	for _, e := range entries {
-		entry := logEntry{lineID(e), e.ExecutionID, e.WorkspaceID, e.Timestamp, e.Level, e.Template, map[string]valueDoc{}}
+		entry := apitype.LogEntryDoc{ID: lineID(e), ExecutionID: e.ExecutionID, WorkspaceID: e.WorkspaceID, Timestamp: e.Timestamp, Level: e.Level, Template: e.Template, Values: map[string]apitype.ValueDoc{}}
 		for name, v := range e.Values {
 			entry.Values[name] = newLogValue(v)
 		}
@@ -139,8 +113,8 @@ func lineID(e journal.Entry) string {
 	return fmt.Sprintf("%s.%d", e.Origin, e.Seq)
 }
 
-func newLogValue(v journal.Value) valueDoc {
-	out := valueDoc{Type: v.Type, Key: v.Key, Size: v.Size, References: []any{}}
+func newLogValue(v journal.Value) apitype.ValueDoc {
+	out := apitype.ValueDoc{Type: v.Type, Key: v.Key, Size: v.Size, References: []any{}}
 	if v.Type == "raw" {
 		out.Data = rawJSON(v.Data)
 	}
@@ -160,20 +134,20 @@ func newLogReference(raw json.RawMessage) any {
 	var metadata json.RawMessage
 	fields := []any{&kind, &format, &key, &size, &metadata}
 	if json.Unmarshal(raw, &fields) == nil && kind == "fragment" {
-		return fragmentReference{kind, format, key, size, rawJSON(metadata)}
+		return apitype.FragmentReference{Type: kind, Format: format, BlobKey: key, Size: size, Metadata: rawJSON(metadata)}
 	}
-	a := logAsset{}
+	a := apitype.LogAsset{}
 	fields = []any{&a.Type, &a.AssetID, &a.Name, &a.TotalCount, &a.TotalSize}
 	if json.Unmarshal(raw, &fields) == nil && a.Type == state.KindAsset {
 		return a
 	}
 	var parts []string
 	if json.Unmarshal(raw, &parts) == nil && len(parts) >= 2 && parts[0] == "input" {
-		return inputReference{parts[0], parts[1]}
+		return apitype.InputReference{Type: parts[0], InputID: parts[1]}
 	}
 	if json.Unmarshal(raw, &parts) != nil || len(parts) < 2 || parts[0] != "execution" {
 		return raw
 	}
 	parts = append(parts, "", "")
-	return executionReference{parts[0], apitype.ExecRef{ExecutionID: parts[1], Module: parts[2], Target: parts[3]}}
+	return apitype.ExecutionReference{Type: parts[0], ExecRef: apitype.ExecRef{ExecutionID: parts[1], Module: parts[2], Target: parts[3]}}
 }

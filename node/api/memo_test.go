@@ -39,7 +39,7 @@ func TestMemoInTheRunDocument(t *testing.T) {
 	}
 	last := call("1", &scheduler.Memo{Off: true}, nil)
 	resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+got.RunID, "")
-	var doc runDoc
+	var doc apitype.RunDoc
 	if err := json.Unmarshal(resp.Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}

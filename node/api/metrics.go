@@ -118,8 +118,8 @@ func (s *Server) postMetrics(w http.ResponseWriter, r *http.Request, b *fields.O
 }
 
 // addMetricDefinitions adds a run's metric definitions to its step documents.
-func addMetricDefinitions(definitions []journal.Entry, steps map[string]*stepDoc) {
-	executions := map[string]*executionDoc{}
+func addMetricDefinitions(definitions []journal.Entry, steps map[string]*apitype.StepDoc) {
+	executions := map[string]*apitype.ExecutionDoc{}
 	for _, step := range steps {
 		for _, e := range step.Executions {
 			executions[e.ExecutionID] = e

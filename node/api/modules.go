@@ -4,19 +4,10 @@ import (
 	"net/http"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// moduleDoc is an entry of the modules document: a module's registered workflows by name.
-type moduleDoc struct {
-	Workflows map[string]moduleWorkflowDoc `json:"workflows"`
-}
-
-// moduleWorkflowDoc lists the runs of a workflow whose root step has no outcome yet, ordered by id.
-type moduleWorkflowDoc struct {
-	ActiveRuns []string `json:"activeRuns"`
-}
-
-func (s *Server) modules(w http.ResponseWriter, r *http.Request) (map[string]moduleDoc, error) {
+func (s *Server) modules(w http.ResponseWriter, r *http.Request) (map[string]apitype.Module, error) {
 	workspace := r.PathValue("workspace")
 	snap, err := s.readWorkspace(w, r, workspace)
 	if err != nil {
@@ -25,13 +16,13 @@ func (s *Server) modules(w http.ResponseWriter, r *http.Request) (map[string]mod
 	return newModulesDoc(snap.View, workspace), nil
 }
 
-func newModulesDoc(v *state.View, workspace string) map[string]moduleDoc {
-	doc := map[string]moduleDoc{}
+func newModulesDoc(v *state.View, workspace string) map[string]apitype.Module {
+	doc := map[string]apitype.Module{}
 	for f := range v.Workflows(workspace) {
 		if _, ok := doc[f.Module]; !ok {
-			doc[f.Module] = moduleDoc{Workflows: map[string]moduleWorkflowDoc{}}
+			doc[f.Module] = apitype.Module{Workflows: map[string]apitype.ModuleWorkflow{}}
 		}
-		doc[f.Module].Workflows[f.Name] = moduleWorkflowDoc{ActiveRuns: []string{}}
+		doc[f.Module].Workflows[f.Name] = apitype.ModuleWorkflow{ActiveRuns: []string{}}
 	}
 	for e := range v.Unfinished(workspace) {
 		workflow, ok := doc[e.Module].Workflows[e.Target]

@@ -34,24 +34,18 @@ const (
 // loginCallbackPath is the path to which a provider redirects the browser.
 const loginCallbackPath = "/login/done"
 
-// providerDoc describes a provider with which users can log in to the web UI.
-type providerDoc struct {
-	ID   string `json:"id"`   // for /login/start?issuer=
-	Name string `json:"name"` // the provider's host name
-}
-
 // loginProviders lists the login providers. The web UI calls it before the user is logged in.
-func (s *Server) loginProviders(w http.ResponseWriter, r *http.Request) ([]providerDoc, error) {
+func (s *Server) loginProviders(w http.ResponseWriter, r *http.Request) ([]apitype.Provider, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	snap, err := s.State.Read(ctx, true)
 	if err != nil {
 		return nil, err
 	}
-	doc := []providerDoc{}
+	doc := []apitype.Provider{}
 	for i := range snap.View.Issuers() {
 		if issuerURL, err := url.Parse(i.URL); err == nil && i.ClientID != "" && s.NeedsToken {
-			doc = append(doc, providerDoc{i.ID, issuerURL.Host})
+			doc = append(doc, apitype.Provider{ID: i.ID, Name: issuerURL.Host})
 		}
 	}
 	return doc, nil

@@ -10,14 +10,13 @@ import (
 
 // unions lists the alternatives for fields whose Go type is any, by type and field.
 var unions = map[string]union{
-	"executionDoc.Dependencies":  {"Dependency", []any{resultDependency{}, inputDependency{}, assetReference{}}},
-	"executionDoc.Result":        result,
-	"awaited.Result":             result,
-	"awaitedRun.Result":          result,
-	"linkedResult.Result":        result,
-	"valueDoc.References":        {"Reference", []any{executionReference{}, inputReference{}, assetReference{}, logAsset{}, fragmentReference{}}},
+	"ExecutionDoc.Dependencies":  {"Dependency", []any{apitype.ResultDependency{}, apitype.InputDependency{}, apitype.AssetReference{}}},
+	"ExecutionDoc.Result":        result,
+	"AwaitedRun.Result":          result,
+	"LinkedResult.Result":        result,
+	"ValueDoc.References":        {"Reference", []any{apitype.ExecutionReference{}, apitype.InputReference{}, apitype.AssetReference{}, apitype.LogAsset{}, apitype.FragmentReference{}}},
 	"PostMetricsRequest.Entries": {"PostedMetric", []any{postedPoint{}, postedDefinition{}}},
-	"matchesDoc.Matches":         {"Match", []any{moduleMatch{}, targetMatch{}}},
+	"Matches.Matches":            {"Match", []any{apitype.ModuleMatch{}, apitype.TargetMatch{}}},
 }
 
 type union struct {
@@ -26,11 +25,12 @@ type union struct {
 }
 
 // nullableLists names the list fields that may be null in responses.
-var nullableLists = []string{"inputDoc.Actions", "Workflow.Parameters"}
+var nullableLists = []string{"InputDoc.Actions", "Workflow.Parameters"}
 
 // renamed maps Go types to the released names of their schemas. Other schemas are named after their
 // type, without the suffix Doc, and with Body in place of Request.
 var renamed = map[string]string{
+	"AwaitedDoc":               "AwaitRunResponse",
 	"BackfillOptions":          "EachBody",
 	"CacheOptions":             "GivenCache",
 	"CancelExecutionRequest":   "CancelBody",
@@ -50,6 +50,7 @@ var renamed = map[string]string{
 	"InputResponse":            "Response",
 	"InputSummary":             "OpenInput",
 	"Keep":                     "Bounds",
+	"LogPageDoc":               "LogsPage",
 	"LoginResponse":            "Login",
 	"MetricPage":               "MetricsPage",
 	"MetricPoint":              "MetricEntry",
@@ -73,15 +74,14 @@ var renamed = map[string]string{
 	"WatchOptions":             "RegisteredWatch",
 	"WorkflowKeep":             "WorkflowBounds",
 	"WorkspaceRecord":          "WorkspaceHistory",
-	"runRef":                   "NewestRun",
 }
 
-var result = union{"Result", []any{valueResult{}, errorResult{}, lostResult{}, continuedResult{}, linkedResult{}, cancelledResult{}}}
+var result = union{"Result", []any{apitype.ValueResult{}, apitype.ErrorResult{}, apitype.LostResult{}, apitype.ContinuedResult{}, apitype.LinkedResult{}, apitype.CancelledResult{}}}
 
 // typeOverrides provides types for the fields whose Go type is less precise than the API.
 var typeOverrides = map[string]any{
 	"RegisterManifestsRequest.Manifests": map[string]map[string]registeredWorkflow{},
-	"Schedule.Arguments":                 []valueDoc{},
+	"Schedule.Arguments":                 []apitype.ValueDoc{},
 	"PostLogsRequest.Messages":           []postedLog{},
 	"PostMetricsRequest.Entries":         []any{},
 }

@@ -9,30 +9,11 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// streamPage holds consecutive items of a stream.
-type streamPage struct {
-	Items []streamItem `json:"items"` // empty if nothing new arrived in time
-	Next  int64        `json:"next"`  // index of the next item
-	Ended *streamEnd   `json:"ended"` // why the stream ended; null while more may follow
-}
-
-type streamItem struct {
-	Value *valueDoc `json:"value"`
-	Exact string    `json:"exact,omitempty"` // the pickled form that Python needs, besides the value, to reconstruct the object
-}
-
-type streamEnd struct {
-	Reason string           `json:"reason"` // complete, errored, cancelled, abandoned, crashed, timeout or recurred
-	Error  *apitype.Failure `json:"error"`  // the error that the task raised
-	Exact  string           `json:"exact,omitempty"`
-	Where  string           `json:"where,omitempty"` // the step and node that raised it
-}
-
 // readStream responds as soon as there are items at or after an index, or the stream has ended. The
 // client counts as a reader, so a task that is waiting for its readers resumes.
-func (s *Server) readStream(w http.ResponseWriter, r *http.Request, params *apitype.ReadStreamQuery) (*streamPage, error) {
+func (s *Server) readStream(w http.ResponseWriter, r *http.Request, params *apitype.ReadStreamQuery) (*apitype.StreamPageDoc, error) {
 	name := params.StreamID
-	page := streamPage{Items: []streamItem{}, Next: params.From}
+	page := apitype.StreamPageDoc{Items: []apitype.StreamItem{}, Next: params.From}
 	id, _ := state.ParseStreamID(name)
 	var release func() // set once the client counts as a reader, which requires access to the stream
 	defer func() {
@@ -54,7 +35,7 @@ func (s *Server) readStream(w http.ResponseWriter, r *http.Request, params *apit
 				return false, err
 			}
 		}
-		if err := page.read(ctx, s.Archive, v, id); err != nil {
+		if err := s.appendItems(ctx, &page, v, id); err != nil {
 			return false, err
 		}
 		if ending := scheduler.StreamEnding(v, stream); ending != nil && len(page.Items) == 0 {
@@ -68,18 +49,18 @@ func (s *Server) readStream(w http.ResponseWriter, r *http.Request, params *apit
 	return &page, nil
 }
 
-// read appends the next items to the page.
-func (p *streamPage) read(ctx context.Context, source Archive, v *state.View, id state.StreamID) error {
-	items, err := source.Items(ctx, v, id, p.Next)
+// appendItems appends the next items of a stream to a page.
+func (s *Server) appendItems(ctx context.Context, p *apitype.StreamPageDoc, v *state.View, id state.StreamID) error {
+	items, err := s.Archive.Items(ctx, v, id, p.Next)
 	for _, item := range items {
-		p.Items = append(p.Items, streamItem{newValueDoc(v, &item), item.Pickle})
+		p.Items = append(p.Items, apitype.StreamItem{Value: newValueDoc(v, &item), Exact: item.Pickle})
 	}
 	p.Next += int64(len(items))
 	return err
 }
 
-func newStreamEnd(e *state.StreamEnd) *streamEnd {
-	end := &streamEnd{Reason: e.Reason}
+func newStreamEnd(e *state.StreamEnd) *apitype.StreamEnd {
+	end := &apitype.StreamEnd{Reason: e.Reason}
 	if e.Error != nil {
 		doc := newErrorDoc(e.Error)
 		end.Error, end.Exact, end.Where = &doc, e.Error.Pickle, e.Error.Location

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/google/go-cmp/cmp"
 )
@@ -24,7 +25,7 @@ func TestReadStream(t *testing.T) {
 			}
 			m.must(r)
 		}
-		read := func(from, timeout string) (page streamPage) {
+		read := func(from, timeout string) (page apitype.StreamPageDoc) {
 			t.Helper()
 			path := "/api/read_stream?workspaceId=" + w + "&streamId=" + id + "&from=" + from + "&timeoutMs=" + timeout
 			if resp := doRequest(s, "GET", path, ""); resp.Code != 200 || json.Unmarshal(resp.Body.Bytes(), &page) != nil {
@@ -32,8 +33,8 @@ func TestReadStream(t *testing.T) {
 			}
 			return page
 		}
-		item := func(text string) streamItem {
-			return streamItem{&valueDoc{Type: "raw", Data: []byte(text), References: []any{}}, "gA=="}
+		item := func(text string) apitype.StreamItem {
+			return apitype.StreamItem{Value: &apitype.ValueDoc{Type: "raw", Data: []byte(text), References: []any{}}, Exact: "gA=="}
 		}
 		start := time.Now()
 		if got := read("0", "1000"); len(got.Items) != 0 || got.Ended != nil || time.Since(start) != time.Second {
@@ -43,11 +44,11 @@ func TestReadStream(t *testing.T) {
 			time.Sleep(time.Second)
 			write(0, nil, "1", "2", "3")
 		}()
-		if diff := cmp.Diff(streamPage{Items: []streamItem{item("2"), item("3")}, Next: 3}, read("1", "60000")); diff != "" {
+		if diff := cmp.Diff(apitype.StreamPageDoc{Items: []apitype.StreamItem{item("2"), item("3")}, Next: 3}, read("1", "60000")); diff != "" {
 			t.Error(diff)
 		}
 		write(3, &state.StreamEnd{Reason: "errored", Error: &state.Error{Type: "E", Message: "m", Location: "t"}}, "4")
-		if diff := cmp.Diff(streamPage{Items: []streamItem{item("4")}, Next: 4}, read("3", "60000")); diff != "" {
+		if diff := cmp.Diff(apitype.StreamPageDoc{Items: []apitype.StreamItem{item("4")}, Next: 4}, read("3", "60000")); diff != "" {
 			t.Error(diff)
 		}
 		if got := read("4", "60000"); got.Ended == nil || got.Ended.Reason != "errored" || got.Ended.Error.Type != "E" || got.Ended.Where != "t" {

@@ -43,10 +43,10 @@ var sections = []section{
 			withQuery(apitype.DaysQuery{}),
 		raw("GET", "/topics/workspaces/{workspace}/runs/{run}", permRead, (*Server).run,
 			"a run with all its steps").
-			withQuery(apitype.ReadQuery{}).withReply(runDoc{}).withEvents(runEvent{}),
+			withQuery(apitype.ReadQuery{}).withReply(apitype.RunDoc{}).withEvents(apitype.RunEventDoc{}),
 		raw("GET", "/topics/workspaces/{workspace}/runs/{run}/steps", permRead, (*Server).steps,
 			"a compact summary of the status of a run's steps").
-			withQuery(apitype.ReadQuery{}).withReply(stepsDoc{}).withEvents(stepsDoc{}).
+			withQuery(apitype.ReadQuery{}).withReply(apitype.Steps{}).withEvents(apitype.Steps{}).
 			withNotes("Use this for lists and timelines of runs with thousands of steps."),
 		get("/topics/workspaces/{workspace}/runs/{run}/steps/{step}", permRead, (*Server).step,
 			"one step of a run, with all its attempts").
@@ -122,12 +122,12 @@ var sections = []section{
 			withNotes("Its runs continue."),
 		raw("POST", hookPath+"{webhook}", permOpen, (*Server).callWebhook,
 			"start the workflow of a webhook").
-			withQuery(apitype.CallWebhookQuery{}).withBody(content("*/*")).withReply(webhookResponse{}).
+			withQuery(apitype.CallWebhookQuery{}).withBody(content("*/*")).withReply(apitype.WebhookResponse{}).
 			withNotes("Requires the webhook's secret or a signature instead of a token. The body is JSON, a form or plain text. The status is 202 if the response does not include the outcome of the run. " +
 				"With the sender slack or jira, the status is 200, and the response to a form from Slack is the result as a Slack message, or has no body."),
 		raw("GET", hookPath+"{webhook}", permOpen, (*Server).checkWebhook,
 			"check that a webhook exists, without starting a run").
-			withQuery(apitype.CallWebhookQuery{}).withReply(webhookResponse{}).
+			withQuery(apitype.CallWebhookQuery{}).withReply(apitype.WebhookResponse{}).
 			withNotes("Some senders test a URL this way before they save it. It works for a webhook that sets sender, signature or deliveryId. The status is 405 for other webhooks, and for any request with a body, an Authorization header, or a query parameter other than the secret."),
 	}},
 	{"Deployments", []route{
@@ -239,7 +239,7 @@ var sections = []section{
 	{"Logs and metrics", []route{
 		raw("GET", "/logs", permRead, (*Server).logs,
 			"the log lines of a run").
-			withQuery(apitype.LogsQuery{}).withReply(logsPage{}).withEvents([]logEntry{}),
+			withQuery(apitype.LogsQuery{}).withReply(apitype.LogPageDoc{}).withEvents([]apitype.LogEntryDoc{}),
 		raw("GET", "/logs/text", permRead, (*Server).logText,
 			"the log of a run as a text file").
 			withQuery(apitype.LogTextQuery{}).withReply(content("text/plain")).

@@ -10,107 +10,22 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 )
 
-// runDoc is the run document.
-type runDoc struct {
-	CreatedAt int64               `json:"createdAt"`
-	CreatedBy *apitype.Actor      `json:"createdBy"`
-	Schedule  string              `json:"schedule,omitempty"` // the schedule that started it
-	Labels    map[string]string   `json:"labels,omitempty"`
-	Parent    *apitype.ExecRef    `json:"parent"`   // the calling execution; null for a submitted run
-	Requires  map[string][]string `json:"requires"` // tags that nodes must provide, for all steps
-	Steps     map[string]*stepDoc `json:"steps"`    // by id; step 1 is the workflow itself
-}
-
-type stepDoc struct {
-	StepNumber  int                            `json:"stepNumber"`
-	Module      string                         `json:"module"`
-	Target      string                         `json:"target"`
-	ParentID    *string                        `json:"parentId"` // the execution that called it
-	Arguments   []*valueDoc                    `json:"arguments"`
-	CacheConfig *apitype.Cache                 `json:"cacheConfig"`
-	CacheKey    *string                        `json:"cacheKey"`
-	MemoKey     *string                        `json:"memoKey"`
-	Retries     *apitype.Retries               `json:"retries"`
-	Recurrent   bool                           `json:"recurrent"`
-	Durable     bool                           `json:"durable,omitempty"`
-	Items       int                            `json:"items,omitempty"` // number of sequential calls, for a batch of task.map()
-	Item        *apitype.BatchItem             `json:"item,omitempty"`  // set if the step represents an item from an earlier batch
-	Timeout     int64                          `json:"timeout"`         // per attempt, ms; 0 = none
-	Requires    map[string][]string            `json:"requires"`        // tags that the node must provide
-	CreatedAt   int64                          `json:"createdAt"`
-	Executions  map[string]*executionDoc       `json:"executions"`            // by attempt
-	Streams     map[string]apitype.StreamFacts `json:"streams,omitempty"`     // streams that it wrote, by id
-	Checkpoints map[string]*valueDoc           `json:"checkpoints,omitempty"` // checkpoints visible to its next attempt, by name
-	Events      []apitype.EventWait            `json:"events,omitempty"`      // its latest 1,000 event waits, oldest first
-}
-
-type executionDoc struct {
-	ExecutionID  string                          `json:"executionId"`
-	WorkspaceID  string                          `json:"workspaceId"`
-	Node         *string                         `json:"node"`                  // name of the assigned node
-	SilentSince  *int64                          `json:"silentSince,omitempty"` // when contact with its node was lost
-	CreatedAt    int64                           `json:"createdAt"`
-	CreatedBy    *apitype.Actor                  `json:"createdBy"`
-	ExecuteAfter *int64                          `json:"executeAfter"` // earliest start time
-	AssignedAt   *int64                          `json:"assignedAt"`   // when it was assigned to a node
-	CompletedAt  *int64                          `json:"completedAt"`
-	Groups       map[string]*string              `json:"groups"`       // names of the groups that it opened, by number
-	Assets       map[string]apitype.AssetSummary `json:"assets"`       // assets that it created, by id
-	Dependencies map[string]any                  `json:"dependencies"` // what it waited for or read, by id
-	Children     []apitype.Child                 `json:"children"`     // calls that it made, in order
-	Inputs       map[string]inputStatus          `json:"inputs"`       // questions that it asked, by id
-	Result       any                             `json:"result"`       // null until it has ended
-	Metrics      map[string]any                  `json:"metrics"`      // how its metrics are plotted, by name
-	// Reason explains why no session could run this execution, or the one that it waits for, even
-	// with free slots.
-	Reason string `json:"reason,omitempty"`
-	// Deployment is the deployed code that the execution runs, as long as that version is retained.
-	// Files is a prefix of the digest of the node's local files for the module: executions with the
-	// same digest run the same code.
-	Deployment *apitype.Deployed `json:"deployment,omitempty"`
-	Files      string            `json:"files,omitempty"`
-	// Used is the resource usage. It is omitted until the node has reported it.
-	Used *apitype.Usage `json:"used,omitempty"`
-	// FailedItems is the number of calls in a batch that failed permanently. The log lists them.
-	FailedItems int `json:"failedItems,omitempty"`
-	// Repair describes the changes made by the user who created the attempt.
-	Repair *apitype.Repair `json:"repair,omitempty"`
-	// Warnings report where a durable run may have repeated or dropped a call.
-	Warnings []string `json:"warnings,omitempty"`
-}
-
-type resultDependency struct {
-	Type      string          `json:"type"`
-	Execution apitype.ExecRef `json:"execution"`
-}
-
-type streamDependency struct {
-	Type     string `json:"type"`
-	StreamID string `json:"streamId"`
-}
-
-type inputDependency struct {
-	Type    string `json:"type"`
-	InputID string `json:"inputId"`
-	inputStatus
-}
-
 func newDependency(v *state.View, d *state.Dependency) any {
 	targetID := d.On
 	if d.BlobKey != "" {
 		return newAssetReference(v, state.Reference{ID: targetID})
 	}
 	if id, ok := state.ParseInputID(targetID); ok {
-		doc := inputDependency{Type: "input", InputID: targetID}
+		doc := apitype.InputDependency{Type: "input", InputID: targetID}
 		if in := v.Input(id); in != nil {
-			doc.inputStatus = newInputStatus(v, in)
+			doc.InputStatus = newInputStatus(v, in)
 		}
 		return doc
 	}
 	if _, ok := state.ParseStreamID(targetID); ok {
-		return streamDependency{"stream", targetID}
+		return apitype.StreamDependency{Type: "stream", StreamID: targetID}
 	}
-	return resultDependency{"result", newExecRef(v, targetID, "", "")}
+	return apitype.ResultDependency{Type: "result", Execution: newExecRef(v, targetID, "", "")}
 }
 
 // visibleRun is a run as viewed from a workspace of its project. It shows the executions in the
@@ -150,7 +65,7 @@ func (r visibleRun) latest(v *state.View, step int) (latest *state.Execution) {
 
 // newRunDoc builds the full run document. It returns nil if the run is not visible from the
 // workspace.
-func newRunDoc(v *state.View, workspace, id string) *runDoc {
+func newRunDoc(v *state.View, workspace, id string) *apitype.RunDoc {
 	run, ok := findVisibleRun(v, workspace, id)
 	if !ok {
 		return nil
@@ -165,8 +80,8 @@ func newRunDoc(v *state.View, workspace, id string) *runDoc {
 	return doc
 }
 
-func emptyRunDoc(v *state.View, run *state.Run) *runDoc {
-	doc := &runDoc{CreatedAt: run.CreatedAt, CreatedBy: newActor(v, run.CreatedBy), Schedule: run.Schedule, Labels: run.Labels, Requires: apitype.NormalizeTags(run.Requires), Steps: map[string]*stepDoc{}}
+func emptyRunDoc(v *state.View, run *state.Run) *apitype.RunDoc {
+	doc := &apitype.RunDoc{CreatedAt: run.CreatedAt, CreatedBy: newActor(v, run.CreatedBy), Schedule: run.Schedule, Labels: run.Labels, Requires: apitype.NormalizeTags(run.Requires), Steps: map[string]*apitype.StepDoc{}}
 	if run.Parent != "" {
 		parent := newExecRef(v, run.Parent, "", "")
 		doc.Parent = &parent
@@ -174,12 +89,12 @@ func emptyRunDoc(v *state.View, run *state.Run) *runDoc {
 	return doc
 }
 
-func newStepDoc(v *state.View, run visibleRun, s *state.Step, queueReasons reasons) *stepDoc {
-	doc := &stepDoc{
-		StepNumber: s.Number, Module: s.Module, Target: s.Target, ParentID: apitype.OrNil(s.Parent), Arguments: []*valueDoc{},
+func newStepDoc(v *state.View, run visibleRun, s *state.Step, queueReasons reasons) *apitype.StepDoc {
+	doc := &apitype.StepDoc{
+		StepNumber: s.Number, Module: s.Module, Target: s.Target, ParentID: apitype.OrNil(s.Parent), Arguments: []*apitype.ValueDoc{},
 		CacheConfig: newCache(s.Cache), CacheKey: keyPrefix(s.CacheKey), MemoKey: keyPrefix(s.MemoKey), Retries: newRetries(s.Retries),
 		Timeout: s.Timeout, Requires: requiredTags(v, s.Requires), Recurrent: s.Recurrent, Durable: s.Durable, Items: s.Items, Item: newBatchItem(s), CreatedAt: s.CreatedAt,
-		Executions: map[string]*executionDoc{}, Streams: map[string]apitype.StreamFacts{},
+		Executions: map[string]*apitype.ExecutionDoc{}, Streams: map[string]apitype.StreamFacts{},
 	}
 	for i := range s.Arguments {
 		doc.Arguments = append(doc.Arguments, newValueDoc(v, &s.Arguments[i]))
@@ -229,8 +144,8 @@ func newRetries(r *state.Retries) *apitype.Retries {
 	return &apitype.Retries{Limit: r.Limit, BackoffMin: r.BackoffMin, BackoffMax: r.BackoffMax}
 }
 
-func newExecutionDoc(v *state.View, e *state.Execution) *executionDoc {
-	doc := &executionDoc{
+func newExecutionDoc(v *state.View, e *state.Execution) *apitype.ExecutionDoc {
+	doc := &apitype.ExecutionDoc{
 		ExecutionID: e.ID().String(), WorkspaceID: e.Workspace, Node: nodeName(v, e.Node), SilentSince: contactLostAt(v, e), CreatedAt: e.CreatedAt, CreatedBy: newActor(v, e.CreatedBy),
 		ExecuteAfter: timeOrNil(e.ExecuteAfter), AssignedAt: timeOrNil(e.AssignedAt), CompletedAt: timeOrNil(e.CompletedAt),
 		Groups: map[string]*string{}, Assets: executionAssets(v, e.ID()), Dependencies: map[string]any{},

@@ -120,7 +120,7 @@ func TestRerunAt(t *testing.T) {
 		if wasRerun := run.RerunAt > run.CreatedAt; wasRerun != (names[run.RunID] == "broken") {
 			t.Errorf("%s: %+v", names[run.RunID], run)
 		}
-		var steps stepsDoc
+		var steps apitype.Steps
 		if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+run.RunID+"/steps", "").Body.Bytes(), &steps); err != nil {
 			t.Fatal(err)
 		}

@@ -71,17 +71,6 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// awaitRunResponse is the response of /api/await_run.
-type awaitRunResponse struct {
-	Done   bool   `json:"done"`   // false if the timeout expired
-	Index  uint64 `json:"index"`  // log index of the state that was read
-	Result any    `json:"result"` // null until the run has finished
-	// Reasons explain why executions that the run waits for cannot start, even with free slots.
-	Reasons []string `json:"reasons,omitempty"`
-	// Questions are the inputs that the run waits for.
-	Questions []string `json:"questions,omitempty"`
-}
-
 const (
 	// maxAwait is the longest that await_run waits, in milliseconds.
 	maxAwait = 5 * 60 * 1000
@@ -91,13 +80,13 @@ const (
 )
 
 // awaitRun responds when the root step of a run has an outcome, or when the timeout expires.
-func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apitype.AwaitRunQuery) (*awaitRunResponse, error) {
+func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apitype.AwaitRunQuery) (*apitype.AwaitedDoc, error) {
 	id := params.RunID
-	var doc awaitRunResponse
+	var doc apitype.AwaitedDoc
 	v, err := s.await(w, r, params.WorkspaceID, []string{id}, params.TimeoutMs, func(ctx context.Context, v *state.View) (bool, error) {
 		runView, result, err := s.outcome(ctx, v, params.WorkspaceID, id)
 		if result != nil {
-			doc = awaitRunResponse{Done: true, Index: v.Index(), Result: newResultDoc(runView, result)}
+			doc = apitype.AwaitedDoc{Done: true, Index: v.Index(), Result: newResultDoc(runView, result)}
 		}
 		return doc.Done, err
 	})
@@ -105,7 +94,7 @@ func (s *Server) awaitRun(w http.ResponseWriter, r *http.Request, params *apityp
 		return nil, err
 	}
 	if !doc.Done {
-		doc = awaitRunResponse{Index: v.Index(), Reasons: newReasons(v).forRun(id), Questions: awaitedInputs(v, id)}
+		doc = apitype.AwaitedDoc{Index: v.Index(), Reasons: newReasons(v).forRun(id), Questions: awaitedInputs(v, id)}
 	}
 	return &doc, nil
 }

@@ -160,7 +160,7 @@ func TestDueTimes(t *testing.T) {
 	for name, timing := range map[string]string{"often": `"every":60000`, "nightly": `"cron":"0 2 * * *"`, "yearly": `"cron":"0 2 1 1 *"`, "off": `"every":60000,"paused":true`} {
 		mustChange(t, s, "create_schedule", `{"workspaceId":"`+w+`","name":"`+name+`","module":"shop","target":"report",`+timing+`}`)
 	}
-	var doc upcomingDoc
+	var doc apitype.Upcoming
 	if err := json.Unmarshal(doRequest(s, "GET", "/api/due_times?hours=24&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}

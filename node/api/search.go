@@ -15,30 +15,8 @@ import (
 // maxMatches is the maximum number of search results.
 const maxMatches = 20
 
-// moduleMatch and targetMatch are the kinds of search result. A higher score is better.
-type (
-	moduleMatch struct {
-		Type  string  `json:"type"` // module
-		Name  string  `json:"name"`
-		Score float64 `json:"score"`
-	}
-	targetMatch struct {
-		Type   string  `json:"type"` // workflow | task
-		Module string  `json:"module"`
-		Name   string  `json:"name"`
-		Run    *runRef `json:"run"` // a workflow's newest run in memory
-		Score  float64 `json:"score"`
-	}
-	runRef struct {
-		RunID      string `json:"runId"`
-		StepID     string `json:"stepId"`
-		StepNumber int    `json:"stepNumber"`
-		Attempt    int    `json:"attempt"`
-	}
-)
-
 // search finds the modules and targets of a workspace by prefixes of the words in their names.
-func (s *Server) search(w http.ResponseWriter, r *http.Request, params *apitype.SearchQuery) (*matchesDoc, error) {
+func (s *Server) search(w http.ResponseWriter, r *http.Request, params *apitype.SearchQuery) (*apitype.Matches, error) {
 	if len(params.Query) > fields.MaxName {
 		return nil, invalid("query", "too_long", "a search query can be at most "+decimal(fields.MaxName)+" characters")
 	}
@@ -46,7 +24,7 @@ func (s *Server) search(w http.ResponseWriter, r *http.Request, params *apitype.
 	if err != nil {
 		return nil, err
 	}
-	return &matchesDoc{newMatches(snap.View, params.WorkspaceID, params.Query)}, nil
+	return &apitype.Matches{Matches: newMatches(snap.View, params.WorkspaceID, params.Query)}, nil
 }
 
 // target identifies a workflow or task that is registered or served.
@@ -76,12 +54,12 @@ func newMatches(v *state.View, workspace, query string) []any {
 	var found []match
 	for module := range modules {
 		if score := matchScore(words, splitWords(module), nil); score > 0 {
-			found = append(found, match{score, module, moduleMatch{"module", module, score}})
+			found = append(found, match{score, module, apitype.ModuleMatch{Type: "module", Name: module, Score: score}})
 		}
 	}
 	for t := range targets {
 		if score := matchScore(words, splitWords(t.name), splitWords(t.module)); score > 0 {
-			found = append(found, match{score, t.module + "/" + t.name, targetMatch{string(t.kind), t.module, t.name, newestRun(v, workspace, t), score}})
+			found = append(found, match{score, t.module + "/" + t.name, apitype.TargetMatch{Type: string(t.kind), Module: t.module, Name: t.name, Run: newestRun(v, workspace, t), Score: score}})
 		}
 	}
 	slices.SortFunc(found, func(a, b match) int { return cmp.Or(cmp.Compare(b.score, a.score), strings.Compare(a.name, b.name)) })
@@ -93,13 +71,13 @@ func newMatches(v *state.View, workspace, query string) []any {
 }
 
 // newestRun returns the root step of a workflow's newest run in memory, or nil if there is none.
-func newestRun(v *state.View, workspace string, t target) *runRef {
+func newestRun(v *state.View, workspace string, t target) *apitype.NewestRun {
 	if t.kind != state.TypeWorkflow {
 		return nil
 	}
 	for run := range v.RunsByTarget(workspace, t.module, t.name, 0, "") {
 		if root := (visibleRun{run, workspace}).latest(v, 1); root != nil {
-			return &runRef{run.ID, root.ID().StepID().String(), 1, root.Attempt}
+			return &apitype.NewestRun{RunID: run.ID, StepID: root.ID().StepID().String(), StepNumber: 1, Attempt: root.Attempt}
 		}
 	}
 	return nil
@@ -151,9 +129,4 @@ func matchScore(words, name, qualifier []string) (score float64) {
 		score += best / float64(len(words))
 	}
 	return score
-}
-
-// matchesDoc is the response of /api/search.
-type matchesDoc struct {
-	Matches []any `json:"matches"` // at most 20, best first
 }

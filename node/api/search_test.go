@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
@@ -37,9 +38,9 @@ func TestSearch(t *testing.T) {
 		var got []string
 		for _, match := range newMatches(m.store.View(), w, query) {
 			switch x := match.(type) {
-			case moduleMatch:
+			case apitype.ModuleMatch:
 				got = append(got, x.Type+" "+x.Name)
-			case targetMatch:
+			case apitype.TargetMatch:
 				got = append(got, fmt.Sprint(x.Type, " ", x.Module, "/", x.Name))
 				if (x.Run != nil) != (x.Name == "report") {
 					t.Errorf("%s has run %+v", x.Name, x.Run)

@@ -29,93 +29,6 @@ const (
 	maxDependencies = 100
 )
 
-// stepsDoc holds the steps of a run in short form. It is also the event type of the stream, which
-// sends the run first and then new or changed steps.
-type stepsDoc struct {
-	Index uint64               `json:"index"` // log index of the state that was read
-	Run   *runInfo             `json:"run,omitempty"`
-	Steps map[string]shortStep `json:"steps"`          // by number; step 1 is the workflow itself
-	More  bool                 `json:"more,omitempty"` // more steps as of Index follow immediately
-}
-
-type runInfo struct {
-	CreatedAt int64               `json:"createdAt"`
-	CreatedBy *apitype.Actor      `json:"createdBy"`
-	Schedule  string              `json:"schedule,omitempty"`
-	Labels    map[string]string   `json:"labels,omitempty"`
-	Parent    *apitype.ExecRef    `json:"parent"`   // the calling execution; null for a submitted run
-	Requires  map[string][]string `json:"requires"` // tags that nodes must provide, for all steps
-	// Resumes reports whether a rerun of step 1 reuses the results of successful steps, that is,
-	// whether the run is durable or memoized.
-	Resumes bool `json:"resumes"`
-	// Priority ranges from 0 to 9. It is omitted for the default, 5.
-	Priority *int `json:"priority,omitempty"`
-}
-
-type shortStep struct {
-	Module string `json:"module"`
-	Target string `json:"target"`
-	// Arguments is a preview of the call's arguments, such as `30, "eu"`. A batch has none.
-	Arguments string             `json:"arguments,omitempty"`
-	Parent    int                `json:"parent,omitempty"`   // the number of the step that called it
-	RerunAt   int64              `json:"rerunAt,omitempty"`  // step 1 only: when a user last reran the workflow, ms
-	RerunBy   string             `json:"rerunBy,omitempty"`  // who reran it
-	WaitedMs  int64              `json:"waitedMs,omitempty"` // step 1 only: how long the run was idle, as in the list of runs
-	Items     int                `json:"items,omitempty"`    // number of sequential calls, for a batch of task.map()
-	Item      *apitype.BatchItem `json:"item,omitempty"`     // set if the step represents an item from an earlier batch
-	Replaces  int                `json:"replaces,omitempty"` // the number of a failed step whose call a rerun repeated
-	Uses      []int              `json:"uses,omitempty"`     // the numbers of steps whose results are among its arguments, at most 100
-	Attempts  []shortAttempt     `json:"attempts"`           // oldest first
-	// ParentAttempt is the attempt of the parent that made the call. It is omitted for the first.
-	ParentAttempt int `json:"parentAttempt,omitempty"`
-	// Memoized reports that later attempts of the parent may reuse the step.
-	Memoized bool `json:"memoized,omitempty"`
-	// Sent reports that the step's code was sent from a notebook or script.
-	Sent bool `json:"sent,omitempty"`
-	// Client reports that the step is a notebook or script itself, which the mesh cannot rerun.
-	Client bool `json:"client,omitempty"`
-	// WaitsFor lists the keys of the events that the step is waiting for.
-	WaitsFor []string `json:"waitsFor,omitempty"`
-	// Streams maps the id of each stream that the step writes to its state: open, paused, or the
-	// reason it ended.
-	Streams map[string]string `json:"streams,omitempty"`
-}
-
-type shortAttempt struct {
-	Number int `json:"number"`
-	// Status is queued, running, completed, failed, cancelled or abandoned; or suspended or
-	// recurred, if another attempt continues the work.
-	Status      string      `json:"status"`
-	Node        string      `json:"node,omitempty"` // name of the assigned node
-	CreatedAt   int64       `json:"createdAt"`
-	AssignedAt  int64       `json:"assignedAt,omitempty"` // when it was assigned to a node
-	CompletedAt int64       `json:"completedAt,omitempty"`
-	StartsAt    int64       `json:"startsAt,omitempty"`    // scheduled start time, if the attempt is waiting for it
-	SilentSince *int64      `json:"silentSince,omitempty"` // when contact with its node was lost
-	Error       *shortError `json:"error,omitempty"`
-	Reason      string      `json:"reason,omitempty"`      // why no node can run it, or why it has no result
-	Questions   []string    `json:"questions,omitempty"`   // ids of the open inputs that it requested
-	By          string      `json:"by,omitempty"`          // who reran the step
-	FailedItems int         `json:"failedItems,omitempty"` // calls of a batch that failed permanently
-	// ResultAt is when the outcome became available, if the attempt got it from another execution
-	// that finished later, such as the run of a called workflow.
-	ResultAt int64 `json:"resultAt,omitempty"`
-	// Repair describes the changes made by the user who reran the step.
-	Repair *apitype.Repair `json:"repair,omitempty"`
-	// Warnings report where a durable run may have repeated or dropped a call.
-	Warnings []string `json:"warnings,omitempty"`
-	// Answered lists the attempt's questions that have been answered or dismissed.
-	Answered []answeredInput `json:"answered,omitempty"`
-
-	Assets map[string]apitype.AssetSummary `json:"assets,omitempty"` // the files that it stored, by asset id
-}
-
-type shortError struct {
-	Type    string         `json:"type"`
-	Message string         `json:"message"`         // truncated
-	Frame   *apitype.Frame `json:"frame,omitempty"` // where it was raised: the last line of the user's own code, if there is one
-}
-
 // steps serves or streams the steps of a run in short form.
 func (s *Server) steps(w http.ResponseWriter, r *http.Request) error {
 	if wantsStream(r) {
@@ -125,7 +38,7 @@ func (s *Server) steps(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	doc := stepsDoc{Index: v.Index(), Run: newRunInfo(v, run), Steps: map[string]shortStep{}}
+	doc := apitype.Steps{Index: v.Index(), Run: newRunInfo(v, run), Steps: map[string]apitype.ShortStep{}}
 	reasons := newReasons(v)
 	for step := range v.Steps(run.ID) {
 		if short := newShortStep(v, run, step, reasons); len(short.Attempts) > 0 {
@@ -137,7 +50,7 @@ func (s *Server) steps(w http.ResponseWriter, r *http.Request) error {
 }
 
 // step serves the full document of one step.
-func (s *Server) step(w http.ResponseWriter, r *http.Request) (*stepDoc, error) {
+func (s *Server) step(w http.ResponseWriter, r *http.Request) (*apitype.StepDoc, error) {
 	v, run, err := s.readVisibleRun(w, r)
 	if err != nil {
 		return nil, err
@@ -152,7 +65,7 @@ func (s *Server) step(w http.ResponseWriter, r *http.Request) (*stepDoc, error) 
 	if len(doc.Executions) == 0 {
 		return nil, notFound("step", r.PathValue("step"))
 	}
-	addMetricDefinitions(s.Metrics.Definitions(r.Context(), run.ID), map[string]*stepDoc{id.String(): doc})
+	addMetricDefinitions(s.Metrics.Definitions(r.Context(), run.ID), map[string]*apitype.StepDoc{id.String(): doc})
 	return doc, nil
 }
 
@@ -180,7 +93,7 @@ func (s *Server) sendShort(_ context.Context, out *eventWriter, v *state.View, r
 	for {
 		batch := steps[:min(len(steps), shortEventSteps)]
 		steps = steps[len(batch):]
-		event := stepsDoc{Index: v.Index(), Steps: make(map[string]shortStep, len(batch)), More: len(steps) > 0}
+		event := apitype.Steps{Index: v.Index(), Steps: make(map[string]apitype.ShortStep, len(batch)), More: len(steps) > 0}
 		for _, step := range batch {
 			event.Steps[strconv.Itoa(step.Number)] = newShortStep(v, run, step, reasons)
 		}
@@ -193,9 +106,9 @@ func (s *Server) sendShort(_ context.Context, out *eventWriter, v *state.View, r
 	}
 }
 
-func newRunInfo(v *state.View, run visibleRun) *runInfo {
+func newRunInfo(v *state.View, run visibleRun) *apitype.RunInfo {
 	doc := emptyRunDoc(v, run.Run)
-	return &runInfo{doc.CreatedAt, doc.CreatedBy, doc.Schedule, doc.Labels, doc.Parent, doc.Requires, run.Durable || run.Memo, runPriority(run.Run)}
+	return &apitype.RunInfo{CreatedAt: doc.CreatedAt, CreatedBy: doc.CreatedBy, Schedule: doc.Schedule, Labels: doc.Labels, Parent: doc.Parent, Requires: doc.Requires, Resumes: run.Durable || run.Memo, Priority: runPriority(run.Run)}
 }
 
 // runPriority returns the priority of a run, or nil if it is the default.
@@ -236,8 +149,8 @@ func stepDependencies(s *state.Step) (dependencies []int) {
 // quotes are escaped there.
 var streamHandle = regexp.MustCompile(`"type": ?"stream", ?"id": ?"([^"]+)"`)
 
-func newShortStep(v *state.View, run visibleRun, s *state.Step, queueReasons reasons) shortStep {
-	doc := shortStep{Module: s.Module, Target: s.Target, Items: s.Items, Item: newBatchItem(s), Uses: stepDependencies(s), Attempts: []shortAttempt{}, Streams: map[string]string{}}
+func newShortStep(v *state.View, run visibleRun, s *state.Step, queueReasons reasons) apitype.ShortStep {
+	doc := apitype.ShortStep{Module: s.Module, Target: s.Target, Items: s.Items, Item: newBatchItem(s), Uses: stepDependencies(s), Attempts: []apitype.ShortAttempt{}, Streams: map[string]string{}}
 	if parent, ok := state.ParseExecutionID(s.Parent); ok {
 		doc.Parent, doc.Replaces = parent.Step, replacedStep(v, s, parent)
 		doc.Memoized = s.MemoKey != ""
@@ -296,8 +209,8 @@ func isRepeatedCall(v *state.View, s *state.Step) bool {
 	return ok && replacedStep(v, s, parent) != 0
 }
 
-func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) shortAttempt {
-	doc := shortAttempt{Number: e.Attempt, FailedItems: e.FailedItems, Warnings: e.Warnings, CreatedAt: e.CreatedAt, AssignedAt: e.AssignedAt, CompletedAt: e.CompletedAt, StartsAt: startsAt(e), SilentSince: contactLostAt(v, e),
+func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) apitype.ShortAttempt {
+	doc := apitype.ShortAttempt{Number: e.Attempt, FailedItems: e.FailedItems, Warnings: e.Warnings, CreatedAt: e.CreatedAt, AssignedAt: e.AssignedAt, CompletedAt: e.CompletedAt, StartsAt: startsAt(e), SilentSince: contactLostAt(v, e),
 		Repair: newRepairDoc(e.Repair), Reason: queueReasons.forExecution(e), Assets: executionAssets(v, e.ID()), By: archive.Creator(v, e.CreatedBy), Answered: answeredInputs(v, e.ID())}
 	if node := nodeName(v, e.Node); node != nil {
 		doc.Node = *node
@@ -331,11 +244,11 @@ func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) sh
 	return doc
 }
 
-func newShortError(e *state.Error) *shortError {
+func newShortError(e *state.Error) *apitype.ShortError {
 	if e == nil {
 		return nil
 	}
-	doc := &shortError{Type: e.Type, Message: truncate.Runes(e.Message, maxErrorLength, "…")}
+	doc := &apitype.ShortError{Type: e.Type, Message: truncate.Runes(e.Message, maxErrorLength, "…")}
 	frames := make([]apitype.Frame, len(e.Frames))
 	for i, f := range e.Frames {
 		frames[i] = apitype.Frame{File: f.File, Line: f.Line, Name: apitype.OrNil(f.Name), Code: apitype.OrNil(f.Code)}

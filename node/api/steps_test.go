@@ -37,7 +37,7 @@ func TestStepSummariesSendOnlyChanges(t *testing.T) {
 		l, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID+"/steps")
 		expect := func(wantRun bool, want map[string]string) {
 			t.Helper()
-			var event stepsDoc
+			var event apitype.Steps
 			if err := json.Unmarshal([]byte(strings.TrimPrefix(<-l.sent, "data: ")), &event); err != nil {
 				t.Fatal(err)
 			}
@@ -76,7 +76,7 @@ func TestStepSummariesIdentifyCallingAttempt(t *testing.T) {
 	}
 	m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.RunID + ":1:2", Number: 1, Module: "m", Target: "task", Type: state.TypeTask})
 
-	var doc stepsDoc
+	var doc apitype.Steps
 	if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+a.RunID+"/steps", "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func TestStepSummariesIncludeDependenciesAssetsAndPriority(t *testing.T) {
 	call(3, first, second, first)
 	asset := m.must(&scheduler.PersistAsset{Session: "s1", Execution: first, Name: "plot", Count: 2, Size: 9, BlobKey: blob.KeyOf([]byte("list"))}).Asset.ID
 
-	var doc stepsDoc
+	var doc apitype.Steps
 	if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+a.RunID+"/steps", "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func TestStepSummariesReplacePrecedingFailure(t *testing.T) {
 	}
 	failThreeCalls(a.RunID + ":1:2")
 
-	var doc stepsDoc
+	var doc apitype.Steps
 	if err := json.Unmarshal(doRequest(s, "GET", "/topics/workspaces/"+w+"/runs/"+a.RunID+"/steps", "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}

@@ -24,21 +24,12 @@ func streamState(s *state.Stream) string {
 	return "open"
 }
 
-// streamDoc describes a stream and some of its items.
-type streamDoc struct {
-	apitype.StreamFacts
-	Writer apitype.ExecRef  `json:"writer"` // the execution that writes it, or wrote it last
-	Error  *apitype.Failure `json:"error"`  // the error that the task raised
-	First  int64            `json:"first"`  // index of the first element of items
-	Items  []*valueDoc      `json:"items"`
-}
-
 // maxShownItems is the maximum number of items in a stream document.
 const maxShownItems = 100
 
 // showStream serves the newest items of a stream. It is for observers, who do not count as readers
 // and so do not unblock the task.
-func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apitype.StreamQuery) (*streamDoc, error) {
+func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apitype.StreamQuery) (*apitype.Stream, error) {
 	workspace, name := r.PathValue("workspace"), r.PathValue("stream")
 	id, _ := state.ParseStreamID(name)
 	snap, err := s.readRuns(w, r, workspace, id.Run)
@@ -54,7 +45,7 @@ func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apit
 	if !ok || stream == nil || !run.showsStream(stream) {
 		return nil, notFound("stream", name)
 	}
-	doc := streamDoc{StreamFacts: newStreamFacts(v, stream), Writer: newExecRef(v, stream.Writer().String(), "", ""), Items: []*valueDoc{}}
+	doc := apitype.Stream{StreamFacts: newStreamFacts(v, stream), Writer: newExecRef(v, stream.Writer().String(), "", ""), Items: []*apitype.ValueDoc{}}
 	if ending := scheduler.StreamEnding(v, stream); ending != nil && ending.Error != nil {
 		e := newErrorDoc(ending.Error)
 		doc.Error = &e
@@ -79,8 +70,8 @@ func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apit
 
 // newCheckpointDocs returns the checkpoints visible to the next attempt of an execution's step,
 // except those internal to the Python package.
-func newCheckpointDocs(v *state.View, e *state.Execution) map[string]*valueDoc {
-	docs := map[string]*valueDoc{}
+func newCheckpointDocs(v *state.View, e *state.Execution) map[string]*apitype.ValueDoc {
+	docs := map[string]*apitype.ValueDoc{}
 	for _, c := range scheduler.Checkpoints(v, e) {
 		if !strings.HasPrefix(c.Name, "_") {
 			docs[c.Name] = newValueDoc(v, c.Value)

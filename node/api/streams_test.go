@@ -32,7 +32,7 @@ func TestShowStream(t *testing.T) {
 	}
 	show := func(query string) (summary string) {
 		t.Helper()
-		var doc streamDoc
+		var doc apitype.Stream
 		resp := doRequest(s, "GET", "/topics/workspaces/"+w+"/streams/"+id+query, "")
 		if err := json.Unmarshal(resp.Body.Bytes(), &doc); resp.Code != 200 || err != nil {
 			t.Fatal(resp.Code, resp.Body)
@@ -79,7 +79,7 @@ func TestStepsShowStreams(t *testing.T) {
 		l, done := follow(t.Context(), s, path)
 		expect := func(want ...string) {
 			t.Helper()
-			var event stepsDoc
+			var event apitype.Steps
 			if err := json.Unmarshal([]byte(strings.TrimPrefix(<-l.sent, "data: ")), &event); err != nil {
 				t.Fatal(err)
 			}
@@ -104,7 +104,7 @@ func TestStepsShowStreams(t *testing.T) {
 		m.must(&scheduler.WriteStream{Session: "s1", Execution: a.ExecutionID, Items: []state.Value{{Data: []byte("5")}}, Ending: &state.StreamEnd{Reason: "complete"}})
 		expect("complete", "open")
 
-		var doc stepDoc
+		var doc apitype.StepDoc
 		if err := json.Unmarshal(doRequest(s, "GET", path+"/1", "").Body.Bytes(), &doc); err != nil {
 			t.Fatal(err)
 		}

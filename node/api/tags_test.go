@@ -26,7 +26,7 @@ func TestTags(t *testing.T) {
 			t.Fatal(resp.Code, resp.Body)
 		}
 	}
-	var run runDoc
+	var run apitype.RunDoc
 	read("/runs/"+got.RunID, &run)
 	if diff := cmp.Diff(map[string][]string{"gpu": {"true"}, "cpu": {"false"}, "region": {"eu"}, "disk": {"ssd", "nvme"}, "off": {}}, run.Requires); diff != "" {
 		t.Error(diff)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/google/go-cmp/cmp"
 )
@@ -317,7 +318,7 @@ func TestLogStream(t *testing.T) {
 			raw := <-c.sent
 			head, data, _ := strings.Cut(raw, "data: ")
 			cursor = strings.TrimSpace(strings.TrimPrefix(head, "cursor: "))
-			var entries []logEntry
+			var entries []apitype.LogEntryDoc
 			if err := json.Unmarshal([]byte(data), &entries); err != nil {
 				t.Fatal(err, raw)
 			}

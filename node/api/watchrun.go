@@ -8,17 +8,9 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
-
-// runEvent is an event in a run's stream: first the document, then new or changed steps. If the run
-// has many steps, the first event carries only some of them, and the rest follow immediately.
-type runEvent struct {
-	Index    uint64              `json:"index"`
-	Document *runDoc             `json:"document,omitempty"`
-	Steps    map[string]*stepDoc `json:"steps,omitempty"`
-	More     bool                `json:"more,omitempty"` // more steps as of Index follow immediately
-}
 
 // runStreamFormat defines how a stream encodes the steps of a run.
 type runStreamFormat struct {
@@ -90,7 +82,7 @@ func (s *Server) streamRun(w http.ResponseWriter, r *http.Request, format runStr
 // sendSteps sends the full documents of a run's steps, with the run document on the first call.
 // Many steps are split across events, each built after the client has accepted the previous one.
 func (s *Server) sendSteps(ctx context.Context, out *eventWriter, v *state.View, run visibleRun, steps []*state.Step, first bool) error {
-	var doc *runDoc
+	var doc *apitype.RunDoc
 	if first {
 		doc = emptyRunDoc(v, run.Run)
 	}
@@ -98,12 +90,12 @@ func (s *Server) sendSteps(ctx context.Context, out *eventWriter, v *state.View,
 	for {
 		batch := steps[:min(len(steps), eventSteps)]
 		steps = steps[len(batch):]
-		docs := make(map[string]*stepDoc, len(batch))
+		docs := make(map[string]*apitype.StepDoc, len(batch))
 		for _, step := range batch {
 			docs[step.ID().String()] = newStepDoc(v, run, step, reasons)
 		}
 		addMetricDefinitions(definitions, docs)
-		event := runEvent{Index: v.Index(), Steps: docs, More: len(steps) > 0}
+		event := apitype.RunEventDoc{Index: v.Index(), Steps: docs, More: len(steps) > 0}
 		if doc != nil {
 			doc.Steps, event.Steps, event.Document = docs, nil, doc
 			doc = nil

@@ -54,7 +54,7 @@ func (s *Server) checkWebhook(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set("Allow", http.MethodPost)
 		return &apitype.Error{Code: apitype.CodeMethod, Message: "a GET request cannot start a run", Hint: "set the sender's method to POST"}
 	}
-	writeJSON(w, http.StatusOK, webhookResponse{Warning: "no run was started: send a POST request to start one"})
+	writeJSON(w, http.StatusOK, apitype.WebhookResponse{Warning: "no run was started: send a POST request to start one"})
 	return nil
 }
 

@@ -60,5 +60,5 @@ func respondToEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, se
 		writeMessage(w, nil)
 		return
 	}
-	writeJSON(w, http.StatusOK, webhookResponse{RunID: apitype.OrNil(sent.RunID), Repeated: sent.Repeated, EventID: state.EventID(sent.Event)})
+	writeJSON(w, http.StatusOK, apitype.WebhookResponse{RunID: apitype.OrNil(sent.RunID), Repeated: sent.Repeated, EventID: state.EventID(sent.Event)})
 }

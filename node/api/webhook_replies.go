@@ -17,26 +17,6 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// webhookResponse is the response to a webhook request.
-type webhookResponse struct {
-	RunID    *string `json:"runId"`    // null for a ping
-	Repeated bool    `json:"repeated"` // an earlier request with the same id started the run
-	// Result is set if the webhook waits and the run completed in time. It is plain JSON, as
-	// printed by 'coflux runs result'.
-	Result json.RawMessage `json:"result,omitempty"`
-	// Status is failed, abandoned or cancelled if the request is a redelivery whose run ended that
-	// way.
-	Status string `json:"status,omitempty"`
-	// Warning explains why the result of a completed run is missing, or reports that the run of a
-	// redelivery failed.
-	Warning string `json:"warning,omitempty"`
-	// EventID is set if the webhook sends events. RunID is then the run that was waiting for the
-	// event, or null if the event was queued.
-	EventID string `json:"eventId,omitempty"`
-	// Challenge echoes the challenge of Slack's URL verification.
-	Challenge string `json:"challenge,omitempty"`
-}
-
 // acceptedCall is the leader's decision on a webhook request, along with the request's challenge.
 type acceptedCall struct {
 	scheduler.Answer
@@ -50,7 +30,7 @@ func (s *Server) respondToCall(w http.ResponseWriter, r *http.Request, h *state.
 		respondToEvent(w, r, h, accepted.Answer)
 		return nil
 	}
-	doc, status := webhookResponse{RunID: apitype.OrNil(accepted.RunID), Repeated: accepted.Repeated, Challenge: accepted.challenge}, http.StatusAccepted
+	doc, status := apitype.WebhookResponse{RunID: apitype.OrNil(accepted.RunID), Repeated: accepted.Repeated, Challenge: accepted.challenge}, http.StatusAccepted
 	var v *state.View
 	var result *state.Result
 	if accepted.RunID == "" {
@@ -106,7 +86,7 @@ func writeMessage(w http.ResponseWriter, result json.RawMessage) {
 // describeRedelivery reports in the response to a redelivery whether the first run failed. The HTTP
 // status remains a success, because after an error the sender would retry and eventually disable
 // the webhook.
-func (s *Server) describeRedelivery(ctx context.Context, h *state.Webhook, doc *webhookResponse) {
+func (s *Server) describeRedelivery(ctx context.Context, h *state.Webhook, doc *apitype.WebhookResponse) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	snap, err := s.State.Read(ctx, false)

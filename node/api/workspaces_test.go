@@ -145,7 +145,7 @@ func TestRunVisibilityAcrossWorkspaces(t *testing.T) {
 	}
 	checkRefusal(t, doRequest(s, "GET", "/topics/workspaces/"+foreign+"/runs/"+run.RunID, "", "X-Project", "acme"), 404, "not_found", nil)
 	for workspace, want := range map[string]bool{w: true, derived: false} {
-		var got awaitRunResponse
+		var got apitype.AwaitedDoc
 		resp := doRequest(s, "GET", "/api/await_run?timeoutMs=1&runId="+run.RunID+"&workspaceId="+workspace, "")
 		if err := json.Unmarshal(resp.Body.Bytes(), &got); err != nil || got.Done != want {
 			t.Errorf("workspace %s: %v %s", workspace, err, resp.Body)

@@ -84,6 +84,19 @@ type AwaitCallsRequest struct {
 	TimeoutMs    int64    `json:"timeoutMs,omitempty" check:"millis"` // how long to wait; at most 5 minutes
 }
 
+// AwaitedCalls is the response of POST /api/await_calls.
+type AwaitedCalls struct {
+	Calls   map[string]AwaitedRun `json:"calls"`   // the finished and missing calls, by execution id
+	Started []string              `json:"started"` // the unfinished calls that have started
+	Runs    map[string]string     `json:"runs"`    // the runs that calls of workflows have started, by execution id
+	// NestedRuns lists the runs that the descendants of a finished call have started, at most 100,
+	// by execution id.
+	NestedRuns map[string][]string `json:"nestedRuns,omitempty"`
+	// Reasons explain why calls cannot start, even with free slots. They are set only if the
+	// timeout has expired.
+	Reasons []string `json:"reasons,omitempty"`
+}
+
 // CancelCallsRequest is the body of POST /api/cancel_calls.
 type CancelCallsRequest struct {
 	WorkspaceID  string   `json:"workspaceId" check:"text"`

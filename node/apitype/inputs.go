@@ -24,6 +24,45 @@ type Input struct {
 	Response     *InputResponse      `json:"response"`  // nil while the input is open
 }
 
+// InputDoc is the server's form of [Input].
+type InputDoc struct {
+	Key          *string              `json:"key"`
+	Template     string               `json:"template"` // Markdown, with {name} for a placeholder
+	Placeholders map[string]*ValueDoc `json:"placeholders"`
+	Schema       *string              `json:"schema"` // JSON Schema, encoded as a string
+	Initial      json.RawMessage      `json:"initial"`
+	Title        *string              `json:"title"`
+	Actions      []string             `json:"actions"` // labels: respond, dismiss
+	Requires     map[string][]string  `json:"requires"`
+	CreatedAt    int64                `json:"createdAt"`
+	Response     *InputResponse       `json:"response"`
+	// Active reports whether an unfinished execution is waiting for the input. It is set only in
+	// topics.
+	Active *bool `json:"active,omitempty"`
+	// Files lists the run's latest assets, newest first, as context for the user who answers. It is
+	// set only in topics, and only while the input is open.
+	Files []AssetReference `json:"files,omitempty"`
+}
+
+// InputStatus is an input as it appears in the run document. Status is null while the input is
+// open.
+type InputStatus struct {
+	Title  *string `json:"title"`
+	Status *string `json:"status"` // value or dismissed; null while the input is open
+	// Answer is the beginning of the answer's JSON. EndedAt is when the input was answered or
+	// dismissed, in ms, and EndedBy is the user who answered or dismissed it.
+	Answer  string `json:"answer,omitempty"`
+	EndedAt int64  `json:"endedAt,omitempty"`
+	EndedBy string `json:"endedBy,omitempty"`
+}
+
+// AnsweredInput is a question that was answered or dismissed.
+type AnsweredInput struct {
+	InputID  string `json:"inputId"`
+	Question string `json:"question"` // its title, or else the first line of its text
+	InputStatus
+}
+
 // InputResponse is the answer to an input, or its dismissal.
 type InputResponse struct {
 	Type      string          `json:"type"` // value or dismissed

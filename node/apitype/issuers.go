@@ -37,6 +37,12 @@ type RemoveIssuerRequest struct {
 	URL string `json:"url" check:"text,200"`
 }
 
+// Provider describes a provider with which users can log in to the web UI.
+type Provider struct {
+	ID   string `json:"id"`   // for /login/start?issuer=
+	Name string `json:"name"` // the provider's host name
+}
+
 // StartLoginQuery is the query of GET /login/start.
 type StartLoginQuery struct {
 	Issuer string `json:"issuer"` // an id from /api/logins

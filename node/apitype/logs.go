@@ -11,6 +11,17 @@ type LogEntry struct {
 	Values      map[string]Value `json:"values"`
 }
 
+// LogEntryDoc is the server's form of [LogEntry].
+type LogEntryDoc struct {
+	ID          string              `json:"id,omitempty"` // unique within the run
+	ExecutionID string              `json:"executionId"`
+	WorkspaceID string              `json:"workspaceId"`
+	Timestamp   int64               `json:"timestamp"`
+	Level       int                 `json:"level"`    // 0 debug, 1 stdout, 2 info, 3 stderr, 4 warning, 5 error
+	Template    *string             `json:"template"` // the message, with {name} placeholders for values
+	Values      map[string]ValueDoc `json:"values"`
+}
+
 // LogPage is a page of log entries. Cursor, if set, requests the next page.
 type LogPage struct {
 	Logs   []LogEntry `json:"logs"`
@@ -21,6 +32,22 @@ type LogPage struct {
 	More    bool   `json:"more,omitempty"`    // some lines were not scanned
 	Reached int64  `json:"reached,omitempty"` // timestamp that a search has reached, ms
 	Silent  int    `json:"silent,omitempty"`  // number of nodes that did not respond
+}
+
+// LogPageDoc is the server's form of [LogPage].
+type LogPageDoc struct {
+	Logs   []LogEntryDoc `json:"logs"`
+	Cursor *string       `json:"cursor"` // pass as after for the next page; null if there were no lines
+	// Earlier is the value of the before parameter that fetches the preceding lines. It is set only
+	// in responses to last, if earlier lines remain.
+	Earlier string `json:"earlier,omitempty"`
+	// Later is the value of the after parameter that fetches the following lines when cursor is
+	// null. Among the responses to last, only the first has it.
+	Later string `json:"later,omitempty"`
+	More  bool   `json:"more,omitempty"` // some existing lines were not scanned; continue with earlier or later
+	// Reached is the timestamp that an incomplete search has reached, in Unix milliseconds.
+	Reached      int64 `json:"reached,omitempty"`
+	Unresponsive int   `json:"silent,omitempty"` // number of nodes that did not respond; lines that only they have are missing
 }
 
 // LogsQuery is the query of GET /logs.

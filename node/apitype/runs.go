@@ -13,6 +13,17 @@ type Run struct {
 	Steps     map[string]*Step    `json:"steps"` // by step id
 }
 
+// RunDoc is the server's form of [Run].
+type RunDoc struct {
+	CreatedAt int64               `json:"createdAt"`
+	CreatedBy *Actor              `json:"createdBy"`
+	Schedule  string              `json:"schedule,omitempty"` // the schedule that started it
+	Labels    map[string]string   `json:"labels,omitempty"`
+	Parent    *ExecRef            `json:"parent"`   // the calling execution; null for a submitted run
+	Requires  map[string][]string `json:"requires"` // tags that nodes must provide, for all steps
+	Steps     map[string]*StepDoc `json:"steps"`    // by id; step 1 is the workflow itself
+}
+
 // Step is a step of a run.
 type Step struct {
 	StepNumber int                   `json:"stepNumber"`
@@ -33,6 +44,30 @@ type Step struct {
 	Item *BatchItem `json:"item,omitempty"`
 	// Events lists the step's latest event waits, oldest first.
 	Events []EventWait `json:"events,omitempty"`
+}
+
+// StepDoc is the server's form of [Step].
+type StepDoc struct {
+	StepNumber  int                      `json:"stepNumber"`
+	Module      string                   `json:"module"`
+	Target      string                   `json:"target"`
+	ParentID    *string                  `json:"parentId"` // the execution that called it
+	Arguments   []*ValueDoc              `json:"arguments"`
+	CacheConfig *Cache                   `json:"cacheConfig"`
+	CacheKey    *string                  `json:"cacheKey"`
+	MemoKey     *string                  `json:"memoKey"`
+	Retries     *Retries                 `json:"retries"`
+	Recurrent   bool                     `json:"recurrent"`
+	Durable     bool                     `json:"durable,omitempty"`
+	Items       int                      `json:"items,omitempty"` // number of sequential calls, for a batch of task.map()
+	Item        *BatchItem               `json:"item,omitempty"`  // set if the step represents an item from an earlier batch
+	Timeout     int64                    `json:"timeout"`         // per attempt, ms; 0 = none
+	Requires    map[string][]string      `json:"requires"`        // tags that the node must provide
+	CreatedAt   int64                    `json:"createdAt"`
+	Executions  map[string]*ExecutionDoc `json:"executions"`            // by attempt
+	Streams     map[string]StreamFacts   `json:"streams,omitempty"`     // streams that it wrote, by id
+	Checkpoints map[string]*ValueDoc     `json:"checkpoints,omitempty"` // checkpoints visible to its next attempt, by name
+	Events      []EventWait              `json:"events,omitempty"`      // its latest 1,000 event waits, oldest first
 }
 
 // BatchItem identifies where a map item was first called.
@@ -81,11 +116,66 @@ type Execution struct {
 	Warnings []string `json:"warnings"`
 }
 
+// ExecutionDoc is the server's form of [Execution].
+type ExecutionDoc struct {
+	ExecutionID  string                  `json:"executionId"`
+	WorkspaceID  string                  `json:"workspaceId"`
+	Node         *string                 `json:"node"`                  // name of the assigned node
+	SilentSince  *int64                  `json:"silentSince,omitempty"` // when contact with its node was lost
+	CreatedAt    int64                   `json:"createdAt"`
+	CreatedBy    *Actor                  `json:"createdBy"`
+	ExecuteAfter *int64                  `json:"executeAfter"` // earliest start time
+	AssignedAt   *int64                  `json:"assignedAt"`   // when it was assigned to a node
+	CompletedAt  *int64                  `json:"completedAt"`
+	Groups       map[string]*string      `json:"groups"`       // names of the groups that it opened, by number
+	Assets       map[string]AssetSummary `json:"assets"`       // assets that it created, by id
+	Dependencies map[string]any          `json:"dependencies"` // what it waited for or read, by id
+	Children     []Child                 `json:"children"`     // calls that it made, in order
+	Inputs       map[string]InputStatus  `json:"inputs"`       // questions that it asked, by id
+	Result       any                     `json:"result"`       // null until it has ended
+	Metrics      map[string]any          `json:"metrics"`      // how its metrics are plotted, by name
+	// Reason explains why no session could run this execution, or the one that it waits for, even
+	// with free slots.
+	Reason string `json:"reason,omitempty"`
+	// Deployment is the deployed code that the execution runs, as long as that version is retained.
+	// Files is a prefix of the digest of the node's local files for the module: executions with the
+	// same digest run the same code.
+	Deployment *Deployed `json:"deployment,omitempty"`
+	Files      string    `json:"files,omitempty"`
+	// Used is the resource usage. It is omitted until the node has reported it.
+	Used *Usage `json:"used,omitempty"`
+	// FailedItems is the number of calls in a batch that failed permanently. The log lists them.
+	FailedItems int `json:"failedItems,omitempty"`
+	// Repair describes the changes made by the user who created the attempt.
+	Repair *Repair `json:"repair,omitempty"`
+	// Warnings report where a durable run may have repeated or dropped a call.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
 // Dependency is something that an execution waits for, or has waited for. Status applies to inputs,
 // and is nil while the input is open.
 type Dependency struct {
 	Type   string  `json:"type"` // result | input | asset
 	Status *string `json:"status"`
+}
+
+// ResultDependency is the variant of [Dependency] for the result of an execution.
+type ResultDependency struct {
+	Type      string  `json:"type"`
+	Execution ExecRef `json:"execution"`
+}
+
+// StreamDependency is the variant of [Dependency] for a stream.
+type StreamDependency struct {
+	Type     string `json:"type"`
+	StreamID string `json:"streamId"`
+}
+
+// InputDependency is the variant of [Dependency] for an input.
+type InputDependency struct {
+	Type    string `json:"type"`
+	InputID string `json:"inputId"`
+	InputStatus
 }
 
 // Asks reports whether the execution is waiting for a user's answer.
@@ -207,6 +297,38 @@ type Awaited struct {
 	Questions []string `json:"questions"`
 }
 
+// AwaitedDoc is the server's form of [Awaited], the response of GET /api/await_run.
+type AwaitedDoc struct {
+	Done   bool   `json:"done"`   // false if the timeout expired
+	Index  uint64 `json:"index"`  // log index of the state that was read
+	Result any    `json:"result"` // null until the run has finished
+	// Reasons explain why executions that the run waits for cannot start, even with free slots.
+	Reasons []string `json:"reasons,omitempty"`
+	// Questions are the inputs that the run waits for.
+	Questions []string `json:"questions,omitempty"`
+}
+
+// AwaitedRuns is the response of POST /api/await_runs.
+type AwaitedRuns struct {
+	Runs map[string]AwaitedRun `json:"runs"` // finished or missing runs by id; all runs if the timeout expires before any is finished or missing
+}
+
+// AwaitedRun is the status of a run.
+type AwaitedRun struct {
+	Status string `json:"status"` // as in the list of runs, or "missing"
+	Result any    `json:"result"` // nil until the run has an outcome
+	// ExecutionID is the latest attempt of the root step, which can be cancelled. It is set only
+	// while there is no outcome.
+	ExecutionID string `json:"executionId,omitempty"`
+	// Exact is the pickled form that Python needs, besides the value or error, to reconstruct the
+	// original object. Where identifies the step that raised the error.
+	Exact string `json:"exact,omitempty"`
+	Where string `json:"where,omitempty"`
+	// Reasons explain why executions that the run waits for cannot start, or why the run is
+	// missing.
+	Reasons []string `json:"reasons,omitempty"`
+}
+
 // RunEvent is a change to a run: the whole document (first, and after a reconnection), or the steps
 // that changed. If More is set, more steps follow immediately.
 type RunEvent struct {
@@ -214,6 +336,15 @@ type RunEvent struct {
 	Document *Run             `json:"document"`
 	Steps    map[string]*Step `json:"steps"`
 	More     bool             `json:"more"`
+}
+
+// RunEventDoc is the server's form of [RunEvent]. If the run has many steps, the first event
+// carries only some of them, and the rest follow immediately.
+type RunEventDoc struct {
+	Index    uint64              `json:"index"`
+	Document *RunDoc             `json:"document,omitempty"`
+	Steps    map[string]*StepDoc `json:"steps,omitempty"`
+	More     bool                `json:"more,omitempty"` // more steps as of Index follow immediately
 }
 
 // Apply updates the document with an event.

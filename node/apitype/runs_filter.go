@@ -45,10 +45,29 @@ type UsualQuery struct {
 	Workflow    string `json:"workflow"` // workflow name, or module/name
 }
 
+// Durations holds the typical durations of a workflow's tasks.
+type Durations struct {
+	Runs  int                     `json:"runs"`  // number of runs sampled: the latest successful ones
+	Tasks map[string]TaskDuration `json:"tasks"` // by module/name
+}
+
+// TaskDuration is the typical duration of a task.
+type TaskDuration struct {
+	MedianMs int64 `json:"medianMs"` // median of the successful attempts
+	Steps    int   `json:"steps"`
+}
+
 // DaysQuery is the query of GET /api/days.
 type DaysQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	Workflow    string `json:"workflow,omitempty"`                       // workflow name, or module/name
 	Days        int64  `json:"days,omitempty" range:"1,90" default:"30"` // 1 to 90; default 30
 	Timezone    string `json:"timezone,omitempty"`                       // for example Europe/Berlin; default UTC
+}
+
+// Days holds the run counts of recent days by workflow and status.
+type Days struct {
+	Days []int64 `json:"days"` // start of each day, ms; the last is today
+	// Workflows maps module/name to the number of runs started on each day, by status.
+	Workflows map[string][]map[string]int `json:"workflows"`
 }

@@ -134,6 +134,21 @@ type DueTimesQuery struct {
 	Hours       int64  `json:"hours,omitempty" range:"1,744" default:"24"` // 1 to 744; default 24
 }
 
+// Upcoming lists the scheduled and delayed runs that are due before a given time. Times are in
+// milliseconds.
+type Upcoming struct {
+	From      int64               `json:"from"`
+	Until     int64               `json:"until"`
+	Schedules map[string]DueTimes `json:"schedules"` // by name; omits those paused or not due in this period
+	Runs      map[string]DueTimes `json:"runs"`      // runs submitted for a later time, by module/name
+}
+
+// DueTimes lists the times at which a schedule or workflow is due.
+type DueTimes struct {
+	Times []int64 `json:"times"`
+	More  bool    `json:"more,omitempty"` // more times are due before the end of the period
+}
+
 // ScheduleTimesQuery is the query of GET /api/schedule_times.
 type ScheduleTimesQuery struct {
 	WorkspaceID string `json:"workspaceId"`

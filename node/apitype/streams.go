@@ -8,6 +8,15 @@ type StreamFacts struct {
 	Length int64  `json:"length"` // number of items
 }
 
+// Stream describes a stream and some of its items.
+type Stream struct {
+	StreamFacts
+	Writer ExecRef     `json:"writer"` // the execution that writes it, or wrote it last
+	Error  *Failure    `json:"error"`  // the error that the task raised
+	First  int64       `json:"first"`  // index of the first element of items
+	Items  []*ValueDoc `json:"items"`
+}
+
 // StreamPage is a range of consecutive items of a stream.
 type StreamPage struct {
 	Items []struct {
@@ -18,6 +27,27 @@ type StreamPage struct {
 		Reason string   `json:"reason"`
 		Error  *Failure `json:"error"`
 	} `json:"ended"`
+}
+
+// StreamPageDoc is the server's form of [StreamPage].
+type StreamPageDoc struct {
+	Items []StreamItem `json:"items"` // empty if nothing new arrived in time
+	Next  int64        `json:"next"`  // index of the next item
+	Ended *StreamEnd   `json:"ended"` // why the stream ended; null while more may follow
+}
+
+// StreamItem is an item of a stream.
+type StreamItem struct {
+	Value *ValueDoc `json:"value"`
+	Exact string    `json:"exact,omitempty"` // the pickled form that Python needs, besides the value, to reconstruct the object
+}
+
+// StreamEnd describes how a stream ended.
+type StreamEnd struct {
+	Reason string   `json:"reason"` // complete, errored, cancelled, abandoned, crashed, timeout or recurred
+	Error  *Failure `json:"error"`  // the error that the task raised
+	Exact  string   `json:"exact,omitempty"`
+	Where  string   `json:"where,omitempty"` // the step and node that raised it
 }
 
 // ReadStreamQuery is the query of GET /api/read_stream.

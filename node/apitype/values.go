@@ -15,6 +15,15 @@ type Value struct {
 	References []Reference     `json:"references"`
 }
 
+// ValueDoc is the server's form of [Value].
+type ValueDoc struct {
+	Type       string          `json:"type"`           // raw or blob
+	Data       json.RawMessage `json:"data,omitempty"` // as Python encodes it: an object is {"type":"dict","items":[key, value, ...]}
+	Key        string          `json:"key,omitempty"`  // key of the blob that holds data too large to inline
+	Size       int64           `json:"size,omitempty"` // size of that blob in bytes
+	References []any           `json:"references"`     // what the data refers to with {"type":"ref","index":...}
+}
+
 // Reference is what {"type":"ref","index":n} inside the data of a Value points to. An asset's name
 // and totals are set directly in log entries, and in Asset elsewhere.
 type Reference struct {
@@ -32,6 +41,44 @@ type Reference struct {
 	BlobKey     string          `json:"blobKey,omitempty"`
 	Size        int64           `json:"size,omitempty"`
 	Metadata    json.RawMessage `json:"metadata,omitempty"`
+}
+
+// ExecutionReference is the variant of [Reference] for an execution.
+type ExecutionReference struct {
+	Type string `json:"type"`
+	ExecRef
+}
+
+// InputReference is the variant of [Reference] for an input.
+type InputReference struct {
+	Type    string `json:"type"`
+	InputID string `json:"inputId"`
+}
+
+// AssetReference is the variant of [Reference] and of [Dependency] for an asset.
+type AssetReference struct {
+	Type    string       `json:"type"`
+	AssetID string       `json:"assetId"`
+	Asset   AssetSummary `json:"asset"`
+}
+
+// LogAsset is the variant of [Reference] for an asset in a log line.
+type LogAsset struct {
+	Type       string  `json:"type"`
+	AssetID    string  `json:"assetId"`
+	Name       *string `json:"name"`
+	TotalCount int     `json:"totalCount"`
+	TotalSize  int64   `json:"totalSize"`
+}
+
+// FragmentReference is the variant of [Reference] for binary data that is stored in a blob, outside
+// the JSON of a value.
+type FragmentReference struct {
+	Type     string          `json:"type"`
+	Format   string          `json:"format"`
+	BlobKey  string          `json:"blobKey"`
+	Size     int64           `json:"size"`
+	Metadata json.RawMessage `json:"metadata"`
 }
 
 // AssetSummary holds the details of an asset that are available without reading its list of files.
@@ -119,6 +166,54 @@ type Result struct {
 	Execution *ExecRef        `json:"execution"`
 	Result    *Result         `json:"result"` // result of the linked execution, once known
 	Raw       json.RawMessage `json:"-"`      // the original JSON
+}
+
+// ValueResult is the variant of [Result] for a returned value.
+type ValueResult struct {
+	Type      string    `json:"type"` // value
+	CreatedBy *Actor    `json:"createdBy"`
+	Value     *ValueDoc `json:"value"`
+}
+
+// ErrorResult is the variant of [Result] for a raised error.
+type ErrorResult struct {
+	Type      string  `json:"type"` // error
+	CreatedBy *Actor  `json:"createdBy"`
+	Error     Failure `json:"error"`
+	Retry     *int    `json:"retry"`     // the next attempt, or null if there is none
+	Retryable *bool   `json:"retryable"` // result of the task's own retry condition, or null if it has none
+}
+
+// LostResult is the variant of [Result] for a timeout or an abandonment.
+type LostResult struct {
+	Type      string `json:"type"` // timeout or abandoned
+	CreatedBy *Actor `json:"createdBy"`
+	Retry     *int   `json:"retry"` // the next attempt, or null if there is none
+	Reason    string `json:"reason,omitempty"`
+}
+
+// ContinuedResult is the variant of [Result] for a recurrence or suspension, which is followed by
+// another attempt.
+type ContinuedResult struct {
+	Type      string `json:"type"` // recurred or suspended
+	CreatedBy *Actor `json:"createdBy"`
+	Successor int    `json:"successor"` // the next attempt
+}
+
+// LinkedResult is the variant of [Result] that takes its outcome from another execution. Its field
+// Result is that outcome, once there is one.
+type LinkedResult struct {
+	Type      string  `json:"type"` // deferred, cached or spawned
+	CreatedBy *Actor  `json:"createdBy"`
+	Execution ExecRef `json:"execution"`
+	Result    any     `json:"result"`
+}
+
+// CancelledResult is the variant of [Result] for a cancellation.
+type CancelledResult struct {
+	Type      string `json:"type"` // cancelled
+	CreatedBy *Actor `json:"createdBy"`
+	Reason    string `json:"reason,omitempty"`
 }
 
 // UnmarshalJSON decodes the fields and keeps the original JSON, so that it can be passed on

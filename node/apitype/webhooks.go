@@ -1,5 +1,7 @@
 package apitype
 
+import "encoding/json"
+
 // Webhook is an endpoint that starts a workflow when it receives a request.
 type Webhook struct {
 	Name   string `json:"name"`
@@ -93,4 +95,24 @@ type UpdateWebhookRequest struct {
 // CallWebhookQuery is the query of POST /hooks/{webhook} and GET /hooks/{webhook}.
 type CallWebhookQuery struct {
 	Secret string `json:"secret,omitempty"` // required unless a header carries the secret or a signature
+}
+
+// WebhookResponse is the response to a webhook request.
+type WebhookResponse struct {
+	RunID    *string `json:"runId"`    // null for a ping
+	Repeated bool    `json:"repeated"` // an earlier request with the same id started the run
+	// Result is set if the webhook waits and the run completed in time. It is plain JSON, as
+	// printed by 'coflux runs result'.
+	Result json.RawMessage `json:"result,omitempty"`
+	// Status is failed, abandoned or cancelled if the request is a redelivery whose run ended that
+	// way.
+	Status string `json:"status,omitempty"`
+	// Warning explains why the result of a completed run is missing, or reports that the run of a
+	// redelivery failed.
+	Warning string `json:"warning,omitempty"`
+	// EventID is set if the webhook sends events. RunID is then the run that was waiting for the
+	// event, or null if the event was queued.
+	EventID string `json:"eventId,omitempty"`
+	// Challenge echoes the challenge of Slack's URL verification.
+	Challenge string `json:"challenge,omitempty"`
 }

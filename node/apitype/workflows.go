@@ -122,6 +122,16 @@ type MissingWorkflow struct {
 	Stale       bool   // one of these nodes loads changed code only at startup
 }
 
+// Module is an entry of the modules document: a module's registered workflows by name.
+type Module struct {
+	Workflows map[string]ModuleWorkflow `json:"workflows"`
+}
+
+// ModuleWorkflow lists the runs of a workflow whose root step has no outcome yet, ordered by id.
+type ModuleWorkflow struct {
+	ActiveRuns []string `json:"activeRuns"`
+}
+
 // RegisterManifestsRequest is the body of POST /api/register_manifests.
 type RegisterManifestsRequest struct {
 	WorkspaceID string                           `json:"workspaceId" check:"text"`
@@ -149,4 +159,33 @@ type SearchQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	Query       string `json:"query"` // prefixes of the words in the names
 	ReadQuery
+}
+
+// Matches is the response of GET /api/search.
+type Matches struct {
+	Matches []any `json:"matches"` // at most 20, best first
+}
+
+// ModuleMatch is a search result for a module. A higher score is better.
+type ModuleMatch struct {
+	Type  string  `json:"type"` // module
+	Name  string  `json:"name"`
+	Score float64 `json:"score"`
+}
+
+// TargetMatch is a search result for a workflow or task.
+type TargetMatch struct {
+	Type   string     `json:"type"` // workflow | task
+	Module string     `json:"module"`
+	Name   string     `json:"name"`
+	Run    *NewestRun `json:"run"` // a workflow's newest run in memory
+	Score  float64    `json:"score"`
+}
+
+// NewestRun identifies the root step of a workflow's newest run.
+type NewestRun struct {
+	RunID      string `json:"runId"`
+	StepID     string `json:"stepId"`
+	StepNumber int    `json:"stepNumber"`
+	Attempt    int    `json:"attempt"`
 }
