@@ -54,8 +54,8 @@ type StreamEnd struct {
 type ReadStreamQuery struct {
 	WorkspaceID string `json:"workspaceId"`
 	StreamID    string `json:"streamId"`
-	From        int64  `json:"from,omitempty" range:"0,9007199254740992"`            // index of the first item to return; default 0
-	TimeoutMs   int64  `json:"timeoutMs,omitempty" range:"0,300000" default:"30000"` // at most 300,000; default 30,000
+	From        int64  `json:"from,omitempty" range:"0,9007199254740992" default:"0"` // index of the first item to return; default 0
+	TimeoutMs   int64  `json:"timeoutMs,omitempty" range:"0,300000" default:"30000"`  // at most 300,000; default 30,000
 	ReadQuery
 }
 

@@ -69,6 +69,7 @@ type field struct {
 	maxBytes    int
 
 	min, max, fallback int64 // for integer query parameters
+	hasDefault         bool
 }
 
 // cache maps a struct type to its []field.
@@ -103,7 +104,7 @@ func typeFields(t reflect.Type) (all []field) {
 func parseTags(tag reflect.StructTag) (f field, err error) {
 	name, options, _ := strings.Cut(tag.Get("json"), ",")
 	check, limit, _ := strings.Cut(tag.Get("check"), ",")
-	f = field{name: name, check: check, required: options == "", format: formats[check]}
+	f = field{name: name, check: check, required: options == "", format: formats[check], hasDefault: tag.Get("default") != ""}
 	if name == "" || f.format.Regexp == nil && !slices.Contains([]string{"", "millis", "ulid", "deferred"}, check) {
 		return f, fmt.Errorf("invalid tags %s", tag)
 	}

@@ -65,8 +65,8 @@ func TestDecodeQuery(t *testing.T) {
 
 func TestEncodeQuery(t *testing.T) {
 	t.Parallel()
-	// The zero timeout must be sent, because its default is not zero.
-	if got, want := EncodeQuery(apitype.ReadStreamQuery{StreamID: "a b"}).Encode(), "streamId=a+b&timeoutMs=0&workspaceId="; got != want {
+	// Of the zero values, only consistency is omitted: the others are required or have defaults.
+	if got, want := EncodeQuery(apitype.ReadStreamQuery{StreamID: "a b"}).Encode(), "from=0&streamId=a+b&timeoutMs=0&workspaceId="; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

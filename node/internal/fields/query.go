@@ -12,7 +12,7 @@ import (
 
 // DecodeQuery decodes query parameters into the struct that out points to. The json tags name the
 // parameters and mark the optional ones. Fields are strings or integers. An integer has the tag
-// range:"MIN,MAX", and also default:"N" unless its default is 0.
+// range:"MIN,MAX", and may have default:"N"; the default is otherwise 0.
 //
 // It decodes all valid parameters, and returns an error for the first invalid one. The parameters
 // named in checkFirst come first, and the others follow in the order of their fields.
@@ -44,11 +44,11 @@ func DecodeQuery(query url.Values, out any, checkFirst ...string) error {
 }
 
 // EncodeQuery is the inverse of [DecodeQuery], for a struct value. It omits an optional parameter
-// that has its zero value, unless the server would then use a different default.
+// that has its zero value, unless it has a default tag.
 func EncodeQuery(params any) url.Values {
 	v, query := reflect.ValueOf(params), url.Values{}
 	for _, f := range typeFields(v.Type()) {
-		if value := v.FieldByIndex(f.index); f.required || f.fallback != 0 || !value.IsZero() {
+		if value := v.FieldByIndex(f.index); f.required || f.hasDefault || !value.IsZero() {
 			query.Set(f.name, fmt.Sprint(value))
 		}
 	}
