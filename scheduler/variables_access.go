@@ -172,7 +172,7 @@ func (d *decision) checkRerun(lock *state.VariableLock) error {
 	}
 	const advice = "Start a new run, or restore the earlier value with 'coflux state set' and rerun this one"
 	switch {
-	case lock.Committed && current != nil && current.Run != "" && current.Workspace == lock.Workspace:
+	case lock.Committed && current != nil && current.Run != "" && d.committedIn(lock, current.Workspace):
 		return refuse(CodeBadRequest, "this run has already committed state %s, so a rerun would apply its change twice. %s", lock.Name, advice)
 	case sameValue(value, d.VariableRead(lock.Run, lock.Name, lock.Read).Value):
 		return nil
@@ -184,4 +184,15 @@ func (d *decision) checkRerun(lock *state.VariableLock) error {
 		changedBy = cmp.Or(latest.SetBy, changedBy)
 	}
 	return refuse(CodeBadRequest, "state %s was changed by %s after this run read it, so a rerun would work from an outdated value. %s", lock.Name, changedBy, advice)
+}
+
+// committedIn reports whether the run of a lock has committed its variable in a workspace, or in
+// one that the workspace inherits from.
+func (d *decision) committedIn(lock *state.VariableLock, workspace string) bool {
+	for w := range d.Lineage(workspace) {
+		if l := d.VariableLock(lock.Run, w.ID, lock.Name); l != nil && l.Committed && l.Recurrence == lock.Recurrence {
+			return true
+		}
+	}
+	return false
 }

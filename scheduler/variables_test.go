@@ -478,9 +478,62 @@ func TestRerunInDerivedWorkspaceDetectsChangedVariable(t *testing.T) {
 	r.ok(reportValue("S1", e, "0"))
 	r.w = derived
 	e = r.rerun(e)
+	r.wantRefusal(r.read(e, "a"), "already committed")
+	r.ok(r.set("a", "7"))
 	r.wantRefusal(r.read(e, "a"), "was changed by")
 	r.ok(r.set("a", "5"))
 	r.wantResponse(r.read(e, "a"), "5")
+}
+
+// Only a user can restore the value that a run has replaced. Another run that happens to write the
+// same value does not.
+func TestRerunInDerivedWorkspaceDetectsCommit(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name string
+		// inDerived selects the workspace in which the run commits.
+		inDerived bool
+		restore   func(r *variableRig, base string)
+		refused   bool
+	}{
+		{"a run restores it in the base", false, func(r *variableRig, base string) { r.commit(base, "5") }, true},
+		{"a run restores it in the derived workspace", false, func(r *variableRig, _ string) { r.commit(r.w, "5") }, true},
+		{"a user restores it in the base", false, func(r *variableRig, base string) {
+			set := r.set("a", "5")
+			set.Workspace = base
+			r.ok(set)
+		}, false},
+		{"a user deletes the derived value", true, func(r *variableRig, _ string) { r.ok(&DeleteVariable{Workspace: r.w, Name: "a"}) }, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newVariableRig(t)
+			base := r.w
+			r.w = r.ok(&CreateWorkspace{Project: "p", Name: "derived", Base: base, Ensure: true}).WorkspaceID
+			r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "n2", NodeName: "n2", Boot: "1", Slots: 8})
+			r.markReady("S2", r.w)
+			r.commit(base, "5")
+			workspace := base
+			if c.inDerived {
+				workspace = r.w
+			}
+			e := r.commit(workspace, "6")
+			c.restore(r, base)
+			if read := r.read(r.rerun(e), "a"); c.refused {
+				r.wantRefusal(read, "already committed")
+			} else {
+				r.wantResponse(read, "5")
+			}
+		})
+	}
+}
+
+// commit runs a workflow that sets variable a, and returns its execution.
+func (r *variableRig) commit(workspace, json string) string {
+	r.Helper()
+	e := r.ok(submitRun(workspace, r.now)).ExecutionID
+	r.ok(r.write(e, "a", json))
+	r.ok(reportValue(r.execution(e).Session, e, "0"))
+	return e
 }
 
 func TestVariableSizeIncludesSealedValue(t *testing.T) {
