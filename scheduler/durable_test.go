@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -369,5 +370,81 @@ func TestAtMostOnceTaskIsNotRetried(t *testing.T) {
 	r.drain()
 	if got := pay(next(root, 1)); got != task {
 		t.Errorf("the workflow called the task again: %s", got)
+	}
+}
+
+// A base workspace keeps running its own attempts, which a replay in a derived workspace ignores.
+func TestReplayIgnoresStepsOfOtherWorkspaces(t *testing.T) {
+	t.Parallel()
+	for _, baseFails := range []bool{false, true} {
+		r := newRig(t)
+		base := r.startDurableRun()
+		derived := r.newWorkspace("p", "derived", r.execution(base).Workspace)
+		r.ok(&OpenSession{Session: "S2", Project: "p", Workspace: "derived", Node: "node-S2", NodeName: "S2", Boot: "1", Slots: 8})
+		r.markReady("S2", derived)
+		step := r.execution(base).ID().StepID()
+		root := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: derived, Step: step.String()}).ExecutionID
+		own := r.ok(call("S2", root, 1)).ExecutionID
+		r.ok(reportValue("S2", own, "1"))
+		base = r.rerunAfterFailure(base)
+		if other := r.ok(call("S1", base, 1)).ExecutionID; baseFails {
+			r.failAll(other)
+		}
+		r.ok(processDied("S2", root))
+		r.drain()
+		root = r.store.View().LatestAttempt(step).ID().String()
+		if got := r.ok(call("S2", root, 1)).ExecutionID; got != own {
+			t.Errorf("baseFails %v: the replay got %s, want %s", baseFails, got, own)
+		}
+	}
+}
+
+// A call that was made again after a failure has two steps. A replay gets the one that the
+// interrupted attempt used, regardless of what a user has done with the other.
+func TestReplayIgnoresRerunOfReplacedStep(t *testing.T) {
+	t.Parallel()
+	outcomes := map[string]func(r *rig, id string){
+		"running":   func(*rig, string) {},
+		"succeeded": func(r *rig, id string) { r.ok(reportValue("S1", id, "1")) },
+		"failed":    func(r *rig, id string) { r.failAll(id) },
+		"cancelled": func(r *rig, id string) { r.ok(r.cancel(id)) },
+	}
+	for usedOutcome, endUsed := range outcomes {
+		for rerunOutcome, endRerun := range outcomes {
+			for _, usesOlder := range []bool{false, true} {
+				t.Run(fmt.Sprintf("used %s, other %s, uses older %v", usedOutcome, rerunOutcome, usesOlder), func(t *testing.T) {
+					r := newRig(t)
+					rerun := func(id string) string {
+						r.now++
+						e := r.execution(id)
+						return r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: e.Workspace, Step: e.ID().StepID().String()}).ExecutionID
+					}
+					root := r.startDurableRun()
+					other := r.durableCall(root, 1, "1", 0)
+					r.failAll(other)
+					root = r.rerunAfterFailure(root)
+					used := r.durableCall(root, 1, "1", 0)
+					if usesOlder {
+						r.failAll(used)
+						used, other = rerun(other), used
+						root = r.rerunAfterFailure(root)
+						if got := r.durableCall(root, 1, "1", 0); got != used {
+							t.Fatalf("the rerun of the workflow got %s, want %s", got, used)
+						}
+					}
+					endUsed(r, used)
+					endRerun(r, rerun(other))
+					for range 2 {
+						r.now++
+						r.ok(processDied("S1", root))
+						root = next(root, 1)
+						r.drain()
+						if got := r.durableCall(root, 1, "1", 0); got != used {
+							t.Fatalf("%s got %s, want %s", root, got, used)
+						}
+					}
+				})
+			}
+		}
 	}
 }

@@ -34,7 +34,7 @@ func (d *decision) memoKey(run *state.Run, parent *state.Execution, r *SubmitSte
 func (d *decision) findMemoized(caller *state.Execution, key string, ownCall bool, arguments []state.Value) (newest *state.Execution) {
 	for w := range d.Lineage(caller.Workspace) {
 		for e := range d.Memoized(caller.Run, w.ID, key) {
-			if d.canReuse(e, caller, ownCall) && (!ownCall || d.readsSameStreams(e, arguments)) {
+			if d.canReuse(e, caller, ownCall) && (!ownCall || d.readsSameStreams(e, arguments) && !d.replaysOtherStep(caller, e)) {
 				if newest == nil || e.CreatedAt > newest.CreatedAt {
 					newest = e
 				}

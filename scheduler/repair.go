@@ -329,7 +329,7 @@ func (d *decision) findRepaired(parent *state.Execution, r *SubmitStep, argument
 		return nil
 	}
 	key := repairedKey(r.Module, r.Target, arguments)
-	if failed := d.failedRepair(parent, key); failed != nil {
+	if failed := d.failedRepair(parent, key, false); failed != nil {
 		return failed
 	}
 	for e := range d.Memoized(parent.Run, parent.Workspace, key) {
@@ -343,7 +343,8 @@ func (d *decision) findRepaired(parent *state.Execution, r *SubmitStep, argument
 // failedRepair returns an execution with the memo key that was repaired for this attempt of its
 // caller and failed before the caller requested it. The caller gets that failure, just as if it had
 // made the request earlier. A new call would run the task a second time, with the old arguments.
-func (d *decision) failedRepair(parent *state.Execution, key string) *state.Execution {
+// ownCall is as in findMemoized.
+func (d *decision) failedRepair(parent *state.Execution, key string, ownCall bool) *state.Execution {
 	if parent.Attempt == 1 {
 		return nil
 	}
@@ -353,6 +354,9 @@ func (d *decision) failedRepair(parent *state.Execution, key string) *state.Exec
 		for e := range newestFirst {
 			if e.CreatedAt < since {
 				break
+			}
+			if ownCall && d.replaysOtherStep(parent, e) {
+				continue
 			}
 			if outcome := Outcome(&d.View, e.ID()); outcome != nil && outcome.Type != state.ResultValue && d.repairedSince(e, since) && d.substitutes(e, parent) {
 				return e

@@ -53,13 +53,16 @@ func (d *decision) findReplayed(parent *state.Execution, r *SubmitStep, key stri
 	return nil
 }
 
-// executionsWithMemoKey yields the executions with a memo key that are visible to a caller, failed
-// ones first.
+// executionsWithMemoKey yields the newest executions with a memo key that are visible to a caller,
+// failed ones first.
 func (d *decision) executionsWithMemoKey(parent *state.Execution, key string) iter.Seq[*state.Execution] {
 	return func(yield func(*state.Execution) bool) {
 		for w := range d.Lineage(parent.Workspace) {
 			for _, newestFirst := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, w.ID, key), d.Memoized(parent.Run, w.ID, key)} {
 				for e := range newestFirst {
+					if d.replaysOtherStep(parent, e) {
+						continue
+					}
 					if !yield(e) {
 						return
 					}
@@ -70,12 +73,44 @@ func (d *decision) executionsWithMemoKey(parent *state.Execution, key string) it
 	}
 }
 
+// replaysOtherStep reports whether the attempts that parent replays have used another step with e's
+// memo key, and not e's step. A call that was made again after a failure has several steps. A user
+// may rerun any of them, which makes it the newest, but that must not change the replay.
+func (d *decision) replaysOtherStep(parent, e *state.Execution) bool {
+	if parent.ReplayFrom == 0 {
+		return false
+	}
+	for w := range d.Lineage(parent.Workspace) {
+		for _, executions := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, w.ID, e.MemoKey), d.Memoized(parent.Run, w.ID, e.MemoKey)} {
+			for x := range executions {
+				if x.Step != e.Step && d.stepUsedByReplayedAttempt(x, parent) {
+					return !d.stepUsedByReplayedAttempt(e, parent)
+				}
+			}
+		}
+	}
+	return false
+}
+
+// stepUsedByReplayedAttempt is like usedByReplayedAttempt, for any attempt of e's step.
+func (d *decision) stepUsedByReplayedAttempt(e, parent *state.Execution) bool {
+	for attempt := range d.Attempts(e.ID().StepID()) {
+		if d.usedByReplayedAttempt(attempt, parent) {
+			return true
+		}
+	}
+	return false
+}
+
 // usedByReplayedAttempt reports whether e was returned for a call made by one of the attempts that
 // parent replays.
 func (d *decision) usedByReplayedAttempt(e, parent *state.Execution) bool {
 	replayed := func(execution string) bool {
 		id, _ := state.ParseExecutionID(execution)
-		return id.StepID() == parent.ID().StepID() && id.Attempt >= parent.ReplayFrom
+		if id.StepID() != parent.ID().StepID() || id.Attempt < parent.ReplayFrom {
+			return false
+		}
+		return d.Execution(id).Workspace == parent.Workspace // attempts in other workspaces share the numbering
 	}
 	if replayed(d.Step(e.ID().StepID()).Parent) {
 		return true

@@ -139,7 +139,7 @@ func (r *SubmitStep) submit(d *decision, parent *state.Execution, ended error) (
 		return d.recordHit(parent, r, existing), nil
 	}
 	if key != "" {
-		existing := d.failedRepair(parent, key)
+		existing := d.failedRepair(parent, key, ownCall)
 		if existing == nil {
 			existing = d.findMemoized(parent, key, ownCall, arguments)
 		}

@@ -87,6 +87,25 @@ func (o *oracle) madeProgress(e *oracleExec) bool {
 	return o.queueAdvanced(e)
 }
 
+// lastAttempt returns the last attempt in the chain that follows an execution.
+func (o *oracle) lastAttempt(e *oracleExec) *oracleExec {
+	for e.retry != nil {
+		e = e.retry
+	}
+	return e
+}
+
+// latestAttempt returns the newest attempt of an execution's step, which may be a rerun.
+func (o *oracle) latestAttempt(e *oracleExec) *oracleExec {
+	for {
+		next := o.execs[fmt.Sprint(step(e.id), ":", attempt(e.id)+1)]
+		if next == nil {
+			return e
+		}
+		e = next
+	}
+}
+
 // firstAttempt returns the first attempt in the chain that leads to an execution.
 func (o *oracle) firstAttempt(id string) string {
 	e := o.execs[id]

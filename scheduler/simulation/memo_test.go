@@ -69,11 +69,14 @@ func (o *oracle) memoKeyIgnoringNode(parent *oracleExec, r *scheduler.SubmitStep
 // the newest ones that are unfinished or returned a value. There are several if they were created
 // at the same time. If ownCall is set, the caller is repeating its own call, and a lost execution
 // that must not run twice is also a candidate.
-func (o *oracle) memoCandidates(memo, workspace string, ownCall bool) (ids []string) {
+func (o *oracle) memoCandidates(caller *oracleExec, memo string, ownCall bool) (ids []string) {
 	newest := int64(0)
 	for _, id := range o.order {
 		e := o.execs[id]
-		if memo == "" || e.memo != memo || !o.inherits(workspace, e.workspace) || e.markedCancelled && e.result == "" {
+		if memo == "" || e.memo != memo || !o.inherits(caller.workspace, e.workspace) || e.markedCancelled && e.result == "" {
+			continue
+		}
+		if ownCall && o.replaysOtherStep(caller, memo, id) {
 			continue
 		}
 		last, result := o.outcome(id)
@@ -89,26 +92,36 @@ func (o *oracle) memoCandidates(memo, workspace string, ownCall bool) (ids []str
 	return ids
 }
 
+// replayedCalls returns the executions that the attempts which parent replays have received for
+// calls with this memo key.
+func (o *oracle) replayedCalls(parent *oracleExec, memo string) (ids []string) {
+	for earlier := parent.replays; earlier != nil; earlier = earlier.replays {
+		ids = slices.AppendSeq(ids, maps.Values(earlier.hits))
+		for _, c := range earlier.children {
+			if attempt(c.id) == 1 {
+				ids = append(ids, c.id)
+			}
+		}
+	}
+	return slices.DeleteFunc(ids, func(id string) bool { return o.execs[id].memo != memo })
+}
+
+// replaysOtherStep reports whether a replay must not get an execution, because the attempts that it
+// replays have resolved the call to another step.
+func (o *oracle) replaysOtherStep(parent *oracleExec, memo, id string) bool {
+	used := o.replayedCalls(parent, memo)
+	return len(used) > 0 && !slices.ContainsFunc(used, func(u string) bool { return step(u) == step(id) })
+}
+
 // replayedFailures returns the failed calls with this memo key that must be replayed to a resumed
 // attempt.
 func (o *oracle) replayedFailures(parent *oracleExec, memo string) (ids []string) {
-	for earlier := parent.replays; earlier != nil; earlier = earlier.replays {
-		callIDs := slices.Collect(maps.Values(earlier.hits))
-		for _, c := range earlier.children {
-			if attempt(c.id) == 1 {
-				callIDs = append(callIDs, c.id)
-			}
-		}
-		for _, id := range callIDs {
-			last := o.execs[id]
-			for last.retry != nil {
-				last = last.retry
-			}
-			_, result := o.outcome(id)
-			rerun := o.execs[fmt.Sprint(step(id), ":", attempt(last.id)+1)] != nil
-			if last.memo == memo && result != "" && !strings.HasPrefix(result, "value") && !rerun {
-				ids = append(ids, id)
-			}
+	for _, id := range o.replayedCalls(parent, memo) {
+		last := o.lastAttempt(o.execs[id])
+		_, result := o.outcome(id)
+		rerun := o.latestAttempt(last) != last
+		if result != "" && !strings.HasPrefix(result, "value") && !rerun {
+			ids = append(ids, id)
 		}
 	}
 	return ids
@@ -132,7 +145,7 @@ func (o *oracle) failedAfterRerun(caller *oracleExec, memo, id string) bool {
 // had to create a step instead.
 func (o *oracle) checkMemoHit(parent *oracleExec, r *scheduler.SubmitStep, memo, gotID string) (created bool, err error) {
 	ownCall := r.Memo == nil && o.runDurable[runOf(parent.id)]
-	candidates := o.memoCandidates(memo, parent.workspace, ownCall)
+	candidates := o.memoCandidates(parent, memo, ownCall)
 	if ownCall {
 		for i, id := range candidates {
 			candidates[i] = o.firstAttempt(id)
@@ -141,7 +154,7 @@ func (o *oracle) checkMemoHit(parent *oracleExec, r *scheduler.SubmitStep, memo,
 			candidates = failed
 		}
 	}
-	if o.failedAfterRerun(parent, memo, gotID) {
+	if o.failedAfterRerun(parent, memo, gotID) && !(ownCall && o.replaysOtherStep(parent, memo, gotID)) {
 		candidates = []string{gotID}
 	}
 	if len(candidates) == 0 {
