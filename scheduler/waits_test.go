@@ -133,6 +133,19 @@ func TestCallDoesNotWaitForItself(t *testing.T) {
 	}
 }
 
+// The next attempt of a caller may reuse the call and wait for it, so the call does not wait for
+// that attempt.
+func TestCallDoesNotWaitForNextAttemptOfCaller(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.startRoot()
+	child := r.ok(call("S1", root, 1)).ExecutionID
+	r.ok(suspend("S1", root))
+	if e := r.execution(r.callWaitingFor(child, 1, []int{0}, refs(next(root, 1)))); e.Session == "" {
+		t.Errorf("waiting for %v", WaitsFor(r.store.View(), e))
+	}
+}
+
 func TestCallWithFinalHandlesDoesNotWait(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

@@ -65,14 +65,18 @@ func (o *oracle) rerun(r *scheduler.RerunStep, reply scheduler.Reply, now int64)
 	}
 	first := o.execs[r.Step+":1"]
 	allowed := first != nil && first.session != state.ClientSession && o.live(r.Workspace) && o.inherits(r.Workspace, first.workspace)
+	outdated := allowed && o.variablesPreventRerun(o.latestAttempt(first), r.Workspace)
 	if reply.Err != nil {
-		if !allowed || first.parent != nil && first.parent.underCancellation(r.Workspace) {
+		if !allowed || outdated || first.parent != nil && first.parent.underCancellation(r.Workspace) {
 			return nil
 		}
 		return errors.New("a valid rerun was refused")
 	}
 	if !allowed {
 		return errors.New("rerun in a workspace that does not inherit from the step's workspace")
+	}
+	if outdated {
+		return errors.New("a completed run was rerun although its variable is outdated")
 	}
 	attempts := 0
 	for _, id := range o.order {
@@ -103,7 +107,7 @@ func (o *oracle) addAttempt(from *oracleExec, workspace string, now, due int64) 
 	}
 	e := &oracleExec{id: fmt.Sprintf("%s:%d", step, n), workspace: workspace, number: from.number, parent: from.parent, due: due, retries: from.retries, needs: from.needs,
 		deferKey: o.execs[step+":1"].deferKey, cacheKey: from.cacheKey, maxAge: from.maxAge, createdAt: now, workflow: from.workflow, spawnedBy: from.spawnedBy, memo: from.memo,
-		recurrent: from.recurrent, delay: from.delay, waitAll: from.waitAll, durable: from.durable, once: from.once}
+		recurrent: from.recurrent, delay: from.delay, waitAll: from.waitAll, durable: from.durable, once: from.once, memoizesRun: from.memoizesRun}
 	e.waiting = o.mustWait(e)
 	if e.parent != nil {
 		e.parent.children = append(e.parent.children, e)
@@ -173,6 +177,7 @@ func (o *oracle) recordCall(parent *oracleExec, code string, r *scheduler.Submit
 		notBefore: earliestStart(now, r.Delay), deferKey: computeDeferKey(r.Module, r.Target, r.Defer, r.Arguments), memo: memo,
 		recurrent: r.Recurrent, delay: r.Delay}
 	child.workflow = r.Type == state.TypeWorkflow
+	child.memoizesRun = child.workflow && r.Memo != nil && r.Memo.All
 	child.once = r.Once
 	child.durable = !r.Once && (o.runDurable[runOf(parent.id)] || child.workflow && r.Durable)
 	if child.workflow && parent.session == state.ClientSession {

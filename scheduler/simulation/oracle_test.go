@@ -53,25 +53,26 @@ type oracleSession struct {
 }
 
 type oracleExec struct {
-	id        string
-	workspace string
-	number    int64 // request number
-	parent    *oracleExec
-	children  []*oracleExec
-	due       int64
-	session   string
-	result    string
-	node      string // the session's node
-	exited    bool   // its process is known to have exited
-	longLease bool   // it has a longer lease than its session
-	retries   *state.Retries
-	previous  *oracleExec // the failed attempt that it follows
-	retry     *oracleExec // the attempt that follows its failure or recurrence
-	latestDue int64       // latest due time allowed for a retry
-	deferKey  string      // among calls that share this key, only the last one runs
-	notBefore int64       // earliest start, 0 = immediately
-	link      *oracleExec // the execution whose outcome it shares
-	workflow  bool        // it is a workflow call
+	id          string
+	workspace   string
+	number      int64 // request number
+	parent      *oracleExec
+	children    []*oracleExec
+	due         int64
+	session     string
+	result      string
+	node        string // the session's node
+	exited      bool   // its process is known to have exited
+	longLease   bool   // it has a longer lease than its session
+	retries     *state.Retries
+	previous    *oracleExec // the failed attempt that it follows
+	retry       *oracleExec // the attempt that follows its failure or recurrence
+	latestDue   int64       // latest due time allowed for a retry
+	deferKey    string      // among calls that share this key, only the last one runs
+	notBefore   int64       // earliest start, 0 = immediately
+	link        *oracleExec // the execution whose outcome it shares
+	workflow    bool        // it is a workflow call
+	memoizesRun bool        // the run that it spawns is memoized
 	// spawnedBy is the call that spawned this root execution's run; it counts as the parent.
 	spawnedBy       *oracleExec
 	cacheKey        string // shared by calls that may be cache hits for it

@@ -32,7 +32,7 @@ func (o *oracle) recordSpawn(e *oracleExec, now int64) error {
 		recurrent: e.recurrent, delay: e.delay, durable: e.durable}
 	e.link, e.result = root, "spawned "+root.id
 	e.children = append(e.children, root)
-	o.runs[link.Run], o.runTags[link.Run], o.runDurable[link.Run] = 0, e.tags(), e.durable
+	o.runs[link.Run], o.runTags[link.Run], o.runDurable[link.Run], o.runMemo[link.Run] = 0, e.tags(), e.durable, e.memoizesRun
 	return o.add(root, link.Run, now)
 }
 

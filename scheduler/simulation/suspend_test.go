@@ -173,7 +173,8 @@ func (o *oracle) unfinishedAmong(ids []string, seen map[string]bool) (unfinished
 	return unfinished
 }
 
-// waitingFor returns the executions that may have to wait for e.
+// waitingFor returns the executions that may have to wait for e. They include the later attempts of
+// its callers, which may reuse the calls of earlier ones.
 func (o *oracle) waitingFor(e *oracleExec) map[string]bool {
 	waiting := map[string]bool{}
 	todo := []*oracleExec{e}
@@ -184,7 +185,9 @@ func (o *oracle) waitingFor(e *oracleExec) map[string]bool {
 			continue
 		}
 		waiting[w.id] = true
-		todo = append(todo, w.parent)
+		if w.parent != nil {
+			todo = append(todo, w.parent, o.lastAttempt(w.parent), o.latestAttempt(w.parent))
+		}
 		for _, id := range o.order {
 			x := o.execs[id]
 			if x.link == w || x.retry == w || x.waiting && slices.Contains(append(o.unfinishedAmong(x.waitAll, map[string]bool{}), x.waitAny...), w.id) {

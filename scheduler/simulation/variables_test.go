@@ -52,6 +52,12 @@ type oracleUse struct {
 	writeNumber                  int64
 }
 
+// outdated reports whether a rerun must not use the variable, given its committed value
+// (RULES.md 14). Simulated users never restore a value.
+func (u *oracleUse) outdated(current string) bool {
+	return u.hasRead && (u.committed || u.read != current)
+}
+
 func newOracleVariables() oracleVariables {
 	return oracleVariables{map[variableKey]string{}, map[variableKey]int64{}, map[variableKey][]*oracleUse{}, map[variableKey]*oracleUse{}}
 }
@@ -96,6 +102,21 @@ func (o *oracle) queueAdvanced(e *oracleExec) bool {
 	return false
 }
 
+// variablesPreventRerun reports whether a rerun must be refused, because the step's latest attempt
+// completed its run in the workspace with a variable that is now outdated.
+func (o *oracle) variablesPreventRerun(latest *oracleExec, workspace string) bool {
+	run := runOf(latest.id)
+	if step(latest.id) != run+":1" || latest.workspace != workspace || !strings.HasPrefix(latest.result, "value") {
+		return false
+	}
+	for key, use := range o.variables.uses {
+		if key.run == run && key.workspace == workspace && use.exec.recurrenceStart == latest.recurrenceStart && use.outdated(o.committedValue(workspace, key.name)) {
+			return true
+		}
+	}
+	return false
+}
+
 // useVariable checks the response to a read, or to a write if written is not empty.
 func (o *oracle) useVariable(session, id, name string, number int64, peek bool, written string, reply scheduler.Reply) error {
 	e, code := o.authorize(session, id)
@@ -115,13 +136,16 @@ func (o *oracle) useVariable(session, id, name string, number int64, peek bool, 
 		return nil // deadlock detection is covered by TestVariableWaitsEnd
 	}
 	if !slices.Contains(queue, use) {
-		earlier := use
-		if use = (&oracleUse{exec: e}); earlier != nil && earlier.exec.recurrenceStart == e.recurrenceStart {
-			use.hasRead, use.read, use.committed = earlier.hasRead, earlier.read, earlier.committed
+		use = &oracleUse{exec: e}
+		for w := e.workspace; w != ""; w = o.workspaces[w].base { // a rerun continues from its base workspace
+			if earlier := o.variables.uses[variableKey{w, name, runOf(id)}]; earlier != nil && earlier.exec.recurrenceStart == e.recurrenceStart {
+				use.hasRead, use.read, use.committed = earlier.hasRead, earlier.read, earlier.committed
+				break
+			}
 		}
 		queue = append(queue, use)
 	}
-	if queue[0] == use && use.hasRead && !use.verified && (use.committed || use.read != current) {
+	if queue[0] == use && !use.verified && use.outdated(current) {
 		return expectRefusal(reply, scheduler.CodeBadRequest)
 	}
 	o.variables.queues[key], o.variables.uses[useKey] = queue, use
