@@ -4,7 +4,7 @@
 # Build as releases do, so that all steps and later runs share one build cache.
 export GOFLAGS="${GOFLAGS:-} -buildvcs=false -trimpath" CGO_ENABLED=0
 
-# What is kept between runs. It is safe to delete.
+# The cache shared between runs. It is safe to delete.
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/coflux-ci
 mkdir -p "$cache"
 
@@ -55,7 +55,7 @@ tests_matching() {
   echo "^($names)\$"
 }
 
-# A test that fails is retried once, because real processes depend on what else the machine does. Each
+# A test that fails is retried once, because real processes are sensitive to machine load. Each
 # retry is a bug to fix: it is logged in $flaky, and more than three fail the run.
 flaky=$cache/flaky.log
 export COFLUX_CI_RUN=${COFLUX_CI_RUN:-$(date -u +%FT%TZ)/$$}
@@ -67,7 +67,7 @@ note_retry() {
   [ "$(retried | wc -l)" -le 3 ] || { echo "more than three tests failed:"; retried; exit 1; }
 }
 
-# retried prints what this run has retried.
+# retried prints the tests that this run has retried.
 retried() { [ ! -e "$flaky" ] || sed -n "s|^$COFLUX_CI_RUN [^ ]* ||p" "$flaky"; }
 
 # go_test FLAG... -- PACKAGE... runs go test, and retries the tests that failed.
@@ -81,7 +81,7 @@ go_test() {
   mapfile -t failures < <(awk '
     /^--- FAIL: / { names = names " " $3 }
     $1 == "FAIL" && $2 ~ "/" { print $2 names; names = "" }' "$log")
-  # A retry could hide a data race or a panic, also one of a node whose log a test has printed.
+  # A retry could hide a data race or a panic, including one in a node log that a test printed.
   if grep -qE '^\s*(WARNING: DATA RACE|panic: |fatal error: )|\[(build|setup) failed\]$' "$log"; then failures=(); fi
   rm "$log"
   [ "${#failures[@]}" != 0 ] || return 1

@@ -233,7 +233,7 @@ func TestSwappedAddressesAreHarmless(t *testing.T) {
 
 // Two candidates that cannot see each other collect one promise each, and neither creates a
 // cluster. Once they see each other, the lower candidate creates it, with the help of the nodes
-// that had promised to the higher candidate.
+// that had made a promise to the higher candidate.
 func TestCompetingCandidatesFormOneCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

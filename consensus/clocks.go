@@ -45,18 +45,18 @@ func (h *Host) VotersTime(ctx context.Context) (Clocks, error) {
 	}
 	var clocks []time.Time
 	quorum := len(voters)/2 + 1
-	var late <-chan time.Time
+	var graceTimeout <-chan time.Time
 	for range voters {
 		select {
 		case at := <-readings:
 			if !at.IsZero() {
 				clocks = append(clocks, at)
 			}
-		case <-late:
+		case <-graceTimeout:
 			return summarizeClocks(clocks, quorum, time.Since(start)), nil
 		}
-		if len(clocks) == quorum && late == nil {
-			late = time.After(lateClockTimeout)
+		if len(clocks) == quorum && graceTimeout == nil {
+			graceTimeout = time.After(lateClockTimeout)
 		}
 	}
 	if len(clocks) < quorum {

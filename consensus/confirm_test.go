@@ -33,20 +33,20 @@ func TestCallersDuringRoundShareNextRound(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		c.start(ctx)
-		early := make(chan error, 1)
-		go func() { _, err := c.confirm(ctx); early <- err }()
+		firstErr := make(chan error, 1)
+		go func() { _, err := c.confirm(ctx); firstErr <- err }()
 		<-rounds
-		late := make(chan error, 2)
+		laterErrs := make(chan error, 2)
 		for range 2 {
-			go func() { _, err := c.confirm(ctx); late <- err }()
+			go func() { _, err := c.confirm(ctx); laterErrs <- err }()
 		}
 		synctest.Wait()
 		close(release)
-		if err := <-early; err != nil {
+		if err := <-firstErr; err != nil {
 			t.Fatalf("the first caller: %v", err)
 		}
 		for range 2 {
-			if err := <-late; !errors.Is(err, ErrNotLeader) {
+			if err := <-laterErrs; !errors.Is(err, ErrNotLeader) {
 				t.Fatalf("a later caller got %v, want ErrNotLeader", err)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 
 // HasState reports whether this node has, or may have, held the state of a cluster.
 func (h *Host) HasState() bool {
-	if h.cfg.Dir.Held() {
+	if h.cfg.Dir.HadState() {
 		return true
 	}
 	r, ok := h.running()

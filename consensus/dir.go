@@ -227,8 +227,8 @@ func (d *Dir) Identity() Identity {
 	return Identity{NodeID: d.lineage.NodeID, ClusterID: d.lineage.ClusterID, Boot: d.boot}
 }
 
-// Held reports whether this directory has, or may have, held the state of a cluster.
-func (d *Dir) Held() bool {
+// HadState reports whether this directory has, or may have, held the state of a cluster.
+func (d *Dir) HadState() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.lineage.Held

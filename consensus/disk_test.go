@@ -128,10 +128,10 @@ func TestRestartPreservesState(t *testing.T) {
 func TestSnapshotKeepsTheLogSmall(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
-	small := func(c *Config) {
+	frequentSnapshots := func(c *Config) {
 		c.SnapshotBytes, c.SnapshotInterval, c.TrailingLogs = 1000, 20*time.Millisecond, 10
 	}
-	n := mustOpenDisk(t, path, small)
+	n := mustOpenDisk(t, path, frequentSnapshots)
 	if err := n.host.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +142,7 @@ func TestSnapshotKeepsTheLogSmall(t *testing.T) {
 		return s.SnapshotIndex > 200 && s.LastIndex-s.FirstIndex < 100 && s.LogBytes > 0
 	})
 	n.stop()
-	n = mustOpenDisk(t, path, small)
+	n = mustOpenDisk(t, path, frequentSnapshots)
 	defer n.stop()
 	n.awaitLeadership(t)
 	if diff := cmp.Diff(entries(0, 300), n.machine.snapshot()); diff != "" {
@@ -183,10 +183,10 @@ func TestFlippedBitInEntryIsDetected(t *testing.T) {
 func TestDamagedSnapshotIsReported(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
-	small := func(c *Config) {
+	frequentSnapshots := func(c *Config) {
 		c.SnapshotBytes, c.SnapshotInterval, c.TrailingLogs = 1000, 20*time.Millisecond, 1
 	}
-	n := mustOpenDisk(t, path, small)
+	n := mustOpenDisk(t, path, frequentSnapshots)
 	if err := n.host.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
@@ -208,7 +208,7 @@ func TestDamagedSnapshotIsReported(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	_, err = openDisk(t, path, small)
+	_, err = openDisk(t, path, frequentSnapshots)
 	checkDamage(t, err)
 }
 

@@ -52,7 +52,7 @@ func (h *Host) Health() (Health, bool) {
 // using the promoter's rules.
 func (p *promoter) health(c *autopilot.Config, servers []Server, s *autopilot.State) Health {
 	out := Health{Target: p.target()}
-	now, stable := p.now(), p.stableFor(c, s)
+	now, stabilizationTime := p.now(), p.stableFor(c, s)
 	for _, server := range servers {
 		entry := ServerHealth{ID: server.ID, Voter: server.Voter, Leader: server.Leader, Leaving: p.leaving(server.ID), Alive: true}
 		if observed := s.Servers[raft.ServerID(server.ID)]; observed != nil {
@@ -63,7 +63,7 @@ func (p *promoter) health(c *autopilot.Config, servers []Server, s *autopilot.St
 		case entry.Voter && !entry.Healthy && !entry.Leaving:
 			entry.Remaining = max(p.replaceAfter-entry.Duration, 0)
 		case !entry.Voter:
-			entry.Remaining = max(stable-entry.Duration, 0)
+			entry.Remaining = max(stabilizationTime-entry.Duration, 0)
 		}
 		out.Servers = append(out.Servers, entry)
 	}

@@ -104,8 +104,8 @@ func TestOnlyVoterIsReplaced(t *testing.T) {
 	})
 }
 
-// Machines are replaced one after another as fast as they leave, and there is a quorum at all
-// times.
+// All machines are replaced one after another, each as soon as the previous one is removed, and
+// quorum is never lost.
 func TestRollingReplacementOfAllNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -167,7 +167,7 @@ func (h *Host) Start() error {
 	h.goFunc(h.watchProgress)
 	h.goFunc(h.watchDigests)
 	h.goFunc(h.takeSnapshots)
-	if h.cfg.BootstrapExpect > 1 && !h.cfg.Dir.Held() {
+	if h.cfg.BootstrapExpect > 1 && !h.cfg.Dir.HadState() {
 		h.goFunc(h.runBootstrap)
 	}
 	return nil

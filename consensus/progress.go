@@ -128,7 +128,7 @@ func (h *Host) watchProgress() {
 		}
 		h.seen.retain(servers)
 		h.checkSuccessor()
-		err := errors.Join(h.seen.record(seen, false), h.rememberPeers())
+		err := errors.Join(h.seen.record(seen, false), h.savePeers())
 		if err != nil && !warned {
 			h.cfg.Logger.Warn("failed to persist node progress and addresses; retrying", "error", err)
 		}
@@ -141,9 +141,9 @@ func (h *Host) watchProgress() {
 	}
 }
 
-// rememberPeers persists the addresses of the other servers, for use if startup finds the log
+// savePeers persists the addresses of the other servers, for use if startup finds the log
 // damaged. A server that gossip does not report keeps its previous address.
-func (h *Host) rememberPeers() error {
+func (h *Host) savePeers() error {
 	previous, current := h.cfg.Dir.current().Peers, map[string]string{}
 	for _, s := range h.Servers() {
 		addr, ok := h.cfg.Lookup(s.ID)

@@ -88,7 +88,7 @@ type promoter struct {
 	leaving      func(id string) bool // reports whether an operator has requested its removal
 	replaceAfter time.Duration
 	now          func() time.Time
-	setSoleVoter func(bool) // called with whether the leader is the only voter and proposes no other; may be nil
+	setSoleVoter func(bool) // called with true if the leader is the only voter and no promotion is planned; may be nil
 }
 
 var _ autopilot.Promoter = (*promoter)(nil)
@@ -116,11 +116,11 @@ const initialStableFor = 2 * time.Second
 
 // stableFor returns how long a replica must be healthy before it may vote.
 func (p *promoter) stableFor(c *autopilot.Config, s *autopilot.State) time.Duration {
-	stable := s.ServerStabilizationTime(c)
+	stabilizationTime := s.ServerStabilizationTime(c)
 	if len(s.Voters) < 3 {
-		stable = min(stable, initialStableFor)
+		stabilizationTime = min(stabilizationTime, initialStableFor)
 	}
-	return stable
+	return stabilizationTime
 }
 
 // target returns the desired number of voters.
@@ -137,7 +137,7 @@ func (p *promoter) CalculatePromotionsAndDemotions(c *autopilot.Config, s *autop
 func (p *promoter) decide(c *autopilot.Config, s *autopilot.State) autopilot.RaftChanges {
 	var dead, spare, candidates []raft.ServerID
 	healthy, voters := 0, 0
-	stable := p.stableFor(c, s)
+	stabilizationTime := p.stableFor(c, s)
 	for id, srv := range s.Servers {
 		isLeaving := p.leaving(string(id))
 		switch {
@@ -154,7 +154,7 @@ func (p *promoter) decide(c *autopilot.Config, s *autopilot.State) autopilot.Raf
 			} else {
 				spare = append(spare, id)
 			}
-		case !isLeaving && srv.Health.IsStable(p.now(), stable):
+		case !isLeaving && srv.Health.IsStable(p.now(), stabilizationTime):
 			candidates = append(candidates, id)
 		}
 	}

@@ -138,18 +138,18 @@ func TestFullDiskStepsDownAndRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, withStore(newFaultyStore))
 		c.write("a")
-		full := c.leader()
-		full.store.(*faultyStore).err.Store(syscall.ENOSPC)
-		if err := full.host.Propose(t.Context(), encodeEntry(1, "refused")); !errors.Is(err, ErrUnknown) {
+		fullDiskNode := c.leader()
+		fullDiskNode.store.(*faultyStore).err.Store(syscall.ENOSPC)
+		if err := fullDiskNode.host.Propose(t.Context(), encodeEntry(1, "refused")); !errors.Is(err, ErrUnknown) {
 			t.Fatalf("a proposal on a full disk: %v", err)
 		}
 		c.write("b")
-		if c.leader() == full {
+		if c.leader() == fullDiskNode {
 			t.Fatal("the node with the full disk is still the leader")
 		}
-		full.store.(*faultyStore).err.Store(syscall.Errno(0))
-		eventually(t, "the node caught up", time.Minute, func() bool { return full.machine.Index() == 2 })
-		if f := full.fatals(); len(f) > 0 {
+		fullDiskNode.store.(*faultyStore).err.Store(syscall.Errno(0))
+		eventually(t, "the node caught up", time.Minute, func() bool { return fullDiskNode.machine.Index() == 2 })
+		if f := fullDiskNode.fatals(); len(f) > 0 {
 			t.Fatal(f)
 		}
 	})
@@ -161,16 +161,16 @@ func TestFailedWriteStopsTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, withStore(newFaultyStore))
 		c.write("a")
-		bad := c.leader()
-		bad.store.(*faultyStore).err.Store(syscall.EIO)
-		if err := bad.host.Propose(t.Context(), encodeEntry(1, "b")); !errors.Is(err, ErrUnknown) {
+		faultyNode := c.leader()
+		faultyNode.store.(*faultyStore).err.Store(syscall.EIO)
+		if err := faultyNode.host.Propose(t.Context(), encodeEntry(1, "b")); !errors.Is(err, ErrUnknown) {
 			t.Fatalf("a proposal on a failing disk: %v", err)
 		}
-		eventually(t, "the fatal error", time.Second, func() bool { return len(bad.fatals()) == 1 })
-		if f := bad.fatals(); !errors.Is(f[0], syscall.EIO) {
+		eventually(t, "the fatal error", time.Second, func() bool { return len(faultyNode.fatals()) == 1 })
+		if f := faultyNode.fatals(); !errors.Is(f[0], syscall.EIO) {
 			t.Fatal(f)
 		}
-		bad.kill()
+		faultyNode.kill()
 		c.write("c")
 	})
 }

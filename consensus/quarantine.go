@@ -222,7 +222,7 @@ func (q *quarantine) moveAside() error {
 		return fmt.Errorf("move the damaged log aside: %w", err)
 	}
 	q.cfg.Logger.Warn("moved the damaged log aside: this node will rejoin as a new replica and fetch the state from the other nodes; its blobs and logs are kept",
-		"moved", dest, "left-id", q.lineage.NodeID)
+		"moved", dest, "retired-id", q.lineage.NodeID)
 	for len(existing) >= maxDamagedLogs {
 		if err := os.RemoveAll(damagedPath(q.path, existing[0])); err != nil {
 			q.cfg.Logger.Warn("failed to remove an old damaged log", "error", err)

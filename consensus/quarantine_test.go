@@ -222,7 +222,7 @@ func TestDamageFoundWhileRunning(t *testing.T) {
 	})
 }
 
-// With two of three nodes damaged, what remains of the log cannot be replaced.
+// With two of three nodes damaged, there is no quorum, so neither node may discard its log.
 func TestTwoDamagedNodesStayDown(t *testing.T) {
 	t.Parallel()
 	c := newDiskCluster(t, 3)

@@ -151,7 +151,7 @@ func (h *Host) passReplayCheck() bool {
 				quorumSince = time.Now()
 			}
 			if time.Since(quorumSince) >= h.cfg.scaled(replayGrace) {
-				h.cfg.Logger.Warn("participating although not all voters have reported the progress they observed for this node", "heard", responded, "of", others)
+				h.cfg.Logger.Warn("participating although not all voters have reported the progress they observed for this node", "responded", responded, "other-voters", others)
 				return true
 			}
 		}

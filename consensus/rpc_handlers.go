@@ -136,7 +136,7 @@ func (h *Host) adopt(req rpcRequest, resp *rpcResponse) {
 	if resp.Err != "" {
 		return
 	}
-	if !l.Held || l.ClusterID == "" { // ClusterID is empty after GiveUp
+	if !l.Held || l.ClusterID == "" { // ClusterID is empty after DetachNode
 		err := h.cfg.Dir.update(func(l *lineage) {
 			l.abandonCluster(h.id)
 			l.ClusterID, l.Held = req.Cluster, true

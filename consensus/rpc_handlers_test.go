@@ -12,7 +12,7 @@ import (
 
 // A removed node loses its connections, and the only request it may still send is the one that
 // checks whether it was removed.
-func TestRemovedNodeLearnsOfRemoval(t *testing.T) {
+func TestRemovedNodeDetectsRemoval(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
@@ -37,7 +37,7 @@ func TestRemovedNodeLearnsOfRemoval(t *testing.T) {
 			t.Errorf("status request from a removed node was not refused: %v", err)
 		}
 		if resp, err := callPeer(t.Context(), rpcClient, n.name, rpcRequest{Kind: rpcIsRemoved}); err != nil || !resp.OK {
-			t.Errorf("removed node did not learn of its removal: %+v, %v", resp, err)
+			t.Errorf("removed node could not confirm its removal: %+v, %v", resp, err)
 		}
 	})
 }

@@ -30,10 +30,10 @@ func (m *olderMachine) Restore(r io.Reader) error {
 func TestOlderBuildStopsWithoutDamage(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "data")
-	small := func(c *Config) {
+	frequentSnapshots := func(c *Config) {
 		c.SnapshotBytes, c.SnapshotInterval, c.TrailingLogs = 1000, 20*time.Millisecond, 500
 	}
-	n := mustOpenDisk(t, path, small)
+	n := mustOpenDisk(t, path, frequentSnapshots)
 	if err := n.host.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestOlderBuildStopsWithoutDamage(t *testing.T) {
 	n.stop()
 	halted := make(chan error, 1)
 	_, err := openDisk(t, path, func(c *Config) {
-		small(c)
+		frequentSnapshots(c)
 		c.Machine, c.Fatal = &olderMachine{listMachine: &listMachine{}}, func(err error) { halted <- err }
 	})
 	var tooOld *state.TooOldError
@@ -54,7 +54,7 @@ func TestOlderBuildStopsWithoutDamage(t *testing.T) {
 		t.Fatalf("start returned %v", err)
 	}
 	<-halted
-	n = mustOpenDisk(t, path, small)
+	n = mustOpenDisk(t, path, frequentSnapshots)
 	defer n.stop()
 	n.awaitLeadership(t)
 	if diff := cmp.Diff(entries(0, 200), n.machine.snapshot()); diff != "" {

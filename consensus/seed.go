@@ -19,7 +19,7 @@ func Seed(path string, state io.WriterTo, logger hclog.Logger) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
-	if dir.Held() || dir.current().Seen != nil {
+	if dir.HadState() || dir.current().Seen != nil {
 		return fmt.Errorf("the data directory %s already contains state", path)
 	}
 	h := &Host{cfg: Config{Dir: dir, Logger: logger}, id: dir.Identity().NodeID, seen: newProgressTable(dir), halted: make(chan struct{})}

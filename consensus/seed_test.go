@@ -60,7 +60,7 @@ func TestSeedFailsIfStateCannotBeWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	if d.Held() {
+	if d.HadState() {
 		t.Error("the directory is marked as having had state")
 	}
 }

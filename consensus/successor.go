@@ -79,10 +79,10 @@ func makeReplacedDir(path string) (string, error) {
 	}
 }
 
-// GiveUp detaches a stopped node from its cluster, so that it can join that cluster's successor as
+// DetachNode detaches a stopped node from its cluster, so that it can join that cluster's successor as
 // a new replica. The node never creates its own cluster afterwards. Its blobs and logs are kept,
 // and its raft/ is moved to the returned directory.
-func GiveUp(path string, logger hclog.Logger) (oldDir string, err error) {
+func DetachNode(path string, logger hclog.Logger) (oldDir string, err error) {
 	o, err := lockOffline(path, logger)
 	if err != nil {
 		return "", err

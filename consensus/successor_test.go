@@ -69,7 +69,7 @@ func TestSurvivorContinuesAsSuccessor(t *testing.T) {
 	}
 	c.kill(returning)
 	c.tune = nil
-	if _, err := GiveUp(c.dir(returning), hclog.NewNullLogger()); err != nil {
+	if _, err := DetachNode(c.dir(returning), hclog.NewNullLogger()); err != nil {
 		t.Fatal(err)
 	}
 	joined := c.start(returning)

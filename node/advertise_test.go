@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestLikeliestIP(t *testing.T) {
+func TestPreferredIP(t *testing.T) {
 	t.Parallel()
 	plain := func(ip string) localAddr { return localAddr{ip: net.ParseIP(ip)} }
 	outbound := func(ip string) localAddr { return localAddr{ip: net.ParseIP(ip), outbound: true} }

@@ -54,10 +54,10 @@ func TestBlobCopiesFollowMembership(t *testing.T) {
 	if err := nodes[1].Stop(ctx); err != nil {
 		t.Fatal(err)
 	}
-	late := startNode(t, "d", joinFirst)
-	waitUntil("the late node has all blobs", func() bool {
+	newNode := startNode(t, "d", joinFirst)
+	waitUntil("the new node has all blobs", func() bool {
 		for _, key := range keys {
-			if has, err := late.local.Has(ctx, key); err != nil || !has {
+			if has, err := newNode.local.Has(ctx, key); err != nil || !has {
 				return false
 			}
 		}
@@ -313,7 +313,7 @@ func startNodeWithBlob(t *testing.T) (*Node, func(scheduler.Request) scheduler.A
 		if err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}
-		return reply.Answer
+		return reply.Response
 	}
 	workspace := decide(&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}).WorkspaceID
 	key, size, err := n.blobs.Put(ctx, bytes.NewReader([]byte(`"a large value"`)))
@@ -323,7 +323,7 @@ func startNodeWithBlob(t *testing.T) (*Node, func(scheduler.Request) scheduler.A
 	return n, decide, workspace, state.Value{BlobKey: key, Size: size}
 }
 
-// The blob of a state is kept while the value or its history refers to it.
+// The blob of a state variable is kept while the value or its history refers to it.
 func TestStateKeepsItsBlobs(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

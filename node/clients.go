@@ -57,21 +57,21 @@ func newAPI(n *Node) *api.Server {
 			}
 			return err
 		},
-		ReplaceSecret:  n.rotator.Rotate,
-		Logger:         n.log.Named("http"),
-		Version:        n.cfg.Version,
-		Audit:          n.audit,
-		Profile:        n.cfg.Profile,
-		SuperTokenHash: n.cfg.SuperTokenHash,
-		AllowedHosts:   append([]string{n.cfg.Name, n.cfg.Bind, n.cfg.Advertise}, n.cfg.AllowHosts...),
-		NeedsToken:     n.cfg.secured() || n.cfg.testClock != nil,
-		PauseSchedules: n.cfg.PauseSchedules,
-		Signed:         n.keys.IsAdminToken,
-		Meshes:         n.keys.Fingerprints,
-		Authority:      n.keys.Authority,
-		AllowedOrigins: n.cfg.AllowOrigins,
-		UI:             uiHandler(),
-		Prometheus:     prom.Handler(n.log.Named("prometheus"), n.executions, n.metricsCollector(), n.trace.Commits),
+		ReplaceSecret:    n.rotator.Rotate,
+		Logger:           n.log.Named("http"),
+		Version:          n.cfg.Version,
+		Audit:            n.audit,
+		Profile:          n.cfg.Profile,
+		SuperTokenHash:   n.cfg.SuperTokenHash,
+		AllowedHosts:     append([]string{n.cfg.Name, n.cfg.Bind, n.cfg.Advertise}, n.cfg.AllowHosts...),
+		NeedsToken:       n.cfg.secured() || n.cfg.testClock != nil,
+		PauseSchedules:   n.cfg.PauseSchedules,
+		IsSignedToken:    n.keys.IsAdminToken,
+		MeshFingerprints: n.keys.Fingerprints,
+		CACertificate:    n.keys.Authority,
+		AllowedOrigins:   n.cfg.AllowOrigins,
+		UI:               uiHandler(),
+		Prometheus:       prom.Handler(n.log.Named("prometheus"), n.executions, n.metricsCollector(), n.trace.Commits),
 	})
 }
 
@@ -113,8 +113,8 @@ func (n *Node) notifyStreamRead(stream string, item int64) (done func(), err err
 		return nil, n.lagError()
 	}
 	reader := "client " + rand.Text()
-	l.Agents.Wanted(reader, nil, &wire.StreamDemand{Stream: stream, Item: item})
-	return func() { l.Agents.Wanted(reader, nil, &wire.StreamDemand{Stream: stream, Item: -1}) }, nil
+	l.Agents.HandleStreamDemand(reader, nil, &wire.StreamDemand{Stream: stream, Item: item})
+	return func() { l.Agents.HandleStreamDemand(reader, nil, &wire.StreamDemand{Stream: stream, Item: -1}) }, nil
 }
 
 // poller returns the leader, or an error if this node is not the leader.
@@ -133,7 +133,7 @@ func (n *Node) attachWorker(ctx context.Context, project string, conn *websocket
 }
 
 func (n *Node) streams() streams.Source {
-	return streams.Source{Store: n.store, Fresh: n.router.LinearizableView, Archive: n.archive}
+	return streams.Source{Store: n.store, LinearizableView: n.router.LinearizableView, Archive: n.archive}
 }
 
 // lagError returns an error that explains why this node is behind the others.

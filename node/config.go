@@ -48,7 +48,7 @@ type Config struct {
 	// other nodes, or loopback; see BindAddress.
 	Bind string
 	// Advertise is the address at which others reach this node. If empty, it is Bind, or the result
-	// of the advertised method.
+	// of the advertiseAddress method.
 	Advertise string
 	// GossipPort (UDP and TCP), PeerPort and HTTPPort are the listen ports. Zero selects any free
 	// port.
@@ -244,7 +244,7 @@ func (c Config) complete() (_ Config, err error) {
 	if err := errors.Join(c.Validate(), c.checkRoute()); err != nil {
 		return c, err
 	}
-	c.Advertise, err = c.advertised()
+	c.Advertise, err = c.advertiseAddress()
 	return c, err
 }
 

@@ -14,7 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
-// The package installer comes with a deployment, so it gets no more privileges than tasks have.
+// The package installer is supplied by the deployment, so it runs with the same privileges as
+// tasks.
 func TestPackagesAreInstalledAsTaskUser(t *testing.T) {
 	user, err := confine.FindUser("nobody")
 	if err != nil {

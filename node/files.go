@@ -30,7 +30,7 @@ type files struct {
 	logs, metrics *logs.Journals
 	local         *blob.Local
 	blobs         meshBlobs
-	buckets       *maintenance.Buckets // nil for none
+	buckets       *maintenance.Buckets // nil if no buckets are configured
 	blobJobs      *maintenance.Jobs
 	archive       *archive.Reader
 }
@@ -142,15 +142,15 @@ func (n *Node) openBlobJobs() {
 		Changed:      n.gossip.Subscribe,
 		Archived:     n.archive.References,
 		Logged:       n.logs.References,
-		Forget:       n.forgetAssets,
+		DeleteAssets: n.deleteAssets,
 		RepairGrace:  n.cfg.repairGrace,
 		SyncInterval: n.cfg.syncInterval,
 	})
 	n.blobs.findMissing = n.blobJobs.Hold
 }
 
-// forgetAssets submits a request to the leader, which is this node.
-func (n *Node) forgetAssets(ctx context.Context, r *scheduler.ForgetAssets) error {
+// deleteAssets submits a request to the leader, which is this node.
+func (n *Node) deleteAssets(ctx context.Context, r *scheduler.DeleteAssets) error {
 	reply, err := n.coord.Decide(ctx, r)
 	if err == nil && reply.Err != nil {
 		err = reply.Err

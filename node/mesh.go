@@ -43,7 +43,7 @@ type mesh struct {
 	faults      *members.Faults
 	joinServer  *keys.JoinServer
 	rotator     *keys.Rotator
-	unconfirmed unconfirmed
+	unconfirmed unconfirmedState
 }
 
 // openMesh opens gossip and Raft.
@@ -66,7 +66,7 @@ func (n *Node) openMesh() (err error) {
 		Join:            n.cfg.Join,
 		BootstrapExpect: n.cfg.BootstrapExpect,
 		Known:           members.KnownAddresses(n.dir.Path()),
-		HasState:        n.dir.Held(),
+		HasState:        n.dir.HadState(),
 		ClusterID:       id.ClusterID,
 		Logger:          n.log,
 		OnConflict:      n.onConflict,
@@ -113,7 +113,7 @@ func (n *Node) openLeader() {
 		Store:              n.store,
 		Log:                n.log.Named("leader"),
 		Clock:              clock.Boot,
-		Awake:              clock.Awake,
+		Awake:              clock.Monotonic,
 		TestClock:          n.cfg.testLogTime(),
 		Trace:              n.trace,
 		Self:               id.NodeID,
@@ -162,8 +162,8 @@ func (n *Node) openLeader() {
 	n.health = &members.FaultTolerance{Table: n.members, Peers: n.peers, Load: n.load, Waiting: n.removal.Waiting}
 }
 
-// gossipLabel keeps out other programs that use memberlist. Other meshes are distinguished by their
-// cluster ID.
+// gossipLabel isolates the mesh from other programs that use memberlist. Other meshes are
+// distinguished by their cluster ID.
 const gossipLabel = "coflux"
 
 // onConflict stops the newer of two processes that use the same node ID. The older one, which must
@@ -180,7 +180,7 @@ func (n *Node) onConflict(err error) {
 // onRefused stops a node that was started with the wrong secret. A node that already belongs to a
 // mesh keeps running.
 func (n *Node) onRefused(err error) {
-	if n.dir.Held() {
+	if n.dir.HadState() {
 		n.log.Error("this node's secret differs from that of the nodes it is configured to join; if it belongs to their mesh, write their secret to a file with 'coflux-node init --data-dir THEIRS --out keys' "+
 			"and install it on this node, while it is stopped, with 'coflux-node init --data-dir "+n.dir.Path()+" --secret-file FILE'", "error", err)
 		return
@@ -254,21 +254,21 @@ func (n *Node) useKeys(s transport.Secrets) error {
 	return nil
 }
 
-// updateSupervisorPeers passes the supervisor the statements (presigned messages) to send to other
-// nodes if this node dies. They declare that no process of the current session is alive. A
-// statement names the session, because a delayed statement must not end the next session.
+// updateSupervisorPeers passes the supervisor the death reports (presigned messages) to send to
+// other nodes if this node dies. They declare that no process of the current session is alive. A
+// report names the session, because a delayed report must not end the next session.
 func (n *Node) updateSupervisorPeers() {
 	if n.pool == nil {
 		return
 	}
-	var statements []supervisor.DeathReport
+	var reports []supervisor.DeathReport
 	for _, m := range n.gossip.Members() {
 		if m.State == gossip.Alive && !m.Self {
-			statements = append(statements, supervisor.DeathReport{Network: "tcp", Address: m.PeerAddr,
+			reports = append(reports, supervisor.DeathReport{Network: "tcp", Address: m.PeerAddr,
 				Data: n.keys.Current().Presign(m.ID, peers.SessionDeadRequest(m.ID, n.agent.Session(), n.cfg.Name)), ReplyPrefix: peers.SessionDeadResponsePrefix})
 		}
 	}
-	n.pool.SetPeers(statements)
+	n.pool.SetPeers(reports)
 }
 
 // advertisedAddr returns the address that this node advertises to other nodes.

@@ -105,7 +105,7 @@ func TestPrometheusMetrics(t *testing.T) {
 		}
 		problems, err := promlint.NewWithMetricFamilies(slices.Collect(maps.Values(families))).Lint()
 		if err != nil || len(problems) > 0 {
-			t.Errorf("promtool would complain: %v %v", problems, err)
+			t.Errorf("promtool would report problems: %v %v", problems, err)
 		}
 	}
 	if sums["coflux_node_leader"] != 1 || sums["coflux_node_slots"] != 12 {

@@ -100,7 +100,7 @@ func New(cfg Config, logger hclog.Logger) (_ *Node, err error) {
 
 // Start runs the node. When it returns, the node serves requests, even if there is no quorum yet.
 func (n *Node) Start(ctx context.Context) error {
-	lifetime, isMember := n.lifetimeCtx, n.dir.Held()
+	lifetime, isMember := n.lifetimeCtx, n.dir.HadState()
 	n.mux.Start()
 	n.serve(n.rpc, n.mux.HTTP())
 	if err := n.gossip.Start(ctx); err != nil {

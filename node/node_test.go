@@ -114,7 +114,7 @@ func submit(t *testing.T, n *Node, module, target string, args ...string) *state
 	if err != nil || reply.Err != nil {
 		t.Fatal(err, reply.Err)
 	}
-	id, _ := state.ParseExecutionID(reply.Answer.ExecutionID)
+	id, _ := state.ParseExecutionID(reply.Response.ExecutionID)
 	for {
 		view := n.store.View().Watching()
 		if result := scheduler.Outcome(view, id); result != nil {

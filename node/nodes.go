@@ -187,8 +187,8 @@ func (n nodes) queryLoad(ctx context.Context, list []apitype.Node) []apitype.Fau
 	return out
 }
 
-// Standing reports the mesh's fault tolerance: how many more nodes it can lose.
-func (n nodes) Standing(ctx context.Context) apitype.Standing { return n.health.Current(ctx) }
+// FaultTolerance reports the mesh's fault tolerance: how many more nodes it can lose.
+func (n nodes) FaultTolerance(ctx context.Context) apitype.Standing { return n.health.Current(ctx) }
 
 // Forward forwards a client's request to another node's peer port, because its HTTP port may be
 // reachable only by clients.

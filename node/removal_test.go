@@ -43,8 +43,8 @@ func awaitRemoved(t *testing.T, observer *Node, id string) {
 // only voter.
 func TestRemoveTheOnlyVoter(t *testing.T) {
 	t.Parallel()
-	quick := func(c *Config) { c.stableFor = time.Second }
-	first := startNode(t, "a", quick)
+	fastPromotion := func(c *Config) { c.stableFor = time.Second }
+	first := startNode(t, "a", fastPromotion)
 	var keys []string
 	for i := range 20 {
 		key, _, err := first.blobs.Put(t.Context(), bytes.NewReader([]byte{byte(i)}))
@@ -57,7 +57,7 @@ func TestRemoveTheOnlyVoter(t *testing.T) {
 	if err := first.logs.Append("", []journal.Entry{{RunID: "R1", ExecutionID: "R1:1:1", WorkspaceID: "W", Template: &text}}); err != nil {
 		t.Fatal(err)
 	}
-	second := startNode(t, "b", func(c *Config) { quick(c); c.Join = []string{first.GossipAddress()} })
+	second := startNode(t, "b", func(c *Config) { fastPromotion(c); c.Join = []string{first.GossipAddress()} })
 	id := first.dir.Identity().NodeID
 	testkit.Eventually(t, time.Minute, "both are members", func() bool {
 		return second.store.View().Member(id) != nil && second.store.View().Member(second.dir.Identity().NodeID) != nil
@@ -87,9 +87,9 @@ func TestRemoveTheOnlyVoter(t *testing.T) {
 // lost.
 func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 	t.Parallel()
-	quick := func(c *Config) { c.stableFor = time.Second }
-	first := startNode(t, "a", quick)
-	joinFirst := func(c *Config) { quick(c); c.Join = []string{first.GossipAddress()} }
+	fastPromotion := func(c *Config) { c.stableFor = time.Second }
+	first := startNode(t, "a", fastPromotion)
+	joinFirst := func(c *Config) { fastPromotion(c); c.Join = []string{first.GossipAddress()} }
 	second := startNode(t, "b", joinFirst)
 	last := startNode(t, "c", joinFirst)
 	id := last.dir.Identity().NodeID

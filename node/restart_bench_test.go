@@ -113,12 +113,12 @@ func generate(b *testing.B, path string, runs int) {
 	start := time.Now()
 	w.write(runs)
 	b.Logf("%d runs written in %s", runs, time.Since(start).Round(time.Second))
-	killed := path + ".killed" // the directory as a kill would leave it now
-	if err := os.CopyFS(killed, os.DirFS(path)); err != nil {
+	crashCopy := path + ".killed" // the directory as a kill would leave it now
+	if err := os.CopyFS(crashCopy, os.DirFS(path)); err != nil {
 		b.Fatal(err)
 	}
 	host.Stop()
-	if err := errors.Join(os.RemoveAll(path), os.Rename(killed, path)); err != nil {
+	if err := errors.Join(os.RemoveAll(path), os.Rename(crashCopy, path)); err != nil {
 		b.Fatal(err)
 	}
 }
@@ -159,7 +159,7 @@ func (w *writer) write(runs int) {
 	const batch = 20
 	opened := w.step(&scheduler.CreateWorkspace{Project: "default", Name: "default", Ensure: true},
 		&scheduler.OpenSession{Session: "S1", Project: "default", Workspace: "default", Node: "node", NodeName: "n", Boot: "1", Slots: batch})
-	workspace := opened[0].Answer.WorkspaceID
+	workspace := opened[0].Response.WorkspaceID
 	w.soft = scheduler.Soft{Sessions: map[string]scheduler.SoftSession{"S1": {Serves: map[state.Class]bool{
 		{Workspace: workspace, Module: "m", Target: "flow", Type: state.TypeWorkflow}: true}}}}
 	value := state.Value{Data: []byte(`"Hello, Joe!"`)}
@@ -169,7 +169,7 @@ func (w *writer) write(runs int) {
 			submits = append(submits, &scheduler.SubmitRun{RequestID: ulid.MustNew(uint64(w.now), crand.Reader).String(), Workspace: workspace, Module: "m", Target: "flow", Arguments: []state.Value{value}})
 		}
 		for _, r := range w.step(submits...) {
-			results = append(results, &scheduler.ReportResult{Session: "S1", Execution: r.Answer.ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &value}})
+			results = append(results, &scheduler.ReportResult{Session: "S1", Execution: r.Response.ExecutionID, Result: state.Result{Type: state.ResultValue, Value: &value}})
 		}
 		w.step(results...)
 	}

@@ -32,7 +32,7 @@ func TestRequestRestoresArchivedRun(t *testing.T) {
 		if err != nil || reply.Err != nil {
 			t.Fatalf("%s: %v %v", scheduler.Name(r), err, reply.Err)
 		}
-		return reply.Answer
+		return reply.Response
 	}
 	run := decide(&scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: workspace, Module: "m", Target: "t"})
 	decide(&scheduler.Cancel{Workspace: workspace, Execution: run.ExecutionID})

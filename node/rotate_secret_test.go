@@ -92,8 +92,8 @@ func TestRotateSecret(t *testing.T) {
 	if _, err := staleDialer.DialHTTP(t.Context(), nodes[0].dir.Identity().NodeID, nodes[0].peerLn.Addr().String()); err == nil {
 		t.Error("a dialer with the old secret accepts a node")
 	}
-	late := Config{DataDir: t.TempDir(), Join: []string{nodes[0].GossipAddress()}, JoinToken: join}
-	if err := Join(t.Context(), late, hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), "has since been rotated") {
+	staleTokenConfig := Config{DataDir: t.TempDir(), Join: []string{nodes[0].GossipAddress()}, JoinToken: join}
+	if err := Join(t.Context(), staleTokenConfig, hclog.NewNullLogger()); err == nil || !strings.Contains(err.Error(), "has since been rotated") {
 		t.Errorf("joining with a token from before the rotation: %v", err)
 	}
 

@@ -16,9 +16,9 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// slowImport is how long discovery waits for all modules to be imported. After that, the imported
+// slowImportThreshold is how long discovery waits for all modules to be imported. After that, the imported
 // modules are served, and each remaining module is served as soon as its import finishes.
-const slowImport = 5 * time.Second
+const slowImportThreshold = 5 * time.Second
 
 // Discover imports each module in a temporary process and starts serving those that succeed. A
 // module that fails is reported with its name and the reason, and its previous code, if any, is
@@ -106,7 +106,7 @@ func (p *Pool) adoptCode(c *codebase, results []discoveredModule, importing []st
 	for _, f := range results {
 		files = append(files, f.manifest.Files...)
 		last, served := c.code.good[f.name]
-		m := Module{Name: f.name, Targets: f.manifest.Targets, Error: f.reason, Traceback: f.trace, Refused: f.manifest.Refused, Undecorated: f.manifest.Plain, Files: f.filesDigest, Fresh: true}
+		m := Module{Name: f.name, Targets: f.manifest.Targets, Error: f.reason, Traceback: f.trace, Refused: f.manifest.Refused, Undecorated: f.manifest.Undecorated, Files: f.filesDigest, Fresh: true}
 		switch {
 		case served && f.digest != "" && f.digest == last.digest: // already being served
 			removable = append(removable, f.snapshot)

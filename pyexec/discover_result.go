@@ -24,12 +24,12 @@ type manifest struct {
 		Module    string `json:"module"`
 		Type      string `json:"type"`
 		Message   string `json:"message"`
-		Hint      string `json:"hint"` // a sentence
+		Hint      string `json:"hint"` // a human-readable suggestion
 		Traceback string `json:"traceback"`
 	} `json:"errors"`
-	Files   []string `json:"files"`
-	Refused []string `json:"refused"`
-	Plain   []string `json:"plain"`
+	Files       []string `json:"files"`
+	Refused     []string `json:"refused"`
+	Undecorated []string `json:"plain"`
 }
 
 // discoveredModule is the result of discovering one module.

@@ -399,7 +399,7 @@ func TestSlowImports(t *testing.T) {
 	for _, name := range modules {
 		r.write(name+".py", constantModule("2"))
 	}
-	r.waitForDiscovery("the repaired modules", func(d Discovery) bool { return len(d.Importing) == 0 && len(d.Modules) == len(modules) })
+	r.waitForDiscovery("the fixed modules", func(d Discovery) bool { return len(d.Importing) == 0 && len(d.Modules) == len(modules) })
 	r.wantResult("hangs0", "answer", "2")
 }
 

@@ -267,7 +267,7 @@ func (h *scriptHost) Result(r Result) {
 	h.record("%s", s)
 }
 
-func (h *scriptHost) Used(Usage) {}
+func (h *scriptHost) ReportUsage(Usage) {}
 
 func (h *scriptHost) Terminated() { h.record("terminated"); close(h.ended) }
 func (h *scriptHost) Lost()       { h.record("lost"); close(h.ended) }

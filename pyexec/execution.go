@@ -147,7 +147,7 @@ func (x *execution) end(r Result) {
 	lost := !x.done && x.fenced.Load()
 	x.killed.Store(true)
 	x.mu.Unlock()
-	x.pool.forget(x)
+	x.pool.removeExecution(x)
 	if lost {
 		x.host.Lost()
 		return

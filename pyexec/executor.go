@@ -101,8 +101,8 @@ func startExecutor(p *Pool, sp *supervisor.Client, seq uint64, fs *forkServer, s
 }
 
 func (e *executor) launch(sp *supervisor.Client, serverID uint64) error {
-	foreign := e.server.py.thirdParty
-	ps, err := makePipes(foreign)
+	thirdParty := e.server.py.thirdParty
+	ps, err := makePipes(thirdParty)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (e *executor) launch(sp *supervisor.Client, serverID uint64) error {
 	}
 	e.err.onLine = func(line []byte) { e.onOutput(3, line) }
 	e.err.beforeRead = e.proto.drain // messages that were sent before this output come first
-	if !foreign {
+	if !thirdParty {
 		if e.out, err = newTap(ps.outR, maxOutputLine, true); err != nil {
 			ps.closeAll()
 			return err
@@ -131,7 +131,7 @@ func (e *executor) launch(sp *supervisor.Client, serverID uint64) error {
 		e.out.beforeRead = e.proto.drain
 	}
 	started := make(chan struct{})
-	proc, err := sp.Spawn(e.spec(serverID, ps.childFiles(foreign, e.pool.null)), func(s supervisor.ExitStatus) {
+	proc, err := sp.Spawn(e.spec(serverID, ps.childFiles(thirdParty, e.pool.null)), func(s supervisor.ExitStatus) {
 		go func() {
 			stack.Grow()
 			<-started

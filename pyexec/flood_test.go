@@ -174,7 +174,7 @@ func TestUnusualExits(t *testing.T) { forEachMode(t, unusualExits) }
 
 func unusualExits(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"flood"} })
-	late := filepath.Join(t.TempDir(), "late")
+	outputFile := filepath.Join(t.TempDir(), "late")
 	for _, c := range []struct {
 		target string
 		args   []any
@@ -187,7 +187,7 @@ func unusualExits(t *testing.T, setMode func(*Config)) {
 		{"fork", []any{"exit"}, `terminated ["the parent's",7]`},
 		{"daemon_thread", nil, `terminated "done"`},
 		{"daemon_logger", nil, `terminated "done"`},
-		{"late_thread", []any{late}, `terminated "done"`},
+		{"late_thread", []any{outputFile}, `terminated "done"`},
 		{"endless_thread", nil, `terminated "done"`},
 		{"broken_streams", nil, `terminated "done"`},
 		{"closed_channel", nil, "terminated internal EOF: the process ended without a result (exit status 1)"},
@@ -200,7 +200,7 @@ func unusualExits(t *testing.T, setMode func(*Config)) {
 				t.Errorf("%v: ended as %.300s, want %s", c.args, got, c.want)
 			}
 			if c.target == "late_thread" {
-				if b, err := os.ReadFile(late); err != nil || string(b) != "late" {
+				if b, err := os.ReadFile(outputFile); err != nil || string(b) != "late" {
 					t.Errorf("the thread did not finish: %q %v", b, err)
 				}
 			}

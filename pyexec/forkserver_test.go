@@ -29,8 +29,8 @@ func childPids(pid int) []int {
 	return pids
 }
 
-// forkServersOf returns the live fork servers among the children of a supervisor. Their marks are
-// higher than all others.
+// forkServersOf returns the live fork servers among the children of a supervisor. Their markers
+// (RLIMIT_LOCKS) are higher than those of all other processes.
 func forkServersOf(sup int) []int {
 	var found []int
 	for _, pid := range childPids(sup) {

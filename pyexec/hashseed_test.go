@@ -12,18 +12,18 @@ func TestHashSeedReplacesRunningProcesses(t *testing.T) {
 	}
 	forEachMode(t, func(t *testing.T, setMode func(*Config)) {
 		e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"hashes"} })
-		hashed := func() string {
+		runHash := func() string {
 			return string(e.start(Job{Module: "hashes", Target: "hashed"}).wait(t).res.Value.Value)
 		}
 		var got []string
 		for _, seed := range []uint32{7, 8, 7} {
 			e.pool.SetHashSeed(seed)
-			got = append(got, hashed())
+			got = append(got, runHash())
 		}
 		if e.pool.cfg.Executor == "fork" && len(e.pool.forkServers) > 0 {
 			e.waitImported()
 		}
-		if repeated := hashed(); got[0] == got[1] || got[0] != got[2] || got[0] != repeated {
+		if repeated := runHash(); got[0] == got[1] || got[0] != got[2] || got[0] != repeated {
 			t.Errorf("with seeds 7, 8, 7 and 7, the hashes are %v and %s", got, repeated)
 		}
 	})
@@ -38,7 +38,7 @@ func TestUserHashSeedTakesPrecedence(t *testing.T) {
 	}
 }
 
-func TestHashSeedOfNeverChanges(t *testing.T) {
+func TestDeriveHashSeedIsStable(t *testing.T) {
 	t.Parallel()
 	if none, got := DeriveHashSeed(""), DeriveHashSeed("mesh"); none != 0 || got != 3392821598 {
 		t.Errorf("the seeds are %d and %d", none, got)

@@ -51,7 +51,7 @@ type Caller interface {
 	WarnOnce(text string)                                 // applies to all executions of a run; logged once per run
 	DefineMetric(key string, definition MetricDefinition) // before the first point
 	Metric(key string, value float64, at *float64)        // a nil at means now, in seconds since the start
-	Used(Usage)                                           // usage so far: before Result, and again when the process exits
+	ReportUsage(Usage)                                    // usage so far: before Result, and again when the process exits
 	Result(Result)                                        // exactly once unless killed
 	Terminated()                                          // the process group has exited and been reaped
 	Lost()                                                // killed by the supervisor or the fence before a result
@@ -114,7 +114,7 @@ type SelectRequest struct {
 	Timeout         *Millis  `json:"timeout_ms"`
 	Suspend         bool     `json:"suspend"`
 	CancelRemaining bool     `json:"cancel_remaining"`
-	// Pinned keeps a drain from moving the execution during this wait.
+	// Pinned prevents a drain from migrating the execution during this wait.
 	Pinned bool `json:"pinned"`
 }
 

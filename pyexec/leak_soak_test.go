@@ -108,7 +108,7 @@ func (e *engine) fenced() bool {
 	return e.pool.state == stateFenced
 }
 
-// countMarked counts the live processes of a boot.
+// countMarked counts the live processes that have the given boot ID.
 func countMarked(boot string) int {
 	n := 0
 	all, _ := filepath.Glob("/proc/[0-9]*")

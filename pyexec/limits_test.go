@@ -16,9 +16,9 @@ import (
 
 const unlimited = "-1"
 
-// burners lists targets that saturate a CPU, each for one executor mode. The limit is set the same
+// cpuBoundTargets lists targets that saturate a CPU, each for one executor mode. The limit is set the same
 // way in all modes.
-var burners = map[string]func(*engine) bool{
+var cpuBoundTargets = map[string]func(*engine) bool{
 	"burn_cpu":                  func(e *engine) bool { return !e.pool.py.fork },
 	"burn_cpu_ignoring_sigxcpu": func(e *engine) bool { return e.allImported() },
 }
@@ -63,7 +63,7 @@ func testLimits(t *testing.T, setMode func(*Config)) {
 	} {
 		t.Run(c.target, func(t *testing.T) {
 			t.Parallel()
-			if applies, ok := burners[c.target]; ok && os.Getenv("COFLUX_SLOW") == "" && !applies(uncapped) {
+			if applies, ok := cpuBoundTargets[c.target]; ok && os.Getenv("COFLUX_SLOW") == "" && !applies(uncapped) {
 				t.Skip("saturates a CPU for a second or two: set COFLUX_SLOW=1 to run in all modes")
 			}
 			if got := c.e.start(Job{Module: "limited", Target: c.target}).wait(t).summary(); !strings.HasPrefix(got, c.want) {

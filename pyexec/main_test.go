@@ -106,7 +106,7 @@ func slow(t *testing.T) {
 	}
 }
 
-// engine is a minimal host for executions. It runs what they submit in the same pool.
+// engine is a minimal host for executions. It runs their child executions in the same pool.
 type engine struct {
 	t    testing.TB
 	pool *Pool
@@ -329,7 +329,7 @@ func (h *testHost) SendEvent(_ EventRequest, reply func(EventReply, error)) {
 }
 
 func (h *testHost) Input(_ InputRequest, reply func(InputReply, error)) {
-	reply(InputReply{}, &RequestError{Code: "input_error", Message: "nobody answers here"})
+	reply(InputReply{}, &RequestError{Code: "input_error", Message: "the test host does not support inputs"})
 }
 
 // Suspend kills the execution, as a Host must. The kill comes first, as it usually does on a node.
@@ -423,7 +423,7 @@ func withContent(t testing.TB, ref json.RawMessage) string {
 	return string(text)
 }
 
-func (h *testHost) Used(u Usage) {
+func (h *testHost) ReportUsage(u Usage) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.usages = append(h.usages, u)

@@ -18,9 +18,9 @@ type Discovery struct {
 type Module struct {
 	Name      string   `json:"name"`
 	Targets   []Target `json:"targets"`
-	Error     string   `json:"error,omitempty"`     // why the import failed, in one sentence
+	Error     string   `json:"error,omitempty"`     // one-line import error message
 	Traceback string   `json:"traceback,omitempty"` // as formatted by Python
-	Refused   []string `json:"refused,omitempty"`   // targets that cannot be served and why, one sentence each
+	Refused   []string `json:"refused,omitempty"`   // one error message for each target that cannot be served
 	// Files is a digest of the sources of the module and of its imports from the search path,
 	// including their locations there. It is equal on all machines that have the same sources.
 	Files       string   `json:"files,omitempty"`
@@ -59,8 +59,8 @@ type Target struct {
 	Trigger     json.RawMessage     `json:"trigger,omitempty"`  // parsed by node/api
 }
 
-// SharedLimit is a named concurrency or rate limit. {x} in the name stands for the value of the
-// parameter x.
+// SharedLimit is a named concurrency or rate limit. {x} in the name is a placeholder for the value
+// of the parameter x.
 type SharedLimit struct {
 	Name string `json:"name"`
 	// Limit is 0 if Rate is set.

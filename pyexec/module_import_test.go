@@ -103,7 +103,7 @@ def t():
 	}
 }
 
-// A module that is not fork-safe is reported in one sentence and still works. Other modules are
+// A module that is not fork-safe causes a one-line warning and still works. Other modules are
 // unaffected.
 func TestForkUnsafeModules(t *testing.T) {
 	t.Parallel()

@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/mutation"
 )
 
-// TestNoticesMutations checks that the tests catch the planted bugs.
-func TestNoticesMutations(t *testing.T) { mutationSuite.CheckCaught(t) }
+// TestDetectsMutations checks that the tests catch the planted bugs.
+func TestDetectsMutations(t *testing.T) { mutationSuite.CheckCaught(t) }
 
 // TestMutationsMatchSource fails when a mutation no longer matches the source code.
 func TestMutationsMatchSource(t *testing.T) { mutationSuite.CheckSource(t) }

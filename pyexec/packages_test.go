@@ -144,11 +144,11 @@ func TestUpgradedPackages(t *testing.T) {
 			found, _ := filepath.Glob(filepath.Join(venv, "lib", "*", "site-packages", "mylib"))
 			stash := filepath.Join(filepath.Dir(found[0]), "~ylib")
 			mustRun(t, "mv", found[0], stash) // pip's first step
-			early := start("versions", "")
+			duringInstall := start("versions", "")
 			install(3)
 			mustRun(t, "rm", "-r", stash)
-			if string(early.wait(t).value) != "[3,3]" {
-				t.Errorf("an execution that started during the installation: %s", early.summary())
+			if string(duringInstall.wait(t).value) != "[3,3]" {
+				t.Errorf("an execution that started during the installation: %s", duringInstall.summary())
 			}
 			e.waitImported()
 			checkVersions("[3,3]")

@@ -133,7 +133,7 @@ func New(cfg Config) (*Pool, error) {
 		refreshes:         make(chan chan struct{}),
 		newWatcher:        fsnotify.NewWatcher,
 		scanInterval:      scanInterval,
-		slowImport:        slowImport,
+		slowImport:        slowImportThreshold,
 		preloadTimeout:    cfg.DiscoverTimeout,
 		openGroups:        confine.OpenGroups,
 		idleTimeout:       idleTimeout,

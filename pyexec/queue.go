@@ -135,7 +135,7 @@ func (p *Pool) refill() {
 func (p *Pool) startExecutors(fs *forkServer, n int) {
 	limit := max(4, 2*runtime.NumCPU())
 	if fs.state == serverUp {
-		limit *= 2 // forks are cheaper, especially when many are requested at once
+		limit *= 2 // forks are cheaper, especially when many are requested concurrently
 	}
 	for fs.starting < n && p.starting < limit && fs.canStart() {
 		p.starting++
@@ -249,7 +249,7 @@ func (p *Pool) executorOf(x *execution) *executor {
 	return p.running[x]
 }
 
-func (p *Pool) forget(x *execution) {
+func (p *Pool) removeExecution(x *execution) {
 	p.mu.Lock()
 	delete(p.running, x)
 	delete(p.executions, x.job.ExecutionID)

@@ -228,7 +228,7 @@ func (p *Pool) putIdle(e *executor, x *execution) {
 		defer p.mu.Unlock()
 		p.dropReusable(func(o *executor) bool { return o == e })
 	})
-	defer p.forget(x) // last, so that its warm group never appears to have lost the process
+	defer p.removeExecution(x) // last, so that its warm group never appears to have lost the process
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if e.packagesGeneration != p.packagesOf(e.server.py).generation {

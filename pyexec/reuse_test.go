@@ -126,12 +126,12 @@ func TestLateMessagesForReusedProcesses(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	e.pool.mu.Lock()
-	late := e.pool.executions[first.id]
+	previous := e.pool.executions[first.id]
 	e.pool.mu.Unlock()
 	e.pool.Extend(first.id, time.Hour)
 	first.wait(t)
 	second := e.start(Job{Module: "again", Target: "act", Arguments: values(t, "wait", []any{600})})
-	for second.pid(e.pool) == 0 || late.exec.isRunning(late) {
+	for second.pid(e.pool) == 0 || previous.exec.isRunning(previous) {
 		select {
 		case <-second.ended:
 			t.Fatalf("the execution ended early: %+v; previous execution: %+v", second.res.Error, first.res)
@@ -143,11 +143,11 @@ func TestLateMessagesForReusedProcesses(t *testing.T) {
 		logged = len(second.logs)
 		second.mu.Unlock()
 	}
-	late.kill(false)
-	late.kill(true)
-	late.expire()
-	late.exec.lease(late, time.Hour)
-	if second.pid(e.pool) != late.exec.proc.PID() {
+	previous.kill(false)
+	previous.kill(true)
+	previous.expire()
+	previous.exec.lease(previous, time.Hour)
+	if second.pid(e.pool) != previous.exec.proc.PID() {
 		t.Fatal("the executions ran in different processes")
 	}
 	select {
@@ -281,7 +281,7 @@ func TestExcessIdleProcesses(t *testing.T) {
 		oldest, older, newest := call("a"), call("b"), call("c")
 		if timeout == time.Hour {
 			if call("a") != oldest {
-				t.Error("an excess process was stopped at once")
+				t.Error("an excess process was stopped immediately")
 			}
 			continue
 		}

@@ -2,8 +2,8 @@ package pyexec
 
 import "fmt"
 
-// SentCode is the code of a job whose target no module of the pool defines, because a client has
-// sent it (sdk/coflux/_runtime/_sent.py).
+// SentCode is the code of a job whose target was sent by a client instead of being defined in one
+// of the pool's modules (sdk/coflux/_runtime/_sent.py).
 type SentCode struct {
 	// Program holds the target and the client's local modules.
 	Program Value
@@ -28,7 +28,7 @@ func (p *Pool) sentReuseKey(x *execution) reuseKey {
 	if sent.Target.Reuse > 1 {
 		key.maxCalls = sent.Target.Reuse
 	}
-	// A process applies these once, before its first call. Maps are printed in key order.
+	// A process applies these settings once, before its first call. Maps are printed in key order.
 	key.envVars = fmt.Sprintf("%q %q %v %v", x.job.Secrets, x.job.Environment, x.limits, sent.Target.Needs)
 	return key
 }

@@ -9,9 +9,9 @@ import (
 // The tests in sdk/tests/connect run sent code in real processes.
 func TestSentJobsShareProcessesByGroup(t *testing.T) {
 	t.Parallel()
-	pool, own := &Pool{cfg: Config{MaxIdle: 4}}, &codebase{}
+	pool, baseCodebase := &Pool{cfg: Config{MaxIdle: 4}}, &codebase{}
 	keyOf := func(change func(*execution)) reuseKey {
-		x := &execution{codebase: own, job: Job{Run: "R1", Module: "__main__", Target: "f", Sent: &SentCode{ProcessGroup: "a"}}}
+		x := &execution{codebase: baseCodebase, job: Job{Run: "R1", Module: "__main__", Target: "f", Sent: &SentCode{ProcessGroup: "a"}}}
 		change(x)
 		return pool.reuseKeyOf(x, &x.job.Sent.Target)
 	}

@@ -41,9 +41,11 @@ func TestStraysKilledDuringExec(t *testing.T) {
 
 // Subprocesses are killed when their execution ends for any reason, including subprocesses that do
 // not share its process group, session or environment.
-func TestNothingEscapes(t *testing.T) { forEachMode(t, nothingEscapes) }
+func TestSubprocessesDoNotOutliveExecution(t *testing.T) {
+	forEachMode(t, testSubprocessesDoNotOutliveExecution)
+}
 
-func nothingEscapes(t *testing.T, setMode func(*Config)) {
+func testSubprocessesDoNotOutliveExecution(t *testing.T, setMode func(*Config)) {
 	for cause, terminate := range map[string]func(e *engine, h *testHost){
 		"cancel":            func(e *engine, h *testHost) { e.pool.Kill(h.id) },
 		"lease":             func(e *engine, h *testHost) { e.pool.KillExpired([]string{h.id}) },

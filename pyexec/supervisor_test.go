@@ -134,16 +134,16 @@ func waitAllExited(pids []int, timeout time.Duration) (time.Duration, bool) {
 	return 0, false
 }
 
-func expectStatements(t *testing.T, received chan string) {
+func expectDeathReports(t *testing.T, received chan string) {
 	t.Helper()
 	for _, ordinal := range []string{"first", "second"} {
 		select {
 		case line := <-received:
 			if !strings.HasPrefix(line, "gone ") {
-				t.Errorf("%s statement %q", ordinal, line)
+				t.Errorf("%s death report = %q", ordinal, line)
 			}
 		case <-time.After(10 * time.Second):
-			t.Fatalf("no %s statement was received", ordinal)
+			t.Fatalf("no %s death report was received", ordinal)
 		}
 	}
 }
@@ -166,7 +166,7 @@ func TestHungNode(t *testing.T) {
 	}
 	t.Logf("processes exited %s after SIGSTOP", elapsed)
 	cmd.Process.Kill() // now the supervisor kills its warm processes
-	expectStatements(t, received)
+	expectDeathReports(t, received)
 }
 
 func TestKilledNode(t *testing.T) {
@@ -181,7 +181,7 @@ func TestKilledNode(t *testing.T) {
 			if !ok {
 				t.Fatal("executions outlived their node")
 			}
-			expectStatements(t, received)
+			expectDeathReports(t, received)
 			t.Logf("processes exited %s after SIGKILL", elapsed)
 		})
 	}
@@ -201,8 +201,8 @@ func fenceAndRevive(t *testing.T, setMode func(*Config)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			e := newEngine(t, setMode)
-			// The supervisor's peer is unreachable. It keeps retrying, and that must not block
-			// anything.
+			// The supervisor's peer is unreachable. The supervisor keeps retrying, and that must
+			// not block anything.
 			e.pool.SetPeers([]supervisor.DeathReport{{Network: "tcp", Address: "127.0.0.1:1", Data: []byte("gone\n")}})
 			file := filepath.Join(t.TempDir(), "pids")
 			h := e.start(Job{Target: "spawn_children", Arguments: values(t, file)})

@@ -19,17 +19,17 @@ func parseTraceback(text string) []Frame {
 		return nil
 	}
 	var frames []Frame
-	var between []Frame
+	var separators []Frame
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
 		m := frameLine.FindStringSubmatch(strings.TrimRight(line, "\r"))
 		if m == nil {
 			if frames != nil && line != "" && !strings.HasPrefix(line, "    ") && !strings.HasPrefix(line, tracebackHeader) {
-				between = append(between, Frame{Code: strings.TrimSpace(line)})
+				separators = append(separators, Frame{Code: strings.TrimSpace(line)})
 			}
 			continue
 		}
-		frames, between = append(frames, between...), nil
+		frames, separators = append(frames, separators...), nil
 		n, _ := strconv.Atoi(m[2])
 		f := Frame{File: m[1], Line: n, Name: m[3]}
 		if i+1 < len(lines) && strings.HasPrefix(lines[i+1], "    ") && frameLine.FindString(lines[i+1]) == "" {

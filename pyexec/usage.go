@@ -36,8 +36,8 @@ type reportedUsage struct {
 	Used [4]int64 `json:"used"`
 }
 
-func (f reportedUsage) usage() supervisor.Usage {
-	return supervisor.Usage{CPU: f.Used[0], Resident: f.Used[1], Read: f.Used[2], Written: f.Used[3]}
+func (r reportedUsage) usage() supervisor.Usage {
+	return supervisor.Usage{CPU: r.Used[0], Resident: r.Used[1], Read: r.Used[2], Written: r.Used[3]}
 }
 
 // confine puts the process in a cgroup, where possible, if the execution has a limit to enforce or
@@ -93,7 +93,7 @@ func (x *execution) recordUsage(measured supervisor.Usage) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.host.Used(u)
+	x.host.ReportUsage(u)
 }
 
 // recordExitUsage records the usage reported when the process has exited.

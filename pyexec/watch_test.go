@@ -30,7 +30,7 @@ func constantModule(n string) string {
 }
 
 // The test covers every way in which editors and version control replace the content of a file.
-func TestWaysToSave(t *testing.T) {
+func TestWatchDetectsFileReplacement(t *testing.T) {
 	t.Parallel()
 	for name, watcher := range watchers {
 		t.Run(name, func(t *testing.T) {

@@ -129,13 +129,13 @@ func TestReusedWorkingDirectoryIsChecked(t *testing.T) {
 	first := take("x1")
 	time.Sleep(2 * kernelTick)
 	w.put(first)
-	again := take("x2")
-	if again.path != first.path {
+	reused := take("x2")
+	if reused.path != first.path {
 		t.Fatal("a clean directory was not reused")
 	}
-	write(t, filepath.Join(again.path, "left"), "")
-	w.put(again)
-	if _, err := os.Lstat(again.path); err == nil {
+	write(t, filepath.Join(reused.path, "left"), "")
+	w.put(reused)
+	if _, err := os.Lstat(reused.path); err == nil {
 		t.Error("a modified directory was kept")
 	}
 }
@@ -156,13 +156,13 @@ func waitRemoved(path string) bool {
 func TestTemporaryFiles(t *testing.T) { forEachMode(t, temporaryFiles) }
 
 func temporaryFiles(t *testing.T, setMode func(*Config)) {
-	long := filepath.Join(t.TempDir(), strings.Repeat("long", 40))
+	longPath := filepath.Join(t.TempDir(), strings.Repeat("long", 40))
 	e := newEngine(t, func(c *Config) {
 		setMode(c)
-		if err := os.Rename(c.Scratch, long); err != nil {
+		if err := os.Rename(c.Scratch, longPath); err != nil {
 			t.Fatal(err)
 		}
-		c.Scratch = long
+		c.Scratch = longPath
 	})
 	for _, method := range []string{"python", "shell", "socket"} {
 		var created []string

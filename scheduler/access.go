@@ -75,7 +75,7 @@ func TokenPrincipal(t *state.Token) Principal {
 	return Principal{Token: t.ID, Issuer: t.Issuer, User: t.User, Name: t.Name, Role: t.Role, Project: t.Project, Workspaces: t.Workspaces}
 }
 
-// String returns a name for the principal, for use in a sentence.
+// String returns a name for the principal, for use in messages.
 func (p Principal) String() string {
 	switch {
 	case p.Token == "" || p.User != "":

@@ -37,8 +37,8 @@ type EvaluateAlerts struct {
 	Faults []NodeFault `codec:",omitempty"`
 }
 
-// NodeFault is a node problem that does not stop the mesh from working. Text is a sentence that
-// includes the remedy.
+// NodeFault is a node problem that does not stop the mesh from working. Text is a message that
+// includes the suggested fix.
 type NodeFault struct {
 	Kind, Node, Name, Text string
 	Since                  int64
@@ -399,7 +399,7 @@ func (w *alertEvaluator) timeoutsFor(e *state.Execution) runAlertTimeouts {
 func (w *alertEvaluator) findUnansweredQuestions(since int64, found map[string]AlertEvent) {
 	for in := range w.AllOpenInputs() {
 		run := w.Run(in.Run)
-		if in.CreatedAt > since || run == nil || !w.appliesTo(in.Workspace, run.Module, run.Target) || !Awaited(&w.View, in.ID()) {
+		if in.CreatedAt > since || run == nil || !w.appliesTo(in.Workspace, run.Module, run.Target) || !IsAwaited(&w.View, in.ID()) {
 			continue
 		}
 		found[AlertQuestion+" "+in.ID().String()] = AlertEvent{Kind: AlertQuestion, At: in.CreatedAt, Workspace: w.workspaceName(in.Workspace),
@@ -407,19 +407,19 @@ func (w *alertEvaluator) findUnansweredQuestions(since int64, found map[string]A
 	}
 }
 
-// strandedGracePeriod is how long, in milliseconds, a scheduled run may wait for a suitable node
+// unschedulableGracePeriod is how long, in milliseconds, a scheduled run may wait for a suitable node
 // before alerts report it, since such a node may be starting.
-const strandedGracePeriod = 5 * 60_000
+const unschedulableGracePeriod = 5 * 60_000
 
 // findUnschedulableRuns finds the schedules whose latest run has requirements that no node meets.
 func (w *alertEvaluator) findUnschedulableRuns(since int64, found map[string]AlertEvent) {
-	why := NewWhy(&w.View)
+	why := NewExplainer(&w.View)
 	for s := range w.AllSchedules() {
 		if !w.appliesTo(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			continue
 		}
 		waiting, _ := why.UnschedulableRun(s)
-		if waiting == nil || waitingSince(waiting) > min(since, w.now-strandedGracePeriod) {
+		if waiting == nil || waitingSince(waiting) > min(since, w.now-unschedulableGracePeriod) {
 			continue
 		}
 		reason := unmetReason(&w.View, waiting.Class())
@@ -435,10 +435,10 @@ func (w *alertEvaluator) findUnschedulableRuns(since int64, found map[string]Ale
 
 func (w *alertEvaluator) findUnreachableNodes(since int64, found map[string]AlertEvent) {
 	for m := range w.Members() {
-		// By the time the leader marks a node as unreachable, the node has already been silent for
-		// a minute.
-		if silentSince := m.UnreachableSince - AwayAfter; !m.Removed && m.UnreachableSince > 0 && silentSince <= since {
-			found[AlertNode+" "+m.ID] = AlertEvent{Kind: AlertNode, At: silentSince, Node: m.Name,
+		// By the time the leader marks a node as unreachable, the node has already been
+		// unresponsive for a minute.
+		if lastContact := m.UnreachableSince - UnreachableAfter; !m.Removed && m.UnreachableSince > 0 && lastContact <= since {
+			found[AlertNode+" "+m.ID] = AlertEvent{Kind: AlertNode, At: lastContact, Node: m.Name,
 				Text: "no node can reach it: restart it, or check its network"}
 		}
 	}
@@ -452,7 +452,7 @@ func (w *alertEvaluator) reportNodeRecovery(condition string) {
 	id, isNodeCondition := strings.CutPrefix(condition, AlertNode+" ")
 	if m := w.Member(id); isNodeCondition && m != nil && !m.Removed && m.UnreachableSince == 0 && len(outdatedNodes(&w.View, nodeRecoveryAlertFormat.Schema)) == 0 {
 		w.urgent = true
-		w.events = append(w.events, AlertEvent{Kind: AlertBack, At: w.now, Node: m.Name})
+		w.events = append(w.events, AlertEvent{Kind: AlertNodeRecovered, At: w.now, Node: m.Name})
 	}
 }
 

@@ -12,26 +12,26 @@ import (
 
 // The kinds of events that an alert can report.
 const (
-	AlertFailed      = "failed"       // a run has failed permanently, after its retries
-	AlertRecovered   = "recovered"    // a run succeeded after a failed run of its schedule or, if unscheduled, its workflow
-	AlertMissed      = "missed"       // a schedule started no run at a due time, and will not catch up
-	AlertTrigger     = "trigger"      // a trigger cannot poll; rules select it with "missed"
-	AlertNotStarted  = "not-started"  // a run has not started in time
-	AlertNotFinished = "not-finished" // a run has not finished in time
-	AlertQuestion    = "question"     // a question has been unanswered for too long
-	AlertNode        = "node"         // a node has been unreachable from all others for too long
-	AlertBack        = "back"         // a node that an alert reported is reachable again
-	AlertFault       = "fault"        // a node or its network has a fault; rules select it with "node"
-	AlertDisk        = "disk"         // the disk of a node is full
-	AlertAlive       = "alive"        // a periodic heartbeat: the mesh is working
-	AlertTest        = "test"         // a user is testing the alert
+	AlertFailed        = "failed"       // a run has failed permanently, after its retries
+	AlertRecovered     = "recovered"    // a run succeeded after a failed run of its schedule or, if unscheduled, its workflow
+	AlertMissed        = "missed"       // a schedule started no run at a due time, and will not catch up
+	AlertTrigger       = "trigger"      // a trigger cannot poll; rules select it with "missed"
+	AlertNotStarted    = "not-started"  // a run has not started in time
+	AlertNotFinished   = "not-finished" // a run has not finished in time
+	AlertQuestion      = "question"     // a question has been unanswered for too long
+	AlertNode          = "node"         // a node has been unreachable from all others for too long
+	AlertNodeRecovered = "back"         // a node that an alert reported is reachable again
+	AlertFault         = "fault"        // a node or its network has a fault; rules select it with "node"
+	AlertDisk          = "disk"         // the disk of a node is full
+	AlertAlive         = "alive"        // a periodic heartbeat: the mesh is working
+	AlertTest          = "test"         // a user is testing the alert
 )
 
 // AlertKinds maps each kind that a rule may select to its default minimum duration, in
 // milliseconds. Kinds without a default are reported immediately, or after the time that the
-// workflow's code specifies (state.Watched).
+// workflow's code specifies (state.AlertSettings).
 var AlertKinds = map[string]int64{
-	AlertFailed: 0, AlertRecovered: 0, AlertMissed: 0, AlertNotStarted: 0, AlertNotFinished: 0, AlertQuestion: 60 * 60 * 1000, AlertNode: AwayAfter, AlertDisk: 0,
+	AlertFailed: 0, AlertRecovered: 0, AlertMissed: 0, AlertNotStarted: 0, AlertNotFinished: 0, AlertQuestion: 60 * 60 * 1000, AlertNode: UnreachableAfter, AlertDisk: 0,
 	AlertAlive: 5 * 60 * 1000,
 }
 
@@ -53,7 +53,7 @@ type PutAlert struct {
 var alertName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}$`)
 
 func (r *PutAlert) decide(d *decision) (Answer, error) {
-	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
+	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
 		return Answer{}, err
 	}
 	if r.Workspace != "" {
@@ -73,7 +73,7 @@ func (r *PutAlert) decide(d *decision) (Answer, error) {
 		return Answer{}, &Error{Code: CodeBadRequest, Message: "an alert named " + r.Name + " is already defined", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
 	}
 	d.Put(&state.Alert{Workspace: r.Workspace, Name: r.Name, Workflow: r.Workflow, On: r.On, After: r.After, To: r.To, CreatedAt: d.now, EvaluatedUntil: d.now})
-	d.storeAnswer(r.RequestID, r.Name)
+	d.storeResponse(r.RequestID, r.Name)
 	return Answer{}, nil
 }
 

@@ -197,33 +197,33 @@ func TestOutcomesNotReportedAsFailures(t *testing.T) {
 
 func TestConditionsAreReportedOnce(t *testing.T) {
 	t.Parallel()
-	r, w := newAlertRig(t, PutAlert{On: []string{AlertNode, AlertDisk, AlertNotFinished}, After: 2 * AwayAfter})
-	r.ok(&SeeMember{ID: "N1", Name: "host1", Schema: 2})
+	r, w := newAlertRig(t, PutAlert{On: []string{AlertNode, AlertDisk, AlertNotFinished}, After: 2 * UnreachableAfter})
+	r.ok(&RecordMember{ID: "N1", Name: "host1", Schema: 2})
 	root := r.ok(submitRun(w, r.now)).ExecutionID
-	r.now += AwayAfter
-	r.ok(&SeeMember{ID: "N1", Away: true})
+	r.now += UnreachableAfter
+	r.ok(&RecordMember{ID: "N1", Away: true})
 	r.wantNotifications(r.notifications(59_000))
 	r.wantNotifications(r.notifications(1000, "host2"), "3 disk host2 node host1 no node can reach it: restart it, or check its network not-finished m/flow")
 	r.wantNotifications(r.notifications(60_000, "host2"))
-	r.ok(&SeeMember{ID: "N1", Name: "host1", Schema: 2})
+	r.ok(&RecordMember{ID: "N1", Name: "host1", Schema: 2})
 	r.ok(reportValue("S1", root, "1"))
 	r.wantNotifications(r.notifications(1000), "1 back host1")
 	r.wantNotifications(r.notifications(60_000))
-	r.ok(&SeeMember{ID: "N1", Away: true})
+	r.ok(&RecordMember{ID: "N1", Away: true})
 	r.wantNotifications(r.notifications(60_000, "host2"), "2 disk host2 node host1 no node can reach it: restart it, or check its network")
-	r.ok(&SeeMember{ID: "N2", Name: "older", Schema: 1}) // the older node would write the message without its text
-	r.ok(&SeeMember{ID: "N1", Name: "host1", Schema: 2})
+	r.ok(&RecordMember{ID: "N2", Name: "older", Schema: 1}) // the older node would write the message without its text
+	r.ok(&RecordMember{ID: "N1", Name: "host1", Schema: 2})
 	r.wantNotifications(r.notifications(60_000, "host2"))
 }
 
-// The leader marks a node as away after a minute of silence. That minute counts toward the alert's
-// delay.
-func TestSilentNodesAreReportedAfterAMinute(t *testing.T) {
+// The leader marks a node as unreachable after a minute without contact. That minute counts toward
+// the alert's delay.
+func TestUnreachableNodesAreReportedAfterAMinute(t *testing.T) {
 	t.Parallel()
-	for after, wait := range map[int64]int64{0: 0, 30_000: 0, 3 * AwayAfter: 2 * AwayAfter} {
+	for after, wait := range map[int64]int64{0: 0, 30_000: 0, 3 * UnreachableAfter: 2 * UnreachableAfter} {
 		r, _ := newAlertRig(t, PutAlert{On: []string{AlertNode}, After: after})
-		r.ok(&SeeMember{ID: "N1", Name: "host1"})
-		r.ok(&SeeMember{ID: "N1", Away: true})
+		r.ok(&RecordMember{ID: "N1", Name: "host1"})
+		r.ok(&RecordMember{ID: "N1", Away: true})
 		if wait > 0 {
 			r.wantNotifications(r.notifications(wait - 1))
 			wait = 1

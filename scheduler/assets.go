@@ -32,7 +32,7 @@ type PersistAsset struct {
 func (r *PersistAsset) session() *string { return &r.Session }
 
 func (r *PersistAsset) decide(d *decision) (Answer, error) {
-	e, err := d.live(r.Session, r.Execution)
+	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -113,7 +113,7 @@ type UseAsset struct {
 func (r *UseAsset) session() *string { return &r.Session }
 
 func (r *UseAsset) decide(d *decision) (Answer, error) {
-	e, err := d.live(r.Session, r.Execution)
+	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -127,7 +127,7 @@ func (r *UseAsset) decide(d *decision) (Answer, error) {
 	return Answer{Asset: &ref}, nil
 }
 
-// ForgetAssets deletes assets that no row or pack referred to when the leader scanned them. The
+// DeleteAssets deletes assets that no row or pack referred to when the leader scanned them. The
 // leader makes this request itself.
 //
 // There is no reference counting. Each value that refers to an asset names the asset's file list,
@@ -135,16 +135,16 @@ func (r *UseAsset) decide(d *decision) (Answer, error) {
 // for unreferenced lists. Any reference written after that state has updated UsedAt, which may lag
 // by assetTouchInterval so that a wide fan-out writes it only once. Therefore only assets last used
 // before Before are removed, and no reference ever dangles.
-type ForgetAssets struct {
+type DeleteAssets struct {
 	Assets []string
 	Before int64
 }
 
-// AssetGCCutoff returns the value of ForgetAssets.Before for a state that was read at the given log
+// AssetGCCutoff returns the value of DeleteAssets.Before for a state that was read at the given log
 // time.
 func AssetGCCutoff(readAt int64) int64 { return readAt - assetTouchInterval }
 
-func (r *ForgetAssets) decide(d *decision) (Answer, error) {
+func (r *DeleteAssets) decide(d *decision) (Answer, error) {
 	for _, id := range r.Assets {
 		if a := d.Asset(id); a != nil && a.UsedAt < r.Before {
 			d.Delete(a)

@@ -87,7 +87,7 @@ func TestOnlyUnusedAssetsAreDeleted(t *testing.T) {
 	r.step()
 	r.ok(&UseAsset{Session: "S", Execution: other, Asset: b.ID})
 	r.persist("S", other, listKey("ef"))
-	r.ok(&ForgetAssets{Assets: []string{a.ID, b.ID, c.ID, "Anone"}, Before: AssetGCCutoff(readAt)})
+	r.ok(&DeleteAssets{Assets: []string{a.ID, b.ID, c.ID, "Anone"}, Before: AssetGCCutoff(readAt)})
 	if v := r.store.View(); v.Asset(a.ID) != nil || v.Asset(b.ID) == nil || v.Asset(c.ID) == nil {
 		t.Errorf("%v %v %v", v.Asset(a.ID), v.Asset(b.ID), v.Asset(c.ID))
 	}
@@ -105,7 +105,7 @@ func TestOnlyUnusedAssetsAreDeleted(t *testing.T) {
 		}
 	}
 	r.refused(CodeNotFound, &UseAsset{Session: "S", Execution: root, Asset: a.ID})
-	r.ok(&ForgetAssets{Assets: []string{b.ID}, Before: AssetGCCutoff(r.now)})
+	r.ok(&DeleteAssets{Assets: []string{b.ID}, Before: AssetGCCutoff(r.now)})
 	if r.store.View().Asset(b.ID) == nil {
 		t.Error("an asset used in the last few minutes was deleted")
 	}
@@ -118,7 +118,7 @@ func TestOnlyUnusedAssetsAreDeleted(t *testing.T) {
 func TestAssetInLegacyFormatExists(t *testing.T) {
 	t.Parallel()
 	if old := (&state.Asset{ID: "A"}); !old.VisibleTo("p") {
-		t.Error("In() = false for a legacy asset without projects, want true")
+		t.Error("VisibleTo() = false for a legacy asset without projects, want true")
 	}
 	if new := (&state.Asset{ID: "A", Projects: []string{"p"}}); !new.VisibleTo("p") || new.VisibleTo("q") {
 		t.Error("an asset exists in projects other than its own")

@@ -23,7 +23,7 @@ func (r *Authenticated) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	d.by = &principal
+	d.requester = &principal
 	return r.Request.decide(d)
 }
 
@@ -55,19 +55,19 @@ func (p Principal) checkIssuerToken(v *state.View, now int64) error {
 
 // creator returns the Creator of the requesting client, or "" for none.
 func (d *decision) creator() string {
-	if d.by == nil {
+	if d.requester == nil {
 		return ""
 	}
-	return d.by.Creator()
+	return d.requester.Creator()
 }
 
 // author returns the name that rows show for the requesting client, or "" for clients without a
 // token.
 func (d *decision) author() string {
-	if d.by == nil {
+	if d.requester == nil {
 		return ""
 	}
-	return d.by.Label()
+	return d.requester.Label()
 }
 
 // unwrapRequest returns the request itself, without the principal.
@@ -105,7 +105,7 @@ func (p Principal) authorize(v *state.View, r Request) error {
 		}
 	}
 	if change := sentCodeChange(v, r); change != "" && !p.Allows(RoleWorker) {
-		return &Error{Code: CodeForbidden, Hint: "run the code from the notebook or script, or use a token with the role admin",
+		return &Error{Code: CodeForbidden, Hint: "run the code from the notebook or script, or use a token with the admin role",
 			Message: "the code of the step was sent from a notebook or script, so running it " + change + " also requires the role worker, but " + p.String() + " has the role " + p.Role}
 	}
 	if send, ok := r.(*SendEvent); ok {
@@ -125,9 +125,9 @@ func (p Principal) authorize(v *state.View, r Request) error {
 	return nil
 }
 
-// sentCodeChange describes how a request would run sent code in a way that its sender did not ask
-// for, or returns "". Sent code can be any function, such as os.system, and can request any secret
-// of the workspace that it runs in.
+// sentCodeChange describes how a request would run sent code in a way that its sender did not
+// request, or returns "". Sent code can be any function, such as os.system, and can request any
+// secret of the workspace that it runs in.
 func sentCodeChange(v *state.View, r Request) string {
 	var step, workspace, change string
 	switch q := r.(type) {
@@ -308,7 +308,7 @@ func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope
 		return RoleOperate, workspaceScopes(q.Workspace) // workflows read a value that none of them has checked
 	case *DeleteVariable:
 		return RoleOperate, workspaceScopes(q.Workspace)
-	case *ForgetMemory:
+	case *ResetMemoryEstimate:
 		return RoleOperate, workspaceScopes(q.Workspace)
 	case *SetLimit:
 		return RoleOperate, workspaceScopes(q.Workspace)

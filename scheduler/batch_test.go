@@ -14,19 +14,19 @@ type brokenRequest struct{ failureMode string }
 func (b *brokenRequest) decide(d *decision) (Answer, error) {
 	d.Put(&state.Setting{Name: "trace", Value: 1})
 	d.emit(EventFinished, "trace", state.ExecutionID{Run: "R", Step: 1, Attempt: 1})
-	answer := Answer{RunID: "trace"}
+	response := Answer{RunID: "trace"}
 	switch b.failureMode {
 	case "panics":
 		panic("a bug")
 	case "nil":
 		var s *state.Session
-		return answer, refuse(CodeBadRequest, "%s", s.ID)
+		return response, refuse(CodeBadRequest, "%s", s.ID)
 	case "refused":
-		return answer, refuse(CodeBadRequest, "no")
+		return response, refuse(CodeBadRequest, "no")
 	case "too large":
 		d.Put(&state.Run{ID: strings.Repeat("x", state.MaxEntry)})
 	}
-	return answer, nil
+	return response, nil
 }
 
 func TestBadRequestDoesNotAffectBatch(t *testing.T) {
@@ -43,7 +43,7 @@ func TestBadRequestDoesNotAffectBatch(t *testing.T) {
 			if len(out.Replies) != 3 || out.Replies[0].Err != nil || out.Replies[2].Err != nil {
 				t.Fatalf("replies %+v", out.Replies)
 			}
-			if e := out.Replies[1].Err; e == nil || e.Code != code || out.Replies[1].Answer != (Answer{}) {
+			if e := out.Replies[1].Err; e == nil || e.Code != code || out.Replies[1].Response != (Answer{}) {
 				t.Errorf("the bad request returned %+v", out.Replies[1])
 			}
 			if (code == CodeInternal) != (logged == 1) {

@@ -26,7 +26,7 @@ func BenchmarkCall(b *testing.B) {
 			calls = append(calls, c)
 		}
 		for _, reply := range r.step(calls...) {
-			results = append(results, reportValue("S1", reply.Answer.ExecutionID, `"Hello, Joe!"`))
+			results = append(results, reportValue("S1", reply.Response.ExecutionID, `"Hello, Joe!"`))
 		}
 		bytes += r.entrySize
 		r.step(results...)

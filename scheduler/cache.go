@@ -10,8 +10,8 @@ import (
 // maxCacheText limits the length of a cache's namespace and version.
 const maxCacheText = 200
 
-// cacheKey returns the key that a call shares with the calls that it may reuse, or "" if it is not
-// cached.
+// cacheKey returns a call's cache key, or "" if the call is not cached. Calls with the same key can
+// share a result.
 func cacheKey(s *state.Step) (string, error) {
 	c := s.Cache
 	if c == nil {

@@ -93,7 +93,7 @@ func TestCancelledExecutionIsNotCacheHit(t *testing.T) {
 		t.Fatal(replies)
 	}
 	r.drain()
-	if got := r.result(replies[1].Answer.ExecutionID); got != "none" {
+	if got := r.result(replies[1].Response.ExecutionID); got != "none" {
 		t.Errorf("the new call ended as %s", got)
 	}
 }

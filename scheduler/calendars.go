@@ -51,7 +51,7 @@ type SetCalendar struct {
 }
 
 func (r *SetCalendar) decide(d *decision) (Answer, error) {
-	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
+	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
 		return Answer{}, err
 	}
 	old, c := d.Calendar(r.Name), &state.Calendar{Name: r.Name}
@@ -74,7 +74,7 @@ func (r *SetCalendar) decide(d *decision) (Answer, error) {
 	for _, s := range schedulesUsingCalendar(&d.View, c.Name) {
 		d.reschedule(s, old, c)
 	}
-	d.storeAnswer(r.RequestID, noRun)
+	d.storeResponse(r.RequestID, noRun)
 	return Answer{}, nil
 }
 
@@ -215,7 +215,7 @@ type DeleteCalendar struct {
 }
 
 func (r *DeleteCalendar) decide(d *decision) (Answer, error) {
-	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
+	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
 		return Answer{}, err
 	}
 	c := d.Calendar(r.Name)
@@ -233,7 +233,7 @@ func (r *DeleteCalendar) decide(d *decision) (Answer, error) {
 		}
 	}
 	d.Delete(c)
-	d.storeAnswer(r.RequestID, noRun)
+	d.storeResponse(r.RequestID, noRun)
 	return Answer{}, nil
 }
 

@@ -23,7 +23,7 @@ func (r *Cancel) decide(d *decision) (Answer, error) {
 	return Answer{ExecutionID: r.Execution}, nil
 }
 
-// cancelReason returns the reason of a cancellation that a client has requested.
+// cancelReason returns the reason for a client-requested cancellation.
 func (d *decision) cancelReason() string {
 	if name := d.author(); name != "" {
 		return "cancelled by " + name
@@ -41,7 +41,7 @@ type CancelHandles struct {
 func (r *CancelHandles) session() *string { return &r.Session }
 
 func (r *CancelHandles) decide(d *decision) (Answer, error) {
-	caller, err := d.live(r.Session, r.Execution)
+	caller, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
 		return Answer{}, err
 	}

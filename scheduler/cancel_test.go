@@ -125,8 +125,8 @@ func (r *rig) createDescendants(root string, n int, deep bool) (ids []string) {
 			if reply.Err != nil {
 				r.Fatal(reply.Err)
 			}
-			ids = append(ids, reply.Answer.ExecutionID)
-			parent = reply.Answer.ExecutionID
+			ids = append(ids, reply.Response.ExecutionID)
+			parent = reply.Response.ExecutionID
 			i++
 		}
 	}

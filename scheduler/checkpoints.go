@@ -34,7 +34,7 @@ type CheckpointWrite struct {
 func (r *SaveCheckpoints) session() *string { return &r.Session }
 
 func (r *SaveCheckpoints) decide(d *decision) (Answer, error) {
-	e, err := d.live(r.Session, r.Execution)
+	e, err := d.liveExecution(r.Session, r.Execution)
 	if e == nil || err != nil && !d.streaming(e) {
 		return Answer{}, err
 	}

@@ -23,7 +23,7 @@ const (
 	MaxCalls = 250
 )
 
-// CodeConnectionClosed is the code of a refusal of calls for a run that has ended.
+// CodeConnectionClosed is the error code for calls submitted to a run that has ended.
 const CodeConnectionClosed = "connection_closed"
 
 // ExecutionList is a list of execution IDs in an Answer, which must stay comparable.
@@ -98,7 +98,7 @@ func (d *decision) checkRepeatable(id state.StepID) error {
 	if first := d.Execution(state.ExecutionID{Run: id.Run, Step: id.Number, Attempt: 1}); first == nil || first.Session != state.ClientSession {
 		return nil
 	}
-	return &Error{Code: CodeBadRequest, Message: "run " + id.Run + " was made by a notebook or script, which the mesh cannot run again",
+	return &Error{Code: CodeBadRequest, Message: "run " + id.Run + " was started by a notebook or script, which the mesh cannot run again",
 		Hint: "run the notebook or script again, or rerun one of its steps"}
 }
 
@@ -111,37 +111,37 @@ type SubmitCalls struct {
 }
 
 func (r *SubmitCalls) decide(d *decision) (Answer, error) {
-	closed := refuse(CodeConnectionClosed, "run %s has ended, and accepts no more calls", r.Run)
+	closedErr := refuse(CodeConnectionClosed, "run %s has ended, and accepts no more calls", r.Run)
 	root := d.connectionRoot(r.Workspace, r.Run)
 	if root == nil {
-		return Answer{}, closed
+		return Answer{}, closedErr
 	}
-	var ended error
+	var endedErr error
 	if root.Result != nil || d.archived(root.Workspace) {
-		ended = closed
+		endedErr = closedErr
 	}
-	answer := Answer{RunID: r.Run, Executions: &ExecutionList{}}
+	response := Answer{RunID: r.Run, Executions: &ExecutionList{}}
 	for i := range r.Calls {
 		call := &r.Calls[i]
 		if call.SameNode {
 			return Answer{}, refuse(CodeBadRequest, "%s has same_node=True, but its caller is not on a node: call it from a workflow", call.Target)
 		}
-		submitted, err := call.submit(d, root, ended)
+		submitted, err := call.submit(d, root, endedErr)
 		if err != nil {
 			return Answer{}, err
 		}
-		answer.Executions.IDs = append(answer.Executions.IDs, submitted.ExecutionID)
+		response.Executions.IDs = append(response.Executions.IDs, submitted.ExecutionID)
 	}
-	if ended == nil {
+	if endedErr == nil {
 		d.renewConnection(r.Run)
 	} else if len(r.Calls) == 0 {
-		return Answer{}, ended
+		return Answer{}, endedErr
 	}
-	return answer, nil
+	return response, nil
 }
 
-// CancelCalls cancels executions, with their descendants. The answer lists those that are now
-// cancelled. Executions that are unknown in the workspace are skipped.
+// CancelCalls cancels executions, with their descendants. The response lists the executions that
+// are now cancelled. Executions that are unknown in the workspace are skipped.
 type CancelCalls struct {
 	Workspace  string
 	Executions []string
@@ -150,7 +150,7 @@ type CancelCalls struct {
 }
 
 func (r *CancelCalls) decide(d *decision) (Answer, error) {
-	answer := Answer{Executions: &ExecutionList{}}
+	response := Answer{Executions: &ExecutionList{}}
 	for _, name := range r.Executions {
 		id, _ := state.ParseExecutionID(name)
 		e := d.Execution(id)
@@ -159,10 +159,10 @@ func (r *CancelCalls) decide(d *decision) (Answer, error) {
 		}
 		d.cancel(e, d.cancelReason())
 		if outcome := Outcome(&d.View, id); outcome != nil && outcome.Type == state.ResultCancelled {
-			answer.Executions.IDs = append(answer.Executions.IDs, name)
+			response.Executions.IDs = append(response.Executions.IDs, name)
 		}
 	}
-	return answer, nil
+	return response, nil
 }
 
 // Started reports whether a call has left the queue for any reason other than its cancellation.

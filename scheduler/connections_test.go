@@ -29,8 +29,8 @@ func (r *rig) connectAs(by *Principal, changes ...func(*OpenConnection)) *connec
 	for _, change := range changes {
 		change(q)
 	}
-	answer := r.ok(r.onBehalfOf(by, q))
-	return &connection{r: r, workspace: q.Workspace, run: answer.RunID, root: answer.ExecutionID}
+	response := r.ok(r.onBehalfOf(by, q))
+	return &connection{r: r, workspace: q.Workspace, run: response.RunID, root: response.ExecutionID}
 }
 
 // request returns a request that makes the calls, with the next numbers.
@@ -144,8 +144,8 @@ func TestSubmitCallsIsIdempotent(t *testing.T) {
 	}
 	for _, before := range []Request{c.request(), c.close()} {
 		r.ok(before)
-		if again := r.ok(q).Executions.IDs; !slices.Equal(again, ids) {
-			t.Errorf("after %s, a duplicate returned %v, want %v", Name(before), again, ids)
+		if repeated := r.ok(q).Executions.IDs; !slices.Equal(repeated, ids) {
+			t.Errorf("after %s, a duplicate returned %v, want %v", Name(before), repeated, ids)
 		}
 	}
 	r.refused(CodeConnectionClosed, c.request(sentTask()))
@@ -162,12 +162,12 @@ func TestSubmitCallsAcceptsAllOrNone(t *testing.T) {
 		"same node":             {CodeBadRequest, func(q *SubmitStep) { q.SameNode = true }},
 		"no digest":             {CodeBadRequest, func(q *SubmitStep) { q.Sent.Digest = "" }},
 		"ID of deployed code":   {CodeBadRequest, func(q *SubmitStep) { q.Sent.ID = "shop@ab" }},
-		"long declaration":      {CodeBadRequest, declaring(state.Declaration{Secrets: string(make([]byte, maxSentCodeID))})},
+		"long declaration":      {CodeBadRequest, withSentDeclaration(state.Declaration{Secrets: string(make([]byte, maxSentCodeID))})},
 		"negative limit":        {CodeBadRequest, limitedBy(state.DeclaredLimit{Name: "a", Max: -1, Rate: &state.Rate{Count: 1, Period: 1000}})},
 		"invalid rate":          {CodeBadRequest, limitedBy(rateLimit("a", 0, 0))},
 		"negative index":        {CodeBadRequest, limitedBy(state.DeclaredLimit{Name: "{a}", Max: 1, Params: []state.LimitParam{{Index: -1}}})},
-		"negative amount":       {CodeBadRequest, declaring(state.Declaration{Resources: state.Amounts{"gpu": -1}})},
-		"overflowing amount":    {CodeBadRequest, declaring(state.Declaration{Resources: state.Amounts{"gpu": 1<<63 - 1}})},
+		"negative amount":       {CodeBadRequest, withSentDeclaration(state.Declaration{Resources: state.Amounts{"gpu": -1}})},
+		"overflowing amount":    {CodeBadRequest, withSentDeclaration(state.Declaration{Resources: state.Amounts{"gpu": 1<<63 - 1}})},
 		"handle in the program": {CodeBadRequest, func(q *SubmitStep) { q.Sent.Program = refs("R:1:1") }},
 		"unknown deployment":    {CodeBadRequest, withPackages("a")},
 		"larger than an entry":  {CodeTooLarge, func(q *SubmitStep) { q.Sent.Program.Data = make([]byte, state.MaxEntry) }},
@@ -281,8 +281,8 @@ func TestConnectionExpires(t *testing.T) {
 	}
 }
 
-// The row of a connection outlives a run that something else has ended.
-func TestConnectionEndedByOthers(t *testing.T) {
+// A connection's row outlives its run if the run is ended externally.
+func TestConnectionEndedExternally(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*rig, *connection){
 		"cancelled":          func(r *rig, c *connection) { r.ok(r.cancel(c.root)) },

@@ -133,7 +133,7 @@ func TestCancelledCallDoesNotReplaceOthers(t *testing.T) {
 		c.Delay, c.Defer = 10, &Params{}
 		return c
 	}())
-	live := r.last.Replies[1].Answer.ExecutionID
+	live := r.last.Replies[1].Response.ExecutionID
 	r.drain()
 	if diff := cmp.Diff([]string{"cancelled", "none"}, r.links(cancelledCall, live)); diff != "" {
 		t.Error(diff)

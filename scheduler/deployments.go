@@ -45,7 +45,7 @@ type Deploy struct {
 	Environment []byte
 	// Replace takes over modules that another deployment or a node's local code serves.
 	Replace bool
-	By      string // the caller's name, "" if it has none
+	By      string // the deployer's name, or "" if anonymous
 	// Script is as in state.Deployment. It has no effect on a deployment that was created without
 	// it.
 	Script bool `codec:",omitempty"`
@@ -61,12 +61,12 @@ type Deploy struct {
 
 // HasSchedules reports whether the version would activate any schedule or trigger.
 func (r *Deploy) HasSchedules() bool {
-	declares := func(w WorkflowDefinition) bool { return w.Schedule != nil || w.Trigger != nil }
-	return !r.Script && slices.ContainsFunc(r.Modules, func(m ModuleManifest) bool { return slices.ContainsFunc(m.Workflows, declares) })
+	hasSchedule := func(w WorkflowDefinition) bool { return w.Schedule != nil || w.Trigger != nil }
+	return !r.Script && slices.ContainsFunc(r.Modules, func(m ModuleManifest) bool { return slices.ContainsFunc(m.Workflows, hasSchedule) })
 }
 
 func (r *Deploy) decide(d *decision) (Answer, error) {
-	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
+	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
 		version, _ := strconv.Atoi(previous)
 		return Answer{Version: version}, err
 	}
@@ -95,7 +95,7 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 		version.Modules = append(version.Modules, m.Module)
 	}
 	if old != nil && old.Script == next.Script && old.Current().Code == version.Code && !slices.ContainsFunc(version.Modules, func(m string) bool { return !slices.Contains(old.ServedModules, m) }) {
-		d.storeAnswer(r.RequestID, strconv.Itoa(r.Expects))
+		d.storeResponse(r.RequestID, strconv.Itoa(r.Expects))
 		return Answer{Version: r.Expects}, nil // nothing would change, and it would evict an older version
 	}
 	if err := d.claimModules(&next, version.Modules, r.Replace); err != nil {
@@ -115,7 +115,7 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 	if err := d.registerAll(r.Workspace, modules, registration{paused: r.PauseSchedules || ws.Base != "", confirmRenames: r.ConfirmRenames, carryOver: r.CarryOver}); err != nil {
 		return Answer{}, err
 	}
-	d.storeAnswer(r.RequestID, strconv.Itoa(version.Number))
+	d.storeResponse(r.RequestID, strconv.Itoa(version.Number))
 	return Answer{Version: version.Number}, nil
 }
 
@@ -243,8 +243,8 @@ func (d *decision) codeFor(s *state.Step, workspace string, attempt int) string 
 	if caller == "" {
 		caller = d.Run(s.Run).Parent
 	}
-	id, called := state.ParseExecutionID(caller)
-	if parent := d.Execution(id); called && parent != nil && parent.Workspace == workspace && d.codeHasModule(parent, s.Module) {
+	id, hasCaller := state.ParseExecutionID(caller)
+	if parent := d.Execution(id); hasCaller && parent != nil && parent.Workspace == workspace && d.codeHasModule(parent, s.Module) {
 		return state.DeployedCode(parent.Code)
 	}
 	return d.CodeForModule(workspace, s.Module)

@@ -317,13 +317,13 @@ func TestUnservedDeployedTargetReason(t *testing.T) {
 	r.ok(deployment(w, "a", 0))
 	r.openTagged("S1", "", "")
 	code := state.CodeID("shop", "a", []string{"m"}, nil)
-	wanted := state.Class{Workspace: w, Module: "m", Target: "folw", Type: state.TypeWorkflow, Code: code}
+	unservedClass := state.Class{Workspace: w, Module: "m", Target: "folw", Type: state.TypeWorkflow, Code: code}
 	for _, c := range []struct{ served, want string }{
 		{"", "no node has imported version 1 of shop yet: 'coflux deployments' shows what is blocking it"},
 		{code, "the workflow m/folw is not in version 1 of shop"},
 	} {
 		r.ok(&UpdateSession{Session: "S1", Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow, Code: c.served}}})
-		if got := NoSessionReason(r.store.View(), wanted); got != c.want {
+		if got := NoSessionReason(r.store.View(), unservedClass); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}

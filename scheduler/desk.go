@@ -64,10 +64,10 @@ func (r *StartAtDesk) decide(d *decision) (Answer, error) {
 
 // owner returns the Owner of the requesting client.
 func (d *decision) owner() string {
-	if d.by == nil {
+	if d.requester == nil {
 		return Principal{}.Owner()
 	}
-	return d.by.Owner()
+	return d.requester.Owner()
 }
 
 // ListDeskRuns returns the runs that the desk has recorded for an owner, newest first.

@@ -32,7 +32,7 @@ func TestDeskRolesAllowNothingElse(t *testing.T) {
 	}
 	r.refused(CodeBadRequest, token("link:m/flow", 0))
 	r.refused(CodeForbidden, &Authenticated{deskUser, submitRun(r.workspace(), r.now)})
-	r.ok(&SeeMember{ID: "old", Name: "old"})
+	r.ok(&RecordMember{ID: "old", Name: "old"})
 	r.refused(CodeUpgradeNeeded, token("desk:office", 0))
 }
 
@@ -49,7 +49,7 @@ func TestDeskSendsOneEmailWhenRunEnds(t *testing.T) {
 		r.ok(&EvaluateAlerts{})
 		return slices.Collect(r.store.View().Notifications())
 	}
-	if early := notifications("typo@example.com"); len(early) > 0 {
+	if emails := notifications("typo@example.com"); len(emails) > 0 {
 		t.Fatal("an email was sent before the run ended")
 	}
 	r.ok(&Authenticated{deskUser, &StopAtDesk{Run: run}})

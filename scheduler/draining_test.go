@@ -70,7 +70,7 @@ func (r *rig) placementOf(id string) string {
 	if e.Session != "" {
 		return e.Session
 	}
-	return NewWhy(r.store.View()).cause(e, r.now).Reason
+	return NewExplainer(r.store.View()).cause(e, r.now).Reason
 }
 
 // A call that the node does not wait for stays in the queue, and does not block the calls behind
@@ -97,11 +97,11 @@ func TestCallsSkippedByDrainingSession(t *testing.T) {
 		t.Errorf("a new run: %q", got)
 	}
 	r.occupy("S1", 8, 1)
-	late := r.ok(call("S1", root, 2)).ExecutionID
+	orphanedCall := r.ok(call("S1", root, 2)).ExecutionID
 	r.ok(reportValue("S1", root, "1"))
 	r.occupy("S1", 0, 0)
 	r.drain()
-	if got := r.placementOf(late); !strings.Contains(got, "are being stopped") {
+	if got := r.placementOf(orphanedCall); !strings.Contains(got, "are being stopped") {
 		t.Errorf("a call whose caller has returned: %q", got)
 	}
 }

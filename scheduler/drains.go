@@ -74,7 +74,7 @@ func (d *decision) resolveMachineName(nameOrID string) (string, error) {
 // Busy returns the executions that would delay stopping the nodes and workers with the given name.
 // Durable executions that are waiting for other executions or for user input are excluded, because
 // they resume elsewhere.
-func (y *Why) Busy(name string) (busy []*state.Execution) {
+func (y *Explainer) Busy(name string) (busy []*state.Execution) {
 	for s := range y.view.Sessions() {
 		if s.NodeName != name || s.State == state.SessionLost {
 			continue
@@ -84,7 +84,7 @@ func (y *Why) Busy(name string) (busy []*state.Execution) {
 				continue
 			}
 			if y.view.Step(e.ID().StepID()).Durable && !hasOpenedStream(y.view, e) {
-				if awaited, questions := y.waitsFor(e); len(awaited)+len(questions) > 0 {
+				if awaited, pendingInputs := y.waitsFor(e); len(awaited)+len(pendingInputs) > 0 {
 					continue
 				}
 			}
@@ -109,8 +109,7 @@ func drainedSessionFor(v *state.View, e *state.Execution) *state.Session {
 	return nil
 }
 
-// drainingReason explains why the sessions accept no new work, as the end of a sentence about their
-// nodes.
+// drainingReason returns a message suffix that explains why the sessions' nodes accept no new work.
 func drainingReason(sessions []*state.Session) string {
 	if i := slices.IndexFunc(sessions, (*state.Session).OpenOrDrained); i >= 0 {
 		return "are drained: run 'coflux nodes back " + sessions[i].NodeName + "' to end the drain"

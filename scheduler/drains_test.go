@@ -68,7 +68,7 @@ func TestDrainedNodeFinishesItsRuns(t *testing.T) {
 		}
 		r.ok(reportValue("S1", first, "1"))
 		r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{second}})
-		if got := len(NewWhy(r.store.View()).Busy("S1")); (got == 0) != durable {
+		if got := len(NewExplainer(r.store.View()).Busy("S1")); (got == 0) != durable {
 			t.Errorf("durable %v: the node is busy with %d executions", durable, got)
 		}
 	}

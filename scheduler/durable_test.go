@@ -218,7 +218,7 @@ func TestDurableRecurrence(t *testing.T) {
 	r.drain()
 	secondStep := r.durableCall(root, 1, "1", 0)
 	if secondStep == step {
-		t.Fatal("the second recurrence reused the step of the first")
+		t.Fatal("the second recurrence reused the first recurrence's step")
 	}
 	r.ok(failed("S1", root, state.ResultAbandoned))
 	root = next(root, 1)

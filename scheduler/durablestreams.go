@@ -94,7 +94,7 @@ func (d *decision) mustRewriteStream(e, last, requester *state.Execution) bool {
 // hasUnreadStreams reports whether some reader of the streams has not returned a value, or there is
 // no reader. It searches for readers among the steps that were called soon after e.
 func (d *decision) hasUnreadStreams(e *state.Execution, streams []string) bool {
-	read := false
+	hasReader := false
 	for n := e.Step + 1; n <= e.Step+maxCandidates; n++ {
 		id := state.StepID{Run: e.Run, Number: n}
 		s := d.Step(id)
@@ -107,9 +107,9 @@ func (d *decision) hasUnreadStreams(e *state.Execution, streams []string) bool {
 		if o := Outcome(&d.View, d.LatestAttempt(id).ID()); o == nil || o.Type != state.ResultValue {
 			return true
 		}
-		read = true
+		hasReader = true
 	}
-	return !read
+	return !hasReader
 }
 
 // inheritCheckpoints initializes a new step of a durable run with the checkpoints of the failed

@@ -151,7 +151,7 @@ func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(value string) bool { return slices.Contains(b, value) })
 }
 
-// NoSessionReason returns a sentence that explains why no session could run the executions of a
+// NoSessionReason returns a message that explains why no session could run the executions of a
 // class, even with free slots, or "" if one could. It uses only replicated state, so any node can
 // call it.
 func NoSessionReason(v *state.View, c state.Class) string {
@@ -187,12 +187,12 @@ func noSessionReason(v *state.View, c state.Class, node string) string {
 		}
 	}
 	required := state.ParseRequires(c.Requires)
-	unfit := func(s *state.Session) bool { return !fits(s, required) }
-	fitting := slices.DeleteFunc(slices.Clone(serving), unfit)
-	eligible := slices.DeleteFunc(slices.Clone(stopping), func(s *state.Session) bool { return unfit(s) || len(missingResources(s, c)) > 0 })
+	lacksTags := func(s *state.Session) bool { return !fits(s, required) }
+	matching := slices.DeleteFunc(slices.Clone(serving), lacksTags)
+	eligible := slices.DeleteFunc(slices.Clone(stopping), func(s *state.Session) bool { return lacksTags(s) || len(missingResources(s, c)) > 0 })
 	switch {
-	case len(fitting) > 0 && (len(eligible) == 0 || insufficientResourcesMessage(fitting, c, target) == ""):
-		return insufficientResourcesMessage(fitting, c, target)
+	case len(matching) > 0 && (len(eligible) == 0 || insufficientResourcesMessage(matching, c, target) == ""):
+		return insufficientResourcesMessage(matching, c, target)
 	case len(serving) == 0 && len(stopping) > 0:
 		return "the only nodes that serve " + target + " " + drainingReason(stopping)
 	case len(eligible) > 0:
@@ -243,7 +243,7 @@ func unmetRequirement(v *state.View, serving []*state.Session, c state.Class, ta
 
 // slotWaitReason describes the nodes that could run an execution, returns the executions running
 // there, and counts the executions queued ahead of it.
-func (y *Why) slotWaitReason(e *state.Execution) (reason string, holders []string, ahead int) {
+func (y *Explainer) slotWaitReason(e *state.Execution) (reason string, holders []string, ahead int) {
 	var names, unreachable []string
 	var eligible []*state.Session
 	required := state.ParseRequires(e.Requires)
@@ -264,7 +264,7 @@ func (y *Why) slotWaitReason(e *state.Execution) (reason string, holders []strin
 }
 
 // hasRoom reports whether a session has the resources for an execution now.
-func (y *Why) hasRoom(s *state.Session, e *state.Execution) bool {
+func (y *Explainer) hasRoom(s *state.Session, e *state.Execution) bool {
 	if y.capacity == nil {
 		y.capacity = newCapacity(y.view, y.view.Time())
 	}
@@ -278,9 +278,9 @@ func (y *Why) hasRoom(s *state.Session, e *state.Execution) bool {
 
 // resourcesInUse describes the resources that an execution waits for because others hold them, and
 // returns a predicate that matches those holds. The reason is "" if some session has room.
-func (y *Why) resourcesInUse(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
+func (y *Explainer) resourcesInUse(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
 	var parts []string
-	needed, short := "", map[string][]string{} // by session
+	needed, shortages := "", map[string][]string{} // by session
 	required := state.ParseRequires(e.Requires)
 	for s := range y.view.SessionsByWorkspace(e.Workspace) {
 		if !y.mayAccept(s, e) || !s.Serves(e.Class()) || !fits(s, required) || len(missingResources(s, e.Class())) > 0 {
@@ -293,18 +293,18 @@ func (y *Why) resourcesInUse(e *state.Execution) (reason string, matchHold func(
 		for _, name := range slices.Sorted(maps.Keys(needs)) {
 			used := y.capacity.Used(s.ID, name)
 			if used+needs[name] > s.Resources[name] || name == state.ResourceGPU && y.capacity.pickGPUs(s, needs[name]) == nil {
-				short[s.ID] = append(short[s.ID], name)
+				shortages[s.ID] = append(shortages[s.ID], name)
 				_, total, _ := strings.Cut(state.FormatAmount(name, s.Resources[name]), "=")
 				parts = append(parts, fmt.Sprintf("%s of %s on %s", state.FormatAmount(name, used), total, s.NodeName))
 			}
 		}
-		needed = formatAmounts(needs, short[s.ID])
+		needed = formatAmounts(needs, shortages[s.ID])
 	}
 	if len(parts) == 0 {
 		return y.memoryWaitReason(e)
 	}
 	return fmt.Sprintf("it needs %s, but other executions are using %s%s", needed, strings.Join(parts, ", "), sameNodeSuffix(e.Requires)), func(h *state.Hold) bool {
-		return slices.ContainsFunc(short[h.Session], func(name string) bool { return h.Resources[name] > 0 })
+		return slices.ContainsFunc(shortages[h.Session], func(name string) bool { return h.Resources[name] > 0 })
 	}
 }
 
@@ -317,13 +317,13 @@ func describeTarget(c state.Class) string {
 const maxListedTags = 10
 
 // providedTagsSuffix returns a message suffix that lists the tags that the sessions do provide,
-// since one of them may have been intended. Node tags are listed only if a node tag was wanted.
-func providedTagsSuffix(serving []*state.Session, wanted string) string {
+// since one of them may have been intended. Node tags are listed only if a node tag is required.
+func providedTagsSuffix(serving []*state.Session, requiredTag string) string {
 	tagSet := map[string]bool{}
 	for _, s := range serving {
 		for name, values := range s.Provides {
 			for _, value := range values {
-				if name != "node" || name == wanted {
+				if name != "node" || name == requiredTag {
 					tagSet[name+":"+value] = true
 				}
 			}

@@ -16,7 +16,7 @@ type ConsumeEvent struct {
 func (r *ConsumeEvent) session() *string { return &r.Session }
 
 func (r *ConsumeEvent) decide(d *decision) (Answer, error) {
-	caller, err := d.live(r.Session, r.Execution)
+	caller, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
 		return Answer{}, err
 	}

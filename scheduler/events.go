@@ -181,7 +181,7 @@ type EmitEvent struct {
 func (r *EmitEvent) session() *string { return &r.Session }
 
 func (r *EmitEvent) decide(d *decision) (Answer, error) {
-	caller, err := d.live(r.Session, r.Execution)
+	caller, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
 		return Answer{}, err
 	}

@@ -44,7 +44,7 @@ func TestInvalidEventsAreRefused(t *testing.T) {
 	}
 }
 
-func TestEventWaitIsNotAQuestion(t *testing.T) {
+func TestEventWaitIsNotUserInput(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.startRoot()
@@ -52,7 +52,7 @@ func TestEventWaitIsNotAQuestion(t *testing.T) {
 	r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{id}})
 	r.refused(CodeNotFound, &RespondInput{RequestID: ulidAt(r.now), Input: id, Value: state.Value{Data: []byte("1")}})
 	r.refused(CodeNotFound, &DismissInput{RequestID: ulidAt(r.now), Input: id})
-	causes := NewWhy(r.store.View()).Causes(r.execution(root).ID(), r.now)
+	causes := NewExplainer(r.store.View()).Causes(r.execution(root).ID(), r.now)
 	if len(causes) != 1 || causes[0].Kind != CauseEvent || !strings.Contains(causes[0].Reason, `"k"`) {
 		t.Errorf("causes = %+v, want a wait for event k", causes)
 	}

@@ -47,7 +47,7 @@ type WaitAnswer struct {
 func (r *AwaitEvent) session() *string { return &r.Session }
 
 func (r *AwaitEvent) decide(d *decision) (Answer, error) {
-	caller, err := d.live(r.Session, r.Execution)
+	caller, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
 		return Answer{}, err
 	}

@@ -13,7 +13,8 @@ type rank struct {
 	// ownerUsage and jobUsage count the active executions that use the capacity that the lane
 	// needs.
 	ownerUsage, jobUsage int
-	// ownerTurn and jobTurn are sort keys: whichever has gone longest without a start comes first.
+	// ownerTurn and jobTurn are sort keys: the owner or job that least recently started an
+	// execution comes first.
 	ownerTurn, jobTurn int64
 }
 
@@ -104,13 +105,14 @@ func (s *shares) rank(e *state.Execution, contested bool) (r rank) {
 	return r
 }
 
-// waitingSince returns when a sharer began waiting for e to start. The sharer that had the latest
-// turn does not count as waiting yet, so that a call that arrived after that turn goes first.
-func (s *shares) waitingSince(e *state.Execution, target *contender, sharer state.FairShareKey) int64 {
-	if at, ok := target.turns[sharer]; ok {
+// waitingSince returns when an owner or job began waiting for e to start. The owner or job that had
+// the latest turn does not count as waiting yet, so that a call that arrived after that turn goes
+// first.
+func (s *shares) waitingSince(e *state.Execution, target *contender, shareKey state.FairShareKey) int64 {
+	if at, ok := target.turns[shareKey]; ok {
 		return at
 	}
-	since, at := waitingSince(e), target.LastTurn(sharer)
+	since, at := waitingSince(e), target.LastTurn(shareKey)
 	if at > 0 && at >= s.latest {
 		return s.now
 	}

@@ -105,7 +105,7 @@ func (f *simNode) user() *Principal { return f.token(nil, RoleSubmit, "", AllWor
 // start submits a run and waits until its root has started.
 func (f *simNode) start(principal *Principal) (root string) {
 	f.Helper()
-	root = f.commit(f.onBehalfOf(principal, submitRun(f.w, f.now)))[0].Answer.ExecutionID
+	root = f.commit(f.onBehalfOf(principal, submitRun(f.w, f.now)))[0].Response.ExecutionID
 	f.await(root, 100)
 	return root
 }
@@ -122,13 +122,13 @@ func (f *simNode) submitCalls(root, target string, n int) (ids []string) {
 		calls = append(calls, c)
 	}
 	for _, reply := range f.commit(calls...) {
-		ids = append(ids, reply.Answer.ExecutionID)
+		ids = append(ids, reply.Response.ExecutionID)
 	}
 	return ids
 }
 
 // await runs until an execution has started, and returns how many other tasks started first.
-func (f *simNode) await(id string, ticks int) (before int) {
+func (f *simNode) await(id string, ticks int) (startedBefore int) {
 	f.Helper()
 	startIndex := len(f.started)
 	for ; f.execution(id).Session == ""; f.tick() {
@@ -143,7 +143,7 @@ func (f *simNode) await(id string, ticks int) (before int) {
 }
 
 func (f *simNode) waitReason(id string) string {
-	c := NewWhy(f.store.View()).Causes(f.execution(id).ID(), f.now)[0]
+	c := NewExplainer(f.store.View()).Causes(f.execution(id).ID(), f.now)[0]
 	return c.Reason + "; " + c.Order
 }
 
@@ -298,7 +298,7 @@ func TestPriorityOutranksFairShare(t *testing.T) {
 	f := newSimNode(t)
 	urgent := submitRun(f.w, f.now)
 	urgent.Priority = new(state.NormalPriority + 1)
-	high, normal := f.commit(urgent)[0].Answer.ExecutionID, f.start(nil)
+	high, normal := f.commit(urgent)[0].Response.ExecutionID, f.start(nil)
 	f.submitCalls(high, "plain", 1000)
 	id, since := f.submitCalls(normal, "plain", 1)[0], f.now
 	if reason := f.waitReason(id); !strings.HasSuffix(reason, "goes first, because it has a higher priority") {
@@ -420,7 +420,7 @@ func TestBacklogWithoutMemoryDoesNotHideOtherLanes(t *testing.T) {
 	c.Target, c.Type = "flow", state.TypeWorkflow
 	called := r.execution(r.ok(c).ExecutionID).Result.Link
 	if r.drain(); r.execution(called).Session == "" {
-		t.Errorf("the call has not started, so its caller holds the memory forever: %s", NewWhy(r.store.View()).Queued(r.execution(called)))
+		t.Errorf("the call has not started, so its caller holds the memory forever: %s", NewExplainer(r.store.View()).Queued(r.execution(called)))
 	}
 }
 

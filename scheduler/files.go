@@ -20,9 +20,9 @@ func (d *decision) preferredFiles(e *state.Execution, s *state.Step) string {
 	for earlier := range earlierAttempts(&d.View, e) {
 		return earlier.Files
 	}
-	id, called := state.ParseExecutionID(cmp.Or(s.Parent, d.Run(s.Run).Parent))
+	id, hasCaller := state.ParseExecutionID(cmp.Or(s.Parent, d.Run(s.Run).Parent))
 	parent := d.Execution(id)
-	if !called || parent == nil || parent.Files == "" {
+	if !hasCaller || parent == nil || parent.Files == "" {
 		return ""
 	}
 	session := d.Session(parent.Session)

@@ -28,7 +28,7 @@ func TestRunPrefersItsOriginalFiles(t *testing.T) {
 			t.Errorf("%s runs on %s", id, e.Session)
 		}
 	}
-	r.ok(&UpdateSession{Session: "S1", Targets: r.store.View().Session("S2").Targets}) // it reloads its files; the root's process has the old ones
+	r.ok(&UpdateSession{Session: "S1", Targets: r.store.View().Session("S2").Targets}) // the node reloads its files; the root's process keeps the old files
 	laterCall := r.ok(call("S1", root, 9)).ExecutionID
 	if e := r.execution(laterCall); e.Files != "new" || !e.FilesDiffer {
 		t.Errorf("with no node left that has the old files, the execution is %+v", e)

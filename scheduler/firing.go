@@ -106,14 +106,14 @@ func (f *firing) handleDue() error {
 	if !timetable.Covers(at) || !timetable.Covers(latest) && !timetable.Covers(timetable.Latest(at, latest)) {
 		return refuse(CodeBadRequest, "%s", timetable.days.EndMessage)
 	}
-	late, catchUpAll := latest-at > maxLateness, f.Plan.CatchUp == state.CatchUpAll
+	isLate, catchUpAll := latest-at > maxLateness, f.Plan.CatchUp == state.CatchUpAll
 	switch {
 	case f.started(at): // its run was started before log time moved backward
 	case timetable.IsNonWorking(at):
 		f.skip(at, 0, skippedHoliday)
-	case catchUpAll && (late || len(f.Waiting) > 0):
+	case catchUpAll && (isLate || len(f.Waiting) > 0):
 		f.wait(at)
-	case late:
+	case isLate:
 		if last := timetable.Latest(at, latest); last > at {
 			f.skip(at, last, skippedMissed)
 			at = last
@@ -217,13 +217,13 @@ func (f *firing) skip(at, before int64, reason string) {
 func (f *firing) recordOutcome(o state.Outcome) {
 	o.DecidedAt = f.now
 	f.History = append(f.History, o)
-	early := 0 // runs started before log time moved backward
+	futureOutcomes := 0 // runs started before log time moved backward
 	for _, o := range f.History {
 		if o.At > f.now {
-			early++
+			futureOutcomes++
 		}
 	}
-	if len(f.History)-early > maxScheduleHistory {
+	if len(f.History)-futureOutcomes > maxScheduleHistory {
 		oldest := slices.IndexFunc(f.History, func(o state.Outcome) bool { return o.At <= f.now })
 		f.History = slices.Delete(f.History, oldest, oldest+1)
 	}
@@ -288,7 +288,7 @@ func (f *firing) cancelOutdated() (cancelled bool) {
 }
 
 func (f *firing) outdated(run string) bool {
-	why, root := NewWhy(&f.View), state.ExecutionID{Run: run, Step: 1, Attempt: 1}
+	why, root := NewExplainer(&f.View), state.ExecutionID{Run: run, Step: 1, Attempt: 1}
 	if Outcome(&f.View, root) == nil { // usually something is running, so checking part of the run suffices
 		if waiting, _ := why.Unschedulable(root.String()); waiting == nil {
 			return false

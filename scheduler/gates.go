@@ -21,8 +21,8 @@ import (
 const maxGates = 200
 
 // fingerprint returns a hash of the limits that may apply to a target. When it changes, each of the
-// target's gates is checked again. Unrelated declarations are left out, because those of sent code
-// come and go with each call.
+// target's gates is checked again. Unrelated declarations are left out, because sent code adds and
+// removes declarations with each call.
 func (l *Limits) fingerprint(c state.Class) int64 {
 	c = c.Untagged()
 	if sum, known := l.fingerprints[c]; known {
@@ -104,7 +104,7 @@ func (p *placer) openGates() {
 			if p.openGate(c, g) {
 				n++
 			}
-			if closed && n > 0 { // it can only make a reservation
+			if closed && n > 0 { // the target can only make a reservation
 				break
 			}
 		}

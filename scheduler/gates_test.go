@@ -23,7 +23,7 @@ func (r *rig) callManyFrom(root string, previous, count int) (ids []string) {
 			calls = append(calls, c)
 		}
 		for _, reply := range r.step(calls...) {
-			ids = append(ids, reply.Answer.ExecutionID)
+			ids = append(ids, reply.Response.ExecutionID)
 		}
 	}
 	r.drain()

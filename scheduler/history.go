@@ -80,7 +80,7 @@ func (p position) compare(q position) int {
 type positionedObservation struct {
 	state.Observation
 	at position
-	// pinned marks the timeout of a wait for an event that a call has followed.
+	// pinned marks an event wait's timeout that was followed by a call.
 	pinned bool
 }
 
@@ -101,7 +101,7 @@ type replay struct {
 	isRoot   bool // the step is the root of its run
 	observed []positionedObservation
 	done     []state.Observation // completed turns are kept, like the checkpoints that completed them
-	// turn holds the done and skip records since the latest ObservedTurn. undone holds the records
+	// turn holds the done and skip records since the latest ObservedIteration. undone holds the records
 	// reverted by an ObservedUndo.
 	turn, undone     []positionedObservation
 	skipped          map[int64]bool
@@ -180,7 +180,7 @@ func (r *replay) observe(o positionedObservation) {
 		r.done = slices.DeleteFunc(r.done, func(record state.Observation) bool { return record.Checkpoint == o.Checkpoint })
 		maps.DeleteFunc(r.skipped, func(id int64, _ bool) bool { return r.skippedBy[id] == o.Checkpoint })
 		r.turn, r.undone = nil, nil
-	case state.ObservedTurn:
+	case state.ObservedIteration:
 		r.turn = nil
 	case state.ObservedUndo:
 		for _, record := range r.turn {
@@ -244,10 +244,10 @@ func (r *replay) discard(drop func(positionedObservation) bool) {
 // retry discards the history from the first unsuccessful step onward, so that the step runs again.
 // If keep is set, failures that were followed by calls are kept. If timeout is set and there is no
 // other failure, the last empty poll or timer counts as a failure. Handled timeouts of events are
-// kept unless forget is set.
-func (r *replay) retry(keep, forget, timeout bool) {
-	r.pinEventTimeouts(!forget)
-	losers := map[string]bool{} // cancelling them was intentional, not a failure
+// kept unless discardFailures is set.
+func (r *replay) retry(keep, discardFailures, timeout bool) {
+	r.pinEventTimeouts(!discardFailures)
+	raceLosers := map[string]bool{} // cancelling them was intentional, not a failure
 	uncaught := map[string]bool{}
 	r.discard(func(o positionedObservation) bool {
 		if o.Kind == state.ObservedUncaught {
@@ -255,8 +255,8 @@ func (r *replay) retry(keep, forget, timeout bool) {
 			return true
 		}
 		if o.Kind == state.ObservedLoser {
-			losers[o.Key] = r.outcome(o.Key) == state.ResultCancelled && !wasRerun(r.v, o.Key, r.asOf)
-			return !losers[o.Key]
+			raceLosers[o.Key] = r.outcome(o.Key) == state.ResultCancelled && !wasRerun(r.v, o.Key, r.asOf)
+			return !raceLosers[o.Key]
 		}
 		return o.Kind == state.ObservedCall
 	})
@@ -276,7 +276,7 @@ func (r *replay) retry(keep, forget, timeout bool) {
 	}
 	cut := slices.IndexFunc(r.observed, func(o positionedObservation) bool {
 		handle := o.handle()
-		return r.unsuccessful(handle) && !losers[handle] && !(kept[handle] && !wasRerun(r.v, handle, r.asOf))
+		return r.unsuccessful(handle) && !raceLosers[handle] && !(kept[handle] && !wasRerun(r.v, handle, r.asOf))
 	})
 	for i := len(r.observed) - 1; i >= 0 && cut < 0 && timeout && !keep; i-- {
 		if o := r.observed[i]; o.pinned {
@@ -290,7 +290,7 @@ func (r *replay) retry(keep, forget, timeout bool) {
 	if cut >= 0 {
 		first := r.observed[cut]
 		if i := slices.IndexFunc(r.observed[cut:], func(o positionedObservation) bool {
-			return r.unsuccessful(o.handle()) && !losers[o.handle()] && (handled[o.Key] || o.Kind == state.ObservedEmpty && r.hasLaterEffect(o))
+			return r.unsuccessful(o.handle()) && !raceLosers[o.handle()] && (handled[o.Key] || o.Kind == state.ObservedEmpty && r.hasLaterEffect(o))
 		}); i >= 0 {
 			r.discardedFailure = r.describe(r.observed[cut+i])
 		}
@@ -304,8 +304,8 @@ func (r *replay) retry(keep, forget, timeout bool) {
 	// attempt fail in the same way. A task also repeats its sleeps, but a workflow need not wait
 	// for days again.
 	r.discard(func(o positionedObservation) bool {
-		timed := o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow || o.Kind == state.ObservedPeek
-		return !o.pinned && !r.hasLaterEffect(o) && (timed || o.Kind == state.ObservedSleep && !r.isRoot)
+		timeDependent := o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow || o.Kind == state.ObservedPeek
+		return !o.pinned && !r.hasLaterEffect(o) && (timeDependent || o.Kind == state.ObservedSleep && !r.isRoot)
 	})
 	// Failed calls and calls without a memo key are made again. They return new handles, so calls
 	// that take those handles get new arguments.
@@ -315,7 +315,8 @@ func (r *replay) retry(keep, forget, timeout bool) {
 }
 
 // pinEventTimeouts pins or unpins the timeouts of events that were followed by calls, along with
-// the selects that they won. Waiting again could take an event whose absence was compensated for.
+// the selects that they won. Waiting again could receive an event after the workflow has already
+// compensated for the timeout.
 func (r *replay) pinEventTimeouts(pin bool) {
 	waits := map[string]bool{}
 	for _, o := range r.observed {
@@ -412,17 +413,17 @@ func (r *replay) describe(o positionedObservation) string {
 	} else {
 		text += " did not succeed, and the workflow continued"
 	}
-	later := map[string]int{}
+	laterCalls := map[string]int{}
 	for _, c := range r.calls[r.callsBefore(o.at):] {
-		later[c.Target] += max(c.Items, 1)
+		laterCalls[c.Target] += max(c.Items, 1)
 	}
 	switch {
-	case len(later) == 1 && later[target] > 1:
+	case len(laterCalls) == 1 && laterCalls[target] > 1:
 		// A map submits its later items after it has read the first results. The history does not
 		// distinguish them from calls that were made because of the failure.
 		text += " with more calls of " + target + ", possibly as part of the same map"
-	case len(later) > 0:
-		text += " and called " + formatCounts(later)
+	case len(laterCalls) > 0:
+		text += " and called " + formatCounts(laterCalls)
 	}
 	return text
 }

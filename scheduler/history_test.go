@@ -49,12 +49,12 @@ func TestObservationsReplayedByNextAttempt(t *testing.T) {
 	}
 	const all = "done now failure sleep empty"
 	for _, tt := range []struct {
-		name          string
-		strict        bool
-		interrupt     func(r *rig, root string)
-		kinds         string
-		calls         int
-		wantForgotten bool
+		name                 string
+		strict               bool
+		interrupt            func(r *rig, root string)
+		kinds                string
+		calls                int
+		wantDiscardedFailure bool
 	}{
 		{"a loss", false, func(r *rig, root string) { r.ok(processDied("S1", root)) }, all, 3, false},
 		{"a sleep", false, func(r *rig, root string) { r.ok(&Suspend{Session: "S1", Execution: root, Replays: true}) }, all, 3, false},
@@ -79,7 +79,7 @@ func TestObservationsReplayedByNextAttempt(t *testing.T) {
 			r.now += 10
 			tt.interrupt(r, root)
 			h, kinds := r.historyOf(next(root, 1))
-			if kinds != tt.kinds || len(h.Calls) != tt.calls || (h.Forgotten != "") != tt.wantForgotten || h.NextID != 5 {
+			if kinds != tt.kinds || len(h.Calls) != tt.calls || (h.Forgotten != "") != tt.wantDiscardedFailure || h.NextID != 5 {
 				t.Errorf("the next attempt replays %q of %+v, want %q and %d calls", kinds, h, tt.kinds, tt.calls)
 			}
 		})
@@ -90,7 +90,7 @@ func TestObservationsReplayedByNextAttempt(t *testing.T) {
 // but not as a reaction to the failure.
 func TestDiscardedFailureDescribesLaterCalls(t *testing.T) {
 	t.Parallel()
-	for later, want := range map[string]string{
+	for laterTargets, want := range map[string]string{
 		"task":              "continued and called task",
 		"task task":         "continued with more calls of task, possibly as part of the same map",
 		"task task release": "continued and called release, task (2 times)",
@@ -106,11 +106,11 @@ func TestDiscardedFailureDescribesLaterCalls(t *testing.T) {
 		first := submit(1, "task")
 		r.ok(failed("S1", first, state.ResultError))
 		r.observe(root, 2, state.Observation{ID: 1, Kind: state.ObservedFailure, Key: first, Call: "1"})
-		for i, target := range strings.Fields(later) {
+		for i, target := range strings.Fields(laterTargets) {
 			submit(i+2, target)
 		}
 		if got := HistoryThrough(r.store.View(), r.execution(root)).Forgotten; !strings.HasSuffix(got, want) {
-			t.Errorf("after %s: got %q, want the suffix %q", later, got, want)
+			t.Errorf("after %s: got %q, want the suffix %q", laterTargets, got, want)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 	if r.Number < 1 {
 		return Answer{}, refuse(CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
 	}
-	caller, err := d.live(r.Session, r.Execution)
+	caller, err := d.liveExecution(r.Session, r.Execution)
 	if caller == nil {
 		return Answer{}, err
 	}
@@ -284,9 +284,9 @@ func VisibleInput(v *state.View, workspace, input string) *state.Input {
 	return in
 }
 
-// Awaited reports whether an execution has waited for the input through select, and that execution
+// IsAwaited reports whether an execution has waited for the input through select, and that execution
 // or one of its later attempts is unfinished.
-func Awaited(v *state.View, id state.InputID) bool {
+func IsAwaited(v *state.View, id state.InputID) bool {
 	seen := map[state.ExecutionID]bool{} // attempts form chains; visit each once
 	for d := range v.InputWaits(id) {
 		waiter, _ := state.ParseExecutionID(d.Execution)

@@ -125,15 +125,15 @@ func TestKeyIsInheritedOnlyFromBase(t *testing.T) {
 	r.markReady("S2", derived)
 	inDerived := r.ok(&RerunStep{RequestID: ulidAt(start), Workspace: derived, Step: step}).ExecutionID
 	base := r.ok(question("S1", root, 1, "k"))
-	own := r.ok(question("S2", inDerived, 1, "own"))
+	derivedInput := r.ok(question("S2", inDerived, 1, "own"))
 	if got := r.ok(question("S2", inDerived, 2, "k")); got != base {
 		t.Errorf("the derived workspace got %+v, want %+v", got, base)
 	}
-	if got := r.ok(question("S1", root, 2, "own")); got == own {
+	if got := r.ok(question("S1", root, 2, "own")); got == derivedInput {
 		t.Error("the base got a derived workspace's input")
 	}
-	if got := r.ok(question("S2", inDerived, 3, "own")); got != own {
-		t.Errorf("the nearest input is %+v, want %+v", got, own)
+	if got := r.ok(question("S2", inDerived, 3, "own")); got != derivedInput {
+		t.Errorf("the nearest input is %+v, want %+v", got, derivedInput)
 	}
 }
 
@@ -188,11 +188,11 @@ func TestResponseRefusals(t *testing.T) {
 		r.refused(CodeNotFound, answerTo(id, "1"))
 		r.refused(CodeNotFound, &DismissInput{RequestID: ulidAt(start), Input: id})
 	}
-	late := answerTo(in, "1")
-	late.RequestID = ulidAt(start - RequestWindow - 1)
-	r.refused(CodeExpired, late)
-	late.RequestID = "x"
-	r.refused(CodeBadRequest, late)
+	expiredRequest := answerTo(in, "1")
+	expiredRequest.RequestID = ulidAt(start - RequestWindow - 1)
+	r.refused(CodeExpired, expiredRequest)
+	expiredRequest.RequestID = "x"
+	r.refused(CodeBadRequest, expiredRequest)
 	if r.input(in).Response != nil {
 		t.Error("a refused answer was recorded")
 	}
@@ -251,7 +251,7 @@ func TestInputsCanBePassedWithinProject(t *testing.T) {
 	r.refused(CodeNotFound, request)
 	r.ok(&CancelHandles{Session: "S9", Execution: otherRoot, Handles: []string{in}})
 	r.ok(&AddDependency{Session: "S9", Execution: otherRoot, On: []string{in}})
-	if r.input(in).Response != nil || Awaited(r.store.View(), r.input(in).ID()) {
+	if r.input(in).Response != nil || IsAwaited(r.store.View(), r.input(in).ID()) {
 		t.Error("another project can access the input")
 	}
 	value = refArgs(in)[0]
@@ -268,7 +268,7 @@ func TestInputIsAwaitedWhileRequesterIsActive(t *testing.T) {
 	submit.Retries = &state.Retries{Limit: &limit}
 	root := r.ok(submit).ExecutionID
 	in := r.ok(question("S1", root, 1, "k")).InputID
-	awaited := func() bool { return Awaited(r.store.View(), r.input(in).ID()) }
+	awaited := func() bool { return IsAwaited(r.store.View(), r.input(in).ID()) }
 	if awaited() {
 		t.Error("awaited before any execution depended on it")
 	}
@@ -306,7 +306,7 @@ func TestLargestAcceptedInputCanBeAnswered(t *testing.T) {
 	for size := state.MaxEntry; input == ""; size -= 64 {
 		q.Placeholders = []state.Placeholder{{Name: "x", Value: state.Value{Data: make([]byte, size)}}}
 		reply := r.step(q)[0]
-		if input = reply.Answer.InputID; reply.Err != nil && reply.Err.Code != CodeTooLarge {
+		if input = reply.Response.InputID; reply.Err != nil && reply.Err.Code != CodeTooLarge {
 			t.Fatal(reply.Err)
 		}
 	}
@@ -328,14 +328,14 @@ func TestAwaitedIsLinear(t *testing.T) { // not parallel: it counts allocations
 			root = next(root, 1)
 		}
 		id, _ := state.ParseInputID(in)
-		if !Awaited(r.store.View(), id) {
+		if !IsAwaited(r.store.View(), id) {
 			t.Fatal("the last attempt is not counted")
 		}
 		r.ok(reportValue("S1", root, "1"))
-		if Awaited(r.store.View(), id) {
+		if IsAwaited(r.store.View(), id) {
 			t.Fatal("still awaited although nothing waits for it")
 		}
-		allocs[attempts] = testing.AllocsPerRun(1, func() { Awaited(r.store.View(), id) })
+		allocs[attempts] = testing.AllocsPerRun(1, func() { IsAwaited(r.store.View(), id) })
 	}
 	if allocs[400] > 16*allocs[50] {
 		t.Errorf("with 50 and 400 attempts: %v allocations", allocs)
@@ -367,15 +367,15 @@ func TestUnsharedQuestionsBelongToTheirStepAndRecurrence(t *testing.T) {
 	}
 	submitNew(question("S1", root, 2, "k"))
 	submitNew(unsharedQuestion(root, 3, 1))
-	asked := []string{submitNew(unsharedQuestion(child, 1, 1)), submitNew(unsharedQuestion(child, 2, 2))}
-	r.ok(&DismissInput{RequestID: ulidAt(start), Input: asked[0]})
-	r.ok(&CancelHandles{Session: "S1", Execution: child, Handles: asked[1:]})
+	inputIDs := []string{submitNew(unsharedQuestion(child, 1, 1)), submitNew(unsharedQuestion(child, 2, 2))}
+	r.ok(&DismissInput{RequestID: ulidAt(start), Input: inputIDs[0]})
+	r.ok(&CancelHandles{Session: "S1", Execution: child, Handles: inputIDs[1:]})
 
 	r.ok(suspend("S1", child))
 	r.step()
 	for i, want := range []state.ResponseType{state.ResponseDismissed, state.ResponseCancelled} {
-		if got := r.ok(unsharedQuestion(next(child, 1), int64(i+1), i+1)).InputID; got != asked[i] || r.input(got).Response.Type != want {
-			t.Errorf("after a suspension, question %d resolved to %s, want %s (%s)", i+1, got, asked[i], want)
+		if got := r.ok(unsharedQuestion(next(child, 1), int64(i+1), i+1)).InputID; got != inputIDs[i] || r.input(got).Response.Type != want {
+			t.Errorf("after a suspension, question %d resolved to %s, want %s (%s)", i+1, got, inputIDs[i], want)
 		}
 	}
 	submitNew(unsharedQuestion(next(child, 1), 3, 3))

@@ -11,9 +11,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// harmless lists the unreleased fields, as "request Field", that older leaders may ignore, and the
+// ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore, and the
 // consequence when they do.
-var harmless = map[string]string{
+var ignorableFields = map[string]string{
 	"submit_input Reused": "the request is refused, and every attempt warns about the reused answer",
 	"submit_step Item":    "older leaders refuse a failed item because of its Type, and treat a retried item as a regular call",
 	"deploy Repair":       "the next deployment does not warn that it undoes a repair",
@@ -27,7 +27,8 @@ var harmless = map[string]string{
 }
 
 // testdata/fields.baseline lists the fields of all requests as of the released schema. A later
-// field needs a row with a higher number in state.Introduced, unless it is listed in harmless.
+// field needs a row with a higher number in state.Introduced, unless it is listed in
+// ignorableFields.
 func TestNewFieldsAreIntroduced(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(filepath.Join("testdata", "fields.baseline"))
@@ -41,8 +42,8 @@ func TestNewFieldsAreIntroduced(t *testing.T) {
 			introduced := func(f state.Format) bool {
 				return f.Schema > state.Released && f.Request == k.name && (f.Field == "" || k.name+" "+f.Field == name)
 			}
-			if !f.Anonymous && f.IsExported() && !slices.Contains(known, name) && harmless[name] == "" && !slices.ContainsFunc(state.Introduced, introduced) {
-				t.Errorf("%s is not in a released schema: add a row with Schema: %d to state.Introduced, or list it in harmless", name, state.Released+1)
+			if !f.Anonymous && f.IsExported() && !slices.Contains(known, name) && ignorableFields[name] == "" && !slices.ContainsFunc(state.Introduced, introduced) {
+				t.Errorf("%s is not in a released schema: add a row with Schema: %d to state.Introduced, or list it in ignorableFields", name, state.Released+1)
 			}
 		}
 	}

@@ -11,16 +11,16 @@ import (
 func TestIssuers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	everyone := []state.Grant{{Role: RoleRead, Workspaces: []string{AllWorkspaces}}}
-	add := &AddIssuer{URL: "https://a.example.com", ClientID: "c", ClientSecret: []byte("s"), Grants: everyone}
+	readGrants := []state.Grant{{Role: RoleRead, Workspaces: []string{AllWorkspaces}}}
+	add := &AddIssuer{URL: "https://a.example.com", ClientID: "c", ClientSecret: []byte("s"), Grants: readGrants}
 	r.ok(add)
 	r.ok(add)
 	other := &AddIssuer{URL: add.URL, ClientID: "c", ClientSecret: []byte("s"), Grants: []state.Grant{{Role: RoleAdmin, Workspaces: []string{AllWorkspaces}}}}
 	r.refused(CodeBadRequest, other)
-	r.refused(CodeBadRequest, &AddIssuer{URL: add.URL, Project: "p", ClientID: "c", ClientSecret: []byte("s"), Grants: everyone})
-	r.refused(CodeBadRequest, &AddIssuer{URL: add.URL, ClientID: "c", ClientSecret: []byte("s"), Grants: everyone, Keys: []byte("{}"), Fixed: true})
+	r.refused(CodeBadRequest, &AddIssuer{URL: add.URL, Project: "p", ClientID: "c", ClientSecret: []byte("s"), Grants: readGrants})
+	r.refused(CodeBadRequest, &AddIssuer{URL: add.URL, ClientID: "c", ClientSecret: []byte("s"), Grants: readGrants, Keys: []byte("{}"), Fixed: true})
 	for _, bad := range []*AddIssuer{
-		{URL: "https://b.example.com", Grants: everyone},
+		{URL: "https://b.example.com", Grants: readGrants},
 		{URL: "https://b.example.com", ClientID: "c"},
 		{URL: "https://b.example.com", ClientID: "c", Grants: []state.Grant{{Role: "root", Workspaces: []string{"*"}}}},
 		{URL: "https://b.example.com", ClientID: "c", Grants: []state.Grant{{Role: RoleRead, Workspaces: []string{"{}"}}}},

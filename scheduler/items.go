@@ -116,18 +116,18 @@ func (d *decision) failureApplies(i *batchItem, parent *state.Execution) bool {
 	if !i.failed() {
 		return false
 	}
-	since := parent
-	for prev := predecessorOf(&d.View, since); prev != nil; prev = predecessorOf(&d.View, since) {
-		if since.ReplayFrom == 0 && !(prev.Result.Lost() && d.Step(since.ID().StepID()).Durable) {
+	restartAttempt := parent
+	for prev := predecessorOf(&d.View, restartAttempt); prev != nil; prev = predecessorOf(&d.View, restartAttempt) {
+		if restartAttempt.ReplayFrom == 0 && !(prev.Result.Lost() && d.Step(restartAttempt.ID().StepID()).Durable) {
 			break
 		}
-		since = prev
+		restartAttempt = prev
 	}
-	if since.KeepFailures && i.Unrecorded {
+	if restartAttempt.KeepFailures && i.Unrecorded {
 		return true // the history records only step failures
 	}
 	caller, _ := state.ParseExecutionID(d.Step(i.batch.ID().StepID()).Parent)
-	return caller.Attempt >= since.Attempt || i.batch.CompletedAt > since.CreatedAt
+	return caller.Attempt >= restartAttempt.Attempt || i.batch.CompletedAt > restartAttempt.CreatedAt
 }
 
 // recordFailure ends the first attempt of an item's step with the failure that the item had in its

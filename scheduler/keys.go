@@ -56,7 +56,7 @@ func writeValue(h hash.Hash, v *state.Value) {
 	}
 	writeString(h, content)
 	references := v.References
-	if n := len(references); v.Key != "" && n > 0 && references[n-1].Format == state.FormatExact {
+	if n := len(references); v.Key != "" && n > 0 && references[n-1].Format == state.FormatValuePickle {
 		references = references[:n-1] // the key covers the last reference, and equal values may be pickled in different ways
 	}
 	writeNumber(h, len(references))

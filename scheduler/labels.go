@@ -48,7 +48,7 @@ type LabelRun struct {
 func (r *LabelRun) session() *string { return &r.Session }
 
 func (r *LabelRun) decide(d *decision) (Answer, error) {
-	e, err := d.live(r.Session, r.Execution)
+	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
 		return Answer{}, err
 	}

@@ -28,11 +28,11 @@ func TestRunLabels(t *testing.T) {
 	wantLabels(a.RunID, state.Labels{"customer": "4711", "region": "eu"})
 	r.ok(&LabelRun{Session: "S1", Execution: a.ExecutionID, Labels: state.Labels{"region": "", "größe": "XL", "customer": "4712"}})
 	wantLabels(a.RunID, state.Labels{"customer": "4712", "größe": "XL"})
-	many := state.Labels{}
+	manyLabels := state.Labels{}
 	for i := range maxLabels {
-		many[fmt.Sprint("n", i)] = "1"
+		manyLabels[fmt.Sprint("n", i)] = "1"
 	}
-	for _, labels := range []state.Labels{many, {"a=b": "1"}, {"a": "two\nlines"}, {"a": " b"}, {"a": strings.Repeat("x", maxLabelValueBytes+1)}} {
+	for _, labels := range []state.Labels{manyLabels, {"a=b": "1"}, {"a": "two\nlines"}, {"a": " b"}, {"a": strings.Repeat("x", maxLabelValueBytes+1)}} {
 		r.refused(CodeBadRequest, &LabelRun{Session: "S1", Execution: a.ExecutionID, Labels: labels})
 	}
 	wantLabels(a.RunID, state.Labels{"customer": "4712", "größe": "XL"})

@@ -33,7 +33,7 @@ type ExtendLease struct {
 func (r *ExtendLease) session() *string { return &r.Session }
 
 func (r *ExtendLease) decide(d *decision) (Answer, error) {
-	old, err := d.live(r.Session, r.Execution)
+	old, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
 		return Answer{}, err
 	}

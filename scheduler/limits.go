@@ -334,7 +334,7 @@ func (r *SetLimit) Check() error {
 }
 
 func (r *SetLimit) decide(d *decision) (Answer, error) {
-	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
+	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
 		return Answer{WorkspaceID: previous}, err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
@@ -352,7 +352,7 @@ func (r *SetLimit) decide(d *decision) (Answer, error) {
 	default:
 		d.Delete(old)
 	}
-	d.storeAnswer(r.RequestID, r.Workspace)
+	d.storeResponse(r.RequestID, r.Workspace)
 	return Answer{WorkspaceID: r.Workspace}, nil
 }
 

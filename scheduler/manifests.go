@@ -47,7 +47,7 @@ type WorkflowDefinition struct {
 func (r *RegisterManifests) session() *string { return &r.Session }
 
 func (r *RegisterManifests) decide(d *decision) (Answer, error) {
-	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
+	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
 		return Answer{WorkspaceID: previous}, err
 	}
 	workspace, node := r.Workspace, r.Worker
@@ -68,7 +68,7 @@ func (r *RegisterManifests) decide(d *decision) (Answer, error) {
 	if err := d.registerAll(workspace, r.Modules, registration{node: node, paused: r.PauseSchedules || ws.Base != ""}); err != nil {
 		return Answer{}, err
 	}
-	d.storeAnswer(r.RequestID, workspace)
+	d.storeResponse(r.RequestID, workspace)
 	return Answer{WorkspaceID: workspace}, nil
 }
 

@@ -7,13 +7,13 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// AwayAfter is how long, in milliseconds, a node must be out of contact with all other nodes before
-// the leader marks it as unreachable (away).
-const AwayAfter = 60_000
+// UnreachableAfter is how long, in milliseconds, a node must be out of contact with all other nodes before
+// the leader marks it as unreachable.
+const UnreachableAfter = 60_000
 
-// SeeMember records that a node is a member of the mesh, with its current name, its supported
+// RecordMember records that a node is a member of the mesh, with its current name, its supported
 // schema, and whether it is unreachable.
-type SeeMember struct {
+type RecordMember struct {
 	ID, Name string
 	// Version is the node's program version, and Schema the highest schema number that it supports.
 	Version string
@@ -23,7 +23,7 @@ type SeeMember struct {
 	Away bool
 }
 
-func (r *SeeMember) decide(d *decision) (Answer, error) {
+func (r *RecordMember) decide(d *decision) (Answer, error) {
 	old := d.Member(r.ID)
 	if old == nil {
 		d.Put(&state.Member{ID: r.ID, Name: r.Name, JoinedAt: d.now, Version: r.Version, Schema: r.Schema, SchemaAt: d.schemaSince(r.Schema)})

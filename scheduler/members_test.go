@@ -16,7 +16,7 @@ func TestSchedulePinnedToNodeID(t *testing.T) {
 		resp := r.ok(&OpenSession{Session: id, Project: "p", Workspace: "w", Node: "node-" + id, NodeName: "db.1", Boot: "1", Slots: 8,
 			Targets: []state.DeclaredTarget{{Module: "m", Name: "flow", Type: state.TypeWorkflow}}})
 		r.markReady(id, resp.WorkspaceID)
-		r.ok(&SeeMember{ID: "node-" + id, Name: "db.1", Schema: 2})
+		r.ok(&RecordMember{ID: "node-" + id, Name: "db.1", Schema: 2})
 	}
 	open("A")
 	open("B")
@@ -29,7 +29,7 @@ func TestSchedulePinnedToNodeID(t *testing.T) {
 		}
 	}
 	r.ok(&PutSchedule{Workspace: workspace, Name: "nightly", Create: true, Plan: state.Plan{Module: "m", Target: "flow", Every: 1000, Requires: state.Tags{"node": {"x", "node-A"}}}})
-	r.ok(&SeeMember{ID: "old", Name: "old", Schema: 1})
+	r.ok(&RecordMember{ID: "old", Name: "old", Schema: 1})
 	if r.store.View().Schema() != nodeIDFormat.Schema {
 		t.Error("a node of an older version can still join, and would start nothing on the pinned node")
 	}
@@ -41,12 +41,12 @@ func TestSchedulePinnedToNodeID(t *testing.T) {
 	if got := NoSessionReason(r.store.View(), e.Class()); e.Session != "" || got != want {
 		t.Errorf("on %q: %s", e.Session, got)
 	}
-	r.ok(&SeeMember{ID: "node-B", Name: "db.2", Schema: 2})
+	r.ok(&RecordMember{ID: "node-B", Name: "db.2", Schema: 2})
 	want = "it can only run on node db.1, which is offline or does not serve this workspace"
 	if got := NoSessionReason(r.store.View(), e.Class()); got != want {
 		t.Errorf("with unique names: %s", got)
 	}
-	r.ok(&SeeMember{ID: "node-B", Name: "db.1", Schema: 2})
+	r.ok(&RecordMember{ID: "node-B", Name: "db.1", Schema: 2})
 	r.ok(&RemoveMember{ID: "node-A"})
 	s := r.store.View().Schedule(workspace, "nightly")
 	if diff := cmp.Diff(state.Tags{"node": {"x", "db-1"}}, s.Plan.Requires); diff != "" {

@@ -71,8 +71,8 @@ func TestDuplicateHitGetsSameReply(t *testing.T) {
 	}
 	r.ok(reportValue("S1", root, "1"))
 	r.step(memoizedCall("S1", root, 2, `1`))
-	if reply := r.step(memoizedCall("S1", root, 2, `1`))[0]; reply.Answer != first {
-		t.Errorf("after the caller ended, the duplicate request returned %+v %v", reply.Answer, reply.Err)
+	if reply := r.step(memoizedCall("S1", root, 2, `1`))[0]; reply.Response != first {
+		t.Errorf("after the caller ended, the duplicate request returned %+v %v", reply.Response, reply.Err)
 	}
 	r.refused(CodeFenced, memoizedCall("S9", root, 2, `1`))
 }
@@ -156,11 +156,11 @@ func TestCancelledExecutionIsNotMemoHit(t *testing.T) {
 	callerA, callerB := r.ok(call("S1", root, 1)).ExecutionID, r.ok(call("S1", root, 2)).ExecutionID
 	shared := r.ok(memoizedCall("S1", callerA, 1, `1`))
 	replies := r.step(&Cancel{Workspace: r.execution(root).Workspace, Execution: callerA}, memoizedCall("S1", callerB, 1, `1`))
-	if replies[0].Err != nil || replies[1].Err != nil || replies[1].Answer.ExecutionID == shared.ExecutionID {
-		t.Errorf("%v; %v %+v", replies[0].Err, replies[1].Err, replies[1].Answer)
+	if replies[0].Err != nil || replies[1].Err != nil || replies[1].Response.ExecutionID == shared.ExecutionID {
+		t.Errorf("%v; %v %+v", replies[0].Err, replies[1].Err, replies[1].Response)
 	}
 	r.drain()
-	if got := r.result(replies[1].Answer.ExecutionID); got != "none" {
+	if got := r.result(replies[1].Response.ExecutionID); got != "none" {
 		t.Errorf("the new call ended as %s", got)
 	}
 }
@@ -263,7 +263,7 @@ func TestArgumentsKey(t *testing.T) {
 			{Kind: "fragment", Format: format, BlobKey: key, Size: 3, Metadata: []byte(metadata)}}}}
 	}
 	exactValue := func(key, blob string) []state.Value {
-		return []state.Value{{Data: []byte("1"), Key: key, References: fragment(state.FormatExact, blob, "{}")[0].References}}
+		return []state.Value{{Data: []byte("1"), Key: key, References: fragment(state.FormatValuePickle, blob, "{}")[0].References}}
 	}
 	keys := map[string]string{}
 	for name, key := range map[string]string{
@@ -326,7 +326,7 @@ func TestMemoHitCostIsConstant(t *testing.T) { // not parallel: it counts alloca
 			sizes = append(sizes, r.entrySize)
 		})
 	}
-	few := cost()
+	initialAllocs := cost()
 	for number < 3_000 {
 		var batch []Request
 		for range 200 {
@@ -335,8 +335,8 @@ func TestMemoHitCostIsConstant(t *testing.T) { // not parallel: it counts alloca
 		}
 		r.step(batch...)
 	}
-	if many := cost(); many > 2*few || sizes[len(sizes)-1] > sizes[0]+8 {
-		t.Errorf("a hit takes %.0f allocations and %d bytes, initially %.0f and %d", many, sizes[len(sizes)-1], few, sizes[0])
+	if finalAllocs := cost(); finalAllocs > 2*initialAllocs || sizes[len(sizes)-1] > sizes[0]+8 {
+		t.Errorf("a hit takes %.0f allocations and %d bytes, initially %.0f and %d", finalAllocs, sizes[len(sizes)-1], initialAllocs, sizes[0])
 	}
 	if steps := r.store.View().Run(r.execution(root).Run).Steps; steps != 2 {
 		t.Errorf("%d steps were created", steps)

@@ -24,7 +24,7 @@ const (
 // measurement of that execution. Targets that never use much memory are not recorded.
 func (d *decision) recordPeak(e *state.Execution, memory int64) {
 	row := d.TargetHistory(e.Workspace, e.Module, e.Target)
-	if memory == 0 || memory < state.NotableMemory && len(row.Peaks) == 0 {
+	if memory == 0 || memory < state.MinTrackedMemory && len(row.Peaks) == 0 {
 		return
 	}
 	version, sent := cmp.Or(e.Code, e.Files), d.Step(e.ID().StepID()).Sent
@@ -47,7 +47,7 @@ func (d *decision) recordPeak(e *state.Execution, memory int64) {
 		}
 	}
 	row.Peaks = append(row.Peaks[max(0, len(row.Peaks)+1-maxPeaks):], memory)
-	if slices.Max(row.Peaks) < state.NotableMemory {
+	if slices.Max(row.Peaks) < state.MinTrackedMemory {
 		row.Peaks = nil
 	}
 	d.Put(&row)
@@ -63,7 +63,7 @@ func ExpectedMemory(target state.TargetHistory) int64 {
 	if len(peaks) >= minPeaksForOutlier {
 		peaks = peaks[:len(peaks)-1]
 	}
-	if high := peaks[len(peaks)-1]; high >= state.NotableMemory {
+	if high := peaks[len(peaks)-1]; high >= state.MinTrackedMemory {
 		return high
 	}
 	return 0
@@ -91,7 +91,7 @@ func inheritedEstimate(e *state.Execution, target state.TargetHistory) int64 {
 
 // memoryWaitReason returns the reason why an execution waits because of estimated memory use, and a
 // predicate that matches the holds it waits for. The reason is "" if it does not wait for memory.
-func (y *Why) memoryWaitReason(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
+func (y *Explainer) memoryWaitReason(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
 	m, eligible := y.demand(e), eligibleSessions(y.view, e)
 	if len(eligible) == 0 || slices.ContainsFunc(eligible, func(s *state.Session) bool { return y.hasRoom(s, e) }) {
 		return "", nil
@@ -113,9 +113,9 @@ func (y *Why) memoryWaitReason(e *state.Execution) (reason string, matchHold fun
 	case len(largeEnough) == 1 && len(eligible) > 1:
 		reason += ", and only " + largeEnough[0].NodeName + " has that much"
 	}
-	remedy := fmt.Sprintf(". After %d seconds in the queue, it starts if that memory is actually free", measuredAfter/1000)
+	hint := fmt.Sprintf(". After %d seconds in the queue, it starts if that memory is actually free", measuredAdmissionDelay/1000)
 	if estimated {
-		remedy += fmt.Sprintf(". If it needs less now, run 'coflux costs forget %s/%s'", e.Module, e.Target)
+		hint += fmt.Sprintf(". If it needs less now, run 'coflux costs forget %s/%s'", e.Module, e.Target)
 	}
 	var parts []string
 	for _, s := range largeEnough[:min(3, len(largeEnough))] {
@@ -128,12 +128,12 @@ func (y *Why) memoryWaitReason(e *state.Execution) (reason string, matchHold fun
 	if omitted := len(largeEnough) - len(parts); omitted > 0 {
 		parts = append(parts, fmt.Sprintf("too much on %d more node(s)", omitted))
 	}
-	return reason + ". Other executions are expected to use " + strings.Join(parts, ", ") + sameNodeSuffix(e.Requires) + remedy, func(h *state.Hold) bool {
+	return reason + ". Other executions are expected to use " + strings.Join(parts, ", ") + sameNodeSuffix(e.Requires) + hint, func(h *state.Hold) bool {
 		return h.Memory() > 0 && slices.ContainsFunc(largeEnough, func(s *state.Session) bool { return s.ID == h.Session })
 	}
 }
 
-func (y *Why) demand(e *state.Execution) demand {
+func (y *Explainer) demand(e *state.Execution) demand {
 	return newDemand(y.view, e, y.view.TargetHistory(e.Workspace, e.Module, e.Target), y.view.Time())
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 // This file determines whether a session has room for the memory that an execution is expected to
-// use. Both placement and Why use it (RULES.md 10).
+// use. Both placement and the wait explanations use it (RULES.md 10).
 
 const (
 	// overdueAfter is how long, in milliseconds, other executions may keep taking the memory that
@@ -31,11 +31,11 @@ type demand struct {
 type demandKind struct {
 	expected int64 // bytes, on nodes where the target declares no requirement
 	awaited  bool  // another execution may be waiting for it
-	delayed  bool  // it has been queued for measuredAfter
+	delayed  bool  // it has been queued for measuredAdmissionDelay
 }
 
 func newDemand(v *state.View, e *state.Execution, target state.TargetHistory, now int64) demand {
-	m := demand{e, demandKind{max(inheritedEstimate(e, target), ExpectedMemory(target)), e.Tier != state.TierRoot || e.Attempt > 1, now-waitingSince(e) >= measuredAfter}}
+	m := demand{e, demandKind{max(inheritedEstimate(e, target), ExpectedMemory(target)), e.Tier != state.TierRoot || e.Attempt > 1, now-waitingSince(e) >= measuredAdmissionDelay}}
 	if !m.awaited && e.CacheKey != "" {
 		for range v.Linked(e.ID()) {
 			m.awaited = true
@@ -104,7 +104,7 @@ type memoryForecast struct {
 // if executions that depend on the queue hold another resource that the execution needs.
 func (r *capacity) forecasts(m demand) (result []memoryForecast) {
 	for _, s := range eligibleSessions(r.view, m.Execution) {
-		needs, stuck := needsOf(s, m.Class()), Allocations{}
+		needs, blockedAllocations := needsOf(s, m.Class()), Allocations{}
 		forecast := memoryForecast{session: s, eventual: allocatableMemory(s)}
 		forecast.required, _ = m.bytesFor(needs)
 		for _, h := range r.holds(s.ID) {
@@ -116,12 +116,12 @@ func (r *capacity) forecasts(m demand) (result []memoryForecast) {
 				}
 			case m.awaited:
 				forecast.eventual -= h.Memory()
-				stuck.add(h)
+				blockedAllocations.add(h)
 			default:
 				forecast.contended = forecast.contended || h.Memory() > allocatableMemory(s)/10
 			}
 		}
-		if _, ok := stuck.findGrant(s, needs); ok {
+		if _, ok := blockedAllocations.findGrant(s, needs); ok {
 			result = append(result, forecast)
 		}
 	}

@@ -11,9 +11,9 @@ import (
 
 // These durations are in milliseconds.
 const (
-	// measuredAfter is how long an execution is queued before measurements can admit it. It is also
+	// measuredAdmissionDelay is how long an execution is queued before measurements can admit it. It is also
 	// how long a started execution has to reach its estimate.
-	measuredAfter = 30_000
+	measuredAdmissionDelay = 30_000
 	// remeasureInterval is how often placement checks whether that time has passed.
 	remeasureInterval = 2_000
 )
@@ -37,7 +37,7 @@ func (b *batch) correctHolds() {
 		if !usage.Waiting {
 			corrected.ExpectedMemory = max(h.ExpectedMemory, newDemand(v, e, v.TargetHistory(e.Workspace, e.Module, e.Target), b.Now).expected)
 		}
-		if max(corrected.ExpectedMemory-h.ExpectedMemory, h.ExpectedMemory-corrected.ExpectedMemory) < state.NotableMemory/4 {
+		if max(corrected.ExpectedMemory-h.ExpectedMemory, h.ExpectedMemory-corrected.ExpectedMemory) < state.MinTrackedMemory/4 {
 			continue
 		}
 		if b.scratch.Bytes() >= 2*state.BatchBytes || b.try(func(d *decision) error { d.Put(&corrected); return nil }) != nil {
@@ -69,7 +69,7 @@ func (p *placer) fitsMeasured(c *candidate, m demand) bool {
 		id, _ := state.ParseExecutionID(h.Execution)
 		e := p.view.Execution(id)
 		usage, measured := c.soft.Memory[h.Execution]
-		starting := e == nil || !measured || p.now-e.AssignedAt < measuredAfter
+		starting := e == nil || !measured || p.now-e.AssignedAt < measuredAdmissionDelay
 		if starting || h.ExpectedMemory == 0 { // declared memory is always reserved
 			free -= max(0, h.Memory()-usage.Bytes)
 		}

@@ -57,7 +57,7 @@ func TestMeasuredMemoryAdmitsDelayedCalls(t *testing.T) {
 	if reason := r.placementOf(ids[1]); r.last.RecheckAt == 0 || !strings.Contains(reason, "After 30 seconds") || !strings.Contains(reason, "'coflux costs forget m/task'") {
 		t.Errorf("RecheckAt = %d, wait reason: %s", r.last.RecheckAt, reason)
 	}
-	r.now += measuredAfter
+	r.now += measuredAdmissionDelay
 	r.reportMemory(nil)
 	wantStarted(1, "with an agent that does not measure")
 	r.reportMemory(map[string]MemoryUsage{ids[0]: {Bytes: gib}, "without an estimate": {Bytes: 2 * gib}})
@@ -66,7 +66,7 @@ func TestMeasuredMemoryAdmitsDelayedCalls(t *testing.T) {
 	wantStarted(2, "once the memory is free")
 	r.reportMemory(map[string]MemoryUsage{ids[0]: {Bytes: gib}, ids[1]: {}})
 	wantStarted(2, "while the second is starting")
-	r.now += measuredAfter
+	r.now += measuredAdmissionDelay
 	r.step()
 	wantStarted(3, "when the second call's usage has stayed low")
 }
@@ -92,7 +92,7 @@ func TestOneCallMayCorrectTheEstimate(t *testing.T) {
 		r.finishWithMemory(next(), 7*gib)
 		r.finishWithMemory(next(), c.lowest)
 		ids := []string{next(), next()}
-		r.now += measuredAfter
+		r.now += measuredAdmissionDelay
 		r.reportMemory(map[string]MemoryUsage{service: {Bytes: c.service}, root: {Waiting: true}})
 		if got := r.assignedIndexes(ids); len(got) != c.started {
 			t.Errorf("%s: %d have started, want %d", name, len(got), c.started)
@@ -112,7 +112,7 @@ func (r *rig) declareFiles(session, files string) {
 func TestEstimateIsReset(t *testing.T) {
 	t.Parallel()
 	for name, reset := range map[string]func(*rig){
-		"on request": func(r *rig) { r.ok(&ForgetMemory{Workspace: r.workspace(), Module: "m", Target: "task"}) },
+		"on request": func(r *rig) { r.ok(&ResetMemoryEstimate{Workspace: r.workspace(), Module: "m", Target: "task"}) },
 		"by a deploy": func(r *rig) {
 			deploy := deployment(r.workspace(), "a", 0)
 			deploy.Replace = true
@@ -137,7 +137,7 @@ func TestEstimateIsReset(t *testing.T) {
 		}
 	}
 	r := newRig(t)
-	r.refused(CodeNotFound, &ForgetMemory{Workspace: r.workspace(), Module: "m", Target: "typo"})
+	r.refused(CodeNotFound, &ResetMemoryEstimate{Workspace: r.workspace(), Module: "m", Target: "typo"})
 }
 
 func TestOnlyNewCodeAffectsTheEstimate(t *testing.T) {

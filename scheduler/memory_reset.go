@@ -9,16 +9,16 @@ import (
 
 // A memory estimate is discarded when the code changes, and on request (RULES.md 10).
 
-// ForgetMemory discards the memory estimate of a task or workflow, including the estimates of its
+// ResetMemoryEstimate discards the memory estimate of a task or workflow, including the estimates of its
 // queued retries.
-type ForgetMemory struct {
+type ResetMemoryEstimate struct {
 	RequestID      string
 	Workspace      string
 	Module, Target string
 }
 
-func (r *ForgetMemory) decide(d *decision) (Answer, error) {
-	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
+func (r *ResetMemoryEstimate) decide(d *decision) (Answer, error) {
+	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
 		return Answer{WorkspaceID: previous}, err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
@@ -31,7 +31,7 @@ func (r *ForgetMemory) decide(d *decision) (Answer, error) {
 		return Answer{}, e
 	}
 	d.resetEstimate(row, "")
-	d.storeAnswer(r.RequestID, r.Workspace)
+	d.storeResponse(r.RequestID, r.Workspace)
 	return Answer{WorkspaceID: r.Workspace}, nil
 }
 

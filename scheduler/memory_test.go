@@ -100,7 +100,7 @@ func TestSmallTasksAreNotTracked(t *testing.T) {
 	r.openMachine("S1", 8, nil)
 	_, next := r.startCaller()
 	for range 3 {
-		r.finishWithMemory(next(), state.NotableMemory-1)
+		r.finishWithMemory(next(), state.MinTrackedMemory-1)
 	}
 	e := r.execution(next())
 	if v := r.store.View(); v.Hold(e) != nil || v.TargetHistory(e.Workspace, "m", "task").Peaks != nil {

@@ -54,11 +54,11 @@ type PackedRun struct {
 	// Digest is the digest of the run's rows, as returned by state.EncodeRun.
 	Digest uint64
 	// Kept holds the run's cached values, which later calls may reuse.
-	Kept []KeptValue
+	Kept []PackedCacheEntry
 }
 
-// KeptValue is a cached value: the value of an execution with a cache key.
-type KeptValue struct {
+// PackedCacheEntry is a cached value: the value of an execution with a cache key.
+type PackedCacheEntry struct {
 	Workspace, Key, Execution string
 	CreatedAt, CompletedAt    int64
 	Value                     state.Value
@@ -159,7 +159,7 @@ func Packable(v *state.View, run string, before int64, batchRuns map[string]bool
 	}
 	for in := range v.RunInputs(run) {
 		switch {
-		case in.Response == nil && Awaited(v, in.ID()), in.Response != nil && in.Response.CreatedAt > before:
+		case in.Response == nil && IsAwaited(v, in.ID()), in.Response != nil && in.Response.CreatedAt > before:
 			return false
 		}
 		for range v.Waiters(state.KindInput, in.ID().String()) {
@@ -207,7 +207,7 @@ func (d *decision) sweepErase(s *state.Sweep, limit int) (used int, done bool) {
 
 // cacheValue makes a value available under its cache key, unless the key already has a value that
 // was created and completed later. It replaces values that were created and completed earlier.
-func (d *decision) cacheValue(k *KeptValue) {
+func (d *decision) cacheValue(k *PackedCacheEntry) {
 	var older []*state.CachedValue
 	for old := range d.CachedValues(k.Workspace, k.Key) {
 		switch {
@@ -228,7 +228,7 @@ func (d *decision) cacheValue(k *KeptValue) {
 func (d *decision) findCachedValue(e *state.Execution, key string, maxAge *int64) (newest *state.CachedValue) {
 	for w := range d.Lineage(e.Workspace) {
 		for k := range d.CachedValues(w.ID, key) {
-			if maxAge != nil && (*maxAge == 0 || d.now-k.CompletedAt > *maxAge) || d.unreadable(k) {
+			if maxAge != nil && (*maxAge == 0 || d.now-k.CompletedAt > *maxAge) || d.refersToRemovedStream(k) {
 				continue
 			}
 			if newest == nil || k.CreatedAt > newest.CreatedAt {
@@ -242,9 +242,9 @@ func (d *decision) findCachedValue(e *state.Execution, key string, maxAge *int64
 
 var streamValuePattern = regexp.MustCompile(`"type"\s*:\s*"stream"`)
 
-// unreadable reports whether a cached value refers to a stream whose items were removed with their
+// refersToRemovedStream reports whether a cached value refers to a stream whose items were removed with their
 // run.
-func (d *decision) unreadable(k *state.CachedValue) bool {
+func (d *decision) refersToRemovedStream(k *state.CachedValue) bool {
 	if !streamValuePattern.Match(k.Value.Data) {
 		return false
 	}
@@ -253,13 +253,13 @@ func (d *decision) unreadable(k *state.CachedValue) bool {
 	return d.Run(run) == nil && (pack == nil || !pack.Has(run))
 }
 
-// ForgetRuns permanently removes packed runs under the retention policy. Their IDs are not reused.
-type ForgetRuns struct {
+// DeletePackedRuns permanently removes packed runs under the retention policy. Their IDs are not reused.
+type DeletePackedRuns struct {
 	Pack string
 	Runs []string
 }
 
-func (r *ForgetRuns) decide(d *decision) (Answer, error) {
+func (r *DeletePackedRuns) decide(d *decision) (Answer, error) {
 	old := d.Pack(r.Pack)
 	if old == nil {
 		return Answer{}, nil // a duplicate

@@ -183,8 +183,8 @@ func TestPackedValuesServeCacheHits(t *testing.T) {
 	r.ok(reportValue("S1", first, "7"))
 	r.ok(reportValue("S1", source, "8"))
 	pack, e := r.packRequest("P1", state.ExtractRunID(source)), r.execution(first)
-	cachedValue := KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: first, CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: *e.Result.Value}
-	pack.Runs[0].Kept = []KeptValue{cachedValue}
+	cachedValue := PackedCacheEntry{Workspace: e.Workspace, Key: e.CacheKey, Execution: first, CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: *e.Result.Value}
+	pack.Runs[0].Kept = []PackedCacheEntry{cachedValue}
 	r.ok(pack)
 	r.now += 1000
 	hit := r.cachedCall(root, 1, cached, "1")
@@ -218,12 +218,12 @@ func TestCachedStreamsRequireTheirRun(t *testing.T) {
 	r.ok(reportValue("S1", first, `{"type": "stream", "id": "R:2_0"}`))
 	r.ok(reportValue("S1", source, "8"))
 	pack, e := r.packRequest("P1", state.ExtractRunID(source)), r.execution(first)
-	pack.Runs[0].Kept = []KeptValue{{Workspace: e.Workspace, Key: e.CacheKey, Execution: first, CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: *e.Result.Value}}
+	pack.Runs[0].Kept = []PackedCacheEntry{{Workspace: e.Workspace, Key: e.CacheKey, Execution: first, CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: *e.Result.Value}}
 	r.ok(pack)
 	if hit := r.cachedCall(root, 1, cached, "1"); r.result(hit) != "cached" {
 		t.Errorf("an archived stream was not reused: %s", r.result(hit))
 	}
-	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{state.ExtractRunID(source)}})
+	r.ok(&DeletePackedRuns{Pack: "P1", Runs: []string{state.ExtractRunID(source)}})
 	if miss := r.cachedCall(root, 2, cached, "1"); r.result(miss) != "none" {
 		t.Errorf("a stream whose items were removed was reused: %s", r.links(miss)[0])
 	}
@@ -233,10 +233,10 @@ func TestOnlyUsableCachedValuesAreRetained(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	w := r.workspace()
-	keep := func(name string, created, completed int64) {
+	cacheValue := func(name string, created, completed int64) {
 		scratch := r.store.Scratch()
 		if err := (&batch{scratch: scratch, Input: Input{Now: r.now}}).try(func(d *decision) error {
-			d.cacheValue(&KeptValue{Workspace: w, Key: "k", Execution: name, CreatedAt: created, CompletedAt: completed})
+			d.cacheValue(&PackedCacheEntry{Workspace: w, Key: "k", Execution: name, CreatedAt: created, CompletedAt: completed})
 			return nil
 		}); err != nil {
 			t.Fatal(err)
@@ -262,7 +262,7 @@ func TestOnlyUsableCachedValuesAreRetained(t *testing.T) {
 		{100, 100, "8"},   // identical to the previous value
 		{101, 90, "10 8"}, //
 	} {
-		keep(fmt.Sprint(i), step.created, step.completed)
+		cacheValue(fmt.Sprint(i), step.created, step.completed)
 		var names []string
 		for k := range r.store.View().CachedValues(w, "k") {
 			names = append(names, k.Execution)
@@ -284,8 +284,8 @@ func TestRemovedRunsAndMergedPacks(t *testing.T) {
 	}
 	r.ok(r.packRequest("P1", runs[0], runs[1]))
 	r.ok(r.packRequest("P2", runs[2], runs[3]))
-	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{runs[0], "Rnone", runs[2]}})
-	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{runs[0]}})
+	r.ok(&DeletePackedRuns{Pack: "P1", Runs: []string{runs[0], "Rnone", runs[2]}})
+	r.ok(&DeletePackedRuns{Pack: "P1", Runs: []string{runs[0]}})
 	p := r.store.View().Pack("P1")
 	if p.Has(runs[0]) || !p.HasRemoved(runs[0]) || !p.Has(runs[1]) || p.HasRemoved("Rnone") {
 		t.Errorf("%+v", p)
@@ -301,7 +301,7 @@ func TestRemovedRunsAndMergedPacks(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" || r.packOf(runs[0]) != "P3" || r.packOf(runs[3]) != "P3" {
 		t.Errorf("%s; %s", diff, r.packOf(runs[0]))
 	}
-	r.ok(&ForgetRuns{Pack: "P3", Runs: runs})
+	r.ok(&DeletePackedRuns{Pack: "P3", Runs: runs})
 	if p := r.store.View().Pack("P3"); p.BlobKey != "" || len(p.RemovedRuns()) != 4 || p.Count() != 0 {
 		t.Errorf("%+v", p)
 	}
@@ -317,7 +317,7 @@ func TestDuplicateSubmissionFindsPackedRun(t *testing.T) {
 	r.ok(reportValue("S1", root, "1"))
 	r.ok(r.packRequest("P1", state.ExtractRunID(root)))
 	r.refused(CodePacked, q)
-	r.ok(&ForgetRuns{Pack: "P1", Runs: []string{state.ExtractRunID(root)}})
+	r.ok(&DeletePackedRuns{Pack: "P1", Runs: []string{state.ExtractRunID(root)}})
 	if resp := r.ok(q); resp.RunID != state.ExtractRunID(root) {
 		t.Errorf("a removed run was resubmitted as %s", resp.RunID)
 	}

@@ -90,13 +90,13 @@ func TestDelayedExecutionIsQueuedByDueTime(t *testing.T) {
 	r.occupy("S1", 8, 1)
 	delayed := call("S1", root, 1)
 	delayed.Delay = 10
-	late := r.ok(delayed).ExecutionID
+	delayedID := r.ok(delayed).ExecutionID
 	r.now += 5
-	early := r.ok(call("S1", root, 2)).ExecutionID
+	immediateID := r.ok(call("S1", root, 2)).ExecutionID
 	r.now += 10
 	r.occupy("S1", 6, 1)
 	r.step()
-	if diff := cmp.Diff([]string{"S1 " + early, "S1 " + late}, r.assigned()); diff != "" {
+	if diff := cmp.Diff([]string{"S1 " + immediateID, "S1 " + delayedID}, r.assigned()); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -107,8 +107,8 @@ func TestRootCapDoesNotApplyToDescendants(t *testing.T) {
 	root := r.startRoot()
 	w := r.execution(root).Workspace
 	r.occupy("S1", 0, RootsPerSlot*8)
-	held := r.ok(submitRun(w, r.now)).ExecutionID
-	if e := r.execution(held); e.Session != "" {
+	cappedRoot := r.ok(submitRun(w, r.now)).ExecutionID
+	if e := r.execution(cappedRoot); e.Session != "" {
 		t.Error("a root was placed above the cap")
 	}
 	child := r.ok(call("S1", root, 1)).ExecutionID
@@ -118,7 +118,7 @@ func TestRootCapDoesNotApplyToDescendants(t *testing.T) {
 	r.now++
 	r.occupy("S1", 0, RootsPerSlot*8-1)
 	second := r.ok(submitRun(w, r.now)).ExecutionID
-	if diff := cmp.Diff([]string{"S1 " + held}, r.assigned()); diff != "" {
+	if diff := cmp.Diff([]string{"S1 " + cappedRoot}, r.assigned()); diff != "" {
 		t.Error(diff)
 	}
 	r.occupy("S1", 0, RootsPerSlot*8)
@@ -246,9 +246,9 @@ func TestPlacementDoesNotReadTheBacklog(t *testing.T) { // not parallel: it coun
 			}
 		})
 	}
-	few, many := allocsPerStep(100), allocsPerStep(5_000)
-	if many > 2*few {
-		t.Errorf("placing one of 5,000 takes %.0f allocations, one of 100 takes %.0f", many, few)
+	smallBacklogAllocs, largeBacklogAllocs := allocsPerStep(100), allocsPerStep(5_000)
+	if largeBacklogAllocs > 2*smallBacklogAllocs {
+		t.Errorf("placing one of 5,000 takes %.0f allocations, one of 100 takes %.0f", largeBacklogAllocs, smallBacklogAllocs)
 	}
 }
 
@@ -346,11 +346,11 @@ func TestManyCallsDoNotStarveNewRun(t *testing.T) {
 		}
 		q := submitRun(r.execution(root).Workspace, r.now)
 		q.Priority = &priority
-		small := r.ok(q).ExecutionID
+		newRoot := r.ok(q).ExecutionID
 		soft.Running = 7
 		r.soft.Sessions["S1"] = soft
 		steps := 0
-		for ; r.execution(small).Queued(); steps++ {
+		for ; r.execution(newRoot).Queued(); steps++ {
 			r.step()
 			r.now += 10_000
 		}

@@ -185,7 +185,7 @@ func (l *Limits) countWaiting(workspace, name string) (n int) {
 
 // describeStarts describes when the next execution that waits for a rate limit will start, and when
 // the last one will if nothing else delays them.
-func (y *Why) describeStarts(workspace, name string) string {
+func (y *Explainer) describeStarts(workspace, name string) string {
 	key := limitKey{workspace, name}
 	if text, cached := y.startEstimates[key]; cached {
 		return text

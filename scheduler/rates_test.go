@@ -52,9 +52,9 @@ func TestRateLimitSlidingWindow(t *testing.T) {
 		}
 		s, times = withStart(s, r, now), append(times, now)
 	}
-	many := &state.Rate{Count: 10_000, Period: 1000}
+	highRate := &state.Rate{Count: 10_000, Period: 1000}
 	for n := range int64(10_000) {
-		s = withStart(s, many, now+n/10)
+		s = withStart(s, highRate, now+n/10)
 	}
 	if len(s.Counts) > bucketsPerPeriod+1 {
 		t.Errorf("the row has %d entries", len(s.Counts))
@@ -69,7 +69,7 @@ func TestRates(t *testing.T) {
 		limits    []state.DeclaredLimit
 		arguments []int
 		want      []int // immediately
-		later     []int // after a minute
+		wantLater []int // after a minute
 	}{
 		"per target":               {[]state.DeclaredLimit{rateLimit("api", 2, 60_000)}, []int{1, 2, 3, 4, 5}, []int{0, 1}, []int{0, 1, 2, 3}},
 		"per argument":             {[]state.DeclaredLimit{customer}, []int{1, 1, 2, 1, 3}, []int{0, 2, 4}, []int{0, 1, 2, 4}},
@@ -100,7 +100,7 @@ func TestRates(t *testing.T) {
 			}
 			r.now = startedAt + 61_000
 			r.step()
-			if diff := cmp.Diff(c.later, r.assignedIndexes(ids)); diff != "" {
+			if diff := cmp.Diff(c.wantLater, r.assignedIndexes(ids)); diff != "" {
 				t.Error("after a minute:", diff)
 			}
 		})

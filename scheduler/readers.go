@@ -111,10 +111,10 @@ func (h *streamTracer) mayRefer(v *state.Value) bool {
 	if v == nil {
 		return false
 	}
-	exact, err := base64.StdEncoding.DecodeString(v.Pickle)
+	pickled, err := base64.StdEncoding.DecodeString(v.Pickle)
 	return err != nil || v.BlobKey != "" || v.Sealed != nil ||
-		slices.ContainsFunc(v.References, func(r state.Reference) bool { return r.Format == state.FormatExact || h.results[r.ID] }) ||
-		slices.ContainsFunc(h.names, func(name []byte) bool { return bytes.Contains(v.Data, name) || bytes.Contains(exact, name) })
+		slices.ContainsFunc(v.References, func(r state.Reference) bool { return r.Format == state.FormatValuePickle || h.results[r.ID] }) ||
+		slices.ContainsFunc(h.names, func(name []byte) bool { return bytes.Contains(v.Data, name) || bytes.Contains(pickled, name) })
 }
 
 // writesStreams reports whether an execution has streams that have not ended.
@@ -127,8 +127,8 @@ func writesStreams(v *state.View, e *state.Execution) bool {
 	return false
 }
 
-// WritingRuns returns the runs with executions that have returned but are still writing streams.
-func WritingRuns(v *state.View) map[string]bool {
+// StreamingRuns returns the runs with executions that have returned but are still writing streams.
+func StreamingRuns(v *state.View) map[string]bool {
 	runs := map[string]bool{}
 	for s := range v.Sessions() {
 		for e := range v.Leased(s.ID) {

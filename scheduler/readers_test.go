@@ -7,7 +7,7 @@ import (
 )
 
 // A writer ends when its stream can have no more readers.
-func TestReadersOf(t *testing.T) {
+func TestPotentialReaders(t *testing.T) {
 	t.Parallel()
 	const other = `{"type":"stream","id":"Rother:2_0"}`
 	for name, test := range map[string]struct {

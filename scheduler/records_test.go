@@ -46,39 +46,39 @@ func TestPutSetting(t *testing.T) {
 	}
 }
 
-func TestSeeMember(t *testing.T) {
+func TestRecordMember(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.ok(&SeeMember{ID: "N1", Name: "a"})
+	r.ok(&RecordMember{ID: "N1", Name: "a"})
 	r.now++
-	r.ok(&SeeMember{ID: "N1", Name: "b"})
+	r.ok(&RecordMember{ID: "N1", Name: "b"})
 	if m := r.store.View().Member("N1"); m.Name != "b" || m.JoinedAt != start {
 		t.Errorf("member is %+v", m)
 	}
 	_, before := r.store.Digest()
-	r.ok(&SeeMember{ID: "N1", Name: "b"})
+	r.ok(&RecordMember{ID: "N1", Name: "b"})
 	if _, after := r.store.Digest(); after != before {
 		t.Error("a no-op request changed the state")
 	}
 }
 
-// A member is away from the first report of its absence until it returns.
-func TestMemberIsAway(t *testing.T) {
+// A member is marked unreachable from the first such report until it is reachable again.
+func TestMemberIsUnreachable(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	r.ok(&SeeMember{ID: "N1", Name: "a"})
-	awaySince := func() int64 { return r.store.View().Member("N1").UnreachableSince }
+	r.ok(&RecordMember{ID: "N1", Name: "a"})
+	unreachableSince := func() int64 { return r.store.View().Member("N1").UnreachableSince }
 	r.now++
-	r.ok(&SeeMember{ID: "N1", Name: "a", Away: true})
+	r.ok(&RecordMember{ID: "N1", Name: "a", Away: true})
 	first := r.now
 	r.now++
-	r.ok(&SeeMember{ID: "N1", Name: "a", Away: true})
-	if awaySince() != first {
-		t.Errorf("away since %d, want %d", awaySince(), first)
+	r.ok(&RecordMember{ID: "N1", Name: "a", Away: true})
+	if unreachableSince() != first {
+		t.Errorf("unreachable since %d, want %d", unreachableSince(), first)
 	}
-	r.ok(&SeeMember{ID: "N1", Name: "a"})
-	if awaySince() != 0 {
-		t.Errorf("the member is back, but still marked away since %d", awaySince())
+	r.ok(&RecordMember{ID: "N1", Name: "a"})
+	if unreachableSince() != 0 {
+		t.Errorf("the member has reconnected, but is still marked unreachable since %d", unreachableSince())
 	}
 }
 
@@ -87,7 +87,7 @@ func TestRetireMember(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.refused(CodeNotFound, &RetireMember{ID: "N1"})
-	r.ok(&SeeMember{ID: "N1", Name: "a"})
+	r.ok(&RecordMember{ID: "N1", Name: "a"})
 	r.workspace()
 	r.ok(&OpenSession{Session: "S9", Project: "p", Workspace: "w", Node: "N1", NodeName: "a", Boot: "b", Slots: 1})
 	sessionState := func() state.SessionState {
@@ -115,7 +115,7 @@ func TestKeepMember(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.refused(CodeNotFound, &KeepMember{ID: "N1"})
-	r.ok(&SeeMember{ID: "N1", Name: "a"})
+	r.ok(&RecordMember{ID: "N1", Name: "a"})
 	r.ok(&RetireMember{ID: "N1", Destroyed: true})
 	r.ok(&KeepMember{ID: "N1"})
 	r.ok(&RemoveMember{ID: "N1", Retired: true})
@@ -131,7 +131,7 @@ func TestRemoveMember(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.refused(CodeNotFound, &RemoveMember{ID: "N1"})
-	r.ok(&SeeMember{ID: "N1", Name: "a"})
+	r.ok(&RecordMember{ID: "N1", Name: "a"})
 	r.ok(&RemoveMember{ID: "N1"})
 	if m := r.store.View().Member("N1"); !m.Removed || m.Name != "a" || m.JoinedAt != start {
 		t.Errorf("member is %+v", m)
@@ -141,5 +141,5 @@ func TestRemoveMember(t *testing.T) {
 	if _, after := r.store.Digest(); after != before {
 		t.Error("a no-op request changed the state")
 	}
-	r.refused(CodeFenced, &SeeMember{ID: "N1", Name: "a"})
+	r.refused(CodeFenced, &RecordMember{ID: "N1", Name: "a"})
 }

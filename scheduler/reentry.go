@@ -26,7 +26,7 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 		return nil, nil
 	}
 	first := d.Execution(state.ExecutionID{Run: parent.Run, Step: parent.Step, Attempt: cmp.Or(parent.ReplayFrom, parent.Attempt)})
-	keep := first.KeepFailures || d.Run(parent.Run).Strict && !first.ForgetFailures
+	keepFailures := first.KeepFailures || d.Run(parent.Run).Strict && !first.ForgetFailures
 	if inner != call && !d.Run(parent.Run).Strict && !d.Run(inner.Run).Strict && inner.Result != nil && inner.Result.Type != state.ResultValue {
 		if name, err := d.outdatedVariable(inner); err != nil {
 			d.record(parent, &Observed{Warning: step.Target + " cannot resume, because state " + name + " has changed since it was read. " +
@@ -36,7 +36,7 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	}
 	switch {
 	case !compensated(&d.View, inner):
-	case keep:
+	case keepFailures:
 		d.record(parent, &Observed{Warning: step.Target + " made calls after the failure that ended it, and that failure is kept, so it will fail again. " +
 			"'coflux runs rerun --keep-failures=false' restarts it from scratch."})
 	default:
@@ -51,13 +51,13 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	d.Put(&step)
 	next := d.newAttemptForCaller(parent, &step, call)
 	if inner == call {
-		next.KeepFailures, next.ForgetFailures = keep, first.ForgetFailures
+		next.KeepFailures, next.ForgetFailures = keepFailures, first.ForgetFailures
 		d.queue(next, step.Delay)
 		return next, nil
 	}
 	if outcome := Outcome(&d.View, inner.ID()); outcome != nil && outcome.Type != state.ResultValue { // otherwise a user has already rerun it
 		inner = d.newAttemptForCaller(parent, d.Step(inner.ID().StepID()), inner)
-		inner.KeepFailures, inner.ForgetFailures = keep, first.ForgetFailures
+		inner.KeepFailures, inner.ForgetFailures = keepFailures, first.ForgetFailures
 		d.queue(inner, step.Delay)
 	}
 	next.Wait = state.WaitNone
@@ -106,13 +106,13 @@ func compensated(v *state.View, e *state.Execution) bool {
 		if o.Kind != state.ObservedFailure || r.skipped[o.ID] || !r.unsuccessful(o.Key) {
 			continue
 		}
-		later := r.calls[r.callsBefore(o.at):]
-		for _, c := range later {
+		laterCalls := r.calls[r.callsBefore(o.at):]
+		for _, c := range laterCalls {
 			if r.outcome(v.LatestAttempt(c.ID()).ID().String()) != state.ResultValue {
 				return false
 			}
 		}
-		return len(later) > 0
+		return len(laterCalls) > 0
 	}
 	return false
 }

@@ -265,13 +265,13 @@ func (r *RepairStep) applyTo(s *state.Step) *state.Repair {
 	repair := &state.Repair{Note: r.Note, ResultProvided: r.Result != nil}
 	s.Arguments = slices.Clone(s.Arguments)
 	for _, a := range r.Arguments {
-		former := state.Argument{Index: a.Index}
+		oldArgument := state.Argument{Index: a.Index}
 		if a.Index < len(s.Arguments) {
-			former.Value, s.Arguments[a.Index] = s.Arguments[a.Index], a.Value
+			oldArgument.Value, s.Arguments[a.Index] = s.Arguments[a.Index], a.Value
 		} else {
 			s.Arguments = append(s.Arguments, a.Value)
 		}
-		repair.OldArguments = append(repair.OldArguments, former)
+		repair.OldArguments = append(repair.OldArguments, oldArgument)
 		s.Edited, s.Cache, s.CacheKey, s.DeferKey = true, nil, "", "" // the keys were derived from the old arguments
 	}
 	return repair

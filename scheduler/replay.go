@@ -176,9 +176,9 @@ func (d *decision) record(e *state.Execution, o *Observed) {
 		d.Put(&run)
 	}
 	if text := strings.ToValidUTF8(o.Warning[:min(len(o.Warning), maxWarningLen)], ""); text != "" && len(e.Warnings) < maxWarnings && !slices.Contains(e.Warnings, text) {
-		warned := *e
-		warned.Warnings = append(slices.Clip(e.Warnings), text)
-		d.Put(&warned)
+		updated := *e
+		updated.Warnings = append(slices.Clip(e.Warnings), text)
+		d.Put(&updated)
 	}
 }
 
@@ -205,7 +205,7 @@ type Call struct {
 func (r *ReadCalls) session() *string { return &r.Session }
 
 func (r *ReadCalls) decide(d *decision) (Answer, error) {
-	e, err := d.live(r.Session, r.Execution)
+	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
 		return Answer{}, err
 	}

@@ -37,7 +37,7 @@ var kinds = []struct {
 	{10, "put_setting", func() Request { return &PutSetting{} }},               // settings.go
 	{11, "register_group", func() Request { return &RegisterGroup{} }},         // steps.go
 	{12, "add_dependency", func() Request { return &AddDependency{} }},         // steps.go
-	{13, "see_member", func() Request { return &SeeMember{} }},                 // members.go
+	{13, "see_member", func() Request { return &RecordMember{} }},              // members.go
 	{14, "rerun_step", func() Request { return &RerunStep{} }},                 // rerun.go
 	{15, "remove_member", func() Request { return &RemoveMember{} }},           // members.go
 	{16, "update_workspace", func() Request { return &UpdateWorkspace{} }},     // workspaces.go
@@ -53,11 +53,11 @@ var kinds = []struct {
 	{26, "pack_runs", func() Request { return &PackRuns{} }},                   // packs.go
 	{27, "unpack_runs", func() Request { return &UnpackRuns{} }},               // unpack.go
 	{28, "erase_leftovers", func() Request { return &EraseLeftovers{} }},       // unpack.go
-	{29, "forget_runs", func() Request { return &ForgetRuns{} }},               // packs.go
+	{29, "forget_runs", func() Request { return &DeletePackedRuns{} }},         // packs.go
 	{30, "merge_packs", func() Request { return &MergePacks{} }},               // packs.go
 	{31, "persist_asset", func() Request { return &PersistAsset{} }},           // assets.go
 	{32, "use_asset", func() Request { return &UseAsset{} }},                   // assets.go
-	{33, "forget_assets", func() Request { return &ForgetAssets{} }},           // assets.go
+	{33, "forget_assets", func() Request { return &DeleteAssets{} }},           // assets.go
 	{34, "raise_schema", func() Request { return &RaiseSchema{} }},             // schema.go
 	{35, "retire_member", func() Request { return &RetireMember{} }},           // members.go
 	{36, "extend_lease", func() Request { return &ExtendLease{} }},             // leases.go
@@ -109,7 +109,7 @@ var kinds = []struct {
 	{88, "wish_mail", func() Request { return &RequestMail{} }},                // desk.go
 	{90, "repair_step", func() Request { return &RepairStep{} }},               // repair.go
 	{92, "read_calls", func() Request { return &ReadCalls{} }},                 // replay.go
-	{93, "forget_memory", func() Request { return &ForgetMemory{} }},           // memory_reset.go
+	{93, "forget_memory", func() Request { return &ResetMemoryEstimate{} }},    // memory_reset.go
 	{100, "read_variable", func() Request { return &ReadVariable{} }},          // variables_access.go
 	{101, "write_variable", func() Request { return &WriteVariable{} }},        // variables_access.go
 	{102, "set_variable", func() Request { return &SetVariable{} }},            // variables.go
@@ -139,8 +139,8 @@ func Name(r Request) string {
 
 func sameType(a, b Request) bool { return reflect.TypeOf(a) == reflect.TypeOf(b) }
 
-// Lazy reports whether a request can wait for the next log entry instead of starting one.
-func Lazy(r Request) bool {
+// IsDeferrable reports whether a request can wait for the next log entry instead of starting one.
+func IsDeferrable(r Request) bool {
 	switch r := r.(type) {
 	case *RegisterGroup, *AddDependency, *ExtendLease, *EndLease:
 		return true
@@ -207,13 +207,13 @@ type Answer struct {
 
 // Reply is the response to one request, sent after its log entry is committed.
 type Reply struct {
-	Answer Answer `codec:"a"`
-	Err    *Error `codec:"e,omitempty"`
+	Response Answer `codec:"a"`
+	Err      *Error `codec:"e,omitempty"`
 	// Index is the log index from which the decision is visible to reads.
 	Index uint64 `codec:"i"`
 }
 
-// Error is the refusal of a request. Code is stable; Message is a sentence.
+// Error is the refusal of a request. Code is stable; Message is human-readable.
 type Error struct {
 	Code    string            `codec:"c"`
 	Message string            `codec:"m"`

@@ -7,7 +7,7 @@ import (
 
 // Every request that has a session comes from an agent, except OpenSession, which a relay never
 // forwards as a request.
-func TestSessionOf(t *testing.T) {
+func TestSessionField(t *testing.T) {
 	t.Parallel()
 	for _, k := range kinds {
 		r := k.newRequest()

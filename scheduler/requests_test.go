@@ -52,7 +52,7 @@ func samples() []Request {
 		&PutSetting{Name: "voters", Value: 5, Seed: true},
 		&RegisterGroup{Session: "S", Execution: "R:1:1", ID: 3, Name: "g"},
 		&AddDependency{Session: "S", Execution: "R:1:1", On: []string{"R:2:1"}},
-		&SeeMember{ID: "N", Name: "n", Version: "v", Schema: 1, Away: true},
+		&RecordMember{ID: "N", Name: "n", Version: "v", Schema: 1, Away: true},
 		&RemoveMember{ID: "N", Retired: true},
 		&RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true, KeepFailures: new(true)},
 		&UpdateWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Rebase: true, Base: "B"},
@@ -68,14 +68,14 @@ func samples() []Request {
 		&DismissInput{RequestID: "01HF7YAT00000000000000000A", Input: "R/i1"},
 		&Suspend{Session: "S", Execution: "R:1:1", Delay: 1, ExecuteAfter: 2, Handles: []state.Reference{{Kind: "execution", ID: "R:2:1"}}, Stream: "R:2_0", Item: 3, Replays: true},
 		&PackRuns{File: PackFile{"P", "ab", 1, 2, 3, []string{"m/t"}, "cd"}, Workspace: "W", Before: 4, Evict: 5,
-			Runs: []PackedRun{{ID: "R", Digest: 6, Kept: []KeptValue{{Workspace: "W", Key: "k", Execution: "R:1:1", CreatedAt: 7, CompletedAt: 8, Value: value}}}}},
+			Runs: []PackedRun{{ID: "R", Digest: 6, Kept: []PackedCacheEntry{{Workspace: "W", Key: "k", Execution: "R:1:1", CreatedAt: 7, CompletedAt: 8, Value: value}}}}},
 		&UnpackRuns{Runs: []UnpackedRun{{Run: "R", Pack: "P", Rows: []state.Effect{{Table: state.TableRuns, Row: []byte("r"), Key: []byte{}}}, More: true, Digest: 9}}},
 		&EraseLeftovers{},
-		&ForgetRuns{Pack: "P", Runs: []string{"R"}},
+		&DeletePackedRuns{Pack: "P", Runs: []string{"R"}},
 		&MergePacks{File: PackFile{"P", "ab", 1, 2, 3, []string{"m/t"}, "cd"}, From: []MergedPack{{Pack: "Q", Runs: []string{"R"}}}},
 		&PersistAsset{Session: "S", Execution: "R:1:1", Name: "n", Count: 1, Size: 2, BlobKey: "ab", Entry: &state.AssetEntry{Path: "p", BlobKey: "cd", Size: 2, Metadata: []byte("{}")}},
 		&UseAsset{Session: "S", Execution: "R:1:1", Asset: "A1"},
-		&ForgetAssets{Assets: []string{"A1"}, Before: 3},
+		&DeleteAssets{Assets: []string{"A1"}, Before: 3},
 		&RaiseSchema{},
 		&RetireMember{ID: "N", Off: true, Destroyed: true},
 		&ExtendLease{Session: "S", Execution: "R:1:1"},
@@ -131,7 +131,7 @@ func samples() []Request {
 		&RequestMail{Run: "R", To: "a@b", Link: "l"},
 		&RepairStep{RequestID: "q", Workspace: "W", Step: "R:2", Arguments: []state.Argument{{Index: 1}}, Result: &state.Value{Data: []byte("1")}, Note: "n", Alone: true, Repeat: true, Check: true},
 		&ReadCalls{Session: "S", Execution: "R:1:2", Step: 2},
-		&ForgetMemory{RequestID: "q", Workspace: "W", Module: "m", Target: "t"},
+		&ResetMemoryEstimate{RequestID: "q", Workspace: "W", Module: "m", Target: "t"},
 		&ReadVariable{Session: "S", Execution: "R:1:1", Number: 2, Name: "last_id", Peek: true, Replays: 3},
 		&WriteVariable{Session: "S", Execution: "R:1:1", Number: 2, Name: "last_id", Value: state.Value{Data: []byte("7")}},
 		&SetVariable{RequestID: "q", Workspace: "W", Name: "last_id", Value: state.Value{Data: []byte("7")}},
@@ -269,8 +269,8 @@ func TestLazyRequests(t *testing.T) {
 	t.Parallel()
 	for _, r := range samples() {
 		name := Name(r)
-		if want := slices.Contains([]string{"register_group", "add_dependency", "extend_lease", "end_lease", "save_checkpoints"}, name); Lazy(r) != want {
-			t.Errorf("%s: lazy %v", name, Lazy(r))
+		if want := slices.Contains([]string{"register_group", "add_dependency", "extend_lease", "end_lease", "save_checkpoints"}, name); IsDeferrable(r) != want {
+			t.Errorf("%s: lazy %v", name, IsDeferrable(r))
 		}
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// An execution that needs several limits or resources at once would starve if other executions took
-// each one as soon as it was free. So when it is next in line but cannot start, the capacity that
-// it needs is withheld from the executions that rank behind it. Reservations are not stored: each
-// batch recomputes them (RULES.md 13).
+// An execution that needs several limits or resources simultaneously would starve if other
+// executions took each one as soon as it was free. So when it is next in line but cannot start, the
+// capacity that it needs is withheld from the executions that rank behind it. Reservations are not
+// stored: each batch recomputes them (RULES.md 13).
 
 // These durations are in milliseconds.
 const (

@@ -15,7 +15,7 @@ type ReportResult struct {
 func (r *ReportResult) session() *string { return &r.Session }
 
 func (r *ReportResult) decide(d *decision) (Answer, error) {
-	e, err := d.live(r.Session, r.Execution)
+	e, err := d.liveExecution(r.Session, r.Execution)
 	if e == nil {
 		return Answer{}, err
 	}
@@ -30,8 +30,8 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 		return Answer{}, nil
 	}
 	if r.FailedItems > 0 {
-		counted := *e
-		counted.FailedItems, e = r.FailedItems, &counted
+		updated := *e
+		updated.FailedItems, e = r.FailedItems, &updated
 	}
 	result := r.Result
 	result.Link, result.Retry = "", 0 // only the scheduler sets these
@@ -46,9 +46,9 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 		result.Value = &value
 	}
 	if result.Error != nil && e.Usage != nil && e.Usage.OOMKilled {
-		explained := *result.Error
-		explained.Message += ". " + oomMessage(&d.View, e)
-		result.Error = &explained
+		annotatedErr := *result.Error
+		annotatedErr.Message += ". " + oomMessage(&d.View, e)
+		result.Error = &annotatedErr
 	}
 	d.finish(e, &result)
 	if result.Type == state.ResultTimeout || result.Type == state.ResultCancelled {
@@ -63,7 +63,7 @@ func (d *decision) withUsage(e *state.Execution, used *state.Usage) *state.Execu
 	if used == nil || e.Usage != nil && *e.Usage == *used {
 		return e
 	}
-	if e.Usage == nil || used.Memory >= e.Usage.Memory+state.NotableMemory {
+	if e.Usage == nil || used.Memory >= e.Usage.Memory+state.MinTrackedMemory {
 		d.recordPeak(e, used.Memory)
 	}
 	changed := *e
@@ -95,9 +95,9 @@ func (d *decision) finish(e *state.Execution, result *state.Result) {
 		if result.Error == nil {
 			result.Reason += hint
 		} else {
-			explained := *result.Error
-			explained.Message += hint
-			result.Error = &explained
+			annotatedErr := *result.Error
+			annotatedErr.Message += hint
+			result.Error = &annotatedErr
 		}
 	}
 	next, delay := d.createNextAttempt(e, result)

@@ -225,16 +225,16 @@ func TestCancellingAnyAttemptEndsTheCall(t *testing.T) {
 		r := newRig(t)
 		root := r.startRoot()
 		id := r.callWithRetries(root, 1, limitedRetries(1))
-		early := r.ok(call("S1", id, 1)).ExecutionID
+		firstAttemptChild := r.ok(call("S1", id, 1)).ExecutionID
 		r.ok(failed("S1", id, state.ResultError))
-		late := r.ok(call("S1", next(id, 1), 1)).ExecutionID
-		if r.result(early) != "none" {
+		retryChild := r.ok(call("S1", next(id, 1), 1)).ExecutionID
+		if r.result(firstAttemptChild) != "none" {
 			t.Fatalf("%s: an error cancelled the calls made by its execution", name)
 		}
 		r.ok(r.cancel(next(id, attemptIndex)))
 		r.refused(CodeFenced, call("S1", next(id, 1), 2))
 		r.drain()
-		got := fmt.Sprint(r.result(id), r.result(next(id, 1)), r.result(early), r.result(late), r.outcome(id), r.result(root))
+		got := fmt.Sprint(r.result(id), r.result(next(id, 1)), r.result(firstAttemptChild), r.result(retryChild), r.outcome(id), r.result(root))
 		if got != fmt.Sprint("error", "cancelled", "cancelled", "cancelled", "cancelled", "none") {
 			t.Errorf("%s: %s", name, got)
 		}
@@ -250,12 +250,12 @@ func TestTimeoutCancelsOnlyCallsOfThatAttempt(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	id := r.callWithRetries(r.startRoot(), 1, limitedRetries(1))
-	early := r.ok(call("S1", id, 1)).ExecutionID
+	firstAttemptChild := r.ok(call("S1", id, 1)).ExecutionID
 	r.ok(failed("S1", id, state.ResultTimeout))
-	late := r.ok(call("S1", next(id, 1), 1)).ExecutionID
+	retryChild := r.ok(call("S1", next(id, 1), 1)).ExecutionID
 	r.drain()
-	if r.result(early) != "cancelled" || r.result(late) != "none" || r.result(next(id, 1)) != "none" {
-		t.Errorf("early %s, late %s, retry %s", r.result(early), r.result(late), r.result(next(id, 1)))
+	if r.result(firstAttemptChild) != "cancelled" || r.result(retryChild) != "none" || r.result(next(id, 1)) != "none" {
+		t.Errorf("child of the first attempt %s, child of the retry %s, retry %s", r.result(firstAttemptChild), r.result(retryChild), r.result(next(id, 1)))
 	}
 }
 

@@ -82,9 +82,9 @@ func (t rewinder) rewindRow(old state.Row) (state.Row, bool) {
 		}
 	case *state.Input:
 		if r := row.Response; r != nil && r.CreatedAt > t.to {
-			answered := *r
-			answered.CreatedAt = t.to
-			row.Response, changed = &answered, true
+			response := *r
+			response.CreatedAt = t.to
+			row.Response, changed = &response, true
 		}
 		if row.Event != nil {
 			wait := *row.Event

@@ -55,7 +55,7 @@ func (r *rig) ok(request Request) Answer {
 	if reply.Err != nil {
 		r.Fatalf("%s refused: %v", Name(request), reply.Err)
 	}
-	return reply.Answer
+	return reply.Response
 }
 
 // refused commits one request that must be refused with the given code.
@@ -63,10 +63,10 @@ func (r *rig) refused(code string, request Request) {
 	r.Helper()
 	reply := r.step(request)[0]
 	if reply.Err == nil || reply.Err.Code != code {
-		r.Errorf("%s returned %+v %v, want refusal %s", Name(request), reply.Answer, reply.Err, code)
+		r.Errorf("%s returned %+v %v, want refusal %s", Name(request), reply.Response, reply.Err, code)
 	}
-	if reply.Answer != (Answer{}) {
-		r.Errorf("%s was refused but returned a response: %+v", Name(request), reply.Answer)
+	if reply.Response != (Answer{}) {
+		r.Errorf("%s was refused but returned a response: %+v", Name(request), reply.Response)
 	}
 }
 

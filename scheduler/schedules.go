@@ -130,7 +130,7 @@ func (d *decision) planTimes(s, old *state.Schedule) error {
 // withSchedule makes a decision about a schedule once per request ID. apply may return the run that
 // it started.
 func (d *decision) withSchedule(requestID, workspace, name string, apply func(*state.Schedule) (run string, err error)) (Answer, error) {
-	result, err := d.previousAnswer(requestID)
+	result, err := d.previousResponse(requestID)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -148,7 +148,7 @@ func (d *decision) withSchedule(requestID, workspace, name string, apply func(*s
 		if result == "" {
 			result = noRun
 		}
-		d.storeAnswer(requestID, result)
+		d.storeResponse(requestID, result)
 	}
 	if result == noRun {
 		return Answer{WorkspaceID: workspace}, nil

@@ -238,7 +238,7 @@ func TestChangingScheduleDoesNotFirePastDueTimes(t *testing.T) {
 	r.wantOutcomes(w, "")
 	r.advanceTo("2 14:00:00")
 	r.wantOutcomes(w, "14:00 run")
-	// Changing the overlap policy does not affect what is due.
+	// Changing the overlap policy does not affect the due times.
 	r.now += 24 * hour
 	r.ok(&PutSchedule{Workspace: w, Name: "s", Plan: state.Plan{Overlap: "allow"}, Given: []string{"Overlap"}})
 	r.wantOutcomes(w, "14:00 run, 14:00 run")
@@ -249,8 +249,8 @@ func TestScheduleRequests(t *testing.T) {
 	r, w := newScheduleRig(t, state.Plan{Cron: "0 18 * * *"})
 	run := &RunSchedule{RequestID: ulidAt(r.now), Workspace: w, Name: "s"}
 	first := r.ok(run)
-	if again := r.ok(run); first.RunID == "" || again != first {
-		t.Errorf("got %+v, then %+v", first, again)
+	if second := r.ok(run); first.RunID == "" || second != first {
+		t.Errorf("got %+v, then %+v", first, second)
 	}
 	validPlan := state.Plan{Module: "m", Target: "flow", Cron: "@daily"}
 	r.refused(CodeBadRequest, &PutSchedule{Workspace: w, Name: "s", Create: true, Plan: validPlan})

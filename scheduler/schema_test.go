@@ -64,10 +64,10 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	t.Parallel()
 	r := newFutureFormatsRig(t)
 	w := r.workspace()
-	r.ok(&SeeMember{ID: "N1", Name: "a", Version: "0.3.0", Schema: 3})
-	r.ok(&SeeMember{ID: "N2", Name: "b", Version: "0.1.0", Schema: 1})
-	r.ok(&SeeMember{ID: "N3", Name: "c"}) // has reported nothing
-	r.ok(&SeeMember{ID: "N4", Name: "d", Version: "0.1.0", Schema: 1})
+	r.ok(&RecordMember{ID: "N1", Name: "a", Version: "0.3.0", Schema: 3})
+	r.ok(&RecordMember{ID: "N2", Name: "b", Version: "0.1.0", Schema: 1})
+	r.ok(&RecordMember{ID: "N3", Name: "c"}) // has reported nothing
+	r.ok(&RecordMember{ID: "N4", Name: "d", Version: "0.1.0", Schema: 1})
 	r.ok(&RemoveMember{ID: "N4"})
 	worker := &OpenSession{Session: "S", Project: "p", Workspace: "w", Node: WorkerPrefix + "1", NodeName: "w1", Boot: "1", Schema: 1}
 	r.ok(worker)
@@ -81,9 +81,9 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 		r.wantSchema(1)
 	}
 	wantRefused("b (0.1.0), c, worker w1")
-	r.ok(&SeeMember{ID: "N2", Name: "b", Version: "0.3.0", Schema: 3})
+	r.ok(&RecordMember{ID: "N2", Name: "b", Version: "0.3.0", Schema: 3})
 	wantRefused("c, worker w1")
-	r.ok(&SeeMember{ID: "N3", Name: "c", Version: "0.2.0", Schema: 2})
+	r.ok(&RecordMember{ID: "N3", Name: "c", Version: "0.2.0", Schema: 2})
 	wantRefused("worker w1")
 	r.ok(&LoseSession{Session: "S"})
 	r.ok(pause)
@@ -95,7 +95,7 @@ func TestNewFeatureWaitsForEveryNode(t *testing.T) {
 	r.refused(CodeUpgradeNeeded, tagged)
 	r.ok(submitRun(w, r.now)) // a run without tags is unaffected
 	r.wantSchema(2)
-	r.ok(&SeeMember{ID: "N3", Name: "c", Version: "0.3.0", Schema: 3})
+	r.ok(&RecordMember{ID: "N3", Name: "c", Version: "0.3.0", Schema: 3})
 	r.ok(tagged)
 	r.wantSchema(3)
 
@@ -119,14 +119,14 @@ func TestSchemaIsRaisedAfterADay(t *testing.T) {
 		r.wantSchema(max(want, 1))
 	}
 	wantDue(0)
-	r.ok(&SeeMember{ID: "N1", Name: "a", Schema: 3})
-	r.ok(&SeeMember{ID: "N2", Name: "b", Schema: 1})
+	r.ok(&RecordMember{ID: "N1", Name: "a", Schema: 3})
+	r.ok(&RecordMember{ID: "N2", Name: "b", Schema: 1})
 	r.now += 2 * schemaRaiseDelay
 	wantDue(0)
-	r.ok(&SeeMember{ID: "N2", Name: "b", Schema: 2})
+	r.ok(&RecordMember{ID: "N2", Name: "b", Schema: 2})
 	r.now += schemaRaiseDelay - 1
 	wantDue(0)
-	r.ok(&SeeMember{ID: "N3", Name: "c", Schema: 2}) // a new node does not reset the one-day period
+	r.ok(&RecordMember{ID: "N3", Name: "c", Schema: 2}) // a new node does not reset the one-day period
 	r.now++
 	wantDue(2)
 	if got := r.store.View().SchemaRelease(); got != "0.2.0" {
@@ -146,7 +146,7 @@ func TestRequestFromNewerVersionIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := newRig(t)
-	r.ok(&SeeMember{ID: "N1", Name: "a", Version: "0.1.0", Schema: 1})
+	r.ok(&RecordMember{ID: "N1", Name: "a", Version: "0.1.0", Schema: 1})
 	r.refused(CodeUpgradeNeeded, unknown)
 	if reply := r.step(unknown)[0]; !strings.Contains(reply.Err.Message, "a (0.1.0)") {
 		t.Error(reply.Err)

@@ -52,7 +52,7 @@ func (r *DeleteSecret) decide(d *decision) (Answer, error) {
 // changeSecret applies a change once per request ID, so that a duplicate does not undo later
 // changes.
 func (d *decision) changeSecret(requestID, workspace, name string, apply func() error) (Answer, error) {
-	if previous, err := d.previousAnswer(requestID); previous != "" || err != nil {
+	if previous, err := d.previousResponse(requestID); previous != "" || err != nil {
 		return Answer{WorkspaceID: previous}, err
 	}
 	if _, err := d.workspace(workspace); err != nil {
@@ -64,6 +64,6 @@ func (d *decision) changeSecret(requestID, workspace, name string, apply func() 
 	if err := apply(); err != nil {
 		return Answer{}, err
 	}
-	d.storeAnswer(requestID, workspace)
+	d.storeResponse(requestID, workspace)
 	return Answer{WorkspaceID: workspace}, nil
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // A call may bring its own code (state.SentCode). It then runs on any node with the right runtime,
-// and ignores the targets and workflows that the mesh knows under the same name.
+// and ignores the targets and workflows that are registered under the same name.
 
 // maxSentCodeID is the maximum length of the ID of sent code, in bytes.
 const maxSentCodeID = 4 << 10
@@ -83,8 +83,8 @@ func (d *decision) withCurrentPackages(workspace, code string) string {
 // calleeKey identifies what a call runs, for matching it with other calls.
 func (r *SubmitStep) calleeKey() string { return calleeKey(r.Module+":"+r.Target, r.Sent) }
 
-// calleeKey returns name, qualified with the version of the code if that was sent. The same name
-// may stand for different code in each cell of each notebook.
+// calleeKey returns name, qualified with the code's version if the call has sent code. The same
+// name may refer to different code in each cell of each notebook.
 func calleeKey(name string, sent *state.SentCode) string {
 	if sent == nil {
 		return name

@@ -8,13 +8,13 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// declaring gives a call sent code with a declaration.
-func declaring(d state.Declaration) func(*SubmitStep) {
+// withSentDeclaration makes a call use sent code with the given declaration.
+func withSentDeclaration(d state.Declaration) func(*SubmitStep) {
 	return func(q *SubmitStep) { q.Sent = sentCode("a", d) }
 }
 
 func limitedBy(limits ...state.DeclaredLimit) func(*SubmitStep) {
-	return declaring(state.Declaration{Limits: limits})
+	return withSentDeclaration(state.Declaration{Limits: limits})
 }
 
 func shopCode(bundle string) string { return state.CodeID("shop", bundle, []string{"m"}, nil) }
@@ -51,7 +51,7 @@ func TestSentCodePlacement(t *testing.T) {
 			reason:  "runs Python 3.13",
 		},
 		"deployment": {call: withPackages("a"), session: withBundles("a"), reason: "no node with Python 3.12 has imported version"},
-		"needs":      {call: declaring(state.Declaration{Resources: gpu}), session: func(q *OpenSession) { q.Resources = gpu }, reason: "gpu"},
+		"needs":      {call: withSentDeclaration(state.Declaration{Resources: gpu}), session: func(q *OpenSession) { q.Resources = gpu }, reason: "gpu"},
 		"tags of the call": {
 			call:    func(q *SubmitStep) { q.Requires = state.Tags{"zone": {"a"}} },
 			session: func(q *OpenSession) { q.Provides = state.Tags{"zone": {"a"}} },
@@ -105,7 +105,7 @@ func TestSentCodeIsLimited(t *testing.T) {
 			r.openRuntime("S1", 8, func(q *OpenSession) { q.Resources = state.Amounts{"cpu": 4 * state.AmountUnit} })
 			var calls []*SubmitStep
 			for _, customer := range []int{1, 1, 1, 2} {
-				calls = append(calls, sentTask(declaring(tt.declared), func(q *SubmitStep) { q.Arguments = intArgs(customer) }))
+				calls = append(calls, sentTask(withSentDeclaration(tt.declared), func(q *SubmitStep) { q.Arguments = intArgs(customer) }))
 			}
 			ids := r.connect().submit(calls...)
 			r.drain()
@@ -133,7 +133,8 @@ func TestSentCodeSharesLimitsWithServedTasks(t *testing.T) {
 	r.wantAssigned(ids, 0, 1, 2)
 }
 
-// The limits of sent code come and go with its calls, and a change rewrites every affected gate.
+// The limits of sent code exist only while it has unfinished calls, and a change rewrites every
+// affected gate.
 func TestFingerprintCoversOnlyOverlappingLimits(t *testing.T) {
 	t.Parallel()
 	for name, affects := range map[string]bool{"db": false, "order:{id}": false, "customer": false, "customer:7": true, "customer:{other}": true, "{any}": true} {
@@ -229,7 +230,7 @@ func (r *rig) submitSent(changes ...func(*SubmitRun)) string {
 	return r.ok(q).ExecutionID
 }
 
-func TestSentWorkflowIgnoresServedNamesake(t *testing.T) {
+func TestSentWorkflowIgnoresServedWorkflowWithSameName(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	r.openRuntime("S1", 8)
@@ -237,8 +238,8 @@ func TestSentWorkflowIgnoresServedNamesake(t *testing.T) {
 	registered.Workflows[0].Options.Timeout = 5000
 	r.ok(&RegisterManifests{Workspace: r.workspace(), Modules: []ModuleManifest{registered}})
 	root := r.submitSent(func(q *SubmitRun) { q.Memo = true })
-	called := r.connect().submit(sentTask(func(q *SubmitStep) { q.Module, q.Target, q.Type = "m", "flow", state.TypeWorkflow }))[0]
-	for _, id := range []string{root, called} {
+	workflowCallID := r.connect().submit(sentTask(func(q *SubmitStep) { q.Module, q.Target, q.Type = "m", "flow", state.TypeWorkflow }))[0]
+	for _, id := range []string{root, workflowCallID} {
 		if timeout := r.store.View().Step(r.execution(id).ID().StepID()).Timeout; timeout != 0 {
 			t.Errorf("%s has the registered timeout %d", id, timeout)
 		}

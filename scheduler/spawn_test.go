@@ -33,8 +33,8 @@ func TestWorkflowCallSpawnsRun(t *testing.T) {
 	q.Arguments, q.Timeout, q.Retries = []state.Value{{Data: []byte("7")}}, 500, limitedRetries(1)
 	q.Requires = state.Tags{"gpu": {}}
 	call := r.ok(q).ExecutionID
-	if again := r.ok(q).ExecutionID; again != call {
-		t.Errorf("a duplicate request created %s", again)
+	if repeated := r.ok(q).ExecutionID; repeated != call {
+		t.Errorf("a duplicate request created %s", repeated)
 	}
 	root := r.spawnedRoot(call)
 	id, _ := state.ParseExecutionID(root)
@@ -119,14 +119,14 @@ func TestCancellationPropagatesToSpawnedRuns(t *testing.T) {
 		task := r.ok(r.firstCall(inner)).ExecutionID
 		delayed := workflowCall(inner, 2)
 		delayed.Delay = 10
-		late := r.ok(delayed).ExecutionID
+		delayedID := r.ok(delayed).ExecutionID
 		r.ok(r.cancel(pick(caller, call, root)))
 		r.refused(CodeFenced, workflowCall(root, 2))
 		r.now += 10
 		r.drain()
 		want := map[bool]string{true: "cancelled", false: "none"}[name == "the caller"]
 		if diff := cmp.Diff([]string{want, "cancelled", "cancelled", "cancelled", "cancelled"},
-			[]string{r.result(caller), r.result(root), r.result(inner), r.result(task), r.result(late)}); diff != "" {
+			[]string{r.result(caller), r.result(root), r.result(inner), r.result(task), r.result(delayedID)}); diff != "" {
 			t.Error(name, diff)
 		}
 		if r.outcome(call) != "cancelled" {
@@ -150,7 +150,7 @@ func TestCancelledCallSpawnsNoRun(t *testing.T) {
 	root := r.spawnedRoot(r.ok(workflowCall(caller, maxSweep+200)).ExecutionID)
 	delayed := workflowCall(root, 1)
 	delayed.Delay = 10
-	late := r.ok(delayed).ExecutionID
+	delayedID := r.ok(delayed).ExecutionID
 	id, _ := state.ParseExecutionID(root)
 	rerunRequest := r.rerun(id.StepID().String())
 	r.now += 10
@@ -161,7 +161,7 @@ func TestCancelledCallSpawnsNoRun(t *testing.T) {
 		}
 	}
 	r.drain()
-	if diff := cmp.Diff([]string{"cancelled", "cancelled"}, r.links(root, late)); diff != "" {
+	if diff := cmp.Diff([]string{"cancelled", "cancelled"}, r.links(root, delayedID)); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -195,21 +195,21 @@ func TestMemoizedCallsFollowLinks(t *testing.T) {
 	}
 	first := memoizedFlow(caller, 1)
 	root := r.spawnedRoot(first)
-	if again := memoizedFlow(caller, 2); again != first {
-		t.Errorf("a call that has spawned a run was not reused: got %s", again)
+	if repeated := memoizedFlow(caller, 2); repeated != first {
+		t.Errorf("a call that has spawned a run was not reused: got %s", repeated)
 	}
 	r.ok(reportValue("S1", root, "1"))
-	if again := memoizedFlow(caller, 3); again != first {
-		t.Errorf("a call whose run returned a value was not reused: got %s", again)
+	if repeated := memoizedFlow(caller, 3); repeated != first {
+		t.Errorf("a call whose run returned a value was not reused: got %s", repeated)
 	}
 	id, _ := state.ParseExecutionID(first)
 	second := r.ok(r.rerun(id.StepID().String())).ExecutionID
-	if again := memoizedFlow(caller, 4); again != second {
-		t.Errorf("got %s, want the newest attempt %s", again, second)
+	if repeated := memoizedFlow(caller, 4); repeated != second {
+		t.Errorf("got %s, want the newest attempt %s", repeated, second)
 	}
 	r.ok(failed("S1", r.spawnedRoot(second), state.ResultError))
-	if again := memoizedFlow(caller, 5); again != first {
-		t.Errorf("the failed attempt was not skipped: got %s", again)
+	if repeated := memoizedFlow(caller, 5); repeated != first {
+		t.Errorf("the failed attempt was not skipped: got %s", repeated)
 	}
 	task := func(parent string, number int64) string {
 		q := call("S1", parent, number)
@@ -244,7 +244,7 @@ func TestLargestAcceptedCallSpawnsRun(t *testing.T) {
 		t.Fatal("no size limit found between 0 and MaxEntry")
 	}
 	r, root, reply := submitSized(tooLarge - 1)
-	large := reply.Answer.ExecutionID
+	large := reply.Response.ExecutionID
 	small := call("S1", root, 2)
 	small.Delay = 101
 	other := r.ok(small).ExecutionID

@@ -18,7 +18,7 @@ const (
 	sweepChunk = 50
 	// maxPlace is the number of executions placed in one batch.
 	maxPlace = 500
-	// maxDue is the number of timers that fall due in one batch.
+	// maxDue is the number of timers that fire in one batch.
 	maxDue = 500
 )
 
@@ -88,9 +88,9 @@ const (
 	EventSessionLost
 	// EventResponded means that Input has a response, and its waiters continue.
 	EventResponded
-	// EventWanted means that a suspended execution waits for an item of Stream, whose writer may
+	// EventStreamDemand means that a suspended execution waits for an item of Stream, whose writer may
 	// need to continue.
-	EventWanted
+	EventStreamDemand
 	// EventLocked means that the run with the handle Lock now holds that lock, and continues.
 	EventLocked
 )
@@ -111,10 +111,10 @@ type decision struct {
 	now    int64
 	random *rand.Rand
 	events []Event
-	// by is the requesting client, or nil for the mesh itself.
-	by      *Principal
-	sizes   Sizes
-	formats state.Formats
+	// requester is the requesting client, or nil for the mesh itself.
+	requester *Principal
+	sizes     Sizes
+	formats   state.Formats
 }
 
 func (d *decision) emit(kind EventKind, session string, e state.ExecutionID) {
@@ -166,7 +166,7 @@ func (b *batch) request(r Request) (reply Reply, full bool) {
 	err := b.try(func(d *decision) error {
 		err := d.allow(format)
 		if err == nil {
-			reply.Answer, err = r.decide(d)
+			reply.Response, err = r.decide(d)
 		}
 		return err
 	})
@@ -175,7 +175,7 @@ func (b *batch) request(r Request) (reply Reply, full bool) {
 	}
 	reply.Err = asError(err)
 	if reply.Err != nil {
-		reply.Answer = Answer{}
+		reply.Response = Answer{}
 	}
 	return reply, false
 }

@@ -57,16 +57,16 @@ const maxStreamSettingsBytes = 200
 func (r *SubmitStep) session() *string { return &r.Session }
 
 func (r *SubmitStep) decide(d *decision) (Answer, error) {
-	parent, err := d.live(r.Session, r.Parent)
+	parent, err := d.liveExecution(r.Session, r.Parent)
 	if parent == nil {
 		return Answer{}, err
 	}
 	return r.submit(d, parent, err)
 }
 
-// submit makes the call on behalf of parent. If the parent can make no more calls, ended is the
-// reason, and only duplicates are answered.
-func (r *SubmitStep) submit(d *decision, parent *state.Execution, ended error) (Answer, error) {
+// submit makes the call on behalf of parent. If the parent can make no more calls, parentErr is the
+// reason, and only duplicate requests succeed.
+func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr error) (Answer, error) {
 	if r.Number < 1 {
 		return Answer{}, refuse(CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
 	}
@@ -76,7 +76,7 @@ func (r *SubmitStep) submit(d *decision, parent *state.Execution, ended error) (
 	if h := d.Hit(parent.ID(), r.Number); h != nil {
 		return existingExecutionAnswer(h.Execution, r), nil
 	}
-	if err := cmp.Or(ended, d.checkSent(parent.Workspace, r.Sent)); err != nil {
+	if err := cmp.Or(parentErr, d.checkSent(parent.Workspace, r.Sent)); err != nil {
 		return Answer{}, err
 	}
 	r, item, err := d.resolveItem(parent, r)
@@ -231,10 +231,10 @@ func childAnswer(s *state.Step) Answer {
 	return Answer{RunID: s.Run, StepID: s.ID().String(), ExecutionID: e.String(), Module: s.Module, Target: s.Target}
 }
 
-// live returns the execution if the session may act on its behalf. If it returns both an execution
+// liveExecution returns the execution if the session may act on its behalf. If it returns both an execution
 // and an error, the execution belongs to the session but can no longer change anything. If it
 // returns no execution, the session is fenced.
-func (d *decision) live(session, execution string) (*state.Execution, error) {
+func (d *decision) liveExecution(session, execution string) (*state.Execution, error) {
 	id, ok := state.ParseExecutionID(execution)
 	if !ok {
 		return nil, refuse(CodeBadRequest, "%q is not a valid execution ID", execution)
@@ -266,7 +266,7 @@ type RegisterGroup struct {
 func (r *RegisterGroup) session() *string { return &r.Session }
 
 func (r *RegisterGroup) decide(d *decision) (Answer, error) {
-	e, err := d.live(r.Session, r.Execution)
+	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -283,7 +283,7 @@ type AddDependency struct {
 func (r *AddDependency) session() *string { return &r.Session }
 
 func (r *AddDependency) decide(d *decision) (Answer, error) {
-	e, err := d.live(r.Session, r.Execution)
+	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
 		return Answer{}, err
 	}

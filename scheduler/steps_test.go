@@ -44,7 +44,7 @@ func TestSubmitStepIsDeduplicatedByNumber(t *testing.T) {
 	if b := r.ok(duplicate); a != b {
 		t.Errorf("the duplicate request returned %+v, want %+v", b, a)
 	}
-	if replies := r.step(call("S1", root, 2), call("S1", root, 2)); replies[0].Answer != replies[1].Answer {
+	if replies := r.step(call("S1", root, 2), call("S1", root, 2)); replies[0].Response != replies[1].Response {
 		t.Errorf("duplicate requests in one batch returned %+v", replies)
 	}
 	if c := r.ok(call("S1", root, 3)); c == a {

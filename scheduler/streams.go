@@ -33,7 +33,7 @@ type OpenStream struct {
 func (r *OpenStream) session() *string { return &r.Session }
 
 func (r *OpenStream) decide(d *decision) (Answer, error) {
-	e, err := d.live(r.Session, r.Execution)
+	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -72,7 +72,7 @@ type WriteStream struct {
 func (r *WriteStream) session() *string { return &r.Session }
 
 func (r *WriteStream) decide(d *decision) (Answer, error) {
-	e, err := d.live(r.Session, r.Execution)
+	e, err := d.liveExecution(r.Session, r.Execution)
 	if e == nil || err != nil && (e.Result == nil || e.Result.Type != state.ResultValue) {
 		return Answer{}, err
 	}

@@ -49,7 +49,7 @@ func (h *streamHistory) setUp() {
 func (h *streamHistory) sendRequest(r Request) {
 	reply := h.rig.step(r)[0]
 	h.sent = append(h.sent, r)
-	h.requestLog = append(h.requestLog, fmt.Sprintf("%s %+v: %+v %v", Name(r), r, reply.Answer, reply.Err))
+	h.requestLog = append(h.requestLog, fmt.Sprintf("%s %+v: %+v %v", Name(r), r, reply.Response, reply.Err))
 	if reply.Err != nil && reply.Err.Code == CodeInternal {
 		h.Errorf("%v", reply.Err)
 	}

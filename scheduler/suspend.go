@@ -33,7 +33,7 @@ type Suspend struct {
 func (r *Suspend) session() *string { return &r.Session }
 
 func (r *Suspend) decide(d *decision) (Answer, error) {
-	e, err := d.live(r.Session, r.Execution)
+	e, err := d.liveExecution(r.Session, r.Execution)
 	if e == nil {
 		return Answer{}, err
 	}

@@ -49,9 +49,9 @@ func TestSuspensionIsFollowedByAnotherAttempt(t *testing.T) {
 func TestSuspensionLoopWithoutProgressIsRefused(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		change  func(attempt int, call *SubmitStep)
-		early   bool // the call finishes before the suspension
-		refused bool
+		change        func(attempt int, call *SubmitStep)
+		finishesFirst bool // the call finishes before the suspension
+		refused       bool
 	}{
 		"repeated identical calls": {func(int, *SubmitStep) {}, false, true},
 		"memoized":                 {func(_ int, call *SubmitStep) { call.Memo = &Memo{Params: Params{All: true}} }, false, false},
@@ -67,13 +67,13 @@ func TestSuspensionLoopWithoutProgressIsRefused(t *testing.T) {
 				request := call("S1", execution, 1)
 				c.change(attempt, request)
 				child := r.ok(request).ExecutionID
-				if c.early {
+				if c.finishesFirst {
 					r.ok(reportValue("S1", child, "1"))
 				}
 				r.now += 10
 				r.ok(suspend("S1", execution, child))
 				r.now += 10
-				if !c.early && r.execution(child).Result == nil {
+				if !c.finishesFirst && r.execution(child).Result == nil {
 					r.ok(reportValue("S1", child, "1"))
 				}
 				execution = next(execution, 1)
@@ -272,7 +272,7 @@ func TestSuspendedExecutionWaitsForAnswer(t *testing.T) {
 			s.Handles = append(s.Handles, state.Reference{Kind: state.KindInput, ID: input})
 			r.ok(s)
 			successor, id := next(root, 1), must(state.ParseInputID(input))
-			if e := r.execution(successor); e.Wait != state.WaitAny || e.Session != "" || !Awaited(r.store.View(), id) {
+			if e := r.execution(successor); e.Wait != state.WaitAny || e.Session != "" || !IsAwaited(r.store.View(), id) {
 				t.Fatalf("not waiting: %+v", e)
 			}
 			request := closeInput(input)
@@ -358,10 +358,10 @@ func TestTimeoutCancelsCallsMadeBeforeSuspension(t *testing.T) {
 		end       func(root string) Request
 		cancelled bool
 	}{
-		"suspended": {func(root string) Request { return suspend("S1", root) }, true},
-		"lost":      {func(root string) Request { return failed("S1", root, state.ResultAbandoned) }, true},
-		"vanished":  {func(root string) Request { return processDied("S1", root) }, true},
-		"failed":    {func(root string) Request { return failed("S1", root, state.ResultError) }, false},
+		"suspended":    {func(root string) Request { return suspend("S1", root) }, true},
+		"lost":         {func(root string) Request { return failed("S1", root, state.ResultAbandoned) }, true},
+		"process died": {func(root string) Request { return processDied("S1", root) }, true},
+		"failed":       {func(root string) Request { return failed("S1", root, state.ResultError) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -277,7 +277,7 @@ func TestSameNode(t *testing.T) {
 			if e.Result != nil {
 				got = e.Result.Type.String()
 			} else if got == "" {
-				got = NewWhy(r.store.View()).cause(e, r.now).Reason
+				got = NewExplainer(r.store.View()).cause(e, r.now).Reason
 			}
 			if got != c.want && !strings.Contains(got, " "+c.want) {
 				t.Errorf("got %q, want %q", got, c.want)
@@ -324,8 +324,8 @@ func TestSameNodeInDurableRun(t *testing.T) {
 		}
 		request = sameNodeCall("S2", root, 1)
 		request.Once = c.once
-		if again := r.ok(request).ExecutionID; (again == first) != c.reused {
-			t.Errorf("%s: the call returned %s, previously %s", name, again, first)
+		if repeated := r.ok(request).ExecutionID; (repeated == first) != c.reused {
+			t.Errorf("%s: the call returned %s, previously %s", name, repeated, first)
 		}
 	}
 }

@@ -93,7 +93,7 @@ func (r *CreateToken) check(now int64) error {
 // checkEscalation refuses a token that would have more permissions or a longer lifetime than the
 // token that requests it.
 func (d *decision) checkEscalation(r *CreateToken) error {
-	requester := d.by
+	requester := d.requester
 	if requester == nil {
 		return nil
 	}
@@ -126,7 +126,7 @@ func (r *RevokeToken) decide(d *decision) (Answer, error) {
 	if old == nil {
 		return Answer{}, refuse(CodeNotFound, "token %q does not exist", r.Token)
 	}
-	if requester := d.by; requester != nil {
+	if requester := d.requester; requester != nil {
 		if i := slices.IndexFunc(old.Workspaces, func(p string) bool { return !requester.CanAccess(old.Project, p) }); i >= 0 {
 			return Answer{}, requester.OutOfScope(old.Workspaces[i])
 		}

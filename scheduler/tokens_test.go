@@ -32,9 +32,9 @@ func TestPatterns(t *testing.T) {
 
 // token creates a token on behalf of a principal (nil for the mesh itself), and returns the new
 // token's principal.
-func (r *rig) token(by *Principal, role, project string, workspaces ...string) *Principal {
+func (r *rig) token(principal *Principal, role, project string, workspaces ...string) *Principal {
 	r.Helper()
-	id := r.ok(r.onBehalfOf(by, r.newToken(role, project, workspaces...))).TokenID
+	id := r.ok(r.onBehalfOf(principal, r.newToken(role, project, workspaces...))).TokenID
 	p := TokenPrincipal(r.store.View().Token(id))
 	return &p
 }
@@ -43,11 +43,11 @@ func (r *rig) newToken(role, project string, workspaces ...string) *CreateToken 
 	return &CreateToken{Hash: fmt.Sprintf("%064x", r.ids.Uint64()), Role: role, Project: project, Workspaces: workspaces}
 }
 
-func (r *rig) onBehalfOf(by *Principal, q Request) Request {
-	if by == nil {
+func (r *rig) onBehalfOf(principal *Principal, q Request) Request {
+	if principal == nil {
 		return q
 	}
-	return &Authenticated{*by, q}
+	return &Authenticated{*principal, q}
 }
 
 // A token's creator can grant at most its own role, workspaces, project and lifetime.
@@ -81,13 +81,13 @@ func TestTokenCannotExceedCreatorPermissions(t *testing.T) {
 	shortLived := r.newToken(RoleAdmin, "", "*")
 	shortLived.ExpiresAt = r.now + 1000
 	id := r.ok(shortLived).TokenID
-	by := TokenPrincipal(r.store.View().Token(id))
-	r.refused(CodeForbidden, &Authenticated{by, r.newToken(RoleRead, "", "*")})
-	later := r.newToken(RoleRead, "", "*")
-	later.ExpiresAt = shortLived.ExpiresAt + 1
-	r.refused(CodeForbidden, &Authenticated{by, later})
-	later.ExpiresAt--
-	r.ok(&Authenticated{by, later})
+	principal := TokenPrincipal(r.store.View().Token(id))
+	r.refused(CodeForbidden, &Authenticated{principal, r.newToken(RoleRead, "", "*")})
+	longerLived := r.newToken(RoleRead, "", "*")
+	longerLived.ExpiresAt = shortLived.ExpiresAt + 1
+	r.refused(CodeForbidden, &Authenticated{principal, longerLived})
+	longerLived.ExpiresAt--
+	r.ok(&Authenticated{principal, longerLived})
 }
 
 func TestCreateToken(t *testing.T) {
@@ -96,8 +96,8 @@ func TestCreateToken(t *testing.T) {
 	first := r.newToken(RoleAdmin, "", "*")
 	first.First = true
 	id := r.ok(first).TokenID
-	if again := r.ok(first).TokenID; again != id {
-		t.Errorf("a duplicate request created %s in addition to %s", again, id)
+	if repeated := r.ok(first).TokenID; repeated != id {
+		t.Errorf("a duplicate request created %s in addition to %s", repeated, id)
 	}
 	other := r.newToken(RoleAdmin, "", "*")
 	other.First = true
@@ -180,7 +180,7 @@ func TestRequestsRequireWorkspaceAccess(t *testing.T) {
 	for name, newRequest := range requests {
 		reply := r.step(&Authenticated{*limited, newRequest(prod)})[0]
 		if reply.Err == nil || reply.Err.Code != CodeForbidden || !strings.Contains(reply.Err.Message, "dev, dev/* in project p") {
-			t.Errorf("%s in another workspace: %+v %v", name, reply.Answer, reply.Err)
+			t.Errorf("%s in another workspace: %+v %v", name, reply.Response, reply.Err)
 		}
 	}
 	for _, ref := range []state.Reference{{Kind: state.KindExecution, ID: run.ExecutionID}, {Kind: state.KindInput, ID: run.RunID + "/i1"}} {
@@ -203,8 +203,8 @@ func TestRequestsRequireWorkspaceAccess(t *testing.T) {
 
 func TestPrincipalSurvivesEncoding(t *testing.T) {
 	t.Parallel()
-	by := Principal{Token: "T", Name: "n", Role: RoleRead, Project: "p", Workspaces: []string{"a"}}
-	data, err := EncodeRequest(&Authenticated{by, &RevokeToken{Token: "T2"}})
+	principal := Principal{Token: "T", Name: "n", Role: RoleRead, Project: "p", Workspaces: []string{"a"}}
+	data, err := EncodeRequest(&Authenticated{principal, &RevokeToken{Token: "T2"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -213,7 +213,7 @@ func TestPrincipalSurvivesEncoding(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, ok := r.(*Authenticated)
-	if !ok || fmt.Sprint(a.By) != fmt.Sprint(by) || Name(r) != "revoke_token" || a.Request.(*RevokeToken).Token != "T2" {
+	if !ok || fmt.Sprint(a.By) != fmt.Sprint(principal) || Name(r) != "revoke_token" || a.Request.(*RevokeToken).Token != "T2" {
 		t.Errorf("decoded as %+v", r)
 	}
 }

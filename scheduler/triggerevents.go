@@ -154,8 +154,8 @@ func (d *decision) notifyFollowers(last *state.Execution) {
 	}
 }
 
-// startTriggeredRuns starts runs for pending trigger events while the batch has room. The triggers
-// take turns.
+// startTriggeredRuns starts runs for pending trigger events while the batch has room. Triggers are
+// served round-robin.
 func (b *batch) startTriggeredRuns() {
 	if b.NoRuns || b.scratch.View().Paused() {
 		return
@@ -180,8 +180,8 @@ func ReadyTriggers(v *state.View) iter.Seq[*state.Trigger] {
 	}
 	return func(yield func(*state.Trigger) bool) {
 		for t := range v.TriggersWithPendingWork() {
-			held := t.Waiting > 0 && t.Started > 0 && t.Started%triggerEventBurst == 0 && !slices.ContainsFunc(t.History, started)
-			if !held && !yield(t) {
+			throttled := t.Waiting > 0 && t.Started > 0 && t.Started%triggerEventBurst == 0 && !slices.ContainsFunc(t.History, started)
+			if !throttled && !yield(t) {
 				return
 			}
 		}

@@ -162,10 +162,10 @@ func (r *redeclaration) guessRenames() error {
 	if len(added) == 0 {
 		return nil
 	}
-	taken := slices.Collect(maps.Values(r.from))
+	predecessors := slices.Collect(maps.Values(r.from))
 	others := slices.DeleteFunc(slices.Collect(r.Triggers(r.workspace)), func(t *state.Trigger) bool {
 		stateless := len(t.State) == 0 && !t.Paused && t.Waiting == 0
-		return stateless || t.Successor != "" || slices.Contains(taken, t)
+		return stateless || t.Successor != "" || slices.Contains(predecessors, t)
 	})
 	// Triggers that this registration removes come first, followed by those that have run most
 	// recently.

@@ -195,7 +195,7 @@ func TestCarryOverAndRollback(t *testing.T) {
 
 	r.deploy(r.deployment(map[string]state.Source{"m/c": dropSource}))
 	if r.wantState("m/c="); r.trigger("m/c").PossiblePredecessor != "m/a" {
-		t.Errorf("the trigger resembles %q", r.trigger("m/c").PossiblePredecessor)
+		t.Errorf("PossiblePredecessor is %q", r.trigger("m/c").PossiblePredecessor)
 	}
 
 	// The state comes from the trigger that is being removed, even when a rollback is undone.

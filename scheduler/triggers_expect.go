@@ -35,11 +35,11 @@ func (d *decision) resetDeadline(t *state.Trigger) {
 
 // nextDeadline returns the first deadline that no trigger event has met, or 0 if there is none.
 func nextDeadline(timetable *Timetable, t *state.Trigger) int64 {
-	met := t.ArrivedAt
-	if met > 0 && !t.Late {
-		met = max(met, timetable.Next(met))
+	metUntil := t.ArrivedAt
+	if metUntil > 0 && !t.Late {
+		metUntil = max(metUntil, timetable.Next(metUntil))
 	}
-	return timetable.Next(max(met, t.ExpectingSince))
+	return timetable.Next(max(metUntil, t.ExpectingSince))
 }
 
 // recordEventTime records a trigger event, which meets the next deadline. If today's deadline was
@@ -51,7 +51,7 @@ func (d *decision) recordEventTime(t *state.Trigger) {
 	late := false
 	if timetable, err := NewTimetable(&d.View, expectPlan(&t.Source)); err == nil { // ExpectedBy reports the error
 		isToday := func(at int64) bool {
-			return timetable.Text(at)[:len(time.DateOnly)] == timetable.Text(d.now)[:len(time.DateOnly)]
+			return timetable.Format(at)[:len(time.DateOnly)] == timetable.Format(d.now)[:len(time.DateOnly)]
 		}
 		due := nextDeadline(timetable, t)
 		missed := due != 0 && due <= d.now && isToday(timetable.Latest(due, d.now))
@@ -82,7 +82,7 @@ func ExpectedBy(v *state.View, t *state.Trigger, now int64) (deadline int64, pro
 	}
 	deadline = timetable.Latest(deadline, now)
 	local := func(at int64) string {
-		return strings.Replace(timetable.Text(at)[:len("2006-01-02T15:04")], "T", " ", 1)
+		return strings.Replace(timetable.Format(at)[:len("2006-01-02T15:04")], "T", " ", 1)
 	}
 	problem = "no event was received by " + local(deadline) + " " + cmp.Or(plan.Zone, "UTC")
 	if t.ArrivedAt > 0 {

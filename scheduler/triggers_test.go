@@ -98,12 +98,12 @@ func TestPollCommitsAtomically(t *testing.T) {
 	if r.runArguments("m") != "" {
 		t.Errorf("runs were started for %q before the poll completed", r.runArguments("m"))
 	}
-	late := r.pollRequest("L3", 0, true, "a")
+	stalePoll := r.pollRequest("L3", 0, true, "a")
 	r.ok(r.pollRequest("L2", 0, false, "a"))
 	r.refused(CodeOutdated, rest)
 	r.refused(CodeOutdated, r.pollRequest("L2", 2, true, "gap"))
 	r.ok(r.pollRequest("L2", 1, true, "b"))
-	r.refused(CodeOutdated, late)
+	r.refused(CodeOutdated, stalePoll)
 	r.wantRuns("a b")
 }
 
@@ -176,7 +176,7 @@ func TestNodeLocalPathsPinRunsToNode(t *testing.T) {
 			t.Errorf("copy=%v: the run requires node %q", copied, got)
 		}
 		r.ok(&DrainNode{Node: "S2"})
-		if _, reason, waiting := PollCandidates(r.store.View(), r.trigger()); !waiting {
+		if _, reason, temporary := PollCandidates(r.store.View(), r.trigger()); !temporary {
 			t.Errorf("a drain counts as a failure: %s", reason)
 		}
 	}

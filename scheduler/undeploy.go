@@ -17,7 +17,7 @@ type RemoveDeployment struct {
 }
 
 func (r *RemoveDeployment) decide(d *decision) (Answer, error) {
-	if previous, err := d.previousAnswer(r.RequestID); previous != "" || err != nil {
+	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
 		return Answer{}, err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
@@ -38,7 +38,7 @@ func (r *RemoveDeployment) decide(d *decision) (Answer, error) {
 	if err := d.undeploy(old); err != nil {
 		return Answer{}, err
 	}
-	d.storeAnswer(r.RequestID, r.Name)
+	d.storeResponse(r.RequestID, r.Name)
 	return Answer{}, nil
 }
 

@@ -22,10 +22,10 @@ func (r *KeepUpload) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	kept := *a
-	kept.UsedAt = d.now + UploadWindow
-	d.Put(&kept)
-	d.Put(&state.Request{Kind: state.RequestUpload, Workspace: r.Workspace, ID: d.owner() + a.ID, ExpiresAt: kept.UsedAt})
+	updated := *a
+	updated.UsedAt = d.now + UploadWindow
+	d.Put(&updated)
+	d.Put(&state.Request{Kind: state.RequestUpload, Workspace: r.Workspace, ID: d.owner() + a.ID, ExpiresAt: updated.UsedAt})
 	ref := a.Reference()
 	return Answer{Asset: &ref}, nil
 }

@@ -61,7 +61,7 @@ func (r *DeleteVariable) decide(d *decision) (Answer, error) {
 
 // changeVariable sets a variable for a client, or deletes it if value is nil.
 func (d *decision) changeVariable(requestID, workspace, name string, value *state.Value) (Answer, error) {
-	if previous, err := d.previousAnswer(requestID); previous != "" || err != nil {
+	if previous, err := d.previousResponse(requestID); previous != "" || err != nil {
 		return Answer{WorkspaceID: previous}, err
 	}
 	if _, err := d.workspace(workspace); err != nil {
@@ -87,7 +87,7 @@ func (d *decision) changeVariable(requestID, workspace, name string, value *stat
 		return Answer{}, err
 	}
 	d.addVersion(&state.Variable{Workspace: workspace, Name: name, Value: value, SetBy: d.author()})
-	d.storeAnswer(requestID, workspace)
+	d.storeResponse(requestID, workspace)
 	return Answer{WorkspaceID: workspace}, nil
 }
 

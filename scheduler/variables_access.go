@@ -110,7 +110,7 @@ func (r *WriteVariable) decide(d *decision) (Answer, error) {
 
 // checkVariableAccess returns the execution if it may access the named variable.
 func (d *decision) checkVariableAccess(session, execution, name string) (*state.Execution, error) {
-	e, err := d.live(session, execution)
+	e, err := d.liveExecution(session, execution)
 	if err != nil {
 		return nil, err
 	}

@@ -112,12 +112,12 @@ func (d *decision) checkDeadlock(e *state.Execution, name string) error {
 				if lock.Workspace == e.Workspace && lock.Name == name {
 					return d.deadlockError(lock, next.via)
 				}
-				for behind := range d.VariableQueue(lock.Workspace, lock.Name, lock.Ticket+1) {
-					if visited[behind.Handle] {
+				for laterLock := range d.VariableQueue(lock.Workspace, lock.Name, lock.Ticket+1) {
+					if visited[laterLock.Handle] {
 						break
 					}
-					visited[behind.Handle] = true
-					if root := lockRoot(&d.View, behind); root != nil {
+					visited[laterLock.Handle] = true
+					if root := lockRoot(&d.View, laterLock); root != nil {
 						pending = append(pending, blocker{root, lock.Name})
 					}
 				}
@@ -146,7 +146,7 @@ func (d *decision) waitFor(e *state.Execution, lock *state.VariableLock) (Answer
 	ahead, limit := d.blockedByLimit(e, lock)
 	if ahead != nil && !d.Step(e.ID().StepID()).Durable {
 		return Answer{}, refuse(CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run uses up the concurrency limit '%s'. "+
-			"Remove the limit, because the lock already makes the runs take turns, or set durable=True", lock.Name, describeRun(&d.View, ahead.Run), limit)
+			"Remove the limit, because the lock already serializes the runs, or set durable=True", lock.Name, describeRun(&d.View, ahead.Run), limit)
 	}
 	return Answer{Variable: &VariableAnswer{Wait: lock.Handle, Suspend: ahead != nil}}, nil
 }
@@ -271,7 +271,7 @@ func (d *decision) warnUnfinishedCalls(e *state.Execution, name string) {
 }
 
 // lockCauses returns the locks that an execution waits for, and the workflows that hold them.
-func (y *Why) lockCauses(e *state.Execution) (causes []Cause) {
+func (y *Explainer) lockCauses(e *state.Execution) (causes []Cause) {
 	if e.Step != 1 || e.Session == "" && e.Wait == state.WaitNone {
 		return nil
 	}

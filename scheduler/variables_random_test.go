@@ -69,11 +69,11 @@ func TestVariableWaitsEnd(t *testing.T) {
 				case reply.Err != nil && strings.Contains(reply.Err.Message, "deadlock"):
 					r.ok(failed("S1", w.id, state.ResultError))
 					refusals, ended = refusals+1, true
-				case reply.Answer.Variable.Wait != "":
+				case reply.Response.Variable.Wait != "":
 					waits++
 				default:
 					n := 0
-					if value := reply.Answer.Variable.Value; value != nil {
+					if value := reply.Response.Variable.Value; value != nil {
 						n, _ = strconv.Atoi(string(value.Data))
 					}
 					r.ok(r.write(w.id, w.awaitedVariable, fmt.Sprint(n+1)))

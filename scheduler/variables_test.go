@@ -217,7 +217,7 @@ func TestSuspendedRunKeepsItsPlaceInTheQueue(t *testing.T) {
 	r.wantResponse(r.read(last, "a"), "wait")
 	r.ok(&Suspend{Session: "S1", Execution: e, Handles: []state.Reference{{Kind: state.KindLock, ID: handle}}})
 	e = secondAttempt(e)
-	causes := NewWhy(r.store.View()).Causes(r.execution(e).ID(), r.now)
+	causes := NewExplainer(r.store.View()).Causes(r.execution(e).ID(), r.now)
 	if r.execution(e).Session != "" || len(causes) != 2 || causes[0].Kind != CauseState || !slices.Equal(causes[0].Holders, []string{holder}) || causes[1].Kind != CauseRunning {
 		t.Fatalf("the suspended run is not waiting for the holder: %+v", causes)
 	}
@@ -229,10 +229,10 @@ func TestSuspendedRunKeepsItsPlaceInTheQueue(t *testing.T) {
 func TestLossesInAnAdvancingQueueDoNotFailARun(t *testing.T) {
 	t.Parallel()
 	r := newVariableRig(t)
-	var ahead []string
+	var earlierRuns []string
 	for range 2*maxLosses + 1 {
-		ahead = append(ahead, r.start(state.Options{}))
-		r.ok(r.read(ahead[len(ahead)-1], "a"))
+		earlierRuns = append(earlierRuns, r.start(state.Options{}))
+		r.ok(r.read(earlierRuns[len(earlierRuns)-1], "a"))
 	}
 	e := r.start(state.Options{Durable: true})
 	loseAttempt := func() {
@@ -241,7 +241,7 @@ func TestLossesInAnAdvancingQueueDoNotFailARun(t *testing.T) {
 		r.ok(failed("S1", e, state.ResultAbandoned))
 		e = r.store.View().LatestAttempt(r.execution(e).ID().StepID()).ID().String()
 	}
-	for _, holder := range ahead[:2*maxLosses] {
+	for _, holder := range earlierRuns[:2*maxLosses] {
 		r.ok(r.write(holder, "a", "1"))
 		r.ok(reportValue("S1", holder, "0"))
 		loseAttempt()
@@ -292,8 +292,8 @@ func TestWaitersDoNotStarveLockHolder(t *testing.T) {
 		r.wantResponse(r.read(first, "a"), "wait") // the other permit is held by a run that is still working
 		if !durable {
 			r.wantRefusal(r.read(second, "a"), "uses up the concurrency limit 'flows'")
-		} else if answer := r.ok(r.read(second, "a")).Variable; !answer.Suspend {
-			t.Errorf("a durable workflow got %+v, want it to release its process", answer)
+		} else if resp := r.ok(r.read(second, "a")).Variable; !resp.Suspend {
+			t.Errorf("a durable workflow got %+v, want it to release its process", resp)
 		}
 	}
 }

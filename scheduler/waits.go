@@ -2,9 +2,9 @@ package scheduler
 
 import "github.com/coflux-mesh/coflux/consensus/state"
 
-// finalValue reports whether something awaited in a workspace has finished, and returns its value
-// if it is an execution that has one. Anything that does not exist there, or belongs to another
-// project, is not waited for.
+// finalValue reports whether an awaited execution or input has finished, and returns the
+// execution's value, if any. A reference that does not exist in the workspace, or belongs to
+// another project, is not waited for.
 func finalValue(v *state.View, workspace string, ref state.Reference) (value *state.Value, done bool) {
 	if ref.Kind == state.KindInput {
 		in := VisibleInput(v, workspace, ref.ID)
@@ -94,14 +94,14 @@ func (s *search) visit(refs []state.Reference) {
 }
 
 // WaitsFor returns the references that an unassigned execution waits for.
-func WaitsFor(v *state.View, e *state.Execution) (open []state.Reference) {
+func WaitsFor(v *state.View, e *state.Execution) (pending []state.Reference) {
 	if e.Wait == state.WaitNone || e.Result != nil {
 		return nil
 	}
 	for w := range v.Waits(e.ID()) {
-		open = append(open, state.Reference{Kind: w.Kind, ID: w.On})
+		pending = append(pending, state.Reference{Kind: w.Kind, ID: w.On})
 	}
-	return open
+	return pending
 }
 
 // wake schedules a sweep if an execution has its outcome and others wait for it, or for an
@@ -134,7 +134,7 @@ func (d *decision) awaitItem(e *state.Execution, stream string, item int64) []*s
 	if s := d.Stream(id); s == nil || d.Project(s.Workspace) != d.Project(e.Workspace) || !d.itemPending(w) {
 		return nil
 	}
-	d.events = append(d.events, Event{Kind: EventWanted, Stream: stream})
+	d.events = append(d.events, Event{Kind: EventStreamDemand, Stream: stream})
 	return []*state.Wait{w}
 }
 
@@ -194,8 +194,8 @@ func (d *decision) sweepWake(s *state.Sweep, limit int) (used int, done bool) {
 }
 
 // resolveWait ends one wait and returns the number of rows it changed. Executions that wait for any
-// of several handles, or that ended while waiting, leave stale rows behind. Each of those is
-// removed when its subject is final.
+// of several handles, or that ended while waiting, leave stale rows behind. Each stale row is
+// removed when the handle that it refers to is final.
 func (d *decision) resolveWait(w *state.Wait) (rows int) {
 	d.Delete(w)
 	id, _ := state.ParseExecutionID(w.Execution)

@@ -235,9 +235,9 @@ func TestExecutionIsNotLinkedToItsWaiter(t *testing.T) {
 	c := call("S1", root, 2)
 	c.Arguments, c.WaitFor, c.Cache = []state.Value{refs(producer)}, []int{0}, &state.Cache{}
 	waiter := r.ok(c).ExecutionID
-	late := call("S1", producer, 1)
-	late.Delay, late.Cache = 50, &state.Cache{}
-	delayed := r.ok(late).ExecutionID
+	delayedCall := call("S1", producer, 1)
+	delayedCall.Delay, delayedCall.Cache = 50, &state.Cache{}
+	delayed := r.ok(delayedCall).ExecutionID
 	r.ok(reportRefs(producer, delayed))
 	r.now += 50
 	r.step()
@@ -294,9 +294,9 @@ func TestWaitsFollowLinks(t *testing.T) {
 	other := call("S1", root, 3)
 	other.Cache = &state.Cache{}
 	source := r.ok(other).ExecutionID
-	late := call("S1", root, 1)
-	late.Delay, late.Cache = 50, &state.Cache{}
-	delayed := r.ok(late).ExecutionID
+	delayedCall := call("S1", root, 1)
+	delayedCall.Delay, delayedCall.Cache = 50, &state.Cache{}
+	delayed := r.ok(delayedCall).ExecutionID
 	id := r.callWaitingFor(root, 2, []int{0}, refs(delayed))
 	r.now += 50
 	r.step()

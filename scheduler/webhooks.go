@@ -132,7 +132,7 @@ func webhookNotFound(name string) error {
 // changeWebhook applies a change once per request ID. A duplicate request returns the current
 // webhook, if it still exists.
 func (d *decision) changeWebhook(requestID, workspace, name string, apply func(old *state.Webhook) (*state.Webhook, error)) (Answer, error) {
-	previousID, err := d.previousAnswer(requestID)
+	previousID, err := d.previousResponse(requestID)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -149,7 +149,7 @@ func (d *decision) changeWebhook(requestID, workspace, name string, apply func(o
 	if h, err = apply(h); err != nil {
 		return Answer{}, err
 	}
-	d.storeAnswer(requestID, h.ID)
+	d.storeResponse(requestID, h.ID)
 	return Answer{Webhook: h.ID, Sealed: string(h.Sealed)}, nil
 }
 

@@ -8,10 +8,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Why explains what executions are waiting for and what would unblock them. It is valid for a
+// Explainer explains what executions are waiting for and what would unblock them. It is valid for a
 // single state, which any node has, and caches its results for executions that can run on the same
 // sessions.
-type Why struct {
+type Explainer struct {
 	view           *state.View
 	limits         *Limits
 	capacity       *capacity
@@ -28,15 +28,15 @@ type contentionKey struct {
 	demandKind
 }
 
-// NewWhy returns a Why for the state v.
-func NewWhy(v *state.View) *Why {
-	return &Why{view: v, classes: map[state.Class]string{}, startEstimates: map[limitKey]string{}, contended: map[contentionKey]string{},
+// NewExplainer returns an Explainer for the state v.
+func NewExplainer(v *state.View) *Explainer {
+	return &Explainer{view: v, classes: map[state.Class]string{}, startEstimates: map[limitKey]string{}, contended: map[contentionKey]string{},
 		queues: map[string]*rankedQueue{}, orders: map[state.ExecutionID]string{}}
 }
 
 // Queued returns the reason why a queued execution cannot start, even with free slots, or "" if it
 // is only waiting for a slot.
-func (y *Why) Queued(e *state.Execution) string {
+func (y *Explainer) Queued(e *state.Execution) string {
 	if reason, _ := y.queuedReason(e); reason != "" {
 		return reason
 	}
@@ -50,7 +50,7 @@ func (y *Why) Queued(e *state.Execution) string {
 	return y.contended[c]
 }
 
-func (y *Why) queuedReason(e *state.Execution) (reason, name string) {
+func (y *Explainer) queuedReason(e *state.Execution) (reason, name string) {
 	if reason := y.cachedClassReason(e.Class()); reason != "" && !y.runsDuringDrain(e) {
 		return reason, ""
 	}
@@ -58,14 +58,14 @@ func (y *Why) queuedReason(e *state.Execution) (reason, name string) {
 		y.limits = NewLimits(y.view, y.view.Time())
 	}
 	if name := y.limits.firstFull(e.Workspace, y.limits.NamesFor(e)); name != "" {
-		return y.fullReason(e.Workspace, name)
+		return y.limitReachedReason(e.Workspace, name)
 	}
 	return y.earlierAttemptAlive(e), ""
 }
 
-// fullReason returns the reason why the named limit prevents executions from starting. held is the
-// limit's name if a running execution must end first.
-func (y *Why) fullReason(workspace, name string) (reason, held string) {
+// limitReachedReason returns the reason why the named limit prevents executions from starting. limitName is
+// set if a running execution must end first.
+func (y *Explainer) limitReachedReason(workspace, name string) (reason, limitName string) {
 	b := y.limits.Bound(workspace, name)
 	switch {
 	case b.MaxConcurrency == 0:
@@ -82,13 +82,13 @@ func (y *Why) fullReason(workspace, name string) (reason, held string) {
 }
 
 // runsDuringDrain reports whether a node accepts an execution even though it is stopping.
-func (y *Why) runsDuringDrain(e *state.Execution) bool {
+func (y *Explainer) runsDuringDrain(e *state.Execution) bool {
 	w := y.view.Workspace(e.Workspace)
 	return w != nil && w.State == state.WorkspaceActive && !y.view.Paused() && drainingSessionFor(y.view, e) != nil
 }
 
 // mayAccept reports whether a session may accept an execution, given enough capacity.
-func (y *Why) mayAccept(s *state.Session, e *state.Execution) bool {
+func (y *Explainer) mayAccept(s *state.Session, e *state.Execution) bool {
 	if s.State == state.SessionDraining {
 		draining := drainingSessionFor(y.view, e)
 		return draining != nil && draining.ID == s.ID
@@ -97,7 +97,7 @@ func (y *Why) mayAccept(s *state.Session, e *state.Execution) bool {
 }
 
 // cachedClassReason is a cached classReason.
-func (y *Why) cachedClassReason(c state.Class) string {
+func (y *Explainer) cachedClassReason(c state.Class) string {
 	c.BlockedBy = ""
 	if _, cached := y.classes[c]; !cached {
 		y.classes[c] = y.classReason(c)
@@ -105,7 +105,7 @@ func (y *Why) cachedClassReason(c state.Class) string {
 	return y.classes[c]
 }
 
-func (y *Why) classReason(c state.Class) string {
+func (y *Explainer) classReason(c state.Class) string {
 	if w := y.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspacePaused {
 		return "the workspace is paused until 'coflux workspaces resume'"
 	}
@@ -114,7 +114,7 @@ func (y *Why) classReason(c state.Class) string {
 
 // earlierAttemptAlive returns a message if an earlier attempt may still be alive on a node that is
 // out of contact, or "".
-func (y *Why) earlierAttemptAlive(e *state.Execution) string {
+func (y *Explainer) earlierAttemptAlive(e *state.Execution) string {
 	for x := range earlierAttempts(y.view, e) {
 		if x.Session == "" {
 			continue
@@ -138,15 +138,15 @@ const (
 	CauseState    = "state"    // another run holds the lock of a variable
 )
 
-// Cause describes what blocks an execution, or something that it waits for.
+// Cause describes why an execution, or one of its dependencies, is blocked.
 type Cause struct {
 	Kind      string
 	Execution *state.Execution
 	Reason    string // continues a sentence that starts with the execution's name
-	// Holders are the executions that hold what it waits for.
+	// Holders are the executions that hold the limit, resource or lock that Execution waits for.
 	Holders []string
-	// Deadlocked reports a deadlock: all Holders wait for the execution, or for another one with
-	// the same need, so none of them can proceed.
+	// Deadlocked reports a deadlock: all Holders wait for the execution, or for another execution
+	// that needs the same limit, so none of them can proceed.
 	Deadlocked bool
 	// Others is the number of other executions that wait for the same thing.
 	Others int
@@ -163,7 +163,7 @@ const maxCauses = 20
 
 // Causes returns the root causes of an execution's wait. It follows calls, arguments, retries and
 // called runs. It returns nothing for finished work.
-func (y *Why) Causes(id state.ExecutionID, now int64) (causes []Cause) {
+func (y *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 	seen, indexByReason := map[state.ExecutionID]bool{}, map[string]int{}
 	queue := []string{id.String()}
 	for len(queue) > 0 && len(causes) < maxCauses && len(seen) < maxSearch {
@@ -211,7 +211,7 @@ func (y *Why) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 
 // waitsFor returns the unfinished executions and unanswered questions that an execution waits for,
 // before it starts or while it runs.
-func (y *Why) waitsFor(e *state.Execution) (awaitedIDs, questions []string) {
+func (y *Explainer) waitsFor(e *state.Execution) (awaitedIDs, questions []string) {
 	add := func(id string) {
 		if parsed, ok := state.ParseExecutionID(id); ok {
 			if Outcome(y.view, parsed) == nil {
@@ -254,7 +254,7 @@ func (y *Why) waitsFor(e *state.Execution) (awaitedIDs, questions []string) {
 }
 
 // cause returns what blocks an execution that waits for no other execution.
-func (y *Why) cause(e *state.Execution, now int64) Cause {
+func (y *Explainer) cause(e *state.Execution, now int64) Cause {
 	c, streams := Cause{Kind: CauseQueued, Execution: e}, y.awaitedStreams(e)
 	switch {
 	case e.Session == state.ClientSession:
@@ -297,9 +297,9 @@ func (y *Why) cause(e *state.Execution, now int64) Cause {
 	return c
 }
 
-// findHolders returns the started executions that hold what e waits for: the named limit, or
-// resources.
-func (y *Why) findHolders(e *state.Execution, name string, isHolder func(*state.Hold) bool) (ids []string, deadlocked bool) {
+// findHolders returns the started executions that hold the named limit or the resources that e
+// waits for.
+func (y *Explainer) findHolders(e *state.Execution, name string, isHolder func(*state.Hold) bool) (ids []string, deadlocked bool) {
 	waiting, _ := transitiveWaiters(y.view, e)
 	deadlocked = true
 	for h := range y.view.Holds() {
@@ -314,7 +314,7 @@ func (y *Why) findHolders(e *state.Execution, name string, isHolder func(*state.
 
 // waitsForLimit reports whether an execution transitively waits for a queued execution that is
 // subject to the named limit.
-func (y *Why) waitsForLimit(id state.ExecutionID, name string) bool {
+func (y *Explainer) waitsForLimit(id state.ExecutionID, name string) bool {
 	seen, queue := map[string]bool{}, []string{id.String()}
 	for len(queue) > 0 && len(seen) < maxSearch {
 		current := queue[0]
@@ -335,7 +335,7 @@ func (y *Why) waitsForLimit(id state.ExecutionID, name string) bool {
 }
 
 // blocked reports whether a started execution is waiting for another one.
-func (y *Why) blocked(id state.ExecutionID) bool {
+func (y *Explainer) blocked(id state.ExecutionID) bool {
 	for d := range y.view.Dependencies(id) {
 		if dependency, ok := state.ParseExecutionID(d.On); ok && Outcome(y.view, dependency) == nil {
 			return true
@@ -346,7 +346,7 @@ func (y *Why) blocked(id state.ExecutionID) bool {
 }
 
 // running returns the executions on the given sessions that are not waiting for others.
-func (y *Why) running(sessions []*state.Session) (ids []string) {
+func (y *Explainer) running(sessions []*state.Session) (ids []string) {
 	for _, s := range sessions {
 		for e := range y.view.Leased(s.ID) {
 			if (e.Result == nil || writesStreams(y.view, e)) && !y.blocked(e.ID()) {
@@ -357,7 +357,7 @@ func (y *Why) running(sessions []*state.Session) (ids []string) {
 	return ids
 }
 
-func (y *Why) nodeName(e *state.Execution) string {
+func (y *Explainer) nodeName(e *state.Execution) string {
 	if s := y.view.Session(e.Session); s != nil {
 		return s.NodeName
 	}

@@ -38,7 +38,7 @@ type rankedReservation struct {
 }
 
 // workspaceQueue returns the rankedQueue of a workspace.
-func (y *Why) workspaceQueue(workspace string) *rankedQueue {
+func (y *Explainer) workspaceQueue(workspace string) *rankedQueue {
 	if l := y.queues[workspace]; l != nil {
 		return l
 	}
@@ -91,7 +91,7 @@ func (l *rankedQueue) laneOf(e *state.Execution) rankedLane {
 
 // competes reports whether two executions need the same limit or resource or, if e needs neither,
 // whether other can take a slot now.
-func (y *Why) competes(l *rankedQueue, e, other *state.Execution) bool {
+func (y *Explainer) competes(l *rankedQueue, e, other *state.Execution) bool {
 	names, resources := l.limits.NamesFor(e), l.limits.resources[e.Class().Untagged()]
 	if len(names)+len(resources) == 0 {
 		return y.Queued(other) == ""
@@ -104,9 +104,9 @@ func (y *Why) competes(l *rankedQueue, e, other *state.Execution) bool {
 	return slices.ContainsFunc(l.limits.NamesFor(other), func(name string) bool { return slices.Contains(names, name) })
 }
 
-// crowdedOut reports whether the lane that starts with head is not among the maxLanes oldest of its
+// beyondLaneLimit reports whether the lane that starts with head is not among the maxLanes oldest of its
 // owner.
-func (l *rankedQueue) crowdedOut(head *state.Execution) bool {
+func (l *rankedQueue) beyondLaneLimit(head *state.Execution) bool {
 	older := 0
 	for _, other := range l.lanes {
 		if other.head == head {
@@ -121,7 +121,7 @@ func (l *rankedQueue) crowdedOut(head *state.Execution) bool {
 
 // Order explains which run gets the next capacity that a queued execution needs, and why. It
 // returns "" if no other run competes for it.
-func (y *Why) Order(e *state.Execution) string {
+func (y *Explainer) Order(e *state.Execution) string {
 	if !e.Queued() || y.cachedClassReason(e.Class()) != "" {
 		return ""
 	}
@@ -139,7 +139,7 @@ func (y *Why) Order(e *state.Execution) string {
 	})
 	switch {
 	case i < 0:
-	case l.crowdedOut(ownLane.head):
+	case l.beyondLaneLimit(ownLane.head):
 		text = fmt.Sprintf("older runs go first, because only the %d oldest runs of a user compete for a task", maxLanes)
 	case ownLane.before(l.lanes[i]):
 		text = fmt.Sprintf("this run goes before run %s, because %s", l.lanes[i].head.JobID(), precedence(ownLane, l.lanes[i]))
@@ -171,7 +171,7 @@ func precedence(first, second rankedLane) string {
 
 // reservedReason describes the reservation that withholds free capacity from an execution, or
 // returns "" if there is none.
-func (y *Why) reservedReason(e *state.Execution) string {
+func (y *Explainer) reservedReason(e *state.Execution) string {
 	if c := e.Class().Untagged(); len(y.limits.targets[c])+len(y.limits.resources[c]) == 0 {
 		return ""
 	}
@@ -204,8 +204,8 @@ func (y *Why) reservedReason(e *state.Execution) string {
 }
 
 // countAhead estimates how many queued executions get a slot on one of the sessions before e, up to
-// maxSearch. It assumes that the lanes of a priority take turns.
-func (y *Why) countAhead(e *state.Execution, sessions []*state.Session) int {
+// maxSearch. It assumes that lanes of the same priority are served round-robin.
+func (y *Explainer) countAhead(e *state.Execution, sessions []*state.Session) int {
 	l := y.workspaceQueue(e.Workspace)
 	count := func(head *state.Execution, limit int, isAhead func(*state.Execution) bool) (n int) {
 		for q := range y.view.Lane(head) {

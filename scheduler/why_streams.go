@@ -8,7 +8,7 @@ import (
 
 // awaitedStreams returns the open streams whose items an execution is waiting for, or has waited
 // for while running.
-func (y *Why) awaitedStreams(e *state.Execution) (open []*state.Stream) {
+func (y *Explainer) awaitedStreams(e *state.Execution) (open []*state.Stream) {
 	add := func(name string) {
 		if id, ok := state.ParseStreamID(name); ok {
 			if s := y.view.Stream(id); s != nil && s.End == nil {
@@ -27,12 +27,12 @@ func (y *Why) awaitedStreams(e *state.Execution) (open []*state.Stream) {
 	return open
 }
 
-func (y *Why) describeStream(s *state.Stream) string {
+func (y *Explainer) describeStream(s *state.Stream) string {
 	return fmt.Sprintf(" stream %s (items so far: %d)", s.ID(), y.view.StreamLength(s.ID()))
 }
 
 // streamingCauses returns a cause for each stream that an execution with a result is still writing.
-func (y *Why) streamingCauses(e *state.Execution) (causes []Cause) {
+func (y *Explainer) streamingCauses(e *state.Execution) (causes []Cause) {
 	for s := range y.view.StreamsByStep(e.ID().StepID()) {
 		if s.End == nil && s.Attempt == e.Attempt {
 			causes = append(causes, Cause{Kind: CauseRunning, Execution: e, Reason: fmt.Sprintf("has returned on %s and is writing%s. "+
@@ -44,7 +44,7 @@ func (y *Why) streamingCauses(e *state.Execution) (causes []Cause) {
 
 // RunStreamingCauses returns causes for the executions of a run that have their results but are
 // still writing streams.
-func (y *Why) RunStreamingCauses(run string) (causes []Cause) {
+func (y *Explainer) RunStreamingCauses(run string) (causes []Cause) {
 	for e := range y.view.RunExecutions(run, 0) {
 		if e.Result != nil && e.Lease > 0 {
 			causes = append(causes, y.streamingCauses(e)...)

@@ -18,7 +18,7 @@ const (
 // Stuck returns the causes that have blocked queued executions for a long time and will do so until
 // a user intervenes: no node can run them, a limit is 0, or they are deadlocked. A backlog, a
 // question and a paused workspace do not count.
-func (y *Why) Stuck(now int64, visible func(workspace string) bool) (causes []Cause) {
+func (y *Explainer) Stuck(now int64, visible func(workspace string) bool) (causes []Cause) {
 	var target state.Class
 	examined, reasons := 0, map[string][]string{} // by workspace
 	for c, ok := y.view.ClassFrom(""); ok; {
@@ -41,7 +41,7 @@ func (y *Why) Stuck(now int64, visible func(workspace string) bool) (causes []Ca
 	return causes
 }
 
-func (y *Why) stuckCause(c state.Class, now int64) (cause Cause, stuck bool) {
+func (y *Explainer) stuckCause(c state.Class, now int64) (cause Cause, stuck bool) {
 	for e := range y.view.Owners(c) {
 		if now-waitingSince(e) < stuckAfter {
 			continue

@@ -8,8 +8,8 @@ import (
 func TestStuck(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		arrange func(f *simNode, root string)
-		want    string
+		setup func(f *simNode, root string)
+		want  string
 	}{
 		"a backlog":      {func(f *simNode, root string) { f.submitCalls(root, "lock", 10) }, ""},
 		"unknown target": {func(f *simNode, root string) { f.submitCalls(root, "typo", 10) }, "no node serves the task m/typo"},
@@ -28,9 +28,9 @@ func TestStuck(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newSimNode(t)
-			c.arrange(f, f.start(nil))
+			c.setup(f, f.start(nil))
 			stuck := func(after int64, visible bool) (reasons []string) {
-				for _, cause := range NewWhy(f.store.View()).Stuck(f.now+after, func(string) bool { return visible }) {
+				for _, cause := range NewExplainer(f.store.View()).Stuck(f.now+after, func(string) bool { return visible }) {
 					reasons = append(reasons, cause.Reason)
 				}
 				return reasons

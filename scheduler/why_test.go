@@ -101,7 +101,7 @@ func (r *rig) checkWhy(id string, want ...string) {
 	run := state.ExtractRunID(id)
 	var got strings.Builder
 	parsed, _ := state.ParseExecutionID(id)
-	for _, c := range NewWhy(r.store.View()).Causes(parsed, r.now) {
+	for _, c := range NewExplainer(r.store.View()).Causes(parsed, r.now) {
 		fmt.Fprintf(&got, "%s %s %s, held by %s, others %d, deadlocked %v, ahead %d\n", c.Kind, c.Execution.ID().StepID(), c.Reason, strings.Join(c.Holders, " "), c.Others, c.Deadlocked, c.Ahead)
 	}
 	text := strings.ReplaceAll(got.String(), run, "R")
@@ -175,7 +175,7 @@ func TestWhyIncludesTheCallsOfAnEarlierAttempt(t *testing.T) {
 	r.durableCall(root, 1, "1", 0)
 	queued := r.durableCall(root, 2, "2", 0)
 	r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{running}})
-	causes := NewWhy(r.store.View()).Causes(r.execution(root).ID(), r.now)
+	causes := NewExplainer(r.store.View()).Causes(r.execution(root).ID(), r.now)
 	if len(causes) != 2 || causes[1].Execution.ID().String() != queued {
 		t.Errorf("the causes are %+v, want the running call and the queued one", causes)
 	}

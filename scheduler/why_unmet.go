@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// UnmetRequirements returns one sentence for each target of the given code that has a requirement
+// UnmetRequirements returns one message for each target of the given code that has a requirement
 // that no node meets. Such a target starts when a suitable node joins, but the name of the resource
 // or tag may also be misspelled.
 func UnmetRequirements(v *state.View, workspace, code string) (reasons []string) {
@@ -43,7 +43,7 @@ func unmetReason(v *state.View, c state.Class) string {
 // Unschedulable determines whether the executions, and everything they wait for, are blocked only
 // by requirements that no node meets. It returns the first such blocked execution and the reason,
 // or nil if anything can make progress.
-func (y *Why) Unschedulable(ids ...string) (blocked *state.Execution, reason string) {
+func (y *Explainer) Unschedulable(ids ...string) (blocked *state.Execution, reason string) {
 	seen, queue := map[state.ExecutionID]bool{}, slices.Clone(ids)
 	for len(queue) > 0 {
 		id, _ := state.ParseExecutionID(queue[0])
@@ -71,7 +71,7 @@ func (y *Why) Unschedulable(ids ...string) (blocked *state.Execution, reason str
 
 // unschedulable returns the reason why no node can run a class although its workspace is not
 // paused, or "" if one can.
-func (y *Why) unschedulable(c state.Class) string {
+func (y *Explainer) unschedulable(c state.Class) string {
 	if w := y.view.Workspace(c.Workspace); y.view.Paused() || w != nil && w.State == state.WorkspacePaused {
 		return ""
 	}
@@ -83,7 +83,7 @@ func (y *Why) unschedulable(c state.Class) string {
 }
 
 // UnschedulableRun is Unschedulable for the latest run of a schedule.
-func (y *Why) UnschedulableRun(s *state.Schedule) (blocked *state.Execution, reason string) {
+func (y *Explainer) UnschedulableRun(s *state.Schedule) (blocked *state.Execution, reason string) {
 	if len(s.Runs) == 0 {
 		return nil, ""
 	}

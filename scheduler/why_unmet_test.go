@@ -35,10 +35,10 @@ func TestFixedScheduleResumes(t *testing.T) {
 	t.Parallel()
 	typo := state.Amounts{"cpus": state.AmountUnit}
 	for name, c := range map[string]struct {
-		overlap     string
-		flow, task  state.Amounts
-		want        string
-		secondNeeds state.Amounts // the task's needs in the second version
+		overlap         string
+		flow, task      state.Amounts
+		want            string
+		secondResources state.Amounts // the task's resource requests in the second version
 	}{
 		"typo in the workflow": {state.OverlapSkip, typo, nil, "12:10 run, 12:20 the previous run had not finished, 12:30 run", nil},
 		"typo in a task":       {state.OverlapSkip, nil, typo, "12:10 run, 12:20 the previous run had not finished, 12:30 run", nil},
@@ -61,11 +61,11 @@ func TestFixedScheduleResumes(t *testing.T) {
 				r.ok(&AddDependency{Session: "S1", Execution: first, On: []string{child}})
 			}
 			r.advanceTo("12:20:00")
-			if _, reason := NewWhy(r.store.View()).UnschedulableRun(r.store.View().Schedule(w, "s")); !strings.Contains(reason, "has cpus=1, which it needs") {
+			if _, reason := NewExplainer(r.store.View()).UnschedulableRun(r.store.View().Schedule(w, "s")); !strings.Contains(reason, "has cpus=1, which it needs") {
 				t.Errorf("the reason for waiting is %q", reason)
 			}
 			if c.flow != nil || c.task != nil {
-				serve("b", nil, c.secondNeeds)
+				serve("b", nil, c.secondResources)
 			}
 			r.advanceTo("12:30:00")
 			r.drain()
@@ -100,13 +100,13 @@ func TestRunWaitingForNodeIsReportedAsMissed(t *testing.T) {
 	r.ok(&PutAlert{RequestID: ulidAt(r.now), Name: "a", On: []string{AlertMissed}, To: []byte("x")})
 	serve("a", state.Amounts{"cpus": state.AmountUnit}, nil)
 	r.advanceTo("12:10:00")
-	r.wantNotifications(r.notifications(strandedGracePeriod - 1))
+	r.wantNotifications(r.notifications(unschedulableGracePeriod - 1))
 	r.wantNotifications(r.notifications(1), "1 missed m/flow s the run of schedule s is waiting: no node that serves the workflow m/flow has cpus=1, which it needs: S1 has none")
 	r.wantNotifications(r.notifications(60_000))
 
 }
 
-func TestUnmet(t *testing.T) {
+func TestUnmetRequirements(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		resources string

@@ -138,7 +138,7 @@ func ParseTiming(p state.Plan) (*cron.Timetable, error) {
 // Covers reports whether a time is before the end of the calendar. Later due times are estimates
 // and start no runs.
 func (t *Timetable) Covers(at int64) bool {
-	return t.days == nil || t.days.Until == "" || t.Text(at)[:len(time.DateOnly)] <= t.days.Until
+	return t.days == nil || t.days.Until == "" || t.Format(at)[:len(time.DateOnly)] <= t.days.Until
 }
 
 // Blocked returns the reason why a schedule's calendar prevents further runs, or "" if it does not.

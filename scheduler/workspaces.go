@@ -32,7 +32,7 @@ func ValidWorkspace(name string) bool {
 }
 
 func (r *CreateWorkspace) decide(d *decision) (Answer, error) {
-	if id, err := d.previousAnswer(r.RequestID); id != "" || err != nil {
+	if id, err := d.previousResponse(r.RequestID); id != "" || err != nil {
 		return Answer{WorkspaceID: id}, err
 	}
 	if w := d.WorkspaceByName(r.Project, r.Name); w != nil {
@@ -48,7 +48,7 @@ func (r *CreateWorkspace) decide(d *decision) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	d.storeAnswer(r.RequestID, w.ID)
+	d.storeResponse(r.RequestID, w.ID)
 	return Answer{WorkspaceID: w.ID}, nil
 }
 
@@ -132,17 +132,17 @@ func Visible(v *state.View, workspace, execution string) *state.Execution {
 	return e
 }
 
-// previousAnswer returns the stored response to a request whose ID is optional, or "" if the
+// previousResponse returns the stored response to a request whose ID is optional, or "" if the
 // request is new.
-func (d *decision) previousAnswer(requestID string) (answer string, err error) {
+func (d *decision) previousResponse(requestID string) (answer string, err error) {
 	if requestID == "" {
 		return "", nil
 	}
 	return d.recordedAnswer(requestID)
 }
 
-// storeAnswer stores the response to a request whose ID is optional.
-func (d *decision) storeAnswer(requestID, answer string) {
+// storeResponse stores the response to a request whose ID is optional.
+func (d *decision) storeResponse(requestID, answer string) {
 	if requestID != "" {
 		d.recordAnswer(requestID, answer)
 	}
@@ -151,7 +151,7 @@ func (d *decision) storeAnswer(requestID, answer string) {
 // changeWorkspace applies a change to a workspace once per request ID, so that a duplicate, however
 // late, does not undo later changes. A change that has no effect is accepted.
 func (d *decision) changeWorkspace(requestID, id string, apply func(*state.Workspace) error) (Answer, error) {
-	if previous, err := d.previousAnswer(requestID); previous != "" || err != nil {
+	if previous, err := d.previousResponse(requestID); previous != "" || err != nil {
 		return Answer{WorkspaceID: previous}, err
 	}
 	old, err := d.workspace(id)
@@ -163,7 +163,7 @@ func (d *decision) changeWorkspace(requestID, id string, apply func(*state.Works
 		return Answer{}, err
 	}
 	d.Put(&w)
-	d.storeAnswer(requestID, w.ID)
+	d.storeResponse(requestID, w.ID)
 	return Answer{WorkspaceID: w.ID}, nil
 }
 

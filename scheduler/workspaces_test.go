@@ -93,9 +93,9 @@ func TestWorkspacePause(t *testing.T) {
 	r.ok(&PauseWorkspace{Workspace: w})
 	r.ok(&PauseWorkspace{Workspace: w})
 	child := r.ok(call("S1", root, 1)).ExecutionID
-	late := submitRun(w, r.now)
-	late.Delay = 50
-	delayed := r.ok(late).ExecutionID
+	delayedSubmit := submitRun(w, r.now)
+	delayedSubmit.Delay = 50
+	delayed := r.ok(delayedSubmit).ExecutionID
 	r.now += 100
 	r.step()
 	for _, id := range []string{child, delayed} {
@@ -250,7 +250,7 @@ func TestManyProjectsAddNoOverhead(t *testing.T) { // not parallel: it counts al
 	for remaining := batch; len(remaining) > 0; {
 		replies := r.step(remaining...)
 		for _, reply := range replies {
-			ids = append(ids, reply.Answer.WorkspaceID)
+			ids = append(ids, reply.Response.WorkspaceID)
 		}
 		remaining = remaining[len(replies):]
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/text/decode"
 )
 
-// app holds what a command needs to run: its I/O streams, its environment and the resolved global
+// app holds a command's dependencies: its I/O streams, its environment and the resolved global
 // settings.
 type app struct {
 	stdout, stderr       io.Writer

@@ -155,7 +155,7 @@ func (o *benchOptions) compareCost(ctx context.Context, a *app, dir string) erro
 		err = a.table(bench.CostComparisonRows(comparisons))
 	}
 	if err = errors.Join(err, bench.CheckCost(comparisons)); err == nil {
-		a.logf("%s", bench.CostVerdict(o.costAgainst))
+		a.logf("%s", bench.CostSummary(o.costAgainst))
 	}
 	return err
 }

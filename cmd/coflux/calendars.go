@@ -231,8 +231,8 @@ func setCalendar(ctx context.Context, a *app, name string, changes map[string]an
 	return doc.Value[name], nil
 }
 
-// calendarSummary returns sentences about the calendar's next holiday and end date, each preceded
-// by a space.
+// calendarSummary describes the calendar's next holiday and end date. Each sentence is preceded by
+// a space.
 func calendarSummary(c client.Calendar) (text string) {
 	if next := nextHoliday(c); next != "" {
 		text += " Its next holiday is " + printable(next) + "."

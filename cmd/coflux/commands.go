@@ -106,11 +106,11 @@ func viewCommands() []command {
 			run: inspectWorkflow},
 		{name: "open", args: "[RUN|MODULE/NAME]", short: "Open a run or a workflow in the web UI", max: 1, long: openHelp,
 			run: inWorkspace(openWebUI)},
-		{name: "logs", args: "RUN[:STEP[:ATTEMPT]]", short: "Show what a run logged and printed", min: 1, max: 2, make: func() options { return &logsOptions{} }},
+		{name: "logs", args: "RUN[:STEP[:ATTEMPT]]", short: "Show the logs and output of a run", min: 1, max: 2, make: func() options { return &logsOptions{} }},
 		{name: "why", args: "RUN[:STEP]", short: "Explain what a run or a step is waiting for, and what would unblock it", min: 1, max: 1, long: whyHelp, run: inWorkspace(explainWait)},
 		{name: "costs", args: "[RUN]", short: "Show resource usage (CPU time and memory) by workflow, user and more", max: 1, long: costsHelp,
 			make: func() options { return &costsOptions{} }},
-		{name: "costs forget", args: "MODULE/TASK", short: "Discard the memory estimate of a task or workflow", min: 1, max: 1, long: forgetMemoryHelp, run: inWorkspace(forgetMemory)},
+		{name: "costs forget", args: "MODULE/TASK", short: "Discard the memory estimate of a task or workflow", min: 1, max: 1, long: costsForgetHelp, run: inWorkspace(resetMemoryEstimate)},
 		{name: "queue", hasListAlias: true, short: "Show what is queued and running", make: func() options { return workspaceCommand{&queueOptions{}} }},
 		{name: "manifests inspect", hasListAlias: true, short: "List the registered workflows", make: func() options { return workspaceCommand{&manifestsInspectOptions{}} }},
 		{name: "inputs list", short: "List the questions that runs are waiting on", make: func() options { return workspaceCommand{&inputsListOptions{}} }},
@@ -173,13 +173,13 @@ func scheduleCommands() []command {
 		{name: "schedules list", short: "List the schedules, with their next runs", run: inWorkspace(listSchedules)},
 		{name: "schedules create", args: "NAME MODULE/TARGET [ARGUMENT...]", short: "Start a workflow repeatedly, at fixed times", long: schedulesHelp,
 			min: 2, max: -1, make: func() options { return &schedulesPutOptions{create: true} }},
-		{name: "schedules update", args: "NAME [ARGUMENT...]", short: "Change what a schedule starts, and when", long: schedulesHelp, min: 1, max: -1,
+		{name: "schedules update", args: "NAME [ARGUMENT...]", short: "Change a schedule's workflow, arguments or timing", long: schedulesHelp, min: 1, max: -1,
 			make: func() options { return &schedulesPutOptions{} }},
 		{name: "schedules inspect", args: "NAME", short: "Show a schedule and the outcomes of its latest due times", min: 1, max: 1,
 			run: inWorkspace(inspectSchedule)},
 		{name: "schedules import", args: "crontab FILE...", short: "Import crontab entries as schedules", long: importHelp, min: 2, max: -1,
 			make: func() options { return &importOptions{} }},
-		{name: "schedules next", args: "NAME [N]", short: "List the next due times of a schedule", min: 1, max: 2, run: listDueTimes},
+		{name: "schedules next", args: "NAME [N]", short: "List the next due times of a schedule", min: 1, max: 2, run: listScheduledTimes},
 		{name: "schedules run", args: "NAME", short: "Start a run of a schedule immediately, or rerun the failed runs of a backfill", min: 1, max: 1,
 			run: inWorkspace(runSchedule)},
 		{name: "schedules pause", args: "NAME", short: "Pause a schedule; due times are skipped while it is paused", min: 1, max: 1,
@@ -306,7 +306,7 @@ func lookupCommand(name string) *command {
 	return &table[i]
 }
 
-// listCommandFor returns the list command that a bare noun stands for, or nil.
+// listCommandFor returns the list command that runs when noun has no subcommand, or nil.
 func listCommandFor(noun string) *command {
 	for _, name := range []string{noun, noun + " list", noun + " inspect"} {
 		if cmd := lookupCommand(name); cmd != nil && (cmd.hasListAlias || strings.HasSuffix(name, " list")) {

@@ -18,8 +18,7 @@ import (
 // A meshReader fetches the completion candidates for a workspace from the mesh.
 type meshReader func(ctx context.Context, c *completer, api *client.Client, workspace string) []candidate
 
-// meshReaders maps the placeholders in usage strings and flags that stand for objects in the mesh
-// to their readers.
+// meshReaders maps each usage or flag placeholder that denotes a mesh object to its reader.
 var meshReaders = map[string]meshReader{
 	"RUN": readRuns, "INPUT": readInputs, "MODULE/TARGET": readWorkflows, "MODULE/NAME": readWorkflows, "MODULE": readModules, "TARGET": readTargets,
 	"WORKFLOW": readWorkflows, "NODE": readNodes, "WORKSPACE": readWorkspaces, "NAME[:PORT]": readAddresses, "NAME=VALUE": readParameters,
@@ -30,7 +29,7 @@ var meshReaders = map[string]meshReader{
 	"CALENDAR":      readCalendars,
 }
 
-// filePlaceholders are the placeholders that stand for files.
+// filePlaceholders are the placeholders for file paths.
 var filePlaceholders = []string{"FILE", "BASE", "DIRECTORY", "DIR", "INTERPRETER"}
 
 // argument returns the usage placeholder for the next argument, or "" if there is none.

@@ -124,12 +124,12 @@ func formatTrend(percent *int) string {
 	return fmt.Sprintf(" %+d%%", *percent)
 }
 
-const forgetMemoryHelp = `Discards the memory estimate of a task or workflow, so that its calls no longer wait for that
+const costsForgetHelp = `Discards the memory estimate of a task or workflow, so that its calls no longer wait for that
 much memory. A new estimate is made from the next two calls. Usage reports are
 unaffected. Changing the code has the same effect.`
 
-// forgetMemory implements 'coflux costs forget'.
-func forgetMemory(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
+// resetMemoryEstimate implements 'coflux costs forget'.
+func resetMemoryEstimate(ctx context.Context, a *app, c *client.Client, workspace string, args []string) error {
 	module, target, _ := strings.Cut(args[0], "/")
 	if module == "" || target == "" {
 		return fmt.Errorf("%q is not of the form MODULE/TASK: 'coflux costs --by task' lists the names", args[0])

@@ -102,7 +102,7 @@ func (a *app) printImported(result crontab.Result, crontabs []crontab.Source) er
 	return a.printEarlierImports(result)
 }
 
-// printNotes points out anything that may be unexpected about the new schedules.
+// printNotes prints caveats about the new schedules.
 func (a *app) printNotes(result crontab.Result, crontabs []crontab.Source) {
 	var recipients []string
 	hasZones := false

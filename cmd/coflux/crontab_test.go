@@ -124,9 +124,9 @@ func TestImportEditedCrontab(t *testing.T) {
 	n.schedules["alpha-by-hand"] = map[string]any{"module": "coflux.shell", "target": "run", "cron": "0 1 * * *", "arguments": []any{}}
 	const duplicateWarning = "delete them, or the jobs will run twice"
 	for _, step := range []struct {
-		tab          string
-		wantOutdated []string
-		wantOthers   bool
+		tab           string
+		wantOutdated  []string
+		wantUnmatched bool
 	}{
 		{"0 2 * * * /opt/backup.sh && echo ok\n@daily /opt/clean\n", nil, false},
 		{"0 2 * * * /opt/backup.sh && echo ok\n@daily /opt/clean\n", nil, false},
@@ -136,7 +136,7 @@ func TestImportEditedCrontab(t *testing.T) {
 	} {
 		countBefore := len(n.schedules)
 		status, output := n.importCrontab(t, step.tab)
-		if status != 0 || strings.Contains(output, duplicateWarning) != (step.wantOutdated != nil) || strings.Contains(output, "from earlier imports remain active") != step.wantOthers {
+		if status != 0 || strings.Contains(output, duplicateWarning) != (step.wantOutdated != nil) || strings.Contains(output, "from earlier imports remain active") != step.wantUnmatched {
 			t.Errorf("%s: status %d\n%s", step.tab, status, output)
 		}
 		if found := strings.Count(output, "coflux schedules delete alpha."); found != len(step.wantOutdated) || strings.Contains(output, "by-hand") {

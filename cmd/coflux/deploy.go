@@ -157,7 +157,7 @@ func (a *app) progress() func(string) {
 			stop()
 			last, stop = text, func() {}
 			if text != "" {
-				stop = a.remind(text)
+				stop = a.logWaitPeriodically(text)
 			}
 		}
 	}
@@ -171,8 +171,8 @@ func (a *app) progress() func(string) {
 	}
 }
 
-// remind periodically prints what the command is waiting for, until stop is called.
-func (a *app) remind(text string) (stop func()) {
+// logWaitPeriodically periodically prints what the command is waiting for, until stop is called.
+func (a *app) logWaitPeriodically(text string) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -211,7 +211,7 @@ func (a *app) printDeployment(d *deploy.Result, elapsed time.Duration) error {
 	return err
 }
 
-// deploy deploys a project, showing progress and asking the user where necessary.
+// deploy deploys a project, showing progress and prompting the user where necessary.
 func (o *deployOptions) deploy(ctx context.Context, a *app, c *client.Client, workspace string, p *deploy.Project) (*deploy.Result, error) {
 	d := deploy.Deployer{
 		Client: c, WorkspaceID: workspace, WorkspaceName: a.opts.workspace,

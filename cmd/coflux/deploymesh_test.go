@@ -67,7 +67,7 @@ func TestDeployToRealNodes(t *testing.T) {
 	// A temporarily busy node is not counted, and receives the version later.
 	expectOutput("project 2 → ", "deploy", filepath.Join(dir, "project"))
 	expectOutput("43\n", "submit", "--result", "shop.flows/price")
-	// Under 'coflux dev', deployed schedules start paused like those of served modules.
+	// Under 'coflux dev', deployed schedules start paused, as they do for served modules.
 	nightly := write("nightly/mail.py", "from coflux import workflow\n@workflow(schedule='@daily')\ndef send(): pass\n")
 	a, _, stderr = plainApp()
 	if code := a.main(t.Context(), []string{"--host", host, "deploy", filepath.Dir(nightly)}); code != 0 || !strings.Contains(stderr.String(), "schedule mail/send starts paused") {

@@ -128,7 +128,7 @@ func (o *devOptions) start(a *app, defaultPorts bool) (*localmesh.Mesh, error) {
 	return localmesh.Start(localmesh.Config{
 		Nodes: o.nodes, Repos: repos, Required: required, Path: o.path, Python: o.python, Concurrency: o.concurrency,
 		Workspace: a.opts.workspace, Project: a.opts.project, Reload: o.reload, BasePort: o.basePort, DefaultPorts: defaultPorts,
-		Drain: devDrainTimeout, Progress: func(s string) { fmt.Fprintln(a.stderr, s) },
+		DrainTimeout: devDrainTimeout, Progress: func(s string) { fmt.Fprintln(a.stderr, s) },
 	})
 }
 
@@ -170,7 +170,7 @@ func printMesh(ctx context.Context, a *app, out io.Writer, mesh *localmesh.Mesh)
 		}
 	}
 	plainApp := *a
-	plainApp.stdout, plainApp.stdoutTTY = out, false // the rows have no header, and all of them matter
+	plainApp.stdout, plainApp.stdoutTTY = out, false // the rows have no header, and must be printed in full
 	if err := plainApp.table(rows); err != nil {
 		return err
 	}

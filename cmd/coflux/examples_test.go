@@ -112,15 +112,15 @@ func (e example) run(t *testing.T, host string) {
 		if err != nil || json.Unmarshal([]byte(text), &value) != nil {
 			t.Fatalf("%s: %s %v", e.location, text, err)
 		}
-		if diff := cmp.Diff(e.want, withWantedKeys(e.want, value)); diff != "" {
+		if diff := cmp.Diff(e.want, filterToExpectedKeys(e.want, value)); diff != "" {
 			t.Errorf("%s: result mismatch (-want +got): %s", e.location, diff)
 		}
 		return
 	}
 }
 
-// withWantedKeys returns value without the dict entries that want does not mention.
-func withWantedKeys(want, value any) any {
+// filterToExpectedKeys returns value without the dict entries whose keys are not in want.
+func filterToExpectedKeys(want, value any) any {
 	wantMap, ok := want.(map[string]any)
 	gotMap, gotOK := value.(map[string]any)
 	if !ok || !gotOK {

@@ -13,8 +13,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// logTree reads the log lines of a run together with those of the workflows that it called, which
-// are separate runs.
+// logTree reads the log lines of a run and of the workflows that it called, which are separate
+// runs.
 type logTree struct {
 	client    *client.Client
 	workspace string

@@ -236,7 +236,8 @@ func printCompact(w io.Writer, entries []client.LogEntry) error {
 	return nil
 }
 
-// checkLogFilter returns the step or the execution that a filter names, if the run has it.
+// checkLogFilter returns the ID of the step or execution that filter specifies, if it exists in the
+// run.
 func checkLogFilter(run, filter string, doc *client.Run) (string, error) {
 	e, err := parseExecution(filter)
 	if err != nil || e.step == 0 && e.task == "" || e.run != run {

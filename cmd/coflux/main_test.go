@@ -183,7 +183,7 @@ func TestTreeLines(t *testing.T) {
 	}
 }
 
-// A retry shows the failure that preceded it, and when it is due.
+// A retry shows the previous failure and its scheduled start time.
 func TestTreeWithRetries(t *testing.T) {
 	t.Parallel()
 	failure := strings.Replace(valueError, `"retry":null`, `"retry":2`, 1)

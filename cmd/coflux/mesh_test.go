@@ -47,8 +47,8 @@ func (b *lockedBuffer) String() string {
 	return b.text.String()
 }
 
-// TestDevStaysUp starts a mesh, follows the printed instructions, and stops it as Ctrl-C does.
-func TestDevStaysUp(t *testing.T) {
+// TestDevRunsUntilInterrupted starts a mesh, follows the printed instructions, and stops it as Ctrl-C does.
+func TestDevRunsUntilInterrupted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	source := "from coflux import workflow\n\n@workflow()\ndef add(a, b):\n    print('adding')\n    return a + b\n"

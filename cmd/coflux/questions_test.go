@@ -118,7 +118,7 @@ func TestTerminalConfirms(t *testing.T) {
 	}
 }
 
-func TestAnswerForms(t *testing.T) {
+func TestAnswerSpec(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ schema, example, input, parsed string }{ // parsed "" = refused
 		{`{"type":"boolean"}`, "true", "No", "false"},
@@ -141,10 +141,10 @@ func TestAnswerForms(t *testing.T) {
 		if c.schema == "" {
 			in.Schema = nil
 		}
-		form := parseAnswerSpec(in)
-		got, err := form.parse(c.input)
-		if form.example() != c.example || string(got) != c.parsed || (err != nil) != (c.parsed == "") {
-			t.Errorf("%s: %s, %s %v", c.schema, form.example(), got, err)
+		spec := parseAnswerSpec(in)
+		got, err := spec.parse(c.input)
+		if spec.example() != c.example || string(got) != c.parsed || (err != nil) != (c.parsed == "") {
+			t.Errorf("%s: %s, %s %v", c.schema, spec.example(), got, err)
 		}
 	}
 }

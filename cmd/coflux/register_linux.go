@@ -40,7 +40,7 @@ type discoverOptions struct {
 }
 
 func (o *discoverOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringSliceVar(&o.adapter, "adapter", nil, "run this `COMMAND` (comma-separated words), which speaks the adapter protocol, instead of Python")
+	f.StringSliceVar(&o.adapter, "adapter", nil, "run this `COMMAND` (comma-separated arguments), which speaks the adapter protocol, instead of Python")
 	o.moduleOptions.AddFlags(f)
 }
 

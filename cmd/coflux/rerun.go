@@ -118,7 +118,7 @@ func (o *runsRerunOptions) rerun(ctx context.Context, c *client.Client, workspac
 // correctedFileWarning explains the risk of rerunning the runs of a file trigger.
 const correctedFileWarning = "A file that you correct gets a new run, so rerunning its failed run would process it twice."
 
-// isFileRun reports whether the labels are those of a run that a file trigger has started.
+// isFileRun reports whether labels indicate that a file trigger started the run.
 func isFileRun(labels map[string]string) bool { return labels["trigger"] == "files" }
 
 // warnAboutFileRun warns before rerunning the workflow of a run that a file trigger has started. It

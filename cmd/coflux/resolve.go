@@ -106,15 +106,15 @@ func (a *app) resolveWorkflow(ctx context.Context, arg string) (module, name str
 	case 1:
 		return found[0], arg, nil
 	case 0:
-		refusal, hint := notFound("workflow not found: "+arg), "'coflux workflows' lists them"
+		notFoundErr, hint := notFound("workflow not found: "+arg), "'coflux workflows' lists them"
 		if targets := slices.Sorted(maps.Keys(doc.Value[arg])); len(targets) > 0 {
-			return "", "", clierr.WithHint(refusal, fmt.Sprintf("%s is a module: specify one of its workflows, such as %s/%s. %s", arg, arg, targets[0], hint))
+			return "", "", clierr.WithHint(notFoundErr, fmt.Sprintf("%s is a module: specify one of its workflows, such as %s/%s. %s", arg, arg, targets[0], hint))
 		}
 		if reason := importFailure(ctx, c, ""); reason != "" {
 			hint += ", but " + reason
 		}
 		slices.Sort(names)
-		return "", "", didYouMean(refusal, arg, names, hint)
+		return "", "", didYouMean(notFoundErr, arg, names, hint)
 	}
 	return "", "", clierr.WithHint(fmt.Errorf("%d modules have a workflow named %s", len(found), arg), "use "+strings.Join(found, "/"+arg+" or ")+"/"+arg)
 }

@@ -24,7 +24,7 @@ import (
 )
 
 const schedulesHelp = `
-The mesh starts the workflow exactly once at each due time, even if machines fail. Arguments use the
+The mesh starts the workflow exactly once at each scheduled time, even if machines fail. Arguments use the
 same syntax as for submit.
 
 --cron takes the five fields minute, hour, day of the month, month and day of the week, with names
@@ -53,7 +53,7 @@ func listSchedules(ctx context.Context, a *app, c *client.Client, workspace stri
 			latest = strings.TrimPrefix(run+" "+status, "- ")
 		}
 		if s.Stranded != nil {
-			latest = formatStranded(s.Stranded)
+			latest = formatUnschedulable(s.Stranded)
 		}
 		rows = append(rows, []string{name, formatScheduledCall(ctx, c, s), human.FormatSchedule(s), formatNextRun(s), latest})
 	}
@@ -112,12 +112,13 @@ func formatTimeInZone(ms int64, zone string) string {
 	return time.UnixMilli(ms).In(loc).Format(time.DateTime + " MST")
 }
 
-// formatStranded describes a run that is waiting for something that no node provides.
-func formatStranded(s *client.StrandedRun) string {
+// formatUnschedulable describes a run that is waiting for something that no node provides.
+func formatUnschedulable(s *client.StrandedRun) string {
 	return s.RunID + " is waiting: " + s.Reason
 }
 
-// formatOutcome returns the run for a due time and its status, or the reason why there is no run.
+// formatOutcome returns the run for a scheduled time and its status, or the reason why there is no
+// run.
 func formatOutcome(o client.ScheduleOutcome) (run, status string) {
 	if o.RunID == nil {
 		return "-", "skipped: " + *o.Skipped
@@ -176,7 +177,7 @@ func inspectSchedule(ctx context.Context, a *app, c *client.Client, workspace st
 	}
 	rows = append(rows, [][]string{{"From", origin}, {"When", human.FormatSchedule(s)}, {"Next run", formatNextRun(s)}, {"Overlap", s.Overlap}, {"Catch-up", catchUp}}...)
 	if s.Stranded != nil {
-		rows = append(rows, []string{"Latest run", formatStranded(s.Stranded)})
+		rows = append(rows, []string{"Latest run", formatUnschedulable(s.Stranded)})
 	}
 	if err := a.printFields(rows); err != nil || len(s.Past)+len(s.Waiting) == 0 {
 		return err
@@ -214,7 +215,7 @@ func (o *schedulesPutOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.every, "every", "", "start the workflow every `TIME` (15m, 6h, 1d), counted from midnight UTC")
 	f.StringVar(&o.timezone, "timezone", "", "the time `ZONE` for --cron, such as Europe/Berlin; defaults to UTC")
 	f.StringVar(&o.calendar, "calendar", "", "start the workflow only on the working days of this `CALENDAR`; '' removes the calendar")
-	f.StringVar(&o.nonWorkingDayPolicy, "free-day", "", "the `POLICY` for a due time on a non-working day: skip it, or move it to the working day before or after; defaults to skip")
+	f.StringVar(&o.nonWorkingDayPolicy, "free-day", "", "the `POLICY` for a scheduled time on a non-working day: skip it, or move it to the working day before or after; defaults to skip")
 	f.StringVar(&o.overlap, "overlap", "", "the `POLICY` to apply if the previous run has not finished: skip this run, queue it, cancel the previous run, or allow both; defaults to skip")
 	f.StringVar(&o.catchUp, "catch-up", "", "after an outage, catch up on the latest missed time if it is less than `TIME` old, or on all; defaults to 1h")
 	f.StringVar(&o.jitter, "jitter", "", "delay each start by a fixed fraction of `TIME`, which differs between schedules")
@@ -320,7 +321,7 @@ func (o *schedulesPutOptions) run(ctx context.Context, a *app, args []string) er
 // longStepPattern matches a cron expression whose minute field has a step of an hour or more.
 var longStepPattern = regexp.MustCompile(`^\s*\*/([6-9]\d|\d{3,})\s`)
 
-// put creates or updates the schedule, and prints when it is next due.
+// put creates or updates the schedule, and prints its next run time.
 func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client, r client.ScheduleRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
@@ -336,7 +337,7 @@ func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client,
 	}
 	next, err := c.ScheduleTimes(ctx, r.WorkspaceID, r.Name, 1)
 	if err != nil {
-		return fmt.Errorf("schedule %s was saved, but its next due time cannot be read: %w", r.Name, err)
+		return fmt.Errorf("schedule %s was saved, but its next run time cannot be read: %w", r.Name, err)
 	}
 	if a.json() {
 		return a.printJSON(next.Raw)
@@ -349,13 +350,13 @@ func (o *schedulesPutOptions) put(ctx context.Context, a *app, c *client.Client,
 	return err
 }
 
-// listDueTimes lists the next due times of a schedule.
-func listDueTimes(ctx context.Context, a *app, args []string) error {
+// listScheduledTimes lists the next run times of a schedule.
+func listScheduledTimes(ctx context.Context, a *app, args []string) error {
 	count := 10
 	if len(args) > 1 {
 		n, err := strconv.Atoi(args[1])
 		if err != nil {
-			return fmt.Errorf("%q is not a valid number of due times", args[1])
+			return fmt.Errorf("%q is not a valid number of run times", args[1])
 		}
 		count = n
 	}

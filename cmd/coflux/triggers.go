@@ -25,7 +25,7 @@ workflow:
   @workflow(on=new_tickets)               a function with @trigger(every="1m")
 `
 
-const forgetHelp = `Clears the trigger's record of the files or items that it has seen, and drops any that are waiting
+const triggersClearStateHelp = `Clears the trigger's record of the files or items that it has seen, and drops any that are waiting
 for a run. At its next poll, everything that it finds starts a run again, even with existing=False,
 except for new_mail and new_rows. Pause the trigger first, and use 'coflux triggers test' to see how
 many runs would start.
@@ -42,7 +42,7 @@ func triggerCommands() []command {
 		{name: "triggers pause", args: "TRIGGER...", short: "Pause triggers, so that they neither poll nor start runs", min: 1, max: -1, run: changeTriggers("pause", "Paused")},
 		{name: "triggers resume", args: "TRIGGER...", short: "Resume triggers that are paused", min: 1, max: -1, run: changeTriggers("resume", "Resumed")},
 		{name: "triggers start", args: "TRIGGER...", short: "Alias for 'triggers resume'", min: 1, max: -1, hidden: true, run: changeTriggers("resume", "Resumed")},
-		{name: "triggers forget", args: "TRIGGER", short: "Clear the state of a trigger, so that it treats everything as new", long: forgetHelp, min: 1, max: 1,
+		{name: "triggers forget", args: "TRIGGER", short: "Clear the state of a trigger, so that it treats everything as new", long: triggersClearStateHelp, min: 1, max: 1,
 			run: changeTriggers("forget", "Cleared the state of")},
 	}
 }

@@ -76,7 +76,7 @@ func (o *workerOptions) AddFlags(f *pflag.FlagSet) {
 	f.StringSliceVar(&o.accepts, "accepts", nil, "offer this tag, `NAME:VALUE`, and run only work that requires it; multiple values for a name are alternatives")
 	f.StringSliceVar(&o.resources, "resource", nil, "offer this amount of a resource to tasks that need it, `NAME=AMOUNT`: memory=64G, gpu=2, licence=1 (repeatable or comma-separated); defaults to all of the machine's memory, CPUs (cpu) and NVIDIA GPUs (gpu)")
 	o.moduleOptions.AddFlags(f)
-	f.StringSliceVar(&o.adapter, "adapter", nil, "run this `COMMAND` (comma-separated words), which speaks the adapter protocol, instead of Python")
+	f.StringSliceVar(&o.adapter, "adapter", nil, "run this `COMMAND` (comma-separated arguments), which speaks the adapter protocol, instead of Python")
 	f.StringVar(&o.executor, "executor", "", "the `METHOD` used to start an execution's process: fork, from a process that has imported its module, or spawn, a new interpreter; defaults to fork, or spawn with --adapter")
 	f.StringVar(&o.runAs, "run-as", "", "run Python as this `USER`; the worker must be root, or have the capabilities CAP_SETUID, CAP_SETGID and CAP_KILL")
 	f.StringVar(&o.name, "name", "", "display `NAME` of this worker; defaults to the hostname and the process ID")

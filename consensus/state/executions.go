@@ -2,7 +2,7 @@ package state
 
 import "iter"
 
-// Tier orders the queue: work that others wait for comes before new roots.
+// Tier orders the queue: child calls, which other executions wait for, come before new root steps.
 type Tier uint8
 
 const (
@@ -80,7 +80,8 @@ type Execution struct {
 	// it is the preferred value; "" = any. FilesDiffer means that the preference was not met.
 	Files       string `codec:"fi,omitempty"`
 	FilesDiffer bool   `codec:"of,omitempty"`
-	// CreatedBy is who reran the step, as in Run. It is "" for all other attempts.
+	// CreatedBy identifies the caller that reran the step, as in Run. It is "" for all other
+	// attempts.
 	CreatedBy string `codec:"by,omitempty"`
 	// Usage is the execution's resource usage, or nil until its node has reported it.
 	Usage *Usage `codec:"~u,omitempty"`
@@ -100,7 +101,7 @@ type Execution struct {
 	ForgetFailures bool `codec:"~g,omitempty"`
 	// Warnings describe where a replay may have repeated or dropped a call.
 	Warnings []string `codec:"~w,omitempty"`
-	// Job determines its lane in the queue. It is cleared when the execution finishes.
+	// Job determines the execution's lane in the queue. It is cleared when the execution finishes.
 	Job Job `codec:"~~j,omitempty"`
 }
 
@@ -223,7 +224,7 @@ type TargetHistory struct {
 	// At is the log time at which an execution was last assigned to a session.
 	At int64 `codec:"a"`
 	// Peaks holds the peak memory usage of the target's latest executions in bytes, newest last. It
-	// is empty if all of them were below NotableMemory.
+	// is empty if all of them were below MinTrackedMemory.
 	Peaks []int64 `codec:"p,omitempty"`
 	// PeakSource is nil until the first peak is recorded.
 	PeakSource *PeakSource `codec:"~l,omitempty"`

@@ -16,7 +16,7 @@ type ObservationBatch struct {
 	More bool `codec:"m,omitempty"`
 }
 
-// Observation is one thing that a step has observed. The JSON names are those of the Python
+// Observation is a single record in a step's history. The JSON names are those of the Python
 // package.
 type Observation struct {
 	// ID is unique within the step, or 0 if nothing can refer to the observation.
@@ -75,12 +75,12 @@ const (
 	ObservedRewind ObservationKind = "rewind"
 	// ObservedSkip: the observation with the ID Value will not be made again.
 	ObservedSkip ObservationKind = "skip"
-	// ObservedTurn precedes the done and skip records of an iteration that may be the last of its
+	// ObservedIteration precedes the done and skip records of an iteration that may be the last of its
 	// loop. ObservedUndo reverts those records, and ObservedRedo restores them
 	// (sdk/coflux/_durable/_last_iteration.py).
-	ObservedTurn ObservationKind = "turn"
-	ObservedUndo ObservationKind = "undo"
-	ObservedRedo ObservationKind = "redo"
+	ObservedIteration ObservationKind = "turn"
+	ObservedUndo      ObservationKind = "undo"
+	ObservedRedo      ObservationKind = "redo"
 )
 
 func (*ObservationBatch) table() Table { return TableHistory }

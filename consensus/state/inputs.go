@@ -117,7 +117,7 @@ type Response struct {
 	// RequestID is the ULID of the request that submitted the response, and is used to detect
 	// duplicates. It is "" for a cancellation.
 	RequestID string `codec:"q,omitempty"`
-	// CreatedBy is who responded, as in Run.
+	// CreatedBy identifies the responder, as in Run.
 	CreatedBy string `codec:"by,omitempty"`
 }
 

@@ -10,8 +10,8 @@ type Issuer struct {
 	ID string `codec:"id"`
 	// URL identifies the issuer in its tokens.
 	URL string `codec:"u"`
-	// Audiences are the accepted token audiences. In each, {host} stands for the host that the
-	// client calls.
+	// Audiences are the accepted token audiences. In each, {host} is a placeholder for the host
+	// that the client connects to.
 	Audiences []string `codec:"a,omitempty"`
 	// ClientID is the mesh's client ID at the provider, for logins to the web UI; "" = such logins
 	// are disabled.

@@ -28,7 +28,7 @@ func FormatAmount(name string, n int64) string {
 	return name + "=" + text
 }
 
-// FormatSize formats a number of bytes for use in a sentence, as the web UI and tables show it: 3.1
+// FormatSize formats a number of bytes for use in messages, as the web UI and tables show it: 3.1
 // GiB.
 func FormatSize(bytes int64) string {
 	text := formatShortSize(bytes)

@@ -40,7 +40,7 @@ type Declaration struct {
 const sentPrefix = "sent:"
 
 // SentCodeID returns the code ID of a sent target. The ID contains everything that placement
-// needs, so calls with the same needs share a class, and no row has to outlive them.
+// needs, so calls with the same requirements share a class, and no row has to outlive them.
 func SentCodeID(r Runtime, d Declaration) string {
 	encoded, _ := json.Marshal(d) // an invalid Process leaves an ID that SentDeclaration rejects
 	return sentPrefix + r.Python + ":" + r.Code + ":" + string(encoded)

@@ -70,9 +70,10 @@ type Session struct {
 	Targets  []DeclaredTarget `codec:"t,omitempty"`
 	State    SessionState     `codec:"s"`
 	OpenedAt int64            `codec:"o"`
-	// Reason is a sentence that explains why the session was lost.
+	// Reason is a message that explains why the session was lost.
 	Reason string `codec:"r,omitempty"`
-	// Provides are the tags that it offers. Work must require one value of each tag in Accepts.
+	// Provides are the tags that the session offers. Work must require one value of each tag in
+	// Accepts.
 	Provides Tags `codec:"pv,omitempty"`
 	Accepts  Tags `codec:"ac,omitempty"`
 	// Schema is the highest schema number whose frames the agent supports.
@@ -86,7 +87,7 @@ type Session struct {
 	// Resources are the resources available to its executions.
 	Resources Amounts `codec:"rs,omitempty"`
 	// Drained means that the session is draining only because an operator has drained its machine.
-	// Its agent is not informed, and keeps running.
+	// Its agent is not notified, and keeps running.
 	Drained bool `codec:"dr,omitempty"`
 }
 
@@ -124,7 +125,7 @@ type Tally struct {
 func (*Tally) table() Table  { return TableTallies }
 func (t *Tally) key() string { return t.Session }
 
-// Tally returns the tally of a session, or nil if nothing has been assigned to it.
+// Tally returns the execution counter of a session, or nil if nothing has been assigned to it.
 func (v *View) Tally(session string) *Tally { return getRow[*Tally](v, TableTallies, "id", session) }
 
 // Session returns the session with the given ID, or nil if there is none.

@@ -105,7 +105,7 @@ func TestTryRollsBackRefusedDecision(t *testing.T) {
 	}
 	var p *PanicError
 	if err := sc.Try(func(tx *Tx) error { tx.Put(newExecution("R1", 2)); panic("bug") }); !errors.As(err, &p) {
-		t.Fatalf("got %v, want *Panic", err)
+		t.Fatalf("got %v, want *PanicError", err)
 	}
 	if err := sc.Try(put(newExecution("R1", 3))); err != nil {
 		t.Fatal(err)
@@ -253,9 +253,9 @@ func TestQueueOrderAndClasses(t *testing.T) {
 	}
 	other := newExecution("R2", 1)
 	other.Target = "u"
-	later := newExecution("R3", 1)
-	later.Due, later.ExecuteAfter = false, 50
-	commit(t, s, 1, put(append(rows, other, later)...))
+	delayed := newExecution("R3", 1)
+	delayed.Due, delayed.ExecuteAfter = false, 50
+	commit(t, s, 1, put(append(rows, other, delayed)...))
 	v := s.View()
 	var steps []int
 	for e := range v.Queue(Class{Workspace: "W1", Module: "m", Target: "t", Type: TypeTask}) {

@@ -6,7 +6,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestTagsHaveCanonicalText(t *testing.T) {
+func TestTagsHaveCanonicalForm(t *testing.T) {
 	t.Parallel()
 	for want, tags := range map[string][]Tags{
 		"":                              {nil, {}, {"gpu": {}}},

@@ -18,7 +18,7 @@ type Trigger struct {
 	Target    string `codec:"t"`
 	Source    Source `codec:"s"`
 	// Removed means that the code no longer declares the trigger. The row is kept, so that a
-	// trigger that is declared again retains the record of what it has started.
+	// trigger that is declared again retains the record of the runs that it has started.
 	Removed bool `codec:"rm,omitempty"`
 	Paused  bool `codec:"pa,omitempty"`
 	// PausedBy is the user who paused it. Reason is why it was paused, if not by a user.

@@ -11,7 +11,7 @@ type Usage struct {
 	Memory int64 `codec:"m,omitempty"`
 	Exact  bool  `codec:"e,omitempty"`
 	// Available is the memory that was available to the execution: its limit, or else the memory of
-	// its node. It is omitted if Memory is below NotableMemory.
+	// its node. It is omitted if Memory is below MinTrackedMemory.
 	Available int64 `codec:"o,omitempty"`
 	// DurationMS is the duration of the execution on its node, in milliseconds. It is set only if
 	// the usage is reported after the result.
@@ -21,6 +21,6 @@ type Usage struct {
 	OOMKilled bool `codec:"s,omitempty"`
 }
 
-// NotableMemory is the minimum memory usage, in bytes, that placement takes into account. Tasks
+// MinTrackedMemory is the minimum memory usage, in bytes, that placement takes into account. Tasks
 // that use less add no cost to placement.
-const NotableMemory = 64 << 20
+const MinTrackedMemory = 64 << 20

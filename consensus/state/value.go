@@ -25,16 +25,16 @@ type Value struct {
 	Local bool `codec:"l,omitempty"`
 	// Pickle is the base64-encoded Python pickle of a small value whose exact type the JSON does
 	// not express. For a larger value, the pickle is the last reference, a fragment with the format
-	// FormatExact.
+	// FormatValuePickle.
 	Pickle string `codec:"x,omitempty"`
 	// Sealed is set if the value contains a secret. It holds the encrypted value that tasks
 	// receive, while the other fields hold what users see.
 	Sealed *Value `codec:"e,omitempty"`
 }
 
-// FormatExact is the format of a fragment that holds the Python pickle of the whole value.
+// FormatValuePickle is the format of a fragment that holds the Python pickle of the whole value.
 // Value.Key covers that fragment.
-const FormatExact = "exact"
+const FormatValuePickle = "exact"
 
 // The kinds of references to something other than bytes. The first two can be waited for.
 const (
@@ -135,7 +135,7 @@ type Result struct {
 	Type  ResultType `codec:"t"`
 	Value *Value     `codec:"v,omitempty"`
 	Error *Error     `codec:"e,omitempty"`
-	// Reason is a sentence that explains why an execution was abandoned, cancelled or timed out. It
+	// Reason is a message that explains why an execution was abandoned, cancelled or timed out. It
 	// may be empty.
 	Reason string `codec:"w,omitempty"`
 	// Retry is the number of the attempt that follows this failure, recurrence or suspension; 0 =

@@ -99,15 +99,15 @@ func walkBack[T Row](v *View, t Table, index, prefix string, before int64, id st
 }
 
 // descend iterates backward over the rows whose index key starts with prefix, starting with the
-// first key less than below. The part of a key after a prefix never begins with 0xff, because it is
-// a string or a non-negative number.
-func descend[T Row](v *View, t Table, index, prefix, below string) iter.Seq[T] {
+// first key less than upperBound. The part of a key after a prefix never begins with 0xff, because
+// it is a string or a non-negative number.
+func descend[T Row](v *View, t Table, index, prefix, upperBound string) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		n, more := t.tree(index), true
 		v.watch.add(prefixTopic(n, prefix))
 		if tr := v.txn.treeForWalk(n); tr != nil {
-			tr.Descend(entry{key: below}, func(e entry) bool {
-				if e.key == below {
+			tr.Descend(entry{key: upperBound}, func(e entry) bool {
+				if e.key == upperBound {
 					return true
 				}
 				if !strings.HasPrefix(e.key, prefix) {
@@ -118,7 +118,7 @@ func descend[T Row](v *View, t Table, index, prefix, below string) iter.Seq[T] {
 			})
 		}
 		if more && v.fallback != nil {
-			excludeOwnRows(v, t, descend[T](v.fallback, t, index, prefix, below))(yield)
+			excludeOwnRows(v, t, descend[T](v.fallback, t, index, prefix, upperBound))(yield)
 		}
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// watchHistory is the number of past changes that are retained. A watch on a read that is older
-// than those fires immediately.
+// watchHistory is the number of past changes that are retained. A watch on a read that predates the
+// retained changes fires immediately.
 const watchHistory = 1 << 13
 
 // topic is the unit of watching: either the rows whose keys in an index are equal up to the first

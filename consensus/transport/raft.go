@@ -123,7 +123,8 @@ func (s *StreamLayer) track(c net.Conn, helloPending bool) (net.Conn, error) {
 	return t, nil
 }
 
-// Close closes the listener and all connections. Raft's transport would leave both kinds open.
+// Close closes the listener and all connections. Raft's transport would leave inbound and outbound
+// connections open.
 func (s *StreamLayer) Close() error {
 	s.mu.Lock()
 	if !s.closed {

@@ -24,15 +24,15 @@ func (a *Authority) NewCertManager(node string, hosts []string) *CertManager {
 
 // Certificate returns a certificate that is valid at now and for at least another third of its
 // lifetime.
-func (h *CertManager) Certificate(now time.Time) (*tls.Certificate, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.cert == nil || now.Before(h.cert.Leaf.NotBefore) || h.cert.Leaf.NotAfter.Sub(now) < CertLifetime/3 {
-		cert, err := h.authority.Issue(h.node, h.hosts, now)
+func (m *CertManager) Certificate(now time.Time) (*tls.Certificate, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.cert == nil || now.Before(m.cert.Leaf.NotBefore) || m.cert.Leaf.NotAfter.Sub(now) < CertLifetime/3 {
+		cert, err := m.authority.Issue(m.node, m.hosts, now)
 		if err != nil {
 			return nil, err
 		}
-		h.cert = cert
+		m.cert = cert
 	}
-	return h.cert, nil
+	return m.cert, nil
 }

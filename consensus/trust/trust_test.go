@@ -80,7 +80,7 @@ func TestPinned(t *testing.T) {
 	}
 }
 
-func TestHolderRenewsCertificate(t *testing.T) {
+func TestCertManagerRenewsCertificate(t *testing.T) {
 	t.Parallel()
 	h := mustAuthority(t, secret).NewCertManager("n1", nil)
 	now, renewed := time.Now(), 0
@@ -107,7 +107,7 @@ func TestHolderRenewsCertificate(t *testing.T) {
 	}
 }
 
-func TestNode(t *testing.T) {
+func TestVerifyNode(t *testing.T) {
 	t.Parallel()
 	a := mustAuthority(t, secret)
 	state := func(issuer *Authority, at time.Time) tls.ConnectionState {
@@ -118,7 +118,7 @@ func TestNode(t *testing.T) {
 		return tls.ConnectionState{PeerCertificates: []*x509.Certificate{cert.Leaf, issuer.cert}}
 	}
 	if id, err := a.VerifyNode(state(a, time.Now()), time.Now()); err != nil || id != "n1" {
-		t.Errorf("Node() = %q, %v", id, err)
+		t.Errorf("VerifyNode() = %q, %v", id, err)
 	}
 	for name, s := range map[string]tls.ConnectionState{
 		"no certificate":              {},

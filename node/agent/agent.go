@@ -80,7 +80,7 @@ type Config struct {
 	// Streams is the source of stream items. If nil, they are read from the node to which this
 	// process is attached.
 	Streams streamSource
-	// Announce passes the supervisor the statements to send if this process dies. It is called
+	// Announce passes the supervisor the notifications to send if this process dies. It is called
 	// before a new supervisor takes over. May be nil.
 	Announce func()
 	// NoLeaderPossible reports whether no other node is left that could become the leader. May be
@@ -121,7 +121,7 @@ type Agent struct {
 	runs           map[string]*runCache
 	waiting        map[string]map[*execution]bool // by awaited execution
 	demand         wire.Demand[*execution]        // stream items that executions are waiting for
-	sentDemand     map[string]int64               // wanted items last sent to the leader, by stream
+	sentDemand     map[string]int64               // the demand last sent to the leader, by stream
 	attached       *workerStreams                 // nil for the agent of a node
 	// recentlyEnded holds the executions that ended here recently, so that a late or duplicate
 	// assignment does not start them again. It may evict the oldest, because an execution is added
@@ -432,7 +432,7 @@ func (a *Agent) handleFrame(f *wire.Frame) {
 	case f.Outcome != nil:
 		a.handleOutcome(f.Outcome)
 	case f.StreamDemand != nil:
-		a.handleWanted(f.StreamDemand)
+		a.handleStreamDemand(f.StreamDemand)
 	case f.StreamPart != nil && a.attached != nil:
 		a.attached.handlePart(f.StreamPart)
 	case f.SelectDone != nil:

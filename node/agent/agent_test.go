@@ -45,20 +45,20 @@ func withFakeLeaders(t *testing.T, test func(t *testing.T, a *Agent, conns <-cha
 func TestAgentReportsReaderProgressDuringHello(t *testing.T) {
 	withFakeLeaders(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
 		continuing, leaving, starting := &execution{}, &execution{}, &execution{}
-		want := func(stream string, r *execution, item int64) {
+		setDemand := func(stream string, r *execution, item int64) {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			a.demand.Set(stream, r, item)
 			a.sendDemandLocked(stream)
 		}
-		want("R:1_0", continuing, 3)
-		want("R:1_1", leaving, 5)
+		setDemand("R:1_0", continuing, 3)
+		setDemand("R:1_1", leaving, 5)
 		(<-conns).Close()
 		s := <-conns
 		hello := testkit.Next(t, s, wire.IsHello).Hello
-		want("R:1_0", continuing, 4)
-		want("R:1_1", leaving, -1)
-		want("R:1_2", starting, 0)
+		setDemand("R:1_0", continuing, 4)
+		setDemand("R:1_1", leaving, -1)
+		setDemand("R:1_2", starting, 0)
 		if got := fmt.Sprint(hello.Demand); got != "map[R:1_0:3 R:1_1:5]" {
 			t.Errorf("hello changed to %s while it was being sent", got)
 		}

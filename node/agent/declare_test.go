@@ -74,13 +74,13 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 				}
 			}})
 		targets := []state.DeclaredTarget{{Module: "m", Name: "f", Type: state.TypeWorkflow}}
-		flows := []scheduler.ModuleManifest{{Module: "m", Workflows: []scheduler.WorkflowDefinition{{Name: "f", Definition: []byte("{}")}}}}
-		a.Declare(targets, flows)
+		manifests := []scheduler.ModuleManifest{{Module: "m", Workflows: []scheduler.WorkflowDefinition{{Name: "f", Definition: []byte("{}")}}}}
+		a.Declare(targets, manifests)
 		a.Start()
 		defer a.Stop()
 		checkDeclaration := func(session string) {
 			t.Helper()
-			want := []scheduler.Request{&scheduler.RegisterManifests{Session: session, Modules: flows}, &scheduler.UpdateSession{Session: session, Targets: targets}}
+			want := []scheduler.Request{&scheduler.RegisterManifests{Session: session, Modules: manifests}, &scheduler.UpdateSession{Session: session, Targets: targets}}
 			if diff := cmp.Diff(want, l.nextRequests(2)); diff != "" {
 				t.Error(diff)
 			}
@@ -93,14 +93,14 @@ func TestAgentRegistersBeforeItDeclares(t *testing.T) {
 		l.conn.Send(&wire.Frame{Welcome: &wire.Welcome{Term: 1, Workspace: "W1", LeaseMS: 60_000}})
 		checkDeclaration(first.Open.Session)
 
-		a.Declare(targets, flows)
+		a.Declare(targets, manifests)
 		update := []scheduler.Request{&scheduler.UpdateSession{Session: first.Open.Session, Targets: targets}}
 		if diff := cmp.Diff(update, l.nextRequests(1)); diff != "" {
 			t.Errorf("without a change: %s", diff)
 		}
 		targets = targets[:0:0]
-		flows = []scheduler.ModuleManifest{{Module: "m"}}
-		a.Declare(targets, flows)
+		manifests = []scheduler.ModuleManifest{{Module: "m"}}
+		a.Declare(targets, manifests)
 		checkDeclaration(first.Open.Session)
 
 		l.conn.Send(&wire.Frame{Fenced: &wire.Fenced{Reason: "its workspace was archived"}})

@@ -74,7 +74,7 @@ type execution struct {
 	// extended reports that the agent has requested it.
 	acceptedAt, lease    time.Duration
 	extended             bool
-	overdue              bool                    // killed because its lease expired
+	leaseExpired         bool                    // killed because its lease expired
 	writes               []*streamWriter         // streams, in the order in which they were opened
 	reads                map[int64]*subscription // by subscription ID
 	idleWaits            map[int64]bool          // stream waits during which the execution needs no slot
@@ -236,7 +236,7 @@ func (a *Agent) abort(id string) {
 		replies = e.abandonWaitsLocked()
 		e.aborted = true
 		e.cancel() // values in transfer are no longer needed
-		a.forgetLocked(e)
+		a.removeIfDoneLocked(e)
 	}
 	a.mu.Unlock()
 	for _, reply := range replies {
@@ -254,9 +254,9 @@ func (a *Agent) IsIdle() bool {
 	return len(a.executions) == 0
 }
 
-// forgetLocked drops an execution whose process has exited and whose result is settled. The caller
+// removeIfDoneLocked drops an execution whose process has exited and whose result is settled. The caller
 // must hold mu.
-func (a *Agent) forgetLocked(e *execution) {
+func (a *Agent) removeIfDoneLocked(e *execution) {
 	if !e.ended || !(e.committed || e.aborted || e.sessionLost) || a.executions[e.id] != e {
 		return
 	}
@@ -357,7 +357,7 @@ func (e *execution) handleResultReply(reply scheduler.Reply) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	e.committed = true
-	e.a.forgetLocked(e)
+	e.a.removeIfDoneLocked(e)
 }
 
 // Terminated is called when the process group has exited, so the slot is free. If the process
@@ -405,7 +405,7 @@ func (e *execution) end(lostReason string) {
 		a.endedOffline = append(a.endedOffline, e.id)
 	}
 	a.sendLocked(&wire.Frame{Terminated: &wire.Terminated{Executions: []string{e.id}, Saturated: saturated}})
-	a.forgetLocked(e)
+	a.removeIfDoneLocked(e)
 }
 
 // zoneOffset returns the seconds by which a time zone is ahead of UTC at a Unix time in

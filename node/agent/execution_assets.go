@@ -174,8 +174,8 @@ func (e *execution) PersistAsset(req pyexec.AssetRequest, reply func(pyexec.Asse
 				reply(pyexec.AssetReply{}, errors.New(p.Err.Message))
 				return
 			}
-			ref, err := encodeReference(*p.Answer.Asset)
-			reply(pyexec.AssetReply{AssetID: p.Answer.Asset.ID, Reference: ref}, err)
+			ref, err := encodeReference(*p.Response.Asset)
+			reply(pyexec.AssetReply{AssetID: p.Response.Asset.ID, Reference: ref}, err)
 		})
 	})
 }
@@ -242,7 +242,7 @@ func (e *execution) GetAsset(id string, reply func(pyexec.AssetEntries, error)) 
 				reply(pyexec.AssetEntries{}, errors.New(message))
 				return
 			}
-			e.do(func() { reply(e.a.Values.entries(e.ctx, p.Answer.Asset.BlobKey)) })
+			e.do(func() { reply(e.a.Values.entries(e.ctx, p.Response.Asset.BlobKey)) })
 		})
 	})
 }

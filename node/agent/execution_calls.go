@@ -49,10 +49,10 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 				return
 			}
 			if r.SameNode {
-				e.markSameNode(p.Answer.ExecutionID)
+				e.markSameNode(p.Response.ExecutionID)
 			}
-			e.a.Trace.RecordAt(p.Answer.ExecutionID, "submit_received", received)
-			reply(pyexec.SubmitReply{ExecutionID: p.Answer.ExecutionID, Module: p.Answer.Module, Target: p.Answer.Target}, nil)
+			e.a.Trace.RecordAt(p.Response.ExecutionID, "submit_received", received)
+			reply(pyexec.SubmitReply{ExecutionID: p.Response.ExecutionID, Module: p.Response.Module, Target: p.Response.Target}, nil)
 		}})
 	})
 }

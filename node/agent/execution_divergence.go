@@ -112,11 +112,11 @@ func (e *execution) callLocked(c *call) {
 		h.inflight--
 		if held {
 			h.held = append(h.held, c)
-		} else if id, ok := state.ParseExecutionID(p.Answer.ExecutionID); ok {
-			h.callsByExecution[p.Answer.ExecutionID] = append(h.callsByExecution[p.Answer.ExecutionID], c.Replay.Call)
+		} else if id, ok := state.ParseExecutionID(p.Response.ExecutionID); ok {
+			h.callsByExecution[p.Response.ExecutionID] = append(h.callsByExecution[p.Response.ExecutionID], c.Replay.Call)
 			h.match(id.Step)
-			h.match(p.Answer.Replaces)
-			h.mayHaveDiverged = h.mayHaveDiverged || p.Answer.New && h.expects(c)
+			h.match(p.Response.Replaces)
+			h.mayHaveDiverged = h.mayHaveDiverged || p.Response.New && h.expects(c)
 		}
 		e.releaseLocked()
 		e.a.mu.Unlock()
@@ -205,7 +205,7 @@ func (e *execution) warnIfDiverged(complete bool) {
 // readCalls fetches a recorded call from the leader. It returns nil if there is no response.
 func (e *execution) readCalls(step int) *scheduler.Calls {
 	response := make(chan *scheduler.Calls, 1)
-	e.sendRequest(&scheduler.ReadCalls{Execution: e.id, Step: step}, func(p scheduler.Reply) { response <- p.Answer.Calls })
+	e.sendRequest(&scheduler.ReadCalls{Execution: e.id, Step: step}, func(p scheduler.Reply) { response <- p.Response.Calls })
 	select {
 	case calls := <-response:
 		return calls

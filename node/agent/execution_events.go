@@ -27,12 +27,12 @@ func (e *execution) AwaitEvent(req pyexec.EventRequest, reply func(pyexec.EventR
 				reply(pyexec.EventReply{}, eventError(p.Err))
 				return
 			}
-			e.forgetOutcome(p.Answer.InputID) // an earlier attempt may have returned its event
-			e.setEventKey(p.Answer.InputID, req.Key)
-			wait := cmp.Or(p.Answer.Wait, &scheduler.WaitAnswer{})
+			e.evictOutcome(p.Response.InputID) // an earlier attempt may have returned its event
+			e.setEventKey(p.Response.InputID, req.Key)
+			wait := cmp.Or(p.Response.Wait, &scheduler.WaitAnswer{})
 			e.do(func() { // Python sends no other wait until it has the reply
 				e.skipEventCalls(&req, wait.Skipped)
-				reply(pyexec.EventReply{ID: p.Answer.InputID, Stale: p.Answer.Stale, Void: wait.Void, Consumed: wait.Consumed, Order: wait.Order}, nil)
+				reply(pyexec.EventReply{ID: p.Response.InputID, Stale: p.Response.Stale, Void: wait.Void, Consumed: wait.Consumed, Order: wait.Order}, nil)
 			})
 		})
 	})
@@ -56,7 +56,7 @@ func (e *execution) ConsumeEvent(req pyexec.EventRequest, reply func(pyexec.Even
 				reply(pyexec.EventReply{}, eventError(p.Err))
 				return
 			}
-			reply(pyexec.EventReply{Stale: p.Answer.Stale}, nil)
+			reply(pyexec.EventReply{Stale: p.Response.Stale}, nil)
 		})
 	})
 }
@@ -70,8 +70,8 @@ func (e *execution) skipEventCalls(req *pyexec.EventRequest, skipped int) {
 	}
 }
 
-// forgetOutcome removes the outcome of a handle from the run's cache.
-func (e *execution) forgetOutcome(handle string) {
+// evictOutcome removes the outcome of a handle from the run's cache.
+func (e *execution) evictOutcome(handle string) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	if c := e.a.runs[e.run]; c != nil {
@@ -96,7 +96,7 @@ func (e *execution) SendEvent(req pyexec.EventRequest, reply func(pyexec.EventRe
 				reply(pyexec.EventReply{}, eventError(p.Err))
 				return
 			}
-			reply(pyexec.EventReply{ID: state.EventID(p.Answer.Event), Stale: p.Answer.Stale}, nil)
+			reply(pyexec.EventReply{ID: state.EventID(p.Response.Event), Stale: p.Response.Stale}, nil)
 		})
 	})
 }

@@ -186,7 +186,7 @@ func (e *execution) observedLocked(update *pyexec.CheckpointUpdate) (list []stat
 		switch o.Kind {
 		case state.ObservedSkip:
 			h.size--
-		case state.ObservedCheckpoint, state.ObservedTurn:
+		case state.ObservedCheckpoint, state.ObservedIteration:
 		default:
 			h.size++
 		}

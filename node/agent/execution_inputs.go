@@ -48,7 +48,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 				fail(inputError(p.Err.Error()))
 				return
 			}
-			reply(pyexec.InputReply{InputID: p.Answer.InputID, Unshared: req.Unshared, Warned: p.Answer.Repeated}, nil)
+			reply(pyexec.InputReply{InputID: p.Response.InputID, Unshared: req.Unshared, Warned: p.Response.Repeated}, nil)
 		})
 	})
 }

@@ -249,7 +249,7 @@ func (a *Agent) sendDemandLocked(stream string) {
 	a.sendLocked(&wire.Frame{StreamDemand: &wire.StreamDemand{Stream: stream, Item: item}})
 }
 
-// resendDemandLocked sends the leader the wanted items that have changed since hello was built. The
+// resendDemandLocked sends the leader the stream demand that has changed since hello was built. The
 // caller must hold a.mu.
 func (a *Agent) resendDemandLocked() {
 	for _, streams := range []map[string]int64{maps.Clone(a.sentDemand), a.demand.All()} {

@@ -5,12 +5,12 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// Used records the execution's resource usage so far. It is sent to the leader with the result.
-func (e *execution) Used(u pyexec.Usage) {
+// ReportUsage records the execution's resource usage so far. It is sent to the leader with the result.
+func (e *execution) ReportUsage(u pyexec.Usage) {
 	usage := &state.Usage{CPU: u.CPU.Microseconds(), Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, OOMKilled: u.OOMKilled}
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
-	if u.Memory >= state.NotableMemory {
+	if u.Memory >= state.MinTrackedMemory {
 		if usage.Available = e.a.Open.Resources[state.ResourceMemory] / state.AmountUnit; u.Limit > 0 {
 			usage.Available = u.Limit
 		}
@@ -26,7 +26,7 @@ const minUnreportedCPU = 250_000
 // the reported usage is much lower. That happens when the execution was cancelled or suspended, or
 // kept running after its result, as a stream's writer does. The caller must hold mu.
 func (e *execution) unreportedUsageLocked() *state.Usage {
-	if e.usage == nil || e.reportedUsage != nil && e.usage.CPU < e.reportedUsage.CPU+minUnreportedCPU && e.usage.Memory < e.reportedUsage.Memory+state.NotableMemory {
+	if e.usage == nil || e.reportedUsage != nil && e.usage.CPU < e.reportedUsage.CPU+minUnreportedCPU && e.usage.Memory < e.reportedUsage.Memory+state.MinTrackedMemory {
 		return nil
 	}
 	usage := *e.usage

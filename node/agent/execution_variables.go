@@ -65,10 +65,10 @@ func (e *execution) stateReply(name string, p scheduler.Reply) (pyexec.StateRepl
 	default:
 		return pyexec.StateReply{}, &pyexec.RequestError{Code: "state_error", Message: p.Err.Message}
 	}
-	answer := p.Answer.Variable
-	out := pyexec.StateReply{Wait: answer.Wait, Suspend: answer.Suspend, FromClient: answer.FromClient, ReadID: answer.Read}
-	if answer.Value != nil {
-		value, err := e.loadValue(e.ctx, answer.Value)
+	variable := p.Response.Variable
+	out := pyexec.StateReply{Wait: variable.Wait, Suspend: variable.Suspend, FromClient: variable.FromClient, ReadID: variable.Read}
+	if variable.Value != nil {
+		value, err := e.loadValue(e.ctx, variable.Value)
 		if err != nil {
 			return pyexec.StateReply{}, fmt.Errorf("state %s: %w", name, err)
 		}

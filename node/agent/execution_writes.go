@@ -51,19 +51,19 @@ func (e *execution) OpenStream(req pyexec.StreamRequest, sink pyexec.Streams, re
 				reply(pyexec.StreamReply{}, &pyexec.RequestError{Code: "stream_error", Message: p.Err.Message})
 				return
 			}
-			id, _ := state.ParseStreamID(p.Answer.Stream)
-			w := &streamWriter{e: e, sink: sink, id: p.Answer.Stream, index: id.Index, next: p.Answer.Length, closed: p.Answer.Ended,
-				credit: wire.Credit{Buffer: req.Buffer, Granted: p.Answer.Length}}
+			id, _ := state.ParseStreamID(p.Response.Stream)
+			w := &streamWriter{e: e, sink: sink, id: p.Response.Stream, index: id.Index, next: p.Response.Length, closed: p.Response.Ended,
+				credit: wire.Credit{Buffer: req.Buffer, Granted: p.Response.Length}}
 			e.a.mu.Lock()
 			e.writes = append(e.writes, w)
 			if w.timeout = req.Timeout.Duration(); w.timeout > 0 {
 				w.timer = e.a.AfterFunc(w.timeout, func() { w.end(scheduler.StreamTimeout) })
 			}
 			e.a.mu.Unlock()
-			head := p.Answer.Length - 1 // items may follow as soon as the process has the reply
+			head := p.Response.Length - 1 // items may follow as soon as the process has the reply
 			reply(pyexec.StreamReply{ID: w.id, Index: w.index, Head: head}, nil)
 			switch {
-			case p.Answer.Ended: // an earlier attempt closed the stream
+			case p.Response.Ended: // an earlier attempt closed the stream
 				sink.Close(w.index, scheduler.StreamComplete)
 			case req.Buffer != nil:
 				w.grantCredit(head) // as for a stream without readers
@@ -309,8 +309,8 @@ func (e *execution) waitingForReadersLocked() bool {
 	return open && e.reported
 }
 
-// handleWanted handles a frame with the item that a stream's slowest reader needs next.
-func (a *Agent) handleWanted(f *wire.StreamDemand) {
+// handleStreamDemand handles a frame with the item that a stream's slowest reader needs next.
+func (a *Agent) handleStreamDemand(f *wire.StreamDemand) {
 	id, _ := state.ParseStreamID(f.Stream)
 	var writers []*streamWriter
 	a.mu.Lock()

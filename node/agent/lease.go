@@ -144,7 +144,7 @@ func (e *execution) extend(reply scheduler.Reply) {
 	a := e.a
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if lease := wire.Millis(reply.Answer.Lease); reply.Err == nil && lease > a.lease.short && !e.ended && !e.sessionLost {
+	if lease := wire.Millis(reply.Response.Lease); reply.Err == nil && lease > a.lease.short && !e.ended && !e.sessionLost {
 		e.lease = lease
 		a.Runner.Extend(e.id, fenceAfter(lease)-fenceAfter(a.lease.short))
 	}
@@ -170,7 +170,7 @@ func (a *Agent) reviveLocked() {
 // revive retries until the runner is back in service.
 func (a *Agent) revive(ctx context.Context) error {
 	if a.Announce != nil {
-		a.Announce() // the next supervisor's statements must name the new session
+		a.Announce() // the next supervisor's notifications must name the new session
 	}
 	for {
 		err := a.Runner.Revive(ctx)
@@ -234,8 +234,8 @@ func (a *Agent) watchLeases(ctx context.Context) {
 		a.persistResultsLocked(a.Clock())
 		if now, until := a.Clock(), a.lease.shortExpiry(); until > 0 && now >= until {
 			for _, e := range a.executions {
-				if !e.overdue && !e.ended && a.lease.expired(e, now) {
-					e.overdue = true
+				if !e.leaseExpired && !e.ended && a.lease.expired(e, now) {
+					e.leaseExpired = true
 					expired = append(expired, e.id)
 				}
 			}
@@ -257,7 +257,7 @@ func (a *Agent) handleFenced(ctx context.Context, reason string) error {
 	for _, e := range a.executions {
 		e.sessionLost = true // its further reports are ignored
 		e.cancel()           // values in transfer are no longer needed
-		a.forgetLocked(e)
+		a.removeIfDoneLocked(e)
 	}
 	for id, q := range a.requests {
 		if q.persisted {

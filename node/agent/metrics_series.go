@@ -39,7 +39,7 @@ type metricSeries struct {
 	timer       *time.Timer // runs while pending is set
 
 	recorded  bool
-	automatic bool    // x is the time since the start
+	timeBased bool    // x is the time since the start
 	last      float64 // the last explicit x
 	warned    bool
 }
@@ -92,7 +92,7 @@ func (s *series) record(key string, value float64, at *float64) {
 	}
 	now := time.Now()
 	x, ok := metric.position(now.Sub(s.start).Seconds(), at)
-	if !ok && !metric.warned || at != nil && metric.automatic && !metric.warned {
+	if !ok && !metric.warned || at != nil && metric.timeBased && !metric.warned {
 		metric.warned = true
 		s.warn("metric points are not in sequence: out-of-order points are dropped or positioned by time", key)
 	}
@@ -117,8 +117,8 @@ func (s *series) record(key string, value float64, at *float64) {
 func (m *metricSeries) position(elapsed float64, at *float64) (x float64, ok bool) {
 	first := !m.recorded
 	m.recorded = true
-	if at == nil || m.automatic {
-		m.automatic = true
+	if at == nil || m.timeBased {
+		m.timeBased = true
 		return elapsed, true
 	}
 	if !first && *at <= m.last {

@@ -13,7 +13,7 @@ import (
 func TestPanicFailsExecution(t *testing.T) {
 	t.Parallel()
 	a, r := newDisconnectedAgent(t)
-	r.during = func(id string) {
+	r.onRun = func(id string) {
 		if id == "R1:1:1" {
 			panic("injected panic")
 		}

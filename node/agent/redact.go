@@ -70,7 +70,7 @@ func (f Values) read(path string) ([]byte, error) {
 func exactFragment(v *pyexec.Value) (pyexec.Fragment, bool) {
 	if n := len(v.References); n > 0 {
 		f, ok := pyexec.ParseFragment(v.References[n-1])
-		return f, ok && f.Format == state.FormatExact
+		return f, ok && f.Format == state.FormatValuePickle
 	}
 	return pyexec.Fragment{}, false
 }

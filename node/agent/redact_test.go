@@ -91,7 +91,7 @@ func TestValuesInUnreadableFiles(t *testing.T) {
 	e := executionWithSecrets(t, "canary-7391")
 	checkRefused := func(path string) {
 		t.Helper()
-		fragment, _ := json.Marshal([]any{"fragment", state.FormatExact, path, 1, nil})
+		fragment, _ := json.Marshal([]any{"fragment", state.FormatValuePickle, path, 1, nil})
 		for _, v := range []pyexec.Value{{Type: "file", Path: path}, {Type: "inline", Value: json.RawMessage(`"canary-7391"`), References: []json.RawMessage{fragment}}} {
 			if stored, err := e.storeValue(t.Context(), &v); err == nil || stored.Sealed != nil {
 				t.Errorf("%s was read for a value of type %s", path, v.Type)

@@ -20,17 +20,17 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// slowRunner is a fake runner that calls the during hook while starting an execution.
+// slowRunner is a fake runner that calls the onRun hook while starting an execution.
 type slowRunner struct {
-	during func(id string)
+	onRun func(id string)
 
 	mu      sync.Mutex // guards the rest
 	callers map[string]pyexec.Caller
 }
 
 func (r *slowRunner) Run(job pyexec.Job, caller pyexec.Caller) error {
-	if r.during != nil {
-		r.during(job.ExecutionID)
+	if r.onRun != nil {
+		r.onRun(job.ExecutionID)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -102,7 +102,7 @@ func TestManyRequestsReachNextLeader(t *testing.T) {
 func TestAbortWhileStarting(t *testing.T) {
 	t.Parallel()
 	a, r := newDisconnectedAgent(t)
-	r.during = a.abort
+	r.onRun = a.abort
 	a.handleAssign(&wire.Assign{Execution: "R:1:1"})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()

@@ -46,7 +46,8 @@ func ClientCall(options json.RawMessage, code *state.SentCode) (*scheduler.Submi
 	return r, setSentCode(r, req, code)
 }
 
-// setSentCode makes r run the caller's sent code if the request says that its target is part of it.
+// setSentCode makes r run the caller's sent code if the request marks its target as part of that
+// code.
 func setSentCode(r *scheduler.SubmitStep, req pyexec.SubmitRequest, code *state.SentCode) error {
 	switch {
 	case req.Sent == nil:

@@ -141,7 +141,7 @@ func (tp *triggerPoll) commit(session string) error {
 		if r.Last = from == len(tp.findings) && len(tp.assets) == 0; r.Last {
 			r.Memory, r.Dropped = tp.newState, tp.dropped
 		}
-		if err := tp.decide(r); err != nil || r.Last {
+		if err := tp.submitAndWait(r); err != nil || r.Last {
 			return err
 		}
 	}
@@ -155,8 +155,8 @@ func estimateValueSize(v *state.Value) int {
 	return len(v.Data) + len(v.Pickle) + 256*len(v.References) + 128 + estimateValueSize(v.Sealed)
 }
 
-// decide sends a request and waits for the response.
-func (tp *triggerPoll) decide(r scheduler.Request) error {
+// submitAndWait sends a request and waits for the response.
+func (tp *triggerPoll) submitAndWait(r scheduler.Request) error {
 	response := make(chan *scheduler.Error, 1)
 	tp.a.mu.Lock()
 	tp.a.sendRequestLocked(r, func(p scheduler.Reply) { response <- p.Err })

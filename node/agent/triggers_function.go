@@ -208,5 +208,5 @@ func (*functionPoll) UnsubscribeStream(int64)                            {}
 func (*functionPoll) Group(int, string)                                  {}
 func (*functionPoll) DefineMetric(string, pyexec.MetricDefinition)       {}
 func (*functionPoll) Metric(string, float64, *float64)                   {}
-func (*functionPoll) Used(pyexec.Usage)                                  {}
+func (*functionPoll) ReportUsage(pyexec.Usage)                           {}
 func (*functionPoll) WarnOnce(string)                                    {}

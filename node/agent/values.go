@@ -23,11 +23,11 @@ const (
 	MaxInline     = 32 << 10
 )
 
-// maxKey and maxExact limit, in bytes, the data that adapters send with a value in addition to its
+// maxKey and maxPickled limit, in bytes, the data that adapters send with a value in addition to its
 // JSON.
 const (
-	maxKey   = 64
-	maxExact = 4 << 10
+	maxKey     = 64
+	maxPickled = 4 << 10
 )
 
 // BlobStore stores values that are too large for the state. node/storage/blob implements it.
@@ -78,8 +78,8 @@ func (v Values) toState(ctx context.Context, in *pyexec.Value) (out state.Value,
 		return state.Value{}, err
 	}
 	out.Key, out.Pickle, out.Canonical, out.Local = in.Key, in.Pickled, in.Canonical, in.Local
-	if len(in.Key) > maxKey || len(in.Canonical) > maxKey || len(in.Pickled) > maxExact {
-		return state.Value{}, fmt.Errorf("a value's key exceeds %d bytes, or its pickled form exceeds %d bytes", maxKey, maxExact)
+	if len(in.Key) > maxKey || len(in.Canonical) > maxKey || len(in.Pickled) > maxPickled {
+		return state.Value{}, fmt.Errorf("a value's key exceeds %d bytes, or its pickled form exceeds %d bytes", maxKey, maxPickled)
 	}
 	for i, raw := range in.References {
 		ref, err := v.parseReference(ctx, raw)

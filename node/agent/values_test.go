@@ -58,7 +58,7 @@ func TestVectorsRoundTripThroughState(t *testing.T) {
 			t.Fatalf("%s: %v", c.Python, err)
 		}
 		if stored.Key != c.Key || out.Pickled != in.Pickled {
-			t.Errorf("%s: the key %q became %q, the exact value %q", c.Python, c.Key, stored.Key, out.Pickled)
+			t.Errorf("%s: the key %q became %q, the pickled form is %q", c.Python, c.Key, stored.Key, out.Pickled)
 		}
 		if string(out.Value) != string(c.Value) {
 			t.Errorf("%s: %s became %s", c.Python, c.Value, out.Value)
@@ -128,9 +128,9 @@ func TestInvalidReferences(t *testing.T) {
 		}
 	}
 	long := pyexec.Inline([]byte("1"))
-	long.Pickled = strings.Repeat("x", maxExact+1)
+	long.Pickled = strings.Repeat("x", maxPickled+1)
 	if _, err := v.toState(t.Context(), &long); err == nil || !strings.Contains(err.Error(), "its pickled form") {
-		t.Errorf("a long exact form: %v", err)
+		t.Errorf("oversized pickled form: %v", err)
 	}
 	in := pyexec.Inline([]byte(`{"type":"ref","index":0}`))
 	in.References = []json.RawMessage{json.RawMessage(`["fragment","bytes","` + file + `",0,null]`)}

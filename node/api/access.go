@@ -107,7 +107,7 @@ func (s *Server) authenticate(r *http.Request) (principal scheduler.Principal, e
 	if err != nil {
 		return principal, &apitype.Error{Code: scheduler.CodeUnauthorized, Message: "invalid token: " + err.Error(), Hint: "copy the whole token again"}
 	}
-	if s.Signed != nil && s.Signed(token) {
+	if s.IsSignedToken != nil && s.IsSignedToken(token) {
 		principal = scheduler.Unlimited("the administrator of a node")
 		principal.Signed = true
 		return principal, nil
@@ -168,7 +168,7 @@ func (s *Server) watchSignedToken(ctx context.Context, bearerToken string, onInv
 	ticker := time.NewTicker(recheckInterval)
 	defer ticker.Stop()
 	for {
-		if token, err := trust.ParseToken(trust.APIPrefix, bearerToken); err != nil || !s.Signed(token) {
+		if token, err := trust.ParseToken(trust.APIPrefix, bearerToken); err != nil || !s.IsSignedToken(token) {
 			onInvalid()
 			return
 		}

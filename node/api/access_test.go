@@ -152,8 +152,8 @@ func TestOtherWorkspacesStayHidden(t *testing.T) {
 									continue
 								}
 								response := captureResponse(s, q, token, live)
-								for _, named := range foreign {
-									if text, _ := named.(string); strings.Contains(text, "shop") && (strings.Contains(q.path, url.PathEscape(text)) || strings.Contains(q.path, url.QueryEscape(text)) || strings.Contains(q.body, text)) {
+								for _, fixture := range foreign {
+									if text, _ := fixture.(string); strings.Contains(text, "shop") && (strings.Contains(q.path, url.PathEscape(text)) || strings.Contains(q.path, url.QueryEscape(text)) || strings.Contains(q.body, text)) {
 										response = strings.ReplaceAll(response, text, "")
 									}
 								}
@@ -217,7 +217,7 @@ func TestTokensOverHTTP(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	plain, w := m.server(nil)
-	s := m.serve(Config{Logger: plain.Logger, NeedsToken: true, Meshes: func() []trust.Fingerprint { return []trust.Fingerprint{{7}} }})
+	s := m.serve(Config{Logger: plain.Logger, NeedsToken: true, MeshFingerprints: func() []trust.Fingerprint { return []trust.Fingerprint{{7}} }})
 	root, rootID := m.token(scheduler.RoleAdmin, 0, "*")
 	authHeader := func(token string) []string { return []string{"Authorization", "Bearer " + token} }
 	created := decodeReply[struct{ Token, TokenID, ExternalID string }](t, doRequest(s, "POST", "/api/create_token", `{"name":"ci","workspaces":["default"],"expiresAt":4000000000}`, authHeader(root)...))
@@ -283,7 +283,7 @@ func TestSignedToken(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	open, _ := m.server(nil)
-	s := m.serve(Config{Logger: open.Logger, NeedsToken: true, Signed: func(t trust.Token) bool { return t.SignedBy([]byte("key"), time.Now()) }})
+	s := m.serve(Config{Logger: open.Logger, NeedsToken: true, IsSignedToken: func(t trust.Token) bool { return t.SignedBy([]byte("key"), time.Now()) }})
 	for ttl, want := range map[time.Duration]int{time.Hour: 200, -time.Hour: 401} {
 		token := trust.NewSignedToken([]byte("key"), trust.Fingerprint{}, time.Now().Add(ttl)).Text()
 		if resp := doRequest(s, "GET", "/topics/tokens", "", "Authorization", "Bearer "+token); resp.Code != want {
@@ -375,7 +375,7 @@ func TestStreamsEndWhenSignedTokenBecomesInvalid(t *testing.T) {
 				m, open, w, run := nodeWithInputs(t)
 				var key atomic.Value
 				key.Store("key")
-				s := m.serve(Config{Logger: open.Logger, NeedsToken: true, Signed: func(t trust.Token) bool { return t.SignedBy([]byte(key.Load().(string)), time.Now()) }})
+				s := m.serve(Config{Logger: open.Logger, NeedsToken: true, IsSignedToken: func(t trust.Token) bool { return t.SignedBy([]byte(key.Load().(string)), time.Now()) }})
 				token := trust.NewSignedToken([]byte("key"), trust.Fingerprint{}, time.Now().Add(tt.lifetime)).Text()
 				ended := make(chan int, 1)
 				go func() {

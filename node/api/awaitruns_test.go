@@ -31,7 +31,7 @@ func TestAwaitRuns(t *testing.T) {
 	m := newMemoryNode(t)
 	s, w := m.server(nil)
 	m.openSession("sess1", "n1", "alpha", workflowTarget("m", "t"))
-	var runs []submitted
+	var runs []submitResponse
 	var ids []string
 	for range 3 {
 		runs = append(runs, submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}}))
@@ -100,7 +100,7 @@ func TestArgumentsFromPython(t *testing.T) {
 }
 
 // A request with namedArguments needs a workflow definition even if the map is empty, so that a
-// client learns immediately that a workflow does not exist.
+// client gets an error immediately if the workflow does not exist.
 func TestNamedArgumentsNeedADefinition(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)

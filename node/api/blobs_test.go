@@ -57,24 +57,24 @@ func TestBlobs(t *testing.T) {
 	}
 }
 
-// searchingBlobs fails every blob lookup and records the time of the failure.
-type searchingBlobs struct {
+// unavailableBlobs fails every blob lookup and records the time of the failure.
+type unavailableBlobs struct {
 	Blobs
 	failedAt *time.Time
 }
 
-func (s searchingBlobs) Open(context.Context, string) (io.ReadCloser, int64, error) {
+func (s unavailableBlobs) Open(context.Context, string) (io.ReadCloser, int64, error) {
 	*s.failedAt = time.Now()
 	return nil, 0, blob.ErrUnavailable
 }
 
-// Even if the search for a blob takes the whole response timeout, the client receives the reason
+// Even if a blob lookup takes the whole response timeout, the client receives the reason
 // for the failure.
-func TestFailureIsReportedAfterLongBlobSearch(t *testing.T) {
+func TestFailureIsReportedAfterSlowBlobLookup(t *testing.T) {
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)
 	var failedAt time.Time
-	s.Blobs = searchingBlobs{m.blobs, &failedAt}
+	s.Blobs = unavailableBlobs{m.blobs, &failedAt}
 	reply := newStreamClient()
 	s.Handler().ServeHTTP(reply, httptest.NewRequest("GET", "http://localhost/blobs/"+blob.KeyOf(nil), nil))
 	if reply.code != 503 || reply.deadline.Before(failedAt.Add(replyTimeout)) {

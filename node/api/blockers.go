@@ -38,7 +38,7 @@ func (s *Server) why(w http.ResponseWriter, r *http.Request, params *apitype.Why
 	if e == nil {
 		return nil, &apitype.Error{Code: scheduler.CodeNotFound, Message: fmt.Sprintf("run %s has no step %d", run, step)}
 	}
-	explainer := scheduler.NewWhy(v)
+	explainer := scheduler.NewExplainer(v)
 	causes := explainer.Causes(e.ID(), v.Time())
 	if doc.Over = scheduler.Outcome(v, e.ID()) != nil; doc.Over {
 		doc.Causes = []apitype.Cause{}

@@ -13,8 +13,8 @@ import (
 func TestRequestsWhileLogTimeIsFarAhead(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
-	ahead := time.Now().Add(3 * time.Hour).UnixMilli()
-	m.now = func() int64 { return ahead }
+	future := time.Now().Add(3 * time.Hour).UnixMilli()
+	m.now = func() int64 { return future }
 	s, w := m.server(nil)
 	submitBody := func(extraFields string) string {
 		return `{"workspaceId":"` + w + `","module":"m","target":"t","arguments":[]` + extraFields + `}`
@@ -23,7 +23,7 @@ func TestRequestsWhileLogTimeIsFarAhead(t *testing.T) {
 		t.Errorf("%d %s", r.Code, r.Body)
 	}
 	old := doRequest(s, "POST", "/api/submit_workflow", submitBody(`,"requestId":"01ARZ3NDEKTSV4RRFFQ69G5FAV"`))
-	checkRefusal(t, old, 409, "expired", details{"logTime": strconv.FormatInt(ahead, 10)})
+	checkRefusal(t, old, 409, "expired", details{"logTime": strconv.FormatInt(future, 10)})
 	runs := 0
 	for range m.store.View().RunsByWorkspace(w, 0, "") {
 		runs++

@@ -72,7 +72,7 @@ func (s *Server) cancelCalls(w http.ResponseWriter, r *http.Request, b *fields.O
 	return s.decideCalls(w, r, &scheduler.CancelCalls{Workspace: req.WorkspaceID, Executions: req.ExecutionIDs, OnlyQueued: req.OnlyQueued})
 }
 
-// decideCalls makes a request whose answer lists executions.
+// decideCalls submits a scheduler request and returns the executions listed in the reply.
 func (s *Server) decideCalls(w http.ResponseWriter, r *http.Request, q scheduler.Request) (*apitype.Executions, error) {
 	reply, err := s.decideAsCaller(w, r, q)
 	if err != nil {
@@ -111,7 +111,7 @@ func (s *Server) awaitCalls(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	v, err := s.await(w, r, req.WorkspaceID, runs, min(req.TimeoutMs, maxAwait), func(ctx context.Context, v *state.View) (_ bool, err error) {
 		for _, run := range runs {
 			if v.Run(run) != nil {
-				continue // looking for its related runs would read all of its steps
+				continue // finding its related runs would read all of its steps
 			}
 			if v, err = s.Archive.WithRelated(ctx, v, run); err != nil {
 				return false, err

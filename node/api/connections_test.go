@@ -29,7 +29,8 @@ func TestSendingCodeRequiresWorkerRole(t *testing.T) {
 	}
 }
 
-// A client names its own workspace, but the connection and the calls of another one.
+// The request specifies the client's own workspace, but refers to a connection and calls in another
+// workspace.
 func TestConnectionsOfOtherWorkspaces(t *testing.T) {
 	t.Parallel()
 	for _, project := range []string{"default", "acme"} {
@@ -49,7 +50,7 @@ func TestConnectionsOfOtherWorkspaces(t *testing.T) {
 				indexBefore := m.store.Index()
 				resp := doRequest(s, "POST", path, jsonText(body), "Authorization", "Bearer "+token, "X-Project", project)
 				if resp.Code >= 500 || m.store.Index() != indexBefore || strings.Contains(resp.Body.String(), "shop") {
-					t.Errorf("%s changed or revealed something: %d %s", path, resp.Code, resp.Body)
+					t.Errorf("%s changed the state or leaked data: %d %s", path, resp.Code, resp.Body)
 				}
 			}
 		})
@@ -61,8 +62,8 @@ func TestSentValuesCannotReferToOtherWorkspaces(t *testing.T) {
 	m, s, foreign := newPopulatedNode(t, "shop")
 	own := m.populate("staging", "mine")
 	token, _ := m.token(scheduler.RoleWorker, 0, "staging")
-	handle := func(of fieldValues) string {
-		return jsonText(object{"data": 0, "references": []any{object{"type": "execution", "executionId": of["executionId"]}}})
+	handle := func(values fieldValues) string {
+		return jsonText(object{"data": 0, "references": []any{object{"type": "execution", "executionId": values["executionId"]}}})
 	}
 	for path, kind := range map[string]state.TargetType{"/api/submit_calls": state.TypeTask, "/api/submit_code": state.TypeWorkflow} {
 		for _, tt := range []struct {
@@ -144,12 +145,12 @@ func TestAwaitCallsListsNestedRuns(t *testing.T) {
 		return rootOf(m.must(&call).ExecutionID)
 	}
 	outer := callWorkflow(calls[1])
-	inner, ofWorkflow := callWorkflow(outer), callWorkflow(rootOf(calls[2]))
+	inner, workflowChild := callWorkflow(outer), callWorkflow(rootOf(calls[2]))
 	if doc := newAwaitedCallsDoc(m.store.View(), w, calls); len(doc.NestedRuns) > 0 {
 		t.Errorf("unfinished calls have the nested runs %v", doc.NestedRuns)
 	}
 	m.must(&scheduler.CancelCalls{Workspace: w, Executions: calls})
-	want := map[string][]string{calls[1]: runIDs(outer, inner), calls[2]: runIDs(ofWorkflow)}
+	want := map[string][]string{calls[1]: runIDs(outer, inner), calls[2]: runIDs(workflowChild)}
 	if got := newAwaitedCallsDoc(m.store.View(), w, calls).NestedRuns; !maps.EqualFunc(got, want, slices.Equal) {
 		t.Errorf("nested runs = %v, want %v", got, want)
 	}

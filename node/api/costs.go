@@ -104,6 +104,6 @@ func newUsageDoc(e *state.Execution) *apitype.Usage {
 
 // forgetMemory discards the memory estimate of a task or workflow.
 func (s *Server) forgetMemory(w http.ResponseWriter, r *http.Request, req *apitype.ForgetMemoryRequest) error {
-	q := &scheduler.ForgetMemory{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target}
+	q := &scheduler.ResetMemoryEstimate{RequestID: req.RequestID, Workspace: req.WorkspaceID, Module: req.Module, Target: req.Target}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }

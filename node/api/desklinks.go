@@ -37,7 +37,7 @@ func (s *Server) openLink(w http.ResponseWriter, r *http.Request, req *apitype.O
 	if !principal.IsLink() {
 		return nil, &apitype.Error{Code: scheduler.CodeBadRequest, Message: "this is not a link token", Hint: "create one with 'coflux links create'"}
 	}
-	visitorCookie := newLoginCookie(s.Meshes()[0], visitor, int(3*sessionTTL/time.Second))
+	visitorCookie := newLoginCookie(s.MeshFingerprints()[0], visitor, int(3*sessionTTL/time.Second))
 	visitorCookie.Name = linkCookie(principal.Token)
 	if old, err := r.Cookie(visitorCookie.Name); err == nil && strings.HasPrefix(old.Value, token+visitorSeparator) {
 		visitorCookie.Value = old.Value

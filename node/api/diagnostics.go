@@ -42,7 +42,7 @@ func (s *Server) diagnose(w http.ResponseWriter, r *http.Request, nodes []apityp
 		return nil, err
 	}
 	visible := workspacesDoc(snap.View, access)
-	for _, c := range scheduler.NewWhy(snap.View).Stuck(max(snap.View.Time(), time.Now().UnixMilli()), func(id string) bool { _, ok := visible[id]; return ok }) {
+	for _, c := range scheduler.NewExplainer(snap.View).Stuck(max(snap.View.Time(), time.Now().UnixMilli()), func(id string) bool { _, ok := visible[id]; return ok }) {
 		e := c.Execution
 		doc.Stuck = append(doc.Stuck, apitype.StuckRun{Workspace: visible[e.Workspace].Name, RunID: e.Run, Since: max(e.CreatedAt, e.ExecuteAfter),
 			Reason: e.Module + "/" + e.Target + " " + c.Reason})

@@ -23,7 +23,7 @@ const maxDrainRuns = 5
 
 // Drains returns the drained nodes and workers by name.
 func Drains(v *state.View) map[string]apitype.Drain {
-	drains, explainer := map[string]apitype.Drain{}, scheduler.NewWhy(v)
+	drains, explainer := map[string]apitype.Drain{}, scheduler.NewExplainer(v)
 	for row := range v.Drains() {
 		busy := explainer.Busy(row.Name)
 		d := apitype.Drain{At: row.At, By: row.By, Busy: len(busy)}

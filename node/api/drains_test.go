@@ -30,7 +30,7 @@ func TestDrainIsVisibleOnTheNodeThatAcceptedIt(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
 	s, _ := m.server(nil)
-	m.must(&scheduler.SeeMember{ID: "n1", Name: "alpha", Schema: state.Introduced.MaxSchema()})
+	m.must(&scheduler.RecordMember{ID: "n1", Name: "alpha", Schema: state.Introduced.MaxSchema()})
 	replica := &laggingState{State: m, view: m.store.View()}
 	s.State = replica
 	r, got := httptest.NewRequest("POST", "http://localhost/api/drain_node", strings.NewReader(`{"node":"alpha"}`)), httptest.NewRecorder()

@@ -106,7 +106,7 @@ func (m *memoryNode) must(r scheduler.Request) scheduler.Answer {
 	if err != nil || reply.Err != nil {
 		m.t.Fatalf("%s: %v %v", scheduler.Name(r), err, reply.Err)
 	}
-	return reply.Answer
+	return reply.Response
 }
 
 func (m *memoryNode) Decide(_ context.Context, r scheduler.Request) (scheduler.Reply, error) {
@@ -184,7 +184,7 @@ func (m *memoryNode) register(workspace, module string, flows map[string]apitype
 func (m *memoryNode) openSession(id, node, name string, targets ...state.DeclaredTarget) {
 	r := &scheduler.OpenSession{Session: id, Project: "default", Workspace: "default", Node: node, NodeName: name, Boot: "1", Slots: 4, Targets: targets, Schema: m.store.View().Schema()}
 	w := m.must(r).WorkspaceID
-	m.must(&scheduler.SeeMember{ID: node, Name: name})
+	m.must(&scheduler.RecordMember{ID: node, Name: name})
 	serves := map[state.Class]bool{}
 	for _, t := range targets {
 		serves[state.Class{Workspace: w, Module: t.Module, Target: t.Name, Type: t.Type}] = true

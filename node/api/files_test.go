@@ -23,7 +23,7 @@ func TestUploadedFileAsArgument(t *testing.T) {
 		checkRefusal(t, doRequest(s, "PUT", path+url.QueryEscape(name), "x"), 400, "bad_request", map[string]any{"name": "invalid"})
 	}
 	file := decodeReply[apitype.File](t, doRequest(s, "PUT", path+url.QueryEscape("Umsätze 2026.csv"), "a;b"))
-	m.must(&scheduler.ForgetAssets{Assets: []string{file.Asset}, Before: m.now() + scheduler.UploadWindow/2})
+	m.must(&scheduler.DeleteAssets{Assets: []string{file.Asset}, Before: m.now() + scheduler.UploadWindow/2})
 	if a := m.store.View().Asset(file.Asset); a == nil || a.Entry.Path != "Umsätze 2026.csv" || a.Size != 3 {
 		t.Fatalf("uploaded asset = %+v", a)
 	}

@@ -39,7 +39,7 @@ func (m *memoryNode) populate(workspace, word string) fieldValues {
 	targets := []state.DeclaredTarget{workflowTarget(module, word+"_flow"), taskTarget(module, word+"_task")}
 	openSession := func(id, node string) {
 		m.must(&scheduler.OpenSession{Session: id, Project: "default", Workspace: workspace, Node: node, NodeName: node, Boot: "1", Slots: 9, Targets: targets, Provides: tags, Schema: state.Introduced.MaxSchema()})
-		m.must(&scheduler.SeeMember{ID: node, Name: node, Schema: state.Introduced.MaxSchema()})
+		m.must(&scheduler.RecordMember{ID: node, Name: node, Schema: state.Introduced.MaxSchema()})
 		serves := map[state.Class]bool{}
 		for _, t := range targets {
 			serves[state.Class{Workspace: w, Module: t.Module, Target: t.Name, Type: t.Type}] = true
@@ -315,7 +315,7 @@ func newPopulatedNode(t testing.TB, word string) (*memoryNode, *Server, fieldVal
 	m := newClockedNode(t)
 	s, _ := m.server(nil)
 	s.Prometheus = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Content-Type", "text/plain") })
-	s.Authority = func(trust.Fingerprint) []byte { return nil }
+	s.CACertificate = func(trust.Fingerprint) []byte { return nil }
 	m.must(&scheduler.AddIssuer{URL: genericValues["url"].(string), ClientID: "mesh", Grants: []state.Grant{{Role: scheduler.RoleRead, Workspaces: []string{scheduler.AllWorkspaces}}}, Keys: []byte(issuerKey)})
 	return m, s, m.populate("default", word)
 }

@@ -18,7 +18,7 @@ func (s *Server) readyz(w http.ResponseWriter, r *http.Request) error {
 		writeJSON(w, http.StatusServiceUnavailable, apitype.Readiness{Reason: &reason})
 		return nil
 	}
-	health := s.Nodes.Standing(r.Context())
+	health := s.Nodes.FaultTolerance(r.Context())
 	writeJSON(w, http.StatusOK, apitype.Readiness{Ready: true, Survives: &health.Survives, Standing: &health.Text})
 	return nil
 }
@@ -34,16 +34,16 @@ func (s *Server) discover(w http.ResponseWriter, r *http.Request) (*apitype.Disc
 		Who: access.principal.String(), Role: access.principal.Role, Access: map[string][]string{"workspaces": access.principal.Workspaces}}, nil
 }
 
-// authority serves the CA certificate, so that clients that have only its fingerprint can verify
+// caCertificate serves the CA certificate, so that clients that have only its fingerprint can verify
 // certificates.
-func (s *Server) authority(w http.ResponseWriter, r *http.Request) error {
+func (s *Server) caCertificate(w http.ResponseWriter, r *http.Request) error {
 	var params apitype.CertificateQuery
 	if err := fields.DecodeQuery(r.URL.Query(), &params); err != nil {
 		return err
 	}
-	meshes := s.Meshes()
+	meshes := s.MeshFingerprints()
 	i := slices.IndexFunc(meshes, func(f trust.Fingerprint) bool { return f.String() == params.Mesh })
 	w.Header().Set("Content-Type", "application/x-pem-file")
-	_, _ = w.Write(s.Authority(meshes[max(0, i)])) // a disconnected client retries
+	_, _ = w.Write(s.CACertificate(meshes[max(0, i)])) // a disconnected client retries
 	return nil
 }

@@ -44,7 +44,7 @@ func newInputsDoc(v *state.View, workspace string, limit int) (doc map[string]ap
 	doc = map[string]apitype.InputSummary{}
 	for in := range v.OpenInputs(workspace) {
 		switch {
-		case !scheduler.Awaited(v, in.ID()):
+		case !scheduler.IsAwaited(v, in.ID()):
 		case len(doc) == limit:
 			omitted++
 		default:
@@ -83,7 +83,7 @@ func (s *Server) showInput(w http.ResponseWriter, r *http.Request, id string, as
 	}
 	doc := newInputDoc(snap.View, in)
 	if asTopic {
-		active := scheduler.Awaited(snap.View, in.ID())
+		active := scheduler.IsAwaited(snap.View, in.ID())
 		doc.Active = &active
 		if in.Response == nil {
 			doc.Files = latestRunAssets(snap.View, in)

@@ -114,7 +114,7 @@ func (s *Server) verifyClaims(ctx context.Context, i *state.Issuer, token string
 	if err != nil {
 		return nil, openIDError("the token from issuer "+fields.Quote(i.URL)+" is invalid: "+err.Error(), "get a new token")
 	}
-	if !i.StaticKeys && s.providers.Due(i.URL) {
+	if !i.StaticKeys && s.providers.NeedsRefresh(i.URL) {
 		s.runInBackground(func(ctx context.Context) {
 			if _, err := s.refreshKeys(ctx, i); err != nil {
 				s.Logger.Warn("failed to fetch an issuer's keys; keeping the old ones", "error", err)

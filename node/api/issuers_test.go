@@ -276,7 +276,7 @@ func TestProjectScopedIssuers(t *testing.T) {
 	checkRefusal(t, doRequest(s, "GET", "/topics/issuers", "", user...), 403, "forbidden", nil)
 }
 
-// The leader verifies a forwarded token again, against the host that the client called.
+// The leader verifies a forwarded token again, against the host that the client requested.
 func TestForwardedIssuerTokens(t *testing.T) {
 	t.Parallel()
 	_, leader, adminToken := withTokens(t)

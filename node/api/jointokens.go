@@ -27,7 +27,7 @@ func (s *Server) createJoinToken(w http.ResponseWriter, r *http.Request, b *fiel
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	token, doc := trust.NewToken(trust.JoinPrefix, s.Meshes()[0]), s.Nodes.List(r.Context())
+	token, doc := trust.NewToken(trust.JoinPrefix, s.MeshFingerprints()[0]), s.Nodes.List(r.Context())
 	expires := time.Now().Add(time.Duration(seconds) * time.Second)
 	if _, err := s.decideAsCaller(w, r, &scheduler.CreateJoinToken{Hash: token.Hash(), Uses: uses, For: seconds * 1000}); err != nil {
 		return nil, err

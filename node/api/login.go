@@ -35,7 +35,7 @@ func (s *Server) requestToken(r *http.Request) string {
 	if !s.NeedsToken {
 		return ""
 	}
-	for _, mesh := range s.Meshes() { // the login may predate the current mesh secret
+	for _, mesh := range s.MeshFingerprints() { // the login may predate the current mesh secret
 		if cookie, err := r.Cookie(cookieName(mesh)); err == nil {
 			return cookie.Value
 		}
@@ -55,7 +55,7 @@ func (s *Server) login(w http.ResponseWriter, r *http.Request, req *apitype.Logi
 	if principal.IsLink() {
 		return nil, linkTokenError()
 	}
-	http.SetCookie(w, newLoginCookie(s.Meshes()[0], req.Token, int(sessionTTL/time.Second)))
+	http.SetCookie(w, newLoginCookie(s.MeshFingerprints()[0], req.Token, int(sessionTTL/time.Second)))
 	return &apitype.LoginResponse{Who: principal.String(), Role: principal.Role}, nil
 }
 
@@ -67,7 +67,7 @@ func (s *Server) logout(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	for _, mesh := range s.Meshes() {
+	for _, mesh := range s.MeshFingerprints() {
 		http.SetCookie(w, newLoginCookie(mesh, "", -1))
 	}
 	w.WriteHeader(http.StatusNoContent)

@@ -15,7 +15,7 @@ func TestRemoveNode(t *testing.T) {
 	now := int64(1_800_000_000_000)
 	m.now = func() int64 { now++; return now }
 	s, _ := m.server(nil)
-	addMember := func(id, name string) { m.must(&scheduler.SeeMember{ID: id, Name: name}) }
+	addMember := func(id, name string) { m.must(&scheduler.RecordMember{ID: id, Name: name}) }
 	remove := func(body string) (int, string) {
 		w := doRequest(s, "POST", "/api/remove_node", body)
 		return w.Code, w.Body.String()

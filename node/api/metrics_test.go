@@ -69,6 +69,6 @@ func TestRunsShowMetricDefinitions(t *testing.T) {
 	}
 	got := doc.Steps[a.RunID+":1"].Executions["1"].Metrics
 	if len(got) != 1 || !got["k"].Progress {
-		t.Errorf("the document has %v", got)
+		t.Errorf("metric definitions = %v", got)
 	}
 }

@@ -14,9 +14,9 @@ import (
 type Nodes interface {
 	// List returns this node's view of all nodes.
 	List(ctx context.Context) apitype.Nodes
-	// Standing returns the mesh's fault tolerance: how many more node failures it can tolerate. It
+	// FaultTolerance returns the mesh's fault tolerance: how many more node failures it can tolerate. It
 	// returns within about a second, with or without a leader.
-	Standing(ctx context.Context) apitype.Standing
+	FaultTolerance(ctx context.Context) apitype.Standing
 	// Ready reports whether a leader is known and the replica has caught up, and if not, why.
 	Ready(ctx context.Context) (ready bool, reason string)
 	// Forward forwards a request to another node, or to the leader if node is "". An error means

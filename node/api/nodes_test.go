@@ -54,7 +54,7 @@ func (n *fakeNodes) List(context.Context) apitype.Nodes {
 	return doc
 }
 
-func (n *fakeNodes) Standing(context.Context) apitype.Standing {
+func (n *fakeNodes) FaultTolerance(context.Context) apitype.Standing {
 	return apitype.Standing{Survives: n.doc.Survives, Text: n.doc.Standing}
 }
 

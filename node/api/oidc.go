@@ -110,7 +110,7 @@ func (s *Server) finishLogin(w http.ResponseWriter, r *http.Request) error {
 		return writeLoginError(w, r, err)
 	}
 	requestAuditRecord(r).setPrincipal(principal)
-	token := trust.NewToken(trust.APIPrefix, s.Meshes()[0])
+	token := trust.NewToken(trust.APIPrefix, s.MeshFingerprints()[0])
 	reply, err := s.State.Decide(ctx, &scheduler.CreateToken{Name: principal.Name, Hash: token.Hash(), Role: principal.Role, Project: principal.Project, Workspaces: principal.Workspaces,
 		ExpiresAt: time.Now().Add(providerLoginTTL).UnixMilli(), Issuer: issuer.ID, User: principal.User})
 	if err == nil && reply.Err != nil {
@@ -120,7 +120,7 @@ func (s *Server) finishLogin(w http.ResponseWriter, r *http.Request) error {
 		return writeLoginError(w, r, err)
 	}
 	http.SetCookie(w, pendingLoginCookie("", -1))
-	http.SetCookie(w, newLoginCookie(s.Meshes()[0], token.Text(), int(providerLoginTTL/time.Second)))
+	http.SetCookie(w, newLoginCookie(s.MeshFingerprints()[0], token.Text(), int(providerLoginTTL/time.Second)))
 	http.Redirect(w, r, uiPath, http.StatusSeeOther)
 	return nil
 }
@@ -174,10 +174,10 @@ func writeLoginError(w http.ResponseWriter, r *http.Request, err error) error {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(cmp.Or(statuses[e.Code], http.StatusInternalServerError))
 	msg := ""
-	for _, sentence := range []string{e.Message, e.Hint} {
-		if sentence != "" {
-			_, firstRuneLen := utf8.DecodeRuneInString(sentence)
-			msg += strings.ToTitle(sentence[:firstRuneLen]) + sentence[firstRuneLen:] + ". "
+	for _, message := range []string{e.Message, e.Hint} {
+		if message != "" {
+			_, firstRuneLen := utf8.DecodeRuneInString(message)
+			msg += strings.ToTitle(message[:firstRuneLen]) + message[firstRuneLen:] + ". "
 		}
 	}
 	_, _ = fmt.Fprintf(w, "<!doctype html><title>Log in - Coflux</title><h1>Log in</h1><p>%s</p><p><a href=\"../\">Back to the web UI</a></p>", html.EscapeString(msg))

@@ -346,7 +346,7 @@ func nullable(schema object) object {
 
 // component returns a reference to the schema of a struct, and creates the schema on first use.
 func (s *schemas) component(t reflect.Type) object {
-	name := cmp.Or(renamed[t.Name()], strings.Replace(strings.TrimSuffix(t.Name(), "Doc"), "Request", "Body", 1))
+	name := cmp.Or(releasedSchemaNames[t.Name()], strings.Replace(strings.TrimSuffix(t.Name(), "Doc"), "Request", "Body", 1))
 	if name == "" {
 		return s.structSchema(t)
 	}

@@ -26,7 +26,7 @@ type series struct{ module, target, schedule string }
 func seriesOf(run *state.Run) series { return series{run.Module, run.Target, run.Schedule} }
 
 // job identifies the work that a run did. A failed run has recovered once a later run has done the
-// same job. A job without a schedule and a file stands for any run of the workflow.
+// same job. A job with neither a schedule nor a file matches any run of the workflow.
 type job struct {
 	series
 	// file is the base name of a trigger's file. arguments distinguishes files of the same name.
@@ -105,7 +105,7 @@ type eventSource struct {
 }
 
 func eventSourceOf(run *archive.Run) (source eventSource) {
-	// Called runs inherit labels, and a run without arguments is not specific to its event.
+	// Child runs inherit labels, and a run without arguments is not specific to its event.
 	if run.Parent != "" || run.Schedule != "" || run.Arguments == "" {
 		return source
 	}

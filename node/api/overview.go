@@ -37,13 +37,13 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request, params *apityp
 		}
 	}
 	archived := s.archivedOutcomes(v, workspace, now)
-	past, active := newHistory(v, workspace, archived.outcomes, now), newActiveRuns(v, workspace)
+	runHistory, active := newHistory(v, workspace, archived.outcomes, now), newActiveRuns(v, workspace)
 	for run := range v.RunsByWorkspace(workspace, 0, "") {
 		doc.HasRuns = true
 		status, root, last := active.waiting.status(v, run)
 		count(run.CreatedAt, status)
 		if last != nil && last.Result != nil {
-			past.live.addLive(v, run, status, root, last)
+			runHistory.live.addLive(v, run, status, root, last)
 		}
 		if last != nil {
 			active.add(run, status, root, last)
@@ -54,7 +54,7 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request, params *apityp
 			count(createdAt, status)
 		}
 	}
-	doc.Truncated = archived.truncatedAt > 0 && past.needsRunsUntil(archived.truncatedAt)
+	doc.Truncated = archived.truncatedAt > 0 && runHistory.needsRunsUntil(archived.truncatedAt)
 	if archived.err != nil {
 		doc.ArchiveError = asError(archived.err).Message
 	}
@@ -62,10 +62,10 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request, params *apityp
 		doc.HasRuns = true
 		break
 	}
-	doc.Failing, doc.FailingCount = past.failing(active.waiting)
-	doc.CaughtUp = past.caughtUp()
+	doc.Failing, doc.FailingCount = runHistory.failing(active.waiting)
+	doc.CaughtUp = runHistory.caughtUp()
 	doc.Queued, doc.QueuedCount = active.listQueued()
-	doc.Running, doc.RunningCount = active.listRunning(past, now)
+	doc.Running, doc.RunningCount = active.listRunning(runHistory, now)
 	doc.Questions, doc.QuestionCount = openQuestions(v, workspace, active.waiting)
 	return doc, nil
 }
@@ -74,12 +74,12 @@ func firstEntries[T any](all []T) []T { return all[:min(len(all), maxOverviewEnt
 
 // activeRuns collects the runs of a workspace that are queued or have work in progress.
 type activeRuns struct {
-	view    *state.View
-	waiting waitingRuns
-	why     *scheduler.Why
-	nodes   map[string][]string // the node name of each assigned execution, by run
-	queued  map[series]*runQueue
-	running []runningRun
+	view      *state.View
+	waiting   waitingRuns
+	explainer *scheduler.Explainer
+	nodes     map[string][]string // the node name of each assigned execution, by run
+	queued    map[series]*runQueue
+	running   []runningRun
 }
 
 // runQueue is the queued runs of a series. first is the execution that has waited longest.
@@ -96,7 +96,7 @@ type runningRun struct {
 }
 
 func newActiveRuns(v *state.View, workspace string) *activeRuns {
-	a := &activeRuns{view: v, waiting: newWaitingRuns(v, workspace), why: scheduler.NewWhy(v), nodes: map[string][]string{}, queued: map[series]*runQueue{}}
+	a := &activeRuns{view: v, waiting: newWaitingRuns(v, workspace), explainer: scheduler.NewExplainer(v), nodes: map[string][]string{}, queued: map[series]*runQueue{}}
 	for session := range v.SessionsByWorkspace(workspace) {
 		for e := range v.Assigned(session.ID) {
 			a.nodes[e.Run] = append(a.nodes[e.Run], session.NodeName)
@@ -130,7 +130,7 @@ func (a *activeRuns) add(run *state.Run, status string, root, last *state.Execut
 // blocker returns the first cause, as in 'coflux why', that keeps an execution or one of its calls
 // from starting. It returns "" if there is none.
 func (a *activeRuns) blocker(e *state.Execution) string {
-	for _, c := range a.why.Causes(e.ID(), a.view.Time()) {
+	for _, c := range a.explainer.Causes(e.ID(), a.view.Time()) {
 		if c.Execution.Session == "" || c.Kind != scheduler.CauseRunning {
 			return c.Execution.Target + " " + c.Reason
 		}
@@ -148,7 +148,7 @@ func (a *activeRuns) listQueued() (list []apitype.RunGroup, total int) {
 	return apitype.OrEmpty(list), len(queues)
 }
 
-func (a *activeRuns) listRunning(past *history, now int64) (list []apitype.ActiveRun, total int) {
+func (a *activeRuns) listRunning(runHistory *history, now int64) (list []apitype.ActiveRun, total int) {
 	for i, run := range a.running {
 		// Only the current attempt counts, which leaves out suspensions and the delays of retries.
 		// The time that it has spent waiting for answers is known only after it ends.
@@ -156,7 +156,7 @@ func (a *activeRuns) listRunning(past *history, now int64) (list []apitype.Activ
 		if run.last.AssignedAt == 0 || run.last.Result != nil || run.Inputs > 0 || elapsed <= minSlowdown {
 			continue
 		}
-		if median := past.median(seriesOf(run.Run)); elapsed > max(slowFactor*median, median+minSlowdown) {
+		if median := runHistory.median(seriesOf(run.Run)); elapsed > max(slowFactor*median, median+minSlowdown) {
 			a.running[i].median = median
 		}
 	}
@@ -186,7 +186,7 @@ func (a *activeRuns) listRunning(past *history, now int64) (list []apitype.Activ
 func openQuestions(v *state.View, workspace string, waiting waitingRuns) (list []apitype.OpenQuestion, total int) {
 	var open []*state.Input
 	for in := range v.OpenInputs(workspace) {
-		if scheduler.Awaited(v, in.ID()) && v.Run(in.Run) != nil {
+		if scheduler.IsAwaited(v, in.ID()) && v.Run(in.Run) != nil {
 			open = append(open, in)
 		}
 	}

@@ -110,31 +110,31 @@ func TestOverviewRecovery(t *testing.T) {
 		r.Arguments, r.By = arguments, scheduler.WebhookCreator("paid")
 		return r
 	}
-	called := event(2, failed, "a.csv")
-	called.Parent = "R0"
+	childRun := event(2, failed, "a.csv")
+	childRun.Parent = "R0"
 	for name, c := range map[string]struct {
 		runs []archive.Run
 		want string // the latest run and the size of each group
 	}{
-		"no runs":                          {nil, ""},
-		"failures since the last success":  {[]archive.Run{run(2, failed, ""), run(4, failed, ""), run(1, state.ResultAbandoned, ""), run(3, ok, "")}, "R1×2 "},
-		"recovered":                        {[]archive.Run{run(1, ok, ""), run(2, failed, "")}, ""},
-		"cancelling is no recovery":        {[]archive.Run{run(1, state.ResultCancelled, ""), run(2, failed, "")}, "R2×1 "},
-		"schedules recover separately":     {[]archive.Run{run(1, ok, "a"), run(2, ok, ""), run(3, failed, "b"), run(4, failed, "a")}, "R3×1 "},
-		"a schedule recovers its workflow": {[]archive.Run{run(1, ok, "a"), run(2, failed, "")}, ""},
-		"a deleted schedule":               {[]archive.Run{run(1, ok, ""), run(2, failed, "deleted")}, ""},
-		"an old one-off failure":           {[]archive.Run{run(8*24, failed, "")}, ""},
-		"a rerun failed again":             {[]archive.Run{run(3, ok, ""), rerun}, "R5×1 "},
-		"a slow failure":                   {[]archive.Run{run(2, ok, ""), endedNow(run(3, failed, ""))}, "R3×1 "},
-		"a slow success":                   {[]archive.Run{run(2, failed, ""), endedNow(run(3, ok, ""))}, "R2×1 "},
-		"an old run failed today":          {[]archive.Run{endedNow(run(200, failed, ""))}, "R200×1 "},
-		"another file succeeded":           {[]archive.Run{event(1, ok, "b.csv"), event(2, ok, "x/a.csv"), event(3, failed, "a.csv")}, "R3×1 "},
-		"one of the files succeeded":       {[]archive.Run{event(1, ok, "a.csv"), event(2, failed, "a.csv"), event(3, failed, "b.csv")}, "R3×1 "},
-		"an old file":                      {[]archive.Run{event(8*24, failed, "a.csv")}, ""},
-		"a run called for a file":          {[]archive.Run{run(1, ok, ""), called}, ""},
-		"another delivery succeeded":       {[]archive.Run{delivery(1, ok, "1"), delivery(2, failed, "2"), delivery(3, failed, "3")}, "R2×2 "},
-		"deliveries without arguments":     {[]archive.Run{delivery(1, ok, ""), delivery(2, failed, "")}, ""},
-		"sources are separate":             {[]archive.Run{run(1, failed, ""), delivery(2, failed, "2"), event(3, failed, "a.csv")}, "R1×1 R2×1 R3×1 "},
+		"no runs":                         {nil, ""},
+		"failures since the last success": {[]archive.Run{run(2, failed, ""), run(4, failed, ""), run(1, state.ResultAbandoned, ""), run(3, ok, "")}, "R1×2 "},
+		"recovered":                       {[]archive.Run{run(1, ok, ""), run(2, failed, "")}, ""},
+		"a cancelled run does not count as recovery": {[]archive.Run{run(1, state.ResultCancelled, ""), run(2, failed, "")}, "R2×1 "},
+		"schedules recover separately":               {[]archive.Run{run(1, ok, "a"), run(2, ok, ""), run(3, failed, "b"), run(4, failed, "a")}, "R3×1 "},
+		"a schedule recovers its workflow":           {[]archive.Run{run(1, ok, "a"), run(2, failed, "")}, ""},
+		"a deleted schedule":                         {[]archive.Run{run(1, ok, ""), run(2, failed, "deleted")}, ""},
+		"an old one-off failure":                     {[]archive.Run{run(8*24, failed, "")}, ""},
+		"a rerun failed again":                       {[]archive.Run{run(3, ok, ""), rerun}, "R5×1 "},
+		"a slow failure":                             {[]archive.Run{run(2, ok, ""), endedNow(run(3, failed, ""))}, "R3×1 "},
+		"a slow success":                             {[]archive.Run{run(2, failed, ""), endedNow(run(3, ok, ""))}, "R2×1 "},
+		"an old run failed today":                    {[]archive.Run{endedNow(run(200, failed, ""))}, "R200×1 "},
+		"another file succeeded":                     {[]archive.Run{event(1, ok, "b.csv"), event(2, ok, "x/a.csv"), event(3, failed, "a.csv")}, "R3×1 "},
+		"one of the files succeeded":                 {[]archive.Run{event(1, ok, "a.csv"), event(2, failed, "a.csv"), event(3, failed, "b.csv")}, "R3×1 "},
+		"an old file":                                {[]archive.Run{event(8*24, failed, "a.csv")}, ""},
+		"a child run with a file label":              {[]archive.Run{run(1, ok, ""), childRun}, ""},
+		"another delivery succeeded":                 {[]archive.Run{delivery(1, ok, "1"), delivery(2, failed, "2"), delivery(3, failed, "3")}, "R2×2 "},
+		"deliveries without arguments":               {[]archive.Run{delivery(1, ok, ""), delivery(2, failed, "")}, ""},
+		"sources are separate":                       {[]archive.Run{run(1, failed, ""), delivery(2, failed, "2"), event(3, failed, "a.csv")}, "R1×1 R2×1 R3×1 "},
 	} {
 		m := newMemoryNode(t)
 		s, w := m.server(nil)
@@ -325,7 +325,7 @@ func TestDiagnosticsListStuckRunsOfEachWorkspace(t *testing.T) {
 	}
 }
 
-// Only the refusals of a sender that has the secret are failures of a webhook.
+// A refused request counts as a webhook failure only if the sender was authenticated.
 func TestWebhookRejection(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)

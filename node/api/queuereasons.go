@@ -13,12 +13,12 @@ import (
 // recomputed for each document, and a stream resends a step when its reason changes.
 type reasons struct {
 	view      *state.View
-	explainer *scheduler.Why
+	explainer *scheduler.Explainer
 	runs      map[string][]string
 }
 
 func newReasons(v *state.View) reasons {
-	return reasons{v, scheduler.NewWhy(v), map[string][]string{}}
+	return reasons{v, scheduler.NewExplainer(v), map[string][]string{}}
 }
 
 // forExecution returns the reason that an execution is blocked or, if it called a workflow, a
@@ -64,7 +64,7 @@ func awaitedInputs(v *state.View, run string) (ids []string) {
 	seen := map[string]bool{run: true}
 	for runs := []string{run}; len(runs) > 0; runs = runs[1:] {
 		for in := range v.RunInputs(runs[0]) {
-			if in.Event == nil && !hasResponse(in) && scheduler.Awaited(v, in.ID()) {
+			if in.Event == nil && !hasResponse(in) && scheduler.IsAwaited(v, in.ID()) {
 				ids = append(ids, in.ID().String())
 			}
 		}

@@ -54,7 +54,7 @@ func (s *Server) repairStep(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	for position, a := range supplied {
 		if principal := PrincipalFromContext(r.Context()); a.RunsCode() && !principal.Allows(scheduler.RoleWorker) {
 			return nil, &apitype.Error{Code: scheduler.CodeForbidden, Message: "the result is a Python object, which can run arbitrary code when it is read: this also requires the permissions of the role worker, but " + principal.String() + " has the role " + principal.Role,
-				Hint: "pass the result as JSON with 'coflux runs repair --value', or use a token with the role admin"}
+				Hint: "pass the result as JSON with 'coflux runs repair --value', or use a token with the admin role"}
 		}
 		value, err := s.storeArgument(ctx, a)
 		switch {

@@ -58,8 +58,8 @@ func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req sche
 		return scheduler.Answer{}, reply.Err
 	}
 	w.Header().Set("Coflux-Index", strconv.FormatUint(reply.Index, 10))
-	requestAuditRecord(r).addReplySubjects(reply.Answer)
-	return reply.Answer, nil
+	requestAuditRecord(r).addReplySubjects(reply.Response)
+	return reply.Response, nil
 }
 
 // decideOnce is like decideAsCaller, for a request that must not be decided twice. If the client

@@ -12,7 +12,7 @@ import (
 func (s *Server) resume(w http.ResponseWriter, r *http.Request, _ *struct{}) error {
 	for _, n := range s.Nodes.List(r.Context()).Nodes {
 		if n.Role == apitype.RoleOther && n.State == "alive" {
-			return &apitype.Error{Code: scheduler.CodeInContact, Message: "node " + n.Name + " belongs to another mesh with the same secret: if this mesh was recovered or restored from that one, the same work would run in both",
+			return &apitype.Error{Code: scheduler.CodeInContact, Message: "node " + n.Name + " belongs to another mesh with the same secret: if this mesh was recovered or restored from that mesh, the same work would run in both",
 				Hint: "first stop the nodes that 'coflux nodes' shows with the role 'other mesh'"}
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"net/http"
 )
 
-// rotate responds as if storage had been rotated. History is not stored in epochs here, so there is
-// nothing to do.
+// rotate responds as if storage had been rotated, for compatibility with Coflux 0.11. History is
+// not stored in epochs here, so there is nothing to do.
 func (s *Server) rotate(w http.ResponseWriter, _ *http.Request) error {
 	w.WriteHeader(http.StatusNoContent)
 	return nil

@@ -425,7 +425,7 @@ var sections = []section{
 		raw("GET", "/readyz", permOpen, (*Server).readyz,
 			"whether the node can serve requests: 200 once a leader is known and the node has caught up, otherwise 503").
 			withReply(apitype.Readiness{}),
-		raw("GET", "/ca.pem", permOpen, (*Server).authority,
+		raw("GET", "/ca.pem", permOpen, (*Server).caCertificate,
 			"the CA certificate of the mesh").
 			withQuery(apitype.CertificateQuery{}).withReply(content("application/x-pem-file")),
 		raw("GET", "/debug/pprof/{name...}", permAdminMesh, (*Server).profile,

@@ -113,7 +113,7 @@ func newStepDoc(v *state.View, run visibleRun, s *state.Step, queueReasons reaso
 	}
 	for stream := range v.StreamsByStep(s.ID()) {
 		if run.showsStream(stream) {
-			doc.Streams[stream.ID().String()] = newStreamFacts(v, stream)
+			doc.Streams[stream.ID().String()] = newStreamSummary(v, stream)
 		}
 	}
 	return doc

@@ -160,7 +160,7 @@ func newRunsPage(v *state.View, filter runFilter, limit int, archived []archive.
 	for _, run := range archived {
 		page.Runs = append(page.Runs, newRunSummary(run))
 	}
-	live, streamingRuns := 0, scheduler.WritingRuns(v)
+	live, streamingRuns := 0, scheduler.StreamingRuns(v)
 	for run := range filter.live(v) {
 		status, _, _ := waiting.status(v, run)
 		if !filter.matchesStatus(status) || len(filter.search) > 0 && !archive.MatchesSearch(archive.SearchText(v, v, run.ID), filter.search) {
@@ -241,7 +241,7 @@ type waitingRuns map[string]*state.Input
 func newWaitingRuns(v *state.View, workspace string) waitingRuns {
 	runs := waitingRuns{}
 	for in := range v.OpenInputs(workspace) {
-		if !scheduler.Awaited(v, in.ID()) {
+		if !scheduler.IsAwaited(v, in.ID()) {
 			continue
 		}
 		for id := in.Run; id != "" && runs[id] == nil; {

@@ -40,7 +40,7 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apity
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	doc, explainer, waiting, nameFilter := map[string]apitype.Schedule{}, scheduler.NewWhy(snap.View), newWaitingRuns(snap.View, workspace), params.Name
+	doc, explainer, waiting, nameFilter := map[string]apitype.Schedule{}, scheduler.NewExplainer(snap.View), newWaitingRuns(snap.View, workspace), params.Name
 	for row := range snap.View.Schedules(workspace) {
 		if !row.Removed && (nameFilter == "" || nameFilter == row.Name) {
 			entry := newScheduleDoc(snap.View, row, explainer)
@@ -51,7 +51,7 @@ func (s *Server) schedules(w http.ResponseWriter, r *http.Request, params *apity
 	return doc, nil
 }
 
-func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Why) apitype.Schedule {
+func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Explainer) apitype.Schedule {
 	p := s.Plan
 	doc := apitype.Schedule{Module: p.Module, Target: p.Target, Arguments: []apitype.Value{}, Requires: apitype.NormalizeTags(p.Requires), Cron: apitype.OrNil(p.Cron), Every: timeOrNil(p.Every),
 		Timezone: cmp.Or(p.Zone, "UTC"), Overlap: p.Overlap, CatchUp: json.RawMessage(strconv.FormatInt(p.CatchUp, 10)), Jitter: p.Jitter, Priority: p.Priority, Labels: p.Labels, Declared: s.Declared, Paused: s.Paused, Reason: apitype.OrNil(s.Reason), PausedAt: s.PausedAt, PausedBy: s.PausedBy,
@@ -205,7 +205,7 @@ func (s *Server) scheduleTimes(w http.ResponseWriter, r *http.Request, params *a
 	}
 	times := []string{}
 	for at := max(row.Due, timetable.Next(snap.View.Time())); at > 0 && timetable.Covers(at) && len(times) < int(params.Count); at = timetable.Next(at) {
-		times = append(times, timetable.Text(at))
+		times = append(times, timetable.Format(at))
 	}
 	return &apitype.ScheduleTimes{Times: times}, nil
 }

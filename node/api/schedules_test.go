@@ -99,8 +99,8 @@ func TestScheduleRefusals(t *testing.T) {
 		{strings.NewReplacer("report", "sum", "[]", `[["value","{\"data\":1,\"exact\":\"gASILg==\"}"]]`).Replace(bodyPrefix) + `,"cron":"@daily"}`, "bad_request", "must be plain values"},
 	} {
 		resp := doRequest(s, "POST", "/api/create_schedule", c.body)
-		var refused apitype.Error
-		if err := json.Unmarshal(resp.Body.Bytes(), &refused); err != nil || refused.Code != c.code || !strings.Contains(refused.Message, c.message) {
+		var apiErr apitype.Error
+		if err := json.Unmarshal(resp.Body.Bytes(), &apiErr); err != nil || apiErr.Code != c.code || !strings.Contains(apiErr.Message, c.message) {
 			t.Errorf("%s: got %s", c.body, resp.Body)
 		}
 	}
@@ -164,8 +164,8 @@ func TestDueTimes(t *testing.T) {
 	if err := json.Unmarshal(doRequest(s, "GET", "/api/due_times?hours=24&workspaceId="+w, "").Body.Bytes(), &doc); err != nil {
 		t.Fatal(err)
 	}
-	often := doc.Schedules["often"]
-	if len(doc.Schedules) != 2 || len(often.Times) != maxDueTimes || !often.More || often.Times[1]-often.Times[0] != 60_000 || len(doc.Schedules["nightly"].Times) != 1 {
+	frequent := doc.Schedules["often"]
+	if len(doc.Schedules) != 2 || len(frequent.Times) != maxDueTimes || !frequent.More || frequent.Times[1]-frequent.Times[0] != 60_000 || len(doc.Schedules["nightly"].Times) != 1 {
 		t.Errorf("%+v", doc)
 	}
 }

@@ -61,7 +61,7 @@ func (s *Server) findRuntime(w http.ResponseWriter, r *http.Request, workspace s
 	return runtime, hosts, err
 }
 
-// runtimeHosts returns the nodes that have a runtime, or an error that says why none has it.
+// runtimeHosts returns the nodes that have a runtime, or an error that explains why no node has it.
 func (s *Server) runtimeHosts(workspace *state.Workspace, runtime state.Runtime) (*apitype.RuntimeHosts, error) {
 	doc := &apitype.RuntimeHosts{Skipped: map[string]string{}}
 	hint := "start a node with --workspace " + workspace.Name + " on a machine that has Python, or use another workspace"

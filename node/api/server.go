@@ -76,15 +76,15 @@ type Config struct {
 	NeedsToken bool
 	// PauseSchedules makes the new schedules and triggers of a deployment start paused.
 	PauseSchedules bool
-	// Meshes returns the fingerprints by which clients identify the mesh. The first is the current
+	// MeshFingerprints returns the fingerprints by which clients identify the mesh. The first is the current
 	// one, which is part of every new token; the others belong to earlier secrets. It may be nil if
 	// no tokens are created.
-	Meshes func() []trust.Fingerprint
-	// Signed reports whether a token was created using the data directory of a node. It may be nil.
-	Signed func(trust.Token) bool
-	// Authority returns the CA certificate (PEM) with which clients that identify the mesh by a
-	// fingerprint verify its nodes.
-	Authority func(trust.Fingerprint) []byte
+	MeshFingerprints func() []trust.Fingerprint
+	// IsSignedToken reports whether a token was created using the data directory of a node. It may be nil.
+	IsSignedToken func(trust.Token) bool
+	// CACertificate returns the CA certificate (PEM) for a mesh fingerprint. Clients use it to verify
+	// the nodes of the mesh.
+	CACertificate func(trust.Fingerprint) []byte
 	// SuperTokenHash is the hex-encoded SHA-256 of the token that grants permSuper. If it is empty,
 	// no token does.
 	SuperTokenHash string
@@ -122,8 +122,8 @@ type Server struct {
 
 // New returns a new Server.
 func New(c Config) *Server {
-	if c.Meshes == nil {
-		c.Meshes = func() []trust.Fingerprint { return []trust.Fingerprint{{}} }
+	if c.MeshFingerprints == nil {
+		c.MeshFingerprints = func() []trust.Fingerprint { return []trust.Fingerprint{{}} }
 	}
 	s := &Server{Config: c, hosts: map[string]bool{}}
 	for _, h := range c.AllowedHosts {

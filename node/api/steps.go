@@ -237,7 +237,7 @@ func newShortAttempt(v *state.View, e *state.Execution, queueReasons reasons) ap
 		doc.Error = newShortError(result.Error)
 	}
 	for in := range v.InputsByExecution(e.ID()) {
-		if in.Event == nil && !hasResponse(in) && scheduler.Awaited(v, in.ID()) {
+		if in.Event == nil && !hasResponse(in) && scheduler.IsAwaited(v, in.ID()) {
 			doc.Questions = append(doc.Questions, in.ID().String())
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-func newStreamFacts(v *state.View, s *state.Stream) apitype.StreamFacts {
+func newStreamSummary(v *state.View, s *state.Stream) apitype.StreamFacts {
 	return apitype.StreamFacts{State: streamState(s), Length: v.StreamLength(s.ID())}
 }
 
@@ -45,7 +45,7 @@ func (s *Server) showStream(w http.ResponseWriter, r *http.Request, params *apit
 	if !ok || stream == nil || !run.showsStream(stream) {
 		return nil, notFound("stream", name)
 	}
-	doc := apitype.Stream{StreamFacts: newStreamFacts(v, stream), Writer: newExecRef(v, stream.Writer().String(), "", ""), Items: []*apitype.ValueDoc{}}
+	doc := apitype.Stream{StreamFacts: newStreamSummary(v, stream), Writer: newExecRef(v, stream.Writer().String(), "", ""), Items: []*apitype.ValueDoc{}}
 	if ending := scheduler.StreamEnding(v, stream); ending != nil && ending.Error != nil {
 		e := newErrorDoc(ending.Error)
 		doc.Error = &e

@@ -14,16 +14,16 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-type submitted struct{ RunID, StepID, ExecutionID string }
+type submitResponse struct{ RunID, StepID, ExecutionID string }
 
-func submit(t *testing.T, s *Server, body map[string]any) submitted {
+func submit(t *testing.T, s *Server, body map[string]any) submitResponse {
 	t.Helper()
 	encoded, err := json.Marshal(body)
 	if err != nil {
 		t.Fatal(err)
 	}
 	w := doRequest(s, "POST", "/api/submit_workflow", string(encoded))
-	var out submitted
+	var out submitResponse
 	if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil || w.Code != 200 || w.Header().Get("Coflux-Index") == "" {
 		t.Fatalf("%d %v %s", w.Code, w.Header(), w.Body)
 	}
@@ -38,7 +38,7 @@ func TestSubmitStoresArgumentsAndOptions(t *testing.T) {
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "shop.flows", "target": "checkout", "delay": 500, "timeout": 700,
 		"arguments": [][]string{{"json", `{"b":1.0,"a":[12345678901234567890]}`}, {"json", big}},
 		"waitFor":   []int{1, 7}, "cache": nil, "defer": nil, "retries": map[string]any{"limit": 0}, "recurrent": false, "memo": false, "requires": map[string]any{}})
-	if diff := cmp.Diff(submitted{got.RunID, got.RunID + ":1", got.RunID + ":1:1"}, got); diff != "" {
+	if diff := cmp.Diff(submitResponse{got.RunID, got.RunID + ":1", got.RunID + ":1:1"}, got); diff != "" {
 		t.Error(diff)
 	}
 	step := m.store.View().Step(state.StepID{Run: got.RunID, Number: 1})

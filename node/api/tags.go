@@ -15,8 +15,8 @@ func requiredTags(v *state.View, required state.Tags) map[string][]string {
 	if len(callerNode) == 0 {
 		return apitype.NormalizeTags(required)
 	}
-	shown := maps.Clone(required)
-	delete(shown, scheduler.SameNode)
-	shown["node"] = []string{scheduler.NodeTag(*nodeName(v, callerNode[0]))}
-	return shown
+	displayTags := maps.Clone(required)
+	delete(displayTags, scheduler.SameNode)
+	displayTags["node"] = []string{scheduler.NodeTag(*nodeName(v, callerNode[0]))}
+	return displayTags
 }

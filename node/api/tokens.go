@@ -54,14 +54,14 @@ func (s *Server) createToken(w http.ResponseWriter, r *http.Request, b *fields.O
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	if named, err := s.namedProject(r); err != nil {
+	if projectName, err := s.namedProject(r); err != nil {
 		return nil, err
-	} else if named != "" {
+	} else if projectName != "" {
 		if q.Project, err = s.project(r); err != nil {
 			return nil, err
 		}
 	}
-	token := trust.NewToken(trust.APIPrefix, s.Meshes()[0])
+	token := trust.NewToken(trust.APIPrefix, s.MeshFingerprints()[0])
 	q.Hash = token.Hash()
 	reply, err := s.decideAsCaller(w, r, q)
 	if err != nil {

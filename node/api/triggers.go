@@ -62,14 +62,14 @@ func (s *Server) triggers(w http.ResponseWriter, r *http.Request, params *apityp
 }
 
 // addOutcome fills in the status and error of a run. An archived run may require reading a separate
-// file, so it is read only if archived is set.
-func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string, triggered *apitype.TriggeredRun, waiting waitingRuns, archived bool) {
+// file, so it is read only if readArchive is set.
+func (s *Server) addOutcome(ctx context.Context, v *state.View, workspace string, triggered *apitype.TriggeredRun, waiting waitingRuns, readArchive bool) {
 	if run := v.Run(triggered.RunID); run != nil {
 		status, root, last := waiting.status(v, run)
 		if triggered.Status = status; status == statusFailed || status == statusAbandoned {
 			triggered.Error = archive.NewRunPreview(v, run.ID, root, last).Error
 		}
-	} else if archived {
+	} else if readArchive {
 		if run := s.archivedRun(ctx, v, archive.Query{Workspace: workspace}, triggered.RunID, triggered.At); run != nil {
 			triggered.Status, triggered.Error = outcomeStatus(run.Outcome), run.Error
 		}
@@ -134,7 +134,7 @@ func (s *Server) forgetTrigger(w http.ResponseWriter, r *http.Request, req *apit
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 
-// readPollRequest returns the leader's poller and the trigger that a request asks to poll.
+// readPollRequest returns the leader's poller and the trigger named in the request.
 func (s *Server) readPollRequest(w http.ResponseWriter, r *http.Request, b *fields.Object, req *apitype.TriggerRequest) (Poller, *state.Trigger, error) {
 	workspace, name := req.WorkspaceID, req.Name
 	b.Ignore("requestId") // a poll may be repeated

@@ -52,9 +52,9 @@ func TestStateDocuments(t *testing.T) {
 func TestStateRolesAndAudit(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
-	open, w := m.server(nil)
+	noAuthServer, w := m.server(nil)
 	log := openAudit(t)
-	s := m.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: log})
+	s := m.serve(Config{Logger: noAuthServer.Logger, NeedsToken: true, Audit: log})
 	const pickle = `"pythonValue":"{\"data\":1,\"exact\":\"gARLAS4=\"}"`
 	for _, tt := range []struct {
 		role, value string
@@ -70,7 +70,7 @@ func TestStateRolesAndAudit(t *testing.T) {
 			t.Errorf("role %s, body %s: got %d %s, want %d", tt.role, tt.value, resp.Code, resp.Body, tt.want)
 		}
 	}
-	if history := fetchState[apitype.State](t, open, w, "/state/count").History; len(history) != 2 || history[0].SetBy == nil {
+	if history := fetchState[apitype.State](t, noAuthServer, w, "/state/count").History; len(history) != 2 || history[0].SetBy == nil {
 		t.Errorf("history = %+v, want two changes with their authors", history)
 	}
 	if lines := auditLines(t, log); !slices.ContainsFunc(lines, func(line string) bool { return strings.HasSuffix(line, "operate POST /api/set_state allowed count") }) {

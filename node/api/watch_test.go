@@ -223,15 +223,15 @@ func TestStopEndsStreamsAndPolls(t *testing.T) {
 		run.next(t)
 		logs, logsDone := follow(t.Context(), s, "/logs?run="+a.RunID)
 		<-logs.sent
-		polled := make(chan *httptest.ResponseRecorder)
-		go func() { polled <- doRequest(s, "GET", "/api/await_run?workspaceId="+w+"&runId="+a.RunID, "") }()
+		pollResponses := make(chan *httptest.ResponseRecorder)
+		go func() { pollResponses <- doRequest(s, "GET", "/api/await_run?workspaceId="+w+"&runId="+a.RunID, "") }()
 		synctest.Wait()
 		start := time.Now()
 		s.Stop()
 		s.Stop()
 		<-done
 		<-logsDone
-		if resp := <-polled; resp.Code != 200 || time.Since(start) > time.Second {
+		if resp := <-pollResponses; resp.Code != 200 || time.Since(start) > time.Second {
 			t.Errorf("%d after %s", resp.Code, time.Since(start))
 		}
 		for _, path := range []string{"/topics/workspaces/" + w + "/runs/" + a.RunID, "/logs?run=" + a.RunID} {
@@ -364,9 +364,9 @@ func TestStreamsAreLimited(t *testing.T) {
 			c.next(t)
 			doneChans = append(doneChans, done)
 		}
-		refused := doRequest(s, "GET", path, "", "Accept", "text/event-stream")
-		checkRefusal(t, refused, 503, "overloaded", nil)
-		if refused.Header().Get("Retry-After") == "" {
+		refusedResp := doRequest(s, "GET", path, "", "Accept", "text/event-stream")
+		checkRefusal(t, refusedResp, 503, "overloaded", nil)
+		if refusedResp.Header().Get("Retry-After") == "" {
 			t.Error("no Retry-After")
 		}
 		if resp := doRequest(s, "GET", path, ""); resp.Code != 200 {

@@ -152,9 +152,9 @@ func newRunWatch(run visibleRun) *runWatch {
 
 // scan returns the new or changed steps, and a watch that fires on the next change.
 func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
-	watching := v.Watching() // watch only the rows that signal a change, not everything that the documents read
+	watchedView := v.Watching() // watch only the rows that signal a change, not everything that the documents read
 	dirty, relatedCounts, reasons := map[state.StepID]bool{}, map[state.ExecutionID]int{}, newReasons(v)
-	for e := range watching.RunExecutions(w.run.ID, 0) {
+	for e := range watchedView.RunExecutions(w.run.ID, 0) {
 		if !w.run.showsExecution(e) {
 			continue
 		}
@@ -168,7 +168,7 @@ func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
 			markParent(v, id.StepID(), dirty)
 		}
 		if e.Result != nil && e.Result.Link != "" && (old != e || w.unresolved[id]) {
-			w.checkLinked(watching, id, dirty)
+			w.checkLinked(watchedView, id, dirty)
 		}
 		if e.Result == nil || w.unresolved[id] {
 			if reason := reasons.forExecution(e); reason != w.reasons[id] {
@@ -177,7 +177,7 @@ func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
 			}
 		}
 		if e.Session != "" && (e.Result == nil || e.Lease > 0) && len(relatedCounts) < maxWatchedExecutions { // it may write streams after its result
-			relatedCounts[id] = countRelated(watching, id)
+			relatedCounts[id] = countRelated(watchedView, id)
 			if relatedCounts[id] != w.relatedCounts[id] {
 				dirty[id.StepID()] = true
 			}
@@ -191,13 +191,13 @@ func (w *runWatch) scan(v *state.View) ([]*state.Step, *state.Watch) {
 		}
 	}
 	slices.SortFunc(steps, func(a, b *state.Step) int { return cmp.Compare(a.Number, b.Number) })
-	return steps, watching.Changed()
+	return steps, watchedView.Changed()
 }
 
 // checkLinked marks the step of a linked execution as dirty once the execution's outcome becomes
 // available.
-func (w *runWatch) checkLinked(watching *state.View, id state.ExecutionID, dirty map[state.StepID]bool) {
-	if scheduler.Outcome(watching, id) == nil {
+func (w *runWatch) checkLinked(watchedView *state.View, id state.ExecutionID, dirty map[state.StepID]bool) {
+	if scheduler.Outcome(watchedView, id) == nil {
 		w.unresolved[id] = true
 	} else if w.unresolved[id] {
 		delete(w.unresolved, id)

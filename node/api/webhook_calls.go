@@ -92,10 +92,10 @@ func (s *Server) callWebhook(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Set("Retry-After", details["retryAfter"])
 	}
 	undecided := needsForwarding(err) || e.Code == apitype.CodeNoQuorum // not a refusal
-	if note := (&scheduler.NoteRefusal{Webhook: h.ID, Why: truncate.Middle(e.Message, maxRefusalLength), Proven: authenticated}); !undecided && note.ShouldRecord(h, now) {
+	if refusalReq := (&scheduler.NoteRefusal{Webhook: h.ID, Why: truncate.Middle(e.Message, maxRefusalLength), Proven: authenticated}); !undecided && refusalReq.ShouldRecord(h, now) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), readTimeout)
 		defer cancel()
-		if _, err := s.State.Decide(ctx, note); err != nil {
+		if _, err := s.State.Decide(ctx, refusalReq); err != nil {
 			s.Logger.Warn("failed to record a webhook's refusal", "webhook", h.Name, "refusal", e.Code, "error", err)
 		}
 	}

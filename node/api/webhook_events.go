@@ -55,10 +55,10 @@ func (s *Server) deliverEvent(w http.ResponseWriter, r *http.Request, h *state.W
 }
 
 // respondToEvent responds to a webhook request that has sent an event.
-func respondToEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, sent scheduler.Answer) {
+func respondToEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, decision scheduler.Answer) {
 	if webhookSender(h.Terms).ShowsResponse(r.Header) {
 		writeMessage(w, nil)
 		return
 	}
-	writeJSON(w, http.StatusOK, apitype.WebhookResponse{RunID: apitype.OrNil(sent.RunID), Repeated: sent.Repeated, EventID: state.EventID(sent.Event)})
+	writeJSON(w, http.StatusOK, apitype.WebhookResponse{RunID: apitype.OrNil(decision.RunID), Repeated: decision.Repeated, EventID: state.EventID(decision.Event)})
 }

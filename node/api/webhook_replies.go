@@ -25,18 +25,18 @@ type acceptedCall struct {
 
 // respondToCall responds to an accepted webhook request. The run already exists, so only the run's
 // own failure is reported as an error: after any other error, the sender might start a second run.
-func (s *Server) respondToCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, accepted acceptedCall) error {
-	if accepted.Event != 0 {
-		respondToEvent(w, r, h, accepted.Answer)
+func (s *Server) respondToCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, call acceptedCall) error {
+	if call.Event != 0 {
+		respondToEvent(w, r, h, call.Answer)
 		return nil
 	}
-	doc, status := apitype.WebhookResponse{RunID: apitype.OrNil(accepted.RunID), Repeated: accepted.Repeated, Challenge: accepted.challenge}, http.StatusAccepted
+	doc, status := apitype.WebhookResponse{RunID: apitype.OrNil(call.RunID), Repeated: call.Repeated, Challenge: call.challenge}, http.StatusAccepted
 	var v *state.View
 	var result *state.Result
-	if accepted.RunID == "" {
+	if call.RunID == "" {
 		status = http.StatusOK
 	} else if h.Terms.Wait > 0 {
-		v, result = s.awaitCall(r, h, accepted.RunID)
+		v, result = s.awaitCall(r, h, call.RunID)
 	}
 	if result != nil && result.Type == state.ResultValue {
 		var err error
@@ -45,7 +45,7 @@ func (s *Server) respondToCall(w http.ResponseWriter, r *http.Request, h *state.
 		}
 		status = http.StatusOK
 	}
-	if accepted.Repeated {
+	if call.Repeated {
 		s.describeRedelivery(r.Context(), h, &doc)
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout))
@@ -55,7 +55,7 @@ func (s *Server) respondToCall(w http.ResponseWriter, r *http.Request, h *state.
 			reason = strings.TrimPrefix(result.Error.Type, "builtins.") + ": " + preview.FirstLine(result.Error.Message)
 		}
 		return &apitype.Error{Code: apitype.CodeRunFailed, Message: "the run ended without a result: " + reason, Hint: doc.Warning,
-			Details: map[string]string{"runId": accepted.RunID, "status": outcomeStatus(result.Type.String())}}
+			Details: map[string]string{"runId": call.RunID, "status": outcomeStatus(result.Type.String())}}
 	}
 	switch sender := webhookSender(h.Terms); {
 	case sender.ShowsResponse(r.Header):

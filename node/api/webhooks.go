@@ -33,13 +33,13 @@ func webhookSecretName(name string) string { return "webhook " + name }
 
 func (s *Server) webhooks(w http.ResponseWriter, r *http.Request) ([]apitype.Webhook, error) {
 	id := r.PathValue("workspace")
-	read, err := s.readWorkspace(w, r, id)
+	snap, err := s.readWorkspace(w, r, id)
 	if err != nil {
 		return nil, err
 	}
 	docs := []apitype.Webhook{}
-	for h := range read.View.Webhooks(id) {
-		docs = append(docs, s.newWebhookDoc(r.Context(), read.View, h))
+	for h := range snap.View.Webhooks(id) {
+		docs = append(docs, s.newWebhookDoc(r.Context(), snap.View, h))
 	}
 	return docs, nil
 }
@@ -173,11 +173,11 @@ func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request, b *fields.Ob
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	read, err := s.readWorkspace(w, r, q.Workspace)
+	snap, err := s.readWorkspace(w, r, q.Workspace)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkWebhookConfig(read.View, q.Workspace, q.Terms); err != nil {
+	if err := s.checkWebhookConfig(snap.View, q.Workspace, q.Terms); err != nil {
 		return nil, err
 	}
 	decision, err := s.decideOnce(w, r, q, &q.RequestID)
@@ -210,11 +210,11 @@ func (s *Server) updateWebhook(w http.ResponseWriter, r *http.Request, b *fields
 		return err
 	}
 	q := newWebhookChange(req.WebhookRequest)
-	read, err := s.readWorkspace(w, r, q.Workspace)
+	snap, err := s.readWorkspace(w, r, q.Workspace)
 	if err != nil {
 		return err
 	}
-	h := read.View.Webhook(q.Workspace, q.Name)
+	h := snap.View.Webhook(q.Workspace, q.Name)
 	if h == nil {
 		return notFound("webhook", q.Name)
 	}
@@ -227,7 +227,7 @@ func (s *Server) updateWebhook(w http.ResponseWriter, r *http.Request, b *fields
 	if applyOptions(b, req.WebhookOptions, &webhookConfig); b.Err() != nil {
 		return b.Err()
 	}
-	if err := s.checkWebhookConfig(read.View, q.Workspace, webhookConfig); err != nil {
+	if err := s.checkWebhookConfig(snap.View, q.Workspace, webhookConfig); err != nil {
 		return err
 	}
 	q.Terms = &webhookConfig

@@ -2,10 +2,10 @@ package apitype
 
 import "encoding/json"
 
-// Runtime is what code from a notebook or script needs on a node.
+// Runtime describes the environment that code from a notebook or script needs on a node.
 type Runtime struct {
 	Python     string `json:"python" check:"text"`                     // the Python release that the code comes from, such as 3.12
-	Deployment string `json:"deployment,omitempty" check:"deployment"` // the deployment whose packages it uses; if omitted, those of each node
+	Deployment string `json:"deployment,omitempty" check:"deployment"` // the deployment whose packages it uses; if omitted, each node uses its own packages
 }
 
 // CheckRuntimeRequest is the body of POST /api/check_runtime.
@@ -57,7 +57,7 @@ type SentCode struct {
 type SubmitCallsRequest struct {
 	WorkspaceID string `json:"workspaceId" check:"text"`
 	RunID       string `json:"runId" check:"text"`
-	Calls       []Call `json:"calls"` // at most 250; none to only keep the connection open
+	Calls       []Call `json:"calls"` // at most 250; an empty list acts as a keepalive
 	Runtime
 }
 

@@ -25,7 +25,7 @@ type Usage struct {
 	OutOfMemory bool `json:"outOfMemory,omitempty"`
 }
 
-// Costs is the resource usage of the finished attempts of some runs.
+// Costs is the resource usage of the finished attempts of a set of runs.
 type Costs struct {
 	By    string `json:"by"`    // what the rows are grouped by
 	Since int64  `json:"since"` // start of the period in which the runs were started, ms

@@ -24,8 +24,8 @@ type Deployment struct {
 	// Nodes maps the name of each live node that serves the workspace to "" if the node serves the
 	// current version, or else to the reason why it does not.
 	Nodes map[string]string `json:"nodes"`
-	// Unmet lists the requirements of the current version's targets that no node meets, one
-	// sentence each. Executions of these targets wait.
+	// Unmet lists the requirements of the current version's targets that no node meets, one message
+	// each. Executions of these targets wait.
 	Unmet []string `json:"unmet"`
 }
 

@@ -10,7 +10,7 @@ type Readiness struct {
 	Ready    bool    `json:"ready"`              // if false, the status is 503
 	Reason   *string `json:"reason,omitempty"`   // why the node is not ready
 	Survives *int    `json:"survives,omitempty"` // how many more simultaneous node failures the mesh can tolerate
-	Standing *string `json:"standing,omitempty"` // the fault tolerance in words, completing a sentence that starts with "the mesh"
+	Standing *string `json:"standing,omitempty"` // human-readable fault tolerance, phrased to follow "the mesh"
 }
 
 // CertificateQuery is the query of GET /ca.pem.

@@ -31,8 +31,8 @@ type Nodes struct {
 	Paused bool `json:"paused,omitempty"`
 	// Insecure indicates that this node admits clients from other machines without a token.
 	Insecure bool `json:"insecure,omitempty"`
-	// Survives is how many more simultaneous node failures the mesh can tolerate. Standing is this
-	// fault tolerance in words, completing a sentence that starts with "the mesh".
+	// Survives is how many more simultaneous node failures the mesh can tolerate. Standing is a
+	// human-readable description of this fault tolerance, phrased to follow "the mesh".
 	Survives int    `json:"survives"`
 	Standing string `json:"standing"`
 	Nodes    []Node `json:"nodes"`
@@ -74,7 +74,7 @@ type Fault struct {
 	// clocks differ from each other. Other kinds are informational.
 	Kind  string `json:"kind"`
 	Node  string `json:"node"`  // id
-	Text  string `json:"text"`  // a sentence that names the node and the remedy
+	Text  string `json:"text"`  // a message that names the node and the fix
 	Since int64  `json:"since"` // ms
 }
 
@@ -155,7 +155,7 @@ type NodeModule struct {
 	Targets int     `json:"targets"`
 	Error   *string `json:"error"`
 	Serving bool    `json:"serving"`
-	// Refused explains, one sentence each, which targets of the module cannot be served.
+	// Refused holds an error message for each target of the module that cannot be served.
 	Refused []string `json:"refused,omitempty"`
 	// Plain lists the undecorated functions, as MODULE/FUNCTION, of a module that has no tasks or
 	// workflows.
@@ -179,7 +179,7 @@ type Removal struct {
 	Stays    bool   `json:"stays,omitempty"`    // no removal was requested, or it was cancelled
 	WaitsFor string `json:"waitsFor,omitempty"` // what the removal is waiting for
 	Survives int    `json:"survives"`           // how many more simultaneous node failures the mesh can tolerate
-	Standing string `json:"standing"`           // the fault tolerance of the mesh in words
+	Standing string `json:"standing"`           // human-readable fault tolerance of the mesh
 }
 
 // Discovery describes a node and the caller's access.
@@ -213,10 +213,11 @@ func WithoutTargets(functions []string) string {
 	return "decorate its functions with @workflow or @task: " + strings.Join(names, ", ")
 }
 
-// FaultTolerance describes how many more simultaneous node failures the mesh can tolerate.
+// Standing describes the fault tolerance of the mesh: how many more simultaneous node failures the
+// mesh can tolerate.
 type Standing struct {
 	Survives int    `json:"survives"`
-	Text     string `json:"text"` // the fault tolerance in words, and why: "survives the loss of any one node"
+	Text     string `json:"text"` // human-readable fault tolerance, with the reason: "survives the loss of any one node"
 	// Leaving maps the id of each node that is being removed to what its removal is waiting for.
 	Leaving map[string]string `json:"leaving,omitempty"`
 }

@@ -39,7 +39,7 @@ type Overview struct {
 // RunGroup is a set of failed or queued runs of one workflow.
 type RunGroup struct {
 	Run    RunSummary `json:"run"`              // the latest failed run, or the longest queued one
-	Count  int        `json:"count"`            // number of runs; for failures, those that were examined
+	Count  int        `json:"count"`            // number of runs; for failures, counts only the runs that were examined
 	Since  int64      `json:"since"`            // when the first run failed or was queued
 	Reason string     `json:"reason,omitempty"` // why the queued run has not started
 	// Trigger or Webhook is set if each failed run is for an event of the workflow's trigger, or

@@ -37,7 +37,7 @@ type Schedule struct {
 	Waiting []int64 `json:"waiting"`
 	// Past is the history: the outcomes of the latest due times, newest last.
 	Past []ScheduleOutcome `json:"past"`
-	// Stranded is the latest run, if it is waiting for something that no node provides.
+	// Stranded is the latest run, if it is unschedulable because no node meets its requirements.
 	Stranded *StrandedRun `json:"stranded"`
 	// Each is the progress of a backfill, which has values instead of due times.
 	Each *Each `json:"each,omitempty"`
@@ -56,7 +56,7 @@ type Each struct {
 // StrandedRun is a run that no node can execute.
 type StrandedRun struct {
 	RunID  string `json:"runId"`
-	Reason string `json:"reason"` // a sentence that describes what no node provides
+	Reason string `json:"reason"` // describes the requirement that no node meets
 }
 
 // ScheduleOutcome is the run of a due time, or the reason why there is none. If Before is set, it
@@ -98,7 +98,7 @@ type UpdateScheduleRequest struct {
 // ScheduleOptions defines when a schedule is due, and how it starts its runs.
 type ScheduleOptions struct {
 	Requires map[string]TagValues `json:"requires,omitempty"`                 // tags that the node must provide
-	Cron     string               `json:"cron,omitempty"`                     // five fields, @daily and the like, or words such as "last working day at 18:00"
+	Cron     string               `json:"cron,omitempty"`                     // five fields, @daily and the like, or a phrase such as "last working day at 18:00"
 	Every    int64                `json:"every,omitempty" check:"millis"`     // ms, counted from 1970-01-01 00:00 UTC
 	Timezone string               `json:"timezone,omitempty"`                 // for example Europe/Berlin; UTC if never set
 	Calendar string               `json:"calendar,omitempty"`                 // calendar whose working days the schedule runs on; an empty string for none

@@ -17,7 +17,7 @@ type agents struct {
 	l       *leader
 	started time.Duration
 
-	mu     sync.Mutex // guards the fields below and those of conns
+	mu     sync.Mutex // guards the fields below and each agentConn in conns
 	closed bool
 	conns  map[string]*agentConn // by session; the latest connection of each
 	// renewals holds the time of the last contact with each session. For missing sessions, the
@@ -156,8 +156,8 @@ func (a *agents) holds(session, execution string) bool {
 
 // attach makes s the session's connection and reconciles both sides (node/RULES.md 2 and 3).
 // Executions that the agent lacks are resent, and those that it should no longer hold are aborted.
-// attach returns false if the leadership has ended, or if the session was lost after it was
-// admitted, because only the connections that existed at the time were notified of the loss.
+// attach returns false if the leadership has ended. It also returns false if the session was lost
+// after it was admitted, because the loss was reported only to connections that were already open.
 func (a *agents) attach(hello *wire.Hello, s wire.Conn, welcome *wire.Welcome) bool {
 	id := hello.Open.Session
 	var old *agentConn

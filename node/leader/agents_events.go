@@ -38,7 +38,7 @@ func (a *agents) sendEvents(events []scheduler.Event) {
 			}
 		case scheduler.EventLocked:
 			a.resolveLocked(lockOutcome(e.Lock))
-		case scheduler.EventWanted:
+		case scheduler.EventStreamDemand:
 			a.notifyWritersLocked(view, e.Stream)
 		}
 	}

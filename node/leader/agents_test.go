@@ -212,7 +212,7 @@ func TestUnreadStreamsAreStopped(t *testing.T) {
 		}
 	}
 	check("")
-	h.Wanted("S2", h.conns["S2"].conn, &wire.StreamDemand{Stream: "R:1_0", Item: -1})
+	h.HandleStreamDemand("S2", h.conns["S2"].conn, &wire.StreamDemand{Stream: "R:1_0", Item: -1})
 	h.started = now
 	check("") // a new leader may not have all readers' reports yet
 	now += reportGracePeriod
@@ -241,7 +241,7 @@ func TestStaleReaderRequestIsIgnoredAfterReconnect(t *testing.T) {
 	if !h.attach(hello, s, &wire.Welcome{}) {
 		t.Fatal("not attached")
 	}
-	h.Wanted("S2", oldConn, &wire.StreamDemand{Stream: "R:1_0", Item: 4})
+	h.HandleStreamDemand("S2", oldConn, &wire.StreamDemand{Stream: "R:1_0", Item: 4})
 	if got := nextMessage(); got != "item 5" {
 		t.Errorf("last message is %q, want the reader's current request", got)
 	}
@@ -252,7 +252,7 @@ func TestReadersInOtherProjectsAreIgnored(t *testing.T) {
 	t.Parallel()
 	h, _ := newTestAgents(t, clock.Boot, writerAndReaders(nil)...)
 	nextMessage := attachReaders(t, h, map[string]int64{"S2": 3, "S4": 0})
-	h.Wanted("S4", h.conns["S4"].conn, &wire.StreamDemand{Stream: "R:1_0", Item: 1})
+	h.HandleStreamDemand("S4", h.conns["S4"].conn, &wire.StreamDemand{Stream: "R:1_0", Item: 1})
 	if got := nextMessage(); got != "item 3" {
 		t.Errorf("got %q", got)
 	}

@@ -49,8 +49,8 @@ type Config struct {
 	// Awake returns the time since boot, excluding suspension. Time during which the machine was
 	// suspended does not count as time that the leader has waited.
 	Awake func() time.Duration
-	// TestClock replaces log time in the node of a test, which does not archive runs. It is nil
-	// in all other nodes.
+	// TestClock replaces log time in a test node, which does not archive runs. It is nil in all
+	// other nodes.
 	TestClock func() int64
 	Trace     *trace.Tracer
 	Self      string

@@ -82,7 +82,7 @@ func TestSlownessMustPersist(t *testing.T) {
 	}
 }
 
-// A full disk stops new calls, but not the requests that keep or end a connection.
+// A full disk stops new calls, but not the requests that renew or close a connection.
 func TestConnectionRequestsThatStartNewWork(t *testing.T) {
 	t.Parallel()
 	for r, want := range map[scheduler.Request]bool{

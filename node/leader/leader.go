@@ -57,7 +57,7 @@ type leader struct {
 	closed      bool
 
 	Archiver      *archive.Archiver // nil if finished runs stay in the tables
-	nextPlacement atomic.Int64      // log time at which placement has more to do, or 0
+	nextPlacement atomic.Int64      // log time at which placement must run again, or 0
 	// checkedTZVersion is the version of the time zone rules against which this leader has checked
 	// the stored due times.
 	checkedTZVersion string
@@ -134,7 +134,7 @@ func (l *leader) Enqueue(r scheduler.Request, bounded bool, done func(scheduler.
 	if bounded && len(l.waiting) >= maxWaiting {
 		return ErrOverloaded
 	}
-	p := &pending{request: r, lazy: scheduler.Lazy(r), at: time.Now(), done: done}
+	p := &pending{request: r, lazy: scheduler.IsDeferrable(r), at: time.Now(), done: done}
 	if p.lazy {
 		if l.lazy++; l.firstLazyAt < 0 {
 			l.firstLazyAt = l.Clock()
@@ -254,7 +254,7 @@ func (l *leader) nextBatch(more bool) ([]*pending, bool) {
 	}
 }
 
-// sleep returns after a wakeup, after the timeout, or when the leadership ends.
+// sleep blocks until a wakeup, the timeout, or the end of the leadership.
 func (l *leader) sleep(timeout time.Duration) {
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()

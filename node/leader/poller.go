@@ -34,7 +34,7 @@ const (
 type poller struct {
 	l *leader
 
-	mu     sync.Mutex // guards the fields below and those of pollState and openPoll
+	mu     sync.Mutex // guards the fields below, and each pollState and openPoll
 	states map[triggerKey]*pollState
 	queue  []triggerKey         // triggers that are due
 	open   map[string]*openPoll // by poll ID
@@ -150,7 +150,7 @@ func (p *poller) startPollLocked(view *state.View, key triggerKey) bool {
 		ps.Looking = true
 		p.sendLocked(view, t, poll)
 	case temporary:
-		ps.Last, ps.due = wire.PollResult{WaitingFor: "waits because " + reason}, p.l.Clock()+idlePollTick
+		ps.Last, ps.due = wire.PollResult{WaitingFor: "waiting because " + reason}, p.l.Clock()+idlePollTick
 	case reason != "":
 		p.finishPollLocked(t, ps, &wire.PollResult{Error: reason}, "")
 	default:

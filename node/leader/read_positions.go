@@ -10,9 +10,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Wanted records the stream item that a session's readers need next, and sends the lowest such item
+// HandleStreamDemand records the stream item that a session's readers need next, and sends the lowest such item
 // across all sessions to the writer. from is nil for a client.
-func (a *agents) Wanted(session string, from wire.Conn, w *wire.StreamDemand) {
+func (a *agents) HandleStreamDemand(session string, from wire.Conn, w *wire.StreamDemand) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if ac := a.conns[session]; from != nil && (ac == nil || ac.conn != from) {

@@ -58,7 +58,7 @@ func TestSecretsForExecutions(t *testing.T) {
 	if diff := cmp.Diff(want, secretsFor("pay")); diff != "" {
 		t.Error(diff)
 	}
-	for secrets, want := range map[string][]wire.Secret{"A B C D": want, "": nil} { // regardless of the served target's
+	for secrets, want := range map[string][]wire.Secret{"A B C D": want, "": nil} { // regardless of the served target's secrets
 		code := state.SentCodeID(state.Runtime{Python: "3.12"}, state.Declaration{Secrets: secrets})
 		got := c.secretsFor(store.View(), &state.Execution{Workspace: "W2", Session: "S", Module: "m", Target: "pay", Type: state.TypeTask, Code: code})
 		if diff := cmp.Diff(want, got); diff != "" {

@@ -135,7 +135,7 @@ func (l *leader) handleFrame(ctx context.Context, session string, conn wire.Conn
 	case f.Unblock != nil:
 		l.Agents.unblock(session, f.Unblock)
 	case f.StreamDemand != nil:
-		l.Agents.Wanted(session, conn, f.StreamDemand)
+		l.Agents.HandleStreamDemand(session, conn, f.StreamDemand)
 	case f.Terminated != nil:
 		l.Agents.handleTerminated(session, f.Terminated)
 	case f.PollResult != nil:

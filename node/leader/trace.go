@@ -26,7 +26,7 @@ func traceBatch(t *trace.Tracer, decided []*pending, out scheduler.Output, start
 	for i, p := range decided {
 		switch r := p.request.(type) {
 		case *scheduler.SubmitStep:
-			t.RecordAt(out.Replies[i].Answer.ExecutionID, "request_queued", p.at)
+			t.RecordAt(out.Replies[i].Response.ExecutionID, "request_queued", p.at)
 		case *scheduler.ReportResult:
 			t.RecordAt(r.Execution, "result_queued", p.at)
 			t.RecordAt(r.Execution, "result_proposed", proposed)

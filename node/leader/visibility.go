@@ -35,9 +35,9 @@ type visibility struct {
 	bySession map[string]scheduler.Visibility // by session
 	// failed holds the sessions that count as not seeing the directories only because of an error.
 	failed map[string]bool
-	// wanted holds the sessions for which placement is waiting.
-	wanted map[string]bool
-	survey *survey // the latest survey
+	// awaitedSessions holds the sessions for which placement is waiting.
+	awaitedSessions map[string]bool
+	survey          *survey // the latest survey
 	// fresh means that a survey has ended and no poll has followed it.
 	fresh bool
 	// stale means that placement waits for the next survey, because the latest is too old.
@@ -63,7 +63,7 @@ type survey struct {
 
 func (p *poller) visibilityLocked(key triggerKey) *visibility {
 	if p.visible[key] == nil {
-		p.visible[key] = &visibility{bySession: map[string]scheduler.Visibility{}, failed: map[string]bool{}, wanted: map[string]bool{}}
+		p.visible[key] = &visibility{bySession: map[string]scheduler.Visibility{}, failed: map[string]bool{}, awaitedSessions: map[string]bool{}}
 	}
 	return p.visible[key]
 }
@@ -77,7 +77,7 @@ func (p *poller) visibility(t *state.Trigger, session string) scheduler.Visibili
 		v.stale = true
 	}
 	if v.stale || v.bySession[session] == scheduler.VisibilityUnknown {
-		v.wanted[session] = true
+		v.awaitedSessions[session] = true
 		return scheduler.VisibilityUnknown
 	}
 	return v.bySession[session]
@@ -107,8 +107,8 @@ func (p *poller) beginSurveyLocked(view *state.View, t *state.Trigger, v *visibi
 			s.sessions, s.pending[session.ID] = append(s.sessions, session), conn
 		}
 	}
-	for session := range v.wanted {
-		if s.pending[session] == nil { // it cannot be probed, because it has other tags or other code
+	for session := range v.awaitedSessions {
+		if s.pending[session] == nil { // the session cannot be probed, because its tags or code differ
 			v.bySession[session] = cmp.Or(v.bySession[session], scheduler.DirectoryVisible)
 		}
 	}
@@ -137,7 +137,7 @@ func (p *poller) tickSurveysLocked(view *state.View) {
 		t := view.Trigger(key.workspace, key.name)
 		switch s := v.survey; {
 		case t == nil || t.Removed || !t.Source.OnAllNodes():
-			if delete(p.visible, key); len(v.wanted) > 0 {
+			if delete(p.visible, key); len(v.awaitedSessions) > 0 {
 				p.l.kick()
 			}
 		case s != nil && !s.ended:
@@ -147,7 +147,7 @@ func (p *poller) tickSurveysLocked(view *state.View) {
 			}
 		default:
 			v.fresh = v.fresh && p.l.Clock() < s.deadline
-			if len(v.wanted) > 0 || v.anyMissing() && p.l.Clock() >= s.deadline+resurveyInterval {
+			if len(v.awaitedSessions) > 0 || v.anyMissing() && p.l.Clock() >= s.deadline+resurveyInterval {
 				p.beginSurveyLocked(view, t, v)
 			}
 		}
@@ -200,10 +200,10 @@ func (p *poller) endSurveyLocked(key triggerKey, v *visibility) {
 	v.evaluate(pollingNode)
 	v.stale = false
 	v.survey.ended, v.survey.deadline, v.fresh = true, p.l.Clock()+surveyGrace, true
-	if len(v.wanted) > 0 || !maps.Equal(previous, v.bySession) {
+	if len(v.awaitedSessions) > 0 || !maps.Equal(previous, v.bySession) {
 		p.l.kick() // placement queries again for sessions that are still unknown
 	}
-	clear(v.wanted)
+	clear(v.awaitedSessions)
 }
 
 // evaluate compares each response with the one that most nodes agree with.

@@ -106,7 +106,7 @@ func TestPlacementIgnoresStaleSurvey(t *testing.T) {
 	p.endSurveyLocked(key, v)
 	fresh := p.visibility(trigger, "a")
 	now += 2 * maxSurveyAge
-	if old := p.visibility(trigger, "a"); fresh != scheduler.DirectoryVisible || old != scheduler.VisibilityUnknown || !v.wanted["a"] {
-		t.Errorf("initially %v, later %v, wanted %v", fresh, old, v.wanted)
+	if old := p.visibility(trigger, "a"); fresh != scheduler.DirectoryVisible || old != scheduler.VisibilityUnknown || !v.awaitedSessions["a"] {
+		t.Errorf("initially %v, later %v, awaited sessions %v", fresh, old, v.awaitedSessions)
 	}
 }

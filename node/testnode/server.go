@@ -1,5 +1,5 @@
 // Package testnode serves the pytest plugin (pyexec/sdk/coflux/_testing). It gives each test its
-// own workspace and agent, runs the executions in the test's process, and skips time when asked.
+// own workspace and agent, runs the executions in the test's process, and skips time on request.
 //
 // The plugin and the node exchange lines of the form "ADDRESS JSON" over one connection. The
 // address is the ID of an execution for messages of the executor protocol, and "-" for commands and
@@ -142,7 +142,7 @@ func (s *server) decide(r scheduler.Request) (scheduler.Answer, error) {
 	if err == nil && reply.Err != nil {
 		err = reply.Err
 	}
-	return reply.Answer, err
+	return reply.Response, err
 }
 
 // status describes an idle node.

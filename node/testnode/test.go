@@ -52,10 +52,10 @@ func (s *server) begin() (any, error) {
 	cfg.Open.Workspace, cfg.Runner, cfg.AfterFunc = fmt.Sprintf("test-%d", s.tests), t.threads, s.Clock.AfterFunc
 	cfg.Getenv = t.getenv
 	t.agent = agent.New(cfg)
-	offered := t.agent.Declare(nil, nil)
+	declared := t.agent.Declare(nil, nil)
 	t.agent.Start()
 	s.test = t
-	if err := s.wait(offered); err != nil {
+	if err := s.wait(declared); err != nil {
 		return nil, err
 	}
 	return map[string]string{"workspace": cfg.Open.Workspace, "workspace_id": t.agent.Workspace()}, nil

@@ -60,8 +60,8 @@ var (
 	importPattern      = regexp.MustCompile(`(?m)(?:from|import) ?"(\.[^"]+)"`)
 	namedImportPattern = regexp.MustCompile(`(?m)^import \{\s([^}]+?),?\s\} from "(\.[^"]+)"`)
 	docLinkPattern     = regexp.MustCompile(`"docs/([^"#]+)`)
-	// absoluteURLPattern matches host-relative URLs. api.js makes the URLs of get, post and follow
-	// relative.
+	// absoluteURLPattern matches host-relative URLs. api.js makes the URLs of get, post and
+	// subscribe relative.
 	absoluteURLPattern = regexp.MustCompile("(?:href|src|action)=(?:\\$\\{)?[\"'`]/[^\"'`]*|(?:fetch|assign|EventSource)\\([\"'`]/[^\"'`]*")
 	linkPattern        = regexp.MustCompile(`(?:src|href)="([^"#]+)"`)
 )

@@ -13,7 +13,7 @@ type Fault struct {
 	Kind string
 	Node string        // ID of the affected node
 	Name string        // name of the affected node
-	Text string        // a sentence that includes the remedy
+	Text string        // a message that includes the suggested fix
 	For  time.Duration // time since it was first observed (not a timestamp, because of clock skew)
 }
 

@@ -14,8 +14,8 @@ func TestMergeFaults(t *testing.T) {
 	}
 	clock := Fault{Kind: "clock", Node: "b", Name: "b"}
 	for name, tt := range map[string]struct {
-		seen map[string][]Fault
-		want []Fault
+		byReporter map[string][]Fault
+		want       []Fault
 	}{
 		"all nodes report the same fault":        {map[string][]Fault{"a": {clock}, "b": {clock}, "c": {clock}}, []Fault{clock}},
 		"one node is unreachable":                {map[string][]Fault{"a": {udp("c", 5)}, "b": {udp("c", 7)}, "c": {udp("a", 5), udp("b", 5)}}, []Fault{udp("c", 7)}},
@@ -24,7 +24,7 @@ func TestMergeFaults(t *testing.T) {
 		"a node reports itself and another node": {map[string][]Fault{"b": {clock, udp("a", 1)}}, []Fault{udp("a", 1), clock}},
 		"no faults":                              {map[string][]Fault{"a": nil}, nil},
 	} {
-		if diff := cmp.Diff(tt.want, MergeFaults(tt.seen)); diff != "" {
+		if diff := cmp.Diff(tt.want, MergeFaults(tt.byReporter)); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}

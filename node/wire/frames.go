@@ -103,7 +103,7 @@ type Unblock struct {
 type StreamDemand struct {
 	Stream string `codec:"s"`
 	Item   int64  `codec:"i"`
-	// Query requests that item number from the leader, on behalf of the writer.
+	// Query asks the leader for the current value of Item, on behalf of the writer.
 	Query bool `codec:"t,omitempty"`
 	// NoReaders notifies a writer that is waiting for readers that there will be none.
 	NoReaders bool `codec:"o,omitempty"`

@@ -21,15 +21,15 @@ import (
 
 // startRelay starts a relay and returns the worker's end, the leader's end, and a channel for the
 // relay's result.
-func startRelay(t *testing.T, dialErr error) (worker, leader wire.Conn, ended chan error) {
+func startRelay(t *testing.T, dialErr error) (worker, leader wire.Conn, relayErr chan error) {
 	t.Helper()
 	worker, relayConn := wire.Pipe()
 	upstreamConn, leader := wire.Pipe()
-	ended = make(chan error, 1)
+	relayErr = make(chan error, 1)
 	go func() {
-		ended <- Relay(t.Context(), "acme", scheduler.Unlimited("anonymous"), relayConn, func(context.Context) (wire.Conn, error) { return upstreamConn, dialErr }, streams.Source{})
+		relayErr <- Relay(t.Context(), "acme", scheduler.Unlimited("anonymous"), relayConn, func(context.Context) (wire.Conn, error) { return upstreamConn, dialErr }, streams.Source{})
 	}()
-	return worker, leader, ended
+	return worker, leader, relayErr
 }
 
 func helloFrom(node string) *wire.Frame {
@@ -49,7 +49,7 @@ func requestFrame(t *testing.T, r scheduler.Request) *wire.Frame {
 func TestRelay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		worker, leader, ended := startRelay(t, nil)
+		worker, leader, relayErr := startRelay(t, nil)
 		worker.Send(helloFrom("worker-a"))
 		worker.Send(requestFrame(t, &scheduler.UpdateSession{Session: "S1"}))
 		worker.Send(&wire.Frame{Renew: &wire.Renew{Seq: 7}})
@@ -75,7 +75,7 @@ func TestRelay(t *testing.T) {
 		if _, err := worker.Recv(t.Context()); err == nil {
 			t.Error("the worker's stream outlives the leader's")
 		}
-		<-ended
+		<-relayErr
 	})
 }
 
@@ -98,11 +98,11 @@ func TestRelayRefuses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				worker, leader, ended := startRelay(t, nil)
+				worker, leader, relayErr := startRelay(t, nil)
 				for _, f := range tt.frames {
 					worker.Send(f)
 				}
-				if err := <-ended; err == nil || !strings.Contains(err.Error(), tt.wantErr) {
+				if err := <-relayErr; err == nil || !strings.Contains(err.Error(), tt.wantErr) {
 					t.Errorf("ended with %v", err)
 				}
 				if _, err := worker.Recv(t.Context()); err == nil {
@@ -131,7 +131,7 @@ func TestRelayRefuses(t *testing.T) {
 func TestRelayRefusesNewerRequests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		worker, leader, ended := startRelay(t, nil)
+		worker, leader, relayErr := startRelay(t, nil)
 		var body []byte
 		request := map[string]any{"k": 250, "b": []byte{}, "s": 1000, "w": "alerts", "r": "9.0.0"}
 		if err := codec.NewEncoderBytes(&body, wire.FrameHandle).Encode(request); err != nil {
@@ -144,7 +144,7 @@ func TestRelayRefusesNewerRequests(t *testing.T) {
 			t.Errorf("got response %+v, %v", frames, err)
 		}
 		leader.Close()
-		<-ended
+		<-relayErr
 	})
 }
 
@@ -152,9 +152,9 @@ func TestRelayRefusesNewerRequests(t *testing.T) {
 func TestRelayWithoutLeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		worker, leader, ended := startRelay(t, peers.ErrNoQuorum)
+		worker, leader, relayErr := startRelay(t, peers.ErrNoQuorum)
 		worker.Send(helloFrom("worker-a"))
-		if err := <-ended; !errors.Is(err, peers.ErrNoQuorum) {
+		if err := <-relayErr; !errors.Is(err, peers.ErrNoQuorum) {
 			t.Errorf("ended with %v", err)
 		}
 		if _, err := worker.Recv(t.Context()); err == nil {
@@ -214,7 +214,7 @@ func TestWorkerReadsStreamsFromItsNode(t *testing.T) {
 			&state.Run{ID: "R", Workspace: "W"}, &state.Run{ID: "Q", Workspace: "V"},
 			&state.Stream{Run: "R", Step: 1, Workspace: "W"}, &state.Stream{Run: "Q", Step: 1, Workspace: "V"},
 			&state.Stream{Run: "P", Step: 1, Workspace: "W", End: &state.StreamEnd{Reason: "complete"}}) // run P is only partially restored
-		node := streams.Source{Store: store, Fresh: func(context.Context) (*state.View, error) { return store.View(), nil }}
+		node := streams.Source{Store: store, LinearizableView: func(context.Context) (*state.View, error) { return store.View(), nil }}
 		agentEnd, nodeEnd := wire.Pipe()
 		reads := streams.ReadHandler{Source: node, Workspace: func(ctx context.Context) string { return node.Workspace(ctx, "S") }, Open: map[uint64]context.CancelFunc{}, Send: nodeEnd.Send}
 		go func() {

@@ -56,9 +56,9 @@ func (g Group) Add(pid int) error { return writeGroupFile(g.dir, "cgroup.procs",
 type GroupUsage struct {
 	CPU  int64 // microseconds
 	Peak int64 // peak memory including kernel caches; 0 before Linux 5.19
-	// Own is the current memory of the processes, and Cached is the reclaimable memory that the
+	// Unreclaimable is the current memory of the processes, and Cached is the reclaimable memory that the
 	// kernel holds for them.
-	Own, Cached int64
+	Unreclaimable, Cached int64
 	// OOMKilled reports that the kernel OOM-killed one of the processes, and LimitExceeded that the
 	// cause was the cgroup's limit.
 	OOMKilled, LimitExceeded bool
@@ -68,8 +68,8 @@ type GroupUsage struct {
 func (g Group) Usage() GroupUsage {
 	memory, events := ReadStats(filepath.Join(g.dir, "memory.stat")), ReadStats(filepath.Join(g.dir, "memory.events"))
 	u := GroupUsage{
-		CPU: ReadStats(filepath.Join(g.dir, "cpu.stat"))["usage_usec"],
-		Own: memory["anon"] + memory["shmem"], Cached: memory["file"] - memory["shmem"] + memory["slab_reclaimable"],
+		CPU:           ReadStats(filepath.Join(g.dir, "cpu.stat"))["usage_usec"],
+		Unreclaimable: memory["anon"] + memory["shmem"], Cached: memory["file"] - memory["shmem"] + memory["slab_reclaimable"],
 		OOMKilled: events["oom_kill"] > 0, LimitExceeded: events["oom_kill"] > 0 && events["oom"] > 0,
 	}
 	if peak := readFields(filepath.Join(g.dir, "memory.peak")); len(peak) == 1 {

@@ -2,5 +2,5 @@
 // CPU time and how many open files they may use.
 //
 // It is not a sandbox. It protects a node's keys from workflows that run as another user, and
-// protects executions from others that use too many resources.
+// protects executions from each other's excessive resource use.
 package confine

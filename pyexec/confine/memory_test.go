@@ -11,7 +11,7 @@ func TestMemoryLimit(t *testing.T) {
 	t.Parallel()
 	const unlimited = "hierarchical_memory_limit 9223372036854771712\n"
 	for name, c := range map[string]struct {
-		files map[string]string // MOUNT stands for the directory that holds them
+		files map[string]string // MOUNT is a placeholder for the root directory
 		dir   string
 		limit int64
 	}{

@@ -99,12 +99,12 @@ func (p Probe) tooOld() bool {
 func (s search) probe(exe string) (Probe, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
-	full, err := exec.LookPath(exe)
+	exePath, err := exec.LookPath(exe)
 	if err != nil {
 		return Probe{}, err
 	}
 	searchPath := slices.Concat(s.path, filepath.SplitList(os.Getenv("PYTHONPATH")))
-	cmd := s.start(ctx, full, append([]string{"-c", probeScript}, searchPath...)...)
+	cmd := s.start(ctx, exePath, append([]string{"-c", probeScript}, searchPath...)...)
 	cmd.Env = append(cmd.Environ(), "PYTHONPATH=")
 	out, err := cmd.Output()
 	if exitErr := (*exec.ExitError)(nil); errors.As(err, &exitErr) && lastLine(string(exitErr.Stderr)) != "" {

@@ -166,9 +166,9 @@ const (
 	ForkServerEnded   ForkServerEvent = "forkServerEnded"   // always the last event
 )
 
-// StartForkServer starts an SDK process that forks other processes (see Spec.From). onEvent is
-// called for each event, unless the supervisor exits first. It blocks the client, so it must return
-// quickly.
+// StartForkServer starts an SDK process that forks other processes (see Spec.ForkServerID). onEvent
+// is called for each event, unless the supervisor exits first. It blocks the client, so it must
+// return quickly.
 func (c *Client) StartForkServer(argv, env []string, dir string, onEvent func(ForkServerEvent, string)) (uint64, error) {
 	c.mu.Lock()
 	c.lastID++
@@ -294,7 +294,7 @@ func (c *Client) handleMessage(m message) {
 		}
 	case "exited":
 		if p := c.take(m.ID); p != nil && m.Status != nil {
-			p.used = m.Status.Usage
+			p.usage = m.Status.Usage
 			close(p.exited)
 			if !p.live { // it exited so quickly that its exit was reported before its start
 				p.live = true

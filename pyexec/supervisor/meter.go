@@ -24,7 +24,7 @@ type meter struct {
 
 	mu     sync.Mutex // guards the fields below
 	group  *confine.Group
-	used   Usage
+	usage  Usage
 	reaped bool // the pid may have been reused
 	pause  time.Duration
 	next   time.Time
@@ -37,7 +37,7 @@ type meter struct {
 }
 
 func newMeter(pid int, base int64) *meter {
-	return &meter{pid: pid, base: base, used: Usage{Shared: base}, reported: -1}
+	return &meter{pid: pid, base: base, usage: Usage{Shared: base}, reported: -1}
 }
 
 // sample measures the processes and returns the accumulated usage.
@@ -52,25 +52,25 @@ func (m *meter) sample() Usage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.reaped {
-		return m.used
+		return m.usage
 	}
-	prevCPU := m.used.CPU
-	m.used, m.current = m.used.Merge(measured), measured.Sampled
+	prevCPU := m.usage.CPU
+	m.usage, m.current = m.usage.Merge(measured), measured.Sampled
 	m.childExited, m.exitedFaults = m.childExited || exitedFaults > m.exitedFaults, exitedFaults
 	m.readCgroup()
-	if m.pause = min(2*m.pause+sampleInterval, maxSampleInterval); m.used.CPU > prevCPU {
+	if m.pause = min(2*m.pause+sampleInterval, maxSampleInterval); m.usage.CPU > prevCPU {
 		m.pause = 0
 	}
 	m.next = start.Add(max(m.pause, samplePauseFactor*time.Since(start)))
-	return m.used
+	return m.usage
 }
 
 // readCgroup merges the usage of the cgroup, if any. The caller must hold mu.
 func (m *meter) readCgroup() {
 	if m.group != nil {
 		g := m.group.Usage()
-		m.current = g.Own
-		m.used = m.used.Merge(Usage{CPU: g.CPU, Sampled: g.Own, Charged: g.Peak, Cached: g.Cached, OOMKilled: g.OOMKilled && !g.LimitExceeded, LimitExceeded: g.LimitExceeded})
+		m.current = g.Unreclaimable
+		m.usage = m.usage.Merge(Usage{CPU: g.CPU, Sampled: g.Unreclaimable, Charged: g.Peak, Cached: g.Cached, OOMKilled: g.OOMKilled && !g.LimitExceeded, LimitExceeded: g.LimitExceeded})
 	}
 }
 
@@ -80,9 +80,9 @@ func (m *meter) finish(r *syscall.Rusage) Usage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.reaped = true
-	m.used = m.used.Merge(Usage{CPU: (r.Utime.Nano() + r.Stime.Nano()) / 1000, Resident: int64(r.Maxrss) << 10})
+	m.usage = m.usage.Merge(Usage{CPU: (r.Utime.Nano() + r.Stime.Nano()) / 1000, Resident: int64(r.Maxrss) << 10})
 	m.readCgroup()
-	return m.used
+	return m.usage
 }
 
 func (m *meter) due(now time.Time) bool {
@@ -100,7 +100,7 @@ func (m *meter) takeChanges() (memory int64, changed, childExited bool) {
 	changed, m.reported = memory != m.reported, memory
 	childExited, m.childExited = m.childExited, false
 	if m.group != nil { // the cgroup records OOM kills
-		childExited = m.used.OOMKilled
+		childExited = m.usage.OOMKilled
 	}
 	return memory, changed, childExited && !m.reaped
 }

@@ -38,8 +38,8 @@ type Process struct {
 	started chan error
 	base    int64
 	done    chan message  // receives the reply that call waits for
-	exited  chan struct{} // closed on exit, after used is set
-	used    Usage
+	exited  chan struct{} // closed on exit, after usage is set
+	usage   Usage
 	onExit  func(ExitStatus)
 
 	onChildOOM func(int64)
@@ -120,7 +120,7 @@ func (p *Process) call(m message) (Usage, error) {
 		}
 		return reply.Used, nil
 	case <-p.exited:
-		return p.used, nil
+		return p.usage, nil
 	}
 }
 

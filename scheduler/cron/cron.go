@@ -32,7 +32,7 @@ type Timetable struct {
 
 // Parse parses a cron expression, a phrase such as "last working day at 18:00", or an interval in
 // milliseconds, which counts from 1970-01-01 00:00 UTC. zone is a name in the time zone database,
-// or "" for UTC. The error is a sentence that names the problem.
+// or "" for UTC. The error message describes the problem.
 func Parse(expression string, every int64, zone string) (*Timetable, error) {
 	if strings.EqualFold(zone, "local") {
 		return nil, errors.New("the time zone must be the same on all machines, so specify it by name, such as Europe/Berlin")
@@ -153,8 +153,8 @@ func (t *Timetable) Local(at int64) string {
 	return time.UnixMilli(at).In(t.loc).Format("2006-01-02T15:04")
 }
 
-// Text formats a time in the timetable's time zone.
-func (t *Timetable) Text(at int64) string { return time.UnixMilli(at).In(t.loc).Format(time.RFC3339) }
+// Format formats a time in the timetable's time zone.
+func (t *Timetable) Format(at int64) string { return time.UnixMilli(at).In(t.loc).Format(time.RFC3339) }
 
 // Following returns the first due time after the given time whose local time is later than local.
 // local is ignored unless the times are fixed.

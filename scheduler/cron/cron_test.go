@@ -201,7 +201,7 @@ func TestRepeatedHourAtLastListedTransition(t *testing.T) {
 	t.Parallel()
 	table := parse(t, "15 1 * * *", "America/Metlakatla")
 	first := time.Date(2019, 1, 20, 9, 15, 0, 0, time.UTC).UnixMilli()
-	if got := table.Text(table.Next(first)); got != "2019-01-21T01:15:00-09:00" {
+	if got := table.Format(table.Next(first)); got != "2019-01-21T01:15:00-09:00" {
 		t.Errorf("next due time %s", got)
 	}
 }

@@ -211,7 +211,7 @@ func TestAgreesWithBruteForce(t *testing.T) {
 				}
 				next := sort.Search(len(due), func(i int) bool { return due[i] > after })
 				if got := table.Next(after*60_000) / 60_000; next < len(due) && got != due[next] || next == len(due) && got < c.start+int64(len(c.wallTimes)) {
-					t.Errorf("%q in %s, seed %d: the next due time after %s is %s", text, zone, seed, table.Text(after*60_000), table.Text(got*60_000))
+					t.Errorf("%q in %s, seed %d: the next due time after %s is %s", text, zone, seed, table.Format(after*60_000), table.Format(got*60_000))
 					break
 				}
 			}

@@ -14,7 +14,8 @@ func mondayToFriday(day time.Time) bool {
 	return day.Weekday() != time.Saturday && day.Weekday() != time.Sunday
 }
 
-// Policies for a due time on a non-working day. The strings are stored, so they must never change.
+// Policies for a scheduled time on a non-working day. The strings are stored, so they must never
+// change.
 const (
 	Skip   = "skip"
 	Before = "before"

@@ -65,7 +65,7 @@ func TestIntervalResumesAtMidnight(t *testing.T) {
 	t.Parallel()
 	table, _ := Parse("", 1000, "Asia/Kathmandu")
 	_ = table.SetCalendar(bankIsOpen, "")
-	if got := table.Text(table.Next(time.Date(2027, 3, 26, 0, 0, 0, 0, time.UTC).UnixMilli())); got != "2027-03-30T00:00:00+05:45" {
+	if got := table.Format(table.Next(time.Date(2027, 3, 26, 0, 0, 0, 0, time.UTC).UnixMilli())); got != "2027-03-30T00:00:00+05:45" {
 		t.Error(got)
 	}
 	_ = table.SetCalendar(func(time.Time) bool { return false }, "")
@@ -73,7 +73,7 @@ func TestIntervalResumesAtMidnight(t *testing.T) {
 		t.Errorf("without working days: %d", at)
 	}
 	if table.SetCalendar(bankIsOpen, After) == nil || table.SetCalendar(bankIsOpen, "later") == nil {
-		t.Error("Follow accepted a non-working-day policy for an interval schedule")
+		t.Error("SetCalendar accepted a non-working-day policy for an interval schedule")
 	}
 }
 

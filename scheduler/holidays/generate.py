@@ -34,12 +34,14 @@ def load(cls: Any, region: str | None) -> tuple[Any, Days]:
     language = "en_US" if "en_US" in cls.supported_languages else None
     # De facto holidays, such as Christmas Eve in Sweden, are days off by law without being called
     # public holidays.
-    wanted = [
+    candidate_categories = [
         cls.default_category,
         "de_facto",
         *EXTRA_CATEGORIES.get(getattr(cls, "country", ""), []),
     ]
-    categories = [category for category in wanted if category in cls.supported_categories]
+    categories = [
+        category for category in candidate_categories if category in cls.supported_categories
+    ]
     place = cls(
         subdiv=region,
         years=range(FIRST, min(LAST, cls.end_year) + 1),

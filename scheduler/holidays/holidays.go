@@ -66,7 +66,8 @@ var All = sync.OnceValue(func() (places []*Place) {
 	return places
 })
 
-// Find returns the place with the given code or name, ignoring case. The error is a sentence.
+// Find returns the place with the given code or name, ignoring case. The error message is suitable
+// for users.
 func Find(text string) (*Place, error) {
 	code := strings.NewReplacer("/", "-", "_", "-").Replace(strings.ToUpper(strings.TrimSpace(text)))
 	if rest, ok := strings.CutPrefix(code+"-", "UK-"); ok {

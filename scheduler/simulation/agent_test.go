@@ -273,7 +273,7 @@ func (a *simAgent) open() {
 			a.resetSession()
 			return
 		}
-		a.workspaceID = r.Answer.WorkspaceID
+		a.workspaceID = r.Response.WorkspaceID
 		a.reconcile()
 		a.register()
 	})
@@ -342,7 +342,7 @@ func (a *simAgent) idle() bool {
 
 // soft returns the leader's soft state for the connected agents.
 func (s *sim) soft() scheduler.Soft {
-	soft := scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}, Holds: s.holds, LastMessageAge: func(session string) int64 { return s.leases.silence[session] }}
+	soft := scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}, Holds: s.holds, LastMessageAge: func(session string) int64 { return s.leases.lastMessageAge[session] }}
 	v := s.view()
 	for _, a := range s.agents {
 		if !a.reconciled || a.stream != s.term {

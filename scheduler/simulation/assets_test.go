@@ -49,7 +49,7 @@ func (b *simExecution) maybeUseAssets() bool {
 			return
 		}
 		if b.exitIfRefused(reply); reply.Err == nil {
-			k.assets = append(k.assets, reply.Answer.Asset.ID)
+			k.assets = append(k.assets, reply.Response.Asset.ID)
 		}
 	}
 	return true
@@ -69,7 +69,7 @@ func (k *assetUser) randomRefs() (refs []state.Reference) {
 type simAssetCollector struct {
 	*sim
 	rng     *rand.Rand
-	pending *scheduler.ForgetAssets
+	pending *scheduler.DeleteAssets
 }
 
 func (c *simAssetCollector) act() {
@@ -79,7 +79,7 @@ func (c *simAssetCollector) act() {
 		c.pending = nil
 	case c.pending == nil && c.rng.IntN(3) == 0:
 		v := c.stores[c.leaderIndex].View()
-		c.pending = &scheduler.ForgetAssets{Before: v.Meta().Time - simTouchInterval}
+		c.pending = &scheduler.DeleteAssets{Before: v.Meta().Time - simTouchInterval}
 		used := c.usedKeys(v)
 		for a := range v.Assets() {
 			if !used[a.BlobKey] {
@@ -132,7 +132,7 @@ func (o *oracle) checkAssetReply(r scheduler.Request, reply scheduler.Reply) (ha
 			}
 		}
 		return true, err
-	case *scheduler.ForgetAssets:
+	case *scheduler.DeleteAssets:
 		if reply.Err != nil {
 			err = fmt.Errorf("removing unused assets was refused")
 		}
@@ -155,7 +155,7 @@ func (o *oracle) checkAssetResponse(session, execution string, reply scheduler.R
 	case reply.Err != nil:
 		return fmt.Errorf("an authorized session was refused")
 	}
-	if got := reply.Answer.Asset; got == nil || got.BlobKey != key || !o.view.HasDependency(execution, got.ID) && !isPersisted(o.view, execution, got.ID) {
+	if got := reply.Response.Asset; got == nil || got.BlobKey != key || !o.view.HasDependency(execution, got.ID) && !isPersisted(o.view, execution, got.ID) {
 		return fmt.Errorf("the asset is %+v, but the execution has no row that records it", got)
 	}
 	return nil

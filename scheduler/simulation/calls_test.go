@@ -21,7 +21,7 @@ func (o *oracle) submitRun(r *scheduler.SubmitRun, reply scheduler.Reply, now in
 		}
 		return errors.New("a valid submission was refused")
 	}
-	run, key := reply.Answer.RunID, r.Workspace+" "+r.IdempotencyKey
+	run, key := reply.Response.RunID, r.Workspace+" "+r.IdempotencyKey
 	if k := o.byKey[key]; existingRun == "" && r.IdempotencyKey != "" && k.expires > now {
 		existingRun = k.run
 	}
@@ -45,7 +45,7 @@ func (o *oracle) submitRun(r *scheduler.SubmitRun, reply scheduler.Reply, now in
 	if r.IdempotencyKey != "" {
 		o.byKey[key] = oracleKey{run, now + scheduler.IdempotencyWindow}
 	}
-	root := &oracleExec{id: reply.Answer.ExecutionID, workspace: r.Workspace, due: now + r.Delay, retries: r.Retries, notBefore: earliestStart(now, r.Delay),
+	root := &oracleExec{id: reply.Response.ExecutionID, workspace: r.Workspace, due: now + r.Delay, retries: r.Retries, notBefore: earliestStart(now, r.Delay),
 		deferKey: computeDeferKey(r.Module, r.Target, r.Defer, r.Arguments), recurrent: r.Recurrent, delay: r.Delay, durable: r.Durable}
 	root.withCacheKey(r.Module, r.Target, r.Cache, r.Arguments).setNeeds(r.Requires, nil)
 	o.runTags[run], o.runMemo[run], o.runDurable[run] = r.Requires, r.Memo, r.Durable
@@ -58,7 +58,7 @@ func (o *oracle) rerun(r *scheduler.RerunStep, reply scheduler.Reply, now int64)
 		return nil
 	}
 	if existingID := o.byULID[r.RequestID]; existingID != "" {
-		if reply.Err != nil || reply.Answer.ExecutionID != existingID {
+		if reply.Err != nil || reply.Response.ExecutionID != existingID {
 			return fmt.Errorf("the same request already created %s", existingID)
 		}
 		return nil
@@ -88,10 +88,10 @@ func (o *oracle) rerun(r *scheduler.RerunStep, reply scheduler.Reply, now int64)
 			}
 		}
 	}
-	if want := fmt.Sprintf("%s:%d", r.Step, attempts+1); reply.Answer.ExecutionID != want {
-		return fmt.Errorf("the new attempt is %s, want %s", reply.Answer.ExecutionID, want)
+	if want := fmt.Sprintf("%s:%d", r.Step, attempts+1); reply.Response.ExecutionID != want {
+		return fmt.Errorf("the new attempt is %s, want %s", reply.Response.ExecutionID, want)
 	}
-	o.byULID[r.RequestID] = reply.Answer.ExecutionID
+	o.byULID[r.RequestID] = reply.Response.ExecutionID
 	e := o.addAttempt(first, r.Workspace, now, now)
 	e.recurrenceStart = o.execs[fmt.Sprintf("%s:%d", r.Step, attempts)].recurrenceStart
 	o.collapse(e)
@@ -153,7 +153,7 @@ func (o *oracle) recordCall(parent *oracleExec, code string, r *scheduler.Submit
 	if parent != nil {
 		for _, c := range parent.children {
 			if c.number == r.Number {
-				if reply.Err != nil || reply.Answer.ExecutionID != c.id {
+				if reply.Err != nil || reply.Response.ExecutionID != c.id {
 					return fmt.Errorf("the same request already created %s", c.id)
 				}
 				return nil
@@ -161,7 +161,7 @@ func (o *oracle) recordCall(parent *oracleExec, code string, r *scheduler.Submit
 		}
 	}
 	if parent != nil && parent.hits[r.Number] != "" {
-		if reply.Err != nil || reply.Answer.ExecutionID != parent.hits[r.Number] {
+		if reply.Err != nil || reply.Response.ExecutionID != parent.hits[r.Number] {
 			return fmt.Errorf("the same request already resolved to %s", parent.hits[r.Number])
 		}
 		return nil
@@ -170,10 +170,10 @@ func (o *oracle) recordCall(parent *oracleExec, code string, r *scheduler.Submit
 		return err
 	}
 	memo := o.memoKey(parent, r)
-	if created, err := o.checkMemoHit(parent, r, memo, reply.Answer.ExecutionID); !created {
+	if created, err := o.checkMemoHit(parent, r, memo, reply.Response.ExecutionID); !created {
 		return err
 	}
-	child := &oracleExec{id: reply.Answer.ExecutionID, workspace: parent.workspace, number: r.Number, parent: parent, due: now + r.Delay, retries: r.Retries,
+	child := &oracleExec{id: reply.Response.ExecutionID, workspace: parent.workspace, number: r.Number, parent: parent, due: now + r.Delay, retries: r.Retries,
 		notBefore: earliestStart(now, r.Delay), deferKey: computeDeferKey(r.Module, r.Target, r.Defer, r.Arguments), memo: memo,
 		recurrent: r.Recurrent, delay: r.Delay}
 	child.workflow = r.Type == state.TypeWorkflow
@@ -183,10 +183,10 @@ func (o *oracle) recordCall(parent *oracleExec, code string, r *scheduler.Submit
 	if child.workflow && parent.session == state.ClientSession {
 		child.durable = !r.Once && r.Durable
 	}
-	child.waitFor(r.WaitFor, r.Arguments).withCacheKey(r.Module, r.Target, r.Cache, r.Arguments).setNeeds(o.runTags[reply.Answer.RunID], r.Requires)
+	child.waitFor(r.WaitFor, r.Arguments).withCacheKey(r.Module, r.Target, r.Cache, r.Arguments).setNeeds(o.runTags[reply.Response.RunID], r.Requires)
 	if r.SameNode {
 		child.needs[sameNode] = map[string]bool{parent.node: true}
 	}
 	parent.children = append(parent.children, child)
-	return o.add(child, reply.Answer.RunID, now)
+	return o.add(child, reply.Response.RunID, now)
 }

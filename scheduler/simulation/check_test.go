@@ -262,7 +262,7 @@ func (o *oracle) checkPlacement(t *turn, v *state.View) error {
 		if ev.Kind == scheduler.EventAssigned {
 			assigned[ev.Session]++
 			e := v.Execution(ev.Execution)
-			delete(o.overtaken, e.JobID())
+			delete(o.overtakeCounts, e.JobID())
 			if e.Tier == state.TierRoot && v.Time() < max(e.CreatedAt, e.ExecuteAfter)+state.NewRunDelay {
 				newRuns[ev.Session] = append(newRuns[ev.Session], e)
 			}

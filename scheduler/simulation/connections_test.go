@@ -30,7 +30,7 @@ type simClient struct {
 	lastCallNumber int64
 	request        scheduler.Request // in flight
 	sentInTerm     int
-	gone           bool
+	disconnected   bool
 }
 
 // firstClientSeed is the seed of the first history that includes a connection.
@@ -38,7 +38,7 @@ const firstClientSeed = 1_000_000_000
 
 func (s *sim) hasClient() bool { return s.seed >= firstClientSeed }
 
-// declaredTargets returns what the agent declares.
+// declaredTargets returns the targets that the agent declares.
 func (a *simAgent) declaredTargets() []state.DeclaredTarget {
 	if a.hasClient() && (a.first || len(a.targets)%2 == 0) {
 		return append(slices.Clone(a.targets), simOffer)
@@ -50,8 +50,8 @@ func (c *simClient) act() {
 	if !c.hasClient() {
 		return
 	}
-	if c.gone || c.faultsDisabled {
-		// Log time moves to the expiry, because a later one would count as an outage.
+	if c.disconnected || c.faultsDisabled {
+		// Advance log time exactly to the expiry, because a later time would count as an outage.
 		if at := scheduler.NextConnectionExpiry(c.view()); at > c.now && len(c.inbox) == 0 && (c.faultsDisabled || c.rng.IntN(3) == 0) {
 			c.now = at
 		}
@@ -67,8 +67,8 @@ func (c *simClient) act() {
 	request := c.request
 	c.send(request, func(reply scheduler.Reply) {
 		_, closed := request.(*scheduler.CloseConnection)
-		if c.request, c.gone = nil, closed || reply.Err != nil; c.run == "" {
-			c.run = reply.Answer.RunID
+		if c.request, c.disconnected = nil, closed || reply.Err != nil; c.run == "" {
+			c.run = reply.Response.RunID
 		}
 	})
 }
@@ -81,7 +81,7 @@ func (c *simClient) nextRequest() scheduler.Request {
 	case n < 6:
 		return &scheduler.CloseConnection{Workspace: c.workspace, Run: c.run}
 	case n < 10:
-		c.gone = true
+		c.disconnected = true
 	case n < 50:
 		r := &scheduler.SubmitCalls{Workspace: c.workspace, Run: c.run}
 		for n := c.rng.IntN(4); n > 0 && c.lastCallNumber < 6; n-- {
@@ -115,7 +115,7 @@ func (c *simClient) nextCall() scheduler.SubmitStep {
 }
 
 func (o *oracle) openConnection(r *scheduler.OpenConnection, reply scheduler.Reply, now int64) error {
-	run, existing := reply.Answer.RunID, o.byULID[r.RequestID]
+	run, existing := reply.Response.RunID, o.byULID[r.RequestID]
 	switch {
 	case reply.Err != nil && (expired(r.RequestID, now) || existing == "" && !o.live(r.Workspace)):
 		return nil
@@ -128,7 +128,7 @@ func (o *oracle) openConnection(r *scheduler.OpenConnection, reply scheduler.Rep
 	case !o.live(r.Workspace):
 		return errors.New("an archived workspace accepted a connection")
 	}
-	root := &oracleExec{id: reply.Answer.ExecutionID, workspace: r.Workspace, session: state.ClientSession, createdAt: now}
+	root := &oracleExec{id: reply.Response.ExecutionID, workspace: r.Workspace, session: state.ClientSession, createdAt: now}
 	root.setNeeds(nil, nil)
 	o.execs[root.id], o.order = root, append(o.order, root.id)
 	o.runs[run], o.runDurable[run], o.byULID[r.RequestID] = 1, true, run
@@ -150,8 +150,8 @@ func (o *oracle) submitCalls(r *scheduler.SubmitCalls, reply scheduler.Reply, no
 		if call.Memo == nil {
 			call.Memo = &scheduler.Memo{Off: true}
 		}
-		id := reply.Answer.Executions.IDs[i]
-		if err := o.recordCall(root, code, &call, scheduler.Reply{Answer: scheduler.Answer{RunID: r.Run, ExecutionID: id}}, now); err != nil {
+		id := reply.Response.Executions.IDs[i]
+		if err := o.recordCall(root, code, &call, scheduler.Reply{Response: scheduler.Answer{RunID: r.Run, ExecutionID: id}}, now); err != nil {
 			return err
 		}
 	}
@@ -176,10 +176,10 @@ func (o *oracle) closeConnection(run string) {
 // with the tables.
 func (o *oracle) expireConnections(now int64, v *state.View) error {
 	for _, run := range slices.Sorted(maps.Keys(o.connections)) {
-		switch late := now - o.connections[run]; {
-		case late > 2000:
+		switch overdueBy := now - o.connections[run]; {
+		case overdueBy > 2000:
 			o.connections[run] = now + scheduler.ConnectionTimeout
-		case late >= 0:
+		case overdueBy >= 0:
 			o.closeConnection(run)
 		}
 	}

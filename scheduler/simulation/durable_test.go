@@ -39,17 +39,17 @@ func (b *simExecution) countIdenticalCalls(r *scheduler.SubmitStep) {
 // new attempt or, after the third consecutive loss with no step completed, an error. It reports
 // whether the execution is resumed.
 func (o *oracle) recordLoss(e *oracleExec, r *state.Result, now int64) bool {
-	vanished := r.Type == state.ResultError && r.Error.Crashed
+	crashed := r.Type == state.ResultError && r.Error.Crashed
 	e.wasLost = r.Lost()
 	reportedTooManyLosses := strings.HasPrefix(resultText(r), tooManyLosses) // reported by the sweep of its session, which processed the loss
-	if !e.durable || !o.live(e.workspace) || !vanished && !reportedTooManyLosses && r.Type != state.ResultAbandoned {
+	if !e.durable || !o.live(e.workspace) || !crashed && !reportedTooManyLosses && r.Type != state.ResultAbandoned {
 		return false
 	}
 	if e.losses++; o.madeProgress(e) {
 		e.losses = 0
 	}
 	if e.losses == 3 {
-		if e.result = tooManyLosses + "; last reason: " + r.Reason; vanished {
+		if e.result = tooManyLosses + "; last reason: " + r.Reason; crashed {
 			e.result += r.Error.Message
 		}
 		if reportedTooManyLosses {

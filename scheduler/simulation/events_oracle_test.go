@@ -19,11 +19,11 @@ type eventOracle struct {
 	waits   []*oracleWait
 	// sent maps requests and calls to event numbers, and idempotent maps idempotency keys to
 	// events.
-	sent       map[string]int64
-	idempotent map[string]oracleEvent
-	numbers    map[string]int64    // latest event number, by workspace
-	cancelled  map[*simWaiter]bool // steps whose caller was cancelled in this batch
-	ended      []*simWaiter        // steps whose sweep is pending
+	sent             map[string]int64
+	byIdempotencyKey map[string]oracleEvent
+	numbers          map[string]int64    // latest event number, by workspace
+	cancelled        map[*simWaiter]bool // steps whose caller was cancelled in this batch
+	ended            []*simWaiter        // steps whose sweep is pending
 }
 
 type oracleEvent struct {
@@ -43,7 +43,7 @@ type oracleWait struct {
 }
 
 func newEventOracle() eventOracle {
-	return eventOracle{sent: map[string]int64{}, idempotent: map[string]oracleEvent{}, numbers: map[string]int64{}, cancelled: map[*simWaiter]bool{}}
+	return eventOracle{sent: map[string]int64{}, byIdempotencyKey: map[string]oracleEvent{}, numbers: map[string]int64{}, cancelled: map[*simWaiter]bool{}}
 }
 
 func (w *oracleWait) expired(now int64) bool { return w.deadline != 0 && w.deadline <= now }
@@ -78,7 +78,7 @@ func (o *eventOracle) pendingIn(workspace string) (events []oracleEvent) {
 // send records a send. Duplicate sends have the same call.
 func (o *eventOracle) send(call, idempotencyKey string, e oracleEvent, reply scheduler.Reply) error {
 	name := fmt.Sprint(e.workspace, e.key, idempotencyKey)
-	first, repeated := o.idempotent[name]
+	first, repeated := o.byIdempotencyKey[name]
 	switch {
 	case o.sent[call] != 0:
 		e.number = o.sent[call]
@@ -90,11 +90,11 @@ func (o *eventOracle) send(call, idempotencyKey string, e oracleEvent, reply sch
 		o.numbers[e.workspace]++
 		e.number, e.sentAt = o.numbers[e.workspace], o.now
 		if o.sent[call] = e.number; idempotencyKey != "" {
-			o.idempotent[name] = e
+			o.byIdempotencyKey[name] = e
 		}
 		o.offer(e)
 	}
-	if reply.Err != nil || reply.Answer.Event != e.number {
+	if reply.Err != nil || reply.Response.Event != e.number {
 		return fmt.Errorf("want event %d", e.number)
 	}
 	return nil
@@ -109,8 +109,8 @@ func (o *eventOracle) find(owner *simWaiter, r *scheduler.AwaitEvent) *oracleWai
 	return nil
 }
 
-// visible returns the wait of an earlier attempt that a request resolves to, or nil.
-func (o *eventOracle) visible(owner *simWaiter, r *scheduler.AwaitEvent) *oracleWait {
+// visibleWait returns the wait of an earlier attempt that a request resolves to, or nil.
+func (o *eventOracle) visibleWait(owner *simWaiter, r *scheduler.AwaitEvent) *oracleWait {
 	w := o.find(owner, r)
 	if inherited := o.find(owner.base, r); w == nil && inherited != nil && inherited.outcome != "" && !inherited.holdsEvent() {
 		return inherited
@@ -127,27 +127,27 @@ func (w *oracleWait) isVoid(caller *simWaiter) bool {
 // await records a wait. ordinal is the number in its Call.
 func (o *eventOracle) await(owner *simWaiter, request *scheduler.AwaitEvent, ordinal int, continued *oracleWait, reply scheduler.Reply) (*oracleWait, error) {
 	r, skipped := new(*request), 0
-	w := o.visible(owner, r)
-	for ; w != nil && r.SkipBefore > 0 && w.isVoid(owner); w = o.visible(owner, r) {
+	w := o.visibleWait(owner, r)
+	for ; w != nil && r.SkipBefore > 0 && w.isVoid(owner); w = o.visibleWait(owner, r) {
 		skipped++
 		continued, r.Call = w, fmt.Sprint("wait", ordinal+skipped)
 	}
-	if reply.Err != nil || reply.Answer.Wait.Skipped != skipped {
+	if reply.Err != nil || reply.Response.Wait.Skipped != skipped {
 		return w, fmt.Errorf("want %d skipped waits", skipped)
 	}
 	if w != nil {
 		if w.stale && w.holdsEvent() {
 			o.withdraw(owner, w)
 		}
-		if got := reply.Answer.Wait; got.Void != w.isVoid(owner) || got.Consumed != w.consumed {
+		if got := reply.Response.Wait; got.Void != w.isVoid(owner) || got.Consumed != w.consumed {
 			return w, fmt.Errorf("wait = %+v, want %+v", got, w)
 		}
-		if stale := w.stale || w.owner != owner; reply.Answer.InputID != w.id || reply.Answer.Stale != stale {
+		if stale := w.stale || w.owner != owner; reply.Response.InputID != w.id || reply.Response.Stale != stale {
 			return w, fmt.Errorf("want the earlier wait %s, stale: %v", w.id, stale)
 		}
 		return w, nil
 	}
-	w = &oracleWait{id: reply.Answer.InputID, key: r.Key, call: r.Call, owner: owner, position: len(o.waits)}
+	w = &oracleWait{id: reply.Response.InputID, key: r.Key, call: r.Call, owner: owner, position: len(o.waits)}
 	if r.Timeout != nil {
 		w.deadline = o.now + *r.Timeout
 	}
@@ -182,7 +182,7 @@ func (o *eventOracle) withdraw(caller *simWaiter, w *oracleWait) {
 }
 
 func (o *eventOracle) consume(caller *simWaiter, w *oracleWait, reply scheduler.Reply) error {
-	if reply.Err != nil || reply.Answer.Stale != (w.outcome == "cancelled") {
+	if reply.Err != nil || reply.Response.Stale != (w.outcome == "cancelled") {
 		return fmt.Errorf("unexpected reply for a wait with outcome %s", w.outcome)
 	}
 	w.consumed = w.consumed || w.owner == caller && w.outcome != "cancelled"

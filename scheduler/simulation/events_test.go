@@ -98,12 +98,12 @@ func (s *eventSim) addWaiter() {
 	s.steps = append(s.steps, w)
 }
 
-func (s *eventSim) must(r scheduler.Request) (answer scheduler.Answer) {
+func (s *eventSim) must(r scheduler.Request) (resp scheduler.Answer) {
 	s.commit(eventAction{r, func(reply scheduler.Reply) error {
-		answer = reply.Answer
+		resp = reply.Response
 		return expectRefusal(reply, "")
 	}})
-	return answer
+	return resp
 }
 
 // commit decides one batch, and checks the replies and the tables.
@@ -140,10 +140,10 @@ func (s *eventSim) act() {
 		s.now += scheduler.EventRetention / 2
 	}
 	var actions []eventAction
-	acted := map[string]bool{}
+	actionsTaken := map[string]bool{}
 	for _, w := range s.steps {
-		if s.rng.IntN(2) == 0 && !acted[w.step.Run] {
-			actions, acted[w.step.Run] = append(actions, s.randomActions(w)...), true
+		if s.rng.IntN(2) == 0 && !actionsTaken[w.step.Run] {
+			actions, actionsTaken[w.step.Run] = append(actions, s.randomActions(w)...), true
 		}
 		if s.rng.IntN(5) == 0 {
 			actions = append(actions, s.send()...)
@@ -241,7 +241,7 @@ func (s *eventSim) await(w *simWaiter) []eventAction {
 	return s.maybeDuplicate(eventAction{r, func(reply scheduler.Reply) error {
 		wait, err := s.oracle.await(w, r, ordinal, continued, reply)
 		if err == nil {
-			w.waits, w.calls["wait"+r.Key] = append(w.waits, wait), ordinal+reply.Answer.Wait.Skipped
+			w.waits, w.calls["wait"+r.Key] = append(w.waits, wait), ordinal+reply.Response.Wait.Skipped
 		}
 		return err
 	}})

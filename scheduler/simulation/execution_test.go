@@ -163,8 +163,8 @@ func (b *simExecution) makeCall() {
 	b.request = r
 	b.onReply = func(reply scheduler.Reply) {
 		b.exitIfRefused(reply)
-		b.children = append(b.children, reply.Answer.ExecutionID)
-		b.calls[reply.Answer.ExecutionID] = r
+		b.children = append(b.children, reply.Response.ExecutionID)
+		b.calls[reply.Response.ExecutionID] = r
 	}
 }
 

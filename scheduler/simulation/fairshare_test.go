@@ -15,10 +15,10 @@ const maxOvertakes = 2
 // checkBoundedWait fails if another job keeps taking the slots of a session for which e is waiting.
 // It is called only if e's job has nothing running, and e is waiting only for a slot.
 func (o *oracle) checkBoundedWait(t *turn, v *state.View, e *state.Execution, session string) error {
-	if o.overtaken[e.JobID()] == nil {
-		o.overtaken[e.JobID()] = map[string]int{}
+	if o.overtakeCounts[e.JobID()] == nil {
+		o.overtakeCounts[e.JobID()] = map[string]int{}
 	}
-	counts := o.overtaken[e.JobID()]
+	counts := o.overtakeCounts[e.JobID()]
 	for _, ev := range t.out.Events {
 		if ev.Kind != scheduler.EventAssigned || ev.Session != session {
 			continue

@@ -51,7 +51,7 @@ func (b *simExecution) submitQuestion() {
 		}
 		b.exitIfRefused(reply)
 		if reply.Err == nil {
-			b.inputUser.inputs = append(b.inputUser.inputs, reply.Answer.InputID)
+			b.inputUser.inputs = append(b.inputUser.inputs, reply.Response.InputID)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func (p *simResponder) act() {
 func (p *simResponder) pending() string {
 	for _, workspace := range p.oracle.workspaceIDs() {
 		for in := range p.view().OpenInputs(workspace) {
-			if scheduler.Awaited(p.view(), in.ID()) {
+			if scheduler.IsAwaited(p.view(), in.ID()) {
 				return in.ID().String()
 			}
 		}
@@ -190,7 +190,7 @@ func responseText(in *state.Input) string {
 func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) error {
 	requester, code := o.authorize(r.Session, r.Execution)
 	if requester != nil && requester.inputIDs[r.Number] != "" {
-		if reply.Err != nil || reply.Answer.InputID != requester.inputIDs[r.Number] {
+		if reply.Err != nil || reply.Response.InputID != requester.inputIDs[r.Number] {
 			return fmt.Errorf("the same request already created or reused %s", requester.inputIDs[r.Number])
 		}
 		return nil
@@ -223,8 +223,8 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 		want = fmt.Sprintf("%s/i%d", run, n)
 		o.inputs[want] = &oracleInput{run: run, workspace: requester.workspace, key: r.Key, template: r.Template, awaitedBy: map[string]bool{}}
 	}
-	if reply.Answer.InputID != want {
-		return fmt.Errorf("the input is %s, want %s", reply.Answer.InputID, want)
+	if reply.Response.InputID != want {
+		return fmt.Errorf("the input is %s, want %s", reply.Response.InputID, want)
 	}
 	if requester.inputIDs == nil {
 		requester.inputIDs = map[int64]string{}
@@ -250,7 +250,7 @@ func (o *oracle) recordResponse(input, request, response string, reply scheduler
 	return expectRefusal(reply, "")
 }
 
-// recordDependency records what an execution waits for.
+// recordDependency records the inputs that an execution waits for.
 func (o *oracle) recordDependency(r *scheduler.AddDependency, reply scheduler.Reply) error {
 	waiter, code := o.authorize(r.Session, r.Execution)
 	if err := expectRefusal(reply, code); err != nil || code != "" {
@@ -297,7 +297,7 @@ func (o *oracle) compareInputs(t *turn, v *state.View) error {
 			}
 			awaited = awaited || e.result == ""
 		}
-		if got := scheduler.Awaited(v, parsed); got != awaited {
+		if got := scheduler.IsAwaited(v, parsed); got != awaited {
 			return fmt.Errorf("Awaited(%s) = %v, want %v (awaited by %v)", id, got, awaited, want.awaitedBy)
 		}
 	}

@@ -15,14 +15,14 @@ import (
 type simLeases struct {
 	*sim
 	rng *rand.Rand
-	// silence is the time since the last contact, by session. revoking counts the session's leases
+	// lastMessageAge is the time since the last contact, by session. revoking counts the session's leases
 	// that the leader is revoking; the agent may not reconnect until they are revoked.
-	silence  map[string]int64
-	revoking map[string]int
+	lastMessageAge map[string]int64
+	revoking       map[string]int
 }
 
 func newSimLeases(s *sim, seed uint64) *simLeases {
-	return &simLeases{sim: s, rng: rand.New(rand.NewPCG(seed, 5)), silence: map[string]int64{}, revoking: map[string]int{}}
+	return &simLeases{sim: s, rng: rand.New(rand.NewPCG(seed, 5)), lastMessageAge: map[string]int64{}, revoking: map[string]int{}}
 }
 
 func (l *simLeases) act() {
@@ -49,7 +49,7 @@ func (l *simLeases) partition(a *simAgent) {
 	l.tracef("%s is silent for %d ms", a.node, scheduler.ShortLease)
 	a.disconnect()
 	a.reconnectDelay = 2 + l.rng.IntN(6)
-	l.silence[a.session] = scheduler.ShortLease
+	l.lastMessageAge[a.session] = scheduler.ShortLease
 	for _, id := range slices.Sorted(maps.Keys(a.procs)) {
 		if execution(l.view(), id).Lease <= 0 {
 			delete(a.procs, id)
@@ -69,7 +69,7 @@ func (l *simLeases) partition(a *simAgent) {
 // leaderChanged resets the state: a new leader restarts the heartbeat timeouts, and discards the
 // previous leader's pending lease expirations.
 func (l *simLeases) leaderChanged() {
-	clear(l.silence)
+	clear(l.lastMessageAge)
 	clear(l.revoking)
 }
 
@@ -78,9 +78,9 @@ func (l *simLeases) readmit(a *simAgent) bool {
 	if l.revoking[a.session] > 0 {
 		return false
 	}
-	if l.silence[a.session] > 0 {
+	if l.lastMessageAge[a.session] > 0 {
 		l.inbox = append(l.inbox, pendingRequest{&scheduler.NoteContact{Session: a.session}, nil})
-		delete(l.silence, a.session)
+		delete(l.lastMessageAge, a.session)
 	}
 	return true
 }
@@ -129,7 +129,7 @@ func (o *oracle) checkLeaseReply(r scheduler.Request, reply scheduler.Reply, now
 		if err := expectRefusal(reply, code); err != nil || code != "" {
 			return true, err
 		}
-		e.longLease = reply.Answer.Lease > 0
+		e.longLease = reply.Response.Lease > 0
 		return true, nil
 	case *scheduler.EndLease:
 		e := o.execs[r.Execution]

@@ -65,7 +65,7 @@ func requiredLimits(v *state.View, e *state.Execution) (names []string) {
 	return append(names, key)
 }
 
-// maxConcurrent returns how many executions that need the named limit may run at once.
+// maxConcurrent returns how many executions that need the named limit may run concurrently.
 func maxConcurrent(v *state.View, workspace, name string) int {
 	for _, limitName := range []string{name, "{any}"} {
 		if l := v.Limit(workspace, limitName); l != nil && l.Max != state.MaxNotSet {

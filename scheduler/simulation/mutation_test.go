@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/mutation"
 )
 
-// TestSimulatorNoticesMutations checks that the simulator catches the planted bugs.
-func TestSimulatorNoticesMutations(t *testing.T) { mutationSuite.CheckCaught(t) }
+// TestSimulatorDetectsMutations checks that the simulator catches the planted bugs.
+func TestSimulatorDetectsMutations(t *testing.T) { mutationSuite.CheckCaught(t) }
 
 // TestMutationsMatchSource fails when a mutation no longer matches the source code.
 func TestMutationsMatchSource(t *testing.T) { mutationSuite.CheckSource(t) }
@@ -22,13 +22,13 @@ func TestMutationsCompile(t *testing.T) {
 
 var mutationSuite = mutation.Suite{
 	Packages:     []string{"./scheduler", "./scheduler/simulation"},
-	DefaultTests: "(Simulator|" + directed + ")$",
+	DefaultTests: "(Simulator|" + directedTests + ")$",
 	Env:          []string{"COFLUX_SIM_SEED=", "COFLUX_SIM_SEEDS=2000"},
 	Bugs:         mutations,
 }
 
-// directed lists the tests for cases that random histories reach too rarely.
-const directed = "NamesTakeTurns|FullLimitNamesAreNotExamined|AssetMetadataIsFilledIn|OnlyUnusedAssetsAreDeleted|CancelledExecutionIsNotCacheHit|CallWaitsForReferencesInFinalValues|PackUnpackRoundTrip|NeededRunsAreNotPacked|LargeRunIsErasedIncrementally|PackedValuesServeCacheHits|OnlyUsableCachedValuesAreRetained|RemovedRunsAndMergedPacks|DuplicateSubmissionFindsPackedRun|" +
+// directedTests lists the tests for cases that random histories reach too rarely.
+const directedTests = "NamesTakeTurns|FullLimitNamesAreNotExamined|AssetMetadataIsFilledIn|OnlyUnusedAssetsAreDeleted|CancelledExecutionIsNotCacheHit|CallWaitsForReferencesInFinalValues|PackUnpackRoundTrip|NeededRunsAreNotPacked|LargeRunIsErasedIncrementally|PackedValuesServeCacheHits|OnlyUsableCachedValuesAreRetained|RemovedRunsAndMergedPacks|DuplicateSubmissionFindsPackedRun|" +
 	"RerunInDerivedWorkspace|MemoReuseByOutcome|DerivedWorkspaceReusesCallsOfBase|CancelledExecutionIsNotMemoHit|CallDoesNotWaitForItself|WaitForMoreHandlesThanAreRecorded|InputsCanBePassedWithinProject|" +
 	"DurableReusesItsSteps|ResultUnblocksManyLargeCalls|LargestAcceptedInputCanBeAnswered|LargestAcceptedCallSpawnsRun|DurableReusesOpenStepAfterManySuspensions|TimeoutCancelsCallsMadeBeforeSuspension|LossesWithoutProgressFailRun|ExtendLease|StreamHasNoGapsOrDuplicates|ChunksAreMerged|WaitingForAnItem|SuccessorsWaitForLease|EndLease"
 
@@ -171,7 +171,7 @@ var mutations = []mutation.Bug{
 	{"a base workspace can be archived", "", "scheduler/workspaces.go", "for other := range d.WorkspacesByBase(w.ID) {", "for other := range d.WorkspacesByBase(\"\") {"},
 	{"a workspace inherits from itself", "", "scheduler/workspaces.go", "case d.Inherits(base, w.ID):", "case false:"},
 	{"duplicate workspace names are accepted", "", "scheduler/workspaces.go", "other != nil && other.ID != w.ID", "other != nil && false"},
-	{"a late duplicate of a change is applied again", "", "scheduler/workspaces.go", "d.previousAnswer(requestID); previous != \"\"", "d.previousAnswer(requestID); false"},
+	{"a late duplicate of a change is applied again", "", "scheduler/workspaces.go", "d.previousResponse(requestID); previous != \"\"", "d.previousResponse(requestID); false"},
 	{"a step can be rerun in any workspace", "", "scheduler/rerun.go", " || !d.Inherits(w.ID, baseWorkspace)", ""},
 	{"a rerun cancels attempts in other workspaces", "", "scheduler/rerun.go", "e.Workspace == r.Workspace && (", "("},
 	{"attempts in other workspaces block an attempt", "", "scheduler/retries.go", "earlier.Workspace == e.Workspace && !yield(earlier)", "!yield(earlier)"},
@@ -179,7 +179,7 @@ var mutations = []mutation.Bug{
 	{"a removed workflow stays registered", "", "scheduler/manifests.go", "d.Delete(old)", "_ = old"},
 	{"a registration removes other modules' workflows", "", "scheduler/manifests.go", "d.ModuleWorkflows(workspace, m.Module)", "d.Workflows(workspace)"},
 	{"a changed definition is not stored", "", "scheduler/manifests.go", "old != nil && bytes.Equal(old.Definition, w.Definition)", "old != nil && bytes.Equal(old.Definition, old.Definition)"},
-	{"a late duplicate of a registration is applied again", "", "scheduler/manifests.go", "d.previousAnswer(r.RequestID); previous != \"\"", "d.previousAnswer(r.RequestID); false"},
+	{"a late duplicate of a registration is applied again", "", "scheduler/manifests.go", "d.previousResponse(r.RequestID); previous != \"\"", "d.previousResponse(r.RequestID); false"},
 	{"a lost session can register manifests", "", "scheduler/manifests.go", "s == nil || s.State == state.SessionLost || d.archived(s.Workspace)", "s == nil"},
 	{"an archived workspace keeps its manifests", "", "scheduler/workspaces.go", "for w := range d.Workflows(s.Subject) {", "for w := range d.Workflows(\"\") {"},
 	{"defer: the earlier call runs alongside the later one", "", "scheduler/runs.go", "if e.DeferKey != \"\" {", "if false {"},

@@ -24,9 +24,9 @@ type oracle struct {
 	runTags    map[string]state.Tags
 	runMemo    map[string]bool
 	inputs     map[string]*oracleInput
-	// overtaken counts, for each waiting job, the starts of other jobs' targets since its last
+	// overtakeCounts counts, for each waiting job, the starts of other jobs' targets since its last
 	// start.
-	overtaken map[string]map[string]int
+	overtakeCounts map[string]map[string]int
 	// runDurable marks the runs whose calls are identified by position.
 	runDurable map[string]bool
 	index      uint64
@@ -106,7 +106,7 @@ type oracleExec struct {
 func newOracle() *oracle {
 	return &oracle{execs: map[string]*oracleExec{}, sessions: map[string]*oracleSession{}, workspaces: map[string]*oracleWorkspace{}, byULID: map[string]string{},
 		byKey: map[string]oracleKey{}, runs: map[string]int{}, runTags: map[string]state.Tags{}, runMemo: map[string]bool{}, runDurable: map[string]bool{}, inputs: map[string]*oracleInput{}, rates: simRates{},
-		checkpoints: map[string]map[string]string{}, overtaken: map[string]map[string]int{}, variables: newOracleVariables(), connections: map[string]int64{}}
+		checkpoints: map[string]map[string]string{}, overtakeCounts: map[string]map[string]int{}, variables: newOracleVariables(), connections: map[string]int64{}}
 }
 
 // resultText formats a result for comparison.
@@ -134,23 +134,23 @@ func (o *oracle) check(t *turn, v *state.View) error {
 	for i, reply := range t.out.Replies {
 		r := t.batch[i].request
 		if handled, err := o.checkPackReply(t, r, reply); err != nil {
-			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
+			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Response, reply.Err, err)
 		} else if handled {
 			continue
 		}
 		if handled, err := o.checkAssetReply(r, reply); err != nil {
-			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
+			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Response, reply.Err, err)
 		} else if handled {
 			continue
 		}
 		if handled, err := o.checkLeaseReply(r, reply, t.now); err != nil {
-			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
+			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Response, reply.Err, err)
 		} else if handled {
 			o.releaseVariables() // a run ends with its lease
 			continue
 		}
 		if err := o.checkReply(r, reply, t.now); err != nil {
-			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Answer, reply.Err, err)
+			return fmt.Errorf("%s %+v returned %+v %v: %w", scheduler.Name(r), r, reply.Response, reply.Err, err)
 		}
 		o.releaseVariables()
 	}
@@ -171,7 +171,7 @@ func (o *oracle) checkReply(r scheduler.Request, reply scheduler.Reply, now int6
 	case *scheduler.SubmitCalls:
 		return o.submitCalls(r, reply, now)
 	case *scheduler.CloseConnection:
-		if o.execs[r.Run+":1:1"].result == "" || o.view.Connection(r.Run) == nil { // that of a packed run expires instead
+		if o.execs[r.Run+":1:1"].result == "" || o.view.Connection(r.Run) == nil { // a packed run's connection expires instead
 			o.closeConnection(r.Run)
 		}
 	case *scheduler.RerunStep:

@@ -79,10 +79,10 @@ func (p *simPacker) write(v *state.View) *scheduler.PackRuns {
 }
 
 // reusableValues returns the values of a run that later calls may reuse.
-func reusableValues(v *state.View, run string) (values []scheduler.KeptValue) {
+func reusableValues(v *state.View, run string) (values []scheduler.PackedCacheEntry) {
 	for e := range v.RunExecutions(run, 0) {
 		if e.CacheKey != "" && e.Result != nil && e.Result.Type == state.ResultValue {
-			values = append(values, scheduler.KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt,
+			values = append(values, scheduler.PackedCacheEntry{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt,
 				CompletedAt: e.CompletedAt, Value: *e.Result.Value})
 		}
 	}

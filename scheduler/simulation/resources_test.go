@@ -110,7 +110,7 @@ func overdue(v *state.View, workspace string) bool {
 }
 
 // checkResources fails if an agent was assigned an execution that needs more resources than remain
-// after subtracting those of the executions that may be alive on that agent.
+// after subtracting the resources held by executions that may still be running on that agent.
 func (s *sim) checkResources(t *turn) {
 	v := s.view()
 	for h := range v.Holds() {

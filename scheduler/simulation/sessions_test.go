@@ -22,11 +22,11 @@ func (o *oracle) recordOpen(r *scheduler.OpenSession, reply scheduler.Reply) err
 	}
 	defer func() {
 		if s := o.sessions[r.Session]; s.workspace == "" {
-			s.workspace = reply.Answer.WorkspaceID
+			s.workspace = reply.Response.WorkspaceID
 		}
 	}()
 	if s == nil || s.lost { // if its row was deleted, the session counts as new
-		if err := o.checkSessionWorkspace(r, reply.Answer.WorkspaceID); err != nil {
+		if err := o.checkSessionWorkspace(r, reply.Response.WorkspaceID); err != nil {
 			return err
 		}
 	}

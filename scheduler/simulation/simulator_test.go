@@ -309,7 +309,7 @@ func (s *sim) apply(t *turn) {
 	}
 	s.tracef("entry %d: %d requests, %d replies, %d events, more %v", index, len(t.batch), len(t.out.Replies), len(t.out.Events), t.out.More)
 	for i, r := range t.out.Replies {
-		s.tracef("   %s %+v -> %+v %v", scheduler.Name(t.batch[i].request), t.batch[i].request, r.Answer, r.Err)
+		s.tracef("   %s %+v -> %+v %v", scheduler.Name(t.batch[i].request), t.batch[i].request, r.Response, r.Err)
 	}
 	for _, e := range t.out.Events {
 		s.tracef("   event %d %s %s", e.Kind, e.Session, e.Execution)

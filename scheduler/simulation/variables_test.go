@@ -172,7 +172,7 @@ func expectVariable(reply scheduler.Reply, want string) error {
 		return errors.New("variable access was refused")
 	}
 	got := ""
-	if answer := reply.Answer.Variable; answer.Wait != "" {
+	if answer := reply.Response.Variable; answer.Wait != "" {
 		got = "wait"
 	} else if answer.Value != nil {
 		got = string(answer.Value.Data)

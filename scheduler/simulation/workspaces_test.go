@@ -17,7 +17,7 @@ var simWorkspaces = []struct{ project, name string }{{"p", "w"}, {"p", "d"}, {"p
 // workspace.
 func (s *sim) createInitialWorkspaces() {
 	var first string
-	s.send(&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}, func(r scheduler.Reply) { first = r.Answer.WorkspaceID })
+	s.send(&scheduler.CreateWorkspace{Project: "p", Name: "w", Ensure: true}, func(r scheduler.Reply) { first = r.Response.WorkspaceID })
 	s.send(&scheduler.CreateWorkspace{Project: "q", Name: "w", Ensure: true, Seed: true}, nil)
 	s.settleInbox()
 	if s.chance(60) {
@@ -240,8 +240,8 @@ func (o *oracle) applyOnce(request string, reply scheduler.Reply, now int64, app
 			return err
 		}
 	}
-	if (want == "") != (reply.Err != nil) && want != noWorkspace || want != noWorkspace && reply.Answer.WorkspaceID != want {
-		return fmt.Errorf("returned workspace %q, want %q", reply.Answer.WorkspaceID, want)
+	if (want == "") != (reply.Err != nil) && want != noWorkspace || want != noWorkspace && reply.Response.WorkspaceID != want {
+		return fmt.Errorf("returned workspace %q, want %q", reply.Response.WorkspaceID, want)
 	}
 	if request != "" && want != "" && want != noWorkspace && recorded == "" {
 		o.byULID[request] = want
@@ -249,7 +249,8 @@ func (o *oracle) applyOnce(request string, reply scheduler.Reply, now int64, app
 	return nil
 }
 
-// noWorkspace stands for a successful reply that names no workspace, because none was created.
+// noWorkspace is the sentinel for a successful reply that names no workspace, because none was
+// created.
 const noWorkspace = "-"
 
 func (o *oracle) recordCreate(r *scheduler.CreateWorkspace, reply scheduler.Reply) (string, error) {
@@ -257,7 +258,7 @@ func (o *oracle) recordCreate(r *scheduler.CreateWorkspace, reply scheduler.Repl
 		if !r.Ensure {
 			return "", nil
 		}
-		if reply.Err != nil || reply.Answer.WorkspaceID != existing {
+		if reply.Err != nil || reply.Response.WorkspaceID != existing {
 			return "", fmt.Errorf("workspace %s already has that name", existing)
 		}
 		return noWorkspace, nil // nothing was created, so nothing is recorded
@@ -265,7 +266,7 @@ func (o *oracle) recordCreate(r *scheduler.CreateWorkspace, reply scheduler.Repl
 	if r.Seed {
 		for _, ws := range o.workspaces {
 			if ws.project == r.Project && ws.name == r.Name {
-				if reply.Err != nil || reply.Answer.WorkspaceID != "" {
+				if reply.Err != nil || reply.Response.WorkspaceID != "" {
 					return "", fmt.Errorf("an archived workspace was recreated")
 				}
 				return noWorkspace, nil
@@ -278,7 +279,7 @@ func (o *oracle) recordCreate(r *scheduler.CreateWorkspace, reply scheduler.Repl
 	if reply.Err != nil {
 		return "", fmt.Errorf("a valid workspace was refused")
 	}
-	id := reply.Answer.WorkspaceID
+	id := reply.Response.WorkspaceID
 	return id, o.recordNewWorkspace(id, &oracleWorkspace{project: r.Project, name: r.Name, base: r.Base, state: state.WorkspaceActive})
 }
 

@@ -1,6 +1,5 @@
-// Package timezones provides the time zone rules: those built into the program, or those of the
-// system if they are newer. In contrast, time.LoadLocation prefers the system's rules even if they
-// are outdated.
+// Package timezones provides time zone rules: the built-in rules, or the system's rules if they are
+// newer. In contrast, time.LoadLocation prefers the system's rules even if they are outdated.
 //
 // The rules are an immutable snapshot in memory, which only Refresh replaces. A process that never
 // calls Refresh, such as a simulation, uses the built-in rules on every machine.
@@ -21,10 +20,10 @@ import (
 	_ "time/tzdata" // for time.Local on machines that set $TZ and have no database
 )
 
-// packed is written by generate.py. The IANA database is in the public domain.
+// zoneinfoZip is written by generate.py. The IANA database is in the public domain.
 //
 //go:embed zoneinfo.zip
-var packed []byte
+var zoneinfoZip []byte
 
 // rules is one version of the database.
 type rules struct {
@@ -33,7 +32,7 @@ type rules struct {
 }
 
 var builtIn = sync.OnceValue(func() *rules {
-	archive, err := zip.NewReader(bytes.NewReader(packed), int64(len(packed)))
+	archive, err := zip.NewReader(bytes.NewReader(zoneinfoZip), int64(len(zoneinfoZip)))
 	if err != nil {
 		panic(err) // the file is part of the program, and every test reads it
 	}

@@ -39,7 +39,7 @@ func TestBuiltInRules(t *testing.T) {
 
 func TestNewerRulesWin(t *testing.T) {
 	t.Parallel()
-	archive, err := zip.NewReader(bytes.NewReader(packed), int64(len(packed)))
+	archive, err := zip.NewReader(bytes.NewReader(zoneinfoZip), int64(len(zoneinfoZip)))
 	if err != nil {
 		t.Fatal(err)
 	}

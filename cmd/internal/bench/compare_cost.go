@@ -44,8 +44,8 @@ type CostComparison struct {
 	Ratio    float64 `json:"ratio"` // above 1 if this version costs more
 }
 
-// CompareCost starts nodes of this version and of the one in otherDir, and compares what their calls
-// cost. dir is for temporary files.
+// CompareCost starts nodes of this version and of the version in otherDir, and compares their
+// resource usage per call. dir is for temporary files.
 func (o *Runner) CompareCost(ctx context.Context, dir, otherDir string) (comparisons []CostComparison, err error) {
 	otherProgram, err := programIn(otherDir, "--cost-against")
 	if err != nil {
@@ -85,13 +85,13 @@ var minComparedCost = Cost{CPU: 0.01, PageFaults: 20, Syscalls: 1, Commits: 0.01
 // compareCosts compares the costs of each round, and returns a row for each metric.
 func compareCosts(w costWorkload, this, other []Cost) (comparisons []CostComparison) {
 	for i, name := range costNames {
-		var own, others, ratios []float64
+		var thisValues, otherValues, ratios []float64
 		floor := minComparedCost.values()[i]
 		for round := range this {
 			a, b := this[round].values()[i], other[round].values()[i]
-			own, others, ratios = append(own, a), append(others, b), append(ratios, max(a, floor)/max(b, floor))
+			thisValues, otherValues, ratios = append(thisValues, a), append(otherValues, b), append(ratios, max(a, floor)/max(b, floor))
 		}
-		c := CostComparison{Workload: w.name, Metric: name, This: medianValue(own), Other: medianValue(others), Ratio: round(medianValue(ratios))}
+		c := CostComparison{Workload: w.name, Metric: name, This: medianValue(thisValues), Other: medianValue(otherValues), Ratio: round(medianValue(ratios))}
 		if max(c.This, c.Other) >= floor && !(w.timingDependent && name == "Commits") {
 			comparisons = append(comparisons, c)
 		}
@@ -113,21 +113,22 @@ func CostComparisonRows(comparisons []CostComparison) [][]string {
 	return rows
 }
 
-// CostVerdict is the conclusion of a comparison with the version in dir that CheckCost accepts.
-func CostVerdict(dir string) string {
+// CostSummary returns the message to print when the comparison with the version in dir passes
+// CheckCost.
+func CostSummary(dir string) string {
 	return fmt.Sprintf("No cost is over %.0f%% higher than with the version in %s.", 100*(maxCostRatio-1), dir)
 }
 
 // CheckCost returns an error that lists the costs that have grown too much.
 func CheckCost(comparisons []CostComparison) error {
-	var grown []string
+	var regressions []string
 	for _, c := range comparisons {
 		if c.Ratio > maxCostRatio {
-			grown = append(grown, fmt.Sprintf("%s (%s)", c.Workload, c.Metric))
+			regressions = append(regressions, fmt.Sprintf("%s (%s)", c.Workload, c.Metric))
 		}
 	}
-	if len(grown) > 0 {
-		return clierr.Failed(fmt.Errorf("a call costs over %.0f%% more than in the other version: %s", 100*(maxCostRatio-1), strings.Join(grown, ", ")))
+	if len(regressions) > 0 {
+		return clierr.Failed(fmt.Errorf("a call costs over %.0f%% more than in the other version: %s", 100*(maxCostRatio-1), strings.Join(regressions, ", ")))
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ sys.stdin.read()
 	}
 }
 
-// A cost has grown if it is more than 10% higher in most rounds.
+// A cost counts as a regression if it is more than 10% higher in most rounds.
 func TestCostComparison(t *testing.T) {
 	t.Parallel()
 	other := slices.Repeat([]Cost{{CPU: 2, PageFaults: 2, Syscalls: 20, Commits: 2}}, 3)

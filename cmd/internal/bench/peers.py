@@ -37,7 +37,7 @@ class Workloads(NamedTuple):
     hello: Callable[[], object]  # two calls in sequence
     call: Callable[[], object]  # one awaited call
     fan_out: Callable[[int], object]
-    burst: Callable[[int], object]  # that many concurrent runs of hello
+    burst: Callable[[int], object]  # n concurrent runs of hello
 
 
 def seconds(work: Callable[..., object], *args: object) -> float:
@@ -67,8 +67,8 @@ def running(*command: str) -> Iterator[None]:
 
 
 def measure_celery(*redis_options: str) -> list[float]:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = str(free.getsockname()[1])
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        port = str(listener.getsockname()[1])
     url = os.environ["REDIS_URL"] = f"redis://127.0.0.1:{port}"
     app.conf.update(broker_url=url, result_backend=url)
 

@@ -71,7 +71,7 @@ func (r *Report) Print(w io.Writer, table func(rows [][]string) error) error {
 	fmt.Fprintf(w, "Baseline: Python forks and exits in %s ms (%s/s), starts in %s ms; fdatasync %s ms (p99 %s ms)\n",
 		formatNumber(b.ForkMS), formatNumber(b.ForkRate), formatNumber(b.StartMS), formatNumber(b.FdatasyncMS), formatNumber(b.Fdatasync99))
 	if b.Load > float64(b.CPUs)/2 {
-		fmt.Fprintf(w, "The load average was %s before the benchmark. If other programs are still busy, the results understate this machine\n", formatNumber(b.Load))
+		fmt.Fprintf(w, "The load average was %s before the benchmark. If other programs are still busy, the results understate this machine's performance\n", formatNumber(b.Load))
 	}
 	if r.StartMS > 0 {
 		fmt.Fprintf(w, "Started: every node responds after %s ms, all serve the module after %s ms\n", formatNumber(r.StartMS), formatNumber(r.ReadyMS))
@@ -93,7 +93,7 @@ func (r *Report) Print(w io.Writer, table func(rows [][]string) error) error {
 		fmt.Fprintln(w, "\nOne child call, medians:")
 		rows := [][]string{{"Stage", "ms after the one before", "ms since the first", "Measured"}}
 		for _, s := range r.Stages {
-			rows = append(rows, []string{s.Name, formatNumber(s.SinceMS), formatNumber(s.AtMS), strconv.Itoa(s.Measured)})
+			rows = append(rows, []string{s.Name, formatNumber(s.SinceMS), formatNumber(s.AtMS), strconv.Itoa(s.Samples)})
 		}
 		return table(rows)
 	}

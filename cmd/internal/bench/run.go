@@ -102,7 +102,7 @@ func (o *Runner) start(ctx context.Context, program, dir string, report *Report)
 	start := time.Now()
 	mesh, err := localmesh.Start(localmesh.Config{
 		Program: program, Nodes: o.Nodes, Repos: []string{Module}, Required: []string{Module}, Path: []string{dir}, Python: o.Python, Concurrency: slots,
-		Workspace: o.Workspace, Project: o.Project, Drain: drainTimeout, Progress: o.Progress,
+		Workspace: o.Workspace, Project: o.Project, DrainTimeout: drainTimeout, Progress: o.Progress,
 	})
 	if err != nil {
 		return nil, func() error { return nil }, err

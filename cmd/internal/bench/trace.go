@@ -17,10 +17,10 @@ var stages = []string{"submit_received", "request_queued", "batch_started", "pro
 // Stage is one row in the latency breakdown of a child call: the median time since the previous
 // stage and since the start.
 type Stage struct {
-	Name     string  `json:"stage"`
-	SinceMS  float64 `json:"sinceMs"`
-	AtMS     float64 `json:"atMs"`
-	Measured int     `json:"measured"`
+	Name    string  `json:"stage"`
+	SinceMS float64 `json:"sinceMs"`
+	AtMS    float64 `json:"atMs"`
+	Samples int     `json:"measured"`
 }
 
 // Trace runs a chain and returns the latency breakdown of its calls, from the trace events that the
@@ -31,7 +31,7 @@ func (b *Bench) Trace(ctx context.Context) ([]Stage, error) {
 	if err != nil {
 		return nil, err
 	}
-	since, at := map[string][]time.Duration{}, map[string][]time.Duration{}
+	durations, offsets := map[string][]time.Duration{}, map[string][]time.Duration{}
 	var gaps []time.Duration
 	var prevEnd int64
 	for step := 2; step <= chainLength+1; step++ {
@@ -39,7 +39,7 @@ func (b *Bench) Trace(ctx context.Context) ([]Stage, error) {
 		if err != nil {
 			return nil, err
 		}
-		begin, end := addStageTimes(events, since, at)
+		begin, end := addStageTimes(events, durations, offsets)
 		if prevEnd != 0 && begin != 0 {
 			gaps = append(gaps, time.Duration(begin-prevEnd))
 		}
@@ -47,10 +47,10 @@ func (b *Bench) Trace(ctx context.Context) ([]Stage, error) {
 	}
 	var out []Stage
 	for _, name := range stages {
-		if n := len(at[name]); n > 0 {
-			slices.Sort(since[name])
-			slices.Sort(at[name])
-			out = append(out, Stage{name, ms(percentile(since[name], 0.5)), ms(percentile(at[name], 0.5)), n})
+		if n := len(offsets[name]); n > 0 {
+			slices.Sort(durations[name])
+			slices.Sort(offsets[name])
+			out = append(out, Stage{name, ms(percentile(durations[name], 0.5)), ms(percentile(offsets[name], 0.5)), n})
 		}
 	}
 	if len(gaps) > 0 && len(out) > 0 {
@@ -77,9 +77,9 @@ func (b *Bench) events(ctx context.Context, execution string) ([]client.TraceEve
 	return events, nil
 }
 
-// addStageTimes adds the stage times of one execution to since and at, and returns its first and
-// last timestamps. A stage recorded by several nodes counts once, at its earliest time.
-func addStageTimes(events []client.TraceEvent, since, at map[string][]time.Duration) (begin, last int64) {
+// addStageTimes adds the stage times of one execution to durations and offsets, and returns its
+// first and last timestamps. A stage recorded by several nodes counts once, at its earliest time.
+func addStageTimes(events []client.TraceEvent, durations, offsets map[string][]time.Duration) (begin, last int64) {
 	first := map[string]int64{}
 	for _, e := range events {
 		if t, ok := first[e.Stage]; !ok || e.At < t {
@@ -94,8 +94,8 @@ func addStageTimes(events []client.TraceEvent, since, at map[string][]time.Durat
 		if begin == 0 {
 			begin, last = t, t
 		}
-		since[name] = append(since[name], time.Duration(t-last))
-		at[name] = append(at[name], time.Duration(t-begin))
+		durations[name] = append(durations[name], time.Duration(t-last))
+		offsets[name] = append(offsets[name], time.Duration(t-begin))
 		last = t
 	}
 	return begin, last

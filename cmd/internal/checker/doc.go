@@ -12,7 +12,7 @@
 // The operations are submit (returns `run`), get (returns `status`, which is unfinished or the type
 // of the result, and `value` if there is one; error not_found if the run is unknown), result (like
 // get, but waits, so never unfinished), cancel (of `execution`, or of the root of `run`) and rerun
-// (of `step`; returns `execution`). `key` is an idempotency key, and `token` is a word in the
+// (of `step`; returns `execution`). `key` is an idempotency key, and `token` is a string in the
 // arguments that identifies the submission. `"stale":true` marks a read that may be out of date,
 // and `index` is the index that it reported.
 //

@@ -7,7 +7,7 @@
 //	node      the same for coflux-node
 //	routes    every HTTP route with its query parameters and request fields
 //	python    every public Python name with its parameters
-//	scenario  the outcomes of everyday commands, requests and Python calls
+//	scenario  the outcomes of common commands, requests and Python calls
 //
 // Every recorded fact must still hold, unless testdata/differences.txt lists the change. New
 // entries and new facts are allowed. Each part is checked by a test named TestContract..., in the

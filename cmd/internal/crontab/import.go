@@ -122,13 +122,13 @@ func (o *Importer) create(ctx context.Context, c *client.Client, workspace strin
 // createLine creates the schedule for a line. The schedule's name is derived from the line, so it
 // is created only once per node.
 func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace string, node targetNode, pos Position, job Job, out *Result) error {
-	named := map[string]string{}
+	namedArgs := map[string]string{}
 	for name, value := range map[string]any{"command": job.Command, "env": job.Env, "stdin": job.Stdin, "variables": job.Variables()} {
 		text, err := json.Marshal(value)
 		if err != nil {
 			return err
 		}
-		named[name] = string(text)
+		namedArgs[name] = string(text)
 	}
 	zone := job.Zone
 	if zone == "" {
@@ -138,14 +138,14 @@ func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace s
 	if err != nil {
 		return err
 	}
-	suffix := "-" + Fingerprint(job.When, zone, named["command"], named["variables"], string(input))
+	suffix := "-" + Fingerprint(job.When, zone, namedArgs["command"], namedArgs["variables"], string(input))
 	name := node.name + "." + ShortName(job.Command) + suffix
 	for _, old := range o.previous { // an older version may have abbreviated the command differently
 		if old.Command == job.Command && strings.HasSuffix(old.Name, suffix) {
 			name = old.Name
 		}
 	}
-	delete(named, "variables")
+	delete(namedArgs, "variables")
 	if o.onOtherNode[name] { // another node with this name has the same line
 		name += "-" + Fingerprint(node.id)
 	}
@@ -156,7 +156,7 @@ func (o *Importer) createLine(ctx context.Context, c *client.Client, workspace s
 
 	ctx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
-	err = c.CreateSchedule(ctx, client.ScheduleRequest{WorkspaceID: workspace, Name: name, Module: ShellModule, Target: "run", Arguments: []string{}, Named: named, Options: options})
+	err = c.CreateSchedule(ctx, client.ScheduleRequest{WorkspaceID: workspace, Name: name, Module: ShellModule, Target: "run", Arguments: []string{}, Named: namedArgs, Options: options})
 	line := ImportedLine{pos, name, job.When, job.Command}
 	var apiErr *client.Error
 	switch {

@@ -51,7 +51,7 @@ func (o *Importer) queryNodeUser(ctx context.Context, c *client.Client, workspac
 // reportUser prints which account runs the commands, and what to do if a crontab belongs to a
 // different account.
 func (o *Importer) reportUser(ctx context.Context, c *client.Client, workspace string, node targetNode, tabs []Source) {
-	var wanted []string
+	var expected []string
 	for _, t := range tabs {
 		if !slices.ContainsFunc(t.Jobs, func(job Job) bool { return job.User == t.User }) {
 			continue
@@ -60,30 +60,30 @@ func (o *Importer) reportUser(ctx context.Context, c *client.Client, workspace s
 		if current, err := user.Current(); name == "" && err == nil {
 			name = current.Username
 		}
-		if !slices.Contains(wanted, name) {
-			wanted = append(wanted, name)
+		if !slices.Contains(expected, name) {
+			expected = append(expected, name)
 		}
 	}
-	if len(wanted) == 0 {
+	if len(expected) == 0 {
 		return
 	}
 	actual := o.queryNodeUser(ctx, c, workspace, node)
-	for _, name := range wanted {
+	for _, name := range expected {
 		o.Notify("%s", userMessage(actual, name, node.name))
 	}
 }
 
-// userMessage returns the message for commands that run as the user actual and are meant to run as
-// the user wanted.
-func userMessage(actual, wanted, tag string) string {
+// userMessage returns the message that reports which user runs the commands, with a warning if
+// actual differs from expected.
+func userMessage(actual, expected, tag string) string {
 	switch actual {
 	case "":
 		return fmt.Sprintf("The commands run as the user that runs tasks on %s, even if the crontab belongs to a different user.", tag)
-	case wanted:
+	case expected:
 		return fmt.Sprintf("The commands run as %s.", actual)
 	}
 	return fmt.Sprintf("warning: the commands run as %s, not as %s. If that is wrong, delete the new schedules, start "+
-		"'coflux worker --run-as %[2]s --name %[3]s-%[2]s coflux.shell' as root on that machine, and import the crontab with --node %[3]s-%[2]s.", actual, wanted, tag)
+		"'coflux worker --run-as %[2]s --name %[3]s-%[2]s coflux.shell' as root on that machine, and import the crontab with --node %[3]s-%[2]s.", actual, expected, tag)
 }
 
 // hasUserField reports whether every command starts with the name of a local user, as in system

@@ -179,7 +179,7 @@ func awaitStop(ready func()) {
 	<-signals
 }
 
-// check validates the settings. Its error is a single sentence.
+// check validates the settings. Its error message is a single line.
 func (s *settings) check() error {
 	if hclog.LevelFromString(s.cfg.LogLevel) == hclog.NoLevel {
 		return fmt.Errorf("unknown --log-level %q: use trace, debug, info, warn or error", s.cfg.LogLevel)
@@ -297,13 +297,13 @@ func run(cfg node.Config, logger hclog.Logger, signals <-chan os.Signal) error {
 	}
 }
 
-// firstError returns cause if it is not nil, and later otherwise. Stopping after a failure may fail
-// too, and must not hide the cause.
-func firstError(cause, later error) error {
+// firstError returns cause if it is not nil, and stopErr otherwise. Stopping after a failure may
+// fail too, and must not hide the cause.
+func firstError(cause, stopErr error) error {
 	if cause != nil {
 		return cause
 	}
-	return later
+	return stopErr
 }
 
 // stop stops the node gracefully. A second signal forces it to stop.

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// FuzzSettings parses an arbitrary configuration file. Any error must be one sentence that names
+// FuzzSettings parses an arbitrary configuration file. Any error message must name
 // the file or the setting.
 func FuzzSettings(f *testing.F) {
 	f.Add("repo = [\"shop.flows\"]\nname = \"alpha\"\nhttp-port = 1000\ngossip_port = 1001\nreload = true\ndrain_timeout = \"7s\"\nprovides = [\"gpu\", \"region:eu\"]")

@@ -95,7 +95,7 @@ func initMain(program string, args []string, _ func(string) (string, bool), stdo
 }
 
 func installSecret(o *initOptions, stdout, stderr io.Writer) int {
-	if err := keys.Adopt(o.dir, o.secret); err != nil {
+	if err := keys.InstallSecret(o.dir, o.secret); err != nil {
 		fmt.Fprintln(stderr, err)
 		return exitFailed
 	}

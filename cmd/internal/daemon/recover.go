@@ -150,7 +150,7 @@ func printOffline(out io.Writer, dir string, o *recovery.Offline) {
 }
 
 func (o *recoverOptions) runGiveUp(out io.Writer) error {
-	oldStatePath, err := consensus.GiveUp(o.dir, hclog.NewNullLogger())
+	oldStatePath, err := consensus.DetachNode(o.dir, hclog.NewNullLogger())
 	if err != nil {
 		return err
 	}

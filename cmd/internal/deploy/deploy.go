@@ -79,7 +79,7 @@ func explainError(err error, name string) error {
 const failedPrefix = "cannot "
 
 // awaitNodes waits until every node serves version or has reported why it cannot.
-func awaitNodes(ctx context.Context, c *client.Client, workspace string, version client.Deployed, show func(string)) (current client.Deployment, err error) {
+func awaitNodes(ctx context.Context, c *client.Client, workspace string, version client.Deployed, progress func(string)) (current client.Deployment, err error) {
 	for {
 		doc, err := c.Deployments(ctx, workspace)
 		if err != nil {
@@ -98,7 +98,7 @@ func awaitNodes(ctx context.Context, c *client.Client, workspace string, version
 		if len(busy) == 0 {
 			return current, nil
 		}
-		show(strings.Join(busy, "; "))
+		progress(strings.Join(busy, "; "))
 		if err := wait.Sleep(ctx, pollInterval); err != nil {
 			return current, clierr.Failed(fmt.Errorf("%s %d is deployed. Not all nodes have it yet: %s", version.Name, version.Version, strings.Join(busy, "; ")))
 		}
@@ -128,8 +128,8 @@ type Deployer struct {
 
 // Deploy makes the project the current version, unless it already is, and waits for the nodes.
 func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, error) {
-	c, workspace, show := deployer.Client, deployer.WorkspaceID, deployer.Progress
-	defer show("")
+	c, workspace, progress := deployer.Client, deployer.WorkspaceID, deployer.Progress
+	defer progress("")
 	deployments, err := c.Deployments(ctx, workspace)
 	if err != nil {
 		return nil, fmt.Errorf("failed to get the deployments: %w", err)
@@ -142,7 +142,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		return nil, err
 	}
 	result := &Result{Deployed: client.Deployed{Name: p.Name, Version: current.Version}, Bundle: p.Bundle.Key, Files: len(p.Bundle.Files), Size: p.Bundle.Size, Modules: p.Modules}
-	if result.Environment, err = p.prepare(ctx, c, deployer.WorkspaceName, current, show); err != nil {
+	if result.Environment, err = p.prepare(ctx, c, deployer.WorkspaceName, current, progress); err != nil {
 		return nil, err
 	}
 	var spec json.RawMessage
@@ -154,18 +154,18 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 		if err := seen.checkSuperseded(workspace, p.Name, current, deployer.Now()); err != nil {
 			return nil, err
 		}
-		show("")
+		progress("")
 		if err := deployer.CheckRepairs(current); err != nil {
 			return nil, err
 		}
-		show("uploading " + bytesize.Format(float64(len(p.Bundle.Content))))
+		progress("uploading " + bytesize.Format(float64(len(p.Bundle.Content))))
 		if err := StoreBlob(ctx, c, p.Bundle.Key, p.Bundle.Content); err != nil {
 			return nil, err
 		}
 		result.Changed = true
 		result.Triggers, err = deployer.Activate(func(renames client.Renames) (err error) {
-			show("a node is importing " + strings.Join(p.Modules, ", ") + " (times out after 10 minutes)")
-			defer show("")
+			progress("a node is importing " + strings.Join(p.Modules, ", ") + " (times out after 10 minutes)")
+			defer progress("")
 			result.Deployed, err = c.Deploy(ctx, workspace, client.Deploy{Name: p.Name, Bundle: p.Bundle.Key, Modules: p.Modules, Environment: spec,
 				Expects: current.Version, Replace: deployer.Replace, Script: deployer.Script, Repair: deployer.Repair, Renames: renames})
 			return err
@@ -184,7 +184,7 @@ func (deployer *Deployer) Deploy(ctx context.Context, p *Project) (*Result, erro
 	if p.singleFile { // one node has the version, and the run need not wait for the others
 		return result, nil
 	}
-	deployed, err := awaitNodes(ctx, c, workspace, result.Deployed, show)
+	deployed, err := awaitNodes(ctx, c, workspace, result.Deployed, progress)
 	result.Nodes, result.Unmet = deployed.Nodes, deployed.Unmet
 	return result, err
 }

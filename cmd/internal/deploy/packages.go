@@ -36,7 +36,7 @@ func (p *Packages) String() string {
 // prepare resolves the project's packages for the nodes that currently serve the workspace, and
 // uploads those that the mesh lacks. The packages resolved for the current version are reused as
 // long as the file that lists them is unchanged.
-func (p *Project) prepare(ctx context.Context, c *client.Client, workspace string, current client.Deployment, show func(string)) (*Packages, error) {
+func (p *Project) prepare(ctx context.Context, c *client.Client, workspace string, current client.Deployment, progress func(string)) (*Packages, error) {
 	source := p.packages
 	if source == nil {
 		return nil, nil
@@ -56,12 +56,12 @@ func (p *Project) prepare(ctx context.Context, c *client.Client, workspace strin
 			return &Packages{spec: v.Environment, From: source.From, Packages: spec.Packages()}, nil
 		}
 	}
-	show("resolving packages from " + source.From)
+	progress("resolving packages from " + source.From)
 	spec, wheels, err := source.Resolve(ctx, environment.MinimalTargets(targets))
 	if err != nil {
 		return nil, err
 	}
-	uploaded, err := uploadWheels(ctx, c, wheels, show)
+	uploaded, err := uploadWheels(ctx, c, wheels, progress)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func installTargets(nodes []client.Node, workspace string) (targets []environmen
 
 // uploadWheels downloads the wheels that the mesh lacks and uploads them to it. It returns the
 // number uploaded.
-func uploadWheels(ctx context.Context, c *client.Client, wheels []environment.Wheel, show func(string)) (int, error) {
+func uploadWheels(ctx context.Context, c *client.Client, wheels []environment.Wheel, progress func(string)) (int, error) {
 	var uploaded atomic.Int32
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(4)
@@ -109,7 +109,7 @@ func uploadWheels(ctx context.Context, c *client.Client, wheels []environment.Wh
 			return nil
 		})
 	}
-	show(fmt.Sprintf("checking %d packages and uploading the new ones", len(wheels)))
+	progress(fmt.Sprintf("checking %d packages and uploading the new ones", len(wheels)))
 	err := group.Wait()
 	return int(uploaded.Load()), err
 }

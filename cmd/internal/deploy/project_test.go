@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// FuzzProject deploys from a directory with an arbitrary pyproject.toml. Any error is one sentence
-// that names the file or the setting to change.
+// FuzzProject deploys from a directory with an arbitrary pyproject.toml. Any error message must
+// name the file or the setting to change.
 func FuzzProject(f *testing.F) {
 	f.Add("[project]\nname = \"shop\"\nrequires-python = \">=3.10\"\ndependencies = [\"idna>=3\"]\n[tool.coflux]\nname = \"till\"\nmodules = [\"flows\"]\ninclude = \"data/*\"")
 	f.Add("[tool.coflux]\nmodules = 7\nmodule = []")

@@ -49,7 +49,7 @@ func (s SeenVersions) checkSuperseded(workspace, name string, d client.Deploymen
 		"merge the changes, and repeat the command to deploy your version")
 }
 
-// LoadSeen reads the seen versions from a file. If file is "", nothing is remembered.
+// LoadSeen reads the seen versions from a file. If file is "", nothing is persisted.
 func LoadSeen(file string) SeenVersions {
 	s := SeenVersions{file: file, Versions: map[string]int{}}
 	if data, err := os.ReadFile(file); err == nil {

@@ -12,8 +12,7 @@ import (
 	"testing"
 )
 
-// checkerPackage is the npm package that finds accessibility problems for users with low vision or
-// without a mouse.
+// checkerPackage is the npm package that checks pages for accessibility (WCAG) violations.
 const checkerPackage = "axe-core@4.14.1"
 
 // accessibilityScript downloads the accessibility checker and returns its source.

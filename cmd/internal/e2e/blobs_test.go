@@ -17,7 +17,7 @@ func (n *node) blobFile(key string) string {
 	return filepath.Join(n.dir, "blobs", key[:2], key[2:4], key[4:])
 }
 
-// randomFile creates a file with random content, no part of which is stored on any node, and
+// randomFile creates a file with random content that no node stores yet, and
 // returns its blob key.
 func randomFile(t *testing.T, path string, mib int) (key string) {
 	t.Helper()

@@ -165,7 +165,7 @@ func TestWebUIInBrowser(t *testing.T) {
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("questions.py", questions)
+	m.write("questions.py", questionsModule)
 	m.write("asset_flows.py", assetsModule)
 	m.write("query.py", queryModule)
 	n := m.add("--repo", "flows", "--repo", "questions", "--repo", "asset_flows", "--repo", "query")

@@ -207,7 +207,7 @@ func (c *chaos) rollBack(n *node, r *rand.Rand) {
 	}
 	c.wait(randomDuration(r, 0, 2*time.Second))
 	n.hardKill()
-	c.m.hist.nemesis("put back", n)
+	c.m.hist.nemesis("rollback", n)
 	restore()
 	countWarnings := func() int {
 		log, _ := os.ReadFile(n.log)

@@ -76,7 +76,7 @@ func TestDoctor(t *testing.T) {
 	}
 }
 
-// diffHealthReports compares 'coflux doctor' with /api/health, which gather their facts separately.
+// diffHealthReports compares 'coflux doctor' with /api/health, which collect their data separately.
 func diffHealthReports(n *node) string {
 	var fromCLI, fromAPI health.Report
 	if err := json.Unmarshal([]byte(n.cli("doctor", "-o", "json").stdout), &fromCLI); err != nil {
@@ -90,6 +90,6 @@ func diffHealthReports(n *node) string {
 	if err := json.NewDecoder(resp.Body).Decode(&fromAPI); err != nil {
 		return err.Error()
 	}
-	// The texts contain times in different time zones, and free disk space.
+	// Ignore the messages, which contain free disk space and times in different time zones.
 	return cmp.Diff(fromCLI, fromAPI, cmpopts.IgnoreFields(health.CheckResult{}, "Summary"), cmpopts.IgnoreFields(health.Finding{}, "Problem"))
 }

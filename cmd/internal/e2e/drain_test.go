@@ -39,10 +39,10 @@ func TestDrainWithPendingInput(t *testing.T) {
 	m.ready()
 	run := submitNoWait(m.nodes[0], "prompting/durable_prompt", `"durable"`)
 	runner := m.nodeOfEffect(m.awaitStart("durable"))
-	question := m.nodes[0].awaitPrompt(run)
+	inputID := m.nodes[0].awaitPrompt(run)
 	runner.gracefulStop()
 	other := m.others(runner)[0]
-	other.expectCLI(``, "inputs", "respond", question, `"yes"`)
+	other.expectCLI(``, "inputs", "respond", inputID, `"yes"`)
 	if got := m.value(other, run); got != `"yes"` {
 		t.Errorf("the durable run returned %s", got)
 	}
@@ -51,10 +51,10 @@ func TestDrainWithPendingInput(t *testing.T) {
 
 	run = submitNoWait(other, "prompting/plain_prompt", `"plain"`)
 	runner = m.nodeOfEffect(m.awaitStart("plain"))
-	question = other.awaitPrompt(run)
+	inputID = other.awaitPrompt(run)
 	runner.signal(t, syscall.SIGTERM)
 	await(t, waitTimeout, func() string {
-		if text, _ := os.ReadFile(runner.log); strings.Contains(string(text), "is waiting for an answer to input "+question) {
+		if text, _ := os.ReadFile(runner.log); strings.Contains(string(text), "is waiting for an answer to input "+inputID) {
 			return ""
 		}
 		return "the stopping node does not report what it is waiting for"

@@ -23,7 +23,7 @@ func TestDurable(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := startMesh(t, 3)
-	run := m.submitTunnel(m.nodes[0], "deep", durableSteps)
+	run := m.submitGatedSteps(m.nodes[0], "deep", durableSteps)
 	for k := range durableSteps {
 		progress := m.awaitStepResult("deep", k)
 		runner := m.nodeOfEffect(progress)
@@ -67,7 +67,7 @@ func TestDurableGivesUp(t *testing.T) {
 	t.Parallel()
 	m := startMesh(t, 1)
 	n := m.nodes[0]
-	run := m.submitTunnel(n, "stuck", 3)
+	run := m.submitGatedSteps(n, "stuck", 3)
 	for attempt := 1; attempt <= 4; attempt++ { // the first attempt completes a step
 		var progress effect
 		await(t, waitTimeout, func() string {
@@ -184,9 +184,9 @@ func (m *mesh) awaitStepResult(token string, k int) (line effect) {
 	return line
 }
 
-// submitTunnel starts the durable workflow tunnel as users do, through the CLI, which sends the
+// submitGatedSteps starts the durable workflow tunnel as users do, through the CLI, which sends the
 // workflow's options with it.
-func (m *mesh) submitTunnel(n *node, token string, steps int) (run string) {
+func (m *mesh) submitGatedSteps(n *node, token string, steps int) (run string) {
 	m.t.Helper()
 	out := n.expectCLI(`^Workflow submitted \(run: R\w+\)\.\n$`, "submit", "--no-wait", "flows/tunnel", `"`+token+`"`, strconv.Itoa(steps))
 	return strings.TrimSuffix(strings.Fields(out)[3], ").")

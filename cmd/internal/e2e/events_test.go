@@ -158,8 +158,8 @@ func TestEventReruns(t *testing.T) {
 	slow(t)
 	n := startEventMesh(t, 1, "--archive-after", "1s").nodes[0]
 	n.expectCLI(`^Queued`, "events", "send", "late.first", "kept")
-	uncaught, handled, forgotten := n.submitOrder("too_late", "late"), n.submitOrder("compensates", "handled"), n.submitOrder("compensates", "forgotten")
-	for _, run := range []string{uncaught, handled, forgotten} {
+	uncaught, handled, discarded := n.submitOrder("too_late", "late"), n.submitOrder("compensates", "handled"), n.submitOrder("compensates", "forgotten")
+	for _, run := range []string{uncaught, handled, discarded} {
 		n.awaitRootResult(run, "1", "error")
 	}
 	for _, key := range []string{"late", "handled", "forgotten"} {
@@ -173,10 +173,10 @@ func TestEventReruns(t *testing.T) {
 	})
 	n.expectCLI(``, "runs", "rerun", uncaught, "--no-wait")
 	n.expectCLI(``, "runs", "rerun", handled, "--no-wait")
-	n.expectCLI(``, "runs", "rerun", forgotten, "--no-wait", "--keep-failures=false")
+	n.expectCLI(``, "runs", "rerun", discarded, "--no-wait", "--keep-failures=false")
 	n.expectCLI(`^\[\s*"kept",\s*"arrived"\s*\]\n$`, "runs", "result", uncaught)
 	n.expectCLI(`^"refunded"\n$`, "runs", "result", handled)
-	n.expectCLI(`^"arrived"\n$`, "runs", "result", forgotten)
+	n.expectCLI(`^"arrived"\n$`, "runs", "result", discarded)
 	if events := n.awaitEventWaits("", 0); events.PendingCount != 1 || events.Pending[0].Key != "handled" {
 		t.Errorf("unconsumed events = %+v, want only the one with the key 'handled'", events.Pending)
 	}

@@ -52,19 +52,19 @@ func (m *mesh) must(err error) {
 	}
 }
 
-// awaitSeenLines waits until the lines that begin with word equal want, in order.
-func (m *mesh) awaitSeenLines(word string, want ...string) {
+// awaitSeenLines waits until the lines that begin with prefix equal want, in order.
+func (m *mesh) awaitSeenLines(prefix string, want ...string) {
 	m.t.Helper()
 	await(m.t, waitTimeout, func() string {
 		text, _ := os.ReadFile(filepath.Join(m.dir, "seen"))
 		var got []string
 		for line := range strings.Lines(string(text)) {
-			if rest, ok := strings.CutPrefix(strings.TrimSpace(line), word+" "); ok {
+			if rest, ok := strings.CutPrefix(strings.TrimSpace(line), prefix+" "); ok {
 				got = append(got, rest)
 			}
 		}
 		if strings.Join(got, "|") != strings.Join(want, "|") {
-			return fmt.Sprintf("%s: %q, want %q", word, got, want)
+			return fmt.Sprintf("%s: %q, want %q", prefix, got, want)
 		}
 		return ""
 	})

@@ -24,7 +24,7 @@ def write(fd, data):
 
 @workflow()
 def all_outputs(seconds):
-    """Floods both descriptors and print() at once, then writes a 50 MB line and binary data."""
+    """Floods both descriptors and print() concurrently, then writes a 50 MB line and binary data."""
     deadline = time.monotonic() + seconds
 
     def raw(fd):

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// huge is a module that creates values larger than a node's expected memory usage.
-const huge = `
+// hugeValueModule is a module that creates values larger than a node's expected memory usage.
+const hugeValueModule = `
 import hashlib
 
 import coflux as cf
@@ -48,7 +48,7 @@ func TestHugeValue(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := newMesh(t)
-	m.write("huge.py", huge)
+	m.write("huge.py", hugeValueModule)
 	for i := range 3 {
 		m.add("--repo", "huge", "--provides", fmt.Sprintf("node:n%d", i+1))
 	}

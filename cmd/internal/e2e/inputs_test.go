@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// questions is a module that prompts users.
-const questions = `
+// questionsModule is a module that prompts users.
+const questionsModule = `
 import datetime
 import coflux as cf
 import flows
@@ -158,7 +158,7 @@ func TestInputs(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("questions.py", questions)
+	m.write("questions.py", questionsModule)
 	for range 3 {
 		m.add("--repo", "flows", "--repo", "questions")
 	}
@@ -204,7 +204,7 @@ func TestInputOutcomes(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("questions.py", questions)
+	m.write("questions.py", questionsModule)
 	n := m.add("--repo", "flows", "--repo", "questions")
 	m.ready()
 	submit := func(target string, args ...string) string {
@@ -217,10 +217,10 @@ func TestInputOutcomes(t *testing.T) {
 		}
 	}
 	orderRun := submit("order", `"Joe"`)
-	question := n.awaitPrompt(orderRun)
-	n.expectRefusal("validation_failed", "inputs", "respond", question, `{"a":"x"}`)
-	n.expectRefusal("wrong_call", "inputs", "respond", question, `{"a"`)
-	n.expectCLI(`^\{\n  "responded": true\n\}\n$`, "inputs", "respond", question, `{"a": 2, "more": {"type": "dict"}}`, "-o", "json")
+	inputID := n.awaitPrompt(orderRun)
+	n.expectRefusal("validation_failed", "inputs", "respond", inputID, `{"a":"x"}`)
+	n.expectRefusal("wrong_call", "inputs", "respond", inputID, `{"a"`)
+	n.expectCLI(`^\{\n  "responded": true\n\}\n$`, "inputs", "respond", inputID, `{"a": 2, "more": {"type": "dict"}}`, "-o", "json")
 	expectValue(orderRun, `{"type":"dict","items":["a",2,"more",{"type":"dict","items":["type","dict"]}]}`)
 
 	for target, want := range map[string]string{"declined": `"input was dismissed"`, "dismissed": ""} {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-const labelled = `
+const labelledModule = `
 from coflux import label, task, workflow
 
 
@@ -26,7 +26,7 @@ func TestLabels(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("labelled.py", labelled)
+	m.write("labelled.py", labelledModule)
 	n := m.add("--repo", "labelled")
 	m.ready()
 	run := n.expectCLI("^R", "submit", "labelled/invoice", "711", "--label", "region=Süd West", "--label", "draft=yes")

@@ -231,12 +231,12 @@ func (s scope) mapWithFailure() {
 	s.point()
 }
 
-// ask asks the same question twice. The test records an effect for each question that it answers.
-func (s scope) ask(option string, questions int) {
+// ask submits the same prompt twice. The test records an effect for each prompt that it answers.
+func (s scope) ask(option string, wantPrompts int) {
 	s.emit(`$_ask = Prompt(f"{ledger} $.asked", bool%s)`, option)
 	s.branch(s.result("$_ask.submit()"))
 	s.emit("%s", s.result("$_ask.submit()"))
-	s.expect("$.asked", questions, questions)
+	s.expect("$.asked", wantPrompts, wantPrompts)
 	s.point()
 }
 

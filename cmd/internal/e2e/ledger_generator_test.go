@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// generated is a random durable workflow and the oracle's expectations for it.
-type generated struct {
+// generatedProgram is a random durable workflow and the oracle's expectations for it.
+type generatedProgram struct {
 	seed          int
 	strict        bool
 	catchesErrors bool // continues after a failed step
@@ -37,10 +37,10 @@ const (
 
 // generate returns the program for a seed. Consecutive seeds start with consecutive constructs, so
 // the first seeds cover all constructs.
-func generate(seed int) *generated {
+func generate(seed int) *generatedProgram {
 	first, round := seed%len(constructs()), seed/len(constructs())
-	g := &generated{seed: seed, strict: (first+round)%2 == 0 && !againstBaseline(), sites: map[string]site{}, rand: rand.New(rand.NewPCG(uint64(seed), 0))}
-	root := scope{generated: g, want: &g.want, times: 1, visits: 1}
+	g := &generatedProgram{seed: seed, strict: (first+round)%2 == 0 && !againstBaseline(), sites: map[string]site{}, rand: rand.New(rand.NewPCG(uint64(seed), 0))}
+	root := scope{generatedProgram: g, want: &g.want, times: 1, visits: 1}
 	s := root.function("main", g.workflowDecorator(), constructs()[first].requires&inAsync != 0 || g.chance(3))
 	s.emit(`note_process(ledger, "attempt", "main")`)
 	s.statement(constructs()[first])
@@ -49,9 +49,9 @@ func generate(seed int) *generated {
 	return g
 }
 
-func (g *generated) module() string { return fmt.Sprintf("program%d", g.seed) }
+func (g *generatedProgram) module() string { return fmt.Sprintf("program%d", g.seed) }
 
-func (g *generated) source() string {
+func (g *generatedProgram) source() string {
 	text := `import asyncio
 
 import coflux
@@ -64,7 +64,7 @@ from world import *
 	return text
 }
 
-func (g *generated) workflowDecorator() string {
+func (g *generatedProgram) workflowDecorator() string {
 	if g.strict {
 		return "@workflow(durable=True, strict=True)"
 	}
@@ -72,9 +72,9 @@ func (g *generated) workflowDecorator() string {
 }
 
 // chance returns true with probability 1/n.
-func (g *generated) chance(n int) bool { return g.rand.IntN(n) == 0 }
+func (g *generatedProgram) chance(n int) bool { return g.rand.IntN(n) == 0 }
 
-func (g *generated) oneOf(choices ...string) string { return choices[g.rand.IntN(len(choices))] }
+func (g *generatedProgram) oneOf(choices ...string) string { return choices[g.rand.IntN(len(choices))] }
 
 // property is a condition that holds at a position in a program.
 type property int
@@ -90,7 +90,7 @@ const (
 // scope is the position at which the generator writes. Methods return modified copies for inner
 // blocks.
 type scope struct {
-	*generated
+	*generatedProgram
 	out    *strings.Builder
 	indent string
 	id     string // statement ID; replaces $ in source and names

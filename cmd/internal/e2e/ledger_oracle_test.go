@@ -13,13 +13,13 @@ import (
 type ledger string
 
 // record appends a line to the ledger.
-func (l ledger) record(words ...any) error {
+func (l ledger) record(fields ...any) error {
 	file, err := os.OpenFile(string(l), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	_, err = fmt.Fprintln(file, words...)
+	_, err = fmt.Fprintln(file, fields...)
 	return err
 }
 
@@ -28,11 +28,11 @@ func (l ledger) text() string {
 	return string(data)
 }
 
-// find returns the lines of the given kind, split into words and without the leading kind.
+// find returns the lines of the given kind, split into fields and without the leading kind.
 func (l ledger) find(kind string) (lines [][]string) {
 	for line := range strings.Lines(l.text()) {
-		if words := strings.Fields(line); len(words) > 1 && words[0] == kind {
-			lines = append(lines, words[1:])
+		if fields := strings.Fields(line); len(fields) > 1 && fields[0] == kind {
+			lines = append(lines, fields[1:])
 		}
 	}
 	return lines

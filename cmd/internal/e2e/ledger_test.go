@@ -28,7 +28,7 @@ import (
 //	COFLUX_LEDGER_BASELINE=DIR   runs coflux and coflux-node from DIR, and only what 9a33083f supports
 
 //go:embed testdata/ledger/world.py
-var world string
+var worldModule string
 
 func againstBaseline() bool { return os.Getenv("COFLUX_LEDGER_BASELINE") != "" }
 
@@ -60,7 +60,7 @@ var noFault = fault{"none", "-", 0}
 
 // faults returns a fault for each visit to a site in the ledger of an uninterrupted run. Each visit
 // gets one of the fault kinds that apply to its site, if there are any.
-func (g *generated) faults(uninterrupted ledger, kinds func(site) []string) (faults []fault) {
+func (g *generatedProgram) faults(uninterrupted ledger, kinds func(site) []string) (faults []fault) {
 	visits := uninterrupted.count("visit")
 	for _, name := range slices.Sorted(maps.Keys(visits)) {
 		info := g.sites[name]
@@ -75,7 +75,7 @@ func (g *generated) faults(uninterrupted ledger, kinds func(site) []string) (fau
 }
 
 // crashes returns the kinds of faults that kill a process.
-func (g *generated) crashes(info site) []string {
+func (g *generatedProgram) crashes(info site) []string {
 	switch {
 	case info.batched:
 		return []string{"kill-workflow"}
@@ -89,7 +89,7 @@ func (g *generated) crashes(info site) []string {
 
 // recoveries returns the ways to continue a run after an uncaught failure. With "-kill", a process
 // is killed as soon as the run has made progress.
-func (g *generated) recoveries(info site) []string {
+func (g *generatedProgram) recoveries(info site) []string {
 	switch {
 	case !info.call, g.catchesErrors && againstBaseline():
 		return nil
@@ -136,14 +136,14 @@ func TestLedger(t *testing.T) {
 func TestLedgerOnThreeNodes(t *testing.T) {
 	slow(t)
 	t.Parallel()
-	var programs []*generated
+	var programs []*generatedProgram
 	for _, seed := range ledgerSeeds(t) {
 		programs = append(programs, generate(seed))
 	}
 	for group := range slices.Chunk(programs, len(constructs())) {
 		t.Run(fmt.Sprint(group[0].seed, "-", group[len(group)-1].seed), func(t *testing.T) {
 			m := startLedgerMesh(t, 3, group...)
-			references := map[*generated]*trial{}
+			references := map[*generatedProgram]*trial{}
 			for _, g := range group {
 				references[g] = m.startTrial(t, g, noFault)
 			}
@@ -205,14 +205,14 @@ func (m *mesh) interruptNode(t *testing.T, kind string, trials []*trial) {
 	m.ready()
 }
 
-// startLedgerMesh starts nodes that serve the programs, and answers their questions.
-func startLedgerMesh(t *testing.T, nodes int, programs ...*generated) *mesh {
+// startLedgerMesh starts nodes that serve the programs, and answers their prompts.
+func startLedgerMesh(t *testing.T, nodes int, programs ...*generatedProgram) *mesh {
 	t.Helper()
 	m := newMesh(t)
 	if againstBaseline() {
 		m.program = filepath.Join(os.Getenv("COFLUX_LEDGER_BASELINE"), "coflux-node")
 	}
-	m.write("world.py", world)
+	m.write("world.py", worldModule)
 	args := []string{"--concurrency", "200"} // racers and parked tasks keep their slots
 	hasPrompts := false
 	for _, g := range programs {
@@ -235,7 +235,7 @@ func startLedgerMesh(t *testing.T, nodes int, programs ...*generated) *mesh {
 	return m
 }
 
-// answerPrompts answers yes before a run is interrupted, and no afterwards. A question consists of
+// answerPrompts answers yes before a run is interrupted, and no afterwards. A prompt consists of
 // the ledger path and the name of an effect. Failed requests are retried by the next poll.
 func answerPrompts(ctx context.Context, c *client.Client, workspace string) {
 	recorded := map[string]bool{}
@@ -258,14 +258,14 @@ func answerPrompts(ctx context.Context, c *client.Client, workspace string) {
 // trial is a run of a program with a fault.
 type trial struct {
 	m            *mesh
-	program      *generated
+	program      *generatedProgram
 	fault        fault
 	ledger       ledger
 	run          string
 	reproCommand string // the command that reproduces the trial
 }
 
-func (m *mesh) startTrial(t *testing.T, g *generated, f fault) *trial {
+func (m *mesh) startTrial(t *testing.T, g *generatedProgram, f fault) *trial {
 	t.Helper()
 	r := &trial{m: m, program: g, fault: f, ledger: ledger(filepath.Join(m.dir, fmt.Sprintf("ledger-%d-%s", g.seed, f)))}
 	seeds := strings.Split(t.Name(), "/")[1]
@@ -283,9 +283,9 @@ func (m *mesh) startTrial(t *testing.T, g *generated, f fault) *trial {
 	return r
 }
 
-func (r *trial) record(t *testing.T, words ...any) {
+func (r *trial) record(t *testing.T, fields ...any) {
 	t.Helper()
-	if err := r.ledger.record(words...); err != nil {
+	if err := r.ledger.record(fields...); err != nil {
 		t.Fatal(err)
 	}
 }

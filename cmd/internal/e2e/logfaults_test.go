@@ -16,7 +16,7 @@ func TestLogsSurviveReplicaFailures(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("flows.py", flows+chatter)
+	m.write("flows.py", flows+linePrinterWorkflow)
 	for i := range 3 {
 		m.mountSmallDisk(fmt.Sprint("n", i+1), 160)
 		m.add("--repo", "flows", "--disk-reserve", "40MiB")

@@ -14,8 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// chatter prints lines until its gate opens, and records the time of each line outside the engine.
-const chatter = `
+// linePrinterWorkflow prints lines until its gate opens, and records the time of each line outside the engine.
+const linePrinterWorkflow = `
 
 @workflow()
 def chatter(token, gate):
@@ -78,7 +78,7 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("flows.py", flows+chatter)
+	m.write("flows.py", flows+linePrinterWorkflow)
 	for range 3 {
 		m.add("--repo", "flows")
 	}

@@ -164,10 +164,10 @@ func TestExecutingNodeHangs(t *testing.T) {
 	sessionsBefore := m.sessions(leader)
 	start := time.Now()
 	runner.signal(t, syscall.SIGSTOP)
-	outlived := make(chan bool, 1) // whether the task was alive when it was abandoned
+	aliveWhenAbandoned := make(chan bool, 1) // whether the task was alive when it was abandoned
 	go func() {
 		_, _ = awaitResult(t.Context(), leader, m.workspace, run, abandonAfter+abandonSlack)
-		outlived <- alive(task.PID)
+		aliveWhenAbandoned <- alive(task.PID)
 	}()
 	await(t, abandonAfter+abandonSlack, func() string {
 		if alive(task.PID) {
@@ -177,7 +177,7 @@ func TestExecutingNodeHangs(t *testing.T) {
 	})
 	fencedAfter := time.Since(start)
 	m.openGate(task.Token)
-	if <-outlived {
+	if <-aliveWhenAbandoned {
 		t.Error("the task was still running when it was abandoned (I6)")
 	}
 	m.awaitAbandoned(leader, run, abandonAfter+abandonSlack)

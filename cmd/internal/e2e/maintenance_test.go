@@ -8,7 +8,7 @@ func TestMaintenance(t *testing.T) {
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("labelled.py", labelled)
+	m.write("labelled.py", labelledModule)
 	n := m.add("--repo", "labelled")
 	m.ready()
 	page := openTab(t, "http://"+n.host()+"/#/nodes")

@@ -18,8 +18,8 @@ import (
 // noQuorumTimeout is how long a node waits for a quorum before it reports that there is none.
 const noQuorumTimeout = 11 * time.Second
 
-// reply is an HTTP response.
-type reply struct {
+// httpResponse is an HTTP response.
+type httpResponse struct {
 	status  int
 	header  http.Header
 	body    string
@@ -27,7 +27,7 @@ type reply struct {
 }
 
 // doRequest sends one request, without retries.
-func (n *node) doRequest(method, path, body string) reply {
+func (n *node) doRequest(method, path, body string) httpResponse {
 	n.m.t.Helper()
 	start := time.Now()
 	req, err := http.NewRequestWithContext(n.m.t.Context(), method, n.client.Base+path, strings.NewReader(body))
@@ -44,7 +44,7 @@ func (n *node) doRequest(method, path, body string) reply {
 	if err != nil {
 		n.m.t.Fatal(err)
 	}
-	return reply{res.StatusCode, res.Header, string(respBody), time.Since(start)}
+	return httpResponse{res.StatusCode, res.Header, string(respBody), time.Since(start)}
 }
 
 // readStale reads a run from the node's own copy.
@@ -81,7 +81,7 @@ func TestMinority(t *testing.T) {
 
 	submit := `{"workspaceId":"` + m.workspace + `","module":"flows","target":"single","arguments":[["json","\"alone\""],["json","\"\""]]}`
 	readPath := "/topics/workspaces/" + m.workspace + "/runs/" + run
-	refusals := make(chan reply, 2)
+	refusals := make(chan httpResponse, 2)
 	go func() { refusals <- survivor.doRequest(http.MethodPost, "/api/submit_workflow", submit) }()
 	go func() { refusals <- survivor.doRequest(http.MethodGet, readPath, "") }()
 	for range 2 {

@@ -8,8 +8,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/mutation"
 )
 
-// TestNoticesMutations checks that TestLedger fails when any replay rule is removed.
-func TestNoticesMutations(t *testing.T) {
+// TestDetectsMutations checks that TestLedger fails when any replay rule is removed.
+func TestDetectsMutations(t *testing.T) {
 	for _, m := range mutations {
 		seed := slices.IndexFunc(constructs(), func(c construct) bool { return c.name == m.construct })
 		suite := mutationSuite(m.bug)

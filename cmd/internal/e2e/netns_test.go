@@ -152,11 +152,11 @@ func (m *mesh) partition(t *testing.T, vnet *virtualNetwork, role string) {
 	start := time.Now()
 	vnet.setLinkState(isolatedIndex, "down")
 	m.transport.CloseIdleConnections()
-	outlived := make(chan bool, 1)
+	aliveWhenAbandoned := make(chan bool, 1)
 	abandoned := make(chan time.Duration, 1)
 	go func() {
 		_, _ = awaitResult(t.Context(), majority[0], m.workspace, run, waitTimeout)
-		outlived <- alive(task.PID)
+		aliveWhenAbandoned <- alive(task.PID)
 		abandoned <- time.Since(start)
 	}()
 	partitionRun := m.submit(majority[1], "single", "during-"+isolated.name+task.Token, "")
@@ -169,7 +169,7 @@ func (m *mesh) partition(t *testing.T, vnet *virtualNetwork, role string) {
 		return ""
 	})
 	t.Logf("the task on the isolated node exited after %s", time.Since(start).Round(time.Millisecond))
-	if <-outlived {
+	if <-aliveWhenAbandoned {
 		t.Error("the task was still running when it was abandoned (I6)")
 	}
 	elapsed := <-abandoned

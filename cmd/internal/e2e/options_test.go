@@ -27,13 +27,13 @@ var (
 	taskOptions     = []string{`same_node=True`, `restart=False`}
 	workflowOptions = []string{
 		`durable=False`, `strict=True`, `priority=7`, `share="office"`, `on=finished("upstream")`, `on_failure="handler"`,
-		`late_after="1h"`, `deadline="1h"`, `every="300d"`, yearly,
-		`timezone="Asia/Tokyo", ` + yearly, `calendar="office", ` + yearly, `free_day="after", calendar="office", ` + yearly,
-		`overlap="queue", ` + yearly, `catch_up="all", ` + yearly, `jitter="1m", ` + yearly,
+		`late_after="1h"`, `deadline="1h"`, `every="300d"`, leapDaySchedule,
+		`timezone="Asia/Tokyo", ` + leapDaySchedule, `calendar="office", ` + leapDaySchedule, `free_day="after", calendar="office", ` + leapDaySchedule,
+		`overlap="queue", ` + leapDaySchedule, `catch_up="all", ` + leapDaySchedule, `jitter="1m", ` + leapDaySchedule,
 	}
 )
 
-const yearly = `schedule="0 3 29 2 *"`
+const leapDaySchedule = `schedule="0 3 29 2 *"`
 
 // operations are the things that can happen to a run. Each function is called once the runs are
 // submitted, and returns when they are able to finish. The Python side is in
@@ -199,7 +199,7 @@ func startMatrix(t *testing.T, operation string) *matrix {
 		x.define("workflow", option)
 	}
 	x.write("flows.py", "")
-	x.write("world.py", world)
+	x.write("world.py", worldModule)
 	x.write("options.py", x.source)
 	x.write("pyproject.toml", "[tool.coflux]\nname = 'matrix'\nmodules = ['options']\n")
 	x.args = append(x.args, "--path", t.TempDir())
@@ -285,7 +285,7 @@ func (p *pair) submit() {
 		request.Target = "upstream"
 	}
 	var err error
-	if strings.HasSuffix(p.option, yearly) || p.name == "workflow_every" {
+	if strings.HasSuffix(p.option, leapDaySchedule) || p.name == "workflow_every" {
 		_, err = c.RunSchedule(ctx, p.x.workspace, "options/"+p.name)
 	} else {
 		_, err = c.Submit(ctx, request)
@@ -295,8 +295,8 @@ func (p *pair) submit() {
 	}
 }
 
-func (p *pair) record(words ...any) {
-	if err := p.ledger.record(words...); err != nil {
+func (p *pair) record(fields ...any) {
+	if err := p.ledger.record(fields...); err != nil {
 		p.x.t.Fatal(err)
 	}
 }

@@ -117,7 +117,7 @@ func TestEveryPage(t *testing.T) {
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("questions.py", questions)
+	m.write("questions.py", questionsModule)
 	m.write("shown.py", uiModule)
 	n := m.add("--repo", "flows", "--repo", "questions", "--repo", "shown")
 	m.ready()

@@ -86,15 +86,15 @@ func TestNewMailOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	s := startDovecot(t, realProgram(t, "dovecot"), realProgram(t, "openssl"))
 	m := newMesh(t)
-	local := fmt.Sprintf(`"localhost", "invoices", port=%d, ca_file=%q, every=1, max_size=1_000_000`, s.port, filepath.Join(s.dir, "cert.pem"))
-	code := strings.Replace(sourcesExample(t, "new_mail"), `"mail.example.com", "invoices"`, local, 1)
+	localArgs := fmt.Sprintf(`"localhost", "invoices", port=%d, ca_file=%q, every=1, max_size=1_000_000`, s.port, filepath.Join(s.dir, "cert.pem"))
+	code := strings.Replace(sourcesExample(t, "new_mail"), `"mail.example.com", "invoices"`, localArgs, 1)
 	if strings.Contains(code, "example.com") {
 		t.Fatalf("the example would connect to an external host; update the replacement above:\n%s", code)
 	}
 	m.write("office.py", code+holdPolls+`
 hold(book.on)
 
-@workflow(on=new_mail(`+local+`, password_secret="MAIL_PASSWORD", folder="Stapel", batch=True), requires={"node": "n2"})
+@workflow(on=new_mail(`+localArgs+`, password_secret="MAIL_PASSWORD", folder="Stapel", batch=True), requires={"node": "n2"})
 def count(mails: list[Mail]):
     return sum(len(file.read_bytes()) for mail in mails for file in mail.attachments)
 `)

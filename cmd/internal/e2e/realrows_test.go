@@ -78,10 +78,10 @@ def count(events: list[dict]):
 	runs.expect("count 1500", "count 1000")
 	runs.expectNoMore("shop/count") // by now, the trigger tracks only the newest 1,000 events
 
-	late := exec.CommandContext(t.Context(), psql, "-X", "-v", "ON_ERROR_STOP=1", url)
-	session, err := late.StdinPipe()
+	slowTransaction := exec.CommandContext(t.Context(), psql, "-X", "-v", "ON_ERROR_STOP=1", url)
+	session, err := slowTransaction.StdinPipe()
 	if err == nil {
-		err = late.Start()
+		err = slowTransaction.Start()
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ def count(events: list[dict]):
 	m.killBetweenPolls(func() {
 		_, _ = io.WriteString(session, "commit;\n")
 		session.Close()
-		if err := late.Wait(); err != nil {
+		if err := slowTransaction.Wait(); err != nil {
 			t.Fatal(err)
 		}
 		sql(insert("Cy") + "update orders set total = 2; insert into events values (1), (2502)")

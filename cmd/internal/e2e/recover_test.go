@@ -25,7 +25,7 @@ func TestRecover(t *testing.T) {
 	for run := range want {
 		m.value(m.nodes[0], run)
 	}
-	held := m.submitWithRetries(m.nodes[1], 2, "single", "held", "held")
+	blockedRun := m.submitWithRetries(m.nodes[1], 2, "single", "held", "held")
 	m.awaitStart("held")
 	survivor := m.leader()
 	lost := m.others(survivor)
@@ -82,7 +82,7 @@ func TestRecover(t *testing.T) {
 		t.Errorf("the queue is\n%s", queue)
 	}
 	survivor.expectCLI("^Resumed", "resume")
-	for run, value := range map[string]string{laterRun: `"after"`, held: `"held"`} {
+	for run, value := range map[string]string{laterRun: `"after"`, blockedRun: `"held"`} {
 		if got := compact(m.value(survivor, run)); got != value {
 			t.Errorf("run %s returned %s, want %s", run, got, value)
 		}

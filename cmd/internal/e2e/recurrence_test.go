@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// recurrences is a module whose task counts its own starts in the effects file, and returns nothing
+// recurrencesModule is a module whose task counts its own starts in the effects file, and returns nothing
 // until the third start.
-const recurrences = `
+const recurrencesModule = `
 import json, os
 import flows
 from coflux import workflow, task
@@ -38,7 +38,7 @@ func TestRecurrence(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("recurrences.py", recurrences)
+	m.write("recurrences.py", recurrencesModule)
 	n := m.add("--repo", "flows", "--repo", "recurrences")
 	m.ready()
 	o := n.cli("submit", "recurrences/poll_until_done", `"p"`, "-o", "json")

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// TestRefusals starts misconfigured nodes. Each reports the reason in one sentence, exits with the
-// right status, and never hangs.
+// TestRefusals starts misconfigured nodes. Each reports the reason in a single message, exits with
+// the right status, and never hangs.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)

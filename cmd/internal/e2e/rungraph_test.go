@@ -156,7 +156,7 @@ func TestRunGraph(t *testing.T) {
 	page.eval(`document.querySelector(".run .tabs button").click()`)
 	page.awaitEval("shop", `document.querySelector("[role=treeitem][aria-selected=true] .name")?.textContent`)
 
-	// The step of a called workflow ends at once, but extract did not wait for its result.
+	// The step of a called workflow ends immediately, but extract did not wait for its result.
 	page.eval(`location.hash = "#/run/` + submitNoWait(n, "flows/overlapping") + `?tab=graph"`)
 	page.awaitEval("true", `[...document.querySelectorAll(".graph-node.completed b")].some((b) => b.textContent === "extract") && !!document.querySelector(".graph-node.running")`)
 	m.write("held.release", "")

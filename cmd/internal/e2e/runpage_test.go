@@ -132,7 +132,8 @@ func TestRunPage(t *testing.T) {
 	page.press("r")
 	page.awaitEval("#/workflows/wide/wide?like="+run, `location.hash`)
 
-	// Search opens the form, and not the menu items with similar names, which rerun steps at once.
+	// Search opens the form instead of selecting the similarly named menu items, which rerun steps
+	// immediately.
 	page.eval(`location.hash = "#/run/` + run + `"`)
 	page.awaitText("12 failed calls")
 	page.search("run again", "Run again…")
@@ -191,7 +192,7 @@ func TestWebUIStaysResponsive(t *testing.T) {
 	}
 }
 
-var pictures = flag.String("pictures", "", "write the documentation screenshots to this directory")
+var screenshotDir = flag.String("pictures", "", "write the documentation screenshots to this directory")
 
 // TestPictures takes the README screenshots from a real run of an example, which needs pandas
 // and matplotlib:
@@ -200,7 +201,7 @@ var pictures = flag.String("pictures", "", "write the documentation screenshots 
 //	go test ./cmd/internal/e2e -run TestPictures -pictures "$PWD/node/docs/images"
 func TestPictures(t *testing.T) {
 	slow(t)
-	if *pictures == "" {
+	if *screenshotDir == "" {
 		t.Skip("takes screenshots; run with -pictures DIRECTORY")
 	}
 	python := os.Getenv("COFLUX_TEST_PYTHON")
@@ -225,7 +226,7 @@ func TestPictures(t *testing.T) {
 	page.awaitText("Result", "Completed", "× 12", "healthy")
 	page.awaitEval("true", `[...document.images].length === 1 && document.images[0].complete`)
 	time.Sleep(time.Second) // wait for the frame with the image to be drawn
-	if err := os.WriteFile(filepath.Join(*pictures, "run-page.png"), page.screenshot(), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(*screenshotDir, "run-page.png"), page.screenshot(), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -127,7 +127,7 @@ func TestWebUIUndo(t *testing.T) {
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("questions.py", questions)
+	m.write("questions.py", questionsModule)
 	n := m.add("--repo", "questions")
 	m.ready()
 	run := document[struct{ RunID string }](n, "submit", "questions/order", `"Joe"`, "--no-wait").RunID

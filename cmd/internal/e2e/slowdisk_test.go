@@ -62,7 +62,7 @@ func TestSlowDisks(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	m := newMesh(t)
-	m.write("flows.py", flows+chatter)
+	m.write("flows.py", flows+linePrinterWorkflow)
 	for range 3 {
 		m.add("--repo", "flows")
 	}

@@ -127,11 +127,11 @@ func TestStateWarnsAboutUnobservedFailure(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	n := startStateMesh(t, 1).nodes[0]
-	for noticed, want := range map[string]bool{"true": false, "false": true} {
-		run := n.startCounter("commits_after_failure", noticed)
+	for observed, want := range map[string]bool{"true": false, "false": true} {
+		run := n.startCounter("commits_after_failure", observed)
 		n.expectOutcome(run, "^1$")
 		if text := n.m.runDocumentJSON(n, run); strings.Contains(text, "although broken had failed") != want {
-			t.Errorf("noticed = %s: want a warning: %t\n%s", noticed, want, text)
+			t.Errorf("observed = %s: want a warning: %t\n%s", observed, want, text)
 		}
 	}
 }
@@ -295,8 +295,8 @@ func TestStateInWebUI(t *testing.T) {
 	}
 }
 
-// TestStateUnderLeaderKills runs 50 increments at once, and kills the leader three times while they
-// are in progress. Each number is returned exactly once.
+// TestStateUnderLeaderKills runs 50 increments concurrently, and kills the leader three times while
+// they are in progress. Each number is returned exactly once.
 func TestStateUnderLeaderKills(t *testing.T) {
 	slow(t)
 	t.Parallel()

@@ -9,7 +9,7 @@ func TestWebUIReportsMissingData(t *testing.T) {
 	t.Parallel()
 	chromium(t)
 	m := newMesh(t)
-	m.write("questions.py", questions)
+	m.write("questions.py", questionsModule)
 	n := m.add("--repo", "flows", "--repo", "questions")
 	m.ready()
 	n.expectCLI("^R", "submit", "flows/hello", `"Joe"`)

@@ -36,8 +36,8 @@ def train():
     pass
 `
 
-// TestHomePage follows the verdict through a failure and its recovery, a question, a schedule that
-// no node can run, and the loss of a node.
+// TestHomePage follows the overall status through a failure and its recovery, a question, a
+// schedule that no node can run, and the loss of a node.
 func TestHomePage(t *testing.T) {
 	slow(t)
 	t.Parallel()
@@ -56,7 +56,7 @@ func TestHomePage(t *testing.T) {
 		t.Helper()
 		page.awaitEval("true", `new RegExp(`+strconv.Quote(pattern)+`, "s").test(document.querySelector("section[aria-label='`+title+`']")?.innerText ?? "none")`)
 	}
-	follow := func(title, hash string) {
+	awaitLink := func(title, hash string) {
 		t.Helper()
 		page.awaitEval(hash, `document.querySelector("section[aria-label='`+title+`'] tbody a")?.hash.split("?")[0]`)
 	}
@@ -67,7 +67,7 @@ func TestHomePage(t *testing.T) {
 	page.eval(`location.reload()`) // leaves the welcome steps
 	page.awaitText("1 failing")
 	awaitSection("Failing", "sync 2 runs failed.*the <b>warehouse</b> is down")
-	follow("Failing", "#/run/"+failed)
+	awaitLink("Failing", "#/run/"+failed)
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -82,13 +82,13 @@ func TestHomePage(t *testing.T) {
 	page.awaitText("Some checks could not be run", "Could not load the webhooks")
 	page.eval(`location.reload()`)
 
-	asking := submitNoWait(n, "shop/refund")
+	promptRun := submitNoWait(n, "shop/refund")
 	submitNoWait(n, "shop/crunch")
 	n.expectCLI("", "schedules", "create", "retrain", "shop/train", "--every", "24h")
 	n.expectCLI("", "schedules", "run", "retrain")
 	page.awaitText("1 late or stuck, 1 question waiting")
 	awaitSection("Waiting for you", "refund.*Refund order 7")
-	follow("Waiting for you", "#/run/"+asking)
+	awaitLink("Waiting for you", "#/run/"+promptRun)
 	awaitSection("Late or stuck", "retrain.*gpu")
 	awaitSection("Running now", "crunch\\s+("+m.nodes[0].name+"|"+m.nodes[1].name+"|"+m.nodes[2].name+")")
 	awaitSection("Up next", "retrain")

@@ -3,7 +3,7 @@ package e2e
 import "testing"
 
 // findPhoneErrors is a script that finds content beyond the right edge of the window, covered
-// controls, and cells that nothing labels. Only the grid of days may scroll sideways.
+// controls, and unlabeled cells. Only the grid of days may scroll sideways.
 const findPhoneErrors = `(() => {
   const visible = (selector) => [...document.querySelectorAll(selector)].filter((e) => e.checkVisibility());
   const problems = [];

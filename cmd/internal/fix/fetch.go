@@ -91,10 +91,11 @@ func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err err
 		}
 	}()
 	f.Folder = &Folder{Dir: dir, StepArg: r.StepArg, Step: r.StepID, Workspace: r.WorkspaceName, Differences: []string{}}
-	show := r.Progress
-	defer show("")
-	show("fetching the code")
-	// This comes first, because the node refuses it for a step that cannot run on this machine.
+	showProgress := r.Progress
+	defer showProgress("")
+	showProgress("fetching the code")
+	// Request the values first, because the node refuses the request if the step cannot run on this
+	// machine.
 	values, err := c.StepValues(ctx, f.workspace, f.run, strconv.Itoa(f.step.StepNumber))
 	if err != nil {
 		return nil, fmt.Errorf("failed to get the values of the step: %w", err)
@@ -103,11 +104,11 @@ func Fetch(ctx context.Context, c *client.Client, r Request) (_ *Folder, err err
 	if err != nil {
 		return nil, err
 	}
-	show("installing the packages")
+	showProgress("installing the packages")
 	if err := f.fetchPython(ctx, r.Python, spec); err != nil {
 		return nil, err
 	}
-	show("fetching the values")
+	showProgress("fetching the values")
 	if err := f.fetchValues(ctx, values); err != nil {
 		return nil, err
 	}

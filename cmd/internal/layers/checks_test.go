@@ -37,7 +37,7 @@ func scratchRepository(t *testing.T) func(script string) string {
 	return sh
 }
 
-// A check is due until it has passed on committed inputs, and becomes due again when one of those
+// A check must run until it has passed on committed inputs, and must run again when one of those
 // inputs changes.
 func TestChecksRunWhenInputsChange(t *testing.T) {
 	t.Parallel()

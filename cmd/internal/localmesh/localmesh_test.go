@@ -42,7 +42,7 @@ const flows = "from coflux import workflow\n\n@workflow()\ndef empty():\n    pas
 
 func start(t *testing.T, cfg Config) *Mesh {
 	t.Helper()
-	cfg.Drain = 5 * time.Second
+	cfg.DrainTimeout = 5 * time.Second
 	m, err := Start(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +67,7 @@ func TestPortInUse(t *testing.T) {
 	}
 	defer occupied.Close()
 	calls := 0
-	m, err := startOn(Config{Nodes: 2, Drain: 5 * time.Second}, func(cfg Config, i int) (ports, error) {
+	m, err := startOn(Config{Nodes: 2, DrainTimeout: 5 * time.Second}, func(cfg Config, i int) (ports, error) {
 		p, err := choosePorts(cfg, i)
 		if calls++; calls == 2 {
 			p.peer = occupied.Addr().(*net.TCPAddr).Port

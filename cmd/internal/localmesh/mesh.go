@@ -35,8 +35,8 @@ type Config struct {
 	BasePort int
 	// DefaultPorts assigns the default ports to the first node, if they are free.
 	DefaultPorts bool
-	// Drain is how long a stopping node waits for its executions.
-	Drain time.Duration
+	// DrainTimeout is how long a stopping node waits for its executions.
+	DrainTimeout time.Duration
 	// Progress, if not nil, is called with the reason during a long wait.
 	Progress func(string)
 }
@@ -117,7 +117,7 @@ func (m *Mesh) newNode(i int, p ports) *Node {
 func (m *Mesh) argv(n *Node, p ports, join string) []string {
 	argv := []string{"coflux", "node", "--pause-schedules", "--name", n.Name, "--data-dir", filepath.Join(m.Dir, n.Name),
 		"--bind", loopback, "--advertise", loopback, "--http-port", strconv.Itoa(p.http),
-		"--gossip-port", strconv.Itoa(p.gossip), "--peer-port", strconv.Itoa(p.peer), "--drain-timeout", m.cfg.Drain.String()}
+		"--gossip-port", strconv.Itoa(p.gossip), "--peer-port", strconv.Itoa(p.peer), "--drain-timeout", m.cfg.DrainTimeout.String()}
 	for _, r := range m.cfg.Repos {
 		argv = append(argv, "--repo", r)
 	}
@@ -149,7 +149,7 @@ func (m *Mesh) Stop(ctx context.Context, keep bool) error {
 		errs := make([]error, len(m.Nodes))
 		var wg sync.WaitGroup
 		for i, n := range m.Nodes {
-			wg.Go(func() { errs[i] = n.stop(ctx, m.cfg.Drain+5*time.Second) })
+			wg.Go(func() { errs[i] = n.stop(ctx, m.cfg.DrainTimeout+5*time.Second) })
 		}
 		wg.Wait()
 		m.starter.stop()
@@ -304,7 +304,7 @@ func (m *Mesh) checkView(n *Node, view client.Nodes, failed map[string]int) (str
 			if !slices.ContainsFunc(other.Modules, func(c client.NodeModule) bool {
 				return c.Name == repo && (c.Serving || c.Error != nil || c.Targets == 0)
 			}) {
-				return fmt.Sprintf("%s has not yet received the status from %s for module %s", n.Name, other.Name, repo), nil
+				return fmt.Sprintf("%s has not yet received %s's status for module %s", n.Name, other.Name, repo), nil
 			}
 		}
 	}

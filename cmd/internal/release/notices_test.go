@@ -54,16 +54,16 @@ type component struct {
 func TestNotices(t *testing.T) {
 	var list strings.Builder
 	var texts []string
-	users := map[string][]string{} // the files that contain each license text
+	filesByText := map[string][]string{} // the files that contain each license text
 	all := []string{"Apache-2.0"}
 	for _, c := range components(t) {
 		var licenses []string
 		for _, name := range slices.Sorted(maps.Keys(c.files)) {
 			text := strings.Trim(strings.ReplaceAll(readFile(t, c.files[name]), "\r\n", "\n"), "\n")
-			if users[text] == nil {
+			if filesByText[text] == nil {
 				texts = append(texts, text)
 			}
-			users[text] = append(users[text], c.name+": "+name)
+			filesByText[text] = append(filesByText[text], c.name+": "+name)
 			licenses = append(licenses, detectLicenses(text)...)
 		}
 		slices.Sort(licenses)
@@ -84,7 +84,7 @@ func TestNotices(t *testing.T) {
 	want := noticesHeader + "\n" + list.String()
 	rule := strings.Repeat("=", 100)
 	for _, text := range texts {
-		want += fmt.Sprintf("\n%s\n%s\n%[1]s\n\n%[3]s\n", rule, strings.Join(users[text], "\n"), text)
+		want += fmt.Sprintf("\n%s\n%s\n%[1]s\n\n%[3]s\n", rule, strings.Join(filesByText[text], "\n"), text)
 	}
 	if *update && !t.Failed() {
 		if err := os.WriteFile(noticesFile, []byte(want), 0o644); err != nil {

@@ -158,7 +158,7 @@ const maxListedCalls, argumentWidth = 5, 40
 
 // CallText formats a step as a function call, omitting arguments that were not passed.
 func CallText(s *client.Step) string {
-	var texts []string
+	var args []string
 	for _, v := range s.Arguments {
 		text := "…"
 		if v.Type != "blob" {
@@ -167,12 +167,12 @@ func CallText(s *client.Step) string {
 				text = truncate.Middle(human.OneLine(rendered), argumentWidth)
 			}
 		}
-		texts = append(texts, text)
+		args = append(args, text)
 	}
-	for len(texts) > 0 && texts[len(texts)-1] == `"(default)"` {
-		texts = texts[:len(texts)-1]
+	for len(args) > 0 && args[len(args)-1] == `"(default)"` {
+		args = args[:len(args)-1]
 	}
-	return s.Target + "(" + strings.Join(texts, ", ") + ")"
+	return s.Target + "(" + strings.Join(args, ", ") + ")"
 }
 
 // callCount formats the number of calls that the steps make, and also the number of steps if some
@@ -188,8 +188,8 @@ func callCount(steps []*client.Step) string {
 	return fmt.Sprintf(" × %d in %d steps", calls, len(steps))
 }
 
-// folded summarizes the steps that are folded into one line.
-type folded struct {
+// foldSummary summarizes the steps that are folded into one line.
+type foldSummary struct {
 	states     map[string]int // the number of calls in each state
 	retried    int
 	start, end time.Time                   // first start and last end; zero if no step has started
@@ -198,7 +198,8 @@ type folded struct {
 }
 
 // countStates returns the number of calls in each state, as the web UI does. A batch makes one call
-// for each item. An item may also have steps of its own, and then counts as the latest of them.
+// for each item. An item may also have steps of its own, in which case the latest step determines
+// its state.
 func countStates(steps []*client.Step) map[string]int {
 	items := map[int]map[int]*client.Step{} // by batch and index
 	for _, s := range steps {
@@ -221,18 +222,18 @@ func countStates(steps []*client.Step) map[string]int {
 			}
 			continue
 		}
-		separate, failed := len(items[s.StepNumber]), 0
+		itemSteps, failed := len(items[s.StepNumber]), 0
 		if e != nil {
-			failed = max(0, e.FailedItems-separate)
+			failed = max(0, e.FailedItems-itemSteps)
 		}
 		states["failed"] += failed
-		states[State(e)] += max(0, max(s.Items, 1)-separate-failed)
+		states[State(e)] += max(0, max(s.Items, 1)-itemSteps-failed)
 	}
 	return states
 }
 
-func (t *tree) summarize(steps []*client.Step) folded {
-	f := folded{states: countStates(steps), failures: map[string][]*client.Result{}}
+func (t *tree) summarize(steps []*client.Step) foldSummary {
+	f := foldSummary{states: countStates(steps), failures: map[string][]*client.Result{}}
 	for _, s := range steps {
 		attempt, e := s.Latest()
 		state := State(e)
@@ -260,7 +261,7 @@ func (t *tree) summarize(steps []*client.Step) folded {
 
 // state returns the combined state of the steps. They count as in progress while any step is in
 // progress.
-func (f folded) state() string {
+func (f foldSummary) state() string {
 	for _, state := range []string{"running", "queued", "continued", "failed"} {
 		if f.states[state] > 0 {
 			return state
@@ -270,7 +271,7 @@ func (f folded) state() string {
 }
 
 // text formats the number of calls in each state, unless all are done.
-func (f folded) text() string {
+func (f foldSummary) text() string {
 	var parts []string
 	for _, c := range []struct{ state, label string }{{"done", "done"}, {"running", "running"}, {"queued", "queued"}, {"continued", "suspended"}, {"failed", "failed"}} {
 		if n := f.states[c.state]; n > 0 && f.state() != "done" {

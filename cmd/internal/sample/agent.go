@@ -288,7 +288,7 @@ func (m *mesh) usage(exec *execution) *state.Usage {
 		memory += memory * (20 - time.Since(time.UnixMilli(e.AssignedAt)).Milliseconds()/86_400_000) / 10
 	}
 	u := &state.Usage{CPU: (m.store.View().Time() - e.AssignedAt) * (100 + kind%800), Memory: memory, Read: memory * (kind % 5), Written: memory / (1 + kind%9)}
-	if memory >= state.NotableMemory {
+	if memory >= state.MinTrackedMemory {
 		u.Available = 16 << 30
 	}
 	return u
@@ -318,8 +318,8 @@ func intBetween(from, to int) func(*mesh) string {
 	return func(m *mesh) string { return fmt.Sprint(from + m.random.IntN(to-from+1)) }
 }
 
-func oneOf(texts ...string) func(*mesh) string {
-	return func(m *mesh) string { return quote(texts[m.random.IntN(len(texts))]) }
+func oneOf(choices ...string) func(*mesh) string {
+	return func(m *mesh) string { return quote(choices[m.random.IntN(len(choices))]) }
 }
 
 func oneOfFloats(amounts ...float64) func(*mesh) string {

@@ -165,8 +165,8 @@ func (m *mesh) recordStatement(exec *execution) error {
 	return err
 }
 
-// awaitPayment suspends an execution of await_payment until its event arrives. It names the call as
-// an agent does, so that a node can resume the run.
+// awaitPayment suspends an execution of await_payment until its event arrives. It uses the same
+// call identifier as a real agent, so that a node can resume the run.
 func (m *mesh) awaitPayment(exec *execution) error {
 	key := "paid:" + string(m.store.View().Step(exec.id.StepID()).Arguments[0].Data)
 	resp, err := m.request(nil, &scheduler.AwaitEvent{EventCall: scheduler.EventCall{Session: exec.agent.session, Execution: exec.id.String(), Number: 1, Key: key,

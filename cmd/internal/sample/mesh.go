@@ -163,7 +163,7 @@ func (m *mesh) decide(requests ...scheduler.Request) (responses []scheduler.Answ
 			if r.Err != nil {
 				return nil, fmt.Errorf("%s: %w", scheduler.Name(requests[i]), r.Err)
 			}
-			responses = append(responses, r.Answer)
+			responses = append(responses, r.Response)
 		}
 		requests, more, m.wakeAt = requests[len(out.Replies):], out.More, out.RecheckAt
 		if scratch.Empty() {

@@ -83,14 +83,14 @@ func (m *mesh) setUp() (users []scheduler.Principal, err error) {
 		return nil, err
 	}
 	m.workspace = created.WorkspaceID
-	supports := state.Introduced.MaxSchema()
+	maxSchema := state.Introduced.MaxSchema()
 	nodes := []struct {
 		id, name  string
 		slots     int
 		resources state.Amounts
 	}{{m.node.NodeID, "rome", 8, nil}, {m.id(), "lisbon", 6, state.Amounts{"gpu": state.AmountUnit}}}
 	for _, n := range nodes {
-		if _, err := m.request(nil, &scheduler.SeeMember{ID: n.id, Name: n.name, Version: version.String(), Schema: supports}); err != nil {
+		if _, err := m.request(nil, &scheduler.RecordMember{ID: n.id, Name: n.name, Version: version.String(), Schema: maxSchema}); err != nil {
 			return nil, err
 		}
 	}
@@ -108,7 +108,7 @@ func (m *mesh) setUp() (users []scheduler.Principal, err error) {
 		a := &agent{session: "S" + m.id(), node: n.name, serves: serves}
 		m.agents[a.session] = a
 		if _, err := m.request(nil, &scheduler.OpenSession{Session: a.session, Project: "default", Workspace: "default", Node: n.id, NodeName: n.name, Boot: m.node.Boot,
-			Slots: n.slots, Targets: targets, Resources: n.resources, Schema: supports}); err != nil {
+			Slots: n.slots, Targets: targets, Resources: n.resources, Schema: maxSchema}); err != nil {
 			return nil, err
 		}
 	}
@@ -313,7 +313,7 @@ func (m *mesh) disconnectLisbon() error {
 	}
 	for member := range m.store.View().Members() {
 		if member.Name == "lisbon" {
-			_, err := m.request(nil, &scheduler.SeeMember{ID: member.ID, Away: true})
+			_, err := m.request(nil, &scheduler.RecordMember{ID: member.ID, Away: true})
 			return err
 		}
 	}

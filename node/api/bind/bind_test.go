@@ -46,9 +46,9 @@ func TestArgumentsAreBoundToParameters(t *testing.T) {
 			values = append(values, string(a.Text))
 		}
 		got := strings.Join(values, " ")
-		var refused *apitype.Error
-		if errors.As(err, &refused) {
-			got = refused.Message
+		var apiErr *apitype.Error
+		if errors.As(err, &apiErr) {
+			got = apiErr.Message
 		}
 		if got != c.want && (err == nil || !strings.HasPrefix(got, c.want)) {
 			t.Errorf("%s %s: got %s, want %s", c.positional, c.named, got, c.want)
@@ -95,10 +95,10 @@ func TestArgumentsThatViolateSchemaAreRefused(t *testing.T) {
 		_, positionalErr := Arguments("f", parameters, []Argument{a}, nil)
 		_, namedErr := Arguments("f", parameters, nil, map[string]Argument{"x": a})
 		for _, err := range []error{positionalErr, namedErr} {
-			var refused *apitype.Error
+			var apiErr *apitype.Error
 			got := ""
-			if errors.As(err, &refused) {
-				got = strings.TrimPrefix(strings.TrimPrefix(refused.Message, "the argument "), "x of f must be ")
+			if errors.As(err, &apiErr) {
+				got = strings.TrimPrefix(strings.TrimPrefix(apiErr.Message, "the argument "), "x of f must be ")
 			}
 			if got != c.want {
 				t.Errorf("%s for %s: got %q, want %q", c.input, c.schema, got, c.want)

@@ -166,8 +166,8 @@ func TestUnresponsiveNode(t *testing.T) {
 		var notifiedAfter atomic.Int64
 		c.OnSilence = func() { notifiedAfter.Store(int64(time.Since(start))) }
 		_, err := c.Workspaces(t.Context())
-		var silent *SilentError
-		if !errors.As(err, &silent) || !strings.Contains(err.Error(), "node.test:7777 did not respond within 15s") {
+		var timeoutErr *SilentError
+		if !errors.As(err, &timeoutErr) || !strings.Contains(err.Error(), "node.test:7777 did not respond within 15s") {
 			t.Errorf("error %v", err)
 		}
 		if elapsed := time.Since(start); time.Duration(notifiedAfter.Load()) != SilentAfter || elapsed != 15*time.Second {

@@ -40,9 +40,9 @@ func TestNodeReplacedByOlderBuild(t *testing.T) {
 	}
 	upgraded.Store(false)
 	_, err := c.Submit(t.Context(), labeledRequest)
-	refused, ok := errors.AsType[*Error](err)
+	apiErr, ok := errors.AsType[*Error](err)
 	want := "the node at " + c.Base + " runs an older version that does not support labels (--label)"
-	if !ok || refused.Code != CodeUpgradeNeeded || refused.Message != want || refused.Hint == "" || executed.Load() != 1 {
+	if !ok || apiErr.Code != CodeUpgradeNeeded || apiErr.Message != want || apiErr.Hint == "" || executed.Load() != 1 {
 		t.Errorf("got %v after %d submissions, want %q after 1", err, executed.Load(), want)
 	}
 }

@@ -102,7 +102,7 @@ func (c *Client) Runs(ctx context.Context, workspace string, query RunQuery) (Do
 	// older node. The older node returns all runs unfiltered, and the caller may be about to cancel
 	// them.
 	if err == nil && query.Search != "" && !page.Value.Searched {
-		err = errors.New("the node runs an older version that cannot search for words: upgrade it, or use another node")
+		err = errors.New("the node runs an older version that does not support keyword search: upgrade it, or use another node")
 	}
 	return page, err
 }

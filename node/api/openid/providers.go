@@ -103,8 +103,8 @@ func CheckURL(rawURL string) error {
 	return nil
 }
 
-// Due reports whether it is time to query a provider again.
-func (p *Providers) Due(issuer string) bool {
+// NeedsRefresh reports whether it is time to query a provider again.
+func (p *Providers) NeedsRefresh(issuer string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last := p.cache[issuer]

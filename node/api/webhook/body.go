@@ -21,8 +21,8 @@ import (
 type Body struct {
 	// JSON is the whole body: a form as an object, text as a string. It is nil for an empty body.
 	JSON []byte
-	// Form holds the fields of a form, which may represent numbers and the like. It is nil for
-	// other bodies.
+	// Form holds the fields of a form, whose values may represent numbers or other non-string
+	// types. It is nil for other bodies.
 	Form url.Values
 }
 

@@ -227,7 +227,7 @@ func TestUnpackStaysInsideDirectory(t *testing.T) {
 	}
 }
 
-func TestStampChangesWithFiles(t *testing.T) {
+func TestFingerprintChangesWithFiles(t *testing.T) {
 	dir, seen := project(t, shop), map[string]bool{}
 	for i, change := range []func() error{
 		func() error { return nil },
@@ -239,12 +239,12 @@ func TestStampChangesWithFiles(t *testing.T) {
 		if err := change(); err != nil {
 			t.Fatal(err)
 		}
-		stamp, err := Fingerprint(dir, Options{})
+		fingerprint, err := Fingerprint(dir, Options{})
 		recomputed, _ := Fingerprint(dir, Options{})
-		if want := min(i+1, 4); err != nil || recomputed != stamp {
-			t.Errorf("after change %d: %v %v", i, stamp == recomputed, err)
-		} else if seen[stamp] = true; len(seen) != want {
-			t.Errorf("%d stamps after change %d, want %d", len(seen), i, want)
+		if want := min(i+1, 4); err != nil || recomputed != fingerprint {
+			t.Errorf("after change %d: %v %v", i, fingerprint == recomputed, err)
+		} else if seen[fingerprint] = true; len(seen) != want {
+			t.Errorf("%d fingerprints after change %d, want %d", len(seen), i, want)
 		}
 	}
 }
@@ -289,7 +289,7 @@ func TestSymlinksOutsideProject(t *testing.T) {
 	if err == nil {
 		err = os.WriteFile(filepath.Join(outside, "common", "money.py"), []byte("more"), 0o600)
 	}
-	if after, stampErr := Fingerprint(dir, Options{}); err != nil || stampErr != nil || before == after {
-		t.Errorf("a change to a link's target was not detected: %v %v", err, stampErr)
+	if after, fingerprintErr := Fingerprint(dir, Options{}); err != nil || fingerprintErr != nil || before == after {
+		t.Errorf("a change to a link's target was not detected: %v %v", err, fingerprintErr)
 	}
 }

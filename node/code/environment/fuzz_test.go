@@ -37,7 +37,7 @@ func FuzzSpec(f *testing.F) {
 			t.Error("the spec covers nodes on which it cannot be built")
 		}
 		if kinds := MinimalTargets(s.Targets); len(s.Targets) > 0 && len(kinds) == 0 || len(kinds) > len(s.Targets) || slices.ContainsFunc(kinds, func(k Target) bool { return k.Tool != 0 }) {
-			t.Errorf("%d targets yield %d kinds", len(s.Targets), len(kinds))
+			t.Errorf("%d targets yield %d minimal targets", len(s.Targets), len(kinds))
 		}
 	})
 }

@@ -108,10 +108,10 @@ func (mods *Modules) importError(module string) string {
 	mods.declareMu.Lock()
 	defer mods.declareMu.Unlock()
 	matches := func(name string) bool { return name == module || strings.HasPrefix(module, name+".") }
-	if slices.ContainsFunc(mods.own.Importing, matches) {
+	if slices.ContainsFunc(mods.localModules.Importing, matches) {
 		return ""
 	}
-	for _, m := range mods.own.Modules {
+	for _, m := range mods.localModules.Modules {
 		if m.Error != "" && matches(m.Name) {
 			return strings.TrimSuffix(m.Error, "; the last good code keeps serving")
 		}

@@ -100,7 +100,7 @@ func (d *deployments) load(ctx context.Context, name string, code apitype.Deploy
 	d.mu.Unlock()
 	close(c.ready)
 	if c.err == nil {
-		d.guard.markProven(name)
+		d.guard.markServed(name)
 		d.mods.Log.Info("serving deployed code", "code", name)
 		d.mods.declare()
 	}

@@ -27,24 +27,24 @@ const (
 	// lostAfter is how long a node earlier in the import order may be missing before it counts as
 	// lost. Gossip about a node that has just restarted may race with older messages.
 	lostAfter = 5 * time.Second
-	// trustedStarts is how many consecutive starts may crash while importing previously served code
+	// maxToleratedCrashes is how many consecutive starts may crash while importing previously served code
 	// before that code is suspected. Every start imports all code, so the cause is usually
 	// something else.
-	trustedStarts = 3
-	// provenTTL is how long a node keeps the record that it has served a code version. It is longer
+	maxToleratedCrashes = 3
+	// servedRecordTTL is how long a node keeps the record that it has served a code version. It is longer
 	// than the time for which other nodes avoid new code.
-	provenTTL = 24 * time.Hour
+	servedRecordTTL = 24 * time.Hour
 )
 
 // importGuard records which deployed code this node is importing, so that code that crashes one
 // node does not crash all of them (node/RULES.md 12).
 type importGuard struct {
-	dir    string // one file per import in progress
-	proven string // one empty file per code version this node has served
+	dir       string // one file per import in progress
+	servedDir string // one empty file per code version this node has served
 
 	mu       sync.Mutex // guards the fields below
 	stopping bool
-	served   map[string]bool // the names of the files in proven
+	served   map[string]bool // the names of the files in servedDir
 	suspects map[string]suspect
 	turns    map[string]*turn
 }
@@ -57,12 +57,12 @@ type suspect struct {
 }
 
 // until returns the time until which the node does not import the code. Code that was served before
-// is retried immediately for the first trustedStarts starts. Each further crash during its import
+// is retried immediately for the first maxToleratedCrashes starts. Each further crash during its import
 // quadruples the wait.
 func (s suspect) until() time.Time {
 	crashes := s.Starts
 	if !s.New {
-		crashes -= trustedStarts
+		crashes -= maxToleratedCrashes
 	}
 	if crashes < 1 {
 		return time.Time{}
@@ -86,12 +86,12 @@ func machineBootID() string {
 // openImportGuard reads the records of an earlier start. boot identifies the machine's boot: if the
 // machine has rebooted since, the code is not suspected.
 func openImportGuard(dir, boot string) (*importGuard, error) {
-	g := &importGuard{dir: filepath.Join(dir, boot), proven: dir + "-proven", served: map[string]bool{}, suspects: map[string]suspect{}, turns: map[string]*turn{}}
+	g := &importGuard{dir: filepath.Join(dir, boot), servedDir: dir + "-proven", served: map[string]bool{}, suspects: map[string]suspect{}, turns: map[string]*turn{}}
 	entries, err := os.ReadDir(g.dir)
 	if errors.Is(err, os.ErrNotExist) {
 		err = errors.Join(os.RemoveAll(dir), os.MkdirAll(g.dir, 0o700))
 	}
-	err = errors.Join(err, g.readProven())
+	err = errors.Join(err, g.loadServed())
 	for _, e := range entries {
 		var s suspect
 		data, err := os.ReadFile(filepath.Join(g.dir, e.Name()))
@@ -105,14 +105,14 @@ func openImportGuard(dir, boot string) (*importGuard, error) {
 	return g, nil
 }
 
-func (g *importGuard) readProven() error {
-	if err := os.MkdirAll(g.proven, 0o700); err != nil {
+func (g *importGuard) loadServed() error {
+	if err := os.MkdirAll(g.servedDir, 0o700); err != nil {
 		return err
 	}
-	entries, err := os.ReadDir(g.proven)
+	entries, err := os.ReadDir(g.servedDir)
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > provenTTL {
-			_ = os.Remove(filepath.Join(g.proven, e.Name())) // the next start tries again
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > servedRecordTTL {
+			_ = os.Remove(filepath.Join(g.servedDir, e.Name())) // the next start tries again
 			continue
 		}
 		g.served[e.Name()] = true
@@ -120,17 +120,17 @@ func (g *importGuard) readProven() error {
 	return err
 }
 
-// markProven records that the node imported code and survived.
-func (g *importGuard) markProven(code string) {
+// markServed records that the node imported code and survived.
+func (g *importGuard) markServed(code string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.served[code] = true
-	_ = os.WriteFile(filepath.Join(g.proven, code), nil, 0o600) // on error, the next start is merely more cautious
+	_ = os.WriteFile(filepath.Join(g.servedDir, code), nil, 0o600) // on error, the next start is merely more cautious
 }
 
-// isProven reports whether this node has served the code before. If so, it ignores other nodes'
+// hasServed reports whether this node has served the code before. If so, it ignores other nodes'
 // reports that the code is suspect.
-func (g *importGuard) isProven(code string) bool {
+func (g *importGuard) hasServed(code string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.served[code]
@@ -193,38 +193,38 @@ type servingNode struct {
 func (g *importGuard) isNext(code, self string, alive map[string]servingNode, removed func(id string) bool, now time.Time) (ok bool, lost string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	waiting := g.turns[code]
-	if waiting == nil {
-		waiting = &turn{since: now, ahead: map[string]string{}, missingSince: map[string]time.Time{}}
+	turnState := g.turns[code]
+	if turnState == nil {
+		turnState = &turn{since: now, ahead: map[string]string{}, missingSince: map[string]time.Time{}}
 		for id, c := range alive {
 			if c.pending && strings.Compare(id, self) < 0 {
-				waiting.ahead[id] = c.name
+				turnState.ahead[id] = c.name
 			}
 		}
-		g.turns[code] = waiting
+		g.turns[code] = turnState
 	}
 	busy := 0
-	for _, id := range slices.Sorted(maps.Keys(waiting.ahead)) {
+	for _, id := range slices.Sorted(maps.Keys(turnState.ahead)) {
 		c, present := alive[id]
 		if present {
-			delete(waiting.missingSince, id)
-		} else if waiting.missingSince[id].IsZero() {
-			waiting.missingSince[id] = now
+			delete(turnState.missingSince, id)
+		} else if turnState.missingSince[id].IsZero() {
+			turnState.missingSince[id] = now
 		}
 		switch {
 		case !present && removed(id):
-			delete(waiting.ahead, id)
-		case !present && now.Sub(waiting.missingSince[id]) < lostAfter:
+			delete(turnState.ahead, id)
+		case !present && now.Sub(turnState.missingSince[id]) < lostAfter:
 			return false, ""
 		case !present:
-			return false, waiting.ahead[id]
+			return false, turnState.ahead[id]
 		case c.pending:
 			busy++
 		default:
-			delete(waiting.ahead, id)
+			delete(turnState.ahead, id)
 		}
 	}
-	return busy < max(1, (len(alive)-1)/2) || now.Sub(waiting.since) > turnTimeout, ""
+	return busy < max(1, (len(alive)-1)/2) || now.Sub(turnState.since) > turnTimeout, ""
 }
 
 // drop discards the turn state of code that is no longer needed.
@@ -272,11 +272,11 @@ func (d *deployments) mustPostpone(v *state.View, workspace, code string) (reaso
 		return suspectReason, true
 	}
 	row := v.Workspace(workspace)
-	if row == nil || !isNew(v, workspace, code) || d.guard.isProven(code) {
+	if row == nil || !isNew(v, workspace, code) || d.guard.hasServed(code) {
 		return "", false
 	}
 	alive := map[string]servingNode{}
-	for member, m := range d.mods.inWorkspace(row) { // including unresponsive ones
+	for member, m := range d.mods.workspaceNodes(row) { // including unresponsive ones
 		alive[member.ID] = servingNode{member.Name, m.Errors[code] == "" && !hasImported(v, member.ID, code)}
 	}
 	myTurn, lost := d.guard.isNext(code, d.mods.Self, alive, d.mods.Members.Removed, time.Now())
@@ -293,7 +293,7 @@ func (d *deployments) suspectReasonFor(code string) string {
 	if _, suspected := d.guard.suspected(false)[code]; suspected {
 		return "this node" + crashMessage + "the node to retry"
 	}
-	if d.guard.isProven(code) {
+	if d.guard.hasServed(code) {
 		return ""
 	}
 	manifests := d.mods.Gossip.Manifests()

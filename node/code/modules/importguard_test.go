@@ -37,7 +37,7 @@ func TestSuspectCode(t *testing.T) {
 	if suspects := second.suspected(true); len(suspects) != 1 || time.Until(suspects["new@1"]) > newCodePeriod || time.Until(suspects["new@1"]) < newCodePeriod-time.Minute {
 		t.Errorf("after a crash: %v", suspects)
 	}
-	for range trustedStarts {
+	for range maxToleratedCrashes {
 		if suspects := start("A").suspected(false); len(suspects) != 1 {
 			t.Errorf("old code should not be suspect: %v", suspects)
 		}
@@ -73,22 +73,22 @@ func TestPreviouslyServedCodeIsTrusted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first.markProven("x@1")
+	first.markServed("x@1")
 	end()
 	if _, err := start().begin("x@1", true); err != nil {
 		t.Fatal(err)
 	}
-	if guard := start(); !guard.isProven("x@1") || len(guard.suspected(false)) != 0 {
+	if guard := start(); !guard.hasServed("x@1") || len(guard.suspected(false)) != 0 {
 		t.Errorf("after a kill during startup: %v", guard.suspected(false))
 	}
-	if guard := start(); guard.isProven("y@1") {
-		t.Error("code that was never served is marked as proven")
+	if guard := start(); guard.hasServed("y@1") {
+		t.Error("code that was never served is marked as served")
 	}
 }
 
 // A minority of the nodes imports new code immediately. If one of them disappears, the remaining
 // nodes wait.
-func TestTakeoverOrder(t *testing.T) {
+func TestImportOrder(t *testing.T) {
 	now, removed := time.Now(), ""
 	isRemoved := func(id string) bool { return id == removed }
 	alive := map[string]servingNode{"a": {"first", false}, "b": {"second", true}, "c": {"third", true}}

@@ -40,7 +40,7 @@ func TestAboutToServe(t *testing.T) {
 
 // A definition that could not be registered is refused at import, so the last good code and its
 // schedules remain.
-func TestRegistrable(t *testing.T) {
+func TestCheckTarget(t *testing.T) {
 	t.Parallel()
 	flow := func(schedule string, parameters ...pyexec.Parameter) pyexec.Target {
 		return pyexec.Target{Module: "m", Name: "w", Type: "workflow", Schedule: []byte(schedule), Parameters: parameters}

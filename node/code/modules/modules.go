@@ -42,11 +42,11 @@ type Modules struct {
 	started struct{ pool, agent bool }
 
 	declareMu sync.Mutex // guards the fields below
-	// own holds the node's own modules, and registered holds their manifests.
-	own        pyexec.Discovery
-	registered []scheduler.ModuleManifest
-	acked      <-chan struct{}        // closed when the leader has the latest declaration
-	sentOffer  []state.DeclaredTarget // empty until a client has sent code
+	// localModules holds the node's own modules, and registered holds their manifests.
+	localModules pyexec.Discovery
+	registered   []scheduler.ModuleManifest
+	acked        <-chan struct{}        // closed when the leader has the latest declaration
+	sentOffer    []state.DeclaredTarget // empty until a client has sent code
 	// tried holds the fingerprints of files that submissions waited for and that could not be
 	// imported in time.
 	tried map[string]string
@@ -72,7 +72,7 @@ func (mods *Modules) Open() error {
 func (mods *Modules) Announce() {
 	mods.declareMu.Lock()
 	defer mods.declareMu.Unlock()
-	mods.own.Importing, _ = mods.names()
+	mods.localModules.Importing, _ = mods.names()
 	mods.publish()
 }
 
@@ -152,7 +152,7 @@ func (mods *Modules) startAgent() {
 func (mods *Modules) onDiscovery(d pyexec.Discovery) {
 	LogDiscovery(mods.Log, d)
 	mods.declareMu.Lock()
-	mods.own = d
+	mods.localModules = d
 	if mods.Register {
 		UpdateManifests(mods.Log, d, &mods.registered)
 	}
@@ -166,7 +166,7 @@ func (mods *Modules) declare() {
 	mods.declareMu.Lock()
 	defer mods.declareMu.Unlock()
 	deployed := append(mods.deployments.targets(), mods.sentOffer...)
-	mods.acked = mods.Agent.Declare(append(DeclaredTargets(mods.own), deployed...), mods.registered)
+	mods.acked = mods.Agent.Declare(append(DeclaredTargets(mods.localModules), deployed...), mods.registered)
 	mods.publish()
 	if len(deployed) > 0 {
 		mods.startAgent()
@@ -175,7 +175,7 @@ func (mods *Modules) declare() {
 
 // publish announces the node's manifest. The caller must hold declareMu.
 func (mods *Modules) publish() {
-	m := newManifest(mods.Settings, mods.own)
+	m := newManifest(mods.Settings, mods.localModules)
 	mods.deployments.addToManifest(&m)
 	if python := mods.Pool.Interpreter(); python.Executable != "" {
 		m.Python, m.Platform = python.Release(), python.Platform

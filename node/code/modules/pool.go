@@ -13,7 +13,7 @@ import (
 
 // Pool finds the interpreters and creates the pool that runs executions, with its files under dir.
 // Nothing runs until the pool is started.
-func (c Settings) Pool(dir, boot string, log hclog.Logger, written func(execution string)) (*pyexec.Pool, error) {
+func (c Settings) Pool(dir, boot string, log hclog.Logger, onJobSent func(execution string)) (*pyexec.Pool, error) {
 	scratch := filepath.Join(dir, "scratch")
 	if err := os.MkdirAll(scratch, 0o700); err != nil {
 		return nil, fmt.Errorf("create the scratch directory: %w", err)
@@ -44,7 +44,7 @@ func (c Settings) Pool(dir, boot string, log hclog.Logger, written func(executio
 	return pyexec.New(pyexec.Config{
 		Adapter: c.Adapter, Python: c.Python, Path: c.Path, Modules: modules, Environments: environments,
 		Warm: min(c.Concurrency, 4), MaxIdle: c.Concurrency, Executor: c.Executor, User: user, Limits: limits, KillGrace: c.KillGrace, Linger: c.Linger,
-		Check: recoverCheck(log, CheckTarget), Scratch: scratch, BootID: boot, Node: c.Name, Logger: log.Named("python"), OnJobSent: written,
+		Check: recoverCheck(log, CheckTarget), Scratch: scratch, BootID: boot, Node: c.Name, Logger: log.Named("python"), OnJobSent: onJobSent,
 	})
 }
 

@@ -86,7 +86,7 @@ func recoverCheck(log hclog.Logger, check func(pyexec.Target) error) func(pyexec
 }
 
 // CheckTarget returns an error if a workflow cannot be registered, for example because its
-// schedule is never due.
+// schedule never fires.
 func CheckTarget(t pyexec.Target) error {
 	_ = declaredTarget(t, "") // this runs again later for each target, where a panic would not be recovered
 	if t.Type != string(state.TypeWorkflow) || t.IsStub {

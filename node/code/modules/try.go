@@ -29,7 +29,7 @@ func (mods *Modules) TryCode(ctx context.Context, workspace *state.Workspace, co
 		}
 		return nil, 0, nil, err
 	}
-	modules, err = deployable(c.discovery)
+	modules, err = deployableManifests(c.discovery)
 	if err != nil {
 		release()
 		return nil, 0, nil, err
@@ -45,7 +45,7 @@ func (mods *Modules) checkCanServe(workspace *state.Workspace, spec json.RawMess
 		return nil
 	}
 	var hosts []string
-	for member, m := range mods.serving(workspace) {
+	for member, m := range mods.servingNodes(workspace) {
 		if !member.Self && canInstall(spec, m.Python, m.Platform) {
 			hosts = append(hosts, member.ID)
 		}
@@ -66,10 +66,10 @@ func canInstall(spec json.RawMessage, python, platform string) bool {
 	return spec == nil || json.Unmarshal(spec, &s) != nil || s.Supports(python, platform) // a corrupt spec is refused when it is built
 }
 
-// serving returns the live nodes with Python that serve a workspace.
-func (mods *Modules) serving(workspace *state.Workspace) iter.Seq2[gossip.Member, manifest] {
+// servingNodes returns the live nodes with Python that serve a workspace.
+func (mods *Modules) servingNodes(workspace *state.Workspace) iter.Seq2[gossip.Member, manifest] {
 	return func(yield func(gossip.Member, manifest) bool) {
-		for member, m := range mods.inWorkspace(workspace) {
+		for member, m := range mods.workspaceNodes(workspace) {
 			if member.State == gossip.Alive && !yield(member, m) {
 				return
 			}
@@ -77,8 +77,8 @@ func (mods *Modules) serving(workspace *state.Workspace) iter.Seq2[gossip.Member
 	}
 }
 
-// inWorkspace is like serving, but includes nodes that have not responded for a few seconds.
-func (mods *Modules) inWorkspace(workspace *state.Workspace) iter.Seq2[gossip.Member, manifest] {
+// workspaceNodes is like servingNodes, but includes nodes that have not responded for a few seconds.
+func (mods *Modules) workspaceNodes(workspace *state.Workspace) iter.Seq2[gossip.Member, manifest] {
 	return func(yield func(gossip.Member, manifest) bool) {
 		manifests := mods.Gossip.Manifests()
 		for _, member := range mods.Gossip.Members() {
@@ -90,8 +90,8 @@ func (mods *Modules) inWorkspace(workspace *state.Workspace) iter.Seq2[gossip.Me
 	}
 }
 
-// deployable returns the manifests of the modules in which tasks and workflows were found.
-func deployable(d pyexec.Discovery) ([]scheduler.ModuleManifest, error) {
+// deployableManifests returns the manifests of the modules in which tasks and workflows were found.
+func deployableManifests(d pyexec.Discovery) ([]scheduler.ModuleManifest, error) {
 	var undecorated []string
 	for _, m := range d.Modules {
 		if len(m.Refused) > 0 {
@@ -116,7 +116,7 @@ func deployable(d pyexec.Discovery) ([]scheduler.ModuleManifest, error) {
 
 // CodeHosts implements api.Modules.
 func (mods *Modules) CodeHosts(workspace *state.Workspace, code string) (hosts []apitype.DeploymentHost) {
-	for member, m := range mods.serving(workspace) {
+	for member, m := range mods.servingNodes(workspace) {
 		hosts = append(hosts, apitype.DeploymentHost{ID: member.ID, Name: member.Name, ImportError: m.Errors[code], Python: minorRelease(m.Python), Slots: m.Slots})
 	}
 	return hosts

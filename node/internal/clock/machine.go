@@ -10,8 +10,8 @@ import (
 // expire on time.
 func Boot() time.Duration { return readClock(unix.CLOCK_BOOTTIME) }
 
-// Awake returns CLOCK_MONOTONIC, which stops while the machine is suspended.
-func Awake() time.Duration { return readClock(unix.CLOCK_MONOTONIC) }
+// Monotonic returns CLOCK_MONOTONIC, which stops while the machine is suspended.
+func Monotonic() time.Duration { return readClock(unix.CLOCK_MONOTONIC) }
 
 func readClock(id int32) time.Duration {
 	var ts unix.Timespec

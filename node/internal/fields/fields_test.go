@@ -25,9 +25,9 @@ func TestDecode(t *testing.T) {
 		Wait int64 `json:"wait,omitempty" check:"millis"`
 	}
 	type request struct {
-		Name  string `json:"name" check:"text,3"`
-		Limit *int   `json:"limit,omitempty"`
-		Later int    `json:"later,omitempty" check:"deferred"`
+		Name     string `json:"name" check:"text,3"`
+		Limit    *int   `json:"limit,omitempty"`
+		Deferred int    `json:"later,omitempty" check:"deferred"`
 		Embedded
 	}
 	for _, tt := range []struct {

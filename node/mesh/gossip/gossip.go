@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// Config is everything a Gossip needs. NodeID and Logger are required.
+// Config configures a Gossip. NodeID and Logger are required.
 type Config struct {
 	NodeID  string // memberlist's node name, which alone identifies the node
 	Name    string // display name

@@ -40,20 +40,20 @@ func hasManifest(id, code string) func(*Gossip) bool {
 	return func(g *Gossip) bool { return string(g.Manifests()[id]) == code }
 }
 
-// All nodes notice when a node starts, reloads or dies.
+// All nodes detect when a node starts, reloads or dies.
 func TestChangesPropagateWithinTwoSeconds(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 5} {
 		t.Run(fmt.Sprint(n, " nodes"), func(t *testing.T) {
 			t.Parallel()
 			for trial := range trials(20) {
-				synctest.Test(t, func(t *testing.T) { startReloadDie(t, n, trial) })
+				synctest.Test(t, func(t *testing.T) { testStartReloadKill(t, n, trial) })
 			}
 		})
 	}
 }
 
-func startReloadDie(t *testing.T, n, trial int) {
+func testStartReloadKill(t *testing.T, n, trial int) {
 	const limit = 2 * time.Second
 	m := newMesh(t)
 	defer m.stop()
@@ -74,7 +74,7 @@ func startReloadDie(t *testing.T, n, trial int) {
 	time.Sleep(3 * time.Second)
 	m.kill(last)
 	suspected := false
-	died := m.waitAll(limit, "death", func(g *Gossip) bool {
+	detectionTime := m.waitAll(limit, "death", func(g *Gossip) bool {
 		suspected = suspected || memberInState(last, Suspect)(g)
 		return memberInState(last, Gone)(g)
 	})
@@ -84,7 +84,7 @@ func startReloadDie(t *testing.T, n, trial int) {
 	if got := m.nodes[ids[0]].Manifests(); len(got) != n-1 {
 		t.Errorf("manifests of %d members after a death, want %d", len(got), n-1)
 	}
-	t.Logf("trial %d: start %s, reload %s, death %s", trial, started, reloaded, died)
+	t.Logf("trial %d: start %s, reload %s, death %s", trial, started, reloaded, detectionTime)
 }
 
 func TestLeaveIsSeenImmediately(t *testing.T) {

@@ -29,21 +29,21 @@ func TestDifferentSecretIsRefused(t *testing.T) {
 		m := newMesh(t)
 		defer m.stop()
 		m.start("a", withKey(1))
-		for _, outsider := range []struct {
+		for _, nonMember := range []struct {
 			id   string
 			edit func(*Config)
 		}{{"b", withKey(2)}, {"c", func(*Config) {}}} {
 			var refusal atomic.Value
-			g := m.start(outsider.id, func(c *Config) {
-				outsider.edit(c)
+			g := m.start(nonMember.id, func(c *Config) {
+				nonMember.edit(c)
 				c.OnRefused = func(err error) { refusal.Store(err.Error()) }
 			})
 			time.Sleep(10 * time.Second)
-			if diff := cmp.Diff([]string{outsider.id}, g.Alive()); diff != "" {
+			if diff := cmp.Diff([]string{nonMember.id}, g.Alive()); diff != "" {
 				t.Error(diff)
 			}
-			if got := fmt.Sprint(refusal.Load()); outsider.id == "b" && !strings.Contains(got, "10.0.0.1:7946: its secret does not match this node's") {
-				t.Errorf("%s got %s", outsider.id, got)
+			if got := fmt.Sprint(refusal.Load()); nonMember.id == "b" && !strings.Contains(got, "10.0.0.1:7946: its secret does not match this node's") {
+				t.Errorf("%s got %s", nonMember.id, got)
 			}
 		}
 		m.start("d", withKey(1))

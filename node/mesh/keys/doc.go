@@ -13,7 +13,7 @@
 // machine persists before sending its request. A machine whose response is lost can therefore
 // retry, and no other machine can take its place.
 //
-// Rotating the secret: the node that receives the request instructs all other nodes to learn the
+// Rotating the secret: the node that receives the request instructs all other nodes to install the
 // next secret, then to use it, then to refuse the previous one. Nodes that are one step apart can
 // still communicate, so the mesh keeps working even if the coordinating node dies. A node that is
 // offline would be locked out, so all nodes must be online.

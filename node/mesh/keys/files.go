@@ -87,9 +87,9 @@ func WriteKeys(out, dataDir string) (files []string, err error) {
 	return files, nil
 }
 
-// Adopt installs the secret in file on a stopped node. All nodes of the mesh must be given the same
+// InstallSecret installs the secret in file on a stopped node. All nodes of the mesh must be given the same
 // secret. Previous secrets are kept to decrypt existing data.
-func Adopt(dataDir, file string) error {
+func InstallSecret(dataDir, file string) error {
 	newSecrets, err := readSecrets(file)
 	if err != nil {
 		return err

@@ -23,7 +23,7 @@ type identities struct {
 
 type identity struct {
 	*trust.Authority
-	holder *trust.CertManager
+	certManager *trust.CertManager
 }
 
 func (i *identities) use(s transport.Secrets) error {
@@ -69,11 +69,11 @@ func (i *identities) authority(f trust.Fingerprint) []byte { return i.byFingerpr
 
 // currentCert returns the certificate of the current secret, for joining machines.
 func (i *identities) currentCert(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-	return i.all()[0].holder.Certificate(time.Now())
+	return i.all()[0].certManager.Certificate(time.Now())
 }
 
 // requestedCert returns the certificate that the client can verify.
 func (i *identities) requestedCert(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	f, _ := trust.RequestedFingerprint(hello.SupportedProtos, i.fingerprints())
-	return i.byFingerprint(f).holder.Certificate(time.Now())
+	return i.byFingerprint(f).certManager.Certificate(time.Now())
 }

@@ -20,17 +20,17 @@ type Ring struct {
 	// Changed is called to switch the rest of the node to new secrets.
 	Changed func(transport.Secrets) error
 
-	identities *identities // for clients and joining machines
-	file       string
-	secrets    atomic.Pointer[transport.Secrets]
-	stepMu     sync.Mutex // serializes ApplyStep and guards learnedAt
-	learnedAt  time.Time  // when the next secret was learned
+	identities  *identities // for clients and joining machines
+	file        string
+	secrets     atomic.Pointer[transport.Secrets]
+	stepMu      sync.Mutex // serializes ApplyStep and guards installedAt
+	installedAt time.Time  // when the next secret was installed
 }
 
 // Open creates a node's Ring and saves the secrets in its data directory. hosts are the names by
 // which clients reach the node.
 func Open(dataDir, node string, hosts []string, s transport.Secrets) (*Ring, error) {
-	r := &Ring{identities: &identities{node: node, hosts: hosts}, file: filepath.Join(dataDir, SecretFile), learnedAt: time.Now()}
+	r := &Ring{identities: &identities{node: node, hosts: hosts}, file: filepath.Join(dataDir, SecretFile), installedAt: time.Now()}
 	r.secrets.Store(&s)
 	err := saveSecrets(r.file, s)
 	if err == nil {
@@ -85,15 +85,15 @@ func (r *Ring) ApplyStep(s transport.Secrets) error {
 	r.stepMu.Lock()
 	defer r.stepMu.Unlock()
 	current := r.Secrets()
-	learning := current.Secondary != (transport.Secret{}) && !current.Promoted()
+	awaitingPromotion := current.Secondary != (transport.Secret{}) && !current.Promoted()
 	switch {
 	case !slices.Contains(current.Accepted(), s.Primary):
 		return errors.New("the node has not received the secret that it was asked to use")
-	case learning && s.Primary == current.Primary && s.Secondary != current.Secondary && time.Since(r.learnedAt) < rotationTimeout:
+	case awaitingPromotion && s.Primary == current.Primary && s.Secondary != current.Secondary && time.Since(r.installedAt) < rotationTimeout:
 		return errors.New("another request is already rotating the secret: try again in a minute")
 	}
 	if s.Secondary != current.Secondary {
-		r.learnedAt = time.Now()
+		r.installedAt = time.Now()
 	}
 	return r.use(s)
 }

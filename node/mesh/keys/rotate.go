@@ -20,13 +20,13 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// The mesh secret is rotated in three steps: all nodes learn the next secret, then use it, then
+// The mesh secret is rotated in three steps: all nodes install the next secret, then use it, then
 // refuse the previous one. One node coordinates, and starts a step once all other nodes have
 // applied the previous step. Nodes that are one step apart can still communicate. If the
 // coordinator dies partway, the mesh keeps working, and an operator restarts the rotation.
 const (
-	// rotationTimeout limits the duration of a rotation. Until it expires, a node that has learned
-	// a new secret refuses secrets from any other rotation.
+	// rotationTimeout limits the duration of a rotation. Until it expires, a node that has
+	// installed a new secret refuses secrets from any other rotation.
 	rotationTimeout = 30 * time.Second
 	// stepDelay is the pause after each step, which lets in-flight requests finish.
 	stepDelay = time.Second

@@ -116,14 +116,14 @@ func TestAdopt(t *testing.T) {
 	if err := os.WriteFile(file, []byte(shared.Text()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := Adopt(dir, file); err == nil || !strings.Contains(err.Error(), "is not a node's data directory") {
+	if err := InstallSecret(dir, file); err == nil || !strings.Contains(err.Error(), "is not a node's data directory") {
 		t.Errorf("an empty directory: %v", err)
 	}
 	opened, err := consensus.OpenDir(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Adopt(dir, file); err == nil {
+	if err := InstallSecret(dir, file); err == nil {
 		t.Error("a running node adopted a different secret")
 	}
 	opened.Close()
@@ -136,7 +136,7 @@ func TestAdopt(t *testing.T) {
 		t.Errorf("a node with a different secret: %v", err)
 	}
 	for range 2 {
-		if err := Adopt(dir, file); err != nil {
+		if err := InstallSecret(dir, file); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := c.Secrets(); err != nil || got.Primary != shared || len(got.Previous) != 1 || got.Previous[0] != previous {

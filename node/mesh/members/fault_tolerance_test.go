@@ -43,9 +43,9 @@ func TestFaultToleranceSummary(t *testing.T) {
 	} {
 		health, reports := consensus.Health{Target: 5}, NodeReports{Copying: c.copying, Full: map[string]bool{}, Stopping: map[string]bool{}}
 		for _, word := range strings.Fields(c.servers) {
-			due, _ := time.ParseDuration("0" + strings.Trim(word[1:], "!#-~") + "s")
+			remaining, _ := time.ParseDuration("0" + strings.Trim(word[1:], "!#-~") + "s")
 			health.Servers = append(health.Servers, consensus.ServerHealth{ID: strings.ToLower(word[:1]), Voter: word[0] < 'a', Duration: time.Minute,
-				Leaving: strings.Contains(word, "-"), Alive: true, Healthy: !strings.Contains(word, "!"), Remaining: due})
+				Leaving: strings.Contains(word, "-"), Alive: true, Healthy: !strings.Contains(word, "!"), Remaining: remaining})
 			reports.Stopping[strings.ToLower(word[:1])] = strings.Contains(word, "~")
 			reports.Full[strings.ToLower(word[:1])] = strings.Contains(word, "#")
 		}

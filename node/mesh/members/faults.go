@@ -177,7 +177,7 @@ func skewedClocks(name, self string, results []probeResult) (found []wire.Fault)
 }
 
 // oldTimeZones returns faults for nodes with older time zone rules than another node. The leader's
-// rules decide when schedules are due, so these times could change with the leader.
+// rules determine the schedules' due times, so those could shift after a leader change.
 func oldTimeZones(nodes []probeResult) (found []wire.Fault) {
 	newest := nodes[0]
 	for _, n := range nodes {
@@ -199,12 +199,12 @@ func oldTimeZones(nodes []probeResult) (found []wire.Fault) {
 // machines' clocks were previously ahead.
 func (f *Faults) logTimeAhead(now time.Time) []wire.Fault {
 	leader, _, _ := f.Host.Leader()
-	ahead := time.UnixMilli(f.Store.View().Time()).Sub(now)
-	if leader == "" || ahead < time.Minute {
+	skew := time.UnixMilli(f.Store.View().Time()).Sub(now)
+	if leader == "" || skew < time.Minute {
 		return nil
 	}
 	return []wire.Fault{{Kind: "time", Node: leader, Name: f.Name(leader),
-		Text: fmt.Sprintf("mesh time is %s ahead of %s: it is corrected a few minutes after the clocks of most voters are corrected", formatApproxDuration(ahead), f.Name(f.Self))}}
+		Text: fmt.Sprintf("mesh time is %s ahead of %s: it is corrected a few minutes after the clocks of most voters are corrected", formatApproxDuration(skew), f.Name(f.Self))}}
 }
 
 // formatApproxDuration formats d, rounded to whole seconds, minutes, hours or days.

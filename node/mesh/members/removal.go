@@ -141,10 +141,10 @@ func (rm *Removal) Wait() { rm.preparing.Wait() }
 // pendingWork is the work that a node must finish before a leaving node (possibly itself) can be
 // removed.
 type pendingWork struct {
-	Unaware bool `json:"unaware,omitempty"` // the node has not seen the removal yet
-	Running int  `json:"running,omitempty"` // number of executions that it is waiting for
-	Values  bool `json:"values,omitempty"`  // it is still replicating blobs
-	Lines   bool `json:"lines,omitempty"`   // it is still replicating log lines
+	RemovalNotSeen bool `json:"unaware,omitempty"` // the node has not seen the removal yet
+	Running        int  `json:"running,omitempty"` // number of executions that it is waiting for
+	Values         bool `json:"values,omitempty"`  // it is still replicating blobs
+	Lines          bool `json:"lines,omitempty"`   // it is still replicating log lines
 }
 
 // blockedReason returns the reason why m cannot be removed yet, or "" if it can.
@@ -170,7 +170,7 @@ func (rm *Removal) blockedReason(ctx context.Context, m *state.Member) string {
 	}
 	for _, id := range slices.Sorted(maps.Keys(workByNode)) {
 		switch work := workByNode[id]; {
-		case work.Unaware:
+		case work.RemovalNotSeen:
 			return rm.Name(id) + " has not seen the removal yet"
 		case work.Values:
 			return rm.Name(id) + " is replicating values"
@@ -206,7 +206,7 @@ func (rm *Removal) collectPendingWork(ctx context.Context, leavingID string) map
 		wg.Go(func() {
 			var work pendingWork
 			if rm.Peers.GetJSON(ctx, id, pathPendingWork+leavingID, &work) != nil {
-				work = pendingWork{Unaware: true}
+				work = pendingWork{RemovalNotSeen: true}
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -311,7 +311,7 @@ func (rm *Removal) Ready() bool {
 func (rm *Removal) pendingWorkFor(leavingID string) pendingWork {
 	row := rm.Store.View().Member(leavingID)
 	if row == nil || row.LeavingAt == 0 {
-		return pendingWork{Unaware: true}
+		return pendingWork{RemovalNotSeen: true}
 	}
 	work := pendingWork{Values: !rm.Jobs.ReplicatedWithout(leavingID, row.LeavingAt)}
 	if leavingID == rm.Self {

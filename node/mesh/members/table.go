@@ -14,7 +14,7 @@ import (
 
 // unreachableAfter is how long a node must be unreachable before the member table marks it as
 // offline. A restart takes less time.
-const unreachableAfter = scheduler.AwayAfter * time.Millisecond
+const unreachableAfter = scheduler.UnreachableAfter * time.Millisecond
 
 // Table is a node's view of mesh membership. Gossip determines which nodes are alive, Raft
 // determines which of them vote, and the replicated state records which belong to the mesh.
@@ -147,7 +147,7 @@ func memberUpdates(v *state.View, members []gossip.Member) (requests []scheduler
 			continue
 		}
 		if row == nil || row.Name != m.Name || row.Version != m.Version || row.Schema != m.Schema || row.UnreachableSince > 0 {
-			requests = append(requests, &scheduler.SeeMember{ID: m.ID, Name: m.Name, Version: m.Version, Schema: m.Schema})
+			requests = append(requests, &scheduler.RecordMember{ID: m.ID, Name: m.Name, Version: m.Version, Schema: m.Schema})
 		}
 	}
 	return requests
@@ -164,7 +164,7 @@ func offlineUpdates(v *state.View, alive []string, missingSince map[string]time.
 		case missingSince[row.ID].IsZero():
 			missingSince[row.ID] = now
 		case now.Sub(missingSince[row.ID]) >= unreachableAfter:
-			requests = append(requests, &scheduler.SeeMember{ID: row.ID, Away: true})
+			requests = append(requests, &scheduler.RecordMember{ID: row.ID, Away: true})
 		}
 	}
 	return requests

@@ -40,8 +40,8 @@ func TestUnfinishedMessages(t *testing.T) {
 			http.Error(w, err.Error(), bodyStatus(err))
 		}
 	})
-	serve := func(limit int64, pause time.Duration) *httptest.Server {
-		s := httptest.NewServer(limitBodies(limit, pause, read))
+	serve := func(limit int64, idleTimeout time.Duration) *httptest.Server {
+		s := httptest.NewServer(limitBodies(limit, idleTimeout, read))
 		t.Cleanup(s.Close)
 		return s
 	}

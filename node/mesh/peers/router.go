@@ -106,9 +106,9 @@ func (r *Router) LinearizableView(ctx context.Context) (*state.View, error) {
 	return r.Store.View(), nil
 }
 
-// retryOnLeader calls try with the leader's ID until it succeeds. It retries on transient errors,
-// which another leader or a later attempt may not produce, and returns all others. An attempt is
-// cancelled when the leader changes, so a hung leader does not block the caller.
+// retryOnLeader calls try with the leader's ID until it succeeds. It retries transient errors and
+// returns permanent ones. An attempt is cancelled when the leader changes, so a hung leader does
+// not block the caller.
 func (r *Router) retryOnLeader(ctx context.Context, try func(ctx context.Context, id string, self bool) error) error {
 	backoff := 5 * time.Millisecond
 	leaderSeenAt := time.Now()

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// beginSuccessor converts the state of a lost mesh into that of its successor, before the
+// beginSuccessor converts a lost mesh's state into its successor's initial state, before the
 // successor's first node starts. The sessions of the old nodes are marked as lost, and their IDs
 // are never reused. The successor is paused until an operator resumes it; otherwise a backup
 // restored only for inspection would rerun last night's jobs.

@@ -71,7 +71,7 @@ func (k *archiveFixture) do(r scheduler.Request) scheduler.Answer {
 	if err != nil || reply.Err != nil {
 		k.Fatalf("%s: %v %v", scheduler.Name(r), err, reply.Err)
 	}
-	return reply.Answer
+	return reply.Response
 }
 
 // createFinishedRuns creates n finished runs of a workflow. They are cancelled, so that no Python

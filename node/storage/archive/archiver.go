@@ -86,8 +86,8 @@ func (p *Archiver) Run() {
 	}
 }
 
-// try calls fn and logs warning if it fails. It recovers from panics, because the next leader would
-// encounter the same runs.
+// try calls fn and logs warning if it fails. It recovers from panics, because the same runs would
+// crash the next leader too.
 func (p *Archiver) try(warning string, fn func() error) {
 	err := state.Recover(fn)
 	if err == nil || p.ctx.Err() != nil {
@@ -267,7 +267,7 @@ func summarize(v *state.View, run *state.Run) Summary {
 }
 
 // cacheableResults returns the results of a run that later calls may reuse by their cache keys.
-func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run string) (results []scheduler.KeptValue) {
+func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run string) (results []scheduler.PackedCacheEntry) {
 	for e := range v.RunExecutions(run, 0) {
 		if e.CacheKey == "" || e.Result.Type != state.ResultValue || e.Result.Value == nil || scheduler.HasTruncatedStream(v, e) {
 			continue
@@ -280,7 +280,7 @@ func (p *Archiver) cacheableResults(ctx context.Context, v *state.View, run stri
 			}
 			value.Data, value.BlobKey, value.Size = nil, key, size
 		}
-		result := scheduler.KeptValue{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: value}
+		result := scheduler.PackedCacheEntry{Workspace: e.Workspace, Key: e.CacheKey, Execution: e.ID().String(), CreatedAt: e.CreatedAt, CompletedAt: e.CompletedAt, Value: value}
 		row, err := state.EncodeRow(&state.CachedValue{Value: value})
 		if err == nil && len(row.Row) <= maxCachedResultBytes {
 			results = append(results, result)

@@ -107,13 +107,13 @@ func (p *Reader) Index(ctx context.Context, read func(context.Context) (*state.V
 }
 
 func (p *Reader) updateIndexes(ctx context.Context, v *state.View) {
-	wanted := map[string]bool{}
+	liveIndexes := map[string]bool{}
 	for pack := range v.Packs() {
 		if pack.BlobKey == "" || pack.Runs == "" {
 			continue
 		}
 		name := pack.BlobKey + indexFormat
-		wanted[name] = true
+		liveIndexes[name] = true
 		if _, err := os.Stat(filepath.Join(p.indexes, name)); errors.Is(err, fs.ErrNotExist) {
 			_, _ = p.index(ctx, v, pack.BlobKey) // failures are retried later
 		}
@@ -123,7 +123,7 @@ func (p *Reader) updateIndexes(ctx context.Context, v *state.View) {
 	}
 	entries, _ := os.ReadDir(p.indexes)
 	for _, e := range entries {
-		if !wanted[e.Name()] {
+		if !liveIndexes[e.Name()] {
 			_ = os.Remove(filepath.Join(p.indexes, e.Name()))
 		}
 	}

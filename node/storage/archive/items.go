@@ -155,19 +155,19 @@ func readItems(f io.ReaderAt, size int64, id state.StreamID, item int64) ([]stat
 func (p *Archiver) mergeItems(ctx context.Context) error {
 	failed := map[string]error{} // by stream
 	start := p.Clock()
-	for again := true; again && ctx.Err() == nil && p.Clock()-start < archiveInterval; {
-		again = false
+	for hasMore := true; hasMore && ctx.Err() == nil && p.Clock()-start < archiveInterval; {
+		hasMore = false
 		v := p.State.View()
 		for last := range v.FullChunks() {
 			id, _ := state.ParseStreamID(last.Stream)
-			if failed[last.Stream] != nil || v.Run(id.Run) == nil { // without its row, the run is being archived or restored, and some chunks are missing
+			if failed[last.Stream] != nil || v.Run(id.Run) == nil { // a run without a row is being archived or restored, so some chunks are missing
 				continue
 			}
 			if err := p.mergeChunks(ctx, v, last); err != nil {
 				failed[last.Stream] = err
 				continue
 			}
-			again = true
+			hasMore = true
 		}
 	}
 	return errors.Join(slices.Collect(maps.Values(failed))...)

@@ -20,12 +20,12 @@ const (
 // retentionInterval is how often the leader checks for expired archived runs.
 const retentionInterval = 30 * time.Second
 
-// forgetRunsBatchSize is the maximum number of runs in one ForgetRuns request.
+// forgetRunsBatchSize is the maximum number of runs in one DeletePackedRuns request.
 const forgetRunsBatchSize = 2000
 
-// applyRetention removes the runs that the retention settings do not keep: those that ended too
-// long ago, and the oldest ones if there are too many or their files are too large. Their IDs are
-// remembered, so that they are not reused.
+// applyRetention removes the runs that exceed the retention limits: runs older than the maximum
+// age, and the oldest runs if the count or size limit is exceeded. Their IDs are remembered, so
+// that they are not reused.
 func (p *Archiver) applyRetention(ctx context.Context) error {
 	v := p.State.View()
 	seen := map[string]bool{}
@@ -59,7 +59,7 @@ func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspac
 			return err
 		}
 		for batch := range slices.Chunk(expired, forgetRunsBatchSize) {
-			reply, err := p.Do(ctx, &scheduler.ForgetRuns{Pack: pack.ID, Runs: batch})
+			reply, err := p.Do(ctx, &scheduler.DeletePackedRuns{Pack: pack.ID, Runs: batch})
 			if err != nil {
 				return err
 			}
@@ -74,9 +74,9 @@ func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspac
 	return nil
 }
 
-// expiredRuns returns the runs of a file that are not retained: those that exceed the quota
-// (counting from the newest), those that ended too long ago, or all of them if the newer files have
-// used up the size limit. It reads the file only if necessary.
+// expiredRuns returns the runs of a file that are not retained: runs that exceed the quota
+// (counting from the newest) or the maximum age, or all runs if the newer files have used up the
+// size limit. It reads the file only if necessary.
 func (p *Archiver) expiredRuns(ctx context.Context, v *state.View, pack *state.Pack, quota int64, expireAll bool, counts map[string]int64) (expired []string, err error) {
 	if expireAll || quota <= 0 {
 		return slices.Collect(pack.RunIDs()), nil

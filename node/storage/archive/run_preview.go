@@ -64,8 +64,8 @@ func NewRunPreview(v *state.View, run string, root, last *state.Execution) (p Ru
 	return p
 }
 
-// RetryCancelled reports whether a finished run was cancelled after a user reran it, and had failed
-// the last time that it ran to its end.
+// RetryCancelled reports whether a finished run was cancelled after a user reran it, and its most
+// recent uncancelled attempt had failed.
 func RetryCancelled(v *state.View, root, last *state.Execution) bool {
 	if last.Result.Type != state.ResultCancelled {
 		return false

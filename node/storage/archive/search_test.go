@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit"
 )
 
-// The web UI links the version of a run to a search for it.
+// In the web UI, a run's version links to a search for that version.
 func TestSearchTextHasDeploymentOfSentCode(t *testing.T) {
 	t.Parallel()
 	code := state.SentCodeID(state.Runtime{Python: "3.12", Code: "shop@ab"}, state.Declaration{})

@@ -10,7 +10,7 @@ import (
 
 // hold leases blobs on a node.
 func (m *fakeMesh) hold(ctx context.Context, node string, keys []string) ([]string, error) {
-	l, err := m.reach(ctx, node)
+	l, err := m.dial(ctx, node)
 	if err != nil {
 		return nil, err
 	}

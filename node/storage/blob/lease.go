@@ -11,7 +11,8 @@ import (
 )
 
 // Lease is how long a written blob is kept even if nothing references it. The row that references
-// it must have been proposed by then. Writers may rely on half of it, an hour (../../RULES.md 11).
+// it must have been proposed by then. Writers may rely on half of the lease, which is one hour
+// (../../RULES.md 11).
 const Lease = 2 * time.Hour
 
 // leases tracks the blobs written within the last Lease. Writes before this process started are

@@ -44,8 +44,8 @@ type Peers interface {
 type ExternalStore interface {
 	// Get returns an error that wraps ErrNotFound if there is no such blob.
 	Get(ctx context.Context, key string) (io.ReadCloser, error)
-	// Keeps reports whether a blob is stored externally and therefore needs no copies on nodes.
-	Keeps(ctx context.Context, key string) (bool, error)
+	// Retains reports whether a blob is stored externally and therefore needs no copies on nodes.
+	Retains(ctx context.Context, key string) (bool, error)
 }
 
 // Config configures a Mesh.

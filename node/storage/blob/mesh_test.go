@@ -84,7 +84,7 @@ func (m *fakeMesh) VotersMajority() int {
 	return m.voters
 }
 
-func (m *fakeMesh) reach(ctx context.Context, node string) (*Local, error) {
+func (m *fakeMesh) dial(ctx context.Context, node string) (*Local, error) {
 	m.mu.Lock()
 	fault := m.faults[node]
 	m.mu.Unlock()
@@ -99,7 +99,7 @@ func (m *fakeMesh) reach(ctx context.Context, node string) (*Local, error) {
 }
 
 func (m *fakeMesh) Put(ctx context.Context, node, key string, open func() (io.ReadCloser, error)) error {
-	l, err := m.reach(ctx, node)
+	l, err := m.dial(ctx, node)
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (m *fakeMesh) Get(ctx context.Context, node, key string) (io.ReadCloser, er
 	m.gets++
 	corrupt, slow := m.faults[node] == errWrongBytes, m.faults[node] == errSlow
 	m.mu.Unlock()
-	l, err := m.reach(ctx, node)
+	l, err := m.dial(ctx, node)
 	if err != nil {
 		return nil, err
 	}
@@ -196,8 +196,8 @@ func TestRankMovesFewKeys(t *testing.T) {
 		key := KeyOf(fmt.Append(nil, i))
 		all := Rank(key, nodes)
 		primaryCounts[all[0]]++
-		without := Rank(key, []string{"e", "d", "b", "a"})
-		if diff := cmp.Diff(slices.DeleteFunc(slices.Clone(all), func(n string) bool { return n == "c" }), without); diff != "" {
+		rankWithoutC := Rank(key, []string{"e", "d", "b", "a"})
+		if diff := cmp.Diff(slices.DeleteFunc(slices.Clone(all), func(n string) bool { return n == "c" }), rankWithoutC); diff != "" {
 			t.Fatal(diff)
 		}
 	}
@@ -256,12 +256,12 @@ func TestPutDoesNotWaitForSlowNode(t *testing.T) {
 	for _, n := range []int{3, 6} {
 		m := newMesh(t, n)
 		content := "content"
-		hanging := Rank(KeyOf([]byte(content)), m.Live())[0]
+		hungNode := Rank(KeyOf([]byte(content)), m.Live())[0]
 		writer := Rank(KeyOf([]byte(content)), m.Live())[1]
 		m.voters = 2
-		m.setFault(hanging, errHang)
+		m.setFault(hungNode, errHang)
 		synctest.Test(t, func(t *testing.T) {
-			killTimer := time.AfterFunc(1200*time.Millisecond, func() { m.setFault(hanging, errNodeDead) })
+			killTimer := time.AfterFunc(1200*time.Millisecond, func() { m.setFault(hungNode, errNodeDead) })
 			defer killTimer.Stop()
 			start := time.Now()
 			key, _, err := m.store(writer).Put(t.Context(), strings.NewReader(content))

@@ -116,13 +116,13 @@ func (m *Mesh) repairOne(ctx context.Context, key string, holders []string, lack
 		if node == m.Self {
 			break
 		}
-		if lacking, known := lacks(node); known && !lacking {
+		if isMissing, known := lacks(node); known && !isMissing {
 			return
 		}
 	}
 	checkedExternal := false
 	for _, node := range holders {
-		if lacking, known := lacks(node); node == m.Self || !known || !lacking || ctx.Err() != nil {
+		if isMissing, known := lacks(node); node == m.Self || !known || !isMissing || ctx.Err() != nil {
 			continue
 		}
 		if !checkedExternal && m.storedExternally(ctx, key) {
@@ -146,8 +146,8 @@ func (m *Mesh) storedExternally(ctx context.Context, key string) bool {
 	if m.External == nil || m.Local.leased(key) {
 		return false
 	}
-	keeps, err := m.External.Keeps(ctx, key)
-	return err == nil && keeps
+	retained, err := m.External.Retains(ctx, key)
+	return err == nil && retained
 }
 
 // Scrub reads all local blobs once, at a limited rate, and refetches the corrupt ones. It returns

@@ -15,7 +15,7 @@ import (
 )
 
 func (m *fakeMesh) Missing(ctx context.Context, node string, keys []string) ([]string, error) {
-	l, err := m.reach(ctx, node)
+	l, err := m.dial(ctx, node)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (f fakeExternal) Get(_ context.Context, key string) (io.ReadCloser, error) 
 	return io.NopCloser(strings.NewReader(text)), nil
 }
 
-func (f fakeExternal) Keeps(_ context.Context, key string) (bool, error) {
+func (f fakeExternal) Retains(_ context.Context, key string) (bool, error) {
 	_, ok := f[key]
 	return ok, nil
 }

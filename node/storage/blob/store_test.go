@@ -76,10 +76,10 @@ func (l lockedExternal) Get(ctx context.Context, key string) (io.ReadCloser, err
 	return l.d.external.Get(ctx, key)
 }
 
-func (l lockedExternal) Keeps(ctx context.Context, key string) (bool, error) {
+func (l lockedExternal) Retains(ctx context.Context, key string) (bool, error) {
 	l.d.mu.Lock()
 	defer l.d.mu.Unlock()
-	return l.d.external.Keeps(ctx, key)
+	return l.d.external.Retains(ctx, key)
 }
 
 func (d *externalOnlyStore) Put(ctx context.Context, r io.Reader) (string, int64, error) {

@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// minRememberedSize is the size from which Path remembers that it has verified a blob.
-	minRememberedSize = 1 << 20
-	// verifiedFor is how long Path trusts a file that has not been modified.
-	verifiedFor = time.Minute
+	// minVerifyCacheSize is the minimum size of a blob whose verification Path caches.
+	minVerifyCacheSize = 1 << 20
+	// verifyCacheTTL is how long Path trusts a file that has not been modified.
+	verifyCacheTTL = time.Minute
 )
 
-// verifiedFiles are the large blobs that Path has verified recently. Otherwise each of the calls
-// that share an array would hash all of it.
+// verifiedFiles caches the large blobs that Path has verified recently. Without it, every call that
+// shares a large array would hash the whole blob.
 type verifiedFiles struct {
 	mu    sync.Mutex
 	files map[string]verifiedFile // by key
@@ -32,13 +32,13 @@ func (v *verifiedFiles) has(key string, info fs.FileInfo) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	f, ok := v.files[key]
-	return ok && time.Since(f.at) < verifiedFor && os.SameFile(f.info, info) &&
+	return ok && time.Since(f.at) < verifyCacheTTL && os.SameFile(f.info, info) &&
 		f.info.Size() == info.Size() && f.info.ModTime().Equal(info.ModTime())
 }
 
 // add records a verified file. info must be from before the verification.
 func (v *verifiedFiles) add(key string, info fs.FileInfo) {
-	if info.Size() < minRememberedSize {
+	if info.Size() < minVerifyCacheSize {
 		return
 	}
 	v.mu.Lock()
@@ -46,6 +46,6 @@ func (v *verifiedFiles) add(key string, info fs.FileInfo) {
 	if v.files == nil {
 		v.files = map[string]verifiedFile{}
 	}
-	maps.DeleteFunc(v.files, func(_ string, f verifiedFile) bool { return time.Since(f.at) >= verifiedFor })
+	maps.DeleteFunc(v.files, func(_ string, f verifiedFile) bool { return time.Since(f.at) >= verifyCacheTTL })
 	v.files[key] = verifiedFile{info, time.Now()}
 }

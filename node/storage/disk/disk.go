@@ -69,14 +69,14 @@ func (d *Disk) CheckSpace(forLocalUse bool) error {
 
 // CancelWhenFull returns a context that is cancelled when there is no space left for this node's
 // own work. The caller must call done.
-func (d *Disk) CancelWhenFull(ctx context.Context) (watched context.Context, done func()) {
-	watched, cancel := context.WithCancelCause(ctx)
+func (d *Disk) CancelWhenFull(ctx context.Context) (watchCtx context.Context, done func()) {
+	watchCtx, cancel := context.WithCancelCause(ctx)
 	go func() {
-		for ok := true; ok; ok = clock.Sleep(watched, freeSpaceTTL) {
+		for ok := true; ok; ok = clock.Sleep(watchCtx, freeSpaceTTL) {
 			if err := d.CheckSpace(true); err != nil {
 				cancel(err)
 			}
 		}
 	}()
-	return watched, func() { cancel(nil) }
+	return watchCtx, func() { cancel(nil) }
 }

@@ -22,8 +22,8 @@ const (
 )
 
 var (
-	errOutOfTime = errors.New("this poll ran out of time to read files")
-	errChanged   = errors.New("the file has changed since it was listed")
+	errHashTimeout = errors.New("this poll ran out of time to read files")
+	errChanged     = errors.New("the file has changed since it was listed")
 )
 
 // digest identifies the content of a file. The zero value means unknown.
@@ -65,11 +65,11 @@ func (h *hasher) digest(f File, limit time.Duration) (digest, error) {
 	case f.ETag != "":
 		return newDigest(method, sum.Sum(nil)), nil
 	case s3.IsURL(f.Path):
-		return digest{}, errors.New("the server lists it without an ETag")
+		return digest{}, errors.New("the server returned no ETag for the object")
 	case h.started.IsZero():
 		h.started = time.Now()
 	case time.Since(h.started) > limit:
-		return digest{}, errOutOfTime
+		return digest{}, errHashTimeout
 	}
 	file, err := h.open(f.Path)
 	if errors.Is(err, os.ErrNotExist) {

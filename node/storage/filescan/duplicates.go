@@ -97,7 +97,7 @@ func (p *Poll) hash(f File) bool {
 	case errors.Is(err, errChanged):
 		return false
 	case !p.source.ByContent:
-	case errors.Is(err, errOutOfTime):
+	case errors.Is(err, errHashTimeout):
 		p.pollAgainIn(1)
 		return false
 	default:

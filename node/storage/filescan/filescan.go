@@ -132,7 +132,7 @@ func (p *Poll) classify() (candidates, unhashed []File) {
 // rehash checks whether a new ctime or ETag means new content. The change may be due only to chmod.
 func (p *Poll) rehash(f File, r *record) {
 	switch d, err := p.hasher.digest(f, hashTimeLimit); {
-	case errors.Is(err, errOutOfTime):
+	case errors.Is(err, errHashTimeout):
 		p.pollAgainIn(1)
 	case err != nil:
 		if r.processed.known() && !errors.Is(err, errChanged) {
@@ -150,7 +150,7 @@ func (p *Poll) backfillDigests(files []File) {
 	slices.SortFunc(files, func(a, b File) int { return compareByAge(b, a) })
 	for _, f := range files {
 		d, err := p.hasher.digest(f, backfillTimeLimit)
-		if errors.Is(err, errOutOfTime) {
+		if errors.Is(err, errHashTimeout) {
 			return
 		}
 		id := fileIdentity(f)
@@ -163,20 +163,20 @@ func (p *Poll) backfillDigests(files []File) {
 // stableFiles returns the files that have been unchanged for long enough.
 func (p *Poll) stableFiles(files []File) (ready []File) {
 	var maxStableFor int64
-	arriving := false
+	hasUnstable := false
 	for _, f := range files {
 		switch stableFor := p.now - p.state.records[fileIdentity(f)].since; {
 		case f.Size == 0 && p.listing.downloads[stem(f.Path)]: // Firefox reserves the final name
 			p.report.addWaiting("waits for a download to finish", f.Path)
 		case stableFor < p.source.Rest:
-			arriving = true
+			hasUnstable = true
 			p.pollAgainIn(p.source.Rest - stableFor)
 			p.report.addWaiting(quietPeriodReason(p.source.Rest), f.Path)
 		default:
 			ready, maxStableFor = append(ready, f), max(maxStableFor, stableFor)
 		}
 	}
-	if p.source.Batch == 0 || !arriving || maxStableFor >= p.source.Rest+maxBatchWait {
+	if p.source.Batch == 0 || !hasUnstable || maxStableFor >= p.source.Rest+maxBatchWait {
 		return ready
 	}
 	for _, f := range ready {

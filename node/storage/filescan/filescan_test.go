@@ -99,7 +99,7 @@ type step struct {
 
 func poll(second int64, want string, files ...File) step { return step{second, files, want} }
 
-func (w *watcher) play(steps ...step) {
+func (w *watcher) runSteps(steps ...step) {
 	w.Helper()
 	for _, s := range steps {
 		if got := w.poll(s.second, s.files...); got != s.want {
@@ -120,9 +120,9 @@ type scenario struct {
 	steps  []step
 }
 
-func playAll(t *testing.T, scenarios map[string]scenario) {
+func runScenarios(t *testing.T, scenarios map[string]scenario) {
 	for name, s := range scenarios {
-		t.Run(name, func(t *testing.T) { (&watcher{T: t, source: s.source}).play(s.steps...) })
+		t.Run(name, func(t *testing.T) { (&watcher{T: t, source: s.source}).runSteps(s.steps...) })
 	}
 }
 
@@ -132,7 +132,7 @@ func TestWhenFileTriggersRun(t *testing.T) {
 	a, grown, b := fileAt(0, "a", "1"), fileAt(1, "a", "12"), fileAt(0, "b", "2")
 	settle, batch := state.Source{Rest: 10_000}, state.Source{Rest: 10_000, Batch: state.BatchAll}
 	empty := fileAt(0, "big.csv", "")
-	playAll(t, map[string]scenario{
+	runScenarios(t, map[string]scenario{
 		"waits until the file settles":  {settle, []step{poll(0, "", a), poll(10, "", grown), poll(19, "", grown), poll(20, "a", grown), poll(99, "", grown)}},
 		"the clock goes backward":       {settle, []step{poll(3600, "", a), poll(0, "", a), poll(10, "a", a), poll(-3600, "", a)}},
 		"renamed, then changed":         {steps: []step{poll(0, "a", a, a), poll(1, "", a), poll(2, "a", grown)}},
@@ -152,7 +152,7 @@ func TestContentIsComparedWhenSizeAndTimeAreEqual(t *testing.T) {
 	t.Parallel()
 	v1, v2, v3 := fileAt(0, "a", "1"), copied(5, fileAt(0, "a", "2")), copied(9, fileAt(0, "a", "3"))
 	settle, content := state.Source{Rest: 10_000}, state.Source{ByContent: true}
-	playAll(t, map[string]scenario{
+	runScenarios(t, map[string]scenario{
 		"replaced":             {steps: []step{poll(0, "a", v1), poll(1, ""), poll(5, "a", v2), poll(6, "", v2), poll(7, "a", copied(7, v1))}},
 		"only a new ctime":     {steps: []step{poll(0, "a", v1), poll(1, "", copied(1, v1))}},
 		"touch":                {steps: []step{poll(0, "a", v1), poll(1, "a", fileAt(1, "a", "1"))}},
@@ -172,11 +172,11 @@ func TestMovingFileWithinPatternDoesNotLoop(t *testing.T) {
 	t.Parallel()
 	a := fileAt(0, "in/a", "1")
 	w := &watcher{T: t}
-	w.play(poll(0, "in/a", a), poll(1, "", movedTo("in/done/a", a)), poll(2, "", movedTo("Archive/2026/1-a", a)))
+	w.runSteps(poll(0, "in/a", a), poll(1, "", movedTo("in/done/a", a)), poll(2, "", movedTo("Archive/2026/1-a", a)))
 	w.wantNote("moved to a subfolder after their run: /Archive/2026/1-a")
-	w.play(poll(3, "done/b", fileAt(0, "done/b", "2")), poll(4, "in/alt/a", movedTo("in/alt/a", a)), poll(5, "", movedTo("in/alt/a", a)))
+	w.runSteps(poll(3, "done/b", fileAt(0, "done/b", "2")), poll(4, "in/alt/a", movedTo("in/alt/a", a)), poll(5, "", movedTo("in/alt/a", a)))
 	w.wantNote("started another run for moved or copied files")
-	w.play(poll(6, "", movedTo("in/alt/alt/a", a)), poll(7, "2026/12/12/a", movedTo("2026/12/12/a", a)), poll(8, "", fileAt(8, "done/copy", "1")))
+	w.runSteps(poll(6, "", movedTo("in/alt/alt/a", a)), poll(7, "2026/12/12/a", movedTo("2026/12/12/a", a)), poll(8, "", fileAt(8, "done/copy", "1")))
 
 	object := func(second int64, key string) File {
 		f := fileAt(second, key, "1")
@@ -184,13 +184,13 @@ func TestMovingFileWithinPatternDoesNotLoop(t *testing.T) {
 		return f
 	}
 	w = &watcher{T: t, source: state.Source{What: []string{"s3://bucket/**"}}}
-	w.play(poll(0, "a", object(0, "a")), poll(5, "", object(5, "done/a")))
+	w.runSteps(poll(0, "a", object(0, "a")), poll(5, "", object(5, "done/a")))
 }
 
 func TestDeliveryToOutputDirectoryIsNotAMove(t *testing.T) {
 	t.Parallel()
 	a, copied := fileAt(0, "in/a", "1"), fileAt(1, "done/a", "1")
-	playAll(t, map[string]scenario{
+	runScenarios(t, map[string]scenario{
 		"the other file still exists":        {steps: []step{poll(0, "in/a", a), poll(1, "archive/a", a, fileAt(1, "archive/a", "1"))}},
 		"the same report each day":           {steps: []step{poll(0, "completed/1", fileAt(0, "completed/1", "1")), poll(1, ""), poll(2, "completed/2", fileAt(2, "completed/2", "1"))}},
 		"the other file was removed earlier": {steps: []step{poll(0, "in/a", a), poll(1, ""), poll(15, "completed/b", fileAt(15, "completed/b", "1"))}},
@@ -201,21 +201,21 @@ func TestDeliveryToOutputDirectoryIsNotAMove(t *testing.T) {
 
 func TestWideningThePattern(t *testing.T) {
 	t.Parallel()
-	old, missed, late := fileAt(-100, "old.CSV", "1"), fileAt(5, "missed.CSV", "2"), copied(9, fileAt(-100, "late.csv", "3"))
+	old, missed, lateCopy := fileAt(-100, "old.CSV", "1"), fileAt(5, "missed.CSV", "2"), copied(9, fileAt(-100, "late.csv", "3"))
 	for existing, want := range map[bool]string{true: "late.csv old.CSV missed.CSV", false: "late.csv missed.CSV"} {
 		w := &watcher{T: t, source: state.Source{What: []string{"/*.csv"}, SkipExisting: !existing}}
-		w.play(poll(0, "", old), poll(5, "", old, missed))
+		w.runSteps(poll(0, "", old), poll(5, "", old, missed))
 		w.wantNote("skips files that do not match: /missed.CSV and 1 more")
 		w.source.What = []string{"/*.csv", "/*.CSV"}
-		w.play(poll(10, want, old, missed, late), poll(11, "", old, missed, late))
+		w.runSteps(poll(10, want, old, missed, lateCopy), poll(11, "", old, missed, lateCopy))
 		if !existing {
 			w.wantNote("because of existing=False; touch a file to start a run: /old.CSV")
 		}
 	}
 }
 
-// releasedState returns the state that version 0.1.0 stores after starting runs for files.
-func releasedState(files ...File) map[string][]byte {
+// legacyState returns the state that version 0.1.0 stores after starting runs for files.
+func legacyState(files ...File) map[string][]byte {
 	stamps, parts := map[identity]int64{}, map[string][]byte{}
 	for _, f := range files {
 		stamps[fileIdentity(f)] = stampStarted
@@ -227,21 +227,21 @@ func releasedState(files ...File) map[string][]byte {
 func TestUpgradeStartsNoRun(t *testing.T) {
 	t.Parallel()
 	a, marker, unfinished := fileAt(0, "a", "1"), fileAt(1, "_SUCCESS", ""), fileAt(2, "b", "1")
-	(&watcher{T: t, parts: releasedState(a)}).play(poll(5, "", copied(3, a)), poll(6, "", copied(6, a)), poll(7, "a", copied(7, fileAt(0, "a", "2"))))
-	(&watcher{T: t, parts: releasedState(a), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", a, marker, unfinished), poll(99, "", a, marker, unfinished))
-	(&watcher{T: t, parts: releasedState(), source: state.Source{SkipExisting: true}}).play(poll(5, "a", a))
+	(&watcher{T: t, parts: legacyState(a)}).runSteps(poll(5, "", copied(3, a)), poll(6, "", copied(6, a)), poll(7, "a", copied(7, fileAt(0, "a", "2"))))
+	(&watcher{T: t, parts: legacyState(a), source: state.Source{Marker: "_SUCCESS"}}).runSteps(poll(5, "", a, marker, unfinished), poll(99, "", a, marker, unfinished))
+	(&watcher{T: t, parts: legacyState(), source: state.Source{SkipExisting: true}}).runSteps(poll(5, "a", a))
 
 	// Version 0.1.0 did not detect these files.
-	w := &watcher{T: t, parts: releasedState(), source: state.Source{What: []string{"/[2026] in/*"}}}
-	w.play(poll(5, "", fileAt(0, "[2026] in/a", "1")), poll(6, "[2026] in/b", fileAt(0, "[2026] in/a", "1"), fileAt(0, "[2026] in/b", "1")))
+	w := &watcher{T: t, parts: legacyState(), source: state.Source{What: []string{"/[2026] in/*"}}}
+	w.runSteps(poll(5, "", fileAt(0, "[2026] in/a", "1")), poll(6, "[2026] in/b", fileAt(0, "[2026] in/a", "1"), fileAt(0, "[2026] in/b", "1")))
 	w.wantNote("missed")
 	nested := fileAt(0, "day=1/a", "1")
-	(&watcher{T: t, parts: releasedState(), source: state.Source{Marker: "_SUCCESS"}}).play(poll(5, "", nested, marker), poll(99, "", nested, marker))
+	(&watcher{T: t, parts: legacyState(), source: state.Source{Marker: "_SUCCESS"}}).runSteps(poll(5, "", nested, marker), poll(99, "", nested, marker))
 
 	// A trigger that was paused finds the files that were delivered after the upgrade.
 	delivered := []File{nested, marker, copied(50, fileAt(0, "x/day=2/a", "1")), copied(51, fileAt(1, "x/_SUCCESS", ""))}
-	w = &watcher{T: t, parts: releasedState(), source: state.Source{Marker: "_SUCCESS"}, upgradedAt: (epoch + 10) * 1000}
-	w.play(poll(99, "", delivered...), poll(100, "x/day=2/a", delivered...))
+	w = &watcher{T: t, parts: legacyState(), source: state.Source{Marker: "_SUCCESS"}, upgradedAt: (epoch + 10) * 1000}
+	w.runSteps(poll(99, "", delivered...), poll(100, "x/day=2/a", delivered...))
 }
 
 // A node running version 0.1.0 reads only the stamps.
@@ -249,10 +249,10 @@ func TestStampsSufficeToRecordTriggeredFiles(t *testing.T) {
 	t.Parallel()
 	a, b := fileAt(0, "a", "1"), fileAt(0, "b", "1")
 	w := &watcher{T: t, source: state.Source{Rest: 1000}}
-	w.play(poll(0, "", a), poll(1, "a", a, b))
+	w.runSteps(poll(0, "", a), poll(1, "a", a, b))
 	maps.DeleteFunc(w.parts, func(name string, _ []byte) bool { return !strings.HasPrefix(name, "files ") })
-	if !maps.EqualFunc(w.parts, releasedState(a), slices.Equal) {
-		t.Errorf("stamps %q, want %q", w.parts, releasedState(a))
+	if !maps.EqualFunc(w.parts, legacyState(a), slices.Equal) {
+		t.Errorf("stamps %q, want %q", w.parts, legacyState(a))
 	}
 }
 
@@ -292,9 +292,9 @@ func TestUnreadableFiles(t *testing.T) {
 	t.Parallel()
 	f := fileAt(0, "dev", "1") // opening it succeeds, but reading it fails
 	f.ETag = ""
-	(&watcher{T: t}).play(poll(0, "dev", f), poll(1, "", copied(1, f)))
+	(&watcher{T: t}).runSteps(poll(0, "dev", f), poll(1, "", copied(1, f)))
 	w := &watcher{T: t, source: state.Source{ByContent: true}}
-	if w.play(poll(0, "b", f, fileAt(0, "b", "2"))); w.last.Err == nil {
+	if w.runSteps(poll(0, "b", f, fileAt(0, "b", "2"))); w.last.Err == nil {
 		t.Error("a file whose content is unknown is skipped silently")
 	}
 }

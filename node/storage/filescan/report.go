@@ -20,10 +20,10 @@ const (
 	remarkDeliveredToOutput // not reported
 )
 
-var remarkTexts = map[remark]string{
+var remarkMessages = map[remark]string{
 	remarkNone:                "skips known files that have not changed",
 	remarkPatternChanged:      "skips old files that match only since the pattern was changed, because of existing=False; touch a file to start a run",
-	remarkMissedBeforeUpgrade: "skips files that the version before the upgrade missed; touch a file, and then its marker if it has one, to start a run",
+	remarkMissedBeforeUpgrade: "skips files that the previous version missed; touch a file, and then its marker if it has one, to start a run",
 	remarkMoved:               "skips files that were moved to a subfolder after their run",
 	remarkDuplicate:           "skips files whose content has already been processed",
 	remarkRepeated:            `started another run for moved or copied files; use exclude= or identity="content" to prevent this`,
@@ -84,7 +84,7 @@ func (p *Poll) Notes() (notes []string) {
 		}
 	}
 	for _, reason := range slices.Sorted(maps.Keys(p.report.known)) {
-		note(remarkTexts[reason], p.report.known[reason])
+		note(remarkMessages[reason], p.report.known[reason])
 	}
 	l := p.listing
 	for _, f := range l.Files {

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// missingFileRetention is how long a file is remembered after it has disappeared, in
-	// milliseconds. An unmounted share looks like an empty directory, and its files must not count
-	// as new when they come back.
+	// missingFileRetention is how long a file's entry is retained after the file has disappeared,
+	// in milliseconds. An unmounted share looks like an empty directory, and its files must not
+	// count as new when they come back.
 	missingFileRetention = 30 * 24 * 60 * 60 * 1000
-	// maxMissingFiles is how many missing files are remembered. The files that disappeared most
-	// recently are kept.
+	// maxMissingFiles is the maximum number of missing files that are tracked. The files that
+	// disappeared most recently are kept.
 	maxMissingFiles = MaxFiles
 	// A table is split into parts of about filesPerPart files, so that a new file rewrites only
 	// small blobs.
@@ -122,8 +122,8 @@ func (m *State) isProcessed(id identity) bool {
 	return ok && stamp <= stampStarted
 }
 
-// sweep records which files have disappeared, and forgets those that have been missing for a long
-// time.
+// sweep records which files have disappeared, and evicts the entries of files that have been
+// missing for a long time.
 func (m *State) sweep(present map[identity]bool, anyFiles bool, now int64) {
 	var missing []identity
 	for id, stamp := range m.stamps {

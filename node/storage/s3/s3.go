@@ -43,7 +43,7 @@ func Split(location string) (bucket, rest string, err error) {
 	return bucket, rest, nil
 }
 
-// wrapError returns a one-sentence error for a failed operation on an object.
+// wrapError returns a descriptive error for a failed operation on an object.
 func (b *Bucket) wrapError(op, key string, err error) error {
 	r := minio.ToErrorResponse(err)
 	if r.Code != "" && r.StatusCode != 0 {

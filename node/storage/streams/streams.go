@@ -18,9 +18,9 @@ import (
 
 // Source reads stream items. Fresh returns a view that contains everything committed so far.
 type Source struct {
-	Store   *state.Store
-	Fresh   func(context.Context) (*state.View, error)
-	Archive *archive.Reader
+	Store            *state.Store
+	LinearizableView func(context.Context) (*state.View, error)
+	Archive          *archive.Reader
 }
 
 // Next returns up to limit items starting at item, blocking until one is available. If no more
@@ -30,14 +30,14 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 	for refreshed := false; ; {
 		view, err := n.Archive.WithRun(ctx, n.Store.View().Watching(), id.Run)
 		if err != nil {
-			return nil, unreadableEnding(fmt.Errorf("run %s is archived and cannot be read right now: %w", id.Run, err)), ctx.Err()
+			return nil, readErrorStatus(fmt.Errorf("run %s is archived and cannot be read right now: %w", id.Run, err)), ctx.Err()
 		}
 		s := view.Stream(id)
 		if view.Run(id.Run) == nil { // the run is being archived or restored, so some of the items may be missing
 			s = nil
 		}
 		if s == nil && !refreshed { // this node may lag slightly behind the leader
-			_, err := n.Fresh(ctx)
+			_, err := n.LinearizableView(ctx)
 			if refreshed = err == nil; !refreshed && !clock.Sleep(ctx, retryDelay) {
 				return nil, nil, ctx.Err()
 			}
@@ -51,10 +51,10 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 			return items[:min(limit, len(items))], nil, nil
 		}
 		if err != nil && ctx.Err() == nil {
-			return nil, unreadableEnding(err), nil
+			return nil, readErrorStatus(err), nil
 		}
-		if ending := scheduler.StreamEnding(view, s); ending != nil {
-			return nil, ending, nil
+		if finalStatus := scheduler.StreamEnding(view, s); finalStatus != nil {
+			return nil, finalStatus, nil
 		}
 		if err := view.Changed().Wait(ctx); err != nil {
 			return nil, nil, err
@@ -62,9 +62,9 @@ func (n Source) Next(ctx context.Context, workspace, stream string, item int64, 
 	}
 }
 
-// unreadableEnding returns the final status that readers get if the items of a stream cannot be
+// readErrorStatus returns the final status that readers get if the items of a stream cannot be
 // read.
-func unreadableEnding(err error) *state.StreamEnd {
+func readErrorStatus(err error) *state.StreamEnd {
 	return &state.StreamEnd{Reason: scheduler.StreamErrored, Error: &state.Error{Type: pyexec.TypeInternal, Message: err.Error()}}
 }
 
@@ -103,9 +103,9 @@ func (r *ReadHandler) Read(ctx context.Context, req *wire.ReadStream) {
 	ctx, stop := context.WithCancel(ctx)
 	r.Open[req.Number] = stop
 	go func() {
-		items, ending, err := r.Source.Next(ctx, r.Workspace(ctx), req.Stream, max(req.Item, 0), max(req.Limit, 1)) // a worker's values are not trusted
+		items, finalStatus, err := r.Source.Next(ctx, r.Workspace(ctx), req.Stream, max(req.Item, 0), max(req.Limit, 1)) // a worker's values are not trusted
 		if err == nil {
-			r.Send(&wire.Frame{StreamPart: &wire.StreamPart{Number: req.Number, Items: items, Ending: ending}})
+			r.Send(&wire.Frame{StreamPart: &wire.StreamPart{Number: req.Number, Items: items, Ending: finalStatus}})
 		}
 		stop()
 		r.mu.Lock()

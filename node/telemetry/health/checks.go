@@ -299,7 +299,7 @@ func (c checker) drains(r *CheckResult) {
 	}
 }
 
-// faults adds the faults whose kind matches. Each is a sentence that ends with its remedy.
+// faults adds the faults whose kind matches. Each fault's message ends with its remedy.
 func (c checker) faults(r *CheckResult, matches func(kind string) bool) {
 	for _, f := range c.Mesh.Faults {
 		if !matches(f.Kind) {

@@ -101,7 +101,7 @@ func TestChecks(t *testing.T) {
 	}
 }
 
-func TestMissingFactsAreNotReportedAsHealthy(t *testing.T) {
+func TestMissingDiagnosticsAreNotReportedAsHealthy(t *testing.T) {
 	t.Parallel()
 	f := healthySnapshot()
 	f.Diagnostics = nil

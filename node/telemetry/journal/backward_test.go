@@ -28,7 +28,7 @@ func TestReadingBackwardReturnsAllLines(t *testing.T) {
 		now, last := int64(1000), 0
 		fixedHolders, holders := rng.IntN(2) == 0, make([][]int, 3)
 		delayed := fixedHolders && rng.IntN(2) == 0 // all lines of one writer arrive late
-		var late []Entry
+		var delayedEntries []Entry
 		write := func(n int) {
 			for range n {
 				w := rng.IntN(3)
@@ -44,7 +44,7 @@ func TestReadingBackwardReturnsAllLines(t *testing.T) {
 					holders[w] = rng.Perm(4)[:1+rng.IntN(3)]
 				}
 				if delayed && w == 0 {
-					late = append(late, e)
+					delayedEntries = append(delayedEntries, e)
 					continue
 				}
 				for _, n := range holders[w] {
@@ -66,7 +66,7 @@ func TestReadingBackwardReturnsAllLines(t *testing.T) {
 			return page
 		}
 		write(rng.IntN(200))
-		for _, e := range late {
+		for _, e := range delayedEntries {
 			for _, n := range holders[0] {
 				mustAppend(t, nodes[n], e)
 			}

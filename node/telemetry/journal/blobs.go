@@ -42,11 +42,11 @@ func (j *Journal) References(yield func(key string)) error {
 		if err := j.indexShard(s); err != nil {
 			return err
 		}
-		keys, large := j.shardBlobs(s)
+		keys, overflowPaths := j.shardBlobs(s)
 		for _, key := range keys {
 			yield(key)
 		}
-		for _, path := range large {
+		for _, path := range overflowPaths {
 			if err := readBlobs(path, yield); err != nil {
 				return err
 			}
@@ -56,18 +56,18 @@ func (j *Journal) References(yield func(key string)) error {
 }
 
 // shardBlobs copies the keys from the indexes of a shard, so that yield is called without a lock.
-func (j *Journal) shardBlobs(shard int) (keys, large []string) {
+func (j *Journal) shardBlobs(shard int) (keys, overflowPaths []string) {
 	j.filesMu.Lock()
 	defer j.filesMu.Unlock()
 	for _, seg := range j.shards[shard] {
 		if seg.blobs.overflow {
-			large = append(large, seg.path)
+			overflowPaths = append(overflowPaths, seg.path)
 		}
 		for key := range seg.blobs.keys {
 			keys = append(keys, key)
 		}
 	}
-	return keys, large
+	return keys, overflowPaths
 }
 
 func readBlobs(path string, yield func(key string)) error {

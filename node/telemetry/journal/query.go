@@ -146,7 +146,7 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 		r.page.Skipped = nil
 	}
 	if q.Backward && r.start == (Position{}) && r.page.End == (Position{}) {
-		r.page.End.Index = 1 // nothing precedes the entries that will arrive here
+		r.page.End.Index = 1 // the run has no entries in this journal yet, so there are no older pages
 	}
 	for _, c := range r.scannedRanges {
 		if c.From <= c.To {
@@ -160,8 +160,8 @@ func (j *Journal) Query(ctx context.Context, q Query) (Page, error) {
 	return r.page, nil
 }
 
-// segmentRanges returns the ranges to read for a run. It first loads the indexes of old segments
-// that have not been needed before.
+// segmentRanges returns the ranges to read for a run. It first loads any segment indexes that are
+// not loaded yet.
 func (j *Journal) segmentRanges(run string, start Position, backward bool) ([]segmentRange, error) {
 	shard, hash := shardIndex(run), runHash(run)
 	if err := j.indexShard(shard); err != nil {

@@ -165,8 +165,8 @@ func numberedLines(from, to int) (want []string) {
 	return want
 }
 
-// TestLinesOutliveTheirNode kills the node of an execution and then one holder. The lines are still
-// read from the last holder, without duplicates.
+// TestLinesOutliveTheirNode kills the node of an execution and then one replica. The lines are
+// still read from the last replica, without duplicates.
 func TestLinesOutliveTheirNode(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 3)
@@ -203,7 +203,7 @@ func TestOlderNodeIsExcludedFromResults(t *testing.T) {
 	}
 }
 
-// A holder that has already stored a batch receives it again.
+// A replica that has already stored a batch receives it again.
 func TestLostResponsesDoNotDuplicateLines(t *testing.T) {
 	t.Parallel()
 	m := startLogMesh(t, 2)
@@ -237,9 +237,9 @@ func (m *logMesh) readWithOnceFirst(id string) []string {
 	return append([]string{"once"}, slices.Delete(got, index, index+1)...)
 }
 
-// The next node in rank order takes over from a frozen holder, and queries do not repeatedly wait
-// for the frozen holder.
-func TestFrozenHolderDoesNotBlock(t *testing.T) {
+// The next node in rank order takes over from a frozen replica, and queries do not repeatedly wait
+// for the frozen replica.
+func TestFrozenReplicaDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := startLogMesh(t, 4)
@@ -279,14 +279,14 @@ func TestFullDiskLosesNoLines(t *testing.T) {
 	m := startLogMesh(t, 4)
 	m.breakDisk("n0")
 	m.logLines("n0", 0, 30)
-	holders := 0
+	replicas := 0
 	for _, id := range m.others("n0") {
 		if diff := cmp.Diff(numberedLines(0, 30), m.localLines(id)); diff == "" {
-			holders++
+			replicas++
 		}
 	}
-	if holders != replicationFactor {
-		t.Errorf("%d other nodes hold the lines", holders)
+	if replicas != replicationFactor {
+		t.Errorf("%d other nodes hold the lines", replicas)
 	}
 	if diff := cmp.Diff(numberedLines(0, 30), m.read("n0")); diff != "" {
 		t.Error(diff)

@@ -24,7 +24,7 @@ const deliveryTimeout = 15 * time.Second
 //	slack+https://..., teams+https://..., discord+https:// a chat message; known URLs need no prefix
 //	smtp://USER:PASSWORD@HOST:587/?from=A&to=B,C           an email; smtps:// uses implicit TLS
 //	workflow:MODULE/NAME                                   a run, with the notification as argument
-//	command:TEXT                                           a shell command run; notification on stdin
+//	command:TEXT                                           a shell command; notification on stdin
 type Address struct {
 	kind string // "json", a key of chats, "mail", "workflow" or "command"
 	url  *url.URL

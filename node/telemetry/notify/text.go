@@ -12,19 +12,19 @@ import (
 
 // titleFormats holds the singular and plural format string for each kind of event.
 var titleFormats = map[string][2]string{
-	scheduler.AlertFailed:      {"a run of %s failed", "%d runs failed"},
-	scheduler.AlertRecovered:   {"%s succeeded again", "%d jobs succeeded again"},
-	scheduler.AlertMissed:      {"a run of %s was missed", "%d runs were missed"},
-	scheduler.AlertTrigger:     {"the trigger of %s is not starting runs", "%d triggers are not starting runs"},
-	scheduler.AlertNotStarted:  {"a run of %s has not started", "%d runs have not started"},
-	scheduler.AlertNotFinished: {"a run of %s has not finished", "%d runs have not finished"},
-	scheduler.AlertQuestion:    {"%s is waiting for an answer", "%d questions are waiting for an answer"},
-	scheduler.AlertNode:        {"node %s is not responding", "%d nodes are not responding"},
-	scheduler.AlertBack:        {"node %s is back", "%d nodes are back"},
-	scheduler.AlertFault:       {"something is wrong with node %s", "something is wrong with %d nodes"},
-	scheduler.AlertDisk:        {"the disk of node %s is full", "the disks of %d nodes are full"},
-	scheduler.AlertAlive:       {"the mesh is working%s", "%d heartbeats"},
-	scheduler.AlertTest:        {"a test%s", "%d tests"},
+	scheduler.AlertFailed:        {"a run of %s failed", "%d runs failed"},
+	scheduler.AlertRecovered:     {"%s succeeded again", "%d jobs succeeded again"},
+	scheduler.AlertMissed:        {"a run of %s was missed", "%d runs were missed"},
+	scheduler.AlertTrigger:       {"the trigger of %s is not starting runs", "%d triggers are not starting runs"},
+	scheduler.AlertNotStarted:    {"a run of %s has not started", "%d runs have not started"},
+	scheduler.AlertNotFinished:   {"a run of %s has not finished", "%d runs have not finished"},
+	scheduler.AlertQuestion:      {"%s is waiting for an answer", "%d questions are waiting for an answer"},
+	scheduler.AlertNode:          {"node %s is not responding", "%d nodes are not responding"},
+	scheduler.AlertNodeRecovered: {"node %s is back", "%d nodes are back"},
+	scheduler.AlertFault:         {"something is wrong with node %s", "something is wrong with %d nodes"},
+	scheduler.AlertDisk:          {"the disk of node %s is full", "the disks of %d nodes are full"},
+	scheduler.AlertAlive:         {"the mesh is working%s", "%d heartbeats"},
+	scheduler.AlertTest:          {"a test%s", "%d tests"},
 }
 
 // Title returns a one-line summary of a notification.

@@ -13,7 +13,7 @@ import (
 // libraries' own names. A _seconds metric is a duration, and a _total metric is a counter.
 var libraryMetrics = map[string]struct{ name, help string }{
 	"raft.state.candidate":                 {"coflux_node_raft_elections_total", "Elections started by this node. A high count indicates a slow network or disk."},
-	"raft.transition.heartbeat_timeout":    {"coflux_node_raft_heartbeat_timeouts_total", "Number of times this node did not hear from the leader in time."},
+	"raft.transition.heartbeat_timeout":    {"coflux_node_raft_heartbeat_timeouts_total", "Number of times this node timed out waiting for a heartbeat from the leader."},
 	"raft.transition.leader_lease_timeout": {"coflux_node_raft_lease_timeouts_total", "Number of times this node lost leadership because it could not reach a majority."},
 	"raft.leader.dispatchLog":              {"coflux_node_raft_dispatch_seconds", "Time the leader took to write entries to its own disk."},
 	"raft.rpc.appendEntries.storeLogs":     {"coflux_node_raft_store_seconds", "Time this node took to write the leader's entries to its disk."},

@@ -21,7 +21,7 @@ func newUsage() usage {
 		written:   counter("coflux_task_written_bytes_total", "Bytes written by finished executions across the mesh, by task."),
 		oomKilled: counter("coflux_task_out_of_memory_total", "Executions across the mesh that ran out of memory, by task."),
 		memory: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "coflux_task_memory_bytes", Help: "Peak memory usage of executions across the mesh, measured until they report a result, by task.",
-			Buckets: prometheus.ExponentialBuckets(state.NotableMemory, 2, 13)}, []string{"task"}),
+			Buckets: prometheus.ExponentialBuckets(state.MinTrackedMemory, 2, 13)}, []string{"task"}),
 	}
 }
 

@@ -94,7 +94,7 @@ func (s Suite) run(t *testing.T, root, tests, file, text string) (string, error)
 	}
 	// Skip the mutation tests themselves: their failure would not show that the bug was caught.
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"test", "-vet=off", "-count=1", "-failfast", "-timeout", "5m",
-		"-run", "^Test(" + tests + ")", "-skip", "NoticesMutations|^TestMutations"}, s.Packages...)...)
+		"-run", "^Test(" + tests + ")", "-skip", "DetectsMutations|^TestMutations"}, s.Packages...)...)
 	// In GOFLAGS, the overlay also applies to the programs that the tests build.
 	flags := "GOFLAGS=" + os.Getenv("GOFLAGS") + " -overlay=" + overlayPath
 	cmd.Dir, cmd.Env = root, append(os.Environ(), append([]string{"COFLUX_SLOW=", flags}, s.Env...)...)

@@ -28,7 +28,7 @@ func staleMessage(b Bug, reason error) string {
 	return fmt.Sprintf(`mutation %q is stale: %v
 Update its row in mutation_test.go so that it injects the same bug into the current code. Verify
 that a test still catches it:
-	COFLUX_SLOW=1 go test -C %s -run "NoticesMutations/^%s$"`, b[0], reason, dir, subtest)
+	COFLUX_SLOW=1 go test -C %s -run "DetectsMutations/^%s$"`, b[0], reason, dir, subtest)
 }
 
 // CheckSource fails for each bug whose text does not occur exactly once in its file, or that names

@@ -29,7 +29,7 @@ func TestCheckSource(t *testing.T) {
 	}{
 		{ownTest, Bug{"current", ownTest, file, "a + b", "a - b"}, ""},
 		{ownTest, Bug{"text is missing", "", file, "a * b", "a"}, `"a * b" occurs 0 times`},
-		{ownTest, Bug{"text is ambiguous", "", file, "int", "uint"}, `-run "NoticesMutations/^text_is_ambiguous$"`},
+		{ownTest, Bug{"text is ambiguous", "", file, "int", "uint"}, `-run "DetectsMutations/^text_is_ambiguous$"`},
 		{ownTest, Bug{"file is missing", "", "node/testkit/mutation/gone.go", "a", "b"}, "gone.go"},
 		{ownTest, Bug{"test is missing", ownTest + "|Renamed", file, "a + b", "a - b"}, "TestRenamed"},
 		{"(" + ownTest + "|Renamed)$", Bug{"default test is missing", "", file, "a + b", "a - b"}, "TestRenamed"},

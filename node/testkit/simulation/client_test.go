@@ -80,7 +80,7 @@ func (c *simCluster) trigger(target, arg string) state.ExecutionID {
 		if reply.Err != nil {
 			c.t.Fatal(reply.Err)
 		}
-		id, _ := state.ParseExecutionID(reply.Answer.ExecutionID)
+		id, _ := state.ParseExecutionID(reply.Response.ExecutionID)
 		return id
 	}
 	c.t.Fatal("a run could not be triggered within a minute")

@@ -192,7 +192,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 		Results: savedResults, BeforeFirstSession: func(ctx context.Context) { savedResults.Deliver(ctx, nil, n.report) },
 		Open:   scheduler.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Introduced.MaxSchema()},
 		Runner: n.runner, Lines: nil, Log: log.Named("agent"), Clock: c.clock, Dial: n.dial,
-		Streams: streams.Source{Store: n.store, Fresh: n.freshView},
+		Streams: streams.Source{Store: n.store, LinearizableView: n.freshView},
 	})
 	n.agent.Declare(c.targets(n.name), nil)
 	c.mu.Lock()

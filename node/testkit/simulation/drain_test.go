@@ -15,11 +15,11 @@ import (
 )
 
 // A node that has lost its majority stops promptly. It keeps results that no leader accepts on
-// disk, and waits only for executions that are still computing.
+// disk, and waits only for executions that are still running.
 func TestDrainWithoutLeader(t *testing.T) {
 	for name, c := range map[string]struct{ duration, wantMin, wantMax time.Duration }{
-		"a result that no leader accepts":   {0, 0, 10 * time.Second},
-		"a process that is still computing": {time.Minute, 39 * time.Second, 50 * time.Second},
+		"a result that no leader accepts": {0, 0, 10 * time.Second},
+		"a process that is still running": {time.Minute, 39 * time.Second, 50 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withStandaloneAgent(t, func(t *testing.T, a *agent.Agent, streams <-chan wire.Conn) {

@@ -101,7 +101,7 @@ func TestSimInputs(t *testing.T) {
 			in := state.InputID{Run: root.Run, Number: 1}
 			c.eventually("the input is listed", time.Second, func() bool {
 				l := c.leader()
-				return l != nil && scheduler.Awaited(l.store.View(), in)
+				return l != nil && scheduler.IsAwaited(l.store.View(), in)
 			})
 			if elapsed := time.Since(waitStart.(time.Time)); elapsed > leader.LazyDelay+50*time.Millisecond {
 				t.Errorf("%s: listed after %s", target, elapsed)
@@ -177,7 +177,7 @@ func (n *nemesis) answerInputs() (stop func()) {
 				view := l.store.View()
 				if w := view.WorkspaceByName("p", "w"); w != nil {
 					for in := range view.OpenInputs(w.ID) {
-						if scheduler.Awaited(view, in.ID()) {
+						if scheduler.IsAwaited(view, in.ID()) {
 							id := ulid.Make().String()
 							n.submit(&scheduler.RespondInput{RequestID: id, Input: in.ID().String(), Value: state.Value{Data: []byte(`"` + id + `"`)}})
 						}

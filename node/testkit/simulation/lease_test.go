@@ -247,8 +247,8 @@ func (n *simNode) fenceAt() time.Duration {
 	return n.agent.Snapshot().LeaseExpiry
 }
 
-// The lease is renewed just as it expires. Whatever the supervisor has done by then, processes can
-// run again.
+// The lease is renewed just as it expires. Processes can run again, whether or not the supervisor
+// has already fenced the node.
 func TestSimLeaseRenewedAsItExpires(t *testing.T) {
 	inCluster(t, 1, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		n := c.nodes[0]

@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/mutation"
 )
 
-// TestSimNoticesMutations checks that the simulated meshes catch the planted bugs.
-func TestSimNoticesMutations(t *testing.T) { mutationSuite.CheckCaught(t) }
+// TestSimDetectsMutations checks that the simulated meshes catch the planted bugs.
+func TestSimDetectsMutations(t *testing.T) { mutationSuite.CheckCaught(t) }
 
 // TestMutationsMatchSource fails when a mutation no longer matches the source code.
 func TestMutationsMatchSource(t *testing.T) { mutationSuite.CheckSource(t) }
@@ -33,18 +33,18 @@ var mutations = []mutation.Bug{
 	{"leases expire early on the leader", "SimFrozenAgent", "node/leader/agents_leases.go", "return a.l.Awake() - at, contacted", "return 2 * (a.l.Awake() - at), contacted"},
 	{"leases expire late on the agent", "SimFrozenAgent", "node/agent/lease.go", "return lease / 10 * 7", "return lease / 10 * 14"},
 	{"leases count from the response time", "SimLeaseCountsFromSendTime", "node/agent/lease.go", "a.confirmLocked(sentAt)", "a.confirmLocked(sentAt - sentAt + a.Clock())"},
-	{"the guard is not notified of lease renewals", "SimFrozenAgent", "node/agent/lease.go", "\t\ta.lease.lastContact = sent\n\t\ta.Runner.AliveUntil(int64(a.lease.shortExpiry()))", "\t\ta.lease.lastContact = sent"},
+	{"the supervisor is not notified of lease renewals", "SimFrozenAgent", "node/agent/lease.go", "\t\ta.lease.lastContact = sent\n\t\ta.Runner.AliveUntil(int64(a.lease.shortExpiry()))", "\t\ta.lease.lastContact = sent"},
 	{"the agent does not fence itself", "SimAgentFences", "node/agent/lease.go", "until > 0 && now >= until {", "false && now >= until {"},
 	{"an agent with running executions does not check its leases", "SimAgentFences", "node/agent/lease.go", "len(a.executions)+len(a.requests) > 0", "len(a.requests) > 0"},
 	{"a fenced runner is treated as broken", "SimLeaseRenewed", "node/agent/execution.go", "\t\t\te.a.runnerFenced() // nothing was started\n\t\t\tcontinue\n", ""},
-	{"a lost session waits for its killed executions", "SimFrozenAgent", "node/agent/lease.go", "		a.forgetLocked(e)\n", ""},
+	{"a lost session waits for its killed executions", "SimFrozenAgent", "node/agent/lease.go", "		a.removeIfDoneLocked(e)\n", ""},
 	{"a hung stream is kept", "SimHungStream", "node/agent/lease.go", "stalled = stalled || now-sentAt >= limit", "_, _ = sentAt, limit"},
 	{"stale terms are accepted", "AgentRefuses", "node/agent/agent.go", "if w.Term < a.term {", "if false {"},
 	{"requests are not resent after a reconnect", "SimNemesis", "node/agent/agent.go", "\ta.resendRequestsLocked()\n", ""},
 	{"waits are not resent after a reconnect", "SimNemesis", "node/agent/agent.go", "\t\te.resendSelectsLocked()\n", "		_ = e\n"},
 	{"declarations made during the handshake are lost", "AgentDeclares", "node/agent/agent.go", "if !wasFresh || a.targetsChanged || a.manifests != nil {", "if !wasFresh || a.manifests != nil {"},
-	{"finished executions are forgotten", "SimKnown", "node/agent/execution.go", " || a.recentlyEnded.Has(w.Execution)", ""},
-	{"running executions are forgotten", "SimKnown", "node/agent/execution.go", "a.executions[w.Execution] != nil || ", ""},
+	{"assignments of finished executions are not deduplicated", "SimKnown", "node/agent/execution.go", " || a.recentlyEnded.Has(w.Execution)", ""},
+	{"assignments of running executions are not deduplicated", "SimKnown", "node/agent/execution.go", "a.executions[w.Execution] != nil || ", ""},
 	{"work is placed on disconnected agents", "SimPlaces", "node/leader/agents.go", "	return soft\n}", "\tfor s := range a.l.Store.View().Sessions() {\n\t\tif _, ok := soft.Sessions[s.ID]; !ok {\n\t\t\tsoft.Sessions[s.ID] = scheduler.SoftSession{Serves: servedClasses(s)}\n\t\t}\n\t}\n\treturn soft\n}"},
 	{"lost assignments are not resent", "SimFrozenLeaderHolds|SimNemesis", "node/leader/agents.go", "if !known[name] {", "if false {"},
 	{"stale executions on an agent are not aborted", "SimCancel", "node/leader/agents.go", "		s.Send(&wire.Frame{Abort: &wire.Abort{Execution: name}})\n", ""},
@@ -70,14 +70,14 @@ var mutations = []mutation.Bug{
 	{"an unreachable bucket is treated as empty", "StoresAreRead", "node/storage/blob/maintenance/buckets.go", "if len(failed) > 0 {", "if false {"},
 	{"nodes without the store are ignored", "NodeWithoutStoreRefusesDrops", "node/storage/blob/maintenance/peers.go", "store != \"\" && store != j.Buckets.primaryLocation()", "store == j.Buckets.primaryLocation() && false"},
 	{"blob leases of delayed requests are not renewed", "AgentRenewsBlobLeasesOfDelayedResult", "node/agent/requests.go", "a.Clock()-q.leasedAt > renewBlobsAfter", "false"},
-	{"the guard is not notified of longer leases", "SimPartitionedForAMinute", "node/agent/lease.go", "a.Runner.Extend(e.id, fenceAfter(lease)-fenceAfter(a.lease.short))", "_ = lease"},
+	{"the supervisor is not notified of longer leases", "SimPartitionedForAMinute", "node/agent/lease.go", "a.Runner.Extend(e.id, fenceAfter(lease)-fenceAfter(a.lease.short))", "_ = lease"},
 	{"leaders are not fenced", "SimNodesJoinSoleVoter", "node/leader/leases.go", "return s != nil && s.Node == l.Self && l.Host.IsSoleVoter()", "return s != nil && s.Node == l.Self"},
 	{"results do not survive a node restart", "SimResultSurvivesNodeRestart", "node/agent/requests.go", "now-q.leasedAt > persistAfter", "false"},
 	{"a poll with stale state is accepted", "SimTriggers", "scheduler/triggerevents.go", "old.Version != r.Version || old.Waiting > 0,", "false,"},
 	{"the state is not committed with the runs", "SimTriggers", "scheduler/triggerevents.go", "\t\tt.State = append(t.State, m)\n", ""},
 	{"a renamed trigger loses its state", "SimTriggers", "scheduler/triggers_declare.go", "= from.State, from.LastPoll,", "= nil, from.LastPoll,"},
 	{"a reused trigger name restores stale state", "SimTriggers", "scheduler/triggers_declare.go", `t.Source.Name == name && t.Successor == ""`, "t.Source.Name == name"},
-	{"files of an unmounted share are forgotten", "SimTriggers", "node/storage/filescan/state.go", "m.stamps[id] = -now\n", "delete(m.stamps, id)\n"},
+	{"files of an unmounted share are removed from the trigger state", "SimTriggers", "node/storage/filescan/state.go", "m.stamps[id] = -now\n", "delete(m.stamps, id)\n"},
 	{"content is not compared", "SimTriggers", "node/storage/filescan/filescan.go", "if r.version != versionHash(f) && (!known || r.processed.known()) {", "if false {"},
 	{"a directory visibility check blocks placement", "SimTriggers", "node/leader/visibility.go", "\t\tdefault:\n\t\t\tv.bySession[session.ID] = scheduler.DirectoryVisible", "\t\tdefault:\n\t\t\tv.bySession[session.ID] = scheduler.DirectoryMissing"},
 	{"deliveries are not recorded", "SimWebhooks", "scheduler/webhooks.go", `if r.Delivery != "" {`, "if false {"},

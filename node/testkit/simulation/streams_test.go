@@ -287,7 +287,7 @@ func TestSimStreamsNeedNoSlotToWait(t *testing.T) {
 }
 
 // When the writer's node is lost, readers get the committed items and then the end of the stream.
-// Late readers see the same.
+// Readers that start later get the same items.
 func TestSimStreamsFromLostNode(t *testing.T) {
 	inCluster(t, 3, 2, streamPrograms, func(t *testing.T, c *simCluster) {
 		c.processReports = make(chan string, 1)

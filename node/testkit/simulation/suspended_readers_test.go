@@ -86,7 +86,8 @@ var suspendingReaders = map[string]program{
 }
 
 // A reader that suspends after each item sees every item once, even while the leader changes and
-// connections break. The writer continues because a reader is waiting, although none is reading.
+// connections break. The writer continues because a suspended reader is waiting for an item,
+// although no reader is subscribed.
 func TestSimReadersThatSuspend(t *testing.T) {
 	inCluster(t, 3, 2, suspendingReaders, func(t *testing.T, c *simCluster) {
 		id := c.trigger("slowWriter", "x")

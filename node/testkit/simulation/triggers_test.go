@@ -88,7 +88,7 @@ func runTriggerSimulation(t *testing.T, seed uint64, dir string) {
 	}()
 	w.eventually("all files and rows have runs", 3*time.Minute, func() bool {
 		l := w.leader()
-		return l != nil && w.started(l, "row") >= w.rows.Load() && w.started(l, w.name) >= int64(w.files+w.versions)
+		return l != nil && w.startedRuns(l, "row") >= w.rows.Load() && w.startedRuns(l, w.name) >= int64(w.files+w.versions)
 	})
 	w.quiesce()
 	time.Sleep(5 * time.Second) // allow time for polls that would find duplicates
@@ -105,7 +105,7 @@ func (w *triggerFixture) workspace() string {
 	return w.waitLeader().store.View().WorkspaceByName("p", "w").ID
 }
 
-func (w *triggerFixture) started(node *simNode, target string) int64 {
+func (w *triggerFixture) startedRuns(node *simNode, target string) int64 {
 	v := node.store.View()
 	return v.Trigger(v.WorkspaceByName("p", "w").ID, "m/"+target).Started
 }

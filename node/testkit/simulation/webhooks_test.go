@@ -120,7 +120,7 @@ func (w *webhookSenders) send(d delivery) {
 			}
 			if reply.Err == nil {
 				w.ackMu.Lock()
-				w.acks[d.name] = append(w.acks[d.name], reply.Answer.RunID)
+				w.acks[d.name] = append(w.acks[d.name], reply.Response.RunID)
 				w.ackMu.Unlock()
 			} else if code := reply.Err.Code; code != scheduler.CodePaused && code != scheduler.CodeRateLimited {
 				w.t.Errorf("delivery %s: %v", d.name, reply.Err)

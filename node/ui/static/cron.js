@@ -6,9 +6,10 @@ import "./vendor/cronstrue.js"; // defines globalThis.cronstrue
 const FIVE_FIELDS = /^[\d*]\S*(\s+\S+){4}$/;
 
 /**
- * Returns whether words would misstate an expression. A step restarts each hour or day, so one that
- * does not divide it is no fixed interval. Two day fields can combine with "and" or with "or", and
- * W depends on the schedule's calendar.
+ * Returns whether a plain-English description of a cron expression would be misleading. A step
+ * value restarts each hour or day, so it is not a fixed interval unless it divides that period
+ * evenly. Two day fields can combine with "and" or with "or", and W depends on the schedule's
+ * calendar.
  */
 function isEasilyMisread(cron, calendar) {
   const [minute, hour = "", day = "*", , weekday = "*"] = cron.split(/\s+/);
@@ -24,7 +25,7 @@ function isEasilyMisread(cron, calendar) {
 /** Returns a schedule's cron expression or interval in words, without its time zone. */
 export function describeTiming({ cron, every, calendar }) {
   if (!cron) return `Every ${duration(every).replace(/ 0 (s|min)$|\.0(?= s)/, "")}`;
-  // Phrases such as "last working day at 18:00" are already words.
+  // Phrases such as "last working day at 18:00" are already human-readable.
   if (!FIVE_FIELDS.test(cron) && !cron.startsWith("@")) return cron;
   if (isEasilyMisread(cron, calendar)) return cron;
   try {

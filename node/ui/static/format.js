@@ -126,7 +126,7 @@ export function count(n, singular, plural = `${singular}s`) {
   return `${n.toLocaleString("en")} ${n === 1 ? singular : plural}`;
 }
 
-/** Returns a run's name. All crontab commands are one workflow, so they use their schedule's. */
+/** Returns a run's name. All crontab commands share one workflow, so their runs use the schedule's name. */
 export function runName(run) {
   return (run.module === "coflux.shell" && run.schedule) || run.target;
 }

@@ -118,8 +118,8 @@ function useEntries(workspace, text) {
     id && !isListed ? topic("workspaces", workspace, "runs", id, "steps", "1") : "",
     60_000,
   ).value;
-  // The actions that the current view offers. The buttons of a menu are left out: they act at once,
-  // and only the menu says on which step.
+  // The actions that the current view offers. Menu buttons are excluded, because they take effect
+  // immediately and only the menu shows which step they apply to.
   const actions = [
     ...document.querySelectorAll(
       ".actions button:not(:disabled, [role=menuitem]), .actions a, .tabs button",

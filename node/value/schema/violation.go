@@ -16,7 +16,7 @@ type Violation struct {
 	// Reason lists what failed, as in `/a: type; properties`: each location in the value with its
 	// keyword, innermost first.
 	Reason string
-	// Message is a human-readable sentence.
+	// Message is a human-readable description.
 	Message string
 	// Path is the path of the innermost invalid location in the value, as field names and item
 	// indexes. It is empty if the location is uncertain.

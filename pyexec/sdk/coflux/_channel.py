@@ -99,9 +99,9 @@ class Channel:
         """Sends a request and returns its id without waiting."""
         with self._write:
             self._last += 1
-            number = self._last
-            self._write_line({"id": number, "method": method, "params": params})
-        return number
+            request_id = self._last
+            self._write_line({"id": request_id, "method": method, "params": params})
+        return request_id
 
     @property
     def next_request(self) -> int:
@@ -112,25 +112,25 @@ class Channel:
         """Reports whether every request has received its reply and no streams were used."""
         return self._replies_received == self._last and self.on_notification is None
 
-    def wait(self, number: int) -> object:
+    def wait(self, request_id: int) -> object:
         """Returns the result of a request. Other replies that arrive meanwhile are buffered."""
-        self.until(lambda: number in self._replies)
-        reply = self._replies.pop(number)
+        self.until(lambda: request_id in self._replies)
+        reply = self._replies.pop(request_id)
         if reply.get("error"):
             raise RequestFailed(
                 reply["error"].get("code", "error"), reply["error"].get("message", "")
             )
         return reply.get("result")
 
-    def on_reply(self, number: int, callback: Callable[[], None]) -> None:
+    def on_reply(self, request_id: int, callback: Callable[[], None]) -> None:
         """Calls callback, on any thread, once wait(request_id) would not block.
 
         Event loops use this.
         """
         with self._state:
-            has_reply = number in self._replies
+            has_reply = request_id in self._replies
             if not has_reply:
-                self._callbacks.setdefault(number, []).append(callback)
+                self._callbacks.setdefault(request_id, []).append(callback)
             start_reader = not has_reply and not self._has_reader_thread
             self._has_reader_thread = self._has_reader_thread or start_reader
         if has_reply:

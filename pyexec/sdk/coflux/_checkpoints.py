@@ -58,7 +58,7 @@ class Checkpoint(Generic[T]):
 
     @property
     def default(self) -> T:
-        """What get() returns while no value is set."""
+        """The value that get() returns when no value is set."""
         return self._default
 
     def get(self) -> T:
@@ -72,8 +72,10 @@ class Checkpoint(Generic[T]):
         """
         values = _values()
         if _context.active():
-            sent = _context.current().serialize(value, f"the checkpoint {self._name!r} was given")
-            _change(values, self._name, sent, value, self._default)
+            wire_value = _context.current().serialize(
+                value, f"the checkpoint {self._name!r} was given"
+            )
+            _change(values, self._name, wire_value, value, self._default)
         values[self._name] = _Decoded(value)
 
     def update(self, change: Callable[[T], T]) -> T:
@@ -218,9 +220,11 @@ class Cursor:
         """Reports whether the loop belongs to the current execution of a reused process."""
         return self._context is _context.current()
 
-    def buffer(self, values: dict[str, Any], name: str, sent: dict[str, object] | None) -> None:
+    def buffer(
+        self, values: dict[str, Any], name: str, wire_value: dict[str, object] | None
+    ) -> None:
         self._before.setdefault(name, values.get(name))
-        self._changes[name] = sent
+        self._changes[name] = wire_value
 
     def send(
         self, extra: dict[str, dict[str, object] | None], done: list[dict[str, Any]] | None = None
@@ -235,7 +239,7 @@ _active_cursors: dict[int, list[Cursor]] = {}  # by thread, the innermost loop l
 def _change(
     values: dict[str, Any],
     name: str,
-    sent: dict[str, object] | None,
+    wire_value: dict[str, object] | None,
     value: object,
     default: object,
 ) -> None:
@@ -243,13 +247,13 @@ def _change(
     _require_no_state(f"the checkpoint {name!r} cannot change")
     cursors, history = _active_cursors.get(get_ident()), _context.current().history
     if cursors and cursors[-1].is_current():
-        cursors[-1].buffer(values, name, sent)
+        cursors[-1].buffer(values, name, wire_value)
     elif history is None:
-        _send({name: sent})
+        _send({name: wire_value})
     elif not history.try_rewind(name, lambda: _is_same(value, default)):
         history.write(
             name,
-            {"reset": [name]} if sent is None else {"set": {name: sent}},
+            {"reset": [name]} if wire_value is None else {"set": {name: wire_value}},
             lambda: _is_same(_read(values, name, default), value),
         )
 
@@ -287,9 +291,11 @@ def _send(
 ) -> None:
     """Sends changes. done contains the history records that must be committed with them."""
     params: dict[str, object] = {}
-    if updates := {name: sent for name, sent in changes.items() if sent is not None}:
+    if updates := {
+        name: wire_value for name, wire_value in changes.items() if wire_value is not None
+    }:
         params["set"] = updates
-    if reset := [name for name, sent in changes.items() if sent is None]:
+    if reset := [name for name, wire_value in changes.items() if wire_value is None]:
         params["reset"] = reset
     context = _context.current()
     if params and context.history is not None:

@@ -78,7 +78,7 @@ def active() -> bool:
 
 
 def remote() -> Caller | None:
-    """Returns what sends calls to a mesh from outside of a run, or None if they run locally."""
+    """Returns the Caller that sends calls to a mesh outside of a run, or None for local calls."""
     found = caller.get() or connection
     return found if found is not None and found.pid == os.getpid() else None
 

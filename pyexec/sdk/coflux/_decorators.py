@@ -444,9 +444,14 @@ def _decorator(
             groups,
             bool(strict),
         )
-        target.schedule, target.watch = schedule, _schedules.watch(*alerting, target.module)
+        target.schedule, target.watch = (
+            schedule,
+            _schedules.alert_settings(*alerting, target.module),
+        )
         target.shared = (
-            [] if target.refusal else _limits.shared(*shared, target.parameters, target.name)
+            []
+            if target.refusal
+            else _limits.parse_named_limits(*shared, target.parameters, target.name)
         )
         return target
 

@@ -115,7 +115,7 @@ class Pickler(pickle.Pickler):
         if type(obj) is FunctionType:
             from coflux import _functions
 
-            return _functions.reduced(obj) or NotImplemented
+            return _functions.reduce_function(obj) or NotImplemented
         if type(obj) in _VIEWS:
             return _VIEWS[type(obj)](obj)
         return NotImplemented
@@ -317,12 +317,12 @@ def _rebuild_typed(error_type: str, error_message: str, packed: str | None) -> B
         filter(None, map(_errors.resolve, (error_type, *bases))), None
     )
     if original is None:
-        unknown = _errors.ExecutionError(error_type, error_message)
-        unknown.__cause__ = attributes.get("__cause__")
-        return unknown
+        generic_error = _errors.ExecutionError(error_type, error_message)
+        generic_error.__cause__ = attributes.get("__cause__")
+        return generic_error
     if len(arguments) == 1 and isinstance(arguments[0], original) and is_native(original):
         return arguments[0]
-    kind = combined(error_type, original)
+    kind = proxy_class(error_type, original)
     instance = None if kind is None else revive(kind, arguments, attributes)
     if instance is None:
         return revive(original, arguments, attributes)
@@ -330,7 +330,7 @@ def _rebuild_typed(error_type: str, error_message: str, packed: str | None) -> B
     return instance
 
 
-# Their remote errors are plain ExecutionErrors.
+# Remote errors of these classes are plain ExecutionErrors.
 _ROOT_CLASSES = {"builtins.Exception": Exception, "builtins.BaseException": BaseException}
 
 
@@ -348,7 +348,7 @@ def unwrap(exc: BaseException) -> BaseException:
     return plain if plain is not None and text(plain) == text(exc) else exc
 
 
-def combined(error_type: str, original: type[BaseException]) -> type[BaseException] | None:
+def proxy_class(error_type: str, original: type[BaseException]) -> type[BaseException] | None:
     """Returns a subclass of ExecutionError and the original, or None if Python forbids one."""
     if (error_type, original) not in _classes:
         _classes[error_type, original] = _combine(error_type, original)

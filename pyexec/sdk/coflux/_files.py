@@ -40,7 +40,7 @@ class File(_Path):
 
     # The uploaded asset, and the file's stat at that time.
     _cached_asset = cast("tuple[Asset, tuple[int, ...]] | None", None)
-    # The asset that is sent in place of the file, whatever has become of the path.
+    # The asset that is sent in place of the file, even if the file has changed or been removed.
     _pinned_asset = cast("Asset | None", None)
     _origin = cast("str | None", None)
 
@@ -184,9 +184,9 @@ def fetch(source: Asset) -> File:
         os.utime(file, ns=(0, file.stat().st_mtime_ns - 10**9))
         file._cached_asset = source, _state(file)
     if _context.active():
-        received = _state(file)
+        initial_state = _state(file)
         _context.current().paths.add_file(
-            str(file), source.id, lambda: file.is_file() and _state(file) == received
+            str(file), source.id, lambda: file.is_file() and _state(file) == initial_state
         )
     return file
 

@@ -11,7 +11,7 @@ from types import CellType, CodeType, FunctionType
 from typing import Any
 
 
-def reduced(fn: FunctionType) -> tuple[Any, ...] | None:
+def reduce_function(fn: FunctionType) -> tuple[Any, ...] | None:
     """Returns the reduce tuple of a function, or None if it is importable."""
     if _importable(fn):
         return None

@@ -93,12 +93,12 @@ def resources(needs: object) -> dict[str, int | float]:
     return parsed
 
 
-def shared(
+def parse_named_limits(
     concurrency: object, rate: object, parameters: Parameters, function: str
 ) -> list[tuple[str, dict[str, object]]]:
     """Parses concurrency= and rate= into named limits.
 
-    A placeholder such as {customer} in a name stands for the value of that parameter.
+    A placeholder such as {customer} in a name is replaced with the value of that parameter.
     """
     limits: list[tuple[str, dict[str, object]]] = []
     for option, declared, example in (

@@ -39,7 +39,7 @@ class FutureExecution(Execution[T_co]):
     future: concurrent.futures.Future[Any]
 
     def begin(self) -> None:
-        """Is called before every wait for the call."""
+        """A hook that runs before every wait for the call."""
 
     def poll(self, timeout: Duration | None = None, default: Any = None) -> Any:
         self.begin()
@@ -186,7 +186,7 @@ class Local:
                     self._answers[name] = {
                         "type": "inline",
                         "format": "json",
-                        "value": _request(self._prompts[name]),
+                        "value": _prompt_on_terminal(self._prompts[name]),
                     }
                 return index, {"status": "ok", "value": self._answers[name]}
         raise _not_in_run(keys[0][1])
@@ -346,7 +346,7 @@ _ANSWER_TYPES: dict[str, tuple[tuple[type, ...], str]] = {
 _BOOLEAN_WORDS = {"yes": True, "y": True, "true": True, "no": False, "n": False, "false": False}
 
 
-def _request(question: Mapping[str, Any]) -> Any:
+def _prompt_on_terminal(question: Mapping[str, Any]) -> Any:
     """Prompts on the terminal until the answer is valid. Answers are JSON or unquoted strings."""
     values = {
         key: placeholder["value"] for key, placeholder in question.get("placeholders", {}).items()

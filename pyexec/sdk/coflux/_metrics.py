@@ -181,15 +181,15 @@ def _track_progress(
     items: Any = iterable if isinstance(iterable, Sized) else list(iterable)
     metric = Metric(key, group=group, scale=MetricScale(progress=True, upper=len(items)))
     done = recorded = 0
-    due = 0.0
+    next_record_at = 0.0
     clock = time.monotonic
     try:
         for item in items:
             yield item
             done += 1
-            if clock() >= due:
+            if clock() >= next_record_at:
                 metric.record(done)
-                recorded, due = done, clock() + PROGRESS_INTERVAL
+                recorded, next_record_at = done, clock() + PROGRESS_INTERVAL
     finally:  # also runs if the loop exits early
         if done > recorded:
             metric.record(done)

@@ -150,8 +150,8 @@ class Retries(_Frozen):
             raise ValueError(
                 f"Retries: limit must be None or a non-negative integer, not {limit!r}"
             )
-        shortest, longest = backoff
-        if milliseconds("backoff", shortest) > milliseconds("backoff", longest):
+        min_delay, max_delay = backoff
+        if milliseconds("backoff", min_delay) > milliseconds("backoff", max_delay):
             raise ValueError(
                 f"Retries: in backoff={backoff!r}, the minimum must not exceed the maximum"
             )
@@ -162,7 +162,7 @@ class Retries(_Frozen):
             and not all(_is_exception(entry) for entry in classes)
         ):
             raise TypeError(f"Invalid 'when' argument: {when!r}")
-        self._set(limit=limit, backoff=(shortest, longest), when=when)
+        self._set(limit=limit, backoff=(min_delay, max_delay), when=when)
 
     def wire(self) -> dict[str, object]:
         out: dict[str, object] = {}
@@ -253,7 +253,7 @@ class Options:
         self.priority = None
         self.streams = None
 
-    def replaced(self, **changes: object) -> Options:
+    def with_changes(self, **changes: object) -> Options:
         """Returns a copy with these options, in the form that the decorators take."""
         copy = Options(self._parameters)
         vars(copy).update(vars(self))

@@ -30,12 +30,12 @@ class Function:
 
 
 def body(fn: Callable[..., Any]) -> Any:
-    """Returns the user's function beneath the body of a task."""
+    """Returns the user's function that the body of a task wraps."""
     return unwrapped(fn.function if isinstance(fn, Function) else fn)
 
 
 def call_each(calls: Iterable[tuple[Callable[..., Any], Any, Any]]) -> list[Any]:
-    """Runs a batch of joblib's calls. Unlike its own batches, this does not need joblib."""
+    """Runs a batch of joblib's calls. Unlike joblib's own batches, this does not require joblib."""
     # As in joblib's own workers, a nested Parallel uses threads instead of more processes.
     configure = getattr(sys.modules.get("joblib"), "parallel_config", None)
     with configure("threading", nesting_level=1) if configure else contextlib.nullcontext():
@@ -55,7 +55,7 @@ class Opaque(str):
 
 
 class Separate:
-    """Unpickles as its value. In an argument, it makes the value a blob of its own."""
+    """Unpickles as its value. In an argument, it stores the value as a separate blob."""
 
     def __init__(self, value: object) -> None:
         self.value = value

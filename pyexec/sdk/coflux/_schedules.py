@@ -74,7 +74,7 @@ def _check_strings(**options: object) -> None:
             raise TypeError(f"{name} must be a string, not {value!r}")
 
 
-def watch(
+def alert_settings(
     late_after: object, deadline: object, on_failure: object, module: str
 ) -> dict[str, object] | None:
     """Returns the alerting options in manifest format, or None."""

@@ -368,7 +368,7 @@ class StreamIterator(Generic[T_co]):
         self._number = dispatcher.subscriptions
         dispatcher.subscriptions += 1
         self._inbox = self._inboxes[self._number] = _Inbox()
-        self._done = self._reported = 0
+        self._consumed = self._acked = 0
         self._last: int | None = None  # the sequence number of the latest item
         self._suspense_timeout_ms = _context.suspense_timeout_ms.get()
         self._cursor = None if self._suspense_timeout_ms is None else _cursor(dispatcher, source)
@@ -397,17 +397,17 @@ class StreamIterator(Generic[T_co]):
     def __next__(self) -> T_co:
         if self._number not in self._inboxes:
             raise StopIteration
-        self._done += self._last is not None
+        self._consumed += self._last is not None
         if self._cursor is not None:
             self._cursor.finish()
-        if self._done > self._reported and (
-            self._done - self._reported >= ACK_EVERY or not self._inbox.items
+        if self._consumed > self._acked and (
+            self._consumed - self._acked >= ACK_EVERY or not self._inbox.items
         ):
             self._context.notify(
                 "stream_ack",
-                {"subscription_id": self._number, "count": self._done, "sequence": self._last},
+                {"subscription_id": self._number, "count": self._consumed, "sequence": self._last},
             )
-            self._reported = self._done
+            self._acked = self._consumed
         inbox = self._inbox
         try:
             if self._cursor is not None and not inbox.items and inbox.end is None:

@@ -114,7 +114,7 @@ class Target(Generic[P, T, C]):
         self.linger = None
         self.reuse = 0
         self.strict = False
-        self.options = Options(tuple(self.parameters.kinds)).replaced(
+        self.options = Options(tuple(self.parameters.kinds)).with_changes(
             **({} if self.refusal else options)
         )
         if "recurrent" in self.options.flags and _is_generator_function(fn):
@@ -567,7 +567,7 @@ class Target(Generic[P, T, C]):
 
     def _with(self, **changes: object) -> Self:
         return _changed(
-            self.original or self, self.options.replaced(**changes), (*self.changed, *changes)
+            self.original or self, self.options.with_changes(**changes), (*self.changed, *changes)
         )  # type: ignore[return-value]
 
     def problem(self) -> str:
@@ -603,7 +603,7 @@ def find(module: str, name: str) -> Target[..., Any] | None:
 
 
 def register(target: Target[..., Any]) -> None:
-    """Makes a target that was sent to this process known under its name."""
+    """Registers a target that was sent to this process, under its name."""
     _importable[target.module, target.name] = target
 
 

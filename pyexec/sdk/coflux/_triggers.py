@@ -267,12 +267,12 @@ def with_trigger(on: object, decorator: Decorator, calendar: dict[str, object]) 
 
     def decorate(fn: Any) -> Any:
         target = decorator(fn)
-        names, bare = list(target.parameters.kinds), on.settings.get("bare")
+        names, omits_argument = list(target.parameters.kinds), on.settings.get("bare")
         if target.refusal:
             return target
         if (
             names
-            and not bare
+            and not omits_argument
             and target.parameters.kinds[names[0]]
             not in (_POSITIONAL_OR_KEYWORD - 1, _POSITIONAL_OR_KEYWORD, _KEYWORD_ONLY)
         ):
@@ -288,7 +288,9 @@ def with_trigger(on: object, decorator: Decorator, calendar: dict[str, object]) 
                 " instead"
             )
         _require_defaults(
-            f"{target.name} has a trigger", target.parameters, names if bare else names[1:]
+            f"{target.name} has a trigger",
+            target.parameters,
+            names if omits_argument else names[1:],
         )
         target.on = on
         if calendar:

@@ -61,7 +61,7 @@ SECTIONS = {
     "From notebooks and scripts": ["connect", "Connection", "Executor", "register_joblib"],
     "Testing with pytest": ["Mesh", "MeshRun", "StuckError", "ReplayError"],
 }
-# Names that the package does not export. coflux.pytest_plugin exports those from _testing.
+# Names that the package does not export. coflux.pytest_plugin exports the _testing names.
 UNEXPORTED = {
     "Target": "_target",
     "Handle": "_handles",

@@ -104,7 +104,7 @@ def values_with_sets():
     return values if pydantic is None else [*values, Model(tags=names), Box(Model(tags=names))]
 
 
-def pinned():
+def golden_value():
     timestamp = datetime.datetime(2026, 1, 2, tzinfo=datetime.timezone.utc)
     return Box(
         {"a", 1, 2.5, None},
@@ -157,7 +157,7 @@ class CanonicalTest(unittest.TestCase):
 
     def test_keys_never_change(self):
         """Stored runs depend on the keys, so they must be the same in every Python version."""
-        code = "import test_canonical as t; print(t.key(t.pinned())[0])"
+        code = "import test_canonical as t; print(t.key(t.golden_value())[0])"
         path = os.pathsep.join(
             [
                 os.path.dirname(os.path.abspath(__file__)),

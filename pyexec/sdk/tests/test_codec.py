@@ -62,7 +62,7 @@ class PartlyPicklable:
         return {"number": self.number}
 
 
-class Unloaded:
+class UnloadedField:
     """A field that cannot be read, like a field of a row whose session is closed."""
 
     def __get__(self, row, owner=None):
@@ -80,7 +80,7 @@ class Row:
     others: object = dataclasses.field(init=False)
 
 
-Row.others = Unloaded()
+Row.others = UnloadedField()
 
 
 class Node:
@@ -91,7 +91,7 @@ class Config(dict):
     pass
 
 
-class Bare(dict):
+class AttrDict(dict):
     __slots__ = ()
     __getattr__ = dict.__getitem__
 
@@ -354,8 +354,8 @@ class CodecTest(unittest.TestCase):
     )
     def test_values_are_not_probed_for_attributes(self):
         for keyed in (False, True):
-            got = _codec.deserialize(_codec.serialize(Bare(a=1), self.directory, keyed=keyed))
-            self.assertEqual((type(got), got.a), (Bare, 1))
+            got = _codec.deserialize(_codec.serialize(AttrDict(a=1), self.directory, keyed=keyed))
+            self.assertEqual((type(got), got.a), (AttrDict, 1))
 
     def test_keys(self):
         """Keys are equal if and only if the arguments are, regardless of dict order."""
@@ -504,18 +504,18 @@ class CodecTest(unittest.TestCase):
                 collections.defaultdict(lambda: limit),
             ]
 
-        smallest, factorial, name, counts = self.round_trip(make_functions(5))[1]
+        clamp, factorial, name, counts = self.round_trip(make_functions(5))[1]
         self.assertEqual(
-            (smallest(9), smallest(9, 3), factorial(5), factorial.unit, name(), counts["x"]),
+            (clamp(9), clamp(9, 3), factorial(5), factorial.unit, name(), counts["x"]),
             (5, 3, 120, "one", "vectors", 5),
         )
-        self.assertEqual(self.round_trip(smallest)[1](2), 2)
+        self.assertEqual(self.round_trip(clamp)[1](2), 2)
         self.assertEqual(self.round_trip(lambda items: items[1:3])[1]([1, 2, 3, 4]), [2, 3])
         wires = [_codec.serialize(make_functions(limit), self.directory) for limit in (5, 5, 6)]
         contents = [pathlib.Path(wire["references"][0][2]).read_bytes() for wire in wires]
         self.assertTrue(contents[0] == contents[1] != contents[2])
         with mock.patch.object(sys, "version_info", (3, 9)):
-            wire = _codec.serialize(smallest, self.directory)
+            wire = _codec.serialize(clamp, self.directory)
         with self.assertRaisesRegex(ValueError, "comes from Python 3.9, but this is Python 3"):
             _codec.deserialize(wire)
 

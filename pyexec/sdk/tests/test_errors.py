@@ -55,7 +55,7 @@ class Report:
     errors: list
 
 
-def caught(exc):
+def as_remote_error(exc):
     """Returns the exception as the caller of the failed task receives it."""
     error = json.loads(json.dumps(_traceback.describe(exc, None)))
     return _failures.rebuild(
@@ -80,7 +80,7 @@ class ErrorsAreValuesTest(unittest.TestCase):
                 lambda e: round_trip(Report([e])).errors[0],
             ):
                 with self.subTest(type(exc).__name__):
-                    got = duplicate(caught(exc))
+                    got = duplicate(as_remote_error(exc))
                     self.assertIs(type(got), type(exc))
                     self.assertEqual((str(got), got.args), (str(exc), exc.args))
                     self.assertEqual(
@@ -94,7 +94,7 @@ class ErrorsAreValuesTest(unittest.TestCase):
         exc.pool = PoolError("host", "down")
         exc.__cause__, exc.parent = KeyError("A"), StockError("B", 1)
         exc.parent.parts = [exc]
-        for got in (round_trip([exc])[0], round_trip({"e": exc})["e"], caught(exc)):
+        for got in (round_trip([exc])[0], round_trip({"e": exc})["e"], as_remote_error(exc)):
             self.assertEqual((got.sku, got.missing, str(got)), ("A", 3, "A: 3 missing"))
             self.assertEqual((got.parent.parts[0].missing, str(got.pool)), (3, "host: down"))
         got = round_trip(exc)
@@ -109,7 +109,7 @@ class ErrorsAreValuesTest(unittest.TestCase):
 
     def test_proxy_class_equals_the_original(self):
         for exc in (ValueError("A"), StockError("A", 3)):
-            error_class = type(caught(exc))
+            error_class = type(as_remote_error(exc))
             self.assertEqual({type(exc): "handled"}.get(error_class), "handled")
             self.assertTrue(
                 error_class == type(exc)
@@ -117,7 +117,7 @@ class ErrorsAreValuesTest(unittest.TestCase):
                 and error_class != KeyError
                 and error_class in (KeyError, type(exc))
             )
-        self.assertIs(type(type(caught(ValueError("A")))("row 3: A")), ValueError)
+        self.assertIs(type(type(as_remote_error(ValueError("A")))("row 3: A")), ValueError)
 
     def test_exceptions_match_their_class_and_execution_error(self):
         for exc, error_classes in [
@@ -127,8 +127,8 @@ class ErrorsAreValuesTest(unittest.TestCase):
         ]:
             for error_class in error_classes:
                 with self.assertRaises(error_class):
-                    raise caught(exc)
-        exc = caught(Typed("t"))
+                    raise as_remote_error(exc)
+        exc = as_remote_error(Typed("t"))
         self.assertEqual((exc.error_type, exc.error_message, str(exc)), ("t", 5, "t"))
 
     def test_pydantic_validation_errors(self):
@@ -145,7 +145,7 @@ class ErrorsAreValuesTest(unittest.TestCase):
             with self.assertRaises(pydantic.ValidationError) as raised:
                 Item(n=invalid_input)
             for _ in range(2):
-                exc = caught(raised.exception)
+                exc = as_remote_error(raised.exception)
                 self.assertIs(type(exc), pydantic.ValidationError)
                 self.assertEqual((exc.error_count(), exc.errors()[0]["loc"]), (1, ("n",)))
                 raised.exception = exc

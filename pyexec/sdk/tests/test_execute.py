@@ -150,7 +150,7 @@ class ExecuteTest(unittest.TestCase):
         self.send({"method": "execute", "params": params})
 
     def final_message(self):
-        """Returns the final_message message, and checks that the process then exits."""
+        """Returns the final message's error or result, and checks that the process then exits."""
         message = self.read()
         self.assertIsNone(self.read())
         self.assertEqual(self.process.wait(10), 0)

@@ -20,7 +20,7 @@ class HistoryTest(EngineTest):
         self.call = cf.stub("m")(lambda: None)
         self.call.name, self.call.refusal = "call", ""
 
-    def observed(self):
+    def sent_observations(self):
         return [
             (observation["kind"], observation["key"], observation["value"])
             for params in self.sent("checkpoint_update")
@@ -40,9 +40,9 @@ class HistoryTest(EngineTest):
         handle = cf.Execution("R:2:1", "m", "t")
         for _ in range(300):
             handle.poll(0.001)
-        self.assertEqual(self.observed(), [])
+        self.assertEqual(self.sent_observations(), [])
         self.call.submit()
-        self.assertEqual(self.observed(), [("empty", "R:2:1", 300)])
+        self.assertEqual(self.sent_observations(), [("empty", "R:2:1", 300)])
         methods = [method for method, _ in self.received]
         self.assertLess(methods.index("checkpoint_update"), methods.index("submit_execution"))
 

@@ -55,7 +55,7 @@ class LimitsTest(unittest.TestCase):
         with self.assertRaisesRegex(TypeError, "needs must be a dict"):
             task(needs=["gpu"])(lambda: None)
 
-    def test_needed_memory_is_also_a_limit(self):
+    def test_memory_request_is_also_a_limit(self):
         for limits, memory in ((None, 1 << 30), ({"memory": "2G"}, 2 << 30), ({"cpu": 5}, 1 << 30)):
             with self.subTest(limits):
                 target = task(needs={"memory": "1G"}, limits=limits)(lambda: None)

@@ -177,7 +177,7 @@ class LocalTest(unittest.TestCase):
         loop.close()
 
     def test_synchronous_workflows_in_an_event_loop(self):
-        """Simulates a notebook, thread_id an event loop is always running."""
+        """Simulates a notebook, where an event loop is always running."""
 
         @cf.workflow()
         def doubled(x):
@@ -220,7 +220,7 @@ class LocalTest(unittest.TestCase):
         )
         self.assertEqual(list(cf.progress([1, 2])), [1, 2])
 
-    def test_questions_are_asked_on_the_terminal(self):
+    def test_prompts_read_from_the_terminal(self):
         for model, typed, want in [
             (bool, "true", True),
             (str, "5", "5"),

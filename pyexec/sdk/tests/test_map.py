@@ -169,7 +169,7 @@ class MapTest(EngineTest):
     def test_many_quick_items_use_few_steps(self):
         self.assertEqual(double.map(range(20_000)), [2 * n for n in range(20_000)])
         self.assertLess(len(self.calls), 2000)
-        self.assertEqual(self.context._outcomes, {})  # a million of them would exhaust memory
+        self.assertEqual(self.context._outcomes, {})  # a million outcomes would exhaust memory
 
     def test_quick_items_are_recognized_on_a_busy_mesh(self):
         self.addCleanup(setattr, _map, "QUICK_CALL", _map.QUICK_CALL)

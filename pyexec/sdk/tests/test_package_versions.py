@@ -54,16 +54,16 @@ class PackageVersionsTest(unittest.TestCase):
 
     def test_same_version_is_not_reported(self):
         self.assertEqual(self.round_trip([Table(7)], "3.1")[0].shape, (7, 2))
-        self.assertEqual(_package_versions.differences(True), [])
+        self.assertEqual(_package_versions.pop_mismatches(True), [])
 
     def test_mismatch_is_reported_when_the_value_loads(self):
         prefix = "a Table was created by tables 3.1 on node a, and node b has tables "
         self.round_trip(Table(7), "3.0")
-        self.assertEqual(_package_versions.differences(False), [])
+        self.assertEqual(_package_versions.pop_mismatches(False), [])
         self.round_trip(Table(7), "3.0")
-        self.assertEqual(_package_versions.differences(True), [prefix + "3.0"])
+        self.assertEqual(_package_versions.pop_mismatches(True), [prefix + "3.0"])
         self.round_trip(Table(7), "2.3")
-        self.assertEqual(_package_versions.differences(False), [prefix + "2.3"])
+        self.assertEqual(_package_versions.pop_mismatches(False), [prefix + "2.3"])
 
     def test_unloadable_value(self):
         with self.assertRaisesRegex(
@@ -83,7 +83,7 @@ class PackageVersionsTest(unittest.TestCase):
 
     def test_mismatch_is_reported_once(self):
         self.assertEqual(len(self.round_trip([Table(n) for n in range(99)], "3.0")), 99)
-        self.assertEqual(len(_package_versions.differences(True)), 1)
+        self.assertEqual(len(_package_versions.pop_mismatches(True)), 1)
 
     def test_large_value_that_contains_itself(self):
         value = [None] * 9

@@ -131,7 +131,7 @@ class PromptTest(EngineTest):
         self.assertEqual([keys.index(key) for key in keys], [0, 0, 2, 3, 3, 5, 6, 6, 8, 8])
 
     def test_legacy_keys(self):
-        """Questions that were asked before an upgrade are found under their old keys."""
+        """Prompts that were submitted before an upgrade are found under their old keys."""
         for value, key in [
             ("Joe", "e4ec21d5c6bd382b"),
             ([1, [2]], "be8216f4705d9440"),

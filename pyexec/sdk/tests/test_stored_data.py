@@ -31,7 +31,7 @@ def adder(amount):
     return lambda value: value + amount
 
 
-def chained():
+def chained_error():
     error = ValueError("outer")
     error.__cause__ = coflux.ExecutionTimeout("inner")
     return error
@@ -59,7 +59,7 @@ def samples():
         "execution error": coflux.ExecutionError("shop.Declined", "no funds"),
         "remote error": _failures.rebuild("builtins.KeyError", "'a'", None, "traceback"),
         "cancelled": coflux.ExecutionCancelled(),
-        "chained error": chained(),
+        "chained error": chained_error(),
         "function": coflux.log_info,
         "closure": adder(2),
     }
@@ -134,7 +134,7 @@ class StoredDataTest(unittest.TestCase):
     def test_old_exception_state_loads(self):
         error = _failures.rebuild("builtins.ValueError", "outer", self.stored["exception"])
         self.assertIs(type(error.__cause__), coflux.ExecutionTimeout)
-        self.assertEqual(_failures.pack(chained()), self.stored["exception"])
+        self.assertEqual(_failures.pack(chained_error()), self.stored["exception"])
         self.assertEqual(str(copy.copy(coflux.ExecutionError("a.B", "c"))), "c")
 
     def test_old_names_resolve(self):

@@ -379,7 +379,7 @@ class ImportTest(unittest.TestCase):
         )
         self.assertEqual(run.stdout.split(), [])
 
-    def test_sending_code_is_imported_only_when_used(self):
+    def test_sent_code_support_is_imported_lazily(self):
         """This includes the executors of served code, even if they use a Client."""
         code = (
             "import sys, coflux, coflux._runtime._execute, coflux._runtime._batch\n"

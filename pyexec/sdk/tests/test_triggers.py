@@ -15,7 +15,7 @@ from coflux._runtime import _poll
 from coflux._serialization import _codec
 
 
-def declared(on: Any, fn: Any, **options: Any) -> Any:
+def trigger_definition(on: Any, fn: Any, **options: Any) -> Any:
     return workflow(on=on, **options)(fn).definition["trigger"]
 
 
@@ -25,19 +25,19 @@ class DeclarationTest(unittest.TestCase):
         def by_copy(files: list[File]) -> None: ...
 
         plain = {"kind": "files", "what": ["/drop/*.csv"], "every": 10_000, "rest": 10_000}
-        self.assertEqual(declared(new_files(Path("/drop") / "*.csv"), by_path), plain)
+        self.assertEqual(trigger_definition(new_files(Path("/drop") / "*.csv"), by_path), plain)
         self.assertEqual(
-            declared(new_files("/drop/*.csv"), by_path, requires={"gpu": True}),
+            trigger_definition(new_files("/drop/*.csv"), by_path, requires={"gpu": True}),
             {**plain, "requires": {"gpu": ["true"]}},
         )
         self.assertEqual(
-            declared(
+            trigger_definition(
                 new_files("/drop/*.csv", node="n", batch=True), by_copy, requires={"gpu": True}
             ),
             {**plain, "node": "n", "batch": -1, "copy": True},
         )
         self.assertEqual(
-            declared(new_files("s3://b/"), by_path, secrets=["AWS_REGION", "OTHER"]),
+            trigger_definition(new_files("s3://b/"), by_path, secrets=["AWS_REGION", "OTHER"]),
             {"kind": "files", "what": ["s3://b/"], "every": 10_000, "secrets": ["AWS_REGION"]},
         )
 
@@ -62,12 +62,12 @@ class DeclarationTest(unittest.TestCase):
             definition["trigger"], {**plain, "timezone": "Europe/Berlin", "calendar": "de"}
         )
         self.assertNotIn("schedule", definition)
-        self.assertEqual(declared(source, handle_event), plain)
+        self.assertEqual(trigger_definition(source, handle_event), plain)
 
     def test_workflow_names(self) -> None:
         def after() -> None: ...
 
-        got = declared(finished("a.b.load", "a.b/other", "sibling"), after)
+        got = trigger_definition(finished("a.b.load", "a.b/other", "sibling"), after)
         self.assertEqual(
             got,
             {
@@ -88,16 +88,22 @@ class DeclarationTest(unittest.TestCase):
             (lambda: new_files("/a", identity="hash"), "'path' or 'content'"),
             (lambda: new_files("/a", name=""), "trigger's name"),
             (lambda: new_files("/a", expect=8), "cron expression"),
-            (lambda: declared(new_files("/a"), one, timezone="Europe/Berlin"), "pass schedule="),
+            (
+                lambda: trigger_definition(new_files("/a"), one, timezone="Europe/Berlin"),
+                "pass schedule=",
+            ),
             (lambda: trigger(remember="1d")(one), "without a parameter"),
             (lambda: new_files("/a", every=0.1), "at least a second"),
             (lambda: new_files("/a", batch="all"), "batch must be True"),
-            (lambda: declared(new_files("/a"), two), "other needs a default"),
-            (lambda: declared(finished("a.b", result=False), one), "item needs a default"),
-            (lambda: declared(finished("one"), one), "itself forever"),
-            (lambda: declared([new_files("/a")], one), "one trigger"),
-            (lambda: declared(two, one), "a function with @trigger"),
-            (lambda: declared(workflow(two), one), r"on=finished\(two\)"),
+            (lambda: trigger_definition(new_files("/a"), two), "other needs a default"),
+            (
+                lambda: trigger_definition(finished("a.b", result=False), one),
+                "item needs a default",
+            ),
+            (lambda: trigger_definition(finished("one"), one), "itself forever"),
+            (lambda: trigger_definition([new_files("/a")], one), "one trigger"),
+            (lambda: trigger_definition(two, one), "a function with @trigger"),
+            (lambda: trigger_definition(workflow(two), one), r"on=finished\(two\)"),
             (lambda: finished(task(one)), "is a task"),
             (lambda: trigger(cursor), r"state.get\('last'\)"),
             (lambda: trigger("1m"), "every='1m'"),

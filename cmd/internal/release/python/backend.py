@@ -70,9 +70,9 @@ def _find_go(env: dict[str, str]) -> str:
         if found is None:
             last_line = (result.stdout + result.stderr).strip().rpartition("\n")[2]
             problem = f"{go} printed {last_line!r}"
-        elif _numbers(found[1]) < _numbers(needed):
+        elif _parse_version(found[1]) < _parse_version(needed):
             problem = f"{go} is Go {found[1]}"
-            if _numbers(found[1]) >= [1, 21]:
+            if _parse_version(found[1]) >= [1, 21]:
                 problem += " and is not allowed to download a newer one (set GOTOOLCHAIN=auto)"
         else:
             return go
@@ -82,5 +82,5 @@ def _find_go(env: dict[str, str]) -> str:
     )
 
 
-def _numbers(version: str) -> list[int]:
+def _parse_version(version: str) -> list[int]:
     return [int(part) for part in version.split(".")]

@@ -49,7 +49,7 @@ main() {
 			shift 2
 			;;
 		-h | --help) usage && exit ;;
-		*) fail "$1 is not understood: see --help" ;;
+		*) fail "$1 is not a valid option: see --help" ;;
 		esac
 	done
 	if [ -z "$to" ]; then
@@ -84,7 +84,7 @@ main() {
 	done
 	"$to/coflux" version
 	found=$(command -v coflux) || found=
-	[ "$found" = "$to/coflux" ] || echo "Your shell does not find these programs yet. To fix this, run: export PATH=\"$to:\$PATH\""
+	[ "$found" = "$to/coflux" ] || echo "These programs are not on your PATH yet. To fix this, run: export PATH=\"$to:\$PATH\""
 }
 
 # Call main on the last line, so that a partially downloaded script does nothing.

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// forgetAssetsBatchSize is the maximum number of assets in one ForgetAssets request.
+// forgetAssetsBatchSize is the maximum number of assets in one DeleteAssets request.
 const forgetAssetsBatchSize = 500
 
 // forEachAssetBlob calls visit for each blob of an asset that has a row.
@@ -37,7 +37,7 @@ func (c *collector) forgetAssets(ctx context.Context, v *state.View, unused []st
 	}
 	cutoff := scheduler.AssetGCCutoff(v.Meta().Time)
 	for batch := range slices.Chunk(unused, forgetAssetsBatchSize) {
-		if err := c.forget(ctx, &scheduler.ForgetAssets{Assets: batch, Before: cutoff}); err != nil {
+		if err := c.forget(ctx, &scheduler.DeleteAssets{Assets: batch, Before: cutoff}); err != nil {
 			return fmt.Errorf("cannot remove unreferenced assets yet: %w", err)
 		}
 	}

@@ -87,8 +87,8 @@ func TestAssetDeletionHasGracePeriod(t *testing.T) {
 	t.Parallel()
 	h, c := newGCFixture(t)
 	h.putRows(h.asset("unused", "u1", "u2"))
-	var requests []*scheduler.ForgetAssets
-	c.forget = func(_ context.Context, r *scheduler.ForgetAssets) error { requests = append(requests, r); return nil }
+	var requests []*scheduler.DeleteAssets
+	c.forget = func(_ context.Context, r *scheduler.DeleteAssets) error { requests = append(requests, r); return nil }
 	h.age()
 	if _, err := c.round(t.Context()); err != nil || len(requests) != 1 || requests[0].Before != scheduler.AssetGCCutoff(h.store.View().Meta().Time) {
 		t.Errorf("%+v %v", requests, err)

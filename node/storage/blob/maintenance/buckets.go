@@ -117,8 +117,8 @@ func (b *Buckets) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	return getFrom(ctx, b.all(), key)
 }
 
-// Keeps implements blob.ExternalStore. It reports whether the first store has the blob.
-func (b *Buckets) Keeps(ctx context.Context, key string) (bool, error) {
+// Retains implements blob.ExternalStore. It reports whether the first store has the blob.
+func (b *Buckets) Retains(ctx context.Context, key string) (bool, error) {
 	if len(b.stores) == 0 {
 		return false, nil
 	}

@@ -34,8 +34,8 @@ type CollectRequest struct {
 type blobHolder interface {
 	// unleased returns the keys of the blobs whose lease has expired.
 	unleased(ctx context.Context, node string) ([]string, error)
-	// collect makes the node remove blobs that are still not leased. It returns how many were
-	// removed.
+	// collect requests that the node remove the blobs that are still unleased. It returns how many
+	// were removed.
 	collect(ctx context.Context, node string, c CollectRequest) (int, error)
 }
 
@@ -45,7 +45,7 @@ type collector struct {
 	References
 	members func() (nodes []string, complete bool)
 	read    func(ctx context.Context) (*state.View, error)
-	forget  func(ctx context.Context, r *scheduler.ForgetAssets) error
+	forget  func(ctx context.Context, r *scheduler.DeleteAssets) error
 	peers   blobHolder
 }
 
@@ -169,7 +169,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 
 // CollectOnce runs one round of garbage collection. It returns how many copies were removed.
 func (j *Jobs) CollectOnce(ctx context.Context) (removed int, err error) {
-	c := &collector{References: j.references(), members: j.LiveNodes, read: j.Read, forget: j.Forget, peers: j}
+	c := &collector{References: j.references(), members: j.LiveNodes, read: j.Read, forget: j.DeleteAssets, peers: j}
 	return c.round(ctx)
 }
 

@@ -48,7 +48,7 @@ func newGCFixture(t *testing.T) (*gcFixture, *collector) {
 		},
 		members: func() ([]string, bool) { return []string{"a", "b"}, h.memberErr == nil },
 		read:    func(context.Context) (*state.View, error) { h.afterLeaseCheck(); return h.store.View(), nil },
-		forget: func(_ context.Context, r *scheduler.ForgetAssets) error {
+		forget: func(_ context.Context, r *scheduler.DeleteAssets) error {
 			h.deletedAssets = append(h.deletedAssets, r.Assets...)
 			return nil
 		},

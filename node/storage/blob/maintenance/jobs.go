@@ -42,8 +42,8 @@ type Config struct {
 	Archived func(ctx context.Context, key string) ([]string, error)
 	// Logged returns the keys of the blobs that this node's log lines reference.
 	Logged func() ([]string, error)
-	// Forget asks the leader to remove the rows of unreferenced assets.
-	Forget func(ctx context.Context, r *scheduler.ForgetAssets) error
+	// DeleteAssets asks the leader to remove the rows of unreferenced assets.
+	DeleteAssets func(ctx context.Context, r *scheduler.DeleteAssets) error
 
 	// RepairGrace and SyncInterval are shortened in tests. Zero means the default.
 	RepairGrace, SyncInterval time.Duration

@@ -28,7 +28,7 @@ func (j *Jobs) Missing(ctx context.Context, node string, keys []string) ([]strin
 	return j.postKeys(ctx, node, PathMissing, keys)
 }
 
-// Hold leases blobs on a node. It returns those that the node does not have.
+// Hold leases blobs on a node. It returns the keys of the blobs that are missing on the node.
 func (j *Jobs) Hold(ctx context.Context, node string, keys []string) ([]string, error) {
 	return j.postKeys(ctx, node, PathHold, keys)
 }
@@ -125,7 +125,7 @@ func unleased(local *blob.Local) (keys []string, err error) {
 // ServeUnleased handles the requests sent by unleasedForStore.
 func (j *Jobs) ServeUnleased(w http.ResponseWriter, r *http.Request) {
 	if store := r.URL.Query().Get("store"); store != "" && store != j.Buckets.primaryLocation() {
-		http.Error(w, fmt.Sprintf("values stay on the nodes: this node was not started with --blob-store %s as its first store", store), http.StatusConflict)
+		http.Error(w, fmt.Sprintf("cannot drop local copies of blobs: this node was not started with --blob-store %s as its first store", store), http.StatusConflict)
 		return
 	}
 	keys, err := unleased(j.Local)

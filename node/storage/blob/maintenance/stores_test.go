@@ -51,7 +51,7 @@ func TestNodesDropBlobsThatAreInStore(t *testing.T) {
 	}
 	stored, lost, unreferenced := add("stored"), add("lost"), add("unreferenced")
 	referenced[stored], referenced[lost] = true, true
-	b, err := newTestBucketPart("s3://bucket").open()
+	b, err := newTestMeshBucket("s3://bucket").open()
 	if err == nil {
 		err = b.Put(t.Context(), objectKey(unreferenced), -1, strings.NewReader("unreferenced"))
 	}
@@ -60,7 +60,7 @@ func TestNodesDropBlobsThatAreInStore(t *testing.T) {
 	}
 	h := &fakeHolders{nodes: map[string][]string{"a": {stored, lost, unreferenced}, "b": {stored}}, dropped: map[string][]string{}}
 	errLost := errors.New("no node has the blob")
-	syncer := &bucketSync{bucket: newTestBucketPart("s3://bucket"), holders: h, now: time.Now,
+	syncer := &bucketSync{bucket: newTestMeshBucket("s3://bucket"), holders: h, now: time.Now,
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) { return referenced, 7, false, nil },
 		local:      func(context.Context, string) (bool, error) { return true, nil },
 		open: func(_ context.Context, key string) (io.ReadCloser, int64, error) {
@@ -97,10 +97,10 @@ func TestNodesDropBlobsThatAreInStore(t *testing.T) {
 // A blob that exists only in another store is copied to the first store, completely or not at all.
 func TestStoresAreReadInOrder(t *testing.T) {
 	store := s3test.New(t)
-	elsewhere := blob.KeyOf([]byte("elsewhere")) // on another node
+	remoteKey := blob.KeyOf([]byte("elsewhere")) // on another node
 	intact, corrupt := blob.KeyOf([]byte("intact")), blob.KeyOf([]byte("damaged"))
 	for key, text := range map[string]string{intact: "intact", corrupt: "damagex"} {
-		b, err := newTestBucketPart("s3://bucket/old").open()
+		b, err := newTestMeshBucket("s3://bucket/old").open()
 		if err == nil {
 			err = b.Put(t.Context(), objectKey(key), -1, strings.NewReader(text))
 		}
@@ -108,14 +108,14 @@ func TestStoresAreReadInOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	old, fresh, nonexistent := newTestBucketPart("s3://bucket/old"), newTestBucketPart("s3://bucket/new"), newTestBucketPart("s3://nowhere")
+	old, fresh, nonexistent := newTestMeshBucket("s3://bucket/old"), newTestMeshBucket("s3://bucket/new"), newTestMeshBucket("s3://nowhere")
 	syncer := &bucketSync{bucket: fresh, otherBuckets: []*meshBucket{old}, now: time.Now,
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
-			return map[string]bool{intact: true, corrupt: true, elsewhere: true}, 7, true, nil
+			return map[string]bool{intact: true, corrupt: true, remoteKey: true}, 7, true, nil
 		},
 		local: func(context.Context, string) (bool, error) { return false, nil },
 		openRemote: func(_ context.Context, key string) (io.ReadCloser, error) {
-			if key == elsewhere {
+			if key == remoteKey {
 				return io.NopCloser(strings.NewReader("elsewhere")), nil
 			}
 			return nil, blob.ErrNotFound
@@ -123,24 +123,24 @@ func TestStoresAreReadInOrder(t *testing.T) {
 	if stats, err := syncer.round(t.Context()); stats != (syncStats{copied: 2}) || !errors.Is(err, blob.ErrHashMismatch) {
 		t.Errorf("%+v %v", stats, err)
 	}
-	if got := s3test.Objects(t, store); !slices.Contains(got, "new/C/"+objectKey(intact)) || !slices.Contains(got, "new/C/"+objectKey(elsewhere)) || slices.Contains(got, "new/C/"+objectKey(corrupt)) {
+	if got := s3test.Objects(t, store); !slices.Contains(got, "new/C/"+objectKey(intact)) || !slices.Contains(got, "new/C/"+objectKey(remoteKey)) || slices.Contains(got, "new/C/"+objectKey(corrupt)) {
 		t.Errorf("%q", got)
 	}
-	both := &Buckets{stores: []*meshBucket{fresh, old}}
+	buckets := &Buckets{stores: []*meshBucket{fresh, old}}
 	for _, key := range []string{intact, corrupt} {
-		r, err := both.Get(t.Context(), key)
+		r, err := buckets.Get(t.Context(), key)
 		if err != nil {
 			t.Fatal(err)
 		}
 		_ = r.Close()
 	}
 	for key, want := range map[string]bool{intact: true, corrupt: false} {
-		if exists, err := both.Keeps(t.Context(), key); exists != want || err != nil {
+		if exists, err := buckets.Retains(t.Context(), key); exists != want || err != nil {
 			t.Errorf("%s: %t %v", key, exists, err)
 		}
 	}
 	missing := blob.KeyOf([]byte("missing"))
-	if _, err := both.Get(t.Context(), missing); !errors.Is(err, blob.ErrNotFound) {
+	if _, err := buckets.Get(t.Context(), missing); !errors.Is(err, blob.ErrNotFound) {
 		t.Error(err)
 	}
 	if _, err := (&Buckets{stores: []*meshBucket{fresh}, archive: &meshBucket{location: "s3://bucket", cluster: func() string { return "" }}}).Get(t.Context(), missing); err == nil || errors.Is(err, blob.ErrNotFound) {
@@ -160,7 +160,7 @@ func TestBucketsStoreBlobsOfAnySize(t *testing.T) {
 		content := bytes.Repeat([]byte("0123456789abcdef"), size/16+1)[:size]
 		key := blob.KeyOf(content)
 		for _, isLocal := range []bool{true, false} {
-			p := newTestBucketPart(fmt.Sprintf("s3://bucket/%t", isLocal))
+			p := newTestMeshBucket(fmt.Sprintf("s3://bucket/%t", isLocal))
 			syncer := &bucketSync{bucket: p, now: time.Now,
 				referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 					return map[string]bool{key: true}, 7, true, nil

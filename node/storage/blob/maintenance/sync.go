@@ -66,8 +66,8 @@ type storeHolders interface {
 	// Droppable returns the unleased blobs by node. It fails if a node is offline or does not read
 	// from this store.
 	Droppable(ctx context.Context, store string) (map[string][]string, error)
-	// collect makes a node remove blobs that are still not leased. It returns how many were
-	// removed.
+	// collect requests that a node remove the blobs that are still unleased. It returns how many
+	// were removed.
 	collect(ctx context.Context, node string, c CollectRequest) (int, error)
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/storage/s3/s3test"
 )
 
-func newTestBucketPart(location string) *meshBucket {
+func newTestMeshBucket(location string) *meshBucket {
 	return &meshBucket{location: location, cluster: func() string { return "C" }}
 }
 
@@ -29,7 +29,7 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 	}
 	opened := 0
 	complete := true
-	syncer := &bucketSync{bucket: newTestBucketPart("s3://bucket/some/where/"), now: time.Now,
+	syncer := &bucketSync{bucket: newTestMeshBucket("s3://bucket/some/where/"), now: time.Now,
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 			return maps.Clone(referenced), 7, complete, nil
 		},

@@ -25,13 +25,13 @@ const sameWorkflow = (a, b) =>
  * workspace take precedence.
  */
 function matchWorkflows(all, name, workspace) {
-  const named = all.filter(
+  const nameMatches = all.filter(
     (w) =>
       [w.target, `${w.module}.${w.target}`].some((candidate) => slug(candidate) === slug(name)) &&
       (!workspace || w.workspace === workspace),
   );
-  const inDefault = named.filter((w) => w.workspace === "default");
-  return inDefault.length > 0 ? inDefault : named;
+  const inDefault = nameMatches.filter((w) => w.workspace === "default");
+  return inDefault.length > 0 ? inDefault : nameMatches;
 }
 
 /** Returns the shortest URL that identifies a workflow. */

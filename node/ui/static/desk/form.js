@@ -86,8 +86,8 @@ function readFieldValue({ id, field, initial, optional, selection }) {
 
 /** help maps parameter names to their docstring text. runURL(id) returns the URL of a run. */
 export function Form({ workflow: { workspaceId, module, target, parameters }, help, runURL }) {
-  const [problems, setProblems] = useState({});
-  const [busy, setBusy] = useState("");
+  const [fieldErrors, setFieldErrors] = useState({});
+  const [busyMessage, setBusyMessage] = useState("");
   const uploadsByName = useRef(new Map()).current; // uploads survive a change to the workflow
   const fields = useMemo(
     () =>
@@ -105,17 +105,17 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
       }),
     [parameters],
   );
-  const setError = (name, text) => setProblems((old) => ({ ...old, [name]: text }));
+  const setError = (name, text) => setFieldErrors((old) => ({ ...old, [name]: text }));
   const showErrors = (errors) => {
-    setProblems(errors);
+    setFieldErrors(errors);
     document.getElementById(fields.find((f) => Object.hasOwn(errors, f.name))?.id)?.focus();
   };
   const startRun = async () => {
-    setBusy("The run will start once the files are uploaded. Keep this page open.");
+    setBusyMessage("The run will start once the files are uploaded. Keep this page open.");
     const allUploads = fields.flatMap((f) => f.selection.value);
     for (const upload of allUploads) if (upload.problem.value && upload.retryable) upload.enqueue();
     await Promise.all(allUploads.map((upload) => upload.done));
-    setBusy("Starting…");
+    setBusyMessage("Starting…");
     const values = [];
     const errors = {};
     for (const f of fields) {
@@ -141,9 +141,9 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
         const invalidField = fields.find((f) => error.details?.[`namedArguments.${f.name}`]);
         showErrors({ [invalidField?.name ?? ""]: friendlyError(error) });
       })
-      .finally(() => setBusy(""));
+      .finally(() => setBusyMessage(""));
   };
-  const problem = (name) => Object.hasOwn(problems, name) && problems[name];
+  const errorFor = (name) => Object.hasOwn(fieldErrors, name) && fieldErrors[name];
   return html`
     <form onSubmit=${onSubmit} novalidate>
       ${fields.map(
@@ -175,14 +175,14 @@ export function Form({ workflow: { workspaceId, module, target, parameters }, he
               selection=${f.selection}
               setError=${(text) => setError(f.name, text)}
             />
-            <p class="problem" id=${`${f.id}-problem`} role="alert">${problem(f.name)}</p>
+            <p class="problem" id=${`${f.id}-problem`} role="alert">${errorFor(f.name)}</p>
           </div>
         `,
       )}
-      <p class="problem" role="alert">${problem("")}</p>
+      <p class="problem" role="alert">${errorFor("")}</p>
       <p class="inline-row">
-        <button class="primary" disabled=${busy !== ""}>Start</button>
-        <span class="muted" role="status">${busy}</span>
+        <button class="primary" disabled=${busyMessage !== ""}>Start</button>
+        <span class="muted" role="status">${busyMessage}</span>
       </p>
     </form>
   `;

@@ -144,20 +144,20 @@ function ResultValue({ data, name, ...props }) {
   if (pairs) {
     const label = (key) =>
       /^[a-z]+(_[a-z]+)*$/.test(key) ? title(String(key)) : toText(key, references);
-    const short = pairs.filter(([, part]) => !isLarge(part, references));
+    const inlinePairs = pairs.filter(([, part]) => !isLarge(part, references));
     return html`
       ${
-        short.length > 0 &&
+        inlinePairs.length > 0 &&
         html`
           <dl>
-            ${short.map(
+            ${inlinePairs.map(
               ([key, part]) => html`<dt>${label(key)}</dt><dd>${toText(part, references)}</dd>`,
             )}
           </dl>
         `
       }
       ${pairs
-        .filter((pair) => !short.includes(pair))
+        .filter((pair) => !inlinePairs.includes(pair))
         .map(
           ([key, part]) => html`
             <h3>${label(key)}</h3>

@@ -11,9 +11,9 @@ const MAX_FILE_BYTES = 5 * 2 ** 30;
 const MAX_NAME_BYTES = 255;
 
 let queue = Promise.resolve();
-let unfinished = 0;
+let pendingUploads = 0;
 addEventListener("beforeunload", (event) => {
-  if (unfinished > 0) event.preventDefault();
+  if (pendingUploads > 0) event.preventDefault();
 });
 
 /**
@@ -44,11 +44,11 @@ class Upload {
   enqueue() {
     this.problem.value = "";
     this.sent.value = 0;
-    unfinished++;
+    pendingUploads++;
     this.done = queue = queue
       .then(() => this.removed || this.send())
       .finally(() => {
-        unfinished--;
+        pendingUploads--;
       });
   }
 

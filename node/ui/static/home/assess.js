@@ -175,7 +175,7 @@ export function assess(docs, workspace, now) {
   return result;
 }
 
-/** Returns a sentence for each part of the documents that the node could not check. */
+/** Returns a message for each part of the documents that the node could not check. */
 export function uncheckedParts({ overview, health }) {
   const checks = health?.checks ?? [];
   const unreported = [...new Set(checks.flatMap((check) => check.unreported ?? []))];

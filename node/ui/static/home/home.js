@@ -36,7 +36,7 @@ function useHealth(workspaceState) {
   return health;
 }
 
-/** Returns a sentence for each error that kept documents from loading. */
+/** Returns a message for each error that prevented documents from loading. */
 function loadErrors(sources) {
   const failed = Object.keys(sources).filter((name) => sources[name].problem);
   return [...new Set(failed.map((name) => sources[name].problem))].map((problem) => {
@@ -92,7 +92,7 @@ export function Home({ workspace }) {
             </div>
           `
       }
-      ${unchecked.map((sentence) => html`<p key=${sentence} class="problem">${sentence}</p>`)}
+      ${unchecked.map((message) => html`<p key=${message} class="problem">${message}</p>`)}
       <${Items}
         title="Failing"
         state="failed"

@@ -7,10 +7,10 @@ import { PageHeader } from "../page-header.js";
 import { Headings } from "../table.js";
 import { html, useState } from "../view.js";
 
-export const FREE_DAY_LABELS = {
-  skip: "skips free days",
-  before: "runs before a free day",
-  after: "runs after a free day",
+export const NON_WORKING_DAY_LABELS = {
+  skip: "skips non-working days",
+  before: "runs before a non-working day",
+  after: "runs after a non-working day",
 };
 
 const useCalendars = (year) =>
@@ -117,11 +117,11 @@ export function CalendarPicker({ value: { calendar, freeDay }, onChange }) {
           calendar &&
           html`
             <select
-              aria-label="On a free day"
+              aria-label="On a non-working day"
               value=${freeDay || "skip"}
               onChange=${(event) => onChange({ calendar, freeDay: event.target.value })}
             >
-              ${Object.entries(FREE_DAY_LABELS).map(
+              ${Object.entries(NON_WORKING_DAY_LABELS).map(
                 ([policy, text]) => html`<option key=${policy} value=${policy}>${text}</option>`,
               )}
             </select>

@@ -229,7 +229,7 @@ function Node({ node, isLeader, drain, running }) {
         !node.leaving &&
         html`<p class="wait">Shutting down and not accepting new work.</p>`
       }
-      ${node.silentSince && html`<${UnreachableNotice} node=${node} />`}
+      ${node.silentSince && html`<${UnreachableWarning} node=${node} />`}
       ${
         node.hidden && html`<p class="muted">Serves a workspace that you do not have access to.</p>`
       }
@@ -293,7 +293,7 @@ function Module({ module: m }) {
  * Executions on an unreachable node are not replaced, unless a user confirms that the machine is
  * off.
  */
-function UnreachableNotice({ node }) {
+function UnreachableWarning({ node }) {
   const [problem, setProblem] = useState("");
   const denied = useDeniedReason("operate");
   const markLost = async () => {

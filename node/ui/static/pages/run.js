@@ -53,7 +53,7 @@ export function Run({ workspace, parts: [run], query }) {
   useEffect(() => {
     if (model.complete && !item) select(model.reveal(model.cause?.step ?? step));
   }, [model.complete, step?.finished]);
-  // What was selected in the graph may not have a row in the timeline yet.
+  // The item selected in the graph may not have a row in the timeline yet.
   useEffect(() => {
     if (tab !== "" || !item || model.rows().some((row) => row.item === item)) return;
     select(model.reveal(representative(item, model, now.peek())));

@@ -11,7 +11,7 @@ import { useDeniedReason } from "../permissions.js";
 import { href } from "../router.js";
 import { Headings } from "../table.js";
 import { html, useEffect, useRef, useState } from "../view.js";
-import { FREE_DAY_LABELS } from "./calendars.js";
+import { NON_WORKING_DAY_LABELS } from "./calendars.js";
 import { EditSchedule } from "./edit-schedule.js";
 import { Upcoming } from "./upcoming.js";
 
@@ -177,7 +177,7 @@ function Schedule({
             html`
               <span class="muted calendar">
                 calendar ${s.calendar}
-                ${s.freeDay === "skip" ? "" : `, ${FREE_DAY_LABELS[s.freeDay]}`}
+                ${s.freeDay === "skip" ? "" : `, ${NON_WORKING_DAY_LABELS[s.freeDay]}`}
               </span>
             `
           }
@@ -205,7 +205,7 @@ function Schedule({
                   `
                   : s.next
                     ? dueTime(s.next, s.timezone)
-                    : "nothing is due"
+                    : "none scheduled"
           }
         </span>
         <span class="buttons">

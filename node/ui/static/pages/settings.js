@@ -194,7 +194,7 @@ export function Limits({ workspace }) {
   return html`
     <${SettingsPage}
       path=${topic("workspaces", workspace, "concurrency")}
-      description="How many steps may run at once, and how often they may start."
+      description="How many steps may run concurrently, and how often they may start."
       guide="docs/limits"
       headings=${["Name", "Max concurrency", "Max rate", "Steps running", "Steps waiting"]}
       row=${row}

@@ -68,7 +68,7 @@ export function Start({ workspace, module, target, like, recurring }) {
   `;
 }
 
-/** Links to the workflow's form at the desk, which also accepts files. */
+/** Links to the workflow's form in the desk, which also accepts files. */
 function DeskLink({ workspace, module, target, hasFiles }) {
   const name = useLive(topic("workspaces"), 30_000).value?.[workspace]?.name;
   return (
@@ -79,7 +79,7 @@ function DeskLink({ workspace, module, target, hasFiles }) {
           class="button"
           href=${`do/${module}.${target}?${new URLSearchParams({ workspace: name })}`}
         >
-          Open it at the desk
+          Open it in the desk
         </a>${" "}
         ${hasFiles && "This workflow accepts files, which you can upload there."}
       </p>

@@ -212,7 +212,7 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
                   }
                   <p class="buttons">
                     ${!t.paused && button("Poll now", "", () => send("look"))}${" "}
-                    <${ForgetButton} button=${button} forget=${() => send("forget")} />
+                    <${ResetButton} button=${button} forget=${() => send("forget")} />
                   </p>
                 </div>
               `
@@ -323,7 +323,7 @@ function PollResult({ poll, isTest }) {
 }
 
 /** Asks for confirmation, because every existing item will start a run again. */
-function ForgetButton({ button, forget }) {
+function ResetButton({ button, forget }) {
   const [confirming, setConfirming] = useState(false);
   if (!confirming) return button("Forget", "Clear the trigger's state", () => setConfirming(true));
   return html`

@@ -1,4 +1,5 @@
-// The actions on a run: Cancel, Compare, and one button whose menu has every way to repeat work.
+// The actions on a run: Cancel, Compare, and a split button whose menu lists the retry and rerun
+// options.
 
 import { errorMessage, post } from "../api.js";
 import { count } from "../format.js";

@@ -6,7 +6,8 @@ const median = (numbers) => numbers.toSorted((a, b) => a - b)[numbers.length >> 
 
 /**
  * Groups a run's current steps by task, in start order: { calls, failed, median }. median is the
- * duration of a successful call in ms, or null. A call that crashed early is not a fast one.
+ * duration of a successful call in ms, or null. Failed calls are excluded, because an early crash
+ * would lower the median.
  */
 function groupByTask(model) {
   const stepsByTask = new Map();

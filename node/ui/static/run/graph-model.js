@@ -9,7 +9,7 @@
 import { STATES, countStates } from "./calls.js";
 import { MIN_GROUP_SIZE } from "./step-group.js";
 
-const MAX_STAGES = 3; // a task that is called at more points than this is taken to be in a loop
+const MAX_STAGES = 3; // a task that is called at more points than this is assumed to be in a loop
 const MAX_EDGES = 300; // more are slow to lay out, and impossible to follow
 
 /** Levels of detail. The graph uses the first level that stays within its limits. */
@@ -101,7 +101,7 @@ function withReplaced(step) {
 }
 
 /**
- * Returns, for each group, the ranges of step numbers that tell it apart from the other groups of
+ * Returns, for each group, the ranges of step numbers that distinguish it from the other groups of
  * its kind, such as "2-6,11-". The last range of a kind has no end, so that the key of a node, and
  * with it the log, stays the same while the node grows.
  */

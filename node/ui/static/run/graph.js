@@ -35,7 +35,7 @@ const EDGE_KINDS = {
   },
 };
 
-/** Whether a node stands for several calls. */
+/** Whether a node represents several calls. */
 const isFolded = ({ steps }) => steps.length > 1 || steps[0].items > 0;
 
 /** Returns the text that follows a node's name: its number of calls, or its arguments. */
@@ -45,7 +45,7 @@ function suffix(node) {
   return argumentsText && name === node.name ? `(${argumentsText})` : "";
 }
 
-/** Estimates the width of a node's text. It ignores states, so that a live graph is steady. */
+/** Estimates the width of a node's text. It ignores states, so that the layout of a live graph stays stable. */
 function boxWidth(node) {
   const name = 48 + 8.5 * node.name.length;
   if (isFolded(node)) {

@@ -207,7 +207,7 @@ function Details({ doc }) {
   `;
 }
 
-/** Lists a step's latest waits for events, and how they have ended. */
+/** Lists a step's latest event waits and their outcomes. */
 function EventWaits({ waits }) {
   const status = (w) =>
     ({

@@ -222,13 +222,13 @@ export class Model {
    */
   get current() {
     if (this.summary.current) return this.summary.current;
-    const kept = new Set(); // includes repeated steps, whose memoized calls are reused
+    const retained = new Set(); // includes repeated steps, whose memoized calls are reused
     for (const step of this.steps.values()) {
       const parent = this.steps.get(step.parent);
       const restarted = parent?.replacedBy || step.parentAttempt < parent?.restartedIn;
-      if (!parent || (kept.has(parent) && (step.memoized || !restarted))) kept.add(step);
+      if (!parent || (retained.has(parent) && (step.memoized || !restarted))) retained.add(step);
     }
-    return (this.summary.current = new Set([...kept].filter((step) => !step.replacedBy)));
+    return (this.summary.current = new Set([...retained].filter((step) => !step.replacedBy)));
   }
 
   /** Returns the current steps among the given ones, or all of them if none is current. */
@@ -237,7 +237,7 @@ export class Model {
     return current.length > 0 ? current : steps;
   }
 
-  /** The current steps in which failures originate, as opposed to callers that passed them on. */
+  /** The current steps in which failures originate, as opposed to callers that propagated them. */
   get failures() {
     const { current } = this;
     const hasFailure = (s) => current.has(s) && (isFailed(s) || s.failedItems > 0);

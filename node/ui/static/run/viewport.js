@@ -14,7 +14,7 @@ export function Viewport({ width, height, label, children }) {
   const anchor = useRef(null); // the point that stays in place during a zoom
   const dragged = useRef(false);
   const [size, setSize] = useState(null);
-  const [chosen, setChosen] = useState(null); // a zoom, or "fit"
+  const [userZoom, setUserZoom] = useState(null); // a zoom, or "fit"
   useLayoutEffect(() => {
     // The outer size does not depend on scroll bars, which depend on the zoom.
     const measure = () => setSize(area.current.getBoundingClientRect());
@@ -23,9 +23,11 @@ export function Viewport({ width, height, label, children }) {
     observer.observe(area.current, { box: "border-box" });
     return () => observer.disconnect();
   }, []);
-  const room = (length) => Math.max(1, Math.floor(length) - 2 * MARGIN - 1);
-  const fit = size ? Math.min(1, room(size.width) / width, room(size.height) / height) : 1;
-  const zoom = chosen === "fit" ? fit : (chosen ?? Math.max(fit, MIN_READABLE_ZOOM));
+  const availableSpace = (length) => Math.max(1, Math.floor(length) - 2 * MARGIN - 1);
+  const fit = size
+    ? Math.min(1, availableSpace(size.width) / width, availableSpace(size.height) / height)
+    : 1;
+  const zoom = userZoom === "fit" ? fit : (userZoom ?? Math.max(fit, MIN_READABLE_ZOOM));
   const contentRect = () => area.current.firstElementChild.getBoundingClientRect();
   useLayoutEffect(() => {
     if (!anchor.current) return;
@@ -43,11 +45,11 @@ export function Viewport({ width, height, label, children }) {
     const clientY = pointer?.clientY ?? frame.top + frame.height / 2;
     const { left, top } = contentRect();
     anchor.current = { clientX, clientY, x: (clientX - left) / zoom, y: (clientY - top) / zoom };
-    setChosen(next);
+    setUserZoom(next);
   };
   const zoomIn = () => zoomBy(ZOOM_STEP);
   const zoomOut = () => zoomBy(1 / ZOOM_STEP);
-  const zoomToFit = () => setChosen("fit");
+  const zoomToFit = () => setUserZoom("fit");
   const onKeyDown = (event) => {
     const action = { "+": zoomIn, "=": zoomIn, "-": zoomOut, 0: zoomToFit }[event.key];
     if (!action || event.ctrlKey || event.metaKey || event.altKey) return;

@@ -24,7 +24,7 @@ from typing import NamedTuple
 MAX_BYTES, MAX_FILES = 50 << 20, 10_000
 
 # The other files of a package are sent up to this size, unless they are hidden, are likely to hold
-# secrets, or change by themselves.
+# secrets, or are generated automatically.
 MAX_DATA_FILE_BYTES = 1 << 20
 _EXCLUDED_SUFFIXES = (".pem", ".key", ".env", ".pyc", ".log", ".ipynb")
 
@@ -66,7 +66,7 @@ class LocalModules:
     def archive(self, modules: Iterable[str], code: Iterable[CodeType]) -> tuple[Archive, bytes]:
         """Returns an archive that includes these modules, and those that the code imports.
 
-        The second result is a digest of the part of it that they can use.
+        The second result is a digest of the archived modules that are reachable from those modules.
         """
         roots = {name.partition(".")[0] for name in modules}.union(*map(_imported_by, code))
         search_path = [path or os.getcwd() for path in sys.path]
@@ -192,7 +192,9 @@ def _find_files(root: str) -> dict[str, str]:
 
 def _walk(root: str, top: str) -> Iterator[str]:
     """Yields the directories of a package, and its modules and small data files."""
-    has_data = os.path.isfile(os.path.join(top, "__init__.py"))  # otherwise, it is any directory
+    has_data = os.path.isfile(
+        os.path.join(top, "__init__.py")
+    )  # otherwise, it is not a regular package
     for count, (directory, children, files) in enumerate(os.walk(top, followlinks=True)):
         if count > MAX_FILES:
             raise _too_large(root)

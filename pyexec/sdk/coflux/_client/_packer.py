@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 # Their pickles do not load reliably in another major version.
 _VERSIONED_PACKAGES = frozenset({"numpy", "pandas", "polars", "scipy", "sklearn"})
 
-# From these lengths, an item of a small tuple or dict is stored as a separate blob.
+# At or above these lengths, an item of a small tuple or dict is stored as a separate blob.
 _MIN_SEPARATE: dict[type, int] = {str: 1 << 16, **dict.fromkeys((list, tuple, dict, set), 10_000)}
 _MAX_SMALL_ITEMS = 64
 
@@ -239,7 +239,7 @@ def _refuse_file(path: object) -> NoReturn:
 
 
 def _check_unique_names(targets: Sequence[Target[..., Any]]) -> None:
-    """Raises if one name stands for two functions, because nodes find targets by name."""
+    """Raises if two functions have the same name, because nodes find targets by name."""
     functions: dict[tuple[str, str], object] = {}
     for target in targets:
         if functions.setdefault((target.module, target.name), target.fn) is not target.fn:
@@ -262,7 +262,7 @@ def _used_globals(function: FunctionType) -> Iterator[tuple[str, object]]:
 
 
 def _warn_about_generators(functions: Sequence[FunctionType]) -> None:
-    """Warns, once for each, about global random generators, because each step gets a copy."""
+    """Warns once about each global random generator, because each step gets a copy."""
     for function in functions:
         for name, value in _used_globals(function):
             if _has_generator(value) and (function.__name__, name) not in _warned:
@@ -293,11 +293,11 @@ def _has_generator(value: Any) -> bool:
 def _explain_unpicklable(
     target: Target[..., Any], functions: Sequence[FunctionType], exc: Exception
 ) -> str:
-    """Describes why a target cannot be sent. functions are those that pickling had reached."""
+    """Describes why a target cannot be sent. functions lists the functions pickled so far."""
     for function in reversed(functions):
         for name, value in _used_globals(function):
             if isinstance(value, (FunctionType, Target)):
-                continue  # if the cause is there, it is among the functions
+                continue  # the outer loop checks its globals
             try:
                 _fragments._dumps(value)
             except Exception:

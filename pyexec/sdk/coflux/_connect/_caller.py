@@ -44,7 +44,7 @@ class RemoteExecution(_local.FutureExecution[T_co]):
     def id(self) -> str:
         self.call.submitted.wait()
         if not self.call.id:
-            self.result()  # raises the reason
+            self.result()  # raises the submission error
         return self.call.id
 
     @property
@@ -64,7 +64,7 @@ class RemoteExecution(_local.FutureExecution[T_co]):
             raise error
         client = self._dispatcher.client
         value: T_co = _values.receive(client._mesh, outcome, client._find_workspace())
-        for difference in _package_versions.differences(failed=False):
+        for difference in _package_versions.pop_mismatches(failed=False):
             warnings.warn(f"{difference}, which may misread it", RuntimeWarning, stacklevel=1)
         return value
 
@@ -191,7 +191,7 @@ class _Group(Caller):
             self._unfinished.add(call)
             call.future.add_done_callback(lambda _: self._count(call, progress, items))
         self.dispatcher.submit(call)
-        if self._closed:  # by another thread
+        if self._closed:  # closed concurrently by another thread
             handle.cancel()
         return handle
 

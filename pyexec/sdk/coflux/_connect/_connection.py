@@ -16,7 +16,7 @@ from coflux._options import Options
 if TYPE_CHECKING:
     from coflux._options import Tags
 
-_watches_joblib = False
+_joblib_hook_installed = False
 
 
 def connect(
@@ -45,14 +45,14 @@ def connect(
     requires: the tags that the nodes must provide, as in `@task`.
     progress: whether long maps show a progress bar.
     """
-    global _watches_joblib
+    global _joblib_hook_installed
     if _link.is_on_node():
         return Connection(None)
     client = mesh if isinstance(mesh, Client) else Client(mesh)
-    tags = Options(()).replaced(requires=requires).requires
+    tags = Options(()).with_changes(requires=requires).requires
     connection = Connection(_link.Link(client, deployment, progress, tags))
-    if not _watches_joblib:  # importing joblib takes long, and most programs do not need it
-        _watches_joblib = True
+    if not _joblib_hook_installed:  # joblib is slow to import, and most programs do not need it
+        _joblib_hook_installed = True
         _import_hooks.Watcher(("joblib",), lambda *_: register_joblib())
     return connection
 

@@ -103,7 +103,7 @@ class Output:
     ) -> bool:
         """Prints what a run has logged so far. If that fails, the next call catches up.
 
-        Returns whether the deadline has left lines unprinted.
+        Returns whether the deadline expired before all lines were printed.
 
         cell_of: returns the cell for the output of an execution.
         deadline: the time.monotonic() after which no further page is fetched.
@@ -115,7 +115,7 @@ class Output:
         return False
 
     def skip(self, run: str) -> None:
-        """Omits the lines that a run has logged so far, and says so."""
+        """Skips the lines that a run has logged so far, and prints a warning."""
         with contextlib.suppress(Exception):
             self._cursors[run] = self._fetch(run=run, last="1")["later"]
             print(f"further output is omitted: see 'coflux logs {run}'", file=sys.stderr)

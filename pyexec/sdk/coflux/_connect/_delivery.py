@@ -32,7 +32,7 @@ class Call:
         self.future: concurrent.futures.Future[Outcome] = concurrent.futures.Future()
         self.cell = Cell()
         self.number = 0
-        self.id = ""  # of its execution; "" until the mesh has accepted it
+        self.id = ""  # the execution ID; "" until the mesh has accepted it
         self.submitted = threading.Event()  # set once it has an id, or never will
         self.started = False
         self.cancelling = False
@@ -77,7 +77,7 @@ class Delivery:
         self._queue.put(outcomes)
 
     def stop(self) -> None:
-        """Ends the thread after the outcomes that it already has."""
+        """Stops the thread once the queued outcomes have been delivered."""
         self._queue.put(None)
 
     def _run(self) -> None:
@@ -85,7 +85,7 @@ class Delivery:
             pass
 
     def _deliver(self) -> bool:
-        """Delivers what has arrived. Returns whether more may follow."""
+        """Delivers the queued outcomes. Returns whether more may follow."""
         outcomes: Outcomes = []
         is_stopped = False
         with contextlib.suppress(queue.Empty):
@@ -121,7 +121,7 @@ class Delivery:
         self._output.print_new_lines(run, lambda _: call.cell, deadline)
 
     def _cell_of(self, execution: str) -> Cell:
-        """Returns the cell that made a call. For a nested call, it is that of the latest call."""
+        """Returns the cell that made a call. Nested calls use the latest call's cell."""
         call = self._watched.get(_step_of(execution))
         return call.cell if call else self._latest_cell
 

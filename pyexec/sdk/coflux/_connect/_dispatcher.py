@@ -59,7 +59,7 @@ class Dispatcher:
         self.client, self.packer = client, _packer.Packer(client)
         self._settings, self._window, self._pid = settings, window, os.getpid()
         self.run = ""  # the current or latest run
-        self.aborts = 0  # how often all calls were cancelled at once
+        self.aborts = 0  # the number of times that all calls were cancelled
         self._maps: set[Progress] = set()  # of the maps that have not ended
         # Entering the lock itself is atomic. A KeyboardInterrupt in the methods that enter and exit
         # a Condition would leave it locked.
@@ -82,7 +82,7 @@ class Dispatcher:
         self._is_open = False
         self._numbers = itertools.count(1)
         self._renew_at = self._timeout = self._hold_at = 0.0
-        self._quiet_polls = 0
+        self._blocked_polls = 0
         self._warnings: set[str] = set()
 
     def submit(self, call: Call) -> None:
@@ -301,7 +301,7 @@ class Dispatcher:
                     return False
 
     def _dispatch(self, blocking: bool) -> bool:
-        """Sends what is waiting, and polls once. Returns whether the next poll may block."""
+        """Sends pending calls and cancellations, and polls once. Returns whether the next poll may block."""
         with self._lock:
             self._poll = Request()
             cancelling = list(self._to_cancel)
@@ -358,7 +358,7 @@ class Dispatcher:
                 self._reject_unsent(_CANCELLED)
 
     def _submit(self, calls: list[Call]) -> None:
-        """Submits calls. One that is refused fails alone."""
+        """Submits calls. A refused call does not fail the rest of the batch."""
         if not self._is_open:
             self._open_run()
         try:
@@ -369,7 +369,7 @@ class Dispatcher:
                 **_packer.runtime(self._settings.get("deployment")),
             )["executionIds"]
         except Exception as exc:
-            if not calls or not _may_concern_one_call(exc):
+            if not calls or not _may_be_per_call_error(exc):
                 raise
             if len(calls) > 1:
                 self._submit(calls[: len(calls) // 2])
@@ -413,7 +413,7 @@ class Dispatcher:
                 self.client._mesh.request("POST", "/api/close_connection", body, retry_timeout=2)
 
     def _abandon_run(self, error: Exception) -> None:
-        """Fails all calls. The mesh cancels those that it has."""
+        """Fails all calls. The mesh cancels the calls that it has accepted."""
         with self._lock:
             sent, self._sent, self._to_cancel = list(self._sent.values()), {}, []
             self._reject_unsent(error)
@@ -473,8 +473,8 @@ class Dispatcher:
                 del self._sent[call.id]
         if finished:
             self._delivery.put([*finished])
-        self._quiet_polls = self._quiet_polls + 1 if reply.get("reasons") else 0
-        if self._quiet_polls >= POLLS_BEFORE_WARNING:
+        self._blocked_polls = self._blocked_polls + 1 if reply.get("reasons") else 0
+        if self._blocked_polls >= POLLS_BEFORE_WARNING:
             for reason in reply["reasons"]:
                 # It is normal for calls to wait for the resources that earlier ones are using.
                 if not (reply["started"] and "other executions are using" in reason):
@@ -507,7 +507,7 @@ class Dispatcher:
 
 
 def _refusal(exc: Exception) -> Refusal | None:
-    """Returns the response of the mesh that an exception stands for."""
+    """Returns the API error response that caused an exception, or None."""
     return exc.__cause__ if isinstance(exc.__cause__, Refusal) else None
 
 
@@ -516,7 +516,7 @@ def _is_outage(exc: Exception) -> bool:
     return isinstance(exc, ConnectionError) or bool(refusal and refusal.status in (502, 503, 504))
 
 
-def _may_concern_one_call(exc: Exception) -> bool:
+def _may_be_per_call_error(exc: Exception) -> bool:
     """Reports whether the mesh might accept the other calls of a request that it has refused."""
     refusal = _refusal(exc)
     return (

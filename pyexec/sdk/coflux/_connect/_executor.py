@@ -100,7 +100,7 @@ class Executor(concurrent.futures.Executor):
         self._max_workers = max_workers or self._link.slots  # Dask reads this
         self._lock = threading.RLock()
         self._is_shut_down = False
-        self._calls: weakref.WeakSet[Call] = weakref.WeakSet()  # those of submit()
+        self._calls: weakref.WeakSet[Call] = weakref.WeakSet()  # calls started by submit()
         self._maps: weakref.WeakSet[Map] = weakref.WeakSet()
         weakref.finalize(self, self._link.dispatcher.close, 0).atexit = False
 
@@ -122,12 +122,12 @@ class Executor(concurrent.futures.Executor):
         return self._submit(fn, args, kwargs, fn)
 
     def _submit(
-        self, fn: Callable[..., T], args: Any, kwargs: Any, named_after: object
+        self, fn: Callable[..., T], args: Any, kwargs: Any, name_source: object
     ) -> concurrent.futures.Future[T]:
         with self._lock:
             self._check_open()
             try:
-                handle = self._link.submit(self._as_target(fn, named_after), args, kwargs)
+                handle = self._link.submit(self._as_target(fn, name_source), args, kwargs)
             except (TypeError, ValueError) as exc:  # as in ProcessPoolExecutor
                 failed: concurrent.futures.Future[T] = concurrent.futures.Future()
                 failed.set_exception(exc)
@@ -202,16 +202,16 @@ class Executor(concurrent.futures.Executor):
         if self._link.pid != os.getpid():
             raise RuntimeError("an Executor cannot be used after a fork: create a new one")
 
-    def _as_target(self, fn: Callable[..., Any], named: object) -> Target[..., Any]:
+    def _as_target(self, fn: Callable[..., Any], name_source: object) -> Target[..., Any]:
         """Returns a task that calls fn, with the executor's options."""
         if isinstance(fn, Target):
             return fn
         if not callable(fn):
             raise TypeError(f"{fn!r} is not callable")
-        while isinstance(named, functools.partial):
-            named = named.func
-        name = str(getattr(named, "__name__", None) or type(named).__name__)
-        module = str(getattr(named, "__module__", None) or "__main__")
+        while isinstance(name_source, functools.partial):
+            name_source = name_source.func
+        name = str(getattr(name_source, "__name__", None) or type(name_source).__name__)
+        module = str(getattr(name_source, "__module__", None) or "__main__")
         target = _target._blank()
         vars(target).update(vars(self._template))
         target.fn = target.__wrapped__ = Function(fn)
@@ -230,7 +230,7 @@ def _shorten(name: str) -> str:
 
 
 class _Future(concurrent.futures.Future[T]):
-    """It stays pending until its call has finished, because only the mesh knows the state."""
+    """A future that stays pending until its call finishes, as only the mesh has the state."""
 
     def __init__(self, dispatcher: Dispatcher, handle: RemoteExecution[T]) -> None:
         super().__init__()

@@ -23,7 +23,7 @@ _JOBLIB_OPTIONS = {
 
 
 class Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
-    """options are those of Executor."""
+    """The joblib backend. It accepts the same options as Executor."""
 
     default_n_jobs = -1
     supports_retrieve_callback = True
@@ -33,7 +33,7 @@ class Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
         if unknown := options.keys() - _OPTIONS:
             raise TypeError(_describe_unknown(unknown))
         self._options = {"needs": {"cpu": 1}, **options}
-        self._call_options: dict[str, Any] = {}  # those of the current Parallel
+        self._call_options: dict[str, Any] = {}  # options of the current Parallel call
         self._lock = threading.RLock()
         self._executor: Executor | None = None
         self._slots = 0

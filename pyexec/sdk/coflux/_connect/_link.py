@@ -80,7 +80,7 @@ def _warn_once(text: str) -> None:
 
 
 def _program_name() -> str:
-    """Returns the name of the notebook or script, in the characters that a workflow's may have."""
+    """Returns the name of the notebook or script, sanitized for use as a workflow name."""
     path = getattr(sys.modules["__main__"], "__file__", None) or "python"
     if _console.notebook() is not None:
         path = os.environ.get("JPY_SESSION_NAME") or "notebook"

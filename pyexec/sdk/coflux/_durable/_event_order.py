@@ -226,7 +226,7 @@ class Order:
         if observation.get("value", 0) > 1:
             observation["value"] -= 1
         else:
-            event.variables.run(self.history.made, self.history.events.popleft())
+            event.variables.run(self.history.mark_reached, self.history.events.popleft())
         if event.handle is not None and (early := event.handle.when() - self.loop.time()) > 0:
             self._clock_offset += early
             self.loop.time = lambda: self._clock.monotonic() + self._clock_offset  # type: ignore[method-assign]

@@ -78,7 +78,7 @@ class History:
         self._suspensions: int = data.get("suspensions", 0)
         self.maps: list[str] = []  # the targets of parallel maps that have not finished
         self._wrote_checkpoint = False
-        # The checkpoints with which earlier attempts completed iterations.
+        # The checkpoints that earlier attempts wrote to complete loop iterations.
         self._loop_checkpoints: set[str] = set(data.get("steered", ()))
         self._recurrent: bool = data.get("recurrent", False)
         self._rewound: set[str] = set()
@@ -300,7 +300,7 @@ class History:
             observation = self._append(kind, key, value)
             if call:
                 observation["call"] = call
-            self.made(observation)
+            self.mark_reached(observation)
             return observation
 
     def skip(self, number: int, checkpoint: str = "") -> None:
@@ -308,7 +308,7 @@ class History:
         with self._lock:
             self._unsent.append({"kind": "skip", "value": number, "checkpoint": checkpoint})
 
-    def made(self, observation: Observation) -> None:
+    def mark_reached(self, observation: Observation) -> None:
         """Records that the code has reached an observation, new or replayed."""
         if (iterations := self.iterations) is not None and iterations.observed(observation["id"]):
             self.skip(observation["id"], iterations.loop_checkpoint)
@@ -336,7 +336,7 @@ class History:
             if kind == "empty" and observation["value"] > 1:
                 observation["value"] -= 1
             else:
-                self.made(queue.popleft())
+                self.mark_reached(queue.popleft())
             return observation
 
     # Requests and checkpoint updates.

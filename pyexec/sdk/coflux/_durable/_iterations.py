@@ -167,9 +167,9 @@ class Iterations:
                 ) + self._record_state(name, frame, block)
             records += [] if blocks else self._record_counter(name)
             if self._call_lines and (
-                ending := next((loop for loop in loops if loop[1].has_trailing_exit), None)
+                exiting_loop := next((loop for loop in loops if loop[1].has_trailing_exit), None)
             ):
-                self.last_iteration.completed(*ending)
+                self.last_iteration.completed(*exiting_loop)
                 records.insert(0, {"kind": "turn"})
             # Other calls may be skipped too, so they must only be matched at their own call site.
             records += [

@@ -71,8 +71,8 @@ def blocks(
         return [], inherited
     function, path = path[start], path[start:]
     assert isinstance(function, _FUNCTIONS)
-    later = _read_lines(function, line)  # a test at the end of the loop has not run yet
-    reads, direct_reads = reads | later, direct_reads | later
+    later_reads = _read_lines(function, line)  # a test at the end of the loop has not run yet
+    reads, direct_reads = reads | later_reads, direct_reads | later_reads
     flow, completed = _Flow(function, reads, inherited), []
     for index, node in enumerate(path):
         if isinstance(node, ast.If) and line <= _last_line(node.test):

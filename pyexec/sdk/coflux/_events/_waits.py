@@ -53,7 +53,7 @@ class EventHandle(_handles.Handle[T_co]):
         self._input: str | None = None  # the open input
         self._stale = False  # as in scheduler.AwaitEvent
         self._void = self._consumed = False  # as in scheduler.WaitAnswer
-        self._order: list[int] = []  # likewise
+        self._order: list[int] = []  # as in scheduler.WaitAnswer
         self._previous_input = ""  # the last input that was withdrawn
         self._waiters = 0  # the threads and coroutines that are waiting
 
@@ -152,14 +152,14 @@ class EventHandle(_handles.Handle[T_co]):
     def _open(self, skip: bool = False) -> Key | None:
         """Returns the input to wait for, or None if the handle has its outcome.
 
-        skip: whether to pass over a series of void inputs in one request.
+        skip: whether to skip a series of void inputs in one request.
         """
         with self._lock:
             if self._outcome is not None:
                 return None
             if self._input is None:
                 context = connected_context()
-                context.require_own_step()  # a wait would hold up the other items of a batch
+                context.require_own_step()  # a wait would block the other items of a batch
                 params: dict[str, object] = {
                     "timeout_ms": self._timeout_ms,
                     "continues": self._previous_input,
@@ -184,7 +184,11 @@ class EventHandle(_handles.Handle[T_co]):
             self._input, self._previous_input = None, key[1]
             if outcome["status"] not in ("ok", "timeout") or not self._consume(key):
                 return
-            if outcome["status"] == "ok" and self._has_valid_type(outcome) or self._fails(key):
+            if (
+                outcome["status"] == "ok"
+                and self._has_valid_type(outcome)
+                or self._failure_applies(key)
+            ):
                 self._outcome = outcome
 
     def _has_valid_type(self, outcome: dict[str, Any]) -> bool:
@@ -201,7 +205,7 @@ class EventHandle(_handles.Handle[T_co]):
             return True
         return not connected_context().request("consume_event", {"input": key[1]}).get("stale")
 
-    def _fails(self, key: Key) -> bool:
+    def _failure_applies(self, key: Key) -> bool:
         """Reports whether a timeout or a type error applies: after a retry, only if recorded."""
         history = _context.current().history
         return not self._stale if history is None else history.timed_out(key, self._stale)

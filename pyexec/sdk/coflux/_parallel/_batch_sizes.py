@@ -107,9 +107,12 @@ class Sizes:
 
         The search range is small, so that a step with unlimited attempts reuses slots.
         """
-        nearby = range(self._position, min(self._position + MAPS_PER_CHECKPOINT, MAX_BATCHED_MAPS))
+        candidate_slots = range(
+            self._position, min(self._position + MAPS_PER_CHECKPOINT, MAX_BATCHED_MAPS)
+        )
         return next(
-            (slot for slot in nearby if slot not in _slot_checkpoint(slot).values()), self._position
+            (slot for slot in candidate_slots if slot not in _slot_checkpoint(slot).values()),
+            self._position,
         )
 
 

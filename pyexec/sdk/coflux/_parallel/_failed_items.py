@@ -113,7 +113,7 @@ def submit(
     )
 
 
-def repaired(target: Target[..., Any]) -> list[int]:
+def repaired_indexes(target: Target[..., Any]) -> list[int]:
     """Returns the indexes of repaired items that must not run in a batch again.
 
     A repair writes them if the caller is not durable, and so rebuilds its batches.

@@ -111,7 +111,7 @@ class ParallelMap:
             self._retry_target = _batching.with_one_fewer_retry(target)
         self._failed = _failed_items.FailedItems(target)
         self._unread: dict[int, _failed_items.FailedItem] = {}  # in the current batch, by position
-        self._repaired = _failed_items.repaired(target)
+        self._repaired = _failed_items.repaired_indexes(target)
         # Items taken; steps submitted; steps finished.
         self._taken = self._submitted = self._finished_steps = 0
         self._size, self._item_seconds = 1 if self._unbatched else chunksize or 1, 0.0
@@ -180,7 +180,7 @@ class ParallelMap:
                 self._take()
             except BaseException as exc:
                 if not wait and isinstance(exc, KeyboardInterrupt):
-                    raise  # it must not wait for the earlier results
+                    raise  # an interrupt must not wait for the earlier results
                 with self._lock:
                     self._submit_pending()  # the items from before the failure
                     self._end(exc)
@@ -479,7 +479,7 @@ class ParallelMap:
         return failure["status"] != "alone" and not retried
 
     def _resubmit(self, batch: _Part, position: int, failure: dict[str, Any]) -> _Part:
-        """Submits an item of a batch that needs its own step, or is retried."""
+        """Submits a batch item that needs its own step or is being retried."""
         assert batch.handle is not None
         part = _Part(batch.first + position, [()])
         part.unbatched = True

@@ -54,12 +54,12 @@ def libraries() -> set[str]:
     return found
 
 
-def threads() -> int:
+def thread_count() -> int:
     """Returns the number of threads, including native ones."""
     return len(os.listdir("/proc/self/task"))
 
 
-def sibling(warmup_runs: int) -> Callable[[], int] | None:
+def make_sibling_fork(warmup_runs: int) -> Callable[[], int] | None:
     """Returns a fork function, or None on unsupported architectures and without glibc.
 
     The function returns the child's pid, 0 in the child, and a negative number on failure.
@@ -69,7 +69,7 @@ def sibling(warmup_runs: int) -> Callable[[], int] | None:
         glibc = os.confstr("CS_GNU_LIBC_VERSION")
     except (OSError, ValueError):
         return None
-    if call is None or not glibc or sys.maxsize < 1 << 32 or threads() > 1:
+    if call is None or not glibc or sys.maxsize < 1 << 32 or thread_count() > 1:
         return None
     import ctypes
 

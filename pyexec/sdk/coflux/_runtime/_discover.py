@@ -155,7 +155,7 @@ def _hint(name: str, exc: BaseException) -> str:
             if roots
             else ""
         )
-    if not _error_hints.unset(exc):
+    if not _error_hints.unset_variable(exc):
         return ""
     return (
         " is not set in the environment. Modules are imported without secrets: if it is a secret, list"

@@ -30,7 +30,7 @@ def hint(exc: BaseException | None, file: str, node_dir: str) -> str:
     seen: set[int] = set()
     while exc is not None and id(exc) not in seen and not isinstance(exc, _errors.ExecutionError):
         seen.add(id(exc))
-        if found := for_unset(exc):
+        if found := for_unset_variable(exc):
             return found
         if isinstance(exc, ModuleNotFoundError):
             from coflux._runtime import _install_hints
@@ -70,7 +70,7 @@ def _failed_on_missing_file(exc: BaseException) -> bool:
 
 
 def for_missing_paths(missing: dict[str, bool], file: str, node_dir: str) -> str:
-    """Like hint, for lookups that silently found nothing. missing is True for listings."""
+    """Like hint, for lookups that silently found nothing. missing maps each path to True if the lookup was a directory listing."""
     deployed = os.environ.get("COFLUX_DEPLOYED")
     for path, listed in missing.items():
         if os.path.isabs(path):
@@ -106,9 +106,9 @@ def _has_data(folder: str) -> bool:
     )
 
 
-def for_unset(exc: BaseException | None) -> str:
+def for_unset_variable(exc: BaseException | None) -> str:
     """Like hint, for an environment variable that is not set."""
-    if exc is None or not (name := unset(exc)):
+    if exc is None or not (name := unset_variable(exc)):
         return ""
     return (
         f"{name} is not set in the environment. If it is a secret, list it in"
@@ -116,7 +116,7 @@ def for_unset(exc: BaseException | None) -> str:
     )
 
 
-def unset(exc: BaseException) -> str:
+def unset_variable(exc: BaseException) -> str:
     """Returns the name of the unset environment variable that caused the error, or ""."""
     last = exc.__traceback__
     while last is not None and last.tb_next is not None:

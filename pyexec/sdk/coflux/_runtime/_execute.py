@@ -105,7 +105,7 @@ def run_job(
     process, channel = _process, context.channel
     started = time.monotonic()
     target = None
-    home = ""
+    import_dir = ""
     try:
         if process is None:
             # Set before the import, because libraries read the environment only once.
@@ -126,10 +126,10 @@ def run_job(
             os.chdir(_loader.directory())
         elif job.working_dir:
             # Done after the import, which must see the same directory in every process.
-            home = os.getcwd() if process is None else process.home
+            import_dir = os.getcwd() if process is None else process.import_dir
             os.chdir(job.working_dir)
             _missing_paths.begin()
-            context.explain = lambda exc: _explain(context, exc, target, home)
+            context.explain = lambda exc: _explain(context, exc, target, import_dir)
         if process is None:
             if job.temp_dir:
                 _set_temp_directory(job.temp_dir)
@@ -141,7 +141,7 @@ def run_job(
                 from coflux._runtime import _reuse
 
                 _process = process = _reuse.Process(
-                    home, job.temp_dir, bool(target.reuse) and not is_poll
+                    import_dir, job.temp_dir, bool(target.reuse) and not is_poll
                 )
         wire_arguments = job.arguments or []
         has_assets = False
@@ -242,12 +242,12 @@ def find(module_name: str, name: str) -> _target.Target[..., Any]:
 
 
 def _explain(
-    context: Context, exc: BaseException | None, target: _target.Target[..., Any], home: str
+    context: Context, exc: BaseException | None, target: _target.Target[..., Any], import_dir: str
 ) -> None:
     """Logs hints for an error, or for missing files that the function tried to access."""
     versions = sys.modules.get("coflux._serialization._package_versions")
     if versions is not None and versions.mismatches:
-        for difference in versions.differences(exc is not None):
+        for difference in versions.pop_mismatches(exc is not None):
             context.log(4, difference, {})
     missing = _missing_paths.end()
     if exc is None and not missing:
@@ -257,7 +257,9 @@ def _explain(
     if context.send is not None:  # the other hints are for code that has files on this machine
         from coflux._runtime import _sent
 
-        if hint := _error_hints.for_unset(exc) or _sent.hint_for_paths(context, exc, missing):
+        if hint := _error_hints.for_unset_variable(exc) or _sent.hint_for_paths(
+            context, exc, missing
+        ):
             context.log(4, hint, {})
         return
     try:
@@ -265,8 +267,8 @@ def _explain(
         hint = (
             ""
             if code is None
-            else _error_hints.hint(exc, code.co_filename, home)
-            or _error_hints.for_missing_paths(missing, code.co_filename, home)
+            else _error_hints.hint(exc, code.co_filename, import_dir)
+            or _error_hints.for_missing_paths(missing, code.co_filename, import_dir)
         )
     except Exception:  # raised by the error's own methods
         return

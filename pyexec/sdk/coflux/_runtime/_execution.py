@@ -52,7 +52,7 @@ class Submission:
         with self._lock:
             if self._id is None and self._refusal is None:
                 try:
-                    self._id = self._context.submitted(self._number)["execution_id"]
+                    self._id = self._context.finish_submission(self._number)["execution_id"]
                 except RuntimeError as exc:
                     self._refusal = exc
             if self._refusal is not None:
@@ -128,7 +128,7 @@ class Context:
         os._exit(0)
 
     def start_thread(self, function: Callable[..., object], *args: object) -> None:
-        """Starts a daemon thread that works for the execution."""
+        """Starts a daemon thread on behalf of the execution."""
         start_new_thread(function, args)
 
     def thread_count(self) -> int:
@@ -158,7 +158,7 @@ class Context:
         self._submissions[number] = submission
         return submission
 
-    def submitted(self, number: int) -> Any:
+    def finish_submission(self, number: int) -> Any:
         self._submissions.pop(number, None)
         return self.finish(number)
 
@@ -188,7 +188,7 @@ class Context:
         if first is not None and (len(keys) == 1 or not cancel_remaining):
             return 0, first
         reply = self.finish(self._start_select(keys, timeout_ms, suspend, cancel_remaining))
-        return None if reply is None else self._remember(keys, reply)
+        return None if reply is None else self._cache_outcome(keys, reply)
 
     async def outcome(
         self, key: Key, timeout_ms: int | None, wait: Wait | None = None
@@ -209,7 +209,7 @@ class Context:
         if number is None:
             return self.known(key)
         reply = self.finish(number)
-        return None if reply is None else self._remember([key], reply)[1]
+        return None if reply is None else self._cache_outcome([key], reply)[1]
 
     def reply_future(self, number: int) -> Future[None]:
         """Returns an asyncio future that completes once finish(number) would not block."""
@@ -249,7 +249,7 @@ class Context:
             self.channel.drain()  # other waits may have received replies, but must not resume
             self.exit()
 
-    def _remember(self, keys: list[Key], reply: dict[str, Any]) -> tuple[int, dict[str, Any]]:
+    def _cache_outcome(self, keys: list[Key], reply: dict[str, Any]) -> tuple[int, dict[str, Any]]:
         winner: int = reply["winner"]
         return winner, self._outcomes.setdefault(keys[winner], reply)
 
@@ -272,7 +272,7 @@ class Context:
         """Suspends the execution and exits the process.
 
         execute_after: when to resume, in epoch milliseconds.
-        delay: the same as a duration, which is immune to clock skew.
+        delay: the resume time expressed as a duration, which is immune to clock skew.
         stream_wait: a stream item to wait for.
         replays: whether the next attempt replays the events that this attempt observed.
         """

@@ -126,10 +126,12 @@ def _run(folder: str) -> tuple[str, Any]:
                 " secrets, so set it in your environment",
                 file=sys.stderr,
             )
-    work = os.path.join(folder, "work")  # as on a node, each attempt starts in an empty directory
-    shutil.rmtree(work, ignore_errors=True)
-    os.makedirs(work, exist_ok=True)
-    os.chdir(_loader.directory() or work)
+    work_dir = os.path.join(
+        folder, "work"
+    )  # as on a node, each attempt starts in an empty directory
+    shutil.rmtree(work_dir, ignore_errors=True)
+    os.makedirs(work_dir, exist_ok=True)
+    os.chdir(_loader.directory() or work_dir)
     if step["scheduledAt"]:
         _schedules.recorded = types.SimpleNamespace(
             scheduled_at=step["scheduledAt"], zone=step["zone"], zone_offset=None

@@ -101,10 +101,10 @@ class Files:
     def reopen(self) -> None:
         for fd, settings in self.kept.items():
             if settings is not None:
-                fresh = os.open(f"/proc/self/fd/{fd}", settings[0])
-                os.lseek(fresh, os.lseek(fd, 0, os.SEEK_CUR), os.SEEK_SET)
-                os.dup2(fresh, fd, settings[1])
-                os.close(fresh)
+                new_fd = os.open(f"/proc/self/fd/{fd}", settings[0])
+                os.lseek(new_fd, os.lseek(fd, 0, os.SEEK_CUR), os.SEEK_SET)
+                os.dup2(new_fd, fd, settings[1])
+                os.close(new_fd)
 
 
 def load(snapshot: str, names: list[str]) -> Files:
@@ -144,11 +144,11 @@ def load(snapshot: str, names: list[str]) -> Files:
             " so that the module can be forked",
             place=ambiguous[1],
         )
-    for name in seeds.holding(snapshot):
+    for name in seeds.deterministic_modules(snapshot):
         if len(names) > 1:
             # The seed may be meant for only some of the modules.
             raise NotForkable(
-                f"seeds the global generator of {name} ({seeds.places[name]}), which must not"
+                f"seeds the global generator of {name} ({seeds.call_sites[name]}), which must not"
                 " affect the tasks of other modules; seed it in the functions that use it so that"
                 " the modules can be forked"
             )
@@ -288,7 +288,7 @@ def _noop() -> None:
     pass
 
 
-def seeded() -> list[str]:
+def seeded_modules() -> list[str]:
     """Returns the modules whose global RNG has a seed that applies to each execution."""
     return list(_seeded)
 

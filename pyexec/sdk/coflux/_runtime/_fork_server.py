@@ -96,13 +96,13 @@ class _Server:
         _fork_safety.check()
         initial_libraries = _clone.libraries()
         # Before the import, so that the modules' fork handlers do not run in the warmup.
-        self._sibling = _clone.sibling(_warmup.RUNS)
+        self._fork_sibling = _clone.make_sibling_fork(_warmup.RUNS)
         _immortal.apply(sys.modules[__name__], sys.modules["builtins"], _warmup, _socket)
         self._files = _fork_safety.Files()
         if snapshot:
             self._files = _fork_safety.load(snapshot, names)
-        if not _clone.libraries() <= initial_libraries or _clone.threads() > 1:
-            self._sibling = None
+        if not _clone.libraries() <= initial_libraries or _clone.thread_count() > 1:
+            self._fork_sibling = None
         # Executors must see the current contents of the user's directories.
         for path in os.environ.get("PYTHONPATH", "").split(os.pathsep):
             sys.path_importer_cache.pop(path, None)
@@ -116,8 +116,8 @@ class _Server:
         gc.collect()
         self._restore_threading_hook = _fork_safety.disable_threading_hook()
         gc.freeze()  # a collection in an executor would copy every page otherwise
-        self._highest = max(int(name) for name in os.listdir("/proc/self/fd"))
-        self._kept = sorted(self._files.kept)
+        self._max_fd = max(int(name) for name in os.listdir("/proc/self/fd"))
+        self._kept_fds = sorted(self._files.kept)
         _send(self._control, {"ready": True})
 
     def serve(self) -> bool:
@@ -125,7 +125,11 @@ class _Server:
 
         Returns True in a new executor, and False when the server should exit.
         """
-        return self._serve_batches() if self._sibling is None else self._serve_each(self._sibling)
+        return (
+            self._serve_batches()
+            if self._fork_sibling is None
+            else self._serve_each(self._fork_sibling)
+        )
 
     def _serve_each(self, fork: Callable[[], int]) -> bool:
         """Forks each executor directly.
@@ -183,11 +187,11 @@ class _Server:
         if intermediate == 0:
             try:
                 intermediate = os.getpid()
-                own = self._fork_each(batch)
-                if own is None:
+                own_request = self._fork_each(batch)
+                if own_request is None:
                     os._exit(0)
                 highest = max(fd for _, fds in batch for fd in fds)
-                self._become_executor(*own, highest, intermediate)
+                self._become_executor(*own_request, highest, intermediate)
                 return None
             except BaseException:
                 os._exit(1)
@@ -229,11 +233,11 @@ class _Server:
         self.channel.pid = os.getpid()
         self._control.detach()
         low = _EXECUTOR_FDS
-        for fd in self._kept:
+        for fd in self._kept_fds:
             os.closerange(low, fd)
             low = fd + 1
-        os.closerange(low, max(highest, self._highest) + 1)
-        if self._kept:
+        os.closerange(low, max(highest, self._max_fd) + 1)
+        if self._kept_fds:
             self._files.reopen()
         _fork_safety.reseed()
         while intermediate and os.getppid() == intermediate:

@@ -1,10 +1,10 @@
 """Makes the code that every executor runs immortal (PEP 683), so that forks can share its pages.
 
 Calling a function changes the reference counts of the function, its code, its constants and the
-globals that it reads. That makes an executor copy a page for almost each of them. Python 3.12 and
-later never write to the count of an immortal object, but have no public way to create one, so this
-module gives objects the same count as None. They are then never freed, so it is limited to this
-package's code and the standard library, and to objects without finalizers.
+globals that it reads. That makes an executor copy a page for almost every one of them. Python 3.12
+and later never write to the count of an immortal object, but have no public way to create one, so
+this module gives objects the same count as None. They are then never freed, so it is limited to
+this package's code and the standard library, and to objects without finalizers.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 # The versions whose object header is known to start with a 32-bit count that marks immortality.
-_OLDEST, _NEWEST = (3, 12), (3, 14)
+_MIN_VERSION, _MAX_VERSION = (3, 12), (3, 14)
 # Python 3.14 also has a flag for it.
 _FLAGS_OFFSET, _IMMORTAL_FLAG = 6, 1
 
@@ -43,7 +43,7 @@ _TYPES = {
 def is_supported() -> bool:
     return (
         sys.implementation.name == "cpython"
-        and _OLDEST <= sys.version_info[:2] <= _NEWEST
+        and _MIN_VERSION <= sys.version_info[:2] <= _MAX_VERSION
         and not sys.abiflags  # neither a free-threaded nor a debug build
         and sys.byteorder == "little"
         and sys.maxsize > 1 << 32

@@ -73,7 +73,7 @@ def _set_default_log_level(_: str, logging: Any) -> None:
 def finish() -> None:
     """Sends unfinished lines, including progress bars."""
     for output in _outputs:
-        if output._rest:
+        if output._partial_line:
             output._send_partial_line(final=True)
 
 
@@ -81,7 +81,7 @@ def _reset_after_fork() -> None:
     # A forked child must not repeat the parent's unfinished line or inherit a held lock.
     for output in _outputs:
         if output._context is not None:  # otherwise the parent is a fork server
-            output._lock, output._rest, output._open = RLock(), "", False
+            output._lock, output._partial_line, output._open = RLock(), "", False
 
 
 def mark(messages: list[dict[str, Any]]) -> None:
@@ -116,7 +116,7 @@ class Output(io.TextIOBase):
         self._level = level
         self._real = real
         self._lock = RLock()
-        self._rest = ""
+        self._partial_line = ""
         self._open = False  # the last message ended mid-line
         # When the progress bar was last logged or first seen.
         self._progress_sent: float | None = None
@@ -180,20 +180,20 @@ class Output(io.TextIOBase):
             record = caller.f_locals.get("record")
             level, values = self._record_metadata(record, text)
         with self._lock:
-            if record is not None and "\r" in self._rest:
+            if record is not None and "\r" in self._partial_line:
                 self._send_partial_line(final=True)  # do not append the record to the progress bar
-            lines = (self._rest + text).split("\n")
-            self._rest = _visible_part(lines.pop())
+            lines = (self._partial_line + text).split("\n")
+            self._partial_line = _visible_part(lines.pop())
             if lines:
                 self._emit(lines, level, values)
-            if len(self._rest) >= LINE_LIMIT:
-                split_at = len(self._rest) // LINE_LIMIT * LINE_LIMIT
-                self._emit([self._rest[:split_at]], level, values)
-                self._rest = self._rest[split_at:]
+            if len(self._partial_line) >= LINE_LIMIT:
+                split_at = len(self._partial_line) // LINE_LIMIT * LINE_LIMIT
+                self._emit([self._partial_line[:split_at]], level, values)
+                self._partial_line = self._partial_line[split_at:]
         return length
 
     def flush(self) -> None:
-        if self._rest:
+        if self._partial_line:
             self._send_partial_line()
         if not self._real.closed:
             self._real.flush()
@@ -226,9 +226,9 @@ class Output(io.TextIOBase):
 
     def _send_partial_line(self, final: bool = False) -> None:
         with self._lock:
-            if not self._rest:
+            if not self._partial_line:
                 return
-            if "\r" in self._rest and not final:
+            if "\r" in self._partial_line and not final:
                 now = time.monotonic()
                 if self._progress_sent is None:
                     self._progress_sent = now
@@ -236,7 +236,7 @@ class Output(io.TextIOBase):
                     return
                 self._progress_sent = now
                 final = True
-            rest, self._rest = self._rest, ""
+            rest, self._partial_line = self._partial_line, ""
             self._emit([rest], self._level, {}, complete=final)
 
     def _emit(

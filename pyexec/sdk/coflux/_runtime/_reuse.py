@@ -47,8 +47,8 @@ _get_handler: Callable[[int], Any] = getattr(signal, "_signal").getsignal
 
 
 class Process:
-    def __init__(self, home: str, temp_dir: str | None, verbose: bool) -> None:
-        self.home = home  # the working directory at import time
+    def __init__(self, import_dir: str, temp_dir: str | None, verbose: bool) -> None:
+        self.import_dir = import_dir  # the working directory at import time
         self._verbose = verbose  # log why the process is not reused
         self._threads = _thread._count()  # started by imports
         self._temp_dir = temp_dir
@@ -58,7 +58,7 @@ class Process:
         self._handlers = [_get_handler(number) for number in _SIGNALS]
         self._seeded = {
             name: getattr(sys.modules[name], _GENERATORS[name][0])()
-            for name in _fork_safety.seeded()
+            for name in _fork_safety.seeded_modules()
         }
         self._reaped_counter = _reaped_counter()
         self._calls = 0

@@ -30,7 +30,7 @@ class Seeds:
 
     def __init__(self) -> None:
         self.checksums: dict[str, list[str]] = {}  # the CRC-32 of each seed, by module
-        self.places: dict[str, str] = {}  # the call site of the last seed
+        self.call_sites: dict[str, str] = {}  # the call site of the last seed
         self._undo: list[tuple[ModuleType, str, Any, Any]] = []
         self._watcher = _import_hooks.Watcher(_SETTERS, self._watch)
 
@@ -50,7 +50,7 @@ class Seeds:
             values = [value for value in (*args, *kwargs.values()) if value is not None]
             self.checksums[name].append(str(crc32(repr(values).encode())) if values else "")
             caller = sys._getframe(1)
-            self.places[name] = f"{caller.f_code.co_filename}, line {caller.f_lineno}"
+            self.call_sites[name] = f"{caller.f_code.co_filename}, line {caller.f_lineno}"
             return real(*args, **kwargs)
 
         return seed
@@ -65,7 +65,7 @@ class Seeds:
         with open(os.path.join(snapshot, _FILE), "wb") as file:
             file.write(_json.dumps(self.checksums))
 
-    def holding(self, snapshot: str) -> list[str]:
+    def deterministic_modules(self, snapshot: str) -> list[str]:
         """Returns the RNG modules that every import of the snapshot seeds identically."""
         with open(os.path.join(snapshot, _FILE), "rb") as file:
             seen = _json.loads(file.read())

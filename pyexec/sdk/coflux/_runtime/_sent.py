@@ -29,14 +29,14 @@ if TYPE_CHECKING:
 class _Loaded(NamedTuple):
     """The objects of an unpickled program."""
 
-    targets: list[Target[..., Any]]  # those that were sent by value
+    targets: list[Target[..., Any]]  # the targets that were sent by value
     classes: dict[str, Any]
     main: dict[str, Any]  # the attributes of __main__
 
 
 _own_main = sys.modules["__main__"]
 _reused: dict[tuple[str, str, str], _Loaded] = {}  # for reuse_process, by digest and target
-# The targets of the current call, each with the target that it hides.
+# The targets of the current call, each with the target that it shadows.
 _registered: list[tuple[Target[..., Any], Target[..., Any] | None]] = []
 _sources: list[str] = []  # the lines of the cells or the script that the latest program is from
 _explained_paths: set[str] = set()
@@ -88,7 +88,7 @@ class Program:
 
 
 def _send_by_value(classes: Collection[Any]) -> None:
-    """Makes picklers send code by value, except for the large ones among the program's classes.
+    """Makes picklers send code by value, except for the program's large classes.
 
     Otherwise each returned instance would contain the arrays that its methods refer to.
     """
@@ -109,7 +109,7 @@ def _send_by_value(classes: Collection[Any]) -> None:
 
 
 class _LimitedFile:
-    """Discards what is written, and raises once that is large."""
+    """Discards written data, and raises OverflowError at the size limit."""
 
     size = 0
 
@@ -134,10 +134,10 @@ def _check_version(package: str, version: str) -> None:
 def _reset(loaded: _Loaded) -> None:
     """Removes what the previous call has defined."""
     while _registered:
-        target, hidden = _registered.pop()
+        target, shadowed = _registered.pop()
         _target.unregister(target)
-        if hidden is not None:
-            _target.register(hidden)
+        if shadowed is not None:
+            _target.register(shadowed)
     _classes.reset(loaded.classes)
     sys.modules["__main__"] = main = ModuleType("__main__")
     vars(main).update(loaded.main)

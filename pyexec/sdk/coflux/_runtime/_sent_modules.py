@@ -53,7 +53,7 @@ class _Finder:
             return None
         spec = PathFinder.find_spec(name, path)
         if path is None and spec and spec.origin and not spec.origin.startswith(self._directory):
-            # A regular package of the node hides a namespace package.
+            # A regular package of the node shadows a namespace package.
             spec = PathFinder.find_spec(name, [self._directory])
         if spec and spec.origin in self._paths:
             spec.loader = loader = _Loader(name, spec.origin)

@@ -15,10 +15,10 @@ def measure() -> list[int]:
     try:
         fd = open(b"/proc/self/io", O_RDONLY)
         try:
-            words = read(fd, 64).split()  # rchar: 1 wchar: 2 ...
+            fields = read(fd, 64).split()  # rchar: 1 wchar: 2 ...
         finally:
             close(fd)
-        bytes_read, bytes_written = int(words[1]), int(words[3])
+        bytes_read, bytes_written = int(fields[1]), int(fields[3])
     except (OSError, IndexError, ValueError):  # no I/O accounting, or out of descriptors
         bytes_read = bytes_written = 0
     return [

@@ -12,8 +12,8 @@ from typing import Any
 
 MIN_BYTES = 1 << 20
 
-# The max number in one value. Each is a reference in the step's row and an open file in its
-# executor. Further arrays stay in the value's pickle.
+# The max number of separate arrays in one value. Each is a reference in the step's row and an open
+# file in its executor. Further arrays stay in the value's pickle.
 MAX_COUNT = 64
 
 # pandas, SciPy and scikit-learn keep their data in these types.

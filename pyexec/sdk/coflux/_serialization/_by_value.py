@@ -58,7 +58,7 @@ def check_python(cache_tag: str) -> None:
 
 
 class Dependencies:
-    """What some pickles need besides their own bytes. Its reducers collect it.
+    """The external dependencies of a set of pickles, collected by its reducers.
 
     arrays: takes the large arrays. Without it, they stay in the pickle.
     is_argument: only names the tasks and classes that cannot be imported. The call's program has to
@@ -68,7 +68,7 @@ class Dependencies:
     def __init__(self, arrays: Arrays | None = None, is_argument: bool = False) -> None:
         self._arrays, self._is_argument = arrays, is_argument
         self.modules: set[str] = set()  # the modules that unpickling imports
-        self.instance_modules: set[str] = set()  # those whose classes have pickled instances
+        self.instance_modules: set[str] = set()  # modules whose classes have pickled instances
         self.code: list[CodeType] = []  # the code that was pickled by value
         self.functions: list[FunctionType] = []  # the functions that were pickled by value
         self.targets: list[Target[..., Any]] = []  # the targets that cannot be imported
@@ -130,10 +130,10 @@ class Dependencies:
 
     def _reduce_instance(self, pickler: Any, obj: Any) -> Any:
         kind = type(obj)
-        if (place := _DEFAULT_GENERATORS.get(kind.__name__)) is not None:
-            module = sys.modules.get(place[0])
-            if obj is getattr(module, place[1], None):
-                return getattr, (module, place[1])
+        if (location := _DEFAULT_GENERATORS.get(kind.__name__)) is not None:
+            module = sys.modules.get(location[0])
+            if obj is getattr(module, location[1], None):
+                return getattr, (module, location[1])
         if (reducer := pickler.dispatch_table.get(kind)) is not None:
             reduced = reducer(obj)
             if kind is TypeVar and reduced[0] is not getattr:

@@ -65,7 +65,7 @@ def snapshot() -> dict[str, Any]:
 
 
 def reset(classes: Mapping[str, Any]) -> None:
-    """Forgets all other classes. An executor of sent code calls this before each call."""
+    """Replaces the registered classes. An executor of sent code calls this before each call."""
     global exports_to_main, _keeps_first_state
     exports_to_main = _keeps_first_state = True
     _by_id.clear()

@@ -36,7 +36,7 @@ def serialize(
 
     source: the prefix of error messages, for example "rows() returned".
     keyed: adds the key that a cache uses to match equal values.
-    shown: the value is for display only, so unpicklable values are replaced by their repr.
+    display_only: unpicklable values are replaced by their repr.
     canonical: adds a canonical key if the regular key is unstable or contains one of paths.
     """
     files = sys.modules.get("coflux._files")

@@ -1,6 +1,6 @@
-"""Embeds the functions and classes of a notebook or script in values for code that nodes serve.
+"""Embeds a notebook's or script's functions and classes in values passed to deployed code.
 
-Each one brings the source of cloudpickle, because nothing else installs it there. Stored pickles
+Each includes the source of cloudpickle, which may not be installed on the nodes. Stored pickles
 refer to _load by name.
 """
 

@@ -61,7 +61,7 @@ class Encoder:
         self._seen: set[int] = set()  # ids of the containers encoded so far
         self._keyed = keyed
         self._serialize_for_display = shown
-        self.small = 0  # the number of small fragments
+        self.small_fragments = 0  # the number of small fragments
         self._with_code = 0  # the number of objects whose class was pickled with them
         self.items = 0  # the total length of all containers
         self.key_bytes = b""  # the key material of a value that is pickled as a whole
@@ -121,7 +121,7 @@ class Encoder:
         self.referred.clear()
         self._in_progress.clear()
         self.shared = False
-        self.classes, self.reordered, self.notes, self.small = [], [], [], 0
+        self.classes, self.reordered, self.notes, self.small_fragments = [], [], [], 0
         return self._reference(self.top, self._pickle_all)
 
     def _pickle_all(self, value: Any, directory: str) -> tuple[str, str, dict[str, str]]:
@@ -407,13 +407,13 @@ class Encoder:
 
     def _add_reference(self, reference: list[Any]) -> dict[str, object]:
         self.references.append(reference)
-        if self.small > MAX_SMALL_FRAGMENTS:
+        if self.small_fragments > MAX_SMALL_FRAGMENTS:
             raise PickleWhole
         return {"type": "ref", "index": len(self.references) - 1}
 
     def _fragment(self, format: str, path: str, metadata: dict[str, str]) -> list[Any]:
         size = os.path.getsize(path)
-        self.small += size < SMALL_FRAGMENT_BYTES
+        self.small_fragments += size < SMALL_FRAGMENT_BYTES
         return ["fragment", format, path, size, metadata]
 
 
@@ -453,7 +453,7 @@ def short_repr(value: Any) -> str:
 
 def format_call(name: str, arguments: Iterable[Any]) -> str:
     """Formats a call for display, such as read("b.csv")."""
-    texts = []
+    parts = []
     for value in arguments:
         if type(value) is str:
             text = _json.dumps(value[:MAX_REPR_LENGTH]).decode()
@@ -461,8 +461,8 @@ def format_call(name: str, arguments: Iterable[Any]) -> str:
             text = repr(value)
         else:
             text = short_repr(value) if sys.getsizeof(value) <= MAX_REPR_BYTES else ""
-        texts.append(text or "…")
-    return f"{name}({', '.join(texts)})"
+        parts.append(text or "…")
+    return f"{name}({', '.join(parts)})"
 
 
 def _display_form(value: Any) -> object:

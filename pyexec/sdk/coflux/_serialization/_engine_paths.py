@@ -15,7 +15,8 @@ if TYPE_CHECKING:
     # The asset id, the path, and a function that reports whether the file is unmodified.
     ReceivedFile: TypeAlias = tuple[str, str, Callable[[], bool]]
 
-# The directory of a received File is named FILE_PREFIX followed by _RANDOM random characters.
+# The directory of a received File is named FILE_PREFIX followed by _RANDOM_LENGTH random
+# characters.
 FILE_PREFIX, _RANDOM_LENGTH = "coflux-file-", 8
 
 # The characters that may follow a path in a sentence, a command line or a repr.
@@ -95,11 +96,11 @@ class EnginePaths:
                 if path
                 for spelling in (path, os.path.realpath(path))
             }
-            texts = [FILE_PREFIX, *names]
+            patterns = [FILE_PREFIX, *names]
             self._needles = [
                 *{
                     needle
-                    for text in texts
+                    for text in patterns
                     for needle in (os.fsencode(text), _json.dumps(text)[1:-1])
                 }
             ]

@@ -310,7 +310,7 @@ def decode(
 ) -> Any:
     """Loads a fragment, or returns None if it has no file or an unknown format.
 
-    made is the provenance of the fragment.
+    provenance identifies the package version that created the fragment.
     """
     if not path or format not in ("bytes", "pickle", "json", "parquet"):
         return None

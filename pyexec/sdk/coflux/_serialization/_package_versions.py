@@ -59,11 +59,11 @@ def read(load: Callable[[], Any], origin: list[Any], kind: str) -> Any:
     return value
 
 
-def differences(failed: bool) -> list[str]:
+def pop_mismatches(failed: bool) -> list[str]:
     """Returns and clears the mismatches: all after a failure, otherwise only major ones."""
-    texts = [text for text, is_major in mismatches.items() if is_major or failed]
+    messages = [text for text, is_major in mismatches.items() if is_major or failed]
     mismatches.clear()
-    return texts
+    return messages
 
 
 def _describe_mismatch(origin: list[Any], kind: str) -> str:

@@ -76,14 +76,14 @@ def convert(table: Table, column: str, kind: Callable[[Any], Any]) -> None:
             _check_one_currency(values, cell_error)
         converted = _parse_column(values, *_TYPES[kind], cell_error)
         if _TYPES[kind][0] in (_dates, _datetimes) and (
-            short := next(
+            short_year_row := next(
                 (number for number, value in values.items() if _has_short_year(value)), None
             )
         ):
             table.warnings.append(
                 f"The column {column} of {table.source} has two-digit years, which were read"
-                f" as 1969 to 2068: {quote(values[short])} in row {short} is in"
-                f" {converted[short].year}."
+                f" as 1969 to 2068: {quote(values[short_year_row])} in row {short_year_row} is in"
+                f" {converted[short_year_row].year}."
             )
     else:
         converted = {}

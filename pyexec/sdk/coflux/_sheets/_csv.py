@@ -62,7 +62,7 @@ def read(path: Path, headings: Headings, encoding: str | None) -> Table:
 
 def _parse(name: str, text: str, headings: Headings) -> Table | None:
     """Returns None if no separator yields the headings."""
-    swallowed = 0
+    stray_quote_row = 0
     for separator in _SEPARATORS:
         records = _records(name, text, separator)
         for record in islice(records, MAX_HEADING_ROW):
@@ -72,9 +72,9 @@ def _parse(name: str, text: str, headings: Headings) -> Table | None:
                 headings.match(line.replace('"', "").split(separator))
                 for line in _LINE_BREAK.split(record.text, MAX_HEADING_ROW)
             ):
-                swallowed = record.number
-    if swallowed:
-        raise _stray_quote(name, swallowed)
+                stray_quote_row = record.number
+    if stray_quote_row:
+        raise _stray_quote(name, stray_quote_row)
     return None
 
 
@@ -113,7 +113,7 @@ def _table(
     if _has_stray_quote(first, field, separator, width):
         raise _stray_quote(name, first.number)
     lengths: Counter[int] = Counter()
-    longer, joined = [], []
+    longer_rows, joined = [], []
     for record in records:
         if _has_stray_quote(record, field, separator, width):
             raise _stray_quote(name, record.number)
@@ -131,15 +131,18 @@ def _table(
             }
             lengths[max(len(cells), width)] += 1
             if len(cells) > width:
-                longer.append(record)
+                longer_rows.append(record)
     if joined:
         table.warnings.append(
             f"Quotation marks join several lines of {name} into one row ({row_numbers(joined)}):"
             " remove them if these are separate rows."
         )
-    if longer:
+    if longer_rows:
         _check_longer_rows(
-            table, longer, min(lengths, key=lambda length: (-lengths[length], length)), separator
+            table,
+            longer_rows,
+            min(lengths, key=lambda length: (-lengths[length], length)),
+            separator,
         )
     return table
 
@@ -180,16 +183,16 @@ def _lines_as_rows(record: _Record, separator: str, width: int) -> list[list[str
 
 
 def _check_longer_rows(
-    table: Table, longer: list[_Record], common_length: int, separator: str
+    table: Table, longer_rows: list[_Record], common_length: int, separator: str
 ) -> None:
     """Distinguishes trailing separators from values that were shifted into an empty last column."""
     unquoted = {
         record.number: re.sub(r'"[^"]*"', '""', record.text) if separator == "," else ""
-        for record in longer
+        for record in longer_rows
     }
     if all(map(_SPLIT_THOUSANDS.search, unquoted.values())):
-        raise _too_many_values(table.source, longer[0].number, separator)
-    unusual = [record.number for record in longer if len(record.cells) > common_length]
+        raise _too_many_values(table.source, longer_rows[0].number, separator)
+    unusual = [record.number for record in longer_rows if len(record.cells) > common_length]
     for number in unusual:
         if _SPLIT_CELL.search(unquoted[number]):
             raise _too_many_values(table.source, number, separator)

@@ -355,7 +355,7 @@ def _recount(spec: _Spec, table: _Table, buckets: list[list[Any]]) -> list[Skipp
     for bucket in buckets:
         low, high, previous = bucket
         bucket[2] = table.count(low, high)
-        if (late := bucket[2] - previous) > 0:
+        if (late_count := bucket[2] - previous) > 0:
             where = (
                 f"{spec.order_by} <= {high}"
                 if low is None
@@ -363,7 +363,7 @@ def _recount(spec: _Spec, table: _Table, buckets: list[list[Any]]) -> list[Skipp
             )
             reports.append(
                 Skipped(
-                    f"{late} {'row' if late == 1 else 'rows'} of {spec.table} with {where} appeared"
+                    f"{late_count} {'row' if late_count == 1 else 'rows'} of {spec.table} with {where} appeared"
                     " after the trigger had moved past that range, and started no runs. Start the"
                     " workflow for them manually. If their transaction was slow, raise lookback=."
                     " If the ids have restarted, run 'coflux triggers forget'"
@@ -418,7 +418,7 @@ class _Table:
 
     def rows(self, keys: dict[bytes, tuple[Any, ...]]) -> Iterator[tuple[bytes, dict[str, Any]]]:
         """Yields the rows with these keys in the same order, skipping any that were deleted."""
-        width, digests, lost = len(self._spec.columns), list(keys), []
+        width, digests, missing_digests = len(self._spec.columns), list(keys), []
         for start in range(0, len(digests), _MAX_PARAMETERS):
             chunk = digests[start : start + _MAX_PARAMETERS]
             values = list(dict.fromkeys(keys[digest][0] for digest in chunk))
@@ -441,14 +441,14 @@ class _Table:
                     )
                     yield digest, dict(zip(columns, cells))
                 else:
-                    lost.append(digest)
-        if lost:
-            self._check_deleted(lost)
+                    missing_digests.append(digest)
+        if missing_digests:
+            self._check_deleted(missing_digests)
 
-    def _check_deleted(self, lost: list[bytes]) -> None:
+    def _check_deleted(self, missing_digests: list[bytes]) -> None:
         """Rejects a column whose values do not round-trip, such as MySQL's FLOAT."""
         rescanned = {_digest(key): key for key in self.keys(*self._scanned)}
-        for digest in lost:
+        for digest in missing_digests:
             if digest in rescanned:
                 raise ValueError(
                     f"the row with {self._spec.order_by} = {rescanned[digest][0]!r} cannot be selected"

@@ -31,7 +31,7 @@ from coflux._sources._mail_account import Account
 MAX_FILES, MAX_BYTES = 300, 200_000_000
 
 # How many fingerprints the state keeps.
-MAX_REMEMBERED = 50_000
+MAX_FINGERPRINTS = 50_000
 
 # An email is skipped after this many consecutive polls have failed to download it.
 MAX_ATTEMPTS = 3
@@ -232,10 +232,10 @@ class _Progress:
             for mail_time in mail_times
         ]
         for entries in (earlier, self.current):
-            if len(entries) > MAX_REMEMBERED:
+            if len(entries) > MAX_FINGERPRINTS:
                 entries.sort(key=lambda entry: entry[1])
-                self._record_eviction(entries[-MAX_REMEMBERED - 1][1])
-                del entries[:-MAX_REMEMBERED]
+                self._record_eviction(entries[-MAX_FINGERPRINTS - 1][1])
+                del entries[:-MAX_FINGERPRINTS]
                 if entries is earlier:
                     self.cutoff = self.forgotten
         state = {

@@ -122,7 +122,7 @@ class Mesh:
         at: datetime | str | None = None,
         **kwargs: Any,
     ) -> MeshRun[T]:
-        """Starts a run and returns at once. No time is skipped until the test waits.
+        """Starts a run and returns immediately. No time is skipped until the test waits.
 
         workflow: as for run().
         at: as for run().
@@ -337,7 +337,7 @@ class Mesh:
             last = now
             if not state.finished:
                 if skips > self.max_skips:
-                    raise exceeded(f"{self.max_skips} skips of time", "max_skips")
+                    raise exceeded(f"{self.max_skips} time skips", "max_skips")
                 if session.attempts > self.max_skips:
                     raise exceeded(f"{self.max_skips} attempts of a step", "max_skips")
                 if elapsed > self.timeout:

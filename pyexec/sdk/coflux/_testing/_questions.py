@@ -63,7 +63,7 @@ class Questions:
             for input_id in list(self._asked):
                 self._respond(input_id)
 
-    def asked(self, input_id: str, question: Question) -> None:
+    def record(self, input_id: str, question: Question) -> None:
         with self._lock:
             if input_id not in self._asked:  # a replay asks again
                 self._asked[input_id] = question

@@ -37,7 +37,9 @@ def client_settings(url: str, token: str, workspace: str) -> Iterator[None]:
 
 
 @contextmanager
-def redirecting_clients(own: Client, serve: Callable[[Target[..., Any]], None]) -> Iterator[None]:
+def redirecting_clients(
+    test_client: Client, serve: Callable[[Target[..., Any]], None]
+) -> Iterator[None]:
     """Makes every Client use the test client's connection, regardless of when it was created.
 
     serve: called with each workflow that a client submits.
@@ -54,18 +56,20 @@ def redirecting_clients(own: Client, serve: Callable[[Target[..., Any]], None]) 
         return submit(client, workflow, *args, **kwargs)
 
     def override(name: str, value: object) -> property:
-        """Returns a property that hides an attribute, and lets only __init__ set it."""
+        """Returns a property that shadows an attribute, and lets only __init__ set it."""
 
         def initialize(client: Client, initial: object) -> None:
             vars(client).setdefault(name, initial)
 
-        return property(lambda client: vars(own)[name] if client is own else value, initialize)
+        return property(
+            lambda client: vars(test_client)[name] if client is test_client else value, initialize
+        )
 
     connection = {
-        "_mesh": own._mesh,
-        "_workspace": own._workspace,
-        "_workspace_id": own._workspace_id,
-        "_poller": RunPoller(own),
+        "_mesh": test_client._mesh,
+        "_workspace": test_client._workspace,
+        "_workspace_id": test_client._workspace_id,
+        "_poller": RunPoller(test_client),
     }
     with ExitStack() as stack:
         stack.enter_context(mock.patch.object(Client, "submit", serve_and_submit))

@@ -160,7 +160,7 @@ class Session:
                 raise error from None
 
     def on_question(self, input_id: str, question: Question) -> None:
-        self.questions.asked(input_id, question)
+        self.questions.record(input_id, question)
 
     def on_error(self, worker: Worker, exc: BaseException) -> None:
         if isinstance(exc, self._fatal) or _is_test_assertion(exc):
@@ -253,19 +253,23 @@ class Session:
         events = self._client._request("GET", path)
         if events["waits"] and events["pending"]:  # a key may be misspelled
             keys = list(dict.fromkeys(event["key"] for event in events["pending"]))
-            lines.append(f"Events that nothing has received: {', '.join(map(repr, keys[:10]))}")
+            lines.append(f"Undelivered events: {', '.join(map(repr, keys[:10]))}")
         return StuckError("\n".join([*lines, advice]).strip())
 
     def _explain(self, cause: dict[str, Any]) -> str:
         """Formats a cause with test-specific advice and the source location of the wait."""
-        sentence: str = cause["sentence"]
-        if match := re.search(r": respond with 'coflux inputs respond (\S+) ANSWER'", sentence):
+        description: str = cause["sentence"]
+        if match := re.search(r": respond with 'coflux inputs respond (\S+) ANSWER'", description):
             question = self.questions.text(match[1])
-            sentence = sentence.replace(match[0], f" to {question!r}: use coflux_mesh.answer()")
-        sentence = sentence.replace("'coflux events send KEY VALUE'", "coflux_mesh.send_event()")
+            description = description.replace(
+                match[0], f" to {question!r}: use coflux_mesh.answer()"
+            )
+        description = description.replace(
+            "'coflux events send KEY VALUE'", "coflux_mesh.send_event()"
+        )
         worker = self._workers.get(cause.get("executionId", ""))
         location = worker.threads.location() if worker else None
-        return f"{sentence} ({location})" if location else sentence
+        return f"{description} ({location})" if location else description
 
 
 def _kind(exc: BaseException) -> tuple[str, str]:

@@ -76,7 +76,7 @@ class Worker(Context):
         self.replay_check: Attempt | None = None
         self.will_resume = False  # it has been suspended, and the next attempt continues the call
         self.explain = self._explain
-        self._suspensions: dict[int, bool] = {}  # will_resume, by request that may suspend it
+        self._suspensions: dict[int, bool] = {}  # will_resume, by ID of a suspending request
         self._cleanup = ExitStack()
         self._lock = threading.Lock()  # guards _cleanup and the next three attributes
         self._released = False  # the node expects it to exit
@@ -143,7 +143,7 @@ class Worker(Context):
         else:
             self.channel.end(killed=False)
         if self._stopped:
-            _start_helper(self._exit_if_due)  # the thread that reads from the node must not write
+            _start_helper(self._exit_if_ready)  # the thread that reads from the node must not write
 
     # Shutdown.
 
@@ -174,13 +174,13 @@ class Worker(Context):
         with self._lock:
             self._stopped = True
             self._cleanup.close()
-        self._exit_if_due()
+        self._exit_if_ready()
 
-    def _exit_if_due(self) -> None:
+    def _exit_if_ready(self) -> None:
         with self._lock:
-            due = self._stopped and self._released and not self._exited
-            self._exited = self._exited or due
-        if due:
+            should_exit = self._stopped and self._released and not self._exited
+            self._exited = self._exited or should_exit
+        if should_exit:
             self._host.on_exit(self)
 
     @property

@@ -3,8 +3,8 @@
     python benchmark.py [--nodes N] [--rounds N] [SYSTEM...]
 
 It needs `coflux` on the PATH, and cloudpickle, scikit-learn, dask[distributed] and ray. Each
-measurement is a new client process with a new cluster on this machine, and the systems take turns.
-Clusters start before the clock does.
+measurement is a new client process with a new cluster on this machine, and the systems are
+interleaved. Cluster startup is not timed.
 """
 
 import argparse

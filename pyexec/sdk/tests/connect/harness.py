@@ -101,7 +101,7 @@ class Node:
 
 
 class Mesh:
-    """Nodes named a, b, c and so on. Each has 2 CPUs and 4 slots, whatever the machine has."""
+    """Nodes named a, b, c and so on. Each has 2 CPUs and 4 slots, regardless of the hardware."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory

@@ -1,4 +1,4 @@
-"""The life cycle of a client's calls, also when the client or the mesh fails."""
+"""The lifecycle of a client's calls, including client and mesh failures."""
 
 import json
 import os
@@ -51,7 +51,7 @@ def wait_for_end(mesh: Mesh, run: str) -> list[str | None]:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def absent_clients(
+def unresponsive_clients(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[tuple[Mesh, dict[signal.Signals, Script]]]:
     """A killed client and a stopped one. Their connections expire while the other tests run."""
@@ -111,7 +111,7 @@ def test_idle_run_ends_and_the_next_call_starts_another(mesh: Mesh, project: Pro
     assert project.run(mesh, source(body)).stdout == "".join(f"echo {n}\n" for n in range(40))
 
 
-def test_a_refused_call_fails_alone(mesh: Mesh, project: Project) -> None:
+def test_refused_call_does_not_affect_other_calls(mesh: Mesh, project: Project) -> None:
     body = """
         @coflux.task(same_node=True)
         def beside(): pass
@@ -257,9 +257,7 @@ def test_exit_when_threads_cannot_start(start_mesh: Callable[..., Mesh], project
     assert script.stderr == "can't create new thread at interpreter shutdown\n"
 
 
-def test_forked_processes_leave_the_calls_of_their_parent_alone(
-    mesh: Mesh, project: Project
-) -> None:
+def test_forked_processes_do_not_affect_parent_calls(mesh: Mesh, project: Project) -> None:
     gate = Gate(project)
     body = """
         import multiprocessing
@@ -534,10 +532,10 @@ def test_token_may_not_deploy(start_mesh: Callable[..., Mesh], project: Project)
 
 
 @pytest.mark.last
-def test_calls_of_absent_clients_are_cancelled(
-    absent_clients: tuple[Mesh, dict[signal.Signals, Script]],
+def test_calls_of_unresponsive_clients_are_cancelled(
+    unresponsive_clients: tuple[Mesh, dict[signal.Signals, Script]],
 ) -> None:
-    mesh, scripts = absent_clients
+    mesh, scripts = unresponsive_clients
     for script in scripts.values():
         assert wait_for_end(mesh, script.stdout.strip()) == ["cancelled"] * 2
     stopped = scripts[signal.SIGSTOP]

@@ -1,6 +1,6 @@
 """Executor follows the contract of concurrent.futures.
 
-The functions of this module reach the nodes as those of a local module.
+This module is sent to the nodes as a local module.
 """
 
 import asyncio

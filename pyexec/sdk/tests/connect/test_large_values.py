@@ -70,7 +70,7 @@ def test_argument_is_uploaded_once(pool, uploads, make):
     assert uploads.total() == 1
 
 
-def test_array_is_uploaded_once_wherever_it_is(pool, uploads):
+def test_nested_or_captured_array_is_uploaded_once(pool, uploads):
     array = random_array()
     frame, expected = pandas.DataFrame({"x": array}), list(array[:3])
     for futures in (
@@ -93,7 +93,7 @@ def test_changed_array_is_sent_again(pool, uploads):
     assert uploads.total() == 3
 
 
-def test_writes_stay_in_their_call(pool):
+def test_writes_are_isolated_per_call(pool):
     def increment(array):
         array += 1
         return array[0]

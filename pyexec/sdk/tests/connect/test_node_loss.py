@@ -1,4 +1,4 @@
-"""Real clients get correct results although a node is killed while it runs their calls."""
+"""Real clients get correct results even if a node is killed while it runs their calls."""
 
 from collections.abc import Callable
 

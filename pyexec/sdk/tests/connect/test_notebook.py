@@ -43,7 +43,7 @@ class Kernel:
         self.pid = int(self.run("import os; os.getpid()").data()[0])
 
     def run(self, source: str, fails: bool = False) -> Cell:
-        """Executes a cell. fails is whether it must raise."""
+        """Executes a cell. If fails is true, the cell must raise an exception."""
         cells = self._client.nb.cells
         cells.append(nbformat.v4.new_code_cell(textwrap.dedent(source)))
         cell = Cell(self._client.execute_cell(cells[-1], len(cells) - 1).outputs)

@@ -652,7 +652,7 @@ def test_local_packages(run, project):
 
 
 def test_editable_install(run, project):
-    """Like those of setuptools, its finder maps a name to a directory that is not on sys.path."""
+    """As in setuptools, a finder maps a name to a directory that is not on sys.path."""
     project.write("checkout/lib/__init__.py", "from mapped.core import VALUE")
     project.write("checkout/lib/core.py", "VALUE = 1")
     run("""

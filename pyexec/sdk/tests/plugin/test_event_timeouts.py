@@ -1,4 +1,4 @@
-"""A retry keeps the timeout of a wait for an event, however the timeout is written."""
+"""A retry preserves an event wait's timeout, regardless of how the timeout is implemented."""
 
 import asyncio
 import contextlib
