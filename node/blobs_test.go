@@ -302,12 +302,12 @@ func TestUnavailableStoreBlocksNothing(t *testing.T) {
 
 // startNodeWithBlob starts a node with a workspace, and stores a value as a blob. It also returns a
 // function that decides a request, or fails the test.
-func startNodeWithBlob(t *testing.T) (*Node, func(scheduler.Request) scheduler.Answer, string, state.Value) {
+func startNodeWithBlob(t *testing.T) (*Node, func(scheduler.Request) scheduler.Response, string, state.Value) {
 	t.Helper()
 	n := startNode(t, "a", func(*Config) {})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
-	decide := func(r scheduler.Request) scheduler.Answer {
+	decide := func(r scheduler.Request) scheduler.Response {
 		t.Helper()
 		reply, err := decideWithRetry(ctx, n, r)
 		if err != nil || reply.Err != nil {

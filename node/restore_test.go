@@ -26,7 +26,7 @@ func TestRequestRestoresArchivedRun(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	decide := func(r scheduler.Request) scheduler.Answer {
+	decide := func(r scheduler.Request) scheduler.Response {
 		t.Helper()
 		reply, err := decideWithRetry(ctx, n, r)
 		if err != nil || reply.Err != nil {

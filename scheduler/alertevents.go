@@ -44,13 +44,13 @@ type NodeFault struct {
 	Since                  int64
 }
 
-func (r *EvaluateAlerts) decide(d *decision) (Answer, error) {
+func (r *EvaluateAlerts) decide(d *decision) (Response, error) {
 	for _, a := range slices.Collect(d.Alerts()) {
 		if err := d.evaluateAlert(a, r, false); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 	}
-	return Answer{}, d.createDeskEmails()
+	return Response{}, d.createDeskEmails()
 }
 
 // evaluateAlert creates a notification if a rule has something to report. If flush is set, runs are
@@ -294,7 +294,7 @@ func (w *alertEvaluator) findPausedSchedules(_ int64, found map[string]AlertEven
 		if s.Reason != "" && !s.Removed && w.appliesTo(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			found["paused "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.workspaceName(s.Workspace),
 				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: truncateLine("schedule " + s.Name + " is paused: " + s.Reason)}
-		} else if reason := Blocked(&w.View, s); reason != "" && s.Active() && !w.archived(s.Workspace) && w.appliesTo(s.Workspace, s.Plan.Module, s.Plan.Target) {
+		} else if reason := BlockedReason(&w.View, s); reason != "" && s.Active() && !w.archived(s.Workspace) && w.appliesTo(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			found["blocked "+s.Workspace+" "+s.Name] = AlertEvent{Kind: AlertMissed, At: w.now, Workspace: w.workspaceName(s.Workspace),
 				Workflow: s.Plan.Module + "/" + s.Plan.Target, Schedule: s.Name, Text: truncateLine("schedule " + s.Name + " cannot start: " + reason)}
 		}

@@ -52,29 +52,29 @@ type PutAlert struct {
 // alertName matches valid alert names.
 var alertName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}$`)
 
-func (r *PutAlert) decide(d *decision) (Answer, error) {
+func (r *PutAlert) decide(d *decision) (Response, error) {
 	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if r.Workspace != "" {
 		if _, err := d.workspace(r.Workspace); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 	}
 	if err := r.Check(); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if slices.Contains(r.On, AlertAlive) {
 		if err := d.allow(aliveAlertFormat); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 	}
 	if d.Alert(r.Workspace, r.Name) != nil {
-		return Answer{}, &Error{Code: CodeBadRequest, Message: "an alert named " + r.Name + " is already defined", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
+		return Response{}, &Error{Code: CodeBadRequest, Message: "an alert named " + r.Name + " is already defined", Hint: "delete it first, or choose another name", Details: map[string]string{"name": "exists"}}
 	}
 	d.Put(&state.Alert{Workspace: r.Workspace, Name: r.Name, Workflow: r.Workflow, On: r.On, After: r.After, To: r.To, CreatedAt: d.now, EvaluatedUntil: d.now})
 	d.storeResponse(r.RequestID, r.Name)
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // Check validates the rule itself.
@@ -104,16 +104,16 @@ type DeleteAlert struct {
 	Workspace, Name string
 }
 
-func (r *DeleteAlert) decide(d *decision) (Answer, error) {
+func (r *DeleteAlert) decide(d *decision) (Response, error) {
 	old := d.Alert(r.Workspace, r.Name)
 	if old == nil {
-		return Answer{}, alertNotFound(r.Name)
+		return Response{}, alertNotFound(r.Name)
 	}
 	if old.FailureHandler != "" {
-		return Answer{}, &Error{Code: CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
+		return Response{}, &Error{Code: CodeBadRequest, Message: "this alert is defined by on_failure in the code of " + old.Workflow, Hint: "remove it there"}
 	}
 	d.removeAlert(old)
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // removeAlert removes a rule and its undelivered notifications.
@@ -164,13 +164,13 @@ type TestAlert struct {
 	Workspace, Name string
 }
 
-func (r *TestAlert) decide(d *decision) (Answer, error) {
+func (r *TestAlert) decide(d *decision) (Response, error) {
 	a := d.Alert(r.Workspace, r.Name)
 	if a == nil {
-		return Answer{}, alertNotFound(r.Name)
+		return Response{}, alertNotFound(r.Name)
 	}
 	id, err := d.putNotification(a, []AlertEvent{{Kind: AlertTest, At: d.now, Text: "this is a test"}})
-	return Answer{NotificationID: id}, err
+	return Response{NotificationID: id}, err
 }
 
 // SettleNotification records that a notification was delivered, or why delivery failed. It is
@@ -183,10 +183,10 @@ type SettleNotification struct {
 	GivenUp bool
 }
 
-func (r *SettleNotification) decide(d *decision) (Answer, error) {
+func (r *SettleNotification) decide(d *decision) (Response, error) {
 	n := d.Notification(r.ID)
 	if n == nil {
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	if old := d.Alert(n.Workspace, n.Alert); old != nil {
 		a := *old
@@ -204,7 +204,7 @@ func (r *SettleNotification) decide(d *decision) (Answer, error) {
 		updated.LastError = r.Trouble
 		d.Put(&updated)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // NotificationContent is the JSON payload of a notification.

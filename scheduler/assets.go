@@ -31,19 +31,19 @@ type PersistAsset struct {
 
 func (r *PersistAsset) session() *string { return &r.Session }
 
-func (r *PersistAsset) decide(d *decision) (Answer, error) {
+func (r *PersistAsset) decide(d *decision) (Response, error) {
 	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	a, err := d.putAsset(e.Workspace, r)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	d.touch(a)
 	d.Put(&state.PersistedAsset{Execution: e.ID().String(), Asset: a.ID, BlobKey: a.BlobKey})
 	ref := a.Reference()
-	return Answer{Asset: &ref}, nil
+	return Response{Asset: &ref}, nil
 }
 
 // putAsset creates the row of an asset if necessary, makes the asset available to the workspace,
@@ -112,19 +112,19 @@ type UseAsset struct {
 
 func (r *UseAsset) session() *string { return &r.Session }
 
-func (r *UseAsset) decide(d *decision) (Answer, error) {
+func (r *UseAsset) decide(d *decision) (Response, error) {
 	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	ref, err := d.asset(e.Workspace, r.Asset)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if !d.HasDependency(e.ID().String(), ref.ID) {
 		d.Put(&state.Dependency{Execution: e.ID().String(), On: ref.ID, BlobKey: ref.BlobKey})
 	}
-	return Answer{Asset: &ref}, nil
+	return Response{Asset: &ref}, nil
 }
 
 // DeleteAssets deletes assets that no row or pack referred to when the leader scanned them. The
@@ -144,13 +144,13 @@ type DeleteAssets struct {
 // time.
 func AssetGCCutoff(readAt int64) int64 { return readAt - assetTouchInterval }
 
-func (r *DeleteAssets) decide(d *decision) (Answer, error) {
+func (r *DeleteAssets) decide(d *decision) (Response, error) {
 	for _, id := range r.Assets {
 		if a := d.Asset(id); a != nil && a.UsedAt < r.Before {
 			d.Delete(a)
 		}
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // touch records that a row referring to the asset is being written now.

@@ -15,13 +15,13 @@ type Authenticated struct {
 	Request
 }
 
-func (r *Authenticated) decide(d *decision) (Answer, error) {
+func (r *Authenticated) decide(d *decision) (Response, error) {
 	principal, err := r.By.Current(&d.View, d.now)
 	if err == nil {
 		err = principal.authorize(&d.View, r.Request)
 	}
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	d.requester = &principal
 	return r.Request.decide(d)
@@ -255,7 +255,7 @@ func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope
 		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *PauseTrigger:
 		return RoleSubmit, workspaceScopes(q.Workspace)
-	case *ForgetTrigger:
+	case *ResetTrigger:
 		return RoleSubmit, workspaceScopes(q.Workspace)
 	case *RegisterManifests:
 		return RoleSubmit, workspaceScopes(q.Workspace)

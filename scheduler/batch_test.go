@@ -11,10 +11,10 @@ import (
 // state.
 type brokenRequest struct{ failureMode string }
 
-func (b *brokenRequest) decide(d *decision) (Answer, error) {
+func (b *brokenRequest) decide(d *decision) (Response, error) {
 	d.Put(&state.Setting{Name: "trace", Value: 1})
 	d.emit(EventFinished, "trace", state.ExecutionID{Run: "R", Step: 1, Attempt: 1})
-	response := Answer{RunID: "trace"}
+	response := Response{RunID: "trace"}
 	switch b.failureMode {
 	case "panics":
 		panic("a bug")
@@ -43,7 +43,7 @@ func TestBadRequestDoesNotAffectBatch(t *testing.T) {
 			if len(out.Replies) != 3 || out.Replies[0].Err != nil || out.Replies[2].Err != nil {
 				t.Fatalf("replies %+v", out.Replies)
 			}
-			if e := out.Replies[1].Err; e == nil || e.Code != code || out.Replies[1].Response != (Answer{}) {
+			if e := out.Replies[1].Err; e == nil || e.Code != code || out.Replies[1].Response != (Response{}) {
 				t.Errorf("the bad request returned %+v", out.Replies[1])
 			}
 			if (code == CodeInternal) != (logged == 1) {

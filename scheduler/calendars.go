@@ -50,24 +50,24 @@ type SetCalendar struct {
 	Import *state.CalendarImport
 }
 
-func (r *SetCalendar) decide(d *decision) (Answer, error) {
+func (r *SetCalendar) decide(d *decision) (Response, error) {
 	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	old, c := d.Calendar(r.Name), &state.Calendar{Name: r.Name}
 	switch {
 	case old != nil:
 		*c = *old
 	case !scheduleNamePattern.MatchString(r.Name):
-		return Answer{}, refuse(CodeBadRequest, invalidCalendarName)
+		return Response{}, refuse(CodeBadRequest, invalidCalendarName)
 	case len(slices.Collect(d.Calendars())) >= maxCalendars:
-		return Answer{}, refuse(CodeTooLarge, "a mesh can have at most %d calendars: delete one first", maxCalendars)
+		return Response{}, refuse(CodeTooLarge, "a mesh can have at most %d calendars: delete one first", maxCalendars)
 	}
 	if err := r.setWeek(c); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if err := r.setDays(c); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	c.At, c.By = d.now, d.author()
 	d.Put(c)
@@ -75,7 +75,7 @@ func (r *SetCalendar) decide(d *decision) (Answer, error) {
 		d.reschedule(s, old, c)
 	}
 	d.storeResponse(r.RequestID, noRun)
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 func (r *SetCalendar) setWeek(c *state.Calendar) error {
@@ -214,27 +214,27 @@ type DeleteCalendar struct {
 	RequestID, Name string // RequestID as in PutSchedule
 }
 
-func (r *DeleteCalendar) decide(d *decision) (Answer, error) {
+func (r *DeleteCalendar) decide(d *decision) (Response, error) {
 	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	c := d.Calendar(r.Name)
 	if c == nil {
-		return Answer{}, &Error{Code: CodeNotFound, Message: "calendar " + r.Name + " does not exist", Hint: "'coflux calendars' lists the existing calendars"}
+		return Response{}, &Error{Code: CodeNotFound, Message: "calendar " + r.Name + " does not exist", Hint: "'coflux calendars' lists the existing calendars"}
 	}
 	if schedules := schedulesUsingCalendar(&d.View, r.Name); len(schedules) > 0 {
 		err := refuse(CodeBadRequest, "calendar %s is in use: schedule %s in workspace %s uses it", r.Name, schedules[0].Name, d.Workspace(schedules[0].Workspace).Name)
 		err.Hint = "first change or delete the schedules that use it"
-		return Answer{}, err
+		return Response{}, err
 	}
 	for t := range d.AllTriggers() {
 		if t.Source.Calendar == r.Name && !t.Removed && !d.archived(t.Workspace) {
-			return Answer{}, refuse(CodeBadRequest, "calendar %s is in use: trigger %s in workspace %s uses it in its expect= option", r.Name, t.Name(), d.Workspace(t.Workspace).Name)
+			return Response{}, refuse(CodeBadRequest, "calendar %s is in use: trigger %s in workspace %s uses it in its expect= option", r.Name, t.Name(), d.Workspace(t.Workspace).Name)
 		}
 	}
 	d.Delete(c)
 	d.storeResponse(r.RequestID, noRun)
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 func calendarNotFound(name string) *Error {

@@ -92,7 +92,7 @@ func TestMissingCalendarIsReported(t *testing.T) {
 		t.Errorf("an older leader would drop the calendar: %+v", f)
 	}
 	r.ok(register)
-	blocked := func() string { return Blocked(r.store.View(), r.store.View().Schedule(w, "m/flow")) }
+	blocked := func() string { return BlockedReason(r.store.View(), r.store.View().Schedule(w, "m/flow")) }
 	r.advanceTo("2 12:00:00")
 	if r.wantDays(w, "m/flow", ""); !strings.Contains(blocked(), "calendar bank") {
 		t.Error(blocked())
@@ -111,7 +111,7 @@ func TestNothingStartsAfterCalendarEnds(t *testing.T) {
 	r, w := newCalendarRig(t, state.Plan{Cron: "0 6 * * *"})
 	r.ok(&SetCalendar{Name: "bank", Import: &state.CalendarImport{File: "a.ics", Until: "2026-01-02"}})
 	r.advanceTo("2 06:00:00")
-	if reason := Blocked(r.store.View(), r.store.View().Schedule(w, "s")); !strings.Contains(reason, "ends on 2026-01-02") {
+	if reason := BlockedReason(r.store.View(), r.store.View().Schedule(w, "s")); !strings.Contains(reason, "ends on 2026-01-02") {
 		t.Error(reason)
 	}
 	r.advanceTo("5 06:00:00")

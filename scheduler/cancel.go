@@ -7,20 +7,20 @@ type Cancel struct {
 	Workspace, Execution string
 }
 
-func (r *Cancel) decide(d *decision) (Answer, error) {
+func (r *Cancel) decide(d *decision) (Response, error) {
 	if _, err := d.workspace(r.Workspace); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	id, ok := state.ParseExecutionID(r.Execution)
 	if err := d.requireUnpacked(r.Workspace, id.Run); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	e := d.Execution(id)
 	if !ok || e == nil || e.Workspace != r.Workspace {
-		return Answer{}, refuse(CodeNotFound, "execution %s does not exist in this workspace", r.Execution)
+		return Response{}, refuse(CodeNotFound, "execution %s does not exist in this workspace", r.Execution)
 	}
 	d.cancel(e, d.cancelReason())
-	return Answer{ExecutionID: r.Execution}, nil
+	return Response{ExecutionID: r.Execution}, nil
 }
 
 // cancelReason returns the reason for a client-requested cancellation.
@@ -40,14 +40,14 @@ type CancelHandles struct {
 
 func (r *CancelHandles) session() *string { return &r.Session }
 
-func (r *CancelHandles) decide(d *decision) (Answer, error) {
+func (r *CancelHandles) decide(d *decision) (Response, error) {
 	caller, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	for _, h := range r.Handles {
 		if err := d.requireUnpacked(caller.Workspace, state.ExtractRunID(h)); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 		if d.cancelInput(caller, h) {
 			continue
@@ -56,7 +56,7 @@ func (r *CancelHandles) decide(d *decision) (Answer, error) {
 			d.cancel(e, "cancelled by execution "+r.Execution)
 		}
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // cancel ends one execution and marks its descendants. From this log entry on, every decision

@@ -33,13 +33,13 @@ type CheckpointWrite struct {
 
 func (r *SaveCheckpoints) session() *string { return &r.Session }
 
-func (r *SaveCheckpoints) decide(d *decision) (Answer, error) {
+func (r *SaveCheckpoints) decide(d *decision) (Response, error) {
 	e, err := d.liveExecution(r.Session, r.Execution)
 	if e == nil || err != nil && !d.streaming(e) {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if d.record(e, r.Observed); len(r.Writes) == 0 {
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	step := e.ID().StepID()
 	if existing := slices.Collect(d.Checkpoints(step, e.Workspace)); len(existing) == 0 {
@@ -51,13 +51,13 @@ func (r *SaveCheckpoints) decide(d *decision) (Answer, error) {
 	}
 	for _, w := range r.Writes {
 		if w.Name == "" || len(w.Name) > maxCheckpointNameBytes {
-			return Answer{}, refuse(CodeBadRequest, "the checkpoint name is %d bytes long: it must be 1 to %d bytes", len(w.Name), maxCheckpointNameBytes)
+			return Response{}, refuse(CodeBadRequest, "the checkpoint name is %d bytes long: it must be 1 to %d bytes", len(w.Name), maxCheckpointNameBytes)
 		}
 		c := &state.Checkpoint{Run: e.Run, Step: e.Step, Workspace: e.Workspace, Name: w.Name}
 		if w.Value != nil {
 			value, err := d.resolve(e.Workspace, *w.Value)
 			if err != nil {
-				return Answer{}, err
+				return Response{}, err
 			}
 			c.Value = &value
 		}
@@ -68,9 +68,9 @@ func (r *SaveCheckpoints) decide(d *decision) (Answer, error) {
 		n++
 	}
 	if n > maxCheckpoints {
-		return Answer{}, refuse(CodeTooLarge, "step %s has more than %d checkpoints: store several values in one checkpoint", step, maxCheckpoints)
+		return Response{}, refuse(CodeTooLarge, "step %s has more than %d checkpoints: store several values in one checkpoint", step, maxCheckpoints)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // Checkpoints returns the values that an attempt starts with, by name. They are its step's

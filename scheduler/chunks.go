@@ -25,7 +25,7 @@ type MergeChunks struct {
 	Size             int64
 }
 
-func (r *MergeChunks) decide(d *decision) (Answer, error) {
+func (r *MergeChunks) decide(d *decision) (Response, error) {
 	id, _ := state.ParseStreamID(r.Stream)
 	merged := &state.Chunk{First: r.First, Count: r.Next - r.First, BlobKey: r.BlobKey, RefsKey: r.RefsKey}
 	var old []*state.Chunk
@@ -37,7 +37,7 @@ func (r *MergeChunks) decide(d *decision) (Answer, error) {
 		old, next, merged.Level = append(old, c), c.Next(), max(merged.Level, c.Level+1)
 	}
 	if len(old) < 2 || next != r.Next {
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	for _, c := range old {
 		d.Delete(c)
@@ -46,5 +46,5 @@ func (r *MergeChunks) decide(d *decision) (Answer, error) {
 		merged.Part = 0
 		d.Put(merged)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }

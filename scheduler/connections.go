@@ -26,7 +26,7 @@ const (
 // CodeConnectionClosed is the error code for calls submitted to a run that has ended.
 const CodeConnectionClosed = "connection_closed"
 
-// ExecutionList is a list of execution IDs in an Answer, which must stay comparable.
+// ExecutionList is a list of execution IDs in an Response, which must stay comparable.
 type ExecutionList struct {
 	IDs []string `codec:"i"`
 }
@@ -47,21 +47,21 @@ type OpenConnection struct {
 // connectionModule is the module of a connection's run.
 const connectionModule = "__main__"
 
-func (r *OpenConnection) decide(d *decision) (Answer, error) {
-	if id, err := d.recordedAnswer(r.RequestID); id != "" || err != nil {
-		return rootAnswer(id, connectionModule, r.Name), err
+func (r *OpenConnection) decide(d *decision) (Response, error) {
+	if id, err := d.recordedResponse(r.RequestID); id != "" || err != nil {
+		return rootResponse(id, connectionModule, r.Name), err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if err := CheckPriority(r.Priority); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if err := CheckLabels(r.Labels); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if err := CheckTags(r.Requires); err != nil {
-		return Answer{}, refuse(CodeBadRequest, "requires: %s", err)
+		return Response{}, refuse(CodeBadRequest, "requires: %s", err)
 	}
 	run := &state.Run{ID: d.newRunID(), Workspace: r.Workspace, Module: connectionModule, Target: r.Name, CreatedAt: d.now, Steps: 1,
 		RequestID: r.RequestID, Requires: r.Requires, CreatedBy: d.creator(), Labels: r.Labels.With(nil), Durable: true}
@@ -76,8 +76,8 @@ func (r *OpenConnection) decide(d *decision) (Answer, error) {
 	root.Code = state.SentCodeOffer(r.Python).Code // idle nodes start Python before the first call arrives
 	d.Put(root)
 	d.renewConnection(run.ID)
-	d.recordAnswer(r.RequestID, run.ID)
-	return rootAnswer(run.ID, run.Module, run.Target), nil
+	d.recordResponse(r.RequestID, run.ID)
+	return rootResponse(run.ID, run.Module, run.Target), nil
 }
 
 func (d *decision) renewConnection(run string) {
@@ -110,32 +110,32 @@ type SubmitCalls struct {
 	Calls []SubmitStep
 }
 
-func (r *SubmitCalls) decide(d *decision) (Answer, error) {
+func (r *SubmitCalls) decide(d *decision) (Response, error) {
 	closedErr := refuse(CodeConnectionClosed, "run %s has ended, and accepts no more calls", r.Run)
 	root := d.connectionRoot(r.Workspace, r.Run)
 	if root == nil {
-		return Answer{}, closedErr
+		return Response{}, closedErr
 	}
 	var endedErr error
 	if root.Result != nil || d.archived(root.Workspace) {
 		endedErr = closedErr
 	}
-	response := Answer{RunID: r.Run, Executions: &ExecutionList{}}
+	response := Response{RunID: r.Run, Executions: &ExecutionList{}}
 	for i := range r.Calls {
 		call := &r.Calls[i]
 		if call.SameNode {
-			return Answer{}, refuse(CodeBadRequest, "%s has same_node=True, but its caller is not on a node: call it from a workflow", call.Target)
+			return Response{}, refuse(CodeBadRequest, "%s has same_node=True, but its caller is not on a node: call it from a workflow", call.Target)
 		}
 		submitted, err := call.submit(d, root, endedErr)
 		if err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 		response.Executions.IDs = append(response.Executions.IDs, submitted.ExecutionID)
 	}
 	if endedErr == nil {
 		d.renewConnection(r.Run)
 	} else if len(r.Calls) == 0 {
-		return Answer{}, endedErr
+		return Response{}, endedErr
 	}
 	return response, nil
 }
@@ -149,8 +149,8 @@ type CancelCalls struct {
 	OnlyQueued bool
 }
 
-func (r *CancelCalls) decide(d *decision) (Answer, error) {
-	response := Answer{Executions: &ExecutionList{}}
+func (r *CancelCalls) decide(d *decision) (Response, error) {
+	response := Response{Executions: &ExecutionList{}}
 	for _, name := range r.Executions {
 		id, _ := state.ParseExecutionID(name)
 		e := d.Execution(id)
@@ -177,14 +177,14 @@ type CloseConnection struct {
 	Cancel bool
 }
 
-func (r *CloseConnection) decide(d *decision) (Answer, error) {
+func (r *CloseConnection) decide(d *decision) (Response, error) {
 	if root := d.connectionRoot(r.Workspace, r.Run); root != nil {
 		if r.Cancel {
 			d.cancel(root, d.cancelReason())
 		}
 		d.closeConnection(r.Run, "the client closed its connection")
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // closeConnection removes a connection and ends its run: as cancelled, with the given reason, if

@@ -65,28 +65,28 @@ func (r *Deploy) HasSchedules() bool {
 	return !r.Script && slices.ContainsFunc(r.Modules, func(m ModuleManifest) bool { return slices.ContainsFunc(m.Workflows, hasSchedule) })
 }
 
-func (r *Deploy) decide(d *decision) (Answer, error) {
+func (r *Deploy) decide(d *decision) (Response, error) {
 	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
 		version, _ := strconv.Atoi(previous)
-		return Answer{Version: version}, err
+		return Response{Version: version}, err
 	}
 	ws, err := d.workspace(r.Workspace)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	files, err := r.check()
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	next := state.Deployment{Workspace: r.Workspace, Name: r.Name}
 	old := d.Deployment(r.Workspace, r.Name)
 	if err := r.checkExpectedVersion(old); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if old != nil {
 		next = *old
 	} else if err := d.makeRoom(r.Workspace); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	next.Script = (old == nil || old.Script) && (r.Script || r.From != 0)
 	version := state.DeployedVersion{Number: r.Expects + 1, Code: state.CodeID(r.Name, r.BlobKey, r.Imports, r.Environment), BlobKey: r.BlobKey, Size: r.Size,
@@ -96,10 +96,10 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 	}
 	if old != nil && old.Script == next.Script && old.Current().Code == version.Code && !slices.ContainsFunc(version.Modules, func(m string) bool { return !slices.Contains(old.ServedModules, m) }) {
 		d.storeResponse(r.RequestID, strconv.Itoa(r.Expects))
-		return Answer{Version: r.Expects}, nil // nothing would change, and it would evict an older version
+		return Response{Version: r.Expects}, nil // nothing would change, and it would evict an older version
 	}
 	if err := d.claimModules(&next, version.Modules, r.Replace); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	removed := slices.DeleteFunc(slices.Clone(next.ServedModules), func(m string) bool { return slices.Contains(version.Modules, m) })
 	next.ServedModules, next.Versions = version.Modules, d.pruneVersions(r.Workspace, append(slices.Clone(next.Versions), version))
@@ -113,10 +113,10 @@ func (r *Deploy) decide(d *decision) (Answer, error) {
 		modules = append(modules, ModuleManifest{Module: m})
 	}
 	if err := d.registerAll(r.Workspace, modules, registration{paused: r.PauseSchedules || ws.Base != "", confirmRenames: r.ConfirmRenames, carryOver: r.CarryOver}); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	d.storeResponse(r.RequestID, strconv.Itoa(version.Number))
-	return Answer{Version: version.Number}, nil
+	return Response{Version: version.Number}, nil
 }
 
 // CheckUpToDate returns an error if the request would be refused because another version is

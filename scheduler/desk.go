@@ -35,15 +35,15 @@ type StartAtDesk struct {
 	Parameters []string
 }
 
-func (r *StartAtDesk) decide(d *decision) (Answer, error) {
+func (r *StartAtDesk) decide(d *decision) (Response, error) {
 	submit := &SubmitRun{RequestID: r.RequestID, Workspace: r.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments}
 	if id, err := submit.existingRun(d); id != "" || err != nil {
-		return d.existingRunAnswer(r.Workspace, id, err)
+		return d.existingRunResponse(r.Workspace, id, err)
 	}
 	for _, a := range r.Arguments {
 		for _, ref := range a.References { // otherwise an asset's ID would be enough to read it through a workflow
 			if ref.Kind != state.KindAsset || d.Request(state.RequestUpload, r.Workspace, d.owner()+ref.ID) == nil {
-				return Answer{}, refuse(CodeNotFound, "a file was uploaded more than a day ago, or by someone else: select it again")
+				return Response{}, refuse(CodeNotFound, "a file was uploaded more than a day ago, or by someone else: select it again")
 			}
 		}
 	}
@@ -53,13 +53,13 @@ func (r *StartAtDesk) decide(d *decision) (Answer, error) {
 	if workflow := d.Workflow(r.Workspace, r.Module, r.Target); workflow != nil && workflow.Options.Cache != nil && !workflow.Options.Cache.All {
 		submit.Given = append(submit.Given, "Cache")
 	}
-	answer, err := submit.decide(d)
+	resp, err := submit.decide(d)
 	if err != nil {
-		return answer, err
+		return resp, err
 	}
 	d.pruneDeskRuns()
-	d.Put(&state.DeskRun{Owner: d.owner(), Run: answer.RunID, Workspace: r.Workspace, Module: r.Module, Target: r.Target, Parameters: r.Parameters, CreatedAt: d.now})
-	return answer, nil
+	d.Put(&state.DeskRun{Owner: d.owner(), Run: resp.RunID, Workspace: r.Workspace, Module: r.Module, Target: r.Target, Parameters: r.Parameters, CreatedAt: d.now})
+	return resp, nil
 }
 
 // owner returns the Owner of the requesting client.
@@ -121,15 +121,15 @@ type StopAtDesk struct {
 	Run string
 }
 
-func (r *StopAtDesk) decide(d *decision) (Answer, error) {
+func (r *StopAtDesk) decide(d *decision) (Response, error) {
 	row, err := d.ownedDeskRun(r.Run)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if e := d.deskRunRoot(row); e != nil && e.Result == nil { // an execution with a result may link to another user's run
 		return (&Cancel{Workspace: row.Workspace, Execution: e.ID().String()}).decide(d)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // RequestMail requests an email to be sent when a run of the requesting client ends. There is one
@@ -140,20 +140,20 @@ type RequestMail struct {
 	Link string
 }
 
-func (r *RequestMail) decide(d *decision) (Answer, error) {
+func (r *RequestMail) decide(d *decision) (Response, error) {
 	old, err := d.ownedDeskRun(r.Run)
 	if err != nil || old.NotificationID != "" {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if old.Email == "" {
 		if err := d.checkEmailRateLimit(); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 	}
 	row := *old
 	row.Email, row.Link = r.To, r.Link
 	d.Put(&row)
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // checkEmailRateLimit counts an email request and enforces the rate limit. It counts by creator,

@@ -9,7 +9,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-func (r *rig) startAtDesk(principal Principal, workspace string) Answer {
+func (r *rig) startAtDesk(principal Principal, workspace string) Response {
 	r.Helper()
 	r.now++
 	return r.ok(&Authenticated{principal, &StartAtDesk{RequestID: submitRun(workspace, r.now).RequestID, Workspace: workspace, Module: "m", Target: "flow"}})

@@ -15,10 +15,10 @@ type DrainNode struct {
 	Back bool
 }
 
-func (r *DrainNode) decide(d *decision) (Answer, error) {
+func (r *DrainNode) decide(d *decision) (Response, error) {
 	name, err := d.resolveMachineName(r.Node)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	switch old := d.Drain(name); {
 	case r.Back && old != nil:
@@ -26,14 +26,14 @@ func (r *DrainNode) decide(d *decision) (Answer, error) {
 	case !r.Back && old == nil:
 		d.Put(&state.Drain{Name: name, At: d.now, By: d.author()})
 	default:
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	for _, old := range slices.Collect(d.Sessions()) {
 		if old.NodeName == name && old.OpenOrDrained() {
 			d.putOpen(*old)
 		}
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // putOpen writes a session whose agent is ready for work. It is open, unless its machine is
@@ -74,17 +74,17 @@ func (d *decision) resolveMachineName(nameOrID string) (string, error) {
 // Busy returns the executions that would delay stopping the nodes and workers with the given name.
 // Durable executions that are waiting for other executions or for user input are excluded, because
 // they resume elsewhere.
-func (y *Explainer) Busy(name string) (busy []*state.Execution) {
-	for s := range y.view.Sessions() {
+func (ex *Explainer) Busy(name string) (busy []*state.Execution) {
+	for s := range ex.view.Sessions() {
 		if s.NodeName != name || s.State == state.SessionLost {
 			continue
 		}
-		for e := range y.view.Leased(s.ID) {
-			if e.Result != nil && !writesStreams(y.view, e) {
+		for e := range ex.view.Leased(s.ID) {
+			if e.Result != nil && !writesStreams(ex.view, e) {
 				continue
 			}
-			if y.view.Step(e.ID().StepID()).Durable && !hasOpenedStream(y.view, e) {
-				if awaited, pendingInputs := y.waitsFor(e); len(awaited)+len(pendingInputs) > 0 {
+			if ex.view.Step(e.ID().StepID()).Durable && !hasOpenedStream(ex.view, e) {
+				if awaited, pendingInputs := ex.waitsFor(e); len(awaited)+len(pendingInputs) > 0 {
 					continue
 				}
 			}

@@ -243,13 +243,13 @@ func unmetRequirement(v *state.View, serving []*state.Session, c state.Class, ta
 
 // slotWaitReason describes the nodes that could run an execution, returns the executions running
 // there, and counts the executions queued ahead of it.
-func (y *Explainer) slotWaitReason(e *state.Execution) (reason string, holders []string, ahead int) {
+func (ex *Explainer) slotWaitReason(e *state.Execution) (reason string, holders []string, ahead int) {
 	var names, unreachable []string
 	var eligible []*state.Session
 	required := state.ParseRequires(e.Requires)
-	for s := range y.view.SessionsByWorkspace(e.Workspace) {
+	for s := range ex.view.SessionsByWorkspace(e.Workspace) {
 		switch {
-		case !y.mayAccept(s, e) || !s.Serves(e.Class()) || !fits(s, required) || !y.hasRoom(s, e):
+		case !ex.mayAccept(s, e) || !s.Serves(e.Class()) || !fits(s, required) || !ex.hasRoom(s, e):
 		case s.SilentSince != 0:
 			unreachable = append(unreachable, s.NodeName)
 		default:
@@ -260,39 +260,39 @@ func (y *Explainer) slotWaitReason(e *state.Execution) (reason string, holders [
 		return "the nodes that could run it are unreachable: " + strings.Join(unreachable, ", ") + sameNodeSuffix(e.Requires), nil, 0
 	}
 	slices.Sort(names)
-	return "it will start when a slot is free on " + strings.Join(slices.Compact(names), " or ") + sameNodeSuffix(e.Requires), y.running(eligible), y.countAhead(e, eligible)
+	return "it will start when a slot is free on " + strings.Join(slices.Compact(names), " or ") + sameNodeSuffix(e.Requires), ex.running(eligible), ex.countAhead(e, eligible)
 }
 
 // hasRoom reports whether a session has the resources for an execution now.
-func (y *Explainer) hasRoom(s *state.Session, e *state.Execution) bool {
-	if y.capacity == nil {
-		y.capacity = newCapacity(y.view, y.view.Time())
+func (ex *Explainer) hasRoom(s *state.Session, e *state.Execution) bool {
+	if ex.capacity == nil {
+		ex.capacity = newCapacity(ex.view, ex.view.Time())
 	}
-	needs, demand := needsOf(s, e.Class()), y.demand(e)
-	if _, ok := y.capacity.findGrant(s, needs); !ok || y.capacity.fits(s, needs, demand) {
+	needs, demand := needsOf(s, e.Class()), ex.demand(e)
+	if _, ok := ex.capacity.findGrant(s, needs); !ok || ex.capacity.fits(s, needs, demand) {
 		return ok
 	}
-	fallback, _ := y.capacity.fallbackSession(demand)
+	fallback, _ := ex.capacity.fallbackSession(demand)
 	return fallback != nil && fallback.ID == s.ID
 }
 
 // resourcesInUse describes the resources that an execution waits for because others hold them, and
 // returns a predicate that matches those holds. The reason is "" if some session has room.
-func (y *Explainer) resourcesInUse(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
+func (ex *Explainer) resourcesInUse(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
 	var parts []string
 	needed, shortages := "", map[string][]string{} // by session
 	required := state.ParseRequires(e.Requires)
-	for s := range y.view.SessionsByWorkspace(e.Workspace) {
-		if !y.mayAccept(s, e) || !s.Serves(e.Class()) || !fits(s, required) || len(missingResources(s, e.Class())) > 0 {
+	for s := range ex.view.SessionsByWorkspace(e.Workspace) {
+		if !ex.mayAccept(s, e) || !s.Serves(e.Class()) || !fits(s, required) || len(missingResources(s, e.Class())) > 0 {
 			continue
 		}
-		if y.hasRoom(s, e) {
+		if ex.hasRoom(s, e) {
 			return "", nil
 		}
 		needs := needsOf(s, e.Class())
 		for _, name := range slices.Sorted(maps.Keys(needs)) {
-			used := y.capacity.Used(s.ID, name)
-			if used+needs[name] > s.Resources[name] || name == state.ResourceGPU && y.capacity.pickGPUs(s, needs[name]) == nil {
+			used := ex.capacity.Used(s.ID, name)
+			if used+needs[name] > s.Resources[name] || name == state.ResourceGPU && ex.capacity.pickGPUs(s, needs[name]) == nil {
 				shortages[s.ID] = append(shortages[s.ID], name)
 				_, total, _ := strings.Cut(state.FormatAmount(name, s.Resources[name]), "=")
 				parts = append(parts, fmt.Sprintf("%s of %s on %s", state.FormatAmount(name, used), total, s.NodeName))
@@ -301,7 +301,7 @@ func (y *Explainer) resourcesInUse(e *state.Execution) (reason string, matchHold
 		needed = formatAmounts(needs, shortages[s.ID])
 	}
 	if len(parts) == 0 {
-		return y.memoryWaitReason(e)
+		return ex.memoryWaitReason(e)
 	}
 	return fmt.Sprintf("it needs %s, but other executions are using %s%s", needed, strings.Join(parts, ", "), sameNodeSuffix(e.Requires)), func(h *state.Hold) bool {
 		return slices.ContainsFunc(shortages[h.Session], func(name string) bool { return h.Resources[name] > 0 })

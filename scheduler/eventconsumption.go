@@ -7,7 +7,7 @@ import (
 )
 
 // ConsumeEvent makes the outcome of a wait final, before the function acts on it (RULES.md 15).
-// Answer.Stale reports that the wait was withdrawn first, so the function must ignore the outcome.
+// Response.Stale reports that the wait was withdrawn first, so the function must ignore the outcome.
 type ConsumeEvent struct {
 	Session, Execution string
 	Input              string
@@ -15,24 +15,24 @@ type ConsumeEvent struct {
 
 func (r *ConsumeEvent) session() *string { return &r.Session }
 
-func (r *ConsumeEvent) decide(d *decision) (Answer, error) {
+func (r *ConsumeEvent) decide(d *decision) (Response, error) {
 	caller, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	in := VisibleInput(&d.View, caller.Workspace, r.Input)
 	if in == nil || in.Event == nil || in.Response == nil || in.Run != caller.Run {
-		return Answer{}, refuse(CodeNotFound, "%s is not a finished wait for an event in this run", r.Input)
+		return Response{}, refuse(CodeNotFound, "%s is not a finished wait for an event in this run", r.Input)
 	}
 	if in.Response.Type == state.ResponseCancelled {
-		return Answer{Stale: true}, nil
+		return Response{Stale: true}, nil
 	}
 	if !in.Event.Consumed && in.Workspace == caller.Workspace {
 		consumed, wait := *in, *in.Event
 		wait.Consumed, consumed.Event = true, &wait
 		d.Put(&consumed)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // withdrawWait ends a wait whose outcome its step will not consume. If the wait has received an

@@ -40,8 +40,8 @@ func CheckEventKey(key string) error {
 	return nil
 }
 
-// SendEvent is an external request that sends an event. It sets Answer.Event, and Answer.RunID if a
-// run has received the event. Answer.Repeated reports that the idempotency key was used before.
+// SendEvent is an external request that sends an event. It sets Response.Event, and Response.RunID if a
+// run has received the event. Response.Repeated reports that the idempotency key was used before.
 type SendEvent struct {
 	// RequestID is a ULID. A duplicate request with the same ID gets the same response.
 	RequestID      string
@@ -52,65 +52,65 @@ type SendEvent struct {
 	IdempotencyKey string
 }
 
-func (r *SendEvent) decide(d *decision) (Answer, error) {
-	if recorded, err := d.recordedAnswer(r.RequestID); recorded != "" || err != nil {
+func (r *SendEvent) decide(d *decision) (Response, error) {
+	if recorded, err := d.recordedResponse(r.RequestID); recorded != "" || err != nil {
 		return parseEventAnswer(recorded), err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
-	answer, err := d.sendEvent(state.Event{Workspace: r.Workspace, Key: r.Key, Value: r.Value, CreatedBy: d.creator()}, r.IdempotencyKey)
-	if err == nil && !answer.Repeated {
-		d.recordAnswer(r.RequestID, formatEventAnswer(answer))
+	resp, err := d.sendEvent(state.Event{Workspace: r.Workspace, Key: r.Key, Value: r.Value, CreatedBy: d.creator()}, r.IdempotencyKey)
+	if err == nil && !resp.Repeated {
+		d.recordResponse(r.RequestID, formatEventAnswer(resp))
 	}
-	return answer, err
+	return resp, err
 }
 
 // formatEventAnswer and parseEventAnswer encode and decode the stored response to a send request
 // (state.Request.Result).
-func formatEventAnswer(a Answer) string { return state.EventID(a.Event) + " " + a.RunID }
+func formatEventAnswer(a Response) string { return state.EventID(a.Event) + " " + a.RunID }
 
-func parseEventAnswer(recorded string) Answer {
+func parseEventAnswer(recorded string) Response {
 	id, run, _ := strings.Cut(recorded, " ")
 	number, _ := state.ParseEventID(id)
-	return Answer{Event: number, RunID: run}
+	return Response{Event: number, RunID: run}
 }
 
 // sendEvent delivers a new event to the oldest wait for its key, or queues it.
-func (d *decision) sendEvent(e state.Event, idempotencyKey string) (answer Answer, err error) {
+func (d *decision) sendEvent(e state.Event, idempotencyKey string) (resp Response, err error) {
 	if err := CheckEventKey(e.Key); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if len(idempotencyKey) > MaxEventKey || strings.ContainsRune(idempotencyKey, 0) {
-		return Answer{}, refuse(CodeBadRequest, "an idempotency key must be at most %d bytes long, and must not contain NUL", MaxEventKey)
+		return Response{}, refuse(CodeBadRequest, "an idempotency key must be at most %d bytes long, and must not contain NUL", MaxEventKey)
 	}
 	id := e.Key + "\n" + idempotencyKey
 	if k := d.Request(state.RequestEvent, e.Workspace, id); k != nil && k.ExpiresAt > d.now {
-		answer = parseEventAnswer(k.Result)
-		answer.Repeated = true
-		return answer, nil
+		resp = parseEventAnswer(k.Result)
+		resp.Repeated = true
+		return resp, nil
 	}
 	if e.Value, err = d.resolve(e.Workspace, e.Value); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if size := eventSize(&e); size > maxEventBytes {
-		return Answer{}, refuse(CodeTooLarge, "the event is %d bytes, excluding blobs: the maximum is %d. Send fewer files and handles in one value", size, maxEventBytes)
+		return Response{}, refuse(CodeTooLarge, "the event is %d bytes, excluding blobs: the maximum is %d. Send fewer files and handles in one value", size, maxEventBytes)
 	}
 	counters := d.EventCounters(e.Workspace)
 	counters.LastEvent++
 	d.Put(&counters)
 	e.Number, e.CreatedAt = counters.LastEvent, d.now
-	answer = Answer{Event: e.Number, RunID: d.offerEvent(&e)}
-	if answer.RunID == "" && (counters.Pending >= d.sizes.PendingEvents || counters.Bytes >= maxPendingBytes) {
-		return Answer{}, &Error{Code: CodeTooManyEvents,
+	resp = Response{Event: e.Number, RunID: d.offerEvent(&e)}
+	if resp.RunID == "" && (counters.Pending >= d.sizes.PendingEvents || counters.Bytes >= maxPendingBytes) {
+		return Response{}, &Error{Code: CodeTooManyEvents,
 			Message: fmt.Sprintf("no run is waiting for %q, and the workspace already has %d unconsumed events in %d MiB: the maximum is %d events or %d MiB",
 				e.Key, counters.Pending, counters.Bytes>>20, d.sizes.PendingEvents, maxPendingBytes>>20),
 			Hint: "list them with 'coflux events list', and remove unneeded events with 'coflux events delete'"}
 	}
 	if idempotencyKey != "" {
-		d.Put(&state.Request{Kind: state.RequestEvent, Workspace: e.Workspace, ID: id, Result: formatEventAnswer(answer), ExpiresAt: d.now + EventRetention})
+		d.Put(&state.Request{Kind: state.RequestEvent, Workspace: e.Workspace, ID: id, Result: formatEventAnswer(resp), ExpiresAt: d.now + EventRetention})
 	}
-	return answer, nil
+	return resp, nil
 }
 
 func eventSize(e *state.Event) int { return len(e.Key) + storedSize(e.Value) }
@@ -171,7 +171,7 @@ func (c *EventCall) identity(d *decision, caller *state.Execution) string {
 }
 
 // EmitEvent sends an event on behalf of a running execution, unless an earlier attempt has sent it.
-// It sets Answer.Event. Answer.Stale reports that the earlier attempt sent a different value.
+// It sets Response.Event. Response.Stale reports that the earlier attempt sent a different value.
 type EmitEvent struct {
 	EventCall
 	Value          state.Value
@@ -180,23 +180,23 @@ type EmitEvent struct {
 
 func (r *EmitEvent) session() *string { return &r.Session }
 
-func (r *EmitEvent) decide(d *decision) (Answer, error) {
+func (r *EmitEvent) decide(d *decision) (Response, error) {
 	caller, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	sent := &state.SentEvent{Run: caller.Run, Workspace: caller.Workspace, Call: r.identity(d, caller), Execution: r.Execution, Request: r.Number,
 		Key: r.Key, Digest: argumentsKey("", "", Params{All: true}, []state.Value{r.Value})[:16]}
 	if earlier := d.SentEvent(sent.Run, sent.Workspace, sent.Call); earlier != nil {
-		return Answer{Event: earlier.Number, Stale: earlier.Digest != sent.Digest}, nil
+		return Response{Event: earlier.Number, Stale: earlier.Digest != sent.Digest}, nil
 	}
-	answer, err := d.sendEvent(state.Event{Workspace: caller.Workspace, Key: r.Key, Value: r.Value, Sender: r.Execution}, r.IdempotencyKey)
+	resp, err := d.sendEvent(state.Event{Workspace: caller.Workspace, Key: r.Key, Value: r.Value, Sender: r.Execution}, r.IdempotencyKey)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
-	sent.Number = answer.Event
+	sent.Number = resp.Event
 	d.Put(sent)
-	return Answer{Event: answer.Event}, nil
+	return Response{Event: resp.Event}, nil
 }
 
 // DeleteEvent is an external request that removes a pending event.
@@ -206,17 +206,17 @@ type DeleteEvent struct {
 	Event     int64
 }
 
-func (r *DeleteEvent) decide(d *decision) (Answer, error) {
-	if recorded, err := d.recordedAnswer(r.RequestID); recorded != "" || err != nil {
-		return Answer{}, err
+func (r *DeleteEvent) decide(d *decision) (Response, error) {
+	if recorded, err := d.recordedResponse(r.RequestID); recorded != "" || err != nil {
+		return Response{}, err
 	}
 	e := d.Event(r.Workspace, r.Event)
 	if e == nil {
-		return Answer{}, refuse(CodeNotFound, "the workspace has no unconsumed event %s: it may have been received or deleted, or may have expired", state.EventID(r.Event))
+		return Response{}, refuse(CodeNotFound, "the workspace has no unconsumed event %s: it may have been received or deleted, or may have expired", state.EventID(r.Event))
 	}
 	d.removeEvent(e)
-	d.recordAnswer(r.RequestID, state.EventID(r.Event))
-	return Answer{}, nil
+	d.recordResponse(r.RequestID, state.EventID(r.Event))
+	return Response{}, nil
 }
 
 // NextEventTimer returns the log time at which the next wait times out or the next event expires,

@@ -212,8 +212,8 @@ func TestVoidWaitsAreSkipped(t *testing.T) {
 	}
 	wait.SkipBefore = 100
 	for range 2 { // the second request is a duplicate
-		if answer := r.ok(wait); answer.Wait.Skipped != polls || r.eventWaitInput(answer.InputID).Response != nil {
-			t.Errorf("response = %+v, want an open wait after %d skipped waits", answer.Wait, polls)
+		if resp := r.ok(wait); resp.Wait.Skipped != polls || r.eventWaitInput(resp.InputID).Response != nil {
+			t.Errorf("response = %+v, want an open wait after %d skipped waits", resp.Wait, polls)
 		}
 	}
 	if hits := slices.Collect(r.store.View().Hits(r.execution(root).ID())); len(hits) != 1 {

@@ -17,8 +17,8 @@ const maxEventWaits = 500
 const maxSkippedWaits = 2000
 
 // AwaitEvent creates an input that receives the next event with a key, or reuses the input that an
-// earlier attempt created for the same call (RULES.md 15). It sets Answer.InputID and Answer.Wait.
-// Answer.Stale reports that the step was retried, rerun or restarted by suspend() since the input
+// earlier attempt created for the same call (RULES.md 15). It sets Response.InputID and Response.Wait.
+// Response.Stale reports that the step was retried, rerun or restarted by suspend() since the input
 // was created.
 type AwaitEvent struct {
 	EventCall
@@ -32,8 +32,8 @@ type AwaitEvent struct {
 	SkipBefore int `codec:",omitempty"`
 }
 
-// WaitAnswer describes the input that AwaitEvent returns.
-type WaitAnswer struct {
+// WaitResponse describes the input that AwaitEvent returns.
+type WaitResponse struct {
 	// Skipped is the number of waits that were skipped.
 	Skipped int `codec:"s,omitempty"`
 	// Void reports that the wait was withdrawn or has a stale timeout, so the caller waits again.
@@ -46,16 +46,16 @@ type WaitAnswer struct {
 
 func (r *AwaitEvent) session() *string { return &r.Session }
 
-func (r *AwaitEvent) decide(d *decision) (Answer, error) {
+func (r *AwaitEvent) decide(d *decision) (Response, error) {
 	caller, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if err := CheckEventKey(r.Key); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if r.Timeout != nil && (*r.Timeout < 0 || *r.Timeout > maxBackoff) {
-		return Answer{}, refuse(CodeBadRequest, "the timeout is %d ms: it must be between 0 and 100 years", *r.Timeout)
+		return Response{}, refuse(CodeBadRequest, "the timeout is %d ms: it must be between 0 and 100 years", *r.Timeout)
 	}
 	wait, skipped := *r, 0
 	in := wait.find(d, caller)
@@ -65,7 +65,7 @@ func (r *AwaitEvent) decide(d *decision) (Answer, error) {
 	}
 	if in == nil {
 		if in, err = wait.create(d, caller); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 	} else if in.Execution != r.Execution {
 		d.Put(&state.Hit{Parent: r.Execution, Request: r.Number, Input: in.ID().String()})
@@ -77,14 +77,14 @@ func (r *AwaitEvent) decide(d *decision) (Answer, error) {
 		d.withdrawWait(in)
 	}
 	in = d.Input(in.ID())
-	answer := &WaitAnswer{Skipped: skipped, Void: d.isVoidWait(in, caller), Consumed: in.Event.Consumed}
+	resp := &WaitResponse{Skipped: skipped, Void: d.isVoidWait(in, caller), Consumed: in.Event.Consumed}
 	if in.Response != nil && in.Execution != r.Execution {
-		answer.Order = []int64{in.Response.CreatedAt, in.Event.Number}
+		resp.Order = []int64{in.Response.CreatedAt, in.Event.Number}
 		if in.Response.Type == state.ResponseTimedOut { // its timer may have fired late
-			answer.Order[0] = in.Event.Deadline
+			resp.Order[0] = in.Event.Deadline
 		}
 	}
-	return Answer{InputID: in.ID().String(), Stale: stale, Wait: answer}, nil
+	return Response{InputID: in.ID().String(), Stale: stale, Wait: resp}, nil
 }
 
 // find returns the input that an earlier attempt created for the call, or nil. A derived workspace

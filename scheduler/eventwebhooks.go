@@ -16,32 +16,32 @@ type CallEventWebhook struct {
 	Value              state.Value
 }
 
-func (r *CallEventWebhook) decide(d *decision) (Answer, error) {
-	if recorded, err := d.recordedAnswer(r.RequestID); recorded != "" || err != nil {
+func (r *CallEventWebhook) decide(d *decision) (Response, error) {
+	if recorded, err := d.recordedResponse(r.RequestID); recorded != "" || err != nil {
 		return parseEventAnswer(recorded), err
 	}
 	old, err := d.verifiedWebhook(r.Webhook, r.Sealed)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	idempotencyKey := ""
 	if r.Delivery != "" {
 		idempotencyKey = old.ID + r.Delivery
 	}
-	answer, err := d.sendEvent(state.Event{Workspace: old.Workspace, Key: r.Key, Value: r.Value, CreatedBy: WebhookCreator(old.Name)}, idempotencyKey)
+	resp, err := d.sendEvent(state.Event{Workspace: old.Workspace, Key: r.Key, Value: r.Value, CreatedBy: WebhookCreator(old.Name)}, idempotencyKey)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	h := *old
 	h.UsedAt, h.Outcome = d.now, WebhookRepeated
-	if !answer.Repeated {
+	if !resp.Repeated {
 		if err := CheckWebhookOpen(old, d.now); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
-		d.recordAnswer(r.RequestID, formatEventAnswer(answer))
+		d.recordResponse(r.RequestID, formatEventAnswer(resp))
 		d.countCall(&h)
 		h.Outcome = WebhookSent
 	}
 	d.Put(&h)
-	return answer, nil
+	return resp, nil
 }

@@ -20,9 +20,9 @@ type History struct {
 	Calls []RecordedCall `codec:"c,omitempty"`
 	// Strict reports that the run fails instead of diverging.
 	Strict bool `codec:"s,omitempty"`
-	// Forgotten describes a discarded failure: one that an earlier attempt handled and this attempt
+	// DiscardedFailure describes a discarded failure: one that an earlier attempt handled and this attempt
 	// does not replay.
-	Forgotten string `codec:"f,omitempty"`
+	DiscardedFailure string `codec:"f,omitempty"`
 	// Suspensions is the number of consecutive attempts that called suspend() without making a new
 	// call.
 	Suspensions int `codec:"u,omitempty"`
@@ -63,7 +63,7 @@ func HistoryThrough(v *state.View, e *state.Execution) *History {
 	r.add(e)
 	h := r.history()
 	r.retry(false, false, timedOut(e))
-	h.Forgotten = r.discardedFailure
+	h.DiscardedFailure = r.discardedFailure
 	return h
 }
 
@@ -442,7 +442,7 @@ func wasRerun(v *state.View, execution string, until int64) bool {
 }
 
 func (r *replay) history() *History {
-	h := &History{NextID: r.lastID + 1, Strict: r.strict, Forgotten: r.discardedFailure, Suspensions: r.suspensions, Observations: slices.Clone(r.done)}
+	h := &History{NextID: r.lastID + 1, Strict: r.strict, DiscardedFailure: r.discardedFailure, Suspensions: r.suspensions, Observations: slices.Clone(r.done)}
 	for _, o := range r.observed {
 		if !r.skipped[o.ID] {
 			h.Observations = append(h.Observations, o.Observation)

@@ -79,7 +79,7 @@ func TestObservationsReplayedByNextAttempt(t *testing.T) {
 			r.now += 10
 			tt.interrupt(r, root)
 			h, kinds := r.historyOf(next(root, 1))
-			if kinds != tt.kinds || len(h.Calls) != tt.calls || (h.Forgotten != "") != tt.wantDiscardedFailure || h.NextID != 5 {
+			if kinds != tt.kinds || len(h.Calls) != tt.calls || (h.DiscardedFailure != "") != tt.wantDiscardedFailure || h.NextID != 5 {
 				t.Errorf("the next attempt replays %q of %+v, want %q and %d calls", kinds, h, tt.kinds, tt.calls)
 			}
 		})
@@ -109,7 +109,7 @@ func TestDiscardedFailureDescribesLaterCalls(t *testing.T) {
 		for i, target := range strings.Fields(laterTargets) {
 			submit(i+2, target)
 		}
-		if got := HistoryThrough(r.store.View(), r.execution(root)).Forgotten; !strings.HasSuffix(got, want) {
+		if got := HistoryThrough(r.store.View(), r.execution(root)).DiscardedFailure; !strings.HasSuffix(got, want) {
 			t.Errorf("after %s: got %q, want the suffix %q", laterTargets, got, want)
 		}
 	}

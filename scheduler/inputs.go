@@ -37,7 +37,7 @@ type SubmitInput struct {
 	// step and recurrence can reuse the input.
 	Ordinal int `codec:",omitempty"`
 	// Reused is the ID of an input whose answer Execution has consumed twice. Such a request
-	// creates no input. Answer.Repeated reports whether another execution did so first, so that the
+	// creates no input. Response.Repeated reports whether another execution did so first, so that the
 	// run warns only once.
 	Reused string `codec:",omitempty"`
 
@@ -52,33 +52,33 @@ type SubmitInput struct {
 
 func (r *SubmitInput) session() *string { return &r.Session }
 
-func (r *SubmitInput) decide(d *decision) (Answer, error) {
+func (r *SubmitInput) decide(d *decision) (Response, error) {
 	if r.Number < 1 {
-		return Answer{}, refuse(CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
+		return Response{}, refuse(CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
 	}
 	caller, err := d.liveExecution(r.Session, r.Execution)
 	if caller == nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if in := d.InputByCause(caller.ID(), r.Number); in != nil {
-		return Answer{InputID: in.ID().String()}, nil // a duplicate; checked after fencing so that a fenced execution gets no response
+		return Response{InputID: in.ID().String()}, nil // a duplicate; checked after fencing so that a fenced execution gets no response
 	}
 	if h := d.Hit(caller.ID(), r.Number); h != nil {
-		return Answer{InputID: h.Input}, nil
+		return Response{InputID: h.Input}, nil
 	}
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if r.Reused != "" {
 		return d.recordReuse(caller, r.Reused)
 	}
 	if err := r.check(); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	placeholders := slices.SortedFunc(slices.Values(r.Placeholders), func(a, b state.Placeholder) int { return strings.Compare(a.Name, b.Name) })
 	for i := range placeholders {
 		if placeholders[i].Value, err = d.resolve(caller.Workspace, placeholders[i].Value); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 	}
 	key := r.Key
@@ -93,11 +93,11 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 	}
 	if existing != nil {
 		if !useFallbackKeys && !r.matches(existing, placeholders) {
-			return Answer{}, refuse(CodeInputMismatch, "the run already has a different question with key %q, input %s: the template, placeholders, schema or requires differ",
+			return Response{}, refuse(CodeInputMismatch, "the run already has a different question with key %q, input %s: the template, placeholders, schema or requires differ",
 				r.Key, existing.ID())
 		}
 		d.Put(&state.Hit{Parent: caller.ID().String(), Request: r.Number, Input: existing.ID().String()})
-		return Answer{InputID: existing.ID().String()}, nil
+		return Response{InputID: existing.ID().String()}, nil
 	}
 	run := *d.Run(caller.Run)
 	run.Inputs++
@@ -106,14 +106,14 @@ func (r *SubmitInput) decide(d *decision) (Answer, error) {
 		Requires: r.Requires, CreatedAt: d.now}
 	d.Put(&run)
 	d.Put(in)
-	return Answer{InputID: in.ID().String()}, nil
+	return Response{InputID: in.ID().String()}, nil
 }
 
 // recordReuse records that a step has consumed the answer of an input twice.
-func (d *decision) recordReuse(caller *state.Execution, input string) (Answer, error) {
+func (d *decision) recordReuse(caller *state.Execution, input string) (Response, error) {
 	in := VisibleInput(&d.View, caller.Workspace, input)
 	if in == nil {
-		return Answer{}, refuse(CodeNotFound, "input %s does not exist", input)
+		return Response{}, refuse(CodeNotFound, "input %s does not exist", input)
 	}
 	if in.ReusedBy == "" {
 		updated := *in
@@ -121,7 +121,7 @@ func (d *decision) recordReuse(caller *state.Execution, input string) (Answer, e
 		d.Put(&updated)
 		in = &updated
 	}
-	return Answer{InputID: input, Repeated: in.ReusedBy != caller.ID().String()}, nil
+	return Response{InputID: input, Repeated: in.ReusedBy != caller.ID().String()}, nil
 }
 
 func (r *SubmitInput) check() error {
@@ -198,7 +198,7 @@ type RespondInput struct {
 	Value     state.Value
 }
 
-func (r *RespondInput) decide(d *decision) (Answer, error) {
+func (r *RespondInput) decide(d *decision) (Response, error) {
 	value := r.Value
 	value.References = nil // plain JSON
 	return d.respond(r.RequestID, r.Input, &state.Response{Type: state.ResponseValue, Value: &value})
@@ -209,34 +209,34 @@ type DismissInput struct {
 	RequestID, Input string // as in RespondInput
 }
 
-func (r *DismissInput) decide(d *decision) (Answer, error) {
+func (r *DismissInput) decide(d *decision) (Response, error) {
 	return d.respond(r.RequestID, r.Input, &state.Response{Type: state.ResponseDismissed})
 }
 
 // respond closes an input for an external request. The request ID is stored in the response itself
 // (RULES.md 2).
-func (d *decision) respond(requestID, input string, response *state.Response) (Answer, error) {
+func (d *decision) respond(requestID, input string, response *state.Response) (Response, error) {
 	id, ok := state.ParseInputID(input)
 	if p := d.PackByRun(id.Run); p != nil {
 		if err := d.requireUnpacked(p.Workspace, id.Run); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 	}
 	in := d.Input(id)
 	if !ok || in == nil || in.Event != nil {
-		return Answer{}, refuse(CodeNotFound, "input %s does not exist", input)
+		return Response{}, refuse(CodeNotFound, "input %s does not exist", input)
 	}
 	if r := in.Response; r != nil && (requestID == "" || r.RequestID != requestID || r.Type != response.Type) {
-		return Answer{}, alreadyResponded(in)
+		return Response{}, alreadyResponded(in)
 	}
 	if in.Response == nil {
-		if _, err := d.recordedAnswer(requestID); err != nil {
-			return Answer{}, err
+		if _, err := d.recordedResponse(requestID); err != nil {
+			return Response{}, err
 		}
 		response.RequestID, response.CreatedBy = requestID, d.creator()
 		d.endInput(in, response)
 	}
-	return Answer{InputID: input}, nil
+	return Response{InputID: input}, nil
 }
 
 func alreadyResponded(in *state.Input) *Error {

@@ -23,29 +23,29 @@ type AddIssuer struct {
 // issuers.
 const maxGrants, maxIssuers = 100, 20
 
-func (r *AddIssuer) decide(d *decision) (Answer, error) {
+func (r *AddIssuer) decide(d *decision) (Response, error) {
 	if err := r.check(); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	for _, g := range r.Grants {
 		if err := d.allowRole(g.Role); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 	}
 	if old := d.IssuerByURL(r.URL); old != nil {
 		if r.matches(old) {
-			return Answer{}, nil
+			return Response{}, nil
 		}
 		e := refuse(CodeBadRequest, "the mesh already accepts tokens from %s", r.URL)
 		e.Hint, e.Details = "to change its users' permissions, remove it first; they will have to log in again", map[string]string{"url": "exists"}
-		return Answer{}, e
+		return Response{}, e
 	}
 	if n := len(slices.Collect(d.Issuers())); n >= maxIssuers {
-		return Answer{}, refuse(CodeBadRequest, "the mesh already has %d issuers: remove one first", n)
+		return Response{}, refuse(CodeBadRequest, "the mesh already has %d issuers: remove one first", n)
 	}
 	d.Put(&state.Issuer{ID: d.newID("I", 6, func(id string) bool { return d.Issuer(id) != nil }), URL: r.URL, Project: r.Project, ClientID: r.ClientID,
 		ClientSecret: r.ClientSecret, Audiences: r.Audiences, Grants: r.Grants, Keys: r.Keys, StaticKeys: r.Fixed, CreatedAt: d.now})
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // matches reports whether i is the issuer that r describes. Keys are compared only if a user
@@ -98,14 +98,14 @@ type RemoveIssuer struct {
 	URL string
 }
 
-func (r *RemoveIssuer) decide(d *decision) (Answer, error) {
+func (r *RemoveIssuer) decide(d *decision) (Response, error) {
 	old := d.IssuerByURL(r.URL)
 	if old == nil {
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	d.deleteLogins(func(t *state.Token) bool { return t.Issuer == old.ID })
 	d.Delete(old)
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // deleteLogins deletes the matching tokens of users who logged in through an issuer.
@@ -124,15 +124,15 @@ type RenewIssuerKeys struct {
 	Keys   []byte
 }
 
-func (r *RenewIssuerKeys) decide(d *decision) (Answer, error) {
+func (r *RenewIssuerKeys) decide(d *decision) (Response, error) {
 	old := d.Issuer(r.Issuer)
 	if old == nil || old.StaticKeys || bytes.Equal(old.Keys, r.Keys) {
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	i := *old
 	i.Keys = r.Keys
 	d.Put(&i)
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // PrincipalFromClaims returns the principal for a user authenticated by an issuer. claims returns

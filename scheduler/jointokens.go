@@ -22,12 +22,12 @@ const (
 	maxJoinLifetime = 30 * 24 * time.Hour
 )
 
-func (r *CreateJoinToken) decide(d *decision) (Answer, error) {
+func (r *CreateJoinToken) decide(d *decision) (Response, error) {
 	switch {
 	case r.Uses < 1 || r.Uses > maxJoinUses:
-		return Answer{}, refuse(CodeBadRequest, "a join token must allow 1 to %d machines, not %d", maxJoinUses, r.Uses)
+		return Response{}, refuse(CodeBadRequest, "a join token must allow 1 to %d machines, not %d", maxJoinUses, r.Uses)
 	case r.For < time.Second.Milliseconds() || r.For > maxJoinLifetime.Milliseconds():
-		return Answer{}, refuse(CodeBadRequest, "a join token's lifetime must be between 1 second and 30 days")
+		return Response{}, refuse(CodeBadRequest, "a join token's lifetime must be between 1 second and 30 days")
 	}
 	for _, old := range d.JoinTokens() {
 		if old.ExpiresAt < d.now {
@@ -37,7 +37,7 @@ func (r *CreateJoinToken) decide(d *decision) (Answer, error) {
 	if d.JoinToken(r.Hash) == nil {
 		d.Put(&state.JoinToken{Hash: r.Hash, MaxUses: r.Uses, ExpiresAt: d.now + r.For})
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // UseJoinToken records that a machine joins with a token. The machine receives the mesh secret once
@@ -48,20 +48,20 @@ type UseJoinToken struct {
 	Machine string
 }
 
-func (r *UseJoinToken) decide(d *decision) (Answer, error) {
+func (r *UseJoinToken) decide(d *decision) (Response, error) {
 	old := d.JoinToken(r.Hash)
 	switch {
 	case old == nil:
-		return Answer{}, refuse(CodeNotFound, "the join token is unknown or has expired")
+		return Response{}, refuse(CodeNotFound, "the join token is unknown or has expired")
 	case old.ExpiresAt < d.now:
-		return Answer{}, refuse(CodeExpired, "the join token has expired")
+		return Response{}, refuse(CodeExpired, "the join token has expired")
 	case slices.Contains(old.Machines, r.Machine):
-		return Answer{}, nil
+		return Response{}, nil
 	case len(old.Machines) >= old.MaxUses:
-		return Answer{}, refuse(CodeExpired, "the join token has already been used by its maximum number of machines: %d", old.MaxUses)
+		return Response{}, refuse(CodeExpired, "the join token has already been used by its maximum number of machines: %d", old.MaxUses)
 	}
 	t := *old
 	t.Machines = append(slices.Clone(old.Machines), r.Machine)
 	d.Put(&t)
-	return Answer{}, nil
+	return Response{}, nil
 }

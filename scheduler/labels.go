@@ -47,18 +47,18 @@ type LabelRun struct {
 
 func (r *LabelRun) session() *string { return &r.Session }
 
-func (r *LabelRun) decide(d *decision) (Answer, error) {
+func (r *LabelRun) decide(d *decision) (Response, error) {
 	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	run := *d.Run(e.Run)
 	run.Labels = run.Labels.With(r.Labels)
 	if err := CheckLabels(run.Labels); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if !maps.Equal(run.Labels, d.Run(e.Run).Labels) {
 		d.Put(&run)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }

@@ -32,17 +32,17 @@ type ExtendLease struct {
 
 func (r *ExtendLease) session() *string { return &r.Session }
 
-func (r *ExtendLease) decide(d *decision) (Answer, error) {
+func (r *ExtendLease) decide(d *decision) (Response, error) {
 	old, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	e := *old
 	if e.Lease = d.entitledLease(old); e.Lease > max(old.Lease, d.Session(r.Session).Lease) {
 		d.Put(&e)
-		return Answer{Lease: e.Lease}, nil
+		return Response{Lease: e.Lease}, nil
 	}
-	return Answer{Lease: old.Lease}, nil
+	return Response{Lease: old.Lease}, nil
 }
 
 // entitledLease returns the lease that an execution should have: the lease that its task requests,
@@ -69,11 +69,11 @@ type EndLease struct {
 
 func (r *EndLease) session() *string { return &r.Session }
 
-func (r *EndLease) decide(d *decision) (Answer, error) {
+func (r *EndLease) decide(d *decision) (Response, error) {
 	id, _ := state.ParseExecutionID(r.Execution)
 	old := d.Execution(id)
 	if old == nil || old.Session != r.Session {
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	switch e := d.withUsage(old, r.Used); {
 	case e.Lease != state.LeaseEnded && (e.Result == nil || e.Lease != 0):
@@ -81,7 +81,7 @@ func (r *EndLease) decide(d *decision) (Answer, error) {
 	case e != old:
 		d.Put(e)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // endLease records that no process of an execution is alive, and abandons the execution if it has
@@ -111,10 +111,10 @@ type NoteContact struct {
 
 func (r *NoteContact) session() *string { return &r.Session }
 
-func (r *NoteContact) decide(d *decision) (Answer, error) {
+func (r *NoteContact) decide(d *decision) (Response, error) {
 	old := d.Session(r.Session)
 	if old == nil || old.State == state.SessionLost || (old.SilentSince != 0) == (r.Silent > 0) {
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	s := *old
 	s.SilentSince = 0
@@ -122,7 +122,7 @@ func (r *NoteContact) decide(d *decision) (Answer, error) {
 		s.SilentSince = d.now - r.Silent
 	}
 	d.Put(&s)
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // isOutOfContact reports whether the session of an execution is out of contact.
@@ -138,7 +138,7 @@ type LoseNode struct {
 	Node string
 }
 
-func (r *LoseNode) decide(d *decision) (Answer, error) {
+func (r *LoseNode) decide(d *decision) (Response, error) {
 	var unreachable []*state.Session
 	for s := range d.Sessions() {
 		switch {
@@ -146,16 +146,16 @@ func (r *LoseNode) decide(d *decision) (Answer, error) {
 		case s.SilentSince == 0:
 			e := refuse(CodeInContact, "node %s is in contact, or was a moment ago, so its executions may still be running", r.Node)
 			e.Hint = "stop it, or wait until 'coflux nodes' shows it as out of contact"
-			return Answer{}, e
+			return Response{}, e
 		default:
 			unreachable = append(unreachable, s)
 		}
 	}
 	if len(unreachable) == 0 {
-		return Answer{}, refuse(CodeNotFound, "node %s was not found among the out-of-contact nodes that were running work", r.Node)
+		return Response{}, refuse(CodeNotFound, "node %s was not found among the out-of-contact nodes that were running work", r.Node)
 	}
 	for _, s := range unreachable {
 		d.loseSession(s, "node "+s.NodeName+" was declared lost")
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }

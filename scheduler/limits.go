@@ -333,27 +333,27 @@ func (r *SetLimit) Check() error {
 	return CheckRate(r.Rate)
 }
 
-func (r *SetLimit) decide(d *decision) (Answer, error) {
+func (r *SetLimit) decide(d *decision) (Response, error) {
 	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
-		return Answer{WorkspaceID: previous}, err
+		return Response{WorkspaceID: previous}, err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if err := r.Check(); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	old := d.Limit(r.Workspace, r.Name)
 	switch {
 	case !r.Clear:
 		d.Put(r.applyTo(old, d.now))
 	case old == nil:
-		return Answer{}, refuse(CodeNotFound, "no limit was set for %s in this workspace, so there is nothing to clear", r.Name)
+		return Response{}, refuse(CodeNotFound, "no limit was set for %s in this workspace, so there is nothing to clear", r.Name)
 	default:
 		d.Delete(old)
 	}
 	d.storeResponse(r.RequestID, r.Workspace)
-	return Answer{WorkspaceID: r.Workspace}, nil
+	return Response{WorkspaceID: r.Workspace}, nil
 }
 
 // applyTo returns the limit with either its concurrency or its rate updated.

@@ -46,30 +46,30 @@ type WorkflowDefinition struct {
 
 func (r *RegisterManifests) session() *string { return &r.Session }
 
-func (r *RegisterManifests) decide(d *decision) (Answer, error) {
+func (r *RegisterManifests) decide(d *decision) (Response, error) {
 	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
-		return Answer{WorkspaceID: previous}, err
+		return Response{WorkspaceID: previous}, err
 	}
 	workspace, node := r.Workspace, r.Worker
 	if r.Session != "" {
 		s := d.Session(r.Session)
 		if s == nil || s.State == state.SessionLost || d.archived(s.Workspace) {
-			return Answer{}, refuse(CodeFenced, "session %s was lost and cannot register anything", r.Session)
+			return Response{}, refuse(CodeFenced, "session %s was lost and cannot register anything", r.Session)
 		}
 		workspace, node = s.Workspace, s.Node
 	}
 	ws, err := d.workspace(workspace)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if err := d.checkNotDeployed(workspace, r.Modules); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if err := d.registerAll(workspace, r.Modules, registration{node: node, paused: r.PauseSchedules || ws.Base != ""}); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	d.storeResponse(r.RequestID, workspace)
-	return Answer{WorkspaceID: workspace}, nil
+	return Response{WorkspaceID: workspace}, nil
 }
 
 // registerAll registers modules, along with the schedules, triggers and alerts of their newest
@@ -121,7 +121,7 @@ type ArchiveModule struct {
 	RequestID, Workspace, Module string // RequestID as in RegisterManifests
 }
 
-func (r *ArchiveModule) decide(d *decision) (Answer, error) {
+func (r *ArchiveModule) decide(d *decision) (Response, error) {
 	req := &RegisterManifests{RequestID: r.RequestID, Workspace: r.Workspace, Modules: []ModuleManifest{{Module: r.Module}}}
 	return req.decide(d)
 }

@@ -23,14 +23,14 @@ type RecordMember struct {
 	Away bool
 }
 
-func (r *RecordMember) decide(d *decision) (Answer, error) {
+func (r *RecordMember) decide(d *decision) (Response, error) {
 	old := d.Member(r.ID)
 	if old == nil {
 		d.Put(&state.Member{ID: r.ID, Name: r.Name, JoinedAt: d.now, Version: r.Version, Schema: r.Schema, SchemaAt: d.schemaSince(r.Schema)})
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	if old.Removed {
-		return Answer{}, refuse(CodeFenced, "node %s was removed from the mesh: a removed ID cannot rejoin", r.ID)
+		return Response{}, refuse(CodeFenced, "node %s was removed from the mesh: a removed ID cannot rejoin", r.ID)
 	}
 	m := *old
 	if r.Away {
@@ -38,7 +38,7 @@ func (r *RecordMember) decide(d *decision) (Answer, error) {
 			m.UnreachableSince = d.now
 			d.Put(&m)
 		}
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	if m.Schema != r.Schema {
 		m.SchemaAt = d.now
@@ -47,7 +47,7 @@ func (r *RecordMember) decide(d *decision) (Answer, error) {
 	if m.Name != old.Name || m.Version != old.Version || m.Schema != old.Schema || m.UnreachableSince != old.UnreachableSince {
 		d.Put(&m)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // RetireMember records that an operator has requested the removal of a node. The node gets no new
@@ -60,13 +60,13 @@ type RetireMember struct {
 	Off, Destroyed bool
 }
 
-func (r *RetireMember) decide(d *decision) (Answer, error) {
+func (r *RetireMember) decide(d *decision) (Response, error) {
 	old := d.Member(r.ID)
 	if old == nil {
-		return Answer{}, refuse(CodeNotFound, "no node %s has ever belonged to the mesh", r.ID)
+		return Response{}, refuse(CodeNotFound, "node %s has never been a member of the mesh", r.ID)
 	}
 	if old.Removed {
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	m := *old
 	if m.LeavingAt == 0 {
@@ -79,7 +79,7 @@ func (r *RetireMember) decide(d *decision) (Answer, error) {
 	if r.Off || r.Destroyed {
 		d.loseNode(r.ID, "node "+m.Name+" was removed from the mesh: its machine is off")
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // KeepMember cancels a removal that has not completed. It is idempotent.
@@ -87,22 +87,22 @@ type KeepMember struct {
 	ID string
 }
 
-func (r *KeepMember) decide(d *decision) (Answer, error) {
+func (r *KeepMember) decide(d *decision) (Response, error) {
 	old := d.Member(r.ID)
 	if old == nil {
-		return Answer{}, refuse(CodeNotFound, "no node %s has ever belonged to the mesh", r.ID)
+		return Response{}, refuse(CodeNotFound, "node %s has never been a member of the mesh", r.ID)
 	}
 	if old.Removed {
 		e := refuse(CodeBadRequest, "node %s has already left the mesh", old.Name)
 		e.Hint = "to reuse its machine, start it with an empty data directory and --join"
-		return Answer{}, e
+		return Response{}, e
 	}
 	if old.LeavingAt > 0 {
 		m := *old
 		m.LeavingAt, m.Destroyed = 0, false
 		d.Put(&m)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // loseNode fences all sessions of a node.
@@ -120,10 +120,10 @@ type RemoveMember struct {
 	Retired bool
 }
 
-func (r *RemoveMember) decide(d *decision) (Answer, error) {
+func (r *RemoveMember) decide(d *decision) (Response, error) {
 	old := d.Member(r.ID)
 	if old == nil {
-		return Answer{}, refuse(CodeNotFound, "no node %s has ever belonged to the mesh", r.ID)
+		return Response{}, refuse(CodeNotFound, "node %s has never been a member of the mesh", r.ID)
 	}
 	if !old.Removed && (old.LeavingAt > 0 || !r.Retired) {
 		m := *old
@@ -132,7 +132,7 @@ func (r *RemoveMember) decide(d *decision) (Answer, error) {
 		d.loseNode(r.ID, "node "+m.Name+" was removed from the mesh")
 		d.reassignSchedules(r.ID, m.Name)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // reassignSchedules moves the schedules of a removed node to the node that has, or will have, its

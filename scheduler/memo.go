@@ -68,14 +68,14 @@ func (d *decision) canReuse(e, caller *state.Execution, ownCall bool) bool {
 
 // recordHit resolves a call to an existing execution and records the hit, so that a duplicate
 // request gets the same response.
-func (d *decision) recordHit(parent *state.Execution, r *SubmitStep, existing *state.Execution) Answer {
+func (d *decision) recordHit(parent *state.Execution, r *SubmitStep, existing *state.Execution) Response {
 	d.Put(&state.Hit{Parent: parent.ID().String(), Request: r.Number, Execution: existing.ID().String(), Group: r.Group})
-	return existingExecutionAnswer(existing.ID().String(), r)
+	return existingExecutionResponse(existing.ID().String(), r)
 }
 
-// existingExecutionAnswer returns an Answer that identifies an existing execution of the called
+// existingExecutionResponse returns a Response that identifies an existing execution of the called
 // target.
-func existingExecutionAnswer(execution string, r *SubmitStep) Answer {
+func existingExecutionResponse(execution string, r *SubmitStep) Response {
 	id, _ := state.ParseExecutionID(execution)
-	return Answer{RunID: id.Run, StepID: id.StepID().String(), ExecutionID: execution, Module: r.Module, Target: r.Target}
+	return Response{RunID: id.Run, StepID: id.StepID().String(), ExecutionID: execution, Module: r.Module, Target: r.Target}
 }

@@ -91,9 +91,9 @@ func inheritedEstimate(e *state.Execution, target state.TargetHistory) int64 {
 
 // memoryWaitReason returns the reason why an execution waits because of estimated memory use, and a
 // predicate that matches the holds it waits for. The reason is "" if it does not wait for memory.
-func (y *Explainer) memoryWaitReason(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
-	m, eligible := y.demand(e), eligibleSessions(y.view, e)
-	if len(eligible) == 0 || slices.ContainsFunc(eligible, func(s *state.Session) bool { return y.hasRoom(s, e) }) {
+func (ex *Explainer) memoryWaitReason(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
+	m, eligible := ex.demand(e), eligibleSessions(ex.view, e)
+	if len(eligible) == 0 || slices.ContainsFunc(eligible, func(s *state.Session) bool { return ex.hasRoom(s, e) }) {
 		return "", nil
 	}
 	bytes, estimated := m.bytesFor(needsOf(eligible[0], e.Class()))
@@ -119,8 +119,8 @@ func (y *Explainer) memoryWaitReason(e *state.Execution) (reason string, matchHo
 	}
 	var parts []string
 	for _, s := range largeEnough[:min(3, len(largeEnough))] {
-		held := y.capacity.memory(s.ID)
-		if other := y.capacity.reservedForOther(s, m); other != nil && held+bytes <= allocatableMemory(s) {
+		held := ex.capacity.memory(s.ID)
+		if other := ex.capacity.reservedForOther(s, m); other != nil && held+bytes <= allocatableMemory(s) {
 			return fmt.Sprintf("%s, and %s is reserving its memory for %s, which has been waiting a long time", reason, s.NodeName, other.ID().StepID()), nil
 		}
 		parts = append(parts, fmt.Sprintf("%s of the %s available to tasks on %s", state.FormatSize(held), state.FormatSize(allocatableMemory(s)), s.NodeName))
@@ -133,8 +133,8 @@ func (y *Explainer) memoryWaitReason(e *state.Execution) (reason string, matchHo
 	}
 }
 
-func (y *Explainer) demand(e *state.Execution) demand {
-	return newDemand(y.view, e, y.view.TargetHistory(e.Workspace, e.Module, e.Target), y.view.Time())
+func (ex *Explainer) demand(e *state.Execution) demand {
+	return newDemand(ex.view, e, ex.view.TargetHistory(e.Workspace, e.Module, e.Target), ex.view.Time())
 }
 
 // oomMessage describes how much memory an execution had when it ran out, and what the user can do.

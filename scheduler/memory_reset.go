@@ -17,22 +17,22 @@ type ResetMemoryEstimate struct {
 	Module, Target string
 }
 
-func (r *ResetMemoryEstimate) decide(d *decision) (Answer, error) {
+func (r *ResetMemoryEstimate) decide(d *decision) (Response, error) {
 	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
-		return Answer{WorkspaceID: previous}, err
+		return Response{WorkspaceID: previous}, err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	row := d.TargetHistory(r.Workspace, r.Module, r.Target)
 	if row.At == 0 {
 		e := refuse(CodeNotFound, "%s/%s has not run in this workspace, so it has no memory estimate", r.Module, r.Target)
 		e.Hint = "'coflux costs --by task' lists the names"
-		return Answer{}, e
+		return Response{}, e
 	}
 	d.resetEstimate(row, "")
 	d.storeResponse(r.RequestID, r.Workspace)
-	return Answer{WorkspaceID: r.Workspace}, nil
+	return Response{WorkspaceID: r.Workspace}, nil
 }
 
 func (d *decision) resetEstimate(row state.TargetHistory, version string) {

@@ -64,11 +64,11 @@ type PackedCacheEntry struct {
 	Value                     state.Value
 }
 
-func (r *PackRuns) decide(d *decision) (Answer, error) {
+func (r *PackRuns) decide(d *decision) (Response, error) {
 	pack := r.File.row(r.Workspace)
 	if old := d.Pack(pack.ID); old != nil {
 		if old.BlobKey != pack.BlobKey || old.Workspace != pack.Workspace {
-			return Answer{}, refuse(CodeBadRequest, "a different pack already has ID %s", pack.ID)
+			return Response{}, refuse(CodeBadRequest, "a different pack already has ID %s", pack.ID)
 		}
 		*pack = *old
 	}
@@ -77,11 +77,11 @@ func (r *PackRuns) decide(d *decision) (Answer, error) {
 			continue // already evaluated for all these runs
 		}
 		if err := d.evaluateAlert(a, nil, true); err != nil { // alerts do not evaluate archived runs
-			return Answer{}, err
+			return Response{}, err
 		}
 	}
 	if err := d.createDeskEmails(); err != nil { // while the results are still available
-		return Answer{}, err
+		return Response{}, err
 	}
 	ids := slices.Collect(pack.RunIDs())
 	packed := r.packable(d)
@@ -102,7 +102,7 @@ func (r *PackRuns) decide(d *decision) (Answer, error) {
 		pack.Runs = state.JoinIDs(ids...)
 		d.putPack(pack)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // packable returns the runs of the request that can be packed: those that are unchanged since they
@@ -259,10 +259,10 @@ type DeletePackedRuns struct {
 	Runs []string
 }
 
-func (r *DeletePackedRuns) decide(d *decision) (Answer, error) {
+func (r *DeletePackedRuns) decide(d *decision) (Response, error) {
 	old := d.Pack(r.Pack)
 	if old == nil {
-		return Answer{}, nil // a duplicate
+		return Response{}, nil // a duplicate
 	}
 	toRemove := map[string]bool{}
 	for _, run := range r.Runs {
@@ -277,12 +277,12 @@ func (r *DeletePackedRuns) decide(d *decision) (Answer, error) {
 		}
 	}
 	if len(removed) == 0 {
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	pack := *old
 	pack.Runs, pack.Removed = state.JoinIDs(remaining...), state.JoinIDs(append(removed, old.RemovedRuns()...)...)
 	d.putPack(&pack)
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // MergePacks replaces several packs of one workspace with a single pack that contains their runs.
@@ -299,16 +299,16 @@ type MergedPack struct {
 	Runs []string
 }
 
-func (r *MergePacks) decide(d *decision) (Answer, error) {
+func (r *MergePacks) decide(d *decision) (Response, error) {
 	pack := r.File.row("")
 	if d.Pack(pack.ID) != nil {
-		return Answer{}, nil // a duplicate
+		return Response{}, nil // a duplicate
 	}
 	var runs, removed []string
 	for _, from := range r.From {
 		old := d.Pack(from.Pack)
 		if old == nil || pack.Workspace != "" && old.Workspace != pack.Workspace {
-			return Answer{}, refuse(CodeBadRequest, "pack %s is not available to merge", from.Pack)
+			return Response{}, refuse(CodeBadRequest, "pack %s is not available to merge", from.Pack)
 		}
 		copied := map[string]bool{} // a run may have moved to another of the packs, as a different version
 		for _, run := range from.Runs {
@@ -317,7 +317,7 @@ func (r *MergePacks) decide(d *decision) (Answer, error) {
 		pack.Workspace = old.Workspace
 		for run := range old.RunIDs() {
 			if !copied[run] {
-				return Answer{}, refuse(CodeBadRequest, "run %s of pack %s is missing from the new pack", run, from.Pack)
+				return Response{}, refuse(CodeBadRequest, "run %s of pack %s is missing from the new pack", run, from.Pack)
 			}
 			runs = append(runs, run)
 		}
@@ -326,5 +326,5 @@ func (r *MergePacks) decide(d *decision) (Answer, error) {
 	}
 	pack.Runs, pack.Removed = state.JoinIDs(runs...), state.JoinIDs(removed...)
 	d.putPack(pack)
-	return Answer{}, nil
+	return Response{}, nil
 }

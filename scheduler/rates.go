@@ -185,12 +185,12 @@ func (l *Limits) countWaiting(workspace, name string) (n int) {
 
 // describeStarts describes when the next execution that waits for a rate limit will start, and when
 // the last one will if nothing else delays them.
-func (y *Explainer) describeStarts(workspace, name string) string {
+func (ex *Explainer) describeStarts(workspace, name string) string {
 	key := limitKey{workspace, name}
-	if text, cached := y.startEstimates[key]; cached {
+	if text, cached := ex.startEstimates[key]; cached {
 		return text
 	}
-	l := y.limits
+	l := ex.limits
 	rate, s, at := l.Bound(workspace, name).Rate, l.recentStarts(workspace, name), l.now
 	text := formatUTCTime(nextAllowedStart(s, rate, at))
 	if n := l.countWaiting(workspace, name); n > 1 && n < maxCounted {
@@ -200,7 +200,7 @@ func (y *Explainer) describeStarts(workspace, name string) string {
 		}
 		text += fmt.Sprintf(", and the last of the %d waiting executions at about %s", n, formatUTCTime(at))
 	}
-	y.startEstimates[key] = text
+	ex.startEstimates[key] = text
 	return text
 }
 

@@ -49,19 +49,19 @@ func (r *RepairStep) manual() bool { return len(r.Arguments) > 0 || r.Result != 
 
 // decide returns the new attempt and the outermost run that continues. The run is "" if no workflow
 // was rerun.
-func (r *RepairStep) decide(d *decision) (Answer, error) {
-	if recorded, err := d.recordedAnswer(r.RequestID); recorded != "" || err != nil {
+func (r *RepairStep) decide(d *decision) (Response, error) {
+	if recorded, err := d.recordedResponse(r.RequestID); recorded != "" || err != nil {
 		execution, run, _ := strings.Cut(recorded, " ")
-		return Answer{ExecutionID: execution, RunID: run}, err
+		return Response{ExecutionID: execution, RunID: run}, err
 	}
 	chain, err := r.chain(d)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if err := r.check(d, chain); err != nil || r.Check {
-		return Answer{}, err
+		return Response{}, err
 	}
-	var answer Answer
+	var resp Response
 	var callee *state.Execution
 	for i, old := range chain {
 		step := *d.Step(old.ID().StepID())
@@ -89,14 +89,14 @@ func (r *RepairStep) decide(d *decision) (Answer, error) {
 		}
 		d.supersede(old, e)
 		if callee = e; i == 0 {
-			answer.ExecutionID = e.ID().String()
+			resp.ExecutionID = e.ID().String()
 		}
 		if e.Step == 1 {
-			answer.RunID = e.Run
+			resp.RunID = e.Run
 		}
 	}
-	d.recordAnswer(r.RequestID, answer.ExecutionID+" "+answer.RunID)
-	return answer, nil
+	d.recordResponse(r.RequestID, resp.ExecutionID+" "+resp.RunID)
+	return resp, nil
 }
 
 // chain returns the latest attempts of the steps that get a new attempt, innermost first.

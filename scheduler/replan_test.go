@@ -49,9 +49,9 @@ type storeDue struct {
 	local     string
 }
 
-func (r *storeDue) decide(d *decision) (Answer, error) {
+func (r *storeDue) decide(d *decision) (Response, error) {
 	s := *d.Schedule(r.workspace, "s")
 	s.Plan, s.Due, s.Local = r.plan, r.due, r.local
 	d.Put(&s)
-	return Answer{}, nil
+	return Response{}, nil
 }

@@ -140,12 +140,12 @@ const callBatchBase = 1 << 40
 
 // recordCall adds a call with a memo option to the history, in the entry that makes the call. Its
 // memo key alone would not lead a replay to the same step.
-func (d *decision) recordCall(parent *state.Execution, r *SubmitStep, answer Answer) Answer {
-	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Execution != answer.ExecutionID && d.allow(historyFormat) == nil {
+func (d *decision) recordCall(parent *state.Execution, r *SubmitStep, resp Response) Response {
+	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Execution != resp.ExecutionID && d.allow(historyFormat) == nil {
 		d.Put(&state.ObservationBatch{Run: parent.Run, Step: parent.Step, Attempt: parent.Attempt, Number: callBatchBase + r.Number,
-			List: []state.Observation{{Kind: state.ObservedCall, Key: answer.ExecutionID, Call: r.Replay.Call, Request: r.Number}}})
+			List: []state.Observation{{Kind: state.ObservedCall, Key: resp.ExecutionID, Call: r.Replay.Call, Request: r.Number}}})
 	}
-	return answer
+	return resp
 }
 
 // Observed is a batch of observations, as in state.Observations.
@@ -204,14 +204,14 @@ type Call struct {
 
 func (r *ReadCalls) session() *string { return &r.Session }
 
-func (r *ReadCalls) decide(d *decision) (Answer, error) {
+func (r *ReadCalls) decide(d *decision) (Response, error) {
 	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	old := d.Step(state.StepID{Run: e.Run, Number: r.Step})
 	if old == nil {
-		return Answer{}, refuse(CodeNotFound, "run %s has no step %d", e.Run, r.Step)
+		return Response{}, refuse(CodeNotFound, "run %s has no step %d", e.Run, r.Step)
 	}
 	calls := &Calls{Recorded: Call{old.Target, old.Arguments}}
 	caller, _ := state.ParseExecutionID(old.Parent)
@@ -221,9 +221,9 @@ func (r *ReadCalls) decide(d *decision) (Answer, error) {
 				calls.Replacement = &Call{s.Target, s.Arguments}
 			}
 			if s.Target == old.Target {
-				return Answer{Calls: calls}, nil
+				return Response{Calls: calls}, nil
 			}
 		}
 	}
-	return Answer{Calls: calls}, nil
+	return Response{Calls: calls}, nil
 }

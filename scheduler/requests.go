@@ -16,10 +16,10 @@ type Kind uint8
 // data.
 type Request interface {
 	// decide makes the decision. An error rolls all of it back.
-	decide(*decision) (Answer, error)
+	decide(*decision) (Response, error)
 }
 
-// kinds lists all request types.
+// kinds lists all request types. Their numbers and names are released, and never change.
 var kinds = []struct {
 	kind       Kind
 	name       string
@@ -93,7 +93,7 @@ var kinds = []struct {
 	{66, "label_run", func() Request { return &LabelRun{} }},                   // labels.go
 	{67, "drain_node", func() Request { return &DrainNode{} }},                 // drains.go
 	{68, "pause_trigger", func() Request { return &PauseTrigger{} }},           // triggers.go
-	{69, "forget_trigger", func() Request { return &ForgetTrigger{} }},         // triggers.go
+	{69, "forget_trigger", func() Request { return &ResetTrigger{} }},          // triggers.go
 	{70, "note_trouble", func() Request { return &NotePollError{} }},           // triggers.go
 	{71, "note_found", func() Request { return &NoteFound{} }},                 // triggerevents.go
 	{76, "set_calendar", func() Request { return &SetCalendar{} }},             // calendars.go
@@ -159,9 +159,9 @@ func SessionField(r Request) *string {
 	return nil
 }
 
-// Answer is the result of a request: the IDs that the requester needs. Which fields are set depends
+// Response is the result of a request: the IDs that the requester needs. Which fields are set depends
 // on the request.
-type Answer struct {
+type Response struct {
 	RunID       string `codec:"r,omitempty"`
 	StepID      string `codec:"s,omitempty"`
 	ExecutionID string `codec:"e,omitempty"`
@@ -196,19 +196,19 @@ type Answer struct {
 	Event int64 `codec:"ev,omitempty"`
 	Stale bool  `codec:"es,omitempty"`
 	// Wait is the response to AwaitEvent.
-	Wait *WaitAnswer `codec:"ew,omitempty"`
+	Wait *WaitResponse `codec:"ew,omitempty"`
 	// Calls is the response to ReadCalls.
 	Calls *Calls `codec:"cl,omitempty"`
 	// Variable is the response to ReadVariable and WriteVariable.
-	Variable *VariableAnswer `codec:"va,omitempty"`
+	Variable *VariableResponse `codec:"va,omitempty"`
 	// Executions is the response to SubmitCalls and CancelCalls.
 	Executions *ExecutionList `codec:"ex,omitempty"`
 }
 
 // Reply is the response to one request, sent after its log entry is committed.
 type Reply struct {
-	Response Answer `codec:"a"`
-	Err      *Error `codec:"e,omitempty"`
+	Response Response `codec:"a"`
+	Err      *Error   `codec:"e,omitempty"`
 	// Index is the log index from which the decision is visible to reads.
 	Index uint64 `codec:"i"`
 }

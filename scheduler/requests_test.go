@@ -113,7 +113,7 @@ func samples() []Request {
 		&LabelRun{Session: "S", Execution: "R:1:1", Labels: state.Labels{"customer": "4711"}},
 		&DrainNode{Node: "n", Back: true},
 		&PauseTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t", Resume: true},
-		&ForgetTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t"},
+		&ResetTrigger{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "m/t"},
 		&NotePollError{Workspace: "W", Name: "m/t", Trouble: "t"},
 		&NoteFound{Session: "S", Name: "m/t", Look: "L", Version: 1, From: 2, Found: []Found{{Argument: value, What: "a"}}, Assets: []PersistAsset{{Name: "a", Count: 2, Size: 3, BlobKey: "l"}},
 			Last: true, Memory: []state.TriggerStatePart{{Name: "state", Value: value}}, Dropped: []string{"seen"}},

@@ -21,38 +21,38 @@ type RerunStep struct {
 	KeepFailures *bool `codec:",omitempty"`
 }
 
-func (r *RerunStep) decide(d *decision) (Answer, error) {
+func (r *RerunStep) decide(d *decision) (Response, error) {
 	id, ok := state.ParseStepID(r.Step)
 	if !ok {
-		return Answer{}, &Error{Code: CodeBadRequest, Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
+		return Response{}, &Error{Code: CodeBadRequest, Message: strconv.Quote(r.Step) + " is not a valid step ID", Details: map[string]string{"stepId": "invalid"}}
 	}
-	if recorded, err := d.recordedAnswer(r.RequestID); recorded != "" || err != nil {
-		return Answer{RunID: id.Run, StepID: r.Step, ExecutionID: recorded}, err
+	if recorded, err := d.recordedResponse(r.RequestID); recorded != "" || err != nil {
+		return Response{RunID: id.Run, StepID: r.Step, ExecutionID: recorded}, err
 	}
 	if err := d.requireUnpacked(r.Workspace, id.Run); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	run, step, latest := d.Run(id.Run), d.Step(id), d.LatestAttempt(id)
 	if run == nil || step == nil || latest == nil {
-		return Answer{}, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
+		return Response{}, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
 	}
 	if err := d.checkRepeatable(id); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	baseWorkspace, parent := run.Workspace, parentOf(&d.View, id)
 	if parent != nil {
 		baseWorkspace = parent.Workspace
 	}
 	if w := d.Workspace(r.Workspace); w == nil || !w.Live() || !d.Inherits(w.ID, baseWorkspace) {
-		return Answer{}, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
+		return Response{}, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
 	}
 	if parent != nil && baseWorkspace == r.Workspace && d.isBeingCancelled(parent) {
 		// Whether the sweep would cancel the new attempt depends on how far it has progressed.
-		return Answer{}, refuse(CodeCancelled, "step %s is being cancelled through an ancestor: rerun it once the cancellation has finished", r.Step)
+		return Response{}, refuse(CodeCancelled, "step %s is being cancelled through an ancestor: rerun it once the cancellation has finished", r.Step)
 	}
 	if id.Number == 1 && latest.Workspace == r.Workspace && latest.Result != nil && latest.Result.Type == state.ResultValue {
 		if _, err := d.outdatedVariable(latest); err != nil { // the attempt would turn a completed run into a failed one
-			return Answer{}, err
+			return Response{}, err
 		}
 	}
 	for e := range d.Attempts(id) {
@@ -71,11 +71,11 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 		d.useCurrentCode(e)
 	}
 	if err := d.checkSentPackages(e.Workspace, e.Code); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if r.SameVersion {
 		if err := d.reactivateCode(e); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 	}
 	for earlier := range earlierAttempts(&d.View, e) { // with its current result
@@ -83,6 +83,6 @@ func (r *RerunStep) decide(d *decision) (Answer, error) {
 		break
 	}
 	d.queue(e, 0) // a rerun starts immediately
-	d.recordAnswer(r.RequestID, e.ID().String())
-	return Answer{RunID: id.Run, StepID: r.Step, ExecutionID: e.ID().String(), Module: step.Module, Target: step.Target}, nil
+	d.recordResponse(r.RequestID, e.ID().String())
+	return Response{RunID: id.Run, StepID: r.Step, ExecutionID: e.ID().String(), Module: step.Module, Target: step.Target}, nil
 }

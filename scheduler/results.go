@@ -14,20 +14,20 @@ type ReportResult struct {
 
 func (r *ReportResult) session() *string { return &r.Session }
 
-func (r *ReportResult) decide(d *decision) (Answer, error) {
+func (r *ReportResult) decide(d *decision) (Response, error) {
 	e, err := d.liveExecution(r.Session, r.Execution)
 	if e == nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if e.Result != nil {
-		return Answer{}, nil // the first result wins; the agent may discard its own
+		return Response{}, nil // the first result wins; the agent may discard its own
 	}
 	e = d.withUsage(e, r.Used)
 	if err != nil {
 		// An ancestor was cancelled, and its sweep has not reached this execution yet. A result
 		// that arrives after the cancellation is ignored.
 		d.finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	if r.FailedItems > 0 {
 		updated := *e
@@ -36,12 +36,12 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 	result := r.Result
 	result.Link, result.Retry = "", 0 // only the scheduler sets these
 	if result.Type == state.ResultNone || result.Type > state.ResultCancelled {
-		return Answer{}, refuse(CodeBadRequest, "%d is not a valid result type", result.Type)
+		return Response{}, refuse(CodeBadRequest, "%d is not a valid result type", result.Type)
 	}
 	if result.Value != nil {
 		value, err := d.resolve(e.Workspace, *result.Value)
 		if err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 		result.Value = &value
 	}
@@ -54,7 +54,7 @@ func (r *ReportResult) decide(d *decision) (Answer, error) {
 	if result.Type == state.ResultTimeout || result.Type == state.ResultCancelled {
 		d.cancelDescendants(d.resumedFrom(e).ID(), e.Attempt) // other results do not affect the children
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // withUsage returns a copy of e with its resource usage, and updates the memory estimate of its

@@ -49,7 +49,7 @@ func (r *rig) step(requests ...Request) []Reply {
 }
 
 // ok commits one request that must be accepted.
-func (r *rig) ok(request Request) Answer {
+func (r *rig) ok(request Request) Response {
 	r.Helper()
 	reply := r.step(request)[0]
 	if reply.Err != nil {
@@ -65,7 +65,7 @@ func (r *rig) refused(code string, request Request) {
 	if reply.Err == nil || reply.Err.Code != code {
 		r.Errorf("%s returned %+v %v, want refusal %s", Name(request), reply.Response, reply.Err, code)
 	}
-	if reply.Response != (Answer{}) {
+	if reply.Response != (Response{}) {
 		r.Errorf("%s was refused but returned a response: %+v", Name(request), reply.Response)
 	}
 }

@@ -40,25 +40,25 @@ type SubmitRun struct {
 	Sent *state.SentCode `codec:",omitempty"`
 }
 
-func (r *SubmitRun) decide(d *decision) (Answer, error) {
+func (r *SubmitRun) decide(d *decision) (Response, error) {
 	if id, err := r.existingRun(d); id != "" || err != nil {
-		return d.existingRunAnswer(r.Workspace, id, err)
+		return d.existingRunResponse(r.Workspace, id, err)
 	}
 	if r.At < 0 || r.At > d.now+maxScheduleAhead {
-		return Answer{}, refuse(CodeBadRequest, "a run must start immediately or within the next 100 years")
+		return Response{}, refuse(CodeBadRequest, "a run must start immediately or within the next 100 years")
 	}
 	if err := CheckPriority(r.Priority); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if err := CheckLabels(r.Labels); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	run, err := r.start(d, nil)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	r.recordRun(d, run)
-	return rootAnswer(run, r.Module, r.Target), nil
+	return rootResponse(run, r.Module, r.Target), nil
 }
 
 // CheckPriority returns an error if a priority is invalid. A nil priority is valid.
@@ -123,7 +123,7 @@ func (r *SubmitRun) start(d *decision, schedule *state.Schedule) (string, error)
 
 // existingRun returns the run that the request or its idempotency key has already created.
 func (r *SubmitRun) existingRun(d *decision) (run string, err error) {
-	if run, err = d.recordedAnswer(r.RequestID); run != "" || err != nil || r.IdempotencyKey == "" {
+	if run, err = d.recordedResponse(r.RequestID); run != "" || err != nil || r.IdempotencyKey == "" {
 		return run, err
 	}
 	if k := d.Request(state.RequestIdempotency, r.Workspace, r.IdempotencyKey); k != nil && k.ExpiresAt > d.now {
@@ -133,16 +133,16 @@ func (r *SubmitRun) existingRun(d *decision) (run string, err error) {
 }
 
 func (r *SubmitRun) recordRun(d *decision, run string) {
-	d.recordAnswer(r.RequestID, run)
+	d.recordResponse(r.RequestID, run)
 	if r.IdempotencyKey != "" {
 		d.Put(&state.Request{Kind: state.RequestIdempotency, Workspace: r.Workspace, ID: r.IdempotencyKey, Result: run,
 			ExpiresAt: d.now + IdempotencyWindow})
 	}
 }
 
-// recordedAnswer returns the stored response to an external request, or "" if the request is new. A
+// recordedResponse returns the stored response to an external request, or "" if the request is new. A
 // request older than the deduplication window is refused.
-func (d *decision) recordedAnswer(requestID string) (answer string, err error) {
+func (d *decision) recordedResponse(requestID string) (resp string, err error) {
 	id, perr := ulid.ParseStrict(requestID)
 	if perr != nil {
 		return "", refuse(CodeBadRequest, "request ID %q is not a ULID", requestID)
@@ -158,31 +158,31 @@ func (d *decision) recordedAnswer(requestID string) (answer string, err error) {
 	return "", nil
 }
 
-// recordAnswer stores the response to a request until the request's ID would be refused as expired.
-func (d *decision) recordAnswer(requestID, answer string) {
+// recordResponse stores the response to a request until the request's ID would be refused as expired.
+func (d *decision) recordResponse(requestID, resp string) {
 	id, _ := ulid.ParseStrict(requestID)
-	d.Put(&state.Request{Kind: state.RequestULID, ID: requestID, Result: answer,
+	d.Put(&state.Request{Kind: state.RequestULID, ID: requestID, Result: resp,
 		ExpiresAt: max(d.now, int64(id.Time())) + RequestWindow})
 }
 
-func rootAnswer(run, module, target string) Answer {
+func rootResponse(run, module, target string) Response {
 	step := state.StepID{Run: run, Number: 1}
-	return Answer{RunID: run, StepID: step.String(), ExecutionID: step.String() + ":1", Module: module, Target: target}
+	return Response{RunID: run, StepID: step.String(), ExecutionID: step.String() + ":1", Module: module, Target: target}
 }
 
-// existingRunAnswer returns an Answer that identifies the run created by an earlier request,
+// existingRunResponse returns a Response that identifies the run created by an earlier request,
 // regardless of this request's parameters.
-func (d *decision) existingRunAnswer(workspace, run string, err error) (Answer, error) {
+func (d *decision) existingRunResponse(workspace, run string, err error) (Response, error) {
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if r := d.Run(run); r != nil {
-		return rootAnswer(r.ID, r.Module, r.Target), nil
+		return rootResponse(r.ID, r.Module, r.Target), nil
 	}
 	if err := d.requireUnpacked(workspace, run); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
-	return rootAnswer(run, "", ""), nil // the run's record was removed; do not run it again
+	return rootResponse(run, "", ""), nil // the run's record was removed; do not run it again
 }
 
 // newAttempt creates an attempt of a step, to be queued.

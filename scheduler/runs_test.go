@@ -16,7 +16,7 @@ func TestSubmitRunCreatesRunStepAndExecution(t *testing.T) {
 	request := submitRun(w, r.now)
 	request.Arguments = []state.Value{{Data: []byte(`"Joe"`)}}
 	resp := r.ok(request)
-	want := Answer{RunID: resp.RunID, StepID: resp.RunID + ":1", ExecutionID: resp.RunID + ":1:1", Module: "m", Target: "flow"}
+	want := Response{RunID: resp.RunID, StepID: resp.RunID + ":1", ExecutionID: resp.RunID + ":1:1", Module: "m", Target: "flow"}
 	if diff := cmp.Diff(want, resp); diff != "" {
 		t.Error(diff)
 	}

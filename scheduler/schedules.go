@@ -30,7 +30,7 @@ type PutSchedule struct {
 // in code contain a slash.
 var scheduleNamePattern = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}$`)
 
-func (r *PutSchedule) decide(d *decision) (Answer, error) {
+func (r *PutSchedule) decide(d *decision) (Response, error) {
 	return d.withSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		s := &state.Schedule{Workspace: r.Workspace, Name: r.Name, Plan: r.Plan, Paused: r.Paused, CreatedAt: d.now}
 		if r.Paused {
@@ -129,21 +129,21 @@ func (d *decision) planTimes(s, old *state.Schedule) error {
 
 // withSchedule makes a decision about a schedule once per request ID. apply may return the run that
 // it started.
-func (d *decision) withSchedule(requestID, workspace, name string, apply func(*state.Schedule) (run string, err error)) (Answer, error) {
+func (d *decision) withSchedule(requestID, workspace, name string, apply func(*state.Schedule) (run string, err error)) (Response, error) {
 	result, err := d.previousResponse(requestID)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if result == "" {
 		if _, err := d.workspace(workspace); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 		s := d.Schedule(workspace, name)
 		if s != nil && s.Removed {
 			s = nil
 		}
 		if result, err = apply(s); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 		if result == "" {
 			result = noRun
@@ -151,9 +151,9 @@ func (d *decision) withSchedule(requestID, workspace, name string, apply func(*s
 		d.storeResponse(requestID, result)
 	}
 	if result == noRun {
-		return Answer{WorkspaceID: workspace}, nil
+		return Response{WorkspaceID: workspace}, nil
 	}
-	return d.existingRunAnswer(workspace, result, nil)
+	return d.existingRunResponse(workspace, result, nil)
 }
 
 // noRun is the stored response to a schedule request that started no run.
@@ -173,7 +173,7 @@ type PauseSchedule struct {
 	Resume                     bool
 }
 
-func (r *PauseSchedule) decide(d *decision) (Answer, error) {
+func (r *PauseSchedule) decide(d *decision) (Response, error) {
 	return d.withSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		if old == nil {
 			return "", scheduleNotFound(r.Name)
@@ -207,7 +207,7 @@ type DeleteSchedule struct {
 	RequestID, Workspace, Name string // as in PutSchedule
 }
 
-func (r *DeleteSchedule) decide(d *decision) (Answer, error) {
+func (r *DeleteSchedule) decide(d *decision) (Response, error) {
 	return d.withSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		switch {
 		case old == nil:
@@ -226,7 +226,7 @@ type RunSchedule struct {
 	RequestID, Workspace, Name string // as in PutSchedule
 }
 
-func (r *RunSchedule) decide(d *decision) (Answer, error) {
+func (r *RunSchedule) decide(d *decision) (Response, error) {
 	return d.withSchedule(r.RequestID, r.Workspace, r.Name, func(old *state.Schedule) (string, error) {
 		if old == nil {
 			return "", scheduleNotFound(r.Name)

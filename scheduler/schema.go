@@ -23,11 +23,11 @@ var (
 // enough. The leader issues it when SchemaDue returns a number. It is idempotent.
 type RaiseSchema struct{}
 
-func (r *RaiseSchema) decide(d *decision) (Answer, error) {
+func (r *RaiseSchema) decide(d *decision) (Response, error) {
 	if to := SchemaDue(&d.View, d.now); to > 0 {
 		d.putSchema(to)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // SchemaDue returns the number to which the committed schema number should be raised, or 0 if it
@@ -123,12 +123,12 @@ type Unknown struct {
 	Schema        int
 }
 
-func (r *Unknown) decide(d *decision) (Answer, error) {
+func (r *Unknown) decide(d *decision) (Response, error) {
 	outdated := outdatedNodes(&d.View, r.Schema)
 	if len(outdated) == 0 {
 		outdated = []string{"the leader"} // the leader was just downgraded
 	}
-	return Answer{}, r.Refuse(outdated...)
+	return Response{}, r.Refuse(outdated...)
 }
 
 // Refuse returns an error reporting that the request requires an upgrade of the named nodes.

@@ -22,7 +22,7 @@ type SetSecret struct {
 	By     string // the caller's name, "" if it has none
 }
 
-func (r *SetSecret) decide(d *decision) (Answer, error) {
+func (r *SetSecret) decide(d *decision) (Response, error) {
 	return d.changeSecret(r.RequestID, r.Workspace, r.Name, func() error {
 		d.Put(&state.Secret{Workspace: r.Workspace, Name: r.Name, Sealed: r.Sealed, SetAt: d.now, SetBy: r.By})
 		return nil
@@ -34,7 +34,7 @@ type DeleteSecret struct {
 	RequestID, Workspace, Name string // as in SetSecret
 }
 
-func (r *DeleteSecret) decide(d *decision) (Answer, error) {
+func (r *DeleteSecret) decide(d *decision) (Response, error) {
 	return d.changeSecret(r.RequestID, r.Workspace, r.Name, func() error {
 		s := d.Secret(r.Workspace, r.Name)
 		if s != nil {
@@ -51,19 +51,19 @@ func (r *DeleteSecret) decide(d *decision) (Answer, error) {
 
 // changeSecret applies a change once per request ID, so that a duplicate does not undo later
 // changes.
-func (d *decision) changeSecret(requestID, workspace, name string, apply func() error) (Answer, error) {
+func (d *decision) changeSecret(requestID, workspace, name string, apply func() error) (Response, error) {
 	if previous, err := d.previousResponse(requestID); previous != "" || err != nil {
-		return Answer{WorkspaceID: previous}, err
+		return Response{WorkspaceID: previous}, err
 	}
 	if _, err := d.workspace(workspace); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if !ValidSecret(name) {
-		return Answer{}, refuse(CodeBadRequest, "a secret's name must consist of letters, digits and _, and must not start with a digit")
+		return Response{}, refuse(CodeBadRequest, "a secret's name must consist of letters, digits and _, and must not start with a digit")
 	}
 	if err := apply(); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	d.storeResponse(requestID, workspace)
-	return Answer{WorkspaceID: workspace}, nil
+	return Response{WorkspaceID: workspace}, nil
 }

@@ -43,36 +43,36 @@ type OpenSession struct {
 	Schema int
 }
 
-func (r *OpenSession) decide(d *decision) (Answer, error) {
+func (r *OpenSession) decide(d *decision) (Response, error) {
 	if r.Session == "" || r.Node == "" {
-		return Answer{}, refuse(CodeBadRequest, "a session requires an ID and a node")
+		return Response{}, refuse(CodeBadRequest, "a session requires an ID and a node")
 	}
 	if r.Session == state.ClientSession {
-		return Answer{}, refuse(CodeBadRequest, "the session ID %q is reserved", r.Session)
+		return Response{}, refuse(CodeBadRequest, "the session ID %q is reserved", r.Session)
 	}
 	if err := errors.Join(CheckTags(r.Provides), CheckTags(r.Accepts)); err != nil {
-		return Answer{}, refuse(CodeBadRequest, "invalid session tags: %s", err)
+		return Response{}, refuse(CodeBadRequest, "invalid session tags: %s", err)
 	}
 	if s := d.Session(r.Session); s != nil {
 		if s.State == state.SessionLost || d.archived(s.Workspace) {
-			return Answer{}, refuse(CodeFenced, "session %s was lost: %s", s.ID, s.Reason)
+			return Response{}, refuse(CodeFenced, "session %s was lost: %s", s.ID, s.Reason)
 		}
-		return Answer{WorkspaceID: s.Workspace}, nil
+		return Response{WorkspaceID: s.Workspace}, nil
 	}
 	for s := range d.SessionsByNode(r.Node) {
 		if s.Boot > r.Boot {
-			return Answer{}, refuse(CodeFenced, "a newer instance of node %s already has a session", r.NodeName)
+			return Response{}, refuse(CodeFenced, "a newer instance of node %s already has a session", r.NodeName)
 		}
 	}
 	for s := range d.SessionsByNode(r.Node) {
 		d.loseSession(s, "node "+s.NodeName+" was restarted")
 	}
 	if max(r.Schema, state.Baseline) < d.Schema() {
-		return Answer{}, refuse(CodeUpgradeNeeded, "%s runs a version that is too old for this mesh: install version %s or newer there", r.NodeName, d.SchemaRelease())
+		return Response{}, refuse(CodeUpgradeNeeded, "%s runs a version that is too old for this mesh: install version %s or newer there", r.NodeName, d.SchemaRelease())
 	}
 	w, err := r.resolveWorkspace(d)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	d.resetEstimatesForFiles(w.ID, r.Targets)
 	d.putOpen(state.Session{
@@ -80,7 +80,7 @@ func (r *OpenSession) decide(d *decision) (Answer, error) {
 		Targets: r.Targets, OpenedAt: d.now, Provides: withNodeTag(r.Provides, r.NodeName), Accepts: r.Accepts, Schema: r.Schema, Resources: r.Resources,
 		Lease: d.Setting(state.SettingShortLease, ShortLease),
 	})
-	return Answer{WorkspaceID: w.ID}, nil
+	return Response{WorkspaceID: w.ID}, nil
 }
 
 // resolveWorkspace returns the workspace that the session serves.
@@ -113,10 +113,10 @@ type UpdateSession struct {
 
 func (r *UpdateSession) session() *string { return &r.Session }
 
-func (r *UpdateSession) decide(d *decision) (Answer, error) {
+func (r *UpdateSession) decide(d *decision) (Response, error) {
 	old := d.Session(r.Session)
 	if old == nil || old.State == state.SessionLost || d.archived(old.Workspace) {
-		return Answer{}, refuse(CodeFenced, "session %s was lost", r.Session)
+		return Response{}, refuse(CodeFenced, "session %s was lost", r.Session)
 	}
 	s := *old
 	d.resetEstimatesForFiles(s.Workspace, r.Targets)
@@ -127,7 +127,7 @@ func (r *UpdateSession) decide(d *decision) (Answer, error) {
 	} else {
 		d.putOpen(s)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // LoseSession marks a session as lost, because its lease has expired at the leader or an operator
@@ -139,11 +139,11 @@ type LoseSession struct {
 
 func (r *LoseSession) session() *string { return &r.Session }
 
-func (r *LoseSession) decide(d *decision) (Answer, error) {
+func (r *LoseSession) decide(d *decision) (Response, error) {
 	if s := d.Session(r.Session); s != nil {
 		d.loseSession(s, r.Reason)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // loseSession fences a session from this log entry on. A sweep abandons its executions.

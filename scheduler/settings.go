@@ -44,18 +44,18 @@ func (r *PutSetting) Check() error {
 	return nil
 }
 
-func (r *PutSetting) decide(d *decision) (Answer, error) {
+func (r *PutSetting) decide(d *decision) (Response, error) {
 	if err := r.Check(); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	_, scope, scoped := strings.Cut(r.Name, " ")
 	workspace, _, _ := strings.Cut(scope, " ")
 	if scoped && d.Workspace(workspace) == nil {
-		return Answer{}, refuse(CodeNotFound, "workspace %s does not exist", workspace)
+		return Response{}, refuse(CodeNotFound, "workspace %s does not exist", workspace)
 	}
 	if r.Seed && d.Setting(r.Name, -1) >= 0 {
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	d.Put(&state.Setting{Name: r.Name, Value: r.Value})
-	return Answer{}, nil
+	return Response{}, nil
 }

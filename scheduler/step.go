@@ -175,7 +175,7 @@ func (b *batch) request(r Request) (reply Reply, full bool) {
 	}
 	reply.Err = asError(err)
 	if reply.Err != nil {
-		reply.Response = Answer{}
+		reply.Response = Response{}
 	}
 	return reply, false
 }

@@ -56,35 +56,35 @@ const maxStreamSettingsBytes = 200
 
 func (r *SubmitStep) session() *string { return &r.Session }
 
-func (r *SubmitStep) decide(d *decision) (Answer, error) {
+func (r *SubmitStep) decide(d *decision) (Response, error) {
 	parent, err := d.liveExecution(r.Session, r.Parent)
 	if parent == nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	return r.submit(d, parent, err)
 }
 
 // submit makes the call on behalf of parent. If the parent can make no more calls, parentErr is the
 // reason, and only duplicate requests succeed.
-func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr error) (Answer, error) {
+func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr error) (Response, error) {
 	if r.Number < 1 {
-		return Answer{}, refuse(CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
+		return Response{}, refuse(CodeBadRequest, "an execution's requests are numbered from 1, not %d", r.Number)
 	}
 	if s := d.StepByCause(parent.ID(), r.Number); s != nil {
-		return childAnswer(s), nil // a duplicate; checked after fencing so that a fenced execution gets no result
+		return childResponse(s), nil // a duplicate; checked after fencing so that a fenced execution gets no result
 	}
 	if h := d.Hit(parent.ID(), r.Number); h != nil {
-		return existingExecutionAnswer(h.Execution, r), nil
+		return existingExecutionResponse(h.Execution, r), nil
 	}
 	if err := cmp.Or(parentErr, d.checkSent(parent.Workspace, r.Sent)); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	r, item, err := d.resolveItem(parent, r)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if !validType(r.Type) {
-		return Answer{}, refuse(CodeBadRequest, "target type %q is neither task nor workflow", r.Type)
+		return Response{}, refuse(CodeBadRequest, "target type %q is neither task nor workflow", r.Type)
 	}
 	if r.Type == state.TypeWorkflow {
 		r = d.withRegisteredOptions(parent.Workspace, r)
@@ -96,28 +96,28 @@ func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr erro
 		r = &call
 	}
 	if err := CheckTags(r.Requires); err != nil {
-		return Answer{}, refuse(CodeBadRequest, "requires: %s", err)
+		return Response{}, refuse(CodeBadRequest, "requires: %s", err)
 	}
 	if r.SameNode && r.Type == state.TypeWorkflow {
-		return Answer{}, refuse(CodeBadRequest, "same_node applies only to tasks: calling a workflow starts a separate run")
+		return Response{}, refuse(CodeBadRequest, "same_node applies only to tasks: calling a workflow starts a separate run")
 	}
 	if len(r.Streams) > maxStreamSettingsBytes {
-		return Answer{}, refuse(CodeBadRequest, "streams is %d bytes long: specify a buffer and a timeout", len(r.Streams))
+		return Response{}, refuse(CodeBadRequest, "streams is %d bytes long: specify a buffer and a timeout", len(r.Streams))
 	}
 	if r.Memo != nil {
 		if err := checkParams("memo", r.Memo.Params); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 	}
 	arguments, err := d.resolveAll(parent.Workspace, r.Arguments)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if err := d.requireAwaitedUnpacked(parent.Workspace, r.WaitFor, arguments); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if size := sizeOf(arguments) + sizeOf(programOf(r.Sent)); r.Type == state.TypeWorkflow && size > maxSpawnArguments {
-		return Answer{}, refuse(CodeTooLarge, "the workflow's arguments total %d bytes: the maximum is %d", size, maxSpawnArguments)
+		return Response{}, refuse(CodeTooLarge, "the workflow's arguments total %d bytes: the maximum is %d", size, maxSpawnArguments)
 	}
 	run := *d.Run(parent.Run)
 	key, requires := d.memoKey(&run, parent, r), r.Requires
@@ -159,17 +159,17 @@ func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr erro
 	}
 	applies := d.failureApplies(item, parent)
 	if applies && item.Unrecorded {
-		return existingExecutionAnswer(item.Batch, r), nil
+		return existingExecutionResponse(item.Batch, r), nil
 	}
 	replaces := d.replacedStep(parent, key)
 	repeats := key == "" && parent.ReplayFrom != 1 // memo=False runs again after a retry or suspend()
 	if r.Replay.OnlyRecorded && replaces == 0 && !repeats && !r.SameNode && item == nil {
-		return Answer{}, refuse(CodeNewCall, "no earlier attempt has made this call")
+		return Response{}, refuse(CodeNewCall, "no earlier attempt has made this call")
 	}
 	if ownCall && !applies {
 		reentered, err := d.reenter(parent, r, replaces, requires)
 		if err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 		if reentered != nil {
 			return d.recordHit(parent, r, reentered), nil
@@ -186,7 +186,7 @@ func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr erro
 		step.Durable = r.Durable && !r.Once // as if it had been submitted
 	}
 	if err := setOptions(step, r.Options); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	d.Put(&run)
 	d.Put(step)
@@ -198,9 +198,9 @@ func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr erro
 	} else {
 		d.queue(first, step.Delay)
 	}
-	answer := childAnswer(step)
-	answer.Replaces, answer.New = replaces, replaces == 0 && r.Replay.Call != "" && item == nil
-	return d.recordCall(parent, r, answer), nil
+	resp := childResponse(step)
+	resp.Replaces, resp.New = replaces, replaces == 0 && r.Replay.Call != "" && item == nil
+	return d.recordCall(parent, r, resp), nil
 }
 
 // setOptions validates the options of a call and stores them in its step, whose arguments must
@@ -226,9 +226,9 @@ func setOptions(s *state.Step, o state.Options) (err error) {
 	return err
 }
 
-func childAnswer(s *state.Step) Answer {
+func childResponse(s *state.Step) Response {
 	e := state.ExecutionID{Run: s.Run, Step: s.Number, Attempt: 1}
-	return Answer{RunID: s.Run, StepID: s.ID().String(), ExecutionID: e.String(), Module: s.Module, Target: s.Target}
+	return Response{RunID: s.Run, StepID: s.ID().String(), ExecutionID: e.String(), Module: s.Module, Target: s.Target}
 }
 
 // liveExecution returns the execution if the session may act on its behalf. If it returns both an execution
@@ -265,13 +265,13 @@ type RegisterGroup struct {
 
 func (r *RegisterGroup) session() *string { return &r.Session }
 
-func (r *RegisterGroup) decide(d *decision) (Answer, error) {
+func (r *RegisterGroup) decide(d *decision) (Response, error) {
 	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	d.Put(&state.Group{Execution: e.ID().String(), ID: r.ID, Name: r.Name})
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // AddDependency records what an execution waits for: executions, inputs and streams.
@@ -282,10 +282,10 @@ type AddDependency struct {
 
 func (r *AddDependency) session() *string { return &r.Session }
 
-func (r *AddDependency) decide(d *decision) (Answer, error) {
+func (r *AddDependency) decide(d *decision) (Response, error) {
 	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	for _, dependency := range r.On {
 		if id, ok := state.ParseStreamID(dependency); ok {
@@ -295,11 +295,11 @@ func (r *AddDependency) decide(d *decision) (Answer, error) {
 			continue
 		}
 		if err := d.requireUnpacked(e.Workspace, state.ExtractRunID(dependency)); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 		if !d.HasDependency(e.ID().String(), dependency) && (Visible(&d.View, e.Workspace, dependency) != nil || VisibleInput(&d.View, e.Workspace, dependency) != nil) {
 			d.Put(&state.Dependency{Execution: e.ID().String(), On: dependency})
 		}
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }

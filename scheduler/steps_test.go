@@ -16,7 +16,7 @@ func TestSubmitStepCreatesChild(t *testing.T) {
 	request.Group, request.Timeout = &group, 500
 	resp := r.ok(request)
 	run := r.execution(root).Run
-	want := Answer{RunID: run, StepID: run + ":2", ExecutionID: run + ":2:1", Module: "m", Target: "task"}
+	want := Response{RunID: run, StepID: run + ":2", ExecutionID: run + ":2:1", Module: "m", Target: "task"}
 	if diff := cmp.Diff(want, resp); diff != "" {
 		t.Error(diff)
 	}

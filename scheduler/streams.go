@@ -32,10 +32,10 @@ type OpenStream struct {
 
 func (r *OpenStream) session() *string { return &r.Session }
 
-func (r *OpenStream) decide(d *decision) (Answer, error) {
+func (r *OpenStream) decide(d *decision) (Response, error) {
 	e, err := d.liveExecution(r.Session, r.Execution)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	s := &state.Stream{Run: e.Run, Step: e.Step, Workspace: e.Workspace, Attempt: e.Attempt, Position: r.Position}
 	exists, opened := false, 0
@@ -49,13 +49,13 @@ func (r *OpenStream) decide(d *decision) (Answer, error) {
 		}
 	}
 	if !exists && opened >= maxStreams {
-		return Answer{}, refuse(CodeTooLarge, "execution %s has opened %d streams, which is the maximum", e.ID(), maxStreams)
+		return Response{}, refuse(CodeTooLarge, "execution %s has opened %d streams, which is the maximum", e.ID(), maxStreams)
 	}
 	if !exists || s.Paused {
 		s.Paused = false
 		d.Put(s)
 	}
-	return Answer{Stream: s.ID().String(), Length: d.StreamLength(s.ID()), Ended: s.End != nil}, nil
+	return Response{Stream: s.ID().String(), Length: d.StreamLength(s.ID()), Ended: s.End != nil}, nil
 }
 
 // WriteStream appends items to a stream, ends it, or both. It may arrive after the execution's
@@ -71,35 +71,35 @@ type WriteStream struct {
 
 func (r *WriteStream) session() *string { return &r.Session }
 
-func (r *WriteStream) decide(d *decision) (Answer, error) {
+func (r *WriteStream) decide(d *decision) (Response, error) {
 	e, err := d.liveExecution(r.Session, r.Execution)
 	if e == nil || err != nil && (e.Result == nil || e.Result.Type != state.ResultValue) {
-		return Answer{}, err
+		return Response{}, err
 	}
 	s := d.Stream(state.StreamID{StepID: e.ID().StepID(), Index: r.Index})
 	if s == nil || s.Attempt != e.Attempt || s.Paused {
-		return Answer{}, refuse(CodeFenced, "execution %s is not the writer of stream %d of its step", r.Execution, r.Index)
+		return Response{}, refuse(CodeFenced, "execution %s is not the writer of stream %d of its step", r.Execution, r.Index)
 	}
 	length := d.StreamLength(s.ID())
 	if r.First+int64(len(r.Items)) <= length && (r.Ending == nil || s.End != nil) {
-		return Answer{}, nil // a duplicate
+		return Response{}, nil // a duplicate
 	}
 	if s.End != nil {
-		return Answer{}, refuse(CodeFenced, "stream %s has ended (%s)", s.ID(), s.End.Reason)
+		return Response{}, refuse(CodeFenced, "stream %s has ended (%s)", s.ID(), s.End.Reason)
 	}
 	if r.First > length {
-		return Answer{}, refuse(CodeBadRequest, "stream %s has %d items, so the next one cannot be number %d", s.ID(), length, r.First)
+		return Response{}, refuse(CodeBadRequest, "stream %s has %d items, so the next one cannot be number %d", s.ID(), length, r.First)
 	}
 	if items := r.Items[min(length-r.First, int64(len(r.Items))):]; len(items) > 0 {
 		if items, err = d.resolveAll(e.Workspace, items); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 		d.putChunk(s.ID(), &state.Chunk{First: length, Items: items})
 	}
 	if r.Ending != nil {
 		d.endStream(s, r.Ending)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 func (d *decision) endStream(s *state.Stream, ending *state.StreamEnd) {

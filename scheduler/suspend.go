@@ -32,28 +32,28 @@ type Suspend struct {
 
 func (r *Suspend) session() *string { return &r.Session }
 
-func (r *Suspend) decide(d *decision) (Answer, error) {
+func (r *Suspend) decide(d *decision) (Response, error) {
 	e, err := d.liveExecution(r.Session, r.Execution)
 	if e == nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if e.Result != nil && err != nil {
-		return Answer{}, nil // a duplicate, or too late; the process ends either way
+		return Response{}, nil // a duplicate, or too late; the process ends either way
 	}
 	if err != nil {
 		d.finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	delay := max(r.Delay, 0, r.ExecuteAfter-d.now)
 	if delay > maxBackoff {
-		return Answer{}, refuse(CodeBadRequest, "the suspension is %d ms: it must be at most 100 years", delay)
+		return Response{}, refuse(CodeBadRequest, "the suspension is %d ms: it must be at most 100 years", delay)
 	}
 	waits, err := d.awaitAny(e, r.Handles)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if target := d.loopingCall(e, waits); target != "" {
-		return Answer{}, refuse(CodeBadRequest, "%d attempts each called %s again and were suspended before it finished, so this would never end: "+
+		return Response{}, refuse(CodeBadRequest, "%d attempts each called %s again and were suspended before it finished, so this would never end: "+
 			"set memo=True on the task, so that each attempt reuses the previous attempt's call", maxRepeatedCalls, target)
 	}
 	waits = append(waits, d.awaitItem(e, r.Stream, r.Item)...)
@@ -82,10 +82,10 @@ func (r *Suspend) decide(d *decision) (Answer, error) {
 	if e.Result != nil { // keep the value that refers to the streams
 		d.emit(EventAbort, e.Session, e.ID())
 		d.queue(next, delay)
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	d.end(e, &state.Result{Type: state.ResultSuspended, Retry: next.Attempt}, next, delay)
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // loopingCall returns the target of a call that e waits for if the previous attempts each made and

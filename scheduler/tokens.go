@@ -31,34 +31,34 @@ var tokenNamePattern = regexp.MustCompile(`^[^\x00-\x1f\x7f]{0,100}$`)
 // maxPatterns is the maximum number of patterns in a token.
 const maxPatterns = 50
 
-func (r *CreateToken) decide(d *decision) (Answer, error) {
+func (r *CreateToken) decide(d *decision) (Response, error) {
 	if t := d.TokenByHash(r.Hash); t != nil {
-		return Answer{TokenID: t.ID}, nil
+		return Response{TokenID: t.ID}, nil
 	}
 	if err := r.check(d.now); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if r.First {
 		for range d.Tokens() {
-			return Answer{}, refuse(CodeForbidden, "the mesh already has tokens")
+			return Response{}, refuse(CodeForbidden, "the mesh already has tokens")
 		}
 	}
 	if err := d.checkEscalation(r); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if err := d.allowRole(r.Role); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if r.Issuer != "" {
 		if d.Issuer(r.Issuer) == nil {
-			return Answer{}, refuse(CodeUnauthorized, "the mesh no longer accepts logins from this issuer")
+			return Response{}, refuse(CodeUnauthorized, "the mesh no longer accepts logins from this issuer")
 		}
 		d.deleteLogins(func(t *state.Token) bool { return !t.Valid(d.now) })
 	}
 	t := &state.Token{ID: d.newID("T", 6, func(id string) bool { return d.Token(id) != nil }), Name: r.Name, Hash: r.Hash, Role: r.Role,
 		Project: r.Project, Workspaces: r.Workspaces, CreatedAt: d.now, CreatedBy: d.creator(), ExpiresAt: r.ExpiresAt, Issuer: r.Issuer, User: r.User}
 	d.Put(t)
-	return Answer{TokenID: t.ID}, nil
+	return Response{TokenID: t.ID}, nil
 }
 
 func (r *CreateToken) check(now int64) error {
@@ -121,14 +121,14 @@ type RevokeToken struct {
 	Token string
 }
 
-func (r *RevokeToken) decide(d *decision) (Answer, error) {
+func (r *RevokeToken) decide(d *decision) (Response, error) {
 	old := d.Token(r.Token)
 	if old == nil {
-		return Answer{}, refuse(CodeNotFound, "token %q does not exist", r.Token)
+		return Response{}, refuse(CodeNotFound, "token %q does not exist", r.Token)
 	}
 	if requester := d.requester; requester != nil {
 		if i := slices.IndexFunc(old.Workspaces, func(p string) bool { return !requester.CanAccess(old.Project, p) }); i >= 0 {
-			return Answer{}, requester.OutOfScope(old.Workspaces[i])
+			return Response{}, requester.OutOfScope(old.Workspaces[i])
 		}
 	}
 	if old.RevokedAt == 0 {
@@ -136,5 +136,5 @@ func (r *RevokeToken) decide(d *decision) (Answer, error) {
 		t.RevokedAt = d.now
 		d.Put(&t)
 	}
-	return Answer{TokenID: r.Token}, nil
+	return Response{TokenID: r.Token}, nil
 }

@@ -58,17 +58,17 @@ type Found struct {
 
 func (r *NoteFound) session() *string { return &r.Session }
 
-func (r *NoteFound) decide(d *decision) (Answer, error) {
+func (r *NoteFound) decide(d *decision) (Response, error) {
 	s := d.Session(r.Session)
 	if s == nil || s.State == state.SessionLost || d.archived(s.Workspace) {
-		return Answer{}, refuse(CodeFenced, "session %s was lost: its poll result is discarded", r.Session)
+		return Response{}, refuse(CodeFenced, "session %s was lost: its poll result is discarded", r.Session)
 	}
 	old := d.Trigger(s.Workspace, r.Name)
 	switch {
 	case old != nil && old.LastPoll == r.Look, old != nil && old.Staging == r.Look && r.From < old.Staged:
-		return Answer{}, nil // a duplicate
+		return Response{}, nil // a duplicate
 	case old == nil || old.Removed || old.Version != r.Version || old.Waiting > 0, r.From > 0 && (old.Staging != r.Look || old.Staged != r.From):
-		return Answer{}, refuse(CodeOutdated, "another poll completed in the meantime, or the trigger was changed")
+		return Response{}, refuse(CodeOutdated, "another poll completed in the meantime, or the trigger was changed")
 	}
 	t := *old
 	t.HasOrphans = t.HasOrphans || t.Staging != "" && t.Staging != r.Look
@@ -76,20 +76,20 @@ func (r *NoteFound) decide(d *decision) (Answer, error) {
 	for i := range r.Assets {
 		a, err := d.putAsset(t.Workspace, &r.Assets[i])
 		if err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 		d.touch(a)
 	}
 	for i, f := range r.Found {
 		argument, err := d.resolve(t.Workspace, f.Argument)
 		if err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 		d.Put(&state.TriggerEvent{Workspace: t.Workspace, Trigger: r.Name, Number: t.Started + int64(r.From+i), Argument: argument, Description: truncateLine(f.What)})
 	}
 	if r.Last {
 		if err := r.updateState(d, &t); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 		if t.Staged > 0 {
 			d.recordEventTime(&t)
@@ -98,7 +98,7 @@ func (r *NoteFound) decide(d *decision) (Answer, error) {
 		t.Version++
 	}
 	d.Put(&t)
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 func (r *NoteFound) updateState(d *decision, t *state.Trigger) (err error) {

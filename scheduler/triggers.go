@@ -60,7 +60,7 @@ func TriggerNotFound(name string) *Error {
 }
 
 // updateTrigger applies a change to a copy of a trigger, once per request ID.
-func (d *decision) updateTrigger(requestID, workspace, name string, change func(*state.Trigger) error) (Answer, error) {
+func (d *decision) updateTrigger(requestID, workspace, name string, change func(*state.Trigger) error) (Response, error) {
 	return d.changeWorkspace(requestID, workspace, func(*state.Workspace) error {
 		old := d.Trigger(workspace, name)
 		if old == nil || old.Removed {
@@ -86,7 +86,7 @@ type PauseTrigger struct {
 	Resume                     bool
 }
 
-func (r *PauseTrigger) decide(d *decision) (Answer, error) {
+func (r *PauseTrigger) decide(d *decision) (Response, error) {
 	return d.updateTrigger(r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
 		if t.Paused == !r.Resume {
 			return nil
@@ -104,13 +104,13 @@ func (r *PauseTrigger) decide(d *decision) (Answer, error) {
 	})
 }
 
-// ForgetTrigger clears the state of a trigger and drops its pending events. Its next poll treats
+// ResetTrigger clears the state of a trigger and drops its pending events. Its next poll treats
 // everything as new.
-type ForgetTrigger struct {
+type ResetTrigger struct {
 	RequestID, Workspace, Name string // as in PauseTrigger
 }
 
-func (r *ForgetTrigger) decide(d *decision) (Answer, error) {
+func (r *ResetTrigger) decide(d *decision) (Response, error) {
 	return d.updateTrigger(r.RequestID, r.Workspace, r.Name, func(t *state.Trigger) error {
 		invalidatePolls(t)
 		t.HasOrphans = t.HasOrphans || t.Waiting > 0
@@ -125,7 +125,7 @@ type NotePollError struct {
 	Workspace, Name, Trouble string
 }
 
-func (r *NotePollError) decide(d *decision) (Answer, error) {
+func (r *NotePollError) decide(d *decision) (Response, error) {
 	return d.updateTrigger("", r.Workspace, r.Name, func(t *state.Trigger) error {
 		if t.Active() {
 			t.LastError = truncateLine(r.Trouble)

@@ -134,7 +134,7 @@ func TestManyTriggerEventsStartInOrderAndCanBeStopped(t *testing.T) {
 		t.Errorf("the last run is not for %s", want)
 	}
 	runs := r.runArguments("m")
-	r.ok(&ForgetTrigger{Workspace: r.w, Name: "m/flow"})
+	r.ok(&ResetTrigger{Workspace: r.w, Name: "m/flow"})
 	r.ok(&PauseTrigger{Workspace: r.w, Name: "m/flow", Resume: true})
 	r.wantRuns(runs)
 	if r.trigger().State != nil {

@@ -16,30 +16,30 @@ type RemoveDeployment struct {
 	RequestID, Workspace, Name string
 }
 
-func (r *RemoveDeployment) decide(d *decision) (Answer, error) {
+func (r *RemoveDeployment) decide(d *decision) (Response, error) {
 	if previous, err := d.previousResponse(r.RequestID); previous != "" || err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	old := d.Deployment(r.Workspace, r.Name)
 	if old == nil {
-		return Answer{}, &Error{Code: CodeNotFound, Message: "no deployment named " + r.Name + " in this workspace", Hint: "'coflux deployments' lists them"}
+		return Response{}, &Error{Code: CodeNotFound, Message: "no deployment named " + r.Name + " in this workspace", Hint: "'coflux deployments' lists them"}
 	}
 	if runs := d.runsUsing(old); len(runs) > 0 {
 		listed, suffix := min(len(runs), maxListedRuns), ""
 		if len(runs) > listed {
 			suffix = " and " + strconv.Itoa(len(runs)-listed) + " more"
 		}
-		return Answer{}, &Error{Code: CodeBadRequest, Message: "deployment " + r.Name + " is required by unfinished runs: " + strings.Join(runs[:listed], ", ") + suffix,
+		return Response{}, &Error{Code: CodeBadRequest, Message: "deployment " + r.Name + " is required by unfinished runs: " + strings.Join(runs[:listed], ", ") + suffix,
 			Hint: "wait until they have finished, or cancel them, for example with 'coflux runs cancel " + runs[0] + "'"}
 	}
 	if err := d.undeploy(old); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	d.storeResponse(r.RequestID, r.Name)
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // maxListedRuns is the maximum number of runs listed in a refusal.

@@ -68,10 +68,10 @@ type UnpackedRun struct {
 	Digest uint64
 }
 
-func (r *UnpackRuns) decide(d *decision) (Answer, error) {
+func (r *UnpackRuns) decide(d *decision) (Response, error) {
 	for i := range r.Runs {
 		if err := d.unpack(&r.Runs[i]); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 	}
 	for _, run := range r.Runs {
@@ -81,12 +81,12 @@ func (r *UnpackRuns) decide(d *decision) (Answer, error) {
 			}
 			if id, _ := state.ParseExecutionID(e.Result.Link); d.Execution(id) == nil {
 				if err := d.requireUnpacked(e.Workspace, id.Run); err != nil {
-					return Answer{}, err
+					return Response{}, err
 				}
 			}
 		}
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 func (d *decision) unpack(r *UnpackedRun) error {
@@ -132,7 +132,7 @@ func (d *decision) unpack(r *UnpackedRun) error {
 // request of a new leader.
 type EraseLeftovers struct{}
 
-func (r *EraseLeftovers) decide(d *decision) (Answer, error) {
+func (r *EraseLeftovers) decide(d *decision) (Response, error) {
 	for s := range d.Sweeps() {
 		if s.Held {
 			released := *s
@@ -140,5 +140,5 @@ func (r *EraseLeftovers) decide(d *decision) (Answer, error) {
 			d.Put(&released)
 		}
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }

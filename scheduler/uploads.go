@@ -14,18 +14,18 @@ type KeepUpload struct {
 	Entry   state.AssetEntry
 }
 
-func (r *KeepUpload) decide(d *decision) (Answer, error) {
+func (r *KeepUpload) decide(d *decision) (Response, error) {
 	if _, err := d.workspace(r.Workspace); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	a, err := d.putAsset(r.Workspace, &PersistAsset{Name: r.Entry.Path, Count: 1, Size: r.Entry.Size, BlobKey: r.BlobKey, Entry: &r.Entry})
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	updated := *a
 	updated.UsedAt = d.now + UploadWindow
 	d.Put(&updated)
 	d.Put(&state.Request{Kind: state.RequestUpload, Workspace: r.Workspace, ID: d.owner() + a.ID, ExpiresAt: updated.UsedAt})
 	ref := a.Reference()
-	return Answer{Asset: &ref}, nil
+	return Response{Asset: &ref}, nil
 }

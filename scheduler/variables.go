@@ -46,7 +46,7 @@ type SetVariable struct {
 	Value           state.Value
 }
 
-func (r *SetVariable) decide(d *decision) (Answer, error) {
+func (r *SetVariable) decide(d *decision) (Response, error) {
 	return d.changeVariable(r.RequestID, r.Workspace, r.Name, &r.Value)
 }
 
@@ -55,40 +55,40 @@ type DeleteVariable struct {
 	RequestID, Workspace, Name string // as in SetVariable
 }
 
-func (r *DeleteVariable) decide(d *decision) (Answer, error) {
+func (r *DeleteVariable) decide(d *decision) (Response, error) {
 	return d.changeVariable(r.RequestID, r.Workspace, r.Name, nil)
 }
 
 // changeVariable sets a variable for a client, or deletes it if value is nil.
-func (d *decision) changeVariable(requestID, workspace, name string, value *state.Value) (Answer, error) {
+func (d *decision) changeVariable(requestID, workspace, name string, value *state.Value) (Response, error) {
 	if previous, err := d.previousResponse(requestID); previous != "" || err != nil {
-		return Answer{WorkspaceID: previous}, err
+		return Response{WorkspaceID: previous}, err
 	}
 	if _, err := d.workspace(workspace); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if err := CheckVariableName(name); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if holder := d.VariableHolder(workspace, name); holder != nil {
 		err := refuse(CodeLocked, "state %s is locked by %s, which would overwrite the change", name, describeRun(&d.View, holder.Run))
 		err.Hint = "try again when the run has ended, or cancel it with 'coflux runs cancel " + holder.Run + "'"
-		return Answer{}, err
+		return Response{}, err
 	}
 	if value != nil {
 		if err := d.checkVariable(workspace, name, value); err != nil {
-			return Answer{}, err
+			return Response{}, err
 		}
 	} else if own := d.Variable(workspace, name); own == nil || own.Value == nil {
 		err := refuse(CodeNotFound, "state %s has no value in this workspace", name)
 		if base := d.InheritedVariable(workspace, name); base != nil {
 			err.Hint = "the value is inherited from workspace " + d.Workspace(base.Workspace).Name
 		}
-		return Answer{}, err
+		return Response{}, err
 	}
 	d.addVersion(&state.Variable{Workspace: workspace, Name: name, Value: value, SetBy: d.author()})
 	d.storeResponse(requestID, workspace)
-	return Answer{WorkspaceID: workspace}, nil
+	return Response{WorkspaceID: workspace}, nil
 }
 
 // checkVariable returns an error if the variable cannot be set to value.

@@ -6,8 +6,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// VariableAnswer is the response to ReadVariable and WriteVariable.
-type VariableAnswer struct {
+// VariableResponse is the response to ReadVariable and WriteVariable.
+type VariableResponse struct {
 	// Wait, if not empty, is the handle of the lock. The request had no other effect, and must be
 	// retried once the handle is final.
 	Wait string `codec:"w,omitempty"`
@@ -29,38 +29,38 @@ type ReadVariable struct {
 	Name   string
 	// Peek reads the committed value instead, without the lock.
 	Peek bool
-	// Replays is the VariableAnswer.Read of the peek that this one replays, or 0.
+	// Replays is the VariableResponse.Read of the peek that this one replays, or 0.
 	Replays int64
 }
 
 func (r *ReadVariable) session() *string { return &r.Session }
 
-func (r *ReadVariable) decide(d *decision) (Answer, error) {
+func (r *ReadVariable) decide(d *decision) (Response, error) {
 	e, err := d.checkVariableAccess(r.Session, r.Execution, r.Name)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if r.Peek {
 		read := d.VariableRead(e.Run, r.Name, r.Replays)
 		if read == nil {
 			read = d.recordRead(e, r.Name)
 		}
-		return readAnswer(read), nil
+		return readResponse(read), nil
 	}
 	lock, held, err := d.acquire(e, r.Name, r.Number)
 	switch {
 	case err != nil:
-		return Answer{}, err
+		return Response{}, err
 	case !held:
 		return d.waitFor(e, lock)
 	case lock.Write != nil && lock.Write.Attempt == e.Attempt:
-		return Answer{Variable: &VariableAnswer{Value: &lock.Write.Value}}, nil
+		return Response{Variable: &VariableResponse{Value: &lock.Write.Value}}, nil
 	}
-	return readAnswer(d.VariableRead(e.Run, r.Name, lock.Read)), nil
+	return readResponse(d.VariableRead(e.Run, r.Name, lock.Read)), nil
 }
 
-func readAnswer(read *state.VariableRead) Answer {
-	return Answer{Variable: &VariableAnswer{Value: read.Value, FromClient: read.FromClient, Read: read.Number}}
+func readResponse(read *state.VariableRead) Response {
+	return Response{Variable: &VariableResponse{Value: read.Value, FromClient: read.FromClient, Read: read.Number}}
 }
 
 // WriteVariable acquires a variable's lock, and stores a value that is committed if the execution
@@ -75,23 +75,23 @@ type WriteVariable struct {
 
 func (r *WriteVariable) session() *string { return &r.Session }
 
-func (r *WriteVariable) decide(d *decision) (Answer, error) {
+func (r *WriteVariable) decide(d *decision) (Response, error) {
 	e, err := d.checkVariableAccess(r.Session, r.Execution, r.Name)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	lock, held, err := d.acquire(e, r.Name, r.Number)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if !held {
 		return d.waitFor(e, lock)
 	}
 	if w := lock.Write; w != nil && w.Attempt == e.Attempt && w.Request >= r.Number {
-		return Answer{Variable: &VariableAnswer{}}, nil // a duplicate
+		return Response{Variable: &VariableResponse{}}, nil // a duplicate
 	}
 	if err := d.checkVariable(e.Workspace, r.Name, &r.Value); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	uncommitted := []state.Value{r.Value}
 	for _, other := range d.runLocks(e) {
@@ -100,12 +100,12 @@ func (r *WriteVariable) decide(d *decision) (Answer, error) {
 		}
 	}
 	if storedSize(uncommitted...) > maxUncommittedBytes {
-		return Answer{}, refuse(CodeTooLarge, "state %s cannot be set, because the run would commit more than %d KiB of small values at once: combine them into one state", r.Name, maxUncommittedBytes>>10)
+		return Response{}, refuse(CodeTooLarge, "state %s cannot be set, because the run would commit more than %d KiB of small values at once: combine them into one state", r.Name, maxUncommittedBytes>>10)
 	}
 	written := *lock
 	written.Write = &state.VariableWrite{Attempt: e.Attempt, Request: r.Number, Value: r.Value}
 	d.Put(&written)
-	return Answer{Variable: &VariableAnswer{}}, nil
+	return Response{Variable: &VariableResponse{}}, nil
 }
 
 // checkVariableAccess returns the execution if it may access the named variable.

@@ -142,13 +142,13 @@ func (d *decision) deadlockError(ahead *state.VariableLock, via string) error {
 // waitFor returns the response that makes e wait for a lock. If e's process would prevent a run
 // ahead of it from resuming, a durable workflow releases the process, and a non-durable workflow is
 // refused.
-func (d *decision) waitFor(e *state.Execution, lock *state.VariableLock) (Answer, error) {
+func (d *decision) waitFor(e *state.Execution, lock *state.VariableLock) (Response, error) {
 	ahead, limit := d.blockedByLimit(e, lock)
 	if ahead != nil && !d.Step(e.ID().StepID()).Durable {
-		return Answer{}, refuse(CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run uses up the concurrency limit '%s'. "+
+		return Response{}, refuse(CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run uses up the concurrency limit '%s'. "+
 			"Remove the limit, because the lock already serializes the runs, or set durable=True", lock.Name, describeRun(&d.View, ahead.Run), limit)
 	}
-	return Answer{Variable: &VariableAnswer{Wait: lock.Handle, Suspend: ahead != nil}}, nil
+	return Response{Variable: &VariableResponse{Wait: lock.Handle, Suspend: ahead != nil}}, nil
 }
 
 // blockedByLimit returns a workflow that is ahead of e in a queue and has no process, and the name
@@ -271,15 +271,15 @@ func (d *decision) warnUnfinishedCalls(e *state.Execution, name string) {
 }
 
 // lockCauses returns the locks that an execution waits for, and the workflows that hold them.
-func (y *Explainer) lockCauses(e *state.Execution) (causes []Cause) {
+func (ex *Explainer) lockCauses(e *state.Execution) (causes []Cause) {
 	if e.Step != 1 || e.Session == "" && e.Wait == state.WaitNone {
 		return nil
 	}
-	for lock := range y.view.ActiveVariableLocks(e.Run) {
-		holder := y.view.VariableHolder(lock.Workspace, lock.Name)
-		if root := lockRoot(y.view, holder); lock.Workspace == e.Workspace && holder.Run != e.Run && root != nil {
+	for lock := range ex.view.ActiveVariableLocks(e.Run) {
+		holder := ex.view.VariableHolder(lock.Workspace, lock.Name)
+		if root := lockRoot(ex.view, holder); lock.Workspace == e.Workspace && holder.Run != e.Run && root != nil {
 			causes = append(causes, Cause{Kind: CauseState, Execution: e, Holders: []string{root.ID().String()},
-				Reason: fmt.Sprintf("is waiting for state %s, which is locked until %s ends", lock.Name, describeRun(y.view, holder.Run))})
+				Reason: fmt.Sprintf("is waiting for state %s, which is locked until %s ends", lock.Name, describeRun(ex.view, holder.Run))})
 		}
 	}
 	return causes

@@ -51,7 +51,7 @@ func ParseWebhookCreator(creator string) (name string, ok bool) {
 }
 
 // AddWebhook creates a URL that starts a workflow. Terms is the webhook's configuration. It sets
-// Answer.Webhook.
+// Response.Webhook.
 type AddWebhook struct {
 	// RequestID is an optional ULID. A duplicate request with the same ID has no effect.
 	RequestID       string
@@ -61,7 +61,7 @@ type AddWebhook struct {
 	Sealed []byte
 }
 
-func (r *AddWebhook) decide(d *decision) (Answer, error) {
+func (r *AddWebhook) decide(d *decision) (Response, error) {
 	return d.changeWebhook(r.RequestID, r.Workspace, r.Name, func(old *state.Webhook) (*state.Webhook, error) {
 		if !unicodeName().MatchString(r.Name) {
 			return nil, refuse(CodeBadRequest, "%q is not a valid webhook name: use at most 64 letters, digits, _, - and dots", r.Name)
@@ -78,7 +78,7 @@ func (r *AddWebhook) decide(d *decision) (Answer, error) {
 	})
 }
 
-// ChangeWebhook updates a webhook with the fields that are not nil. It sets Answer.Webhook.
+// ChangeWebhook updates a webhook with the fields that are not nil. It sets Response.Webhook.
 type ChangeWebhook struct {
 	RequestID, Workspace, Name string // as in AddWebhook
 	Terms                      *state.WebhookConfig
@@ -86,7 +86,7 @@ type ChangeWebhook struct {
 	Paused                     *bool
 }
 
-func (r *ChangeWebhook) decide(d *decision) (Answer, error) {
+func (r *ChangeWebhook) decide(d *decision) (Response, error) {
 	return d.changeWebhook(r.RequestID, r.Workspace, r.Name, func(old *state.Webhook) (*state.Webhook, error) {
 		if old == nil {
 			return nil, webhookNotFound(r.Name)
@@ -115,7 +115,7 @@ type RemoveWebhook struct {
 	RequestID, Workspace, Name string // as in AddWebhook
 }
 
-func (r *RemoveWebhook) decide(d *decision) (Answer, error) {
+func (r *RemoveWebhook) decide(d *decision) (Response, error) {
 	return d.changeWebhook(r.RequestID, r.Workspace, r.Name, func(old *state.Webhook) (*state.Webhook, error) {
 		if old == nil {
 			return nil, webhookNotFound(r.Name)
@@ -131,26 +131,26 @@ func webhookNotFound(name string) error {
 
 // changeWebhook applies a change once per request ID. A duplicate request returns the current
 // webhook, if it still exists.
-func (d *decision) changeWebhook(requestID, workspace, name string, apply func(old *state.Webhook) (*state.Webhook, error)) (Answer, error) {
+func (d *decision) changeWebhook(requestID, workspace, name string, apply func(old *state.Webhook) (*state.Webhook, error)) (Response, error) {
 	previousID, err := d.previousResponse(requestID)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	h := d.Webhook(workspace, name)
 	if previousID != "" {
 		if h == nil || h.ID != previousID {
-			return Answer{}, nil
+			return Response{}, nil
 		}
-		return Answer{Webhook: h.ID, Sealed: string(h.Sealed)}, nil
+		return Response{Webhook: h.ID, Sealed: string(h.Sealed)}, nil
 	}
 	if _, err := d.workspace(workspace); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	if h, err = apply(h); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	d.storeResponse(requestID, h.ID)
-	return Answer{Webhook: h.ID, Sealed: string(h.Sealed)}, nil
+	return Response{Webhook: h.ID, Sealed: string(h.Sealed)}, nil
 }
 
 // CallWebhook starts a run for an authenticated request. The run, its delivery record and the rate
@@ -171,45 +171,45 @@ type CallWebhook struct {
 	Arguments      []state.Value
 }
 
-func (r *CallWebhook) decide(d *decision) (Answer, error) {
-	if run, err := d.recordedAnswer(r.RequestID); run != "" || err != nil {
-		return Answer{RunID: run}, err
+func (r *CallWebhook) decide(d *decision) (Response, error) {
+	if run, err := d.recordedResponse(r.RequestID); run != "" || err != nil {
+		return Response{RunID: run}, err
 	}
 	old, err := d.verifiedWebhook(r.Webhook, r.Sealed)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	h := *old
 	h.UsedAt = d.now
 	if run := RunForDelivery(&d.View, old, r.Delivery, d.now); run != "" {
 		h.Outcome, h.RepeatedAt, h.RepeatedRun = WebhookRepeated, d.now, run
 		d.Put(&h)
-		return Answer{RunID: run, Repeated: true}, nil
+		return Response{RunID: run, Repeated: true}, nil
 	}
 	if r.Ping {
 		h.Outcome = WebhookPinged
 		d.Put(&h)
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	if err := CheckWebhookOpen(old, d.now); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	submit := &SubmitRun{RequestID: r.RequestID, Workspace: h.Workspace, Module: r.Module, Target: r.Target, Arguments: r.Arguments}
 	id, err := submit.start(d, nil)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	run := *d.Run(id)
 	run.CreatedBy = WebhookCreator(h.Name)
 	d.Put(&run)
-	d.recordAnswer(r.RequestID, id)
+	d.recordResponse(r.RequestID, id)
 	if r.Delivery != "" {
 		d.Put(&state.Request{Kind: state.RequestDelivery, Workspace: h.Workspace, ID: h.ID + r.Delivery, Result: id, ExpiresAt: d.now + DeliveryWindow})
 	}
 	d.countCall(&h)
 	h.Outcome, h.Run = WebhookStarted, id
 	d.Put(&h)
-	return Answer{RunID: id}, nil
+	return Response{RunID: id}, nil
 }
 
 // verifiedWebhook returns a webhook, if it still has the secret that a node has verified.
@@ -267,7 +267,7 @@ func (r *NoteRefusal) ShouldRecord(h *state.Webhook, now int64) bool {
 	return now >= h.RefusedAt+minRefusalInterval || r.Proven && (r.Why != h.Refusal || h.UsedAt > h.RefusedAt)
 }
 
-func (r *NoteRefusal) decide(d *decision) (Answer, error) {
+func (r *NoteRefusal) decide(d *decision) (Response, error) {
 	if old := d.WebhookByID(r.Webhook); old != nil && r.ShouldRecord(old, d.now) {
 		h := *old
 		h.RefusedAt, h.Refusal = d.now, r.Why
@@ -281,7 +281,7 @@ func (r *NoteRefusal) decide(d *decision) (Answer, error) {
 		}
 		d.Put(&h)
 	}
-	return Answer{}, nil
+	return Response{}, nil
 }
 
 // LastRejection returns the time and reason of the latest refusal that is known to have affected an

@@ -36,41 +36,41 @@ func NewExplainer(v *state.View) *Explainer {
 
 // Queued returns the reason why a queued execution cannot start, even with free slots, or "" if it
 // is only waiting for a slot.
-func (y *Explainer) Queued(e *state.Execution) string {
-	if reason, _ := y.queuedReason(e); reason != "" {
+func (ex *Explainer) Queued(e *state.Execution) string {
+	if reason, _ := ex.queuedReason(e); reason != "" {
 		return reason
 	}
-	c := contentionKey{e.Class(), y.demand(e).demandKind}
-	if _, cached := y.contended[c]; !cached {
-		y.contended[c], _ = y.resourcesInUse(e)
+	c := contentionKey{e.Class(), ex.demand(e).demandKind}
+	if _, cached := ex.contended[c]; !cached {
+		ex.contended[c], _ = ex.resourcesInUse(e)
 	}
-	if y.contended[c] == "" {
-		return y.reservedReason(e)
+	if ex.contended[c] == "" {
+		return ex.reservedReason(e)
 	}
-	return y.contended[c]
+	return ex.contended[c]
 }
 
-func (y *Explainer) queuedReason(e *state.Execution) (reason, name string) {
-	if reason := y.cachedClassReason(e.Class()); reason != "" && !y.runsDuringDrain(e) {
+func (ex *Explainer) queuedReason(e *state.Execution) (reason, name string) {
+	if reason := ex.cachedClassReason(e.Class()); reason != "" && !ex.runsDuringDrain(e) {
 		return reason, ""
 	}
-	if y.limits == nil {
-		y.limits = NewLimits(y.view, y.view.Time())
+	if ex.limits == nil {
+		ex.limits = NewLimits(ex.view, ex.view.Time())
 	}
-	if name := y.limits.firstFull(e.Workspace, y.limits.NamesFor(e)); name != "" {
-		return y.limitReachedReason(e.Workspace, name)
+	if name := ex.limits.firstFull(e.Workspace, ex.limits.NamesFor(e)); name != "" {
+		return ex.limitReachedReason(e.Workspace, name)
 	}
-	return y.earlierAttemptAlive(e), ""
+	return ex.earlierAttemptAlive(e), ""
 }
 
 // limitReachedReason returns the reason why the named limit prevents executions from starting. limitName is
 // set if a running execution must end first.
-func (y *Explainer) limitReachedReason(workspace, name string) (reason, limitName string) {
-	b := y.limits.Bound(workspace, name)
+func (ex *Explainer) limitReachedReason(workspace, name string) (reason, limitName string) {
+	b := ex.limits.Bound(workspace, name)
 	switch {
 	case b.MaxConcurrency == 0:
 		return fmt.Sprintf("the limit '%s' was set to 0, so nothing that needs it can start until it is changed with 'coflux concurrency set' or 'clear'", name), name
-	case y.limits.running[limitKey{workspace, name}] >= b.MaxConcurrency:
+	case ex.limits.running[limitKey{workspace, name}] >= b.MaxConcurrency:
 		return fmt.Sprintf("the concurrency limit '%s' has been reached: executions that need it can run at most %d at a time (change it with 'coflux concurrency set')", name, b.MaxConcurrency), name
 	}
 	n, _, per := splitPeriod(b.Rate)
@@ -78,48 +78,48 @@ func (y *Explainer) limitReachedReason(workspace, name string) (reason, limitNam
 		per = fmt.Sprintf("%d %ss", n, per)
 	}
 	return fmt.Sprintf("the rate limit '%s' has been reached: executions that need it can start at a rate of at most %d per %s (change it with 'coflux concurrency set'). The next one starts at %s",
-		name, b.Rate.Count, per, y.describeStarts(workspace, name)), ""
+		name, b.Rate.Count, per, ex.describeStarts(workspace, name)), ""
 }
 
 // runsDuringDrain reports whether a node accepts an execution even though it is stopping.
-func (y *Explainer) runsDuringDrain(e *state.Execution) bool {
-	w := y.view.Workspace(e.Workspace)
-	return w != nil && w.State == state.WorkspaceActive && !y.view.Paused() && drainingSessionFor(y.view, e) != nil
+func (ex *Explainer) runsDuringDrain(e *state.Execution) bool {
+	w := ex.view.Workspace(e.Workspace)
+	return w != nil && w.State == state.WorkspaceActive && !ex.view.Paused() && drainingSessionFor(ex.view, e) != nil
 }
 
 // mayAccept reports whether a session may accept an execution, given enough capacity.
-func (y *Explainer) mayAccept(s *state.Session, e *state.Execution) bool {
+func (ex *Explainer) mayAccept(s *state.Session, e *state.Execution) bool {
 	if s.State == state.SessionDraining {
-		draining := drainingSessionFor(y.view, e)
+		draining := drainingSessionFor(ex.view, e)
 		return draining != nil && draining.ID == s.ID
 	}
 	return s.State == state.SessionOpen
 }
 
 // cachedClassReason is a cached classReason.
-func (y *Explainer) cachedClassReason(c state.Class) string {
+func (ex *Explainer) cachedClassReason(c state.Class) string {
 	c.BlockedBy = ""
-	if _, cached := y.classes[c]; !cached {
-		y.classes[c] = y.classReason(c)
+	if _, cached := ex.classes[c]; !cached {
+		ex.classes[c] = ex.classReason(c)
 	}
-	return y.classes[c]
+	return ex.classes[c]
 }
 
-func (y *Explainer) classReason(c state.Class) string {
-	if w := y.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspacePaused {
+func (ex *Explainer) classReason(c state.Class) string {
+	if w := ex.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspacePaused {
 		return "the workspace is paused until 'coflux workspaces resume'"
 	}
-	return NoSessionReason(y.view, c)
+	return NoSessionReason(ex.view, c)
 }
 
 // earlierAttemptAlive returns a message if an earlier attempt may still be alive on a node that is
 // out of contact, or "".
-func (y *Explainer) earlierAttemptAlive(e *state.Execution) string {
-	for x := range earlierAttempts(y.view, e) {
+func (ex *Explainer) earlierAttemptAlive(e *state.Execution) string {
+	for x := range earlierAttempts(ex.view, e) {
 		if x.Session == "" {
 			continue
 		}
-		if s := y.view.Session(x.Session); s != nil && s.SilentSince != 0 && x.Lease != state.LeaseEnded {
+		if s := ex.view.Session(x.Session); s != nil && s.SilentSince != 0 && x.Lease != state.LeaseEnded {
 			return fmt.Sprintf("attempt %d may still be running on %s, which is out of contact. If that machine is off, run 'coflux nodes lost %s'", x.Attempt, s.NodeName, s.NodeName)
 		}
 		break
@@ -163,32 +163,32 @@ const maxCauses = 20
 
 // Causes returns the root causes of an execution's wait. It follows calls, arguments, retries and
 // called runs. It returns nothing for finished work.
-func (y *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
+func (ex *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 	seen, indexByReason := map[state.ExecutionID]bool{}, map[string]int{}
 	queue := []string{id.String()}
 	for len(queue) > 0 && len(causes) < maxCauses && len(seen) < maxSearch {
 		id, _ := state.ParseExecutionID(queue[0])
 		queue = queue[1:]
-		e := Last(y.view, id)
+		e := Last(ex.view, id)
 		if e == nil || seen[e.ID()] {
 			continue
 		}
 		seen[e.ID()] = true
 		if e.Result != nil {
-			causes = append(causes, y.streamingCauses(e)...)
+			causes = append(causes, ex.streamingCauses(e)...)
 			continue
 		}
-		awaitedIDs, questions := y.waitsFor(e)
-		found := y.lockCauses(e)
+		awaitedIDs, questions := ex.waitsFor(e)
+		found := ex.lockCauses(e)
 		for _, q := range questions {
-			if in := VisibleInput(y.view, e.Workspace, q); in.Event != nil {
+			if in := VisibleInput(ex.view, e.Workspace, q); in.Event != nil {
 				found = append(found, Cause{Kind: CauseEvent, Execution: e, Reason: eventReason(in.Event)})
 				continue
 			}
 			found = append(found, Cause{Kind: CauseQuestion, Execution: e, Reason: fmt.Sprintf("is waiting for an answer: respond with 'coflux inputs respond %s ANSWER'", q)})
 		}
 		if len(awaitedIDs)+len(questions) == 0 {
-			found = []Cause{y.cause(e, now)}
+			found = []Cause{ex.cause(e, now)}
 		}
 		for _, c := range found {
 			if i, exists := indexByReason[c.Reason]; exists {
@@ -199,7 +199,7 @@ func (y *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 			causes = append(causes, c)
 		}
 		queue = append(queue, awaitedIDs...)
-		for _, s := range y.awaitedStreams(e) {
+		for _, s := range ex.awaitedStreams(e) {
 			queue = append(queue, s.Writer().String())
 		}
 	}
@@ -211,29 +211,29 @@ func (y *Explainer) Causes(id state.ExecutionID, now int64) (causes []Cause) {
 
 // waitsFor returns the unfinished executions and unanswered questions that an execution waits for,
 // before it starts or while it runs.
-func (y *Explainer) waitsFor(e *state.Execution) (awaitedIDs, questions []string) {
+func (ex *Explainer) waitsFor(e *state.Execution) (awaitedIDs, questions []string) {
 	add := func(id string) {
 		if parsed, ok := state.ParseExecutionID(id); ok {
-			if Outcome(y.view, parsed) == nil {
+			if Outcome(ex.view, parsed) == nil {
 				awaitedIDs = append(awaitedIDs, id)
 			}
-		} else if in := VisibleInput(y.view, e.Workspace, id); in != nil && in.Response == nil {
+		} else if in := VisibleInput(ex.view, e.Workspace, id); in != nil && in.Response == nil {
 			questions = append(questions, id)
 		}
 	}
-	for _, c := range y.lockCauses(e) {
+	for _, c := range ex.lockCauses(e) {
 		add(c.Holders[0])
 	}
-	for _, r := range WaitsFor(y.view, e) {
+	for _, r := range WaitsFor(ex.view, e) {
 		add(r.ID)
 	}
 	if e.Session != "" {
-		for d := range y.view.Dependencies(e.ID()) {
+		for d := range ex.view.Dependencies(e.ID()) {
 			add(d.On)
 		}
 	}
 	if e.Session == state.ClientSession || e.Session != "" && len(awaitedIDs) > 0 { // it waits for its calls one at a time
-		for call := range y.view.Children(e.ID()) {
+		for call := range ex.view.Children(e.ID()) {
 			if first := (state.ExecutionID{Run: call.Run, Step: call.Number, Attempt: 1}).String(); !slices.Contains(awaitedIDs, first) {
 				add(first)
 			}
@@ -241,7 +241,7 @@ func (y *Explainer) waitsFor(e *state.Execution) (awaitedIDs, questions []string
 				break
 			}
 		}
-		for call := range y.view.Hits(e.ID()) { // calls of an earlier attempt that it has resumed
+		for call := range ex.view.Hits(e.ID()) { // calls of an earlier attempt that it has resumed
 			if len(awaitedIDs) > maxSearch {
 				break
 			}
@@ -254,21 +254,21 @@ func (y *Explainer) waitsFor(e *state.Execution) (awaitedIDs, questions []string
 }
 
 // cause returns what blocks an execution that waits for no other execution.
-func (y *Explainer) cause(e *state.Execution, now int64) Cause {
-	c, streams := Cause{Kind: CauseQueued, Execution: e}, y.awaitedStreams(e)
+func (ex *Explainer) cause(e *state.Execution, now int64) Cause {
+	c, streams := Cause{Kind: CauseQueued, Execution: e}, ex.awaitedStreams(e)
 	switch {
 	case e.Session == state.ClientSession:
 		c.Kind, c.Reason = CauseRunning, "is open for more calls from its notebook or script"
 	case e.Session != "":
-		c.Kind, c.Reason = CauseRunning, "is running on "+y.nodeName(e)
+		c.Kind, c.Reason = CauseRunning, "is running on "+ex.nodeName(e)
 		for i, s := range streams {
-			c.Reason += []string{" and reading", " and"}[min(i, 1)] + y.describeStream(s)
+			c.Reason += []string{" and reading", " and"}[min(i, 1)] + ex.describeStream(s)
 		}
-		if s := y.view.Session(e.Session); s != nil && s.SilentSince != 0 {
+		if s := ex.view.Session(e.Session); s != nil && s.SilentSince != 0 {
 			c.Reason = fmt.Sprintf("is on %s, which is out of contact. If that machine is off, run 'coflux nodes lost %s'", s.NodeName, s.NodeName)
 		}
 	case len(streams) > 0:
-		c.Kind, c.Reason = CauseRunning, "is suspended until there are more items in"+y.describeStream(streams[0])
+		c.Kind, c.Reason = CauseRunning, "is suspended until there are more items in"+ex.describeStream(streams[0])
 	case !e.Due:
 		c.Kind = CauseTime
 		delay := time.Duration(e.ExecuteAfter-now) * time.Millisecond
@@ -277,21 +277,21 @@ func (y *Explainer) cause(e *state.Execution, now int64) Cause {
 			c.Reason += fmt.Sprintf(", because attempt %d failed", e.Attempt-1)
 		}
 	default:
-		reason, name := y.queuedReason(e)
+		reason, name := ex.queuedReason(e)
 		isHolder := func(h *state.Hold) bool { return h.Workspace == e.Workspace && slices.Contains(h.Limits(), name) }
 		if reason == "" {
-			reason, isHolder = y.resourcesInUse(e)
+			reason, isHolder = ex.resourcesInUse(e)
 		}
 		if reason == "" {
-			reason = y.reservedReason(e)
+			reason = ex.reservedReason(e)
 		}
 		if reason == "" {
 			c.Kind = CauseSlot
-			reason, c.Holders, c.Ahead = y.slotWaitReason(e)
+			reason, c.Holders, c.Ahead = ex.slotWaitReason(e)
 		}
-		c.Reason, c.Order = "is queued: "+reason, y.Order(e)
+		c.Reason, c.Order = "is queued: "+reason, ex.Order(e)
 		if isHolder != nil {
-			c.Holders, c.Deadlocked = y.findHolders(e, name, isHolder)
+			c.Holders, c.Deadlocked = ex.findHolders(e, name, isHolder)
 		}
 	}
 	return c
@@ -299,14 +299,14 @@ func (y *Explainer) cause(e *state.Execution, now int64) Cause {
 
 // findHolders returns the started executions that hold the named limit or the resources that e
 // waits for.
-func (y *Explainer) findHolders(e *state.Execution, name string, isHolder func(*state.Hold) bool) (ids []string, deadlocked bool) {
-	waiting, _ := transitiveWaiters(y.view, e)
+func (ex *Explainer) findHolders(e *state.Execution, name string, isHolder func(*state.Hold) bool) (ids []string, deadlocked bool) {
+	waiting, _ := transitiveWaiters(ex.view, e)
 	deadlocked = true
-	for h := range y.view.Holds() {
+	for h := range ex.view.Holds() {
 		if isHolder(h) {
 			ids = append(ids, h.Execution)
 			id, _ := state.ParseExecutionID(h.Execution)
-			deadlocked = deadlocked && y.blocked(id) && (waiting[id] || name != "" && y.waitsForLimit(id, name))
+			deadlocked = deadlocked && ex.blocked(id) && (waiting[id] || name != "" && ex.waitsForLimit(id, name))
 		}
 	}
 	return ids, deadlocked && len(ids) > 0
@@ -314,42 +314,42 @@ func (y *Explainer) findHolders(e *state.Execution, name string, isHolder func(*
 
 // waitsForLimit reports whether an execution transitively waits for a queued execution that is
 // subject to the named limit.
-func (y *Explainer) waitsForLimit(id state.ExecutionID, name string) bool {
+func (ex *Explainer) waitsForLimit(id state.ExecutionID, name string) bool {
 	seen, queue := map[string]bool{}, []string{id.String()}
 	for len(queue) > 0 && len(seen) < maxSearch {
 		current := queue[0]
 		queue = queue[1:]
 		parsed, _ := state.ParseExecutionID(current)
-		e := Last(y.view, parsed)
+		e := Last(ex.view, parsed)
 		if e == nil || seen[current] {
 			continue
 		}
 		seen[current] = true
-		if e.Session == "" && e.Result == nil && slices.Contains(y.limits.NamesFor(e), name) {
+		if e.Session == "" && e.Result == nil && slices.Contains(ex.limits.NamesFor(e), name) {
 			return true
 		}
-		awaitedIDs, _ := y.waitsFor(e)
+		awaitedIDs, _ := ex.waitsFor(e)
 		queue = append(queue, awaitedIDs...)
 	}
 	return false
 }
 
 // blocked reports whether a started execution is waiting for another one.
-func (y *Explainer) blocked(id state.ExecutionID) bool {
-	for d := range y.view.Dependencies(id) {
-		if dependency, ok := state.ParseExecutionID(d.On); ok && Outcome(y.view, dependency) == nil {
+func (ex *Explainer) blocked(id state.ExecutionID) bool {
+	for d := range ex.view.Dependencies(id) {
+		if dependency, ok := state.ParseExecutionID(d.On); ok && Outcome(ex.view, dependency) == nil {
 			return true
 		}
 	}
-	e := y.view.Execution(id)
-	return e != nil && len(y.lockCauses(e)) > 0
+	e := ex.view.Execution(id)
+	return e != nil && len(ex.lockCauses(e)) > 0
 }
 
 // running returns the executions on the given sessions that are not waiting for others.
-func (y *Explainer) running(sessions []*state.Session) (ids []string) {
+func (ex *Explainer) running(sessions []*state.Session) (ids []string) {
 	for _, s := range sessions {
-		for e := range y.view.Leased(s.ID) {
-			if (e.Result == nil || writesStreams(y.view, e)) && !y.blocked(e.ID()) {
+		for e := range ex.view.Leased(s.ID) {
+			if (e.Result == nil || writesStreams(ex.view, e)) && !ex.blocked(e.ID()) {
 				ids = append(ids, e.ID().String())
 			}
 		}
@@ -357,8 +357,8 @@ func (y *Explainer) running(sessions []*state.Session) (ids []string) {
 	return ids
 }
 
-func (y *Explainer) nodeName(e *state.Execution) string {
-	if s := y.view.Session(e.Session); s != nil {
+func (ex *Explainer) nodeName(e *state.Execution) string {
+	if s := ex.view.Session(e.Session); s != nil {
 		return s.NodeName
 	}
 	return e.Node

@@ -38,20 +38,20 @@ type rankedReservation struct {
 }
 
 // workspaceQueue returns the rankedQueue of a workspace.
-func (y *Explainer) workspaceQueue(workspace string) *rankedQueue {
-	if l := y.queues[workspace]; l != nil {
+func (ex *Explainer) workspaceQueue(workspace string) *rankedQueue {
+	if l := ex.queues[workspace]; l != nil {
 		return l
 	}
-	v := y.view
+	v := ex.view
 	limits := NewLimits(v, v.Time())
 	l := &rankedQueue{shares: newShares(v, v.Time(), limits, func() (ids []state.ExecutionID) {
-		for _, name := range y.running(slices.Collect(v.SessionsByWorkspace(workspace))) {
+		for _, name := range ex.running(slices.Collect(v.SessionsByWorkspace(workspace))) {
 			id, _ := state.ParseExecutionID(name)
 			ids = append(ids, id)
 		}
 		return ids
 	})}
-	y.queues[workspace] = l
+	ex.queues[workspace] = l
 	queue, gates := fairQueue{shares: l.shares}, 0
 	for c, ok := v.ClassFrom(state.QueuePosition(workspace)); ok && c.Workspace == workspace; {
 		next := c.Next()
@@ -60,7 +60,7 @@ func (y *Explainer) workspaceQueue(workspace string) *rankedQueue {
 		} else if gates++; gates == maxGates {
 			next, gates = c.PositionAfter(""), 0
 		}
-		if y.cachedClassReason(c) == "" {
+		if ex.cachedClassReason(c) == "" {
 			queue.add(c, &openClass{})
 		}
 		c, ok = v.ClassFrom(next)
@@ -69,7 +69,7 @@ func (y *Explainer) workspaceQueue(workspace string) *rankedQueue {
 	for first := queue.first(); first != nil; first = queue.first() {
 		lane := rankedLane{first.head, l.rank(first.head, true)}
 		l.lanes = append(l.lanes, lane)
-		if limits.mayReserve(lane.head) && !limits.gateClosed(lane.head.Class()) && y.earlierAttemptAlive(lane.head) == "" {
+		if limits.mayReserve(lane.head) && !limits.gateClosed(lane.head.Class()) && ex.earlierAttemptAlive(lane.head) == "" {
 			if plan := capacity.planReservation(limits, lane.head, func(*state.Session) bool { return true }); plan != nil {
 				limits.reserved.add(plan)
 				l.reservations = append(l.reservations, rankedReservation{lane, plan})
@@ -91,10 +91,10 @@ func (l *rankedQueue) laneOf(e *state.Execution) rankedLane {
 
 // competes reports whether two executions need the same limit or resource or, if e needs neither,
 // whether other can take a slot now.
-func (y *Explainer) competes(l *rankedQueue, e, other *state.Execution) bool {
+func (ex *Explainer) competes(l *rankedQueue, e, other *state.Execution) bool {
 	names, resources := l.limits.NamesFor(e), l.limits.resources[e.Class().Untagged()]
 	if len(names)+len(resources) == 0 {
-		return y.Queued(other) == ""
+		return ex.Queued(other) == ""
 	}
 	for name := range l.limits.resources[other.Class().Untagged()] {
 		if resources[name] {
@@ -121,21 +121,21 @@ func (l *rankedQueue) beyondLaneLimit(head *state.Execution) bool {
 
 // Order explains which run gets the next capacity that a queued execution needs, and why. It
 // returns "" if no other run competes for it.
-func (y *Explainer) Order(e *state.Execution) string {
-	if !e.Queued() || y.cachedClassReason(e.Class()) != "" {
+func (ex *Explainer) Order(e *state.Execution) string {
+	if !e.Queued() || ex.cachedClassReason(e.Class()) != "" {
 		return ""
 	}
-	l := y.workspaceQueue(e.Workspace)
+	l := ex.workspaceQueue(e.Workspace)
 	ownLane := l.laneOf(e)
 	if ownLane.head.JobID() != e.JobID() {
 		return fmt.Sprintf("run %s goes first, because it was submitted earlier", ownLane.head.Run)
 	}
-	if text, cached := y.orders[ownLane.head.ID()]; cached {
+	if text, cached := ex.orders[ownLane.head.ID()]; cached {
 		return text
 	}
 	text := ""
 	i := slices.IndexFunc(l.lanes, func(other rankedLane) bool {
-		return other.head.JobID() != e.JobID() && y.competes(l, e, other.head)
+		return other.head.JobID() != e.JobID() && ex.competes(l, e, other.head)
 	})
 	switch {
 	case i < 0:
@@ -146,7 +146,7 @@ func (y *Explainer) Order(e *state.Execution) string {
 	default:
 		text = fmt.Sprintf("run %s goes first, because %s", l.lanes[i].head.JobID(), precedence(l.lanes[i], ownLane))
 	}
-	y.orders[ownLane.head.ID()] = text
+	ex.orders[ownLane.head.ID()] = text
 	return text
 }
 
@@ -171,27 +171,27 @@ func precedence(first, second rankedLane) string {
 
 // reservedReason describes the reservation that withholds free capacity from an execution, or
 // returns "" if there is none.
-func (y *Explainer) reservedReason(e *state.Execution) string {
-	if c := e.Class().Untagged(); len(y.limits.targets[c])+len(y.limits.resources[c]) == 0 {
+func (ex *Explainer) reservedReason(e *state.Execution) string {
+	if c := e.Class().Untagged(); len(ex.limits.targets[c])+len(ex.limits.resources[c]) == 0 {
 		return ""
 	}
-	l := y.workspaceQueue(e.Workspace)
+	l := ex.workspaceQueue(e.Workspace)
 	if len(l.reservations) == 0 {
 		return ""
 	}
-	ownLane, names, sessions := l.laneOf(e), y.limits.NamesFor(e), eligibleSessions(y.view, e)
-	sessions = slices.DeleteFunc(sessions, func(s *state.Session) bool { return !y.hasRoom(s, e) })
-	defer func() { y.limits.reserved = reservations{} }()
+	ownLane, names, sessions := l.laneOf(e), ex.limits.NamesFor(e), eligibleSessions(ex.view, e)
+	sessions = slices.DeleteFunc(sessions, func(s *state.Session) bool { return !ex.hasRoom(s, e) })
+	defer func() { ex.limits.reserved = reservations{} }()
 	for _, r := range l.reservations {
 		if r.head.Class().Untagged() == e.Class().Untagged() || !r.before(ownLane) {
 			continue
 		}
-		y.limits.reserved.add(r.reservation)
+		ex.limits.reserved.add(r.reservation)
 		subject := ""
-		if name := y.limits.firstFull(e.Workspace, names); name != "" {
+		if name := ex.limits.firstFull(e.Workspace, names); name != "" {
 			subject = fmt.Sprintf("the free capacity of '%s' is", name)
 		} else if len(sessions) > 0 && !slices.ContainsFunc(sessions, func(s *state.Session) bool {
-			return !y.limits.reserved.blocks(y.capacity.Allocations, s, needsOf(s, e.Class()))
+			return !ex.limits.reserved.blocks(ex.capacity.Allocations, s, needsOf(s, e.Class()))
 		}) {
 			subject = "the free resources on " + r.session.NodeName + " are"
 		}
@@ -205,10 +205,10 @@ func (y *Explainer) reservedReason(e *state.Execution) string {
 
 // countAhead estimates how many queued executions get a slot on one of the sessions before e, up to
 // maxSearch. It assumes that lanes of the same priority are served round-robin.
-func (y *Explainer) countAhead(e *state.Execution, sessions []*state.Session) int {
-	l := y.workspaceQueue(e.Workspace)
+func (ex *Explainer) countAhead(e *state.Execution, sessions []*state.Session) int {
+	l := ex.workspaceQueue(e.Workspace)
 	count := func(head *state.Execution, limit int, isAhead func(*state.Execution) bool) (n int) {
-		for q := range y.view.Lane(head) {
+		for q := range ex.view.Lane(head) {
 			if n == limit || !isAhead(q) {
 				break
 			}

@@ -8,35 +8,35 @@ import (
 
 // awaitedStreams returns the open streams whose items an execution is waiting for, or has waited
 // for while running.
-func (y *Explainer) awaitedStreams(e *state.Execution) (open []*state.Stream) {
+func (ex *Explainer) awaitedStreams(e *state.Execution) (open []*state.Stream) {
 	add := func(name string) {
 		if id, ok := state.ParseStreamID(name); ok {
-			if s := y.view.Stream(id); s != nil && s.End == nil {
+			if s := ex.view.Stream(id); s != nil && s.End == nil {
 				open = append(open, s)
 			}
 		}
 	}
-	for _, r := range WaitsFor(y.view, e) {
+	for _, r := range WaitsFor(ex.view, e) {
 		add(r.ID)
 	}
 	if e.Session != "" {
-		for d := range y.view.Dependencies(e.ID()) {
+		for d := range ex.view.Dependencies(e.ID()) {
 			add(d.On)
 		}
 	}
 	return open
 }
 
-func (y *Explainer) describeStream(s *state.Stream) string {
-	return fmt.Sprintf(" stream %s (items so far: %d)", s.ID(), y.view.StreamLength(s.ID()))
+func (ex *Explainer) describeStream(s *state.Stream) string {
+	return fmt.Sprintf(" stream %s (items so far: %d)", s.ID(), ex.view.StreamLength(s.ID()))
 }
 
 // streamingCauses returns a cause for each stream that an execution with a result is still writing.
-func (y *Explainer) streamingCauses(e *state.Execution) (causes []Cause) {
-	for s := range y.view.StreamsByStep(e.ID().StepID()) {
+func (ex *Explainer) streamingCauses(e *state.Execution) (causes []Cause) {
+	for s := range ex.view.StreamsByStep(e.ID().StepID()) {
 		if s.End == nil && s.Attempt == e.Attempt {
 			causes = append(causes, Cause{Kind: CauseRunning, Execution: e, Reason: fmt.Sprintf("has returned on %s and is writing%s. "+
-				"Without a buffer, it produces the next item when a reader requests it", y.nodeName(e), y.describeStream(s))})
+				"Without a buffer, it produces the next item when a reader requests it", ex.nodeName(e), ex.describeStream(s))})
 		}
 	}
 	return causes
@@ -44,10 +44,10 @@ func (y *Explainer) streamingCauses(e *state.Execution) (causes []Cause) {
 
 // RunStreamingCauses returns causes for the executions of a run that have their results but are
 // still writing streams.
-func (y *Explainer) RunStreamingCauses(run string) (causes []Cause) {
-	for e := range y.view.RunExecutions(run, 0) {
+func (ex *Explainer) RunStreamingCauses(run string) (causes []Cause) {
+	for e := range ex.view.RunExecutions(run, 0) {
 		if e.Result != nil && e.Lease > 0 {
-			causes = append(causes, y.streamingCauses(e)...)
+			causes = append(causes, ex.streamingCauses(e)...)
 		}
 		if len(causes) >= maxCauses {
 			break

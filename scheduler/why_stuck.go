@@ -18,10 +18,10 @@ const (
 // Stuck returns the causes that have blocked queued executions for a long time and will do so until
 // a user intervenes: no node can run them, a limit is 0, or they are deadlocked. A backlog, a
 // question and a paused workspace do not count.
-func (y *Explainer) Stuck(now int64, visible func(workspace string) bool) (causes []Cause) {
+func (ex *Explainer) Stuck(now int64, visible func(workspace string) bool) (causes []Cause) {
 	var target state.Class
 	examined, reasons := 0, map[string][]string{} // by workspace
-	for c, ok := y.view.ClassFrom(""); ok; {
+	for c, ok := ex.view.ClassFrom(""); ok; {
 		if c.Untagged() != target {
 			target, examined = c.Untagged(), 0
 		}
@@ -29,29 +29,29 @@ func (y *Explainer) Stuck(now int64, visible func(workspace string) bool) (cause
 		if examined++; examined == maxStuckClasses {
 			next = c.PositionAfter("")
 		}
-		if w := y.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspaceActive && visible(c.Workspace) && len(reasons[c.Workspace]) < maxStuck {
-			cause, stuck := y.stuckCause(c, now)
+		if w := ex.view.Workspace(c.Workspace); w != nil && w.State == state.WorkspaceActive && visible(c.Workspace) && len(reasons[c.Workspace]) < maxStuck {
+			cause, stuck := ex.stuckCause(c, now)
 			if stuck && !slices.Contains(reasons[c.Workspace], cause.Reason) {
 				causes = append(causes, cause)
 				reasons[c.Workspace] = append(reasons[c.Workspace], cause.Reason)
 			}
 		}
-		c, ok = y.view.ClassFrom(next)
+		c, ok = ex.view.ClassFrom(next)
 	}
 	return causes
 }
 
-func (y *Explainer) stuckCause(c state.Class, now int64) (cause Cause, stuck bool) {
-	for e := range y.view.Owners(c) {
+func (ex *Explainer) stuckCause(c state.Class, now int64) (cause Cause, stuck bool) {
+	for e := range ex.view.Owners(c) {
 		if now-waitingSince(e) < stuckAfter {
 			continue
 		}
-		cause = y.cause(e, now)
-		_, name := y.queuedReason(e)
+		cause = ex.cause(e, now)
+		_, name := ex.queuedReason(e)
 		if cause.Deadlocked {
 			cause.Reason += "; its holders are waiting for it, which is a deadlock"
 		}
-		if cause.Deadlocked || y.cachedClassReason(c) != "" && !y.runsDuringDrain(e) || name != "" && y.limits.Bound(e.Workspace, name).MaxConcurrency == 0 {
+		if cause.Deadlocked || ex.cachedClassReason(c) != "" && !ex.runsDuringDrain(e) || name != "" && ex.limits.Bound(e.Workspace, name).MaxConcurrency == 0 {
 			return cause, true
 		}
 	}

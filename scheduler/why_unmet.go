@@ -43,24 +43,24 @@ func unmetReason(v *state.View, c state.Class) string {
 // Unschedulable determines whether the executions, and everything they wait for, are blocked only
 // by requirements that no node meets. It returns the first such blocked execution and the reason,
 // or nil if anything can make progress.
-func (y *Explainer) Unschedulable(ids ...string) (blocked *state.Execution, reason string) {
+func (ex *Explainer) Unschedulable(ids ...string) (blocked *state.Execution, reason string) {
 	seen, queue := map[state.ExecutionID]bool{}, slices.Clone(ids)
 	for len(queue) > 0 {
 		id, _ := state.ParseExecutionID(queue[0])
-		e := Last(y.view, id)
+		e := Last(ex.view, id)
 		queue = queue[1:]
 		if e == nil || e.Result != nil || seen[e.ID()] {
 			continue
 		}
 		seen[e.ID()] = true
-		awaitedIDs, questions := y.waitsFor(e)
+		awaitedIDs, questions := ex.waitsFor(e)
 		if queue = append(queue, awaitedIDs...); len(awaitedIDs) > 0 && len(questions) == 0 && len(seen) < maxSearch {
 			continue
 		}
 		if len(questions) > 0 || e.Session != "" || !e.Due || len(seen) == maxSearch {
 			return nil, ""
 		}
-		if cause := y.unschedulable(e.Class()); cause == "" {
+		if cause := ex.unschedulable(e.Class()); cause == "" {
 			return nil, ""
 		} else if blocked == nil {
 			blocked, reason = e, cause
@@ -71,23 +71,23 @@ func (y *Explainer) Unschedulable(ids ...string) (blocked *state.Execution, reas
 
 // unschedulable returns the reason why no node can run a class although its workspace is not
 // paused, or "" if one can.
-func (y *Explainer) unschedulable(c state.Class) string {
-	if w := y.view.Workspace(c.Workspace); y.view.Paused() || w != nil && w.State == state.WorkspacePaused {
+func (ex *Explainer) unschedulable(c state.Class) string {
+	if w := ex.view.Workspace(c.Workspace); ex.view.Paused() || w != nil && w.State == state.WorkspacePaused {
 		return ""
 	}
 	c.BlockedBy = ""
-	if _, cached := y.classes[c]; !cached {
-		y.classes[c] = y.classReason(c)
+	if _, cached := ex.classes[c]; !cached {
+		ex.classes[c] = ex.classReason(c)
 	}
-	return y.classes[c]
+	return ex.classes[c]
 }
 
 // UnschedulableRun is Unschedulable for the latest run of a schedule.
-func (y *Explainer) UnschedulableRun(s *state.Schedule) (blocked *state.Execution, reason string) {
+func (ex *Explainer) UnschedulableRun(s *state.Schedule) (blocked *state.Execution, reason string) {
 	if len(s.Runs) == 0 {
 		return nil, ""
 	}
-	return y.Unschedulable(state.ExecutionID{Run: s.Runs[len(s.Runs)-1], Step: 1, Attempt: 1}.String())
+	return ex.Unschedulable(state.ExecutionID{Run: s.Runs[len(s.Runs)-1], Step: 1, Attempt: 1}.String())
 }
 
 // waitingSince returns the earliest time at which an execution could have started if a node had

@@ -31,25 +31,25 @@ func ValidWorkspace(name string) bool {
 	return len(name) <= 200 && workspaceNamePattern.MatchString(name)
 }
 
-func (r *CreateWorkspace) decide(d *decision) (Answer, error) {
+func (r *CreateWorkspace) decide(d *decision) (Response, error) {
 	if id, err := d.previousResponse(r.RequestID); id != "" || err != nil {
-		return Answer{WorkspaceID: id}, err
+		return Response{WorkspaceID: id}, err
 	}
 	if w := d.WorkspaceByName(r.Project, r.Name); w != nil {
 		if !r.Ensure {
-			return Answer{}, nameTakenError(r.Name)
+			return Response{}, nameTakenError(r.Name)
 		}
-		return Answer{WorkspaceID: w.ID}, nil
+		return Response{WorkspaceID: w.ID}, nil
 	}
 	if r.Seed && d.workspaceNameUsed(r.Project, r.Name) {
-		return Answer{}, nil
+		return Response{}, nil
 	}
 	w, err := d.newWorkspace(r.Project, r.Name, r.Base)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	d.storeResponse(r.RequestID, w.ID)
-	return Answer{WorkspaceID: w.ID}, nil
+	return Response{WorkspaceID: w.ID}, nil
 }
 
 // workspaceNameUsed reports whether any workspace of the project, archived or not, has the name.
@@ -134,37 +134,37 @@ func Visible(v *state.View, workspace, execution string) *state.Execution {
 
 // previousResponse returns the stored response to a request whose ID is optional, or "" if the
 // request is new.
-func (d *decision) previousResponse(requestID string) (answer string, err error) {
+func (d *decision) previousResponse(requestID string) (resp string, err error) {
 	if requestID == "" {
 		return "", nil
 	}
-	return d.recordedAnswer(requestID)
+	return d.recordedResponse(requestID)
 }
 
 // storeResponse stores the response to a request whose ID is optional.
-func (d *decision) storeResponse(requestID, answer string) {
+func (d *decision) storeResponse(requestID, resp string) {
 	if requestID != "" {
-		d.recordAnswer(requestID, answer)
+		d.recordResponse(requestID, resp)
 	}
 }
 
 // changeWorkspace applies a change to a workspace once per request ID, so that a duplicate, however
 // late, does not undo later changes. A change that has no effect is accepted.
-func (d *decision) changeWorkspace(requestID, id string, apply func(*state.Workspace) error) (Answer, error) {
+func (d *decision) changeWorkspace(requestID, id string, apply func(*state.Workspace) error) (Response, error) {
 	if previous, err := d.previousResponse(requestID); previous != "" || err != nil {
-		return Answer{WorkspaceID: previous}, err
+		return Response{WorkspaceID: previous}, err
 	}
 	old, err := d.workspace(id)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	w := *old
 	if err := apply(&w); err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	d.Put(&w)
 	d.storeResponse(requestID, w.ID)
-	return Answer{WorkspaceID: w.ID}, nil
+	return Response{WorkspaceID: w.ID}, nil
 }
 
 // UpdateWorkspace changes a workspace's name or base.
@@ -178,7 +178,7 @@ type UpdateWorkspace struct {
 	Base   string
 }
 
-func (r *UpdateWorkspace) decide(d *decision) (Answer, error) {
+func (r *UpdateWorkspace) decide(d *decision) (Response, error) {
 	return d.changeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		if r.Name != "" {
 			if !ValidWorkspace(r.Name) {
@@ -205,7 +205,7 @@ type PauseWorkspace struct {
 	RequestID, Workspace string // as in UpdateWorkspace
 }
 
-func (r *PauseWorkspace) decide(d *decision) (Answer, error) {
+func (r *PauseWorkspace) decide(d *decision) (Response, error) {
 	return d.changeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		if w.State != state.WorkspacePaused {
 			w.State, w.PausedAt, w.PausedBy = state.WorkspacePaused, d.now, d.author()
@@ -219,7 +219,7 @@ type ResumeWorkspace struct {
 	RequestID, Workspace string // as in UpdateWorkspace
 }
 
-func (r *ResumeWorkspace) decide(d *decision) (Answer, error) {
+func (r *ResumeWorkspace) decide(d *decision) (Response, error) {
 	return d.changeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		w.State, w.PausedAt, w.PausedBy = state.WorkspaceActive, 0, ""
 		return nil
@@ -233,7 +233,7 @@ type ArchiveWorkspace struct {
 	RequestID, Workspace string // as in UpdateWorkspace
 }
 
-func (r *ArchiveWorkspace) decide(d *decision) (Answer, error) {
+func (r *ArchiveWorkspace) decide(d *decision) (Response, error) {
 	return d.changeWorkspace(r.RequestID, r.Workspace, func(w *state.Workspace) error {
 		for other := range d.WorkspacesByBase(w.ID) {
 			return &Error{Code: CodeBadRequest, Message: "workspace " + other.Name + " is based on this one",

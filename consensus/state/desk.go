@@ -45,5 +45,5 @@ func (v *View) OldestDeskRuns() iter.Seq[*DeskRun] {
 
 // DeskRunsNeedingEmail walks the desk runs for which an email must be created.
 func (v *View) DeskRunsNeedingEmail() iter.Seq[*DeskRun] {
-	return walk[*DeskRun](v, TableDeskRuns, "wished", "", "")
+	return walk[*DeskRun](v, TableDeskRuns, "needs_email", "", "")
 }

@@ -239,7 +239,7 @@ var specs = []spec{
 	}, 0},
 	{TableDeskRuns, "desk_runs", func() Row { return &DeskRun{} }, []index{
 		newIndex("created", func(r *DeskRun) (string, bool) { return be8(r.CreatedAt) + r.key(), true }),
-		newIndex("wished", func(r *DeskRun) (string, bool) { return r.key(), r.NeedsEmail() }),
+		newIndex("needs_email", func(r *DeskRun) (string, bool) { return r.key(), r.NeedsEmail() }),
 	}, 0},
 	{TableHistory, "history", func() Row { return &ObservationBatch{} }, nil, 0},
 	{TableVariables, "variables", func() Row { return &Variable{} }, []index{

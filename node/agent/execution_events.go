@@ -29,7 +29,7 @@ func (e *execution) AwaitEvent(req pyexec.EventRequest, reply func(pyexec.EventR
 			}
 			e.evictOutcome(p.Response.InputID) // an earlier attempt may have returned its event
 			e.setEventKey(p.Response.InputID, req.Key)
-			wait := cmp.Or(p.Response.Wait, &scheduler.WaitAnswer{})
+			wait := cmp.Or(p.Response.Wait, &scheduler.WaitResponse{})
 			e.do(func() { // Python sends no other wait until it has the reply
 				e.skipEventCalls(&req, wait.Skipped)
 				reply(pyexec.EventReply{ID: p.Response.InputID, Stale: p.Response.Stale, Void: wait.Void, Consumed: wait.Consumed, Order: wait.Order}, nil)

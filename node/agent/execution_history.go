@@ -106,8 +106,8 @@ func (e *execution) historyForPython() *pyexec.History {
 	if len(list) > 0 {
 		out.Observations, _ = json.Marshal(list) // strings and numbers only
 	}
-	if h.Forgotten != "" {
-		e.warn("In an earlier attempt, " + h.Forgotten + ". This attempt does not replay that failure, so the workflow may take a different branch this time.")
+	if h.DiscardedFailure != "" {
+		e.warn("In an earlier attempt, " + h.DiscardedFailure + ". This attempt does not replay that failure, so the workflow may take a different branch this time.")
 	}
 	return out
 }

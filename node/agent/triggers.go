@@ -43,7 +43,7 @@ type triggerPoll struct {
 // poll runs the poll that the leader requested, and replies once its findings are committed.
 func (a *Agent) poll(request *wire.Poll) {
 	tp := &triggerPoll{request: request, assets: map[string]scheduler.PersistAsset{}, pollResult: wire.PollResult{ID: request.ID}}
-	tp.execution = &execution{a: a, id: "look-" + request.ID, assign: &wire.Assign{Secrets: request.Secrets}, files: newAssetFiles()}
+	tp.execution = &execution{a: a, id: "poll-" + request.ID, assign: &wire.Assign{Secrets: request.Secrets}, files: newAssetFiles()}
 	tp.ctx, tp.cancel = context.WithTimeout(a.Ctx, pollTimeout)
 	a.mu.Lock()
 	session, conn := a.session, a.conn

@@ -14,8 +14,8 @@ func TestBackupRoute(t *testing.T) {
 	defer srv.Close()
 	key := strings.Repeat("ab", 32)
 	for query, want := range map[string]string{
-		"":                                       "200 application/zstd backup but for  of ",
-		"?base=B&baseName=b&without=" + key:      "200 application/zstd backup but for " + key + " of b",
+		"":                                       "200 application/zstd backup excluding  from ",
+		"?base=B&baseName=b&without=" + key:      "200 application/zstd backup excluding " + key + " from b",
 		"?base=B":                                "400 application/json",
 		"?without=" + key:                        "400 application/json",
 		"?base=B&without=../x":                   "400 application/json",

@@ -60,7 +60,7 @@ func newClockedNode(t testing.TB) *memoryNode {
 	return m
 }
 
-func (m *memoryNode) submit(workspace, module, target string, arguments ...state.Value) scheduler.Answer {
+func (m *memoryNode) submit(workspace, module, target string, arguments ...state.Value) scheduler.Response {
 	var id ulid.ULID
 	_ = id.SetTime(uint64(m.now()))
 	m.mu.Lock()

@@ -55,7 +55,7 @@ func (s *Server) sendEvent(w http.ResponseWriter, r *http.Request, b *fields.Obj
 	return newSentEvent(reply), nil
 }
 
-func newSentEvent(a scheduler.Answer) *apitype.SentEvent {
+func newSentEvent(a scheduler.Response) *apitype.SentEvent {
 	return &apitype.SentEvent{EventID: state.EventID(a.Event), RunID: a.RunID, Repeated: a.Repeated}
 }
 

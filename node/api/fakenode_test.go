@@ -83,7 +83,7 @@ func (m *memoryNode) serve(c Config) *Server {
 		if q.Base == "none" {
 			return fmt.Errorf("%w: %s", blob.ErrNotFound, q.Without)
 		}
-		_, err := fmt.Fprintf(w, "backup but for %s of %s", q.Without, q.BaseName)
+		_, err := fmt.Fprintf(w, "backup excluding %s from %s", q.Without, q.BaseName)
 		if q.Base == "broken" {
 			err = errors.New("broken")
 		}
@@ -100,7 +100,7 @@ func (m *memoryNode) server(ui http.Handler) (*Server, string) {
 	return m.serve(Config{Logger: hclog.NewNullLogger(), Version: "test", AllowedHosts: []string{"node1", "10.1.2.3", "", "0.0.0.0", "::"}, UI: ui}), a.WorkspaceID
 }
 
-func (m *memoryNode) must(r scheduler.Request) scheduler.Answer {
+func (m *memoryNode) must(r scheduler.Request) scheduler.Response {
 	m.t.Helper()
 	reply, err := m.Decide(m.t.Context(), r)
 	if err != nil || reply.Err != nil {

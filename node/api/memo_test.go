@@ -20,7 +20,7 @@ func TestMemoInTheRunDocument(t *testing.T) {
 	got := submit(t, s, map[string]any{"workspaceId": w, "module": "m", "target": "t", "arguments": [][]string{}, "memo": true})
 	group := 3
 	number := int64(0)
-	call := func(argument string, memo *scheduler.Memo, group *int) scheduler.Answer {
+	call := func(argument string, memo *scheduler.Memo, group *int) scheduler.Response {
 		number++
 		return m.must(&scheduler.SubmitStep{Session: "s1", Parent: got.ExecutionID, Number: number, Module: "m", Target: "pay",
 			Type: state.TypeTask, Arguments: []state.Value{{Data: []byte(argument)}}, Memo: memo, CallOptions: scheduler.CallOptions{Group: group}})

@@ -21,7 +21,7 @@ func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) (*apit
 		return nil, notFound("step", r.PathValue("step"))
 	}
 	h := scheduler.HistoryThrough(v, latest)
-	doc := apitype.StepObservations{Observations: []apitype.Observation{}, HandledFailure: h.Forgotten, Strict: h.Strict}
+	doc := apitype.StepObservations{Observations: []apitype.Observation{}, HandledFailure: h.DiscardedFailure, Strict: h.Strict}
 	for _, o := range h.Observations {
 		entry := apitype.Observation{Kind: string(o.Kind), Subject: o.Key}
 		switch o.Kind {

@@ -38,7 +38,7 @@ func readBody(w http.ResponseWriter, r *http.Request) (*fields.Object, error) {
 
 // decideAsCaller submits a request on behalf of the client, waits for the decision, and reports its
 // log index in the response headers.
-func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req scheduler.Request) (scheduler.Answer, error) {
+func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req scheduler.Request) (scheduler.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), decideTimeout)
 	defer cancel()
 	switch req.(type) {
@@ -48,14 +48,14 @@ func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req sche
 	}
 	reply, err := s.State.Decide(ctx, req)
 	if errors.Is(err, context.DeadlineExceeded) && r.Context().Err() == nil {
-		return scheduler.Answer{}, &apitype.Error{Code: apitype.CodeNoQuorum, Message: "a majority of the voting nodes did not decide on this request in time; it may still be decided",
+		return scheduler.Response{}, &apitype.Error{Code: apitype.CodeNoQuorum, Message: "a majority of the voting nodes did not decide on this request in time; it may still be decided",
 			Hint: "retry it with the same requestId"}
 	}
 	if err != nil {
-		return scheduler.Answer{}, err
+		return scheduler.Response{}, err
 	}
 	if reply.Err != nil {
-		return scheduler.Answer{}, reply.Err
+		return scheduler.Response{}, reply.Err
 	}
 	w.Header().Set("Coflux-Index", strconv.FormatUint(reply.Index, 10))
 	requestAuditRecord(r).addReplySubjects(reply.Response)
@@ -65,7 +65,7 @@ func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req sche
 // decideOnce is like decideAsCaller, for a request that must not be decided twice. If the client
 // supplied no id, the node generates one. Log time can differ so much from the local clock that a
 // fresh id counts as expired; in that case the node generates another id from log time.
-func (s *Server) decideOnce(w http.ResponseWriter, r *http.Request, req scheduler.Request, id *string) (scheduler.Answer, error) {
+func (s *Server) decideOnce(w http.ResponseWriter, r *http.Request, req scheduler.Request, id *string) (scheduler.Response, error) {
 	if *id != "" {
 		return s.decideAsCaller(w, r, req)
 	}

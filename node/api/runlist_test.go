@@ -35,7 +35,7 @@ func nodeWithRuns(t testing.TB) (m *memoryNode, s *Server, workspace string, nam
 	m.finish("s1", start("done", "sales", "forecast", state.Value{Data: []byte(`{"type":"dict","items":["days",30]}`)}), state.Result{Type: state.ResultValue, Value: &state.Value{Data: []byte("1")}})
 	m.finish("s1", start("broken", "sales", "forecast"), state.Result{Type: state.ResultError, Error: &state.Error{Type: "shop.OutOfStock", Message: "no tea\nat all"}})
 	m.must(&scheduler.Cancel{Workspace: workspace, Execution: start("cancelled", "shop", "forecast")})
-	waiting := start("asks", "shop", "ship")
+	waiting := start("waiting", "shop", "ship")
 	question := m.must(&scheduler.SubmitInput{Session: "s1", Execution: waiting, Number: 1, Template: "Ship it?\nNow?"}).InputID
 	m.must(&scheduler.AddDependency{Session: "s1", Execution: waiting, On: []string{question}})
 	start("running", "shop", "ship")
@@ -51,7 +51,7 @@ func TestRunListFilters(t *testing.T) {
 	for query, want := range map[string]string{
 		"":                                     "queued running asks cancelled broken done abandoned",
 		"&status=failed":                       "broken abandoned",
-		"&status=waiting":                      "asks",
+		"&status=waiting":                      "waiting",
 		"&status=queued,running":               "queued running",
 		"&status=completed&workflow=forecast":  "done",
 		"&workflow=forecast":                   "cancelled broken done abandoned",
@@ -88,7 +88,7 @@ func TestRunListSummaries(t *testing.T) {
 	for _, run := range page.Runs {
 		got[names[run.RunID]] = strings.Join([]string{run.Status, run.Arguments, run.Error, run.Question}, "|")
 	}
-	want := map[string]string{"done": `completed|{"days": 30}||`, "broken": "failed||OutOfStock: no tea|", "asks": "waiting|||Ship it?", "abandoned": "abandoned|||"}
+	want := map[string]string{"done": `completed|{"days": 30}||`, "broken": "failed||OutOfStock: no tea|", "waiting": "waiting|||Ship it?", "abandoned": "abandoned|||"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

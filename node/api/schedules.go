@@ -63,7 +63,7 @@ func newScheduleDoc(v *state.View, s *state.Schedule, explainer *scheduler.Expla
 		doc.CatchUp = json.RawMessage(`"all"`)
 	}
 	if p.Calendar != "" {
-		doc.Calendar, doc.FreeDay, doc.Blocked = p.Calendar, cmp.Or(p.FreeDay, "skip"), scheduler.Blocked(v, s)
+		doc.Calendar, doc.FreeDay, doc.Blocked = p.Calendar, cmp.Or(p.FreeDay, "skip"), scheduler.BlockedReason(v, s)
 	}
 	if s.Active() && s.Due > 0 && doc.Blocked == "" {
 		doc.Next = timeOrNil(s.Due + s.Delay())

@@ -130,7 +130,7 @@ func (s *Server) resumeTrigger(w http.ResponseWriter, r *http.Request, req *apit
 }
 
 func (s *Server) forgetTrigger(w http.ResponseWriter, r *http.Request, req *apitype.TriggerRequest) error {
-	q := &scheduler.ForgetTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
+	q := &scheduler.ResetTrigger{RequestID: req.RequestID, Workspace: req.WorkspaceID, Name: req.Name}
 	return s.changeWorkspace(w, r, q.Workspace, q, &q.RequestID)
 }
 

@@ -131,7 +131,7 @@ func (s *Server) deliver(w http.ResponseWriter, r *http.Request, v *state.View, 
 		}
 	}
 	decision, err := s.decideOnce(w, r, q, &q.RequestID)
-	return acceptedCall{Answer: decision, challenge: delivery.Challenge}, err
+	return acceptedCall{Response: decision, challenge: delivery.Challenge}, err
 }
 
 // lazyHookBody returns a function that reads the body on first use, so that most unauthenticated

@@ -51,11 +51,11 @@ func (s *Server) deliverEvent(w http.ResponseWriter, r *http.Request, h *state.W
 		return acceptedCall{}, err
 	}
 	decision, err := s.decideOnce(w, r, q, &q.RequestID)
-	return acceptedCall{Answer: decision}, err
+	return acceptedCall{Response: decision}, err
 }
 
 // respondToEvent responds to a webhook request that has sent an event.
-func respondToEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, decision scheduler.Answer) {
+func respondToEvent(w http.ResponseWriter, r *http.Request, h *state.Webhook, decision scheduler.Response) {
 	if webhookSender(h.Terms).ShowsResponse(r.Header) {
 		writeMessage(w, nil)
 		return

@@ -19,7 +19,7 @@ import (
 
 // acceptedCall is the leader's decision on a webhook request, along with the request's challenge.
 type acceptedCall struct {
-	scheduler.Answer
+	scheduler.Response
 	challenge string
 }
 
@@ -27,7 +27,7 @@ type acceptedCall struct {
 // own failure is reported as an error: after any other error, the sender might start a second run.
 func (s *Server) respondToCall(w http.ResponseWriter, r *http.Request, h *state.Webhook, call acceptedCall) error {
 	if call.Event != 0 {
-		respondToEvent(w, r, h, call.Answer)
+		respondToEvent(w, r, h, call.Response)
 		return nil
 	}
 	doc, status := apitype.WebhookResponse{RunID: apitype.OrNil(call.RunID), Repeated: call.Repeated, Challenge: call.challenge}, http.StatusAccepted

@@ -189,7 +189,7 @@ func (s *Server) addWebhook(w http.ResponseWriter, r *http.Request, b *fields.Ob
 
 // webhookSecret returns the secret recorded in the decision. For a retried request, it differs from
 // the secret that was just generated.
-func (s *Server) webhookSecret(workspace, name string, decision scheduler.Answer) (*apitype.WebhookSecret, error) {
+func (s *Server) webhookSecret(workspace, name string, decision scheduler.Response) (*apitype.WebhookSecret, error) {
 	if decision.Webhook == "" {
 		return nil, notFound("webhook", name)
 	}

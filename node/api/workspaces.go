@@ -84,11 +84,11 @@ func (s *Server) changeWorkspace(w http.ResponseWriter, r *http.Request, workspa
 
 // decideInWorkspace is like decideOnce, but first checks that the client has access to the
 // workspace.
-func (s *Server) decideInWorkspace(w http.ResponseWriter, r *http.Request, workspace string, q scheduler.Request, id *string) (scheduler.Answer, error) {
+func (s *Server) decideInWorkspace(w http.ResponseWriter, r *http.Request, workspace string, q scheduler.Request, id *string) (scheduler.Response, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	if err := s.checkWorkspace(ctx, r, workspace); err != nil {
-		return scheduler.Answer{}, err
+		return scheduler.Response{}, err
 	}
 	return s.decideOnce(w, r, q, id)
 }

@@ -137,7 +137,7 @@ func withParams[P any](c command, handle func(P) (any, error)) (any, error) {
 }
 
 // decide submits a request, and returns a refusal as an error.
-func (s *server) decide(r scheduler.Request) (scheduler.Answer, error) {
+func (s *server) decide(r scheduler.Request) (scheduler.Response, error) {
 	reply, err := s.Coord.Decide(s.ctx, r)
 	if err == nil && reply.Err != nil {
 		err = reply.Err

@@ -151,7 +151,7 @@ func (o *oracle) submitCalls(r *scheduler.SubmitCalls, reply scheduler.Reply, no
 			call.Memo = &scheduler.Memo{Off: true}
 		}
 		id := reply.Response.Executions.IDs[i]
-		if err := o.recordCall(root, code, &call, scheduler.Reply{Response: scheduler.Answer{RunID: r.Run, ExecutionID: id}}, now); err != nil {
+		if err := o.recordCall(root, code, &call, scheduler.Reply{Response: scheduler.Response{RunID: r.Run, ExecutionID: id}}, now); err != nil {
 			return err
 		}
 	}

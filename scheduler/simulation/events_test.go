@@ -98,7 +98,7 @@ func (s *eventSim) addWaiter() {
 	s.steps = append(s.steps, w)
 }
 
-func (s *eventSim) must(r scheduler.Request) (resp scheduler.Answer) {
+func (s *eventSim) must(r scheduler.Request) (resp scheduler.Response) {
 	s.commit(eventAction{r, func(reply scheduler.Reply) error {
 		resp = reply.Response
 		return expectRefusal(reply, "")

@@ -172,10 +172,10 @@ func expectVariable(reply scheduler.Reply, want string) error {
 		return errors.New("variable access was refused")
 	}
 	got := ""
-	if answer := reply.Response.Variable; answer.Wait != "" {
+	if resp := reply.Response.Variable; resp.Wait != "" {
 		got = "wait"
-	} else if answer.Value != nil {
-		got = string(answer.Value.Data)
+	} else if resp.Value != nil {
+		got = string(resp.Value.Data)
 	}
 	if got != want {
 		return fmt.Errorf("variable = %q, want %q", got, want)

@@ -254,7 +254,7 @@ func (m *mesh) advance(exec *execution) error {
 	return err
 }
 
-func chunkExecutionIDs(responses []scheduler.Answer) (out [][]string) {
+func chunkExecutionIDs(responses []scheduler.Response) (out [][]string) {
 	for chunk := range slices.Chunk(responses, 200) {
 		var ids []string
 		for _, a := range chunk {

@@ -155,7 +155,7 @@ func (m *mesh) next() (at int64, action func() error) {
 
 // decide runs requests through the scheduler, as a leader does, and delivers the resulting events
 // to the agents.
-func (m *mesh) decide(requests ...scheduler.Request) (responses []scheduler.Answer, err error) {
+func (m *mesh) decide(requests ...scheduler.Request) (responses []scheduler.Response, err error) {
 	for more := true; more || len(requests) > 0; {
 		scratch := m.store.Scratch()
 		out := scheduler.Step(scratch, scheduler.Input{Now: m.now, Random: m.random, Soft: m.softState(), Requests: requests})
@@ -185,7 +185,7 @@ func (m *mesh) decide(requests ...scheduler.Request) (responses []scheduler.Answ
 }
 
 // request submits r on behalf of principal, or of the mesh itself if principal is nil.
-func (m *mesh) request(principal *scheduler.Principal, r scheduler.Request) (scheduler.Answer, error) {
+func (m *mesh) request(principal *scheduler.Principal, r scheduler.Request) (scheduler.Response, error) {
 	if principal != nil {
 		r = &scheduler.Authenticated{By: *principal, Request: r}
 	}
@@ -201,12 +201,12 @@ func (m *mesh) requestAt(when int64, principal *scheduler.Principal, r scheduler
 	})
 }
 
-func firstResponse(responses []scheduler.Answer, err error) (scheduler.Answer, error) {
+func firstResponse(responses []scheduler.Response, err error) (scheduler.Response, error) {
 	if err == nil && len(responses) == 0 {
 		err = errors.New("the scheduler returned no response")
 	}
 	if err != nil {
-		return scheduler.Answer{}, err
+		return scheduler.Response{}, err
 	}
 	return responses[0], nil
 }

@@ -65,7 +65,7 @@ func (k *archiveFixture) decide(_ context.Context, r scheduler.Request) (schedul
 	}
 }
 
-func (k *archiveFixture) do(r scheduler.Request) scheduler.Answer {
+func (k *archiveFixture) do(r scheduler.Request) scheduler.Response {
 	k.Helper()
 	reply, err := k.decide(k.Context(), r)
 	if err != nil || reply.Err != nil {

@@ -180,7 +180,7 @@ func TestAgentResumesAfterDrain(t *testing.T) {
 		synctest.Wait()
 		go a.Drain(t.Context(), false)
 		synctest.Wait()
-		s.Send(&wire.Frame{Fenced: &wire.Fenced{Reason: "given back"}})
+		s.Send(&wire.Frame{Fenced: &wire.Fenced{Reason: "session closed"}})
 		time.Sleep(time.Minute)
 		select {
 		case <-streams:

@@ -83,7 +83,7 @@ var mutations = []mutation.Bug{
 	{"deliveries are not recorded", "SimWebhooks", "scheduler/webhooks.go", `if r.Delivery != "" {`, "if false {"},
 	{"the leader does not check for redeliveries", "SimWebhooks", "scheduler/webhooks.go", "RunForDelivery(&d.View, old, r.Delivery, d.now)", `RunForDelivery(&d.View, old, "", d.now)`},
 	{"deliveries expire with their requests", "SimWebhooks", "scheduler/webhooks.go", "ExpiresAt: d.now + DeliveryWindow", "ExpiresAt: d.now + 10_000"},
-	{"a refused delivery is acknowledged", "SimWebhooks", "scheduler/webhooks.go", "err != nil {\n\t\treturn Answer{}, err\n\t}\n\tsubmit :=", "err != nil {\n\t\treturn Answer{RunID: h.Run}, nil\n\t}\n\tsubmit :="},
+	{"a refused delivery is acknowledged", "SimWebhooks", "scheduler/webhooks.go", "err != nil {\n\t\treturn Response{}, err\n\t}\n\tsubmit :=", "err != nil {\n\t\treturn Response{RunID: h.Run}, nil\n\t}\n\tsubmit :="},
 	{"a forwarded delivery without an id runs twice", "SimWebhooks", "scheduler/webhooks.go", `run != "" || err != nil {`, `err != nil {`},
 	{"a full stream is kept", "SimSlowAgent", "node/leader/serve.go", "\t\tcase <-conn.Done():\n\t\t\tcancel()\n", ""},
 }

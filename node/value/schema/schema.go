@@ -93,7 +93,7 @@ func compile(doc map[string]any, l *limits) (*jsonschema.Schema, error) {
 		c.RegisterFormat(&f)
 	}
 	c.AssertVocabs()
-	c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "ends", Compile: func(*jsonschema.CompilerContext, map[string]any) (jsonschema.SchemaExt, error) {
+	c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "abort", Compile: func(*jsonschema.CompilerContext, map[string]any) (jsonschema.SchemaExt, error) {
 		return abortExtension{l}, nil
 	}})
 	c.RegisterVocabulary(&jsonschema.Vocabulary{URL: "numberInText", Compile: compileNumberInText})
