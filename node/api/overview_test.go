@@ -44,7 +44,7 @@ func TestOverview(t *testing.T) {
 	for _, q := range doc.Questions {
 		got = append(got, fmt.Sprintf("question: %s, %s", names[q.Run.RunID], q.Text))
 	}
-	want := []string{"failing: broken, 1, OutOfStock: no tea", "queued: queued, 2, unknown is queued", "running: running on [alpha]", "question: asks, Ship it?"}
+	want := []string{"failing: broken, 1, OutOfStock: no tea", "queued: queued, 2, unknown is queued", "running: running on [alpha]", "question: waiting, Ship it?"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

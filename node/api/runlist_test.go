@@ -49,7 +49,7 @@ func TestRunListFilters(t *testing.T) {
 	t.Parallel()
 	_, s, w, names := nodeWithRuns(t)
 	for query, want := range map[string]string{
-		"":                                     "queued running asks cancelled broken done abandoned",
+		"":                                     "queued running waiting cancelled broken done abandoned",
 		"&status=failed":                       "broken abandoned",
 		"&status=waiting":                      "waiting",
 		"&status=queued,running":               "queued running",
