@@ -96,7 +96,7 @@ go_test() {
 # slow_tests SKIP PATH... runs the tests that need COFLUX_SLOW=1, or do more with it.
 slow_tests() {
   local tests packages
-  tests=$(tests_matching 'COFLUX_SLOW|slow\(t\)|eachWay\(t|seeds\([0-9]|trials\([0-9]' "${@:2}")
+  tests=$(tests_matching 'COFLUX_SLOW|slow\(t\)|forEachMode\(t|seeds\([0-9]|trials\([0-9]' "${@:2}")
   mapfile -t packages < <(git grep -l COFLUX_SLOW -- "${@:2}" | sed -n 's|^\(.*\)/[^/]*_test\.go$|./\1|p' | sort -u)
   COFLUX_SLOW=1 go_test -timeout 1h -run "$tests" -skip "$1" -- "${packages[@]}"
 }
