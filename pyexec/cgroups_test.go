@@ -11,13 +11,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// requireCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_GROUPS=must forbids
+// requireCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_CGROUPS=required forbids
 // skipping.
 func requireCgroups(t *testing.T) confine.Groups {
 	t.Helper()
 	g := confine.OpenGroups()
 	if g.Dir == "" {
-		if os.Getenv("COFLUX_TEST_GROUPS") == "must" {
+		if os.Getenv("COFLUX_TEST_CGROUPS") == "required" {
 			t.Fatal(g.Reason)
 		}
 		t.Skip("cgroups cannot be created here: " + g.Reason)

@@ -67,8 +67,8 @@ jobs:
           coflux dev --nodes 3 --path examples --run sales report 4
       - name: The .rpm
         run: |
-          docker run --rm -v "$PWD:/source:ro" -e PROCESSOR="$(dpkg --print-architecture)" fedora sh -ec '
-            dnf install -y /source/dist/*_$PROCESSOR.rpm python3
+          docker run --rm -v "$PWD:/source:ro" -e ARCH="$(dpkg --print-architecture)" fedora sh -ec '
+            dnf install -y /source/dist/*_$ARCH.rpm python3
             coflux dev --path /source/examples --run sales report 4'
       - name: Three containers
         run: |

@@ -18,13 +18,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// requireCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_GROUPS=must forbids
+// requireCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_CGROUPS=required forbids
 // skipping.
 func requireCgroups(t *testing.T) Groups {
 	t.Helper()
 	g := OpenGroups()
 	if g.Dir == "" {
-		if os.Getenv("COFLUX_TEST_GROUPS") == "must" {
+		if os.Getenv("COFLUX_TEST_CGROUPS") == "required" {
 			t.Fatal(g.Reason)
 		}
 		t.Skip("cgroups cannot be created here: " + g.Reason)

@@ -72,6 +72,6 @@ const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0"
 // systemPackage builds a .deb or .rpm from the programs in buildDir.
 func (r release) systemPackage(ctx context.Context, p platform, kind, buildDir string) (string, error) {
 	file := filepath.Join(r.scratch, "coflux-node_"+version.Release+"_"+p.goarch+"."+kind)
-	return file, r.runGo(ctx, []string{"RELEASE=" + version.Release, "PROCESSOR=" + p.goarch, "BUILT=" + buildDir},
+	return file, r.runGo(ctx, []string{"RELEASE=" + version.Release, "ARCH=" + p.goarch, "BUILD_DIR=" + buildDir},
 		"run", "-trimpath", nfpm, "package", "--config", filepath.Join(systemDir, "nfpm.yaml"), "--packager", kind, "--target", file)
 }

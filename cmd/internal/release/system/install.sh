@@ -56,15 +56,15 @@ main() {
 		if [ "$(id -u)" = 0 ]; then to=/usr/local/bin; else to=$HOME/.local/bin; fi
 	fi
 
-	system=$(uname -s | tr '[:upper:]' '[:lower:]')
-	processor=$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
+	os=$(uname -s | tr '[:upper:]' '[:lower:]')
+	arch=$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
 	scratch=$(mktemp -d)
 	trap 'rm -rf "$scratch"' EXIT
 	trap 'exit 1' HUP INT TERM
 
 	fetch SHA256SUMS
-	line=$(grep -E "^[0-9a-f]{64}  coflux-[0-9A-Za-z.-]+-$system-$processor\.tar\.gz\$" "$scratch/SHA256SUMS") ||
-		fail "$from/SHA256SUMS lists no archive for this machine, which is $system-$processor: check --from"
+	line=$(grep -E "^[0-9a-f]{64}  coflux-[0-9A-Za-z.-]+-$os-$arch\.tar\.gz\$" "$scratch/SHA256SUMS") ||
+		fail "$from/SHA256SUMS lists no archive for this machine, which is $os-$arch: check --from"
 	[ "$(echo "$line" | wc -l)" -eq 1 ] || fail "$from/SHA256SUMS lists several versions for this machine: put each release in its own folder"
 	archive=${line##* }
 	fetch "$archive"

@@ -1,7 +1,7 @@
 # The Debian and Red Hat packages, built with https://nfpm.goreleaser.com. The release command sets
 # the environment variables.
 name: coflux-node
-arch: ${PROCESSOR}
+arch: ${ARCH}
 platform: linux
 version: ${RELEASE}
 section: utils
@@ -20,8 +20,8 @@ overrides:
     depends: [shadow-utils]
     recommends: [python3]
 contents:
-  - {src: "${BUILT}/coflux", dst: /usr/bin/coflux, expand: true, file_info: {mode: 0755}}
-  - {src: "${BUILT}/coflux-node", dst: /usr/bin/coflux-node, expand: true, file_info: {mode: 0755}}
+  - {src: "${BUILD_DIR}/coflux", dst: /usr/bin/coflux, expand: true, file_info: {mode: 0755}}
+  - {src: "${BUILD_DIR}/coflux-node", dst: /usr/bin/coflux-node, expand: true, file_info: {mode: 0755}}
   - {src: cmd/internal/release/system/coflux-node.service, dst: /usr/lib/systemd/system/coflux-node.service, file_info: {mode: 0644}}
   - {src: cmd/internal/release/system/node.toml, dst: /etc/coflux/node.toml, type: config|noreplace, file_info: {mode: 0644}}
   - {src: cmd/internal/release/system/needrestart.conf, dst: /etc/needrestart/conf.d/coflux-node.conf, type: config|noreplace, packager: deb, file_info: {mode: 0644}}
