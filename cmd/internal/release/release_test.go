@@ -178,7 +178,7 @@ func TestInstallScript(t *testing.T) {
 			t.Errorf("%v: %v, installed %v, left %v, want %q in:\n%s", args, err, dirNames(installDir), dirNames(tmp), want, output)
 		}
 	}
-	successOutput := "built for " + runtime.GOOS + "/" + runtime.GOARCH + "\nYour shell does not find"
+	successOutput := "built for " + runtime.GOOS + "/" + runtime.GOARCH + "\nThese programs are not on your PATH"
 	expect(2, successOutput)
 	_, curlErr := exec.LookPath("curl")
 	if _, wgetErr := exec.LookPath("wget"); curlErr == nil || wgetErr == nil {
@@ -191,7 +191,7 @@ func TestInstallScript(t *testing.T) {
 	expect(0, "lists no archive for this machine", "--from", runRelease(t, "--platform", "windows/amd64"))
 	expect(0, "go.mod cannot be written", "--to", "go.mod")
 	expect(0, "--from needs a value", "--from")
-	expect(0, "--form is not understood", "--form", dist)
+	expect(0, "--form is not a valid option", "--form", dist)
 
 	archive := filepath.Join(dist, "coflux-"+version.Release+"-"+runtime.GOOS+"-"+runtime.GOARCH+".tar.gz")
 	if err := os.Truncate(archive, 100); err != nil {
