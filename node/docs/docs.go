@@ -67,7 +67,7 @@ var layout = template.Must(template.New("page").Parse(`<!doctype html>
 <form role="search" action="./search"><input type="search" name="q" value="{{.Search.Query}}" placeholder="Search" aria-label="Search the documentation"></form>
 <a class="menu" href="#contents">Contents</a></header>
 <main>{{if .Body}}<article>{{.Body}}</article>
-<p class="turn">{{with .Previous}}<a rel="prev" href="./{{.Name}}">← {{.Title}}</a>{{end}}
+<p class="prev-next">{{with .Previous}}<a rel="prev" href="./{{.Name}}">← {{.Title}}</a>{{end}}
 {{with .Next}}<a rel="next" href="./{{.Name}}">{{.Title}} →</a>{{end}}</p>{{else}}{{template "search" .Search}}{{end}}</main>
 <nav id="contents" aria-label="Documentation">{{range .Parts}}
 <h2>{{.Title}}</h2>

@@ -112,10 +112,10 @@ export function encode(field, text, initial) {
 }
 
 /**
- * A form field. initial is its initial text, and empty is the value used if it is left blank. Read
- * its value from the element with the given id.
+ * A form field. initial is its initial text, and fallback is the value used if it is left blank.
+ * Read its value from the element with the given id.
  */
-export function Field({ id, field, initial, empty, describedBy }) {
+export function Field({ id, field, initial, fallback, describedBy }) {
   const common = { id, name: id, "aria-describedby": describedBy };
   switch (field.kind) {
     case "choice":
@@ -130,15 +130,15 @@ export function Field({ id, field, initial, empty, describedBy }) {
       return html`
         <select ...${common}>
           ${
-            (!initial || empty !== undefined) &&
+            (!initial || fallback !== undefined) &&
             html`
               <option value="" selected=${!initial}>
-                ${empty === undefined ? "choose" : (label(empty) ?? empty)}
+                ${fallback === undefined ? "choose" : (label(fallback) ?? fallback)}
               </option>
             `
           }
           ${choices
-            .filter((t) => t !== empty)
+            .filter((t) => t !== fallback)
             .map(
               (t) => html`
                 <option key=${t} value=${t} selected=${t === initial}>${label(t)}</option>
@@ -155,14 +155,14 @@ export function Field({ id, field, initial, empty, describedBy }) {
           spellcheck="false"
           autocomplete="off"
           placeholder=${
-            empty ??
+            fallback ??
             (field.freeForm ? "text or JSON" : field.type === "array" ? '["a", 1]' : '{"a": 1}')
           }
           defaultValue=${initial}
         ></textarea>
       `;
   }
-  const text = empty?.startsWith('"') ? JSON.parse(empty) : empty;
+  const text = fallback?.startsWith('"') ? JSON.parse(fallback) : fallback;
   // An <input> would strip the line breaks.
   if (/[\r\n]/.test(initial)) {
     return html`

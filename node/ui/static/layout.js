@@ -122,7 +122,7 @@ function MeshStatus({ mesh }) {
       : html`<meter max=${slots} value=${used}></meter>`;
   return html`
     <a
-      class=${unreachableSince.value === null ? "mesh" : "mesh old"}
+      class=${unreachableSince.value === null ? "mesh" : "mesh stale"}
       href=${href("nodes")}
       title=${mesh.standing && `The mesh ${mesh.standing}.`}
     >
@@ -172,7 +172,7 @@ function ResumeButton({ workspace }) {
 function StatusBanner({ mesh, workspace }) {
   if (unreachableSince.value !== null) {
     return html`
-      <p id="notice" class="bad" role="status">
+      <p id="status-banner" class="bad" role="status">
         This node is not responding. Showing data as of ${timestamp(unreachableSince.value)}.${" "}
         <${OtherNodes} mesh=${mesh} />
       </p>
@@ -186,7 +186,7 @@ function StatusBanner({ mesh, workspace }) {
           ? "No data is available, because this node has never contacted a leader"
           : `The data shown is ${duration(staleFor.value)} old`;
     return html`
-      <p id="notice" role="status">
+      <p id="status-banner" role="status">
         A majority of the voting nodes is unreachable, so nothing can be started. ${age}.${" "}
         <${OtherNodes} mesh=${mesh} />
       </p>
@@ -194,7 +194,7 @@ function StatusBanner({ mesh, workspace }) {
   }
   if (mesh?.paused) {
     return html`
-      <p id="notice" role="status">
+      <p id="status-banner" role="status">
         This mesh was recovered or restored. Nothing starts until someone runs${" "}
         <code>coflux resume</code>.
       </p>
@@ -209,7 +209,7 @@ function StatusBanner({ mesh, workspace }) {
     (workspace?.pausedBy ? ` by ${workspace.pausedBy}` : "") +
     (workspace?.pausedAt ? ` since ${timestamp(workspace.pausedAt)}` : "");
   return html`
-    <p id="notice" role="status">
+    <p id="status-banner" role="status">
       ${clockFault && html`<span>Times may be wrong: ${clockFault.text}. </span>`}
       ${
         paused &&
@@ -266,7 +266,7 @@ export function Layout({ children }) {
           `,
         )}
       </nav>
-      <div class="foot">
+      <div class="sidebar-footer">
         <a class="link" href="docs/" title=${discovery && `Version ${discovery.node}`}>
           Documentation
         </a>

@@ -229,8 +229,8 @@ function SearchDialog({ workspace }) {
         role="combobox"
         aria-label="Search"
         aria-expanded="true"
-        aria-controls="found"
-        aria-activedescendant=${results.length > 0 ? `found-${active}` : null}
+        aria-controls="search-results"
+        aria-activedescendant=${results.length > 0 ? `search-result-${active}` : null}
         autofocus
         spellcheck="false"
         autocomplete="off"
@@ -242,12 +242,12 @@ function SearchDialog({ workspace }) {
         }}
         onKeyDown=${onKeyDown}
       />
-      <ul id="found" role="listbox">
+      <ul id="search-results" role="listbox">
         ${results.map(
           (entry, i) => html`
             <li
               key=${`${entry.kind} ${entry.name} ${entry.note}`}
-              id=${`found-${i}`}
+              id=${`search-result-${i}`}
               role="option"
               aria-selected=${i === active}
               onClick=${() => activate(entry)}

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 const { parseColors, stripColors } = await import("./log/ansi.js");
 
 const classes = (text, before) =>
-  parseColors(text, before).parts.map(({ text: part, name }) => [part, name]);
+  parseColors(text, before).parts.map(({ text: part, className }) => [part, className]);
 assert.deepEqual(classes("\x1b[36msales\x1b[0m low"), [
   ["sales", "fore-6"],
   [" low", ""],

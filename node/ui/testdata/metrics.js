@@ -49,7 +49,7 @@ assert.deepEqual(
   ],
 );
 assert.deepEqual(
-  bars.map((b) => [b.name, b.done, b.all]),
+  bars.map((b) => [b.name, b.done, b.total]),
   [["train", 20, 50]],
 );
 process.stdout.write("passed");

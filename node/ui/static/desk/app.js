@@ -148,7 +148,7 @@ function View({ desk: { workflows: all, runs } }) {
     );
   return html`
     <${Heading} text=${title(workflow?.target ?? name)} view=${run} />
-    ${run && html`<${Run} key=${run} id=${run} back=${workflow && workflowURL(all, workflow)} />`}
+    ${run && html`<${Run} key=${run} id=${run} formURL=${workflow && workflowURL(all, workflow)} />`}
     ${
       workflow &&
       html`

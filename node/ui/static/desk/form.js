@@ -39,7 +39,7 @@ function Input({ f: { id, field, initial, optional }, ...rest }) {
       id=${id}
       field=${inputField}
       initial=${initial}
-      empty=${optional && !initial ? "" : undefined}
+      fallback=${optional && !initial ? "" : undefined}
       describedBy=${describedBy}
     />
   `;

@@ -84,8 +84,8 @@ function StatusDetails({ run }) {
   );
 }
 
-/** back is the URL of the form, if the user can still start the workflow. */
-export function Run({ id, back }) {
+/** formURL is the URL of the form, if the user can still start the workflow. */
+export function Run({ id, formURL }) {
   const [version, setVersion] = useState(0);
   const [problem, setProblem] = useState("");
   const { value: run, error } = usePolling(
@@ -130,9 +130,9 @@ export function Run({ id, back }) {
     }
     <p class="inline-row">
       ${
-        back &&
+        formURL &&
         html`
-          <${Link} class="button" to=${back}>
+          <${Link} class="button" to=${formURL}>
             ${run?.status === "failed" ? "Change something and try again" : "Back to the form"}
           <//>
         `

@@ -78,7 +78,7 @@ export function toField(schema) {
       ...common,
       kind: "files",
       multiple: item !== null,
-      endings: (item ?? s).endings ?? [], // accepted file extensions
+      extensions: (item ?? s).endings ?? [],
     };
   }
   if (s.title === "a decimal number") return { ...common, kind: "decimal" };
@@ -95,7 +95,7 @@ export function toField(schema) {
 const number = (value) => value?.text ?? value;
 
 /** Returns the hint that describes what a field accepts. */
-export function fieldHints({ kind, integer, endings, itemField, schema: s }) {
+export function fieldHints({ kind, integer, extensions, itemField, schema: s }) {
   const [min, max] = [
     number(s.minimum ?? s.minLength ?? s.minItems),
     number(s.maximum ?? s.maxLength ?? s.maxItems),
@@ -120,7 +120,7 @@ export function fieldHints({ kind, integer, endings, itemField, schema: s }) {
       ],
       decimal: [`A number${limits && `, ${limits}`}.`],
       text: [limitHint("characters")],
-      files: [endings?.length > 0 && `Accepts ${endings.join(", ")}.`, limitHint("files")],
+      files: [extensions?.length > 0 && `Accepts ${extensions.join(", ")}.`, limitHint("files")],
       lines: [
         "One per line.",
         itemField?.choices &&

@@ -142,7 +142,7 @@ function Row({ upload, remove }) {
 /** selection is a signal that holds the uploads. setError shows an error next to the field. */
 export function Uploads({
   id,
-  field: { multiple, endings: extensions },
+  field: { multiple, extensions },
   workspace,
   selection,
   describedBy,

@@ -18,7 +18,8 @@ export function parseColors(text, initialStyle) {
   // The parts alternate between text and codes.
   text.split(SGR).forEach((part, i) => {
     if (i % 2) applyCodes(style, part);
-    else if (part) parts.push({ text: part, name: Object.values(style).filter(Boolean).join(" ") });
+    else if (part)
+      parts.push({ text: part, className: Object.values(style).filter(Boolean).join(" ") });
   });
   return { parts, style };
 }

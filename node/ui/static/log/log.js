@@ -108,7 +108,7 @@ export function Log({ run, model, item, view, onViewChange }) {
   };
   jumpHandlers.current = [jumpToFirst, jumpToNewest];
   return html`
-    <section class=${`log-pane ${onViewChange ? "whole" : ""}`} aria-label="Output">
+    <section class=${`log-pane ${onViewChange ? "full-page" : ""}`} aria-label="Output">
       <div class="strip">
         <b>Output</b>
         ${

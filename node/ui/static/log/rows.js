@@ -138,12 +138,12 @@ export class Rows {
     const parts =
       line.style || line.text.includes("\x1b[")
         ? parseColors(line.text, line.style).parts
-        : [{ text: line.text, name: "" }];
+        : [{ text: line.text, className: "" }];
     text.replaceChildren(
       ...parts.map((part) => {
-        if (!part.name) return escapeInvisible(part.text);
+        if (!part.className) return escapeInvisible(part.text);
         const span = document.createElement("i");
-        span.className = part.name;
+        span.className = part.className;
         span.textContent = escapeInvisible(part.text);
         return span;
       }),

@@ -64,14 +64,14 @@ function FailureGroup({ type, runs, more, selected, onSelect, row }) {
         onChange=${() => onSelect(runs, !allSelected)}
       />
       <button class="failure-group" aria-expanded=${open} onClick=${() => setOpen(!open)}>
-        <span class="what">
+        <span class="run-name">
           <i class="state failed" role="img" aria-label="failed"></i>
           <b>${newest.target}</b>${" "}
           <span class="muted">
             ${runs.length}${more ? "+" : ""} runs since ${isoDate(oldest.createdAt)}
           </span>
         </span>
-        <span class="why bad">
+        <span class="run-detail bad">
           ${messages.size === 1 ? newest.error : type}
           ${newest.call && html` <span class="muted">in ${newest.call.split("(")[0]}</span>`}
         </span>

@@ -115,7 +115,7 @@ function TermChip({ query, name, title, values, labels = {} }) {
   if (options.length === 0) return null;
   return html`
     <select
-      class=${current ? "chip run-arguments" : "chip"}
+      class=${current ? "chip is-active" : "chip"}
       aria-label=${title}
       value=${current}
       onChange=${(event) => updateQuery({ q: withTerm(query, name, event.target.value) })}

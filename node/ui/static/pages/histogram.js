@@ -68,7 +68,7 @@ export function Histogram({ hours, query, filter }) {
       ${
         filter?.search.length > 0 &&
         html`
-          <span class="muted whole">
+          <span class="muted summary">
             All runs${filter.workflow && ` of ${filter.workflow}`}, ignoring the other filter terms
           </span>
         `

@@ -351,11 +351,11 @@ function Drain({ name, drain }) {
     <p>
       <button
         disabled=${denied !== ""}
-        aria-label=${drain ? `Back to work: ${name}` : `Drain ${name}`}
+        aria-label=${drain ? `Return to service: ${name}` : `Drain ${name}`}
         onClick=${toggle}
         title=${denied || `coflux nodes ${drain ? "back" : "drain"} ${name}`}
       >
-        ${drain ? "Back to work" : "Drain"}
+        ${drain ? "Return to service" : "Drain"}
       </button>
     </p>
     ${problem && html`<p class="problem" role="alert">${problem}</p>`}

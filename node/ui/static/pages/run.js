@@ -101,7 +101,7 @@ export function Run({ workspace, parts: [run], query }) {
   const compact = singleStep && !showDetails;
   const selectedStep = item && representative(item, model, now.peek());
   return html`
-    <div class=${`run ${compact ? "plain" : ""}`}>
+    <div class=${`run ${compact ? "compact" : ""}`}>
       <${Header}
         run=${run}
         model=${model}
@@ -118,7 +118,7 @@ export function Run({ workspace, parts: [run], query }) {
           selected=${selectedStep}
         />
       <//>
-      <div class="answers">
+      <div class="outcome-area">
         <${Outcome}
           workspace=${workspace}
           run=${run}
@@ -128,7 +128,7 @@ export function Run({ workspace, parts: [run], query }) {
           onSelectStep=${revealStep}
         />
       </div>
-      <div class=${`middle ${{ metrics: "one", files: "two", streams: "two" }[tab] ?? ""}`}>
+      <div class=${`middle ${{ metrics: "one-column", files: "two-columns", streams: "two-columns" }[tab] ?? ""}`}>
         ${
           tab === "graph"
             ? html`

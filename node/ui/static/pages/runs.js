@@ -110,7 +110,7 @@ export function Runs({ workspace, query }) {
             />
             <div aria-hidden="true">
               <span>Run</span>
-              <span class="why">Details</span>
+              <span class="run-detail">Details</span>
               <span class="duration">Duration</span>
               <span class="created">Created</span>
             </div>
@@ -132,7 +132,7 @@ export function Runs({ workspace, query }) {
           />
         `
       }
-      <div class=${value ? "rows" : "rows old"} role="list">
+      <div class=${value ? "rows" : "rows stale"} role="list">
         ${
           onlyFailures && doc
             ? html`
@@ -183,7 +183,7 @@ function Row({ run, median, selected, onSelect }) {
         onChange=${() => onSelect([run], !selected)}
       />
       <a href=${href("run", [run.runId])}>
-        <span class="what">
+        <span class="run-name">
           <i
             class=${`state ${run.status}`}
             role="img"
@@ -199,7 +199,7 @@ function Row({ run, median, selected, onSelect }) {
           </span>
         </span>
         <span
-          class=${`why ${run.question || run.event ? "wait" : run.status === "cancelled" ? "muted" : "bad"}`}
+          class=${`run-detail ${run.question || run.event ? "wait" : run.status === "cancelled" ? "muted" : "bad"}`}
         >
           ${run.question ?? run.error ?? (run.event ? `Waiting for the event ${run.event}` : "")}
           ${run.call && html` <span class="muted" title=${run.call}>in ${run.call}</span>`}

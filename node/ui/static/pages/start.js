@@ -121,7 +121,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
       field,
       initial,
       original,
-      empty:
+      fallback:
         (initial === "" ? original : undefined) ??
         p.default ??
         (p.optional ? "the default" : undefined),
@@ -139,7 +139,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
           values[f.name] = f.original;
         } else if (text.trim() !== "") {
           values[f.name] = encode(f.field, text, f.initial);
-        } else if (f.empty === undefined) {
+        } else if (f.fallback === undefined) {
           errors[f.name] = "This field is required.";
         }
       } catch (error) {
@@ -201,7 +201,7 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
               id=${f.id}
               field=${f.field}
               initial=${f.initial}
-              empty=${f.empty}
+              fallback=${f.fallback}
               describedBy=${`${f.id}-problem`}
             />
             ${
@@ -251,9 +251,9 @@ function Form({ workspace, module, target, parameters, previous, recurring }) {
 }
 
 /** Formats an annotation as it appears in source code. */
-function typeHint({ annotation, empty }) {
+function typeHint({ annotation, fallback }) {
   const text = (annotation ?? "")
     .replace(/^<class '(?:\w+\.)*(\w+)'>$/, "$1")
     .replace(/\btyping\./g, "");
-  return [text, empty === undefined && "required"].filter(Boolean).join(", ");
+  return [text, fallback === undefined && "required"].filter(Boolean).join(", ");
 }

@@ -212,7 +212,7 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
                   }
                   <p class="buttons">
                     ${!t.paused && button("Poll now", "", () => send("look"))}${" "}
-                    <${ResetButton} button=${button} forget=${() => send("forget")} />
+                    <${ResetButton} button=${button} onReset=${() => send("forget")} />
                   </p>
                 </div>
               `
@@ -323,14 +323,14 @@ function PollResult({ poll, isTest }) {
 }
 
 /** Asks for confirmation, because every existing item will start a run again. */
-function ResetButton({ button, forget }) {
+function ResetButton({ button, onReset }) {
   const [confirming, setConfirming] = useState(false);
-  if (!confirming) return button("Forget", "Clear the trigger's state", () => setConfirming(true));
+  if (!confirming) return button("Reset", "Clear the trigger's state", () => setConfirming(true));
   return html`
     <span role="alert">The next poll will start a new run for every existing item.</span>
-    ${button("Forget everything", "", () => {
+    ${button("Reset the trigger", "", () => {
       setConfirming(false);
-      forget();
+      onReset();
     })}${" "}
     <button onClick=${() => setConfirming(false)}>Keep</button>
   `;

@@ -56,7 +56,7 @@ function List({ workspace }) {
           html`
             <div class="flow headings" aria-hidden="true">
               <span>Name</span>
-              <span class="about">Description</span>
+              <span class="description">Description</span>
               <span class="latest">Latest runs</span>
               <span class="number">Success</span>
               <span class="number">Median</span>
@@ -82,7 +82,7 @@ function WorkflowRow({ workflow, next }) {
       <a class="name" href=${href("workflows", [workflow.module, workflow.target])}>
         <b>${workflow.target}</b> <span class="muted">${workflow.module}</span>
       </a>
-      <span class="muted about">${workflow.description ?? ""}</span>
+      <span class="muted description">${workflow.description ?? ""}</span>
       <${LatestRuns} runs=${workflow.runs} />
       <span
         class="number"

@@ -57,7 +57,7 @@ export class Points {
     return pending;
   }
 
-  /** Returns the charts, { title, lines }, and the progress bars, { line, name, done, all }. */
+  /** Returns the charts, { title, lines }, and the progress bars, { line, name, done, total }. */
   charts() {
     const charts = new Map();
     const bars = [];
@@ -66,7 +66,7 @@ export class Points {
       const definition = this.definitions.get(`${name} ${line.key}`);
       if (!definition) continue;
       if (definition.progress) {
-        bars.push({ line, name, done: line.y.at(-1), all: definition.upper ?? 1 });
+        bars.push({ line, name, done: line.y.at(-1), total: definition.upper ?? 1 });
         continue;
       }
       const title = `${name} · ${definition.group ?? line.key}`;
@@ -186,12 +186,12 @@ export function Metrics({ run, path, model, tabs }) {
           html`
             <section class="in-progress">
               ${inProgress.slice(0, MAX_PROGRESS_BARS).map(
-                ({ line, name, done, all }) => html`
+                ({ line, name, done, total }) => html`
                   <p key=${line.id}>
                     <span>${name} <span class="muted">step ${line.step}</span></span>
-                    <progress max=${all} value=${done} aria-label=${name}></progress>
+                    <progress max=${total} value=${done} aria-label=${name}></progress>
                     <span class="muted">
-                      ${done.toLocaleString("en")} of ${all.toLocaleString("en")}
+                      ${done.toLocaleString("en")} of ${total.toLocaleString("en")}
                     </span>
                   </p>
                 `,
@@ -231,7 +231,7 @@ function plotOptions(lines, width) {
     lines.find((line) => (line.definition.scale ?? "y") === scale).definition;
   const { groupLower, groupUpper, groupUnits } = lines[0].definition;
   const axis = {
-    stroke: color("--quiet"),
+    stroke: color("--muted"),
     grid: { stroke: color("--line"), width: 1 },
     ticks: { show: false },
     font: "11px system-ui",

@@ -30,7 +30,7 @@ function OutcomeCard({ workspace, run, model, root, onSelectStep }) {
   if (questions.length > 0) {
     return questions.slice(0, 3).map(
       (id) => html`
-        <div key=${id} class="answer waiting">
+        <div key=${id} class="outcome waiting">
           <${Question} id=${id} run=${{ runId: run }} done=${() => {}} />
         </div>
       `,
@@ -68,7 +68,7 @@ const MAX_EVENT_KEYS = 10;
 /** Lists the keys of the events that the run is waiting for. */
 function AwaitedEvents({ keys }) {
   return html`
-    <div class="answer waiting">
+    <div class="outcome waiting">
       <div>
         <h2>Waiting for ${keys.length === 1 ? "an event" : "events"}</h2>
         ${keys.slice(0, MAX_EVENT_KEYS).map((key) => html`<p key=${key}><${EventKey} name=${key} /></p>`)}
@@ -91,7 +91,7 @@ function Stuck({ workspace, run, model, onSelectStep }) {
   if (causes.length === 0 || idleMs < 2000) return null;
   const step = model.steps.get(Number(causes[0].executionId?.split(":")[1]));
   return html`
-    <div class="answer waiting">
+    <div class="outcome waiting">
       <div>
         <h2>
           ${
@@ -170,7 +170,7 @@ function Cause({ step, similarCount, total, model, onSelectStep }) {
           ? "In the workflow itself"
           : `In ${step.call}, step ${step.number}`;
   return html`
-    <div class=${`answer ${status}`}>
+    <div class=${`outcome ${status}`}>
       <div>
         <h2>${title}</h2>
         ${
@@ -222,7 +222,7 @@ function Result({ workspace, last }) {
     result.value.references[0].type === "asset";
   const stream = result.value.data?.type === "stream" && result.value.data.id;
   return html`
-    <div class="answer completed">
+    <div class="outcome completed">
       <div>
         <h2>${isNone ? "Completed without a result" : "Result"}</h2>
         ${

@@ -9,7 +9,7 @@ export function StateWait({ workspace, run }) {
   const cause = useLive(path, 5000).value?.causes.find((c) => c.kind === "state");
   if (!cause) return null;
   return html`
-    <div class="answer waiting">
+    <div class="outcome waiting">
       <div>
         <h2>Waiting for another run</h2>
         <p>${cause.sentence.replace(/^\S+:\d+ \S+\//, "")}</p>
