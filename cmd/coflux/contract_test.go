@@ -9,10 +9,10 @@ import (
 )
 
 // Every command and flag of the baseline commits still exists, with the same default. A renamed
-// flag keeps its old name through flaghint.Former.
+// flag keeps its old name through flaghint.Alias.
 func TestContractCommands(t *testing.T) {
 	t.Parallel()
-	err := contract.Check(os.DirFS("../.."), "commands", func(name string) (contract.Facts, bool) {
+	err := contract.Check(os.DirFS("../.."), "commands", func(name string) (contract.Properties, bool) {
 		commandFlags := newFlagSet("")
 		if words := strings.Fields(name)[1:]; len(words) > 0 {
 			var rest []string

@@ -24,8 +24,8 @@ const (
 	correction = "# Corrects a wrong result:"
 )
 
-// Lookup returns this build's facts about a recorded entry, and whether the entry still exists.
-type Lookup func(name string) (Facts, bool)
+// Lookup returns this build's properties of a recorded entry, and whether the entry still exists.
+type Lookup func(name string) (Properties, bool)
 
 // Baseline returns the abbreviated commits in .ci/baseline, oldest first. The commit at index i
 // wrote data format i+1.
@@ -87,21 +87,21 @@ func readRecording(repository fs.FS, commit, part string) (Transcript, error) {
 	return Parse(string(text))
 }
 
-// differences describes each recorded entry or fact that this build does not reproduce.
+// differences describes each recorded entry or property that this build does not reproduce.
 func differences(recorded Transcript, current Lookup) (found []string) {
 	for _, e := range recorded {
-		facts, ok := current(e.Name)
+		properties, ok := current(e.Name)
 		if !ok {
 			found = append(found, e.Name+" | gone")
 			continue
 		}
-		for _, key := range slices.Sorted(maps.Keys(e.Facts)) {
-			actual, ok := facts[key]
+		for _, key := range slices.Sorted(maps.Keys(e.Properties)) {
+			actual, ok := properties[key]
 			if !ok {
 				actual = "gone"
 			}
-			if actual != e.Facts[key] {
-				found = append(found, fmt.Sprintf("%s | %s: %s -> %s", e.Name, key, e.Facts[key], actual))
+			if actual != e.Properties[key] {
+				found = append(found, fmt.Sprintf("%s | %s: %s -> %s", e.Name, key, e.Properties[key], actual))
 			}
 		}
 	}

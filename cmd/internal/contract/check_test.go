@@ -17,18 +17,18 @@ func TestCheck(t *testing.T) {
 		oldest  = "# It was 1.\na | scenario | run | status: 1 -> 2\n"
 		changed = "a | scenario | run | status: 1 -> 3\nb c | scenario | run | status: 2 -> 3\n"
 	)
-	unchanged := Transcript{{"run", Facts{"status": "2", "id": "string"}}}
-	status3 := Transcript{{"run", Facts{"status": "3", "id": "string"}}}
+	unchanged := Transcript{{"run", Properties{"status": "2", "id": "string"}}}
+	status3 := Transcript{{"run", Properties{"status": "3", "id": "string"}}}
 	for name, tt := range map[string]struct {
 		current                  Transcript
 		differences, deletedFile string
 		want                     string
 	}{
 		"listed":            {current: unchanged, differences: oldest},
-		"additions":         {current: Transcript{{"new", nil}, {"run", Facts{"status": "2", "id": "string", "more": "1"}}}, differences: oldest},
+		"additions":         {current: Transcript{{"new", nil}, {"run", Properties{"status": "2", "id": "string", "more": "1"}}}, differences: oldest},
 		"unlisted":          {current: unchanged, want: "breaks compatibility with a | scenario | run | status: 1 -> 2"},
 		"changed again":     {current: status3, differences: oldest, want: "breaks compatibility with a | scenario | run | status: 1 -> 3"},
-		"fact removed":      {current: Transcript{{"run", Facts{"status": "2"}}}, differences: oldest, want: "c | scenario | run | id: string -> gone"},
+		"property removed":  {current: Transcript{{"run", Properties{"status": "2"}}}, differences: oldest, want: "c | scenario | run | id: string -> gone"},
 		"entry removed":     {differences: oldest, want: "c | scenario | run | gone"},
 		"stale":             {current: unchanged, differences: oldest + "b | scenario | run | status: 1 -> 2\n", want: "does not occur: b |"},
 		"frozen":            {current: status3, differences: "# Nicer.\n" + changed, want: "the behavior of c must be preserved"},
@@ -60,7 +60,7 @@ func TestFlags(t *testing.T) {
 	set.BoolP("follow", "f", false, "keep printing")
 	set.String("name", "this-host", "the `NAME`")
 	flaghint.Alias(set, "max", "limit")
-	want := Facts{"--limit": "value, default 50", "--max": "value, default 50", "--follow": "switch", "-f": "switch", "--name": "value"}
+	want := Properties{"--limit": "value, default 50", "--max": "value, default 50", "--follow": "switch", "-f": "switch", "--name": "value"}
 	if got := Flags(set); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -9,7 +9,7 @@
 //	python    every public Python name with its parameters
 //	scenario  the outcomes of common commands, requests and Python calls
 //
-// Every recorded fact must still hold, unless testdata/differences.txt lists the change. New
-// entries and new facts are allowed. Each part is checked by a test named TestContract..., in the
-// package that can observe it. CONTRIBUTING.md explains how to record a commit.
+// Every recorded property must still hold, unless testdata/differences.txt lists the change. New
+// entries and new properties are allowed. Each part is checked by a test named TestContract..., in
+// the package that can observe it. CONTRIBUTING.md explains how to record a commit.
 package contract

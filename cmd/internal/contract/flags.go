@@ -22,31 +22,31 @@ var (
 
 // FlagsInHelp returns, for each flag and shorthand in a help text, whether it takes a value and
 // what its default is.
-func FlagsInHelp(help string) Facts {
-	facts := Facts{}
+func FlagsInHelp(help string) Properties {
+	properties := Properties{}
 	for _, m := range flagHelp.FindAllStringSubmatch(help, -1) {
 		shorthand, name, placeholder, description := m[1], m[2], m[3], strings.Join(strings.Fields(m[4]), " ")
-		fact := "switch"
+		property := "switch"
 		if placeholder != "" {
-			fact = "value"
+			property = "value"
 		}
 		if d := flagDefault.FindStringSubmatch(description); d != nil && !slices.Contains(machineDefaults, name) {
 			if duration, err := time.ParseDuration(d[1]); err == nil {
 				d[1] = duration.String() // 24h and 24h0m0s are the same default
 			}
-			fact += ", default " + d[1]
+			property += ", default " + d[1]
 		}
-		facts[name] = fact
+		properties[name] = property
 		if shorthand != "" {
-			facts[shorthand] = fact
+			properties[shorthand] = property
 		}
 	}
-	return facts
+	return properties
 }
 
-// Flags returns the same facts as FlagsInHelp for the flags of this build. It includes hidden
+// Flags returns the same properties as FlagsInHelp for the flags of this build. It includes hidden
 // flags, so a renamed flag passes as long as its former name is an alias.
-func Flags(sets ...*pflag.FlagSet) Facts {
+func Flags(sets ...*pflag.FlagSet) Properties {
 	var flags []*pflag.Flag
 	for _, set := range sets {
 		set.VisitAll(func(f *pflag.Flag) { flags = append(flags, f) })

@@ -11,7 +11,7 @@ import (
 )
 
 // Every subcommand and flag of the baseline commits still exists, with the same default. A renamed
-// flag keeps its old name through flaghint.Former.
+// flag keeps its old name through flaghint.Alias.
 func TestContractNode(t *testing.T) {
 	t.Parallel()
 	var settings []*pflag.FlagSet
@@ -26,7 +26,7 @@ func TestContractNode(t *testing.T) {
 		"recover":       {newRecoverOptions(noEnv).flags},
 		"admin-token":   {newAdminTokenOptions(noEnv).flags},
 	}
-	err := contract.Check(os.DirFS("../../.."), "node", func(name string) (contract.Facts, bool) {
+	err := contract.Check(os.DirFS("../../.."), "node", func(name string) (contract.Properties, bool) {
 		_, command, _ := strings.Cut(name, " ")
 		return contract.Flags(flags[command]...), command == "" || commands[command] != nil
 	})

@@ -43,10 +43,10 @@ def read(asset):
 
 
 @cf.workflow()
-def pass_on(n, name):
+def pass_assets(n, name):
     first = make(n, name)
     second = repackage(first)
-    return {"first": first, "second": second, "texts": read(second)}
+    return {"first": first, "second": second, "contents": read(second)}
 
 
 @cf.workflow()
@@ -56,12 +56,12 @@ def single(text):
 
 
 @cf.workflow()
-def unknown(asset_id):
+def load_by_id(asset_id):
     return cf.Asset(asset_id, cf.AssetMetadata(None, 0, 0)).entries
 
 
 @cf.workflow()
-def smuggle(key):
+def persist_raw_key(key):
     from coflux import _context
     return _context.current().request("persist_asset", {"paths": [], "entries": {"x": [key, 1, {}]}})
 `
@@ -95,7 +95,7 @@ func TestAssets(t *testing.T) {
 	m.ready()
 	n := m.nodes[0]
 	const files = 60
-	o := n.cli("submit", "asset_flows/pass_on", fmt.Sprint(files), `"first"`, "-o", "json")
+	o := n.cli("submit", "asset_flows/pass_assets", fmt.Sprint(files), `"first"`, "-o", "json")
 	if o.status != 0 {
 		t.Fatal(o)
 	}
@@ -141,14 +141,14 @@ func (m *mesh) checkAssetEdgeCases(n *node, key string) {
 		run := n.expectCLI(`^R`, "submit", "asset_flows/single", fmt.Sprintf("%q", text))
 		n.expectCLI(`^\{"asset": "\w+", "name": null, "files": 1, "bytes": 3\}\n$`, "runs", "result", run)
 	}
-	o := n.cli("submit", "asset_flows/unknown", `"Anothing"`)
+	o := n.cli("submit", "asset_flows/load_by_id", `"Anothing"`)
 	if o.status == 0 || !strings.Contains(o.stdout+o.stderr, "get_asset_error: not_found: asset Anothing does not exist") {
 		t.Error(o)
 	}
-	if o := n.cli("submit", "asset_flows/smuggle", `"`+key+`"`); o.status != 0 {
+	if o := n.cli("submit", "asset_flows/persist_raw_key", `"`+key+`"`); o.status != 0 {
 		t.Error(o) // the blob exists
 	}
-	if o := n.cli("submit", "asset_flows/smuggle", `"`+strings.Repeat("0", 64)+`"`); o.status == 0 || !strings.Contains(o.stdout+o.stderr, "blob not found") {
+	if o := n.cli("submit", "asset_flows/persist_raw_key", `"`+strings.Repeat("0", 64)+`"`); o.status == 0 || !strings.Contains(o.stdout+o.stderr, "blob not found") {
 		t.Error(o)
 	}
 	for _, args := range [][]string{{"inspect", "Anothing"}, {"download", "Anothing"}, {"inspect", ".."}} {

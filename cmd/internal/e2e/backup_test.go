@@ -29,7 +29,7 @@ func TestBackup(t *testing.T) {
 		token := fmt.Sprintf("before%d", i)
 		want[m.submit(n, "parent", token, "")] = fmt.Sprintf(`["%s","%s.1"]`, token, token)
 	}
-	assetRun := n.expectCLI("^R", "submit", "asset_flows/pass_on", "40", `"first"`)
+	assetRun := n.expectCLI("^R", "submit", "asset_flows/pass_assets", "40", `"first"`)
 	keyedRun, err := m.submitWithKey(t.Context(), m.nodes, "the key", "single", "keyed", "")
 	if err != nil {
 		t.Fatal(err)

@@ -235,11 +235,11 @@ func TestGettingStartedInBrowser(t *testing.T) {
 // checkAssetList lists the files of assets in the web UI, and follows a link to one.
 func (b *tab) checkAssetList(n *node) {
 	b.t.Helper()
-	run := n.expectCLI("^R", "submit", "asset_flows/pass_on", "3", `"<i>n</i>"`)
+	run := n.expectCLI("^R", "submit", "asset_flows/pass_assets", "3", `"<i>n</i>"`)
 	b.eval(`location.hash = "#/run/` + run + `"`)
 	b.awaitText(`<asset "again" (5 files, `, `"<i>n</i>" (3 files, `)
 	await(b.t, waitTimeout, func() string {
-		if b.eval(`document.querySelectorAll(".answers [data-asset] button").forEach((x) => x.click()); document.querySelectorAll(".answers [data-asset]").length`) != "2" {
+		if b.eval(`document.querySelectorAll(".outcome-area [data-asset] button").forEach((x) => x.click()); document.querySelectorAll(".outcome-area [data-asset]").length`) != "2" {
 			return "the assets are not shown"
 		}
 		return ""

@@ -271,13 +271,13 @@ func (c *chaos) submit(name, token string, r *rand.Rand) {
 	}
 	switch r.IntN(10) {
 	case 8:
-		run, err = c.m.submitWithKey(ctx, nodes, key, "trek", token+".t")
+		run, err = c.m.submitWithKey(ctx, nodes, key, "timed_steps", token+".t")
 	case 9:
-		run, err = c.m.submitWithKey(ctx, nodes, key, "patient", token+".p", float64(r.IntN(1500))/1000)
+		run, err = c.m.submitWithKey(ctx, nodes, key, "suspends_on_child", token+".p", float64(r.IntN(1500))/1000)
 	case 0:
-		run, err = c.m.submitWithKey(ctx, nodes, key, "web", token, strconv.Itoa(r.IntN(30)))
+		run, err = c.m.submitWithKey(ctx, nodes, key, "mixed_calls", token, strconv.Itoa(r.IntN(30)))
 	case 1, 2:
-		run, err = c.m.submitWithKey(ctx, nodes, key, "nap", token, float64(r.IntN(4000))/1000)
+		run, err = c.m.submitWithKey(ctx, nodes, key, "sleeps", token, float64(r.IntN(4000))/1000)
 	case 3, 4:
 		run, err = c.m.submitWithKey(ctx, nodes, key, "parent", token, "")
 	default:

@@ -82,7 +82,7 @@ func TestReadmeWalkthrough(t *testing.T) {
 func (m *mesh) checkFollowAndCancel(n *node) {
 	t := m.t
 	t.Helper()
-	run := document[struct{ RunID, StepID, ExecutionID string }](n, "submit", "--no-wait", "flows/talk", `"a"`, `"talk"`).RunID
+	run := document[struct{ RunID, StepID, ExecutionID string }](n, "submit", "--no-wait", "flows/prints", `"a"`, `"prints"`).RunID
 	follow := launch(t, filepath.Join(m.dir, "follow"), m.dir, []string{bin + "/coflux", "--host", n.host(), "logs", "-f", run})
 	await(t, waitTimeout, func() string {
 		if text, _ := os.ReadFile(filepath.Join(m.dir, "follow")); !strings.Contains(string(text), "begin a") {
@@ -93,7 +93,7 @@ func (m *mesh) checkFollowAndCancel(n *node) {
 	if o := n.cli("runs", "result", run); o.status != 1 || !strings.HasPrefix(o.stderr, "no result yet\n") {
 		t.Errorf("result of a run in progress: %s", o)
 	}
-	m.openGate("talk")
+	m.openGate("prints")
 	await(t, waitTimeout, func() string {
 		if text, _ := os.ReadFile(filepath.Join(m.dir, "follow")); !strings.Contains(string(text), "end a") {
 			return "logs -f does not show the last line"

@@ -43,8 +43,8 @@ type step struct {
 	status         int // exit status or HTTP status
 	stdout, stderr string
 	header         http.Header
-	facts          contract.Facts // in addition to the status and the JSON document
-	exact          bool           // every value of the document is stable
+	properties     contract.Properties // in addition to the status and the JSON document
+	exact          bool                // every value of the document is stable
 }
 
 // startScenario starts one node of a build, serving testdata/contract/served.
@@ -118,7 +118,7 @@ func (s *scenario) execute(line, host string) *step {
 	if err := cmd.Run(); cmd.ProcessState == nil || ctx.Err() != nil {
 		s.t.Fatalf("%s: %v\n%s", line, err, &stderr)
 	}
-	return &step{status: cmd.ProcessState.ExitCode(), stdout: stdout.String(), stderr: stderr.String(), facts: contract.Facts{}}
+	return &step{status: cmd.ProcessState.ExitCode(), stdout: stdout.String(), stderr: stderr.String(), properties: contract.Properties{}}
 }
 
 // run records the exit status of each command, and its JSON document if it has -o json.
@@ -136,7 +136,7 @@ func (s *scenario) recordStdout(lines ...string) {
 	s.t.Helper()
 	for _, line := range lines {
 		st := s.run(line)
-		st.facts["stdout"] = strconv.Quote(st.stdout)
+		st.properties["stdout"] = strconv.Quote(st.stdout)
 	}
 }
 
@@ -145,7 +145,7 @@ func (s *scenario) recordColumns(line string) {
 	s.t.Helper()
 	st := s.run(line)
 	header, _, _ := strings.Cut(st.stdout, "\n")
-	st.facts["columns"] = regexp.MustCompile(` {2,}`).ReplaceAllString(strings.TrimSpace(header), ", ")
+	st.properties["columns"] = regexp.MustCompile(` {2,}`).ReplaceAllString(strings.TrimSpace(header), ", ")
 }
 
 // recordValues records the exit status of a command, and the JSON that it prints, including all
@@ -182,7 +182,7 @@ func roundTrip(n *node, method, target, body string, header ...string) *step {
 	}
 	defer res.Body.Close()
 	text, _ := io.ReadAll(res.Body)
-	return &step{status: res.StatusCode, stdout: string(text), header: res.Header, facts: contract.Facts{}}
+	return &step{status: res.StatusCode, stdout: string(text), header: res.Header, properties: contract.Properties{}}
 }
 
 // request records the status and the JSON reply of each request, written as "METHOD PATH [BODY]".
@@ -290,14 +290,14 @@ func (s *scenario) recordBlocking(line string) {
 	defer time.AfterFunc(waitTimeout, open).Stop() // in case the program waits without polling
 
 	st := s.record(line, s.execute(command, proxy.Listener.Addr().String()))
-	st.facts["waits for the run"] = strconv.FormatBool(opened.Load())
+	st.properties["waits for the run"] = strconv.FormatBool(opened.Load())
 	st.stdout, st.stderr = "", "" // the run's progress is not deterministic
 	open()
 	awaitStart()
 	s.awaitNamedRun(gate)
 }
 
-// transcript converts the recorded steps to facts.
+// transcript converts the recorded steps to properties.
 func (s *scenario) transcript() (all contract.Transcript) {
 	var pairs []string
 	longestFirst := func(a, b string) int { return len(s.ids[b]) - len(s.ids[a]) } // one id may contain another
@@ -306,20 +306,20 @@ func (s *scenario) transcript() (all contract.Transcript) {
 	}
 	idsToNames := strings.NewReplacer(pairs...)
 	for _, st := range s.steps {
-		facts := contract.Facts{"status": strconv.Itoa(st.status)}
-		for key, value := range st.facts {
-			facts[key] = idsToNames.Replace(value)
+		properties := contract.Properties{"status": strconv.Itoa(st.status)}
+		for key, value := range st.properties {
+			properties[key] = idsToNames.Replace(value)
 		}
 		if st.exact || st.header != nil || strings.Contains(st.name, "-o json") {
 			lines := strings.Split(strings.TrimSpace(st.stderr), "\n")
 			for root, text := range map[string]string{"json": st.stdout, "stderr": lines[len(lines)-1]} {
 				var document any
 				if json.Unmarshal([]byte(idsToNames.Replace(text)), &document) == nil {
-					flatten(facts, root, "", document, st.exact)
+					flatten(properties, root, "", document, st.exact)
 				}
 			}
 		}
-		all = append(all, contract.Entry{Name: st.name, Facts: facts})
+		all = append(all, contract.Entry{Name: st.name, Properties: properties})
 	}
 	return all
 }
@@ -344,8 +344,8 @@ var (
 	namedID = regexp.MustCompile(`^\{\w+\}[\w:/]*$`)
 )
 
-// flatten adds a fact for a JSON value at path, and for everything in it.
-func flatten(facts contract.Facts, path, field string, value any, exact bool) {
+// flatten adds a property for a JSON value at path, and for everything in it.
+func flatten(properties contract.Properties, path, field string, value any, exact bool) {
 	if racyField.MatchString(field) {
 		return
 	}
@@ -356,12 +356,12 @@ func flatten(facts contract.Facts, path, field string, value any, exact bool) {
 	case map[string]any:
 		kind = "object"
 		for key, item := range v {
-			flatten(facts, path+"."+key, key, item, exact)
+			flatten(properties, path+"."+key, key, item, exact)
 		}
 	case []any:
 		kind = fmt.Sprintf("array of %d", len(v))
 		for i, item := range v {
-			flatten(facts, fmt.Sprintf("%s[%d]", path, i), field, item, exact)
+			flatten(properties, fmt.Sprintf("%s[%d]", path, i), field, item, exact)
 		}
 	case string:
 		if !exact && !stableField.MatchString(field) && !namedID.MatchString(v) {
@@ -372,5 +372,5 @@ func flatten(facts contract.Facts, path, field string, value any, exact bool) {
 			kind = "number"
 		}
 	}
-	facts[path] = cmp.Or(kind, text)
+	properties[path] = cmp.Or(kind, text)
 }

@@ -35,13 +35,13 @@ func commandSurface(t *testing.T, p programs) contract.Transcript {
 	if !ok {
 		t.Fatalf("cannot parse the help output of coflux:\n%s", overview)
 	}
-	surface := contract.Transcript{{Name: "coflux", Facts: contract.FlagsInHelp(globals)}}
+	surface := contract.Transcript{{Name: "coflux", Properties: contract.FlagsInHelp(globals)}}
 	for _, m := range regexp.MustCompile(`(?m)^  ([a-z][a-z.-]*(?: [a-z-]+)?) +[A-Z][a-z]`).FindAllStringSubmatch(overview, -1) {
 		commandHelp, _, ok := strings.Cut(captureStdout(p.client(), append([]string{"help"}, strings.Fields(m[1])...)...), "\nGlobal flags:")
 		if !ok {
 			t.Fatalf("cannot parse the help output of coflux %s:\n%s", m[1], commandHelp)
 		}
-		surface = append(surface, contract.Entry{Name: "coflux " + m[1], Facts: contract.FlagsInHelp(commandHelp)})
+		surface = append(surface, contract.Entry{Name: "coflux " + m[1], Properties: contract.FlagsInHelp(commandHelp)})
 	}
 	return surface
 }
@@ -53,11 +53,11 @@ func nodeSurface(t *testing.T, p programs) contract.Transcript {
 	if text == "" {
 		t.Fatal("coflux-node --help failed")
 	}
-	surface := contract.Transcript{{Name: "coflux-node", Facts: contract.FlagsInHelp(text)}}
+	surface := contract.Transcript{{Name: "coflux-node", Properties: contract.FlagsInHelp(text)}}
 	names := regexp.MustCompile(`'coflux-node [a-z][a-z-]*`).FindAllString(text, -1)
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		surface = append(surface, contract.Entry{Name: name[1:], Facts: contract.FlagsInHelp(captureStdout(p.node(), strings.Fields(name)[1], "--help"))})
+		surface = append(surface, contract.Entry{Name: name[1:], Properties: contract.FlagsInHelp(captureStdout(p.node(), strings.Fields(name)[1], "--help"))})
 	}
 	return surface
 }
@@ -114,17 +114,17 @@ func (s *scenario) routeSurface() (surface contract.Transcript) {
 			continue
 		}
 		for method := range strings.SplitSeq(r.header.Get("Allow"), ", ") {
-			operation, facts := served.Paths[route][strings.ToLower(method)], contract.Facts{}
+			operation, properties := served.Paths[route][strings.ToLower(method)], contract.Properties{}
 			for _, p := range operation.Parameters {
 				if p.In == "query" {
-					facts[p.Name] = "query"
+					properties[p.Name] = "query"
 				}
 			}
 			for name := range served.Components.Schemas[path.Base(operation.RequestBody.Content["application/json"].Schema.Ref)].Properties {
-				facts[name] = "body"
+				properties[name] = "body"
 			}
 			if method != http.MethodHead {
-				surface = append(surface, contract.Entry{Name: method + " " + parameter.ReplaceAllString(route, "*"), Facts: facts})
+				surface = append(surface, contract.Entry{Name: method + " " + parameter.ReplaceAllString(route, "*"), Properties: properties})
 			}
 		}
 	}

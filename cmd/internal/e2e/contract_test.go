@@ -68,7 +68,7 @@ func (s *scenario) playResults() {
 		"coflux logs {good} -o json",
 	)
 	st := s.run("coflux runs inspect {good} --no-wait")
-	st.facts["prints JSON"] = strconv.FormatBool(strings.HasPrefix(st.stdout, "{"))
+	st.properties["prints JSON"] = strconv.FormatBool(strings.HasPrefix(st.stdout, "{"))
 	s.nameID("keyed", "runId", s.run("coflux submit shop/order 1 --no-wait --idempotency-key k -o json"))
 	s.awaitNamedRun("keyed")
 	s.recordStdout("coflux submit shop/order 2 --no-wait --idempotency-key k", "coflux runs result {keyed}")
@@ -78,7 +78,7 @@ func (s *scenario) playResults() {
 	s.run("coflux assets inspect {asset} -o json")
 	st = s.run("coflux assets download {asset} --to files")
 	text, _ := os.ReadFile(filepath.Join(s.dir, "files", "report.txt"))
-	st.facts["files/report.txt"] = strconv.Quote(string(text))
+	st.properties["files/report.txt"] = strconv.Quote(string(text))
 	s.ids["blob"] = fmt.Sprintf("%x", sha256.Sum256([]byte("four pages")))
 	s.recordStdout("coflux blobs put files/report.txt", "coflux blobs get {blob}")
 	s.request("HEAD /blobs/{blob}")

@@ -202,8 +202,8 @@ func (m *mesh) checkRejoinsAfterDamage(victim *node, damage func()) {
 		token := fmt.Sprintf("flip-me-%d.%d", victim.starts.Load(), i)
 		wantResults[m.submit(n, "parent", token, "")] = fmt.Sprintf(`["%s","%s.1"]`, token, token)
 	}
-	talkRun := m.runTalkOn(victim, "talk"+oldID)
-	rest[0].expectCLI(`(?s)begin talk.*end talk`, "logs", talkRun) // lines that were shown once are durable; unread lines may lag by half a second
+	printingRun := m.runPrintsOn(victim, "printed"+oldID)
+	rest[0].expectCLI(`(?s)begin printed.*end printed`, "logs", printingRun) // lines that were shown once are durable; unread lines may lag by half a second
 	bigRun := m.submit(victim, "single", fmt.Sprintf("big%d-%s", victim.starts.Load(), strings.Repeat("v", 20000)), "")
 	m.settle(waitTimeout)
 	victim.awaitPeers()
@@ -225,23 +225,23 @@ func (m *mesh) checkRejoinsAfterDamage(victim *node, damage func()) {
 			}
 		}
 	}
-	rest[0].expectCLI(`(?s)begin talk.*end talk`, "logs", talkRun)
+	rest[0].expectCLI(`(?s)begin printed.*end printed`, "logs", printingRun)
 	victim.expectCLI(strings.Repeat("v", 1000), "runs", "result", bigRun)
 	log, _ := os.ReadFile(victim.log)
 	if !strings.Contains(string(log), "the damaged log aside") || strings.Contains(string(log), "\ngoroutine ") {
 		t.Errorf("the log of %s does not explain what happened, or has a stack trace:\n%s", victim.name, victim.tail(20))
 	}
 	m.value(rest[0], m.submit(victim, "parent", fmt.Sprintf("through%d", victim.starts.Load()), ""))
-	m.runTalkOn(victim, "again"+oldID)
+	m.runPrintsOn(victim, "again"+oldID)
 	m.settle(waitTimeout)
 	m.verify(true)
 }
 
-// runTalkOn submits runs of the workflow talk until one executes on n, and returns that run.
-func (m *mesh) runTalkOn(n *node, token string) string {
+// runPrintsOn submits runs of the workflow prints until one executes on n, and returns that run.
+func (m *mesh) runPrintsOn(n *node, token string) string {
 	m.t.Helper()
 	for i := range 100 {
-		run := m.submit(n, "talk", fmt.Sprintf("%s.%d", token, i), "")
+		run := m.submit(n, "prints", fmt.Sprintf("%s.%d", token, i), "")
 		if _, err := m.result(n, run, waitTimeout); err != nil {
 			m.t.Fatal(err)
 		}

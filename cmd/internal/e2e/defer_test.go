@@ -45,7 +45,7 @@ func TestDeferAndCache(t *testing.T) {
 			t.Errorf("cached run %d ended with %s", i, root.Result.Raw)
 		}
 	}
-	if got := m.value(n, m.submit(n, "twice", "t")); got != `["t","t"]` {
+	if got := m.value(n, m.submit(n, "calls_cached_twice", "t")); got != `["t","t"]` {
 		t.Errorf("the cached calls returned %s", got)
 	}
 	if started, _ := m.counts(); started["d"] != 1 || started["c"] != 1 || started["t"] != 1 {

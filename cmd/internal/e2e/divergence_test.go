@@ -85,7 +85,7 @@ def uncheckpointed_local():
 
 
 @workflow(durable=True)
-def nap():
+def suspends():
     transfer("4711", "once")
     coflux.suspend(0)
 
@@ -126,7 +126,7 @@ func TestDivergenceAndSleep(t *testing.T) {
 	}
 	inspect("double_counted", "are counted twice")
 	inspect("uncheckpointed_local", "the variable 'references' is missing")
-	run, _ := inspect("nap", "use coflux.sleep()")
+	run, _ := inspect("suspends", "use coflux.sleep()")
 	n.expectCLI(``, "runs", "cancel", run)
 
 	run, _ = inspect("sleeper", "1:2 divergent/sleeper") // the next attempt waits without a process

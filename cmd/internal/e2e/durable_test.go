@@ -72,7 +72,7 @@ func TestDurableGivesUp(t *testing.T) {
 		var progress effect
 		await(t, waitTimeout, func() string {
 			for _, e := range m.effects() {
-				if e.Event == "dug" && e.Execution == fmt.Sprintf("%s:1:%d", run, attempt) {
+				if e.Event == "step_done" && e.Execution == fmt.Sprintf("%s:1:%d", run, attempt) {
 					progress = e
 					return ""
 				}
@@ -105,7 +105,7 @@ def charge(token, gate):
 
 
 @workflow(durable=True)
-def errand(token):
+def restart_workflow(token):
     flows.effect("start", token)
     got = flows.leaf(token + ".again", token + "-again")
     try:
@@ -121,17 +121,17 @@ func TestDurableSurvivesTaskNodeLoss(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := newMesh(t)
-	m.write("errands.py", restartModule)
+	m.write("restarts.py", restartModule)
 	for range 3 {
-		m.add("--repo", "flows", "--repo", "errands")
+		m.add("--repo", "flows", "--repo", "restarts")
 	}
 	m.ready()
 	var run, token string
 	var task effect
 	for n := 0; run == ""; n++ {
-		token = fmt.Sprintf("errand-%d", n)
+		token = fmt.Sprintf("restart-%d", n)
 		r := m.nodes[n%3].doRequest(http.MethodPost, "/api/submit_workflow",
-			fmt.Sprintf(`{"workspaceId":%q,"module":"errands","target":"errand","arguments":[["json","\"%s\""]]}`, m.workspace, token))
+			fmt.Sprintf(`{"workspaceId":%q,"module":"restarts","target":"restart_workflow","arguments":[["json","\"%s\""]]}`, m.workspace, token))
 		var submitted client.Submitted
 		if err := json.Unmarshal([]byte(r.body), &submitted); err != nil || r.status != http.StatusOK {
 			t.Fatalf("status %d: %s", r.status, r.body)
@@ -172,7 +172,7 @@ func (m *mesh) awaitStepResult(token string, k int) (line effect) {
 	await(m.t, waitTimeout, func() string {
 		line = effect{}
 		for _, e := range m.effects() {
-			if e.Token == token && e.Event == "dug" && e.Value == strconv.Itoa(k) {
+			if e.Token == token && e.Event == "step_done" && e.Value == strconv.Itoa(k) {
 				line = e
 			}
 		}
@@ -184,10 +184,10 @@ func (m *mesh) awaitStepResult(token string, k int) (line effect) {
 	return line
 }
 
-// submitGatedSteps starts the durable workflow tunnel as users do, through the CLI, which sends the
-// workflow's options with it.
+// submitGatedSteps starts the durable workflow gated_steps as users do, through the CLI, which
+// sends the workflow's options with it.
 func (m *mesh) submitGatedSteps(n *node, token string, steps int) (run string) {
 	m.t.Helper()
-	out := n.expectCLI(`^Workflow submitted \(run: R\w+\)\.\n$`, "submit", "--no-wait", "flows/tunnel", `"`+token+`"`, strconv.Itoa(steps))
+	out := n.expectCLI(`^Workflow submitted \(run: R\w+\)\.\n$`, "submit", "--no-wait", "flows/gated_steps", `"`+token+`"`, strconv.Itoa(steps))
 	return strings.TrimSuffix(strings.Fields(out)[3], ").")
 }

@@ -69,7 +69,7 @@ def outer(token, gate):
 
 
 @workflow()
-def nap(token, seconds):
+def sleeps(token, seconds):
     effect("start", token)
     time.sleep(seconds)
     effect("end", token)
@@ -85,7 +85,7 @@ def spawner(token, gate):
 
 
 @workflow()
-def talk(token, gate):
+def prints(token, gate):
     effect("start", token)
     print("begin", token)
     wait_for_gate(gate)
@@ -104,53 +104,55 @@ def flaky(token, failures):
 
 
 @task(retries=2)
-def wobbly(token, failures):
+def flaky_task(token, failures):
     return flaky.fn(token, failures)
 
 
 @workflow()
-def steady(token, failures):
-    return wobbly(token, failures)
+def calls_flaky_task(token, failures):
+    return flaky_task(token, failures)
 
 
 @task(cache=True)
-def once(token):
+def cached_task(token):
     effect("start", token)
     return token
 
 
 @workflow()
-def twice(token):
-    return [once(token), once(token)]
+def calls_cached_twice(token):
+    return [cached_task(token), cached_task(token)]
 
 
 @task(cache=True)
-def shared(token):
+def cached_leaf(token):
     return leaf.fn(token, "")
 
 
 @task(defer=True, delay=0.2)
-def late(token):
+def deferred_leaf(token):
     return leaf.fn(token, "")
 
 
 @task(memo=True)
-def kept(token):
+def memoized_leaf(token):
     return leaf.fn(token, "")
 
 
 @task(recurrent=True, delay=0.1)
-def again(token):
+def recurrent_task(token):
     effect("start", token)
     effect("end", token)
     return None if int(_context.current().execution_id.rsplit(":", 1)[1]) < 3 else token
 
 
 @workflow()
-def web(token, key):
+def mixed_calls(token, key):
     effect("start", token)
-    calls = [shared.submit("any.s" + key), late.submit("any.d" + key), kept.submit(token + ".m"), kept.submit(token + ".m"),
-             single.submit(token + ".w", ""), wobbly.submit(token + ".r", 1), again.submit(token + ".a")]
+    calls = [cached_leaf.submit("any.s" + key), deferred_leaf.submit("any.d" + key),
+             memoized_leaf.submit(token + ".m"), memoized_leaf.submit(token + ".m"),
+             single.submit(token + ".w", ""), flaky_task.submit(token + ".r", 1),
+             recurrent_task.submit(token + ".a")]
     got = []
     for call in calls:
         got.append(call.result())
@@ -160,44 +162,44 @@ def web(token, key):
 
 
 @task()
-def dig(token, k):
+def numbered_step(token, k):
     effect("start", token + "." + str(k))
     effect("end", token + "." + str(k))
     return k
 
 
 @workflow(durable=True)
-def tunnel(token, steps):
+def gated_steps(token, steps):
     effect("start", token)
     total = 0
     for k in range(steps):
-        total += dig(token, k)
-        effect("dug", token, value=str(k))
+        total += numbered_step(token, k)
+        effect("step_done", token, value=str(k))
         wait_for_gate(token + "-" + str(k))
     effect("end", token)
     return total
 
 
 @workflow(durable=True)
-def trek(token):
+def timed_steps(token):
     effect("start", token)
     total = 0
     for k in range(3):
-        total += dig(token, k)
+        total += numbered_step(token, k)
         time.sleep(0.2)
     effect("end", token)
     return total
 
 
 @task(memo=True)
-def snooze(token, seconds):
-    return nap.fn(token, seconds)
+def memoized_sleep(token, seconds):
+    return sleeps.fn(token, seconds)
 
 
 @workflow()
-def patient(token, seconds):
+def suspends_on_child(token, seconds):
     effect("start", token)
-    child = snooze.submit(token + ".n", seconds)
+    child = memoized_sleep.submit(token + ".n", seconds)
     with suspense(0.2):
         got = child.result()
     effect("read", token, child=child.id, value=json.dumps(got))

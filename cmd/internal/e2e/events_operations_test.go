@@ -69,7 +69,7 @@ func TestEventOutlivesItsSender(t *testing.T) {
 	n := startEventMesh(t, 1, "--archive-after", "1s").nodes[0]
 	sender := n.submitOrder("send_files", "files")
 	n.expectResult(sender, "null")
-	n.expectResult(n.submitOrder("gives_up", "newer"), `["later"]`)
+	n.expectResult(n.submitOrder("asyncio_timeout", "newer"), `["later"]`)
 	n.expectCLI(`changed`, "history", "set", "--keep-runs", "1")
 	n.awaitOutput("was removed", "runs", "inspect", sender, "--no-wait")
 	n.expectResult(n.submitOrder("read_files", "files"), `["a file","an asset"]`)

@@ -106,8 +106,8 @@ func TestEventWorkflows(t *testing.T) {
 	for target, want := range map[string]string{
 		"race":                  `["a0","a1","b0","b1","timeout"]`,
 		"race_with_task":        `["task",["later"]]`,
-		"gives_up":              `["later"]`,
-		"beats_sleep":           `"in time"`,
+		"asyncio_timeout":       `["later"]`,
+		"returns_during_sleep":  `"in time"`,
 		"cancels_loser":         `"refunded"`,
 		"crashes":               `[[0,1],[2]]`,
 		"checkpointed":          `[[0,1,2],[]]`,
@@ -158,7 +158,7 @@ func TestEventReruns(t *testing.T) {
 	slow(t)
 	n := startEventMesh(t, 1, "--archive-after", "1s").nodes[0]
 	n.expectCLI(`^Queued`, "events", "send", "late.first", "kept")
-	uncaught, handled, discarded := n.submitOrder("too_late", "late"), n.submitOrder("compensates", "handled"), n.submitOrder("compensates", "forgotten")
+	uncaught, handled, discarded := n.submitOrder("wait_times_out", "late"), n.submitOrder("compensates", "handled"), n.submitOrder("compensates", "forgotten")
 	for _, run := range []string{uncaught, handled, discarded} {
 		n.awaitRootResult(run, "1", "error")
 	}

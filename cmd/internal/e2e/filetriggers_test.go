@@ -25,9 +25,9 @@ from coflux import File, finished, new_files, task, workflow
 
 DROP = %q
 
-def note(*words):
+def note(*values):
     with open(%q, "a") as file:
-        file.write(" ".join(map(str, words)) + "\n")
+        file.write(" ".join(map(str, values)) + "\n")
 `, drop, filepath.Join(m.dir, "seen")), drop
 }
 

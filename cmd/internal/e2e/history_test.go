@@ -108,7 +108,7 @@ func (m *mesh) submitWithKey(ctx context.Context, nodes []*node, key, target, to
 	end := m.hist.invoke(checker.Event{Op: "submit", Client: token, Node: nodes[0].name, Token: token, Key: key})
 	req := client.SubmitRequest{WorkspaceID: m.workspace, Module: "flows", Target: target, RequestID: ulid.Make().String(), IdempotencyKey: key,
 		Arguments: arguments(append([]any{token}, extraArgs...)...)}
-	if target == "trek" {
+	if target == "timed_steps" {
 		req.Options = map[string]json.RawMessage{"durable": json.RawMessage("true")}
 	}
 	for i := 0; ; i++ {

@@ -30,7 +30,7 @@ def await_answer(token, answer: Input[datetime.date]):
 
 
 @workflow()
-def asks(token):
+def prompts_for_date(token):
     flows.effect("start", token)
     prompt = Prompt("Ship **{item}** when?", datetime.date, title="When?", requires={"team": "eu"})
     answer = prompt.submit(item=[token])
@@ -82,7 +82,7 @@ def suspending(token):
 
 
 @workflow()
-def withdrawn():
+def cancels_prompt():
     question = Prompt("Go on?").submit()
     before = question.poll(default="open")
     question.cancel()
@@ -108,7 +108,7 @@ class FakeInput:
 
 
 @workflow()
-def wrong():
+def invalid_prompts():
     errors = []
     for make in (
         lambda: Prompt("t", schema={"type": "strin"}),
@@ -170,7 +170,7 @@ func TestInputs(t *testing.T) {
 			t.Fatal("the leader was assigned a task in every attempt")
 		}
 		token := fmt.Sprint("t", i)
-		run = document[struct{ RunID string }](m.others(leader)[i%2], "submit", "questions/asks", `"`+token+`"`, "--no-wait").RunID
+		run = document[struct{ RunID string }](m.others(leader)[i%2], "submit", "questions/prompts_for_date", `"`+token+`"`, "--no-wait").RunID
 		parentTask, childTask := m.awaitStart(token), m.awaitStart(token+".1")
 		if m.nodeOfEffect(parentTask) != leader && m.nodeOfEffect(childTask) != leader {
 			break
@@ -260,9 +260,9 @@ func TestInputOutcomes(t *testing.T) {
 			t.Errorf("the workflow started %d times, want 2", started[token])
 		}
 	}
-	expectValue(submit("withdrawn"), `["open","execution was cancelled"]`)
+	expectValue(submit("cancels_prompt"), `["open","execution was cancelled"]`)
 	expectValue(submit("races"), `["given",true,"open"]`)
-	expectValue(submit("wrong"), `[["input_error","server error","invalid_schema"],["input_error","server error","invalid_schema"],`+
+	expectValue(submit("invalid_prompts"), `[["input_error","server error","invalid_schema"],["input_error","server error","invalid_schema"],`+
 		`["input_error","server error","invalid_initial"],["input_error","server error","invalid_initial"],`+
 		`["input_error","server error","input_mismatch"],["select_error","input_not_found"],["select_error","input_not_found"]]`)
 }

@@ -22,7 +22,7 @@ func TestLogsSurviveReplicaFailures(t *testing.T) {
 		m.add("--repo", "flows", "--disk-reserve", "40MiB")
 	}
 	m.ready()
-	run := m.submit(m.leader(), "chatter", "c", "c")
+	run := m.submit(m.leader(), "print_lines", "c", "c")
 	runner := m.nodeOfEffect(m.awaitStart("c"))
 	others := m.others(runner)
 	awaitMoreLines := func(count int) {
@@ -49,7 +49,7 @@ func TestLogsSurviveReplicaFailures(t *testing.T) {
 	runner.freeDisk()
 	m.openGate("c")
 	total := compact(m.value(others[0], run))
-	printed, err := os.ReadFile(filepath.Join(m.code, "said-c"))
+	printed, err := os.ReadFile(filepath.Join(m.code, "timestamps-c"))
 	if err != nil || fmt.Sprint(strings.Count(string(printed), "\n")) != total {
 		t.Fatalf("the task printed %s lines, but recorded a different number: %v", total, err)
 	}

@@ -18,9 +18,9 @@ import (
 const linePrinterWorkflow = `
 
 @workflow()
-def chatter(token, gate):
+def print_lines(token, gate):
     effect("start", token)
-    with open(os.path.join(HERE, "said-" + token), "w", buffering=1) as timestamps:
+    with open(os.path.join(HERE, "timestamps-" + token), "w", buffering=1) as timestamps:
         i = 0
         while not os.path.exists(os.path.join(HERE, "gate-" + gate)):
             print("line", i, flush=True)
@@ -31,10 +31,10 @@ def chatter(token, gate):
     return i
 `
 
-// linesPrintedBefore returns the number of lines that chatter had printed by the given time.
+// linesPrintedBefore returns the number of lines that print_lines had printed by the given time.
 func (m *mesh) linesPrintedBefore(token string, at time.Time) (count int) {
 	m.t.Helper()
-	data, err := os.ReadFile(filepath.Join(m.code, "said-"+token))
+	data, err := os.ReadFile(filepath.Join(m.code, "timestamps-"+token))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the task may have started without printing yet
 		m.t.Fatal(err)
 	}
@@ -46,8 +46,8 @@ func (m *mesh) linesPrintedBefore(token string, at time.Time) (count int) {
 	return count
 }
 
-// countLogLines reads chatter's numbered lines through a node and returns their count. They must be
-// in order, without duplicates or gaps.
+// countLogLines reads the numbered lines of print_lines through a node and returns their count.
+// They must be in order, without duplicates or gaps.
 func (m *mesh) countLogLines(n *node, run string) (count int) {
 	m.t.Helper()
 	q := client.LogQuery{Run: run}
@@ -83,7 +83,7 @@ func TestLogsOutliveTheirNode(t *testing.T) {
 		m.add("--repo", "flows")
 	}
 	m.ready()
-	run := m.submit(m.leader(), "chatter", "c", "never")
+	run := m.submit(m.leader(), "print_lines", "c", "never")
 	runner := m.nodeOfEffect(m.awaitStart("c"))
 	await(t, waitTimeout, func() string {
 		if m.linesPrintedBefore("c", time.Now()) < 1000 {
@@ -123,7 +123,7 @@ func TestFollowLogsFromAnyNode(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	m := startMesh(t, 3)
-	run := m.submit(m.leader(), "talk", "f", "f")
+	run := m.submit(m.leader(), "prints", "f", "f")
 	runner := m.nodeOfEffect(m.awaitStart("f"))
 	n := m.others(runner)[0]
 	received := make(chan string, 16)

@@ -24,7 +24,7 @@ func TestMaintenance(t *testing.T) {
 	m.ready()
 	n.expectCLI("alive, drained", "nodes")
 	n.expectCLI("are drained: run 'coflux nodes back "+n.name+"'", "why", run)
-	clickButton("Back to work")
+	clickButton("Return to service")
 	if got := m.value(n, run); got != "1" {
 		t.Errorf("the run returned %s", got)
 	}

@@ -41,7 +41,7 @@ def measure(n):
 
 
 @task()
-def keep(n):
+def write_files(n):
     Path("animals.csv").write_text("name,size\nzebra,7\n")
     Path("bad.html").write_text("<script>top.bad = 1</script>")
     Path("bad.svg").write_text('<svg xmlns="http://www.w3.org/2000/svg" width="40" height="30"><script>top.bad = 1</script></svg>')
@@ -49,12 +49,12 @@ def keep(n):
 
 
 @workflow()
-def shown():
-    keep(measure.submit(5))
+def all_tabs():
+    write_files(measure.submit(5))
     return Prompt("Is it a **zebra**?", bool)()
 
 @workflow(streams=Streams(buffer=None))
-def herd():
+def stream_items():
     yield "gnu"
 `
 
@@ -118,13 +118,13 @@ func TestEveryPage(t *testing.T) {
 	chromium(t)
 	m := newMesh(t)
 	m.write("questions.py", questionsModule)
-	m.write("shown.py", uiModule)
-	n := m.add("--repo", "flows", "--repo", "questions", "--repo", "shown")
+	m.write("ui.py", uiModule)
+	n := m.add("--repo", "flows", "--repo", "questions", "--repo", "ui")
 	m.ready()
 	run := n.expectCLI("^R", "submit", "flows/hello", `"Joe"`)
 	n.expectCLI("", "submit", "questions/order", `"Joe"`, "--no-wait")
-	tabsRun := document[struct{ RunID string }](n, "submit", "shown/shown", "--priority", "7", "--no-wait").RunID
-	streamRun := document[struct{ RunID string }](n, "submit", "shown/herd", "--no-wait").RunID
+	tabsRun := document[struct{ RunID string }](n, "submit", "ui/all_tabs", "--priority", "7", "--no-wait").RunID
+	streamRun := document[struct{ RunID string }](n, "submit", "ui/stream_items", "--no-wait").RunID
 	n.expectCLI("", "schedules", "create", "nightly", "flows/hello", `"Eve"`, "--cron", "0 3 * * *")
 	page := openTab(t, "http://"+n.host()+"/")
 	page.awaitText("Run a workflow")
@@ -158,8 +158,8 @@ func TestEveryPage(t *testing.T) {
 	page.awaitEval("1", `document.querySelectorAll(".row").length`)
 	n.expectCLI("", "workspaces", "pause")
 	page.awaitText("Workspace default is paused")
-	page.eval(`document.querySelector("#notice button").click()`)
-	page.awaitEval("null", `String(document.querySelector("#notice"))`)
+	page.eval(`document.querySelector("#status-banner button").click()`)
+	page.awaitEval("null", `String(document.querySelector("#status-banner"))`)
 
 	page.checkRouteTable()
 	page.eval(`location.hash = "#/?q=Joe%20hello"`) // the list of runs used to be the default view

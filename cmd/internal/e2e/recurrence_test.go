@@ -62,7 +62,7 @@ func TestRecurrence(t *testing.T) {
 		t.Errorf("runs result: %s", o)
 	}
 	before, _ := m.counts()
-	n.expectCLI(`^R\w+\n$`, "submit", "flows/nap", `"n"`, "0.5")
+	n.expectCLI(`^R\w+\n$`, "submit", "flows/sleeps", `"n"`, "0.5")
 	if after, _ := m.counts(); after["v"] > before["v"]+1 {
 		t.Errorf("the run keeps recurring after it was cancelled: %d starts, then %d", before["v"], after["v"])
 	}

@@ -32,11 +32,11 @@ func TestResultRendering(t *testing.T) {
 	table, letter := n.expectCLI("^R", "submit", "results/customers"), n.expectCLI("^R", "submit", "results/letter")
 	page := openTab(t, "http://"+n.host()+"/#/run/"+table)
 	page.awaitText("customer 199", "200 of 300 rows")
-	page.awaitEval("0.3", `document.querySelectorAll(".answer td.number")[3]?.textContent`)
-	page.eval(`[...document.querySelectorAll(".answer button")].find((b) => b.textContent === "Show as Python").click()`)
+	page.awaitEval("0.3", `document.querySelectorAll(".outcome td.number")[3]?.textContent`)
+	page.eval(`[...document.querySelectorAll(".outcome button")].find((b) => b.textContent === "Show as Python").click()`)
 	page.awaitText(`"customer 299"`)
 	page.eval(`location.hash = "#/run/` + letter + `"`)
-	page.awaitEval("fine", `document.querySelector(".answer .markdown b")?.textContent`)
+	page.awaitEval("fine", `document.querySelector(".outcome .markdown b")?.textContent`)
 	page.awaitEval("undefined", `typeof top.bad`)
 }
 
@@ -86,7 +86,7 @@ func TestWebUIShowsCommandNameAndStaleCode(t *testing.T) {
 	n.expectCLI("", "schedules", "run", "cleanup")
 	page := openTab(t, "http://"+n.host()+"/#/runs")
 	page.awaitText("no room (exit status 3)")
-	page.awaitEval("cleanup", `document.querySelector(".what b")?.textContent`)
+	page.awaitEval("cleanup", `document.querySelector(".run-name b")?.textContent`)
 	page.emulate(1300, 850, "light")
 	page.eval(`location.hash = document.querySelector("a[href*='#/run/']").hash`)
 	page.awaitText("Failed after", "# padding")

@@ -68,7 +68,7 @@ func TestRetries(t *testing.T) {
 	}
 	m.checkAttemptsTimeOut(leader)
 	m.retries["w"] = 2
-	if got := m.value(leader, m.submit(leader, "steady", "w", 2)); got != `"w"` {
+	if got := m.value(leader, m.submit(leader, "calls_flaky_task", "w", 2)); got != `"w"` {
 		t.Errorf("the call that failed twice returned %s", got)
 	}
 	m.checkRetryAfterNodeLoss()
@@ -80,7 +80,7 @@ func TestRetries(t *testing.T) {
 // its own time limit, and its process must exit.
 func (m *mesh) checkAttemptsTimeOut(n *node) {
 	m.t.Helper()
-	run := m.submitWithTimeout(n, 1, 1500, "nap", "z", 600)
+	run := m.submitWithTimeout(n, 1, 1500, "sleeps", "z", 600)
 	r, err := m.result(n, run, waitTimeout)
 	if err != nil || r.Type != client.ResultTimeout {
 		m.t.Fatalf("a run that takes too long: %v %v", r, err)

@@ -192,17 +192,17 @@ func TestWebUIStaysResponsive(t *testing.T) {
 	}
 }
 
-var screenshotDir = flag.String("pictures", "", "write the documentation screenshots to this directory")
+var screenshotDir = flag.String("screenshots", "", "write the documentation screenshots to this directory")
 
-// TestPictures takes the README screenshots from a real run of an example, which needs pandas
+// TestScreenshots takes the README screenshots from a real run of an example, which needs pandas
 // and matplotlib:
 //
 //	export COFLUX_SLOW=1 COFLUX_TEST_PYTHON=~/.cache/coflux-ci/libraries/bin/python
-//	go test ./cmd/internal/e2e -run TestPictures -pictures "$PWD/node/docs/images"
-func TestPictures(t *testing.T) {
+//	go test ./cmd/internal/e2e -run TestScreenshots -screenshots "$PWD/node/docs/images"
+func TestScreenshots(t *testing.T) {
 	slow(t)
 	if *screenshotDir == "" {
-		t.Skip("takes screenshots; run with -pictures DIRECTORY")
+		t.Skip("takes screenshots; run with -screenshots DIRECTORY")
 	}
 	python := os.Getenv("COFLUX_TEST_PYTHON")
 	if python == "" {

@@ -146,7 +146,7 @@ func TestInsecureMeshBecomesSecure(t *testing.T) {
 	}
 	finishedRun := m.submit(first, "single", "before", "")
 	m.value(first, finishedRun)
-	waiting := m.submit(first, "tunnel", "wait.t", 2)
+	waiting := m.submit(first, "gated_steps", "wait.t", 2)
 	m.awaitStart("wait.t.0")
 	for _, n := range m.nodes {
 		n.gracefulStop()

@@ -68,7 +68,7 @@ func TestSlowDisks(t *testing.T) {
 	}
 	m.ready()
 	leader := m.leader()
-	chatterRun := m.submit(leader, "chatter", "s", "s")
+	printingRun := m.submit(leader, "print_lines", "s", "s")
 	runner := m.nodeOfEffect(m.awaitStart("s"))
 	runs := map[string]string{} // values by run
 	for _, victim := range []*node{m.others(leader, runner)[0], leader} {
@@ -102,10 +102,10 @@ func TestSlowDisks(t *testing.T) {
 		}
 	}
 	m.openGate("s")
-	total := compact(m.value(leader, chatterRun))
+	total := compact(m.value(leader, printingRun))
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {
-			if got := fmt.Sprint(m.countLogLines(n, chatterRun)); got != total {
+			if got := fmt.Sprint(m.countLogLines(n, printingRun)); got != total {
 				return fmt.Sprintf("%s shows %s lines, want %s", n.name, got, total)
 			}
 			return ""
@@ -128,7 +128,7 @@ func TestAssetsOnSlowDisks(t *testing.T) {
 	m.ready()
 	victim := m.others(m.leader())[0]
 	restore := victim.slowDisk(200 * time.Millisecond)
-	o := m.leader().cli("submit", "asset_flows/pass_on", "20", `"slow"`, "-o", "json")
+	o := m.leader().cli("submit", "asset_flows/pass_assets", "20", `"slow"`, "-o", "json")
 	if o.status != 0 {
 		t.Fatal(o)
 	}

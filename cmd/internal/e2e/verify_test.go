@@ -106,9 +106,9 @@ func (m *mesh) verify(exactlyOnce bool) {
 }
 
 // maxStarts returns how many executions may start for a token. Tokens that begin with "any." are
-// shared by several runs. The workflow "patient" (.p) suspends and "trek" (.t) is durable, and both
-// repeat calls that were lost. The tokens of calls made by the workflow "web" end in a letter that
-// identifies the kind of call.
+// shared by several runs. The workflow "suspends_on_child" (.p) suspends and "timed_steps" (.t) is
+// durable, and both repeat calls that were lost. The tokens of calls made by the workflow
+// "mixed_calls" end in a letter that identifies the kind of call.
 func (m *mesh) maxStarts(token string) int {
 	switch {
 	case strings.HasPrefix(token, "any."), strings.Contains(token+".", ".p."), strings.Contains(token+".", ".t."):

@@ -27,7 +27,7 @@ def refund():
 
 
 @workflow()
-def crunch():
+def compute():
     time.sleep(3600)
 
 
@@ -83,14 +83,14 @@ func TestHomePage(t *testing.T) {
 	page.eval(`location.reload()`)
 
 	promptRun := submitNoWait(n, "shop/refund")
-	submitNoWait(n, "shop/crunch")
+	submitNoWait(n, "shop/compute")
 	n.expectCLI("", "schedules", "create", "retrain", "shop/train", "--every", "24h")
 	n.expectCLI("", "schedules", "run", "retrain")
 	page.awaitText("1 late or stuck, 1 question waiting")
 	awaitSection("Waiting for you", "refund.*Refund order 7")
 	awaitLink("Waiting for you", "#/run/"+promptRun)
 	awaitSection("Late or stuck", "retrain.*gpu")
-	awaitSection("Running now", "crunch\\s+("+m.nodes[0].name+"|"+m.nodes[1].name+"|"+m.nodes[2].name+")")
+	awaitSection("Running now", "compute\\s+("+m.nodes[0].name+"|"+m.nodes[1].name+"|"+m.nodes[2].name+")")
 	awaitSection("Up next", "retrain")
 
 	m.nodes[2].hardKill()

@@ -80,7 +80,7 @@ func TestWebUILists(t *testing.T) {
 	}
 
 	visit("runs?q=workflow:bank/await_payment", "Waiting for the event paid:95120")
-	page.awaitEval("awaiting event", `document.querySelector(".row:has(.why.wait) .duration")?.innerText`)
+	page.awaitEval("awaiting event", `document.querySelector(".row:has(.run-detail.wait) .duration")?.innerText`)
 
 	visit("webhooks", "the body has no field order")
 	page.awaitEval("true", `document.querySelector(".trigger:has(.bad) [data-label='Last request']")?.innerText.endsWith(": refused")`)

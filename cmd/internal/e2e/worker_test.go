@@ -166,7 +166,7 @@ func TestWorker(t *testing.T) {
 // checkWorkerLogs checks that the output of a task on a worker can be read through another node.
 func (m *mesh) checkWorkerLogs(n *node) {
 	m.t.Helper()
-	run := m.submit(n, "talk", "logged", "")
+	run := m.submit(n, "prints", "logged", "")
 	await(m.t, waitTimeout, func() string {
 		page, err := n.client.Logs(m.t.Context(), client.LogQuery{Run: run})
 		if err != nil {

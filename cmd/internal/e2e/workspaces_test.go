@@ -31,8 +31,8 @@ func (m *mesh) checkWorkspacePause(n1, n2 *node) {
 	m.t.Helper()
 	n1.expectCLI(`^Paused workspace 'default'\.\n$`, "workspaces", "pause")
 	n2.expectCLI(`run: R\w+`, "submit", "flows/single", `"paused"`, `""`, "--no-wait")
-	n2.expectCLI(`^R\w+\n$`, "submit", "flows/single", `"meanwhile"`, `""`, "-w", "staging") // the other workspace is not paused
-	if started, _ := m.counts(); started["paused"] != 0 || started["meanwhile"] != 1 {
+	n2.expectCLI(`^R\w+\n$`, "submit", "flows/single", `"unpaused"`, `""`, "-w", "staging") // the other workspace is not paused
+	if started, _ := m.counts(); started["paused"] != 0 || started["unpaused"] != 1 {
 		m.t.Errorf("start counts while paused: %v", started)
 	}
 	queue := document[map[string]client.Queued](n1, "queue")
@@ -103,8 +103,8 @@ func (m *mesh) checkWorkspaceArchive(n1, n2, n3 *node, run string) {
 			stagingID = id
 		}
 	}
-	n1.expectCLI(`run: R\w+`, "submit", "flows/single", `"doomed"`, `"never"`, "-w", "staging", "--no-wait")
-	task := m.awaitStart("doomed")
+	n1.expectCLI(`run: R\w+`, "submit", "flows/single", `"archived"`, `"never"`, "-w", "staging", "--no-wait")
+	task := m.awaitStart("archived")
 	n2.expectCLI(`^Archived workspace 'staging'\.\n$`, "workspaces", "archive", "-w", "staging")
 	if list := n1.cli("workspaces", "list"); strings.Contains(list.stdout, "staging") {
 		m.t.Errorf("after archiving: %s", list)

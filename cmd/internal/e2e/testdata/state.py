@@ -186,14 +186,14 @@ def broken():
 
 
 @task()
-def outlast(handles):
+def wait_for_any(handles):
     coflux.select(handles)
 
 
 @workflow()
 def commits_after_failure(noticed):
     call = broken.submit()
-    outlast([call])
+    wait_for_any([call])
     if noticed:
         try:
             call.poll()

@@ -85,7 +85,7 @@ def race_with_task(key):
 
 
 @workflow(durable=True)
-async def gives_up(key):
+async def asyncio_timeout(key):
     try:
         await asyncio.wait_for(next_event(key), 0.1)
     except asyncio.TimeoutError:
@@ -94,7 +94,7 @@ async def gives_up(key):
 
 
 @workflow(durable=True)
-async def beats_sleep(key):
+async def returns_during_sleep(key):
     """The function returns while a long sleep is pending, which must not suspend it."""
     send_event(key, "in time")
     event, sleep = (
@@ -173,7 +173,7 @@ def restarts(key):
 
 
 @workflow(durable=True)
-def too_late(key):
+def wait_times_out(key):
     return [wait_for_event(key + ".first"), wait_for_event(key, timeout=0.1)]
 
 
