@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// requireCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_CGROUPS=required forbids
-// skipping.
+// requireCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_CGROUPS=required
+// forbids skipping.
 func requireCgroups(t *testing.T) confine.Groups {
 	t.Helper()
 	g := confine.OpenGroups()

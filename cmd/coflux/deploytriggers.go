@@ -178,7 +178,7 @@ func warnAboutExpectations(ctx context.Context, a *app, c *client.Client, worksp
 		if !slices.ContainsFunc(alerts.Value, func(alert client.Alert) bool {
 			return slices.Contains(alert.On, "missed") && (alert.Workflow == nil || *alert.Workflow == name)
 		}) {
-			a.logf("warning: trigger %s has expect=, but no alert on 'missed' covers it, so no notification will be sent: see 'coflux alerts add --help'", name)
+			a.logf("warning: trigger %s has expect=, but no alert on 'missed' covers it, so no notification will be sent: see 'coflux alerts create --help'", name)
 		}
 	}
 }

@@ -30,7 +30,7 @@ value that starts with "-".`
 type eventsSendOptions struct{ idempotencyKey string }
 
 func (o *eventsSendOptions) AddFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.idempotencyKey, "idempotency-key", "", "idempotency `TEXT`: events with the same key and idempotency key are deduplicated for 7 days")
+	f.StringVar(&o.idempotencyKey, "idempotency-key", "", "use `TEXT` as the idempotency key: events with the same key and idempotency key are deduplicated for 7 days")
 }
 
 func (o *eventsSendOptions) run(ctx context.Context, a *app, args []string) error {

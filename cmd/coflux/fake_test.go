@@ -134,12 +134,12 @@ func newFakeNode() *fakeNode {
 	mux := http.NewServeMux()
 	text := func(s string) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
-			if (r.Header.Get("X-Project") == "minority" || r.Header.Get("X-Project") == "alone") && r.URL.Query().Get("consistency") != "stale" {
-				refuse(w, 503, `{"error":"no_quorum","message":"this node hears no majority","hint":"?consistency=stale"}`)
+			if (r.Header.Get("X-Project") == "minority" || r.Header.Get("X-Project") == "isolated") && r.URL.Query().Get("consistency") != "stale" {
+				refuse(w, 503, `{"error":"no_quorum","message":"this node cannot reach a majority","hint":"?consistency=stale"}`)
 				return
 			}
 			w.Header().Set("Coflux-Index", "99")
-			w.Header().Set("Coflux-Stale-For", map[bool]string{true: "-1", false: "2500"}[r.Header.Get("X-Project") == "alone"])
+			w.Header().Set("Coflux-Stale-For", map[bool]string{true: "-1", false: "2500"}[r.Header.Get("X-Project") == "isolated"])
 			_, _ = io.WriteString(w, s)
 		}
 	}
@@ -155,7 +155,7 @@ func newFakeNode() *fakeNode {
 		if r.URL.Query().Get("search") == "forwarded" { // simulates a node that supports search but forwards to an older node
 			w.Header().Set("Coflux-Checks-Fields", "true")
 		} else if r.URL.Query().Has("search") { // like a build that does not support search
-			refuse(w, 409, `{"error":"version_mismatch","message":"the client speaks another version"}`)
+			refuse(w, 409, `{"error":"version_mismatch","message":"the client uses a different API version"}`)
 			return
 		}
 		doc := fakeRunList
@@ -341,7 +341,7 @@ func (n *fakeNode) submit(w http.ResponseWriter, r *http.Request) {
 	}
 	id, ok := map[string]string{"my_workflow": "Rgood", "fails": "Rbad", "lost": "Rgone"}[fmt.Sprint(n.submitted["target"])]
 	if !ok {
-		refuse(w, 400, `{"error":"not_supported","message":"caching is not built yet","hint":"leave the cache option out","details":{"cache":"not_supported"}}`)
+		refuse(w, 400, `{"error":"not_supported","message":"caching is not implemented yet","hint":"omit the cache option","details":{"cache":"not_supported"}}`)
 		return
 	}
 	_, _ = fmt.Fprintf(w, `{"runId":"%[1]s","stepId":"%[1]s:1","executionId":"%[1]s:1:1","workspaceId":"W1"}`, id)

@@ -11,7 +11,7 @@ import (
 func fakeAlerts(mux *http.ServeMux) {
 	mux.HandleFunc("GET /topics/workspaces/{workspace}/alerts", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, `[{"workspaceId":null,"name":"machines","workflow":null,"on":["node","disk"],"after":null,"to":"mail to ops@example.com","createdAt":1,"sentAt":null,"trouble":null},
-			{"workspaceId":"W1","name":"oops","workflow":null,"on":["failed"],"after":7200000,"to":"https://example.com","createdAt":1,"sentAt":null,"trouble":"it answered 500"}]`)
+			{"workspaceId":"W1","name":"oops","workflow":null,"on":["failed"],"after":7200000,"to":"https://example.com","createdAt":1,"sentAt":null,"trouble":"the server returned 500"}]`)
 	})
 	replyByName := func(reply map[string]string) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
@@ -25,7 +25,7 @@ func fakeAlerts(mux *http.ServeMux) {
 			_, _ = io.WriteString(w, text)
 		}
 	}
-	mux.HandleFunc("POST /api/test_alert", replyByName(map[string]string{"W1 ops": `{"delivered":true,"trouble":null}`, "W1 oops": `{"delivered":false,"trouble":"it answered 500"}`,
+	mux.HandleFunc("POST /api/test_alert", replyByName(map[string]string{"W1 ops": `{"delivered":true,"trouble":null}`, "W1 oops": `{"delivered":false,"trouble":"the server returned 500"}`,
 		"W1 slow": `{"delivered":false,"trouble":null}`, "W1 old": "", " machines": `{"delivered":true,"trouble":null}`}))
 	mux.HandleFunc("POST /api/delete_alert", replyByName(map[string]string{"W1 ops": "", " machines": ""}))
 }

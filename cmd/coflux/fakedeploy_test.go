@@ -69,8 +69,8 @@ func (f *fakeDeploys) deploy(w http.ResponseWriter, r *http.Request) {
 		refuse(w, 400, `{"error":"import_failed","message":"broken cannot be imported: ZeroDivisionError: division by zero","details":{"traceback":"Traceback (most recent call last):\n  File \"broken.py\", line 2, in <module>\n"}}`)
 	case slices.Contains(d.Modules, "unserved"):
 		refuse(w, 400, `{"error":"import_failed","message":"no node is running code for workspace staging now","hint":"start a node with --workspace staging"}`)
-	case slices.Contains(d.Modules, "needy"):
-		refuse(w, 400, `{"error":"import_failed","message":"needy cannot be imported: ModuleNotFoundError: No module named 'helper'"}`)
+	case slices.Contains(d.Modules, "missing_dep"):
+		refuse(w, 400, `{"error":"import_failed","message":"missing_dep cannot be imported: ModuleNotFoundError: No module named 'helper'"}`)
 	case slices.Contains(d.Modules, "taken") && !d.Replace:
 		refuse(w, 409, `{"error":"module_served","message":"the module taken is served by the deployment stock","details":{"module":"taken"}}`)
 	default:
@@ -89,7 +89,7 @@ func (f *fakeDeploys) list(w http.ResponseWriter, _ *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.listCalls++
-	betaStatus := "imports the modules"
+	betaStatus := "it is importing the modules"
 	if f.listCalls > 1 {
 		betaStatus = ""
 	}

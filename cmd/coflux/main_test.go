@@ -70,8 +70,8 @@ func TestScripts(t *testing.T) {
 					ts.Fatalf("status %d: %v", got, args[1:])
 				}
 			},
-			// asked FILE writes the changes requested of the node to FILE.
-			"asked": func(ts *testscript.TestScript, _ bool, args []string) {
+			// dump-requests FILE writes the changes requested of the node to FILE.
+			"dump-requests": func(ts *testscript.TestScript, _ bool, args []string) {
 				n := ts.Value(key{}).(*fakeNode)
 				ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(n.report(t)), 0o600))
 			},

@@ -29,8 +29,8 @@ same syntax as for submit.
 
 --cron takes the five fields minute, hour, day of the month, month and day of the week, with names
 (mon-fri), L (the last day of the month; 5L: the last Friday) and # (mon#2: the second Monday), or
-@hourly, @daily, @weekly, @monthly, @yearly. A local time skipped by a DST change is due right
-after the change, and a time that occurs twice is due once. --cron also accepts phrases that count
+@hourly, @daily, @weekly, @monthly, @yearly. A local time skipped by a DST change fires right
+after the change, and a time that occurs twice fires once. --cron also accepts phrases that count
 working days, such as 'first working day after the 15th at 9:00'.
 
   coflux schedules create nightly shop.flows/report --cron '0 2 * * *' --timezone Europe/Berlin

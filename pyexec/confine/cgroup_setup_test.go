@@ -18,8 +18,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// requireCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_CGROUPS=required forbids
-// skipping.
+// requireCgroups skips the test if cgroups cannot be created here. COFLUX_TEST_CGROUPS=required
+// forbids skipping.
 func requireCgroups(t *testing.T) Groups {
 	t.Helper()
 	g := OpenGroups()

@@ -22,7 +22,7 @@ type backlogSpec struct {
 }
 
 var backlogs = map[string]backlogSpec{
-	"w6":       {title: "W6 backlog", target: "served_by_nobody"},
+	"w6":       {title: "W6 backlog", target: "unschedulable"},
 	"w6-limit": {title: "W6 single limit", target: "limited", limit: "coflux_bench"},
 	"w6-keys":  {title: "W6 many limits", target: "keyed", limit: "coflux_bench:{n}"},
 }

@@ -10,28 +10,28 @@ func TestProse(t *testing.T) {
 	t.Parallel()
 	const text = `
 The mesh starts the workflow at each due time, once,
-whichever machines are lost. 'coflux schedules list' shows them.
+even if some machines fail. 'coflux schedules list' shows them.
 
   coflux schedules create nightly report --cron '0 2 * * *'
-  read     look at everything that there is in the mesh
+  read     view all runs, logs and settings in the mesh
   coflux-node --repo example1.repo     # a complete engine
 `
 	for width, want := range map[int]string{
-		100: `The mesh starts the workflow at each due time, once, whichever machines are lost.
+		100: `The mesh starts the workflow at each due time, once, even if some machines fail.
 'coflux schedules list' shows them.
 
   coflux schedules create nightly report --cron '0 2 * * *'
-  read     look at everything that there is in the mesh
+  read     view all runs, logs and settings in the mesh
   coflux-node --repo example1.repo     # a complete engine
 `,
 		40: `The mesh starts the workflow at each due
-time, once, whichever machines are lost.
+time, once, even if some machines fail.
 'coflux schedules list' shows them.
 
   coflux schedules create nightly \
       report --cron '0 2 * * *'
-  read     look at everything that there
-           is in the mesh
+  read     view all runs, logs and
+           settings in the mesh
   # a complete engine
   coflux-node --repo example1.repo
 `,

@@ -101,7 +101,7 @@ func (t *tree) details(s *client.Step, depth int) {
 	}
 	for i, id := range slices.Sorted(maps.Keys(s.Streams)) {
 		if i == maxDetails {
-			t.lines = append(t.lines, term.Line{indent, term.Dim(fmt.Sprintf("and %s more", human.Count(len(s.Streams)-i, "stream")))})
+			t.lines = append(t.lines, term.Line{indent, term.Dim(fmt.Sprintf("and %s", human.Count(len(s.Streams)-i, "more stream")))})
 			break
 		}
 		stream := s.Streams[id]
@@ -109,7 +109,7 @@ func (t *tree) details(s *client.Step, depth int) {
 	}
 	for i, name := range slices.Sorted(maps.Keys(s.Checkpoints)) {
 		if i == maxDetails {
-			t.lines = append(t.lines, term.Line{indent, term.Dim(fmt.Sprintf("and %s more", human.Count(len(s.Checkpoints)-i, "checkpoint")))})
+			t.lines = append(t.lines, term.Line{indent, term.Dim(fmt.Sprintf("and %s", human.Count(len(s.Checkpoints)-i, "more checkpoint")))})
 			break
 		}
 		t.lines = append(t.lines, term.Line{indent, term.Dim("checkpoint "), term.Plain(render.Quoted(name) + " = " + checkpointText(s.Checkpoints[name]))})
