@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -85,5 +86,47 @@ func TestRetriesDoNotHideFailures(t *testing.T) {
 		if !strings.Contains(out, c.want) {
 			t.Errorf("%s:\n%swant %q", c.name, out, c.want)
 		}
+	}
+}
+
+// CI scripts select tests by their names and by the helpers that they call. After a rename, such a
+// pattern would silently select fewer tests.
+func TestScriptPatternsMatchTests(t *testing.T) {
+	t.Parallel()
+	const root = "../../.."
+	var code []byte
+	for _, s := range sources(t) {
+		if s.isTest() {
+			data, err := os.ReadFile(filepath.Join(root, s.dir, s.name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			code = append(code, data...)
+		}
+	}
+	var names []byte
+	for _, match := range regexp.MustCompile(`(?m)^func (Test\w+)`).FindAllSubmatch(code, -1) {
+		names = append(append(names, match[1]...), '\n')
+	}
+	selector := regexp.MustCompile(`( -run|tests_matching) (?:'([^']+)'|([A-Z][a-z]\w+))`)
+	scripts, _ := filepath.Glob(filepath.Join(root, ".ci", "*"))
+	checked := 0
+	for _, script := range scripts {
+		data, _ := os.ReadFile(script) // directories have no patterns
+		for _, match := range selector.FindAllStringSubmatch(string(data), -1) {
+			searched := names
+			if match[1] == "tests_matching" {
+				searched = code
+			}
+			for alternative := range strings.SplitSeq(match[2]+match[3], "|") {
+				checked++
+				if !regexp.MustCompile("(?m)" + alternative).Match(searched) {
+					t.Errorf(".ci/%s: the pattern %s matches no test", filepath.Base(script), alternative)
+				}
+			}
+		}
+	}
+	if checked == 0 {
+		t.Error("found no patterns in the CI scripts")
 	}
 }
