@@ -201,18 +201,18 @@ func (a *app) changeWebhook(ctx context.Context, verb, doneText, name string, fi
 		return err
 	}
 	if fields["secret"] != nil {
-		_, err = fmt.Fprintf(a.stdout, "\n  URL     %s\n", endpoint)
+		_, err = fmt.Fprintf(a.stdout, "\n  Address  %s\n", endpoint)
 		return err
 	}
 	signature, _ := fields["signature"].(string)
 	event, _ := fields["event"].(string)
 	switch preset, _ := fields["sender"].(string); {
 	case webhook.Sender{Preset: preset}.GeneratesSecret():
-		_, err = fmt.Fprintf(a.stdout, "\n  URL     %s\n\nThis sender generates its own signing secret. Its requests are refused until you enter that secret:\n\n  coflux webhooks renew %s --secret-file -\n", endpoint, printable(name))
+		_, err = fmt.Fprintf(a.stdout, "\n  Address  %s\n\nThis sender generates its own signing secret. Its requests are refused until you enter that secret:\n\n  coflux webhooks renew %s --secret-file -\n", endpoint, printable(name))
 	case preset != "" || signature != "" || strings.Contains(event, "{"):
-		_, err = fmt.Fprintf(a.stdout, "\n  URL     %s\n  Secret  %s\n\nThe secret is not shown again. Configure the sender with both.\n", endpoint, result.Secret)
+		_, err = fmt.Fprintf(a.stdout, "\n  Address  %s\n  Secret   %s\n\nThe secret is not shown again. Configure the sender with both.\n", endpoint, result.Secret)
 	default:
-		_, err = fmt.Fprintf(a.stdout, "\n  URL     %s\n  Secret  %s\n\nThe secret is not shown again. Enter both in GitHub or GitLab. Other senders can use this:\n\n  curl -X POST '%s'\n", endpoint, result.Secret, endpointWithSecret)
+		_, err = fmt.Fprintf(a.stdout, "\n  Address  %s\n  Secret   %s\n\nThe secret is not shown again. Enter both in GitHub or GitLab. Other senders can use this:\n\n  curl -X POST '%s'\n", endpoint, result.Secret, endpointWithSecret)
 	}
 	return err
 }
