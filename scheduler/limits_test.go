@@ -10,7 +10,7 @@ import (
 )
 
 // startWithLimits opens a session whose task is subject to limits, and starts a run's root on it.
-// Afterwards nothing is held, regardless of assignments, until occupy is called.
+// Agents are reported as holding every execution that is assigned to them.
 func (r *rig) startWithLimits(slots int, limits ...state.DeclaredLimit) (root string) {
 	r.Helper()
 	w := r.workspace()

@@ -229,13 +229,13 @@ var specs = []spec{
 	}, 0},
 	{TableDrains, "drains", func() Row { return &Drain{} }, nil, 0},
 	{TableTriggers, "triggers", func() Row { return &Trigger{} }, []index{
-		newIndex("busy", func(t *Trigger) (string, bool) { return t.key(), t.hasPendingWork() }),
-		newIndex("follows", func(t *Trigger) (string, bool) { return t.key(), t.Active() && t.Source.Kind == SourceFinished }),
+		newIndex("pending", func(t *Trigger) (string, bool) { return t.key(), t.hasPendingWork() }),
+		newIndex("completion", func(t *Trigger) (string, bool) { return t.key(), t.Active() && t.Source.Kind == SourceFinished }),
 	}, 0},
 	{TableTriggerEvents, "arrivals", func() Row { return &TriggerEvent{} }, nil, 0},
 	{TableCalendars, "calendars", func() Row { return &Calendar{} }, nil, 0},
 	{TableWebhooks, "webhooks", func() Row { return &Webhook{} }, []index{
-		newIndex("address", func(h *Webhook) (string, bool) { return h.ID, true }),
+		newIndex("url_id", func(h *Webhook) (string, bool) { return h.ID, true }),
 	}, 0},
 	{TableDeskRuns, "desk_runs", func() Row { return &DeskRun{} }, []index{
 		newIndex("created", func(r *DeskRun) (string, bool) { return be8(r.CreatedAt) + r.key(), true }),

@@ -184,18 +184,18 @@ func (v *View) DeclaredTriggers(workspace, module string) iter.Seq[*Trigger] {
 // TriggersWithPendingWork walks the triggers that have events to start runs for, or events to
 // remove.
 func (v *View) TriggersWithPendingWork() iter.Seq[*Trigger] {
-	return walk[*Trigger](v, TableTriggers, "busy", "", "")
+	return walk[*Trigger](v, TableTriggers, "pending", "", "")
 }
 
 // CompletionTriggers walks the active triggers of a workspace that fire when runs finish.
 func (v *View) CompletionTriggers(workspace string) iter.Seq[*Trigger] {
-	return walk[*Trigger](v, TableTriggers, "follows", join(workspace), "")
+	return walk[*Trigger](v, TableTriggers, "completion", join(workspace), "")
 }
 
 // HasCompletionTriggers reports whether any workspace has an active trigger that fires when runs
 // finish.
 func (v *View) HasCompletionTriggers() bool {
-	return firstRow[*Trigger](v, TableTriggers, "follows", "") != nil
+	return firstRow[*Trigger](v, TableTriggers, "completion", "") != nil
 }
 
 // TriggerEvent is an item that a trigger has found. It is stored until its run starts.

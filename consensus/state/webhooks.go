@@ -77,7 +77,7 @@ func (v *View) Webhook(workspace, name string) *Webhook {
 
 // WebhookByID returns the webhook with the given ID in its URL, or nil if there is none.
 func (v *View) WebhookByID(id string) *Webhook {
-	return getRow[*Webhook](v, TableWebhooks, "address", id)
+	return getRow[*Webhook](v, TableWebhooks, "url_id", id)
 }
 
 // Webhooks walks the webhooks of a workspace by name.

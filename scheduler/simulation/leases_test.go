@@ -139,7 +139,7 @@ func (o *oracle) checkLeaseReply(r scheduler.Request, reply scheduler.Reply, now
 		if e == nil || e.session != r.Session {
 			return true, nil
 		}
-		// A short lease that outlasts the result is left to expire (RULES.md 1).
+		// A short lease that outlasts the result is left to expire (scheduler/RULES.md 1).
 		e.exited = e.exited || e.result == "" || e.longLease
 		if e.result == "" {
 			o.recordLeaseEnd(e, r.Reason, now)

@@ -53,7 +53,7 @@ type oracleUse struct {
 }
 
 // outdated reports whether a rerun must not use the variable, given its committed value
-// (RULES.md 14). Simulated users never restore a value.
+// (scheduler/RULES.md 14). Simulated users never restore a value.
 func (u *oracleUse) outdated(current string) bool {
 	return u.hasRead && (u.committed || u.read != current)
 }
