@@ -8,7 +8,7 @@ import unittest
 FORK = """
 import os, sys, threading
 from coflux._runtime import _clone
-fork = _clone.sibling(2)
+fork = _clone.make_sibling_fork(2)
 if fork is None:
     print("unsupported")
     sys.exit()

@@ -281,7 +281,7 @@ class PollingTest(unittest.TestCase):
         self.assertEqual(self.poll(), ["a"])
 
     def test_emails_older_than_the_fingerprints_are_reported(self) -> None:
-        self.patch(MAX_REMEMBERED=2)
+        self.patch(MAX_FINGERPRINTS=2)
         for day in range(1, 6):
             self.server.add(f"m{day}", day)
         self.poll()
