@@ -50,7 +50,7 @@ func (e *executor) confine(x *execution) {
 	e.mu.Lock()
 	e.history.hasCgroup = err == nil
 	e.mu.Unlock()
-	if err != nil && x.limits.Memory > 0 && e.pool.firstTime("bound") {
+	if err != nil && x.limits.Memory > 0 && e.pool.firstTime("memory limit") {
 		e.pool.log.Info("memory limits apply to each process of an execution separately, not to their total", "reason", err)
 	}
 }

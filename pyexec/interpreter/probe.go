@@ -26,14 +26,14 @@ const probeScript = ScriptPreamble + `
 import json, importlib.machinery, os
 spec = None if sys.version_info < (3,) else importlib.machinery.PathFinder.find_spec("coflux", sys.argv[1:] + sys.path)
 origin = spec.origin if spec else None
-about = {}
+version_vars = {}
 try:
     with open(os.path.join(os.path.dirname(origin or ""), "_version.py")) as file:
         text = file.read()
     if 'PROJECT = "coflux-node"' in text:
-        exec(text, about)
+        exec(text, version_vars)
 except Exception:
-    about = {}
+    version_vars = {}
 platform = ""
 if sys.platform == "linux":
     machine = os.uname().machine
@@ -55,8 +55,8 @@ if getattr(site, "ENABLE_USER_SITE", False) and site.getusersitepackages() not i
     packages.append(site.getusersitepackages())
 venv = getattr(sys, "base_prefix", sys.prefix) != sys.prefix
 print(json.dumps({"executable": sys.executable, "version": list(sys.version_info[:3]), "coflux": origin,
-    "speaks": about.get("API_VERSION", ""), "venv": sys.prefix if venv else "",
-    "packages": packages, "platform": platform, "hides": shadowing, "conda": os.path.isdir(os.path.join(sys.prefix, "conda-meta"))}))
+    "protocol_version": version_vars.get("API_VERSION", ""), "venv": sys.prefix if venv else "",
+    "packages": packages, "platform": platform, "shadowing_files": shadowing, "conda": os.path.isdir(os.path.join(sys.prefix, "conda-meta"))}))
 `
 
 // Probe holds the properties that an interpreter reports.
@@ -64,13 +64,13 @@ type Probe struct {
 	Executable      string `json:"executable"`
 	Version         []int  `json:"version"`
 	Coflux          string `json:"coflux"`
-	ProtocolVersion string `json:"speaks"`   // the protocol version of the coflux package, empty if it is not ours
-	Venv            string `json:"venv"`     // the interpreter's virtual environment, if any
-	Conda           bool   `json:"conda"`    // whether the interpreter is in a conda environment
-	Platform        string `json:"platform"` // machine and C library, as "x86_64 glibc 2.36"; empty if the system is not Linux
+	ProtocolVersion string `json:"protocol_version"` // the protocol version of the coflux package, empty if it is not ours
+	Venv            string `json:"venv"`             // the interpreter's virtual environment, if any
+	Conda           bool   `json:"conda"`            // whether the interpreter is in a conda environment
+	Platform        string `json:"platform"`         // machine and C library, as "x86_64 glibc 2.36"; empty if the system is not Linux
 	// ShadowingFiles lists the files on the module search path that shadow a standard library
 	// module.
-	ShadowingFiles []string `json:"hides"`
+	ShadowingFiles []string `json:"shadowing_files"`
 	// PackageDirs lists the directories into which packages are installed.
 	PackageDirs []string `json:"packages"`
 }

@@ -58,7 +58,7 @@ class Channel:
         # Called when a request's reply arrives.
         self._callbacks: dict[int, list[Callable[[], None]]] = {}
         self._has_reader_thread = False  # a background thread reads until no callbacks remain
-        self._last = 0
+        self._last_request_id = 0
         self._replies_received = 0  # number of replies received
         # Handles messages without an id.
         self.on_notification: Callable[[str, dict[str, Any]], None] | None = None
@@ -98,23 +98,23 @@ class Channel:
     def request(self, method: str, params: dict[str, object]) -> int:
         """Sends a request and returns its id without waiting."""
         with self._write:
-            self._last += 1
-            request_id = self._last
+            self._last_request_id += 1
+            request_id = self._last_request_id
             self._write_line({"id": request_id, "method": method, "params": params})
         return request_id
 
     @property
     def next_request(self) -> int:
         """The id of the next request."""
-        return self._last + 1
+        return self._last_request_id + 1
 
     def is_idle(self) -> bool:
         """Reports whether every request has received its reply and no streams were used."""
-        return self._replies_received == self._last and self.on_notification is None
+        return self._replies_received == self._last_request_id and self.on_notification is None
 
     def wait(self, request_id: int) -> object:
         """Returns the result of a request. Other replies that arrive meanwhile are buffered."""
-        self.until(lambda: request_id in self._replies)
+        self.read_until(lambda: request_id in self._replies)
         reply = self._replies.pop(request_id)
         if reply.get("error"):
             raise RequestFailed(
@@ -140,7 +140,7 @@ class Channel:
 
     def _read_in_background(self) -> None:
         try:
-            self.until(self._all_notified)
+            self.read_until(self._all_notified)
         except RuntimeError:  # EOF: wait() raises the error for each request
             with self._state:
                 self._has_reader_thread = False
@@ -153,7 +153,7 @@ class Channel:
         self._has_reader_thread = bool(self._callbacks)
         return not self._has_reader_thread
 
-    def until(self, done: Callable[[], bool]) -> None:
+    def read_until(self, done: Callable[[], bool]) -> None:
         """Reads messages, or sleeps while another thread reads, until done() is true.
 
         done() is called between messages.

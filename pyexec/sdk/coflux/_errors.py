@@ -43,7 +43,7 @@ class ExecutionError(Exception):
     def __reduce__(self) -> tuple[Any, ...]:
         from coflux import _exception_state
 
-        return _exception_state.reduced(self)
+        return _exception_state.reduce_exception(self)
 
 
 class ExecutionTerminated(Exception):

@@ -14,7 +14,7 @@ class _Probe(pickle.Pickler):
         return (BaseException, ()) if isinstance(obj, BaseException) else NotImplemented
 
 
-def reduced(exc: BaseException) -> tuple[Any, ...]:
+def reduce_exception(exc: BaseException) -> tuple[Any, ...]:
     """Implements __reduce__ for exceptions. A remote exception reduces to its original class."""
     arguments, state = _picklable_parts(exc)
     kind = getattr(type(exc), "_coflux_original", type(exc))

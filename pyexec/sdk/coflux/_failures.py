@@ -17,7 +17,7 @@ from coflux._exception_state import (
     _truncate,
     _picklable_parts,
     parts,
-    reduced,
+    reduce_exception,
     revive,
 )
 from coflux._exception_state import _revived as _revived
@@ -107,7 +107,7 @@ class Pickler(pickle.Pickler):
 
     def reducer_override(self, obj: Any) -> Any:
         if isinstance(obj, BaseException) and not is_native(type(obj)):
-            return reduced(obj)
+            return reduce_exception(obj)
         if self._reduce_by_value is None and (create := by_value.get() or by_value_default):
             self._reduce_by_value = create()
         if self._reduce_by_value and (found := self._reduce_by_value(obj)) is not NotImplemented:
@@ -364,7 +364,7 @@ def _combine(error_type: str, original: type[BaseException]) -> type[BaseExcepti
         "__module__": original.__module__ if is_exact_class else error_type.partition(".")[0],
         "__qualname__": original.__qualname__ if is_exact_class else error_type.partition(".")[2],
         "__str__": lambda exc: vars(exc)["_coflux_message"],
-        "__reduce_ex__": lambda exc, protocol: reduced(exc),
+        "__reduce_ex__": lambda exc, protocol: reduce_exception(exc),
         "_coflux_original": original,
         "error_type": error_type,
         "error_message": _Message(),

@@ -93,7 +93,9 @@ class Handle(Generic[T_co]):
 
     def _value(self, outcome: dict[str, Any]) -> T_co:
         if outcome["status"] == "ok":
-            return outcome["made"] if "made" in outcome else self._decode(outcome.get("value"))
+            return (
+                outcome["decoded"] if "decoded" in outcome else self._decode(outcome.get("value"))
+            )
         if (history := _context.current().history) is not None:
             history.failed(self.id)
         raise _exception(outcome)

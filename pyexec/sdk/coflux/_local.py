@@ -155,7 +155,7 @@ class Local:
         value: object,
         source: str = "",
         keyed: bool = False,
-        shown: bool = False,
+        display_only: bool = False,
         canonical: bool = False,
     ) -> dict[str, Any]:
         return {"value": value, "key": "", "references": []}
@@ -180,7 +180,7 @@ class Local:
     def select(self, keys: Sequence[tuple[str, str]], *_: object) -> tuple[int, dict[str, Any]]:
         for index, (kind, name) in enumerate(keys):
             if name in self.results:
-                return index, {"status": "ok", "made": self.results[name]()}
+                return index, {"status": "ok", "decoded": self.results[name]()}
             if kind == "input" and name in self._prompts:
                 if name not in self._answers:
                     self._answers[name] = {

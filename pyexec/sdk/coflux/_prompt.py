@@ -89,7 +89,7 @@ class Prompt(Generic[T]):
         """
         context = _context.current()
         values = {
-            name: context.serialize(value, keyed=True, shown=True, canonical=True)
+            name: context.serialize(value, keyed=True, display_only=True, canonical=True)
             for name, value in placeholders.items()
         }
         params: dict[str, object] = {

@@ -284,7 +284,7 @@ class _Writer:
     def _wait_for_demand(self) -> bool:
         """Waits for demand (backpressure). Returns False once the stream is closed."""
         if self._limited:
-            self._context.channel.until(self._take_credit)
+            self._context.channel.read_until(self._take_credit)
         else:
             self._context.channel.read_pending()
         return self._index not in self._dispatcher.closed
@@ -412,7 +412,7 @@ class StreamIterator(Generic[T_co]):
         try:
             if self._cursor is not None and not inbox.items and inbox.end is None:
                 self._wait()
-            self._context.channel.until(lambda: bool(inbox.items) or inbox.end is not None)
+            self._context.channel.read_until(lambda: bool(inbox.items) or inbox.end is not None)
         except Disconnected:
             raise _errors.ExecutionAbandoned() from None
         if inbox.items:

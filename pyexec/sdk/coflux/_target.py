@@ -439,7 +439,7 @@ class Target(Generic[P, T, C]):
     def _recorded(self, args: Any, kwargs: Any, awaited: bool) -> Any:
         """Returns [recorded result] under 'coflux fix', if there is one."""
         fix = sys.modules.get("coflux._runtime._fix")
-        return fix and fix.recorded(self, args, kwargs, awaited)
+        return fix and fix.recorded_result(self, args, kwargs, awaited)
 
     def _call_locally(self, args: Any, kwargs: Any) -> Any:
         """Runs a call outside of a run."""

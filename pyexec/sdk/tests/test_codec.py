@@ -319,7 +319,7 @@ class CodecTest(unittest.TestCase):
                         wire["value"] == want, not keyed or want == {"type": "ref", "index": 0}
                     )
         self.assertEqual(
-            _codec.serialize(secret, self.directory, shown=True)["value"],
+            _codec.serialize(secret, self.directory, display_only=True)["value"],
             {"type": "dict", "items": ["name", "Joe"]},
         )
         got = self.round_trip(cyclic)[1]
@@ -433,7 +433,7 @@ class CodecTest(unittest.TestCase):
                 ["execution", "asset", "fragment"],
             )
             self.assertEqual(
-                len(_codec.serialize(value, self.directory, shown=True)["references"]), 2
+                len(_codec.serialize(value, self.directory, display_only=True)["references"]), 2
             )
             value["set"] = {"a", "b"}
             equal = {
@@ -480,7 +480,7 @@ class CodecTest(unittest.TestCase):
                 with self.subTest(message), self.assertRaisesRegex(TypeError, message):
                     _codec.serialize(value, self.directory, source="rows() returned", keyed=keyed)
         for value in (threading.Lock(), collections.defaultdict(threading.Lock().acquire)):
-            wire = _codec.serialize([value], self.directory, keyed=keyed, shown=True)
+            wire = _codec.serialize([value], self.directory, keyed=keyed, display_only=True)
             self.assertEqual(
                 _codec.deserialize(wire), [{} if isinstance(value, dict) else repr(value)]
             )

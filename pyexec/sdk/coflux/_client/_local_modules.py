@@ -192,9 +192,7 @@ def _find_files(root: str) -> dict[str, str]:
 
 def _walk(root: str, top: str) -> Iterator[str]:
     """Yields the directories of a package, and its modules and small data files."""
-    has_data = os.path.isfile(
-        os.path.join(top, "__init__.py")
-    )  # otherwise, it is not a regular package
+    has_data = os.path.isfile(os.path.join(top, "__init__.py"))  # only in a regular package
     for count, (directory, children, files) in enumerate(os.walk(top, followlinks=True)):
         if count > MAX_FILES:
             raise _too_large(root)

@@ -217,8 +217,8 @@ class _Group(Caller):
         done, _ = concurrent.futures.wait([future], timeout_ms / 1000)
         return done or None
 
-    def known(self, key: tuple[str, str]) -> dict[str, Any]:
-        return {"status": "ok", "made": self._handles[key[1]].result()}
+    def cached_outcome(self, key: tuple[str, str]) -> dict[str, Any]:
+        return {"status": "ok", "decoded": self._handles[key[1]].result()}
 
     def start_thread(self, function: Callable[..., object], *args: object) -> None:
         threading.Thread(target=function, args=args, name="coflux-map", daemon=True).start()
@@ -229,7 +229,7 @@ class _Group(Caller):
     def import_seconds(self) -> float:
         return 0.0
 
-    def forget(self, key: tuple[str, str]) -> None:
+    def evict_outcome(self, key: tuple[str, str]) -> None:
         pass  # an outcome lives only as long as its handle
 
     def require_own_step(self) -> None:

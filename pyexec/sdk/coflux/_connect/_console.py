@@ -124,7 +124,7 @@ class Output:
         path = f"/logs?{urllib.parse.urlencode(query)}"
         return self._client._mesh.request("GET", path, retry_timeout=0)
 
-    def forget(self, run: str) -> None:
+    def drop_cursor(self, run: str) -> None:
         self._cursors.pop(run, None)
 
     def _print_page(self, run: str, cell_of: Callable[[str], Cell]) -> bool:

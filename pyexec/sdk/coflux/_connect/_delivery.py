@@ -113,7 +113,7 @@ class Delivery:
             runs = [self._workflow_runs.pop(call, ""), *self._nested_runs.pop(call, ())]
             for run in filter(None, runs):
                 self._print_workflow(call, run, deadline if call.cancelling else None)
-                self._output.forget(run)
+                self._output.drop_cursor(run)
         for call, run in itertools.islice(self._workflow_runs.copy().items(), MAX_FOLLOWED_RUNS):
             self._print_workflow(call, run, deadline)
 

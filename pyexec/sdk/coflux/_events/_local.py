@@ -34,7 +34,7 @@ def send(key: str, value: object, idempotency_key: str | None) -> None:
             if (key, idempotency_key) in _idempotency_keys:
                 return
             _idempotency_keys.add((key, idempotency_key))
-    add_outcome(key, {"status": "ok", "made": value})
+    add_outcome(key, {"status": "ok", "decoded": value})
 
 
 def add_outcome(key: str, outcome: dict[str, Any]) -> None:

@@ -136,7 +136,7 @@ class EventHandle(_handles.Handle[T_co]):
                 index = _select_first(context, open_keys, events)
                 if not isinstance(winner := handles[index], EventHandle):
                     break
-                winner._settle(open_keys[index], context.known(open_keys[index]))
+                winner._settle(open_keys[index], context.cached_outcome(open_keys[index]))
             else:
                 winner = done[0]
         if cancel_remaining:
@@ -228,9 +228,9 @@ class EventHandle(_handles.Handle[T_co]):
         return self._convert(self._outcome)
 
     def _convert(self, outcome: dict[str, Any]) -> T_co:
-        if "made" not in outcome:
-            outcome["made"] = _context.current().deserialize(outcome.get("value"))
-        return _types.convert(self.key, outcome["made"], self._type)  # type: ignore[no-any-return]
+        if "decoded" not in outcome:
+            outcome["decoded"] = _context.current().deserialize(outcome.get("value"))
+        return _types.convert(self.key, outcome["decoded"], self._type)  # type: ignore[no-any-return]
 
     def __eq__(self, other: object) -> bool:
         return self is other

@@ -49,7 +49,7 @@ class FailedItem:
         try:
             return self.handle.result()
         finally:
-            _context.current().forget(self.handle._key)
+            _context.current().evict_outcome(self.handle._key)
 
 
 class FailedItems:

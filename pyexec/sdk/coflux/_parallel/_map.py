@@ -598,7 +598,7 @@ class ParallelMap:
                 # No calls will be batched.
                 self._widen(FULL_WINDOW)
         if _context.active() and part.handle is not None:
-            _context.current().forget(part.handle._key)
+            _context.current().evict_outcome(part.handle._key)
         for _ in range(part.cost):
             self._credits.put(None)
 
@@ -620,8 +620,8 @@ def _has_ended(handle: Execution[Any], seconds: float) -> bool:
 def _peek(handle: Execution[Any]) -> Any:
     """Returns the result of a finished step, without recording that it was read."""
     context = _context.current()
-    outcome = context.known(handle._key)
-    context.forget(handle._key)
+    outcome = context.cached_outcome(handle._key)
+    context.evict_outcome(handle._key)
     assert outcome is not None
     return handle._value(outcome)
 

@@ -172,11 +172,11 @@ class Context:
         """Discards the pending submissions, because the call that made them has failed."""
         self._submissions.clear()
 
-    def known(self, key: Key) -> dict[str, Any] | None:
+    def cached_outcome(self, key: Key) -> dict[str, Any] | None:
         """Returns the cached outcome of a handle. The first outcome is final."""
         return self._outcomes.get(key)
 
-    def forget(self, key: Key) -> None:
+    def evict_outcome(self, key: Key) -> None:
         """Drops the outcome of a handle that no longer exists."""
         self._outcomes.pop(key, None)
 
@@ -184,7 +184,7 @@ class Context:
         self, keys: list[Key], timeout_ms: int | None, suspend: bool, cancel_remaining: bool = False
     ) -> tuple[int, dict[str, Any]] | None:
         """Returns the index and outcome of the first handle that finishes, or None on timeout."""
-        first = self.known(keys[0])
+        first = self.cached_outcome(keys[0])
         if first is not None and (len(keys) == 1 or not cancel_remaining):
             return 0, first
         reply = self.finish(self._start_select(keys, timeout_ms, suspend, cancel_remaining))
@@ -201,13 +201,15 @@ class Context:
                 wait.suspend_at, timeout_ms = self.clock.monotonic() + timeout_ms / 1000, None
             wait.key = key
             wait.set_name(key[1])
-        number = None if self.known(key) else self._start_select([key], timeout_ms, True, False)
+        number = (
+            None if self.cached_outcome(key) else self._start_select([key], timeout_ms, True, False)
+        )
         if number is not None:
             await self.reply_future(number)
         if wait is not None:
             await wait.turn()
         if number is None:
-            return self.known(key)
+            return self.cached_outcome(key)
         reply = self.finish(number)
         return None if reply is None else self._cache_outcome([key], reply)[1]
 
@@ -328,7 +330,7 @@ class Context:
 
     def _serialize_for_display(self, value: object) -> dict[str, object]:
         try:
-            return self.serialize(value, shown=True)
+            return self.serialize(value, display_only=True)
         except Exception:  # logging must not fail the execution
             return self.serialize(repr(value))
 
@@ -337,7 +339,7 @@ class Context:
         value: object,
         source: str = "",
         keyed: bool = False,
-        shown: bool = False,
+        display_only: bool = False,
         canonical: bool = False,
     ) -> dict[str, object]:
         return _codec.serialize(
@@ -345,7 +347,7 @@ class Context:
             self.directory,
             source=source,
             keyed=keyed,
-            shown=shown,
+            display_only=display_only,
             canonical=canonical,
             paths=self.paths,
         )

@@ -122,13 +122,12 @@ def _run(folder: str) -> tuple[str, Any]:
     for secret in target.secrets:
         if secret not in os.environ:
             print(
-                f"unlike on the node: the secret {secret} is missing. The mesh does not reveal"
+                f"differs from the node: the secret {secret} is missing. The mesh does not reveal"
                 " secrets, so set it in your environment",
                 file=sys.stderr,
             )
-    work_dir = os.path.join(
-        folder, "work"
-    )  # as on a node, each attempt starts in an empty directory
+    # As on a node, each attempt starts in an empty directory.
+    work_dir = os.path.join(folder, "work")
     shutil.rmtree(work_dir, ignore_errors=True)
     os.makedirs(work_dir, exist_ok=True)
     os.chdir(_loader.directory() or work_dir)
@@ -146,7 +145,7 @@ def _run(folder: str) -> tuple[str, Any]:
     for event in step.get("events") or ():
         from coflux._events._local import add_outcome
 
-        received = event["value"] and {"status": "ok", "made": stored.value(event["value"])}
+        received = event["value"] and {"status": "ok", "decoded": stored.value(event["value"])}
         add_outcome(event["key"], received or {"status": "timeout"})
     function = target.fn
     for call in step["calls"]:
@@ -204,7 +203,9 @@ def _call(target: _target.Target[..., Any], function: Any, arguments: list[Any])
     return _local.call(call, target.kind == "workflow")
 
 
-def recorded(target: _target.Target[..., Any], args: Any, kwargs: Any, awaited: bool) -> list[Any]:
+def recorded_result(
+    target: _target.Target[..., Any], args: Any, kwargs: Any, awaited: bool
+) -> list[Any]:
     """Returns [recorded result] or [], so that the call's side effects are not repeated."""
     recorded_calls = _calls.get((target.module, target.name))
     found = (

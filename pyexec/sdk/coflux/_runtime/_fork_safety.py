@@ -30,13 +30,13 @@ _GPUS = ("/dev/nvidia", "/dev/kfd")
 class NotForkable(Exception):
     """The process must not be forked. The message completes the sentence "its import ..."."""
 
-    def __init__(self, reason: str, resource: object = None, place: str = "") -> None:
+    def __init__(self, reason: str, resource: object = None, location: str = "") -> None:
         super().__init__(reason)
         self.resource = resource  # its key in _Resources.sample
-        self.place = place
+        self.location = location
 
     def __str__(self) -> str:
-        return str(self.args[0]) + (f"; see {self.place}" if self.place else "")
+        return str(self.args[0]) + (f"; see {self.location}" if self.location else "")
 
 
 class _Resources:
@@ -129,7 +129,7 @@ def load(snapshot: str, names: list[str]) -> Files:
     try:
         files = _check_resources(guard.written, initial_fds, shared)
     except NotForkable as exc:
-        exc.place = trace.place(exc.resource)
+        exc.location = trace.location_of(exc.resource)
         raise
     if not _openmp.stop_openmp_threads():
         raise NotForkable(
@@ -142,7 +142,7 @@ def load(snapshot: str, names: list[str]) -> Files:
             f"creates a random number generator ({ambiguous[0]}) with a computed seed or state, from"
             " which all forks would draw the same numbers; create it in the functions that use it"
             " so that the module can be forked",
-            place=ambiguous[1],
+            location=ambiguous[1],
         )
     for name in seeds.deterministic_modules(snapshot):
         if len(names) > 1:

@@ -41,7 +41,7 @@ class ImportTrace:
             sys.settrace(None)
         self._attribute()
 
-    def place(self, resource: object) -> str:
+    def location_of(self, resource: object) -> str:
         """Returns where a resource was created, or ""."""
         return self._locations.get(resource, "")
 

@@ -28,7 +28,7 @@ def serialize(
     *,
     source: str = "",
     keyed: bool = False,
-    shown: bool = False,
+    display_only: bool = False,
     canonical: bool = False,
     paths: EnginePaths | None = None,
 ) -> dict[str, object]:
@@ -40,12 +40,12 @@ def serialize(
     canonical: adds a canonical key if the regular key is unstable or contains one of paths.
     """
     files = sys.modules.get("coflux._files")
-    if files is not None and not shown and files.uploader.get() is None:
+    if files is not None and not display_only and files.uploader.get() is None:
         with files.uploading():
             return serialize(
                 value, directory, source=source, keyed=keyed, canonical=canonical, paths=paths
             )
-    encoder = Encoder(value, directory, source, keyed, shown)
+    encoder = Encoder(value, directory, source, keyed, display_only)
     try:
         encoded = encoder.encode_top()
         text = _json.dumps(encoded)
@@ -57,7 +57,7 @@ def serialize(
         "value": encoded,
         "references": encoder.references,
     }
-    if (encoder.classes or encoder.shared) and not shown:
+    if (encoder.classes or encoder.shared) and not display_only:
         from coflux._serialization import _fragments
 
         _fragments.add_exact(wire, value, encoder)
@@ -141,7 +141,7 @@ def _ref(value: dict[str, Any], references: References) -> Any:
     if kind == "fragment":
         from coflux._serialization import _fragments
 
-        return _fragments.decode(parts[0], parts[1], parts[3] or {}, made=value.get("made"))
+        return _fragments.decode(parts[0], parts[1], parts[3] or {}, provenance=value.get("made"))
     from coflux import _handles
 
     if kind == "execution":

@@ -44,7 +44,9 @@ class Encoder:
     pickle for Python. Everything else becomes a reference.
     """
 
-    def __init__(self, top: object, directory: str, source: str, keyed: bool, shown: bool) -> None:
+    def __init__(
+        self, top: object, directory: str, source: str, keyed: bool, display_only: bool
+    ) -> None:
         self.top = top
         self.directory = directory
         self.source = source
@@ -60,7 +62,7 @@ class Encoder:
         self.frozen = False  # the value has a frozenset, which cannot be sorted by repr
         self._seen: set[int] = set()  # ids of the containers encoded so far
         self._keyed = keyed
-        self._serialize_for_display = shown
+        self._serialize_for_display = display_only
         self.small_fragments = 0  # the number of small fragments
         self._with_code = 0  # the number of objects whose class was pickled with them
         self.items = 0  # the total length of all containers

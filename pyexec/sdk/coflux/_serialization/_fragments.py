@@ -305,7 +305,7 @@ def decode(
     format: str,
     path: str | None,
     metadata: dict[str, Any],
-    made: list[Any] | None = None,
+    provenance: list[Any] | None = None,
     resolve: Resolver | None = None,
 ) -> Any:
     """Loads a fragment, or returns None if it has no file or an unknown format.
@@ -324,11 +324,11 @@ def decode(
         return bytearray(data) if metadata.get("type") == "bytearray" else data
     if format == "pickle":
         kind = str(metadata.get("type") or "")
-        if not made:
+        if not provenance:
             return _load(data, kind, resolve)
         from coflux._serialization import _package_versions
 
-        return _package_versions.read(lambda: _load(data, kind, resolve), made, kind)
+        return _package_versions.read(lambda: _load(data, kind, resolve), provenance, kind)
     if metadata.get("model"):
         return _resolve(metadata["model"]).model_validate_json(data)
     return _json.loads(data)

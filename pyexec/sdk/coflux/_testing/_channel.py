@@ -127,7 +127,7 @@ class ThreadChannel(Channel):
         for warning in params.get("warnings", ()):
             self._on_warning(warning)
 
-    def until(self, done: Callable[[], bool]) -> None:
+    def read_until(self, done: Callable[[], bool]) -> None:
         with self._changed:
             while True:
                 self.raise_if_killed()

@@ -114,10 +114,10 @@ def test_idle_run_ends_and_the_next_call_starts_another(mesh: Mesh, project: Pro
 def test_refused_call_does_not_affect_other_calls(mesh: Mesh, project: Project) -> None:
     body = """
         @coflux.task(same_node=True)
-        def beside(): pass
+        def colocated(): pass
 
         with coflux.connect():
-            calls = [(beside.submit() if n == 9 else echo.submit(n)) for n in range(20)]
+            calls = [(colocated.submit() if n == 9 else echo.submit(n)) for n in range(20)]
             with pytest.raises(RuntimeError, match="same_node"):
                 calls.pop(9).result()
             assert [call.result() for call in calls] == [*range(9), *range(10, 20)]
@@ -239,14 +239,14 @@ def test_exit_when_threads_cannot_start(start_mesh: Callable[..., Mesh], project
 
         import coflux
 
-        def too_late():
+        def submit_at_exit():
             try:
                 coflux.Executor().submit(abs, 1)
             except RuntimeError as error:
                 print(error, file=sys.stderr)
 
         pool = coflux.Executor()
-        atexit.register(too_late)
+        atexit.register(submit_at_exit)
         sys.setswitchinterval(1)
         pool.map(print, range(300))
         """,
@@ -263,12 +263,12 @@ def test_forked_processes_do_not_affect_parent_calls(mesh: Mesh, project: Projec
         import multiprocessing
 
         @coflux.task
-        def where():
+        def node_name():
             return os.environ.get("TEST_NODE")
 
         def in_child(_):
             with coflux.connect():
-                return where()
+                return node_name()
 
         coflux.connect()
         results = hold.imap(range(3))
@@ -277,7 +277,7 @@ def test_forked_processes_do_not_affect_parent_calls(mesh: Mesh, project: Projec
         with multiprocessing.get_context("fork").Pool(2) as pool:
             assert all(pool.map(in_child, range(4)))
         if os.fork() == 0:
-            assert where() is None
+            assert node_name() is None
             del results
             sys.exit()
         assert os.wait()[1] == 0

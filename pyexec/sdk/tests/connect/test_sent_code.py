@@ -193,13 +193,13 @@ ROUND_TRIPS = """
         def check_all(values):
             return check.map(values, range(len(values)), chunksize=3)
 
-        def same(values):
+        def with_types(values):
             return [(value, type(value)) for value in values]
 
         indexes = range(len(VALUES))
         for target in (check, check.with_cache(True), check.with_memo(True)):
-            assert same(target.map(VALUES, indexes)) == same(VALUES)
-        assert same(check_all(VALUES)) == same(VALUES)
+            assert with_types(target.map(VALUES, indexes)) == with_types(VALUES)
+        assert with_types(check_all(VALUES)) == with_types(VALUES)
         assert echo.with_cache(True)(VALUES * 500) == VALUES * 500
 """
 

@@ -143,12 +143,12 @@ def test_correct_workflow_is_unaffected_by_interruptions(coflux_mesh, body, stri
 
 def random_argument(seen):
     step(1)
-    step(uuid.uuid4().hex)  # responsible
+    step(uuid.uuid4().hex)  # offending line
 
 
 def branch_on_external_state(seen):
     if not seen:
-        step("welcome")  # responsible
+        step("welcome")  # offending line
         seen.append(True)
     step("end")
 
@@ -156,56 +156,56 @@ def branch_on_external_state(seen):
 def dropped_last_call(seen):
     if not seen:
         seen.append(True)
-        step()  # responsible
+        step()  # offending line
 
 
 def repeated_call(seen):
     for _ in range(1 + len(seen)):
-        step()  # responsible
+        step()  # offending line
     seen[:] = [True]
 
 
 def checkpoint_before_call(seen):
     while position.get() < 4:
         position.set(position.get() + 1)
-        step()  # responsible
+        step()  # offending line
 
 
 def random_event(seen):
-    coflux.send_event("code", uuid.uuid4().hex)  # responsible
+    coflux.send_event("code", uuid.uuid4().hex)  # offending line
 
 
 def random_event_after_checkpoint(seen):
     position.set(1)
     step()
-    coflux.send_event("code", uuid.uuid4().hex)  # responsible
+    coflux.send_event("code", uuid.uuid4().hex)  # offending line
 
 
 def random_event_after_batches(seen):
     step.map(range(200))
-    coflux.send_event("code", uuid.uuid4().hex)  # responsible
+    coflux.send_event("code", uuid.uuid4().hex)  # offending line
 
 
 def random_item(seen):
-    step.map(["a", uuid.uuid4().hex])  # responsible
+    step.map(["a", uuid.uuid4().hex])  # offending line
 
 
 def random_batched_item(seen):
-    step.map([1, 2, 3, uuid.uuid4().hex], chunksize=2)  # responsible
+    step.map([1, 2, 3, uuid.uuid4().hex], chunksize=2)  # offending line
 
 
 def growing_map(seen):
     seen.append(len(seen))
-    step.map(seen)  # responsible
+    step.map(seen)  # offending line
 
 
 def shrinking_map(seen):
     seen.append(True)
-    step.map(range(9 - len(seen)))  # responsible
+    step.map(range(9 - len(seen)))  # offending line
 
 
 def random_question(seen):
-    Prompt("Is {code} right?", bool)(code=uuid.uuid4().hex)  # responsible
+    Prompt("Is {code} right?", bool)(code=uuid.uuid4().hex)  # offending line
 
 
 @pytest.mark.parametrize("strict", [False, True])
@@ -237,7 +237,7 @@ def test_incorrect_workflow_reports_the_offending_line(coflux_mesh, body, proble
     with pytest.raises(ReplayError, match=f"subject {problem} after it was resumed") as raised:
         coflux_mesh.check_replay(subject)
     file, line = re.search(r" at (\S+):(\d+)", str(raised.value)).groups()
-    assert "# responsible" in linecache.getline(file, int(line))
+    assert "# offending line" in linecache.getline(file, int(line))
 
 
 @pytest.mark.parametrize(
