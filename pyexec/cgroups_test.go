@@ -42,7 +42,7 @@ func combinedMemoryLimit(t *testing.T, setMode func(*Config)) {
 		processes, size int
 		want            string
 	}{
-		{2, 20, `terminated ["has it\n","has it\n"]`},
+		{2, 20, `terminated ["allocated\n","allocated\n"]`},
 		{4, 60, "terminated internal EOF: the process ended without a result (killed by signal 9, killed: together with its subprocesses, it exceeded its memory limit of 128 MiB)"},
 	} {
 		h := e.start(Job{Module: "limited", Target: "allocate_in_children", Arguments: []Value{Inline([]byte(strconv.Itoa(c.processes))), Inline([]byte(strconv.Itoa(c.size)))}})

@@ -44,7 +44,7 @@ func write(t *testing.T, file, text string) {
 	}
 }
 
-const answerModule = "from coflux import task\nfrom helper import N\n\n@task()\ndef answer():\n    \"\"\"Says it.\"\"\"\n    return N\n"
+const answerModule = "from coflux import task\nfrom helper import N\n\n@task()\ndef answer():\n    \"\"\"Return N.\"\"\"\n    return N\n"
 
 // sampleModules holds valid modules, and modules that are broken in various ways.
 var sampleModules = map[string]string{

@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// scriptHost records the requests that it receives. The reply for target "late" waits for a cancel,
+// scriptHost records the requests that it receives. The reply for target "deferred" waits for a cancel,
 // and a select on "never" gets no reply.
 type scriptHost struct {
 	mu       sync.Mutex
@@ -60,8 +60,8 @@ func (h *scriptHost) Submit(r SubmitRequest, reply func(SubmitReply, error)) {
 	respond := func() { reply(SubmitReply{ExecutionID: "C:1", Module: r.Module, Target: r.Target}, nil) }
 	switch r.Target {
 	case "refused":
-		reply(SubmitReply{}, fmt.Errorf("not today"))
-	case "late":
+		reply(SubmitReply{}, fmt.Errorf("submit refused"))
+	case "deferred":
 		h.deferred = append(h.deferred, respond)
 	default:
 		respond()
@@ -119,7 +119,7 @@ func (h *scriptHost) Input(r InputRequest, reply func(InputReply, error)) {
 	h.record("input %d key=%s title=%s actions=%q schema=%s initial=%s requires=%v who=%s: %s", r.Number, r.Key, r.Title, r.Actions, r.Schema,
 		r.Initial, r.Requires, r.Placeholders["who"].Value, r.Template)
 	if r.Template == "refused" {
-		reply(InputReply{}, &RequestError{Code: "input_error", Message: "server error: invalid_schema: so"})
+		reply(InputReply{}, &RequestError{Code: "input_error", Message: "server error: invalid_schema: bad schema"})
 		return
 	}
 	reply(InputReply{InputID: "R/i1"}, nil)
@@ -138,7 +138,7 @@ func (h *scriptHost) PersistAsset(r AssetRequest, reply func(AssetReply, error))
 	entries, _ := json.Marshal(r.Entries)
 	h.record("persist %s %v %s", name, r.Files, entries)
 	if name == "refused" {
-		reply(AssetReply{}, fmt.Errorf("no such thing"))
+		reply(AssetReply{}, fmt.Errorf("persist refused"))
 		return
 	}
 	reply(AssetReply{AssetID: "A1", Reference: json.RawMessage(`["asset","A1",null,1,2]`)}, nil)
@@ -215,7 +215,7 @@ func (h *scriptHost) ReadStream(r ReadRequest, streams Streams) {
 func (h *scriptHost) AckStream(subscription, item int64) {
 	h.record("acknowledge %d of %d", item, subscription)
 }
-func (h *scriptHost) UnsubscribeStream(subscription int64) { h.record("leave %d", subscription) }
+func (h *scriptHost) UnsubscribeStream(subscription int64) { h.record("unsubscribe %d", subscription) }
 
 func (h *scriptHost) WarnOnce(text string) { h.record("warn %s", text) }
 

@@ -88,13 +88,13 @@ func TestFloodsAreBounded(t *testing.T) {
 		value        string
 		bytes        int64 // expected bytes of output; -1 = any amount
 	}{
-		{"many prints", "prints", []any{n}, "", int64(4 * n)},
-		{"one line via print", "one_line", []any{"print", size}, `"heard"`, size},
-		{"one line on descriptor 1", "one_line", []any{"stdout", size}, `"heard"`, size},
-		{"one line on descriptor 2", "one_line", []any{"stderr", size}, `"heard"`, size},
-		{"binary", "binary", []any{size}, `"heard"`, -1},
-		{"child process", "write_from_child", []any{size}, `"heard"`, size},
-		{"both descriptors and calls", "flooded", []any{2}, "", -1},
+		{"many prints", "print_lines", []any{n}, "", int64(4 * n)},
+		{"one line via print", "one_line", []any{"print", size}, `"done"`, size},
+		{"one line on descriptor 1", "one_line", []any{"stdout", size}, `"done"`, size},
+		{"one line on descriptor 2", "one_line", []any{"stderr", size}, `"done"`, size},
+		{"binary", "binary", []any{size}, `"done"`, -1},
+		{"child process", "write_from_child", []any{size}, `"done"`, size},
+		{"both descriptors and calls", "flood_all_channels", []any{2}, "", -1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			stop := heapPeak()
@@ -115,7 +115,7 @@ func TestFloodsAreBounded(t *testing.T) {
 			if f.longest.Load() > 3*maxOutputLine || f.bad.Load() > 0 {
 				t.Errorf("%d lines are malformed; the longest has %d bytes", f.bad.Load(), f.longest.Load())
 			}
-			if c.target == "flooded" {
+			if c.target == "flood_all_channels" {
 				var got [2]int64
 				if json.Unmarshal(f.value, &got) != nil || got[1] == 0 || f.bytes.Load()+f.lines.Load() != got[0] {
 					t.Errorf("bytes written and calls made: %s; received %d bytes in %d lines", f.value, f.bytes.Load(), f.lines.Load())
@@ -142,7 +142,7 @@ func backpressure(t *testing.T, setMode func(*Config)) {
 		return binary.LittleEndian.Uint64(b)
 	}
 	hold := make(chan struct{})
-	f := e.startFlood("counted", hold, file)
+	f := e.startFlood("write_and_count", hold, file)
 	const maxCount = 64<<10 + readSize + 4096
 	// The writer is blocked once the count has not changed for a while.
 	last, since := uint64(0), time.Now()
@@ -182,9 +182,9 @@ func unusualExits(t *testing.T, setMode func(*Config)) {
 	}{
 		{"recurse", nil, "terminated builtins.RecursionError maximum recursion depth exceeded"},
 		{"ping", nil, "terminated builtins.RecursionError maximum recursion depth exceeded"},
-		{"fork", []any{"return"}, `terminated ["the parent's",0]`},
-		{"fork", []any{"raise"}, `terminated ["the parent's",1]`},
-		{"fork", []any{"exit"}, `terminated ["the parent's",7]`},
+		{"fork", []any{"return"}, `terminated ["parent",0]`},
+		{"fork", []any{"raise"}, `terminated ["parent",1]`},
+		{"fork", []any{"exit"}, `terminated ["parent",7]`},
 		{"daemon_thread", nil, `terminated "done"`},
 		{"daemon_logger", nil, `terminated "done"`},
 		{"late_thread", []any{outputFile}, `terminated "done"`},

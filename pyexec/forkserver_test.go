@@ -98,14 +98,14 @@ func TestForkedMatchesSpawned(t *testing.T) {
 		if int(info["parent"].(float64)) != e.pool.supervisor.PID() {
 			t.Errorf("%s: the parent is %v, not the supervisor", mode, info["parent"])
 		}
-		if info["death"] != 9.0 || info["leads"] != true {
+		if info["pdeathsig"] != 9.0 || info["is_group_leader"] != true {
 			t.Errorf("%s: %v", mode, info)
 		}
-		if mode != "spawn" && info["others"] != 1.0 { // the descriptor used for the listing
-			t.Errorf("%v descriptors do not belong to the executor", info["others"])
+		if mode != "spawn" && info["extra_fds"] != 1.0 { // the descriptor used for the listing
+			t.Errorf("%v descriptors do not belong to the executor", info["extra_fds"])
 		}
 		delete(info, "parent")
-		delete(info, "others") // the supervisor may have inherited descriptors and passed them on to spawned executors
+		delete(info, "extra_fds") // the supervisor may have inherited descriptors and passed them on to spawned executors
 		path := info["path"].([]any)
 		info["path"] = len(path) // the embedded package is in its own scratch directory
 		got[mode] = info
@@ -167,7 +167,7 @@ func TestForkServerDies(t *testing.T) {
 		c.Executor, c.Logger = "fork", hclog.New(&hclog.LoggerOptions{Output: logged})
 	})
 	file := filepath.Join(t.TempDir(), "flag")
-	survivor := e.start(Job{Target: "await_", Arguments: values(t, file)})
+	survivor := e.start(Job{Target: "wait_for_file", Arguments: values(t, file)})
 	e.waitIdle(2)
 	old := plainServerPID(t, e)
 	var inFlight []*testHost

@@ -62,7 +62,7 @@ func TestValueFileCleanup(t *testing.T) {
 	if !waitRemoved(fragment.Path) {
 		t.Errorf("the working directory still has %s", fragment.Path)
 	}
-	unrelated := filepath.Join("/tmp", "mine_"+temp[strings.LastIndex(temp, "_")+1:])
+	unrelated := filepath.Join("/tmp", "unrelated_"+temp[strings.LastIndex(temp, "_")+1:])
 	if err := os.Remove(unrelated); err != nil {
 		t.Errorf("a file that does not belong to the package was removed: %v", err)
 	}
@@ -73,7 +73,7 @@ func TestFragments(t *testing.T) {
 	for text, want := range map[string]string{
 		`["fragment","bytes","/f",3,{}]`:               `["fragment","bytes","/f",3,{}]`,
 		`["fragment","json","/f",3,{"model":"m.M"}]`:   `["fragment","json","/f",3,{"model":"m.M"}]`,
-		`["fragment","odd","/f",3,null]`:               `["fragment","odd","/f",3,{}]`,
+		`["fragment","custom","/f",3,null]`:            `["fragment","custom","/f",3,{}]`,
 		`["fragment","bytes","/f"]`:                    `["fragment","bytes","/f",0,{}]`,
 		`["fragment","bytes","",3,{}]`:                 "",
 		`["fragment","bytes",null,3,{}]`:               "",

@@ -21,7 +21,7 @@ func startWithGrace(t *testing.T, setMode func(*Config), grace time.Duration, be
 }
 
 func signaled(dir string) (task, child bool) {
-	_, taskErr := os.Stat(filepath.Join(dir, "body"))
+	_, taskErr := os.Stat(filepath.Join(dir, "task"))
 	_, childErr := os.Stat(filepath.Join(dir, "child"))
 	return taskErr == nil, childErr == nil
 }
@@ -30,7 +30,7 @@ func signaled(dir string) (task, child bool) {
 func TestNoGrace(t *testing.T) { forEachMode(t, noGrace) }
 
 func noGrace(t *testing.T, setMode func(*Config)) {
-	e, h, dir, pids := startWithGrace(t, setMode, 0, "polite", 0)
+	e, h, dir, pids := startWithGrace(t, setMode, 0, "exit_on_sigterm", 0)
 	e.pool.Kill(h.id)
 	if h.wait(t).summary() != "terminated" {
 		t.Error(h.summary())
@@ -53,7 +53,7 @@ func gracePeriodIsHonored(t *testing.T, setMode func(*Config)) {
 	for name, timeout := range map[string]time.Duration{"kill": 0, "timeout": 8 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			e, h, dir, pids := startWithGrace(t, setMode, time.Hour, "polite", timeout)
+			e, h, dir, pids := startWithGrace(t, setMode, time.Hour, "exit_on_sigterm", timeout)
 			want := "terminated"
 			if timeout == 0 {
 				e.pool.Kill(h.id)
@@ -81,7 +81,7 @@ func TestGracePeriodExpires(t *testing.T) { forEachMode(t, gracePeriodExpires) }
 
 func gracePeriodExpires(t *testing.T, setMode func(*Config)) {
 	const grace = 5 * time.Second // enough for the child to report on a busy machine
-	e, h, dir, pids := startWithGrace(t, setMode, grace, "stubborn", 0)
+	e, h, dir, pids := startWithGrace(t, setMode, grace, "ignore_sigterm", 0)
 	start := time.Now()
 	e.pool.Kill(h.id)
 	if h.wait(t).summary() != "terminated" {
@@ -107,7 +107,7 @@ func TestLeftRunning(t *testing.T) { forEachMode(t, leftRunning) }
 func leftRunning(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules, c.KillGrace = []string{"flood"}, time.Hour })
 	dir := t.TempDir()
-	h := e.start(Job{Module: "flood", Target: "leaves_running", Arguments: values(t, dir)})
+	h := e.start(Job{Module: "flood", Target: "leave_processes_running", Arguments: values(t, dir)})
 	pids := waitPids(t, filepath.Join(dir, "pids"))
 	if h.wait(t); h.res == nil || h.res.Error != nil {
 		t.Fatalf("%+v, logs %q", h.res, h.logs)
@@ -118,7 +118,7 @@ func leftRunning(t *testing.T, setMode func(*Config)) {
 		}
 	}
 	logs := strings.Join(h.logs, "\n")
-	for _, name := range []string{"near", "call_missing"} {
+	for _, name := range []string{"same_group", "detached"} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
 			t.Errorf("%s did not receive SIGTERM: %v", name, err)
 		}
@@ -147,7 +147,7 @@ func fenceIgnoresGracePeriod(t *testing.T, setMode func(*Config)) {
 		for _, inGracePeriod := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				e, h, dir, pids := startWithGrace(t, setMode, time.Hour, "stubborn", 0)
+				e, h, dir, pids := startWithGrace(t, setMode, time.Hour, "ignore_sigterm", 0)
 				if inGracePeriod {
 					e.pool.Kill(h.id)
 					for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {

@@ -13,7 +13,7 @@ func TestHashSeedReplacesRunningProcesses(t *testing.T) {
 	forEachMode(t, func(t *testing.T, setMode func(*Config)) {
 		e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"hashes"} })
 		runHash := func() string {
-			return string(e.start(Job{Module: "hashes", Target: "hashed"}).wait(t).res.Value.Value)
+			return string(e.start(Job{Module: "hashes", Target: "string_hash"}).wait(t).res.Value.Value)
 		}
 		var got []string
 		for _, seed := range []uint32{7, 8, 7} {

@@ -31,11 +31,11 @@ func TestNothingLeaksUnderSustainedLoad(t *testing.T) {
 		case 0:
 			return e.start(Job{Target: "echo", Arguments: values(t, big)})
 		case 1:
-			return e.start(Job{Target: "leave", Arguments: values(t, 1)})
+			return e.start(Job{Target: "os_exit", Arguments: values(t, 1)})
 		case 2:
 			return e.start(Job{Target: "kill_self"})
 		case 3:
-			return e.start(Job{Target: "mess", Arguments: values(t, "nested")})
+			return e.start(Job{Target: "modify_directory", Arguments: values(t, "nested")})
 		case 4:
 			h := e.start(Job{Target: "sleep", Arguments: values(t, 1000)})
 			e.pool.Kill(h.id)

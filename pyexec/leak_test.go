@@ -33,7 +33,7 @@ func nothingLeaks(t *testing.T, setMode func(*Config)) {
 			case 0:
 				hs = append(hs, e.start(Job{Target: "echo", Arguments: values(t, big)}))
 			case 1:
-				hs = append(hs, e.start(Job{Target: "leave", Arguments: values(t, 1)}))
+				hs = append(hs, e.start(Job{Target: "os_exit", Arguments: values(t, 1)}))
 			default:
 				hs = append(hs, e.start(Job{Target: "noop"}))
 			}

@@ -54,7 +54,7 @@ func testLimits(t *testing.T, setMode func(*Config)) {
 		{uncapped, "bounded", taskLimits},
 		{capped, "bounded", taskLimits},
 		{capped, "unbounded", nodeLimits},
-		{capped, "greedy", nodeLimits},
+		{capped, "excessive_limits", nodeLimits},
 		{uncapped, "exhaust_memory", "terminated builtins.MemoryError out of memory: the limit is 128 MiB limited.py:exhaust_memory"},
 		{uncapped, "exhaust_fds", "terminated builtins.OSError [Errno 24] Too many open files: '/dev/null'"},
 		{uncapped, "burn_cpu", eof + "(killed by signal 24, CPU time limit exceeded: it exceeded its CPU time limit (cpu) of 1 s)"},
@@ -85,7 +85,7 @@ func TestExecutionsHaveLowerPriorityThanNode(t *testing.T) {
 func executionsHaveLowerPriority(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, func(c *Config) { setMode(c); c.Modules = []string{"limited"} })
 	var score, supervisorScore, nice, supervisorNice int
-	h := e.start(Job{Module: "limited", Target: "scores"}).wait(t)
+	h := e.start(Job{Module: "limited", Target: "oom_scores_and_priorities"}).wait(t)
 	if _, err := fmt.Sscanf(string(h.value), "[%d,%d,%d,%d]", &score, &supervisorScore, &nice, &supervisorNice); err != nil {
 		t.Fatal(h.summary())
 	}

@@ -28,7 +28,7 @@ func workAfterResult(t *testing.T, setMode func(*Config)) {
 			t.Parallel()
 			e := newEngine(t, func(cfg *Config) { setMode(cfg); cfg.Linger = c.linger })
 			file := filepath.Join(t.TempDir(), "done")
-			h := e.start(Job{Target: "leaves_work", Arguments: values(t, file, c.seconds, c.outcome), Timeout: c.timeout})
+			h := e.start(Job{Target: "leave_thread_running", Arguments: values(t, file, c.seconds, c.outcome), Timeout: c.timeout})
 			<-h.resultReady
 			if done, _ := os.ReadFile(file); len(done) > 0 {
 				t.Error("the result was reported only after the background work had finished")
@@ -54,7 +54,7 @@ func TestSuspensionIsConfirmed(t *testing.T) { forEachMode(t, suspensionIsConfir
 func suspensionIsConfirmed(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, setMode)
 	file := filepath.Join(t.TempDir(), "confirmed")
-	if h := e.run("records_suspension", file); h.summary() != "terminated" || len(h.logs) != 1 || h.logs[0] != "1 suspending" {
+	if h := e.run("record_suspension", file); h.summary() != "terminated" || len(h.logs) != 1 || h.logs[0] != "1 suspending" {
 		t.Error(h.summary(), h.logs)
 	}
 	if _, err := os.Stat(file); err != nil {

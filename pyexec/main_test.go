@@ -80,7 +80,7 @@ const executorTestEnv = "COFLUX_TEST_EXECUTOR"
 
 // modePreloaded is a value of Config.Executor for newEngine. It means fork, with the modules
 // already discovered and imported by fork servers.
-const modePreloaded = "ahead"
+const modePreloaded = "preloaded"
 
 // forEachMode runs a test with executors forked from a process that has imported the module. With
 // COFLUX_SLOW=1, it also runs with executors forked without the import, and with spawned ones.
@@ -259,7 +259,7 @@ func (h *testHost) wait(t testing.TB) *testHost {
 
 func (h *testHost) Submit(req SubmitRequest, reply func(SubmitReply, error)) {
 	if req.Target == "refused" {
-		reply(SubmitReply{}, &RequestError{Code: "submit_error", Message: "not today"})
+		reply(SubmitReply{}, &RequestError{Code: "submit_error", Message: "submit refused"})
 		return
 	}
 	var options struct{ Timeout Millis }

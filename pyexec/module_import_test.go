@@ -17,7 +17,7 @@ import (
 )
 
 // detectForkServer is Python code that detects a fork server by its marker.
-const detectForkServer = "import os, resource\nahead = resource.getrlimit(10)[0] >= 1 << 62\n"
+const detectForkServer = "import os, resource\nin_fork_server = resource.getrlimit(10)[0] >= 1 << 62\n"
 
 const trivialTask = "\nfrom coflux import task\n\n@task()\ndef t():\n    return 7\n"
 
@@ -113,7 +113,7 @@ func TestForkUnsafeModules(t *testing.T) {
 			"its import starts threads (waiter)",
 		},
 		"non-daemon": {
-			detectForkServer + "import threading\nif ahead: threading.Thread(target=threading.Event().wait).start()\n",
+			detectForkServer + "import threading\nif in_fork_server: threading.Thread(target=threading.Event().wait).start()\n",
 			"its import starts threads (Thread-1",
 		},
 		"process": {
@@ -158,10 +158,10 @@ func TestForkUnsafeModules(t *testing.T) {
 		"temp names": { // these check the process id themselves, and SystemRandom has no state
 			"import random, tempfile\nr = random.SystemRandom()\nwith tempfile.TemporaryFile(): pass\n", "",
 		},
-		"hang":  {detectForkServer + "import time\nwhile ahead: time.sleep(1)\n", "it was not imported within 10s"},
-		"exit":  {detectForkServer + "if ahead: os._exit(7)\n", "it exited (exit status 7)"},
-		"crash": {detectForkServer + "import ctypes\nif ahead: ctypes.string_at(0)\n", "segmentation fault"},
-		"raise": {detectForkServer + "if ahead: 1/0\n", "ZeroDivisionError: division by zero"},
+		"hang":  {detectForkServer + "import time\nwhile in_fork_server: time.sleep(1)\n", "it was not imported within 10s"},
+		"exit":  {detectForkServer + "if in_fork_server: os._exit(7)\n", "it exited (exit status 7)"},
+		"crash": {detectForkServer + "import ctypes\nif in_fork_server: ctypes.string_at(0)\n", "segmentation fault"},
+		"raise": {detectForkServer + "if in_fork_server: 1/0\n", "ZeroDivisionError: division by zero"},
 		// OpenBLAS and similar libraries: native threads with fork handlers.
 		"native": {
 			"import ctypes\nlibc = ctypes.CDLL(None)\n" +

@@ -43,9 +43,9 @@ func everyOutcome(t *testing.T, setMode func(*Config)) {
 		want string
 	}{
 		{Job{Target: "noop"}, nil, "terminated null"},
-		{Job{Target: "leave"}, []any{3}, eof + "(exit status 3)"},
-		{Job{Target: "quit"}, []any{0}, "terminated null"},
-		{Job{Target: "quit"}, []any{2}, "terminated builtins.SystemExit 2 basic.py:quit"},
+		{Job{Target: "os_exit"}, []any{3}, eof + "(exit status 3)"},
+		{Job{Target: "sys_exit"}, []any{0}, "terminated null"},
+		{Job{Target: "sys_exit"}, []any{2}, "terminated builtins.SystemExit 2 basic.py:sys_exit"},
 		{Job{Target: "crash"}, nil, eof + "(killed by signal 11, segmentation fault)"},
 		{Job{Target: "kill_self"}, nil, eof + "(killed by signal 9, killed)"},
 		{Job{Target: "fail"}, []any{"no"}, "terminated builtins.ValueError no basic.py:fail"},
@@ -55,13 +55,13 @@ func everyOutcome(t *testing.T, setMode func(*Config)) {
 		{Job{Target: "absent"}, nil, "terminated builtins.ValueError Target not found: basic/absent"},
 		{Job{Module: "no_such", Target: "x"}, nil, "terminated builtins.ModuleNotFoundError No module named 'no_such'"},
 		{Job{Target: "sleep", Timeout: 50 * time.Millisecond}, []any{1000}, "terminated timeout"},
-		{Job{Target: "endless_raw", Timeout: 100 * time.Millisecond}, nil, "terminated timeout"},
+		{Job{Target: "write_forever", Timeout: 100 * time.Millisecond}, nil, "terminated timeout"},
 		{Job{Target: "nan"}, nil, `terminated {"type":"ref","index":0}`},
-		{Job{Target: "suspends"}, nil, "terminated"},
-		{Job{Target: "conditional_retry"}, []any{"again"}, "terminated builtins.OSError again basic.py:conditional_retry retryable"},
+		{Job{Target: "suspend"}, nil, "terminated"},
+		{Job{Target: "conditional_retry"}, []any{"transient"}, "terminated builtins.OSError transient basic.py:conditional_retry retryable"},
 		{Job{Target: "conditional_retry"}, []any{"never"}, "terminated builtins.ValueError never basic.py:conditional_retry not retryable"},
 		{Job{Target: "call_missing"}, nil, "terminated builtins.ValueError Target not found: basic/call_missing"},
-		{Job{Target: "refuse"}, nil, "terminated builtins.RuntimeError submit_error: not today"},
+		{Job{Target: "submit_refused"}, nil, "terminated builtins.RuntimeError submit_error: submit refused"},
 		{Job{Target: "threads"}, nil, "terminated [0,1,2,3]"},
 		{Job{Target: "poll"}, nil, `terminated ["not yet","ExecutionCancelled","execution was cancelled"]`},
 	} {
@@ -91,7 +91,7 @@ func testOutput(t *testing.T, setMode func(*Config)) {
 			ordered = append(ordered, l)
 		}
 	}
-	if diff := cmp.Diff([]string{"1 one", "2 two {x} x=[1]", "3 four", "1 six without end"}, ordered); diff != "" {
+	if diff := cmp.Diff([]string{"1 one", "2 two {x} x=[1]", "3 four", "1 six without newline"}, ordered); diff != "" {
 		t.Error(diff)
 	}
 	if len(raw) != 2 || !strings.Contains(strings.Join(raw, ","), "1 three raw") || !strings.Contains(strings.Join(raw, ","), "3 five raw") {
@@ -109,7 +109,7 @@ func openFilesAreFlushed(t *testing.T, setMode func(*Config)) {
 	e := newEngine(t, setMode)
 	for _, how := range []string{"return", "raise", "pathlib"} {
 		path := filepath.Join(t.TempDir(), "out")
-		h := e.run("leaves_file_open", path, how)
+		h := e.run("leave_file_open", path, how)
 		if content, err := os.ReadFile(path); string(content) != "task, handler" || len(h.logs) > 0 {
 			t.Errorf("%s: the file contains %q, %v: %s %q", how, content, err, h.summary(), h.logs)
 		}
@@ -119,7 +119,7 @@ func openFilesAreFlushed(t *testing.T, setMode func(*Config)) {
 func TestWorkingDirectory(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, nil)
-	h := e.run("where")
+	h := e.run("working_directory")
 	if !strings.HasPrefix(string(h.value), `["`+e.pool.cfg.Scratch) || !strings.HasSuffix(string(h.value), ",[]]") {
 		t.Errorf("%s", h.value)
 	}
@@ -160,7 +160,7 @@ func testKill(t *testing.T, setMode func(*Config)) {
 			t.Errorf("process %d of %v is alive", pid, pids)
 		}
 	}
-	noisy := e.start(Job{Target: "endless"})
+	noisy := e.start(Job{Target: "print_forever"})
 	seen := make(chan struct{}, 1)
 	noisy.mu.Lock()
 	noisy.onLog = func(string) {

@@ -31,12 +31,12 @@ type processState struct {
 }
 
 func newReuseEngine(t *testing.T, setMode func(*Config)) *engine {
-	return newEngine(t, func(c *Config) { c.Modules, c.MaxIdle = []string{"again"}, 4; setMode(c) })
+	return newEngine(t, func(c *Config) { c.Modules, c.MaxIdle = []string{"reuse"}, 4; setMode(c) })
 }
 
 func (e *engine) act(job Job, args ...any) (processState, *testHost) {
 	e.t.Helper()
-	job.Module, job.Target, job.Arguments = "again", "act", values(e.t, args...)
+	job.Module, job.Target, job.Arguments = "reuse", "act", values(e.t, args...)
 	h := e.start(job).wait(e.t)
 	var state processState
 	if h.value == nil || string(h.value) == "null" {
@@ -67,21 +67,21 @@ func reusedProcesses(t *testing.T, setMode func(*Config)) {
 		reused bool
 		reason string // expected in the log
 	}{
-		"":        {reused: true},
-		"litter":  {reused: true},
-		"program": {reused: true},
-		"call":    {reused: true},
-		"leave":   {},
-		"fail":    {},
-		"thread":  {reason: "this call left threads running (idler)"},
-		"process": {reason: "this call left processes running"},
+		"":            {reused: true},
+		"dirty_state": {reused: true},
+		"run_program": {reused: true},
+		"call":        {reused: true},
+		"exit":        {},
+		"fail":        {},
+		"thread":      {reason: "this call left threads running (idler)"},
+		"process":     {reason: "this call left processes running"},
 	} {
 		t.Run(action, func(t *testing.T) {
 			t.Parallel()
 			e := newReuseEngine(t, setMode).discovered()
 			first, _ := e.act(Job{})
 			second, h := e.act(Job{}, action)
-			if second.PID != first.PID && h.res.Error == nil && action != "leave" || !strings.HasPrefix(h.logs[0], "1 call 2") {
+			if second.PID != first.PID && h.res.Error == nil && action != "exit" || !strings.HasPrefix(h.logs[0], "1 call 2") {
 				t.Fatalf("first call: %+v, second call: %+v, %q", first, second, h.logs)
 			}
 			third, _ := e.act(Job{})
@@ -121,7 +121,7 @@ func TestReusedProcessesLeaveNoOrphans(t *testing.T) {
 func TestLateMessagesForReusedProcesses(t *testing.T) {
 	t.Parallel()
 	e := newReuseEngine(t, func(c *Config) { c.Executor = modePreloaded })
-	first := e.start(Job{Module: "again", Target: "act", Arguments: values(t, "wait", []any{0.3})})
+	first := e.start(Job{Module: "reuse", Target: "act", Arguments: values(t, "wait", []any{0.3})})
 	for first.pid(e.pool) == 0 {
 		time.Sleep(time.Millisecond)
 	}
@@ -130,7 +130,7 @@ func TestLateMessagesForReusedProcesses(t *testing.T) {
 	e.pool.mu.Unlock()
 	e.pool.Extend(first.id, time.Hour)
 	first.wait(t)
-	second := e.start(Job{Module: "again", Target: "act", Arguments: values(t, "wait", []any{600})})
+	second := e.start(Job{Module: "reuse", Target: "act", Arguments: values(t, "wait", []any{600})})
 	for second.pid(e.pool) == 0 || previous.exec.isRunning(previous) {
 		select {
 		case <-second.ended:
@@ -185,7 +185,7 @@ func TestReusedProcessDiesBetweenCalls(t *testing.T) {
 		}
 		stopped = strings.Contains(string(stat), ") T ")
 	}
-	h = e.start(Job{Module: "again", Target: "act"})
+	h = e.start(Job{Module: "reuse", Target: "act"})
 	for h.pid(e.pool) != first.PID {
 		time.Sleep(time.Millisecond)
 	}
@@ -212,15 +212,15 @@ func TestProcessSharingRules(t *testing.T) {
 		t.Errorf("%+v %+v %+v %+v", first, other, noSecret, repeated)
 	}
 	pid := func(target string) string {
-		return string(e.start(Job{Module: "again", Target: target}).wait(t).value)
+		return string(e.start(Job{Module: "reuse", Target: target}).wait(t).value)
 	}
-	if a, b, c, d := pid("thrice"), pid("thrice"), pid("thrice"), pid("thrice"); a != b || b != c || c == d {
+	if a, b, c, d := pid("max_three_calls"), pid("max_three_calls"), pid("max_three_calls"), pid("max_three_calls"); a != b || b != c || c == d {
 		t.Errorf("three calls: %s %s %s %s", a, b, c, d)
 	}
 	if a, b := pid("bounded"), pid("bounded"); a == b {
 		t.Error("the CPU time of one call counts against the next one")
 	}
-	if a, b, c, d := pid("greedy"), pid("greedy"), pid("greedier"), pid("greedy"); a != b || b == c || d == a {
+	if a, b, c, d := pid("needs_gpu"), pid("needs_gpu"), pid("also_needs_gpu"), pid("needs_gpu"); a != b || b == c || d == a {
 		t.Errorf("PIDs of tasks with resource requirements: %s %s %s %s", a, b, c, d)
 	}
 }

@@ -39,7 +39,7 @@ func TestValues(t *testing.T) {
 		{"catch", nil, `["ValueError","boom"]`},
 		{"fan", []any{10}, "45"},
 		{"count_down", []any{5}, "5"},
-		{"later", []any{"x"}, `"x"`},
+		{"async_echo", []any{"x"}, `"x"`},
 		{"echo", []any{strings.Repeat("y", 100000)}, `"` + strings.Repeat("y", 100000) + `"`},
 	} {
 		h := e.run(c.target, c.args...)

@@ -24,7 +24,7 @@ func TestStraysKilledDuringExec(t *testing.T) {
 		wg.Go(func() {
 			for i := range 200 {
 				file := filepath.Join(dir, fmt.Sprint(w, "-", i))
-				e.start(Job{Target: "dies_with_stray", Arguments: values(t, file)}).wait(t)
+				e.start(Job{Target: "crash_with_orphan", Arguments: values(t, file)}).wait(t)
 				text, err := os.ReadFile(file)
 				if err != nil {
 					t.Error(err)
@@ -58,7 +58,7 @@ func testSubprocessesDoNotOutliveExecution(t *testing.T, setMode func(*Config)) 
 			t.Parallel()
 			e := newEngine(t, setMode)
 			file := filepath.Join(t.TempDir(), "pids")
-			job := Job{Target: "escapes", Arguments: values(t, file, cause)}
+			job := Job{Target: "start_detached", Arguments: values(t, file, cause)}
 			if cause == "timeout" {
 				job.Timeout = 3 * time.Second
 			}

@@ -12,13 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// measureUsage runs a target of the "hungry" module and returns the usage that the Host had
+// measureUsage runs a target of the "resource_usage" module and returns the usage that the Host had
 // received when the result arrived.
 func (e *engine) measureUsage(t *testing.T, target string, arguments ...any) Usage {
 	t.Helper()
-	h := e.start(Job{Module: "hungry", Target: target, Arguments: values(t, arguments...)})
+	h := e.start(Job{Module: "resource_usage", Target: target, Arguments: values(t, arguments...)})
 	<-h.resultReady
-	if target != "again" {
+	if target != "reused_process" {
 		e.pool.Kill(h.id)
 	}
 	h.wait(t)
@@ -29,7 +29,7 @@ func (e *engine) measureUsage(t *testing.T, target string, arguments ...any) Usa
 }
 
 func newUsageEngine(t *testing.T, groups confine.Groups) *engine {
-	return newEngine(t, func(c *Config) { c.Modules, c.Executor, c.MaxIdle = []string{"hungry"}, modePreloaded, 1 }, func(p *Pool) { p.openGroups = func() confine.Groups { return groups } })
+	return newEngine(t, func(c *Config) { c.Modules, c.Executor, c.MaxIdle = []string{"resource_usage"}, modePreloaded, 1 }, func(p *Pool) { p.openGroups = func() confine.Groups { return groups } })
 }
 
 func TestUsage(t *testing.T) {
@@ -51,7 +51,7 @@ func checkUsage(t *testing.T, groups confine.Groups) {
 	}{
 		"spike":    {195, 235, 250 * time.Millisecond, true},
 		"children": {240, 350, 800 * time.Millisecond, true},
-		"dies":     {195, 235, 250 * time.Millisecond, true},
+		"crash":    {195, 235, 250 * time.Millisecond, true},
 		"files":    {0, 35, 0, false},
 	} {
 		if target == "files" && tempDirIsTmpfs(t) {
@@ -65,7 +65,7 @@ func checkUsage(t *testing.T, groups confine.Groups) {
 			t.Errorf("%s read %d MiB and wrote %d", target, u.Read/mib, u.Written/mib)
 		}
 	}
-	first, second, third := e.measureUsage(t, "again", 100, 0.5), e.measureUsage(t, "again", 1, 0), e.measureUsage(t, "again", 150, 0)
+	first, second, third := e.measureUsage(t, "reused_process", 100, 0.5), e.measureUsage(t, "reused_process", 1, 0), e.measureUsage(t, "reused_process", 150, 0)
 	if first.Memory < 95*mib || second.Memory > 0 || third.Memory < 145*mib || third.Exact || second.CPU >= first.CPU {
 		t.Errorf("calls in one process: %+v, %+v, %+v", first, second, third)
 	}
@@ -83,7 +83,7 @@ func TestCgroupWeights(t *testing.T) {
 	if !slices.Contains(strings.Fields(string(controllers)), "cpu") {
 		t.Skip("the cgroup has no CPU controller")
 	}
-	if got := newUsageEngine(t, groups).start(Job{Module: "hungry", Target: "weight"}).wait(t).summary(); got != "terminated 200" {
+	if got := newUsageEngine(t, groups).start(Job{Module: "resource_usage", Target: "cpu_weight"}).wait(t).summary(); got != "terminated 200" {
 		t.Error(got)
 	}
 }

@@ -141,7 +141,7 @@ func checkOtherUser(t *testing.T, mode string) {
 	for _, cause := range []string{"return", "cancel", "supervisor killed"} {
 		t.Run(cause, func(t *testing.T) {
 			file := filepath.Join(o.dir, "pids of "+cause)
-			h := o.start(Job{Target: "escapes", Arguments: values(t, file, cause)})
+			h := o.start(Job{Target: "start_detached", Arguments: values(t, file, cause)})
 			pids := waitPids(t, file)
 			switch cause {
 			case "cancel":
@@ -161,10 +161,10 @@ func checkOtherUser(t *testing.T, mode string) {
 
 func checkOtherUserIdentity(t *testing.T, o otherUserPool) {
 	var info struct {
-		UIDs, GIDs, Core, Open []int
-		Rights, Frozen         string
-		Home, Secrets, Mode    []string
-		Files, Nice            int
+		UIDs, GIDs, Core, OpenFDs []int
+		Capabilities, NoNewPrivs  string
+		Home, Secrets, Mode       []string
+		Files, Nice               int
 	}
 	h := o.startHostile(t, "process_info").wait(t)
 	var text string
@@ -179,14 +179,14 @@ func checkOtherUserIdentity(t *testing.T, o otherUserPool) {
 	if !slices.Equal(info.UIDs, []int{u.UID, u.UID, u.UID, u.UID}) || !slices.Equal(slices.Compact(info.GIDs), []int{u.GID}) {
 		t.Errorf("UIDs = %v, GIDs = %v", info.UIDs, info.GIDs)
 	}
-	if strings.Trim(info.Rights, "0") != "" || info.Frozen != "1" || !slices.Equal(info.Core, []int{0, 0}) || info.Files != 500 || info.Nice < 5 {
+	if strings.Trim(info.Capabilities, "0") != "" || info.NoNewPrivs != "1" || !slices.Equal(info.Core, []int{0, 0}) || info.Files != 500 || info.Nice < 5 {
 		t.Errorf("capabilities and limits = %+v", info)
 	}
 	if !slices.Equal(info.Home, []string{u.Home, u.Name, u.Name}) || len(info.Secrets) > 0 {
 		t.Errorf("unexpected environment: %v, secrets %v", info.Home, info.Secrets)
 	}
-	if len(info.Open) > 0 || !slices.Equal(info.Mode, []string{"0o700", "0o700"}) {
-		t.Errorf("the process has descriptors %v, and directories with modes %v", info.Open, info.Mode)
+	if len(info.OpenFDs) > 0 || !slices.Equal(info.Mode, []string{"0o700", "0o700"}) {
+		t.Errorf("the process has descriptors %v, and directories with modes %v", info.OpenFDs, info.Mode)
 	}
 }
 
@@ -202,7 +202,7 @@ func checkOtherUserValues(t *testing.T, o otherUserPool) {
 	if err := os.WriteFile(file, text, 0o400); err != nil {
 		t.Fatal(err)
 	}
-	h := o.start(Job{Module: "hostile", Target: "returns", Arguments: []Value{{Type: "file", Format: "json", Path: file}}}).wait(t)
+	h := o.start(Job{Module: "hostile", Target: "echo", Arguments: []Value{{Type: "file", Format: "json", Path: file}}}).wait(t)
 	if h.res == nil || h.res.Value == nil || h.res.Value.Type != "file" || string(h.value) != string(text) {
 		t.Errorf("the value was not returned: %+v", h.res)
 	}
@@ -211,8 +211,8 @@ func checkOtherUserValues(t *testing.T, o otherUserPool) {
 // Executions of the same user cannot see the files or affect the processes of other executions or
 // of the pool.
 func checkExecutionIsolation(t *testing.T, o otherUserPool) {
-	file := filepath.Join(o.dir, "waits")
-	victim := o.startHostile(t, "waits", file)
+	file := filepath.Join(o.dir, "pids")
+	victim := o.startHostile(t, "wait_forever", file)
 	victims := waitPids(t, file)
 	secret := filepath.Join(o.data, "mesh-secret")
 	if err := os.WriteFile(secret, []byte("secret"), 0o600); err != nil {
@@ -221,7 +221,7 @@ func checkExecutionIsolation(t *testing.T, o otherUserPool) {
 	scratch := o.pool.cfg.Scratch
 	paths := []string{o.data, secret, scratch, filepath.Join(scratch, "guard.log"), filepath.Join(scratch, areaName), o.pool.temp.Path}
 	pids := append([]int{os.Getpid(), o.pool.supervisor.PID()}, victims...)
-	h := o.startHostile(t, "tries", paths, pids).wait(t)
+	h := o.startHostile(t, "probe_access", paths, pids).wait(t)
 	var succeeded []string
 	if err := json.Unmarshal(h.value, &succeeded); err != nil {
 		t.Fatalf("%v: %+v", err, h.res)
@@ -238,7 +238,7 @@ func checkExecutionIsolation(t *testing.T, o otherUserPool) {
 		}
 	}
 	if landlock >= 6 {
-		if h := o.startHostile(t, "kills_all").wait(t); string(h.value) != `"alive"` {
+		if h := o.startHostile(t, "kill_all").wait(t); string(h.value) != `"alive"` {
 			t.Errorf("the execution died: %+v", h.res)
 		}
 		if !running(victims[0]) || !running(victims[1]) {

@@ -19,7 +19,7 @@ func workingDirectories(t *testing.T, setMode func(*Config)) {
 	workingDir := func() string {
 		t.Helper()
 		var got []any
-		h := e.run("where")
+		h := e.run("working_directory")
 		if err := json.Unmarshal(h.value, &got); err != nil {
 			t.Fatal(h.summary())
 		}
@@ -37,13 +37,13 @@ func workingDirectories(t *testing.T, setMode func(*Config)) {
 		t.Errorf("got %d directories for 20 executions that did not modify them", len(used))
 	}
 	changes := []string{
-		"file", "hidden", "nested", "link", "mode", "locked", "attribute", "gone", "another", "elsewhere", "come and gone",
+		"file", "hidden", "nested", "link", "mode", "locked", "attribute", "removed", "replaced", "replaced by symlink", "create and delete",
 	}
 	if e.pool.cfg.Executor == "spawn" && os.Getenv("COFLUX_SLOW") == "" {
-		changes = []string{"nested", "come and gone"} // each takes five processes; the executor mode does not affect directories
+		changes = []string{"nested", "create and delete"} // each takes five processes; the executor mode does not affect directories
 	}
 	for _, change := range changes {
-		h := e.run("mess", change)
+		h := e.run("modify_directory", change)
 		var dirtyDir string
 		if err := json.Unmarshal(h.value, &dirtyDir); err != nil {
 			if change == "attribute" {
@@ -166,7 +166,7 @@ func temporaryFiles(t *testing.T, setMode func(*Config)) {
 	})
 	for _, method := range []string{"python", "shell", "socket"} {
 		var created []string
-		h := e.run("temporary", method)
+		h := e.run("create_temp_files", method)
 		if err := json.Unmarshal(h.value, &created); err != nil || len(created) == 0 {
 			t.Fatalf("%s: %s", method, h.summary())
 		}

@@ -47,7 +47,7 @@ func TestWrongInterpreter(t *testing.T) {
 	for python, want := range map[string]string{
 		private: "it failed to run: user nobody cannot run it",
 		fakePython(t, filepath.Join(dir, "old"), `{"executable": "/x", "version": [3, 9, 18], "coflux": null}`): "is Python 3.9.18; Python 3.10 or later is required",
-		fakePython(t, filepath.Join(dir, "odd"), "hello"):                                                       "does not appear to be a Python",
+		fakePython(t, filepath.Join(dir, "not-python"), "hello"):                                                "does not appear to be a Python",
 	} {
 		if _, _, err := Choose(exec.CommandContext, python, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", python, err)
@@ -73,45 +73,45 @@ func TestChoose(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name  string
-		setup func(dir string) (env string) // below dir: "here" is the current directory, "path" is PATH
+		setup func(dir string) (env string) // below dir: "cwd" is the current directory, "path" is PATH
 		want  string                        // prefix of "interpreter, reason"
 		err   string                        // or prefix of the error
 	}{
 		{"active", func(dir string) string {
 			fakePython(t, dir+"/env/bin", supportedProbe("env"))
-			fakePython(t, dir+"/here/.venv/bin", supportedProbe("dotvenv"))
+			fakePython(t, dir+"/cwd/.venv/bin", supportedProbe("dotvenv"))
 			return dir + "/env"
 		}, "/env/python, VIRTUAL_ENV is set", ""},
 		{"active but missing", func(dir string) string {
-			fakePython(t, dir+"/here/.venv/bin", supportedProbe("dotvenv"))
+			fakePython(t, dir+"/cwd/.venv/bin", supportedProbe("dotvenv"))
 			return dir + "/missing"
 		}, "/dotvenv/python, the current directory has .venv; skipped: VIRTUAL_ENV is set, but ", ""},
 		{".venv", func(dir string) string {
-			fakePython(t, dir+"/here/.venv/bin", supportedProbe("dotvenv"))
-			fakePython(t, dir+"/here/venv/bin", supportedProbe("venv"))
+			fakePython(t, dir+"/cwd/.venv/bin", supportedProbe("dotvenv"))
+			fakePython(t, dir+"/cwd/venv/bin", supportedProbe("venv"))
 			return ""
 		}, "/dotvenv/python, the current directory has .venv", ""},
 		{"venv", func(dir string) string {
-			fakePython(t, dir+"/here/venv/bin", supportedProbe("venv"))
-			write(t, dir+"/here/poetry.lock", "")
+			fakePython(t, dir+"/cwd/venv/bin", supportedProbe("venv"))
+			write(t, dir+"/cwd/poetry.lock", "")
 			return ""
 		}, "/venv/python, the current directory has venv", ""},
 		{"poetry", func(dir string) string {
 			fakeTool(dir+"/path", "poetry", fakePython(t, dir+"/poetry", supportedProbe("poetry")), "0")
 			fakeTool(dir+"/path", "uv", "no", "1")
-			write(t, dir+"/here/pyproject.toml", "[tool.poetry]\nname = 'x'\n")
-			write(t, dir+"/here/uv.lock", "")
+			write(t, dir+"/cwd/pyproject.toml", "[tool.poetry]\nname = 'x'\n")
+			write(t, dir+"/cwd/uv.lock", "")
 			return ""
 		}, "/poetry/python, poetry manages the current directory", ""},
 		{"poetry fails", func(dir string) string {
 			fakeTool(dir+"/path", "poetry", "no environment", "1")
 			fakeTool(dir+"/path", "uv", fakePython(t, dir+"/uv", supportedProbe("uv")), "0")
-			write(t, dir+"/here/poetry.lock", "")
-			write(t, dir+"/here/uv.lock", "")
+			write(t, dir+"/cwd/poetry.lock", "")
+			write(t, dir+"/cwd/uv.lock", "")
 			return ""
 		}, "/uv/python, uv manages the current directory; skipped: poetry manages the current directory, but poetry failed: no environment", ""},
 		{"uv is not installed", func(dir string) string {
-			write(t, dir+"/here/pyproject.toml", "[tool.uv]\n")
+			write(t, dir+"/cwd/pyproject.toml", "[tool.uv]\n")
 			return ""
 		}, "/system/python, it is python on PATH; skipped: uv manages the current directory, but uv is not installed", ""},
 		{"system", func(dir string) string { return "" }, "/system/python, it is python on PATH", ""},
@@ -129,13 +129,13 @@ func TestChoose(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
 			fakePython(t, dir+"/path", supportedProbe("system"))
-			if err := os.MkdirAll(dir+"/here", 0o755); err != nil {
+			if err := os.MkdirAll(dir+"/cwd", 0o755); err != nil {
 				t.Fatal(err)
 			}
 			env := c.setup(dir)
 			t.Setenv("VIRTUAL_ENV", env)
 			t.Setenv("PATH", dir+"/path")
-			t.Chdir(dir + "/here")
+			t.Chdir(dir + "/cwd")
 			p, reason, err := Choose(exec.CommandContext, "", nil)
 			if c.err != "" {
 				if err == nil || !strings.HasPrefix(err.Error(), c.err) {

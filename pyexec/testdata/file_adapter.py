@@ -41,7 +41,7 @@ def main():
         params={**caller, "module": "m", "target": "t", "arguments": [argument]},
     )
     sys.stdin.readline()
-    outside = f"/tmp/mine_{os.getpid()}"
+    outside = f"/tmp/unrelated_{os.getpid()}"
     send(
         method="log",
         params={

@@ -73,16 +73,16 @@ def write_output():
     os.write(1, b"three raw\n")
     print("four", file=sys.stderr)
     os.write(2, b"five raw\n")
-    print("six without end", end="")
+    print("six without newline", end="")
 
 
 @task()
-def leave(code):
+def os_exit(code):
     os._exit(code)
 
 
 @task()
-def quit(code):
+def sys_exit(code):
     sys.exit(code)
 
 
@@ -99,14 +99,14 @@ def sleep(seconds):
 
 
 @task()
-def hold(file):
+def wait_until_removed(file):
     open(file, "w").close()
     while os.path.exists(file):
         time.sleep(0.01)
 
 
 @task()
-async def later(x):
+async def async_echo(x):
     import asyncio
 
     await asyncio.sleep(0)
@@ -126,13 +126,13 @@ def ticks(pause):
 
 
 @task()
-def endless():
+def print_forever():
     while True:
-        print("again")
+        print("line")
 
 
 @task()
-def endless_raw():
+def write_forever():
     while True:
         os.write(1, b"x" * 65536)
 
@@ -182,7 +182,7 @@ refused = task(name="refused")(lambda: None)
 
 
 @workflow()
-def refuse():
+def submit_refused():
     refused.submit()
     return "the refusal must raise at the end"
 
@@ -199,7 +199,7 @@ open_files = []
 
 
 @task()
-def leaves_file_open(path, how):
+def leave_file_open(path, how):
     """Writes to a file that it never closes, alongside files that cannot be flushed."""
     import atexit
     import pathlib
@@ -228,7 +228,7 @@ def nan():
 
 
 @task()
-def suspends():
+def suspend():
     import coflux
 
     coflux.suspend(5)
@@ -236,16 +236,16 @@ def suspends():
 
 @task(retries=coflux.Retries(when=OSError))
 def conditional_retry(text):
-    raise OSError(text) if text == "again" else ValueError(text)
+    raise OSError(text) if text == "transient" else ValueError(text)
 
 
-@coflux.stub("elsewhere")
+@coflux.stub("missing_module")
 def call_missing():
     return None
 
 
 @task()
-def where():
+def working_directory():
     return [os.getcwd(), os.listdir(".")]
 
 
@@ -283,8 +283,8 @@ def process_info():
     import ctypes
     import signal
 
-    death = ctypes.c_int()
-    ctypes.CDLL(None).prctl(2, ctypes.byref(death), 0, 0, 0)
+    pdeathsig = ctypes.c_int()
+    ctypes.CDLL(None).prctl(2, ctypes.byref(pdeathsig), 0, 0, 0)
     with open("/proc/self/environ", "rb") as file:
         environ = dict(entry.split(b"=", 1) for entry in file.read().split(b"\0") if b"=" in entry)
     signals = {}
@@ -293,13 +293,13 @@ def process_info():
             if line.startswith(("SigBlk", "SigIgn", "SigCgt", "Threads")):
                 signals[line.split(":")[0]] = line.split()[1]
     return {
-        "death": death.value,
-        "leads": os.getpgrp() == os.getpid(),
+        "pdeathsig": pdeathsig.value,
+        "is_group_leader": os.getpgrp() == os.getpid(),
         "parent": os.getppid(),
         "nice": os.nice(0),
         "argv": sys.argv,
         "inherited": sorted(int(fd) for fd in os.listdir("/proc/self/fd") if int(fd) < 5),
-        "others": len([fd for fd in os.listdir("/proc/self/fd") if int(fd) >= 5]),
+        "extra_fds": len([fd for fd in os.listdir("/proc/self/fd") if int(fd) >= 5]),
         "inheritable": [os.get_inheritable(fd) for fd in range(5)],
         "boot": environ[b"COFLUX_BOOT"].decode(),
         "streams": [
@@ -308,7 +308,7 @@ def process_info():
             str(sys.__stderr__),
             sys.__stdout__.seekable(),
         ],
-        "collects": __import__("gc").isenabled(),
+        "gc_enabled": __import__("gc").isenabled(),
         "signals": signals,
         "handlers": str(signal.getsignal(signal.SIGINT)),
         "environ": sorted(os.environ),
@@ -324,13 +324,13 @@ def random_values():
 
 
 @task()
-def await_(file):
+def wait_for_file(file):
     while not os.path.exists(file):
         time.sleep(0.005)
 
 
 @task()
-def mess(how):
+def modify_directory(how):
     """Modifies the working directory, and returns its path."""
     work = os.getcwd()
     if how == "file":
@@ -351,22 +351,22 @@ def mess(how):
         os.chmod(".", 0)
     elif how == "attribute":
         os.setxattr(".", "user.left", b"secret")
-    elif how == "gone":
+    elif how == "removed":
         os.rmdir(work)
-    elif how == "another":
+    elif how == "replaced":
         os.rmdir(work)
         os.mkdir(work, 0o700)
-    elif how == "elsewhere":
+    elif how == "replaced by symlink":
         os.rmdir(work)
         os.symlink("/tmp", work)
-    elif how == "come and gone":
+    elif how == "create and delete":
         open("left", "w").close()
         os.remove("left")
     return work
 
 
 @task()
-def dies_with_stray(file):
+def crash_with_orphan(file):
     """Starts a process in a new session, and is killed while that is still starting."""
     import signal
     import subprocess
@@ -379,7 +379,7 @@ def dies_with_stray(file):
 
 
 @task()
-def escapes(file, then):
+def start_detached(file, then):
     """Starts a wrapper like timeout(1) and a daemon, outside of its group and environment."""
     import subprocess
 
@@ -405,7 +405,7 @@ time.sleep(1000)"""
 
 
 @task()
-def leaves_work(file, seconds, how):
+def leave_thread_running(file, seconds, how):
     """Returns or fails while a thread is still running. An exit handler runs afterwards."""
     import atexit
     import threading
@@ -423,7 +423,7 @@ def leaves_work(file, seconds, how):
 
 
 @task()
-def records_suspension(file):
+def record_suspension(file):
     """Suspends like coflux.suspend(), and creates the file once the reply has arrived."""
     from coflux import _context
 
@@ -492,7 +492,7 @@ def write_files(names, how):
 
 
 @task()
-def temporary(how):
+def create_temp_files(how):
     """Creates temporary files in several ways, and returns their paths."""
     import subprocess
     import tempfile

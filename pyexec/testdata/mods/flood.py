@@ -17,7 +17,7 @@ def echo(value):
 
 
 @workflow()
-def prints(n):
+def print_lines(n):
     for _ in range(n):
         print("line")
     return n
@@ -29,14 +29,14 @@ def one_line(how, size):
     fd = 2 if how == "stderr" else 1
     if how == "print":
         print("x" * (size // 2), end="")
-        got = echo("heard")
+        got = echo("done")
         print("x" * (size // 2))
         return got
     block = b"x" * MB
     for written in range(0, size, MB):
         write(fd, block)
         if written == size // MB // 2 * MB:
-            got = echo("heard")
+            got = echo("done")
     write(fd, b"\n")
     return got
 
@@ -48,7 +48,7 @@ def binary(size):
     for _ in range(0, size, len(block)):
         write(1, block)
         write(2, block[::-1])
-    return echo("heard")
+    return echo("done")
 
 
 @workflow()
@@ -56,11 +56,11 @@ def write_from_child(size):
     import subprocess
 
     subprocess.run(["head", "-c", str(size), "/dev/zero"], check=True)
-    return echo("heard")
+    return echo("done")
 
 
 @workflow()
-def flooded(seconds):
+def flood_all_channels(seconds):
     """Floods stdout and stderr while making calls. Returns the number of bytes and calls."""
     deadline, total = time.monotonic() + seconds, [0, 0]
 
@@ -83,7 +83,7 @@ def flooded(seconds):
 
 
 @task()
-def counted(file):
+def write_and_count(file):
     """Writes forever, and counts the bytes written in the first eight bytes of the file."""
     with open(file, "r+b") as f:
         count = mmap.mmap(f.fileno(), 8)
@@ -122,8 +122,8 @@ def fork(how):
         if how == "exit":
             sys.exit(7)
         print("child output")
-        return "the child's"
-    return ["the parent's", os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])]
+        return "child"
+    return ["parent", os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])]
 
 
 @task()
@@ -194,25 +194,25 @@ def long_message(size):
 
 @task()
 def record_sigterm(directory, how):
-    """Records SIGTERM here and in a child in the same group. Stubborn ones keep running."""
+    """Records SIGTERM here and in a child in the same group. Both exit or ignore it."""
     import signal
     import subprocess
 
-    exit_command = "" if how == "stubborn" else "exit;"
+    exit_command = "" if how == "ignore_sigterm" else "exit;"
     # The shell reports readiness late, and the task must be ready last.
     shell = f"trap 'sleep 0.1; echo yes > {directory}/child; {exit_command}' TERM; echo $$ > {directory}/shell; while :; do sleep 0.01; done"
     child = subprocess.Popen(["sh", "-c", shell])
 
-    def asked(*_):
-        with open(f"{directory}/body", "w") as f:
+    def on_sigterm(*_):
+        with open(f"{directory}/task", "w") as f:
             f.write("yes")
-        print("asked to end")
-        if how != "stubborn":
+        print("received SIGTERM")
+        if how != "ignore_sigterm":
             os._exit(0)
 
-    signal.signal(signal.SIGTERM, asked)
+    signal.signal(signal.SIGTERM, on_sigterm)
     pids = [os.getpid(), child.pid]
-    if how == "stubborn":
+    if how == "ignore_sigterm":
         pids.append(subprocess.Popen(["sleep", "1000"], start_new_session=True).pid)
     while not os.path.exists(f"{directory}/shell"):
         time.sleep(0.001)
@@ -224,18 +224,16 @@ def record_sigterm(directory, how):
 
 
 @task()
-def leaves_running(directory):
+def leave_processes_running(directory):
     """Leaves a fork, a short-lived child, and two that record SIGTERM (one in a new session)."""
     import subprocess
 
     pids = [subprocess.Popen(["sleep", "0.05"]).pid, os.fork()]
     if pids[-1] == 0:
         time.sleep(1000)
-    for name in ("near", "call_missing"):
+    for name in ("same_group", "detached"):
         shell = f"trap 'echo yes > {directory}/{name}; exit' TERM; echo $$ > {directory}/{name}.ready; while :; do sleep 0.01; done"
-        pids.append(
-            subprocess.Popen(["sh", "-c", shell], start_new_session=name == "call_missing").pid
-        )
+        pids.append(subprocess.Popen(["sh", "-c", shell], start_new_session=name == "detached").pid)
         while not os.path.exists(f"{directory}/{name}.ready"):
             time.sleep(0.001)
     with open(f"{directory}/tmp", "w") as f:

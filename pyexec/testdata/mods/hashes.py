@@ -2,5 +2,5 @@ from coflux import task
 
 
 @task
-def hashed():
+def string_hash():
     return hash("coflux")

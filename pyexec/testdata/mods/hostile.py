@@ -20,16 +20,16 @@ def process_info():
         {
             "uids": [at_import, *os.getresuid()],
             "gids": [*os.getresgid(), *os.getgroups()],
-            "rights": status["CapPrm"].strip()
+            "capabilities": status["CapPrm"].strip()
             + status["CapEff"].strip()
             + status["CapAmb"].strip()
             + status["CapInh"].strip(),
-            "frozen": status["NoNewPrivs"].strip(),
+            "noNewPrivs": status["NoNewPrivs"].strip(),
             "core": list(resource.getrlimit(resource.RLIMIT_CORE)),
             "files": resource.getrlimit(resource.RLIMIT_NOFILE)[0],
             "home": [os.environ.get(name) for name in ("HOME", "USER", "LOGNAME")],
             "secrets": [name for name in secrets if name in os.environ],
-            "open": sorted(
+            "openFDs": sorted(
                 fd
                 for fd in map(int, os.listdir("/proc/self/fd"))
                 if os.path.exists(f"/proc/self/fd/{fd}") and fd > 4
@@ -43,7 +43,7 @@ def process_info():
 
 
 @task()
-def tries(paths, pids):
+def probe_access(paths, pids):
     """Returns the operations that succeed on files, directories and processes of others."""
     done = []
 
@@ -70,18 +70,18 @@ def tries(paths, pids):
 
 
 @task()
-def kills_all():
+def kill_all():
     os.kill(-1, signal.SIGKILL)
     return "alive"
 
 
 @task()
-def returns(value):
+def echo(value):
     return value
 
 
 @task()
-def waits(file):
+def wait_forever(file):
     """Writes its process id and that of a child."""
     child = subprocess.Popen([sys.executable, "-S", "-c", "import time; time.sleep(1000)"])
     with open(file + ".new", "w") as out:

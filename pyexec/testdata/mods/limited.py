@@ -26,7 +26,7 @@ def unbounded():
 
 
 @task(limits={"memory": "100T", "cpu": 1_000_000_000, "files": 1 << 40})
-def greedy():
+def excessive_limits():
     return [list(pair) for pair in bounds()]
 
 
@@ -64,7 +64,7 @@ def child():
 
 
 @task()
-def scores():
+def oom_scores_and_priorities():
     with (
         open("/proc/self/oom_score_adj") as own,
         open(f"/proc/{os.getppid()}/oom_score_adj") as supervisor,
@@ -92,7 +92,9 @@ def allocate_after_gate(directory):
     return len(bytes([1]) * (400 << 20))
 
 
-ALLOCATE = "b = bytes([1]) * (%d << 20); print('has it', flush=True); import sys; sys.stdin.read()"
+ALLOCATE = (
+    "b = bytes([1]) * (%d << 20); print('allocated', flush=True); import sys; sys.stdin.read()"
+)
 
 
 @task(limits={"memory": "128M"})

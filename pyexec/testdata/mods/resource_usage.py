@@ -68,7 +68,7 @@ def files():
 
 
 @task()
-def dies():
+def crash():
     kept = b"x" * (200 * MIB)
     work(0.3)
     os.kill(os.getpid(), 9)
@@ -76,13 +76,13 @@ def dies():
 
 
 @task(reuse_process=True)
-def again(size, seconds):
+def reused_process(size, seconds):
     work(seconds)
     return len(b"x" * (size * MIB))
 
 
 @task(needs={"cpu": 2})
-def weight():
+def cpu_weight():
     with open("/proc/self/cgroup") as file:
         own = file.read().strip().rpartition("::")[2]
     with open(f"/sys/fs/cgroup{own}/cpu.weight") as file:

@@ -39,7 +39,7 @@ def _noop():
     pass
 
 
-def _litter():
+def _dirty_state():
     with open("file", "w") as file:
         file.write("x")
     os.environ["LEFT"] = "yes"
@@ -63,7 +63,7 @@ def _orphan(file):
     subprocess.run(["sh", "-c", f"setsid sleep 600 >/dev/null 2>&1 & echo $! >{file}"], check=True)
 
 
-def _program():
+def _run_program():
     subprocess.run(["true"], check=True)
 
 
@@ -71,7 +71,7 @@ def _fail():
     raise ValueError("no")
 
 
-def _leave():
+def _exit():
     sys.exit()
 
 
@@ -84,11 +84,11 @@ def _wait(seconds):
 
 
 def _call():
-    log_info("the other one is {pid}", pid=json.loads(act())["pid"])
+    log_info("the nested call ran in {pid}", pid=json.loads(act())["pid"])
 
 
 @task(reuse_process=3)
-def thrice():
+def max_three_calls():
     return os.getpid()
 
 
@@ -98,10 +98,10 @@ def bounded():
 
 
 @task(reuse_process=True, needs={"gpu": 1})
-def greedy():
+def needs_gpu():
     return os.getpid()
 
 
 @task(reuse_process=True, needs={"gpu": 1})
-def greedier():
+def also_needs_gpu():
     return os.getpid()
