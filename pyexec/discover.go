@@ -16,8 +16,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec/supervisor"
 )
 
-// slowImportThreshold is how long discovery waits for all modules to be imported. After that, the imported
-// modules are served, and each remaining module is served as soon as its import finishes.
+// slowImportThreshold is how long discovery waits for all modules to be imported. After that, the
+// imported modules are served, and each remaining module is served as soon as its import finishes.
 const slowImportThreshold = 5 * time.Second
 
 // Discover imports each module in a temporary process and starts serving those that succeed. A

@@ -14,8 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// scriptHost records the requests that it receives. The reply for target "deferred" waits for a cancel,
-// and a select on "never" gets no reply.
+// scriptHost records the requests that it receives. The reply for target "deferred" waits for a
+// cancel, and a select on "never" gets no reply.
 type scriptHost struct {
 	mu       sync.Mutex
 	lines    []string

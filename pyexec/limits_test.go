@@ -16,8 +16,8 @@ import (
 
 const unlimited = "-1"
 
-// cpuBoundTargets lists targets that saturate a CPU, each for one executor mode. The limit is set the same
-// way in all modes.
+// cpuBoundTargets lists targets that saturate a CPU, each for one executor mode. The limit is set
+// the same way in all modes.
 var cpuBoundTargets = map[string]func(*engine) bool{
 	"burn_cpu":                  func(e *engine) bool { return !e.pool.py.fork },
 	"burn_cpu_ignoring_sigxcpu": func(e *engine) bool { return e.allImported() },

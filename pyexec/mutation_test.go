@@ -44,7 +44,7 @@ var mutations = []mutation.Bug{
 	{"signals are ignored in executors", "SubprocessesCanBeTerminated", "pyexec/supervisor/main.go", "signal.Notify(make(chan os.Signal, 1), ", "signal.Ignore("},
 	{"spawned executors have no limits", "Limits", "pyexec/supervisor/start.go", "		limits.Apply(pid)\n", ""},
 	{"forked executors have no limits", "Limits", "pyexec/supervisor/forkserver.go", "		s.Limits.Apply(pid)\n", ""},
-	{"changes without a file system event are missed", "WaysToSave", "pyexec/watch.go", "			changed = s.scan()\n", ""},
+	{"changes without a file system event are missed", "WatchDetectsFileReplacement", "pyexec/watch.go", "			changed = s.scan()\n", ""},
 	{"environments share executors", "SeveralEnvironments", "pyexec/forkserver.go", "		if fs.py == py {\n", "		if fs.py != nil {\n"},
 	{"modified directories are reused", "WorkingDirectories", "pyexec/workdir.go", ", ctim: st.Ctim, mtim: st.Mtim", ""},
 	{"nothing is preloaded", "ImportedOnce", "pyexec/forkserver.go", "if fs.state == serverUp || len(fs.idle) > 0 {", "if false {"},

@@ -56,8 +56,8 @@ func (g Group) Add(pid int) error { return writeGroupFile(g.dir, "cgroup.procs",
 type GroupUsage struct {
 	CPU  int64 // microseconds
 	Peak int64 // peak memory including kernel caches; 0 before Linux 5.19
-	// Unreclaimable is the current memory of the processes, and Cached is the reclaimable memory that the
-	// kernel holds for them.
+	// Unreclaimable is the current memory of the processes, and Cached is the reclaimable memory
+	// that the kernel holds for them.
 	Unreclaimable, Cached int64
 	// OOMKilled reports that the kernel OOM-killed one of the processes, and LimitExceeded that the
 	// cause was the cgroup's limit.

@@ -42,8 +42,7 @@ class Prompt(Generic[T]):
     Call it to ask and wait for the answer: `Prompt("Ship {order}?", bool)(order=7)`.
 
     template: the question as Markdown. `{name}` is a placeholder for an inline value, `{{name}}`
-    for a value
-        in its own block, and `{{{name}}}` for Markdown.
+        for a value in its own block, and `{{{name}}}` for Markdown.
     model: the type of the answer: a pydantic model or another ModelSchema, str, int, float, bool,
         date, time or datetime.
     title: a short name for lists.

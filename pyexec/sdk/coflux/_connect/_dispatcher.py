@@ -301,7 +301,10 @@ class Dispatcher:
                     return False
 
     def _dispatch(self, blocking: bool) -> bool:
-        """Sends pending calls and cancellations, and polls once. Returns whether the next poll may block."""
+        """Sends pending calls and cancellations, and polls once.
+
+        Returns whether the next poll may block.
+        """
         with self._lock:
             self._poll = Request()
             cancelling = list(self._to_cancel)

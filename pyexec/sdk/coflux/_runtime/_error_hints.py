@@ -70,7 +70,10 @@ def _failed_on_missing_file(exc: BaseException) -> bool:
 
 
 def for_missing_paths(missing: dict[str, bool], file: str, node_dir: str) -> str:
-    """Like hint, for lookups that silently found nothing. missing maps each path to True if the lookup was a directory listing."""
+    """Like hint, for lookups that silently found nothing.
+
+    missing maps each path to True if the lookup was a directory listing.
+    """
     deployed = os.environ.get("COFLUX_DEPLOYED")
     for path, listed in missing.items():
         if os.path.isabs(path):

@@ -100,8 +100,8 @@ class EnginePaths:
             self._needles = [
                 *{
                     needle
-                    for text in patterns
-                    for needle in (os.fsencode(text), _json.dumps(text)[1:-1])
+                    for pattern in patterns
+                    for needle in (os.fsencode(pattern), _json.dumps(pattern)[1:-1])
                 }
             ]
             self._roots = sorted(names.items(), key=lambda pair: -len(pair[0]))
