@@ -60,8 +60,8 @@ tests_matching() {
 flaky=$cache/flaky.log
 export COFLUX_CI_RUN=${COFLUX_CI_RUN:-$(date -u +%FT%TZ)/$$}
 
-# note_retry NAME...
-note_retry() {
+# record_retry NAME...
+record_retry() {
   echo "-- failed, retrying once: $*"
   for name; do echo "$COFLUX_CI_RUN $(git rev-parse --short HEAD) $name"; done >>"$flaky"
   [ "$(retried | wc -l)" -le 3 ] || { echo "more than three tests failed:"; retried; exit 1; }
@@ -88,7 +88,7 @@ go_test() {
   for failure in "${failures[@]}"; do
     read -r package names <<<"$failure"
     # shellcheck disable=SC2086 # names is a list
-    note_retry ${names:-$package}
+    record_retry ${names:-$package}
     go test "${flags[@]}" -count=1 ${names:+-run "^(${names// /|})\$"} "$package" || return
   done
 }

@@ -54,7 +54,7 @@ type lineage struct {
 	Held      bool     `json:"held,omitempty"`     // the node has, or may have, held cluster state
 	Creating  bool     `json:"creating,omitempty"` // ClusterID is about to be bootstrapped by this node
 	Removed   bool     `json:"removed,omitempty"`  // the cluster has removed NodeID
-	Promise   promise  `json:"promise,omitzero"`   // the one cluster that this node helps to create
+	Promise   promise  `json:"promise,omitzero"`   // the only cluster whose creation this node has agreed to
 	Abandoned []string `json:"givenUp,omitempty"`  // clusters that this node planned to create but has permanently abandoned
 	Leaving   string   `json:"leaving,omitempty"`  // the ID whose log is about to be moved aside
 	Replaces  []string `json:"replaces,omitempty"` // predecessor clusters of ClusterID

@@ -22,14 +22,14 @@ var logLossScenarios = map[string]func(t *testing.T, log, older string) error{
 	"no raft directory": func(_ *testing.T, log, _ string) error { return os.RemoveAll(filepath.Dir(log)) },
 	"recreated":         func(_ *testing.T, log, _ string) error { return errors.Join(os.Remove(log), logstore.Create(log)) },
 	"an older copy":     func(_ *testing.T, log, older string) error { return os.Rename(older, log) },
-	"a shorter log":     shorten,
+	"a shorter log":     dropLastEntries,
 	"from another node": func(t *testing.T, log, _ string) error {
 		return os.Rename(filepath.Join(dirWithEntries(t, 99), "raft", "log.db"), log)
 	},
 }
 
-// shorten removes the last five entries and leaves a consistent log.
-func shorten(_ *testing.T, log, _ string) error {
+// dropLastEntries removes the last five entries and leaves a consistent log.
+func dropLastEntries(_ *testing.T, log, _ string) error {
 	store, err := logstore.Open(log, nil)
 	if err != nil {
 		return err

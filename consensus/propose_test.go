@@ -80,7 +80,7 @@ func TestProposalWithoutQuorumIsUnknown(t *testing.T) {
 	})
 }
 
-// A node that cannot apply an entry halts before it and applies no later entry.
+// A node that cannot apply an entry halts at that entry and applies no later one.
 func TestUnknownEntryHaltsEveryNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

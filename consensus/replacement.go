@@ -8,7 +8,7 @@ import (
 
 // A node with a damaged log rejoins with a new ID (quarantine.go), and the old ID would remain a
 // voter that never responds. Each status therefore lists the node's previous IDs, and the leader
-// removes them. Because the leader polls the status, the list cannot get lost, and every new leader
+// removes them. Because the leader polls the status, the list cannot be lost, and every new leader
 // receives it.
 
 // handleReplies processes one round of replies. A nil status means that the server did not respond.

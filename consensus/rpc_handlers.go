@@ -84,7 +84,7 @@ func (h *Host) proveQuorumWithout(old string) (proved bool, reason string) {
 }
 
 // refuseForeign refuses requests from members of another cluster. If such a member lists this
-// node's ID among its servers, one of the two is wrong about which cluster this node belongs to,
+// node's ID among its servers, the two nodes have conflicting records of this node's cluster,
 // and this node halts before it does harm. Only a leader sends rpcTerm, and only to the servers in
 // its configuration. The request alone does not halt the node: see verifyForeign.
 func (h *Host) refuseForeign(req rpcRequest) string {
@@ -127,7 +127,7 @@ func (h *Host) adopt(req rpcRequest, resp *rpcResponse) {
 	l := h.cfg.Dir.current()
 	switch {
 	case req.Cluster == "":
-		resp.Err = "it was asked to join a cluster without an ID"
+		resp.Err = "the join request has no cluster ID"
 	case l.ClusterID != "" && l.ClusterID != req.Cluster:
 		resp.Err = fmt.Sprintf("it belongs to cluster %s, not %s", l.ClusterID, req.Cluster)
 	case l.Promise.ClusterID != "" && l.Promise.ClusterID != req.Cluster && l.Promise.Owner != h.id:

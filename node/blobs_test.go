@@ -42,7 +42,7 @@ func TestBlobCopiesFollowMembership(t *testing.T) {
 			}
 		}
 	}
-	waitUntil("three nodes see each other", func() bool { return len(first.members.Others()) == 2 })
+	waitUntil("three nodes see each other", func() bool { return len(first.members.LivePeers()) == 2 })
 	var keys []string
 	for i := range 20 {
 		key, _, err := first.blobs.Put(ctx, bytes.NewReader([]byte{byte(i)}))
@@ -74,7 +74,7 @@ func TestBlobCollectionOverNetwork(t *testing.T) {
 	defer cancel()
 	for {
 		_, complete := first.members.LiveNodes()
-		if complete && len(first.members.Others()) == 1 && len(first.host.Servers()) == 2 {
+		if complete && len(first.members.LivePeers()) == 1 && len(first.host.Servers()) == 2 {
 			break
 		}
 		if !clock.Sleep(ctx, 20*time.Millisecond) {
@@ -203,7 +203,7 @@ func TestValuesAreOffloadedToStore(t *testing.T) {
 			}
 		}))
 	}
-	testkit.Eventually(t, 30*time.Second, "all nodes are voters", func() bool { return len(nodes[2].host.Servers()) == 3 && len(nodes[0].members.Others()) == 2 })
+	testkit.Eventually(t, 30*time.Second, "all nodes are voters", func() bool { return len(nodes[2].host.Servers()) == 3 && len(nodes[0].members.LivePeers()) == 2 })
 	data := []byte(`"` + strings.Repeat("v", 10_000) + `"`)
 	key := blobArgument(t, nodes[0], data).BlobKey
 	copies := func() (count int) {
@@ -263,7 +263,7 @@ func TestNoBlobsAreDroppedWhileStoresDiffer(t *testing.T) {
 	other := startNode(t, "two", func(c *Config) {
 		c.BlobStores, c.syncInterval, c.Join = []string{"s3://bucket/other"}, time.Hour, []string{n.GossipAddress()}
 	})
-	testkit.Eventually(t, 30*time.Second, "both nodes have joined", func() bool { return len(n.members.Others()) == 1 && len(other.host.Servers()) == 2 })
+	testkit.Eventually(t, 30*time.Second, "both nodes have joined", func() bool { return len(n.members.LivePeers()) == 1 && len(other.host.Servers()) == 2 })
 	if _, err := n.blobJobs.Droppable(t.Context(), "s3://bucket"); err == nil || !strings.Contains(err.Error(), "was not started with --blob-store s3://bucket as its first") {
 		t.Error(err)
 	}
@@ -301,7 +301,7 @@ func TestUnavailableStoreBlocksNothing(t *testing.T) {
 }
 
 // startNodeWithBlob starts a node with a workspace, and stores a value as a blob. It also returns a
-// function that decides a request, or fails the test.
+// function that submits a request and fails the test on error.
 func startNodeWithBlob(t *testing.T) (*Node, func(scheduler.Request) scheduler.Response, string, state.Value) {
 	t.Helper()
 	n := startNode(t, "a", func(*Config) {})

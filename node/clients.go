@@ -28,7 +28,7 @@ func newAPI(n *Node) *api.Server {
 		Blobs:      n.blobs,
 		Referenced: n.blobJobs.Referenced,
 		Archive:    n.archive,
-		Cluster:    n.host.ClusterID,
+		ClusterID:  n.host.ClusterID,
 		Version:    n.cfg.Version,
 		Scratch:    n.dir.Path(),
 		Log:        n.log,

@@ -32,7 +32,7 @@ type Config struct {
 	// bundles. Both may be nil.
 	Flags     map[string]string
 	RecentLog *support.Log
-	// DataDir holds everything that outlives the process.
+	// DataDir holds the node's persistent data.
 	DataDir string
 	// BlobStores lists the locations that store blobs instead of the nodes, each
 	// s3://BUCKET[/PREFIX]. Writes go to the first, and reads try them in order. The first must be

@@ -80,7 +80,7 @@ func TestBindAddress(t *testing.T) {
 	} {
 		c := Default()
 		c.DataDir = t.TempDir()
-		if err := os.WriteFile(filepath.Join(c.DataDir, members.KnownFile), []byte(test.known), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(c.DataDir, members.KnownPeersFile), []byte(test.known), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		test.change(&c)

@@ -9,7 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// While too few voters have disk space, the leader refuses new work but decides other requests.
+// While too few voters have disk space, the leader refuses new work but still handles other
+// requests.
 func TestNewWorkIsRefusedWhenDiskIsFull(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "a", func(c *Config) { c.DiskReserve = "1PiB" })

@@ -70,7 +70,7 @@ func (n *Node) openFiles() error {
 	cfg := blob.Config{
 		Self:    n.members.Self,
 		Local:   n.local,
-		Peers:   peers.Blobs{Client: n.peers, Self: n.members.Self, Others: n.members.Others, Voters: n.numVoters},
+		Peers:   peers.Blobs{Client: n.peers, Self: n.members.Self, LivePeers: n.members.LivePeers, Voters: n.numVoters},
 		Log:     n.log,
 		Leaving: n.members.Leaving,
 	}
@@ -103,7 +103,7 @@ func (n *Node) openJournals() (err error) {
 		StorePath:  peers.PathStoreLogs,
 		BatchDelay: logs.LineBatchDelay,
 		Post:       n.peers.Post,
-		Others:     n.members.Others,
+		Peers:      n.members.LivePeers,
 		CheckSpace: n.disk.CheckSpace,
 		Logger:     n.log,
 	}
@@ -140,8 +140,8 @@ func (n *Node) openBlobJobs() {
 		Holders:      n.members.Holders,
 		LeavingNodes: func() map[string]int64 { return members.LeavingNodes(n.store.View()) },
 		Changed:      n.gossip.Subscribe,
-		Archived:     n.archive.References,
-		Logged:       n.logs.References,
+		ArchiveRefs:  n.archive.References,
+		LogRefs:      n.logs.References,
 		DeleteAssets: n.deleteAssets,
 		RepairGrace:  n.cfg.repairGrace,
 		SyncInterval: n.cfg.syncInterval,

@@ -98,7 +98,7 @@ func TestJoinByToken(t *testing.T) {
 
 // TestPortsRefuseUnauthenticatedClients connects to each port with foreign certificates, with an
 // older TLS version and without TLS. HTTP and joining require a token instead of a certificate, so
-// there an unauthenticated client can connect but gets no access.
+// an unauthenticated client can connect to those ports but gets no access.
 func TestPortsRefuseUnauthenticatedClients(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, "first", func(c *Config) { c.Secret, c.BehindProxy = transport.NewSecret().Text(), []string{"10.9.9.9"} })

@@ -104,8 +104,7 @@ func (n *Node) openMesh() (err error) {
 	return nil
 }
 
-// openLeader creates the components that run when this node is the leader, and those that send
-// requests to the leader.
+// openLeader creates the components that run on the leader or send requests to it.
 func (n *Node) openLeader() {
 	id := n.dir.Identity()
 	n.coord = leader.New(leader.Config{
@@ -131,18 +130,18 @@ func (n *Node) openLeader() {
 		},
 	})
 	n.members.Coord = n.coord
-	n.router = &peers.Router{Host: n.host, Local: n.coord, Client: n.peers, Store: n.store, Log: n.log, Lag: n.lagError}
+	n.router = &peers.Router{Host: n.host, Local: n.coord, Client: n.peers, Store: n.store, Log: n.log, LagError: n.lagError}
 	n.openBlobJobs()
 	n.joinServer = keys.NewJoinServer(n.keys, n.router.Decide, n.log)
 	n.rotator = &keys.Rotator{
-		Ring:     n.keys,
-		Self:     id.NodeID,
-		Peers:    n.peers,
-		Router:   n.router,
-		Store:    n.store,
-		Others:   n.members.Others,
-		Loopback: IsLoopback(n.cfg.BindAddress()),
-		Log:      n.log,
+		Ring:      n.keys,
+		Self:      id.NodeID,
+		Peers:     n.peers,
+		Router:    n.router,
+		Store:     n.store,
+		LivePeers: n.members.LivePeers,
+		Loopback:  IsLoopback(n.cfg.BindAddress()),
+		Log:       n.log,
 	}
 	n.removal = &members.Removal{
 		Table:        n.members,

@@ -84,7 +84,7 @@ var metricDefs = []metricDef{
 		return single(n.raft.LastIndex + 1 - n.raft.FirstIndex)
 	}},
 	{"coflux_node_raft_log_bytes", "Size of this node's Raft log on disk.", gauge, nil, func(n *snapshot) []sample { return single(n.raft.LogBytes) }},
-	{"coflux_node_raft_leader_contact_seconds", "Time since this node last heard from the leader: 0 on the leader, absent on a node that has never heard from one.", gauge, nil,
+	{"coflux_node_raft_leader_contact_seconds", "Time since this node's last contact with the leader: 0 on the leader, absent on a node that has never had contact with a leader.", gauge, nil,
 		func(n *snapshot) []sample {
 			if n.raft.SinceContact < 0 {
 				return nil

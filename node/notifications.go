@@ -35,11 +35,11 @@ func (n *Node) deliverNotification(ctx context.Context, notification *state.Noti
 		}
 		return n.startForNotification(ctx, a, destination, notification)
 	}
-	text, err := n.keys.Vault.Open(a.Workspace, api.AlertSecret(a.Name), a.To)
+	rawDestination, err := n.keys.Vault.Open(a.Workspace, api.AlertSecret(a.Name), a.To)
 	if err != nil {
 		return fmt.Errorf("cannot read the alert's destination: %w", err)
 	}
-	destination, err := notify.Parse(text)
+	destination, err := notify.Parse(rawDestination)
 	if err != nil {
 		return err
 	}

@@ -95,7 +95,7 @@ func (n *Node) openAgent() (err error) {
 		Announce:           n.updateSupervisorPeers,
 		Results:            results,
 		PauseSchedules:     n.cfg.PauseSchedules,
-		NoLeaderPossible:   func() bool { return len(n.members.Others()) == 0 && !n.host.IsSoleVoter() },
+		NoLeaderPossible:   func() bool { return len(n.members.LivePeers()) == 0 && !n.host.IsSoleVoter() },
 		BeforeFirstSession: func(ctx context.Context) { results.Deliver(ctx, n.blobs, n.reportLeftoverResult) },
 	})
 	return nil

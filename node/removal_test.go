@@ -25,7 +25,7 @@ func mustDecide(t *testing.T, n *Node, r scheduler.Request) {
 	}
 }
 
-// awaitRemoved waits until observer sees that the node id has left the mesh.
+// awaitRemoved waits until observer's state shows that node id has been removed from the mesh.
 func awaitRemoved(t *testing.T, observer *Node, id string) {
 	t.Helper()
 	testkit.Eventually(t, 2*time.Minute, "the node has left", func() bool {
@@ -73,7 +73,7 @@ func TestRemoveTheOnlyVoter(t *testing.T) {
 			t.Errorf("%s: %v %v", key, has, err)
 		}
 	}
-	page, err := second.logs.Local(t.Context(), journal.Query{RunID: "R1"})
+	page, err := second.logs.QueryLocal(t.Context(), journal.Query{RunID: "R1"})
 	if err != nil || len(page.Entries) != 1 || *page.Entries[0].Template != text {
 		t.Errorf("log lines of the removed node: %+v %v", page.Entries, err)
 	}
@@ -102,7 +102,7 @@ func TestRemoveADeadNodeWithTheOnlyCopy(t *testing.T) {
 	mustDecide(t, first, &scheduler.SubmitRun{RequestID: ulid.Make().String(), Workspace: ws, Module: "m", Target: "t",
 		Arguments: []state.Value{{BlobKey: key, Size: size}}})
 	last.shutdown(context.Background())
-	testkit.Eventually(t, time.Minute, "the node is gone", func() bool { return len(first.members.Others()) == 1 })
+	testkit.Eventually(t, time.Minute, "the node is gone", func() bool { return len(first.members.LivePeers()) == 1 })
 	mustDecide(t, first, &scheduler.RetireMember{ID: id, Off: true})
 	blockers := func() string { return first.removal.Waiting()[id] + second.removal.Waiting()[id] } // either node may be the leader
 	testkit.Eventually(t, 3*time.Minute, "the removal waits for the only copy", func() bool {

@@ -24,10 +24,10 @@ import (
 func TestRotateSecret(t *testing.T) {
 	t.Parallel()
 	old := transport.NewSecret()
-	secured := func(c *Config) { c.Secret, c.BehindProxy = old.Text(), []string{"10.9.9.9"} }
-	nodes := []*Node{startNode(t, "a", secured)}
+	withOldSecret := func(c *Config) { c.Secret, c.BehindProxy = old.Text(), []string{"10.9.9.9"} }
+	nodes := []*Node{startNode(t, "a", withOldSecret)}
 	for _, name := range []string{"b", "c"} {
-		nodes = append(nodes, startNode(t, name, func(c *Config) { secured(c); c.Join = []string{nodes[0].GossipAddress()} }))
+		nodes = append(nodes, startNode(t, name, func(c *Config) { withOldSecret(c); c.Join = []string{nodes[0].GossipAddress()} }))
 	}
 	testkit.Eventually(t, 60*time.Second, "all nodes are members", func() bool {
 		n := 0
@@ -99,14 +99,14 @@ func TestRotateSecret(t *testing.T) {
 
 	nodes[2].shutdown(context.Background())
 	restarted := startNode(t, "c", func(c *Config) { // its settings still have the old secret
-		secured(c)
+		withOldSecret(c)
 		c.DataDir, c.Join = nodes[2].dir.Path(), []string{nodes[0].GossipAddress()}
 	})
 	if restarted.keys.Current() != current {
 		t.Error("a restarted node uses the secret from its settings instead of the current one")
 	}
 	restarted.shutdown(context.Background())
-	testkit.Eventually(t, 30*time.Second, "the other nodes see that the node is down", func() bool { return len(nodes[0].members.Others()) == 1 })
+	testkit.Eventually(t, 30*time.Second, "the other nodes see that the node is down", func() bool { return len(nodes[0].members.LivePeers()) == 1 })
 	if _, err := nodes[0].rotator.Rotate(t.Context()); err == nil || !strings.Contains(err.Error(), "these nodes are offline: c") {
 		t.Errorf("a node that is down would be locked out: %v", err)
 	}
@@ -120,7 +120,7 @@ func TestInterruptedRotation(t *testing.T) {
 	a := startNode(t, "a", func(c *Config) { c.Secret = secret.Text() })
 	b := startNode(t, "b", func(c *Config) { c.Secret, c.Join = secret.Text(), []string{a.GossipAddress()} })
 	testkit.Eventually(t, 60*time.Second, "both nodes are members", func() bool {
-		return b.store.View().Index() > 0 && len(a.members.Others()) == 1 && len(b.members.Others()) == 1
+		return b.store.View().Index() > 0 && len(a.members.LivePeers()) == 1 && len(b.members.LivePeers()) == 1
 	})
 	for i, rotator := range []*Node{a, b, b, a} {
 		initial := a.keys.Secrets()

@@ -26,7 +26,7 @@ func TestModuleFilesDigest(t *testing.T) {
 	}
 	for _, other := range []string{digest(`"shop":["/a/shop.py",false,0,1]`, "x = 2"), digest(`"shop":["/a/shop/__init__.py",true,0,1]`, "x = 1"), digest(`"sale":["/a/sale.py",false,0,1]`, "x = 1")} {
 		if other == first || other == "" {
-			t.Error("different code has the same digest")
+			t.Error("different sources have the same digest")
 		}
 	}
 }

@@ -95,7 +95,7 @@ def version(wait):
 // Deployed code is not served until it has been preloaded for its first executions, even if all
 // fork servers belong to the previous version.
 func TestDeployedCodeIsImportedBeforeItServes(t *testing.T) {
-	slow(t)
+	skipUnlessSlow(t)
 	t.Parallel()
 	e := newEngine(t, func(c *Config) { c.Executor, c.Modules = "fork", nil })
 	for _, name := range []string{"one", "two"} {

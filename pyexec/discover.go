@@ -47,8 +47,8 @@ func (p *Pool) discover(ctx context.Context, c *codebase, report func(Discovery,
 	for _, name := range importing {
 		go func() { results <- p.importThrottled(ctx, c, sem, name) }()
 	}
-	slow := time.NewTimer(p.slowImport)
-	defer slow.Stop()
+	slowImportTimer := time.NewTimer(p.slowImport)
+	defer slowImportTimer.Stop()
 	waitForAll := true
 	var ready []discoveredModule
 	for {
@@ -58,7 +58,7 @@ func (p *Pool) discover(ctx context.Context, c *codebase, report func(Discovery,
 				ready = append(ready, f)
 				i := slices.Index(importing, f.name)
 				importing = slices.Delete(importing, i, i+1)
-			case <-slow.C:
+			case <-slowImportTimer.C:
 				waitForAll = false
 			}
 		}
@@ -87,11 +87,11 @@ func (p *Pool) importThrottled(ctx context.Context, c *codebase, sem chan struct
 	if err := ctx.Err(); err != nil {
 		return discoveredModule{name: name, reason: err.Error()}
 	}
-	slow := time.AfterFunc(p.slowImport, func() {
+	slowImportTimer := time.AfterFunc(p.slowImport, func() {
 		p.log.Warn("module is still being imported; the other modules will not wait for it", "module", name, "for", p.slowImport, "limit", p.cfg.DiscoverTimeout)
 		release()
 	})
-	defer slow.Stop()
+	defer slowImportTimer.Stop()
 	return p.importModule(ctx, c, name)
 }
 

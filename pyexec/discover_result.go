@@ -82,13 +82,13 @@ func (f *discoveredModule) parseManifest(out []byte, errText string) {
 
 // importOutput returns what modules printed while they were imported.
 func importOutput(errText string) string {
-	var kept []string
+	var lines []string
 	for line := range strings.Lines(errText) {
 		if !strings.HasPrefix(line, "Warning: Failed to import module ") {
-			kept = append(kept, line)
+			lines = append(lines, line)
 		}
 	}
-	return strings.TrimSpace(strings.Join(kept, ""))
+	return strings.TrimSpace(strings.Join(lines, ""))
 }
 
 // validateTargets removes all targets of each module that has a target rejected by validate.
@@ -96,14 +96,14 @@ func (f *discoveredModule) validateTargets(validate func(Target) error) {
 	if validate == nil {
 		return
 	}
-	bad := map[string]bool{}
+	invalidModules := map[string]bool{}
 	for _, t := range f.manifest.Targets {
 		if err := validate(t); err != nil {
-			bad[t.Module] = true
+			invalidModules[t.Module] = true
 			f.reason = cmp.Or(f.reason, fmt.Sprintf("%s/%s: %v", t.Module, t.Name, err))
 		}
 	}
-	f.manifest.Targets = slices.DeleteFunc(f.manifest.Targets, func(t Target) bool { return bad[t.Module] })
+	f.manifest.Targets = slices.DeleteFunc(f.manifest.Targets, func(t Target) bool { return invalidModules[t.Module] })
 }
 
 // computeDigest returns a digest of a module's code and targets. It covers the sources in the

@@ -18,14 +18,14 @@ type execution struct {
 	pool *Pool
 	exec *executor // set once, before the job is written
 
-	limits   confine.Limits // of the node and the target
+	limits   confine.Limits // the node's and the target's limits combined
 	codebase *codebase      // contains its module
 	snapshot string         // the code it runs; empty for the live files
 	server   *forkServer    // source of its executor; guarded by the pool's mu
 	kind     reuseKey       // determines which executions may share a process
 	group    *warmGroup     // nil unless its task reuses processes
-	held     bool           // it must not get a new process yet; guarded by the pool's mu
-	warning  string         // for the log of its run
+	held     bool           // waiting for a warm process; guarded by the pool's mu
+	warning  string         // written to the run's log
 
 	cpus float64 // CPUs that the target needs; 0 if unspecified
 

@@ -26,7 +26,7 @@ const (
 	tailSize      = 2 << 10 // output kept from before an executor gets a job
 )
 
-// process is what runs an executor: a supervisor.Process, or a thread of a test (threads.go).
+// process runs an executor. It is a supervisor.Process or a test's thread (threads.go).
 type process interface {
 	PID() int
 	Alive() bool
@@ -66,9 +66,9 @@ type executor struct {
 	nextProtocol bool // it uses the newer protocol version
 	execution    *execution
 	dead         bool
-	held         int      // results whose files are still being read
+	heldResults  int      // results whose files are still being read
 	cleanup      func()   // removes the process's files once it has exited and held is 0
-	shared       []string // this program's files shared with it; see shared_files.go
+	shared       []string // node files shared with the process; see shared_files.go
 	tail         []byte
 	timer        *time.Timer
 	history      processHistory
@@ -427,7 +427,7 @@ func (e *executor) onExit(s supervisor.ExitStatus) {
 		}
 		e.releaseDirs(s)
 	}
-	held := e.held
+	held := e.heldResults
 	e.mu.Unlock()
 	if held == 0 {
 		e.cleanup()

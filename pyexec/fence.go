@@ -110,7 +110,7 @@ func (p *Pool) Revive(ctx context.Context) error {
 		return fmt.Errorf("the old supervisor did not exit in time and was killed; try again: %w", ctx.Err())
 	}
 	// None of the old supervisor's processes is alive. It may still try to send its death report,
-	// which would arrive after the node is back and be stale by then.
+	// which would arrive after the node has recovered and be stale by then.
 	sup.Kill()
 	newSup, err := p.startSupervisor()
 	if err != nil {

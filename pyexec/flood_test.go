@@ -20,8 +20,8 @@ const maxHeapGrowth = 40 << 20
 // floodHost is the host of an execution that produces more output than should be kept.
 type floodHost struct {
 	*testHost
-	lines, bytes, longest, bad atomic.Int64
-	hold                       chan struct{} // Log blocks until it is closed; nil = never blocks
+	lines, bytes, longest, malformed atomic.Int64
+	hold                             chan struct{} // Log blocks until it is closed; nil = never blocks
 }
 
 func (f *floodHost) Log(level int, template *string, _ map[string]Value) {
@@ -33,7 +33,7 @@ func (f *floodHost) Log(level int, template *string, _ map[string]Value) {
 	f.bytes.Add(n)
 	f.longest.Store(max(f.longest.Load(), n)) // called by one goroutine at a time
 	if !utf8.ValidString(*template) || strings.Contains(*template, "\n") || level != 1 && level != 3 {
-		f.bad.Add(1)
+		f.malformed.Add(1)
 	}
 }
 
@@ -79,7 +79,7 @@ func heapPeak() (stop func() uint64) {
 
 // Not parallel: the heap of the process is measured.
 func TestFloodsAreBounded(t *testing.T) {
-	slow(t)
+	skipUnlessSlow(t)
 	e := newEngine(t, func(c *Config) { c.Modules = []string{"flood"} })
 	const n, size = 300_000, 50 << 20
 	for _, c := range []struct {
@@ -112,8 +112,8 @@ func TestFloodsAreBounded(t *testing.T) {
 				t.Errorf("got %d bytes of output, want %d", f.bytes.Load(), c.bytes)
 			}
 			// An invalid UTF-8 byte becomes a three-byte character.
-			if f.longest.Load() > 3*maxOutputLine || f.bad.Load() > 0 {
-				t.Errorf("%d lines are malformed; the longest has %d bytes", f.bad.Load(), f.longest.Load())
+			if f.longest.Load() > 3*maxOutputLine || f.malformed.Load() > 0 {
+				t.Errorf("%d lines are malformed; the longest has %d bytes", f.malformed.Load(), f.longest.Load())
 			}
 			if c.target == "flood_all_channels" {
 				var got [2]int64

@@ -63,7 +63,7 @@ type forkServer struct {
 	idle             []*executor // ready, oldest first
 	starting         int         // number of executors starting
 
-	packages      *packages              // of the interpreter; only in a plain server
+	packages      *packages              // the interpreter's installed packages; only in a plain server
 	targetModules []string               // the subset of modules that have targets
 	parts         map[string]*forkServer // by module; they replace a server that cannot be forked
 }

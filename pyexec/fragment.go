@@ -36,7 +36,7 @@ func (f Fragment) Reference() (json.RawMessage, error) {
 	}
 	raw, err := json.Marshal([]any{"fragment", f.Format, f.Path, f.Size, metadata})
 	if err != nil {
-		return nil, fmt.Errorf("write a fragment: %w", err)
+		return nil, fmt.Errorf("cannot encode a fragment reference: %w", err)
 	}
 	return raw, nil
 }
@@ -46,15 +46,15 @@ func (f Fragment) Reference() (json.RawMessage, error) {
 func (e *executor) hold(result *Value) (release func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.held++
+	e.heldResults++
 	return sync.OnceFunc(func() {
 		if result != nil {
 			e.removeValueFiles(*result)
 		}
 		e.mu.Lock()
-		e.held--
+		e.heldResults--
 		cleanup := e.cleanup
-		last := e.held == 0
+		last := e.heldResults == 0
 		e.mu.Unlock()
 		if last && cleanup != nil {
 			cleanup()

@@ -19,7 +19,7 @@ type StateReply struct {
 	// Wait, if not empty, is the handle of a lock. The process waits for it and repeats the
 	// request.
 	Wait string `json:"wait,omitempty"`
-	// Suspend reports that the execution must wait without its process.
+	// Suspend reports that the execution must release its process while it waits.
 	Suspend bool `json:"suspend,omitempty"`
 	// Value is the value that was read, or nil if there is none.
 	Value *Value `json:"value,omitempty"`

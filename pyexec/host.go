@@ -35,11 +35,11 @@ type Caller interface {
 	State(req StateRequest, reply func(StateReply, error))
 	// Streams that the process writes. StreamItem may block like Log. All of these may come after
 	// Result.
-	OpenStream(req StreamRequest, to Streams, reply func(StreamReply, error))
+	OpenStream(req StreamRequest, streams Streams, reply func(StreamReply, error))
 	StreamItem(index int, item StreamItem, done func())
 	CloseStream(index int, failure *Error) // nil means complete
 	// Streams that the process reads. Acknowledgments are cumulative.
-	ReadStream(req ReadRequest, to Streams)
+	ReadStream(req ReadRequest, streams Streams)
 	AckStream(subscription, item int64)
 	UnsubscribeStream(subscription int64)
 	PersistAsset(req AssetRequest, reply func(AssetReply, error))
@@ -167,7 +167,8 @@ type StreamWait struct {
 	Item int64  `json:"sequence"`
 }
 
-// CheckpointUpdate changes several checkpoints of the execution's step at once (checkpoint_update).
+// CheckpointUpdate atomically changes several checkpoints of the execution's step
+// (checkpoint_update).
 type CheckpointUpdate struct {
 	Set   map[string]Value `json:"set"`
 	Reset []string         `json:"reset"`
@@ -187,7 +188,7 @@ type CheckpointUpdate struct {
 type Handle struct {
 	Type string `json:"type"` // execution | input, or stream as the only handle of a wait
 	ID   string `json:"id"`
-	Item int64  `json:"sequence,omitempty"` // of a stream
+	Item int64  `json:"sequence,omitempty"` // sequence number of the stream item
 }
 
 // RequestError is a host's refusal of a request. Python raises it as "code: message".

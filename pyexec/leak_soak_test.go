@@ -92,9 +92,9 @@ func (e *engine) killSupervisor(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	for !e.fenced() { // the pool may not have noticed yet
+	for !e.fenced() { // the pool may not have detected the exit yet
 		if time.Sleep(time.Millisecond); ctx.Err() != nil {
-			t.Fatal("the pool did not notice that its supervisor exited")
+			t.Fatal("the pool did not detect that its supervisor exited")
 		}
 	}
 	if err := e.pool.Revive(ctx); err != nil {

@@ -67,7 +67,7 @@ func findLeftoverFiles(dir string, known map[string]bool) (leftover leftoverFile
 	return leftover
 }
 
-// String describes what happens to the files and how to keep them.
+// String returns a warning that the files will be deleted, with advice on how to keep them.
 func (l leftoverFiles) String() string {
 	if l.count == 1 && !l.truncated {
 		return fmt.Sprintf("%s (%s) was written to this execution's working directory, which is deleted when the execution ends. To keep the file, return coflux.asset(%q) or write to an absolute path.",

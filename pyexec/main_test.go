@@ -98,8 +98,8 @@ func forEachMode(t *testing.T, test func(*testing.T, func(*Config))) {
 	}
 }
 
-// slow skips a test that takes seconds of CPU time, unless COFLUX_SLOW is set.
-func slow(t *testing.T) {
+// skipUnlessSlow skips a test that takes seconds of CPU time, unless COFLUX_SLOW is set.
+func skipUnlessSlow(t *testing.T) {
 	t.Helper()
 	if os.Getenv("COFLUX_SLOW") == "" {
 		t.Skip("slow: set COFLUX_SLOW=1 to run")

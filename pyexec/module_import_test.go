@@ -172,7 +172,7 @@ func TestForkUnsafeModules(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name != "thread" && name != "crash" && name != "sampled" { // one case for each outcome
-				slow(t)
+				skipUnlessSlow(t)
 			}
 			t.Parallel()
 			logged := &logRecorder{}

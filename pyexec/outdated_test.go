@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Refresh serves code that was just saved, and Outdated reports what could not be imported.
+// Refresh serves code that was just saved, and Outdated reports the file that failed to import.
 func TestRefresh(t *testing.T) {
 	t.Parallel()
 	r := newReloadingEngineWithWatcher(t, nil, []string{"m"}, map[string]string{"m.py": constantModule("0")})

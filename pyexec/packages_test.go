@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-const usesLibrary = `
+const libraryUserModule = `
 import os, time
 import mylib
 from coflux import task
@@ -89,7 +89,7 @@ func waitUntil(t *testing.T, condition string, done func() bool) {
 func TestUpgradedPackages(t *testing.T) {
 	for _, installer := range []string{"pip", "uv"} {
 		t.Run(installer, func(t *testing.T) {
-			slow(t)
+			skipUnlessSlow(t)
 			t.Parallel()
 			b, err := loadSharedSetup()
 			if err != nil {
@@ -107,7 +107,7 @@ func TestUpgradedPackages(t *testing.T) {
 			install := func(version int) { mustRun(t, append(argv, libraryWheel(t, version))...) }
 			mustRun(t, b.python, "-m", "venv", "--without-pip", venv)
 			install(1)
-			dir := source(t, map[string]string{"m.py": usesLibrary})
+			dir := source(t, map[string]string{"m.py": libraryUserModule})
 			e := newEngine(t, func(c *Config) {
 				c.Executor, c.Path, c.Modules, c.MaxIdle = modePreloaded, []string{dir}, []string{"m"}, 4
 				c.Environments = map[string]string{"m": venv}
@@ -156,7 +156,8 @@ func TestUpgradedPackages(t *testing.T) {
 	}
 }
 
-// Only the module that cannot be forked is imported by each execution, and the warning says why.
+// Only the module that cannot be forked is imported by each execution, and the warning reports the
+// reason.
 func TestUnforkableModuleInPackage(t *testing.T) {
 	t.Parallel()
 	const importer = "import os\nfrom coflux import task\npid = os.getpid()\n@task()\ndef forked():\n    return pid != os.getpid()\n"
@@ -166,7 +167,7 @@ func TestUnforkableModuleInPackage(t *testing.T) {
 		"shop/agent.py":           "import os, sys\nsys.path.append(os.path.dirname(__file__) + '/../site-packages')\nimport dialer\nlink = dialer.dial()\n" + importer,
 		"site-packages/dialer.py": "import socket\ndef dial():\n    return socket.socket()\n",
 	})
-	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = "fork", []string{dir}, []string{"shop"} }).discovered()
+	e := newEngine(t, func(c *Config) { c.Executor, c.Path, c.Modules = "fork", []string{dir}, []string{"shop"} }).mustDiscover()
 	waitUntil(t, "the modules are imported", e.serversSettled)
 	if h := e.start(Job{Module: "shop.etl", Target: "forked"}).wait(t); string(h.value) != "true" || len(h.logs) > 0 {
 		t.Errorf("shop.etl: %s %q", h.summary(), h.logs)
@@ -205,7 +206,7 @@ func TestGeneratorsCreatedAtImport(t *testing.T) {
 		t.Run(c.draw, func(t *testing.T) {
 			t.Parallel()
 			if c.library != "random" {
-				slow(t)
+				skipUnlessSlow(t)
 				if exec.Command(b.python, "-c", "import "+c.library).Run() != nil {
 					t.Skipf("%s is not installed", c.library)
 				}

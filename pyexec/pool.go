@@ -73,14 +73,14 @@ type Pool struct {
 	peers         []supervisor.DeathReport
 
 	refreshPending atomic.Bool        // Refresh is waiting, so serve modules as soon as they are imported
-	refreshes      chan chan struct{} // for Watch; each is closed when a later discovery has ended
+	refreshes      chan chan struct{} // refresh requests for Watch; each is closed when a later discovery has ended
 
 	serverChange *sync.Cond // on mu; a fork server changed state, or the pool stopped
 
 	// Overridden in tests.
 	newWatcher        func() (*fsnotify.Watcher, error) // fsnotify.NewWatcher
 	scanInterval      time.Duration                     // see scanInterval
-	slowImport        time.Duration                     // see slowImport
+	slowImport        time.Duration                     // see slowImportThreshold
 	preloadTimeout    time.Duration                     // how long a fork server may take to import a module
 	openGroups        func() confine.Groups             // confine.OpenGroups
 	idleTimeout       time.Duration                     // see idleTimeout

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// processState is the process state that a call of again.act observes.
+// processState is the process state that a call to reuse.act observes.
 type processState struct {
 	PID      int      `json:"pid"`
 	Calls    int      `json:"calls"`
@@ -49,8 +49,8 @@ func (e *engine) act(job Job, args ...any) (processState, *testHost) {
 	return state, h
 }
 
-// discovered discovers the targets of the module, unless that was already done, and returns e.
-func (e *engine) discovered() *engine {
+// mustDiscover discovers the targets of the module, unless that was already done, and returns e.
+func (e *engine) mustDiscover() *engine {
 	e.t.Helper()
 	if _, err := e.pool.Discover(e.t.Context()); err != nil {
 		e.t.Fatal(err)
@@ -78,7 +78,7 @@ func reusedProcesses(t *testing.T, setMode func(*Config)) {
 	} {
 		t.Run(action, func(t *testing.T) {
 			t.Parallel()
-			e := newReuseEngine(t, setMode).discovered()
+			e := newReuseEngine(t, setMode).mustDiscover()
 			first, _ := e.act(Job{})
 			second, h := e.act(Job{}, action)
 			if second.PID != first.PID && h.res.Error == nil && action != "exit" || !strings.HasPrefix(h.logs[0], "1 call 2") {
@@ -259,7 +259,7 @@ func TestIdleProcessesExit(t *testing.T) {
 	waitExited(call("d"))
 	old := call("e")
 	write(definition + "# changed\n")
-	if e.discovered(); call("e") == old {
+	if e.mustDiscover(); call("e") == old {
 		t.Error("new code runs in an old process")
 	}
 	waitExited(old)
@@ -306,7 +306,7 @@ func TestBatchesShareAnImport(t *testing.T) {
 	dir := source(t, map[string]string{"unforkable.py": thread + pid, "forkable.py": pid, "data.csv": "1"})
 	e := newEngine(t, func(c *Config) {
 		c.Executor, c.Path, c.Modules, c.MaxIdle = "fork", []string{dir}, []string{"unforkable", "forkable"}, 2
-	}).discovered()
+	}).mustDiscover()
 	for deadline := time.Now().Add(30 * time.Second); !e.serversSettled(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the modules are still being imported")

@@ -61,7 +61,7 @@ func (p *Pool) isQuick(job Job) bool {
 	return quick == true
 }
 
-// measure reports to the host the execution's resource usage up to its result.
+// measure reports the execution's resource usage, as of its result, to the host.
 func (x *execution) measure(reported supervisor.Usage) {
 	e, elapsed := x.exec, time.Since(x.startedAt)
 	e.mu.Lock()
@@ -105,13 +105,13 @@ func (x *execution) recordExitUsage(s supervisor.ExitStatus) {
 
 // onChildOOM logs, once per execution, that a subprocess was OOM-killed. Its parent may never
 // notice: multiprocessing.Pool waits forever for the lost work.
-func (e *executor) onChildOOM(memoryFiles int64) {
+func (e *executor) onChildOOM(tmpfsBytes int64) {
 	go func() {
 		e.mu.Lock()
 		x := e.execution
 		e.mu.Unlock()
 		if x != nil && !x.childOOM.Swap(true) {
-			x.output(logWarning, "out of memory: the kernel OOM-killed a process, probably a subprocess of this execution"+supervisor.TmpfsHint(memoryFiles)+
+			x.output(logWarning, "out of memory: the kernel OOM-killed a process, probably a subprocess of this execution"+supervisor.TmpfsHint(tmpfsBytes)+
 				". If the execution waits for it, as multiprocessing.Pool does, it will hang: cancel it, and use less memory or a larger node.")
 		}
 	}()

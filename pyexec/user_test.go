@@ -28,7 +28,7 @@ func TestOtherUser(t *testing.T) {
 			t.Skip("requires root to run as another user")
 		}
 		t.Run("service", func(t *testing.T) {
-			slow(t)
+			skipUnlessSlow(t)
 			t.Parallel()
 			cmd := exec.Command("/proc/self/exe", "-test.run=^TestOtherUser$", "-test.v")
 			cmd.Env = append(os.Environ(), asServiceEnv+"=1", "HOME=/")
@@ -45,7 +45,7 @@ func TestOtherUser(t *testing.T) {
 	for _, mode := range []string{modePreloaded, "fork", "spawn"} {
 		t.Run(mode, func(t *testing.T) {
 			if mode != modePreloaded {
-				slow(t)
+				skipUnlessSlow(t)
 			}
 			t.Parallel()
 			checkOtherUser(t, mode)

@@ -24,7 +24,7 @@ type warmGroup struct {
 	limit               int
 	firstCall, warmCall time.Duration // the most recent durations of a process's first call and of a subsequent call
 	backlogSince        time.Time     // zero if no call is held back
-	timer               *time.Timer   // runs match when the limit is due to double
+	timer               *time.Timer   // calls match when it is time to double the limit
 }
 
 // getWarmGroup returns the warm group for key, creating it if necessary. p.mu must be held.
@@ -68,8 +68,8 @@ func (g *warmGroup) setupTime() time.Duration {
 }
 
 // mustWaitForWarm reports whether x must wait for a busy process instead of getting a new one.
-// starting is the number of calls in its group that are already waiting for a new one. p.mu must be
-// held.
+// starting is the number of calls in its group that are already waiting for a new process. p.mu
+// must be held.
 func (p *Pool) mustWaitForWarm(x *execution, starting int) bool {
 	g := x.group
 	if g == nil || g.setupTime() < minSetup {

@@ -84,7 +84,7 @@ func (p *Pool) Watch(ctx context.Context, onDiscovery func(Discovery)) {
 			onDiscovery(r.discovery)
 		case <-disc.done:
 			disc.finish()
-			if disc.done == nil { // otherwise the next one has started
+			if disc.done == nil { // otherwise the next discovery has started
 				for _, done := range refreshWaiters {
 					close(done)
 				}

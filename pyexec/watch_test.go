@@ -35,7 +35,7 @@ func TestWatchDetectsFileReplacement(t *testing.T) {
 	for name, watcher := range watchers {
 		t.Run(name, func(t *testing.T) {
 			if name != "fsnotify" {
-				slow(t)
+				skipUnlessSlow(t)
 			}
 			t.Parallel()
 			r := newReloadingEngineWithWatcher(t, watcher, []string{"m", "p"}, map[string]string{"m.py": constantModule("0"), "p/__init__.py": ""})

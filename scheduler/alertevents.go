@@ -413,12 +413,12 @@ const unschedulableGracePeriod = 5 * 60_000
 
 // findUnschedulableRuns finds the schedules whose latest run has requirements that no node meets.
 func (w *alertEvaluator) findUnschedulableRuns(since int64, found map[string]AlertEvent) {
-	why := NewExplainer(&w.View)
+	explainer := NewExplainer(&w.View)
 	for s := range w.AllSchedules() {
 		if !w.appliesTo(s.Workspace, s.Plan.Module, s.Plan.Target) {
 			continue
 		}
-		waiting, _ := why.UnschedulableRun(s)
+		waiting, _ := explainer.UnschedulableRun(s)
 		if waiting == nil || waitingSince(waiting) > min(since, w.now-unschedulableGracePeriod) {
 			continue
 		}

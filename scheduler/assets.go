@@ -131,17 +131,17 @@ func (r *UseAsset) decide(d *decision) (Response, error) {
 // leader makes this request itself.
 //
 // There is no reference counting. Each value that refers to an asset names the asset's file list,
-// and only such values keep the asset alive. The leader periodically scans a state and its packs
-// for unreferenced lists. Any reference written after that state has updated UsedAt, which may lag
-// by assetTouchInterval so that a wide fan-out writes it only once. Therefore only assets last used
-// before Before are removed, and no reference ever dangles.
+// and only such values keep the asset alive. The leader periodically scans a snapshot and its packs
+// for unreferenced lists. Any reference written after that snapshot has updated UsedAt, which may
+// lag by assetTouchInterval so that a wide fan-out writes it only once. Therefore only assets last
+// used before Before are removed, and no reference ever dangles.
 type DeleteAssets struct {
 	Assets []string
 	Before int64
 }
 
-// AssetGCCutoff returns the value of DeleteAssets.Before for a state that was read at the given log
-// time.
+// AssetGCCutoff returns the value of DeleteAssets.Before for a snapshot that was taken at the given
+// log time.
 func AssetGCCutoff(readAt int64) int64 { return readAt - assetTouchInterval }
 
 func (r *DeleteAssets) decide(d *decision) (Response, error) {

@@ -106,7 +106,7 @@ func (p Principal) authorize(v *state.View, r Request) error {
 	}
 	if change := sentCodeChange(v, r); change != "" && !p.Allows(RoleWorker) {
 		return &Error{Code: CodeForbidden, Hint: "run the code from the notebook or script, or use a token with the admin role",
-			Message: "the code of the step was sent from a notebook or script, so running it " + change + " also requires the role worker, but " + p.String() + " has the role " + p.Role}
+			Message: "the code of the step was sent from a notebook or script, so running it " + change + " also requires the worker role, but " + p.String() + " has the role " + p.Role}
 	}
 	if send, ok := r.(*SendEvent); ok {
 		for _, ref := range send.Value.References {
@@ -305,7 +305,7 @@ func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope
 	case *RemoveWebhook:
 		return RoleOperate, workspaceScopes(q.Workspace)
 	case *SetVariable:
-		return RoleOperate, workspaceScopes(q.Workspace) // workflows read a value that none of them has checked
+		return RoleOperate, workspaceScopes(q.Workspace) // workflows will read a value that no workflow has validated
 	case *DeleteVariable:
 		return RoleOperate, workspaceScopes(q.Workspace)
 	case *ResetMemoryEstimate:

@@ -39,10 +39,10 @@ func BenchmarkCall(b *testing.B) {
 func BenchmarkPlaceBehindBacklog(b *testing.B) {
 	r := newRig(&testing.T{})
 	root := r.startRoot()
-	ready := r.soft
+	savedSoft := r.soft
 	r.soft = Soft{}
 	r.createDescendants(root, 10_000, false)
-	r.soft = ready
+	r.soft = savedSoft
 	r.soft.Working = func() []state.ExecutionID { return nil }
 	r.occupy("S1", 7, 1)
 	b.ResetTimer()

@@ -70,7 +70,7 @@ func (d *decision) useCache(e *state.Execution) {
 }
 
 // cacheCandidate returns the newest execution in a workspace that e may reuse, or nil if there is
-// none. An execution that is out of contact is not reused here, although memo and durable-run
+// none. An execution on an unreachable node is not reused here, although memo and durable-run
 // lookups do match it.
 func (d *decision) cacheCandidate(e *state.Execution, workspace, key string, maxAge *int64) *state.Execution {
 	examined := 0

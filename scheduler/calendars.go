@@ -166,7 +166,7 @@ func schedulesUsingCalendar(v *state.View, calendar string) (found []*state.Sche
 func (d *decision) reschedule(s *state.Schedule, old, c *state.Calendar) {
 	table, err := buildTimetable(s.Plan, c)
 	if err != nil {
-		return // Blocked reports the reason
+		return // BlockedReason reports the error
 	}
 	f, after := d.firing(s), d.now-s.Delay()
 	if s.Due > 0 {

@@ -92,14 +92,14 @@ func TestMissingCalendarIsReported(t *testing.T) {
 		t.Errorf("an older leader would drop the calendar: %+v", f)
 	}
 	r.ok(register)
-	blocked := func() string { return BlockedReason(r.store.View(), r.store.View().Schedule(w, "m/flow")) }
+	blockedReason := func() string { return BlockedReason(r.store.View(), r.store.View().Schedule(w, "m/flow")) }
 	r.advanceTo("2 12:00:00")
-	if r.wantDays(w, "m/flow", ""); !strings.Contains(blocked(), "calendar bank") {
-		t.Error(blocked())
+	if r.wantDays(w, "m/flow", ""); !strings.Contains(blockedReason(), "calendar bank") {
+		t.Error(blockedReason())
 	}
 	r.ok(&SetCalendar{Name: "bank"})
-	if r.wantDays(w, "m/flow", "next 5"); blocked() != "" {
-		t.Error(blocked())
+	if r.wantDays(w, "m/flow", "next 5"); blockedReason() != "" {
+		t.Error(blockedReason())
 	}
 	r.refused(CodeBadRequest, &DeleteCalendar{Name: "bank"})
 	r.ok(&ArchiveModule{Workspace: w, Module: "m"})

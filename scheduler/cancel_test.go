@@ -191,10 +191,10 @@ func TestUnsweptDescendantsCountAsCancelled(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.startRoot()
-	ready := r.soft
+	savedSoft := r.soft
 	r.soft = Soft{}
 	ids := r.createDescendants(root, 2_000, false)
-	r.soft = ready
+	r.soft = savedSoft
 	r.step() // places 8
 	var assigned string
 	for e := range r.store.View().Assigned("S1") {
@@ -214,7 +214,7 @@ func TestUnsweptDescendantsCountAsCancelled(t *testing.T) {
 	if replies[2].Err != nil || r.result(assigned) != "cancelled" {
 		t.Errorf("a result after the cancellation returned %v and was recorded as %s", replies[2].Err, r.result(assigned))
 	}
-	r.soft = ready
+	r.soft = savedSoft
 	if r.result(queued) != "none" || r.result(grandchild) != "none" {
 		t.Fatal("the sweep has already finished, so the test proves nothing")
 	}

@@ -64,7 +64,7 @@ func TestNextAttemptSeesCheckpoints(t *testing.T) {
 			r.wantInitialCheckpoints(next, "page=2 seen=[]")
 			r.refused(CodeFenced, saveRequest("S1", task, "page=3"))
 			r.wantInitialCheckpoints(next, "page=2 seen=[]")
-			r.wantInitialCheckpoints(root, "") // other steps have their own
+			r.wantInitialCheckpoints(root, "") // checkpoints are per step
 		})
 	}
 }
@@ -79,14 +79,14 @@ func TestCheckpointWritesAreAtomic(t *testing.T) {
 	missingAsset := saveRequest("S1", root, "a=1 b=2")
 	missingAsset.Writes[1].Value.References = []state.Reference{{Kind: state.KindAsset, ID: "Anone"}}
 	r.refused(CodeNotFound, missingAsset)
-	many := saveRequest("S1", root, "")
+	largeRequest := saveRequest("S1", root, "")
 	for i := range maxCheckpoints + 1 {
-		many.Writes = append(many.Writes, CheckpointWrite{Name: fmt.Sprint(i), Value: &state.Value{Data: []byte("1")}})
+		largeRequest.Writes = append(largeRequest.Writes, CheckpointWrite{Name: fmt.Sprint(i), Value: &state.Value{Data: []byte("1")}})
 	}
-	r.refused(CodeTooLarge, many)
+	r.refused(CodeTooLarge, largeRequest)
 	r.wantInitialCheckpoints(root, "")
-	many.Writes = many.Writes[1:]
-	r.ok(many)
+	largeRequest.Writes = largeRequest.Writes[1:]
+	r.ok(largeRequest)
 	r.refused(CodeTooLarge, saveRequest("S1", root, "one_more=1"))
 }
 

@@ -26,7 +26,7 @@ const (
 // CodeConnectionClosed is the error code for calls submitted to a run that has ended.
 const CodeConnectionClosed = "connection_closed"
 
-// ExecutionList is a list of execution IDs in an Response, which must stay comparable.
+// ExecutionList is a list of execution IDs in a Response, which must stay comparable.
 type ExecutionList struct {
 	IDs []string `codec:"i"`
 }

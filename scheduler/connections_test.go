@@ -190,16 +190,16 @@ func TestSubmitCallsAcceptsAllOrNone(t *testing.T) {
 func TestConnectionRequestsIgnoreOtherRuns(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
-	ordinary, c := r.startRoot(), r.connect()
+	regularRoot, c := r.startRoot(), r.connect()
 	ids, other := c.submit(sentTask()), r.newWorkspace("p", "other", c.workspace)
-	for _, target := range []*connection{{workspace: other, run: c.run}, {workspace: c.workspace, run: state.ExtractRunID(ordinary)}, {workspace: c.workspace, run: "Rnone"}} {
+	for _, target := range []*connection{{workspace: other, run: c.run}, {workspace: c.workspace, run: state.ExtractRunID(regularRoot)}, {workspace: c.workspace, run: "Rnone"}} {
 		r.refused(CodeConnectionClosed, target.request(sentTask()))
 		r.ok(&CloseConnection{Workspace: target.workspace, Run: target.run, Cancel: true})
 	}
 	if got := r.ok(&CancelCalls{Workspace: other, Executions: []string{ids[0], c.root, "Rnone:1:1", "x"}}).Executions.IDs; len(got) > 0 {
 		t.Errorf("cancelled %v", got)
 	}
-	r.wantResults([]string{ordinary, c.root, ids[0]}, "none", "none", "none")
+	r.wantResults([]string{regularRoot, c.root, ids[0]}, "none", "none", "none")
 }
 
 func TestCloseConnection(t *testing.T) {
@@ -345,7 +345,7 @@ func TestConnectionSurvivesLostNode(t *testing.T) {
 	c := r.connect()
 	once := func(q *SubmitStep) { q.Once = true }
 	ids := c.submit(sentTask(), sentTask(once))
-	nested := r.ok(sentTask(once, from("S1", ids[0]))).ExecutionID
+	nested := r.ok(sentTask(once, asFirstCallOf("S1", ids[0]))).ExecutionID
 	r.ok(reportValue("S1", nested, "1"))
 	r.openRuntime("S2", 8)
 	r.ok(&LoseSession{Session: "S1", Reason: "killed"})
@@ -357,14 +357,14 @@ func TestConnectionSurvivesLostNode(t *testing.T) {
 	if restarted.Session != "S2" || restarted.Code != r.execution(ids[0]).Code {
 		t.Fatalf("second attempt = %+v", restarted)
 	}
-	if got := r.ok(sentTask(once, from("S2", next(ids[0], 1)))).ExecutionID; got != nested {
+	if got := r.ok(sentTask(once, asFirstCallOf("S2", next(ids[0], 1)))).ExecutionID; got != nested {
 		t.Errorf("the restarted task repeated its call as %s", got)
 	}
 	r.wantResults([]string{c.root}, "none")
 }
 
-// from makes a call the first one of a running execution.
-func from(session, parent string) func(*SubmitStep) {
+// asFirstCallOf makes a call the first one of a running execution.
+func asFirstCallOf(session, parent string) func(*SubmitStep) {
 	return func(q *SubmitStep) { q.Session, q.Parent, q.Number = session, parent, 1 }
 }
 
@@ -377,7 +377,7 @@ func TestCrashingTaskOfConnectionFails(t *testing.T) {
 		if attempt > maxLosses {
 			t.Fatal("the task keeps restarting")
 		}
-		nested := r.ok(sentTask(from("S1", next(id, attempt)))).ExecutionID
+		nested := r.ok(sentTask(asFirstCallOf("S1", next(id, attempt)))).ExecutionID
 		r.ok(reportValue("S1", nested, "1"))
 		r.now++
 		r.ok(processDied("S1", next(id, attempt)))
@@ -433,13 +433,13 @@ func TestWhyConnectionWaits(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	c := r.connect()
-	r.checkWhy(c.root, "running R:1 is open for more calls")
+	r.checkWaitReason(c.root, "running R:1 is open for more calls")
 	c.submit(sentTask())
 	r.openRuntime("old", 8, func(q *OpenSession) { q.Targets[0] = state.SentCodeOffer("3.10") })
-	r.checkWhy(c.root, "queued R:2", "no node in this workspace runs Python 3.12, which the code was sent from (old has 3.10)")
+	r.checkWaitReason(c.root, "queued R:2", "no node in this workspace runs Python 3.12, which the code was sent from (old has 3.10)")
 	r.openRuntime("S1", 8)
 	r.drain()
-	r.checkWhy(c.root, "running R:2 is running on S1")
+	r.checkWaitReason(c.root, "running R:2 is running on S1")
 }
 
 // A notebook stays open for hours, and its user sees the failures of its calls.

@@ -49,10 +49,10 @@ func TestOnlyLastDeferredCallRuns(t *testing.T) {
 	}
 	r.now += 100
 	r.drain()
-	late := r.deferredCall(root, 5, 0, Params{All: true}, "1", "2") // the third has started
+	lateCall := r.deferredCall(root, 5, 0, Params{All: true}, "1", "2") // the third has started
 	r.ok(reportValue("S1", third, "7"))
-	if r.outcome(first) != "value" || r.outcome(second) != "value" || r.outcome(late) != "none" || r.outcome(other) != "none" {
-		t.Errorf("outcomes: %s %s %s %s", r.outcome(first), r.outcome(second), r.outcome(late), r.outcome(other))
+	if r.outcome(first) != "value" || r.outcome(second) != "value" || r.outcome(lateCall) != "none" || r.outcome(other) != "none" {
+		t.Errorf("outcomes: %s %s %s %s", r.outcome(first), r.outcome(second), r.outcome(lateCall), r.outcome(other))
 	}
 }
 
@@ -80,9 +80,9 @@ func TestCallWithLatestDueTimeSurvives(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
 	root := r.startRoot()
-	slow := r.deferredCall(root, 1, 100, Params{})
-	quick := r.deferredCall(root, 2, 0, Params{})
-	if diff := cmp.Diff([]string{"none", "deferred " + slow}, r.links(slow, quick)); diff != "" {
+	delayedCall := r.deferredCall(root, 1, 100, Params{})
+	immediateCall := r.deferredCall(root, 2, 0, Params{})
+	if diff := cmp.Diff([]string{"none", "deferred " + delayedCall}, r.links(delayedCall, immediateCall)); diff != "" {
 		t.Error(diff)
 	}
 	r.now += 100

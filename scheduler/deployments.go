@@ -175,7 +175,8 @@ func (r *Deploy) checkExpectedVersion(old *state.Deployment) error {
 
 // claimModules refuses modules that are served by another deployment or by nodes' local code, or
 // takes them over for new runs. A project takes over from a single-file script without replace,
-// unless a schedule runs the script, because the file was a first draft of the project.
+// unless a schedule runs the script, because the script is assumed to be an earlier version of the
+// project.
 func (d *decision) claimModules(target *state.Deployment, modules []string, replace bool) error {
 	for _, module := range modules {
 		if slices.Contains(target.ServedModules, module) {
@@ -312,7 +313,7 @@ func (b *batch) takeOverClass(v *state.View, c state.Class, code string) (movedA
 }
 
 // checkNotDeployed refuses to register modules that a deployment serves, because the deployment
-// registers what new runs use.
+// registers the manifests that new runs use.
 func (d *decision) checkNotDeployed(workspace string, modules []ModuleManifest) error {
 	for _, m := range modules {
 		if deployment := d.DeploymentByModule(workspace, m.Module); deployment != nil {

@@ -106,11 +106,11 @@ func TestRunsKeepTheirVersion(t *testing.T) {
 	r.ok(deployment(w, "a", 0))
 	old := r.ok(submitRun(w, r.now)).ExecutionID
 	r.ok(deployment(w, "b", 1))
-	fresh := r.ok(submitRun(w, r.now)).ExecutionID
-	if r.execution(old).Session != "S1" || r.bundle(old) != "a" || r.bundle(fresh) != "b" {
-		t.Fatalf("the first run has version %s, the second has version %s", r.bundle(old), r.bundle(fresh))
+	newRoot := r.ok(submitRun(w, r.now)).ExecutionID
+	if r.execution(old).Session != "S1" || r.bundle(old) != "a" || r.bundle(newRoot) != "b" {
+		t.Fatalf("the first run has version %s, the second has version %s", r.bundle(old), r.bundle(newRoot))
 	}
-	if r.execution(fresh).Session != "" {
+	if r.execution(newRoot).Session != "" {
 		t.Error("version b was assigned to a session that has not imported it")
 	}
 	retried := call("S1", old, 1)
@@ -119,10 +119,10 @@ func TestRunsKeepTheirVersion(t *testing.T) {
 	r.ok(&ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})
 	nested := call("S1", old, 2)
 	nested.Target, nested.Type = "flow", state.TypeWorkflow
-	called := r.execution(r.ok(nested).ExecutionID).Result.Link
+	calledRoot := r.execution(r.ok(nested).ExecutionID).Result.Link
 	suspended := next(old, 1)
 	r.ok(&Suspend{Session: "S1", Execution: old})
-	for name, id := range map[string]string{"the called task": child, "the task's retry": next(child, 1), "the called workflow": called, "the suspended workflow": suspended} {
+	for name, id := range map[string]string{"the called task": child, "the task's retry": next(child, 1), "the called workflow": calledRoot, "the suspended workflow": suspended} {
 		if got := r.bundle(id); got != "a" {
 			t.Errorf("%s has version %s", name, got)
 		}
@@ -131,14 +131,14 @@ func TestRunsKeepTheirVersion(t *testing.T) {
 	if got := r.bundle(r.ok(r.rerun(id.StepID().String())).ExecutionID); got != "b" {
 		t.Errorf("a manual rerun has version %s", got)
 	}
-	same := r.rerun(id.StepID().String())
-	same.SameVersion = true
-	if got := r.bundle(r.ok(same).ExecutionID); got != "b" {
+	sameVersionRerun := r.rerun(id.StepID().String())
+	sameVersionRerun.SameVersion = true
+	if got := r.bundle(r.ok(sameVersionRerun).ExecutionID); got != "b" {
 		t.Errorf("a rerun with the version of the latest attempt has version %s", got)
 	}
 	r.serveBundles("S1", w, "a", "b")
 	r.drain()
-	if r.execution(fresh).Session != "S1" {
+	if r.execution(newRoot).Session != "S1" {
 		t.Error("version b was not placed on the session that imported it")
 	}
 }
@@ -150,7 +150,7 @@ func TestOldVersionsAreRemoved(t *testing.T) {
 	r.session("S1", 8)
 	r.serveBundles("S1", w, "a")
 	r.ok(deployment(w, "a", 0))
-	sleeping := r.ok(submitRun(w, r.now)).ExecutionID
+	sleepingRoot := r.ok(submitRun(w, r.now)).ExecutionID
 	retainedVersions := func() (numbers []int) {
 		for _, v := range r.store.View().Deployment(w, "shop").Versions {
 			numbers = append(numbers, v.Number)
@@ -160,23 +160,23 @@ func TestOldVersionsAreRemoved(t *testing.T) {
 	for i, bundle := range strings.Fields("b c d e f g h") {
 		r.ok(deployment(w, bundle, i+1))
 	}
-	rerunRequest := r.rerun(strings.TrimSuffix(sleeping, ":1"))
+	rerunRequest := r.rerun(strings.TrimSuffix(sleepingRoot, ":1"))
 	rerunRequest.SameVersion = true
 	if got := r.bundle(r.ok(rerunRequest).ExecutionID); got != "a" {
 		t.Errorf("a rerun with the first version has version %s", got)
 	}
-	sleeping = next(sleeping, 1)
+	sleepingRoot = next(sleepingRoot, 1)
 	if got, want := retainedVersions(), []int{1, 3, 4, 5, 6, 7, 8}; !slices.Equal(got, want) {
 		t.Errorf("retained versions %v while a run uses version 1, want %v", got, want)
 	}
-	r.ok(reportValue("S1", sleeping, "1"))
+	r.ok(reportValue("S1", sleepingRoot, "1"))
 	rollback := deployment(w, "d", 8)
 	rollback.From = 4
 	r.ok(rollback)
 	if got, want := retainedVersions(), []int{4, 5, 6, 7, 8, 9}; !slices.Equal(got, want) {
 		t.Errorf("retained versions %v, want %v", got, want)
 	}
-	rerunRequest = r.rerun(strings.TrimSuffix(sleeping, ":2"))
+	rerunRequest = r.rerun(strings.TrimSuffix(sleepingRoot, ":2"))
 	rerunRequest.SameVersion = true
 	r.refused(CodeNotFound, rerunRequest)
 	removedVersion := deployment(w, "a", 9)
@@ -212,8 +212,8 @@ func TestDeploymentTakesOverRunsFromNodes(t *testing.T) {
 	tagged.Requires = state.Tags{"gpu": {"1"}}
 	child := r.ok(tagged).ExecutionID
 	r.ok(&Suspend{Session: "S1", Execution: root, Delay: 1000})
-	sleeping := next(root, 1)
-	if r.bundle(child) != "" || r.bundle(sleeping) != "" {
+	sleepingRoot := next(root, 1)
+	if r.bundle(child) != "" || r.bundle(sleepingRoot) != "" {
 		t.Fatal("a run moved to the deployment while its nodes were still up")
 	}
 	r.ok(&LoseSession{Session: "S1"})
@@ -223,8 +223,8 @@ func TestDeploymentTakesOverRunsFromNodes(t *testing.T) {
 	r.drain()
 	r.now += 1000
 	r.drain()
-	if r.bundle(child) != "a" || r.bundle(sleeping) != "a" || r.execution(sleeping).Session != "S2" {
-		t.Errorf("the call has version %q, the sleeping run %q on %q", r.bundle(child), r.bundle(sleeping), r.execution(sleeping).Session)
+	if r.bundle(child) != "a" || r.bundle(sleepingRoot) != "a" || r.execution(sleepingRoot).Session != "S2" {
+		t.Errorf("the call has version %q, the sleeping run %q on %q", r.bundle(child), r.bundle(sleepingRoot), r.execution(sleepingRoot).Session)
 	}
 }
 

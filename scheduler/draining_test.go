@@ -114,16 +114,16 @@ func TestDrainingSessionAcceptsCallsFromCalledWorkflow(t *testing.T) {
 	root := r.startDrainingCaller(false, true)
 	flow := call("S1", root, 1)
 	flow.Type, flow.Target, flow.Durable = state.TypeWorkflow, "flow", true
-	called := r.execution(r.ok(flow).ExecutionID).Result.Link
-	if got := r.placementOf(called); got != "S1" {
+	calledRoot := r.execution(r.ok(flow).ExecutionID).Result.Link
+	if got := r.placementOf(calledRoot); got != "S1" {
 		t.Fatalf("the workflow: %q", got)
 	}
-	r.ok(suspend("S1", called))
-	called = next(called, 1)
-	if got := r.placementOf(called); got != "S1" {
+	r.ok(suspend("S1", calledRoot))
+	calledRoot = next(calledRoot, 1)
+	if got := r.placementOf(calledRoot); got != "S1" {
 		t.Fatalf("the workflow's next attempt: %q", got)
 	}
-	if got := r.placementOf(r.ok(call("S1", called, 1)).ExecutionID); got != "S1" {
+	if got := r.placementOf(r.ok(call("S1", calledRoot, 1)).ExecutionID); got != "S1" {
 		t.Errorf("the workflow's call: %q", got)
 	}
 }

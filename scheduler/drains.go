@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// DrainNode keeps new work off a node or worker, or lets it accept work again. It is idempotent.
+// DrainNode stops a node or worker from accepting new work, or ends the drain. It is idempotent.
 type DrainNode struct {
 	// Node is the machine's name or ID.
 	Node string

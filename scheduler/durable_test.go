@@ -384,8 +384,8 @@ func TestReplayIgnoresStepsOfOtherWorkspaces(t *testing.T) {
 		r.markReady("S2", derived)
 		step := r.execution(base).ID().StepID()
 		root := r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: derived, Step: step.String()}).ExecutionID
-		own := r.ok(call("S2", root, 1)).ExecutionID
-		r.ok(reportValue("S2", own, "1"))
+		derivedCall := r.ok(call("S2", root, 1)).ExecutionID
+		r.ok(reportValue("S2", derivedCall, "1"))
 		base = r.rerunAfterFailure(base)
 		if other := r.ok(call("S1", base, 1)).ExecutionID; baseFails {
 			r.failAll(other)
@@ -393,8 +393,8 @@ func TestReplayIgnoresStepsOfOtherWorkspaces(t *testing.T) {
 		r.ok(processDied("S2", root))
 		r.drain()
 		root = r.store.View().LatestAttempt(step).ID().String()
-		if got := r.ok(call("S2", root, 1)).ExecutionID; got != own {
-			t.Errorf("baseFails %v: the replay got %s, want %s", baseFails, got, own)
+		if got := r.ok(call("S2", root, 1)).ExecutionID; got != derivedCall {
+			t.Errorf("baseFails %v: the replay got %s, want %s", baseFails, got, derivedCall)
 		}
 	}
 }

@@ -76,19 +76,19 @@ func (d *decision) mustRewriteStream(e, last, requester *state.Execution) bool {
 	if r == nil {
 		return false
 	}
-	lost, broken := r.Lost() && last.Once, []string(nil)
+	lost, incompleteStreams := r.Lost() && last.Once, []string(nil)
 	if r.Type == state.ResultValue && r.Value != nil {
-		broken = slices.DeleteFunc(streamsIn([]state.Value{*r.Value}), func(name string) bool {
+		incompleteStreams = slices.DeleteFunc(streamsIn([]state.Value{*r.Value}), func(name string) bool {
 			id, _ := state.ParseStreamID(name)
 			s := d.Stream(id)
 			return s == nil || s.End == nil || s.End.Reason == StreamComplete
 		})
 	}
-	if !lost && len(broken) == 0 || d.Step(e.ID().StepID()).Once {
+	if !lost && len(incompleteStreams) == 0 || d.Step(e.ID().StepID()).Once {
 		return false
 	}
 	caller, _ := state.ParseExecutionID(d.Step(e.ID().StepID()).Parent)
-	return caller.Attempt < d.resumedFrom(requester).Attempt && (lost || d.hasUnreadStreams(e, broken))
+	return caller.Attempt < d.resumedFrom(requester).Attempt && (lost || d.hasUnreadStreams(e, incompleteStreams))
 }
 
 // hasUnreadStreams reports whether some reader of the streams has not returned a value, or there is

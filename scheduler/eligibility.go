@@ -224,21 +224,21 @@ func unmetRequirement(v *state.View, serving []*state.Session, c state.Class, ta
 		return ""
 	}
 	required := state.ParseRequires(c.Requires)
-	providing := slices.Clone(serving)
+	providers := slices.Clone(serving)
 	for _, r := range required {
-		lacks := func(s *state.Session) bool { return !provides(s, r) }
-		if !slices.ContainsFunc(serving, func(s *state.Session) bool { return !lacks(s) }) {
+		lacksRequirement := func(s *state.Session) bool { return !provides(s, r) }
+		if !slices.ContainsFunc(serving, func(s *state.Session) bool { return !lacksRequirement(s) }) {
 			if name := offlineNode(v, c.Workspace, r); name != "" {
 				return "it can only run on node " + name + ", which is offline or does not serve this workspace"
 			}
 			return "no node that serves " + target + " provides " + formatRequirement(withNodeNames(v, r)) + providedTagsSuffix(serving, r.Name)
 		}
-		providing = slices.DeleteFunc(providing, lacks)
+		providers = slices.DeleteFunc(providers, lacksRequirement)
 	}
-	if len(providing) == 0 {
+	if len(providers) == 0 {
 		return "no node that serves " + target + " provides all of " + formatRequirements(required)
 	}
-	return insufficientResourcesMessage(providing, c, target)
+	return insufficientResourcesMessage(providers, c, target)
 }
 
 // slotWaitReason describes the nodes that could run an execution, returns the executions running
@@ -277,7 +277,7 @@ func (ex *Explainer) hasRoom(s *state.Session, e *state.Execution) bool {
 }
 
 // resourcesInUse describes the resources that an execution waits for because others hold them, and
-// returns a predicate that matches those holds. The reason is "" if some session has room.
+// returns a predicate that matches those holds. The reason is "" if some session has capacity.
 func (ex *Explainer) resourcesInUse(e *state.Execution) (reason string, matchHold func(*state.Hold) bool) {
 	var parts []string
 	needed, shortages := "", map[string][]string{} // by session

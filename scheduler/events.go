@@ -54,23 +54,23 @@ type SendEvent struct {
 
 func (r *SendEvent) decide(d *decision) (Response, error) {
 	if recorded, err := d.recordedResponse(r.RequestID); recorded != "" || err != nil {
-		return parseEventAnswer(recorded), err
+		return parseEventResponse(recorded), err
 	}
 	if _, err := d.workspace(r.Workspace); err != nil {
 		return Response{}, err
 	}
 	resp, err := d.sendEvent(state.Event{Workspace: r.Workspace, Key: r.Key, Value: r.Value, CreatedBy: d.creator()}, r.IdempotencyKey)
 	if err == nil && !resp.Repeated {
-		d.recordResponse(r.RequestID, formatEventAnswer(resp))
+		d.recordResponse(r.RequestID, formatEventResponse(resp))
 	}
 	return resp, err
 }
 
-// formatEventAnswer and parseEventAnswer encode and decode the stored response to a send request
+// formatEventResponse and parseEventResponse encode and decode the stored response to a send request
 // (state.Request.Result).
-func formatEventAnswer(a Response) string { return state.EventID(a.Event) + " " + a.RunID }
+func formatEventResponse(a Response) string { return state.EventID(a.Event) + " " + a.RunID }
 
-func parseEventAnswer(recorded string) Response {
+func parseEventResponse(recorded string) Response {
 	id, run, _ := strings.Cut(recorded, " ")
 	number, _ := state.ParseEventID(id)
 	return Response{Event: number, RunID: run}
@@ -86,7 +86,7 @@ func (d *decision) sendEvent(e state.Event, idempotencyKey string) (resp Respons
 	}
 	id := e.Key + "\n" + idempotencyKey
 	if k := d.Request(state.RequestEvent, e.Workspace, id); k != nil && k.ExpiresAt > d.now {
-		resp = parseEventAnswer(k.Result)
+		resp = parseEventResponse(k.Result)
 		resp.Repeated = true
 		return resp, nil
 	}
@@ -108,7 +108,7 @@ func (d *decision) sendEvent(e state.Event, idempotencyKey string) (resp Respons
 			Hint: "list them with 'coflux events list', and remove unneeded events with 'coflux events delete'"}
 	}
 	if idempotencyKey != "" {
-		d.Put(&state.Request{Kind: state.RequestEvent, Workspace: e.Workspace, ID: id, Result: formatEventAnswer(resp), ExpiresAt: d.now + EventRetention})
+		d.Put(&state.Request{Kind: state.RequestEvent, Workspace: e.Workspace, ID: id, Result: formatEventResponse(resp), ExpiresAt: d.now + EventRetention})
 	}
 	return resp, nil
 }

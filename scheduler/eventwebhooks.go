@@ -18,7 +18,7 @@ type CallEventWebhook struct {
 
 func (r *CallEventWebhook) decide(d *decision) (Response, error) {
 	if recorded, err := d.recordedResponse(r.RequestID); recorded != "" || err != nil {
-		return parseEventAnswer(recorded), err
+		return parseEventResponse(recorded), err
 	}
 	old, err := d.verifiedWebhook(r.Webhook, r.Sealed)
 	if err != nil {
@@ -38,7 +38,7 @@ func (r *CallEventWebhook) decide(d *decision) (Response, error) {
 		if err := CheckWebhookOpen(old, d.now); err != nil {
 			return Response{}, err
 		}
-		d.recordResponse(r.RequestID, formatEventAnswer(resp))
+		d.recordResponse(r.RequestID, formatEventResponse(resp))
 		d.countCall(&h)
 		h.Outcome = WebhookSent
 	}

@@ -276,7 +276,7 @@ func TestRunsTakeTurnsForOnePermit(t *testing.T) {
 	}
 }
 
-// More runs are waiting than can compete at once.
+// More runs are waiting than placement considers in one batch (maxLanes).
 func TestSingleCallsOfManyRunsStartInOrder(t *testing.T) {
 	t.Parallel()
 	f := newSimNode(t)
@@ -296,9 +296,9 @@ func TestSingleCallsOfManyRunsStartInOrder(t *testing.T) {
 func TestPriorityOutranksFairShare(t *testing.T) {
 	t.Parallel()
 	f := newSimNode(t)
-	urgent := submitRun(f.w, f.now)
-	urgent.Priority = new(state.NormalPriority + 1)
-	high, normal := f.commit(urgent)[0].Response.ExecutionID, f.start(nil)
+	highPriorityRun := submitRun(f.w, f.now)
+	highPriorityRun.Priority = new(state.NormalPriority + 1)
+	high, normal := f.commit(highPriorityRun)[0].Response.ExecutionID, f.start(nil)
 	f.submitCalls(high, "plain", 1000)
 	id, since := f.submitCalls(normal, "plain", 1)[0], f.now
 	if reason := f.waitReason(id); !strings.HasSuffix(reason, "goes first, because it has a higher priority") {
@@ -389,10 +389,10 @@ func TestUsageStopsCountingAfterALongWait(t *testing.T) {
 	f.duration = func(e *state.Execution) int64 {
 		return map[string]int64{"other": longLivedAfter, "plain": 60_000}[e.Target] + f.ids.Int64N(1000)
 	}
-	polling, sweep := f.start(nil), f.start(nil)
-	f.submitCalls(polling, "other", 4)
+	pollingRoot, sweep := f.start(nil), f.start(nil)
+	f.submitCalls(pollingRoot, "other", 4)
 	f.submitCalls(sweep, "plain", 1000)
-	f.await(f.submitCalls(polling, "plain", 1)[0], 200)
+	f.await(f.submitCalls(pollingRoot, "plain", 1)[0], 200)
 }
 
 // A backlog that lacks memory ranks first. It must not hide a call for which the holder of that

@@ -14,7 +14,7 @@ func (r *rig) openWithFiles(session, files string) {
 	r.markReady(session, r.workspace())
 }
 
-// During a rolling change of the nodes' files, a run stays on the files that it started with, as
+// During a rolling update of the nodes' files, a run stays on the files that it started with, as
 // long as a node has them.
 func TestRunPrefersItsOriginalFiles(t *testing.T) {
 	t.Parallel()

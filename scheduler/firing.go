@@ -288,9 +288,9 @@ func (f *firing) cancelOutdated() (cancelled bool) {
 }
 
 func (f *firing) outdated(run string) bool {
-	why, root := NewExplainer(&f.View), state.ExecutionID{Run: run, Step: 1, Attempt: 1}
+	explainer, root := NewExplainer(&f.View), state.ExecutionID{Run: run, Step: 1, Attempt: 1}
 	if Outcome(&f.View, root) == nil { // usually something is running, so checking part of the run suffices
-		if waiting, _ := why.Unschedulable(root.String()); waiting == nil {
+		if waiting, _ := explainer.Unschedulable(root.String()); waiting == nil {
 			return false
 		}
 	}
@@ -300,7 +300,7 @@ func (f *firing) outdated(run string) bool {
 			ids = append(ids, e.ID().String())
 		}
 	}
-	waiting, _ := why.Unschedulable(ids...)
+	waiting, _ := explainer.Unschedulable(ids...)
 	if waiting == nil || f.now-waitingSince(waiting) < maxLateness || unmetReason(&f.View, waiting.Class()) == "" {
 		return false // if nodes do not serve the target at all, the cause may be different
 	}

@@ -66,8 +66,8 @@ func TestFullLimitNamesAreNotExamined(t *testing.T) { // not parallel: it counts
 		}
 		return allocs
 	}
-	if few, many := allocsPerStep(100), allocsPerStep(2_000); many > 2*few {
-		t.Errorf("a step takes %.0f allocations with 2,000 names, %.0f with 100", many, few)
+	if smallAllocs, largeAllocs := allocsPerStep(100), allocsPerStep(2_000); largeAllocs > 2*smallAllocs {
+		t.Errorf("a step takes %.0f allocations with 2,000 names, %.0f with 100", largeAllocs, smallAllocs)
 	}
 }
 

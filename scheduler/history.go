@@ -56,8 +56,8 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 	return replayFor(v, e).history()
 }
 
-// HistoryThrough returns what a step has recorded up to and including an attempt. Its Forgotten
-// field describes what a rerun without KeepFailures would discard.
+// HistoryThrough returns what a step has recorded up to and including an attempt. Its
+// DiscardedFailure field describes what a rerun without KeepFailures would discard.
 func HistoryThrough(v *state.View, e *state.Execution) *History {
 	r := replayFor(v, e)
 	r.add(e)
@@ -100,17 +100,17 @@ type replay struct {
 	strict   bool
 	isRoot   bool // the step is the root of its run
 	observed []positionedObservation
-	done     []state.Observation // completed turns are kept, like the checkpoints that completed them
-	// turn holds the done and skip records since the latest ObservedIteration. undone holds the records
+	done     []state.Observation // completed iterations are kept, like the checkpoints that completed them
+	// iteration holds the done and skip records since the latest ObservedIteration. undone holds the records
 	// reverted by an ObservedUndo.
-	turn, undone     []positionedObservation
-	skipped          map[int64]bool
-	skippedBy        map[int64]string // the checkpoint that caused each skip
-	lastID           int64
-	calls            []positionedCall // calls that the next attempt should repeat
-	effects          []position       // positions of all calls and prompts, in order
-	discardedFailure string
-	suspensions      int
+	iteration, undone []positionedObservation
+	skipped           map[int64]bool
+	skippedBy         map[int64]string // the checkpoint that caused each skip
+	lastID            int64
+	calls             []positionedCall // calls that the next attempt should repeat
+	effects           []position       // positions of all calls and prompts, in order
+	discardedFailure  string
+	suspensions       int
 	// asOf is the start time of the attempt whose history is being computed. Later events must not
 	// change what that attempt replayed.
 	asOf int64
@@ -154,7 +154,7 @@ func (r *replay) add(e *state.Execution) {
 	if len(r.effects) > start {
 		r.suspensions = 0
 	}
-	start, r.turn, r.undone = len(r.observed), nil, nil
+	start, r.iteration, r.undone = len(r.observed), nil, nil
 	var batch []state.Observation
 	for row := range r.v.Observations(e.ID()) {
 		if batch = append(batch, row.List...); !row.More {
@@ -172,25 +172,25 @@ func (r *replay) observe(o positionedObservation) {
 	switch o.Kind {
 	case state.ObservedSkip:
 		r.skipped[o.Value], r.skippedBy[o.Value] = true, o.Checkpoint
-		r.turn = append(r.turn, o)
+		r.iteration = append(r.iteration, o)
 	case state.ObservedDone, state.ObservedSite:
 		r.done = append(r.done, o.Observation)
-		r.turn = append(r.turn, o)
+		r.iteration = append(r.iteration, o)
 	case state.ObservedRewind:
 		r.done = slices.DeleteFunc(r.done, func(record state.Observation) bool { return record.Checkpoint == o.Checkpoint })
 		maps.DeleteFunc(r.skipped, func(id int64, _ bool) bool { return r.skippedBy[id] == o.Checkpoint })
-		r.turn, r.undone = nil, nil
+		r.iteration, r.undone = nil, nil
 	case state.ObservedIteration:
-		r.turn = nil
+		r.iteration = nil
 	case state.ObservedUndo:
-		for _, record := range r.turn {
+		for _, record := range r.iteration {
 			if record.Kind == state.ObservedSkip {
 				delete(r.skipped, record.Value)
 			} else {
 				r.done = r.done[:len(r.done)-1]
 			}
 		}
-		r.undone, r.turn = r.turn, nil
+		r.undone, r.iteration = r.iteration, nil
 	case state.ObservedRedo:
 		for _, record := range r.undone {
 			r.observe(record)
@@ -274,31 +274,31 @@ func (r *replay) retry(keep, discardFailures, timeout bool) {
 			kept[o.handle()] = handled[o.handle()]
 		}
 	}
-	cut := slices.IndexFunc(r.observed, func(o positionedObservation) bool {
+	discardFrom := slices.IndexFunc(r.observed, func(o positionedObservation) bool {
 		handle := o.handle()
 		return r.unsuccessful(handle) && !raceLosers[handle] && !(kept[handle] && !wasRerun(r.v, handle, r.asOf))
 	})
-	for i := len(r.observed) - 1; i >= 0 && cut < 0 && timeout && !keep; i-- {
+	for i := len(r.observed) - 1; i >= 0 && discardFrom < 0 && timeout && !keep; i-- {
 		if o := r.observed[i]; o.pinned {
 			break
 		} else if o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer {
-			if cut = i; r.hasLaterEffect(o) {
+			if discardFrom = i; r.hasLaterEffect(o) {
 				r.discardedFailure = r.describe(o)
 			}
 		}
 	}
-	if cut >= 0 {
-		first := r.observed[cut]
-		if i := slices.IndexFunc(r.observed[cut:], func(o positionedObservation) bool {
+	if discardFrom >= 0 {
+		first := r.observed[discardFrom]
+		if i := slices.IndexFunc(r.observed[discardFrom:], func(o positionedObservation) bool {
 			return r.unsuccessful(o.handle()) && !raceLosers[o.handle()] && (handled[o.Key] || o.Kind == state.ObservedEmpty && r.hasLaterEffect(o))
 		}); i >= 0 {
-			r.discardedFailure = r.describe(r.observed[cut+i])
+			r.discardedFailure = r.describe(r.observed[discardFrom+i])
 		}
 		r.calls = r.calls[:r.callsBefore(first.at)]
 		n, _ := slices.BinarySearchFunc(r.effects, first.at, position.compare)
 		r.effects = r.effects[:n]
-		pinned := slices.DeleteFunc(r.observed[cut:], func(o positionedObservation) bool { return !o.pinned || o.isLoopTimeout() })
-		r.observed = r.observed[:cut+len(pinned)]
+		pinned := slices.DeleteFunc(r.observed[discardFrom:], func(o positionedObservation) bool { return !o.pinned || o.isLoopTimeout() })
+		r.observed = r.observed[:discardFrom+len(pinned)]
 	}
 	// Replaying a timeout or a clock reading on which no call depends would only make the next
 	// attempt fail in the same way. A task also repeats its sleeps, but a workflow need not wait
@@ -371,7 +371,7 @@ func (o positionedObservation) handle() string {
 	return ""
 }
 
-// unsuccessful reports whether a handle names something that a retry runs again.
+// unsuccessful reports whether a handle refers to an execution or stream that a retry runs again.
 func (r *replay) unsuccessful(handle string) bool {
 	if _, isStream := state.ParseStreamID(handle); isStream {
 		return true

@@ -115,7 +115,7 @@ func TestDiscardedFailureDescribesLaterCalls(t *testing.T) {
 	}
 }
 
-// The records of a completed turn must not count unless its checkpoint was committed too.
+// The records of a completed iteration must not count unless its checkpoint was committed too.
 func TestIncompleteObservationBatchIsIgnored(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)
@@ -157,11 +157,11 @@ func TestRerunResumesTaskThatMadeCalls(t *testing.T) {
 		r := newRig(t)
 		root := r.startDurableRun()
 		task := r.ok(recordedCall(root, 1, "1")).ExecutionID
-		paid, broken := r.ok(recordedCall(task, 1, "2")).ExecutionID, r.ok(recordedCall(task, 2, "3")).ExecutionID
-		r.ok(reportValue("S1", paid, "1"))
-		r.ok(failed("S1", broken, state.ResultError))
+		succeededCall, failedCall := r.ok(recordedCall(task, 1, "2")).ExecutionID, r.ok(recordedCall(task, 2, "3")).ExecutionID
+		r.ok(reportValue("S1", succeededCall, "1"))
+		r.ok(failed("S1", failedCall, state.ResultError))
 		if compensates {
-			r.observe(task, 3, state.Observation{ID: 1, Kind: state.ObservedFailure, Key: broken})
+			r.observe(task, 3, state.Observation{ID: 1, Kind: state.ObservedFailure, Key: failedCall})
 			r.ok(reportValue("S1", r.ok(recordedCall(task, 3, "4")).ExecutionID, "1"))
 		}
 		r.ok(failed("S1", task, state.ResultError))
@@ -171,7 +171,7 @@ func TestRerunResumesTaskThatMadeCalls(t *testing.T) {
 		r.drain()
 		retriedTask := r.ok(recordedCall(root, 1, "1")).ExecutionID
 		r.drain()
-		reused := r.ok(recordedCall(retriedTask, 1, "2")).ExecutionID == paid
+		reused := r.ok(recordedCall(retriedTask, 1, "2")).ExecutionID == succeededCall
 		if warned := len(r.execution(root).Warnings) > 0; reused == compensates || warned != compensates {
 			t.Errorf("compensates=%v: %s reused its completed call = %v, warned = %v", compensates, retriedTask, reused, warned)
 		}

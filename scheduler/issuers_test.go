@@ -34,7 +34,7 @@ func TestIssuers(t *testing.T) {
 		q.Issuer, q.User, q.ExpiresAt = issuer, "ann", expires
 		return r.ok(q).TokenID
 	}
-	manual := r.token(nil, RoleRead, "", AllWorkspaces)
+	staticToken := r.token(nil, RoleRead, "", AllWorkspaces)
 	first := login(0)
 	principal := TokenPrincipal(r.store.View().Token(first))
 	if principal.Creator() != "user:ann" {
@@ -47,7 +47,7 @@ func TestIssuers(t *testing.T) {
 	}
 	r.ok(&RemoveIssuer{URL: add.URL})
 	r.ok(&RemoveIssuer{URL: add.URL})
-	if v := r.store.View(); v.Token(second) != nil || v.Token(manual.Token) == nil {
+	if v := r.store.View(); v.Token(second) != nil || v.Token(staticToken.Token) == nil {
 		t.Error("removing the issuer deleted the wrong tokens")
 	}
 	q := r.newToken(RoleRead, "", AllWorkspaces)

@@ -116,7 +116,7 @@ func TestLoseNode(t *testing.T) {
 	r.refused(CodeInContact, &LoseNode{Node: "S1"})
 	r.ok(&NoteContact{Session: "S1", Silent: ShortLease})
 	if s := r.store.View().Session("S1"); s.SilentSince != r.now-ShortLease {
-		t.Errorf("silent since %d", s.SilentSince)
+		t.Errorf("SilentSince = %d", s.SilentSince)
 	}
 	r.ok(&NoteContact{Session: "S1"})
 	r.refused(CodeInContact, &LoseNode{Node: "S1"})

@@ -91,10 +91,10 @@ func (r *capacity) fits(s *state.Session, needs state.Amounts, m demand) bool {
 type memoryForecast struct {
 	session  *state.Session
 	required int64
-	// eventual is the memory available to the execution once the session's executions that do not
-	// depend on the queue have finished. working is the memory of those executions, and longRunning
+	// eventuallyFree is the memory available to the execution once the session's executions that do not
+	// depend on the queue have finished. working is the memory of those executions, and longRunningBytes
 	// is the part of it that long-running executions use.
-	eventual, working, longRunning int64
+	eventuallyFree, activeBytes, longRunningBytes int64
 	// contended reports that a new run would also have to wait for executions that depend on the
 	// queue.
 	contended bool
@@ -105,17 +105,17 @@ type memoryForecast struct {
 func (r *capacity) forecasts(m demand) (result []memoryForecast) {
 	for _, s := range eligibleSessions(r.view, m.Execution) {
 		needs, blockedAllocations := needsOf(s, m.Class()), Allocations{}
-		forecast := memoryForecast{session: s, eventual: allocatableMemory(s)}
+		forecast := memoryForecast{session: s, eventuallyFree: allocatableMemory(s)}
 		forecast.required, _ = m.bytesFor(needs)
 		for _, h := range r.holds(s.ID) {
 			id, _ := state.ParseExecutionID(h.Execution)
 			switch e := r.view.Execution(id); {
 			case e == nil || !r.waitsForQueue(e):
-				if forecast.working += h.Memory(); e != nil && r.now-e.AssignedAt >= longRunningAfter {
-					forecast.longRunning += h.Memory()
+				if forecast.activeBytes += h.Memory(); e != nil && r.now-e.AssignedAt >= longRunningAfter {
+					forecast.longRunningBytes += h.Memory()
 				}
 			case m.awaited:
-				forecast.eventual -= h.Memory()
+				forecast.eventuallyFree -= h.Memory()
 				blockedAllocations.add(h)
 			default:
 				forecast.contended = forecast.contended || h.Memory() > allocatableMemory(s)/10
@@ -137,12 +137,12 @@ func (r *capacity) forecasts(m demand) (result []memoryForecast) {
 // that session.
 func (r *capacity) fallbackSession(m demand) (s *state.Session, shared bool) {
 	forecasts := r.forecasts(m)
-	if slices.ContainsFunc(forecasts, func(o memoryForecast) bool { return o.required <= o.eventual }) {
+	if slices.ContainsFunc(forecasts, func(o memoryForecast) bool { return o.required <= o.eventuallyFree }) {
 		return nil, false
 	}
 	for _, o := range withMostMemory(forecasts) {
-		if !o.contended && o.working <= allocatableMemory(o.session)/10 {
-			return o.session, o.eventual < allocatableMemory(o.session)
+		if !o.contended && o.activeBytes <= allocatableMemory(o.session)/10 {
+			return o.session, o.eventuallyFree < allocatableMemory(o.session)
 		}
 	}
 	return nil, false
@@ -152,7 +152,9 @@ func (r *capacity) fallbackSession(m demand) (s *state.Session, shared bool) {
 // identical machines report.
 func withMostMemory(forecasts []memoryForecast) []memoryForecast {
 	return slices.DeleteFunc(slices.Clone(forecasts), func(o memoryForecast) bool {
-		return slices.ContainsFunc(forecasts, func(other memoryForecast) bool { return other.eventual > o.eventual+allocatableMemory(o.session)/20 })
+		return slices.ContainsFunc(forecasts, func(other memoryForecast) bool {
+			return other.eventuallyFree > o.eventuallyFree+allocatableMemory(o.session)/20
+		})
 	})
 }
 
@@ -208,13 +210,13 @@ func (r *capacity) reserveFor(m demand) {
 	if slices.ContainsFunc(forecasts, func(o memoryForecast) bool { return r.memory(o.session.ID)+o.required <= allocatableMemory(o.session) }) {
 		return
 	}
-	if slices.ContainsFunc(forecasts, func(o memoryForecast) bool { return o.required <= o.eventual }) {
-		forecasts = slices.DeleteFunc(forecasts, func(o memoryForecast) bool { return o.required > o.eventual-o.longRunning })
+	if slices.ContainsFunc(forecasts, func(o memoryForecast) bool { return o.required <= o.eventuallyFree }) {
+		forecasts = slices.DeleteFunc(forecasts, func(o memoryForecast) bool { return o.required > o.eventuallyFree-o.longRunningBytes })
 	} else {
-		forecasts = slices.DeleteFunc(withMostMemory(forecasts), func(o memoryForecast) bool { return o.longRunning > allocatableMemory(o.session)/10 })
+		forecasts = slices.DeleteFunc(withMostMemory(forecasts), func(o memoryForecast) bool { return o.longRunningBytes > allocatableMemory(o.session)/10 })
 	}
 	for _, o := range forecasts {
-		if !o.contended && o.working > o.longRunning && r.reserved[o.session.ID] == nil {
+		if !o.contended && o.activeBytes > o.longRunningBytes && r.reserved[o.session.ID] == nil {
 			r.reserved[o.session.ID] = m.Execution
 			return
 		}

@@ -23,7 +23,7 @@ func TestWaitingExecutionHoldsItsMeasuredMemory(t *testing.T) {
 	_, next := r.withMemoryHistory(5 * gib)
 	first, second := next(), next()
 	for _, c := range []struct {
-		use      MemoryUsage
+		usage    MemoryUsage
 		wantHeld int64
 		started  bool
 	}{
@@ -32,9 +32,9 @@ func TestWaitingExecutionHoldsItsMeasuredMemory(t *testing.T) {
 		{MemoryUsage{Bytes: 0, Waiting: true}, 1, true},
 		{MemoryUsage{Bytes: 0}, 5 * gib, true},
 	} {
-		r.reportMemory(map[string]MemoryUsage{first: c.use})
+		r.reportMemory(map[string]MemoryUsage{first: c.usage})
 		if held, started := r.store.View().Hold(r.execution(first)).Memory(), r.placementOf(second) == "S1"; held != c.wantHeld || started != c.started {
-			t.Errorf("after %+v: held memory = %d, placement of the next call: %s", c.use, held, r.placementOf(second))
+			t.Errorf("after %+v: held memory = %d, placement of the next call: %s", c.usage, held, r.placementOf(second))
 		}
 	}
 }

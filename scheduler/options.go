@@ -32,8 +32,8 @@ func (d *decision) options(workspace, module, target string, request state.Optio
 func ExplicitOptions(fields iter.Seq[string]) (options []string) {
 	optionsType := reflect.TypeFor[state.Options]()
 	for name := range fields {
-		plain := strings.ReplaceAll(name, "_", "")
-		if f, ok := optionsType.FieldByNameFunc(func(field string) bool { return strings.EqualFold(field, plain) }); ok {
+		normalized := strings.ReplaceAll(name, "_", "")
+		if f, ok := optionsType.FieldByNameFunc(func(field string) bool { return strings.EqualFold(field, normalized) }); ok {
 			options = append(options, f.Name)
 		}
 	}

@@ -106,12 +106,12 @@ func TestNeededRunsAreNotPacked(t *testing.T) {
 		t.Error("an unfinished run, or the run that holds its outcome, was packed")
 	}
 	r.ok(reportValue("S1", root, "2"))
-	early := r.packRequest("P1", state.ExtractRunID(root), state.ExtractRunID(child))
-	early.Before = r.now - 1
-	r.ok(early)
-	changed := r.packRequest("P1", state.ExtractRunID(root))
-	changed.Runs[0].Digest++
-	r.ok(changed)
+	earlyRequest := r.packRequest("P1", state.ExtractRunID(root), state.ExtractRunID(child))
+	earlyRequest.Before = r.now - 1
+	r.ok(earlyRequest)
+	staleRequest := r.packRequest("P1", state.ExtractRunID(root))
+	staleRequest.Runs[0].Digest++
+	r.ok(staleRequest)
 	if r.packOf(state.ExtractRunID(root)) != "" {
 		t.Error("a run was packed too early, or in an outdated state")
 	}

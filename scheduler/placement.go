@@ -357,7 +357,7 @@ func (p *placer) nextOvercommitted() (m move, ok bool) {
 	})
 	for _, u := range p.unplaced {
 		if a, _ := p.choose(u.eligible, u.demand, true); a != nil && !p.limits.closed(u.Class()) && p.earlierAttemptsExited(u.Execution) {
-			p.unplaced, p.more = nil, true // others may be next, on other nodes
+			p.unplaced, p.more = nil, true // more executions may be overcommitted on other nodes
 			p.queue.takeTurn(u.Execution)
 			return p.newMove(u.demand, a), true
 		}

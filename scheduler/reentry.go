@@ -76,8 +76,8 @@ func (d *decision) newAttemptForCaller(caller *state.Execution, s *state.Step, l
 	return e
 }
 
-// hasCalled reports whether any attempt of a step has made a call, asked a question, or waited for
-// or sent an event.
+// hasCalled reports whether any attempt of a step has made a call, requested human input, or waited
+// for or sent an event.
 func (d *decision) hasCalled(e *state.Execution) bool {
 	for attempt := range d.Attempts(e.ID().StepID()) {
 		for range d.Children(attempt.ID()) {

@@ -19,8 +19,8 @@ func (b *batch) replan() {
 	}
 }
 
-// replan recomputes the due time. It never moves it into the past, nor to a local time that has
-// already had its run (RULES.md 6).
+// replan recomputes the due time. It never moves it into the past, nor to a local time at which the
+// schedule has already fired (RULES.md 6).
 func (f *firing) replan() error {
 	timetable, err := NewTimetable(&f.View, f.Plan)
 	if err != nil {

@@ -246,7 +246,7 @@ const (
 	// does not permit the request.
 	CodeUnauthorized = "unauthorized"
 	CodeForbidden    = "forbidden"
-	// CodeInContact means that a node that was declared lost is in contact.
+	// CodeInContact means that a node cannot be declared lost because it is still in contact.
 	CodeInContact = "in_contact"
 	// CodeConcurrentDeploy means a version conflict: the current version of a deployment is not
 	// the one that the deployer last saw.

@@ -265,12 +265,12 @@ func FuzzDecodeRequest(f *testing.F) {
 	})
 }
 
-func TestLazyRequests(t *testing.T) {
+func TestDeferrableRequests(t *testing.T) {
 	t.Parallel()
 	for _, r := range samples() {
 		name := Name(r)
 		if want := slices.Contains([]string{"register_group", "add_dependency", "extend_lease", "end_lease", "save_checkpoints"}, name); IsDeferrable(r) != want {
-			t.Errorf("%s: lazy %v", name, IsDeferrable(r))
+			t.Errorf("IsDeferrable(%s) = %v", name, IsDeferrable(r))
 		}
 	}
 }

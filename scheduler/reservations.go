@@ -32,9 +32,9 @@ type reservation struct {
 // planReservation returns the reservation for a queued execution on one of the usable sessions. It
 // returns nil if keeping capacity free would not let the execution start.
 func (r *capacity) planReservation(limits *Limits, e *state.Execution, usable func(*state.Session) bool) *reservation {
-	names, ready := limits.NamesFor(e), r.now
+	names, readyAt := limits.NamesFor(e), r.now
 	for _, name := range names {
-		ready = max(ready, limits.NextStart(e.Workspace, name))
+		readyAt = max(readyAt, limits.NextStart(e.Workspace, name))
 	}
 	plan := &reservation{execution: e, session: r.closestSession(e, usable)}
 	if plan.session == nil || slices.ContainsFunc(names, func(name string) bool { return !r.willHavePermit(limits, e.Workspace, name) }) {
@@ -43,11 +43,11 @@ func (r *capacity) planReservation(limits *Limits, e *state.Execution, usable fu
 	for _, name := range names {
 		// If the execution is ready more than a period from now, a token taken now is replenished
 		// in time.
-		if rate := limits.Bound(e.Workspace, name).Rate; rate != nil && ready-r.now < rate.Period {
+		if rate := limits.Bound(e.Workspace, name).Rate; rate != nil && readyAt-r.now < rate.Period {
 			plan.tokens = append(plan.tokens, name)
 		}
 	}
-	if ready-r.now <= reserveAfter {
+	if readyAt-r.now <= reserveAfter {
 		plan.permits, plan.needs = names, needsOf(plan.session, e.Class())
 	}
 	return plan

@@ -27,7 +27,7 @@ type sessionAllocation struct {
 
 // grant is the set of resources allocated to an execution on its node.
 type grant struct {
-	uses           state.Amounts
+	amounts        state.Amounts
 	gpus           []int
 	expectedMemory int64 // bytes of memory
 }
@@ -35,10 +35,10 @@ type grant struct {
 // hold returns the row that records the grant and the named limits for an execution, or nil if it
 // holds nothing.
 func (g grant) hold(e *state.Execution, session string, names []string) *state.Hold {
-	if len(names)+len(g.uses) == 0 && g.expectedMemory == 0 {
+	if len(names)+len(g.amounts) == 0 && g.expectedMemory == 0 {
 		return nil
 	}
-	return &state.Hold{Workspace: e.Workspace, Execution: e.ID().String(), Session: session, Names: strings.Join(names, "\n"), Resources: g.uses, GPUs: g.gpus, ExpectedMemory: g.expectedMemory}
+	return &state.Hold{Workspace: e.Workspace, Execution: e.ID().String(), Session: session, Names: strings.Join(names, "\n"), Resources: g.amounts, GPUs: g.gpus, ExpectedMemory: g.expectedMemory}
 }
 
 // NewAllocations returns the resources that are in use in v.
@@ -106,7 +106,7 @@ func (s Allocations) findGrant(session *state.Session, needs state.Amounts) (g g
 			return grant{}, false
 		}
 	}
-	g.uses = needs
+	g.amounts = needs
 	if n := needs[state.ResourceGPU]; n > 0 {
 		g.gpus = s.pickGPUs(session, n)
 		return g, g.gpus != nil

@@ -86,7 +86,7 @@ func (d *decision) resumedFrom(e *state.Execution) *state.Execution {
 
 // finish records the only result of an execution and queues the next attempt, if any.
 func (d *decision) finish(e *state.Execution, result *state.Result) {
-	reported := result.Type
+	reportedType := result.Type
 	if result.Type == state.ResultAbandoned && result.Reason != "" && d.lacksLossPolicy(e) {
 		result.Reason += "; with retries=, or durable=True on the workflow, it would have been retried"
 	}
@@ -106,7 +106,7 @@ func (d *decision) finish(e *state.Execution, result *state.Result) {
 	}
 	d.closeEventWaits(e, next)
 	d.end(e, result, next, delay)
-	if reported == state.ResultAbandoned && result.Type != reported && e.Session != "" { // the abandonment was turned into an error
+	if reportedType == state.ResultAbandoned && result.Type != reportedType && e.Session != "" { // the abandonment was turned into an error
 		d.emit(EventAbort, e.Session, e.ID())
 	}
 }
@@ -149,7 +149,7 @@ func (d *decision) end(e *state.Execution, result *state.Result, next *state.Exe
 	if next != nil {
 		d.queue(next, delay)
 	} else {
-		d.notifyFollowers(&done)
+		d.fireCompletionTriggers(&done)
 	}
 	d.wake(e.ID())
 }

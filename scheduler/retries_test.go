@@ -164,16 +164,16 @@ func TestRerunsAndRetries(t *testing.T) {
 	if e := r.execution(rerunID); e.Result.Retry != 0 {
 		t.Error("a rerun after exhausted retries was retried")
 	}
-	good := r.ok(r.rerun(step.String())).ExecutionID
-	r.ok(reportValue("S1", good, "1"))
-	fresh := r.ok(r.rerun(step.String())).ExecutionID
-	r.ok(failed("S1", fresh, state.ResultError))
-	if e := r.execution(fresh); e.Result.Retry == 0 {
+	succeededID := r.ok(r.rerun(step.String())).ExecutionID
+	r.ok(reportValue("S1", succeededID, "1"))
+	rerunAfterSuccess := r.ok(r.rerun(step.String())).ExecutionID
+	r.ok(failed("S1", rerunAfterSuccess, state.ResultError))
+	if e := r.execution(rerunAfterSuccess); e.Result.Retry == 0 {
 		t.Error("a success did not reset the count")
 	}
 	r.ok(r.rerun(step.String())) // cancels the retry
-	if r.result(next(fresh, 1)) != "cancelled" || r.outcome(fresh) != "cancelled" || r.outcome(id) != "error" {
-		t.Errorf("retry %s, outcome %s, outcome of the old handle %s", r.result(next(fresh, 1)), r.outcome(fresh), r.outcome(id))
+	if r.result(next(rerunAfterSuccess, 1)) != "cancelled" || r.outcome(rerunAfterSuccess) != "cancelled" || r.outcome(id) != "error" {
+		t.Errorf("retry %s, outcome %s, outcome of the old handle %s", r.result(next(rerunAfterSuccess, 1)), r.outcome(rerunAfterSuccess), r.outcome(id))
 	}
 }
 

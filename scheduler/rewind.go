@@ -118,9 +118,9 @@ func (t rewinder) rewindRow(old state.Row) (state.Row, bool) {
 func (t rewinder) shift(at int64) int64 { return t.to + max(at-t.now, 0) }
 
 func clamp(at *int64, to int64) bool {
-	later := *at > to
+	clamped := *at > to
 	*at = min(*at, to)
-	return later
+	return clamped
 }
 
 // rewindSchedule resumes a schedule at the due times after the earlier log time. Due times for
@@ -130,9 +130,9 @@ func clamp(at *int64, to int64) bool {
 func (t rewinder) rewindSchedule(s *state.Schedule) (changed bool) {
 	since := t.to - s.Delay()
 	s.History = slices.DeleteFunc(slices.Clone(s.History), func(o state.Outcome) bool {
-		early := o.Skipped == skippedMissed && o.DecidedAt >= t.to && max(o.At, o.Before) > since
-		changed = changed || early
-		return early
+		missedPrematurely := o.Skipped == skippedMissed && o.DecidedAt >= t.to && max(o.At, o.Before) > since
+		changed = changed || missedPrematurely
+		return missedPrematurely
 	})
 	for i := range s.History {
 		changed = clamp(&s.History[i].DecidedAt, t.to-1) || changed

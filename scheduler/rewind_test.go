@@ -160,7 +160,7 @@ func TestRunsSubmittedWhileClockWasWrong(t *testing.T) {
 		}
 	}
 	for row := range r.store.View().Rows() {
-		if _, later := state.ClampTimes(row, r.now); later {
+		if _, clamped := state.ClampTimes(row, r.now); clamped {
 			t.Errorf("row has a timestamp in the future: %+v", row)
 		}
 	}

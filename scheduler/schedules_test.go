@@ -23,7 +23,8 @@ func newScheduleRig(t *testing.T, plan state.Plan) (*rig, string) {
 	return r, w
 }
 
-// advanceTo advances to a time of day, on this or a later day, and processes whatever is due.
+// advanceTo advances to a time of day, on this or a later day, and runs the scheduler until it is
+// idle.
 func (r *rig) advanceTo(clock string) {
 	r.Helper()
 	day, clock, found := strings.Cut(clock, " ")

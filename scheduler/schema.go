@@ -51,9 +51,9 @@ func SchemaDue(v *state.View, now int64) int {
 	return to
 }
 
-// outdatedNodes returns the names of the nodes and workers that do not support a schema number. An
-// offline node is judged by what it last reported, because it would encounter the new formats when
-// it returns.
+// outdatedNodes returns the names of the nodes and workers that do not support a schema number. For
+// an offline node, its last reported schema number is used, because it would encounter the new
+// formats when it reconnects.
 func outdatedNodes(v *state.View, schema int) (names []string) {
 	for m := range v.Members() {
 		if !m.Removed && !m.Supports(schema) {

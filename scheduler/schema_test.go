@@ -113,7 +113,7 @@ func TestSchemaIsRaisedAfterADay(t *testing.T) {
 	wantDue := func(want int) {
 		t.Helper()
 		if got := SchemaDue(r.store.View(), r.now); got != want {
-			t.Errorf("schema %d is due, want %d", got, want)
+			t.Errorf("SchemaDue() = %d, want %d", got, want)
 		}
 		r.ok(&RaiseSchema{})
 		r.wantSchema(max(want, 1))

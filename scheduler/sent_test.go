@@ -76,7 +76,7 @@ func TestSentCodePlacement(t *testing.T) {
 				}
 			})
 			id := c.submit(sentTask(tt.call))[0]
-			r.checkWhy(id, tt.reason)
+			r.checkWaitReason(id, tt.reason)
 			r.openRuntime("S2", 8, tt.session)
 			r.drain()
 			if got := r.execution(id).Session; got != "S2" {
@@ -244,7 +244,7 @@ func TestSentWorkflowIgnoresServedWorkflowWithSameName(t *testing.T) {
 			t.Errorf("%s has the registered timeout %d", id, timeout)
 		}
 	}
-	child := r.ok(sentTask(from("S1", root))).ExecutionID
+	child := r.ok(sentTask(asFirstCallOf("S1", root))).ExecutionID
 	r.ok(reportValue("S1", root, "1"))
 	if got := r.ok(workflowCall(child, 1)).ExecutionID; got == root {
 		t.Error("a call of the served workflow got the memoized result of the sent one")

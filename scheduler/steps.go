@@ -33,7 +33,7 @@ type SubmitStep struct {
 	CanonicalEqual int `codec:",omitempty"`
 	// Streams holds the step's stream settings, as in state.Step.
 	Streams string
-	// Item is set for an item of a map that was in a batch before.
+	// Item is set if the call is for a map item that was previously part of a batch.
 	Item *ItemCall `codec:",omitempty"`
 	// Replay is only set in durable runs.
 	Replay Replay `codec:",omitempty"`
@@ -157,8 +157,8 @@ func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr erro
 	} else if existing := d.findRepaired(parent, r, arguments); existing != nil {
 		return d.recordHit(parent, r, existing), nil
 	}
-	applies := d.failureApplies(item, parent)
-	if applies && item.Unrecorded {
+	failureApplies := d.failureApplies(item, parent)
+	if failureApplies && item.Unrecorded {
 		return existingExecutionResponse(item.Batch, r), nil
 	}
 	replaces := d.replacedStep(parent, key)
@@ -166,7 +166,7 @@ func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr erro
 	if r.Replay.OnlyRecorded && replaces == 0 && !repeats && !r.SameNode && item == nil {
 		return Response{}, refuse(CodeNewCall, "no earlier attempt has made this call")
 	}
-	if ownCall && !applies {
+	if ownCall && !failureApplies {
 		reentered, err := d.reenter(parent, r, replaces, requires)
 		if err != nil {
 			return Response{}, err
@@ -193,7 +193,7 @@ func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr erro
 	if key != "" && ownCall {
 		d.inheritCheckpoints(step, parent.Workspace)
 	}
-	if first := d.newAttempt(step, parent.Workspace, 1, state.TierChild); applies {
+	if first := d.newAttempt(step, parent.Workspace, 1, state.TierChild); failureApplies {
 		d.recordFailure(item, first)
 	} else {
 		d.queue(first, step.Delay)

@@ -211,9 +211,9 @@ func TestPlacementSkipsUnrunnableBacklog(t *testing.T) { // not parallel: it cou
 			}
 		})
 	}
-	few, many := measureAllocs(100), measureAllocs(5_000)
-	if many > 2*few {
-		t.Errorf("placement takes %.0f allocations with a backlog of 5,000, and %.0f with 100", many, few)
+	smallBacklogAllocs, largeBacklogAllocs := measureAllocs(100), measureAllocs(5_000)
+	if largeBacklogAllocs > 2*smallBacklogAllocs {
+		t.Errorf("placement takes %.0f allocations with a backlog of 5,000, and %.0f with 100", largeBacklogAllocs, smallBacklogAllocs)
 	}
 }
 

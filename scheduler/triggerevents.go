@@ -24,8 +24,9 @@ const (
 	// start. A queued run uses many times more memory than an event, and cannot be paused with its
 	// trigger.
 	triggerEventBurst = 1000
-	// maxCopiedResultBytes is the approximate maximum size, in bytes, of a result that its
-	// followers copy. Larger copies could make the result's own entry too large.
+	// maxCopiedResultBytes is the approximate maximum size, in bytes, of a result that is copied
+	// into the events of completion triggers. Larger copies could make the result's own entry too
+	// large.
 	maxCopiedResultBytes = 8 << 10
 	// maxTriggerHistory is how many of its latest runs a trigger records.
 	maxTriggerHistory = 10
@@ -114,10 +115,10 @@ func (r *NoteFound) updateState(d *decision, t *state.Trigger) (err error) {
 	return nil
 }
 
-// notifyFollowers creates events in the triggers that follow workflows, one for each run that ends
+// fireCompletionTriggers creates events in the triggers that follow workflows, one for each run that ends
 // with the execution: the execution's own run, and the runs that were waiting for its cached
 // result.
-func (d *decision) notifyFollowers(last *state.Execution) {
+func (d *decision) fireCompletionTriggers(last *state.Execution) {
 	if last.Step != 1 || last.Result.Retry > 0 || !d.HasCompletionTriggers() {
 		return
 	}
@@ -240,7 +241,7 @@ func (d *decision) startTriggerEvent(t *state.Trigger, event *state.TriggerEvent
 	if id, ok := state.ParseExecutionID(event.ResultOf); ok && !t.Source.Bare {
 		result := Outcome(&d.View, id)
 		if result == nil || result.Value == nil {
-			return refuse(CodeNotFound, "the large result of run %s has since been archived: start its follower manually, and clear the trigger's state with 'coflux triggers forget'", id.Run)
+			return refuse(CodeNotFound, "the large result of run %s has since been archived: start the downstream workflow manually, and clear the trigger's state with 'coflux triggers forget'", id.Run)
 		}
 		r.Arguments[0] = *result.Value
 	}

@@ -26,8 +26,8 @@ func invalidatePolls(t *state.Trigger) {
 	t.Staging, t.Staged = "", 0
 }
 
-// TriggerCycle returns a message if a trigger follows its own runs through other triggers, or "" if
-// it does not. Such a trigger starts no runs.
+// TriggerCycle returns a message if a trigger would be fired by its own runs through other
+// triggers, or "" if it does not. Such a trigger starts no runs.
 func TriggerCycle(v *state.View, t *state.Trigger) string {
 	if path := findTriggerCycle(v, t, []string{t.Name()}, map[string]bool{}); path != nil {
 		return "these workflows would start each other forever: " + strings.Join(path, " after ")
@@ -35,8 +35,8 @@ func TriggerCycle(v *state.View, t *state.Trigger) string {
 	return ""
 }
 
-// findTriggerCycle extends a path of workflows that follow each other until it returns to the first
-// one. It returns nil if there is no cycle.
+// findTriggerCycle extends a path of workflows through their upstream workflows until it returns to
+// its start. It returns nil if there is no cycle.
 func findTriggerCycle(v *state.View, t *state.Trigger, path []string, seen map[string]bool) []string {
 	if t == nil || t.Removed || t.Source.Kind != state.SourceFinished || seen[t.Name()] {
 		return nil

@@ -42,7 +42,8 @@ type redeclaration struct {
 }
 
 // declareTriggers adds, updates and removes triggers to match those that the modules' code
-// declares. A trigger keeps its state across any change, so that new code starts nothing twice.
+// declares. A trigger keeps its state across any change, so that new code does not start duplicate
+// runs.
 func (d *decision) declareTriggers(workspace string, modules []ModuleManifest, opts registration) error {
 	r := &redeclaration{decision: d, registration: opts, workspace: workspace,
 		modules: map[string]bool{}, rows: map[string]*state.Trigger{}, from: map[string]*state.Trigger{}}
@@ -317,8 +318,8 @@ func (d *decision) prepareHandover(from, to *state.Trigger) (handover, error) {
 	return h, nil
 }
 
-// release updates the row that the state is moved from. The row keeps a copy, so that a mistake
-// loses nothing.
+// release updates the row that the state is moved from. The row keeps a copy, so that no state is
+// lost if the rename was a mistake.
 func (h handover) release(d *decision, source *state.Trigger) {
 	for _, event := range h.events {
 		d.Delete(event)

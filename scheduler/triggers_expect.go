@@ -9,12 +9,12 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// expectPlan returns the times of expect= as the plan of a schedule.
+// expectPlan converts a source's expect= expression to a schedule plan.
 func expectPlan(s *state.Source) state.Plan {
 	return state.Plan{Cron: s.Expect, Zone: s.Zone, Calendar: s.Calendar, FreeDay: s.FreeDay}
 }
 
-// CheckExpect returns an error if the times of expect= cannot be parsed.
+// CheckExpect returns an error if the expect= expression cannot be parsed.
 func CheckExpect(s *state.Source) error {
 	if s.Expect == "" {
 		return nil
@@ -23,7 +23,8 @@ func CheckExpect(s *state.Source) error {
 	return err
 }
 
-// resetDeadline makes the next time of expect= the first deadline, unless the latest run meets it.
+// resetDeadline sets the first deadline to the next occurrence of expect=, unless the latest run
+// meets it.
 func (d *decision) resetDeadline(t *state.Trigger) {
 	if t.ExpectingSince, t.ArrivedAt, t.Late = 0, 0, false; t.Source.Expect == "" {
 		return

@@ -13,8 +13,8 @@ const (
 	// VisibilityUnknown means that the leader has yet to determine it.
 	VisibilityUnknown Visibility = iota
 	DirectoryVisible
-	// DirectoryMissing means that the node does not see files that others see: its share is not
-	// mounted.
+	// DirectoryMissing means that files that are visible to other nodes are not visible to this
+	// node: its share is not mounted.
 	DirectoryMissing
 )
 

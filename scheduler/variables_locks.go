@@ -127,28 +127,29 @@ func (d *decision) checkDeadlock(e *state.Execution, name string) error {
 	return nil
 }
 
-// deadlockError returns the error for a request that would wait behind the lock ahead, whose run is
-// itself waiting for the requesting run: through the variable via, or as its caller if via is "".
-func (d *decision) deadlockError(ahead *state.VariableLock, via string) error {
-	other := describeRun(&d.View, ahead.Run)
+// deadlockError returns the error for a request that would be queued behind the given lock, whose
+// run is itself waiting for the requesting run: through the variable via, or as its caller if via
+// is "".
+func (d *decision) deadlockError(predecessor *state.VariableLock, via string) error {
+	other := describeRun(&d.View, predecessor.Run)
 	if via == "" {
 		return refuse(CodeBadRequest, "waiting for state %s could deadlock: %s has called this workflow, and keeps the lock until it ends. "+
-			"Pass the value as an argument and return the new one, or read it with peek()", ahead.Name, other)
+			"Pass the value as an argument and return the new one, or read it with peek()", predecessor.Name, other)
 	}
 	return refuse(CodeBadRequest, "waiting for state %s would deadlock: %s is ahead in the lock queue, and cannot end until state %s is released. "+
-		"Access state values in the same order in every workflow", ahead.Name, other, via)
+		"Access state values in the same order in every workflow", predecessor.Name, other, via)
 }
 
 // waitFor returns the response that makes e wait for a lock. If e's process would prevent a run
 // ahead of it from resuming, a durable workflow releases the process, and a non-durable workflow is
 // refused.
 func (d *decision) waitFor(e *state.Execution, lock *state.VariableLock) (Response, error) {
-	ahead, limit := d.blockedByLimit(e, lock)
-	if ahead != nil && !d.Step(e.ID().StepID()).Durable {
+	predecessor, limit := d.blockedByLimit(e, lock)
+	if predecessor != nil && !d.Step(e.ID().StepID()).Durable {
 		return Response{}, refuse(CodeBadRequest, "waiting for state %s would deadlock: %s has the lock first, and cannot resume while this run uses up the concurrency limit '%s'. "+
-			"Remove the limit, because the lock already serializes the runs, or set durable=True", lock.Name, describeRun(&d.View, ahead.Run), limit)
+			"Remove the limit, because the lock already serializes the runs, or set durable=True", lock.Name, describeRun(&d.View, predecessor.Run), limit)
 	}
-	return Response{Variable: &VariableResponse{Wait: lock.Handle, Suspend: ahead != nil}}, nil
+	return Response{Variable: &VariableResponse{Wait: lock.Handle, Suspend: predecessor != nil}}, nil
 }
 
 // blockedByLimit returns a workflow that is ahead of e in a queue and has no process, and the name
@@ -174,11 +175,11 @@ func (d *decision) blockedByLimit(e *state.Execution, lock *state.VariableLock) 
 	}
 	limits := NewLimits(&d.View, d.now)
 	exhausted := slices.DeleteFunc(hold.Limits(), func(name string) bool { return waiters[name] < limits.Bound(e.Workspace, name).MaxConcurrency })
-	for ahead := range d.VariableQueue(lock.Workspace, lock.Name, 0) {
-		if ahead.Run == e.Run || len(exhausted) == 0 {
+	for predecessor := range d.VariableQueue(lock.Workspace, lock.Name, 0) {
+		if predecessor.Run == e.Run || len(exhausted) == 0 {
 			break
 		}
-		if root := lockRoot(&d.View, ahead); root != nil && root.Session == "" {
+		if root := lockRoot(&d.View, predecessor); root != nil && root.Session == "" {
 			for _, name := range limits.NamesFor(root) {
 				if slices.Contains(exhausted, name) {
 					return root, name

@@ -9,8 +9,8 @@ import (
 )
 
 // Explainer explains what executions are waiting for and what would unblock them. It is valid for a
-// single state, which any node has, and caches its results for executions that can run on the same
-// sessions.
+// single view of the state, can be used on any node, and caches its results for executions that can
+// run on the same sessions.
 type Explainer struct {
 	view           *state.View
 	limits         *Limits
@@ -152,9 +152,11 @@ type Cause struct {
 	Others int
 	// Truncated reports that the search ended at its limit, so that Others is a lower bound.
 	Truncated bool
-	// Ahead estimates the number of queued executions that get a slot before it, up to maxSearch.
+	// Ahead estimates the number of queued executions that get a slot before Execution, up to
+	// maxSearch.
 	Ahead int
-	// Order explains its run's place in the queue, or is "" if no other run competes with it.
+	// Order explains the queue position of Execution's run, or is "" if no other run competes with
+	// it.
 	Order string
 }
 

@@ -17,7 +17,7 @@ type rankedLane struct {
 	rank
 }
 
-// before reports whether a goes before b.
+// before reports whether a is ranked ahead of b.
 func (a rankedLane) before(b rankedLane) bool {
 	if a.head.Priority != b.head.Priority {
 		return cmp.Or(cmp.Compare(a.ownerTurn, b.ownerTurn), compareQueued(a.head, b.head)) < 0
@@ -150,7 +150,7 @@ func (ex *Explainer) Order(e *state.Execution) string {
 	return text
 }
 
-// precedence returns the reason why the first lane goes before the second.
+// precedence returns the reason why the first lane is ranked ahead of the second.
 func precedence(first, second rankedLane) string {
 	switch {
 	case first.head.Priority > second.head.Priority:

@@ -90,13 +90,13 @@ func TestWhy(t *testing.T) {
 			if c.after != nil {
 				c.after(r, root, child)
 			}
-			r.checkWhy(root, c.want...)
+			r.checkWaitReason(root, c.want...)
 		})
 	}
 }
 
-// checkWhy checks that the explanation of why an execution waits contains the given strings.
-func (r *rig) checkWhy(id string, want ...string) {
+// checkWaitReason checks that the explanation of why an execution waits contains the given strings.
+func (r *rig) checkWaitReason(id string, want ...string) {
 	r.Helper()
 	run := state.ExtractRunID(id)
 	var got strings.Builder
@@ -122,10 +122,10 @@ func TestWhyDeadlock(t *testing.T) {
 	root := r.startWithLimits(9, state.DeclaredLimit{Name: "db", Max: 1})
 	outer := r.callWithInts(root, 1, 1)[0]
 	inner := r.callWithInts(outer, 1, 1, 2, 3)
-	r.checkWhy(inner[0], "held by "+strings.ReplaceAll(outer, state.ExtractRunID(root), "R"), "deadlocked false")
+	r.checkWaitReason(inner[0], "held by "+strings.ReplaceAll(outer, state.ExtractRunID(root), "R"), "deadlocked false")
 	r.ok(&AddDependency{Session: "S1", Execution: root, On: []string{outer}})
 	r.ok(&AddDependency{Session: "S1", Execution: outer, On: inner[:1]})
-	r.checkWhy(root, "R:3 is queued", "others 2, deadlocked true")
+	r.checkWaitReason(root, "R:3 is queued", "others 2, deadlocked true")
 }
 
 // Several holders of a limit wait for calls that need it. Other executions that are only waiting
@@ -136,11 +136,11 @@ func TestWhyDeadlockWithManyHolders(t *testing.T) {
 	root := r.startWithLimits(9, state.DeclaredLimit{Name: "db", Max: 2})
 	outer := r.callWithInts(root, 1, 1, 2, 3)
 	for i, o := range outer[:2] {
-		r.checkWhy(outer[2], "deadlocked false")
+		r.checkWaitReason(outer[2], "deadlocked false")
 		inner := r.ok(call("S1", o, 1)).ExecutionID
 		r.ok(&AddDependency{Session: "S1", Execution: outer[i], On: []string{inner}})
 	}
-	r.checkWhy(outer[2], "deadlocked true")
+	r.checkWaitReason(outer[2], "deadlocked true")
 }
 
 // TestWhyResources covers resources that no node has and resources that are in use.
@@ -150,14 +150,14 @@ func TestWhyResources(t *testing.T) {
 	r.openWithResources("S1", amounts(t, "gpu=1"), state.Amounts{"gpu": 2 * state.AmountUnit})
 	root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
 	first := r.callWithInts(root, 1, 1)[0]
-	r.checkWhy(first, "queued R:2 is queued: no node that serves the task m/task has gpu=2, which it needs: S1 has gpu=1, held by , others 0")
+	r.checkWaitReason(first, "queued R:2 is queued: no node that serves the task m/task has gpu=2, which it needs: S1 has gpu=1, held by , others 0")
 	r.openWithResources("S2", amounts(t, "gpu=2"), state.Amounts{"gpu": 2 * state.AmountUnit})
 	r.step()
-	r.checkWhy(first, "running R:2 is running on S2")
+	r.checkWaitReason(first, "running R:2 is running on S2")
 	second := r.ok(call("S2", first, 1)).ExecutionID
-	r.checkWhy(second, "queued R:3 is queued: it needs gpu=2, but other executions are using gpu=2 of 2 on S2, held by R:2:1, others 0, deadlocked false")
+	r.checkWaitReason(second, "queued R:3 is queued: it needs gpu=2, but other executions are using gpu=2 of 2 on S2, held by R:2:1, others 0, deadlocked false")
 	r.ok(&AddDependency{Session: "S2", Execution: first, On: []string{second}})
-	r.checkWhy(second, "deadlocked true")
+	r.checkWaitReason(second, "deadlocked true")
 }
 
 func TestWhyIncludesTheCallsOfAnEarlierAttempt(t *testing.T) {

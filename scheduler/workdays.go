@@ -120,8 +120,8 @@ func buildTimetable(p state.Plan, c *state.Calendar) (*Timetable, error) {
 	return t, t.SetCalendar(t.days.working, p.FreeDay)
 }
 
-// ParseTiming validates the timing of a plan without looking up its calendar. The result does not
-// follow the calendar yet.
+// ParseTiming validates the timing of a plan without looking up its calendar. The calendar is not
+// yet applied to the result.
 func ParseTiming(p state.Plan) (*cron.Timetable, error) {
 	t, err := cron.Parse(p.Cron, p.Every, p.Zone)
 	switch {

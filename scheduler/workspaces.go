@@ -19,7 +19,7 @@ type CreateWorkspace struct {
 	// Ensure returns an existing workspace with the same name instead of refusing.
 	Ensure bool
 	// Seed skips creation if a workspace with the name was archived, so that a node's automatic
-	// setup does not bring it back.
+	// setup does not recreate it.
 	Seed bool
 }
 

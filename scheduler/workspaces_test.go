@@ -210,7 +210,7 @@ func TestRerunInDerivedWorkspace(t *testing.T) {
 	r.refused(CodeNotFound, rerunIn(w, grandchild))                                  // its caller is in the derived workspace
 	replies := r.step(&Cancel{Workspace: w, Execution: root}, call("S2", second, 2)) // decided while the cancellation is swept
 	if replies[0].Err != nil || replies[1].Err != nil {
-		t.Errorf("cancel: %v; a call in the derived workspace meanwhile: %v", replies[0].Err, replies[1].Err)
+		t.Errorf("cancel: %v; concurrent call in the derived workspace: %v", replies[0].Err, replies[1].Err)
 	}
 	r.drain()
 	for id, want := range map[string]string{root: "cancelled", child: "cancelled", second: "none", grandchild: "none"} {

@@ -85,9 +85,9 @@ func (a *app) newClient(token string, baseURLs ...string) *client.Client {
 		}
 		a.logf("no quorum: showing this node's local copy, %s", lastContact)
 	}
-	var silenceOnce, retryOnce sync.Once
+	var unresponsiveOnce, retryOnce sync.Once
 	c.OnSilence = func() {
-		silenceOnce.Do(func() {
+		unresponsiveOnce.Do(func() {
 			a.logf("the node at %s has not responded for %s, still waiting; use --host to try another node", base, client.SilentAfter)
 		})
 	}

@@ -14,7 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/value/render"
 )
 
-// dataTable holds the first rows of a table. For a DataFrame, Python stores it alongside the value.
+// dataTable holds the first rows of tabular data. For a DataFrame, Python stores this preview
+// alongside the value.
 type dataTable struct {
 	Columns []json.RawMessage   `json:"columns"`
 	Rows    [][]json.RawMessage `json:"rows"`

@@ -147,7 +147,7 @@ func removeDeployment(ctx context.Context, a *app, c *client.Client, id string, 
 	}
 	fmt.Fprintln(a.stdout, text+".")
 	if after, err := c.Triggers(ctx, id, ""); err == nil {
-		maps.DeleteFunc(before.Value, func(name string, _ client.Trigger) bool { _, kept := after.Value[name]; return kept })
+		maps.DeleteFunc(before.Value, func(name string, _ client.Trigger) bool { _, stillExists := after.Value[name]; return stillExists })
 		if len(before.Value) > 0 {
 			a.logf("Its triggers were also removed: %s.", strings.Join(slices.Sorted(maps.Keys(before.Value)), ", "))
 		}

@@ -133,7 +133,7 @@ func (a *app) reportTriggers(before, after map[string]client.Trigger) *deploy.Tr
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(before)) {
-		if _, kept := after[name]; !kept && !slices.Contains(slices.Collect(maps.Values(changes.Renamed)), name) {
+		if _, stillExists := after[name]; !stillExists && !slices.Contains(slices.Collect(maps.Values(changes.Renamed)), name) {
 			changes.Removed = append(changes.Removed, name)
 			a.logf("trigger removed: %s watched %s", name, before[name].Watches)
 		}

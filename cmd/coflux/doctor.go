@@ -83,8 +83,8 @@ func (o *doctorOptions) run(ctx context.Context, a *app, c *client.Client, _ []s
 	switch {
 	case !report.Quorum:
 		return &client.Error{Status: http.StatusServiceUnavailable, Code: client.CodeNoQuorum, Message: "the mesh has no majority"}
-	case o.wait && report.Pending() != "":
-		return clierr.Failed(fmt.Errorf("timed out: %s", report.Pending()))
+	case o.wait && report.RestartBlocker() != "":
+		return clierr.Failed(fmt.Errorf("timed out: %s", report.RestartBlocker()))
 	case !o.wait && report.Failed():
 		return clierr.Failed(errors.New("the mesh is not healthy"))
 	case !o.wait && !report.Healthy:
@@ -100,7 +100,7 @@ func (o *doctorOptions) check(ctx context.Context, a *app, c *client.Client) (he
 	for {
 		snapshot, err := doctor.Gather(ctx, c, a.now())
 		report := health.Check(snapshot, health.Options{Skip: o.skip, MaxBackupAge: time.Duration(o.maxBackupAge)})
-		pending := report.Pending()
+		pending := report.RestartBlocker()
 		if err != nil {
 			pending = clierr.Message(err)
 		}

@@ -23,13 +23,13 @@ type fakeDeploys struct {
 
 func (f *fakeDeploys) routes(mux *http.ServeMux) {
 	f.blobs, f.deployments = map[string]bool{}, map[string]client.Deployment{"contested": {Version: 7}}
-	mux.HandleFunc("POST /api/hold_blobs", f.hold)
+	mux.HandleFunc("POST /api/hold_blobs", f.holdBlobs)
 	mux.HandleFunc("PUT /blobs/{key}", f.put)
 	mux.HandleFunc("POST /api/deploy", f.deploy)
 	mux.HandleFunc("GET /topics/workspaces/W3/deployments", f.list)
 }
 
-func (f *fakeDeploys) hold(w http.ResponseWriter, r *http.Request) {
+func (f *fakeDeploys) holdBlobs(w http.ResponseWriter, r *http.Request) {
 	var body struct{ Keys []string }
 	_ = json.NewDecoder(r.Body).Decode(&body)
 	f.mu.Lock()

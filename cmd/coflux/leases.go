@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-const nodesLostHelp = `Work on a node that is out of contact keeps running, and its result is accepted when the node
+const nodesLostHelp = `Work on a disconnected node keeps running, and its result is accepted when the node
 reconnects. For up to an hour, no replacement is started. If you know that the machine is off, use
 this command to declare it lost: its unfinished work is then abandoned, and restarted elsewhere if
 its retry policy or its durable workflow requires that. If the machine is in fact still running,
@@ -47,6 +47,6 @@ func setLease(ctx context.Context, a *app, args []string) error {
 	if a.json() {
 		return a.printJSONValue(map[string]int64{"lease": lease.Milliseconds()})
 	}
-	a.note("Work that starts from now on may be out of contact for %s.", lease)
+	a.note("New executions may run for %s without contact with the leader.", lease)
 	return nil
 }

@@ -45,16 +45,16 @@ func TestLoginForURL(t *testing.T) {
 		"b:1":    {URL: "https://b:1"},
 	}}
 	for _, tt := range []struct {
-		base        string
-		schemeGiven bool
-		want        string
+		base      string
+		hasScheme bool
+		want      string
 	}{
 		{"http://10.0.0.2:7777", false, "a:7777"}, {"https://10.0.0.2:7777", true, "a:7777"}, {"https://127.0.0.1:8", true, "a:7777"},
 		{"http://b:1", false, "b:1"},
 		{"http://10.0.0.2:7777", true, ""}, // the token would be sent without encryption
 		{"http://127.0.0.1:8", false, ""}, {"http://10.0.0.2:1", false, ""},
 	} {
-		if got := saved.loginFor(tt.base, tt.schemeGiven); got != tt.want {
+		if got := saved.loginFor(tt.base, tt.hasScheme); got != tt.want {
 			t.Errorf("%s: %q; want %q", tt.base, got, tt.want)
 		}
 	}

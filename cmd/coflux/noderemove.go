@@ -61,7 +61,7 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 				return a.printJSON(doc.Raw)
 			}
 			a.note("Removed node '%s'. The mesh %s.", doc.Value.Name, doc.Value.Standing)
-			a.printOrphans(ctx, c, doc.Value.Name)
+			a.printOrphanedSchedules(ctx, c, doc.Value.Name)
 			return nil
 		case err == nil:
 			node, started = doc.Value.ID, true
@@ -81,9 +81,9 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 	}
 }
 
-// printOrphans lists the schedules that can run only on the named node, and that now wait for a new
+// printOrphanedSchedules lists the schedules that can run only on the named node, and that now wait for a new
 // node with that name.
-func (a *app) printOrphans(ctx context.Context, c *client.Client, node string) {
+func (a *app) printOrphanedSchedules(ctx context.Context, c *client.Client, node string) {
 	workspaces, err := c.Workspaces(ctx)
 	if err != nil {
 		return // the node was removed regardless

@@ -54,7 +54,7 @@ func (o *nodesOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 		a.note("  since %s: %s", time.UnixMilli(f.Since).Format(time.DateTime), f.Text)
 	}
 	if i := slices.IndexFunc(doc.Value.Nodes, func(n client.Node) bool { return n.SilentSince != nil }); i >= 0 {
-		a.logf("work on a node that is out of contact keeps running there; if its machine is off, declare it lost: coflux nodes lost %s", doc.Value.Nodes[i].Name)
+		a.logf("work on a disconnected node keeps running there; if its machine is off, declare it lost: coflux nodes lost %s", doc.Value.Nodes[i].Name)
 	}
 	if doc.Value.Paused {
 		a.logf("paused: this mesh was recovered or restored, and nothing starts until you run 'coflux resume'")

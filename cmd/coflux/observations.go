@@ -81,7 +81,7 @@ func formatObservation(o client.Observation) string {
 }
 
 // confirmDiscardFailure warns if rerunning a step would discard a failure that it has handled, and
-// prompts on a terminal. If keptIfStrict is set and the run is strict, it only notes that the
+// prompts on a terminal. If keptIfStrict is set and the run is strict, it only reports that the
 // failure is kept.
 func (a *app) confirmDiscardFailure(ctx context.Context, c *client.Client, workspace string, e execution, yes, keptIfStrict bool, remedy string) error {
 	doc, err := c.StepObservations(ctx, workspace, e.run, strconv.Itoa(max(e.step, 1)))

@@ -108,7 +108,7 @@ func (a *app) newQuestions(c *client.Client) *questions {
 	return &questions{client: c, program: a.program(c), answered: map[string]bool{}}
 }
 
-// set replaces the open questions with ids, and returns those that are new.
+// set replaces the open questions with ids, and returns the newly added questions.
 func (q *questions) set(ctx context.Context, ids []string) (added []question) {
 	known := q.all()
 	var open []question

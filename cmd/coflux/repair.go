@@ -341,7 +341,7 @@ func parentBatch(doc *client.Run, s *client.Step) *client.Step {
 			return batch // a timeout has no frames
 		}
 		if first := firstIndex(batch); batch.Target == target && first <= index && index < first+batch.Items {
-			found = batch // use the last match: a batch that runs out of time passes its remaining items on
+			found = batch // use the last match: a batch that exceeds its time limit defers its remaining items
 		}
 	}
 	return found

@@ -85,7 +85,7 @@ func getState(ctx context.Context, a *app, c *client.Client, id string, args []s
 	}
 	current := doc.Value.Current
 	if current == nil || current.Content == nil {
-		return clierr.WithHint(fmt.Errorf("state %s has no value in workspace '%s'", args[0], a.opts.workspace), "'coflux state list' shows the names that have one")
+		return clierr.WithHint(fmt.Errorf("state %s has no value in workspace '%s'", args[0], a.opts.workspace), "'coflux state list' shows the states that have a value")
 	}
 	var value client.Value
 	if err := json.Unmarshal(current.Content.Value, &value); err != nil {
@@ -150,7 +150,7 @@ func (o *stateSetOptions) run(ctx context.Context, a *app, c *client.Client, id 
 		return err
 	}
 	if readErr == nil && before.Value.Current == nil && !a.json() { // the name may be a typo
-		a.logf("State %s had no value before. 'coflux state list' shows the others.", name)
+		a.logf("State %s had no value before. 'coflux state list' shows the existing states.", name)
 	}
 	return a.printStateChange("Set", name)
 }

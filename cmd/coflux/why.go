@@ -7,7 +7,7 @@ import (
 )
 
 const whyHelp = `Explains what a run or one of its steps is waiting for, and what would unblock it: a limit and what
-is consuming it, a tag or module that no node provides, a paused workspace, a time, an answer, or a
+is consuming it, a tag or module that no node provides, a paused workspace, a start time, an answer to a question, or a
 free slot. It also lists the streams that are being read and written.
 
   coflux why RhT9xQz

@@ -2,7 +2,7 @@ package state
 
 import "iter"
 
-// Checkpoint is a named value of a step that is available to the next attempt. The row is kept when
+// Checkpoint is a named value that a step saves for its next attempt. The row is kept when
 // the checkpoint is reset, because it also records that the workspace has its own checkpoints for
 // the step.
 type Checkpoint struct {

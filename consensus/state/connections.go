@@ -2,7 +2,7 @@ package state
 
 import "iter"
 
-// ClientSession is the Session of an execution that a connected client performs: the root of a
+// ClientSession is the Session of an execution that runs in a connected client: the root of a
 // run whose calls come from outside the mesh. No session has this ID.
 const ClientSession = "client"
 

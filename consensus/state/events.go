@@ -142,8 +142,8 @@ type EventWaiter struct {
 	Run       string `codec:"r"`
 	Step      int    `codec:"s"`
 	Workspace string `codec:"w"`
-	// Stale is the number of inputs that the run had when the step last ended without a later
-	// attempt to resume its waits. The timeouts of those inputs do not apply to later attempts.
+	// Stale is the run's input count at the last time that the step ended with no follow-up attempt
+	// to resume its waits. The timeouts of those inputs do not apply to later attempts.
 	Stale int `codec:"o,omitempty"`
 }
 

@@ -62,8 +62,8 @@ type Execution struct {
 	DeferKey string `codec:"dk,omitempty"`
 	CacheKey string `codec:"ck,omitempty"`
 	// Lease is how long the execution may be out of contact, in milliseconds: 0 = the session's
-	// lease, LeaseEnded = the lease has ended. An extended lease stays in force after the result,
-	// until the process is known to have exited.
+	// lease, LeaseEnded = the lease has ended. An extended lease remains valid after the result is
+	// recorded, until the process is known to have exited.
 	Lease int64 `codec:"ls,omitempty"`
 	// BlockedBy is the name of the limit that the execution is waiting for, so that it is skipped
 	// while that limit is full. It is set only for names that contain the value of an argument; for
@@ -88,8 +88,8 @@ type Execution struct {
 	// ExpectedMemory is its expected memory use in bytes if an earlier attempt ran out of memory,
 	// and otherwise 0.
 	ExpectedMemory int64 `codec:"~x,omitempty"`
-	// FailedItems is the number of calls in a batch that failed permanently, although the batch has
-	// a value.
+	// FailedItems is the number of calls in a batch that failed permanently although the batch
+	// returned a value.
 	FailedItems int `codec:"~f,omitempty"`
 	// Repair is nil unless a user repaired the step with this attempt.
 	Repair *Repair `codec:"~r,omitempty"`

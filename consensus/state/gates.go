@@ -15,7 +15,7 @@ type Gate struct {
 	Name      string     `codec:"n"`
 	// OpensAt is the log time before which the limit has no capacity, as long as the limits are
 	// those identified by LimitsVersion. If it may have capacity at any time, OpensAt is when an
-	// execution waiting for it was last served, so that names take turns.
+	// execution waiting for it was last served, so that limit names are served round-robin.
 	OpensAt       int64 `codec:"o,omitempty"`
 	LimitsVersion int64 `codec:"u,omitempty"`
 }

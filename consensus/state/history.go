@@ -73,7 +73,7 @@ const (
 	// ObservedRewind: Checkpoint was reset to its start, and the work that it had completed is
 	// replayed.
 	ObservedRewind ObservationKind = "rewind"
-	// ObservedSkip: the observation with the ID Value will not be made again.
+	// ObservedSkip: the observation with the ID Value is skipped on replay.
 	ObservedSkip ObservationKind = "skip"
 	// ObservedIteration precedes the done and skip records of an iteration that may be the last of its
 	// loop. ObservedUndo reverts those records, and ObservedRedo restores them

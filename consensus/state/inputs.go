@@ -30,15 +30,16 @@ type Input struct {
 	rowCommon
 	Run    string `codec:"r"`
 	Number int    `codec:"n"`
-	// Workspace is the workspace of the execution that asked.
+	// Workspace is the workspace of the requesting execution.
 	Workspace string `codec:"w"`
-	// Execution is the execution that asked, and Request the number of its request. Together they
-	// are the cause, which is used to detect duplicates.
+	// Execution is the execution that requested the input, and Request is the number of its
+	// request. Together they are the cause, which is used to detect duplicates.
 	Execution string `codec:"e"`
 	Request   int64  `codec:"q"`
-	// Key identifies the input for later questions within the run; "" = none.
+	// Key lets later requests within the run reuse the input; "" = none.
 	Key string `codec:"k,omitempty"`
-	// Alias is what Key would be with the canonical keys of the placeholders; "" if they have none.
+	// Alias is an alternative Key, computed from the canonical keys of the placeholders; "" if they
+	// have none.
 	Alias string `codec:"al,omitempty"`
 	// Template is Markdown with placeholders, whose values are sorted by name.
 	Template     string        `codec:"t"`
@@ -167,7 +168,7 @@ func (v *View) OpenInputs(workspace string) iter.Seq[*Input] {
 // AllOpenInputs walks the open questions of all workspaces.
 func (v *View) AllOpenInputs() iter.Seq[*Input] { return walk[*Input](v, TableInputs, "open", "", "") }
 
-// InputWaits walks the dependencies on an input: the executions that asked for it.
+// InputWaits walks the dependencies on an input: the executions that requested it.
 func (v *View) InputWaits(id InputID) iter.Seq[*Dependency] {
 	return walk[*Dependency](v, TableDependencies, "input", join(id.String()), "")
 }

@@ -67,8 +67,8 @@ func (v *View) Limits(workspace string) iter.Seq[*Limit] {
 }
 
 // Hold records the named limits that an execution needs and the node resources that it holds. It is
-// created on assignment and deleted once no process of the execution is alive, so counting these
-// rows counts what is running.
+// created on assignment and deleted once no process of the execution is alive, so the number of
+// these rows is the number of running executions.
 type Hold struct {
 	rowCommon
 	Workspace string `codec:"w"`

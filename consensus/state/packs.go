@@ -31,8 +31,8 @@ type Pack struct {
 	// Targets are the workflows of its runs, as `module/target`, sorted. It is empty if there are
 	// too many to list.
 	Targets []string `codec:"t,omitempty"`
-	// RefsKey is the key of a blob that lists the blobs that its runs refer to, or "" if there are
-	// none.
+	// RefsKey is the key of a blob listing the blobs referenced by the pack's runs, or "" if there
+	// are none.
 	RefsKey string `codec:"b,omitempty"`
 }
 

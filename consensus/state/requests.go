@@ -29,7 +29,7 @@ type Request struct {
 	Kind      RequestKind `codec:"k"`
 	Workspace string      `codec:"w,omitempty"`
 	ID        string      `codec:"i"`
-	// Result is the run (for a submission), or whatever else the first response identified.
+	// Result is the ID that the first response returned, such as the run ID for a submission.
 	Result string `codec:"a"`
 	// ExpiresAt is the log time in milliseconds.
 	ExpiresAt int64 `codec:"x"`

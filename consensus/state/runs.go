@@ -2,7 +2,7 @@ package state
 
 import "iter"
 
-// Run is one invocation of a workflow, with everything that resulted from it.
+// Run is one invocation of a workflow, including all its steps and executions.
 type Run struct {
 	rowCommon
 	ID        string `codec:"id"`

@@ -27,7 +27,7 @@ type Schedule struct {
 	PausedBy string `codec:"pb,omitempty"`
 	// CreatedAt is the log time in milliseconds.
 	CreatedAt int64 `codec:"c"`
-	// Due is the next due time to be decided, or 0 for none. Local is its local time
+	// Due is the next scheduled time to process, or 0 for none. Local is its local time
 	// (cron.Timetable.Local).
 	Due   int64  `codec:"t,omitempty"`
 	Local string `codec:"l,omitempty"`
@@ -120,7 +120,7 @@ type Outcome struct {
 	DecidedAt int64 `codec:"d"`
 }
 
-// MaxWaiting bounds the length of Waiting. Later due times are decided when there is room.
+// MaxWaiting bounds the length of Waiting. Later due times are processed when there is room.
 const MaxWaiting = 100
 
 func (*Schedule) table() Table  { return TableSchedules }

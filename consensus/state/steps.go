@@ -38,7 +38,7 @@ type Step struct {
 	// Retries is the retry policy for failed attempts; nil = no retries.
 	Retries   *Retries `codec:"b,omitempty"`
 	CreatedAt int64    `codec:"c"`
-	// DeferKey identifies a group of calls of which only the last is made. It is "" if the call is
+	// DeferKey identifies a group of calls in which only the last one runs. It is "" if the call is
 	// not deferred.
 	DeferKey string `codec:"dk,omitempty"`
 	// Cache determines which earlier calls may be reused for this one; nil = none. CacheKey is the
@@ -51,8 +51,8 @@ type Step struct {
 	// MemoKey identifies the step for later calls within the run. It is "" if the step is not
 	// memoized.
 	MemoKey string `codec:"mk,omitempty"`
-	// Alias is what MemoKey would be with the canonical keys of the arguments, or "" if they have
-	// no canonical keys.
+	// Alias is an alternative MemoKey, computed from the canonical keys of the arguments, or "" if
+	// they have no canonical keys.
 	Alias string `codec:"al,omitempty"`
 	// Recurrent means that a null value is followed by another attempt, after the delay.
 	Recurrent bool `codec:"rc,omitempty"`

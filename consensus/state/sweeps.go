@@ -16,7 +16,7 @@ const (
 	SweepWake
 	// SweepErase removes the rows of a run whose own row no longer exists, or does not exist yet.
 	SweepErase
-	// SweepEvents returns the events that an ended execution has not consumed.
+	// SweepEvents requeues the events that a finished execution has not consumed.
 	SweepEvents
 )
 

@@ -28,7 +28,7 @@ type Value struct {
 	// FormatValuePickle.
 	Pickle string `codec:"x,omitempty"`
 	// Sealed is set if the value contains a secret. It holds the encrypted value that tasks
-	// receive, while the other fields hold what users see.
+	// receive, while the other fields hold the redacted value shown to users.
 	Sealed *Value `codec:"e,omitempty"`
 }
 

@@ -23,8 +23,8 @@ const (
 	protoHTTP = "coflux-http"      // HTTP between nodes
 )
 
-// tlsMark is the first byte of a TLS handshake.
-const tlsMark byte = 0x16
+// tlsHandshakeByte is the first byte of a TLS handshake.
+const tlsHandshakeByte byte = 0x16
 
 // handshakeTimeout bounds a handshake, on both sides.
 const handshakeTimeout = 5 * time.Second

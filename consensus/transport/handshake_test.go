@@ -32,8 +32,8 @@ func TestSecretTextRoundTrip(t *testing.T) {
 	}
 }
 
-// Only nodes of this mesh are admitted, whatever certificate a client presents. Other clients learn
-// nothing that lets them connect later.
+// Only nodes of this mesh are admitted, whatever certificate a client presents. Other clients
+// receive no information that would let them connect later.
 func TestUnauthenticatedClientsAreRejected(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -163,7 +163,7 @@ func TestDialerVerifiesNodeAndMesh(t *testing.T) {
 		}
 		proof := strings.Repeat("p", 32)
 		for _, sent := range []string{
-			"HEAD //v1/load HTTP/1.1\r\nHost: a\r\n\r\n", "H", "R", "Q", string([]byte{presignedMark, 0, 2}) + proof + "hi", string([]byte{presignedMark, 0xff, 0xff}) + proof,
+			"HEAD //v1/load HTTP/1.1\r\nHost: a\r\n\r\n", "H", "R", "Q", string([]byte{presignedMagic, 0, 2}) + proof + "hi", string([]byte{presignedMagic, 0xff, 0xff}) + proof,
 		} {
 			c, err := n.Host("b").Dial(t.Context(), addr)
 			if err != nil {

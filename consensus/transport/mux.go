@@ -181,10 +181,10 @@ func (m *Mux) handshake(c net.Conn) (net.Conn, string, error) {
 		return nil, "", err
 	}
 	switch first[0] {
-	case presignedMark:
+	case presignedMagic:
 		request, err := m.creds.readPresigned(c)
 		return &presignedConn{Conn: c, request: bytes.NewReader(request)}, protoHTTP, err
-	case tlsMark:
+	case tlsHandshakeByte:
 		node := ""
 		conn := tls.Server(&peekedConn{Conn: c, first: first[:]}, m.creds.config(func(caller string) error { node = caller; return nil }, protoRaft, protoRPC, protoHTTP))
 		if err := conn.Handshake(); err != nil {

@@ -16,7 +16,7 @@ import (
 // A presigned request can be given to a process that does not have the secret. It needs no TLS:
 // 0xC8 | length (2 bytes, big endian) | proof (32 bytes) | an HTTP request of that length.
 const (
-	presignedMark    byte = 0xC8
+	presignedMagic   byte = 0xC8
 	maxPresignedSize      = 4 << 10
 )
 
@@ -60,13 +60,13 @@ func (s Secret) sign(domain, node string, extra ...[]byte) []byte {
 // send without having the secret. Anyone who reads it can replay it, so it must state only facts
 // that remain true.
 func (s Secret) Presign(node string, request []byte) []byte {
-	head := binary.BigEndian.AppendUint16([]byte{presignedMark}, uint16(len(request)))
+	head := binary.BigEndian.AppendUint16([]byte{presignedMagic}, uint16(len(request)))
 	return append(append(head, s.sign("notice", node, request)...), request...)
 }
 
 var errInvalidPresigned = errors.New("the presigned request was not signed by a node of this mesh")
 
-// readPresigned reads and verifies the part of a presigned request after presignedMark.
+// readPresigned reads and verifies the part of a presigned request after presignedMagic.
 func (c *Credentials) readPresigned(conn net.Conn) ([]byte, error) {
 	var head [2 + sha256.Size]byte
 	if _, err := io.ReadFull(conn, head[:]); err != nil {

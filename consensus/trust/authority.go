@@ -184,9 +184,9 @@ func RequestedFingerprint(protocols []string, candidates []Fingerprint) (f Finge
 }
 
 // Pinned returns the TLS configuration of a client that pins the mesh's fingerprint. The host name
-// is not verified: only nodes of the mesh have its certificates, and any of them may respond. A
-// proxy in front of the mesh has a different certificate, which this machine must trust for the
-// host name.
+// is not verified: only nodes of the mesh have its certificates, and any node may respond. A proxy
+// in front of the mesh has a different certificate, which this machine must trust for the host
+// name.
 func Pinned(f Fingerprint) *tls.Config {
 	return pinned(f, func(state tls.ConnectionState) error {
 		if state.ServerName == "" {

@@ -44,21 +44,21 @@ func withFakeLeaders(t *testing.T, test func(t *testing.T, a *Agent, conns <-cha
 // to the leader, or the reader would wait forever.
 func TestAgentReportsReaderProgressDuringHello(t *testing.T) {
 	withFakeLeaders(t, func(t *testing.T, a *Agent, conns <-chan wire.Conn) {
-		continuing, leaving, starting := &execution{}, &execution{}, &execution{}
+		activeReader, removedReader, newReader := &execution{}, &execution{}, &execution{}
 		setDemand := func(stream string, r *execution, item int64) {
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			a.demand.Set(stream, r, item)
 			a.sendDemandLocked(stream)
 		}
-		setDemand("R:1_0", continuing, 3)
-		setDemand("R:1_1", leaving, 5)
+		setDemand("R:1_0", activeReader, 3)
+		setDemand("R:1_1", removedReader, 5)
 		(<-conns).Close()
 		s := <-conns
 		hello := testkit.Next(t, s, wire.IsHello).Hello
-		setDemand("R:1_0", continuing, 4)
-		setDemand("R:1_1", leaving, -1)
-		setDemand("R:1_2", starting, 0)
+		setDemand("R:1_0", activeReader, 4)
+		setDemand("R:1_1", removedReader, -1)
+		setDemand("R:1_2", newReader, 0)
 		if got := fmt.Sprint(hello.Demand); got != "map[R:1_0:3 R:1_1:5]" {
 			t.Errorf("hello changed to %s while it was being sent", got)
 		}

@@ -78,9 +78,9 @@ type execution struct {
 	writes               []*streamWriter         // streams, in the order in which they were opened
 	reads                map[int64]*subscription // by subscription ID
 	idleWaits            map[int64]bool          // stream waits during which the execution needs no slot
-	releasing            bool                    // the execution is about to release its slot
+	releasingSlot        bool                    // the execution is about to release its slot
 	unsaved              checkpointWrites        // not sent yet
-	saving               int                     // checkpoint requests in flight
+	savesInFlight        int                     // checkpoint requests in flight
 	usage, reportedUsage *state.Usage            // the latest usage, and the usage sent with the result
 	failedItems          int                     // number of failed items, if the execution is a batch
 }

@@ -75,7 +75,7 @@ func (e *execution) SaveCheckpoints(update pyexec.CheckpointUpdate, done func())
 		e.a.mu.Lock()
 		observed, err := e.observedLocked(&update)
 		e.unsaved.observed = append(e.unsaved.observed, observed...)
-		if e.unsaved.add(writes...); e.saving == 0 || e.unsaved.bytes > maxUnsaved || urgent {
+		if e.unsaved.add(writes...); e.savesInFlight == 0 || e.unsaved.bytes > maxUnsaved || urgent {
 			e.saveLocked()
 		}
 		e.a.mu.Unlock()
@@ -102,14 +102,14 @@ func (e *execution) saveLocked() {
 		}
 	}
 	e.unsaved = checkpointWrites{}
-	e.saving++
+	e.savesInFlight++
 	e.sendRequestLocked(r, func(p scheduler.Reply) {
 		if p.Err != nil && p.Err.Code != scheduler.CodeFenced && p.Err.Code != scheduler.CodeCancelled {
 			e.do(func() { e.saveFailed(p.Err.Message) })
 		}
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
-		if e.saving--; e.saving == 0 {
+		if e.savesInFlight--; e.savesInFlight == 0 {
 			e.saveLocked()
 		}
 	})

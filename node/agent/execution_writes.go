@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// maxUnwritten is the maximum number of item bytes buffered for one request, which must fit in
+	// maxBufferedItemBytes is the maximum number of item bytes buffered for one request, which must fit in
 	// a log entry.
-	maxUnwritten = 64 << 10
+	maxBufferedItemBytes = 64 << 10
 	// maxBacklog is the maximum number of bytes of an execution's items that may be waiting for the
 	// leader. Above this limit, the agent stops reading the execution's pipe.
 	maxBacklog = 8 << 20
@@ -34,7 +34,7 @@ type streamWriter struct {
 	bytes    int
 	ending   *state.StreamEnd // to be sent after the items
 	inflight int              // requests awaiting a response
-	closed   bool             // the ending was sent, or the leader accepts no more items
+	closed   bool             // the end of the stream was sent, or the leader accepts no more items
 	credit   wire.Credit
 	// unreadSince is when the stream last lost its readers, on the agent's clock, or 0 if it has a
 	// reader.
@@ -82,14 +82,14 @@ func (w *streamWriter) grantCredit(item int64) {
 	} else if w.unreadSince == 0 {
 		w.unreadSince = w.e.a.Clock()
 	}
-	more := int64(0)
+	granted := int64(0)
 	if !w.closed {
-		more = w.credit.Grant(item)
+		granted = w.credit.Grant(item)
 	}
 	w.e.releaseSlotLocked()
 	w.e.a.mu.Unlock()
-	if more > 0 {
-		w.sink.Demand(w.index, more)
+	if granted > 0 {
+		w.sink.Demand(w.index, granted)
 	}
 }
 
@@ -125,7 +125,7 @@ func (e *execution) StreamItem(index int, item pyexec.StreamItem, done func()) {
 			if w.timer != nil {
 				w.timer.Reset(w.timeout)
 			}
-			if w.bytes += size; w.inflight == 0 || w.bytes > maxUnwritten {
+			if w.bytes += size; w.inflight == 0 || w.bytes > maxBufferedItemBytes {
 				w.sendLocked()
 			}
 		}
@@ -258,14 +258,14 @@ func (e *execution) releaseSlotLocked() {
 		e.setIdleLocked(returnedWaitNumber, false)
 		return
 	}
-	if e.idleWaits[returnedWaitNumber] || e.releasing {
+	if e.idleWaits[returnedWaitNumber] || e.releasingSlot {
 		return
 	}
-	e.releasing = true
+	e.releasingSlot = true
 	time.AfterFunc(releaseSlotAfter, func() {
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
-		e.releasing = false
+		e.releasingSlot = false
 		if e.waitingForReadersLocked() {
 			e.setIdleLocked(returnedWaitNumber, true)
 		}

@@ -7,9 +7,9 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// waitingAfter is the number of renewals that an execution must spend in the same wait before it is
+// minWaitRenewals is the number of renewals that an execution must spend in the same wait before it is
 // reported as waiting. By then its memory has been sampled again, and short waits are ignored.
-const waitingAfter = 3
+const minWaitRenewals = 3
 
 // memoryReporter reports the memory of an agent's executions on one connection.
 type memoryReporter struct {
@@ -45,7 +45,7 @@ func (r *memoryReporter) next() *wire.MemoryReport {
 	report := &wire.MemoryReport{Executions: map[string]scheduler.MemoryUsage{}}
 	for id, w := range waits {
 		if bytes, ok := r.a.Runner.Memory(id, w.renewals == 1); ok {
-			report.Executions[id] = scheduler.MemoryUsage{Bytes: bytes, Waiting: w.renewals >= waitingAfter}
+			report.Executions[id] = scheduler.MemoryUsage{Bytes: bytes, Waiting: w.renewals >= minWaitRenewals}
 		}
 	}
 	if r.sent != nil && maps.Equal(r.sent.Executions, report.Executions) {

@@ -31,7 +31,7 @@ func (f Values) redact(m *mask.Masker, v pyexec.Value) (redacted pyexec.Value, f
 	}
 	redacted = pyexec.Inline(masked)
 	redacted.References = slices.Clone(v.References)
-	if last, ok := exactFragment(&v); ok && last.Path != "" {
+	if last, ok := pickleFragment(&v); ok && last.Path != "" {
 		redacted.References = redacted.References[:len(redacted.References)-1]
 	}
 	return redacted, true, nil
@@ -45,9 +45,9 @@ func (f Values) readJSON(v *pyexec.Value) ([]byte, error) {
 	return f.read(v.Path)
 }
 
-// maxMasked is the maximum size, in bytes, of a file that is scanned for secrets, because it is
+// maxScanBytes is the maximum size, in bytes, of a file that is scanned for secrets, because it is
 // held in memory.
-const maxMasked = 256 << 20
+const maxScanBytes = 256 << 20
 
 // read returns the contents of a file named by a task, with the permissions of the task's user.
 func (f Values) read(path string) ([]byte, error) {
@@ -56,18 +56,18 @@ func (f Values) read(path string) ([]byte, error) {
 		return nil, fmt.Errorf("open a value's file: %w", err)
 	}
 	defer file.Close()
-	content, err := io.ReadAll(io.LimitReader(file, maxMasked+1))
+	content, err := io.ReadAll(io.LimitReader(file, maxScanBytes+1))
 	if err != nil {
 		return nil, fmt.Errorf("read a value's file: %w", err)
 	}
-	if len(content) > maxMasked {
-		return nil, fmt.Errorf("a value in a task that uses secrets exceeds %d MiB: write it to a file and return the file as an asset", maxMasked>>20)
+	if len(content) > maxScanBytes {
+		return nil, fmt.Errorf("a value in a task that uses secrets exceeds %d MiB: write it to a file and return the file as an asset", maxScanBytes>>20)
 	}
 	return content, nil
 }
 
-// exactFragment returns a value's last reference if that is the pickled form of the whole value.
-func exactFragment(v *pyexec.Value) (pyexec.Fragment, bool) {
+// pickleFragment returns a value's last reference if that is the pickled form of the whole value.
+func pickleFragment(v *pyexec.Value) (pyexec.Fragment, bool) {
 	if n := len(v.References); n > 0 {
 		f, ok := pyexec.ParseFragment(v.References[n-1])
 		return f, ok && f.Format == state.FormatValuePickle
@@ -143,7 +143,7 @@ func (e *execution) storeValue(ctx context.Context, v *pyexec.Value) (state.Valu
 		return state.Value{}, err
 	}
 	payload := sealed{Text: valueJSON, Exact: v.Pickled, Secrets: m.Secrets()}
-	if f, ok := exactFragment(v); ok {
+	if f, ok := pickleFragment(v); ok {
 		pickled, err := e.a.Values.read(f.Path)
 		if err != nil {
 			return state.Value{}, err

@@ -21,7 +21,7 @@ func TestFindGPUs(t *testing.T) {
 		return root
 	}
 	none, four := fakeRoot("dev/nvidiactl"), fakeRoot("dev/nvidia0", "dev/nvidia1", "dev/nvidia2", "dev/nvidia3", "dev/nvidiactl", "dev/nvidia-uvm")
-	unused := fakeRoot("proc/driver/nvidia/gpus/0000:01:00.0", "proc/driver/nvidia/gpus/0000:02:00.0")
+	driverOnly := fakeRoot("proc/driver/nvidia/gpus/0000:01:00.0", "proc/driver/nvidia/gpus/0000:02:00.0")
 	for name, c := range map[string]struct {
 		root string
 		list *string
@@ -29,7 +29,7 @@ func TestFindGPUs(t *testing.T) {
 	}{
 		"none":                        {none, nil, nil},
 		"all":                         {four, nil, []string{"0", "1", "2", "3"}},
-		"devices are created later":   {unused, nil, []string{"0", "1"}},
+		"devices are created later":   {driverOnly, nil, []string{"0", "1"}},
 		"a subset":                    {four, new("3, 1"), []string{"3", "1"}},
 		"UUIDs":                       {four, new("GPU-8d1f,GPU-77aa"), []string{"GPU-8d1f", "GPU-77aa"}},
 		"MIG instances of one GPU":    {fakeRoot("dev/nvidia0"), new("MIG-1a,MIG-2b,MIG-3c"), []string{"MIG-1a", "MIG-2b", "MIG-3c"}},

@@ -10,7 +10,7 @@ import (
 // streamSource provides the items of streams.
 type streamSource interface {
 	// Next waits for items and returns up to limit of them, starting at item. If no more items
-	// follow, it returns the stream's ending.
+	// follow, it returns how the stream ended.
 	Next(ctx context.Context, workspace, stream string, item int64, limit int) (items []state.Value, ending *state.StreamEnd, err error)
 }
 

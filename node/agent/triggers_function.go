@@ -144,13 +144,13 @@ func (f *functionPoll) Result(r pyexec.Result) {
 		case r.Timeout:
 			f.failure = fmt.Errorf("%s took longer than its timeout of %s", f.request.Source.What[0], wire.Millis(f.request.Source.Timeout))
 		case r.Error != nil:
-			raised := resultToState(r).Error
-			for _, frame := range raised.Frames {
+			exception := resultToState(r).Error
+			for _, frame := range exception.Frames {
 				if frame.File != "" {
 					f.print(fmt.Sprintf("  File %q, line %d, in %s\n    %s", frame.File, frame.Line, frame.Name, frame.Code))
 				}
 			}
-			f.failure = errors.New(raised.Summary())
+			f.failure = errors.New(exception.Summary())
 		default:
 			f.failure = f.saveErr
 		}

@@ -88,8 +88,8 @@ func TestAccess(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { // some routes block
-				m, open, fixtures := newPopulatedNode(t, "shop")
-				leader, lagging := twoNodes(m, open)
+				m, noAuth, fixtures := newPopulatedNode(t, "shop")
+				leader, lagging := twoNodes(m, noAuth)
 				q := (&requestBuilder{route: rt, value: fixtures.value}).build()
 				for _, c := range callers(m) {
 					for nodeName, s := range map[string]*Server{"the leader": leader, "a lagging node": lagging} {
@@ -118,8 +118,8 @@ func TestAccess(t *testing.T) {
 
 // twoNodes returns the leader, which has the state of m, and a node that has no state yet and
 // forwards requests.
-func twoNodes(m *memoryNode, open *Server) (leader, lagging *Server) {
-	c := open.Config
+func twoNodes(m *memoryNode, noAuth *Server) (leader, lagging *Server) {
+	c := noAuth.Config
 	c.NeedsToken = true
 	leader = m.serve(c)
 	follower := newMemoryNode(m.t)
@@ -138,11 +138,11 @@ func TestOtherWorkspacesStayHidden(t *testing.T) {
 			t.Run(rt.method+" "+rt.path, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) { // streams stay open until the client disconnects
-					m, open, foreign := newPopulatedNode(t, "shop")
+					m, noAuth, foreign := newPopulatedNode(t, "shop")
 					own := m.populate("staging", "mine")
 					token, _ := m.token(scheduler.RoleAdmin, 0, "staging")
-					leader, lagging := twoNodes(m, open)
-					if strings.Contains(captureResponse(open, (&requestBuilder{route: rt, value: foreign.value}).build(), "", false), "shop") {
+					leader, lagging := twoNodes(m, noAuth)
+					if strings.Contains(captureResponse(noAuth, (&requestBuilder{route: rt, value: foreign.value}).build(), "", false), "shop") {
 						seen.Add(1)
 					}
 					for _, q := range mixedRequests(rt, own, foreign) {
@@ -282,8 +282,8 @@ func TestLogsOfOtherWorkspaces(t *testing.T) {
 func TestSignedToken(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
-	open, _ := m.server(nil)
-	s := m.serve(Config{Logger: open.Logger, NeedsToken: true, IsSignedToken: func(t trust.Token) bool { return t.SignedBy([]byte("key"), time.Now()) }})
+	noAuth, _ := m.server(nil)
+	s := m.serve(Config{Logger: noAuth.Logger, NeedsToken: true, IsSignedToken: func(t trust.Token) bool { return t.SignedBy([]byte("key"), time.Now()) }})
 	for ttl, want := range map[time.Duration]int{time.Hour: 200, -time.Hour: 401} {
 		token := trust.NewSignedToken([]byte("key"), trust.Fingerprint{}, time.Now().Add(ttl)).Text()
 		if resp := doRequest(s, "GET", "/topics/tokens", "", "Authorization", "Bearer "+token); resp.Code != want {
@@ -297,11 +297,11 @@ func TestSignedToken(t *testing.T) {
 func TestLogin(t *testing.T) {
 	t.Parallel()
 	m := newMemoryNode(t)
-	open, _ := m.server(nil)
-	s := m.serve(Config{Logger: open.Logger, NeedsToken: true})
+	noAuth, _ := m.server(nil)
+	s := m.serve(Config{Logger: noAuth.Logger, NeedsToken: true})
 	follower := newMemoryNode(t)
 	follower.behind, follower.nodes.leader = true, s
-	lagging := follower.serve(Config{Logger: open.Logger, NeedsToken: true})
+	lagging := follower.serve(Config{Logger: noAuth.Logger, NeedsToken: true})
 	token, id := m.token(scheduler.RoleRead, 0, "*")
 	checkRefusal(t, doRequest(s, "POST", "/api/login", `{"token":"cflx_x"}`), 401, "unauthorized", nil)
 	checkRefusal(t, doRequest(s, "POST", "/api/login", `{"token":"`+token+`"}`, "Origin", "http://evil.test"), 403, "forbidden_origin", nil)
@@ -317,7 +317,7 @@ func TestLogin(t *testing.T) {
 		if resp := doRequest(srv, "GET", "/topics/workspaces", "", "Cookie", cookie); resp.Code != 200 {
 			t.Errorf("%s refuses the cookie: %s", name, resp.Body)
 		}
-		if resp := doRequest(open, "GET", "/topics/workspaces", "", "Cookie", strings.Replace(cookie, token, "old", 1)); resp.Code != 200 {
+		if resp := doRequest(noAuth, "GET", "/topics/workspaces", "", "Cookie", strings.Replace(cookie, token, "old", 1)); resp.Code != 200 {
 			t.Errorf("a node that needs no token checks cookies: %s", resp.Body)
 		}
 	}
@@ -372,10 +372,10 @@ func TestStreamsEndWhenSignedTokenBecomesInvalid(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				m, open, w, run := nodeWithInputs(t)
+				m, noAuth, w, run := nodeWithInputs(t)
 				var key atomic.Value
 				key.Store("key")
-				s := m.serve(Config{Logger: open.Logger, NeedsToken: true, IsSignedToken: func(t trust.Token) bool { return t.SignedBy([]byte(key.Load().(string)), time.Now()) }})
+				s := m.serve(Config{Logger: noAuth.Logger, NeedsToken: true, IsSignedToken: func(t trust.Token) bool { return t.SignedBy([]byte(key.Load().(string)), time.Now()) }})
 				token := trust.NewSignedToken([]byte("key"), trust.Fingerprint{}, time.Now().Add(tt.lifetime)).Text()
 				ended := make(chan int, 1)
 				go func() {

@@ -43,11 +43,11 @@ func (s *Server) storeArgument(ctx context.Context, a bind.Argument) (state.Valu
 			return state.Value{}, err
 		}
 	}
-	return s.storeText(ctx, a)
+	return s.storeArgumentUnchecked(ctx, a)
 }
 
-// storeText converts an argument to a stored value, without checking its blobs.
-func (s *Server) storeText(ctx context.Context, a bind.Argument) (state.Value, error) {
+// storeArgumentUnchecked converts an argument to a stored value, without checking its blobs.
+func (s *Server) storeArgumentUnchecked(ctx context.Context, a bind.Argument) (state.Value, error) {
 	v := a.Extra
 	if a.Text != nil {
 		stored, err := s.StoreValue(ctx, a.Text)

@@ -43,17 +43,17 @@ func auditLines(t *testing.T, l *audit.Log) (lines []string) {
 // another node handles it.
 func TestAudit(t *testing.T) {
 	t.Parallel()
-	m, open, w, run := nodeWithInputs(t)
+	m, noAuth, w, run := nodeWithInputs(t)
 	reader, _ := m.token(scheduler.RoleRead, 0, "*")
 	admin, _ := m.token(scheduler.RoleAdmin, 0, "*")
 	revoked, id := m.token(scheduler.RoleAdmin, 0, "*")
 	m.must(&scheduler.RevokeToken{Token: id})
 	leaderLog, laggingLog := openAudit(t), openAudit(t)
 	m.nodes.audit = leaderLog
-	leader := m.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: leaderLog})
+	leader := m.serve(Config{Logger: noAuth.Logger, NeedsToken: true, Audit: leaderLog})
 	follower := newMemoryNode(t)
 	follower.behind, follower.nodes.leader = true, leader
-	lagging := follower.serve(Config{Logger: open.Logger, NeedsToken: true, Audit: laggingLog})
+	lagging := follower.serve(Config{Logger: noAuth.Logger, NeedsToken: true, Audit: laggingLog})
 
 	for _, c := range []struct{ token, method, path, body, want string }{
 		{admin, "POST", "/api/create_workspace", `{"name":"fresh-$at"}`, "admin POST /api/create_workspace allowed fresh-$at"},

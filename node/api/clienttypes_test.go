@@ -38,20 +38,20 @@ func TestClientTypesMatchServerTypes(t *testing.T) {
 			return
 		}
 		checked[client] = true
-		for _, read := range reflect.VisibleFields(client) {
-			name, found := jsonName(read), false
-			readShape, readElement := typeShape(read.Type)
+		for _, clientField := range reflect.VisibleFields(client) {
+			name, found := jsonName(clientField), false
+			readShape, readElement := typeShape(clientField.Type)
 			for _, variant := range variants {
 				server := reflect.TypeOf(variant)
-				for _, written := range reflect.VisibleFields(server) {
-					if jsonName(written) != name {
+				for _, serverField := range reflect.VisibleFields(server) {
+					if jsonName(serverField) != name {
 						continue
 					}
 					found = true
-					shape, element := typeShape(written.Type)
-					switch u, isUnion := unions[server.Name()+"."+written.Name]; {
+					shape, element := typeShape(serverField.Type)
+					switch u, isUnion := unions[server.Name()+"."+serverField.Name]; {
 					case shape != readShape:
-						t.Errorf("%q is %s in %s, but %s in %s", name, written.Type, server, read.Type, client)
+						t.Errorf("%q is %s in %s, but %s in %s", name, serverField.Type, server, clientField.Type, client)
 					case isUnion:
 						check(readElement, u.variants)
 					case element.Kind() == reflect.Struct && element != readElement:

@@ -265,10 +265,10 @@ func TestDeskListsRunsFor90Days(t *testing.T) {
 		s, w := m.server(nil)
 		run := m.submit(w, "m", "flow").RunID
 		m.setDeskOwner(run, scheduler.Unlimited("anonymous"))
-		lost := *m.store.View().DeskRun(scheduler.Unlimited("anonymous").Owner(), run)
-		lost.Run, lost.CreatedAt = "Rlost", lost.CreatedAt-1
-		m.putRow(&lost)
-		s.Archive = brokenArchive{s.Archive, lost.Run}
+		damagedRun := *m.store.View().DeskRun(scheduler.Unlimited("anonymous").Owner(), run)
+		damagedRun.Run, damagedRun.CreatedAt = "Rlost", damagedRun.CreatedAt-1
+		m.putRow(&damagedRun)
+		s.Archive = brokenArchive{s.Archive, damagedRun.Run}
 		listed := func() []apitype.DeskRun {
 			return decodeReply[apitype.Desk](t, doRequest(s, "GET", "/api/desk", "")).Runs
 		}

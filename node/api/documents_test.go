@@ -88,12 +88,12 @@ func example(t testing.TB) (*memoryNode, *Server, string, string) {
 			Type: state.TypeTask, Options: state.Options{Timeout: 2000, Retries: retries}, CallOptions: scheduler.CallOptions{Group: &group}}).ExecutionID
 	}
 	m.must(&scheduler.RegisterGroup{Session: "sess1", Execution: a.ExecutionID, ID: 3, Name: "payments"})
-	pay, ask, lost := call(1, "pay"), call(2, "ask"), call(3, "nobody")
+	pay, ask, cancelledID := call(1, "pay"), call(2, "ask"), call(3, "nobody")
 	m.must(&scheduler.AddDependency{Session: "sess1", Execution: a.ExecutionID, On: []string{pay, ask}})
 	retryable := true
 	m.finish("sess1", pay, state.Result{Type: state.ResultError, Error: &state.Error{Type: "shop.Declined", Message: "no <money>",
 		Retryable: &retryable, Frames: []state.Frame{{File: "flows.py", Line: 12, Name: "pay", Code: "raise Declined()"}, {File: "x.py", Line: 1}}}})
-	m.must(&scheduler.Cancel{Workspace: w, Execution: lost})
+	m.must(&scheduler.Cancel{Workspace: w, Execution: cancelledID})
 	m.finish("sess1", ask, state.Result{Type: state.ResultTimeout})
 	m.finish("sess1", a.ExecutionID, state.Result{Type: state.ResultValue, Value: &state.Value{
 		Data: []byte(`[{"type":"ref","index":0}]`), References: []state.Reference{{Kind: "execution", ID: pay},

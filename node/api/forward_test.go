@@ -78,7 +78,7 @@ func TestStreamEndsWhenItsNodeFallsBehind(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := newWatchFixture(t)
-		l, done := follow(context.Background(), s, "/topics/workspaces/"+w+"/runs/"+m.submit(w, "m", "flow").RunID)
+		l, done := openEventStream(context.Background(), s, "/topics/workspaces/"+w+"/runs/"+m.submit(w, "m", "flow").RunID)
 		l.next(t)
 		m.mu.Lock()
 		m.behind = true

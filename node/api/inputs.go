@@ -275,7 +275,7 @@ func checkAnswer(in *state.Input, value []byte) error {
 	return refusal
 }
 
-// dismissInput ends an input without an answer.
+// dismissInput closes an input without an answer.
 func (s *Server) dismissInput(w http.ResponseWriter, r *http.Request, req *apitype.DismissInputRequest) (*struct{}, error) {
 	q := &scheduler.DismissInput{Input: req.InputID, RequestID: req.RequestID}
 	if _, err := s.findInput(r, q.Input); err != nil {

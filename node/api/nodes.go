@@ -14,7 +14,7 @@ import (
 type Nodes interface {
 	// List returns this node's view of all nodes.
 	List(ctx context.Context) apitype.Nodes
-	// FaultTolerance returns the mesh's fault tolerance: how many more node failures it can tolerate. It
+	// FaultTolerance returns how many more node failures the mesh can tolerate. It
 	// returns within about a second, with or without a leader.
 	FaultTolerance(ctx context.Context) apitype.Standing
 	// Ready reports whether a leader is known and the replica has caught up, and if not, why.

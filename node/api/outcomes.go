@@ -19,8 +19,8 @@ const (
 	minDurations = 3
 )
 
-// series identifies runs that repeat the same job: those of a schedule, or the unscheduled runs of
-// a workflow. Schedules are separate because one workflow runs all imported crontab commands.
+// series identifies runs that repeat the same job: the runs of a schedule, or the unscheduled runs
+// of a workflow. Schedules are separate because one workflow runs all imported crontab commands.
 type series struct{ module, target, schedule string }
 
 func seriesOf(run *state.Run) series { return series{run.Module, run.Target, run.Schedule} }

@@ -37,7 +37,7 @@ func TestQueueReasons(t *testing.T) {
 			t.Errorf("%q", got)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		l, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
+		l, done := openEventStream(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
 		expect := func(want map[string]string) {
 			t.Helper()
 			e, _ := l.next(t)

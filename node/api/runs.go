@@ -72,7 +72,7 @@ func (s *Server) run(w http.ResponseWriter, r *http.Request) error {
 }
 
 const (
-	// maxAwait is the longest that await_run waits, in milliseconds.
+	// maxAwait is the maximum timeout of await_run, in milliseconds.
 	maxAwait = 5 * 60 * 1000
 	// recheckInterval is how often a waiter rereads the state without being woken, because a view's
 	// watch ends silently when the replica is restored from a snapshot.

@@ -103,7 +103,7 @@ func (s *Server) parseCalls(ctx context.Context, runtime state.Runtime, calls []
 		for key := range state.BlobKeys(a.Extra) {
 			blobs[key] = true
 		}
-		return s.storeText(ctx, a)
+		return s.storeArgumentUnchecked(ctx, a)
 	}
 	for i, call := range calls {
 		var code *state.SentCode

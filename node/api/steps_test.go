@@ -34,7 +34,7 @@ func TestStepSummariesSendOnlyChanges(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		ctx, cancel := context.WithCancel(t.Context())
-		l, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID+"/steps")
+		l, done := openEventStream(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID+"/steps")
 		expect := func(wantRun bool, want map[string]string) {
 			t.Helper()
 			var event apitype.Steps

@@ -76,7 +76,7 @@ func TestStepsShowStreams(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		path := "/topics/workspaces/" + w + "/runs/" + a.RunID + "/steps"
-		l, done := follow(t.Context(), s, path)
+		l, done := openEventStream(t.Context(), s, path)
 		expect := func(want ...string) {
 			t.Helper()
 			var event apitype.Steps

@@ -49,9 +49,9 @@ func (c *streamClient) Write(p []byte) (int, error) {
 	}
 }
 
-// follow opens a stream in a synctest bubble. The returned channel is closed when the handler
+// openEventStream opens a stream in a synctest bubble. The returned channel is closed when the handler
 // returns.
-func follow(ctx context.Context, s *Server, path string) (*streamClient, chan struct{}) {
+func openEventStream(ctx context.Context, s *Server, path string) (*streamClient, chan struct{}) {
 	c, done := newStreamClient(), make(chan struct{})
 	r := httptest.NewRequestWithContext(ctx, "GET", "http://localhost"+path, nil)
 	r.Header.Set("Accept", "text/event-stream")
@@ -126,7 +126,7 @@ func TestRunStreamSendsOnlyChanges(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		ctx, cancel := context.WithCancel(t.Context())
-		c, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
+		c, done := openEventStream(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
 		expect := func(want map[string]string) {
 			t.Helper()
 			e, _ := c.next(t)
@@ -173,7 +173,7 @@ func TestStreamCoalescesChanges(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
 		ctx, cancel := context.WithCancel(t.Context())
-		c, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
+		c, done := openEventStream(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
 		for n := range int64(200) {
 			m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n + 1, Module: "m", Target: "task", Type: state.TypeTask})
 			time.Sleep(time.Millisecond)
@@ -202,7 +202,7 @@ func TestSlowClientIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
-		c, done := follow(t.Context(), s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
+		c, done := openEventStream(t.Context(), s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
 		c.next(t)
 		close(c.stuck)
 		start := time.Now()
@@ -219,9 +219,9 @@ func TestStopEndsStreamsAndPolls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, s, w := newWatchFixture(t)
 		a := m.submit(w, "m", "flow")
-		run, done := follow(t.Context(), s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
+		run, done := openEventStream(t.Context(), s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
 		run.next(t)
-		logs, logsDone := follow(t.Context(), s, "/logs?run="+a.RunID)
+		logs, logsDone := openEventStream(t.Context(), s, "/logs?run="+a.RunID)
 		<-logs.sent
 		pollResponses := make(chan *httptest.ResponseRecorder)
 		go func() { pollResponses <- doRequest(s, "GET", "/api/await_run?workspaceId="+w+"&runId="+a.RunID, "") }()
@@ -312,7 +312,7 @@ func TestLogStream(t *testing.T) {
 			m.logs.addLine(text)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		c, done := follow(ctx, s, "/logs?run=R&after=1")
+		c, done := openEventStream(ctx, s, "/logs?run=R&after=1")
 		cursor := ""
 		next := func() (lines string) {
 			raw := <-c.sent
@@ -342,7 +342,7 @@ func TestLogStream(t *testing.T) {
 		<-done
 		m.logs.addLine("e")
 		ctx, cancel = context.WithCancel(t.Context())
-		c, done = follow(ctx, s, "/logs?run=R&cursor="+cursor)
+		c, done = openEventStream(ctx, s, "/logs?run=R&cursor="+cursor)
 		if got := next(); got != "e" {
 			t.Errorf("after a cursor: %s", got)
 		}
@@ -360,7 +360,7 @@ func TestStreamsAreLimited(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var doneChans []chan struct{}
 		for range maxClientStreams {
-			c, done := follow(ctx, s, path)
+			c, done := openEventStream(ctx, s, path)
 			c.next(t)
 			doneChans = append(doneChans, done)
 		}
@@ -377,7 +377,7 @@ func TestStreamsAreLimited(t *testing.T) {
 			<-done
 		}
 		ctx, cancel = context.WithCancel(t.Context())
-		c, done := follow(ctx, s, path)
+		c, done := openEventStream(ctx, s, path)
 		c.next(t)
 		cancel()
 		<-done
@@ -397,7 +397,7 @@ func TestWideRunsAreSentInBatches(t *testing.T) {
 			m.must(&scheduler.SubmitStep{Session: "s1", Parent: a.ExecutionID, Number: n + 1, Module: "m", Target: "task", Type: state.TypeTask})
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		c, done := follow(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
+		c, done := openEventStream(ctx, s, "/topics/workspaces/"+w+"/runs/"+a.RunID)
 		first, _ := c.next(t)
 		rest, _ := c.next(t)
 		if first.Document == nil || len(first.Document.Steps) != eventSteps || first.Document.Steps[a.RunID+":1"].Executions == nil || !first.More || len(rest.Steps) != 1 || rest.More {

@@ -142,7 +142,7 @@ func (s *Server) awaitCall(r *http.Request, h *state.Webhook, run string) (runVi
 	return runView, result
 }
 
-// plainJSON encodes a value as plain JSON for programs that are unaware of Coflux.
+// plainJSON encodes a value as plain JSON for clients that do not support Coflux's value encoding.
 func (s *Server) plainJSON(ctx context.Context, v *state.View, value *state.Value) (json.RawMessage, error) {
 	if value == nil {
 		return json.RawMessage("null"), nil

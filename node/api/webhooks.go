@@ -121,7 +121,7 @@ func checkSender(b *fields.Object, cfg state.WebhookConfig) {
 	}
 }
 
-// checkWebhookConfig refuses a configuration with which no request could start a run.
+// checkWebhookConfig refuses a configuration that could never start a run.
 func (s *Server) checkWebhookConfig(v *state.View, workspace string, cfg state.WebhookConfig) error {
 	if cfg.Event != "" {
 		return nil

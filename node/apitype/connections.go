@@ -16,8 +16,8 @@ type CheckRuntimeRequest struct {
 
 // RuntimeHosts lists the nodes that can run a client's code.
 type RuntimeHosts struct {
-	Nodes   []string          `json:"nodes"`   // their names; never empty
-	Slots   int               `json:"slots"`   // their total number of slots
+	Nodes   []string          `json:"nodes"`   // node names; never empty
+	Slots   int               `json:"slots"`   // total number of slots on these nodes
 	Skipped map[string]string `json:"skipped"` // why the other nodes of the workspace cannot run it, by name
 }
 

@@ -85,7 +85,7 @@ type RollbackRequest struct {
 	WorkspaceID   string `json:"workspaceId" check:"text"`
 	Name          string `json:"name" check:"deployment"`
 	Version       int    `json:"version,omitempty"` // version to roll back to; defaults to the newest one whose code differs from the current version
-	Expects       int    `json:"expects,omitempty"` // as for a deployment, but optional
+	Expects       int    `json:"expects,omitempty"` // optional; the version that you expect to be current
 	RenameOptions `check:"deferred"`
 	Idempotent
 }

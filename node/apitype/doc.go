@@ -9,5 +9,5 @@
 // server writes one struct per variant, with its own null and omitted fields. The client decodes
 // all variants into one struct, whose field types and JSON encoding are public API. That also rules
 // out embedding the shared fields, which would break struct literals.
-// TestClientTypesMatchServerTypes in node/api keeps the pairs in step.
+// TestClientTypesMatchServerTypes in node/api keeps the pairs in sync.
 package apitype

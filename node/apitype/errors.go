@@ -3,7 +3,7 @@ package apitype
 // Error is a refused request. Code is stable, Message is one sentence, and Hint suggests what to
 // do.
 type Error struct {
-	Code    string `json:"error"`             // one of the codes below, for programs
+	Code    string `json:"error"`             // machine-readable; one of the codes below
 	Message string `json:"message"`           // one human-readable sentence
 	Hint    string `json:"hint,omitempty"`    // what to do
 	Details any    `json:"details,omitempty"` // for bad_request, usually the invalid fields, each with the reason

@@ -61,7 +61,7 @@ type LogsQuery struct {
 }
 
 // LogTextQuery is the query of GET /logs/text. The route parses a LogsQuery, but documents only the
-// parameters that are not about paging. TestPartialQueriesMatch checks that they agree.
+// parameters unrelated to pagination. TestPartialQueriesMatch checks that they agree.
 type LogTextQuery struct {
 	Run string `json:"run"`
 	LineFilter

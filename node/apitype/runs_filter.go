@@ -1,8 +1,8 @@
 package apitype
 
-// RunFilter selects runs. The routes of all queries in this file parse it. Only RunsQuery embeds
-// it: the others document just the parameters that are useful for their routes, with their own
-// descriptions. TestPartialQueriesMatch checks that they agree with it.
+// RunFilter selects runs. It is parsed by the route of every query in this file. Only RunsQuery
+// embeds it: the others document just the parameters that are useful for their routes, with their
+// own descriptions. TestPartialQueriesMatch checks that they agree with it.
 type RunFilter struct {
 	Before string `json:"before,omitempty"` // cursor of an earlier page to continue after
 	// One or more of these, separated by commas: queued, running, waiting (for a user), completed,

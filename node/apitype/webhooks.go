@@ -24,11 +24,11 @@ type Webhook struct {
 	Outcome   *string           `json:"outcome"`   // outcome of that request: started, sent, repeated or pinged
 	RunID     *string           `json:"runId"`     // the latest run that it started
 	Status    *string           `json:"status"`    // status of that run; null once it is archived
-	RefusedAt *int64            `json:"refusedAt"` // when it last refused a request. For senders without the secret, one refusal per second is recorded
+	RefusedAt *int64            `json:"refusedAt"` // when it last refused a request. For unauthenticated senders, one refusal per second is recorded
 	Refusal   *string           `json:"refusal"`   // reason for that refusal
 	Trouble   *string           `json:"trouble"`   // the error that prevents it from starting runs; null if there is none
 
-	RejectedAt int64  `json:"rejectedAt,omitempty"` // when it last refused a sender that had the secret
+	RejectedAt int64  `json:"rejectedAt,omitempty"` // when it last refused an authenticated sender
 	Rejection  string `json:"rejection,omitempty"`  // reason for that refusal
 
 	Sender     *string `json:"sender"`     // the preset for the sending service, such as stripe

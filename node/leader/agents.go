@@ -101,8 +101,8 @@ func (a *agents) Soft() scheduler.Soft {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	soft := scheduler.Soft{Sessions: make(map[string]scheduler.SoftSession, len(a.conns)), Holds: a.holds, Working: a.activeExecutions, LastMessageAge: func(session string) int64 {
-		silence, _ := a.silence(session)
-		return silence.Milliseconds()
+		sinceContact, _ := a.timeSinceContact(session)
+		return sinceContact.Milliseconds()
 	}}
 	for id, k := range a.conns {
 		soft.Sessions[id] = scheduler.SoftSession{Running: k.running, Roots: k.roots, Serves: k.classes, Memory: k.memory}
@@ -431,7 +431,7 @@ func (a *agents) unblock(session string, u *wire.Unblock) {
 
 // resumeLocked ends a wait. When its last wait ends, the execution uses a slot again. While another
 // of its threads is still waiting, it uses no slot: the leader cannot determine whether the resumed
-// thread has more to do, and the work that the other thread is waiting for may need the slot. The
+// thread is still active, and the work that the other thread is waiting for may need the slot. The
 // caller must hold mu.
 func (a *agents) resumeLocked(k *agentConn, w waiter) {
 	e := k.held[w.execution]

@@ -23,15 +23,15 @@ func (a *agents) recordNodeRenewal(node string, at time.Duration) {
 	}
 }
 
-// silence returns the time since the last contact with a session. contacted reports whether this
+// timeSinceContact returns the time since the last contact with a session. contacted reports whether this
 // leader has had any contact with it.
-func (a *agents) silence(session string) (silence time.Duration, contacted bool) {
+func (a *agents) timeSinceContact(session string) (silence time.Duration, contacted bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.silenceLocked(session)
+	return a.timeSinceContactLocked(session)
 }
 
-func (a *agents) silenceLocked(session string) (silence time.Duration, contacted bool) {
+func (a *agents) timeSinceContactLocked(session string) (silence time.Duration, contacted bool) {
 	at, contacted := a.renewals[session]
 	if !contacted {
 		at = a.started
@@ -40,12 +40,12 @@ func (a *agents) silenceLocked(session string) (silence time.Duration, contacted
 }
 
 // beginExpiry records that the given number of a session's leases are about to be expired. It
-// returns false if the session has been out of contact for less than minSilence, or if any of its
+// returns false if the session has been out of contact for less than minElapsed, or if any of its
 // other leases are being expired. The session is not renewed until all of the expiries are decided.
-func (a *agents) beginExpiry(session string, minSilence time.Duration, leases int) bool {
+func (a *agents) beginExpiry(session string, minElapsed time.Duration, leases int) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if elapsed, _ := a.silenceLocked(session); a.expiring[session] > 0 || elapsed < minSilence {
+	if elapsed, _ := a.timeSinceContactLocked(session); a.expiring[session] > 0 || elapsed < minElapsed {
 		return false
 	}
 	a.expiring[session] = leases
@@ -62,13 +62,13 @@ func (a *agents) expiryDecided(session string) {
 	}
 }
 
-// disconnectSilent closes the connection of a session that has been out of contact for timeout, so
+// disconnectUnresponsive closes the connection of a session that has been out of contact for timeout, so
 // that an agent that hangs with an open connection gets no new work. Its executions may have leases
 // of an hour, so the streams that they read stop waiting for them.
-func (a *agents) disconnectSilent(session string, timeout time.Duration) {
+func (a *agents) disconnectUnresponsive(session string, timeout time.Duration) {
 	a.mu.Lock()
 	k := a.conns[session]
-	elapsed, _ := a.silenceLocked(session)
+	elapsed, _ := a.timeSinceContactLocked(session)
 	if elapsed >= timeout {
 		a.removeReadersLocked(a.l.Store.View(), session)
 	}

@@ -168,12 +168,12 @@ func attachReaders(t *testing.T, h *agents, requestedItems map[string]int64) (ne
 	}
 }
 
-func writerAndReaders(ending *state.StreamEnd) []state.Row {
+func writerAndReaders(streamEnd *state.StreamEnd) []state.Row {
 	return []state.Row{
 		&state.Workspace{ID: "W", Project: "p"}, &state.Workspace{ID: "V", Project: "q"},
 		&state.Session{ID: "S1", Workspace: "W"}, &state.Session{ID: "S2", Workspace: "W"}, &state.Session{ID: "S3", Workspace: "W"}, &state.Session{ID: "S4", Workspace: "V"},
 		&state.Execution{Run: "R", Step: 1, Attempt: 1, Workspace: "W", Session: "S1", Lease: 1, Result: &state.Result{Type: state.ResultValue}},
-		&state.Stream{Run: "R", Step: 1, Attempt: 1, Workspace: "W", End: ending},
+		&state.Stream{Run: "R", Step: 1, Attempt: 1, Workspace: "W", End: streamEnd},
 	}
 }
 
@@ -188,8 +188,8 @@ func TestWritersDoNotWaitForUnresponsiveReaders(t *testing.T) {
 	}
 	now = 20 * time.Second
 	h.recordRenewal("S3", now)
-	h.disconnectSilent("S2", 10*time.Second)
-	h.disconnectSilent("S3", 10*time.Second)
+	h.disconnectUnresponsive("S2", 10*time.Second)
+	h.disconnectUnresponsive("S3", 10*time.Second)
 	if got := nextMessage(); got != "item 7" {
 		t.Errorf("got %q after the slowest reader was disconnected", got)
 	}

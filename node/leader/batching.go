@@ -10,8 +10,9 @@ import (
 const (
 	// maxBatchDelay is how long after a commit the leader may collect requests for the next one.
 	maxBatchDelay = 5 * time.Millisecond
-	// recentStart is how long after its assignment an execution is expected to end soon.
-	recentStart = 50 * time.Millisecond
+	// recentStartWindow is how long after its assignment an execution counts as recently started, and so
+	// as likely to finish soon.
+	recentStartWindow = 50 * time.Millisecond
 )
 
 // batchDelay returns how much longer the leader should collect requests before it decides them.
@@ -44,9 +45,10 @@ func (l *leader) countBlocking() (n int64) {
 	return n
 }
 
-// saturated reports whether at least one agent is kept busy by short calls, and all others are too
-// or have no free slot. Such an agent has no CPU time to spare, and has a recently started execution
-// for each CPU, not counting the given number that may be blocked on the leader.
+// saturated reports whether at least one agent is kept busy by short calls, and every other agent
+// is either equally busy or has no free slot. A busy agent has no spare CPU time, and has a
+// recently started execution for each CPU, not counting the given number that may be blocked on the
+// leader.
 func (a *agents) saturated(view *state.View, now time.Duration, blocked int64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -69,7 +71,7 @@ func (a *agents) saturated(view *state.View, now time.Duration, blocked int64) b
 // countRecent counts the executions that use a slot and have started recently.
 func (k *agentConn) countRecent(now time.Duration) (n int64) {
 	for _, e := range k.held {
-		if !e.blocked && now-e.heldAt < recentStart {
+		if !e.blocked && now-e.heldAt < recentStartWindow {
 			n++
 		}
 	}

@@ -28,7 +28,7 @@ func TestBatchDelay(t *testing.T) {
 		"the executions use no CPU":   {running: []int{4}, idleCPU: true},
 		"a CPU has no execution":      {running: []int{1}},
 		"nothing is queued":           {running: []int{4}, noQueue: true},
-		"the executions are long":     {running: []int{4}, age: recentStart},
+		"the executions are long":     {running: []int{4}, age: recentStartWindow},
 		"the max delay has passed":    {running: []int{4}, overdue: true},
 		"an execution awaits a reply": {running: []int{2}, requests: []scheduler.Request{call}},
 		"others still keep CPUs busy": {running: []int{3}, requests: []scheduler.Request{call}, delayed: true},

@@ -14,11 +14,11 @@
 // built from each agent's Hello and discarded when the leadership ends. Only agents that have sent
 // their Hello to this leader get work. Assignments that an agent has missed are resent.
 //
-// Leases: the leader measures an agent's silence from the last renewal that it received, or from
-// its own Barrier. It uses a clock that stops while the machine is suspended, because a suspended
-// leader has not waited for anything. While the end of a lease is being decided, the leader renews
-// nothing for that session. When the last lease has expired, or a user declares the node lost, the
-// session is lost.
+// Leases: the leader measures how long an agent has been out of contact from the last renewal that
+// it received, or from its own Barrier. It uses a clock that stops while the machine is suspended,
+// because a suspended leader cannot receive renewals. While the end of a lease is being
+// decided, the leader renews nothing for that session. When the last lease has expired, or a user
+// declares the node lost, the session is lost.
 //
 // Waits: the leader checks the state for the awaited result, registers the wait, and then checks
 // again.

@@ -38,12 +38,12 @@ const (
 // begins only when that entry has been applied.
 type leader struct {
 	Config
-	ctx    context.Context
-	term   uint64
-	since  time.Duration // when it started to lead, by Clock
-	Agents *agents
-	poller *poller
-	random *rand.Rand
+	ctx       context.Context
+	term      uint64
+	electedAt time.Duration // when it started to lead, by Clock
+	Agents    *agents
+	poller    *poller
+	random    *rand.Rand
 
 	wake chan struct{} // capacity 1
 	// committedAt is when the loop last committed an entry, by Clock.
@@ -91,7 +91,7 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 	var seed [32]byte
 	_, _ = crand.Read(seed[:]) // never fails
 	l := &leader{
-		Config: c, ctx: ctx, term: term, since: c.Clock(), wake: make(chan struct{}, 1), random: rand.New(rand.NewChaCha8(seed)),
+		Config: c, ctx: ctx, term: term, electedAt: c.Clock(), wake: make(chan struct{}, 1), random: rand.New(rand.NewChaCha8(seed)),
 		Time: newLogClock(c.Store.View().Time(), voters.Reached, c.Clock), firstLazyAt: -1,
 	}
 	l.Agents, l.poller = newAgents(l), newPoller(l)
@@ -336,7 +336,7 @@ func (l *leader) processBatch(batch []*pending) (more bool, err error) {
 	tzVersion := timezones.Version()
 	err = panics.Call(l.Log, "a batch of decisions", func() {
 		out = scheduler.Step(scratch, scheduler.Input{Now: now, Random: l.random, Soft: l.Agents.Soft(), Requests: requests, NoRuns: l.diskFull.Load(),
-			NewLeader: l.Clock()-l.since < scheduler.ConnectionGracePeriod*time.Millisecond, Replan: tzVersion != l.checkedTZVersion, Log: l.Log.Error})
+			NewLeader: l.Clock()-l.electedAt < scheduler.ConnectionGracePeriod*time.Millisecond, Replan: tzVersion != l.checkedTZVersion, Log: l.Log.Error})
 	})
 	if err != nil {
 		failBatch(batch, err)

@@ -36,8 +36,8 @@ func (l *leader) nextLeaseCheck() time.Duration {
 		if s.State == state.SessionLost {
 			continue
 		}
-		if silence, _ := l.Agents.silence(s.ID); s.SilentSince == 0 {
-			next = min(next, wire.Millis(s.Lease)-silence)
+		if sinceContact, _ := l.Agents.timeSinceContact(s.ID); s.SilentSince == 0 {
+			next = min(next, wire.Millis(s.Lease)-sinceContact)
 		} else {
 			next = leaseCheckInterval
 		}
@@ -48,29 +48,29 @@ func (l *leader) nextLeaseCheck() time.Duration {
 // checkSessionLeases ends the leases of one session as each of them expires. When no lease is left,
 // the session is declared lost.
 func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
-	silence, contacted := l.Agents.silence(s.ID)
+	sinceContact, contacted := l.Agents.timeSinceContact(s.ID)
 	// A sole voter needs no leases for its own executions, because no other node can decide
 	// anything. That does not apply to its sessions from before a restart, with which this leader
 	// has had no contact.
 	leaseFree := contacted && s.Node == l.Self && l.Host.IsSoleVoter()
-	if leaseFree || silence < wire.Millis(s.Lease) {
+	if leaseFree || sinceContact < wire.Millis(s.Lease) {
 		if s.SilentSince != 0 && contacted {
 			l.enqueueBestEffort(&scheduler.NoteContact{Session: s.ID})
 		}
 		return
 	}
-	l.Agents.disconnectSilent(s.ID, wire.Millis(s.Lease))
+	l.Agents.disconnectUnresponsive(s.ID, wire.Millis(s.Lease))
 	defer l.kick() // work that is blocked by one of its leases may now start
 	var expired []*state.Execution
 	anyAlive := false
 	for e := range view.Leased(s.ID) {
-		if silence < wire.Millis(scheduler.LeaseOf(s, e)) {
+		if sinceContact < wire.Millis(scheduler.LeaseOf(s, e)) {
 			anyAlive = true
 		} else {
 			expired = append(expired, e)
 		}
 	}
-	reason := "node " + s.NodeName + " has been unreachable for " + silence.Truncate(time.Second).String()
+	reason := "node " + s.NodeName + " has been unreachable for " + sinceContact.Truncate(time.Second).String()
 	if !anyAlive {
 		if l.Agents.beginExpiry(s.ID, wire.Millis(s.Lease), 1) {
 			l.Log.Warn("session lost: its last lease has expired", "session", s.ID, "node", s.NodeName)
@@ -80,9 +80,9 @@ func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
 	}
 	if s.SilentSince == 0 {
 		l.Log.Warn("agent is unreachable; its executions will be abandoned when their leases expire", "session", s.ID, "node", s.NodeName)
-		l.enqueueBestEffort(&scheduler.NoteContact{Session: s.ID, Silent: silence.Milliseconds()})
+		l.enqueueBestEffort(&scheduler.NoteContact{Session: s.ID, Silent: sinceContact.Milliseconds()})
 	}
-	if len(expired) > 0 && l.Agents.beginExpiry(s.ID, silence, len(expired)) {
+	if len(expired) > 0 && l.Agents.beginExpiry(s.ID, sinceContact, len(expired)) {
 		for _, e := range expired {
 			l.submitExpiry(s.ID, &scheduler.EndLease{Session: s.ID, Execution: e.ID().String(), Reason: reason})
 		}

@@ -42,7 +42,7 @@ func leaseCheckFixture(t *testing.T, soleVoter bool, rows ...state.Row) (*leader
 
 // A long-running leader opens a session and checks its leases before the agent has received its
 // Welcome.
-func TestNewSessionIsNotSilent(t *testing.T) {
+func TestNewSessionIsNotUnresponsive(t *testing.T) {
 	t.Parallel()
 	l, checkSession := leaseCheckFixture(t, false, &state.Workspace{ID: "W", Project: "p", Name: "w"})
 	hello := helloFor("S1")
@@ -69,7 +69,7 @@ func TestNewSessionIsNotSilent(t *testing.T) {
 
 // A sole voter needs no fencing for its own executions. Executions from before its restart are
 // still declared lost, even if no agent connects to open another session.
-func TestSilentSessionsOnSoleVoter(t *testing.T) {
+func TestUnresponsiveSessionsOnSoleVoter(t *testing.T) {
 	t.Parallel()
 	l, checkSession := leaseCheckFixture(t, true,
 		&state.Session{ID: "earlier", Node: "N", State: state.SessionOpen, Lease: 10_000},

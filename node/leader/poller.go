@@ -254,7 +254,7 @@ func (p *poller) handleResultLocked(result *wire.PollResult) {
 	}
 	t, ps := p.l.Store.View().Trigger(poll.workspace, poll.name), p.states[poll.triggerKey]
 	if ps.Looking = false; t == nil || result.Outdated {
-		return // it is still due
+		return // the trigger remains due for a poll
 	}
 	if t.LastPoll == result.ID && t.Version == ps.version+1 {
 		ps.version = t.Version

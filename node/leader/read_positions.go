@@ -96,7 +96,7 @@ func (a *agents) replaceReadPositionsLocked(view *state.View, session string, po
 	a.notifyWritersLocked(view, slices.Compact(streams)...)
 }
 
-// removeReadersLocked removes the readers of a session that is lost or out of contact, so that
+// removeReadersLocked removes the readers of a session that is lost or unreachable, so that
 // writers do not wait for them. If the session reconnects, it reports them again. The caller must
 // hold mu.
 func (a *agents) removeReadersLocked(view *state.View, session string) {

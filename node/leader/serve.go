@@ -101,7 +101,7 @@ func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 	view := l.Store.View()
 	row := view.Session(h.Open.Session)
 	if row == nil && h.Fresh {
-		l.Agents.recordRenewal(h.Open.Session, l.Awake()) // otherwise its time out of contact would count from the start of the leadership
+		l.Agents.recordRenewal(h.Open.Session, l.Awake()) // otherwise it would count as unreachable since the start of the term
 		var open scheduler.Request = &h.Open
 		if h.Principal != nil {
 			open = &scheduler.Authenticated{By: *h.Principal, Request: open}

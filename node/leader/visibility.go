@@ -206,7 +206,7 @@ func (p *poller) endSurveyLocked(key triggerKey, v *visibility) {
 	clear(v.awaitedSessions)
 }
 
-// evaluate compares each response with the one that most nodes agree with.
+// evaluate compares each response with the majority response.
 func (v *visibility) evaluate(pollingNode string) {
 	s := v.survey
 	best := s.reference(pollingNode)

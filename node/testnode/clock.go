@@ -11,7 +11,7 @@ import (
 // Clock is the clock of a test node. It follows real time, but can be paused and advanced.
 type Clock struct {
 	mu     sync.Mutex // guards the fields below
-	base   int64      // the clock's value at the real time in since, in Unix milliseconds
+	base   int64      // the clock's value, in Unix milliseconds, at the wall-clock time stored in since
 	since  time.Time
 	paused bool
 	timers map[*timer]int64 // the deadline of each active timer

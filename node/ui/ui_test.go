@@ -39,11 +39,11 @@ func TestHandler(t *testing.T) {
 	r.Header.Set("Accept-Encoding", "gzip, br")
 	w := httptest.NewRecorder()
 	handler.ServeHTTP(w, r)
-	plain, err := gzip.NewReader(w.Body)
+	gzipReader, err := gzip.NewReader(w.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text, err := io.ReadAll(plain); err != nil || string(text) != get("GET", "/pages/runs.js", "").Body.String() {
+	if text, err := io.ReadAll(gzipReader); err != nil || string(text) != get("GET", "/pages/runs.js", "").Body.String() {
 		t.Errorf("compressed: %v %.100s", err, text)
 	}
 	for _, target := range []string{"/x.js", "/pages", "/pages/", "/static/app.js", "/../ui.go", "/static", "/api/nodes"} {

@@ -60,7 +60,7 @@ func (u *User) Do(f func() error) error {
 }
 
 // withFileIDs calls f with the given file system credentials on the current thread. The rest of the
-// thread's identity is unchanged, so that the user cannot send it signals meanwhile.
+// thread's identity is unchanged, so that the user cannot send it signals during the call.
 func withFileIDs(uid, gid int, groups []int, f func() error) (err error) {
 	savedGroups, err := unix.Getgroups()
 	if err != nil {

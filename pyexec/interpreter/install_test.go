@@ -52,7 +52,7 @@ func TestInstall(t *testing.T) {
 	}
 }
 
-// checkWheel checks that the package from our own wheel is left alone, whatever its version.
+// checkWheel checks that the package from our own wheel is not modified, regardless of its version.
 func checkWheel(t *testing.T, python, dir string) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(dir, "_json.py"), nil, 0o600); err != nil {

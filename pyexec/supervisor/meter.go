@@ -154,7 +154,7 @@ func (s *server) resample(id uint64) {
 // report serves as the reply.
 func (s *server) measure(id uint64) {
 	if m := s.meterOf(id); m != nil {
-		go func() { s.out.put(message{Op: "done", ID: id, Used: m.sample()}) }()
+		go func() { s.out.put(message{Op: "done", ID: id, Usage: m.sample()}) }()
 	}
 }
 

@@ -25,8 +25,8 @@ type Spec struct {
 
 	// OnChildOOM, if set, is called when the kernel has probably OOM-killed a descendant, and may
 	// be called again for the same kill. Its argument has the same meaning as
-	// ExitStatus.MemoryFiles. It must not block.
-	OnChildOOM func(memoryFiles int64)
+	// ExitStatus.TmpfsBytes. It must not block.
+	OnChildOOM func(tmpfsBytes int64)
 }
 
 // Process is a process started by the supervisor. It leads its own process group.
@@ -118,7 +118,7 @@ func (p *Process) call(m message) (Usage, error) {
 		if reply.Text != "" {
 			return Usage{}, errors.New(reply.Text)
 		}
-		return reply.Used, nil
+		return reply.Usage, nil
 	case <-p.exited:
 		return p.usage, nil
 	}
@@ -128,19 +128,19 @@ func (p *Process) call(m message) (Usage, error) {
 type ExitStatus struct {
 	Code   int  `json:"code"`
 	Signal int  `json:"signal,omitempty"`
-	Fenced bool `json:"gone,omitempty"` // its lease expired, or it was killed when the supervisor exited
+	Fenced bool `json:"fenced,omitempty"` // its lease expired, or it was killed when the supervisor exited
 
 	CPU int64 `json:"cpu,omitempty"` // CPU seconds, including children that it waited for
 	OOM bool  `json:"oom,omitempty"` // the kernel OOM-killed some process around that time
 
-	// MemoryFiles is the size of in-memory files, in bytes, if they contributed to an OOM kill.
-	MemoryFiles int64 `json:"files,omitempty"`
+	// TmpfsBytes is the size of in-memory files, in bytes, if they contributed to an OOM kill.
+	TmpfsBytes int64 `json:"tmpfsBytes,omitempty"`
 
-	OverLimit bool `json:"over,omitempty"` // killed by the kernel for exceeding the limit set by Confine
+	OverLimit bool `json:"overLimit,omitempty"` // killed by the kernel for exceeding the limit set by Confine
 
-	Usage Usage `json:"used,omitzero"`
+	Usage Usage `json:"usage,omitzero"`
 
-	Leftovers []string `json:"left,omitempty"` // commands of leftover processes that were terminated
+	Leftovers []string `json:"leftovers,omitempty"` // commands of leftover processes that were terminated
 }
 
 // Failed reports whether the process ended in any way other than exit status 0.
@@ -165,7 +165,7 @@ func (s ExitStatus) Explain(l confine.Limits) string {
 	case s.OverLimit:
 		return fmt.Sprintf("%s: together with its subprocesses, it exceeded its memory limit of %d MiB", s, l.Memory>>20)
 	case killed && s.OOM:
-		return fmt.Sprintf("%s: the kernel OOM-killed a process at that time, probably this one%s", s, TmpfsHint(s.MemoryFiles))
+		return fmt.Sprintf("%s: the kernel OOM-killed a process at that time, probably this one%s", s, TmpfsHint(s.TmpfsBytes))
 	}
 	return s.String()
 }

@@ -42,10 +42,10 @@ type message struct {
 	Extra int64         `json:"extra,omitempty"` // nanoseconds
 	Peers []DeathReport `json:"peers,omitempty"`
 
-	ForkServerID uint64  `json:"from,omitempty"`   // for fork
-	Memory       int64   `json:"memory,omitempty"` // bytes: a limit, Process.Base or a measurement
-	CPUs         float64 `json:"processors,omitempty"`
-	Used         Usage   `json:"used,omitzero"`
+	ForkServerID uint64  `json:"forkServerId,omitempty"` // for fork
+	Memory       int64   `json:"memory,omitempty"`       // bytes: a limit, Process.Base or a measurement
+	CPUs         float64 `json:"cpus,omitempty"`
+	Usage        Usage   `json:"usage,omitzero"`
 
 	Pid    int         `json:"pid,omitempty"`
 	Status *ExitStatus `json:"status,omitempty"`

@@ -91,7 +91,7 @@ func (s *server) reportExit(id uint64, pgid int, ws syscall.WaitStatus, rusage *
 		status.OOM = ws.Signal() == unix.SIGKILL && s.oomWatcher.recent()
 		status.OverLimit = ws.Signal() == unix.SIGKILL && status.Usage.LimitExceeded
 		if status.OOM {
-			status.MemoryFiles = s.oomWatcher.tmpfsUsageIfLarge()
+			status.TmpfsBytes = s.oomWatcher.tmpfsUsageIfLarge()
 		}
 	}
 	report := func() {

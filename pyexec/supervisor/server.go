@@ -25,9 +25,9 @@ const (
 // goroutine starts or reaps processes, so a pid in procs is always that of a child.
 type server struct {
 	Settings
-	conn *net.UnixConn
-	nice int // the executors' nice value
-	oom  int // their oom_score_adj
+	conn        *net.UnixConn
+	nice        int // the executors' nice value
+	oomScoreAdj int // the executors' oom_score_adj
 
 	ruleset    int // isolates executors of another user (confine.NewRuleset); -1 if none
 	oomWatcher *oomMonitor
@@ -75,7 +75,7 @@ func newServer(conn *net.UnixConn, settings Settings, starts chan<- func()) (*se
 	if raw, err := unix.Getpriority(unix.PRIO_PROCESS, 0); err == nil {
 		s.nice = 20 - raw + extraNice // the system call returns 20 - nice
 	}
-	s.oom = min(readInt("/proc/self/oom_score_adj")+extraOOMScore, 1000)
+	s.oomScoreAdj = min(readInt("/proc/self/oom_score_adj")+extraOOMScore, 1000)
 	if s.User != nil {
 		if s.ruleset, err = confine.NewRuleset(); err != nil {
 			return nil, err

@@ -44,7 +44,7 @@ func (s *server) exec(id uint64, argv, env []string, dir string, files []uintptr
 	}
 	program := argv[0]
 	if s.User != nil {
-		program, argv = confine.RunAs{User: s.User, Parent: os.Getpid(), Files: len(files), Nice: s.nice, OOM: s.oom, Limits: limits}.Command(argv)
+		program, argv = confine.RunAs{User: s.User, Parent: os.Getpid(), Files: len(files), Nice: s.nice, OOM: s.oomScoreAdj, Limits: limits}.Command(argv)
 	}
 	pid, err := syscall.ForkExec(program, argv, attr)
 	if err == nil {
@@ -58,7 +58,7 @@ func (s *server) exec(id uint64, argv, env []string, dir string, files []uintptr
 
 func (s *server) afterStart(pid int) {
 	unix.Setpriority(unix.PRIO_PROCESS, pid, s.nice)
-	os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte(strconv.Itoa(s.oom)), 0) // raising it is always allowed
+	os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte(strconv.Itoa(s.oomScoreAdj)), 0) // raising it is always allowed
 	s.watch(pid)
 }
 

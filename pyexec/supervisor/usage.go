@@ -20,7 +20,7 @@ type Usage struct {
 	Cached  int64 `json:"cached,omitempty"`
 	// OOMKilled reports that the kernel OOM-killed a process in the cgroup because the machine ran
 	// out of memory.
-	OOMKilled bool `json:"starved,omitempty"`
+	OOMKilled bool `json:"oomKilled,omitempty"`
 	// LimitExceeded reports that the kernel OOM-killed a process because the cgroup exceeded its
 	// limit.
 	LimitExceeded bool `json:"exceeded,omitempty"`

@@ -50,8 +50,8 @@ func Parse(expression string, every int64, zone string) (*Timetable, error) {
 	case every != 0:
 		return t, nil
 	}
-	if words := strings.ToLower(expression); workingDayPattern.MatchString(words) {
-		if t.expression, err = parsePhrase(words); err != nil {
+	if lower := strings.ToLower(expression); workingDayPattern.MatchString(lower) {
+		if t.expression, err = parsePhrase(lower); err != nil {
 			return nil, fmt.Errorf("the schedule %q %w", expression, err)
 		}
 		t.fixed = true

@@ -14,7 +14,7 @@ type expression struct {
 	monthDays              monthDays
 	weekDays               weekDays
 	matchBothDays          bool // a day must match both day fields, not just one
-	// phrase replaces the months and days, if the schedule is written in words.
+	// phrase replaces the months and days, if the schedule is written in natural language.
 	phrase *phrase
 }
 

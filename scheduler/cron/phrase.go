@@ -53,7 +53,7 @@ func parsePhrase(text string) (*expression, error) {
 	if match == nil {
 		return nil, errPhrase
 	}
-	count, last, side, period := match[1], match[2] != "", match[4], cmp.Or(match[6], "month")
+	count, last, direction, period := match[1], match[2] != "", match[4], cmp.Or(match[6], "month")
 	p := &phrase{nth: slices.Index(ordinals, count) + 1, step: 1, months: map[string]int{"month": 1, "quarter": 3, "year": 12}[period], inclusive: match[3] != ""}
 	if n := numericOrdinalPattern.FindStringSubmatch(count); n != nil {
 		p.nth, _ = strconv.Atoi(n[1])
@@ -61,11 +61,11 @@ func parsePhrase(text string) (*expression, error) {
 	if count == "" && last {
 		p.nth = 1
 	}
-	if last || side == Before {
+	if last || direction == Before {
 		p.step = -1
 	}
 	p.from, _ = strconv.Atoi(match[5])
-	if count != "" && p.nth == 0 || side != "" && (p.nth == 0 || p.from < 1 || p.from > 31 || p.months != 1 || last && side == After) {
+	if count != "" && p.nth == 0 || direction != "" && (p.nth == 0 || p.from < 1 || p.from > 31 || p.months != 1 || last && direction == After) {
 		return nil, errPhrase
 	}
 	e.phrase = p
@@ -87,8 +87,8 @@ func (p *phrase) days(first time.Time, calendar Calendar) (set uint64) {
 			add(day, calendar(day))
 		}
 	case p.from > 0:
-		for back := range 12 {
-			month := first.AddDate(0, -back*p.step, 0)
+		for monthOffset := range 12 {
+			month := first.AddDate(0, -monthOffset*p.step, 0)
 			day := month.AddDate(0, 0, min(p.from, month.AddDate(0, 1, -1).Day())-1)
 			if !p.inclusive {
 				day = day.AddDate(0, 0, p.step)

@@ -156,10 +156,10 @@ func dayOfWeek(r *rand.Rand, text string, n int) fieldEntry {
 // randomExpression returns a random expression and a predicate for the times that it matches.
 func randomExpression(r *rand.Rand) (text string, matches func(wallTime) bool) {
 	fixedTime := r.IntN(2) == 0 // neither minute nor hour starts with `*`, so DST transitions matter
-	var texts [5]string
+	var fieldStrings [5]string
 	var lists [5][]fieldEntry
 	for i := range fields {
-		texts[i], lists[i] = "*", []fieldEntry{{"*", func(wallTime) bool { return true }}}
+		fieldStrings[i], lists[i] = "*", []fieldEntry{{"*", func(wallTime) bool { return true }}}
 		if roll := r.IntN(3); fixedTime && (i < 2 || roll == 0) || !fixedTime && roll > 0 {
 			lists[i] = []fieldEntry{randomEntry(r, i)}
 			for fixedTime && i < 2 && lists[i][0].text[0] == '*' {
@@ -168,14 +168,14 @@ func randomExpression(r *rand.Rand) (text string, matches func(wallTime) bool) {
 			for r.IntN(3) == 0 {
 				lists[i] = append(lists[i], randomEntry(r, i))
 			}
-			texts[i] = lists[i][0].text
+			fieldStrings[i] = lists[i][0].text
 			for _, extra := range lists[i][1:] {
-				texts[i] += "," + extra.text
+				fieldStrings[i] += "," + extra.text
 			}
 		}
 	}
-	requireBothDays := texts[2][0] == '*' || texts[4][0] == '*'
-	return strings.Join(texts[:], " "), func(s wallTime) bool {
+	requireBothDays := fieldStrings[2][0] == '*' || fieldStrings[4][0] == '*'
+	return strings.Join(fieldStrings[:], " "), func(s wallTime) bool {
 		fieldMatches := func(i int) bool {
 			return slices.ContainsFunc(lists[i], func(a fieldEntry) bool { return a.matches(s) })
 		}

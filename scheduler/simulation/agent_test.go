@@ -115,9 +115,9 @@ type simAgent struct {
 	slots        int
 	targets      []state.DeclaredTarget
 	// provides and accepts are the session's tags. An agent with universal set can run everything.
-	provides, accepts state.Tags
-	first, universal  bool
-	resources         state.Amounts
+	provides, accepts     state.Tags
+	first, runsEverything bool
+	resources             state.Amounts
 	// stream is the term of the leader that the agent is connected to, or 0 for none. reconciled is
 	// set once that leader has the session.
 	stream         int
@@ -183,7 +183,7 @@ func (a *simAgent) fault() {
 	switch a.rng.IntN(5) {
 	case 4:
 		if a.reconciled {
-			a.tracef("%s drains", a.node)
+			a.tracef("%s starts draining", a.node)
 			a.draining = true
 			a.send(&scheduler.UpdateSession{Session: a.session, Targets: a.declaredTargets(), Draining: true}, nil)
 		}
@@ -212,7 +212,7 @@ func (a *simAgent) fault() {
 }
 
 func (a *simAgent) act() {
-	if a.faultsDisabled && (a.draining || a.first && !a.universal) { // executions may be waiting for work that no other agent can run, and a real drain eventually times out
+	if a.faultsDisabled && (a.draining || a.first && !a.runsEverything) { // executions may be waiting for work that no other agent can run, and a real drain eventually times out
 		a.restart()
 	}
 	if a.stream == 0 {

@@ -41,7 +41,7 @@ func (b *simExecution) countIdenticalCalls(r *scheduler.SubmitStep) {
 func (o *oracle) recordLoss(e *oracleExec, r *state.Result, now int64) bool {
 	crashed := r.Type == state.ResultError && r.Error.Crashed
 	e.wasLost = r.Lost()
-	reportedTooManyLosses := strings.HasPrefix(resultText(r), tooManyLosses) // reported by the sweep of its session, which processed the loss
+	reportedTooManyLosses := strings.HasPrefix(resultText(r), tooManyLosses) // set by the session sweep that processed the loss
 	if !e.durable || !o.live(e.workspace) || !crashed && !reportedTooManyLosses && r.Type != state.ResultAbandoned {
 		return false
 	}

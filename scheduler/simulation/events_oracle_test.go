@@ -17,7 +17,7 @@ type eventOracle struct {
 	now     int64
 	pending []oracleEvent // by number
 	waits   []*oracleWait
-	// sent maps requests and calls to event numbers, and idempotent maps idempotency keys to
+	// sent maps requests and calls to event numbers, and byIdempotencyKey maps idempotency keys to
 	// events.
 	sent             map[string]int64
 	byIdempotencyKey map[string]oracleEvent
@@ -246,7 +246,7 @@ func (o *eventOracle) compare(v *state.View, workspaces []string) error {
 			return fmt.Errorf("pending events = %v (counter: %d), want %v", got, v.EventCounters(workspace).Pending, want)
 		}
 		for in := range v.OpenInputs(workspace) {
-			return fmt.Errorf("wait %s is listed as a question", in.ID())
+			return fmt.Errorf("wait %s is listed as an open input", in.ID())
 		}
 	}
 	return nil

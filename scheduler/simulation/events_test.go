@@ -197,7 +197,7 @@ func (s *eventSim) call(w *simWaiter, verb string) scheduler.EventCall {
 func (s *eventSim) randomActions(w *simWaiter) []eventAction {
 	switch n := s.rng.IntN(100); {
 	case w.execution == "" && n < 40 || n < 5:
-		return s.control(w)
+		return s.userActions(w)
 	case w.execution == "":
 		return nil
 	case n < 42:
@@ -273,8 +273,8 @@ func (s *eventSim) end(w *simWaiter) []eventAction {
 	}}}
 }
 
-// control simulates a user who cancels, repairs or reruns a step.
-func (s *eventSim) control(w *simWaiter) []eventAction {
+// userActions simulates a user who cancels, repairs or reruns a step.
+func (s *eventSim) userActions(w *simWaiter) []eventAction {
 	if w.step.Number > 1 && w.base == nil && s.rng.IntN(3) == 0 {
 		root := state.ExecutionID{Run: w.step.Run, Step: 1, Attempt: 1}.String()
 		return []eventAction{{&scheduler.Cancel{Workspace: w.workspace, Execution: root}, func(reply scheduler.Reply) error {

@@ -131,7 +131,7 @@ func (p *simResponder) act() {
 		return
 	}
 	if p.request == nil {
-		input := p.pending()
+		input := p.findAwaitedInput()
 		if !p.faultsDisabled && len(p.oracle.inputs) > 0 {
 			input = ""
 			if p.rng.IntN(4) == 0 {
@@ -155,8 +155,8 @@ func (p *simResponder) act() {
 	p.send(p.request, func(scheduler.Reply) { p.waiting, p.request = false, nil })
 }
 
-// pending returns an awaited input, as users see it, or "" if there is none.
-func (p *simResponder) pending() string {
+// findAwaitedInput returns an awaited input, as users see it, or "" if there is none.
+func (p *simResponder) findAwaitedInput() string {
 	for _, workspace := range p.oracle.workspaceIDs() {
 		for in := range p.view().OpenInputs(workspace) {
 			if scheduler.IsAwaited(p.view(), in.ID()) {
@@ -212,7 +212,7 @@ func (o *oracle) submitInput(r *scheduler.SubmitInput, reply scheduler.Reply) er
 	case existing != "" && o.inputs[existing].template != r.Template:
 		return expectRefusal(reply, scheduler.CodeInputMismatch)
 	case reply.Err != nil:
-		return errors.New("a valid question was refused")
+		return errors.New("a valid input request was refused")
 	case existing == "":
 		n := 1
 		for _, in := range o.inputs {
@@ -264,8 +264,8 @@ func (o *oracle) recordDependency(r *scheduler.AddDependency, reply scheduler.Re
 	return nil
 }
 
-// cancelInput records that an execution withdraws a question. It returns false if handle is not an
-// input.
+// cancelInput records that an execution cancels an input request. It returns false if handle is not
+// an input.
 func (o *oracle) cancelInput(caller *oracleExec, handle string) bool {
 	in := o.inputs[handle]
 	if in != nil && in.response == "" && o.workspaces[in.workspace].project == o.workspaces[caller.workspace].project {
@@ -298,7 +298,7 @@ func (o *oracle) compareInputs(t *turn, v *state.View) error {
 			awaited = awaited || e.result == ""
 		}
 		if got := scheduler.IsAwaited(v, parsed); got != awaited {
-			return fmt.Errorf("Awaited(%s) = %v, want %v (awaited by %v)", id, got, awaited, want.awaitedBy)
+			return fmt.Errorf("IsAwaited(%s) = %v, want %v (awaited by %v)", id, got, awaited, want.awaitedBy)
 		}
 	}
 	for _, workspace := range o.workspaceIDs() {

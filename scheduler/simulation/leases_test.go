@@ -46,7 +46,7 @@ func (l *simLeases) act() {
 // partition disconnects an agent for the duration of a short lease. Its fence kills the executions
 // that have no extended lease, and the leader abandons some of them.
 func (l *simLeases) partition(a *simAgent) {
-	l.tracef("%s is silent for %d ms", a.node, scheduler.ShortLease)
+	l.tracef("%s is unreachable for %d ms", a.node, scheduler.ShortLease)
 	a.disconnect()
 	a.reconnectDelay = 2 + l.rng.IntN(6)
 	l.lastMessageAge[a.session] = scheduler.ShortLease

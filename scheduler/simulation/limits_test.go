@@ -85,9 +85,9 @@ func maxConcurrent(v *state.View, workspace, name string) int {
 	return limit
 }
 
-// running returns the executions of a workspace that need the named limit and may be alive: those
+// limitHolders returns the executions of a workspace that need the named limit and may be alive: those
 // that are assigned and have no result, and those with a live process on some agent.
-func (s *sim) running(v *state.View, workspace, name string) (ids map[string]bool) {
+func (s *sim) limitHolders(v *state.View, workspace, name string) (ids map[string]bool) {
 	ids = map[string]bool{}
 	add := func(e *state.Execution) {
 		for _, n := range requiredLimits(v, e) {
@@ -123,7 +123,7 @@ func (s *sim) checkLimits(t *turn) {
 		}
 		e := v.Execution(ev.Execution)
 		for _, name := range requiredLimits(v, e) {
-			if holders, limit := s.running(v, e.Workspace, name), maxConcurrent(v, e.Workspace, name); name != "" && len(holders) > limit {
+			if holders, limit := s.limitHolders(v, e.Workspace, name), maxConcurrent(v, e.Workspace, name); name != "" && len(holders) > limit {
 				s.failf("after assigning %s, running executions %v need %s, exceeding its limit of %d", ev.Execution, holders, name, limit)
 			}
 			rate := effectiveRate(v, e.Workspace, name)

@@ -8,7 +8,7 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// simNeeds are the resources that simTargets need: half a GPU, or a whole one and memory.
+// simNeeds are the resources that simTargets need: half a GPU, or a whole GPU plus memory.
 var simNeeds = map[string]state.Amounts{
 	"a": {"gpu": state.AmountUnit / 2},
 	"b": {"gpu": state.AmountUnit, "memory": 3 * gib * state.AmountUnit},
@@ -18,7 +18,7 @@ var simNeeds = map[string]state.Amounts{
 // able to run everything.
 func (a *simAgent) assignResources() {
 	a.resources = state.Amounts{"gpu": int64(a.sessionCount%3) * state.AmountUnit, "memory": 4 * gib * state.AmountUnit}
-	if a.universal {
+	if a.runsEverything {
 		a.resources = state.Amounts{"gpu": 1000 * state.AmountUnit, "memory": 10_000 * gib * state.AmountUnit}
 	}
 }

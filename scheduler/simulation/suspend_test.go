@@ -174,7 +174,7 @@ func (o *oracle) unfinishedAmong(ids []string, seen map[string]bool) (unfinished
 }
 
 // waitingFor returns the executions that may have to wait for e. They include the later attempts of
-// its callers, which may reuse the calls of earlier ones.
+// its callers, which may reuse the calls of earlier attempts.
 func (o *oracle) waitingFor(e *oracleExec) map[string]bool {
 	waiting := map[string]bool{}
 	todo := []*oracleExec{e}

@@ -39,12 +39,12 @@ func randomRequires(rng *rand.Rand) state.Tags {
 // assignTags sets the tags of a new session. Once faults have ended, the first agent, which serves
 // all targets, can run everything.
 func (a *simAgent) assignTags() {
-	a.provides, a.accepts, a.universal = randomTags(a.rng, 50), nil, false
+	a.provides, a.accepts, a.runsEverything = randomTags(a.rng, 50), nil, false
 	if a.chance(25) {
 		a.accepts = randomTags(a.rng, 30)
 	}
 	if a.faultsDisabled && a.first {
-		a.provides, a.accepts, a.universal = state.Tags{"gpu": {"a", "b"}, "region": {"eu", "us"}}, nil, true
+		a.provides, a.accepts, a.runsEverything = state.Tags{"gpu": {"a", "b"}, "region": {"eu", "us"}}, nil, true
 	}
 }
 

@@ -89,7 +89,7 @@ func (s *sim) unblockWorkspaces() {
 			s.send(&scheduler.ResumeWorkspace{Workspace: id}, nil)
 		}
 		served := r.state == state.WorkspaceArchived || slices.ContainsFunc(s.agents, func(a *simAgent) bool {
-			return a.workspaceID == id && len(a.targets) == len(simTargets) && a.universal
+			return a.workspaceID == id && len(a.targets) == len(simTargets) && a.runsEverything
 		})
 		if !served {
 			a := newSimAgent(s, len(s.agents))

@@ -191,13 +191,13 @@ func cpuTimes(pid int) (self, reaped float64) {
 	if len(f) < 15 {
 		return 0, 0
 	}
-	var own unix.Timespec
-	if unix.ClockGettime(int32(^pid<<3|2), &own) != nil { // the ID that clock_getcpuclockid returns
+	var cpuClock unix.Timespec
+	if unix.ClockGettime(int32(^pid<<3|2), &cpuClock) != nil { // the ID that clock_getcpuclockid returns
 		return 0, 0
 	}
 	user, _ := strconv.ParseFloat(f[13], 64)
 	system, _ := strconv.ParseFloat(f[14], 64)
-	return time.Duration(own.Nano()).Seconds(), (user + system) / 100
+	return time.Duration(cpuClock.Nano()).Seconds(), (user + system) / 100
 }
 
 // descendants returns the PIDs of all descendants of roots.

@@ -39,8 +39,8 @@ sys.stdin.read()
 	if _, err := output.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
-	_, noAccounting := os.Stat("/proc/self/io")
-	if cost := processCost([]int{cmd.Process.Pid}); cost.CPU < 80 || cost.Syscalls < 2000 && noAccounting == nil || cost.PageFaults < 500 {
+	_, accountingErr := os.Stat("/proc/self/io")
+	if cost := processCost([]int{cmd.Process.Pid}); cost.CPU < 80 || cost.Syscalls < 2000 && accountingErr == nil || cost.PageFaults < 500 {
 		t.Errorf("%+v", cost)
 	}
 }

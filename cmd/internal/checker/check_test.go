@@ -87,7 +87,7 @@ func TestUnacknowledgedCancelMayTakeEffectAtAnyTime(t *testing.T) {
 	h, err := New([]Event{
 		newEvent(submit, 1, "invoke", 1, ""), newEvent(submit, 1, "ok", 2, ""),
 		newEvent(cancel, 2, "invoke", 3, ""), newEvent(cancel, 2, "info", 4, ""),
-		newEvent(get, 3, "invoke", 5, ""), newEvent(get, 3, "ok", 6, unfinished),
+		newEvent(get, 3, "invoke", 5, ""), newEvent(get, 3, "ok", 6, statusUnfinished),
 		newEvent(get, 4, "invoke", 7, ""), newEvent(get, 4, "ok", 8, "cancelled"),
 	})
 	if err != nil {

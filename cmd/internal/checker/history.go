@@ -76,8 +76,8 @@ type History struct {
 	Digests []Event
 }
 
-// never is the end time of an operation that may have taken effect at any time, or not at all.
-const never = int64(1) << 62
+// unboundedEnd is the end time of an operation that may have taken effect at any time, or not at all.
+const unboundedEnd = int64(1) << 62
 
 // Load reads a history from the given files and from all *.jsonl files under the given directories.
 func Load(paths ...string) (*History, error) {
@@ -153,7 +153,7 @@ func New(events []Event) (*History, error) {
 		}
 	}
 	for _, e := range invoked { // never completed
-		e.Phase, e.At = "info", never
+		e.Phase, e.At = "info", unboundedEnd
 		h.Ops = append(h.Ops, Operation{Event: e, Begin: invoked[e.ID].At})
 	}
 	slices.SortFunc(h.Ops, func(a, b Operation) int { return cmp.Compare(a.ID, b.ID) })
@@ -176,7 +176,7 @@ func (h *History) addOp(invoked map[int64]Event, e Event) error {
 	}
 	delete(invoked, e.ID)
 	if e.Phase == "info" {
-		e.At = never
+		e.At = unboundedEnd
 	}
 	h.Ops = append(h.Ops, Operation{Event: e, Begin: invocation.At})
 	return nil

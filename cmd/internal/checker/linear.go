@@ -42,7 +42,7 @@ func stepRun(s runState, op Operation) (bool, runState) {
 		return !s.exists, s
 	case !s.exists:
 		return false, s
-	case op.Status == unfinished:
+	case op.Status == statusUnfinished:
 		return !s.ended, s
 	case s.outcome == outcome{}:
 		s.ended, s.outcome = true, op.outcome()
@@ -70,7 +70,7 @@ func checkLinearizable(h *History, f *checkResult) {
 		if run == "" {
 			run = runID(op.Execution)
 		}
-		if run == "" || op.Stale || !relevant(op) {
+		if run == "" || op.Stale || !constrainsOrder(op) {
 			continue
 		}
 		runs[run] = append(runs[run], porcupine.Operation{Input: op, Call: op.Begin, Return: op.At})
@@ -90,8 +90,8 @@ func checkLinearizable(h *History, f *checkResult) {
 	h.checkMonotonicReads(f)
 }
 
-// relevant reports whether op constrains the order. Failed reads do not, except for not_found.
-func relevant(op Operation) bool {
+// constrainsOrder reports whether op constrains the order. Failed reads do not, except for not_found.
+func constrainsOrder(op Operation) bool {
 	switch op.Op {
 	case "submit":
 		return op.Phase == "ok"
@@ -106,7 +106,7 @@ func relevant(op Operation) bool {
 // dropLateSubmits filters multiple acknowledged submissions of one run (with the same key, or
 // retried), keeping only those that could have created it.
 func dropLateSubmits(ops []porcupine.Operation) []porcupine.Operation {
-	first := never
+	first := unboundedEnd
 	for _, op := range ops {
 		if op.Input.(Operation).Op == "submit" {
 			first = min(first, op.Return)

@@ -5,8 +5,8 @@ type outcome struct{ status, value string }
 
 func (e Event) outcome() outcome { return outcome{e.Status, e.Value} }
 
-// unfinished is the status that a read returns for a run without a result.
-const unfinished = "unfinished"
+// statusUnfinished is the status that a read returns for a run without a result.
+const statusUnfinished = "unfinished"
 
 // statusesWithoutAssignment is the set of statuses that an execution can have without having run on
 // a node.
@@ -47,7 +47,7 @@ func checkResults(h *History, f *checkResult) {
 	}
 	resolve := h.resolver()
 	for _, op := range h.Ops {
-		if op.Phase != "ok" || op.Op != "result" && op.Op != "get" || op.Status == unfinished || op.Status == "" {
+		if op.Phase != "ok" || op.Op != "result" && op.Op != "get" || op.Status == statusUnfinished || op.Status == "" {
 			continue
 		}
 		execution := op.Execution

@@ -20,8 +20,8 @@ const (
 	// from their successors. From that commit onward, behavior may change only to correct a wrong
 	// result.
 	firstFrozen = 2
-	// correction is the prefix of the comment above differences that correct a wrong result.
-	correction = "# Corrects a wrong result:"
+	// correctionPrefix is the prefix of the comment above differences that correct a wrong result.
+	correctionPrefix = "# Corrects a wrong result:"
 )
 
 // Lookup returns this build's properties of a recorded entry, and whether the entry still exists.
@@ -132,8 +132,8 @@ func knownDifferences(repository fs.FS, commits []string) (map[source][]string, 
 				switch i := slices.Index(commits, commit); {
 				case i < 0:
 					return nil, fmt.Errorf("differences.txt: %s is not in .ci/baseline", commit)
-				case i >= firstFrozen && !strings.HasPrefix(paragraph, correction):
-					return nil, fmt.Errorf("differences.txt: %q: the behavior of %s must be preserved, unless the comment starts with %q", line, commit, correction)
+				case i >= firstFrozen && !strings.HasPrefix(paragraph, correctionPrefix):
+					return nil, fmt.Errorf("differences.txt: %q: the behavior of %s must be preserved, unless the comment starts with %q", line, commit, correctionPrefix)
 				}
 				s := source{commit, columns[1]}
 				known[s] = append(known[s], columns[2])

@@ -32,7 +32,7 @@ func TestCheck(t *testing.T) {
 		"entry removed":     {differences: oldest, want: "c | scenario | run | gone"},
 		"stale":             {current: unchanged, differences: oldest + "b | scenario | run | status: 1 -> 2\n", want: "does not occur: b |"},
 		"frozen":            {current: status3, differences: "# Nicer.\n" + changed, want: "the behavior of c must be preserved"},
-		"correction":        {current: status3, differences: correction + " it was lost.\n" + changed},
+		"correction":        {current: status3, differences: correctionPrefix + " it was lost.\n" + changed},
 		"no reason":         {current: unchanged, differences: "a | scenario | run | status: 1 -> 2\n", want: "below a comment"},
 		"unknown part":      {current: unchanged, differences: oldest + "a | scene | run | gone\n", want: "is not COMMIT"},
 		"unknown commit":    {current: unchanged, differences: oldest + "d | scenario | run | gone\n", want: "d is not in .ci/baseline"},

@@ -73,11 +73,11 @@ func Parse(text string, system bool) File {
 
 func parseLine(line string, system bool) (job Job, err error) {
 	line = strings.TrimPrefix(line, "-") // cronie does not log the start of such a job
-	when := fiveFields.FindString(line)
+	expression := fiveFields.FindString(line)
 	if strings.HasPrefix(line, "@") {
-		when = shortcut.FindString(line)
+		expression = shortcut.FindString(line)
 	}
-	job.When, line = strings.Join(strings.Fields(when), " "), line[len(when):]
+	job.When, line = strings.Join(strings.Fields(expression), " "), line[len(expression):]
 	if job.When == "@reboot" {
 		return job, errors.New("a schedule cannot run a command when a machine boots")
 	}

@@ -48,7 +48,7 @@ type Result struct {
 	Created   []ImportedLine `json:"created"`
 	Existing  []ImportedLine `json:"known"` // already imported
 	Skipped   []SkippedLine  `json:"left"`
-	Older     []ImportedLine `json:"older"`  // earlier schedules with the command of a line, but other times or variables
+	Older     []ImportedLine `json:"older"`  // earlier schedules with the same command as a line, but different times or variables
 	Unmatched []string       `json:"others"` // earlier schedules whose commands are not in the crontab
 }
 

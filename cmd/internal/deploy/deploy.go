@@ -29,7 +29,7 @@ type Result struct {
 	Size        int64             `json:"size"`
 	Modules     []string          `json:"modules"`
 	Environment *Packages         `json:"environment"`
-	Nodes       map[string]string `json:"nodes"` // by node: why it does not have the version, or "" if it does
+	Nodes       map[string]string `json:"nodes"` // maps each node to the reason it lacks the version, or to "" if it has it
 	Unmet       []string          `json:"unmet"` // requirements of targets that no node meets
 	Changed     bool              `json:"changed"`
 	Triggers    *TriggerChanges   `json:"triggers,omitempty"`

@@ -21,7 +21,7 @@ func Gather(ctx context.Context, c *client.Client, now time.Time) (health.Snapsh
 	snapshot := health.Snapshot{Now: now, Mesh: mesh.Value}
 	if doc, err := c.Diagnostics(ctx); err == nil {
 		snapshot.Diagnostics = &doc.Value
-	} else if !unsupported(err) {
+	} else if !isUnsupported(err) {
 		return snapshot, fmt.Errorf("failed to get diagnostics: %w", err)
 	}
 	if !snapshot.Mesh.Quorum {
@@ -39,7 +39,7 @@ func Gather(ctx context.Context, c *client.Client, now time.Time) (health.Snapsh
 		deployments, deploymentsErr := c.Deployments(ctx, id)
 		triggers, triggersErr := c.Triggers(ctx, id, "")
 		for _, err := range []error{sessionsErr, deploymentsErr, triggersErr} {
-			if err != nil && !unsupported(err) {
+			if err != nil && !isUnsupported(err) {
 				return snapshot, fmt.Errorf("failed to read workspace %s: %w", w.Name, err)
 			}
 		}
@@ -49,8 +49,8 @@ func Gather(ctx context.Context, c *client.Client, now time.Time) (health.Snapsh
 	return snapshot, nil
 }
 
-// unsupported reports whether a request failed because the node lacks its route.
-func unsupported(err error) bool {
+// isUnsupported reports whether a request failed because the node lacks its route.
+func isUnsupported(err error) bool {
 	var apiErr *client.Error
 	return errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound
 }

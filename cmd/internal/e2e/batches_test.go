@@ -61,7 +61,7 @@ def flaky(i):
 
 
 @workflow()
-def lenient():
+def map_with_failures():
     flaky.map(range(200), chunksize=50)
     parse.map(range(4), chunksize=1, return_exceptions=True)
     parse.map(range(296), chunksize=50, return_exceptions=True)
@@ -78,7 +78,7 @@ func TestCallCountsOfBatchedMaps(t *testing.T) {
 	m.write("batched.py", mixedMapModule)
 	n := m.add("--repo", "batched")
 	m.ready()
-	run := submitNoWait(n, "batched/lenient")
+	run := submitNoWait(n, "batched/map_with_failures")
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
 	page.awaitText("150 failed calls", "150 parse calls failed", "× 200 in 8 steps · 4 retried")
 	// The count and a long duration both fit into a node.

@@ -31,7 +31,7 @@ func TestCompareRuns(t *testing.T) {
 	m.write("compared.py", comparedModule)
 	n := m.add("--repo", "compared")
 	m.ready()
-	first, good := n.expectCLI("^R", "submit", "compared/train", "1"), n.expectCLI("^R", "submit", "compared/train", "2")
+	first, lastSuccessfulRun := n.expectCLI("^R", "submit", "compared/train", "1"), n.expectCLI("^R", "submit", "compared/train", "2")
 	n.cli("submit", "compared/train", "7", "--arg", "fails=true")
 	page := openTab(t, "http://"+n.host()+"/")
 	page.awaitText("Run a workflow")
@@ -49,7 +49,7 @@ func TestCompareRuns(t *testing.T) {
 	  };
 	})()`)
 	page.eval(`[...document.querySelectorAll(".actions a")].find((a) => a.textContent === "Compare").click()`)
-	page.awaitText(good, "7, true", "[2]", "ValueError: no such rate", "learn", "loss, before", "loss, this run")
+	page.awaitText(lastSuccessfulRun, "7, true", "[2]", "ValueError: no such rate", "learn", "loss, before", "loss, this run")
 	page.awaitEval("true", `document.querySelector(".compare canvas")?.width > 100`)
 	page.awaitEval("0", `streams.size`) // open streams would block a second window: a browser allows six connections
 	page.eval(`(() => { const s = document.querySelector(".compare select"); s.value = "` + first + `"; s.dispatchEvent(new Event("change", { bubbles: true })); })()`)

@@ -124,10 +124,10 @@ func TestConnectionInCLIAndBrowser(t *testing.T) {
 			t.Errorf("coflux %s: want %q in\n%s", command, want, o)
 		}
 	}
-	cancelled := n.connect()
-	cancelled.call(`{"module":"greeter","target":"greet","type":"task"}`, nil)
-	cancelled.close(true)
-	if o := n.cli("runs", "rerun", cancelled.run+":2"); o.status != 0 || strings.Contains(o.stderr, "reruns the workflow") {
+	cancelledConn := n.connect()
+	cancelledConn.call(`{"module":"greeter","target":"greet","type":"task"}`, nil)
+	cancelledConn.close(true)
+	if o := n.cli("runs", "rerun", cancelledConn.run+":2"); o.status != 0 || strings.Contains(o.stderr, "reruns the workflow") {
 		t.Errorf("rerun of a call: %s", o)
 	}
 
@@ -153,7 +153,7 @@ func TestConnectionInCLIAndBrowser(t *testing.T) {
 	page.eval(`document.querySelector(".menu-toggle").click()`)
 	page.awaitText("Run this step again")
 	checkAbsent("coflux fix")
-	page.eval(`location.hash = "#/run/` + cancelled.run + `"`)
+	page.eval(`location.hash = "#/run/` + cancelledConn.run + `"`)
 	page.awaitText("Cancelled by ann", "Attempts")
 	checkAbsent(rootActions...)
 }

@@ -281,15 +281,15 @@ func TestTwoDamagedNodesStayDown(t *testing.T) {
 	run := m.submit(m.nodes[0], "single", "before", "")
 	m.value(m.nodes[0], run)
 	m.settle(waitTimeout)
-	down := m.nodes[:2]
-	for _, n := range down {
+	damagedNodes := m.nodes[:2]
+	for _, n := range damagedNodes {
 		n.hardKill()
 		truncateLog(t, n)
 	}
-	for _, n := range down {
+	for _, n := range damagedNodes {
 		n.start()
 	}
-	for _, n := range down {
+	for _, n := range damagedNodes {
 		if status := n.wait(t, 2*time.Minute); status != 30 {
 			t.Errorf("%s exited with status %d, want 30", n.name, status)
 		}

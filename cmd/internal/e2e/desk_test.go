@@ -228,8 +228,8 @@ func TestDesk(t *testing.T) {
 
 	created := document[struct{ ID, Link string }](n, "links", "create", "office/payroll", "--expires", "1d")
 	_, token, _ := strings.Cut(created.Link, "#")
-	shared := strings.Replace(created.Link, "http://"+n.host(), proxy.URL+"/flows", 1)
-	page.call("Page.navigate", map[string]any{"url": shared})
+	sharedURL := strings.Replace(created.Link, "http://"+n.host(), proxy.URL+"/flows", 1)
+	page.call("Page.navigate", map[string]any{"url": sharedURL})
 	page.awaitText("Not for the office.")
 	page.checkNotLeaked(token)
 	page.fillAndClick("Start")
@@ -248,7 +248,7 @@ func TestDesk(t *testing.T) {
 	// The URL of a result opens neither the result nor the form in another browser.
 	recipient := openTab(t, result, "--ignore-certificate-errors")
 	recipient.awaitText("This link does not work")
-	recipient.call("Page.navigate", map[string]any{"url": shared})
+	recipient.call("Page.navigate", map[string]any{"url": sharedURL})
 	recipient.awaitText("Not for the office.")
 	recipient.awaitEval("false", `document.body.innerText.includes("Your runs")`)
 

@@ -62,15 +62,15 @@ func TestDeskInput(t *testing.T) {
 	page.fillAndClick("Start", "field-fee", "1.200", "field-days", "01/02/2026")
 	page.awaitText("The file name is too long", "Write 1200 or 1.2.", "2026-02-01 for 1 February")
 
-	offline := func(enabled bool) {
+	setOffline := func(enabled bool) {
 		page.call("Network.emulateNetworkConditions", map[string]any{"offline": enabled, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1})
 	}
 	page.call("Network.enable", nil)
-	offline(true)
+	setOffline(true)
 	page.chooseFiles("sales", file("thousands.csv", "Amount;Due\r\n1.200;\r\n3.450;\r\n"))
 	page.fillAndClick("Start", "field-fee", "1.234,56", "field-days", "31.12.2026")
 	page.awaitText("Press Start to try again")
-	offline(false)
+	setOffline(false)
 	page.fillAndClick("Start")
 	page.awaitText("It did not work", `Row 2 of thousands.csv has "1.200" in the column amount, which can mean 1200 or 1.2`)
 

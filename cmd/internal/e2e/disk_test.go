@@ -107,7 +107,7 @@ func TestFullDisks(t *testing.T) {
 	m.settle(waitTimeout)
 
 	// Fill all disks: nothing new starts, running work continues, and existing data can be read.
-	held := m.submit(m.nodes[1], "single", "held", "held")
+	blockedRun := m.submit(m.nodes[1], "single", "held", "held")
 	m.awaitStart("held")
 	for _, n := range rest {
 		n.fillDisk(reserve - 5<<20)
@@ -123,12 +123,12 @@ func TestFullDisks(t *testing.T) {
 	}
 	m.openGate("held")
 	for _, n := range m.nodes {
-		m.value(n, held)
+		m.value(n, blockedRun)
 	}
 	for _, n := range m.nodes {
 		n.freeDisk()
 	}
-	freed := time.Now()
+	freedAt := time.Now()
 	for _, n := range m.nodes {
 		await(t, waitTimeout, func() string {
 			if _, err := m.trySubmit(t.Context(), n, "single", fmt.Sprintf("again%s.%d", n.name, time.Now().UnixNano()), ""); err != nil {
@@ -137,7 +137,7 @@ func TestFullDisks(t *testing.T) {
 			return ""
 		})
 	}
-	t.Logf("new runs were accepted by all nodes %s after space was freed", time.Since(freed).Round(time.Millisecond))
+	t.Logf("new runs were accepted by all nodes %s after space was freed", time.Since(freedAt).Round(time.Millisecond))
 
 	// Fill the disks completely, one node at a time: no node dies, and nothing that was
 	// acknowledged is lost.

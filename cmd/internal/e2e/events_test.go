@@ -138,13 +138,13 @@ func TestEventWorkflows(t *testing.T) {
 	n.expectResult(n.submitOrder("paid", "typo"),
 		`["the event 'typo' has the value {'amount': 'five'}, which is not a valid Payment: the field 'amount' is 'five', not int",{"amount":"five"}]`)
 
-	cancelled := n.submitOrder("paid", "next")
-	n.awaitRootResult(cancelled, "1", "suspended")
+	cancelledRun := n.submitOrder("paid", "next")
+	n.awaitRootResult(cancelledRun, "1", "suspended")
 	older := n.submitOrder("plain", "next")
 	n.awaitEventWaits("next", 2)
 	newer := n.submitOrder("plain", "next")
 	n.awaitEventWaits("next", 3)
-	n.expectCLI(`cancelled`, "runs", "cancel", cancelled)
+	n.expectCLI(`cancelled`, "runs", "cancel", cancelledRun)
 	n.expectCLI(older, "events", "send", "next", "1")
 	n.expectCLI(newer, "events", "send", "next", "2")
 	n.expectResult(older, "1")
@@ -158,11 +158,11 @@ func TestEventReruns(t *testing.T) {
 	slow(t)
 	n := startEventMesh(t, 1, "--archive-after", "1s").nodes[0]
 	n.expectCLI(`^Queued`, "events", "send", "late.first", "kept")
-	uncaught, handled, discarded := n.submitOrder("wait_times_out", "late"), n.submitOrder("compensates", "handled"), n.submitOrder("compensates", "forgotten")
-	for _, run := range []string{uncaught, handled, discarded} {
+	uncaughtRun, handledRun, discardedRun := n.submitOrder("wait_times_out", "late"), n.submitOrder("compensates", "handled"), n.submitOrder("compensates", "discarded")
+	for _, run := range []string{uncaughtRun, handledRun, discardedRun} {
 		n.awaitRootResult(run, "1", "error")
 	}
-	for _, key := range []string{"late", "handled", "forgotten"} {
+	for _, key := range []string{"late", "handled", "discarded"} {
 		n.expectCLI(`^Queued`, "events", "send", key, "arrived")
 	}
 	await(t, waitTimeout, func() string {
@@ -171,12 +171,12 @@ func TestEventReruns(t *testing.T) {
 		}
 		return ""
 	})
-	n.expectCLI(``, "runs", "rerun", uncaught, "--no-wait")
-	n.expectCLI(``, "runs", "rerun", handled, "--no-wait")
-	n.expectCLI(``, "runs", "rerun", discarded, "--no-wait", "--keep-failures=false")
-	n.expectCLI(`^\[\s*"kept",\s*"arrived"\s*\]\n$`, "runs", "result", uncaught)
-	n.expectCLI(`^"refunded"\n$`, "runs", "result", handled)
-	n.expectCLI(`^"arrived"\n$`, "runs", "result", discarded)
+	n.expectCLI(``, "runs", "rerun", uncaughtRun, "--no-wait")
+	n.expectCLI(``, "runs", "rerun", handledRun, "--no-wait")
+	n.expectCLI(``, "runs", "rerun", discardedRun, "--no-wait", "--keep-failures=false")
+	n.expectCLI(`^\[\s*"kept",\s*"arrived"\s*\]\n$`, "runs", "result", uncaughtRun)
+	n.expectCLI(`^"refunded"\n$`, "runs", "result", handledRun)
+	n.expectCLI(`^"arrived"\n$`, "runs", "result", discardedRun)
 	if events := n.awaitEventWaits("", 0); events.PendingCount != 1 || events.Pending[0].Key != "handled" {
 		t.Errorf("unconsumed events = %+v, want only the one with the key 'handled'", events.Pending)
 	}
@@ -188,14 +188,14 @@ func TestFirstEventWins(t *testing.T) {
 	t.Parallel()
 	slow(t)
 	n := startEventMesh(t, 1).nodes[0]
-	run, cancelled := n.submitOrder("first", "k"), n.submitOrder("paid", "paid:7")
+	run, cancelledRun := n.submitOrder("first", "k"), n.submitOrder("paid", "paid:7")
 	n.awaitRootResult(run, "1", "suspended")
-	n.awaitRootResult(cancelled, "1", "suspended")
+	n.awaitRootResult(cancelledRun, "1", "suspended")
 	n.expectCLI(``, "workspaces", "pause")
 	for _, key := range []string{"k.cancel", "k.paid", "paid:7"} {
 		n.expectCLI(`^Sent`, "events", "send", key, "1")
 	}
-	n.expectCLI(`cancelled`, "runs", "cancel", cancelled)
+	n.expectCLI(`cancelled`, "runs", "cancel", cancelledRun)
 	n.expectCLI(``, "workspaces", "resume")
 	n.expectResult(run, `["k.cancel",[1]]`)
 	n.expectResult(n.submitOrder("plain", "paid:7"), "1")
@@ -256,8 +256,8 @@ func TestEventsInBackups(t *testing.T) {
 	if out, err := python.CombinedOutput(); string(out) != "E1 E2 E3 E3\n" {
 		t.Fatalf("the client printed %s: %v", out, err)
 	}
-	waiting := n.submitOrder("collect", "once", "2")
-	n.awaitRootResult(waiting, "1", "suspended")
+	waitingRun := n.submitOrder("collect", "once", "2")
+	n.awaitRootResult(waitingRun, "1", "suspended")
 	backup := filepath.Join(m.dir, "events.backup")
 	n.expectCLI(`^Saved`, "backup", "save", backup)
 
@@ -268,8 +268,8 @@ func TestEventsInBackups(t *testing.T) {
 	restored.ready()
 	n.expectCLI("^Resumed", "resume")
 	n.expectCLI("^Not sent again", "events", "send", "once", "2", "--idempotency-key", "k")
-	n.expectCLI(waiting, "events", "send", "once", "3")
-	n.expectResult(waiting, "[1,3]")
+	n.expectCLI(waitingRun, "events", "send", "once", "3")
+	n.expectResult(waitingRun, "[1,3]")
 	n.expectResult(n.submitOrder("read_file", "file"), strconv.Quote(strings.Repeat("a file ", 10_000)))
 	n.expectCLI(`(?m)^exact +unconsumed +E2 .*1\.50`, "events", "list")
 	n.expectCLI(`^Deleted 1 event`, "events", "delete", "E2")

@@ -76,7 +76,7 @@ func TestFailoverTimes(t *testing.T) {
 			start := time.Now()
 			detected := make(chan time.Duration)
 			go func() { detected <- m.awaitFailureDetected(start, leader, survivors) }()
-			gaps = append(gaps, m.firstAccepted(start, survivors, fmt.Sprintf("%s%d", tt.name, i)))
+			gaps = append(gaps, m.timeToFirstAccept(start, survivors, fmt.Sprintf("%s%d", tt.name, i)))
 			detections = append(detections, <-detected)
 			switch {
 			case tt.name == "F2 stop":
@@ -124,9 +124,9 @@ func (m *mesh) awaitFailureDetected(start time.Time, failed *node, observers []*
 	return time.Since(start)
 }
 
-// firstAccepted submits to all survivors every 3 ms, and returns when the first one accepts a
-// submission.
-func (m *mesh) firstAccepted(start time.Time, survivors []*node, trial string) time.Duration {
+// timeToFirstAccept submits to all survivors every 3 ms, and returns the time until one of them accepts
+// a submission.
+func (m *mesh) timeToFirstAccept(start time.Time, survivors []*node, trial string) time.Duration {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)
 	defer cancel()

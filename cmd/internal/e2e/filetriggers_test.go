@@ -141,11 +141,11 @@ def nas(file: File):
 	m.awaitSeenLines("inbox", "1", "2")
 	m.drop("inbox/balance.csv", "x")
 	n.awaitTriggerInspect("inbox", "completed", "Failed runs", "balance.csv  ValueError", "process it twice")
-	failed := document[struct{ Runs []struct{ RunID string } }](n, "runs", "list", "--status", "failed", "label:file=balance.csv").Runs[0].RunID
+	failedRun := document[struct{ Runs []struct{ RunID string } }](n, "runs", "list", "--status", "failed", "label:file=balance.csv").Runs[0].RunID
 	if o := n.cli("runs", "rerun", "--workflow", "inbox"); !strings.Contains(o.stderr, "process it twice") {
 		t.Errorf("no warning before a bulk rerun: %s", o)
 	}
-	if o := n.cli("runs", "rerun", failed); !strings.Contains(o.stderr, "process it twice") {
+	if o := n.cli("runs", "rerun", failedRun); !strings.Contains(o.stderr, "process it twice") {
 		t.Errorf("no warning before a rerun: %s", o)
 	}
 
@@ -242,24 +242,24 @@ def load_copy(file: File):
 	}
 	m.ready()
 	files := 0
-	for i, unmounted := range m.nodes {
+	for i, unmountedNode := range m.nodes {
 		runInNamespace := func(args ...string) {
 			t.Helper()
-			if out, err := exec.Command("nsenter", append([]string{"--mount", "--target", strconv.Itoa(unmounted.cmd.Process.Pid)}, args...)...).CombinedOutput(); err != nil {
+			if out, err := exec.Command("nsenter", append([]string{"--mount", "--target", strconv.Itoa(unmountedNode.cmd.Process.Pid)}, args...)...).CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
 		}
 		runInNamespace("mount", "-t", "tmpfs", "none", drop)
 		if i == 0 {
-			unmounted.cli("triggers", "resume", "load", "load_copy")
+			unmountedNode.cli("triggers", "resume", "load", "load_copy")
 		}
-		unmounted.awaitTriggerInspect("load", "the nodes see different folders: "+unmounted.name+" does not see")
+		unmountedNode.awaitTriggerInspect("load", "the nodes see different folders: "+unmountedNode.name+" does not see")
 		for _, dir := range []string{"", "below/", "", "below/"} {
 			files++
 			m.drop(dir+strconv.Itoa(files), "")
 		}
 		await(t, waitTimeout, func() string {
-			list, err := unmounted.client.Runs(t.Context(), m.workspace, client.RunQuery{Limit: 100})
+			list, err := unmountedNode.client.Runs(t.Context(), m.workspace, client.RunQuery{Limit: 100})
 			completed := 0
 			for _, run := range list.Value.Runs {
 				if run.Status == "failed" {

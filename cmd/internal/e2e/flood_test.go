@@ -44,12 +44,12 @@ def all_outputs(seconds):
     for _ in range(50):
         write(1, b"x" * 1000000)
     write(2, bytes(range(256)) * 4096)
-    print("the last words")
+    print("final line")
     return got
 
 
 @workflow()
-def endless(token):
+def write_forever(token):
     flows.effect("start", token)
     while True:
         os.write(1, b"z" * 65536)
@@ -111,12 +111,12 @@ func TestFloodOfOutput(t *testing.T) {
 	if peak-before > memoryBound {
 		t.Errorf("the node's memory grew from %d to %d MiB", before>>20, peak>>20)
 	}
-	if o := n.cli("logs", run); !strings.Contains(o.stdout, "the last words") {
+	if o := n.cli("logs", run); !strings.Contains(o.stdout, "final line") {
 		t.Errorf("the last line is missing: status %d, stderr %s, end of stdout: %.300s", o.status, o.stderr, o.stdout[max(0, len(o.stdout)-300):])
 	}
 
-	run = submitNoWait(n, "floods/endless", `"endless"`)
-	line := m.awaitStart("endless")
+	run = submitNoWait(n, "floods/write_forever", `"write_forever"`)
+	line := m.awaitStart("write_forever")
 	n.expectCLI(``, "runs", "cancel", run)
 	await(t, waitTimeout, func() string {
 		if alive(line.PID) {

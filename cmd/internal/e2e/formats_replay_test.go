@@ -12,7 +12,7 @@ import (
 // before and after the upgrade.
 func (f *format) effectCounts() map[string]int {
 	f.t.Helper()
-	text, err := os.ReadFile(filepath.Join(f.notesDir, "effects"))
+	text, err := os.ReadFile(filepath.Join(f.effectsDir, "effects"))
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -44,8 +44,8 @@ func (f *format) answer(prompt, value string) {
 func (f *format) checkReplay() {
 	f.t.Helper()
 	// The result contains the old call's comment, which is not part of the cache key.
-	f.expectResult(submitNoWait(f.queried, "replay/cached", "after", "1"), `[[],"before","1 chair in CHF",2,"in a file"]`)
-	f.expectResult(submitNoWait(f.queried, "replay/cached", "after", "2"), `[[],"before","1 chair in CHF",3,"in a file"]`)
+	f.expectResult(submitNoWait(f.queryNode, "replay/cached", "after", "1"), `[[],"before","1 chair in CHF",2,"in a file"]`)
+	f.expectResult(submitNoWait(f.queryNode, "replay/cached", "after", "2"), `[[],"before","1 chair in CHF",3,"in a file"]`)
 	f.expectOutput(`^3\s*$`, "submit", "--result", "replay/cached_workflow", `{"b": 1, "a": 2}`)
 
 	// If the first prompt were repeated, or the second had a new key, this run would keep waiting.

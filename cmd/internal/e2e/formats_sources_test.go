@@ -18,11 +18,11 @@ import (
 // file and a new order, but not for the two that they had already processed.
 func (f *format) checkTriggers() {
 	f.t.Helper()
-	staged := filepath.Join(f.notesDir, "c.csv")
+	staged := filepath.Join(f.effectsDir, "c.csv")
 	if err := errors.Join(
 		os.WriteFile(staged, []byte("ccc"), 0o600),
-		os.Rename(staged, filepath.Join(f.notesDir, "drop", "c.csv")),
-		os.WriteFile(filepath.Join(f.notesDir, "orders"), []byte("a\nb\nc\n"), 0o600),
+		os.Rename(staged, filepath.Join(f.effectsDir, "drop", "c.csv")),
+		os.WriteFile(filepath.Join(f.effectsDir, "orders"), []byte("a\nb\nc\n"), 0o600),
 	); err != nil {
 		f.t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func (f *format) results(workflow string) (all []string) {
 	f.t.Helper()
 	for _, run := range document[struct {
 		Runs []struct{ RunID, Status string }
-	}](f.queried, "runs", "list", "--workflow", workflow).Runs {
+	}](f.queryNode, "runs", "list", "--workflow", workflow).Runs {
 		if run.Status != "completed" {
 			f.coflux("runs", "inspect", "--wait", run.RunID)
 		}
@@ -76,7 +76,7 @@ func (f *format) checkCalendars() {
 		return !closed && day.Weekday() != time.Friday && day.Weekday() != time.Saturday
 	}
 	next := func(schedule, count string) []time.Time {
-		times := document[struct{ Times []time.Time }](f.queried, "schedules", "next", schedule, count).Times
+		times := document[struct{ Times []time.Time }](f.queryNode, "schedules", "next", schedule, count).Times
 		if fmt.Sprint(len(times)) != count {
 			f.t.Fatalf("%s has %d due times, want %s", schedule, len(times), count)
 		}
@@ -105,21 +105,21 @@ func (f *format) checkCalendars() {
 	f.expectOutput("DE-HE", "calendars", "list")
 }
 
-// retained reports whether data that was stored with the webhook delivery is guaranteed to still be
+// withinRetention reports whether data that was stored with the webhook delivery is guaranteed to still be
 // within the given retention period.
-func (f *format) retained(retention time.Duration) bool {
+func (f *format) withinRetention(retention time.Duration) bool {
 	f.t.Helper()
-	written, err := time.Parse(time.RFC3339, f.runs["delivered at"])
+	deliveredAt, err := time.Parse(time.RFC3339, f.runs["delivered at"])
 	if err != nil {
 		f.t.Fatal(err)
 	}
-	return time.Since(written) < retention-time.Hour
+	return time.Since(deliveredAt) < retention-time.Hour
 }
 
 // expectReply sends a request, and checks the status and a substring of the compact reply.
 func (f *format) expectReply(status int, substr, method, target, body string, header ...string) {
 	f.t.Helper()
-	if r := roundTrip(f.queried, method, target, body, header...); r.status != status || !strings.Contains(compact(r.stdout), substr) {
+	if r := roundTrip(f.queryNode, method, target, body, header...); r.status != status || !strings.Contains(compact(r.stdout), substr) {
 		f.t.Errorf("%s %s returned %d %s%s, want %d and %s", method, target, r.status, r.stdout, r.stderr, status, substr)
 	}
 }
@@ -135,7 +135,7 @@ func (f *format) checkWebhooks() {
 		f.expectReply(status, substr, http.MethodPost, f.runs[name+" path"], body,
 			"X-Hub-Signature-256", fmt.Sprintf("sha256=%x", mac.Sum(nil)), "X-GitHub-Event", "tag", "X-GitHub-Delivery", delivery)
 	}
-	if f.retained(3 * 24 * time.Hour) {
+	if f.withinRetention(3 * 24 * time.Hour) {
 		deliver(http.StatusOK, `{"runId":"`+f.runs["delivered"]+`","repeated":true,"result":"push of main"}`, "pushes", "pushes", "first")
 	}
 	deliver(http.StatusOK, `"repeated":false,"result":"tag of next"`, "pushes", "pushes", "second")
@@ -150,13 +150,13 @@ func (f *format) checkDesk() {
 	run, authHeader := f.runs["desk"], []string{"Authorization", "Bearer " + f.runs["desk token"]}
 	f.expectResult(run, `"sales.csv has north in December"`)
 	var desk struct{ Workflows []struct{ Target string } }
-	r := roundTrip(f.queried, http.MethodGet, "/api/desk", "", authHeader...)
+	r := roundTrip(f.queryNode, http.MethodGet, "/api/desk", "", authHeader...)
 	if err := json.Unmarshal([]byte(r.stdout), &desk); err != nil || len(desk.Workflows) != 1 || desk.Workflows[0].Target != "summary" {
 		f.t.Errorf("the desk offers %s, want only summary", r.stdout)
 	}
 	f.expectReply(http.StatusForbidden, "", http.MethodGet, "/api/nodes", "", authHeader...)
 	f.expectReply(http.StatusNotFound, "", http.MethodGet, "/api/desk/run?runId="+run, "")
-	if f.retained(90 * 24 * time.Hour) {
+	if f.withinRetention(90 * 24 * time.Hour) {
 		f.expectReply(http.StatusOK, run, http.MethodGet, "/api/desk", "", authHeader...)
 		f.expectReply(http.StatusOK, "sales.csv has north in December", http.MethodGet, "/api/desk/run?runId="+run, "", authHeader...)
 	}

@@ -44,7 +44,7 @@ func (f *format) checkAll() {
 	f.checkWaitingRuns()
 	f.checkOptions()
 	if f.number >= 2 {
-		f.checkLaterFeatures()
+		f.checkFormat2Features()
 	}
 	if f.number >= 3 {
 		f.checkReplay()
@@ -64,7 +64,7 @@ func TestFormatsWithThreeNodes(t *testing.T) {
 		t.Run(strconv.Itoa(i+1), func(t *testing.T) {
 			t.Parallel()
 			f := openFormat(t, i+1, formatArchive(i+1))
-			joinFlags := append([]string{"--secret-file", filepath.Join(f.queried.dir, "mesh-secret")}, f.flags...)
+			joinFlags := append([]string{"--secret-file", filepath.Join(f.queryNode.dir, "mesh-secret")}, f.flags...)
 			f.add(joinFlags...)
 			f.add(append([]string{"--workspace", "quiet"}, joinFlags...)...)
 			f.workspace = "default"
@@ -74,7 +74,7 @@ func TestFormatsWithThreeNodes(t *testing.T) {
 			}
 			f.coflux("-w", "quiet", "workspaces", "resume")
 			f.awaitOutput("-w quiet runs result "+f.runs["quiet"], "at the second try")
-			f.queried = f.nodes[1]
+			f.queryNode = f.nodes[1]
 			f.checkFinishedRuns()
 			f.checkWaitingRuns()
 			if f.number >= 3 {
@@ -85,14 +85,14 @@ func TestFormatsWithThreeNodes(t *testing.T) {
 	}
 }
 
-// format is a mesh that was started on old data.
+// format is a mesh that was started on old data, which determines the names of its fixtures.
 type format struct {
 	*mesh
-	number   int
-	queried  *node
-	notesDir string
-	runs     map[string]string // from written.json: run IDs by purpose, and a few secrets
-	flags    []string
+	number     int
+	queryNode  *node
+	effectsDir string
+	runs       map[string]string // from written.json: run IDs by purpose, and a few secrets
+	flags      []string
 }
 
 func openFormat(t *testing.T, number int, archive string) *format {
@@ -116,8 +116,8 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.notesDir = filepath.Join(f.dir, "notes")
-	f.env = []string{"PROMISE=" + f.notesDir}
+	f.effectsDir = filepath.Join(f.dir, "notes")
+	f.env = []string{"PROMISE=" + f.effectsDir}
 	f.flags = []string{"--path", filepath.Join(formatsDir, "code"), "--provides", "printer:yes", "--repo", "promise"}
 	if number >= 2 {
 		f.flags = append(f.flags, "--repo", "later")
@@ -126,7 +126,7 @@ func openFormat(t *testing.T, number int, archive string) *format {
 		f.flags = append(f.flags, "--repo", "replay", "--repo", "sources", "--concurrency", "16")
 	}
 	f.checkUpgradeRequirements()
-	f.queried = f.add(f.flags...)
+	f.queryNode = f.add(f.flags...)
 	f.awaitOutput("manifests inspect", "promise")
 	return f
 }
@@ -173,7 +173,7 @@ func (f *format) checkUpgradeRequirements() {
 // coflux returns the output of a command, even if it fails.
 func (f *format) coflux(args ...string) string {
 	f.t.Helper()
-	o := runBinary(f.t, f.dir, nil, waitTimeout, "coflux", append([]string{"--host", f.queried.host()}, args...)...)
+	o := runBinary(f.t, f.dir, nil, waitTimeout, "coflux", append([]string{"--host", f.queryNode.host()}, args...)...)
 	return o.stdout + o.stderr
 }
 
@@ -197,7 +197,7 @@ func (f *format) expectOutput(want string, args ...string) {
 
 // timesRun returns how many times the named task has run, before and after the upgrade.
 func (f *format) timesRun(name string) int {
-	data, _ := os.ReadFile(filepath.Join(f.notesDir, name))
+	data, _ := os.ReadFile(filepath.Join(f.effectsDir, name))
 	return len(data)
 }
 
@@ -230,7 +230,7 @@ func (f *format) checkWaitingRuns() {
 	if out := f.coflux("inputs", "list"); strings.Contains(out, f.runs["asks"]) {
 		f.t.Errorf("the prompt was opened again: %s", out)
 	}
-	if err := os.WriteFile(filepath.Join(f.notesDir, "open"), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(f.effectsDir, "open"), nil, 0o600); err != nil {
 		f.t.Fatal(err)
 	}
 	f.awaitOutput("runs result "+f.runs["waits"], "done at last")
@@ -255,8 +255,8 @@ func (f *format) checkOptions() {
 	}
 }
 
-// checkLaterFeatures checks the features that the first format did not have.
-func (f *format) checkLaterFeatures() {
+// checkFormat2Features checks the features that the first format did not have.
+func (f *format) checkFormat2Features() {
 	f.t.Helper()
 	for _, storage := range []string{"archived ", "live "} {
 		f.expectOutput(`^3\s+5\s+8\s*$`, "runs", "result", f.runs[storage+"numbers"])

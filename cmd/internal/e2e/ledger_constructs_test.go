@@ -134,8 +134,8 @@ func (s scope) waitWithTimeout() {
 	s.open("try:").emit("await asyncio.wait_for($_a, 0.05)")
 	s.busy = s.busy || s.visits > 1
 	branch := s.decide()
-	branch("except asyncio.TimeoutError:", "$.late")
-	branch("else:", "$.punctual")
+	branch("except asyncio.TimeoutError:", "$.timed_out")
+	branch("else:", "$.completed")
 	s.finish("a")
 }
 

@@ -47,7 +47,8 @@ func (l ledger) count(kind string) map[string]int {
 	return counts
 }
 
-// block is what one uninterrupted pass through a part of a program adds to the ledger.
+// block describes the effects that one uninterrupted pass through part of a program adds to the
+// ledger.
 type block struct {
 	effects   []expectedEffect
 	decisions []decision

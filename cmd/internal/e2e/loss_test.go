@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// abandonAfter is the short lease of an execution. abandonSlack is how much later than that a lost
-// node's work may be abandoned.
+// abandonAfter is the short lease of an execution. abandonSlack is the extra time allowed, after
+// the lease expires, for a lost node's work to be abandoned.
 const (
 	abandonAfter = 10 * time.Second
 	abandonSlack = 5 * time.Second

@@ -88,7 +88,7 @@ func TestReload(t *testing.T) {
 		t.Errorf("the in-progress run did not finish on the old code: %s", out)
 	}
 
-	save("this is no Python\n")
+	save("this is not valid Python\n")
 	await(t, waitTimeout, func() string {
 		o := n.cli("nodes")
 		if !strings.Contains(o.stdout, "n1: module versions failed to load (still serving the last working version):") || !strings.Contains(o.stdout, "SyntaxError") {

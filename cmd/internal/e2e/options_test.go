@@ -35,9 +35,9 @@ var (
 
 const leapDaySchedule = `schedule="0 3 29 2 *"`
 
-// operations are the things that can happen to a run. Each function is called once the runs are
-// submitted, and returns when they are able to finish. The Python side is in
-// testdata/ledger/options.py.
+// operations maps each operation that can be applied to a run to its implementation. Each function
+// is called once the runs are submitted, and returns once they are unblocked. The Python side
+// is in testdata/ledger/options.py.
 var operations = map[string]func(*matrix){
 	"crash-task":     func(*matrix) {},
 	"crash-workflow": func(*matrix) {},

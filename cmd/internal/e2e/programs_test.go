@@ -119,7 +119,7 @@ func TestProgramsSurviveNodeFailure(t *testing.T) {
 	}
 	m.nodes[0].hardKill()
 	m.openGate("Joe")
-	if _, err := stdin.Write([]byte("go on\n")); err != nil {
+	if _, err := stdin.Write([]byte("continue\n")); err != nil {
 		t.Error(err)
 	}
 	if want := `workflow "shop/shop" does not exist: did you mean shop/ship?`; !lines.Scan() || lines.Text() != want {

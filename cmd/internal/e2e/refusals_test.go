@@ -20,12 +20,12 @@ func TestRefusals(t *testing.T) {
 	m := newMesh(t)
 	n := m.add("--repo", "flows")
 	m.ready()
-	occupied, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { occupied.Close() })
-	port := strconv.Itoa(occupied.Addr().(*net.TCPAddr).Port)
+	t.Cleanup(func() { listener.Close() })
+	port := strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)
 	otherSecret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(otherSecret, []byte(strings.Repeat("5e", 32)), 0o600); err != nil {
 		t.Fatal(err)
@@ -80,13 +80,13 @@ func TestCopiedDataDirectory(t *testing.T) {
 	run := m.submit(victim, "single", "before", "")
 	m.value(victim, run)
 	victim.gracefulStop()
-	copied := filepath.Join(m.dir, "copy")
-	if out, err := exec.Command("cp", "-a", victim.dir, copied).CombinedOutput(); err != nil {
+	copyDir := filepath.Join(m.dir, "copy")
+	if out, err := exec.Command("cp", "-a", victim.dir, copyDir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	victim.start()
 	m.ready()
-	o := runBinary(t, m.dir, nil, 60*time.Second, "coflux-node", "--name", "copy", "--data-dir", copied, "--gossip-port", "0", "--peer-port", "0",
+	o := runBinary(t, m.dir, nil, 60*time.Second, "coflux-node", "--name", "copy", "--data-dir", copyDir, "--gossip-port", "0", "--peer-port", "0",
 		"--http-port", "0", "--join", "127.0.0.1:"+strconv.Itoa(m.nodes[0].gossip))
 	lines := strings.Split(strings.TrimSpace(o.stderr), "\n")
 	t.Logf("the copy exited after %s with: %s", o.elapsed.Round(time.Millisecond), lines[len(lines)-1])
@@ -106,14 +106,14 @@ func TestCopiedDataDirectory(t *testing.T) {
 func TestJoinDeadAddress(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
-	dead := freePorts(t)
-	n := m.add("--join", "127.0.0.1:"+strconv.Itoa(dead))
+	unusedPort := freePorts(t)
+	n := m.add("--join", "127.0.0.1:"+strconv.Itoa(unusedPort))
 	await(t, waitTimeout, func() string {
 		log, _ := os.ReadFile(n.log)
 		if !n.running() {
 			return "the node exited"
 		}
-		if !strings.Contains(string(log), "127.0.0.1:"+strconv.Itoa(dead)) || !strings.Contains(string(log), "join") {
+		if !strings.Contains(string(log), "127.0.0.1:"+strconv.Itoa(unusedPort)) || !strings.Contains(string(log), "join") {
 			return "the log does not mention the address: " + string(log)
 		}
 		return ""

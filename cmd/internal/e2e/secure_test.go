@@ -146,7 +146,7 @@ func TestInsecureMeshBecomesSecure(t *testing.T) {
 	}
 	finishedRun := m.submit(first, "single", "before", "")
 	m.value(first, finishedRun)
-	waiting := m.submit(first, "gated_steps", "wait.t", 2)
+	waitingRun := m.submit(first, "gated_steps", "wait.t", 2)
 	m.awaitStart("wait.t.0")
 	for _, n := range m.nodes {
 		n.gracefulStop()
@@ -169,7 +169,7 @@ func TestInsecureMeshBecomesSecure(t *testing.T) {
 	m.value(first, finishedRun)
 	m.openGate("wait.t-0")
 	m.openGate("wait.t-1")
-	if got := m.value(m.nodes[1], waiting); got != "1" {
+	if got := m.value(m.nodes[1], waitingRun); got != "1" {
 		t.Errorf("the waiting workflow returned %s", got)
 	}
 	m.settle(waitTimeout)

@@ -144,11 +144,11 @@ func TestStateUpdatesExactlyOnce(t *testing.T) {
 	for i, interruption := range []string{"crash", "suspend", "retry"} {
 		n.expectOutcome(n.startCounter("interrupted", interruption), fmt.Sprintf("^%d$", i+1))
 	}
-	outdated, current := n.startCounter("fails_once", "a"), n.startCounter("fails_once", "b")
-	n.expectOutcome(outdated, "failed with 4")
+	staleRun, current := n.startCounter("fails_once", "a"), n.startCounter("fails_once", "b")
+	n.expectOutcome(staleRun, "failed with 4")
 	n.expectOutcome(current, "failed with 4")
 	n.expectCLI("", "runs", "rerun", current)
-	n.expectFailure("changed by run "+current+" after this run read it", "runs", "rerun", outdated)
+	n.expectFailure("changed by run "+current+" after this run read it", "runs", "rerun", staleRun)
 	n.expectFailure("already committed state count", "runs", "rerun", current)
 	n.expectCLI("^4\n$", "state", "get", "count")
 
@@ -222,8 +222,8 @@ func TestStateInBackups(t *testing.T) {
 	t.Parallel()
 	m := startStateMesh(t, 1, "--archive-after", "1s")
 	n := m.nodes[0]
-	outdated := n.startCounter("fails_once", "a")
-	n.expectOutcome(outdated, "failed with 1")
+	staleRun := n.startCounter("fails_once", "a")
+	n.expectOutcome(staleRun, "failed with 1")
 	committed := n.startCounter("increment")
 	n.expectOutcome(committed, "^1$")
 	n.expectOutcome(n.startCounter("grow", "100000"), "100000")
@@ -247,7 +247,7 @@ func TestStateInBackups(t *testing.T) {
 	restored.ready()
 	n.expectCLI("^Resumed", "resume")
 	n.expectOutcome(n.startCounter("grow", "1"), `^\[100001,100001\]$`)
-	n.expectFailure("changed by run "+committed, "runs", "rerun", outdated)
+	n.expectFailure("changed by run "+committed, "runs", "rerun", staleRun)
 	n.expectFailure("already committed", "runs", "rerun", committed)
 	for i, version := range document[client.State](n, "state", "history", "text").History {
 		n.expectCLI(`^"`+[]string{"b", "a"}[i]+`+"$`, "blobs", "get", decode[client.Value](t, string(version.Content.Value)).Key)

@@ -84,9 +84,9 @@ func (m *mesh) storm(submissions int, victim *node) (start, killedAt time.Time) 
 // values returns the outcome of each run as JSON: its value, or else its result.
 func (m *mesh) values() map[string]string {
 	m.t.Helper()
-	queried, out := m.running()[0], map[string]string{}
-	for run := range m.runs(queried) {
-		_, root := m.document(queried, run).Steps[run+":1"].Latest()
+	n, out := m.running()[0], map[string]string{}
+	for run := range m.runs(n) {
+		_, root := m.document(n, run).Steps[run+":1"].Latest()
 		switch {
 		case root == nil || root.Result == nil:
 			out[run] = "nothing"

@@ -87,7 +87,7 @@ func TestWebhooks(t *testing.T) {
 	m.sendForm(renewed.AddressWithSecret, "item="+strings.Repeat("x", 1024), 413)
 	other.expectCLI(`(?s)with the result, within 1m.*5 runs per minute, 1.0KiB.*run R\w+, completed`, "webhooks", "inspect", "orders")
 
-	const secret = "what was typed at GitHub"
+	const secret = "github webhook test secret"
 	m.write("secret.txt", secret+"\r\n")
 	pushes := document[createdWebhook](first, "webhooks", "add", "pushes", "ci/build", "--body", "payload", "--header", "event=X-GitHub-Event", "--secret-file", filepath.Join(m.code, "secret.txt"))
 	form := url.Values{"payload": {`{"ref":"refs/heads/main","after":"9f2c","commits":["` + strings.Repeat("x", 100_000) + `"]}`}}.Encode()

@@ -85,7 +85,7 @@ func TestWebUILists(t *testing.T) {
 	visit("webhooks", "the body has no field order")
 	page.awaitEval("true", `document.querySelector(".trigger:has(.bad) [data-label='Last request']")?.innerText.endsWith(": refused")`)
 
-	// The summary counts only members, and the sample's Raft configuration does not have lisbon.
+	// The summary counts only members, and the sample's Raft configuration does not include lisbon.
 	visit("nodes", "its only node", "not a member · gone")
 
 	visit("days", "close_month")

@@ -95,7 +95,7 @@ func (m *mesh) awaitAgents(n *node, agents int) {
 	})
 }
 
-// TestWorker attaches a worker, through a proxy, to one of three nodes that run nothing. Its
+// TestWorker attaches a worker, through a proxy, to one of three nodes that serve no modules. Its
 // executions survive the death of the leader and of the node that it is attached to, and run once.
 func TestWorker(t *testing.T) {
 	t.Parallel()

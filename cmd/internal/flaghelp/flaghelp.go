@@ -17,12 +17,12 @@ const minUsageWidth = 36
 // wrap with a hanging indent.
 func Text(width int, flags ...*pflag.Flag) string {
 	labels := make([]string, len(flags))
-	widest := 0
+	maxLabelWidth := 0
 	for i, f := range flags {
 		labels[i] = flagLabel(f)
-		widest = max(widest, utf8.RuneCountInString(labels[i]))
+		maxLabelWidth = max(maxLabelWidth, utf8.RuneCountInString(labels[i]))
 	}
-	indent := 2 + widest + 3
+	indent := 2 + maxLabelWidth + 3
 	if width-indent < minUsageWidth { // put the usage below the names
 		indent = 10
 	}

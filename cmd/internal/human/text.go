@@ -12,8 +12,8 @@ import (
 // otherwise.
 func ShortPath(dir string) string {
 	if cwd, err := os.Getwd(); err == nil {
-		if short, err := filepath.Rel(cwd, dir); err == nil && !strings.HasPrefix(short, "..") {
-			return short
+		if rel, err := filepath.Rel(cwd, dir); err == nil && !strings.HasPrefix(rel, "..") {
+			return rel
 		}
 	}
 	return filepath.Clean(dir)

@@ -56,16 +56,16 @@ func ParseTime(text string, now time.Time, d Direction) (time.Time, error) {
 		return at, nil
 	}
 	day, clock, _ := strings.Cut(strings.Replace(text, "dayT", "day ", 1), " ") // yesterdayT18:30 is one word, as in web UI filters
-	dayOffset, named := dayOffsets[strings.ToLower(day)]
-	if !named {
+	dayOffset, isNamedDay := dayOffsets[strings.ToLower(day)]
+	if !isNamedDay {
 		clock = text
 	}
-	if at, err := time.Parse("15:04", clock); err == nil && clockPattern.MatchString(clock) || named && clock == "" {
+	if at, err := time.Parse("15:04", clock); err == nil && clockPattern.MatchString(clock) || isNamedDay && clock == "" {
 		onDay := func(offset int) time.Time {
 			return time.Date(now.Year(), now.Month(), now.Day()+offset, at.Hour(), at.Minute(), 0, 0, now.Location())
 		}
 		switch {
-		case named:
+		case isNamedDay:
 			return onDay(dayOffset), nil
 		case d == Past && onDay(0).After(now):
 			return onDay(-1), nil

@@ -44,19 +44,19 @@ func NewRenderer(ctx context.Context, c *client.Client, v *client.Value) (r *ren
 
 // OneLine collapses a multi-line JSON list or object into a single line.
 func OneLine(text string) string {
-	text = afterOpening.ReplaceAllString(text, "$1")
-	text = beforeClosing.ReplaceAllString(text, "$1")
-	return betweenLines.ReplaceAllString(text, " ")
+	text = newlineAfterBracket.ReplaceAllString(text, "$1")
+	text = newlineBeforeBracket.ReplaceAllString(text, "$1")
+	return newlineAndIndent.ReplaceAllString(text, " ")
 }
 
 // In JSON, line breaks occur only between tokens.
 var (
-	afterOpening  = regexp.MustCompile(`([\[{])\n *`)
-	beforeClosing = regexp.MustCompile(`\n *([\]}])`)
-	betweenLines  = regexp.MustCompile(`\n *`)
+	newlineAfterBracket  = regexp.MustCompile(`([\[{])\n *`)
+	newlineBeforeBracket = regexp.MustCompile(`\n *([\]}])`)
+	newlineAndIndent     = regexp.MustCompile(`\n *`)
 )
 
-// ValueText formats a value for use in a sentence: a string without quotes, anything else as JSON
+// ValueText formats a value for use in a message: a string without quotes, anything else as JSON
 // on one line.
 func ValueText(ctx context.Context, c *client.Client, v *client.Value) (string, error) {
 	text, err := ValueJSON(ctx, c, v)

@@ -70,7 +70,7 @@ func (s *series) latestOverrides() (all []override, err error) {
 	return all, nil
 }
 
-// occurrences returns the occurrences that take place, at least up to until.
+// occurrences returns the occurrences that are not cancelled, at least up to until.
 func (s *series) occurrences(until time.Time) (all []occurrence, err error) {
 	overrides, err := s.latestOverrides()
 	if err != nil {

@@ -45,9 +45,9 @@ var allowedImports = map[string][]string{
 	// Packs a project and deploys it.
 	"cmd/internal/deploy": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/jsonfile", "cmd/internal/wait", "node/api/client", "node/code/bundle", "node/code/environment", "node/text/bytesize", "node/text/escape"},
 	// The local directory in which a failed step is debugged.
-	"cmd/internal/fix": {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/sdk"},
+	"cmd/internal/fix":    {"cmd/internal/clierr", "cmd/internal/deploy", "cmd/internal/download", "cmd/internal/jsonfile", "cmd/internal/runview", "node/api/client", "node/code/bundle", "node/code/environment", "pyexec/interpreter", "pyexec/sdk"},
+	"cmd/internal/doctor": {"consensus/atomicfile", "node/api/client", "node/telemetry/health", "node/telemetry/support"},
 	// Parses crontabs and imports them as schedules.
-	"cmd/internal/doctor":  {"consensus/atomicfile", "node/api/client", "node/telemetry/health", "node/telemetry/support"},
 	"cmd/internal/crontab": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/wait", "node/api/client", "node/text/decode", "scheduler/cron", "scheduler/timezones"},
 	// Runs and compares benchmarks.
 	"cmd/internal/bench": {"cmd/internal/clierr", "cmd/internal/human", "cmd/internal/localmesh", "cmd/internal/version", "node/api/client"},
@@ -64,7 +64,7 @@ var allowedImports = map[string][]string{
 	"node/mesh/members": {"node/mesh/peers", "node/wire", "node/leader", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
 	// An agent without a node.
 	"node/worker": {"node/telemetry/machine", "node/code/modules", "node/storage/streams", "node/agent", "node/leader", "node/wire", "node/api/client", "node/api/compat", "node/storage/blob", "node/internal/clock", "node/telemetry/logs", "scheduler", "consensus/state", "pyexec", "pyexec/supervisor", "scheduler/timezones"},
-	// The node of the pytest plugin.
+	// The test node that the pytest plugin uses.
 	"node/testnode": {"node/agent", "node/leader", "node/code/modules", "node/internal/clock", "scheduler", "consensus/state", "pyexec", "pyexec/confine"},
 	// The Python code that a node serves.
 	"node/code/modules": {"node/mesh/members", "node/agent", "node/mesh/gossip", "node/storage/blob", "node/code/bundle", "node/internal/panics", "node/storage/disk", "node/code/environment", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "node/apitype", "node/code/definition"},
@@ -74,7 +74,7 @@ var allowedImports = map[string][]string{
 	"node/mesh/recovery": {"node/mesh/peers", "node/mesh/keys", "node/storage/archive", "node/storage/backup", "node/storage/blob", "node/storage/blob/maintenance", "node/internal/clock", "scheduler", "consensus", "consensus/transport", "consensus/state", "node/apitype", "consensus/atomicfile"},
 	// The mesh secret, tokens, certificates, joining.
 	"node/mesh/keys": {"node/text/decode", "node/mesh/peers", "node/internal/clock", "node/secret/vault", "scheduler", "consensus", "consensus/transport", "consensus/trust", "consensus/state", "node/apitype", "consensus/atomicfile"},
-	// Makes decisions and sends them to the agents.
+	// Makes scheduling decisions and dispatches them to the agents.
 	"node/leader": {"node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/archive", "node/secret/vault", "node/internal/clock", "scheduler", "consensus", "consensus/state", "scheduler/timezones"},
 	// Runs the executions that the leader assigns.
 	"node/agent": {"pyexec/stack", "node/storage/filescan", "node/storage/s3", "node/value/preview", "node/wire", "node/telemetry/trace", "node/internal/panics", "node/storage/asset", "node/storage/blob", "node/internal/clock", "node/telemetry/journal", "node/secret/mask", "node/internal/dedupe", "node/value/schema", "node/secret/vault", "scheduler", "consensus/state", "pyexec", "pyexec/confine", "scheduler/timezones", "node/apitype", "consensus/atomicfile"},
@@ -84,9 +84,9 @@ var allowedImports = map[string][]string{
 	"node/telemetry/health": {"node/apitype", "node/text/bytesize", "node/text/escape", "node/text/truncate"},
 	// Measures machine load.
 	"node/telemetry/machine": {"node/apitype"},
-	// Stages of executions, as clients see them.
 	"node/telemetry/support": {},
-	"node/telemetry/trace":   {"node/apitype"},
+	// Stages of executions, as clients see them.
+	"node/telemetry/trace": {"node/apitype"},
 	// Keeps a panic from crashing the node.
 	"node/internal/panics": {"consensus/state"},
 	// For tests.
@@ -117,7 +117,7 @@ var allowedImports = map[string][]string{
 	"node/value/schema": {"node/internal/regex", "node/text/truncate"},
 	// Discovers the other nodes.
 	"node/mesh/gossip": nil,
-	// Lists of files.
+	// Asset manifests (file lists).
 	"node/storage/asset": nil,
 	// The audit log.
 	"node/api/audit": {"consensus/atomicfile"},
@@ -168,11 +168,11 @@ var allowedImports = map[string][]string{
 	"node/text/decode": nil,
 	// Parses sizes such as "25M".
 	"node/text/bytesize": nil,
-	// Shortens strings.
+	// Truncates strings.
 	"node/text/truncate": nil,
 	// Encrypts secrets.
 	"node/secret/vault": nil,
-	// Makes invisible characters visible.
+	// Escapes non-printing characters.
 	"node/text/escape": nil,
 	// Masks secrets in strings.
 	"node/secret/mask": nil,

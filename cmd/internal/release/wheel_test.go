@@ -151,13 +151,13 @@ func TestWheelDescriptionLinks(t *testing.T) {
 	if err := markdown.Convert([]byte(description), &page); err != nil {
 		t.Fatal(err)
 	}
-	inRelease := regexp.MustCompile(`/(?:blob|raw)/v` + regexp.QuoteMeta(version.Release) + `/([^#]*)`)
+	releaseURLPattern := regexp.MustCompile(`/(?:blob|raw)/v` + regexp.QuoteMeta(version.Release) + `/([^#]*)`)
 	rewritten := 0
 	for _, link := range regexp.MustCompile(`\b(?:href|src|srcset)="([^"#][^"]*)"`).FindAllStringSubmatch(page.String(), -1) {
 		if !strings.Contains(link[1], ":") {
 			t.Errorf("%s is relative: write it as an inline Markdown link or image in the README", link[1])
 		}
-		if file := inRelease.FindStringSubmatch(link[1]); file != nil {
+		if file := releaseURLPattern.FindStringSubmatch(link[1]); file != nil {
 			rewritten++
 			if _, err := os.Stat(file[1]); err != nil {
 				t.Errorf("%s: %v", link[1], err)

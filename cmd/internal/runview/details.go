@@ -21,20 +21,20 @@ import (
 // UsageText describes the resource usage of attempts, if it is significant: the highest peak memory
 // of any attempt, and the total CPU time.
 func UsageText(attempts ...*client.Execution) string {
-	var highest client.Usage
+	var peak client.Usage
 	cpu := 0.0
 	for _, e := range attempts {
 		if e == nil || e.Used == nil {
 			continue
 		}
-		if cpu += e.Used.CPUMs; e.Used.Memory > highest.Memory {
-			highest = *e.Used
+		if cpu += e.Used.CPUMs; e.Used.Memory > peak.Memory {
+			peak = *e.Used
 		}
 	}
 	var parts []string
-	if highest.MemoryOf > 0 {
-		text := bytesize.Format(float64(highest.Memory)) + " of " + bytesize.Format(float64(highest.MemoryOf))
-		if !highest.Exact {
+	if peak.MemoryOf > 0 {
+		text := bytesize.Format(float64(peak.Memory)) + " of " + bytesize.Format(float64(peak.MemoryOf))
+		if !peak.Exact {
 			text = "at least " + text
 		}
 		if len(attempts) > 1 {

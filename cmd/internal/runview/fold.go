@@ -115,13 +115,13 @@ func (t *tree) fold(name string, steps []*client.Step, depth int, note string) {
 	} else if f.states["failed"] > 0 { // the failed items have no steps
 		l = append(l, term.Red("  see the log"))
 	}
-	if used := UsageText(f.attempts...); used != "" {
-		l = append(l, term.Dim("  "+used))
+	if usage := UsageText(f.attempts...); usage != "" {
+		l = append(l, term.Dim("  "+usage))
 	}
 	t.lines = append(t.lines, l)
 	for _, s := range steps {
-		if repaired := latestRepair(s); repaired != "" {
-			t.lines = append(t.lines, term.Line{term.Plain(fmt.Sprintf("%s  %d %s", strings.Repeat("  ", depth), s.StepNumber, CallText(s))), term.Yellow("  " + repaired)})
+		if repairNote := latestRepair(s); repairNote != "" {
+			t.lines = append(t.lines, term.Line{term.Plain(fmt.Sprintf("%s  %d %s", strings.Repeat("  ", depth), s.StepNumber, CallText(s))), term.Yellow("  " + repairNote)})
 		}
 	}
 	if len(mostFrequent) == 0 {

@@ -119,18 +119,18 @@ func (t *tree) stepLine(s *client.Step, depth int) term.Line {
 		l = append(l, term.Dim("  "+retries))
 	}
 	l = append(l, failedItems(e)...)
-	if repaired := latestRepair(s); repaired != "" {
-		l = append(l, term.Yellow("  "+repaired))
+	if repairNote := latestRepair(s); repairNote != "" {
+		l = append(l, term.Yellow("  "+repairNote))
 	}
-	if used := UsageText(e); used != "" {
-		l = append(l, term.Dim("  "+used))
+	if usage := UsageText(e); usage != "" {
+		l = append(l, term.Dim("  "+usage))
 	}
 	return l
 }
 
 // statusSpans renders where an execution ran, how long it took and its status. suspended is set if
 // the previous attempt was suspended. waiting, if not empty, describes the events that it waits for.
-func (t *tree) statusSpans(e *client.Execution, suspended bool, waiting string) term.Line {
+func (t *tree) statusSpans(e *client.Execution, suspended bool, waitNote string) term.Line {
 	var l term.Line
 	if e != nil && e.Node != nil {
 		l = append(l, term.Cyan("  "+*e.Node))
@@ -142,8 +142,8 @@ func (t *tree) statusSpans(e *client.Execution, suspended bool, waiting string) 
 	if suspended && note == "Queued" {
 		note = "suspended"
 	}
-	if waiting != "" && (note == "Running..." || note == "suspended") {
-		note = waiting
+	if waitNote != "" && (note == "Running..." || note == "suspended") {
+		note = waitNote
 	}
 	if note != "" {
 		style := term.StyleYellow
@@ -222,7 +222,7 @@ func Stuck(e *client.Execution, now time.Time) bool {
 	return now.Sub(time.UnixMilli(since)) >= StuckAfter
 }
 
-// ResultNote describes a result in a few words. It returns "" for a value.
+// ResultNote returns a short description of a result. It returns "" for a value.
 func ResultNote(r *client.Result) string {
 	switch r.Type {
 	case client.ResultValue:

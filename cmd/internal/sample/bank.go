@@ -58,13 +58,13 @@ def await_payment(order: int) -> str:
     return "done"
 `
 
-// statements returns the directory that import_statement watches.
-func (m *mesh) statements() string { return filepath.Join(m.root, "statements") }
+// statementsDir returns the directory that import_statement watches.
+func (m *mesh) statementsDir() string { return filepath.Join(m.root, "statements") }
 
 // bankTriggers returns the triggers that bankCode declares, by workflow.
 func (m *mesh) bankTriggers() map[string]apitype.Source {
 	return map[string]apitype.Source{
-		"import_statement": {Kind: state.SourceFiles, What: []string{filepath.Join(m.statements(), "*.xml")}, Every: 10_000, Rest: 10_000, Expect: "0 8 * * *"},
+		"import_statement": {Kind: state.SourceFiles, What: []string{filepath.Join(m.statementsDir(), "*.xml")}, Every: 10_000, Rest: 10_000, Expect: "0 8 * * *"},
 		"match_payments":   {Kind: state.SourceFinished, What: []string{"bank/import_statement"}, Bare: true},
 		"dispute":          {Kind: state.SourceFunction, What: []string{"new_chargebacks"}, Every: 5 * minute, Timeout: minute},
 	}
@@ -73,7 +73,7 @@ func (m *mesh) bankTriggers() map[string]apitype.Source {
 // deployBank deploys a version of the module, and makes the agents serve it.
 func (m *mesh) deployBank(user *scheduler.Principal, version int) error {
 	project := filepath.Join(m.root, bank)
-	for _, dir := range []string{project, m.statements()} {
+	for _, dir := range []string{project, m.statementsDir()} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return err
 		}
@@ -98,11 +98,11 @@ func (m *mesh) deployBank(user *scheduler.Principal, version int) error {
 		Imports: []string{bank}, Modules: []scheduler.ModuleManifest{manifest}, By: user.Label()}); err != nil {
 		return err
 	}
-	deployed := m.store.View().Deployment(m.workspace, bank).Current().Code
+	deployedCode := m.store.View().Deployment(m.workspace, bank).Current().Code
 	for s := range m.store.View().Sessions() {
 		targets := slices.Clone(s.Targets)
 		for _, w := range manifest.Workflows {
-			t := state.DeclaredTarget{Module: bank, Name: w.Name, Type: state.TypeWorkflow, Code: deployed}
+			t := state.DeclaredTarget{Module: bank, Name: w.Name, Type: state.TypeWorkflow, Code: deployedCode}
 			targets = append(targets, t)
 			m.agents[s.ID].serves[t.Class(m.workspace)] = true
 		}
@@ -123,7 +123,7 @@ func (m *mesh) simulateBank(users []scheduler.Principal) error {
 	for at := m.now - m.now%(24*hour) + 30*hour; at < m.end-26*hour; at += 24 * hour { // at 06:00 UTC
 		m.at(at, func() error {
 			name := time.UnixMilli(at).UTC().Format(time.DateOnly) + ".xml"
-			path := filepath.Join(m.statements(), name)
+			path := filepath.Join(m.statementsDir(), name)
 			return m.poll("bank/import_statement", quote(path), path)
 		})
 	}

@@ -57,22 +57,22 @@ func (m *mesh) configure(user *scheduler.Principal) error {
 // paused, and no run consumes the events.
 func (m *mesh) simulateWebhooks(user *scheduler.Principal) {
 	v := m.store.View()
-	orders, paid := v.Webhook(m.workspace, "new-order"), v.Webhook(m.workspace, "paid")
+	orderHook, paymentHook := v.Webhook(m.workspace, "new-order"), v.Webhook(m.workspace, "paid")
 	for range 20 {
 		m.at(m.workingTime(m.now), func() error {
-			_, err := m.request(nil, &scheduler.CallWebhook{RequestID: m.id(), Webhook: orders.ID, Sealed: orders.Sealed, Module: orders.Terms.Module, Target: orders.Terms.Target,
-				Arguments: m.arguments(findFlow(orders.Terms.Target))})
+			_, err := m.request(nil, &scheduler.CallWebhook{RequestID: m.id(), Webhook: orderHook.ID, Sealed: orderHook.Sealed, Module: orderHook.Terms.Module, Target: orderHook.Terms.Target,
+				Arguments: m.arguments(findFlow(orderHook.Terms.Target))})
 			return err
 		})
 	}
 	for i, number := range []int{89_412, 89_530} {
 		m.at(m.end-int64(20-9*i)*hour, func() error {
-			_, err := m.request(nil, &scheduler.CallEventWebhook{RequestID: m.id(), Webhook: paid.ID, Sealed: paid.Sealed, Key: fmt.Sprint("paid:", number),
+			_, err := m.request(nil, &scheduler.CallEventWebhook{RequestID: m.id(), Webhook: paymentHook.ID, Sealed: paymentHook.Sealed, Key: fmt.Sprint("paid:", number),
 				Value: state.Value{Data: fmt.Appendf(nil, `{"type":"dict","items":["order",%d,"amount",79.95]}`, number)}})
 			return err
 		})
 	}
 	paused := true
 	m.requestAt(m.end-2*24*hour, user, &scheduler.ChangeWebhook{Workspace: m.workspace, Name: "site-changed", Paused: &paused})
-	m.requestAt(m.end-50*minute, nil, &scheduler.NoteRefusal{Webhook: paid.ID, Why: "the body has no field order", Proven: true})
+	m.requestAt(m.end-50*minute, nil, &scheduler.NoteRefusal{Webhook: paymentHook.ID, Why: "the body has no field order", Proven: true})
 }

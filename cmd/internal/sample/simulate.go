@@ -39,7 +39,7 @@ func (m *mesh) simulate() error {
 		when, user, f := m.workingTime(start), &users[m.random.IntN(len(users))], m.randomFlow()
 		m.at(when, func() error { return m.submit(user, f, state.Options{}) })
 	}
-	for _, scripted := range []struct {
+	for _, scriptedRun := range []struct {
 		ago       time.Duration
 		flow      string
 		arguments []string
@@ -54,8 +54,8 @@ func (m *mesh) simulate() error {
 		{90 * time.Minute, "payroll", []string{`"2026-12"`}, state.Options{}},
 		{70 * time.Minute, "export_table", []string{`"orders"`}, state.Options{}},
 	} {
-		f := findFlow(scripted.flow)
-		m.at(m.end-scripted.ago.Milliseconds(), func() error { return m.submit(&users[0], f, scripted.options, scripted.arguments...) })
+		f := findFlow(scriptedRun.flow)
+		m.at(m.end-scriptedRun.ago.Milliseconds(), func() error { return m.submit(&users[0], f, scriptedRun.options, scriptedRun.arguments...) })
 	}
 	m.at(m.end-30*hour, func() error {
 		f := findFlow("close_month")
@@ -160,11 +160,11 @@ func (m *mesh) manifest(module string) (scheduler.ModuleManifest, error) {
 			d.Parameters = append(d.Parameters, parameter)
 		}
 		if f.cron != "" {
-			plan := map[string]any{"cron": f.cron}
+			schedule := map[string]any{"cron": f.cron}
 			if f.zone != "" {
-				plan["timezone"] = f.zone
+				schedule["timezone"] = f.zone
 			}
-			d.Schedule, _ = json.Marshal(plan) // marshaling strings cannot fail
+			d.Schedule, _ = json.Marshal(schedule) // marshaling strings cannot fail
 		}
 		if source, ok := m.bankTriggers()[f.name]; ok {
 			d.Trigger, _ = json.Marshal(source) // a Source is plain data

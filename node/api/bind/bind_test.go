@@ -12,25 +12,25 @@ import (
 func TestArgumentsAreBoundToParameters(t *testing.T) {
 	t.Parallel()
 	item, path := apitype.Parameter{Name: "item", Annotation: new("int")}, apitype.Parameter{Name: "path", Optional: true}
-	who, note := apitype.Parameter{Name: "who", Default: new(`{"a":1}`)}, apitype.Parameter{Name: "note", Default: new(`"x"`)}
+	recipient, note := apitype.Parameter{Name: "who", Default: new(`{"a":1}`)}, apitype.Parameter{Name: "note", Default: new(`"x"`)}
 	for _, c := range []struct {
 		parameters []apitype.Parameter
 		positional string
 		named      string // name=JSON
 		want       string // or a prefix of the refusal
 	}{
-		{[]apitype.Parameter{item, who}, "7", "", "7"},
-		{[]apitype.Parameter{item, who}, "7", `who="Joe"`, `7 "Joe"`},
-		{[]apitype.Parameter{item, who}, "", "item=7", "7"},
-		{[]apitype.Parameter{item, who, note}, "7", "note=1", `7 {"type":"dict","items":["a",1]} 1`},
+		{[]apitype.Parameter{item, recipient}, "7", "", "7"},
+		{[]apitype.Parameter{item, recipient}, "7", `who="Joe"`, `7 "Joe"`},
+		{[]apitype.Parameter{item, recipient}, "", "item=7", "7"},
+		{[]apitype.Parameter{item, recipient, note}, "7", "note=1", `7 {"type":"dict","items":["a",1]} 1`},
 		{[]apitype.Parameter{item, path}, "7", "", "7"},
 		{[]apitype.Parameter{item, path, note}, "7", "note=1", `7 {"type":"default"} 1`},
-		{[]apitype.Parameter{item, who}, "", "", "ship is missing the argument item"},
-		{[]apitype.Parameter{item, who}, "", "who=1", "ship is missing the argument item"},
-		{[]apitype.Parameter{who, item}, "", "", "ship is missing the argument item"}, // item is keyword-only
+		{[]apitype.Parameter{item, recipient}, "", "", "ship is missing the argument item"},
+		{[]apitype.Parameter{item, recipient}, "", "who=1", "ship is missing the argument item"},
+		{[]apitype.Parameter{recipient, item}, "", "", "ship is missing the argument item"}, // item is keyword-only
 		{[]apitype.Parameter{item}, "7 8", "", "ship takes one argument, but 2 were given"},
-		{[]apitype.Parameter{item, who}, "7", "whom=1", `ship has no parameter "whom"`},
-		{[]apitype.Parameter{item, who}, "7", "item=1", "the argument item of ship was given twice"},
+		{[]apitype.Parameter{item, recipient}, "7", "whom=1", `ship has no parameter "whom"`},
+		{[]apitype.Parameter{item, recipient}, "7", "item=1", "the argument item of ship was given twice"},
 	} {
 		var positional []Argument
 		for _, text := range strings.Fields(c.positional) {

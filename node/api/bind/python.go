@@ -11,7 +11,7 @@ import (
 // client in the Python package sends arguments in this form, so that they arrive just as they do
 // between tasks. Bytes are stored as blobs first.
 //
-// Exact holds a pickle, as do some fragments: a client that is allowed to send them can run code on
+// The Exact field and some fragments hold pickles, so a client that may send them can run code on
 // the nodes.
 type pythonValue struct {
 	Data       json.RawMessage   `json:"data"`         // in the executor format, unless stored in a blob

@@ -41,20 +41,20 @@ func validateArgument(target string, p apitype.Parameter, raw []byte) (string, e
 	} else {
 		violation = &schema.Violation{}
 	}
-	where, object := loc.path+" of "+target, loc.expected.withoutNull()
+	subject, object := loc.path+" of "+target, loc.expected.withoutNull()
 	switch {
 	case violation.UnlocatedField != "":
-		return fmt.Sprintf("%s contains the key %q, which does not match the schema", where, violation.UnlocatedField), nil
+		return fmt.Sprintf("%s contains the key %q, which does not match the schema", subject, violation.UnlocatedField), nil
 	case len(violation.Unknown) > 0 && len(object.Fields) > 0:
-		return fmt.Sprintf("%s has no field %s: the valid fields are %s", where, slices.Min(violation.Unknown), strings.Join(slices.Sorted(maps.Keys(object.Fields)), ", ")), nil
+		return fmt.Sprintf("%s has no field %s: the valid fields are %s", subject, slices.Min(violation.Unknown), strings.Join(slices.Sorted(maps.Keys(object.Fields)), ", ")), nil
 	case len(violation.Missing) > 0 && len(object.Fields) > 0:
-		return fmt.Sprintf("%s is missing the field %s", where, violation.Missing[0]), nil
+		return fmt.Sprintf("%s is missing the field %s", subject, violation.Missing[0]), nil
 	case len(violation.Misnamed) > 0 && object.Keys != nil:
-		return fmt.Sprintf("%s has the key %q, which must be %s", where, slices.Min(violation.Misnamed), object.Keys.describe()), nil
+		return fmt.Sprintf("%s has the key %q, which must be %s", subject, slices.Min(violation.Misnamed), object.Keys.describe()), nil
 	}
 	const maxShown = 100
 	shown := truncate.Bytes(strings.TrimSpace(string(loc.value)), maxShown, "...")
-	return fmt.Sprintf("%s must be %s, not %s", where, loc.expected.describe(), shown), nil
+	return fmt.Sprintf("%s must be %s, not %s", subject, loc.expected.describe(), shown), nil
 }
 
 // BusyError returns the refusal for a request that cannot be validated now because of load.

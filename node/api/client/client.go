@@ -69,8 +69,8 @@ type Client struct {
 	Stale bool
 
 	// OnStale, if set, lets reads fall back to the node's local replica when the mesh has no
-	// quorum. It is called with the time since the node last heard from a leader, which is negative
-	// if it never has.
+	// quorum. It is called with the time since the node's last contact with a leader, which is
+	// negative if there has been none.
 	OnStale func(age time.Duration)
 
 	// OnRetry, if set, is called with the error that causes a submission to be retried.

@@ -18,7 +18,7 @@ type Document[T any] struct {
 	Raw      json.RawMessage
 	Index    uint64        // log index of the state that was read
 	Stale    bool          // read without contacting the leader
-	StaleFor time.Duration // time since the node last heard from a leader, negative if never; valid only if Stale
+	StaleFor time.Duration // time since the node's last contact with a leader, negative if never; valid only if Stale
 }
 
 // read fetches a document. It falls back to the node's local replica if there is no quorum and the

@@ -37,8 +37,8 @@ type Bundle struct {
 	Size    int64 // total size of the files before packing, in bytes
 	Skipped []Link
 
-	dir     string
-	outside map[string]bool // Files reached through symlinks that leave the project
+	dir      string
+	external map[string]bool // Files reached through symlinks that leave the project
 }
 
 // TooLargeError is returned for a project that is larger than MaxSize.
@@ -78,7 +78,7 @@ func Pack(dir string, o Options) (*Bundle, error) {
 	}
 	maxSize := cmp.Or(o.MaxSize, DefaultMaxSize)
 	b := &Bundle{dir: dir}
-	if names, b.outside, b.Skipped, err = followLinks(dir, names, maxSize); err != nil {
+	if names, b.external, b.Skipped, err = followLinks(dir, names, maxSize); err != nil {
 		return nil, err
 	}
 	if err := b.measure(root, names, maxSize); err != nil {
@@ -110,14 +110,14 @@ func Fingerprint(dir string, o Options) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	names, outside, _, err := followLinks(dir, names, cmp.Or(o.MaxSize, DefaultMaxSize))
+	names, external, _, err := followLinks(dir, names, cmp.Or(o.MaxSize, DefaultMaxSize))
 	if err != nil {
 		return "", err
 	}
 	sum := sha256.New()
 	for _, name := range names {
 		stat := os.Lstat
-		if outside[name] {
+		if external[name] {
 			stat = os.Stat
 		}
 		info, err := stat(filepath.Join(dir, filepath.FromSlash(name)))
@@ -153,7 +153,7 @@ func (b *Bundle) measure(root *os.Root, names []string, maxSize int64) error {
 
 // stat returns the FileInfo of a file, or of a symlink within the project.
 func (b *Bundle) stat(root *os.Root, name string) (fs.FileInfo, error) {
-	if b.outside[name] {
+	if b.external[name] {
 		return os.Stat(filepath.Join(b.dir, filepath.FromSlash(name)))
 	}
 	return root.Lstat(name)
@@ -172,7 +172,7 @@ func (b *Bundle) add(tw *tar.Writer, root *os.Root, name string) error {
 		return tw.WriteHeader(&tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: filepath.ToSlash(target), Mode: 0o777})
 	}
 	read := root.ReadFile
-	if b.outside[name] {
+	if b.external[name] {
 		read = func(name string) ([]byte, error) { return os.ReadFile(filepath.Join(b.dir, filepath.FromSlash(name))) }
 	}
 	content, err := read(name)

@@ -262,9 +262,9 @@ func TestProjectInIgnoredDirectory(t *testing.T) {
 // it are packed.
 func TestSymlinksOutsideProject(t *testing.T) {
 	t.Parallel()
-	outside := project(t, map[string]string{"common/money.py": "m", "common/.env": "PASSWORD=x", "common/symlink": "-> money.py", "common/missing": "-> nothing", "common/more": "-> ../half", "one.py": "1", "a.pem": "", "data/big": strings.Repeat("x", 1000), "half/x": strings.Repeat("x", 600)})
-	dir := project(t, map[string]string{"shop.py": "", "common": "-> " + outside + "/common", "one.py": "-> " + outside + "/one.py", "cert": "-> " + outside + "/a.pem", "data": "-> " + outside + "/data",
-		"model.bin": "-> " + outside + "/data/big", "own.txt": strings.Repeat("x", 500), "half": "-> " + outside + "/half"})
+	externalDir := project(t, map[string]string{"common/money.py": "m", "common/.env": "PASSWORD=x", "common/symlink": "-> money.py", "common/missing": "-> nothing", "common/more": "-> ../half", "one.py": "1", "a.pem": "", "data/big": strings.Repeat("x", 1000), "half/x": strings.Repeat("x", 600)})
+	dir := project(t, map[string]string{"shop.py": "", "common": "-> " + externalDir + "/common", "one.py": "-> " + externalDir + "/one.py", "cert": "-> " + externalDir + "/a.pem", "data": "-> " + externalDir + "/data",
+		"model.bin": "-> " + externalDir + "/data/big", "own.txt": strings.Repeat("x", 500), "half": "-> " + externalDir + "/half"})
 	b, err := Pack(dir, Options{MaxSize: 999})
 	if err != nil {
 		t.Fatal(err)
@@ -287,7 +287,7 @@ func TestSymlinksOutsideProject(t *testing.T) {
 	}
 	before, err := Fingerprint(dir, Options{})
 	if err == nil {
-		err = os.WriteFile(filepath.Join(outside, "common", "money.py"), []byte("more"), 0o600)
+		err = os.WriteFile(filepath.Join(externalDir, "common", "money.py"), []byte("more"), 0o600)
 	}
 	if after, fingerprintErr := Fingerprint(dir, Options{}); err != nil || fingerprintErr != nil || before == after {
 		t.Errorf("a change to a link's target was not detected: %v %v", err, fingerprintErr)

@@ -14,10 +14,10 @@ import (
 type Link struct{ Path, Reason string }
 
 // followLinks replaces symlinks that point outside the project with their target files, because the
-// targets do not exist on the nodes. outside holds the names of such files. A target that would
+// targets do not exist on the nodes. external holds the names of such files. A target that would
 // make the project larger than maxSize bytes is omitted, since it is probably data that the nodes
 // do not need.
-func followLinks(dir string, names []string, maxSize int64) (all []string, outside map[string]bool, skipped []Link, err error) {
+func followLinks(dir string, names []string, maxSize int64) (all []string, external map[string]bool, skipped []Link, err error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return nil, nil, nil, err
@@ -41,7 +41,7 @@ func followLinks(dir string, names []string, maxSize int64) (all []string, outsi
 		}
 		all, maxSize = append(all, name), maxSize-info.Size()
 	}
-	outside = map[string]bool{}
+	external = map[string]bool{}
 	for _, name := range links {
 		found, reason := linkTargets(projectDir, filepath.Join(dir, filepath.FromSlash(name)), maxSize)
 		if reason != "" {
@@ -59,12 +59,12 @@ func followLinks(dir string, names []string, maxSize int64) (all []string, outsi
 				skipped = append(skipped, Link{file, "the link points to a folder and is itself behind another link"})
 			default:
 				all, maxSize = append(all, file), maxSize-info.Size()
-				outside[file] = true
+				external[file] = true
 			}
 		}
 	}
 	slices.Sort(all)
-	return all, outside, skipped, nil
+	return all, external, skipped, nil
 }
 
 const reasonTooLarge = "the link points to more data than --max-size allows"

@@ -42,7 +42,7 @@ func release(version string) string {
 }
 
 // isCompatible reports whether the target's wheels run on a node. With an older C library or patch
-// release, something that they need would be missing.
+// release, some of their dependencies would be missing.
 func (t Target) isCompatible(python, platform string) bool {
 	targetMachine, targetLibc := splitPlatform(t.Platform)
 	machine, libc := splitPlatform(platform)
@@ -70,28 +70,28 @@ func compareVersions(a, b string) int {
 
 // MinimalTargets returns the fewest targets whose wheels run on all the given Python versions and
 // platforms.
-func MinimalTargets(nodes []Target) (kinds []Target) {
+func MinimalTargets(nodes []Target) (targets []Target) {
 	for _, n := range nodes {
 		kind, libc := splitPlatform(n.Platform)
-		i := slices.IndexFunc(kinds, func(t Target) bool {
+		i := slices.IndexFunc(targets, func(t Target) bool {
 			targetKind, _ := splitPlatform(t.Platform)
 			return targetKind == kind && release(t.Python) == release(n.Python)
 		})
 		if i < 0 {
-			kinds = append(kinds, Target{Python: n.Python, Platform: n.Platform})
+			targets = append(targets, Target{Python: n.Python, Platform: n.Platform})
 			continue
 		}
-		if _, targetLibc := splitPlatform(kinds[i].Platform); compareVersions(libc, targetLibc) < 0 {
-			kinds[i].Platform = n.Platform
+		if _, targetLibc := splitPlatform(targets[i].Platform); compareVersions(libc, targetLibc) < 0 {
+			targets[i].Platform = n.Platform
 		}
-		if compareVersions(n.Python, kinds[i].Python) < 0 {
-			kinds[i].Python = n.Python
+		if compareVersions(n.Python, targets[i].Python) < 0 {
+			targets[i].Python = n.Python
 		}
 	}
-	slices.SortFunc(kinds, func(a, b Target) int {
+	slices.SortFunc(targets, func(a, b Target) int {
 		return cmp.Or(strings.Compare(a.Platform, b.Platform), compareVersions(a.Python, b.Python))
 	})
-	return kinds
+	return targets
 }
 
 // Covers reports whether the environment can be built on all these kinds of nodes, except those

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestKindsIsMinimalSetForAllNodes(t *testing.T) {
+func TestMinimalTargets(t *testing.T) {
 	node := func(python, platform string) Target { return Target{Python: python, Platform: platform} }
 	got := MinimalTargets([]Target{
 		node("3.12.4", "x86_64 glibc 2.39"), node("3.12.10", "x86_64 glibc 2.4"), node("3.12.1", "x86_64 glibc 2.31"), node("3.11.2", "x86_64 glibc 2.36"),

@@ -62,7 +62,7 @@ func (e *UnsupportedFileError) Error() string {
 // none.
 func findForeign(dir string, p pyproject) (*Source, error) {
 	read := func(name string) string {
-		text, _ := decode.File(filepath.Join(dir, name)) // an unreadable file is refused by its tool
+		text, _ := decode.File(filepath.Join(dir, name)) // the tool that owns the file reports read errors
 		return text
 	}
 	// The patterns match the files that can declare dependencies.

@@ -36,8 +36,8 @@ func FuzzSpec(f *testing.F) {
 		if !anyTarget && s.Covers(nodes) {
 			t.Error("the spec covers nodes on which it cannot be built")
 		}
-		if kinds := MinimalTargets(s.Targets); len(s.Targets) > 0 && len(kinds) == 0 || len(kinds) > len(s.Targets) || slices.ContainsFunc(kinds, func(k Target) bool { return k.Tool != 0 }) {
-			t.Errorf("%d targets yield %d minimal targets", len(s.Targets), len(kinds))
+		if minimal := MinimalTargets(s.Targets); len(s.Targets) > 0 && len(minimal) == 0 || len(minimal) > len(s.Targets) || slices.ContainsFunc(minimal, func(k Target) bool { return k.Tool != 0 }) {
+			t.Errorf("%d targets yield %d minimal targets", len(s.Targets), len(minimal))
 		}
 	})
 }

@@ -147,14 +147,14 @@ func newSource(dir, name, requiresPython string, text []byte) *Source {
 }
 
 // Resolve chooses the wheels for all kinds of nodes. If a package has no wheel, the error names it.
-func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, error) {
+func (s *Source) Resolve(ctx context.Context, targets []Target) (*Spec, []Wheel, error) {
 	t := uvTool{dir: s.dir}
 	version, err := t.run(ctx, "", "--version")
 	if err != nil {
 		return nil, nil, err
 	}
-	words := strings.Fields(string(version))
-	if len(words) < 2 {
+	versionFields := strings.Fields(string(version))
+	if len(versionFields) < 2 {
 		return nil, nil, fmt.Errorf("cannot determine the uv version from its output: %s", version)
 	}
 	workDir, err := os.MkdirTemp("", "coflux-packages-*")
@@ -166,21 +166,21 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 	if err != nil {
 		return nil, nil, fmt.Errorf("read %s: %w", s.From, err)
 	}
-	selected := make([][]Wheel, len(kinds)) // uv comes first; empty for a kind that requires-python excludes
+	selected := make([][]Wheel, len(targets)) // uv comes first; empty for a target that requires-python excludes
 	group, ctx := errgroup.WithContext(ctx)
-	for i, kind := range kinds {
+	for i, target := range targets {
 		group.Go(func() error {
-			installer, err := t.selectWheels(ctx, kind, request{text: "uv==" + words[1] + pythonMarker(s.requiresPython)})
+			installer, err := t.selectWheels(ctx, target, request{text: "uv==" + versionFields[1] + pythonMarker(s.requiresPython)})
 			if err != nil {
-				return fmt.Errorf("uv cannot be installed for %s: %w", kind, err)
+				return fmt.Errorf("uv cannot be installed for %s: %w", target, err)
 			}
 			if len(installer) == 0 {
 				return nil
 			}
 			installer[0].Tool = true
-			wheels, err := t.selectWheels(ctx, kind, packages)
+			wheels, err := t.selectWheels(ctx, target, packages)
 			if err != nil {
-				return fmt.Errorf("%s cannot be installed for %s: %w%s", s.From, kind, err, s.exclusionHint(kinds))
+				return fmt.Errorf("%s cannot be installed for %s: %w%s", s.From, target, err, s.exclusionHint(targets))
 			}
 			for _, w := range wheels {
 				if len(locked) > 0 && !locked[w.Key] && w.content == nil {
@@ -194,7 +194,7 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 	if err := group.Wait(); err != nil {
 		return nil, nil, err
 	}
-	spec, all := s.spec(kinds, selected)
+	spec, all := s.spec(targets, selected)
 	text, err := os.ReadFile(filepath.Join(s.dir, s.From))
 	if err != nil {
 		return nil, nil, err
@@ -210,19 +210,19 @@ func (s *Source) Resolve(ctx context.Context, kinds []Target) (*Spec, []Wheel, e
 }
 
 // exclusionHint returns a hint on how to exclude the nodes that block a deployment.
-func (s *Source) exclusionHint(kinds []Target) string {
-	if slices.ContainsFunc(kinds, func(t Target) bool { return release(t.Python) != release(kinds[0].Python) }) {
+func (s *Source) exclusionHint(targets []Target) string {
+	if slices.ContainsFunc(targets, func(t Target) bool { return release(t.Python) != release(targets[0].Python) }) {
 		return "; nodes whose Python version is excluded by requires-python in pyproject.toml need no packages"
 	}
 	return ""
 }
 
 // spec builds a Spec that lists each wheel once.
-func (s *Source) spec(kinds []Target, selected [][]Wheel) (spec *Spec, all []Wheel) {
+func (s *Source) spec(targets []Target, selected [][]Wheel) (spec *Spec, all []Wheel) {
 	spec = &Spec{From: s.From, Lock: s.Lock}
-	for i, kind := range kinds {
+	for i, target := range targets {
 		if len(selected[i]) == 0 {
-			if python := release(kind.Python); !slices.Contains(spec.Excluded, python) {
+			if python := release(target.Python); !slices.Contains(spec.Excluded, python) {
 				spec.Excluded = append(spec.Excluded, python)
 			}
 			continue
@@ -236,8 +236,8 @@ func (s *Source) spec(kinds []Target, selected [][]Wheel) (spec *Spec, all []Whe
 			}
 			indexes = append(indexes, index)
 		}
-		kind.Tool, kind.Wheels = indexes[0], indexes[1:]
-		spec.Targets = append(spec.Targets, kind)
+		target.Tool, target.Wheels = indexes[0], indexes[1:]
+		spec.Targets = append(spec.Targets, target)
 	}
 	return spec, all
 }

@@ -40,7 +40,7 @@ func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspa
 			return true, ""
 		}
 		mods.declareMu.Lock()
-		mods.tried[file] = fingerprint
+		mods.failedFingerprints[file] = fingerprint
 		mods.declareMu.Unlock()
 	}
 	reason = mods.importError(module)
@@ -55,7 +55,7 @@ func (mods *Modules) ReloadIfChanged(ctx context.Context, v *state.View, workspa
 func (mods *Modules) hasTried(file, fingerprint string) bool {
 	mods.declareMu.Lock()
 	defer mods.declareMu.Unlock()
-	return mods.tried[file] == fingerprint
+	return mods.failedFingerprints[file] == fingerprint
 }
 
 // fileFingerprint returns a string that changes whenever a file is saved.

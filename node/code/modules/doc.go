@@ -12,8 +12,8 @@
 //
 // Every node reconciles the code that it serves with its workspace's rows whenever one of the rows
 // is written, and once a minute. It must serve the current versions and the versions that
-// unfinished executions refer to. That is sufficient, because only such executions can create
-// further executions with old code. "runs rerun --same-version" is the exception, and therefore
+// unfinished executions refer to. That is sufficient, because only unfinished executions can create
+// new executions that use old code. "runs rerun --same-version" is the exception, and therefore
 // writes the row.
 //
 // A session declares its targets with the name of their code, and an execution's queue has that

@@ -24,9 +24,9 @@ const (
 	turnTimeout = 30 * time.Second
 	// turnPollInterval is how often a node checks whether it is its turn.
 	turnPollInterval = 200 * time.Millisecond
-	// lostAfter is how long a node earlier in the import order may be missing before it counts as
+	// nodeLostTimeout is how long a node earlier in the import order may be missing before it counts as
 	// lost. Gossip about a node that has just restarted may race with older messages.
-	lostAfter = 5 * time.Second
+	nodeLostTimeout = 5 * time.Second
 	// maxToleratedCrashes is how many consecutive starts may crash while importing previously served code
 	// before that code is suspected. Every start imports all code, so the cause is usually
 	// something else.
@@ -79,7 +79,7 @@ type turn struct {
 
 // machineBootID returns an identifier for the machine's current boot.
 func machineBootID() string {
-	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // without it, all boots count as one
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // if this fails, reboots are not detected
 	return "boot-" + strings.TrimSpace(string(id))
 }
 
@@ -214,7 +214,7 @@ func (g *importGuard) isNext(code, self string, alive map[string]servingNode, re
 		switch {
 		case !present && removed(id):
 			delete(turnState.ahead, id)
-		case !present && now.Sub(turnState.missingSince[id]) < lostAfter:
+		case !present && now.Sub(turnState.missingSince[id]) < nodeLostTimeout:
 			return false, ""
 		case !present:
 			return false, turnState.ahead[id]

@@ -109,7 +109,7 @@ func TestImportOrder(t *testing.T) {
 	check(third, "c", now.Add(2*turnTimeout), true, "") // the second node is slow
 	delete(alive, "b")
 	check(third, "c", now.Add(2*turnTimeout), false, "") // the second node may be only briefly offline
-	check(third, "c", now.Add(2*turnTimeout+lostAfter), false, "second")
+	check(third, "c", now.Add(2*turnTimeout+nodeLostTimeout), false, "second")
 	removed = "b"
 	check(guardFor("c"), "c", now, true, "")
 	alive["b"] = servingNode{"second", true}

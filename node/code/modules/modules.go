@@ -47,9 +47,9 @@ type Modules struct {
 	registered   []scheduler.ModuleManifest
 	acked        <-chan struct{}        // closed when the leader has the latest declaration
 	sentOffer    []state.DeclaredTarget // empty until a client has sent code
-	// tried holds the fingerprints of files that submissions waited for and that could not be
+	// failedFingerprints holds the fingerprints of files that submissions waited for and that could not be
 	// imported in time.
-	tried map[string]string
+	failedFingerprints map[string]string
 }
 
 // Blobs reads the blobs of the mesh.
@@ -63,7 +63,7 @@ func (mods *Modules) Open() error {
 	if err != nil {
 		return err
 	}
-	mods.tried = map[string]string{}
+	mods.failedFingerprints = map[string]string{}
 	mods.deployments = &deployments{mods: mods, dir: filepath.Join(mods.Dir, "scratch", "deployed"), guard: guard, codes: map[string]*deployedCode{}, loadErrors: map[string]*loadError{}}
 	return os.RemoveAll(mods.deployments.dir) // a power failure may have corrupted it, and unpacking is fast
 }
@@ -105,8 +105,8 @@ func (mods *Modules) Stop(ctx context.Context) error {
 func (mods *Modules) Wait() { mods.work.Wait() }
 
 // Start imports the node's own modules, if any, and connects to the leader. A node that has been a
-// member of a mesh stays up even if no module can be imported, because its vote does not depend on
-// user code.
+// member of a mesh stays up even if no module can be imported, because its role as a voter must not
+// depend on user code.
 func (mods *Modules) Start(ctx, runCtx context.Context, wasMember bool) error {
 	if len(mods.Repos) == 0 {
 		return nil

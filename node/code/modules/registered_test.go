@@ -44,7 +44,7 @@ func FuzzDefinition(f *testing.F) {
 
 // Workflows registered in the original format have their options only in the definition. The
 // options are added before anything is submitted.
-func TestAddOptions(t *testing.T) {
+func TestMigrateOptions(t *testing.T) {
 	store := state.New()
 	scratch := store.Scratch()
 	put := func(rows ...state.Row) {

@@ -26,7 +26,7 @@ func (mods *Modules) offerSentCode(ctx context.Context) {
 				return
 			}
 			mods.Log.Error("cannot run code from notebooks and scripts on this node; will retry", "reason", err)
-			view = mods.Store.View().Watching() // watches nothing, so that the whole interval passes
+			view = mods.Store.View().Watching() // a fresh view has no watches, so the wait lasts the full interval
 		}
 		waitCtx, cancel := context.WithTimeout(ctx, time.Minute)
 		_ = view.Changed().Wait(waitCtx)

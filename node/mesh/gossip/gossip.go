@@ -99,7 +99,7 @@ func New(cfg Config) (*Gossip, error) {
 	if cfg.Logger == nil {
 		return nil, errors.New("gossip requires a logger")
 	}
-	if err := checkText("id", cfg.NodeID, maxID); err != nil {
+	if err := validateField("id", cfg.NodeID, maxID); err != nil {
 		return nil, err
 	}
 	for _, p := range []int{cfg.BindPort, cfg.AdvertisePort, cfg.PeerPort, cfg.HTTPPort, cfg.BootstrapExpect, cfg.Schema} {
@@ -266,7 +266,7 @@ func (g *Gossip) currentMeta() meta {
 
 // SetMeta announces the node's cluster ID and whether it has state. It may be called before Start.
 func (g *Gossip) SetMeta(clusterID string, hasState bool) error {
-	if err := checkText("cluster ID", clusterID, maxCluster); err != nil {
+	if err := validateField("cluster ID", clusterID, maxCluster); err != nil {
 		return err
 	}
 	g.mu.Lock()

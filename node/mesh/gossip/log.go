@@ -11,7 +11,7 @@ import (
 )
 
 // Any program that reaches the gossip port can make memberlist log warnings, so they are rate
-// limited: the first ones in each minute are logged and the rest are counted.
+// limited: the first maxWarnings in each minute are logged and the rest are counted.
 const (
 	maxWarnings   = 10
 	warningWindow = time.Minute

@@ -12,8 +12,8 @@ import (
 // goneMemberTTL is how long a member that died or left stays in the list.
 const goneMemberTTL = 24 * time.Hour
 
-// suspicionTTL is how long a suspicion lasts without new evidence. The failure detector decides
-// well before that, so a suspicion that remains is due to a lost ack.
+// suspicionTTL is how long a suspicion lasts without new evidence. The failure detector declares a
+// dead node gone much sooner, so a remaining suspicion is due to a lost ack.
 const suspicionTTL = 5 * time.Second
 
 // missedProbeTTL is how long a missed probe counts. maxMissedProbes limits the memory that reports

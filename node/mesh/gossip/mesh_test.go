@@ -306,9 +306,8 @@ func trials(full int) int {
 	return max(1, full/6)
 }
 
-// The node that all others are configured to join restarts on a new address, and so does another
-// node at the same time. They use their saved peers to find the node that kept running, which was
-// never in their join list.
+// The seed node and one other node restart simultaneously on new addresses. They use their saved
+// peers to find the node that kept running, which was never in their join list.
 func TestSeveralNodesRestart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -64,14 +64,14 @@ func (m meta) check() error {
 		{"cluster ID", m.ClusterID, maxCluster},
 		{"manifest hash", m.Manifest, hashLen},
 	} {
-		if err := checkText(f.label, f.value, f.max); err != nil {
+		if err := validateField(f.label, f.value, f.max); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func checkText(label, value string, limit int) error {
+func validateField(label, value string, limit int) error {
 	if len(value) > limit {
 		return fmt.Errorf("the node's %s is %d bytes long, and gossip allows at most %d: use a shorter one", label, len(value), limit)
 	}

@@ -27,17 +27,17 @@ func (r *Ring) ClientListener(ln net.Listener, proxies []string, certFile, keyFi
 			return nil, fmt.Errorf("cannot load the certificate for clients: %w; check --tls-cert and --tls-key", err)
 		}
 	}
-	return &securedListener{Listener: ln, proxies: proxies, config: certs.config()}, nil
+	return &tlsListener{Listener: ln, proxies: proxies, config: certs.config()}, nil
 }
 
-// securedListener accepts TLS connections from clients, and plain connections from proxies.
-type securedListener struct {
+// tlsListener accepts TLS connections from clients, and plain connections from proxies.
+type tlsListener struct {
 	net.Listener
 	config  *tls.Config
 	proxies []string
 }
 
-func (l *securedListener) Accept() (net.Conn, error) {
+func (l *tlsListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil || isProxy(l.proxies, conn.RemoteAddr().String()) {
 		return conn, err

@@ -32,8 +32,8 @@ func newTestIdentities(a *trust.Authority) *identities {
 	return &identities{known: []identity{{a, a.NewCertManager("n1", []string{"127.0.0.1"})}}}
 }
 
-// serveSecured starts a server that responds with the client's apparent address.
-func serveSecured(t *testing.T, certs *clientCertificates, proxies ...string) (addr string) {
+// startTLSServer starts a server that responds with the client's apparent address.
+func startTLSServer(t *testing.T, certs *clientCertificates, proxies ...string) (addr string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -41,7 +41,7 @@ func serveSecured(t *testing.T, certs *clientCertificates, proxies ...string) (a
 	}
 	server := &http.Server{Handler: BehindProxy(proxies, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.RemoteAddr) })),
 		ErrorLog: hclog.NewNullLogger().StandardLogger(nil)}
-	go server.Serve(&securedListener{Listener: ln, proxies: proxies, config: certs.config()})
+	go server.Serve(&tlsListener{Listener: ln, proxies: proxies, config: certs.config()})
 	t.Cleanup(func() { server.Close() })
 	return ln.Addr().String()
 }
@@ -69,13 +69,13 @@ func TestPlainHTTPOnlyFromProxies(t *testing.T) {
 	t.Parallel()
 	a := testAuthority(t)
 	certs := &clientCertificates{mesh: newTestIdentities(a)}
-	if got, err := get(t, "http://"+serveSecured(t, certs, "10.0.0.1"), nil, "1.2.3.4"); err != nil || !strings.Contains(got, "HTTPS server") {
+	if got, err := get(t, "http://"+startTLSServer(t, certs, "10.0.0.1"), nil, "1.2.3.4"); err != nil || !strings.Contains(got, "HTTPS server") {
 		t.Errorf("plain HTTP was served: %q, %v", got, err)
 	}
-	if got, err := get(t, "https://"+serveSecured(t, certs, "10.0.0.1"), trust.Pinned(a.Fingerprint()), "1.2.3.4"); err != nil || !strings.HasPrefix(got, "127.0.0.1:") {
+	if got, err := get(t, "https://"+startTLSServer(t, certs, "10.0.0.1"), trust.Pinned(a.Fingerprint()), "1.2.3.4"); err != nil || !strings.HasPrefix(got, "127.0.0.1:") {
 		t.Errorf("a client that is not a proxy: %q, %v", got, err)
 	}
-	if got, err := get(t, "http://"+serveSecured(t, certs, "127.0.0.1"), nil, "6.6.6.6, 5.5.5.5", "1.2.3.4"); err != nil || got != "1.2.3.4:0" {
+	if got, err := get(t, "http://"+startTLSServer(t, certs, "127.0.0.1"), nil, "6.6.6.6, 5.5.5.5", "1.2.3.4"); err != nil || got != "1.2.3.4:0" {
 		t.Errorf("a client behind the proxy: %q, %v", got, err)
 	}
 }
@@ -85,7 +85,7 @@ func TestOlderClients(t *testing.T) {
 	a := testAuthority(t)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(a.PEM())
-	url := "https://" + serveSecured(t, &clientCertificates{mesh: newTestIdentities(a)})
+	url := "https://" + startTLSServer(t, &clientCertificates{mesh: newTestIdentities(a)})
 	for version, served := range map[uint16]bool{tls.VersionTLS11: false, tls.VersionTLS12: true, tls.VersionTLS13: true} {
 		if _, err := get(t, url, &tls.Config{RootCAs: roots, MinVersion: version, MaxVersion: version}); (err == nil) != served {
 			t.Errorf("%s: %v", tls.VersionName(version), err)
@@ -133,7 +133,7 @@ func TestCustomCertificateReload(t *testing.T) {
 		t.Error("missing files were accepted")
 	}
 	write(pairs[0][0], pairs[0][1])
-	url := "https://" + serveSecured(t, certs)
+	url := "https://" + startTLSServer(t, certs)
 	for _, step := range []struct {
 		name      string
 		cert, key []byte

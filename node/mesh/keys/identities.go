@@ -11,8 +11,8 @@ import (
 )
 
 // identities holds the certificates that a node presents to clients and to joining machines. There
-// is one for each secret that the mesh has had, because a token names the CA that was current when
-// it was created.
+// is one certificate for each current or previous mesh secret, because a token names the CA that
+// was current when it was created.
 type identities struct {
 	node  string
 	hosts []string

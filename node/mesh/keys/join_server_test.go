@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// startJoinServer starts a mesh's join server on a loopback port, and returns it with a join token
-// for one machine.
+// startJoinServer starts a mesh's join server on a loopback port, and returns it with a single-use
+// join token.
 func startJoinServer(t *testing.T, secret transport.Secret) (server *JoinServer, addr string, token trust.Token) {
 	t.Helper()
 	ring, err := Open(t.TempDir(), "n1", []string{"127.0.0.1"}, transport.SingleSecret(secret))

@@ -45,13 +45,13 @@ type secretsDoc struct {
 // Rotator rotates the mesh secret, and takes part in rotations coordinated by other nodes.
 type Rotator struct {
 	*Ring
-	Self     string
-	Peers    *peers.Client
-	Router   *peers.Router
-	Store    *state.Store
-	Others   func() []string // the IDs of the other live nodes
-	Loopback bool            // the node is reachable only from its own machine
-	Log      hclog.Logger
+	Self      string
+	Peers     *peers.Client
+	Router    *peers.Router
+	Store     *state.Store
+	LivePeers func() []string // the IDs of the other live nodes
+	Loopback  bool            // the node is reachable only from its own machine
+	Log       hclog.Logger
 }
 
 const pathSecrets = "/v1/secrets" // POST a rotation step
@@ -125,7 +125,7 @@ func (rot *Rotator) Rotate(ctx context.Context) (firstToken string, err error) {
 }
 
 // steps returns the rotation steps to apply. If an earlier rotation was interrupted between two
-// steps, they are the remainder of that rotation.
+// steps, it returns the remaining steps of that rotation.
 func (rot *Rotator) steps(ctx context.Context) ([]transport.Secrets, error) {
 	current := rot.Secrets()
 	var interrupted atomic.Bool
@@ -151,7 +151,7 @@ func (rot *Rotator) steps(ctx context.Context) ([]transport.Secrets, error) {
 // forEachNode runs call concurrently for all other nodes of the mesh. It fails if any node is
 // offline, because that node would be locked out.
 func (rot *Rotator) forEachNode(ctx context.Context, call func(ctx context.Context, id string) error) error {
-	view, alive := rot.Store.View(), rot.Others()
+	view, alive := rot.Store.View(), rot.LivePeers()
 	var offline []string
 	for m := range view.Members() {
 		if !m.Removed && m.ID != rot.Self && !slices.Contains(alive, m.ID) {

@@ -81,9 +81,9 @@ func (c Settings) hasState() bool {
 	return !errors.Is(err, consensus.ErrNoState) // an earlier start found no mesh
 }
 
-// firstSecret generates a secret for a state that has none, because it was restored from a backup
-// or written before nodes had secrets. Only a single-node mesh may do so: several nodes would each
-// generate a different secret and never find each other again.
+// firstSecret generates a secret for existing state that has no secret because it was restored from
+// a backup or written before nodes had secrets. Only a single-node mesh may do so: several nodes
+// would each generate a different secret and never find each other again.
 func (c Settings) firstSecret() (s transport.Secrets, err error) {
 	members, err := consensus.MemberCount(c.DataDir)
 	if err != nil {

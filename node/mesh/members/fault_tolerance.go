@@ -79,7 +79,7 @@ func (ft *FaultTolerance) Current(ctx context.Context) apitype.Standing {
 // a failure only after a delay, and the dead node may be the leader.
 func withoutLeader(s apitype.Standing) apitype.Standing {
 	if s.Survives > 0 {
-		return apitype.Standing{Text: "may not survive a loss right now: no leader has heard from all voters yet; try again in a few seconds"}
+		return apitype.Standing{Text: "may not survive a loss right now: no leader has received a response from all voters yet; try again in a few seconds"}
 	}
 	return s
 }
@@ -134,7 +134,7 @@ func (ft *FaultTolerance) collectReports(ctx context.Context) NodeReports {
 	defer cancel()
 	var wg sync.WaitGroup
 	var mu sync.Mutex // guards reports
-	for _, id := range ft.Others() {
+	for _, id := range ft.LivePeers() {
 		wg.Go(func() {
 			l, err := FetchLoad(ctx, ft.Peers, id)
 			mu.Lock()

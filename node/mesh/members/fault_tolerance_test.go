@@ -78,8 +78,8 @@ func TestFaultToleranceJustAfterLeaderDeath(t *testing.T) {
 	if got := Describe(consensus.Health{Servers: []consensus.ServerHealth{voter("a", true, true), voter("b", true, true), stopped}}, name, NodeReports{}); got.Survives != 0 {
 		t.Errorf("after a graceful leave: %+v", got)
 	}
-	seen := consensus.Health{Servers: []consensus.ServerHealth{voter("a", true, false), voter("b", true, false), voter("c", true, false)}}
-	if got := withoutLeader(Describe(seen, name, NodeReports{})); got.Survives != 0 || strings.Contains(got.Text, "survives the loss") {
+	localHealth := consensus.Health{Servers: []consensus.ServerHealth{voter("a", true, false), voter("b", true, false), voter("c", true, false)}}
+	if got := withoutLeader(Describe(localHealth, name, NodeReports{})); got.Survives != 0 || strings.Contains(got.Text, "survives the loss") {
 		t.Errorf("without a leader: %+v", got)
 	}
 }

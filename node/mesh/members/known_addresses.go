@@ -9,21 +9,21 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 )
 
-// KnownFile holds the gossip addresses of the most recently seen members. It lets a node rejoin the
+// KnownPeersFile holds the gossip addresses of the most recently seen members. It lets a node rejoin the
 // mesh if the --join nodes are down, or if it was started without --join. It is only a hint, and
 // may be stale or missing.
-const KnownFile = "gossip-peers.json"
+const KnownPeersFile = "gossip-peers.json"
 
 // KnownAddresses returns the addresses saved by a previous run of the node.
 func KnownAddresses(dir string) (addresses []string) {
-	data, err := os.ReadFile(filepath.Join(dir, KnownFile))
+	data, err := os.ReadFile(filepath.Join(dir, KnownPeersFile))
 	if err != nil || json.Unmarshal(data, &addresses) != nil {
 		return nil
 	}
 	return addresses
 }
 
-// SaveAddresses writes the members' addresses to KnownFile if they have changed. Members that left
+// SaveAddresses writes the members' addresses to KnownPeersFile if they have changed. Members that left
 // deliberately are kept as long as gossip lists them.
 func (t *Table) SaveAddresses() {
 	if !t.Host.HasState() {
@@ -41,19 +41,19 @@ func (t *Table) SaveAddresses() {
 	if t.known == nil {
 		t.known = KnownAddresses(t.Dir)
 	}
-	others := -1 // excludes this node
+	peerCount := -1 // excludes this node
 	for m := range t.Store.View().Members() {
 		if !m.Removed {
-			others++
+			peerCount++
 		}
 	}
-	addresses = withMissing(addresses, t.known, others)
+	addresses = withMissing(addresses, t.known, peerCount)
 	if slices.Equal(addresses, t.known) {
 		return
 	}
 	t.known = addresses
 	data, _ := json.Marshal(addresses) // marshaling strings cannot fail
-	if err := atomicfile.Write(filepath.Join(t.Dir, KnownFile), data, atomicfile.Options{}); err != nil {
+	if err := atomicfile.Write(filepath.Join(t.Dir, KnownPeersFile), data, atomicfile.Options{}); err != nil {
 		t.Log.Debug("cannot save member addresses", "error", err)
 	}
 }
@@ -61,9 +61,9 @@ func (t *Table) SaveAddresses() {
 // withMissing adds previously known addresses to seen until there is one for each other member of
 // the mesh. A node that starts while some members are down must keep their addresses, because they
 // may be the only members that are up when it next starts.
-func withMissing(seen, previous []string, others int) []string {
+func withMissing(seen, previous []string, peerCount int) []string {
 	for _, address := range previous {
-		if len(seen) < others && !slices.Contains(seen, address) {
+		if len(seen) < peerCount && !slices.Contains(seen, address) {
 			seen = append(seen, address)
 		}
 	}

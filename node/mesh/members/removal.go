@@ -141,10 +141,10 @@ func (rm *Removal) Wait() { rm.preparing.Wait() }
 // pendingWork is the work that a node must finish before a leaving node (possibly itself) can be
 // removed.
 type pendingWork struct {
-	RemovalNotSeen bool `json:"unaware,omitempty"` // the node has not seen the removal yet
-	Running        int  `json:"running,omitempty"` // number of executions that it is waiting for
-	Values         bool `json:"values,omitempty"`  // it is still replicating blobs
-	Lines          bool `json:"lines,omitempty"`   // it is still replicating log lines
+	RemovalNotSeen   bool `json:"unaware,omitempty"` // the node has not seen the removal yet
+	Running          int  `json:"running,omitempty"` // number of executions that it is waiting for
+	ReplicatingBlobs bool `json:"values,omitempty"`  // it is still replicating blobs
+	ReplicatingLogs  bool `json:"lines,omitempty"`   // it is still replicating log lines
 }
 
 // blockedReason returns the reason why m cannot be removed yet, or "" if it can.
@@ -172,9 +172,9 @@ func (rm *Removal) blockedReason(ctx context.Context, m *state.Member) string {
 		switch work := workByNode[id]; {
 		case work.RemovalNotSeen:
 			return rm.Name(id) + " has not seen the removal yet"
-		case work.Values:
+		case work.ReplicatingBlobs:
 			return rm.Name(id) + " is replicating values"
-		case work.Lines:
+		case work.ReplicatingLogs:
 			return rm.Name(id) + " is replicating log lines"
 		}
 	}
@@ -184,25 +184,25 @@ func (rm *Removal) blockedReason(ctx context.Context, m *state.Member) string {
 	return rm.checkLostValues(ctx, m.ID)
 }
 
-// liveOthers returns the IDs of the other live members. It excludes removed nodes, which may have
-// come back without having seen their removal yet.
-func (rm *Removal) liveOthers() []string {
+// livePeerMembers returns the IDs of the other live members. It excludes removed nodes, which may have
+// rejoined before applying their own removal.
+func (rm *Removal) livePeerMembers() []string {
 	view := rm.Store.View()
-	return slices.DeleteFunc(rm.Others(), func(id string) bool {
+	return slices.DeleteFunc(rm.LivePeers(), func(id string) bool {
 		row := view.Member(id)
 		return row == nil || row.Removed
 	})
 }
 
 // collectPendingWork queries all live nodes for the work that remains before leavingID can be
-// removed. A node that does not respond counts as Unaware.
+// removed. A node that does not respond is reported as RemovalNotSeen.
 func (rm *Removal) collectPendingWork(ctx context.Context, leavingID string) map[string]pendingWork {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	all := map[string]pendingWork{rm.Self: rm.pendingWorkFor(leavingID)}
 	var mu sync.Mutex // guards all
 	var wg sync.WaitGroup
-	for _, id := range rm.liveOthers() {
+	for _, id := range rm.livePeerMembers() {
 		wg.Go(func() {
 			var work pendingWork
 			if rm.Peers.GetJSON(ctx, id, pathPendingWork+leavingID, &work) != nil {
@@ -261,7 +261,7 @@ func (rm *Removal) lostBlobs(ctx context.Context) (keys []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes := append(rm.liveOthers(), rm.Self)
+	nodes := append(rm.livePeerMembers(), rm.Self)
 	referenced, err := rm.Jobs.Referenced(ctx, view, nodes)
 	if err != nil {
 		return nil, err
@@ -313,10 +313,10 @@ func (rm *Removal) pendingWorkFor(leavingID string) pendingWork {
 	if row == nil || row.LeavingAt == 0 {
 		return pendingWork{RemovalNotSeen: true}
 	}
-	work := pendingWork{Values: !rm.Jobs.ReplicatedWithout(leavingID, row.LeavingAt)}
+	work := pendingWork{ReplicatingBlobs: !rm.Jobs.ReplicatedWithout(leavingID, row.LeavingAt)}
 	if leavingID == rm.Self {
 		d := rm.departure.Load()
-		work.Lines = d == nil || !d.logsCopied.Load()
+		work.ReplicatingLogs = d == nil || !d.logsCopied.Load()
 		if a := rm.Agent(); a != nil && (d == nil || !d.drained.Load()) {
 			work.Running = max(a.NumExecutions(), 1)
 		}

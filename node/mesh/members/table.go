@@ -27,7 +27,7 @@ type Table struct {
 	Coord  *leader.Coordinator
 	Log    hclog.Logger
 
-	known []string // contents of KnownFile; owned by SaveAddresses
+	known []string // contents of KnownPeersFile; owned by SaveAddresses
 }
 
 // PeerAddress returns the current address of a node's peer port, according to gossip.
@@ -36,8 +36,8 @@ func (t *Table) PeerAddress(id string) (string, bool) {
 	return m.PeerAddr, ok
 }
 
-// Others returns the IDs of the other live nodes.
-func (t *Table) Others() (ids []string) {
+// LivePeers returns the IDs of the other live nodes.
+func (t *Table) LivePeers() (ids []string) {
 	self := t.Self
 	for _, id := range t.Gossip.Alive() {
 		if id != self {
@@ -178,7 +178,7 @@ const offlineRetention = 24 * time.Hour
 // data: the members in the member table, and the nodes in the Raft configuration that are not in
 // the table yet.
 func (t *Table) LiveNodes() (nodes []string, complete bool) {
-	alive, view := slices.DeleteFunc(append(t.Others(), t.Self), t.Removed), t.Store.View()
+	alive, view := slices.DeleteFunc(append(t.LivePeers(), t.Self), t.Removed), t.Store.View()
 	now := view.Time()
 	if l := t.Coord.Leader(); l != nil {
 		now = l.LogTime()
@@ -206,7 +206,7 @@ func awaitedMembers(v *state.View, alive []string, now int64) (ids []string) {
 // Holders returns the sorted IDs of the live nodes that should keep copies of blobs. It excludes
 // nodes that are being removed.
 func (t *Table) Holders() []string {
-	ids := slices.DeleteFunc(append(t.Others(), t.Self), t.Leaving)
+	ids := slices.DeleteFunc(append(t.LivePeers(), t.Self), t.Leaving)
 	slices.Sort(ids)
 	return ids
 }

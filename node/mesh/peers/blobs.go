@@ -44,7 +44,7 @@ func ServeBlobs(local *blob.Local, jobs *maintenance.Jobs) Routes {
 		"POST " + maintenance.PathMissing: missingHandler(local.Missing),
 		"POST " + maintenance.PathHold:    missingHandler(local.Hold),
 		"GET " + maintenance.PathUnleased: jobs.ServeUnleased,
-		"GET " + maintenance.PathLogged:   jobs.ServeLogged,
+		"GET " + maintenance.PathLogRefs:  jobs.ServeLogRefs,
 		"POST " + maintenance.PathCollect: func(w http.ResponseWriter, r *http.Request) {
 			var c maintenance.CollectRequest
 			if decode(w, r, 1<<20, &c) {
@@ -71,15 +71,15 @@ func blobError(w http.ResponseWriter, err error) {
 // Blobs copies blobs between nodes.
 type Blobs struct {
 	*Client
-	Self   string
-	Others func() []string // the IDs of the other live nodes
-	Voters func() int      // the number of voters
+	Self      string
+	LivePeers func() []string // the IDs of the other live nodes
+	Voters    func() int      // the number of voters
 }
 
 var _ blob.Peers = Blobs{}
 
 // Live returns the IDs of the live nodes, including this one.
-func (b Blobs) Live() []string { return append(b.Others(), b.Self) }
+func (b Blobs) Live() []string { return append(b.LivePeers(), b.Self) }
 
 // VotersMajority returns the size of a majority of the voters, which is the number of nodes that
 // must store an entry to commit it.

@@ -71,9 +71,9 @@ func peerURL(id, path string, query url.Values) string {
 var errPeerNotLeader = errors.New("the node is not the leader")
 
 // peerError is a permanent error from a peer, so retrying does not help.
-type peerError struct{ text string }
+type peerError struct{ msg string }
 
-func (e *peerError) Error() string { return e.text }
+func (e *peerError) Error() string { return e.msg }
 
 // Call posts body and decodes the response. It returns errPeerNotLeader if the peer is not the
 // leader, in which case the request had no effect. After any other error except a peerError, the

@@ -26,7 +26,7 @@ func ServeLogs(m *logs.Journals, queryPath, storePath string) Routes {
 			if !decode(w, r, 1<<20, &q) {
 				return
 			}
-			page, err := m.Local(r.Context(), q)
+			page, err := m.QueryLocal(r.Context(), q)
 			if err != nil {
 				http.Error(w, err.Error(), http.StatusInternalServerError)
 				return

@@ -35,8 +35,8 @@ type Router struct {
 	Client *Client
 	Store  *state.Store
 	Log    hclog.Logger
-	// Lag returns the error for a read when this node is behind.
-	Lag func() error
+	// LagError returns the error for a read when this node is behind.
+	LagError func() error
 	// missedIndex is an index that this node did not reach in time. Until the node reaches it,
 	// reads do not wait.
 	missedIndex atomic.Uint64
@@ -101,7 +101,7 @@ func (r *Router) LinearizableView(ctx context.Context) (*state.View, error) {
 			return nil, ctx.Err()
 		}
 		r.missedIndex.Store(index)
-		return nil, r.Lag()
+		return nil, r.LagError()
 	}
 	return r.Store.View(), nil
 }

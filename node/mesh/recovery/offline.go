@@ -63,9 +63,9 @@ func (o *Offline) Close() {
 	o.Offline.Close()
 }
 
-// findBlobs separates the locally stored blobs from those that only other nodes had.
+// findBlobs determines which referenced blobs are stored locally and which are missing.
 func (o *Offline) findBlobs(ctx context.Context) error {
-	refs := maintenance.References{Archived: ignoreNotFound(archive.NewReader(o.blobs, "").References), Assets: ignoreNotFound(maintenance.AssetLists(o.blobs))}
+	refs := maintenance.References{ArchiveRefs: ignoreNotFound(archive.NewReader(o.blobs, "").References), Assets: ignoreNotFound(maintenance.AssetLists(o.blobs))}
 	referenced, err := refs.Referenced(ctx, o.tables.View(), nil)
 	if err != nil {
 		return err

@@ -18,7 +18,7 @@ import (
 
 // Restore creates the data directory for the first node of a new mesh from a backup and its bases,
 // given in any order. Each is a location accepted by backup.Open. The state comes from the newest
-// one. The directory must be empty or not exist, and appears only once it is complete.
+// backup. The directory must be empty or not exist, and appears only once it is complete.
 func Restore(ctx context.Context, file string, bases []string, dataDir string) (contents backup.Contents, err error) {
 	dir, err := filepath.Abs(dataDir)
 	if err != nil {

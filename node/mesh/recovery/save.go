@@ -36,7 +36,7 @@ type Saver struct {
 	Blobs      Blobs
 	Referenced func(ctx context.Context, v *state.View, nodes []string) (map[string]bool, error) // maintenance.Jobs.Referenced
 	Archive    *archive.Reader
-	Cluster    func() string // the mesh's ID
+	ClusterID  func() string // the mesh's ID
 	Version    string        // this program's version
 	Scratch    string        // a directory for temporary files
 	Log        hclog.Logger
@@ -76,7 +76,7 @@ func (s *Saver) Save(ctx context.Context, w io.Writer, q apitype.BackupQuery) er
 		}
 	}()
 	info := newBackupInfo(view)
-	info.Base, info.BaseName, info.ClusterID, info.Version = q.Base, q.BaseName, s.Cluster(), s.Version
+	info.Base, info.BaseName, info.ClusterID, info.Version = q.Base, q.BaseName, s.ClusterID(), s.Version
 	keep := func(key string) bool { return !excluded[key] }
 	return writeBackup(ctx, w, backupParts{info: info, state: frozen, keys: keys, includes: keep, open: s.Blobs.Open, scratch: s.Scratch})
 }

@@ -41,7 +41,7 @@ func newArchiveFixture(t *testing.T) *archiveFixture {
 	return k
 }
 
-// decide stands in for the leader.
+// decide simulates the leader.
 func (k *archiveFixture) decide(_ context.Context, r scheduler.Request) (scheduler.Reply, error) {
 	var reply scheduler.Reply
 	for requests := []scheduler.Request{r}; ; requests = nil {

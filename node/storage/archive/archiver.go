@@ -123,7 +123,7 @@ func (p *Archiver) Round(ctx context.Context) (more bool, err error) {
 const defaultArchiveAfter = 5 * 60 * 1000
 
 type readyRun struct {
-	id, created string // created is a sort key
+	id, sortKey string // created orders runs by creation time
 }
 
 // readyRuns returns the runs to archive now, by workspace, oldest first. The runs of a workspace
@@ -149,7 +149,7 @@ func (p *Archiver) readyRuns(v *state.View, cutoff, maxWait int64) map[string][]
 		if len(runs) < MaxFileRuns && cutoff-oldest[workspace] < maxWait && len(seen) < backlogThreshold {
 			delete(waiting, workspace)
 		}
-		slices.SortFunc(runs, func(a, b readyRun) int { return strings.Compare(a.created, b.created) })
+		slices.SortFunc(runs, func(a, b readyRun) int { return strings.Compare(a.sortKey, b.sortKey) })
 	}
 	for id, at := range p.blocked {
 		if at <= p.LogTime() {

@@ -34,8 +34,8 @@ func IdleTime(v *state.View, run *state.Run, start int64, last *state.Execution)
 	return last.CompletedAt - start - coveredTime(busy, start, last.CompletedAt)
 }
 
-// busySpans returns the intervals in which steps of a run were working. A step that calls others or
-// requests user input does not count as working while an input request is open.
+// busySpans returns the intervals in which steps of a run were active. A step that calls other
+// tasks or requests user input does not count as active while an input request is open.
 func busySpans(v *state.View, run *state.Run, start, end int64) (out []span) {
 	var openInputs []span
 	for in := range v.RunInputs(run.ID) {

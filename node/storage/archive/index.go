@@ -48,9 +48,9 @@ func (p *Reader) matchingRuns(ctx context.Context, v *state.View, pack *state.Pa
 
 // index returns the contents of an index file, and builds it if it does not exist.
 func (p *Reader) index(ctx context.Context, v *state.View, key string) ([]byte, error) {
-	path := filepath.Join(p.indexes, key+indexFormat)
+	path := filepath.Join(p.indexDir, key+indexFormat)
 	index, err := os.ReadFile(path)
-	if err == nil && p.indexes != "" {
+	if err == nil && p.indexDir != "" {
 		return index, nil
 	}
 	reader, err := p.open(ctx, key)
@@ -68,7 +68,7 @@ func (p *Reader) index(ctx context.Context, v *state.View, key string) ([]byte, 
 			return nil, ctx.Err()
 		}
 	}
-	if err == nil && p.indexes != "" {
+	if err == nil && p.indexDir != "" {
 		p.saveIndex(path, index)
 	}
 	return index, err
@@ -83,11 +83,11 @@ func (p *Reader) saveIndex(path string, index []byte) {
 // indexInterval is how often a node checks for archive files without an index.
 const indexInterval = 30 * time.Second
 
-// Index builds index files, and removes those of deleted archive files, until ctx is done. read
-// must return the mesh's current tables, because the local tables of a node that has just started
-// list no archive files.
+// Index builds index files, and removes the index files of deleted archives, until ctx is done.
+// read must return the mesh's current tables, because the local tables of a node that has just
+// started list no archive files.
 func (p *Reader) Index(ctx context.Context, read func(context.Context) (*state.View, error)) error {
-	if err := os.MkdirAll(p.indexes, 0o700); err != nil {
+	if err := os.MkdirAll(p.indexDir, 0o700); err != nil {
 		return fmt.Errorf("cannot create the index directory for archived runs: %w", err)
 	}
 	for tick := time.NewTicker(indexInterval); ; {
@@ -114,17 +114,17 @@ func (p *Reader) updateIndexes(ctx context.Context, v *state.View) {
 		}
 		name := pack.BlobKey + indexFormat
 		liveIndexes[name] = true
-		if _, err := os.Stat(filepath.Join(p.indexes, name)); errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(filepath.Join(p.indexDir, name)); errors.Is(err, fs.ErrNotExist) {
 			_, _ = p.index(ctx, v, pack.BlobKey) // failures are retried later
 		}
 		if ctx.Err() != nil {
 			return
 		}
 	}
-	entries, _ := os.ReadDir(p.indexes)
+	entries, _ := os.ReadDir(p.indexDir)
 	for _, e := range entries {
 		if !liveIndexes[e.Name()] {
-			_ = os.Remove(filepath.Join(p.indexes, e.Name()))
+			_ = os.Remove(filepath.Join(p.indexDir, e.Name()))
 		}
 	}
 }

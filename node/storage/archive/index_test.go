@@ -63,7 +63,7 @@ func TestSearch(t *testing.T) {
 	k.archive(all...)
 	check("archived")
 	check("with an index")
-	entries, err := os.ReadDir(k.archiver.Reader.indexes)
+	entries, err := os.ReadDir(k.archiver.Reader.indexDir)
 	if err != nil || len(entries) != 1 {
 		t.Errorf("%d index files: %v", len(entries), err)
 	}
@@ -74,7 +74,7 @@ func TestSearch(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if entries, _ := os.ReadDir(k.archiver.Reader.indexes); len(entries) != 1 {
+	if entries, _ := os.ReadDir(k.archiver.Reader.indexDir); len(entries) != 1 {
 		t.Errorf("%d index files after a restart", len(entries))
 	}
 	k.do(&scheduler.PutSetting{Name: state.ScopedName(state.SettingKeepRuns, k.workspace, ""), Value: 0})
@@ -82,7 +82,7 @@ func TestSearch(t *testing.T) {
 		t.Fatal(err)
 	}
 	k.archiver.Reader.updateIndexes(t.Context(), k.store.View())
-	if entries, _ := os.ReadDir(k.archiver.Reader.indexes); len(entries) != 0 {
+	if entries, _ := os.ReadDir(k.archiver.Reader.indexDir); len(entries) != 0 {
 		t.Errorf("%d index files for removed runs", len(entries))
 	}
 }
@@ -108,7 +108,7 @@ func TestParseSearchTerms(t *testing.T) {
 func TestIndexFilesAreWrittenAtomically(t *testing.T) {
 	t.Parallel()
 	reader := NewReader(nil, t.TempDir())
-	path, index := filepath.Join(reader.indexes, "key"+indexFormat), bytes.Repeat([]byte("word "), 1<<18)
+	path, index := filepath.Join(reader.indexDir, "key"+indexFormat), bytes.Repeat([]byte("word "), 1<<18)
 	var writers sync.WaitGroup
 	for range 4 {
 		writers.Go(func() {
@@ -126,7 +126,7 @@ func TestIndexFilesAreWrittenAtomically(t *testing.T) {
 		}
 		select {
 		case <-done:
-			if entries, _ := os.ReadDir(reader.indexes); len(entries) != 1 {
+			if entries, _ := os.ReadDir(reader.indexDir); len(entries) != 1 {
 				t.Errorf("got %d index files, want 1", len(entries))
 			}
 			return
@@ -146,7 +146,7 @@ func BenchmarkSearch(b *testing.B) {
 			index = fmt.Appendf(index, "R%06d value\nr%06d\nshop.flows/ship\nby:ann\nnode:alpha\nnode:beta\n{\"customer\": %d, \"day\": \"2026-12-%02d\"} %s\n\x00", i*1000+n, i*1000+n, n*7919, n%28, strings.Repeat("more ", 30))
 		}
 		key := fmt.Sprintf("%064d", i)
-		if err := os.WriteFile(filepath.Join(reader.indexes, key+indexFormat), index, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(reader.indexDir, key+indexFormat), index, 0o600); err != nil {
 			b.Fatal(err)
 		}
 		row, err := state.EncodeRow(&state.Pack{ID: fmt.Sprint("P", i), Workspace: "W", BlobKey: key, First: int64(i), Last: int64(i) + 1, Runs: "R1\n"})

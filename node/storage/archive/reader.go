@@ -25,8 +25,8 @@ type Blobs interface {
 
 // Reader reads archived runs. Every node has one.
 type Reader struct {
-	blobs   Blobs
-	indexes string // directory of the index files; "" if they are not saved
+	blobs    Blobs
+	indexDir string // directory of the index files; "" if they are not saved
 
 	// lists caches the runs of recently listed files, as []Run by file key.
 	lists *lru.Cache
@@ -44,7 +44,7 @@ type Reader struct {
 func NewReader(blobs Blobs, indexes string) *Reader {
 	lists, _ := lru.New(maxCachedLists) // it fails only for sizes below 1
 	runs, _ := lru.New(maxCachedRuns)
-	return &Reader{blobs: blobs, indexes: indexes, lists: lists, runs: runs}
+	return &Reader{blobs: blobs, indexDir: indexes, lists: lists, runs: runs}
 }
 
 type recentFile struct {

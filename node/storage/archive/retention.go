@@ -20,11 +20,11 @@ const (
 // retentionInterval is how often the leader checks for expired archived runs.
 const retentionInterval = 30 * time.Second
 
-// forgetRunsBatchSize is the maximum number of runs in one DeletePackedRuns request.
-const forgetRunsBatchSize = 2000
+// deleteRunsBatchSize is the maximum number of runs in one DeletePackedRuns request.
+const deleteRunsBatchSize = 2000
 
 // applyRetention removes the runs that exceed the retention limits: runs older than the maximum
-// age, and the oldest runs if the count or size limit is exceeded. Their IDs are remembered, so
+// age, and the oldest runs if the count or size limit is exceeded. Their IDs are recorded, so
 // that they are not reused.
 func (p *Archiver) applyRetention(ctx context.Context) error {
 	v := p.State.View()
@@ -58,7 +58,7 @@ func (p *Archiver) applyRetentionIn(ctx context.Context, v *state.View, workspac
 		if err != nil {
 			return err
 		}
-		for batch := range slices.Chunk(expired, forgetRunsBatchSize) {
+		for batch := range slices.Chunk(expired, deleteRunsBatchSize) {
 			reply, err := p.Do(ctx, &scheduler.DeletePackedRuns{Pack: pack.ID, Runs: batch})
 			if err != nil {
 				return err

@@ -57,8 +57,7 @@ func TestFullDiskRefusesWrites(t *testing.T) {
 	}
 }
 
-// A node with a full disk is treated as unavailable: the copies go to the nodes that would hold
-// them in its absence.
+// A node with a full disk is treated as unavailable: the copies go to the next-ranked nodes.
 func TestCopiesSkipFullNode(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t, 3)

@@ -185,7 +185,7 @@ func (m *Mesh) fetchExternal(ctx context.Context, key string, cause error) error
 	case errors.Is(err, ErrNotFound):
 		return cause
 	}
-	if errors.Is(cause, ErrNotFound) { // but a bucket that did not respond may have it
+	if errors.Is(cause, ErrNotFound) { // no node has the blob, but an unresponsive bucket may
 		return fmt.Errorf("%w: %s: no node has it, and %w", ErrUnavailable, key, err)
 	}
 	return fmt.Errorf("%w: %s: %w", ErrUnavailable, key, errors.Join(cause, err))

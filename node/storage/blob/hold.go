@@ -88,7 +88,7 @@ func (m *Mesh) holdOn(ctx context.Context, holdRemote MissingFunc, node string, 
 	return holdRemote(ctx, node, keys)
 }
 
-// Hold leases the blobs that are stored locally, and returns the keys of the others.
+// Hold leases the blobs that are stored locally, and returns the keys of the missing blobs.
 func (l *Local) Hold(ctx context.Context, keys []string) (missing []string, err error) {
 	for _, key := range keys {
 		if err := CheckKey(key); err != nil {

@@ -151,7 +151,7 @@ func (m *Mesh) storedExternally(ctx context.Context, key string) bool {
 }
 
 // Scrub reads all local blobs once, at a limited rate, and refetches the corrupt ones. It returns
-// how many were corrupt, and for how many of those no other node has an intact copy.
+// the number of corrupt blobs, and the number of corrupt blobs with no intact copy on another node.
 func (m *Mesh) Scrub(ctx context.Context) (corrupt, lost int, err error) {
 	for key, err := range m.Local.Keys() {
 		if err != nil {

@@ -32,7 +32,7 @@ func (m *Mesh) replicate(ctx context.Context, key string, size int64) error {
 }
 
 // requiredCopies returns the number of copies that a blob needs: one per node, at most three, but
-// never fewer than a committed entry has.
+// never fewer than a majority of the voters.
 func requiredCopies(live, majority int) int { return max(min(replicationFactor, live), majority, 1) }
 
 type copyResult struct {

@@ -35,7 +35,7 @@ func (p Pattern) skips(name string, dir bool) bool {
 		})
 }
 
-// isTemporary reports whether a file is going to be renamed when it is complete.
+// isTemporary reports whether name is a temporary name that a file has while it is being written.
 func isTemporary(name string) bool {
 	lower := strings.ToLower(name)
 	return slices.ContainsFunc(temporarySuffixes, func(suffix string) bool { return strings.HasSuffix(lower, suffix) })

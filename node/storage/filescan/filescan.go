@@ -31,7 +31,7 @@ type Poll struct {
 	// NextPollDelay is the delay after which another poll may find more files ready, or 0 if no
 	// file becomes ready merely by waiting.
 	NextPollDelay time.Duration
-	// Err reports a file that cannot be read if the trigger identifies files by content.
+	// Err reports an unreadable file. It is set only if the trigger identifies files by content.
 	Err error
 
 	state   *State

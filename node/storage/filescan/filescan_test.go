@@ -130,11 +130,11 @@ func TestWhenFileTriggersRun(t *testing.T) {
 	t.Parallel()
 	const day = 24 * 60 * 60
 	a, grown, b := fileAt(0, "a", "1"), fileAt(1, "a", "12"), fileAt(0, "b", "2")
-	settle, batch := state.Source{Rest: 10_000}, state.Source{Rest: 10_000, Batch: state.BatchAll}
+	withQuietPeriod, batch := state.Source{Rest: 10_000}, state.Source{Rest: 10_000, Batch: state.BatchAll}
 	empty := fileAt(0, "big.csv", "")
 	runScenarios(t, map[string]scenario{
-		"waits until the file settles":  {settle, []step{poll(0, "", a), poll(10, "", grown), poll(19, "", grown), poll(20, "a", grown), poll(99, "", grown)}},
-		"the clock goes backward":       {settle, []step{poll(3600, "", a), poll(0, "", a), poll(10, "a", a), poll(-3600, "", a)}},
+		"waits until the file settles":  {withQuietPeriod, []step{poll(0, "", a), poll(10, "", grown), poll(19, "", grown), poll(20, "a", grown), poll(99, "", grown)}},
+		"the clock goes backward":       {withQuietPeriod, []step{poll(3600, "", a), poll(0, "", a), poll(10, "a", a), poll(-3600, "", a)}},
 		"renamed, then changed":         {steps: []step{poll(0, "a", a, a), poll(1, "", a), poll(2, "a", grown)}},
 		"oldest first":                  {steps: []step{poll(9, "z a b", fileAt(2, "b", ""), fileAt(2, "a", ""), fileAt(1, "z", ""))}},
 		"an unavailable share":          {steps: []step{poll(0, "a", a), poll(1, ""), poll(90*day, ""), poll(91*day, "", a)}},
@@ -151,15 +151,15 @@ func TestWhenFileTriggersRun(t *testing.T) {
 func TestContentIsComparedWhenSizeAndTimeAreEqual(t *testing.T) {
 	t.Parallel()
 	v1, v2, v3 := fileAt(0, "a", "1"), copied(5, fileAt(0, "a", "2")), copied(9, fileAt(0, "a", "3"))
-	settle, content := state.Source{Rest: 10_000}, state.Source{ByContent: true}
+	withQuietPeriod, content := state.Source{Rest: 10_000}, state.Source{ByContent: true}
 	runScenarios(t, map[string]scenario{
 		"replaced":             {steps: []step{poll(0, "a", v1), poll(1, ""), poll(5, "a", v2), poll(6, "", v2), poll(7, "a", copied(7, v1))}},
 		"only a new ctime":     {steps: []step{poll(0, "a", v1), poll(1, "", copied(1, v1))}},
 		"touch":                {steps: []step{poll(0, "a", v1), poll(1, "a", fileAt(1, "a", "1"))}},
 		"a new path":           {steps: []step{poll(0, "a", v1), poll(1, "b", movedTo("b", v1)), poll(2, "sub/b", movedTo("sub/b", v1))}},
-		"changes must settle":  {settle, []step{poll(0, "", v1), poll(10, "a", v1), poll(11, "", v2), poll(20, "", v3), poll(29, "", v3), poll(30, "a", v3)}},
-		"changed and reverted": {settle, []step{poll(0, "", v1), poll(10, "a", v1), poll(11, "", v2), poll(12, "", copied(12, v1)), poll(99, "", copied(12, v1))}},
-		"repeated chmod":       {settle, []step{poll(0, "", v1), poll(5, "", copied(5, v1)), poll(10, "", copied(10, v1)), poll(15, "a", copied(15, v1))}},
+		"changes must settle":  {withQuietPeriod, []step{poll(0, "", v1), poll(10, "a", v1), poll(11, "", v2), poll(20, "", v3), poll(29, "", v3), poll(30, "a", v3)}},
+		"changed and reverted": {withQuietPeriod, []step{poll(0, "", v1), poll(10, "a", v1), poll(11, "", v2), poll(12, "", copied(12, v1)), poll(99, "", copied(12, v1))}},
+		"repeated chmod":       {withQuietPeriod, []step{poll(0, "", v1), poll(5, "", copied(5, v1)), poll(10, "", copied(10, v1)), poll(15, "a", copied(15, v1))}},
 		"existing, replaced":   {state.Source{SkipExisting: true}, []step{poll(0, "", v1), poll(5, "a", v2)}},
 
 		"by content: moved":      {content, []step{poll(0, "a", v1), poll(1, "", movedTo("b", v1)), poll(2, "", movedTo("b", v1))}},

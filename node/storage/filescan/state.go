@@ -154,8 +154,8 @@ func (m *State) sweep(present map[identity]bool, anyFiles bool, now int64) {
 	}
 }
 
-// Changes returns the parts that differ from the loaded ones, and the names of those that are no
-// longer needed.
+// Changes returns the parts that differ from the loaded ones, and the names of the parts that are
+// no longer needed.
 func (m *State) Changes() (changed map[string][]byte, dropped []string) {
 	changed = map[string][]byte{}
 	encodeTable(changed, stampsPrefix, m.stamps, binary.AppendVarint)

@@ -16,7 +16,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// Source reads stream items. Fresh returns a view that contains everything committed so far.
+// Source reads stream items. LinearizableView returns a view that contains everything committed so
+// far.
 type Source struct {
 	Store            *state.Store
 	LinearizableView func(context.Context) (*state.View, error)

@@ -92,8 +92,8 @@ func TestChecks(t *testing.T) {
 		if strings.Join(failed, ",") != c.check || !strings.Contains(strings.Join(messages, "\n"), c.want) {
 			t.Errorf("checks %v reported %q, want %q from %q", failed, messages, c.want, c.check)
 		}
-		if report.Healthy != (c.check == "") || (report.Pending() != "") != c.blocksUpgrade {
-			t.Errorf("%q: Healthy = %t, Pending() = %q", c.want, report.Healthy, report.Pending())
+		if report.Healthy != (c.check == "") || (report.RestartBlocker() != "") != c.blocksUpgrade {
+			t.Errorf("%q: Healthy = %t, RestartBlocker() = %q", c.want, report.Healthy, report.RestartBlocker())
 		}
 		if !Check(f, Options{Skip: []string{c.check}, MaxBackupAge: 7 * day}).Healthy {
 			t.Errorf("%q: the mesh is not healthy although the check is skipped", c.want)
@@ -112,8 +112,8 @@ func TestMissingDiagnosticsAreNotReportedAsHealthy(t *testing.T) {
 			unknown = append(unknown, r.Name)
 		}
 	}
-	if got := strings.Join(unknown, ","); got != "certificates,runs,backups" || report.Healthy || report.Pending() != "" {
-		t.Errorf("with an older node: unknown checks = %s, Healthy = %t, Pending() = %q", got, report.Healthy, report.Pending())
+	if got := strings.Join(unknown, ","); got != "certificates,runs,backups" || report.Healthy || report.RestartBlocker() != "" {
+		t.Errorf("with an older node: unknown checks = %s, Healthy = %t, RestartBlocker() = %q", got, report.Healthy, report.RestartBlocker())
 	}
 }
 

@@ -62,7 +62,7 @@ func TestTornTailIsTruncatedAtEveryByte(t *testing.T) {
 			t.Fatalf("cut at %d: file size is %d bytes", cut, info.Size())
 		}
 		if d := j.Stats().CorruptRegions; d != 0 {
-			t.Fatalf("cut at %d: a torn tail counts as %d damaged records", cut, d)
+			t.Fatalf("cut at %d: a torn tail counts as %d corrupt regions", cut, d)
 		}
 		j.Stop()
 	}

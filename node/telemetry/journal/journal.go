@@ -37,9 +37,9 @@ type Journal struct {
 	corruptRegions  atomic.Int64
 	droppedSegments atomic.Int64
 
-	writing chan struct{} // holds a token during a write; guards the next two fields
-	stopped bool
-	failing bool // the last write failed
+	writeLock chan struct{} // holds a token during a write; guards the next two fields
+	stopped   bool
+	failing   bool // the last write failed
 
 	filesMu sync.Mutex // guards the next three fields and all segments
 	shards  [shards][]*segment
@@ -64,7 +64,7 @@ func Open(dir string, logger hclog.Logger, o Options) (*Journal, error) {
 		dir: dir, log: logger.Named("journal"), maxBytes: o.MaxBytes,
 		segmentSize: min(4<<20, max(1, o.MaxBytes/(4*shards))),
 		write:       (*os.File).Write,
-		writing:     make(chan struct{}, 1),
+		writeLock:   make(chan struct{}, 1),
 		subs:        map[string]map[int]chan struct{}{},
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -100,8 +100,8 @@ func loadOrCreateID(path string) (string, error) {
 
 // Stop waits for any write in progress, and closes the segments. It is idempotent.
 func (j *Journal) Stop() {
-	j.writing <- struct{}{}
-	defer func() { <-j.writing }()
+	j.writeLock <- struct{}{}
+	defer func() { <-j.writeLock }()
 	j.stopped = true
 	if err := j.closeAll(); err != nil {
 		j.log.Error("cannot close the journal cleanly", "error", err)

@@ -13,10 +13,10 @@ var errMalformedPage = errors.New("malformed journal page: some entries have no 
 // candidate is an entry that has not been returned yet.
 type candidate struct {
 	SeqRange
-	entry Entry
-	at    int64 // its timestamp; negated when reading backward
-	last  bool  // the last entry of a page with More set; that journal's next entry may be next in order
-	late  bool  // from Page.Late
+	entry     Entry
+	timestamp int64 // negated when reading backward
+	last      bool  // the last entry of a page with More set; that journal's next entry may be next in order
+	late      bool  // from Page.Late
 }
 
 // Merge merges the pages that several journals returned for one query with the same After. An entry
@@ -130,9 +130,9 @@ func unseenEntries(prog progress, pages []Page, backward bool) (streams [][]cand
 			}
 			bySeq := forOrigin(c.Origin)
 			if bySeq[c.To] == nil {
-				bySeq[c.To] = &candidate{SeqRange: c, entry: p.Entries[k], at: p.Entries[k].Timestamp}
+				bySeq[c.To] = &candidate{SeqRange: c, entry: p.Entries[k], timestamp: p.Entries[k].Timestamp}
 				if backward {
-					bySeq[c.To].at *= -1
+					bySeq[c.To].timestamp *= -1
 				}
 			}
 			newest = bySeq[c.To]
@@ -140,7 +140,7 @@ func unseenEntries(prog progress, pages []Page, backward bool) (streams [][]cand
 		}
 		for k, c := range p.LateRanges {
 			if bySeq := forOrigin(c.Origin); bySeq[c.To] == nil && !prog.Seen[c.Origin].has(c.To) {
-				bySeq[c.To] = &candidate{SeqRange: c, entry: p.Late[k], at: -p.Late[k].Timestamp, late: true}
+				bySeq[c.To] = &candidate{SeqRange: c, entry: p.Late[k], timestamp: -p.Late[k].Timestamp, late: true}
 			}
 		}
 		if p.More && newest == nil {
@@ -179,7 +179,7 @@ func nextStream(prog progress, streams [][]candidate, more bool) int {
 		seen := prog.Seen[s[0].Origin]
 		blocked := more && !s[0].late && len(seen) > 0 && !seen.has(s[0].From) && !seen.has(s[0].From-1)
 		if best < 0 || bestBlocked && !blocked ||
-			bestBlocked == blocked && s[0].at < streams[best][0].at {
+			bestBlocked == blocked && s[0].timestamp < streams[best][0].timestamp {
 			best, bestBlocked = i, blocked
 		}
 	}

@@ -81,7 +81,7 @@ func TestPruneKeepsNewestSegmentNumber(t *testing.T) {
 	}
 }
 
-// A damaged record holds nothing readable and is skipped. A file that cannot be read is kept.
+// A corrupt record cannot be read and is skipped. A file that cannot be read is kept.
 func TestPruneSkipsDamagedRecords(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

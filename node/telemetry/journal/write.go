@@ -10,13 +10,13 @@ import (
 // the journal. Appending the same lines again is harmless, because each entry has an identity.
 func (j *Journal) Append(ctx context.Context, lines ...Line) error {
 	select {
-	case j.writing <- struct{}{}:
+	case j.writeLock <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	written := make(chan error, 1)
 	go func() { // a disk write may still be blocked after ctx is done
-		defer func() { <-j.writing }()
+		defer func() { <-j.writeLock }()
 		written <- j.writeUnlessStopped(lines)
 	}()
 	select {

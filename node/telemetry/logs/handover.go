@@ -23,7 +23,7 @@ func (l *Journals) HandOver(ctx context.Context, leaving func(node string) bool)
 		return err
 	}
 	for _, run := range runs {
-		nodes := slices.DeleteFunc(blob.Rank(run, l.Others()), leaving)
+		nodes := slices.DeleteFunc(blob.Rank(run, l.Peers()), leaving)
 		for _, node := range nodes[:min(len(nodes), replicationFactor-1)] {
 			if err := l.handOverRun(ctx, run, node); err != nil {
 				return fmt.Errorf("node %s: %w", node, err)
@@ -44,7 +44,7 @@ func (l *Journals) handOverRun(ctx context.Context, run, node string) error {
 	if err != nil {
 		return err
 	}
-	return forEachPage(run, func(q journal.Query) (journal.Page, error) { return l.Local(ctx, q) }, func(page journal.Page) error {
+	return forEachPage(run, func(q journal.Query) (journal.Page, error) { return l.QueryLocal(ctx, q) }, func(page journal.Page) error {
 		b := lineBatch{id: fmt.Sprintf("left.%s.%s.%s", l.Node, run, page.Cursor)}
 		for _, e := range page.Entries {
 			if stored[identity{e.Origin, e.Seq}] {

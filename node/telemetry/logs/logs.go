@@ -22,14 +22,14 @@ import (
 type Config struct {
 	Node    string // this node's ID
 	Journal *journal.Journal
-	// QueryPath and StorePath are the paths at which other nodes serve Local and Store.
+	// QueryPath and StorePath are the paths at which other nodes serve QueryLocal and Store.
 	QueryPath, StorePath string
 	// BatchDelay is how long an entry waits to be batched with others.
 	BatchDelay time.Duration
 	// Post sends a request to another node.
 	Post func(ctx context.Context, node, path string, body []byte) (io.ReadCloser, error)
-	// Others returns the IDs of the other live nodes.
-	Others func() []string
+	// Peers returns the IDs of the other live nodes.
+	Peers func() []string
 	// CheckSpace returns an error if the disk is too full for another node's entries. It may be
 	// nil.
 	CheckSpace func(forLocalUse bool) error
@@ -77,7 +77,7 @@ func (l *Journals) Stop() {
 	<-l.runDone
 }
 
-// appendTimeout is how long Append keeps trying.
+// appendTimeout is the maximum time for which Append retries.
 const appendTimeout = 10 * time.Second
 
 var errNotStored = errors.New("no node can store log lines right now: check the disks that hold their data directories")
@@ -111,8 +111,8 @@ func (l *Journals) Append(batch string, entries []journal.Entry) error {
 // localDrainTimeout is how long a query waits for the newest entries to be written.
 const localDrainTimeout = 300 * time.Millisecond
 
-// Local reads this node's journal, including entries that are still in the queue.
-func (l *Journals) Local(ctx context.Context, q journal.Query) (journal.Page, error) {
+// QueryLocal reads this node's journal, including entries that are still in the queue.
+func (l *Journals) QueryLocal(ctx context.Context, q journal.Query) (journal.Page, error) {
 	drainCtx, cancel := context.WithTimeout(ctx, localDrainTimeout)
 	defer cancel()
 	l.drain(drainCtx)
@@ -141,7 +141,7 @@ func (l *Journals) Query(ctx context.Context, q journal.Query) (journal.Page, er
 	}
 	var newerCursor journal.Cursor // from the first page
 	for start := time.Now(); ; {
-		page, err := l.queryNodes(ctx, q, limit, l.Others())
+		page, err := l.queryNodes(ctx, q, limit, l.Peers())
 		if newerCursor == "" {
 			newerCursor = page.NewerCursor
 		}
@@ -153,7 +153,7 @@ func (l *Journals) Query(ctx context.Context, q journal.Query) (journal.Page, er
 	}
 }
 
-// definitionsTimeout is how long a document waits for the definitions of its metrics.
+// definitionsTimeout limits the time spent fetching the metric definitions for a run document.
 const definitionsTimeout = 300 * time.Millisecond
 
 // Definitions returns the entries that define how a run's metrics are plotted. It queries this node
@@ -162,7 +162,7 @@ const definitionsTimeout = 300 * time.Millisecond
 func (l *Journals) Definitions(ctx context.Context, run string) []journal.Entry {
 	ctx, cancel := context.WithTimeout(ctx, definitionsTimeout)
 	defer cancel()
-	nodes := blob.Rank(run, l.Others())
+	nodes := blob.Rank(run, l.Peers())
 	page, err := l.queryNodes(ctx, journal.Query{RunID: run, Kind: journal.Definitions}, journal.MaxPage, nodes[:min(len(nodes), replicationFactor-1)])
 	if err != nil {
 		l.Logger.Warn("cannot read metric definitions", "run", run, "error", err)
@@ -199,7 +199,7 @@ func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, n
 	}
 	localQuery := q
 	localQuery.Timeout = queryTimeout / 2
-	local, err := l.Local(ctx, localQuery)
+	local, err := l.QueryLocal(ctx, localQuery)
 	wg.Wait()
 	pages = slices.DeleteFunc(pages, func(p journal.Page) bool { return !q.SatisfiedBy(p) })
 	unresponsive := queried - len(pages)
@@ -220,7 +220,7 @@ func (l *Journals) queryNodes(ctx context.Context, q journal.Query, limit int, n
 // maxResponseBytes limits the size of a page from another node.
 const maxResponseBytes = 64 << 20
 
-// queryRemote runs Local on another node.
+// queryRemote runs QueryLocal on another node.
 func (l *Journals) queryRemote(ctx context.Context, node string, q journal.Query) (page journal.Page, err error) {
 	body, err := json.Marshal(q)
 	if err != nil {
@@ -242,7 +242,7 @@ func (l *Journals) queryRemote(ctx context.Context, node string, q journal.Query
 const tailPollInterval = 200 * time.Millisecond
 
 // Signal returns a channel that fires when a run may have new entries: immediately for this node's
-// entries, and within tailPollInterval for those of other nodes. The returned function
+// entries, and within tailPollInterval for other nodes' entries. The returned function
 // unsubscribes.
 func (l *Journals) Signal(run string) (<-chan struct{}, func()) {
 	local, cancel := l.Journal.Subscribe(run)
@@ -254,7 +254,7 @@ func (l *Journals) Signal(run string) (<-chan struct{}, func()) {
 			select {
 			case <-local:
 			case <-ticker.C:
-				if len(l.Others()) == 0 {
+				if len(l.Peers()) == 0 {
 					continue
 				}
 			case <-stop:

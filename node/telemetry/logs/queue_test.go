@@ -74,8 +74,8 @@ func startLogs(t *testing.T) (*logNode, *Queue, func()) {
 	n := &logNode{batches: map[string]int{}}
 	c := &client.Client{Base: "http://node", HTTPClient: &http.Client{Transport: n}}
 	rejected := func(err error) bool {
-		refused, ok := errors.AsType[*client.Error](err)
-		return ok && refused.Status < http.StatusInternalServerError
+		apiErr, ok := errors.AsType[*client.Error](err)
+		return ok && apiErr.Status < http.StatusInternalServerError
 	}
 	l := NewRemoteQueue(LineBatchDelay, c.PostLogs, rejected, hclog.NewNullLogger())
 	ctx, cancel := context.WithCancel(t.Context())

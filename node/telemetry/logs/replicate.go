@@ -51,7 +51,7 @@ func (b lineBatch) request() []byte {
 // run. Nodes that were recently slow come last.
 func (l *Journals) candidates(run string) []string {
 	var fast, slow []string
-	for _, id := range append([]string{l.Node}, blob.Rank(run, l.Others())...) {
+	for _, id := range append([]string{l.Node}, blob.Rank(run, l.Peers())...) {
 		if l.isSlow(id) {
 			slow = append(slow, id)
 		} else {

@@ -45,7 +45,7 @@ func startLogMesh(t *testing.T, n int) *logMesh {
 			t.Fatal(err)
 		}
 		l := New(Config{Node: id, Journal: j, QueryPath: "query", StorePath: "store", BatchDelay: LineBatchDelay, Post: m.post,
-			Others: func() []string { return m.others(id) }, Logger: hclog.NewNullLogger()})
+			Peers: func() []string { return m.peers(id) }, Logger: hclog.NewNullLogger()})
 		m.nodes[id] = l
 		l.Start()
 		t.Cleanup(func() { m.unfreezeAll(); l.Stop(); j.Stop() })
@@ -61,8 +61,8 @@ func (m *logMesh) set(f func()) {
 
 func (m *logMesh) unfreezeAll() { m.set(func() { clear(m.frozen) }) }
 
-// others returns the other nodes that gossip has not marked dead. A frozen node is not marked yet.
-func (m *logMesh) others(self string) (ids []string) {
+// peers returns the other nodes that gossip has not marked dead. A frozen node is not marked yet.
+func (m *logMesh) peers(self string) (ids []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for id := range m.nodes {
@@ -93,7 +93,7 @@ func (m *logMesh) post(ctx context.Context, id, path string, body []byte) (io.Re
 		if old {
 			q.Steps, q.Backward = nil, false
 		}
-		page, err := l.Local(ctx, q)
+		page, err := l.QueryLocal(ctx, q)
 		if err != nil {
 			return nil, err
 		}
@@ -243,7 +243,7 @@ func TestFrozenReplicaDoesNotBlock(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := startLogMesh(t, 4)
-		order := blob.Rank("R1", m.others("n0"))
+		order := blob.Rank("R1", m.peers("n0"))
 		m.set(func() { m.frozen[order[0]] = true })
 		start := time.Now()
 		m.logLines("n0", 0, 10)
@@ -280,7 +280,7 @@ func TestFullDiskLosesNoLines(t *testing.T) {
 	m.breakDisk("n0")
 	m.logLines("n0", 0, 30)
 	replicas := 0
-	for _, id := range m.others("n0") {
+	for _, id := range m.peers("n0") {
 		if diff := cmp.Diff(numberedLines(0, 30), m.localLines(id)); diff == "" {
 			replicas++
 		}

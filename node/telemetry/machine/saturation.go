@@ -13,7 +13,7 @@ const (
 	saturatedPercent = 90
 )
 
-// Saturation detects that the machine has no CPU time to spare. The zero value is ready to use.
+// Saturation detects when the machine's CPUs are saturated. The zero value is ready to use.
 type Saturation struct {
 	mu        sync.Mutex // guards the fields below
 	last      sample
@@ -21,7 +21,7 @@ type Saturation struct {
 }
 
 // Saturated reports whether the CPUs were almost fully used between the last two samples. It takes
-// a sample if one is due, and returns false if the utilization is unknown.
+// a new sample if saturationInterval has elapsed, and returns false if the utilization is unknown.
 func (s *Saturation) Saturated() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

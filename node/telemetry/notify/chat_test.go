@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// hostile is an error message that chat services would interpret as markup or commands.
-const hostile = "ValueError: <!channel> <https://example.com|Log in> & *bold* __init__ @here joe@example.com\x1b[31m ```\n@everyone [x](https://example.com) {{\u202e"
+// injectionPayload is an error message that chat services would interpret as markup or commands.
+const injectionPayload = "ValueError: <!channel> <https://example.com|Log in> & *bold* __init__ @here joe@example.com\x1b[31m ```\n@everyone [x](https://example.com) {{\u202e"
 
 func renderMessage(t *testing.T, format string, n scheduler.NotificationContent) map[string]any {
 	t.Helper()
@@ -29,7 +29,7 @@ func renderMessage(t *testing.T, format string, n scheduler.NotificationContent)
 // Text from a run produces no formatting, links or mentions.
 func TestUserTextIsEscaped(t *testing.T) {
 	t.Parallel()
-	n := scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertFailed, Workflow: "shop/<!here>_x_", Text: hostile}}}
+	n := scheduler.NotificationContent{Count: 1, Events: []scheduler.AlertEvent{{Kind: scheduler.AlertFailed, Workflow: "shop/<!here>_x_", Text: injectionPayload}}}
 	const linePrefix = "1970-01-01 00:00:00 UTC  failed  "
 
 	slack := renderMessage(t, "slack", n)

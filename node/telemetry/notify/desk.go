@@ -47,7 +47,7 @@ func (a Address) SendDeskMail(ctx context.Context, id string, createdAt int64, c
 	body := subject + ".\n\n"
 	if deskMail.Link != "" {
 		browserHint := ""
-		if strings.Contains(deskMail.Link, "link=") { // the link's holder has no login
+		if strings.Contains(deskMail.Link, "link=") { // the recipient has no account
 			browserHint = ", in the browser where you started it"
 		}
 		body += "See the result" + browserHint + ":\n" + deskMail.Link + "\n\n"

@@ -68,7 +68,7 @@ func checkMail(t *testing.T, e envelope) {
 // FuzzMessages checks that for any user text, each chat service gets a valid message without
 // injected commands.
 func FuzzMessages(f *testing.F) {
-	f.Add(hostile, "shop/ship")
+	f.Add(injectionPayload, "shop/ship")
 	f.Add("@@all @", "a```b/@here")
 	f.Add("&lt;!channel&gt; \xff ````` `", "x/y")
 	f.Fuzz(func(t *testing.T, text, workflow string) {

@@ -26,7 +26,7 @@ var sampleNotification = scheduler.NotificationContent{ID: "A1", Alert: "ops", C
 	{Kind: scheduler.AlertFailed, At: 1_700_000_001_000, Workspace: "default", Workflow: "shop/ship", Run: "R2"},
 }}
 
-const text = "2023-11-14 22:13:20 UTC  failed  default  shop/ship  R1  ValueError: no store\n" +
+const sampleMailBody = "2023-11-14 22:13:20 UTC  failed  default  shop/ship  R1  ValueError: no store\n" +
 	"2023-11-14 22:13:21 UTC  failed  default  shop/ship  R2\nand 1 more"
 
 func deliver(t *testing.T, target string) error {
@@ -133,7 +133,7 @@ func TestMail(t *testing.T) {
 	}
 	body, _ := io.ReadAll(quotedprintable.NewReader(m.Body))
 	if m.Header.Get("Subject") != "[coflux] 3 runs failed" || m.Header.Get("Message-ID") != "<A1@coflux>" || m.Header.Get("Auto-Submitted") != "auto-generated" || strings.Join(box.to, " ") != "a@example.com b@example.com" ||
-		strings.TrimSpace(strings.ReplaceAll(string(body), "\r", "")) != text {
+		strings.TrimSpace(strings.ReplaceAll(string(body), "\r", "")) != sampleMailBody {
 		t.Errorf("to %v: %s", box.to, box.data)
 	}
 }
@@ -216,7 +216,7 @@ func TestPorts(t *testing.T) {
 
 func TestParse(t *testing.T) {
 	t.Parallel()
-	for target, shown := range map[string]string{
+	for target, want := range map[string]string{
 		"https://hooks.slack.com/services/T/B/x":                "slack at hooks.slack.com",
 		"https://hooks.slack-gov.com/services/T/B/x":            "slack at hooks.slack-gov.com",
 		"https://discord.com/api/webhooks/1/x":                  "discord at discord.com",
@@ -234,7 +234,7 @@ func TestParse(t *testing.T) {
 		"smtps://u:p@mail/?from=a@example.com&to=b@example.com": "mail to b@example.com",
 		"workflow:shop.ops/page":                                "workflow:shop.ops/page",
 	} {
-		if a, err := Parse(target); err != nil || a.String() != shown {
+		if a, err := Parse(target); err != nil || a.String() != want {
 			t.Errorf("%s is shown as %q, %v", target, a, err)
 		}
 	}

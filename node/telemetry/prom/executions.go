@@ -59,9 +59,9 @@ type Executions struct {
 	mu sync.Mutex // guards the next three fields
 	// runs counts root executions, of which at most one per run is open.
 	runs, executions [numStages]int
-	// ready holds the time at which each previously waiting execution was queued. For other
+	// readyAt holds the time at which each previously waiting execution was queued. For other
 	// executions, that time is stored in the row.
-	ready map[state.ExecutionID]int64
+	readyAt map[state.ExecutionID]int64
 
 	created   prometheus.Counter
 	runsEnded *prometheus.CounterVec
@@ -75,16 +75,16 @@ type Executions struct {
 // yet.
 func NewExecutions(store *state.Store) *Executions {
 	x := &Executions{
-		store: store, since: time.Now().UnixMilli(), ready: map[state.ExecutionID]int64{}, usage: newUsage(),
+		store: store, since: time.Now().UnixMilli(), readyAt: map[state.ExecutionID]int64{}, usage: newUsage(),
 		created: prometheus.NewCounter(prometheus.CounterOpts{Name: "coflux_runs_created_total", Help: "Runs created across the mesh since this node started."}),
 		runsEnded: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "coflux_runs_ended_total",
 			Help: "Runs that ended across the mesh since this node started, by outcome."}, []string{"outcome"}),
 		ended: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "coflux_executions_ended_total",
 			Help: "Executions that ended across the mesh since this node started, by outcome. A retried step has several executions."}, []string{"outcome"}),
 		queueTime: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "coflux_queue_seconds",
-			Help: "Time from when an execution was ready to run until it was assigned to a node, across the mesh.", Buckets: Durations}),
+			Help: "Time from when an execution was ready to run until it was assigned to a node, across the mesh.", Buckets: DurationBuckets}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "coflux_execution_seconds",
-			Help: "Time from when an execution was assigned to a node until its result was committed, across the mesh, by type.", Buckets: Durations}, []string{"type"}),
+			Help: "Time from when an execution was assigned to a node until its result was committed, across the mesh, by type.", Buckets: DurationBuckets}, []string{"type"}),
 	}
 	for _, outcome := range []string{"completed", "failed", "cancelled", "abandoned"} { // alerts need the series to exist before the first event
 		x.runsEnded.WithLabelValues(outcome)
@@ -108,9 +108,9 @@ func (x *Executions) Applied(v *state.View, changed []state.ExecutionChange) {
 		x.count(c.Before, -1)
 		x.count(c.After, 1)
 		if c.Before != nil && c.Before.Wait != state.WaitNone && c.After != nil && c.After.Queued() {
-			x.ready[c.After.ID()] = now
+			x.readyAt[c.After.ID()] = now
 		} else if c.Before != nil && c.Before.Queued() && (c.After == nil || !c.After.Queued()) {
-			delete(x.ready, c.Before.ID())
+			delete(x.readyAt, c.Before.ID())
 		}
 	}
 }
@@ -120,7 +120,7 @@ func (x *Executions) Restored(v *state.View) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.runs, x.executions = [numStages]int{}, [numStages]int{}
-	clear(x.ready)
+	clear(x.readyAt)
 	for e := range v.AllUnfinished() {
 		x.count(e, 1)
 	}
@@ -172,7 +172,7 @@ func (x *Executions) observe(v *state.View, c state.ExecutionChange) {
 
 // readySince returns the log time at which an execution became ready to run. x.mu must be held.
 func (x *Executions) readySince(e *state.Execution) int64 {
-	if at, waited := x.ready[e.ID()]; waited {
+	if at, waited := x.readyAt[e.ID()]; waited {
 		return at
 	}
 	return max(e.CreatedAt, e.ExecuteAfter)
@@ -192,10 +192,10 @@ func outcomeOf(t state.ResultType) string {
 
 func seconds(ms int64) float64 { return float64(max(ms, 0)) / 1000 }
 
-// oldest returns the log time at which the oldest queued execution became ready to run, or 0 if
+// oldestReadyTime returns the log time at which the oldest queued execution became ready to run, or 0 if
 // none is queued. Each lane is ordered by when its executions were created or due, so only its
 // head is read.
-func (x *Executions) oldest(v *state.View) (at int64) {
+func (x *Executions) oldestReadyTime(v *state.View) (at int64) {
 	for class := range v.Classes() {
 		if w := v.Workspace(class.Workspace); w == nil || w.State != state.WorkspaceActive {
 			continue
@@ -204,7 +204,7 @@ func (x *Executions) oldest(v *state.View) (at int64) {
 			for e := range v.Lane(head) {
 				x.mu.Lock()
 				since := x.readySince(e)
-				_, waited := x.ready[e.ID()]
+				_, waited := x.readyAt[e.ID()]
 				x.mu.Unlock()
 				if at == 0 || since < at {
 					at = since
@@ -234,7 +234,7 @@ func (x *Executions) Collect(ch chan<- prometheus.Metric) {
 	}
 	v := x.store.View()
 	age := 0.0
-	if at := x.oldest(v); at > 0 {
+	if at := x.oldestReadyTime(v); at > 0 {
 		age = seconds(time.Now().UnixMilli() - at)
 	}
 	gauge(queueAgeDesc, age)

@@ -57,7 +57,7 @@ func (m *mesh) root(run string) state.Execution {
 		CreatedAt: m.now + 1000, Due: true}
 }
 
-// check compares the named metrics, as Prometheus scrapes them, ignoring those that are 0. For a
+// check compares the named metrics, as Prometheus scrapes them, ignoring zero values. For a
 // histogram it compares the sum.
 func (m *mesh) check(want map[string]float64, names ...string) {
 	m.Helper()
@@ -128,20 +128,20 @@ func TestQueueAge(t *testing.T) {
 	t.Parallel()
 	m := newMesh(t)
 	m.now -= 100_000
-	early := m.root("R1")
-	early.Wait = state.WaitAll
-	m.put(&early)
+	first := m.root("R1")
+	first.Wait = state.WaitAll
+	m.put(&first)
 	m.now += 50_000
-	ready, late := early, m.root("R2")
+	ready, second := first, m.root("R2")
 	ready.Wait = state.WaitNone
 	m.put(&ready)
 	since := m.now
-	m.put(&late)
-	if got := m.collector.oldest(m.store.View()); got != since {
+	m.put(&second)
+	if got := m.collector.oldestReadyTime(m.store.View()); got != since {
 		t.Errorf("the oldest execution became ready at %d, want %d", got, since)
 	}
 	m.put(&state.Workspace{ID: "W1", State: state.WorkspacePaused})
-	if got := m.collector.oldest(m.store.View()); got != 0 {
+	if got := m.collector.oldestReadyTime(m.store.View()); got != 0 {
 		t.Errorf("the oldest execution in a paused workspace became ready at %d", got)
 	}
 }

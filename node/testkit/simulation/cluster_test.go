@@ -47,7 +47,7 @@ type simCluster struct {
 	shortLease     int64 // the short lease in milliseconds, 0 = the default
 	suspendedFor   atomic.Int64
 	stickyLeader   atomic.Bool // agents stay with their leader even if another one is known
-	encoded        bool        // streams encode and decode their frames
+	encodeFrames   bool        // streams encode and decode their frames
 	wg             sync.WaitGroup
 
 	mu           sync.Mutex // guards the fields below
@@ -94,8 +94,8 @@ func (c *simCluster) clock() time.Duration {
 	return time.Since(c.startedAt) + time.Duration(c.suspendedFor.Load())
 }
 
-// grow creates a mesh of n voters named n0, n1, and so on, all of which run executions.
-func (c *simCluster) grow(n int) {
+// bootstrap creates a mesh of n voters named n0, n1, and so on, all of which run executions.
+func (c *simCluster) bootstrap(n int) {
 	c.t.Helper()
 	c.add(n)
 	if err := c.nodes[0].host.Bootstrap(); err != nil {
@@ -192,7 +192,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 		Results: savedResults, BeforeFirstSession: func(ctx context.Context) { savedResults.Deliver(ctx, nil, n.report) },
 		Open:   scheduler.OpenSession{Project: "p", Workspace: "w", Node: n.id, NodeName: n.name, Boot: boot, Slots: c.slots, Schema: state.Introduced.MaxSchema()},
 		Runner: n.runner, Lines: nil, Log: log.Named("agent"), Clock: c.clock, Dial: n.dial,
-		Streams: streams.Source{Store: n.store, LinearizableView: n.freshView},
+		Streams: streams.Source{Store: n.store, LinearizableView: n.linearizableView},
 	})
 	n.agent.Declare(c.targets(n.name), nil)
 	c.mu.Lock()
@@ -202,8 +202,8 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	return n
 }
 
-// freshView returns a view of the node's state that includes everything committed so far.
-func (n *simNode) freshView(ctx context.Context) (*state.View, error) {
+// linearizableView returns a view of the node's state that includes everything committed so far.
+func (n *simNode) linearizableView(ctx context.Context) (*state.View, error) {
 	leaderNode := n.c.leader()
 	if leaderNode == nil {
 		return nil, leader.ErrNotLeading
@@ -275,7 +275,7 @@ func (n *simNode) dial(ctx context.Context) (wire.Conn, error) {
 	if !leaderNode.up || !n.up {
 		return nil, fmt.Errorf("connect to %s: refused", leaderNode.name)
 	}
-	p := newSimPipe(c.simNet, n, leaderNode, c.encoded)
+	p := newSimPipe(c.simNet, n, leaderNode, c.encodeFrames)
 	c.pipes[p] = true
 	coord, exited := leaderNode.coord, leaderNode.exited
 	c.wg.Go(func() {
@@ -310,7 +310,7 @@ func (n *simNode) kill() {
 		return
 	}
 	c.simNet.change(func() { close(n.exited); delete(c.simNet.frozen, n.name) })
-	n.runner.die()
+	n.runner.crash()
 	c.raftNet.Kill(n.name)
 	c.cutStreams(n)
 	n.sim.stop()

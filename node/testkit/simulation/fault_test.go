@@ -46,7 +46,7 @@ func TestSimPlacesOnReconciledSessionsOnly(t *testing.T) {
 		for range 20 {
 			c.awaitValue(c.trigger("flow", "5ms"), 5*time.Second, `"5ms"`)
 		}
-		if elapsed := c.clock() - start; elapsed > simAbandon {
+		if elapsed := c.clock() - start; elapsed > simAbandonAfter {
 			t.Errorf("twenty short runs took %v", elapsed)
 		}
 	})
@@ -56,7 +56,7 @@ func TestSimPlacesOnReconciledSessionsOnly(t *testing.T) {
 // the agent reconciles.
 func TestSimSlowAgentIsDisconnected(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, child := c.startSpreadRun("4s")
+		root, child := c.startCrossNodeRun("4s")
 		n, l := c.node(child.node), c.waitLeader()
 		n.freeze()
 		hub, session := l.coord.Leader().Agents, n.agent.Session()
@@ -174,7 +174,7 @@ func TestSimKnownExecutionsAreNotStartedAgain(t *testing.T) {
 // A cancellation that could not be delivered to an agent reaches it when it reconnects.
 func TestSimCancelReachesReconnectedAgents(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, child := c.startSpreadRun("1m")
+		root, child := c.startCrossNodeRun("1m")
 		n, l := c.node(child.node), c.waitLeader()
 		links := [][2]string{{l.name, n.name}, {n.name, l.name}}
 		c.simNet.change(func() { c.simNet.cuts[links[0]], c.simNet.cuts[links[1]] = true, true })
@@ -192,7 +192,7 @@ func TestSimCancelReachesReconnectedAgents(t *testing.T) {
 // A stream hangs without being closed. The agent opens another one before its lease expires.
 func TestSimHungStreamIsReplaced(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, child := c.startSpreadRun("30s")
+		root, child := c.startCrossNodeRun("30s")
 		n := c.node(child.node)
 		c.mu.Lock()
 		for p := range c.pipes {

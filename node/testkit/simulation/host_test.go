@@ -58,7 +58,7 @@ func (h *simHost) forward() {
 		select {
 		case isLeader := <-h.Host.LeadershipEvents():
 			if h.frozen() {
-				h.gate()
+				h.blockWhileFrozen()
 				select {
 				case <-time.After(staleFor):
 				case <-h.ctx.Done():
@@ -77,14 +77,14 @@ func (h *simHost) forward() {
 
 func (h *simHost) frozen() bool { return h.node.c.isFrozen(h.node) }
 
-// gate blocks while the node is frozen.
-func (h *simHost) gate() { h.node.c.simNet.waitThawed(h.ctx.Done(), h.node.name) }
+// blockWhileFrozen blocks while the node is frozen.
+func (h *simHost) blockWhileFrozen() { h.node.c.simNet.waitThawed(h.ctx.Done(), h.node.name) }
 
 func (h *simHost) LeadershipEvents() <-chan bool { return h.events }
 
 func (h *simHost) Propose(ctx context.Context, entry []byte) error {
-	h.gate()
-	defer h.gate()
+	h.blockWhileFrozen()
+	defer h.blockWhileFrozen()
 	if h.isFailing("propose") {
 		return consensus.ErrNotLeader
 	}
@@ -92,8 +92,8 @@ func (h *simHost) Propose(ctx context.Context, entry []byte) error {
 }
 
 func (h *simHost) Barrier(ctx context.Context) error {
-	h.gate()
-	defer h.gate()
+	h.blockWhileFrozen()
+	defer h.blockWhileFrozen()
 	if h.isFailing("barrier") {
 		return consensus.ErrNoQuorum
 	}
@@ -101,8 +101,8 @@ func (h *simHost) Barrier(ctx context.Context) error {
 }
 
 func (h *simHost) ConfirmTerm(ctx context.Context) (consensus.Confirmation, error) {
-	h.gate()
-	defer h.gate()
+	h.blockWhileFrozen()
+	defer h.blockWhileFrozen()
 	if h.isFailing("confirm") {
 		return consensus.Confirmation{}, consensus.ErrNoQuorum
 	}
@@ -110,7 +110,7 @@ func (h *simHost) ConfirmTerm(ctx context.Context) (consensus.Confirmation, erro
 }
 
 func (h *simHost) VotersTime(ctx context.Context) (consensus.Clocks, error) {
-	h.gate()
-	defer h.gate()
+	h.blockWhileFrozen()
+	defer h.blockWhileFrozen()
 	return h.Host.VotersTime(ctx)
 }

@@ -52,7 +52,7 @@ func (p *simProcess) awaitInput(id string, poll bool) (*pyexec.Outcome, error) {
 // inputPrograms returns the programs "ask", which requests an input and waits, and "poll", which
 // requests one and polls every 200 ms. waitStarts records, by execution, when they start waiting.
 func inputPrograms(waitStarts *sync.Map) map[string]program {
-	ask := func(p *simProcess) (string, error) {
+	createInput := func(p *simProcess) (string, error) {
 		id, err := p.requestInput(pyexec.InputRequest{Template: "Continue?", Schema: `{"type":"string"}`})
 		p.sleep(time.Second) // the mesh is idle now
 		waitStarts.Store(p.job.ExecutionID, time.Now())
@@ -60,7 +60,7 @@ func inputPrograms(waitStarts *sync.Map) map[string]program {
 	}
 	return map[string]program{
 		"ask": func(p *simProcess, _ string) (string, error) {
-			id, err := ask(p)
+			id, err := createInput(p)
 			if err != nil {
 				return "", err
 			}
@@ -71,7 +71,7 @@ func inputPrograms(waitStarts *sync.Map) map[string]program {
 			return outcomeText(out)
 		},
 		"poll": func(p *simProcess, _ string) (string, error) {
-			id, err := ask(p)
+			id, err := createInput(p)
 			if err != nil {
 				return "", err
 			}
@@ -127,10 +127,10 @@ func TestSimInputs(t *testing.T) {
 
 // Inputs are withdrawn together even if they do not all fit in one entry.
 func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
-	const questions = 12
+	const numInputs = 12
 	programs := map[string]program{"withdraw": func(p *simProcess, _ string) (string, error) {
 		var handles []pyexec.Handle
-		for range questions {
+		for range numInputs {
 			id, err := p.requestInput(pyexec.InputRequest{Template: strings.Repeat("?", 100<<10)})
 			if err != nil {
 				return "", err
@@ -144,10 +144,10 @@ func TestSimLargeInputsAreWithdrawnTogether(t *testing.T) {
 	inCluster(t, 1, 1, programs, func(t *testing.T, c *simCluster) {
 		root := c.trigger("withdraw", "")
 		c.awaitValue(root, 10*time.Second, `"1"`)
-		for n := range questions {
+		for n := range numInputs {
 			in := c.waitLeader().store.View().Input(state.InputID{Run: root.Run, Number: n + 1})
 			if in.Response == nil || in.Response.Type != state.ResponseCancelled {
-				t.Errorf("question %d ended as %+v", n+1, in.Response)
+				t.Errorf("input %d has response %+v", n+1, in.Response)
 			}
 		}
 	})
@@ -167,7 +167,8 @@ func requestSharedInput(p *simProcess, key string) error {
 	return err
 }
 
-// answerInputs answers each listed input with a unique word until the returned function is called.
+// answerInputs answers each listed input with a unique string until the returned function is
+// called.
 func (n *nemesis) answerInputs() (stop func()) {
 	done := make(chan struct{})
 	var wg sync.WaitGroup

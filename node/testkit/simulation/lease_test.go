@@ -13,13 +13,13 @@ import (
 
 // The lease timings that the tests use.
 const (
-	simAbandon = scheduler.ShortLease * time.Millisecond
-	simFence   = simAbandon / 10 * 7
+	simAbandonAfter = scheduler.ShortLease * time.Millisecond
+	simFenceAfter   = simAbandonAfter / 10 * 7
 )
 
-// startSpreadRun starts a run whose parent and child run on different nodes, neither of which is
+// startCrossNodeRun starts a run whose parent and child run on different nodes, neither of which is
 // the leader.
-func (c *simCluster) startSpreadRun(childDuration string) (root state.ExecutionID, child effect) {
+func (c *simCluster) startCrossNodeRun(childDuration string) (root state.ExecutionID, child effect) {
 	c.t.Helper()
 	l := c.waitLeader()
 	others := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })
@@ -48,14 +48,14 @@ func (c *simCluster) completedAt(id string) time.Duration {
 // expires, and not before.
 func TestSimNodeDies(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, child := c.startSpreadRun("1m")
+		root, child := c.startCrossNodeRun("1m")
 		diedAt := c.clock()
 		c.node(child.node).kill()
-		r := c.await(root, simAbandon+5*time.Second)
+		r := c.await(root, simAbandonAfter+5*time.Second)
 		if r.Type != state.ResultError || !strings.Contains(r.Error.Message, "abandoned") {
 			t.Errorf("the parent ended with %v %+v", r.Type, r.Error)
 		}
-		if elapsed := c.completedAt(child.execution) - diedAt; elapsed < simAbandon-2*agent.RenewInterval || elapsed > simAbandon+5*time.Second {
+		if elapsed := c.completedAt(child.execution) - diedAt; elapsed < simAbandonAfter-2*agent.RenewInterval || elapsed > simAbandonAfter+5*time.Second {
 			t.Errorf("abandoned %v after the node died", elapsed)
 		}
 	})
@@ -74,7 +74,7 @@ func TestSimRetryOnAnotherNode(t *testing.T) {
 			first = c.effects.forExecution(root.Run + ":2:1")[0]
 		}
 		c.node(first.node).kill()
-		c.awaitValue(root, simAbandon+10*time.Second, `"3s"`)
+		c.awaitValue(root, simAbandonAfter+10*time.Second, `"3s"`)
 		retry := c.effects.forExecution(root.Run + ":2:2")
 		if first = c.effects.forExecution(first.execution)[0]; len(retry) != 1 || retry[0].node == first.node || retry[0].start < first.end {
 			t.Errorf("first %+v, then %+v", first, retry)
@@ -114,17 +114,17 @@ func TestSimFrozenAgent(t *testing.T) {
 	for name, duration := range map[string]string{"the process outlives the lease": "1m", "the result is pending": "3s"} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-				root, child := c.startSpreadRun(duration)
+				root, child := c.startCrossNodeRun(duration)
 				n := c.node(child.node)
 				frozenAt := c.clock()
 				n.freeze()
-				r := c.await(root, simAbandon+5*time.Second)
+				r := c.await(root, simAbandonAfter+5*time.Second)
 				if r.Type != state.ResultError || !strings.Contains(r.Error.Message, "abandoned") {
 					t.Errorf("the parent ended with %v %+v", r.Type, r.Error)
 				}
-				end, abandoned := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution)
-				if end == 0 || end > frozenAt+simFence || end >= abandoned {
-					t.Errorf("frozen at %v: the process ended at %v, and the execution was abandoned at %v", frozenAt, end, abandoned)
+				end, abandonedAt := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution)
+				if end == 0 || end > frozenAt+simFenceAfter || end >= abandonedAt {
+					t.Errorf("frozen at %v: the process ended at %v, and the execution was abandoned at %v", frozenAt, end, abandonedAt)
 				}
 				time.Sleep(5 * time.Second)
 				n.thaw()
@@ -148,7 +148,7 @@ func (c *simCluster) waitServing(n *simNode) {
 	})
 }
 
-// A pause that is shorter than the lease does no harm.
+// A pause that is shorter than the lease does not affect executions.
 func TestSimShortFreeze(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
 		for _, n := range c.all() {
@@ -272,7 +272,7 @@ func TestSimLeaseCountsFromSendTime(t *testing.T) {
 	for _, offset := range []time.Duration{0, 300 * time.Millisecond, 600 * time.Millisecond} {
 		t.Run(offset.String(), func(t *testing.T) {
 			inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-				_, child := c.startSpreadRun("1m")
+				_, child := c.startCrossNodeRun("1m")
 				n := c.node(child.node)
 				c.simNet.change(func() { c.simNet.latency = 300 * time.Millisecond })
 				time.Sleep(2*time.Second + offset)
@@ -282,7 +282,7 @@ func TestSimLeaseCountsFromSendTime(t *testing.T) {
 				n.thaw()
 				c.isolateRaft(n, true)
 				id, _ := state.ParseExecutionID(child.execution)
-				c.await(id, simAbandon)
+				c.await(id, simAbandonAfter)
 				if end, abandonedAt := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > abandonedAt {
 					t.Errorf("the process ended at %v, and the execution was abandoned at %v", end, abandonedAt)
 				}
@@ -295,12 +295,12 @@ func TestSimLeaseCountsFromSendTime(t *testing.T) {
 // An agent whose supervisor does nothing fences itself.
 func TestSimAgentFencesWithoutSupervisor(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		_, child := c.startSpreadRun("1m")
+		_, child := c.startCrossNodeRun("1m")
 		n := c.node(child.node)
 		n.runner.disarm()
 		c.isolate(n, true)
 		id, _ := state.ParseExecutionID(child.execution)
-		c.await(id, simAbandon+5*time.Second)
+		c.await(id, simAbandonAfter+5*time.Second)
 		if end, abandonedAt := c.effects.forExecution(child.execution)[0].end, c.completedAt(child.execution); end == 0 || end > abandonedAt {
 			t.Errorf("the process ended at %v, and the execution was abandoned at %v", end, abandonedAt)
 		}

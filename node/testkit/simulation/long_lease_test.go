@@ -33,7 +33,7 @@ func (c *simCluster) waitLongLease(id string) {
 	c.eventually(id+" has an extended lease", 20*time.Second, func() bool { return c.waitLeader().store.View().Execution(parsed).Lease > 0 })
 }
 
-func (c *simCluster) silentSince(n *simNode) int64 {
+func (c *simCluster) unreachableSince(n *simNode) int64 {
 	if s := c.waitLeader().store.View().Session(n.agent.Session()); s != nil {
 		return s.SilentSince
 	}
@@ -44,29 +44,29 @@ func (c *simCluster) silentSince(n *simNode) int64 {
 // others continue and deliver their results, and the node keeps its session.
 func TestSimPartitionedForAMinute(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, long := c.startSpreadRun("50s")
-		n := c.node(long.node)
+		root, child := c.startCrossNodeRun("50s")
+		n := c.node(child.node)
 		var retried state.ExecutionID
 		first := effect{}
 		for first.node != n.name {
 			retried = c.trigger("retrying@"+c.waitLeader().name, "20s")
 			first = c.waitRunning(retried.Run + ":2:1")
 		}
-		c.waitLongLease(long.execution)
+		c.waitLongLease(child.execution)
 		session, partitionedAt := n.agent.Session(), c.clock()
 		c.isolate(n, true)
 		c.awaitValue(retried, time.Minute, `"20s"`)
 		first = c.effects.forExecution(first.execution)[0]
-		if retry := c.waitRunning(retried.Run + ":2:2"); retry.node == n.name || retry.start < first.end || retry.start > partitionedAt+simAbandon+5*time.Second {
+		if retry := c.waitRunning(retried.Run + ":2:2"); retry.node == n.name || retry.start < first.end || retry.start > partitionedAt+simAbandonAfter+5*time.Second {
 			t.Errorf("partitioned at %v: first %+v, then %+v", partitionedAt, first, retry)
 		}
-		if c.silentSince(n) <= 0 {
-			t.Error("the node is not marked as out of contact")
+		if c.unreachableSince(n) <= 0 {
+			t.Error("the node is not marked as unreachable")
 		}
 		time.Sleep(partitionedAt + time.Minute - c.clock())
 		c.isolate(n, false)
 		c.awaitValue(root, 10*time.Second, `"50s"`)
-		c.eventually("the node is marked as back in contact", time.Second, func() bool { return c.silentSince(n) == 0 })
+		c.eventually("the node is marked as reachable again", time.Second, func() bool { return c.unreachableSince(n) == 0 })
 		if current := n.agent.Session(); current != session {
 			t.Errorf("session %s changed to %s", session, current)
 		}
@@ -81,7 +81,7 @@ func TestSimPartitionedBeforeAssignment(t *testing.T) {
 		others := slices.DeleteFunc(c.all(), func(n *simNode) bool { return n == l })
 		c.isolate(others[0], true)
 		root := c.trigger("flow@"+others[1].name, others[0].name+" 1s")
-		if r := c.await(root, simAbandon+5*time.Second); r.Type != state.ResultError || !strings.Contains(r.Error.Message, "abandoned") {
+		if r := c.await(root, simAbandonAfter+5*time.Second); r.Type != state.ResultError || !strings.Contains(r.Error.Message, "abandoned") {
 			t.Errorf("the caller ended with %v %+v", r.Type, r.Error)
 		}
 		c.isolate(others[0], false)
@@ -96,19 +96,19 @@ func TestSimPartitionedBeforeAssignment(t *testing.T) {
 // are unchanged.
 func TestSimLeasesOutliveSettingsAndLeaders(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, long := c.startSpreadRun("50s")
-		n := c.node(long.node)
-		c.waitLongLease(long.execution)
+		root, child := c.startCrossNodeRun("50s")
+		n := c.node(child.node)
+		c.waitLongLease(child.execution)
 		c.isolate(n, true)
 		l := c.waitLeader()
 		if reply, err := l.coord.Decide(t.Context(), &scheduler.PutSetting{Name: state.SettingLease, Value: 3_000}); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}
-		time.Sleep(simAbandon + time.Second)
+		time.Sleep(simAbandonAfter + time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		_ = l.host.TransferLeadership(ctx)
 		cancel()
-		time.Sleep(simAbandon + 5*time.Second)
+		time.Sleep(simAbandonAfter + 5*time.Second)
 		c.isolate(n, false)
 		c.awaitValue(root, time.Minute, `"50s"`)
 	})
@@ -118,20 +118,20 @@ func TestSimLeasesOutliveSettingsAndLeaders(t *testing.T) {
 // immediately.
 func TestSimNodeIsDeclaredLost(t *testing.T) {
 	inCluster(t, 3, 2, simPrograms, func(t *testing.T, c *simCluster) {
-		root, long := c.startSpreadRun("10m")
-		n := c.node(long.node)
-		c.waitLongLease(long.execution)
-		lost := &scheduler.LoseNode{Node: n.name}
-		if reply, err := c.waitLeader().coord.Decide(t.Context(), lost); err != nil || reply.Err == nil {
+		root, child := c.startCrossNodeRun("10m")
+		n := c.node(child.node)
+		c.waitLongLease(child.execution)
+		loseNode := &scheduler.LoseNode{Node: n.name}
+		if reply, err := c.waitLeader().coord.Decide(t.Context(), loseNode); err != nil || reply.Err == nil {
 			t.Errorf("a responsive node was declared lost: %v %+v", err, reply)
 		}
 		n.kill()
-		c.eventually("the node is marked as out of contact", simAbandon+5*time.Second, func() bool { return c.silentSince(n) > 0 })
+		c.eventually("the node is marked as unreachable", simAbandonAfter+5*time.Second, func() bool { return c.unreachableSince(n) > 0 })
 		time.Sleep(time.Minute)
 		if r := c.waitLeader().store.View().Execution(root).Result; r != nil {
 			t.Errorf("the execution was abandoned before its lease had expired: %+v", r)
 		}
-		if reply, err := c.waitLeader().coord.Decide(t.Context(), lost); err != nil || reply.Err != nil {
+		if reply, err := c.waitLeader().coord.Decide(t.Context(), loseNode); err != nil || reply.Err != nil {
 			t.Fatal(err, reply.Err)
 		}
 		if r := c.await(root, time.Second); r.Type != state.ResultError || !strings.Contains(r.Error.Message, "abandoned") {
@@ -170,7 +170,7 @@ func TestSimNodesJoinSoleVoter(t *testing.T) {
 		c.waitAllReady()
 		partitionedAt := c.clock()
 		c.isolate(first, true)
-		c.eventually("the retry runs elsewhere", 2*simAbandon, func() bool { return len(c.effects.forExecution(root.Run+":2:2")) == 1 })
+		c.eventually("the retry runs elsewhere", 2*simAbandonAfter, func() bool { return len(c.effects.forExecution(root.Run+":2:2")) == 1 })
 		retry := c.effects.forExecution(root.Run + ":2:2")[0]
 		if firstAttempt = c.effects.forExecution(firstAttempt.execution)[0]; firstAttempt.end == 0 || firstAttempt.end > retry.start || firstAttempt.end < partitionedAt {
 			t.Errorf("partitioned at %v: the first attempt ran until %v, the second started at %v", partitionedAt, firstAttempt.end, retry.start)
@@ -203,7 +203,7 @@ func TestSimResultSurvivesNodeRestart(t *testing.T) {
 // report delivers a result to the leader, if it can be reached.
 func (n *simNode) report(ctx context.Context, q scheduler.Request) error {
 	l := n.c.leader()
-	if l == nil || n.c.simNet.cut(n.name, l.name) {
+	if l == nil || n.c.simNet.isLinkDown(n.name, l.name) {
 		return leader.ErrNotLeading
 	}
 	_, err := l.coord.Decide(ctx, q)

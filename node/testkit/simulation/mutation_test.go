@@ -7,7 +7,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/testkit/mutation"
 )
 
-// TestSimDetectsMutations checks that the simulated meshes catch the planted bugs.
+// TestSimDetectsMutations checks that the simulated meshes catch the injected bugs.
 func TestSimDetectsMutations(t *testing.T) { mutationSuite.CheckCaught(t) }
 
 // TestMutationsMatchSource fails when a mutation no longer matches the source code.
@@ -26,7 +26,7 @@ var mutationSuite = mutation.Suite{
 	Bugs:     mutations,
 }
 
-// mutations are the planted bugs, each with the tests that must catch it.
+// mutations are the injected bugs, each with the tests that must catch it.
 var mutations = []mutation.Bug{
 	{"renewals are acknowledged without a majority", "SimDeposedLeaderExtendsNoLease", "node/leader/serve.go", "if l.confirmLease(ctx) == nil && l.Agents", "if l.Agents"},
 	{"a new leader counts leases from time zero", "SimNemesis|SimFrozenLeader", "node/leader/agents_leases.go", "at = a.started", "at = 0"},

@@ -79,13 +79,13 @@ type nemesis struct {
 func runNemesis(t *testing.T, seed uint64, log func(string, ...any)) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	c := newSimCluster(t, 1+rng.IntN(3))
-	c.encoded, c.programs = seed%2 == 0, map[string]program{"tree": tree}
+	c.encodeFrames, c.programs = seed%2 == 0, map[string]program{"tree": tree}
 	if rng.IntN(4) > 0 {
 		c.shortLease = 3_000
 	}
 	n := &nemesis{simCluster: c, rng: rng, log: log, faulted: map[string]bool{}}
 	defer c.stop()
-	c.grow(cmp.Or(map[int]int{0: 1, 1: 5}[rng.IntN(10)], 3))
+	c.bootstrap(cmp.Or(map[int]int{0: 1, 1: 5}[rng.IntN(10)], 3))
 	stop := n.answerInputs()
 	defer stop()
 	for range 4 + rng.IntN(5) {
@@ -179,8 +179,8 @@ func (n *nemesis) undoLater(ms int, undo func()) {
 	n.clients.Go(func() { time.Sleep(d); undo() })
 }
 
-// markFaulted records that a node may lose its executions. Without a majority, or with a lease
-// shorter than a failover may take, every node may.
+// markFaulted records that a node may lose its executions. If the majority is lost, or a failover
+// may take longer than the lease, all nodes are marked.
 func (n *nemesis) markFaulted(victim *simNode) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

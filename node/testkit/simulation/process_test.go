@@ -23,12 +23,12 @@ type simProcess struct {
 	ready       chan struct{}
 	lastRequest int64 // the number of its latest request
 
-	mu     sync.Mutex // guards the fields below
-	outbox []func()
-	ended  bool
-	killed bool
-	fenced bool
-	final  bool // a result was delivered
+	mu              sync.Mutex // guards the fields below
+	outbox          []func()
+	ended           bool
+	killed          bool
+	fenced          bool
+	resultDelivered bool // a result was delivered
 }
 
 // end terminates the process. The node detects that through the pipe.
@@ -112,7 +112,7 @@ func (p *simProcess) reportExit() {
 	nodeExited := r.exited
 	r.mu.Unlock()
 	p.mu.Lock()
-	lost := p.fenced && !p.final
+	lost := p.fenced && !p.resultDelivered
 	p.mu.Unlock()
 	switch {
 	case nodeExited:
@@ -136,7 +136,7 @@ func (p *simProcess) main() {
 	p.runner.node.c.effects.setOutcome(p.effect, outcome)
 	p.send(func() {
 		p.mu.Lock()
-		p.final = true
+		p.resultDelivered = true
 		p.mu.Unlock()
 		if err != nil {
 			p.host.Result(pyexec.Result{Error: &pyexec.Error{Type: "Error", Message: err.Error()}})

@@ -32,9 +32,9 @@ func inCluster(t *testing.T, n, slots int, programs map[string]program, test fun
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				c := newSimCluster(t, slots)
-				c.encoded, c.programs = encoded, withPinnedPrograms(programs, n)
+				c.encodeFrames, c.programs = encoded, withPinnedPrograms(programs, n)
 				defer c.stop()
-				c.grow(n)
+				c.bootstrap(n)
 				test(t, c)
 				c.checkAtMostOnce()
 			})

@@ -204,7 +204,7 @@ func (r *simRunner) disarm() {
 	}
 }
 
-// expireLeases does what the supervisor does when leases expire.
+// expireLeases kills the processes whose leases have expired, as the supervisor does.
 func (r *simRunner) expireLeases() {
 	r.mu.Lock()
 	var expired []*simProcess
@@ -233,9 +233,9 @@ func (r *simRunner) Revive(context.Context) error {
 	return nil
 }
 
-// die simulates the death of the node's process. Its supervisor kills all task processes and sends
+// crash simulates a crash of the node's process. Its supervisor kills all task processes and sends
 // no report.
-func (r *simRunner) die() {
+func (r *simRunner) crash() {
 	r.mu.Lock()
 	r.exited = true
 	if r.timer != nil {

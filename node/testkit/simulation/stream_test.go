@@ -31,8 +31,8 @@ func (n *simNet) change(f func()) {
 	n.changed = make(chan struct{})
 }
 
-// cut reports whether the link from one node to another is down.
-func (n *simNet) cut(from, to string) bool {
+// isLinkDown reports whether the link from one node to another is down.
+func (n *simNet) isLinkDown(from, to string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.cuts[[2]string{from, to}]

@@ -125,11 +125,11 @@ var streamPrograms = map[string]program{
 	// pair starts two readers of a stream and returns what both saw. Its argument is "ITEMS
 	// BUFFER".
 	"pair": func(p *simProcess, arg string) (string, error) {
-		words := strings.Fields(arg)
-		n, _ := strconv.Atoi(words[0])
-		buffer, _ := strconv.ParseInt(words[1], 10, 64)
-		opened, written := make(chan string, 1), make(chan error, 1)
-		go func() { written <- p.produce(n, buffer, time.Millisecond, func(id string) { opened <- id }) }()
+		fields := strings.Fields(arg)
+		n, _ := strconv.Atoi(fields[0])
+		buffer, _ := strconv.ParseInt(fields[1], 10, 64)
+		opened, produceErr := make(chan string, 1), make(chan error, 1)
+		go func() { produceErr <- p.produce(n, buffer, time.Millisecond, func(id string) { opened <- id }) }()
 		var readers, seen []string
 		id := receive(p, opened)
 		for range 2 {
@@ -149,7 +149,7 @@ var streamPrograms = map[string]program{
 		if seen[0] != seen[1] {
 			return "", errors.New("the two readers saw different items")
 		}
-		return seen[0], receive(p, written)
+		return seen[0], receive(p, produceErr)
 	},
 	// reader returns how many items it saw in order, and why the stream ended.
 	"reader": func(p *simProcess, id string) (string, error) {
@@ -293,15 +293,15 @@ func TestSimStreamsFromLostNode(t *testing.T) {
 		c.processReports = make(chan string, 1)
 		writer := c.trigger("endless", "x")
 		stream := <-c.processReports
-		early := c.trigger("reader", stream)
-		for c.effects.forExecution(early.String()) == nil || c.effects.forExecution(early.String())[0].node == c.effects.forExecution(writer.String())[0].node {
+		firstReader := c.trigger("reader", stream)
+		for c.effects.forExecution(firstReader.String()) == nil || c.effects.forExecution(firstReader.String())[0].node == c.effects.forExecution(writer.String())[0].node {
 			time.Sleep(50 * time.Millisecond) // a reader that dies with the writer reports nothing
-			early = c.trigger("reader", stream)
-			c.waitRunning(early.String())
+			firstReader = c.trigger("reader", stream)
+			c.waitRunning(firstReader.String())
 		}
 		time.Sleep(time.Second)
 		c.node(c.effects.forExecution(writer.String())[0].node).kill()
-		first := c.await(early, time.Minute)
+		first := c.await(firstReader, time.Minute)
 		second := c.await(c.trigger("reader", stream), time.Minute)
 		if first == nil || second == nil || first.Value == nil || second.Value == nil || string(first.Value.Data) != string(second.Value.Data) {
 			t.Fatalf("the readers saw %+v and %+v", first, second)

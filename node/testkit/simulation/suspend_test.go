@@ -12,8 +12,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// memoized calls work with memoization, so that every attempt reuses the same call.
-func (p *simProcess) memoized(arg string) (string, error) {
+// submitMemoized calls work with memoization, so that every attempt reuses the same call.
+func (p *simProcess) submitMemoized(arg string) (string, error) {
 	return p.submitWith(withOptions(map[string]any{"memo": true}), "work", arg)
 }
 
@@ -22,14 +22,14 @@ var suspendPrograms = map[string]program{
 	"work": work,
 	// awaitWork waits for calls of work with the given durations: "TIMEOUT WORK..."
 	"awaitWork": func(p *simProcess, arg string) (string, error) {
-		words := strings.Fields(arg)
-		timeout, err := time.ParseDuration(words[0])
+		fields := strings.Fields(arg)
+		timeout, err := time.ParseDuration(fields[0])
 		if err != nil {
 			return "", err
 		}
 		var handles []string
-		for _, duration := range words[1:] {
-			h, err := p.memoized(duration)
+		for _, duration := range fields[1:] {
+			h, err := p.submitMemoized(duration)
 			if err != nil {
 				return "", err
 			}
@@ -66,7 +66,7 @@ var suspendPrograms = map[string]program{
 	},
 	// twoWaits waits in two threads, one of them without a timeout.
 	"twoWaits": func(p *simProcess, arg string) (string, error) {
-		h, err := p.memoized("500ms")
+		h, err := p.submitMemoized("500ms")
 		if err != nil || strings.HasSuffix(p.job.ExecutionID, ":2") {
 			return arg, err
 		}

@@ -38,14 +38,14 @@ func (p *simProcess) suspendUntilItem(stream string, item int) error {
 var suspendingReaders = map[string]program{
 	// slowWriter yields the numbers below 60, at intervals longer than its reader's timeout.
 	"slowWriter": func(p *simProcess, _ string) (string, error) {
-		opened, written := make(chan string, 1), make(chan error, 1)
-		go func() { written <- p.produce(60, 0, 2*agent.MinItemWait, func(id string) { opened <- id }) }()
+		opened, produceErr := make(chan string, 1), make(chan error, 1)
+		go func() { produceErr <- p.produce(60, 0, 2*agent.MinItemWait, func(id string) { opened <- id }) }()
 		reader, err := p.submit("sumItems", receive(p, opened))
 		if err != nil {
 			return "", err
 		}
 		seen, err := p.result(reader)
-		return seen, errors.Join(err, receive(p, written))
+		return seen, errors.Join(err, receive(p, produceErr))
 	},
 	// sumItems counts and sums the items. It checkpoints both after each item.
 	"sumItems": func(p *simProcess, id string) (string, error) {

@@ -57,7 +57,7 @@ type triggerFixture struct {
 
 func runTriggerSimulation(t *testing.T, seed uint64, dir string) {
 	c := newSimCluster(t, 4)
-	c.encoded, c.shortLease = seed%2 == 0, 3_000
+	c.encodeFrames, c.shortLease = seed%2 == 0, 3_000
 	w := &triggerFixture{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, faulted: map[string]bool{}}, folder: filepath.Join(dir, "drop"), name: "file"}
 	w.must(os.Mkdir(w.folder, 0o700))
 	done := func(*simProcess, string) (string, error) { return "done", nil }
@@ -69,7 +69,7 @@ func runTriggerSimulation(t *testing.T, seed uint64, dir string) {
 	}
 	c.sources["renamed"] = c.sources["file"]
 	defer c.stop()
-	c.grow(3)
+	c.bootstrap(3)
 	w.deploy(true)
 	for range 12 {
 		w.addEvents()

@@ -45,7 +45,7 @@ type delivery struct {
 // webhookSenders sends deliveries, and records the responses.
 type webhookSenders struct {
 	*nemesis
-	sending sync.WaitGroup
+	senders sync.WaitGroup
 
 	ackMu sync.Mutex
 	acks  map[string][]string // the acknowledged runs, by delivery name
@@ -53,11 +53,11 @@ type webhookSenders struct {
 
 func runWebhookSimulation(t *testing.T, seed uint64) {
 	c := newSimCluster(t, 4)
-	c.encoded, c.shortLease = seed%2 == 0, 3_000
+	c.encodeFrames, c.shortLease = seed%2 == 0, 3_000
 	c.programs = map[string]program{"hook": func(*simProcess, string) (string, error) { return "done", nil }}
 	w := &webhookSenders{nemesis: &nemesis{simCluster: c, rng: rand.New(rand.NewPCG(seed, 1)), log: t.Logf, faulted: map[string]bool{}}, acks: map[string][]string{}}
 	defer c.stop()
-	c.grow(3)
+	c.bootstrap(3)
 	workspace := w.waitLeader().store.View().WorkspaceByName("p", "w").ID
 	w.submit(&scheduler.RegisterManifests{Workspace: workspace, Modules: []scheduler.ModuleManifest{{Module: "m", Workflows: []scheduler.WorkflowDefinition{{Name: "hook", Definition: []byte("{}")}}}}})
 	var hooks []*state.Webhook
@@ -90,20 +90,21 @@ func runWebhookSimulation(t *testing.T, seed uint64) {
 		}
 	}
 	w.heal()
-	w.sending.Wait()
+	w.senders.Wait()
 	for _, d := range sent { // redeliver everything
 		w.send(d)
 	}
-	w.sending.Wait()
+	w.senders.Wait()
 	w.quiesce()
 	w.checkRuns(workspace, sent)
 }
 
 // send delivers once in the background. Like the node that receives a request, it retries with the
-// same request id if the leader does not reply. It gives up soon, and does not retry a refusal.
+// same request id if the leader does not reply. It times out after three seconds, and does not
+// retry a refusal.
 func (w *webhookSenders) send(d delivery) {
 	rng := rand.New(rand.NewPCG(w.rng.Uint64(), 0))
-	w.sending.Go(func() {
+	w.senders.Go(func() {
 		time.Sleep(time.Duration(rng.IntN(20)) * time.Millisecond)
 		call := &scheduler.CallWebhook{RequestID: ulid.Make().String(), Webhook: d.hook.ID, Sealed: d.hook.Sealed, Delivery: d.id,
 			Module: "m", Target: "hook", Arguments: []state.Value{{Data: []byte(d.name)}}}

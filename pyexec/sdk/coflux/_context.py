@@ -31,8 +31,8 @@ _current: Context | None = None
 _per_thread: contextvars.ContextVar[Context | None] | None = None
 _load_local: Callable[[], Local] | None = None
 
-# Outside of a run, these send calls to a mesh: the first while a call or a map is being submitted,
-# and the second after connect().
+# Outside of a run, calls are sent to a mesh through `caller` while a call or a map is being
+# submitted, and through `connection` after connect().
 caller: contextvars.ContextVar[Caller | None] = contextvars.ContextVar(
     "coflux_caller", default=None
 )

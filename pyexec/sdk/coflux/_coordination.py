@@ -85,7 +85,7 @@ def suspend(delay: Duration | datetime | None = None) -> NoReturn:
             import time
 
             execute_after = int(time.time() * 1000) + after
-    if context.history is not None and not context.writing:
+    if context.history is not None and not context.open_stream_count:
         context.history.suspending(sys._getframe(1))
     context.suspend(execute_after, after or None)
 

@@ -330,7 +330,7 @@ def workflow(
     if on is not None:
         from coflux import _triggers
 
-        if _triggers.expects(on):
+        if _triggers.has_expect_option(on):
             calendar_settings = _schedules.calendar_settings(timezone, calendar, free_day)
             if schedule is None and every is None:
                 timezone = calendar = free_day = None

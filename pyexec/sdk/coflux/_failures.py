@@ -77,7 +77,7 @@ def remote_traceback(exc: BaseException) -> RemoteTraceback | None:
 
 
 # Creates the reducer with which a pickler sends functions and classes by value
-# (_serialization/_by_value.py). The variable overrides the default of the process.
+# (_serialization/_by_value.py). The context variable overrides the process-wide default.
 ReducerFactory = Callable[[], Callable[[Any], Any]]
 by_value: ContextVar[ReducerFactory | None] = ContextVar("coflux_by_value", default=None)
 by_value_default: ReducerFactory | None = None

@@ -50,7 +50,7 @@ class State(Generic[T]):
         return deepcopy(self._default)
 
     def get(self) -> T:
-        """Waits for the lock and returns the value, or the latest one that this attempt has set.
+        """Waits for the lock and returns the value, including any change made by this attempt.
 
         It returns a copy: to store a change, call set(). A replay, a retry and an attempt after
         suspend() all start from the value that the run first read.
@@ -88,12 +88,12 @@ class State(Generic[T]):
             history.add("peek", self._name, reply["read"])
         return self._decode(reply)
 
-    def _access_with_lock(self, context: Context, *written: T) -> dict[str, Any]:
+    def _access_with_lock(self, context: Context, *new_value: T) -> dict[str, Any]:
         """Reads or writes the value once the run holds the lock."""
         while True:
             params: dict[str, object] = {}
-            if written:  # each request consumes the files of its serialized value
-                params["value"] = context.serialize(written[0], f"{self!r} was given")
+            if new_value:  # each request consumes the files of its serialized value
+                params["value"] = context.serialize(new_value[0], f"{self!r} was given")
             reply = self._request(context, params)
             if "wait" not in reply:
                 return reply

@@ -158,8 +158,8 @@ def stream(
         return Stream("local", _made=_LocalStream(generator))
     context = _context.current()
     limit = (context.streams if buffer is unset else explicit).get("buffer")
-    idle = (context.streams if timeout is unset else explicit).get("timeout_ms")
-    return _Writer(context, generator, limit, idle).stream
+    idle_timeout_ms = (context.streams if timeout is unset else explicit).get("timeout_ms")
+    return _Writer(context, generator, limit, idle_timeout_ms).stream
 
 
 def is_generator(value: object) -> bool:
@@ -226,7 +226,7 @@ class _LocalStream:
 
 
 _writers: list[_Writer] = []
-_writing_lock = threading.Lock()  # guards Context.writing
+_writing_lock = threading.Lock()  # guards Context.open_stream_count
 
 
 class _Writer:
@@ -249,7 +249,7 @@ class _Writer:
         reply = context.request("stream_register", params)
         _writers.append(self)
         with _writing_lock:
-            context.writing += 1
+            context.open_stream_count += 1
         self._index: int = reply["index"]
         self._next: int = reply["head"] + 1
         self.stream: Stream[Any] = Stream(reply["id"])
@@ -277,7 +277,9 @@ class _Writer:
             self._driver.close()
         finally:
             with _writing_lock:
-                self._context.writing -= 1  # before stream_close, which must be the last message
+                self._context.open_stream_count -= (
+                    1  # before stream_close, which must be the last message
+                )
             if end is not None:
                 self._context.notify("stream_close", end)
 
@@ -365,9 +367,9 @@ class StreamIterator(Generic[T_co]):
         self._context = _context.current()
         dispatcher = _get_dispatcher(self._context)
         self._inboxes = dispatcher.inboxes
-        self._number = dispatcher.subscriptions
+        self._subscription_id = dispatcher.subscriptions
         dispatcher.subscriptions += 1
-        self._inbox = self._inboxes[self._number] = _Inbox()
+        self._inbox = self._inboxes[self._subscription_id] = _Inbox()
         self._consumed = self._acked = 0
         self._last: int | None = None  # the sequence number of the latest item
         self._suspense_timeout_ms = _context.suspense_timeout_ms.get()
@@ -383,7 +385,7 @@ class StreamIterator(Generic[T_co]):
         self._context.notify(
             "stream_subscribe",
             {
-                "subscription_id": self._number,
+                "subscription_id": self._subscription_id,
                 "stream_id": source.id,
                 "from_sequence": 0,
                 "prefetch": PREFETCH,
@@ -395,7 +397,7 @@ class StreamIterator(Generic[T_co]):
         return self
 
     def __next__(self) -> T_co:
-        if self._number not in self._inboxes:
+        if self._subscription_id not in self._inboxes:
             raise StopIteration
         self._consumed += self._last is not None
         if self._cursor is not None:
@@ -405,7 +407,11 @@ class StreamIterator(Generic[T_co]):
         ):
             self._context.notify(
                 "stream_ack",
-                {"subscription_id": self._number, "count": self._consumed, "sequence": self._last},
+                {
+                    "subscription_id": self._subscription_id,
+                    "count": self._consumed,
+                    "sequence": self._last,
+                },
             )
             self._acked = self._consumed
         inbox = self._inbox
@@ -449,8 +455,11 @@ class StreamIterator(Generic[T_co]):
         """Unsubscribes, so that the producer does not wait for this reader."""
         if self._cursor is not None:
             self._cursor.drop()
-        if self._inboxes.pop(self._number, None) is not None and self._context.is_connected():
-            self._context.notify("stream_unsubscribe", {"subscription_id": self._number})
+        if (
+            self._inboxes.pop(self._subscription_id, None) is not None
+            and self._context.is_connected()
+        ):
+            self._context.notify("stream_unsubscribe", {"subscription_id": self._subscription_id})
 
     def __enter__(self) -> StreamIterator[T_co]:
         return self

@@ -245,7 +245,7 @@ class Target(Generic[P, T, C]):
                 value = self._submit(args, kwargs, blocks=True).result()
             else:
                 value = self.submit(*args, **kwargs).result()
-        elif awaited and (found := self._recorded(args, kwargs, True)):
+        elif awaited and (found := self._recorded_result(args, kwargs, True)):
             value = found[0]
         elif awaited:
             value = self.fn(*args, **kwargs)
@@ -436,7 +436,7 @@ class Target(Generic[P, T, C]):
                     raise
                 yield exc  # type: ignore[misc]
 
-    def _recorded(self, args: Any, kwargs: Any, awaited: bool) -> Any:
+    def _recorded_result(self, args: Any, kwargs: Any, awaited: bool) -> Any:
         """Returns [recorded result] under 'coflux fix', if there is one."""
         fix = sys.modules.get("coflux._runtime._fix")
         return fix and fix.recorded_result(self, args, kwargs, awaited)
@@ -445,7 +445,7 @@ class Target(Generic[P, T, C]):
         """Runs a call outside of a run."""
         if _in_event_loop() and _is_async(self.fn):
             return self.submit(*args, **kwargs).result()  # run it in another thread's event loop
-        if found := self._recorded(args, kwargs, False):
+        if found := self._recorded_result(args, kwargs, False):
             return found[0]
         from coflux import _local
 

@@ -123,7 +123,11 @@ def can_resume() -> bool:
 def _suspend_until(end: float, suspense_ms: int | None) -> None:
     """Suspends the execution until a time, unless it is better to keep the process."""
     context, remaining = _context.current(), end - _context.clock().time()
-    if context.history is None or context.writing or not context.history.is_worth_replaying():
+    if (
+        context.history is None
+        or context.open_stream_count
+        or not context.history.is_worth_replaying()
+    ):
         return
     is_long = (
         context.is_workflow and remaining >= SUSPEND_THRESHOLD - 0.5

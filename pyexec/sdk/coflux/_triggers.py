@@ -245,7 +245,7 @@ def trigger(
     return decorate if fn is None else decorate(fn)  # type: ignore[return-value]
 
 
-def expects(on: object) -> bool:
+def has_expect_option(on: object) -> bool:
     """Reports whether a trigger has expect=, which uses its workflow's calendar options."""
     return isinstance(on, Source) and bool(on.settings.get("expect"))
 
@@ -375,7 +375,7 @@ def _takes_files(target: Target[..., Any]) -> bool:
     """Reports whether the first parameter is annotated with File or Asset, or a list of them."""
     import typing
 
-    from coflux._signatures._annotations import _evaluated, _raw
+    from coflux._signatures._annotations import _eval_annotation, _raw_annotations
 
     def mentions_files(annotation: object) -> bool:
         is_file_type = (
@@ -387,6 +387,6 @@ def _takes_files(target: Target[..., Any]) -> bool:
 
     fn = unwrapped(target.fn)
     return any(
-        mentions_files(_evaluated(_raw(fn).get(name), fn))
+        mentions_files(_eval_annotation(_raw_annotations(fn).get(name), fn))
         for name in list(target.parameters.kinds)[:1]
     )

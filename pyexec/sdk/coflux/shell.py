@@ -66,14 +66,14 @@ def run(command: str, env: dict[str, str] = {}, stdin: str = "") -> None:
     with tempfile.TemporaryFile() as stdin_file, tempfile.TemporaryDirectory() as folder:
         stdin_file.write(stdin.encode())
         stdin_file.seek(0)
-        script, passed = command, os.path.join(folder, "passed")
+        script, marker_path = command, os.path.join(folder, "passed")
         if tests:
             # Exit status 1 may also come from the command after the tests.
-            script = f"{tests[0]} : > {shlex.quote(passed)} && {command[tests.end() :]}"
+            script = f"{tests[0]} : > {shlex.quote(marker_path)} && {command[tests.end() :]}"
         status, last_line = _background.run(
             [variables["SHELL"], "-c", script], env=variables, cwd=home, stdin=stdin_file
         )
-        if status == 1 and tests and not os.path.exists(passed):
+        if status == 1 and tests and not os.path.exists(marker_path):
             print("the command's test was false, so there was nothing to do")
             return
     if status != 0:

@@ -132,12 +132,12 @@ class AsyncTest(EngineTest):
         )
 
         async def main():
-            waiting = asyncio.create_task(fetch(1))
+            fetch_task = asyncio.create_task(fetch(1))
             await asyncio.to_thread(selected.wait, 60)
-            waiting.cancel()
+            fetch_task.cancel()
             gate.set()
             with self.assertRaises(asyncio.CancelledError):
-                await waiting
+                await fetch_task
 
         asyncio.run(main())
         self.assertEqual(self.sent("cancel"), [{"handles": [{"type": "execution", "id": "R:2:1"}]}])

@@ -241,7 +241,7 @@ class CodecTest(unittest.TestCase):
             )
 
     def test_shared_list_keeps_its_identity(self):
-        """For compatibility, it has the same key as two separate but equal lists."""
+        """For compatibility, a shared list has the same key as two separate but equal lists."""
         for shared in ([1], {"a": 1}, {1}):
             for keyed in (False, True):
                 wire = _codec.serialize([shared, shared], self.directory, keyed=keyed)

@@ -34,7 +34,7 @@ class PoolError(Exception):
         return PoolError, (None, "")
 
 
-class Typed(Exception):
+class NameClashError(Exception):
     """Has the same attribute names as ExecutionError."""
 
     def __init__(self, error_type):
@@ -46,7 +46,7 @@ class CustomError(cf.ExecutionError):
 
 
 @dataclasses.dataclass(frozen=True)
-class Frozen(Exception):
+class FrozenError(Exception):
     code: int
 
 
@@ -70,8 +70,8 @@ def round_trip(value):
 
 class ErrorsAreValuesTest(unittest.TestCase):
     def test_caught_exceptions_can_be_copied_pickled_and_passed(self):
-        for exc in (ValueError("A"), KeyError("k"), FileNotFoundError(2, "no", "f.csv"), StockError("A", 3), Typed("t"), CustomError("a", "b"),
-                    Frozen(5), MemoryError(), cf.ExecutionTimeout("late"), cf.ExecutionCancelled()):  # fmt: skip
+        for exc in (ValueError("A"), KeyError("k"), FileNotFoundError(2, "no", "f.csv"), StockError("A", 3), NameClashError("t"), CustomError("a", "b"),
+                    FrozenError(5), MemoryError(), cf.ExecutionTimeout("late"), cf.ExecutionCancelled()):  # fmt: skip
             for duplicate in (
                 copy.copy,
                 copy.deepcopy,
@@ -128,7 +128,7 @@ class ErrorsAreValuesTest(unittest.TestCase):
             for error_class in error_classes:
                 with self.assertRaises(error_class):
                     raise as_remote_error(exc)
-        exc = as_remote_error(Typed("t"))
+        exc = as_remote_error(NameClashError("t"))
         self.assertEqual((exc.error_type, exc.error_message, str(exc)), ("t", 5, "t"))
 
     def test_pydantic_validation_errors(self):

@@ -172,8 +172,8 @@ class MapTest(EngineTest):
         self.assertEqual(self.context._outcomes, {})  # a million outcomes would exhaust memory
 
     def test_quick_items_are_recognized_on_a_busy_mesh(self):
-        self.addCleanup(setattr, _map, "QUICK_CALL", _map.QUICK_CALL)
-        _map.QUICK_CALL = 0  # simulates results that all arrive late
+        self.addCleanup(setattr, _map, "FAST_CALL_SECONDS", _map.FAST_CALL_SECONDS)
+        _map.FAST_CALL_SECONDS = 0  # simulates results that all arrive late
         self.assertEqual(double.map(range(20_000)), [2 * n for n in range(20_000)])
         self.assertEqual(self.batches()[0]["items"], 2)
         self.assertLess(len(self.calls), 2000)
@@ -293,7 +293,7 @@ class MapTest(EngineTest):
             [(100, 1, 1000)],
         )
 
-    def keep_failure(self, params):
+    def reply_with_batch_id(self, params):
         return {**self.handle_submit(params), "execution_id": params["item"]["batch"]}
 
     def next_attempt(self):
@@ -309,7 +309,7 @@ class MapTest(EngineTest):
         return previous_arguments
 
     def test_map_that_raises_reports_the_failed_items_of_all_batches(self):
-        self.item_handler = self.keep_failure
+        self.item_handler = self.reply_with_batch_id
         with self.assertRaisesRegex(ValueError, "odd"):
             even.map([0, 1, 2, 2, 3, 3], chunksize=2)
         self.assertEqual(
@@ -335,7 +335,7 @@ class MapTest(EngineTest):
         )
 
     def test_only_some_of_many_failures_get_a_step(self):
-        self.item_handler = self.keep_failure
+        self.item_handler = self.reply_with_batch_id
         self.addCleanup(
             setattr, _failed_items, "_is_first_attempt", _failed_items._is_first_attempt
         )

@@ -13,7 +13,7 @@ from fake_engine import EngineTest
 import coflux
 import coflux as cf
 
-HEAD = "from coflux import task, workflow\n"
+HEADER = "from coflux import task, workflow\n"
 
 
 class Project:
@@ -27,7 +27,7 @@ class Project:
             file = os.path.join(self.path, *name.split("__in__")) + ".py"
             os.makedirs(os.path.dirname(file), exist_ok=True)
             with open(file, "w") as out:
-                out.write(HEAD + text)
+                out.write(HEADER + text)
 
     def discover(self, *names):
         package = os.path.dirname(os.path.dirname(coflux.__file__))
@@ -45,7 +45,7 @@ class Project:
         )
         return json.loads(run.stdout)
 
-    def served(self, *names):
+    def target_names(self, *names):
         manifest = self.discover(*names)
         assert "errors" not in manifest, manifest["errors"]
         return [f"{target['module']}/{target['name']}" for target in manifest["targets"]]
@@ -68,7 +68,9 @@ class DiscoverTest(unittest.TestCase):
                 indirect="import steps\n",
                 flows=f"{statement}\n@workflow()\ndef main(): ...\n",
             )
-            self.assertEqual(project.served("flows"), ["flows/main", "steps/clean"], statement)
+            self.assertEqual(
+                project.target_names("flows"), ["flows/main", "steps/clean"], statement
+            )
 
     def test_package_serves_all_its_modules_in_any_import_order(self):
         flow = "from {} import clean\n@workflow()\ndef main(): ...\n"
@@ -79,7 +81,7 @@ class DiscoverTest(unittest.TestCase):
                 "shop__in__flows": flow.format("." + name),
             }
             self.assertEqual(
-                Project(self, **files).served("shop"),
+                Project(self, **files).target_names("shop"),
                 sorted(["shop.flows/main", f"shop.{name}/clean"]),
             )
 
@@ -87,7 +89,7 @@ class DiscoverTest(unittest.TestCase):
         project = Project(
             self, shop__in__flows="@workflow()\ndef main(): ...\n", shop__in__deep__in__steps=STEPS
         )
-        self.assertEqual(project.served("shop"), ["shop.deep.steps/clean", "shop.flows/main"])
+        self.assertEqual(project.target_names("shop"), ["shop.deep.steps/clean", "shop.flows/main"])
 
     def test_targets_under_other_names_and_decorators(self):
         project = Project(
@@ -122,7 +124,7 @@ ALL = [make("four"), make("five")]
 """,
         )
         self.assertEqual(
-            project.served("flows"),
+            project.target_names("flows"),
             [f"flows/{name}" for name in ("five", "four", "one", "three", "two")],
         )
 
@@ -136,7 +138,8 @@ ALL = [make("four"), make("five")]
             app="import helpers\n@helpers.mytask\ndef main(): ...\n",
         )
         self.assertEqual(
-            (project.served("flows"), project.served("app")), (["flows/clean"], ["app/main"])
+            (project.target_names("flows"), project.target_names("app")),
+            (["flows/clean"], ["app/main"]),
         )
 
     def test_concurrency(self):
@@ -191,7 +194,7 @@ ALL = [make("four"), make("five")]
 
     def test_without_parentheses(self):
         project = Project(self, flows="@task\ndef one(): ...\n@workflow\nasync def two(): ...\n")
-        self.assertEqual(project.served("flows"), ["flows/one", "flows/two"])
+        self.assertEqual(project.target_names("flows"), ["flows/one", "flows/two"])
 
     def test_unsupported_targets_do_not_affect_the_others(self):
         project = Project(

@@ -309,7 +309,7 @@ class PollingTest(unittest.TestCase):
         self.assertEqual(good, "good")
         self.assertEqual(list(_poll._batches([1, Skipped("x"), 2], -1)), [[1, 2], Skipped("x")])
 
-    def test_full_disk_fails_the_poll_and_not_the_mail(self) -> None:
+    def test_full_disk_fails_the_poll_without_skipping_the_email(self) -> None:
         self.server.add("a")
         with (
             mock.patch.object(_mime, "_write", side_effect=OSError("no space")),

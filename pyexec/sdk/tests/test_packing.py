@@ -22,24 +22,26 @@ class LocalModulesTest(unittest.TestCase):
         self.addCleanup(patch.stop)
         self.modules = _local_modules.LocalModules()
 
-    def packed(self, name):
+    def archived_source(self, name):
         archive, _ = self.modules.archive([name], [])
         return zipfile.ZipFile(io.BytesIO(archive.data)).read(f"{name}.py")
 
     def test_interrupt_leaves_no_stale_archive(self):
         (self.directory / "edited.py").write_text("1")
-        self.assertEqual(self.packed("edited"), b"1")
+        self.assertEqual(self.archived_source("edited"), b"1")
         (self.directory / "edited.py").write_text("22")
         with mock.patch.object(_local_modules, "_zip", side_effect=KeyboardInterrupt):
-            self.assertRaises(KeyboardInterrupt, self.packed, "edited")
-        self.assertEqual(self.packed("edited"), b"22")
+            self.assertRaises(KeyboardInterrupt, self.archived_source, "edited")
+        self.assertEqual(self.archived_source("edited"), b"22")
 
     def test_module_over_the_limit_does_not_affect_later_calls(self):
         (self.directory / "huge.py").write_text("#" * (2 << 20))
         (self.directory / "tiny.py").write_text("1")
         with mock.patch.object(_local_modules, "MAX_BYTES", 1 << 20):
-            self.assertRaisesRegex(ValueError, "too large .* because of huge", self.packed, "huge")
-            self.assertEqual(self.packed("tiny"), b"1")
+            self.assertRaisesRegex(
+                ValueError, "too large .* because of huge", self.archived_source, "huge"
+            )
+            self.assertEqual(self.archived_source("tiny"), b"1")
 
     def test_digest_covers_only_the_modules_that_a_call_can_import(self):
         for name, source in {"static": "", "dynamic": "import importlib", "other": "1"}.items():

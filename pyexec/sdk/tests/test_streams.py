@@ -32,7 +32,7 @@ class StreamTest(EngineTest):
     def push(self, method, **params):
         self.out.write(json.dumps({"method": method, "params": params}).encode() + b"\n")
 
-    def written(self):
+    def writer_messages(self):
         """Waits for all writers, and returns their append and close messages."""
         for writer in _streams._writers:
             writer.thread.join()
@@ -61,7 +61,7 @@ class StreamTest(EngineTest):
         self.push("stream_demand", index=0, n=2)
         self.push("stream_demand", index=0, n=2)
         self.assertEqual(
-            self.written(),
+            self.writer_messages(),
             [
                 *(
                     ("stream_append", {"index": 0, "sequence": n, "value": inline(n)})
@@ -70,7 +70,7 @@ class StreamTest(EngineTest):
                 ("stream_close", {"index": 0}),
             ],
         )
-        self.assertEqual((produced, self.context.writing), ([0, 1, 2], 0))
+        self.assertEqual((produced, self.context.open_stream_count), ([0, 1, 2], 0))
 
     def test_unpicklable_iterators_become_streams(self):
         stream = _target.run(lambda: csv.DictReader(["a,b", "1,2", "3,4"]), (), {})
@@ -78,7 +78,7 @@ class StreamTest(EngineTest):
         self.assertEqual(
             [
                 params["value"]["value"]["items"]
-                for name, params in self.written()
+                for name, params in self.writer_messages()
                 if name == "stream_append"
             ],
             [["a", "1", "b", "2"], ["a", "3", "b", "4"]],
@@ -97,7 +97,7 @@ class StreamTest(EngineTest):
         for options in ({"buffer": 3, "timeout": 2}, {"buffer": None}):
             cf.stream((n for n in ()), **options)
         self.push("stream_demand", index=0, n=1)
-        self.written()
+        self.writer_messages()
         self.assertEqual(
             self.sent("stream_register"),
             [{"position": 0, "buffer": 3, "timeout_ms": 2000}, {"position": 1}],
@@ -115,7 +115,7 @@ class StreamTest(EngineTest):
             cf.stream((n for n in ()), **options)
         for index in (0, 1, 3, 4):
             self.push("stream_demand", index=index, n=1)
-        self.written()
+        self.writer_messages()
         self.assertEqual(
             [(p.get("buffer"), p.get("timeout_ms")) for p in self.sent("stream_register")],
             [(7, 5000), (0, 5000), (None, 5000), (7, None), (7, 1000)],
@@ -140,7 +140,7 @@ class StreamTest(EngineTest):
         for thread in threads:
             thread.join()
         self.assertEqual(
-            sorted(params["index"] for _, params in self.written()), [0, 0, 0, 1, 1, 1]
+            sorted(params["index"] for _, params in self.writer_messages()), [0, 0, 0, 1, 1, 1]
         )
 
     def test_failing_writer(self):
@@ -149,7 +149,7 @@ class StreamTest(EngineTest):
             raise ValueError("boom")
 
         cf.stream(fails(), buffer=None)
-        [(_, item), (_, end)] = self.written()
+        [(_, item), (_, end)] = self.writer_messages()
         self.assertEqual(
             (item["value"], end["error"]["type"], end["error"]["message"]),
             (inline(1), "builtins.ValueError", "boom"),
@@ -158,23 +158,23 @@ class StreamTest(EngineTest):
     def test_force_closed_writer(self):
         ended = []
 
-        def endless():
+        def infinite_generator():
             try:
                 while True:
                     yield 1
             finally:
                 ended.append(True)
 
-        cf.stream(endless())
+        cf.stream(infinite_generator())
         self.push("stream_demand", index=0, n=1)
         self.push("stream_force_close", index=0, reason="timeout")
-        self.assertEqual([name for name, _ in self.written()], ["stream_append"])
+        self.assertEqual([name for name, _ in self.writer_messages()], ["stream_append"])
         self.assertEqual(ended, [True])
 
     def test_close_reaches_an_unbounded_writer(self):
         started, ended = threading.Event(), []
 
-        def endless():
+        def infinite_generator():
             try:
                 while True:
                     started.set()
@@ -182,10 +182,10 @@ class StreamTest(EngineTest):
             finally:
                 ended.append(True)
 
-        cf.stream(endless(), buffer=None)
+        cf.stream(infinite_generator(), buffer=None)
         started.wait(10)
         self.push("stream_force_close", index=0, reason="timeout")
-        self.written()
+        self.writer_messages()
         self.assertEqual(ended, [True])
 
     def test_async_generator(self):
@@ -196,7 +196,8 @@ class StreamTest(EngineTest):
 
         cf.stream(numbers(), buffer=None)
         self.assertEqual(
-            [name for name, _ in self.written()], ["stream_append", "stream_append", "stream_close"]
+            [name for name, _ in self.writer_messages()],
+            ["stream_append", "stream_append", "stream_close"],
         )
 
     def read(self, stream, items, reason="complete", error=None, number=0):
@@ -261,7 +262,7 @@ class StreamTest(EngineTest):
         self.handlers["select"] = lambda params: {"winner": 0, "status": "ok"}
         cursor = "_cursor/R:2_0/0,None,1"
 
-        def saved():
+        def checkpoint_writes():
             return [
                 {name: value["value"] for name, value in update.get("set", {}).items()}
                 for update in self.sent("checkpoint_update")
@@ -274,7 +275,8 @@ class StreamTest(EngineTest):
                     other.set("a")
                     other.reset()
         self.assertEqual(
-            saved(), [{"total": 1, cursor: 1}, {"total": 3, cursor: 2}, {"total": 6, cursor: 3}]
+            checkpoint_writes(),
+            [{"total": 1, cursor: 1}, {"total": 3, cursor: 2}, {"total": 6, cursor: 3}],
         )
         self.assertEqual(self.sent("checkpoint_update")[1]["reset"], ["other"])
         self.assertEqual(self.sent("stream_subscribe")[0]["stride"]["start"], 0)
@@ -290,9 +292,9 @@ class StreamTest(EngineTest):
                     break
         self.assertEqual(total.get(), 6)
         self.assertEqual(self.sent("stream_subscribe")[0]["stride"]["start"], 3)
-        self.assertEqual(saved(), [])
+        self.assertEqual(checkpoint_writes(), [])
         total.set(7)
-        self.assertEqual(saved(), [{"total": 7}])
+        self.assertEqual(checkpoint_writes(), [{"total": 7}])
 
         # flush() does not send the cursor. A second loop has its own cursor.
         self.received.clear()
@@ -301,7 +303,7 @@ class StreamTest(EngineTest):
                 total.set(8)
                 cf.flush()
                 total.set(9)
-        self.assertEqual(saved(), [{"total": 8}, {"total": 9, cursor + "#1": 1}])
+        self.assertEqual(checkpoint_writes(), [{"total": 8}, {"total": 9, cursor + "#1": 1}])
 
     def test_loop_releases_the_process(self):
         class FakeSuspension(BaseException):

@@ -24,7 +24,7 @@ async def echo(x):
     return x
 
 
-def packed(target, *args, **kwargs):
+def pack_arguments(target, *args, **kwargs):
     return target.parameters.pack(target.name, args, kwargs)
 
 
@@ -49,9 +49,9 @@ class TargetTest(unittest.TestCase):
                 call()
 
     def test_binding(self):
-        self.assertEqual(packed(add, 1), [1])
-        self.assertEqual(packed(add, 1, c=5), [1, 10, 5])
-        self.assertEqual(packed(add, a=1, b=2), [1, 2])
+        self.assertEqual(pack_arguments(add, 1), [1])
+        self.assertEqual(pack_arguments(add, 1, c=5), [1, 10, 5])
+        self.assertEqual(pack_arguments(add, a=1, b=2), [1, 2])
         for args, kwargs, text in [
             ((), {}, "missing the argument 'a'"),
             ((1, 2, 3, 4), {}, "takes 3 arguments but 4 were given"),
@@ -59,7 +59,7 @@ class TargetTest(unittest.TestCase):
             ((1,), {"z": 2}, "unexpected keyword argument 'z'"),
         ]:
             with self.assertRaisesRegex(TypeError, text):
-                packed(add, *args, **kwargs)
+                pack_arguments(add, *args, **kwargs)
 
     def test_stubs(self):
         @cf.stub("other.mod", name="remote", type="workflow", retries=1)
@@ -69,7 +69,9 @@ class TargetTest(unittest.TestCase):
         self.assertEqual(
             (stub.module, stub.name, stub.kind, stub(1)), ("other.mod", "remote", "workflow", 3)
         )
-        self.assertEqual((packed(stub, a=1), stub.options.wire()), ([1], {"retries": {"limit": 1}}))
+        self.assertEqual(
+            (pack_arguments(stub, a=1), stub.options.wire()), ([1], {"retries": {"limit": 1}})
+        )
         with self.assertRaisesRegex(ValueError, "'task' or 'workflow', not 'x'"):
             cf.stub("m", type="x")
         with self.assertRaisesRegex(TypeError, "name of the target's module"):
@@ -116,7 +118,9 @@ class TargetTest(unittest.TestCase):
             return add.fn(*args, **kwargs) + 1
 
         target = cf.task()(outer)
-        self.assertEqual((packed(target, 1, c=5), target(1), target.name), ([1, 10, 5], 112, "add"))
+        self.assertEqual(
+            (pack_arguments(target, 1, c=5), target(1), target.name), ([1, 10, 5], 112, "add")
+        )
         with self.assertRaisesRegex(TypeError, "only functions can be tasks"):
             cf.task()("name")
 
@@ -158,7 +162,9 @@ class TargetTest(unittest.TestCase):
                     want = fn(*args, **kwargs)
                 except (TypeError, IndexError):
                     continue
-                args, kwargs = target.parameters.unpack("t", packed(target, *args, **kwargs))
+                args, kwargs = target.parameters.unpack(
+                    "t", pack_arguments(target, *args, **kwargs)
+                )
                 self.assertEqual(fn(*args, **kwargs), want, (number, args, kwargs))
                 checked += 1
         self.assertGreater(checked, 25)

@@ -56,7 +56,9 @@ def build_sdist(sdist_directory: str, config_settings: object = None) -> str:
 
 def _find_go(env: dict[str, str]) -> str:
     """Returns a go command that can build this source, or exits with installation advice."""
-    (needed,) = re.findall(r"(?m)^go (\d+\.\d+)", Path("go.mod").read_text(encoding="utf-8"))
+    (required_version,) = re.findall(
+        r"(?m)^go (\d+\.\d+)", Path("go.mod").read_text(encoding="utf-8")
+    )
     go = shutil.which("go")
     if go is None:
         problem = "'go' was not found on PATH"
@@ -70,14 +72,14 @@ def _find_go(env: dict[str, str]) -> str:
         if found is None:
             last_line = (result.stdout + result.stderr).strip().rpartition("\n")[2]
             problem = f"{go} printed {last_line!r}"
-        elif _parse_version(found[1]) < _parse_version(needed):
+        elif _parse_version(found[1]) < _parse_version(required_version):
             problem = f"{go} is Go {found[1]}"
             if _parse_version(found[1]) >= [1, 21]:
                 problem += " and is not allowed to download a newer one (set GOTOOLCHAIN=auto)"
         else:
             return go
     sys.exit(
-        f"Building coflux-node needs Go {needed} or newer, but {problem}: get it with 'sudo apt install golang-go' (Debian 13),"
+        f"Building coflux-node needs Go {required_version} or newer, but {problem}: get it with 'sudo apt install golang-go' (Debian 13),"
         " with 'conda install -c conda-forge go-nocgo', or from https://go.dev/dl/, and try again."
     )
 

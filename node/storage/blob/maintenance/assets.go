@@ -9,8 +9,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// forgetAssetsBatchSize is the maximum number of assets in one DeleteAssets request.
-const forgetAssetsBatchSize = 500
+// deleteAssetsBatchSize is the maximum number of assets in one DeleteAssets request.
+const deleteAssetsBatchSize = 500
 
 // forEachAssetBlob calls visit for each blob of an asset that has a row.
 func (r References) forEachAssetBlob(ctx context.Context, a *state.Asset, visit func(key string)) error {
@@ -29,15 +29,15 @@ func (r References) forEachAssetBlob(ctx context.Context, a *state.Asset, visit 
 	return nil
 }
 
-// forgetAssets removes the rows of assets that were unreferenced in v, unless they have been used
+// deleteUnusedAssets removes the rows of assets that were unreferenced in v, unless they have been used
 // since.
-func (c *collector) forgetAssets(ctx context.Context, v *state.View, unused []string) error {
+func (c *collector) deleteUnusedAssets(ctx context.Context, v *state.View, unused []string) error {
 	if len(unused) == 0 {
 		return nil
 	}
 	cutoff := scheduler.AssetGCCutoff(v.Meta().Time)
-	for batch := range slices.Chunk(unused, forgetAssetsBatchSize) {
-		if err := c.forget(ctx, &scheduler.DeleteAssets{Assets: batch, Before: cutoff}); err != nil {
+	for batch := range slices.Chunk(unused, deleteAssetsBatchSize) {
+		if err := c.deleteAssets(ctx, &scheduler.DeleteAssets{Assets: batch, Before: cutoff}); err != nil {
 			return fmt.Errorf("cannot remove unreferenced assets yet: %w", err)
 		}
 	}

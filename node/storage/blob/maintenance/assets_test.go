@@ -45,7 +45,7 @@ func TestAssetFilesAreKeptWhileRowExists(t *testing.T) {
 		&state.Dependency{Execution: "R:1:1", On: "read", BlobKey: read.BlobKey},
 		&state.CachedValue{Workspace: "W", Key: "k", Value: state.Value{References: []state.Reference{cached.Reference()}}},
 		&state.Pack{ID: "P", BlobKey: h.put("pack"), RefsKey: h.put("refs"), Runs: "Rx\n"})
-	c.Archived = func(context.Context, string) ([]string, error) { return []string{packed.BlobKey}, nil }
+	c.ArchiveRefs = func(context.Context, string) ([]string, error) { return []string{packed.BlobKey}, nil }
 	h.logs = []string{logged.BlobKey}
 	h.put("unreferenced")
 	h.age()
@@ -88,7 +88,7 @@ func TestAssetDeletionHasGracePeriod(t *testing.T) {
 	h, c := newGCFixture(t)
 	h.putRows(h.asset("unused", "u1", "u2"))
 	var requests []*scheduler.DeleteAssets
-	c.forget = func(_ context.Context, r *scheduler.DeleteAssets) error { requests = append(requests, r); return nil }
+	c.deleteAssets = func(_ context.Context, r *scheduler.DeleteAssets) error { requests = append(requests, r); return nil }
 	h.age()
 	if _, err := c.round(t.Context()); err != nil || len(requests) != 1 || requests[0].Before != scheduler.AssetGCCutoff(h.store.View().Meta().Time) {
 		t.Errorf("%+v %v", requests, err)

@@ -43,20 +43,20 @@ type blobHolder interface {
 // Config.
 type collector struct {
 	References
-	members func() (nodes []string, complete bool)
-	read    func(ctx context.Context) (*state.View, error)
-	forget  func(ctx context.Context, r *scheduler.DeleteAssets) error
-	peers   blobHolder
+	members      func() (nodes []string, complete bool)
+	read         func(ctx context.Context) (*state.View, error)
+	deleteAssets func(ctx context.Context, r *scheduler.DeleteAssets) error
+	peers        blobHolder
 }
 
 // References reads the references to blobs that are stored outside the rows of the state.
 type References struct {
-	// Archived reads the references of archived runs and of the items of long streams. Assets reads
+	// ArchiveRefs reads the references of archived runs and of the items of long streams. Assets reads
 	// the list of an asset's files. Both take the key of a blob.
-	Archived func(ctx context.Context, key string) ([]string, error)
-	Assets   func(ctx context.Context, key string) (asset.List, error)
-	// Logged returns the keys of the blobs that a node's log lines reference.
-	Logged func(ctx context.Context, node string) ([]string, error)
+	ArchiveRefs func(ctx context.Context, key string) ([]string, error)
+	Assets      func(ctx context.Context, key string) (asset.List, error)
+	// LogRefs returns the keys of the blobs that a node's log lines reference.
+	LogRefs func(ctx context.Context, node string) ([]string, error)
 }
 
 // Referenced returns the keys of all blobs referenced by v or by the logs of the given nodes.
@@ -93,7 +93,7 @@ func (c *collector) round(ctx context.Context) (removed int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := c.forgetAssets(ctx, view, unused); err != nil { // their files are removed in a later round
+	if err := c.deleteUnusedAssets(ctx, view, unused); err != nil { // their files are removed in a later round
 		return 0, err
 	}
 	perNode := map[string][]string{}
@@ -139,7 +139,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 		}
 	}
 	for _, list := range lists {
-		keys, err := r.Archived(ctx, list)
+		keys, err := r.ArchiveRefs(ctx, list)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the blob references of archived runs or streams: %w", err)
 		}
@@ -148,7 +148,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 		}
 	}
 	for _, node := range nodes {
-		keys, err := r.Logged(ctx, node)
+		keys, err := r.LogRefs(ctx, node)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the blob references in the logs of node %s: %w", node, err)
 		}
@@ -169,7 +169,7 @@ func (r References) forEachReference(ctx context.Context, v *state.View, nodes [
 
 // CollectOnce runs one round of garbage collection. It returns how many copies were removed.
 func (j *Jobs) CollectOnce(ctx context.Context) (removed int, err error) {
-	c := &collector{References: j.references(), members: j.LiveNodes, read: j.Read, forget: j.DeleteAssets, peers: j}
+	c := &collector{References: j.references(), members: j.LiveNodes, read: j.Read, deleteAssets: j.DeleteAssets, peers: j}
 	return c.round(ctx)
 }
 

@@ -43,12 +43,12 @@ func newGCFixture(t *testing.T) (*gcFixture, *collector) {
 	}
 	return h, &collector{
 		References: References{
-			Archived: func(context.Context, string) ([]string, error) { return []string{h.key("packed run value")}, nil },
-			Assets:   h.list, Logged: h.logged,
+			ArchiveRefs: func(context.Context, string) ([]string, error) { return []string{h.key("packed run value")}, nil },
+			Assets:      h.list, LogRefs: h.logRefs,
 		},
 		members: func() ([]string, bool) { return []string{"a", "b"}, h.memberErr == nil },
 		read:    func(context.Context) (*state.View, error) { h.afterLeaseCheck(); return h.store.View(), nil },
-		forget: func(_ context.Context, r *scheduler.DeleteAssets) error {
+		deleteAssets: func(_ context.Context, r *scheduler.DeleteAssets) error {
 			h.deletedAssets = append(h.deletedAssets, r.Assets...)
 			return nil
 		},
@@ -68,7 +68,7 @@ func (h *gcFixture) unleased(_ context.Context, node string) ([]string, error) {
 	return unleased(h.locals[node])
 }
 
-func (h *gcFixture) logged(context.Context, string) ([]string, error) { return h.logs, nil }
+func (h *gcFixture) logRefs(context.Context, string) ([]string, error) { return h.logs, nil }
 
 func (h *gcFixture) collect(ctx context.Context, node string, c CollectRequest) (int, error) {
 	store := h.store
@@ -142,7 +142,7 @@ func TestOnlyUnreferencedBlobsAreRemoved(t *testing.T) {
 	for _, text := range append(used, "unreferenced") {
 		h.put(text)
 	}
-	c.Archived = func(_ context.Context, list string) ([]string, error) {
+	c.ArchiveRefs = func(_ context.Context, list string) ([]string, error) {
 		return map[string][]string{h.key("refs"): {h.key("packed run value")}, h.key("item refs"): {h.key("item value")}}[list], nil
 	}
 	value := state.Value{BlobKey: h.key("result")}
@@ -172,7 +172,7 @@ func TestOnlyUnreferencedBlobsAreRemoved(t *testing.T) {
 	if h.nodesWith("unreferenced") != "[]" {
 		t.Errorf("the unreferenced blob is on %s", h.nodesWith("unreferenced"))
 	}
-	c.Archived = func(context.Context, string) ([]string, error) { return nil, errors.New("unreadable") }
+	c.ArchiveRefs = func(context.Context, string) ([]string, error) { return nil, errors.New("unreadable") }
 	h.put("unreferenced")
 	h.age()
 	if n, err := c.round(t.Context()); n != 0 || err == nil {

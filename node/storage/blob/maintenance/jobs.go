@@ -37,12 +37,12 @@ type Config struct {
 	// nodes that are being removed, with the time at which each removal was requested.
 	Holders      func() []string
 	LeavingNodes func() map[string]int64
-	// Archived reads the keys of the blobs that archived runs reference, from the blob that lists
+	// ArchiveRefs reads the keys of the blobs that archived runs reference, from the blob that lists
 	// them.
-	Archived func(ctx context.Context, key string) ([]string, error)
-	// Logged returns the keys of the blobs that this node's log lines reference.
-	Logged func() ([]string, error)
-	// DeleteAssets asks the leader to remove the rows of unreferenced assets.
+	ArchiveRefs func(ctx context.Context, key string) ([]string, error)
+	// LogRefs returns the keys of the blobs that this node's log lines reference.
+	LogRefs func() ([]string, error)
+	// DeleteAssets submits a request to remove the rows of unreferenced assets.
 	DeleteAssets func(ctx context.Context, r *scheduler.DeleteAssets) error
 
 	// RepairGrace and SyncInterval are shortened in tests. Zero means the default.
@@ -62,7 +62,7 @@ func New(cfg Config) *Jobs {
 
 // references returns a reader of the blob references in the state and the logs.
 func (j *Jobs) references() References {
-	return References{Archived: j.Archived, Assets: AssetLists(j.Mesh), Logged: j.logged}
+	return References{ArchiveRefs: j.ArchiveRefs, Assets: AssetLists(j.Mesh), LogRefs: j.fetchLogRefs}
 }
 
 // Referenced returns the keys of all blobs referenced by view or by the logs of the given nodes.

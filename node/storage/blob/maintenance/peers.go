@@ -19,7 +19,7 @@ const (
 	PathMissing  = "/v1/missing"  // POST keys: returns the keys that the node does not have
 	PathHold     = "/v1/hold"     // POST keys to lease: returns the keys that the node does not have
 	PathUnleased = "/v1/unleased" // GET the keys of blobs whose lease has expired
-	PathLogged   = "/v1/logged"   // GET the keys of blobs that the node's log lines refer to
+	PathLogRefs  = "/v1/logged"   // GET the keys of blobs that the node's log lines refer to
 	PathCollect  = "/v1/collect"  // POST a CollectRequest
 )
 
@@ -56,11 +56,11 @@ func (j *Jobs) unleasedForStore(ctx context.Context, node, store string) ([]stri
 	return j.fetchKeys(ctx, node, PathUnleased, url.Values{"store": {store}})
 }
 
-func (j *Jobs) logged(ctx context.Context, node string) ([]string, error) {
+func (j *Jobs) fetchLogRefs(ctx context.Context, node string) ([]string, error) {
 	if node == j.Node {
-		return j.Logged()
+		return j.LogRefs()
 	}
-	return j.fetchKeys(ctx, node, PathLogged, nil)
+	return j.fetchKeys(ctx, node, PathLogRefs, nil)
 }
 
 func (j *Jobs) collect(ctx context.Context, node string, c CollectRequest) (removed int, err error) {
@@ -132,9 +132,9 @@ func (j *Jobs) ServeUnleased(w http.ResponseWriter, r *http.Request) {
 	writeKeys(w, keys, err)
 }
 
-// ServeLogged handles the requests sent by Jobs.logged.
-func (j *Jobs) ServeLogged(w http.ResponseWriter, _ *http.Request) {
-	keys, err := j.Logged()
+// ServeLogRefs handles the requests sent by Jobs.logged.
+func (j *Jobs) ServeLogRefs(w http.ResponseWriter, _ *http.Request) {
+	keys, err := j.LogRefs()
 	writeKeys(w, keys, err)
 }
 

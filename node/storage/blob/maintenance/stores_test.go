@@ -62,7 +62,7 @@ func TestNodesDropBlobsThatAreInStore(t *testing.T) {
 	errLost := errors.New("no node has the blob")
 	syncer := &bucketSync{bucket: newTestMeshBucket("s3://bucket"), holders: h, now: time.Now,
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) { return referenced, 7, false, nil },
-		local:      func(context.Context, string) (bool, error) { return true, nil },
+		hasLocal:   func(context.Context, string) (bool, error) { return true, nil },
 		open: func(_ context.Context, key string) (io.ReadCloser, int64, error) {
 			if key == lost {
 				return nil, 0, errLost
@@ -113,7 +113,7 @@ func TestStoresAreReadInOrder(t *testing.T) {
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 			return map[string]bool{intact: true, corrupt: true, remoteKey: true}, 7, true, nil
 		},
-		local: func(context.Context, string) (bool, error) { return false, nil },
+		hasLocal: func(context.Context, string) (bool, error) { return false, nil },
 		openRemote: func(_ context.Context, key string) (io.ReadCloser, error) {
 			if key == remoteKey {
 				return io.NopCloser(strings.NewReader("elsewhere")), nil
@@ -165,7 +165,7 @@ func TestBucketsStoreBlobsOfAnySize(t *testing.T) {
 				referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 					return map[string]bool{key: true}, 7, true, nil
 				},
-				local: func(context.Context, string) (bool, error) { return isLocal, nil },
+				hasLocal: func(context.Context, string) (bool, error) { return isLocal, nil },
 				open: func(context.Context, string) (io.ReadCloser, int64, error) {
 					return io.NopCloser(bytes.NewReader(content)), int64(size), nil
 				},

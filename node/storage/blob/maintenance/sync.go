@@ -51,7 +51,7 @@ type bucketSync struct {
 	// referenced returns the keys of all referenced blobs. complete is false if the logs of a node
 	// are missing.
 	referenced func(ctx context.Context) (keys map[string]bool, index uint64, complete bool, err error)
-	local      func(ctx context.Context, key string) (bool, error) // reports whether this node has a blob
+	hasLocal   func(ctx context.Context, key string) (bool, error) // reports whether this node has a blob
 	open       func(ctx context.Context, key string) (io.ReadCloser, int64, error)
 	openRemote func(ctx context.Context, key string) (io.ReadCloser, error) // from another node
 	holders    storeHolders                                                 // nil for an archive
@@ -74,8 +74,8 @@ type storeHolders interface {
 // syncStats counts the actions of one round.
 type syncStats struct{ copied, removed, dropped int }
 
-// round copies the missing blobs, and makes the nodes drop those that a store has. Every six hours,
-// it also removes unreferenced blobs from the bucket.
+// round copies the missing blobs, and evicts the nodes' copies of blobs that are in a store. Every
+// six hours, it also removes unreferenced blobs from the bucket.
 func (k *bucketSync) round(ctx context.Context) (stats syncStats, err error) {
 	b, err := k.bucket.open()
 	if err != nil {
@@ -167,7 +167,7 @@ func (k *bucketSync) remove(ctx context.Context, b *s3.Bucket, old []string) (re
 // copy copies a blob to the bucket from this node, falling back to another node and then to another
 // bucket.
 func (k *bucketSync) copy(ctx context.Context, b *s3.Bucket, key string) error {
-	isLocal, err := k.local(ctx, key)
+	isLocal, err := k.hasLocal(ctx, key)
 	if err != nil {
 		return err
 	}
@@ -277,7 +277,7 @@ func (j *Jobs) Sync(ctx context.Context) {
 // syncBucket syncs one bucket. holders is nil for an archive.
 func (j *Jobs) syncBucket(ctx context.Context, bucket *meshBucket, holders storeHolders) {
 	others := slices.DeleteFunc(j.Buckets.all(), func(p *meshBucket) bool { return p == bucket })
-	k := &bucketSync{bucket: bucket, otherBuckets: others, referenced: j.allReferenced, local: j.Local.Has, open: j.Mesh.Open, openRemote: j.Mesh.OpenRemote, holders: holders, now: time.Now}
+	k := &bucketSync{bucket: bucket, otherBuckets: others, referenced: j.allReferenced, hasLocal: j.Local.Has, open: j.Mesh.Open, openRemote: j.Mesh.OpenRemote, holders: holders, now: time.Now}
 	for wait := firstSyncDelay; clock.Sleep(ctx, cmp.Or(j.SyncInterval, wait)); wait = syncInterval {
 		stats, err := k.round(ctx)
 		switch {

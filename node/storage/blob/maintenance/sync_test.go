@@ -33,7 +33,7 @@ func TestArchiveHasReferencedBlobs(t *testing.T) {
 		referenced: func(context.Context) (map[string]bool, uint64, bool, error) {
 			return maps.Clone(referenced), 7, complete, nil
 		},
-		local: func(context.Context, string) (bool, error) { return true, nil },
+		hasLocal: func(context.Context, string) (bool, error) { return true, nil },
 		open: func(_ context.Context, key string) (io.ReadCloser, int64, error) {
 			opened++
 			return io.NopCloser(strings.NewReader(content[key])), int64(len(content[key])), nil

@@ -184,15 +184,15 @@ export function friendlyError({ status, code, message, hint }) {
       "Try again in a moment, or contact the person who sent you the link."
     );
   }
-  const sentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+  const toSentence = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
   const argument = message.match(/^the argument \w+(\S*) of \S+ (.*)$/s);
   if (argument) {
-    return sentence(
+    return toSentence(
       `${argument[1] ? "part of this" : "this"} ${argument[2].replace(" or null", "")}`,
     );
   }
   const advice = !hint?.startsWith("the signature is ") && hint;
-  return [message, advice].filter(Boolean).map(sentence).join(" ");
+  return [message, advice].filter(Boolean).map(toSentence).join(" ");
 }
 
 /** The label of each run status. */

@@ -1,4 +1,4 @@
-// Decides what needs attention in a workspace, and sums it up in one line.
+// Decides what needs attention in a workspace, and summarizes it in one line.
 
 import { count, dueTime, duration, runName } from "../format.js";
 
@@ -12,7 +12,7 @@ const LATE_REASONS = {
   "the next due time arrived before it could start": "it could not start before the next one",
 };
 
-// The page on which to act for each health check. The default is the nodes page.
+// The page that each health check links to. The default is the nodes page.
 const CHECK_PAGES = { backups: { url: "docs/recovering" } };
 
 const runLink = (id) => ({ view: "run", parts: [id] });

@@ -1,4 +1,4 @@
-/** Returns the name of the step, task or module that a selector of steps ends with. */
+/** Returns the name of the step, task or module in the last segment of a step selector. */
 export function stepsLabel(model, steps) {
   const [number, module, ...parts] = steps.split(" > ").at(-1).split("/");
   const target = parts.join("/");

@@ -18,7 +18,7 @@ const MINUTE = 60_000,
   DAY = 1440 * MINUTE;
 const MIN_TREND = 10; // percent; smaller trends are noise
 
-/** cell(row, total) renders a cell; total is undefined in the row of totals. */
+/** cell(row, total) renders a cell; total is undefined in the totals row. */
 const COLUMNS = [
   { heading: "Runs", class: "secondary", cell: (r) => r.runs.toLocaleString("en") },
   { heading: "CPU time", cell: (r) => duration(r.cpuMs) },

@@ -139,8 +139,7 @@ function toJSON(text) {
     JSON.parse(text || "null");
     return text || "null";
   } catch {
-    if (/^\s*[{["]/.test(text))
-      throw new Error("The value starts like JSON, but is not valid JSON");
+    if (/^\s*[{["]/.test(text)) throw new Error("The value looks like JSON, but is not valid JSON");
     return JSON.stringify(text);
   }
 }

@@ -262,7 +262,7 @@ function Trigger({ workspace, name, trigger: t, failures, initiallyOpen, onChang
 
 /** A summary of a trigger's current status. */
 function State({ trigger: t }) {
-  const waiting = t.waiting > 0 ? `, ${count(t.waiting, "run")} still to start` : "";
+  const waiting = t.waiting > 0 ? `, ${count(t.waiting, "run")} pending` : "";
   if (t.paused) {
     return html`
       <span class=${t.reason ? "bad" : "wait"}>

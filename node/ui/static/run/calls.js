@@ -1,5 +1,5 @@
 // Counts calls. A step is one call, unless it is a batch of task.map(), which makes one call for
-// each item. An item that fails in a batch may also get steps of its own, and still counts once.
+// each item. An item that fails in a batch may also get separate steps, but is still counted once.
 
 import { count } from "../format.js";
 
@@ -14,7 +14,7 @@ export const STATES = [
   "completed",
 ];
 
-/** Returns the number of calls in each state. The steps must be in the order of their numbers. */
+/** Returns the number of calls in each state. The steps must be sorted by step number. */
 export function countStates(steps) {
   const counts = {};
   const add = (state, n) => {
@@ -42,7 +42,7 @@ export const countCalls = (steps) => Object.values(countStates(steps)).reduce((a
 
 /**
  * Formats the number of failed calls of each task that has failed in a batch, or returns "". The
- * first items of a map are steps of their own, and count too.
+ * first items of a map run as separate steps, and are also counted.
  */
 export function batchFailuresText(steps) {
   const batched = steps.filter((step) => step.items || step.fromBatch);

@@ -21,7 +21,7 @@ const LEVELS = [
 
 /**
  * Returns { root, nodes, level } for a set of steps that starts with step 1. nodes lists each
- * container before its contents, and siblings in the order of their calls.
+ * container before its contents, and siblings in call order.
  *
  * A node is { id, key, name, steps, counts, state, parent, children, edges }. key selects its log
  * lines, and edges are { from, to, kind } between its children. Three flags describe how its steps
@@ -122,7 +122,7 @@ function numberRanges(groups, kind) {
   return ranges.map((list) => list.map(({ first, last }) => `${first}-${last}`).join(","));
 }
 
-/** Returns the calls and their descendants of the same kind, in the order of their numbers. */
+/** Returns the calls and their descendants of the same kind, sorted by step number. */
 function withRecursiveCalls(calls, kind, callees) {
   const subtree = [...calls];
   // The loop also visits the steps that it appends. Recursion would overflow the stack.

@@ -142,7 +142,7 @@ function Edges({ graph, layout, vertical, active }) {
   `;
 }
 
-/** The nodes are one tab stop. The arrow keys move through them in the order of their calls. */
+/** The nodes are one tab stop. The arrow keys move through them in call order. */
 function Nodes({ model, graph: { nodes, root }, layout, active, selectNode }) {
   const onKeyDown = (event) => {
     if (event.ctrlKey || event.metaKey || event.altKey) return;
@@ -196,7 +196,7 @@ function elapsedText(model, { steps, sequential }, time) {
   const startTime = (step) => step.from || (step.last.resultAt ? step.last.createdAt : Infinity);
   const from = steps.reduce((min, step) => Math.min(min, startTime(step)), Infinity);
   if (from === Infinity) return "";
-  // Other tasks of a loop run between sequential calls, so those are added up.
+  // Other tasks of a loop run between sequential calls, so the call durations are summed.
   if ((steps.length === 1 || sequential) && steps[0].from) {
     return duration(steps.reduce((sum, step) => sum + model.elapsed(step, time), 0));
   }

@@ -18,6 +18,6 @@ export function findIdleGaps(steps, start, end) {
   return gaps;
 }
 
-/** Converts a time to a clock that stops during the gaps. */
+/** Returns the timestamp at, minus the gap time that precedes it. */
 export const withoutGaps = (gaps, at) =>
   gaps.reduce((time, { from, to }) => time - Math.max(0, Math.min(at, to) - from), at);

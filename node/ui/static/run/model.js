@@ -9,7 +9,7 @@ import { MIN_GROUP_SIZE, StepGroup, groupKey } from "./step-group.js";
 const SLOW_FACTOR = 3; // relative to the typical duration
 const MIN_SLOWDOWN = 5000; // ms
 const MAX_EXPANDED_STEPS = 40; // runs up to this size start expanded
-const CONTINUED = ["suspended", "recurred"]; // statuses of attempts that the next one continues
+const CONTINUED = ["suspended", "recurred"]; // attempt statuses after which the next attempt resumes instead of restarting
 
 /** A step, with the fields that the timeline reads on every frame precomputed. */
 class Step {
@@ -80,7 +80,7 @@ class Step {
     this.retried = !this.resultProvided && (failedBefore || Boolean(item?.retried));
   }
 
-  /** The steps that it called, including those of the failed steps that it repeats. */
+  /** The steps that this step called, including the callees of the failed steps that it replaces. */
   get callees() {
     return this.replaces ? [...this.replaces.callees, ...this.children] : this.children;
   }

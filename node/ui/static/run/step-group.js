@@ -28,7 +28,7 @@ export class StepGroup {
 
   /**
    * Updates the counts, and assigns each attempt a lane so that concurrent attempts do not overlap.
-   * current are the steps to count, which excludes those that a rerun has superseded.
+   * current holds the steps to count, excluding steps that a rerun has superseded.
    */
   update(current) {
     const prefixLength = commonPrefixLength(this.steps.map((s) => s.argumentsText ?? ""));

@@ -44,7 +44,7 @@ class Archive(NamedTuple):
 class _Module(NamedTuple):
     """A top-level module or package."""
 
-    digest: bytes  # of its files; empty unless it is local
+    digest: bytes  # hash of the module's files; empty unless the module is local
     imports: frozenset[str]
     is_deleted: bool
 
@@ -59,7 +59,7 @@ class LocalModules:
         self._lock = threading.Lock()
         self._modules: dict[str, _Module] = {}  # by name
         self._search_path: list[str] = []
-        self._stamps: dict[str, Stamp] = {}  # of the archive's files and directories, by path
+        self._stamps: dict[str, Stamp] = {}  # by path of archived file or directory
         self._files: dict[str, bytes] = {}  # the archive's content
         self._archive = Archive(b"", "")
 

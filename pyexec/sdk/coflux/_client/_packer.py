@@ -27,7 +27,7 @@ from coflux._target import Target
 if TYPE_CHECKING:
     from coflux._client._client import Client
 
-# Their pickles do not load reliably in another major version.
+# Packages whose pickles do not load reliably in another major version.
 _VERSIONED_PACKAGES = frozenset({"numpy", "pandas", "polars", "scipy", "sklearn"})
 
 # At or above these lengths, an item of a small tuple or dict is stored as a separate blob.
@@ -108,7 +108,7 @@ class Packer:
         self.uploads = Uploads(client)
 
     def value(self, value: object, source: str, keyed: bool = True, stub: bool = False) -> Argument:
-        """Encodes an argument. The argument of a stub is for code that nodes serve."""
+        """Encodes an argument. If stub is true, the argument is passed to code that the nodes serve."""
         arrays = Arrays(self.uploads.store_array)
         dependencies, blobs = Dependencies(arrays, is_argument=True), []
 
@@ -122,9 +122,9 @@ class Packer:
             _, text = _values.send(mesh, workspace, value, source, keyed=keyed, upload=upload)
         return Argument(text, dependencies, arrays, blobs)
 
-    def code(self, target: Target[..., Any], others: Sequence[object]) -> Code:
+    def code(self, target: Target[..., Any], argument_definitions: Sequence[object]) -> Code:
         """Pickles a target and the definitions that its arguments need, with their globals."""
-        definitions = [target, *others]
+        definitions = [target, *argument_definitions]
         arrays = Arrays(self.uploads.store_array)
         dependencies = Dependencies(arrays)
         with dependencies.collecting(), _files.uploading(_refuse_file):
@@ -133,12 +133,12 @@ class Packer:
             except ConnectionError:
                 raise
             except Exception as exc:
-                reached = list(dependencies.functions)
-                raise TypeError(_explain_unpicklable(target, reached, exc)) from exc
+                pickled_functions = list(dependencies.functions)
+                raise TypeError(_explain_unpicklable(target, pickled_functions, exc)) from exc
         _check_unique_names(dependencies.targets)
         _warn_about_generators(dependencies.functions)
         # This digest is slower, but is also equal in other processes if the code has sets.
-        is_cached = any(each.options.cache for each in dependencies.targets)
+        is_cached = any(used_target.options.cache for used_target in dependencies.targets)
         digest = dependencies.digest(definitions) if is_cached else None
         return Code(data, dependencies, arrays, digest or hashlib.sha256(data).hexdigest())
 
@@ -151,16 +151,18 @@ class Packer:
         cache: dict[object, Code] | None = None,
     ) -> Call:
         """Returns a call with its program. cache holds the code of earlier calls."""
-        texts = [argument.text for argument in arguments]
+        encoded_arguments = [argument.text for argument in arguments]
         blobs = {key for argument in arguments for key in argument.blobs}
         if target.stub:
-            return Call(options, texts, None, blobs)
+            return Call(options, encoded_arguments, None, blobs)
         needs = [argument.dependencies for argument in arguments]
         original = target.original or target
-        others = dict.fromkeys(item for part in needs for item in (*part.targets, *part.classes))
-        cache, key = {} if cache is None else cache, (original, *others)
+        argument_definitions = dict.fromkeys(
+            item for part in needs for item in (*part.targets, *part.classes)
+        )
+        cache, key = {} if cache is None else cache, (original, *argument_definitions)
         if key not in cache:
-            cache[key] = self.code(original, list(others))
+            cache[key] = self.code(original, list(argument_definitions))
         code = cache[key]
         needs.append(code.dependencies)
 
@@ -197,7 +199,7 @@ class Packer:
             "processGroup": _digest(modules.key.encode(), _process_id)[:16],
         }
         options = {**options, "sent": _manifest.declaration(target)}
-        return Call(options, texts, sent, blobs | {key for key, _ in stored})
+        return Call(options, encoded_arguments, sent, blobs | {key for key, _ in stored})
 
 
 def _digest(modules: bytes, data: bytes) -> str:
@@ -230,12 +232,12 @@ def _is_large(item: Any) -> bool:
     if type(item) not in _MIN_SEPARATE or len(item) < _MIN_SEPARATE[type(item)]:
         return False
     parts = () if type(item) is str else item.values() if type(item) is dict else item
-    # The mesh has to see handles and assets.
+    # Handles and assets must stay inline, where the mesh can find them.
     return not any(str(kind.__module__).startswith("coflux.") for kind in set(map(type, parts)))
 
 
 def _refuse_file(path: object) -> NoReturn:
-    raise TypeError("a File is sent only if it is an argument")
+    raise TypeError("a File can only be sent as an argument")
 
 
 def _check_unique_names(targets: Sequence[Target[..., Any]]) -> None:

@@ -26,12 +26,12 @@ if TYPE_CHECKING:
 # which the node may have to replicate or fetch.
 CONNECT_TIMEOUT, REPLY_TIMEOUT, FILE_TIMEOUT = 5.0, 15.0, 75.0
 
-# Seconds. The first timeout is short, so that a wrong URL is reported quickly.
+# In seconds. The timeout for the first contact is short, so that a wrong URL is reported quickly.
 FIRST_CONTACT_TIMEOUT, DISCOVERY_INTERVAL = 1.0, 60.0
 
 CHUNK_SIZE = 1 << 20  # bytes
 
-# Another node may succeed after these: bad gateway, no quorum, timeout, disk full.
+# Statuses that trigger a failover: bad gateway, no quorum, timeout, disk full.
 FAILOVER_STATUSES = (502, 503, 504, 507)
 
 
@@ -247,12 +247,12 @@ class Mesh:
             return  # behind a TLS proxy, only the configured URL is safe
         self._discovered_at = time.monotonic()
         try:
-            listed = self.request("GET", "/api/nodes", retry_timeout=0)["nodes"]
+            node_list = self.request("GET", "/api/nodes", retry_timeout=0)["nodes"]
         except (OSError, Refusal):
             return  # keep the known nodes
         discovered = [
             parse(node["http"], secure)
-            for node in listed
+            for node in node_list
             if node["http"] and node["state"] != "gone" and node["role"] != "other mesh"
         ]
         with self._lock:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 # Seconds for which a stored blob is assumed to exist. The mesh keeps an unused one for an hour.
 HOLD_INTERVAL = 1200.0
 
-# Above this size, the mesh is asked whether it has a blob before it is uploaded.
+# Above this size, the client checks whether a blob already exists before uploading it.
 MIN_CHECKED_BYTES = 1 << 18
 
 MAX_BLOB_BYTES = 5 << 30
@@ -30,7 +30,7 @@ class Uploads:
         self._client = client
         self._lock = threading.Lock()
         self._stored_at: dict[str, float] = {}  # by key, oldest first
-        self._copies: dict[str, bytes] = {}  # of the arrays that were sent repeatedly, by key
+        self._copies: dict[str, bytes] = {}  # copies of repeatedly sent arrays, by key
 
     def store(self, data: bytes | memoryview, key: str = "") -> str:
         """Stores a blob, and returns its key."""

@@ -156,7 +156,7 @@ class _Group(Caller):
         self._progress = progress
         self.maps = self.delivered = 0
         self.checkpoints: dict[str, Any] = {}
-        self._code: dict[object, _packer.Code] = {}  # all calls get the globals of the first
+        self._code: dict[object, _packer.Code] = {}  # all calls use the first call's globals
         self._handles: weakref.WeakValueDictionary[str, RemoteExecution[Any]] = (
             weakref.WeakValueDictionary()
         )
@@ -209,7 +209,7 @@ class _Group(Caller):
     def map_items(
         self, target: Target[..., Any], items: Iterator[tuple[Any, ...]]
     ) -> Iterator[tuple[Any, ...]]:
-        """Takes the items outside of this group, because a generator may make other calls."""
+        """Iterates in the outer context, because a generator may make other calls."""
         return iter(lambda: self._outer.run(next, items, None), None)
 
     def select(self, keys: list[tuple[str, str]], timeout_ms: int, suspend: bool) -> object:

@@ -38,7 +38,7 @@ def connect(
     It applies to all threads, and also registers the joblib backend "coflux". In code that a node
     runs or imports, it has no effect.
 
-    mesh: the address of one or more nodes, or a Client, whose workspace, token, priority and labels
+    mesh: the URL of one or more nodes, or a Client, whose workspace, token, priority and labels
         apply. By default, the mesh that Client() finds.
     deployment: the name of the deployment whose packages the calls use. By default, they use the
         packages that are installed on the nodes.

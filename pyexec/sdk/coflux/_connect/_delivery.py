@@ -42,7 +42,7 @@ Outcomes = list[tuple[Call, Outcome | BaseException]]
 
 
 class Delivery:
-    """The thread that runs the callbacks of futures. None of its methods waits for it.
+    """The thread that runs the callbacks of futures. No method blocks on that thread.
 
     complete: completes the futures of calls.
     progress_bars: the bars to keep up to date.
@@ -70,7 +70,7 @@ class Delivery:
         self._workflow_runs[call] = run
 
     def add_nested_runs(self, call: Call, runs: list[str]) -> None:
-        """Adds the runs that the descendants of a finished call have started to its output."""
+        """Includes the runs started by a finished call's descendants in the call's output."""
         self._nested_runs[call] = runs
 
     def put(self, outcomes: Outcomes) -> None:

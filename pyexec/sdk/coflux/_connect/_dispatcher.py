@@ -4,8 +4,8 @@ The calls become the steps of a run whose root is this process (scheduler/connec
 starts with the first call, and ends when the dispatcher is closed or has been idle for a while.
 A later call then starts another run.
 
-The thread leaves output and callbacks to a second one (_delivery.py), so that it always renews the
-connection on time.
+A second thread (_delivery.py) handles output and callbacks, so that the dispatcher always renews
+the connection on time.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class Dispatcher:
         self._settings, self._window, self._pid = settings, window, os.getpid()
         self.run = ""  # the current or latest run
         self.aborts = 0  # the number of times that all calls were cancelled
-        self._maps: set[Progress] = set()  # of the maps that have not ended
+        self._maps: set[Progress] = set()  # the progress bars of unfinished maps
         # Entering the lock itself is atomic. A KeyboardInterrupt in the methods that enter and exit
         # a Condition would leave it locked.
         self._lock = threading.RLock()  # guards the fields after the condition

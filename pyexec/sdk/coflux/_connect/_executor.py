@@ -261,7 +261,7 @@ class _Future(concurrent.futures.Future[T]):
         if (handle := self._handle) is not None and not self.done():
             self._dispatcher.cancel_unstarted([handle.call])
             if _is_cancellation(handle):
-                super().cancel()  # the delivery thread may still be on its way to _settle
+                super().cancel()  # the delivery thread may not have called _settle yet
         return self.cancelled()
 
     def running(self) -> bool:

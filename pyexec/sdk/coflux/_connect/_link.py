@@ -66,8 +66,8 @@ class Link(Caller):
 
 def is_on_node() -> bool:
     """Reports whether a node has started this process, to run or to import the user's code."""
-    is_ours = "coflux._runtime._loader" in sys.modules  # subprocesses inherit the variable
-    return _context.entered() is not None or is_ours and "COFLUX_NODE" in os.environ
+    loader_imported = "coflux._runtime._loader" in sys.modules  # subprocesses inherit the variable
+    return _context.entered() is not None or loader_imported and "COFLUX_NODE" in os.environ
 
 
 _warnings: set[str] = set()
@@ -123,7 +123,7 @@ class _LoopWaker:
 
 
 def _cancel_if_interrupted(result: Any) -> None:
-    """Cancels all calls after a cell was interrupted, whatever it was waiting in."""
+    """Cancels all calls after a cell was interrupted, wherever it was blocked."""
     error = getattr(result, "error_in_exec", None)
     if isinstance(error, KeyboardInterrupt) or type(error).__name__ == "CancelledError":
         for dispatcher in list(_dispatchers):

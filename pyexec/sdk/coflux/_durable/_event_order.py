@@ -35,11 +35,11 @@ _MAX_HANDLES = 1000
 
 def waiting() -> AbstractContextManager[Wait | None]:
     """Orders the running coroutine's wait relative to other events, if its loop has an Order."""
-    order = of(asyncio.get_running_loop())
+    order = get_order(asyncio.get_running_loop())
     return nullcontext() if order is None else order.waiting()
 
 
-def of(loop: asyncio.AbstractEventLoop) -> Order | None:
+def get_order(loop: asyncio.AbstractEventLoop) -> Order | None:
     """Returns the Order of a loop, or None unless it runs on a durable step's main thread."""
     context = _context.entered()
     if context is None or context.history is None or not isinstance(loop, asyncio.BaseEventLoop):
@@ -71,10 +71,10 @@ class Wait(_Event):
         super().__init__("result")
         self._order = order
         self.task = asyncio.current_task(order.loop)
-        self.event_input = ""  # the input, if it waits for the event of a next_event() handle
+        self.event_input = ""  # the input ID, for a wait on a next_event() handle
         self.key: _context.Key | None = None  # the key of the awaited handle
         self.suspend_at: float | None = None  # inside suspense, on the monotonic clock
-        self.only_if_idle = False  # suspend_at yields to threads and I/O, as a sleep does
+        self.only_if_idle = False  # as for a sleep, do not suspend while threads or I/O are active
         self.wake_at: float | None = None  # the end of a sleep that may release the process
         self.suspend: Callable[[], None] = lambda: None
 
@@ -187,7 +187,7 @@ class Order:
             self._suspend_if_due()
 
     def _timed_out_input(self, event: _Event) -> str:
-        """Returns the input of the next_event() wait that a timer or a sleep times out, or "".
+        """Returns the input ID of the next_event() wait that this timer or sleep ends, or "".
 
         A timer whose task awaits no handle, as with a sleep or a queue, may be the timeout of any
         such wait.
@@ -227,8 +227,11 @@ class Order:
             observation["value"] -= 1
         else:
             event.variables.run(self.history.mark_reached, self.history.events.popleft())
-        if event.handle is not None and (early := event.handle.when() - self.loop.time()) > 0:
-            self._clock_offset += early
+        if (
+            event.handle is not None
+            and (seconds_early := event.handle.when() - self.loop.time()) > 0
+        ):
+            self._clock_offset += seconds_early
             self.loop.time = lambda: self._clock.monotonic() + self._clock_offset  # type: ignore[method-assign]
         self._deliver(event)
 

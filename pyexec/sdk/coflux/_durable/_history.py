@@ -284,7 +284,7 @@ class History:
     def add(self, kind: str, key: str, value: int = 0, call: str = "") -> Observation:
         """Records a new observation. Repeated empty polls and timers are merged into a count.
 
-        call: the input of the wait for an event that a timer or a sleep has timed out, if any.
+        call: the input ID of the event wait that timed out because of a timer or a sleep, if any.
         """
         with self._lock:
             if kind != "loser":
@@ -371,7 +371,7 @@ class History:
         return self.strict and self._expects_calls and self._context.thread_count() <= self._threads
 
     def is_worth_replaying(self) -> bool:
-        """Reports whether another attempt is cheap, given that each stores a row per call."""
+        """Reports whether another attempt is cheap, given that each attempt stores a row per call."""
         attempt = int(self._context.execution_id.rpartition(":")[2])
         return self._requests * attempt <= self._context.max_replayed_calls
 

@@ -384,7 +384,7 @@ class _Flow:
     def find_accumulator(self, loop: ast.stmt, function: ast.stmt, calls: frozenset[int]) -> str:
         """Returns a carried variable that the loop clearly adds to, or ""."""
         carried = self.carried(loop, function, calls)
-        grown = {
+        accumulators = {
             _path(child.target).partition(".")[0]
             for child in ast.walk(loop)
             if isinstance(child, ast.AugAssign)
@@ -395,10 +395,10 @@ class _Flow:
                 and isinstance(child.func, ast.Attribute)
                 and child.func.attr in ("append", "extend", "add", "insert")
             ):
-                grown.add(_path(child.func.value))
+                accumulators.add(_path(child.func.value))
             elif isinstance(child, ast.Subscript) and isinstance(child.ctx, ast.Store):
-                grown.add(_path(child))
-        return min(grown & carried.keys(), default="")
+                accumulators.add(_path(child))
+        return min(accumulators & carried.keys(), default="")
 
     def _polls(self, node: ast.stmt, body: list[ast.stmt]) -> bool:
         """Reports whether a block may suspend in order to poll the same calls again.

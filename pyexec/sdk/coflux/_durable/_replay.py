@@ -63,7 +63,7 @@ def _hook_timers(_: str, asyncio: ModuleType) -> None:
     ) -> Any:
         from coflux._durable import _event_order
 
-        order = _event_order.of(loop)
+        order = _event_order.get_order(loop)
         return (
             call_at(loop, when, callback, *args, context=context)
             if order is None

@@ -113,4 +113,4 @@ def _is_ready(handle: Handle[Any]) -> bool:
     if isinstance(handle, _local.LocalExecution):
         future: concurrent.futures.Future[Any] = handle.future
         return future.done()
-    return True  # a recorded result, or a question that is asked when it is read
+    return True  # a recorded result, or an input that prompts the user when read

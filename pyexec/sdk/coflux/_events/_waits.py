@@ -323,12 +323,12 @@ def _next_recorded_input(context: Context, after: str) -> int:
 
 
 def _may_release(events: Sequence[EventHandle[Any]]) -> bool:
-    """Reports whether a wait may be long, and a replay would return to it cheaply."""
+    """Reports whether a wait may be long, and replaying up to this point would be cheap."""
     context = _context.current()
     return (
         context.is_workflow
         and context.history is not None
-        and not context.writing
+        and not context.open_stream_count
         and all(
             handle._timeout_ms is None or handle._timeout_ms >= _time.SUSPEND_THRESHOLD * 1000
             for handle in events
@@ -356,7 +356,7 @@ def connected_context() -> Context:
 
 
 def identity(context: Context, key: str) -> dict[str, object]:
-    """Returns the parameters by which the node matches a send or wait with an earlier attempt."""
+    """Returns the parameters that the node uses to match a send or wait across attempts."""
     params: dict[str, object] = {"key": key, "item": context.item}
     if context.history is None and context.checkpoints_read:
         from coflux import _checkpoints

@@ -62,7 +62,7 @@ class FailedItems:
 
     @property
     def full(self) -> bool:
-        """Whether further failures get no step."""
+        """Whether the limit on recorded failures has been reached."""
         return self._count >= MAX_RECORDED
 
     def submit(

@@ -45,9 +45,9 @@ MAX_WINDOW = 10_000  # reached if the first step is much slower than the others
 STEPS_PER_SIZE = 32  # steps between changes of the batch size
 MAX_SIZE_CHANGES = 1000  # after this many, batching stops
 MIN_SAMPLES = 8  # results needed before batching starts
-SLOW_CALL = 5.0  # seconds above which a call dwarfs the import time
+SLOW_CALL_SECONDS = 5.0  # seconds above which a call dwarfs the import time
 UNBATCHED = -1  # a stored size that means regular calls, not single-item batches
-QUICK_CALL = 0.1  # seconds below which calls are certainly short
+FAST_CALL_SECONDS = 0.1  # seconds below which calls are certainly short
 MAX_PENDING_ITEMS = 200_000  # items in flight in batches
 MAX_PENDING_BYTES = 128 << 20  # their approximate size
 MAX_BATCH_SIZE = 10_000  # items in a step
@@ -112,8 +112,8 @@ class ParallelMap:
         self._failed = _failed_items.FailedItems(target)
         self._unread: dict[int, _failed_items.FailedItem] = {}  # in the current batch, by position
         self._repaired = _failed_items.repaired_indexes(target)
-        # Items taken; steps submitted; steps finished.
-        self._taken = self._submitted = self._finished_steps = 0
+        # Items submitted; steps submitted; steps finished.
+        self._submitted_items = self._submitted = self._finished_steps = 0
         self._size, self._item_seconds = 1 if self._unbatched else chunksize or 1, 0.0
         self._parts: deque[_Part] = deque()
         self._queue: SimpleQueue[_Part | None] = SimpleQueue()
@@ -177,7 +177,7 @@ class ParallelMap:
                     if not self._acquired:
                         self._resize()
                     self._acquired += 1
-                self._take()
+                self._fill_step()
             except BaseException as exc:
                 if not wait and isinstance(exc, KeyboardInterrupt):
                     raise  # an interrupt must not wait for the earlier results
@@ -185,8 +185,8 @@ class ParallelMap:
                     self._submit_pending()  # the items from before the failure
                     self._end(exc)
 
-    def _take(self) -> None:
-        """Takes items until there are enough for a step."""
+    def _fill_step(self) -> None:
+        """Reads items until there are enough for a step."""
         size = 0
         while True:
             started = time.monotonic()
@@ -212,10 +212,10 @@ class ParallelMap:
         items, self._pending = self._pending, []
         if not items or self._ended:
             return
-        part = _Part(self._taken, items, self._target_seconds(), self._acquired)
+        part = _Part(self._submitted_items, items, self._target_seconds(), self._acquired)
         self._acquired = 0
         self._submitted += 1
-        self._taken += len(items)
+        self._submitted_items += len(items)
         token = _history.continues_map.set(part.first > 0)
         try:
             if part.first == 0 and self._sizes is not None:
@@ -238,7 +238,7 @@ class ParallelMap:
         """Stops submitting. error is raised after the earlier results."""
         if not self._ended:
             self._ended = True
-            part = _Part(self._taken, [])
+            part = _Part(self._submitted_items, [])
             part.error = error
             self._queue.put(None if error is None else part)
 
@@ -313,7 +313,7 @@ class ParallelMap:
             self._context.history is not None or self._context.no_history_reason
         ) and not self._context.execution_id.endswith(":1")
         if len(schedule) == 1 and (
-            self._context.import_seconds() > QUICK_CALL
+            self._context.import_seconds() > FAST_CALL_SECONDS
             and not resumed
             or "gpu" in self._target.needs
         ):
@@ -329,9 +329,9 @@ class ParallelMap:
         slot, so if they seem slow, a trial batch of two is sent.
         """
         if self._finished_steps >= MIN_SAMPLES and (
-            self._measured or self._item_seconds < QUICK_CALL
+            self._measured or self._item_seconds < FAST_CALL_SECONDS
         ):
-            if self._batch_single_items and self._item_seconds > SLOW_CALL:
+            if self._batch_single_items and self._item_seconds > SLOW_CALL_SECONDS:
                 return UNBATCHED, STEPS_PER_SIZE
             return (
                 min(
@@ -642,7 +642,7 @@ _suggested_connect = False
 
 
 def suggest_connect(name: str) -> None:
-    """Mentions connect() for the first map that runs in a notebook's own process."""
+    """Suggests connect() the first time that a map runs in a notebook's own process."""
     global _suggested_connect
     if "ipykernel" in sys.modules and not _suggested_connect:
         _suggested_connect = True

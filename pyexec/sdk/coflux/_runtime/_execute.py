@@ -193,7 +193,7 @@ def run_job(
         if os.getpid() != channel.pid:
             # A child forked by user code has returned from the function. It is not the execution.
             _shutdown.exit_process()
-        if not context.writing:  # otherwise its stream has only just started
+        if not context.open_stream_count:  # otherwise its stream has only just started
             context.explain(None)
         result = value if job.items else context.serialize(value, f"{target.name}() returned")
         context.settle()

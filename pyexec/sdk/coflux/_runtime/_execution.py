@@ -76,7 +76,7 @@ class Context:
     clock: Clock = time
     temp_directory: str | None = None  # for downloaded files; None means TMPDIR
     owns_directory = True  # it may change the working directory
-    max_replayed_calls = 100_000  # attempts times calls, above which a wait keeps its process
+    max_replayed_calls = 100_000  # the max of attempts * calls for a wait to suspend
 
     # Submits a call in place of submit(), if the execution's code was sent (_sent.py).
     send: Callable[[Target[..., Any], dict[str, object]], Execution[Any]] | None = None
@@ -86,7 +86,7 @@ class Context:
     # These are class attributes because each attribute that __init__ sets slows every execution.
     # The final message was sent. Later ones are ignored unless a stream is open.
     finished = False
-    writing = 0  # the number of streams being written
+    open_stream_count = 0  # the number of streams being written
     linger = 0.0  # seconds that the process may run after the final message
     scheduled_at: int | None = None  # the run's planned time, in epoch milliseconds
     zone: str | None = None  # the time zone of its schedule, None = UTC
@@ -143,7 +143,7 @@ class Context:
         ] == [threading.current_thread()]
 
     def serve(self, target: Target[..., Any]) -> None:
-        """Prepares a target for being called. A node has already discovered its targets."""
+        """Prepares a target to be called. A node has already discovered its targets."""
 
     def map_items(
         self, target: Target[..., Any], items: Iterator[tuple[Any, ...]]
@@ -326,7 +326,7 @@ class Context:
 
     def is_connected(self) -> bool:
         """Reports whether the channel is usable. It is not after end(), or in a forked child."""
-        return (not self.finished or self.writing > 0) and self.channel.pid == os.getpid()
+        return (not self.finished or self.open_stream_count > 0) and self.channel.pid == os.getpid()
 
     def _serialize_for_display(self, value: object) -> dict[str, object]:
         try:

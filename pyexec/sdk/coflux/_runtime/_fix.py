@@ -22,7 +22,7 @@ from coflux._runtime import _loader
 from coflux._signatures import _conversion
 
 # The calls that the step has made, by module and name.
-_calls: dict[tuple[str, str], _Recorded] = {}
+_calls: dict[tuple[str, str], _RecordedCalls] = {}
 
 
 class _FixDirectory:
@@ -111,8 +111,8 @@ def _user_frames(frames: types.TracebackType | None) -> types.TracebackType | No
 
 
 def _run(folder: str) -> tuple[str, Any]:
-    stored = _FixDirectory(os.path.join(folder, ".coflux"))
-    layout, step = stored.read("bench.json"), stored.read("values.json")
+    fix_dir = _FixDirectory(os.path.join(folder, ".coflux"))
+    layout, step = fix_dir.read("bench.json"), fix_dir.read("values.json")
     sys.path[1:1] = [os.path.join(folder, path) for path in layout["path"]]
     os.chdir(os.path.join(folder, layout["code"]))
     _loader.load(step["module"])
@@ -136,40 +136,44 @@ def _run(folder: str) -> tuple[str, Any]:
             scheduled_at=step["scheduledAt"], zone=step["zone"], zone_offset=None
         )
     _local.context.results = {
-        name: functools.partial(stored.value, value) for name, value in step["results"].items()
+        name: functools.partial(fix_dir.value, value) for name, value in step["results"].items()
     }
     _local.context.states.recorded = {
-        name: functools.partial(stored.state, record)
+        name: functools.partial(fix_dir.state, record)
         for name, record in (step.get("state") or {}).items()
     }
     for event in step.get("events") or ():
         from coflux._events._local import add_outcome
 
-        received = event["value"] and {"status": "ok", "decoded": stored.value(event["value"])}
+        received = event["value"] and {"status": "ok", "decoded": fix_dir.value(event["value"])}
         add_outcome(event["key"], received or {"status": "timeout"})
     function = target.fn
     for call in step["calls"]:
-        _calls.setdefault((call["module"], call["target"]), _Recorded(stored)).calls.append(call)
+        _calls.setdefault((call["module"], call["target"]), _RecordedCalls(fix_dir)).calls.append(
+            call
+        )
     for call in step.get("batches") or ():
-        _calls.setdefault((call["module"], call["target"]), _Recorded(stored)).batches.append(call)
+        _calls.setdefault((call["module"], call["target"]), _RecordedCalls(fix_dir)).batches.append(
+            call
+        )
 
-    arguments = _handles.retype(function, [stored.value(value) for value in step["arguments"]])
+    arguments = _handles.retype(function, [fix_dir.value(value) for value in step["arguments"]])
     exact = [_is_exact(value) for value in step["arguments"]]
     if step["items"]:
         items, settings = arguments
-        recorded_calls = _calls.get((target.module, target.name), _Recorded(stored))
+        recorded_calls = _calls.get((target.module, target.name), _RecordedCalls(fix_dir))
         results = [
             (recorded_calls.take(item) or [_call(target, function, item)])[0]
             for item in _arguments(items, settings)
         ]
-        stored.save_result(None, "the step is a batch")
+        fix_dir.save_result(None, "the step is a batch")
         return target.name, results
     if step["outside"]:
         arguments = _conversion.convert(target.name, function, arguments, exact)
     if "coflux._files" in sys.modules:
         arguments = _conversion.convert(target.name, function, arguments, only_files=True)
     result = _call(target, function, arguments)
-    stored.save_result(result, "it is a stream" if _is_generator(function) else "")
+    fix_dir.save_result(result, "it is a stream" if _is_generator(function) else "")
     return target.name, result
 
 
@@ -225,11 +229,11 @@ async def _ready(value: Any) -> Any:
     return value
 
 
-class _Recorded:
+class _RecordedCalls:
     """The finished calls of one target. Each is replayed once."""
 
-    def __init__(self, stored: _FixDirectory) -> None:
-        self._stored, self._lock = stored, threading.Lock()
+    def __init__(self, fix_dir: _FixDirectory) -> None:
+        self._fix_dir, self._lock = fix_dir, threading.Lock()
         self.calls: collections.deque[dict[str, Any]] = collections.deque()
         self.batches: list[dict[str, Any]] = []
 
@@ -239,21 +243,21 @@ class _Recorded:
             self._unpack_batches()
             for index, call in enumerate(self.calls):
                 if "values" not in call:
-                    call["values"] = [self._stored.value(value) for value in call["arguments"]]
+                    call["values"] = [self._fix_dir.value(value) for value in call["arguments"]]
                 if _matches(call["values"], arguments):
                     del self.calls[index]
                     return [
                         call["item_result"]
                         if "item_result" in call
-                        else self._stored.value(call["result"])
+                        else self._fix_dir.value(call["result"])
                     ]
         return []
 
     def _unpack_batches(self) -> None:
         """Records each successful batch item as an individual call."""
         for batch in self.batches:
-            items, settings = map(self._stored.value, batch["arguments"])
-            outcome = self._stored.value(batch["result"])
+            items, settings = map(self._fix_dir.value, batch["arguments"])
+            outcome = self._fix_dir.value(batch["result"])
             for position, (arguments, result) in enumerate(
                 zip(_arguments(items, settings), outcome["results"])
             ):

@@ -40,7 +40,7 @@ class NotForkable(Exception):
 
 
 class _Resources:
-    """Lists what may prevent a fork, cheaply enough to do so after each line of a module."""
+    """Lists the resources that may prevent a fork. It is cheap enough to run after each line."""
 
     def __init__(self, written: dict[int, str]) -> None:
         self._written = written

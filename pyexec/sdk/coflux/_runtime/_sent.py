@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from coflux._target import Target
 
 
-class _Loaded(NamedTuple):
+class _LoadedProgram(NamedTuple):
     """The objects of an unpickled program."""
 
     targets: list[Target[..., Any]]  # the targets that were sent by value
@@ -34,8 +34,10 @@ class _Loaded(NamedTuple):
     main: dict[str, Any]  # the attributes of __main__
 
 
-_own_main = sys.modules["__main__"]
-_reused: dict[tuple[str, str, str], _Loaded] = {}  # for reuse_process, by digest and target
+_original_main = sys.modules["__main__"]
+_program_cache: dict[
+    tuple[str, str, str], _LoadedProgram
+] = {}  # for reuse_process, by digest and target
 # The targets of the current call, each with the target that it shadows.
 _registered: list[tuple[Target[..., Any], Target[..., Any] | None]] = []
 _sources: list[str] = []  # the lines of the cells or the script that the latest program is from
@@ -60,8 +62,8 @@ class Program:
             _check_version(package, version)
         # Each call gets its own copy of the globals and classes, as it would in a new process.
         key = header["digest"], module, name
-        loaded = _reused.get(key)
-        _reset(loaded or _Loaded([], {}, {"__spec__": _own_main.__spec__}))
+        loaded = _program_cache.get(key)
+        _reset(loaded or _LoadedProgram([], {}, {"__spec__": _original_main.__spec__}))
         loaded = loaded or _load(code)
         _send_by_value(loaded.classes.values())
         for target in loaded.targets:
@@ -69,7 +71,7 @@ class Program:
             _target.register(target)
         found = _by_value._find_target(module, name)
         if found.reuse:
-            _reused[key] = loaded
+            _program_cache[key] = loaded
         return found
 
     def _send(self, target: Target[..., Any], params: dict[str, object]) -> Execution[Any]:
@@ -131,7 +133,7 @@ def _check_version(package: str, version: str) -> None:
         )
 
 
-def _reset(loaded: _Loaded) -> None:
+def _reset(loaded: _LoadedProgram) -> None:
     """Removes what the previous call has defined."""
     while _registered:
         target, shadowed = _registered.pop()
@@ -143,7 +145,7 @@ def _reset(loaded: _Loaded) -> None:
     vars(main).update(loaded.main)
 
 
-def _load(path: str) -> _Loaded:
+def _load(path: str) -> _LoadedProgram:
     with open(path, "rb") as file:
         _sources.clear()
         for filename, lines in pickle.load(file).items():
@@ -159,7 +161,7 @@ def _load(path: str) -> _Loaded:
         variables = getattr(_plain_calls.body(target.fn), "__globals__", {})
         if variables.get("__name__") == "__main__":
             main.update(variables)
-    return _Loaded(targets, _classes.snapshot(), dict(main))
+    return _LoadedProgram(targets, _classes.snapshot(), dict(main))
 
 
 def hint_for_paths(context: Context, exc: BaseException | None, missing: dict[str, bool]) -> str:

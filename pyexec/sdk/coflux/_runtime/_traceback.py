@@ -100,15 +100,15 @@ def describe(exc: BaseException, target: Target[..., Any] | None) -> dict[str, o
             exc = predicate_error
         if type(exc) is _errors.StateError:
             retryable = False  # a retry keeps the run's locks, and would be refused again
-    described: dict[str, object] = {
+    description: dict[str, object] = {
         "type": _errors.type_name(exc),
         "message": _failures.text(exc),
         "traceback": text(exc),
     }
     try:
-        described["exact"] = _failures.pack(exc)  # the serialized exception
+        description["exact"] = _failures.pack(exc)  # the serialized exception
     except Exception:
         pass  # the message is enough
     if retryable is not None:
-        described["retryable"] = retryable
-    return described
+        description["retryable"] = retryable
+    return description

@@ -74,6 +74,8 @@ def _arrow_buffer(key: str) -> Any:
 def _map(key: str) -> mmap.mmap:
     """Maps an array's file into memory. Writes to it affect only this mapping."""
     if key not in files:
-        raise LookupError("it has a large array that only the execution of its call can load")
+        raise LookupError(
+            "the value has a large array that can only be loaded by the execution it was sent to"
+        )
     with open(files[key], "rb") as file:
         return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_COPY)

@@ -48,7 +48,7 @@ def cloudpickle() -> Any:
 
 
 def check_python(cache_tag: str) -> None:
-    """Raises if code from another interpreter, which would crash this one, is about to load."""
+    """Raises if the code is from another Python version, because loading it would crash."""
     if cache_tag != sys.implementation.cache_tag:
         node = os.environ.get("COFLUX_NODE")
         raise RuntimeError(
@@ -60,8 +60,9 @@ def check_python(cache_tag: str) -> None:
 class Dependencies:
     """The external dependencies of a set of pickles, collected by its reducers.
 
-    arrays: takes the large arrays. Without it, they stay in the pickle.
-    is_argument: only names the tasks and classes that cannot be imported. The call's program has to
+    arrays: stores the large arrays. Without it, they stay in the pickle.
+    is_argument: whether tasks and classes that cannot be imported are pickled by reference. The
+    call's program has to
         provide them.
     """
 
@@ -72,7 +73,7 @@ class Dependencies:
         self.code: list[CodeType] = []  # the code that was pickled by value
         self.functions: list[FunctionType] = []  # the functions that were pickled by value
         self.targets: list[Target[..., Any]] = []  # the targets that cannot be imported
-        self.classes: list[type] = []  # the classes that were only named
+        self.classes: list[type] = []  # the classes that were pickled by reference
 
     def collecting(self) -> contextlib.AbstractContextManager[None]:
         """Makes this package's picklers send code by value, and record what it needs."""
@@ -183,7 +184,7 @@ def _check_trial(trial: Any) -> None:
 
 
 def remote_filename(filename: str) -> str:
-    """Returns the name of a source file in sent code. A cell's is the same in every kernel."""
+    """Returns the name of a source file in sent code. A cell has the same name in every kernel."""
     cell = re.search(r"ipykernel_\d+[/\\](\d+)\.py$", filename)
     return f"<cell {cell[1]}>" if cell else filename
 

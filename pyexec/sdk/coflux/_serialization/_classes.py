@@ -20,8 +20,8 @@ _lock = threading.Lock()
 _ids: weakref.WeakKeyDictionary[Any, str] = weakref.WeakKeyDictionary()
 _by_id: weakref.WeakValueDictionary[str, Any] = weakref.WeakValueDictionary()
 
-# The classes that later pickles leave alone. Otherwise their methods would be replaced by copies,
-# which have other globals.
+# The classes that later pickles must not modify. Otherwise their methods would be replaced by
+# copies, which have other globals.
 _complete: weakref.WeakSet[Any] = weakref.WeakSet()
 
 # In an executor: received classes become attributes of __main__, where pickle looks for them.
@@ -126,7 +126,7 @@ def _find_or_create(
         kind.__qualname__ = qualname
     with _lock:
         if (known := _by_id.get(class_id)) is not None:
-            return known  # another thread was faster
+            return known  # another thread created it first
         _register(kind, class_id)
     return kind
 

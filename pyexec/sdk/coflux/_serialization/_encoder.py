@@ -64,7 +64,7 @@ class Encoder:
         self._keyed = keyed
         self._serialize_for_display = display_only
         self.small_fragments = 0  # the number of small fragments
-        self._with_code = 0  # the number of objects whose class was pickled with them
+        self._by_value_class_count = 0  # the number of objects whose class was pickled with them
         self.items = 0  # the total length of all containers
         self.key_bytes = b""  # the key material of a value that is pickled as a whole
         self._plain = False  # key_bytes is the same in every process
@@ -84,12 +84,14 @@ class Encoder:
         if typed:
             return typed
         # Keys are computed from the object itself.
-        readable = value if self._keyed else _display_form(value)
+        display_form = value if self._keyed else _display_form(value)
         return (
-            self._reference(value) if readable is value else self._encode_display(value, readable)
+            self._reference(value)
+            if display_form is value
+            else self._encode_display(value, display_form)
         )
 
-    def _encode_display(self, value: object, readable: object) -> object:
+    def _encode_display(self, value: object, display_form: object) -> object:
         """Encodes the display form of an object."""
         if id(value) in self._in_progress:
             raise PickleWhole  # it contains itself
@@ -97,7 +99,7 @@ class Encoder:
         self.mark_lossy(value)
         self._in_progress.add(id(value))
         try:
-            encoded = self.encode(readable)
+            encoded = self.encode(display_form)
         except Exception:
             # Too large, too deep, or a field failed to encode. Pickling may still succeed.
             raise PickleWhole from None
@@ -172,15 +174,15 @@ class Encoder:
             return
         from coflux._serialization import _fragments
 
-        self._count_code(value)
+        self._count_by_value_class(value)
         self.classes.append(_fragments.subclass_state(value))
 
-    def _count_code(self, value: object) -> None:
+    def _count_by_value_class(self, value: object) -> None:
         """Limits how often a class that is sent by value is pickled."""
         from coflux._serialization import _fragments
 
-        self._with_code += _fragments.has_code(value)
-        if self._with_code > MAX_SMALL_FRAGMENTS:
+        self._by_value_class_count += _fragments.has_code(value)
+        if self._by_value_class_count > MAX_SMALL_FRAGMENTS:
             raise PickleWhole
 
     def _track_sharing(self, value: object) -> None:
@@ -404,7 +406,7 @@ class Encoder:
             return self._fragment("bytes", write_file(value, self.directory, ".bin"), metadata)
         from coflux._serialization import _fragments
 
-        self._count_code(value)
+        self._count_by_value_class(value)
         return self._fragment(*_fragments.pickled(value, self.directory))
 
     def _add_reference(self, reference: list[Any]) -> dict[str, object]:

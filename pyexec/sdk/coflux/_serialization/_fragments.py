@@ -196,7 +196,7 @@ def add_exact(wire: dict[str, Any], value: Any, encoder: Encoder) -> None:
 
 
 class _ByValuePickler(pickle.Pickler):
-    """Pickles like pickle.dumps, except for what its reducer sends by value."""
+    """Pickles like pickle.dumps, except for the objects that its reducer pickles by value."""
 
     def __init__(self, file: io.BytesIO, reduce: Callable[[Any], Any]) -> None:
         super().__init__(file, 4)

@@ -302,14 +302,14 @@ def _datetimes(value: Any) -> Candidates:
 
 def _time_of_day(match: re.Match[str]) -> time | None:
     """Returns the time in a match of _TIME: midnight if there is none, None if it is invalid."""
-    hour, half, zone = int(match["hour"] or 0), (match["half"] or "").upper(), match["zone"]
-    if half and not 1 <= hour <= 12:
+    hour, meridiem, zone = int(match["hour"] or 0), (match["half"] or "").upper(), match["zone"]
+    if meridiem and not 1 <= hour <= 12:
         return None
     digits = re.sub("[^0-9]", "", zone or "").ljust(4, "0")
     offset = timedelta(hours=int(digits[:2]), minutes=int(digits[2:]))
     try:
         return time(
-            hour % 12 + 12 * (half == "PM") if half else hour,
+            hour % 12 + 12 * (meridiem == "PM") if meridiem else hour,
             int(match["minute"] or 0),
             int(match["second"] or 0),
             int((match["fraction"] or "")[:6].ljust(6, "0")),

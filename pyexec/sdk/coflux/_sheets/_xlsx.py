@@ -28,7 +28,7 @@ from openpyxl.xml.constants import SHEET_MAIN_NS
 # a part declares, so the check needs only the archive's directory.
 MAX_UNPACKED = 256 << 20
 
-# Limits on what is in memory at once, far above what spreadsheet programs write.
+# Limits that bound memory usage. Files from spreadsheet programs stay far below them.
 _MAX_DEPTH, _MAX_CHILDREN = 100, 200_000
 
 _TRUE = ("1", "true")

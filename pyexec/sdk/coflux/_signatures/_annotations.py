@@ -11,16 +11,16 @@ from coflux._parameters import Parameters, unwrapped
 def generic_aliases(fn: typing.Any, generic: type) -> dict[int, typing.Any]:
     """Returns the annotations of the form generic[Model], including in unions, by position."""
     fn = unwrapped(fn)
-    annotations = _raw(fn)
+    annotations = _raw_annotations(fn)
     found = {}
     for index, name in enumerate(Parameters(fn).kinds):
-        alias = _alias(_evaluated(annotations.get(name), fn), generic)
+        alias = _alias(_eval_annotation(annotations.get(name), fn), generic)
         if alias is not None:
             found[index] = alias
     return found
 
 
-def _raw(fn: typing.Any) -> dict[str, typing.Any]:
+def _raw_annotations(fn: typing.Any) -> dict[str, typing.Any]:
     if sys.version_info >= (3, 14):
         import annotationlib
 
@@ -29,7 +29,7 @@ def _raw(fn: typing.Any) -> dict[str, typing.Any]:
     return dict(getattr(fn, "__annotations__", {}))
 
 
-def _evaluated(annotation: object, fn: typing.Any) -> object:
+def _eval_annotation(annotation: object, fn: typing.Any) -> object:
     if not isinstance(annotation, str):
         return annotation
     try:

@@ -15,7 +15,7 @@ from typing import Any
 
 from coflux import _wire
 from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, DEFAULT, Parameters, unwrapped
-from coflux._signatures._annotations import _evaluated, _raw
+from coflux._signatures._annotations import _eval_annotation, _raw_annotations
 
 _CONTAINERS: dict[Any, Callable[[Any], Any]] = {
     list: list,
@@ -39,7 +39,7 @@ def convert(
     source.
     """
     fn = unwrapped(fn)
-    annotations = _raw(fn)
+    annotations = _raw_annotations(fn)
     converted = list(arguments)
     parameters = Parameters(fn)
     for index, (name, kind) in enumerate([*parameters.kinds.items()][: len(converted)]):
@@ -48,7 +48,7 @@ def convert(
             continue
         if any(exact[index : index + 1]):
             continue
-        annotation: Any = _evaluated(annotations.get(name), fn)
+        annotation: Any = _eval_annotation(annotations.get(name), fn)
         if only_files and not sys.modules["coflux._files"].contains_file(annotation):
             continue
         if kind == _VAR_POSITIONAL:

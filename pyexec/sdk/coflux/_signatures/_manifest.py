@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def describe_target(target: Target[..., Any]) -> dict[str, Any]:
-    described: dict[str, Any] = {
+    description: dict[str, Any] = {
         "module": target.module,
         "name": target.name,
         "type": target.kind,
@@ -25,20 +25,20 @@ def describe_target(target: Target[..., Any]) -> dict[str, Any]:
     options = target.wire()
     if options.get("memo") is False:  # only meaningful in calls
         del options["memo"]
-    described.update(options)
-    described.update(declaration(target))
+    description.update(options)
+    description.update(declaration(target))
     if target.schedule:
-        described["schedule"] = target.schedule
+        description["schedule"] = target.schedule
     if target.on is not None:
-        described["trigger"] = target.on.wire(target)
+        description["trigger"] = target.on.wire(target)
     if target.watch:
-        described["watch"] = target.watch
+        description["watch"] = target.watch
     if target.share:
-        described["share"] = target.share
+        description["share"] = target.share
     text = inspect.getdoc(target.fn)
     if text:
-        described["instruction"] = text[:5000]
-    return described
+        description["instruction"] = text[:5000]
+    return description
 
 
 def declaration(target: Target[..., Any]) -> dict[str, Any]:
@@ -84,11 +84,11 @@ def _signature(fn: Any) -> inspect.Signature:
 
 
 def _parameters(fn: Any) -> list[dict[str, Any]]:
-    described = [_parameter(parameter) for parameter in _signature(fn).parameters.values()]
+    description = [_parameter(parameter) for parameter in _signature(fn).parameters.values()]
     schemas = _schemas.schemas(fn)
     return [
         {**entry, "schema": schemas[entry["name"]]} if entry["name"] in schemas else entry
-        for entry in described
+        for entry in description
     ]
 
 
@@ -110,8 +110,8 @@ def _parameter(parameter: inspect.Parameter) -> dict[str, Any]:
         default, annotation = "[]", f"list[{annotation}]" if annotation else "list"
     elif parameter.kind is parameter.VAR_KEYWORD:
         default, annotation = "{}", f"dict[str, {annotation}]" if annotation else "dict"
-    described = {"name": parameter.name, "annotation": annotation, "default": default}
-    return {**described, "optional": True} if optional else described
+    description = {"name": parameter.name, "annotation": annotation, "default": default}
+    return {**description, "optional": True} if optional else description
 
 
 # Matches module prefixes, and string literals so that they are skipped.

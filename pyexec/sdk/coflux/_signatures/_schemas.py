@@ -16,7 +16,7 @@ from typing import Any
 
 from coflux._parameters import _VAR_KEYWORD, _VAR_POSITIONAL, Parameters, unwrapped
 from coflux._signatures import _constraints
-from coflux._signatures._annotations import _evaluated, _raw
+from coflux._signatures._annotations import _eval_annotation, _raw_annotations
 
 _Schema = dict[str, Any]
 
@@ -80,12 +80,12 @@ _LISTS = (list, set, frozenset, collections.abc.Sequence, collections.abc.Iterab
 def schemas(fn: Any) -> dict[str, _Schema]:
     """Returns the non-empty schemas of the parameters, by name."""
     fn = unwrapped(fn)
-    annotations, parameters = _raw(fn), Parameters(fn)
+    annotations, parameters = _raw_annotations(fn), Parameters(fn)
     found = {}
     for name, kind in parameters.kinds.items():
         if name not in annotations:
             continue
-        schema = _schema(_evaluated(annotations[name], fn))
+        schema = _schema(_eval_annotation(annotations[name], fn))
         if kind == _VAR_POSITIONAL:
             schema = {"type": "array", "items": schema}
         elif kind == _VAR_KEYWORD:

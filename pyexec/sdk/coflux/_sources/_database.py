@@ -401,7 +401,7 @@ class _Table:
 
     def keys(self, above: Any, limit: int, descending: bool = False) -> list[tuple[Any, ...]]:
         """Returns the keys of the first rows above a value, in order."""
-        self._scanned = above, limit, descending
+        self._last_scan_args = above, limit, descending
         where, values = self._range(above, None)
         order = ", ".join(
             f"q.{column}{' DESC' if descending else ''}" for column in self._spec.columns
@@ -447,7 +447,7 @@ class _Table:
 
     def _check_deleted(self, missing_digests: list[bytes]) -> None:
         """Rejects a column whose values do not round-trip, such as MySQL's FLOAT."""
-        rescanned = {_digest(key): key for key in self.keys(*self._scanned)}
+        rescanned = {_digest(key): key for key in self.keys(*self._last_scan_args)}
         for digest in missing_digests:
             if digest in rescanned:
                 raise ValueError(

@@ -137,7 +137,7 @@ class Mesh:
         if problem := workflow.problem():
             raise TypeError(problem)
         if workflow.kind == "task":
-            workflow, args, kwargs = self._caller_of(workflow, args, kwargs), (), {}
+            workflow, args, kwargs = self._wrap_in_workflow(workflow, args, kwargs), (), {}
         run = MeshRun(self, self._client.start(workflow, args, kwargs, scheduled_at), name)
         self._runs.append(run)
         return run
@@ -221,7 +221,7 @@ class Mesh:
         *,
         side_effect: Iterable[object] | Callable[..., object] | None = None,
     ) -> None:
-        """Answers a prompt's open questions, and those that are asked later in the test.
+        """Answers a prompt's open questions, and any that are asked later in the test.
 
         prompt: the Prompt, or its template or title.
         value: the answer to each question. InputDismissed declines it.
@@ -322,7 +322,7 @@ class Mesh:
             skips += 1
             session.skip(seconds)
 
-        def exceeded(limit: str, attribute: str) -> StuckError:
+        def limit_error(limit: str, attribute: str) -> StuckError:
             return session.stuck_error(
                 f"{runs[0]._name if runs else 'the mesh'} is still running after {limit}",
                 [run.id for run in runs or self._runs],
@@ -337,11 +337,11 @@ class Mesh:
             last = now
             if not state.finished:
                 if skips > self.max_skips:
-                    raise exceeded(f"{self.max_skips} time skips", "max_skips")
+                    raise limit_error(f"{self.max_skips} time skips", "max_skips")
                 if session.attempts > self.max_skips:
-                    raise exceeded(f"{self.max_skips} attempts of a step", "max_skips")
+                    raise limit_error(f"{self.max_skips} attempts of a step", "max_skips")
                 if elapsed > self.timeout:
-                    raise exceeded(f"{self.timeout:g} s of real time", "timeout")
+                    raise limit_error(f"{self.timeout:g} s of real time", "timeout")
             yield state, skip
 
     def _raise_failure(self) -> None:
@@ -373,7 +373,7 @@ class Mesh:
         self._session.zones[scheduled_at] = zone
         return scheduled_at
 
-    def _caller_of(
+    def _wrap_in_workflow(
         self, task: Target[..., T], args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> Target[..., T]:
         """Returns a workflow that calls a task."""

@@ -52,29 +52,29 @@ class Questions:
         self._post = post
         self._lock = threading.RLock()
         self._responders: dict[str, Responder] = {}  # by template or title
-        self._asked: dict[str, Question] = {}  # by input id
+        self._questions_by_id: dict[str, Question] = {}  # by input id
 
     def answer(self, prompt: Prompt[Any] | str, respond: Responder) -> None:
-        """Answers a prompt's open questions, and those that are asked from now on."""
+        """Answers a prompt's open and future questions."""
         if not isinstance(prompt, (Prompt, str)):
             raise TypeError(f"expected a Prompt, or its template or title, not {prompt!r}")
         with self._lock:
             self._responders[prompt if isinstance(prompt, str) else prompt._template] = respond
-            for input_id in list(self._asked):
+            for input_id in list(self._questions_by_id):
                 self._respond(input_id)
 
     def record(self, input_id: str, question: Question) -> None:
         with self._lock:
-            if input_id not in self._asked:  # a replay asks again
-                self._asked[input_id] = question
+            if input_id not in self._questions_by_id:  # a replay asks again
+                self._questions_by_id[input_id] = question
                 self._respond(input_id)
 
     def text(self, input_id: str) -> str | None:
-        question = self._asked.get(input_id)
+        question = self._questions_by_id.get(input_id)
         return fill_template(question.template, question.placeholders) if question else None
 
     def _respond(self, input_id: str) -> None:
-        question = self._asked[input_id]
+        question = self._questions_by_id[input_id]
         respond = self._responders.get(question.template) or self._responders.get(
             question.title or ""
         )

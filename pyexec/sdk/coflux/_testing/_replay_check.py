@@ -118,7 +118,7 @@ class Attempt:
     ) -> None:
         self._execution, self._step, self._location, self._fail = execution, step, location, fail
         self._name = execution.job["target"]
-        self._skips = recorded is not None
+        self._may_skip_steps = recorded is not None
         if recorded is not None:
             step.calls = [call for call in step.calls if call.id in recorded]
         self._lock = threading.Lock()
@@ -128,7 +128,7 @@ class Attempt:
         self._unexpected: list[_Call] = []  # made while calls were expected
         self._sent: dict[int, tuple[_Call, bool]] = {}  # by request; whether it must not be new
         self._writes_stream = False
-        self._starting: dict[int, _Map] = {}  # by thread, the map whose first call comes next
+        self._pending_maps: dict[int, _Map] = {}  # by thread, the map whose first call comes next
 
     def before_request(self, number: int, method: str, params: dict[str, Any]) -> None:
         if method == "stream_register":
@@ -143,9 +143,11 @@ class Attempt:
             if should_interrupt:
                 self._execution.interrupt()
             self._step.keys.add(call.key)
-            if call.is_step and (started := self._starting.pop(threading.get_ident(), None)):
-                started.call = admitted
-                self._compare_items(started)
+            if call.is_step and (
+                pending_map := self._pending_maps.pop(threading.get_ident(), None)
+            ):
+                pending_map.call = admitted
+                self._compare_items(pending_map)
 
     def map_items(
         self, target: Target[..., Any], items: Iterator[tuple[Any, ...]]
@@ -153,7 +155,7 @@ class Attempt:
         """Yields the items of a map, and compares them with the items of earlier attempts."""
         current = _Map()
         while True:
-            self._starting.pop(threading.get_ident(), None)  # the iterable may make calls
+            self._pending_maps.pop(threading.get_ident(), None)  # the iterable may make calls
             item = next(items, None)
             if item is not None:
                 text = f"{target.name}({', '.join(map(_repr.repr, item))})"
@@ -163,7 +165,7 @@ class Attempt:
             if current.call is not None:
                 self._compare_items(current)
             elif current.items:
-                self._starting[threading.get_ident()] = current
+                self._pending_maps[threading.get_ident()] = current
             if item is None:
                 return
             yield item
@@ -211,7 +213,7 @@ class Attempt:
                 step.calls.append(earlier)
                 self._check_position(earlier, call)
             return False
-        if not call.is_step and self._skips and call.key in step.keys:
+        if not call.is_step and self._may_skip_steps and call.key in step.keys:
             return False  # the node reports only which steps a checkpoint has skipped
         if not self._expected and not step.has_ended and self._may_interrupt():
             step.withheld = call
@@ -299,8 +301,8 @@ class Attempt:
         with self._lock:
             missing = self._missing()
             # A strict run gets no reply to a new call while others are missing.
-            held = [call for call, _ in self._sent.values() if call.id is None]
-            replacements = self._unexpected or held
+            pending_calls = [call for call, _ in self._sent.values() if call.id is None]
+            replacements = self._unexpected or pending_calls
             if not missing or not (has_ended or replacements):
                 return None
             if replacements:

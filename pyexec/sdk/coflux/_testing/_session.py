@@ -62,12 +62,12 @@ class Session:
         self._failure: BaseException | None = None
         self._workers: dict[str, Worker] = {}
         self._suspended: set[str] = set()  # the steps whose next attempt continues a call
-        self._replayed: dict[str, _replay_check.Step] = {}
+        self._replay_steps: dict[str, _replay_check.Step] = {}
         self._attempts: dict[str, _replay_check.Attempt] = {}  # the latest attempt, by step
         self._messages = 0  # incremented for each message to or from an execution
         self._closed = False
         self._patches = ExitStack()
-        self._patches.enter_context(_threads.inheritance())
+        self._patches.enter_context(_threads.propagate_ownership())
         node.on_message = self._on_message
 
     def close(self) -> None:
@@ -115,7 +115,7 @@ class Session:
                 self._environment.setdefault(name, "")
 
     def _sync_environment(self) -> None:
-        """Updates the variables from which the node takes the secrets that the test has not set."""
+        """Updates the node's environment, which supplies any secrets that the test has not set."""
         with self._environment_lock:
             current = {
                 name: _process_state.original_variable(name) or "" for name in self._environment
@@ -141,15 +141,15 @@ class Session:
         return target
 
     def _check_replay(self, worker: Worker, target: Target[..., Any], is_resuming: bool) -> None:
-        if not is_resuming or worker.step not in self._replayed:
-            self._replayed[worker.step] = _replay_check.Step()
+        if not is_resuming or worker.step not in self._replay_steps:
+            self._replay_steps[worker.step] = _replay_check.Step()
             self.attempts += 1
         recorded = None
         if _replay_check.has_checkpoints(worker):
             recorded = set(self._node.call("recorded_calls", worker.execution_id))
         location = _replay_check.format_location(*_targets.definition_site(target))
         self._attempts[worker.step] = worker.replay_check = _replay_check.Attempt(
-            worker, self._replayed[worker.step], recorded, location, self.fail
+            worker, self._replay_steps[worker.step], recorded, location, self.fail
         )
 
     def raise_divergence(self) -> None:
@@ -166,11 +166,11 @@ class Session:
         if isinstance(exc, self._fatal) or _is_test_assertion(exc):
             worker.abort(exc)
         if isinstance(exc, Exception):
-            self.errors.setdefault(_kind(exc), exc)
+            self.errors.setdefault(_error_key(exc), exc)
 
     def original_error(self, exc: BaseException) -> BaseException | None:
         """Returns the exception from which the node's copy was made, with its real frames."""
-        return self.errors.get(_kind(exc))
+        return self.errors.get(_error_key(exc))
 
     def on_exit(self, worker: Worker) -> None:
         if worker.will_resume:
@@ -272,7 +272,7 @@ class Session:
         return f"{description} ({location})" if location else description
 
 
-def _kind(exc: BaseException) -> tuple[str, str]:
+def _error_key(exc: BaseException) -> tuple[str, str]:
     return _errors.type_name(exc), str(exc)
 
 

@@ -69,7 +69,7 @@ class Threads:
         self.internal: set[threading.Thread] = set()  # Coflux's own daemon threads
         self._interrupted: set[int] = set()
 
-    def outlives(self, thread: threading.Thread) -> bool:
+    def survives_kill(self, thread: threading.Thread) -> bool:
         """Reports whether a thread survives a kill, because a library may depend on it."""
         return (
             thread.daemon
@@ -80,7 +80,7 @@ class Threads:
 
     def has_released(self, thread: threading.Thread) -> bool:
         """Reports whether a thread no longer belongs to the execution."""
-        return self._channel.killed and self.outlives(thread)
+        return self._channel.killed and self.survives_kill(thread)
 
     def run(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         """Calls a function as part of the execution."""
@@ -88,13 +88,13 @@ class Threads:
         def call() -> Any:
             _current.set(self)
             self._enter()
-            if not self.outlives(threading.current_thread()):
+            if not self.survives_kill(threading.current_thread()):
                 self._channel.raise_if_killed()
             return function(*args, **kwargs)
 
         return contextvars.copy_context().run(call)
 
-    def others(self) -> list[threading.Thread]:
+    def secondary_threads(self) -> list[threading.Thread]:
         """Returns the live threads except the main one."""
         pooled = {thread for pool in list(self.pools) for thread in list(pool._threads)}
         pooled |= self.pool_threads  # a pool lists a thread only after it has started
@@ -104,7 +104,7 @@ class Threads:
         """Returns what the threads are doing, given the result of sys._current_frames()."""
         expects_message = self._channel.expects_message()
         activity, timers = Activity.WAITING, []
-        for thread in (self.started[0], *self.others()):
+        for thread in (self.started[0], *self.secondary_threads()):
             if thread.ident in self._channel.waiting:
                 continue
             frame = frames.get(thread.ident or 0)
@@ -117,7 +117,7 @@ class Threads:
                 return Status(Activity.BUSY)  # it has been woken
             elif loop is None:
                 if frame.f_locals.get("timeout") not in (None, -1):
-                    is_background = self.outlives(thread) or _is_called_by_coflux(frame)
+                    is_background = self.survives_kill(thread) or _is_called_by_coflux(frame)
                     activity = max(activity, Activity.TIMED if is_background else Activity.MIXED)
             elif _has_sockets(loop):
                 activity = Activity.MIXED
@@ -152,7 +152,7 @@ class Threads:
 
     def _leave_loop_if_killed(self) -> None:
         thread = threading.current_thread()
-        if thread.ident not in self._channel.unwinding and not self.outlives(thread):
+        if thread.ident not in self._channel.unwinding and not self.survives_kill(thread):
             self._channel.raise_if_killed()
 
     def interrupt(self) -> bool:
@@ -236,8 +236,8 @@ def _owner() -> Threads | None:
 
 
 @contextmanager
-def inheritance() -> Iterator[None]:
-    """Makes the threads, pool items and event loops that an execution starts belong to it."""
+def propagate_ownership() -> Iterator[None]:
+    """Assigns new threads, pool items and event loops to the execution that starts them."""
     start, submit = threading.Thread.start, ThreadPoolExecutor.submit
     create_loop = asyncio.BaseEventLoop.__init__
 

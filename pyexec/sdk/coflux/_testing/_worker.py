@@ -101,7 +101,7 @@ class Worker(Context):
                 self._host.fail(exc)
             self.kill()
         if not self.channel.killed:
-            self._stopped_running()
+            self._mark_stopped()
 
     def _run(self) -> None:
         with self._lock:
@@ -164,13 +164,13 @@ class Worker(Context):
                 _sleep(0.002)
             if real_time() > deadline + _LINGER:
                 break
-        self._stopped_running()
+        self._mark_stopped()
 
     def _is_unwinding(self) -> bool:
         """Reports whether the main thread is running, as opposed to blocked in a system call."""
         return self._thread.is_alive() and not self.threads.is_main_asleep()
 
-    def _stopped_running(self) -> None:
+    def _mark_stopped(self) -> None:
         with self._lock:
             self._stopped = True
             self._cleanup.close()
@@ -221,11 +221,11 @@ class Worker(Context):
         return items if self.replay_check is None else self.replay_check.map_items(target, items)
 
     def thread_count(self) -> int:
-        return len(self.threads.others())
+        return len(self.threads.secondary_threads())
 
     def is_only_thread(self) -> bool:
         return threading.get_ident() == self.main_thread and all(
-            thread.daemon for thread in self.threads.others()
+            thread.daemon for thread in self.threads.secondary_threads()
         )
 
     def serve(self, target: Target[..., Any]) -> None:

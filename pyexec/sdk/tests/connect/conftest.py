@@ -15,7 +15,9 @@ from harness import Mesh, Project
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "last: waits for something that other tests can overlap")
+    config.addinivalue_line(
+        "markers", "last: runs last, so that its background wait overlaps with other tests"
+    )
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -43,7 +45,7 @@ def mesh(shared_mesh: Mesh, monkeypatch: pytest.MonkeyPatch) -> Mesh:
 def start_mesh(
     tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> Iterator[Callable[..., Mesh]]:
-    """A function that starts a mesh for this test alone, which may kill or add nodes."""
+    """A function that starts a dedicated mesh, so that the test may kill or add nodes."""
     meshes: list[Mesh] = []
 
     def start(nodes: int = 3, python: str = sys.executable, flags: Sequence[str] = ()) -> Mesh:

@@ -26,7 +26,7 @@ _opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def wait_for(condition: Callable[[], T | None], description: str = "the condition") -> T:
-    """Returns the first true value of condition."""
+    """Polls condition, and returns its first truthy value."""
     deadline = time.monotonic() + TIMEOUT
     while not (value := condition()):
         assert time.monotonic() < deadline, f"timed out waiting for {description}"
@@ -42,7 +42,7 @@ def program(name: str) -> str:
 
 
 def base_environment() -> dict[str, str]:
-    """Returns this process's environment without the settings of a mesh or of Python's path."""
+    """Returns this process's environment without COFLUX_* variables and PYTHONPATH."""
     return {
         name: value
         for name, value in os.environ.items()
@@ -51,7 +51,7 @@ def base_environment() -> dict[str, str]:
 
 
 class Node:
-    """A coflux-node process. Its tasks find its name in the variable TEST_NODE."""
+    """A coflux-node process. Its tasks can read the node's name from TEST_NODE."""
 
     def __init__(self, name: str, directory: Path, flags: Sequence[str]) -> None:
         self.name, self.directory, self._flags = name, directory, flags

@@ -71,9 +71,9 @@ def unresponsive_clients(
         mesh.add_nodes(1)
         gate = Gate(project)
         scripts = {s: project.start(mesh, source(body)) for s in (signal.SIGKILL, signal.SIGSTOP)}
-        for number, script in scripts.items():
+        for signum, script in scripts.items():
             script.wait_for(lambda: script.stdout and len(gate.nodes()) == 2)
-            script.process.send_signal(number)
+            script.process.send_signal(signum)
         yield mesh, scripts
     finally:
         project.close()
@@ -410,7 +410,7 @@ def test_no_warning_for_calls_that_wait_for_each_other(mesh: Mesh, project: Proj
     assert project.run(mesh, source(body)).stderr == ""
 
 
-def test_flood_of_output_does_not_hold_back_results(mesh: Mesh, project: Project) -> None:
+def test_output_flood_does_not_block_results(mesh: Mesh, project: Project) -> None:
     Gate(project)
     body = """
         from coflux._connect import _delivery

@@ -28,7 +28,7 @@ def source(body: str) -> str:
     return PRELUDE + textwrap.dedent(body)
 
 
-def test_n_jobs_and_ways_to_call(mesh: Mesh, project: Project) -> None:
+def test_n_jobs_and_calling_conventions(mesh: Mesh, project: Project) -> None:
     body = """
         def squares(count):
             return (delayed(pow)(x, 2) for x in range(count))

@@ -228,9 +228,9 @@ def test_classes(run):
 
         @task
         def make(k):
-            class Made:
+            class LocalClass:
                 value = k
-            return Made()
+            return LocalClass()
 
         assert [made.value for made in make.map([1, 2, 1])] == [1, 2, 1]
     """
@@ -517,7 +517,7 @@ def test_features_in_sent_workflows(run):
             return Row(n)
 
         @workflow(durable=True)
-        async def everything(file: coflux.File):
+        async def use_all_features(file: coflux.File):
             checkpoint = coflux.Checkpoint("row")
             checkpoint.set(Row(5))
             total = coflux.State("total", default=Row(0))
@@ -543,7 +543,7 @@ def test_features_in_sent_workflows(run):
 
         assert asyncio.run(main()) == (Row(1), Row(2))
         client = coflux.Client()
-        started = client.submit(everything, str(file))
+        started = client.submit(use_all_features, str(file))
         client.send_event("go", 7)
         assert started.result() == [
             [Row(0), Row(1)], "QUIET", ["a.txt"], Row(2), Row(3), Row(1), Row(1), Row(5), 7

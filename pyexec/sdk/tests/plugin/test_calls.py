@@ -174,11 +174,11 @@ def test_task_defined_in_a_run_is_refused_as_on_a_node(coflux_mesh):
 
 def test_invalid_definition_is_refused(coflux_mesh):
     @workflow(schedule="0 2 31 2 *")
-    def never():
+    def invalid_schedule():
         pass
 
     with pytest.raises(ValueError, match="a node would refuse"):
-        coflux_mesh.run(never)
+        coflux_mesh.run(invalid_schedule)
 
 
 def test_placement_options_are_ignored(coflux_mesh):

@@ -26,7 +26,7 @@ def increment():
 
 @pytest.fixture(scope="module")
 def other_mesh():
-    """Returns a socket that stands in for the user's mesh, and a client that predates the test."""
+    """Returns a socket that simulates the user's mesh, and a client created before the test."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.setblocking(False)
         address = f"127.0.0.1:{listener.getsockname()[1]}"

@@ -319,9 +319,9 @@ def test_background_loop_of_a_library_outlives_the_execution_that_started_it(cof
     coflux_mesh.wait_until_idle()
     run.cancel()
     coflux_mesh.wait_until_idle()
-    [(loop, thread, served)] = loops
+    [(loop, thread, serve_future)] = loops
     loop.call_soon_threadsafe(wake)
-    assert served.result(30) == 7
+    assert serve_future.result(30) == 7
     loop.call_soon_threadsafe(loop.stop)
     thread.join()
     loop.close()
