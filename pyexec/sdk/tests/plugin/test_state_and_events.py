@@ -73,7 +73,9 @@ def test_timeout(coflux_mesh, method, subject, arguments):
 def test_missing_event_fails_and_can_still_be_sent(coflux_mesh):
     coflux_mesh.send_event("other")
     start, run = coflux_mesh.now(), coflux_mesh.submit(payments)
-    message = r"""waiting for the event "paid".*coflux_mesh.send_event.*\n.*received: 'other'"""
+    message = (
+        r"""waiting for the event "paid".*coflux_mesh.send_event.*\nUndelivered events: 'other'"""
+    )
     with pytest.raises(StuckError, match=message):
         run.result()
     assert (coflux_mesh.now() - start).days == 0  # it did not wait for the other event to expire

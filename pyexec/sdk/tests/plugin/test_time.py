@@ -158,7 +158,7 @@ def test_centuries_can_be_skipped(coflux_mesh):
 
 @pytest.mark.parametrize(
     "wait, limit",
-    [(lambda: coflux.sleep(60), "20 skips"), (coflux.suspend, "20 attempts")],
+    [(lambda: coflux.sleep(60), "20 time skips"), (coflux.suspend, "20 attempts")],
 )
 def test_infinite_loop_fails(coflux_mesh, wait, limit):
     @workflow
