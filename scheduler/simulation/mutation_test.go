@@ -139,7 +139,7 @@ var mutations = []mutation.Bug{
 	{"durable: identical calls are merged", "", "scheduler/durable.go", "strconv.Itoa(r.Equal)", "strconv.Itoa(0*r.Equal)"},
 	{"durable: one step's calls are reused by another", "", "scheduler/durable.go", "strconv.Itoa(parent.Step)", "strconv.Itoa(0*parent.Step)"},
 	{"durable: a recurrence reuses the previous recurrence's calls", "", "scheduler/durable.go", "strconv.Itoa(parent.RecurrenceStart)", "strconv.Itoa(0*parent.RecurrenceStart)"},
-	{"durable: an abandoned execution keeps running", "", "scheduler/results.go", "reported == state.ResultAbandoned && ", "false && "},
+	{"durable: an abandoned execution keeps running", "", "scheduler/results.go", "reportedType == state.ResultAbandoned && ", "false && "},
 	{"durable: a suspension resets the loss count", "", "scheduler/suspend.go", "next.Losses = e.Losses", "next.Losses = 0"},
 	{"memo is ignored", "", "scheduler/steps.go", "existing = d.findMemoized(parent, key, ownCall, arguments)", "existing = nil"},
 	{"a recorded memo hit is ignored", "", "scheduler/steps.go", "h != nil {", "h != nil && false {"},
