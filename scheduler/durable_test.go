@@ -448,3 +448,63 @@ func TestReplayIgnoresRerunOfReplacedStep(t *testing.T) {
 		}
 	}
 }
+
+// The cost of a replayed call is at most linear in the number of executions with its memo key.
+// Allocations stand in for time, so the test must not run in parallel with others.
+func TestReplayCostWithManyStepsForOneCall(t *testing.T) {
+	rerun := func(r *rig, id string) string {
+		r.now++
+		e := r.execution(id)
+		return r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: e.Workspace, Step: e.ID().StepID().String()}).ExecutionID
+	}
+	for _, c := range []struct {
+		name      string
+		afterCall func(r *rig, replaced []string)
+	}{
+		{"no reruns", func(*rig, []string) {}},
+		{"every replaced step fails again", func(r *rig, replaced []string) {
+			for _, id := range replaced {
+				r.failAll(rerun(r, id))
+			}
+		}},
+		{"every replaced step succeeds", func(r *rig, replaced []string) {
+			for _, id := range replaced {
+				r.ok(reportValue("S1", rerun(r, id), "1"))
+			}
+		}},
+		{"one replaced step is rerun many times", func(r *rig, replaced []string) {
+			for range replaced {
+				r.failAll(rerun(r, replaced[0]))
+			}
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			allocations := func(steps int) float64 {
+				r := newRig(t)
+				root := r.startDurableRun()
+				var replaced []string
+				for i := range steps {
+					replaced = append(replaced, r.durableCall(root, 1, "1", 0))
+					r.failAll(replaced[i])
+					root = r.rerunAfterFailure(root)
+				}
+				used := r.durableCall(root, 1, "1", 0)
+				r.ok(reportValue("S1", used, "1"))
+				c.afterCall(r, replaced)
+				r.ok(processDied("S1", root))
+				r.drain()
+				q := call("S1", next(root, 1), 1)
+				q.Arguments = []state.Value{{Data: []byte("1")}}
+				return testing.AllocsPerRun(1, func() {
+					out := Step(r.store.Scratch(), Input{Now: r.now, Random: r.ids, Soft: r.soft, Requests: []Request{q}})
+					if got := out.Replies[0].Answer.ExecutionID; got != used {
+						t.Fatalf("the replay got %q, want %s", got, used)
+					}
+				})
+			}
+			if few, many := allocations(25), allocations(100); many > 5*few {
+				t.Errorf("the call allocates %v times after 25 steps, and %v times after 100", few, many)
+			}
+		})
+	}
+}

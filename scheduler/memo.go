@@ -32,9 +32,10 @@ func (d *decision) memoKey(run *state.Run, parent *state.Execution, r *SubmitSte
 // the key identifies one of the caller's own calls (durableKey), the execution was created by an
 // earlier attempt of the caller.
 func (d *decision) findMemoized(caller *state.Execution, key string, ownCall bool, arguments []state.Value) (newest *state.Execution) {
+	replaysOther := d.replaysOtherStep(caller, key)
 	for w := range d.Lineage(caller.Workspace) {
 		for e := range d.Memoized(caller.Run, w.ID, key) {
-			if d.canReuse(e, caller, ownCall) && (!ownCall || d.readsSameStreams(e, arguments) && !d.replaysOtherStep(caller, e)) {
+			if d.canReuse(e, caller, ownCall) && (!ownCall || d.readsSameStreams(e, arguments) && !replaysOther(e)) {
 				if newest == nil || e.CreatedAt > newest.CreatedAt {
 					newest = e
 				}

@@ -348,14 +348,14 @@ func (d *decision) failedRepair(parent *state.Execution, key string, ownCall boo
 	if parent.Attempt == 1 {
 		return nil
 	}
-	since := d.resumedFrom(parent).CreatedAt
+	since, replaysOther := d.resumedFrom(parent).CreatedAt, d.replaysOtherStep(parent, key)
 	// A workflow call counts as memoized even if its run has failed.
 	for _, newestFirst := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, parent.Workspace, key), d.Memoized(parent.Run, parent.Workspace, key)} {
 		for e := range newestFirst {
 			if e.CreatedAt < since {
 				break
 			}
-			if ownCall && d.replaysOtherStep(parent, e) {
+			if ownCall && replaysOther(e) {
 				continue
 			}
 			if outcome := Outcome(&d.View, e.ID()); outcome != nil && outcome.Type != state.ResultValue && d.repairedSince(e, since) && d.substitutes(e, parent) {

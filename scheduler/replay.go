@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -57,10 +58,11 @@ func (d *decision) findReplayed(parent *state.Execution, r *SubmitStep, key stri
 // failed ones first.
 func (d *decision) executionsWithMemoKey(parent *state.Execution, key string) iter.Seq[*state.Execution] {
 	return func(yield func(*state.Execution) bool) {
+		replaysOther := d.replaysOtherStep(parent, key)
 		for w := range d.Lineage(parent.Workspace) {
 			for _, newestFirst := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, w.ID, key), d.Memoized(parent.Run, w.ID, key)} {
 				for e := range newestFirst {
-					if d.replaysOtherStep(parent, e) {
+					if replaysOther(e) {
 						continue
 					}
 					if !yield(e) {
@@ -73,18 +75,41 @@ func (d *decision) executionsWithMemoKey(parent *state.Execution, key string) it
 	}
 }
 
-// replaysOtherStep reports whether the attempts that parent replays have used another step with e's
-// memo key, and not e's step. A call that was made again after a failure has several steps. A user
-// may rerun any of them, which makes it the newest, but that must not change the replay.
-func (d *decision) replaysOtherStep(parent, e *state.Execution) bool {
+// replaysOtherStep returns a function that reports whether the attempts that parent replays have
+// used another step with the memo key, and not e's step. A call that was made again after a failure
+// has several steps. A user may rerun any of them, which makes it the newest, but that must not
+// change the replay. The function caches what it reads, so applying it to all executions with the
+// key takes linear time.
+func (d *decision) replaysOtherStep(parent *state.Execution, key string) func(e *state.Execution) bool {
 	if parent.ReplayFrom == 0 {
-		return false
+		return func(*state.Execution) bool { return false }
 	}
+	var first *state.Execution
+	severalSteps := sync.OnceValue(func() bool {
+		return d.anyWithMemoKey(parent, key, func(e *state.Execution) bool {
+			first = cmp.Or(first, e)
+			return e.Step != first.Step
+		})
+	})
+	usedSteps := map[int]bool{}
+	used := func(e *state.Execution) bool {
+		if _, cached := usedSteps[e.Step]; !cached {
+			usedSteps[e.Step] = d.stepUsedByReplayedAttempt(e, parent)
+		}
+		return usedSteps[e.Step]
+	}
+	anyUsed := sync.OnceValue(func() bool { return d.anyWithMemoKey(parent, key, used) })
+	return func(e *state.Execution) bool { return severalSteps() && !used(e) && anyUsed() }
+}
+
+// anyWithMemoKey reports whether an execution that has the memo key and is visible to a caller
+// satisfies match.
+func (d *decision) anyWithMemoKey(parent *state.Execution, key string, match func(*state.Execution) bool) bool {
 	for w := range d.Lineage(parent.Workspace) {
-		for _, executions := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, w.ID, e.MemoKey), d.Memoized(parent.Run, w.ID, e.MemoKey)} {
-			for x := range executions {
-				if x.Step != e.Step && d.stepUsedByReplayedAttempt(x, parent) {
-					return !d.stepUsedByReplayedAttempt(e, parent)
+		for _, executions := range []iter.Seq[*state.Execution]{d.Memoized(parent.Run, w.ID, key), d.Failed(parent.Run, w.ID, key)} {
+			for e := range executions {
+				if match(e) {
+					return true
 				}
 			}
 		}
@@ -110,7 +135,9 @@ func (d *decision) usedByReplayedAttempt(e, parent *state.Execution) bool {
 		if id.StepID() != parent.ID().StepID() || id.Attempt < parent.ReplayFrom {
 			return false
 		}
-		return d.Execution(id).Workspace == parent.Workspace // attempts in other workspaces share the numbering
+		// Attempts in other workspaces share the numbering. The row exists, because a run's rows
+		// are only removed together.
+		return d.Execution(id).Workspace == parent.Workspace
 	}
 	if replayed(d.Step(e.ID().StepID()).Parent) {
 		return true
