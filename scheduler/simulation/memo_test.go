@@ -80,7 +80,7 @@ func (o *oracle) memoCandidates(caller *oracleExec, memo string, ownCall bool) (
 			continue
 		}
 		last, result := o.outcome(id)
-		reusable := strings.HasPrefix(result, "value") || ownCall && o.execs[last].once && o.execs[last].wasLost
+		reusable := strings.HasPrefix(result, "value") || ownCall && staysLost(e, o.execs[last], caller)
 		if result != "" && !reusable || result == "" && o.execs[last].markedCancelled {
 			continue
 		}
@@ -90,6 +90,21 @@ func (o *oracle) memoCandidates(caller *oracleExec, memo string, ownCall bool) (
 		ids = append(ids, id)
 	}
 	return ids
+}
+
+// staysLost reports whether caller gets the loss of last, which must not run twice, for its earlier
+// call e. If e only shares the outcome of last and may itself be repeated, the loss is an ordinary
+// failure: a retry of the caller makes the call again.
+func staysLost(e, last, caller *oracleExec) bool {
+	return last.once && last.wasLost && (e.once || attempt(e.parent.id) >= attempt(resumedFrom(caller).id))
+}
+
+// resumedFrom returns the attempt that e continues after any suspensions and losses, or e itself.
+func resumedFrom(e *oracleExec) *oracleExec {
+	for e.previous != nil && (e.previous.result == "suspended" || e.previous.resumed) {
+		e = e.previous
+	}
+	return e
 }
 
 // replayedCalls returns the executions that the attempts which parent replays have received for
@@ -133,12 +148,9 @@ func (o *oracle) failedAfterRerun(caller *oracleExec, memo, id string) bool {
 	if memo == "" || o.execs[id] == nil || o.execs[id].memo != memo || attempt(caller.id) == 1 {
 		return false
 	}
-	for caller.previous != nil && (caller.previous.result == "suspended" || caller.previous.resumed) {
-		caller = caller.previous
-	}
 	rerun := o.execs[o.firstAttempt(id)]
 	_, result := o.outcome(id)
-	return attempt(rerun.id) > 1 && rerun.createdAt >= caller.createdAt && result != "" && !strings.HasPrefix(result, "value")
+	return attempt(rerun.id) > 1 && rerun.createdAt >= resumedFrom(caller).createdAt && result != "" && !strings.HasPrefix(result, "value")
 }
 
 // checkMemoHit checks a call that may have reused an existing execution. created reports whether it
