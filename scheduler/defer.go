@@ -29,8 +29,11 @@ func (d *decision) collapse(e *state.Execution) {
 			survivor = x
 		}
 	}
+	// An execution that has not started can only wait for its arguments or, in a durable run, for
+	// the calls that it will reuse from its earlier attempts.
+	mayWait := d.HasWaits() || survivor.Attempt > 1 && d.Run(survivor.Run).Durable
 	for _, x := range append(others, e) {
-		if x != survivor && !(d.HasWaits() && d.waitsFor(survivor, x)) {
+		if x != survivor && !(mayWait && d.waitsFor(survivor, x)) {
 			d.finish(x, &state.Result{Type: state.ResultDeferred, Link: survivor.ID().String()})
 		}
 	}

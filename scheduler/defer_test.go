@@ -165,3 +165,45 @@ func TestRetryParticipatesInDeferral(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+// A durable retry reuses the calls of its earlier attempts. If one of them had the retry's outcome,
+// or waited for a call that did, the retry would wait for itself.
+func TestCallIsNotDeferredToDurableRetryOfItsCaller(t *testing.T) {
+	t.Parallel()
+	deferred := func(r *rig, parent string, number int64) string { return r.deferredCall(parent, number, 10, Params{}) }
+	for _, c := range []struct {
+		name    string
+		durable bool
+		// pending returns the call that is still queued when the task is retried.
+		pending func(r *rig, root, task string) string
+		want    string
+	}{
+		{"its own call", true, func(r *rig, _, task string) string { return deferred(r, task, 1) }, "none"},
+		{"a call of its call", true, func(r *rig, _, task string) string {
+			return deferred(r, r.durableCall(task, 1, "1", 0), 1)
+		}, "none"},
+		{"a call that superseded its own", true, func(r *rig, root, task string) string {
+			deferred(r, task, 1)
+			return r.deferredCall(root, 2, 10, Params{}, "2")
+		}, "none"},
+		{"an unrelated call", true, func(r *rig, root, _ string) string { return r.deferredCall(root, 2, 10, Params{}, "2") }, "deferred"},
+		{"its own call, not durable", false, func(r *rig, _, task string) string { return deferred(r, task, 1) }, "deferred"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newRig(t)
+			root := r.startDurableRun(func(q *SubmitRun) { q.Durable = c.durable })
+			q := call("S1", root, 1)
+			q.Defer, q.Retries = &Params{}, &state.Retries{Limit: new(1), BackoffMin: 100, BackoffMax: 100}
+			task := r.ok(q).ExecutionID
+			pending := c.pending(r, root, task)
+			r.ok(failed("S1", task, state.ResultError))
+			if got := r.result(pending); got != c.want {
+				t.Errorf("the pending call has result %s, want %s", got, c.want)
+			}
+			r.now += 100
+			if r.drain(); r.execution(next(task, 1)).Session == "" {
+				t.Error("the retry has not started")
+			}
+		})
+	}
+}

@@ -52,10 +52,37 @@ func (o *oracle) collapse(e *oracleExec) {
 		}
 	}
 	for _, x := range duplicates {
-		if x != last && (!o.anyWaiting() || o.deferredTo(x, last)) {
+		if x != last && !o.mayReuse(last, x) && (!o.anyWaiting() || o.deferredTo(x, last)) {
 			x.link, x.result = last, "deferred "+last.id
 		}
 	}
+}
+
+// mayReuse reports whether e is a later attempt in a durable run, and may come to depend on x by
+// reusing the calls of its earlier attempts.
+func (o *oracle) mayReuse(e, x *oracleExec) bool {
+	if attempt(e.id) == 1 || !o.runDurable[runOf(e.id)] {
+		return false
+	}
+	seen := map[*oracleExec]bool{}
+	var dependsOnX func(*oracleExec) bool
+	dependsOnX = func(y *oracleExec) bool {
+		if y == nil || y == x || seen[y] {
+			return y == x
+		}
+		seen[y] = true
+		next := append([]*oracleExec{y.retry, y.link}, y.children...)
+		for _, id := range y.hits {
+			next = append(next, o.execs[id])
+		}
+		for n := 1; n < attempt(y.id); n++ {
+			if earlier := o.execs[fmt.Sprint(step(y.id), ":", n)]; y == o.lastAttempt(earlier) || y == o.latestAttempt(earlier) {
+				next = append(next, earlier.children...)
+			}
+		}
+		return slices.ContainsFunc(next, dependsOnX)
+	}
+	return dependsOnX(e)
 }
 
 // anyWaiting reports whether any execution is waiting. If so, an earlier call may be kept because a
