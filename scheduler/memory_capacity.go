@@ -42,7 +42,20 @@ func newDemand(v *state.View, e *state.Execution, target state.TargetHistory, no
 			break
 		}
 	}
+	m.awaited = m.awaited || e.DeferKey != "" && supersedesCall(v, e)
 	return m
+}
+
+// supersedesCall reports whether a call, as opposed to a submitted run, shares the outcome of e.
+// When in doubt it returns true.
+func supersedesCall(v *state.View, e *state.Execution) bool {
+	visited := 0
+	for x := range Chain(v, e.ID()) {
+		if visited++; x.Tier != state.TierRoot || x.Attempt > 1 || visited > maxCallsVisited {
+			return true
+		}
+	}
+	return false
 }
 
 // bytesFor returns the bytes that the execution would use on a session where its target has the

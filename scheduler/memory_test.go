@@ -326,3 +326,41 @@ func TestAwaitedCallsStartBeforeNewCallers(t *testing.T) {
 		}
 	}
 }
+
+// A new run waits for the memory of other runs, unless one of them has made a call that was
+// deferred to it.
+func TestRunThatSupersededCallIsAwaited(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		order  []string // oldest first
+		starts bool
+	}{
+		"a call":             {[]string{"call", "run"}, true},
+		"a call, indirectly": {[]string{"call", "run", "run"}, true},
+		"only other runs":    {[]string{"run", "run", "run"}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			r.openMachine("S1", 8, nil)
+			for range 2 {
+				root, _ := r.startCaller()
+				r.finishWithMemory(root, 5*gib)
+			}
+			_, next := r.startCaller()
+			var survivor string
+			for _, kind := range c.order {
+				if kind == "call" {
+					next(func(q *SubmitStep) { q.Target, q.Type, q.Defer, q.Delay = "flow", state.TypeWorkflow, &Params{}, 100 })
+					continue
+				}
+				q := submitRun(r.workspace(), r.now)
+				q.Defer, q.Delay = &Params{}, 100
+				survivor = r.ok(q).ExecutionID
+			}
+			r.now += 100
+			if r.drain(); (r.execution(survivor).Session != "") != c.starts {
+				t.Errorf("the last run: %s, want started %v", r.placementOf(survivor), c.starts)
+			}
+		})
+	}
+}
