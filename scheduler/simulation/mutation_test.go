@@ -245,7 +245,7 @@ var mutations = []mutation.Bug{
 	{"wait: a cycle of values deadlocks", "", "scheduler/waits.go", "waiting[last.ID()] {", "waiting[last.ID()] && false {"},
 	{"wait: a call is linked to an execution that waits for its caller", "", "scheduler/waits.go", "x != nil && x.Wait == state.WaitNone {", "x != nil {"},
 	{"wait: a call supersedes an execution that it waits for", "", "scheduler/defer.go", "mayWait && d.waitsFor(survivor, x)", "mayWait && false"},
-	{"durable: a retry supersedes a call that it will reuse", "NotDeferredToDurableRetry", "scheduler/defer.go", "survivor.Attempt > 1 &&", "false &&"},
+	{"durable: a retry supersedes a call that it will reuse", "CallIsNotDeferredToDurableRetry", "scheduler/defer.go", "survivor.Attempt > 1 &&", "false &&"},
 	{"wait: references beyond the wait limit are not awaited", "", "scheduler/waits.go", "		d.awaitArguments(&next)\n", ""},
 	{"a call that is too large for a run is accepted", "", "scheduler/steps.go", "r.Type == state.TypeWorkflow && size", "r.Type == state.TypeWorkflow && false && size"},
 	{"a question that is too large for its response is accepted", "", "scheduler/inputs.go", "case placeholderBytes > maxPlaceholderBytes:", "case placeholderBytes < 0:"},
