@@ -16,11 +16,14 @@ type rank struct {
 	// ownerTurn and jobTurn are sort keys: the owner or job that least recently started an
 	// execution comes first.
 	ownerTurn, jobTurn int64
+	// turn is the sort key that is compared first: ownerTurn, or jobTurn for the calls of an owner
+	// that competes with no other.
+	turn int64
 }
 
 func (r rank) compare(other rank) int {
 	return cmp.Or(cmp.Compare(r.ownerUsage, other.ownerUsage), cmp.Compare(r.jobUsage, other.jobUsage),
-		cmp.Compare(r.ownerTurn, other.ownerTurn), cmp.Compare(r.jobTurn, other.jobTurn))
+		cmp.Compare(r.turn, other.turn), cmp.Compare(r.jobTurn, other.jobTurn))
 }
 
 // compareQueued orders executions whose ranks are equal.
@@ -90,6 +93,11 @@ func (s *shares) rank(e *state.Execution, contested bool) (r rank) {
 	owner, job := e.FairShareKeys()
 	ownerSince, jobSince := s.waitingSince(e, target, owner), s.waitingSince(e, target, job)
 	r.ownerTurn, r.jobTurn = e.SortKey(ownerSince), e.SortKey(jobSince)
+	// An owner's turns are recorded per target, so another job that starts the same target on
+	// another node would use up this job's turns. New runs have no turns of their own.
+	if r.turn = r.ownerTurn; len(s.owners) <= 1 && e.Tier != state.TierRoot {
+		r.turn = r.jobTurn
+	}
 	if !contested {
 		return r
 	}

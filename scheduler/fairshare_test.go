@@ -451,3 +451,44 @@ func TestWaitIsBounded(t *testing.T) {
 		})
 	}
 }
+
+// A call that needs a particular node gets its turn there, even while another run keeps starting
+// the same target on another node.
+func TestStartsOnOtherNodesDoNotUseUpRunsTurn(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	roots := []string{r.startRoot()}
+	w := r.workspace()
+	for range 2 {
+		roots = append(roots, r.ok(submitRun(w, r.now)).ExecutionID)
+	}
+	serves := map[state.Class]bool{}
+	for _, target := range []string{"x", "y"} {
+		serves[state.Class{Workspace: w, Module: "m", Target: target, Type: state.TypeTask}] = true
+	}
+	for _, s := range []string{"A", "B"} {
+		r.ok(&OpenSession{Session: s, Project: "p", Workspace: "w", Node: "node-" + s, NodeName: s, Boot: "1", Slots: 1, Provides: state.Tags{"at": {s}}})
+	}
+	submit := func(root string, number int64, target, node string) string {
+		r.now++
+		c := call("S1", root, number)
+		c.Target, c.Requires = target, state.Tags{"at": {node}}
+		return r.ok(c).ExecutionID
+	}
+	for n := range int64(10) {
+		submit(roots[0], n+1, "y", "A")
+		submit(roots[1], n+1, "x", "B")
+	}
+	single := submit(roots[2], 1, "x", "A")
+	for _, s := range []string{"B", "A", "B", "A"} {
+		r.now += 1000
+		r.soft.Sessions[s] = SoftSession{Serves: serves}
+		r.step()
+		delete(r.soft.Sessions, s)
+		r.now += 10
+		r.ok(reportValue(s, r.last.Events[0].Execution.String(), "1"))
+	}
+	if r.execution(single).Session == "" {
+		t.Error("the single call was overtaken twice by the same run")
+	}
+}
