@@ -79,8 +79,8 @@ func makeReplacedDir(path string) (string, error) {
 	}
 }
 
-// DetachNode detaches a stopped node from its cluster, so that it can join that cluster's successor as
-// a new replica. The node never creates its own cluster afterwards. Its blobs and logs are kept,
+// DetachNode detaches a stopped node from its cluster, so that it can join that cluster's successor
+// as a new replica. The node never creates its own cluster afterwards. Its blobs and logs are kept,
 // and its raft/ is moved to the returned directory.
 func DetachNode(path string, logger hclog.Logger) (oldDir string, err error) {
 	o, err := lockOffline(path, logger)

@@ -16,9 +16,9 @@ type localAddr struct {
 	outbound bool // the source address for traffic to the internet
 }
 
-// advertiseAddress returns the address that this node advertises to other machines; "" means the listen
-// address. If the node listens on all addresses, it advertises the source address toward its peers,
-// or else the address that is most likely to be reachable.
+// advertiseAddress returns the address that this node advertises to other machines; "" means the
+// listen address. If the node listens on all addresses, it advertises the source address toward its
+// peers, or else the address that is most likely to be reachable.
 func (c Config) advertiseAddress() (string, error) {
 	bind := net.ParseIP(c.BindAddress())
 	if c.Advertise != "" || bind == nil || !bind.IsUnspecified() {

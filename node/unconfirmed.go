@@ -8,10 +8,10 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// unconfirmedState serves reads on a node that has had no contact with a leader since it started. Such a
-// node cannot determine which entries of its log are committed, so Raft applies none. The entries
-// are applied to a separate copy of the state instead, because the next leader may overwrite the
-// last entries, and a replica that had applied them could not continue.
+// unconfirmedState serves reads on a node that has had no contact with a leader since it started.
+// Such a node cannot determine which entries of its log are committed, so Raft applies none. The
+// entries are applied to a separate copy of the state instead, because the next leader may
+// overwrite the last entries, and a replica that had applied them could not continue.
 type unconfirmedState struct {
 	mu          sync.Mutex   // guards the fields below
 	store       *state.Store // nil until the first read

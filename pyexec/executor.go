@@ -67,7 +67,7 @@ type executor struct {
 	execution    *execution
 	dead         bool
 	heldResults  int      // results whose files are still being read
-	cleanup      func()   // removes the process's files once it has exited and held is 0
+	cleanup      func()   // removes the process's files once it has exited and heldResults is 0
 	shared       []string // node files shared with the process; see shared_files.go
 	tail         []byte
 	timer        *time.Timer

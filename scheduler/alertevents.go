@@ -407,8 +407,8 @@ func (w *alertEvaluator) findUnansweredQuestions(since int64, found map[string]A
 	}
 }
 
-// unschedulableGracePeriod is how long, in milliseconds, a scheduled run may wait for a suitable node
-// before alerts report it, since such a node may be starting.
+// unschedulableGracePeriod is how long, in milliseconds, a scheduled run may wait for a suitable
+// node before alerts report it, since such a node may be starting.
 const unschedulableGracePeriod = 5 * 60_000
 
 // findUnschedulableRuns finds the schedules whose latest run has requirements that no node meets.

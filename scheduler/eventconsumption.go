@@ -7,7 +7,8 @@ import (
 )
 
 // ConsumeEvent makes the outcome of a wait final, before the function acts on it (RULES.md 15).
-// Response.Stale reports that the wait was withdrawn first, so the function must ignore the outcome.
+// Response.Stale reports that the wait was withdrawn first, so the function must ignore the
+// outcome.
 type ConsumeEvent struct {
 	Session, Execution string
 	Input              string

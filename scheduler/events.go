@@ -40,8 +40,9 @@ func CheckEventKey(key string) error {
 	return nil
 }
 
-// SendEvent is an external request that sends an event. It sets Response.Event, and Response.RunID if a
-// run has received the event. Response.Repeated reports that the idempotency key was used before.
+// SendEvent is an external request that sends an event. It sets Response.Event, and Response.RunID
+// if a run has received the event. Response.Repeated reports that the idempotency key was used
+// before.
 type SendEvent struct {
 	// RequestID is a ULID. A duplicate request with the same ID gets the same response.
 	RequestID      string
@@ -66,8 +67,8 @@ func (r *SendEvent) decide(d *decision) (Response, error) {
 	return resp, err
 }
 
-// formatEventResponse and parseEventResponse encode and decode the stored response to a send request
-// (state.Request.Result).
+// formatEventResponse and parseEventResponse encode and decode the stored response to a send
+// request (state.Request.Result).
 func formatEventResponse(a Response) string { return state.EventID(a.Event) + " " + a.RunID }
 
 func parseEventResponse(recorded string) Response {

@@ -17,9 +17,9 @@ const maxEventWaits = 500
 const maxSkippedWaits = 2000
 
 // AwaitEvent creates an input that receives the next event with a key, or reuses the input that an
-// earlier attempt created for the same call (RULES.md 15). It sets Response.InputID and Response.Wait.
-// Response.Stale reports that the step was retried, rerun or restarted by suspend() since the input
-// was created.
+// earlier attempt created for the same call (RULES.md 15). It sets Response.InputID and
+// Response.Wait. Response.Stale reports that the step was retried, rerun or restarted by suspend()
+// since the input was created.
 type AwaitEvent struct {
 	EventCall
 	// Timeout is in milliseconds, or nil for none.

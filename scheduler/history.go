@@ -20,8 +20,8 @@ type History struct {
 	Calls []RecordedCall `codec:"c,omitempty"`
 	// Strict reports that the run fails instead of diverging.
 	Strict bool `codec:"s,omitempty"`
-	// DiscardedFailure describes a discarded failure: one that an earlier attempt handled and this attempt
-	// does not replay.
+	// DiscardedFailure describes a discarded failure: one that an earlier attempt handled and this
+	// attempt does not replay.
 	DiscardedFailure string `codec:"f,omitempty"`
 	// Suspensions is the number of consecutive attempts that called suspend() without making a new
 	// call.
@@ -101,8 +101,8 @@ type replay struct {
 	isRoot   bool // the step is the root of its run
 	observed []positionedObservation
 	done     []state.Observation // completed iterations are kept, like the checkpoints that completed them
-	// iteration holds the done and skip records since the latest ObservedIteration. undone holds the records
-	// reverted by an ObservedUndo.
+	// iteration holds the done and skip records since the latest ObservedIteration. undone holds
+	// the records reverted by an ObservedUndo.
 	iteration, undone []positionedObservation
 	skipped           map[int64]bool
 	skippedBy         map[int64]string // the checkpoint that caused each skip

@@ -37,8 +37,8 @@ type SubmitInput struct {
 	// step and recurrence can reuse the input.
 	Ordinal int `codec:",omitempty"`
 	// Reused is the ID of an input whose answer Execution has consumed twice. Such a request
-	// creates no input. Response.Repeated reports whether another execution did so first, so that the
-	// run warns only once.
+	// creates no input. Response.Repeated reports whether another execution did so first, so that
+	// the run warns only once.
 	Reused string `codec:",omitempty"`
 
 	Template     string
@@ -284,8 +284,8 @@ func VisibleInput(v *state.View, workspace, input string) *state.Input {
 	return in
 }
 
-// IsAwaited reports whether an execution has waited for the input through select, and that execution
-// or one of its later attempts is unfinished.
+// IsAwaited reports whether an execution has waited for the input through select, and that
+// execution or one of its later attempts is unfinished.
 func IsAwaited(v *state.View, id state.InputID) bool {
 	seen := map[state.ExecutionID]bool{} // attempts form chains; visit each once
 	for d := range v.InputWaits(id) {

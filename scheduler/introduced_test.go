@@ -11,8 +11,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore, and the
-// consequence when they do.
+// ignorableFields lists the unreleased fields, as "request Field", that older leaders may ignore,
+// and the consequence when they do.
 var ignorableFields = map[string]string{
 	"submit_input Reused": "the request is refused, and every attempt warns about the reused answer",
 	"submit_step Item":    "older leaders refuse a failed item because of its Type, and treat a retried item as a regular call",

@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// UnreachableAfter is how long, in milliseconds, a node must be out of contact with all other nodes before
-// the leader marks it as unreachable.
+// UnreachableAfter is how long, in milliseconds, a node must be out of contact with all other nodes
+// before the leader marks it as unreachable.
 const UnreachableAfter = 60_000
 
 // RecordMember records that a node is a member of the mesh, with its current name, its supported

@@ -104,9 +104,9 @@ func (r *capacity) fits(s *state.Session, needs state.Amounts, m demand) bool {
 type memoryForecast struct {
 	session  *state.Session
 	required int64
-	// eventuallyFree is the memory available to the execution once the session's executions that do not
-	// depend on the queue have finished. working is the memory of those executions, and longRunningBytes
-	// is the part of it that long-running executions use.
+	// eventuallyFree is the memory available to the execution once the session's executions that do
+	// not depend on the queue have finished. activeBytes is the memory of those executions, and
+	// longRunningBytes is the part of it that long-running executions use.
 	eventuallyFree, activeBytes, longRunningBytes int64
 	// contended reports that a new run would also have to wait for executions that depend on the
 	// queue.

@@ -11,8 +11,8 @@ import (
 
 // These durations are in milliseconds.
 const (
-	// measuredAdmissionDelay is how long an execution is queued before measurements can admit it. It is also
-	// how long a started execution has to reach its estimate.
+	// measuredAdmissionDelay is how long an execution is queued before measurements can admit it.
+	// It is also how long a started execution has to reach its estimate.
 	measuredAdmissionDelay = 30_000
 	// remeasureInterval is how often placement checks whether that time has passed.
 	remeasureInterval = 2_000

@@ -9,8 +9,8 @@ import (
 
 // A memory estimate is discarded when the code changes, and on request (RULES.md 10).
 
-// ResetMemoryEstimate discards the memory estimate of a task or workflow, including the estimates of its
-// queued retries.
+// ResetMemoryEstimate discards the memory estimate of a task or workflow, including the estimates
+// of its queued retries.
 type ResetMemoryEstimate struct {
 	RequestID      string
 	Workspace      string

@@ -242,8 +242,8 @@ func (d *decision) findCachedValue(e *state.Execution, key string, maxAge *int64
 
 var streamValuePattern = regexp.MustCompile(`"type"\s*:\s*"stream"`)
 
-// refersToRemovedStream reports whether a cached value refers to a stream whose items were removed with their
-// run.
+// refersToRemovedStream reports whether a cached value refers to a stream whose items were removed
+// with their run.
 func (d *decision) refersToRemovedStream(k *state.CachedValue) bool {
 	if !streamValuePattern.Match(k.Value.Data) {
 		return false
@@ -253,7 +253,8 @@ func (d *decision) refersToRemovedStream(k *state.CachedValue) bool {
 	return d.Run(run) == nil && (pack == nil || !pack.Has(run))
 }
 
-// DeletePackedRuns permanently removes packed runs under the retention policy. Their IDs are not reused.
+// DeletePackedRuns permanently removes packed runs under the retention policy. Their IDs are not
+// reused.
 type DeletePackedRuns struct {
 	Pack string
 	Runs []string

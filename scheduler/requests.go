@@ -159,8 +159,8 @@ func SessionField(r Request) *string {
 	return nil
 }
 
-// Response is the result of a request: the IDs that the requester needs. Which fields are set depends
-// on the request.
+// Response is the result of a request: the IDs that the requester needs. Which fields are set
+// depends on the request.
 type Response struct {
 	RunID       string `codec:"r,omitempty"`
 	StepID      string `codec:"s,omitempty"`

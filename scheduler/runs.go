@@ -140,8 +140,8 @@ func (r *SubmitRun) recordRun(d *decision, run string) {
 	}
 }
 
-// recordedResponse returns the stored response to an external request, or "" if the request is new. A
-// request older than the deduplication window is refused.
+// recordedResponse returns the stored response to an external request, or "" if the request is new.
+// A request older than the deduplication window is refused.
 func (d *decision) recordedResponse(requestID string) (resp string, err error) {
 	id, perr := ulid.ParseStrict(requestID)
 	if perr != nil {
@@ -158,7 +158,8 @@ func (d *decision) recordedResponse(requestID string) (resp string, err error) {
 	return "", nil
 }
 
-// recordResponse stores the response to a request until the request's ID would be refused as expired.
+// recordResponse stores the response to a request until the request's ID would be refused as
+// expired.
 func (d *decision) recordResponse(requestID, resp string) {
 	id, _ := ulid.ParseStrict(requestID)
 	d.Put(&state.Request{Kind: state.RequestULID, ID: requestID, Result: resp,

@@ -88,8 +88,8 @@ const (
 	EventSessionLost
 	// EventResponded means that Input has a response, and its waiters continue.
 	EventResponded
-	// EventStreamDemand means that a suspended execution waits for an item of Stream, whose writer may
-	// need to continue.
+	// EventStreamDemand means that a suspended execution waits for an item of Stream, whose writer
+	// may need to continue.
 	EventStreamDemand
 	// EventLocked means that the run with the handle Lock now holds that lock, and continues.
 	EventLocked

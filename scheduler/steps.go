@@ -231,9 +231,9 @@ func childResponse(s *state.Step) Response {
 	return Response{RunID: s.Run, StepID: s.ID().String(), ExecutionID: e.String(), Module: s.Module, Target: s.Target}
 }
 
-// liveExecution returns the execution if the session may act on its behalf. If it returns both an execution
-// and an error, the execution belongs to the session but can no longer change anything. If it
-// returns no execution, the session is fenced.
+// liveExecution returns the execution if the session may act on its behalf. If it returns both an
+// execution and an error, the execution belongs to the session but can no longer change anything.
+// If it returns no execution, the session is fenced.
 func (d *decision) liveExecution(session, execution string) (*state.Execution, error) {
 	id, ok := state.ParseExecutionID(execution)
 	if !ok {

@@ -115,9 +115,9 @@ func (r *NoteFound) updateState(d *decision, t *state.Trigger) (err error) {
 	return nil
 }
 
-// fireCompletionTriggers creates events in the triggers that follow workflows, one for each run that ends
-// with the execution: the execution's own run, and the runs that were waiting for its cached
-// result.
+// fireCompletionTriggers creates events in the triggers that follow workflows, one for each run
+// that ends with the execution: the execution's own run, and the runs that were waiting for its
+// cached result.
 func (d *decision) fireCompletionTriggers(last *state.Execution) {
 	if last.Step != 1 || last.Result.Retry > 0 || !d.HasCompletionTriggers() {
 		return

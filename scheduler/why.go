@@ -63,8 +63,8 @@ func (ex *Explainer) queuedReason(e *state.Execution) (reason, name string) {
 	return ex.earlierAttemptAlive(e), ""
 }
 
-// limitReachedReason returns the reason why the named limit prevents executions from starting. limitName is
-// set if a running execution must end first.
+// limitReachedReason returns the reason why the named limit prevents executions from starting.
+// limitName is set if a running execution must end first.
 func (ex *Explainer) limitReachedReason(workspace, name string) (reason, limitName string) {
 	b := ex.limits.Bound(workspace, name)
 	switch {

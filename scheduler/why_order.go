@@ -104,8 +104,8 @@ func (ex *Explainer) competes(l *rankedQueue, e, other *state.Execution) bool {
 	return slices.ContainsFunc(l.limits.NamesFor(other), func(name string) bool { return slices.Contains(names, name) })
 }
 
-// beyondLaneLimit reports whether the lane that starts with head is not among the maxLanes oldest of its
-// owner.
+// beyondLaneLimit reports whether the lane that starts with head is not among the maxLanes oldest
+// of its owner.
 func (l *rankedQueue) beyondLaneLimit(head *state.Execution) bool {
 	older := 0
 	for _, other := range l.lanes {

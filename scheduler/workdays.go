@@ -141,7 +141,8 @@ func (t *Timetable) Covers(at int64) bool {
 	return t.days == nil || t.days.Until == "" || t.Format(at)[:len(time.DateOnly)] <= t.days.Until
 }
 
-// BlockedReason returns the reason why a schedule's calendar prevents further runs, or "" if it does not.
+// BlockedReason returns the reason why a schedule's calendar prevents further runs, or "" if it
+// does not.
 func BlockedReason(v *state.View, s *state.Schedule) string {
 	if s.Plan.Calendar == "" {
 		return ""

@@ -47,7 +47,8 @@ func (b *lockedBuffer) String() string {
 	return b.text.String()
 }
 
-// TestDevRunsUntilInterrupted starts a mesh, follows the printed instructions, and stops it as Ctrl-C does.
+// TestDevRunsUntilInterrupted starts a mesh, follows the printed instructions, and stops it as
+// Ctrl-C does.
 func TestDevRunsUntilInterrupted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

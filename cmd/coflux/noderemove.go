@@ -81,8 +81,8 @@ func (o *nodesRemoveOptions) run(ctx context.Context, a *app, c *client.Client, 
 	}
 }
 
-// printOrphanedSchedules lists the schedules that can run only on the named node, and that now wait for a new
-// node with that name.
+// printOrphanedSchedules lists the schedules that can run only on the named node, and that now wait
+// for a new node with that name.
 func (a *app) printOrphanedSchedules(ctx context.Context, c *client.Client, node string) {
 	workspaces, err := c.Workspaces(ctx)
 	if err != nil {

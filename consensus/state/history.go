@@ -75,8 +75,8 @@ const (
 	ObservedRewind ObservationKind = "rewind"
 	// ObservedSkip: the observation with the ID Value is skipped on replay.
 	ObservedSkip ObservationKind = "skip"
-	// ObservedIteration precedes the done and skip records of an iteration that may be the last of its
-	// loop. ObservedUndo reverts those records, and ObservedRedo restores them
+	// ObservedIteration precedes the done and skip records of an iteration that may be the last of
+	// its loop. ObservedUndo reverts those records, and ObservedRedo restores them
 	// (sdk/coflux/_durable/_last_iteration.py).
 	ObservedIteration ObservationKind = "turn"
 	ObservedUndo      ObservationKind = "undo"

@@ -254,8 +254,8 @@ func (a *Agent) IsIdle() bool {
 	return len(a.executions) == 0
 }
 
-// removeIfDoneLocked drops an execution whose process has exited and whose result is settled. The caller
-// must hold mu.
+// removeIfDoneLocked drops an execution whose process has exited and whose result is settled. The
+// caller must hold mu.
 func (a *Agent) removeIfDoneLocked(e *execution) {
 	if !e.ended || !(e.committed || e.aborted || e.sessionLost) || a.executions[e.id] != e {
 		return

@@ -5,7 +5,8 @@ import (
 	"github.com/coflux-mesh/coflux/pyexec"
 )
 
-// ReportUsage records the execution's resource usage so far. It is sent to the leader with the result.
+// ReportUsage records the execution's resource usage so far. It is sent to the leader with the
+// result.
 func (e *execution) ReportUsage(u pyexec.Usage) {
 	usage := &state.Usage{CPU: u.CPU.Microseconds(), Read: u.Read, Written: u.Written, Memory: u.Memory, Exact: u.Exact, OOMKilled: u.OOMKilled}
 	e.a.mu.Lock()

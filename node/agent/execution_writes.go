@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// maxBufferedItemBytes is the maximum number of item bytes buffered for one request, which must fit in
-	// a log entry.
+	// maxBufferedItemBytes is the maximum number of item bytes buffered for one request, which must
+	// fit in a log entry.
 	maxBufferedItemBytes = 64 << 10
 	// maxBacklog is the maximum number of bytes of an execution's items that may be waiting for the
 	// leader. Above this limit, the agent stops reading the execution's pipe.

@@ -7,8 +7,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// minWaitRenewals is the number of renewals that an execution must spend in the same wait before it is
-// reported as waiting. By then its memory has been sampled again, and short waits are ignored.
+// minWaitRenewals is the number of renewals that an execution must spend in the same wait before it
+// is reported as waiting. By then its memory has been sampled again, and short waits are ignored.
 const minWaitRenewals = 3
 
 // memoryReporter reports the memory of an agent's executions on one connection.

@@ -23,8 +23,8 @@ const (
 	MaxInline     = 32 << 10
 )
 
-// maxKey and maxPickled limit, in bytes, the data that adapters send with a value in addition to its
-// JSON.
+// maxKey and maxPickled limit, in bytes, the data that adapters send with a value in addition to
+// its JSON.
 const (
 	maxKey     = 64
 	maxPickled = 4 << 10

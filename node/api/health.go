@@ -34,8 +34,8 @@ func (s *Server) discover(w http.ResponseWriter, r *http.Request) (*apitype.Disc
 		Who: access.principal.String(), Role: access.principal.Role, Access: map[string][]string{"workspaces": access.principal.Workspaces}}, nil
 }
 
-// caCertificate serves the CA certificate, so that clients that have only its fingerprint can verify
-// certificates.
+// caCertificate serves the CA certificate, so that clients that have only its fingerprint can
+// verify certificates.
 func (s *Server) caCertificate(w http.ResponseWriter, r *http.Request) error {
 	var params apitype.CertificateQuery
 	if err := fields.DecodeQuery(r.URL.Query(), &params); err != nil {

@@ -27,8 +27,8 @@ type union struct {
 // nullableLists names the list fields that may be null in responses.
 var nullableLists = []string{"InputDoc.Actions", "Workflow.Parameters"}
 
-// releasedSchemaNames maps Go types to the released names of their schemas. Other schemas are named after their
-// type, without the suffix Doc, and with Body in place of Request.
+// releasedSchemaNames maps Go types to the released names of their schemas. Other schemas are named
+// after their type, without the suffix Doc, and with Body in place of Request.
 var releasedSchemaNames = map[string]string{
 	"AwaitedDoc":               "AwaitRunResponse",
 	"BackfillOptions":          "EachBody",

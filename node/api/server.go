@@ -76,14 +76,15 @@ type Config struct {
 	NeedsToken bool
 	// PauseSchedules makes the new schedules and triggers of a deployment start paused.
 	PauseSchedules bool
-	// MeshFingerprints returns the fingerprints by which clients identify the mesh. The first is the current
-	// one, which is part of every new token; the others belong to earlier secrets. It may be nil if
-	// no tokens are created.
+	// MeshFingerprints returns the fingerprints by which clients identify the mesh. The first is
+	// the current one, which is part of every new token; the others belong to earlier secrets. It
+	// may be nil if no tokens are created.
 	MeshFingerprints func() []trust.Fingerprint
-	// IsSignedToken reports whether a token was created using the data directory of a node. It may be nil.
+	// IsSignedToken reports whether a token was created using the data directory of a node. It may
+	// be nil.
 	IsSignedToken func(trust.Token) bool
-	// CACertificate returns the CA certificate (PEM) for a mesh fingerprint. Clients use it to verify
-	// the nodes of the mesh.
+	// CACertificate returns the CA certificate (PEM) for a mesh fingerprint. Clients use it to
+	// verify the nodes of the mesh.
 	CACertificate func(trust.Fingerprint) []byte
 	// SuperTokenHash is the hex-encoded SHA-256 of the token that grants permSuper. If it is empty,
 	// no token does.

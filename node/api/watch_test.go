@@ -49,8 +49,8 @@ func (c *streamClient) Write(p []byte) (int, error) {
 	}
 }
 
-// openEventStream opens a stream in a synctest bubble. The returned channel is closed when the handler
-// returns.
+// openEventStream opens a stream in a synctest bubble. The returned channel is closed when the
+// handler returns.
 func openEventStream(ctx context.Context, s *Server, path string) (*streamClient, chan struct{}) {
 	c, done := newStreamClient(), make(chan struct{})
 	r := httptest.NewRequestWithContext(ctx, "GET", "http://localhost"+path, nil)

@@ -23,8 +23,8 @@ func (a *agents) recordNodeRenewal(node string, at time.Duration) {
 	}
 }
 
-// timeSinceContact returns the time since the last contact with a session. contacted reports whether this
-// leader has had any contact with it.
+// timeSinceContact returns the time since the last contact with a session. contacted reports
+// whether this leader has had any contact with it.
 func (a *agents) timeSinceContact(session string) (silence time.Duration, contacted bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -62,9 +62,9 @@ func (a *agents) expiryDecided(session string) {
 	}
 }
 
-// disconnectUnresponsive closes the connection of a session that has been out of contact for timeout, so
-// that an agent that hangs with an open connection gets no new work. Its executions may have leases
-// of an hour, so the streams that they read stop waiting for them.
+// disconnectUnresponsive closes the connection of a session that has been out of contact for
+// timeout, so that an agent that hangs with an open connection gets no new work. Its executions may
+// have leases of an hour, so the streams that they read stop waiting for them.
 func (a *agents) disconnectUnresponsive(session string, timeout time.Duration) {
 	a.mu.Lock()
 	k := a.conns[session]

@@ -10,8 +10,8 @@ import (
 const (
 	// maxBatchDelay is how long after a commit the leader may collect requests for the next one.
 	maxBatchDelay = 5 * time.Millisecond
-	// recentStartWindow is how long after its assignment an execution counts as recently started, and so
-	// as likely to finish soon.
+	// recentStartWindow is how long after its assignment an execution counts as recently started,
+	// and so as likely to finish soon.
 	recentStartWindow = 50 * time.Millisecond
 )
 

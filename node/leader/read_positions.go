@@ -10,8 +10,8 @@ import (
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
-// HandleStreamDemand records the stream item that a session's readers need next, and sends the lowest such item
-// across all sessions to the writer. from is nil for a client.
+// HandleStreamDemand records the stream item that a session's readers need next, and sends the
+// lowest such item across all sessions to the writer. from is nil for a client.
 func (a *agents) HandleStreamDemand(session string, from wire.Conn, w *wire.StreamDemand) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

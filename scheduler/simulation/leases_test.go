@@ -15,8 +15,8 @@ import (
 type simLeases struct {
 	*sim
 	rng *rand.Rand
-	// lastMessageAge is the time since the last contact, by session. revoking counts the session's leases
-	// that the leader is revoking; the agent may not reconnect until they are revoked.
+	// lastMessageAge is the time since the last contact, by session. revoking counts the session's
+	// leases that the leader is revoking; the agent may not reconnect until they are revoked.
 	lastMessageAge map[string]int64
 	revoking       map[string]int
 }

@@ -85,8 +85,8 @@ func maxConcurrent(v *state.View, workspace, name string) int {
 	return limit
 }
 
-// limitHolders returns the executions of a workspace that need the named limit and may be alive: those
-// that are assigned and have no result, and those with a live process on some agent.
+// limitHolders returns the executions of a workspace that need the named limit and may be alive:
+// those that are assigned and have no result, and those with a live process on some agent.
 func (s *sim) limitHolders(v *state.View, workspace, name string) (ids map[string]bool) {
 	ids = map[string]bool{}
 	add := func(e *state.Execution) {

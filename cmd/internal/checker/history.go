@@ -76,7 +76,8 @@ type History struct {
 	Digests []Event
 }
 
-// unboundedEnd is the end time of an operation that may have taken effect at any time, or not at all.
+// unboundedEnd is the end time of an operation that may have taken effect at any time, or not at
+// all.
 const unboundedEnd = int64(1) << 62
 
 // Load reads a history from the given files and from all *.jsonl files under the given directories.

@@ -90,7 +90,8 @@ func checkLinearizable(h *History, f *checkResult) {
 	h.checkMonotonicReads(f)
 }
 
-// constrainsOrder reports whether op constrains the order. Failed reads do not, except for not_found.
+// constrainsOrder reports whether op constrains the order. Failed reads do not, except for
+// not_found.
 func constrainsOrder(op Operation) bool {
 	switch op.Op {
 	case "submit":

@@ -124,8 +124,8 @@ func (m *mesh) awaitFailureDetected(start time.Time, failed *node, observers []*
 	return time.Since(start)
 }
 
-// timeToFirstAccept submits to all survivors every 3 ms, and returns the time until one of them accepts
-// a submission.
+// timeToFirstAccept submits to all survivors every 3 ms, and returns the time until one of them
+// accepts a submission.
 func (m *mesh) timeToFirstAccept(start time.Time, survivors []*node, trial string) time.Duration {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), waitTimeout)

@@ -105,8 +105,8 @@ func (f *format) checkCalendars() {
 	f.expectOutput("DE-HE", "calendars", "list")
 }
 
-// withinRetention reports whether data that was stored with the webhook delivery is guaranteed to still be
-// within the given retention period.
+// withinRetention reports whether data that was stored with the webhook delivery is guaranteed to
+// still be within the given retention period.
 func (f *format) withinRetention(retention time.Duration) bool {
 	f.t.Helper()
 	deliveredAt, err := time.Parse(time.RFC3339, f.runs["delivered at"])

@@ -14,7 +14,8 @@ import (
 	"github.com/coflux-mesh/coflux/node/api/client"
 )
 
-// linePrinterWorkflow prints lines until its gate opens, and records the time of each line outside the engine.
+// linePrinterWorkflow prints lines until its gate opens, and records the time of each line outside
+// the engine.
 const linePrinterWorkflow = `
 
 @workflow()

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// recurrencesModule is a module whose task counts its own starts in the effects file, and returns nothing
-// until the third start.
+// recurrencesModule is a module whose task counts its own starts in the effects file, and returns
+// nothing until the third start.
 const recurrencesModule = `
 import json, os
 import flows

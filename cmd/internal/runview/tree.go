@@ -129,7 +129,8 @@ func (t *tree) stepLine(s *client.Step, depth int) term.Line {
 }
 
 // statusSpans renders where an execution ran, how long it took and its status. suspended is set if
-// the previous attempt was suspended. waiting, if not empty, describes the events that it waits for.
+// the previous attempt was suspended. waitNote, if not empty, describes the events that it waits
+// for.
 func (t *tree) statusSpans(e *client.Execution, suspended bool, waitNote string) term.Line {
 	var l term.Line
 	if e != nil && e.Node != nil {

@@ -24,15 +24,15 @@ const (
 	turnTimeout = 30 * time.Second
 	// turnPollInterval is how often a node checks whether it is its turn.
 	turnPollInterval = 200 * time.Millisecond
-	// nodeLostTimeout is how long a node earlier in the import order may be missing before it counts as
-	// lost. Gossip about a node that has just restarted may race with older messages.
+	// nodeLostTimeout is how long a node earlier in the import order may be missing before it
+	// counts as lost. Gossip about a node that has just restarted may race with older messages.
 	nodeLostTimeout = 5 * time.Second
-	// maxToleratedCrashes is how many consecutive starts may crash while importing previously served code
-	// before that code is suspected. Every start imports all code, so the cause is usually
-	// something else.
+	// maxToleratedCrashes is how many consecutive starts may crash while importing previously
+	// served code before that code is suspected. Every start imports all code, so the cause is
+	// usually something else.
 	maxToleratedCrashes = 3
-	// servedRecordTTL is how long a node keeps the record that it has served a code version. It is longer
-	// than the time for which other nodes avoid new code.
+	// servedRecordTTL is how long a node keeps the record that it has served a code version. It is
+	// longer than the time for which other nodes avoid new code.
 	servedRecordTTL = 24 * time.Hour
 )
 
@@ -57,8 +57,8 @@ type suspect struct {
 }
 
 // until returns the time until which the node does not import the code. Code that was served before
-// is retried immediately for the first maxToleratedCrashes starts. Each further crash during its import
-// quadruples the wait.
+// is retried immediately for the first maxToleratedCrashes starts. Each further crash during its
+// import quadruples the wait.
 func (s suspect) until() time.Time {
 	crashes := s.Starts
 	if !s.New {

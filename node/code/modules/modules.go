@@ -47,8 +47,8 @@ type Modules struct {
 	registered   []scheduler.ModuleManifest
 	acked        <-chan struct{}        // closed when the leader has the latest declaration
 	sentOffer    []state.DeclaredTarget // empty until a client has sent code
-	// failedFingerprints holds the fingerprints of files that submissions waited for and that could not be
-	// imported in time.
+	// failedFingerprints holds the fingerprints of files that submissions waited for and that could
+	// not be imported in time.
 	failedFingerprints map[string]string
 }
 

@@ -77,7 +77,8 @@ func (mods *Modules) servingNodes(workspace *state.Workspace) iter.Seq2[gossip.M
 	}
 }
 
-// workspaceNodes is like servingNodes, but includes nodes that have not responded for a few seconds.
+// workspaceNodes is like servingNodes, but includes nodes that have not responded for a few
+// seconds.
 func (mods *Modules) workspaceNodes(workspace *state.Workspace) iter.Seq2[gossip.Member, manifest] {
 	return func(yield func(gossip.Member, manifest) bool) {
 		manifests := mods.Gossip.Manifests()

@@ -87,8 +87,8 @@ func WriteKeys(out, dataDir string) (files []string, err error) {
 	return files, nil
 }
 
-// InstallSecret installs the secret in file on a stopped node. All nodes of the mesh must be given the same
-// secret. Previous secrets are kept to decrypt existing data.
+// InstallSecret installs the secret in file on a stopped node. All nodes of the mesh must be given
+// the same secret. Previous secrets are kept to decrypt existing data.
 func InstallSecret(dataDir, file string) error {
 	newSecrets, err := readSecrets(file)
 	if err != nil {

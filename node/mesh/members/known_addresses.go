@@ -9,9 +9,9 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/atomicfile"
 )
 
-// KnownPeersFile holds the gossip addresses of the most recently seen members. It lets a node rejoin the
-// mesh if the --join nodes are down, or if it was started without --join. It is only a hint, and
-// may be stale or missing.
+// KnownPeersFile holds the gossip addresses of the most recently seen members. It lets a node
+// rejoin the mesh if the --join nodes are down, or if it was started without --join. It is only a
+// hint, and may be stale or missing.
 const KnownPeersFile = "gossip-peers.json"
 
 // KnownAddresses returns the addresses saved by a previous run of the node.
@@ -23,8 +23,8 @@ func KnownAddresses(dir string) (addresses []string) {
 	return addresses
 }
 
-// SaveAddresses writes the members' addresses to KnownPeersFile if they have changed. Members that left
-// deliberately are kept as long as gossip lists them.
+// SaveAddresses writes the members' addresses to KnownPeersFile if they have changed. Members that
+// left deliberately are kept as long as gossip lists them.
 func (t *Table) SaveAddresses() {
 	if !t.Host.HasState() {
 		return

@@ -184,8 +184,8 @@ func (rm *Removal) blockedReason(ctx context.Context, m *state.Member) string {
 	return rm.checkLostValues(ctx, m.ID)
 }
 
-// livePeerMembers returns the IDs of the other live members. It excludes removed nodes, which may have
-// rejoined before applying their own removal.
+// livePeerMembers returns the IDs of the other live members. It excludes removed nodes, which may
+// have rejoined before applying their own removal.
 func (rm *Removal) livePeerMembers() []string {
 	view := rm.Store.View()
 	return slices.DeleteFunc(rm.LivePeers(), func(id string) bool {

@@ -40,7 +40,7 @@ type Reader struct {
 }
 
 // NewReader returns a Reader of the archive files in blobs. It saves index files in the directory
-// indexes, or not at all if indexes is "".
+// indexDir, or not at all if indexDir is "".
 func NewReader(blobs Blobs, indexes string) *Reader {
 	lists, _ := lru.New(maxCachedLists) // it fails only for sizes below 1
 	runs, _ := lru.New(maxCachedRuns)

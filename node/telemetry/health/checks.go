@@ -141,7 +141,8 @@ func (r Report) Failed() bool {
 	return slices.ContainsFunc(r.Checks, func(result CheckResult) bool { return result.Status == Failed })
 }
 
-// RestartBlocker returns the first reason why it is not safe to restart another node, or "" if it is.
+// RestartBlocker returns the first reason why it is not safe to restart another node, or "" if it
+// is.
 func (r Report) RestartBlocker() string {
 	for i, result := range r.Checks {
 		if checks[i].restart && result.Status == Failed {

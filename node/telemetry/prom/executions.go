@@ -192,8 +192,8 @@ func outcomeOf(t state.ResultType) string {
 
 func seconds(ms int64) float64 { return float64(max(ms, 0)) / 1000 }
 
-// oldestReadyTime returns the log time at which the oldest queued execution became ready to run, or 0 if
-// none is queued. Each lane is ordered by when its executions were created or due, so only its
+// oldestReadyTime returns the log time at which the oldest queued execution became ready to run, or
+// 0 if none is queued. Each lane is ordered by when its executions were created or due, so only its
 // head is read.
 func (x *Executions) oldestReadyTime(v *state.View) (at int64) {
 	for class := range v.Classes() {

@@ -20,6 +20,6 @@ func Handler(logger hclog.Logger, nodeCollectors ...prometheus.Collector) http.H
 		ErrorHandling: promhttp.ContinueOnError})
 }
 
-// DurationBuckets are the histogram buckets, in seconds, for anything that may take from milliseconds to
-// hours.
+// DurationBuckets are the histogram buckets, in seconds, for anything that may take from
+// milliseconds to hours.
 var DurationBuckets = []float64{0.003, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100, 300, 1000, 3000, 10_000}

@@ -29,8 +29,8 @@ func (r References) forEachAssetBlob(ctx context.Context, a *state.Asset, visit 
 	return nil
 }
 
-// deleteUnusedAssets removes the rows of assets that were unreferenced in v, unless they have been used
-// since.
+// deleteUnusedAssets removes the rows of assets that were unreferenced in v, unless they have been
+// used since.
 func (c *collector) deleteUnusedAssets(ctx context.Context, v *state.View, unused []string) error {
 	if len(unused) == 0 {
 		return nil

@@ -51,8 +51,8 @@ type collector struct {
 
 // References reads the references to blobs that are stored outside the rows of the state.
 type References struct {
-	// ArchiveRefs reads the references of archived runs and of the items of long streams. Assets reads
-	// the list of an asset's files. Both take the key of a blob.
+	// ArchiveRefs reads the references of archived runs and of the items of long streams. Assets
+	// reads the list of an asset's files. Both take the key of a blob.
 	ArchiveRefs func(ctx context.Context, key string) ([]string, error)
 	Assets      func(ctx context.Context, key string) (asset.List, error)
 	// LogRefs returns the keys of the blobs that a node's log lines reference.

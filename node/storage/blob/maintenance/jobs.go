@@ -37,8 +37,8 @@ type Config struct {
 	// nodes that are being removed, with the time at which each removal was requested.
 	Holders      func() []string
 	LeavingNodes func() map[string]int64
-	// ArchiveRefs reads the keys of the blobs that archived runs reference, from the blob that lists
-	// them.
+	// ArchiveRefs reads the keys of the blobs that archived runs reference, from the blob that
+	// lists them.
 	ArchiveRefs func(ctx context.Context, key string) ([]string, error)
 	// LogRefs returns the keys of the blobs that this node's log lines reference.
 	LogRefs func() ([]string, error)
