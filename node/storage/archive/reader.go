@@ -41,10 +41,10 @@ type Reader struct {
 
 // NewReader returns a Reader of the archive files in blobs. It saves index files in the directory
 // indexDir, or not at all if indexDir is "".
-func NewReader(blobs Blobs, indexes string) *Reader {
+func NewReader(blobs Blobs, indexDir string) *Reader {
 	lists, _ := lru.New(maxCachedLists) // it fails only for sizes below 1
 	runs, _ := lru.New(maxCachedRuns)
-	return &Reader{blobs: blobs, indexDir: indexes, lists: lists, runs: runs}
+	return &Reader{blobs: blobs, indexDir: indexDir, lists: lists, runs: runs}
 }
 
 type recentFile struct {
