@@ -112,7 +112,7 @@ func (n *Node) openLeader() {
 		Store:              n.store,
 		Log:                n.log.Named("leader"),
 		Clock:              clock.Boot,
-		Awake:              clock.Monotonic,
+		Uptime:             clock.Monotonic,
 		TestClock:          n.cfg.testLogTime(),
 		Trace:              n.trace,
 		Self:               id.NodeID,

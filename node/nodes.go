@@ -103,7 +103,7 @@ func isDeparted(row *state.Member, n apitype.Node, now time.Time) bool {
 // any such nodes that gossip no longer lists.
 func markOutOfContact(view *state.View, nodes []apitype.Node) []apitype.Node {
 	for s := range view.Sessions() {
-		if s.SilentSince == 0 || s.State == state.SessionLost {
+		if s.UnresponsiveSince == 0 || s.State == state.SessionLost {
 			continue
 		}
 		i := slices.IndexFunc(nodes, func(n apitype.Node) bool { return n.ID == s.Node })
@@ -111,7 +111,7 @@ func markOutOfContact(view *state.View, nodes []apitype.Node) []apitype.Node {
 			i = len(nodes)
 			nodes = append(nodes, apitype.Node{ID: s.Node, Name: s.NodeName, Role: "none", State: "gone", Modules: []apitype.NodeModule{}})
 		}
-		nodes[i].SilentSince = &s.SilentSince
+		nodes[i].SilentSince = &s.UnresponsiveSince
 	}
 	return nodes
 }

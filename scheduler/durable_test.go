@@ -497,7 +497,7 @@ func TestReplayCostWithManyStepsForOneCall(t *testing.T) {
 				q.Arguments = []state.Value{{Data: []byte("1")}}
 				return testing.AllocsPerRun(1, func() {
 					out := Step(r.store.Scratch(), Input{Now: r.now, Random: r.ids, Soft: r.soft, Requests: []Request{q}})
-					if got := out.Replies[0].Answer.ExecutionID; got != used {
+					if got := out.Replies[0].Response.ExecutionID; got != used {
 						t.Fatalf("the replay got %q, want %s", got, used)
 					}
 				})

@@ -250,7 +250,7 @@ func (ex *Explainer) slotWaitReason(e *state.Execution) (reason string, holders 
 	for s := range ex.view.SessionsByWorkspace(e.Workspace) {
 		switch {
 		case !ex.mayAccept(s, e) || !s.Serves(e.Class()) || !fits(s, required) || !ex.hasRoom(s, e):
-		case s.SilentSince != 0:
+		case s.UnresponsiveSince != 0:
 			unreachable = append(unreachable, s.NodeName)
 		default:
 			names, eligible = append(names, s.NodeName), append(eligible, s)

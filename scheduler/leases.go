@@ -101,25 +101,25 @@ func (d *decision) endLease(old *state.Execution, reason string) {
 	d.finish(&e, result)
 }
 
-// NoteContact records when a session went out of contact, or that it is back in contact.
-type NoteContact struct {
+// RecordContact records when a session went out of contact, or that it is back in contact.
+type RecordContact struct {
 	Session string
 	// Silent is the time since the last message from the session, in milliseconds, or 0 if it is in
 	// contact.
 	Silent int64
 }
 
-func (r *NoteContact) session() *string { return &r.Session }
+func (r *RecordContact) session() *string { return &r.Session }
 
-func (r *NoteContact) decide(d *decision) (Response, error) {
+func (r *RecordContact) decide(d *decision) (Response, error) {
 	old := d.Session(r.Session)
-	if old == nil || old.State == state.SessionLost || (old.SilentSince != 0) == (r.Silent > 0) {
+	if old == nil || old.State == state.SessionLost || (old.UnresponsiveSince != 0) == (r.Silent > 0) {
 		return Response{}, nil
 	}
 	s := *old
-	s.SilentSince = 0
+	s.UnresponsiveSince = 0
 	if r.Silent > 0 {
-		s.SilentSince = d.now - r.Silent
+		s.UnresponsiveSince = d.now - r.Silent
 	}
 	d.Put(&s)
 	return Response{}, nil
@@ -128,7 +128,7 @@ func (r *NoteContact) decide(d *decision) (Response, error) {
 // isOutOfContact reports whether the session of an execution is out of contact.
 func (d *decision) isOutOfContact(e *state.Execution) bool {
 	s := d.Session(e.Session)
-	return s != nil && s.SilentSince != 0
+	return s != nil && s.UnresponsiveSince != 0
 }
 
 // LoseNode is an operator's declaration that a machine is down. The leases of all its executions
@@ -143,7 +143,7 @@ func (r *LoseNode) decide(d *decision) (Response, error) {
 	for s := range d.Sessions() {
 		switch {
 		case s.Node != r.Node && s.NodeName != r.Node || s.State == state.SessionLost:
-		case s.SilentSince == 0:
+		case s.UnresponsiveSince == 0:
 			e := refuse(CodeInContact, "node %s is in contact, or was a moment ago, so its executions may still be running", r.Node)
 			e.Hint = "stop it, or wait until 'coflux nodes' shows it as out of contact"
 			return Response{}, e

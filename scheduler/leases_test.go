@@ -61,7 +61,7 @@ func TestSuccessorsWaitForLease(t *testing.T) {
 	silence := int64(ShortLease)
 	delete(r.soft.Sessions, "S1")
 	r.soft.LastMessageAge = func(string) int64 { return silence }
-	r.ok(&NoteContact{Session: "S1", Silent: silence})
+	r.ok(&RecordContact{Session: "S1", Silent: silence})
 	r.session("S2", 8)
 	rerun := func(id string) string {
 		return r.ok(&RerunStep{RequestID: ulidAt(r.now), Workspace: w, Step: r.execution(id).ID().StepID().String()}).ExecutionID
@@ -114,13 +114,13 @@ func TestLoseNode(t *testing.T) {
 	r.ok(&ExtendLease{Session: "S1", Execution: id})
 	r.refused(CodeNotFound, &LoseNode{Node: "S9"})
 	r.refused(CodeInContact, &LoseNode{Node: "S1"})
-	r.ok(&NoteContact{Session: "S1", Silent: ShortLease})
-	if s := r.store.View().Session("S1"); s.SilentSince != r.now-ShortLease {
-		t.Errorf("SilentSince = %d", s.SilentSince)
+	r.ok(&RecordContact{Session: "S1", Silent: ShortLease})
+	if s := r.store.View().Session("S1"); s.UnresponsiveSince != r.now-ShortLease {
+		t.Errorf("UnresponsiveSince = %d", s.UnresponsiveSince)
 	}
-	r.ok(&NoteContact{Session: "S1"})
+	r.ok(&RecordContact{Session: "S1"})
 	r.refused(CodeInContact, &LoseNode{Node: "S1"})
-	r.ok(&NoteContact{Session: "S1", Silent: ShortLease})
+	r.ok(&RecordContact{Session: "S1", Silent: ShortLease})
 	r.ok(&LoseNode{Node: "S1"})
 	r.drain()
 	if got := r.result(id); got != "abandoned" {
@@ -144,7 +144,7 @@ func TestUnreachableExecutionsAreNotCacheHits(t *testing.T) {
 	if e := submitCall(2); e.Result == nil || e.Result.Link != id {
 		t.Errorf("no hit while the node is reachable: %+v", e.Result)
 	}
-	r.ok(&NoteContact{Session: "S1", Silent: ShortLease})
+	r.ok(&RecordContact{Session: "S1", Silent: ShortLease})
 	if e := submitCall(3); e.Result != nil {
 		t.Errorf("a hit while the node is unreachable: %+v", e.Result)
 	}

@@ -295,7 +295,7 @@ func eligibleSessions(v *state.View, e *state.Execution) (eligible []*state.Sess
 	}
 	class, required := e.Class(), state.ParseRequires(e.Requires)
 	for s := range v.SessionsByWorkspace(e.Workspace) {
-		if s.State == state.SessionOpen && s.SilentSince == 0 && s.Serves(class) && fits(s, required) && len(missingResources(s, class)) == 0 {
+		if s.State == state.SessionOpen && s.UnresponsiveSince == 0 && s.Serves(class) && fits(s, required) && len(missingResources(s, class)) == 0 {
 			eligible = append(eligible, s)
 		}
 	}

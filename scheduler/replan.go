@@ -24,7 +24,7 @@ func (b *batch) replan() {
 func (f *firing) replan() error {
 	timetable, err := NewTimetable(&f.View, f.Plan)
 	if err != nil {
-		return nil // Blocked reports the error
+		return nil // BlockedReason reports the error
 	}
 	const maxShift = 26 * 60 * 60_000 // between any two offsets from UTC
 	after, due := f.now-f.Delay(), f.Due

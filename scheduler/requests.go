@@ -62,7 +62,7 @@ var kinds = []struct {
 	{35, "retire_member", func() Request { return &RetireMember{} }},           // members.go
 	{36, "extend_lease", func() Request { return &ExtendLease{} }},             // leases.go
 	{37, "end_lease", func() Request { return &EndLease{} }},                   // leases.go
-	{38, "note_contact", func() Request { return &NoteContact{} }},             // leases.go
+	{38, "note_contact", func() Request { return &RecordContact{} }},           // leases.go
 	{39, "lose_node", func() Request { return &LoseNode{} }},                   // leases.go
 	{40, "keep_member", func() Request { return &KeepMember{} }},               // members.go
 	{41, "set_secret", func() Request { return &SetSecret{} }},                 // secrets.go

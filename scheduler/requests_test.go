@@ -80,7 +80,7 @@ func samples() []Request {
 		&RetireMember{ID: "N", Off: true, Destroyed: true},
 		&ExtendLease{Session: "S", Execution: "R:1:1"},
 		&EndLease{Session: "S", Execution: "R:1:1", Reason: "r", Used: used},
-		&NoteContact{Session: "S", Silent: 1},
+		&RecordContact{Session: "S", Silent: 1},
 		&LoseNode{Node: "n"},
 		&KeepMember{ID: "N"},
 		&PutAlert{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "a", Workflow: "m/t", On: []string{"failed"}, After: 1, To: []byte{1}},

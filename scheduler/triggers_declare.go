@@ -343,7 +343,7 @@ func (h handover) release(d *decision, source *state.Trigger) {
 func (h handover) complete(d *decision, t *state.Trigger) {
 	from := h.from
 	t.State, t.LastPoll, t.Waiting, t.Started, t.History = from.State, from.LastPoll, from.Waiting, from.Started, from.History
-	t.ExpectingSince, t.ArrivedAt, t.Late = from.ExpectingSince, from.ArrivedAt, from.Late
+	t.ExpectingSince, t.LastEventAt, t.Late = from.ExpectingSince, from.LastEventAt, from.Late
 	t.Paused, t.PausedBy, t.Reason = from.Paused, from.PausedBy, from.Reason
 	t.Successor, t.PossiblePredecessor, t.HasOrphans = "", "", false
 	for _, event := range h.events[:from.Waiting] { // the rest belong to uncommitted polls

@@ -26,17 +26,17 @@ func CheckExpect(s *state.Source) error {
 // resetDeadline sets the first deadline to the next occurrence of expect=, unless the latest run
 // meets it.
 func (d *decision) resetDeadline(t *state.Trigger) {
-	if t.ExpectingSince, t.ArrivedAt, t.Late = 0, 0, false; t.Source.Expect == "" {
+	if t.ExpectingSince, t.LastEventAt, t.Late = 0, 0, false; t.Source.Expect == "" {
 		return
 	}
 	if t.ExpectingSince = d.now; len(t.History) > 0 {
-		t.ArrivedAt = t.History[len(t.History)-1].At
+		t.LastEventAt = t.History[len(t.History)-1].At
 	}
 }
 
 // nextDeadline returns the first deadline that no trigger event has met, or 0 if there is none.
 func nextDeadline(timetable *Timetable, t *state.Trigger) int64 {
-	metUntil := t.ArrivedAt
+	metUntil := t.LastEventAt
 	if metUntil > 0 && !t.Late {
 		metUntil = max(metUntil, timetable.Next(metUntil))
 	}
@@ -56,9 +56,9 @@ func (d *decision) recordEventTime(t *state.Trigger) {
 		}
 		due := nextDeadline(timetable, t)
 		missed := due != 0 && due <= d.now && isToday(timetable.Latest(due, d.now))
-		late = (missed || t.Late && isToday(t.ArrivedAt)) && !isToday(timetable.Next(d.now))
+		late = (missed || t.Late && isToday(t.LastEventAt)) && !isToday(timetable.Next(d.now))
 	}
-	t.ArrivedAt, t.Late = d.now, late
+	t.LastEventAt, t.Late = d.now, late
 }
 
 // ExpectedBy returns the deadline for a trigger's next event, or 0 if there is none. If the
@@ -86,8 +86,8 @@ func ExpectedBy(v *state.View, t *state.Trigger, now int64) (deadline int64, pro
 		return strings.Replace(timetable.Format(at)[:len("2006-01-02T15:04")], "T", " ", 1)
 	}
 	problem = "no event was received by " + local(deadline) + " " + cmp.Or(plan.Zone, "UTC")
-	if t.ArrivedAt > 0 {
-		problem += "; the latest event was at " + local(t.ArrivedAt)
+	if t.LastEventAt > 0 {
+		problem += "; the latest event was at " + local(t.LastEventAt)
 	}
 	return deadline, problem
 }

@@ -119,7 +119,7 @@ func (ex *Explainer) earlierAttemptAlive(e *state.Execution) string {
 		if x.Session == "" {
 			continue
 		}
-		if s := ex.view.Session(x.Session); s != nil && s.SilentSince != 0 && x.Lease != state.LeaseEnded {
+		if s := ex.view.Session(x.Session); s != nil && s.UnresponsiveSince != 0 && x.Lease != state.LeaseEnded {
 			return fmt.Sprintf("attempt %d may still be running on %s, which is out of contact. If that machine is off, run 'coflux nodes lost %s'", x.Attempt, s.NodeName, s.NodeName)
 		}
 		break
@@ -266,7 +266,7 @@ func (ex *Explainer) cause(e *state.Execution, now int64) Cause {
 		for i, s := range streams {
 			c.Reason += []string{" and reading", " and"}[min(i, 1)] + ex.describeStream(s)
 		}
-		if s := ex.view.Session(e.Session); s != nil && s.SilentSince != 0 {
+		if s := ex.view.Session(e.Session); s != nil && s.UnresponsiveSince != 0 {
 			c.Reason = fmt.Sprintf("is on %s, which is out of contact. If that machine is off, run 'coflux nodes lost %s'", s.NodeName, s.NodeName)
 		}
 	case len(streams) > 0:

@@ -22,7 +22,7 @@ func TestWhy(t *testing.T) {
 		want   []string
 	}{
 		"a running call": {want: []string{"running R:2 is running on S1"}},
-		"an unreachable node": {after: func(r *rig, _, _ string) { r.ok(&NoteContact{Session: "S1", Silent: 1}) },
+		"an unreachable node": {after: func(r *rig, _, _ string) { r.ok(&RecordContact{Session: "S1", Silent: 1}) },
 			want: []string{"running R:2 is on S1, which is out of contact", "coflux nodes lost S1"}},
 		"a full limit": {limits: []state.DeclaredLimit{db}, setup: func(r *rig, root string) { r.callWithInts(root, 50, 1) },
 			want: []string{"queued R:3 is queued: the concurrency limit 'db' has been reached: executions that need it can run at most 1 at a time", "coflux concurrency set", "held by R:2:1"}},
@@ -56,7 +56,7 @@ func TestWhy(t *testing.T) {
 			r.ok(&AddDependency{Session: "S1", Execution: child, On: []string{id}})
 		}, want: []string{"question R:2 is waiting for an answer: respond with 'coflux inputs respond R/i1 ANSWER'"}},
 		"an earlier attempt that may be alive": {call: func(c *SubmitStep) { c.Retries = &state.Retries{} }, after: func(r *rig, _, child string) {
-			r.ok(&NoteContact{Session: "S1", Silent: 1})
+			r.ok(&RecordContact{Session: "S1", Silent: 1})
 			r.soft.Sessions = map[string]SoftSession{}
 			r.soft.LastMessageAge = func(string) int64 { return 1 }
 			r.ok(&ReportResult{Session: "S1", Execution: child, Result: state.Result{Type: state.ResultError, Error: &state.Error{Type: "E"}}})

@@ -31,7 +31,7 @@ var preservedFields = []string{
 	"triggers PossiblePredecessor",
 	// These matter only with expect=, name= or --carry-over, which need schema 3.
 	"triggers ExpectingSince",
-	"triggers ArrivedAt",
+	"triggers LastEventAt",
 	"triggers Late",
 	"triggers Successor",
 }

@@ -81,9 +81,9 @@ type Session struct {
 	// Lease is how long its executions may be out of contact, in milliseconds, unless their own
 	// rows have a longer lease. It is fixed when the session is opened.
 	Lease int64 `codec:"le,omitempty"`
-	// SilentSince is the log time of the session's last contact if it is currently out of contact,
-	// and 0 otherwise.
-	SilentSince int64 `codec:"ss,omitempty"`
+	// UnresponsiveSince is the log time of the session's last contact if it is currently
+	// unresponsive, and 0 otherwise.
+	UnresponsiveSince int64 `codec:"ss,omitempty"`
 	// Resources are the resources available to its executions.
 	Resources Amounts `codec:"rs,omitempty"`
 	// Drained means that the session is draining only because an operator has drained its machine.

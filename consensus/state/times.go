@@ -4,9 +4,9 @@ import "reflect"
 
 // eventTimeFields names the row fields that hold the log time of a past event.
 var eventTimeFields = map[string]bool{
-	"ArrivedAt": true, "ExpectingSince": true,
+	"LastEventAt": true, "ExpectingSince": true,
 	"AssignedAt": true, "UnreachableSince": true, "CompletedAt": true, "CreatedAt": true, "JoinedAt": true, "LeavingAt": true, "OpenedAt": true, "PausedAt": true, "RegisteredAt": true,
-	"RefusedAt": true, "RevokedAt": true, "SchemaAt": true, "EvaluatedUntil": true, "SentAt": true, "SetAt": true, "SilentSince": true, "UsedAt": true,
+	"RefusedAt": true, "RevokedAt": true, "SchemaAt": true, "EvaluatedUntil": true, "SentAt": true, "SetAt": true, "UnresponsiveSince": true, "UsedAt": true,
 	"LimitedAt": true, "RejectedAt": true, "RepeatedAt": true,
 }
 

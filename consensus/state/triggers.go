@@ -46,11 +46,11 @@ type Trigger struct {
 	Started int64          `codec:"n,omitempty"`
 	History []TriggeredRun `codec:"o,omitempty"`
 
-	// ExpectingSince is the log time from which Source.Expect applies, and ArrivedAt the log time
+	// ExpectingSince is the log time from which Source.Expect applies, and LastEventAt the log time
 	// of the latest event. Late means that this event missed its deadline, so it does not satisfy
 	// the next one.
 	ExpectingSince int64 `codec:"es,omitempty"`
-	ArrivedAt      int64 `codec:"aa,omitempty"`
+	LastEventAt    int64 `codec:"aa,omitempty"`
 	Late           bool  `codec:"la,omitempty"`
 	// Successor names the trigger that has taken over the state of this one.
 	Successor string `codec:"su,omitempty"`

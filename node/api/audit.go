@@ -139,8 +139,8 @@ func (rec *auditRecord) addBodySubjects(b *fields.Object) {
 	}
 }
 
-// addReplySubjects records the ids of the objects that the request created or reused.
-func (rec *auditRecord) addReplySubjects(a scheduler.Response) {
+// addResponseSubjects records the ids of the objects that the request created or reused.
+func (rec *auditRecord) addResponseSubjects(a scheduler.Response) {
 	rec.addSubject("runId", a.RunID)
 	rec.addSubject("executionId", a.ExecutionID)
 	rec.addSubject("workspaceId", a.WorkspaceID)

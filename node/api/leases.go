@@ -30,7 +30,7 @@ func contactLostAt(v *state.View, e *state.Execution) *int64 {
 		return nil
 	}
 	if s := v.Session(e.Session); s != nil {
-		return timeOrNil(s.SilentSince)
+		return timeOrNil(s.UnresponsiveSince)
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func (s *Server) decideAsCaller(w http.ResponseWriter, r *http.Request, req sche
 		return scheduler.Response{}, reply.Err
 	}
 	w.Header().Set("Coflux-Index", strconv.FormatUint(reply.Index, 10))
-	requestAuditRecord(r).addReplySubjects(reply.Response)
+	requestAuditRecord(r).addResponseSubjects(reply.Response)
 	return reply.Response, nil
 }
 

@@ -39,7 +39,7 @@ func newSessionsDoc(v *state.View, workspace string, alive map[string]bool) map[
 		if s.State == state.SessionLost {
 			continue
 		}
-		entry := apitype.Session{Connected: s.SilentSince == 0 && (alive[s.Node] || strings.HasPrefix(s.Node, scheduler.WorkerPrefix)), SilentSince: timeOrNil(s.SilentSince), Concurrency: s.Slots,
+		entry := apitype.Session{Connected: s.UnresponsiveSince == 0 && (alive[s.Node] || strings.HasPrefix(s.Node, scheduler.WorkerPrefix)), SilentSince: timeOrNil(s.UnresponsiveSince), Concurrency: s.Slots,
 			Node: s.NodeName, Targets: map[string][]string{}, Provides: apitype.NormalizeTags(s.Provides), Accepts: apitype.NormalizeTags(s.Accepts), Resources: SessionResources(s, allocations)}
 		if byID && !strings.HasPrefix(s.Node, scheduler.WorkerPrefix) {
 			entry.NodeID = s.Node

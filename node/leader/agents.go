@@ -71,7 +71,7 @@ type waiter struct {
 }
 
 func newAgents(l *leader) *agents {
-	return &agents{l: l, started: l.Awake(), conns: map[string]*agentConn{}, renewals: map[string]time.Duration{},
+	return &agents{l: l, started: l.Uptime(), conns: map[string]*agentConn{}, renewals: map[string]time.Duration{},
 		expiring: map[string]int{}, waiters: map[string]map[waiter]bool{}, demand: wire.Demand[string]{}, pendingNotify: map[string]bool{}, clientReads: map[string]time.Duration{}}
 }
 

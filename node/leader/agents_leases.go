@@ -36,7 +36,7 @@ func (a *agents) timeSinceContactLocked(session string) (silence time.Duration, 
 	if !contacted {
 		at = a.started
 	}
-	return a.l.Awake() - at, contacted
+	return a.l.Uptime() - at, contacted
 }
 
 // beginExpiry records that the given number of a session's leases are about to be expired. It

@@ -46,9 +46,9 @@ type Config struct {
 	Log   hclog.Logger
 	// Clock returns the time since boot, including suspension. Leases are measured on it.
 	Clock func() time.Duration
-	// Awake returns the time since boot, excluding suspension. Time during which the machine was
+	// Uptime returns the time since boot, excluding suspension. Time during which the machine was
 	// suspended does not count as time that the leader has waited.
-	Awake func() time.Duration
+	Uptime func() time.Duration
 	// TestClock replaces log time in a test node, which does not archive runs. It is nil in all
 	// other nodes.
 	TestClock func() int64
@@ -171,9 +171,9 @@ func (c *Coordinator) BeforeAddVoter() {
 	if c.Fence == nil {
 		return
 	}
-	at, awake := c.Clock(), c.Awake()
+	at, uptime := c.Clock(), c.Uptime()
 	if l := c.Leader(); l != nil {
-		l.Agents.recordNodeRenewal(c.Self, awake)
+		l.Agents.recordNodeRenewal(c.Self, uptime)
 	}
 	c.Fence(at)
 }

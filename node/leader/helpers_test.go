@@ -19,7 +19,7 @@ func helloFor(session string) *wire.Hello {
 func newTestAgents(t *testing.T, clock func() time.Duration, rows ...state.Row) (*agents, func(...state.Row)) {
 	t.Helper()
 	store, put := testkit.Store(t, rows...)
-	l := &leader{Config: Config{Store: store, Clock: clock, Awake: clock, ValuesKeys: func() []byte { return nil }}, wake: make(chan struct{}, 1), firstLazyAt: -1}
+	l := &leader{Config: Config{Store: store, Clock: clock, Uptime: clock, ValuesKeys: func() []byte { return nil }}, wake: make(chan struct{}, 1), firstLazyAt: -1}
 	l.Agents = newAgents(l)
 	return l.Agents, put
 }

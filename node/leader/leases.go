@@ -28,7 +28,7 @@ func (l *leader) checkLeases() {
 // lease lasts several seconds.
 func (l *leader) nextLeaseCheck() time.Duration {
 	view := l.Store.View()
-	if l.Awake()-l.Agents.started < 2*reportGracePeriod { // writers may be waiting to be notified; see notifyPendingWriters
+	if l.Uptime()-l.Agents.started < 2*reportGracePeriod { // writers may be waiting to be notified; see notifyPendingWriters
 		return leaseCheckInterval
 	}
 	next := idleLeaseCheckInterval
@@ -36,7 +36,7 @@ func (l *leader) nextLeaseCheck() time.Duration {
 		if s.State == state.SessionLost {
 			continue
 		}
-		if sinceContact, _ := l.Agents.timeSinceContact(s.ID); s.SilentSince == 0 {
+		if sinceContact, _ := l.Agents.timeSinceContact(s.ID); s.UnresponsiveSince == 0 {
 			next = min(next, wire.Millis(s.Lease)-sinceContact)
 		} else {
 			next = leaseCheckInterval
@@ -54,8 +54,8 @@ func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
 	// has had no contact.
 	leaseFree := contacted && s.Node == l.Self && l.Host.IsSoleVoter()
 	if leaseFree || sinceContact < wire.Millis(s.Lease) {
-		if s.SilentSince != 0 && contacted {
-			l.enqueueBestEffort(&scheduler.NoteContact{Session: s.ID})
+		if s.UnresponsiveSince != 0 && contacted {
+			l.enqueueBestEffort(&scheduler.RecordContact{Session: s.ID})
 		}
 		return
 	}
@@ -78,9 +78,9 @@ func (l *leader) checkSessionLeases(view *state.View, s *state.Session) {
 		}
 		return
 	}
-	if s.SilentSince == 0 {
+	if s.UnresponsiveSince == 0 {
 		l.Log.Warn("agent is unreachable; its executions will be abandoned when their leases expire", "session", s.ID, "node", s.NodeName)
-		l.enqueueBestEffort(&scheduler.NoteContact{Session: s.ID, Silent: sinceContact.Milliseconds()})
+		l.enqueueBestEffort(&scheduler.RecordContact{Session: s.ID, Silent: sinceContact.Milliseconds()})
 	}
 	if len(expired) > 0 && l.Agents.beginExpiry(s.ID, sinceContact, len(expired)) {
 		for _, e := range expired {

@@ -73,7 +73,7 @@ func TestUnresponsiveSessionsOnSoleVoter(t *testing.T) {
 	t.Parallel()
 	l, checkSession := leaseCheckFixture(t, true,
 		&state.Session{ID: "earlier", Node: "N", State: state.SessionOpen, Lease: 10_000},
-		&state.Session{ID: "current", Node: "N", State: state.SessionOpen, Lease: 10_000, SilentSince: 7})
+		&state.Session{ID: "current", Node: "N", State: state.SessionOpen, Lease: 10_000, UnresponsiveSince: 7})
 	l.Agents.recordRenewal("current", time.Minute)
 	if names := checkSession("earlier"); !slices.Equal(names, []string{"lose_session"}) {
 		t.Errorf("the session from before the restart triggered %v", names)

@@ -176,7 +176,7 @@ func unknownWorkflow(view *state.View, t *state.Trigger) string {
 // reports whether the cause is transient. reason is "" if the agents are merely at capacity.
 func (p *poller) chooseAgentLocked(view *state.View, t *state.Trigger, ps *pollState) (poll *openPoll, reason string, temporary bool) {
 	// After a restart, the agents need a moment to connect and to import their code.
-	starting := p.l.Awake()-p.l.Agents.started < HelloTimeout
+	starting := p.l.Uptime()-p.l.Agents.started < HelloTimeout
 	candidates, reason, temporary := scheduler.PollCandidates(view, t)
 	if len(candidates) == 0 {
 		return nil, reason, temporary || starting

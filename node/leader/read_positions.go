@@ -19,7 +19,7 @@ func (a *agents) HandleStreamDemand(session string, from wire.Conn, w *wire.Stre
 		return // the agent has a newer connection
 	}
 	if from == nil {
-		a.clientReads[w.Stream] = a.l.Awake()
+		a.clientReads[w.Stream] = a.l.Uptime()
 	}
 	view := a.l.Store.View()
 	if !w.Query {
@@ -47,7 +47,7 @@ const reportGracePeriod = 2 * time.Second
 // notifyWritersLocked notifies each stream's writer of the item that its slowest reader needs. The
 // caller must hold mu.
 func (a *agents) notifyWritersLocked(view *state.View, streams ...string) {
-	inGracePeriod := a.l.Awake()-a.started < reportGracePeriod && !a.allConnectedLocked(view)
+	inGracePeriod := a.l.Uptime()-a.started < reportGracePeriod && !a.allConnectedLocked(view)
 	for _, stream := range streams {
 		if inGracePeriod {
 			a.pendingNotify[stream] = true
@@ -71,7 +71,7 @@ func (a *agents) notifyWritersLocked(view *state.View, streams ...string) {
 // mu.
 func (a *agents) allConnectedLocked(view *state.View) bool {
 	for s := range view.Sessions() {
-		if s.State != state.SessionLost && s.SilentSince == 0 && a.conns[s.ID] == nil {
+		if s.State != state.SessionLost && s.UnresponsiveSince == 0 && a.conns[s.ID] == nil {
 			return false
 		}
 	}

@@ -62,7 +62,7 @@ func (l *leader) handshake(ctx context.Context, conn wire.Conn) (h *wire.Hello, 
 	if h = frames[0].Hello; h == nil {
 		return nil, nil, errors.New("the first frame of a stream must be hello")
 	}
-	receivedAt := l.Awake()
+	receivedAt := l.Uptime()
 	if err := l.admit(helloCtx, h); err != nil {
 		var refused *scheduler.Error
 		if errors.As(err, &refused) {
@@ -101,7 +101,7 @@ func (l *leader) admit(ctx context.Context, h *wire.Hello) error {
 	view := l.Store.View()
 	row := view.Session(h.Open.Session)
 	if row == nil && h.Fresh {
-		l.Agents.recordRenewal(h.Open.Session, l.Awake()) // otherwise it would count as unreachable since the start of the term
+		l.Agents.recordRenewal(h.Open.Session, l.Uptime()) // otherwise it would count as unreachable since the start of the term
 		var open scheduler.Request = &h.Open
 		if h.Principal != nil {
 			open = &scheduler.Authenticated{By: *h.Principal, Request: open}
@@ -144,7 +144,7 @@ func (l *leader) handleFrame(ctx context.Context, session string, conn wire.Conn
 		l.poller.handleProbeResult(session, f.ProbeResult)
 	case f.Renew != nil:
 		l.Agents.recordMemoryReport(session, f.Renew.Memory)
-		receivedAt := l.Awake()
+		receivedAt := l.Uptime()
 		go func() {
 			if l.confirmLease(ctx) == nil && l.Agents.recordRenewal(session, receivedAt) {
 				conn.Send(&wire.Frame{Renewed: &wire.Renew{Seq: f.Renew.Seq, SoleVoter: l.isLeaseFree(session)}})

@@ -24,13 +24,13 @@ func (a *agents) stopUnreadWriters(view *state.View) {
 	for e, session := range a.unreadWriters(view) {
 		since, ok := a.unread[e]
 		if !ok {
-			since = a.l.Awake()
+			since = a.l.Uptime()
 		}
 		switch scheduler.PotentialReaders(view, view.Execution(e)) {
 		case scheduler.ReadersTasks:
 			continue
 		case scheduler.ReadersClients:
-			if a.l.Awake()-since < unreadTimeout {
+			if a.l.Uptime()-since < unreadTimeout {
 				unread[e] = since
 				continue
 			}
@@ -46,9 +46,9 @@ func (a *agents) stopUnreadWriters(view *state.View) {
 func (a *agents) unreadWriters(view *state.View) map[state.ExecutionID]string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	maps.DeleteFunc(a.clientReads, func(_ string, at time.Duration) bool { return a.l.Awake()-at > clientReadTTL })
+	maps.DeleteFunc(a.clientReads, func(_ string, at time.Duration) bool { return a.l.Uptime()-at > clientReadTTL })
 	writers := map[state.ExecutionID]string{}
-	if a.l.Awake()-a.started < reportGracePeriod {
+	if a.l.Uptime()-a.started < reportGracePeriod {
 		return nil
 	}
 	for session, ac := range a.conns {

@@ -56,7 +56,7 @@ func (l *simLeases) partition(a *simAgent) {
 		}
 	}
 	session := a.session
-	l.inbox = append(l.inbox, pendingRequest{&scheduler.NoteContact{Session: session, Silent: scheduler.ShortLease}, nil})
+	l.inbox = append(l.inbox, pendingRequest{&scheduler.RecordContact{Session: session, Silent: scheduler.ShortLease}, nil})
 	for e := range l.view().Leased(session) {
 		if e.Lease <= 0 && l.rng.IntN(4) > 0 {
 			l.revoking[session]++
@@ -79,7 +79,7 @@ func (l *simLeases) readmit(a *simAgent) bool {
 		return false
 	}
 	if l.lastMessageAge[a.session] > 0 {
-		l.inbox = append(l.inbox, pendingRequest{&scheduler.NoteContact{Session: a.session}, nil})
+		l.inbox = append(l.inbox, pendingRequest{&scheduler.RecordContact{Session: a.session}, nil})
 		delete(l.lastMessageAge, a.session)
 	}
 	return true
@@ -145,7 +145,7 @@ func (o *oracle) checkLeaseReply(r scheduler.Request, reply scheduler.Reply, now
 			o.recordLeaseEnd(e, r.Reason, now)
 		}
 		return true, nil
-	case *scheduler.NoteContact:
+	case *scheduler.RecordContact:
 		return true, nil
 	}
 	return false, nil

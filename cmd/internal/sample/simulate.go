@@ -307,7 +307,7 @@ func (m *mesh) disconnectLisbon() error {
 				return err
 			}
 		}
-		if _, err := m.decide(&scheduler.NoteContact{Session: a.session, Silent: 10_000}); err != nil {
+		if _, err := m.decide(&scheduler.RecordContact{Session: a.session, Silent: 10_000}); err != nil {
 			return err
 		}
 	}

@@ -144,8 +144,6 @@ func TestCursorsStayValidAcrossPagesAndRestarts(t *testing.T) {
 				batch = append(batch, line("run", "e", int64(rng.IntN(9)), text), line(fmt.Sprint("run", rng.IntN(40)), "x", 0, text))
 			}
 			mustAppend(t, j, batch...)
-			if rng.IntN(3) == 0 {
-			}
 			p, err := j.Query(t.Context(), Query{RunID: "run", After: cursor, Limit: 1 + rng.IntN(7)})
 			must(t, err)
 			got = append(got, texts(p.Entries)...)

@@ -242,7 +242,7 @@ func (x *Executions) Collect(ch chan<- prometheus.Metric) {
 	for s := range v.Sessions() {
 		switch {
 		case s.State == state.SessionLost:
-		case s.SilentSince > 0:
+		case s.UnresponsiveSince > 0:
 			sessions["silent"]++
 		case s.State == state.SessionDraining:
 			sessions["draining"]++

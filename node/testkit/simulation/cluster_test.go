@@ -175,7 +175,7 @@ func (c *simCluster) start(disk *simDisk, i int) *simNode {
 	}
 	n.mux.Start()
 	n.sim = newSimHost(n)
-	n.coord = leader.New(leader.Config{Host: n.sim, Store: n.store, Log: log.Named("leader"), Clock: c.clock, Awake: func() time.Duration { return time.Since(c.startedAt) },
+	n.coord = leader.New(leader.Config{Host: n.sim, Store: n.store, Log: log.Named("leader"), Clock: c.clock, Uptime: func() time.Duration { return time.Since(c.startedAt) },
 		Self: n.id, InitialRequests: c.initialRequests, Fence: func(at time.Duration) { n.agent.FenceFrom(at) }, ValuesKeys: func() []byte { return nil }})
 	n.coord.Start()
 	n.runner = &simRunner{node: n, processes: map[string]*simProcess{}, extensions: map[string]time.Duration{}}

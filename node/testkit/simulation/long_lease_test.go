@@ -35,7 +35,7 @@ func (c *simCluster) waitLongLease(id string) {
 
 func (c *simCluster) unreachableSince(n *simNode) int64 {
 	if s := c.waitLeader().store.View().Session(n.agent.Session()); s != nil {
-		return s.SilentSince
+		return s.UnresponsiveSince
 	}
 	return -1
 }

@@ -52,8 +52,8 @@ class EventHandle(_handles.Handle[T_co]):
         self._outcome: dict[str, Any] | None = None
         self._input: str | None = None  # the open input
         self._stale = False  # as in scheduler.AwaitEvent
-        self._void = self._consumed = False  # as in scheduler.WaitAnswer
-        self._order: list[int] = []  # as in scheduler.WaitAnswer
+        self._void = self._consumed = False  # as in scheduler.WaitResponse
+        self._order: list[int] = []  # as in scheduler.WaitResponse
         self._previous_input = ""  # the last input that was withdrawn
         self._waiters = 0  # the threads and coroutines that are waiting
 
