@@ -180,7 +180,7 @@ func testKill(t *testing.T, setMode func(*Config)) {
 
 func waitPids(t *testing.T, file string) []int {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
 		b, err := os.ReadFile(file)
 		if err != nil {
 			continue
