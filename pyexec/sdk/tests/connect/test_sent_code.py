@@ -125,7 +125,7 @@ def test_functions(run):
         def helper(): return [LOCK for _ in "a"]
         with pytest.raises(TypeError, match="because helper uses the variable LOCK"):
             task(name="delegates")(lambda: helper())()
-        with pytest.raises(TypeError, match="REPORT.*only if it is an argument"):
+        with pytest.raises(TypeError, match="REPORT.*can only be sent as an argument"):
             task(name="reads")(lambda: REPORT)()
     """)
 
