@@ -141,7 +141,9 @@ func TestOutOfMemory(t *testing.T) {
 // A process pool waits forever for a worker that was OOM-killed, so the log must report the kill.
 func TestSubprocessOutOfMemory(t *testing.T) {
 	addProcess := newMemoryCgroup(t, 96<<20)
-	e := newEngine(t, func(c *Config) { c.Modules = []string{"limited"} })
+	// The test moves the subprocess to its own cgroup, so an executor's cgroup would miss the kill.
+	e := newEngine(t, func(c *Config) { c.Modules = []string{"limited"} },
+		func(p *Pool) { p.openGroups = func() confine.Groups { return confine.Groups{Reason: "disabled"} } })
 	dir := t.TempDir()
 	h := e.start(Job{Module: "limited", Target: "child_is_oom_killed", Arguments: values(t, dir)})
 	warned := make(chan struct{})
