@@ -43,8 +43,7 @@ func hashPacks(v *state.View, workspace string) uint64 {
 func (s *Server) archivedOutcomes(v *state.View, workspace string, now int64) *archivedOutcomes {
 	packs := hashPacks(v, workspace)
 	result, _, _ := s.archiveScans.Do(fmt.Sprint(workspace, " ", packs), func() (any, error) {
-		cached, _ := s.outcomesCache.Get(workspace)
-		a, ok := cached.(*archivedOutcomes)
+		a, ok := s.outcomesCache.Get(workspace)
 		if !ok || a.packs != packs || a.err != nil && time.Since(a.scannedAt) > archiveScanTimeout {
 			a = s.scanArchive(v, workspace, now)
 			a.packs, a.scannedAt = packs, time.Now()

@@ -18,7 +18,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/apitype"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
-	lru "github.com/hashicorp/golang-lru"
+	lru "github.com/hashicorp/golang-lru/v2"
 	"golang.org/x/sync/singleflight"
 )
 
@@ -117,7 +117,7 @@ type Server struct {
 	// unverifiedBytes is bounded by maxUnverifiedBytes.
 	unverifiedBytes atomic.Int64
 
-	outcomesCache *lru.Cache // *archivedOutcomes by workspace
+	outcomesCache *lru.Cache[string, *archivedOutcomes] // by workspace
 	archiveScans  singleflight.Group
 }
 
@@ -136,7 +136,7 @@ func New(c Config) *Server {
 		s.hosts[name] = true
 	}
 	s.stopCtx, s.cancelStop = context.WithCancel(context.Background())
-	s.outcomesCache, _ = lru.New(maxCachedOutcomes) // fails only if the size is not positive
+	s.outcomesCache, _ = lru.New[string, *archivedOutcomes](maxCachedOutcomes) // fails only if the size is not positive
 	s.providers = openid.New(s.stopCtx)
 	s.handler = s.withAudit(s.withGuards(s.mux()))
 	return s

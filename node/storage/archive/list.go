@@ -142,7 +142,7 @@ func (q *Query) matches(r *Run) bool {
 // list returns the runs in a file, without their rows.
 func (p *Reader) list(ctx context.Context, key string) ([]Run, error) {
 	if runs, ok := p.lists.Get(key); ok {
-		return runs.([]Run), nil
+		return runs, nil
 	}
 	path, err := p.blobs.Path(ctx, key)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"sync"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	lru "github.com/hashicorp/golang-lru"
+	lru "github.com/hashicorp/golang-lru/v2"
 )
 
 // Blobs stores the archive files.
@@ -28,11 +28,10 @@ type Reader struct {
 	blobs    Blobs
 	indexDir string // directory of the index files; "" if they are not saved
 
-	// lists caches the runs of recently listed files, as []Run by file key.
-	lists *lru.Cache
-	// runs caches recently read runs, as *archivedRun by file and run, because a stream is read in
-	// many parts.
-	runs *lru.Cache
+	// lists caches the runs of recently listed files, by file key.
+	lists *lru.Cache[string, []Run]
+	// runs caches recently read runs, by file key and run, because a stream is read in many parts.
+	runs *lru.Cache[[2]string, *archivedRun]
 
 	mu     sync.Mutex   // guards the fields below
 	recent []recentFile // most recently read last
@@ -42,8 +41,8 @@ type Reader struct {
 // NewReader returns a Reader of the archive files in blobs. It saves index files in the directory
 // indexDir, or not at all if indexDir is "".
 func NewReader(blobs Blobs, indexDir string) *Reader {
-	lists, _ := lru.New(maxCachedLists) // it fails only for sizes below 1
-	runs, _ := lru.New(maxCachedRuns)
+	lists, _ := lru.New[string, []Run](maxCachedLists) // it fails only for sizes below 1
+	runs, _ := lru.New[[2]string, *archivedRun](maxCachedRuns)
 	return &Reader{blobs: blobs, indexDir: indexDir, lists: lists, runs: runs}
 }
 
@@ -129,7 +128,7 @@ func (p *Reader) read(ctx context.Context, v *state.View, run string) (*archived
 	}
 	cacheKey := [2]string{pack.BlobKey, run}
 	if cached, ok := p.runs.Get(cacheKey); ok {
-		return cached.(*archivedRun), nil
+		return cached, nil
 	}
 	reader, err := p.open(ctx, pack.BlobKey)
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 
 // Go's regular expressions match in bounded time, but do not support lookaround. JSON Schema allows
 // it, and pydantic 2.12 and 2.13 emit it for every Decimal. Such patterns are matched by a
-// backtracking engine with a timeout.
+// backtracking engine with a timeout. It must stay at major version 1: version 2 reads \A, \Z and
+// \p{L}, which Python programs use, as literal characters.
 
 // lookaroundTimeout is how long one match of such a pattern may take.
 const lookaroundTimeout = 200 * time.Millisecond

@@ -160,6 +160,7 @@ func TestLookaroundPatterns(t *testing.T) {
 		{decimal, "12.50", true}, {decimal, "-.5", true}, {decimal, "-.", false}, {decimal, "", false}, {decimal, "ten", false},
 		{price, "999.99", true}, {price, ".", false},
 		{password, "abcdefg1", true}, {password, "abcdefgh", false}, {password, "abc1", false},
+		{`\A(?!_)\w+\Z`, "abc", true}, {`^(?!x)\p{L}+$`, "é", true},
 	} {
 		pattern, err := json.Marshal(c.pattern)
 		if err != nil {
