@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 // backfillPlan returns a backfill of the values 0 to 4, of which two may run concurrently.
@@ -28,6 +29,7 @@ func (r *rig) runCountsByValue(workspace string) string {
 
 func TestEachValueGetsOneRun(t *testing.T) {
 	t.Parallel()
+	faulttest.NoRetry(t)
 	r, w := newScheduleRig(t, backfillPlan(nil))
 	rng := rand.New(rand.NewPCG(1, 1))
 	row := func() *state.Schedule { return r.store.View().Schedule(w, "s") }

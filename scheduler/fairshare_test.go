@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 // simNode simulates a node that runs tasks for given durations of log time. Root executions start,
@@ -428,6 +429,7 @@ func TestBacklogWithoutMemoryDoesNotHideOtherLanes(t *testing.T) {
 // depend on the size of the sweeps.
 func TestWaitIsBounded(t *testing.T) {
 	t.Parallel()
+	faulttest.NoRetry(t)
 	// The slowest rate has a period of 170 s, and each of the four sweeps may have a turn first.
 	const bound = reserveAfter + 5*170_000
 	for seed := range uint64(40) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 // simSchedule is a schedule in a random history, with its own model of the expected state.
@@ -24,6 +25,7 @@ type simSchedule struct {
 // Runs do not overlap unless the schedule allows it.
 func TestScheduleHistories(t *testing.T) {
 	t.Parallel()
+	faulttest.NoRetry(t)
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { scheduleHistory(t, rand.New(rand.NewPCG(seed, 1))) })
 	}

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 // A task opens, writes and closes streams while its process, session and step are terminated in
 // every possible way, and requests are delayed and duplicated.
 func TestStreamsInRandomHistories(t *testing.T) {
 	t.Parallel()
+	faulttest.NoRetry(t)
 	for seed := range uint64(300) {
 		h := &streamHistory{rig: newRig(t), rng: rand.New(rand.NewPCG(seed, 1)), seen: map[string]string{}}
 		h.setUp()

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 // incrementer simulates a workflow that increments variables, and calls other workflows, in a
@@ -27,6 +28,7 @@ type incrementer struct {
 // workflows.
 func TestVariableWaitsEnd(t *testing.T) {
 	t.Parallel()
+	faulttest.NoRetry(t)
 	names, refusals, waits := []string{"a", "b", "c", "d"}, 0, 0
 	for seed := range uint64(60) {
 		r, rng, want := newVariableRig(t), rand.New(rand.NewPCG(seed, 0)), map[string]int{}

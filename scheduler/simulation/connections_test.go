@@ -33,11 +33,6 @@ type simClient struct {
 	disconnected   bool
 }
 
-// firstClientSeed is the seed of the first history that includes a connection.
-const firstClientSeed = 1_000_000_000
-
-func (s *sim) hasClient() bool { return s.seed >= firstClientSeed }
-
 // declaredTargets returns the targets that the agent declares.
 func (a *simAgent) declaredTargets() []state.DeclaredTarget {
 	if a.hasClient() && (a.first || len(a.targets)%2 == 0) {

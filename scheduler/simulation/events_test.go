@@ -4,36 +4,32 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // TestEventSimulator runs seeded histories of sends, waits, failures and timers, and compares the
-// tables with an eventOracle after every entry. COFLUX_SIM_SEEDS sets the number of histories.
+// tables with an eventOracle after every entry. COFLUX_SIM_SEEDS selects a count or a range.
 func TestEventSimulator(t *testing.T) {
 	t.Parallel()
-	seeds, err := strconv.ParseUint(os.Getenv("COFLUX_SIM_SEEDS"), 10, 64)
-	if err != nil {
-		seeds = 40
-	}
-	for seed := uint64(1); seed <= seeds && !t.Failed(); seed++ {
-		s := newEventSim(t, seed)
+	faulttest.NoRetry(t)
+	seeds := seedRange(faulttest.Seeds(t, "COFLUX_SIM_SEEDS", 40))
+	const replay = "COFLUX_SIM_SEEDS=%[1]d-%[1]d go test ./scheduler/simulation -run TestEventSimulator"
+	runHistories(t, seeds, replay, func(seed uint64) {
+		s := newEventSim(seed)
 		for range 80 {
 			s.act()
 		}
-	}
+	})
 }
 
 // eventSim simulates one history. Its waiting steps run in a base workspace and in a derived
 // workspace.
 type eventSim struct {
-	*testing.T
-	seed       uint64
 	rng        *rand.Rand
 	store      *state.Store
 	soft       scheduler.Soft
@@ -62,8 +58,8 @@ type eventAction struct {
 	apply   func(scheduler.Reply) error
 }
 
-func newEventSim(t *testing.T, seed uint64) *eventSim {
-	s := &eventSim{T: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 7)), store: state.New(), now: 1_700_000_000_000,
+func newEventSim(seed uint64) *eventSim {
+	s := &eventSim{rng: rand.New(rand.NewPCG(seed, 7)), store: state.New(), now: 1_700_000_000_000,
 		soft: scheduler.Soft{Sessions: map[string]scheduler.SoftSession{}}, oracle: newEventOracle()}
 	base := ""
 	for _, name := range []string{"base", "derived"} {
@@ -109,7 +105,7 @@ func (s *eventSim) must(r scheduler.Request) (resp scheduler.Response) {
 // commit decides one batch, and checks the replies and the tables.
 func (s *eventSim) commit(actions ...eventAction) {
 	in := scheduler.Input{Now: s.now, Random: s.rng, Soft: s.soft, Sizes: scheduler.Sizes{PendingEvents: simPendingEvents},
-		Log: func(msg string, args ...any) { s.Fatalf("seed %d: %s: %v", s.seed, msg, args) }}
+		Log: func(msg string, args ...any) { panic(violation{fmt.Errorf("%s: %v", msg, args)}) }}
 	for _, m := range actions {
 		in.Requests = append(in.Requests, m.request)
 	}
@@ -129,7 +125,7 @@ func (s *eventSim) commit(actions ...eventAction) {
 		err = s.oracle.compare(s.store.View(), s.workspaces)
 	}
 	if err != nil {
-		s.Fatalf("seed %d, entry %d: %v", s.seed, s.store.Index(), err)
+		panic(violation{fmt.Errorf("entry %d: %w", s.store.Index(), err)})
 	}
 }
 

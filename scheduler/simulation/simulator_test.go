@@ -8,67 +8,40 @@ import (
 	"os"
 	"runtime/debug"
 	"strconv"
-	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // TestSimulator runs seeded histories of users, agents, leaders and faults against the real tables,
 // and checks every entry against an oracle with its own model. COFLUX_SLOW=1 runs 2,000 histories;
-// COFLUX_SIM_SEEDS sets the number of histories; COFLUX_SIM_SEED=k replays one and prints it.
-// Every fifth history is followed by an additional one that includes a connection.
+// COFLUX_SIM_SEEDS selects a count or a range FIRST-LAST; COFLUX_SIM_SEED=k replays one history and
+// prints it.
 func TestSimulator(t *testing.T) {
+	faulttest.NoRetry(t)
 	if text := os.Getenv("COFLUX_SIM_SEED"); text != "" {
 		seed, err := strconv.ParseUint(text, 10, 64)
 		if err != nil {
 			t.Fatalf("COFLUX_SIM_SEED is not a number: %v", err)
 		}
-		if err := simulate(seed, t.Logf); err != nil {
+		if err := catchViolation(func() { simulate(seed, t.Logf) }); err != nil {
 			t.Fatal(err)
 		}
 		return
 	}
-	seeds := uint64(150)
+	count := uint64(150)
 	if os.Getenv("COFLUX_SLOW") != "" {
-		seeds = 2000
+		count = 2000
 	}
-	if text := os.Getenv("COFLUX_SIM_SEEDS"); text != "" {
-		n, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			t.Fatalf("COFLUX_SIM_SEEDS is not a number: %v", err)
-		}
-		seeds = n
-	}
+	first, last := faulttest.Seeds(t, "COFLUX_SIM_SEEDS", count)
 	if raceEnabled {
-		seeds = min(seeds, 300)
+		last = min(last, first+299)
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // histories are short-lived
-	for _, seed := range regressionSeeds {
-		if err := simulate(seed, nil); err != nil {
-			t.Fatalf("seed %d: %v\nreplay: COFLUX_SIM_SEED=%d go test ./scheduler/simulation -run TestSimulator -v", seed, err, seed)
-		}
-	}
-	var next atomic.Uint64
-	var failed atomic.Bool
-	var workers sync.WaitGroup
-	for range 2 {
-		workers.Go(func() {
-			for n := next.Add(1); n <= seeds+seeds/5 && !failed.Load(); n = next.Add(1) {
-				seed := n - n/6
-				if n%6 == 0 {
-					seed = firstClientSeed + n/6 - 1
-				}
-				if err := simulate(seed, nil); err != nil {
-					failed.Store(true)
-					t.Errorf("seed %d: %v\nreplay: COFLUX_SIM_SEED=%d go test ./scheduler/simulation -run TestSimulator -v", seed, err, seed)
-				}
-			}
-		})
-	}
-	workers.Wait()
+	const replay = "COFLUX_SIM_SEED=%d go test ./scheduler/simulation -run 'TestSimulator$' -v"
+	runHistories(t, simulatorSeeds(first, last), replay, func(seed uint64) { simulate(seed, nil) })
 }
 
 // sim is one history. It is used by one goroutine.
@@ -106,22 +79,12 @@ type pendingRequest struct {
 	done    func(scheduler.Reply)
 }
 
-func simulate(seed uint64, log func(string, ...any)) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			v, ok := p.(violation)
-			if !ok {
-				panic(p)
-			}
-			err = v.error
-		}
-	}()
+func simulate(seed uint64, log func(string, ...any)) {
 	s := newSim(seed, log)
 	for range 12 + s.rng.IntN(30) {
 		s.act()
 	}
 	s.settle()
-	return nil
 }
 
 func newSim(seed uint64, log func(string, ...any)) *sim {

@@ -95,6 +95,8 @@ var allowedImports = map[string][]string{
 	"node/testkit/simulation": nil,
 	// For tests.
 	"node/testkit/mutation": nil,
+	// Seed ranges and the no-retry marker, for tests.
+	"node/testkit/faulttest": nil,
 	// Serves HTTP requests. It imports bundle and environment for errors that a client can fix.
 	"node/api": {"node/wire", "node/telemetry/health", "node/value/render", "node/api/webhook", "node/storage/archive", "node/telemetry/costs", "node/api/audit", "node/value/preview", "node/telemetry/notify", "node/api/openid", "node/api/compat", "scheduler", "consensus/state", "consensus/trust", "node/storage/asset", "node/storage/blob", "node/code/bundle", "node/code/environment", "node/telemetry/journal", "node/value/schema", "node/text/suggest", "node/text/escape", "scheduler/timezones", "node/apitype", "node/code/definition", "node/internal/fields", "node/api/bind", "node/text/truncate"},
 	// The requests, documents and errors of the HTTP API.
