@@ -81,8 +81,9 @@ go_test() {
   mapfile -t failures < <(awk '
     /^--- FAIL: / { names = names " " $3 }
     $1 == "FAIL" && $2 ~ "/" { print $2 names; names = "" }' "$log")
-  # A retry could hide a data race or a panic, including one in a node log that a test printed.
-  if grep -qE '^\s*(WARNING: DATA RACE|panic: |fatal error: )|\[(build|setup) failed\]$' "$log"; then failures=(); fi
+  # A retry could hide a violated invariant (faulttest.Marker), a data race or a panic, including one
+  # in a node log that a test printed.
+  if grep -qE 'INVARIANT VIOLATED|^\s*(WARNING: DATA RACE|panic: |fatal error: )|\[(build|setup) failed\]$' "$log"; then failures=(); fi
   rm "$log"
   [ "${#failures[@]}" != 0 ] || return 1
   for failure in "${failures[@]}"; do

@@ -20,6 +20,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/logstore"
 	"github.com/coflux-mesh/coflux/consensus/memnet"
 	"github.com/coflux-mesh/coflux/consensus/transport"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 // listMachine is a Machine whose state is the list of its entries. An entry consists of its base
@@ -144,6 +145,7 @@ type testCluster struct {
 // test.
 func newCluster(t *testing.T, n int, options ...func(*testCluster)) *testCluster {
 	t.Helper()
+	faulttest.NoRetry(t)
 	c := &testCluster{t: t, net: memnet.New(), voters: 5, newStore: func() logstore.Backend { return raft.NewInmemStore() }, removed: map[string]bool{}, leaving: map[string]bool{}, hidden: map[[2]string]bool{}}
 	for _, option := range options {
 		option(c)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 	"github.com/google/go-cmp/cmp"
 )
 
@@ -127,6 +128,7 @@ func withDiskConfig(change func(*Config)) func(*diskCluster) {
 // of the test.
 func newDiskCluster(t testing.TB, size int, options ...func(*diskCluster)) *diskCluster {
 	t.Helper()
+	faulttest.NoRetry(t)
 	c := &diskCluster{t: t, root: t.TempDir(), nodes: map[string]*diskNode{}, removed: map[string]bool{}}
 	for _, option := range options {
 		option(c)

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 	"github.com/hashicorp/raft"
 )
 
@@ -128,6 +129,7 @@ func TestTruncatedLogIsDetected(t *testing.T) {
 
 // Damage anywhere in the file is either reported or has no effect on what is read. Nothing panics.
 func TestRandomDamageIsDetectedOrHarmless(t *testing.T) {
+	faulttest.NoRetry(t)
 	t.Parallel()
 	good, err := os.ReadFile(writeLog(t, 100))
 	if err != nil {

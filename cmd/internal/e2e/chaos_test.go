@@ -17,6 +17,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/checker"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 // chaosDuration is how long faults are injected, unless COFLUX_CHAOS_TIME (a duration) overrides
@@ -44,6 +45,7 @@ func TestChaos(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	c := &chaos{m: startMesh(t, 3, "--archive-after", "1s"), seed: rand.Uint64()}
+	faulttest.NoRetry(t)
 	if text := os.Getenv("COFLUX_SEED"); text != "" {
 		var err error
 		if c.seed, err = strconv.ParseUint(text, 10, 64); err != nil {
@@ -73,6 +75,7 @@ func TestChaos(t *testing.T) {
 
 // startRandomLoad runs the clients of TestChaos against a mesh of three nodes until stop is called.
 func (m *mesh) startRandomLoad() (c *chaos, stop func()) {
+	faulttest.NoRetry(m.t)
 	ctx, cancel := context.WithCancel(m.t.Context())
 	c = &chaos{m: m, ctx: ctx, seed: rand.Uint64()}
 	var wg sync.WaitGroup

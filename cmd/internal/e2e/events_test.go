@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 // startEventMesh starts nodes that serve the orders module.
@@ -282,6 +283,7 @@ func TestEventsSurviveLeaderKills(t *testing.T) {
 	slow(t)
 	const runs, events = 4, 9
 	m := startEventMesh(t, 3)
+	faulttest.NoRetry(t)
 	var ids []string
 	for run := range runs {
 		ids = append(ids, m.nodes[0].submitOrder("collect", fmt.Sprint("k", run), strconv.Itoa(events)))

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 // These tests check that an interrupted durable workflow has the effects of some uninterrupted run.
@@ -224,6 +225,7 @@ func startLedgerMesh(t *testing.T, nodes int, programs ...*generatedProgram) *me
 		m.add(args...)
 	}
 	m.ready()
+	faulttest.NoRetry(t)
 	if hasPrompts {
 		done := make(chan struct{})
 		t.Cleanup(func() { <-done })

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 //go:embed testdata/ledger/options.py
@@ -205,6 +206,7 @@ func startMatrix(t *testing.T, operation string) *matrix {
 	x.args = append(x.args, "--path", t.TempDir())
 	n := x.add(x.args...)
 	x.ready()
+	faulttest.NoRetry(t)
 	if err := n.client.SetSecret(t.Context(), x.workspace, "PASSWORD", "open sesame"); err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 // startStateMesh starts nodes that serve testdata/state.py as the module counters.
@@ -140,6 +141,7 @@ func TestStateWarnsAboutUnobservedFailure(t *testing.T) {
 func TestStateUpdatesExactlyOnce(t *testing.T) {
 	t.Parallel()
 	m := startStateMesh(t, 1)
+	faulttest.NoRetry(t)
 	n := m.nodes[0]
 	for i, interruption := range []string{"crash", "suspend", "retry"} {
 		n.expectOutcome(n.startCounter("interrupted", interruption), fmt.Sprintf("^%d$", i+1))
@@ -302,6 +304,7 @@ func TestStateUnderLeaderKills(t *testing.T) {
 	t.Parallel()
 	const increments = 50
 	m := startStateMesh(t, 3)
+	faulttest.NoRetry(t)
 	var runs []string
 	for i := range increments {
 		runs = append(runs, m.nodes[i%3].startCounter("increment", "start", "0.2"))

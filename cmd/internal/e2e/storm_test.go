@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 // TestStormAcrossFailover sends 200 submissions to all nodes while the leader is killed. Each is
@@ -20,6 +22,7 @@ func TestStormAcrossFailover(t *testing.T) {
 	m.add("--repo", "flows")
 	m.add("--repo", "flows")
 	m.ready()
+	faulttest.NoRetry(t)
 	leader := m.leader()
 	for i := 0; leader != m.nodes[0]; i++ {
 		if i == 10 {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coflux-mesh/coflux/cmd/internal/checker"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 // runs lists all runs as a node sees them, by ID.
@@ -42,6 +43,7 @@ func (m *mesh) runs(n *node) map[string]client.RunSummary {
 // duration.
 func (m *mesh) settle(timeout time.Duration) {
 	m.t.Helper()
+	faulttest.NoRetry(m.t)
 	lowest := -1
 	for {
 		remaining := lowest
@@ -74,6 +76,7 @@ func (m *mesh) settle(timeout time.Duration) {
 // must then have run once, to completion.
 func (m *mesh) verify(exactlyOnce bool) {
 	m.t.Helper()
+	faulttest.NoRetry(m.t)
 	up := m.running()
 	first := m.runs(up[0])
 	for _, n := range up[1:] {

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 )
 
 // scratchRepository returns a function that runs shell commands in a new Git repository. The new
@@ -64,8 +66,8 @@ func TestChecksRunWhenInputsChange(t *testing.T) {
 	}
 }
 
-// CI retries a failed test once and logs it, but never retries a data race, a panic or a build
-// error.
+// CI retries a failed test once and logs it, but never retries a violated invariant, a data race, a
+// panic or a build error.
 func TestRetriesDoNotHideFailures(t *testing.T) {
 	t.Parallel()
 	sh := scratchRepository(t)
@@ -75,6 +77,7 @@ func TestRetriesDoNotHideFailures(t *testing.T) {
 		{"broken", failed, "1", "logged: TestA\nstatus 1"},
 		{"TestMain", failed + `FAIL\texample/b\t1s\n`, "0", "retry: -count=1 example/b\nlogged: TestA example/b\nstatus 0"},
 		{"many", strings.Repeat(`--- FAIL: TestB (1s)\n`, 3) + failed, "0", "more than three"},
+		{"violation", `--- FAIL: TestA (1s)\n    faulttest.go:1: ` + faulttest.Marker + `\nFAIL\texample/a\t1s\n`, "0", "logged: \nstatus 1"},
 		{"race", `WARNING: DATA RACE\n` + failed, "0", "logged: \nstatus 1"},
 		{"panic", `panic: boom\n` + failed, "0", "logged: \nstatus 1"},
 		{"node panic", failed + `        panic: boom\n`, "0", "logged: \nstatus 1"},

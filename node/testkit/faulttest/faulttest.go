@@ -32,12 +32,15 @@ func Seeds(t testing.TB, variable string, defaultCount uint64) (first, last uint
 	return first, last
 }
 
-// NoRetry makes the test log a marker if it fails. CI does not retry a failure with that marker,
+// Marker is the line that .ci/lib.sh looks for in the output of failed tests.
+const Marker = "INVARIANT VIOLATED: this failure must not be retried"
+
+// NoRetry makes the test log Marker if it fails. CI does not retry a failure with that marker,
 // because a second run that passes would hide a violated invariant.
 func NoRetry(t testing.TB) {
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log("INVARIANT VIOLATED: this failure must not be retried")
+			t.Log(Marker)
 		}
 	})
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/coflux-mesh/coflux/node/leader"
 	"github.com/coflux-mesh/coflux/node/storage/streams"
 	"github.com/coflux-mesh/coflux/node/testkit"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 	"github.com/coflux-mesh/coflux/node/wire"
 	"github.com/coflux-mesh/coflux/scheduler"
 	"github.com/hashicorp/go-hclog"
@@ -84,6 +85,7 @@ type simNode struct {
 }
 
 func newSimCluster(t testing.TB, slots int) *simCluster {
+	faulttest.NoRetry(t)
 	return &simCluster{t: t, startedAt: time.Now(), raftNet: memnet.New(), simNet: newSimNet(), effects: &effects{},
 		programs: map[string]program{}, slots: slots, pipes: map[*simPipe]bool{}}
 }

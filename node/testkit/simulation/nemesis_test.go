@@ -8,10 +8,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,44 +21,19 @@ import (
 )
 
 // TestSimNemesis injects seeded faults into meshes that run random programs, heals them and checks
-// the invariants. COFLUX_SLOW=1 runs 100 seeds, and COFLUX_SIM_SEEDS sets the number.
-// COFLUX_SIM_SEED=k replays and prints the faults and programs of one seed. Raft's own randomness
-// is not seeded, so repeat a rare failure with -count.
+// the invariants. COFLUX_SIM_SEED=k replays and prints the faults and programs of one seed. Raft's
+// own randomness is not seeded, so repeat a rare failure with -count.
 func TestSimNemesis(t *testing.T) {
 	t.Parallel()
-	if seed := simEnv(t, "COFLUX_SIM_SEED", 0); seed > 0 {
-		synctest.Test(t, func(t *testing.T) { runNemesis(t, seed, t.Logf) })
-		return
-	}
-	seeds := uint64(10)
-	if os.Getenv("COFLUX_SLOW") != "" {
-		seeds = 100
-	}
-	seeds = simEnv(t, "COFLUX_SIM_SEEDS", seeds)
-	var next atomic.Uint64
-	for range 2 {
-		t.Run("", func(t *testing.T) {
-			t.Parallel()
-			for seed := next.Add(1); seed <= seeds && !t.Failed(); seed = next.Add(1) {
-				synctest.Test(t, func(t *testing.T) { runNemesis(t, seed, func(string, ...any) {}) })
-				if t.Failed() {
-					t.Errorf("seed %d; replay: COFLUX_SIM_SEED=%d go test ./node/testkit/simulation -run TestSimNemesis -v", seed, seed)
-				}
+	forEachSeed(t, 10, 100, func(t *testing.T, seed uint64) {
+		synctest.Test(t, func(t *testing.T) {
+			log := func(string, ...any) {}
+			if os.Getenv("COFLUX_SIM_SEED") != "" {
+				log = t.Logf
 			}
+			runNemesis(t, seed, log)
 		})
-	}
-}
-
-func simEnv(t *testing.T, name string, fallback uint64) uint64 {
-	text := os.Getenv(name)
-	if text == "" {
-		return fallback
-	}
-	n, err := strconv.ParseUint(text, 10, 64)
-	if err != nil {
-		t.Fatalf("%s is not a number: %v", name, err)
-	}
-	return n
+	})
 }
 
 // nemesis injects faults into a cluster while clients use it.

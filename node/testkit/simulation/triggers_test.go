@@ -23,24 +23,13 @@ import (
 // TestSimTriggers adds rows and files while nodes die, leaders change, clocks jump, the directory
 // disappears, the code changes and a workflow is renamed. Each row and file gets exactly one run,
 // as does each new version of a file whose size and modification time are unchanged. Each
-// successful run for a file triggers exactly one follow-up run. Seeds are chosen as in
-// TestSimNemesis.
+// successful run for a file triggers exactly one follow-up run.
 func TestSimTriggers(t *testing.T) {
 	t.Parallel()
-	first, last := uint64(1), uint64(3)
-	if os.Getenv("COFLUX_SLOW") != "" {
-		last = 30
-	}
-	last = simEnv(t, "COFLUX_SIM_SEEDS", last)
-	if seed := simEnv(t, "COFLUX_SIM_SEED", 0); seed > 0 {
-		first, last = seed, seed
-	}
-	for seed := first; seed <= last && !t.Failed(); seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			dir := t.TempDir()
-			synctest.Test(t, func(t *testing.T) { runTriggerSimulation(t, seed, dir) })
-		})
-	}
+	forEachSeed(t, 3, 30, func(t *testing.T, seed uint64) {
+		dir := t.TempDir()
+		synctest.Test(t, func(t *testing.T) { runTriggerSimulation(t, seed, dir) })
+	})
 }
 
 // triggerFixture holds the files and rows that the triggers watch.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -17,22 +16,12 @@ import (
 
 // TestSimWebhooks sends deliveries several times, also concurrently, while nodes crash, leaders
 // change and the webhooks are paused or rate limited. Each acknowledged delivery has exactly one
-// run, whose ID is in every acknowledgment. Seeds are chosen as in TestSimNemesis.
+// run, whose ID is in every acknowledgment.
 func TestSimWebhooks(t *testing.T) {
 	t.Parallel()
-	first, last := uint64(1), uint64(1)
-	if os.Getenv("COFLUX_SLOW") != "" {
-		last = 30
-	}
-	last = simEnv(t, "COFLUX_SIM_SEEDS", last)
-	if seed := simEnv(t, "COFLUX_SIM_SEED", 0); seed > 0 {
-		first, last = seed, seed
-	}
-	for seed := first; seed <= last && !t.Failed(); seed++ {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { runWebhookSimulation(t, seed) })
-		})
-	}
+	forEachSeed(t, 1, 30, func(t *testing.T, seed uint64) {
+		synctest.Test(t, func(t *testing.T) { runWebhookSimulation(t, seed) })
+	})
 }
 
 // delivery is one event from a sender. Its name is the argument of its run.
