@@ -1,4 +1,4 @@
-# Pushing a tag such as v0.1.0 creates a release: all packages are built once, tested on each
+# Pushing a tag such as v0.3.0 creates a release: all packages are built once, tested on each
 # platform, and published. A manual run builds and tests them but publishes nothing. See
 # CONTRIBUTING.md for the steps.
 name: release
@@ -17,22 +17,7 @@ defaults:
 
 jobs:
   test:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 240
-    steps:
-      - uses: actions/checkout@v7
-        with: {fetch-depth: 0} # the upgrade and performance tests build older commits
-      - uses: actions/setup-go@v7
-        with: {go-version: "1.26.x"}
-      - uses: actions/setup-python@v7
-        with:
-          python-version: | # the oldest supported version, and the default
-            3.10
-            3.12
-      - name: All checks, whether or not their inputs have changed
-        run: |
-          sudo git config --system --add safe.directory '*'
-          sudo env PATH="$PATH" .ci/run --release
+    uses: ./.github/workflows/checks.yml
 
   build:
     runs-on: ubuntu-24.04
@@ -40,7 +25,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
-        with: {go-version: "1.26.x"}
+        with: {go-version-file: go.mod}
       - name: The tag, the version and the changelog agree
         if: github.ref_type == 'tag'
         run: go run ./cmd/internal/release --notes "$GITHUB_REF_NAME"
@@ -115,7 +100,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
-        with: {go-version: "1.26.x"}
+        with: {go-version-file: go.mod}
       - uses: actions/download-artifact@v8
         with: {name: dist, path: dist}
       - name: Publish the files and the notes
@@ -123,7 +108,10 @@ jobs:
           GH_TOKEN: ${{ github.token }}
         run: |
           go run ./cmd/internal/release --notes "$GITHUB_REF_NAME" >"$RUNNER_TEMP/notes.md"
-          gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --notes-file "$RUNNER_TEMP/notes.md"
+          # install.sh installs the latest release, which must not be a candidate such as v0.3.0-rc.1.
+          prerelease=false
+          [[ $GITHUB_REF_NAME != *-* ]] || prerelease=true
+          gh release create "$GITHUB_REF_NAME" dist/* --verify-tag --prerelease="$prerelease" --notes-file "$RUNNER_TEMP/notes.md"
 
   pypi:
     if: vars.PUBLISH_TO_PYPI == 'true'
