@@ -70,7 +70,7 @@ func (n nodes) List(ctx context.Context) apitype.Nodes {
 		}
 		absent := apitype.Node{ID: id, Role: role, State: "gone", Modules: []apitype.NodeModule{}}
 		if row := view.Member(id); row != nil {
-			absent.Name, absent.Version = row.Name, row.Version
+			absent.Name, absent.Version = row.Name, state.ActualVersion(row.Version, row.Schema)
 		}
 		out.Nodes = append(out.Nodes, absent)
 	}
@@ -142,7 +142,7 @@ func describeNode(m gossip.Member, role string, manifest []byte) apitype.Node {
 		Peer:    m.PeerAddr,
 		Role:    role,
 		State:   m.State.String(),
-		Version: m.Version,
+		Version: state.ActualVersion(m.Version, m.Schema),
 		Self:    m.Self,
 		Since:   m.Since.UnixMilli(),
 		Modules: []apitype.NodeModule{},

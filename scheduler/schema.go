@@ -59,7 +59,7 @@ func outdatedNodes(v *state.View, schema int) (names []string) {
 		if !m.Removed && !m.Supports(schema) {
 			name := m.Name
 			if m.Version != "" {
-				name += " (" + m.Version + ")"
+				name += " (" + state.ActualVersion(m.Version, m.Schema) + ")"
 			}
 			names = append(names, name)
 		}

@@ -11,9 +11,11 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/doctor"
 	"github.com/coflux-mesh/coflux/cmd/internal/human"
 	"github.com/coflux-mesh/coflux/cmd/internal/runview"
 	"github.com/coflux-mesh/coflux/node/api/client"
+	"github.com/coflux-mesh/coflux/node/telemetry/health"
 	"github.com/coflux-mesh/coflux/node/text/bytesize"
 )
 
@@ -32,6 +34,7 @@ func (o *nodesOptions) run(ctx context.Context, a *app, c *client.Client, _ []st
 	if a.json() {
 		return a.printJSON(doc.Raw)
 	}
+	doctor.CorrectVersions(ctx, c, doc.Value.Nodes)
 	total := len(doc.Value.Nodes)
 	if !o.all {
 		doc.Value.Nodes = slices.DeleteFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Past })
@@ -82,6 +85,7 @@ func (o *nodesInspectOptions) run(ctx context.Context, a *app, c *client.Client,
 	if !o.all {
 		doc.Value.Nodes = slices.DeleteFunc(doc.Value.Nodes, func(n client.Node) bool { return n.Past })
 	}
+	doctor.CorrectVersions(ctx, c, doc.Value.Nodes)
 	return a.printItem(args[0], doc.Raw, nodeRows(doc.Value, a.stdoutTTY), "")
 }
 
@@ -192,20 +196,13 @@ func moduleErrors(nodes []client.Node) string {
 
 // printVersions prints which nodes run which version, if the versions differ.
 func (a *app) printVersions(nodes []client.Node) {
-	names := map[string][]string{}
-	for _, n := range nodes {
-		if n.Version != "" && n.Role != "none" {
-			names[n.Version] = append(names[n.Version], printable(n.Name))
-		}
+	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n client.Node) bool { return n.Role == "none" })
+	if description, differ := health.DescribeVersions(nodes); differ {
+		a.note("\nThe nodes run different versions: %s.\nFeatures of newer versions become available once every node has been upgraded.", printable(description))
 	}
-	if len(names) < 2 {
-		return
+	if health.HasAmbiguousVersion(nodes) {
+		a.note("\nThis node is too old to tell 0.1.0 from 0.2.0 on every node: use --host with an upgraded node.")
 	}
-	var parts []string
-	for _, version := range slices.Sorted(maps.Keys(names)) {
-		parts = append(parts, printable(version)+" on "+strings.Join(names[version], ", "))
-	}
-	a.note("\nThe nodes run different versions: %s.\nFeatures of newer versions become available once every node has been upgraded.", strings.Join(parts, "; "))
 }
 
 func formatSlots(n client.Node) string {

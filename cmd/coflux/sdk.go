@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/coflux-mesh/coflux/cmd/internal/version"
 	"github.com/coflux-mesh/coflux/pyexec/interpreter"
 )
 
@@ -36,10 +37,10 @@ func (o *sdkInstallOptions) run(_ context.Context, a *app, _ []string) error {
 	if a.json() {
 		return a.printJSONValue(installed)
 	}
-	text := "Installed coflux %s for %s\n  in %s\n"
+	text := "Installed the Python package of coflux-node %s for %s\n  in %s\n"
 	if installed.AlreadyInstalled {
-		text = "Nothing to do: coflux %s is installed for %s\n  in %s\n"
+		text = "Nothing to do: the Python package of coflux-node %s is installed for %s\n  in %s\n"
 	}
-	_, err = fmt.Fprintf(a.stdout, text, installed.Version, installed.Python, installed.Directory)
+	_, err = fmt.Fprintf(a.stdout, text, version.String(), installed.Python, installed.Directory)
 	return err
 }

@@ -1,6 +1,9 @@
 package state
 
-import "iter"
+import (
+	"iter"
+	"strings"
+)
 
 // Member is a node that has joined the mesh at some point. The row is kept, so that a removed ID is
 // never readmitted.
@@ -28,6 +31,15 @@ type Member struct {
 
 // Supports reports whether the node supports a schema number.
 func (m *Member) Supports(schema int) bool { return max(m.Schema, Baseline) >= schema }
+
+// ActualVersion returns the version of a node that reports a version and a schema number. It
+// differs for 0.2.0, which reports itself as 0.1.0, but is the first to support schema 3.
+func ActualVersion(reported string, schema int) string {
+	if release, _, _ := strings.Cut(reported, "+"); release == "0.1.0" && schema >= 3 {
+		return "0.2.0" + strings.TrimPrefix(reported, release)
+	}
+	return reported
+}
 
 func (*Member) table() Table  { return TableMembers }
 func (m *Member) key() string { return m.ID }

@@ -49,6 +49,21 @@ func Gather(ctx context.Context, c *client.Client, now time.Time) (health.Snapsh
 	return snapshot, nil
 }
 
+// CorrectVersions corrects the versions in a list of nodes that came from an older node, in place.
+func CorrectVersions(ctx context.Context, c *client.Client, nodes []client.Node) {
+	if !health.MisreportsVersions(nodes) {
+		return
+	}
+	switch doc, err := c.Diagnostics(ctx); {
+	case err == nil:
+		health.CorrectVersions(nodes, &doc.Value)
+	case isUnsupported(err):
+		health.CorrectVersions(nodes, nil)
+	default:
+		health.CorrectVersions(nodes, &client.Diagnostics{})
+	}
+}
+
 // isUnsupported reports whether a request failed because the node lacks its route.
 func isUnsupported(err error) bool {
 	var apiErr *client.Error

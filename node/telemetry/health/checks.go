@@ -121,6 +121,7 @@ func Names() (names []string) {
 // Check runs the checks.
 func Check(f Snapshot, o Options) Report {
 	f.Mesh.Nodes = slices.DeleteFunc(slices.Clone(f.Mesh.Nodes), func(n apitype.Node) bool { return n.Past })
+	CorrectVersions(f.Mesh.Nodes, f.Diagnostics)
 	f.Workspaces = slices.SortedFunc(slices.Values(f.Workspaces), func(a, b Workspace) int { return strings.Compare(a.Name, b.Name) })
 	report := Report{Healthy: true, Quorum: f.Mesh.Quorum}
 	for _, c := range checks {
@@ -218,9 +219,9 @@ func (c checker) nodes(r *CheckResult) {
 	}
 }
 
-func (c checker) nodeDiagnostics(n apitype.Node) apitype.NodeDiagnostics {
-	if c.Diagnostics != nil {
-		for _, d := range c.Diagnostics.Nodes {
+func (s Snapshot) nodeDiagnostics(n apitype.Node) apitype.NodeDiagnostics {
+	if s.Diagnostics != nil {
+		for _, d := range s.Diagnostics.Nodes {
 			if d.ID == n.ID {
 				return d
 			}
@@ -347,28 +348,6 @@ func (c checker) disks(r *CheckResult) {
 			r.add(remedy, "the disk of %s has only %s of %s free", n.Name, bytesize.Format(float64(m.DiskTotal-m.DiskUsed)), bytesize.Format(float64(m.DiskTotal)))
 		}
 	}
-}
-
-func (c checker) versions(r *CheckResult) {
-	names := map[string][]string{}
-	for _, n := range c.Mesh.Nodes {
-		version := n.Version
-		if c.nodeDiagnostics(n).Older { // builds between two releases have the same number
-			version += " (an older build)"
-		}
-		if n.Version != "" {
-			names[version], r.Summary = append(names[version], n.Name), version
-		}
-	}
-	if len(names) < 2 {
-		return
-	}
-	var parts []string
-	for _, version := range slices.Sorted(maps.Keys(names)) {
-		parts = append(parts, version+" on "+strings.Join(names[version], ", "))
-	}
-	r.Summary = ""
-	r.add("upgrade the older nodes, one at a time", "the nodes run different versions: %s", strings.Join(parts, "; "))
 }
 
 // certificateWarningPeriod is how long before its expiry a certificate is reported. Automatic

@@ -53,7 +53,6 @@ func TestChecks(t *testing.T) {
 			f.Mesh.Standing, f.Mesh.Nodes = "is catching up", append(f.Mesh.Nodes, f.Mesh.Nodes[1])
 		}},
 		{"modules", "b can no longer import module shop: x", true, func(f *Snapshot) { f.Diagnostics.Nodes[1].ImportErrors = map[string]string{"shop": "x"} }},
-		{"versions", "0.2.0 (an older build) on a", false, func(f *Snapshot) { f.Diagnostics.Nodes[0].Older = true }},
 		{"drains", "'coflux workspaces resume -w prod'", false, func(f *Snapshot) { f.Workspaces[0].Paused = true }},
 		{"quorum", "diverged", true, func(f *Snapshot) { f.Mesh.Nodes[0].Divided = true }},
 		{"nodes", "b is offline; start it", true, func(f *Snapshot) { f.Mesh.Nodes[1].State = "gone" }},
