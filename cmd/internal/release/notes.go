@@ -49,6 +49,9 @@ func (p project) withAbsoluteLinks(text string) string {
 }
 
 func printNotes(stdout io.Writer, tag string) error {
+	if release, isDev := strings.CutSuffix(version.Release, "-dev"); isDev {
+		return fmt.Errorf("the source version is %s, which cannot be released: change it to %s as described in CONTRIBUTING.md", version.Release, release)
+	}
 	if tag != "v"+version.Release {
 		return fmt.Errorf("the tag is %s, but the source version is %s: tag it v%[2]s, or change the version as described in CONTRIBUTING.md", tag, version.Release)
 	}
@@ -60,22 +63,28 @@ func printNotes(stdout io.Writer, tag string) error {
 	if err != nil {
 		return err
 	}
-	notes := section(string(changelog), version.Release)
-	if notes == "" {
-		return fmt.Errorf("CHANGELOG.md has no entry for %s: add one under the heading \"## %[1]s\"", version.Release)
+	notes, err := releaseNotes(string(changelog), version.Release)
+	if err != nil {
+		return err
 	}
 	_, err = fmt.Fprintln(stdout, p.withAbsoluteLinks(notes))
 	return err
 }
 
-// section returns the changelog text under the heading of a release. The heading may end with " - "
-// and a date.
-func section(changelog, release string) string {
-	for part := range strings.SplitSeq(changelog, "\n## ") {
-		heading, text, _ := strings.Cut(part, "\n")
-		if name, _, _ := strings.Cut(heading, " - "); name == release {
-			return strings.TrimSpace(text)
-		}
+// releaseHeading matches the changelog heading of a release, and captures its version.
+var releaseHeading = regexp.MustCompile(`^(\S+) - \d{4}-\d\d-\d\d$`)
+
+// releaseNotes returns the changelog entry of a release. It must be the first one, or the release
+// would contain changes that its notes omit.
+func releaseNotes(changelog, release string) (string, error) {
+	_, entries, _ := strings.Cut(changelog, "\n## ")
+	entry, _, _ := strings.Cut(entries, "\n## ")
+	heading, notes, _ := strings.Cut(entry, "\n")
+	if m := releaseHeading.FindStringSubmatch(heading); m == nil || m[1] != release {
+		return "", fmt.Errorf("CHANGELOG.md starts with %q: list all unreleased changes under the heading \"## %s - YYYY-MM-DD\"", "## "+heading, release)
 	}
-	return ""
+	if notes = strings.TrimSpace(notes); notes == "" {
+		return "", fmt.Errorf("the entry for %s in CHANGELOG.md is empty: describe the changes", release)
+	}
+	return notes, nil
 }

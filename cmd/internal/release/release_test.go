@@ -86,7 +86,7 @@ func TestUsageErrors(t *testing.T) {
 		"wheel":                              `unexpected argument "wheel"`,
 		"--out go.mod":                       "cannot create the --out directory",
 		"--notes=":                           "--notes needs a tag",
-		"--notes v0.0.1":                     "the tag is v0.0.1, but the source version is " + version.Release,
+		"--notes v0.0.1":                     "the source version is " + version.Release,
 	} {
 		if err := run(t.Context(), strings.Fields(args), io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", args, err, want)
@@ -143,10 +143,17 @@ func TestPackagesIncludeLicenseFiles(t *testing.T) {
 }
 
 func TestNotes(t *testing.T) {
-	const changelog = "# Changelog\n\n## 0.3.0 (unreleased)\n\nthree\n\n## 0.2.0 - 2027-01-31\n\ntwo\n\n### Added\n\nmore\n\n## 0.1.0\n\none\n"
-	for release, want := range map[string]string{"0.3.0": "", "0.2.0": "two\n\n### Added\n\nmore", "0.1.0": "one", "0.1": ""} {
-		if got := section(changelog, release); got != want {
-			t.Errorf("%s: %q, want %q", release, got, want)
+	const released = "## 0.2.0 - 2027-01-31\n\ntwo\n\n### Added\n\nmore\n\n## 0.1.0 - 2027-01-01\n\none\n"
+	for _, c := range []struct{ name, changelog, release, want string }{
+		{"the newest release", released, "0.2.0", "two\n\n### Added\n\nmore"},
+		{"an earlier release", released, "0.1.0", ""},
+		{"a prefix", released, "0.2", ""},
+		{"unreleased changes", "## Unreleased\n\nthree\n\n" + released, "0.2.0", ""},
+		{"no date", "## 0.3.0 - Unreleased\n\nthree\n\n" + released, "0.3.0", ""},
+		{"no text", "## 0.3.0 - 2027-02-01\n\n" + released, "0.3.0", ""},
+	} {
+		if got, err := releaseNotes("# Changelog\n\n"+c.changelog, c.release); got != c.want || (err == nil) != (c.want != "") {
+			t.Errorf("%s: %q, %v, want %q", c.name, got, err, c.want)
 		}
 	}
 	var p project
@@ -155,7 +162,7 @@ func TestNotes(t *testing.T) {
 	if got := p.withAbsoluteLinks("[a](a.md#b) ![c](c.png) [d](https://d) [e](#e)"); got != want {
 		t.Errorf("links: %s", got)
 	}
-	if strings.Contains(version.Release, "-") {
+	if strings.HasSuffix(version.Release, "-dev") {
 		return // between two releases
 	}
 	var notes strings.Builder
@@ -214,6 +221,7 @@ func TestBackendReportsMissingPrerequisites(t *testing.T) {
 		{"build_wheel", t.TempDir(), "but 'go' was not found on PATH: get it with"},
 		{"build_wheel", fakeGo(t, "echo go version go1.9.8 linux/amd64"), "/go is Go 1.9: get it with"},
 		{"build_wheel", fakeGo(t, "echo go version go1.24.4 linux/amd64"), "is Go 1.24 and is not allowed to download a newer one (set GOTOOLCHAIN=auto"},
+		{"build_wheel", fakeGo(t, "echo go: download go1.26.12: no such host >&2; exit 1"), "set GOTOOLCHAIN=local"},
 		{"build_wheel", fakeGo(t, "echo go: toolchain not available >&2; exit 1"), "printed 'go: toolchain not available': get it with"},
 		{"build_wheel", fakeGo(t, `[ "$1" = version ] && echo go version go1.100.0 linux/amd64`), "could not be built"},
 		{"build_editable", "", "run 'pip install .' after each change"},

@@ -8,7 +8,7 @@ import (
 
 // Release is the current or upcoming version of this source tree. pyproject.toml repeats it, and
 // the release command checks that the two match.
-const Release = "0.1.0"
+const Release = "0.3.0-dev"
 
 // commit can be set at link time when the program is built without Go's VCS stamping:
 // go build -buildvcs=false -ldflags "-X
@@ -16,7 +16,7 @@ const Release = "0.1.0"
 var commit string
 
 // String returns the release and the commit that this program was built from, such as
-// 0.1.0+5e4fd66b4c. It ends with .modified if the source had uncommitted changes.
+// 0.3.0+5e4fd66b4c. It ends with .modified if the source had uncommitted changes.
 func String() string {
 	info, _ := debug.ReadBuildInfo()
 	return formatVersion(commit, info)

@@ -63,8 +63,8 @@ def _find_go(env: dict[str, str]) -> str:
     if go is None:
         problem = "'go' was not found on PATH"
     else:
-        # Go 1.21 and later download the version that go.mod requires, unless that is disabled
-        # or fails.
+        # Go 1.21 and later download the toolchain that go.mod names, unless that is disabled or
+        # fails.
         result = subprocess.run(
             [go, "version"], env=env, capture_output=True, text=True, errors="replace", check=False
         )
@@ -72,6 +72,8 @@ def _find_go(env: dict[str, str]) -> str:
         if found is None:
             last_line = (result.stdout + result.stderr).strip().rpartition("\n")[2]
             problem = f"{go} printed {last_line!r}"
+            if "download" in result.stderr:
+                problem += " (without a network, set GOTOOLCHAIN=local to use the installed Go)"
         elif _parse_version(found[1]) < _parse_version(required_version):
             problem = f"{go} is Go {found[1]}"
             if _parse_version(found[1]) >= [1, 21]:
