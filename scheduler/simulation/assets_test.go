@@ -94,7 +94,7 @@ func (c *simAssetCollector) usedKeys(v *state.View) map[string]bool {
 	used := map[string]bool{}
 	for row := range v.Rows() {
 		if _, ok := row.(*state.Asset); !ok {
-			used = addKeys(used, slices.Collect(state.BlobKeys(row)))
+			used = addKeys(used, c.oracle.blobKeys(row))
 		}
 	}
 	for pack := range v.Packs() {
@@ -111,6 +111,17 @@ func (c *simAssetCollector) usedKeys(v *state.View) map[string]bool {
 	return used
 }
 
+// blobKeys returns the blob keys of a row. Rows are immutable, and finding their keys by reflection
+// after every entry would take a quarter of the simulator's time.
+func (o *oracle) blobKeys(row state.Row) []string {
+	keys, cached := o.blobKeyCache[row]
+	if !cached {
+		keys = slices.Collect(state.BlobKeys(row))
+		o.blobKeyCache[row] = keys
+	}
+	return keys
+}
+
 func addKeys(set map[string]bool, keys []string) map[string]bool {
 	for _, key := range keys {
 		set[key] = true
@@ -124,15 +135,18 @@ func (o *oracle) checkAssetReply(r scheduler.Request, reply scheduler.Reply) (ha
 	case *scheduler.SaveCheckpoints:
 		return true, o.recordCheckpoints(r, reply)
 	case *scheduler.PersistAsset:
-		return true, o.checkAssetResponse(r.Session, r.Execution, reply, r.BlobKey)
+		return true, o.checkAssetResponse(r.Session, r.Execution, reply, r.BlobKey, true)
 	case *scheduler.UseAsset:
 		for _, key := range assetKeys {
 			if id, _ := scheduler.AssetID(key); id == r.Asset {
-				err = o.checkAssetResponse(r.Session, r.Execution, reply, key)
+				err = o.checkAssetResponse(r.Session, r.Execution, reply, key, false)
 			}
 		}
 		return true, err
 	case *scheduler.DeleteAssets:
+		for _, id := range r.Assets {
+			delete(o.assets, id)
+		}
 		if reply.Err != nil {
 			err = fmt.Errorf("removing unused assets was refused")
 		}
@@ -141,7 +155,9 @@ func (o *oracle) checkAssetReply(r scheduler.Request, reply scheduler.Reply) (ha
 	return false, nil
 }
 
-func (o *oracle) checkAssetResponse(session, execution string, reply scheduler.Reply, key string) error {
+// checkAssetResponse checks the reply to a request that creates or uses the asset with a blob key.
+func (o *oracle) checkAssetResponse(session, execution string, reply scheduler.Reply, key string, creates bool) error {
+	id, _ := scheduler.AssetID(key)
 	e, code := o.authorize(session, execution)
 	switch {
 	case e == nil:
@@ -150,14 +166,15 @@ func (o *oracle) checkAssetResponse(session, execution string, reply scheduler.R
 		return expectRefusal(reply, scheduler.CodeFenced)
 	case e.markedCancelled:
 		return expectRefusal(reply, scheduler.CodeCancelled)
-	case reply.Err != nil && reply.Err.Code == scheduler.CodeNotFound:
-		return nil
+	case !creates && !slices.Contains(o.assets[id], o.workspaces[e.workspace].project) && reply.Err != nil:
+		return expectRefusal(reply, scheduler.CodeNotFound)
 	case reply.Err != nil:
 		return fmt.Errorf("an authorized session was refused")
 	}
 	if got := reply.Response.Asset; got == nil || got.BlobKey != key || !o.view.HasDependency(execution, got.ID) && !isPersisted(o.view, execution, got.ID) {
 		return fmt.Errorf("the asset is %+v, but the execution has no row that records it", got)
 	}
+	o.assets[id] = append(o.assets[id], o.workspaces[e.workspace].project)
 	return nil
 }
 
@@ -179,7 +196,7 @@ func (o *oracle) compareAssets(v *state.View) error {
 	}
 	for run := range o.runs {
 		for row := range v.RunRows(run) {
-			for key := range state.BlobKeys(row) {
+			for _, key := range o.blobKeys(row) {
 				if slices.Contains(assetKeys, key) && existing[key] == nil {
 					return fmt.Errorf("a row of run %s refers to a removed asset: %+v", run, row)
 				}

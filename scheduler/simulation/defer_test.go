@@ -52,7 +52,11 @@ func (o *oracle) collapse(e *oracleExec) {
 		}
 	}
 	for _, x := range duplicates {
-		if x != last && !o.mayReuse(last, x) && (!o.anyWaiting() || o.deferredTo(x, last)) {
+		if x == last || o.mayReuse(last, x) {
+			continue
+		}
+		// If last may be waiting for x, the scheduler may either keep or supersede x.
+		if mayKeep := o.anyWaiting() && o.mayWaitFor(x)[last.id]; !mayKeep || o.deferredTo(x, last) {
 			x.link, x.result = last, "deferred "+last.id
 		}
 	}

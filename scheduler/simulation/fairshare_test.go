@@ -2,14 +2,21 @@ package simulation
 
 import (
 	"fmt"
+	"strings"
+	"testing"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
 // maxOvertakes is the number of times one target of another job may start ahead of a job that has
-// nothing running: once because it has waited longer, and once more if both started in the same
-// millisecond.
+// nothing running. It may start once because it has waited longer. That records a turn, which ranks
+// all its lanes behind the waiting job, except in a tie within the same millisecond.
+//
+// A start that empties its lane records no turn (state.TargetHistory.RecordTurn), so the job's
+// other lanes keep their order of arrival. Such a start does not count against later ones, but only
+// if its call is older than the waiting one: those are finite.
 const maxOvertakes = 2
 
 // checkBoundedWait fails if another job keeps taking the slots of a session for which e is waiting.
@@ -28,14 +35,22 @@ func (o *oracle) checkBoundedWait(t *turn, v *state.View, e *state.Execution, se
 			continue
 		}
 		key := fmt.Sprint(e.ID(), other.JobID(), other.Target)
-		if max(other.CreatedAt, other.ExecuteAfter) < max(e.CreatedAt, e.ExecuteAfter) {
-			key += other.Requires // calls that are alone in their lanes start in order of arrival
-		}
 		if counts[key]++; counts[key] > maxOvertakes {
 			return fmt.Errorf("%s was overtaken %d times by %s of run %s", e.ID(), counts[key], other.Target, other.JobID())
 		}
+		if max(other.CreatedAt, other.ExecuteAfter) < max(e.CreatedAt, e.ExecuteAfter) && laneIsEmpty(v, other) {
+			counts[key]--
+		}
 	}
 	return nil
+}
+
+// laneIsEmpty reports whether nothing is queued in the lane that e was in.
+func laneIsEmpty(v *state.View, e *state.Execution) bool {
+	for range v.Lane(e) {
+		return false
+	}
+	return true
 }
 
 // jobIsRunning reports whether a call of e's job is assigned and unfinished.
@@ -60,4 +75,61 @@ func mayBeBlockedByReservation(v *state.View, e *state.Execution) bool {
 		}
 	}
 	return false
+}
+
+// Random histories rarely have a backlog that is long enough to exceed maxOvertakes. In these
+// histories, one job queues many calls for a single slot, and then another job queues one.
+func TestBacklogHistories(t *testing.T) {
+	t.Parallel()
+	faulttest.NoRetry(t)
+	for name, lanes := range map[string][]int{
+		"one lane":           {6},
+		"two calls per lane": {2, 2, 2, 2},
+		"one call per lane":  {1, 1, 1, 1},
+	} {
+		if err := catchViolation(func() { simulateBacklog(lanes) }); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// simulateBacklog runs a history in which the first job has the given number of calls in each lane.
+func simulateBacklog(lanes []int) {
+	s := newSim(1, nil)
+	s.faultsDisabled, s.users, s.agents = true, nil, s.agents[:1]
+	s.agents[0].slots = 1
+	s.agents[0].resetSession() // it now provides all tags
+	workspace := ""
+	for id, w := range s.oracle.workspaces {
+		if w.project == "p" && w.name == "w" {
+			workspace = id
+		}
+	}
+	submit := func(lanes []int) (root *oracleExec) {
+		s.now += 10
+		s.send(&scheduler.OpenConnection{RequestID: randomULID(s.now, s.rng), Workspace: workspace, Name: "notebook", Python: "3.12"},
+			func(r scheduler.Reply) { root = s.oracle.execs[r.Response.ExecutionID] })
+		s.settleInbox()
+		r := &scheduler.SubmitCalls{Workspace: workspace, Run: runOf(root.id)}
+		for i, n := range lanes {
+			tag, value, _ := strings.Cut(simTags[i], ":")
+			for range n {
+				r.Calls = append(r.Calls, scheduler.SubmitStep{Number: int64(len(r.Calls) + 1), Module: "n", Target: "b", Type: state.TypeTask,
+					Arguments: []state.Value{program(0, 1)}, Options: state.Options{Requires: state.Tags{tag: {value}}}})
+			}
+		}
+		s.send(r, nil)
+		s.settleInbox()
+		return root
+	}
+	submit(lanes)
+	single := submit([]int{1}).children[0]
+	for turns := 0; single.session == ""; turns++ {
+		if turns == 100 {
+			s.failf("%s never starts", single.id)
+		}
+		s.now++
+		s.runActors()
+		s.commitTurn(turnNormal)
+	}
 }

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -129,7 +130,10 @@ func (o *oracle) checkLeaseReply(r scheduler.Request, reply scheduler.Reply, now
 		if err := expectRefusal(reply, code); err != nil || code != "" {
 			return true, err
 		}
-		e.longLease = reply.Response.Lease > 0
+		e.longLease = e.once || !e.durable && !o.hasRetriesLeft(e) // nothing would follow its loss
+		if e.longLease != (reply.Response.Lease > 0) {
+			return true, fmt.Errorf("want a long lease: %v", e.longLease)
+		}
 		return true, nil
 	case *scheduler.EndLease:
 		e := o.execs[r.Execution]

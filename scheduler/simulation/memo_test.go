@@ -65,15 +65,13 @@ func (o *oracle) memoKeyIgnoringNode(parent *oracleExec, r *scheduler.SubmitStep
 	return strings.Join(parts, " ")
 }
 
-// memoCandidates returns the executions that a call with this memo key must choose from for reuse:
-// the newest ones that are unfinished or returned a value. There are several if they were created
-// at the same time. If ownCall is set, the caller is repeating its own call, and a lost execution
-// that must not run twice is also a candidate.
-func (o *oracle) memoCandidates(caller *oracleExec, memo string, ownCall bool) (ids []string) {
-	newest := int64(0)
+// reusable returns the executions with a memo key that are unfinished or returned a value, oldest
+// first. If ownCall is set, the caller is repeating its own call, and a lost execution that must
+// not run twice is also reusable.
+func (o *oracle) reusable(caller *oracleExec, memo string, ownCall bool) (found []*oracleExec) {
 	for _, id := range o.order {
 		e := o.execs[id]
-		if memo == "" || e.memo != memo || !o.inherits(caller.workspace, e.workspace) || e.markedCancelled && e.result == "" {
+		if e.memo != memo || !o.inherits(caller.workspace, e.workspace) || e.markedCancelled && e.result == "" {
 			continue
 		}
 		if ownCall && o.replaysOtherStep(caller, memo, id) {
@@ -81,15 +79,11 @@ func (o *oracle) memoCandidates(caller *oracleExec, memo string, ownCall bool) (
 		}
 		last, result := o.outcome(id)
 		reusable := strings.HasPrefix(result, "value") || ownCall && staysLost(e, o.execs[last], caller)
-		if result != "" && !reusable || result == "" && o.execs[last].markedCancelled {
-			continue
+		if reusable || result == "" && !o.execs[last].markedCancelled {
+			found = append(found, e)
 		}
-		if e.createdAt > newest {
-			newest, ids = e.createdAt, nil
-		}
-		ids = append(ids, id)
 	}
-	return ids
+	return found
 }
 
 // staysLost reports whether caller gets the loss of last, which must not run twice, for its earlier
@@ -142,43 +136,73 @@ func (o *oracle) replayedFailures(parent *oracleExec, memo string) (ids []string
 	return ids
 }
 
-// failedAfterRerun reports whether an execution with the memo key follows a rerun that a user
-// requested for this attempt of the caller, and has failed. The caller may then get that failure.
-func (o *oracle) failedAfterRerun(caller *oracleExec, memo, id string) bool {
-	if memo == "" || o.execs[id] == nil || o.execs[id].memo != memo || attempt(caller.id) == 1 {
-		return false
+// failedReruns returns the executions with the memo key that follow a rerun which a user requested
+// for this attempt of the caller, and which has failed. The rerun must be the latest one of a step
+// that an earlier attempt of the caller created, and it answers only one call.
+func (o *oracle) failedReruns(caller *oracleExec, memo string, ownCall bool) (found []*oracleExec) {
+	for _, id := range o.order {
+		e := o.execs[id]
+		if e.memo != memo || e.workspace != caller.workspace || o.lastAttempt(e) != o.latestAttempt(e) {
+			continue
+		}
+		rerun := o.execs[o.firstAttempt(id)]
+		_, result := o.outcome(id)
+		switch {
+		case attempt(rerun.id) == 1 || rerun.createdAt < resumedFrom(caller).createdAt:
+		case result == "" || strings.HasPrefix(result, "value"):
+		case attempt(caller.id) == 1 || e.parent == caller || step(e.parent.id) != step(caller.id):
+		case e.parent.recurrenceStart != caller.recurrenceStart:
+		case slices.ContainsFunc(slices.Collect(maps.Values(caller.hits)), func(hit string) bool { return step(hit) == step(id) }):
+		case ownCall && o.replaysOtherStep(caller, memo, id):
+		default:
+			found = append(found, e)
+		}
 	}
-	rerun := o.execs[o.firstAttempt(id)]
-	_, result := o.outcome(id)
-	return attempt(rerun.id) > 1 && rerun.createdAt >= resumedFrom(caller).createdAt && result != "" && !strings.HasPrefix(result, "value")
+	return found
+}
+
+// memoCandidates returns the executions that a call may resolve to, and whether it may create a
+// step instead. In order of precedence, it gets a failure that it replays, the failure of a rerun,
+// or the newest reusable execution. That is not unique if several were created at the same time, or
+// if the scheduler may skip one that could be waiting for the caller.
+func (o *oracle) memoCandidates(caller *oracleExec, memo string, ownCall bool) (ids []string, mayCreate bool) {
+	if memo == "" {
+		return nil, true
+	}
+	if failed := o.replayedFailures(caller, memo); ownCall && len(failed) > 0 {
+		return failed, false
+	}
+	found := o.failedReruns(caller, memo, ownCall)
+	if len(found) == 0 {
+		found = o.reusable(caller, memo, ownCall)
+	}
+	mayCreate = true
+	var newest int64
+	for _, e := range slices.Backward(found) {
+		if e.createdAt < newest {
+			break
+		}
+		if last, result := o.outcome(e.id); ownCall || result != "" || !o.mayWaitFor(caller)[last] {
+			newest, mayCreate = e.createdAt, false
+		}
+		if ownCall {
+			ids = append(ids, o.firstAttempt(e.id))
+		} else {
+			ids = append(ids, e.id)
+		}
+	}
+	return ids, mayCreate
 }
 
 // checkMemoHit checks a call that may have reused an existing execution. created reports whether it
 // had to create a step instead.
 func (o *oracle) checkMemoHit(parent *oracleExec, r *scheduler.SubmitStep, memo, gotID string) (created bool, err error) {
-	ownCall := r.Memo == nil && o.runDurable[runOf(parent.id)]
-	candidates := o.memoCandidates(parent, memo, ownCall)
-	if ownCall {
-		for i, id := range candidates {
-			candidates[i] = o.firstAttempt(id)
-		}
-		if failed := o.replayedFailures(parent, memo); len(failed) > 0 {
-			candidates = failed
-		}
-	}
-	if o.failedAfterRerun(parent, memo, gotID) && !(ownCall && o.replaysOtherStep(parent, memo, gotID)) {
-		candidates = []string{gotID}
-	}
-	if len(candidates) == 0 {
-		return true, nil
-	}
+	candidates, mayCreate := o.memoCandidates(parent, memo, r.Memo == nil && o.runDurable[runOf(parent.id)])
 	if !slices.Contains(candidates, gotID) {
-		for _, id := range candidates {
-			if last, result := o.outcome(id); result != "" || o.execs[last].session == "" && last == id && !o.execs[id].waiting {
-				return false, fmt.Errorf("%s has the same memo key", id)
-			}
+		if mayCreate {
+			return true, nil
 		}
-		return true, nil // the candidate may be waiting for the caller
+		return false, fmt.Errorf("want one of %v, which have the same memo key", candidates)
 	}
 	if parent.hits == nil {
 		parent.hits = map[int64]string{}

@@ -37,6 +37,9 @@ type oracle struct {
 	checkpoints map[string]map[string]string
 	variables   oracleVariables
 	connections map[string]int64 // the expiry time of each open connection, by run
+	// assets lists the projects that have used each asset since the last request to delete it.
+	assets       map[string][]string
+	blobKeyCache map[state.Row][]string
 }
 
 type oracleKey struct {
@@ -106,7 +109,8 @@ type oracleExec struct {
 func newOracle() *oracle {
 	return &oracle{execs: map[string]*oracleExec{}, sessions: map[string]*oracleSession{}, workspaces: map[string]*oracleWorkspace{}, byULID: map[string]string{},
 		byKey: map[string]oracleKey{}, runs: map[string]int{}, runTags: map[string]state.Tags{}, runMemo: map[string]bool{}, runDurable: map[string]bool{}, inputs: map[string]*oracleInput{}, rates: simRates{},
-		checkpoints: map[string]map[string]string{}, overtakeCounts: map[string]map[string]int{}, variables: newOracleVariables(), connections: map[string]int64{}}
+		checkpoints: map[string]map[string]string{}, overtakeCounts: map[string]map[string]int{}, variables: newOracleVariables(), connections: map[string]int64{},
+		assets: map[string][]string{}, blobKeyCache: map[state.Row][]string{}}
 }
 
 // resultText formats a result for comparison.

@@ -21,14 +21,9 @@ func (s *sim) randomRetries() *state.Retries {
 	return r
 }
 
-// recordFailure records the attempt, if any, that must follow a failure at the given time. The
-// count is derived from the attempts themselves, however they were created.
-func (o *oracle) recordFailure(e *oracleExec, r *state.Result, now int64) {
-	policy := e.retries
-	if policy == nil || e.once && r.Lost() || !o.live(e.workspace) || !isFailure(e.result) || r.Error != nil && r.Error.Retryable != nil && !*r.Error.Retryable {
-		return
-	}
-	streak := 0 // consecutive failures before this one
+// failureStreak returns the number of consecutive failures before an attempt. It is derived from
+// the attempts themselves, however they were created.
+func (o *oracle) failureStreak(e *oracleExec) (streak int) {
 	for n := attempt(e.id) - 1; n > 0; n-- {
 		earlier := o.execs[fmt.Sprintf("%s:%d", step(e.id), n)]
 		if earlier.result == "suspended" {
@@ -41,9 +36,20 @@ func (o *oracle) recordFailure(e *oracleExec, r *state.Result, now int64) {
 			streak++
 		}
 	}
-	if policy.Limit != nil && streak >= *policy.Limit {
+	return streak
+}
+
+// hasRetriesLeft reports whether the retry policy allows another attempt if e fails.
+func (o *oracle) hasRetriesLeft(e *oracleExec) bool {
+	return e.retries != nil && (e.retries.Limit == nil || o.failureStreak(e) < *e.retries.Limit)
+}
+
+// recordFailure records the attempt, if any, that must follow a failure at the given time.
+func (o *oracle) recordFailure(e *oracleExec, r *state.Result, now int64) {
+	if !o.hasRetriesLeft(e) || e.once && r.Lost() || !o.live(e.workspace) || !isFailure(e.result) || r.Error != nil && r.Error.Retryable != nil && !*r.Error.Retryable {
 		return
 	}
+	policy, streak := e.retries, o.failureStreak(e)
 	next := o.addAttempt(e, e.workspace, now, now+policy.BackoffMin)
 	next.recurrenceStart = e.recurrenceStart
 	next.previous, e.retry, next.latestDue = e, next, now+policy.BackoffMax

@@ -3,6 +3,7 @@ package simulation
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -173,9 +174,34 @@ func (o *oracle) unfinishedAmong(ids []string, seen map[string]bool) (unfinished
 	return unfinished
 }
 
-// waitingFor returns the executions that may have to wait for e. They include the later attempts of
-// its callers, which may reuse the calls of earlier attempts.
+// waitingFor returns the executions that have to wait for e. They include the later attempts of its
+// callers, which may reuse the calls of earlier attempts.
 func (o *oracle) waitingFor(e *oracleExec) map[string]bool {
+	return o.dependents(e, func(x *oracleExec) []string {
+		if !x.waiting {
+			return nil
+		}
+		return append(o.unfinishedAmong(x.waitAll, map[string]bool{}), x.waitAny...)
+	})
+}
+
+// mayWaitFor returns a superset of waitingFor(e): the executions that the scheduler may consider to
+// be waiting for e. It removes waits in sweeps, so an execution that has not started may still wait
+// for a handle that has finished.
+func (o *oracle) mayWaitFor(e *oracleExec) map[string]bool {
+	return o.dependents(e, func(x *oracleExec) []string {
+		if x.session != "" || len(x.waitAll)+len(x.waitAny) == 0 {
+			return nil
+		}
+		reachable := map[string]bool{}
+		o.unfinishedAmong(x.waitAll, reachable)
+		return slices.AppendSeq(slices.Clone(x.waitAny), maps.Keys(reachable))
+	})
+}
+
+// dependents returns e and the executions that depend on it through calls, links, retries and the
+// handles that awaited returns.
+func (o *oracle) dependents(e *oracleExec, awaited func(*oracleExec) []string) map[string]bool {
 	waiting := map[string]bool{}
 	todo := []*oracleExec{e}
 	for len(todo) > 0 {
@@ -190,7 +216,7 @@ func (o *oracle) waitingFor(e *oracleExec) map[string]bool {
 		}
 		for _, id := range o.order {
 			x := o.execs[id]
-			if x.link == w || x.retry == w || x.waiting && slices.Contains(append(o.unfinishedAmong(x.waitAll, map[string]bool{}), x.waitAny...), w.id) {
+			if x.link == w || x.retry == w || slices.Contains(awaited(x), w.id) {
 				todo = append(todo, x)
 			}
 			for _, hitID := range x.hits {

@@ -120,7 +120,7 @@ func (o *oracle) variablesPreventRerun(latest *oracleExec, workspace string) boo
 // useVariable checks the response to a read, or to a write if written is not empty.
 func (o *oracle) useVariable(session, id, name string, number int64, peek bool, written string, reply scheduler.Reply) error {
 	e, code := o.authorize(session, id)
-	if code == "" && o.view.Step(execution(o.view, id).ID().StepID()).Cache != nil {
+	if code == "" && e.cacheKey != "" {
 		code = scheduler.CodeBadRequest
 	}
 	if code != "" {
@@ -132,10 +132,10 @@ func (o *oracle) useVariable(session, id, name string, number int64, peek bool, 
 	}
 	key, useKey := variableKey{e.workspace, name, ""}, variableKey{e.workspace, name, runOf(id)}
 	queue, use := o.variables.queues[key], o.variables.uses[useKey]
-	if len(queue) > 0 && queue[0] != use && reply.Err != nil && strings.Contains(reply.Err.Message, "deadlock") {
-		return nil // deadlock detection is covered by TestVariableWaitsEnd
-	}
 	if !slices.Contains(queue, use) {
+		if o.mayDeadlock(e, key) && reply.Err != nil && strings.Contains(reply.Err.Message, "deadlock") {
+			return nil // TestVariableWaitsEnd checks that no deadlock is missed
+		}
 		use = &oracleUse{exec: e}
 		for w := e.workspace; w != ""; w = o.workspaces[w].base { // a rerun continues from its base workspace
 			if earlier := o.variables.uses[variableKey{w, name, runOf(id)}]; earlier != nil && earlier.exec.recurrenceStart == e.recurrenceStart {
@@ -165,6 +165,31 @@ func (o *oracle) useVariable(session, id, name string, number int64, peek bool, 
 		return expectVariable(reply, use.written)
 	}
 	return expectVariable(reply, use.read)
+}
+
+// mayDeadlock reports whether a run in a variable's queue may be waiting for e, as its caller or
+// through the queues of other variables.
+func (o *oracle) mayDeadlock(e *oracleExec, variable variableKey) bool {
+	seen := map[*oracleExec]bool{e: true}
+	for todo := []*oracleExec{e}; len(todo) > 0; todo = todo[1:] {
+		for id := range o.mayWaitFor(todo[0]) {
+			for key, queue := range o.variables.queues {
+				i := slices.IndexFunc(queue, func(use *oracleUse) bool { return runOf(use.exec.id) == runOf(id) })
+				if i < 0 {
+					continue
+				}
+				if key == variable {
+					return true
+				}
+				for _, behind := range queue[i+1:] {
+					if root := o.lastAttempt(behind.exec); !seen[root] {
+						seen[root], todo = true, append(todo, root)
+					}
+				}
+			}
+		}
+	}
+	return false
 }
 
 func expectVariable(reply scheduler.Reply, want string) error {
