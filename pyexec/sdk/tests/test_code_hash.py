@@ -5,10 +5,12 @@ import os
 import subprocess
 import sys
 import tempfile
+import textwrap
 import unittest
 
 import coflux
 import coflux as cf
+from coflux._code import _hash
 
 FLOWS = """
 import contextlib, enum, functools, json, re
@@ -60,16 +62,64 @@ FILES = {
     "later.py": "STEP = 1\n",
 }
 
+BUILD = "from coflux import Cache, task\n@task(cache=Cache(code=True))\ndef build():\n    "
+
+# Functions that have an exception table on some Python version, but no try statement, and others
+# that resemble the cases for which the hash has been extended.
+UNAMBIGUOUS = """
+LIMITS = {"a": 1}
+def generator(x):
+    yield x
+async def coroutine(x):
+    async with x:
+        async for item in x:
+            await item
+def comprehension(x):
+    return [item for item in x]
+def managed(x):
+    with x:
+        x.run()
+def signature(a, /, *args, b=1):
+    "Documented."
+    return LIMITS
+def keywords(a, **options):
+    return a
+def f():
+    return generator, coroutine, comprehension, managed, signature, keywords
+"""
+# Its hash in version 0.2.0, by Python version.
+RELEASED = {
+    (3, 10): "5d354a7b4f793af6",
+    (3, 11): "47bf542785cc0519",
+    (3, 12): "aa408326fbd71298",
+    (3, 13): "c7bee3a14b0ebbfd",
+    (3, 14): "94ae9eb82f68c470",
+    (3, 15): "443db7076b4a0c18",
+}
+
+
+def digest(source):
+    """Returns the hash of the function f in a module."""
+    namespace = {"__name__": "flows"}
+    exec(compile(textwrap.dedent(source), "flows.py", "exec"), namespace)
+    return _hash.digest(namespace["f"])
+
 
 class CodeHashTest(unittest.TestCase):
-    def version(self, file="", old="", new="", seed="1"):
-        """Returns the cache version after a change to a file.
+    def version(self, file="", old="", new="", seed="1", files=FILES):
+        """Returns the cache version after a change to a file."""
+        targets = self.discover(file, old, new, seed, files)
+        return targets["build"]["cache"]["version"]
+
+    def discover(self, file="", old="", new="", seed="1", files=FILES):
+        """Returns the targets by name, after a change to a file.
 
         The files are in a new directory each time, as in a deployment.
         """
         with tempfile.TemporaryDirectory() as directory:
-            for name, text in FILES.items():
+            for name, text in files.items():
                 self.assertTrue(name != file or old in text, old)
+                os.makedirs(os.path.dirname(os.path.join(directory, name)), exist_ok=True)
                 with open(os.path.join(directory, name), "w") as out:
                     out.write(text.replace(old, new) if name == file else text)
             snapshot = os.path.join(directory, "snapshot")
@@ -92,11 +142,7 @@ class CodeHashTest(unittest.TestCase):
             )
             manifest = json.loads(run.stdout)
             self.assertNotIn("errors", manifest)
-            return next(
-                target["cache"]["version"]
-                for target in manifest["targets"]
-                if target["name"] == "build"
-            )
+            return {target["name"]: target for target in manifest["targets"]}
 
     def test_changes(self):
         baseline = self.version()
@@ -126,6 +172,91 @@ class CodeHashTest(unittest.TestCase):
                 (self.assertEqual if same else self.assertNotEqual)(
                     self.version(file, old, new), baseline
                 )
+
+    def test_hashes_that_cannot_be_stale_are_kept(self):
+        if sys.version_info[:2] not in RELEASED:
+            self.skipTest("no hash is recorded for this Python version")
+        self.assertEqual(digest(UNAMBIGUOUS), RELEASED[sys.version_info[:2]])
+
+    def test_edits_that_keep_the_instructions(self):
+        handled = "try:\n        a()\n        b()\n    except E:\n        pass"
+        moved = "try:\n        a()\n    except E:\n        pass\n    else:\n        b()"
+        for before, after in (
+            (f"def f():\n    {handled}", f"def f():\n    {moved}"),
+            (
+                f"async def f():\n  with c:\n    {handled}",
+                f"async def f():\n  with c:\n    {moved}",
+            ),
+            (f"def f():\n  def g():\n    {handled}", f"def f():\n  def g():\n    {moved}"),
+            (
+                "def f():\n    a()\n    try: b()\n    finally: c()",
+                "def f():\n    try: a(); b()\n    finally: c()",
+            ),
+            ("def f(a=0, /, **k): return a", "def f(a=0, **k): return a"),
+            ("def f(a=0, /, b=0, **k): return b", "def f(a=0, b=0, /, **k): return b"),
+            ("def f():\n    'a'\n    return 'a'", "def f():\n    'b'\n    return 'b'"),
+        ):
+            with self.subTest(after):
+                self.assertNotEqual(digest(before), digest(after))
+                self.assertEqual(digest(before), digest("\n" + before.replace(":\n", ":\n\n# c\n")))
+
+    def test_import_from_a_parent_package(self):
+        for statement, file in (
+            ("from ..rates import RATE", "shop/rates.py"),
+            ("from .. import rates", "shop/rates.py"),
+            ("from .. import RATE", "shop/__init__.py"),
+        ):
+            files = {
+                "flows.py": "import shop.jobs.daily",
+                "shop/__init__.py": "RATE = 1",
+                "shop/rates.py": "RATE = 1",
+                "shop/jobs/__init__.py": "",
+                "shop/jobs/daily.py": BUILD + statement,
+            }
+            with self.subTest(statement):
+                self.assertNotEqual(
+                    self.version(file, "1", "2", files=files), self.version(files=files)
+                )
+
+    @unittest.skipIf(sys.version_info < (3, 15), "frozendict is new in Python 3.15")
+    def test_frozendict(self):
+        source = "RATES = frozendict(a=1)\ndef f(): return RATES"
+        self.assertNotEqual(digest(source), digest(source.replace("1", "2")))
+
+    @unittest.skipIf(sys.version_info < (3, 15), "lazy imports are new in Python 3.15")
+    def test_lazy_imports_hash_like_eager_ones(self):
+        for statement, expression in (
+            ("import rates", "rates.RATE"),
+            ("from rates import RATE", "RATE"),
+            ("import shop.eu.rates", "shop.eu.rates.RATE"),
+            ("from shop.eu import rates", "rates.RATE"),
+            ("import shop", "shop.RATE"),
+        ):
+            files = {
+                "flows.py": f"lazy {statement}\n{BUILD}return {expression}",
+                "rates.py": "RATE = 1",
+                "shop/__init__.py": "lazy from rates import RATE",
+                "shop/eu/__init__.py": "",
+                "shop/eu/rates.py": "from rates import RATE",
+            }
+            with self.subTest(statement):
+                baseline = self.version(files=files)
+                self.assertEqual(self.version("flows.py", "lazy ", "", files=files), baseline)
+                self.assertNotEqual(self.version("rates.py", "1", "2", files=files), baseline)
+
+    @unittest.skipIf(sys.version_info < (3, 15), "lazy imports are new in Python 3.15")
+    def test_lazy_imports_of_other_packages(self):
+        source = "lazy import wave, absent\nlazy from absent import g\ndef f(): wave, absent, g"
+        before = digest(source)
+        self.assertNotIn("wave", sys.modules)
+        self.assertEqual(digest(source + "\nwave.open"), before)
+
+    @unittest.skipIf(sys.version_info < (3, 15), "lazy imports are new in Python 3.15")
+    def test_lazily_imported_tasks_are_discovered(self):
+        for statement in ("lazy import steps", "__lazy_modules__ = ['steps']\nimport steps"):
+            files = {"flows.py": statement, "steps.py": BUILD + "pass"}
+            with self.subTest(statement):
+                self.assertIn("build", self.discover(files=files))
 
     def test_explicit_version_is_combined_with_the_hash(self):
         def options(**cache):

@@ -4,16 +4,19 @@ The hash covers bytecode, so comments, formatting and line numbers do not matter
 installed packages and the standard library are hashed by name. Globals are included if they are
 numbers, strings, or collections of them. Modules imported inside functions may not be loaded yet,
 so they are hashed whole, from the snapshot.
+
+Stored cache keys contain these digests, so a change may affect only those that could be stale.
 """
 
 from __future__ import annotations
 
+import builtins
 import enum
 import os
 import sys
 from types import CodeType, FunctionType, ModuleType
 
-from coflux._code import _snapshot
+from coflux._code import _bytecode, _lazy_imports, _snapshot
 from coflux._package import ROOT, stable_name
 from coflux._parameters import unwrapped
 
@@ -36,6 +39,7 @@ _PRIMITIVE_TYPES = (
     type(...),
     os.PathLike,
 )
+_MAPPING_TYPES = (dict, getattr(builtins, "frozendict", dict))  # new in Python 3.15
 _MAX_ITEMS = 1000  # larger collections are data: only their size is hashed
 
 _digests: dict[Any, str] = {}
@@ -68,7 +72,7 @@ class _Hasher:
             self.lines.append("again")
             return
         self._seen[id(value)] = value
-        if isinstance(value, (list, tuple, set, frozenset, dict)):
+        if isinstance(value, (list, tuple, set, frozenset, *_MAPPING_TYPES)):
             self._collection(value)
         elif isinstance(value, CodeType):
             self._code(value)
@@ -93,7 +97,7 @@ class _Hasher:
         self.lines.append(f"{type(value).__name__} {len(value)}")
         if len(value) > _MAX_ITEMS:
             return
-        if isinstance(value, dict):
+        if isinstance(value, _MAPPING_TYPES):
             value = [part for item in value.items() for part in item]
         elif isinstance(value, (set, frozenset)):  # their order differs between processes
             value = sorted(value, key=repr)
@@ -120,12 +124,22 @@ class _Hasher:
             self.visit(value)
         names = set(_names(code))
         for name in sorted(names & fn.__globals__.keys()):
-            self._visit_global(name, fn.__globals__[name], names)
+            self._visit_global(fn.__globals__, name, names)
         self._deferred_imports(code, fn.__globals__.get("__package__") or "")
 
-    def _visit_global(self, name: str, value: Any, names: set[str]) -> None:
+    def _visit_global(self, namespace: dict[str, Any], name: str, names: set[str]) -> None:
         """Hashes a global or, for a module, the module attributes that a function uses."""
         self.lines.append(name)
+        value = namespace[name]
+        if type(value) is _lazy_imports.Placeholder:
+            # The digest must be the same before and after the first use of a lazy import.
+            imported = _lazy_imports.imported_name(value)
+            if _is_external_module(imported):
+                return  # it adds nothing to the digest, and may be slow to import
+            try:
+                value = _lazy_imports.resolve(namespace, name)
+            except Exception:
+                value = imported  # the function fails with the same error if it uses the name
         if not isinstance(value, ModuleType):
             self.visit(value)
         elif (
@@ -133,8 +147,9 @@ class _Hasher:
             and (value.__name__, frozenset(names)) not in self._seen
         ):
             self._seen[value.__name__, frozenset(names)] = None
+            _lazy_imports.load_submodules(value, names)
             for inner in sorted(names & vars(value).keys()):
-                self._visit_global(inner, vars(value)[inner], names)
+                self._visit_global(vars(value), inner, names)
 
     def _class(self, cls: type) -> None:
         self.lines.append(stable_name(cls.__module__, cls.__qualname__))
@@ -165,16 +180,26 @@ class _Hasher:
                 )
             ),
         ]
-        for constant in code.co_consts:
+        if _bytecode.has_try(code):
+            self.lines.append(f"try {getattr(code, 'co_exceptiontable').hex()}")
+        if code.co_posonlyargcount and code.co_flags & 0x08:  # inspect.CO_VARKEYWORDS
+            # It decides whether a keyword argument goes to a parameter or to **kwargs.
+            self.lines.append(f"positional {code.co_posonlyargcount}")
+        for index, constant in enumerate(code.co_consts):
             if isinstance(constant, CodeType):
                 self._code(constant)
-            elif doc is None or constant != doc:
+            elif doc is None or constant != doc or _bytecode.loads_constant(code, index):
                 self.visit(constant)
 
     def _deferred_imports(self, code: CodeType, package: str) -> None:
         """Hashes the modules that the code imports when it runs."""
-        imported = {*_snapshot.imports(code)}
+        statements = {*_bytecode.imports(code)}
+        imported = {name for name, _ in statements}
         parents = {"", package, *imported, *(f"{package}.{name}" for name in imported)}
+        for name, level in statements:
+            if level > 1:
+                ancestor = package.rsplit(".", level - 1)[0]
+                parents |= {ancestor, f"{ancestor}.{name}"}
         for name in sorted(
             {f"{parent}.{name}".strip(".") for parent in parents for name in imported}
         ):
@@ -195,6 +220,18 @@ def _names(code: CodeType) -> Iterator[str]:
 
 def _source_file(cls: type) -> str:
     return getattr(sys.modules.get(cls.__module__), "__file__", None) or ""
+
+
+def _is_external_module(name: str) -> bool:
+    """Reports whether a name is a top-level module that is missing, or is not the user's."""
+    if not name.isidentifier():
+        return False
+    if name in sys.modules:
+        return not _is_user_code(getattr(sys.modules[name], "__file__", None) or "")
+    from importlib.util import find_spec
+
+    spec = find_spec(name)
+    return spec is None or not spec.has_location or not _is_user_code(spec.origin or "")
 
 
 def _is_user_code(file: str) -> bool:

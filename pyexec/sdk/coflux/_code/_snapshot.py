@@ -29,7 +29,7 @@ from coflux import _json
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Sequence
     from types import CodeType, ModuleType
     from typing import Any
 
@@ -43,6 +43,10 @@ class Recorder:
     """A meta path finder that records the modules imported from the roots."""
 
     def __init__(self, directory: str, roots: list[str]) -> None:
+        # Executors do not need it. Importing it in record() could record its own import.
+        from coflux._code import _bytecode
+
+        self._read_imports = _bytecode.imports
         self.directory = directory
         real_paths = {root: os.path.realpath(root) for root in roots}
         self.places = {root: real for root, real in real_paths.items() if root != real}
@@ -79,7 +83,7 @@ class Recorder:
             with open(os.path.join(self.directory, f"{number}{suffix}"), "wb") as out:
                 out.write(data)
         self.modules[name] = [file, package, number, time]
-        for imported in imports(code):
+        for imported, _ in self._read_imports(code):
             self.imports.update(imported.split("."))
 
     def finish(self) -> None:
@@ -139,25 +143,6 @@ class Recorder:
             )
         except (OSError, SyntaxError, ValueError):
             pass  # it will be imported from disk
-
-
-def imports(code: CodeType) -> Iterator[str]:
-    """Yields the names in import statements, including those inside functions."""
-    from opcode import EXTENDED_ARG, opmap
-
-    operations, arguments = code.co_code[::2], code.co_code[1::2]
-    for import_op in (opmap["IMPORT_NAME"], opmap["IMPORT_FROM"]):
-        position = operations.find(import_op)
-        while position >= 0:
-            number, previous = arguments[position], position - 1
-            while previous >= 0 and operations[previous] == EXTENDED_ARG:
-                number += arguments[previous] << 8 * (position - previous)
-                previous -= 1
-            yield from code.co_names[number : number + 1]
-            position = operations.find(import_op, position + 1)
-    for constant in code.co_consts:
-        if isinstance(constant, type(code)):
-            yield from imports(constant)
 
 
 class _RecordingLoader(SourceFileLoader):

@@ -1,7 +1,7 @@
 """Imports the modules that functions import lazily, if they may define tasks.
 
 A node that serves a module also serves the tasks that it calls. It must know them in advance, even
-if they are imported inside a function.
+if they are imported inside a function, or with the `lazy import` of Python 3.15.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import os
 import sys
 from collections.abc import Iterator
 
+from coflux._code import _lazy_imports
 from coflux._code._snapshot import Recorder
 
 
@@ -33,9 +34,9 @@ def load(recorder: Recorder) -> None:
 
 
 def _missing(recorder: Recorder) -> set[str]:
-    """Returns the unloaded user modules that functions import and that depend on coflux."""
+    """Returns the unloaded user modules that are imported lazily and that depend on coflux."""
     imports_by_module: dict[str, set[str]] = {}
-    lazy_imports: set[str] = set()
+    lazy_imports = {*_lazy_imports.pending()}
     for name, (_, package, number, _) in recorder.modules.items():
         with open(os.path.join(recorder.directory, f"{number}.py"), "rb") as file:
             tree = ast.parse(file.read())

@@ -1,0 +1,86 @@
+"""Reads imports and control flow from bytecode, without dis, which is slow to import.
+
+The encoding differs between Python versions. tests/test_bytecode.py compares the results with the
+syntax trees of modules in the standard library.
+"""
+
+from __future__ import annotations
+
+import sys
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from types import CodeType
+
+# From Python 3.15, the low bits of IMPORT_NAME's argument mark a lazy or an eager import.
+_IMPORT_FLAG_BITS = 2 if sys.version_info >= (3, 15) else 0
+
+
+def imports(code: CodeType) -> Iterator[tuple[str, int]]:
+    """Yields the names in import statements, including those inside functions.
+
+    Each module comes with its number of leading dots, and each name after `import` with 0.
+    """
+    for position in _positions(code, "IMPORT_NAME"):
+        index, start = _argument(code, position)
+        # The two preceding instructions load the level and the names to import.
+        _, start = _argument(code, start - 1)
+        level, _ = _argument(code, start - 1)
+        if code.co_code[2 * start - 2] == _opcode("LOAD_CONST"):  # or else LOAD_SMALL_INT
+            level = code.co_consts[level]
+        yield code.co_names[index >> _IMPORT_FLAG_BITS], level
+    for position in _positions(code, "IMPORT_FROM"):
+        yield code.co_names[_argument(code, position)[0]], 0
+    for constant in code.co_consts:
+        if isinstance(constant, type(code)):
+            yield from imports(constant)
+
+
+def has_try(code: CodeType) -> bool:
+    """Reports whether the exception table has the range of a try statement.
+
+    Python 3.10 has no table. Later versions also have entries for with statements, generators and
+    comprehensions, but those ranges follow from the instructions.
+    """
+    if sys.version_info < (3, 11) or not code.co_exceptiontable:
+        return False
+    # Handlers of try and with statements start with the first. Only the latter have the second.
+    operations = code.co_code[::2]
+    handlers = operations.count(_opcode("PUSH_EXC_INFO"))
+    return handlers > operations.count(_opcode("WITH_EXCEPT_START"))
+
+
+def loads_constant(code: CodeType, index: int) -> bool:
+    """Reports whether an instruction uses the constant with this index."""
+    return any(
+        _argument(code, position)[0] == index
+        for name in ("LOAD_CONST", "RETURN_CONST")
+        for position in _positions(code, name)
+    )
+
+
+def _opcode(name: str) -> int:
+    """Returns the number of an operation, or -1 if this Python version does not have it."""
+    import opcode
+
+    return opcode.opmap.get(name, -1)
+
+
+def _positions(code: CodeType, name: str) -> Iterator[int]:
+    """Yields the indexes of the two-byte instructions that have this operation."""
+    operations, operation = code.co_code[::2], _opcode(name)
+    position = -1
+    while operation >= 0 and (position := operations.find(operation, position + 1)) >= 0:
+        yield position
+
+
+def _argument(code: CodeType, position: int) -> tuple[int, int]:
+    """Returns an instruction's argument, and the position of its first EXTENDED_ARG, or its own."""
+    data, extended_arg = code.co_code, _opcode("EXTENDED_ARG")
+    argument, start = data[2 * position + 1], position
+    while start > 0 and data[2 * start - 2] == extended_arg:
+        start -= 1
+        argument += data[2 * start + 1] << 8 * (position - start)
+    return argument, start
