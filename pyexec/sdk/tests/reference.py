@@ -110,6 +110,9 @@ Everything that `import coflux` and `coflux.pytest_plugin` provide. [Writing wor
 In the types below, a `Duration` is a number of seconds, a string such as `"30s"`, `"15m"`, `"1h30m"` or `"2d"`, or a `datetime.timedelta`.
 `Names` are parameter names: a list, or a comma-separated string.
 `Tags` map a name to a string, to `True` or `False`, or to several strings, one of which must match: `{"gpu": True, "region": ["eu", "us"]}`.
+
+`coflux.__version__` follows the [protocol](compatibility.md) that the package implements. It is not the product's
+version, which `coflux version` prints.
 """
 
 
