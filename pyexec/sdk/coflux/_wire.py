@@ -16,6 +16,10 @@ if TYPE_CHECKING:
 _file_counter = count(1)
 
 
+class UnsupportedDefinition(TypeError):
+    """A definition of a notebook or script cannot be sent. The message says what to do."""
+
+
 class Unpicklable(Exception):
     """A value cannot be serialized. The message describes it and gives advice."""
 

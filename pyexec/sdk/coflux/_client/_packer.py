@@ -13,12 +13,12 @@ from collections.abc import Iterator, Sequence
 from types import CodeType, FunctionType
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
-from coflux import _files, _json, _plain_calls
+from coflux import _files, _json, _plain_calls, _wire
 from coflux._client import _values
 from coflux._client._local_modules import LocalModules
 from coflux._client._transport import Refusal
 from coflux._client._uploads import Uploads
-from coflux._serialization import _by_value, _fragments, _package_versions
+from coflux._serialization import _by_value, _cloudpickle, _fragments, _package_versions
 from coflux._serialization._arrays import Arrays
 from coflux._serialization._by_value import Dependencies
 from coflux._signatures import _manifest
@@ -103,7 +103,7 @@ class Packer:
     """Encodes calls, and stores their large parts on the mesh."""
 
     def __init__(self, client: Client) -> None:
-        _by_value.cloudpickle()
+        _cloudpickle.load()
         self._client = client
         self.uploads = Uploads(client)
 
@@ -296,6 +296,8 @@ def _explain_unpicklable(
     target: Target[..., Any], functions: Sequence[FunctionType], exc: Exception
 ) -> str:
     """Describes why a target cannot be sent. functions lists the functions pickled so far."""
+    if isinstance(exc, _wire.UnsupportedDefinition):
+        return f"{target.name} cannot be sent to the mesh, because {exc}"
     for function in reversed(functions):
         for name, value in _used_globals(function):
             if isinstance(value, (FunctionType, Target)):

@@ -7,9 +7,9 @@ Stored pickles refer to _target_by_value, _find_target and _cached by name.
 
 from __future__ import annotations
 
+import builtins
 import contextlib
 import functools
-import importlib
 import io
 import marshal
 import os
@@ -20,9 +20,11 @@ from types import CodeType, FunctionType, ModuleType
 from typing import Any, TypeVar
 
 from coflux import _failures, _functions, _target
-from coflux._serialization import _canonical, _classes
+from coflux._code import _lazy_imports
+from coflux._serialization import _canonical, _classes, _cloudpickle, _type_hints
 from coflux._serialization._arrays import Arrays
 from coflux._target import Target
+from coflux._wire import UnsupportedDefinition
 
 # The generators behind random.random and numpy.random.rand, by type. Imported functions and SciPy's
 # distributions refer to them. Each process uses its own, because copies would repeat their numbers.
@@ -31,20 +33,10 @@ _DEFAULT_GENERATORS = {
     "RandomState": ("numpy.random.mtrand", "_rand"),
 }
 
+_SENTINEL = getattr(builtins, "sentinel", None)  # new in Python 3.15
+
 # In an executor: the targets that were just unpickled.
 received_targets: list[Target[..., Any]] | None = None
-
-
-def cloudpickle() -> Any:
-    """Returns the cloudpickle module, or raises an ImportError that says how to install it."""
-    try:
-        return importlib.import_module("cloudpickle")
-    except ImportError:
-        raise ImportError(
-            "sending code to a mesh requires cloudpickle on this machine, but not on the nodes:"
-            f" run '{sys.executable} -m pip install cloudpickle'",
-            name="cloudpickle",
-        ) from None
 
 
 def check_python(cache_tag: str) -> None:
@@ -87,7 +79,13 @@ class Dependencies:
 
     def new_reducer(self) -> Callable[[Any], Any]:
         """Returns a reducer for one pickle, whose functions share their globals."""
-        return functools.partial(self._reduce, cloudpickle().Pickler(io.BytesIO()))
+        pickler = _cloudpickle.load().Pickler(io.BytesIO())
+        reduce = self._reduce_checked if _cloudpickle.is_outdated() else self._reduce
+        return functools.partial(reduce, pickler)
+
+    def _reduce_checked(self, pickler: Any, obj: Any) -> Any:
+        _cloudpickle.check_supported(obj)
+        return self._reduce(pickler, obj)
 
     def _reduce(self, pickler: Any, obj: Any) -> Any:
         kind = type(obj)
@@ -100,11 +98,7 @@ class Dependencies:
         if issubclass(kind, type):
             return self._reduce_class(pickler, obj)
         if kind is FunctionType:
-            self.modules.add(str(obj.__module__))
-            reduced = pickler.reducer_override(obj)
-            if reduced is not NotImplemented:
-                self.functions.append(obj)
-            return reduced
+            return self._reduce_function(pickler, obj)
         if kind.__name__ == "Trial" and kind.__module__.startswith("optuna."):
             _check_trial(obj)
         if issubclass(kind, ModuleType):
@@ -116,6 +110,21 @@ class Dependencies:
             self.modules.add(module)
             self.instance_modules.add(module)
         return self._reduce_instance(pickler, obj)
+
+    def _reduce_function(self, pickler: Any, function: FunctionType) -> Any:
+        self.modules.add(str(function.__module__))
+        sendable = function
+        try:
+            reduced = pickler.reducer_override(function)
+        except (NameError, AttributeError, ImportError):  # from its annotations
+            sendable = _type_hints.with_forward_references(function)
+            reduced = pickler.reducer_override(sendable)
+        if reduced is NotImplemented:
+            return reduced
+        self.functions.append(function)
+        if _lazy_imports.Placeholder and _resolve_imports(function, reduced[2][1]["__globals__"]):
+            return pickler.reducer_override(sendable)
+        return reduced
 
     def _reduce_class(self, pickler: Any, kind: Any) -> Any:
         if original := vars(kind).get("_coflux_original"):  # the class of a remote error
@@ -142,6 +151,16 @@ class Dependencies:
             return reduced
         if kind is type(_marshal) and (obj.__module__ == "__main__" or "<" in obj.__qualname__):
             return _cached, (obj.__wrapped__, obj.cache_parameters())
+        if _type_hints.TYPES.get(kind.__name__) == kind.__module__:
+            self.modules.add(str(obj.__module__))
+            return _type_hints.reduce(obj)
+        if kind is _SENTINEL:
+            self.modules.add(str(obj.__module__))
+            if not _type_hints.is_importable(obj):
+                raise UnsupportedDefinition(
+                    f"the sentinel {obj.__name__} would lose its identity: define it in a module, and"
+                    " import it from there"
+                )
         if kind is functools.cached_property:  # it has a lock before Python 3.12
             return kind, (obj.func,), {"attrname": obj.attrname}
         return NotImplemented if self._arrays is None else self._arrays.reduce(obj)
@@ -172,6 +191,23 @@ class Dependencies:
 class _WithoutClassIds(Dependencies):
     def _class_id(self, kind: Any) -> str:
         return ""
+
+
+def _resolve_imports(function: FunctionType, used_globals: dict[str, Any]) -> bool:
+    """Completes the lazy imports that a function uses, and reports whether it had any."""
+    had_any = False
+    for name in used_globals:
+        try:
+            value = _lazy_imports.resolve(function.__globals__, name)
+        except ImportError as exc:
+            raise UnsupportedDefinition(
+                f"{function.__qualname__} uses {name}, whose lazy import fails here ({exc}): install"
+                " the package, or import it inside the function"
+            ) from exc
+        had_any |= value is not used_globals[name]
+        if isinstance(value, ModuleType):
+            had_any |= _lazy_imports.load_submodules(value, function.__code__.co_names)
+    return had_any
 
 
 def _check_trial(trial: Any) -> None:

@@ -16,7 +16,7 @@ from types import FunctionType, ModuleType
 from typing import Any
 
 from coflux import _failures
-from coflux._serialization import _by_value, _classes, _fragments
+from coflux._serialization import _by_value, _classes, _cloudpickle, _fragments
 
 _cloudpickle_source = b""  # compressed
 
@@ -32,7 +32,7 @@ def reduce(obj: Any) -> Any:
     if not isinstance(obj, (type, FunctionType)) or obj.__module__ != "__main__":
         return NotImplemented
     try:
-        cloudpickle = _by_value.cloudpickle()
+        cloudpickle = _cloudpickle.load()
     except ImportError as exc:
         raise TypeError(f"{obj.__qualname__} is defined in this program, and {exc}") from None
     if not _cloudpickle_source:
