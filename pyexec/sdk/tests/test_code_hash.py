@@ -1,12 +1,13 @@
 """Which code changes invalidate the results of Cache(code=True)."""
 
+import hashlib
 import json
 import os
 import subprocess
 import sys
 import tempfile
-import textwrap
 import unittest
+from types import CodeType
 
 import coflux
 import coflux as cf
@@ -87,22 +88,45 @@ def keywords(a, **options):
 def f():
     return generator, coroutine, comprehension, managed, signature, keywords
 """
-# Its hash in version 0.2.0, by Python version.
+# What masked_digest() returns for it in version 0.2.0, by Python version.
 RELEASED = {
-    (3, 10): "5d354a7b4f793af6",
-    (3, 11): "47bf542785cc0519",
-    (3, 12): "aa408326fbd71298",
-    (3, 13): "c7bee3a14b0ebbfd",
-    (3, 14): "94ae9eb82f68c470",
-    (3, 15): "443db7076b4a0c18",
+    (3, 10): "491f37f1ebf19d88",
+    (3, 11): "c7625761535d3d8e",
+    (3, 12): "9d8771c9d0ff5756",
+    (3, 13): "9d8771c9d0ff5756",
+    (3, 14): "9d8771c9d0ff5756",
+    (3, 15): "9d8771c9d0ff5756",
 }
 
 
-def digest(source):
-    """Returns the hash of the function f in a module."""
+def load(source):
+    """Returns the function f of a module."""
     namespace = {"__name__": "flows"}
-    exec(compile(textwrap.dedent(source), "flows.py", "exec"), namespace)
-    return _hash.digest(namespace["f"])
+    exec(compile(source, "flows.py", "exec"), namespace)
+    return namespace["f"]
+
+
+def digest(source):
+    return _hash.digest(load(source))
+
+
+def hashed_lines(source):
+    hasher = _hash._Hasher()
+    hasher.visit(load(source))
+    return hasher.lines
+
+
+def sha256(lines):
+    return hashlib.sha256("\n".join(lines).encode()).hexdigest()[:16]
+
+
+def masked_digest(source):
+    """Like digest(), with names in place of instructions, which vary by patch release."""
+    codes = [compile(source, "flows.py", "exec")]
+    for code in codes:
+        codes += [inner for inner in code.co_consts if isinstance(inner, CodeType)]
+    names = {code.co_code.hex(): code.co_name for code in codes}
+    return sha256(names.get(line, line) for line in hashed_lines(source))
 
 
 class CodeHashTest(unittest.TestCase):
@@ -176,7 +200,8 @@ class CodeHashTest(unittest.TestCase):
     def test_hashes_that_cannot_be_stale_are_kept(self):
         if sys.version_info[:2] not in RELEASED:
             self.skipTest("no hash is recorded for this Python version")
-        self.assertEqual(digest(UNAMBIGUOUS), RELEASED[sys.version_info[:2]])
+        self.assertEqual(masked_digest(UNAMBIGUOUS), RELEASED[sys.version_info[:2]])
+        self.assertEqual(digest(UNAMBIGUOUS), sha256(hashed_lines(UNAMBIGUOUS)))
 
     def test_edits_that_keep_the_instructions(self):
         handled = "try:\n        a()\n        b()\n    except E:\n        pass"
