@@ -1,6 +1,7 @@
 """Which code changes invalidate the results of Cache(code=True)."""
 
 import hashlib
+import importlib.util
 import json
 import os
 import subprocess
@@ -242,6 +243,46 @@ class CodeHashTest(unittest.TestCase):
                 self.assertNotEqual(
                     self.version(file, "1", "2", files=files), self.version(files=files)
                 )
+
+    def test_packages(self):
+        files = {"shop/rates.py": "RATE = 1"}
+        for flows, file in (
+            ("import shop.rates\n" + BUILD + "return shop.rates.RATE", "shop/rates.py"),
+            (BUILD + "import shop.rates; return shop.RATE", "shop/__init__.py"),
+        ):
+            files |= {"flows.py": flows, file: "RATE = 1"}
+            with self.subTest(file):
+                self.assertEqual(self.version(files=files), self.version(files=files))
+                self.assertNotEqual(
+                    self.version(file, "1", "2", files=files), self.version(files=files)
+                )
+
+    def check_values(self, imports, *values):
+        for value in values:
+            source = f"{imports}\nVALUE = {value}\ndef f(): return VALUE"
+            with self.subTest(value):
+                self.assertEqual(digest(source), digest(source))
+                self.assertNotEqual(digest(source), digest(source.replace("1", "2")))
+
+    def test_values_of_the_standard_library(self):
+        self.check_values(
+            "from datetime import *\nimport decimal, fractions, uuid",
+            "decimal.Decimal('0.19')",
+            "{'vat': decimal.Decimal('0.19')}",
+            "fractions.Fraction(1, 3)",
+            "date(2026, 1, 3)",
+            "time(1)",
+            "datetime(2026, 3, 3, tzinfo=timezone(timedelta(hours=1)))",
+            "timedelta(days=1)",
+            "uuid.UUID(int=1)",
+            "range(1)",
+        )
+
+    @unittest.skipUnless(importlib.util.find_spec("numpy"), "needs NumPy")
+    def test_arrays(self):
+        self.check_values(
+            "import numpy as np", "np.array([[1.5, 3]])", "np.int64(1)", "np.zeros(10000)"
+        )
 
     @unittest.skipIf(sys.version_info < (3, 15), "frozendict is new in Python 3.15")
     def test_frozendict(self):

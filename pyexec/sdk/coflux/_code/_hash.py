@@ -2,8 +2,8 @@
 
 The hash covers bytecode, so comments, formatting and line numbers do not matter. Functions of
 installed packages and the standard library are hashed by name. Globals are included if they are
-numbers, strings, or collections of them. Modules imported inside functions may not be loaded yet,
-so they are hashed whole, from the snapshot.
+plain values, such as numbers, strings and dates, or collections of them. Modules imported inside
+functions may not be loaded yet, so they are hashed whole, from the snapshot.
 
 Stored cache keys contain these digests, so a change may affect only those that could be stale.
 """
@@ -39,6 +39,19 @@ _PRIMITIVE_TYPES = (
     type(...),
     os.PathLike,
 )
+# Types that str() describes completely. They are listed by name to avoid importing their modules.
+_VALUE_TYPES = {
+    "builtins.range",
+    "datetime.date",
+    "datetime.datetime",
+    "datetime.time",
+    "datetime.timedelta",
+    "datetime.timezone",
+    "decimal.Decimal",
+    "fractions.Fraction",
+    "uuid.UUID",
+    "zoneinfo.ZoneInfo",
+}
 _MAPPING_TYPES = (dict, getattr(builtins, "frozendict", dict))  # new in Python 3.15
 _MAX_ITEMS = 1000  # larger collections are data: only their size is hashed
 
@@ -65,6 +78,9 @@ class _Hasher:
         self._root = os.environ.get("COFLUX_DEPLOYED") or "\0"  # differs between nodes and versions
 
     def visit(self, value: Any) -> None:
+        if f"{type(value).__module__}.{type(value).__name__}" in _VALUE_TYPES:
+            self.lines.append(f"{type(value).__name__} {value} {getattr(value, 'tzinfo', '')}")
+            return
         if isinstance(value, _PRIMITIVE_TYPES) or isinstance(type(value), enum.EnumMeta):
             self.lines.append(repr(value).replace(self._root, ""))
             return
@@ -88,6 +104,10 @@ class _Hasher:
             self.visit((value.pattern, value.flags))
         elif type(value).__module__ == "functools" and hasattr(value, "func"):
             self.visit((value.func, value.args, value.keywords))
+        elif type(value).__module__ == "numpy" and hasattr(value, "tolist"):
+            self.lines.append(f"array {value.dtype} {value.shape}")  # or a scalar
+            if value.size <= _MAX_ITEMS:
+                self.visit(value.tolist())
         elif not isinstance(value, ModuleType):
             self.visit(type(value))
             if _is_user_code(_source_file(type(value))):
@@ -142,10 +162,7 @@ class _Hasher:
                 value = imported  # the function fails with the same error if it uses the name
         if not isinstance(value, ModuleType):
             self.visit(value)
-        elif (
-            _is_user_code(getattr(value, "__file__", None) or "")
-            and (value.__name__, frozenset(names)) not in self._seen
-        ):
+        elif _is_user_module(value) and (value.__name__, frozenset(names)) not in self._seen:
             self._seen[value.__name__, frozenset(names)] = None
             _lazy_imports.load_submodules(value, names)
             for inner in sorted(names & vars(value).keys()):
@@ -195,6 +212,9 @@ class _Hasher:
         """Hashes the modules that the code imports when it runs."""
         statements = {*_bytecode.imports(code)}
         imported = {name for name, _ in statements}
+        imported |= {
+            name.rsplit(".", n)[0] for name in imported for n in range(name.count(".") + 1)
+        }
         parents = {"", package, *imported, *(f"{package}.{name}" for name in imported)}
         for name, level in statements:
             if level > 1:
@@ -227,11 +247,22 @@ def _is_external_module(name: str) -> bool:
     if not name.isidentifier():
         return False
     if name in sys.modules:
-        return not _is_user_code(getattr(sys.modules[name], "__file__", None) or "")
+        return not _is_user_module(sys.modules[name])
     from importlib.util import find_spec
 
     spec = find_spec(name)
-    return spec is None or not spec.has_location or not _is_user_code(spec.origin or "")
+    if spec is None:
+        return True
+    paths = [spec.origin or ""] if spec.has_location else spec.submodule_search_locations or []
+    return not any(map(_is_user_code, paths))
+
+
+def _is_user_module(module: object) -> bool:
+    if file := getattr(module, "__file__", None):
+        return _is_user_code(file)
+    # A namespace package has only directories.
+    directories = getattr(getattr(module, "__spec__", None), "submodule_search_locations", None)
+    return any(map(_is_user_code, directories or ()))
 
 
 def _is_user_code(file: str) -> bool:
