@@ -71,6 +71,8 @@ func (r description) markdown() string {
 	out.WriteString("\n## Documents\n\nThese types appear in the requests and responses above.\n")
 	for _, name := range slices.Sorted(maps.Keys(r.schemas.components)) {
 		switch t := r.schemas.types[name]; {
+		case schemaAliases[name] != "":
+			fmt.Fprintf(out, "\n### %s\n\nAnother name for %s.\n", name, describeSchema(r.schemas.components[name].(object)["allOf"].([]object)[0]))
 		case t == nil:
 			fmt.Fprintf(out, "\n### %s\n\nOne of: %s.\n", name, describeSchema(r.schemas.components[name].(object)))
 		case !r.isInlined(t):
@@ -81,8 +83,14 @@ func (r description) markdown() string {
 	return out.String()
 }
 
-// isInlined reports whether a type is documented inline, under the only route that uses it.
+// isInlined reports whether a type is documented inline, under the only route that uses it. A
+// type with an alias is not, because the alias links to it.
 func (r description) isInlined(t reflect.Type) bool {
+	for _, name := range schemaAliases {
+		if r.schemas.types[name] == t {
+			return false
+		}
+	}
 	return t == reflect.TypeFor[apitype.Error]() || r.schemas.uses[t] == 1 && slices.ContainsFunc(routes, func(e route) bool {
 		return reflect.TypeOf(e.body) == t || reflect.TypeOf(e.reply) == t
 	})

@@ -74,6 +74,10 @@ var openAPI = sync.OnceValue(func() description {
 			paths[path].(object)[strings.ToLower(r.method)] = s.operation(r, sec.title)
 		}
 	}
+	for alias, name := range schemaAliases {
+		// Some generators reject a component that is only a reference.
+		s.components[alias] = object{"description": "Another name for " + name + ".", "allOf": []object{{"$ref": "#/components/schemas/" + name}}}
+	}
 	s.complete = true
 	return description{schemas: s, document: object{
 		"openapi": "3.1.0",

@@ -12,6 +12,7 @@ import (
 var unions = map[string]union{
 	"ExecutionDoc.Dependencies":  {"Dependency", []any{apitype.ResultDependency{}, apitype.InputDependency{}, apitype.AssetReference{}}},
 	"ExecutionDoc.Result":        result,
+	"AwaitedDoc.Result":          result,
 	"AwaitedRun.Result":          result,
 	"LinkedResult.Result":        result,
 	"ValueDoc.References":        {"Reference", []any{apitype.ExecutionReference{}, apitype.InputReference{}, apitype.AssetReference{}, apitype.LogAsset{}, apitype.FragmentReference{}}},
@@ -74,6 +75,18 @@ var releasedSchemaNames = map[string]string{
 	"WatchOptions":             "RegisteredWatch",
 	"WorkflowKeep":             "WorkflowBounds",
 	"WorkspaceRecord":          "WorkspaceHistory",
+}
+
+// schemaAliases maps the names that schemas had in 0.1.0 to their names since 0.2.0. Generated
+// clients have a type for each name, so the document keeps both.
+var schemaAliases = map[string]string{
+	"Ahead":          "Upcoming",
+	"Awaited":        "AwaitRunResponse",
+	"Called":         "WebhookResponse",
+	"FollowedResult": "ContinuedResult",
+	"RunFacts":       "RunInfo",
+	"Usual":          "Durations",
+	"UsualTask":      "TaskDuration",
 }
 
 var result = union{"Result", []any{apitype.ValueResult{}, apitype.ErrorResult{}, apitype.LostResult{}, apitype.ContinuedResult{}, apitype.LinkedResult{}, apitype.CancelledResult{}}}
