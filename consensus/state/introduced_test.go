@@ -12,29 +12,7 @@ import (
 
 // preservedFields lists unreleased fields, as "table Field", on which no decision of an older
 // version depends. Older versions preserve unknown fields.
-var preservedFields = []string{
-	"inputs ReusedBy",
-	"inputs Alias",
-	"served PeakSource",
-	"steps Alias",
-	"steps Item",
-	"webhooks RepeatedAt",
-	"webhooks RepeatedRun",
-	"webhooks LimitedAt",
-	"webhooks RejectedAt",
-	"webhooks Rejection",
-	"executions ReplayFrom",
-	"executions Warnings",
-	"executions Order",
-	"executions Job",
-	"served Turns",
-	"triggers PossiblePredecessor",
-	// These matter only with expect=, name= or --carry-over, which need schema 3.
-	"triggers ExpectingSince",
-	"triggers LastEventAt",
-	"triggers Late",
-	"triggers Successor",
-}
+var preservedFields = []string{}
 
 // testdata/fields.baseline lists the fields of all rows as of the released schema. A later field or
 // table needs a row with a higher number in Introduced, unless it is listed in preservedFields.

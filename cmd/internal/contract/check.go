@@ -11,7 +11,7 @@ import (
 )
 
 // Parts names the recordings that each baseline commit has.
-var Parts = []string{"commands", "node", "routes", "python", "scenario"}
+var Parts = []string{"commands", "node", "routes", "openapi", "python", "scenario"}
 
 const (
 	// Dir is the directory of the recordings, relative to the root of the repository.
@@ -61,7 +61,7 @@ func Check(repository fs.FS, part string, current Lookup) error {
 		if err != nil {
 			return fmt.Errorf("read the %s recording of %s (CONTRIBUTING.md explains how to create it): %w", part, commit, err)
 		}
-		found, listed := differences(recorded, current), known[source{commit, part}]
+		found, listed := differences(part, recorded, current), known[source{commit, part}]
 		for _, d := range found {
 			if !slices.Contains(listed, d) {
 				errs = append(errs, fmt.Errorf("breaks compatibility with %s | %s | %s", commit, part, d))
@@ -88,7 +88,7 @@ func readRecording(repository fs.FS, commit, part string) (Transcript, error) {
 }
 
 // differences describes each recorded entry or property that this build does not reproduce.
-func differences(recorded Transcript, current Lookup) (found []string) {
+func differences(part string, recorded Transcript, current Lookup) (found []string) {
 	for _, e := range recorded {
 		properties, ok := current(e.Name)
 		if !ok {
@@ -100,7 +100,7 @@ func differences(recorded Transcript, current Lookup) (found []string) {
 			if !ok {
 				actual = "gone"
 			}
-			if actual != e.Properties[key] {
+			if actual != e.Properties[key] && !(ok && part == "openapi" && keepsTypes(e.Properties[key], actual)) {
 				found = append(found, fmt.Sprintf("%s | %s: %s -> %s", e.Name, key, e.Properties[key], actual))
 			}
 		}

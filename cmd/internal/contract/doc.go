@@ -6,6 +6,7 @@
 //	commands  every command of coflux with its flags and their defaults
 //	node      the same for coflux-node
 //	routes    every HTTP route with its query parameters and request fields
+//	openapi   every operation and schema of openapi.json with its types; empty if there is none
 //	python    every public Python name with its parameters
 //	scenario  the outcomes of common commands, requests and Python calls
 //

@@ -45,7 +45,8 @@ func (t Transcript) String() string {
 // Parse is the inverse of Transcript.String.
 func Parse(text string) (Transcript, error) {
 	var t Transcript
-	for line := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
+	for line := range strings.Lines(text) {
+		line = strings.TrimSuffix(line, "\n")
 		property, indented := strings.CutPrefix(line, "  ")
 		key, value, isProperty := strings.Cut(property, ": ")
 		switch {

@@ -28,10 +28,16 @@ func TestRecordBaseline(t *testing.T) {
 		t.Run(commit, func(t *testing.T) {
 			old, format := buildCommit(t, commit), i+1
 			if _, err := os.Stat(formatArchive(format)); errors.Is(err, fs.ErrNotExist) {
+				if librariesPython() == "" {
+					t.Fatal("set COFLUX_TEST_PYTHON to an interpreter with NumPy, pandas, pydantic and cloudpickle")
+				}
 				writeData(t, old, format, formatArchive(format))
 			}
 			s := startScenario(t, old)
 			recordings := map[string]contract.Transcript{"commands": commandSurface(t, old), "node": nodeSurface(t, old), "python": pythonSurface(t, old), "routes": s.routeSurface()}
+			openAPI, err := contract.OpenAPI(os.DirFS(old.source))
+			s.must(err)
+			recordings["openapi"] = openAPI
 			recordings["scenario"] = s.play(format)
 			dir := filepath.Join(repository(t), contract.Dir, commit)
 			if err := os.MkdirAll(dir, 0o755); err != nil || t.Failed() {
@@ -118,12 +124,13 @@ func formatArchive(format int) string {
 // writeData runs make.py with the programs of a format, and writes their data to archive.
 func writeData(t *testing.T, p programs, format int, archive string) {
 	t.Helper()
-	argv := []string{"/usr/bin/env", "python3", filepath.Join("testdata", "formats", "make.py"), p.bin, strconv.Itoa(format), archive}
+	argv := []string{"/usr/bin/env", formatPython(), filepath.Join("testdata", "formats", "make.py"), p.bin, strconv.Itoa(format), archive}
 	for range 3 {
 		argv = append(argv, strconv.Itoa(freePorts(t)))
 	}
+	env := append(startMailbox(t).env, "PYTHONPATH="+p.sdk(), "LIBRARIES="+librariesPython())
 	log := filepath.Join(t.TempDir(), "log")
-	script := launch(t, log, ".", argv)
+	script := launch(t, log, ".", argv, env...)
 	if script.wait(t, 10*time.Minute) != 0 {
 		_ = syscall.Kill(-script.pid(), syscall.SIGKILL) // the nodes that it left behind
 		text, _ := os.ReadFile(log)

@@ -44,6 +44,9 @@ func (s *scenario) play(format int) contract.Transcript {
 	if format >= 3 {
 		s.playFormat3()
 	}
+	if format >= 4 {
+		s.playFormat4()
+	}
 	s.playOutage()
 	return s.transcript()
 }
@@ -248,6 +251,48 @@ func (s *scenario) playFormat3() {
 	s.nameID("desk", "runId", s.request(`POST /api/desk/start {"workspaceId":"{workspace}","module":"office","target":"greet","values":{"name":"Ann"}}`))
 	s.awaitNamedRun("desk")
 	s.request("GET /api/desk/run?runId={desk}")
+}
+
+// playFormat4 covers the features added in 71f8ef24.
+func (s *scenario) playFormat4() {
+	s.run("coflux deploy fourth --name billing", "coflux state get invoices", "coflux state set invoices 41")
+	s.recordStdout("coflux submit --result billing/invoice", "coflux state get invoices")
+	s.recordColumns("coflux state list")
+	s.run("coflux state list -o json", "coflux state get invoices -o json", "coflux state history invoices -o json")
+
+	s.nameID("paying", "runId", s.run("coflux submit billing/pay 7 --no-wait -o json"))
+	s.pollUntil("GET /topics/workspaces/{workspace}/events", "paid:7")
+	s.run(
+		"coflux state set invoices 0", // the run holds the lock
+		"coflux events list paid:7",
+		`coflux events send paid:7 '{"amount": 5}' --idempotency-key k -o json`,
+		`coflux events send paid:7 '{"amount": 6}' --idempotency-key k -o json`,
+	)
+	s.awaitNamedRun("paying")
+	s.recordStdout("coflux runs result {paying}")
+	s.nameID("event", "eventId", s.run("coflux events send paid:8 early -o json"))
+	s.run("coflux events list -o json", "coflux events delete {event}", "coflux events delete {event}")
+	s.request(`POST /api/send_event {"workspace":"default","key":"paid:9","value":{"amount":9}}`)
+	s.recordStdout("coflux submit --result billing/pay 9")
+
+	hook := s.run("coflux webhooks add paid --event paid:{order} -o json")
+	s.nameID("event hook", "path", hook)
+	s.nameID("event secret", "secret", hook)
+	for _, body := range []string{`{"order":10,"amount":1}`, `{"amount":1}`} {
+		s.record("POST {event hook} "+body, s.send("POST "+s.ids["event hook"], body, "Authorization", "Bearer "+s.ids["event secret"]))
+	}
+	s.recordValues("python3 program.py 4")
+
+	s.run("coflux submit billing/refund")
+	s.nameLatestRun("refund")
+	s.run(
+		"coflux runs observations {refund} -o json",
+		"coflux runs rerun {refund} --keep-failures",
+		"coflux state delete invoices",
+		"coflux state delete invoices",
+		"coflux triggers resume polled",
+		"coflux triggers poll polled",
+	)
 }
 
 // playOutage covers a mesh that loses quorum, and then its last node.

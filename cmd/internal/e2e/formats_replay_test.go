@@ -4,6 +4,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -23,6 +24,27 @@ func (f *format) effectCounts() map[string]int {
 	return counts
 }
 
+// expectEffects checks that the effects with a prefix are exactly the given ones, in any order.
+func (f *format) expectEffects(prefix string, want ...string) {
+	f.t.Helper()
+	var got []string
+	for effect, count := range f.effectCounts() {
+		if name, ok := strings.CutPrefix(effect, prefix); ok {
+			got = append(got, slices.Repeat([]string{name}, count)...)
+		}
+	}
+	slices.Sort(got)
+	if want = slices.Sorted(slices.Values(want)); !slices.Equal(got, want) {
+		f.t.Errorf("the effects that start with %q are %q, want %q", prefix, got, want)
+	}
+}
+
+// expectRun starts a workflow and compares its result with compact JSON.
+func (f *format) expectRun(want, workflow string, args ...string) {
+	f.t.Helper()
+	f.expectResult(submitNoWait(f.queryNode, append([]string{workflow}, args...)...), want)
+}
+
 // expectResult waits for a run to finish and compares its result with compact JSON.
 func (f *format) expectResult(run, want string) {
 	f.t.Helper()
@@ -37,6 +59,16 @@ func (f *format) answer(prompt, value string) {
 	f.t.Helper()
 	f.awaitOutput("inputs list", prompt)
 	f.coflux("inputs", "respond", prompt, value)
+}
+
+// answerOpenPrompt responds to the only open prompt of a run.
+func (f *format) answerOpenPrompt(run string) {
+	f.t.Helper()
+	prompt := regexp.MustCompile(run + `/i\d+`).FindString(f.coflux("inputs", "list"))
+	if prompt == "" {
+		f.t.Fatalf("run %s has no open prompt: %s", run, f.coflux("runs", "inspect", run))
+	}
+	f.coflux("inputs", "respond", prompt, `"yes"`)
 }
 
 // checkReplay checks that cached results are reused, and that durable, suspended and repaired runs
@@ -68,7 +100,7 @@ func (f *format) checkReplay() {
 	effects := f.effectCounts()
 	// Bytecode, which Cache(code=True) hashes, and the pickle of a Path depend on the Python
 	// version.
-	if captureStdout("python3", "-c", "import sys; print(sys.implementation.cache_tag, end='')") != f.runs["python"] {
+	if !f.hasSamePython() {
 		for _, effect := range []string{"cached code 1", "cached path", "argument path"} {
 			delete(effects, effect)
 		}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -50,6 +51,38 @@ func (f *format) checkTriggers() {
 			f.t.Errorf("the runs of %s returned %s, want %s", workflow, got, want)
 		}
 	}
+}
+
+// checkFeeds checks that the triggers of testdata/formats/code/feeds.py start runs for new rows and
+// emails, but not for those that they had already processed.
+func (f *format) checkFeeds() {
+	f.t.Helper()
+	expectRuns := func(trigger string, want ...string) {
+		f.t.Helper()
+		var got []string
+		poll(waitTimeout, func() string {
+			f.coflux("triggers", "poll", trigger)
+			if got = f.results("feeds/" + trigger); !slices.Contains(got, want[len(want)-1]) {
+				return "the last run has not finished"
+			}
+			return ""
+		})
+		if !slices.Equal(got, want) {
+			f.t.Errorf("the runs of %s returned %s, want %s", trigger, got, want)
+		}
+	}
+	// Row 3 is below the highest ID that the trigger has seen.
+	const insert = `import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript("INSERT INTO orders VALUES (3, 'rug'), (5, 'bed')")`
+	if out, err := exec.Command("python3", "-c", insert, filepath.Join(f.effectsDir, "shop.db")).CombinedOutput(); err != nil {
+		f.t.Fatalf("insert rows: %v\n%s", err, out)
+	}
+	expectRuns("row", `"1 sofa"`, `"2 lamp"`, `"3 rug"`, `"4 desk"`, `"5 bed"`)
+
+	f.mailbox.set(1, "a", "b", "c")
+	expectRuns("mail", `"a: hello"`, `"b: hello"`, `"c: hello"`)
+	// Once the server has renumbered the emails, only their stored fingerprints identify them.
+	f.mailbox.set(2, "c", "b", "a", "d")
+	expectRuns("mail", `"a: hello"`, `"b: hello"`, `"c: hello"`, `"d: hello"`)
 }
 
 // results waits for all runs of a workflow and returns their sorted results.

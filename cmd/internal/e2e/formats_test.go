@@ -15,7 +15,8 @@ import (
 
 // TestFormats opens the data written by each commit in .ci/baseline (testdata/formats/make.py) and
 // checks that it behaves as it did under that commit: finished runs are complete, in-flight runs
-// resume, due runs start, and the options of unchanged code still apply.
+// resume, due runs start, and the options of unchanged code still apply. The values of NumPy,
+// pandas and pydantic are checked only if COFLUX_TEST_PYTHON names an interpreter that has them.
 func TestFormats(t *testing.T) {
 	t.Parallel()
 	for i := range baseline(t) {
@@ -26,15 +27,21 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// TestFormatsWithFreshData repeats TestFormats with data freshly written by the last baseline
-// commit. Webhook deliveries and desk runs expire, so the committed data eventually stops showing
-// that they survive an upgrade.
+// TestFormatsWithFreshData repeats TestFormats with freshly written data, from format 3 on. Webhook
+// deliveries, desk runs and queued events expire, and sent code and pickles depend on the versions
+// of Python and its libraries, so the committed data eventually stops showing that they survive an
+// upgrade.
 func TestFormatsWithFreshData(t *testing.T) {
 	slow(t)
 	t.Parallel()
-	commits, archive := baseline(t), filepath.Join(t.TempDir(), "data.tar.gz")
-	writeData(t, buildCommit(t, commits[len(commits)-1]), len(commits), archive)
-	openFormat(t, len(commits), archive).checkAll()
+	for i, commit := range baseline(t)[from9a33083f:] {
+		number := from9a33083f + i + 1
+		t.Run(strconv.Itoa(number), func(t *testing.T) {
+			archive := filepath.Join(t.TempDir(), "data.tar.gz")
+			writeData(t, buildCommit(t, commit), number, archive)
+			openFormat(t, number, archive).checkAll()
+		})
+	}
 }
 
 // checkAll runs all checks that apply to the format.
@@ -52,6 +59,15 @@ func (f *format) checkAll() {
 		f.checkCalendars()
 		f.checkWebhooks()
 		f.checkDesk()
+	}
+	if f.number >= 4 {
+		f.checkState()
+		f.checkEvents()
+		f.checkStrictRuns()
+		f.checkFeeds()
+		f.checkValues()
+		f.checkSentCode()
+		f.checkTimers()
 	}
 }
 
@@ -81,6 +97,13 @@ func TestFormatsWithThreeNodes(t *testing.T) {
 				f.checkReplay()
 				f.checkWebhooks()
 			}
+			if f.number >= 4 {
+				f.checkState()
+				f.checkEvents()
+				f.checkStrictRuns()
+				f.checkValues()
+				f.checkSentCode()
+			}
 		})
 	}
 }
@@ -91,6 +114,7 @@ type format struct {
 	number     int
 	queryNode  *node
 	effectsDir string
+	mailbox    *mailbox          // from format 4 on
 	runs       map[string]string // from written.json: run IDs by purpose, and a few secrets
 	flags      []string
 }
@@ -118,12 +142,20 @@ func openFormat(t *testing.T, number int, archive string) *format {
 	}
 	f.effectsDir = filepath.Join(f.dir, "notes")
 	f.env = []string{"PROMISE=" + f.effectsDir}
-	f.flags = []string{"--path", filepath.Join(formatsDir, "code"), "--provides", "printer:yes", "--repo", "promise"}
+	f.flags = []string{"--path", filepath.Join(formatsDir, "code"), "--provides", "printer:yes", "--python", formatPython(), "--repo", "promise"}
 	if number >= 2 {
 		f.flags = append(f.flags, "--repo", "later")
 	}
 	if number >= 3 {
 		f.flags = append(f.flags, "--repo", "replay", "--repo", "sources", "--concurrency", "16")
+	}
+	if number >= 4 {
+		f.mailbox = startMailbox(t)
+		f.env = append(f.env, f.mailbox.env...)
+		f.flags = append(f.flags, "--repo", "journal", "--repo", "feeds", "--repo", "objects")
+		if librariesPython() != "" {
+			f.flags = append(f.flags, "--repo", "science")
+		}
 	}
 	f.checkUpgradeRequirements()
 	f.queryNode = f.add(f.flags...)

@@ -7,14 +7,18 @@ import (
 	"testing"
 )
 
-// TestMixedVersionsUnderFaults runs the last commit in .ci/baseline alongside this build, under
-// load. Nodes crash and restart with the other version, and a leader of each version fails over to
-// the other version. All guarantees hold throughout.
+// TestMixedVersionsUnderFaults runs each release in .ci/baseline alongside this build, under load.
+// Nodes crash and restart with the other version, and a leader of each version fails over to the
+// other version. All guarantees hold throughout.
 func TestMixedVersionsUnderFaults(t *testing.T) {
 	slow(t)
 	t.Parallel()
-	commits := baseline(t)
-	commit := commits[len(commits)-1]
+	for _, commit := range baseline(t)[from9a33083f:] {
+		t.Run(commit, func(t *testing.T) { mixVersionsUnderFaults(t, commit) })
+	}
+}
+
+func mixVersionsUnderFaults(t *testing.T, commit string) {
 	old, current := buildNode(t, checkout(t, commit), commit), filepath.Join(bin, "coflux-node")
 	m := newMesh(t)
 	m.program = old

@@ -65,6 +65,14 @@ func upgradeAndRollBack(t *testing.T, oldProgram string, format int, nextProgram
 	} else if err != nil {
 		t.Errorf("all nodes support calendars, and their first use returned: %v", err)
 	}
+	// State belongs to schema 3, which was introduced with format 4.
+	if out := m.nodes[0].cli("state", "set", "cursor", "1"); format < 4 {
+		if out.status == 0 || !strings.Contains(out.stderr, "upgrade") || !strings.Contains(out.stderr, last.name) {
+			t.Errorf("%s does not support state, and its first use returned: %s", last.name, out)
+		}
+	} else if out.status != 0 {
+		t.Errorf("all nodes support state, and its first use returned: %s", out)
+	}
 	if out := runBinary(t, m.dir, nil, waitTimeout, "coflux", "--host", m.nodes[0].host(), "nodes"); !strings.Contains(out.stdout, "different versions") {
 		t.Errorf("the list of nodes does not mention the different versions: %s", out)
 	}

@@ -136,7 +136,7 @@ func TestWebhooks(t *testing.T) {
 	})
 }
 
-// TestWebhookOptionsWithOlderNodes checks that a node running the previous release, which would
+// TestWebhookOptionsWithOlderNodes checks that a node running release 0.1.0, which would
 // ignore sender options, cannot be in a mesh with a webhook that uses them.
 func TestWebhookOptionsWithOlderNodes(t *testing.T) {
 	slow(t)

@@ -31,6 +31,11 @@ def keyed():
     return first.id == second.id, second.result()
 
 
+def paid():
+    client.send_event("paid:11", {"amount": 3})
+    return client.submit("billing/pay", 11).result()
+
+
 CALLS = {
     "2": {
         "local call": lambda: shop.price(2),
@@ -46,6 +51,11 @@ CALLS = {
     "3": {
         "labels": labelled,
         "costs": lambda: [type(cost).__name__ for cost in client.costs(workflow="shop/order")],
+    },
+    "4": {
+        "state": lambda: (client.set_state("region", {"name": "north"}), client.get_state("region"), client.delete_state("region")),
+        "missing state": lambda: client.get_state("region"),
+        "event": paid,
     },
 }
 print(json.dumps({name: outcome(call) for name, call in CALLS[sys.argv[1]].items()}))

@@ -3,14 +3,21 @@
 A node from the directory PROGRAMS runs the workflows in code/, and is stopped while some of them
 are in flight. Each PORT is the first of three free ones. CONTRIBUTING.md has the command that
 builds the programs of a commit and runs this script.
+
+From format 4 on, MAIL_PORT and MAIL_CA describe an IMAP server with two emails, and PYTHONPATH has
+the commit's Python package. If LIBRARIES is set, the data includes what needs NumPy, pandas,
+pydantic and cloudpickle.
 """
 
 from __future__ import annotations
 
+import importlib.metadata
 import json
 import os
+import re
 import shutil
 import signal
+import sqlite3
 import subprocess
 import sys
 import tarfile
@@ -18,10 +25,12 @@ import tempfile
 import time
 import urllib.request
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 HERE = Path(__file__).resolve().parent
+LIBRARIES = ("numpy", "pandas", "pydantic", "cloudpickle") if os.environ.get("LIBRARIES") else ()
 
 
 class Node:
@@ -33,6 +42,7 @@ class Node:
         (home / "notes").mkdir(parents=True, exist_ok=True)
         command: list[str | Path] = [
             programs / "coflux-node", "--path", home / "code", "--data-dir", home / name, "--name", name, "--drain-timeout", "1s",
+            "--python", sys.executable,
             "--http-port", str(ports), "--gossip-port", str(ports + 1), "--peer-port", str(ports + 2), *flags,
         ]  # fmt: skip
         log = (home / f"{name}.log").open("ab")
@@ -73,6 +83,19 @@ class Node:
         runs: list[dict[str, Any]] = self.document("runs", "list", "--limit", "200")["runs"]
         return next((str(one["status"]) for one in runs if one["runId"] == run), "")
 
+    def wait_until_suspended(self, *runs: str) -> None:
+        """Waits until each run's workflow has released its process."""
+
+        def is_suspended(run: str) -> bool:
+            steps = json.loads(self.run("-o", "json", "runs", "inspect", run).stdout)["steps"]
+            attempts = steps[f"{run}:1"]["executions"]
+            return len(attempts) > 1 and not attempts[str(len(attempts))]["assignedAt"]
+
+        wait(lambda: all(map(is_suspended, runs)))
+
+    def wait_for_prompts(self, *runs: str) -> None:
+        wait(lambda: all(f"{run}/i" in self.do("inputs", "list") for run in runs))
+
     def stop(self) -> None:
         self.process.send_signal(signal.SIGTERM)
         self.process.wait()
@@ -100,11 +123,17 @@ def write(programs: Path, number: int, home: Path, ports: list[int]) -> None:
     if number >= 3:
         (home / "notes" / "drop").mkdir(parents=True)
         (home / "notes" / "orders").write_text("")
+    if number >= 4:
+        create_table(home / "notes" / "shop.db")
+        for module in ("journal", "feeds", "objects", *(["science"] if LIBRARIES else [])):
+            more += ["--repo", module]
     node = Node(programs, home, "one", ports[0], *modules, *more, archive, "1s")
     try:
         fill(node, home, archive, number)
     finally:
         node.stop()
+    if number >= 4 and re.search("woke|deadline passed", (home / "notes" / "effects").read_text()):
+        raise SystemExit("a timer expired before the node had stopped")
     two = [Node(programs, home, "first", ports[1], *modules)]
     two.append(
         Node(programs, home, "second", ports[2], *modules, "--join", f"127.0.0.1:{ports[1] + 1}")
@@ -150,6 +179,14 @@ def fill(node: Node, home: Path, archive: str, number: int) -> None:
         triggers(node, home / "notes")
         calendars(node)
         runs |= webhooks(node) | desk(node) | replay(node, home / "notes")
+    if number >= 4:
+        feeds(node)
+        runs |= states(node) | events(node) | strict_runs(node, home / "notes")
+        runs |= objects(node, "objects")
+        node.do("submit", "objects/code", "100")
+        if LIBRARIES:
+            runs |= objects(node, "science") | notebook(node, home)
+            runs |= {name: importlib.metadata.version(name) for name in LIBRARIES}
     node.do("workspaces", "create", "quiet")
     node.do("-w", "quiet", "manifests", "register", "--path", str(home / "code"), "promise")
     runs["quiet"] = node.submit("promise/second", "-w", "quiet")
@@ -168,6 +205,9 @@ def fill(node: Node, home: Path, archive: str, number: int) -> None:
     )
     add_run("waits", "promise/waits", wait_until_finished=False)
     wait(lambda: (home / "notes" / "interrupted").exists() and "/i1" in node.do("inputs", "list"))
+    if number >= 4:
+        node.wait_until_suspended(runs["order"], runs["observer"], runs["objects"])
+        runs |= timers(node)
     add_run("delayed", "promise/delayed", wait_until_finished=False)
     (home / "written.json").write_text(json.dumps(runs, indent=1))
 
@@ -321,6 +361,107 @@ def desk(node: Node) -> dict[str, str]:
     return {"desk token": token, "desk": run}
 
 
+def create_table(database: Path) -> None:
+    """Row 3 is missing, as if its transaction had not committed yet."""
+    with closing(sqlite3.connect(database)) as connection:
+        connection.executescript(
+            "CREATE TABLE orders (id INTEGER PRIMARY KEY AUTOINCREMENT, item TEXT);"
+            "INSERT INTO orders VALUES (1, 'sofa'), (2, 'lamp'), (4, 'desk');"
+        )
+
+
+def feeds(node: Node) -> None:
+    """Lets new_rows process three rows, and new_mail two emails."""
+    node.do("secrets", "set", "MAIL_PASSWORD", text="password")
+    for trigger in ("row", "mail"):
+        node.do("triggers", "poll", trigger)
+
+    def completed(workflow: str) -> int:
+        listed = node.document("runs", "list", "--workflow", workflow, "--status", "completed")
+        return len(listed["runs"])
+
+    wait(lambda: (completed("feeds/row"), completed("feeds/mail")) == (3, 2))
+
+
+def states(node: Node) -> dict[str, str]:
+    """Sets states from workflows and from outside, and leaves one locked."""
+    node.do("state", "set", "since", '"2026-01-31T00:00:00+00:00"')
+    for _ in range(2):
+        node.do("submit", "journal/advance")
+    node.do("submit", "journal/invoice", "false")
+    holder = node.submit("journal/invoice", "true")
+    node.wait_for_prompts(holder)
+    node.wait_until_suspended(holder)
+    return {"lock holder": holder, "lock waiter": node.submit("journal/invoice", "false")}
+
+
+def events(node: Node) -> dict[str, str]:
+    """Queues three events, and leaves a run waiting for another."""
+    node.do("submit", "journal/announce")
+    node.do("events", "send", "queued", '{"b": 1}', "--idempotency-key", "once")
+    node.do("events", "send", "paid", '{"amount": 5}')
+    return {"order": node.submit("journal/order")}
+
+
+def strict_runs(node: Node, notes: Path) -> dict[str, str]:
+    """Leaves strict runs in flight, after their observations and inside a checkpointed loop."""
+    runs = {
+        name: node.submit(f"journal/{name}") for name in ("observer", "async_observer", "campaign")
+    }
+    node.wait_for_prompts(runs["observer"], runs["async_observer"])
+    wait(lambda: (notes / "blocked letter").exists())
+    node.do("state", "set", "currency", '"CHF"')
+    return runs
+
+
+def objects(node: Node, module: str) -> dict[str, str]:
+    """Stores the samples of a module as cached results, as cache keys and as recorded calls."""
+    if node.do("submit", "--result", f"{module}/results").strip() != "[]":
+        raise SystemExit(f"the samples of {module} changed in a task")
+    node.do("submit", f"{module}/arguments")
+    run = node.submit(f"{module}/recorded")
+    node.wait_for_prompts(run)
+    return {module: run}
+
+
+def notebook(node: Node, home: Path) -> dict[str, str]:
+    """Caches a call of sent code, and leaves a workflow of sent code in flight."""
+
+    def script(argument: str) -> str:
+        return subprocess.check_output(
+            [sys.executable, "-", argument],
+            input=(HERE / "code" / "notebook.py").read_text(),
+            cwd=home,
+            env=os.environ | {"COFLUX_HOST": node.host},
+            text=True,
+        ).strip()
+
+    script("1")
+    run = script("sweep")
+    node.wait_for_prompts(run)
+    return {"notebook": run}
+
+
+def timers(node: Node) -> dict[str, str]:
+    """Starts a sleep that outlasts this data, and two timers that expire once the node is down."""
+    runs = {
+        "long sleep": node.submit("journal/sleeper", "long", "36500d"),
+        "short sleep": node.submit("journal/sleeper", "short", "30s"),
+        "deadline": node.submit("journal/deadline"),
+    }
+    node.wait_until_suspended(*runs.values())
+    return runs
+
+
+def anonymize(file: tarfile.TarInfo) -> tarfile.TarInfo | None:
+    """Omits temporary files, and the user who ran this script."""
+    if "/scratch" in file.name or "__pycache__" in file.name:
+        return None
+    file.uid = file.gid = 0
+    file.uname = file.gname = ""
+    return file
+
+
 def main(programs: str, number: str, archive: str, *ports: str) -> None:
     with tempfile.TemporaryDirectory() as directory:
         home = Path(directory)
@@ -339,13 +480,7 @@ def main(programs: str, number: str, archive: str, *ports: str) -> None:
                 "second/raft",
             ):
                 if (home / part).exists():
-                    out.add(
-                        home / part,
-                        part,
-                        filter=lambda file: (
-                            None if "/scratch" in file.name or "__pycache__" in file.name else file
-                        ),
-                    )
+                    out.add(home / part, part, filter=anonymize)
 
 
 if __name__ == "__main__":
