@@ -105,6 +105,11 @@ func (f *format) checkReplay() {
 			delete(effects, effect)
 		}
 	}
+	// Early releases of Python 3.11, such as Debian 12's, pickle an enum by name instead of by value.
+	if captureStdout(formatPython(), "-c", "import http; print(http.HTTPStatus.OK.__reduce_ex__(2)[0] is getattr, end='')") == "True" {
+		delete(effects, "cached enum")
+		delete(effects, "argument enum")
+	}
 	for _, effect := range slices.Sorted(maps.Keys(effects)) {
 		if effects[effect] > 1 {
 			f.t.Errorf("%q occurred %d times", effect, effects[effect])
