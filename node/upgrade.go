@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,6 +23,11 @@ type Upgrade struct {
 	// LegacyFormat reports that the data is in the first format, whose nodes do not encrypt their
 	// traffic and cannot run alongside newer ones.
 	LegacyFormat bool
+	// Version is the version that the node last ran, or "" if it is unknown.
+	Version string
+	// UnrecordedRuns are the unfinished durable runs, if the mesh is too old to record the failures
+	// that they handle. A run repeats such a failed call whenever it moves to another node.
+	UnrecordedRuns []string
 	// Nodes is the number of nodes in the mesh.
 	Nodes int
 	// MigratesOptions reports whether options that are currently stored only in workflow
@@ -86,6 +92,12 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 	live := slices.DeleteFunc(slices.Collect(view.Members()), func(m *state.Member) bool { return m.Removed })
 	u.Nodes, u.MigratesOptions = len(live), len(modules.MigrateOptions(view)) > 0
 	u.LegacyFormat = !slices.ContainsFunc(live, func(m *state.Member) bool { return m.Version != "" })
+	if m := view.Member(offline.NodeID); m != nil {
+		u.Version = state.ActualVersion(m.Version, m.Schema)
+	}
+	if slices.ContainsFunc(live, func(m *state.Member) bool { return !m.Supports(3) }) {
+		u.UnrecordedRuns = unfinishedDurableRuns(view)
+	}
 	// Of the baseline commits, only those without schema 2 have the old cron parser.
 	if slices.ContainsFunc(live, func(m *state.Member) bool { return !m.Supports(2) }) {
 		u.Schedules = changedSchedules(view)
@@ -94,6 +106,16 @@ func (c Config) checkCopy() (u Upgrade, err error) {
 		_, u.Prerequisite = c.MeshSecrets()
 	}
 	return u, nil
+}
+
+func unfinishedDurableRuns(view *state.View) []string {
+	runs := map[string]bool{}
+	for e := range view.AllUnfinished() {
+		if run := view.Run(e.ID().Run); run.Durable {
+			runs[run.ID] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(runs))
 }
 
 func changedSchedules(view *state.View) (changed []ChangedSchedule) {

@@ -1,8 +1,10 @@
 package daemon
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/cmd/internal/version"
 	"github.com/coflux-mesh/coflux/node"
@@ -12,9 +14,9 @@ import (
 const checkUpgradeHelp = `%s [node flags]
 
 Reports what will happen when this version opens a node's data: whether old and new nodes can run
-side by side, what will be converted, which schedules will run on different days, and what you must
-do first. Run the new binary with the flags, environment variables and configuration file of the old
-node, which may still be running. Nothing is changed.
+side by side, what will be converted, which schedules will run on different days, which runs may
+repeat a task, and what you must do first. Run the new binary with the flags, environment variables
+and configuration file of the old node, which may still be running. Nothing is changed.
 
 The exit status is 0 if you can upgrade as is, and 1 if you must do something first.
 
@@ -48,9 +50,9 @@ func checkUpgradeMain(program string, args []string, env func(string) (string, b
 }
 
 func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
-	format, instructions := "a build from December 2026 or later", "Old and new nodes can run side by side: upgrade one machine at a time."
+	format, instructions := "version "+cmp.Or(u.Version, "unknown"), "Old and new nodes can run side by side: upgrade one machine at a time."
 	if u.LegacyFormat {
-		format, instructions = "a build from November 2026", "Old and new nodes cannot talk to each other: stop all nodes, upgrade them, and start them again."
+		format, instructions = "a build from November 2026, before version 0.1.0", "Old and new nodes cannot talk to each other: stop all nodes, upgrade them, and start them again."
 	}
 	if u.Nodes < 2 {
 		instructions = "The mesh has no other nodes: stop this one, upgrade it, and start it again."
@@ -66,6 +68,15 @@ func printUpgrade(out io.Writer, s *settings, u node.Upgrade) {
 		}
 		fmt.Fprintf(out, "Schedule %s (project %s, workspace %s) %s. To keep its current days, change %q to %q.\n",
 			c.Name, c.Project, c.Workspace, effect, c.Cron, c.Equivalent)
+	}
+	if runs := u.UnrecordedRuns; len(runs) > 0 {
+		const maxListed = 20
+		list := strings.Join(runs[:min(len(runs), maxListed)], ", ")
+		if len(runs) > maxListed {
+			list += fmt.Sprintf(" and %d more", len(runs)-maxListed)
+		}
+		fmt.Fprintf(out, "Warning: until every node runs version 0.2.0 or newer, a durable run repeats its failed tasks whenever its node restarts, "+
+			"even if it has handled the failure. If that would do harm, let these runs finish first: %s.\n", list)
 	}
 	for _, warning := range s.deprecations {
 		fmt.Fprintln(out, warning)

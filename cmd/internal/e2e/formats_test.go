@@ -188,7 +188,7 @@ func (f *format) checkUpgradeRequirements() {
 		firstFormatStatus int
 		laterFormatOutput string
 	}{
-		{[]string{"--data-dir", "n1"}, "(?s)November 2026.*no other nodes.*Workflow options are converted", 0, "(?s)December 2026.*no other nodes"},
+		{[]string{"--data-dir", "n1"}, "(?s)November 2026.*no other nodes.*Workflow options are converted", 0, "(?s)written by version 0.*no other nodes"},
 		{[]string{"--data-dir", "second", "--bind", "0.0.0.0", "--insecure"}, "(?s)stop all nodes.*Before upgrading: the 2 nodes of this mesh need a shared secret.*coflux-node init", 1, "one machine at a time"},
 	} {
 		want, status := tt.laterFormatOutput, 0
@@ -199,6 +199,15 @@ func (f *format) checkUpgradeRequirements() {
 		if o.status != status || !regexp.MustCompile(want).MatchString(o.stdout) {
 			f.t.Errorf("check-upgrade %v: %s, want status %d and %s", tt.args, o, status, want)
 		}
+	}
+	// Only a mesh that cannot record failures repeats them.
+	o := runBinary(f.t, f.dir, nil, waitTimeout, "coflux-node", "check-upgrade", "--data-dir", "n1")
+	_, warning, warned := strings.Cut(o.stdout, "repeats its failed tasks")
+	if f.number == 3 && !strings.Contains(warning, f.runs["interrupted"]) || f.number > 3 && warned {
+		f.t.Errorf("check-upgrade has the wrong warning about durable runs: %s", o)
+	}
+	if f.number == 4 && !strings.Contains(o.stdout, "written by version 0.2.0") {
+		f.t.Errorf("check-upgrade does not recognize version 0.2.0: %s", o)
 	}
 }
 
