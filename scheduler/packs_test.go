@@ -171,6 +171,31 @@ func TestLargeRunIsErasedIncrementally(t *testing.T) {
 	}
 }
 
+// If the link were restored, it would lead nowhere once the sweep has finished, and a call that
+// waits for it would never start.
+func TestLinkToRunBeingErasedIsNotRestored(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.workspace()
+	r.session("S1", 1000)
+	root := r.ok(submitRun(r.workspace(), r.now)).ExecutionID
+	q := call("S1", root, 1)
+	q.Type, q.Target = state.TypeWorkflow, "flow"
+	child := r.execution(r.ok(q).ExecutionID).Result.Link
+	for i := range int64(300) {
+		r.ok(reportValue("S1", r.ok(call("S1", child, i+1)).ExecutionID, "1"))
+	}
+	r.ok(reportValue("S1", child, "1"))
+	r.ok(reportValue("S1", root, "2"))
+	run := state.ExtractRunID(root)
+	rows := r.rowsToPack(run)[run]
+	r.ok(r.packRequest("P1", run))
+	unpack := &UnpackRuns{Runs: []UnpackedRun{{Run: run, Pack: "P1", Rows: rows, Digest: state.RowsDigest(rows)}}}
+	if replies := r.step(r.packRequest("P2", state.ExtractRunID(child)), unpack); replies[1].Err == nil || replies[1].Err.Code != CodePacked {
+		t.Errorf("restoring the caller returned %v, want a request for the run that it links to", replies[1].Err)
+	}
+}
+
 func TestPackedValuesServeCacheHits(t *testing.T) {
 	t.Parallel()
 	r := newRig(t)

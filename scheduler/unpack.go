@@ -79,10 +79,9 @@ func (r *UnpackRuns) decide(d *decision) (Response, error) {
 			if run.More || e.Result == nil || e.Result.Link == "" || e.Result.Value != nil {
 				continue
 			}
-			if id, _ := state.ParseExecutionID(e.Result.Link); d.Execution(id) == nil {
-				if err := d.requireUnpacked(e.Workspace, id.Run); err != nil {
-					return Response{}, err
-				}
+			// The linked execution may still be in the tables although its run is being erased.
+			if err := d.requireUnpacked(e.Workspace, state.ExtractRunID(e.Result.Link)); err != nil {
+				return Response{}, err
 			}
 		}
 	}
