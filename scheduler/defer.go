@@ -31,7 +31,7 @@ func (d *decision) collapse(e *state.Execution) {
 	}
 	// An execution that has not started can only wait for its arguments or, in a durable run, for
 	// the calls that it will reuse from its earlier attempts.
-	mayWait := d.HasWaits() || survivor.Attempt > 1 && d.Run(survivor.Run).Durable
+	mayWait := survivor.Wait != state.WaitNone || survivor.Attempt > 1 && d.Run(survivor.Run).Durable
 	for _, x := range append(others, e) {
 		if x != survivor && !(mayWait && d.waitsFor(survivor, x)) {
 			d.finish(x, &state.Result{Type: state.ResultDeferred, Link: survivor.ID().String()})

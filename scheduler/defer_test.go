@@ -188,6 +188,10 @@ func TestCallIsNotDeferredToDurableRetryOfItsCaller(t *testing.T) {
 		}, "none"},
 		{"an unrelated call", true, func(r *rig, root, _ string) string { return r.deferredCall(root, 2, 10, Params{}, "2") }, "deferred"},
 		{"its own call, not durable", false, func(r *rig, _, task string) string { return deferred(r, task, 1) }, "deferred"},
+		{"its own call, not durable, while another call waits", false, func(r *rig, root, task string) string {
+			r.callWaitingFor(root, 3, []int{0}, refs(r.ok(call("S1", root, 2)).ExecutionID))
+			return deferred(r, task, 1)
+		}, "deferred"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t)

@@ -65,7 +65,8 @@ func (o *oracle) checkCacheLookup(e *oracleExec, now int64) error {
 			newest = max(newest, c.createdAt)
 		}
 	}
-	if row.Result == nil || row.Result.Type != state.ResultCached {
+	// A waiting call is looked up again when it resumes, which may be after later requests in this entry.
+	if row.Result == nil || row.Result.Type != state.ResultCached || e.waiting && o.execs[row.Result.Link] == nil {
 		if newest > 0 {
 			return fmt.Errorf("%s ran although a cache hit was available", e.id)
 		}

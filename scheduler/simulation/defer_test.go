@@ -56,7 +56,7 @@ func (o *oracle) collapse(e *oracleExec) {
 			continue
 		}
 		// If last may be waiting for x, the scheduler may either keep or supersede x.
-		if mayKeep := o.anyWaiting() && o.mayWaitFor(x)[last.id]; !mayKeep || o.deferredTo(x, last) {
+		if mayKeep := last.waiting && o.mayWaitFor(x)[last.id]; !mayKeep || o.deferredTo(x, last) {
 			x.link, x.result = last, "deferred "+last.id
 		}
 	}
@@ -87,17 +87,6 @@ func (o *oracle) mayReuse(e, x *oracleExec) bool {
 		return slices.ContainsFunc(next, dependsOnX)
 	}
 	return dependsOnX(e)
-}
-
-// anyWaiting reports whether any execution is waiting. If so, an earlier call may be kept because a
-// later one waits for it.
-func (o *oracle) anyWaiting() bool {
-	for _, e := range o.execs {
-		if e.waiting {
-			return true
-		}
-	}
-	return false
 }
 
 func (o *oracle) deferredTo(x, last *oracleExec) bool {

@@ -94,14 +94,14 @@ func (a *simAgent) releaseLease(id string) {
 	}
 }
 
-// checkNoOverlap fails if an earlier attempt of a step is alive on an agent whose session is not
-// lost.
+// checkNoOverlap fails if an earlier attempt of a step is alive on an agent whose session has not
+// been lost. A lost session may have been opened again since.
 func (s *sim) checkNoOverlap(id string) {
 	e := execution(s.view(), id)
 	for _, a := range s.agents {
 		for other := range a.procs {
 			otherExec := execution(s.view(), other)
-			if row := s.view().Session(a.session); otherExec != nil && row != nil && row.State != state.SessionLost && !a.frozen &&
+			if row := s.view().Session(a.session); otherExec != nil && row != nil && row.State != state.SessionLost && !a.frozen && !s.oracle.execs[other].sessionLost &&
 				otherExec.ID().StepID() == e.ID().StepID() && otherExec.Attempt < e.Attempt && otherExec.Workspace == e.Workspace {
 				s.failf("%s started while %s is alive on %s", id, other, a.node)
 			}

@@ -137,9 +137,8 @@ func (p *simPacker) refreshPacked() {
 	}
 }
 
-// unpack restores a run and the runs that it links to, possibly in parts, and then retries the
-// request.
-func (p *simPacker) unpack(run string, retry pendingRequest) {
+// unpack restores a run and the runs that it links to, possibly in parts.
+func (p *simPacker) unpack(run string) {
 	v, seen := p.stores[p.leaderIndex].View(), map[string]bool{}
 	var runs []scheduler.UnpackedRun
 	var add func(run string)
@@ -167,19 +166,25 @@ func (p *simPacker) unpack(run string, retry pendingRequest) {
 		}
 		p.inbox = append(p.inbox, pendingRequest{&scheduler.UnpackRuns{Runs: runs}, nil})
 	}
-	p.inbox = append(p.inbox, retry)
 }
 
-// unpackIfNeeded reports whether a reply requires a packed run, and if so restores the run.
+// unpackIfNeeded reports whether a reply requires a packed run, and if so restores the run and
+// retries the request.
 func (p *simPacker) unpackIfNeeded(m pendingRequest, r scheduler.Reply) bool {
-	switch m.request.(type) {
-	case *scheduler.UnpackRuns, *scheduler.PackRuns, *scheduler.MergePacks, *scheduler.EraseLeftovers:
+	switch request := m.request.(type) {
+	case *scheduler.UnpackRuns:
+		if r.Err != nil && p.faultsDisabled && !request.Runs[0].More { // as the leader does, even if no request needs the run any more
+			p.unpack(request.Runs[0].Run)
+		}
+		return true
+	case *scheduler.PackRuns, *scheduler.MergePacks, *scheduler.EraseLeftovers:
 		return true
 	}
 	if r.Err == nil || r.Err.Code != scheduler.CodePacked {
 		return false
 	}
-	p.unpack(r.Err.Details["run"], m)
+	p.unpack(r.Err.Details["run"])
+	p.inbox = append(p.inbox, m)
 	return true
 }
 

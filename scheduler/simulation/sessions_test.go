@@ -4,8 +4,21 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
+
+// loseOrphanedSessions ends the old sessions of agents that cannot open a new one, as the leader
+// does when their leases expire. A late duplicate request can leave such a session behind.
+func (s *sim) loseOrphanedSessions() {
+	for row := range s.view().Sessions() {
+		for _, a := range s.agents {
+			if a.refused && a.node == row.Node && a.session != row.ID && row.State != state.SessionLost && len(s.inbox) == 0 {
+				s.send(&scheduler.LoseSession{Session: row.ID, Reason: "lease"}, nil)
+			}
+		}
+	}
+}
 
 // recordOpen records a session that is opened or reopened.
 func (o *oracle) recordOpen(r *scheduler.OpenSession, reply scheduler.Reply) error {

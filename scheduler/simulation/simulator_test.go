@@ -81,6 +81,9 @@ type pendingRequest struct {
 
 func simulate(seed uint64, log func(string, ...any)) {
 	s := newSim(seed, log)
+	if log != nil {
+		defer s.traceFinalState()
+	}
 	for range 12 + s.rng.IntN(30) {
 		s.act()
 	}
@@ -115,6 +118,31 @@ func (s *sim) failf(format string, args ...any) {
 func (s *sim) tracef(format string, args ...any) {
 	if s.log != nil {
 		s.log(format, args...)
+	}
+}
+
+// traceFinalState prints the final state of every hold, agent and execution.
+func (s *sim) traceFinalState() {
+	for h := range s.view().Holds() {
+		s.tracef("hold %+v", *h)
+	}
+	for _, a := range s.agents {
+		s.tracef("session %s of workspace %s: idle %v", a.session, a.workspaceID, a.idle())
+	}
+	for _, id := range s.oracle.order {
+		e, want := execution(s.view(), id), s.oracle.execs[id]
+		if e == nil {
+			continue
+		}
+		step, outcome := s.view().Step(e.ID().StepID()), "unfinished"
+		if e.Result != nil {
+			outcome = fmt.Sprintf("%s, next attempt %d", resultText(e.Result), e.Result.Retry)
+		}
+		s.tracef("%s of %s: %s; workspace %q, session %q, parent %q, reused %v, defer %.6q, cache %.6q",
+			id, e.Target, outcome, e.Workspace, e.Session, step.Parent, want.hits, e.DeferKey, e.CacheKey)
+		if e.Result == nil && e.Session == "" {
+			s.tracef("   %s", scheduler.NewExplainer(s.view()).Queued(e))
+		}
 	}
 }
 
@@ -343,6 +371,7 @@ func (s *sim) settle() {
 	s.tracef("faults disabled")
 	for range 1000 {
 		s.unblockWorkspaces()
+		s.loseOrphanedSessions()
 		s.runActors()
 		if next := s.view().NextDue(); next != nil && len(s.inbox) == 0 {
 			s.now = max(s.now, next.ExecuteAfter)

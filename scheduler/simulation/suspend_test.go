@@ -230,7 +230,7 @@ func (o *oracle) dependents(e *oracleExec, awaited func(*oracleExec) []string) m
 }
 
 // recordWakeups records the executions that resume in this turn, preserving their order where it
-// matters.
+// matters. One that resumes may be linked to the successor of one that was abandoned before it.
 func (o *oracle) recordWakeups(t *turn) error {
 	finished := map[string]bool{}
 	var order []string
@@ -249,6 +249,11 @@ func (o *oracle) recordWakeups(t *turn) error {
 		e := o.execs[name]
 		id, _ := state.ParseExecutionID(name)
 		row := o.view.Execution(id)
+		if e != nil && row != nil && row.Session != "" && finished[name] {
+			if err := o.checkAbandoned(t, o.view, e, row); err != nil {
+				return fmt.Errorf("execution %s: %w", name, err)
+			}
+		}
 		switch {
 		case e == nil || row == nil || e.result != "":
 			continue
