@@ -203,6 +203,10 @@ class CodeHashTest(unittest.TestCase):
             self.skipTest("no hash is recorded for this Python version")
         self.assertEqual(masked_digest(UNAMBIGUOUS), RELEASED[sys.version_info[:2]])
         self.assertEqual(digest(UNAMBIGUOUS), sha256(hashed_lines(UNAMBIGUOUS)))
+        self.assertEqual(
+            hashed_lines("from math import floor\ndef f(): return floor")[-2:],
+            ["floor", "builtins.builtin_function_or_method"],
+        )
 
     def test_edits_that_keep_the_instructions(self):
         handled = "try:\n        a()\n        b()\n    except E:\n        pass"
@@ -277,6 +281,58 @@ class CodeHashTest(unittest.TestCase):
             "uuid.UUID(int=1)",
             "range(1)",
         )
+
+    def test_values_that_hold_others(self):
+        self.check_values(
+            "import collections, operator, re, types",
+            "types.SimpleNamespace(rate=1)",
+            "types.MappingProxyType({'rate': 1})",
+            "collections.defaultdict(lambda: 1)",
+            "operator.itemgetter(1)",
+            "re.compile('1').findall",
+            "'{:.1f}'.format",
+        )
+
+    def test_built_in_functions_under_other_names(self):
+        for source in (
+            "from math import floor as rounded\ndef f(x): return rounded(x)",
+            "import math\nMODES = {'a': math.floor}\ndef f(x): return MODES['a'](x)",
+            "import math\ndef f(x, rounded=math.floor): return rounded(x)",
+        ):
+            with self.subTest(source):
+                self.assertNotEqual(digest(source), digest(source.replace("floor", "ceil")))
+
+    def check_helpers(self, use, *helpers):
+        """Checks that changing 1 to 2 in each helper module changes the hash of a task."""
+        for helper in helpers:
+            files = {"flows.py": f"import helper\n{BUILD}return {use}", "helper.py": helper}
+            with self.subTest(f"{use}: {helper}"):
+                baseline = self.version(files=files)
+                self.assertEqual(self.version(files=files, seed="2"), baseline)
+                self.assertNotEqual(self.version("helper.py", "1", "2", files=files), baseline)
+
+    def test_code_behind_decorators_and_slots(self):
+        self.check_helpers(
+            "helper.Used",
+            "import functools\nclass Used:\n @functools.cached_property\n def a(self): return 1",
+            "import functools\nclass Used:\n @functools.singledispatchmethod\n def a(s, x): pass\n"
+            " @a.register\n def _(s, x: int): return 1\n @a.register\n def _(s, x: str): pass",
+            "import functools\n@functools.singledispatch\ndef Used(x): pass\n"
+            "@Used.register\ndef _(x: int): return 1",
+            "import dataclasses\n@dataclasses.dataclass(slots=True)\nclass Used:\n a: int = 1",
+            "import dataclasses\n@dataclasses.dataclass(slots=True)\nclass C:\n a: int\nUsed = C(1)",
+            "class C:\n def a(self): return 1\nUsed = C().a",
+        )
+
+    @unittest.skipUnless(importlib.util.find_spec("pydantic"), "needs pydantic")
+    def test_defaults_of_models(self):
+        self.check_helpers(
+            "helper.Used", "import pydantic\nclass Used(pydantic.BaseModel):\n a: int = 1"
+        )
+
+    def test_module_used_as_a_value(self):
+        for use in ("getattr(helper, 'RATE')", "[print(helper) for _ in helper.__name__]"):
+            self.check_helpers(use, "RATE = 1")
 
     @unittest.skipUnless(importlib.util.find_spec("numpy"), "needs NumPy")
     def test_arrays(self):

@@ -61,6 +61,24 @@ def loads_constant(code: CodeType, index: int) -> bool:
     )
 
 
+def whole_uses(code: CodeType) -> Iterator[str]:
+    """Yields the globals and attributes that are used other than to access one of their attributes."""
+    operations = code.co_code[::2]
+    padding = {_opcode("CACHE"), _opcode("EXTENDED_ARG")}
+    accesses = {_opcode("LOAD_ATTR"), _opcode("LOAD_METHOD"), _opcode("STORE_ATTR")}
+    for name, flagged_from in (("LOAD_GLOBAL", (3, 11)), ("LOAD_ATTR", (3, 12))):
+        flag_bits = 1 if sys.version_info >= flagged_from else 0
+        for position in _positions(code, name):
+            following = position + 1
+            while operations[following] in padding:
+                following += 1
+            if operations[following] not in accesses:
+                yield code.co_names[_argument(code, position)[0] >> flag_bits]
+    for constant in code.co_consts:
+        if isinstance(constant, type(code)):
+            yield from whole_uses(constant)
+
+
 def _opcode(name: str) -> int:
     """Returns the number of an operation, or -1 if this Python version does not have it."""
     import opcode

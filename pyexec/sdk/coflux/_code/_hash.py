@@ -3,7 +3,8 @@
 The hash covers bytecode, so comments, formatting and line numbers do not matter. Functions of
 installed packages and the standard library are hashed by name. Globals are included if they are
 plain values, such as numbers, strings and dates, or collections of them. Modules imported inside
-functions may not be loaded yet, so they are hashed whole, from the snapshot.
+functions may not be loaded yet, so they are hashed whole, from the snapshot. So are modules that
+are passed on as values.
 
 Stored cache keys contain these digests, so a change may affect only those that could be stale.
 """
@@ -14,7 +15,15 @@ import builtins
 import enum
 import os
 import sys
-from types import CodeType, FunctionType, ModuleType
+from types import (
+    CodeType,
+    FunctionType,
+    MappingProxyType,
+    MemberDescriptorType,
+    MethodType,
+    ModuleType,
+    SimpleNamespace,
+)
 
 from coflux._code import _bytecode, _lazy_imports, _snapshot
 from coflux._package import ROOT, stable_name
@@ -49,10 +58,13 @@ _VALUE_TYPES = {
     "datetime.timezone",
     "decimal.Decimal",
     "fractions.Fraction",
+    "operator.attrgetter",
+    "operator.itemgetter",
     "uuid.UUID",
     "zoneinfo.ZoneInfo",
 }
-_MAPPING_TYPES = (dict, getattr(builtins, "frozendict", dict))  # new in Python 3.15
+_MAPPING_TYPES = (dict, MappingProxyType, getattr(builtins, "frozendict", dict))  # new in 3.15
+_NAMED_CALLABLES = {"builtin_function_or_method", "method", "method_descriptor", "ufunc"}
 _MAX_ITEMS = 1000  # larger collections are data: only their size is hashed
 
 _digests: dict[Any, str] = {}
@@ -103,26 +115,56 @@ class _Hasher:
         elif type(value).__module__ == "re":
             self.visit((value.pattern, value.flags))
         elif type(value).__module__ == "functools" and hasattr(value, "func"):
-            self.visit((value.func, value.args, value.keywords))
+            if hasattr(value, "args"):
+                self.visit((value.func, value.args, value.keywords))
+            else:  # a cached_property or singledispatchmethod
+                self.visit((value.func, getattr(value, "dispatcher", None)))
         elif type(value).__module__ == "numpy" and hasattr(value, "tolist"):
             self.lines.append(f"array {value.dtype} {value.shape}")  # or a scalar
             if value.size <= _MAX_ITEMS:
                 self.visit(value.tolist())
         elif not isinstance(value, ModuleType):
             self.visit(type(value))
-            if _is_user_code(_source_file(type(value))):
+            if type(value) is SimpleNamespace or _is_user_code(_source_file(type(value))):
                 self.visit(getattr(value, "__dict__", None))
+                self._slots(value)
+            elif isinstance(value, MethodType) and _is_user_function(unwrapped(value.__func__)):
+                self.visit((value.__func__, value.__self__))
+
+    def _member(self, value: Any, name: str = "") -> None:
+        """Hashes an item of a collection, or the value of a name.
+
+        A built-in function or a library's method counts by its name, unless that is the same name.
+        """
+        self.visit(value)
+        if type(value).__name__ not in _NAMED_CALLABLES or _is_user_function(unwrapped(value)):
+            return
+        if (actual_name := getattr(value, "__name__", name)) != name:
+            self.lines.append(actual_name)
+            self.visit(getattr(value, "__self__", None))
+
+    def _slots(self, instance: Any) -> None:
+        for cls in type(instance).__mro__:
+            if "__slots__" in vars(cls) and _is_user_code(_source_file(cls)):
+                for _, slot in sorted(vars(cls).items()):
+                    if isinstance(slot, MemberDescriptorType):
+                        try:
+                            self._member(slot.__get__(instance))
+                        except AttributeError:
+                            self.lines.append("unset")
 
     def _collection(self, value: Any) -> None:
         self.lines.append(f"{type(value).__name__} {len(value)}")
         if len(value) > _MAX_ITEMS:
             return
+        if isinstance(value, dict) and getattr(type(value), "default_factory", None):
+            self._member(getattr(value, "default_factory"))
         if isinstance(value, _MAPPING_TYPES):
             value = [part for item in value.items() for part in item]
         elif isinstance(value, (set, frozenset)):  # their order differs between processes
             value = sorted(value, key=repr)
         for part in value:
-            self.visit(part)
+            self._member(part)
 
     def _function(self, fn: FunctionType) -> None:
         code = fn.__code__
@@ -137,6 +179,10 @@ class _Hasher:
             for value in closure_values:
                 if callable(value):  # such as the user's function under contextlib.contextmanager
                     self.visit(value)
+            if isinstance(registry := vars(fn).get("registry"), MappingProxyType):  # singledispatch
+                for cls in sorted(registry, key=repr):
+                    if _is_user_function(unwrapped(registry[cls])):
+                        self.visit((cls, registry[cls]))
             return
         self._code(code, fn.__doc__)
         self.visit((fn.__defaults__, fn.__kwdefaults__))
@@ -144,10 +190,12 @@ class _Hasher:
             self.visit(value)
         names = set(_names(code))
         for name in sorted(names & fn.__globals__.keys()):
-            self._visit_global(fn.__globals__, name, names)
+            self._visit_global(fn.__globals__, name, code, names)
         self._deferred_imports(code, fn.__globals__.get("__package__") or "")
 
-    def _visit_global(self, namespace: dict[str, Any], name: str, names: set[str]) -> None:
+    def _visit_global(
+        self, namespace: dict[str, Any], name: str, code: CodeType, names: set[str]
+    ) -> None:
         """Hashes a global or, for a module, the module attributes that a function uses."""
         self.lines.append(name)
         value = namespace[name]
@@ -161,12 +209,17 @@ class _Hasher:
             except Exception:
                 value = imported  # the function fails with the same error if it uses the name
         if not isinstance(value, ModuleType):
-            self.visit(value)
-        elif _is_user_module(value) and (value.__name__, frozenset(names)) not in self._seen:
+            self._member(value, name)
+            return
+        if not _is_user_module(value):
+            return
+        if name in _bytecode.whole_uses(code):
+            self._whole_module(value.__name__)
+        if (value.__name__, frozenset(names)) not in self._seen:
             self._seen[value.__name__, frozenset(names)] = None
             _lazy_imports.load_submodules(value, names)
             for inner in sorted(names & vars(value).keys()):
-                self._visit_global(vars(value), inner, names)
+                self._visit_global(vars(value), inner, code, names)
 
     def _class(self, cls: type) -> None:
         self.lines.append(stable_name(cls.__module__, cls.__qualname__))
@@ -182,7 +235,23 @@ class _Hasher:
                 or not name.startswith("__")
             ):
                 self.lines.append(name)
-                self.visit(value)
+                if name.startswith("_"):  # libraries keep built-in functions under such names
+                    self.visit(value)
+                else:
+                    self._member(value, name)
+        self._field_defaults(cls)
+
+    def _field_defaults(self, cls: type) -> None:
+        """Hashes the defaults that dataclasses, attrs and pydantic remove from a class."""
+        attributes = vars(cls)
+        if "__slots__" in attributes or "__attrs_attrs__" in attributes:
+            init = attributes.get("__init__")
+            if isinstance(init, FunctionType) and not _is_user_function(init):
+                for defaults in filter(None, (init.__defaults__, init.__kwdefaults__)):
+                    self.visit(defaults)
+        for name, field in attributes.get("__pydantic_fields__", {}).items():
+            if not field.is_required():
+                self.visit((name, field.default, field.default_factory))
 
     def _code(self, code: CodeType, doc: str | None = None) -> None:
         self.lines += [
@@ -223,12 +292,15 @@ class _Hasher:
         for name in sorted(
             {f"{parent}.{name}".strip(".") for parent in parents for name in imported}
         ):
-            if name not in self._seen and (found := _snapshot.recorded(name)) is not None:
-                self._seen[name] = None
-                inner, inner_package = found
-                self.lines.append(name)
-                self._code(inner)
-                self._deferred_imports(inner, inner_package)
+            self._whole_module(name)
+
+    def _whole_module(self, name: str) -> None:
+        if name not in self._seen and (found := _snapshot.recorded(name)) is not None:
+            self._seen[name] = None
+            code, package = found
+            self.lines.append(name)
+            self._code(code)
+            self._deferred_imports(code, package)
 
 
 def _names(code: CodeType) -> Iterator[str]:
@@ -263,6 +335,10 @@ def _is_user_module(module: object) -> bool:
     # A namespace package has only directories.
     directories = getattr(getattr(module, "__spec__", None), "submodule_search_locations", None)
     return any(map(_is_user_code, directories or ()))
+
+
+def _is_user_function(value: object) -> bool:
+    return isinstance(value, FunctionType) and _is_user_code(value.__code__.co_filename)
 
 
 def _is_user_code(file: str) -> bool:
