@@ -150,7 +150,7 @@ func (n *Node) Start(ctx context.Context) error {
 		n.wg.Go(func() { n.modules.Follow(lifetime) })
 	}
 	n.log.Info("node is up", "name", n.cfg.Name, "id", n.dir.Identity().NodeID, "http", n.httpLn.Addr(), "peer", n.peerLn.Addr(),
-		"gossip", n.GossipAddress(), "announced", n.advertisedAddr())
+		"gossip", n.GossipAddress(), "announced", n.advertisedAddr(), "version", n.cfg.Version)
 	if n.cfg.OnStarted != nil {
 		n.cfg.OnStarted(n.URL())
 	}

@@ -201,7 +201,7 @@ func (a *app) printVersions(nodes []client.Node) {
 		a.note("\nThe nodes run different versions: %s.\nFeatures of newer versions become available once every node has been upgraded.", printable(description))
 	}
 	if health.HasAmbiguousVersion(nodes) {
-		a.note("\nThis node is too old to tell 0.1.0 from 0.2.0 on every node: use --host with an upgraded node.")
+		a.note("\nThis node is too old to tell 0.1.0 from 0.2.0 on every node: use --host with an upgraded node, or run 'coflux-node check-upgrade' on each machine.")
 	}
 }
 
