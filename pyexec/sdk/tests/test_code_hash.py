@@ -325,14 +325,26 @@ class CodeHashTest(unittest.TestCase):
         )
 
     @unittest.skipUnless(importlib.util.find_spec("pydantic"), "needs pydantic")
-    def test_defaults_of_models(self):
+    def test_fields_of_models(self):
+        model = (
+            "from typing import *\nfrom pydantic import *\nclass Inner(BaseModel):\n b: int = 0\n"
+        )
         self.check_helpers(
-            "helper.Used", "import pydantic\nclass Used(pydantic.BaseModel):\n a: int = 1"
+            "helper.Used",
+            *(
+                f"{model}class Used(BaseModel):\n {field}"
+                for field in ("a: int = 1", "a: int = Field(gt=1)", "a: Literal[1]", "_a: int = 1")
+            ),
+            model.replace("0", "1") + "class Used(BaseModel):\n a: list[Inner] | None",
         )
 
     def test_module_used_as_a_value(self):
         for use in ("getattr(helper, 'RATE')", "[print(helper) for _ in helper.__name__]"):
             self.check_helpers(use, "RATE = 1")
+        files = {"flows.py": f"import helper\nALL = [helper]\n{BUILD}ALL", "helper.py": "RATE = 1"}
+        self.assertNotEqual(
+            self.version("helper.py", "1", "2", files=files), self.version(files=files)
+        )
 
     @unittest.skipUnless(importlib.util.find_spec("numpy"), "needs NumPy")
     def test_arrays(self):

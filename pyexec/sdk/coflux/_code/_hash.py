@@ -108,6 +108,9 @@ class _Hasher:
             self._function(value)
         elif isinstance(value, type):
             self._class(value)
+        elif isinstance(value, ModuleType):
+            if _is_user_module(value):
+                self._whole_module(value.__name__)
         elif isinstance(value, property):
             self.visit((value.fget, value.fset, value.fdel))
         elif unwrapped(value) is not value:  # a target, static method or functools wrapper
@@ -123,7 +126,7 @@ class _Hasher:
             self.lines.append(f"array {value.dtype} {value.shape}")  # or a scalar
             if value.size <= _MAX_ITEMS:
                 self.visit(value.tolist())
-        elif not isinstance(value, ModuleType):
+        else:
             self.visit(type(value))
             if type(value) is SimpleNamespace or _is_user_code(_source_file(type(value))):
                 self.visit(getattr(value, "__dict__", None))
@@ -239,10 +242,10 @@ class _Hasher:
                     self.visit(value)
                 else:
                     self._member(value, name)
-        self._field_defaults(cls)
+        self._fields(cls)
 
-    def _field_defaults(self, cls: type) -> None:
-        """Hashes the defaults that dataclasses, attrs and pydantic remove from a class."""
+    def _fields(self, cls: type) -> None:
+        """Hashes what dataclasses, attrs and pydantic remove from the attributes of a class."""
         attributes = vars(cls)
         if "__slots__" in attributes or "__attrs_attrs__" in attributes:
             init = attributes.get("__init__")
@@ -250,8 +253,27 @@ class _Hasher:
                 for defaults in filter(None, (init.__defaults__, init.__kwdefaults__)):
                     self.visit(defaults)
         for name, field in attributes.get("__pydantic_fields__", {}).items():
-            if not field.is_required():
-                self.visit((name, field.default, field.default_factory))
+            self.visit((name, field.alias, field.default, field.default_factory))
+            for part in (field.annotation, *field.metadata):
+                self._annotation(part)
+        for name, private in attributes.get("__private_attributes__", {}).items():
+            self.visit((name, private.default, private.default_factory))
+
+    def _annotation(self, value: Any) -> None:
+        """Hashes a type or a constraint by which pydantic validates a field."""
+        if arguments := getattr(value, "__args__", None):
+            origin, metadata = (
+                getattr(value, "__origin__", None),
+                getattr(value, "__metadata__", ()),
+            )
+            for part in (origin, *arguments, *metadata):
+                self._annotation(part)
+            return
+        self.visit(value)
+        if not isinstance(value, type):
+            for name in getattr(value, "__dataclass_fields__", ()):
+                self.visit(getattr(value, name, None))
+            self.visit(getattr(value, "pattern", None))
 
     def _code(self, code: CodeType, doc: str | None = None) -> None:
         self.lines += [
