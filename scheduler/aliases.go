@@ -3,8 +3,6 @@ package scheduler
 import (
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -48,7 +46,7 @@ func stepScope(e *state.Execution) string {
 // resolveAlias takes a call's regular memo key and returns the key under which the call is looked
 // up and stored, along with its alias. If an earlier step has the same alias, that step's key is
 // returned.
-func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *SubmitStep, key string) (_, alias string) {
+func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *SubmitStep, key matchKey) (_, alias matchKey) {
 	if key == "" {
 		return "", ""
 	}
@@ -62,7 +60,7 @@ func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *Subm
 	}
 	// A call with same_node=True works on the caller's files, and a new attempt has new
 	// directories.
-	usesFiles := r.SameNode && !r.Once
+	usesFiles := r.usesCallerFiles()
 	local := slices.ContainsFunc(arguments, func(v state.Value) bool { return v.Local })
 	if local && (!run.Durable || usesFiles) {
 		return key, ""
@@ -77,16 +75,16 @@ func (d *decision) resolveAlias(run *state.Run, parent *state.Execution, r *Subm
 	if usesFiles {
 		scope += " " + d.homeNode(parent)
 	}
-	content := argumentsKey(r.calleeKey(), scope, Params{All: true}, canonical(arguments, true)) + "#"
-	alias = content + strconv.Itoa(ordinal)
-	if s := d.StepByAlias(run.ID, alias); s != nil {
-		return s.MemoKey, alias
+	content := matchKey(argumentsKey(r.calleeKey(), scope, Params{All: true}, canonical(arguments, true)))
+	alias = content.numbered(ordinal)
+	if s := d.StepByAlias(run.ID, alias.String()); s != nil {
+		return matchKey(s.MemoKey), alias
 	}
-	if s := d.AliasedStep(run.ID, key); s != nil && strings.HasPrefix(s.Alias, content) {
+	if s := d.AliasedStep(run.ID, key.String()); s != nil && matchKey(s.Alias).isAliasOf(content) {
 		// In an earlier attempt, this regular key belonged to a different call with equal
 		// arguments.
 		if usesFiles {
-			return alias + " " + d.homeNode(parent), alias
+			return alias.onNode(d.homeNode(parent)), alias
 		}
 		return alias, alias
 	}

@@ -62,7 +62,7 @@ func HistoryThrough(v *state.View, e *state.Execution) *History {
 	r := replayFor(v, e)
 	r.add(e)
 	h := r.history()
-	r.retry(false, false, timedOut(e))
+	r.retry(retryPolicy{renewLastTimeout: timedOut(e)})
 	h.DiscardedFailure = r.discardedFailure
 	return h
 }
@@ -221,7 +221,7 @@ func (r *replay) restart(prev, next *state.Execution) {
 		r.calls = nil
 	default:
 		r.suspensions = 0
-		r.retry(next.KeepFailures || r.strict && !next.ForgetFailures, next.ForgetFailures, next.ForgetFailures || timedOut(prev))
+		r.retry(r.policyFor(prev, next))
 	}
 	if prev.Code != next.Code || prev.Files != next.Files && next.Files != "" && prev.Files != "" || next.Repair != nil && len(next.Repair.OldArguments) > 0 {
 		r.calls = nil // different code or arguments may make different calls, from different call sites
@@ -229,108 +229,11 @@ func (r *replay) restart(prev, next *state.Execution) {
 	}
 }
 
-// timedOut reports whether an attempt has raised Python's or asyncio's TimeoutError.
-func timedOut(e *state.Execution) bool {
-	return e.Result != nil && e.Result.Error != nil && strings.HasSuffix(e.Result.Error.Type, "TimeoutError")
-}
-
 // discard removes the observations that were skipped or that match drop.
 func (r *replay) discard(drop func(positionedObservation) bool) {
 	r.observed = slices.DeleteFunc(r.observed, func(o positionedObservation) bool {
 		return r.skipped[o.ID] || drop(o)
 	})
-}
-
-// retry discards the history from the first unsuccessful step onward, so that the step runs again.
-// If keep is set, failures that were followed by calls are kept. If timeout is set and there is no
-// other failure, the last empty poll or timer counts as a failure. Handled timeouts of events are
-// kept unless discardFailures is set.
-func (r *replay) retry(keep, discardFailures, timeout bool) {
-	r.pinEventTimeouts(!discardFailures)
-	raceLosers := map[string]bool{} // cancelling them was intentional, not a failure
-	uncaught := map[string]bool{}
-	r.discard(func(o positionedObservation) bool {
-		if o.Kind == state.ObservedUncaught {
-			uncaught[o.Key] = true
-			return true
-		}
-		if o.Kind == state.ObservedLoser {
-			raceLosers[o.Key] = r.outcome(o.Key) == state.ResultCancelled && !wasRerun(r.v, o.Key, r.asOf)
-			return !raceLosers[o.Key]
-		}
-		return o.Kind == state.ObservedCall
-	})
-	handled := map[string]bool{}
-	for _, o := range r.observed {
-		if o.Kind == state.ObservedFailure && r.hasLaterEffect(o) && !uncaught[o.Key] {
-			handled[o.Key] = true
-		}
-	}
-	// An event loop replays its timers by position, so a pinned one needs the history before it.
-	kept := map[string]bool{}
-	for i, pinned := len(r.observed)-1, false; i >= 0; i-- {
-		o := r.observed[i]
-		if pinned = pinned || o.pinned && o.isLoopTimeout(); keep || pinned {
-			kept[o.handle()] = handled[o.handle()]
-		}
-	}
-	discardFrom := slices.IndexFunc(r.observed, func(o positionedObservation) bool {
-		handle := o.handle()
-		return r.unsuccessful(handle) && !raceLosers[handle] && !(kept[handle] && !wasRerun(r.v, handle, r.asOf))
-	})
-	for i := len(r.observed) - 1; i >= 0 && discardFrom < 0 && timeout && !keep; i-- {
-		if o := r.observed[i]; o.pinned {
-			break
-		} else if o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer {
-			if discardFrom = i; r.hasLaterEffect(o) {
-				r.discardedFailure = r.describe(o)
-			}
-		}
-	}
-	if discardFrom >= 0 {
-		first := r.observed[discardFrom]
-		if i := slices.IndexFunc(r.observed[discardFrom:], func(o positionedObservation) bool {
-			return r.unsuccessful(o.handle()) && !raceLosers[o.handle()] && (handled[o.Key] || o.Kind == state.ObservedEmpty && r.hasLaterEffect(o))
-		}); i >= 0 {
-			r.discardedFailure = r.describe(r.observed[discardFrom+i])
-		}
-		r.calls = r.calls[:r.callsBefore(first.at)]
-		n, _ := slices.BinarySearchFunc(r.effects, first.at, position.compare)
-		r.effects = r.effects[:n]
-		pinned := slices.DeleteFunc(r.observed[discardFrom:], func(o positionedObservation) bool { return !o.pinned || o.isLoopTimeout() })
-		r.observed = r.observed[:discardFrom+len(pinned)]
-	}
-	// Replaying a timeout or a clock reading on which no call depends would only make the next
-	// attempt fail in the same way. A task also repeats its sleeps, but a workflow need not wait
-	// for days again.
-	r.discard(func(o positionedObservation) bool {
-		timeDependent := o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer || o.Kind == state.ObservedNow || o.Kind == state.ObservedPeek
-		return !o.pinned && !r.hasLaterEffect(o) && (timeDependent || o.Kind == state.ObservedSleep && !r.isRoot)
-	})
-	// Failed calls and calls without a memo key are made again. They return new handles, so calls
-	// that take those handles get new arguments.
-	r.calls = slices.DeleteFunc(r.calls, func(c positionedCall) bool {
-		return c.MemoKey == "" || refersToCalls(c.Step) || r.unsuccessful(c.firstExecution())
-	})
-}
-
-// pinEventTimeouts pins or unpins the timeouts of events that were followed by calls, along with
-// the selects that they won. Waiting again could receive an event after the workflow has already
-// compensated for the timeout.
-func (r *replay) pinEventTimeouts(pin bool) {
-	waits := map[string]bool{}
-	for _, o := range r.observed {
-		if input := o.timedOutWait(); input != "" && (o.pinned || r.hasLaterEffect(o)) {
-			waits[input] = pin
-		}
-	}
-	for i, o := range r.observed {
-		if o.isLoopTimeout() || r.isEmptyEventPoll(o) {
-			r.observed[i].pinned = pin && (o.pinned || r.hasLaterEffect(o))
-		} else {
-			r.observed[i].pinned = waits[o.timedOutWait()] || o.Kind == state.ObservedWinner && waits[o.Key]
-		}
-	}
 }
 
 // isLoopTimeout reports whether o records an asyncio timer or a sleep that timed out a wait for an
@@ -396,38 +299,6 @@ func (r *replay) hasLaterEffect(o positionedObservation) bool {
 	return len(r.effects) > 0 && r.effects[len(r.effects)-1].compare(o.at) >= 0
 }
 
-// describe returns a description of the failure in an observation and of the calls made after it.
-func (r *replay) describe(o positionedObservation) string {
-	text, target := "stream "+o.Key, ""
-	if _, isStream := state.ParseStreamID(o.Key); !isStream {
-		text = "a wait"
-	}
-	if id, ok := state.ParseExecutionID(o.Key); ok {
-		text = "step " + id.StepID().String()
-		if s := r.v.Step(id.StepID()); s != nil {
-			text, target = s.Target+" ("+text+")", s.Target
-		}
-	}
-	if o.Kind == state.ObservedEmpty || o.Kind == state.ObservedTimer {
-		text += " did not finish in time, and the workflow continued"
-	} else {
-		text += " did not succeed, and the workflow continued"
-	}
-	laterCalls := map[string]int{}
-	for _, c := range r.calls[r.callsBefore(o.at):] {
-		laterCalls[c.Target] += max(c.Items, 1)
-	}
-	switch {
-	case len(laterCalls) == 1 && laterCalls[target] > 1:
-		// A map submits its later items after it has read the first results. The history does not
-		// distinguish them from calls that were made because of the failure.
-		text += " with more calls of " + target + ", possibly as part of the same map"
-	case len(laterCalls) > 0:
-		text += " and called " + formatCounts(laterCalls)
-	}
-	return text
-}
-
 // wasRerun reports whether the step of an execution was later rerun or repaired, at or before
 // until.
 func wasRerun(v *state.View, execution string, until int64) bool {
@@ -456,8 +327,7 @@ func (r *replay) history() *History {
 		if wasRerun(r.v, c.firstExecution(), r.asOf) {
 			break // it may have a different result now, which leads to different calls
 		}
-		// With same_node=True, the key names the node.
-		if !strings.Contains(c.MemoKey, " ") && (c.MemoKey == "" || latest[c.MemoKey] == c.Number) {
+		if matchKey(c.MemoKey).dependsOnlyOnCall() && (c.MemoKey == "" || latest[c.MemoKey] == c.Number) {
 			h.Calls = append(h.Calls, RecordedCall{c.Number, c.Target})
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -59,11 +58,11 @@ func (d *decision) resolveItem(parent *state.Execution, r *SubmitStep) (*SubmitS
 // key returns the memo key of the step created for a failed item, or "" if its batch has no memo
 // key. The key does not depend on the arguments or on the count of equal calls, so the caller's
 // other calls keep their keys whether or not the item has a step.
-func (i *batchItem) key() string {
+func (i *batchItem) key() matchKey {
 	if i == nil || i.batch.MemoKey == "" {
 		return ""
 	}
-	return argumentsKey(fmt.Sprintf("item %d", i.Index), i.batch.MemoKey, Params{}, nil)
+	return matchKey(argumentsKey(fmt.Sprintf("item %d", i.Index), i.batch.MemoKey, Params{}, nil))
 }
 
 // failed reports whether the call reports a final failure, rather than requesting a retry.
@@ -82,10 +81,11 @@ var timeoutSetting = regexp.MustCompile(`, ?"timeout", ?[0-9.e+-]+`)
 
 // previousMemoKey returns the memo key that a call of a durable map had before the task's retries
 // or timeout were changed, or "". Regular calls keep their key after such a change.
-func (d *decision) previousMemoKey(parent *state.Execution, r *SubmitStep, item *batchItem, key string) string {
-	if item != nil && !item.failed() {
-		return item.key()
+func (d *decision) previousMemoKey(c *stepCall) matchKey {
+	if c.item != nil && !c.item.failed() {
+		return c.item.key()
 	}
+	parent, r := c.caller, c.SubmitStep
 	if r.Items == 0 || len(r.Arguments) != 2 {
 		return ""
 	}
@@ -100,8 +100,8 @@ func (d *decision) previousMemoKey(parent *state.Execution, r *SubmitStep, item 
 			}
 			formerCall := *r
 			formerCall.Arguments = []state.Value{r.Arguments[0], s.Arguments[1]}
-			former := strings.Replace(key, d.memoKey(run, parent, r), d.memoKey(run, parent, &formerCall), 1)
-			if former, _ = d.resolveAlias(run, parent, &formerCall, former); former == s.MemoKey && former != key {
+			former := c.key.withHash(d.memoKey(run, parent, r), d.memoKey(run, parent, &formerCall))
+			if former, _ = d.resolveAlias(run, parent, &formerCall, former); former.String() == s.MemoKey && former != c.key {
 				return former
 			}
 		}

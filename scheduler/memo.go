@@ -11,11 +11,11 @@ type Memo struct {
 }
 
 // memoKey returns the memo key of a call, or "" if it is not memoized.
-func (d *decision) memoKey(run *state.Run, parent *state.Execution, r *SubmitStep) string {
+func (d *decision) memoKey(run *state.Run, parent *state.Execution, r *SubmitStep) matchKey {
 	var params Params
 	switch {
 	case r.Memo == nil && run.Durable:
-		return d.durableKey(parent, r)
+		return matchKey(d.durableKey(parent, r))
 	case r.Memo == nil && run.Memo:
 		params.All = true
 	case r.Memo == nil || r.Memo.Off:
@@ -23,7 +23,7 @@ func (d *decision) memoKey(run *state.Run, parent *state.Execution, r *SubmitSte
 	default:
 		params = r.Memo.Params
 	}
-	return argumentsKey(r.calleeKey(), "", params, r.Arguments)
+	return matchKey(argumentsKey(r.calleeKey(), "", params, r.Arguments))
 }
 
 // findMemoized returns the newest execution with the memo key in the caller's run, from the
@@ -31,11 +31,12 @@ func (d *decision) memoKey(run *state.Run, parent *state.Execution, r *SubmitSte
 // value, and waiting for it must not block the caller forever. It returns nil if there is none. If
 // the key identifies one of the caller's own calls (durableKey), the execution was created by an
 // earlier attempt of the caller.
-func (d *decision) findMemoized(caller *state.Execution, key string, ownCall bool, arguments []state.Value) (newest *state.Execution) {
+func (d *decision) findMemoized(c *stepCall, key matchKey) (newest *state.Execution) {
+	caller, ownCall := c.caller, c.own
 	replaysOther := d.replaysOtherStep(caller, key)
 	for w := range d.Lineage(caller.Workspace) {
-		for e := range d.Memoized(caller.Run, w.ID, key) {
-			if d.canReuse(e, caller, ownCall) && (!ownCall || d.readsSameStreams(e, arguments) && !replaysOther(e)) {
+		for e := range d.Memoized(caller.Run, w.ID, key.String()) {
+			if d.canReuse(e, caller, ownCall) && (!ownCall || d.readsSameStreams(e, c.resolved) && !replaysOther(e)) {
 				if newest == nil || e.CreatedAt > newest.CreatedAt {
 					newest = e
 				}

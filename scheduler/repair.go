@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"strconv"
@@ -66,7 +65,7 @@ func (r *RepairStep) decide(d *decision) (Response, error) {
 	for i, old := range chain {
 		step := *d.Step(old.ID().StepID())
 		if step.MemoKey == "" && step.Parent != "" && (r.manual() || i < len(chain)-1) {
-			step.MemoKey = repairedKey(step.Module, step.Target, step.Arguments)
+			step.MemoKey = repairedKey(step.Module, step.Target, step.Arguments).String()
 		}
 		var repair *state.Repair
 		if i == 0 {
@@ -304,15 +303,7 @@ func (d *decision) supersede(old, next *state.Execution) {
 	}
 }
 
-const repairedKeyPrefix = "repaired "
-
-// repairedKey returns the memo key for a repaired step that had none. Later attempts of its callers
-// match the step by its original arguments.
-func repairedKey(module, target string, arguments []state.Value) string {
-	return repairedKeyPrefix + argumentsKey(module+":"+target, "", Params{All: true}, arguments)
-}
-
-func wasRepaired(s *state.Step) bool { return strings.HasPrefix(s.MemoKey, repairedKeyPrefix) }
+func wasRepaired(s *state.Step) bool { return matchKey(s.MemoKey).isRepaired() }
 
 // refersToCalls reports whether the arguments of a step change each time its caller repeats its
 // calls.
@@ -322,35 +313,16 @@ func refersToCalls(s *state.Step) bool {
 	})
 }
 
-// findRepaired returns the execution of the repaired step that substitutes for a call that is not
-// memoized, or nil.
-func (d *decision) findRepaired(parent *state.Execution, r *SubmitStep, arguments []state.Value) *state.Execution {
-	if parent.Attempt == 1 {
-		return nil
-	}
-	key := repairedKey(r.Module, r.Target, arguments)
-	if failed := d.failedRepair(parent, key, false); failed != nil {
-		return failed
-	}
-	for e := range d.Memoized(parent.Run, parent.Workspace, key) {
-		if d.canReuse(e, parent, false) && d.substitutes(e, parent) {
-			return e
-		}
-	}
-	return nil
-}
-
 // failedRepair returns an execution with the memo key that was repaired for this attempt of its
 // caller and failed before the caller requested it. The caller gets that failure, just as if it had
 // made the request earlier. A new call would run the task a second time, with the old arguments.
-// ownCall is as in findMemoized.
-func (d *decision) failedRepair(parent *state.Execution, key string, ownCall bool) *state.Execution {
+// ownCall is as in stepCall.
+func (d *decision) failedRepair(parent *state.Execution, key matchKey, ownCall bool) *state.Execution {
 	if parent.Attempt == 1 {
 		return nil
 	}
 	since, replaysOther := d.resumedFrom(parent).CreatedAt, d.replaysOtherStep(parent, key)
-	// A workflow call counts as memoized even if its run has failed.
-	for _, newestFirst := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, parent.Workspace, key), d.Memoized(parent.Run, parent.Workspace, key)} {
+	for _, newestFirst := range d.failedThenMemoized(parent.Run, parent.Workspace, key) {
 		for e := range newestFirst {
 			if e.CreatedAt < since {
 				break

@@ -29,38 +29,13 @@ func markReplay(e, next *state.Execution) {
 	next.ReplayFrom = cmp.Or(e.ReplayFrom, e.Attempt)
 }
 
-// findReplayed returns the execution that a call resolves to even though memoization would not
-// reuse it: either the execution recorded in the history or, if ownCall is set, an earlier equal
-// call by the same caller that failed. It returns nil if there is none.
-func (d *decision) findReplayed(parent *state.Execution, r *SubmitStep, key string, ownCall bool, requires state.Tags) *state.Execution {
-	if id, ok := state.ParseExecutionID(r.Replay.Execution); ok && id.Run == parent.Run {
-		// A call with same_node=True is made again on another node, because its files remain on the
-		// old one.
-		if s := d.Step(id.StepID()); s != nil && (!r.SameNode || r.Once || s.Requires.Canonical() == requires.Canonical()) {
-			return d.Execution(id)
-		}
-	}
-	if !ownCall || parent.ReplayFrom == 0 {
-		return nil
-	}
-	for e := range d.executionsWithMemoKey(parent, key) {
-		if outcome := Outcome(&d.View, e.ID()); outcome == nil || outcome.Type == state.ResultValue {
-			continue
-		}
-		if first := firstAttempt(&d.View, e); d.usedByReplayedAttempt(first, parent) && !wasRerun(&d.View, first.ID().String(), d.now) {
-			return first
-		}
-	}
-	return nil
-}
-
 // executionsWithMemoKey yields the newest executions with a memo key that are visible to a caller,
 // failed ones first.
-func (d *decision) executionsWithMemoKey(parent *state.Execution, key string) iter.Seq[*state.Execution] {
+func (d *decision) executionsWithMemoKey(parent *state.Execution, key matchKey) iter.Seq[*state.Execution] {
 	return func(yield func(*state.Execution) bool) {
 		replaysOther := d.replaysOtherStep(parent, key)
 		for w := range d.Lineage(parent.Workspace) {
-			for _, newestFirst := range []iter.Seq[*state.Execution]{d.Failed(parent.Run, w.ID, key), d.Memoized(parent.Run, w.ID, key)} {
+			for _, newestFirst := range d.failedThenMemoized(parent.Run, w.ID, key) {
 				for e := range newestFirst {
 					if replaysOther(e) {
 						continue
@@ -80,7 +55,7 @@ func (d *decision) executionsWithMemoKey(parent *state.Execution, key string) it
 // has several steps. A user may rerun any of them, which makes it the newest, but that must not
 // change the replay. The function caches what it reads, so applying it to all executions with the
 // key takes linear time.
-func (d *decision) replaysOtherStep(parent *state.Execution, key string) func(e *state.Execution) bool {
+func (d *decision) replaysOtherStep(parent *state.Execution, key matchKey) func(e *state.Execution) bool {
 	if parent.ReplayFrom == 0 {
 		return func(*state.Execution) bool { return false }
 	}
@@ -104,9 +79,9 @@ func (d *decision) replaysOtherStep(parent *state.Execution, key string) func(e 
 
 // anyWithMemoKey reports whether an execution that has the memo key and is visible to a caller
 // satisfies match.
-func (d *decision) anyWithMemoKey(parent *state.Execution, key string, match func(*state.Execution) bool) bool {
+func (d *decision) anyWithMemoKey(parent *state.Execution, key matchKey, match func(*state.Execution) bool) bool {
 	for w := range d.Lineage(parent.Workspace) {
-		for _, executions := range []iter.Seq[*state.Execution]{d.Memoized(parent.Run, w.ID, key), d.Failed(parent.Run, w.ID, key)} {
+		for _, executions := range d.failedThenMemoized(parent.Run, w.ID, key) {
 			for e := range executions {
 				if match(e) {
 					return true
@@ -152,7 +127,7 @@ func (d *decision) usedByReplayedAttempt(e, parent *state.Execution) bool {
 
 // replacedStep returns the number of an earlier step for the same call, which is about to be made
 // again, or 0 if the call is new.
-func (d *decision) replacedStep(parent *state.Execution, key string) (step int) {
+func (d *decision) replacedStep(parent *state.Execution, key matchKey) (step int) {
 	if parent.Attempt > 1 && key != "" {
 		for e := range d.executionsWithMemoKey(parent, key) {
 			step = max(step, e.Step)
@@ -167,12 +142,11 @@ const callBatchBase = 1 << 40
 
 // recordCall adds a call with a memo option to the history, in the entry that makes the call. Its
 // memo key alone would not lead a replay to the same step.
-func (d *decision) recordCall(parent *state.Execution, r *SubmitStep, resp Response) Response {
+func (d *decision) recordCall(parent *state.Execution, r *SubmitStep, resp Response) {
 	if r.Memo != nil && r.Replay.Call != "" && r.Replay.Execution != resp.ExecutionID && d.allow(historyFormat) == nil {
 		d.Put(&state.ObservationBatch{Run: parent.Run, Step: parent.Step, Attempt: parent.Attempt, Number: callBatchBase + r.Number,
 			List: []state.Observation{{Kind: state.ObservedCall, Key: resp.ExecutionID, Call: r.Replay.Call, Request: r.Number}}})
 	}
-	return resp
 }
 
 // Observed is a batch of observations, as in state.Observations.

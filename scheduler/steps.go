@@ -79,95 +79,90 @@ func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr erro
 	if err := cmp.Or(parentErr, d.checkSent(parent.Workspace, r.Sent)); err != nil {
 		return Response{}, err
 	}
-	r, item, err := d.resolveItem(parent, r)
+	c, err := d.newStepCall(parent, r)
 	if err != nil {
 		return Response{}, err
 	}
+	existing := d.match(c)
+	if existing == nil {
+		return d.startCall(c)
+	}
+	resp := d.recordHit(parent, c.SubmitStep, existing)
+	if c.key != "" {
+		d.recordCall(parent, c.SubmitStep, resp)
+	}
+	return resp, nil
+}
+
+// newStepCall validates a request, applies the options that it leaves open, and computes its keys.
+func (d *decision) newStepCall(parent *state.Execution, r *SubmitStep) (*stepCall, error) {
+	r, item, err := d.resolveItem(parent, r)
+	if err != nil {
+		return nil, err
+	}
 	if !validType(r.Type) {
-		return Response{}, refuse(CodeBadRequest, "target type %q is neither task nor workflow", r.Type)
+		return nil, refuse(CodeBadRequest, "target type %q is neither task nor workflow", r.Type)
 	}
 	if r.Type == state.TypeWorkflow {
 		r = d.withRegisteredOptions(parent.Workspace, r)
 	}
-	fromClient := parent.Session == state.ClientSession
-	if fromClient && r.Memo == nil { // a client is never replayed, so each of its calls is new
+	if parent.Session == state.ClientSession && r.Memo == nil { // a client is never replayed, so each of its calls is new
 		call := *r
 		call.Memo = &Memo{Off: true}
 		r = &call
 	}
-	if err := CheckTags(r.Requires); err != nil {
-		return Response{}, refuse(CodeBadRequest, "requires: %s", err)
+	if err := r.checkOptions(); err != nil {
+		return nil, err
 	}
-	if r.SameNode && r.Type == state.TypeWorkflow {
-		return Response{}, refuse(CodeBadRequest, "same_node applies only to tasks: calling a workflow starts a separate run")
+	c := &stepCall{SubmitStep: r, caller: parent, item: item, requires: r.Requires}
+	if c.resolved, err = d.resolveAll(parent.Workspace, r.Arguments); err != nil {
+		return nil, err
 	}
-	if len(r.Streams) > maxStreamSettingsBytes {
-		return Response{}, refuse(CodeBadRequest, "streams is %d bytes long: specify a buffer and a timeout", len(r.Streams))
+	if err := d.requireAwaitedUnpacked(parent.Workspace, r.WaitFor, c.resolved); err != nil {
+		return nil, err
 	}
-	if r.Memo != nil {
-		if err := checkParams("memo", r.Memo.Params); err != nil {
-			return Response{}, err
-		}
-	}
-	arguments, err := d.resolveAll(parent.Workspace, r.Arguments)
-	if err != nil {
-		return Response{}, err
-	}
-	if err := d.requireAwaitedUnpacked(parent.Workspace, r.WaitFor, arguments); err != nil {
-		return Response{}, err
-	}
-	if size := sizeOf(arguments) + sizeOf(programOf(r.Sent)); r.Type == state.TypeWorkflow && size > maxSpawnArguments {
-		return Response{}, refuse(CodeTooLarge, "the workflow's arguments total %d bytes: the maximum is %d", size, maxSpawnArguments)
-	}
-	run := *d.Run(parent.Run)
-	key, requires := d.memoKey(&run, parent, r), r.Requires
-	if item.failed() {
-		key = item.key()
+	if size := sizeOf(c.resolved) + sizeOf(programOf(r.Sent)); r.Type == state.TypeWorkflow && size > maxSpawnArguments {
+		return nil, refuse(CodeTooLarge, "the workflow's arguments total %d bytes: the maximum is %d", size, maxSpawnArguments)
 	}
 	if r.SameNode {
-		requires = requireCallerNode(parent, requires)
-		if key != "" && !r.Once {
-			key += " " + d.homeNode(parent)
-		}
+		c.requires = requireCallerNode(parent, r.Requires)
 	}
-	var alias string
-	if !item.failed() {
-		key, alias = d.resolveAlias(&run, parent, r, key)
+	d.assignKeys(c)
+	return c, nil
+}
+
+// checkOptions validates the options that affect matching. setOptions validates the others.
+func (r *SubmitStep) checkOptions() error {
+	if err := CheckTags(r.Requires); err != nil {
+		return refuse(CodeBadRequest, "requires: %s", err)
 	}
-	ownCall := run.Durable && r.Memo == nil
-	if existing := d.findReplayed(parent, r, key, ownCall, requires); existing != nil {
-		return d.recordHit(parent, r, existing), nil
+	switch {
+	case r.SameNode && r.Type == state.TypeWorkflow:
+		return refuse(CodeBadRequest, "same_node applies only to tasks: calling a workflow starts a separate run")
+	case len(r.Streams) > maxStreamSettingsBytes:
+		return refuse(CodeBadRequest, "streams is %d bytes long: specify a buffer and a timeout", len(r.Streams))
+	case r.Memo != nil:
+		return checkParams("memo", r.Memo.Params)
 	}
-	if key != "" {
-		existing := d.failedRepair(parent, key, ownCall)
-		if existing == nil {
-			existing = d.findMemoized(parent, key, ownCall, arguments)
-		}
-		if existing == nil && ownCall {
-			if legacyKey := d.previousMemoKey(parent, r, item, key); legacyKey != "" {
-				existing = d.findMemoized(parent, legacyKey, ownCall, arguments)
-			}
-		}
-		if existing != nil {
-			if ownCall {
-				existing = firstAttempt(&d.View, existing) // the execution originally returned, so that handles passed on are equal again
-			}
-			return d.recordCall(parent, r, d.recordHit(parent, r, existing)), nil
-		}
-	} else if existing := d.findRepaired(parent, r, arguments); existing != nil {
-		return d.recordHit(parent, r, existing), nil
+	return nil
+}
+
+// startCall makes a call that matches no execution: as another attempt of an earlier step, or as a
+// new step.
+func (d *decision) startCall(c *stepCall) (Response, error) {
+	r, parent := c.SubmitStep, c.caller
+	failureApplies := d.failureApplies(c.item, parent)
+	if failureApplies && c.item.Unrecorded {
+		return existingExecutionResponse(c.item.Batch, r), nil
 	}
-	failureApplies := d.failureApplies(item, parent)
-	if failureApplies && item.Unrecorded {
-		return existingExecutionResponse(item.Batch, r), nil
-	}
-	replaces := d.replacedStep(parent, key)
-	repeats := key == "" && parent.ReplayFrom != 1 // memo=False runs again after a retry or suspend()
-	if r.Replay.OnlyRecorded && replaces == 0 && !repeats && !r.SameNode && item == nil {
+	replaces := d.replacedStep(parent, c.key)
+	isNew := replaces == 0 && c.item == nil
+	repeats := c.key == "" && parent.ReplayFrom != 1 // memo=False runs again after a retry or suspend()
+	if r.Replay.OnlyRecorded && isNew && !repeats && !r.SameNode {
 		return Response{}, refuse(CodeNewCall, "no earlier attempt has made this call")
 	}
-	if ownCall && !failureApplies {
-		reentered, err := d.reenter(parent, r, replaces, requires)
+	if c.own && !failureApplies {
+		reentered, err := d.reenter(parent, r, replaces, c.requires)
 		if err != nil {
 			return Response{}, err
 		}
@@ -175,32 +170,43 @@ func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr erro
 			return d.recordHit(parent, r, reentered), nil
 		}
 	}
-	run.Steps++
-	step := &state.Step{
-		Run: run.ID, Number: run.Steps, Module: r.Module, Target: r.Target, Type: r.Type, Parent: parent.ID().String(),
-		Request: r.Number, Group: r.Group, Arguments: arguments, CreatedAt: d.now, Requires: requires, Item: item.row(),
-		MemoKey: key, Alias: alias, Once: r.Once, Items: r.Items, Streams: r.Streams, Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow), Memo: r.Options.Memo,
-		Sent: r.Sent,
-	}
-	if fromClient && r.Type == state.TypeWorkflow {
-		step.Durable = r.Durable && !r.Once // as if it had been submitted
-	}
-	if err := setOptions(step, r.Options); err != nil {
+	step, err := d.createStep(c)
+	if err != nil {
 		return Response{}, err
 	}
-	d.Put(&run)
-	d.Put(step)
-	if key != "" && ownCall {
-		d.inheritCheckpoints(step, parent.Workspace)
-	}
 	if first := d.newAttempt(step, parent.Workspace, 1, state.TierChild); failureApplies {
-		d.recordFailure(item, first)
+		d.recordFailure(c.item, first)
 	} else {
 		d.queue(first, step.Delay)
 	}
 	resp := childResponse(step)
-	resp.Replaces, resp.New = replaces, replaces == 0 && r.Replay.Call != "" && item == nil
-	return d.recordCall(parent, r, resp), nil
+	resp.Replaces, resp.New = replaces, isNew && r.Replay.Call != ""
+	d.recordCall(parent, r, resp)
+	return resp, nil
+}
+
+// createStep adds the step of a call to its run.
+func (d *decision) createStep(c *stepCall) (*state.Step, error) {
+	r, run := c.SubmitStep, *d.Run(c.caller.Run)
+	run.Steps++
+	step := &state.Step{
+		Run: run.ID, Number: run.Steps, Module: r.Module, Target: r.Target, Type: r.Type, Parent: c.caller.ID().String(),
+		Request: r.Number, Group: r.Group, Arguments: c.resolved, CreatedAt: d.now, Requires: c.requires, Item: c.item.row(),
+		MemoKey: c.key.String(), Alias: c.alias.String(), Once: r.Once, Items: r.Items, Streams: r.Streams, Memo: r.Options.Memo, Sent: r.Sent,
+		Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow),
+	}
+	if c.caller.Session == state.ClientSession && r.Type == state.TypeWorkflow {
+		step.Durable = r.Durable && !r.Once // as if it had been submitted
+	}
+	if err := setOptions(step, r.Options); err != nil {
+		return nil, err
+	}
+	d.Put(&run)
+	d.Put(step)
+	if c.key != "" && c.own {
+		d.inheritCheckpoints(step, c.caller.Workspace)
+	}
+	return step, nil
 }
 
 // setOptions validates the options of a call and stores them in its step, whose arguments must

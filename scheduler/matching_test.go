@@ -1,0 +1,134 @@
+package scheduler
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// TestMatching runs the paragraphs of testdata/matching.txt. Their commands are:
+//
+//	start plain|durable           start a workflow
+//	call ARGUMENT OPTION... -> E  its latest attempt calls a task, and gets execution E
+//	return|raise|timeout|lose E   end an execution
+//	cancel E                      a user cancels it
+//	crash|fail                    end the latest attempt of the workflow
+//	rerun|repair|provide STEP     a user reruns or repairs a step, or provides its result
+//	pause|resume                  stop or resume placing executions
+//	deploy                        change the code of later attempts
+func TestMatching(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("testdata/matching.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, paragraph := range strings.Split(strings.TrimSpace(string(text)), "\n\n")[1:] {
+		title, commands, _ := strings.Cut(paragraph, "\n")
+		t.Run(strings.TrimPrefix(title, "# "), func(t *testing.T) {
+			t.Parallel()
+			s := &matchingScript{rig: newRig(t), equal: map[string]int{}}
+			for line := range strings.SplitSeq(commands, "\n") {
+				t.Log(line)
+				s.now++
+				s.execute(strings.Fields(line))
+				s.drain()
+			}
+		})
+	}
+}
+
+type matchingScript struct {
+	*rig
+	run      string
+	requests int64
+	equal    map[string]int // calls so far, by attempt and argument
+}
+
+func (s *matchingScript) workflow() string {
+	return s.store.View().LatestAttempt(state.StepID{Run: s.run, Number: 1}).ID().String()
+}
+
+func (s *matchingScript) execute(words []string) {
+	id := s.run + ":" + words[len(words)-1]
+	repair := &RepairStep{RequestID: ulidAt(s.now), Workspace: s.workspace(), Step: id, Repeat: true}
+	switch words[0] {
+	case "start":
+		s.run = state.ExtractRunID(s.startDurableRun(func(q *SubmitRun) { q.Durable = words[1] == "durable" }))
+	case "call":
+		if got := s.ok(s.request(words[1], words[2:len(words)-2])).ExecutionID; got != id {
+			s.Fatalf("the call got %s, want %s", got, id)
+		}
+	case "return":
+		s.ok(reportValue("S1", id, "1"))
+	case "raise":
+		s.ok(failed("S1", id, state.ResultError))
+	case "timeout":
+		s.ok(failed("S1", id, state.ResultTimeout))
+	case "lose":
+		s.ok(processDied("S1", id))
+	case "cancel":
+		s.ok(&Cancel{Workspace: s.workspace(), Execution: id})
+	case "crash":
+		s.ok(processDied("S1", s.workflow()))
+	case "fail":
+		s.ok(failed("S1", s.workflow(), state.ResultError))
+	case "rerun":
+		s.ok(s.rerun(id))
+	case "provide":
+		repair.Result = &state.Value{Data: []byte("1")}
+		s.ok(repair)
+	case "repair":
+		s.ok(repair)
+	case "pause":
+		s.ok(&PauseWorkspace{Workspace: s.workspace()})
+	case "resume":
+		s.ok(&ResumeWorkspace{Workspace: s.workspace()})
+	case "deploy":
+		s.setCode(s.workflow(), "old")
+	default:
+		s.Fatalf("unknown command %q", words[0])
+	}
+}
+
+func (s *matchingScript) request(argument string, options []string) *SubmitStep {
+	s.requests++
+	q := recordedCall(s.workflow(), s.requests, argument)
+	q.Equal = s.equal[q.Parent+argument]
+	s.equal[q.Parent+argument]++
+	for _, option := range options {
+		switch name, value, _ := strings.Cut(option, "="); name {
+		case "memo":
+			q.Memo = &Memo{Params: Params{All: true}}
+		case "once":
+			q.Once = true
+		case "retry":
+			q.Retries = &state.Retries{Limit: new(1)}
+		case "recorded":
+			q.Replay.Execution = s.run + ":" + value
+		case "timeout":
+			q.Items, q.Arguments = 2, append(q.Arguments, state.Value{Data: []byte(`["first", 0, "timeout", ` + value + `]`)})
+		default:
+			s.Fatalf("unknown option %q", option)
+		}
+	}
+	return q
+}
+
+// setCode changes the code that an execution is recorded to have run.
+func (r *rig) setCode(execution, code string) {
+	r.Helper()
+	e, scratch := *r.execution(execution), r.store.Scratch()
+	e.Code = code
+	if err := scratch.Try(func(tx *state.Tx) error { tx.Put(&e); return nil }); err != nil {
+		r.Fatal(err)
+	}
+	data, err := scratch.Entry(r.now).Encode()
+	if err == nil {
+		err = r.store.Apply(data)
+	}
+	if err != nil {
+		r.Fatal(err)
+	}
+}
