@@ -31,6 +31,9 @@ func (d *decision) cancelReason() string {
 	return "cancelled on request"
 }
 
+// cancelledByExecution is followed by the ID of the execution in the reason of a result.
+const cancelledByExecution = "cancelled by execution "
+
 // CancelHandles is a running execution's request to cancel executions, with their descendants, and
 // inputs in its project. Handles that are unknown in the project or have already ended are skipped.
 type CancelHandles struct {
@@ -53,7 +56,7 @@ func (r *CancelHandles) decide(d *decision) (Response, error) {
 			continue
 		}
 		if e := Visible(&d.View, caller.Workspace, h); e != nil {
-			d.cancel(e, "cancelled by execution "+r.Execution)
+			d.cancel(e, cancelledByExecution+r.Execution)
 		}
 	}
 	return Response{}, nil

@@ -18,6 +18,8 @@ type History struct {
 	NextID int64 `codec:"n,omitempty"`
 	// Calls are the earlier calls that the attempt makes again if it is deterministic.
 	Calls []RecordedCall `codec:"c,omitempty"`
+	// ChangedCalls are the earlier calls from before the last change of the step's code.
+	ChangedCalls []ChangedCall `codec:"d,omitempty"`
 	// Strict reports that the run fails instead of diverging.
 	Strict bool `codec:"s,omitempty"`
 	// DiscardedFailure describes a discarded failure: one that an earlier attempt handled and this
@@ -53,7 +55,10 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 	if e.Attempt == 1 {
 		return &History{NextID: 1, Strict: run.Strict}
 	}
-	return replayFor(v, e).history()
+	r := replayFor(v, e)
+	h := r.history()
+	h.ChangedCalls = r.changed.list(v, e)
+	return h
 }
 
 // HistoryThrough returns what a step has recorded up to and including an attempt. Its
@@ -108,7 +113,8 @@ type replay struct {
 	skippedBy         map[int64]string // the checkpoint that caused each skip
 	lastID            int64
 	calls             []positionedCall // calls that the next attempt should repeat
-	effects           []position       // positions of all calls and prompts, in order
+	changed           changedCalls
+	effects           []position // positions of all calls and prompts, in order
 	discardedFailure  string
 	suspensions       int
 	// asOf is the start time of the attempt whose history is being computed. Later events must not
@@ -129,6 +135,7 @@ func replayFor(v *state.View, e *state.Execution) *replay {
 		}
 	}
 	slices.Reverse(attempts)
+	r.changed = newChangedCalls(attempts)
 	for i, earlier := range attempts[:len(attempts)-1] {
 		r.add(earlier)
 		r.restart(earlier, attempts[i+1])
@@ -138,6 +145,7 @@ func replayFor(v *state.View, e *state.Execution) *replay {
 
 // add appends what an attempt has called and observed.
 func (r *replay) add(e *state.Execution) {
+	r.changed.add(r.v, e)
 	start := len(r.effects)
 	for s := range r.v.Children(e.ID()) {
 		if at := (position{e.Attempt, s.Request}); s.Item == nil { // whether an item gets a step depends on timing
@@ -197,15 +205,16 @@ func (r *replay) observe(o positionedObservation) {
 		}
 		r.undone = nil
 	case state.ObservedCheckpoint:
-		r.calls = r.calls[r.callsBefore(o.at):]
+		r.calls = r.calls[countBefore(r.calls, o.at):]
+		r.changed.dropBefore(o.at)
 	default:
 		r.observed = append(r.observed, o)
 	}
 }
 
-// callsBefore counts the expected calls that were made before a position.
-func (r *replay) callsBefore(at position) int {
-	n, _ := slices.BinarySearchFunc(r.calls, at, func(c positionedCall, at position) int { return c.at.compare(at) })
+// countBefore counts the calls that were made before a position.
+func countBefore(calls []positionedCall, at position) int {
+	n, _ := slices.BinarySearchFunc(calls, at, func(c positionedCall, at position) int { return c.at.compare(at) })
 	return n
 }
 
@@ -219,11 +228,17 @@ func (r *replay) restart(prev, next *state.Execution) {
 		r.suspensions++
 		r.discard(func(positionedObservation) bool { return true })
 		r.calls = nil
+		r.changed.dropAll()
 	default:
 		r.suspensions = 0
 		r.retry(r.policyFor(prev, next))
 	}
-	if prev.Code != next.Code || prev.Files != next.Files && next.Files != "" && prev.Files != "" || next.Repair != nil && len(next.Repair.OldArguments) > 0 {
+	// New arguments are a user's decision to make different calls.
+	accepted := next.AcceptChanges || next.Repair != nil && len(next.Repair.OldArguments) > 0
+	if accepted {
+		r.changed.dropAll()
+	}
+	if accepted || codeDiffers(prev, next) {
 		r.calls = nil // different code or arguments may make different calls, from different call sites
 		r.done = slices.DeleteFunc(r.done, func(o state.Observation) bool { return o.Key != "" })
 	}

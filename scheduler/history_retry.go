@@ -20,7 +20,7 @@ type retryPolicy struct {
 
 func (r *replay) policyFor(prev, next *state.Execution) retryPolicy {
 	return retryPolicy{
-		keepHandledFailures: next.KeepFailures || r.strict && !next.ForgetFailures,
+		keepHandledFailures: keepsFailures(next, r.strict),
 		keepEventTimeouts:   !next.ForgetFailures,
 		renewLastTimeout:    next.ForgetFailures || timedOut(prev),
 	}
@@ -118,7 +118,8 @@ func (r *replay) truncate(index int, f failures) {
 		r.discardedFailure = r.describe(r.observed[index+i])
 	}
 	at := r.observed[index].at
-	r.calls = r.calls[:r.callsBefore(at)]
+	r.calls = r.calls[:countBefore(r.calls, at)]
+	r.changed.dropFrom(at)
 	n, _ := slices.BinarySearchFunc(r.effects, at, position.compare)
 	r.effects = r.effects[:n]
 	pinned := slices.DeleteFunc(r.observed[index:], func(o positionedObservation) bool { return !o.pinned || o.isLoopTimeout() })
@@ -170,7 +171,7 @@ func (r *replay) describe(o positionedObservation) string {
 		text += " did not succeed, and the workflow continued"
 	}
 	laterCalls := map[string]int{}
-	for _, c := range r.calls[r.callsBefore(o.at):] {
+	for _, c := range r.calls[countBefore(r.calls, o.at):] {
 		laterCalls[c.Target] += max(c.Items, 1)
 	}
 	switch {

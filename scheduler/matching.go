@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"iter"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -32,6 +33,10 @@ var lookups = []func(*decision, *stepCall) *state.Execution{
 	(*decision).matchMemoized,
 	// The key of a map's batch includes options that may have changed.
 	(*decision).matchPreviousKey,
+	// A task with restart=False that was stopped halfway is not started again.
+	(*decision).matchUnknownOutcome,
+	// Repeating a call that another step has cancelled would undo that step, which is not repeated.
+	(*decision).matchRevoked,
 	// Without a key, only a step that a user has repaired is reused.
 	(*decision).matchRepaired,
 }
@@ -98,6 +103,43 @@ func (d *decision) matchPreviousKey(c *stepCall) *state.Execution {
 		return d.handleFor(c, d.findMemoized(c, key))
 	}
 	return nil
+}
+
+// matchRevoked returns a call that another step of the run has cancelled without failing itself, if
+// the caller keeps its handled failures. It does not apply if the cancellation is what made the
+// caller fail.
+func (d *decision) matchRevoked(c *stepCall) *state.Execution {
+	if !c.own || c.key == "" || c.caller.Attempt == 1 {
+		return nil
+	}
+	for e := range d.executionsWithMemoKey(c.caller, c.key) {
+		if d.wasRevoked(e, c.caller) && d.keepsCancellations(c.caller) {
+			return firstAttempt(&d.View, e)
+		}
+	}
+	return nil
+}
+
+func (d *decision) wasRevoked(e, caller *state.Execution) bool {
+	if e.Result == nil || e.Result.Type != state.ResultCancelled {
+		return false
+	}
+	by, ok := state.ParseExecutionID(strings.TrimPrefix(e.Result.Reason, cancelledByExecution))
+	if !ok || by.Run != caller.Run || by.Step == caller.Step {
+		return false
+	}
+	outcome := Outcome(&d.View, by)
+	return outcome == nil || outcome.Type == state.ResultValue
+}
+
+func (d *decision) keepsCancellations(caller *state.Execution) bool {
+	first := d.restartOf(caller)
+	for prev := range earlierAttempts(&d.View, first) {
+		r := prev.Result
+		return keepsFailures(first, d.Run(caller.Run).Strict) && r != nil && r.Type != state.ResultSuspended &&
+			(r.Error == nil || !strings.HasSuffix(r.Error.Type, "ExecutionCancelled"))
+	}
+	return false
 }
 
 // matchRepaired returns the execution of the repaired step that substitutes for a call that is not

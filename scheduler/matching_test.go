@@ -10,12 +10,13 @@ import (
 
 // TestMatching runs the paragraphs of testdata/matching.txt. Their commands are:
 //
-//	start plain|durable           start a workflow
+//	start plain|durable|strict    start a workflow
 //	call ARGUMENT OPTION... -> E  its latest attempt calls a task, and gets execution E
 //	return|raise|timeout|lose E   end an execution
 //	cancel E                      a user cancels it
-//	crash|fail                    end the latest attempt of the workflow
-//	rerun|repair|provide STEP     a user reruns or repairs a step, or provides its result
+//	revoke BY E                   execution BY cancels it
+//	crash|fail|propagate          end the workflow's attempt; propagate raises ExecutionCancelled
+//	rerun|provide STEP            a user reruns a step, or provides its result
 //	pause|resume                  stop or resume placing executions
 //	deploy                        change the code of later attempts
 func TestMatching(t *testing.T) {
@@ -52,10 +53,10 @@ func (s *matchingScript) workflow() string {
 
 func (s *matchingScript) execute(words []string) {
 	id := s.run + ":" + words[len(words)-1]
-	repair := &RepairStep{RequestID: ulidAt(s.now), Workspace: s.workspace(), Step: id, Repeat: true}
 	switch words[0] {
 	case "start":
-		s.run = state.ExtractRunID(s.startDurableRun(func(q *SubmitRun) { q.Durable = words[1] == "durable" }))
+		s.run = state.ExtractRunID(s.startDurableRun(func(q *SubmitRun) { q.Durable = words[1] != "plain" }))
+		s.ok(&SaveCheckpoints{Session: "S1", Execution: s.workflow(), Observed: &Observed{Strict: new(words[1] == "strict")}})
 	case "call":
 		if got := s.ok(s.request(words[1], words[2:len(words)-2])).ExecutionID; got != id {
 			s.Fatalf("the call got %s, want %s", got, id)
@@ -70,6 +71,12 @@ func (s *matchingScript) execute(words []string) {
 		s.ok(processDied("S1", id))
 	case "cancel":
 		s.ok(&Cancel{Workspace: s.workspace(), Execution: id})
+	case "revoke":
+		s.ok(&CancelHandles{Session: "S1", Execution: s.run + ":" + words[1], Handles: []string{id}})
+	case "propagate":
+		q := failed("S1", s.workflow(), state.ResultError)
+		q.Result.Error = &state.Error{Type: "coflux._errors.ExecutionCancelled"}
+		s.ok(q)
 	case "crash":
 		s.ok(processDied("S1", s.workflow()))
 	case "fail":
@@ -77,10 +84,7 @@ func (s *matchingScript) execute(words []string) {
 	case "rerun":
 		s.ok(s.rerun(id))
 	case "provide":
-		repair.Result = &state.Value{Data: []byte("1")}
-		s.ok(repair)
-	case "repair":
-		s.ok(repair)
+		s.ok(&RepairStep{RequestID: ulidAt(s.now), Workspace: s.workspace(), Step: id, Result: &state.Value{Data: []byte("1")}})
 	case "pause":
 		s.ok(&PauseWorkspace{Workspace: s.workspace()})
 	case "resume":

@@ -1,10 +1,6 @@
 package scheduler
 
-import (
-	"cmp"
-
-	"github.com/coflux-mesh/coflux/consensus/state"
-)
+import "github.com/coflux-mesh/coflux/consensus/state"
 
 // reenter repeats a failed call of a durable run as another attempt of its step, if that step has
 // made calls of its own. A new step, or a new run for a child workflow, would repeat the nested
@@ -25,8 +21,8 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	if inner.Workspace != parent.Workspace || !d.Run(inner.Run).Durable || !d.hasCalled(inner) {
 		return nil, nil
 	}
-	first := d.Execution(state.ExecutionID{Run: parent.Run, Step: parent.Step, Attempt: cmp.Or(parent.ReplayFrom, parent.Attempt)})
-	keepFailures := first.KeepFailures || d.Run(parent.Run).Strict && !first.ForgetFailures
+	first := d.restartOf(parent)
+	keepFailures := keepsFailures(first, d.Run(parent.Run).Strict)
 	if inner != call && !d.Run(parent.Run).Strict && !d.Run(inner.Run).Strict && inner.Result != nil && inner.Result.Type != state.ResultValue {
 		if name, err := d.outdatedVariable(inner); err != nil {
 			d.record(parent, &Observed{Warning: step.Target + " cannot resume, because state " + name + " has changed since it was read. " +
@@ -51,13 +47,13 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	d.Put(&step)
 	next := d.newAttemptForCaller(parent, &step, call)
 	if inner == call {
-		next.KeepFailures, next.ForgetFailures = keepFailures, first.ForgetFailures
+		next.KeepFailures, next.ForgetFailures, next.AcceptChanges = keepFailures, first.ForgetFailures, first.AcceptChanges
 		d.queue(next, step.Delay)
 		return next, nil
 	}
 	if outcome := Outcome(&d.View, inner.ID()); outcome != nil && outcome.Type != state.ResultValue { // otherwise a user has already rerun it
 		inner = d.newAttemptForCaller(parent, d.Step(inner.ID().StepID()), inner)
-		inner.KeepFailures, inner.ForgetFailures = keepFailures, first.ForgetFailures
+		inner.KeepFailures, inner.ForgetFailures, inner.AcceptChanges = keepFailures, first.ForgetFailures, first.AcceptChanges
 		d.queue(inner, step.Delay)
 	}
 	next.Wait = state.WaitNone
@@ -106,7 +102,7 @@ func compensated(v *state.View, e *state.Execution) bool {
 		if o.Kind != state.ObservedFailure || r.skipped[o.ID] || !r.unsuccessful(o.Key) {
 			continue
 		}
-		laterCalls := r.calls[r.callsBefore(o.at):]
+		laterCalls := r.calls[countBefore(r.calls, o.at):]
 		for _, c := range laterCalls {
 			if r.outcome(v.LatestAttempt(c.ID()).ID().String()) != state.ResultValue {
 				return false

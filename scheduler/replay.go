@@ -29,6 +29,17 @@ func markReplay(e, next *state.Execution) {
 	next.ReplayFrom = cmp.Or(e.ReplayFrom, e.Attempt)
 }
 
+// restartOf returns the first of the attempts that e replays, or e itself if it replays none. It has
+// the options of the rerun, if any, that started them.
+func (d *decision) restartOf(e *state.Execution) *state.Execution {
+	return d.Execution(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: cmp.Or(e.ReplayFrom, e.Attempt)})
+}
+
+// keepsFailures reports whether an attempt that follows a failure replays the handled ones.
+func keepsFailures(e *state.Execution, strict bool) bool {
+	return e.KeepFailures || strict && !e.ForgetFailures
+}
+
 // executionsWithMemoKey yields the newest executions with a memo key that are visible to a caller,
 // failed ones first.
 func (d *decision) executionsWithMemoKey(parent *state.Execution, key matchKey) iter.Seq[*state.Execution] {

@@ -54,7 +54,7 @@ func samples() []Request {
 		&AddDependency{Session: "S", Execution: "R:1:1", On: []string{"R:2:1"}},
 		&RecordMember{ID: "N", Name: "n", Version: "v", Schema: 1, Away: true},
 		&RemoveMember{ID: "N", Retired: true},
-		&RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true, KeepFailures: new(true)},
+		&RerunStep{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Step: "R:1", SameVersion: true, KeepFailures: new(true), AcceptChanges: true},
 		&UpdateWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W", Name: "n", Rebase: true, Base: "B"},
 		&PauseWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W"},
 		&ResumeWorkspace{RequestID: "01HF7YAT00000000000000000A", Workspace: "W"},

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"strconv"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -14,11 +15,14 @@ type RerunStep struct {
 	// RequestID is a ULID. A duplicate request with the same ID returns the same attempt.
 	RequestID       string
 	Workspace, Step string
-	// SameVersion reuses the deployed code of the latest attempt instead of the current version.
+	// SameVersion reuses the deployed code of the latest attempt instead of the current version. It
+	// skips attempts that a strict run has stopped.
 	SameVersion bool `codec:",omitempty"`
 	// KeepFailures specifies whether failures that a durable step has handled are replayed. If it
 	// is nil, only a strict run replays them.
 	KeepFailures *bool `codec:",omitempty"`
+	// AcceptChanges lets a durable step make calls that differ from those of its earlier attempts.
+	AcceptChanges bool `codec:",omitempty"`
 }
 
 func (r *RerunStep) decide(d *decision) (Response, error) {
@@ -67,8 +71,13 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 	if r.KeepFailures != nil {
 		e.KeepFailures, e.ForgetFailures = *r.KeepFailures, !*r.KeepFailures
 	}
+	if e.AcceptChanges = r.AcceptChanges && run.Durable; e.AcceptChanges {
+		e.Warnings = []string{step.Target + " may repeat calls that had succeeded, because " + cmp.Or(d.author(), "a user") + " has accepted its changes."}
+	}
 	if !r.SameVersion {
 		d.useCurrentCode(e)
+	} else if before := attemptBeforeStop(&d.View, latest); before != latest && latest.Workspace == r.Workspace {
+		e.Code, e.Files = before.Code, before.Files
 	}
 	if err := d.checkSentPackages(e.Workspace, e.Code); err != nil {
 		return Response{}, err

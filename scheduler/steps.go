@@ -90,6 +90,7 @@ func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr erro
 	resp := d.recordHit(parent, c.SubmitStep, existing)
 	if c.key != "" {
 		d.recordCall(parent, c.SubmitStep, resp)
+		d.warnIfNotRepeated(c, existing)
 	}
 	return resp, nil
 }
@@ -151,7 +152,7 @@ func (r *SubmitStep) checkOptions() error {
 // new step.
 func (d *decision) startCall(c *stepCall) (Response, error) {
 	r, parent := c.SubmitStep, c.caller
-	failureApplies := d.failureApplies(c.item, parent)
+	failureApplies := d.failureApplies(c.item, parent) || c.own && c.Once && c.item.failed() && !hasKnownOutcome(c.item.Failure)
 	if failureApplies && c.item.Unrecorded {
 		return existingExecutionResponse(c.item.Batch, r), nil
 	}

@@ -22,6 +22,10 @@ A durable workflow reruns its failed steps. If it made calls after a failure, fo
 earlier steps, the success branch may then run as well. The command warns about this and, on a
 terminal, asks for confirmation. --keep-failures replays such failures instead.
 
+A strict run stops before a call that may repeat a successful one, for example because new code
+passes other arguments. --same-version then resumes it with the code that made the earlier call, and
+--accept-changes makes the new call.
+
 With flags instead of an ID, the command lists the matching runs, asks for confirmation, and reruns
 their workflows. Without --status, it selects failed runs:
 
@@ -34,8 +38,8 @@ again.
 // runsRerunOptions implements 'coflux runs rerun', which reruns a step or several workflows.
 type runsRerunOptions struct {
 	bulkOptions
-	noWait, sameVersion, keepFailures bool
-	flags                             *pflag.FlagSet
+	noWait, sameVersion, keepFailures, acceptChanges bool
+	flags                                            *pflag.FlagSet
 }
 
 func (o *runsRerunOptions) AddFlags(f *pflag.FlagSet) {
@@ -43,6 +47,7 @@ func (o *runsRerunOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.noWait, "no-wait", false, "do not wait for the new attempt to finish")
 	f.BoolVar(&o.sameVersion, "same-version", false, "use the same version of the deployed code as before, instead of the current one")
 	f.BoolVar(&o.keepFailures, "keep-failures", false, "do not rerun failed steps if the durable workflow has handled their failure (the default for strict workflows)")
+	f.BoolVar(&o.acceptChanges, "accept-changes", false, "let a strict run make calls that differ from its earlier ones, even if that repeats a successful call")
 	o.flags = f
 }
 
@@ -108,7 +113,7 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 }
 
 func (o *runsRerunOptions) rerun(ctx context.Context, c *client.Client, workspace, step string) (client.Rerun, error) {
-	opts := client.RerunOptions{SameVersion: o.sameVersion}
+	opts := client.RerunOptions{SameVersion: o.sameVersion, AcceptChanges: o.acceptChanges}
 	if o.flags.Changed("keep-failures") {
 		opts.KeepFailures = &o.keepFailures
 	}

@@ -99,6 +99,8 @@ type Execution struct {
 	// KeepFailures and ForgetFailures record a rerun's option for how to treat handled failures.
 	KeepFailures   bool `codec:"~k,omitempty"`
 	ForgetFailures bool `codec:"~g,omitempty"`
+	// AcceptChanges means that a user has allowed its calls to differ from those of earlier attempts.
+	AcceptChanges bool `codec:"~~k,omitempty"`
 	// Warnings describe where a replay may have repeated or dropped a call.
 	Warnings []string `codec:"~w,omitempty"`
 	// Job determines the execution's lane in the queue. It is cleared when the execution finishes.

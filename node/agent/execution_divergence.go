@@ -17,14 +17,13 @@ const (
 	holdTimeout = 30 * time.Second
 	// readTimeout is how long the leader may take to describe a recorded call.
 	readTimeout = 10 * time.Second
-	// typeNondeterminism is the type of the error with which a strict execution fails.
-	typeNondeterminism = "NondeterminismError"
 )
 
 // divergence tracks whether a resumed execution repeats the calls of its earlier attempts.
 type divergence struct {
 	unmatched map[int]string // targets of the recorded calls not made yet, by step number
 	byTarget  map[string]int // number of unmatched calls by target
+	changed   changedCalls
 	// ahead is callHints.Ahead of the latest call that does not continue a map.
 	ahead []string
 	// mayHaveDiverged reports that a new call was made while recorded ones were unmatched.
@@ -54,9 +53,9 @@ type call struct {
 	done func(scheduler.Reply)
 }
 
-func newDivergence(calls []scheduler.RecordedCall) divergence {
-	d := divergence{unmatched: map[int]string{}, byTarget: map[string]int{}}
-	for _, c := range calls {
+func newDivergence(h *scheduler.History) divergence {
+	d := divergence{unmatched: map[int]string{}, byTarget: map[string]int{}, changed: newChangedCalls(h.ChangedCalls)}
+	for _, c := range h.Calls {
 		d.unmatched[c.Step] = c.Target
 		d.byTarget[c.Target]++
 	}
@@ -65,6 +64,9 @@ func newDivergence(calls []scheduler.RecordedCall) divergence {
 
 // expects reports whether any unmatched recorded calls should have preceded the new call c.
 func (d *divergence) expects(c *call) bool {
+	if d.changed.mayBeRepeatedBy(c) {
+		return true
+	}
 	if c.ContinuesMap {
 		return d.byTarget[c.Target] > 0
 	}
@@ -77,6 +79,7 @@ func (d *divergence) expects(c *call) bool {
 
 // match marks step as called if it belongs to a recorded call.
 func (d *divergence) match(step int) {
+	d.changed.match(step)
 	if target, ok := d.unmatched[step]; ok {
 		delete(d.unmatched, step)
 		d.byTarget[target]--
@@ -168,19 +171,25 @@ func (e *execution) failIfHeld() bool {
 	step := h.firstUnmatched(func(target string) bool {
 		return c.ContinuesMap && target == c.Target || !c.ContinuesMap && !slices.Contains(c.Ahead, target)
 	})
-	recorded := scheduler.Call{Target: h.unmatched[step]}
+	recorded, describe := scheduler.Call{Target: h.unmatched[step]}, func(recorded, actual scheduler.Call) string {
+		return e.describeDivergence(recorded, actual) + " The new call was not started."
+	}
+	if step == 0 {
+		changed := h.changed.repeatedBy(c)
+		step, recorded.Target, describe = changed.Step, changed.Target, e.describeRepetition
+	}
 	e.a.mu.Unlock()
 	if calls := e.readCalls(step); calls != nil {
 		recorded = calls.Recorded
 	}
-	e.failStrict(e.describeDivergence(recorded, scheduler.Call{Target: c.Target, Arguments: c.Arguments}) + " The new call was not started.")
+	e.failStrict(describe(recorded, scheduler.Call{Target: c.Target, Arguments: c.Arguments}))
 	return true
 }
 
 // failStrict ends the execution with an error that its code cannot catch and that is not retried.
 func (e *execution) failStrict(message string) {
 	e.report(state.Result{Type: state.ResultError,
-		Error: &state.Error{Type: typeNondeterminism, Message: e.mask.Load().Text(message), Retryable: new(false), Location: e.location()}})
+		Error: &state.Error{Type: scheduler.ErrorNondeterminism, Message: e.mask.Load().Text(message), Retryable: new(false), Location: e.location()}})
 	e.a.Runner.Kill(e.id)
 }
 
@@ -188,6 +197,7 @@ func (e *execution) failStrict(message string) {
 // function has returned and so can no longer make the recorded call. It is called only from the
 // effects queue.
 func (e *execution) warnIfDiverged(complete bool) {
+	e.warnIfChanged(complete)
 	e.a.mu.Lock()
 	step := 0
 	if h := e.history; h != nil && (complete || h.mayHaveDiverged) && !e.reported {
@@ -215,10 +225,15 @@ func (e *execution) readCalls(step int) *scheduler.Calls {
 	return nil
 }
 
-// describeDivergence shows two calls side by side.
+// describeDivergence explains a difference between two attempts that ran the same code.
 func (e *execution) describeDivergence(recorded, actual scheduler.Call) string {
-	msg := fmt.Sprintf("%s is not deterministic: on replay, it made a new call in place of an earlier one.\n  before: %s\n  now:    %s\n",
-		e.assign.Target, preview.Call(recorded.Target, recorded.Arguments), preview.Call(actual.Target, actual.Arguments))
+	return e.assign.Target + " is not deterministic: on replay, it made a new call in place of an earlier one.\n" + compareCalls(recorded, actual) +
+		"Get the time from coflux.now(), and get random numbers and external data from tasks."
+}
+
+// compareCalls returns lines that show two calls, and the first argument in which they differ.
+func compareCalls(recorded, actual scheduler.Call) string {
+	msg := fmt.Sprintf("  before: %s\n  now:    %s\n", preview.Call(recorded.Target, recorded.Arguments), preview.Call(actual.Target, actual.Arguments))
 	if recorded.Target == actual.Target {
 		key := func(v state.Value) string {
 			return cmp.Or(v.Canonical, scheduler.CallKey(&scheduler.SubmitStep{Arguments: []state.Value{v}}))
@@ -230,5 +245,5 @@ func (e *execution) describeDivergence(recorded, actual scheduler.Call) string {
 			}
 		}
 	}
-	return msg + "Get the time from coflux.now(), and get random numbers and external data from tasks."
+	return msg
 }

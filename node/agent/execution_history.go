@@ -48,7 +48,7 @@ func newHistory(h *scheduler.History, checkpoints []scheduler.CheckpointWrite) *
 		return nil
 	}
 	result := &history{done: map[string]state.Observation{}, resolvedTo: map[string]string{}, callByRequest: map[int64]string{}, callsByExecution: map[string][]string{},
-		size: len(h.Observations), strict: h.Strict, divergence: newDivergence(h.Calls)}
+		size: len(h.Observations), strict: h.Strict, divergence: newDivergence(h)}
 	result.current, result.previous = map[string]*state.Value{}, map[string]*state.Value{}
 	for _, c := range checkpoints {
 		result.current[c.Name] = c.Value
@@ -93,7 +93,7 @@ func (e *execution) historyForPython() *pyexec.History {
 	case h == nil:
 		return &pyexec.History{Unavailable: "recording the history of a durable run requires version 0.2.0 or newer on every node, but the leader is running an older version"}
 	}
-	out := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls),
+	out := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls) + len(h.ChangedCalls),
 		Recurrent: e.assign.Recurrent}
 	for _, o := range h.Observations {
 		if o.Kind == state.ObservedDone && o.Key == "" && o.Checkpoint != "" && !slices.Contains(out.LoopCheckpoints, o.Checkpoint) {

@@ -21,6 +21,9 @@ type RerunStepRequest struct {
 	// KeepFailures controls whether failures that a durable workflow has handled remain failures.
 	// By default they are kept only in a strict run.
 	KeepFailures *bool `json:"keepFailures,omitempty"`
+	// AcceptChanges lets a strict run make calls that differ from those of its earlier attempts, even
+	// if they repeat a call that has succeeded.
+	AcceptChanges bool `json:"acceptChanges,omitempty"`
 	Idempotent
 }
 

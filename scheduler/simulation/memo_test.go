@@ -161,11 +161,28 @@ func (o *oracle) failedReruns(caller *oracleExec, memo string, ownCall bool) (fo
 	return found
 }
 
+// unknownOutcomes returns the calls with a memo key whose last process neither returned nor raised.
+func (o *oracle) unknownOutcomes(caller *oracleExec, memo string) (ids []string) {
+	lastStarted := map[[2]string]*oracleExec{}
+	for _, id := range o.order {
+		if e := o.execs[id]; e.memo == memo && e.session != "" && o.inherits(caller.workspace, e.workspace) && !o.replaysOtherStep(caller, memo, id) {
+			lastStarted[[2]string{step(id), e.workspace}] = e
+		}
+	}
+	for _, e := range lastStarted {
+		raised := strings.HasPrefix(e.result, "error") && (!e.wasLost || strings.HasPrefix(e.result, tooManyLosses))
+		if !raised && !strings.HasPrefix(e.result, "value") && e.result != "recurred" {
+			ids = append(ids, o.firstAttempt(e.id))
+		}
+	}
+	return ids
+}
+
 // memoCandidates returns the executions that a call may resolve to, and whether it may create a
 // step instead. In order of precedence, it gets a failure that it replays, the failure of a rerun,
-// or the newest reusable execution. That is not unique if several were created at the same time, or
+// the newest reusable execution, or an unknown outcome. That is not unique if several were created at the same time, or
 // if the scheduler may skip one that could be waiting for the caller.
-func (o *oracle) memoCandidates(caller *oracleExec, memo string, ownCall bool) (ids []string, mayCreate bool) {
+func (o *oracle) memoCandidates(caller *oracleExec, memo string, ownCall, once bool) (ids []string, mayCreate bool) {
 	if memo == "" {
 		return nil, true
 	}
@@ -175,6 +192,10 @@ func (o *oracle) memoCandidates(caller *oracleExec, memo string, ownCall bool) (
 	found := o.failedReruns(caller, memo, ownCall)
 	if len(found) == 0 {
 		found = o.reusable(caller, memo, ownCall)
+	}
+	if len(found) == 0 && ownCall && once {
+		ids = o.unknownOutcomes(caller, memo)
+		return ids, len(ids) == 0
 	}
 	mayCreate = true
 	var newest int64
@@ -197,7 +218,7 @@ func (o *oracle) memoCandidates(caller *oracleExec, memo string, ownCall bool) (
 // checkMemoHit checks a call that may have reused an existing execution. created reports whether it
 // had to create a step instead.
 func (o *oracle) checkMemoHit(parent *oracleExec, r *scheduler.SubmitStep, memo, gotID string) (created bool, err error) {
-	candidates, mayCreate := o.memoCandidates(parent, memo, r.Memo == nil && o.runDurable[runOf(parent.id)])
+	candidates, mayCreate := o.memoCandidates(parent, memo, r.Memo == nil && o.runDurable[runOf(parent.id)], r.Once)
 	if !slices.Contains(candidates, gotID) {
 		if mayCreate {
 			return true, nil

@@ -129,6 +129,7 @@ var mutations = []mutation.Bug{
 	{"durable: a rerun reads a lost stream again", "", "scheduler/memo.go", "ownCall && d.mustRewriteStream(e, last, caller)", "false && d.mustRewriteStream(e, last, caller)"},
 	{"durable: a failed reader loses its checkpoints", "", "scheduler/steps.go", "d.inheritCheckpoints(step, c.caller.Workspace)", "_ = d.inheritCheckpoints"},
 	{"durable: a workflow repeats a run-once call", "", "scheduler/memo.go", "ownCall && last.Once && ", "false && "},
+	{"durable: a run-once call that was stopped is made again", "Simulator$", "scheduler/matching.go", "(*decision).matchUnknownOutcome,", ""},
 	{"durable: a replay gets the rerun of a replaced step", "ReplayIgnoresRerunOfReplacedStep$", "scheduler/memo.go", "!replaysOther(e)", "(true || replaysOther(e))"},
 	{"durable: a replay gets the failed rerun of a replaced step", "ReplayIgnoresRerunOfReplacedStep$", "scheduler/repair.go", "ownCall && replaysOther(e)", "false && replaysOther(e)"},
 	{"durable: a replaced step hides the failure to replay", "ReplayIgnoresRerunOfReplacedStep$", "scheduler/replay.go", "if replaysOther(e) {", "if false && replaysOther(e) {"},

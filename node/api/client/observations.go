@@ -18,10 +18,13 @@ type RerunOptions struct {
 	// KeepFailures controls whether failures that a durable workflow has handled remain failures.
 	// If it is nil, they are kept only in a strict run.
 	KeepFailures *bool
+	// AcceptChanges lets a strict run make calls that differ from those of its earlier attempts, even
+	// if they repeat a call that has succeeded.
+	AcceptChanges bool
 }
 
 // RerunWith is like RerunStep, with options.
 func (c *Client) RerunWith(ctx context.Context, workspace, step string, o RerunOptions) (out Rerun, err error) {
-	req := apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: o.SameVersion, KeepFailures: o.KeepFailures}
+	req := apitype.RerunStepRequest{WorkspaceID: workspace, StepID: step, SameVersion: o.SameVersion, KeepFailures: o.KeepFailures, AcceptChanges: o.AcceptChanges}
 	return out, c.change(ctx, "/api/rerun_step", req, &out)
 }

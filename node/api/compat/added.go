@@ -20,6 +20,7 @@ var Added = Table{
 		{Name: "workspace", Ignorable: true}, // older nodes reject a request without workspaceId
 	},
 	"POST /api/rerun_step": {
+		{Name: "acceptChanges", Flag: "--accept-changes"},
 		{Name: "keepFailures", Flag: "--keep-failures"},
 		{Name: "sameVersion", Flag: "--same-version", Probe: since4ed3e10},
 	},

@@ -9,7 +9,15 @@ import { undoable } from "../toasts.js";
 import { html, useState } from "../view.js";
 import { useDetails } from "./details.js";
 import { RepairDialog } from "./repair.js";
-import { canResume, rerunStep, rerunSteps, rerunWorkflow } from "./rerun.js";
+import {
+  acceptChanges,
+  canResume,
+  rerunStep,
+  rerunSteps,
+  rerunWithOldCode,
+  rerunWorkflow,
+  wasStopped,
+} from "./rerun.js";
 import { SplitButton } from "./split-button.js";
 
 /** selected is the step that the inspector shows, if any. */
@@ -63,6 +71,19 @@ export function Actions({ workspace, run, path, model, selected }) {
     denied,
     onClick: perform(() => rerunSteps(workspace, run, similar)),
   };
+  const stopped = retry && wasStopped(model);
+  const oldCode = stopped && {
+    label: "Retry with the old code",
+    hint: "Uses the deployed version that made the earlier calls",
+    denied,
+    onClick: perform(() => rerunWithOldCode(workspace, run)),
+  };
+  const accept = stopped && {
+    label: "Accept the changes…",
+    hint: "Makes the new calls, even if they repeat earlier ones",
+    denied,
+    onClick: perform(() => acceptChanges(workspace, run)),
+  };
   const stepActions = (step) => [
     step.finished &&
       !(step === root && retry) && {
@@ -90,7 +111,8 @@ export function Actions({ workspace, run, path, model, selected }) {
       onClick: () => setRepair({ step, mode: "result" }),
     },
   ];
-  const sections = [{ title: "This run", actions: [rerunFailed, retry && newRun].filter(Boolean) }];
+  const runActions = [oldCode, accept, rerunFailed, retry && newRun].filter(Boolean);
+  const sections = [{ title: "This run", actions: runActions }];
   if (selected && !selected.replacedBy && !selected.client) {
     sections.push({
       title: `Step ${selected.number}: ${selected.call}`,

@@ -7,8 +7,8 @@ import { confirmFileRuns, confirmRerun } from "./confirm-rerun.js";
 
 const CONFIRM_THRESHOLD = 10; // number of steps that requires confirmation
 
-const postRerun = (workspaceId, stepId) =>
-  postIdempotent("/api/rerun_step", { workspaceId, stepId });
+const postRerun = (workspaceId, stepId, options = {}) =>
+  postIdempotent("/api/rerun_step", { workspaceId, stepId, ...options });
 
 /** Returns whether retrying the workflow keeps the results of the steps that succeeded. */
 export const canResume = (model) => model.metadata.resumes && model.root.state !== "completed";
@@ -27,6 +27,20 @@ export async function rerunWorkflow(workspace, run, model) {
     return;
   }
   await rerunStep(workspace, run, model.root);
+}
+
+/** Returns whether a strict run has stopped before a call that differs from an earlier one. */
+export const wasStopped = (model) => model.root.last.error?.type === "NondeterminismError";
+
+/** Resumes a stopped run with the deployed code that made its earlier calls. */
+export const rerunWithOldCode = (workspace, run) =>
+  postRerun(workspace, `${run}:1`, { sameVersion: true });
+
+/** Resumes a stopped run, and lets it make the calls that differ. */
+export async function acceptChanges(workspace, run) {
+  if (confirm("The new calls will run, even if they repeat calls that have succeeded. Continue?")) {
+    await postRerun(workspace, `${run}:1`, { acceptChanges: true });
+  }
 }
 
 export async function rerunStep(workspace, run, step) {

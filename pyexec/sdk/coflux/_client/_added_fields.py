@@ -54,6 +54,7 @@ ADDED: dict[str, dict[str, str]] = {
         "resultValue": "",
     },
     "POST /api/rerun_step": {
+        "acceptChanges": "",
         "keepFailures": "",
         "sameVersion": "/api/remove_deployment",
     },

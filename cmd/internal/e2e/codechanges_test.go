@@ -1,0 +1,326 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// shopTasks are the tasks of every version. Each appends its call to the file named by log.
+const shopTasks = `
+import os, time
+
+import coflux
+from coflux import task, workflow
+
+
+def note(log, *words):
+    with open(log, "a") as file:
+        file.write(" ".join(map(str, words)) + "\n")
+
+
+@task
+def reserve(log, item="sofa"):
+    note(log, "reserve", item)
+
+
+@task
+def charge(log, amount):
+    note(log, "charge", amount)
+
+
+@task(restart=False)
+def transfer(log, amount):
+    note(log, "transfer", amount)
+
+
+@task
+def check(log):
+    note(log, "check")
+
+
+@task
+def ship(log, carrier="post"):
+    if not FIXED:
+        raise ValueError("no label")
+    note(log, "ship", carrier)
+
+
+@task
+def crash_once(log):
+    if not os.path.exists(log + ".crashed"):
+        open(log + ".crashed", "w").close()
+        return True
+
+
+def crash(log):
+    if crash_once.with_memo(False)(log) and not os.path.exists(log + ".killed"):
+        open(log + ".killed", "w").close()
+        os.kill(os.getpid(), 9)
+`
+
+// codeChange is a workflow whose last call, ship, fails until the second version is deployed.
+type codeChange struct {
+	name string
+	// source has a workflow named NAME. Each "<old|new>" in it is a change.
+	source string
+	// stops is a pattern for the error of the first rerun, or "" if it succeeds.
+	stops string
+	// then is the flag with which a stopped run is rerun.
+	then string
+	// effects are those of all attempts. warning is a pattern for a warning, or "" for none.
+	effects, warning string
+}
+
+const strictWorkflow = "@workflow(durable=True, strict=True)\ndef NAME(log):\n    "
+
+var codeChanges = []codeChange{
+	{name: "fixed", source: strictWorkflow + "charge(log, 1); transfer(log, 2); ship(log<|, 'van'>)<|; charge(log, 3)>",
+		effects: "charge 1, transfer 2, ship van, charge 3"},
+	{name: "reordered", source: strictWorkflow + "<reserve(log); charge(log, 1)|charge(log, 1); reserve(log)>; ship(log)",
+		effects: "reserve sofa, charge 1, ship post"},
+	{name: "added", source: strictWorkflow + "<|check(log); >charge(log, 1); ship(log)",
+		effects: "charge 1, check, ship post"},
+	{name: "removed", source: strictWorkflow + "<reserve(log); |>charge(log, 1); ship(log)",
+		effects: "reserve sofa, charge 1, ship post", warning: `not made this earlier call again: reserve\(`},
+	{name: "mapped", source: strictWorkflow + "charge.map([log] * 3, [1] * 3, chunksize=2); ship(log<|, 'van'>)",
+		effects: "charge 1, charge 1, charge 1, ship van"},
+	{name: "arguments", source: strictWorkflow + "charge(log, <1|2>); ship(log)",
+		stops: `(?s)before: charge\(.*, 1\).*now: +charge\(.*, 2\).*Argument 2 differs.*--same-version.*--accept-changes`, then: "--accept-changes",
+		effects: "charge 1, charge 2, ship post", warning: "has accepted its changes"},
+	{name: "accepted_then_crashed", source: strictWorkflow + "charge(log, <1|2>); <|crash(log); charge(log, 3); >ship(log)",
+		stops: "before: charge", then: "--accept-changes", effects: "charge 1, charge 2, charge 3, ship post", warning: "has accepted its changes"},
+	{name: "old_code", source: strictWorkflow + "charge(log, <1|2>); flaky(log)\n@task\ndef flaky(log):\n    assert os.path.exists(log + '.stopped')",
+		stops: "before: charge", then: "--same-version", effects: "charge 1"},
+	{name: "renamed", source: strictWorkflow + "<bill|invoice>(log); ship(log)\n@task\ndef <bill|invoice>(log):\n    note(log, 'bill')",
+		stops: `(?s)before: bill\(.*now: +invoice\(`, effects: "bill"},
+	{name: "added_before_once", source: strictWorkflow + "<|check(log); >transfer(log, 1); ship(log)",
+		stops: `(?s)before: transfer\(.*now: +check\(`, then: "--accept-changes", effects: "transfer 1, check, ship post", warning: "has accepted its changes"},
+	{name: "changed_map", source: strictWorkflow + "charge.map([log] * 3, [<1|2>] * 3, chunksize=2); ship(log)",
+		stops: "before: charge", effects: "charge 1, charge 1, charge 1"},
+	{name: "with_handle", source: strictWorkflow + "h = reserve.submit(log); h.result(); pay(log, h, <1|2>); ship(log)\n@task\ndef pay(log, h, n):\n    note(log, 'pay', n)",
+		stops: "before: pay", effects: "reserve sofa, pay 1"},
+	{name: "nested", source: strictWorkflow + "nested_order(log)\n@task\ndef nested_order(log):\n    charge(log, <1|2>); ship(log)",
+		stops: "before: charge", then: "--accept-changes", effects: "charge 1, charge 2, ship post", warning: "has accepted its changes"},
+	{name: "nested_old_code", source: strictWorkflow + "old_order(log)\n@task\ndef old_order(log):\n    charge(log, <1|2>); flaky(log)",
+		stops: "before: charge", then: "--same-version", effects: "charge 1"},
+	{name: "failed_caller", source: strictWorkflow + "order(log<|, 'urgent'>)\n@task\ndef order(log, *options):\n    charge(log, 1); ship(log)",
+		stops: "before: order", effects: "charge 1"},
+	{name: "child", source: strictWorkflow + "child_order(log)\n" + strings.Replace(strictWorkflow, "NAME", "child_order", 1) + "charge(log, <1|2>); ship(log)",
+		stops: "before: charge", then: "--accept-changes", effects: "charge 1, charge 2, ship post", warning: "has accepted its changes"},
+	{name: "in_coroutine", source: strings.Replace(strictWorkflow, "def", "async def", 1) + "await charge.submit(log, 1); await ship.submit(log<|, 'van'>)",
+		effects: "charge 1, ship van"},
+	{name: "not_strict", source: strings.Replace(strictWorkflow, ", strict=True", "", 1) + "charge(log, <1|2>); ship(log)",
+		effects: "charge 1, charge 2, ship post", warning: `(?s)may have repeated an earlier one.*before: charge.*strict=True`},
+}
+
+var editPattern = regexp.MustCompile(`<([^<|>]*)\|([^<|>]*)>`)
+
+// shopSource returns the module in its first or second version.
+func shopSource(version int) string {
+	source := shopTasks + "\nFIXED = <False|True>\n"
+	for _, c := range codeChanges {
+		source += "\n" + strings.ReplaceAll(c.source, "NAME", c.name) + "\n"
+	}
+	return editPattern.ReplaceAllString(source, fmt.Sprintf("${%d}", version))
+}
+
+// effectsIn returns the lines of a log on one line.
+func effectsIn(log string) string {
+	data, _ := os.ReadFile(log) // it is missing if nothing has run
+	return strings.ReplaceAll(strings.TrimSpace(string(data)), "\n", ", ")
+}
+
+// awaitFailure waits for a run to end without a value, and checks its result against a pattern.
+func (n *node) awaitFailure(run, want string) {
+	n.m.t.Helper()
+	result, err := n.m.result(n, run, waitTimeout)
+	if err != nil {
+		n.m.t.Fatal(err)
+	}
+	if result.OK() || !regexp.MustCompile(want).Match(result.Raw) {
+		n.m.t.Errorf("run %s ended with %s, want a failure that matches %s", run, result.Raw, want)
+	}
+}
+
+// warningsOf returns the warnings of all attempts of a run's workflow.
+func (n *node) warningsOf(run string) string {
+	var warnings []string
+	for _, attempt := range n.m.document(n, run).Steps[run+":1"].Executions {
+		warnings = append(warnings, attempt.Warnings...)
+	}
+	return strings.Join(warnings, "\n")
+}
+
+// TestRerunOnChangedCode follows the documented way to recover: fix, deploy, rerun.
+func TestRerunOnChangedCode(t *testing.T) {
+	t.Parallel()
+	m := newMesh(t)
+	m.write("pyproject.toml", "[tool.coflux]\nname = 'shop'\nmodules = ['shop']\n")
+	n := m.add("--path", t.TempDir())
+	m.ready()
+	m.write("shop.py", shopSource(1))
+	n.expectCLI("", "deploy", m.code)
+	runs := map[string]string{}
+	for _, c := range codeChanges {
+		runs[c.name] = submitNoWait(n, "shop/"+c.name, filepath.Join(m.dir, c.name))
+	}
+	for _, c := range codeChanges {
+		n.awaitFailure(runs[c.name], "ValueError|AssertionError")
+	}
+	m.write("shop.py", shopSource(2))
+	n.expectCLI("shop 2", "deploy", m.code)
+	for _, c := range codeChanges {
+		run, log := runs[c.name], filepath.Join(m.dir, c.name)
+		if c.name == "changed_map" && os.Getenv("COFLUX_SLOW") == "" {
+			continue // its call is held for 30 seconds
+		}
+		if c.stops == "" {
+			n.expectCLI("", "runs", "rerun", run)
+		} else {
+			n.expectFailure(c.stops, "runs", "rerun", run)
+		}
+		if c.then != "" {
+			n.expectFailure(c.stops, "runs", "rerun", run) // repeating the command is no decision
+			m.must(os.WriteFile(log+".stopped", nil, 0o600))
+			n.expectCLI("", "runs", "rerun", run, c.then)
+		}
+		if got := effectsIn(log); got != c.effects {
+			t.Errorf("%s: the effects are %q, want %q", c.name, got, c.effects)
+		}
+		if got := n.warningsOf(run); (got == "") != (c.warning == "") || !regexp.MustCompile(c.warning).MatchString(got) {
+			t.Errorf("%s: the warnings are %q, want %q", c.name, got, c.warning)
+		}
+	}
+}
+
+// A node that restarts with edited files resumes its runs on the new code, without any command.
+func TestRestartWithChangedFiles(t *testing.T) {
+	t.Parallel()
+	m := newMesh(t)
+	source := shopTasks + "\n" + strings.Replace(strictWorkflow, "NAME", "subscribe", 1) + "charge(log, <1|2>); coflux.wait_for_event('ended', timeout=None); check(log)\n"
+	m.write("shop.py", editPattern.ReplaceAllString(source, "${1}"))
+	n := m.add("--repo", "shop")
+	m.ready()
+	restartWith := func(version string) {
+		n.gracefulStop()
+		m.write("shop.py", editPattern.ReplaceAllString(source, version))
+		n.start()
+		m.ready()
+	}
+	log := filepath.Join(m.dir, "effects")
+	run := submitNoWait(n, "shop/subscribe", log)
+	n.awaitEventWaits("ended", 1)
+	restartWith("${2}")
+	n.expectCLI("", "events", "send", "ended", "true")
+	n.awaitFailure(run, "(?s)before: charge.*restore the old code")
+	restartWith("${1}")
+	n.expectCLI("", "runs", "rerun", run)
+	if got := effectsIn(log); got != "charge 1, check" {
+		t.Errorf("the effects are %q", got)
+	}
+}
+
+const stoppedHalfway = shopTasks + `
+
+@task(restart=False, timeout=1)
+def pay(log, amount):
+    note(log, "pay", amount)
+    while amount == 1 and not os.path.exists(log + ".answered"):
+        time.sleep(0.05)
+
+
+@workflow(durable=True, retries=1)
+def retried(log):
+    pay(log, 1)
+
+
+@workflow(durable=True, retries=1)
+def batched(log):
+    pay.map([log] * 2, [2, 1], chunksize=2)
+
+
+@workflow(durable=True)
+def cancelled(log):
+    pay.with_timeout(3600)(log, 1)
+`
+
+// A task with restart=False may have had its effect when it times out or is cancelled.
+func TestStoppedTaskIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	m := newMesh(t)
+	m.write("shop.py", stoppedHalfway)
+	n := m.add("--repo", "shop")
+	m.ready()
+	for name, want := range map[string]string{"retried": "pay 1", "batched": "pay 2, pay 1", "cancelled": "pay 1"} {
+		log := filepath.Join(m.dir, name)
+		run := submitNoWait(n, "shop/"+name, log)
+		if name == "cancelled" {
+			await(t, waitTimeout, func() string {
+				if effectsIn(log) == "" {
+					return "the task has not started"
+				}
+				return ""
+			})
+			n.expectCLI("", "runs", "cancel", run)
+		}
+		n.awaitFailure(run, "")
+		m.must(os.WriteFile(log+".answered", nil, 0o600))
+		n.expectFailure("", "runs", "rerun", run)
+		// On a busy machine, the timeout may come before the task's first line.
+		before := effectsIn(log)
+		if !strings.HasPrefix(want, before) {
+			t.Errorf("%s: the effects are %q, want %q", name, before, want)
+		}
+		step := regexp.MustCompile(`run 'coflux runs rerun (\S+)', and then`).FindStringSubmatch(n.warningsOf(run))
+		if step == nil {
+			t.Errorf("%s: no warning names the step: %q", name, n.warningsOf(run))
+		} else if name == "cancelled" {
+			n.expectCLI("", "runs", "rerun", step[1])
+			n.expectCLI("", "runs", "rerun", run)
+			if got := effectsIn(log); got != "pay 1, pay 1" {
+				t.Errorf("after a rerun of the step, the effects are %q", got)
+			}
+		}
+	}
+}
+
+// TestWebUIResumesStoppedRun uses both ways on from a run that was stopped on changed code.
+func TestWebUIResumesStoppedRun(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	chromium(t)
+	m := newMesh(t)
+	m.write("pyproject.toml", "[tool.coflux]\nname = 'shop'\nmodules = ['shop']\n")
+	n := m.add("--path", t.TempDir())
+	m.ready()
+	m.write("shop.py", shopSource(1))
+	n.expectCLI("", "deploy", m.code)
+	log := filepath.Join(m.dir, "effects")
+	run := submitNoWait(n, "shop/arguments", log)
+	n.awaitFailure(run, "no label")
+	m.write("shop.py", shopSource(2))
+	n.expectCLI("shop 2", "deploy", m.code)
+	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
+	click := func(selector, label string) {
+		t.Helper()
+		button := fmt.Sprintf(`[...document.querySelectorAll(%q)].find((b) => b.textContent.includes(%q) && !b.disabled)`, selector, label)
+		page.awaitEval("true", "!!"+button)
+		page.eval("window.confirm = () => true; " + button + ".click()")
+	}
+	for _, choice := range []struct{ label, outcome string }{{"Retry with the old code", "no label"}, {"Accept the changes", "has accepted its changes"}} {
+		click(".actions button", "Retry from failure")
+		page.awaitText("its code has changed")
+		click(".actions [aria-haspopup]", "")
+		click(".actions button", choice.label)
+		page.awaitEval("false", `document.querySelector(".outcome")?.textContent.includes("its code has changed") ?? true`)
+		page.awaitText(choice.outcome)
+	}
+	m.awaitValue(n, run)
+	if got := effectsIn(log); got != "charge 1, charge 2, ship post" {
+		t.Errorf("the effects are %q", got)
+	}
+}

@@ -1,0 +1,178 @@
+package scheduler
+
+import (
+	"math"
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// ErrorNondeterminism is the type of the error with which an agent stops a strict execution.
+const ErrorNondeterminism = "NondeterminismError"
+
+// ChangedCall is a call that was made by different code and may have had an effect.
+type ChangedCall struct {
+	RecordedCall
+	// Exclusive means that any new call may be a repetition of this one, and not only a new call of
+	// the same target. Its target is gone, or has restart=False.
+	Exclusive bool `codec:"x,omitempty"`
+}
+
+// codeDiffers reports whether two attempts of a step run different code.
+func codeDiffers(prev, next *state.Execution) bool {
+	return prev.Code != next.Code || prev.Files != next.Files && next.Files != "" && prev.Files != ""
+}
+
+// changedCalls collects the calls from before the last change of a step's code. Its methods do
+// nothing if the code has not changed. See "Changed code" in DESIGN.md.
+type changedCalls struct {
+	changedAt int // the first attempt with the latest code, or 0
+	calls     []positionedCall
+	// dropped holds the steps that were removed from calls. A step returns if it is reused.
+	dropped map[int]bool
+	latest  map[string]int // the latest step by memo key
+}
+
+func newChangedCalls(attempts []*state.Execution) changedCalls {
+	for i := len(attempts) - 1; i > 0; i-- {
+		if codeDiffers(attempts[i-1], attempts[i]) {
+			return changedCalls{changedAt: attempts[i].Attempt, dropped: map[int]bool{}, latest: map[string]int{}}
+		}
+	}
+	return changedCalls{}
+}
+
+// add appends the calls of an attempt.
+func (c *changedCalls) add(v *state.View, e *state.Execution) {
+	if c.changedAt == 0 {
+		return
+	}
+	start := len(c.calls)
+	for s := range v.Children(e.ID()) {
+		// A call without a key, or one that works on a node's files, is meant to be made again.
+		if s.Item == nil && s.MemoKey != "" && matchKey(s.MemoKey).dependsOnlyOnCall() {
+			if c.latest[s.MemoKey] = s.Number; e.Attempt < c.changedAt {
+				c.calls = append(c.calls, positionedCall{s, position{e.Attempt, s.Request}})
+			}
+		}
+	}
+	if e.Attempt < c.changedAt && len(c.dropped) > 0 {
+		for h := range v.Hits(e.ID()) {
+			if id, _ := state.ParseExecutionID(h.Execution); c.dropped[id.Step] {
+				delete(c.dropped, id.Step)
+				c.calls = append(c.calls, positionedCall{v.Step(id.StepID()), position{e.Attempt, h.Request}})
+			}
+		}
+	}
+	slices.SortFunc(c.calls[start:], func(a, b positionedCall) int { return a.at.compare(b.at) })
+}
+
+func (c *changedCalls) dropBefore(at position) {
+	n := countBefore(c.calls, at)
+	c.markDropped(c.calls[:n])
+	c.calls = c.calls[n:]
+}
+
+func (c *changedCalls) dropFrom(at position) {
+	n := countBefore(c.calls, at)
+	c.markDropped(c.calls[n:])
+	c.calls = c.calls[:n]
+}
+
+func (c *changedCalls) dropAll() { c.dropFrom(position{}) }
+
+func (c *changedCalls) markDropped(calls []positionedCall) {
+	for _, call := range calls {
+		c.dropped[call.Number] = true
+	}
+}
+
+// list returns the calls that e must not repeat.
+func (c *changedCalls) list(v *state.View, e *state.Execution) (list []ChangedCall) {
+	type target struct{ module, name string }
+	gone := map[target]bool{}
+	stable := map[state.StepID]bool{} // calls that return the same handle again
+	for _, call := range c.calls {
+		if c.latest[call.MemoKey] != call.Number || !takesOnlyStableHandles(call.Step, stable) || !mayHaveHadEffect(v, call.Step) {
+			continue
+		}
+		outcome := Outcome(v, state.ExecutionID{Run: call.Run, Step: call.Number, Attempt: 1})
+		stable[call.ID()] = (outcome == nil || outcome.Type == state.ResultValue) && !wasRerun(v, call.firstExecution(), math.MaxInt64)
+		t := target{call.Module, call.Target}
+		if _, known := gone[t]; !known {
+			gone[t] = targetIsGone(v, call.Step, e)
+		}
+		list = append(list, ChangedCall{RecordedCall{call.Number, call.Target}, call.Once || gone[t]})
+	}
+	return list
+}
+
+// mayHaveHadEffect reports whether a step has succeeded or is in progress, has restart=False and an
+// unknown outcome, or has called such a step.
+func mayHaveHadEffect(v *state.View, s *state.Step) bool {
+	latest := v.LatestAttempt(s.ID())
+	if outcome := Outcome(v, latest.ID()); outcome == nil || outcome.Type == state.ResultValue || s.Once && interruptedAttempt(v, latest) != nil {
+		return true
+	}
+	for e := range v.Attempts(s.ID()) {
+		if e.Result != nil && e.Result.Type == state.ResultSpawned {
+			if root := v.Step(state.StepID{Run: state.ExtractRunID(e.Result.Link), Number: 1}); root != nil && mayHaveHadEffect(v, root) {
+				return true
+			}
+		}
+		for child := range v.Children(e.ID()) {
+			if mayHaveHadEffect(v, child) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// takesOnlyStableHandles reports whether the arguments of a step include no stream, and no handle
+// except those of the given steps. Any other step is new even on unchanged code.
+func takesOnlyStableHandles(s *state.Step, stable map[state.StepID]bool) bool {
+	for _, a := range s.Arguments {
+		for _, r := range a.References {
+			if id, _ := state.ParseExecutionID(r.ID); r.Kind != "fragment" && r.Kind != state.KindAsset && !stable[id.StepID()] {
+				return false
+			}
+		}
+	}
+	return len(streamsIn(s.Arguments)) == 0
+}
+
+// targetIsGone reports whether the target of an earlier call of e's step no longer exists.
+func targetIsGone(v *state.View, call *state.Step, e *state.Execution) bool {
+	if call.Sent != nil {
+		return false // sent code travels with its calls
+	}
+	isTarget := func(t state.DeclaredTarget) bool { return t.Module == call.Module && t.Name == call.Target }
+	if session := v.Session(e.Session); session != nil {
+		module := slices.DeleteFunc(slices.Clone(session.Targets), func(t state.DeclaredTarget) bool { return t.Module != call.Module || t.Code != e.Code })
+		if len(module) > 0 {
+			return !slices.ContainsFunc(module, isTarget)
+		}
+	}
+	// Nodes keep serving an old version, so a module of the caller's deployment must be in the new one.
+	first := v.Execution(state.ExecutionID{Run: call.Run, Step: call.Number, Attempt: 1})
+	sameDeployment := first.Code != "" && first.Code == parentOf(v, call.ID()).Code
+	for session := range v.SessionsByWorkspace(e.Workspace) {
+		if slices.ContainsFunc(session.Targets, func(t state.DeclaredTarget) bool { return isTarget(t) && (!sameDeployment || t.Code == e.Code) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// attemptBeforeStop returns the last attempt up to e that was not stopped by a strict run's
+// comparison, or the first attempt. Its code is the one that made the recorded calls.
+func attemptBeforeStop(v *state.View, e *state.Execution) *state.Execution {
+	for earlier := range earlierAttempts(v, e) {
+		if e.Result == nil || e.Result.Error == nil || e.Result.Error.Type != ErrorNondeterminism {
+			break
+		}
+		e = earlier
+	}
+	return e
+}
