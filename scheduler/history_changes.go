@@ -13,8 +13,12 @@ const ErrorNondeterminism = "NondeterminismError"
 // ChangedCall is a call that was made by different code and may have had an effect.
 type ChangedCall struct {
 	RecordedCall
+	// Items is as in state.Step.
+	Items int `codec:"i,omitempty"`
+	// Nested lists the targets of the calls with an effect that it has made, directly or not.
+	Nested []string `codec:"n,omitempty"`
 	// Exclusive means that any new call may be a repetition of this one, and not only a new call of
-	// the same target. Its target is gone, or has restart=False.
+	// these targets. Its target is gone, or it or a nested call has restart=False.
 	Exclusive bool `codec:"x,omitempty"`
 }
 
@@ -93,7 +97,11 @@ func (c *changedCalls) list(v *state.View, e *state.Execution) (list []ChangedCa
 	gone := map[target]bool{}
 	stable := map[state.StepID]bool{} // calls that return the same handle again
 	for _, call := range c.calls {
-		if c.latest[call.MemoKey] != call.Number || !takesOnlyStableHandles(call.Step, stable) || !mayHaveHadEffect(v, call.Step) {
+		if c.latest[call.MemoKey] != call.Number || !takesOnlyStableHandles(call.Step, stable) {
+			continue
+		}
+		effects := effectsOf(v, call.Step)
+		if len(effects) == 0 {
 			continue
 		}
 		outcome := Outcome(v, state.ExecutionID{Run: call.Run, Step: call.Number, Attempt: 1})
@@ -102,31 +110,43 @@ func (c *changedCalls) list(v *state.View, e *state.Execution) (list []ChangedCa
 		if _, known := gone[t]; !known {
 			gone[t] = targetIsGone(v, call.Step, e)
 		}
-		list = append(list, ChangedCall{RecordedCall{call.Number, call.Target}, call.Once || gone[t]})
+		list = append(list, newChangedCall(call.Step, effects, gone[t]))
 	}
 	return list
 }
 
-// mayHaveHadEffect reports whether a step has succeeded or is in progress, has restart=False and an
-// unknown outcome, or has called such a step.
-func mayHaveHadEffect(v *state.View, s *state.Step) bool {
-	latest := v.LatestAttempt(s.ID())
-	if outcome := Outcome(v, latest.ID()); outcome == nil || outcome.Type == state.ResultValue || s.Once && interruptedAttempt(v, latest) != nil {
-		return true
-	}
-	for e := range v.Attempts(s.ID()) {
-		if e.Result != nil && e.Result.Type == state.ResultSpawned {
-			if root := v.Step(state.StepID{Run: state.ExtractRunID(e.Result.Link), Number: 1}); root != nil && mayHaveHadEffect(v, root) {
-				return true
+// effectsOf returns the calls that may have had an effect, among a step and its descendants. They
+// have succeeded or are in progress, or have restart=False and an unknown outcome.
+func effectsOf(v *state.View, s *state.Step) (effects []*state.Step) {
+	for pending := []*state.Step{s}; len(pending) > 0; pending = pending[1:] {
+		step := pending[0]
+		latest := v.LatestAttempt(step.ID())
+		if outcome := Outcome(v, latest.ID()); outcome == nil || outcome.Type == state.ResultValue || step.Once && interruptedAttempt(v, latest) != nil {
+			effects = append(effects, step)
+		}
+		spawned := map[string]bool{}
+		for e := range v.Attempts(step.ID()) {
+			pending = slices.AppendSeq(pending, v.Children(e.ID()))
+			if e.Result == nil || e.Result.Type != state.ResultSpawned {
+				continue
+			}
+			if run := state.ExtractRunID(e.Result.Link); v.Run(run) != nil && !spawned[run] {
+				spawned[run], pending = true, append(pending, v.Step(state.StepID{Run: run, Number: 1}))
 			}
 		}
-		for child := range v.Children(e.ID()) {
-			if mayHaveHadEffect(v, child) {
-				return true
-			}
+	}
+	return effects
+}
+
+func newChangedCall(s *state.Step, effects []*state.Step, gone bool) ChangedCall {
+	call := ChangedCall{RecordedCall: RecordedCall{s.Number, s.Target}, Items: s.Items, Exclusive: gone}
+	for _, effect := range effects {
+		call.Exclusive = call.Exclusive || effect.Once
+		if effect.Target != s.Target && !slices.Contains(call.Nested, effect.Target) {
+			call.Nested = append(call.Nested, effect.Target)
 		}
 	}
-	return false
+	return call
 }
 
 // takesOnlyStableHandles reports whether the arguments of a step include no stream, and no handle

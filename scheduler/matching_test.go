@@ -136,3 +136,21 @@ func (r *rig) setCode(execution, code string) {
 		r.Fatal(err)
 	}
 }
+
+// Otherwise a task that needs more time could never succeed: a rerun of a step keeps its options.
+func TestUnrepeatedStepTakesNewTimeout(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	root := r.startDurableRun()
+	q := recordedCall(root, 1, "a")
+	q.Once, q.Timeout = true, 1000
+	task := r.ok(q).ExecutionID
+	r.ok(failed("S1", task, state.ResultTimeout))
+	r.ok(failed("S1", root, state.ResultError))
+	q.Parent, q.Timeout = r.ok(r.rerun(strings.TrimSuffix(root, ":1"))).ExecutionID, 20_000
+	r.drain()
+	r.ok(q)
+	if got := r.store.View().Step(r.execution(task).ID().StepID()).Timeout; got != q.Timeout {
+		t.Errorf("the timeout is %d ms, want %d", got, q.Timeout)
+	}
+}

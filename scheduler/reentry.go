@@ -25,19 +25,19 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	keepFailures := keepsFailures(first, d.Run(parent.Run).Strict)
 	if inner != call && !d.Run(parent.Run).Strict && !d.Run(inner.Run).Strict && inner.Result != nil && inner.Result.Type != state.ResultValue {
 		if name, err := d.outdatedVariable(inner); err != nil {
-			d.record(parent, &Observed{Warning: step.Target + " cannot resume, because state " + name + " has changed since it was read. " +
-				"It therefore restarts from scratch, and its completed calls are rerun."})
+			d.warn(parent, step.Target+" cannot resume, because state "+name+" has changed since it was read. "+
+				"It therefore restarts from scratch, and its completed calls are rerun.")
 			return nil, nil
 		}
 	}
 	switch {
 	case !compensated(&d.View, inner):
 	case keepFailures:
-		d.record(parent, &Observed{Warning: step.Target + " made calls after the failure that ended it, and that failure is kept, so it will fail again. " +
-			"'coflux runs rerun --keep-failures=false' restarts it from scratch."})
+		d.warn(parent, step.Target+" made calls after the failure that ended it, and that failure is kept, so it will fail again. "+
+			"'coflux runs rerun --keep-failures=false' restarts it from scratch.")
 	default:
-		d.record(parent, &Observed{Warning: step.Target + " made calls after the failure that ended it, perhaps to undo its work. " +
-			"It therefore restarts from scratch, and its completed calls are rerun."})
+		d.warn(parent, step.Target+" made calls after the failure that ended it, perhaps to undo its work. "+
+			"It therefore restarts from scratch, and its completed calls are rerun.")
 		return nil, nil
 	}
 	if err := setOptions(&step, r.Options); err != nil {

@@ -3,8 +3,6 @@ package scheduler
 import (
 	"cmp"
 	"iter"
-	"slices"
-	"strings"
 	"sync"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
@@ -171,10 +169,6 @@ type Observed struct {
 	Warning string `codec:"w,omitempty"`
 }
 
-// maxWarnings is the maximum number of warnings per execution, and maxWarningLen the maximum length
-// of each, in bytes.
-const maxWarnings, maxWarningLen = 5, 2000
-
 // record adds a batch to the history of a step. A duplicate writes the same row.
 func (d *decision) record(e *state.Execution, o *Observed) {
 	if o == nil {
@@ -187,11 +181,7 @@ func (d *decision) record(e *state.Execution, o *Observed) {
 		run.Strict = *o.Strict
 		d.Put(&run)
 	}
-	if text := strings.ToValidUTF8(o.Warning[:min(len(o.Warning), maxWarningLen)], ""); text != "" && len(e.Warnings) < maxWarnings && !slices.Contains(e.Warnings, text) {
-		updated := *e
-		updated.Warnings = append(slices.Clip(e.Warnings), text)
-		d.Put(&updated)
-	}
+	d.warn(e, o.Warning)
 }
 
 // ReadCalls requests a recorded call that an attempt has not made. It is read-only.
@@ -210,6 +200,7 @@ type Calls struct {
 
 // Call is a target with its arguments.
 type Call struct {
+	Module    string        `codec:"m,omitempty"`
 	Target    string        `codec:"t"`
 	Arguments []state.Value `codec:"a,omitempty"`
 }
@@ -225,12 +216,12 @@ func (r *ReadCalls) decide(d *decision) (Response, error) {
 	if old == nil {
 		return Response{}, refuse(CodeNotFound, "run %s has no step %d", e.Run, r.Step)
 	}
-	calls := &Calls{Recorded: Call{old.Target, old.Arguments}}
+	calls := &Calls{Recorded: Call{old.Module, old.Target, old.Arguments}}
 	caller, _ := state.ParseExecutionID(old.Parent)
 	for attempt := caller.Attempt + 1; attempt <= e.Attempt; attempt++ {
 		for s := range d.Children(state.ExecutionID{Run: e.Run, Step: e.Step, Attempt: attempt}) {
 			if calls.Replacement == nil || s.Target == old.Target {
-				calls.Replacement = &Call{s.Target, s.Arguments}
+				calls.Replacement = &Call{s.Module, s.Target, s.Arguments}
 			}
 			if s.Target == old.Target {
 				return Response{Calls: calls}, nil

@@ -90,7 +90,7 @@ func (r *SubmitStep) submit(d *decision, parent *state.Execution, parentErr erro
 	resp := d.recordHit(parent, c.SubmitStep, existing)
 	if c.key != "" {
 		d.recordCall(parent, c.SubmitStep, resp)
-		d.warnIfNotRepeated(c, existing)
+		d.recordNotRepeated(c, existing)
 	}
 	return resp, nil
 }
@@ -204,6 +204,9 @@ func (d *decision) createStep(c *stepCall) (*state.Step, error) {
 	}
 	d.Put(&run)
 	d.Put(step)
+	if step.Number == 2 { // by its first call, a workflow has declared whether it is strict
+		d.warnIfLessStrict(&run)
+	}
 	if c.key != "" && c.own {
 		d.inheritCheckpoints(step, c.caller.Workspace)
 	}

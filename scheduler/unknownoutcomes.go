@@ -41,16 +41,23 @@ func hasKnownOutcome(r *state.Result) bool {
 	return r != nil && !r.Lost() && (r.Type == state.ResultValue || r.Type == state.ResultError || r.Type == state.ResultRecurred)
 }
 
-// warnIfNotRepeated explains why a caller that was restarted gets the timeout or cancellation of e
-// again.
-func (d *decision) warnIfNotRepeated(c *stepCall, e *state.Execution) {
-	if !c.own || !c.Once || c.caller.ReplayFrom != 0 || c.Replay.Execution != "" {
+// recordNotRepeated explains why a caller that was restarted gets the timeout or cancellation of e
+// again. The step takes the call's timeout, so that a rerun of the step can get more time.
+func (d *decision) recordNotRepeated(c *stepCall, e *state.Execution) {
+	if !c.own || !c.Once || c.caller.ReplayFrom != 0 {
 		return
 	}
 	outcome := Outcome(&d.View, e.ID())
 	if outcome == nil || hasKnownOutcome(outcome) || outcome.Lost() {
 		return
 	}
-	d.record(c.caller, &Observed{Warning: fmt.Sprintf("%s has restart=False, and was stopped after it had started, so it may have had its effect and is not called again. "+
-		"If it had none, run 'coflux runs rerun %s', and then rerun the workflow. Otherwise, provide its result with 'coflux runs repair %[2]s --value VALUE'.", c.Target, e.ID().StepID())})
+	if step := *d.Step(e.ID().StepID()); step.Timeout != c.Timeout && c.Timeout >= 0 && c.Timeout <= maxBackoff {
+		step.Timeout = c.Timeout
+		d.Put(&step)
+	}
+	if c.Replay.Execution == "" { // otherwise the caller has handled the failure
+		d.warn(c.caller, fmt.Sprintf("Attempt %d did not call %s again: it has restart=False, and was stopped when it may already have had its effect. "+
+			"While step %s has no result, either provide one with 'coflux runs repair %[3]s --value VALUE', or, if it had no effect, run 'coflux runs rerun %[3]s', and then rerun the workflow.",
+			c.caller.Attempt, c.Target, e.ID().StepID()))
+	}
 }

@@ -13,7 +13,8 @@ import (
 // a divergence.
 type changedCalls struct {
 	unmatched map[int]scheduler.ChangedCall // by step number
-	// byTarget counts the unmatched calls, and exclusiveByTarget those that are Exclusive.
+	// byTarget counts the unmatched calls by their own and their nested targets. exclusiveByTarget
+	// counts those that are Exclusive.
 	byTarget, exclusiveByTarget map[string]int
 }
 
@@ -30,6 +31,9 @@ func newChangedCalls(calls []scheduler.ChangedCall) (c changedCalls) {
 }
 
 func (c *changedCalls) count(call scheduler.ChangedCall, n int) {
+	for _, target := range call.Nested {
+		c.byTarget[target] += n
+	}
 	if c.byTarget[call.Target] += n; call.Exclusive {
 		c.exclusiveByTarget[call.Target] += n
 	}
@@ -62,9 +66,13 @@ func (c *call) mustFollow(target string) bool {
 // possible.
 func (c *changedCalls) repeatedBy(newCall *call) scheduler.ChangedCall {
 	if c.byTarget[newCall.Target] > 0 {
-		return c.oldest(func(call scheduler.ChangedCall) bool { return call.Target == newCall.Target })
+		return c.oldest(func(call scheduler.ChangedCall) bool { return includesTarget(call, newCall.Target) })
 	}
 	return c.oldest(func(call scheduler.ChangedCall) bool { return call.Exclusive && newCall.mustFollow(call.Target) })
+}
+
+func includesTarget(call scheduler.ChangedCall, target string) bool {
+	return call.Target == target || slices.Contains(call.Nested, target)
 }
 
 // oldest returns the oldest unmatched call that satisfies the filter. Its Step is 0 if there is none.
@@ -78,14 +86,25 @@ func (c *changedCalls) oldest(filter func(scheduler.ChangedCall) bool) (first sc
 }
 
 // describeRepetition explains why a strict execution has stopped, and how to continue.
-func (e *execution) describeRepetition(recorded, actual scheduler.Call) string {
+func (e *execution) describeRepetition(earlier scheduler.ChangedCall, recorded, actual scheduler.Call) string {
 	oldCode := "restore the old code and run 'coflux runs rerun " + e.run + "'"
 	if e.assign.Code != "" {
 		oldCode = "run 'coflux runs rerun --same-version " + e.run + "'"
 	}
-	return fmt.Sprintf("%s was stopped: its code has changed, and a new call may repeat an earlier one.\n%s"+
+	reason := ""
+	switch {
+	case earlier.Target == actual.Target && earlier.Items > 1:
+		reason = fmt.Sprintf("The earlier call is a batch of %d items of a map. If one item differs, all of them run again, and so may later batches. "+
+			"To correct a failed item instead, restore the items and use 'coflux runs repair' on its step.\n", earlier.Items)
+	case earlier.Target == actual.Target:
+	case includesTarget(earlier, actual.Target):
+		reason = fmt.Sprintf("%s has already called %s.\n", earlier.Target, actual.Target)
+	default:
+		reason = fmt.Sprintf("%s no longer exists, or it or one of its calls has restart=False, so any new call before it could be its replacement.\n", earlier.Target)
+	}
+	return fmt.Sprintf("%s was stopped: its code has changed, and a new call may repeat an earlier one.\n%s%s"+
 		"The new call was not started. To continue with the old code, %s. To make the new call, run 'coflux runs rerun --accept-changes %s'.",
-		e.assign.Target, compareCalls(recorded, actual), oldCode, e.run)
+		e.assign.Target, compareCalls(recorded, actual), reason, oldCode, e.run)
 }
 
 // warnIfChanged warns if changed code has not made an earlier call again. complete is as in
@@ -106,7 +125,7 @@ func (e *execution) warnIfChanged(complete bool) {
 		calls = &scheduler.Calls{Recorded: scheduler.Call{Target: first.Target}}
 	}
 	msg := "The code of " + e.assign.Target + " has changed, and "
-	if now := calls.Replacement; now != nil && !e.history.strict && (first.Exclusive || now.Target == first.Target) {
+	if now := calls.Replacement; now != nil && !e.history.strict && (first.Exclusive || includesTarget(first, now.Target)) {
 		msg += "a new call may have repeated an earlier one.\n" + compareCalls(calls.Recorded, *now) + "With strict=True, the run stops before such a call starts."
 	} else {
 		msg += "it has not made this earlier call again: " + preview.Call(calls.Recorded.Target, calls.Recorded.Arguments) + "."

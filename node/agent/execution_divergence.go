@@ -171,18 +171,21 @@ func (e *execution) failIfHeld() bool {
 	step := h.firstUnmatched(func(target string) bool {
 		return c.ContinuesMap && target == c.Target || !c.ContinuesMap && !slices.Contains(c.Ahead, target)
 	})
-	recorded, describe := scheduler.Call{Target: h.unmatched[step]}, func(recorded, actual scheduler.Call) string {
-		return e.describeDivergence(recorded, actual) + " The new call was not started."
-	}
+	recorded, actual := scheduler.Call{Target: h.unmatched[step]}, scheduler.Call{Module: c.Module, Target: c.Target, Arguments: c.Arguments}
+	var changed scheduler.ChangedCall
 	if step == 0 {
-		changed := h.changed.repeatedBy(c)
-		step, recorded.Target, describe = changed.Step, changed.Target, e.describeRepetition
+		changed = h.changed.repeatedBy(c)
+		step, recorded.Target = changed.Step, changed.Target
 	}
 	e.a.mu.Unlock()
 	if calls := e.readCalls(step); calls != nil {
 		recorded = calls.Recorded
 	}
-	e.failStrict(describe(recorded, scheduler.Call{Target: c.Target, Arguments: c.Arguments}))
+	if changed.Step != 0 {
+		e.failStrict(e.describeRepetition(changed, recorded, actual))
+	} else {
+		e.failStrict(e.describeDivergence(recorded, actual) + " The new call was not started.")
+	}
 	return true
 }
 
@@ -235,6 +238,9 @@ func (e *execution) describeDivergence(recorded, actual scheduler.Call) string {
 func compareCalls(recorded, actual scheduler.Call) string {
 	msg := fmt.Sprintf("  before: %s\n  now:    %s\n", preview.Call(recorded.Target, recorded.Arguments), preview.Call(actual.Target, actual.Arguments))
 	if recorded.Target == actual.Target {
+		if recorded.Module != "" && recorded.Module != actual.Module {
+			msg += fmt.Sprintf("It was in module %s, and is now in %s.\n", recorded.Module, actual.Module)
+		}
 		key := func(v state.Value) string {
 			return cmp.Or(v.Canonical, scheduler.CallKey(&scheduler.SubmitStep{Arguments: []state.Value{v}}))
 		}

@@ -2,9 +2,11 @@ package e2e
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -100,7 +102,7 @@ var codeChanges = []codeChange{
 	{name: "added_before_once", source: strictWorkflow + "<|check(log); >transfer(log, 1); ship(log)",
 		stops: `(?s)before: transfer\(.*now: +check\(`, then: "--accept-changes", effects: "transfer 1, check, ship post", warning: "has accepted its changes"},
 	{name: "changed_map", source: strictWorkflow + "charge.map([log] * 3, [<1|2>] * 3, chunksize=2); ship(log)",
-		stops: "before: charge", effects: "charge 1, charge 1, charge 1"},
+		stops: "(?s)before: charge.*batch of 2 items", effects: "charge 1, charge 1, charge 1"},
 	{name: "with_handle", source: strictWorkflow + "h = reserve.submit(log); h.result(); pay(log, h, <1|2>); ship(log)\n@task\ndef pay(log, h, n):\n    note(log, 'pay', n)",
 		stops: "before: pay", effects: "reserve sofa, pay 1"},
 	{name: "nested", source: strictWorkflow + "nested_order(log)\n@task\ndef nested_order(log):\n    charge(log, <1|2>); ship(log)",
@@ -111,6 +113,12 @@ var codeChanges = []codeChange{
 		stops: "before: order", effects: "charge 1"},
 	{name: "child", source: strictWorkflow + "child_order(log)\n" + strings.Replace(strictWorkflow, "NAME", "child_order", 1) + "charge(log, <1|2>); ship(log)",
 		stops: "before: charge", then: "--accept-changes", effects: "charge 1, charge 2, ship post", warning: "has accepted its changes"},
+	{name: "inlined", source: strictWorkflow + "<wrapped_charge(log)|charge(log, 1)>; ship(log)\n@task\ndef wrapped_charge(log):\n    charge(log, 1)",
+		stops: "wrapped_charge has already called charge", effects: "charge 1"},
+	{name: "replaced_wrapper", source: strictWorkflow + "<wrapped_transfer|check>(log); ship(log)\n@task\ndef wrapped_transfer(log):\n    transfer(log, 1)",
+		stops: "one of its calls has restart=False", effects: "transfer 1"},
+	{name: "lax_child", source: strictWorkflow + "lax_order(log)\n@workflow(durable=True)\ndef lax_order(log):\n    charge(log, <1|2>); ship(log)",
+		effects: "charge 1, charge 2, ship post", warning: `(?s)lax_order that it calls is not.*In run R.*may have repeated`},
 	{name: "in_coroutine", source: strings.Replace(strictWorkflow, "def", "async def", 1) + "await charge.submit(log, 1); await ship.submit(log<|, 'van'>)",
 		effects: "charge 1, ship van"},
 	{name: "not_strict", source: strings.Replace(strictWorkflow, ", strict=True", "", 1) + "charge(log, <1|2>); ship(log)",
@@ -149,8 +157,9 @@ func (n *node) awaitFailure(run, want string) {
 // warningsOf returns the warnings of all attempts of a run's workflow.
 func (n *node) warningsOf(run string) string {
 	var warnings []string
-	for _, attempt := range n.m.document(n, run).Steps[run+":1"].Executions {
-		warnings = append(warnings, attempt.Warnings...)
+	attempts := n.m.document(n, run).Steps[run+":1"].Executions
+	for _, number := range slices.Sorted(maps.Keys(attempts)) {
+		warnings = append(warnings, attempts[number].Warnings...)
 	}
 	return strings.Join(warnings, "\n")
 }

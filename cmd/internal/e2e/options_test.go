@@ -114,6 +114,7 @@ var operations = map[string]func(*matrix){
 var documentedExceptions = map[string]string{
 	"crash-task task_restart":         "ExecutionCrashed",
 	"drain task_restart":              "ExecutionAbandoned",
+	"cancel task_restart":             "ExecutionCancelled",
 	"deploy task_recurrent":           `\[third 2\]`, // each recurrence uses the current version
 	"crash-task task_streams":         "ExecutionCrashed",
 	"drain task_streams":              "Execution(Crashed|Abandoned)",
