@@ -5,6 +5,7 @@ from __future__ import annotations
 from coflux import _context, _errors, _wire
 from coflux._generic import Generic, T_co
 from coflux._options import milliseconds
+from coflux._package import ROOT
 
 TYPE_CHECKING = False
 
@@ -42,7 +43,11 @@ class Handle(Generic[T_co]):
         selected = context.select([self._key], _context.suspense_timeout_ms.get(), True)
         if selected is None:
             raise TimeoutError("the wait ended without an outcome")
-        return self._value(selected[1])
+        try:
+            return self._value(selected[1])
+        except Exception as exc:
+            hide_frames(exc)
+            raise
 
     def __await__(self) -> Generator[Any, None, T_co]:
         """Like result(), but does not block the event loop."""
@@ -58,7 +63,11 @@ class Handle(Generic[T_co]):
             )
         if outcome is None:
             raise TimeoutError("the wait ended without an outcome")
-        return self._value(outcome)
+        try:
+            return self._value(outcome)
+        except Exception as exc:
+            hide_frames(exc)
+            raise
 
     async def _wait_for_id(self) -> None:
         """Returns once the id is known."""
@@ -83,7 +92,11 @@ class Handle(Generic[T_co]):
         context = _context.current()
         if context.history is not None:
             outcome = context.history.poll(self._key, milliseconds("timeout", timeout))
-            return default if outcome is None else self._value(outcome)
+            try:
+                return default if outcome is None else self._value(outcome)
+            except Exception as exc:
+                hide_frames(exc)
+                raise
         selected = context.select([self._key], milliseconds("timeout", timeout), False)
         return default if selected is None else self._value(selected[1])
 
@@ -282,6 +295,27 @@ def retype(fn: Any, arguments: list[Any]) -> list[Any]:
             if type(argument) is Input and index in models:
                 arguments[index] = models[index](argument.id)
     return arguments
+
+
+def hide_frames(exc: BaseException | None) -> None:
+    """Removes this package's leading frames from a traceback in a durable step.
+
+    A workflow may pass the traceback's text to a call, and these frames vary with the attempt, the
+    node and the version. Follow it with a bare raise, which does not add a frame.
+    """
+    context = _context.entered()
+    if context is None or context.history is None:
+        return
+    seen = set()
+    while exc is not None and id(exc) not in seen:
+        seen.add(id(exc))
+        first = rest = exc.__traceback__
+        while rest is not None and rest.tb_frame.f_code.co_filename.startswith(ROOT):
+            rest = rest.tb_next
+        if first is not None and first is not rest:
+            first.tb_next = rest  # in Python 3.10, a bare raise restores the first entry
+            BaseException.with_traceback(exc, rest)
+        exc = exc.__context__
 
 
 def _exception(outcome: dict[str, Any]) -> BaseException:

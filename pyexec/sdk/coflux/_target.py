@@ -9,7 +9,7 @@ import sys
 
 from coflux import _context
 from coflux._generic import C, Generic, P, T
-from coflux._handles import Execution
+from coflux._handles import Execution, hide_frames
 from coflux._options import Options
 from coflux._parameters import Parameters, unwrapped
 
@@ -241,10 +241,16 @@ class Target(Generic[P, T, C]):
                 # A bad call raises immediately, as in plain Python.
                 self.parameters.pack(self.name, args, kwargs)
                 value = self._call_async(args, kwargs)
-            elif (history := _context.current().history) is not None and history.would_block():
-                value = self._submit(args, kwargs, blocks=True).result()
             else:
-                value = self.submit(*args, **kwargs).result()
+                if (history := _context.current().history) is not None and history.would_block():
+                    handle = self._submit(args, kwargs, blocks=True)
+                else:
+                    handle = self.submit(*args, **kwargs)
+                try:
+                    value = handle.result()
+                except Exception as exc:
+                    hide_frames(exc)
+                    raise
         elif awaited and (found := self._recorded_result(args, kwargs, True)):
             value = found[0]
         elif awaited:
@@ -334,7 +340,12 @@ class Target(Generic[P, T, C]):
         return_exceptions: whether to return exceptions as results. Otherwise, map() raises the
             first one.
         """
-        return list(self.imap(*iterables, chunksize=chunksize, return_exceptions=return_exceptions))
+        results = self.imap(*iterables, chunksize=chunksize, return_exceptions=return_exceptions)
+        try:
+            return list(results)
+        except Exception as exc:
+            hide_frames(exc)
+            raise
 
     if TYPE_CHECKING:
 
@@ -469,6 +480,9 @@ class Target(Generic[P, T, C]):
             return await handle
         except asyncio.CancelledError:
             handle.cancel()
+            raise
+        except Exception as exc:
+            hide_frames(exc)
             raise
 
     def __set_name__(self, owner: type, name: str) -> None:

@@ -25,6 +25,7 @@ from collections import deque
 from coflux import _context, _errors
 from coflux._channel import Disconnected
 from coflux._durable import _history
+from coflux._handles import hide_frames
 from coflux._parallel import _batching, _failed_items
 from coflux._parallel._batch_sizes import MAX_BATCHED_MAPS, Sizes
 
@@ -152,6 +153,9 @@ class ParallelMap:
         except GeneratorExit:
             self._abandoned = self._ended = True
             self._cancel()
+            raise
+        except Exception as exc:
+            hide_frames(exc)
             raise
         finally:
             self._ended = True
@@ -538,6 +542,7 @@ class ParallelMap:
         if not self._return_exceptions:
             self._report_remaining_failures()
             raise exc
+        hide_frames(exc)
         return exc
 
     def _outcome(self, part: _Part) -> Any:
