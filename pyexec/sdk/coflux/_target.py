@@ -736,6 +736,10 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
     """
     value = fn(*args, **kwargs)
     if hasattr(type(value), "cr_await") and not _in_event_loop():  # a coroutine
+        if _context.active() and _context.current().history is not None:
+            from coflux._durable import _event_loop
+
+            return _event_loop.run(value)
         import asyncio
 
         return asyncio.run(value)

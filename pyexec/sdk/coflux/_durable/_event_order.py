@@ -32,24 +32,41 @@ _MAX_SPINS = 100
 # How many handles a suspended execution can wait for (scheduler/suspend.go).
 _MAX_HANDLES = 1000
 
+_FOREIGN_LOOP = (
+    "This durable step has started an event loop from {}, in which the order of results is not"
+    " recorded, so a replay may take other branches. Define the workflow or task with 'async def'"
+    " instead of starting a loop in it."
+)
+
 
 def waiting() -> AbstractContextManager[Wait | None]:
     """Orders the running coroutine's wait relative to other events, if its loop has an Order."""
-    order = get_order(asyncio.get_running_loop())
-    return nullcontext() if order is None else order.waiting()
+    loop = asyncio.get_running_loop()
+    if (order := get_order(loop)) is not None:
+        return order.waiting()
+    if (history := _main_history()) is not None:
+        warning = _FOREIGN_LOOP.format(type(loop).__module__)
+        if warning not in history.warnings and len(asyncio.all_tasks(loop)) > 1:
+            history.warn_once(warning)
+    return nullcontext()
 
 
 def get_order(loop: asyncio.AbstractEventLoop) -> Order | None:
     """Returns the Order of a loop, or None unless it runs on a durable step's main thread."""
-    context = _context.entered()
-    if context is None or context.history is None or not isinstance(loop, asyncio.BaseEventLoop):
-        return None
-    if threading.get_ident() != context.main_thread or not context.is_connected():
+    if (history := _main_history()) is None or not isinstance(loop, asyncio.BaseEventLoop):
         return None
     order: Order | None = vars(loop).get("_coflux_order")
-    if order is None or order.history is not context.history:
-        order = vars(loop)["_coflux_order"] = Order(loop, context.history)
+    if order is None or order.history is not history:
+        order = vars(loop)["_coflux_order"] = Order(loop, history)
     return order
+
+
+def _main_history() -> History | None:
+    """Returns the History of a durable step on its main thread, and None anywhere else."""
+    context = _context.entered()
+    if context is None or context.history is None or threading.get_ident() != context.main_thread:
+        return None
+    return context.history if context.is_connected() else None
 
 
 class _Event:
@@ -197,7 +214,7 @@ class Order:
         if not any(wait.event_input for wait in self._waits):
             return ""
         awaited = _awaited_by(event.task)
-        waits = [wait for wait in self._waits if wait.key is not None and wait.task in awaited]
+        waits = [wait for wait in self._waits if wait.key is not None and id(wait.task) in awaited]
         return max(wait.event_input for wait in waits or self._waits)
 
     def _replay(self) -> bool:
@@ -327,14 +344,14 @@ class Order:
                 del self._by_name[key]
 
 
-def _awaited_by(task: asyncio.Task[Any] | None) -> set[object]:
-    """Returns a task and the futures that it awaits, directly or via gather, wait or wait_for."""
-    found: set[object] = set()
+def _awaited_by(task: asyncio.Task[Any] | None) -> set[int]:
+    """Returns the ids of a task and the futures it awaits, also via gather, wait or wait_for."""
+    found: set[int] = set()  # hashing a future would change its order (_event_loop.py)
     pending: list[Any] = [task]
     while pending:
-        if not isinstance(future := pending.pop(), asyncio.Future) or future in found:
+        if not isinstance(future := pending.pop(), asyncio.Future) or id(future) in found:
             continue
-        found.add(future)
+        found.add(id(future))
         pending += [getattr(future, "_fut_waiter", None), *getattr(future, "_children", ())]
         coroutine: Any = future.get_coro() if isinstance(future, asyncio.Task) else None
         while (frame := getattr(coroutine, "cr_frame", None)) is not None:

@@ -82,6 +82,7 @@ class History:
         self._loop_checkpoints: set[str] = set(data.get("steered", ()))
         self._recurrent: bool = data.get("recurrent", False)
         self._rewound: set[str] = set()
+        self.warnings: tuple[str, ...] = ()  # sent by warn_once
         for observation in data.get("observations", ()):
             kind = observation["kind"]
             if kind in ("result", "timer"):
@@ -410,6 +411,12 @@ class History:
         if self.strict:
             raise RuntimeError(problem)
         self.flush({"warnings": [problem]})
+
+    def warn_once(self, warning: str) -> None:
+        """Records a warning, unless this execution already has."""
+        if warning not in self.warnings:
+            self.warnings += (warning,)
+            self.flush({"warnings": [warning]})
 
     def write(self, name: str, params: dict[str, object], unchanged: Callable[[], bool]) -> None:
         """Sends a checkpoint update, with records of the calls and observations it completes."""
