@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextvars
 import os
+import sys
 import time
 
 TYPE_CHECKING = False
@@ -100,3 +101,12 @@ def clock() -> Clock:
     """Returns the source of the current time."""
     context = entered()
     return time if context is None else context.clock
+
+
+def in_event_loop() -> bool:
+    """Reports whether this thread is running an event loop, without importing asyncio."""
+    asyncio = sys.modules.get("asyncio")
+    try:
+        return asyncio is not None and asyncio.get_running_loop() is not None
+    except RuntimeError:
+        return False

@@ -454,7 +454,7 @@ class Target(Generic[P, T, C]):
 
     def _call_locally(self, args: Any, kwargs: Any) -> Any:
         """Runs a call outside of a run."""
-        if _in_event_loop() and _is_async(self.fn):
+        if _context.in_event_loop() and _is_async(self.fn):
             return self.submit(*args, **kwargs).result()  # run it in another thread's event loop
         if found := self._recorded_result(args, kwargs, False):
             return found[0]
@@ -704,18 +704,13 @@ def _is_generator_function(fn: Any) -> bool:
     return bool(getattr(getattr(unwrapped(fn), "__code__", None), "co_flags", 0) & 0x220)
 
 
-def _in_event_loop() -> bool:
-    asyncio = sys.modules.get("asyncio")
-    return asyncio is not None and asyncio._get_running_loop() is not None
-
-
 def _is_awaited(frame: FrameType) -> bool:
     """Reports whether the call site of an async target expects a coroutine instead of the value."""
     if "asyncio" not in sys.modules:
         return False
     from coflux import _async_calls
 
-    if not _in_event_loop():
+    if not _context.in_event_loop():
         return _async_calls.passes_to_asyncio(frame)
     local = sys.modules.get("coflux._local")
     return (
@@ -735,7 +730,7 @@ def run(fn: Callable[..., Any], args: Sequence[object], kwargs: Mapping[str, obj
     If a loop is already running, the coroutine is returned for the caller to await.
     """
     value = fn(*args, **kwargs)
-    if hasattr(type(value), "cr_await") and not _in_event_loop():  # a coroutine
+    if hasattr(type(value), "cr_await") and not _context.in_event_loop():  # a coroutine
         if _context.active() and _context.current().history is not None:
             from coflux._durable import _event_loop
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 import time
 from datetime import datetime, timedelta, timezone
 
@@ -43,12 +42,7 @@ def sleep(duration: Duration | datetime) -> None:
 
 def sleep_until(end: float) -> None:
     """Waits until the given time, in epoch seconds."""
-    asyncio = sys.modules.get("asyncio")
-    if (
-        _context.active()
-        and (asyncio is None or asyncio._get_running_loop() is None)
-        and can_resume()
-    ):
+    if _context.active() and not _context.in_event_loop() and can_resume():
         _suspend_until(end, _context.suspense_timeout_ms.get())
     while (remaining := end - _context.clock().time()) > 0:
         if _context.active():

@@ -11,6 +11,8 @@ import sys
 from collections.abc import Coroutine
 from typing import Any
 
+from coflux._durable import _event_order
+
 
 def run(main: Coroutine[Any, Any, Any]) -> Any:
     """Like asyncio.run, but ignores a policy whose loops cannot be ordered, such as uvloop's."""
@@ -19,14 +21,26 @@ def run(main: Coroutine[Any, Any, Any]) -> Any:
     try:
         if sys.version_info >= (3, 11):
             with asyncio.Runner(loop_factory=lambda: loop) as runner:
+                runner.run(_check(main))
                 return runner.run(main)
         else:
             try:
+                loop.run_until_complete(_check(main))
                 return loop.run_until_complete(main)
             finally:
                 _close(loop)
     finally:
         asyncio.set_event_loop(None)
+
+
+async def _check(main: Coroutine[Any, Any, Any]) -> None:
+    """Tests asyncio before main starts, so that a strict step is refused before any effect."""
+    try:
+        if (order := _event_order.get_order(asyncio.get_running_loop())) is not None:
+            order.check()
+    except RuntimeError:
+        main.close()
+        raise
 
 
 def _new_loop() -> asyncio.AbstractEventLoop:

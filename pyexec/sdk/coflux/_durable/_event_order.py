@@ -16,11 +16,10 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import Context as Variables
 from contextvars import copy_context
-from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 from coflux import _context
-from coflux._durable import _timers
+from coflux._durable import _asyncio_internals, _timers
 
 if TYPE_CHECKING:
     from coflux._durable._history import History, Observation
@@ -31,6 +30,12 @@ _STALL_TIMEOUT = 10.0
 _MAX_SPINS = 100
 # How many handles a suspended execution can wait for (scheduler/suspend.go).
 _MAX_HANDLES = 1000
+
+_UNSUPPORTED = (
+    "the order of asyncio's events cannot be replayed reliably, because Coflux cannot read these"
+    " internals of asyncio in Python {}: {}. Upgrade Coflux, use an earlier version of Python, or"
+    " write the function without asyncio."
+)
 
 _FOREIGN_LOOP = (
     "This durable step has started an event loop from {}, in which the order of results is not"
@@ -43,6 +48,7 @@ def waiting() -> AbstractContextManager[Wait | None]:
     """Orders the running coroutine's wait relative to other events, if its loop has an Order."""
     loop = asyncio.get_running_loop()
     if (order := get_order(loop)) is not None:
+        order.check()
         return order.waiting()
     if (history := _main_history()) is not None:
         warning = _FOREIGN_LOOP.format(type(loop).__module__)
@@ -124,6 +130,18 @@ class Order:
         self._clock = _context.clock()
         self._clock_offset = 0.0  # seconds by which replayed timers have advanced the loop's clock
         self._prune_at = 64
+        self._checked = False
+
+    def check(self) -> None:
+        """Warns if asyncio has changed too much for replay, or raises in a strict step."""
+        if self._checked:
+            return
+        if missing := _asyncio_internals.missing():
+            problem = _UNSUPPORTED.format(sys.version.split()[0], ", ".join(missing))
+            if self.history.strict:
+                raise RuntimeError(f"strict=True cannot be enforced: {problem}")
+            self.history.warn_once(f"A replay may take other branches: {problem}")
+        self._checked = True
 
     @contextmanager
     def waiting(self) -> Iterator[Wait]:
@@ -143,7 +161,8 @@ class Order:
         variables: Variables | None,
     ) -> asyncio.TimerHandle:
         timer = _Event("timer")
-        timer.name, timer.task = _caller(), asyncio.current_task(self.loop)
+        timer.name = _asyncio_internals.caller_name(sys._getframe(2))  # above ordered_call_at
+        timer.task = asyncio.current_task(self.loop)
         timer.deliver = lambda: self.loop.call_soon(
             callback, *args, context=variables or timer.variables
         )
@@ -178,7 +197,7 @@ class Order:
 
     def _step(self) -> None:
         self._scheduled = False
-        if getattr(self.loop, "_ready", None) and self._spins < _MAX_SPINS:
+        if _asyncio_internals.has_ready_callbacks(self.loop) and self._spins < _MAX_SPINS:
             self._spins += 1
             self.schedule()
             return
@@ -199,7 +218,7 @@ class Order:
                     self.history.add, event.kind, key, count, self._timed_out_input(event)
                 )
             self._deliver(event)
-        elif not getattr(self.loop, "_stopping", False):  # its main coroutine has returned
+        elif not _asyncio_internals.is_stopping(self.loop):
             self._suspend_if_asleep()
             self._suspend_if_due()
 
@@ -213,7 +232,7 @@ class Order:
             return ""
         if not any(wait.event_input for wait in self._waits):
             return ""
-        awaited = _awaited_by(event.task)
+        awaited = _asyncio_internals.awaited_by(event.task)
         waits = [wait for wait in self._waits if wait.key is not None and id(wait.task) in awaited]
         return max(wait.event_input for wait in waits or self._waits)
 
@@ -271,12 +290,8 @@ class Order:
         if not self._waits or any(wait.wake_at is None for wait in self._waits):
             return
         self._prune()
-        if not self._timers and not self._has_sockets():
+        if not self._timers and not _asyncio_internals.has_sockets(self.loop):
             min(self._waits, key=lambda wait: wait.wake_at or 0).suspend()
-
-    def _has_sockets(self) -> bool:
-        # One of the sockets belongs to the event loop itself.
-        return not hasattr(self.loop, "_selector") or len(self.loop._selector.get_map()) > 1
 
     def _suspend_if_due(self) -> None:
         """Releases the process inside suspense, if the loop is only waiting for handles."""
@@ -284,7 +299,7 @@ class Order:
             return
         waits = [wait for wait in self._waits if wait.suspend_at is not None]
         if any(wait.only_if_idle for wait in waits) and (
-            self._has_sockets() or not _context.current().is_only_thread()
+            _asyncio_internals.has_sockets(self.loop) or not _context.current().is_only_thread()
         ):
             waits = [wait for wait in waits if not wait.only_if_idle]
         due = min((wait.suspend_at or 0 for wait in waits), default=None)
@@ -342,30 +357,3 @@ class Order:
             peers.remove(event)
             if not peers:
                 del self._by_name[key]
-
-
-def _awaited_by(task: asyncio.Task[Any] | None) -> set[int]:
-    """Returns the ids of a task and the futures it awaits, also via gather, wait or wait_for."""
-    found: set[int] = set()  # hashing a future would change its order (_event_loop.py)
-    pending: list[Any] = [task]
-    while pending:
-        if not isinstance(future := pending.pop(), asyncio.Future) or id(future) in found:
-            continue
-        found.add(id(future))
-        pending += [getattr(future, "_fut_waiter", None), *getattr(future, "_children", ())]
-        coroutine: Any = future.get_coro() if isinstance(future, asyncio.Task) else None
-        while (frame := getattr(coroutine, "cr_frame", None)) is not None:
-            if frame.f_globals.get("__name__") == "asyncio.tasks":
-                pending += [frame.f_locals.get("fut"), *frame.f_locals.get("fs", ())]
-            coroutine = coroutine.cr_await
-    return found
-
-
-def _caller() -> str:
-    """Returns the name of the function that sets a timer, or "-" for asyncio's own tasks."""
-    frame: FrameType | None = sys._getframe(3)
-    while frame is not None and (module := frame.f_globals.get("__name__", "")) != "asyncio.events":
-        if not module.startswith("asyncio."):
-            return frame.f_code.co_name
-        frame = frame.f_back
-    return "-"

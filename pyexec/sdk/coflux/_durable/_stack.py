@@ -5,6 +5,8 @@ from __future__ import annotations
 import sys
 from _thread import get_ident
 
+from coflux import _context
+
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
@@ -40,13 +42,8 @@ class Snapshot:
     """The frames of a thread or asyncio task at one moment."""
 
     def __init__(self, frames: list[FrameType]) -> None:
-        asyncio = sys.modules.get("asyncio")
         self.frames, self._thread = frames, get_ident()
-        self._task = (
-            asyncio.current_task()
-            if asyncio is not None and asyncio._get_running_loop() is not None
-            else None
-        )
+        self._task = sys.modules["asyncio"].current_task() if _context.in_event_loop() else None
 
     def live(self) -> list[FrameType]:
         """Returns the frames whose functions have not returned yet."""

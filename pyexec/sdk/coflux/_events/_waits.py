@@ -8,7 +8,6 @@ received is requeued. See rule 15 in scheduler/RULES.md.
 
 from __future__ import annotations
 
-import sys
 from _thread import RLock
 from bisect import bisect
 
@@ -272,11 +271,10 @@ class _WaitScope:
 def _select_first(context: Context, keys: list[Key], events: Sequence[EventHandle[Any]]) -> int:
     """Returns the index of the first key that has an outcome."""
     suspense_ms = _context.suspense_timeout_ms.get()
-    asyncio = sys.modules.get("asyncio")
     if (
         suspense_ms is None
         and len(keys) <= _MAX_HANDLES
-        and (asyncio is None or asyncio._get_running_loop() is None)
+        and not _context.in_event_loop()
         and _may_release(events)
         and context.is_only_thread()
     ):

@@ -14,6 +14,7 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any, NoReturn
 
+from coflux import _context
 from coflux._channel import Channel, Disconnected
 from coflux._testing._errors import Killed
 
@@ -90,7 +91,7 @@ class ThreadChannel(Channel):
         _unwinds.set(_unwinds.get() + 1)
         if _unwinds.get() > _MAX_UNWINDS and (frame := user_frame(sys._getframe())):
             self._park(frame)
-        if asyncio._get_running_loop() is None or asyncio.current_task() is None:
+        if not _context.in_event_loop() or asyncio.current_task() is None:
             raise Killed
         # Killed would leave the event loop with pending tasks. The garbage collector could then run
         # their finally blocks outside of the execution.

@@ -16,6 +16,7 @@ from types import FrameType
 from typing import Any, NamedTuple
 from unittest import mock
 
+from coflux._durable import _asyncio_internals
 from coflux._testing._channel import ThreadChannel, user_frame
 from coflux._testing._clock import Clock
 from coflux._testing._errors import Killed
@@ -110,20 +111,20 @@ class Threads:
             frame = frames.get(thread.ident or 0)
             if frame is None:
                 return Status(Activity.BUSY)
-            loop = _selecting_loop(frame)
+            loop = _asyncio_internals.selecting_loop(frame)
             if loop is None and _function(frame) not in _WAIT_FUNCTIONS:
                 activity = Activity.MIXED
-            elif not _is_asleep(thread) or loop is not None and loop._ready:
+            elif not _is_asleep(thread) or loop and _asyncio_internals.has_ready_callbacks(loop):
                 return Status(Activity.BUSY)  # it has been woken
             elif loop is None:
                 if frame.f_locals.get("timeout") not in (None, -1):
                     is_background = self.survives_kill(thread) or _is_called_by_coflux(frame)
                     activity = max(activity, Activity.TIMED if is_background else Activity.MIXED)
-            elif _has_sockets(loop):
+            elif _asyncio_internals.has_sockets(loop):
                 activity = Activity.MIXED
             else:
                 now = loop.time()
-                timers += [t.when() - now for t in list(loop._scheduled) if not t.cancelled()]
+                timers += [when - now for when in _asyncio_internals.timer_deadlines(loop)]
         if not expects_message and (activity == Activity.MIXED or not timers):
             return Status(Activity.BUSY)
         return Status(activity, min(timers, default=None))
@@ -201,20 +202,6 @@ def _is_interruptible(top: FrameType) -> bool:
             return False
         frame = frame.f_back
     return frame is not None and _package(frame) not in ("coflux", "_pytest")
-
-
-def _selecting_loop(frame: FrameType) -> Any:
-    """Returns the event loop that waits for events in this frame, or None."""
-    caller = frame.f_back
-    if caller is None or _function(frame) != ("selectors", "select"):
-        return None
-    is_loop = _function(caller) == ("asyncio.base_events", "_run_once")
-    return caller.f_locals["self"] if is_loop else None
-
-
-def _has_sockets(loop: Any) -> bool:
-    selector = loop._selector  # None, or without a map, once the loop is closed
-    return len(selector and selector.get_map() or ()) != 1  # one socket is the loop's own
 
 
 def _is_asleep(thread: threading.Thread) -> bool:
