@@ -2,6 +2,7 @@
 
 Exception
  +-- ExecutionError            the callee raised; also subclasses the raised class, if importable
+ |    +-- NondeterminismError  the callee is strict, and its replay has diverged
  +-- ExecutionTerminated       the callee ended without a value or an error of its own
  |    +-- ExecutionCancelled
  |    +-- ExecutionTimeout
@@ -44,6 +45,27 @@ class ExecutionError(Exception):
         from coflux import _exception_state
 
         return _exception_state.reduce_exception(self)
+
+    def __setstate__(self, state: dict[str, Any] | None) -> None:
+        super().__setstate__(state)
+        if type(self) is ExecutionError and vars(self).get("error_type") == _NONDETERMINISM:
+            self.__class__ = NondeterminismError
+
+
+_NONDETERMINISM = "NondeterminismError"  # node/agent/execution_divergence.go
+
+
+class NondeterminismError(ExecutionError):
+    """A strict workflow or task was stopped, because its replay differed from an earlier attempt.
+
+    Its callers can catch this error. The function that was stopped cannot.
+    """
+
+    # Earlier versions have no such class, and a pickle is part of the key of a call.
+    _coflux_pickled_as = ExecutionError
+
+    def __init__(self, message: str = "the replay differed from an earlier attempt") -> None:
+        super().__init__(_NONDETERMINISM, message)
 
 
 class ExecutionTerminated(Exception):
@@ -121,6 +143,13 @@ BY_STATUS: dict[str, Callable[..., Exception]] = {
 }
 
 
+def execution_error(error_type: str, message: str) -> ExecutionError:
+    """Returns the exception for an error whose type is not an importable class."""
+    if error_type == _NONDETERMINISM:
+        return NondeterminismError(message)
+    return ExecutionError(error_type, message)
+
+
 def terminated(status: str, reason: str | None) -> Exception:
     """Returns the exception for an execution that ended without a value or an error of its own."""
     if status == "crashed" and reason:
@@ -141,7 +170,7 @@ def stream_closed(reason: str, error: dict[str, Any] | None = None) -> Exception
 
 def type_name(exc: BaseException) -> str:
     """Returns the fully qualified name under which an exception is reported."""
-    if type(exc) is ExecutionError:
+    if type(exc) is ExecutionError or type(exc) is NondeterminismError:
         return exc.error_type
     return f"{type(exc).__module__}.{type(exc).__qualname__}"
 

@@ -18,6 +18,7 @@ def reduce_exception(exc: BaseException) -> tuple[Any, ...]:
     """Implements __reduce__ for exceptions. A remote exception reduces to its original class."""
     arguments, state = _picklable_parts(exc)
     kind = getattr(type(exc), "_coflux_original", type(exc))
+    kind = vars(kind).get("_coflux_pickled_as", kind)
     if kind.__setattr__ is BaseException.__setattr__:
         return _revived, (kind, arguments, {}), state
     return _revived, (kind, arguments, state)  # for frozen classes

@@ -248,7 +248,7 @@ def _nested(
 ) -> BaseException:
     kind = _errors.resolve(error_type)
     instance = None if kind is None else revive(kind, arguments, attributes)
-    return instance or _errors.ExecutionError(error_type, message)
+    return instance or _errors.execution_error(error_type, message)
 
 
 def unpack(packed: str | None, message: str) -> tuple[tuple[Any, ...], dict[str, Any]]:
@@ -297,7 +297,7 @@ def rebuild(
     where: str = "",
 ) -> BaseException:
     """Rebuilds a remote error, catchable as its own class and, if possible, as ExecutionError."""
-    exc = _rebuild_typed(error_type, error_message, packed) or _errors.ExecutionError(
+    exc = _rebuild_typed(error_type, error_message, packed) or _errors.execution_error(
         error_type, error_message
     )
     if traceback or where:
@@ -317,7 +317,7 @@ def _rebuild_typed(error_type: str, error_message: str, packed: str | None) -> B
         filter(None, map(_errors.resolve, (error_type, *bases))), None
     )
     if original is None:
-        generic_error = _errors.ExecutionError(error_type, error_message)
+        generic_error = _errors.execution_error(error_type, error_message)
         generic_error.__cause__ = attributes.get("__cause__")
         return generic_error
     if len(arguments) == 1 and isinstance(arguments[0], original) and is_native(original):

@@ -36,6 +36,7 @@ SECTIONS = {
     "Triggers": ["new_files", "new_mail", "Mail", "new_rows", "trigger", "Skipped", "finished"],
     "Errors": [
         "ExecutionError",
+        "NondeterminismError",
         "ExecutionTerminated",
         "ExecutionCancelled",
         "ExecutionTimeout",
@@ -61,8 +62,9 @@ SECTIONS = {
     "From notebooks and scripts": ["connect", "Connection", "Executor", "register_joblib"],
     "Testing with pytest": ["Mesh", "MeshRun", "StuckError", "ReplayError"],
 }
-# Names that the package does not export. coflux.pytest_plugin exports the _testing names.
+# Names that are not in __all__. coflux.pytest_plugin exports the _testing names.
 UNEXPORTED = {
+    "NondeterminismError": "_errors",
     "Target": "_target",
     "Handle": "_handles",
     "Mesh": "_testing._mesh",

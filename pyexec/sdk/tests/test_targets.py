@@ -191,7 +191,9 @@ class TargetTest(unittest.TestCase):
             for name in vars(cf)
             if not name.startswith("_") and type(vars(cf)[name]).__name__ != "module"
         }
-        self.assertEqual(public - {"TYPE_CHECKING"}, set(cf.__all__) - {"__version__"})
+        # New names stay out of __all__, where they could shadow the names of released programs.
+        unlisted = {"TYPE_CHECKING", "NondeterminismError"}
+        self.assertEqual(public - unlisted, set(cf.__all__) - {"__version__"})
         self.assertEqual(set(cf.__all__) - set(dir(cf)), set())
         self.assertRaises(AttributeError, lambda: cf.no_such_name)
 

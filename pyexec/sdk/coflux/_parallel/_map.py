@@ -677,4 +677,4 @@ def _batch_error(exc: Exception, part: _Part) -> Exception:
     text = f"{exc}, while processing items {part.first} to {part.first + len(part.items) - 1}"
     if isinstance(exc, _errors.ExecutionTerminated):
         return type(exc)(text)
-    return _errors.ExecutionError(getattr(exc, "error_type", _errors.type_name(exc)), text)
+    return _errors.execution_error(getattr(exc, "error_type", _errors.type_name(exc)), text)

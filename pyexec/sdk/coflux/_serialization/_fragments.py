@@ -286,7 +286,8 @@ def pickled(
         data = _dumps(value, reducer)
     except Exception as exc:
         raise unpicklable(value, exc) from exc
-    return "pickle", _wire.write_file(data, directory, ".pickle"), {"type": type(value).__name__}
+    kind = vars(type(value)).get("_coflux_pickled_as", type(value))  # call keys include the name
+    return "pickle", _wire.write_file(data, directory, ".pickle"), {"type": kind.__name__}
 
 
 def round_trip(value: Any) -> tuple[Any, int]:
