@@ -53,6 +53,10 @@ class SelfTest(DurableTest):
         self.run_step(lambda: asyncio.run(await_two_calls()), strict=True)
         self.assertEqual(self.warnings(), [])
 
+    def test_replaced_future_class_is_supported(self):
+        with mock.patch.object(asyncio, "Future", asyncio.futures._PyFuture):  # as by nest_asyncio
+            self.run_step(await_two_calls, strict=True)
+
     def test_durable_step_gets_one_warning(self):
         for step in (await_two_calls, lambda: asyncio.run(await_two_calls())):
             for name, change in changes():

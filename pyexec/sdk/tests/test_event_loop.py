@@ -113,6 +113,14 @@ class WaitOrderTest(DurableTest):
         self.assertTrue(task.cancelled())
         self.assertTrue(task.get_loop().is_closed())
 
+    def test_replacement_of_asyncio_run_is_used(self):
+        async def main():
+            return asyncio.get_running_loop()
+
+        with contextlib.closing(asyncio.new_event_loop()) as loop:
+            with mock.patch.object(asyncio, "run", loop.run_until_complete):
+                self.assertIs(self.run_step(main), loop)
+
     def test_other_steps_have_standard_tasks(self):
         async def main():
             return type(asyncio.current_task())

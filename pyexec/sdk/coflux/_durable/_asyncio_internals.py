@@ -37,7 +37,7 @@ def awaited_by(task: asyncio.Future[Any] | None) -> set[int]:
     found: set[int] = set()  # hashing a future would change its order (_event_loop.py)
     pending: list[Any] = [task]
     while pending:
-        if not isinstance(future := pending.pop(), asyncio.Future) or id(future) in found:
+        if not asyncio.isfuture(future := pending.pop()) or id(future) in found:
             continue
         found.add(id(future))
         pending += [getattr(future, "_fut_waiter", None), *getattr(future, "_children", ())]

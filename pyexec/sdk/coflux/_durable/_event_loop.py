@@ -16,6 +16,8 @@ from coflux._durable import _event_order
 
 def run(main: Coroutine[Any, Any, Any]) -> Any:
     """Like asyncio.run, but ignores a policy whose loops cannot be ordered, such as uvloop's."""
+    if asyncio.run is not asyncio.runners.run:
+        return asyncio.run(main)  # nest_asyncio runs it in the loop that the module has opened
     loop = _new_loop()
     asyncio.set_event_loop(loop)
     try:
