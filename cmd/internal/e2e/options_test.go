@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/coflux-mesh/coflux/node/api/client"
 	"github.com/coflux-mesh/coflux/node/testkit/faulttest"
@@ -98,7 +99,7 @@ var operations = map[string]func(*matrix){
 	"archive": func(x *matrix) {
 		x.awaitFailed()
 		x.nodes[0].expectCLI("", "history", "set", "--archive-after", "1s")
-		await(x.t, waitTimeout, func() string {
+		await(x.t, waitTimeout+time.Minute, func() string { // a run that is not ready at first is checked again after a minute
 			if got, want := x.packedRuns(x.nodes[0]), len(x.runs(x.nodes[0])); got != want {
 				return fmt.Sprintf("%d runs are archived, want %d\n%s", got, want, x.nodes[0].cli("runs", "list", "--limit", "100"))
 			}

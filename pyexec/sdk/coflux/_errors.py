@@ -52,7 +52,7 @@ class ExecutionError(Exception):
             self.__class__ = NondeterminismError
 
 
-_NONDETERMINISM = "NondeterminismError"  # node/agent/execution_divergence.go
+_NONDETERMINISM = "NondeterminismError"  # scheduler/history_changes.go
 
 
 class NondeterminismError(ExecutionError):
