@@ -315,6 +315,7 @@ type outcomeWire struct {
 	Status string     `json:"status"`
 	Value  *Value     `json:"value,omitempty"`
 	Error  *errorWire `json:"error,omitempty"`
+	At     int64      `json:"at,omitempty"`
 }
 
 type errorWire struct {
@@ -326,7 +327,7 @@ type errorWire struct {
 }
 
 func wireOutcome(o *Outcome) outcomeWire {
-	w := outcomeWire{Winner: o.Winner, Status: o.Status, Value: o.Value}
+	w := outcomeWire{Winner: o.Winner, Status: o.Status, Value: o.Value, At: o.At}
 	if o.Status == StatusOK && w.Value == nil {
 		v := Inline(nil)
 		w.Value = &v

@@ -53,6 +53,9 @@ type History struct {
 	LoopCheckpoints []string `json:"steered,omitempty"`
 	// Recurrent reports that the step runs again if it returns None.
 	Recurrent bool `json:"recurrent,omitempty"`
+	// LogTimeAtBoot is the log time, in milliseconds, at which CLOCK_BOOTTIME was zero. Without it,
+	// deadlines are neither recorded nor replayed.
+	LogTimeAtBoot int64 `json:"log_time_at_boot,omitempty"`
 	// Unavailable is the reason why observations cannot be recorded, or "" if they can.
 	Unavailable string `json:"unavailable,omitempty"`
 }

@@ -52,6 +52,7 @@ type Outcome struct {
 	Status string // one of the Status constants
 	Value  *Value // for ok; nil means null
 	Error  *Error // for error; for timeout and abandoned it has only a message, which may be missing
+	At     int64  // the log time of its arrival, in milliseconds; set only for a step with a history
 }
 
 // Statuses of an Outcome.

@@ -28,6 +28,8 @@ type History struct {
 	// Suspensions is the number of consecutive attempts that called suspend() without making a new
 	// call.
 	Suspensions int `codec:"u,omitempty"`
+	// Now is the log time of the assignment, or 0 if the attempt must not use recorded deadlines.
+	Now int64 `codec:"t,omitempty"`
 	// Unavailable is the reason why this mesh cannot record observations, or "" if it can.
 	Unavailable string `codec:"x,omitempty"`
 }
@@ -53,11 +55,12 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 		}
 	}
 	if e.Attempt == 1 {
-		return &History{NextID: 1, Strict: run.Strict}
+		return &History{NextID: 1, Strict: run.Strict, Now: deadlineClock(v)}
 	}
 	r := replayFor(v, e)
 	h := r.history()
 	h.ChangedCalls = r.changed.list(v, e)
+	h.Now = deadlineClock(v)
 	return h
 }
 

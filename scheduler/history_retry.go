@@ -75,7 +75,7 @@ func (r *replay) classifyFailures(p retryPolicy) failures {
 			f.raceLosers[o.Key] = r.outcome(o.Key) == state.ResultCancelled && !wasRerun(r.v, o.Key, r.asOf)
 			return !f.raceLosers[o.Key]
 		}
-		return o.Kind == state.ObservedCall
+		return o.Kind == state.ObservedCall || o.Kind == state.ObservedDeadline
 	})
 	for _, o := range r.observed {
 		if o.Kind == state.ObservedFailure && r.hasLaterEffect(o) && !uncaught[o.Key] {

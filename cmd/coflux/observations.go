@@ -74,6 +74,13 @@ func formatObservation(o client.Observation) string {
 	case "sleep":
 		durationMs, _ := strconv.ParseInt(strings.TrimPrefix(name, "last "), 10, 64)
 		return fmt.Sprintf("slept from %s for %s", human.FormatTime(o.At), human.FormatElapsed(time.Duration(durationMs)*time.Millisecond))
+	case "deadline":
+		subject, rest, _ := strings.Cut(name, " ")
+		if subject == "timer" {
+			function, _, _ := strings.Cut(rest, " ")
+			return fmt.Sprintf("an asyncio timer in %s is due at %s", cmp.Or(strings.Trim(function, "-"), "a task"), human.FormatTime(o.At))
+		}
+		return "a poll of " + subject + " times out at " + human.FormatTime(o.At)
 	case "call":
 		return "a memoized call reused the result of " + name
 	}

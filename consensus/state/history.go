@@ -51,6 +51,8 @@ const (
 	ObservedNow ObservationKind = "now"
 	// ObservedSleep: a sleep of Key milliseconds started at Value, in microseconds since 1970.
 	ObservedSleep ObservationKind = "sleep"
+	// ObservedDeadline: the timeout of the wait Key ends at Value, in milliseconds of log time.
+	ObservedDeadline ObservationKind = "deadline"
 	// ObservedPeek: peek() of the variable Key returned the VariableRead with the number Value.
 	ObservedPeek ObservationKind = "peek"
 	// ObservedFailure: the step saw the handle or stream Key fail, or cancelled it.

@@ -95,6 +95,9 @@ func (e *execution) historyForPython() *pyexec.History {
 	}
 	out := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls) + len(h.ChangedCalls),
 		Recurrent: e.assign.Recurrent}
+	if h.Now != 0 {
+		out.LogTimeAtBoot = h.Now - e.acceptedAt.Milliseconds()
+	}
 	for _, o := range h.Observations {
 		if o.Kind == state.ObservedDone && o.Key == "" && o.Checkpoint != "" && !slices.Contains(out.LoopCheckpoints, o.Checkpoint) {
 			out.LoopCheckpoints = append(out.LoopCheckpoints, o.Checkpoint)

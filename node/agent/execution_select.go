@@ -154,6 +154,9 @@ func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*pyexec.
 		reply(nil, &pyexec.RequestError{Code: "select_error", Message: err.Error()})
 		return
 	}
+	if q.e.history != nil {
+		out.At = o.At
+	}
 	q.e.a.Trace.Record(o.Execution, "outcome_delivered")
 	reply(out, nil)
 }

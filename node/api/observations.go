@@ -27,6 +27,8 @@ func (s *Server) stepObservations(w http.ResponseWriter, r *http.Request) (*apit
 		switch o.Kind {
 		case state.ObservedNow, state.ObservedSleep:
 			entry.At = o.Value / 1000
+		case state.ObservedDeadline:
+			entry.At = o.Value
 		case state.ObservedEmpty, state.ObservedTimer:
 			entry.Count = o.Value
 		}

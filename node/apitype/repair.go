@@ -14,12 +14,12 @@ type StepObservations struct {
 
 // Observation is one record of StepObservations.
 type Observation struct {
-	// Kind is winner, loser, empty, failure, uncaught, result, timer, now, sleep, call, done or
-	// site.
+	// Kind is winner, loser, empty, failure, uncaught, result, timer, now, sleep, deadline, call,
+	// done or site.
 	Kind string `json:"kind"`
 	// Subject is the handle or timer that was observed, or the length of a sleep in milliseconds.
 	Subject string `json:"subject,omitempty"`
-	At      int64  `json:"at,omitempty"`    // what now() returned, or when a sleep started, ms
+	At      int64  `json:"at,omitempty"`    // what now() returned, when a sleep started, or a deadline, ms
 	Count   int64  `json:"count,omitempty"` // number of consecutive empty polls or timers
 }
 

@@ -408,14 +408,14 @@ func lookupOutcome(view *state.View, workspace, name string) *wire.Outcome {
 		case in.Response == nil:
 			return nil
 		}
-		return &wire.Outcome{Execution: name, Response: in.Response}
+		return &wire.Outcome{Execution: name, Response: in.Response, At: scheduler.ArrivedAt(in)}
 	}
 	e := scheduler.Visible(view, workspace, name)
 	if e == nil {
 		return &wire.Outcome{Execution: name, Unknown: true}
 	}
-	if r := scheduler.Outcome(view, e.ID()); r != nil {
-		return &wire.Outcome{Execution: name, Result: r}
+	if last := scheduler.Last(view, e.ID()); last != nil && last.Result != nil {
+		return &wire.Outcome{Execution: name, Result: last.Result, At: last.CompletedAt}
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (a *agents) sendEvents(events []scheduler.Event) {
 			a.removeReadersLocked(view, e.Session)
 		case scheduler.EventResponded:
 			if in := view.Input(e.Input); in != nil && in.Response != nil {
-				a.resolveLocked(&wire.Outcome{Execution: e.Input.String(), Response: in.Response})
+				a.resolveLocked(&wire.Outcome{Execution: e.Input.String(), Response: in.Response, At: scheduler.ArrivedAt(in)})
 			}
 		case scheduler.EventLocked:
 			a.resolveLocked(lockOutcome(e.Lock))
@@ -83,19 +83,20 @@ func AssignFrame(view *state.View, e *state.Execution) *wire.Frame {
 // parent, so that most later waits are resolved locally on that node. A failure that is followed by
 // another attempt is not sent.
 func (a *agents) handleFinishedLocked(view *state.View, id state.ExecutionID) {
-	result := scheduler.Outcome(view, id)
-	if result == nil {
+	last := scheduler.Last(view, id)
+	if last == nil || last.Result == nil {
 		return
 	}
 	for e := range scheduler.Chain(view, id) {
 		name := e.ID().String()
-		notified := a.resolveLocked(&wire.Outcome{Execution: name, Result: result})
+		outcome := &wire.Outcome{Execution: name, Result: last.Result, At: last.CompletedAt}
+		notified := a.resolveLocked(outcome)
 		if e.Attempt > 1 {
 			continue // the parent has a handle to the first attempt, and requests the outcome of any other attempt itself
 		}
 		if session := parentSession(view, e.ID()); session != "" && !notified[session] {
 			if k := a.conns[session]; k != nil {
-				k.conn.Send(&wire.Frame{Outcome: &wire.Outcome{Execution: name, Result: result}})
+				k.conn.Send(&wire.Frame{Outcome: outcome})
 			}
 		}
 		a.l.Trace.Record(name, "outcome_sent")

@@ -213,6 +213,8 @@ type Outcome struct {
 	Result    *state.Result   `codec:"r,omitempty"`
 	Unknown   bool            `codec:"u,omitempty"`
 	Response  *state.Response `codec:"p,omitempty"` // set for an input
+	// At is the log time at which the outcome arrived, or 0 if it is unknown.
+	At int64 `codec:"t,omitempty"`
 }
 
 // SelectDone terminates the response to a polling Select.

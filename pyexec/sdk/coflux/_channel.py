@@ -122,6 +122,10 @@ class Channel:
             )
         return reply.get("result")
 
+    def peek(self, request_id: int) -> Any:
+        """Returns the result that wait() would return, or None if there is none yet."""
+        return self._replies.get(request_id, {}).get("result")
+
     def on_reply(self, request_id: int, callback: Callable[[], None]) -> None:
         """Calls callback, on any thread, once wait(request_id) would not block.
 

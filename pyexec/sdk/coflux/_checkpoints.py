@@ -104,7 +104,7 @@ class Checkpoint(Generic[T]):
         values, history = _values(), _context.current().history
         if history is not None:
             history.read(self._name)
-        elif _context.active():
+        if _context.active():
             _context.current().checkpoints_read.add(self._name)
         return values
 

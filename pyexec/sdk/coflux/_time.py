@@ -72,6 +72,7 @@ async def asleep(duration: Duration | datetime) -> None:
             if can_resume():
                 wait.wake_at, wait.suspend = end, lambda: _suspend_until(end, suspense_ms)
             wait.set_name(name)
+            wait.set_end(end)
         while (remaining := end - _context.clock().time()) > 0:
             request_id = _start_timer(context, remaining)
             await context.reply_future(request_id)

@@ -12,6 +12,8 @@ from collections.abc import Callable, Coroutine
 from types import FrameType
 from typing import Any
 
+_SLEEP = "asyncio.tasks", "sleep"
+
 
 def has_ready_callbacks(loop: asyncio.AbstractEventLoop) -> bool:
     return bool(getattr(loop, "_ready", None))
@@ -63,6 +65,12 @@ def caller_name(frame: FrameType | None) -> str:
             return frame.f_code.co_name
         frame = frame.f_back
     return "-"
+
+
+def is_sleep(frame: FrameType | None) -> bool:
+    """Reports whether asyncio.sleep has set a timer, given the frame that has called call_at."""
+    caller = frame and frame.f_back
+    return caller is not None and (_module(caller), caller.f_code.co_name) == _SLEEP
 
 
 # Only the pytest plugin uses the next two functions.

@@ -5,13 +5,18 @@ a time, when the loop is idle, and the order is recorded whenever several events
 next. On replay the recorded order is enforced: results wait for their turn, and timers fire early
 or are delayed. Timers are not intercepted while no result is awaited, so tasks that make no calls
 run as usual.
+
+Where the recorded order ends, deadlines may have passed while the step had no process. Each is then
+delivered after the results that arrived before it, and ahead of the others.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 import sys
 import threading
+from bisect import insort
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import Context as Variables
@@ -22,6 +27,7 @@ from coflux import _context
 from coflux._durable import _asyncio_internals, _timers
 
 if TYPE_CHECKING:
+    from coflux._durable._deadlines import Deadline
     from coflux._durable._history import History, Observation
 
 # Seconds after which a recorded event is skipped if nothing waits for it and others are ready.
@@ -85,6 +91,11 @@ class _Event:
         self.task: asyncio.Task[Any] | None = None  # the task that waits, or that set the timer
         self.handle: asyncio.TimerHandle | None = None
         self.deliver: Callable[[], object] = lambda: None
+        self.arrived_at: float | None = None  # in log time; None for a timer of this attempt
+        self.due = 0.0  # in log time, if it is a deadline that an earlier attempt has set
+        self.deadline: Deadline | None = None  # of a timer
+        self.is_sleep = False  # the timer of asyncio.sleep
+        self.expired = False  # the timer has also run its full length in this attempt
 
 
 class Wait(_Event):
@@ -100,10 +111,24 @@ class Wait(_Event):
         self.only_if_idle = False  # as for a sleep, do not suspend while threads or I/O are active
         self.wake_at: float | None = None  # the end of a sleep that may release the process
         self.suspend: Callable[[], None] = lambda: None
+        self.pending_at = 0.0  # a log time at which the handle had no outcome
 
     def set_name(self, name: str) -> None:
         self.name = name
         self._order.register(self)
+
+    def set_expired(self, due: float) -> None:
+        """Marks the wait as a timeout that has passed at a log time."""
+        self.arrived_at = due
+        self._order.restore(self, due)
+
+    def set_end(self, end: float) -> None:
+        """Marks the wait as a sleep until a time, in epoch seconds."""
+        if (deadlines := self._order.deadlines) is not None:
+            remaining = end - _context.clock().time()
+            self.arrived_at = deadlines.now() + remaining * 1000
+            if remaining <= 0:
+                self.set_expired(self.arrived_at)
 
     async def turn(self) -> None:
         """Returns when the coroutine may see the awaited result."""
@@ -131,6 +156,11 @@ class Order:
         self._clock_offset = 0.0  # seconds by which replayed timers have advanced the loop's clock
         self._prune_at = 64
         self._checked = False
+        self._context, self.deadlines = _context.current(), history.deadlines
+        self._restored: list[_Event] = []  # the events with a due time, earliest first
+        self._due_timer: asyncio.TimerHandle | None = None
+        self._record_timer: asyncio.TimerHandle | None = None
+        self._due_offset = 0.0  # the part of _clock_offset that recorded deadlines have added
 
     def check(self) -> None:
         """Warns if asyncio has changed too much for replay, or raises in a strict step."""
@@ -147,6 +177,9 @@ class Order:
     def waiting(self) -> Iterator[Wait]:
         wait = Wait(self)
         self._waits.add(wait)
+        if self.deadlines is not None:
+            self.deadlines.has_waited = True
+            self._record_later()
         try:
             yield wait
         finally:
@@ -162,24 +195,67 @@ class Order:
     ) -> asyncio.TimerHandle:
         timer = _Event("timer")
         timer.name = _asyncio_internals.caller_name(sys._getframe(2))  # above ordered_call_at
+        timer.is_sleep = _asyncio_internals.is_sleep(sys._getframe(2))
         timer.task = asyncio.current_task(self.loop)
         timer.deliver = lambda: self.loop.call_soon(
             callback, *args, context=variables or timer.variables
         )
 
-        def expire() -> None:
-            if self._waits or self._arrived:
+        def expire(due_offset: float) -> None:
+            if handle.cancelled():
+                return
+            if timer.due:
+                timer.expired = True
+                self.schedule()
+            elif due_offset != self._due_offset:  # the clock has jumped for another timer
+                moved = when + self._due_offset - first_offset
+                _timers.call_at(self.loop, moved, expire, self._due_offset, context=variables)
+            elif self._waits or self._arrived or self._restored:
                 self.arrive(timer)
             else:
-                self._remove(timer)
+                self._remove(timer, keep_deadline=True)
                 callback(*args)
 
-        timer.handle = _timers.call_at(self.loop, when, expire, context=variables)
-        self._timers[timer] = None
+        first_offset = self._due_offset
+        handle = _timers.call_at(self.loop, when, expire, first_offset, context=variables)
+        timer.handle, self._timers[timer] = handle, None
+        self._begin_deadline(timer, handle)
         if len(self._timers) > self._prune_at:
             self._prune()
         self.register(timer)
         return timer.handle
+
+    def _begin_deadline(self, timer: _Event, handle: asyncio.TimerHandle) -> None:
+        """Gives a long timer the deadline of an earlier attempt, or a new one."""
+        if self.deadlines is None:
+            return
+        seconds = handle.when() - self.loop.time()
+        if (deadline := self.deadlines.begin_timer(timer.name or "", seconds, handle)) is None:
+            return
+        timer.deadline = deadline
+        if deadline.is_restored:
+            self.restore(timer, deadline.due)
+        else:
+            self._record_later()
+
+    def _record_later(self) -> None:
+        """Sends the deadlines of timers once one of them has lasted long enough."""
+        if self._record_timer is None and self._timers and self.deadlines is not None:
+            if (delay := self.deadlines.send_if_due()) is not None:
+                self._record_timer = _timers.call_at(
+                    self.loop, self.loop.time() + delay, self._on_record_timer
+                )
+
+    def _on_record_timer(self) -> None:
+        self._record_timer = None
+        self._record_later()
+
+    def restore(self, event: _Event, due: float) -> None:
+        """Orders an event by a log time that has been fixed before."""
+        if self.deadlines is not None:
+            event.due = due
+            insort(self._restored, event, key=lambda each: each.due)
+            self.schedule()
 
     def register(self, event: _Event) -> None:
         assert event.name is not None
@@ -191,7 +267,8 @@ class Order:
         self.schedule()
 
     def schedule(self) -> None:
-        if not self._scheduled and (self._waits or self._arrived) and not self.loop.is_closed():
+        is_active = self._waits or self._arrived or self._restored
+        if not self._scheduled and is_active and not self.loop.is_closed():
             self._scheduled = True
             self.loop.call_soon(self._step)
 
@@ -210,17 +287,105 @@ class Order:
             self._remove(oldest)
         if self.history.events and self._waits and self._replay():
             return
-        if self._arrived:
-            event = next(iter(self._arrived))
-            if self._is_contended():
-                key, count = self._key(event), int(event.kind == "timer")
-                event.variables.run(
-                    self.history.add, event.kind, key, count, self._timed_out_input(event)
-                )
-            self._deliver(event)
+        if (overdue := self._overdue()) is not None:
+            if (event := self._first_until(overdue)) is not None:
+                self._deliver_new(event)
+        elif self._arrived:
+            self._deliver_new(next(iter(self._arrived)))
         elif not _asyncio_internals.is_stopping(self.loop):
             self._suspend_if_asleep()
             self._suspend_if_due()
+
+    def _deliver_new(self, event: _Event) -> None:
+        """Delivers an event that is not replayed, and records it if another could have come."""
+        if self._is_contended():
+            key, count = self._key(event), int(event.kind == "timer")
+            self._advance(
+                event.variables.run(
+                    self.history.add, event.kind, key, count, self._timed_out_input(event)
+                )
+            )
+        else:
+            self._remove(event, keep_deadline=True)
+        if event.due:
+            self._due_offset += self._skip_to(event)
+        self._deliver(event)
+
+    def _advance(self, observation: Observation) -> None:
+        if self.deadlines is not None:
+            self.deadlines.advance(observation["id"])
+
+    def _overdue(self) -> _Event | None:
+        """Returns the earliest restored event that is due, and arranges to check again later."""
+        if not self._restored or self.deadlines is None:
+            return None
+        if self._due_timer is not None:
+            self._due_timer.cancel()
+        now, index = self.deadlines.now(), 0
+        while index < len(self._restored):
+            event = self._restored[index]
+            if event.handle is None:
+                return event
+            if event.handle.cancelled():
+                self._remove(event)
+            elif event.due > now:
+                when = self.loop.time() + (event.due - now) / 1000
+                self._due_timer = _timers.call_at(self.loop, when, self.schedule)
+                break
+            elif self._may_fire_early(event):
+                return event
+            else:
+                index += 1
+        return None
+
+    def _may_fire_early(self, timer: _Event) -> bool:
+        """Reports whether a timer may fire at its recorded deadline.
+
+        It must not overtake what starts again in each attempt: the function's own I/O, the items of
+        a stream, and timers whose order is not recorded.
+        """
+        if timer.expired:
+            return True
+        if not timer.is_sleep:
+            awaited = _asyncio_internals.awaited_by(timer.task)
+            if any(wait.key and id(wait.task) in awaited for wait in self._waits):
+                return True
+        if self._has_own_work():
+            return False
+        if self._waits:
+            return True
+        if any(_precedes(other, timer) for other in self._timers if not other.due):
+            return False
+        return timer.is_sleep or any(
+            other.is_sleep and id(other.task) in awaited for other in self._timers
+        )
+
+    def _has_own_work(self) -> bool:
+        return _asyncio_internals.has_sockets(self.loop) or not self._context.is_only_thread()
+
+    def _first_until(self, overdue: _Event) -> _Event | None:
+        """Returns an event that arrived before an overdue one, or else the overdue one.
+
+        Returns None while that depends on a reply from the node.
+        """
+        for event in self._arrived:
+            if event is not overdue and _arrival(event) <= overdue.due:
+                return event
+        waiting = [wait for wait in self._waits if wait not in self._arrived]
+        if overdue in waiting:
+            return None
+        if any(wait.name is None for wait in waiting) and not self._diverged:
+            if overdue.is_sleep or overdue.handle is None:  # a held call may be waiting for it
+                self._start_stall_timer()
+            return None
+        unknown = [wait for wait in waiting if wait.key and wait.pending_at < overdue.due]
+        if unknown and self.deadlines is not None:
+            now = max(self.deadlines.now(), overdue.due)
+            if self._context.select([wait.key for wait in unknown if wait.key], 0, False):
+                return None
+            for wait in unknown:
+                wait.pending_at = now
+        return overdue
 
     def _timed_out_input(self, event: _Event) -> str:
         """Returns the input ID of the next_event() wait that this timer or sleep ends, or "".
@@ -250,26 +415,29 @@ class Order:
             if not self._arrived or any(wait.name is None for wait in self._waits):
                 return True
             if not self._diverged:  # the function may be busy with its own I/O
-                self._stall_timer = self._stall_timer or _timers.call_at(
-                    self.loop, self.loop.time() + _STALL_TIMEOUT, self._on_stall
-                )
+                self._start_stall_timer()
                 return True
             self.history.skip(events.popleft()["id"])
         return False
 
     def _replay_event(self, event: _Event) -> None:
         observation = self.history.events[0]
+        self._advance(observation)
         if observation.get("value", 0) > 1:
             observation["value"] -= 1
         else:
             event.variables.run(self.history.mark_reached, self.history.events.popleft())
-        if (
-            event.handle is not None
-            and (seconds_early := event.handle.when() - self.loop.time()) > 0
-        ):
-            self._clock_offset += seconds_early
-            self.loop.time = lambda: self._clock.monotonic() + self._clock_offset  # type: ignore[method-assign]
+        self._skip_to(event)
         self._deliver(event)
+        self._record_later()
+
+    def _skip_to(self, event: _Event) -> float:
+        """Advances the loop's clock for a timer that fires early, and returns the seconds."""
+        if event.handle is None or (seconds := event.handle.when() - self.loop.time()) <= 0:
+            return 0
+        self._clock_offset += seconds
+        self.loop.time = lambda: self._clock.monotonic() + self._clock_offset  # type: ignore[method-assign]
+        return seconds
 
     def _deliver(self, event: _Event) -> None:
         if self._stall_timer is not None:
@@ -280,6 +448,11 @@ class Order:
             event.handle.cancel()
         event.deliver()
         self.schedule()
+
+    def _start_stall_timer(self) -> None:
+        self._stall_timer = self._stall_timer or _timers.call_at(
+            self.loop, self.loop.time() + _STALL_TIMEOUT, self._on_stall
+        )
 
     def _on_stall(self) -> None:
         self._diverged = True
@@ -298,9 +471,7 @@ class Order:
         if len(self._waits) > _MAX_HANDLES or any(wait.key is None for wait in self._waits):
             return
         waits = [wait for wait in self._waits if wait.suspend_at is not None]
-        if any(wait.only_if_idle for wait in waits) and (
-            _asyncio_internals.has_sockets(self.loop) or not _context.current().is_only_thread()
-        ):
+        if any(wait.only_if_idle for wait in waits) and self._has_own_work():
             waits = [wait for wait in waits if not wait.only_if_idle]
         due = min((wait.suspend_at or 0 for wait in waits), default=None)
         self._prune()
@@ -347,7 +518,13 @@ class Order:
             self._remove(timer)
         self._prune_at = 64 + 2 * len(self._timers)
 
-    def _remove(self, event: _Event) -> None:
+    def _remove(self, event: _Event, keep_deadline: bool = False) -> None:
+        """Forgets an event. keep_deadline: only its deadline shows a replay that it has fired."""
+        if event.deadline is not None and self.deadlines is not None:
+            self.deadlines.end(event.deadline, keep_deadline)
+            event.deadline = None
+        if event.due and event in self._restored:
+            self._restored.remove(event)
         if isinstance(event, Wait):
             self._waits.discard(event)
         self._timers.pop(event, None)
@@ -357,3 +534,13 @@ class Order:
             peers.remove(event)
             if not peers:
                 del self._by_name[key]
+
+
+def _arrival(event: _Event) -> float:
+    return math.inf if event.arrived_at is None else event.arrived_at
+
+
+def _precedes(first: _Event, second: _Event) -> bool:
+    """Reports whether a timer is pending, and expires before another one."""
+    assert first.handle is not None and second.handle is not None
+    return not first.handle.cancelled() and first.handle.when() < second.handle.when()

@@ -9,11 +9,13 @@ from __future__ import annotations
 
 import os
 import sys
+import time
 from _thread import RLock, get_ident
 from collections import deque
 from contextvars import ContextVar
 
 from coflux._durable._stack import frame_location, stack
+from coflux._durable._timers import SHORT_WAIT
 
 TYPE_CHECKING = False
 
@@ -23,6 +25,7 @@ if TYPE_CHECKING:
     from typing import Any, TypeAlias
 
     from coflux._context import Context, Key
+    from coflux._durable._deadlines import Deadlines
     from coflux._durable._iterations import Iterations
 
     Observation: TypeAlias = dict[str, Any]
@@ -57,6 +60,9 @@ uses_checkpoints = False
 class History:
     """The observations of one execution. Any thread may use it."""
 
+    _deadlines: Deadlines | None = None
+    _log_time_offset: float | None = None  # log time minus the monotonic clock, in seconds
+
     def __init__(self, context: Context, data: dict[str, Any], code: object) -> None:
         self._context = context
         self._code = code  # the code object of the step's function
@@ -83,6 +89,9 @@ class History:
         self._recurrent: bool = data.get("recurrent", False)
         self._rewound: set[str] = set()
         self.warnings: tuple[str, ...] = ()  # sent by warn_once
+        if at_boot := data.get("log_time_at_boot"):
+            log_time = at_boot / 1000 + time.clock_gettime(time.CLOCK_BOOTTIME)
+            self._log_time_offset = log_time - context.clock.monotonic()
         for observation in data.get("observations", ()):
             kind = observation["kind"]
             if kind in ("result", "timer"):
@@ -133,15 +142,21 @@ class History:
             context.cancel(losers)
         return winner
 
-    def poll(self, key: Key, timeout_ms: int) -> dict[str, Any] | None:
-        """Returns the outcome of a handle, or None after a new or recorded timeout."""
+    def poll(self, key: Key, timeout_ms: int, consumed: bool = False) -> dict[str, Any] | None:
+        """Returns the outcome of a handle, or None after a new or recorded timeout.
+
+        consumed: whether the outcome is an event that an earlier attempt has accepted.
+        """
         if self._replay("empty", key[1]):
             return None
-        selected = self._context.select([key], timeout_ms, False)
-        if selected is None:
+        if timeout_ms > SHORT_WAIT * 1000 and (deadlines := self.deadlines) is not None:
+            outcome = deadlines.poll(key, timeout_ms, consumed)
+        else:
+            selected = self._context.select([key], timeout_ms, False)
+            outcome = None if selected is None else selected[1]
+        if outcome is None:
             self.add("empty", key[1], 1)
-            return None
-        return selected[1]
+        return outcome
 
     def timed_out(self, key: Key, stale: bool) -> bool:
         """Records that a wait for an event has failed, and reports whether the failure applies.
@@ -304,6 +319,15 @@ class History:
             self.mark_reached(observation)
             return observation
 
+    def add_deadline(self, key: str, due: int) -> int:
+        """Records a deadline, and returns the ID of the observation."""
+        return int(self._append("deadline", key, due)["id"])
+
+    def recorded_deadline(self, key: str) -> Observation | None:
+        """Returns the deadline that an earlier attempt has recorded for a wait, once."""
+        queue = self._recorded.get(("deadline", key))
+        return queue.popleft() if queue else None
+
     def skip(self, number: int, checkpoint: str = "") -> None:
         """Removes an observation from what later attempts replay."""
         with self._lock:
@@ -381,6 +405,8 @@ class History:
     ) -> None:
         """Sends pending observations, and commits checkpoints with their completion records."""
         with self._lock:
+            if self._deadlines is not None:
+                self._deadlines.record()
             unsent, self._unsent = self._unsent, []
             # The node batches checkpoint updates. Observations must not be delayed by that.
             for params, observations in (({}, unsent), (checkpoints or {}, done)):
@@ -470,6 +496,21 @@ class History:
         if self._suspensions == 3 and (self._rewound or not self._wrote_checkpoint):
             location = f"{os.path.basename(caller.f_code.co_filename)}, line {caller.f_lineno}"
             self.flush({"warnings": [_SUSPEND_LOOP_WARNING.format(location)]})
+
+    @property
+    def deadlines(self) -> Deadlines | None:
+        """The step's deadlines, or None if the mesh has a node that cannot record them."""
+        with self._lock:
+            if self._deadlines is None and self._log_time_offset is not None:
+                from coflux._durable._deadlines import Deadlines
+
+                self._deadlines = Deadlines(self._context, self, self._lock, self._log_time_offset)
+            return self._deadlines
+
+    @property
+    def call_count(self) -> int:
+        """The number of calls, questions and event operations of this attempt."""
+        return self._requests
 
     @property
     def iterations(self) -> Iterations | None:

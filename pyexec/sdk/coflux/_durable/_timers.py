@@ -1,4 +1,4 @@
-"""Holds asyncio's original timer function after _replay has patched it."""
+"""What the modules that record timers share."""
 
 from __future__ import annotations
 
@@ -7,5 +7,8 @@ if TYPE_CHECKING:
     from asyncio import TimerHandle
     from collections.abc import Callable
 
-# The original BaseEventLoop.call_at, set when it is patched.
+# A deadline needs no commit until its wait has lasted this many seconds.
+SHORT_WAIT = 1.0
+
+# The original BaseEventLoop.call_at, set when _replay patches it.
 call_at: Callable[..., TimerHandle]

@@ -82,6 +82,10 @@ class EventHandle(_handles.Handle[T_co]):
                 with _event_order.waiting() as wait:
                     if wait is not None:
                         wait.event_input = key[1]
+                        if self._is_accepted():
+                            wait.arrived_at = 0
+                        if expired_at := self._expired_at():
+                            wait.set_expired(expired_at)
                     if wait is not None and suspense_ms is None and _may_release([self]):
                         wait.suspend_at = context.clock.monotonic() + _RELEASE_AFTER_MS / 1000
                         wait.only_if_idle = True
@@ -104,7 +108,7 @@ class EventHandle(_handles.Handle[T_co]):
         with _WaitScope([self]):
             while (key := self._open(skip=True)) is not None:
                 if context.history is not None:
-                    outcome = context.history.poll(key, timeout_ms)
+                    outcome = context.history.poll(key, timeout_ms, self._is_accepted())
                 else:
                     selected = context.select([key], timeout_ms, False)
                     outcome = selected and selected[1]
@@ -173,6 +177,14 @@ class EventHandle(_handles.Handle[T_co]):
                 self._input, self._stale = reply["id"], reply.get("stale", False)
             return "input", self._input
 
+    def _is_accepted(self) -> bool:
+        """Reports whether an earlier attempt has consumed the outcome of the open input."""
+        return self._consumed and not self._void
+
+    def _expired_at(self) -> int:
+        """Returns the deadline of the open input if it timed out before this attempt, or else 0."""
+        return self._order[0] if self._order and not self._order[1] and not self._void else 0
+
     def _settle(self, key: Key, outcome: dict[str, Any] | None) -> None:
         """Stores the outcome of an input, unless the handle must wait again on a new input."""
         if outcome is None:
@@ -211,7 +223,7 @@ class EventHandle(_handles.Handle[T_co]):
 
     def _withdraw(self) -> list[Key]:
         """Withdraws the open input, and returns it for the caller to cancel."""
-        if self._input is None or self._consumed and not self._void:
+        if self._input is None or self._is_accepted():
             return []  # a consumed outcome stays with its handle
         self._previous_input = self._input
         self._input = None
@@ -279,7 +291,7 @@ def _select_first(context: Context, keys: list[Key], events: Sequence[EventHandl
         and context.is_only_thread()
     ):
         suspense_ms = _RELEASE_AFTER_MS
-    eligible = _eligible(keys, events)
+    eligible = _eligible(context, keys, events)
     if context.history is not None:
         winner = context.history.select(keys, suspense_ms, False, eligible)
     else:
@@ -290,23 +302,37 @@ def _select_first(context: Context, keys: list[Key], events: Sequence[EventHandl
     return winner
 
 
-def _eligible(keys: list[Key], events: Sequence[EventHandle[Any]]) -> list[Key]:
+def _eligible(context: Context, keys: list[Key], events: Sequence[EventHandle[Any]]) -> list[Key]:
     """Returns the keys that may win a select whose winner is not recorded.
 
     The oldest outcome that an earlier attempt consumed wins again. Void inputs are replaced one at
     a time, oldest first, so that no handle gets ahead of the select that consumed an outcome. Of
-    the outcomes that arrived while the step had no process, the first one wins.
+    the outcomes that arrived while the step had no process, the first one wins. If that is a
+    timeout, only a result or an answer that arrived before it can win instead.
     """
     inputs = {name: handle for handle in events if (name := handle._input) is not None}
-    if consumed := [name for name, h in inputs.items() if h._consumed and not h._void]:
+    if consumed := [name for name, h in inputs.items() if h._is_accepted()]:
         return [("input", min(consumed, key=_input_number))]
     if void := [name for name, handle in inputs.items() if handle._void]:
         oldest = min(void, key=_input_number)
         return [key for key in keys if key[1] == oldest or key[1] not in inputs]
     if ended := [name for name, handle in inputs.items() if handle._order]:
         first = min(ended, key=lambda name: inputs[name]._order)
+        if context.history is not None and (deadline := inputs[first]._expired_at()):
+            others = [key for key in keys if key[1] not in inputs]
+            return [_first_in_time(context, others, deadline) or ("input", first)]
         return [key for key in keys if key[1] == first or key[1] not in inputs]
     return keys
+
+
+def _first_in_time(context: Context, keys: list[Key], deadline: int) -> Key | None:
+    """Returns the first key whose outcome had arrived by a deadline, or None."""
+    while keys and (selected := context.select(keys, 0, False)) is not None:
+        index, outcome = selected
+        if outcome.get("at", 0) <= deadline:
+            return keys[index]
+        keys = keys[index + 1 :]
+    return None
 
 
 def _input_number(name: str) -> int:

@@ -77,6 +77,7 @@ class Context:
     temp_directory: str | None = None  # for downloaded files; None means TMPDIR
     owns_directory = True  # it may change the working directory
     max_replayed_calls = 100_000  # the max of attempts * calls for a wait to suspend
+    delays_deadlines = True  # a deadline is not sent until its wait has lasted a second
 
     # Submits a call in place of submit(), if the execution's code was sent (_sent.py).
     send: Callable[[Target[..., Any], dict[str, object]], Execution[Any]] | None = None
@@ -207,6 +208,9 @@ class Context:
         if number is not None:
             await self.reply_future(number)
         if wait is not None:
+            if wait.arrived_at is None:
+                reply = self.cached_outcome(key) if number is None else self.channel.peek(number)
+                wait.arrived_at = (reply or {}).get("at", 0)
             await wait.turn()
         if number is None:
             return self.cached_outcome(key)

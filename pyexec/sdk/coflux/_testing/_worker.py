@@ -59,6 +59,7 @@ class Worker(Context):
 
     channel: ThreadChannel
     max_replayed_calls = 2500  # replays would dominate the time of a test with a polling loop
+    delays_deadlines = False  # the delay would cost each wait another jump of the clock
 
     def __init__(self, host: Host, job: dict[str, Any]) -> None:
         super().__init__(
