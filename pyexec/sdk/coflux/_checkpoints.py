@@ -17,6 +17,20 @@ if TYPE_CHECKING:
 
     from coflux._durable._iterations import Event
 
+_CURSOR_PREFIX = "_cursor/"
+
+_CHECKPOINT_WARNING = (
+    "This durable workflow uses a Checkpoint, so a replay may skip part of the function, and lose"
+    " variables or calls. Use plain variables, which a replay restores. For a very long loop, pass"
+    " them to coflux.continue_as_new(*args)."
+)
+_CURSOR_WARNING = (
+    "This durable workflow loops over a stream inside suspense(), so a replay skips the finished"
+    " items, and loses the variables that they have changed. Use the same loop without suspense()."
+)
+# Warnings about what a replay might do, as opposed to what one has done.
+ADVISORY_WARNINGS = _CHECKPOINT_WARNING, _CURSOR_WARNING
+
 
 class _Decoded:
     """A checkpoint value that has already been deserialized."""
@@ -35,6 +49,9 @@ class Checkpoint(Generic[T]):
     attempt sees the value that the previous one set. Each call has its own values. A change is
     stored almost immediately, and always before the attempt ends; if the node is lost, the last
     change may be lost with it. To keep a value from one run to the next, use State.
+
+    Use it in tasks that make no calls. A durable workflow that uses one gets a warning, because its
+    replay may skip part of the function: use plain variables there.
 
     name: identifies the checkpoint within the function.
     default: what get() returns while no value is set.
@@ -103,6 +120,7 @@ class Checkpoint(Generic[T]):
         """Returns _values() and records the read, which may affect what a resumed call skips."""
         values, history = _values(), _context.current().history
         if history is not None:
+            _warn_at_first_use(_CHECKPOINT_WARNING, lambda name: not name.startswith("_"))
             history.read(self._name)
         if _context.active():
             _context.current().checkpoints_read.add(self._name)
@@ -171,13 +189,14 @@ class Cursor:
 
     def __init__(self, name: str) -> None:
         self._context = _context.current()
-        self._name = name
+        self._name = name = _CURSOR_PREFIX + name
         self._thread = get_ident()
         # The changes made since the current item began. None means a reset.
         self._changes: dict[str, dict[str, object] | None] = {}
         self._before: dict[str, Any] = {}  # the values to restore on drop()
         self._events: list[Event] = []  # the calls and observations of the item
         self.done: int = _read(_values(), name, 0)
+        _warn_at_first_use(_CURSOR_WARNING, lambda name: name.startswith(_CURSOR_PREFIX))
         self._context.checkpoints_read.add(name)
         _history.uses_checkpoints = True
 
@@ -245,6 +264,8 @@ def _change(
 ) -> None:
     """Sends a change, or buffers it in the enclosing stream loop. A None value is a reset."""
     _require_no_state(f"the checkpoint {name!r} cannot change")
+    if not name.startswith("_"):
+        _warn_at_first_use(_CHECKPOINT_WARNING, lambda name: not name.startswith("_"))
     cursors, history = _active_cursors.get(get_ident()), _context.current().history
     if cursors and cursors[-1].is_current():
         cursors[-1].buffer(values, name, wire_value)
@@ -258,12 +279,23 @@ def _change(
         )
 
 
+def _warn_at_first_use(warning: str, is_same_kind: Callable[[str], bool]) -> None:
+    """Warns a durable workflow, unless a stored checkpoint shows that an attempt already has."""
+    context = _context.current()
+    if (
+        context.history is not None
+        and context.is_workflow
+        and not any(map(is_same_kind, list(context.checkpoints)))
+    ):
+        context.history.warn_once(warning)
+
+
 def _require_no_state(message_prefix: str) -> None:
     """Refuses a checkpoint that could make the next attempt skip an uncommitted write."""
     if name := _context.current().written_state:
         raise StateError(
             f"{message_prefix} after state {name} was set: a resumed workflow could skip the set(),"
-            " and lose the update. Keep the running value in a checkpoint, and set the state last"
+            " and lose the update. Set the state last"
         )
 
 

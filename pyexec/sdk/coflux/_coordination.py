@@ -48,7 +48,8 @@ class suspense:
 
     A loop over a stream resumes after the items that it has finished. If the loop exits early, for
     example with `break`, the current item is unfinished: its checkpoint changes are rolled back,
-    and the next attempt receives it again.
+    and the next attempt receives it again. Local variables lose the skipped items, so a durable
+    workflow with such a loop gets a warning: keep the loop outside of `suspense`.
 
     timeout: how long each wait may hold the process; None suspends immediately.
     """

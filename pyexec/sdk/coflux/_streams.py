@@ -353,7 +353,7 @@ def _get_dispatcher(context: _context.Context) -> _Dispatcher:
 
 def _cursor(dispatcher: _Dispatcher, source: Stream[Any]) -> _checkpoints.Cursor:
     """Returns the cursor of a loop inside suspense. Each loop over a slice has its own."""
-    name = f"_cursor/{source.id}/{source._start},{source._stop},{source._step}"
+    name = f"{source.id}/{source._start},{source._stop},{source._step}"
     number = dispatcher.loops[name] = dispatcher.loops.get(name, -1) + 1
     return _checkpoints.Cursor(f"{name}#{number}" if number else name)
 

@@ -1,5 +1,7 @@
 """Finds the calls and observations that a checkpoint completes.
 
+This analysis is frozen: it serves released programs, and gets no more shapes (pyexec/DESIGN.md).
+
 A resumed loop skips the iterations that its checkpoint has counted. The calls of those iterations
 must not be matched with identical calls in later iterations, but a call made before the loop must
 still be matched. Each event is therefore recorded with the current line of every frame, and _loops

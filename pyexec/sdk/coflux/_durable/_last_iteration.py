@@ -1,5 +1,7 @@
 """Rolls back the last iteration of a checkpointed loop whose exit test is at the end.
 
+This analysis is frozen: it serves released programs, and gets no more shapes (pyexec/DESIGN.md).
+
 A resumed `while True: ...; position.set(...); if last: break` would run one extra iteration. So
 once such a loop has ended, its checkpoints are stored as they were an iteration earlier. A replay
 repeats that iteration, matches its calls, and exits the loop in the same way.

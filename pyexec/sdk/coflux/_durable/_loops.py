@@ -1,5 +1,7 @@
 """Reads the source of a function to find the blocks that a checkpoint lets it skip.
 
+This analysis is frozen: it serves released programs, and gets no more shapes (pyexec/DESIGN.md).
+
 Nothing at run time distinguishes `for i in range(done.get(), n)`, which resumes at a later
 iteration, from a loop that only reports its progress and therefore restarts. The difference is
 whether the value of the checkpoint flows into a condition.

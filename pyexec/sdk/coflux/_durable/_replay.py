@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
 _LOST_VARIABLE = (
     "{} has resumed after the iterations of a loop that its checkpoint had completed, so the"
-    " variable {!r} is missing their results. Keep it in a checkpoint too, or remove"
-    " the checkpoint: a durable workflow reuses its calls without one."
+    " variable {!r} is missing their results. Remove the checkpoint:"
+    " a durable workflow reuses its calls without one."
 )
 
 _watcher: Watcher | None = None

@@ -31,7 +31,10 @@ _DETERMINISM_ADVICE = (
     "A durable workflow must make the same calls when it is replayed. Get the time from"
     " coflux.now(), and get random numbers and external data from tasks."
 )
-_CHECKPOINT_ADVICE = "In a checkpointed loop, set the checkpoint after the iteration's last call."
+_CHECKPOINT_ADVICE = (
+    "In a checkpointed loop, set the checkpoint after the iteration's last call. Better, use plain"
+    " variables."
+)
 
 _repr = reprlib.Repr()
 _repr.maxstring = _repr.maxother = 80
@@ -261,7 +264,8 @@ class Attempt:
 
     def on_warning(self, warning: str) -> None:
         """Fails the test on a wrong-value warning, which normally fails only a strict run."""
-        if not warning.startswith("suspend()"):  # this warning is not specific to replays
+        # The other warnings are not about a particular replay.
+        if not warning.startswith("suspend()") and warning not in _checkpoints.ADVISORY_WARNINGS:
             self._fail(self._error("has a wrong value", [f"at {self._caller()}"], warning))
             self._execution.exit()
 
