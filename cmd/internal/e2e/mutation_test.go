@@ -50,8 +50,8 @@ var mutations = []struct {
 }{
 	{"select", mutation.Bug{"the winner is not recorded", "", sdkDir + "_durable/_history.py", `self.add("winner", keys[winner][1])`, "pass"}},
 	{"poll", mutation.Bug{"an empty poll is not recorded", "", sdkDir + "_durable/_history.py", `self.add("empty", key[1], 1)`, "pass"}},
-	{"as_completed", mutation.Bug{"the order of results is not recorded", "", sdkDir + "_durable/_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'result':\n"}},
-	{"wait_for", mutation.Bug{"a timer is not recorded", "", sdkDir + "_durable/_event_order.py", "            if self._is_contended():\n", "            if self._is_contended() and event.kind != 'timer':\n"}},
+	{"as_completed", mutation.Bug{"the order of results is not recorded", "", sdkDir + "_durable/_event_order.py", "        if self._is_contended():\n", "        if self._is_contended() and event.kind != 'result':\n"}},
+	{"wait_for", mutation.Bug{"a timer is not recorded", "", sdkDir + "_durable/_event_order.py", "        if self._is_contended():\n", "        if self._is_contended() and event.kind != 'timer':\n"}},
 	{"caught error", mutation.Bug{"a failure is not replayed", "", "scheduler/replay.go", "next.ReplayFrom = cmp.Or(e.ReplayFrom, e.Attempt)", "next.ReplayFrom = 0 * cmp.Or(e.ReplayFrom, e.Attempt)"}},
 	{"now", mutation.Bug{"the time is not replayed", "", sdkDir + "_durable/_history.py", `self._replay("now", "") or `, ""}},
 	{"state", mutation.Bug{"a peek is not replayed", "", sdkDir + "_state.py", `"replays": recorded or 0`, `"replays": 0`}},
