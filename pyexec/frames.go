@@ -255,7 +255,7 @@ func onInput(x *execution, id int64, params json.RawMessage) error {
 		return err
 	}
 	req.Number = id
-	slot := x.exec.replies.ordered(id, "input_error")
+	slot := x.operationSlot(id, "input_error")
 	x.call(func(h Caller) {
 		h.Input(req, func(r InputReply, err error) {
 			slot.reply(r, err)

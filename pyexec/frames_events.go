@@ -12,6 +12,7 @@ type EventRequest struct {
 	// Position is a digest of the checkpoints that a step without a history has read.
 	Position string `json:"position"`
 	Iteration
+	OperationHints
 
 	// Timeout, Continues and SkipBefore are as in scheduler.AwaitEvent.
 	Timeout    *int64 `json:"timeout_ms"`
@@ -44,7 +45,7 @@ func onEvent(serve func(Caller, EventRequest, func(EventReply, error))) func(*ex
 			return err
 		}
 		req.Number = id
-		slot := x.exec.replies.ordered(id, "event_error")
+		slot := x.operationSlot(id, "event_error")
 		x.call(func(h Caller) {
 			serve(h, req, func(r EventReply, err error) {
 				slot.reply(r, err)
@@ -53,4 +54,27 @@ func onEvent(serve func(Caller, EventRequest, func(EventReply, error))) func(*ex
 		})
 		return nil
 	}
+}
+
+// OperationHints describes what else a durable step may do while a question or an event is held back.
+type OperationHints struct {
+	// Ahead lists the targets of the maps in progress. ContinuesMap reports that one of them makes the
+	// request.
+	Ahead        []string `json:"ahead"`
+	ContinuesMap bool     `json:"continues_map"`
+	// Blocks reports that the process can do nothing else until it has the reply.
+	Blocks bool `json:"blocks"`
+	// Concurrent reports that other coroutines exist, which the request blocks.
+	Concurrent bool `json:"concurrent"`
+	// Unordered reports that the request blocks others whose order is not replayed, so it must not be
+	// held back.
+	Unordered bool `json:"unordered"`
+}
+
+// operationSlot reserves the reply to a request that may be held back until later ones arrive.
+func (x *execution) operationSlot(id int64, code string) *slot {
+	if h := x.job.History; h != nil && h.Calls > 0 && !x.exec.server.py.thirdParty {
+		return x.exec.replies.unordered(id, code)
+	}
+	return x.exec.replies.ordered(id, code)
 }

@@ -140,6 +140,7 @@ type InputRequest struct {
 	Unshared     bool                `json:"unshared"` // reuse_answer=False: each call creates a new question
 	Reused       string              `json:"reused"`   // as in scheduler.SubmitInput
 	Iteration
+	OperationHints
 }
 
 // InputReply identifies the input that was created or reused.

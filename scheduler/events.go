@@ -162,12 +162,20 @@ type EventCall struct {
 // identity returns a key for the call that is unique within its run. An item of a map has the same
 // key in its batch and in its own step.
 func (c *EventCall) identity(d *decision, caller *state.Execution) string {
-	scope := fmt.Sprintf("step %d %d", caller.Step, caller.RecurrenceStart)
+	scope := stepEventScope(caller)
 	if c.Item != nil {
 		scope = fmt.Sprintf("item %d %d", caller.Step, *c.Item)
 	} else if item := d.Step(caller.ID().StepID()).Item; item != nil {
 		scope = fmt.Sprintf("item %d %d", item.Batch, item.Index)
 	}
+	return c.identityIn(scope)
+}
+
+func stepEventScope(caller *state.Execution) string {
+	return fmt.Sprintf("step %d %d", caller.Step, caller.RecurrenceStart)
+}
+
+func (c *EventCall) identityIn(scope string) string {
 	return "event " + argumentsKey(c.Key, scope+" "+c.Call, Params{}, nil)
 }
 

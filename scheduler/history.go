@@ -28,6 +28,8 @@ type History struct {
 	// Suspensions is the number of consecutive attempts that called suspend() without making a new
 	// call.
 	Suspensions int `codec:"u,omitempty"`
+	// Journal has the operations other than calls. It is nil in a task and in a first attempt.
+	Journal *Journal `codec:"j,omitempty"`
 	// Now is the log time of the assignment, or 0 if the attempt must not use recorded deadlines.
 	Now int64 `codec:"t,omitempty"`
 	// Unavailable is the reason why this mesh cannot record observations, or "" if it can.
@@ -60,7 +62,7 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 	r := replayFor(v, e)
 	h := r.history()
 	h.ChangedCalls = r.changed.list(v, e)
-	h.Now = deadlineClock(v)
+	h.Now, h.Journal = deadlineClock(v), r.journal(e)
 	return h
 }
 
@@ -120,6 +122,8 @@ type replay struct {
 	effects           []position // positions of all calls and prompts, in order
 	discardedFailure  string
 	suspensions       int
+	operations        operations
+	checkpointAt      position // of the latest ObservedCheckpoint
 	// asOf is the start time of the attempt whose history is being computed. Later events must not
 	// change what that attempt replayed.
 	asOf int64
@@ -154,6 +158,9 @@ func (r *replay) add(e *state.Execution) {
 		if at := (position{e.Attempt, s.Request}); s.Item == nil { // whether an item gets a step depends on timing
 			r.calls, r.effects = append(r.calls, positionedCall{s, at}), append(r.effects, at)
 		}
+	}
+	if r.isRoot {
+		r.operations.add(r.v, e)
 	}
 	for in := range r.v.InputsByExecution(e.ID()) {
 		r.effects = append(r.effects, position{e.Attempt, in.Request})
@@ -210,6 +217,7 @@ func (r *replay) observe(o positionedObservation) {
 	case state.ObservedCheckpoint:
 		r.calls = r.calls[countBefore(r.calls, o.at):]
 		r.changed.dropBefore(o.at)
+		r.checkpointAt = o.at
 	default:
 		r.observed = append(r.observed, o)
 	}
@@ -231,6 +239,7 @@ func (r *replay) restart(prev, next *state.Execution) {
 		r.suspensions++
 		r.discard(func(positionedObservation) bool { return true })
 		r.calls = nil
+		r.operations.drop(position{}, nil)
 		r.changed.dropAll()
 	default:
 		r.suspensions = 0
@@ -243,6 +252,7 @@ func (r *replay) restart(prev, next *state.Execution) {
 	}
 	if accepted || codeDiffers(prev, next) {
 		r.calls = nil // different code or arguments may make different calls, from different call sites
+		r.operations.drop(position{}, nil)
 		r.done = slices.DeleteFunc(r.done, func(o state.Observation) bool { return o.Key != "" })
 	}
 }

@@ -120,6 +120,7 @@ func (r *replay) truncate(index int, f failures) {
 	at := r.observed[index].at
 	r.calls = r.calls[:countBefore(r.calls, at)]
 	r.changed.dropFrom(at)
+	r.operations.drop(at, nil)
 	n, _ := slices.BinarySearchFunc(r.effects, at, position.compare)
 	r.effects = r.effects[:n]
 	pinned := slices.DeleteFunc(r.observed[index:], func(o positionedObservation) bool { return !o.pinned || o.isLoopTimeout() })

@@ -81,10 +81,7 @@ func (r *SubmitInput) decide(d *decision) (Response, error) {
 			return Response{}, err
 		}
 	}
-	key := r.Key
-	if r.Ordinal > 0 {
-		key = fmt.Sprintf("%s (step %d, recurrence %d, ask %d)", key, caller.Step, caller.RecurrenceStart, r.Ordinal)
-	}
+	key := r.inputKey(caller)
 	alias := d.inputAlias(caller, r)
 	existing := d.findInput(caller, key, d.InputByKey)
 	useFallbackKeys := existing == nil && r.Ordinal == 0
@@ -107,6 +104,14 @@ func (r *SubmitInput) decide(d *decision) (Response, error) {
 	d.Put(&run)
 	d.Put(in)
 	return Response{InputID: in.ID().String()}, nil
+}
+
+// inputKey returns the key under which the input is stored.
+func (r *SubmitInput) inputKey(caller *state.Execution) string {
+	if r.Ordinal == 0 {
+		return r.Key
+	}
+	return fmt.Sprintf("%s (step %d, recurrence %d, ask %d)", r.Key, caller.Step, caller.RecurrenceStart, r.Ordinal)
 }
 
 // recordReuse records that a step has consumed the answer of an input twice.

@@ -21,9 +21,10 @@ const (
 
 // divergence tracks whether a resumed execution repeats the calls of its earlier attempts.
 type divergence struct {
-	unmatched map[int]string // targets of the recorded calls not made yet, by step number
-	byTarget  map[string]int // number of unmatched calls by target
-	changed   changedCalls
+	operations operations
+	unmatched  map[int]string // targets of the recorded calls not made yet, by step number
+	byTarget   map[string]int // number of unmatched calls by target
+	changed    changedCalls
 	// ahead is callHints.Ahead of the latest call that does not continue a map.
 	ahead []string
 	// mayHaveDiverged reports that a new call was made while recorded ones were unmatched.
@@ -55,6 +56,7 @@ type call struct {
 
 func newDivergence(h *scheduler.History) divergence {
 	d := divergence{unmatched: map[int]string{}, byTarget: map[string]int{}, changed: newChangedCalls(h.ChangedCalls)}
+	d.operations = newOperations(h.Journal)
 	for _, c := range h.Calls {
 		d.unmatched[c.Step] = c.Target
 		d.byTarget[c.Target]++
@@ -64,7 +66,7 @@ func newDivergence(h *scheduler.History) divergence {
 
 // expects reports whether any unmatched recorded calls should have preceded the new call c.
 func (d *divergence) expects(c *call) bool {
-	if d.changed.mayBeRepeatedBy(c) {
+	if d.changed.mayBeRepeatedBy(c) || d.operations.precede(c) {
 		return true
 	}
 	if c.ContinuesMap {
@@ -120,8 +122,12 @@ func (e *execution) callLocked(c *call) {
 			h.match(id.Step)
 			h.match(p.Response.Replaces)
 			h.mayHaveDiverged = h.mayHaveDiverged || p.Response.New && h.expects(c)
+			if p.Response.New {
+				h.operations.noteNewCall(c)
+			}
 		}
 		e.releaseLocked()
+		e.releaseOperationsLocked()
 		e.a.mu.Unlock()
 		if !held {
 			c.done(p)
@@ -161,6 +167,9 @@ func (e *execution) releaseLocked() {
 // failIfHeld fails the execution if it is holding back a call, and reports whether it did so. It is
 // called only from the effects queue.
 func (e *execution) failIfHeld() bool {
+	if e.failIfHeldByOperation() {
+		return true
+	}
 	e.a.mu.Lock()
 	h := e.history
 	if h == nil || len(h.held) == 0 || h.inflight > 0 || e.ended {
@@ -201,6 +210,7 @@ func (e *execution) failStrict(message string) {
 // effects queue.
 func (e *execution) warnIfDiverged(complete bool) {
 	e.warnIfChanged(complete)
+	e.warnIfReplaced()
 	e.a.mu.Lock()
 	step := 0
 	if h := e.history; h != nil && (complete || h.mayHaveDiverged) && !e.reported {

@@ -22,7 +22,7 @@ func (e *execution) AwaitEvent(req pyexec.EventRequest, reply func(pyexec.EventR
 		if e.history == nil || len(e.history.done) == 0 && req.CompletedBy == "" { // otherwise identify chooses each ordinal
 			r.SkipBefore = req.SkipBefore
 		}
-		e.sendRequest(r, func(p scheduler.Reply) {
+		e.sendOperation(r, req.OperationHints, func(p scheduler.Reply) {
 			if p.Err != nil {
 				reply(pyexec.EventReply{}, eventError(p.Err))
 				return
@@ -91,7 +91,7 @@ func (e *execution) SendEvent(req pyexec.EventRequest, reply func(pyexec.EventRe
 			reply(pyexec.EventReply{}, err)
 			return
 		}
-		e.sendRequest(r, func(p scheduler.Reply) {
+		e.sendOperation(r, req.OperationHints, func(p scheduler.Reply) {
 			if p.Err != nil {
 				reply(pyexec.EventReply{}, eventError(p.Err))
 				return

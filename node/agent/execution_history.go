@@ -95,6 +95,9 @@ func (e *execution) historyForPython() *pyexec.History {
 	}
 	out := &pyexec.History{NextID: h.NextID, Strict: h.Strict, Suspensions: h.Suspensions, Unavailable: h.Unavailable, Calls: len(h.Calls) + len(h.ChangedCalls),
 		Recurrent: e.assign.Recurrent}
+	if h.Journal != nil {
+		out.Calls += len(h.Journal.Operations)
+	}
 	if h.Now != 0 {
 		out.LogTimeAtBoot = h.Now - e.acceptedAt.Milliseconds()
 	}

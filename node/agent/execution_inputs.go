@@ -43,7 +43,7 @@ func (e *execution) Input(req pyexec.InputRequest, reply func(pyexec.InputReply,
 			}
 			r.Placeholders = append(r.Placeholders, state.Placeholder{Name: name, Value: value})
 		}
-		e.sendRequest(r, func(p scheduler.Reply) {
+		e.sendOperation(r, req.OperationHints, func(p scheduler.Reply) {
 			if p.Err != nil {
 				fail(inputError(p.Err.Error()))
 				return

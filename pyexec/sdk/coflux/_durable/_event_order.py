@@ -360,6 +360,13 @@ class Order:
             other.is_sleep and id(other.task) in awaited for other in self._timers
         )
 
+    def is_replayable(self, concurrent: bool) -> bool:
+        """Reports whether the recorded order alone determines what runs next."""
+        if not concurrent:
+            return self._context.is_only_thread()
+        self._prune()
+        return not self._has_own_work() and bool(self._waits or not self._timers)
+
     def _has_own_work(self) -> bool:
         return _asyncio_internals.has_sockets(self.loop) or not self._context.is_only_thread()
 

@@ -14,6 +14,7 @@ from _thread import RLock, get_ident
 from collections import deque
 from contextvars import ContextVar
 
+from coflux._context import in_event_loop
 from coflux._durable._stack import frame_location, stack
 from coflux._durable._timers import SHORT_WAIT
 
@@ -384,12 +385,28 @@ class History:
             self._requests += 1
             if self._unhandled and "item" not in params:
                 self._track_handling()
+            if self._expects_calls and method != "submit_execution":
+                params.update(self._operation_hints(method))
             if self._expects_calls and self.maps:
                 params["ahead"], params["continues_map"] = sorted({*self.maps}), continues_map.get()
             if (iterations := self.iterations) is not None:
                 self._unsent += iterations.call(params)
                 self.flush()
             return self._context.channel.request(method, params)
+
+    def _operation_hints(self, method: str) -> dict[str, bool]:
+        """Returns the pyexec.OperationHints of a question or an event."""
+        asyncio = sys.modules.get("asyncio")
+        if asyncio is None or not in_event_loop():
+            alone = self._context.thread_count() <= self._threads
+            # A wait for an event blocks those of other threads.
+            return {"blocks": alone, "unordered": not alone and method == "await_event"}
+        from coflux._durable import _event_order
+
+        order = _event_order.get_order(asyncio.get_running_loop())
+        concurrent = len(asyncio.all_tasks()) > 1
+        unordered = order is None or not order.is_replayable(concurrent)
+        return {"blocks": True, "concurrent": concurrent, "unordered": unordered}
 
     def would_block(self) -> bool:
         """Reports whether a call may block while no other thread can make the recorded calls."""

@@ -1,0 +1,150 @@
+package scheduler
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// Journal lists the questions, sends and event waits of a workflow's earlier attempts.
+type Journal struct {
+	// Recurrence is the RecurrenceStart of the attempt, on which the names of operations depend.
+	Recurrence int         `codec:"r,omitempty"`
+	Operations []Operation `codec:"o,omitempty"`
+}
+
+// Operation is a question, a send of an event, or a wait for one.
+type Operation struct {
+	Kind OperationKind `codec:"k"`
+	// Names identify the operation across attempts. Any one of them is enough.
+	Names []string `codec:"n"`
+	// Expected reports that a deterministic replay makes it again. Only then are the other fields set.
+	Expected bool `codec:"e,omitempty"`
+	// Subject is the key of the event, or the start of the question's template.
+	Subject string `codec:"s,omitempty"`
+	// Values are the question's small placeholders.
+	Values []state.Value `codec:"v,omitempty"`
+}
+
+// OperationKind is the Python name of an operation.
+type OperationKind string
+
+// The kinds of operations.
+const (
+	OperationAsk  OperationKind = "Prompt"
+	OperationSend OperationKind = "send_event"
+	OperationWait OperationKind = "wait_for_event"
+)
+
+// maxShownBytes limits the template and each placeholder in an Operation.
+const maxShownBytes = 200
+
+func question(template string, placeholders []state.Placeholder, names ...string) Operation {
+	o := Operation{Kind: OperationAsk, Subject: strings.ToValidUTF8(template[:min(len(template), maxShownBytes)], "")}
+	o.Names = slices.DeleteFunc(names, func(name string) bool { return name == "" })
+	for _, p := range placeholders {
+		if len(p.Value.Data) > 0 && len(p.Value.Data) <= maxShownBytes && len(p.Value.References) == 0 {
+			o.Values = append(o.Values, p.Value)
+		}
+	}
+	return o
+}
+
+// Question returns the operation of a request by the workflow.
+func (j *Journal) Question(r *SubmitInput) Operation {
+	return question(r.Template, r.Placeholders, r.inputKey(j.caller()), r.FormerKey, r.Alias)
+}
+
+// Send returns the operation of a request by the workflow.
+func (j *Journal) Send(r *EmitEvent) Operation {
+	return Operation{Kind: OperationSend, Names: []string{r.identityIn(stepEventScope(j.caller()))}, Subject: r.Key}
+}
+
+// EventWait returns the operation of a wait. It stands for all waits with the key, because their
+// number depends on timing.
+func EventWait(key string) Operation {
+	return Operation{Kind: OperationWait, Names: []string{"wait " + key}, Subject: key}
+}
+
+func (j *Journal) caller() *state.Execution {
+	return &state.Execution{Step: 1, RecurrenceStart: j.Recurrence}
+}
+
+type positionedOperation struct {
+	Operation
+	at position
+}
+
+// operations collects the operations of a workflow. Like calls, they are expected again until
+// that part of the history is discarded.
+type operations []positionedOperation
+
+func (list *operations) addInput(in *state.Input, at position, expected bool) {
+	alias, _, _ := strings.Cut(in.Alias, " ")
+	o := question(in.Template, in.Placeholders, in.Key, alias)
+	if in.Event != nil {
+		o = EventWait(in.Event.Key)
+	}
+	// A handle or a file in a question may be a different one after a retry.
+	o.Expected = expected && len(o.Names) > 0 && !slices.ContainsFunc(in.Placeholders, func(p state.Placeholder) bool {
+		return p.Value.Local || slices.ContainsFunc(p.Value.References, func(r state.Reference) bool { return r.Kind != "fragment" })
+	})
+	*list = append(*list, positionedOperation{o, at})
+}
+
+// add appends the operations of an attempt.
+func (list *operations) add(v *state.View, e *state.Execution) {
+	for sent := range v.SentEvents(e.ID()) {
+		o := Operation{Kind: OperationSend, Names: []string{sent.Call}, Expected: true, Subject: sent.Key}
+		*list = append(*list, positionedOperation{o, position{e.Attempt, sent.Request}})
+	}
+	if v.Run(e.Run).Inputs == 0 {
+		return
+	}
+	own := map[string]bool{}
+	for _, o := range *list {
+		for _, name := range o.Names {
+			own[name] = true
+		}
+	}
+	for in := range v.InputsByExecution(e.ID()) {
+		list.addInput(in, position{e.Attempt, in.Request}, true)
+	}
+	for h := range v.Hits(e.ID()) { // questions that another step or recurrence has asked
+		if id, ok := state.ParseInputID(h.Input); ok {
+			if in := v.Input(id); in != nil && in.Event == nil && !own[in.Key] {
+				list.addInput(in, position{e.Attempt, h.Request}, false)
+			}
+		}
+	}
+}
+
+// drop stops expecting the operations from one position up to another, which may be nil.
+func (list operations) drop(from position, until *position) {
+	for i, o := range list {
+		if o.Expected && o.at.compare(from) >= 0 && (until == nil || o.at.compare(*until) < 0) {
+			list[i].Operation = Operation{Kind: o.Kind, Names: o.Names}
+		}
+	}
+}
+
+// journal returns the journal of a workflow's attempt. Tasks have none: they may repeat their effects.
+func (r *replay) journal(e *state.Execution) *Journal {
+	if !r.isRoot {
+		return nil
+	}
+	r.operations.drop(position{}, &r.checkpointAt)
+	for _, c := range r.calls {
+		if len(r.operations) > 0 && wasRerun(r.v, c.firstExecution(), r.asOf) { // as for calls
+			r.operations.drop(c.at, nil)
+			break
+		}
+	}
+	slices.SortStableFunc(r.operations, func(a, b positionedOperation) int { return a.at.compare(b.at) })
+	j := &Journal{Recurrence: e.RecurrenceStart}
+	for _, o := range r.operations {
+		j.Operations = append(j.Operations, o.Operation)
+	}
+	return j
+}
