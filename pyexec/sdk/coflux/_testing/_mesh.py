@@ -17,7 +17,7 @@ from coflux._options import milliseconds
 from coflux._prompt import Prompt
 from coflux._state import State
 from coflux._target import Target
-from coflux._testing import _questions, _redirection, _targets
+from coflux._testing import _moved_clock, _questions, _redirection, _targets
 from coflux._testing._clock import real_time
 from coflux._testing._errors import ReplayError, StuckError
 from coflux._testing._node import Node
@@ -168,7 +168,8 @@ class Mesh:
             )
         self._session.checks_replay = True
         try:
-            return self.run(workflow, *args, at=at, **kwargs)
+            with _moved_clock.patch():
+                return self.run(workflow, *args, at=at, **kwargs)
         finally:
             self._session.checks_replay = False
             self._session.raise_divergence()  # a divergence is the root cause of any other error

@@ -15,8 +15,9 @@ from typing import Any
 
 from coflux import _errors
 from coflux._client._client import Client
+from coflux._parameters import unwrapped
 from coflux._target import Target
-from coflux._testing import _process_state, _replay_check, _targets, _threads
+from coflux._testing import _moved_clock, _process_state, _replay_check, _targets, _threads
 from coflux._testing._clock import Clock, real_time
 from coflux._testing._errors import StuckError
 from coflux._testing._node import Node
@@ -144,6 +145,10 @@ class Session:
         if not is_resuming or worker.step not in self._replay_steps:
             self._replay_steps[worker.step] = _replay_check.Step()
             self.attempts += 1
+        worker.clock_offset = _moved_clock.Offset(
+            getattr(unwrapped(target.fn), "__globals__", None),
+            int(worker.execution_id.rpartition(":")[2]) - 1,
+        )
         recorded = None
         if _replay_check.has_checkpoints(worker):
             recorded = set(self._node.call("recorded_calls", worker.execution_id))

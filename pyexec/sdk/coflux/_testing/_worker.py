@@ -16,7 +16,7 @@ from coflux._runtime import _execute
 from coflux._runtime._job import Job
 from coflux._runtime._execution import Context
 from coflux._target import Target
-from coflux._testing import _process_state
+from coflux._testing import _moved_clock, _process_state
 from coflux._testing._channel import ThreadChannel
 from coflux._testing._clock import Clock, real_time
 from coflux._testing._errors import Killed
@@ -75,6 +75,7 @@ class Worker(Context):
         self.temp_directory = os.path.dirname(job["working_dir"])
         self.threads = Threads(self.channel, host.clock, lambda: _current.set(self))
         self.replay_check: Attempt | None = None
+        self.clock_offset: _moved_clock.Offset | None = None  # set by check_replay
         self.will_resume = False  # it has been suspended, and the next attempt continues the call
         self.explain = self._explain
         self._suspensions: dict[int, bool] = {}  # will_resume, by ID of a suspending request
