@@ -40,7 +40,7 @@ const (
 // maxShownBytes limits the template and each placeholder in an Operation.
 const maxShownBytes = 200
 
-func question(template string, placeholders []state.Placeholder, names ...string) Operation {
+func questionOperation(template string, placeholders []state.Placeholder, names ...string) Operation {
 	o := Operation{Kind: OperationAsk, Subject: strings.ToValidUTF8(template[:min(len(template), maxShownBytes)], "")}
 	o.Names = slices.DeleteFunc(names, func(name string) bool { return name == "" })
 	for _, p := range placeholders {
@@ -53,7 +53,7 @@ func question(template string, placeholders []state.Placeholder, names ...string
 
 // Question returns the operation of a request by the workflow.
 func (j *Journal) Question(r *SubmitInput) Operation {
-	return question(r.Template, r.Placeholders, r.inputKey(j.caller()), r.FormerKey, r.Alias)
+	return questionOperation(r.Template, r.Placeholders, r.inputKey(j.caller()), r.FormerKey, r.Alias)
 }
 
 // Send returns the operation of a request by the workflow.
@@ -82,7 +82,7 @@ type operations []positionedOperation
 
 func (list *operations) addInput(in *state.Input, at position, expected bool) {
 	alias, _, _ := strings.Cut(in.Alias, " ")
-	o := question(in.Template, in.Placeholders, in.Key, alias)
+	o := questionOperation(in.Template, in.Placeholders, in.Key, alias)
 	if in.Event != nil {
 		o = EventWait(in.Event.Key)
 	}
