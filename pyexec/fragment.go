@@ -43,13 +43,16 @@ func (f Fragment) Reference() (json.RawMessage, error) {
 
 // hold keeps the files of a result until the returned function is called, even after the process
 // has exited.
-func (e *executor) hold(result *Value) (release func()) {
+func (e *executor) hold(result *Value, others ...Value) (release func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.heldResults++
 	return sync.OnceFunc(func() {
 		if result != nil {
 			e.removeValueFiles(*result)
+		}
+		for _, v := range others {
+			e.removeValueFiles(v)
 		}
 		e.mu.Lock()
 		e.heldResults--

@@ -53,6 +53,7 @@ type messageHandler struct {
 // refuses a request; for a notification it is logged.
 var handlers = map[string]messageHandler{
 	"execution_result": {handle: onResult},
+	"continue_as_new":  {handle: onContinue},
 	"execution_error":  {handle: onError},
 	"log":              {handle: onLog},
 	"register_group":   {handle: onGroup},
@@ -106,6 +107,21 @@ func onResult(x *execution, _ int64, params json.RawMessage) error {
 	}
 	x.measure(p.usage())
 	x.deliver(Result{Value: p.Result, FailedItems: p.FailedItems, Release: x.exec.hold(p.Result), linger: p.Linger.Duration(), leftovers: p.leftovers})
+	return nil
+}
+
+func onContinue(x *execution, _ int64, params json.RawMessage) error {
+	var p struct {
+		Arguments []Value `json:"arguments"`
+		Linger    Millis  `json:"linger_ms"`
+		reportedUsage
+	}
+	if err := parse(params, &p); err != nil {
+		x.deliver(Result{Error: internalError(fmt.Sprintf("the arguments of continue_as_new() could not be read: %v", err))})
+		return nil
+	}
+	x.measure(p.usage())
+	x.deliver(Result{NextArguments: append([]Value{}, p.Arguments...), Release: x.exec.hold(nil, p.Arguments...), linger: p.Linger.Duration()})
 	return nil
 }
 

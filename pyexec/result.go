@@ -8,10 +8,12 @@ type Result struct {
 	Value   *Value
 	Error   *Error
 	Timeout bool
+	// NextArguments is non-nil if the workflow has called continue_as_new(). It replaces Value.
+	NextArguments []Value
 	// FailedItems is the number of calls in a batch that failed permanently. Value holds their
 	// errors.
 	FailedItems int
-	// Release signals that the files of Value and of its fragments have been read. They are kept
+	// Release signals that the files of the values and of their fragments have been read. They are kept
 	// until it is called, even after the process has exited. It is nil if there is nothing to
 	// release.
 	Release func()

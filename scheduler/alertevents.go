@@ -246,7 +246,8 @@ func (w *alertEvaluator) scanEndedRuns() {
 		if e.Result.Retry > 0 || !w.appliesTo(e.Workspace, e.Module, e.Target) {
 			continue
 		}
-		if run := w.Run(e.Run); run == nil || run.Parent != "" || run.ForAlert {
+		submitted := submittedRoot(&w.View, e)
+		if run := w.Run(submitted.Run); run == nil || run.Parent != "" || run.ForAlert || hasContinued(&w.View, e.Run) {
 			continue
 		}
 		result := Outcome(&w.View, e.ID())
@@ -254,6 +255,7 @@ func (w *alertEvaluator) scanEndedRuns() {
 			continue
 		}
 		event := w.event(AlertFailed, e)
+		event.Schedule = w.Run(submitted.Run).Schedule
 		recovered := w.clearLegacyCondition(e)
 		if condition := failingCondition(e) + " " + event.Schedule; result.Type.Failed() {
 			event.Text = failureReason(result)
@@ -356,6 +358,7 @@ func (w *alertEvaluator) findLateRuns(found map[string]AlertEvent) {
 		if timeouts == (runAlertTimeouts{}) {
 			continue // so that a backlog of runs without a time limit is cheap to scan
 		}
+		e = submittedRoot(&w.View, e)
 		run := w.Run(e.Run)
 		if run == nil || run.Parent != "" {
 			continue

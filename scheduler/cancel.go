@@ -68,6 +68,12 @@ func (r *CancelHandles) decide(d *decision) (Response, error) {
 // that any of them called. A run that the call spawned is also cancelled, but a call that has
 // superseded this one is not.
 func (d *decision) cancel(e *state.Execution, reason string) {
+	d.cancelCall(e, reason)
+	d.cancelContinuation(e, reason)
+}
+
+// cancelCall is like cancel, but ignores the other runs of a workflow that continues as new.
+func (d *decision) cancelCall(e *state.Execution, reason string) {
 	last := lastAttempt(&d.View, e)
 	if last.Result == nil {
 		d.finish(last, &state.Result{Type: state.ResultCancelled, Reason: reason})
@@ -93,6 +99,11 @@ func (d *decision) cancel(e *state.Execution, reason string) {
 // cancelRun cancels the run of a called workflow's root, using a separate sweep. It cancels
 // whichever attempt is unfinished in the root's workspace, and everything that any attempt called.
 func (d *decision) cancelRun(root *state.Execution, reason string) {
+	d.cancelOneRun(root, reason)
+	d.cancelContinuation(root, reason)
+}
+
+func (d *decision) cancelOneRun(root *state.Execution, reason string) {
 	last := root.Attempt
 	for e := range d.Attempts(root.ID().StepID()) {
 		if last = e.Attempt; e.Result == nil && e.Workspace == root.Workspace {

@@ -271,6 +271,9 @@ func (f *firing) anyExecution(run string, match func(*state.Execution) bool) boo
 			return true
 		}
 	}
+	if hasContinued(&f.View, run) {
+		return slices.ContainsFunc(f.Run(run).Continuation.Busy, func(busy string) bool { return f.anyExecution(busy, match) })
+	}
 	return false
 }
 

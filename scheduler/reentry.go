@@ -18,7 +18,11 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 	if root := d.spawned(call); root != nil {
 		inner = d.LatestAttempt(root.ID().StepID())
 	}
-	if inner.Workspace != parent.Workspace || !d.Run(inner.Run).Durable || !d.hasCalled(inner) {
+	latest := d.spawned(inner) // non-nil if the called workflow has continued as new
+	if latest != nil {
+		inner = d.LatestAttempt(latest.ID().StepID())
+	}
+	if inner.Workspace != parent.Workspace || !d.Run(inner.Run).Durable || latest == nil && !d.hasCalled(inner) {
 		return nil, nil
 	}
 	first := d.restartOf(parent)
@@ -56,7 +60,7 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 		inner.KeepFailures, inner.ForgetFailures, inner.AcceptChanges = keepFailures, first.ForgetFailures, first.AcceptChanges
 		d.queue(inner, step.Delay)
 	}
-	next.Wait = state.WaitNone
+	next.Wait, inner = state.WaitNone, d.followInFirstRun(inner)
 	d.end(next, &state.Result{Type: state.ResultSpawned, Link: inner.ID().String()}, nil, 0)
 	return next, nil
 }

@@ -122,6 +122,11 @@ func (r *RepairStep) chain(d *decision) ([]*state.Execution, error) {
 		if err := d.checkRepeatable(e.ID().StepID()); err != nil {
 			return nil, err
 		}
+		if fromLaterRun := len(chain) > 0 && chain[len(chain)-1].Run != e.Run; !fromLaterRun {
+			if err := d.checkNotContinued(e.ID().StepID()); err != nil {
+				return nil, err
+			}
+		}
 		chain = append(chain, e)
 		if e.Step == 1 {
 			if err := d.requireUnpacked(r.Workspace, state.ExtractRunID(d.Run(e.Run).Parent)); err != nil {
@@ -129,7 +134,8 @@ func (r *RepairStep) chain(d *decision) ([]*state.Execution, error) {
 			}
 		}
 		caller := parentOf(&d.View, e.ID().StepID())
-		if caller == nil || caller.Session == state.ClientSession || r.Alone && (caller.Step == 1 || e.Step == 1) {
+		continues := e.Step == 1 && firstRunID(d.Run(e.Run)) != "" // the first run always follows the latest
+		if caller == nil || caller.Session == state.ClientSession || r.Alone && !continues && (caller.Step == 1 || e.Step == 1) {
 			break
 		}
 		e = d.LatestAttempt(caller.ID().StepID())

@@ -40,7 +40,7 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 	if run == nil || step == nil || latest == nil {
 		return Response{}, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
 	}
-	if err := d.checkRepeatable(id); err != nil {
+	if err := cmp.Or(d.checkRepeatable(id), d.checkNotContinued(id)); err != nil {
 		return Response{}, err
 	}
 	baseWorkspace, parent := run.Workspace, parentOf(&d.View, id)
@@ -61,7 +61,7 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 	}
 	for e := range d.Attempts(id) {
 		if e.Workspace == r.Workspace && (e.Result == nil || d.spawned(e) != nil && Outcome(&d.View, e.ID()) == nil) {
-			d.cancel(e, "the step was rerun")
+			d.cancelCall(e, "the step was rerun")
 		} else if e.Workspace == r.Workspace {
 			d.cancelStreams(e, "the step was rerun")
 		}
@@ -92,6 +92,7 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 		break
 	}
 	d.queue(e, 0) // a rerun starts immediately
+	d.followInFirstRun(e)
 	d.recordResponse(r.RequestID, e.ID().String())
 	return Response{RunID: id.Run, StepID: r.Step, ExecutionID: e.ID().String(), Module: step.Module, Target: step.Target}, nil
 }

@@ -10,6 +10,8 @@ type ReportResult struct {
 	Used *state.Usage `codec:",omitempty"`
 	// FailedItems is as in state.Execution.
 	FailedItems int `codec:",omitempty"`
+	// Continue, if non-nil, replaces Result.
+	Continue *ContinueAsNew `codec:",omitempty"`
 }
 
 func (r *ReportResult) session() *string { return &r.Session }
@@ -28,6 +30,9 @@ func (r *ReportResult) decide(d *decision) (Response, error) {
 		// that arrives after the cancellation is ignored.
 		d.finish(e, &state.Result{Type: state.ResultCancelled, Reason: "an ancestor was cancelled"})
 		return Response{}, nil
+	}
+	if r.Continue != nil {
+		return Response{}, d.continueAsNew(e, r.Continue.Arguments)
 	}
 	if r.FailedItems > 0 {
 		updated := *e

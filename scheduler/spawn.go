@@ -55,7 +55,17 @@ func storedSize(values ...state.Value) int {
 // interval of a recurrent workflow. The caller waits for the run's root, so the root is placed
 // before new runs.
 func (d *decision) spawn(e *state.Execution, call *state.Step) {
-	caller := d.Run(e.Run)
+	first := d.createCalledRun(d.Run(e.Run), e, call)
+	if call.Sent != nil {
+		first.Code = e.Code // a rerun may have newer packages than its step
+	}
+	d.finish(e, &state.Result{Type: state.ResultSpawned, Link: first.ID().String()})
+	d.queue(first, 0)
+}
+
+// createCalledRun creates a run whose parent is e, and that inherits from the run caller. It returns
+// the first attempt of its root, to be queued.
+func (d *decision) createCalledRun(caller *state.Run, e *state.Execution, call *state.Step) *state.Execution {
 	run := &state.Run{
 		ID: d.newRunID(), Workspace: e.Workspace, Module: e.Module, Target: e.Target, CreatedAt: d.now, Steps: 1,
 		Requires: effectiveTags(caller, call), Parent: e.ID().String(), Memo: call.Memo, Durable: call.Durable,
@@ -72,12 +82,7 @@ func (d *decision) spawn(e *state.Execution, call *state.Step) {
 	}
 	d.Put(run)
 	d.Put(root)
-	first := d.newAttempt(root, run.Workspace, 1, state.TierChild)
-	if call.Sent != nil {
-		first.Code = e.Code // a rerun may have newer packages than its step
-	}
-	d.finish(e, &state.Result{Type: state.ResultSpawned, Link: first.ID().String()})
-	d.queue(first, 0)
+	return d.newAttempt(root, run.Workspace, 1, state.TierChild)
 }
 
 // spawned returns the root execution of the run that a workflow call started, or nil if e started

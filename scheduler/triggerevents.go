@@ -119,7 +119,7 @@ func (r *NoteFound) updateState(d *decision, t *state.Trigger) (err error) {
 // that ends with the execution: the execution's own run, and the runs that were waiting for its
 // cached result.
 func (d *decision) fireCompletionTriggers(last *state.Execution) {
-	if last.Step != 1 || last.Result.Retry > 0 || !d.HasCompletionTriggers() {
+	if last.Step != 1 || last.Result.Retry > 0 || !d.HasCompletionTriggers() || hasContinued(&d.View, last.Run) {
 		return
 	}
 	result := Outcome(&d.View, last.ID())

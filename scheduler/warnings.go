@@ -30,12 +30,16 @@ func (d *decision) warn(e *state.Execution, text string) {
 }
 
 // callerOfRun returns the latest attempt of the step that has called a run's workflow, or nil.
+// For a run that continues another, it is the root of the first run.
 func (d *decision) callerOfRun(run string) *state.Execution {
 	call := parentOf(&d.View, state.StepID{Run: run, Number: 1})
 	if call == nil || d.Run(call.Run) == nil {
 		return nil
 	}
-	caller := parentOf(&d.View, call.ID().StepID())
+	caller := call
+	if call.Step != 1 {
+		caller = parentOf(&d.View, call.ID().StepID())
+	}
 	if caller == nil {
 		return nil
 	}
@@ -44,7 +48,7 @@ func (d *decision) callerOfRun(run string) *state.Execution {
 
 // warnIfLessStrict warns a strict run that a workflow that it has called is not strict.
 func (d *decision) warnIfLessStrict(run *state.Run) {
-	if run.Strict || run.Parent == "" {
+	if run.Strict || run.Parent == "" || firstRunID(run) != "" {
 		return
 	}
 	if caller := d.callerOfRun(run.ID); caller != nil && d.Run(caller.Run).Strict {

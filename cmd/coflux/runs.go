@@ -238,7 +238,7 @@ func showResult(ctx context.Context, a *app, args []string) error {
 	switch {
 	case err != nil:
 		return err
-	case x.Result == nil:
+	case x.Result == nil, e.step <= 1 && x.Result.Type == client.ResultSpawned && x.Result.Open(): // it has continued as new
 		return clierr.WithHint(clierr.Failed(fmt.Errorf("no result yet")), fmt.Sprintf("'coflux runs inspect --wait %s' waits for it", e.run))
 	case a.json(): // the JSON includes the outcome, and scripts expect status 0
 		return a.printJSON(x.Result.Raw)

@@ -233,6 +233,12 @@ func (o *runsCancelOptions) run(ctx context.Context, a *app, args []string) erro
 	}
 	finished := x.Result != nil && !x.Result.Open() && x.Result.Successor == nil && x.Result.Retry == nil
 	nothingToCancel := allDone(&doc.Value) && !hasOpenStreams(&doc.Value)
+	if parent := doc.Value.Parent; nothingToCancel && parent != nil && strings.HasPrefix(x.ExecutionID, e.run+":1:") {
+		// Only a run that continue_as_new() has started has a root step as its parent.
+		if first, step, _ := strings.Cut(parent.ExecutionID, ":"); strings.HasPrefix(step, "1:") {
+			return o.run(ctx, a, []string{first})
+		}
+	}
 	if !nothingToCancel { // its child steps may still be running after it has finished
 		if err := c.CancelExecution(ctx, workspace, x.ExecutionID); err != nil {
 			return fmt.Errorf("failed to cancel execution: %w", err)

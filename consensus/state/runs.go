@@ -51,6 +51,17 @@ type Run struct {
 	// one, directly or indirectly. At most one is set.
 	OriginCreatedBy string `codec:"~b,omitempty"`
 	OriginSchedule  string `codec:"~s,omitempty"`
+	// Continuation is nil unless its workflow has called continue_as_new().
+	Continuation *Continuation `codec:"~~c,omitempty"`
+}
+
+// Continuation records what follows a run that has continued as new. The Parent of every later run
+// is an attempt of the first run's root.
+type Continuation struct {
+	// Next is the ID of the run that follows it. In the first run, it is the ID of the latest run.
+	Next string `codec:"n"`
+	// Busy is set only in the first run. It lists the runs in between that may have unfinished calls.
+	Busy []string `codec:"b,omitempty"`
 }
 
 // NormalPriority is the default priority of runs. Priorities range from 0 to MaxPriority.

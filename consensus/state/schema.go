@@ -120,6 +120,8 @@ var Introduced = Formats{
 	{Schema: 3, Release: "0.2.0", Feature: "sending code from a notebook or script", Request: "close_connection"},
 	{Schema: 4, Release: "0.3.0", Feature: "--accept-changes", Request: "rerun_step", Field: "AcceptChanges"},
 	{Schema: 4, Release: "0.3.0", Feature: "--accept-changes", Table: TableExecutions, Field: "AcceptChanges"},
+	{Schema: 4, Release: "0.3.0", Feature: "continue_as_new()", Request: "report_result", Field: "Continue"},
+	{Schema: 4, Release: "0.3.0", Feature: "continue_as_new()", Table: TableRuns, Field: "Continuation"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

@@ -282,6 +282,10 @@ func (e *execution) Result(r pyexec.Result) {
 	e.series.end()
 	e.do(func() {
 		result, err := e.result(r)
+		var next *scheduler.ContinueAsNew
+		if r.NextArguments != nil {
+			next, err = e.continuation(r.NextArguments)
+		}
 		if r.Release != nil {
 			r.Release()
 		}
@@ -301,8 +305,21 @@ func (e *execution) Result(r pyexec.Result) {
 			e.warnIfDiverged(result.Type == state.ResultValue)
 		}
 		e.reportSeenFailures()
-		e.report(result)
+		e.reportOrContinue(result, next)
 	})
+}
+
+// continuation stores the arguments of continue_as_new().
+func (e *execution) continuation(arguments []pyexec.Value) (*scheduler.ContinueAsNew, error) {
+	next := &scheduler.ContinueAsNew{}
+	for i := range arguments {
+		value, err := e.storeValue(e.ctx, &arguments[i])
+		if err != nil {
+			return nil, fmt.Errorf("argument %d of continue_as_new(): %w", i+1, err)
+		}
+		next.Arguments = append(next.Arguments, value)
+	}
+	return next, nil
 }
 
 // result stores the values of a result and converts it to a state.Result.
@@ -328,7 +345,9 @@ func (e *execution) location() string {
 	return fmt.Sprintf("%s, %s, on node %s", call, location, e.a.Open.NodeName)
 }
 
-func (e *execution) report(result state.Result) {
+func (e *execution) report(result state.Result) { e.reportOrContinue(result, nil) }
+
+func (e *execution) reportOrContinue(result state.Result, next *scheduler.ContinueAsNew) {
 	e.a.mu.Lock()
 	defer e.a.mu.Unlock()
 	if e.reported || e.aborted || e.sessionLost {
@@ -339,7 +358,7 @@ func (e *execution) report(result state.Result) {
 	e.saveLocked()
 	e.releaseSlotLocked()
 	e.applyTimeoutLocked()
-	e.a.sendRequestLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.usage, FailedItems: e.failedItems}, e.handleResultReply)
+	e.a.sendRequestLocked(&scheduler.ReportResult{Session: e.a.session, Execution: e.id, Result: result, Used: e.usage, FailedItems: e.failedItems, Continue: next}, e.handleResultReply)
 }
 
 // handleResultReply is called when the result is committed, or permanently refused because the

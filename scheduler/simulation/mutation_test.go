@@ -100,7 +100,7 @@ var mutations = []mutation.Bug{
 	{"rate: starts are not recorded", "", "scheduler/placement.go", "d.Put(starts)", "_ = starts"},
 	{"gate: changing the limits does not open it", "", "consensus/state/gates.go", "[]string{\"\", prefix + be8(limitsVersion+1)}", "[]string{}"},
 	{"limit: arguments are ignored", "", "scheduler/limits.go", "return limitNamePart(arguments[p.Index])", "return d.Name"},
-	{"a rerun does not cancel the earlier attempt", "", "scheduler/rerun.go", `d.cancel(e, "the step was rerun")`, "_ = e"},
+	{"a rerun does not cancel the earlier attempt", "", "scheduler/rerun.go", `d.cancelCall(e, "the step was rerun")`, "_ = e"},
 	{"a run's tags are not inherited", "", "scheduler/tags.go", "maps.Copy(tags, run.Requires)", ""},
 	{"a step's tags are ignored", "", "scheduler/tags.go", "maps.Copy(tags, s.Requires)", ""},
 	{"an empty list does not remove a tag", "", "scheduler/tags.go", "func(_ string, values []string) bool { return len(values) == 0 }", "func(name string, values []string) bool { v := run.Requires[name]; if len(values) == 0 && len(v) > 0 { tags[name] = v }; return len(tags[name]) == 0 }"},

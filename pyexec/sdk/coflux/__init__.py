@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from coflux._connect._connection import connect as connect
     from coflux._connect._connection import register_joblib as register_joblib
     from coflux._connect._executor import Executor as Executor
+    from coflux._continuation import continue_as_new as continue_as_new
     from coflux._costs import Cost as Cost
     from coflux._events._api import next_event as next_event
     from coflux._events._api import send_event as send_event
@@ -92,6 +93,7 @@ else:
         "connect": "_connect._connection",
         "register_joblib": "_connect._connection",
         "Executor": "_connect._executor",
+        "continue_as_new": "_continuation",
         "Cost": "_costs",
         "Run": "_client._runs",
         "EventHandle": "_events._waits",

@@ -19,7 +19,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from coflux import _errors
+from coflux import _continuation, _errors
 from coflux._generic import T_co
 from coflux._handles import Execution, Handle
 from coflux._local_state import LocalStates
@@ -273,7 +273,10 @@ def _not_in_run(subject: str) -> RuntimeError:
 
 
 def call(function: Callable[[], Any], is_workflow: bool) -> Any:
-    """Calls the function, and calls it again whenever it suspends itself."""
+    """Calls the function, and calls it again whenever it suspends itself.
+
+    If it is a workflow that calls continue_as_new(), the value is the ContinueAsNew.
+    """
     token = context.checkpoints.set({})
     try:
         with context.states.call(is_workflow) as current:
@@ -283,6 +286,12 @@ def call(function: Callable[[], Any], is_workflow: bool) -> Any:
                 except Suspended as suspended:
                     current.writes.clear()
                     time.sleep(suspended.delay)
+                except BaseException as exc:
+                    if (request := _continuation.requested_by(exc)) is None:
+                        raise
+                    if not is_workflow:
+                        raise RuntimeError(_continuation.ONLY_IN_WORKFLOW) from None
+                    return request
     finally:
         context.checkpoints.reset(token)
 

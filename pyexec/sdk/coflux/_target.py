@@ -255,6 +255,10 @@ class Target(Generic[P, T, C]):
             value = found[0]
         elif awaited:
             value = self.fn(*args, **kwargs)
+            if self.kind == "workflow" and hasattr(type(value), "cr_await"):
+                from coflux import _continuation
+
+                value = _continuation.await_locally(self.fn, value)
         else:
             value = self._call_locally(args, kwargs)
         return value  # type: ignore[no-any-return]
@@ -458,10 +462,17 @@ class Target(Generic[P, T, C]):
             return self.submit(*args, **kwargs).result()  # run it in another thread's event loop
         if found := self._recorded_result(args, kwargs, False):
             return found[0]
-        from coflux import _local
+        from coflux import _continuation, _local
+
+        def call() -> Any:
+            return run(self.fn, args, kwargs)
 
         try:
-            return _local.call(lambda: run(self.fn, args, kwargs), self.kind == "workflow")
+            while True:
+                value = _local.call(call, self.kind == "workflow")
+                if not isinstance(value, _continuation.ContinueAsNew):
+                    return value
+                args, kwargs = value.call
         except Exception as exc:
             _local.add_secret_note(exc, self.secrets)
             if self.options.retries is not None and self.module == "__main__":

@@ -26,6 +26,7 @@ SECTIONS = {
         "group",
         "suspense",
         "suspend",
+        "continue_as_new",
     ],
     "Time": ["sleep", "asleep", "now"],
     "Events": ["wait_for_event", "next_event", "EventHandle", "send_event", "EventTypeError"],
@@ -65,6 +66,7 @@ SECTIONS = {
 # Names that are not in __all__. coflux.pytest_plugin exports the _testing names.
 UNEXPORTED = {
     "NondeterminismError": "_errors",
+    "continue_as_new": "_continuation",
     "Target": "_target",
     "Handle": "_handles",
     "Mesh": "_testing._mesh",

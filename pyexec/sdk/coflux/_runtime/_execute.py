@@ -169,7 +169,8 @@ def run_job(
 
             arguments = _conversion.convert(target.name, target.fn, arguments, only_files=True)
         _context.enter(context)
-        context.is_workflow = target.kind == "workflow"
+        if target.kind == "workflow":
+            context.is_workflow, context.workflow = True, None if is_poll else target
         if job.history is not None:
             _replay.begin(context, target, job.history)
         try:
@@ -190,6 +191,13 @@ def run_job(
             if os.getpid() != channel.pid or exc.code or isinstance(exc, _errors.ExecutionError):
                 raise
             value = process = None  # sys.exit() counts as success, but prevents reuse
+        except BaseException as exc:
+            if context.next_arguments is None or not _continuation().requested_by(exc):
+                raise
+            value = process = None
+        else:
+            if context.next_arguments is not None:
+                raise _continuation().caught_error(target.name)
         if os.getpid() != channel.pid:
             # A child forked by user code has returned from the function. It is not the execution.
             _shutdown.exit_process()
@@ -211,6 +219,13 @@ def run_job(
         )
     else:
         _shutdown.flush()
+        if context.next_arguments is not None:
+            context.end(
+                "continue_as_new",
+                {"arguments": context.next_arguments, "used": _usage.measure()},
+                _shutdown.MIN_LINGER,
+            )
+            return False
         reuse_fields = {} if process is None else process.reuse_reply(context)
         context.end(
             "execution_result",
@@ -221,6 +236,11 @@ def run_job(
             process.restore()
             return True
     return False
+
+
+def _continuation() -> Any:
+    """Returns the module, which only workflows that use it import."""
+    return sys.modules["coflux._continuation"]
 
 
 def _set_temp_directory(directory: str) -> None:

@@ -107,6 +107,8 @@ class Context:
     history: History | None = None  # set for a step of a durable run
     no_history_reason = ""  # why a durable step has no history
     is_workflow = False
+    workflow: Target[..., Any] | None = None  # the target, if it is a workflow
+    next_arguments: list[dict[str, object]] | None = None  # set by continue_as_new()
     written_state = ""  # the name of a state that this attempt has set
 
     def __init__(self, channel: Channel, execution_id: str, directory: str) -> None:

@@ -15,7 +15,7 @@ import traceback
 import types
 from typing import Any
 
-from coflux import _handles, _local, _schedules, _target, _wire
+from coflux import _continuation, _handles, _local, _schedules, _target, _wire
 from coflux._client import _values
 from coflux._package import ROOT
 from coflux._runtime import _loader
@@ -173,7 +173,10 @@ def _run(folder: str) -> tuple[str, Any]:
     if "coflux._files" in sys.modules:
         arguments = _conversion.convert(target.name, function, arguments, only_files=True)
     result = _call(target, function, arguments)
-    fix_dir.save_result(result, "it is a stream" if _is_generator(function) else "")
+    if isinstance(result, _continuation.ContinueAsNew):
+        fix_dir.save_result(None, "it has called continue_as_new()")
+    else:
+        fix_dir.save_result(result, "it is a stream" if _is_generator(function) else "")
     return target.name, result
 
 

@@ -289,11 +289,17 @@ class Attempt:
         if error := params.get("error"):
             kind = error["type"].removeprefix("builtins.")
             return _Value(("error", kind), f"raised {kind}: {error['message']}".removesuffix(": "))
-        result, key = params["result"], None
-        if _is_self_contained(result):
+        if (arguments := params.get("arguments")) is not None:
+            text = f"continue_as_new({', '.join(map(_show, arguments))})"
+            return _Value(("continue", [*map(self._received_key, arguments)]), text)
+        result = params["result"]
+        return _Value(("result", self._received_key(result)), f"returned {_show(result)}")
+
+    def _received_key(self, value: dict[str, Any]) -> object:
+        if _is_self_contained(value):
             with suppress(Exception):  # only the receiver needs to be able to deserialize it
-                key = self._key(_codec.deserialize(result))
-        return _Value(("result", key), f"returned {_show(result)}")
+                return self._key(_codec.deserialize(value))
+        return None
 
     def _check_complete(self) -> None:
         if error := self.divergence(has_ended=True):
