@@ -83,6 +83,7 @@ func (n *Node) openAgent() (err error) {
 		Runner:             n.pool,
 		UseHashSeed:        func(seed uint32) { n.pool.SetHashSeed(cmp.Or(seed, n.hashSeed())) },
 		GPUs:               gpus,
+		RunURL:             n.runURL,
 		Saturated:          new(machine.Saturation).Saturated,
 		Values:             agent.Values{Blobs: n.blobs, Inline: n.cfg.Threshold(), User: n.pool.User()},
 		Lines:              n.logs,

@@ -77,6 +77,25 @@ type SubmitRequest struct {
 	// other target.
 	Sent *Target `json:"sent"`
 	Iteration
+	CallOrigin
+}
+
+// CallOrigin holds what a call's idempotency key depends on, besides its target and arguments.
+type CallOrigin struct {
+	// Scope is the key of the batch item that makes the call.
+	Scope string `json:"scope"`
+	// Checkpoints is a hash of the checkpoints that the caller has read.
+	Checkpoints string   `json:"checkpoints"`
+	Part        *MapPart `json:"part"`
+}
+
+// MapPart locates a call or a batch within a map.
+type MapPart struct {
+	// Map distinguishes the maps of a process.
+	Map int `json:"map"`
+	// Index and Hash describe the first item. Hash is "" for a batch that does not start the map.
+	Index int    `json:"index"`
+	Hash  string `json:"hash"`
 }
 
 // FindFields sets Fields from Options.

@@ -36,6 +36,9 @@ type Job struct {
 	Run   string // batches from different runs never share a process
 	Poll  bool   // run the target's trigger function instead of the target
 	Memo  bool   // identical calls share one result by default
+	// Key and KeysByIndex are as in wire.Assign. URL is the run's URL in the web UI, or "".
+	Key, URL    string
+	KeysByIndex bool
 	// Streams holds the call's stream settings, which apply unless the code specifies them:
 	// {"buffer": n or null, "timeout_ms"?: ms}.
 	Streams json.RawMessage
@@ -88,6 +91,10 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		History     *History         `json:"history,omitempty"`
 		Program     *Value           `json:"program,omitempty"`
 
+		Key         string `json:"key,omitempty"`
+		KeysByIndex bool   `json:"keys_by_index,omitempty"`
+		URL         string `json:"url,omitempty"`
+
 		Secrets     map[string]string `json:"secrets,omitempty"`
 		Environment map[string]string `json:"environment,omitempty"`
 	}
@@ -127,6 +134,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		p.Linger, p.Timeout, p.ScheduledAt, p.Zone = e.pool.cfg.Linger.Milliseconds(), job.Timeout.Milliseconds(), job.ScheduledAt, job.Zone
 		p.Secrets, p.Environment, p.Items, p.Memo = job.Secrets, job.Environment, job.Items, job.Memo
 		p.CPUs, p.Poll, p.History = x.cpus, job.Poll, job.History
+		p.Key, p.KeysByIndex, p.URL = job.Key, job.KeysByIndex, job.URL
 		p.Reuse, p.Offset = x.kind.maxCalls > 0, job.ZoneOffset
 	}
 	line, err := json.Marshal(struct {

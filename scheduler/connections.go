@@ -68,7 +68,7 @@ func (r *OpenConnection) decide(d *decision) (Response, error) {
 	if r.Priority != nil {
 		run.Priority = *r.Priority - state.NormalPriority
 	}
-	step := &state.Step{Run: run.ID, Number: 1, Module: run.Module, Target: run.Target, Type: state.TypeWorkflow, CreatedAt: d.now}
+	step := &state.Step{Run: run.ID, Number: 1, Module: run.Module, Target: run.Target, Type: state.TypeWorkflow, CreatedAt: d.now, Key: newRunKey(run)}
 	d.Put(run)
 	d.Put(step)
 	root := d.newAttempt(step, run.Workspace, 1, state.TierRoot)

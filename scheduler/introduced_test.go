@@ -22,6 +22,8 @@ var ignorableFields = map[string]string{
 
 	"deploy ConfirmRenames": "a renamed trigger starts from scratch, as it did in that version",
 
+	"submit_step Identity": "the step has no idempotency key, and reading it raises an error",
+
 	"submit_input Alias":         "the question is matched by its regular key only, as before",
 	"submit_step CanonicalEqual": "the call is matched by its regular key only, as before",
 }

@@ -19,6 +19,10 @@ type stepCall struct {
 	key, alias matchKey
 	// own reports that the key is a durableKey, which only attempts of the calling step share.
 	own bool
+	// replaces is the number of an earlier step for the call, or 0. undone reports that this step
+	// may have undone its work, which must then be done again.
+	replaces int
+	undone   bool
 }
 
 // lookups are the ways in which a call can resolve to an existing execution. The first match wins.

@@ -5,7 +5,8 @@ import "github.com/coflux-mesh/coflux/consensus/state"
 // reenter repeats a failed call of a durable run as another attempt of its step, if that step has
 // made calls of its own. A new step, or a new run for a child workflow, would repeat the nested
 // calls that succeeded. It returns nil if the call needs a new step.
-func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, requires state.Tags) (*state.Execution, error) {
+func (d *decision) reenter(c *stepCall) (*state.Execution, error) {
+	parent, r, number, requires := c.caller, c.SubmitStep, c.replaces, c.requires
 	call := d.LatestAttempt(state.StepID{Run: parent.Run, Number: number})
 	if call == nil || r.Replay.Call == "" || call.Workspace != parent.Workspace || d.isBeingCancelled(call) {
 		return nil, nil
@@ -40,6 +41,7 @@ func (d *decision) reenter(parent *state.Execution, r *SubmitStep, number int, r
 		d.warn(parent, step.Target+" made calls after the failure that ended it, and that failure is kept, so it will fail again. "+
 			"'coflux runs rerun --keep-failures=false' restarts it from scratch.")
 	default:
+		c.undone = true
 		d.warn(parent, step.Target+" made calls after the failure that ended it, perhaps to undo its work. "+
 			"It therefore restarts from scratch, and its completed calls are rerun.")
 		return nil, nil

@@ -107,7 +107,7 @@ func (r *SubmitRun) start(d *decision, schedule *state.Schedule) (string, error)
 	}
 	step := &state.Step{
 		Run: run.ID, Number: 1, Module: r.Module, Target: r.Target, Type: state.TypeWorkflow,
-		Arguments: arguments, CreatedAt: d.now, Durable: o.Durable, Sent: r.Sent,
+		Arguments: arguments, CreatedAt: d.now, Durable: o.Durable, Sent: r.Sent, Key: newRunKey(run),
 	}
 	if err := setOptions(step, o); err != nil {
 		return "", err

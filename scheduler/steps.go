@@ -37,6 +37,8 @@ type SubmitStep struct {
 	Item *ItemCall `codec:",omitempty"`
 	// Replay is only set in durable runs.
 	Replay Replay `codec:",omitempty"`
+	// Identity is nil for the calls of clients and older agents.
+	Identity *CallIdentity `codec:",omitempty"`
 	// Sent is the code to run, or nil if nodes serve the target.
 	Sent *state.SentCode `codec:",omitempty"`
 }
@@ -157,13 +159,14 @@ func (d *decision) startCall(c *stepCall) (Response, error) {
 		return existingExecutionResponse(c.item.Batch, r), nil
 	}
 	replaces := d.replacedStep(parent, c.key)
+	c.replaces = replaces
 	isNew := replaces == 0 && c.item == nil
 	repeats := c.key == "" && parent.ReplayFrom != 1 // memo=False runs again after a retry or suspend()
 	if r.Replay.OnlyRecorded && isNew && !repeats && !r.SameNode {
 		return Response{}, refuse(CodeNewCall, "no earlier attempt has made this call")
 	}
 	if c.own && !failureApplies {
-		reentered, err := d.reenter(parent, r, replaces, c.requires)
+		reentered, err := d.reenter(c)
 		if err != nil {
 			return Response{}, err
 		}
@@ -196,6 +199,7 @@ func (d *decision) createStep(c *stepCall) (*state.Step, error) {
 		MemoKey: c.key.String(), Alias: c.alias.String(), Once: r.Once, Items: r.Items, Streams: r.Streams, Memo: r.Options.Memo, Sent: r.Sent,
 		Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow),
 	}
+	step.Key = d.newStepKey(c)
 	if c.caller.Session == state.ClientSession && r.Type == state.TypeWorkflow {
 		step.Durable = r.Durable && !r.Once // as if it had been submitted
 	}

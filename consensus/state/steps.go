@@ -81,6 +81,8 @@ type Step struct {
 	Item *Item `codec:"~i,omitempty"`
 	// Sent is the code that the step runs, or nil if nodes serve its target.
 	Sent *SentCode `codec:"~s,omitempty"`
+	// Key is the idempotency key of the call, or "" if an older version has made it.
+	Key string `codec:"~~k,omitempty"`
 }
 
 // Item records where an item of a map was first called.

@@ -86,6 +86,8 @@ type Config struct {
 	// NoLeaderPossible reports whether no other node is left that could become the leader. May be
 	// nil.
 	NoLeaderPossible func() bool
+	// RunURL returns the URL of a run in the web UI, given its workspace's name. May be nil.
+	RunURL func(run, workspace string) string
 	// Saturated reports whether the machine has no CPU time to spare. May be nil.
 	Saturated func() bool
 }

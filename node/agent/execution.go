@@ -38,6 +38,7 @@ type execution struct {
 	// callCounts counts the calls of a durable run by scheduler.CallKey. It is accessed only from
 	// the effects queue.
 	callCounts map[string]int
+	identities callIdentities
 	// promptCounts counts the prompts with reuse_answer=False by key. It is accessed only from the
 	// effects queue.
 	promptCounts map[string]int
@@ -163,6 +164,9 @@ func (e *execution) start() {
 		return
 	}
 	job.History = e.historyForPython()
+	if job.Key, job.KeysByIndex = e.assign.Key, e.assign.KeysByIndex; e.a.RunURL != nil && e.assign.WorkspaceName != "" {
+		job.URL = e.a.RunURL(e.run, e.assign.WorkspaceName)
+	}
 	for e.awaitAdmission() {
 		err := e.a.Runner.Run(job, e)
 		if errors.Is(err, pyexec.ErrFenced) {

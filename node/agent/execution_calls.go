@@ -39,6 +39,7 @@ func (e *execution) Submit(req pyexec.SubmitRequest, reply func(pyexec.SubmitRep
 		}
 		r.Item = newItemCall(req.Item, e.mask.Load())
 		e.numberCall(r, req.Iteration)
+		r.Identity = e.identityOf(r, req.CallOrigin)
 		e.a.mu.Lock()
 		defer e.a.mu.Unlock()
 		e.calls++

@@ -189,6 +189,12 @@ type Assign struct {
 	Streams   string `codec:"sm,omitempty"`
 	// Memo indicates that identical calls in the run share one result.
 	Memo bool `codec:"mo,omitempty"`
+	// WorkspaceName is for links to the web UI. An older leader sends none.
+	WorkspaceName string `codec:"wn,omitempty"`
+	// Key is the idempotency key. An older leader sends none. KeysByIndex indicates that the keys of
+	// a batch's items do not depend on their arguments.
+	Key         string `codec:"ik,omitempty"`
+	KeysByIndex bool   `codec:"ix,omitempty"`
 	// Sent is copied from the step. Only an agent that offers to run sent code receives it.
 	Sent *state.SentCode `codec:"sn,omitempty"`
 }

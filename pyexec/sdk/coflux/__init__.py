@@ -50,6 +50,8 @@ if TYPE_CHECKING:
     from coflux._connect._executor import Executor as Executor
     from coflux._continuation import continue_as_new as continue_as_new
     from coflux._costs import Cost as Cost
+    from coflux._current import Call as Call
+    from coflux._current import current as current
     from coflux._events._api import next_event as next_event
     from coflux._events._api import send_event as send_event
     from coflux._events._api import wait_for_event as wait_for_event
@@ -95,6 +97,8 @@ else:
         "Executor": "_connect._executor",
         "continue_as_new": "_continuation",
         "Cost": "_costs",
+        "Call": "_current",
+        "current": "_current",
         "Run": "_client._runs",
         "EventHandle": "_events._waits",
         "next_event": "_events._api",

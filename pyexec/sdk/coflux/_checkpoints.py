@@ -35,11 +35,11 @@ ADVISORY_WARNINGS = _CHECKPOINT_WARNING, _CURSOR_WARNING
 class _Decoded:
     """A checkpoint value that has already been deserialized."""
 
-    __slots__ = ("value", "digest")
+    __slots__ = ("value", "digests")
 
     def __init__(self, value: Any) -> None:
         self.value = value
-        self.digest = ""  # computed by position()
+        self.digests: dict[bool, str] = {}  # computed by position()
 
 
 class Checkpoint(Generic[T]):
@@ -154,12 +154,13 @@ def read(name: str, default: Any) -> Any:
     return _read(_values(), name, default)
 
 
-def position(describe: Callable[[Any], str]) -> str:
+def position(describe: Callable[[Any], str], for_keys: bool = False) -> str:
     """Returns a digest of the values of the checkpoints that the execution has read.
 
     The digest distinguishes the iterations of a checkpointed loop in a step that has no history.
 
     describe: returns a string that identifies a value in every process.
+    for_keys: selects the cache for the results of describe.
     """
     from coflux import _wire
 
@@ -167,8 +168,9 @@ def position(describe: Callable[[Any], str]) -> str:
     for name in sorted(context.checkpoints_read & context.checkpoints.keys()):
         value = _read(context.checkpoints, name, None)
         entry = context.checkpoints[name]
-        entry.digest = entry.digest or describe(value)
-        parts.append((name, entry.digest))
+        if for_keys not in entry.digests:
+            entry.digests[for_keys] = describe(value)
+        parts.append((name, entry.digests[for_keys]))
     return _wire.sha256(repr(parts).encode())[:32] if parts else ""
 
 

@@ -136,6 +136,8 @@ class Local:
         self.checkpoints: contextvars.ContextVar[dict[str, Any]] = contextvars.ContextVar(
             "coflux_checkpoints"
         )
+        # Holds the result of current(), once the call has used it.
+        self.call: contextvars.ContextVar[list[Any]] = contextvars.ContextVar("coflux_call")
 
     @property
     def metrics(self) -> Any:
@@ -277,7 +279,7 @@ def call(function: Callable[[], Any], is_workflow: bool) -> Any:
 
     If it is a workflow that calls continue_as_new(), the value is the ContinueAsNew.
     """
-    token = context.checkpoints.set({})
+    token, call_token = context.checkpoints.set({}), context.call.set([])
     try:
         with context.states.call(is_workflow) as current:
             while True:
@@ -285,6 +287,7 @@ def call(function: Callable[[], Any], is_workflow: bool) -> Any:
                     return function()
                 except Suspended as suspended:
                     current.writes.clear()
+                    context.call.set([old._restarted() for old in context.call.get()])
                     time.sleep(suspended.delay)
                 except BaseException as exc:
                     if (request := _continuation.requested_by(exc)) is None:
@@ -294,6 +297,16 @@ def call(function: Callable[[], Any], is_workflow: bool) -> Any:
                     return request
     finally:
         context.checkpoints.reset(token)
+        context.call.reset(call_token)
+
+
+async def await_call(coroutine: Any) -> Any:
+    """Awaits the coroutine of an async target as a call of its own."""
+    token = context.call.set([])
+    try:
+        return await coroutine
+    finally:
+        context.call.reset(token)
 
 
 def add_secret_note(exc: BaseException, secrets: Sequence[str]) -> None:

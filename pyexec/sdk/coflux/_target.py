@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 
-from coflux import _context
+from coflux import _context, _identity
 from coflux._generic import C, Generic, P, T
 from coflux._handles import Execution, hide_frames
 from coflux._options import Options
@@ -182,7 +182,7 @@ class Target(Generic[P, T, C]):
         )
 
     def _submit_batch(
-        self, calls: list[tuple[Any, ...]], settings: dict[str, object]
+        self, calls: list[tuple[Any, ...]], settings: dict[str, object], part: dict[str, object]
     ) -> Execution[Any]:
         """Submits a batch of calls as one step. Only map() uses this."""
         context = _context.current()
@@ -196,7 +196,11 @@ class Target(Generic[P, T, C]):
             keyed=True,
             canonical=self._needs_canonical_key(context),
         )
-        return self._send(context, [serialized, context.serialize(settings)], items=len(calls))
+        if part["index"] == 0 and _context.active():
+            first = packed[:1] if settings.get("single") else packed[0]
+            part["hash"] = _identity.hash_values(context, first, context.durable_run)
+        arguments = [serialized, context.serialize(settings)]
+        return self._send(context, arguments, items=len(calls), part=part)
 
     def _needs_canonical_key(self, context: _context.Context) -> bool:
         """Reports whether the engine may match the call against other calls by its arguments.
@@ -223,6 +227,11 @@ class Target(Generic[P, T, C]):
             "arguments": arguments,
             **extra,
         }
+        if "part" in params and not _context.active():
+            del params["part"]  # a client is never replayed
+        elif "part" in params and "items" not in params:
+            part: Any = params["part"]
+            part["hash"] = part.get("hash") or _identity.hash_arguments(arguments)
         group_id = _context.group_id.get()
         if group_id is not None:
             params["group_id"] = group_id
@@ -254,11 +263,15 @@ class Target(Generic[P, T, C]):
         elif awaited and (found := self._recorded_result(args, kwargs, True)):
             value = found[0]
         elif awaited:
-            value = self.fn(*args, **kwargs)
-            if self.kind == "workflow" and hasattr(type(value), "cr_await"):
-                from coflux import _continuation
+            from coflux import _continuation, _local
 
-                value = _continuation.await_locally(self.fn, value)
+            def start(*args: Any, **kwargs: Any) -> Any:
+                value = self.fn(*args, **kwargs)
+                return _local.await_call(value) if hasattr(type(value), "cr_await") else value
+
+            value = start(*args, **kwargs)
+            if self.kind == "workflow" and hasattr(type(value), "cr_await"):
+                value = _continuation.await_locally(start, value)
         else:
             value = self._call_locally(args, kwargs)
         return value  # type: ignore[no-any-return]

@@ -28,6 +28,7 @@ SECTIONS = {
         "suspend",
         "continue_as_new",
     ],
+    "The current call": ["current", "Call"],
     "Time": ["sleep", "asleep", "now"],
     "Events": ["wait_for_event", "next_event", "EventHandle", "send_event", "EventTypeError"],
     "Streams": ["stream", "Stream", "StreamIterator"],
@@ -67,6 +68,8 @@ SECTIONS = {
 UNEXPORTED = {
     "NondeterminismError": "_errors",
     "continue_as_new": "_continuation",
+    "current": "_current",
+    "Call": "_current",
     "Target": "_target",
     "Handle": "_handles",
     "Mesh": "_testing._mesh",

@@ -7,7 +7,7 @@ failed, without running it. If the caller was retried, rerun or repaired since, 
 
 from __future__ import annotations
 
-from coflux import _checkpoints, _context, _handles
+from coflux import _checkpoints, _context, _handles, _identity
 
 TYPE_CHECKING = False
 
@@ -108,9 +108,11 @@ def submit(
     """Submits a call as Target.submit does, with more parameters for the node."""
     context, source = _context.current(), f"{target.name}() was given"
     packed = target.parameters.pack(target.name, args, {})
-    return target._send(
-        context, [context.serialize(value, source, keyed=True) for value in packed], **params
-    )
+    arguments = [context.serialize(value, source, keyed=True) for value in packed]
+    part = {"index": params["item"]["index"]}  # type: ignore[index]
+    if context.durable_run:  # the batch has used canonical keys
+        part["hash"] = _identity.hash_values(context, packed, True)
+    return target._send(context, arguments, part=part, **params)
 
 
 def repaired_indexes(target: Target[..., Any]) -> list[int]:

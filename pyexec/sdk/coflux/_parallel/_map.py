@@ -21,6 +21,7 @@ import time
 from _queue import Empty, SimpleQueue
 from _thread import allocate_lock
 from collections import deque
+from itertools import count
 
 from coflux import _context, _errors
 from coflux._channel import Disconnected
@@ -61,6 +62,8 @@ GRACE_PERIOD = 2.0
 # run ends.
 GROW_AFTER_STEPS = 1000
 
+_numbers = count()
+
 
 class _Part:
     """The items of one step."""
@@ -99,6 +102,7 @@ class ParallelMap:
         self._target, self._context = target, _context.current()
         self._items = self._context.map_items(target, context.run(lambda: zip(*iterables)))
         self._return_exceptions = return_exceptions
+        self._number = next(_numbers)
         self._chunksize = chunksize
         self._unbatched = (
             chunksize == 1
@@ -357,9 +361,10 @@ class ParallelMap:
 
     def _start(self, part: _Part, target: Target[..., Any] | None = None) -> _Part:
         self._open.add(part)
+        location: dict[str, object] = {"map": self._number, "index": part.first}
         if len(part.items) == 1 and (target is not None or not self._batch_single_items):
             part.unbatched = True
-            part.handle = (target or self._target).submit(*part.items[0])
+            part.handle = (target or self._target)._submit(part.items[0], {}, part=location)
             part.items = [()]  # free the arguments
             return part
         options = self._target.options
@@ -386,7 +391,7 @@ class ParallelMap:
                     else limit + BATCH_OVERRUN_FACTOR * part.seconds
                 )
             )
-        part.handle = target._submit_batch(part.items, settings)
+        part.handle = target._submit_batch(part.items, settings, location)
         return part
 
     # Results. These methods run in the consumer's thread.

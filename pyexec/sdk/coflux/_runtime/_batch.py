@@ -86,6 +86,7 @@ class _BatchRunner:
         """Runs one call, after resetting the process state that earlier calls may have changed."""
         self._reset()
         self._context.item = self._first + len(self._results)
+        self._context.item_arguments, self._context.item_key, self._context.call = packed, "", None
         value, size, failure = None, 0, None
         try:
             if needs_own_step:

@@ -93,6 +93,7 @@ def configure(context: Context, job: Job) -> None:
     context.zone, context.zone_offset = job.zone, job.zone_offset
     context.checkpoints = job.checkpoints or {}
     context.memo = job.memo
+    context.key, context.keys_by_index, context.url = job.key, job.keys_by_index, job.url
     context.durable_run = job.history is not None
     context.paths = EnginePaths(job.working_dir, job.temp_dir, _DEPLOYED)
 

@@ -8,6 +8,7 @@ import time
 from _thread import _count, allocate_lock, get_ident, start_new_thread
 from itertools import count
 
+from coflux import _identity
 from coflux._channel import Channel, RequestFailed
 from coflux._runtime import _loader
 from coflux._serialization import _codec
@@ -16,7 +17,7 @@ from coflux._serialization._engine_paths import EnginePaths
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from asyncio import Future
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Sequence
     from typing import Any, NoReturn, Protocol
 
     from coflux._context import Key
@@ -96,6 +97,11 @@ class Context:
     streams: dict[str, Any] = {"buffer": 0}  # the default stream settings; replaced, never modified
     in_batch = False
     item: int | None = None  # the index of the current batch item within its map
+    item_arguments: Sequence[Any] = ()  # its arguments, which the function cannot modify
+    item_key = ""  # its idempotency key, once it was needed
+    call: Any = None  # managed by _current
+    key = url = ""  # as in the job
+    keys_by_index = False
     memo = False  # the run's default for memoization
     has_failed = False  # a call in the batch has failed
     failed_items = 0  # for display; the batch's result has the errors
@@ -156,6 +162,10 @@ class Context:
 
     def submit(self, params: dict[str, object]) -> Submission:
         """Sends a submission without waiting. settle() collects any unread replies."""
+        if self.in_batch:
+            params["scope"] = _identity.call_key(self)
+        elif self.checkpoints_read and self.history is None:
+            params["checkpoints"] = self.checkpoint_position()
         number = self.start("submit_execution", params)
         submission = Submission(self, number)
         self._submissions[number] = submission
@@ -370,6 +380,11 @@ class Context:
         from coflux import _checkpoints
 
         _checkpoints.resend(names)
+
+    def checkpoint_position(self) -> str:
+        from coflux import _checkpoints
+
+        return _checkpoints.position(lambda value: _identity.hash_values(self, [value], True), True)
 
     def import_seconds(self) -> float:
         """Returns how long this process took to import the module; 0 if the fork server did it."""

@@ -21,6 +21,9 @@ class Job:
     look = False  # a trigger poll, to which the target's options do not apply
     program: dict[str, Any] | None = None  # sent code
     snapshot = ""
+    key = ""
+    keys_by_index = False
+    url = ""
 
     working_dir = ""
     values_dir = ""

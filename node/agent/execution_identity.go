@@ -1,0 +1,59 @@
+package agent
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"strconv"
+
+	"github.com/coflux-mesh/coflux/pyexec"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// callIdentities numbers the equal calls and maps of an execution, for their idempotency keys. It is
+// accessed only from the effects queue.
+type callIdentities struct {
+	counts map[[16]byte]int
+	maps   map[int]string // by pyexec.MapPart.Map
+}
+
+// number returns content followed by the number of earlier calls with the same content.
+func (c *callIdentities) number(scope, content string) string {
+	if c.counts == nil {
+		c.counts = map[[16]byte]int{}
+	}
+	sum := sha256.Sum256([]byte(scope + " " + content))
+	key := [16]byte(sum[:16])
+	c.counts[key]++
+	return content + "#" + strconv.Itoa(c.counts[key]-1)
+}
+
+// identityOf returns the identity of a call that numberCall has seen, or nil if it has none.
+func (e *execution) identityOf(r *scheduler.SubmitStep, origin pyexec.CallOrigin) *scheduler.CallIdentity {
+	if e.assign.Items > 0 && origin.Scope == "" {
+		return nil
+	}
+	id, ids, part := &scheduler.CallIdentity{Scope: origin.Scope}, &e.identities, origin.Part
+	if part != nil && r.Items == 0 {
+		id.Item = strconv.Itoa(part.Index) + " " + part.Hash
+	}
+	switch {
+	case r.Item != nil: // it belongs to the map of its batch
+		return id
+	case part != nil && ids.maps[part.Map] != "":
+		id.Call = ids.maps[part.Map]
+		return id
+	case r.Replay.Call != "" && origin.Scope == "": // its number skips completed loop iterations
+		id.Call = r.Replay.Call
+	case part != nil && !e.assign.RunDurable:
+		id.Call = ids.number(origin.Scope, "map "+r.Module+":"+r.Target+" "+part.Hash+" "+origin.Checkpoints)
+	default: // in the form of Replay.Call, because an item may run in a batch or alone
+		id.Call = ids.number(origin.Scope, cmp.Or(scheduler.CanonicalCallKey(r), scheduler.CallKey(r))[:20]+origin.Checkpoints)
+	}
+	if part != nil {
+		if ids.maps == nil {
+			ids.maps = map[int]string{}
+		}
+		ids.maps[part.Map] = id.Call
+	}
+	return id
+}

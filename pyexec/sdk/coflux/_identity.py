@@ -1,0 +1,66 @@
+"""Hashes what the node needs for idempotency keys. See scheduler/idempotency.go."""
+
+from __future__ import annotations
+
+from coflux import _json
+from coflux._wire import sha256
+
+TYPE_CHECKING = False
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from typing import Any
+
+    from coflux._context import Context
+
+
+def derive(scope: str, name: str) -> str:
+    """Returns the key of something within a scope, or "" if the scope has no key."""
+    return scope and sha256(f"{scope} {name}".encode())[:32]
+
+
+def hash_arguments(arguments: Iterable[dict[str, Any]]) -> str:
+    """Returns a hash of serialized arguments."""
+    return sha256(b"\n".join(map(_content, arguments)))[:32]
+
+
+def hash_values(context: Context, values: Iterable[object], canonical: bool) -> str:
+    """Returns hash_arguments() of values that are not serialized yet."""
+    return hash_arguments(context.serialize(v, keyed=True, canonical=canonical) for v in values)
+
+
+def _content(wire: dict[str, Any]) -> bytes:
+    if "canonical" in wire:
+        return str(wire["canonical"]).encode()
+    if "key" in wire:
+        parts = [wire["key"].encode()]
+    else:
+        parts = [_json.dumps(wire["value"]) if "value" in wire else _hash_file(wire["path"])]
+    for reference in wire["references"]:
+        if reference[0] != "fragment":
+            parts.append(_json.dumps(reference[:2]))
+        elif reference[1] != "exact":  # the key covers it
+            parts.append(_hash_file(reference[2]))
+    return b" ".join(parts)
+
+
+def _hash_file(path: str) -> bytes:
+    with open(path, "rb") as file:
+        return b"".join(sha256(part).encode() for part in iter(lambda: file.read(1 << 18), b""))
+
+
+def checkpoint_position(context: Context) -> str:
+    """Returns a hash of the checkpoints that were read. It distinguishes a loop's iterations."""
+    return context.checkpoint_position() if context.checkpoints_read else ""
+
+
+def call_key(context: Context) -> str:
+    """Returns the key of the execution or of its current batch item, or "" if it has none."""
+    if not context.in_batch:
+        return context.key
+    if not context.item_key:
+        name = str(context.item)
+        if not context.keys_by_index:
+            name += " " + hash_values(context, context.item_arguments, context.durable_run)
+        context.item_key = derive(context.key, name)
+    return context.item_key
