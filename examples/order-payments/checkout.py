@@ -7,7 +7,7 @@ from typing import Any, TypedDict
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
-from coflux import Retries, task, wait_for_event, workflow
+from coflux import Retries, current, task, wait_for_event, workflow
 
 PAYMENT_TIMEOUT = "1h"
 
@@ -28,10 +28,11 @@ class Unavailable(Exception):
 # There is no retry limit, because a step can be undone only once its outcome is known.
 @task(retries=Retries(backoff=(1, 30), when=Unavailable), secrets=("SERVICES_URL",))
 def call(action: str, order: str, **fields: str | int) -> Any:
-    """Calls a service. Each action takes effect once per order, so it is safe to repeat."""
+    """Calls a service. Every attempt sends the same key, so the action takes effect once."""
     body = json.dumps({"order": order, **fields}).encode()
     url = f"{os.environ['SERVICES_URL']}/{action}"
-    request = Request(url, body, {"Content-Type": "application/json"})
+    headers = {"Content-Type": "application/json", "Idempotency-Key": current().idempotency_key}
+    request = Request(url, body, headers)
     try:
         with urlopen(request, timeout=30) as response:
             return json.load(response)

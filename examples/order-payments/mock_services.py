@@ -14,6 +14,7 @@ class Services(HTTPServer):
         self.webhook, self.secret = webhook, secret
         self.effects: list[tuple[str, str]] = []
         self.payments: dict[str, dict[str, Any]] = {}
+        self.responses: dict[str, tuple[int, Any]] = {}  # By idempotency key.
         self.lose_response: set[str] = set()  # Actions whose next response is dropped.
 
     def handle_action(self, action: str, order: str, fields: dict[str, Any]) -> tuple[int, Any]:
@@ -30,9 +31,8 @@ class Services(HTTPServer):
                 return 404, {"error": "no such payment"}
             if self.payments[order]["status"] == before:
                 self.payments[order]["status"] = after
-        if (action, order) not in self.effects:
-            self.effects.append((action, order))
-            print(action, order, flush=True)
+        self.effects.append((action, order))
+        print(action, order, flush=True)
         if action == "pay" and self.webhook:
             self.send_callback(order)
         return 200, self.payments.get(order)
@@ -53,7 +53,10 @@ class Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         action = self.path.lstrip("/")
         fields = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        status, result = self.server.handle_action(action, fields["order"], fields)
+        key = self.headers.get("Idempotency-Key", "")
+        if not key or key not in self.server.responses:
+            self.server.responses[key] = self.server.handle_action(action, fields["order"], fields)
+        status, result = self.server.responses[key]
         if action in self.server.lose_response:
             self.server.lose_response.remove(action)
             return
