@@ -39,7 +39,7 @@ func samples() []Request {
 		&SubmitStep{Session: "S", Parent: "R:1:1", Number: 7, Module: "m", Target: "t", Type: state.TypeTask, Replay: Replay{Call: "c#0", Execution: "R:2:1", OnlyRecorded: true},
 			Arguments: []state.Value{value}, Options: call, Given: []string{"Cache"},
 			CallOptions: CallOptions{Group: &group, Items: 3}, Memo: &Memo{Off: true, Params: Params{All: true, Indexes: []int{1, 0}}}, Equal: 2, CanonicalEqual: 3, Once: true, Streams: `{"buffer":1}`,
-			Item: &ItemCall{Batch: "R:2:1", Index: 7, Failure: &state.Result{Type: state.ResultTimeout}, Unrecorded: true}, Sent: sent},
+			Item: &ItemCall{Batch: "R:2:1", Index: 7, Failure: &state.Result{Type: state.ResultTimeout}, Unrecorded: true}, Identity: &CallIdentity{Scope: "k", Call: "c#0", Item: "7 h"}, Sent: sent},
 		&ReportResult{Session: "S", Execution: "R:1:1", Result: state.Result{Type: state.ResultError, Value: &value, Reason: "why",
 			Error: &state.Error{Type: "E", Message: "m", Retryable: &retry, Frames: []state.Frame{{File: "f", Line: 3, Name: "n", Code: "c"}}}}, Used: used, FailedItems: 2,
 			Continue: &ContinueAsNew{Arguments: []state.Value{value}}},

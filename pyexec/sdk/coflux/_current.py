@@ -20,10 +20,8 @@ _lock = allocate_lock()  # guards the creation of Calls, and their sequences
 class Call:
     """The running call of a task or workflow, as returned by current()."""
 
-    def __init__(
-        self, execution_id: str, url: str | None, key: str, position: Callable[[], str]
-    ) -> None:
-        self._id, self._url, self._key, self._position = execution_id, url, key, position
+    def __init__(self, _id: str, _url: str | None, _key: str, _position: Callable[[], str]) -> None:
+        self._id, self._url, self._key, self._position = _id, _url, _key, _position
         self._counts: dict[tuple[str, str], int] = {}
         self._generators: dict[str, Random] = {}
         self._threads: dict[str, int] = {}  # the thread that uses each unnamed sequence

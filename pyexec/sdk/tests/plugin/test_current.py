@@ -164,3 +164,20 @@ def test_plain_python():
     assert len({key(), key(), *key.map([1, 1]), *gathers()}) == 7
     with pytest.raises(RuntimeError, match="inside a task or workflow"):
         current()
+
+
+@workflow(durable=True)
+def continues():
+    seen.extend([current().idempotency_key, key()])
+    if len(seen) < 8:
+        coflux.continue_as_new()
+
+
+def test_continuations_have_their_own_keys(coflux_mesh):
+    coflux_mesh.run(continues)
+    assert len(set(seen)) == 8
+
+
+def test_continuations_have_their_own_keys_in_plain_python():
+    continues()
+    assert len(set(seen)) == 8
