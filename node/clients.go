@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/coder/websocket"
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/agent"
 	"github.com/coflux-mesh/coflux/node/api"
 	"github.com/coflux-mesh/coflux/node/apitype"
@@ -48,6 +49,7 @@ func newAPI(n *Node) *api.Server {
 		ParseCall:            agent.ClientCall,
 		RegisterStreamReader: n.notifyStreamRead,
 		TriggerPoller:        n.poller,
+		CheckRun:             n.checkRun,
 		AttachWorker:         n.attachWorker,
 		Trace:                n.trace.Events,
 		Backup: func(ctx context.Context, w io.Writer, q apitype.BackupQuery) error {
@@ -123,6 +125,23 @@ func (n *Node) poller() (api.Poller, error) {
 		return l, nil
 	}
 	return nil, n.lagError()
+}
+
+// checkRun implements api.CheckFunc.
+func (n *Node) checkRun(ctx context.Context, q scheduler.RunCheck) (*apitype.RunCheck, error) {
+	l := n.coord.Leader()
+	if l == nil {
+		return nil, n.lagError()
+	}
+	report, node, err := l.CheckRun(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	result := &apitype.RunCheck{RunID: q.Run, Status: string(report.Status), Message: report.Message, Node: node}
+	if report.Step != 0 {
+		result.StepID = state.StepID{Run: q.Run, Number: report.Step}.String()
+	}
+	return result, nil
 }
 
 // attachWorker serves the connection of an agent-only process until it ends.

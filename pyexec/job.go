@@ -1,6 +1,7 @@
 package pyexec
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"time"
@@ -9,6 +10,7 @@ import (
 // Job describes one execution: the target to call and its arguments.
 type Job struct {
 	ExecutionID string
+	VisibleID   string    // the execution ID that the process sees; "" for ExecutionID
 	Code        string    // deployed code (see Load) with the module; "" for the pool's own
 	Sent        *SentCode // nil if a module of the pool defines the target
 	Module      string
@@ -100,7 +102,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 	}
 	job := x.job
 	p := params{
-		ExecutionID: job.ExecutionID, Module: job.Module, Target: job.Target, Arguments: job.Arguments,
+		ExecutionID: cmp.Or(job.VisibleID, job.ExecutionID), Module: job.Module, Target: job.Target, Arguments: job.Arguments,
 		WorkingDir: e.work.path, Snapshot: x.snapshot, Streams: job.Streams,
 	}
 	if job.Items > 0 && e.server.py.thirdParty {

@@ -240,6 +240,8 @@ func requiredAccess(v *state.View, r Request) (role string, scopes []accessScope
 		return RoleSubmit, workspaceScopes(q.Workspace) // an execution of another workspace is refused by the decision
 	case *RerunStep:
 		return RoleSubmit, workspaceScopes(q.Workspace, v.RunWorkspace(state.ExtractRunID(q.Step)))
+	case *MoveRun:
+		return RoleSubmit, workspaceScopes(q.Workspace, v.RunWorkspace(q.Run))
 	case *RepairStep:
 		if scopes = workspaceScopes(q.Workspace, v.RunWorkspace(state.ExtractRunID(q.Step))); q.manual() {
 			return RoleOperate, scopes // it calls a task with arguments that no workflow has checked

@@ -20,6 +20,8 @@ type History struct {
 	Calls []RecordedCall `codec:"c,omitempty"`
 	// ChangedCalls are the earlier calls from before the last change of the step's code.
 	ChangedCalls []ChangedCall `codec:"d,omitempty"`
+	// Reusable are the earlier calls whose results a user has chosen for new calls, in order.
+	Reusable []ChangedCall `codec:"r,omitempty"`
 	// Strict reports that the run fails instead of diverging.
 	Strict bool `codec:"s,omitempty"`
 	// DiscardedFailure describes a discarded failure: one that an earlier attempt handled and this
@@ -61,7 +63,7 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 	}
 	r := replayFor(v, e)
 	h := r.history()
-	h.ChangedCalls = r.changed.list(v, e)
+	h.ChangedCalls, h.Reusable = r.changed.list(v, e), r.reusable
 	h.Now, h.Journal = deadlineClock(v), r.journal(e)
 	return h
 }
@@ -119,6 +121,7 @@ type replay struct {
 	lastID            int64
 	calls             []positionedCall // calls that the next attempt should repeat
 	changed           changedCalls
+	reusable          []ChangedCall
 	effects           []position // positions of all calls and prompts, in order
 	discardedFailure  string
 	suspensions       int
@@ -155,6 +158,9 @@ func (r *replay) add(e *state.Execution) {
 	r.changed.add(r.v, e)
 	start := len(r.effects)
 	for s := range r.v.Children(e.ID()) {
+		if s.Reuses != 0 {
+			r.replace(s.Reuses)
+		}
 		if at := (position{e.Attempt, s.Request}); s.Item == nil { // whether an item gets a step depends on timing
 			r.calls, r.effects = append(r.calls, positionedCall{s, at}), append(r.effects, at)
 		}
@@ -249,6 +255,9 @@ func (r *replay) restart(prev, next *state.Execution) {
 	accepted := next.AcceptChanges || next.Repair != nil && len(next.Repair.OldArguments) > 0
 	if accepted {
 		r.changed.dropAll()
+	}
+	if len(next.Reuse) > 0 || accepted || codeDiffers(prev, next) { // the decision was about that code
+		r.reusable = reusableCalls(r.v, next)
 	}
 	if accepted || codeDiffers(prev, next) {
 		r.calls = nil // different code or arguments may make different calls, from different call sites

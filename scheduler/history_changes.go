@@ -83,6 +83,13 @@ func (c *changedCalls) dropFrom(at position) {
 	c.calls = c.calls[:n]
 }
 
+func (c *changedCalls) dropStep(step int) {
+	if i := slices.IndexFunc(c.calls, func(call positionedCall) bool { return call.Number == step }); i >= 0 {
+		c.markDropped(c.calls[i : i+1])
+		c.calls = slices.Delete(c.calls, i, i+1)
+	}
+}
+
 func (c *changedCalls) dropAll() { c.dropFrom(position{}) }
 
 func (c *changedCalls) markDropped(calls []positionedCall) {

@@ -53,18 +53,23 @@ func (d *decision) reenter(c *stepCall) (*state.Execution, error) {
 	d.Put(&step)
 	next := d.newAttemptForCaller(parent, &step, call)
 	if inner == call {
-		next.KeepFailures, next.ForgetFailures, next.AcceptChanges = keepFailures, first.ForgetFailures, first.AcceptChanges
+		inheritRerunOptions(next, first, keepFailures)
 		d.queue(next, step.Delay)
 		return next, nil
 	}
 	if outcome := Outcome(&d.View, inner.ID()); outcome != nil && outcome.Type != state.ResultValue { // otherwise a user has already rerun it
 		inner = d.newAttemptForCaller(parent, d.Step(inner.ID().StepID()), inner)
-		inner.KeepFailures, inner.ForgetFailures, inner.AcceptChanges = keepFailures, first.ForgetFailures, first.AcceptChanges
+		inheritRerunOptions(inner, first, keepFailures)
 		d.queue(inner, step.Delay)
 	}
 	next.Wait, inner = state.WaitNone, d.followInFirstRun(inner)
 	d.end(next, &state.Result{Type: state.ResultSpawned, Link: inner.ID().String()}, nil, 0)
 	return next, nil
+}
+
+// inheritRerunOptions applies the decisions of a caller's rerun to the attempt that repeats its call.
+func inheritRerunOptions(e, rerun *state.Execution, keepFailures bool) {
+	e.KeepFailures, e.ForgetFailures, e.AcceptChanges, e.Reuse = keepFailures, rerun.ForgetFailures, rerun.AcceptChanges, rerun.Reuse
 }
 
 // newAttemptForCaller returns the attempt after latest, with the code that a new step of the caller

@@ -20,6 +20,8 @@ type Replay struct {
 	Execution string `codec:"a,omitempty"`
 	// OnlyRecorded refuses the call with CodeNewCall if it would be new.
 	OnlyRecorded bool `codec:"o,omitempty"`
+	// Reuse is a step from History.Reusable whose result the call gets if it is new, or 0.
+	Reuse int `codec:"r,omitempty"`
 }
 
 // markReplay marks next as an attempt that replays what e observed, including failures.

@@ -124,6 +124,7 @@ var kinds = []struct {
 	{121, "submit_calls", func() Request { return &SubmitCalls{} }},            // connections.go
 	{122, "cancel_calls", func() Request { return &CancelCalls{} }},            // connections.go
 	{123, "close_connection", func() Request { return &CloseConnection{} }},    // connections.go
+	{132, "move_run", func() Request { return &MoveRun{} }},                    // move.go
 }
 
 // Name returns the name of a request, for logs.

@@ -23,6 +23,9 @@ type RerunStep struct {
 	KeepFailures *bool `codec:",omitempty"`
 	// AcceptChanges lets a durable step make calls that differ from those of its earlier attempts.
 	AcceptChanges bool `codec:",omitempty"`
+	// Reuse lists earlier calls. Each gives its result to the next call at which a strict run would
+	// stop.
+	Reuse []string `codec:",omitempty"`
 }
 
 func (r *RerunStep) decide(d *decision) (Response, error) {
@@ -41,6 +44,12 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 		return Response{}, refuse(CodeNotFound, "step %s does not exist in this workspace", r.Step)
 	}
 	if err := cmp.Or(d.checkRepeatable(id), d.checkNotContinued(id)); err != nil {
+		return Response{}, err
+	}
+	if r.AcceptChanges && len(r.Reuse) > 0 {
+		return Response{}, refuse(CodeBadRequest, "a rerun cannot both reuse a step and accept all changes: reuse first, and accept the remaining changes if it stops again")
+	}
+	if err := d.checkReuse(id, r.Reuse); err != nil {
 		return Response{}, err
 	}
 	baseWorkspace, parent := run.Workspace, parentOf(&d.View, id)
@@ -73,6 +82,9 @@ func (r *RerunStep) decide(d *decision) (Response, error) {
 	}
 	if e.AcceptChanges = r.AcceptChanges && run.Durable; e.AcceptChanges {
 		e.Warnings = []string{step.Target + " may repeat calls that had succeeded, because " + cmp.Or(d.author(), "a user") + " has accepted its changes."}
+	}
+	if e.Reuse = r.Reuse; len(e.Reuse) > 0 {
+		e.Warnings = []string{d.reuseWarning(step.Target, e.Reuse)}
 	}
 	if !r.SameVersion {
 		d.useCurrentCode(e)

@@ -162,6 +162,9 @@ func (d *decision) startCall(c *stepCall) (Response, error) {
 	c.replaces = replaces
 	isNew := replaces == 0 && c.item == nil
 	repeats := c.key == "" && parent.ReplayFrom != 1 // memo=False runs again after a retry or suspend()
+	if r.Replay.Reuse != 0 && isNew {
+		return d.startReusingCall(c)
+	}
 	if r.Replay.OnlyRecorded && isNew && !repeats && !r.SameNode {
 		return Response{}, refuse(CodeNewCall, "no earlier attempt has made this call")
 	}
@@ -197,7 +200,7 @@ func (d *decision) createStep(c *stepCall) (*state.Step, error) {
 		Run: run.ID, Number: run.Steps, Module: r.Module, Target: r.Target, Type: r.Type, Parent: c.caller.ID().String(),
 		Request: r.Number, Group: r.Group, Arguments: c.resolved, CreatedAt: d.now, Requires: c.requires, Item: c.item.row(),
 		MemoKey: c.key.String(), Alias: c.alias.String(), Once: r.Once, Items: r.Items, Streams: r.Streams, Memo: r.Options.Memo, Sent: r.Sent,
-		Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow),
+		Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow), Reuses: r.Replay.Reuse,
 	}
 	step.Key = d.newStepKey(c)
 	if c.caller.Session == state.ClientSession && r.Type == state.TypeWorkflow {

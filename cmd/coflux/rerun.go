@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -23,8 +25,9 @@ earlier steps, the success branch may then run as well. The command warns about 
 terminal, asks for confirmation. --keep-failures replays such failures instead.
 
 A strict run stops before a call that may repeat a successful one, for example because new code
-passes other arguments. --same-version then resumes it with the code that made the earlier call, and
---accept-changes makes the new call.
+passes other arguments. --same-version then resumes it with the code that made the earlier call,
+--reuse gives the new call the result of the earlier one, and --accept-changes makes the new call.
+On a terminal, a rerun on changed code is checked first, as by 'coflux runs check'.
 
 With flags instead of an ID, the command lists the matching runs, asks for confirmation, and reruns
 their workflows. Without --status, it selects failed runs:
@@ -39,6 +42,7 @@ again.
 type runsRerunOptions struct {
 	bulkOptions
 	noWait, sameVersion, keepFailures, acceptChanges bool
+	reuse                                            []string
 	flags                                            *pflag.FlagSet
 }
 
@@ -48,6 +52,7 @@ func (o *runsRerunOptions) AddFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.sameVersion, "same-version", false, "use the same version of the deployed code as before, instead of the current one")
 	f.BoolVar(&o.keepFailures, "keep-failures", false, "do not rerun failed steps if the durable workflow has handled their failure (the default for strict workflows)")
 	f.BoolVar(&o.acceptChanges, "accept-changes", false, "let a strict run make calls that differ from its earlier ones, even if that repeats a successful call")
+	f.StringSliceVar(&o.reuse, "reuse", nil, "give the result of this successful `STEP` to the call at which a strict run would stop. Repeat it for several calls, in their order")
 	o.flags = f
 }
 
@@ -55,6 +60,8 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 	switch {
 	case len(args) == 0 && !o.isSet():
 		return errNoRun
+	case len(args) == 0 && len(o.reuse) > 0:
+		return errors.New("--reuse applies to a single run: pass its ID")
 	case len(args) == 0:
 		o.warn = func(runs []client.RunSummary) {
 			if slices.ContainsFunc(runs, func(r client.RunSummary) bool { return isFileRun(r.Labels) }) {
@@ -89,6 +96,21 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 			return err
 		}
 	}
+	for i, step := range o.reuse {
+		if !strings.Contains(step, ":") { // a number or the name of a task
+			step = e.run + ":" + step
+		}
+		reused, err := a.resolveRunOrStep(ctx, c, workspace, step)
+		if err != nil {
+			return fmt.Errorf("--reuse: %w", err)
+		}
+		o.reuse[i] = reused.stepID()
+	}
+	if decided := o.yes || o.sameVersion || o.acceptChanges || len(o.reuse) > 0; e.step == 1 && !decided && a.terminalInput() != nil {
+		if err := a.showDifferences(ctx, c, workspace, e.run, o.rerunOptions().KeepFailures); err != nil {
+			return err
+		}
+	}
 	reqCtx, cancel := context.WithTimeout(ctx, wait.RequestTimeout)
 	defer cancel()
 	rerun, err := o.rerun(reqCtx, c, workspace, e.stepID())
@@ -113,11 +135,15 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 }
 
 func (o *runsRerunOptions) rerun(ctx context.Context, c *client.Client, workspace, step string) (client.Rerun, error) {
-	opts := client.RerunOptions{SameVersion: o.sameVersion, AcceptChanges: o.acceptChanges}
+	return c.RerunWith(ctx, workspace, step, o.rerunOptions())
+}
+
+func (o *runsRerunOptions) rerunOptions() client.RerunOptions {
+	opts := client.RerunOptions{SameVersion: o.sameVersion, AcceptChanges: o.acceptChanges, Reuse: o.reuse}
 	if o.flags.Changed("keep-failures") {
 		opts.KeepFailures = &o.keepFailures
 	}
-	return c.RerunWith(ctx, workspace, step, opts)
+	return opts
 }
 
 // correctedFileWarning explains the risk of rerunning the runs of a file trigger.

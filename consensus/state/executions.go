@@ -101,6 +101,8 @@ type Execution struct {
 	ForgetFailures bool `codec:"~g,omitempty"`
 	// AcceptChanges means that a user has allowed its calls to differ from those of earlier attempts.
 	AcceptChanges bool `codec:"~~k,omitempty"`
+	// Reuse lists the steps whose results a user has chosen for the calls that differ, in order.
+	Reuse []string `codec:"~~r,omitempty"`
 	// Warnings describe where a replay may have repeated or dropped a call.
 	Warnings []string `codec:"~w,omitempty"`
 	// Job determines the execution's lane in the queue. It is cleared when the execution finishes.

@@ -122,6 +122,10 @@ var Introduced = Formats{
 	{Schema: 4, Release: "0.3.0", Feature: "--accept-changes", Table: TableExecutions, Field: "AcceptChanges"},
 	{Schema: 4, Release: "0.3.0", Feature: "continue_as_new()", Request: "report_result", Field: "Continue"},
 	{Schema: 4, Release: "0.3.0", Feature: "continue_as_new()", Table: TableRuns, Field: "Continuation"},
+	{Schema: 4, Release: "0.3.0", Feature: "--reuse", Request: "rerun_step", Field: "Reuse"},
+	{Schema: 4, Release: "0.3.0", Feature: "--reuse", Table: TableExecutions, Field: "Reuse"},
+	{Schema: 4, Release: "0.3.0", Feature: "--reuse", Table: TableSteps, Field: "Reuses"},
+	{Schema: 4, Release: "0.3.0", Feature: "moving a run to the current code", Request: "move_run"},
 }
 
 // Format is something that nodes write to the log or send to each other, and that older versions do

@@ -49,6 +49,14 @@ func (s *Scratch) Bytes() int { return s.bytes }
 // Empty reports whether nothing has changed.
 func (s *Scratch) Empty() bool { return len(s.effects) == 0 }
 
+// ResetEntry empties the entry and keeps the changes, so that a scratch that is never committed can
+// take any number of decisions.
+func (s *Scratch) ResetEntry() {
+	s.effects, s.bytes = nil, 0
+	clear(s.effectIndex)
+	clear(s.created)
+}
+
 // Entry returns the accepted decisions as one entry with the given log time.
 func (s *Scratch) Entry(now int64) *Entry {
 	e := &Entry{Base: s.base, Time: now}

@@ -83,6 +83,8 @@ type Step struct {
 	Sent *SentCode `codec:"~s,omitempty"`
 	// Key is the idempotency key of the call, or "" if an older version has made it.
 	Key string `codec:"~~k,omitempty"`
+	// Reuses is the number of the step whose result a user has chosen for this call, or 0.
+	Reuses int `codec:"~~r,omitempty"`
 }
 
 // Item records where an item of a map was first called.

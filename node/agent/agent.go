@@ -120,6 +120,7 @@ type Agent struct {
 	requests       map[uint64]*pendingRequest
 	window         requestWindow // requests sent on the current connection
 	executions     map[string]*execution
+	checks         map[string]*check
 	runs           map[string]*runCache
 	waiting        map[string]map[*execution]bool // by awaited execution
 	demand         wire.Demand[*execution]        // stream items that executions are waiting for
@@ -149,7 +150,7 @@ type runCache struct {
 }
 
 func New(cfg Config) *Agent {
-	a := &Agent{Config: cfg, recentlyEnded: dedupe.New(), busy: make(chan struct{}, 1), sessionLost: make(chan struct{}), resumed: make(chan struct{}), offered: make(chan struct{})}
+	a := &Agent{Config: cfg, checks: map[string]*check{}, recentlyEnded: dedupe.New(), busy: make(chan struct{}, 1), sessionLost: make(chan struct{}), resumed: make(chan struct{}), offered: make(chan struct{})}
 	if cfg.AfterFunc == nil {
 		a.AfterFunc = func(d time.Duration, f func()) Timer { return time.AfterFunc(d, f) }
 	}
@@ -425,6 +426,8 @@ func (a *Agent) handleFrame(f *wire.Frame) {
 		a.handleAssign(f.Assign)
 	case f.Abort != nil:
 		a.abort(f.Abort.Execution)
+	case f.Check != nil:
+		a.handleCheck(f)
 	case f.Poll != nil:
 		a.poll(f.Poll)
 	case f.Probe != nil:

@@ -103,8 +103,17 @@ func (e *execution) describeRepetition(earlier scheduler.ChangedCall, recorded, 
 		reason = fmt.Sprintf("%s no longer exists, or it or one of its calls has restart=False, so any new call before it could be its replacement.\n", earlier.Target)
 	}
 	return fmt.Sprintf("%s was stopped: its code has changed, and a new call may repeat an earlier one.\n%s%s"+
-		"The new call was not started. To continue with the old code, %s. To make the new call, run 'coflux runs rerun --accept-changes %s'.",
-		e.assign.Target, compareCalls(recorded, actual), reason, oldCode, e.run)
+		"The new call was not started. To continue with the old code, %s. %s",
+		e.assign.Target, compareCalls(recorded, actual), reason, oldCode, e.describeChoices(earlier.Step, true))
+}
+
+// describeChoices explains how to get past a call that differs from that of a step.
+func (e *execution) describeChoices(step int, reusable bool) string {
+	choices := "To make the new call, run 'coflux runs rerun --accept-changes " + e.run + "'."
+	if reusable {
+		choices = "If both calls mean the same, use the earlier result with 'coflux runs rerun --reuse " + e.stepName(step) + " " + e.run + "'. " + choices
+	}
+	return choices
 }
 
 // warnIfChanged warns if changed code has not made an earlier call again. complete is as in

@@ -2,12 +2,10 @@ package agent
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
-	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
 
@@ -15,6 +13,8 @@ const (
 	// holdTimeout is how long a strict execution may hold back a new call without repeating a
 	// recorded call.
 	holdTimeout = 30 * time.Second
+	// reuseTimeout replaces holdTimeout while a held call can get the result of a reusable one.
+	reuseTimeout = 2 * time.Second
 	// readTimeout is how long the leader may take to describe a recorded call.
 	readTimeout = 10 * time.Second
 )
@@ -25,6 +25,7 @@ type divergence struct {
 	unmatched  map[int]string // targets of the recorded calls not made yet, by step number
 	byTarget   map[string]int // number of unmatched calls by target
 	changed    changedCalls
+	reusable   []scheduler.ChangedCall // the rest of scheduler.History.Reusable
 	// ahead is callHints.Ahead of the latest call that does not continue a map.
 	ahead []string
 	// mayHaveDiverged reports that a new call was made while recorded ones were unmatched.
@@ -55,7 +56,7 @@ type call struct {
 }
 
 func newDivergence(h *scheduler.History) divergence {
-	d := divergence{unmatched: map[int]string{}, byTarget: map[string]int{}, changed: newChangedCalls(h.ChangedCalls)}
+	d := divergence{unmatched: map[int]string{}, byTarget: map[string]int{}, changed: newChangedCalls(h.ChangedCalls), reusable: slices.Clone(h.Reusable)}
 	d.operations = newOperations(h.Journal)
 	for _, c := range h.Calls {
 		d.unmatched[c.Step] = c.Target
@@ -82,6 +83,7 @@ func (d *divergence) expects(c *call) bool {
 // match marks step as called if it belongs to a recorded call.
 func (d *divergence) match(step int) {
 	d.changed.match(step)
+	d.reusable = slices.DeleteFunc(d.reusable, func(c scheduler.ChangedCall) bool { return c.Step == step })
 	if target, ok := d.unmatched[step]; ok {
 		delete(d.unmatched, step)
 		d.byTarget[target]--
@@ -99,6 +101,24 @@ func (d *divergence) firstUnmatched(filter func(target string) bool) (first int)
 	return first
 }
 
+// expectedBefore returns the step of the recorded call that should have preceded the new call c. If
+// different code made that call, it also returns its details.
+func (d *divergence) expectedBefore(c *call) (int, scheduler.ChangedCall) {
+	step := d.firstUnmatched(func(target string) bool {
+		return c.ContinuesMap && target == c.Target || !c.ContinuesMap && !slices.Contains(c.Ahead, target)
+	})
+	if step != 0 {
+		return step, scheduler.ChangedCall{}
+	}
+	changed := d.changed.repeatedBy(c)
+	return changed.Step, changed
+}
+
+// holds reports whether c must wait if it is a new call.
+func (h *history) holds(c *call) bool {
+	return c.Replay.Reuse == 0 && (h.strict || len(h.reusable) > 0) && h.expects(c)
+}
+
 // callLocked sends a call. In a strict run, a new call is held back until all recorded calls have
 // been made.
 func (e *execution) callLocked(c *call) {
@@ -107,7 +127,7 @@ func (e *execution) callLocked(c *call) {
 		e.sendRequestLocked(c.SubmitStep, c.done)
 		return
 	}
-	if c.Replay.OnlyRecorded = h.strict && h.expects(c); !c.ContinuesMap {
+	if c.Replay.OnlyRecorded = h.holds(c); !c.ContinuesMap {
 		h.ahead = c.Ahead
 	}
 	h.inflight++
@@ -148,7 +168,7 @@ func (e *execution) releaseLocked() {
 	held := h.held
 	h.held = nil
 	for _, c := range held {
-		if h.expects(c) {
+		if h.holds(c) {
 			h.held = append(h.held, c)
 		} else {
 			e.callLocked(c)
@@ -158,10 +178,43 @@ func (e *execution) releaseLocked() {
 		return
 	}
 	wait := holdTimeout
+	if len(h.reusable) > 0 {
+		wait = reuseTimeout
+	}
 	if slices.ContainsFunc(h.held, func(c *call) bool { return c.Blocks }) {
 		wait = 0
 	}
-	h.timer = e.a.AfterFunc(wait, func() { e.do(func() { e.failIfHeld() }) })
+	h.timer = e.a.AfterFunc(wait, func() {
+		e.do(func() {
+			if !e.reuseForHeld() {
+				e.failIfHeld()
+			}
+		})
+	})
+}
+
+// reuseForHeld gives the first held call the result of the next reusable call, and reports whether
+// it did so. A batch needs a result with as many items. It is called only from the effects queue.
+func (e *execution) reuseForHeld() bool {
+	e.a.mu.Lock()
+	h := e.history
+	if len(h.held) == 0 || h.inflight > 0 || len(h.reusable) == 0 || h.reusable[0].Items != h.held[0].Items {
+		e.a.mu.Unlock()
+		return false
+	}
+	c, step := h.held[0], h.reusable[0].Step
+	h.held, c.Replay.Reuse = h.held[1:], step
+	e.callLocked(c)
+	e.a.mu.Unlock()
+	if calls := e.readCalls(step); calls != nil {
+		e.warn("A new call was not started, and got the result of step " + e.stepName(step) + " instead.\n" + compareCalls(calls.Recorded, callOf(c.SubmitStep)))
+	}
+	return true
+}
+
+// stepName returns the ID of a step of the execution's run.
+func (e *execution) stepName(number int) string {
+	return state.StepID{Run: e.run, Number: number}.String()
 }
 
 // failIfHeld fails the execution if it is holding back a call, and reports whether it did so. It is
@@ -177,15 +230,8 @@ func (e *execution) failIfHeld() bool {
 		return false
 	}
 	c := h.held[0]
-	step := h.firstUnmatched(func(target string) bool {
-		return c.ContinuesMap && target == c.Target || !c.ContinuesMap && !slices.Contains(c.Ahead, target)
-	})
-	recorded, actual := scheduler.Call{Target: h.unmatched[step]}, scheduler.Call{Module: c.Module, Target: c.Target, Arguments: c.Arguments}
-	var changed scheduler.ChangedCall
-	if step == 0 {
-		changed = h.changed.repeatedBy(c)
-		step, recorded.Target = changed.Step, changed.Target
-	}
+	step, changed := h.expectedBefore(c)
+	recorded, actual := scheduler.Call{Target: cmp.Or(changed.Target, h.unmatched[step])}, callOf(c.SubmitStep)
 	e.a.mu.Unlock()
 	if calls := e.readCalls(step); calls != nil {
 		recorded = calls.Recorded
@@ -193,7 +239,7 @@ func (e *execution) failIfHeld() bool {
 	if changed.Step != 0 {
 		e.failStrict(e.describeRepetition(changed, recorded, actual))
 	} else {
-		e.failStrict(e.describeDivergence(recorded, actual) + " The new call was not started.")
+		e.failStrict(e.describeDivergence(recorded, actual) + " The new call was not started. " + e.describeChoices(step, recorded.Target == actual.Target))
 	}
 	return true
 }
@@ -242,24 +288,4 @@ func (e *execution) readCalls(step int) *scheduler.Calls {
 func (e *execution) describeDivergence(recorded, actual scheduler.Call) string {
 	return e.assign.Target + " is not deterministic: on replay, it made a new call in place of an earlier one.\n" + compareCalls(recorded, actual) +
 		"Get the time from coflux.now(), and get random numbers and external data from tasks."
-}
-
-// compareCalls returns lines that show two calls, and the first argument in which they differ.
-func compareCalls(recorded, actual scheduler.Call) string {
-	msg := fmt.Sprintf("  before: %s\n  now:    %s\n", preview.Call(recorded.Target, recorded.Arguments), preview.Call(actual.Target, actual.Arguments))
-	if recorded.Target == actual.Target {
-		if recorded.Module != "" && recorded.Module != actual.Module {
-			msg += fmt.Sprintf("It was in module %s, and is now in %s.\n", recorded.Module, actual.Module)
-		}
-		key := func(v state.Value) string {
-			return cmp.Or(v.Canonical, scheduler.CallKey(&scheduler.SubmitStep{Arguments: []state.Value{v}}))
-		}
-		for i := range min(len(recorded.Arguments), len(actual.Arguments)) {
-			if key(recorded.Arguments[i]) != key(actual.Arguments[i]) {
-				msg += fmt.Sprintf("Argument %d differs: it was %s, and is now %s.\n", i+1, preview.Arguments(recorded.Arguments[i:i+1]), preview.Arguments(actual.Arguments[i:i+1]))
-				break
-			}
-		}
-	}
-	return msg
 }

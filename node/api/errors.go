@@ -20,6 +20,7 @@ import (
 var statuses = map[string]int{
 	scheduler.CodeNotFound:         http.StatusNotFound,
 	scheduler.CodeBadRequest:       http.StatusBadRequest,
+	scheduler.CodeNotDurable:       http.StatusBadRequest,
 	scheduler.CodeExpired:          http.StatusConflict,
 	scheduler.CodeNotSupported:     http.StatusBadRequest,
 	scheduler.CodeFenced:           http.StatusConflict,

@@ -69,6 +69,9 @@ func (m *memoryNode) serve(c Config) *Server {
 	c.State, c.Archive, c.Nodes, c.Modules, c.Logs, c.Metrics, c.Blobs, c.Secrets = m, m.archive, m.nodes, m.modules, m.logs, m.metrics, m.blobs, m.secrets
 	c.Project, c.StoreValue, c.RegisterStreamReader = "default", m.storeValue, m.registerStreamReader
 	c.ParseCall = agent.ClientCall
+	c.CheckRun = func(_ context.Context, q scheduler.RunCheck) (*apitype.RunCheck, error) {
+		return &apitype.RunCheck{RunID: q.Run, Status: "matches"}, nil
+	}
 	c.TriggerPoller = func() (Poller, error) { return emptyPoller{}, nil }
 	c.ReplaceSecret = func(context.Context) (string, error) { return "cflx_new", nil }
 	c.Trace = func(id string) []apitype.TraceEvent {

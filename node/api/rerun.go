@@ -11,7 +11,7 @@ import (
 // rerunStep creates a new attempt of a step.
 func (s *Server) rerunStep(w http.ResponseWriter, r *http.Request, req *apitype.RerunStepRequest) (*apitype.Rerun, error) {
 	q := &scheduler.RerunStep{RequestID: req.RequestID, Workspace: req.WorkspaceID, Step: req.StepID,
-		SameVersion: req.SameVersion, KeepFailures: req.KeepFailures, AcceptChanges: req.AcceptChanges}
+		SameVersion: req.SameVersion, KeepFailures: req.KeepFailures, AcceptChanges: req.AcceptChanges, Reuse: req.Reuse}
 	reply, err := s.decideInWorkspace(w, r, q.Workspace, q, &q.RequestID)
 	if err != nil {
 		return nil, err

@@ -71,6 +71,12 @@ var sections = []section{
 			"cancel an execution and everything that it called"),
 		call("/api/rerun_step", permSubmit, (*Server).rerunStep,
 			"rerun a step"),
+		call("/api/check_run", permSubmit, (*Server).checkRun,
+			"replay a durable run with the current code, without starting a call or changing the run").
+			withNotes("The request takes as long as the replay."),
+		call("/api/move_run", permSubmit, (*Server).moveRun,
+			"continue an unfinished durable run on the current code").
+			withNotes("The run is not checked first."),
 		callUnchecked("/api/repair_step", permSubmit, (*Server).repairStep,
 			"set new arguments or a result for a step, and resume its workflow").
 			withNotes("Setting arguments or a result requires the operate role. With neither, the run resumes with the current code. If successful steps would be rerun, the error is would_repeat."),

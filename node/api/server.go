@@ -51,6 +51,7 @@ type Config struct {
 	// TriggerPoller returns the trigger poller. Only the leader has one, so other nodes return the
 	// same error as for RegisterStreamReader.
 	TriggerPoller func() (Poller, error)
+	CheckRun      CheckFunc
 	// AttachWorker serves the connection of an agent-only process until the connection closes or
 	// ctx is done.
 	AttachWorker func(ctx context.Context, project string, conn *websocket.Conn)

@@ -24,6 +24,9 @@ type RerunStepRequest struct {
 	// AcceptChanges lets a strict run make calls that differ from those of its earlier attempts, even
 	// if they repeat a call that has succeeded.
 	AcceptChanges bool `json:"acceptChanges,omitempty"`
+	// Reuse lists the IDs of successful steps. Each gives its result to the next new call at which a
+	// strict run would stop.
+	Reuse []string `json:"reuse,omitempty"`
 	Idempotent
 }
 

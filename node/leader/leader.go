@@ -43,6 +43,7 @@ type leader struct {
 	electedAt time.Duration // when it started to lead, by Clock
 	Agents    *agents
 	poller    *poller
+	checks    checks
 	random    *rand.Rand
 
 	wake chan struct{} // capacity 1
@@ -92,7 +93,7 @@ func newLeader(ctx context.Context, c Config) (*leader, error) {
 	_, _ = crand.Read(seed[:]) // never fails
 	l := &leader{
 		Config: c, ctx: ctx, term: term, electedAt: c.Clock(), wake: make(chan struct{}, 1), random: rand.New(rand.NewChaCha8(seed)),
-		Time: newLogClock(c.Store.View().Time(), voters.Reached, c.Clock), firstLazyAt: -1,
+		Time: newLogClock(c.Store.View().Time(), voters.Reached, c.Clock), firstLazyAt: -1, checks: checks{slots: make(chan struct{}, maxChecks)},
 	}
 	l.Agents, l.poller = newAgents(l), newPoller(l)
 	if c.Archive != nil && c.TestClock == nil {

@@ -42,13 +42,17 @@ func (a *agents) awaitedArchivedRun(session string, sel *wire.Select) string {
 	if ac == nil {
 		return ""
 	}
-	view := a.l.Store.View()
-	for _, name := range sel.Handles {
+	return archivedRunOf(a.l.Store.View(), ac.workspace, sel.Handles)
+}
+
+// archivedRunOf returns an archived run that one of the handles refers to, or "".
+func archivedRunOf(view *state.View, workspace string, handles []string) string {
+	for _, name := range handles {
 		run := state.ExtractRunID(name)
 		if view.Run(run) != nil {
 			continue
 		}
-		if p := scheduler.VisiblePack(view, ac.workspace, run); p != nil && p.Has(run) {
+		if p := scheduler.VisiblePack(view, workspace, run); p != nil && p.Has(run) {
 			return run
 		}
 	}

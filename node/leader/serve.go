@@ -138,6 +138,8 @@ func (l *leader) handleFrame(ctx context.Context, session string, conn wire.Conn
 		l.Agents.HandleStreamDemand(session, conn, f.StreamDemand)
 	case f.Terminated != nil:
 		l.Agents.handleTerminated(session, f.Terminated)
+	case f.Check != nil:
+		l.handleCheck(session, f)
 	case f.PollResult != nil:
 		l.poller.handleResult(session, f.PollResult)
 	case f.ProbeResult != nil:

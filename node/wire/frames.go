@@ -31,6 +31,8 @@ type Frame struct {
 	// ReadStream is handled by the node to which a worker is attached, and never reaches the
 	// leader.
 	ReadStream *ReadStream `codec:"rs,omitempty"`
+	// Check is sent in both directions, and only if all nodes support it.
+	Check *Check `codec:"ck,omitempty"`
 	// Leader to agent.
 	Welcome    *Welcome    `codec:"w,omitempty"`  // response to Hello
 	Assign     *Assign     `codec:"a,omitempty"`  // run an execution
@@ -247,6 +249,8 @@ func (f *Frame) size() int {
 	switch {
 	case f.Request != nil:
 		n += len(f.Request.Body)
+	case f.Check != nil && f.Check.Frame != nil:
+		n += f.Check.Frame.size()
 	case f.Assign != nil:
 		for _, v := range f.Assign.Arguments {
 			n += len(v.Data)

@@ -71,6 +71,9 @@ type codeChange struct {
 	source string
 	// stops is a pattern for the error of the first rerun, or "" if it succeeds.
 	stops string
+	// check is a pattern for what 'runs check' reports about a run that does not match, or "". It is
+	// not needed if the workflow itself stops.
+	check string
 	// then is the flag with which a stopped run is rerun.
 	then string
 	// effects are those of all attempts. warning is a pattern for a warning, or "" for none.
@@ -85,9 +88,9 @@ var codeChanges = []codeChange{
 	{name: "reordered", source: strictWorkflow + "<reserve(log); charge(log, 1)|charge(log, 1); reserve(log)>; ship(log)",
 		effects: "reserve sofa, charge 1, ship post"},
 	{name: "added", source: strictWorkflow + "<|check(log); >charge(log, 1); ship(log)",
-		effects: "charge 1, check, ship post"},
+		check: `(?s)differs.*before: charge.*now: +check`, effects: "charge 1, check, ship post"},
 	{name: "removed", source: strictWorkflow + "<reserve(log); |>charge(log, 1); ship(log)",
-		effects: "reserve sofa, charge 1, ship post", warning: `not made this earlier call again: reserve\(`},
+		check: `(?s)differs.*comes later: reserve`, effects: "reserve sofa, charge 1, ship post", warning: `not made this earlier call again: reserve\(`},
 	{name: "mapped", source: strictWorkflow + "charge.map([log] * 3, [1] * 3, chunksize=2); ship(log<|, 'van'>)",
 		effects: "charge 1, charge 1, charge 1, ship van"},
 	{name: "arguments", source: strictWorkflow + "charge(log, <1|2>); ship(log)",
@@ -122,7 +125,15 @@ var codeChanges = []codeChange{
 	{name: "in_coroutine", source: strings.Replace(strictWorkflow, "def", "async def", 1) + "await charge.submit(log, 1); await ship.submit(log<|, 'van'>)",
 		effects: "charge 1, ship van"},
 	{name: "not_strict", source: strings.Replace(strictWorkflow, ", strict=True", "", 1) + "charge(log, <1|2>); ship(log)",
-		effects: "charge 1, charge 2, ship post", warning: `(?s)may have repeated an earlier one.*before: charge.*strict=True`},
+		check: "(?s)repeats.*is not strict", effects: "charge 1, charge 2, ship post", warning: `(?s)may have repeated an earlier one.*before: charge.*strict=True`},
+	{name: "reused", source: strictWorkflow + "charge(log, <1|2>); <|crash(log); charge(log, 3); >ship(log)",
+		stops: `--reuse R\w+:2 `, then: "--reuse=charge", effects: "charge 1, charge 3, ship post", warning: `(?s)has chosen to reuse it.*got the result of step R\w+:2`},
+	{name: "reused_result", source: strictWorkflow + "a, b = <price|cost>(1), <price|cost>(2); ship(log, [a, b])\n@task\ndef <price|cost>(n):\n    return n * <10|20>",
+		stops: "before: price", then: "--reuse=2,3", effects: "ship [10, 20]", warning: "got the result of step"},
+	{name: "reused_nested", source: strictWorkflow + "inner_order(log)\n@task\ndef inner_order(log):\n    charge(log, <1|2>); ship(log)",
+		stops: `--reuse R\w+:3 `, then: "--reuse=3", effects: "charge 1, ship post", warning: "has chosen to reuse it"},
+	{name: "long_argument", source: strictWorkflow + "reserve(log, 'x' * 500 + '<old|new>'); ship(log)",
+		stops: "it was …x+old.*is now …x+new", effects: "reserve " + strings.Repeat("x", 500) + "old"},
 }
 
 var editPattern = regexp.MustCompile(`<([^<|>]*)\|([^<|>]*)>`)
@@ -184,6 +195,14 @@ func TestRerunOnChangedCode(t *testing.T) {
 	n.expectCLI("shop 2", "deploy", m.code)
 	for _, c := range codeChanges {
 		run, log := runs[c.name], filepath.Join(m.dir, c.name)
+		switch nested := strings.Contains(c.name, "nested") || c.name == "child"; {
+		case c.check != "":
+			n.expectFailure(c.check, "runs", "check", run)
+		case c.stops != "" && !nested: // a check replays only the workflow function
+			n.expectFailure(run+": repeats", "runs", "check", run)
+		default:
+			n.expectCLI("1 of 1 run", "runs", "check", run)
+		}
 		if c.name == "changed_map" && os.Getenv("COFLUX_SLOW") == "" {
 			continue // its call is held for 30 seconds
 		}
@@ -311,6 +330,8 @@ func TestWebUIResumesStoppedRun(t *testing.T) {
 	log := filepath.Join(m.dir, "effects")
 	run := submitNoWait(n, "shop/arguments", log)
 	n.awaitFailure(run, "no label")
+	other := submitNoWait(n, "shop/arguments", log+"2")
+	n.awaitFailure(other, "no label")
 	m.write("shop.py", shopSource(2))
 	n.expectCLI("shop 2", "deploy", m.code)
 	page := openTab(t, "http://"+n.host()+"/#/run/"+run)
@@ -318,11 +339,12 @@ func TestWebUIResumesStoppedRun(t *testing.T) {
 		t.Helper()
 		button := fmt.Sprintf(`[...document.querySelectorAll(%q)].find((b) => b.textContent.includes(%q) && !b.disabled)`, selector, label)
 		page.awaitEval("true", "!!"+button)
-		page.eval("window.confirm = () => true; " + button + ".click()")
+		page.eval("window.confirm = (text) => (window.asked = text); " + button + ".click()")
 	}
 	for _, choice := range []struct{ label, outcome string }{{"Retry with the old code", "no label"}, {"Accept the changes", "has accepted its changes"}} {
 		click(".actions button", "Retry from failure")
 		page.awaitText("its code has changed")
+		page.awaitEval("true", `window.asked.includes("A new call may repeat")`)
 		click(".actions [aria-haspopup]", "")
 		click(".actions button", choice.label)
 		page.awaitEval("false", `document.querySelector(".outcome")?.textContent.includes("its code has changed") ?? true`)
@@ -331,5 +353,14 @@ func TestWebUIResumesStoppedRun(t *testing.T) {
 	m.awaitValue(n, run)
 	if got := effectsIn(log); got != "charge 1, charge 2, ship post" {
 		t.Errorf("the effects are %q", got)
+	}
+	n.expectFailure("before: charge", "runs", "rerun", other)
+	page = openTab(t, "http://"+n.host()+"/#/run/"+other)
+	click(".actions [aria-haspopup]", "")
+	click(".actions button", "Reuse the earlier result")
+	page.awaitText("got the result of step")
+	m.awaitValue(n, other)
+	if got := effectsIn(log + "2"); got != "charge 1, ship post" {
+		t.Errorf("after reusing the result, the effects are %q", got)
 	}
 }

@@ -293,6 +293,10 @@ func (s *scenario) playFormat4() {
 		"coflux triggers resume polled",
 		"coflux triggers poll polled",
 	)
+
+	s.run("coflux deploy unfixed --name sales", "coflux submit sales/sell")
+	s.nameLatestRun("sale")
+	s.run("coflux deploy fixed --name sales", "coflux runs rerun {sale}")
 }
 
 // playOutage covers a mesh that loses quorum, and then its last node.

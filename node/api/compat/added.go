@@ -22,6 +22,7 @@ var Added = Table{
 	"POST /api/rerun_step": {
 		{Name: "acceptChanges", Flag: "--accept-changes"},
 		{Name: "keepFailures", Flag: "--keep-failures"},
+		{Name: "reuse", Flag: "--reuse"},
 		{Name: "sameVersion", Flag: "--same-version", Probe: since4ed3e10},
 	},
 	"POST /api/repair_step": {

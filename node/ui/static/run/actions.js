@@ -16,6 +16,7 @@ import {
   rerunSteps,
   rerunWithOldCode,
   rerunWorkflow,
+  reuseResult,
   wasStopped,
 } from "./rerun.js";
 import { SplitButton } from "./split-button.js";
@@ -78,6 +79,12 @@ export function Actions({ workspace, run, path, model, selected }) {
     denied,
     onClick: perform(() => rerunWithOldCode(workspace, run)),
   };
+  const reuse = stopped && {
+    label: "Reuse the earlier result…",
+    hint: "Skips the new call, because the earlier one has done its work",
+    denied,
+    onClick: perform(() => reuseResult(workspace, run)),
+  };
   const accept = stopped && {
     label: "Accept the changes…",
     hint: "Makes the new calls, even if they repeat earlier ones",
@@ -111,7 +118,7 @@ export function Actions({ workspace, run, path, model, selected }) {
       onClick: () => setRepair({ step, mode: "result" }),
     },
   ];
-  const runActions = [oldCode, accept, rerunFailed, retry && newRun].filter(Boolean);
+  const runActions = [oldCode, reuse, accept, rerunFailed, retry && newRun].filter(Boolean);
   const sections = [{ title: "This run", actions: runActions }];
   if (selected && !selected.replacedBy && !selected.client) {
     sections.push({

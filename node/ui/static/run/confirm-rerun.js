@@ -1,7 +1,7 @@
 // Asks for confirmation before a rerun that would discard a failure that a durable workflow has
-// handled, or that could process a file twice.
+// handled, that would differ from the recorded calls, or that could process a file twice.
 
-import { get, topic } from "../api.js";
+import { get, post, topic } from "../api.js";
 
 /** Returns whether to proceed. */
 export async function confirmRerun(workspace, run, step) {
@@ -13,6 +13,15 @@ export async function confirmRerun(workspace, run, step) {
     `In run ${run}, ${observations.handledFailure}. ` +
       "If that step succeeds now, the workflow may take a different branch. Any calls that it " +
       "made because of the failure are not undone. Continue?",
+  );
+}
+
+/** Checks a rerun of a workflow, and shows how it would differ. Returns whether to proceed. */
+export async function confirmDifferences(workspaceId, runId) {
+  const request = { workspaceId, runId, rerun: true, onlyChanged: true };
+  const check = await post("/api/check_run", request).catch(() => null);
+  return (
+    !["repeats", "differs"].includes(check?.status) || confirm(`${check.message}\n\nContinue?`)
   );
 }
 

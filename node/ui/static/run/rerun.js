@@ -1,9 +1,10 @@
 // Reruns steps, after asking for confirmation wherever that could repeat side effects unexpectedly.
 
-import { postIdempotent } from "../api.js";
+import { get, postIdempotent, topic } from "../api.js";
 import { count } from "../format.js";
 import { tryEachRun } from "../pages/bulk-actions.js";
-import { confirmFileRuns, confirmRerun } from "./confirm-rerun.js";
+import { confirmDifferences, confirmFileRuns, confirmRerun } from "./confirm-rerun.js";
+import { outcome } from "./details.js";
 
 const CONFIRM_THRESHOLD = 10; // number of steps that requires confirmation
 
@@ -26,7 +27,7 @@ export async function rerunWorkflow(workspace, run, model) {
   ) {
     return;
   }
-  await rerunStep(workspace, run, model.root);
+  if (await confirmDifferences(workspace, run)) await rerunStep(workspace, run, model.root);
 }
 
 /** Returns whether a strict run has stopped before a call that differs from an earlier one. */
@@ -35,6 +36,17 @@ export const wasStopped = (model) => model.root.last.error?.type === "Nondetermi
 /** Resumes a stopped run with the deployed code that made its earlier calls. */
 export const rerunWithOldCode = (workspace, run) =>
   postRerun(workspace, `${run}:1`, { sameVersion: true });
+
+/** Resumes a stopped run, and gives the call that differs the result that its error offers. */
+export async function reuseResult(workspace, run) {
+  const root = await get(topic("workspaces", workspace, "runs", run, "steps", 1));
+  const last = Object.entries(root.executions).sort(([a], [b]) => b - a)[0][1];
+  const step = /--reuse (\w+:\d+)/.exec(outcome(last.result).error.message)?.[1];
+  if (!step) throw new Error("No earlier result fits the call at which this run has stopped.");
+  if (confirm(`The new call will not run, and gets the result of step ${step}. Continue?`)) {
+    await postRerun(workspace, `${run}:1`, { reuse: [step] });
+  }
+}
 
 /** Resumes a stopped run, and lets it make the calls that differ. */
 export async function acceptChanges(workspace, run) {

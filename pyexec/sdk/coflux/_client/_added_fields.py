@@ -56,6 +56,7 @@ ADDED: dict[str, dict[str, str]] = {
     "POST /api/rerun_step": {
         "acceptChanges": "",
         "keepFailures": "",
+        "reuse": "",
         "sameVersion": "/api/remove_deployment",
     },
     "POST /api/rollback": {

@@ -1,0 +1,248 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/coflux-mesh/coflux/cmd/internal/clierr"
+	"github.com/coflux-mesh/coflux/cmd/internal/human"
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+const checkHelp = `
+The command replays the workflow function of each durable run with the current code, and compares
+its calls with the recorded ones. It starts no call and does not change the run. Whatever the
+function does by itself, outside its tasks, happens again.
+
+  matches   it makes all earlier calls again
+  repeats   a new call may repeat an earlier one; a strict run would stop there
+  differs   a call was added before an earlier one, or was removed
+  fails     the workflow function raises an exception
+  unknown   the run could not be replayed
+
+The exit status is 1 unless all runs match. Flags select runs as in 'coflux runs list'. Without
+--status, they select unfinished and failed runs:
+
+  coflux runs check --workflow onboard
+
+To try code before it is in production, deploy it to a workspace that is based on the runs' workspace,
+and check their IDs there.
+`
+
+const moveHelp = `
+A run keeps the deployed version that it started with. This command checks each unfinished durable
+run, as 'coflux runs check' does, and continues those that match on the current code. Their timers,
+questions and calls in progress are not interrupted. The other runs stay as they are.
+
+  coflux runs move --search version:shop@3
+`
+
+// The statuses of a check that the commands distinguish.
+const (
+	checkMatches = "matches"
+	checkUnknown = "unknown"
+)
+
+// runsCheckOptions implements 'coflux runs check'.
+type runsCheckOptions struct{ runSelection }
+
+func (o *runsCheckOptions) run(ctx context.Context, a *app, args []string) error {
+	c, workspace, runs, err := a.selectRuns(ctx, &o.runSelection, args, append(slices.Clone(openStatuses), "failed"))
+	if err != nil {
+		return err
+	}
+	checks, err := a.checkRuns(ctx, c, workspace, runs, len(args) == 0)
+	if err != nil {
+		return err
+	}
+	different := slices.DeleteFunc(slices.Clone(checks), isMatch)
+	switch {
+	case a.json():
+		if err := a.printJSONValue(checks); err != nil {
+			return err
+		}
+	case len(checks) == 0:
+		fmt.Fprintln(a.stdout, "No durable runs found.")
+	default:
+		a.printChecks(different)
+		fmt.Fprintf(a.stdout, "Matching the current code: %d of %s.\n", len(checks)-len(different), human.Count(len(checks), "run"))
+	}
+	if len(different) > 0 {
+		return errQuiet
+	}
+	return nil
+}
+
+func isMatch(check client.RunCheck) bool { return check.Status == checkMatches }
+
+// selectRuns returns the IDs of the runs that either args or the flags select.
+func (a *app) selectRuns(ctx context.Context, s *runSelection, args, defaultStatuses []string) (c *client.Client, workspace string, runs []string, err error) {
+	switch {
+	case len(args) == 0 && !s.isSet():
+		return nil, "", nil, errNoRun
+	case len(args) > 0 && s.isSet():
+		return nil, "", nil, errIDAndSelection
+	}
+	query, err := s.query(a.now())
+	if err != nil {
+		return nil, "", nil, err
+	}
+	if c, workspace, err = a.workspace(ctx); err != nil {
+		return nil, "", nil, err
+	}
+	for _, arg := range args {
+		e, err := a.resolveRunOrStep(ctx, c, workspace, arg)
+		if err != nil {
+			return nil, "", nil, err
+		}
+		if e.step > 1 {
+			return nil, "", nil, fmt.Errorf("%q is a step: use the ID of its run", arg)
+		}
+		runs = append(runs, e.run)
+	}
+	if len(args) > 0 {
+		return c, workspace, runs, nil
+	}
+	if len(query.Statuses) == 0 {
+		query.Statuses = defaultStatuses
+	}
+	summaries, err := listAllRuns(ctx, c, workspace, query)
+	for _, run := range summaries {
+		runs = append(runs, run.RunID)
+	}
+	return c, workspace, runs, err
+}
+
+// checkRuns checks runs concurrently. A refusal that concerns only one run becomes its result. If
+// onlyDurable is set, the other runs are left out.
+func (a *app) checkRuns(ctx context.Context, c *client.Client, workspace string, runs []string, onlyDurable bool) ([]client.RunCheck, error) {
+	checks := make([]client.RunCheck, len(runs))
+	workers, ctx := errgroup.WithContext(ctx)
+	workers.SetLimit(bulkConcurrency)
+	for i, run := range runs {
+		workers.Go(func() (err error) {
+			checks[i], err = c.CheckRun(ctx, workspace, run, client.CheckOptions{})
+			var refusal *client.Error
+			switch {
+			case !errors.As(err, &refusal):
+				return err
+			case refusal.Code == "not_durable" && onlyDurable:
+			case slices.Contains([]string{"not_durable", "bad_request", "cancelled"}, refusal.Code):
+				checks[i] = client.RunCheck{RunID: run, Status: checkUnknown, Message: refusal.Message}
+			default:
+				return err
+			}
+			return nil
+		})
+	}
+	if err := workers.Wait(); err != nil {
+		return nil, fmt.Errorf("failed to check a run: %w", err)
+	}
+	checks = slices.DeleteFunc(checks, func(check client.RunCheck) bool { return check.RunID == "" })
+	if skipped := len(runs) - len(checks); skipped > 0 {
+		a.logf("Skipped %s without durable=True.", human.Count(skipped, "run"))
+	}
+	return checks, nil
+}
+
+func (a *app) printChecks(checks []client.RunCheck) {
+	for _, check := range checks {
+		fmt.Fprintf(a.stdout, "%s: %s\n%s\n\n", check.RunID, check.Status, describeCheck(check))
+	}
+}
+
+// describeCheck returns the indented message of a check.
+func describeCheck(check client.RunCheck) string {
+	text := check.Message
+	if check.StepID != "" {
+		text += "\nThe earlier call is step " + check.StepID + "."
+	}
+	return "  " + strings.ReplaceAll(text, "\n", "\n  ")
+}
+
+// runsMoveOptions implements 'coflux runs move'.
+type runsMoveOptions struct {
+	runSelection
+	yes bool
+}
+
+func (o *runsMoveOptions) AddFlags(f *pflag.FlagSet) {
+	o.runSelection.AddFlags(f)
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not prompt before moving the runs that flags select; required without a terminal")
+}
+
+func (o *runsMoveOptions) run(ctx context.Context, a *app, args []string) error {
+	for _, status := range o.statuses {
+		if slices.Contains(finalStatuses, status) {
+			return clierr.WithHint(fmt.Errorf("runs that are %s cannot be moved", status), "'coflux runs rerun' resumes them with the current code")
+		}
+	}
+	c, workspace, runs, err := a.selectRuns(ctx, &o.runSelection, args, openStatuses)
+	if err != nil {
+		return err
+	}
+	checks, err := a.checkRuns(ctx, c, workspace, runs, len(args) == 0)
+	if err != nil {
+		return err
+	}
+	different := slices.DeleteFunc(slices.Clone(checks), isMatch)
+	if !a.json() {
+		a.printChecks(different)
+	}
+	var matching []client.RunSummary
+	for _, check := range checks {
+		if isMatch(check) {
+			matching = append(matching, client.RunSummary{RunID: check.RunID})
+		}
+	}
+	if len(matching) > 0 && len(args) == 0 && !o.yes {
+		if err := a.confirmAction("move " + human.Count(len(matching), "run") + " to the current code"); err != nil {
+			return err
+		}
+	}
+	result := changeRuns(matching, func(run client.RunSummary) error {
+		_, err := c.MoveRun(ctx, workspace, run.RunID)
+		return err
+	})
+	for _, run := range matching {
+		if runErr, failed := result.Failed[run.RunID]; failed && !a.json() {
+			a.logf("%s: %s", run.RunID, clierr.Message(runErr))
+		}
+	}
+	for _, check := range different {
+		result.Failed[check.RunID] = bulkError{errors.New(check.Status + ": " + check.Message)}
+	}
+	if !a.json() {
+		fmt.Fprintf(a.stdout, "%s moved.\n", human.Count(len(result.Changed), "run"))
+	} else if err := a.printJSONValue(result); err != nil {
+		return err
+	}
+	if len(result.Failed) > 0 {
+		return clierr.Failed(fmt.Errorf("%s could not be moved", human.Count(len(result.Failed), "run")))
+	}
+	return nil
+}
+
+// showDifferences checks a rerun before it starts on a terminal, and prints how it would differ. It
+// asks for confirmation if a run that is not strict would repeat a call. A check that is not possible
+// does not prevent the rerun.
+func (a *app) showDifferences(ctx context.Context, c *client.Client, workspace, run string, keepFailures *bool) error {
+	check, err := c.CheckRun(ctx, workspace, run, client.CheckOptions{Rerun: true, KeepFailures: keepFailures, OnlyChanged: true})
+	if err != nil || check.Status != "repeats" && check.Status != "differs" {
+		return ctx.Err()
+	}
+	a.logf("warning: the rerun would differ from what run %s has done so far.\n%s", run, describeCheck(check))
+	if check.Status == "differs" {
+		return nil
+	}
+	if check.StepID != "" {
+		a.logf("--same-version uses the old code, --reuse %s the earlier result, and --accept-changes makes the new call.", check.StepID)
+	}
+	return a.confirmAction("continue")
+}

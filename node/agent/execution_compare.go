@@ -1,0 +1,42 @@
+package agent
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/value/preview"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+func callOf(r *scheduler.SubmitStep) scheduler.Call {
+	return scheduler.Call{Module: r.Module, Target: r.Target, Arguments: r.Arguments}
+}
+
+// compareCalls returns lines that show two calls, and the first argument in which they differ.
+func compareCalls(recorded, actual scheduler.Call) string {
+	msg := fmt.Sprintf("  before: %s\n  now:    %s\n", preview.Call(recorded.Target, recorded.Arguments), preview.Call(actual.Target, actual.Arguments))
+	if recorded.Target != actual.Target {
+		return msg
+	}
+	if recorded.Module != "" && recorded.Module != actual.Module {
+		msg += fmt.Sprintf("It was in module %s, and is now in %s.\n", recorded.Module, actual.Module)
+	}
+	key := func(v state.Value) string {
+		return cmp.Or(v.Canonical, scheduler.CallKey(&scheduler.SubmitStep{Arguments: []state.Value{v}}))
+	}
+	for i := range min(len(recorded.Arguments), len(actual.Arguments)) {
+		if key(recorded.Arguments[i]) == key(actual.Arguments[i]) {
+			continue
+		}
+		before, now := preview.Difference(recorded.Arguments[i], actual.Arguments[i])
+		if before == now {
+			return msg + fmt.Sprintf("Argument %d differs in content that cannot be shown here.\n", i+1)
+		}
+		return msg + fmt.Sprintf("Argument %d differs: it was %s, and is now %s.\n", i+1, before, now)
+	}
+	if before, now := len(recorded.Arguments), len(actual.Arguments); before != now && recorded.Module != "" {
+		msg += fmt.Sprintf("The number of arguments was %d, and is now %d.\n", before, now)
+	}
+	return msg
+}

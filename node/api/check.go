@@ -1,0 +1,44 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+	"github.com/coflux-mesh/coflux/node/apitype"
+	"github.com/coflux-mesh/coflux/scheduler"
+)
+
+// CheckFunc replays a run without changing anything. Only the leader can do that, so other nodes
+// return the same error as for Config.RegisterStreamReader.
+type CheckFunc func(context.Context, scheduler.RunCheck) (*apitype.RunCheck, error)
+
+// checkRun responds with how the current code compares with what a run has recorded.
+func (s *Server) checkRun(w http.ResponseWriter, r *http.Request, req *apitype.CheckRunRequest) (*apitype.RunCheck, error) {
+	if _, err := s.readWorkspace(w, r, req.WorkspaceID); err != nil {
+		return nil, err
+	}
+	ctx, done, err := s.beginLongRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	q := scheduler.RunCheck{By: PrincipalFromContext(r.Context()), Workspace: req.WorkspaceID, Run: req.RunID, OnlyChanged: req.OnlyChanged}
+	if req.Rerun {
+		q.Rerun = &scheduler.RerunStep{KeepFailures: req.KeepFailures}
+	}
+	result, err := s.CheckRun(ctx, q)
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(replyTimeout)) // some test writers do not support deadlines
+	return result, err
+}
+
+// moveRun continues an unfinished run on the current code.
+func (s *Server) moveRun(w http.ResponseWriter, r *http.Request, req *apitype.MoveRunRequest) (*apitype.Rerun, error) {
+	reply, err := s.decideInWorkspace(w, r, req.WorkspaceID, &scheduler.MoveRun{Workspace: req.WorkspaceID, Run: req.RunID}, &req.RequestID)
+	if err != nil {
+		return nil, err
+	}
+	id, _ := state.ParseExecutionID(reply.ExecutionID)
+	return &apitype.Rerun{ExecutionID: reply.ExecutionID, Attempt: id.Attempt}, nil
+}
