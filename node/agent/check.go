@@ -174,6 +174,9 @@ func (c *check) toLeader(f *wire.Frame) *state.Result {
 	case f.Request != nil:
 		switch r, _ := scheduler.DecodeRequest(f.Request.Body); r := r.(type) {
 		case *scheduler.ReportResult:
+			if r.Continue != nil {
+				return &state.Result{Type: state.ResultValue}
+			}
 			return &r.Result
 		case *scheduler.Suspend:
 			return &state.Result{Type: state.ResultSuspended}

@@ -52,6 +52,8 @@ class Call:
 
         Send it with a request, so that the receiver can recognize a repetition.
         """
+        if _identity.unavailable_reason:
+            raise RuntimeError(_identity.unavailable_reason)
         if not self._key:
             raise RuntimeError(
                 f"step {self.run_id}:{self.step} has no idempotency key, because a node older than"

@@ -13,6 +13,9 @@ if TYPE_CHECKING:
 
     from coflux._context import Context
 
+# Why no call of this process has a key, or "".
+unavailable_reason = ""
+
 
 def derive(scope: str, name: str) -> str:
     """Returns the key of something within a scope, or "" if the scope has no key."""

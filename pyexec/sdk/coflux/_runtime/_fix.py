@@ -15,7 +15,7 @@ import traceback
 import types
 from typing import Any
 
-from coflux import _continuation, _handles, _local, _schedules, _target, _wire
+from coflux import _continuation, _handles, _identity, _local, _schedules, _target, _wire
 from coflux._client import _values
 from coflux._package import ROOT
 from coflux._runtime import _loader
@@ -115,6 +115,10 @@ def _run(folder: str) -> tuple[str, Any]:
     layout, step = fix_dir.read("bench.json"), fix_dir.read("values.json")
     sys.path[1:1] = [os.path.join(folder, path) for path in layout["path"]]
     os.chdir(os.path.join(folder, layout["code"]))
+    _identity.unavailable_reason = (
+        "'coflux fix' does not have the step's idempotency key, and a new key could repeat its"
+        " effect. Deploy your change, and use 'coflux runs rerun'"
+    )
     _loader.load(step["module"])
     target = _target.find(step["module"], step["target"])
     if target is None:
