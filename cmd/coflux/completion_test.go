@@ -25,7 +25,7 @@ func TestCompletion(t *testing.T) {
 		"nodes ":                      "inspect drain back remove lost lease list",
 		"help runs can":               "cancel",
 		"completion ":                 "bash zsh fish",
-		"--host x:1 runs c":           "cancel",
+		"--host x:1 runs c":           "cancel check",
 		"submit --re":                 "--result --retries --requires",
 		"runs list -":                 "--status --workflow --search --label --since --until --limit --before --config --host --workspace --output --project --help --version",
 		"queue ":                      "--no-watch --config --host --workspace --output --project --help --version",

@@ -186,7 +186,7 @@ func TestStateValues(t *testing.T) {
 	n.expectOutcome(n.startCounter("grow", "100000"), `^\[200000,200000\]$`)
 	for misuse, want := range map[string]string{
 		"task": "only the workflow function can", "cache": "because it is cached", "handle": "cannot hold a handle", "size": "the maximum is 16 MiB",
-		"checkpoint": "set the state last", "deadlock": "could deadlock: .* has called this workflow",
+		"checkpoint": "Set the state last", "deadlock": "could deadlock: .* has called this workflow",
 	} {
 		n.expectOutcome(n.startCounter("misuse", misuse), want)
 	}

@@ -27,12 +27,14 @@ def _import_modules() -> None:
     import importlib.util  # noqa: F401  # for source lines in tracebacks, like tokenize
     import tokenize  # noqa: F401
 
-    from coflux import _failures, _streams  # noqa: F401
+    from coflux import _failures, _streams, _wire  # noqa: F401
     from coflux._durable import _iterations  # noqa: F401
     from coflux._parallel import _map  # noqa: F401
     from coflux._runtime import _batch, _error_hints, _reuse, _traceback  # noqa: F401
     from coflux._serialization import _canonical, _fragments, _package_versions  # noqa: F401
     from coflux._signatures import _conversion  # noqa: F401
+
+    _wire.sha256(b"")  # imports the hash function for the idempotency keys of map items
 
 
 def import_isolated(imports: Callable[[], T]) -> T:
