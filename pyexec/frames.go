@@ -338,8 +338,9 @@ type errorWire struct {
 	Type      string `json:"type"`
 	Message   string `json:"message"`
 	Traceback string `json:"traceback,omitempty"`
-	Pickled   string `json:"exact,omitempty"` // the pickled exception data; this and the next field are our extensions
+	Pickled   string `json:"exact,omitempty"` // the pickled exception data; this and the next fields are our extensions
 	Location  string `json:"where,omitempty"`
+	Retryable *bool  `json:"retryable,omitempty"`
 }
 
 func wireOutcome(o *Outcome) outcomeWire {
@@ -350,7 +351,7 @@ func wireOutcome(o *Outcome) outcomeWire {
 	}
 	if o.Error != nil {
 		e := o.Error
-		w.Error = &errorWire{Type: e.Type, Message: e.Message, Traceback: formatTraceback(e.Frames), Pickled: e.Pickled, Location: e.Location}
+		w.Error = &errorWire{Type: e.Type, Message: e.Message, Traceback: formatTraceback(e.Frames), Pickled: e.Pickled, Location: e.Location, Retryable: e.Retryable}
 	}
 	return w
 }

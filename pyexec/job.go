@@ -41,6 +41,8 @@ type Job struct {
 	// Key and KeysByIndex are as in wire.Assign. URL is the run's URL in the web UI, or "".
 	Key, URL    string
 	KeysByIndex bool
+	// ItemProgress is a scheduler.ItemProgress.
+	ItemProgress string
 	// Streams holds the call's stream settings, which apply unless the code specifies them:
 	// {"buffer": n or null, "timeout_ms"?: ms}.
 	Streams json.RawMessage
@@ -97,6 +99,8 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		KeysByIndex bool   `json:"keys_by_index,omitempty"`
 		URL         string `json:"url,omitempty"`
 
+		ItemProgress string `json:"item_progress,omitempty"`
+
 		Secrets     map[string]string `json:"secrets,omitempty"`
 		Environment map[string]string `json:"environment,omitempty"`
 	}
@@ -136,7 +140,7 @@ func (e *executor) executeLine(x *execution) ([]byte, error) {
 		p.Linger, p.Timeout, p.ScheduledAt, p.Zone = e.pool.cfg.Linger.Milliseconds(), job.Timeout.Milliseconds(), job.ScheduledAt, job.Zone
 		p.Secrets, p.Environment, p.Items, p.Memo = job.Secrets, job.Environment, job.Items, job.Memo
 		p.CPUs, p.Poll, p.History = x.cpus, job.Poll, job.History
-		p.Key, p.KeysByIndex, p.URL = job.Key, job.KeysByIndex, job.URL
+		p.Key, p.KeysByIndex, p.URL, p.ItemProgress = job.Key, job.KeysByIndex, job.URL, job.ItemProgress
 		p.Reuse, p.Offset = x.kind.maxCalls > 0, job.ZoneOffset
 	}
 	line, err := json.Marshal(struct {

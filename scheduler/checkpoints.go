@@ -63,6 +63,7 @@ func (r *SaveCheckpoints) decide(d *decision) (Response, error) {
 		}
 		d.Put(c)
 	}
+	d.noteItemProgress(e)
 	n := 0
 	for range d.Checkpoints(step, e.Workspace) {
 		n++

@@ -29,7 +29,8 @@ func (d *decision) lacksLossPolicy(e *state.Execution) bool {
 // happen any number of times, as long as steps complete in between. After maxLosses losses without
 // progress, the loss becomes an error, to which the retry policy applies.
 func (d *decision) resume(e *state.Execution, result *state.Result) (next *state.Execution, delay int64) {
-	if !result.Lost() || d.archived(e.Workspace) {
+	stuck := result.Type == state.ResultTimeout && hasItemProgress(&d.View, e) // only one item has timed out
+	if !result.Lost() && !stuck || d.archived(e.Workspace) {
 		return nil, 0
 	}
 	step := d.Step(e.ID().StepID())

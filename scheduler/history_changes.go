@@ -123,12 +123,13 @@ func (c *changedCalls) list(v *state.View, e *state.Execution) (list []ChangedCa
 }
 
 // effectsOf returns the calls that may have had an effect, among a step and its descendants. They
-// have succeeded or are in progress, or have restart=False and an unknown outcome.
+// have succeeded or are in progress, have restart=False and an unknown outcome, or are batches that
+// have recorded items.
 func effectsOf(v *state.View, s *state.Step) (effects []*state.Step) {
 	for pending := []*state.Step{s}; len(pending) > 0; pending = pending[1:] {
 		step := pending[0]
 		latest := v.LatestAttempt(step.ID())
-		if outcome := Outcome(v, latest.ID()); outcome == nil || outcome.Type == state.ResultValue || step.Once && interruptedAttempt(v, latest) != nil {
+		if outcome := Outcome(v, latest.ID()); outcome == nil || outcome.Type == state.ResultValue || step.Once && interruptedAttempt(v, latest) != nil || hasItemProgress(v, latest) {
 			effects = append(effects, step)
 		}
 		spawned := map[string]bool{}

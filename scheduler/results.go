@@ -109,6 +109,9 @@ func (d *decision) finish(e *state.Execution, result *state.Result) {
 	if next != nil && result.Type != state.ResultRecurred {
 		next.ExpectedMemory = d.expectedMemoryAfter(e)
 	}
+	if next == nil {
+		d.settleItemProgress(e, result)
+	}
 	d.closeEventWaits(e, next)
 	d.end(e, result, next, delay)
 	if reportedType == state.ResultAbandoned && result.Type != reportedType && e.Session != "" { // the abandonment was turned into an error

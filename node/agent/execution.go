@@ -163,7 +163,7 @@ func (e *execution) start() {
 		e.fail(err.Error())
 		return
 	}
-	job.History = e.historyForPython()
+	job.History, job.ItemProgress = e.historyForPython(), string(e.assign.ItemProgress)
 	if job.Key, job.KeysByIndex = e.assign.Key, e.assign.KeysByIndex; e.a.RunURL != nil && e.assign.WorkspaceName != "" {
 		job.URL = e.a.RunURL(e.run, e.assign.WorkspaceName)
 	}

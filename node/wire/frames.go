@@ -197,6 +197,8 @@ type Assign struct {
 	// a batch's items do not depend on their arguments.
 	Key         string `codec:"ik,omitempty"`
 	KeysByIndex bool   `codec:"ix,omitempty"`
+	// ItemProgress is set for a batch of a strict run. An older leader sends none.
+	ItemProgress scheduler.ItemProgress `codec:"ip,omitempty"`
 	// Sent is copied from the step. Only an agent that offers to run sent code receives it.
 	Sent *state.SentCode `codec:"sn,omitempty"`
 }

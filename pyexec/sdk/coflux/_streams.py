@@ -250,6 +250,7 @@ class _Writer:
         _writers.append(self)
         with _writing_lock:
             context.open_stream_count += 1
+        context.has_opened_stream = True
         self._index: int = reply["index"]
         self._next: int = reply["head"] + 1
         self.stream: Stream[Any] = Stream(reply["id"])

@@ -62,6 +62,8 @@ GRACE_PERIOD = 2.0
 # run ends.
 GROW_AFTER_STEPS = 1000
 
+_LOSSES = _errors.ExecutionAbandoned, _errors.ExecutionCrashed
+
 _numbers = count()
 
 
@@ -110,6 +112,9 @@ class ParallelMap:
             or not chunksize
             and self._context.maps >= MAX_BATCHED_MAPS
         )
+        self._strict = self._context.history is not None and self._context.history.strict
+        # A lost batch would leave the outcome of all its items unknown. Stored sizes still apply.
+        self._avoids_batches = self._strict and not target.options.restart
         self._batch_target, self._retry_target = target, target
         if not self._unbatched:
             self._batch_target = target._with(retries=0)
@@ -320,10 +325,14 @@ class ParallelMap:
         resumed = (
             self._context.history is not None or self._context.no_history_reason
         ) and not self._context.execution_id.endswith(":1")
-        if len(schedule) == 1 and (
-            self._context.import_seconds() > FAST_CALL_SECONDS
-            and not resumed
-            or "gpu" in self._target.needs
+        if (
+            len(schedule) == 1
+            and not self._avoids_batches
+            and (
+                self._context.import_seconds() > FAST_CALL_SECONDS
+                and not resumed
+                or "gpu" in self._target.needs
+            )
         ):
             # GPUs are chosen before the import.
             schedule = ((0, 1), INITIAL_WINDOW)
@@ -336,6 +345,8 @@ class ParallelMap:
         Only batches report the duration of their calls. Individual steps may have waited for a
         slot, so if they seem slow, a trial batch of two is sent.
         """
+        if self._avoids_batches:
+            return 1, FULL_WINDOW
         if self._finished_steps >= MIN_SAMPLES and (
             self._measured or self._item_seconds < FAST_CALL_SECONDS
         ):
@@ -424,12 +435,9 @@ class ParallelMap:
         except Disconnected:
             raise
         except Exception as exc:
+            retried = self._is_retried(part, exc)
             self._close(part)
-            if (
-                not part.unbatched
-                and self._target.options.retries is not None
-                and not isinstance(exc, _errors.ExecutionCancelled)
-            ):
+            if retried:
                 parts = [
                     self._resubmit(part, i, {"status": "error"}) for i in range(len(part.items))
                 ]
@@ -444,6 +452,19 @@ class ParallelMap:
             yield outcome
             return
         yield from self._results_of_batch(part, outcome)
+
+    def _is_retried(self, part: _Part, exc: Exception) -> bool:
+        """Reports whether all items are retried, after their batch has failed as a whole."""
+        if part.unbatched or self._target.options.retries is None:
+            return False
+        recorded = self._strict and not self._chunksize  # some items may have finished
+        if isinstance(exc, _LOSSES) and (recorded or not self._target.options.restart):
+            return False
+        if recorded and part.handle is not None:
+            outcome = self._context.cached_outcome(part.handle._key) or {}
+            if (outcome.get("error") or {}).get("retryable") is False:
+                return False
+        return not isinstance(exc, _errors.ExecutionCancelled)
 
     def _results_of_batch(self, part: _Part, outcome: dict[str, Any]) -> Iterator[Any]:
         results, failures = outcome["results"], outcome["failures"]
@@ -603,7 +624,12 @@ class ParallelMap:
             if (
                 self._window_size < FULL_WINDOW
                 and self._finished_steps >= MIN_SAMPLES
-                and (self._unbatched or self._measured and self._item_seconds > BATCH_SECONDS / 2)
+                and (
+                    self._unbatched
+                    or self._avoids_batches
+                    or self._measured
+                    and self._item_seconds > BATCH_SECONDS / 2
+                )
             ):
                 # No calls will be batched.
                 self._widen(FULL_WINDOW)

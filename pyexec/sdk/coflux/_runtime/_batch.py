@@ -3,7 +3,7 @@
 The results are the same as if each call were a step. Each call has its own timeout, working
 directory, random state and context variables. Calls share no objects, because a function may mutate
 an object that it has returned. A call that needs its own step, for a retry, a checkpoint or a
-suspension, is rerun as a separate step.
+suspension, is rerun as a separate step. In a strict run, _batch_progress.py records each call.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from coflux._context import Context
+    from coflux._runtime._batch_progress import Progress
 
 # A batch stops once its results take this much memory.
 MAX_RESULT_BYTES = 32 << 20
@@ -53,8 +54,11 @@ def run(
     calls = _BatchRunner(context, target, settings.get("first", 0), settings.get("timeout"))
     seconds, single = settings.get("seconds"), settings.get("single")
     unbatched = settings.get("alone", ())
-    for position, packed in enumerate(items):
-        calls.run_call([packed] if single else packed, position in unbatched)
+    records = seconds is not None and _records_progress(context)  # chunksize= sets no seconds
+    for position in range(calls.resume(len(items)) if records else 0, len(items)):
+        calls.run_call([items[position]] if single else items[position], position in unbatched)
+        if records and not calls.record(len(items)):
+            break
         if seconds is not None and (
             time.monotonic() - calls.started_at >= seconds or calls.size > MAX_RESULT_BYTES
         ):
@@ -62,7 +66,16 @@ def run(
     return calls.finish()
 
 
+def _records_progress(context: Context) -> bool:
+    """Reports whether an earlier attempt has recorded its calls, or this one can begin to."""
+    if context.history is None:
+        return False
+    return bool(context.checkpoints or context.item_progress and context.history.is_empty())
+
+
 class _BatchRunner:
+    _progress: Progress  # set by resume()
+
     def __init__(
         self, context: Context, target: _target.Target[..., Any], first: int, timeout: float | None
     ) -> None:
@@ -78,12 +91,52 @@ class _BatchRunner:
         self._finished = allocate_lock()  # released after the last call
         self._finished.acquire()
         self._now = context.clock.monotonic  # for timeouts
-        self._call_started_at: float | None = self._now()  # when the current call began
+        self._call_started_at: float | None = None  # None between calls
         if timeout:
             start_new_thread(self._enforce_timeout, ())
 
+    def resume(self, count: int) -> int:
+        """Restores the recorded calls of a batch of count items, and returns the next position."""
+        from coflux._runtime._batch_progress import MAX_LOSSES, Progress
+
+        self._progress = Progress(self._context, self._results, self._failures)
+        seconds, self.size = self._progress.restore()
+        self.started_at -= seconds
+        position = len(self._results)
+        if position == count:
+            return position
+        if self._timeout and self._context.item_progress == "timeout":  # it has held the GIL
+            self._failures[position] = self._timeout_failure()
+        elif self._progress.begin() >= MAX_LOSSES:
+            error = _errors.ExecutionCrashed(f"lost {MAX_LOSSES} times in a row")
+            self._failures[position] = self._report_failure(position, error)
+        else:
+            return position
+        self._results.append(None)
+        self.record(count)
+        return len(self._results)
+
+    def record(self, count: int) -> bool:
+        """Records the last call, and reports whether the batch can continue.
+
+        A call with a history or a stream cannot be skipped, so all later ones get their own steps.
+        """
+        assert self._context.history is not None
+        if not self._context.history.is_empty() or self._context.has_opened_stream:
+            for position in range(len(self._results), count):
+                self._failures[position] = {"status": "alone"}
+                self._results.append(None)
+            return False
+        seconds = time.monotonic() - self.started_at
+        if not self._progress.record(seconds, self.size):
+            self._fail_unserializable(len(self._results) - 1)
+            return self._progress.record(seconds, self.size)
+        return True
+
     def run_call(self, packed: Sequence[Any], needs_own_step: bool) -> None:
         """Runs one call, after resetting the process state that earlier calls may have changed."""
+        if self._timeout:
+            self._call_started_at = self._now()
         self._reset()
         self._context.item = self._first + len(self._results)
         self._context.item_arguments, self._context.item_key, self._context.call = packed, "", None
@@ -123,12 +176,10 @@ class _BatchRunner:
             if failure is not None:
                 self._failures[len(self._results)] = failure
             self._results.append(value)
-            self._call_started_at = self._now() if self._timeout else None
+            self._call_started_at = None
         self.size += size
 
     def finish(self) -> dict[str, object]:
-        with self._lock:
-            self._call_started_at = None
         self._finished.release()
         self._context.has_failed = bool(self._failures)
         if self._context.owns_directory:
@@ -139,15 +190,17 @@ class _BatchRunner:
         try:
             return self._serialize()
         except Exception:
-            for position, value in enumerate(self._results):
-                try:
-                    self._context.serialize(value, f"{self._target.name}() returned")
-                except Exception as exc:
-                    self._results[position], self._failures[position] = (
-                        None,
-                        self._report_failure(position, exc),
-                    )
+            self._fail_unserializable()
             return self._serialize()
+
+    def _fail_unserializable(self, first: int = 0) -> None:
+        """Replaces the results that cannot be serialized with failures, from a position on."""
+        for position in range(first, len(self._results)):
+            try:
+                self._context.serialize(self._results[position], f"{self._target.name}() returned")
+            except Exception as exc:
+                self._failures[position] = self._report_failure(position, exc)
+                self._results[position] = None
 
     def _serialize(self) -> dict[str, object]:
         # With retries, the item's own step decides its outcome.
@@ -211,11 +264,10 @@ class _BatchRunner:
 
     def _enforce_timeout(self) -> None:
         """Exits the process when a call times out, after sending the results so far."""
+        assert self._timeout is not None
         while True:
             with self._lock:
-                if self._call_started_at is None:
-                    return
-                remaining = self._remaining()
+                remaining = self._timeout if self._call_started_at is None else self._remaining()
                 if remaining <= 0:
                     self._expire()
             if self._finished.acquire(timeout=remaining):
@@ -226,9 +278,12 @@ class _BatchRunner:
         assert self._timeout is not None and self._call_started_at is not None
         return self._call_started_at + self._timeout - self._now()
 
-    def _expire(self) -> None:
+    def _timeout_failure(self) -> dict[str, Any]:
         reason = f"{self._target.name} took longer than its timeout of {self._timeout:g}s"
-        self._failures[len(self._results)] = {"status": "timeout", "error": {"message": reason}}
+        return {"status": "timeout", "error": {"message": reason}}
+
+    def _expire(self) -> None:
+        self._failures[len(self._results)] = self._timeout_failure()
         self._results.append(None)
         self._context.end("execution_result", {"result": self._wire()}, _shutdown.MIN_LINGER)
         self._context.exit()

@@ -184,6 +184,7 @@ def run_job(
             elif job.items:
                 from coflux._runtime import _batch
 
+                context.item_progress = job.item_progress
                 run, call = _batch.run, (context, target, *arguments)
             else:
                 call = (target.fn, *target.parameters.unpack(target.name, arguments))

@@ -89,6 +89,7 @@ class Context:
     # The final message was sent. Later ones are ignored unless a stream is open.
     finished = False
     open_stream_count = 0  # the number of streams being written
+    has_opened_stream = False
     linger = 0.0  # seconds that the process may run after the final message
     scheduled_at: int | None = None  # the run's planned time, in epoch milliseconds
     zone: str | None = None  # the time zone of its schedule, None = UTC
@@ -99,6 +100,7 @@ class Context:
     item: int | None = None  # the index of the current batch item within its map
     item_arguments: Sequence[Any] = ()  # its arguments, which the function cannot modify
     item_key = ""  # its idempotency key, once it was needed
+    item_progress = ""  # a scheduler.ItemProgress
     call: Any = None  # managed by _current
     key = url = ""  # as in the job
     keys_by_index = False

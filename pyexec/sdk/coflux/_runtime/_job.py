@@ -23,6 +23,7 @@ class Job:
     snapshot = ""
     key = ""
     keys_by_index = False
+    item_progress = ""
     url = ""
 
     working_dir = ""
