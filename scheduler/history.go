@@ -188,6 +188,7 @@ func (r *replay) add(e *state.Execution) {
 			batch = nil
 		}
 	}
+	r.changed.finishAttempt()
 	slices.SortStableFunc(r.observed[start:], func(a, b positionedObservation) int { return a.at.compare(b.at) })
 }
 
@@ -222,7 +223,7 @@ func (r *replay) observe(o positionedObservation) {
 		r.undone = nil
 	case state.ObservedCheckpoint:
 		r.calls = r.calls[countBefore(r.calls, o.at):]
-		r.changed.dropBefore(o.at)
+		r.changed.dropSkipped(o.Value, o.at)
 		r.checkpointAt = o.at
 	default:
 		r.observed = append(r.observed, o)

@@ -1,8 +1,10 @@
 package scheduler
 
 import (
+	"cmp"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -20,6 +22,8 @@ type ChangedCall struct {
 	// Exclusive means that any new call may be a repetition of this one, and not only a new call of
 	// these targets. Its target is gone, or it or a nested call has restart=False.
 	Exclusive bool `codec:"x,omitempty"`
+	// Unrunnable means that it has not finished, and that no node has its target any more.
+	Unrunnable bool `codec:"u,omitempty"`
 }
 
 // codeDiffers reports whether two attempts of a step run different code.
@@ -35,6 +39,10 @@ type changedCalls struct {
 	// dropped holds the steps that were removed from calls. A step returns if it is reused.
 	dropped map[int]bool
 	latest  map[string]int // the latest step by memo key
+	// requests has the number of the request with which the attempt being added has called each step.
+	requests map[int]int64
+	// beforeLoops holds that attempt's calls that a checkpoint does not skip, in the order of requests.
+	beforeLoops []positionedCall
 }
 
 func newChangedCalls(attempts []*state.Execution) changedCalls {
@@ -52,7 +60,9 @@ func (c *changedCalls) add(v *state.View, e *state.Execution) {
 		return
 	}
 	start := len(c.calls)
+	c.requests = map[int]int64{}
 	for s := range v.Children(e.ID()) {
+		c.requests[s.Number] = s.Request
 		// A call without a key, or one that works on a node's files, is meant to be made again.
 		if s.Item == nil && s.MemoKey != "" && matchKey(s.MemoKey).dependsOnlyOnCall() {
 			if c.latest[s.MemoKey] = s.Number; e.Attempt < c.changedAt {
@@ -60,21 +70,35 @@ func (c *changedCalls) add(v *state.View, e *state.Execution) {
 			}
 		}
 	}
-	if e.Attempt < c.changedAt && len(c.dropped) > 0 {
-		for h := range v.Hits(e.ID()) {
-			if id, _ := state.ParseExecutionID(h.Execution); c.dropped[id.Step] {
-				delete(c.dropped, id.Step)
-				c.calls = append(c.calls, positionedCall{v.Step(id.StepID()), position{e.Attempt, h.Request}})
-			}
+	for h := range v.Hits(e.ID()) {
+		id, _ := state.ParseExecutionID(h.Execution)
+		c.requests[id.Step] = cmp.Or(c.requests[id.Step], h.Request)
+		if e.Attempt < c.changedAt && c.dropped[id.Step] {
+			delete(c.dropped, id.Step)
+			c.calls = append(c.calls, positionedCall{v.Step(id.StepID()), position{e.Attempt, h.Request}})
 		}
 	}
 	slices.SortFunc(c.calls[start:], func(a, b positionedCall) int { return a.at.compare(b.at) })
 }
 
-func (c *changedCalls) dropBefore(at position) {
-	n := countBefore(c.calls, at)
-	c.markDropped(c.calls[:n])
-	c.calls = c.calls[n:]
+// dropSkipped removes the calls that a checkpoint may skip: all before it, except those that the
+// attempt has made before the request number from.
+func (c *changedCalls) dropSkipped(from int64, at position) {
+	request := func(call positionedCall) int64 { return cmp.Or(c.requests[call.Number], math.MaxInt64) }
+	n, start := countBefore(c.calls, at), len(c.beforeLoops)
+	c.beforeLoops, c.calls = append(c.beforeLoops, c.calls[:n]...), c.calls[n:]
+	slices.SortFunc(c.beforeLoops[start:], func(a, b positionedCall) int { return cmp.Compare(request(a), request(b)) })
+	n = sort.Search(len(c.beforeLoops), func(i int) bool { return request(c.beforeLoops[i]) >= from })
+	c.markDropped(c.beforeLoops[n:])
+	c.beforeLoops = c.beforeLoops[:n]
+}
+
+// finishAttempt restores the calls that none of an attempt's checkpoints has skipped.
+func (c *changedCalls) finishAttempt() {
+	slices.SortFunc(c.beforeLoops, func(a, b positionedCall) int { return a.at.compare(b.at) })
+	if len(c.beforeLoops) > 0 {
+		c.calls, c.beforeLoops = append(c.beforeLoops, c.calls...), nil
+	}
 }
 
 func (c *changedCalls) dropFrom(at position) {
@@ -117,7 +141,10 @@ func (c *changedCalls) list(v *state.View, e *state.Execution) (list []ChangedCa
 		if _, known := gone[t]; !known {
 			gone[t] = targetIsGone(v, call.Step, e)
 		}
-		list = append(list, newChangedCall(call.Step, effects, gone[t]))
+		changed := newChangedCall(call.Step, effects, gone[t])
+		latest := v.LatestAttempt(call.ID())
+		changed.Unrunnable = gone[t] && outcome == nil && latest.Session == "" && latest.Code == ""
+		list = append(list, changed)
 	}
 	return list
 }

@@ -49,7 +49,7 @@ func (d *decision) reenter(c *stepCall) (*state.Execution, error) {
 	if err := setOptions(&step, r.Options); err != nil {
 		return nil, err
 	}
-	step.Requires, step.Streams = requires, r.Streams
+	step.Requires, step.Streams, step.Unmatched = requires, r.Streams, d.unmatchedFor(c)
 	d.Put(&step)
 	next := d.newAttemptForCaller(parent, &step, call)
 	if inner == call {

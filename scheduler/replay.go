@@ -22,6 +22,8 @@ type Replay struct {
 	OnlyRecorded bool `codec:"o,omitempty"`
 	// Reuse is a step from History.Reusable whose result the call gets if it is new, or 0.
 	Reuse int `codec:"r,omitempty"`
+	// Unmatched has the oldest unmatched call of each target in History.ChangedCalls, in a strict run.
+	Unmatched []state.UnmatchedCall `codec:"u,omitempty"`
 }
 
 // markReplay marks next as an attempt that replays what e observed, including failures.
@@ -191,6 +193,8 @@ type ReadCalls struct {
 	Session, Execution string
 	// Step is the number of the recorded call.
 	Step int
+	// Run is the run of that step, or "" for the execution's own.
+	Run string `codec:",omitempty"`
 }
 
 // Calls is the response to ReadCalls.
@@ -214,9 +218,10 @@ func (r *ReadCalls) decide(d *decision) (Response, error) {
 	if err != nil {
 		return Response{}, err
 	}
-	old := d.Step(state.StepID{Run: e.Run, Number: r.Step})
+	id := state.StepID{Run: cmp.Or(r.Run, e.Run), Number: r.Step}
+	old := d.Step(id)
 	if old == nil {
-		return Response{}, refuse(CodeNotFound, "run %s has no step %d", e.Run, r.Step)
+		return Response{}, refuse(CodeNotFound, "run %s has no step %d", id.Run, r.Step)
 	}
 	calls := &Calls{Recorded: Call{old.Module, old.Target, old.Arguments}}
 	caller, _ := state.ParseExecutionID(old.Parent)

@@ -168,6 +168,11 @@ func (d *decision) startCall(c *stepCall) (Response, error) {
 	if r.Replay.OnlyRecorded && isNew && !repeats && !r.SameNode {
 		return Response{}, refuse(CodeNewCall, "no earlier attempt has made this call")
 	}
+	if isNew && !r.SameNode {
+		if err := d.checkExtraction(c); err != nil {
+			return Response{}, err
+		}
+	}
 	if c.own && !failureApplies {
 		reentered, err := d.reenter(c)
 		if err != nil {
@@ -202,7 +207,7 @@ func (d *decision) createStep(c *stepCall) (*state.Step, error) {
 		MemoKey: c.key.String(), Alias: c.alias.String(), Once: r.Once, Items: r.Items, Streams: r.Streams, Memo: r.Options.Memo, Sent: r.Sent,
 		Durable: !r.Once && (run.Durable || r.Durable && r.Type == state.TypeWorkflow), Reuses: r.Replay.Reuse,
 	}
-	step.Key = d.newStepKey(c)
+	step.Key, step.Unmatched = d.newStepKey(c), d.unmatchedFor(c)
 	if c.caller.Session == state.ClientSession && r.Type == state.TypeWorkflow {
 		step.Durable = r.Durable && !r.Once // as if it had been submitted
 	}

@@ -64,7 +64,8 @@ const (
 	ObservedLoser ObservationKind = "loser"
 	// ObservedCall: Call, which has a memo option, resolved to the execution Key.
 	ObservedCall ObservationKind = "call"
-	// ObservedCheckpoint: the step set a checkpoint, so later attempts may skip earlier calls.
+	// ObservedCheckpoint: the step set a checkpoint, so later attempts may skip earlier calls,
+	// except those before the request number Value.
 	ObservedCheckpoint ObservationKind = "checkpoint"
 	// ObservedDone: Call belongs to a loop iteration that a checkpoint has completed, so an
 	// identical call in a later attempt is a new call. If Key is set, this only applies outside the

@@ -85,6 +85,15 @@ type Step struct {
 	Key string `codec:"~~k,omitempty"`
 	// Reuses is the number of the step whose result a user has chosen for this call, or 0.
 	Reuses int `codec:"~~r,omitempty"`
+	// Unmatched lists calls that the step's callers made with different code, and had not made again
+	// when it was called. In a strict run, it must not call their targets.
+	Unmatched []UnmatchedCall `codec:"~~u,omitempty"`
+}
+
+// UnmatchedCall is a step that has called Target, or is itself a call of it.
+type UnmatchedCall struct {
+	Step   string `codec:"s"`
+	Target string `codec:"t"`
 }
 
 // Item records where an item of a map was first called.

@@ -2,8 +2,10 @@ package agent
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
+	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/preview"
 	"github.com/coflux-mesh/coflux/scheduler"
 )
@@ -16,16 +18,21 @@ type changedCalls struct {
 	// byTarget counts the unmatched calls by their own and their nested targets. exclusiveByTarget
 	// counts those that are Exclusive.
 	byTarget, exclusiveByTarget map[string]int
+	// steps lists the calls that byTarget has counted, oldest first. Matched ones are removed lazily.
+	steps map[string][]int
 }
 
 func newChangedCalls(calls []scheduler.ChangedCall) (c changedCalls) {
 	if len(calls) == 0 {
 		return c
 	}
-	c = changedCalls{map[int]scheduler.ChangedCall{}, map[string]int{}, map[string]int{}}
+	c = changedCalls{map[int]scheduler.ChangedCall{}, map[string]int{}, map[string]int{}, map[string][]int{}}
 	for _, call := range calls {
 		c.unmatched[call.Step] = call
 		c.count(call, 1)
+		for _, target := range append([]string{call.Target}, call.Nested...) {
+			c.steps[target] = append(c.steps[target], call.Step)
+		}
 	}
 	return c
 }
@@ -44,6 +51,24 @@ func (c *changedCalls) match(step int) {
 		delete(c.unmatched, step)
 		c.count(call, -1)
 	}
+}
+
+// oldestByTarget returns the oldest unmatched call of each target, except the targets of maps that
+// are in progress.
+func (c *changedCalls) oldestByTarget(run string, ahead []string) (calls []state.UnmatchedCall) {
+	if len(c.unmatched) == 0 {
+		return nil
+	}
+	for _, target := range slices.Sorted(maps.Keys(c.steps)) {
+		steps := c.steps[target]
+		for len(steps) > 0 && c.unmatched[steps[0]].Step == 0 {
+			steps = steps[1:]
+		}
+		if c.steps[target] = steps; len(steps) > 0 && !slices.Contains(ahead, c.unmatched[steps[0]].Target) {
+			calls = append(calls, state.UnmatchedCall{Step: state.StepID{Run: run, Number: steps[0]}.String(), Target: target})
+		}
+	}
+	return calls
 }
 
 // mayBeRepeatedBy reports whether a new call may repeat an unmatched one.
@@ -87,12 +112,11 @@ func (c *changedCalls) oldest(filter func(scheduler.ChangedCall) bool) (first sc
 
 // describeRepetition explains why a strict execution has stopped, and how to continue.
 func (e *execution) describeRepetition(earlier scheduler.ChangedCall, recorded, actual scheduler.Call) string {
-	oldCode := "restore the old code and run 'coflux runs rerun " + e.run + "'"
-	if e.assign.Code != "" {
-		oldCode = "run 'coflux runs rerun --same-version " + e.run + "'"
-	}
-	reason := ""
+	reason, choices := "", e.describeChoices(earlier.Step, true)
 	switch {
+	case earlier.Unrunnable:
+		reason = fmt.Sprintf("The earlier call has not finished, and %s no longer exists. It may have started before it was interrupted.\n", earlier.Target)
+		choices = "To make the new call instead, run 'coflux runs cancel " + e.stepName(earlier.Step) + "', and then 'coflux runs rerun --accept-changes " + e.run + "'."
 	case earlier.Target == actual.Target && earlier.Items > 1:
 		reason = fmt.Sprintf("The earlier call is a batch of %d items of a map. If one item differs, all of them run again, and so may later batches. "+
 			"To correct a failed item instead, restore the items and use 'coflux runs repair' on its step.\n", earlier.Items)
@@ -104,7 +128,28 @@ func (e *execution) describeRepetition(earlier scheduler.ChangedCall, recorded, 
 	}
 	return fmt.Sprintf("%s was stopped: its code has changed, and a new call may repeat an earlier one.\n%s%s"+
 		"The new call was not started. To continue with the old code, %s. %s",
-		e.assign.Target, compareCalls(recorded, actual), reason, oldCode, e.describeChoices(earlier.Step, true))
+		e.assign.Target, compareCalls(recorded, actual), reason, e.describeOldCode(e.run), choices)
+}
+
+// describeOldCode explains how to continue a run with the code that made its earlier calls.
+func (e *execution) describeOldCode(run string) string {
+	if e.assign.Code == "" {
+		return "restore the old code and run 'coflux runs rerun " + run + "'"
+	}
+	return "run 'coflux runs rerun --same-version " + run + "'"
+}
+
+// failExtracted fails the execution because its new call may repeat a call of one of its callers. It
+// is called only from the effects queue.
+func (e *execution) failExtracted(c *call, step string) {
+	id, _ := state.ParseStepID(step)
+	recorded := scheduler.Call{Target: c.Target}
+	if calls := e.readCallsOf(id); calls != nil {
+		recorded = calls.Recorded
+	}
+	e.failStrict(fmt.Sprintf("%s was stopped: the code has changed, and a new call may repeat one that a caller made earlier (step %s).\n%s"+
+		"The new call was not started. To continue with the old code, %s. To make the new call, run 'coflux runs rerun --accept-changes %s'.",
+		e.assign.Target, step, compareCalls(recorded, callOf(c.SubmitStep)), e.describeOldCode(id.Run), id.Run))
 }
 
 // describeChoices explains how to get past a call that differs from that of a step.

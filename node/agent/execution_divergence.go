@@ -130,8 +130,15 @@ func (e *execution) callLocked(c *call) {
 	if c.Replay.OnlyRecorded = h.holds(c); !c.ContinuesMap {
 		h.ahead = c.Ahead
 	}
+	if h.strict {
+		c.Replay.Unmatched = h.changed.oldestByTarget(e.run, c.Ahead)
+	}
 	h.inflight++
 	e.sendRequestLocked(c.SubmitStep, func(p scheduler.Reply) {
+		if p.Err != nil && p.Err.Code == scheduler.CodeExtractedCall {
+			e.do(func() { e.failExtracted(c, p.Err.Details["step"]) })
+			return
+		}
 		held := p.Err != nil && p.Err.Code == scheduler.CodeNewCall
 		e.a.mu.Lock()
 		h.inflight--
@@ -273,8 +280,13 @@ func (e *execution) warnIfDiverged(complete bool) {
 
 // readCalls fetches a recorded call from the leader. It returns nil if there is no response.
 func (e *execution) readCalls(step int) *scheduler.Calls {
+	return e.readCallsOf(state.StepID{Number: step})
+}
+
+// readCallsOf is like readCalls, for a step that may belong to a calling run.
+func (e *execution) readCallsOf(step state.StepID) *scheduler.Calls {
 	response := make(chan *scheduler.Calls, 1)
-	e.sendRequest(&scheduler.ReadCalls{Execution: e.id, Step: step}, func(p scheduler.Reply) { response <- p.Response.Calls })
+	e.sendRequest(&scheduler.ReadCalls{Execution: e.id, Run: step.Run, Step: step.Number}, func(p scheduler.Reply) { response <- p.Response.Calls })
 	select {
 	case calls := <-response:
 		return calls

@@ -58,6 +58,13 @@ def crash_once(log):
         return True
 
 
+def count_to_two(log):
+    done = coflux.Checkpoint("done", default=0)
+    while done.get() < 2:
+        reserve(log, done.get())
+        done.set(done.get() + 1)
+
+
 def crash(log):
     if crash_once.with_memo(False)(log) and not os.path.exists(log + ".killed"):
         open(log + ".killed", "w").close()
@@ -118,6 +125,12 @@ var codeChanges = []codeChange{
 		stops: "before: charge", then: "--accept-changes", effects: "charge 1, charge 2, ship post", warning: "has accepted its changes"},
 	{name: "inlined", source: strictWorkflow + "<wrapped_charge(log)|charge(log, 1)>; ship(log)\n@task\ndef wrapped_charge(log):\n    charge(log, 1)",
 		stops: "wrapped_charge has already called charge", effects: "charge 1"},
+	{name: "nested_extracted", source: strictWorkflow + "<charge(log, 1)|outer(log)>; ship(log)\n@task\ndef outer(log):\n    wrapped_charge(log)",
+		check: "differs", stops: `(?s)wrapped_charge was stopped.*before: charge\(.*, 1\).*now: +charge`, then: "--accept-changes", effects: "charge 1, charge 1, ship post", warning: "has accepted its changes"},
+	{name: "nested_extracted_workflow", source: strictWorkflow + "<charge(log, 1)|child_charge(log)>; flaky(log)\n" + strings.Replace(strictWorkflow, "NAME", "child_charge", 1) + "charge(log, 1)",
+		check: "differs", stops: `(?s)child_charge was stopped.*before: charge\(.*, 1\)`, then: "--same-version", effects: "charge 1"},
+	{name: "before_checkpoint", source: strictWorkflow + "charge(log, <1|2>); count_to_two(log); ship(log)", stops: "before: charge", effects: "charge 1, reserve 0, reserve 1", warning: "checkpoint"},
+	{name: "after_checkpoint", source: strictWorkflow + "charge(log, 1); count_to_two(log); ship(log); reserve(log)", effects: "charge 1, reserve 0, reserve 1, ship post, reserve sofa", warning: "checkpoint"},
 	{name: "replaced_wrapper", source: strictWorkflow + "<wrapped_transfer|check>(log); ship(log)\n@task\ndef wrapped_transfer(log):\n    transfer(log, 1)",
 		stops: "one of its calls has restart=False", effects: "transfer 1"},
 	{name: "lax_child", source: strictWorkflow + "lax_order(log)\n@workflow(durable=True)\ndef lax_order(log):\n    charge(log, <1|2>); ship(log)",

@@ -15,6 +15,8 @@ type generatedProgram struct {
 	want          block
 	sites         map[string]site
 	functions     []*strings.Builder
+	scenario      *changeScenario // nil in TestLedger
+	hasScenario   bool            // whether it has been written
 
 	rand       *rand.Rand
 	statements int // number of statements generated so far
@@ -39,12 +41,18 @@ const (
 // the first seeds cover all constructs.
 func generate(seed int) *generatedProgram {
 	first, round := seed%len(constructs()), seed/len(constructs())
-	g := &generatedProgram{seed: seed, strict: (first+round)%2 == 0 && !againstBaseline(), sites: map[string]site{}, rand: rand.New(rand.NewPCG(uint64(seed), 0))}
+	return generateProgram(seed, (first+round)%2 == 0 && !againstBaseline(), nil)
+}
+
+func generateProgram(seed int, strict bool, scenario *changeScenario) *generatedProgram {
+	first := seed % len(constructs())
+	g := &generatedProgram{seed: seed, strict: strict, scenario: scenario, sites: map[string]site{}, rand: rand.New(rand.NewPCG(uint64(seed), 0))}
 	root := scope{generatedProgram: g, want: &g.want, times: 1, visits: 1}
-	s := root.function("main", g.workflowDecorator(), constructs()[first].requires&inAsync != 0 || g.chance(3))
+	s := root.function("main", g.mainDecorator(), constructs()[first].requires&inAsync != 0 || g.chance(3))
 	s.emit(`note_process(ledger, "attempt", "main")`)
 	s.statement(constructs()[first])
 	s.body(2)
+	s.writeScenario()
 	s.emit(`return "main"`)
 	return g
 }
@@ -69,6 +77,22 @@ func (g *generatedProgram) workflowDecorator() string {
 		return "@workflow(durable=True, strict=True)"
 	}
 	return "@workflow(durable=True)"
+}
+
+func (g *generatedProgram) mainDecorator() string {
+	if g.scenario == nil || g.scenario.name != limitScenario {
+		return g.workflowDecorator()
+	}
+	options := ", " + accountLimit
+	if !againstBaseline() {
+		options += ", keep_limits=True"
+	}
+	return strings.TrimSuffix(g.workflowDecorator(), ")") + options + ")"
+}
+
+// version returns the source before (1) or after (2) the scenario's edits.
+func (g *generatedProgram) version(n int) string {
+	return editPattern.ReplaceAllString(g.source(), fmt.Sprintf("${%d}", n))
 }
 
 // chance returns true with probability 1/n.
@@ -204,6 +228,7 @@ func (s scope) decide() func(header, name string) scope {
 }
 
 func (s scope) statement(c construct) {
+	s.maybeScenario()
 	s.statements++
 	s.id = fmt.Sprintf("s%d", s.statements)
 	if !s.has(c.requires) { // the baseline does not support this construct

@@ -33,10 +33,10 @@ var worldModule string
 
 func againstBaseline() bool { return os.Getenv("COFLUX_LEDGER_BASELINE") != "" }
 
-// ledgerSeeds returns the seeds in COFLUX_LEDGER_SEEDS, or else one for each construct.
-func ledgerSeeds(t *testing.T) (seeds []int) {
+// ledgerSeeds returns the seeds in COFLUX_LEDGER_SEEDS, or else the first count seeds.
+func ledgerSeeds(t *testing.T, count int) (seeds []int) {
 	t.Helper()
-	text := cmp.Or(os.Getenv("COFLUX_LEDGER_SEEDS"), fmt.Sprint("0-", len(constructs())-1))
+	text := cmp.Or(os.Getenv("COFLUX_LEDGER_SEEDS"), fmt.Sprint("0-", count-1))
 	from, to, _ := strings.Cut(text, "-")
 	first, err1 := strconv.Atoi(from)
 	last, err2 := strconv.Atoi(cmp.Or(to, from))
@@ -106,7 +106,7 @@ func TestLedger(t *testing.T) {
 	t.Parallel()
 	var combinations atomic.Int64
 	t.Cleanup(func() { t.Logf("%d combinations of a program and a fault", combinations.Load()) })
-	for _, seed := range ledgerSeeds(t) {
+	for _, seed := range ledgerSeeds(t, len(constructs())) {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
 			t.Parallel()
 			g := generate(seed)
@@ -138,7 +138,7 @@ func TestLedgerOnThreeNodes(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	var programs []*generatedProgram
-	for _, seed := range ledgerSeeds(t) {
+	for _, seed := range ledgerSeeds(t, len(constructs())) {
 		programs = append(programs, generate(seed))
 	}
 	for group := range slices.Chunk(programs, len(constructs())) {
@@ -193,17 +193,22 @@ func (m *mesh) interruptNode(t *testing.T, kind string, trials []*trial) {
 	} else {
 		victim.hardKill()
 	}
-	await(t, waitTimeout, func() string { // the processes exit shortly after their node, and must not continue
-		if pids := executorPIDs(victim.id); len(pids) > 0 {
-			return fmt.Sprintf("processes %v outlived their node", pids)
-		}
-		return ""
-	})
+	victim.awaitNoExecutors()
 	for _, r := range trials {
 		r.record(t, "interrupted", r.fault.site)
 	}
 	victim.start()
 	m.ready()
+}
+
+// awaitNoExecutors waits for the processes of a stopped node, which exit shortly after it.
+func (n *node) awaitNoExecutors() {
+	await(n.m.t, waitTimeout, func() string {
+		if pids := executorPIDs(n.id); len(pids) > 0 {
+			return fmt.Sprintf("processes %v outlived their node", pids)
+		}
+		return ""
+	})
 }
 
 // startLedgerMesh starts nodes that serve the programs, and answers their prompts.
@@ -217,7 +222,7 @@ func startLedgerMesh(t *testing.T, nodes int, programs ...*generatedProgram) *me
 	args := []string{"--concurrency", "200"} // racers and parked tasks keep their slots
 	hasPrompts := false
 	for _, g := range programs {
-		m.write(g.module()+".py", g.source())
+		m.write(g.module()+".py", g.version(1))
 		args = append(args, "--repo", g.module())
 		hasPrompts = hasPrompts || strings.Contains(g.source(), "Prompt(")
 	}
@@ -265,6 +270,11 @@ type trial struct {
 	ledger       ledger
 	run          string
 	reproCommand string // the command that reproduces the trial
+
+	// These are set only in TestLedgerUnderChange.
+	affected bool   // the fault has happened
+	mayStop  bool   // the edit could repeat an effect
+	rival    string // a run that needs the same limit
 }
 
 func (m *mesh) startTrial(t *testing.T, g *generatedProgram, f fault) *trial {
@@ -272,9 +282,9 @@ func (m *mesh) startTrial(t *testing.T, g *generatedProgram, f fault) *trial {
 	r := &trial{m: m, program: g, fault: f, ledger: ledger(filepath.Join(m.dir, fmt.Sprintf("ledger-%d-%s", g.seed, f)))}
 	seeds := strings.Split(t.Name(), "/")[1]
 	r.reproCommand = fmt.Sprintf("COFLUX_SLOW=1 COFLUX_LEDGER_SEEDS=%s go test ./cmd/internal/e2e -run '^%s$'", seeds, strings.Replace(t.Name(), "/", "$/", 1))
-	r.record(t, "fault", f.kind, f.site, f.visit)
+	r.record(t, "fault", strings.TrimSuffix(f.kind, "+retry"), f.site, f.visit)
 	request := client.SubmitRequest{WorkspaceID: m.workspace, Module: g.module(), Target: "main", Arguments: arguments(r.ledger)}
-	if f.kind == "retry" {
+	if strings.HasSuffix(f.kind, "retry") {
 		request.Options = map[string]json.RawMessage{"retries": json.RawMessage(`{"limit":1}`)}
 	}
 	submitted, err := m.nodes[0].client.Submit(t.Context(), request)
@@ -326,20 +336,32 @@ func (r *trial) recover(t *testing.T) {
 		if i == len(commands)-1 {
 			args = append(args, "--no-wait")
 		}
-		program := "coflux"
-		if againstBaseline() {
-			program, _ = filepath.Rel(bin, filepath.Join(os.Getenv("COFLUX_LEDGER_BASELINE"), program))
-		}
-		if o := runBinary(t, r.m.code, []string{"COFLUX_HOST=" + r.m.nodes[0].host()}, waitTimeout, program, args...); o.status != 0 {
-			t.Fatal(r.report(fmt.Sprintf("coflux %s: %s", strings.Join(args, " "), o)))
-		}
+		r.operate(t, args...)
+	}
+}
+
+// operate runs a command that must succeed.
+func (r *trial) operate(t *testing.T, args ...string) {
+	t.Helper()
+	program := "coflux"
+	if againstBaseline() {
+		program, _ = filepath.Rel(bin, filepath.Join(os.Getenv("COFLUX_LEDGER_BASELINE"), program))
+	}
+	if o := runBinary(t, r.m.code, []string{"COFLUX_HOST=" + r.m.nodes[0].host()}, waitTimeout, program, args...); o.status != 0 {
+		t.Error(r.report(fmt.Sprintf("coflux %s: %s", strings.Join(args, " "), o)))
 	}
 }
 
 // check waits for the run to finish, and checks it against the oracle.
 func (r *trial) check(t *testing.T) {
 	t.Helper()
-	var problems []string
+	if problems := r.problems(t); len(problems) > 0 {
+		t.Error(r.report(problems...))
+	}
+}
+
+func (r *trial) problems(t *testing.T) (problems []string) {
+	t.Helper()
 	if result := r.result(t); result.Type != client.ResultValue || string(result.Value.Data) != `"main"` {
 		problems = append(problems, fmt.Sprintf("the run ended with %s", result.Raw))
 	}
@@ -351,7 +373,5 @@ func (r *trial) check(t *testing.T) {
 	for _, line := range warnings.Value.Logs {
 		problems = append(problems, "the run has a warning: "+*line.Template)
 	}
-	if len(problems) > 0 {
-		t.Error(r.report(problems...))
-	}
+	return problems
 }

@@ -19,7 +19,7 @@ from coflux._durable._stack import Snapshot, frame_location, stack
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
     from types import CodeType, FrameType
     from typing import Any
 
@@ -59,6 +59,7 @@ class Iterations:
         self._events: dict[tuple[int, CodeType], dict[int, list[Event]]] = {}  # by frame and line
         # By code object and checkpoint: the lines that read it, and the callee that did the read.
         self._reads: dict[tuple[CodeType, str], set[tuple[int, CodeType | None]]] = {}
+        self._first_reads: dict[str, int] = {}  # the next request at each checkpoint's first read
         self._call_lines: dict[CodeType, set[int]] = {}  # the lines that have made calls
         self._latest_readers: dict[str, Snapshot] = {}  # for threads, which inherit nothing
         # For each write site: whether it marks the start of an iteration.
@@ -96,7 +97,8 @@ class Iterations:
             return []
         if tail:
             params["done"] = self.loop_checkpoint
-        return [{"kind": "checkpoint", "request": number + 1}]  # a resumed function may skip it
+        # A resumed function may skip it.
+        return [{"kind": "checkpoint", "value": number, "request": number + 1}]
 
     def observed(self, number: int) -> bool:
         """Records an observation, and reports whether its iteration is already complete."""
@@ -145,6 +147,7 @@ class Iterations:
         with self._lock:
             self._current_tails(frames)
             self.last_iteration.advance()
+            self._first_reads.setdefault(name, self._channel.next_request)
             for frame, callee in zip(frames, [None, *frames]):
                 self._reads.setdefault((frame.f_code, name), set()).add(
                     (frame.f_lineno, callee.f_code if callee else None)
@@ -180,7 +183,14 @@ class Iterations:
                 if not call.done and not call.bound
             ]
             self._since_read = []
-            return [{**record, "checkpoint": name} for record in records + self.finish([])]
+            # Only a call that follows a read can depend on the value.
+            reads = (
+                [self._first_reads[name]]
+                if name in self._first_reads
+                else self._first_reads.values()
+            )
+            records += self._skipped_since(reads)
+            return [{**record, "checkpoint": name} for record in records]
 
     def is_in_loop(self, name: str) -> bool:
         """Reports whether the code is in a loop that this or another checkpoint controls."""
@@ -201,11 +211,15 @@ class Iterations:
 
     def finish(self, events: list[Event]) -> list[dict[str, Any]]:
         """Returns the records to commit with a write that completes these events."""
-        records = _complete(events)
-        if self._called:
-            self._called = False
-            records.append({"kind": "checkpoint", "request": self._channel.next_request})
-        return records
+        calls = [event.number for event in events if event.kind == "call"]
+        return _complete(events) + self._skipped_since(calls)
+
+    def _skipped_since(self, requests: Iterable[int]) -> list[dict[str, Any]]:
+        """Returns a record that a replay may skip the calls from the first of these requests on."""
+        if not self._called:
+            return []
+        self._called, end = False, self._channel.next_request
+        return [{"kind": "checkpoint", "value": min(requests, default=end), "request": end}]
 
     def _blocks(self, name: str) -> list[tuple[FrameType, Block]]:
         """Returns the blocks around a write that its checkpoint controls, the innermost first."""

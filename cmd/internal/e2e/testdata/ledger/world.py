@@ -69,7 +69,7 @@ def point(ledger: str, name: str) -> None:
             os.kill(os.getpid(), signal.SIGKILL)
     if name != site or not (visit == int(turn) or fault == "kill-twice" and visit == int(turn) + 1):
         return
-    if fault in ("kill-node", "drain"):
+    if fault in ("kill-node", "drain", "cancel"):
         note_process(ledger, "parked", name)
         while not interrupted(ledger):
             time.sleep(0.05)
@@ -77,6 +77,8 @@ def point(ledger: str, name: str) -> None:
     note(ledger, "interrupted", name)
     if fault in ("kill", "kill-twice"):
         os.kill(os.getpid(), signal.SIGKILL)
+    elif fault == "timeout":
+        signal.pause()
     elif fault == "kill-workflow":
         _, _, pid, start, _ = find(ledger, "attempt")[-1]
         try:
@@ -93,11 +95,32 @@ def fails(ledger: str, name: str) -> bool:
     return not interrupted(ledger) and note(ledger, "tried", name) == 1
 
 
-@task
-def effect(ledger: str, name: str, *arguments: object) -> str:
+def perform(ledger: str, name: str, *arguments: object) -> str:
     point(ledger, name)
     note(ledger, "effect", name, *arguments)
     return name
+
+
+@task
+def effect(ledger: str, name: str, *arguments: object) -> str:
+    return perform(ledger, name, *arguments)
+
+
+@task
+def audit(ledger: str, name: str) -> str:
+    return perform(ledger, name)
+
+
+@task(restart=False)
+def transfer(ledger: str, name: str) -> str:
+    """Has its effect before the fault, so that any repetition shows."""
+    note(ledger, "effect", name)
+    point(ledger, name)
+    return name
+
+
+def transfer_timeout(ledger: str) -> float:
+    return 0.5 if find(ledger, "fault", "timeout") else 3600
 
 
 @task

@@ -1,0 +1,212 @@
+package e2e
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coflux-mesh/coflux/node/api/client"
+)
+
+// TestLedgerUnderChange interrupts strict programs at each step, and changes something before they
+// continue: see scenarios. A run may stop, but only if its edit could repeat an effect, and it must
+// finish once an operator has decided.
+//
+// With COFLUX_LEDGER_BASELINE, the directory has the programs of 71f8ef24, which fails this test.
+func TestLedgerUnderChange(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	var programs []*generatedProgram
+	for _, seed := range ledgerSeeds(t, len(scenarios())) {
+		programs = append(programs, generateWithScenario(seed))
+	}
+	var total changeCounts
+	for group := range slices.Chunk(programs, 5) {
+		t.Run(fmt.Sprint(group[0].seed, "-", group[len(group)-1].seed), func(t *testing.T) {
+			m := startLedgerMesh(t, 1, group...)
+			trials := m.interruptPrograms(t, group)
+			m.restartWithEdits(t, group, trials)
+			for _, r := range trials {
+				r.resume(t)
+			}
+			for _, r := range trials {
+				r.checkUnderChange(t, &total)
+			}
+		})
+	}
+	t.Logf("%d combinations: %d stopped, %d false alarms, %d with wrong effects", total.combinations, total.stopped, total.falseAlarms, total.wrong)
+}
+
+type changeCounts struct{ combinations, stopped, falseAlarms, wrong int }
+
+// changeFaults returns the faults that a program's scenario is combined with.
+func (g *generatedProgram) changeFaults(uninterrupted ledger) (faults []fault) {
+	if g.scenario.name == noRestartScenario {
+		for _, ending := range []string{"kill", "kill-node", "timeout", "cancel"} {
+			faults = append(faults, fault{ending, "c", 1}, fault{ending + "+retry", "c", 1})
+		}
+		return faults
+	}
+	return g.faults(uninterrupted, func(info site) (kinds []string) {
+		if !info.busy {
+			kinds = append(kinds, "kill-node")
+		}
+		if info.call && !info.busy && g.scenario.name != limitScenario {
+			kinds = append(kinds, "rerun", "rerun")
+		}
+		return kinds
+	})
+}
+
+// interruptPrograms starts a run for each fault, and waits until all are parked or have failed.
+func (m *mesh) interruptPrograms(t *testing.T, programs []*generatedProgram) (trials []*trial) {
+	var waiting []*trial
+	for _, g := range programs {
+		if g.scenario.name == deadlineScenario {
+			continue
+		}
+		reference := m.startTrial(t, g, noFault)
+		reference.check(t)
+		for _, f := range g.changeFaults(reference.ledger) {
+			r := m.startTrial(t, g, f)
+			r.awaitInterruption(t)
+			trials = append(trials, r)
+		}
+	}
+	for _, g := range programs { // last, so that the node is killed before their deadlines
+		if g.scenario.name == deadlineScenario {
+			waiting = append(waiting, m.startTrial(t, g, fault{"outage", "-", 0}))
+		}
+	}
+	for _, r := range waiting {
+		r.awaitInterruption(t)
+	}
+	return append(trials, waiting...)
+}
+
+func (r *trial) awaitInterruption(t *testing.T) {
+	n := r.m.nodes[0]
+	await(t, waitTimeout, func() string {
+		got, _ := n.client.AwaitRun(t.Context(), r.m.workspace, r.run, time.Millisecond)
+		if got.Done || len(r.ledger.find("parked")) > 0 || len(r.ledger.find("waiting")) > 0 && r.hasDeadline() {
+			return ""
+		}
+		return r.report("the run has neither parked nor finished")
+	})
+	if strings.HasPrefix(r.fault.kind, "cancel") && len(r.ledger.find("parked")) > 0 {
+		n.expectCLI("", "runs", "cancel", r.run)
+	}
+	if r.program.scenario.name == limitScenario {
+		submitted, err := n.client.Submit(t.Context(), client.SubmitRequest{WorkspaceID: r.m.workspace, Module: r.program.module(), Target: "rival", Arguments: arguments(r.ledger)})
+		r.m.must(err)
+		r.rival = submitted.RunID
+	}
+}
+
+func (r *trial) hasDeadline() bool {
+	if againstBaseline() {
+		return true // it records none
+	}
+	return slices.ContainsFunc(r.m.nodes[0].observations(r.run), func(o client.Observation) bool { return o.Kind == "deadline" })
+}
+
+// restartWithEdits kills the node, and starts it on the edited programs after all deadlines.
+func (m *mesh) restartWithEdits(t *testing.T, programs []*generatedProgram, trials []*trial) {
+	n := m.nodes[0]
+	n.hardKill()
+	n.awaitNoExecutors()
+	if slices.ContainsFunc(trials, func(r *trial) bool { return r.fault.kind == "outage" }) {
+		time.Sleep(deadlineSeconds * time.Second)
+	}
+	for _, r := range trials {
+		r.mayStop = r.program.scenario.mayStop && (r.ledger.count("effect")["c"] > 0 || r.fault == fault{"kill-node", "c", 1})
+		r.affected = r.fault.kind == "outage" || len(r.ledger.find("parked"))+len(r.ledger.find("interrupted")) > 0
+		r.record(t, "interrupted", r.fault.site)
+	}
+	for _, g := range programs {
+		m.write(g.module()+".py", g.version(2))
+	}
+	n.start()
+	m.ready()
+}
+
+// resume does what the outside world and the operator do after the outage.
+func (r *trial) resume(t *testing.T) {
+	n := r.m.nodes[0]
+	switch {
+	case r.fault.kind == "outage":
+		n.expectCLI("", "events", "send", strings.Join(r.ledger.find("waiting")[0], " "), "true")
+	case r.affected && (r.fault.kind == "rerun" || r.program.scenario.name == noRestartScenario) && !r.result(t).OK():
+		r.operate(t, "runs", "rerun", r.run, "--no-wait")
+	}
+}
+
+var (
+	reuseAdvice  = regexp.MustCompile(`--reuse (R\w+:\d+) `)
+	cancelAdvice = regexp.MustCompile(`runs cancel (R\w+:\d+)`)
+)
+
+// checkUnderChange waits for the run, follows the advice of each stop, and checks the effects.
+func (r *trial) checkUnderChange(t *testing.T, counts *changeCounts) {
+	if r.affected {
+		counts.combinations++
+	}
+	result := r.result(t)
+	if strings.Contains(string(result.Raw), "NondeterminismError") {
+		counts.stopped++
+		if !r.mayStop {
+			counts.falseAlarms++
+			t.Error(r.report(fmt.Sprintf("false alarm: %s", result.Raw)))
+			return
+		}
+	}
+	for range r.program.sites["c"].visits {
+		if step := reuseAdvice.FindSubmatch(result.Raw); step != nil {
+			r.operate(t, "runs", "rerun", r.run, "--reuse", string(step[1]), "--no-wait")
+			result = r.result(t)
+		}
+	}
+	if step := cancelAdvice.FindSubmatch(result.Raw); step != nil { // the call was parked before its effect
+		r.operate(t, "runs", "cancel", string(step[1]))
+		r.operate(t, "runs", "rerun", r.run, "--accept-changes", "--no-wait")
+	} else if strings.Contains(string(result.Raw), "that a caller made earlier") {
+		violations := r.program.want.violations(r.ledger.count("effect"))
+		if slices.ContainsFunc(violations, func(v string) bool { return strings.Contains(v, "is repeated") }) {
+			counts.wrong++
+			t.Error(r.report(violations...))
+		}
+		return // only the old code can continue it without a repetition
+	}
+	if r.program.scenario.name == noRestartScenario && !result.OK() {
+		r.provideUnknownOutcome(t)
+	}
+	problems := r.problems(t)
+	if r.rival != "" {
+		if got := compact(r.m.value(r.m.nodes[0], r.rival)); got != "true" {
+			problems = append(problems, "a rival has taken the limit before the run finished")
+		}
+	}
+	if len(problems) > 0 {
+		counts.wrong++
+		t.Error(r.report(problems...))
+	}
+}
+
+// provideUnknownOutcome repairs the call with restart=False, which a rerun must not have repeated.
+func (r *trial) provideUnknownOutcome(t *testing.T) {
+	if r.ledger.count("effect")["c"] == 0 { // on a busy machine, the timeout may come first
+		r.record(t, "effect", "c", "manually")
+	}
+	step := regexp.MustCompile(`run 'coflux runs rerun (\S+)', and then`).FindStringSubmatch(r.m.nodes[0].warningsOf(r.run))
+	if step == nil {
+		t.Error(r.report("no warning names the step with the unknown outcome"))
+		return
+	}
+	r.operate(t, "runs", "repair", step[1], "--value", `"c"`, "--no-wait")
+	if !strings.HasPrefix(step[1], r.run) { // it belongs to a child workflow
+		r.operate(t, "runs", "rerun", r.run, "--no-wait")
+	}
+}

@@ -1,0 +1,68 @@
+package scheduler
+
+import (
+	"slices"
+
+	"github.com/coflux-mesh/coflux/consensus/state"
+)
+
+// Changed code may move a call into a new task or child workflow, whose history is empty. A new step
+// therefore stores the calls that its callers have not made again. See "Changed code" in DESIGN.md.
+
+// CodeExtractedCall is the error code for a new call of a strict run that may repeat an earlier call
+// of one of its callers. Details["step"] is that call.
+const CodeExtractedCall = "extracted_call"
+
+// maxUnmatched is the maximum length of state.Step.Unmatched.
+const maxUnmatched = 64
+
+// unmatchedFor returns the Unmatched field for the step of a call.
+func (d *decision) unmatchedFor(c *stepCall) []state.UnmatchedCall {
+	list := d.inheritedUnmatched(c.caller)
+	// A call that an earlier attempt has made is not an extraction, unless it was one then.
+	if c.replaces == 0 || len(d.Step(state.StepID{Run: c.caller.Run, Number: c.replaces}).Unmatched) > 0 {
+		list = slices.Concat(c.Replay.Unmatched, list)
+	}
+	return list[:min(len(list), maxUnmatched)]
+}
+
+// inheritedUnmatched returns the calls that the callers of e had not made again when they called it.
+func (d *decision) inheritedUnmatched(e *state.Execution) []state.UnmatchedCall {
+	step := e.ID().StepID()
+	if !d.Run(e.Run).Strict || d.restartOf(e).AcceptChanges {
+		return nil
+	}
+	if step.Number == 1 {
+		call := parentOf(&d.View, step)
+		if call == nil {
+			return nil
+		}
+		step = call.ID().StepID()
+	}
+	return d.Step(step).Unmatched
+}
+
+// checkExtraction refuses a new call that may repeat an unmatched call of one of its callers.
+func (d *decision) checkExtraction(c *stepCall) error {
+	for _, earlier := range d.inheritedUnmatched(c.caller) {
+		if id, ok := state.ParseStepID(earlier.Step); ok && earlier.Target == c.Target && d.isStillUnmatched(id) {
+			return &Error{Code: CodeExtractedCall, Details: map[string]string{"step": earlier.Step},
+				Message: "the code has changed, and this call of " + c.Target + " may repeat step " + earlier.Step}
+		}
+	}
+	return nil
+}
+
+// isStillUnmatched reports whether a step's caller has not reused it with its latest code.
+func (d *decision) isStillUnmatched(id state.StepID) bool {
+	if d.Step(id) == nil {
+		return false
+	}
+	latest := d.LatestAttempt(parentOf(&d.View, id).ID().StepID())
+	for h := range d.HitsByExecution(state.ExecutionID{Run: id.Run, Step: id.Number, Attempt: 1}) {
+		if by, _ := state.ParseExecutionID(h.Parent); by.StepID() == latest.ID().StepID() && !codeDiffers(d.Execution(by), latest) {
+			return false
+		}
+	}
+	return true
+}
