@@ -189,7 +189,7 @@ func (d *decision) checkNotContinued(id state.StepID) error {
 		latest = first.Continuation.Next
 	}
 	return &Error{Code: CodeBadRequest, Message: "run " + run.ID + " has called continue_as_new(), and its workflow continues as run " + latest,
-		Hint: "rerun or repair " + latest + " instead; " + run.ID + " cannot run again"}
+		Hint: "rerun or repair " + latest + " instead; " + run.ID + " cannot run again", Details: map[string]string{"continuesAs": latest}}
 }
 
 // submittedRoot returns the execution that represents the root execution e to users: e itself, or

@@ -6,7 +6,7 @@ import (
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
 
-// Changed code may move a call into a new task or child workflow, whose history is empty. A new step
+// Changed code may move a call into a task or child workflow, whose history does not have it. A step
 // therefore stores the calls that its callers have not made again. See "Changed code" in DESIGN.md.
 
 // CodeExtractedCall is the error code for a new call of a strict run that may repeat an earlier call
@@ -18,11 +18,12 @@ const maxUnmatched = 64
 
 // unmatchedFor returns the Unmatched field for the step of a call.
 func (d *decision) unmatchedFor(c *stepCall) []state.UnmatchedCall {
-	list := d.inheritedUnmatched(c.caller)
-	// A call that an earlier attempt has made is not an extraction, unless it was one then.
-	if c.replaces == 0 || len(d.Step(state.StepID{Run: c.caller.Run, Number: c.replaces}).Unmatched) > 0 {
-		list = slices.Concat(c.Replay.Unmatched, list)
-	}
+	// A failed call that is made again comes before the calls that followed it.
+	list := slices.DeleteFunc(slices.Clone(c.Replay.Unmatched), func(earlier state.UnmatchedCall) bool {
+		id, _ := state.ParseStepID(earlier.Step)
+		return c.replaces != 0 && id.Number >= c.replaces
+	})
+	list = append(list, d.inheritedUnmatched(c.caller)...)
 	return list[:min(len(list), maxUnmatched)]
 }
 

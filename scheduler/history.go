@@ -64,6 +64,7 @@ func HistoryOf(v *state.View, e *state.Execution) *History {
 	r := replayFor(v, e)
 	h := r.history()
 	h.ChangedCalls, h.Reusable = r.changed.list(v, e), r.reusable
+	h.Observations = append(r.unknownOutcomes(), h.Observations...)
 	h.Now, h.Journal = deadlineClock(v), r.journal(e)
 	return h
 }
@@ -122,7 +123,8 @@ type replay struct {
 	calls             []positionedCall // calls that the next attempt should repeat
 	changed           changedCalls
 	reusable          []ChangedCall
-	effects           []position // positions of all calls and prompts, in order
+	onceCalls         map[string]state.ExecutionID // calls with a memo option and restart=False, by Observation.Call
+	effects           []position                   // positions of all calls and prompts, in order
 	discardedFailure  string
 	suspensions       int
 	operations        operations
@@ -134,7 +136,7 @@ type replay struct {
 
 // replayFor returns the replay state at the start of an attempt.
 func replayFor(v *state.View, e *state.Execution) *replay {
-	r := &replay{v: v, strict: v.Run(e.Run).Strict, isRoot: e.Step == 1, skipped: map[int64]bool{}, skippedBy: map[int64]string{}, asOf: math.MaxInt64}
+	r := &replay{v: v, strict: v.Run(e.Run).Strict, isRoot: e.Step == 1, skipped: map[int64]bool{}, skippedBy: map[int64]string{}, onceCalls: map[string]state.ExecutionID{}, asOf: math.MaxInt64}
 	attempts := []*state.Execution{e}
 	for earlier := range v.AttemptsBefore(e.ID()) {
 		if earlier.RecurrenceStart != e.RecurrenceStart {
@@ -227,6 +229,7 @@ func (r *replay) observe(o positionedObservation) {
 		r.checkpointAt = o.at
 	default:
 		r.observed = append(r.observed, o)
+		r.noteOnceCall(o.Observation)
 	}
 }
 
@@ -240,6 +243,7 @@ func countBefore(calls []positionedCall, at position) int {
 func (r *replay) restart(prev, next *state.Execution) {
 	r.discardedFailure, r.asOf = "", cmp.Or(next.AssignedAt, math.MaxInt64)
 	defer func() { r.asOf = math.MaxInt64 }()
+	r.operations.forgetChanged()
 	switch {
 	case next.ReplayFrom > 0:
 	case prev.Result != nil && prev.Result.Type == state.ResultSuspended && prev.Result.Retry == next.Attempt:
@@ -262,7 +266,10 @@ func (r *replay) restart(prev, next *state.Execution) {
 	}
 	if accepted || codeDiffers(prev, next) {
 		r.calls = nil // different code or arguments may make different calls, from different call sites
-		r.operations.drop(position{}, nil)
+		if accepted {
+			r.operations.drop(position{}, nil)
+		}
+		r.operations.markChanged()
 		r.done = slices.DeleteFunc(r.done, func(o state.Observation) bool { return o.Key != "" })
 	}
 }

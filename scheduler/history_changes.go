@@ -12,6 +12,9 @@ import (
 // ErrorNondeterminism is the type of the error with which an agent stops a strict execution.
 const ErrorNondeterminism = "NondeterminismError"
 
+// ReasonChangedCode is the Reason of such a result if the cause is a change of the code.
+const ReasonChangedCode = "the code has changed"
+
 // ChangedCall is a call that was made by different code and may have had an effect.
 type ChangedCall struct {
 	RecordedCall
@@ -22,6 +25,8 @@ type ChangedCall struct {
 	// Exclusive means that any new call may be a repetition of this one, and not only a new call of
 	// these targets. Its target is gone, or it or a nested call has restart=False.
 	Exclusive bool `codec:"x,omitempty"`
+	// Gone means that its target no longer exists.
+	Gone bool `codec:"g,omitempty"`
 	// Unrunnable means that it has not finished, and that no node has its target any more.
 	Unrunnable bool `codec:"u,omitempty"`
 }
@@ -165,7 +170,11 @@ func effectsOf(v *state.View, s *state.Step) (effects []*state.Step) {
 			if e.Result == nil || e.Result.Type != state.ResultSpawned {
 				continue
 			}
-			if run := state.ExtractRunID(e.Result.Link); v.Run(run) != nil && !spawned[run] {
+			run := state.ExtractRunID(e.Result.Link)
+			if v.Run(run) == nil || hasContinued(v, run) { // its calls are no longer all in the tables
+				effects = append(effects, step)
+			}
+			if v.Run(run) != nil && !spawned[run] {
 				spawned[run], pending = true, append(pending, v.Step(state.StepID{Run: run, Number: 1}))
 			}
 		}
@@ -174,7 +183,7 @@ func effectsOf(v *state.View, s *state.Step) (effects []*state.Step) {
 }
 
 func newChangedCall(s *state.Step, effects []*state.Step, gone bool) ChangedCall {
-	call := ChangedCall{RecordedCall: RecordedCall{s.Number, s.Target}, Items: s.Items, Exclusive: gone}
+	call := ChangedCall{RecordedCall: RecordedCall{s.Number, s.Target}, Items: s.Items, Exclusive: gone, Gone: gone}
 	for _, effect := range effects {
 		call.Exclusive = call.Exclusive || effect.Once
 		if effect.Target != s.Target && !slices.Contains(call.Nested, effect.Target) {

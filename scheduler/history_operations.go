@@ -19,8 +19,10 @@ type Operation struct {
 	Kind OperationKind `codec:"k"`
 	// Names identify the operation across attempts. Any one of them is enough.
 	Names []string `codec:"n"`
-	// Expected reports that a deterministic replay makes it again. Only then are the other fields set.
+	// Expected reports that a deterministic replay makes it again. Changed reports that it would, but
+	// the code has just changed. The other fields are set only in these cases.
 	Expected bool `codec:"e,omitempty"`
+	Changed  bool `codec:"c,omitempty"`
 	// Subject is the key of the event, or the start of the question's template.
 	Subject string `codec:"s,omitempty"`
 	// Values are the question's small placeholders.
@@ -123,7 +125,23 @@ func (list *operations) add(v *state.View, e *state.Execution) {
 // drop stops expecting the operations from one position up to another, which may be nil.
 func (list operations) drop(from position, until *position) {
 	for i, o := range list {
-		if o.Expected && o.at.compare(from) >= 0 && (until == nil || o.at.compare(*until) < 0) {
+		if (o.Expected || o.Changed) && o.at.compare(from) >= 0 && (until == nil || o.at.compare(*until) < 0) {
+			list[i].Operation = Operation{Kind: o.Kind, Names: o.Names}
+		}
+	}
+}
+
+// markChanged stops expecting the operations, but keeps them for a check of the new code.
+func (list operations) markChanged() {
+	for i, o := range list {
+		list[i].Expected, list[i].Changed = false, o.Expected
+	}
+}
+
+// forgetChanged drops the operations that markChanged has kept.
+func (list operations) forgetChanged() {
+	for i, o := range list {
+		if o.Changed {
 			list[i].Operation = Operation{Kind: o.Kind, Names: o.Names}
 		}
 	}

@@ -2,6 +2,8 @@ package scheduler
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 )
@@ -60,4 +62,34 @@ func (d *decision) recordNotRepeated(c *stepCall, e *state.Execution) {
 			"While step %s has no result, either provide one with 'coflux runs repair %[3]s --value VALUE', or, if it had no effect, run 'coflux runs rerun %[3]s', and then rerun the workflow.",
 			c.caller.Attempt, c.Target, e.ID().StepID()))
 	}
+}
+
+// noteOnceCall remembers a call with restart=False that has a memo option, and therefore no key by
+// which matchUnknownOutcome could find it.
+func (r *replay) noteOnceCall(o state.Observation) {
+	if o.Kind != state.ObservedCall {
+		return
+	}
+	id, _ := state.ParseExecutionID(o.Key)
+	// A user's rerun of the step does not replace the attempt whose outcome was unknown.
+	if s := r.v.Step(id.StepID()); s != nil && s.Once && r.onceCalls[o.Call].StepID() != id.StepID() {
+		r.onceCalls[o.Call] = id
+	}
+}
+
+// unknownOutcomes returns records that resolve such calls to their earlier steps, unless those have
+// returned or raised by themselves. If a user has rerun or repaired a step, that attempt counts.
+func (r *replay) unknownOutcomes() (records []state.Observation) {
+	for _, call := range slices.Sorted(maps.Keys(r.onceCalls)) {
+		id := r.onceCalls[call]
+		if hasKnownOutcome(Outcome(r.v, id)) {
+			continue
+		}
+		latest := r.v.LatestAttempt(id.StepID())
+		outcome := Outcome(r.v, latest.ID())
+		if interruptedAttempt(r.v, latest) != nil || outcome != nil && outcome.Type == state.ResultValue {
+			records = append(records, state.Observation{Kind: state.ObservedCall, Call: call, Key: firstAttempt(r.v, latest).ID().String()})
+		}
+	}
+	return records
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -128,10 +129,29 @@ func (o *runsRerunOptions) run(ctx context.Context, a *app, args []string) error
 		fmt.Fprintln(a.stdout, rerun.ExecutionID)
 	}
 	if e.step == 1 {
+		defer a.printRerunWarnings(ctx, c, workspace, e, rerun.Attempt)
 		return a.waitRun(ctx, c, workspace, e.run, nil)
 	}
 	e.attempt = rerun.Attempt
 	return a.waitStep(ctx, c, workspace, e)
+}
+
+// printRerunWarnings prints the warnings of a step from an attempt on, unless the output of the wait
+// has included them.
+func (a *app) printRerunWarnings(ctx context.Context, c *client.Client, workspace string, e execution, from int) {
+	if a.stdoutTTY || a.json() {
+		return
+	}
+	run, err := c.Run(ctx, workspace, e.run)
+	if err != nil {
+		return
+	}
+	attempts := run.Value.Steps[e.stepID()].Executions
+	for n := from; attempts[strconv.Itoa(n)] != nil; n++ {
+		for _, warning := range attempts[strconv.Itoa(n)].Warnings {
+			a.logf("warning: %s", printable(warning))
+		}
+	}
 }
 
 func (o *runsRerunOptions) rerun(ctx context.Context, c *client.Client, workspace, step string) (client.Rerun, error) {

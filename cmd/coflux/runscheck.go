@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -71,7 +72,7 @@ func (o *runsCheckOptions) run(ctx context.Context, a *app, args []string) error
 		fmt.Fprintln(a.stdout, "No durable runs found.")
 	default:
 		a.printChecks(different)
-		fmt.Fprintf(a.stdout, "Matching the current code: %d of %s.\n", len(checks)-len(different), human.Count(len(checks), "run"))
+		fmt.Fprintf(a.stdout, "Matching the current code: %d of %s. Calls inside tasks and child workflows were not checked.\n", len(checks)-len(different), human.Count(len(checks), "run"))
 	}
 	if len(different) > 0 {
 		return errQuiet
@@ -116,11 +117,14 @@ func (a *app) selectRuns(ctx context.Context, s *runSelection, args, defaultStat
 	for _, run := range summaries {
 		runs = append(runs, run.RunID)
 	}
+	if err == nil && len(runs) == 0 && s.workflow != "" { // a typo must not pass for a match
+		_, _, err = a.resolveWorkflow(ctx, s.workflow)
+	}
 	return c, workspace, runs, err
 }
 
 // checkRuns checks runs concurrently. A refusal that concerns only one run becomes its result. If
-// onlyDurable is set, the other runs are left out.
+// onlyDurable is set, runs that are not durable or have continued as new are left out.
 func (a *app) checkRuns(ctx context.Context, c *client.Client, workspace string, runs []string, onlyDurable bool) ([]client.RunCheck, error) {
 	checks := make([]client.RunCheck, len(runs))
 	workers, ctx := errgroup.WithContext(ctx)
@@ -132,7 +136,7 @@ func (a *app) checkRuns(ctx context.Context, c *client.Client, workspace string,
 			switch {
 			case !errors.As(err, &refusal):
 				return err
-			case refusal.Code == "not_durable" && onlyDurable:
+			case onlyDurable && (refusal.Code == "not_durable" || bytes.Contains(refusal.Details, []byte(`"continuesAs"`))):
 			case slices.Contains([]string{"not_durable", "bad_request", "cancelled"}, refusal.Code):
 				checks[i] = client.RunCheck{RunID: run, Status: checkUnknown, Message: refusal.Message}
 			default:
@@ -146,7 +150,7 @@ func (a *app) checkRuns(ctx context.Context, c *client.Client, workspace string,
 	}
 	checks = slices.DeleteFunc(checks, func(check client.RunCheck) bool { return check.RunID == "" })
 	if skipped := len(runs) - len(checks); skipped > 0 {
-		a.logf("Skipped %s without durable=True.", human.Count(skipped, "run"))
+		a.logf("Skipped %s without durable=True, or after continue_as_new().", human.Count(skipped, "run"))
 	}
 	return checks, nil
 }

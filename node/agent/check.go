@@ -219,7 +219,7 @@ func (c *check) progress(e *execution) (blocked, complete bool) {
 			blocked = true
 		}
 	}
-	return blocked && len(c.agent.requests) == 0, len(h.unmatched)+len(h.changed.unmatched)+len(h.operations.missing)+held == 0
+	return blocked && len(c.agent.requests) == 0, len(h.unmatched)+len(h.changed.unmatched)+len(h.operations.missing)+len(h.operations.changed)+held == 0
 }
 
 // checkRunner runs the process of a check under its own ID, so that a real attempt with the same

@@ -19,7 +19,8 @@ func (c *check) report(ctx context.Context, e *execution, end *state.Result) wir
 	if repeating == nil {
 		step = e.history.firstMissing()
 	}
-	operation := e.history.operations.firstMissing("")
+	ops := &e.history.operations
+	operation := cmp.Or(ops.firstMissing(""), ops.oldest(ops.changed, ""))
 	c.agent.mu.Unlock()
 	var recorded scheduler.Call
 	if step != 0 {

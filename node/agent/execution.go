@@ -285,6 +285,12 @@ func (e *execution) Result(r pyexec.Result) {
 	e.a.Trace.Record(e.id, "body_result")
 	e.series.end()
 	e.do(func() {
+		if r.NextArguments != nil && e.failIfContinuingEarly() {
+			if r.Release != nil {
+				r.Release()
+			}
+			return
+		}
 		result, err := e.result(r)
 		var next *scheduler.ContinueAsNew
 		if r.NextArguments != nil {

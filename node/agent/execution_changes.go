@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/consensus/state"
 	"github.com/coflux-mesh/coflux/node/value/preview"
@@ -112,7 +113,9 @@ func (c *changedCalls) oldest(filter func(scheduler.ChangedCall) bool) (first sc
 
 // describeRepetition explains why a strict execution has stopped, and how to continue.
 func (e *execution) describeRepetition(earlier scheduler.ChangedCall, recorded, actual scheduler.Call) string {
-	reason, choices := "", e.describeChoices(earlier.Step, true)
+	// The result of a call with other items, or of a task that has made the call, is not a substitute.
+	reusable := !slices.Contains(earlier.Nested, actual.Target) && (earlier.Items <= 1 || earlier.Target != actual.Target)
+	reason, choices := "", e.describeChoices(earlier.Step, reusable)
 	switch {
 	case earlier.Unrunnable:
 		reason = fmt.Sprintf("The earlier call has not finished, and %s no longer exists. It may have started before it was interrupted.\n", earlier.Target)
@@ -123,8 +126,10 @@ func (e *execution) describeRepetition(earlier scheduler.ChangedCall, recorded, 
 	case earlier.Target == actual.Target:
 	case includesTarget(earlier, actual.Target):
 		reason = fmt.Sprintf("%s has already called %s.\n", earlier.Target, actual.Target)
+	case earlier.Gone:
+		reason = fmt.Sprintf("%s no longer exists, so any new call before it could be its replacement.\n", earlier.Target)
 	default:
-		reason = fmt.Sprintf("%s no longer exists, or it or one of its calls has restart=False, so any new call before it could be its replacement.\n", earlier.Target)
+		reason = fmt.Sprintf("%s or one of its calls has restart=False, so any new call before it could be its replacement.\n", earlier.Target)
 	}
 	return fmt.Sprintf("%s was stopped: its code has changed, and a new call may repeat an earlier one.\n%s%s"+
 		"The new call was not started. To continue with the old code, %s. %s",
@@ -147,9 +152,51 @@ func (e *execution) failExtracted(c *call, step string) {
 	if calls := e.readCallsOf(id); calls != nil {
 		recorded = calls.Recorded
 	}
-	e.failStrict(fmt.Sprintf("%s was stopped: the code has changed, and a new call may repeat one that a caller made earlier (step %s).\n%s"+
+	e.failChanged(fmt.Sprintf("%s was stopped: the code has changed, and a new call may repeat one that a caller made earlier (step %s).\n%s"+
 		"The new call was not started. To continue with the old code, %s. To make the new call, run 'coflux runs rerun --accept-changes %s'.",
 		e.assign.Target, step, compareCalls(recorded, callOf(c.SubmitStep)), e.describeOldCode(id.Run), id.Run))
+}
+
+// failIfContinuingEarly fails a strict workflow that calls continue_as_new() before it has made all
+// earlier calls again, because the next run could repeat them. It is called only from the effects queue.
+func (e *execution) failIfContinuingEarly() bool {
+	e.a.mu.Lock()
+	var first scheduler.ChangedCall
+	if h := e.history; h != nil && h.strict {
+		first = h.changed.oldest(func(scheduler.ChangedCall) bool { return true })
+	}
+	e.a.mu.Unlock()
+	if first.Step == 0 {
+		return false
+	}
+	recorded := scheduler.Call{Target: first.Target}
+	if calls := e.readCalls(first.Step); calls != nil {
+		recorded = calls.Recorded
+	}
+	e.failChanged(fmt.Sprintf("%s was stopped: its code has changed, and the next run may repeat an earlier call.\n  before: %s\n  now:    continue_as_new()\n"+
+		"The next run was not started. To continue with the old code, %s. To start it, run 'coflux runs rerun --accept-changes %s'.",
+		e.assign.Target, preview.Call(recorded.Target, recorded.Arguments), e.describeOldCode(e.run), e.run))
+	return true
+}
+
+// stopWithCallee fails a strict execution if a call that it waits for was stopped on changed code, and
+// reports whether it did so. An except clause would otherwise treat the stop as a failure of the call.
+func (e *execution) stopWithCallee(r *state.Result) bool {
+	if r == nil || r.Error == nil || r.Reason != scheduler.ReasonChangedCode {
+		return false
+	}
+	e.a.mu.Lock()
+	strict := e.history != nil && e.history.strict
+	e.a.mu.Unlock()
+	if !strict {
+		return false
+	}
+	message := r.Error.Message
+	if !strings.Contains(message, e.run) {
+		message += "\nTo continue its caller too, rerun " + e.run + " instead, with the same flags."
+	}
+	e.do(func() { e.failChanged(message) })
+	return true
 }
 
 // describeChoices explains how to get past a call that differs from that of a step.

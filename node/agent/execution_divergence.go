@@ -244,7 +244,7 @@ func (e *execution) failIfHeld() bool {
 		recorded = calls.Recorded
 	}
 	if changed.Step != 0 {
-		e.failStrict(e.describeRepetition(changed, recorded, actual))
+		e.failChanged(e.describeRepetition(changed, recorded, actual))
 	} else {
 		e.failStrict(e.describeDivergence(recorded, actual) + " The new call was not started. " + e.describeChoices(step, recorded.Target == actual.Target))
 	}
@@ -252,8 +252,13 @@ func (e *execution) failIfHeld() bool {
 }
 
 // failStrict ends the execution with an error that its code cannot catch and that is not retried.
-func (e *execution) failStrict(message string) {
-	e.report(state.Result{Type: state.ResultError,
+func (e *execution) failStrict(message string) { e.stop(message, "") }
+
+// failChanged is like failStrict, and also stops the execution's strict callers.
+func (e *execution) failChanged(message string) { e.stop(message, scheduler.ReasonChangedCode) }
+
+func (e *execution) stop(message, reason string) {
+	e.report(state.Result{Type: state.ResultError, Reason: reason,
 		Error: &state.Error{Type: scheduler.ErrorNondeterminism, Message: e.mask.Load().Text(message), Retryable: new(false), Location: e.location()}})
 	e.a.Runner.Kill(e.id)
 }

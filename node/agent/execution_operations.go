@@ -14,6 +14,7 @@ type operations struct {
 	journal *scheduler.Journal // nil if nothing is compared
 	byName  map[string][]int   // the indexes into the journal that are still expected, for every known name
 	missing map[int]bool
+	changed map[int]bool // like missing, for the operations of different code
 	waiting []*operation // new operations that a strict run holds back
 	timer   Timer
 	// replacement is the first new operation that was made while something recorded was unmatched.
@@ -32,12 +33,14 @@ func newOperations(j *scheduler.Journal) operations {
 	if j == nil {
 		return operations{}
 	}
-	ops := operations{journal: j, byName: map[string][]int{}, missing: map[int]bool{}}
+	ops := operations{journal: j, byName: map[string][]int{}, missing: map[int]bool{}, changed: map[int]bool{}}
 	for i, o := range j.Operations {
 		for _, name := range o.Names {
 			indexes := ops.byName[name]
 			if o.Expected {
 				indexes, ops.missing[i] = append(indexes, i), true
+			} else if o.Changed {
+				indexes, ops.changed[i] = append(indexes, i), true
 			}
 			ops.byName[name] = indexes
 		}
@@ -51,6 +54,7 @@ func (ops *operations) match(o *operation) (known bool) {
 		indexes, ok := ops.byName[name]
 		for _, i := range indexes {
 			delete(ops.missing, i)
+			delete(ops.changed, i)
 		}
 		if ok {
 			known, ops.byName[name] = true, nil
@@ -61,8 +65,12 @@ func (ops *operations) match(o *operation) (known bool) {
 
 // firstMissing returns the oldest unmatched operation of a kind, or of any kind for "", or nil.
 func (ops *operations) firstMissing(kind scheduler.OperationKind) *scheduler.Operation {
+	return ops.oldest(ops.missing, kind)
+}
+
+func (ops *operations) oldest(indexes map[int]bool, kind scheduler.OperationKind) *scheduler.Operation {
 	first := -1
-	for i := range ops.missing {
+	for i := range indexes {
 		if (first < 0 || i < first) && (kind == "" || ops.journal.Operations[i].Kind == kind) {
 			first = i
 		}

@@ -141,6 +141,9 @@ func (q *pendingSelect) respond(winner int, o *wire.Outcome, reply func(*pyexec.
 		reply(nil, unknownHandle(o.Execution, isInput))
 		return
 	}
+	if q.e.stopWithCallee(o.Result) {
+		return
+	}
 	var out *pyexec.Outcome
 	var err error
 	if r := o.Response; r != nil && r.Type == state.ResponseEvent { // like a result, it may contain secrets

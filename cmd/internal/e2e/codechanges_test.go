@@ -129,8 +129,17 @@ var codeChanges = []codeChange{
 		check: "differs", stops: `(?s)wrapped_charge was stopped.*before: charge\(.*, 1\).*now: +charge`, then: "--accept-changes", effects: "charge 1, charge 1, ship post", warning: "has accepted its changes"},
 	{name: "nested_extracted_workflow", source: strictWorkflow + "<charge(log, 1)|child_charge(log)>; flaky(log)\n" + strings.Replace(strictWorkflow, "NAME", "child_charge", 1) + "charge(log, 1)",
 		check: "differs", stops: `(?s)child_charge was stopped.*before: charge\(.*, 1\)`, then: "--same-version", effects: "charge 1"},
-	{name: "before_checkpoint", source: strictWorkflow + "charge(log, <1|2>); count_to_two(log); ship(log)", stops: "before: charge", effects: "charge 1, reserve 0, reserve 1", warning: "checkpoint"},
-	{name: "after_checkpoint", source: strictWorkflow + "charge(log, 1); count_to_two(log); ship(log); reserve(log)", effects: "charge 1, reserve 0, reserve 1, ship post, reserve sofa", warning: "checkpoint"},
+	{name: "nested_into_failed", source: strictWorkflow + "<charge(log, 1); |>deliver(log)\n@task\ndef deliver(log):\n    check(log); <|charge(log, 1); >ship(log)",
+		check: "differs", stops: "(?s)deliver was stopped.*before: charge", effects: "charge 1, check"},
+	{name: "nested_caught", source: strictWorkflow + "try: caught_order(log)\n    except <KeyError|Exception>: reserve(log, 'refund')\n@task\ndef caught_order(log):\n    charge(log, <1|2>); ship(log)",
+		stops: "caught_order was stopped", then: "--reuse=3", effects: "charge 1, ship post", warning: "has chosen to reuse it"},
+	{name: "chain", source: strictWorkflow + "chained(log<|, 0, 'x'>)\n@workflow(durable=True, strict=True)\ndef chained(log, i=0, *notes):\n" +
+		"    if i: [None, check, ship][i](log)\n    coflux.continue_as_new(log, i + 1)", stops: "before: chained", effects: "check"},
+	{name: "continues_early", source: "@workflow(durable=True, strict=True)\ndef NAME(log, i=0):\n    charge(log, i); <charge(log, 1); ship(log)|i or coflux.continue_as_new(log, 1)>",
+		stops: `(?s)before: charge\(.*, 1\).*now: +continue_as_new`, effects: "charge 0, charge 1"},
+	{name: "event_key", source: strictWorkflow + "coflux.send_event('<sent|shipped>', 1); ship(log)", check: `(?s)differs.*send_event\("sent"\)`, effects: "ship post"},
+	{name: "before_checkpoint", source: strictWorkflow + "charge(log, <1|2>); count_to_two(log); ship(log)", stops: "before: charge", effects: "charge 1, reserve 0, reserve 1", warning: "Checkpoint"},
+	{name: "after_checkpoint", source: strictWorkflow + "charge(log, 1); count_to_two(log); ship(log); reserve(log)", effects: "charge 1, reserve 0, reserve 1, ship post, reserve sofa", warning: "Checkpoint"},
 	{name: "replaced_wrapper", source: strictWorkflow + "<wrapped_transfer|check>(log); ship(log)\n@task\ndef wrapped_transfer(log):\n    transfer(log, 1)",
 		stops: "one of its calls has restart=False", effects: "transfer 1"},
 	{name: "lax_child", source: strictWorkflow + "lax_order(log)\n@workflow(durable=True)\ndef lax_order(log):\n    charge(log, <1|2>); ship(log)",
@@ -284,6 +293,16 @@ def batched(log):
     pay.map([log] * 2, [2, 1], chunksize=2)
 
 
+@workflow(durable=True, retries=1)
+def memoized(log):
+    pay.with_memo(True)(log, 1)
+
+
+@workflow(durable=True, retries=1)
+def unmemoized(log):
+    pay.with_memo(False)(log, 1)
+
+
 @workflow(durable=True)
 def cancelled(log):
     pay.with_timeout(3600)(log, 1)
@@ -296,7 +315,7 @@ func TestStoppedTaskIsNotRepeated(t *testing.T) {
 	m.write("shop.py", stoppedHalfway)
 	n := m.add("--repo", "shop")
 	m.ready()
-	for name, want := range map[string]string{"retried": "pay 1", "batched": "pay 2, pay 1", "cancelled": "pay 1"} {
+	for name, want := range map[string]string{"retried": "pay 1", "batched": "pay 2, pay 1", "cancelled": "pay 1", "memoized": "pay 1", "unmemoized": "pay 1"} {
 		log := filepath.Join(m.dir, name)
 		run := submitNoWait(n, "shop/"+name, log)
 		if name == "cancelled" {
@@ -315,6 +334,14 @@ func TestStoppedTaskIsNotRepeated(t *testing.T) {
 		before := effectsIn(log)
 		if !strings.HasPrefix(want, before) {
 			t.Errorf("%s: the effects are %q, want %q", name, before, want)
+		}
+		if strings.HasSuffix(name, "memoized") {
+			n.expectCLI("", "runs", "rerun", run+":2")
+			n.expectCLI("", "runs", "rerun", run)
+			if got := effectsIn(log); got != strings.TrimPrefix(before+", pay 1", ", ") {
+				t.Errorf("%s: after a rerun of the step, the effects are %q", name, got)
+			}
+			continue
 		}
 		step := regexp.MustCompile(`run 'coflux runs rerun (\S+)', and then`).FindStringSubmatch(n.warningsOf(run))
 		if step == nil {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"slices"
@@ -32,6 +33,9 @@ func TestLedgerUnderChange(t *testing.T) {
 			for _, r := range trials {
 				r.resume(t)
 			}
+			for pending, round := slices.Clone(trials), 0; len(pending) > 0 && round < maxDecisions; round++ {
+				pending = slices.DeleteFunc(pending, func(r *trial) bool { return !r.followAdvice(t) })
+			}
 			for _, r := range trials {
 				r.checkUnderChange(t, &total)
 			}
@@ -39,6 +43,9 @@ func TestLedgerUnderChange(t *testing.T) {
 	}
 	t.Logf("%d combinations: %d stopped, %d false alarms, %d with wrong effects", total.combinations, total.stopped, total.falseAlarms, total.wrong)
 }
+
+// maxDecisions is the number of times that a run may stop: once for each edited call in a loop.
+const maxDecisions = 12
 
 type changeCounts struct{ combinations, stopped, falseAlarms, wrong int }
 
@@ -149,45 +156,54 @@ var (
 	cancelAdvice = regexp.MustCompile(`runs cancel (R\w+:\d+)`)
 )
 
-// checkUnderChange waits for the run, follows the advice of each stop, and checks the effects.
+// followAdvice waits for the run. If it was stopped, it continues the run as the error advises, and
+// reports that it did so.
+func (r *trial) followAdvice(t *testing.T) bool {
+	outcome := r.result(t).Raw
+	r.stopped = r.stopped || isStop(outcome)
+	if step := reuseAdvice.FindSubmatch(outcome); step != nil && r.mayStop {
+		r.operate(t, "runs", "rerun", r.run, "--reuse", string(step[1]), "--no-wait")
+		return true
+	}
+	if step := cancelAdvice.FindSubmatch(outcome); step != nil && r.mayStop { // it was parked before its effect
+		r.operate(t, "runs", "cancel", string(step[1]))
+		r.operate(t, "runs", "rerun", r.run, "--accept-changes", "--no-wait")
+		return true
+	}
+	return false
+}
+
+func isStop(outcome []byte) bool { return bytes.Contains(outcome, []byte("NondeterminismError")) }
+
+// checkUnderChange checks the outcome and the effects of a run.
 func (r *trial) checkUnderChange(t *testing.T, counts *changeCounts) {
+	result := r.result(t)
 	if r.affected {
 		counts.combinations++
 	}
-	result := r.result(t)
-	if strings.Contains(string(result.Raw), "NondeterminismError") {
+	if r.stopped {
 		counts.stopped++
-		if !r.mayStop {
-			counts.falseAlarms++
-			t.Error(r.report(fmt.Sprintf("false alarm: %s", result.Raw)))
-			return
-		}
 	}
-	for range r.program.sites["c"].visits {
-		if step := reuseAdvice.FindSubmatch(result.Raw); step != nil {
-			r.operate(t, "runs", "rerun", r.run, "--reuse", string(step[1]), "--no-wait")
-			result = r.result(t)
-		}
-	}
-	if step := cancelAdvice.FindSubmatch(result.Raw); step != nil { // the call was parked before its effect
-		r.operate(t, "runs", "cancel", string(step[1]))
-		r.operate(t, "runs", "rerun", r.run, "--accept-changes", "--no-wait")
-	} else if strings.Contains(string(result.Raw), "that a caller made earlier") {
-		violations := r.program.want.violations(r.ledger.count("effect"))
-		if slices.ContainsFunc(violations, func(v string) bool { return strings.Contains(v, "is repeated") }) {
-			counts.wrong++
-			t.Error(r.report(violations...))
-		}
-		return // only the old code can continue it without a repetition
+	if r.stopped && !r.mayStop {
+		counts.falseAlarms++
+		t.Error(r.report(fmt.Sprintf("false alarm: %s", result.Raw)))
+		return
 	}
 	if r.program.scenario.name == noRestartScenario && !result.OK() {
 		r.provideUnknownOutcome(t)
 	}
-	problems := r.problems(t)
-	if r.rival != "" {
-		if got := compact(r.m.value(r.m.nodes[0], r.rival)); got != "true" {
-			problems = append(problems, "a rival has taken the limit before the run finished")
-		}
+	var problems []string
+	if isStop(result.Raw) && !reuseAdvice.Match(result.Raw) {
+		// Only the old code can continue it. It may lack effects, and have some of a branch that it has
+		// not entered yet.
+		problems = slices.DeleteFunc(r.program.want.violations(r.ledger.count("effect")), func(v string) bool {
+			return !strings.Contains(v, "is repeated") || strings.HasSuffix(v, "at most 0")
+		})
+	} else {
+		problems = r.problems(t)
+	}
+	if r.rival != "" && compact(r.m.value(r.m.nodes[0], r.rival)) != "true" {
+		problems = append(problems, "a rival has taken the limit before the run finished")
 	}
 	if len(problems) > 0 {
 		counts.wrong++
@@ -200,13 +216,10 @@ func (r *trial) provideUnknownOutcome(t *testing.T) {
 	if r.ledger.count("effect")["c"] == 0 { // on a busy machine, the timeout may come first
 		r.record(t, "effect", "c", "manually")
 	}
-	step := regexp.MustCompile(`run 'coflux runs rerun (\S+)', and then`).FindStringSubmatch(r.m.nodes[0].warningsOf(r.run))
-	if step == nil {
-		t.Error(r.report("no warning names the step with the unknown outcome"))
-		return
-	}
-	r.operate(t, "runs", "repair", step[1], "--value", `"c"`, "--no-wait")
-	if !strings.HasPrefix(step[1], r.run) { // it belongs to a child workflow
-		r.operate(t, "runs", "rerun", r.run, "--no-wait")
+	for id, step := range r.m.document(r.m.nodes[0], r.run).Steps {
+		if step.Target == "transfer" {
+			r.operate(t, "runs", "repair", id, "--value", `"c"`, "--no-wait")
+			return
+		}
 	}
 }

@@ -39,7 +39,7 @@ func scenarios() []changeScenario {
 		{name: "move", mayStop: true, write: edit("<@task\ndef audit(ledger, name):\n    return perform(ledger, name)|>", `audit(ledger, "c")`)},
 		{name: "extract", mayStop: true, write: edit(pay+"<|\n\n\n@task\ndef order(ledger, name):\n    return pay(ledger, name)>", `<pay|order>(ledger, "c")`)},
 		{name: "inline", mayStop: true, write: edit(pay+"\n\n\n@task\ndef order(ledger, name):\n    return pay(ledger, name)", `<order|pay>(ledger, "c")`)},
-		{name: noRestartScenario, write: scope.callWithoutRestart, fits: func(s scope) bool { return s.has(onlyOnce) && !s.busy }},
+		{name: noRestartScenario, write: scope.callWithoutRestart, fits: func(s scope) bool { return s.has(onlyOnce) && !s.busy && !s.nested }},
 		{name: limitScenario, write: scope.contendForLimit, fits: func(scope) bool { return false }},
 		{name: deadlineScenario, write: scope.waitUntilDeadline, fits: func(s scope) bool { return s.has(onlyOnce|sequential) && !s.busy && !s.nested && s.depth <= 1 }},
 	}
@@ -111,7 +111,8 @@ func (s scope) reorderedCalls(definition string) {
 func (s scope) callWithoutRestart() {
 	s.expect("c", 1, 1)
 	s.addSite("c", site{call: true})
-	s.emit(`assert %s == "c"`, s.call("transfer.with_timeout(transfer_timeout(ledger))", `"c"`))
+	memo := s.oneOf("", ".with_memo(True)", ".with_memo(False)")
+	s.emit(`assert %s == "c"`, s.call("transfer.with_timeout(transfer_timeout(ledger))"+memo, `"c"`))
 	s.point()
 }
 

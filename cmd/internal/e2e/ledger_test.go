@@ -274,6 +274,7 @@ type trial struct {
 	// These are set only in TestLedgerUnderChange.
 	affected bool   // the fault has happened
 	mayStop  bool   // the edit could repeat an effect
+	stopped  bool   // an attempt has failed with NondeterminismError
 	rival    string // a run that needs the same limit
 }
 
