@@ -19,7 +19,7 @@ const maxUnmatched = 64
 // unmatchedFor returns the Unmatched field for the step of a call.
 func (d *decision) unmatchedFor(c *stepCall) []state.UnmatchedCall {
 	// A failed call that is made again comes before the calls that followed it.
-	list := slices.DeleteFunc(slices.Clone(c.Replay.Unmatched), func(earlier state.UnmatchedCall) bool {
+	list := slices.DeleteFunc(slices.Clone(c.Unmatched), func(earlier state.UnmatchedCall) bool {
 		id, _ := state.ParseStepID(earlier.Step)
 		return c.replaces != 0 && id.Number >= c.replaces
 	})

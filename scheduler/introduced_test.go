@@ -22,8 +22,9 @@ var ignorableFields = map[string]string{
 
 	"deploy ConfirmRenames": "a renamed trigger starts from scratch, as it did in that version",
 
-	"read_calls Run":       "it is only sent after a refusal that older leaders do not make",
-	"submit_step Identity": "the step has no idempotency key, and reading it raises an error",
+	"submit_step Unmatched": "a call that has moved into a task is repeated with a warning, as before",
+	"read_calls Run":        "it is only sent after a refusal that older leaders do not make",
+	"submit_step Identity":  "the step has no idempotency key, and reading it raises an error",
 
 	"submit_input Alias":         "the question is matched by its regular key only, as before",
 	"submit_step CanonicalEqual": "the call is matched by its regular key only, as before",

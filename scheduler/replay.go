@@ -22,8 +22,6 @@ type Replay struct {
 	OnlyRecorded bool `codec:"o,omitempty"`
 	// Reuse is a step from History.Reusable whose result the call gets if it is new, or 0.
 	Reuse int `codec:"r,omitempty"`
-	// Unmatched has the oldest unmatched call of each target in History.ChangedCalls, in a strict run.
-	Unmatched []state.UnmatchedCall `codec:"u,omitempty"`
 }
 
 // markReplay marks next as an attempt that replays what e observed, including failures.

@@ -37,6 +37,8 @@ type SubmitStep struct {
 	Item *ItemCall `codec:",omitempty"`
 	// Replay is only set in durable runs.
 	Replay Replay `codec:",omitempty"`
+	// Unmatched has the oldest unmatched call of each target in History.ChangedCalls, in a strict run.
+	Unmatched []state.UnmatchedCall `codec:",omitempty"`
 	// Identity is nil for the calls of clients and older agents.
 	Identity *CallIdentity `codec:",omitempty"`
 	// Sent is the code to run, or nil if nodes serve the target.

@@ -143,7 +143,7 @@ func (a *app) printRerunWarnings(ctx context.Context, c *client.Client, workspac
 		return
 	}
 	run, err := c.Run(ctx, workspace, e.run)
-	if err != nil {
+	if err != nil || run.Value.Steps[e.stepID()] == nil {
 		return
 	}
 	attempts := run.Value.Steps[e.stepID()].Executions

@@ -131,7 +131,7 @@ func (e *execution) callLocked(c *call) {
 		h.ahead = c.Ahead
 	}
 	if h.strict {
-		c.Replay.Unmatched = h.changed.oldestByTarget(e.run, c.Ahead)
+		c.Unmatched = h.changed.oldestByTarget(e.run, c.Ahead)
 	}
 	h.inflight++
 	e.sendRequestLocked(c.SubmitStep, func(p scheduler.Reply) {
