@@ -1,15 +1,35 @@
-"""Processes an order in durable steps, and undoes them if one fails.
+"""Processes an order in durable steps, and undoes them if the payment is declined.
 
     coflux dev --nodes 3 --path examples --repo order
     coflux submit order/place chair 4           # from another terminal
 
-While it runs, stop a node with kill -9: the order resumes on another node. Order a sofa to see the
-payment fail.
+While it runs, stop a node with kill -9: the order resumes on another node, and the card is charged
+once. Each payment is a file in examples/payments. Order a sofa to see the payment fail.
 """
 
 import time
+from pathlib import Path
 
-from coflux import task, workflow
+from coflux import current, task, workflow
+
+PAYMENTS = Path(__file__).with_name("payments")
+
+
+class Declined(Exception):
+    """The card was not charged."""
+
+
+def gateway_charge(description: str, idempotency_key: str) -> None:
+    """Stands in for a payment provider, which ignores a request whose key it has seen."""
+    if "sofa" in description:
+        raise Declined("the card has expired")
+    PAYMENTS.mkdir(exist_ok=True)
+    try:
+        (PAYMENTS / idempotency_key).touch(exist_ok=False)
+        print("charged for", description)
+    except FileExistsError:
+        print("already charged for", description)
+    time.sleep(2)  # the card is charged, but the response has not arrived
 
 
 @task(retries=5)
@@ -23,13 +43,10 @@ def release(reservation: str):
     print("back on the shelf:", reservation)
 
 
-# If the node is lost, the card may already have been charged, so the task is not restarted.
-@task(restart=False)
+# If its node is lost, the task runs again with the same key.
+@task
 def charge(reservation: str):
-    time.sleep(2)
-    if "sofa" in reservation:
-        raise ValueError("the card has expired")
-    return "paid"
+    gateway_charge(reservation, current().idempotency_key)
 
 
 @task(retries=5)
@@ -38,12 +55,12 @@ def ship(reservation: str):
     return f"{reservation} is on its way"
 
 
-@workflow(durable=True)
+@workflow(durable=True, strict=True)
 def place(item: str, count: int = 1):
     reservation = reserve(item, count)
     try:
         charge(reservation)
-    except Exception:
+    except Declined:  # after any other error, the card may have been charged
         release(reservation)
         raise
     return ship(reservation)

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -154,14 +153,7 @@ func (m *mesh) expectRepeatedItems(log string, want ...int) {
 // returns its node.
 func (m *mesh) awaitHeldItem(log string) *node {
 	m.t.Helper()
-	var boot []byte
-	await(m.t, waitTimeout, func() string {
-		if boot, _ = os.ReadFile(filepath.Join(m.code, log+".node")); len(boot) == 0 {
-			return "item 250 has not started"
-		}
-		return ""
-	})
-	return m.nodeOfEffect(effect{Boot: string(boot)})
+	return m.nodeOfEffect(effect{Boot: m.awaitContent(log + ".node")})
 }
 
 // awaitOnlyBatch waits until no step of a run is in progress except its workflow and one batch.
