@@ -93,7 +93,10 @@ type CallOrigin struct {
 type MapPart struct {
 	// Map distinguishes the maps of a process.
 	Map int `json:"map"`
-	// Index and Hash describe the first item. Hash is "" for a batch that does not start the map.
+	// Name identifies the map among its caller's maps of the target, in every attempt. If it is "",
+	// the map's first call does.
+	Name string `json:"name"`
+	// Index and Hash describe the first item. A batch has a Hash only if it starts an unnamed map.
 	Index int    `json:"index"`
 	Hash  string `json:"hash"`
 }

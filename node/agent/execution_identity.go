@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"strconv"
+	"strings"
 
 	"github.com/coflux-mesh/coflux/pyexec"
 	"github.com/coflux-mesh/coflux/scheduler"
@@ -13,7 +14,7 @@ import (
 // accessed only from the effects queue.
 type callIdentities struct {
 	counts map[[16]byte]int
-	maps   map[int]string // by pyexec.MapPart.Map
+	maps   map[int]string // the unnamed ones, by pyexec.MapPart.Map
 }
 
 // number returns content followed by the number of earlier calls with the same content.
@@ -36,24 +37,41 @@ func (e *execution) identityOf(r *scheduler.SubmitStep, origin pyexec.CallOrigin
 	if part != nil && r.Items == 0 {
 		id.Item = strconv.Itoa(part.Index) + " " + part.Hash
 	}
-	switch {
-	case r.Item != nil: // it belongs to the map of its batch
+	if r.Item != nil { // it belongs to the map of its batch
 		return id
-	case part != nil && ids.maps[part.Map] != "":
+	}
+	if part == nil || e.assign.RunDurable {
+		id.Call = e.numberedCall(r, origin)
+	}
+	if part == nil {
+		return id
+	}
+	// Equal calls are matched in order. After an earlier item has changed to this one's value, that
+	// item gets the step, and so the key, of this position.
+	if _, ordinal, _ := strings.Cut(id.Call, "#"); id.Item != "" && ordinal != "" && ordinal != "0" {
+		id.Item += " " + ordinal
+	}
+	switch prefix := "map " + r.Module + ":" + r.Target + " "; {
+	case part.Name != "":
+		id.Call = prefix + part.Name
+		return id
+	case ids.maps[part.Map] != "":
 		id.Call = ids.maps[part.Map]
-		return id
-	case r.Replay.Call != "" && origin.Scope == "": // its number skips completed loop iterations
-		id.Call = r.Replay.Call
-	case part != nil && !e.assign.RunDurable:
-		id.Call = ids.number(origin.Scope, "map "+r.Module+":"+r.Target+" "+part.Hash+" "+origin.Checkpoints)
-	default: // in the form of Replay.Call, because an item may run in a batch or alone
-		id.Call = ids.number(origin.Scope, cmp.Or(scheduler.CanonicalCallKey(r), scheduler.CallKey(r))[:20]+origin.Checkpoints)
+	case !e.assign.RunDurable:
+		id.Call = ids.number(origin.Scope, prefix+part.Hash+" "+origin.Checkpoints)
 	}
-	if part != nil {
-		if ids.maps == nil {
-			ids.maps = map[int]string{}
-		}
-		ids.maps[part.Map] = id.Call
+	if ids.maps == nil {
+		ids.maps = map[int]string{}
 	}
+	ids.maps[part.Map] = id.Call
 	return id
+}
+
+// numberedCall returns the content of a call, followed by "#" and the number of earlier equal calls.
+func (e *execution) numberedCall(r *scheduler.SubmitStep, origin pyexec.CallOrigin) string {
+	if r.Replay.Call != "" && origin.Scope == "" { // its number skips completed loop iterations
+		return r.Replay.Call
+	}
+	// It has the form of Replay.Call, because an item may run in a batch or alone.
+	return e.identities.number(origin.Scope, cmp.Or(scheduler.CanonicalCallKey(r), scheduler.CallKey(r))[:20]+origin.Checkpoints)
 }

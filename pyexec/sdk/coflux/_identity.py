@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from coflux import _json
+from _thread import get_ident
+
+from coflux import _context, _json
 from coflux._wire import sha256
 
 TYPE_CHECKING = False
@@ -12,6 +14,7 @@ if TYPE_CHECKING:
     from typing import Any
 
     from coflux._context import Context
+    from coflux._target import Target
 
 # Why no call of this process has a key, or "".
 unavailable_reason = ""
@@ -55,6 +58,24 @@ def _hash_file(path: str) -> bytes:
 def checkpoint_position(context: Context) -> str:
     """Returns a hash of the checkpoints that were read. It distinguishes a loop's iterations."""
     return context.checkpoint_position() if context.checkpoints_read else ""
+
+
+def map_name(context: Context, target: Target[..., Any]) -> str:
+    """Returns the number of a new map among the call's maps of a target, which no item affects.
+
+    It returns "" if another attempt may count differently. The first item then identifies the map.
+    """
+    if (
+        get_ident() != context.main_thread
+        or context.checkpoints_read
+        or (context.history is None and _context.in_event_loop())
+    ):
+        return ""
+    if context.map_counts is None:
+        context.map_counts = {}
+    counter = context.item, target.module, target.name
+    context.map_counts[counter] = context.map_counts.get(counter, 0) + 1
+    return str(context.map_counts[counter])
 
 
 def call_key(context: Context) -> str:

@@ -196,7 +196,7 @@ class Target(Generic[P, T, C]):
             keyed=True,
             canonical=self._needs_canonical_key(context),
         )
-        if part["index"] == 0 and _context.active():
+        if part["index"] == 0 and "name" not in part and _context.active():
             first = packed[:1] if settings.get("single") else packed[0]
             part["hash"] = _identity.hash_values(context, first, context.durable_run)
         arguments = [serialized, context.serialize(settings)]

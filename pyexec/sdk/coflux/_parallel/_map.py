@@ -23,7 +23,7 @@ from _thread import allocate_lock
 from collections import deque
 from itertools import count
 
-from coflux import _context, _errors
+from coflux import _context, _errors, _identity
 from coflux._channel import Disconnected
 from coflux._durable import _history
 from coflux._handles import hide_frames
@@ -104,7 +104,9 @@ class ParallelMap:
         self._target, self._context = target, _context.current()
         self._items = self._context.map_items(target, context.run(lambda: zip(*iterables)))
         self._return_exceptions = return_exceptions
-        self._number = next(_numbers)
+        self._location: dict[str, object] = {"map": next(_numbers)}
+        if _context.active() and (name := _identity.map_name(self._context, target)):
+            self._location["name"] = name
         self._chunksize = chunksize
         self._unbatched = (
             chunksize == 1
@@ -372,7 +374,7 @@ class ParallelMap:
 
     def _start(self, part: _Part, target: Target[..., Any] | None = None) -> _Part:
         self._open.add(part)
-        location: dict[str, object] = {"map": self._number, "index": part.first}
+        location = {**self._location, "index": part.first}
         if len(part.items) == 1 and (target is not None or not self._batch_single_items):
             part.unbatched = True
             part.handle = (target or self._target)._submit(part.items[0], {}, part=location)

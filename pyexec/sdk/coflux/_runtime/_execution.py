@@ -107,6 +107,7 @@ class Context:
     memo = False  # the run's default for memoization
     has_failed = False  # a call in the batch has failed
     failed_items = 0  # for display; the batch's result has the errors
+    map_counts: dict[tuple[object, ...], int] | None = None  # managed by _identity
     maps = 0  # the number of maps that may use batches
     # Logs hints for an error or for missing files.
     explain: Callable[[BaseException | None], None] = staticmethod(lambda exc: None)

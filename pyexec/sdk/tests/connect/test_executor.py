@@ -349,3 +349,29 @@ def test_results_are_freed_without_the_cycle_collector(pool):
         wait_for(lambda: mapped() is None)
     finally:
         gc.enable()
+
+
+def test_each_call_has_its_own_idempotency_key(pool):
+    def key(_):
+        return coflux.current().idempotency_key
+
+    keys = [pool.submit(key, 1).result() for _ in range(2)]
+    for chunksize in (None, None, 1, 7):
+        keys += pool.map(key, [1] * 20, chunksize=chunksize)
+    with coflux.Executor(progress=False) as other:
+        keys.append(other.submit(key, 1).result())
+    assert len(set(keys)) == 83
+
+
+@pytest.mark.parametrize("chunksize", [1, 3])
+def test_a_retried_item_keeps_its_idempotency_key(mesh, tmp_path, chunksize):
+    @coflux.task(retries=1)
+    def charge(_):
+        with open(tmp_path / coflux.current().idempotency_key, "a") as file:
+            if file.tell() == 0:
+                file.write("charged")
+                raise ConnectionError
+
+    with coflux.connect():
+        charge.map([1] * 6, chunksize=chunksize)
+    assert len(list(tmp_path.iterdir())) == 6

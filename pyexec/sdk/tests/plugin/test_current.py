@@ -27,7 +27,7 @@ def key(value=None):
 
 @task(retries=1)
 def flaky(value):
-    keys = (current().idempotency_key, key())
+    keys = (current().idempotency_key, key(), *key.map([None, None]), key())
     seen.append(keys)
     if seen.count(keys) == 1 and len(seen) < 100:
         raise ValueError("once")
@@ -59,6 +59,44 @@ def changes():
     seen.append(key.map([0, 1, attempt], chunksize=3 if attempt == 1 else 1))
     if attempt == 1:
         raise ValueError("once")
+
+
+def change_first_item(chunksize):
+    first = current().attempt
+    seen.append([key.map([first, 10, 10], chunksize=chunksize) for _ in range(2)])
+    if first == 1:
+        raise ValueError("once")
+
+
+plain_change = workflow(name="plain_change", retries=1)(change_first_item)
+durable_change = workflow(name="durable_change", retries=1, durable=True)(change_first_item)
+
+
+@workflow(durable=True, retries=1)
+def duplicates_an_item():
+    keys = key.map([current().attempt, 2])
+    if current().attempt == 1:
+        raise ValueError("once")
+    return keys
+
+
+@workflow(retries=1)
+def maps_in_threads():
+    keys = {}
+    for first in (1, 2) if current().attempt == 1 else (2, 1):
+        with ThreadPoolExecutor(1) as pool:
+            keys[first] = pool.submit(key.map, [first, 10]).result()
+    seen.append(keys)
+    if current().attempt == 1:
+        raise ValueError("once")
+
+
+@workflow
+def maps_in_loop():
+    for page in range(position.get(), 3):
+        seen.extend(key.map([10, 10]))
+        position.set(page + 1)
+        coflux.suspend()
 
 
 def retry_items():
@@ -122,11 +160,35 @@ def test_the_key_of_an_item_depends_on_its_value_and_not_on_its_batch(coflux_mes
     assert [a == b for a, b in zip(*seen)] == [True, True, False]
 
 
+@pytest.mark.parametrize("chunksize", [None, 2])
+@pytest.mark.parametrize("target", [plain_change, durable_change])
+def test_items_keep_their_keys_when_the_first_one_changes(coflux_mesh, target, chunksize):
+    coflux_mesh.run(target, chunksize)
+    for before, after in zip(*seen):
+        assert [a == b for a, b in zip(before, after)] == [False, True, True]
+    assert len({key for keys in seen[1] for key in keys}) == 6
+
+
+def test_an_item_that_becomes_equal_to_another_has_its_own_key(coflux_mesh):
+    assert len(set(coflux_mesh.run(duplicates_an_item))) == 2
+
+
+def test_maps_keep_their_keys_when_threads_change_their_order(coflux_mesh):
+    coflux_mesh.run(maps_in_threads)
+    assert seen[0] == seen[1]
+    assert len({*seen[0][1], *seen[0][2]}) == 4
+
+
+def test_maps_of_a_checkpointed_loop_have_their_own_keys(coflux_mesh):
+    coflux_mesh.run(maps_in_loop)
+    assert len(set(seen)) == len(seen) == 6
+
+
 @pytest.mark.parametrize("target", [plain_items, durable_items])
 def test_an_item_and_its_calls_keep_their_keys_when_retried_alone(coflux_mesh, target):
     results = coflux_mesh.run(target)
     assert results == seen[:4]
-    assert len({key for keys in results for key in keys}) == 8
+    assert len({key for keys in results for key in keys}) == 20
 
 
 def test_random_values_are_replayed(coflux_mesh):
